@@ -26,7 +26,7 @@ func (s *Stack) addPaths() {
 	})
 	get("/cluster/ha/status/current", nil, func(_ context.Context, c *call) (any, error) { return s.current(c.view) })
 	get("/cluster/ha/status/manager_status", nil, func(_ context.Context, c *call) (any, error) { return s.fullStatus(c.view) })
-	act("create", "/cluster/ha/status/disarm-ha", map[string]pvetool.Option{"resource-mode": {Check: oneOf("freeze", "ignore")}}, []string{"resource-mode"},
+	act("create", "/cluster/ha/status/disarm-ha", map[string]pvetool.Option{"resource-mode": {Check: pvetool.OneOf("freeze", "ignore")}}, []string{"resource-mode"},
 		func(ctx context.Context, c *call) error {
 			return c.since(featuresOf(s.node.Release()).fencing, "create", func() error { return c.queue(ctx, "disarm-ha "+c.value("resource-mode")) })
 		})
@@ -79,7 +79,7 @@ func (s *Stack) resourcePaths(get getter, act actor) {
 	// The node may become one that knows it.
 	create["failback"], update["failback"] = pvetool.Option{Kind: pvetool.Bool}, pvetool.Option{Kind: pvetool.Bool}
 	create["sid"] = pvetool.Option{}
-	get(all, map[string]pvetool.Option{"type": {Check: oneOf("ct", "vm")}}, func(_ context.Context, c *call) (any, error) { return c.resources() })
+	get(all, map[string]pvetool.Option{"type": {Check: pvetool.OneOf("ct", "vm")}}, func(_ context.Context, c *call) (any, error) { return c.resources() })
 	get(one, nil, func(_ context.Context, c *call) (any, error) { return c.resource() })
 	act("create", all, create, []string{"sid"}, func(ctx context.Context, c *call) error { return c.addResource(ctx) })
 	act("set", one, update, nil, func(ctx context.Context, c *call) error { return c.setResource(ctx) })
@@ -125,7 +125,7 @@ func (s *Stack) groupPaths(get getter, act actor) {
 func (s *Stack) rulePaths(get getter, act actor) {
 	const all, one = "/cluster/ha/rules", "/cluster/ha/rules/{rule}"
 	rules := func() bool { return featuresOf(s.node.Release()).rules }
-	kinds := pvetool.Option{Check: oneOf(nodeAffinity, resourceAffinity)}
+	kinds := pvetool.Option{Check: pvetool.OneOf(nodeAffinity, resourceAffinity)}
 	create, update := ruleOptions("", false), ruleOptions("", true)
 	create["rule"], create["type"] = pvetool.Option{Check: configID}, kinds
 	update["type"] = kinds

@@ -14,7 +14,7 @@ func sortedKeys(row object) []string { return slices.Sorted(maps.Keys(row)) }
 func groupOptions(update bool) map[string]pvetool.Option {
 	o := map[string]pvetool.Option{
 		"nodes": {Check: nodeList}, "restricted": {Kind: pvetool.Bool}, "nofailback": {Kind: pvetool.Bool}, "comment": {Check: oneLine},
-		"type": {Check: oneOf("group")},
+		"type": {Check: pvetool.OneOf("group")},
 	}
 	if update {
 		o["delete"], o["digest"] = pvetool.Option{}, pvetool.Option{}

@@ -10,16 +10,6 @@ import (
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-// oneOf checks a value against a list.
-func oneOf(allowed ...string) func(string) string {
-	return func(value string) string {
-		if slices.Contains(allowed, value) {
-			return ""
-		}
-		return fmt.Sprintf("value '%s' does not have a value in the enumeration '%s'", value, strings.Join(allowed, ", "))
-	}
-}
-
 // atMost checks the length of a text.
 func atMost(length int) func(string) string {
 	return func(value string) string {
@@ -63,9 +53,9 @@ func nodeList(value string) string {
 // resourceOptions are those of add and set.
 func (s *Stack) resourceOptions(update bool) map[string]pvetool.Option {
 	o := map[string]pvetool.Option{
-		"state":       {Check: oneOf(stateStarted, stateStopped, wantEnabled, wantDisabled, wantIgnored)},
+		"state":       {Check: pvetool.OneOf(stateStarted, stateStopped, wantEnabled, wantDisabled, wantIgnored)},
 		"max_restart": {Kind: pvetool.Int, Check: pvetool.AtLeast(0)}, "max_relocate": {Kind: pvetool.Int, Check: pvetool.AtLeast(0)},
-		"group": {Check: configID}, "comment": {Check: oneLine}, "type": {Check: oneOf("ct", "vm")},
+		"group": {Check: configID}, "comment": {Check: oneLine}, "type": {Check: pvetool.OneOf("ct", "vm")},
 	}
 	if featuresOf(s.node.Release()).rules {
 		o["failback"] = pvetool.Option{Kind: pvetool.Bool}

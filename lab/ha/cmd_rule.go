@@ -19,7 +19,7 @@ func ruleOptions(kind string, update bool) map[string]pvetool.Option {
 	if kind != resourceAffinity {
 		o["nodes"], o["strict"] = pvetool.Option{Check: nodeList}, pvetool.Option{Kind: pvetool.Bool}
 	}
-	o["affinity"] = pvetool.Option{Check: oneOf(positive, negative)}
+	o["affinity"] = pvetool.Option{Check: pvetool.OneOf(positive, negative)}
 	if update {
 		o["delete"], o["digest"] = pvetool.Option{}, pvetool.Option{}
 	}

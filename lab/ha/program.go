@@ -47,7 +47,7 @@ func (s *Stack) commands() []command {
 	}
 	list := []command{
 		{words: []string{"status"}, options: map[string]pvetool.Option{"verbose": {Kind: pvetool.Bool}}, do: printStatus},
-		{words: []string{"config"}, options: map[string]pvetool.Option{"type": {Check: oneOf("ct", "vm")}}, do: printConfig},
+		{words: []string{"config"}, options: map[string]pvetool.Option{"type": {Check: pvetool.OneOf("ct", "vm")}}, do: printConfig},
 		{words: []string{"groupconfig"}, do: printGroups},
 		{words: []string{"add"}, positional: sid, options: s.resourceOptions(false), do: func(ctx context.Context, c *call) error { return c.addResource(ctx) }},
 		{words: []string{"set"}, positional: sid, options: s.resourceOptions(true), do: func(ctx context.Context, c *call) error { return c.setResource(ctx) }},
@@ -92,7 +92,7 @@ func (s *Stack) crmCommands(f features) []command {
 	return append(list,
 		command{
 			words: []string{"crm-command", "disarm-ha"}, positional: []string{"resource-mode"},
-			checks: map[string]pvetool.Option{"resource-mode": {Check: oneOf("freeze", "ignore")}},
+			checks: map[string]pvetool.Option{"resource-mode": {Check: pvetool.OneOf("freeze", "ignore")}},
 			do:     func(ctx context.Context, c *call) error { return c.queue(ctx, "disarm-ha "+c.value("resource-mode")) },
 		},
 		command{words: []string{"crm-command", "arm-ha"}, do: func(ctx context.Context, c *call) error { return c.queue(ctx, "arm-ha") }})
@@ -100,9 +100,9 @@ func (s *Stack) crmCommands(f features) []command {
 
 func ruleCommands() []command {
 	named := []string{"type", "rule"}
-	checks := map[string]pvetool.Option{"type": {Check: oneOf(nodeAffinity, resourceAffinity)}, "rule": {Check: configID}}
+	checks := map[string]pvetool.Option{"type": {Check: pvetool.OneOf(nodeAffinity, resourceAffinity)}, "rule": {Check: configID}}
 	index := map[string]pvetool.Option{
-		"type": {Check: oneOf(nodeAffinity, resourceAffinity)}, "resource": {}, "output-format": {Check: oneOf("text", "json", "json-pretty", "yaml")},
+		"type": {Check: pvetool.OneOf(nodeAffinity, resourceAffinity)}, "resource": {}, "output-format": {Check: pvetool.OneOf("text", "json", "json-pretty", "yaml")},
 		"quiet": {Kind: pvetool.Bool}, "human-readable": {Kind: pvetool.Bool}, "noheader": {Kind: pvetool.Bool}, "noborder": {Kind: pvetool.Bool},
 	}
 	return []command{

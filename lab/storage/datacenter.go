@@ -32,20 +32,20 @@ func flag(v string) string {
 
 // properties are the options that Proxmox takes apart when it reads them and puts together when it writes (reference §11).
 var properties = map[string]property{
-	"migration":   {"type", map[string]func(string) string{"type": oneOf("secure", "insecure"), "network": anything}},
-	"replication": {"type", map[string]func(string) string{"type": oneOf("secure", "insecure"), "network": anything}},
-	"ha":          {"", map[string]func(string) string{"shutdown_policy": oneOf("freeze", "failover", "conditional", "migrate")}},
+	"migration":   {"type", map[string]func(string) string{"type": pvetool.OneOf("secure", "insecure"), "network": anything}},
+	"replication": {"type", map[string]func(string) string{"type": pvetool.OneOf("secure", "insecure"), "network": anything}},
+	"ha":          {"", map[string]func(string) string{"shutdown_policy": pvetool.OneOf("freeze", "failover", "conditional", "migrate")}},
 	"crs": {"", map[string]func(string) string{
-		"ha": oneOf("basic", "static", "dynamic"), "ha-rebalance-on-start": flag, "ha-auto-rebalance": flag, "ha-auto-rebalance-threshold": anything,
-		"ha-auto-rebalance-method": oneOf("bruteforce", "topsis"), "ha-auto-rebalance-hold-duration": anything, "ha-auto-rebalance-margin": anything,
+		"ha": pvetool.OneOf("basic", "static", "dynamic"), "ha-rebalance-on-start": flag, "ha-auto-rebalance": flag, "ha-auto-rebalance-threshold": anything,
+		"ha-auto-rebalance-method": pvetool.OneOf("bruteforce", "topsis"), "ha-auto-rebalance-hold-duration": anything, "ha-auto-rebalance-margin": anything,
 	}},
 	"next-id": {"", map[string]func(string) string{"lower": anything, "upper": anything}},
 	"notify": {"", map[string]func(string) string{
-		"package-updates": oneOf("auto", "always", "never"), "fencing": oneOf("always", "never"), "replication": oneOf("always", "never"),
+		"package-updates": pvetool.OneOf("auto", "always", "never"), "fencing": pvetool.OneOf("always", "never"), "replication": pvetool.OneOf("always", "never"),
 		"target-package-updates": anything, "target-fencing": anything, "target-replication": anything,
 	}},
-	"tag-style":       {"", map[string]func(string) string{"shape": oneOf("full", "circle", "dense", "none"), "color-map": anything, "ordering": oneOf("config", "alphabetical"), "case-sensitive": flag}},
-	"user-tag-access": {"", map[string]func(string) string{"user-allow": oneOf("none", "list", "existing", "free"), "user-allow-list": anything}},
+	"tag-style":       {"", map[string]func(string) string{"shape": pvetool.OneOf("full", "circle", "dense", "none"), "color-map": anything, "ordering": pvetool.OneOf("config", "alphabetical"), "case-sensitive": flag}},
+	"user-tag-access": {"", map[string]func(string) string{"user-allow": pvetool.OneOf("none", "list", "existing", "free"), "user-allow-list": anything}},
 	"webauthn":        {"", map[string]func(string) string{"rp": anything, "origin": anything, "id": anything, "allow-subdomains": flag}},
 	"u2f":             {"", map[string]func(string) string{"appid": anything, "origin": anything}},
 	"location":        {"", map[string]func(string) string{"latitude": anything, "longitude": anything, "name": anything}},
@@ -53,9 +53,9 @@ var properties = map[string]property{
 
 // scalars are the other options.
 var scalars = map[string]pvetool.Option{
-	"keyboard": {Check: oneOf("de", "de-ch", "da", "en-gb", "en-us", "es", "fi", "fr", "fr-be", "fr-ca", "fr-ch", "hu", "is", "it", "ja", "lt", "mk", "nl", "no", "pl", "pt", "pt-br", "sv", "sl", "tr")},
-	"language": {}, "http_proxy": {}, "email_from": {}, "console": {Check: oneOf("applet", "vv", "html5", "xtermjs")}, "mac_prefix": {},
-	"max_workers": {Kind: pvetool.Int, Check: pvetool.AtLeast(1)}, "fencing": {Check: oneOf("watchdog", "hardware", "both")}, "bwlimit": {},
+	"keyboard": {Check: pvetool.OneOf("de", "de-ch", "da", "en-gb", "en-us", "es", "fi", "fr", "fr-be", "fr-ca", "fr-ch", "hu", "is", "it", "ja", "lt", "mk", "nl", "no", "pl", "pt", "pt-br", "sv", "sl", "tr")},
+	"language": {}, "http_proxy": {}, "email_from": {}, "console": {Check: pvetool.OneOf("applet", "vv", "html5", "xtermjs")}, "mac_prefix": {},
+	"max_workers": {Kind: pvetool.Int, Check: pvetool.AtLeast(1)}, "fencing": {Check: pvetool.OneOf("watchdog", "hardware", "both")}, "bwlimit": {},
 	"registered-tags": {}, "description": {}, "consent-text": {}, "migration_unsecure": {Kind: pvetool.Bool},
 }
 

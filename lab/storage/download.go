@@ -91,8 +91,8 @@ func (n *Node) addDownloads() {
 	n.handle(pvetool.Route{
 		Verb: "create", Path: "/nodes/{node}/storage/{storage}/download-url", Required: []string{"content", "filename", "url"},
 		Options: map[string]pvetool.Option{
-			"url": {}, "filename": {}, "content": {Check: oneOf("iso", "vztmpl", "import")}, "verify-certificates": {Kind: pvetool.Bool},
-			"checksum": {}, "checksum-algorithm": {Check: oneOf("md5", "sha1", "sha224", "sha256", "sha384", "sha512")},
+			"url": {}, "filename": {}, "content": {Check: pvetool.OneOf("iso", "vztmpl", "import")}, "verify-certificates": {Kind: pvetool.Bool},
+			"checksum": {}, "checksum-algorithm": {Check: pvetool.OneOf("md5", "sha1", "sha224", "sha256", "sha384", "sha512")},
 		},
 		Do: n.downloadURL,
 	})

@@ -21,12 +21,12 @@ const jobsFile = "/etc/pve/jobs.cfg"
 
 // backupOptions are the options of vzdump that a job may have. The number says what they take.
 var backupOptions = map[string]pvetool.Option{
-	"vmid": {}, "node": {}, "all": {Kind: pvetool.Bool}, "stdexcludes": {Kind: pvetool.Bool}, "compress": {Check: oneOf("0", "1", "gzip", "lzo", "zstd")},
-	"pigz": {Kind: pvetool.Int}, "zstd": {Kind: pvetool.Int}, "quiet": {Kind: pvetool.Bool}, "mode": {Check: oneOf("snapshot", "suspend", "stop")},
-	"exclude": {}, "exclude-path": {Array: true}, "mailto": {}, "mailnotification": {Check: oneOf("always", "failure")}, "tmpdir": {}, "dumpdir": {}, "script": {},
+	"vmid": {}, "node": {}, "all": {Kind: pvetool.Bool}, "stdexcludes": {Kind: pvetool.Bool}, "compress": {Check: pvetool.OneOf("0", "1", "gzip", "lzo", "zstd")},
+	"pigz": {Kind: pvetool.Int}, "zstd": {Kind: pvetool.Int}, "quiet": {Kind: pvetool.Bool}, "mode": {Check: pvetool.OneOf("snapshot", "suspend", "stop")},
+	"exclude": {}, "exclude-path": {Array: true}, "mailto": {}, "mailnotification": {Check: pvetool.OneOf("always", "failure")}, "tmpdir": {}, "dumpdir": {}, "script": {},
 	"storage": {}, "bwlimit": {Kind: pvetool.Int}, "ionice": {Kind: pvetool.Int}, "performance": {}, "lockwait": {Kind: pvetool.Int}, "stopwait": {Kind: pvetool.Int},
 	"prune-backups": {Check: noBlankInKeys}, "remove": {Kind: pvetool.Bool}, "pool": {}, "notes-template": {}, "protected": {Kind: pvetool.Bool}, "fleecing": {},
-	"notification-mode": {Check: oneOf("auto", "legacy-sendmail", "notification-system")}, "pbs-change-detection-mode": {Check: oneOf("legacy", "data", "metadata")},
+	"notification-mode": {Check: pvetool.OneOf("auto", "legacy-sendmail", "notification-system")}, "pbs-change-detection-mode": {Check: pvetool.OneOf("legacy", "data", "metadata")},
 	"stop": {Kind: pvetool.Bool},
 }
 
@@ -50,15 +50,6 @@ func scheduled(given map[string]string) (map[string]string, error) {
 		values["schedule"] = strings.TrimSpace(strings.TrimPrefix(given["dow"], "mon,tue,wed,thu,fri,sat,sun") + " " + start)
 	}
 	return values, nil
-}
-
-func oneOf(words ...string) func(string) string {
-	return func(v string) string {
-		if slices.Contains(words, v) {
-			return ""
-		}
-		return fmt.Sprintf("value '%s' does not have a value in the enumeration '%s'", v, strings.Join(words, ", "))
-	}
 }
 
 func backupJobOptions(more ...string) map[string]pvetool.Option {

@@ -181,11 +181,7 @@ func readyForReload(ctx context.Context, s *reconcile.Session, nodes []string) e
 		if !s.Target.Selected(node) {
 			return s.Refuse(node+" is left out by --limit, and its network would be reloaded too", "all nodes", "run without --limit")
 		}
-		conn, err := s.Target.Conn(ctx, node)
-		if err != nil {
-			return err
-		}
-		r, err := conn.Run(ctx, transport.Command{Argv: []string{"test", "-e", "/etc/network/interfaces.new"}})
+		r, err := members.Try(ctx, s.Target, node, transport.Command{Argv: []string{"test", "-e", "/etc/network/interfaces.new"}})
 		if err != nil {
 			return err
 		}

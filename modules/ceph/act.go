@@ -23,7 +23,7 @@ const (
 // run runs a command that ends soon. Its exit status is an error, and no more than a hint: the caller reads the state.
 func run(ctx context.Context, t module.Target, host string, argv ...string) error {
 	return members.WhileLocked(ctx, t, host+": "+strings.Join(argv, " "), func() error {
-		_, err := output(ctx, t, host, transport.Command{Argv: argv, Mutates: true, Timeout: quickTimeout})
+		_, err := members.Exec(ctx, t, host, transport.Command{Argv: argv, Mutates: true, Timeout: quickTimeout})
 		return err
 	})
 }
@@ -31,7 +31,7 @@ func run(ctx context.Context, t module.Target, host string, argv ...string) erro
 // ask asks the monitors something. A status other than 0 is an error.
 func ask(ctx context.Context, t module.Target, host string, question ...string) error {
 	argv := append([]string{"timeout", "-k", "2", "15", "ceph", "--connect-timeout", "10"}, question...)
-	_, err := output(ctx, t, host, transport.Command{Argv: argv, Timeout: statusTimeout})
+	_, err := members.Exec(ctx, t, host, transport.Command{Argv: argv, Timeout: statusTimeout})
 	return err
 }
 
@@ -42,18 +42,6 @@ func tell(ctx context.Context, t module.Target, host string, command ...string) 
 		return fmt.Errorf("%s: ceph %s: %s", host, strings.Join(command, " "), said(err))
 	}
 	return nil
-}
-
-func output(ctx context.Context, t module.Target, host string, c transport.Command) (transport.Result, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return transport.Result{}, err
-	}
-	r, err := conn.Run(ctx, c)
-	if err != nil {
-		return r, err
-	}
-	return r, r.Err(c)
 }
 
 // work runs a command detached from the connection: tasks of Proxmox die with the session that started them
@@ -114,7 +102,7 @@ func readNode(ctx context.Context, t module.Target, host string) (*ceph.Node, er
 
 // status asks for the health alone.
 func status(ctx context.Context, t module.Target, host string) (*ceph.Status, error) {
-	r, err := output(ctx, t, host, ceph.StatusCommand(statusTimeout))
+	r, err := members.Exec(ctx, t, host, ceph.StatusCommand(statusTimeout))
 	if err != nil {
 		return nil, fmt.Errorf("%s: ceph -s: %s", host, said(err))
 	}

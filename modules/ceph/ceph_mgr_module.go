@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -125,7 +126,7 @@ func (w *world) checkModule(ctx context.Context, s *reconcile.Session, _ mgrModu
 		}
 	}
 	for _, host := range w.managerHosts() {
-		r, err := output(ctx, s.Target, host, transport.Command{Script: `[ -d "$1" ] || echo no`, Argv: []string{"/usr/share/ceph/mgr/" + name}})
+		r, err := members.Exec(ctx, s.Target, host, transport.Command{Script: `[ -d "$1" ] || echo no`, Argv: []string{"/usr/share/ceph/mgr/" + name}})
 		if err != nil {
 			return err
 		} else if len(r.Stdout) > 0 {

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed ceph_node.md
@@ -136,7 +137,7 @@ func (w *world) wipeOld(ctx context.Context, t module.Target, node string, permi
 	}
 	var groups map[string]string
 	if !forecast.Of(t).Any() { // else the new machine cannot be read yet
-		r, err := output(ctx, t, node, transport.Command{
+		r, err := members.Exec(ctx, t, node, transport.Command{
 			Argv: []string{"lvs", "--reportformat", "json", "-o", "vg_name,lv_tags,devices"}, Timeout: quickTimeout,
 		})
 		if err == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed ceph_upgrade_daemons.md
@@ -155,7 +156,7 @@ func (u *upgrade) restartNow(ctx context.Context, t module.Target, host string, 
 	}
 	// Ceph's units allow few starts in half an hour; reset-failed clears that count.
 	restart := transport.Command{Script: `systemctl reset-failed "$@"; systemctl restart "$@"`, Argv: units, Mutates: true, Timeout: daemonTimeout}
-	if _, err := output(ctx, t, host, restart); err != nil {
+	if _, err := members.Exec(ctx, t, host, restart); err != nil {
 		return fmt.Errorf("%s: restart %s: %s (look: journalctl -u %s)", host, listed(batch), said(err), strings.Join(units, " -u "))
 	}
 	back := func(r *ceph.Running) error {

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed ceph_upgrade_packages.md
@@ -68,7 +69,7 @@ type installer struct {
 }
 
 func readPackages(ctx context.Context, t module.Target, host string) (packages.State, error) {
-	r, err := output(ctx, t, host, packages.Probe())
+	r, err := members.Exec(ctx, t, host, packages.Probe())
 	if err != nil {
 		return packages.State{}, fmt.Errorf("%s: inspect the packages: %w", host, err)
 	}
@@ -151,7 +152,7 @@ func (in installer) selection(ctx context.Context, t module.Target, host string,
 			simulate.Argv = append(simulate.Argv, c.Name)
 		}
 	}
-	r, err := output(ctx, t, host, simulate)
+	r, err := members.Exec(ctx, t, host, simulate)
 	if err == nil {
 		s.Upgrade, err = packages.ParseSimulation(string(r.Stdout))
 	}
@@ -234,7 +235,7 @@ func (in installer) download(host string, sources []pve.Source) module.Change {
 		ID: host + "/ceph-download", Host: host, Action: module.Update, Group: "download", Summary: fmt.Sprintf("download Ceph %s on %s", in.step.To, host),
 		Facts: []any{in.step.To},
 		Apply: func(ctx context.Context, t module.Target) error {
-			if _, err := output(ctx, t, host, switchRepositories(renames)); err != nil {
+			if _, err := members.Exec(ctx, t, host, switchRepositories(renames)); err != nil {
 				return fmt.Errorf("%s: switch Ceph's repository: %s", host, said(err))
 			}
 			return in.fetch(ctx, t, host)

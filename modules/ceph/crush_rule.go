@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 var crushName = lazy.Compile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
@@ -133,7 +134,7 @@ func editMap(ctx context.Context, t module.Target, actor string, want ceph.Rule)
 		for slices.ContainsFunc(c.Rules, func(r ceph.Rule) bool { return r.ID == id }) {
 			id++
 		}
-		_, err = output(ctx, t, actor, transport.Command{Script: mapScript, Argv: []string{ruleText(want, id)}, Mutates: true, Timeout: daemonTimeout})
+		_, err = members.Exec(ctx, t, actor, transport.Command{Script: mapScript, Argv: []string{ruleText(want, id)}, Mutates: true, Timeout: daemonTimeout})
 		if err == nil {
 			return nil
 		}

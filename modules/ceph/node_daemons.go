@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // monitorsOf gives the monitors of a node that may be off, by id, with their addresses where the monitors' map has them. A monitor
@@ -54,7 +55,7 @@ func (w *world) monitorsOf(ctx context.Context, t module.Target, node string) (m
 
 func askMonitors(ctx context.Context, t module.Target, host, what string, into any) error {
 	argv := []string{"timeout", "-k", "2", "15", "ceph", "--connect-timeout", "10", "mon", what, "-f", "json"}
-	r, err := output(ctx, t, host, transport.Command{Argv: argv, Timeout: statusTimeout})
+	r, err := members.Exec(ctx, t, host, transport.Command{Argv: argv, Timeout: statusTimeout})
 	if err == nil {
 		err = json.Unmarshal(r.Stdout, into)
 	}
@@ -72,7 +73,7 @@ cat >$f.pxrun && mv $f.pxrun $f`
 
 // dropDaemons ends with what a plan can see, so that a cut leaves nothing behind.
 func dropDaemons(ctx context.Context, t module.Target, actor, node string, mons map[string]netip.Addr) error {
-	r, err := output(ctx, t, actor, transport.Command{Argv: []string{"cat", "/etc/pve/ceph.conf"}, Timeout: quickTimeout})
+	r, err := members.Exec(ctx, t, actor, transport.Command{Argv: []string{"cat", "/etc/pve/ceph.conf"}, Timeout: quickTimeout})
 	if err != nil {
 		return fmt.Errorf("%s: read ceph.conf: %s", actor, said(err))
 	}
@@ -85,7 +86,7 @@ func dropDaemons(ctx context.Context, t module.Target, actor, node string, mons 
 			return err
 		}
 	}
-	_, err = output(ctx, t, actor, transport.Command{
+	_, err = members.Exec(ctx, t, actor, transport.Command{
 		Script: confScript, Argv: []string{fmt.Sprintf("%x", sha256.Sum256(r.Stdout))},
 		Stdin: []byte(ceph.ConfWithout(string(r.Stdout), node, mons)), Mutates: true, Timeout: quickTimeout,
 	})

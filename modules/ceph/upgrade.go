@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // upgradeArgs are shared by the three modules of a release upgrade.
@@ -123,7 +124,7 @@ func (u *upgrade) noWayBack() string {
 }
 
 func (u *upgrade) read(ctx context.Context, t module.Target) (*ceph.Running, error) {
-	r, err := output(ctx, t, u.admin, ceph.ProbeRunning())
+	r, err := members.Exec(ctx, t, u.admin, ceph.ProbeRunning())
 	if err != nil {
 		return nil, fmt.Errorf("%s: read the versions of Ceph's daemons: %w", u.admin, err)
 	}
@@ -133,7 +134,7 @@ func (u *upgrade) read(ctx context.Context, t module.Target) (*ceph.Running, err
 // until waits for a state of the daemons of one kind.
 func (u *upgrade) until(ctx context.Context, t module.Target, kind, name string, limit time.Duration, check func(*ceph.Running) error) error {
 	return t.WaitFor(ctx, module.Condition{Name: name, Timeout: limit, Every: upgradePoll, Check: func(ctx context.Context) error {
-		out, err := output(ctx, t, u.admin, ceph.ProbeKind(kind))
+		out, err := members.Exec(ctx, t, u.admin, ceph.ProbeKind(kind))
 		if err != nil {
 			return fmt.Errorf("%s: read the versions of Ceph's daemons: %w", u.admin, err)
 		}
@@ -188,7 +189,7 @@ func (u *upgrade) okToStop(ctx context.Context, t module.Target, batch []ceph.Pr
 	for _, p := range batch {
 		question = append(question, p.ID)
 	}
-	r, err := output(ctx, t, u.admin, transport.Command{Script: ceph.AskFunctions + `settled "$@"`, Argv: question, Timeout: 3 * time.Minute})
+	r, err := members.Exec(ctx, t, u.admin, transport.Command{Script: ceph.AskFunctions + `settled "$@"`, Argv: question, Timeout: 3 * time.Minute})
 	if _, no := errors.AsType[*transport.ExitError](err); !no {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // setting is a temporary change of Ceph. A note in the monitors' store exists for as long as it may be in place, so any later run,
@@ -35,7 +36,7 @@ func (s setting) changes(host string) (set, restore module.Change) {
 	undo := s.command(`q config-key exists "$key"; case $? in 0) ;; 2) exit 0;; *) exit 1;; esac` + "\n" + s.restore + ` && q config-key rm "$key"`)
 	change := func(id, summary string, c transport.Command) module.Change {
 		return module.Change{ID: host + id + s.key, Host: host, Action: module.Update, Summary: summary, Apply: func(ctx context.Context, t module.Target) error {
-			if _, err := output(ctx, t, host, c); err != nil {
+			if _, err := members.Exec(ctx, t, host, c); err != nil {
 				return fmt.Errorf("%s: %s: %s", host, summary, said(err))
 			}
 			return nil

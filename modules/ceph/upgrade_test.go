@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/stretchr/testify/require"
 )
 
@@ -35,7 +36,7 @@ func attempt(tgt *labkit.Target, m module.Module, args string) error {
 
 func undo(t *testing.T, tgt *labkit.Target, c module.Change) error {
 	t.Helper()
-	_, err := output(t.Context(), tgt, c.Undo.Host, c.Undo.Command)
+	_, err := members.Exec(t.Context(), tgt, c.Undo.Host, c.Undo.Command)
 	return err
 }
 

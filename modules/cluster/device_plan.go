@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // deviceView is what planning a QDevice sees, and decides on without any I/O.
@@ -285,11 +286,7 @@ func deviceAddress(t module.Target, args qdeviceArgs) (string, error) {
 // readTrust finds out whether the node that sets the device up gets in to the arbiter and to every member.
 func (v *deviceView) readTrust(ctx context.Context, t module.Target) error {
 	owner := v.owner()
-	conn, err := t.Conn(ctx, owner)
-	if err != nil {
-		return err
-	}
-	r, err := conn.Run(ctx, loginTo(v.address))
+	r, err := members.Try(ctx, t, owner, loginTo(v.address))
 	if err != nil {
 		return fmt.Errorf("%s: log in to the arbiter: %w", owner, err)
 	}

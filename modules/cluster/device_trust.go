@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // arbiterState is what the host of a QDevice says about itself.
@@ -36,11 +37,7 @@ var arbiterScript = frame.Script(
 )
 
 func readArbiter(ctx context.Context, t module.Target, host string) (arbiterState, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return arbiterState{}, err
-	}
-	r, err := conn.Run(ctx, transport.Command{Script: arbiterScript, Env: map[string]string{"PATH": sbinPath}, Timeout: 45 * time.Second})
+	r, err := members.Try(ctx, t, host, transport.Command{Script: arbiterScript, Env: map[string]string{"PATH": sbinPath}, Timeout: 45 * time.Second})
 	if err != nil {
 		return arbiterState{}, fmt.Errorf("%s: inspect the arbiter: %w", host, err)
 	}

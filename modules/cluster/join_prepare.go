@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // ownKeyScript makes sure that root has the RSA key that Proxmox's tools use between nodes, and prints its public half.
@@ -80,14 +81,7 @@ func (r *joinRun) prepare(ctx context.Context, t module.Target, node, via pve.No
 }
 
 func act(ctx context.Context, t module.Target, host string, c transport.Command) (string, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return "", err
-	}
-	r, err := conn.Run(ctx, c)
-	if err == nil {
-		err = r.Err(c)
-	}
+	r, err := members.Exec(ctx, t, host, c)
 	return r.Out(), err
 }
 

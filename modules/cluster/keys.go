@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // keyBlob is the part of a public key line that is the key itself: the word after its type, whatever options stand
@@ -77,15 +78,8 @@ func letIn(ctx context.Context, t module.Target, host string, keys []string) err
 	for _, k := range keys {
 		fmt.Fprintf(&lines, "%s %s\n", keyBlob(k), k)
 	}
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return err
-	}
 	c := transport.Command{Script: letInScript, Stdin: []byte(lines.String()), Mutates: true}
-	r, err := conn.Run(ctx, c)
-	if err == nil {
-		err = r.Err(c)
-	}
+	_, err := members.Exec(ctx, t, host, c)
 	if err != nil {
 		return fmt.Errorf("%s: add keys to /etc/pve/priv/authorized_keys: %w", host, err)
 	}

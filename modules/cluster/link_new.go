@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // newFile judges /etc/pve/corosync.conf.new, through which the configuration is replaced. It expects in $new what is to be
@@ -49,12 +50,8 @@ if foreign; then exit 3; fi
 // checkNew refuses to change anything while somebody else's corosync.conf.new is there. next is what would be written.
 func (v *linkView) checkNew(ctx context.Context, t module.Target, next string) error {
 	host := v.members[0].Host
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return err
-	}
 	c := transport.Command{Script: newScript, Argv: []string{keptNew}, Stdin: []byte(next), Timeout: 20 * time.Second}
-	r, err := conn.Run(ctx, c)
+	r, err := members.Try(ctx, t, host, c)
 	if err != nil {
 		return fmt.Errorf("%s: inspect /etc/pve/corosync.conf.new: %w", host, err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed node_remove.md
@@ -88,11 +89,7 @@ func readRemove(ctx context.Context, t module.Target, args nodeRemoveArgs) (node
 }
 
 func readLeftovers(ctx context.Context, t module.Target, from, node string, addrs []string) ([]pve.Leftover, error) {
-	conn, err := t.Conn(ctx, from)
-	if err != nil {
-		return nil, err
-	}
-	r, err := conn.Run(ctx, transport.Command{Script: pve.LeftoversScript, Argv: []string{node}, Timeout: 45 * time.Second})
+	r, err := members.Try(ctx, t, from, transport.Command{Script: pve.LeftoversScript, Argv: []string{node}, Timeout: 45 * time.Second})
 	if err != nil {
 		return nil, fmt.Errorf("%s: look for what %s left behind: %w", from, node, err)
 	}

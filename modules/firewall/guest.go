@@ -80,11 +80,7 @@ type notLoaded struct{ error }
 func (w *world) loadGuest(ctx context.Context, t module.Target, text string) error {
 	script := fmt.Sprintf("%sload_guest %d %t", daemonScript, w.Guest, fw.Parse(fw.Guest, text).Enabled())
 	for _, node := range w.affected() {
-		conn, err := t.Conn(ctx, node)
-		if err != nil {
-			return err
-		}
-		r, err := conn.Run(ctx, transport.Command{Script: script, Mutates: true, Timeout: 2 * time.Minute})
+		r, err := members.Try(ctx, t, node, transport.Command{Script: script, Mutates: true, Timeout: 2 * time.Minute})
 		if err != nil {
 			return fmt.Errorf("%s: the file is written, but whether its rules are loaded is not known: %w", node, err)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // drill is one run: who is cut off, who is watched from, and what was measured.
@@ -178,15 +179,8 @@ const powerTimeout = 3 * time.Minute
 
 // bootID tells one boot of a node from the next.
 func bootID(ctx context.Context, t module.Target, host string) (string, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return "", err
-	}
 	command := transport.Command{Argv: []string{"cat", "/proc/sys/kernel/random/boot_id"}, Timeout: 20 * time.Second}
-	r, err := conn.Run(ctx, command)
-	if err == nil {
-		err = r.Err(command)
-	}
+	r, err := members.Exec(ctx, t, host, command)
 	if err != nil {
 		return "", fmt.Errorf("%s: read its boot id: %w", host, err)
 	}

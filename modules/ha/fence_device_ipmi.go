@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ipmi"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // device is a node's management controller with the host that talks to it.
@@ -50,11 +51,7 @@ func (d device) command(what string) transport.Command {
 }
 
 func (d device) run(ctx context.Context, t module.Target, what string) (string, error) {
-	conn, err := t.Conn(ctx, d.via)
-	if err != nil {
-		return "", err
-	}
-	r, err := conn.Run(ctx, d.command(what))
+	r, err := members.Try(ctx, t, d.via, d.command(what))
 	if err != nil {
 		return "", err
 	}

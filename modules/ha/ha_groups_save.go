@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed ha_groups_save.md
@@ -97,14 +98,7 @@ func saveGroups(ctx context.Context, t module.Target, host string, groups []save
 
 // onSavedGroups runs a command that reads or writes the copy.
 func onSavedGroups(ctx context.Context, t module.Target, host string, c transport.Command) ([]byte, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return nil, err
-	}
-	r, err := conn.Run(ctx, c)
-	if err == nil {
-		err = r.Err(c)
-	}
+	r, err := members.Exec(ctx, t, host, c)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %s: %w", host, savedGroupsFile, err)
 	}

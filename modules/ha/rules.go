@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // migratedPrefix is how Proxmox VE names the rules that it makes of groups.
@@ -167,15 +168,8 @@ func inUse(ctx context.Context, t module.Target, host string, want ha.Rule) erro
 	if want.Disabled {
 		return nil
 	}
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return err
-	}
 	command := transport.Command{Argv: []string{"ha-manager", "rules", "config", "--output-format", "json"}, Timeout: 30 * time.Second}
-	r, err := conn.Run(ctx, command)
-	if err == nil {
-		err = r.Err(command)
-	}
+	r, err := members.Exec(ctx, t, host, command)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed boot_ready.md
@@ -92,11 +93,7 @@ func readBoot(ctx context.Context, t module.Target) (proofs []boot.Proof, stage 
 // recheckProof runs the pve8to9 that the upgrade has installed.
 func recheckProof(ctx context.Context, t module.Target) (boot.Proof, error) {
 	proof := boot.Proof{Subject: "pve8to9", Claim: "pve8to9 reports no unexpected failure", Look: "pve8to9 --full"}
-	conn, err := t.Conn(ctx, t.Host().Name)
-	if err != nil {
-		return proof, err
-	}
-	r, err := conn.Run(ctx, major.Checker)
+	r, err := members.Try(ctx, t, t.Host().Name, major.Checker)
 	if err != nil {
 		return proof, fmt.Errorf("run pve8to9: %w", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed major_prepare.md
@@ -88,7 +89,7 @@ func backupChange(host string) module.Change {
 	return module.Change{
 		ID: host + "/backup", Host: host, Action: module.Create, Group: "backup", Summary: "save /etc, /etc/pve and config.db in " + major.BackupDir,
 		Apply: func(ctx context.Context, t module.Target) error {
-			return module.Untouched(runChecked(ctx, t, host, major.Backup))
+			return module.Untouched(members.Do(ctx, t, host, major.Backup))
 		},
 	}
 }
@@ -102,30 +103,17 @@ func repairChange(host string, f major.Finding) module.Change {
 		c.Group, command.Env = "apt", apt.Get().Env
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error {
-		if err := runChecked(ctx, t, host, major.KeepOriginals(f.Name, r)); err != nil {
+		if err := members.Do(ctx, t, host, major.KeepOriginals(f.Name, r)); err != nil {
 			return module.Untouched(err)
 		}
 		if r.Revert != "" {
 			t.Log(host, "to revert: sh "+major.RevertPath(f.Name))
 		}
 		if !r.Apt {
-			return runChecked(ctx, t, host, command)
+			return members.Do(ctx, t, host, command)
 		}
 		_, err := apt.Job(ctx, t, host, "major-prepare", command)
 		return err
 	}
 	return c
-}
-
-// runChecked runs a command that must exit 0.
-func runChecked(ctx context.Context, t module.Target, host string, c transport.Command) error {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return err
-	}
-	r, err := conn.Run(ctx, c)
-	if err != nil {
-		return err
-	}
-	return r.Err(c)
 }

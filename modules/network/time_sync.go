@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed time_sync.md
@@ -114,11 +115,7 @@ type timeState struct {
 }
 
 func readTime(ctx context.Context, t module.Target) (timeState, error) {
-	conn, err := t.Conn(ctx, t.Host().Name)
-	if err != nil {
-		return timeState{}, err
-	}
-	r, err := conn.Run(ctx, timeProbe())
+	r, err := members.Try(ctx, t, t.Host().Name, timeProbe())
 	if err != nil {
 		return timeState{}, fmt.Errorf("%s: inspect the clock: %w", t.Host().Name, err)
 	}
@@ -198,7 +195,7 @@ func planTime(ctx context.Context, t module.Target, a timeSyncArgs) ([]module.Ch
 		changes = append(changes, module.Change{
 			ID: host + "/chrony", Host: host, Action: module.Update, Summary: "start chrony, now and at each boot", Before: map[string]any{"state": s.unit.Active, "enabled": s.unit.Enabled},
 			Apply: func(ctx context.Context, t module.Target) error {
-				return act(ctx, t, transport.Command{Argv: []string{"systemctl", "enable", "--now", "chrony"}, Mutates: true})
+				return members.Do(ctx, t, t.Host().Name, transport.Command{Argv: []string{"systemctl", "enable", "--now", "chrony"}, Mutates: true})
 			},
 		})
 	}
@@ -215,7 +212,7 @@ func planTime(ctx context.Context, t module.Target, a timeSyncArgs) ([]module.Ch
 		changes = append(changes, module.Change{
 			ID: host + "/step", Host: host, Action: module.Update, Risk: module.RiskDisruptive, Summary: "set the clock", Before: map[string]any{"offset": s.tracking.Offset.String()},
 			Apply: func(ctx context.Context, t module.Target) error {
-				return act(ctx, t, transport.Command{Argv: []string{"chronyc", "makestep"}, Mutates: true})
+				return members.Do(ctx, t, t.Host().Name, transport.Command{Argv: []string{"chronyc", "makestep"}, Mutates: true})
 			},
 		})
 	}
@@ -270,7 +267,7 @@ func (a timeSyncArgs) fileChange(host string, s timeState) module.Change {
 		if err := put(text + safefile.Unloaded); err != nil {
 			return err
 		}
-		if err := act(ctx, t, transport.Command{Argv: []string{"chronyc", "reload", "sources"}, Mutates: true}); err != nil {
+		if err := members.Do(ctx, t, t.Host().Name, transport.Command{Argv: []string{"chronyc", "reload", "sources"}, Mutates: true}); err != nil {
 			return err
 		}
 		return put(text)
@@ -321,16 +318,4 @@ func (a timeSyncArgs) settle(ctx context.Context, t module.Target) error {
 			return nil
 		},
 	})
-}
-
-func act(ctx context.Context, t module.Target, c transport.Command) error {
-	conn, err := t.Conn(ctx, t.Host().Name)
-	if err != nil {
-		return err
-	}
-	r, err := conn.Run(ctx, c)
-	if err != nil {
-		return err
-	}
-	return r.Err(c)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed kernel.md
@@ -216,12 +217,8 @@ func kernelChange(host string, p kernel.Plan) module.Change {
 		ID: host + "/kernel", Host: host, Action: module.Update, Before: shown(p.Before), After: shown(p.After),
 		Summary: "change " + names(p.After.Sorted()),
 		Apply: func(ctx context.Context, t module.Target) error {
-			conn, err := t.Conn(ctx, host)
-			if err != nil {
-				return err
-			}
 			command := transport.Command{Script: p.Script(), Mutates: true, Timeout: 20 * time.Minute}
-			r, err := conn.Run(ctx, command)
+			r, err := members.Try(ctx, t, host, command)
 			if err == nil && r.Exit != 0 {
 				err = fmt.Errorf("exit %d: %s", r.Exit, strings.TrimSpace(string(r.Stderr)))
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // imageUser is an option of a guest, or of one of its snapshots, that names a file.
@@ -32,11 +33,7 @@ done`
 
 // readImageUsers lists the guests that use a volume, without those that an earlier task removes.
 func readImageUsers(ctx context.Context, t module.Target, node, volume string) ([]imageUser, error) {
-	conn, err := t.Conn(ctx, node)
-	if err != nil {
-		return nil, err
-	}
-	r, err := conn.Run(ctx, transport.Command{Script: usersScript, Argv: []string{volume}})
+	r, err := members.Try(ctx, t, node, transport.Command{Script: usersScript, Argv: []string{volume}})
 	if err != nil {
 		return nil, err
 	}

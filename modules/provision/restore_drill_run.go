@@ -63,11 +63,7 @@ func (c drillCopy) remove(ctx context.Context, t module.Target) error {
 
 // runOn runs a script that must succeed.
 func runOn(ctx context.Context, t module.Target, node string, c transport.Command) (transport.Result, error) {
-	conn, err := t.Conn(ctx, node)
-	if err != nil {
-		return transport.Result{}, err
-	}
-	r, err := conn.Run(ctx, c)
+	r, err := members.Try(ctx, t, node, c)
 	if err == nil && r.Exit != 0 {
 		err = fmt.Errorf("%s: exit %d: %s", node, r.Exit, drillSaid(r))
 	}

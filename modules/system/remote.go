@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // run runs a command on the target's host. A status other than 0 is an error.
@@ -22,11 +23,7 @@ func run(ctx context.Context, t module.Target, c transport.Command) (transport.R
 
 // look runs a command on the target's host, whose status is an answer.
 func look(ctx context.Context, t module.Target, c transport.Command) (transport.Result, error) {
-	conn, err := t.Conn(ctx, t.Host().Name)
-	if err != nil {
-		return transport.Result{}, err
-	}
-	return conn.Run(ctx, c)
+	return members.Try(ctx, t, t.Host().Name, c)
 }
 
 // lookAll makes several reads of the target's host in one round trip.

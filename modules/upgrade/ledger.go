@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // ledger is what drain writes on a node before it touches it, and release works off: what was where, and what was set. It lies
@@ -112,11 +113,7 @@ func readLedger(ctx context.Context, t module.Target, node string) (*ledger, err
 
 // readLedgers reads the ledger of a node or, if there is none, the one that was closed last.
 func readLedgers(ctx context.Context, t module.Target, node string) (open, closed *ledger, err error) {
-	conn, err := t.Conn(ctx, node)
-	if err != nil {
-		return nil, nil, err
-	}
-	r, err := conn.Run(ctx, ledgerProbe)
+	r, err := members.Try(ctx, t, node, ledgerProbe)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: read %s: %w", node, ledgerFile, err)
 	}

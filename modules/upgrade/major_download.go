@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed major_download.md
@@ -84,11 +85,7 @@ func readAptState(ctx context.Context, t module.Target) (major.AptState, error) 
 
 func readParsed[T any](ctx context.Context, t module.Target, c transport.Command, parse func(transport.Result) (T, error)) (T, error) {
 	var none T
-	conn, err := t.Conn(ctx, t.Host().Name)
-	if err != nil {
-		return none, err
-	}
-	r, err := conn.Run(ctx, c)
+	r, err := members.Try(ctx, t, t.Host().Name, c)
 	if err != nil {
 		return none, err
 	}
@@ -179,7 +176,7 @@ func (a MajorArgs) stage(ctx context.Context, t module.Target, live packages.Sta
 		removals, err := judgeMajor(ctx, t, s, a.limits(), options)
 		if err != nil {
 			// The next run fetches the lists again: a mirror may be the cause.
-			err = errors.Join(err, act(ctx, t, host, transport.Command{Argv: []string{"rm", "-f", major.FetchedFile}, Mutates: true}))
+			err = errors.Join(err, members.Do(ctx, t, host, transport.Command{Argv: []string{"rm", "-f", major.FetchedFile}, Mutates: true}))
 		}
 		return removals, err
 	}
@@ -213,7 +210,7 @@ func (a MajorArgs) stock() apt.Stock {
 func fetchStaged(ctx context.Context, t module.Target, sources major.Sources) error {
 	host := t.Host().Name
 	// An update that an earlier run began may still run. It has read its sources already, and the job below follows it.
-	if err := act(ctx, t, host, transport.Command{Script: major.ClearStagedScript, Mutates: true}); err != nil {
+	if err := members.Do(ctx, t, host, transport.Command{Script: major.ClearStagedScript, Mutates: true}); err != nil {
 		return err
 	}
 	for _, path := range slices.Sorted(maps.Keys(sources.Files)) {

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed major_install.md
@@ -105,7 +106,7 @@ func (a majorInstallArgs) switchChange(host string, s major.AptState, sources ma
 					return module.Untouched(err)
 				}
 			}
-			if err := act(ctx, t, host, transport.Command{Script: sources.SwitchScript(s.Live.Files), Mutates: true}); err != nil {
+			if err := members.Do(ctx, t, host, transport.Command{Script: sources.SwitchScript(s.Live.Files), Mutates: true}); err != nil {
 				return err
 			}
 			for _, entry := range sources.Disabled {
@@ -227,5 +228,5 @@ func finishMajor(ctx context.Context, t module.Target) error {
 			"  next: copy the filter from %s/lvm.conf (or delete that copy to accept the change), run update-initramfs -u -k all, then resume",
 			strings.Join(s.LostFilters, ", "), major.SourcesBackup)
 	}
-	return act(ctx, t, t.Host().Name, transport.Command{Argv: []string{"rm", "-rf", major.StagingDir}, Mutates: true})
+	return members.Do(ctx, t, t.Host().Name, transport.Command{Argv: []string{"rm", "-rf", major.StagingDir}, Mutates: true})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/stretchr/testify/require"
 )
 
@@ -76,7 +77,7 @@ func TestMajorSourcesGoBackBeforeTheFirstPackage(t *testing.T) {
 		undo, unit := changes[0].Undo.Command, detach.Unit("pve1", Job)
 		tgt.Must("pve1", `u=`+unit+`; mkdir -p /run/pxrun/$u && cd /run/pxrun/$u && echo "h run0 n" >job && echo upgrade >name && : >out && systemd-run --quiet --unit=$u sleep 100000`)
 		requireStage(t, tgt, major.Torn)
-		require.ErrorContains(t, act(t.Context(), tgt, "pve1", undo), "still running")
+		require.ErrorContains(t, members.Do(t.Context(), tgt, "pve1", undo), "still running")
 		tgt.Must("pve1", "systemctl stop "+unit)
 		for range 2 {
 			require.Empty(t, tgt.Must("pve1", undo.Script))

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed node_healthy.md
@@ -167,11 +168,7 @@ func texts(bad []gates.Verdict) []string {
 
 // clockOf is the time by the clock of another node, whose clock nobody sets now; of the node itself if there is no other.
 func clockOf(ctx context.Context, t module.Target, host string) (time.Duration, error) {
-	conn, err := t.Conn(ctx, neighbour(t, host))
-	if err != nil {
-		return 0, err
-	}
-	r, err := conn.Run(ctx, transport.Command{Argv: []string{"date", "+%s.%N"}, Timeout: askTimeout})
+	r, err := members.Try(ctx, t, neighbour(t, host), transport.Command{Argv: []string{"date", "+%s.%N"}, Timeout: askTimeout})
 	if err != nil {
 		return 0, err
 	}

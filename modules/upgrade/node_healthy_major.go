@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // The checks of a node that has been upgraded to Proxmox VE 9.
@@ -100,11 +101,7 @@ func resetNodes(ctx context.Context, t module.Target, host string) []string {
 
 // checkerFailures lists what blocks the node. A checker that cannot be run or read is a failure too.
 func checkerFailures(ctx context.Context, t module.Target, host string) []string {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return []string{err.Error()}
-	}
-	r, err := conn.Run(ctx, major.Checker)
+	r, err := members.Try(ctx, t, host, major.Checker)
 	if err != nil {
 		return []string{err.Error()}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // wantsNoout are the hosts of the CRUSH map for which noout is to be set: Ceph must not begin to copy the data of OSDs that are away
@@ -64,11 +65,7 @@ func (e emptying) noout(buckets []string) module.Change {
 
 // setNoout sets it, and writes down for which hosts somebody else was faster.
 func (e emptying) setNoout(ctx context.Context, t module.Target, actor string, buckets []string) error {
-	conn, err := t.Conn(ctx, actor)
-	if err != nil {
-		return err
-	}
-	r, err := conn.Run(ctx, transport.Command{Script: setNooutScript, Argv: buckets, Mutates: true, Timeout: 3 * time.Minute})
+	r, err := members.Try(ctx, t, actor, transport.Command{Script: setNooutScript, Argv: buckets, Mutates: true, Timeout: 3 * time.Minute})
 	if err != nil {
 		return fmt.Errorf("%s: set noout: %w", actor, err)
 	}

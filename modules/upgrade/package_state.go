@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // lock is how long apt waits for dpkg's lock.
@@ -36,11 +37,7 @@ func readPackages(ctx context.Context, t module.Target) (packages.State, error) 
 }
 
 func readPackagesOf(ctx context.Context, t module.Target, host string) (packages.State, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return packages.State{}, err
-	}
-	r, err := conn.Run(ctx, packages.Probe())
+	r, err := members.Try(ctx, t, host, packages.Probe())
 	if err != nil {
 		return packages.State{}, err
 	}

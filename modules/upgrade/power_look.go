@@ -64,11 +64,7 @@ func readPowerNode(ctx context.Context, t module.Target, node string) (powerNode
 func (n powerNode) restarts() bool { return n.stopping && !n.going }
 
 func outputOf(ctx context.Context, t module.Target, host, what string, c transport.Command) (string, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return "", err
-	}
-	r, err := conn.Run(ctx, c)
+	r, err := members.Try(ctx, t, host, c)
 	if err != nil {
 		return "", fmt.Errorf("%s: %s: %w", host, what, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // qdevice is the name of the package and of its unit.
@@ -30,15 +31,8 @@ fi`
 // Without that vote, the node loses quorum as soon as the other one of two is gone.
 func startQDevice(ctx context.Context, t module.Target) error {
 	host := t.Host().Name
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return err
-	}
 	c := transport.Command{Script: startQDeviceScript, Mutates: true, Timeout: 2 * time.Minute}
-	r, err := conn.Run(ctx, c)
-	if err == nil {
-		err = r.Err(c)
-	}
+	r, err := members.Exec(ctx, t, host, c)
 	if err != nil {
 		return fmt.Errorf("start %s after its upgrade: %w", qdevice, err)
 	}

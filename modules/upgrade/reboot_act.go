@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // restart restarts a node once: everything that speaks against it is read anew, right before.
@@ -195,14 +196,7 @@ type notYetError string
 func (e notYetError) Error() string { return string(e) }
 
 func askStart(ctx context.Context, t module.Target, host string) (id string, since time.Duration, err error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return "", 0, err
-	}
-	r, err := conn.Run(ctx, startProbe)
-	if err == nil {
-		err = r.Err(startProbe)
-	}
+	r, err := members.Exec(ctx, t, host, startProbe)
 	if err != nil {
 		return "", 0, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // rebootMajor is the mode that restarts a node exactly once, between the installation of Proxmox VE 9 and its first boot.
@@ -19,11 +20,7 @@ func decideReboot(ctx context.Context, t module.Target, s start, args rebootArgs
 	if args.Mode != rebootMajor {
 		return decide(s, args, t.Run(), coming(t, host))
 	}
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return decision{}, err
-	}
-	r, err := conn.Run(ctx, major.StageProbe)
+	r, err := members.Try(ctx, t, host, major.StageProbe)
 	if err != nil {
 		return decision{}, err
 	}

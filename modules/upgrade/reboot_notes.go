@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // sentNote is what pxrun writes on a node right before it asks for the restart: a run that goes on after a crash sees by it that
@@ -154,11 +155,7 @@ func unpinKernels(ctx context.Context, t module.Target, host string) error {
 
 // runOn runs a command on a host and tells what it printed last if it fails.
 func runOn(ctx context.Context, t module.Target, host, what string, c transport.Command) error {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return err
-	}
-	r, err := conn.Run(ctx, c)
+	r, err := members.Try(ctx, t, host, c)
 	if err != nil {
 		return fmt.Errorf("%s: %s: %w", host, what, err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed upgrade.md
@@ -272,22 +273,9 @@ func holdChange(ctx context.Context, t module.Target, args upgradeArgs, s packag
 	return []module.Change{{
 		ID: host + "/hold", Host: host, Summary: "put on hold: " + strings.Join(there, ", "), Action: module.Update, Before: []string{}, After: there,
 		Apply: func(ctx context.Context, t module.Target) error {
-			return act(ctx, t, host, transport.Command{Argv: append([]string{"apt-mark", "hold"}, there...), Mutates: true})
+			return members.Do(ctx, t, host, transport.Command{Argv: append([]string{"apt-mark", "hold"}, there...), Mutates: true})
 		},
 	}}, nil
-}
-
-// act runs a command; a status other than 0 is an error.
-func act(ctx context.Context, t module.Target, host string, c transport.Command) error {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return err
-	}
-	r, err := conn.Run(ctx, c)
-	if err != nil {
-		return err
-	}
-	return r.Err(c)
 }
 
 func readUpgrade(ctx context.Context, t module.Target, _ upgradeArgs) (upgradeOut, error) {

@@ -112,16 +112,12 @@ const pmxcfsMode = "stat -c %a /etc/pve/local 2>/dev/null; true"
 // does not count for packages that come after it. It writes only then, because the first write carries the reads of the proof along.
 func beforeInstall(ctx context.Context, t module.Target, s packages.State) (bool, error) {
 	host := t.Host().Name
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return false, err
-	}
-	r, err := conn.Run(ctx, transport.Command{Script: pmxcfsMode + "; " + sentRead.Command, Timeout: askTimeout})
+	r, err := members.Try(ctx, t, host, transport.Command{Script: pmxcfsMode + "; " + sentRead.Command, Timeout: askTimeout})
 	if err != nil {
 		return false, err
 	}
 	if sent, _ := parseNotes(r.Out()); sent != nil && sent.Run == t.Run() && sent.BootID != s.Boot.BootID {
-		err = act(ctx, t, host, transport.Command{Argv: []string{"rm", "-f", sentFile}, Mutates: true, Timeout: askTimeout})
+		err = members.Do(ctx, t, host, transport.Command{Argv: []string{"rm", "-f", sentFile}, Mutates: true, Timeout: askTimeout})
 	}
 	return isWritable(r), err
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 const (
@@ -115,7 +116,7 @@ func Mark(ctx context.Context, t module.Target, host string, good bool) error {
 	if !good {
 		date = "@0"
 	}
-	_, err := run(ctx, t, host, transport.Command{Argv: []string{"touch", "-c", "-d", date, listsDir}, Mutates: true})
+	_, err := members.Exec(ctx, t, host, transport.Command{Argv: []string{"touch", "-c", "-d", date, listsDir}, Mutates: true})
 	return err
 }
 
@@ -129,19 +130,6 @@ func Unfetched(r transport.Result) []string {
 		}
 	}
 	return said
-}
-
-// run runs a command on a host. A status other than 0 is an error.
-func run(ctx context.Context, t module.Target, host string, c transport.Command) (transport.Result, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return transport.Result{}, err
-	}
-	r, err := conn.Run(ctx, c)
-	if err != nil {
-		return r, err
-	}
-	return r, r.Err(c)
 }
 
 // fingerprint tells jobs apart that are of one kind and not the same.

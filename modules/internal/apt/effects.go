@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // Effects is what apt says that it would do.
@@ -22,11 +23,7 @@ type Effects struct {
 func simulate(ctx context.Context, t module.Target, host string, w work) (Effects, error) {
 	c := Get(append(packages.Simulate(w.verb), w.names...)...)
 	c.Timeout = simulateLimit
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return Effects{}, err
-	}
-	r, err := conn.Run(ctx, c)
+	r, err := members.Try(ctx, t, host, c)
 	if err != nil {
 		return Effects{}, err
 	}

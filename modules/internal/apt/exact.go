@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // Installer is the name of a module that upgrades to the exact versions of its run.
@@ -154,9 +155,9 @@ func (k Stock) fill(ctx context.Context, t module.Target, host string, s package
 	}
 	switch {
 	case next.Upgrade.Nothing() && len(s.Unfinished) == 0:
-		_, err = run(ctx, t, host, transport.Command{Script: DropStock, Mutates: true})
+		_, err = members.Exec(ctx, t, host, transport.Command{Script: DropStock, Mutates: true})
 	case !s.Stocked() || digest != s.Stock:
-		_, err = run(ctx, t, host, keepArchives(digest, next.Upgrade.Installs))
+		_, err = members.Exec(ctx, t, host, keepArchives(digest, next.Upgrade.Installs))
 	}
 	next.Missing, next.Stock = nil, digest
 	return next, err
@@ -165,11 +166,11 @@ func (k Stock) fill(ctx context.Context, t module.Target, host string, s package
 // resolve asks apt what it would do under the pins.
 func (k Stock) resolve(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
 	pins := s.Pins(k.Hold)
-	if _, err := run(ctx, t, host, k.putPins(pins, s.Stocked())); err != nil {
+	if _, err := members.Exec(ctx, t, host, k.putPins(pins, s.Stocked())); err != nil {
 		return s, fmt.Errorf("keep the package lists of the run: %w\n  no package is left half installed; look: df -h %s", err, path.Dir(packages.StockDir))
 	}
 	c := k.simulation(s.Stocked())
-	r, err := run(ctx, t, host, c)
+	r, err := members.Exec(ctx, t, host, c)
 	if err != nil {
 		return s, fmt.Errorf("simulate the upgrade with the versions of the run: %w", cmp.Or(Error(r, c), err))
 	}

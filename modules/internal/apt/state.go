@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // State is what a host knows about packages.
@@ -67,7 +68,7 @@ func (r Request) Probe() transport.Command {
 
 // Read reads what a host knows about the packages of a request.
 func Read(ctx context.Context, t module.Target, host string, r Request) (State, error) {
-	result, err := run(ctx, t, host, r.Probe())
+	result, err := members.Exec(ctx, t, host, r.Probe())
 	if err != nil {
 		return State{}, fmt.Errorf("inspect the packages: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // readUnpaid prints the sources of a host that has neither a subscription key nor a login for the enterprise server.
@@ -60,7 +61,7 @@ func judgeUnpaid(ctx context.Context, t module.Target, host, gate string, stale 
 	if !staleAfter(earlier, stale) || module.SituationOf(t).Comparing {
 		return "", nil
 	}
-	r, err := run(ctx, t, host, transport.Command{Script: readUnpaid, Argv: []string{aptDir}})
+	r, err := members.Exec(ctx, t, host, transport.Command{Script: readUnpaid, Argv: []string{aptDir}})
 	if err != nil {
 		return "", fmt.Errorf("inspect the repositories: %w", err)
 	}

@@ -136,11 +136,7 @@ func unseen(ctx context.Context, t module.Target, others []string, node string) 
 	}
 	var missed atomic.Bool
 	lost, err := Ask(ctx, append(nodes, node), func(ctx context.Context, name string) (bool, error) {
-		conn, err := t.Conn(ctx, name)
-		if err != nil {
-			return false, err
-		}
-		r, err := conn.Run(ctx, transport.Command{Argv: []string{"cat", "/etc/pve/.members"}, Timeout: lostEvery})
+		r, err := Try(ctx, t, name, transport.Command{Argv: []string{"cat", "/etc/pve/.members"}, Timeout: lostEvery})
 		if err != nil {
 			return false, err
 		}

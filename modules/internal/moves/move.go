@@ -151,11 +151,7 @@ func UnderWay(ctx context.Context, t module.Target, guests []guest.Guest) map[in
 
 // JobActive reports whether the job that moves a guest is running. An answer that does not say so is an error.
 func JobActive(ctx context.Context, t module.Target, g guest.Guest) (bool, error) {
-	conn, err := t.Conn(ctx, g.Node)
-	if err != nil {
-		return false, err
-	}
-	r, err := conn.Run(ctx, transport.Command{Argv: []string{"systemctl", "is-active", detach.Unit(g.Node, jobName(g.ID))}})
+	r, err := members.Try(ctx, t, g.Node, transport.Command{Argv: []string{"systemctl", "is-active", detach.Unit(g.Node, jobName(g.ID))}})
 	if err != nil {
 		return false, err
 	}
@@ -464,11 +460,7 @@ func (m *Move) paused(ctx context.Context, t module.Target) error {
 
 // QEMUState is what QEMU on a node says of a machine: running, paused, postmigrate.
 func QEMUState(ctx context.Context, t module.Target, node string, id int) (string, error) {
-	conn, err := t.Conn(ctx, node)
-	if err != nil {
-		return "", err
-	}
-	r, err := conn.Run(ctx, transport.Command{Argv: []string{"qm", "status", strconv.Itoa(id), "--verbose"}})
+	r, err := members.Try(ctx, t, node, transport.Command{Argv: []string{"qm", "status", strconv.Itoa(id), "--verbose"}})
 	if err != nil {
 		return "", err
 	}
