@@ -31,7 +31,7 @@ func documentedRole(pattern string) access.Role {
 	switch {
 	case pattern == "GET /static/{file}":
 		return access.Public
-	case endsIn("/audit", "/apply", "/force"):
+	case endsIn("/audit", "/apply", "/force"), pattern == "POST /plans/{plan}": // the last gives arguments
 		return access.Administer
 	case strings.HasPrefix(pattern, "GET "):
 		return access.Look

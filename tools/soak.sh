@@ -44,19 +44,19 @@ else
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -draws 1000
 fi
 
-# The race detector gets one processor; the Makefile says why. Whole upgrades and sites are too slow for it. So is the command line,
-# when time is limited.
+# Upgrades in bubbles of time are too much for the race detector: those tests run without it. The Makefile says why it gets one processor.
 begun=0 packages=$("$go" list ./... | shuf)
 for package in $packages; do
   left 83 || break
   begun=$((begun + 1))
   case $package in
-    */test/rolling | */test/night | */test/kinds | */cli)
-      run $plain "$go" test -vet=off -timeout 0 -parallel 8 "$package" -skip 'TestScenarioMixes|TestScenarioCutAnywhere'
-      [[ -n $total || $package != */cli ]] && continue
+    */test/rolling | */test/night) run $plain "$go" test -vet=off -timeout 0 "$package" -skip 'TestScenarioMixes|TestScenarioCutAnywhere' ;;
+    */cli)
+      run "$go" test -race -cpu 1 -vet=off -timeout 0 -parallel 4 "$package"
+      run $plain "$go" test -vet=off -timeout 0 "$package" -run 'TwoRoundTrips|AtADistance'
       ;;
+    *) run "$go" test -race -cpu 1 -vet=off -timeout 0 -parallel 4 "$package" ;;
   esac
-  run "$go" test -race -cpu 1 -vet=off -timeout 0 -parallel 4 "$package"
 done
 echo "== $begun of $(wc -w <<<"$packages") packages had their turn"
 

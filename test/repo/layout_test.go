@@ -48,7 +48,7 @@ func packages(t *testing.T) []imported {
 
 // Names that several rules use. Some stand for several packages.
 const (
-	above      = "internal/app/… runbooks modules/…"
+	above      = "internal/app/… runbooks modules/… cli"
 	ssh        = "internal/remote/sshx"
 	hcl        = "github.com/hashicorp/hcl/v2/…"
 	controller = "internal/app/controller"
@@ -75,7 +75,7 @@ var rules = []struct {
 	{"engine/event", []string{"engine"}, "events know nobody who makes or reads them"},
 	{"modules/…", []string{"engine", "engine/event", ssh, "golang.org/x/crypto/ssh", above, hcl}, "a module knows only its contract and Proxmox"},
 	{"inventory", []string{"engine/…", "internal/pve/…", ssh, above, hcl}, "the inventory is plain data"},
-	{"runbooks", []string{"modules/…", "internal/pve/…", ssh, "internal/app/report", "internal/app/journal"}, "the language connects to nothing and knows no module"},
+	{"runbooks", []string{"cli", "modules/…", "internal/pve/…", ssh, "internal/app/report", "internal/app/journal"}, "the language connects to nothing and knows no module"},
 	{"lua/…", []string{"engine", "engine/module", "inventory", "internal/pve/…", ssh, above}, "a script's host is an interface"},
 	{"cli", []string{"internal/remote/detach", "internal/pve/lease"}, "runs go through the controller"},
 	{"lab/…", []string{"engine/…", "inventory", "internal/…", above}, "a simulator that shares pxrun's code shares its mistakes"},

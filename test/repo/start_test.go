@@ -4,9 +4,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
-	"runtime/debug"
-	"slices"
 	"strings"
 	"testing"
 
@@ -25,14 +24,13 @@ func TestLazyExpressionsAreValid(t *testing.T) {
 
 // Every command pays for the variables of every package.
 func TestPackagesAllocateLittleAtTheStart(t *testing.T) {
-	limit := 3 << 20
-	if info, _ := debug.ReadBuildInfo(); slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		limit += limit / 2 // the race detector turns off the allocator's packing, and pools
-	}
-	program, err := os.Executable()
-	require.NoError(t, err)
-	cmd := exec.CommandContext(t.Context(), program, "-test.run=^$") //nolint:gosec // this test's own program
-	cmd.Dir = "test/repo"
+	const limit = 3 << 20
+	program := filepath.Join(t.TempDir(), "pxrun") // not this test's own, which may have the race detector
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", program, ".")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	said, err := build.CombinedOutput()
+	require.NoError(t, err, "%s", said)
+	cmd := exec.CommandContext(t.Context(), program, "version")
 	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1")
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err)
