@@ -124,7 +124,11 @@ func runModulesList(ctx context.Context, a *app, o siteOptions) error {
 		}
 		sections = append(sections, s)
 	}
-	_, err = fmt.Fprintln(a.Out, a.look().Hang(listing(sections)+"\nShow one with: pxrun modules show NAME"))
+	text := listing(sections)
+	if !a.OutTerminal { // scripts expect a module's name at the start of its line
+		text = strings.ReplaceAll(text, "\n  ", "\n")
+	}
+	_, err = fmt.Fprintln(a.Out, a.look().Hang(text+"\nShow one with: pxrun modules show NAME"))
 	return err
 }
 
