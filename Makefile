@@ -22,7 +22,8 @@ MANY  := -p 4 -parallel 8
 
 # Where goroutines share state. The race detector needs a C compiler, and a program with it sleeps a second before it ends, unless told not to. Scripts that
 # run into their limits have one goroutine, and take the detector a minute.
-CONCURRENT := ./engine/... ./internal/remote/sshx ./internal/remote/transport/... ./internal/remote/detach ./internal/app/journal ./internal/pve/lease ./internal/app/records ./lua/... ./internal/app/server/...
+CONCURRENT := ./engine/... ./internal/remote/... ./internal/pve/lease ./lua/... \
+  ./internal/app/journal ./internal/app/records ./internal/app/server/...
 # Tests with the detector get one processor each (-cpu 1). Go 1.26 runs all timers of a synctest bubble in one context of the detector,
 # and crashes when two threads use it at once.
 RACE := CGO_ENABLED=1 GOGC=800 GOMEMLIMIT=1GiB GORACE=atexit_sleep_ms=0
