@@ -197,6 +197,10 @@ func redactChange(c module.Change, redact func(string) string) module.Change {
 	c.Impact.Warnings, c.Impact.Effects = redactAll(c.Impact.Warnings, redact), redactAll(c.Impact.Effects, redact)
 	c.Impact.Outages, c.Impact.Disks = redactAll(c.Impact.Outages, redact), redactAll(c.Impact.Disks, redact)
 	c.Impact.On, c.Impact.Off = redact(c.Impact.On), redact(c.Impact.Off)
+	c.Impact.Access, c.Impact.Migrations = redactAll(c.Impact.Access, redact), slices.Clone(c.Impact.Migrations)
+	for i, m := range c.Impact.Migrations {
+		c.Impact.Migrations[i] = *redactMove(&m, redact)
+	}
 	c.Impact.Excludes, c.Impact.Permanent = redactAll(c.Impact.Excludes, redact), redact(c.Impact.Permanent)
 	c.Before, c.After = redactValue(c.Before, redact), redactValue(c.After, redact)
 	c.Intent = redactValue(c.Intent, redact)
