@@ -17,7 +17,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc/iter"
 )
 
@@ -88,7 +87,14 @@ done`}
 func read(ctx context.Context, t module.Target) (map[Thing]string, error) {
 	nodes := t.Cluster().Nodes
 	texts, err := iter.Mapper[string, string]{MaxGoroutines: 64}.MapErr(nodes, func(node *string) (string, error) {
-		r, err := members.Exec(ctx, t, *node, probe)
+		conn, err := t.Conn(ctx, *node)
+		if err != nil {
+			return "", nil //nolint:nilerr // a task that needs this node says so itself
+		}
+		r, err := conn.Run(ctx, probe)
+		if err == nil {
+			err = r.Err(probe)
+		}
 		if err != nil {
 			return "", fmt.Errorf("%s: read which procedures are in progress: %w", *node, err)
 		}
