@@ -122,7 +122,7 @@ func offline(command string) ([]string, error) {
 	if len(words) < 2 || words[0] != "pxrun" || strings.ContainsAny(command, "\n|&;<>$'\"") {
 		return nil, errors.New("not a plain command of pxrun; list it in the file untyped: " + command)
 	}
-	local := slices.Contains([]string{"approve", "demo", "lab", "runs", "validate"}, words[1])
+	local := slices.Contains([]string{"--help", "approve", "demo", "lab", "modules", "runbooks", "runs", "validate"}, words[1])
 	if !local && !slices.Contains(words, "--example") && !slices.Contains(words, "--lab") {
 		return nil, errors.New("would connect to real hosts; add --lab, or list it in the file untyped: " + command)
 	}

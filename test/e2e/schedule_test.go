@@ -146,8 +146,8 @@ func TestScheduleServiceFinishesItsChangeWhenStopped(t *testing.T) {
 		return ctl.typed("chmod 600 /etc/keys/ssh; ssh-agent sh -c 'ssh-add -q /etc/keys/ssh; " + line + "'")
 	}
 	withAgent("pxrun schedule check -i /srv/site.hcl --here").exits(0)
-	withAgent("pxrun schedule check -i /srv/site.hcl").exits(1).says("no agent")
-	withAgent("pxrun schedule check -i /srv/site.hcl --cron --user alice").exits(1).says("no agent", "/home/alice/.local")
+	withAgent("pxrun schedule check -i /srv/site.hcl").exits(1).says("a timer has no SSH agent")
+	withAgent("pxrun schedule check -i /srv/site.hcl --cron --user alice").exits(1).says("a timer has no SSH agent", "/home/alice/.local")
 
 	ctl.sh("cp /etc/keys/ssh /root/.ssh/id_ed25519")
 	ctl.write("/root/.ssh/config", "Host app\n ProxyCommand ssh -F none -W 127.0.0.1:22 "+app.address+"\n")

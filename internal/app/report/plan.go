@@ -329,6 +329,7 @@ func (v *planView) changes(changes []module.Change) {
 func changeNotes(c module.Change) []string {
 	var notes []string
 	switch c.Risk {
+	case module.RiskNone:
 	case module.RiskDisruptive:
 		notes = append(notes, "interrupts service for a while")
 	case module.RiskDestructive:
