@@ -42,15 +42,19 @@ type importOptions struct {
 func newImportCommand(a *app) *cobra.Command {
 	var o importOptions
 	cmd := &cobra.Command{
-		Use: "import [USER@]HOST[:PORT] | --ansible PATH", Short: "Write a site from an existing cluster or an Ansible inventory", Args: cobra.ExactArgs(1),
-		Long: long(`Connects to one node, reads it and the other nodes at the addresses that the cluster knows, and writes a site. It has
-the inventory with links, ids and votes, and a runbook with the cluster's configuration: options, storages, Ceph, HA, jobs, users,
-firewall and the nodes' networks. With --guests it also has the VMs and containers.
+		Use: "import [USER@]HOST[:PORT] | --ansible PATH", Short: "Write a site from an existing cluster or an Ansible inventory",
+		Args: checked(cobra.ExactArgs(1)),
+		Long: long(`Reads the cluster that HOST belongs to, and writes a site for it. Nothing on the cluster is changed.
 
-In a folder, a large site is split by topic. With --out FILE it is split only if one file would be too large to load.
+The site has the nodes, and a runbook with their configuration: datacenter options, storages, Ceph, HA, backup and
+replication jobs, users and permissions, firewall, networks, certificates and notifications. --guests adds the VMs and
+containers. Passwords, keys, SDN and packages are not imported. See docs/import.md.
 
-The cluster is not changed. The site is loaded and planned before it is written: what would fail or change something becomes a
-comment. All that is left out is listed on standard error. With --lab the node belongs to the lab of the site in -i.
+pxrun plans the site before it writes it. A task that would fail or change something is written as a comment.
+Everything that is left out is listed on standard error.
+
+With --out FOLDER/, a large site is split into files by topic. With --out FILE, it is split only if one file would be
+too large to load. With --lab, HOST is a node in the lab of the site that -i names.
 
 With --ansible it reads an inventory in INI or YAML instead, with the group_vars and host_vars beside it and the login
 settings of ansible.cfg, and connects to nothing.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),

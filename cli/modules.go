@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/runbooks"
+	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/spf13/cobra"
 )
 
@@ -151,6 +152,9 @@ func runModulesShow(ctx context.Context, a *app, o siteOptions, name string) err
 	}
 	if _, builtIn := a.Modules.Get(name); builtIn && !ok {
 		return invalid("In this site, %q is a runbook. See the built-in module without -i: pxrun modules show %s", name, name)
+	}
+	if _, isRunbook := stock.Source(name); isRunbook && !ok {
+		return invalid("%q is a runbook, not a module.\nSee: pxrun runbooks args %[1]s", name)
 	}
 	if !ok {
 		return invalid("%q is not a module.%s\nSee: pxrun modules", name, diag.DidYouMean(name, all.Names()))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"path/filepath"
@@ -257,6 +258,9 @@ func explain(err error) string {
 func checked(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := check(cmd, args); err != nil {
+			if len(args) == 0 {
+				err = fmt.Errorf("an argument is missing: %s %s", cmd.Parent().CommandPath(), cmd.Use)
+			}
 			return invalid("%w\nSee: %s --help", err, cmd.CommandPath())
 		}
 		return nil

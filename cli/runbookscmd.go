@@ -135,7 +135,8 @@ func runRunbooksList(ctx context.Context, a *app, o siteOptions) error {
 func runRunbooksShow(a *app, name string) error {
 	text, ok := stock.Source(name)
 	if !ok {
-		return invalid("%q is not a built-in runbook.%s\nSee: pxrun runbooks", name, diag.DidYouMean(name, stock.Names()))
+		return invalid("%q is not a built-in runbook.%s\nThe source of your own is in your .hcl files. See: pxrun runbooks",
+			name, diag.DidYouMean(name, stock.Names()))
 	}
 	if a.global.json {
 		return report.WriteObject(a.Out, stockObject{"runbook", name, stock.Description(name), string(text), true, false, nil})

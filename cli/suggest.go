@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
@@ -23,9 +24,16 @@ func wantSubcommands(cmd *cobra.Command) {
 		if err == nil || len(args) == 0 {
 			return err
 		}
-		return invalid("unknown command %q of %s%s\nSee: %s --help", args[0], commandName(cmd), didYouMean(args[0], commandNames(cmd)), cmd.CommandPath())
+		hint := didYouMean(args[0], commandNames(cmd))
+		if verb := describes[cmd.Name()]; hint == "" && verb != "" {
+			hint = fmt.Sprintf("\nDid you mean: %s %s %s", cmd.CommandPath(), verb, args[0])
+		}
+		return invalid("unknown command %q of %s%s\nSee: %s --help", args[0], commandName(cmd), hint, cmd.CommandPath())
 	}
 }
+
+// describes has, for each command that lists things, the subcommand that describes one of them.
+var describes = map[string]string{"modules": "show", "runbooks": "args", "runs": "show"}
 
 // findCommand is the command that some words name below another. Words after one without subcommands are its arguments.
 func findCommand(cmd *cobra.Command, words []string) (*cobra.Command, error) {
