@@ -26,8 +26,8 @@ func performing(env Environment) []Func {
 			Name: "task", Doc: "Performs a task of a module, as `task \"module\" \"…\" { … }` in HCL does: plans it, makes the changes, and plans again as proof. Only available in runbooks: see `pxrun run`.",
 			Params: []Param{
 				{Name: "module", Type: typeText, Doc: "the module, such as \"service\", or a runbook, such as \"rolling_upgrade\""},
-				{Name: "args", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "its arguments, under the names that they have in HCL; a block is a table, or a list of tables where there may be several. " +
-					"Beside them `hosts`: a list of hosts or their names; otherwise all nodes of the cluster"},
+				{Name: "args", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "its arguments, named as in HCL. A block is a table, and repeated blocks are a list. " +
+					"`hosts` lists hosts or their names, and defaults to all nodes of the cluster"},
 			},
 			Returns: []Param{{Name: "result", Type: typeTable, Doc: "the result; if it was for one host or the cluster as a whole, also the module's outputs under their names", Open: true, Fields: []Param{
 				{Name: "changed", Type: typeBool, Doc: "whether it changed anything"},

@@ -69,16 +69,16 @@ func (r *running) own() *lua.API {
 var labOptions = []lua.Param{
 	{Name: "nodes", Type: "number", Optional: true, Doc: "generate a cluster `lab` with this many nodes, pve1 and so on, instead of that of a site"},
 	{Name: "site", Type: "string", Optional: true, Doc: "the file or folder of the site, from the folder of the test; otherwise what -i names, or else that folder itself"},
-	{Name: "snapshot", Type: "string", Optional: true, Doc: "a file that `pxrun snapshot` wrote, from the folder of the test: the lab is a copy of that cluster, with its guests and updates. Without a site its nodes are the inventory"},
+	{Name: "snapshot", Type: "string", Optional: true, Doc: "a file from `pxrun snapshot`, relative to the test. The lab copies that cluster with its guests and updates; without a site, its nodes are the inventory"},
 	{Name: "vars", Type: "table", Optional: true, Doc: "variables of the site"},
 	{Name: "env", Type: "table", Optional: true, Doc: "variables of the environment that commands see, for secrets that come from there"},
 	{Name: "fresh", Type: "boolean", Optional: true, Default: false, Doc: "nodes as they are after their installation, in no cluster: for runbooks that make one"},
 	{Name: "pve", Type: "string|number", Optional: true, Default: "9", Doc: "the version of Proxmox VE: 8, 9, or one such as \"9.1.8\""},
 	{Name: "ceph", Type: "boolean", Optional: true, Default: false, Doc: "monitors on up to three nodes, OSDs on all, the pool vm"},
 	{Name: "qdevice", Type: "boolean|string", Optional: true, Default: false, Doc: "add a QDevice: the host of that name, or a generated one"},
-	{Name: "guests", Type: "list", Optional: true, Doc: "tables of `id`, `node` and what `pxrun lab guest add` takes: `type = \"lxc\"`, `name`, `memory`, `tags`, `disk = \"shared:32\"` …; they run unless `running = false`. With `ha = true`, or `ha = {group = \"a\"}`, the HA manager keeps them"},
+	{Name: "guests", Type: "list", Optional: true, Doc: "tables of `id`, `node`, `type = \"lxc\"` and the settings of `pxrun lab guest add`. They run unless `running = false`. For HA, set `ha = true` or `{group = \"a\"}`"},
 	{Name: "files", Type: "table", Optional: true, Doc: "texts of files below /etc/pve, by their paths: \"ha/rules.cfg\", \"ha/groups.cfg\", \"storage.cfg\", \"datacenter.cfg\""},
-	{Name: "updates", Type: "string[]", Optional: true, Doc: "what the repositories have that is not installed, as `pxrun lab updates add` takes it; otherwise the next release. {} is nothing. With a snapshot, these are added to its own"},
+	{Name: "updates", Type: "string[]", Optional: true, Doc: "the pending updates, as `pxrun lab updates add` takes them. The default is the next release, and {} means none. They are added to those of a snapshot"},
 	{Name: "seed", Type: "number", Optional: true, Default: 1.0, Doc: "the random seed for faults with a chance"},
 }
 

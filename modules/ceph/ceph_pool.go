@@ -34,7 +34,7 @@ type poolSettings struct {
 	CrushRule     string        `hcl:"crush_rule,optional" doc:"The CRUSH rule that places the copies. One that does not exist is made when device_class or failure_domain say how." example:"\"fast\""`
 	DeviceClass   string        `hcl:"device_class,optional" doc:"For a new CRUSH rule: the class of the OSDs that it takes." example:"\"nvme\""`
 	FailureDomain string        `hcl:"failure_domain,optional" doc:"For a new CRUSH rule: the failure domain (default: host)." example:"\"host\""`
-	PerDomain     *int          `hcl:"copies_per_domain,optional" min:"2" max:"4" doc:"For a new CRUSH rule over a failure_domain above hosts: each one gets as many copies, on hosts of their own. Of two sites each has two of four copies." example:"2"`
+	PerDomain     *int          `hcl:"copies_per_domain,optional" min:"2" max:"4" doc:"How many copies each failure_domain above hosts gets in a new CRUSH rule, each on another host. With 2, each of two sites has two of four copies." example:"2"`
 	Application   string        `hcl:"application,optional" oneof:"rbd cephfs rgw" doc:"What uses the pool (new pools: rbd)."`
 	Storage       bool          `hcl:"storage,optional" doc:"Whether Proxmox VE should have a storage of the pool's name on it, for disks of guests."`
 	Erasure       *erasureBlock `hcl:"erasure_coding,block" doc:"Makes the data erasure coded: two pools, <name>-data and <name>-metadata. It cannot be changed later."`

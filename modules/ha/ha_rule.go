@@ -26,7 +26,7 @@ type haRuleArgs struct {
 	Resources []string                  `hcl:"resources" pve:"resources" min:"1" doc:"The guests: vm:<id> or ct:<id>. They must be under HA." example:"[\"vm:100\", \"vm:101\"]"`
 	Nodes     map[inventory.NodeRef]int `hcl:"nodes,optional" doc:"Of a node-affinity: the nodes with their priorities; the highest is preferred. With negative affinity all are 0." example:"{ pve1 = 2, pve2 = 1 }"`
 	Strict    *bool                     `hcl:"strict,optional" doc:"Of a node-affinity: run on no other node, even when none of these is available (default: unchanged; false for a new one)."`
-	Affinity  string                    `hcl:"affinity,optional" oneof:"positive negative" doc:"Of a resource-affinity: positive keeps the guests on one node, negative each on a node of its own. Of a node-affinity: positive (the default) keeps them on the nodes, negative off them."`
+	Affinity  string                    `hcl:"affinity,optional" oneof:"positive negative" doc:"In a resource-affinity, positive keeps the guests together and negative keeps them apart. In a node-affinity, positive (the default) keeps them on the nodes and negative keeps them off."`
 	Disabled  *bool                     `hcl:"disabled,optional" doc:"Keep the rule without enforcing it (default: unchanged; false for a new one)."`
 	Comment   *string                   `hcl:"comment,optional" doc:"A note (default: unchanged)."`
 	Ensure    string                    `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist. With absent, the rule is removed and its guests stay under HA."`

@@ -57,7 +57,7 @@ func Markdown() string {
 	for _, s := range Scripts() {
 		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n%s\n", s.Name, s.Summary, s.Doc)
 		if len(s.Args) > 0 {
-			b.WriteString("\n| argument | |\n|---|---|\n")
+			b.WriteString("\n| argument | meaning |\n|---|---|\n")
 		}
 		for _, arg := range s.Args {
 			fmt.Fprintf(&b, "| `%s` | %s |\n", arg.Name, arg.Doc)

@@ -53,10 +53,26 @@ func page(m module.Module) string {
 	if spec.Risk != module.RiskNone {
 		fmt.Fprintf(&b, " Its changes can be %s.", spec.Risk)
 	}
-	fmt.Fprintf(&b, "\n\n%s\n\n## Arguments\n\n%s", prose(spec.Doc), m.Args().Markdown())
+	fmt.Fprintf(&b, "\n\n%s\n\n## Arguments\n\n%s", prose(spec.Doc), asLists(m.Args().Markdown()))
 	b.WriteString("\nThe arguments that every task has (`hosts`, `when`, `timeout` and others) are in [the language](../language.md).\n")
 	if outputs := m.Outputs(); len(outputs.Fields()) > 0 {
 		fmt.Fprintf(&b, "\n## Outputs\n\nIn `task.<name>.results[<host>]` of later tasks:\n\n%s", outputs.OutputsMarkdown())
+	}
+	return b.String()
+}
+
+// asLists rewrites tables of arguments as lists: many descriptions are too long for a row, which cannot be wrapped.
+func asLists(tables string) string {
+	var b strings.Builder
+	for line := range strings.Lines(tables) {
+		cells := strings.Split(strings.TrimSuffix(line, " |\n"), " | ")
+		switch name, isArgument := strings.CutPrefix(cells[0], "| `"); {
+		case isArgument:
+			kind := strings.TrimSuffix(cells[1]+", "+cells[2], ", ")
+			b.WriteString(strings.ReplaceAll(fmt.Sprintf("- **`%s** (%s): %s\n", name, kind, cells[3]), `\|`, "|"))
+		case !strings.HasPrefix(line, "|"):
+			b.WriteString(line)
+		}
 	}
 	return b.String()
 }

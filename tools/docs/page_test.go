@@ -33,7 +33,15 @@ func TestWriteRemovesPagesOfModulesThatAreNoMore(t *testing.T) {
 	require.Equal(t, "text", string(text))
 }
 
-func TestNoCellOfTheManualOnlyPointsBelow(t *testing.T) {
+func TestArgumentsAreLists(t *testing.T) {
+	const head = "| name | type | | what it is |\n|---|---|---|---|\n"
+	require.Equal(t,
+		"- **`mode`** (string, default `a`): Either a | b.\n\n### Block `disk`\n\n- **`size`** (size): How large.\n",
+		asLists(head+"| `mode` | string | default `a` | Either a \\| b. |\n\n### Block `disk`\n\n"+
+			head+"| `size` | size |  | How large. |\n"))
+}
+
+func TestNoCellOfTheManualPointsBelow(t *testing.T) {
 	pages, err := filepath.Glob(filepath.Join(dir, "*.md"))
 	require.NoError(t, err)
 	others, err := filepath.Glob(filepath.Join(dir, "..", "*.md"))
@@ -41,6 +49,6 @@ func TestNoCellOfTheManualOnlyPointsBelow(t *testing.T) {
 	for _, path := range append(pages, others...) {
 		text, err := os.ReadFile(path)
 		require.NoError(t, err)
-		require.NotRegexp(t, `\| [^|\w]*More below`, string(text), path)
+		require.NotContains(t, string(text), "More below", path)
 	}
 }

@@ -11,27 +11,17 @@ const (
 	Limit = 200
 
 	wrapAt = 120
-	more   = "More below. |"
 )
 
-// Fit wraps the paragraphs that are wider than Limit. A table row cannot be wrapped, so the sentences of its last cell
-// that do not fit go into a list below the table. Code blocks stay as they are.
+// Fit wraps the paragraphs and list items that are wider than Limit. Tables and code blocks stay as they are.
 func Fit(page string) string {
-	var out, below []string
+	var out []string
 	code := false
 	for line := range strings.SplitSeq(page, "\n") {
-		row := strings.HasPrefix(line, "|")
-		if !row && len(below) > 0 {
-			out, below = append(append(out, ""), below...), nil
-		}
 		code = code != strings.HasPrefix(line, "```")
-		switch {
-		case code || width(line) <= Limit:
+		if code || strings.HasPrefix(line, "|") || width(line) <= Limit {
 			out = append(out, line)
-		case row:
-			kept, item := splitRow(line)
-			out, below = append(out, kept), append(below, wrap(item)...)
-		default:
+		} else {
 			out = append(out, wrap(line)...)
 		}
 	}
@@ -39,32 +29,6 @@ func Fit(page string) string {
 }
 
 func width(text string) int { return utf8.RuneCountInString(text) }
-
-// splitRow divides a row into what fits and a list item, which is named after the row's first cell. If not even the
-// first sentence fits, the cell keeps its beginning and the item has all of it.
-func splitRow(row string) (kept, item string) {
-	row = strings.TrimSuffix(row, " |")
-	name, _, _ := strings.Cut(strings.TrimPrefix(row, "| "), " | ")
-	cut := strings.LastIndex(row, "| ") + len("| ")
-	for strings.HasSuffix(row[:cut], `\| `) {
-		cut = strings.LastIndex(row[:cut-len("| ")], "| ") + len("| ")
-	}
-	end, kept := cut, row[:cut]
-	sentences, clauses := false, false
-	for _, word := range words(row[cut:]) {
-		end += len(word) + 1
-		if end >= len(row) || width(row[:end]+more) > Limit {
-			break
-		}
-		clause := strings.ContainsAny(word[max(0, len(word)-1):], ",;:")
-		if strings.HasSuffix(word, ".") {
-			kept, cut, sentences = row[:end], end, true
-		} else if !sentences && (clause || !clauses) && width(row[:end]+"… "+more) <= Limit {
-			kept, clauses = strings.TrimRight(row[:end], ",;:… ")+" … ", clause
-		}
-	}
-	return kept + more, "- " + name + ": " + strings.ReplaceAll(row[cut:], `\|`, "|")
-}
 
 // words splits a text at spaces, except in code spans.
 func words(text string) (all []string) {
