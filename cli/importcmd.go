@@ -51,10 +51,8 @@ replication jobs, users and permissions, firewall, networks, certificates and no
 containers. Passwords, keys, SDN and packages are not imported. See docs/import.md.
 
 pxrun plans the site before it writes it. A task that would fail or change something is written as a comment.
-Everything that is left out is listed on standard error.
-
-With --out FOLDER/, a large site is split into files by topic. With --out FILE, it is split only if one file would be
-too large to load. With --lab, HOST is a node in the lab of the site that -i names.
+Everything that is left out is listed on standard error. With --out FOLDER/, a large site is split into files by topic.
+With --out FILE, it is split only if one file would be too large to load. With --lab, HOST is a node of your site's lab.
 
 With --ansible it reads an inventory in INI or YAML instead, with the group_vars and host_vars beside it and the login
 settings of ansible.cfg, and connects to nothing.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
