@@ -207,6 +207,7 @@ func (c adviceCheck) attributes(m module.Module, a adviceText) {
 		i := slices.IndexFunc(own, func(f *schema.Field) bool { return f.Name == name })
 		switch {
 		case name == "" || slices.Contains(commonAttributes, name):
+		case strings.Contains(a.text, "run replace_node with "+name): // checked as an argument of that runbook
 		case name == "plain_names" && strings.Contains(a.text, "the runbook that uses"):
 		case i < 0 && !slices.Contains(foreignWords, name) && (found[4] == "" || !c.isModuleOrRunbook(name)):
 			c.lacks(m.Spec().Name, name, a)
@@ -260,7 +261,11 @@ func (c adviceCheck) arguments(runbook string, task *engine.Task, a adviceText) 
 			c.lacks(runbook+"/"+task.Module.Spec().Name, name, a)
 		}
 	}
+	choices := task.Choices(&module.Refusal{Override: a.text})
 	for _, found := range argMention.FindAllStringSubmatch(shown, -1) {
+		name, _, _ := strings.Cut(strings.TrimPrefix(found[2], "--arg "), "=")
+		offered := slices.ContainsFunc(choices, func(c module.Choice) bool { return strings.HasPrefix(c.Arguments, name+"=") })
+		assert.True(c.t, offered || found[1] != "", "%s: the page has no choice for %s: %s", a.place, name, a.text)
 		runbook, typed := cmp.Or(found[1], runbook), strings.ReplaceAll(found[2], "[X]", `["X"]`)
 		if strings.HasPrefix(typed, "--arg min_free_") { // a number that only a run knows
 			typed = strings.Replace(typed, "="+unknownPart, "=100", 1)

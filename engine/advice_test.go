@@ -29,6 +29,8 @@ func TestOverridesAreRewrittenOnce(t *testing.T) {
 		s, err := g.apply(t, w.runbook(task("one", kv{}, advised, func(t *engine.Task) { t.Module = m })))
 		require.Equal(t, engine.ExitRefused, engine.ExitCode(s, err))
 		require.Regexp(t, `override: \[advised\]$`, s.Steps[0].Hosts[0].Error)
+		require.Len(t, s.Refused, 1)
+		require.Equal(t, []string{"a", "[advised]"}, []string{s.Refused[0].Host, s.Refused[0].Override})
 		require.Contains(t, bodies[event.RunDone](g.rec)[0].Reason, "site/one")
 	}
 }

@@ -77,6 +77,7 @@ type run struct {
 	// mu of the state guards these too.
 	dropped map[string]string // hosts that are out, and where they failed
 	failure *RunError         // why no further task is begun
+	refused module.Refusals   // those that ended a rolling block
 	lease   confirmer         // nil where nothing is locked
 	blocks  map[*Rolling]module.Block
 

@@ -153,14 +153,16 @@ func (p *planner) course(ctx context.Context, block *Rolling, bp *BlockPlan, hos
 		return
 	}
 	bp.Impact, bp.Rounds = course.Impact, course.Rounds
+	n, _ := p.b.roller(block)
 	if !p.e.cfg.mustFinish(block, hosts...) {
 		f := block.foresee(p.e.cfg.Clock.Now(), course.Order, course.Takes, bp.AtOnce)
-		f.tell(block.Name, course)
+		advised := len(course.Refusals)
+		f.tell(course)
+		_ = n.advise(course.Refusals[advised:]) // in place
 		if bp.Late = len(f.late); !f.opens.IsZero() {
 			bp.Impact.Excludes = append(bp.Impact.Excludes, "the wait for the window")
 		}
 	}
-	n, _ := p.b.roller(block)
 	bp.Step, bp.Order, bp.Takes, bp.Showing = n.task.Path, course.Order, course.Takes, course.Showing
 	if len(course.Refusals) > 0 {
 		bp.Error, bp.Refused = course.Refusals.Error(), course.Refusals

@@ -67,7 +67,7 @@ func (b *Rolling) foresee(now time.Time, order []string, takes map[string]time.D
 
 // tell puts what is not so without the hours into the course: what is waited for, and who has to wait for the next time. If that is everybody, the
 // block is refused.
-func (f forecast) tell(block string, c *module.Course) {
+func (f forecast) tell(c *module.Course) {
 	var lead []string
 	if !f.opens.IsZero() {
 		lead = append(lead, fmt.Sprintf("The first starts when the window opens, %s.", stamp(f.opens)))
@@ -76,7 +76,7 @@ func (f forecast) tell(block string, c *module.Course) {
 	case len(f.late) == 0:
 	case len(f.late) == len(c.Order):
 		c.Refusals = append(c.Refusals, &module.Refusal{
-			Host: f.late[0], Gate: fmt.Sprintf("rolling %q", block), Saw: fmt.Sprintf("it takes about %s, and %s", minutes(c.Takes[f.late[0]]), f.ends),
+			Host: f.late[0], Gate: "the window is too short", Saw: fmt.Sprintf("it takes about %s, and %s", minutes(c.Takes[f.late[0]]), f.ends),
 			Want: "time for at least one host", Fix: "set a longer window or stop_after, or start at another time",
 		})
 	default:

@@ -328,6 +328,9 @@ func (g *rolling) choose(ctx context.Context) (host string, takes time.Duration,
 	}
 	if err != nil {
 		w.refuse(err.Error())
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.refused = refusals(err)
 		return "", 0, false
 	}
 	if course.Retry > 0 && len(course.Next) == 0 && len(w.away) > 0 {

@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -21,15 +22,40 @@ func (r *run) summary(p *Plan, why error) event.Summary {
 			tp = p.Tasks[i]
 		}
 		s.Steps = append(s.Steps, r.stepSummary(rec, tp, why))
+		s.Refused = append(s.Refused, rec.refusals(tp)...)
+	}
+	for _, b := range p.Blocks {
+		s.Refused = append(s.Refused, b.Refused...)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	s.Refused = append(s.Refused, r.refused...)
 	for _, u := range r.pending {
 		if u.Run == r.e.cfg.RunID {
 			s.Left = append(s.Left, u.Left())
 		}
 	}
 	return s
+}
+
+// refusals are those of a task, in its plan or in the run. Each has a host.
+func (rec *record) refusals(tp TaskPlan) (all module.Refusals) {
+	add := func(host string, refused module.Refusals) {
+		for _, r := range refused {
+			all.Add(new(*r)).Host = cmp.Or(r.Host, host)
+		}
+	}
+	for _, h := range tp.Hosts {
+		if h.Follows == "" {
+			add(h.Host, h.Refused)
+		}
+	}
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	for _, host := range slices.Sorted(maps.Keys(rec.outcomes)) {
+		add(host, refusals(rec.outcomes[host].err))
+	}
+	return all
 }
 
 func (r *run) stepSummary(rec *record, tp TaskPlan, why error) event.StepSummary {

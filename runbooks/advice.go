@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -52,10 +51,7 @@ func (bu *builder) advise(t *engine.Task, task *hcl.Block, p position) {
 	for _, f := range t.Module.Args().Fields() {
 		a.arguments[f.Name] = argumentIn(body.Attributes[f.Name])
 	}
-	t.Choices, t.Advise = a.choices, func(text string) string {
-		text, _ = a.rewrite(text)
-		return text
-	}
+	t.Choices, t.Advise = a.choices, a.rewrite
 }
 
 // plainArguments maps the attributes of a block that are just arg.NAME to that name.
@@ -87,25 +83,6 @@ func outermost(passed map[string]string, argument string) string {
 	return passed[argument]
 }
 
-var alternative = lazy.Compile(`[,;] or `)
-
-// choices words its texts without flags, since they are not for a shell.
-func (a advice) choices(r *module.Refusal) (all []module.Choice) {
-	a.flags = false
-	for i, ways := range []string{r.Fix, r.Override} {
-		parts := alternative.Compiled().Split(ways, -1)
-		if _, arguments := a.rewrite(ways); i == 0 && arguments == "" { // a fix by hand is one sentence
-			parts = []string{ways}
-		}
-		for _, way := range parts {
-			if text, arguments := a.rewrite(way); text != "" {
-				all = append(all, module.Choice{Text: text, Override: i == 1, Arguments: arguments})
-			}
-		}
-	}
-	return all
-}
-
 // argumentIn is the first argument of the runbook that an attribute refers to.
 func argumentIn(attr *hclsyntax.Attribute) string {
 	if attr == nil {
@@ -125,7 +102,7 @@ const (
 )
 
 // adviceWord also matches strings and flags, so that no word in them is taken for an attribute.
-var adviceWord = lazy.Compile(adviceString + `|--arg \w+|((?:longer|lower|higher) )?([\w./-]*\w)(?: = (` + adviceValue + `))?`)
+var adviceWord = lazy.Compile(adviceString + `|--arg \w+|(?:(?:longer|lower|higher) )?([\w./-]*\w)(?: = (?:` + adviceValue + `))?`)
 
 // No punctuation may stick to a flag that is pasted: several flags follow each other, and a remark becomes a comment.
 var (
@@ -133,40 +110,52 @@ var (
 	flagRemark    = lazy.Compile(`(--arg \w+=(?:(?:'[^']*'|\\')+|[^\s']+))[,:;] `)
 )
 
-// rewrite replaces attributes by arguments, and says which have none. A plain word such as "wait" is an attribute only in
-// "wait = 1" or "a longer wait". It also returns module.Choice.Arguments.
-func (a advice) rewrite(override string) (text, settings string) {
-	var missing, arguments []string
-	text = adviceWord.ReplaceAllStringFunc(override, func(match string) string {
-		parts := adviceWord.FindStringSubmatch(match)
-		lead, name, value := parts[1], parts[2], parts[3]
+// setting is an attribute that advice names. The advice on a terminal and the choices on a page are both made of these.
+type setting struct {
+	// argument is "" if none sets the attribute. value is HCL, or "" if the advice only says "a longer wait".
+	attribute, argument, value string
+	// from and to are its place in the advice.
+	from, to int
+}
+
+// settings reads advice as a module wrote it. A plain word such as "wait" is an attribute only in "wait = 1" or "a longer wait".
+func (a advice) settings(advised string) (all []setting) {
+	for _, at := range adviceWord.Compiled().FindAllStringSubmatchIndex(advised, -1) {
+		if at[2] < 0 {
+			continue
+		}
+		name := advised[at[2]:at[3]]
 		argument, isAttribute := a.arguments[name]
-		if !isAttribute || match == name && !strings.Contains(name, "_") {
-			return match
+		if isAttribute && (len(name) < at[1]-at[0] || strings.Contains(name, "_")) {
+			all = append(all, setting{name, argument, strings.TrimPrefix(advised[at[3]:at[1]], " = "), at[2], at[1]})
 		}
-		whole := a.withPresent(argument, value)
-		arguments = append(arguments, outermost(a.passed, argument)+"="+argumentValue(whole))
+	}
+	return all
+}
+
+// rewrite replaces attributes by arguments, and says which have none.
+func (a advice) rewrite(advised string) string {
+	var missing []string
+	text, done := "", 0
+	for _, s := range a.settings(advised) {
+		written := s.argument + advised[s.from+len(s.attribute):s.to]
 		switch {
-		case argument == "":
-			if !slices.Contains(missing, name) {
-				missing = append(missing, name)
+		case s.argument == "":
+			written = advised[s.from:s.to]
+			if !slices.Contains(missing, s.attribute) {
+				missing = append(missing, s.attribute)
 			}
-			return match
 		case a.flags:
-			return lead + "--arg " + argument + "=" + flagValue(whole)
-		case value == "":
-			return lead + argument
+			written = "--arg " + s.argument + "=" + flagValue(a.withPresent(s.argument, s.value))
 		}
-		return lead + argument + " = " + value
-	})
-	text = flagRemark.ReplaceAllString(flagSeparator.ReplaceAllString(text, " $1"), "$1  # ")
+		text, done = text+advised[done:s.from]+written, s.to
+	}
+	text = flagRemark.ReplaceAllString(flagSeparator.ReplaceAllString(text+advised[done:], " $1"), "$1  # ")
 	if len(missing) > 0 {
-		text += fmt.Sprintf(" (%s can be set only in your own copy of the runbook: pxrun runbooks show %s)", strings.Join(missing, ", "), a.runbook)
+		text += fmt.Sprintf(" (%s can be set only in your own copy of the runbook: pxrun runbooks show %s)",
+			strings.Join(missing, ", "), a.runbook)
 	}
-	if slices.ContainsFunc(arguments, func(text string) bool { return text[0] == '=' }) { // no argument reaches it
-		return text, ""
-	}
-	return text, strings.Join(arguments, "\n")
+	return text
 }
 
 // withPresent adds the elements that an argument has now to a list or map, because a second --arg replaces the first.

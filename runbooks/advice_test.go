@@ -17,8 +17,7 @@ func TestOverridesNameTheArgumentsOfABuiltInRunbook(t *testing.T) {
 		"wait = 1, or wait = 2":                     "wait = 1, or wait = 2 (wait can be set only in your own copy of the runbook: pxrun runbooks show upgrade)",
 		"a longer wait":                             "a longer wait (wait can be set only in your own copy of the runbook: pxrun runbooks show upgrade)",
 	} {
-		text, _ := a.rewrite(override)
-		require.Equal(t, want, text)
+		require.Equal(t, want, a.rewrite(override))
 	}
 }
 
@@ -44,8 +43,7 @@ func TestOverridesAreShownAsTheyAreTyped(t *testing.T) {
 		{`decided = { "console" = "why" }`, `--arg decided='{ "console" = "why" }'`},
 		{`decided = { "a:b" = "why" }`, `--arg decided='{ "a:b" = "why", "console" = "Tom'\''s $${desk}" }'`},
 	} {
-		text, _ := a.rewrite(tt[0])
-		require.Equal(t, tt[1], text)
+		require.Equal(t, tt[1], a.rewrite(tt[0]))
 	}
 }
 
@@ -56,14 +54,25 @@ func TestChoicesSetTheArgumentsOfTheOutermostRunbook(t *testing.T) {
 		passed:    map[string]string{"reboot": "restart", "checks": "checks", "within": "within"},
 		values:    cty.ObjectVal(map[string]cty.Value{"checks": cty.ListVal([]cty.Value{cty.StringVal("ha")})}),
 	}
+	const usual = "the cause stays, and this check no longer stops the run"
 	require.Equal(t, []module.Choice{
-		{Text: "repair it"},
-		{Text: "a longer within", Arguments: "within="},
-		{Text: `reboot = "never", checks = ["pgs"]`, Override: true, Arguments: "restart=never\n" + `checks=["pgs", "ha"]`},
-		{Text: `reboot = "never", hold = ["a"]`, Override: true},
+		{Text: "repair it, or a longer within"},
+		{Text: "set within", Arguments: "within="},
+		{Text: `reboot = "never" if it is safe; or checks = ["a, or b"]; or hold = ["a"]`, Override: true},
+		{Text: "set restart", Override: true, Arguments: "restart=never", Risk: usual},
+		{Text: "set checks", Override: true, Arguments: `checks=["a, or b", "ha"]`, Risk: usual},
 	}, a.choices(&module.Refusal{
-		Fix: "repair it, or a longer wait", Override: `mode = "never", ignore = ["pgs"]; or mode = "never", hold = ["a"]`,
+		Fix: "repair it, or a longer wait", Override: `mode = "never" if it is safe; or ignore = ["a, or b"]; or hold = ["a"]`,
 	}))
 	const byHand = "look at its console, or through its controller"
 	require.Equal(t, []module.Choice{{Text: byHand}}, a.choices(&module.Refusal{Fix: byHand}))
+}
+
+func TestAChoiceHasTheRiskOfWhatItAdds(t *testing.T) {
+	present := cty.MapVal(map[string]cty.Value{"100": cty.StringVal("restart_container")})
+	a := advice{arguments: map[string]string{"guests": "guests"}, values: cty.ObjectVal(map[string]cty.Value{"guests": present})}
+	require.Equal(t, module.Choice{
+		Text: "shut the guests down", Override: true, Risk: "the guests stay down until their node is back",
+		Arguments: `guests={ "101" = "shutdown", "100" = "restart_container" }`,
+	}, a.choices(&module.Refusal{Override: `guests = { "101" = "shutdown" }`})[1])
 }

@@ -312,6 +312,8 @@ type Summary struct {
 	Left []module.Undo `json:"left,omitempty"`
 	// Findings are declared and not in effect.
 	Findings []finding.Finding `json:"findings,omitempty"`
+	// Refused are the refusals that kept work from being done. Their texts are also among the errors and reasons.
+	Refused module.Refusals `json:"refused,omitempty"`
 	// Partial is nil unless --only chose a part of the runbook.
 	Partial *Partial `json:"partial,omitempty"`
 }

@@ -127,6 +127,10 @@ func (s Summary) redacted(redact func(string) string) Summary {
 	for i, f := range s.Findings {
 		s.Findings[i] = f.Map(redact)
 	}
+	s.Refused = slices.Clone(s.Refused)
+	for i, r := range s.Refused {
+		s.Refused[i] = redactRefusal(*r, redact)
+	}
 	if p := s.Partial; p != nil {
 		s.Partial = &Partial{redactAll(p.Only, redact), redactAll(p.Added, redact), p.LeftOut, redactAll(p.Owed, redact)}
 	}
@@ -134,6 +138,21 @@ func (s Summary) redacted(redact func(string) string) Summary {
 		s.Left[i] = redactUndo(s.Left[i], redact)
 	}
 	return s
+}
+
+func redactRefusal(r module.Refusal, redact func(string) string) *module.Refusal {
+	texts := []*string{&r.Gate, &r.Saw, &r.Want, &r.Look, &r.Fix, &r.Override, &r.Decision, &r.Guest}
+	if r.Choices != nil {
+		choices := slices.Clone(*r.Choices)
+		for i := range choices {
+			texts = append(texts, &choices[i].Text, &choices[i].Arguments, &choices[i].Risk)
+		}
+		r.Choices = &choices
+	}
+	for _, text := range texts {
+		*text = redact(*text)
+	}
+	return &r
 }
 
 func redactShowing(s module.Showing, redact func(string) string) module.Showing {

@@ -21,17 +21,18 @@ type Refusal struct {
 	// Decision, if set, says that this is a question for the admin. It is the name under which the argument decided takes the answer.
 	Decision string `json:"decision,omitempty"`
 	// Guest, if set, is the guest that Saw begins with: "ct 200 (dns)". A plan shows alike refusals of several guests as one.
-	Guest string `json:"-"`
-	// Choices are the alternatives in Fix and Override, if the runbook has arguments. The pointer keeps a Refusal comparable.
-	Choices *[]Choice `json:"-"`
+	Guest string `json:"guest,omitempty"`
+	// Choices are Fix and Override for a page; the engine sets them. The pointer keeps a Refusal comparable.
+	Choices *[]Choice `json:"choices,omitempty"`
 }
 
-// Choice is one way to go on after a refusal.
+// Choice is Fix or Override without flags or, with Arguments, one of the settings that the Choice before it names.
 type Choice struct {
-	Text     string
-	Override bool
-	// Arguments has a line NAME=VALUE for each argument of the runbook that it sets; "" if arguments do not suffice.
-	Arguments string
+	Text     string `json:"text"`
+	Override bool   `json:"override,omitempty"`
+	// Arguments is NAME=VALUE for the runbook. Risk is what a run with it may cost.
+	Arguments string `json:"arguments,omitempty"`
+	Risk      string `json:"risk,omitempty"`
 }
 
 // MarshalJSON repeats Fix in an empty "override", where existing programs look for the way to continue.

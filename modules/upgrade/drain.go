@@ -211,7 +211,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		s.Nodes = append(s.Nodes, rolling.Node{Name: name}) // so that room is left for what must leave them
 	}
 	plans := rolling.Targets(s, node, away)
-	if refusals := refusalsOf("drain "+node, rolling.BlocksOf(plans)); len(refusals) > 0 {
+	if refusals := refusalsOf(rolling.BlocksOf(plans)); len(refusals) > 0 {
 		return nil, false, refusals
 	}
 	if refusals, err := w.tryRoutes(ctx, t, args.routes(plans)); err != nil {
@@ -226,7 +226,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if len(changes) == 0 {
 		return nil, false, nil
 	}
-	if refusals := refuseToStop(ctx, t, "drain "+node, args.stopping(plans, false)); len(refusals) > 0 {
+	if refusals := refuseToStop(ctx, t, args.stopping(plans, false)); len(refusals) > 0 {
 		return nil, false, refusals
 	}
 	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{
@@ -262,8 +262,21 @@ func workersOf(w *world, args drainArgs) int {
 	return 4 // the HA manager's own default (reference §5.5)
 }
 
+var gateTitles = map[rolling.Gate]string{
+	rolling.VotesGate:   "quorum is not safe",
+	rolling.CephGate:    "Ceph cannot spare the node",
+	rolling.MemoryGate:  "the other nodes lack memory",
+	rolling.GuestGate:   "a guest cannot leave its node",
+	rolling.SingleGate:  "the guests have no other node",
+	rolling.HAGate:      "HA cannot handle a guest",
+	rolling.OwnGate:     "pxrun would stop itself",
+	rolling.AwayGate:    "too many nodes would be out of service",
+	rolling.WindowGate:  "the window is too short",
+	rolling.UnknownGate: "the state is not known",
+}
+
 // refusalsOf makes refusals of what stands against a node, or against all.
-func refusalsOf(gate string, blocks []rolling.Block) module.Refusals {
+func refusalsOf(blocks []rolling.Block) module.Refusals {
 	var out module.Refusals
 	for _, b := range blocks {
 		saw := b.Saw
@@ -271,7 +284,7 @@ func refusalsOf(gate string, blocks []rolling.Block) module.Refusals {
 			saw = b.Guest + ": " + saw
 		}
 		out = append(out, &module.Refusal{
-			Host: b.Node, Gate: gate + " (" + string(b.Gate) + ")", Guest: b.Guest,
+			Host: b.Node, Gate: gateTitles[b.Gate], Guest: b.Guest,
 			Saw: saw, Want: b.Want, Look: b.Look, Fix: b.Fix, Override: b.Override,
 		})
 	}

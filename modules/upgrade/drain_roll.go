@@ -3,7 +3,6 @@ package upgrade
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -62,7 +61,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if !r.Planning {
 		blocks = standing(p, len(r.Away) > 0)
 	}
-	c.Refusals = refusalsOf(fmt.Sprintf("rolling %q", r.Block), blocks)
+	c.Refusals = refusalsOf(blocks)
 	if r.Planning {
 		taken, err := foreign(ctx, t, w, r)
 		if err != nil {
@@ -72,7 +71,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		if err != nil {
 			return module.Course{}, err
 		}
-		stuck := refuseToStop(ctx, t, fmt.Sprintf("rolling %q", r.Block), blockArgsOf(r.Hosts).stopping(p))
+		stuck := refuseToStop(ctx, t, blockArgsOf(r.Hosts).stopping(p))
 		c.Refusals = slices.Concat(c.Refusals, taken, closed, stuck)
 	}
 	if len(c.Refusals) > 0 && !r.Planning && len(r.Away) > 0 {

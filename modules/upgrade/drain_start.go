@@ -36,10 +36,10 @@ func (b blockArgs) stopping(p rolling.Proof) (ids []int) {
 }
 
 // refuseToStop refuses the guests that could not start again.
-func refuseToStop(ctx context.Context, t module.Target, gate string, ids []int) module.Refusals {
+func refuseToStop(ctx context.Context, t module.Target, ids []int) module.Refusals {
 	refusals := provision.StartRefusals(ctx, t, ids...)
 	for _, r := range refusals {
-		r.Gate, r.Override = gate, `ignore = ["`+gates.CannotStart+`"]`
+		r.Gate, r.Override = "a guest could not start again", `ignore = ["`+gates.CannotStart+`"]`
 	}
 	return refusals
 }

@@ -73,7 +73,8 @@ type Page struct {
 	touched  bool          // a change has failed after it may have changed something
 	elapsed  time.Duration // 0 while the run has no end
 	flags    string
-	hurried  bool // see event.RunStarted.Urgent
+	refused  module.Refusals // those that ended the last attempt
+	hurried  bool            // see event.RunStarted.Urgent
 }
 
 type (

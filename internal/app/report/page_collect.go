@@ -79,7 +79,7 @@ func (m *pageMaker) add(e event.Event) {
 		now.Interrupts = max(now.Interrupts, b.Count)
 	case event.RunDone:
 		now.Status, m.p.Status, m.summary = b.Status, b.Status, b.Summary
-		m.p.elapsed = m.story.History().Elapsed
+		m.p.elapsed, m.p.refused = m.story.History().Elapsed, b.Summary.Refused
 		m.settle(e.Time, false)
 	case event.HostConnected:
 		m.host(e.Host)
@@ -106,6 +106,7 @@ func (m *pageMaker) begin(e event.Event, b event.RunStarted) {
 		m.settle(m.last, true)
 	}
 	m.p.Status, m.p.elapsed, m.p.hurried = "", 0, m.p.hurried || b.Urgent
+	m.p.refused = nil
 	m.p.Attempts = append(m.p.Attempts, PageAttempt{Command: b.Command, Began: e.Time})
 	m.p.Runbook = cmp.Or(b.Runbook, m.p.Runbook)
 	m.p.Cluster = cmp.Or(b.Cluster, m.p.Cluster)

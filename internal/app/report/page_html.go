@@ -50,6 +50,8 @@ type PageView struct {
 	Urgent, Sections, Plans []pageSection
 	Chart                   *pageChart
 	Footer                  string
+	// Problems are the refusals that ended the run. Only LiveView has them.
+	Problems []problemGroup
 }
 
 // View lays the page out for the templates.
@@ -62,9 +64,7 @@ func (p *Page) View() PageView {
 		v.Chart = p.chart()
 	}
 	v.Nav = slices.Concat(v.Urgent, []pageSection{{ID: "timeline", Title: "Timeline"}}, v.Sections, v.Plans)
-	for _, list := range [][]pageSection{v.Urgent, v.Sections, v.Plans} {
-		cleanSections(list)
-	}
+	rewriteSections(v.Nav, pageClean)
 	return v
 }
 
@@ -78,22 +78,22 @@ func (p *Page) HTML(w io.Writer) error {
 	return err
 }
 
-// cleanSections takes out of the texts what no page should hold: control characters and broken letters.
-func cleanSections(all []pageSection) {
+func rewriteSections(all []pageSection, rewrite func(string) string) {
 	for _, s := range all {
 		for i := range s.Lead {
-			s.Lead[i] = pageClean(s.Lead[i])
+			s.Lead[i] = rewrite(s.Lead[i])
 		}
 		for _, t := range s.Tables {
 			for _, row := range t.Rows {
 				for i := range row {
-					row[i].Text = pageClean(row[i].Text)
+					row[i].Text = rewrite(row[i].Text)
 				}
 			}
 		}
 	}
 }
 
+// pageClean takes out of a text what no page should hold: control characters and broken letters.
 func pageClean(text string) string { return strings.ToValidUTF8(Clean(text), "\uFFFD") }
 
 // title names the run.
@@ -153,7 +153,7 @@ func (p *Page) mark() string {
 			return "warn"
 		}
 		return "ok"
-	case p.Status == event.Cancelled || p.Status == event.Refused || p.Status == event.Deferred:
+	case p.Status == event.Cancelled || p.onlyRefused() || p.Status == event.Deferred:
 		return "warn"
 	}
 	return "bad"

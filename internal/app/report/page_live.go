@@ -2,6 +2,7 @@ package report
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -19,6 +20,9 @@ func (p *Page) LiveView() PageView {
 		brief.reopen(p.Attempts[len(p.Attempts)-1])
 	}
 	v := brief.View()
+	if !p.well() {
+		v.setRefusalsApart()
+	}
 	if len(p.Attempts) == 1 {
 		v.Sections = withoutAttempt(v.Sections)
 	}
@@ -31,6 +35,23 @@ func (p *Page) LiveView() PageView {
 		v.Urgent = slices.Delete(v.Urgent, i, i+1)
 	}
 	return v
+}
+
+// setRefusalsApart fills Problems, and leaves only the first line of each refusal in the other texts. v.Page must be a copy.
+func (v *PageView) setRefusalsApart() {
+	var problems []Problem
+	var details []string
+	for _, r := range mergeGuests(v.Page.refused) {
+		problems = append(problems, Problem{r.Host, r.Error(), r})
+	}
+	for _, r := range v.Page.refused {
+		if _, rest, ok := strings.Cut(r.Error(), "\n"); ok {
+			details = append(details, "\n"+rest, "")
+		}
+	}
+	shorten := strings.NewReplacer(details...).Replace
+	v.Problems, v.Page.Verdict = groupProblems(problems), shorten(v.Page.Verdict)
+	rewriteSections(slices.Concat(v.Urgent, v.Sections), shorten)
 }
 
 // withoutAttempt leaves only the pauses in the table of attempts, since a run's only attempt repeats its facts.

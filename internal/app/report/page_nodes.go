@@ -359,6 +359,9 @@ func pageTimesWord(n int) string {
 
 func pageTables(showing module.Showing, fold bool) (tables []pageTable) {
 	for _, table := range showing.Tables {
+		if slices.Contains(table.Columns, module.Column{Name: "override"}) { // it repeats the refusals
+			continue
+		}
 		t := pageTable{Title: table.Title, Fold: fold}
 		for _, col := range table.Columns {
 			t.Columns = append(t.Columns, pageColumn{col.Name, col.Right})

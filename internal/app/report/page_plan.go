@@ -43,15 +43,12 @@ type PlanOutlook struct {
 	// Rows say what happens, how long it takes, what stops, and what cannot be undone.
 	Rows     []outlookRow
 	Warnings []string
-	// Problems have the choices of refusals.
-	Problems []problemGroup
 }
 
 type outlookRow struct{ Label, Text, Mark string }
 
 // NewPlanOutlook needs the plan as it was made. The texts may hold secrets.
-func NewPlanOutlook(p *engine.Plan) PlanOutlook {
-	o := PlanOutlook{Problems: groupProblems(problemsOf(p, true))}
+func NewPlanOutlook(p *engine.Plan) (o PlanOutlook) {
 	for line := range strings.Lines(planText(p, (*planView).warnings)) {
 		o.Warnings = append(o.Warnings, strings.TrimSpace(strings.TrimPrefix(line, "! ")))
 	}

@@ -325,7 +325,7 @@ func (p *Page) verdict() string {
 		}
 	case p.Status == event.Deferred:
 		text = "It ran out of time and left the rest for the next run: " + done
-	case p.Status == event.Refused:
+	case p.onlyRefused():
 		text = "It was refused" + p.culprit() + ": " + done
 	case p.Status == event.Cancelled:
 		text = "It was stopped" + p.culprit() + ": " + done
@@ -333,6 +333,12 @@ func (p *Page) verdict() string {
 		text = "It failed" + p.culprit() + ": " + done
 	}
 	return text + p.bottom() + "." + p.because()
+}
+
+// onlyRefused reports whether refusals alone ended the run. One that ends a run midway has the status failed.
+func (p *Page) onlyRefused() bool {
+	broke := slices.ContainsFunc(p.Cells, func(c PageCell) bool { return c.Status == event.Failed || c.Status == event.Unreachable })
+	return p.Status == event.Refused || p.Status == event.Failed && len(p.refused) > 0 && !broke
 }
 
 // because is why a run ended early that no task and no error tells of: the hours were over, nobody approved, the lease was lost.

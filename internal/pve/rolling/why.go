@@ -51,7 +51,7 @@ func (m *sim) blocks(v *mover) []Block {
 	if short > 0 {
 		first.Gate, first.Code, first.ShortBytes = MemoryGate, guest.MemoryShort, short
 		first.Saw = fmt.Sprintf("%s short of its %s at the least; %s", guest.FormatBytes(short), guest.FormatBytes(v.r.Memory), first.Saw)
-		first.Want, first.Fix = "a node with capacity for its configured memory", "stop guests, add memory, or lower the reserve"
+		first.Want, first.Fix = "a node with capacity for its configured memory", "stop guests, add memory, or set a lower reserve"
 		first.Override = "overcommit = true"
 	}
 	return []Block{first}

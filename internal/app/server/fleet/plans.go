@@ -181,6 +181,23 @@ func (f *Fleet) Plan(id string) (Plan, error) {
 	return p.Plan, nil
 }
 
+// Origin is what a new plan takes over from a plan or a run: its PlanRequest and Values.
+func (f *Fleet) Origin(id string) (Plan, error) {
+	p, err := f.Plan(id)
+	info, noRun := f.store.Info(id)
+	if err == nil || noRun != nil {
+		return p, err
+	}
+	p.PlanRequest = PlanRequest{Site: f.runOf(info).Site, Runbook: info.Runbook, Cluster: info.Cluster, Arguments: info.Arguments}
+	p.Values = f.publicArguments(p.PlanRequest)
+	for _, flag := range slices.Concat(info.Withheld, info.Unconfirmed) {
+		if argument, ok := strings.CutPrefix(flag, "--arg "); ok {
+			p.Arguments = append(slices.Clip(p.Arguments), shownArguments([]string{argument}, nil)...)
+		}
+	}
+	return p, nil
+}
+
 // Plans lists the plans without their contents, the newest first.
 func (f *Fleet) Plans() []Plan {
 	f.plans.mu.Lock()

@@ -20,7 +20,7 @@ func templateFuncs(a assets) template.FuncMap {
 		"asset": a.url, "path": pathOf, "tone": tone, "diffTone": diffTone, "size": size, "join": strings.Join,
 		"count": report.Count, "duration": report.Duration, "clean": report.Clean, "quote": drift.Quote,
 		"clusterPage": report.NewClusterPage, "planPage": report.NewPlanPage,
-		"has": strings.Contains, "split": strings.SplitN, "blank": blank.FindString,
+		"blank":    blank.FindString,
 		"relative": func(t time.Time) string { return relative(time.Until(t)) },
 		"date":     func(t time.Time) string { return date(t.Local(), time.Now()) },
 		"zone":     func() string { return zone(time.Now()) }, "localTimes": localTimes, "sentence": sentence, "finding": finding,

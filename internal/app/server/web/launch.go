@@ -135,7 +135,7 @@ func launchView(site fleet.Site, book fleet.Runbook, cluster string, values, pro
 	return view{template: "runbook", Tab: "plans", Title: book.Name, Data: form, static: true}
 }
 
-// runbook shows the form, with the arguments of the query, and of the plan "from" as long as that is held.
+// runbook shows the form, with the arguments of the query, and of the plan or run "from".
 func (p *Pages) runbook(r *http.Request) (view, error) {
 	site, err := p.fleet.Site(r.PathValue("site"))
 	if err != nil {
@@ -145,7 +145,7 @@ func (p *Pages) runbook(r *http.Request) (view, error) {
 	if !ok {
 		return view{}, requestError{http.StatusNotFound, fmt.Sprintf("Site %s has no runbook %q.", site.Name, r.PathValue("name"))}
 	}
-	from, _ := p.fleet.Plan(r.URL.Query().Get("from"))
+	from, _ := p.fleet.Origin(r.URL.Query().Get("from"))
 	values := postedValues(r.URL.Query(), nil)
 	maps.Copy(values, from.Values)
 	return launchView(site, book, cmp.Or(r.URL.Query().Get("cluster"), from.Cluster), values, withheld(from)), nil
@@ -156,7 +156,7 @@ func withheld(from fleet.Plan) map[string]string {
 	problems := map[string]string{}
 	for _, text := range from.Arguments {
 		if name, value, _ := strings.Cut(text, "="); from.Values[name] == "" && value != "" {
-			problems[name] = "Enter it again: a secret is not taken over from a plan"
+			problems[name] = "Enter it again: a secret is not kept"
 		}
 	}
 	return problems

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
@@ -30,11 +31,11 @@ func (p *Pages) plan(r *http.Request) (view, error) {
 }
 
 // blank is the part of a choice's arguments that a person has to fill in.
-var blank = lazy.Compile(`(?m)"your \w+"|"ADDRESS"|=$`)
+var blank = lazy.Compile(`"your \w+"|"ADDRESS"|"OTHER"|=$`)
 
-// planAgain plans with the arguments of an earlier plan, and those of a refusal's choice.
+// planAgain plans with the arguments of an earlier plan or run, and that of a refusal's choice.
 func (p *Pages) planAgain(r *http.Request, person string) (destination, error) {
-	from, err := p.fleet.Plan(r.PathValue("plan"))
+	from, err := p.fleet.Origin(cmp.Or(r.PathValue("plan"), r.PathValue("run")))
 	if err != nil {
 		return destination{path: "/plans"}, err
 	}
@@ -44,17 +45,14 @@ func (p *Pages) planAgain(r *http.Request, person string) (destination, error) {
 	for name, value := range from.Values {
 		form.Set(argumentPrefix+name, value)
 	}
-	chosen := strings.ReplaceAll(r.PostForm.Get("choice"), "\r", "")
-	chosen = blank.ReplaceAllStringFunc(chosen, func(placeholder string) string {
+	chosen := blank.ReplaceAllStringFunc(r.PostForm.Get("choice"), func(placeholder string) string {
 		if placeholder == "=" {
 			return "=" + r.PostForm.Get("words")
 		}
 		return strconv.Quote(r.PostForm.Get("words"))
 	})
-	for line := range strings.SplitSeq(chosen, "\n") {
-		name, value, _ := strings.Cut(line, "=")
-		form.Set(argumentPrefix+name, value)
-	}
+	name, value, _ := strings.Cut(chosen, "=")
+	form.Set(argumentPrefix+name, value)
 	return p.startPlan(r, person, form, withheld(from))
 }
 

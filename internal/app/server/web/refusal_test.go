@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,7 +56,7 @@ func TestAnOverrideLeadsToANewPlan(t *testing.T) {
 		w.Fleet.Reload(t.Context())
 		form := url.Values{"site": {"north"}, "runbook": {"outer"}, "arg.text": {"b"}}
 		path := "/plans/" + w.plan(form).ID
-		assert.Regexp(t, `(?s)Refused: .*Found.*correct the path.*Override.*Risk:.*value="make=true"`, w.get(path))
+		assert.Regexp(t, `(?s)Refused: .*Found.*correct the path.*Override.*value="make=true".*Risk:`, w.get(path))
 		choose := func(choice, words string) fleet.Plan {
 			response := w.do(http.MethodPost, path, url.Values{"choice": {choice}, "words": {words}})
 			require.Equal(t, http.StatusSeeOther, response.Code, response.Body.String())
@@ -66,7 +67,7 @@ func TestAnOverrideLeadsToANewPlan(t *testing.T) {
 		assert.Equal(t, fleet.PlanReady, plan.State, plan.Error)
 		assert.Equal(t, map[string]string{"make": "true", "text": "b"}, plan.Values)
 		assert.Empty(t, w.Orders())
-		assert.Equal(t, map[string]string{"make": "true", "text": "c"}, choose("text=\r\nmake=true", "c").Values)
+		assert.Equal(t, map[string]string{"text": "c"}, choose("text=", "c").Values)
 		assert.Equal(t, `"a \"b\""`, choose(`text="your reason"`, `a "b"`).Values["text"])
 
 		form.Set("arg.password", "hunter22")
@@ -88,7 +89,7 @@ func TestOneChoiceCoversAllGuestsThatAreRefusedAlike(t *testing.T) {
 			{Arguments: `guests={ "` + id + `" = "shutdown", "104" = "leave" }`},
 		}})
 	}
-	problems := report.NewPlanOutlook(&engine.Plan{Blocks: []engine.BlockPlan{{Error: "no", Refused: refused}}}).Problems
+	problems := report.NewPlanPage(&engine.Plan{Blocks: []engine.BlockPlan{{Error: "no", Refused: refused}}}).Problems
 	require.Len(t, problems, 1)
 	assert.Equal(t, &[]module.Choice{
 		{Arguments: `guests={ "200" = "shutdown", "201" = "shutdown", "104" = "leave" }`},
@@ -103,5 +104,34 @@ func TestARefusedRunLeadsToTheFormWithItsArguments(t *testing.T) {
 		pass(2 * time.Second)
 		form := asSent(w.get(linkOn(w.get("/runs/"+run.ID()), "next")))
 		assert.Equal(t, "a=b&c", form.Get("arg.limit"))
+	})
+}
+
+func TestARefusalInARunLeadsToANewPlan(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		require.NoError(t, os.WriteFile(filepath.Join(w.Dir, "own.hcl"), []byte(refusedRunbook), 0o600))
+		w.Fleet.Reload(t.Context())
+		refusedRun := func(withheld ...string) string {
+			run := w.Begin(func(m *journal.Meta) { m.Runbook, m.Arguments, m.Withheld = "outer", []string{"text=b"}, withheld })
+			r := &module.Refusal{Host: "pve1", Gate: "write", Saw: "no file", Override: "--arg make=true", Choices: &[]module.Choice{
+				{Text: "make = true", Override: true}, {Text: "set make", Override: true, Arguments: "make=true"},
+			}}
+			run.Emit("outer/note", "pve1", event.HostDone{Status: event.Refused, Error: r.Error()})
+			run.Emit("", "", event.RunDone{Status: event.Failed, Summary: event.Summary{Refused: module.Refusals{r}}})
+			run.Kill()
+			pass(2 * time.Second)
+			return "/runs/" + run.ID()
+		}
+		path, choice := refusedRun(), url.Values{"choice": {"make=true"}}
+		page, _, _ := strings.Cut(w.get(path), `id="events"`)
+		assert.Regexp(t, `(?s)It was refused in note on pve1.*Refused: write.*no file.*value="make=true"`, page)
+		assert.NotContains(t, page, "--arg")
+		require.Equal(t, http.StatusSeeOther, w.do(http.MethodPost, path, choice).Code)
+		assert.Equal(t, map[string]string{"make": "true", "text": "b"}, w.Fleet.Plans()[0].Values)
+		assert.Contains(t, w.do(http.MethodPost, refusedRun("--arg password"), choice).Body.String(), "Enter it again")
+
+		w.role = access.Operate
+		assert.Contains(t, w.get(path), `<fieldset id="problems" disabled>`)
+		assert.Equal(t, http.StatusForbidden, w.do(http.MethodPost, path, choice).Code)
 	})
 }

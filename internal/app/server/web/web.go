@@ -85,6 +85,7 @@ func (p *Pages) Routes() []access.Route {
 	accept("/clusters/{site}/{name}/compare", "site.compare", access.Operate, p.compare)
 	accept("/plans", "plan.create", access.Operate, p.createPlan)
 	accept("/plans/{plan}", "plan.create", access.Administer, p.planAgain)
+	accept("/runs/{run}", "plan.create", access.Administer, p.planAgain)
 	accept("/plans/{plan}/apply", "plan.apply", access.Administer, p.applyPlan)
 	accept("/schedules/{site}/{name}/answer", "schedule.answer", access.Operate, p.answerSchedule)
 	accept("/schedules/{site}/{name}/pause", "schedule.pause", access.Operate, p.pauseSchedule)
