@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -13,17 +14,17 @@ import (
 
 // pageChart is the picture of a run, laid out: only drawing is left to do.
 type pageChart struct {
-	Width, Height, Gutter string
-	Desc                  string
-	Rows                  []chartText
-	Lines                 []chartBox // faint ones behind each row
-	Marks                 []chartText
-	AxisTop, AxisBottom   string
-	Bands, Bars           []chartBox
-	Folds                 []chartFold
-	Moves                 []chartBox
-	Votes                 *chartVotes
-	Legend                []pageKindName
+	Width, Height       string
+	Desc                string
+	Rows                []chartText
+	Lines               []chartBox // faint ones behind each row
+	Marks               []chartText
+	AxisTop, AxisBottom string
+	Bands, Bars         []chartBox
+	Folds               []chartFold
+	Moves               []chartBox
+	Votes               *chartVotes
+	Legend              []pageKindName
 }
 
 type chartText struct{ X, Y, Text, Title string }
@@ -36,9 +37,9 @@ type chartFold struct{ X, Y, W, H, LX, LY, Label, Title string }
 
 // chartVotes is the line of votes below the rows.
 type chartVotes struct {
-	Path, Need, Top, Bottom string
-	Labels                  []chartText
-	Points                  []chartBox
+	Path, Need string
+	Labels     []chartText
+	Points     []chartBox
 }
 
 type pageKindName struct{ Class, Name string }
@@ -66,10 +67,7 @@ const pageRun = "run"
 func (p *Page) bars() (rows []string, spans map[string][]PageSpan) {
 	spans = map[string][]PageSpan{}
 	for i, a := range p.Attempts {
-		acted := a.Acted
-		if acted.IsZero() {
-			acted = a.Ended
-		}
+		acted := cmp.Or(a.Acted, a.Ended)
 		spans[pageRun] = append(spans[pageRun], PageSpan{Kind: "plan", Label: a.Command + ": connect, plan, ask", From: a.Began, To: acted})
 		if i+1 < len(p.Attempts) {
 			how := "ended"
@@ -141,7 +139,7 @@ func (p *Page) chart() *pageChart {
 			d.c.Legend = append(d.c.Legend, k)
 		}
 	}
-	d.c.Width, d.c.Height, d.c.Gutter = px(chartWidth), px(bottom+6), px(gutter)
+	d.c.Width, d.c.Height = px(chartWidth), px(bottom+6)
 	d.c.Desc = fmt.Sprintf("What was done on %s from %s to %s. The same is in the tables below.", Count(len(rows)-1, "host"), p.clock(p.Began), p.clock(p.Ended))
 	return &d.c
 }
@@ -180,10 +178,7 @@ func (d *chartDrawing) turns() {
 		if !shown || t.Began.IsZero() {
 			continue
 		}
-		end := t.Ended
-		if end.IsZero() {
-			end = d.p.Ended
-		}
+		end := cmp.Or(t.Ended, d.p.Ended)
 		x, to := d.x(t.Began), d.x(end)
 		d.used["turn"] = true
 		d.c.Bands = append(d.c.Bands, chartBox{
@@ -306,7 +301,7 @@ func (d *chartDrawing) votes(top float64) float64 {
 		}
 		return b.String()
 	}
-	c := &chartVotes{Path: line(func(v PageVotes) int { return v.Present }), Need: line(func(v PageVotes) int { return v.Needed }), Top: px(top), Bottom: px(top + height)}
+	c := &chartVotes{Path: line(func(v PageVotes) int { return v.Present }), Need: line(func(v PageVotes) int { return v.Needed })}
 	last := d.p.Votes[len(d.p.Votes)-1]
 	c.Labels = []chartText{
 		{X: "4", Y: px(top + 10), Text: "votes"}, {X: px(d.left - 5), Y: px(top + 10), Text: strconv.Itoa(most)}, {X: px(d.left - 5), Y: px(top + height), Text: "0"},

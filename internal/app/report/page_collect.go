@@ -51,6 +51,14 @@ func newPageMaker(of PageOf) *pageMaker {
 	}
 }
 
+// entryOf finds the item of a key in a list, and appends first if there is none. The next append may move the item.
+func entryOf[K comparable, T any](index map[K]int, list *[]T, key K, first T) *T {
+	if _, known := index[key]; !known {
+		index[key], *list = len(*list), append(*list, first)
+	}
+	return &(*list)[index[key]]
+}
+
 // attempt is the process that is at it now.
 func (m *pageMaker) attempt() *PageAttempt {
 	if len(m.p.Attempts) == 0 {
@@ -196,25 +204,22 @@ func (m *pageMaker) hostDone(e event.Event, b event.HostDone) {
 	key := [2]string{e.Step, e.Host}
 	delete(m.open, key)
 	delete(m.broken, key) // the host's own error tells of it
-	i, known := m.cells[key]
-	if !known {
-		i = len(m.p.Cells)
-		m.cells[key] = i
-		m.p.Cells = append(m.p.Cells, PageCell{Step: e.Step, Host: e.Host})
-	} else {
-		m.p.Cells[i].Before = append(m.p.Cells[i].Before, m.p.Cells[i].Status)
+	c := entryOf(m.cells, &m.p.Cells, key, PageCell{Step: e.Step, Host: e.Host})
+	if c.Status != "" {
+		c.Before = append(c.Before, c.Status)
 	}
-	c := &m.p.Cells[i]
 	c.Status, c.Changed, c.Took = b.Status, c.Changed+b.Changed, c.Took+max(b.Duration, 0)
 	m.failure(e, b.Error)
 	if b.Status == event.Skipped || b.Status == event.NotRun {
 		return
 	}
-	from := e.Time.Add(-max(b.Duration, 0))
-	if began := m.attempt().Began; from.Before(began) {
-		from = began
-	}
+	from := m.since(e.Time, b.Duration)
 	m.p.Spans = append(m.p.Spans, PageSpan{Host: e.Host, Kind: pageKind(m.modules[e.Step], ""), Label: e.Step, From: from, To: e.Time, Status: b.Status})
+}
+
+// since is when something began that ended at a time, but not before the attempt did.
+func (m *pageMaker) since(at time.Time, took time.Duration) time.Time {
+	return slices.MaxFunc([]time.Time{at.Add(-max(took, 0)), m.attempt().Began}, time.Time.Compare)
 }
 
 // block takes in what is told of rolling blocks.
@@ -300,20 +305,12 @@ func (m *pageMaker) failure(e event.Event, text string) {
 
 func (m *pageMaker) message(list []PageMessage, kind string, e event.Event, text string) []PageMessage {
 	text = strings.TrimPrefix(text, e.Host+": ")
-	key := kind + "\x00" + e.Step + "\x00" + text
-	if i, known := m.seen[key]; known {
-		list[i].Times++
-		if e.Host != "" && !slices.Contains(list[i].Hosts, e.Host) {
-			list[i].Hosts = append(list[i].Hosts, e.Host)
-		}
-		return list
-	}
-	m.seen[key] = len(list)
-	msg := PageMessage{At: e.Time, Step: e.Step, Text: text, Times: 1}
+	msg := entryOf(m.seen, &list, kind+"\x00"+e.Step+"\x00"+text, PageMessage{At: e.Time, Step: e.Step, Text: text})
+	msg.Times++
 	if e.Host != "" {
-		msg.Hosts = []string{e.Host}
+		msg.Hosts = appendNew(msg.Hosts, e.Host)
 	}
-	return append(list, msg)
+	return list
 }
 
 // pageKind is what a task is about, for its colour: from its module, or from the name of a phase.

@@ -2,6 +2,7 @@ package report
 
 import (
 	"bytes"
+	"cmp"
 	_ "embed"
 	"fmt"
 	"html/template"
@@ -98,17 +99,11 @@ func pageClean(text string) string { return strings.ToValidUTF8(Clean(text), "\u
 
 // title names the run.
 func (p *Page) title() string {
-	name := p.Runbook
-	if name == "" {
-		name = p.Command
-	}
+	name := cmp.Or(p.Runbook, p.Command)
 	if p.Cluster != "" {
 		name += " on " + p.Cluster
 	}
-	if name == "" {
-		name = "run " + p.Run
-	}
-	return pageClean(name)
+	return pageClean(cmp.Or(name, "run "+p.Run))
 }
 
 // subtitle says who ran it, when, and under what id.
@@ -148,7 +143,7 @@ func (p *Page) mark() string {
 	switch {
 	case p.Running:
 		return ""
-	case p.Status == event.OK || p.Status == event.Changed || p.Status == event.Skipped:
+	case p.well() || p.Status == event.Skipped:
 		if len(p.down())+len(p.inPlace()) > 0 {
 			return "warn"
 		}

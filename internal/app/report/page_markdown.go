@@ -2,6 +2,7 @@ package report
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -15,7 +16,7 @@ func (p *Page) Markdown(w io.Writer) error {
 	fmt.Fprintf(&b, "# %s\n\n%s\n\n**%s**\n\n", markdownText(p.title()), markdownText(p.subtitle()), markdownText(p.Verdict))
 	facts := pageTable{Columns: pageColumns("", "")}
 	for _, f := range p.pageFacts() {
-		facts.Rows = append(facts.Rows, []pageField{pageText(f[0]), pageText(f[1])})
+		facts.add(f[0], f[1])
 	}
 	markdownTable(&b, facts)
 	for _, s := range p.urgent() {
@@ -103,25 +104,15 @@ func markdownText(text string) string {
 		return i >= 0 && i < len(letters) && (letters[i] == '_' || letters[i] >= '0' && letters[i] <= '9' || letters[i] >= 'a' && letters[i] <= 'z' || letters[i] >= 'A' && letters[i] <= 'Z')
 	}
 	for i, r := range letters {
-		switch {
-		case r == '\n':
-			b.WriteString("<br>")
-		case r == '<':
-			b.WriteString("&lt;")
-		case r == '>':
-			b.WriteString("&gt;")
-		case r == '&':
-			b.WriteString("&amp;")
-		case r == '|':
-			b.WriteString(`\|`)
-		case strings.ContainsRune("\\`*[]~", r), r == '_' && !(word(i-1) && word(i+1)), r == '#' && i == 0:
-			b.WriteString(`\` + string(r))
-		default:
-			b.WriteRune(r)
+		if strings.ContainsRune("\\`*[]~|", r) || r == '_' && (!word(i-1) || !word(i+1)) || r == '#' && i == 0 {
+			b.WriteByte('\\')
 		}
+		b.WriteRune(r)
 	}
-	return b.String()
+	return markdownEntities.Replace(b.String())
 }
+
+var markdownEntities = strings.NewReplacer("\n", "<br>", "<", "&lt;", ">", "&gt;", "&", "&amp;")
 
 // markdownLetters are the kinds as letters.
 var markdownLetters = map[string]rune{
@@ -160,11 +151,7 @@ func (p *Page) markdownChart(b *bytes.Buffer) {
 		}
 		for _, t := range p.Turns {
 			if t.Host == r && !t.Began.IsZero() {
-				end := t.Ended
-				if end.IsZero() {
-					end = p.Ended
-				}
-				fill(scale.at(t.Began), scale.at(end), "turn")
+				fill(scale.at(t.Began), scale.at(cmp.Or(t.Ended, p.Ended)), "turn")
 			}
 		}
 		for _, s := range spans[r] {

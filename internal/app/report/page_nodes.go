@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -24,10 +25,8 @@ func (p *Page) turnsSection() pageSection {
 		if len(blocks) > 1 {
 			name += " (" + turn.Block + ")"
 		}
-		t.Rows = append(t.Rows, []pageField{
-			pageText(name), pageText(pagePosition(turn.Planned)), pageText(pagePosition(turn.Actual)), pageText(p.clock(turn.Began)),
-			pageText(pageKnown(turn.Takes)), pageText(pageKnown(turn.Took)), how,
-		})
+		t.add(name, pagePosition(turn.Planned), pagePosition(turn.Actual), p.clock(turn.Began),
+			pageKnown(turn.Takes), pageKnown(turn.Took), how)
 	}
 	s.Tables = []pageTable{t}
 	if through, of, _ := p.through(); of > 0 {
@@ -73,10 +72,8 @@ func (t PageTurn) outcome() pageField {
 			return pageMarked("running", "")
 		}
 		return pageMarked("cut off", "warn")
-	case event.Failed, event.Unreachable:
-		return pageMarked(text, "bad")
 	default:
-		return pageMarked(text, "warn")
+		return pageMarked(text, statusRole(t.Status).class())
 	}
 }
 
@@ -99,9 +96,7 @@ func (p *Page) phasesSection() pageSection {
 	var names []string
 	took := map[[2]string]time.Duration{}
 	for _, ph := range p.Phases {
-		if !slices.Contains(names, ph.Name) {
-			names = append(names, ph.Name)
-		}
+		names = appendNew(names, ph.Name)
 		took[[2]string{ph.Host, ph.Name}] += ph.Took
 	}
 	t := pageTable{Columns: pageColumns("node"), Fold: len(p.Hosts) > pageLong}
@@ -125,7 +120,7 @@ func (p *Page) phasesSection() pageSection {
 func (p *Page) downtimeSection() pageSection {
 	s := pageSection{ID: "downtime", Title: "Downtime of guests"}
 	t := pageTable{Columns: pageColumns("guest", "frozen while it moved live>", "restarted>", "stopped>", "now"), Fold: len(p.Guests) > pageLong}
-	live, broken := 0, 0
+	broken := 0
 	for _, g := range p.Guests {
 		now := pageMarked("runs", "ok")
 		if g.Down {
@@ -133,19 +128,14 @@ func (p *Page) downtimeSection() pageSection {
 		}
 		if g.Restarts+g.Stops > 0 || g.Down {
 			broken++
-		} else {
-			live++
 		}
-		t.Rows = append(t.Rows, []pageField{
-			pageText(g.Guest), pageText(pageFrozen(g)), pageText(pageRestarts(g)), pageText(pageTimes(g.Stopped, g.Stops)), now,
-		})
+		t.add(g.Guest, pageFrozen(g), pageRestarts(g), pageTimes(g.Stopped, g.Stops), now)
 	}
 	s.Tables = []pageTable{t}
-	switch {
-	case len(p.Guests) > 0 && broken == 0:
-		s.Lead = []string{fmt.Sprintf("%s moved live; none was restarted or stopped.", Count(live, "guest"))}
-	case len(p.Guests) > 0:
-		s.Lead = []string{fmt.Sprintf("%s kept running, %s restarted or stopped.", Count(live, "guest"), Count(broken, "guest"))}
+	live := Count(len(p.Guests)-broken, "guest")
+	s.Lead = []string{live + " kept running, " + Count(broken, "guest") + " restarted or stopped."}
+	if broken == 0 {
+		s.Lead = []string{live + " moved live; none was restarted or stopped."}
 	}
 	return s
 }
@@ -193,19 +183,12 @@ func (p *Page) movesSection() pageSection {
 		if m.Error != "" {
 			failed++
 		} else {
-			if ways[m.Way] == 0 {
-				names = append(names, m.Way)
-			}
+			names = appendNew(names, m.Way)
 			ways[m.Way]++
 		}
-		t.Rows = append(t.Rows, []pageField{
-			pageText(m.Guest), pageText(m.From), pageText(m.To), pageText(m.Way), pageText(m.Why), pageText(pageKnown(m.Took)), pageText(p.clock(m.At)), pageMarked(m.Error, "bad"),
-		})
+		t.add(m.Guest, m.From, m.To, m.Way, m.Why, pageKnown(m.Took), p.clock(m.At), pageMarked(m.Error, "bad"))
 	}
 	s.Tables = []pageTable{t}
-	if len(p.Moves) == 0 {
-		return s
-	}
 	var parts []string
 	for _, way := range names {
 		parts = append(parts, fmt.Sprintf("%d %s", ways[way], way))
@@ -229,10 +212,8 @@ func (p *Page) votesSection() pageSection {
 		if v.Present < v.Needed {
 			mark = "bad"
 		}
-		t.Rows = append(t.Rows, []pageField{
-			pageText(p.clock(v.At)), pageText(p.clock(v.Until)), pageMarked(strconv.Itoa(v.Present), mark), pageText(strconv.Itoa(v.Needed)),
-			pageText(strconv.Itoa(v.Expected)), pageText(pagePosition(v.Device)), pageText(v.Host),
-		})
+		t.add(p.clock(v.At), p.clock(v.Until), pageMarked(strconv.Itoa(v.Present), mark),
+			v.Needed, v.Expected, pagePosition(v.Device), v.Host)
 	}
 	s.Tables = []pageTable{t}
 	if len(p.Votes) > 0 {
@@ -246,9 +227,7 @@ func (p *Page) overridesSection() pageSection {
 	t := pageTable{Columns: pageColumns("host", "gate", "saw", "wanted", "overridden by", "set by", "at")}
 	for _, r := range p.Gates {
 		if r.Override != "" {
-			t.Rows = append(t.Rows, []pageField{
-				pageText(r.Host), pageText(r.Gate), pageMarked(r.Saw, "warn"), pageText(r.Want), pageText(r.Override), pageText(r.Who), pageText(p.clock(r.At)),
-			})
+			t.add(r.Host, r.Gate, pageMarked(r.Saw, "warn"), r.Want, r.Override, r.Who, p.clock(r.At))
 		}
 	}
 	return pageSection{ID: "overrides", Title: "Gates that were overridden", Tables: []pageTable{t}}
@@ -260,28 +239,23 @@ func (p *Page) gatesSection() pageSection {
 	closed := 0
 	for _, r := range p.Gates {
 		answer := pageMarked("open", "ok")
-		switch {
-		case !r.OK && r.Override != "":
-			answer = pageMarked("closed, overridden", "warn")
-		case !r.OK:
-			answer = pageMarked("closed", "bad")
-		}
 		if !r.OK {
+			answer = pageMarked("closed", "bad")
 			closed++
+		}
+		if !r.OK && r.Override != "" {
+			answer = pageMarked("closed, overridden", "warn")
 		}
 		took := "" // a gate that judges what was read anyway takes no time
 		if r.Took > 0 {
 			took = pageTook(r.Took)
 		}
-		t.Rows = append(t.Rows, []pageField{
-			pageText(r.Host), pageText(r.Gate), pageText(r.Saw), pageText(r.Want), answer, pageText(p.clock(r.At)), pageText(strconv.Itoa(r.Times)), pageText(took),
-		})
+		t.add(r.Host, r.Gate, r.Saw, r.Want, answer, p.clock(r.At), r.Times, took)
 	}
 	slices.SortStableFunc(t.Rows, func(a, b []pageField) int { return pageRank(a[4].Mark) - pageRank(b[4].Mark) })
 	s.Tables = []pageTable{t}
-	if len(p.Gates) > 0 {
-		s.Lead = []string{fmt.Sprintf("%s, %d of them closed. Those that were closed come first.", Count(len(p.Gates), "answer"), closed)}
-	}
+	s.Lead = []string{fmt.Sprintf("%s, %d of them closed. Those that were closed come first.",
+		Count(len(p.Gates), "answer"), closed)}
 	return s
 }
 
@@ -292,20 +266,10 @@ func (p *Page) versionsSection() pageSection {
 	packages := map[string]bool{}
 	for _, v := range p.Versions {
 		packages[v.Package] = true
-		before, after := v.Before, v.After
-		if before == "" {
-			before = "not installed"
-		}
-		if after == "" {
-			after = "removed"
-		}
-		t.Rows = append(t.Rows, []pageField{pageText(v.Package), pageText(before), pageText(after), pageText(p.all(v.Hosts))})
+		t.add(v.Package, cmp.Or(v.Before, "not installed"), cmp.Or(v.After, "removed"), p.all(v.Hosts))
 	}
-	s := pageSection{ID: "versions", Title: "Versions", Tables: []pageTable{t}}
-	if len(packages) > 0 {
-		s.Lead = []string{Count(len(packages), "package") + " changed. Identical changes on several nodes share a line."}
-	}
-	return s
+	lead := Count(len(packages), "package") + " changed. Identical changes on several nodes share a line."
+	return pageSection{ID: "versions", Title: "Versions", Lead: []string{lead}, Tables: []pageTable{t}}
 }
 
 // all names hosts, in one word if they are all.
@@ -320,12 +284,10 @@ func (p *Page) keptSection() pageSection {
 	s := pageSection{ID: "kept", Title: "Configuration files that were kept"}
 	t := pageTable{Columns: pageColumns("file", "the package's version", "nodes")}
 	for _, k := range p.Kept {
-		t.Rows = append(t.Rows, []pageField{pageText(k.Path), pageText(k.New), pageText(p.all(k.Hosts))})
+		t.add(k.Path, k.New, p.all(k.Hosts))
 	}
 	s.Tables = []pageTable{t}
-	if len(t.Rows) > 0 {
-		s.Lead = []string{"A package has a new version of each. The files are unchanged, and the new version is stored next to them."}
-	}
+	s.Lead = []string{"A package has a new version of each. The files are unchanged, and the new version is stored next to them."}
 	return s
 }
 

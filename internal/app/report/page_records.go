@@ -28,19 +28,16 @@ func (m *pageMaker) record(e event.Event) {
 	case module.Reading:
 		key := gateKey{e.Host, b}
 		key.r.Took = 0
-		if i, known := m.gates[key]; known {
-			m.p.Gates[i].Times++
-			m.p.Gates[i].Took += b.Took
-			return
-		}
-		m.gates[key] = len(m.p.Gates)
-		m.p.Gates = append(m.p.Gates, PageReading{e.Time, e.Host, 1, b})
+		gate := entryOf(m.gates, &m.p.Gates, key, PageReading{e.Time, e.Host, 0, key.r})
+		gate.Times++
+		gate.Took += b.Took
 	case module.Version:
-		m.version(e.Host, b)
+		entryOf(m.pkgs, &m.changes, [2]string{e.Host, b.Package}, pageChange{e.Host, b}).After = b.After
 	case module.Phase:
 		m.phase(e, b)
 	case module.KeptFile:
-		m.keptFile(e.Host, b)
+		kept := entryOf(m.kept, &m.p.Kept, [2]string{b.Path, b.New}, PageKept{Path: b.Path, New: b.New})
+		kept.Hosts = appendNew(kept.Hosts, e.Host)
 	}
 }
 
@@ -57,14 +54,7 @@ func pageGuestKey(guest string) string {
 
 // guest is the account of a guest.
 func (m *pageMaker) guest(name string) *PageGuest {
-	key := pageGuestKey(name)
-	i, known := m.guests[key]
-	if !known {
-		i = len(m.p.Guests)
-		m.guests[key] = i
-		m.p.Guests = append(m.p.Guests, PageGuest{Guest: name})
-	}
-	g := &m.p.Guests[i]
+	g := entryOf(m.guests, &m.p.Guests, pageGuestKey(name), PageGuest{Guest: name})
 	if len(name) > len(g.Guest) {
 		g.Guest = name
 	}
@@ -127,17 +117,6 @@ func (m *pageMaker) guestBack(at time.Time, back module.Moved) {
 	}
 }
 
-// version keeps the first version before and the last after.
-func (m *pageMaker) version(host string, v module.Version) {
-	key := [2]string{host, v.Package}
-	if i, known := m.pkgs[key]; known {
-		m.changes[i].After = v.After
-		return
-	}
-	m.pkgs[key] = len(m.changes)
-	m.changes = append(m.changes, pageChange{host, v})
-}
-
 // foldVersions puts together what changed alike: the kernel first, then by name.
 func (m *pageMaker) foldVersions() {
 	index := map[module.Version]int{}
@@ -145,13 +124,8 @@ func (m *pageMaker) foldVersions() {
 		if c.Before == c.After {
 			continue // there and back
 		}
-		i, known := index[c.Version]
-		if !known {
-			i = len(m.p.Versions)
-			index[c.Version] = i
-			m.p.Versions = append(m.p.Versions, PageVersion{Package: c.Package, Before: c.Before, After: c.After})
-		}
-		m.p.Versions[i].Hosts = append(m.p.Versions[i].Hosts, c.host)
+		v := entryOf(index, &m.p.Versions, c.Version, PageVersion{Package: c.Package, Before: c.Before, After: c.After})
+		v.Hosts = append(v.Hosts, c.host)
 	}
 	rank := func(name string) int {
 		if name == "kernel" {
@@ -170,24 +144,8 @@ func (m *pageMaker) phase(e event.Event, b module.Phase) {
 	if e.Step != "" || b.Took <= 0 {
 		return // within a task, whose own bar is drawn
 	}
-	from := e.Time.Add(-b.Took)
-	if began := m.attempt().Began; from.Before(began) {
-		from = began
-	}
+	from := m.since(e.Time, b.Took)
 	m.p.Spans = append(m.p.Spans, PageSpan{Host: e.Host, Kind: pageKind("", b.Name), Label: b.Name, From: from, To: e.Time})
-}
-
-func (m *pageMaker) keptFile(host string, b module.KeptFile) {
-	key := [2]string{b.Path, b.New}
-	i, known := m.kept[key]
-	if !known {
-		i = len(m.p.Kept)
-		m.kept[key] = i
-		m.p.Kept = append(m.p.Kept, PageKept{Path: b.Path, New: b.New})
-	}
-	if !slices.Contains(m.p.Kept[i].Hosts, host) {
-		m.p.Kept[i].Hosts = append(m.p.Kept[i].Hosts, host)
-	}
 }
 
 // page ends the folding.
@@ -258,29 +216,14 @@ func (m *pageMaker) notDone() {
 		}
 		index := map[string]int{}
 		for _, h := range step.Hosts {
-			m.summed(step.Step, h)
+			m.host(h.Host) // no event tells of a task that was left out or not reached
+			entryOf(m.cells, &m.p.Cells, [2]string{step.Step, h.Host}, PageCell{Step: step.Step, Host: h.Host, Status: h.Status})
 			for _, what := range notDoneTexts(h) {
-				i, known := index[what]
-				if !known {
-					i = len(m.p.NotDone)
-					index[what] = i
-					m.p.NotDone = append(m.p.NotDone, PageNotDone{Step: step.Step, What: what, Reason: step.Reason})
-				}
-				m.p.NotDone[i].Hosts = append(m.p.NotDone[i].Hosts, h.Host)
+				n := entryOf(index, &m.p.NotDone, what, PageNotDone{Step: step.Step, What: what, Reason: step.Reason})
+				n.Hosts = append(n.Hosts, h.Host)
 			}
 		}
 	}
-}
-
-// summed makes a cell of a host that no event told of: a task that was left out or not reached.
-func (m *pageMaker) summed(step string, h event.HostSummary) {
-	key := [2]string{step, h.Host}
-	if _, known := m.cells[key]; known {
-		return
-	}
-	m.host(h.Host)
-	m.cells[key] = len(m.p.Cells)
-	m.p.Cells = append(m.p.Cells, PageCell{Step: step, Host: h.Host, Status: h.Status})
 }
 
 // planned tells each turn its place in the plan, and adds hosts that were planned and never begun.

@@ -43,6 +43,18 @@ const pageLong = 30
 func pageText(text string) pageField         { return pageField{Text: text} }
 func pageMarked(text, mark string) pageField { return pageField{text, mark} }
 
+// add appends a row. A cell is a pageField, or a value to print.
+func (t *pageTable) add(cells ...any) {
+	row := make([]pageField, len(cells))
+	for i, cell := range cells {
+		var marked bool
+		if row[i], marked = cell.(pageField); !marked {
+			row[i].Text = fmt.Sprint(cell)
+		}
+	}
+	t.Rows = append(t.Rows, row)
+}
+
 func pageColumns(names ...string) []pageColumn {
 	columns := make([]pageColumn, len(names))
 	for i, name := range names {
@@ -194,7 +206,7 @@ func (p *Page) messages(list []PageMessage, mark string) pageTable {
 		if m.Times > max(len(m.Hosts), 1) {
 			text += fmt.Sprintf(" (%d times)", m.Times)
 		}
-		t.Rows = append(t.Rows, []pageField{pageText(p.clock(m.At)), pageText(hostList(m.Hosts, 6)), pageText(stepName(m.Step, p.Runbook)), pageMarked(text, mark)})
+		t.add(p.clock(m.At), hostList(m.Hosts, 6), stepName(m.Step, p.Runbook), pageMarked(text, mark))
 	}
 	return t
 }
@@ -215,7 +227,7 @@ func (p *Page) leftSection() pageSection {
 			commands[l.Command] = true
 			s.Commands = append(s.Commands, l.Command)
 		}
-		t.Rows = append(t.Rows, []pageField{pageText(l.About), pageText(l.State), pageText(p.clock(l.Since)), pageText(stepName(l.Step, p.Runbook)), state})
+		t.add(l.About, l.State, p.clock(l.Since), stepName(l.Step, p.Runbook), state)
 	}
 	s.Tables = []pageTable{t}
 	if len(s.Commands) > 0 {
@@ -227,7 +239,7 @@ func (p *Page) leftSection() pageSection {
 func (p *Page) downSection() pageSection {
 	t := pageTable{Columns: pageColumns("guest", "down since")}
 	for _, g := range p.down() {
-		t.Rows = append(t.Rows, []pageField{pageText(g.Guest), pageMarked(p.clock(g.Since), "bad")})
+		t.add(g.Guest, pageMarked(p.clock(g.Since), "bad"))
 	}
 	return pageSection{ID: "down", Title: "Guests that are still down", Tables: []pageTable{t}}
 }
@@ -272,21 +284,13 @@ func (c PageCell) field(ran bool) pageField {
 	if !ran {
 		return pageMarked("–", "dim")
 	}
-	f := pageText(statusWord(c.Status))
-	switch c.Status {
-	case event.OK, event.Changed:
+	f := pageMarked(statusWord(c.Status), statusRole(c.Status).class())
+	if c.Status == event.Changed {
 		f.Mark = "ok"
-		if c.Changed > 0 {
-			f.Text = Count(c.Changed, "change")
-		}
-	case event.Failed, event.Unreachable:
-		f.Mark = "bad"
-	case event.Refused, event.Cancelled, event.Deferred:
-		f.Mark = "warn"
-	default:
-		f.Mark = "dim"
 	}
-	if c.Changed > 0 && f.Mark != "ok" {
+	if c.Changed > 0 && f.Mark == "ok" {
+		f.Text = Count(c.Changed, "change")
+	} else if c.Changed > 0 {
 		f.Text += " after " + Count(c.Changed, "change")
 	}
 	for _, before := range slices.Backward(c.Before) {
@@ -304,7 +308,7 @@ func (c PageCell) field(ran bool) pageField {
 func (p *Page) notDoneSection() pageSection {
 	t := pageTable{Columns: pageColumns("task", "hosts", "what", "why"), Fold: len(p.NotDone) > pageLong}
 	for _, n := range p.NotDone {
-		t.Rows = append(t.Rows, []pageField{pageText(stepName(n.Step, p.Runbook)), pageText(hostList(n.Hosts, 6)), pageText(n.What), pageText(n.Reason)})
+		t.add(stepName(n.Step, p.Runbook), hostList(n.Hosts, 6), n.What, n.Reason)
 	}
 	return pageSection{ID: "not-done", Title: "Not done", Tables: []pageTable{t}}
 }
@@ -323,10 +327,8 @@ func (p *Page) attemptsSection() pageSection {
 		if a.Interrupts > 0 {
 			how.Text += ", interrupted"
 		}
-		t.Rows = append(t.Rows, []pageField{
-			pageText(fmt.Sprintf("%d: %s", i+1, a.Command)), pageText(p.clock(a.Began)), pageText(p.clock(a.Acted)), pageText(p.clock(a.Ended)),
-			pageText(Duration(a.Ended.Sub(a.Began))), how,
-		})
+		t.add(fmt.Sprintf("%d: %s", i+1, a.Command), p.clock(a.Began), p.clock(a.Acted), p.clock(a.Ended),
+			Duration(a.Ended.Sub(a.Began)), how)
 		began = append(began, a.Began)
 	}
 	for _, w := range p.Waits {

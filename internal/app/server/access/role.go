@@ -2,7 +2,10 @@
 // OpenID Connect and the audit log.
 package access
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // Role is what a person may do, or what a route requires. Each role includes those before it.
 // The zero value allows nothing, and a route that has it is not mounted.
@@ -30,18 +33,8 @@ func ParseRole(name string) (Role, error) {
 }
 
 func (r Role) String() string {
-	switch r {
-	case Public:
-		return "public"
-	case Look:
-		return "look"
-	case Operate:
-		return "operate"
-	case Administer:
-		return "administer"
-	default:
-		return "none"
-	}
+	names := map[Role]string{Public: "public", Look: "look", Operate: "operate", Administer: "administer"}
+	return cmp.Or(names[r], "none")
 }
 
 // MarshalText writes the role's name.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/app/server/httpstatus"
 	"github.com/pxrun/pxrun/internal/app/server/webhook"
 )
 
@@ -142,7 +143,7 @@ func caller(r *http.Request) string { return access.PersonOf(r.Context()).Name }
 // needAdminister guards an option that needs a higher role than its route.
 func needAdminister(r *http.Request, option string) error {
 	if p := access.PersonOf(r.Context()); !p.May(access.Administer) {
-		return refuse(http.StatusForbidden, "%q needs the role %s; yours is %s", option, access.Administer, p.Role)
+		return httpstatus.Errorf(http.StatusForbidden, "%q needs the role %s; yours is %s", option, access.Administer, p.Role)
 	}
 	return nil
 }

@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/app/server/httpstatus"
 )
 
 // decodeQuery fills a struct of strings and integers. It refuses unknown parameters, or a mistyped filter would select everything.
@@ -71,7 +73,7 @@ func decodeBody(r *http.Request, into any) error {
 	if len(body) == 0 {
 		body = []byte("{}")
 	} else if media, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); media != mediaJSON {
-		return refuse(http.StatusUnsupportedMediaType, "send the body with Content-Type: %s", mediaJSON)
+		return httpstatus.Errorf(http.StatusUnsupportedMediaType, "send the body with Content-Type: %s", mediaJSON)
 	}
 	return decodeObject(body, reflect.ValueOf(into).Elem())
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 
@@ -19,13 +18,9 @@ type problem struct {
 	Detail string `json:"detail" doc:"What went wrong, for people. The wording may change."`
 }
 
-func (p *problem) Error() string { return p.Detail }
-
-func refuse(status int, format string, args ...any) error {
-	return &problem{Status: status, Detail: fmt.Sprintf(format, args...)}
+func invalid(format string, args ...any) error {
+	return httpstatus.Errorf(http.StatusBadRequest, format, args...)
 }
-
-func invalid(format string, args ...any) error { return refuse(http.StatusBadRequest, format, args...) }
 
 // Error writes an error response. It is an access.ErrorFunc.
 func Error(w http.ResponseWriter, _ *http.Request, status int, message string) {
@@ -40,15 +35,8 @@ type fallible func(http.ResponseWriter, *http.Request) error
 func (handle fallible) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := handle(w, r); err != nil {
 		access.Note(r.Context(), "error", err.Error())
-		Error(w, r, statusOf(err), err.Error())
+		Error(w, r, httpstatus.Of(err), err.Error())
 	}
-}
-
-func statusOf(err error) int {
-	if p, own := errors.AsType[*problem](err); own {
-		return p.Status
-	}
-	return httpstatus.Of(err)
 }
 
 // writeJSON writes nothing if it returns an error.

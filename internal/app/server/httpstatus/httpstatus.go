@@ -3,13 +3,27 @@ package httpstatus
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 )
 
-// Of returns the status for an error of the fleet, and 500 for any other.
+type requestError struct {
+	error
+	status int
+}
+
+// Errorf refuses a request before it reaches the fleet.
+func Errorf(status int, format string, args ...any) error {
+	return requestError{fmt.Errorf(format, args...), status}
+}
+
+// Of returns the status for an error of Errorf or of the fleet, and 500 for any other.
 func Of(err error) int {
+	if own, ok := errors.AsType[requestError](err); ok {
+		return own.status
+	}
 	switch {
 	case errors.Is(err, fleet.ErrNotFound):
 		return http.StatusNotFound

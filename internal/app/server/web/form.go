@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/app/server/httpstatus"
 )
 
 // An action carries out a form in a person's name.
@@ -48,12 +49,12 @@ func (p *Pages) form(a action) http.HandlerFunc {
 		next, err := a(r, access.PersonOf(r.Context()).Name)
 		if err != nil {
 			access.Note(r.Context(), "error", err.Error())
-			v := errorView(statusOf(err), err.Error(), next.path)
+			v := errorView(httpstatus.Of(err), err.Error(), next.path)
 			if next.form != nil {
 				v = next.form.forPerson(r)
 				v.Problem = err.Error()
 			}
-			p.write(w, r, statusOf(err), v)
+			p.write(w, r, httpstatus.Of(err), v)
 			return
 		}
 		if next.notice != "" {
@@ -73,7 +74,7 @@ func answer(r *http.Request, path string, give func(yes bool) error) (destinatio
 		access.Note(r.Context(), "approve", "false")
 		return destination{path: path, notice: refused}, give(false)
 	}
-	return destination{path: path}, requestError{http.StatusBadRequest, "The answer must be approve or refuse."}
+	return destination{path: path}, httpstatus.Errorf(http.StatusBadRequest, "The answer must be approve or refuse.")
 }
 
 // afterStart leads to the run that was started, or back while that is not known.

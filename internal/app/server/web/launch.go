@@ -3,7 +3,6 @@ package web
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -11,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/app/server/httpstatus"
 	"github.com/pxrun/pxrun/internal/base/input"
 )
 
@@ -143,7 +143,7 @@ func (p *Pages) runbook(r *http.Request) (view, error) {
 	}
 	book, ok := site.Runbook(r.PathValue("name"))
 	if !ok {
-		return view{}, requestError{http.StatusNotFound, fmt.Sprintf("Site %s has no runbook %q.", site.Name, r.PathValue("name"))}
+		return view{}, httpstatus.Errorf(http.StatusNotFound, "Site %s has no runbook %q.", site.Name, r.PathValue("name"))
 	}
 	from, _ := p.fleet.Origin(r.URL.Query().Get("from"))
 	values := postedValues(r.URL.Query(), nil)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/app/server/httpstatus"
 )
 
 const tailEvery = time.Second
@@ -54,7 +55,7 @@ func logPosition(query url.Values) (anchor string, at int64, err error) {
 			continue
 		}
 		if at, err = strconv.ParseInt(query.Get(anchor), 10, 64); err != nil || at < 0 {
-			return "", 0, requestError{http.StatusBadRequest, "A position in a log is a whole number, 0 or more."}
+			return "", 0, httpstatus.Errorf(http.StatusBadRequest, "A position in a log is a whole number, 0 or more.")
 		}
 		return anchor, at, nil
 	}

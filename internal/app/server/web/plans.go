@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/app/server/httpstatus"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
@@ -77,7 +78,7 @@ func (p *Pages) startPlan(r *http.Request, person string, form url.Values, missi
 		wanted.Arguments = append(wanted.Arguments, name+"="+values[name])
 	}
 	if len(wanted.Arguments) > 0 && !access.PersonOf(r.Context()).May(access.Administer) {
-		return destination{path: "/plans"}, requestError{http.StatusForbidden, "Passing arguments needs the role administer."}
+		return destination{path: "/plans"}, httpstatus.Errorf(http.StatusForbidden, "Passing arguments needs the role administer.")
 	}
 	again := func(problems map[string]string, err error) (destination, error) {
 		if book.Name == "" {
@@ -90,7 +91,7 @@ func (p *Pages) startPlan(r *http.Request, person string, form url.Values, missi
 		problems = missing
 	}
 	if err == nil && len(problems) > 0 {
-		err = requestError{http.StatusBadRequest, "Nothing was planned. Correct " + strings.Join(slices.Sorted(maps.Keys(problems)), ", ") + "."}
+		err = httpstatus.Errorf(http.StatusBadRequest, "Nothing was planned. Correct %s.", strings.Join(slices.Sorted(maps.Keys(problems)), ", "))
 	}
 	if err != nil {
 		return again(problems, err)

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"errors"
 	"io"
 	"net/http"
 	"net/url"
@@ -30,7 +29,7 @@ func (p *Pages) page(s screen) http.HandlerFunc {
 func load(s screen, r *http.Request) (view, int) {
 	v, err := s(r)
 	if err != nil {
-		return errorView(statusOf(err), err.Error(), ""), statusOf(err)
+		return errorView(httpstatus.Of(err), err.Error(), ""), httpstatus.Of(err)
 	}
 	return v.forPerson(r), http.StatusOK
 }
@@ -101,19 +100,4 @@ func errorView(status int, message, back string) view {
 		title = "The cluster does not answer"
 	}
 	return view{template: "error", Title: title, Data: struct{ Message, Back string }{message, back}, static: true}
-}
-
-// requestError refuses a request before it reaches the fleet.
-type requestError struct {
-	status  int
-	message string
-}
-
-func (e requestError) Error() string { return e.message }
-
-func statusOf(err error) int {
-	if own, ok := errors.AsType[requestError](err); ok {
-		return own.status
-	}
-	return httpstatus.Of(err)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/app/server/httpstatus"
 )
 
 func (p *Pages) schedules(*http.Request) (view, error) {
@@ -48,7 +49,7 @@ func (p *Pages) answerSchedule(r *http.Request, person string) (destination, err
 	site, name, path := scheduleOf(r)
 	due, err := time.Parse(time.RFC3339Nano, r.PostForm.Get("due"))
 	if err != nil {
-		return destination{path: path}, requestError{http.StatusBadRequest, "An answer must name the time of its firing."}
+		return destination{path: path}, httpstatus.Errorf(http.StatusBadRequest, "An answer must name the time of its firing.")
 	}
 	access.Note(r.Context(), "due", r.PostForm.Get("due"))
 	return answer(r, path, func(yes bool) error {
