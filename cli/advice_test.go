@@ -207,7 +207,7 @@ func (c adviceCheck) attributes(m module.Module, a adviceText) {
 		i := slices.IndexFunc(own, func(f *schema.Field) bool { return f.Name == name })
 		switch {
 		case name == "" || slices.Contains(commonAttributes, name):
-		case strings.Contains(a.text, "run replace_node with "+name): // checked as an argument of that runbook
+		case strings.Contains(a.text, "the argument "+name+" = "): // of a runbook; arguments checks it
 		case name == "plain_names" && strings.Contains(a.text, "the runbook that uses"):
 		case i < 0 && !slices.Contains(foreignWords, name) && (found[4] == "" || !c.isModuleOrRunbook(name)):
 			c.lacks(m.Spec().Name, name, a)

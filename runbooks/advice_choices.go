@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/zclconf/go-cty/cty"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // policies say what a policy for guests does, and risks what a policy or an attribute may cost.
@@ -51,14 +51,13 @@ func (a advice) choices(r *module.Refusal) (all []module.Choice) {
 	return all
 }
 
+// firstWord matches a string, or the first value of a map. The entries after that one are in effect already.
+var firstWord = lazy.Compile(`^(?:\{ "\w+" = )?"(\w+)"`)
+
 // policy is the word that a setting gives to all guests or to one; "" if it is none of the policies.
 func (s setting) policy() string {
-	v, ok := literalOf(s.value)
-	if ok && v.Type().IsObjectType() && v.LengthInt() > 0 {
-		v = v.AsValueSlice()[0]
+	if m := firstWord.FindStringSubmatch(s.value); m != nil && policies[m[1]] != "" {
+		return m[1]
 	}
-	if !ok || v.Type() != cty.String || policies[v.AsString()] == "" {
-		return ""
-	}
-	return v.AsString()
+	return ""
 }

@@ -74,5 +74,5 @@ func TestAChoiceHasTheRiskOfWhatItAdds(t *testing.T) {
 	require.Equal(t, module.Choice{
 		Text: "shut the guests down", Override: true, Risk: "the guests stay down until their node is back",
 		Arguments: `guests={ "101" = "shutdown", "100" = "restart_container" }`,
-	}, a.choices(&module.Refusal{Override: `guests = { "101" = "shutdown" }`})[1])
+	}, a.choices(&module.Refusal{Override: `guests = { "101" = "shutdown", "100" = "restart_container" }`})[1])
 }

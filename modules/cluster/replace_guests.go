@@ -132,7 +132,7 @@ func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Chan
 		if reasons := slices.DeleteFunc(move.Reasons, func(x guest.Reason) bool { return x.Code == guest.IsTemplate }); len(reasons) > 0 {
 			switch why = reasons[0]; why.Code {
 			case guest.LocalDisk:
-				why.Fix = `to copy its disks, run replace_node with policy = "migrate_with_disks"`
+				why.Fix = `to copy its disks, use the argument policy = "migrate_with_disks"`
 			case guest.StorageMissing, guest.StorageContent:
 				why.Fix = "migrate it yourself, to a storage that the other node has"
 			default:

@@ -137,7 +137,9 @@ func (m *sim) read(at int) bool {
 
 func (l *leaving) block(b Block) {
 	b.Node, b.Guest = l.plan.From, l.plan.Guest
-	if l.permanent {
+	if l.permanent && b.Override == shutIt {
+		b.Fix, b.Override = strings.TrimPrefix(b.Fix+"; or "+permanentAdvice.Replace(shutIt), "; or "), ""
+	} else if l.permanent {
 		b.Override = permanentAdvice.Replace(b.Override)
 	}
 	b.Override = strings.ReplaceAll(b.Override, theID, fmt.Sprintf("%q", fmt.Sprint(l.plan.ID)))

@@ -266,7 +266,7 @@ func (m *sim) own(at int, plans []Plan) *Block {
 				Fix:  "install pxrun on " + p.name + " itself, where pxrun init writes the site, or use another machine",
 			}
 			if m.s.DeferStops {
-				b.Fix += "; from this guest, only an upgrade without the reboot is possible (the argument reboot=never)"
+				b.Fix += "; from this guest, only an upgrade without the reboot is possible, with the argument reboot = \"never\""
 			}
 			return b
 		case g.Fate == StopsIt || g.Fate == Stays && g.Policy == Leave || g.Way == guest.Restart && !own.Container:

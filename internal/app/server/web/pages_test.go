@@ -52,7 +52,8 @@ func TestLookingOnlyReads(t *testing.T) {
 			administer = append(administer, route.Pattern)
 		}
 	}
-	assert.Equal(t, []string{"GET /audit", "POST /plans/{plan}", "POST /plans/{plan}/apply", "POST /schedules/{site}/{name}/force"}, administer)
+	assert.Equal(t, []string{"GET /audit", "POST /plans/{plan}", "POST /runs/{run}",
+		"POST /plans/{plan}/apply", "POST /schedules/{site}/{name}/force"}, administer)
 }
 
 func TestAnswerNamesItsQuestion(t *testing.T) {

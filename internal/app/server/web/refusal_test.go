@@ -116,7 +116,7 @@ func TestARefusalInARunLeadsToANewPlan(t *testing.T) {
 			r := &module.Refusal{Host: "pve1", Gate: "write", Saw: "no file", Override: "--arg make=true", Choices: &[]module.Choice{
 				{Text: "make = true", Override: true}, {Text: "set make", Override: true, Arguments: "make=true"},
 			}}
-			run.Emit("outer/note", "pve1", event.HostDone{Status: event.Refused, Error: r.Error()})
+			run.Emit("note", "pve1", event.HostDone{Status: event.Refused, Error: r.Error()})
 			run.Emit("", "", event.RunDone{Status: event.Failed, Summary: event.Summary{Refused: module.Refusals{r}}})
 			run.Kill()
 			pass(2 * time.Second)
