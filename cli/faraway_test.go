@@ -14,7 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/testkit/distance"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/guest"
@@ -98,14 +98,12 @@ func (f *faraway) inventory() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "cluster \"far\" {\n  ssh {\n    user          = \"root\"\n    identity_file = %q\n  }\n", f.path("key"))
 	for _, h := range f.lab.Spec().Hosts {
-		hostKey, err := f.lab.Machine(h.Name).FS.ReadFile("/etc/ssh/ssh_host_ed25519_key.pub")
-		require.NoError(f.t, err)
 		var osds []string
 		for _, d := range h.Disks {
 			osds = append(osds, fmt.Sprintf("{ device = %q }", "/dev/disk/by-id/"+d.ID))
 		}
 		fmt.Fprintf(&b, "  node %q {\n    address  = %q\n    host_key = %q\n    links    = [%q, %q]\n    vars     = { ceph = %q }\n    osds     = [%s]\n  }\n",
-			h.Name, h.Address, strings.TrimSpace(string(hostKey)), h.Links[0], h.Links[1], h.Links[2], strings.Join(osds, ", "))
+			h.Name, h.Address, labkit.HostKey(f.t, f.lab, h.Name), h.Links[0], h.Links[1], h.Links[2], strings.Join(osds, ", "))
 	}
 	b.WriteString("}\n")
 	return b.String()
@@ -121,10 +119,8 @@ func (f *faraway) write(name, text string) {
 // dial connects as TCP does: after one round trip.
 func (f *faraway) dial(_ context.Context, _, address string) (net.Conn, error) {
 	time.Sleep(f.rtt)
-	near, far, ended := distance.Pipe(f.rtt)
-	f.ways.Go(ended)
-	if err := f.lab.Accept(address, far); err != nil {
-		_, _ = near.Close(), far.Close()
+	near, err := labkit.Connect(f.lab, address, f.rtt, &f.ways)
+	if err != nil {
 		return nil, err
 	}
 	f.mu.Lock()

@@ -12,10 +12,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/require"
 )
 
@@ -221,7 +221,7 @@ func grep(t *testing.T, dir, word string) (file string, found bool) {
 type process struct {
 	*exec.Cmd
 	t              *testing.T
-	stdout, stderr transcript
+	stdout, stderr testkit.Transcript
 	ended          chan struct{}
 }
 
@@ -240,24 +240,6 @@ func (a *admin) start(args ...string) *process {
 		<-p.ended
 	})
 	return p
-}
-
-// transcript is what a process prints, to be read while it still prints.
-type transcript struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (t *transcript) Write(p []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.text.Write(p)
-}
-
-func (t *transcript) String() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.text.String()
 }
 
 // await waits until the process has printed a text.

@@ -2,7 +2,6 @@ package kinds_test
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -25,9 +24,7 @@ func newDiskSite(t *testing.T, speed float64, disks ...disk.Spec) *site {
 		}},
 		lab.HostSpec{Name: "nas", Address: "192.0.2.9", Exports: []storage.Export{{Kind: "iscsi", Name: "iqn.2003-01.com.example:san"}}},
 	)
-	key, err := s.lab.Machine("solo").FS.ReadFile("/etc/ssh/ssh_host_ed25519_key.pub")
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(s.home, ".ssh", "known_hosts"), fmt.Appendf(nil, "192.0.2.21 %s\n", key), 0o600))
+	s.trust(lab.HostSpec{Name: "solo", Address: "192.0.2.21"})
 	head, _, _ := strings.Cut(s.inventory, "  node ")
 	s.inventory = head + "  node \"solo\" { address = \"192.0.2.21\" }\n}\n"
 	return s

@@ -21,6 +21,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/require"
 )
 
@@ -126,7 +127,7 @@ func (c mortal) Write(p []byte) (int, error) {
 func (s *drawnSite) pxrun(end int, args ...string) (int, string) {
 	require.NoError(s.t, os.RemoveAll(s.state()))
 	s.conns, s.packets, s.end = nil, 0, end
-	var out output
+	var out testkit.Transcript
 	streams := s.streams(&out)
 	streams.Signals = func(to chan<- os.Signal) func() { s.interrupts = to; return func() {} }
 	streams.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -143,8 +144,8 @@ func (s *drawnSite) pxrun(end int, args ...string) (int, string) {
 		return mortal{conn, s}, nil
 	}
 	code := cli.Main(args, streams)
-	s.noSecretIn("the output of "+args[0], out.text.String())
-	return code, out.text.String()
+	s.noSecretIn("the output of "+args[0], out.String())
+	return code, out.String()
 }
 
 // holds runs a command line that must end with a code.

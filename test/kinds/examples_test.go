@@ -1,7 +1,6 @@
 package kinds_test
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -30,16 +29,8 @@ func newExample(t *testing.T, name string) (*site, *runbooks.Document) {
 	var err error
 	s.lab, err = lab.New(spec)
 	require.NoError(t, err)
-	var known []byte
-	for _, h := range spec.Hosts {
-		key, err := s.lab.Machine(h.Name).FS.ReadFile("/etc/ssh/ssh_host_ed25519_key.pub")
-		require.NoError(t, err)
-		known = fmt.Appendf(known, "%s %s\n", h.Address, key)
-	}
-	ssh := filepath.Join(s.home, ".ssh")
-	require.NoError(t, os.Mkdir(ssh, 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(ssh, "known_hosts"), known, 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(ssh, "id_ed25519"), s.lab.ClientKey(), 0o600))
+	s.trust(spec.Hosts...)
+	require.NoError(t, os.WriteFile(filepath.Join(s.home, ".ssh", "id_ed25519"), s.lab.ClientKey(), 0o600))
 	return s, doc
 }
 
@@ -72,13 +63,13 @@ func TestScenarioAnExampleLivesFromFreshNodesToItsFirstUpgrade(t *testing.T) {
 				require.NotContains(t, out, labsite.DefaultRelease)
 				require.Contains(t, pxrun("drift"), "No drift.")
 
-				require.Empty(t, s.sent.text.String())
+				require.Empty(t, s.sent.String())
 				s.shellOn(doc.Site.Hosts[0].Name, "pvesh set /cluster/backup/nightly --schedule 12:00")
 				out = s.expect(engine.ExitChanges, "drift", "--undeclared", "-i", s.dir)
 				require.Equal(t, 1, strings.Count(out, "backup_job/nightly"), "a part of the site is compared once\n%s", out)
 				require.NotContains(t, out, "not compared")
 				require.Contains(t, pxrun("schedule run drift"), ": 1 difference.")
-				require.Contains(t, s.sent.text.String(), "nightly")
+				require.Contains(t, s.sent.String(), "nightly")
 			})
 		})
 	}

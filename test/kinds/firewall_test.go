@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
@@ -24,9 +25,7 @@ func (s *site) tasks(want int, command, tasks string) string {
 
 // addHost puts a machine of the lab into the inventory.
 func (s *site) addHost(name, address string) {
-	key, err := s.lab.Machine(name).FS.ReadFile("/etc/ssh/ssh_host_ed25519_key.pub")
-	require.NoError(s.t, err)
-	s.write(name+".key", address+" "+string(key))
+	s.write(name+".key", address+" "+labkit.HostKey(s.t, s.lab, name)+"\n")
 	s.inventory += fmt.Sprintf("host %q {\naddress = %q\nssh {\nuser = \"root\"\nidentity_file = %q\nknown_hosts = %q\n}\n}\n",
 		name, address, s.key(), filepath.Join(s.dir, name+".key"))
 }

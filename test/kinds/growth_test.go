@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/cli"
+	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
@@ -112,7 +113,7 @@ func roomy(spec *lab.Spec, _ *lab.Formed) {
 // runLabelled runs a command line so that a profile tells pxrun's goroutines from those of the lab.
 func runLabelled(s *site, label string, args []string) {
 	pprof.Do(s.t.Context(), pprof.Labels("pxrun", label), func(labelled context.Context) {
-		var out output
+		var out testkit.Transcript
 		streams := s.streams(&out)
 		streams.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			pprof.SetGoroutineLabels(context.Background())
@@ -120,7 +121,7 @@ func runLabelled(s *site, label string, args []string) {
 			return s.dial(ctx, network, address)
 		}
 		code := cli.Main(args, streams)
-		require.Zero(s.t, code, &out.text)
+		require.Zero(s.t, code, &out)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/hardware"
 	"github.com/sourcegraph/conc"
@@ -31,15 +32,11 @@ func newFreshSite(t *testing.T) *site {
 	require.NoError(t, os.WriteFile(s.key(), s.lab.ClientKey(), 0o600))
 	knownHosts := filepath.Join(s.home, "known_hosts")
 	s.inventory = fmt.Sprintf("cluster \"lab\" {\nssh {\nuser = \"root\"\nidentity_file = %q\nknown_hosts = %q\n}\n", s.key(), knownHosts)
-	var known []byte
 	for i, h := range spec.Hosts {
 		s.inventory += fmt.Sprintf("node %q {\nprevious_address = %q\naddress = \"192.0.2.2%d\"\nlinks = [\"10.0.20.%[3]d\"]\n}\n",
 			h.Name, h.Address, i+1)
-		key, err := s.lab.Machine(h.Name).FS.ReadFile("/etc/ssh/ssh_host_ed25519_key.pub")
-		require.NoError(t, err)
-		known = fmt.Appendf(known, "%s %s\n", h.Address, key)
 	}
-	require.NoError(t, os.WriteFile(knownHosts, known, 0o600))
+	labkit.WriteKnownHosts(t, s.lab, knownHosts, spec.Hosts)
 	s.inventory += "}\n"
 	return s
 }

@@ -305,7 +305,7 @@ func TestNodesFinishWithoutTheController(t *testing.T) {
 		out := p.apply(engine.ExitPartly, "cluster_stop", "deadline=2m")
 		require.Contains(p.t, out, "pve1 took its order and no longer answers")
 		require.Regexp(p.t, `Failed: 1 change made on 1 host\. (?s:.*)Not done:\n.* confirm that pve1 is going to power off\n\n`, out)
-		for _, text := range []string{out, p.sent.text.String(), p.expect(0, "report")} {
+		for _, text := range []string{out, p.sent.String(), p.expect(0, "report")} {
 			require.Contains(p.t, text, "pxrun apply cluster_start")
 			require.NotContains(p.t, text, "pxrun resume")
 		}

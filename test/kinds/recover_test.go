@@ -355,8 +355,8 @@ func TestADrillReportsTheDataLostAndTheTimeTaken(t *testing.T) {
 		s.lost(attachServer)
 		code, out := s.run("schedule", "run", "drill", "--auto-approve", "-i", s.dir)
 		require.NotZero(t, code, out)
-		require.Contains(t, s.sent.text.String(), "recovered 1 of 3 guests", out)
-		require.Contains(t, s.sent.text.String(), "not recovered: 100 300")
+		require.Contains(t, s.sent.String(), "recovered 1 of 3 guests", out)
+		require.Contains(t, s.sent.String(), "not recovered: 100 300")
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/guest"
@@ -59,7 +60,7 @@ task "ha_resource" "runs" { resources = ["vm:200"] }
 
 // watcher is output that is acted on as it comes.
 type watcher struct {
-	output
+	testkit.Transcript
 	on   func(text string)
 	turn sync.Mutex
 }
@@ -70,7 +71,7 @@ func (w *watcher) Write(p []byte) (int, error) {
 	if w.on != nil {
 		w.on(string(p))
 	}
-	return w.output.Write(p)
+	return w.Transcript.Write(p)
 }
 
 // watched is run with somebody who reads along. stop ends the run at once.
@@ -97,7 +98,7 @@ func (s *site) watched(modules module.Registry, on func(text string, stop func()
 		Signals: func(to chan<- os.Signal) func() { signals = to; return func() {} },
 		Environ: []string{"USER=ann", "PXRUN_STATE_DIR=" + s.state()},
 	})
-	return code, out.text.String()
+	return code, out.String()
 }
 
 // answer gives the open question an answer, from another process.

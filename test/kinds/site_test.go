@@ -1,23 +1,21 @@
 package kinds_test
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/testkit/distance"
+	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/pxrun/pxrun/lab/machine"
@@ -71,7 +69,7 @@ type site struct {
 	cutBy     func() int       // what cutAfter counts instead of requests
 	signals   chan<- os.Signal // of the command that runs
 	pipes     conc.WaitGroup
-	sent      output // the notifications
+	sent      testkit.Transcript // the notifications
 }
 
 // newSite forms the cluster. pve1 has the stopped VMs 100 and 101.
@@ -105,17 +103,17 @@ func newSiteWith(t testing.TB, speed float64, nodes int, adjust func(*lab.Spec, 
 	require.NoError(t, s.lab.Form(t.Context(), formed))
 	require.NoError(t, os.WriteFile(s.key(), s.lab.ClientKey(), 0o600))
 	s.inventory = fmt.Sprintf("cluster \"lab\" {\n  ssh {\n    user = \"root\"\n    identity_file = %q\n  }\n", s.key())
-	var known []byte
 	for _, h := range spec.Hosts[:nodes] {
 		s.inventory += fmt.Sprintf("  node %q { address = %q }\n", h.Name, h.Address)
-		key, err := s.lab.Machine(h.Name).FS.ReadFile("/etc/ssh/ssh_host_ed25519_key.pub")
-		require.NoError(t, err)
-		known = fmt.Appendf(known, "%s %s\n", h.Address, key)
 	}
-	require.NoError(t, os.Mkdir(filepath.Join(s.home, ".ssh"), 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(s.home, ".ssh", "known_hosts"), known, 0o600))
+	s.trust(spec.Hosts[:nodes]...)
 	s.inventory += "}\n"
 	return s
+}
+
+// trust makes the user know the present keys of some machines, and no others.
+func (s *site) trust(hosts ...lab.HostSpec) {
+	labkit.WriteKnownHosts(s.t, s.lab, filepath.Join(s.home, ".ssh", "known_hosts"), hosts)
 }
 
 func (s *site) close() {
@@ -140,16 +138,16 @@ func (s *site) declare(tasks string) {
 // run runs a command line. No secret may be in its output.
 func (s *site) run(args ...string) (int, string) {
 	s.t.Helper()
-	var out output
+	var out testkit.Transcript
 	streams := s.streams(&out)
 	streams.Signals = func(to chan<- os.Signal) func() { s.signals = to; return s.cutOff(to) }
 	code := cli.Main(args, streams)
-	s.noSecretIn("the output of "+args[0], out.text.String())
-	return code, out.text.String()
+	s.noSecretIn("the output of "+args[0], out.String())
+	return code, out.String()
 }
 
 // streams run what a command spawns when it waits for that.
-func (s *site) streams(out *output) cli.Streams {
+func (s *site) streams(out *testkit.Transcript) cli.Streams {
 	return cli.Streams{
 		Modules: builtIn.With(s.modules...), In: strings.NewReader(""), Out: out, Err: out, Home: s.home, Now: time.Now, Dial: s.dial,
 		Environ: append([]string{"USER=ann", "PXRUN_STATE_DIR=" + s.state(), s.agent()}, s.env...),
@@ -189,12 +187,7 @@ func (s *site) dial(ctx context.Context, network, address string) (net.Conn, err
 	if s.real != nil {
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	near, far, ended := distance.Pipe(time.Millisecond)
-	s.pipes.Go(ended)
-	if err := s.lab.Accept(address, far); err != nil {
-		return nil, errors.Join(err, near.Close(), far.Close())
-	}
-	return near, nil
+	return labkit.Connect(s.lab, address, time.Millisecond, &s.pipes)
 }
 
 // shell runs a script on pve1.
@@ -210,13 +203,13 @@ func (s *site) shellOn(node, script string) string {
 		require.NoError(s.t, err, script)
 		return out
 	}
-	var out output
+	var out testkit.Transcript
 	code := s.lab.Machine(node).Exec(s.t.Context(), machine.Proc{
 		Argv: []string{"/bin/sh", "-ec", script}, Env: map[string]string{"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"},
 		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out,
 	})
-	require.Zero(s.t, code, "%s%s", script, &out.text)
-	return out.text.String()
+	require.Zero(s.t, code, "%s%s", script, &out)
+	return out.String()
 }
 
 func (s *site) noSecretIn(where, text string) {
@@ -236,16 +229,4 @@ func (s *site) noSecretIsStored() {
 		s.noSecretIn(path, string(text))
 		return err
 	}))
-}
-
-// output collects what several goroutines write.
-type output struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.Write(p)
 }

@@ -5,27 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/testkit/distance"
+	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/modules/ceph"
 	"github.com/pxrun/pxrun/modules/cluster"
 	"github.com/pxrun/pxrun/modules/ha"
 	"github.com/pxrun/pxrun/modules/major"
 	"github.com/pxrun/pxrun/modules/system"
 	"github.com/pxrun/pxrun/modules/upgrade"
-	"github.com/sourcegraph/conc"
 	"github.com/stretchr/testify/require"
 )
 
@@ -37,25 +35,23 @@ func registryWith(upgrades []module.Module) module.Registry {
 
 // controller is a machine with its own user, copy of the site and state folder.
 type controller struct {
+	labkit.Controller
 	n                 *night
 	user, site, state string
 	timer             bool
 	flags             []string     // of its ticks
 	onLine            func(string) // sees the output of its processes; may be nil
 	on                *computer    // nil outside the cluster
-	processes         conc.WaitGroup
 
-	mu          sync.Mutex
-	dead, mute  bool
-	unreachable string // a prefix of addresses; "" for none
-	conns       []net.Conn
-	signals     map[chan<- os.Signal]bool
+	mu         sync.Mutex
+	dead, mute bool
 }
 
 // laptop adds a controller without a timer.
 func (n *night) laptop(user string) *controller {
 	dir := n.t.TempDir()
-	c := &controller{n: n, user: user, site: filepath.Join(dir, "site.hcl"), state: filepath.Join(dir, "state"), signals: map[chan<- os.Signal]bool{}}
+	c := &controller{n: n, user: user, site: filepath.Join(dir, "site.hcl"), state: filepath.Join(dir, "state")}
+	c.LabOf, c.RTT = n.labOf, time.Millisecond
 	require.NoError(n.t, os.WriteFile(c.site, []byte(n.site), 0o600))
 	n.controllers = append(n.controllers, c)
 	return c
@@ -83,7 +79,7 @@ func (n *night) servers(users ...string) {
 
 // run runs a command line on the site.
 func (c *controller) run(args ...string) (int, string) {
-	var out transcript
+	var out testkit.Transcript
 	code := c.main(append(args, "-i", c.site), io.MultiWriter(&out, c))
 	return code, out.String()
 }
@@ -99,7 +95,7 @@ func (c *controller) main(args []string, out io.Writer) int {
 	streams := cli.Streams{
 		Modules: builtIn, In: strings.NewReader(""), Out: out, Err: out,
 		Environ: []string{"USER=" + c.user, "PXRUN_STATE_DIR=" + c.state, "PAGER_URL=generic://mail.invalid/pager", "CHAT_URL=generic://mail.invalid/chat", "PING_URL=https://ping.invalid/monitor"},
-		Now:     time.Now, Dial: c.dial, Send: c.send, Spawn: c.spawn, Signals: c.listen,
+		Now:     time.Now, Dial: c.Dial, Send: c.send, Spawn: c.spawn, Signals: c.Listen,
 	}
 	if m := c.on; m != nil {
 		streams.Modules, streams.Boot, streams.Hostname = registryWith(upgrade.AllOn(m.read)), booter{m, c}, m.name
@@ -126,28 +122,13 @@ func (c *controller) Write(p []byte) (int, error) {
 
 func (c *controller) spawn(args []string, _ string) (func() error, error) {
 	exit := make(chan int, 1)
-	c.processes.Go(func() { exit <- c.main(args, c) })
+	c.Processes.Go(func() { exit <- c.main(args, c) })
 	return func() error {
 		if code := <-exit; code != 0 {
 			return fmt.Errorf("exit status %d", code)
 		}
 		return nil
 	}, nil
-}
-
-func (c *controller) listen(to chan<- os.Signal) (stop func()) {
-	c.set(func() { c.signals[to] = true })
-	return func() { c.set(func() { delete(c.signals, to) }) }
-}
-
-func (c *controller) signal(sig os.Signal) {
-	c.set(func() {
-		for to := range c.signals {
-			if len(to) < cap(to) {
-				to <- sig
-			}
-		}
-	})
 }
 
 func (c *controller) set(change func()) {
@@ -169,32 +150,6 @@ func (c *controller) send(_ context.Context, url secret.String, subject, body st
 	return nil
 }
 
-func (c *controller) dial(_ context.Context, network, address string) (net.Conn, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.unreachable != "" && strings.HasPrefix(address, c.unreachable) {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: os.NewSyscallError("connect", syscall.ENETUNREACH)}
-	}
-	near, far, ended := distance.Pipe(time.Millisecond)
-	c.processes.Go(ended)
-	host, _, _ := net.SplitHostPort(address)
-	if err := c.n.labOf(host).Accept(address, far); err != nil {
-		return nil, errors.Join(err, near.Close(), far.Close())
-	}
-	c.conns = append(c.conns, near)
-	return near, nil
-}
-
-// cut breaks all connections, and refuses new ones to the addresses with a prefix.
-func (c *controller) cut(prefix string) {
-	c.set(func() {
-		for _, conn := range c.conns {
-			_ = conn.Close()
-		}
-		c.unreachable, c.conns = prefix, nil
-	})
-}
-
 // kill is kill -9 as far as others can see: the controller reaches nobody from now on. It returns the same machine with the files
 // that it had at that moment, and with its timer off.
 func (c *controller) kill() *controller {
@@ -210,30 +165,6 @@ func (c *controller) kill() *controller {
 
 func (c *controller) stop() {
 	c.set(func() { c.dead, c.timer = true, false })
-	c.cut(subnet)
-	c.set(func() {
-		for to := range c.signals {
-			for range cap(to) - len(to) {
-				to <- os.Interrupt
-			}
-		}
-	})
-}
-
-// transcript collects the output of several goroutines.
-type transcript struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (t *transcript) Write(p []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.text.Write(p)
-}
-
-func (t *transcript) String() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.text.String()
+	c.Cut(subnet)
+	c.Signal(os.Interrupt, os.Interrupt, os.Interrupt)
 }

@@ -163,7 +163,7 @@ func (k *cutter) after(c cut, victim *controller) func(string) {
 			return
 		}
 		if k.cutAt = time.Now(); c.orderly {
-			victim.signal(syscall.SIGTERM)
+			victim.Signal(syscall.SIGTERM)
 		} else {
 			victim.stop()
 		}
@@ -188,7 +188,7 @@ func (n *night) meanwhile(c cut, next *controller, arguments string) {
 		require.NoError(n.t, n.labs[0].AddUpdates(nil, "libc", "corosync"))
 		for _, host := range n.hosts {
 			if m := n.labs[0].Machine(host); m.Up() {
-				next.processes.Go(func() { m.Shell(n.t.Context(), "apt-get update", machine.Proc{}) })
+				next.Processes.Go(func() { m.Shell(n.t.Context(), "apt-get update", machine.Proc{}) })
 			}
 		}
 	}

@@ -62,14 +62,14 @@ func TestADifferenceThatCannotBeReadIsNotGone(t *testing.T) {
 		n.ends("nightly", "ok")
 		n.received("pager", "found drift")
 
-		ann.cut(subnet + "2") // pve1 still gives access to the board
+		ann.Cut(subnet + "2") // pve1 still gives access to the board
 		n.skipTo("2027-01-10 02:10")
 		n.ends("nightly", "ok", "failed")
 		n.received("pager", `could not compare everything\nsite/a on pve3`)
 		n.skipTo("2027-01-10 02:20")
 		n.ends("nightly", "ok", "failed", "failed")
 
-		ann.cut("")
+		ann.Reconnect()
 		n.skipTo("2027-01-10 02:30")
 		n.ends("nightly", "ok", "failed", "failed", "ok")
 		n.received("pager")

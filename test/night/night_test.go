@@ -11,6 +11,7 @@ import (
 	_ "time/tzdata"
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
@@ -31,7 +32,7 @@ type night struct {
 	controllers []*controller
 	machines    []*computer
 	container   bool // the first node of new clusters also runs ct 200
-	log         transcript
+	log         testkit.Transcript
 
 	mu    sync.Mutex
 	inbox map[string][]string // by notify block
@@ -63,7 +64,7 @@ func (n *night) close() {
 		l.Close()
 	}
 	for _, c := range n.controllers {
-		c.processes.Wait()
+		c.Processes.Wait()
 	}
 	if n.t.Failed() {
 		n.t.Logf("%s\nmessages: %q", &n.log, n.inbox)

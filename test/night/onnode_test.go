@@ -125,7 +125,7 @@ func (m *computer) power() {
 	c.timer = m.timer
 	for _, unit := range m.takeUnits() {
 		args := slices.Concat(unit.Argv[1:len(unit.Argv)-1], []string{c.state})
-		c.processes.Go(func() { c.main(args, c) })
+		c.Processes.Go(func() { c.main(args, c) })
 	}
 }
 
@@ -134,7 +134,7 @@ func (c *controller) typed(args ...string) func() (int, string) {
 	var code int
 	var out string
 	done := make(chan struct{})
-	c.processes.Go(func() {
+	c.Processes.Go(func() {
 		defer close(done)
 		code, out = c.run(args...)
 	})
@@ -371,7 +371,7 @@ func TestScenarioAnUpgradeTypedInAContainerContinuesAfterEachMove(t *testing.T) 
 		first := m.controller
 		first.typed(slices.Concat(typedUpgrade, []string{"--arg", "containers=restart_container"})...)
 		n.until(func() bool { return n.drained("pve2") })
-		first.signal(syscall.SIGHUP) // its terminal is lost
+		first.Signal(syscall.SIGHUP) // its terminal is lost
 		n.until(func() bool { return m.restart == 2 })
 		code, out := m.typed("runs", "follow")()
 		require.Zero(t, code, out)

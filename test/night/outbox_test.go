@@ -16,11 +16,6 @@ func (n *night) failing() {
 
 func (c *controller) setMute(mute bool) { c.set(func() { c.mute = mute }) }
 
-func (c *controller) connections() (count int) {
-	c.set(func() { count = len(c.conns) })
-	return count
-}
-
 func TestAFailureIsDeliveredWhenTheServiceIsBackAndThenTicksConnectToNothing(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		n.plainHosts()
@@ -34,9 +29,9 @@ func TestAFailureIsDeliveredWhenTheServiceIsBackAndThenTicksConnectToNothing(t *
 		ann.setMute(false)
 		n.pass(4 * time.Minute)
 		n.received("pager", "(?s)failing failed at web1.*Delayed")
-		before := ann.connections()
+		before := ann.Connections()
 		n.pass(10 * time.Minute)
-		require.Equal(t, before, ann.connections())
+		require.Equal(t, before, ann.Connections())
 		n.received("pager")
 	})
 }
@@ -86,12 +81,12 @@ func TestAControllerThatWasOfflineDoesNotReportTheFailureOfARunThatAnotherFinish
 		n.untilVisits("(,,")
 		first := n.runner()
 		first.setMute(true)
-		first.cut(subnet)
+		first.Cut(subnet)
 		n.ends("nightly", "changed")
 		_, out := first.run("schedule", "list")
 		require.Contains(t, out, "not delivered to pager")
 		first.setMute(false)
-		first.cut("")
+		first.Reconnect()
 		n.pass(10 * time.Minute)
 		n.received("pager")
 		require.NotContains(t, first.must("schedule", "list"), "not delivered")

@@ -32,7 +32,7 @@ func (n *night) marks() string {
 	return n.file("web1", "/root/a") + n.file("web1", "/root/b") + "," + n.file("web2", "/root/a") + n.file("web2", "/root/b")
 }
 
-func (c *controller) start(args ...string) { c.processes.Go(func() { c.run(args...) }) }
+func (c *controller) start(args ...string) { c.Processes.Go(func() { c.run(args...) }) }
 
 func (c *controller) script(text string) string {
 	file := filepath.Join(filepath.Dir(c.site), "script.lua")
@@ -157,10 +157,10 @@ func TestANewControllerThatLooksForADeadRunStartsNoPastFiring(t *testing.T) {
 		n.nightly("visit", `window = "4h"`)
 		ann := n.server("ann")
 		n.pass(time.Minute)
-		before := ann.connections()
+		before := ann.Connections()
 		require.NotZero(t, before)
 		n.pass(5 * time.Minute)
-		require.Equal(t, before, ann.connections())
+		require.Equal(t, before, ann.Connections())
 		require.Equal(t, ",", n.visits())
 		n.received("pager")
 	})
@@ -208,7 +208,7 @@ func TestScenarioAnUpgradeByHandInMidRunSendsAMessage(t *testing.T) {
 				n.until(func() bool { return n.drained("pve3") })
 				n.pass(40 * time.Second) // the guests have moved: libc restarts services
 				require.NoError(t, n.labs[0].AddUpdates(nil, "libc"))
-				ann.processes.Go(func() {
+				ann.Processes.Go(func() {
 					n.labs[0].Machine(node).Shell(t.Context(), "apt-get update && apt-get -y install libc6", machine.Proc{})
 				})
 				n.ends("nightly", "changed")

@@ -40,7 +40,7 @@ func TestEveryWayInWhichAFiringIsLostIsToldOnceAtTheEndOfItsWindow(t *testing.T)
 	loseSecret := func(c *controller) {
 		c.rewrite(`user = "root"`, "user = \"root\"\n password = secret.gone").rewrite(`secret "chat"`, "secret \"gone\" { env = \"GONE\" }\nsecret \"chat\"")
 	}
-	cut := func(c *controller) { c.cut(subnet) }
+	cut := func(c *controller) { c.Cut(subnet) }
 	for name, tt := range map[string]struct {
 		spoil  []func(*controller)
 		missed string
@@ -157,7 +157,7 @@ func TestAFiringWaitsForAColleaguesRunWithinItsWindow(t *testing.T) {
 				n.nightly("visit", fmt.Sprintf("window = %q", tt.window))
 				ann, bob := n.server("ann"), n.laptop("bob")
 				n.skipTo("2027-01-10 02:00")
-				bob.processes.Go(func() { bob.run("apply", "visit", "--auto-approve") })
+				bob.Processes.Go(func() { bob.run("apply", "visit", "--auto-approve") })
 				n.pass(30 * time.Second)
 				require.Contains(t, ann.must("schedule", "list"), "has not started: run ")
 				n.ends("nightly", tt.outcome)

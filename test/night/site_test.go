@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/pxrun/pxrun/lab/storage"
@@ -55,7 +56,7 @@ func (n *night) addLab(kind string, hosts []lab.HostSpec, formed *lab.Formed) (b
 		if h.Exports == nil {
 			n.hosts = append(n.hosts, h.Name)
 			blocks += fmt.Sprintf("%s %q {\n address = %q\n host_key = %q\n ssh {\n user = \"root\"\n identity_file = %q\n}\n}\n",
-				kind, h.Name, h.Address, strings.TrimSpace(n.file(h.Name, "/etc/ssh/ssh_host_ed25519_key.pub")), key)
+				kind, h.Name, h.Address, labkit.HostKey(n.t, made, h.Name), key)
 		}
 	}
 	return blocks

@@ -147,8 +147,8 @@ func TestOnlyAPersonsCancelIsFinal(t *testing.T) {
 
 func TestAControllerThatShutsDownHandsOverByTheNextTick(t *testing.T) {
 	for name, stop := range map[string]func(*controller){
-		"SIGTERM":   func(c *controller) { c.signal(syscall.SIGTERM) },
-		"SIGINT":    func(c *controller) { c.signal(os.Interrupt) },
+		"SIGTERM":   func(c *controller) { c.Signal(syscall.SIGTERM) },
+		"SIGINT":    func(c *controller) { c.Signal(os.Interrupt) },
 		"hand-over": func(c *controller) { c.must("runs", "hand-over") },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -246,10 +246,10 @@ func TestALiveRunIsNotTakenOverBecauseItsOnlyNodeWasRestarted(t *testing.T) {
 		n.servers("ann", "bob")
 		n.pass(2 * time.Minute)
 		first := n.runner()
-		first.cut(subnet)
+		first.Cut(subnet)
 		n.skipTo("2027-01-10 02:05")
 		n.pass(3 * time.Second) // the standby reaches the node first
-		first.cut("")
+		first.Reconnect()
 		require.Zero(t, n.ends("nightly", "changed").Takeovers)
 		n.received("pager")
 	})

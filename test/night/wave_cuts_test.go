@@ -56,7 +56,7 @@ func (n *night) playWaves(byHand bool, c cut) (result, []string) {
 	ann.flags, ann.onLine = []string{"--json"}, seen.after(c, ann)
 	exit := make(chan int, 2)
 	if byHand {
-		ann.processes.Go(func() { ann.run(append(slices.Clone(command), "--json")...) })
+		ann.Processes.Go(func() { ann.run(append(slices.Clone(command), "--json")...) })
 	} else {
 		ann.startTimer()
 		bob.must("schedule", "tick")
@@ -71,7 +71,7 @@ func (n *night) playWaves(byHand bool, c cut) (result, []string) {
 				n.publish("pve-manager=9.1.10")
 			}
 			if bob.timer = !byHand; byHand {
-				bob.processes.Go(func() { exit <- bob.insist(command) })
+				bob.Processes.Go(func() { exit <- bob.insist(command) })
 			}
 		}
 	}

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/ceph"
 	"github.com/pxrun/pxrun/lab/disk"
@@ -210,19 +212,16 @@ func (s shape) cephCluster() *ceph.Formed {
 }
 
 // site is the inventory of a lab.
-func (s shape) site(l *lab.Lab, key string) (string, error) {
+func (s shape) site(t *testing.T, l *lab.Lab, key string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "cluster \"lab\" {\n  ssh {\n    user          = \"root\"\n    identity_file = %q\n  }\n", key)
 	for _, h := range l.Spec().Hosts {
 		if !slices.Contains(s.names(), h.Name) {
 			continue
 		}
-		hostKey, err := l.Machine(h.Name).FS.ReadFile("/etc/ssh/ssh_host_ed25519_key.pub")
-		if err != nil {
-			return "", err
-		}
-		fmt.Fprintf(&b, "  node %q {\n    address  = %q\n    host_key = %q\n    links    = [%q, %q]\n  }\n", h.Name, h.Address, strings.TrimSpace(string(hostKey)), h.Links[0], h.Links[1])
+		fmt.Fprintf(&b, "  node %q {\n    address  = %q\n    host_key = %q\n    links    = [%q, %q]\n  }\n",
+			h.Name, h.Address, labkit.HostKey(t, l, h.Name), h.Links[0], h.Links[1])
 	}
 	b.WriteString("}\n" + s.more)
-	return b.String(), nil
+	return b.String()
 }

@@ -3,7 +3,6 @@ package rolling_test
 import (
 	"bytes"
 	"encoding/json"
-	"io"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -199,7 +198,9 @@ var majorPeople = []majorCase{
 		what: when(isDown("pve1"), func(m *mix) {
 			_ = m.w.lab.Clock().Sleep(m.ctx, 10*time.Minute)
 			secondUntouched(m)
-			code, out := (&controller{w: m.w, state: m.first.state, tap: io.Discard}).run("approve")
+			person := m.w.controller()
+			person.state = m.first.state
+			code, out := person.run("approve")
 			m.keep("the approval", code, out)
 			m.equal("the approval ends with", done, code)
 		}),

@@ -23,7 +23,7 @@ func (c *controller) notified(args ...string) (int, map[string][]string) {
 	var out bytes.Buffer
 	sent := map[string][]string{}
 	code := cli.Main(append(args, "--state-dir", c.state), cli.Streams{
-		Modules: builtIn, Out: &out, Err: &out, Now: c.now, Dial: c.dial, Environ: []string{"PAGER_URL=to://pager", "CHAT_URL=to://chat"},
+		Modules: builtIn, Out: &out, Err: &out, Now: c.now, Dial: c.Dial, Environ: []string{"PAGER_URL=to://pager", "CHAT_URL=to://chat"},
 		Signals: func(chan<- os.Signal) func() { return func() {} },
 		Send: func(_ context.Context, url secret.String, subject, body string) error {
 			mu.Lock()
@@ -32,7 +32,7 @@ func (c *controller) notified(args ...string) (int, map[string][]string) {
 			return nil
 		},
 	})
-	c.ways.Wait()
+	c.Processes.Wait()
 	c.w.t.Log(out.String(), "\nsent:", sent)
 	return code, sent
 }

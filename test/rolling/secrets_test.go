@@ -48,14 +48,14 @@ func (h *leakHunt) do(want int, args ...string) string {
 	h.w.t.Helper()
 	var out, errs bytes.Buffer
 	code := cli.Main(append([]string{args[0], "--state-dir", h.state, "-i", h.w.path("site.hcl")}, args[1:]...), cli.Streams{
-		Modules: builtIn, Out: &out, Err: &errs, Now: h.now, Dial: h.dial, Environ: h.environ,
+		Modules: builtIn, Out: &out, Err: &errs, Now: h.now, Dial: h.Dial, Environ: h.environ,
 		Signals: func(chan<- os.Signal) func() { return func() {} },
 		Send: func(_ context.Context, _ secret.String, subject, body string) error {
 			h.add("notifications", subject+"\n"+body)
 			return nil
 		},
 	})
-	h.ways.Wait()
+	h.Processes.Wait()
 	both := out.String() + errs.String()
 	require.Equal(h.w.t, want, code, "%s: %s", args, both)
 	h.add(args[0], both)

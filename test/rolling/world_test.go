@@ -6,14 +6,12 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -22,7 +20,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/notify"
-	"github.com/pxrun/pxrun/internal/testkit/distance"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -32,7 +30,6 @@ import (
 	"github.com/pxrun/pxrun/modules/major"
 	"github.com/pxrun/pxrun/modules/system"
 	"github.com/pxrun/pxrun/modules/upgrade"
-	"github.com/sourcegraph/conc"
 	"github.com/stretchr/testify/require"
 )
 
@@ -56,9 +53,7 @@ func newWorld(t *testing.T, s shape, seed uint64) *world {
 	t.Cleanup(made.Close)
 	w := &world{t: t, shape: s, lab: made, folder: t.TempDir()}
 	w.write("key", string(made.ClientKey()))
-	text, err := s.site(made, w.path("key"))
-	require.NoError(t, err)
-	w.write("site.hcl", text)
+	w.write("site.hcl", s.site(t, made, w.path("key")))
 	require.NoError(t, made.Form(t.Context(), s.formed()))
 	w.watch = newWatch(w)
 	return w
@@ -99,66 +94,29 @@ func (w *world) must(host, script string) string {
 
 // controller is a machine on which pxrun runs.
 type controller struct {
+	labkit.Controller
 	w     *world
 	state string
-	ways  conc.WaitGroup
 	tap   io.Writer // also gets the standard output
 	send  notify.Sender
 
-	mu      sync.Mutex
-	ahead   time.Duration // how far its clock is
-	cut     bool
-	conns   map[net.Conn]bool
-	signals chan<- os.Signal
+	mu    sync.Mutex
+	ahead time.Duration // how far its clock is
 }
 
 func (w *world) controller() *controller {
 	w.states++
-	return &controller{w: w, state: w.path("state" + strconv.Itoa(w.states)), tap: io.Discard, conns: map[net.Conn]bool{}}
-}
-
-// own is a connection that the controller knows of.
-type own struct {
-	net.Conn
-	c *controller
-}
-
-func (o own) Close() error {
-	o.c.mu.Lock()
-	delete(o.c.conns, o.Conn)
-	o.c.mu.Unlock()
-	return o.Conn.Close()
-}
-
-func (c *controller) dial(_ context.Context, network, address string) (net.Conn, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.cut {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: os.NewSyscallError("connect", syscall.ENETUNREACH)}
-	}
-	near, far, ended := distance.Pipe(c.w.shape.rtt)
-	c.ways.Go(ended)
-	if err := c.w.lab.Accept(address, far); err != nil {
-		_, _ = near.Close(), far.Close()
-		return nil, err
-	}
-	c.conns[near] = true
-	return own{near, c}, nil
+	c := &controller{w: w, state: w.path("state" + strconv.Itoa(w.states)), tap: io.Discard}
+	c.LabOf, c.RTT = func(string) *lab.Lab { return w.lab }, w.shape.rtt
+	return c
 }
 
 // setCut takes the controller off the network, or puts it back.
 func (c *controller) setCut(on bool) {
-	c.mu.Lock()
-	c.cut = on
-	conns := c.conns
 	if on {
-		c.conns = map[net.Conn]bool{}
-	}
-	c.mu.Unlock()
-	if on {
-		for conn := range conns {
-			_ = conn.Close()
-		}
+		c.Cut("")
+	} else {
+		c.Reconnect()
 	}
 }
 
@@ -169,20 +127,10 @@ func (c *controller) run(args ...string) (int, string) { return c.asked("", args
 func (c *controller) asked(answer string, args ...string) (int, string) {
 	var both bytes.Buffer
 	code := cli.Main(append(args, "--state-dir", c.state), cli.Streams{
-		In: strings.NewReader(answer), InTerminal: answer != "", Out: io.MultiWriter(&both, c.tap), Err: &both, Now: c.now, Dial: c.dial,
-		Modules: builtIn, Send: c.send,
-		Signals: func(to chan<- os.Signal) (stop func()) {
-			c.mu.Lock()
-			c.signals = to
-			c.mu.Unlock()
-			return func() {
-				c.mu.Lock()
-				c.signals = nil
-				c.mu.Unlock()
-			}
-		},
+		In: strings.NewReader(answer), InTerminal: answer != "", Out: io.MultiWriter(&both, c.tap), Err: &both, Now: c.now, Dial: c.Dial,
+		Modules: builtIn, Send: c.send, Signals: c.Listen,
 	})
-	c.ways.Wait()
+	c.Processes.Wait()
 	return code, both.String()
 }
 
@@ -223,16 +171,7 @@ func (c *controller) kill() *controller {
 	return next
 }
 
-func (c *controller) interrupt() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.signals != nil {
-		select {
-		case c.signals <- os.Interrupt:
-		default:
-		}
-	}
-}
+func (c *controller) interrupt() { c.Signal(os.Interrupt) }
 
 // upgrade begins the upgrade.
 func (c *controller) upgrade(more ...string) (int, string) {

@@ -1,28 +1,14 @@
 package labkit
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
 	"io/fs"
 	"path"
-	"sync"
 
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
-
-// buffer takes the output of a script's background jobs, which write at once.
-type buffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (b *buffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
 
 func (c conn) Batch(ctx context.Context, cs []transport.Command) ([]transport.Result, error) {
 	results := make([]transport.Result, len(cs))

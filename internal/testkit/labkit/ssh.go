@@ -2,44 +2,51 @@ package labkit
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/remote/sshx"
-	"github.com/pxrun/pxrun/internal/testkit/distance"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/sourcegraph/conc"
 	"github.com/stretchr/testify/require"
 )
 
-// SSH returns a dialer that reaches the SSH servers of a lab in memory, since a socket would hold simulated time up.
+// HostKey is the public key of a machine, as a site or known_hosts names it.
+func HostKey(t testing.TB, l *lab.Lab, host string) string {
+	t.Helper()
+	key, err := l.Machine(host).FS.ReadFile("/etc/ssh/ssh_host_ed25519_key.pub")
+	require.NoError(t, err)
+	return strings.TrimSpace(string(key))
+}
+
+// WriteKnownHosts writes a known_hosts file with the present keys of some machines.
+func WriteKnownHosts(t testing.TB, l *lab.Lab, file string, hosts []lab.HostSpec) {
+	t.Helper()
+	var known []byte
+	for _, h := range hosts {
+		known = fmt.Appendf(known, "%s %s\n", h.Address, HostKey(t, l, h.Name))
+	}
+	require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o700))
+	require.NoError(t, os.WriteFile(file, known, 0o600))
+}
+
+// SSH returns a dialer that reaches the SSH servers of a lab.
 func SSH(t testing.TB, l *lab.Lab) *sshx.Dialer {
 	t.Helper()
-	var hosts []byte
-	for _, h := range l.Spec().Hosts {
-		key, err := l.Machine(h.Name).FS.ReadFile("/etc/ssh/ssh_host_ed25519_key.pub")
-		require.NoError(t, err)
-		hosts = fmt.Appendf(hosts, "%s %s\n", h.Address, key)
-	}
 	dir := t.TempDir()
 	key, known := filepath.Join(dir, "key"), filepath.Join(dir, "known_hosts")
 	require.NoError(t, os.WriteFile(key, l.ClientKey(), 0o600))
-	require.NoError(t, os.WriteFile(known, hosts, 0o600))
+	WriteKnownHosts(t, l, known, l.Spec().Hosts)
 	var pipes conc.WaitGroup
 	d := sshx.New(sshx.Config{
 		ExtraIdentities: []string{key}, ExtraKnownHosts: []string{known},
 		DialContext: func(_ context.Context, _, address string) (net.Conn, error) {
-			near, far, ended := distance.Pipe(time.Millisecond)
-			pipes.Go(ended)
-			if err := l.Accept(address, far); err != nil {
-				return nil, errors.Join(err, near.Close(), far.Close())
-			}
-			return near, nil
+			return Connect(l, address, time.Millisecond, &pipes)
 		},
 	})
 	t.Cleanup(func() {

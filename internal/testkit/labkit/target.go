@@ -238,11 +238,11 @@ func (c conn) Run(ctx context.Context, cmd transport.Command) (transport.Result,
 	if cmd.Script != "" {
 		argv = append([]string{"/bin/sh", "-c", cmd.Script, "sh"}, cmd.Argv...)
 	}
-	var stdout, stderr buffer
+	var stdout, stderr testkit.Transcript // a script's background jobs write at once
 	env := map[string]string{"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": transport.Locale}
 	code := c.m.Exec(ctx, machine.Proc{Argv: argv, Env: env, Stdin: bytes.NewReader(cmd.Stdin), Stdout: &stdout, Stderr: &stderr})
 	if ctx.Err() != nil {
 		return transport.Result{}, context.Cause(ctx)
 	}
-	return transport.Result{Stdout: stdout.text.Bytes(), Stderr: stderr.text.Bytes(), Exit: code}, nil
+	return transport.Result{Stdout: []byte(stdout.String()), Stderr: []byte(stderr.String()), Exit: code}, nil
 }
