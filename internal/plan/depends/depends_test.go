@@ -1,13 +1,18 @@
-package depends
+package depends_test
 
 import (
 	"net/netip"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
 )
+
+type task = depends.Task
+
+var describe = depends.Describe
 
 func TestExplains(t *testing.T) {
 	with := func(name, value string) cty.Value {
@@ -17,15 +22,15 @@ func TestExplains(t *testing.T) {
 		links := []inventory.Link{{Address: netip.MustParseAddr(link)}}
 		return []inventory.Host{{Name: "b", Node: &inventory.Node{Links: links}}}
 	}
-	user := func(args cty.Value) Task { return Describe("acl", "", args, nil) }
-	linked := func(link string) Task { return Describe("cluster_create", "", cty.NilVal, nodes(link)) }
-	nas := Describe("storage", "nas", cty.NilVal, nil)
-	network := Describe("network", "", with("address", "10.0.0.1/24"), nil)
-	join := Describe("node_join", "", cty.NilVal, nodes("10.0.0.2"))
+	user := func(args cty.Value) task { return describe("acl", "", args, nil) }
+	linked := func(link string) task { return describe("cluster_create", "", cty.NilVal, nodes(link)) }
+	nas := describe("storage", "nas", cty.NilVal, nil)
+	network := describe("network", "", with("address", "10.0.0.1/24"), nil)
+	join := describe("node_join", "", cty.NilVal, nodes("10.0.0.2"))
 	group := user(cty.ObjectVal(map[string]cty.Value{"nodes": with("b", "1")}))
-	nginx := Task{Module: "package", Host: "a"}
+	nginx := task{Module: "package", Host: "a"}
 	for name, tt := range map[string]struct {
-		earlier, later Task
+		earlier, later task
 		saw            string
 		want           bool
 	}{
@@ -33,15 +38,15 @@ func TestExplains(t *testing.T) {
 		"a longer name":      {nas, user(with("storage", "nas-2")), "there is no storage nas-2", false},
 		"another kind":       {nas, user(with("pool", "nas")), "there is no pool nas", false},
 		"another problem":    {nas, user(with("storage", "nas")), "too many cores", false},
-		"an image":           {Describe("image", "", with("name", "d.qcow2"), nil), user(with("image", "nas:import/d.qcow2")), "nas takes no import", true},
+		"an image":           {describe("image", "", with("name", "d.qcow2"), nil), user(with("image", "nas:import/d.qcow2")), "nas takes no import", true},
 		"a link":             {network, linked("10.0.0.1"), "no interface has 10.0.0.1", true},
 		"another link":       {network, linked("10.0.0.11"), "no interface has 10.0.0.11", false},
 		"the key of a map":   {join, group, `"b" is not a node of the cluster`, true},
-		"the whole cluster":  {Task{Module: "cluster_create"}, Task{Module: "user"}, "no member", true},
-		"a node is down":     {Task{Module: "cluster_create", Unreached: true}, Task{Module: "user"}, "no group", false},
-		"the same host":      {nginx, Task{Module: "service", Host: "a"}, "no unit", true},
-		"another host":       {nginx, Task{Module: "service", Host: "b"}, "no unit", false},
-		"nothing that lasts": {Describe("preflight", "nas", cty.NilVal, nil), user(with("id", "nas")), "nas", false},
+		"the whole cluster":  {task{Module: "cluster_create"}, task{Module: "user"}, "no member", true},
+		"a node is down":     {task{Module: "cluster_create", Unreached: true}, task{Module: "user"}, "no group", false},
+		"the same host":      {nginx, task{Module: "service", Host: "a"}, "no unit", true},
+		"another host":       {nginx, task{Module: "service", Host: "b"}, "no unit", false},
+		"nothing that lasts": {describe("preflight", "nas", cty.NilVal, nil), user(with("id", "nas")), "nas", false},
 	} {
 		require.Equal(t, tt.want, tt.earlier.Explains(tt.later, tt.saw), name)
 	}

@@ -67,3 +67,14 @@ var makers = map[string]maker{
 	"file":           {names: []string{"path"}, files: true},
 	"template":       {names: []string{"path"}, files: true},
 }
+
+// Named lists the modules that the table names, with the arguments that it reads of them.
+func Named() map[string][]string {
+	all := map[string][]string{}
+	for name, m := range makers {
+		for _, module := range append([]string{name}, m.carries...) {
+			all[module] = makers[module].names
+		}
+	}
+	return all
+}

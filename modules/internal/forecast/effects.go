@@ -92,7 +92,8 @@ var declared = []struct {
 	{0, "restore_drill wait_for"},
 }
 
-var byModule = sync.OnceValue(func() map[string]Effect {
+// Declared are the effects of the built-in modules, by name.
+var Declared = sync.OnceValue(func() map[string]Effect {
 	all := map[string]Effect{"": 0} // a task's own changes name no module
 	for _, row := range declared {
 		for name := range strings.FieldsSeq(row.modules) {
@@ -103,7 +104,7 @@ var byModule = sync.OnceValue(func() map[string]Effect {
 })
 
 func effectsOf(name string) Effect {
-	if effects, builtIn := byModule()[name]; builtIn {
+	if effects, builtIn := Declared()[name]; builtIn {
 		return effects
 	}
 	return Opaque
