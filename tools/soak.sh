@@ -3,7 +3,7 @@
 # among them, and fuzzing. `make soak` calls it.
 #
 #   tools/soak.sh        everything: 3,000 mixes, all cuts of a run, 1,000 drawn sites, all packages, a minute for each fuzz target. It takes hours.
-#   tools/soak.sh 30m    a sixth of the time each for mixes, cuts and drawn sites, then packages in a new order each time, then fuzz targets
+#   tools/soak.sh 30m    a sixth of the time each for mixes, cuts and drawn sites, then tests in a new order each time, then fuzz targets
 #
 # A part that has begun is finished. What failed is listed at the end, with the command that repeats it.
 set -uo pipefail
@@ -30,7 +30,7 @@ left() { [[ -z $total ]] || ((SECONDS * 100 < total * $1)); }
 # run WORD...: runs a command, and keeps it for the end if it fails.
 run() {
   echo "== $*"
-  env "$@" || failures+=("$*")
+  env "$@" || failures+=("${*@Q}")
 }
 
 first=$((RANDOM * 32768 + RANDOM + 1000))
@@ -44,25 +44,52 @@ else
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -draws 1000
 fi
 
-# Upgrades in bubbles of time are too much for the race detector: those tests run without it. The Makefile says why it gets one processor.
-begun=0 packages=$("$go" list ./... | shuf)
-for package in $packages; do
+# tests FOLDER: a pattern for each test of a package. Each script of the tests that only run scripts has its own.
+tests() {
+  local name script
+  local -A scripts=([TestScripts]=testdata/script [TestScenarios]=testdata/scenario [TestKinds]=testdata)
+  for name in $(env $plain "$go" test -vet=off -list . "$1" | grep -E '^(Test|Fuzz|Example)'); do
+    if [[ -v scripts[$name] ]]; then
+      for script in "$1/${scripts[$name]}"/*.txtar; do echo "^$name\$/^$(basename "$script" .txtar)\$"; done
+    elif [[ $name != TestScenarioMixes && $name != TestScenarioCutAnywhere ]]; then # they have had their time
+      echo "^$name\$"
+    fi
+  done
+}
+
+# parts lists a package and a pattern of tests on each line. A large package would take more than all the time, so its
+# tests come eight at a time.
+parts() {
+  local package
+  for package in $("$go" list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...); do
+    package=.${package#"$module"}
+    case $package in
+      ./cli | ./test/kinds | ./test/rolling | ./test/night)
+        tests "$package" | shuf | xargs -n 8 | tr ' ' '|' | sed "s#^#$package #" | grep -v ' $' || return
+        ;;
+      *) echo "$package ." ;;
+    esac
+  done
+}
+
+module=$("$go" list -m) begun=0
+all=$(parts | shuf) || failures+=("$go test -list . ./...")
+while read -r -u 3 package pattern; do
   left 83 || break
   begun=$((begun + 1))
-  case $package in
-    */test/rolling | */test/night) run $plain "$go" test -vet=off -timeout 0 "$package" -skip 'TestScenarioMixes|TestScenarioCutAnywhere' ;;
-    */cli)
-      run "$go" test -race -cpu 1 -vet=off -timeout 0 -parallel 4 "$package"
-      run $plain "$go" test -vet=off -timeout 0 "$package" -run 'TwoRoundTrips|AtADistance'
-      ;;
-    *) run "$go" test -race -cpu 1 -vet=off -timeout 0 -parallel 4 "$package" ;;
-  esac
-done
-echo "== $begun of $(wc -w <<<"$packages") packages had their turn"
+  # Upgrades in bubbles of time are too much for the race detector. The Makefile says why it gets one processor.
+  if [[ $package != ./test/rolling && $package != ./test/night ]]; then
+    run "$go" test -race -cpu 1 -vet=off -timeout 0 -parallel 4 "$package" -run "$pattern"
+  fi
+  if [[ $package == ./test/rolling || $package == ./test/night || $pattern =~ TwoRoundTrips|AtADistance ]]; then
+    run $plain "$go" test -vet=off -timeout 0 "$package" -run "$pattern"
+  fi
+done 3<<<"$all"
+echo "== $begun of $(wc -l <<<"$all") groups of tests had their turn"
 
 fuzzed=0
 while read -r folder target; do
-  ((fuzzed < 3)) || left 100 || break # a long package may have used their time
+  ((fuzzed < 3)) || left 100 || break # a long test may have used their time
   fuzzed=$((fuzzed + 1))
   run $plain "$go" test -run '^$' -fuzz "^$target\$" -fuzztime "$([[ -n $total ]] && echo 20s || echo 60s)" "./$folder"
 done < <(git grep -o '^func Fuzz[A-Za-z0-9]*' -- '*_test.go' | sed -E 's#/[^/]+_test\.go:func # #' | shuf)
