@@ -132,7 +132,7 @@ func (v *clusterView) Info(text string) {
 func (v *clusterView) Warn(text string) { v.all.Warn("[" + v.name + "] " + text) }
 
 func (v *view) Plans(parts []*controller.Part) error {
-	if v.global.json && v.command != "plan" || v.hidesPlans() && controller.Worst(parts) == exitOK {
+	if v.global.json && v.command != "plan" {
 		return nil
 	}
 	var all []report.ClusterPlan
@@ -143,10 +143,17 @@ func (v *view) Plans(parts []*controller.Part) error {
 		}
 		all = append(all, c)
 	}
-	return v.writeClusters(parts, func(w io.Writer, l report.Look) error {
-		l.Summary = v.global.quiet && controller.Worst(parts) == exitOK
-		return report.Plans(w, parts[0].Request.Runbook, all, l)
-	})
+	write := func() error {
+		return v.writeClusters(parts, func(w io.Writer, l report.Look) error {
+			l.Summary = v.global.quiet && v.command == "plan" && controller.Worst(parts) == exitOK
+			return report.Plans(w, parts[0].Request.Runbook, all, l)
+		})
+	}
+	if v.hidesPlans() && controller.Worst(parts) == exitOK {
+		v.hiddenPlan = write
+		return nil
+	}
+	return write()
 }
 
 func (v *view) Outcome(parts []*controller.Part) error {

@@ -38,6 +38,11 @@ func (p prompter) WorkDone(ctx context.Context, host string) bool {
 }
 
 func (p prompter) ApprovePlan(ctx context.Context) error {
+	if p.hiddenPlan != nil {
+		if err := p.hiddenPlan(); err != nil {
+			return err
+		}
+	}
 	yes, err := p.confirm(ctx, "\nApply this plan?")
 	if err != nil || yes {
 		return err

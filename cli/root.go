@@ -40,6 +40,8 @@ type app struct {
 	loads   *controller.Loads // see readSecretsOnce
 	// practice is the lab that the command is kept to; nil for those that people start.
 	practice *testbench.Sandbox
+	// hiddenPlan writes the plan that -q has left out, since nobody may be asked about it unseen.
+	hiddenPlan func() error
 }
 
 // globals are the flags that every command has.

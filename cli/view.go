@@ -63,13 +63,17 @@ func (v *view) Suspend(f func() error) error {
 
 // Plan writes the plan for people. Programs have read it in the events.
 func (v *view) Plan(p *engine.Plan) error {
-	if v.global.json || v.hidesPlans() && p.Blocked() == nil {
+	if v.global.json {
+		return nil
+	}
+	if v.hidesPlans() && p.Blocked() == nil {
+		v.hiddenPlan = func() error { return v.writePlan(p) }
 		return nil
 	}
 	return v.Suspend(func() error { return v.writePlan(p) })
 }
 
-// hidesPlans reports whether -q leaves out plans altogether. The command plan shows their summary.
+// hidesPlans reports whether -q leaves out plans that nobody is asked about. The command plan shows their summary.
 func (a *app) hidesPlans() bool { return a.global.quiet && a.command != "plan" }
 
 func (a *app) writePlan(p *engine.Plan) error { return a.writePlanTo(a.Out, p) }

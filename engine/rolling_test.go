@@ -12,6 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
@@ -193,4 +195,37 @@ func TestRollingProperties(t *testing.T) {
 			}
 		})
 	})
+}
+
+func TestTheTimesOfTheTasksOfABlockAddUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(3)
+		g := f.engine(t)
+		_, err := g.apply(t, f.runbook(f.block(func(b *engine.Rolling) { b.Soak = time.Minute })))
+		require.NoError(t, err)
+		var times []time.Duration
+		for _, done := range bodies[event.StepDone](g.rec) {
+			if done.Duration > 0 { // planning takes no time
+				times = append(times, done.Duration)
+			}
+		}
+		require.Equal(t, []time.Duration{3 * time.Second, 3 * time.Second, 3 * time.Second}, times)
+	})
+}
+
+func TestACheckCountsAsOKUnlessItActs(t *testing.T) {
+	for risk, want := range map[module.Risk]event.Status{module.RiskNone: event.OK, module.RiskDisruptive: event.Changed} {
+		check := module.Define(module.Spec{Name: "look", Purpose: module.Check}, module.Funcs[kv, struct{}]{
+			Plan: func(_ context.Context, t module.Target, _ kv) ([]module.Change, error) {
+				return []module.Change{{
+					ID: "look", Host: t.Host().Name, Action: module.Run, Summary: "look", Imperative: true, Risk: risk,
+					Apply: func(context.Context, module.Target) error { return nil },
+				}}, nil
+			},
+		})
+		w := newWorld("a")
+		s, err := w.engine(t).apply(t, w.runbook(task("look", kv{}, func(t *engine.Task) { t.Module = check })))
+		require.NoError(t, err)
+		require.Equal(t, want, s.Steps[0].Hosts[0].Status)
+	}
 }

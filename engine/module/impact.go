@@ -21,7 +21,8 @@ type Impact struct {
 	Disks []string
 	// On and Off name what is switched on or off: "the firewall of the cluster".
 	On, Off string
-	// Access names the keys of After that decide who has access, or is "*". A plan never leaves their values out.
+	// Access names the keys of After that decide who has access, or what is stopped or removed later; "*" is all.
+	// A plan never leaves their values out.
 	Access []string
 	// Packages are those that are downloaded, installed or removed. A plan lists them once, instead of Before and After,
 	// with their Effects: "the HA daemons restart".

@@ -71,6 +71,7 @@ func pool() module.Module {
 			return o
 		},
 		Describe: func(_ poolArgs, step reconcile.Step, c *module.Change) {
+			c.Impact.Access = []string{"vms", "storage"} // the ACL entries of a pool hold for its members
 			if step.Action == module.Delete && strings.Contains(step.Want.Key, "/") {
 				c.Final = "the removal of pool " + step.Want.Key // Proxmox VE keeps the ACL entries of a nested one
 			}

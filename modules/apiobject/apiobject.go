@@ -172,6 +172,7 @@ func kindOf(a args) reconcile.Kind[args] {
 			return step.Have[field] == "" || step.Have[field] == v[0].Reveal(), nil
 		},
 		Describe: func(a args, step reconcile.Step, c *module.Change) {
+			c.Impact.Access = []string{"*"} // what the values mean is not known
 			if after, _ := c.After.(map[string]any); step.Action == module.Create {
 				fields, _ := forecast.Last[forecast.Fields](forecast.Own(0, *c))
 				for field, p := range a.Create {

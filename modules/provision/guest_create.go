@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,6 +35,20 @@ type origin struct {
 	holds []string
 	// call makes it on a node, and is sent to the node via.
 	call func(node string) (via string, c api.Call)
+}
+
+// accessKeys are the settings that let somebody into a guest, or let a guest reach into its node.
+var accessKeys = strings.Fields("ssh*keys *password cicustom unprivileged mp* dev* lxc* hostpci* usb* virtiofs* args hookscript")
+
+// passedDisks are the disks of its node that a guest gets and did not have.
+func passedDisks(g, before guest.Guest) (disks []string) {
+	for _, v := range g.Volumes {
+		had := slices.ContainsFunc(before.Volumes, func(old guest.Volume) bool { return old.File == v.File })
+		if strings.HasPrefix(v.File, "/dev/") && !v.CDROM && !had {
+			disks = append(disks, fmt.Sprintf("for guest %d: %s", g.ID, path.Base(v.File)))
+		}
+	}
+	return disks
 }
 
 // planCreation plans a new guest in two changes. Only the first holds its storages. leftover says that an earlier creation
@@ -81,7 +96,7 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 		c.Final = fmt.Sprintf("the half-made guest %d is destroyed if its creation has failed", p.ID)
 	}
 	c.Facts, c.Intent, c.After = append(c.Facts, strings.TrimSpace(o.how), leftover), g, withWholeKeys(p.shown(o.edit))
-	c.Impact.Access = []string{"ssh*keys", "*password"}
+	c.Impact.Access, c.Impact.Disks = accessKeys, passedDisks(g, guest.Guest{})
 	c.Slots = p.storageSlots(cmp.Or(o.only, c.Host), storagesOf(g))
 	for _, slot := range o.holds {
 		c.Slots[slot] = 1

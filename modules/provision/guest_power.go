@@ -115,6 +115,8 @@ func (p *planning) planPower(d guest.Detail) ([]module.Change, error) {
 	if p.State == stateStopped {
 		c.ID, c.Risk, c.Impact.Stops = guestID(d.ID)+"/stop", module.RiskDisruptive, []module.Stop{{Guest: d.String()}}
 		c.Facts = l.shutdown().Facts(c.Facts...)
+	} else {
+		c.Impact.On = d.String()
 	}
 	if d.ByHA() && !p.comparing {
 		err = p.foreseeHA(d, step.HAState, &c)

@@ -225,7 +225,9 @@ func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit
 			return l.write(ctx, t, now.Guest, have.Digest, env, edit)
 		}),
 	}
-	for _, v := range guestOf(g.Kind, g.ID, parameters(edit.Set)).Volumes {
+	edited := guestOf(g.Kind, g.ID, parameters(edit.Set))
+	c.Impact.Disks = passedDisks(edited, g)
+	for _, v := range edited.Volumes {
 		if !slices.ContainsFunc(g.Volumes, func(old guest.Volume) bool { return old.File == v.File }) && !v.CDROM && v.Storage != "" {
 			maps.Copy(c.Slots, p.storageSlots(g.Node, []string{v.Storage}))
 		}

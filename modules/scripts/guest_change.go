@@ -109,8 +109,11 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 		return nil, err
 	}
 	c := module.Change{ID: d.SID() + "/" + task.name, Host: d.Node, Summary: step.Summary, Action: task.action, Risk: task.risk}
-	if _, stops := task.Operation.(guest.Shutdown); stops {
+	switch task.Operation.(type) {
+	case guest.Shutdown:
 		c.Impact.Stops = []module.Stop{{Guest: d.String()}}
+	case guest.Start:
+		c.Impact.On = d.String()
 	}
 	if step.After != nil {
 		c.Before, c.After = step.Before, step.After

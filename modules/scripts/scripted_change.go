@@ -105,7 +105,8 @@ func (m *scripted) change(t module.Target, args any, v lua.Value) (module.Change
 	made := module.Change{
 		ID: c.Host + "/" + c.ID, Host: c.Host, Summary: c.Summary, Action: module.Action(c.Action), Risk: module.Risk(c.Risk),
 		Before: before, After: after, Imperative: c.Imperative, Predicted: c.Predicted,
-		Apply: func(ctx context.Context, t module.Target) error { return m.apply(ctx, t, args, table) },
+		Impact: module.Impact{Access: []string{"*"}}, // only the script knows what its values mean
+		Apply:  func(ctx context.Context, t module.Target) error { return m.apply(ctx, t, args, table) },
 	}
 	if c.Undo != nil {
 		made.Undo = &module.Undo{Host: c.Host, Summary: c.Undo.Summary, Command: transport.Command{Script: c.Undo.Run, Mutates: true}}

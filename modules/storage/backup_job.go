@@ -155,6 +155,7 @@ var backupJobs = reconcile.NewPlanner(reconcile.Kind[backupJobArgs]{
 		switch step.Action {
 		case module.Create:
 			c.Summary += fmt.Sprintf(": %s to %s at %s", a.choice(), a.Storage, a.Schedule)
+			c.Impact.Access = []string{"prune*", "remove", "mode", "script"}
 		case module.Delete:
 			c.Summary += "; its backups stay"
 		default:

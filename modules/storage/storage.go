@@ -203,10 +203,15 @@ func (w *world) planCreation(a storageArgs, actor string) []module.Change {
 	for option := range a.secrets() {
 		shown[option] = "(secret)"
 	}
+	impact := module.Impact{Access: []string{"prune*"}}
+	if a.Base != "" { // Proxmox VE creates the volume group on it
+		impact.Disks = []string{"storage " + a.ID + ": " + a.Base}
+	}
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Create, Summary: fmt.Sprintf("add storage %s (%s)", a.ID, describe(a)), After: shown, Predicted: w.forecast,
 		Facts: []any{describe(a)}, Intent: forecast.Storage{ID: a.ID, Options: forecast.Fields{"type": a.Type}.Over(a.wanted())},
-		Apply: func(ctx context.Context, t module.Target) error { return create(ctx, t, actor, a) },
+		Impact: impact,
+		Apply:  func(ctx context.Context, t module.Target) error { return create(ctx, t, actor, a) },
 	}}
 }
 

@@ -89,6 +89,7 @@ func zfsDataset() module.Module {
 			return diffs
 		},
 		Describe: func(a datasetArgs, step reconcile.Step, c *module.Change) {
+			c.Impact.Access = []string{"share*"}
 			if step.Action == module.Delete {
 				c.Before, c.Facts = map[string]any{"type": step.Have["type"]}, []any{a.AllowDestroy}
 			} else if step.Want.Values["volsize"] != "" {

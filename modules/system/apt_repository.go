@@ -158,6 +158,7 @@ func planAptRepository(ctx context.Context, t module.Target, a aptRepositoryArgs
 	c := module.Change{ID: host + a.file(), Host: host, Action: module.Update, Summary: "change the apt repository " + a.Name}
 	if have == "" {
 		c.Action, c.Summary = module.Create, "add the apt repository "+a.Name
+		c.Impact.Access = []string{"*"} // its packages run as root
 	} else {
 		c.Before = shownSources(have)
 	}

@@ -259,11 +259,13 @@ func (a fileArgs) intent(want content) any {
 }
 
 // accessFiles matches the paths of files that decide who may log in, connect or act as root.
-var accessFiles = lazy.Compile(`ssh|authorized_keys|sudoers|doas|polkit|cron|nftables|^/etc/(pam|security|pve|exports)`)
+// A plan that leaves out the text of another file says that it cannot judge it.
+var accessFiles = lazy.Compile(`ssh|authorized_keys|sudo|doas|polkit|cron|nftables|iptables|` +
+	`^/etc/(pam|security|pve|exports|samba|sssd|nsswitch|hosts\.(allow|deny)|passwd|g?shadow|group|apt/(trusted|keyrings))`)
 
-func impactOfFile(path string) (impact module.Impact) {
+func impactOfFile(path string) module.Impact {
 	if accessFiles.MatchString(path) {
-		impact.Access = []string{"*"}
+		return module.Impact{Access: []string{"*"}}
 	}
-	return impact
+	return module.Impact{Access: []string{"mode", "owner", "group"}}
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/require"
 )
@@ -27,5 +28,10 @@ func TestADrainFollowsWhatOptionsNeed(t *testing.T) {
 		changes, err := tgt.Plan(release(), "")
 		require.NoError(t, err)
 		require.Contains(t, testkit.Summaries(changes), "migrate vm 100 (guest100) back from pve3")
+		var moved []module.Moved
+		for _, c := range changes {
+			moved = append(moved, c.Impact.Migrations...)
+		}
+		require.Contains(t, moved, module.Moved{Guest: "vm 100 (guest100)", From: "pve3", To: "pve2"}, "the summary names it")
 	})
 }

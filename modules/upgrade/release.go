@@ -314,7 +314,8 @@ func (f filling) comeHome(g guest.Guest) module.Change {
 		workers = max(f.w.MaxWorkers, 2)
 	}
 	return module.Change{
-		ID: f.node + "/home/" + g.SID(), Host: f.node, Action: module.Update, Group: f.node + "/home", Impact: module.Impact{Routine: true},
+		ID: f.node + "/home/" + g.SID(), Host: f.node, Action: module.Update, Group: f.node + "/home",
+		Impact:  module.Impact{Routine: true, Migrations: []module.Moved{{Guest: g.String(), From: g.Node, To: f.node}}},
 		Slots:   map[string]int{"to " + f.node: workers, "from " + g.Node: max(workers/2, 1)},
 		Summary: fmt.Sprintf("migrate %s back from %s", g, g.Node), Before: g.Node, After: f.node, Undoes: []string{f.node + "/drain/" + g.SID()},
 		Facts: []any{g.String()},

@@ -133,5 +133,13 @@ task "multipath" "paths" { wwids = ["` + wwid + `"] }`)
 		out := s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)
 		require.Contains(t, oneLine(out), "wait for 2 active paths to "+wwid)
 		s.expect(0, "plan", "site", "--detailed-exitcode", "-i", s.dir)
+
+		s.declare(`
+task "storage" "luns" {
+  type   = "lvm"
+  vgname = "luns"
+  base   = "san:0.0.0.scsi-1"
+}`)
+		require.Contains(t, oneLine(s.expect(0, "plan", "site", "-i", s.dir)), "Disks taken storage luns: san:0.0.0.scsi-1")
 	})
 }

@@ -99,44 +99,36 @@ func (v *planView) blocks() {
 
 // idle names the hosts that a block leaves alone, once for each reason.
 func (v *planView) idle(b engine.BlockPlan) {
-	byReason := map[string][]string{}
+	var reasons folded[string]
 	for _, host := range slices.Sorted(maps.Keys(b.Idle)) {
-		byReason[b.Idle[host]] = append(byReason[b.Idle[host]], host)
+		reasons.add(b.Idle[host], host)
 	}
-	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
-		v.hanging(v.paint(dim, v.pick("·", "-"))+" ", dim, "left alone: "+v.hosts(byReason[reason], 8)+": "+reason)
+	for _, reason := range slices.Sorted(slices.Values(reasons.keys)) {
+		v.hanging(v.paint(dim, v.pick("·", "-"))+" ", dim, "left alone: "+v.hosts(reasons.on[reason], 8)+": "+reason)
 	}
 }
 
 // Showing is a showing for people: its tables with the sentences around them.
 func (l Look) Showing(s module.Showing) string {
-	var b strings.Builder
-	sentence := func(r role, text string) {
-		for _, line := range wrap(Clean(text), l.Width) {
-			b.WriteString(l.paint(r, line) + "\n")
-		}
-	}
+	v := planView{Look: l}
 	if s.Title != "" {
-		sentence(strong, s.Title)
+		v.hanging("", strong, s.Title)
 	}
 	for _, text := range s.Lead {
-		sentence(plain, text)
+		v.hanging("", plain, text)
 	}
 	for _, table := range s.Tables {
-		b.WriteString("\n")
+		v.line("")
 		if table.Title != "" {
-			sentence(strong, table.Title)
+			v.hanging("", strong, table.Title)
 		}
-		for _, line := range l.table(table) {
-			b.WriteString(line + "\n")
-		}
+		v.lines(l.table(table))
 	}
 	if len(s.Notes) > 0 {
-		b.WriteString("\n")
+		v.line("")
 	}
 	for _, text := range s.Notes {
-		sentence(dim, text)
+		v.hanging("", dim, text)
 	}
-	b.WriteString("\n")
-	return b.String()
+	return v.String() + "\n"
 }

@@ -28,8 +28,7 @@ func Drift(w io.Writer, r *drift.Report, l Look) error {
 	if len(r.Runbooks) > 0 {
 		v.text(2, dim, fmt.Sprintf("Compared %s of %s. Nothing was changed.", Count(r.Tasks, "task"), strings.Join(r.Runbooks, ", ")))
 	}
-	_, err := io.WriteString(w, strings.Join(v.lines, "\n")+"\n")
-	return err
+	return writeLines(w, v.lines)
 }
 
 // ClusterDrift is the comparison of one cluster among several. Report is nil if there is none.
@@ -128,9 +127,7 @@ func (v *driftView) heading(text string) {
 }
 
 func (v *driftView) text(indent int, r role, text string) {
-	for _, line := range wrap(Clean(text), v.Width-indent) {
-		v.lines = append(v.lines, strings.Repeat(" ", indent)+v.paint(r, line))
-	}
+	v.lines = append(v.lines, v.beside(pad("", indent), r, text)...)
 }
 
 func (v *driftView) list(title string, items []string) {
@@ -180,17 +177,16 @@ func (v *driftView) difference(d, last drift.Difference) {
 
 // unknown names each reason once, with its places.
 func (v *driftView) unknown(all []drift.Unknown) {
-	var reasons []string
-	places := map[string][]string{}
+	var reasons folded[string]
 	for _, u := range all {
-		reasons, places[u.Reason] = appendNew(reasons, u.Reason), append(places[u.Reason], u.Label())
+		reasons.add(u.Reason, u.Label())
 	}
-	if len(reasons) > 0 {
+	if len(all) > 0 {
 		v.heading(v.paint(strong, "Unknown"))
 	}
 	const few = 6
-	for _, reason := range reasons {
-		names := places[reason]
+	for _, reason := range reasons.keys {
+		names := reasons.on[reason]
 		if len(names) > few && !v.Whole {
 			names = append(names[:few], fmt.Sprintf("and %d more (-v shows them)", len(names)-few))
 		}

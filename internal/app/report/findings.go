@@ -17,20 +17,15 @@ func (l Look) notInEffect(all []finding.Finding, remark string) []string {
 		if f.Severity == finding.Critical {
 			mark = l.paint(bad, l.pick("✗", "x"))
 		}
-		for _, line := range wrap(Clean(f.Line()), l.Width-2) {
-			lines, mark = append(lines, mark+" "+line), " "
-		}
+		lines = append(lines, l.beside(mark+" ", plain, f.Line())...)
 	}
 	return lines
 }
 
 func (v *planView) notInEffect() {
-	for i, line := range v.Look.notInEffect(v.plan.Findings, "") {
-		if i == 0 {
-			v.paragraph()
-		} else {
-			v.line("%s", line)
-		}
+	if lines := v.Look.notInEffect(v.plan.Findings, ""); lines != nil {
+		v.paragraph()
+		v.lines(lines[1:])
 	}
 }
 

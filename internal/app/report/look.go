@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"charm.land/lipgloss/v2"
+	"github.com/charmbracelet/x/ansi"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
@@ -85,16 +86,7 @@ func (l Look) fit(text string, columns int) string {
 }
 
 // cut keeps as many characters as fit into a number of columns.
-func cut(text string, columns int) string {
-	width := 0
-	for i, r := range text {
-		width += textWidth(string(r))
-		if width > columns {
-			return text[:i]
-		}
-	}
-	return text
-}
+func cut(text string, columns int) string { return ansi.Truncate(text, columns, "") }
 
 // pad fills a text with spaces on the right.
 func pad(text string, columns int) string {
@@ -133,6 +125,15 @@ func wrap(text string, columns int) []string {
 	return lines
 }
 
+// beside wraps a text from a host to the right of a label.
+func (l Look) beside(label string, r role, text string) []string {
+	lines, indent := wrap(Clean(text), l.Width-textWidth(label)), pad("", textWidth(label))
+	for i, line := range lines {
+		lines[i], label = label+l.paint(r, strings.ReplaceAll(line, hard, " ")), indent
+	}
+	return lines
+}
+
 // toPaste matches an override with a flag or a map. A line break would be copied with it, so it is left to the terminal.
 var toPaste = lazy.Compile(`^ +override: (--|\w+ = \{)`)
 
@@ -147,65 +148,21 @@ func Clean(text string) string {
 	if !strings.ContainsFunc(text, unsafe) {
 		return text
 	}
-	var b strings.Builder
-	for len(text) > 0 {
-		if n := escapeLength(text); n > 0 {
-			text = text[n:]
-			continue
+	text = strings.ReplaceAll(escape.ReplaceAllString(text, ""), "\t", "    ")
+	return strings.Map(func(r rune) rune {
+		if unsafe(r) {
+			return -1
 		}
-		r, size := rune(text[0]), 1
-		for i, c := range text {
-			if i > 0 {
-				size = i
-				break
-			}
-			r, size = c, len(text)
-		}
-		switch {
-		case r == '\t':
-			b.WriteString("    ")
-		case !unsafe(r):
-			b.WriteRune(r)
-		}
-		text = text[size:]
-	}
-	return b.String()
+		return r
+	}, text)
 }
 
 func unsafe(r rune) bool {
 	return r != '\n' && (unicode.IsControl(r) || r == '\u2028' || r == '\u2029' || unicode.Is(unicode.Bidi_Control, r))
 }
 
-// escapeLength measures a terminal escape sequence at the start of a text: CSI, OSC, or two characters.
-func escapeLength(text string) int {
-	if text[0] != '\x1b' {
-		return 0
-	}
-	if len(text) == 1 {
-		return 1
-	}
-	switch text[1] {
-	case '[':
-		for i := 2; i < len(text); i++ {
-			if text[i] >= 0x40 && text[i] <= 0x7e {
-				return i + 1
-			}
-		}
-		return len(text)
-	case ']':
-		for i := 2; i < len(text); i++ {
-			if text[i] == '\a' {
-				return i + 1
-			}
-			if text[i] == '\x1b' && i+1 < len(text) && text[i+1] == '\\' {
-				return i + 2
-			}
-		}
-		return len(text)
-	default:
-		return 2
-	}
-}
+// escape matches a terminal escape sequence, also one that is cut off: CSI, OSC, or two characters.
+var escape = lazy.Compile(`(?s)\x1b(\[[^@-~]*[@-~]?|\].*?(\a|\x1b\\|$)|.?)`)
 
 // Title is a heading with the mark of a status in front.
 func (l Look) Title(text string, s event.Status) string {

@@ -45,24 +45,23 @@ func Clusters(w io.Writer, title string, rows []Row, l Look) error {
 		}
 		lines = append(lines, fmt.Sprintf("  %s:  %s", hostList(next.on[command], 3), Clean(command)))
 	}
-	_, err := io.WriteString(w, strings.Join(lines, "\n")+"\n")
-	return err
+	return writeLines(w, lines)
 }
 
-// folded collects things in the order in which they first occur, each with the clusters that have it.
+// folded collects things in the order in which they first occur, each with the clusters, hosts or tasks that have it.
 type folded[K comparable] struct {
 	keys []K
 	on   map[K][]string
 }
 
-func (f *folded[K]) add(key K, cluster string) {
+func (f *folded[K]) add(key K, name string) {
 	if f.on == nil {
 		f.on = map[K][]string{}
 	}
 	if f.on[key] == nil {
 		f.keys = append(f.keys, key)
 	}
-	f.on[key] = appendNew(f.on[key], cluster)
+	f.on[key] = appendNew(f.on[key], name)
 }
 
 // sections puts the keys together that the same clusters have. total is the number of all clusters.
@@ -139,9 +138,11 @@ func (v *manyView) render() string {
 		steps = appendNew(steps, t.Step)
 	}
 	if !v.Summary {
-		for _, step := range steps {
-			v.step(step)
-		}
+		v.withForecasts(func() {
+			for _, step := range steps {
+				v.step(step)
+			}
+		})
 		v.packages()
 	}
 	v.remarks()
@@ -151,7 +152,7 @@ func (v *manyView) render() string {
 	}
 	switch text := fmt.Sprintf("%s on %s.", planCounts(v.plan), Count(busy, "cluster")); {
 	case busy > 0 && !v.Summary && (v.short || v.folded || v.counted):
-		v.hanging(v.paint(strong, "Plan:")+" ", plain, text+" -v shows all."+v.legend)
+		v.hanging(v.paint(strong, "Plan:")+" ", plain, text+" -v shows all."+strings.Join(v.legend, ""))
 	case busy > 0:
 		v.hanging(v.paint(strong, "Plan:")+" ", plain, text)
 	case len(out) == 0:
@@ -172,7 +173,8 @@ func (v *manyView) text(c ClusterPlan, write func(*planView)) string {
 	write(one)
 	text := strings.Trim(one.String(), "\n")
 	if v.counted = v.counted || one.counted; len(c.Nodes) > 1 {
-		text = strings.ReplaceAll(text, " "+v.Look.hosts(c.Nodes, 3)+"  ", " "+allNodes+"  ")
+		nodes := v.Look.hosts(c.Nodes, 3)
+		text = strings.NewReplacer(" "+nodes+"  ", " "+allNodes+"  ", " on "+nodes, " on "+allNodes).Replace(text)
 	}
 	return text
 }
@@ -230,7 +232,7 @@ func (v *manyView) step(step string) {
 		if t := v.shared(s, tasks); v.short || v.folded {
 			v.shortChanges("", taskChanges(t), func(hosts []string) string { return hostList(hosts, 3) }, "    ")
 		} else {
-			v.taskBody(v.sharedForecast(t))
+			v.taskBody(t)
 		}
 		for _, p := range s.keys {
 			if p.text != "" {

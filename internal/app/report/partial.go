@@ -12,11 +12,7 @@ func (l Look) partial(p *event.Partial) (lines []string) {
 	if p == nil {
 		return nil
 	}
-	say := func(r role, text string) {
-		for _, line := range wrap(Clean(text), l.Width) {
-			lines = append(lines, l.paint(r, line))
-		}
-	}
+	say := func(r role, text string) { lines = append(lines, l.beside("", r, text)...) }
 	say(caution, "Partial: only "+strings.Join(p.Only, ", ")+"; "+Count(p.LeftOut, "other task")+" left out.")
 	if len(p.Added) > 0 {
 		say(plain, "Also included, as references or guards: "+strings.Join(p.Added, ", ")+".")

@@ -116,15 +116,7 @@ func (p *plainSink) planning(e event.Event) []string {
 
 func (p *plainSink) host(at string, b event.HostDone) []string {
 	if b.Error != "" {
-		lines := wrap(Clean(b.Error), 0)
-		for i, line := range lines {
-			if i == 0 {
-				lines[i] = fmt.Sprintf("%s: %s: %s", at, statusWord(b.Status), line)
-				continue
-			}
-			lines[i] = "    " + line
-		}
-		return lines
+		return []string{fmt.Sprintf("%s: %s: %s", at, statusWord(b.Status), strings.ReplaceAll(Clean(b.Error), "\n", "\n    "))}
 	}
 	if p.t.Level < Verbose && (b.Status == event.OK || b.Status == event.Changed || b.Status == event.Skipped) {
 		return nil // its changes have been told, and the task's end follows

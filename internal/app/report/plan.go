@@ -27,13 +27,12 @@ type planView struct {
 	Look
 	strings.Builder
 	plan    *engine.Plan
-	counted bool // a list of hosts was shortened
-	short   bool // see ShortPlan
-	folded  bool // see fitting
-	// common are the forecasts of many tasks, and whether each has been told.
-	common map[string]bool
-	column int    // see nameWidth
-	legend string // explains the marks of a folded plan
+	counted bool     // a list of hosts was shortened
+	short   bool     // see ShortPlan
+	folded  bool     // see fitting
+	listed  bool     // the reasons for forecasts have a paragraph, so no change repeats one
+	column  int      // see nameWidth
+	legend  []string // explains the marks of a folded plan
 }
 
 func (v *planView) render() string {
@@ -51,10 +50,11 @@ func (v *planView) render() string {
 	if v.column = v.nameWidth(); v.short || v.folded {
 		v.shortTasks()
 	} else {
-		v.common = commonForecasts(v.plan)
-		for _, t := range v.plan.Tasks {
-			v.task(t)
-		}
+		v.withForecasts(func() {
+			for _, t := range v.plan.Tasks {
+				v.task(t)
+			}
+		})
 	}
 	v.packages()
 	v.blocks()
@@ -63,7 +63,7 @@ func (v *planView) render() string {
 	v.notInEffect()
 	if lines := v.partial(v.plan.Partial); lines != nil {
 		v.paragraph()
-		v.line("%s", strings.Join(lines, "\n"))
+		v.lines(lines)
 	}
 	v.problems()
 	v.total()
@@ -74,6 +74,8 @@ func (v *planView) line(format string, args ...any) {
 	fmt.Fprintf(v, format, args...)
 	v.WriteByte('\n')
 }
+
+func (v *planView) lines(lines []string) { _ = writeLines(v, lines) } // a builder does not fail
 
 // hosts is that of Look. The last line of the plan says if it has left any out.
 func (v *planView) hosts(hosts []string, most int) string {
@@ -113,23 +115,15 @@ func planHosts(p *engine.Plan) []string {
 		if t.Skipped != "" {
 			continue
 		}
-		for _, host := range t.On {
-			if !slices.Contains(hosts, host) {
-				hosts = append(hosts, host)
-			}
-		}
+		hosts = appendNew(hosts, t.On...)
 		for _, h := range t.Hosts {
-			if h.Host != "" && !slices.Contains(hosts, h.Host) {
-				hosts = append(hosts, h.Host)
-			}
+			hosts = appendNew(hosts, h.Host)
 			for _, c := range h.Changes {
-				if c.Host != "" && !slices.Contains(hosts, c.Host) {
-					hosts = append(hosts, c.Host)
-				}
+				hosts = appendNew(hosts, c.Host)
 			}
 		}
 	}
-	return hosts
+	return slices.DeleteFunc(hosts, func(host string) bool { return host == "" })
 }
 
 // nameWidth is the column in which the tasks' first remark stands.
@@ -170,14 +164,10 @@ func (v *planView) task(t engine.TaskPlan) {
 		heading(v.paint(caution, "?"), v.paint(caution, "not known yet"))
 	default:
 		mark, r := taskSymbol(changes)
-		remark := v.paint(dim, Count(len(changes), "change"))
-		if v.common[forecastOf(changes)] {
-			remark += v.paint(caution, ", expected")
-		}
-		heading(v.paint(r, mark), remark)
+		heading(v.paint(r, mark), v.paint(dim, Count(len(changes), "change")))
 	}
 	asked := v.gates(t)
-	v.taskBody(v.sharedForecast(t))
+	v.taskBody(t)
 	v.deferred(t)
 	if asked || len(changes) > 0 || len(deferredHosts(t)) > 0 {
 		v.line("")
@@ -195,48 +185,27 @@ func taskSymbol(changes []module.Change) (string, role) {
 	return mark, r
 }
 
-// forecastOf is why all changes are forecasts; "" if they have no reason in common.
-func forecastOf(changes []module.Change) string {
-	if len(changes) == 0 || slices.ContainsFunc(changes, func(c module.Change) bool { return c.Predicted != changes[0].Predicted }) {
-		return ""
-	}
-	return changes[0].Predicted
-}
-
-func commonForecasts(p *engine.Plan) map[string]bool {
-	tasks, common := map[string]int{}, map[string]bool{}
-	for _, t := range p.Tasks {
-		why := forecastOf(taskChanges(t))
-		if tasks[why]++; why != "" && tasks[why] > manyTasks {
-			common[why] = false
+// withForecasts writes the tasks. If many changes are forecasts, each reason follows once, with its tasks.
+func (v *planView) withForecasts(tasks func()) {
+	var reasons folded[string]
+	count := 0
+	for _, t := range v.plan.Tasks {
+		for _, g := range groupChanges(taskChanges(t)) {
+			if g.Predicted != "" {
+				count++
+				reasons.add(g.Predicted, stepName(t.Step, v.plan.Runbook))
+			}
 		}
 	}
-	return common
-}
-
-// sharedForecast says once why all of a task's changes are forecasts, and returns the task without that reason.
-func (v *planView) sharedForecast(t engine.TaskPlan) engine.TaskPlan {
-	changes := taskChanges(t)
-	why := forecastOf(changes)
-	switch told, common := v.common[why]; {
-	case told:
-	case common:
-		v.common[why] = true
-		v.hanging("    ", caution, "expected: "+why+`; likewise for the tasks marked "expected"`)
-	case why == "" || len(groupChanges(changes)) < 2:
-		return t
-	default:
-		v.hanging("    ", caution, "expected: "+why)
+	v.listed = count > manyTasks && !v.short && !v.folded
+	if tasks(); !v.listed {
+		return
 	}
-	t.Hosts = slices.Clone(t.Hosts)
-	for i := range t.Hosts {
-		h := &t.Hosts[i]
-		h.Changes = slices.Clone(h.Changes)
-		for k := range h.Changes {
-			h.Changes[k].Predicted = ""
-		}
+	v.paragraph()
+	v.line("%s", v.paint(strong, "Expected, and planned again when the run gets there:"))
+	for _, reason := range reasons.keys {
+		v.hanging("  - ", plain, reason+" ("+strings.Join(reasons.on[reason], ", ")+")")
 	}
-	return t
 }
 
 // eachChange yields the changes of a task on all hosts, each with its host.
@@ -301,25 +270,19 @@ func (v *planView) changes(changes []module.Change) {
 		width = max(width, len(hostList(g.hosts, 3)))
 	}
 	for _, g := range groups {
+		if v.listed {
+			g.Predicted = ""
+		}
 		mark, r := symbol(g.Change)
 		hosts, notes := pad(hostList(g.hosts, 3), width), changeNotes(g.Change)
 		if all := v.hosts(g.hosts, 3); all != hostList(g.hosts, 3) { // too many for the column
 			notes = slices.Insert(notes, 0, "on "+all)
 		}
-		text := v.changeText(g.Change)
-		room := v.Width - 4 - 2 - width - 2
-		lines := wrap(text, room)
-		v.line("    %s %s  %s", v.paint(r, mark), hosts, lines[0])
-		indent := strings.Repeat(" ", 4+2+width+2)
-		for _, more := range lines[1:] {
-			v.line("%s%s", indent, more)
-		}
+		indent := v.hanging("    "+v.paint(r, mark)+" "+hosts+"  ", plain, v.changeText(g.Change))
 		for _, note := range notes {
-			for _, line := range wrap(note, room) {
-				v.line("%s%s", indent, v.paint(caution, line))
-			}
+			v.lines(v.beside(indent, caution, note))
 		}
-		for _, detail := range v.changeDetail(g.Change, room) {
+		for _, detail := range v.changeDetail(g.Change, v.Width-len(indent)) {
 			v.line("%s%s", indent, detail)
 		}
 	}
@@ -363,27 +326,15 @@ func (v *planView) secondPlan(t engine.TaskPlan) {
 }
 
 func (v *planView) deferred(t engine.TaskPlan) {
-	byReason := map[string][]string{}
-	var reasons []string
+	var reasons folded[string]
 	for _, h := range deferredHosts(t) {
-		if _, seen := byReason[h.Deferred]; !seen {
-			reasons = append(reasons, h.Deferred)
-		}
-		byReason[h.Deferred] = appendNew(byReason[h.Deferred], h.Host) // once, however many items it has
+		reasons.add(h.Deferred, h.Host)
 	}
-	for _, reason := range reasons {
-		hosts := v.hosts(byReason[reason], 3)
-		for i, line := range wrap(deferredText(reason), v.Width-len(hosts)-8) {
-			if i == 0 {
-				v.line("    %s %s  %s", v.paint(caution, "?"), hosts, line)
-				continue
-			}
-			v.line("%s%s", strings.Repeat(" ", len(hosts)+8), line)
-		}
+	for _, reason := range reasons.keys {
+		v.hanging("    "+v.paint(caution, "?")+" "+v.hosts(reasons.on[reason], 3)+"  ", plain, deferredText(reason))
 	}
 }
 
-// problems lists what kept hosts from being planned, once for each kind of problem.
 // problemsOf lists the errors and refusals of a plan. With merge, alike refusals of several guests are one.
 func problemsOf(plan *engine.Plan, merge bool) (problems []Problem) {
 	add := func(host, text string, r *module.Refusal) {
@@ -452,11 +403,11 @@ func (v *planView) total() {
 	switch text += "."; {
 	case v.Summary:
 	case (v.short || v.folded) && o.forecast:
-		text += " Some are forecasts; -v shows all."
+		text += " Some depend on earlier tasks; -v shows all."
 	case v.short || v.folded || v.counted:
 		text += " -v shows all."
 	}
-	text += v.legend
+	text += strings.Join(v.legend, "")
 	v.hanging(v.paint(strong, "Plan:")+" ", plain, text)
 	if !v.saved {
 		v.outlook(o)

@@ -14,7 +14,9 @@ import (
 const (
 	foldAbove = 60 // lines of a plan on a terminal
 	anyHost   = "<host>"
-	legend    = "\n(+N): that many settings or lines of a new object are left out."
+	legend    = "\n(+N): that many settings of a new object are left out."
+	// textLegend is honest about files: what a text permits cannot be told from its path.
+	textLegend = "\n(+N lines): a new text is left out. pxrun cannot tell whether it grants access."
 )
 
 // fitting renders a plan, and renders it again folded if it is too long for a terminal and that shortens it.
@@ -33,12 +35,14 @@ type row struct {
 	changeGroup
 	// details are always shown: see essentials. optional are shown as far as the line has room, and the rest is counted.
 	details, optional []string
-	hidden            int
+	texts             []string // the lines of new texts, which are left out
+	hidden            int      // settings that are left out
+	varies            bool     // what is left out is not the same on all hosts
 	others            []string // what other hosts have in place of some details
 	portable          *row     // see general
 }
 
-// rowOf decides what may be left out: only the contents of something new that costs nothing and lets nobody in.
+// rowOf decides what may be left out: only the contents of something new that costs nothing, unless its module insists.
 func (l Look) rowOf(g changeGroup) row {
 	g.Summary = l.masked(g.Summary)
 	r := row{changeGroup: g, details: changeNotes(g.Change)}
@@ -57,7 +61,7 @@ func (l Look) rowOf(g changeGroup) row {
 		field = strings.TrimPrefix(l.masked(field), ": ")
 		switch was, is, text := texts(before[key], after[key]); {
 		case text && folds:
-			r.hidden += strings.Count(strings.TrimSuffix(is, "\n"), "\n") + 1
+			r.texts = append(r.texts, strings.Split(l.masked(strings.TrimSuffix(is, "\n")), "\n")...)
 		case text && len(after) > 1:
 			r.details = append(append(r.details, "\n"+show(key)+":"), l.essentials(was, is)...)
 		case text:
@@ -117,7 +121,8 @@ func (l Look) essentials(before, after string) (lines []string) {
 // absorb lets a row stand for that of another host too, if they differ in the host's name and a few values at most.
 func (r *row) absorb(o row) bool {
 	if len(o.hosts) > 1 || slices.Contains(r.hosts, o.Host) || len(r.details) != len(o.details) || o.Impact.Opaque ||
-		r.Action != o.Action || r.Risk != o.Risk || r.hidden != o.hidden || len(r.optional) != len(o.optional) {
+		r.Action != o.Action || r.Risk != o.Risk || r.hidden+len(r.optional) != len(o.optional) ||
+		len(r.texts) != len(o.texts) || len(o.details) > diffLines { // the ends of long diffs are not compared
 		return false
 	}
 	mine, theirs := *r, *o.portable
@@ -138,7 +143,8 @@ func (r *row) absorb(o row) bool {
 		return false
 	}
 	common := slices.DeleteFunc(mine.optional, func(field string) bool { return !slices.Contains(theirs.optional, field) })
-	mine.hidden, mine.optional = r.hidden+len(r.optional)-len(common), common
+	mine.hidden, mine.optional = len(o.optional)-len(common), common
+	mine.varies = mine.varies || mine.hidden > 0 || !slices.Equal(mine.texts, theirs.texts)
 	if mine.hosts = append(r.hosts, o.Host); len(instead) > 0 {
 		mine.others = append(r.others, "\n"+o.Host+" has instead: "+strings.Join(instead, ", "))
 	}
@@ -155,8 +161,27 @@ func (r row) general() row {
 		}
 		return all
 	}
-	r.Summary, r.details, r.optional = replace(r.Summary)[0], replace(r.details...), replace(r.optional...)
+	r.Summary, r.details = replace(r.Summary)[0], replace(r.details...)
+	r.optional, r.texts = replace(r.optional...), replace(r.texts...)
 	return r
+}
+
+// leftOut is the mark for what a row does not show; "" if it shows all.
+func (v *planView) leftOut(r *row) string {
+	var parts []string
+	if r.hidden > 0 {
+		parts, v.legend = append(parts, fmt.Sprint("+", r.hidden)), appendNew(v.legend, legend)
+	}
+	if len(r.texts) > 0 {
+		parts, v.legend = append(parts, "+"+Count(len(r.texts), "line")), appendNew(v.legend, textLegend)
+	}
+	if r.varies {
+		parts = append(parts, "not the same on all")
+	}
+	if parts == nil {
+		return ""
+	}
+	return strings.ReplaceAll(" ("+strings.Join(parts, ", ")+")", " ", hard)
 }
 
 // foldedChanges writes the changes of a task, without the reasons for forecasts.
@@ -197,10 +222,7 @@ func (v *planView) foldedChanges(name string, changes []module.Change, who func(
 			}
 			text, room = text+field, room-textWidth(field)
 		}
-		if r.hidden > 0 {
-			text, v.legend = text+fmt.Sprintf("%s(+%d)", hard, r.hidden), legend
-		}
-		v.hanging(head, plain, text)
+		v.hanging(head, plain, text+v.leftOut(r))
 		v.flow(margin+"    ", below)
 	}
 }

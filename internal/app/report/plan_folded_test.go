@@ -51,6 +51,37 @@ func TestAFoldedPlanSaysWhereHostsDiffer(t *testing.T) {
 	require.Contains(t, out, "n1, n2, n3  set up <host>\n    a: 1 | b: <host> | mtu: 1500\n    n3 has instead: mtu: 9000\n")
 }
 
+func TestAFoldedPlanSaysThatWhatItLeavesOutDiffers(t *testing.T) {
+	plan := func(after ...any) string {
+		var changes []module.Change
+		for i, value := range after {
+			changes = append(changes, module.Change{Host: fmt.Sprint("n", i+1), Action: module.Create, Summary: "write", After: value})
+		}
+		return shortPlan(t, large(changes...), 100)
+	}
+	out := plan("name n1\nopen\n", "name n2\nopen\n")
+	require.Contains(t, out, "n1, n2  write (+2 lines)\n")
+	require.Contains(t, out, "cannot tell whether it grants access")
+	require.Contains(t, plan("to none\n", "to all\n"), "n1, n2  write (+1 line, not the same on all)\n")
+	require.Contains(t, plan(map[string]int{"size": 1}, map[string]int{"size": 2}, map[string]int{"size": 3}),
+		"n1, n2, n3  write (+1, not the same on all)\n")
+}
+
+func TestAFoldedPlanDoesNotMergeDiffsWhoseEndsAreCutOff(t *testing.T) {
+	on := func(host, last string) module.Change {
+		return module.Change{Host: host, Summary: "edit", Before: "old\n", After: strings.Repeat("same\n", 70) + last + "\n"}
+	}
+	require.NotContains(t, shortPlan(t, large(on("n1", "closed"), on("n2", "open")), 100), "n1, n2  edit")
+}
+
+func TestTheSummaryNamesWhatItCannotKnowBesideWhatItKnows(t *testing.T) {
+	out := shortPlan(t, large(
+		module.Change{Impact: module.Impact{Migrations: []module.Moved{{Guest: "vm 1", From: "a", To: "b"}}}},
+		module.Change{Action: module.Run, Impact: module.Impact{Opaque: true}},
+	), 100)
+	require.Regexp(t, `What moves +a -> b: vm 1\n  Not known +what the commands of s `, out)
+}
+
 func TestAFoldedPlanMasksASecretBeforeItReplacesTheHostsName(t *testing.T) {
 	on := func(host string) module.Change { return module.Change{Host: host, After: host + "-hunter2"} }
 	look := report.Look{Width: 100, Mask: strings.NewReplacer("n1-hunter2", "(secret)", "n2-hunter2", "(secret)").Replace}

@@ -1,7 +1,6 @@
 package report
 
 import (
-	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
@@ -9,43 +8,24 @@ import (
 
 // gates shows what the scripts of a task said, hosts with the same answer together. What refuses the plan is told with the problems.
 func (v *planView) gates(t engine.TaskPlan) bool {
-	type answer struct {
-		text string
-		mark role
-	}
-	var order []answer
-	hosts := map[answer][]string{}
+	type answer struct{ mark, text string }
+	var answers folded[answer]
 	for _, h := range t.Hosts {
 		if h.Error != "" {
 			continue
 		}
 		for _, g := range h.Gates {
-			a := answer{gateText(g), caution}
+			mark := v.paint(caution, "?")
 			if g.OK {
-				a.mark = good
+				mark = v.paint(good, v.pick("✓", "="))
 			}
-			if hosts[a] == nil {
-				order = append(order, a)
-			}
-			if !slices.Contains(hosts[a], h.Host) {
-				hosts[a] = append(hosts[a], h.Host)
-			}
+			answers.add(answer{mark, gateText(g)}, h.Host)
 		}
 	}
-	for _, a := range order {
-		mark := "?"
-		if a.mark == good {
-			mark = v.pick("✓", "=")
-		}
-		who := v.hosts(hosts[a], 3)
-		for i, line := range wrap(a.text, v.Width-len(who)-8) {
-			if i > 0 {
-				mark, who = " ", pad("", len(who))
-			}
-			v.line("    %s %s  %s", v.paint(a.mark, mark), who, line)
-		}
+	for _, a := range answers.keys {
+		v.hanging("    "+a.mark+" "+v.hosts(answers.on[a], 3)+"  ", plain, a.text)
 	}
-	return len(order) > 0
+	return len(answers.keys) > 0
 }
 
 func gateText(g engine.GatePlan) string {

@@ -67,15 +67,13 @@ func (l PlanLists) Empty() bool { return len(l.Repairs)+len(l.Decisions)+len(l.F
 // lists shows the lists together: that nothing is left to decide is worth a line.
 func (v *planView) lists() {
 	l := ListsOf(v.plan)
-	applicable := v.plan.Blocked() == nil // its summary has the final steps
-	if l.Empty() || applicable && len(l.Repairs)+len(l.Decisions) == 0 {
-		return
+	if len(l.Repairs)+len(l.Decisions) > 0 {
+		// Commands are not wrapped, so that they can be copied.
+		v.list("pxrun will fix", v.paint(caution, "~"), l.Repairs, 0)
+		v.list("You decide", v.paint(bad, "?"), l.Decisions, v.Width)
+		v.answers(l.Decisions)
 	}
-	// Commands are not wrapped, so that they can be copied.
-	v.list("pxrun will fix", v.paint(caution, "~"), l.Repairs, 0)
-	v.list("You decide", v.paint(bad, "?"), l.Decisions, v.Width)
-	v.answers(l.Decisions)
-	if !applicable {
+	if !l.Empty() && v.plan.Blocked() != nil { // or else its summary has the final steps
 		v.list("Final: cannot be undone", v.paint(bad, "!"), l.Final, v.Width)
 	}
 }
@@ -91,7 +89,7 @@ func (v *planView) list(title, mark string, items []PlanItem, detailWidth int) {
 		if len(item.Hosts) > 0 {
 			head += " (" + v.hosts(item.Hosts, 5) + ")"
 		}
-		v.line("  %s %s", mark, strings.Join(wrap(Clean(head), v.Width-4), "\n    "))
+		v.hanging("  "+mark+" ", plain, head)
 		if item.Name != "" {
 			v.indented(plain, item.Text, v.Width)
 		}
@@ -100,12 +98,8 @@ func (v *planView) list(title, mark string, items []PlanItem, detailWidth int) {
 }
 
 func (v *planView) indented(r role, text string, width int) {
-	const indent = "      "
-	if text = strings.TrimSpace(text); text == "" {
-		return
-	}
-	for _, line := range wrap(Clean(text), width-len(indent)) {
-		v.line("%s%s", indent, v.paint(r, line))
+	if text = strings.TrimSpace(text); text != "" {
+		v.lines(Look{Color: v.Color, Width: width}.beside("      ", r, text))
 	}
 }
 

@@ -93,12 +93,12 @@ func (o outlook) moving(most int, arrow string) (lines []string) {
 	if len(o.order) > 1 && most == shortStops {
 		return []string{hostList(o.guests, most)}
 	}
-	var routes []PlanItem
+	var routes folded[string]
 	for _, guest := range o.guests {
-		routes = withItem(routes, PlanItem{Text: strings.Join(o.routes[guest], arrow)}, guest)
+		routes.add(strings.Join(o.routes[guest], arrow), guest)
 	}
-	for _, route := range routes {
-		lines = append(lines, route.Text+": "+strings.Join(route.Hosts, ", "))
+	for _, route := range routes.keys {
+		lines = append(lines, route+": "+strings.Join(routes.on[route], ", "))
 	}
 	return lines
 }
@@ -158,7 +158,8 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 		if c.Impact.Opaque {
 			o.opaque = appendNew(o.opaque, name)
 		}
-		if c.Risk != module.RiskNone || c.Action == module.Reboot {
+		removal := c.Risk == module.RiskDestructive && c.Action == module.Delete // "Cannot be undone" has it
+		if c.Risk != module.RiskNone && !removal || c.Action == module.Reboot {
 			o.disruptive = appendNew(o.disruptive, name)
 		}
 		switch {
@@ -340,6 +341,9 @@ func (o outlook) rows(most int, arrow string, line func(label string, r role, te
 	row("Switched off", caution, o.named(o.off))
 	row("What moves", plain, o.moving(most, arrow)...)
 	if !o.worthAttention {
+		if len(o.disks)+len(o.on)+len(o.off)+len(o.guests) > 0 { // or else these rows would seem complete
+			row("Not known", caution, o.unknown()...)
+		}
 		return
 	}
 	stops, final := plain, plain

@@ -97,7 +97,5 @@ func (v *planView) packageTable(p planPackages) {
 			version.Package, cmp.Or(version.Before, "(new)"), cmp.Or(version.After, "(removed)"), strings.Join(p.on[version], ", "),
 		})
 	}
-	for _, line := range v.table(t) {
-		v.line("%s", line)
-	}
+	v.lines(v.table(t))
 }

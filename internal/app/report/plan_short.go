@@ -112,10 +112,7 @@ func (v *planView) hanging(label string, r role, text string) (indent string) {
 		v.line("%s", strings.TrimRight(label, " "))
 		label, indent = "    ", "    "
 	}
-	for _, line := range wrap(Clean(text), v.Width-len(indent)) {
-		v.line("%s%s", label, v.paint(r, strings.ReplaceAll(line, hard, " ")))
-		label = indent
-	}
+	v.lines(v.beside(label, r, text))
 	return indent
 }
 
@@ -150,9 +147,7 @@ func (v *planView) shortShowing(s module.Showing) {
 			v.hanging("", strong, t.Title)
 		}
 		short := shortTable(t)
-		for _, line := range v.table(short) {
-			v.line("%s", line)
-		}
+		v.lines(v.table(short))
 		if more := len(t.Rows) - len(short.Rows); more > 0 {
 			v.line("  %s", v.paint(dim, "and "+Count(more, "more row")))
 		}

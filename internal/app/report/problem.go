@@ -2,6 +2,7 @@ package report
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -71,19 +72,9 @@ func (l Look) Problems(problems []Problem) string {
 
 // block is a text under a red mark: its first line beside the title, the rest indented below.
 func (l Look) block(title, text string) string {
-	var b strings.Builder
 	lines := wrap(Clean(strings.TrimRight(text, "\n")), l.Width-4)
-	b.WriteString(l.paint(bad, l.pick("✗", "x")) + " ")
 	if title != "" {
-		b.WriteString(l.paint(strong, title) + "\n")
-		for _, line := range lines {
-			b.WriteString("    " + line + "\n")
-		}
-		return b.String()
+		lines = slices.Insert(lines, 0, l.paint(strong, title))
 	}
-	b.WriteString(lines[0] + "\n")
-	for _, line := range lines[1:] {
-		b.WriteString("    " + line + "\n")
-	}
-	return b.String()
+	return l.paint(bad, l.pick("✗", "x")) + " " + strings.Join(lines, "\n    ") + "\n"
 }

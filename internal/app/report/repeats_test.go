@@ -23,9 +23,8 @@ func TestTheForecastOfManyTasksIsToldOnce(t *testing.T) {
 	}
 	var out bytes.Buffer
 	require.NoError(t, report.Plan(&out, plan, report.Look{}))
-	require.Equal(t, 1, strings.Count(out.String(), "expected: a task makes the cluster"), &out)
-	require.Equal(t, 5, strings.Count(out.String(), "1 change, expected\n"), &out)
-	require.Equal(t, 2, strings.Count(out.String(), "expected: a task makes the guest"), &out)
+	require.Equal(t, 2, strings.Count(out.String(), "a task makes"), &out)
+	require.Contains(t, out.String(), "  - a task makes the cluster (t0, t1, t3, t4, t5, t7)\n  - a task makes the guest (t2, t6)\n")
 }
 
 func TestTasksWithoutChangesDoNotHideWhatIsNotDone(t *testing.T) {

@@ -264,13 +264,7 @@ func (l Look) findings(findings []pve.Finding) []string {
 		if f.Node != "" && !strings.HasPrefix(text, f.Node) {
 			text = f.Node + ": " + text
 		}
-		for i, line := range wrap(Clean(text), l.Width-2) {
-			mark := " "
-			if i == 0 {
-				mark = marks[f.Severity]
-			}
-			lines = append(lines, mark+" "+line)
-		}
+		lines = append(lines, l.beside(marks[f.Severity]+" ", plain, text)...)
 		for i, text := range f.Consequences {
 			label := "so:     "
 			if i > 0 {
@@ -286,15 +280,8 @@ func (l Look) findings(findings []pve.Finding) []string {
 		if f.Look != "" {
 			lines = append(lines, "    "+l.paint(dim, "look:")+"   "+l.fit(Clean(f.Look), l.Width-12))
 		}
-		if f.Remedy == "" {
-			continue
-		}
-		for i, line := range wrap(Clean(f.Remedy), l.Width-12) {
-			label := l.paint(dim, "fix:") + "    "
-			if i > 0 {
-				label = "        "
-			}
-			lines = append(lines, "    "+label+line)
+		if f.Remedy != "" {
+			lines = append(lines, l.beside("    "+l.paint(dim, "fix:")+"    ", plain, f.Remedy)...)
 		}
 	}
 	return lines

@@ -213,21 +213,18 @@ func (t transcript) notDone(s event.Summary) []string {
 	var lines, bare []string // bare are those that name no change
 	for _, step := range s.Steps {
 		name := stepName(step.Step, t.start.Runbook)
-		hosts, own := map[string][]string{}, map[string]string{}
-		var texts []string
+		var alike folded[string]
+		own := map[string]string{}
 		for _, h := range step.Hosts {
 			for _, text := range notDoneTexts(h) {
-				alike := eachFor(text, h.Host)
-				if hosts[alike] == nil {
-					texts = append(texts, alike)
-					own[alike] = text
-				}
-				hosts[alike] = slices.Compact(append(hosts[alike], h.Host)) // items may have the same text
+				alike.add(eachFor(text, h.Host), h.Host)
+				own[eachFor(text, h.Host)] = text
 			}
 		}
 		if len(step.Hosts) == 0 && step.Status == event.NotRun {
-			texts, hosts = []string{step.Reason}, map[string][]string{step.Reason: {"not run"}}
+			alike.add(step.Reason, "not run")
 		}
+		texts, hosts := alike.keys, alike.on
 		if len(texts) > 1 { // where nothing was planned, nothing is missing
 			texts = slices.DeleteFunc(texts, func(text string) bool { return text == "" })
 		}

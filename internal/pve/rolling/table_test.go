@@ -92,3 +92,15 @@ func TestTimesForPeople(t *testing.T) {
 		require.Equal(t, want, about(seconds))
 	}
 }
+
+func TestTheRoundedTimesOfTheNodesAddUp(t *testing.T) {
+	var p Proof
+	for range 5 { // 22 minutes in all
+		p.Rounds = append(p.Rounds, Round{Steps: []Step{{Seconds: 264}}})
+	}
+	var times []string
+	for _, row := range p.Overview().Rows {
+		times = append(times, row[len(row)-2])
+	}
+	require.Equal(t, []string{"4 min", "5 min", "4 min", "5 min", "4 min"}, times)
+}

@@ -127,7 +127,8 @@ func note(t module.Target, site *guest.Site, r rolling.Relocation, c *module.Cha
 	}
 	how := map[guest.Way]string{guest.Live: "live", guest.Restart: "with a restart", guest.Offline: "before it starts"}[r.Way]
 	text := fmt.Sprintf("the HA manager moves %s from %s to %s, %s", g, r.Guest.Node, r.To, how)
-	c.Impact.Moves, c.Impact.Outages = c.Impact.Moves+1, append(c.Impact.Outages, text)
+	c.Impact.Moves, c.Impact.Warnings = c.Impact.Moves+1, append(c.Impact.Warnings, text)
+	c.Impact.Migrations = append(c.Impact.Migrations, module.Moved{Guest: g.String(), From: r.Guest.Node, To: r.To})
 	if r.Way == guest.Restart {
 		c.Risk, c.Impact.Stops = module.RiskDisruptive, append(c.Impact.Stops, module.Stop{Guest: g.String()})
 	}
