@@ -155,3 +155,23 @@ func TestANodeThatNeverComesUp(t *testing.T) {
 		require.Equal(t, oldKernel+"\n", restart(t, l, true))
 	})
 }
+
+func TestUdevDescribesANIC(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := build(t, threeNodes())
+		out, _, code := sh(t, l, "pve1", "udevadm info -q property /sys/class/net/nic0")
+		require.Zero(t, code)
+		require.Contains(t, out, "\nINTERFACE=nic0\n")
+		require.Contains(t, out, "\nID_NET_NAME_PATH=enp24s0f0")
+
+		_, errs, code := sh(t, l, "pve1", "udevadm info -q property /sys/class/net/nic9")
+		require.Equal(t, 1, code)
+		require.Equal(t, "Unknown device \"/sys/class/net/nic9\": No such device\n", errs)
+		untried, _ := l.NotTried(0)
+		require.Empty(t, untried)
+
+		sh(t, l, "pve1", "udevadm info -q property /dev/sda")
+		untried, _ = l.NotTried(0)
+		require.Len(t, untried, 1)
+	})
+}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 const netDir = "/sys/class/net/"
@@ -117,6 +118,9 @@ func (s *Startup) udevadm(ctx context.Context, p *machine.Proc) int {
 	if slices.Contains(args, "--version") || slices.Contains(args, "settle") { // no event is ever pending
 		return 0
 	}
+	if len(args) == 4 && slices.Equal(args[:3], []string{"info", "-q", "property"}) {
+		return s.udevInfo(ctx, p, args[3])
+	}
 	if len(args) != 3 || args[0] != "test-builtin" {
 		return machine.Omitted(ctx, p)
 	}
@@ -125,7 +129,7 @@ func (s *Startup) udevadm(ctx context.Context, p *machine.Proc) int {
 	case slot < 0:
 		return p.Fail(1, "Failed to open device '%s': No such device", args[2])
 	case args[1] == "net_id":
-		p.Printf("ID_NET_NAME_MAC=enx%s\nID_NET_NAME_PATH=%s\n", strings.ReplaceAll(cardMAC(slot), ":", ""), s.defaultName(slot, s.m.Kernel()))
+		p.Printf("%s", s.offeredNames(slot))
 	case args[1] == "net_setup_link":
 		if file, name := s.link(slot); file != "" {
 			p.Printf("ID_NET_LINK_FILE=%s\nID_NET_NAME=%s\n", file, cmp.Or(name, present)) // the policy "keep"
@@ -133,5 +137,27 @@ func (s *Startup) udevadm(ctx context.Context, p *machine.Proc) int {
 	default:
 		return p.Fail(1, "%s is not simulated", args[1])
 	}
+	return 0
+}
+
+// offeredNames are the properties with the names that udev's policies offer for a NIC.
+func (s *Startup) offeredNames(slot int) string {
+	mac := strings.ReplaceAll(cardMAC(slot), ":", "")
+	return "ID_NET_NAME_MAC=enx" + mac + "\nID_NET_NAME_PATH=" + s.defaultName(slot, s.m.Kernel()) + "\n"
+}
+
+// udevInfo prints what udev knows of a NIC. The hardware database has no name for any of the lab's, as for nearly all
+// real ones. Other devices are not simulated.
+func (s *Startup) udevInfo(ctx context.Context, p *machine.Proc, device string) int {
+	name, isLink := strings.CutPrefix(device, netDir)
+	slot := slices.Index(s.cardNames(), name)
+	if _, err := p.View().Stat(device); isLink && err != nil {
+		return pvetool.Die(p, 1, "Unknown device %q: No such device", device)
+	}
+	if !isLink || slot < 0 {
+		return machine.Omitted(ctx, p)
+	}
+	p.Printf("DEVPATH=/devices/pci0000:17/0000:17:00.0/0000:18:00.%d/net/%s\n", slot, name)
+	p.Printf("INTERFACE=%s\nSUBSYSTEM=net\nID_BUS=pci\n%s", name, s.offeredNames(slot))
 	return 0
 }
