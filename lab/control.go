@@ -157,34 +157,24 @@ func (l *Lab) handle(r Request) Response {
 	case "fault-add":
 		id, err := l.AddFault(r.Fault)
 		if err != nil {
-			return Response{Error: err.Error()}
+			return outcome(err)
 		}
 		return Response{ID: id}
 	case "fault-list":
 		return Response{Faults: l.Faults()}
 	case "fault-clear":
-		if err := l.ClearFault(r.Fault.ID); err != nil {
-			return Response{Error: err.Error()}
-		}
-		return Response{}
+		return outcome(l.ClearFault(r.Fault.ID))
 	case "guest-list":
 		return Response{Guests: l.guests.List()}
 	case "guest-add", "guest-remove":
 		if r.Guest == nil {
 			return Response{Error: "missing guest ID"}
 		}
-		err := l.changeGuest(r)
-		if err != nil {
-			return Response{Error: err.Error()}
-		}
-		return Response{}
+		return outcome(l.changeGuest(r))
 	case "updates-list":
 		return Response{Updates: l.Updates()}
 	case "updates-add":
-		if err := l.AddUpdates(r.Nodes, r.Updates...); err != nil {
-			return Response{Error: err.Error()}
-		}
-		return Response{}
+		return outcome(l.AddUpdates(r.Nodes, r.Updates...))
 	case "writes":
 		return Response{Writes: l.Writes()}
 	case "writes-reset":
@@ -192,7 +182,7 @@ func (l *Lab) handle(r Request) Response {
 		return Response{}
 	case "expect":
 		if err := l.Expect(r.Expected); err != nil {
-			return Response{Error: err.Error()}
+			return outcome(err)
 		}
 		_, mark := l.NotTried(0)
 		return Response{Mark: mark}
@@ -205,6 +195,14 @@ func (l *Lab) handle(r Request) Response {
 		return Response{}
 	}
 	return Response{Error: fmt.Sprintf("unknown request %q", r.Op)}
+}
+
+// outcome is the answer to a request that tells nothing but its error.
+func outcome(err error) Response {
+	if err != nil {
+		return Response{Error: err.Error()}
+	}
+	return Response{}
 }
 
 // Ask sends a request to a running lab and returns its answer. A lab that does not answer is ErrNoLab.

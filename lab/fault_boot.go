@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -27,7 +28,7 @@ func (h *host) boot(ctx context.Context) (machine.Boot, error) {
 }
 
 // bootFaults are those of a node's start.
-func bootFaults(add func(name, summary, value string, target bool, strike func(context.Context, *Lab, *host, Fault) (func() error, error))) {
+func bootFaults(add addKind) {
 	add("old-kernel", "the boot loader was not updated: the node boots its previous kernel", "", true, oldKernel)
 	add("kernel-hang", "a kernel hangs at boot until a power cycle, which boots the boot loader's next choice", "kernel, with :late to hang after the first units (default: any but the running one)", true, hangKernel)
 	add("unit-fails", "a systemd unit fails to start", "unit", true, failUnit)
@@ -44,7 +45,7 @@ func bootFaults(add func(name, summary, value string, target bool, strike func(c
 
 func (h *host) needLoader() error {
 	if h.loader == nil {
-		return fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
+		return notANode(h.spec.Name)
 	}
 	return nil
 }
@@ -87,9 +88,7 @@ func renameNIC(_ context.Context, l *Lab, h *host, f Fault) (func() error, error
 			return nil, err
 		}
 	}
-	if name == "" {
-		name = "enp99s0"
-	}
+	name = cmp.Or(name, "enp99s0")
 	after := slices.Clone(before)
 	after[at] = machine.Interface{Name: name, MTU: before[at].MTU, Down: true}
 	set := func(list []machine.Interface) {

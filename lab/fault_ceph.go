@@ -10,7 +10,7 @@ import (
 )
 
 // cephFaults are those of Ceph and of disks.
-func cephFaults(add func(name, summary, value string, target bool, strike func(context.Context, *Lab, *host, Fault) (func() error, error))) {
+func cephFaults(add addKind) {
 	add("ceph-hang", "Ceph commands on the node hang: no monitor is reachable", "", true, hangCeph)
 	add("ceph-version", "Ceph has another version: packages, repositories and daemons", "version (default: "+oldCeph+")", false, setCephVersion)
 	add("ceph-remains", "an abandoned Ceph left its packages and configuration behind", "", true, abandonCeph)
@@ -52,9 +52,7 @@ func breakOSD(_ context.Context, l *Lab, _ *host, f Fault) (func() error, error)
 
 func setCephFlag(_ context.Context, l *Lab, _ *host, f Fault) (func() error, error) {
 	flag, who, _ := strings.Cut(f.Value, "=")
-	if flag == "" {
-		flag = "noout"
-	}
+	flag = cmp.Or(flag, "noout")
 	return func() error { return l.ceph.SetFlag(flag, who, false) }, l.ceph.SetFlag(flag, who, true)
 }
 
@@ -85,7 +83,7 @@ func renameCrushHost(_ context.Context, l *Lab, h *host, f Fault) (func() error,
 func diskOf(h *host, value string) (name, rest string, err error) {
 	which, rest, _ := strings.Cut(value, "=")
 	if h.disks == nil {
-		return "", "", fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
+		return "", "", notANode(h.spec.Name)
 	}
 	path, ok := h.disks.Path(which)
 	if !ok {

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,15 +33,12 @@ func guestsOf(l *Lab, h *host) (*guest.Host, error) {
 	if g := l.guests.Host(h.spec.Name); g != nil {
 		return g, nil
 	}
-	return nil, fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
+	return nil, notANode(h.spec.Name)
 }
 
 // addGuests puts guests on a node: "100,101", or one with its properties, "100 memory=2048 running=1".
 func addGuests(ctx context.Context, l *Lab, h *host, f Fault) (func() error, error) {
-	value := f.Value
-	if value == "" {
-		value = "100"
-	}
+	value := cmp.Or(f.Value, "100")
 	var specs []guest.Spec
 	if strings.Contains(value, "=") {
 		s, err := guestWords(value)
@@ -82,19 +80,19 @@ func lockGuest(ctx context.Context, l *Lab, h *host, f Fault) (func() error, err
 	if !ok {
 		lock = "backup"
 	}
-	id, err := strconv.Atoi(number)
+	id, err := guestID(number)
 	if err != nil {
-		return nil, fmt.Errorf("invalid guest ID %q: use a number such as 100", number)
+		return nil, err
 	}
 	return func() error { return g.SetLock(context.WithoutCancel(ctx), id, "") }, g.SetLock(ctx, id, lock)
 }
 
 // guestFault makes a fault of something that is set on and off for a guest anywhere.
-func guestFault(set func(w *guest.World, id int, on bool)) func(context.Context, *Lab, *host, Fault) (func() error, error) {
+func guestFault(set func(w *guest.World, id int, on bool)) strike {
 	return func(_ context.Context, l *Lab, _ *host, f Fault) (func() error, error) {
-		id, err := strconv.Atoi(f.Value)
+		id, err := guestID(f.Value)
 		if err != nil {
-			return nil, fmt.Errorf("invalid guest ID %q: use a number such as 100", f.Value)
+			return nil, err
 		}
 		set(l.guests, id, true)
 		return func() error { set(l.guests, id, false); return nil }, nil
@@ -107,9 +105,9 @@ func crashGuest(_ context.Context, l *Lab, h *host, f Fault) (func() error, erro
 	if err != nil {
 		return nil, err
 	}
-	id, err := strconv.Atoi(f.Value)
+	id, err := guestID(f.Value)
 	if err != nil {
-		return nil, fmt.Errorf("invalid guest ID %q: use a number such as 100", f.Value)
+		return nil, err
 	}
 	return nil, g.Crash(id)
 }

@@ -2,7 +2,6 @@ package lab
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/pxrun/pxrun/lab/ha"
@@ -13,7 +12,7 @@ func haStack(l *Lab, h *host) (*ha.Stack, error) {
 	if s := l.ha.Stack(h.spec.Name); s != nil {
 		return s, nil
 	}
-	return nil, fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
+	return nil, notANode(h.spec.Name)
 }
 
 // ignoreCommands has the HA master lose commands: those that contain the value, or all.
@@ -63,7 +62,7 @@ func hangHA(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {
 // killWatchdog ends watchdog-mux. With active services on the node its device is not fed any more.
 func killWatchdog(ctx context.Context, l *Lab, h *host, _ Fault) (func() error, error) {
 	if l.ha.Stack(h.spec.Name) == nil {
-		return nil, errors.New(h.spec.Name + " is not a Proxmox VE node")
+		return nil, notANode(h.spec.Name)
 	}
 	h.machine.FailUnit("watchdog-mux")
 	return func() error { return h.machine.StartUnit(ctx, "watchdog-mux") }, nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // faultKind is how a kind of fault happens.
@@ -14,17 +15,18 @@ type faultKind struct {
 	needsTarget bool
 	// inProgram faults make a program fail: they need a trigger in one.
 	inProgram bool
-	// strike makes it happen and returns how to undo it, if it can be undone.
-	strike func(ctx context.Context, l *Lab, h *host, f Fault) (undo func() error, err error)
+	strike    strike
 }
+
+// strike makes a fault happen and returns how to undo it, if it can be undone.
+type strike = func(ctx context.Context, l *Lab, h *host, f Fault) (undo func() error, err error)
+
+// addKind adds a kind of fault. target says that it needs one.
+type addKind = func(name, summary, value string, target bool, strike strike)
 
 // FaultKinds lists what can go wrong in a lab, by name.
 func FaultKinds() []FaultKind {
-	var out []FaultKind
-	for _, name := range faultNames() {
-		out = append(out, faultKinds[name].FaultKind)
-	}
-	return out
+	return lists.Map(faultNames(), func(name string) FaultKind { return faultKinds[name].FaultKind })
 }
 
 func faultNames() []string { return slices.Sorted(maps.Keys(faultKinds)) }
@@ -34,7 +36,7 @@ var faultKinds = allFaults()
 
 func allFaults() map[string]faultKind {
 	table := map[string]faultKind{}
-	add := func(name, summary, value string, target bool, strike func(context.Context, *Lab, *host, Fault) (func() error, error)) {
+	add := func(name, summary, value string, target bool, strike strike) {
 		table[name] = faultKind{FaultKind: FaultKind{Name: name, Summary: summary, Value: value}, needsTarget: target, strike: strike}
 	}
 	add("stale-authkey", "the node has a leftover corosync key", "", true, staleAuthkey)
@@ -96,7 +98,7 @@ func allFaults() map[string]faultKind {
 	bootFaults(add)
 	updateFaults(add)
 	cephFaults(add)
-	fail := func(name, summary, value string, strike func(context.Context, *Lab, *host, Fault) (func() error, error)) {
+	fail := func(name, summary, value string, strike strike) {
 		table[name] = faultKind{FaultKind: FaultKind{Name: name, Summary: summary, Value: value}, inProgram: true, strike: strike}
 	}
 	fail("fail", "a program prints an error and fails", "[exit status:]text (default status: 1)", failProgram)

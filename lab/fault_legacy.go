@@ -12,14 +12,15 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/storage"
 )
 
 // legacyFaults work on Proxmox VE 8 and do their harm on 9.
-func legacyFaults(add func(name, summary, value string, target bool, strike func(context.Context, *Lab, *host, Fault) (func() error, error))) {
-	onNode := func(name, summary, value string, strike func(context.Context, *Lab, *host, Fault) (func() error, error)) {
+func legacyFaults(add addKind) {
+	onNode := func(name, summary, value string, strike strike) {
 		add(name, summary, value, true, func(ctx context.Context, l *Lab, h *host, f Fault) (func() error, error) {
 			if _, err := guestsOf(l, h); err != nil {
 				return nil, err
@@ -123,10 +124,7 @@ func sysctlConf(_ context.Context, _ *Lab, h *host, _ Fault) (func() error, erro
 		for _, e := range entries {
 			on = on || e.Mode.IsRegular() && strings.HasSuffix(e.Name, ".conf") && h.fileContains(dir+e.Name, setting)
 		}
-		if on {
-			return []byte("1\n")
-		}
-		return []byte("0\n")
+		return fmt.Appendln(nil, perl.Bool(on))
 	})
 	return h.editText(file, func(text string) string { return text + setting })
 }
@@ -154,9 +152,9 @@ func containerSystemd(_ context.Context, l *Lab, _ *host, f Fault) (func() error
 
 // addDevice gives the VM that a fault names a device. The VM keeps it when the fault is cleared.
 func (h *host) addDevice(ctx context.Context, f Fault, key, value string) error {
-	id, err := strconv.Atoi(f.Value)
+	id, err := guestID(f.Value)
 	if err != nil {
-		return fmt.Errorf("invalid guest ID %q: use a number such as 100", f.Value)
+		return err
 	}
 	return h.lab.guests.Host(h.spec.Name).Edit(ctx, id, func(values map[string]string) { values[key] = value })
 }

@@ -28,6 +28,12 @@ func interfaceOf(m *machine.Machine, addr string) (list []machine.Interface, at 
 	return nil, 0, fmt.Errorf("no interface of %s has the address %s", m.Name(), addr)
 }
 
+// changeNetwork changes the network, and lets the models know.
+func (l *Lab) changeNetwork(change func(*network)) {
+	l.net.change(change)
+	l.world.NetworkChanged()
+}
+
 func linkMissing(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {
 	before, at, err := interfaceOf(h.machine, f.Value)
 	if err != nil {
@@ -55,8 +61,7 @@ func linkDown(_ context.Context, l *Lab, h *host, f Fault) (func() error, error)
 
 func muteCorosync(_ context.Context, l *Lab, h *host, _ Fault) (func() error, error) {
 	set := func(on bool) error {
-		l.net.change(func(n *network) { n.mute[h.spec.Name] = on })
-		l.world.NetworkChanged()
+		l.changeNetwork(func(n *network) { n.mute[h.spec.Name] = on })
 		return nil
 	}
 	return func() error { return set(false) }, set(true)
@@ -97,8 +102,7 @@ func partition(_ context.Context, l *Lab, _ *host, f Fault) (func() error, error
 		}
 	}
 	set := func(parts map[string]int) error {
-		l.net.change(func(n *network) { n.parts = parts })
-		l.world.NetworkChanged()
+		l.changeNetwork(func(n *network) { n.parts = parts })
 		return nil
 	}
 	return func() error { return set(map[string]int{}) }, set(parts)
@@ -109,11 +113,9 @@ func slowPath(_ context.Context, l *Lab, h *host, f Fault) (func() error, error)
 	if err != nil {
 		return nil, err
 	}
-	l.net.change(func(n *network) { n.rtt[h.spec.Name] = d })
-	l.world.NetworkChanged()
+	l.changeNetwork(func(n *network) { n.rtt[h.spec.Name] = d })
 	return func() error {
-		l.net.change(func(n *network) { delete(n.rtt, h.spec.Name) })
-		l.world.NetworkChanged()
+		l.changeNetwork(func(n *network) { delete(n.rtt, h.spec.Name) })
 		return nil
 	}, nil
 }
@@ -129,12 +131,10 @@ func smallPath(_ context.Context, l *Lab, h *host, f Fault) (func() error, error
 		after[i].MTU = bytes
 	}
 	h.machine.SetInterfaces(after)
-	l.net.change(func(n *network) { n.mtu[h.spec.Name] = bytes })
-	l.world.NetworkChanged()
+	l.changeNetwork(func(n *network) { n.mtu[h.spec.Name] = bytes })
 	return func() error {
 		h.machine.SetInterfaces(before)
-		l.net.change(func(n *network) { delete(n.mtu, h.spec.Name) })
-		l.world.NetworkChanged()
+		l.changeNetwork(func(n *network) { delete(n.mtu, h.spec.Name) })
 		return nil
 	}, nil
 }

@@ -1,9 +1,9 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"syscall"
 	"time"
@@ -21,10 +21,7 @@ func staleAuthkey(_ context.Context, _ *Lab, h *host, _ Fault) (func() error, er
 }
 
 func foreignConf(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
-	name := f.Value
-	if name == "" {
-		name = "other"
-	}
+	name := cmp.Or(f.Value, "other")
 	conf := cluster.NewConf(cluster.CreateOptions{
 		Name: name, TokenCoefficient: -1, Node: cluster.ConfNode{Name: "elsewhere", ID: 1, Votes: 1, Rings: map[int]string{0: "198.51.100.1"}},
 	})
@@ -54,7 +51,7 @@ func skewClock(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error
 func otherVersion(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {
 	node := l.world.Node(h.spec.Name)
 	if node == nil {
-		return nil, fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
+		return nil, notANode(h.spec.Name)
 	}
 	before := node.View().PVE
 	return func() error { return setVersion(h, node, before) }, setVersion(h, node, f.Value)
@@ -73,7 +70,7 @@ func reboot(_ context.Context, _ *Lab, h *host, _ Fault) (func() error, error) {
 func corosyncDown(ctx context.Context, l *Lab, h *host, _ Fault) (func() error, error) {
 	node := l.world.Node(h.spec.Name)
 	if node == nil {
-		return nil, fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
+		return nil, notANode(h.spec.Name)
 	}
 	node.CrashCorosync()
 	return func() error { return h.machine.StartUnit(ctx, "corosync") }, nil
@@ -82,12 +79,9 @@ func corosyncDown(ctx context.Context, l *Lab, h *host, _ Fault) (func() error, 
 func holdLock(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {
 	node := l.world.Node(h.spec.Name)
 	if node == nil {
-		return nil, fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
+		return nil, notANode(h.spec.Name)
 	}
-	id := f.Value
-	if id == "" {
-		id = "file-corosync_conf"
-	}
+	id := cmp.Or(f.Value, "file-corosync_conf")
 	return node.HoldLock(id)
 }
 

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -33,10 +34,7 @@ func changeKeys(_ context.Context, _ *Lab, h *host, _ Fault) (func() error, erro
 
 // shellBanner makes root's shells talk before they do anything, as a careless .bashrc does.
 func shellBanner(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
-	text := f.Value
-	if text == "" {
-		text = "Welcome to " + h.spec.Name + "!"
-	}
+	text := cmp.Or(f.Value, "Welcome to "+h.spec.Name+"!")
 	h.setShellBanner(text)
 	return func() error { h.setShellBanner(""); return nil }, nil
 }

@@ -9,7 +9,7 @@ import (
 var storagePhases = []string{"storage:add", "storage:set", "storage:download", "replication:sync", "backup:run"}
 
 // exportTrouble is a fault of what a host exports; the value names the export.
-func exportTrouble(what string) func(context.Context, *Lab, *host, Fault) (func() error, error) {
+func exportTrouble(what string) strike {
 	return func(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {
 		undo, err := l.storage.Trouble(h.machine, f.Value, what)
 		if err != nil {

@@ -16,7 +16,7 @@ import (
 )
 
 // trixieFaults are states of apt on a node of 8 that do harm in the upgrade to 9.
-func trixieFaults(add func(name, summary, value string, target bool, strike func(context.Context, *Lab, *host, Fault) (func() error, error))) {
+func trixieFaults(add addKind) {
 	on8 := func(name, summary, value string, strike func(e *aptEdits, value string)) {
 		add(name, summary, value, true, func(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
 			if h.machine.Debian() != "bookworm" {

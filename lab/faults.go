@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/lab/ceph"
 	"github.com/pxrun/pxrun/lab/cluster"
 	"github.com/pxrun/pxrun/lab/ha"
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // Fault is something that goes wrong. Kind says what, Target where, Value how much; the trigger fields say when. With
@@ -159,11 +160,7 @@ func (l *Lab) AddFault(f Fault) (int, error) {
 func (l *Lab) Faults() []Fault {
 	l.faults.mu.Lock()
 	defer l.faults.mu.Unlock()
-	out := make([]Fault, len(l.faults.list))
-	for i, p := range l.faults.list {
-		out[i] = p.Fault
-	}
-	return out
+	return lists.Map(l.faults.list, func(p *planned) Fault { return p.Fault })
 }
 
 // ClearFault takes a fault away and undoes what of it can be undone; id 0 means all.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pxrun/pxrun/lab/ceph"
 	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/machine"
 )
 
@@ -101,12 +102,7 @@ func (l *Lab) Form(ctx context.Context, f Formed) error {
 }
 
 func (l *Lab) firstNode() *host {
-	for _, h := range l.all() {
-		if h.spec.PVE != "" {
-			return h
-		}
-	}
-	return nil
+	return lists.First(l.all(), func(h *host) bool { return h.spec.PVE != "" })
 }
 
 // rivalManagers stops or starts the HA managers of all nodes but master: the first to see a resource takes the lock.

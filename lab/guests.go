@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/guest"
@@ -19,7 +20,7 @@ func (l *Lab) AddGuest(ctx context.Context, node string, s guest.Spec) error {
 func (l *Lab) addGuests(ctx context.Context, node string, list []guest.Spec) error {
 	h := l.guests.Host(node)
 	if h == nil {
-		return fmt.Errorf("%s is not a Proxmox VE node", node)
+		return notANode(node)
 	}
 	return h.AddAll(ctx, list)
 }
@@ -28,10 +29,12 @@ func (l *Lab) addGuests(ctx context.Context, node string, list []guest.Spec) err
 func (l *Lab) RemoveGuest(node string, id int) error {
 	h := l.guests.Host(node)
 	if h == nil {
-		return fmt.Errorf("%s is not a Proxmox VE node", node)
+		return notANode(node)
 	}
 	return h.Remove(id)
 }
+
+func notANode(name string) error { return fmt.Errorf("%s is not a Proxmox VE node", name) }
 
 // changeGuest does what the control socket asks for.
 func (l *Lab) changeGuest(r Request) error {
@@ -49,6 +52,14 @@ func (h *host) addGuests() error {
 		}
 	}
 	return nil
+}
+
+func guestID(text string) (int, error) {
+	id, err := strconv.Atoi(text)
+	if err != nil {
+		return 0, fmt.Errorf("invalid guest ID %q: use a number such as 100", text)
+	}
+	return id, nil
 }
 
 // guestWords reads "ID key=value …" as the values of faults have it.

@@ -8,6 +8,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // Linux asks three times, a second apart, which machine has an address before it says that there is no route to it.
@@ -82,12 +84,7 @@ func (l *Lab) at(name string) *host {
 	if h := l.net.host(name); h != nil {
 		return h
 	}
-	for _, h := range l.all() {
-		if h.spec.Guest != 0 && l.guests.Answers(h.spec.Guest, name) {
-			return h
-		}
-	}
-	return nil
+	return lists.First(l.all(), func(h *host) bool { return h.spec.Guest != 0 && l.guests.Answers(h.spec.Guest, name) })
 }
 
 // absent reports whether the machine is the system of a guest that does not run.

@@ -2,7 +2,6 @@ package lab
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"net"
 	"net/netip"
@@ -22,7 +21,7 @@ func (l *Lab) installAnew(name string, newMachine bool) error {
 	defer l.reinstalling.Unlock()
 	old := l.net.host(name)
 	if old == nil || old.spec.PVE == "" {
-		return fmt.Errorf("%s is not a Proxmox VE node", name)
+		return notANode(name)
 	}
 	old.machine.PowerOff()
 	old.close()

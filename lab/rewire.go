@@ -2,7 +2,6 @@ package lab
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"net"
 	"net/netip"
@@ -77,7 +76,7 @@ func (h *host) cutOff(a netip.Addr) bool {
 
 func miscable(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
 	if h.startup == nil {
-		return nil, fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
+		return nil, notANode(h.spec.Name)
 	}
 	return func() error { return h.startup.Miscable(f.Value, false) }, h.startup.Miscable(f.Value, true)
 }

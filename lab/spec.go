@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -147,21 +148,13 @@ func (s Spec) withDefaults() Spec {
 	if s.Speed <= 0 {
 		s.Speed = 1
 	}
-	if s.RTT == 0 {
-		s.RTT = 200 * time.Microsecond
-	}
-	if s.MTU == 0 {
-		s.MTU = 1500
-	}
+	s.RTT = cmp.Or(s.RTT, 200*time.Microsecond)
+	s.MTU = cmp.Or(s.MTU, 1500)
 	s.Hosts = slices.Clone(s.Hosts)
 	for i := range s.Hosts {
 		h := &s.Hosts[i]
-		if h.MemoryMiB == 0 {
-			h.MemoryMiB = 16 << 10
-		}
-		if h.CPUs == 0 {
-			h.CPUs = 4
-		}
+		h.MemoryMiB = cmp.Or(h.MemoryMiB, 16<<10)
+		h.CPUs = cmp.Or(h.CPUs, 4)
 	}
 	return s
 }

@@ -2,7 +2,6 @@ package lab
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/pxrun/pxrun/lab/hardware"
 )
@@ -28,7 +27,7 @@ func (l *Lab) AddDriver(ctx context.Context, node, name string, headers bool) er
 func (l *Lab) startupOf(node string) (*hardware.Startup, error) {
 	h := l.net.host(node)
 	if h == nil || h.startup == nil {
-		return nil, fmt.Errorf("%s is not a Proxmox VE node", node)
+		return nil, notANode(node)
 	}
 	return h.startup, nil
 }

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -95,7 +96,7 @@ func (h *host) installUpdates(ctx context.Context, kernel string) error {
 // "apt:setup:pve-manager", for the one package.
 var aptPhases = []string{"apt:update", "apt:download", "apt:unpack", "apt:extract", "apt:setup", "apt:end"}
 
-func updateFaults(add func(name, summary, value string, target bool, strike func(context.Context, *Lab, *host, Fault) (func() error, error))) {
+func updateFaults(add addKind) {
 	add("conffile", "an update conflicts with a modified configuration file", "file (default: /etc/vzdump.conf)", true, changeConffile)
 	add("apt-401", "a repository returns 401, as without a subscription", "URL prefix (default: https://enterprise.proxmox.com/)", true, refuseRepository)
 	add("apt-away", "repositories are unreachable", "URL prefix (default: all)", true, loseRepository)
@@ -113,10 +114,7 @@ func updateFaults(add func(name, summary, value string, target bool, strike func
 }
 
 func changeConffile(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
-	name := f.Value
-	if name == "" {
-		name = "/etc/vzdump.conf"
-	}
+	name := cmp.Or(f.Value, "/etc/vzdump.conf")
 	before, err := h.machine.FS.ReadFile(name)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
@@ -152,10 +150,7 @@ func refuseRepository(_ context.Context, _ *Lab, h *host, f Fault) (func() error
 }
 
 func loseRepository(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
-	uri := f.Value
-	if uri == "" {
-		uri = "http"
-	}
+	uri := cmp.Or(f.Value, "http")
 	return changeFaults(h.machine,
 		func(a *machine.AptFaults) { a.Unreachable = append(a.Unreachable, uri) },
 		func(a *machine.AptFaults) { a.Unreachable = without(a.Unreachable, uri) }), nil
@@ -217,7 +212,7 @@ func removesPackage(_ context.Context, _ *Lab, h *host, f Fault) (func() error, 
 func nextMajor(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {
 	node := l.world.Node(h.spec.Name)
 	if node == nil {
-		return nil, fmt.Errorf("%s is not a Proxmox VE node", h.spec.Name)
+		return nil, notANode(h.spec.Name)
 	}
 	words := []string{"pve-manager=10.0.3", "proxmox-ve=10.0.0", "qemu-server=10.0.1"}
 	switch {
@@ -260,10 +255,7 @@ func lockDpkg(_ context.Context, l *Lab, h *host, f Fault) (func() error, error)
 }
 
 func interruptDpkg(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
-	name := f.Value
-	if name == "" {
-		name = "pve-manager"
-	}
+	name := cmp.Or(f.Value, "pve-manager")
 	if err := h.machine.SetUnready(name, "half-configured"); err != nil {
 		return nil, err
 	}

@@ -20,21 +20,20 @@ func metricServers(node *cluster.Node) pvetool.Collection {
 	within := func(low, high int) pvetool.Option {
 		return pvetool.Option{Kind: pvetool.Int, Check: pvetool.Between(low, high)}
 	}
-	oneOf := func(words ...string) pvetool.Option { return pvetool.Option{Check: pvetool.OneOf(words...)} }
 	server, port := pvetool.Option{Required: true}, pvetool.Option{Kind: pvetool.Int, Check: pvetool.Between(1, 65536), Required: true}
 	return pvetool.Collection{
 		Path: "/cluster/metrics/server", Key: "id", File: "/etc/pve/status.cfg",
 		CreateOnItem: true, Delete: true, Digest: true, SetRequires: []string{"port", "server"},
 		Types: map[string]options{
 			"graphite": {"server": server, "port": port, "disable": flag, "mtu": within(512, 65536), "timeout": number,
-				"path": {}, "proto": oneOf("udp", "tcp")},
+				"path": {}, "proto": {Check: pvetool.OneOf("udp", "tcp")}},
 			"influxdb": {"server": server, "port": port, "disable": flag, "mtu": within(512, 65536), "timeout": number,
-				"organization": {}, "bucket": {}, "token": {Secret: true}, "influxdbproto": oneOf("udp", "http", "https"),
+				"organization": {}, "bucket": {}, "token": {Secret: true}, "influxdbproto": {Check: pvetool.OneOf("udp", "http", "https")},
 				"api-path-prefix": {}, "max-body-size": {Kind: pvetool.Int, Check: pvetool.AtLeast(1)}, "verify-certificate": flag},
-			"opentelemetry": {"server": server, "port": port, "disable": flag, "otel-protocol": oneOf("http", "https"),
+			"opentelemetry": {"server": server, "port": port, "disable": flag, "otel-protocol": {Check: pvetool.OneOf("http", "https")},
 				"otel-path": {}, "otel-timeout": within(1, 10), "otel-headers": {}, "otel-verify-ssl": flag,
 				"otel-max-body-size": {Kind: pvetool.Int, Check: pvetool.AtLeast(1024)}, "otel-resource-attributes": {},
-				"otel-compression": oneOf("none", "gzip")},
+				"otel-compression": {Check: pvetool.OneOf("none", "gzip")}},
 		},
 		Secrets: pvetool.SecretStore{Files: map[string]string{"token": "/etc/pve/priv/metricserver/%s.pw"}}, //nolint:gosec // a path
 		Check: func(_ context.Context, _ pvetool.Request, e *pvetool.Edit) error {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -123,10 +124,8 @@ func merged(entries []entry, field, other string) (lines []entry) {
 
 // find returns a user, group, pool or role, or nil.
 func (c userConfig) find(kind, id string) entry {
-	if i := slices.IndexFunc(c[kind], func(e entry) bool { return e[kind+"id"] == id }); i >= 0 {
-		return c[kind][i]
-	}
-	return nil
+	found, _ := lists.Find(c[kind], func(e entry) bool { return e[kind+"id"] == id })
+	return found
 }
 
 // remove drops the lines of a kind in which a field has a value.

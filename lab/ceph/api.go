@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -26,7 +28,7 @@ func (n *Node) addPaths() {
 	n.handle("get", own+"/cmd-safety", map[string]pvetool.Option{"service": enumOf("osd", "mon", "mds"), "id": {}, "action": enumOf("stop", "destroy")}, []string{"service", "id", "action"}, (*call).apiSafety)
 	n.handle("get", own+"/pool/{name}", map[string]pvetool.Option{"verbose": {Kind: pvetool.Bool}}, nil, (*call).apiPool)
 	n.handle("get", own+"/pool/{name}/status", map[string]pvetool.Option{"verbose": {Kind: pvetool.Bool}}, nil, (*call).apiPool)
-	n.handle("get", "/cluster/ceph/flags/{flag}", nil, nil, func(k *call) (any, error) { return flag01(k.c.flags[k.flags["flag"]]), nil })
+	n.handle("get", "/cluster/ceph/flags/{flag}", nil, nil, func(k *call) (any, error) { return perl.Bool(k.c.flags[k.flags["flag"]]), nil })
 	n.handle("set", "/cluster/ceph/flags/{flag}", map[string]pvetool.Option{"value": {Kind: pvetool.Bool}}, []string{"value"}, (*call).apiSetFlag)
 	n.handle("get", own+"/cfg/raw", nil, nil, nil)
 	n.writes(own)
@@ -67,10 +69,8 @@ func (n *Node) writes(own string) {
 		{"delete", own + "/pool/{name}", "pool destroy", "name"}, {"create", own + "/fs/{name}", "fs create", ""}, {"delete", own + "/fs/{name}", "fs destroy", "name"}, {"create", own + "/start", "start", ""}, {"create", own + "/stop", "stop", ""},
 	} {
 		c := table[w.command]
-		options := maps.Clone(c.options)
-		if options == nil {
-			options = map[string]pvetool.Option{}
-		}
+		options := map[string]pvetool.Option{}
+		maps.Copy(options, c.options)
 		var required []string
 		if w.positional != "" && !strings.Contains(w.path, "{") {
 			options[w.positional] = pvetool.Option{}
@@ -150,7 +150,7 @@ func (k *call) apiMons() (any, error) {
 	for i, m := range k.c.mons {
 		o := m.object()
 		quorum := slices.Contains(k.c.quorum, m)
-		o["addr"], o["rank"], o["quorum"], o["state"] = joinPort(m.addr, 6789)+"/0", i, flag01(quorum), map[bool]string{true: "running", false: "stopped"}[m.on]
+		o["addr"], o["rank"], o["quorum"], o["state"] = joinPort(m.addr, 6789)+"/0", i, perl.Bool(quorum), map[bool]string{true: "running", false: "stopped"}[m.on]
 		out = append(out, o)
 	}
 	return out, nil
@@ -193,43 +193,27 @@ func (k *call) apiOSDs() (any, error) {
 	c := k.c
 	var node func(b *bucket) object
 	node = func(b *bucket) object {
-		children := []object{}
-		for _, child := range b.children {
-			children = append(children, node(child))
-		}
+		children := lists.Map(b.children, node)
 		for _, id := range b.osds {
 			o := c.osds[id]
 			if o == nil {
 				continue
 			}
-			status := "down"
-			if o.up {
-				status = "up"
-			}
 			children = append(children, object{
-				"id": strconv.Itoa(id), "name": "osd." + o.id, "type": "osd", "leaf": 1, "status": status, "in": flag01(o.in > 0), "reweight": o.in, "crush_weight": o.weight, "device_class": o.class, "host": b.name,
+				"id": strconv.Itoa(id), "name": "osd." + o.id, "type": "osd", "leaf": 1, "status": o.status(),
+				"in": perl.Bool(o.in > 0), "reweight": o.in, "crush_weight": o.weight, "device_class": o.class,
+				"host":        b.name,
 				"total_space": o.size, "bytes_used": 30 * mib, "percent_used": 100 * float64(30*mib) / float64(max(1, o.size)), "commit_latency_ms": 1, "apply_latency_ms": 1, "ceph_version_short": upstream(o.version),
 				"ceph_version": releaseOf(o.version).full(), "osdtype": "bluestore", "blfsdev": 0, "pgs": 0,
 			})
 		}
 		return object{"id": strconv.Itoa(b.id), "name": b.name, "type": b.kind, "leaf": 0, "children": children}
 	}
-	roots := []object{}
-	for _, b := range c.crush.buckets {
-		if b.parent == nil {
-			roots = append(roots, node(b))
-		}
-	}
+	roots := lists.Map(c.crush.roots(), node)
 	return object{"flags": strings.Join(c.setFlags(), ","), "root": object{"leaf": 0, "children": roots}}, nil
 }
 
-func (k *call) apiPools() (any, error) {
-	out := []object{}
-	for _, p := range k.c.pools {
-		out = append(out, k.c.poolObject(p))
-	}
-	return out, nil
-}
+func (k *call) apiPools() (any, error) { return lists.Map(k.c.pools, k.c.poolObject), nil }
 
 func (k *call) apiPool() (any, error) {
 	p := k.c.pool(k.flags["name"])
@@ -274,7 +258,7 @@ func (k *call) apiFlags() (any, error) {
 	out := []object{}
 	for _, name := range slices.Sorted(maps.Keys(flagTexts)) {
 		on := k.c.flags[name] || name == "pause" && k.c.flags["pauserd"]
-		out = append(out, object{"name": name, "description": flagTexts[name], "value": flag01(on)})
+		out = append(out, object{"name": name, "description": flagTexts[name], "value": perl.Bool(on)})
 	}
 	return out, nil
 }
@@ -282,7 +266,7 @@ func (k *call) apiFlags() (any, error) {
 func (k *call) apiSetFlag() (any, error) {
 	name := k.flags["flag"]
 	if flagTexts[name] == "" {
-		return nil, &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{fmt.Sprintf("flag: value '%s' does not have a value in the enumeration '%s'", name, strings.Join(slices.Sorted(maps.Keys(flagTexts)), ", "))}}
+		return nil, pvetool.Invalid("flag", pvetool.OneOf(slices.Sorted(maps.Keys(flagTexts))...)(name))
 	}
 	k.args = []string{name}
 	return nil, k.setFlag(k.flags["value"] == "1")
@@ -315,11 +299,7 @@ func (k *call) apiMetadata() (any, error) {
 	out := object{}
 	for _, kind := range targets {
 		if kind == "osd" {
-			list := []object{}
-			for _, o := range k.c.sortedOSDs() {
-				list = append(list, k.metadataOf(o))
-			}
-			out[kind] = list
+			out[kind] = lists.Map(k.c.sortedOSDs(), k.metadataOf)
 			continue
 		}
 		byName := object{}

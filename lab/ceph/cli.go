@@ -55,6 +55,16 @@ type handler func(k *call) error
 // fromMgr are commands that the manager answers: without one they wait.
 var fromMgr = []string{"pg", "osd ok-to-stop", "osd safe-to-destroy", "osd df", "osd perf", "fs status", "crash", "osd pool stats", "osd pool autoscale-status", "device", "balancer", "osd status"}
 
+// fewestArgs are the arguments without which a command is invalid.
+var fewestArgs = map[string]int{
+	"config set": 3, "fs set": 3, "health mute": 1, "mgr module disable": 1, "mon ok-to-stop": 1,
+	"osd find": 1, "osd ok-to-stop": 1, "osd safe-to-destroy": 1, "osd in": 1, "osd out": 1, "osd down": 1,
+	"osd rm": 1, "osd purge": 1, "osd destroy": 1, "osd reweight": 2, "osd set-group": 2, "osd unset-group": 2,
+	"osd crush add-bucket": 2, "osd crush move": 2, "osd crush reweight": 2, "osd crush set-device-class": 2,
+	"osd crush rule create-replicated": 3, "osd crush rule create-simple": 3, "osd crush rule create-erasure": 1,
+	"osd erasure-code-profile set": 1, "osd pool create": 1, "osd pool get": 2,
+}
+
 // ceph is the program of that name.
 func (n *Node) ceph(ctx context.Context, p *machine.Proc) int {
 	k := &call{n: n, p: p, flags: map[string]string{}}
@@ -65,8 +75,7 @@ func (n *Node) ceph(ctx context.Context, p *machine.Proc) int {
 	if name := k.flags["in"]; name != "" {
 		var err error
 		if k.input, err = p.View().ReadFile(name); err != nil {
-			fmt.Fprintf(p.Stderr, "Can't open input file %s: [Errno 2] No such file or directory: '%s'\n", name, name)
-			return 1
+			return pvetool.Die(p, 1, "Can't open input file %s: [Errno 2] No such file or directory: '%s'", name, name)
 		}
 	}
 	if len(k.args) == 0 { // of the interactive mode, only one command that ends in a quoted --value
@@ -84,7 +93,9 @@ func (n *Node) ceph(ctx context.Context, p *machine.Proc) int {
 		fmt.Fprintf(p.Stderr, "no valid command found; 10 closest matches:\nError EINVAL: invalid command\n")
 		return int(syscall.EINVAL)
 	}
-	k.args = k.args[words:]
+	if k.args = k.args[words:]; len(k.args) < fewestArgs[k.command] {
+		handle = func(*call) error { return errInvalid }
+	}
 	if err := n.pve.Phase(ctx, "ceph:command", 0); err != nil {
 		return pvetool.ExitKilled
 	}
@@ -133,8 +144,7 @@ func (k *call) finish(err error) int {
 	}
 	if name := k.flags["out"]; name != "" && code == 0 {
 		if err := k.p.View().WriteFile(name, []byte(k.out.String()), 0o644); err != nil {
-			fmt.Fprintf(k.p.Stderr, "Can't open output file %s: %v\n", name, err)
-			return 1
+			return pvetool.Die(k.p, 1, "Can't open output file %s: %v", name, err)
 		}
 		return code
 	}
@@ -265,14 +275,6 @@ func (k *call) arg(i int) string {
 	return ""
 }
 
-// need refuses a command with too few arguments.
-func (k *call) need(count int) error {
-	if len(k.args) < count {
-		return refuse(syscall.EINVAL, "invalid command")
-	}
-	return nil
-}
-
 // osdArgs reads ids: "0", "osd.0", "all", "any" or "*".
 func (k *call) osdArgs(args []string) ([]*osd, error) {
 	var out []*osd
@@ -301,11 +303,4 @@ func (k *call) stamp(t time.Duration) string {
 
 func pgID(pool, number int) string {
 	return strconv.Itoa(pool) + "." + strconv.FormatInt(int64(number), 16)
-}
-
-func flag01(on bool) int {
-	if on {
-		return 1
-	}
-	return 0
 }

@@ -82,9 +82,6 @@ func stored(kind, value string) (string, bool) {
 }
 
 func (k *call) configSet() error {
-	if err := k.need(3); err != nil {
-		return err
-	}
 	kind := k.optionType(k.arg(1))
 	value, valid := stored(kind, k.arg(2))
 	switch {
@@ -113,7 +110,7 @@ func (k *call) mgrDisable() error {
 		return refuse(syscall.EINVAL, "module '%s' cannot be disabled (always-on)", k.arg(0))
 	}
 	k.c.modules = slices.DeleteFunc(k.c.modules, func(name string) bool { return name == k.arg(0) })
-	return k.need(1)
+	return nil
 }
 
 func (k *call) mgrModules() error {

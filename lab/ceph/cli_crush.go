@@ -1,11 +1,14 @@
 package ceph
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // nodeFlagNames are the flags that can be set on hosts and OSDs.
@@ -29,18 +32,14 @@ func flagCommands() map[string]handler {
 func (k *call) setFlag(on bool) error {
 	f := k.arg(0)
 	if !slices.Contains(clusterFlags, f) {
-		return refuse(syscall.EINVAL, "invalid command")
+		return errInvalid
 	}
 	names := []string{f}
 	if f == "pause" {
 		names = []string{"pauserd", "pausewr"}
 	}
 	for _, name := range names {
-		if on {
-			k.c.flags[name] = true
-		} else {
-			delete(k.c.flags, name)
-		}
+		change(k.c.flags, name, on)
 	}
 	k.c.flagsChanged()
 	if on {
@@ -63,19 +62,13 @@ func (c *Cluster) flagsChanged() {
 
 // setGroup sets flags on hosts, device classes or OSDs.
 func (k *call) setGroup(on bool) error {
-	if err := k.need(2); err != nil {
-		return err
-	}
 	for f := range strings.SplitSeq(k.args[0], ",") {
 		if !slices.Contains(nodeFlagNames, f) {
 			return refuse(syscall.EINVAL, "invalid flag(s) %s", f)
 		}
 		for _, who := range k.args[1:] {
 			if b := k.c.crush.find(who); b != nil {
-				if k.c.nodeFlags[who] == nil {
-					k.c.nodeFlags[who] = map[string]bool{}
-				}
-				change(k.c.nodeFlags[who], f, on)
+				change(k.c.flagsOf(who), f, on)
 				continue
 			}
 			list, err := k.osdArgs([]string{who})
@@ -89,6 +82,14 @@ func (k *call) setGroup(on bool) error {
 	}
 	k.c.flagsChanged()
 	return nil
+}
+
+// flagsOf are the flags of a CRUSH node, to be changed.
+func (c *Cluster) flagsOf(name string) map[string]bool {
+	if c.nodeFlags[name] == nil {
+		c.nodeFlags[name] = map[string]bool{}
+	}
+	return c.nodeFlags[name]
 }
 
 func change(set map[string]bool, key string, on bool) {
@@ -167,17 +168,10 @@ func (k *call) ruleDump() error {
 		}
 		return k.print(k.c.ruleObject(r), nil)
 	}
-	out := []object{}
-	for _, r := range k.c.crush.rules {
-		out = append(out, k.c.ruleObject(r))
-	}
-	return k.print(out, nil)
+	return k.print(lists.Map(k.c.crush.rules, k.c.ruleObject), nil)
 }
 
 func (k *call) ruleReplicated() error {
-	if err := k.need(3); err != nil {
-		return err
-	}
 	r := rule{name: k.args[0], root: k.args[1], domain: k.args[2], class: k.arg(3)}
 	if b := k.c.crush.find(r.root); b == nil {
 		return refuse(syscall.ENOENT, "root item %s does not exist", r.root)
@@ -196,17 +190,14 @@ func (k *call) ruleReplicated() error {
 }
 
 func (k *call) ruleErasure() error {
-	if err := k.need(1); err != nil {
-		return err
-	}
-	e := k.c.profiles[or2(k.arg(1), "default")]
+	e := k.c.profiles[cmp.Or(k.arg(1), "default")]
 	if e == nil {
 		return refuse(syscall.ENOENT, "unknown erasure code profile '%s'", k.arg(1))
 	}
 	if k.c.crush.rule(k.args[0]) != nil {
 		return k.say("rule %s already exists", k.args[0])
 	}
-	r := k.c.crush.addRule(rule{name: k.args[0], root: or2(e["crush-root"], "default"), domain: or2(e["crush-failure-domain"], "host"), class: e["crush-device-class"], erasure: true})
+	r := k.c.crush.addRule(rule{name: k.args[0], root: cmp.Or(e["crush-root"], "default"), domain: cmp.Or(e["crush-failure-domain"], "host"), class: e["crush-device-class"], erasure: true})
 	return k.say("created rule %s at %d", r.name, r.id)
 }
 
@@ -245,9 +236,6 @@ func (k *call) classOSDs() error {
 }
 
 func (k *call) setClass() error {
-	if err := k.need(2); err != nil {
-		return err
-	}
 	list, err := k.osdArgs(k.args[1:])
 	if err != nil {
 		return err
@@ -291,9 +279,6 @@ func (k *call) getClass() error {
 }
 
 func (k *call) addBucket() error {
-	if err := k.need(2); err != nil {
-		return err
-	}
 	name, kind := k.args[0], k.args[1]
 	if !slices.Contains(bucketKinds[1:], kind) {
 		return refuse(syscall.EINVAL, "type '%s' does not exist", kind)
@@ -330,9 +315,6 @@ func (k *call) location(args []string) (*bucket, error) {
 }
 
 func (k *call) moveBucket() error {
-	if err := k.need(2); err != nil {
-		return err
-	}
 	b := k.c.crush.find(k.args[0])
 	if b == nil {
 		return refuse(syscall.ENOENT, "item %s does not exist", k.args[0])
@@ -366,9 +348,6 @@ func (k *call) removeBucket() error {
 }
 
 func (k *call) crushReweight() error {
-	if err := k.need(2); err != nil {
-		return err
-	}
 	list, err := k.osdArgs(k.args[:1])
 	if err != nil {
 		return err
@@ -383,7 +362,7 @@ func (k *call) crushReweight() error {
 }
 
 func (k *call) crushDump() error {
-	devices, buckets, rules := []object{}, []object{}, []object{}
+	devices, buckets, rules := []object{}, []object{}, lists.Map(k.c.crush.rules, k.c.ruleObject)
 	for _, o := range k.c.sortedOSDs() {
 		devices = append(devices, object{"id": o.number, "name": "osd." + o.id, "class": o.class})
 	}
@@ -396,9 +375,6 @@ func (k *call) crushDump() error {
 			items = append(items, object{"id": child.id, "weight": int(k.c.weightOf(child.name) * 65536), "pos": i})
 		}
 		buckets = append(buckets, object{"id": b.id, "name": b.name, "type_id": slices.Index(bucketKinds, b.kind), "type_name": b.kind, "weight": int(k.c.weightOf(b.name) * 65536), "alg": "straw2", "hash": "rjenkins1", "items": items})
-	}
-	for _, r := range k.c.crush.rules {
-		rules = append(rules, k.c.ruleObject(r))
 	}
 	return k.print(object{"devices": devices, "buckets": buckets, "rules": rules, "tunables": object{"profile": "jewel"}}, nil)
 }
@@ -420,9 +396,6 @@ func (k *call) profileGet() error {
 }
 
 func (k *call) profileSet() error {
-	if err := k.need(1); err != nil {
-		return err
-	}
 	e := map[string]string{"plugin": "jerasure", "technique": "reed_sol_van", "k": "2", "m": "2", "crush-root": "default", "crush-failure-domain": "host", "crush-device-class": ""}
 	for _, arg := range k.args[1:] {
 		key, value, _ := strings.Cut(arg, "=")

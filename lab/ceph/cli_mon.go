@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 func monCommands() map[string]handler {
@@ -39,13 +41,7 @@ func (k *call) monmap() object {
 	}
 }
 
-func (k *call) ranks() []int {
-	out := []int{}
-	for _, m := range k.c.quorum {
-		out = append(out, k.c.rank(m))
-	}
-	return out
-}
+func (k *call) ranks() []int { return lists.Map(k.c.quorum, k.c.rank) }
 
 func (k *call) monDump() error {
 	out := k.monmap()
@@ -81,9 +77,6 @@ func (k *call) quorumStatus() error {
 
 // monOKToStop says yes to names that it does not know.
 func (k *call) monOKToStop() error {
-	if err := k.need(1); err != nil {
-		return err
-	}
 	unknown := slices.DeleteFunc(slices.Clone(k.args), func(name string) bool {
 		return slices.ContainsFunc(k.c.mons, func(m *mon) bool { return m.id == name })
 	})
@@ -220,10 +213,7 @@ func (k *call) mdsInfo(d *mds) object {
 }
 
 func (k *call) fsDumpObject() object {
-	standbys, list := []object{}, []object{}
-	for _, d := range k.c.standbys() {
-		standbys = append(standbys, k.mdsInfo(d))
-	}
+	standbys, list := lists.Map(k.c.standbys(), k.mdsInfo), []object{}
 	for _, f := range k.c.fs {
 		info, up := object{}, object{}
 		if d := k.c.holder(f); d != nil {

@@ -3,10 +3,14 @@ package ceph
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/internal/perl"
 )
 
 func osdCommands() map[string]handler {
@@ -31,12 +35,9 @@ func (k *call) osdStat() error {
 func (c *Cluster) treeNodes(more func(o *osd, node object)) (nodes, stray []object) {
 	nodes, stray = []object{}, []object{}
 	osdNode := func(o *osd, depth int) object {
-		status := "down"
-		if o.up {
-			status = "up"
-		}
 		node := object{
-			"id": o.number, "name": "osd." + o.id, "type": "osd", "type_id": 0, "device_class": o.class, "crush_weight": o.weight, "depth": depth, "pool_weights": object{}, "exists": 1, "status": status,
+			"id": o.number, "name": "osd." + o.id, "type": "osd", "type_id": 0, "device_class": o.class,
+			"crush_weight": o.weight, "depth": depth, "pool_weights": object{}, "exists": 1, "status": o.status(),
 			"reweight": o.in, "primary_affinity": 1,
 		}
 		if more != nil {
@@ -67,10 +68,8 @@ func (c *Cluster) treeNodes(more func(o *osd, node object)) (nodes, stray []obje
 			}
 		}
 	}
-	for _, b := range c.crush.buckets {
-		if b.parent == nil {
-			walk(b, 0)
-		}
+	for _, b := range c.crush.roots() {
+		walk(b, 0)
 	}
 	for _, o := range c.sortedOSDs() {
 		if c.crush.hostOf(o.number) == nil {
@@ -117,12 +116,7 @@ func (k *call) osdTree() error {
 }
 
 func (c *Cluster) bucketByID(id int) *bucket {
-	for _, b := range c.crush.buckets {
-		if b.id == id {
-			return b
-		}
-	}
-	return nil
+	return lists.First(c.crush.buckets, func(b *bucket) bool { return b.id == id })
 }
 
 // weightOf is the weight of all OSDs below a bucket.
@@ -170,6 +164,13 @@ func (k *call) osdDF() error {
 	})
 }
 
+func (o *osd) status() string {
+	if o.up {
+		return "up"
+	}
+	return "down"
+}
+
 // stateOf are the words in an OSD's state.
 func (o *osd) stateOf() []string {
 	out := []string{"exists"}
@@ -182,24 +183,20 @@ func (o *osd) stateOf() []string {
 	if o.never {
 		out = append(out, "new")
 	}
-	for _, f := range strings.Split(joinFlags(o.flags), ",") {
-		if f != "" {
-			out = append(out, f)
-		}
-	}
-	return out
+	return append(out, slices.Sorted(maps.Keys(o.flags))...)
 }
 
 func (k *call) osdDump() error {
 	c := k.c
-	osds, pools, nodeFlags, profiles := []object{}, []object{}, object{}, object{}
+	osds, pools, nodeFlags := []object{}, []object{}, object{}
 	for _, o := range c.sortedOSDs() {
 		addr := "-"
 		if o.node != nil {
 			addr = o.node.publicAddress(c).String()
 		}
 		osds = append(osds, object{
-			"osd": o.number, "uuid": o.uuid, "up": flag01(o.up), "in": flag01(o.in > 0), "weight": o.in, "primary_affinity": 1, "last_clean_begin": 0, "last_clean_end": 0, "up_from": 5, "up_thru": c.osdEpoch,
+			"osd": o.number, "uuid": o.uuid, "up": perl.Bool(o.up), "in": perl.Bool(o.in > 0), "weight": o.in,
+			"primary_affinity": 1, "last_clean_begin": 0, "last_clean_end": 0, "up_from": 5, "up_thru": c.osdEpoch,
 			"down_at": 0, "lost_at": 0, "public_addr": addr + ":6802/1", "cluster_addr": addr + ":6804/1", "heartbeat_back_addr": addr + ":6808/1", "heartbeat_front_addr": addr + ":6806/1", "state": o.stateOf(),
 		})
 	}
@@ -211,16 +208,15 @@ func (k *call) osdDump() error {
 			nodeFlags[name] = strings.Split(joinFlags(flags), ",")
 		}
 	}
-	for name, profile := range c.profiles {
-		profiles[name] = profile
-	}
 	flags := c.setFlags()
 	sorted := slices.Sorted(slices.Values(flags))
 	out := object{
 		"epoch": c.osdEpoch, "fsid": c.fsid, "created": k.stamp(0), "modified": k.stamp(c.model.now()), "last_up_change": k.stamp(0), "last_in_change": k.stamp(0), "flags": strings.Join(flags, ","), "flags_num": 5799936, "flags_set": sorted,
 		"crush_version": 5, "full_ratio": 0.95, "backfillfull_ratio": 0.9, "nearfull_ratio": 0.85, "cluster_snapshot": "", "pool_max": c.poolSeq, "max_osd": c.maxOSD(), "require_min_compat_client": "luminous", "min_compat_client": "jewel",
 		"require_osd_release": cmp.Or(c.release, releaseOf(c.quorum[0].version).name), "allow_crimson": false, "pools": pools, "osds": osds, "osd_xinfo": []object{}, "pg_upmap": []object{}, "pg_upmap_items": []object{}, "pg_temp": []object{},
-		"primary_temp": []object{}, "blocklist": object{}, "erasure_code_profiles": profiles, "crush_node_flags": nodeFlags, "device_class_flags": object{}, "stretch_mode": object{"stretch_mode_enabled": false},
+		"primary_temp": []object{}, "blocklist": object{}, "erasure_code_profiles": c.profiles,
+		"crush_node_flags": nodeFlags, "device_class_flags": object{},
+		"stretch_mode": object{"stretch_mode_enabled": false},
 	}
 	return k.print(out, func() string {
 		b := strings.Builder{}
@@ -292,21 +288,14 @@ func (k *call) metadataOf(o *osd) object {
 		return out
 	}
 	r := releaseOf(o.version)
-	i, _ := o.node.disks.Find(first(o.devices))
+	i, _ := o.node.disks.Find(cmp.Or(o.devices...))
 	out["hostname"], out["ceph_release"], out["ceph_version"], out["ceph_version_short"] = o.node.name, r.name, r.full(), upstream(o.version)
 	out["device_ids"], out["devices"], out["osd_objectstore"], out["osd_data"] = o.bootIDs, strings.Join(o.devices, ","), "bluestore", "/var/lib/ceph/osd/ceph-"+o.id
-	out["rotational"], out["bluestore_bdev_rotational"] = strconv.Itoa(flag01(i.Spec.Rotational)), strconv.Itoa(flag01(i.Spec.Rotational))
+	out["rotational"], out["bluestore_bdev_rotational"] = strconv.Itoa(perl.Bool(i.Spec.Rotational)), strconv.Itoa(perl.Bool(i.Spec.Rotational))
 	out["bluestore_bdev_size"], out["kernel_version"] = strconv.FormatInt(o.size, 10), o.node.m.Kernel()
 	out["default_device_class"] = o.class
 	out["front_addr"], out["back_addr"] = o.node.publicAddress(k.c).String(), o.node.publicAddress(k.c).String()
 	return out
-}
-
-func first(list []string) string {
-	if len(list) == 0 {
-		return ""
-	}
-	return list[0]
 }
 
 func (k *call) osdMetadata() error {
@@ -317,17 +306,10 @@ func (k *call) osdMetadata() error {
 		}
 		return k.print(k.metadataOf(list[0]), nil)
 	}
-	out := []object{}
-	for _, o := range k.c.sortedOSDs() {
-		out = append(out, k.metadataOf(o))
-	}
-	return k.print(out, nil)
+	return k.print(lists.Map(k.c.sortedOSDs(), k.metadataOf), nil)
 }
 
 func (k *call) osdFind() error {
-	if err := k.need(1); err != nil {
-		return err
-	}
 	list, err := k.osdArgs(k.args[:1])
 	if err != nil {
 		return err

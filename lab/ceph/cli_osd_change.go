@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,9 +11,6 @@ import (
 const unknownPGs = "%d pgs have unknown state; cannot draw any conclusions"
 
 func (k *call) okToStop() error {
-	if err := k.need(1); err != nil {
-		return err
-	}
 	list, err := k.osdArgs(k.args)
 	if err != nil {
 		return err
@@ -33,12 +31,11 @@ func (k *call) okToStop() error {
 			out[key] = pgs
 		}
 	}
-	if k.format == "" {
-		k.format = "plain-json" // it is JSON without being asked for, in one line
-	}
-	if err := k.printLine(out); err != nil {
+	line, err := json.Marshal(out) // it is JSON without being asked for, in one line
+	if err != nil {
 		return err
 	}
+	k.out.Write(line)
 	if s.safe() {
 		return nil
 	}
@@ -49,9 +46,6 @@ func (k *call) okToStop() error {
 }
 
 func (k *call) safeToDestroy() error {
-	if err := k.need(1); err != nil {
-		return err
-	}
 	list, err := k.osdArgs(k.args)
 	if err != nil {
 		return err
@@ -100,9 +94,6 @@ func (k *call) safeToDestroy() error {
 
 // each does something with the named OSDs and tells of each.
 func (k *call) each(do func(o *osd) string) error {
-	if err := k.need(1); err != nil {
-		return err
-	}
 	list, err := k.osdArgs(k.args)
 	if err != nil {
 		return err
@@ -147,9 +138,6 @@ func (k *call) osdDown() error {
 
 // osdRemove is rm, purge and destroy.
 func (k *call) osdRemove() error {
-	if err := k.need(1); err != nil {
-		return err
-	}
 	purge := k.command != "osd rm"
 	list, err := k.osdArgs(k.args[:1])
 	if err != nil {
@@ -170,9 +158,6 @@ func (k *call) osdRemove() error {
 }
 
 func (k *call) osdReweight() error {
-	if err := k.need(2); err != nil {
-		return err
-	}
 	list, err := k.osdArgs(k.args[:1])
 	if err != nil {
 		return err

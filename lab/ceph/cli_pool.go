@@ -1,7 +1,6 @@
 package ceph
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -17,14 +16,11 @@ func poolCommands() map[string]handler {
 	}
 }
 
-// printLine prints JSON in one line, whatever the format.
-func (k *call) printLine(value any) error {
-	text, err := json.Marshal(value)
-	k.out.Write(text)
-	if k.format == "plain-json" {
-		k.format = ""
+func (p *pool) applications() object {
+	if p.app == "" {
+		return object{}
 	}
-	return err
+	return object{p.app: object{}}
 }
 
 // poolDump is a pool in `osd dump` and `osd pool ls detail`.
@@ -43,10 +39,7 @@ func (c *Cluster) poolDump(p *pool, k *call) object {
 	if p.bulk {
 		flags = append(flags, "bulk")
 	}
-	apps, options := object{}, object{}
-	if p.app != "" {
-		apps[p.app] = object{}
-	}
+	options := object{}
 	if p.pgNumMin > 0 {
 		options["pg_num_min"] = p.pgNumMin
 	}
@@ -60,7 +53,7 @@ func (c *Cluster) poolDump(p *pool, k *call) object {
 		"pool": p.id, "pool_name": p.name, "create_time": k.stamp(p.created), "flags": 1, "flags_names": strings.Join(flags, ","), "type": kind, "size": p.size, "min_size": p.minSize, "crush_rule": p.rule.id,
 		"peering_crush_bucket_count": 0, "object_hash": 2, "pg_autoscale_mode": p.autoscale, "pg_num": len(p.pgs), "pg_placement_num": len(p.pgs), "pg_placement_num_target": len(p.pgs), "pg_num_target": len(p.pgs), "pg_num_pending": len(p.pgs),
 		"last_change": strconv.Itoa(c.osdEpoch), "auid": 0, "snap_mode": "selfmanaged", "snap_seq": 0, "quota_max_bytes": 0, "quota_max_objects": 0, "tiers": []int{}, "tier_of": -1, "erasure_code_profile": p.profile,
-		"options": options, "application_metadata": apps, "pool_id": p.id,
+		"options": options, "application_metadata": p.applications(), "pool_id": p.id,
 	}
 }
 
@@ -95,9 +88,6 @@ func (k *call) poolLs() error {
 
 // poolCreate is `osd pool create NAME [PG_NUM [PGP_NUM]] [replicated|erasure] [PROFILE|RULE] …`.
 func (k *call) poolCreate() error {
-	if err := k.need(1); err != nil {
-		return err
-	}
 	name := k.args[0]
 	if k.c.pool(name) != nil {
 		return k.say("pool '%s' already exists", name)
@@ -162,8 +152,8 @@ func (k *call) poolSet() error {
 		}
 		return k.say("noautoscale is set, all pools now have autoscale off")
 	}
-	if err := k.need(3); err != nil {
-		return err
+	if len(k.args) < 3 {
+		return errInvalid
 	}
 	p, err := k.poolNamed()
 	if err != nil {
@@ -183,9 +173,6 @@ func (k *call) poolSet() error {
 }
 
 func (k *call) poolGet() error {
-	if err := k.need(2); err != nil {
-		return err
-	}
 	p, err := k.poolNamed()
 	if err != nil {
 		return err
@@ -252,14 +239,10 @@ func (k *call) poolApp() error {
 func (k *call) poolAppGet() error {
 	out := object{}
 	for _, p := range k.c.pools {
-		apps := object{}
-		if p.app != "" {
-			apps[p.app] = object{}
-		}
 		if p.name == k.arg(0) {
-			return k.print(apps, nil)
+			return k.print(p.applications(), nil)
 		}
-		out[p.name] = apps
+		out[p.name] = p.applications()
 	}
 	return k.print(out, nil)
 }

@@ -9,21 +9,17 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/internal/perl"
 )
 
 func joinPort(a netip.Addr, port int) string { return netip.AddrPortFrom(a, uint16(port)).String() }
 
 func statusCommands() map[string]handler {
 	return map[string]handler{
-		"status": func(k *call) error { return k.print(k.statusObject(), k.statusText) },
-		"health": func(k *call) error { return k.health(k.arg(0) == "detail") },
-		"health mute": func(k *call) error {
-			if err := k.need(1); err != nil {
-				return err
-			}
-			k.c.muted[k.args[0]] = true
-			return nil
-		},
+		"status":        func(k *call) error { return k.print(k.statusObject(), k.statusText) },
+		"health":        func(k *call) error { return k.health(k.arg(0) == "detail") },
+		"health mute":   func(k *call) error { k.c.muted[k.arg(0)] = true; return nil },
 		"health unmute": func(k *call) error { delete(k.c.muted, k.arg(0)); return nil },
 		"fsid":          func(k *call) error { return k.print(object{"fsid": k.c.fsid}, func() string { return k.c.fsid }) },
 		"df":            (*call).df,
@@ -91,8 +87,8 @@ func (k *call) epoch(t time.Duration) int64 {
 // countOSDs counts those that are up, those that are in, and when the last of each changed.
 func (c *Cluster) countOSDs() (up, in int, upSince time.Duration) {
 	for _, o := range c.osds {
-		up += flag01(o.up)
-		in += flag01(o.in > 0)
+		up += perl.Bool(o.up)
+		in += perl.Bool(o.in > 0)
 		upSince = max(upSince, o.upAt, o.downAt)
 	}
 	return up, in, upSince
@@ -101,10 +97,6 @@ func (c *Cluster) countOSDs() (up, in int, upSince time.Duration) {
 // statusObject is `ceph -s -f json`.
 func (k *call) statusObject() object {
 	c := k.c
-	ranks := []int{}
-	for _, m := range c.quorum {
-		ranks = append(ranks, c.rank(m))
-	}
 	up, in, since := c.countOSDs()
 	t := c.tally()
 	release := releaseOf(c.monVersion)
@@ -112,23 +104,27 @@ func (k *call) statusObject() object {
 	if release.name != "tentacle" {
 		modules = append(modules, "restful")
 	}
-	standbys := 0
-	for _, m := range c.mgrs {
-		standbys += flag01(m.on && m != c.active)
-	}
 	return object{
-		"fsid": c.fsid, "health": c.healthObject(false), "election_epoch": c.electionEpoch, "quorum": ranks, "quorum_names": c.inQuorum(), "quorum_age": int((c.model.now() - c.quorumSince).Seconds()),
+		"fsid": c.fsid, "health": c.healthObject(false), "election_epoch": c.electionEpoch, "quorum": k.ranks(),
+		"quorum_names": c.inQuorum(), "quorum_age": int((c.model.now() - c.quorumSince).Seconds()),
 		"monmap": object{"epoch": c.monEpoch, "min_mon_release_name": release.name, "num_mons": len(c.mons)},
 		"osdmap": object{"epoch": c.osdEpoch, "num_osds": len(c.osds), "num_up_osds": up, "osd_up_since": k.epoch(since), "num_in_osds": in, "osd_in_since": k.epoch(since), "num_remapped_pgs": t.remapped},
 		"pgmap":  c.pgmap(t), "fsmap": c.fsmap(release.name),
-		"mgrmap":     object{"available": c.active != nil && c.active.on, "num_standbys": standbys, "modules": modules, "services": object{}},
+		"mgrmap":     object{"available": c.active != nil && c.active.on, "num_standbys": len(k.mgrStandbys()), "modules": modules, "services": object{}},
 		"servicemap": object{"epoch": 1, "modified": "0.000000", "services": object{}}, "progress_events": object{},
 	}
 }
 
+// commonest lists the states, those of most placement groups first.
+func (t tally) commonest() []string {
+	return slices.SortedFunc(maps.Keys(t.states), func(a, b string) int {
+		return cmp.Or(t.states[b]-t.states[a], strings.Compare(a, b))
+	})
+}
+
 func (c *Cluster) pgmap(t tally) object {
 	states := []object{}
-	for _, name := range slices.SortedFunc(maps.Keys(t.states), func(a, b string) int { return cmp.Or(t.states[b]-t.states[a], strings.Compare(a, b)) }) {
+	for _, name := range t.commonest() {
 		states = append(states, object{"state_name": name, "count": t.states[name]})
 	}
 	used, total := c.space()
@@ -173,7 +169,7 @@ func (c *Cluster) fsmap(release string) object {
 	}
 	if len(c.fs) > 0 {
 		f := c.fs[0]
-		o["id"], o["up"], o["in"], o["max"] = f.id, flag01(c.holder(f) != nil), 1, 1
+		o["id"], o["up"], o["in"], o["max"] = f.id, perl.Bool(c.holder(f) != nil), 1, 1
 	}
 	return o
 }
@@ -227,7 +223,7 @@ func (k *call) statusText() string {
 	}
 	fmt.Fprintf(&b, "\n    mgr: %s\n", mgr)
 	for _, f := range c.fs {
-		fmt.Fprintf(&b, "    mds: %d/1 daemons up, %d standby\n", flag01(c.holder(f) != nil), len(c.standbys()))
+		fmt.Fprintf(&b, "    mds: %d/1 daemons up, %d standby\n", perl.Bool(c.holder(f) != nil), len(c.standbys()))
 	}
 	up, in, since := c.countOSDs()
 	fmt.Fprintf(&b, "    osd: %d osds: %d up (since %s), %d in (since %s)", len(c.osds), up, age(now-since), in, age(now-since))
@@ -237,13 +233,10 @@ func (k *call) statusText() string {
 	}
 	used, total := c.space()
 	fmt.Fprintf(&b, "\n \n  data:\n    pools:   %d pools, %d pgs\n    objects: %d objects, %s\n    usage:   %s used, %s / %s avail\n    pgs:     ", len(c.pools), t.pgs, t.objects, bytesText(int64(t.objects)*objectSize), bytesText(used), bytesText(total-used), bytesText(total))
-	first := true
-	for _, name := range slices.SortedFunc(maps.Keys(t.states), func(a, b string) int { return cmp.Or(t.states[b]-t.states[a], strings.Compare(a, b)) }) {
-		if !first {
-			b.WriteString("             ")
-		}
-		first = false
-		fmt.Fprintf(&b, "%d %s\n", t.states[name], name)
+	indent := ""
+	for _, name := range t.commonest() {
+		fmt.Fprintf(&b, "%s%d %s\n", indent, t.states[name], name)
+		indent = "             "
 	}
 	return b.String() + " \n"
 }

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // Cluster is one Ceph cluster.
@@ -176,12 +178,7 @@ func (c *Cluster) daemons() []*daemon {
 }
 
 func (c *Cluster) daemon(kind, id string) *daemon {
-	for _, d := range c.daemons() {
-		if d.kind == kind && d.id == id {
-			return d
-		}
-	}
-	return nil
+	return lists.First(c.daemons(), func(d *daemon) bool { return d.kind == kind && d.id == id })
 }
 
 func (c *Cluster) sortedOSDs() []*osd {
@@ -193,30 +190,19 @@ func (c *Cluster) sortedOSDs() []*osd {
 }
 
 func (c *Cluster) mon(name string) *mon {
-	for _, m := range c.mons {
-		if m.id == name {
-			return m
-		}
-	}
-	return nil
+	return lists.First(c.mons, func(m *mon) bool { return m.id == name })
 }
 
 func (c *Cluster) pool(name string) *pool {
-	for _, p := range c.pools {
-		if p.name == name {
-			return p
-		}
-	}
-	return nil
+	return lists.First(c.pools, func(p *pool) bool { return p.name == name })
 }
 
 func (c *Cluster) poolByID(id int) *pool {
-	for _, p := range c.pools {
-		if p.id == id {
-			return p
-		}
-	}
-	return nil
+	return lists.First(c.pools, func(p *pool) bool { return p.id == id })
+}
+
+func (c *Cluster) filesystem(name string) *filesystem {
+	return lists.First(c.fs, func(f *filesystem) bool { return f.name == name })
 }
 
 // rank is a monitor's place in the map.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
@@ -95,7 +96,7 @@ func (c conf) set(section, key, value string) {
 
 // monHosts are the monitors' addresses.
 func (c conf) monHosts() []string {
-	return strings.FieldsFunc(c["global"]["mon_host"], func(r rune) bool { return r == ' ' || r == ',' || r == ';' })
+	return perl.List(c["global"]["mon_host"])
 }
 
 // readConf reads a ceph.conf through a path; a missing one is empty.
@@ -115,14 +116,15 @@ func exists(v *vfs.View, path string) bool {
 // write puts a file beside its place and renames it, as Proxmox does.
 func write(v *vfs.View, path, text string) error {
 	dir := path[:strings.LastIndexByte(path, '/')]
-	if err := v.MkdirAll(dir, 0o755); err != nil {
-		return openError(path, err)
-	}
 	temp := path + ".tmp.2174"
-	if err := v.WriteFile(temp, []byte(text), 0o640); err != nil {
-		return openError(path, err)
+	err := v.MkdirAll(dir, 0o755)
+	if err == nil {
+		err = v.WriteFile(temp, []byte(text), 0o640)
 	}
-	if err := v.Rename(temp, path); err != nil {
+	if err == nil {
+		err = v.Rename(temp, path)
+	}
+	if err != nil {
 		return openError(path, err)
 	}
 	return nil

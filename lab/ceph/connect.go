@@ -95,12 +95,25 @@ func (n *Node) rados5(ctx context.Context, v *vfs.View) (*Cluster, error) {
 	return nil, &dieError{code: 2, text: "rados_connect failed - No such file or directory"}
 }
 
-// with calls f with the model's lock held and everything up to now done.
-func (n *Node) with(c *Cluster, f func() error) error {
+// do calls f with the model's lock held and everything up to now done.
+func (n *Node) do(c *Cluster, f func()) {
 	n.model.mu.Lock()
 	defer n.model.mu.Unlock()
 	c.settle()
-	err := f()
+	f()
 	c.settle()
+}
+
+// with is do for what can fail.
+func (n *Node) with(c *Cluster, f func() error) (err error) {
+	n.do(c, func() { err = f() })
 	return err
+}
+
+// open is what the commands begin with that only work on a cluster that runs.
+func (n *Node) open(ctx context.Context, v *vfs.View) (*Cluster, error) {
+	if err := n.ready(v); err != nil {
+		return nil, err
+	}
+	return n.rados5(ctx, v)
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math"
 	"slices"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // bucket is a node of the CRUSH map above the OSDs.
@@ -63,19 +65,15 @@ func (m *crushMap) addRule(r rule) *rule {
 }
 
 func (m *crushMap) find(name string) *bucket {
-	at := slices.IndexFunc(m.buckets, func(b *bucket) bool { return b.name == name })
-	if at < 0 {
-		return nil
-	}
-	return m.buckets[at]
+	return lists.First(m.buckets, func(b *bucket) bool { return b.name == name })
 }
 
 func (m *crushMap) rule(name string) *rule {
-	at := slices.IndexFunc(m.rules, func(r *rule) bool { return r.name == name })
-	if at < 0 {
-		return nil
-	}
-	return m.rules[at]
+	return lists.First(m.rules, func(r *rule) bool { return r.name == name })
+}
+
+func (m *crushMap) roots() []*bucket {
+	return lists.Filter(m.buckets, func(b *bucket) bool { return b.parent == nil })
 }
 
 // move hangs a bucket below another one; nil takes it out of the hierarchy.
@@ -111,12 +109,7 @@ func (m *crushMap) dropOSD(id int) {
 
 // hostOf is the bucket right above an OSD, or nil.
 func (m *crushMap) hostOf(id int) *bucket {
-	for _, b := range m.buckets {
-		if slices.Contains(b.osds, id) {
-			return b
-		}
-	}
-	return nil
+	return lists.First(m.buckets, func(b *bucket) bool { return slices.Contains(b.osds, id) })
 }
 
 // all are the OSDs below a bucket.

@@ -2,6 +2,7 @@ package ceph
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,10 +49,8 @@ func (c *Cluster) crushText() string {
 		}
 		b.WriteString("}\n")
 	}
-	for _, x := range c.crush.buckets {
-		if x.parent == nil {
-			write(x)
-		}
+	for _, x := range c.crush.roots() {
+		write(x)
 	}
 	b.WriteString(rulesMark)
 	for _, r := range c.crush.rules {
@@ -235,7 +234,7 @@ func crushtool(_ context.Context, p *machine.Proc) int {
 	if _, _, err := parseMap(string(text)); err != nil {
 		return p.Fail(1, "%s: %v", in, err)
 	}
-	return crushOut(p, or2(out, "crushmap"), append([]byte(compiled), text...))
+	return crushOut(p, cmp.Or(out, "crushmap"), append([]byte(compiled), text...))
 }
 
 func crushOut(p *machine.Proc, name string, text []byte) int {

@@ -14,6 +14,7 @@ import (
 	workers "github.com/sourcegraph/conc/pool"
 
 	"github.com/pxrun/pxrun/lab/disk"
+	"github.com/pxrun/pxrun/lab/internal/perl"
 )
 
 // Formed is a Ceph cluster that has been there for long.
@@ -119,9 +120,7 @@ func (m *Model) Form(ctx context.Context, f Formed) error {
 	if err := first.with(k, func() error { return k.formPools(f) }); err != nil {
 		return err
 	}
-	if err := first.with(k, func() error { k.formKeys(f.Health); return nil }); err != nil {
-		return err
-	}
+	first.do(k, func() { k.formKeys(f.Health) })
 	return m.formStates(ctx, k, f)
 }
 
@@ -185,9 +184,8 @@ func (n *Node) formMons(ctx context.Context, f Formed, c conf) (*Cluster, error)
 	if err != nil {
 		return nil, fmt.Errorf("Ceph's monitors do not come together: %w", err) //nolint:staticcheck // a name
 	}
-	_ = n.with(k, func() error { // as it is set for the first monitor
+	n.do(k, func() { // as it is set for the first monitor
 		k.config = append(k.config, setting{"mon", "auth_allow_insecure_global_id_reclaim", "false"})
-		return nil
 	})
 	return k, nil
 }
@@ -196,7 +194,7 @@ func (n *Node) formMons(ctx context.Context, f Formed, c conf) (*Cluster, error)
 func (m *Model) formDaemons(ctx context.Context, k *Cluster, f Formed) error {
 	mgrs := slices.Clone(f.Mgrs)
 	slices.SortStableFunc(mgrs, func(a, b FormedDaemon) int {
-		return cmp.Compare(b2i(a.ID != f.ActiveManager), b2i(b.ID != f.ActiveManager))
+		return cmp.Compare(perl.Bool(a.ID != f.ActiveManager), perl.Bool(b.ID != f.ActiveManager))
 	})
 	for _, one := range mgrs {
 		n, err := m.node(one.Node)
@@ -212,29 +210,15 @@ func (m *Model) formDaemons(ctx context.Context, k *Cluster, f Formed) error {
 		if err != nil {
 			return err
 		}
-		if err := write(n.m.FS.View, mdsDir(one.ID)+"/keyring", fmt.Sprintf("[mds.%s]\n\tkey = %s\n", one.ID, n.newKey())); err != nil {
+		d, err := n.addMDS(n.m.FS.View, k, one.ID)
+		if err != nil {
 			return err
 		}
-		d := &mds{daemon: daemon{kind: "mds", id: one.ID}, rank: -1}
-		_ = n.with(k, func() error { // nothing fails
-			d.gid = 4100 + 13*len(k.mds)
-			k.mds = append(k.mds, d)
-			k.fsEpoch++
-			return nil
-		})
-		n.addUnit(k, &d.daemon, mdsDir(one.ID))
 		if err := n.start(ctx, &d.daemon); err != nil {
 			return fmt.Errorf("mds.%s: %w", one.ID, err)
 		}
 	}
 	return nil
-}
-
-func b2i(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
 }
 
 // formMap makes the CRUSH map without its OSDs. The model's lock is held.
@@ -256,9 +240,7 @@ func (c *Cluster) formMap(f Formed) error {
 		made.id = r.ID
 		c.crush.lastRul = max(c.crush.lastRul, r.ID+1)
 	}
-	for name, p := range f.Profiles {
-		c.profiles[name] = p
-	}
+	maps.Copy(c.profiles, f.Profiles)
 	return nil
 }
 
@@ -271,10 +253,9 @@ func (m *Model) formOSDs(ctx context.Context, k *Cluster, f Formed) error {
 		if err != nil {
 			return err
 		}
-		_ = n.with(k, func() error { // nothing fails
+		n.do(k, func() {
 			one := k.addOSD(o.ID, n.newUUID(), o.Class)
 			byNode[o.Node], specs[one] = append(byNode[o.Node], one), o
-			return nil
 		})
 	}
 	work := workers.New().WithErrors()
@@ -300,13 +281,12 @@ func (n *Node) awaitOSDs(ctx context.Context, k *Cluster) error {
 	clock := n.model.world.Clock()
 	for end := clock.Elapsed() + formedIn; ; {
 		down := 0
-		_ = n.with(k, func() error { // nothing fails
+		n.do(k, func() {
 			for _, o := range k.osds {
 				if !o.up {
 					down++
 				}
 			}
-			return nil
 		})
 		switch {
 		case down == 0:
@@ -391,10 +371,7 @@ func (c *Cluster) formPools(f Formed) error {
 	}
 	for host, flags := range f.NodeFlags {
 		for _, name := range flags {
-			if c.nodeFlags[host] == nil {
-				c.nodeFlags[host] = map[string]bool{}
-			}
-			c.nodeFlags[host][name] = true
+			c.flagsOf(host)[name] = true
 		}
 	}
 	c.osdChanged(c.model.now())
@@ -418,10 +395,9 @@ func (m *Model) formStates(ctx context.Context, k *Cluster, f Formed) error {
 			}
 		}
 		if !o.In {
-			_ = n.with(k, func() error { // nothing fails
+			n.do(k, func() {
 				k.osds[o.ID].in = 0
 				k.osdChanged(m.now())
-				return nil
 			})
 		}
 	}

@@ -223,8 +223,7 @@ func (c *Cluster) pgHealth() []check {
 				parts = append(parts, fmt.Sprintf("%d pgs %s", count, state))
 			}
 		}
-		severity := warns
-		out = append(out, check{"PG_AVAILABILITY", severity, "Reduced data availability: " + strings.Join(parts, ", "), n, t.inactive[:min(n, mostDetail)]})
+		out = append(out, check{"PG_AVAILABILITY", warns, "Reduced data availability: " + strings.Join(parts, ", "), n, t.inactive[:min(n, mostDetail)]})
 	}
 	if n := t.states["active+remapped+backfill_toofull"]; n > 0 {
 		out = append(out, check{"PG_BACKFILL_FULL", warns, fmt.Sprintf("Low space hindering backfill (add storage if this doesn't resolve itself): %d pg backfill_toofull", n), n, nil})

@@ -1,13 +1,18 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/internal/perl"
+	"github.com/pxrun/pxrun/lab/internal/tty"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -48,8 +53,7 @@ func releaseOf(version string) release {
 
 // full is a version as Ceph's programs tell it.
 func (r release) full() string {
-	upstream, _, _ := strings.Cut(r.version, "-")
-	return fmt.Sprintf("ceph version %s (%s) %s (stable)", upstream, r.hash, r.name)
+	return fmt.Sprintf("ceph version %s (%s) %s (stable)", upstream(r.version), r.hash, r.name)
 }
 
 // upstream is a package version without Proxmox's revision.
@@ -85,8 +89,7 @@ func (n *Node) packages(version string) []machine.Package {
 				p.Println(releaseOf(version).full())
 				return 0
 			}
-			fmt.Fprintf(p.Stderr, "ceph-%s: runs as a unit only\n", kind)
-			return 1
+			return pvetool.Die(p, 1, "ceph-%s: runs as a unit only", kind)
 		}}
 	}
 	one := func(name string, depends ...string) machine.Package {
@@ -148,24 +151,11 @@ func (n *Node) pvecephInstall(ctx context.Context, p *machine.Proc, args []strin
 	since := func(version string) bool { return n.pve.Release().Has("pve-manager", version) }
 	offered := slices.DeleteFunc(releases(n.pve.Release().Major()), func(r release) bool { return r.name == "tentacle" && !since("9.1.5") })
 	sources := slices.DeleteFunc(slices.Clone(repositories), func(name string) bool { return name == "manual" && !since("9.0.11") })
-	var names []string
-	for _, r := range offered {
-		names = append(names, r.name)
-	}
-	enum := func(list []string) func(string) string {
-		return func(v string) string {
-			if !slices.Contains(list, v) {
-				return fmt.Sprintf("value '%s' does not have a value in the enumeration '%s'", v, strings.Join(list, ", "))
-			}
-			return ""
-		}
-	}
-	o, perr := pvetool.Parse(args, map[string]pvetool.Option{
-		"version": {Check: enum(names)}, "repository": {Check: enum(sources)}, "allow-experimental": {Kind: pvetool.Bool}, "test-repository": {Kind: pvetool.Bool},
-	})
-	if perr == nil && len(o.Positional) > 0 {
-		perr = &pvetool.ParamError{Head: "too many arguments"}
-	}
+	names := lists.Map(offered, func(r release) string { return r.name })
+	o, perr := perl.Parse(args, map[string]pvetool.Option{
+		"version": enumOf(names...), "repository": enumOf(sources...),
+		"allow-experimental": {Kind: pvetool.Bool}, "test-repository": {Kind: pvetool.Bool},
+	}, 0)
 	if perr != nil {
 		return pvetool.Usage(p, perr, installUsage)
 	}
@@ -176,14 +166,12 @@ func (n *Node) pvecephInstall(ctx context.Context, p *machine.Proc, args []strin
 	if v := o.Values["version"]; v != "" {
 		chosen = offered[slices.Index(names, v)]
 	}
-	repo := o.Values["repository"]
-	if repo == "" {
-		repo = "enterprise"
-	}
+	repo := cmp.Or(o.Values["repository"], "enterprise")
 	n.warnOfRepository(p, repo)
 	if o.Values["version"] == "" && p.TTY {
 		p.Printf("This will install Ceph %s - continue (y/N)? ", chosen.title())
-		if answer := readLine(p.Stdin); !slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer))) {
+		answer, _ := tty.ReadLine(p.Stdin) // no answer is a no
+		if !slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer))) {
 			return pvetool.Die(p, pvetool.ExitDie, "Aborting installation as requested")
 		}
 	}
@@ -206,21 +194,6 @@ func (n *Node) warnOfRepository(p *machine.Proc, repo string) {
 		fmt.Fprint(p.Stderr, "\nHINT: The no-subscription repository is not the best choice for production setups.\nProxmox recommends using the enterprise repository with a valid subscription.\n")
 	case repo == "test":
 		fmt.Fprint(p.Stderr, "\nWARN: The test repository should only be used for test setups or after consulting the official Proxmox support!\n\n")
-	}
-}
-
-// readLine reads a line without taking more than it.
-func readLine(in io.Reader) string {
-	var line []byte
-	one := make([]byte, 1)
-	for {
-		n, err := in.Read(one)
-		if n == 1 {
-			line = append(line, one[0])
-		}
-		if err != nil || n == 1 && one[0] == '\n' {
-			return string(line)
-		}
 	}
 }
 
@@ -249,9 +222,7 @@ func (n *Node) install(ctx context.Context, p *machine.Proc, r release, repo str
 	p.Println("update available package list")
 	env := func(in io.Reader, out io.Writer, argv ...string) int {
 		child := machine.Proc{Argv: argv, Env: map[string]string{}, Dir: "/", UID: p.UID, Stdin: in, Stdout: out, Stderr: p.Stderr, Tag: p.Tag, TTY: p.TTY}
-		for k, v := range p.Env {
-			child.Env[k] = v
-		}
+		maps.Copy(child.Env, p.Env)
 		child.Env["PATH"], child.Env["DEBIAN_FRONTEND"] = "/sbin:/bin:/usr/sbin:/usr/bin", "noninteractive"
 		return n.m.Exec(ctx, child)
 	}

@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
+	"github.com/pxrun/pxrun/lab/vfs"
 )
 
 func mdsDir(id string) string { return "/var/lib/ceph/mds/ceph-" + id }
@@ -18,13 +20,10 @@ func mdsDir(id string) string { return "/var/lib/ceph/mds/ceph-" + id }
 // mdsCreate is `pveceph mds create`.
 func (n *Node) mdsCreate(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	v := p.View()
-	if err := n.ready(v, "ceph-mds"); err != nil {
+	if err := n.prepare(v, "ceph-mds"); err != nil {
 		return err
 	}
-	if err := symlinkConf(v); err != nil {
-		return err
-	}
-	id := or2(o.Values["name"], n.name)
+	id := cmp.Or(o.Values["name"], n.name)
 	if id[0] >= '0' && id[0] <= '9' {
 		return errors.New("ID of the MDS cannot start with a number!") //nolint:revive,staticcheck // Proxmox's words
 	}
@@ -33,7 +32,7 @@ func (n *Node) mdsCreate(ctx context.Context, p *machine.Proc, o pvetool.Options
 		return err
 	}
 	return n.task(ctx, p, "cephcreatemds", "mds."+id, true, func(ctx context.Context, out io.Writer) error {
-		return n.locked(ctx, v, out, confLockID, func() error {
+		return n.pve.Locked(ctx, v, out, confLockID, func() error {
 			c := readConf(v, confPath)
 			if c["mds."+id] != nil {
 				return fmt.Errorf("MDS '%s' already referenced in ceph config, abort!", id) //nolint:revive,staticcheck // Proxmox's words
@@ -51,30 +50,35 @@ func (n *Node) mdsCreate(ctx context.Context, p *machine.Proc, o pvetool.Options
 			if err := n.pve.Phase(ctx, "ceph:mds", time.Second); err != nil {
 				return err
 			}
-			if err := write(v, mdsDir(id)+"/keyring", fmt.Sprintf("[mds.%s]\n\tkey = %s\n", id, n.newKey())); err != nil {
+			d, err := n.addMDS(v, k, id)
+			if err != nil {
 				return err
 			}
-			d := &mds{daemon: daemon{kind: "mds", id: id}, rank: -1}
-			_ = n.with(k, func() error { // nothing fails
-				d.gid = 4100 + 13*len(k.mds)
-				k.mds = append(k.mds, d)
-				k.fsEpoch++
-				return nil
-			})
-			n.addUnit(k, &d.daemon, mdsDir(id))
 			fmt.Fprintf(out, "Created symlink /etc/systemd/system/ceph-mds.target.wants/ceph-mds@%s.service -> /lib/systemd/system/ceph-mds@.service\nstarting service 'ceph-mds@%s.service'\n", id, id)
 			return n.start(ctx, &d.daemon)
 		})
 	})
 }
 
+// addMDS makes a metadata server with its key and its unit.
+func (n *Node) addMDS(v *vfs.View, k *Cluster, id string) (*mds, error) {
+	if err := write(v, mdsDir(id)+"/keyring", fmt.Sprintf("[mds.%s]\n\tkey = %s\n", id, n.newKey())); err != nil {
+		return nil, err
+	}
+	d := &mds{daemon: daemon{kind: "mds", id: id}, rank: -1}
+	n.do(k, func() {
+		d.gid = 4100 + 13*len(k.mds)
+		k.mds = append(k.mds, d)
+		k.fsEpoch++
+	})
+	n.addUnit(k, &d.daemon, mdsDir(id))
+	return d, nil
+}
+
 // mdsDestroy is `pveceph mds destroy`.
 func (n *Node) mdsDestroy(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	v, id := p.View(), o.Positional[0]
-	if err := n.ready(v); err != nil {
-		return err
-	}
-	k, err := n.rados5(ctx, v)
+	k, err := n.open(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -85,15 +89,14 @@ func (n *Node) mdsDestroy(ctx context.Context, p *machine.Proc, o pvetool.Option
 		n.model.mu.Unlock()
 		if d != nil {
 			n.stop(ctx, d)
-			_ = n.with(k, func() error { // nothing fails
+			n.do(k, func() {
 				k.mds = slices.DeleteFunc(k.mds, func(x *mds) bool { return x.id == id })
-				return nil
 			})
 		}
 		if err := v.RemoveAll(mdsDir(id)); err != nil {
 			return err
 		}
-		return n.locked(ctx, v, out, confLockID, func() error {
+		return n.pve.Locked(ctx, v, out, confLockID, func() error {
 			c := readConf(v, confPath)
 			delete(c, "mds."+id)
 			if len(c.sections("mds.")) == 0 {
@@ -112,21 +115,18 @@ func (c *Cluster) standbys() []*mds {
 // fsCreate is `pveceph fs create`, which exits 0 whatever its worker makes.
 func (n *Node) fsCreate(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	v := p.View()
-	if err := n.ready(v); err != nil {
-		return err
-	}
-	k, err := n.rados5(ctx, v)
+	k, err := n.open(ctx, v)
 	if err != nil {
 		return err
 	}
-	name, pgs := or2(o.Values["name"], "cephfs"), or(o.Int("pg_num"), 128)
+	name, pgs := cmp.Or(o.Values["name"], "cephfs"), cmp.Or(o.Int("pg_num"), 128)
 	data, metadata := name+"_data", name+"_metadata"
 	err = n.with(k, func() error {
 		running := slices.ContainsFunc(k.mds, func(d *mds) bool { return d.on })
 		switch {
 		case k.pool(data) != nil || k.pool(metadata) != nil:
 			return fmt.Errorf("ceph pools '%s' and/or '%s' already exist", data, metadata)
-		case slices.ContainsFunc(k.fs, func(f *filesystem) bool { return f.name == name }):
+		case k.filesystem(name) != nil:
 			return fmt.Errorf("ceph fs '%s' already exists", name)
 		case !running:
 			return errors.New("no running Metadata Server (MDS) found!") //nolint:revive,staticcheck // Proxmox's words
@@ -153,14 +153,10 @@ func (n *Node) fsCreate(ctx context.Context, p *machine.Proc, o pvetool.Options)
 		if err := n.pve.Phase(ctx, "ceph:fs", time.Second); err != nil {
 			return err
 		}
-		err := n.with(k, func() error {
+		n.do(k, func() {
 			k.fsEpoch++
 			k.fs = append(k.fs, &filesystem{id: len(k.fs) + 1, name: name, data: k.pool(data).id, metadata: k.pool(metadata).id, created: n.model.now()})
-			return nil
 		})
-		if err != nil {
-			return err
-		}
 		fmt.Fprintf(out, "Successfully create CephFS '%s'\n", name)
 		if !o.Is("add-storage") {
 			return nil
@@ -173,9 +169,8 @@ func (n *Node) fsCreate(ctx context.Context, p *machine.Proc, o pvetool.Options)
 // addFSStorage waits for an active metadata server and registers the storage.
 func (n *Node) addFSStorage(ctx context.Context, p *machine.Proc, out io.Writer, k *Cluster, name string) error {
 	active := func() (yes bool) {
-		_ = n.with(k, func() error { // nothing fails
+		n.do(k, func() {
 			yes = slices.ContainsFunc(k.mds, func(d *mds) bool { return d.fs != nil && d.on })
-			return nil
 		})
 		return yes
 	}
@@ -194,23 +189,12 @@ func (n *Node) addFSStorage(ctx context.Context, p *machine.Proc, out io.Writer,
 // fsDestroy is `pveceph fs destroy`.
 func (n *Node) fsDestroy(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	v, name := p.View(), o.Positional[0]
-	if err := n.ready(v); err != nil {
-		return err
-	}
-	k, err := n.rados5(ctx, v)
+	k, err := n.open(ctx, v)
 	if err != nil {
 		return err
 	}
-	find := func() *filesystem {
-		for _, f := range k.fs {
-			if f.name == name {
-				return f
-			}
-		}
-		return nil
-	}
 	err = n.with(k, func() error {
-		if find() == nil {
+		if k.filesystem(name) == nil {
 			return fmt.Errorf("no cephfs named '%s'", name)
 		}
 		return nil
@@ -225,7 +209,7 @@ func (n *Node) fsDestroy(ctx context.Context, p *machine.Proc, o pvetool.Options
 			}
 		}
 		return n.with(k, func() error {
-			f := find()
+			f := k.filesystem(name)
 			if d := k.holder(f); d != nil && d.on {
 				return fmt.Errorf("mon_cmd failed - EINVAL: MDS daemon '%s' is still active, fs must not be in use", d.id)
 			}
@@ -255,7 +239,7 @@ func (n *Node) purge(ctx context.Context, p *machine.Proc, _ pvetool.Options) er
 	k, _ := n.rados5(ctx, v) // what cannot be reached can be purged
 	var left []string
 	if k != nil {
-		_ = n.with(k, func() error { // nothing fails
+		n.do(k, func() {
 			if len(k.pools) > 0 {
 				left = append(left, "- remove pools, this will !!DESTROY DATA!!")
 			}
@@ -268,7 +252,6 @@ func (n *Node) purge(ctx context.Context, p *machine.Proc, _ pvetool.Options) er
 			if len(k.mons) > 1 {
 				left = append(left, "- remove other MONs, pve node is not empty")
 			}
-			return nil
 		})
 	}
 	if len(left) > 0 {

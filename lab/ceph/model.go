@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"net/netip"
 	"strings"
 	"sync"
@@ -8,6 +9,8 @@ import (
 
 	"github.com/pxrun/pxrun/lab/cluster"
 	"github.com/pxrun/pxrun/lab/disk"
+	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 )
 
@@ -52,7 +55,7 @@ func (m *Model) Attach(node *cluster.Node, disks *disk.Disks) error {
 			n.powerLost()
 		}
 	})
-	n.m.Register("/usr/bin/pveceph", n.pveceph)
+	n.m.Register("/usr/bin/pveceph", perl.Tool(n.pveceph))
 	n.addPaths()
 	disks.AddPaths(node.API(), node.Tasks(), n.name)
 	return n.offer()
@@ -89,11 +92,7 @@ func (n *Node) powerLost() {
 // address is the node's first address in one of the networks ("10.0.0.0/24,…"), invalid if there is none. Without a
 // network it is what the node's name resolves to.
 func (n *Node) address(networks string) netip.Addr {
-	list := n.addresses(networks)
-	if len(list) == 0 {
-		return netip.Addr{}
-	}
-	return list[0]
+	return cmp.Or(n.addresses(networks)...)
 }
 
 func (n *Node) addresses(networks string) []netip.Addr {
@@ -106,11 +105,7 @@ func (n *Node) addresses(networks string) []netip.Addr {
 		if err != nil {
 			continue
 		}
-		for _, a := range n.m.Addresses() {
-			if network.Contains(a) {
-				out = append(out, a)
-			}
-		}
+		out = append(out, lists.Filter(n.m.Addresses(), network.Contains)...)
 	}
 	return out
 }

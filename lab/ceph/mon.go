@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -25,10 +28,7 @@ type monRequest struct {
 // monCreate is `pveceph mon create`.
 func (n *Node) monCreate(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	v := p.View()
-	if err := n.ready(v, "ceph-mon", "ceph-mgr"); err != nil {
-		return err
-	}
-	if err := symlinkConf(v); err != nil {
+	if err := n.prepare(v, "ceph-mon", "ceph-mgr"); err != nil {
 		return err
 	}
 	c := readConf(v, confPath)
@@ -40,7 +40,7 @@ func (n *Node) monCreate(ctx context.Context, p *machine.Proc, o pvetool.Options
 	if k == nil && !first {
 		return errors.New("Could not connect to ceph cluster despite configured monitors") //nolint:revive,staticcheck // Proxmox's words
 	}
-	r := monRequest{id: or2(o.Values["monid"], n.name)}
+	r := monRequest{id: cmp.Or(o.Values["monid"], n.name)}
 	var err error
 	if r.addrs, err = n.monAddresses(c, o.Values["mon-address"]); err != nil {
 		return err
@@ -49,7 +49,7 @@ func (n *Node) monCreate(ctx context.Context, p *machine.Proc, o pvetool.Options
 		return err
 	}
 	return n.task(ctx, p, "cephcreatemon", "mon."+r.id, true, func(ctx context.Context, out io.Writer) error {
-		err := n.locked(ctx, v, out, confLockID, func() error { return n.makeMon(ctx, p, out, k, r, first) })
+		err := n.pve.Locked(ctx, v, out, confLockID, func() error { return n.makeMon(ctx, p, out, k, r, first) })
 		if err != nil || !first {
 			return err
 		}
@@ -71,7 +71,7 @@ func (c conf) sections(prefix string) []string {
 // monAddresses are those that a monitor will have: the given ones, or the one that the node has in the public network.
 func (n *Node) monAddresses(c conf, given string) ([]string, error) {
 	if given != "" {
-		list := strings.FieldsFunc(given, func(r rune) bool { return r == ',' || r == ';' || r == ' ' })
+		list := perl.List(given)
 		for _, text := range list {
 			a, err := netip.ParseAddr(text)
 			if err != nil || !n.m.Owns(a) {
@@ -86,10 +86,7 @@ func (n *Node) monAddresses(c conf, given string) ([]string, error) {
 	case len(found) == 0:
 		return nil, fmt.Errorf("No active IP found for the requested ceph public network '%s' on node '%s'", network, n.name) //nolint:revive,staticcheck // Proxmox's words
 	case len(found) > 1:
-		var list []string
-		for _, a := range found {
-			list = append(list, a.String())
-		}
+		list := lists.Map(found, netip.Addr.String)
 		return nil, fmt.Errorf("Multiple IPs for ceph public network '%s' detected on %s:\n%s\nuse 'mon-address' to specify one of them.", network, n.name, strings.Join(list, "\n")) //nolint:revive,staticcheck // Proxmox's words
 	}
 	return []string{found[0].String()}, nil
@@ -102,11 +99,10 @@ func (n *Node) monAllowed(c conf, k *Cluster, r monRequest) error {
 		known[strings.TrimPrefix(name, "mon.")] = c[name]["public_addr"]
 	}
 	if k != nil {
-		_ = n.with(k, func() error { // nothing fails
+		n.do(k, func() {
 			for _, m := range k.mons {
 				known[m.id] = m.addr.String()
 			}
-			return nil
 		})
 	}
 	if _, taken := known[r.id]; taken {
@@ -194,10 +190,7 @@ func (n *Node) admitMon(fsid string, c conf, r monRequest) *mon {
 // monDestroy is `pveceph mon destroy`.
 func (n *Node) monDestroy(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	v, id := p.View(), o.Positional[0]
-	if err := n.ready(v); err != nil {
-		return err
-	}
-	k, err := n.rados5(ctx, v)
+	k, err := n.open(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -216,11 +209,10 @@ func (n *Node) monDestroy(ctx context.Context, p *machine.Proc, o pvetool.Option
 		return err
 	}
 	return n.task(ctx, p, "cephdestroymon", "mon."+id, true, func(ctx context.Context, out io.Writer) error {
-		return n.locked(ctx, v, out, confLockID, func() error {
-			_ = n.with(k, func() error { // nothing fails
+		return n.pve.Locked(ctx, v, out, confLockID, func() error {
+			n.do(k, func() {
 				k.mons = slices.DeleteFunc(k.mons, func(x *mon) bool { return x == d })
 				k.monEpoch++
-				return nil
 			})
 			n.stop(ctx, &d.daemon)
 			if err := v.RemoveAll(monDir(id)); err != nil {
@@ -240,16 +232,13 @@ func mgrDir(id string) string { return "/var/lib/ceph/mgr/ceph-" + id }
 // mgrCreate is `pveceph mgr create`.
 func (n *Node) mgrCreate(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	v := p.View()
-	if err := n.ready(v, "ceph-mgr"); err != nil {
-		return err
-	}
-	if err := symlinkConf(v); err != nil {
+	if err := n.prepare(v, "ceph-mgr"); err != nil {
 		return err
 	}
 	if _, err := n.rados5(ctx, v); err != nil {
 		return err
 	}
-	id := or2(o.Values["id"], n.name)
+	id := cmp.Or(o.Values["id"], n.name)
 	return n.task(ctx, p, "cephcreatemgr", "mgr."+id, true, func(ctx context.Context, out io.Writer) error {
 		return n.makeMgr(ctx, v, out, id)
 	})
@@ -273,7 +262,7 @@ func (n *Node) makeMgr(ctx context.Context, v *vfs.View, out io.Writer, id strin
 		return err
 	}
 	d := &mgr{daemon{kind: "mgr", id: id}}
-	_ = n.with(k, func() error { k.mgrs = append(k.mgrs, d); return nil }) // nothing fails
+	n.do(k, func() { k.mgrs = append(k.mgrs, d) })
 	n.addUnit(k, &d.daemon, "")
 	fmt.Fprintf(out, "Created symlink /etc/systemd/system/ceph-mgr.target.wants/ceph-mgr@%s.service -> /lib/systemd/system/ceph-mgr@.service\nstarting service 'ceph-mgr@%s.service'\n", id, id)
 	return n.start(ctx, &d.daemon)
@@ -282,10 +271,7 @@ func (n *Node) makeMgr(ctx context.Context, v *vfs.View, out io.Writer, id strin
 // mgrDestroy is `pveceph mgr destroy`.
 func (n *Node) mgrDestroy(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	v, id := p.View(), o.Positional[0]
-	if err := n.ready(v); err != nil {
-		return err
-	}
-	k, err := n.rados5(ctx, v)
+	k, err := n.open(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -300,12 +286,11 @@ func (n *Node) mgrDestroy(ctx context.Context, p *machine.Proc, o pvetool.Option
 		n.model.mu.Unlock()
 		if d != nil {
 			n.stop(ctx, d)
-			_ = n.with(k, func() error { // nothing fails
+			n.do(k, func() {
 				k.mgrs = slices.DeleteFunc(k.mgrs, func(x *mgr) bool { return x.id == id })
 				if k.active != nil && k.active.id == id {
 					k.active = nil
 				}
-				return nil
 			})
 		}
 		return v.RemoveAll(dir)

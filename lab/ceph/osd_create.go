@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/lab/disk"
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -29,10 +31,7 @@ const gib = 1 << 30
 // osdCreate is `pveceph osd create`.
 func (n *Node) osdCreate(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	v := p.View()
-	if err := n.ready(v, "ceph-osd", "ceph-volume"); err != nil {
-		return err
-	}
-	if err := symlinkConf(v); err != nil {
+	if err := n.prepare(v, "ceph-osd", "ceph-volume"); err != nil {
 		return err
 	}
 	parts, err := n.osdParts(p, o)
@@ -40,7 +39,7 @@ func (n *Node) osdCreate(ctx context.Context, p *machine.Proc, o pvetool.Options
 		return err
 	}
 	c := readConf(v, confPath)
-	if network := or2(c["global"]["cluster_network"], c["global"]["public_network"]); network != "" && len(n.addresses(network)) == 0 {
+	if network := cmp.Or(c["global"]["cluster_network"], c["global"]["public_network"]); network != "" && len(n.addresses(network)) == 0 {
 		return fmt.Errorf("No address from ceph cluster network (%s) found on node '%s'. Check your network config.", network, n.name) //nolint:revive,staticcheck // Proxmox's words
 	}
 	if err := n.checkParts(parts); err != nil {
@@ -81,7 +80,7 @@ func (n *Node) osdParts(p *machine.Proc, o pvetool.Options) ([]osdPart, error) {
 			continue
 		}
 		if !strings.HasPrefix(path, "/dev/") {
-			return nil, &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{kind + ": value does not match the regex pattern"}}
+			return nil, perl.Refused(kind + ": value does not match the regex pattern")
 		}
 		part := osdPart{kind: kind, path: path, name: n.disks.Resolve(p.View(), path)}
 		if part.name == "" {
@@ -132,18 +131,13 @@ func (n *Node) makeOSDs(ctx context.Context, out io.Writer, k *Cluster, parts []
 	sides := map[string]disk.Volume{}
 	for _, part := range parts[1:] {
 		kind := strings.TrimSuffix(part.kind, "_dev")
-		size := part.size
-		if size == 0 {
-			size = data.Size / map[string]int64{"db": 10, "wal": 100}[kind]
-		}
+		size := cmp.Or(part.size, data.Size/map[string]int64{"db": 10, "wal": 100}[kind])
 		fmt.Fprintf(out, "creating block.%s on '%s'\n", kind, part.path)
 		side, err := n.makeSide(part, kind, size)
 		if err != nil {
 			return err
 		}
-		for _, line := range []string{"  Rounding up size to full physical extent", fmt.Sprintf("  Logical volume \"%s\" created.", side.Name)} {
-			fmt.Fprintln(out, line)
-		}
+		fmt.Fprintf(out, "  Rounding up size to full physical extent\n  Logical volume \"%s\" created.\n", side.Name)
 		fmt.Fprintf(out, "using '%s/%s' for block.%s\n", side.Group, side.Name, kind)
 		sides[kind] = side
 	}
@@ -151,14 +145,14 @@ func (n *Node) makeOSDs(ctx context.Context, out io.Writer, k *Cluster, parts []
 	if err := n.pve.Phase(ctx, "ceph:osd-wiped", 2*time.Second); err != nil {
 		return err
 	}
-	class := or2(o.Values["crush-device-class"], map[string]string{"nvme": "ssd"}[data.Class])
-	count := or(o.Int("osds-per-device"), 1)
+	class := cmp.Or(o.Values["crush-device-class"], map[string]string{"nvme": "ssd"}[data.Class])
+	count := cmp.Or(o.Int("osds-per-device"), 1)
 	for range count {
 		size := int64(0)
 		if count > 1 {
 			size = data.Size/int64(count) - 8*mib
 		}
-		if err := n.makeOSD(ctx, out, k, data, or2(class, data.Class), size, sides, o.Is("encrypted")); err != nil {
+		if err := n.makeOSD(ctx, out, k, data, cmp.Or(class, data.Class), size, sides, o.Is("encrypted")); err != nil {
 			return err
 		}
 	}
@@ -245,13 +239,12 @@ func (n *Node) fillOSD(ctx context.Context, out io.Writer, k *Cluster, one *osd,
 		return err
 	}
 	fmt.Fprintf(out, "Running command: /usr/bin/ceph-osd --cluster ceph --osd-objectstore bluestore --mkfs -i %s --monmap %s/activate.monmap --keyfile - --osd-data %s/ --osd-uuid %s --setuser ceph --setgroup ceph\n--> ceph-volume lvm prepare successful for: %s\n", one.id, dir, dir, uuid, data.Path)
-	_ = n.with(k, func() error { // nothing fails
+	n.do(k, func() {
 		one.devices = []string{data.Name}
 		one.size, one.weight = volume.Size, round5(float64(volume.Size)/(1<<40))
 		host := k.crush.host(n.name)
 		host.osds = append(host.osds, one.number)
 		slices.Sort(host.osds)
-		return nil
 	})
 	n.addUnit(k, &one.daemon, dir)
 	fmt.Fprintf(out, "Running command: /usr/bin/systemctl start ceph-osd@%s\n", one.id)
@@ -302,16 +295,13 @@ func (n *Node) tag(k *Cluster, one *osd, block disk.Volume, sides map[string]dis
 // osdDestroy is `pveceph osd destroy`.
 func (n *Node) osdDestroy(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	v := p.View()
-	if err := n.ready(v); err != nil {
-		return err
-	}
-	k, err := n.rados5(ctx, v)
+	k, err := n.open(ctx, v)
 	if err != nil {
 		return err
 	}
 	id, err := strconv.Atoi(o.Positional[0])
 	if err != nil {
-		return &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{fmt.Sprintf("osdid: type check ('integer') failed - got '%s'", o.Positional[0])}}
+		return perl.Refused(fmt.Sprintf("osdid: type check ('integer') failed - got '%s'", o.Positional[0]))
 	}
 	var one *osd
 	err = n.with(k, func() error {
@@ -338,7 +328,7 @@ func (n *Node) osdDestroy(ctx context.Context, p *machine.Proc, o pvetool.Option
 		if err := n.pve.Phase(ctx, "ceph:osd-destroy", 2*time.Second); err != nil {
 			return err
 		}
-		_ = n.with(k, func() error { k.removeOSD(id); return nil }) // nothing fails
+		n.do(k, func() { k.removeOSD(id) })
 		fmt.Fprintf(out, "Unmount OSD osd.%d from  /var/lib/ceph/osd/ceph-%d\n", id, id)
 		if err := v.RemoveAll("/var/lib/ceph/osd/ceph-" + one.id); err != nil {
 			return err

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // pool is a pool with its placement groups.
@@ -89,10 +91,7 @@ func (p *pool) view(g *pg, alive func(int) bool, now time.Duration) pgView {
 	}
 	v.acting = live
 	if len(missing) == 0 && len(live) > 0 { // who is only late serves already
-		v.acting = nil
-		for _, o := range v.up {
-			v.acting = append(v.acting, o)
-		}
+		v.acting = slices.Clone(v.up)
 		for _, o := range live {
 			if !slices.Contains(v.acting, o) && len(v.acting) < p.size {
 				v.acting = append(v.acting, o)
@@ -101,14 +100,8 @@ func (p *pool) view(g *pg, alive func(int) bool, now time.Duration) pgView {
 	} else {
 		v.acting = append(slices.Clone(live), recover...)
 	}
-	if len(v.acting) > p.size {
-		v.acting = v.acting[:p.size]
-	}
-	for _, o := range v.acting {
-		if slices.Contains(live, o) {
-			v.complete = append(v.complete, o)
-		}
-	}
+	v.acting = v.acting[:min(len(v.acting), p.size)]
+	v.complete = lists.Filter(v.acting, func(o int) bool { return slices.Contains(live, o) })
 	switch {
 	case g.lost, len(g.have)+len(g.late) == 0:
 		v.state = "unknown"
@@ -131,9 +124,7 @@ func (p *pool) view(g *pg, alive func(int) bool, now time.Duration) pgView {
 		return v
 	}
 	v.degraded = objectsPerPG * max(0, p.size-len(v.complete))
-	if len(missing) > 0 {
-		v.misplaced = objectsPerPG * len(missing)
-	}
+	v.misplaced = objectsPerPG * len(missing)
 	v.active = len(v.acting) >= p.minSize
 	v.state = p.words(v, g, missing, recover)
 	if p.stuck && v.active && g == &p.pgs[0] {
@@ -228,14 +219,7 @@ func (c *Cluster) replace(p *pool, g *pg, want []int, now time.Duration) {
 
 // acting are the OSDs that hold something and are up.
 func (g *pg) acting(c *Cluster) []int {
-	var out []int
-	for _, list := range [][]int{g.have, g.late} {
-		for _, o := range list {
-			if c.alive(o) {
-				out = append(out, o)
-			}
-		}
-	}
+	out := lists.Filter(slices.Concat(g.have, g.late), c.alive)
 	slices.Sort(out)
 	return out
 }
@@ -254,12 +238,7 @@ func (g *pg) missing(c *Cluster) (all []int, copyAll bool) {
 // queue decides when the copying of a placement group will be done.
 func (c *Cluster) queue(p *pool, g *pg, again bool, now time.Duration) {
 	missing, copyAll := g.missing(c)
-	sources := 0
-	for _, o := range g.have {
-		if c.alive(o) {
-			sources++
-		}
-	}
+	sources := len(lists.Filter(g.have, c.alive))
 	switch {
 	case len(missing) == 0:
 		g.done = 0

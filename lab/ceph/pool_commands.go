@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -17,10 +19,7 @@ import (
 // poolSet is `pveceph pool set`, which exits 0 whatever its worker makes.
 func (n *Node) poolSet(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	v, name := p.View(), o.Positional[0]
-	if err := n.ready(v); err != nil {
-		return err
-	}
-	k, err := n.rados5(ctx, v)
+	k, err := n.open(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -73,14 +72,11 @@ func (c *Cluster) poolObject(p *pool) pvetool.Object {
 	if p.profile != "" {
 		kind = "erasure"
 	}
-	apps := pvetool.Object{}
-	if p.app != "" {
-		apps[p.app] = pvetool.Object{}
-	}
 	used, percent := c.usage(p)
 	o := pvetool.Object{
 		"pool": p.id, "pool_name": p.name, "size": p.size, "min_size": p.minSize, "pg_num": len(p.pgs), "pg_autoscale_mode": p.autoscale, "crush_rule": p.rule.id, "crush_rule_name": p.rule.name,
-		"application_metadata": apps, "type": kind, "bytes_used": used, "percent_used": percent, "pg_num_final": len(p.pgs),
+		"application_metadata": p.applications(), "type": kind, "bytes_used": used, "percent_used": percent,
+		"pg_num_final": len(p.pgs),
 	}
 	if p.pgNumMin > 0 {
 		o["pg_num_min"] = p.pgNumMin
@@ -123,21 +119,12 @@ func (c *Cluster) space() (used, total int64) {
 
 // poolList is `pveceph pool ls`.
 func (n *Node) poolList(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
-	if err := n.ready(p.View()); err != nil {
-		return err
-	}
-	k, err := n.rados5(ctx, p.View())
+	k, err := n.open(ctx, p.View())
 	if err != nil {
 		return err
 	}
 	var list []pvetool.Object
-	_ = n.with(k, func() error { // nothing fails
-		list = []pvetool.Object{}
-		for _, one := range k.pools {
-			list = append(list, k.poolObject(one))
-		}
-		return nil
-	})
+	n.do(k, func() { list = lists.Map(k.pools, k.poolObject) })
 	if strings.HasPrefix(o.Values["output-format"], "json") {
 		return printJSON(p, list)
 	}
@@ -158,10 +145,7 @@ func printJSON(p *machine.Proc, value any) error {
 
 // poolGet is `pveceph pool get`.
 func (n *Node) poolGet(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
-	if err := n.ready(p.View()); err != nil {
-		return err
-	}
-	k, err := n.rados5(ctx, p.View())
+	k, err := n.open(ctx, p.View())
 	if err != nil {
 		return err
 	}
@@ -227,7 +211,7 @@ func (n *Node) storageFree(p *machine.Proc, id string) error {
 func (n *Node) storagesOf(p *machine.Proc, kind, key, value string) []string {
 	var out []string
 	for _, s := range n.storages(p) {
-		if have := or2(s.Values[key], map[string]string{"pool": "rbd", "fs-name": "cephfs"}[key]); s.Type == kind && have == value && s.Values["monhost"] == "" {
+		if have := cmp.Or(s.Values[key], map[string]string{"pool": "rbd", "fs-name": "cephfs"}[key]); s.Type == kind && have == value && s.Values["monhost"] == "" {
 			out = append(out, s.ID)
 		}
 	}
@@ -251,7 +235,7 @@ func (n *Node) addStorage(ctx context.Context, p *machine.Proc, out io.Writer, k
 	if err := write(v, path, string(text)); err != nil {
 		return err
 	}
-	return n.locked(ctx, v, out, storageLockID, func() error {
+	return n.pve.Locked(ctx, v, out, storageLockID, func() error {
 		list := n.storages(p)
 		if slices.ContainsFunc(list, func(s pvetool.Section) bool { return s.ID == id }) {
 			return fmt.Errorf("create storage failed: storage ID '%s' already defined", id)
@@ -264,7 +248,7 @@ func (n *Node) addStorage(ctx context.Context, p *machine.Proc, out io.Writer, k
 // removeStorages takes the storages of a pool or file system out of the config.
 func (n *Node) removeStorages(ctx context.Context, p *machine.Proc, out io.Writer, kind, key, value string) error {
 	v := p.View()
-	return n.locked(ctx, v, out, storageLockID, func() error {
+	return n.pve.Locked(ctx, v, out, storageLockID, func() error {
 		gone := n.storagesOf(p, kind, key, value)
 		list := slices.DeleteFunc(n.storages(p), func(s pvetool.Section) bool { return slices.Contains(gone, s.ID) })
 		for _, id := range gone {

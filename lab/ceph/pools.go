@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,17 +17,10 @@ import (
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-func enumOf(list ...string) pvetool.Option {
-	return pvetool.Option{Check: func(v string) string {
-		if !slices.Contains(list, v) {
-			return fmt.Sprintf("value '%s' does not have a value in the enumeration '%s'", v, strings.Join(list, ", "))
-		}
-		return ""
-	}}
-}
+func enumOf(words ...string) pvetool.Option { return pvetool.Option{Check: pvetool.OneOf(words...)} }
 
 func numberOf(low, high int) pvetool.Option {
-	return pvetool.Option{Kind: pvetool.Int, Check: between(low, high)}
+	return pvetool.Option{Kind: pvetool.Int, Check: pvetool.Between(low, high)}
 }
 
 func poolOptions() map[string]pvetool.Option {
@@ -93,7 +87,7 @@ func parseEC(text string) (map[string]string, error) {
 	for part := range strings.SplitSeq(text, ",") {
 		key, value, ok := strings.Cut(part, "=")
 		if !ok || !slices.Contains([]string{"k", "m", "device-class", "failure-domain", "profile"}, key) {
-			return nil, &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"erasure-coding: invalid format - format error"}}
+			return nil, pvetool.Invalid("erasure-coding", "invalid format - format error")
 		}
 		out[key] = value
 	}
@@ -105,7 +99,7 @@ func parseEC(text string) (map[string]string, error) {
 
 // makeErasurePools makes the profile, the data pool on it and the replicated pool of metadata.
 func (n *Node) makeErasurePools(ctx context.Context, out io.Writer, k *Cluster, name string, settings poolSettings, ec map[string]string) error {
-	profile := or2(ec["profile"], "pve_ec_"+name)
+	profile := cmp.Or(ec["profile"], "pve_ec_"+name)
 	err := n.with(k, func() error {
 		if ec["profile"] != "" {
 			if k.profiles[profile] == nil {
@@ -113,7 +107,7 @@ func (n *Node) makeErasurePools(ctx context.Context, out io.Writer, k *Cluster, 
 			}
 			return nil
 		}
-		k.profiles[profile] = map[string]string{"k": ec["k"], "m": ec["m"], "plugin": "jerasure", "technique": "reed_sol_van", "crush-root": "default", "crush-failure-domain": or2(ec["failure-domain"], "host"), "crush-device-class": ec["device-class"]}
+		k.profiles[profile] = map[string]string{"k": ec["k"], "m": ec["m"], "plugin": "jerasure", "technique": "reed_sol_van", "crush-root": "default", "crush-failure-domain": cmp.Or(ec["failure-domain"], "host"), "crush-device-class": ec["device-class"]}
 		return nil
 	})
 	if err != nil {
@@ -180,13 +174,13 @@ func (n *Node) applySettings(ctx context.Context, out io.Writer, k *Cluster, nam
 
 // createPool makes a pool. The model's lock is held.
 func (c *Cluster) createPool(name string, pgs int, profile, ruleName string) (*pool, error) {
-	if err := c.pgLimit(pgs, or(c.defaultSize, 3)); err != nil {
+	if err := c.pgLimit(pgs, cmp.Or(c.defaultSize, 3)); err != nil {
 		return nil, err
 	}
 	c.poolSeq++
 	now := c.model.now()
 	p := &pool{id: c.poolSeq, name: name, size: c.defaultSize, minSize: c.defaultSize - c.defaultSize/2, k: 1, autoscale: "on", created: now, scaleAt: now + autoscales, createdEpoch: c.osdEpoch, options: map[string]string{}}
-	p.rule = c.crush.rule(or2(ruleName, "replicated_rule"))
+	p.rule = c.crush.rule(cmp.Or(ruleName, "replicated_rule"))
 	if profile != "" {
 		e := c.profiles[profile]
 		if e == nil {
@@ -195,8 +189,8 @@ func (c *Cluster) createPool(name string, pgs int, profile, ruleName string) (*p
 		k, _ := strconv.Atoi(e["k"])
 		m, _ := strconv.Atoi(e["m"])
 		p.profile, p.k, p.size, p.minSize = profile, k, k+m, min(k+1, k+m)
-		if p.rule = c.crush.rule(or2(ruleName, name)); p.rule == nil {
-			p.rule = c.crush.addRule(rule{name: name, root: or2(e["crush-root"], "default"), domain: or2(e["crush-failure-domain"], "host"), class: e["crush-device-class"], erasure: true})
+		if p.rule = c.crush.rule(cmp.Or(ruleName, name)); p.rule == nil {
+			p.rule = c.crush.addRule(rule{name: name, root: cmp.Or(e["crush-root"], "default"), domain: cmp.Or(e["crush-failure-domain"], "host"), class: e["crush-device-class"], erasure: true})
 		}
 	}
 	if p.rule == nil {
@@ -211,15 +205,11 @@ func (c *Cluster) createPool(name string, pgs int, profile, ruleName string) (*p
 // pgLimit refuses more placement groups than the OSDs may hold (mon_max_pg_per_osd).
 func (c *Cluster) pgLimit(pgs, size int) error {
 	const most = 250
-	total, in := pgs*size, 0
+	total := pgs * size
 	for _, p := range c.pools {
 		total += len(p.pgs) * p.size
 	}
-	for _, o := range c.osds {
-		if o.in > 0 {
-			in++
-		}
-	}
+	_, in, _ := c.countOSDs()
 	if in > 0 && total/in > most {
 		return fmt.Errorf("ERANGE:  pg_num %d size %d for this pool would result in %d cumulative PGs per OSD (%d total PG replicas on %d 'in' root OSDs by crush rule) which exceeds the mon_max_pg_per_osd value of %d", pgs, size, total/in, total, in, most)
 	}
@@ -347,7 +337,7 @@ func (c *Cluster) wantedPGs(p *pool) int {
 	if p.bulk {
 		share = max(share, 1/float64(len(c.pools)))
 	}
-	low := or(p.pgNumMin, 32)
+	low := cmp.Or(p.pgNumMin, 32)
 	if p.name == ".mgr" {
 		low = 1
 	}

@@ -1,14 +1,17 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -48,12 +51,6 @@ type command struct {
 
 // pveceph is the program of that name.
 func (n *Node) pveceph(ctx context.Context, p *machine.Proc) int {
-	if p.UID != 0 {
-		return pvetool.Die(p, pvetool.ExitDie, "please run as root")
-	}
-	if n.m.Sleep(ctx, pvetool.PerlStart) != nil {
-		return pvetool.ExitKilled
-	}
 	args := p.Args()
 	if len(args) == 0 {
 		fmt.Fprintln(p.Stderr, "ERROR: no command specified\nUSAGE: pveceph <COMMAND> [ARGS] [OPTIONS]")
@@ -72,8 +69,11 @@ func (n *Node) pveceph(ctx context.Context, p *machine.Proc) int {
 		if !ok {
 			continue
 		}
-		c.usage = "pveceph " + name + c.usage
-		return runCommand(ctx, p, c, args[words:])
+		o, perr := perl.Parse(args[words:], c.options, c.args)
+		if perr != nil {
+			return pvetool.Usage(p, perr, "pveceph "+name+c.usage)
+		}
+		return c.run(ctx, p, o)
 	}
 	return pvetool.Die(p, pvetool.ExitDie, "ERROR: unknown command 'pveceph %s'\nUSAGE: pveceph <COMMAND> [ARGS] [OPTIONS]", strings.Join(args[:min(2, len(args))], " "))
 }
@@ -82,21 +82,6 @@ func (n *Node) pveceph(ctx context.Context, p *machine.Proc) int {
 var aliases = map[string]string{
 	"createmon": "mon create", "destroymon": "mon destroy", "createmgr": "mgr create", "destroymgr": "mgr destroy", "createosd": "osd create", "destroyosd": "osd destroy",
 	"createpool": "pool create", "destroypool": "pool destroy", "lspools": "pool ls",
-}
-
-func runCommand(ctx context.Context, p *machine.Proc, c command, args []string) int {
-	o, perr := pvetool.Parse(args, c.options)
-	switch {
-	case perr != nil:
-	case len(o.Positional) < c.args:
-		perr = &pvetool.ParamError{Head: "not enough arguments"}
-	case len(o.Positional) > c.args:
-		perr = &pvetool.ParamError{Head: "too many arguments"}
-	}
-	if perr != nil {
-		return pvetool.Usage(p, perr, c.usage)
-	}
-	return c.run(ctx, p, o)
 }
 
 // commands are all but install.
@@ -118,8 +103,8 @@ func (n *Node) commands() map[string]command {
 	}
 	return map[string]command{
 		"init": {usage: "  [OPTIONS]", options: map[string]pvetool.Option{
-			"network": {Check: checkNetwork}, "cluster-network": {Check: checkNetwork}, "size": {Kind: pvetool.Int, Check: between(1, 7)}, "min_size": {Kind: pvetool.Int, Check: between(1, 7)},
-			"pg_bits": {Kind: pvetool.Int, Check: between(6, 14)}, "disable_cephx": boolean,
+			"network": {Check: checkNetwork}, "cluster-network": {Check: checkNetwork}, "size": {Kind: pvetool.Int, Check: pvetool.Between(1, 7)}, "min_size": {Kind: pvetool.Int, Check: pvetool.Between(1, 7)},
+			"pg_bits": {Kind: pvetool.Int, Check: pvetool.Between(6, 14)}, "disable_cephx": boolean,
 		}, run: die(n.initialise)},
 		"status":      {usage: "", run: func(ctx context.Context, p *machine.Proc, _ pvetool.Options) int { return n.pvecephStatus(ctx, p) }},
 		"mon create":  {usage: "  [OPTIONS]", options: map[string]pvetool.Option{"monid": str, "mon-address": str}, run: die(n.monCreate)},
@@ -129,7 +114,9 @@ func (n *Node) commands() map[string]command {
 		"mds create":  {usage: "  [OPTIONS]", options: map[string]pvetool.Option{"name": str, "hotstandby": boolean}, run: die(n.mdsCreate)},
 		"mds destroy": {usage: " <name>", args: 1, run: die(n.mdsDestroy)},
 		"osd create": {usage: " <dev> [OPTIONS]", args: 1, options: map[string]pvetool.Option{
-			"db_dev": str, "db_dev_size": {Check: atLeast(1)}, "wal_dev": str, "wal_dev_size": {Check: atLeast(0.5)}, "encrypted": boolean, "crush-device-class": str, "osds-per-device": {Kind: pvetool.Int, Check: between(1, 100)},
+			"db_dev": str, "db_dev_size": {Check: atLeast(1)}, "wal_dev": str, "wal_dev_size": {Check: atLeast(0.5)},
+			"encrypted": boolean, "crush-device-class": str,
+			"osds-per-device": {Kind: pvetool.Int, Check: pvetool.Between(1, 100)},
 		}, run: die(n.osdCreate)},
 		"osd destroy": {usage: " <osdid> [OPTIONS]", args: 1, options: map[string]pvetool.Option{"cleanup": boolean}, run: die(n.osdDestroy)},
 		"start":       {usage: "  [OPTIONS]", options: map[string]pvetool.Option{"service": str}, run: die(n.service("start"))},
@@ -142,7 +129,7 @@ func (n *Node) commands() map[string]command {
 		}, run: die(n.poolDestroy)},
 		"pool ls":    {usage: "  [FORMAT_OPTIONS]", options: formatOptions(), run: die(n.poolList)},
 		"pool get":   {usage: " <name> [OPTIONS]", args: 1, options: formatOptions(), run: die(n.poolGet)},
-		"fs create":  {usage: "  [OPTIONS]", options: map[string]pvetool.Option{"name": str, "pg_num": {Kind: pvetool.Int, Check: between(8, 32768)}, "add-storage": boolean}, run: die(n.fsCreate)},
+		"fs create":  {usage: "  [OPTIONS]", options: map[string]pvetool.Option{"name": str, "pg_num": {Kind: pvetool.Int, Check: pvetool.Between(8, 32768)}, "add-storage": boolean}, run: die(n.fsCreate)},
 		"fs destroy": {usage: " <name> [OPTIONS]", args: 1, options: map[string]pvetool.Option{"remove-storages": boolean, "remove-pools": boolean}, run: die(n.fsDestroy)},
 	}
 }
@@ -158,20 +145,6 @@ func checkNetwork(value string) string {
 		}
 	}
 	return ""
-}
-
-func between(low, high int) func(string) string {
-	return func(value string) string {
-		var n int
-		_, _ = fmt.Sscan(value, &n) // checked to be a number before
-		switch {
-		case n < low:
-			return fmt.Sprintf("value must have a minimum value of %d", low)
-		case n > high:
-			return fmt.Sprintf("value must have a maximum value of %d", high)
-		}
-		return ""
-	}
 }
 
 func atLeast(low float64) func(string) string {
@@ -194,13 +167,13 @@ func (n *Node) initialise(ctx context.Context, p *machine.Proc, o pvetool.Option
 	}
 	network, clusterNetwork := o.Values["network"], o.Values["cluster-network"]
 	if clusterNetwork != "" && network == "" {
-		return &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"cluster-network: missing property - 'network' requires this property"}}
+		return pvetool.Invalid("cluster-network", "missing property - 'network' requires this property")
 	}
 	v := p.View()
 	if err := symlinkConf(v); err != nil {
 		return err
 	}
-	err := n.locked(ctx, v, p.Stderr, confLockID, func() error {
+	err := n.pve.Locked(ctx, v, p.Stderr, confLockID, func() error {
 		c := readConf(v, confPath)
 		g := c["global"]
 		if g["fsid"] == "" {
@@ -208,7 +181,7 @@ func (n *Node) initialise(ctx context.Context, p *machine.Proc, o pvetool.Option
 			if o.Is("disable_cephx") {
 				auth = "none"
 			}
-			size, minSize := or(o.Int("size"), 3), or(o.Int("min_size"), 2)
+			size, minSize := cmp.Or(o.Int("size"), 3), cmp.Or(o.Int("min_size"), 2)
 			for key, value := range map[string]string{
 				"fsid": n.newUUID(), "auth_cluster_required": auth, "auth_service_required": auth, "auth_client_required": auth,
 				"osd_pool_default_size": fmt.Sprint(size), "osd_pool_default_min_size": fmt.Sprint(minSize), "mon_allow_pool_delete": "true",
@@ -225,14 +198,9 @@ func (n *Node) initialise(ctx context.Context, p *machine.Proc, o pvetool.Option
 		if clusterNetwork != "" {
 			c.set("global", "cluster_network", clusterNetwork)
 		}
-		first := c["global"]["public_network"]
-		if first != "" && strings.Contains(first, ":") {
-			c.set("global", "ms_bind_ipv6", "true")
-			c.set("global", "ms_bind_ipv4", "false")
-		} else {
-			c.set("global", "ms_bind_ipv4", "true")
-			c.set("global", "ms_bind_ipv6", "false")
-		}
+		six := strings.Contains(c["global"]["public_network"], ":")
+		c.set("global", "ms_bind_ipv4", strconv.FormatBool(!six))
+		c.set("global", "ms_bind_ipv6", strconv.FormatBool(six))
 		return write(v, confPath, c.String())
 	})
 	if err != nil {
@@ -287,13 +255,6 @@ func symlinkConf(v *vfs.View) error {
 	return nil
 }
 
-func or(a, b int) int {
-	if a == 0 {
-		return b
-	}
-	return a
-}
-
 // checkInited is the second check of most commands.
 func (n *Node) checkInited(v *vfs.View) error {
 	if !exists(v, confPath) {
@@ -313,9 +274,12 @@ func (n *Node) ready(v *vfs.View, programs ...string) error {
 	return n.checkInited(v)
 }
 
-// locked runs code under a lock of the cluster file system.
-func (n *Node) locked(ctx context.Context, v *vfs.View, messages io.Writer, id string, code func() error) error {
-	return n.pve.Locked(ctx, v, messages, id, code)
+// prepare is what the commands begin with that create a daemon.
+func (n *Node) prepare(v *vfs.View, programs ...string) error {
+	if err := n.ready(v, programs...); err != nil {
+		return err
+	}
+	return symlinkConf(v)
 }
 
 // task runs a worker, whose failure is the command's where pveceph has a hook for it.
@@ -354,10 +318,10 @@ func (n *Node) service(verb string) func(ctx context.Context, p *machine.Proc, o
 		} else if name != "" && name != "ceph" {
 			unit = "ceph-" + name + ".target"
 			if !slices.Contains(targets, name) {
-				return &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"service: value does not match the regex pattern"}}
+				return pvetool.Invalid("service", "value does not match the regex pattern")
 			}
 		}
-		return n.task(ctx, p, "srv"+verb, or2(name, "ceph"), true, func(ctx context.Context, _ io.Writer) error {
+		return n.task(ctx, p, "srv"+verb, cmp.Or(name, "ceph"), true, func(ctx context.Context, _ io.Writer) error {
 			do := n.m.StartUnit
 			if verb == "stop" {
 				do = n.m.StopUnit
@@ -368,11 +332,4 @@ func (n *Node) service(verb string) func(ctx context.Context, p *machine.Proc, o
 			return nil
 		})
 	}
-}
-
-func or2(a, b string) string {
-	if a == "" {
-		return b
-	}
-	return a
 }

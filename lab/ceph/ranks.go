@@ -67,11 +67,8 @@ func (c *Cluster) mixedRanks(first *mds) bool {
 }
 
 func (k *call) fsSet() error {
-	if err := k.need(3); err != nil {
-		return err
-	}
-	i := slices.IndexFunc(k.c.fs, func(f *filesystem) bool { return f.name == k.arg(0) })
-	if i < 0 {
+	f := k.c.filesystem(k.arg(0))
+	if f == nil {
 		return refuse(syscall.ENOENT, "Filesystem not found: '%s'", k.arg(0))
 	}
 	switch k.arg(1) {
@@ -80,13 +77,13 @@ func (k *call) fsSet() error {
 		if err != nil || n < 1 {
 			return refuse(syscall.EINVAL, "You must specify at least one MDS")
 		}
-		k.c.fs[i].extraRanks = n - 1
+		f.extraRanks = n - 1
 	case "allow_standby_replay":
 		on, err := strconv.ParseBool(k.arg(2))
 		if err != nil {
 			return errInvalid
 		}
-		k.c.fs[i].replay = on
+		f.replay = on
 	}
 	k.c.fsEpoch++
 	return nil

@@ -1,11 +1,14 @@
 package ceph
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // How long things take, in model time (reference §13.4).
@@ -169,12 +172,7 @@ func (c *Cluster) observeManagers(now time.Duration) {
 
 // holder is the metadata server that holds a file system's rank.
 func (c *Cluster) holder(f *filesystem) *mds {
-	for _, d := range c.mds {
-		if d.fs == f {
-			return d
-		}
-	}
-	return nil
+	return lists.First(c.mds, func(d *mds) bool { return d.fs == f })
 }
 
 // advance lets everything happen that was due by now, in its order. The model's lock is held.
@@ -241,9 +239,7 @@ func (c *Cluster) changeQuorum(at time.Duration) {
 			o.change = at + time.Second
 		}
 	}
-	if c.osdEpoch == 0 {
-		c.osdEpoch = 1
-	}
+	c.osdEpoch = cmp.Or(c.osdEpoch, 1)
 }
 
 // changeOSDs marks OSDs up or down whose time has come.
@@ -341,11 +337,8 @@ func (c *Cluster) takeOver(at time.Duration) {
 }
 
 // publicAddress is the node's address in the cluster's public network.
-func (n *Node) publicAddress(c *Cluster) (a netip.Addr) {
-	if a = n.address(c.publicNet); a.IsValid() {
-		return a
-	}
-	return n.pve.Address()
+func (n *Node) publicAddress(c *Cluster) netip.Addr {
+	return cmp.Or(n.address(c.publicNet), n.pve.Address())
 }
 
 // setFlags are the flags in Ceph's order.

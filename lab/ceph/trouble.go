@@ -84,10 +84,8 @@ func (m *Model) RepairOSD(ctx context.Context, id string) error {
 
 // DisksChanged ends the OSDs of a node whose disk is no longer there.
 func (m *Model) DisksChanged(node string) {
-	m.mu.Lock()
-	n := m.nodes[node]
-	m.mu.Unlock()
-	if n == nil {
+	n, err := m.node(node)
+	if err != nil {
 		return
 	}
 	have := map[string]bool{}
@@ -148,10 +146,7 @@ func (m *Model) SetFlag(flag, host string, on bool) error {
 		if host == "" {
 			change(c.flags, flag, on)
 		} else {
-			if c.nodeFlags[host] == nil {
-				c.nodeFlags[host] = map[string]bool{}
-			}
-			change(c.nodeFlags[host], flag, on)
+			change(c.flagsOf(host), flag, on)
 		}
 		c.flagsChanged()
 	}

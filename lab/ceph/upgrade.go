@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 )
 
@@ -51,7 +52,7 @@ func (c *Cluster) oldestOSD() string {
 
 func (c *Cluster) upgradeHealth() check {
 	name := c.oldestOSD()
-	return check{"OSD_UPGRADE_FINISHED", warns, fmt.Sprintf("all OSDs are running %s or later but require_osd_release < %s", name, name), flag01(name > c.release), nil}
+	return check{"OSD_UPGRADE_FINISHED", warns, fmt.Sprintf("all OSDs are running %s or later but require_osd_release < %s", name, name), perl.Bool(name > c.release), nil}
 }
 
 func (k *call) requireOSDRelease() error {

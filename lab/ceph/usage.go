@@ -33,10 +33,8 @@ func (m *Model) FilesystemUsage(node, name string) (total, used int64, err error
 }
 
 func (m *Model) usageOf(node string, find func(*Cluster) (*pool, error)) (total, used int64, err error) {
-	m.mu.Lock()
-	n := m.nodes[node]
-	m.mu.Unlock()
-	if n == nil {
+	n, err := m.node(node)
+	if err != nil {
 		return 0, 0, errors.New("rados_connect failed - No such file or directory")
 	}
 	conf := readConf(n.m.FS.View, confPath) // storages need no link below /etc/ceph, which only nodes with daemons have

@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 // volumeProgram is ceph-volume: lvm list and lvm zap.
@@ -23,8 +25,7 @@ func (n *Node) volumeProgram(_ context.Context, p *machine.Proc) int {
 			return n.volumeZap(p, args[2:])
 		}
 	}
-	fmt.Fprintln(p.Stderr, "usage: ceph-volume [-h] [--cluster CLUSTER] {lvm,simple,raw,inventory,activate}")
-	return 1
+	return pvetool.Die(p, 1, "usage: ceph-volume [-h] [--cluster CLUSTER] {lvm,simple,raw,inventory,activate}")
 }
 
 // listed is one volume of `ceph-volume lvm list`.
@@ -126,11 +127,9 @@ func (n *Node) volumeZap(p *machine.Proc, args []string) int {
 	}
 	for _, t := range targets {
 		fmt.Fprintf(p.Stderr, "--> Zapping: %s\n", t.path)
-		for _, id := range t.osds {
-			if n.runs(id) {
-				fmt.Fprintf(p.Stderr, "-->  RuntimeError: Unable to zap device that is being used by a running OSD: %s\n", t.path)
-				return 1
-			}
+		if slices.ContainsFunc(t.osds, n.runs) {
+			fmt.Fprintf(p.Stderr, "-->  RuntimeError: Unable to zap device that is being used by a running OSD: %s\n", t.path)
+			return 1
 		}
 		switch {
 		case t.volume != "":
@@ -138,8 +137,7 @@ func (n *Node) volumeZap(p *machine.Proc, args []string) int {
 		case destroy || len(t.osds) == 0 && !t.lvm:
 			n.disks.Clear(t.device)
 		default:
-			fmt.Fprintf(p.Stderr, "stderr: wipefs: error: %s: probing initialization failed: Device or resource busy\n--> failed to wipefs device, will try again to workaround probable race condition\n-->  RuntimeError: could not complete wipefs on device: %s\n", t.path, t.path)
-			return 1
+			return pvetool.Die(p, 1, "stderr: wipefs: error: %s: probing initialization failed: Device or resource busy\n--> failed to wipefs device, will try again to workaround probable race condition\n-->  RuntimeError: could not complete wipefs on device: %s", t.path, t.path)
 		}
 		fmt.Fprintf(p.Stderr, "--> Zapping successful for: <Raw Device: %s>\n", t.path)
 	}
@@ -188,7 +186,7 @@ func (n *Node) zapTargets(p *machine.Proc, devices []string, osdID, osdFSID stri
 		}
 	}
 	if len(out) == 0 {
-		fmt.Fprintf(p.Stderr, "-->  RuntimeError: Unable to find any LV for zapping OSD: %s\n", or2(osdID, osdFSID))
+		fmt.Fprintf(p.Stderr, "-->  RuntimeError: Unable to find any LV for zapping OSD: %s\n", cmp.Or(osdID, osdFSID))
 		return nil, 1
 	}
 	return out, 0

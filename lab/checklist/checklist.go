@@ -9,7 +9,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/pxrun/pxrun/lab/cluster"
 	"github.com/pxrun/pxrun/lab/guest"
@@ -43,13 +42,10 @@ type run struct {
 	counts   map[level]int
 }
 
-// startup is how long Perl takes to load the modules of Proxmox VE.
-const startup = time.Second
-
 func (n Node) program(main func(*run, context.Context) int) machine.Program {
 	return func(ctx context.Context, p *machine.Proc) int {
 		switch {
-		case p.Machine.Sleep(ctx, startup) != nil:
+		case p.Machine.Sleep(ctx, pvetool.PerlStart) != nil:
 			return pvetool.ExitKilled
 		case p.UID != 0:
 			return pvetool.Die(p, 255, "please run as root")

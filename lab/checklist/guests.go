@@ -1,6 +1,7 @@
 package checklist
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path"
@@ -86,10 +87,7 @@ var oldMachine = regexp.MustCompile(`pc-(i440fx-|q35-)?[0-5]\.\d`)
 
 // outdated reports whether a machine's version is below 6.0. Windows without a version is pinned to 5.1, unless QEMU 9.1 or later created it.
 func outdated(values map[string]string, key string) bool {
-	name := values[key]
-	if name == "" {
-		name = values["machine"]
-	}
+	name := cmp.Or(values[key], values["machine"])
 	if strings.Contains(name, ".") {
 		return oldMachine.MatchString(name)
 	}

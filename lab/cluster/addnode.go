@@ -36,15 +36,7 @@ var errNoQuorum = errors.New("cluster not ready - no quorum?")
 
 // pvecmAddnode is `pvecm addnode`, run on a member for the joining node.
 func (n *Node) pvecmAddnode(ctx context.Context, p *machine.Proc, args []string) int {
-	o, perr := pvetool.Parse(args, addnodeOptions())
-	if perr == nil && len(o.Positional) != 1 {
-		perr = &pvetool.ParamError{Head: "not enough arguments"}
-	}
-	if perr == nil {
-		if problem := checkNodeName(o.Positional[0]); problem != "" {
-			perr = &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"node: " + problem}}
-		}
-	}
+	o, perr := parseWord(args, addnodeOptions(), "node", pvetool.Option{Check: checkNodeName})
 	if perr != nil {
 		return pvetool.Usage(p, perr, pvecmUsage["addnode"])
 	}
@@ -80,13 +72,13 @@ func (e *invalidConfError) Error() string {
 
 // addNode puts a node into the cluster's config. The expected votes rise before the node is there.
 func (n *Node) addNode(ctx context.Context, v *vfs.View, messages io.Writer, r addRequest) error {
-	if !n.canWrite() {
+	if !n.Writable() {
 		return errNoQuorum
 	}
 	if r.apiVersion < 0 || r.apiVersion > 1 {
 		return fmt.Errorf("error: unsupported old API version on joining node (%d)", r.apiVersion)
 	}
-	return n.locked(ctx, v, messages, "file-corosync_conf", func() error {
+	return n.Locked(ctx, v, messages, "file-corosync_conf", func() error {
 		conf, err := readConf(v)
 		if err != nil {
 			return err
@@ -177,8 +169,9 @@ func writeConf(v *vfs.View, conf *Conf) error {
 	return nil
 }
 
-// locked runs code under a lock of the cluster file system: a folder, made at most once over the whole cluster.
-func (n *Node) locked(ctx context.Context, v *vfs.View, messages io.Writer, id string, code func() error) error {
+// Locked runs code under a lock of the cluster file system ("file-storage_cfg"), in the name of v: a folder, made at most
+// once over the whole cluster. What is told of waiting for it goes to messages. The error is that of code, or one of the lock.
+func (n *Node) Locked(ctx context.Context, v *vfs.View, messages io.Writer, id string, code func() error) error {
 	dir := "/etc/pve/priv/lock/" + id
 	if err := v.MkdirAll("/etc/pve/priv/lock", 0o755); err != nil {
 		return lockError(id, "no quorum!")
@@ -209,10 +202,7 @@ func lockError(id, reason string) error { return fmt.Errorf("cfs-lock '%s' error
 
 // pvecmDelnode is `pvecm delnode`.
 func (n *Node) pvecmDelnode(ctx context.Context, p *machine.Proc, args []string) int {
-	o, perr := pvetool.Parse(args, map[string]pvetool.Option{"node": {}})
-	if perr == nil && len(o.Positional) != 1 {
-		perr = &pvetool.ParamError{Head: "not enough arguments"}
-	}
+	o, perr := parseWord(args, map[string]pvetool.Option{"node": {}}, "node", pvetool.Option{})
 	if perr != nil {
 		return pvetool.Usage(p, perr, pvecmUsage["delnode"])
 	}
@@ -229,7 +219,7 @@ func (n *Node) pvecmDelnode(ctx context.Context, p *machine.Proc, args []string)
 	if name == n.name {
 		return pvetool.Die(p, pvetool.ExitDie, "Cannot delete myself from cluster!")
 	}
-	if !n.canWrite() {
+	if !n.Writable() {
 		return pvetool.Die(p, pvetool.ExitDie, "%v", errNoQuorum)
 	}
 	entry, known := conf.Node(name)
@@ -238,7 +228,7 @@ func (n *Node) pvecmDelnode(ctx context.Context, p *machine.Proc, args []string)
 	}
 	// corosync-cfgtool complains when the node is dead already; nobody minds.
 	pvetool.Run(ctx, p, p.Stdout, p.Stderr, "corosync-cfgtool", "-k", fmt.Sprint(entry.ID))
-	if n.phase(ctx, "delnode:killed", 500*time.Millisecond) != nil {
+	if n.Phase(ctx, "delnode:killed", 500*time.Millisecond) != nil {
 		return pvetool.ExitDie
 	}
 	conf.RemoveNode(name)

@@ -101,10 +101,10 @@ func (n *Node) ensureCA(v *vfs.View) error {
 
 func newKeyFile(public bool) ([]byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil || !public {
-		if err != nil {
-			return nil, err
-		}
+	if err != nil {
+		return nil, err
+	}
+	if !public {
 		return encodeKey(key)
 	}
 	der, err := x509.MarshalPKIXPublicKey(key.Public())
@@ -206,12 +206,7 @@ func (n *Node) apiFingerprint(name string) string {
 	if block == nil {
 		return ""
 	}
-	sum := sha256.Sum256(block.Bytes)
-	parts := make([]string, len(sum))
-	for i, b := range sum {
-		parts[i] = fmt.Sprintf("%02X", b)
-	}
-	return strings.Join(parts, ":")
+	return strings.ReplaceAll(fmt.Sprintf("% X", sha256.Sum256(block.Bytes)), " ", ":")
 }
 
 const (

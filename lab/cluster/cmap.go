@@ -7,7 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 // cmapKey is one entry of corosync's run-time database.
@@ -33,7 +35,7 @@ func (n *Node) cmap(stats bool) ([]cmapKey, bool) {
 				if l.connected && !peer.local {
 					micros, average, pongs = max(1, l.rtt.Microseconds()), l.average, l.pings
 				}
-				add("u8", fmt.Sprint(flag(l.connected)), "%sconnected", at)
+				add("u8", fmt.Sprint(perl.Bool(l.connected)), "%sconnected", at)
 				add("u32", fmt.Sprint(l.downs), "%sdown_count", at)
 				add("u8", "1", "%senabled", at)
 				add("u32", fmt.Sprint(average), "%slatency_ave", at)
@@ -144,16 +146,14 @@ func (n *Node) cmapctl(_ context.Context, p *machine.Proc) int {
 		case args[i] == "-g":
 			get = true
 		case strings.HasPrefix(args[i], "-"):
-			fmt.Fprintf(p.Stderr, "corosync-cmapctl: invalid option -- '%s'\n", strings.TrimLeft(args[i], "-"))
-			return 1
+			return pvetool.Die(p, 1, "corosync-cmapctl: invalid option -- '%s'", strings.TrimLeft(args[i], "-"))
 		default:
 			prefixes = append(prefixes, args[i])
 		}
 	}
 	keys, ok := n.cmap(stats)
 	if !ok {
-		fmt.Fprintln(p.Stderr, "Failed to initialize the cmap API. Error CS_ERR_LIBRARY")
-		return 1
+		return pvetool.Die(p, 1, "Failed to initialize the cmap API. Error CS_ERR_LIBRARY")
 	}
 	found := false
 	for _, k := range keys {
@@ -167,8 +167,7 @@ func (n *Node) cmapctl(_ context.Context, p *machine.Proc) int {
 		}
 	}
 	if get && !found && len(prefixes) > 0 {
-		fmt.Fprintf(p.Stderr, "Can't get key %s. Error CS_ERR_NOT_EXIST\n", prefixes[0])
-		return 1
+		return pvetool.Die(p, 1, "Can't get key %s. Error CS_ERR_NOT_EXIST", prefixes[0])
 	}
 	return 0
 }

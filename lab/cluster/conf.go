@@ -50,9 +50,7 @@ func (s *section) clone() *section {
 func ParseConf(text string) (*Conf, error) {
 	stack := []*section{newSection()}
 	for i, line := range strings.Split(text, "\n") {
-		if at := strings.IndexByte(line, '#'); at >= 0 {
-			line = line[:at]
-		}
+		line, _, _ = strings.Cut(line, "#")
 		line = strings.Join(strings.Fields(line), " ")
 		top := stack[len(stack)-1]
 		key, value, isKey := strings.Cut(line, ":")
@@ -159,9 +157,7 @@ func (c *Conf) Nodes() []ConfNode {
 		if _, given := s.keys["quorum_votes"]; !given {
 			n.Votes = 1
 		}
-		if n.Name == "" {
-			n.Name = s.keys["ring0_addr"]
-		}
+		n.Name = cmp.Or(n.Name, s.keys["ring0_addr"])
 		for link := range maxLinks {
 			if addr, ok := s.keys[ringKey(link)]; ok {
 				n.Rings[link] = addr

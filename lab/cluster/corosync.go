@@ -40,7 +40,7 @@ var errNotInList = errors.New("corosync: the local node is not in the node list"
 
 // idIn finds the node's id in a config, by its name or by one of its addresses; 0 means that it is not named.
 func (n *Node) idIn(conf *Conf) int {
-	local := n.localAddrs()
+	local := n.m.Addresses()
 	for _, entry := range conf.Nodes() {
 		if entry.Name == n.name || owns(local, entry.Rings) {
 			return entry.ID
@@ -77,9 +77,9 @@ func (n *Node) startCorosync(session int, conf *Conf, key string) error {
 	return nil
 }
 
-func owns(local map[netip.Addr]bool, rings map[int]string) bool {
+func owns(local []netip.Addr, rings map[int]string) bool {
 	for _, addr := range rings {
-		if a, err := netip.ParseAddr(addr); err == nil && local[a] {
+		if a, err := netip.ParseAddr(addr); err == nil && slices.Contains(local, a) {
 			return true
 		}
 	}
@@ -112,14 +112,14 @@ func (n *Node) reloadCorosync(confText string) error {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	if problems := conf.Verify(); n.coro.running && len(problems) > 0 {
-		n.log("corosync", "  [CFG   ] Cannot configure new interface definitions: "+problems[0])
+		n.Log("corosync", "  [CFG   ] Cannot configure new interface definitions: "+problems[0])
 		return &invalidConfError{problems: problems}
 	}
 	if !n.coro.running || conf.Version() == n.coro.conf.Version() && conf.String() == n.coro.conf.String() {
 		return nil
 	}
 	if moved := movedLink(n.coro.conf, conf); moved != "" {
-		n.log("corosync", "  [TOTEM ] "+moved)
+		n.Log("corosync", "  [TOTEM ] "+moved)
 		return &invalidConfError{problems: []string{moved}}
 	}
 	n.coro.conf = conf
@@ -173,11 +173,8 @@ func (n *Node) killNode(id int) (*Node, error) {
 	if !n.coro.running {
 		return nil, errNoCorosync
 	}
-	if !slices.Contains(n.coro.members, id) {
-		return nil, errors.New("Could not kill node (error = CS_ERR_NOT_EXIST)") //nolint:revive,staticcheck // corosync's words
-	}
 	victim := n.w.member(n, id)
-	if victim == nil || !victim.coro.running {
+	if !slices.Contains(n.coro.members, id) || victim == nil || !victim.coro.running {
 		return nil, errors.New("Could not kill node (error = CS_ERR_NOT_EXIST)") //nolint:revive,staticcheck // corosync's words
 	}
 	victim.coroSession++

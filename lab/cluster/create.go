@@ -29,17 +29,10 @@ func createOptions() map[string]pvetool.Option {
 
 // pvecmCreate is `pvecm create`.
 func (n *Node) pvecmCreate(ctx context.Context, p *machine.Proc, args []string) int {
-	o, perr := pvetool.Parse(args, createOptions())
+	known := createOptions()
+	o, perr := parseWord(args, known, "clustername", known["clustername"])
 	if _, given := o.Values["token-coefficient"]; given && !n.hasTokenCoefficient() {
 		perr = &pvetool.ParamError{Head: "unable to parse option"}
-	}
-	if perr == nil && len(o.Positional) != 1 {
-		perr = &pvetool.ParamError{Head: "not enough arguments"}
-	}
-	if perr == nil {
-		if problem := checkClusterName(o.Positional[0]); problem != "" {
-			perr = &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"clustername: " + problem}}
-		}
 	}
 	if perr != nil {
 		return pvetool.Usage(p, perr, pvecmUsage["create"])
@@ -53,7 +46,7 @@ func (n *Node) pvecmCreate(ctx context.Context, p *machine.Proc, args []string) 
 }
 
 func (n *Node) create(ctx context.Context, p *machine.Proc, out io.Writer, o pvetool.Options) error {
-	phase := func(name string, d time.Duration) error { return n.phase(ctx, "create:"+name, d) }
+	phase := func(name string, d time.Duration) error { return n.Phase(ctx, "create:"+name, d) }
 	if err := phase("start", 200*time.Millisecond); err != nil {
 		return err
 	}
@@ -118,8 +111,8 @@ func (n *Node) newConf(o pvetool.Options) *Conf {
 	return NewConf(create)
 }
 
-// phase lets faults cut in and model time pass.
-func (n *Node) phase(ctx context.Context, name string, d time.Duration) error {
+// Phase lets faults cut into a long program and model time pass: see Options.Interrupt.
+func (n *Node) Phase(ctx context.Context, name string, d time.Duration) error {
 	if err := n.w.interrupt(ctx, n.name, name); err != nil {
 		return err
 	}

@@ -55,7 +55,7 @@ func (n *Node) deviceCertificates(ctx context.Context, p *machine.Proc, clusterN
 	p.Printf("\nINFO: initializing qnetd server\n")
 	// An arbiter of several clusters has its database already: that failure is ignored, and so is every other here.
 	_ = onArbiter("corosync-qnetd-certutil", "-i")
-	if err := n.phase(ctx, "qdevice:qnetd", 0); err != nil {
+	if err := n.Phase(ctx, "qdevice:qnetd", 0); err != nil {
 		return err
 	}
 	p.Printf("\nINFO: copying CA cert and initializing on all nodes\n\n")
@@ -67,21 +67,21 @@ func (n *Node) deviceCertificates(ctx context.Context, p *machine.Proc, clusterN
 		_ = n.onMember(ctx, p, member, prefixed(p.Stdout, member.name), io.Discard, "corosync-qdevice-net-certutil", "-i", "-c", sharedCA)
 	}
 	_ = p.View().Remove(sharedCA)
-	if err := n.phase(ctx, "qdevice:ca", 500*time.Millisecond); err != nil {
+	if err := n.Phase(ctx, "qdevice:ca", 500*time.Millisecond); err != nil {
 		return err
 	}
 	p.Printf("INFO: generating cert request\n")
 	if code := pvetool.Run(ctx, p, p.Stdout, p.Stderr, "corosync-qdevice-net-certutil", "-r", "-n", clusterName); code != 0 {
 		return commandFailed(code, "corosync-qdevice-net-certutil", "-r", "-n", clusterName)
 	}
-	if err := n.phase(ctx, "qdevice:request", 0); err != nil {
+	if err := n.Phase(ctx, "qdevice:request", 0); err != nil {
 		return err
 	}
 	p.Printf("\nINFO: copying exported cert request to qnetd server\n\nINFO: sign and export cluster cert\n")
 	if err := onArbiter("corosync-qnetd-certutil", "-s", "-c", qnetdDir+"/qdevice-net-node.crq", "-n", clusterName); err != nil {
 		return err
 	}
-	if err := n.phase(ctx, "qdevice:signed", 0); err != nil {
+	if err := n.Phase(ctx, "qdevice:signed", 0); err != nil {
 		return err
 	}
 	p.Printf("\nINFO: copy exported CRT\n")
@@ -113,7 +113,7 @@ func (n *Node) deviceImport(ctx context.Context, p *machine.Proc, nodes []*Node)
 			return err
 		}
 	}
-	return n.phase(ctx, "qdevice:imported", 500*time.Millisecond)
+	return n.Phase(ctx, "qdevice:imported", 500*time.Millisecond)
 }
 
 // prefixed puts a node's name before each line.
@@ -143,8 +143,7 @@ func (w *prefixWriter) Write(b []byte) (int, error) {
 func (n *Node) certutil(_ context.Context, p *machine.Proc) int {
 	args := p.Args()
 	if len(args) == 0 {
-		fmt.Fprintln(p.Stderr, "corosync-qdevice-net-certutil: [-i|-m|-M|-r|-s|-Q] [-c certificate] [-n cluster_name]")
-		return 1
+		return pvetool.Die(p, 1, "corosync-qdevice-net-certutil: [-i|-m|-M|-r|-s|-Q] [-c certificate] [-n cluster_name]")
 	}
 	file := ""
 	for i, a := range args {
@@ -156,8 +155,7 @@ func (n *Node) certutil(_ context.Context, p *machine.Proc) int {
 	switch args[0] {
 	case "-i":
 		if exists(p.View(), deviceCert) {
-			fmt.Fprintf(p.Stderr, "Certificate database (%s) already exists. Delete it to initialize new db\n", deviceCert)
-			return 1
+			return pvetool.Die(p, 1, "Certificate database (%s) already exists. Delete it to initialize new db", deviceCert)
 		}
 		err = initStore(p, file)
 	case "-r":
@@ -173,8 +171,7 @@ func (n *Node) certutil(_ context.Context, p *machine.Proc) int {
 		err = errors.Join(copyFile(p.View(), file, ownCert), copyFile(p.View(), file, deviceCert+"/qdevice-net-node.p12"))
 	}
 	if err != nil {
-		fmt.Fprintln(p.Stderr, machine.Reason(err))
-		return 1
+		return pvetool.Die(p, 1, "%s", machine.Reason(err))
 	}
 	return 0
 }
@@ -184,9 +181,7 @@ func initStore(p *machine.Proc, ca string) error {
 	if err != nil {
 		return err
 	}
-	for _, line := range []string{"Creating " + deviceCert, "Creating new key and cert db", "Creating new noise file " + deviceCert + "/noise.txt", "Importing CA"} {
-		p.Printf("%s\n", line)
-	}
+	p.Printf("Creating %s\nCreating new key and cert db\nCreating new noise file %[1]s/noise.txt\nImporting CA\n", deviceCert)
 	return errors.Join(p.View().MkdirAll(deviceCert, 0o755), p.View().WriteFile(deviceCert+"/noise.txt", []byte("noise\n"), 0o600), p.View().WriteFile(trustedCA, content, 0o600))
 }
 
@@ -222,25 +217,21 @@ func initAuthority(m *machine.Machine) error {
 func qnetdCertutil(_ context.Context, p *machine.Proc) int {
 	args := p.Args()
 	if len(args) == 0 {
-		fmt.Fprintln(p.Stderr, "corosync-qnetd-certutil: [-i|-s] [-c certificate] [-n cluster_name]")
-		return 1
+		return pvetool.Die(p, 1, "corosync-qnetd-certutil: [-i|-s] [-c certificate] [-n cluster_name]")
 	}
 	if args[0] == "-s" {
 		name := args[len(args)-1]
 		if err := copyFile(p.View(), qnetdCA, qnetdDir+"/cluster-"+name+".crt"); err != nil {
-			fmt.Fprintln(p.Stderr, machine.Reason(err))
-			return 1
+			return pvetool.Die(p, 1, "%s", machine.Reason(err))
 		}
 		p.Printf("Signing cluster certificate\nCertificate stored in %s/cluster-%s.crt\n", qnetdDir, name)
 		return 0
 	}
 	if exists(p.View(), qnetdDir) {
-		fmt.Fprintf(p.Stderr, "Certificate database (%s) already exists. Delete it to initialize new db\n", qnetdDir)
-		return 1
+		return pvetool.Die(p, 1, "Certificate database (%s) already exists. Delete it to initialize new db", qnetdDir)
 	}
 	if err := initAuthority(p.Machine); err != nil {
-		fmt.Fprintln(p.Stderr, machine.Reason(err))
-		return 1
+		return pvetool.Die(p, 1, "%s", machine.Reason(err))
 	}
 	p.Printf("Creating %s\nCreating new key and cert db\nCreating new noise file %s/noise.txt\nCreating new CA\n", qnetdDir, qnetdDir)
 	return 0

@@ -30,15 +30,8 @@ func checkIP(value string) string {
 
 // pvecmDeviceSetup is `pvecm qdevice setup`.
 func (n *Node) pvecmDeviceSetup(ctx context.Context, p *machine.Proc, args []string) int {
-	o, perr := pvetool.Parse(args, map[string]pvetool.Option{"address": {Check: checkIP}, "network": {}, "force": {Kind: pvetool.Bool}})
-	if perr == nil && len(o.Positional) != 1 {
-		perr = &pvetool.ParamError{Head: "not enough arguments"}
-	}
-	if perr == nil {
-		if problem := checkIP(o.Positional[0]); problem != "" {
-			perr = &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"address: " + problem}}
-		}
-	}
+	known := map[string]pvetool.Option{"address": {Check: checkIP}, "network": {}, "force": {Kind: pvetool.Bool}}
+	o, perr := parseWord(args, known, "address", known["address"])
 	if perr != nil {
 		return pvetool.Usage(p, perr, pvecmUsage["qdevice setup"])
 	}
@@ -58,7 +51,7 @@ func deviceExit(p *machine.Proc, err error) int {
 
 // clusterMembers returns the config and the nodes in it, or why the whole cluster cannot be worked on.
 func (n *Node) clusterMembers(p *machine.Proc) (*Conf, []*Node, error) {
-	if !n.canWrite() {
+	if !n.Writable() {
 		return nil, nil, errNoQuorum
 	}
 	conf, err := readConf(p.View())
@@ -121,10 +114,10 @@ func (n *Node) deviceSetup(ctx context.Context, p *machine.Proc, host string, fo
 
 func (n *Node) deviceActivate(ctx context.Context, p *machine.Proc, conf *Conf, nodes []*Node) error {
 	p.Printf("INFO: add QDevice to cluster configuration\n")
-	if err := n.locked(ctx, p.View(), p.Stderr, "file-corosync_conf", func() error { return writeConf(p.View(), conf) }); err != nil {
+	if err := n.Locked(ctx, p.View(), p.Stderr, "file-corosync_conf", func() error { return writeConf(p.View(), conf) }); err != nil {
 		return err
 	}
-	if err := n.phase(ctx, "qdevice:conf", 0); err != nil {
+	if err := n.Phase(ctx, "qdevice:conf", 0); err != nil {
 		return err
 	}
 	for _, member := range nodes {
@@ -138,7 +131,7 @@ func (n *Node) deviceActivate(ctx context.Context, p *machine.Proc, conf *Conf, 
 		if err := member.m.StartUnit(ctx, "corosync-qdevice"); err != nil {
 			return err
 		}
-		if err := n.phase(ctx, "qdevice:daemon", 0); err != nil {
+		if err := n.Phase(ctx, "qdevice:daemon", 0); err != nil {
 			return err
 		}
 	}
@@ -146,7 +139,7 @@ func (n *Node) deviceActivate(ctx context.Context, p *machine.Proc, conf *Conf, 
 	if err := n.w.clock.Sleep(ctx, time.Second); err != nil {
 		return err
 	}
-	if err := n.phase(ctx, "qdevice:reload", 0); err != nil {
+	if err := n.Phase(ctx, "qdevice:reload", 0); err != nil {
 		return err
 	}
 	if pvetool.Run(ctx, p, p.Stdout, p.Stderr, "corosync-cfgtool", "-R") != 0 {
@@ -173,10 +166,10 @@ func (n *Node) deviceRemove(ctx context.Context, p *machine.Proc) error {
 	}
 	conf.RemoveDevice()
 	conf.Bump()
-	if err := n.locked(ctx, p.View(), p.Stderr, "file-corosync_conf", func() error { return writeConf(p.View(), conf) }); err != nil {
+	if err := n.Locked(ctx, p.View(), p.Stderr, "file-corosync_conf", func() error { return writeConf(p.View(), conf) }); err != nil {
 		return err
 	}
-	if err := n.phase(ctx, "qdevice-remove:conf", 0); err != nil {
+	if err := n.Phase(ctx, "qdevice-remove:conf", 0); err != nil {
 		return err
 	}
 	for _, member := range nodes {
@@ -194,7 +187,7 @@ func (n *Node) deviceRemove(ctx context.Context, p *machine.Proc) error {
 			// Without its configuration the daemon exits and is restarted. On the node that is stopped last, systemd has given up by then.
 			member.m.SetUnitState("corosync-qdevice.service", "failed", "failed", "exit-code")
 		}
-		if err := n.phase(ctx, "qdevice-remove:stores", 0); err != nil {
+		if err := n.Phase(ctx, "qdevice-remove:stores", 0); err != nil {
 			return err
 		}
 	}

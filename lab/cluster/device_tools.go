@@ -5,8 +5,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
+	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 // deviceTool is the program corosync-qdevice-tool.
@@ -14,27 +18,21 @@ func (n *Node) deviceTool(_ context.Context, p *machine.Proc) int {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	if !n.qdev.running || !n.coro.running {
-		fmt.Fprintln(p.Stderr, "Can't connect to QDevice socket (is QDevice running?): No such file or directory")
-		return 3
+		return pvetool.Die(p, 3, "Can't connect to QDevice socket (is QDevice running?): No such file or directory")
 	}
 	device, _ := n.coro.conf.Device()
 	var nodes string
 	for i, entry := range n.coro.conf.Nodes() {
 		nodes += fmt.Sprintf("    %d\tNode ID = %d\n", i, entry.ID)
 	}
-	members := ""
-	for i, id := range n.coro.members {
-		if i > 0 {
-			members += ", "
-		}
-		members += fmt.Sprint(id)
-	}
 	p.Printf("Qdevice information\n-------------------\nModel:\t\t\tNet\nNode ID:\t\t%d\nConfiguration version:\t%d\nConfigured node list:\n%sMembership node list:\t%s\n\n",
-		n.coro.id, n.coro.conf.Version(), nodes, members)
+		n.coro.id, n.coro.conf.Version(), nodes, idList(n.coro.members))
 	p.Printf("Qdevice-net information\n----------------------\nCluster name:\t\t%s\nQNetd host:\t\t%s:5403\nAlgorithm:\t\t%s\nTie-breaker:\t\tNode with lowest node ID\nState:\t\t\t%s\n",
 		n.coro.conf.ClusterName(), device.Host, algorithmName(device.Algorithm), n.deviceState())
 	return 0
 }
+
+func idList(ids []int) string { return strings.Join(lists.Map(ids, strconv.Itoa), ", ") }
 
 func algorithmName(a string) string {
 	if a == "lms" {
@@ -105,8 +103,7 @@ func (a *Arbiter) tool(_ context.Context, p *machine.Proc) int {
 	a.w.mu.Lock()
 	defer a.w.mu.Unlock()
 	if !a.running {
-		fmt.Fprintln(p.Stderr, "Can't connect to QNetd socket (is QNetd running?): No such file or directory")
-		return 3
+		return pvetool.Die(p, 3, "Can't connect to QNetd socket (is QNetd running?): No such file or directory")
 	}
 	clients := a.clients()
 	if slices.Contains(p.Args(), "-l") {
@@ -142,24 +139,12 @@ func (a *Arbiter) list(w io.Writer, clients []*Node) {
 			last = name
 			fmt.Fprintf(w, "Cluster %q:\n    Algorithm:\t\tFifty-Fifty split (KAP Tie-breaker)\n    Tie-breaker:\tNode with lowest node ID\n", name)
 		}
-		configured, members := "", ""
-		for j, entry := range n.coro.conf.Nodes() {
-			if j > 0 {
-				configured += ", "
-			}
-			configured += fmt.Sprint(entry.ID)
-		}
-		for j, id := range n.coro.members {
-			if j > 0 {
-				members += ", "
-			}
-			members += fmt.Sprint(id)
-		}
+		configured := lists.Map(n.coro.conf.Nodes(), func(entry ConfNode) int { return entry.ID })
 		vote := "No change (ACK)"
 		if i == 0 {
 			vote = "ACK (ACK)"
 		}
 		fmt.Fprintf(w, "    Node ID %d:\n        Client address:\t\t::ffff:%s:%d\n        Configuration version:\t%d\n        Configured node list:\t%s\n        Membership node list:\t%s\n        Vote:\t\t\t%s\n",
-			n.coro.id, n.ip, 38280+i*2720, n.coro.conf.Version(), configured, members, vote)
+			n.coro.id, n.ip, 38280+i*2720, n.coro.conf.Version(), idList(configured), idList(n.coro.members), vote)
 	}
 }

@@ -12,11 +12,6 @@ import (
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
-// writeFile writes a file as a program does, replacing what a mode like 0400 would protect from nobody but root.
-func writeFile(p *machine.Proc, name string, data []byte, mode fs.FileMode) error {
-	return put(p.View(), name, data, mode)
-}
-
 // put writes a file of a given mode, whatever the umask. pmxcfs has modes of its own.
 func put(v *vfs.View, name string, data []byte, mode fs.FileMode) error {
 	if err := v.MkdirAll(path.Dir(name), 0o755); err != nil {
@@ -40,13 +35,8 @@ func replace(v *vfs.View, name string, data []byte, mode fs.FileMode) error {
 	return v.Rename(temp, name)
 }
 
-// writeSystemFile writes a file in the name of a daemon.
-func (n *Node) writeSystemFile(name string, data []byte, mode fs.FileMode) error {
-	return put(n.m.FS.View, name, data, mode)
-}
-
-// log writes a line to the machine's journal.
-func (n *Node) log(ident, text string) {
+// Log writes a line to the machine's journal.
+func (n *Node) Log(ident, text string) {
 	unit := ident
 	if ident == "pmxcfs" {
 		unit = "pve-cluster"
@@ -56,15 +46,6 @@ func (n *Node) log(ident, text string) {
 
 // now is the time of day on the node.
 func (n *Node) now() time.Time { return n.m.Now() }
-
-// localAddrs are the addresses of the node's interfaces.
-func (n *Node) localAddrs() map[netip.Addr]bool {
-	out := map[netip.Addr]bool{}
-	for _, a := range n.m.Addresses() {
-		out[a] = true
-	}
-	return out
-}
 
 // ownAddress is what the node's name resolves to through /etc/hosts, unless it is a loopback address.
 func (n *Node) ownAddress() netip.Addr {

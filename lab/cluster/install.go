@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -60,7 +61,8 @@ const (
 
 func (n *Node) register() {
 	for path, program := range map[string]machine.Program{
-		"/usr/bin/pvecm": n.pvecm, "/usr/bin/pvesh": n.pvesh, "/usr/bin/pveversion": n.pveversion, "/usr/bin/pmxcfs": n.pmxcfsProgram,
+		"/usr/bin/pvecm": perl.Tool(n.pvecm), "/usr/bin/pvesh": perl.Tool(n.api.Shell),
+		"/usr/bin/pveversion": n.pveversion, "/usr/bin/pmxcfs": n.pmxcfsProgram,
 		"/usr/sbin/corosync-quorumtool": n.quorumtool, "/usr/sbin/corosync-cfgtool": n.cfgtool,
 		"/usr/sbin/corosync-cmapctl": n.cmapctl, "/usr/sbin/corosync-keygen": n.keygen,
 	} {
@@ -99,7 +101,7 @@ func (n *Node) addUnits() {
 func (n *Node) onClusterStart(ctx context.Context) error {
 	if !n.ownAddress().IsValid() {
 		text := fmt.Sprintf("Unable to resolve node name '%s' to a non-loopback IP address - missing entry in '/etc/hosts' or DNS?", n.name)
-		n.log("pmxcfs", "[main] crit: "+text)
+		n.Log("pmxcfs", "[main] crit: "+text)
 		return errors.New(text)
 	}
 	return n.startPmxcfs(ctx, false)
@@ -115,7 +117,7 @@ func (n *Node) onCorosyncStart(context.Context) error {
 	}
 	key, err := n.m.FS.ReadFile(authkeyPath)
 	if err != nil {
-		n.log("corosync", "[MAIN  ] Could not open "+authkeyPath+": No such file or directory")
+		n.Log("corosync", "[MAIN  ] Could not open "+authkeyPath+": No such file or directory")
 		return err
 	}
 	parsed, err := ParseConf(string(conf))
@@ -131,7 +133,7 @@ func (n *Node) onCorosyncStart(context.Context) error {
 	n.w.mu.Unlock()
 	n.w.clock.AfterFunc(corosyncStart, func() {
 		if err := n.startCorosync(session, parsed, string(key)); err != nil {
-			n.log("corosync", err.Error())
+			n.Log("corosync", err.Error())
 		}
 	})
 	return nil
@@ -185,7 +187,7 @@ func (n *Node) baseConfig(o NodeOptions) error {
 		"/etc/pve/vzdump.cron":    "# cluster wide vzdump cron schedule\n# Automatically generated file - do not edit\n\nPATH=\"/usr/sbin:/usr/bin:/sbin:/bin\"\n\n",
 	}
 	for name, content := range files {
-		if err := n.writeSystemFile(name, []byte(content), 0o640); err != nil {
+		if err := put(n.m.FS.View, name, []byte(content), 0o640); err != nil {
 			return err
 		}
 	}
@@ -196,7 +198,7 @@ func (n *Node) baseConfig(o NodeOptions) error {
 	}
 	if len(o.AuthorizedKeys) > 0 {
 		keys := strings.Join(o.AuthorizedKeys, "\n") + "\n"
-		if err := n.writeSystemFile(clusterKeys, []byte(keys), 0o600); err != nil {
+		if err := put(n.m.FS.View, clusterKeys, []byte(keys), 0o600); err != nil {
 			return err
 		}
 	}

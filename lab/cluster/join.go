@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
+	"github.com/pxrun/pxrun/lab/internal/tty"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -26,13 +28,7 @@ func addOptions() map[string]pvetool.Option {
 
 // pvecmAdd is `pvecm add`, run on the node that joins.
 func (n *Node) pvecmAdd(ctx context.Context, p *machine.Proc, args []string) int {
-	o, perr := pvetool.Parse(args, addOptions())
-	if perr == nil && len(o.Positional) != 1 {
-		perr = &pvetool.ParamError{Head: "not enough arguments"}
-		if len(o.Positional) > 1 {
-			perr = &pvetool.ParamError{Head: "too many arguments"}
-		}
-	}
+	o, perr := perl.Parse(args, addOptions(), 1)
 	if perr != nil {
 		return pvetool.Usage(p, perr, pvecmUsage["add"])
 	}
@@ -42,35 +38,14 @@ func (n *Node) pvecmAdd(ctx context.Context, p *machine.Proc, args []string) int
 	host := o.Positional[0]
 	return n.task(ctx, p, "clusterjoin", func(ctx context.Context, out io.Writer) error {
 		if !o.Is("use_ssh") {
-			input := &lineReader{r: p.Stdin}
-			password, ok := input.line()
-			if !ok {
+			password, err := tty.ReadLine(p.Stdin)
+			if err != nil && password == "" {
 				return errors.New("EOF while reading password")
 			}
-			return n.joinByAPI(ctx, p, out, host, o, password, input)
+			return n.joinByAPI(ctx, p, out, host, o, password)
 		}
 		return n.joinBySSH(ctx, p, out, host, o)
 	})
-}
-
-// lineReader reads lines byte by byte, so that nothing is taken that a later reader should get.
-type lineReader struct{ r io.Reader }
-
-func (l *lineReader) line() (string, bool) {
-	var line []byte
-	one := make([]byte, 1)
-	for {
-		k, err := l.r.Read(one)
-		if k == 1 {
-			if one[0] == '\n' {
-				return string(line), true
-			}
-			line = append(line, one[0])
-		}
-		if err != nil {
-			return string(line), len(line) > 0
-		}
-	}
 }
 
 // joinable checks what Proxmox checks on the joining node first.
@@ -89,8 +64,8 @@ func (n *Node) joinable(ctx context.Context, p *machine.Proc, out io.Writer, o p
 	if pvetool.Run(ctx, p, io.Discard, io.Discard, "corosync-quorumtool", "-l") == 0 {
 		problems = append(problems, "corosync is already running, is this node already in a cluster?!")
 	}
-	local := n.localAddrs()
-	if own := n.ownAddress(); !local[own] {
+	local := n.m.Addresses()
+	if own := n.ownAddress(); !slices.Contains(local, own) {
 		problems = append(problems, fmt.Sprintf("local node address: cannot use IP '%s', not found on local node!", own))
 	}
 	addrs, _ := linksOf(o)
@@ -99,7 +74,7 @@ func (n *Node) joinable(ctx context.Context, p *machine.Proc, out io.Writer, o p
 		switch {
 		case !a.IsValid():
 			problems = append(problems, fmt.Sprintf("link%d: cannot use '%s': it does not resolve to an IP address", link, addrs[link]))
-		case !local[a]:
+		case !slices.Contains(local, a):
 			problems = append(problems, fmt.Sprintf("link%d: cannot use IP '%s', not found on local node!", link, a))
 		}
 	}
@@ -125,7 +100,7 @@ func (n *Node) hasGuests() bool {
 
 // joinBySSH is the way of --use_ssh: everything that the member must do is asked for over SSH.
 func (n *Node) joinBySSH(ctx context.Context, p *machine.Proc, out io.Writer, host string, o pvetool.Options) error {
-	if err := n.phase(ctx, "join:start", 300*time.Millisecond); err != nil {
+	if err := n.Phase(ctx, "join:start", 300*time.Millisecond); err != nil {
 		return err
 	}
 	if err := n.joinable(ctx, p, out, o); err != nil {
@@ -137,7 +112,7 @@ func (n *Node) joinBySSH(ctx context.Context, p *machine.Proc, out io.Writer, ho
 	if code := pvetool.Run(ctx, p, io.Discard, io.Discard, "ssh-copy-id", "-i", "/root/.ssh/id_rsa", "root@"+host); code != 0 {
 		return fmt.Errorf("unable to copy ssh ID: exit code %d", code)
 	}
-	if err := n.phase(ctx, "join:copied", 600*time.Millisecond); err != nil {
+	if err := n.Phase(ctx, "join:copied", 600*time.Millisecond); err != nil {
 		return err
 	}
 	if version, code := pvetool.Output(ctx, p, "ssh", host, "-o", "BatchMode=yes", "pvecm", "apiver"); code != 0 || strings.TrimSpace(version) != "1" {
@@ -147,7 +122,7 @@ func (n *Node) joinBySSH(ctx context.Context, p *machine.Proc, out io.Writer, ho
 	if code := pvetool.Run(ctx, p, out, out, command...); code != 0 {
 		return fmt.Errorf("unable to add node: command failed (%s)", strings.Join(command, " "))
 	}
-	if err := n.phase(ctx, "join:added", 0); err != nil {
+	if err := n.Phase(ctx, "join:added", 0); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "copy corosync auth key")
@@ -156,7 +131,7 @@ func (n *Node) joinBySSH(ctx context.Context, p *machine.Proc, out io.Writer, ho
 	if code != 0 || code2 != 0 || key == "" || conf == "" {
 		return fmt.Errorf("can't rsync data from host '%s'", host)
 	}
-	if err := n.phase(ctx, "join:fetched", 200*time.Millisecond); err != nil {
+	if err := n.Phase(ctx, "join:fetched", 200*time.Millisecond); err != nil {
 		return err
 	}
 	return n.finishJoin(ctx, p, out, conf, key)
@@ -183,7 +158,7 @@ func (n *Node) addnodeCommand(out io.Writer, o pvetool.Options) []string {
 }
 
 // joinByAPI is the way with root's password.
-func (n *Node) joinByAPI(ctx context.Context, p *machine.Proc, out io.Writer, host string, o pvetool.Options, password string, input *lineReader) error {
+func (n *Node) joinByAPI(ctx context.Context, p *machine.Proc, out io.Writer, host string, o pvetool.Options, password string) error {
 	if err := n.joinable(ctx, p, out, o); err != nil {
 		return err
 	}
@@ -191,21 +166,21 @@ func (n *Node) joinByAPI(ctx context.Context, p *machine.Proc, out io.Writer, ho
 		return err
 	}
 	fmt.Fprintf(out, "Establishing API connection with host '%s'\n", host)
-	if err := n.phase(ctx, "join:connect", 400*time.Millisecond); err != nil {
+	if err := n.Phase(ctx, "join:connect", 400*time.Millisecond); err != nil {
 		return err
 	}
 	peer, err := n.apiPeer(host)
 	if err != nil {
 		return err
 	}
-	if err := verifyFingerprint(out, host, peer.apiFingerprint(peer.name), o, input); err != nil {
+	if err := verifyFingerprint(out, host, peer.apiFingerprint(peer.name), o, p.Stdin); err != nil {
 		return err
 	}
 	if !peer.m.CheckPassword("root", password) {
 		return errors.New("401 authentication failure")
 	}
 	fmt.Fprintf(out, "Login succeeded.\ncheck cluster join API version\n")
-	if err := n.phase(ctx, "join:login", 300*time.Millisecond); err != nil {
+	if err := n.Phase(ctx, "join:login", 300*time.Millisecond); err != nil {
 		return err
 	}
 	request := addRequest{node: n.name, apiVersion: 1, force: o.Is("force"), nodeID: o.Int("nodeid"), votes: 1}
@@ -223,7 +198,7 @@ func (n *Node) joinByAPI(ctx context.Context, p *machine.Proc, out io.Writer, ho
 		fmt.Fprintf(out, "An error occurred on the cluster node: %s\n", trimLines(err.Error()))
 		return errors.New("Cluster join aborted!") //nolint:revive,staticcheck // pvecm's words
 	}
-	if err := n.phase(ctx, "join:added", 300*time.Millisecond); err != nil {
+	if err := n.Phase(ctx, "join:added", 300*time.Millisecond); err != nil {
 		return err
 	}
 	key, err1 := peer.m.FS.ReadFile(authkeyPath)
@@ -256,7 +231,7 @@ func (n *Node) apiPeer(host string) (*Node, error) {
 	return peer, nil
 }
 
-func verifyFingerprint(out io.Writer, host, actual string, o pvetool.Options, input *lineReader) error {
+func verifyFingerprint(out io.Writer, host, actual string, o pvetool.Options, in io.Reader) error {
 	if wanted, given := o.Values["fingerprint"]; given {
 		if !strings.EqualFold(wanted, actual) {
 			return fmt.Errorf("fingerprint '%s' not verified, abort!", actual) //nolint:revive // pvecm's words
@@ -265,8 +240,8 @@ func verifyFingerprint(out io.Writer, host, actual string, o pvetool.Options, in
 	}
 	fmt.Fprintf(out, "The authenticity of host '%s' can't be established.\nX509 SHA256 key fingerprint is %s.\n", host, actual)
 	fmt.Fprint(out, "Are you sure you want to continue connecting (yes/no)? ")
-	answer, answered := input.line()
-	if !answered {
+	answer, err := tty.ReadLine(in)
+	if err != nil && answer == "" {
 		fmt.Fprintln(out, "Use of uninitialized value $answer in pattern match (m//) at /usr/share/perl5/PVE/APIClient/LWP.pm line 256, <STDIN> line 1.")
 	}
 	if answer != "yes" {
@@ -285,19 +260,19 @@ func (n *Node) finishJoin(ctx context.Context, p *machine.Proc, out io.Writer, c
 		return openError(localConfPath, err)
 	}
 	fmt.Fprintln(out, "stopping pve-cluster service")
-	if err := n.phase(ctx, "join:stopping", 200*time.Millisecond); err != nil {
+	if err := n.Phase(ctx, "join:stopping", 200*time.Millisecond); err != nil {
 		return err
 	}
 	if n.units(ctx, n.m.StopUnit, "pve-cluster") != nil {
 		return errors.New("can't stop pve-cluster service: command 'systemctl stop pve-cluster' failed: exit code 1")
 	}
-	if err := n.phase(ctx, "join:stopped", 600*time.Millisecond); err != nil {
+	if err := n.Phase(ctx, "join:stopped", 600*time.Millisecond); err != nil {
 		return err
 	}
 	if err := n.backupDatabase(v, out); err != nil {
 		return err
 	}
-	if err := n.phase(ctx, "join:backed-up", 1200*time.Millisecond); err != nil {
+	if err := n.Phase(ctx, "join:backed-up", 1200*time.Millisecond); err != nil {
 		return err
 	}
 	if n.units(ctx, n.m.StartUnit, "pve-cluster", "corosync") != nil {
@@ -306,14 +281,14 @@ func (n *Node) finishJoin(ctx context.Context, p *machine.Proc, out io.Writer, c
 	if err := n.awaitQuorum(ctx, out); err != nil {
 		return err
 	}
-	if err := n.phase(ctx, "join:quorate", 0); err != nil {
+	if err := n.Phase(ctx, "join:quorate", 0); err != nil {
 		return err
 	}
 	if err := n.updateCerts(v, true, func(line string) { fmt.Fprintln(out, line) }); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "generated new node certificate, restart pveproxy and pvedaemon services")
-	if err := n.phase(ctx, "join:certs", 3*time.Second); err != nil {
+	if err := n.Phase(ctx, "join:certs", 3*time.Second); err != nil {
 		return err
 	}
 	if err := n.units(ctx, n.m.ReloadUnit, "pvedaemon", "pveproxy"); err != nil {
@@ -356,11 +331,11 @@ func (n *Node) awaitQuorum(ctx context.Context, out io.Writer) error {
 	if err := n.w.interrupt(ctx, n.name, "join:waiting"); err != nil {
 		return err
 	}
-	if n.canWrite() {
+	if n.Writable() {
 		return nil
 	}
 	fmt.Fprint(out, "waiting for quorum...")
-	for !n.canWrite() {
+	for !n.Writable() {
 		if err := n.w.clock.Sleep(ctx, time.Second); err != nil {
 			return err
 		}

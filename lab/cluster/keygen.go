@@ -2,9 +2,9 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 // keygen is the program corosync-keygen.
@@ -20,16 +20,14 @@ func (n *Node) keygen(_ context.Context, p *machine.Proc) int {
 		}
 	}
 	if p.UID != 0 {
-		fmt.Fprintln(p.Stderr, "Please run as root")
-		return 1
+		return pvetool.Die(p, 1, "Please run as root")
 	}
 	p.Println("Corosync Cluster Engine Authentication key generator.")
 	p.Println("Gathering 2048 bits for key from /dev/urandom.")
 	key := make([]byte, 256)
 	n.m.Random(key)
-	if err := writeFile(p, path, key, 0o400); err != nil {
-		fmt.Fprintf(p.Stderr, "Could not create %s: %s\n", path, machine.Reason(err))
-		return 1
+	if err := put(p.View(), path, key, 0o400); err != nil {
+		return pvetool.Die(p, 1, "Could not create %s: %s", path, machine.Reason(err))
 	}
 	p.Printf("Writing corosync key to %s.\n", path)
 	return 0

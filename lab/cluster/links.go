@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 // linkState is one link from a node to a peer, as knet sees it.
@@ -82,10 +84,7 @@ func (n *Node) probe(l *linkState, own, peer ConfNode) {
 		return
 	}
 	if l.connected = n.w.linkUp(own, peer, l.number); l.connected {
-		mtu := path.MTU
-		if mtu == 0 {
-			mtu = 1500
-		}
+		mtu := cmp.Or(path.MTU, 1500)
 		l.mtu = mtu - knetOverhead
 	}
 }
@@ -94,12 +93,10 @@ func (n *Node) probe(l *linkState, own, peer ConfNode) {
 func (n *Node) cfgtool(_ context.Context, p *machine.Proc) int {
 	args := p.Args()
 	if len(args) == 0 {
-		fmt.Fprintln(p.Stderr, "corosync-cfgtool [[-i <interface ip>] [-b] -s] [-R] [-L] [-k nodeid] [-a nodeid] [-h] [-H]")
-		return 1
+		return pvetool.Die(p, 1, "corosync-cfgtool [[-i <interface ip>] [-b] -s] [-R] [-L] [-k nodeid] [-a nodeid] [-h] [-H]")
 	}
 	if !n.View().CorosyncRunning {
-		fmt.Fprintln(p.Stderr, "Could not initialize corosync configuration API error CS_ERR_LIBRARY")
-		return 1
+		return pvetool.Die(p, 1, "Could not initialize corosync configuration API error CS_ERR_LIBRARY")
 	}
 	switch args[0] {
 	case "-s":
@@ -110,13 +107,11 @@ func (n *Node) cfgtool(_ context.Context, p *machine.Proc) int {
 		return n.cfgtoolReload(p)
 	case "-k":
 		if len(args) < 2 {
-			fmt.Fprintln(p.Stderr, "corosync-cfgtool: option requires an argument -- 'k'")
-			return 1
+			return pvetool.Die(p, 1, "corosync-cfgtool: option requires an argument -- 'k'")
 		}
 		return n.cfgtoolKill(p, args[1])
 	default:
-		fmt.Fprintf(p.Stderr, "corosync-cfgtool: invalid option -- '%s'\n", strings.TrimLeft(args[0], "-"))
-		return 1
+		return pvetool.Die(p, 1, "corosync-cfgtool: invalid option -- '%s'", strings.TrimLeft(args[0], "-"))
 	}
 	return 0
 }
@@ -181,8 +176,7 @@ func (n *Node) cfgtoolReload(p *machine.Proc) int {
 			err = member.reloadCorosync(string(text))
 		}
 		if err != nil && member == n {
-			fmt.Fprintln(p.Stderr, "ERROR from reload: CS_ERR_INVALID_PARAM (see syslog)")
-			return 1
+			return pvetool.Die(p, 1, "ERROR from reload: CS_ERR_INVALID_PARAM (see syslog)")
 		}
 	}
 	p.Println("Done")
@@ -205,14 +199,12 @@ func (n *Node) memberNodes() []*Node {
 func (n *Node) cfgtoolKill(p *machine.Proc, arg string) int {
 	id := 0
 	if _, err := fmt.Sscan(arg, &id); err != nil || id < 1 {
-		fmt.Fprintln(p.Stderr, "The nodeid was not valid, try a positive number")
-		return 1
+		return pvetool.Die(p, 1, "The nodeid was not valid, try a positive number")
 	}
 	p.Printf("Killing node %d\n", id)
 	victim, err := n.killNode(id)
 	if err != nil {
-		fmt.Fprintln(p.Stderr, err)
-		return 1
+		return pvetool.Die(p, 1, "%v", err)
 	}
 	victim.m.SetUnitState("corosync.service", "failed", "failed", "exit-code")
 	return 0

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/machine"
 )
 
 // connected reports whether two running corosyncs hear each other on at least one link, and trust each other.
@@ -35,16 +38,10 @@ func (w *World) linkUp(a, b ConfNode, link int) bool {
 	if err1 != nil || err2 != nil || !w.admitsKnet(from, to, link) {
 		return false
 	}
-	there, back := w.knet(from, to), w.knet(to, from)
 	// knet's ping timeout is below a second; its smallest packets need 576 bytes less headers.
 	const pongTimeout, smallest = 800 * time.Millisecond, 576
-	for _, p := range []struct {
-		ok   bool
-		rtt  time.Duration
-		mtu  int
-		loss float64
-	}{{there.Reachable, there.RTT, there.MTU, there.Loss}, {back.Reachable, back.RTT, back.MTU, back.Loss}} {
-		if !p.ok || p.rtt > pongTimeout || (p.mtu > 0 && p.mtu < smallest) || p.loss > 0.5 {
+	for _, p := range []machine.Path{w.knet(from, to), w.knet(to, from)} {
+		if !p.Reachable || p.RTT > pongTimeout || (p.MTU > 0 && p.MTU < smallest) || p.Loss > 0.5 {
 			return false
 		}
 	}
@@ -84,13 +81,7 @@ func (w *World) components() [][]*Node {
 	return out
 }
 
-func ids(group []*Node) []int {
-	out := make([]int, len(group))
-	for i, n := range group {
-		out[i] = n.coro.id
-	}
-	return out
-}
+func ids(group []*Node) []int { return lists.Map(group, func(n *Node) int { return n.coro.id }) }
 
 // settle compares what the nodes believe with what is, and schedules the new memberships after the time that corosync
 // needs to notice. orderly says that somebody left with a goodbye. The caller holds the lock.
@@ -124,12 +115,7 @@ func lossDelay(tokenMilliseconds int) time.Duration {
 }
 
 func lost(before, after []int) bool {
-	for _, id := range before {
-		if !slices.Contains(after, id) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(before, func(id int) bool { return !slices.Contains(after, id) })
 }
 
 // reform gives every group of nodes that hear each other its membership as soon as one of them is due: the others
@@ -198,14 +184,14 @@ func (w *World) formRing(group []*Node, want []int, seq int) {
 func (n *Node) logRing() {
 	c := &n.coro
 	members := strings.Trim(fmt.Sprint(c.members), "[]")
-	n.log("corosync", fmt.Sprintf("  [TOTEM ] A new membership (%s) was formed. Members: %s", c.ring, members))
+	n.Log("corosync", fmt.Sprintf("  [TOTEM ] A new membership (%s) was formed. Members: %s", c.ring, members))
 	if n.tally().quorate {
-		n.log("corosync", "  [QUORUM] This node is within the primary component and will provide service.")
+		n.Log("corosync", "  [QUORUM] This node is within the primary component and will provide service.")
 	} else {
-		n.log("corosync", "  [QUORUM] This node is within the non-primary component and will NOT provide any services.")
+		n.Log("corosync", "  [QUORUM] This node is within the non-primary component and will NOT provide any services.")
 	}
-	n.log("corosync", fmt.Sprintf("  [QUORUM] Members[%d]: %s", len(c.members), members))
-	n.log("corosync", "  [MAIN  ] Completed service synchronization, ready to provide service.")
+	n.Log("corosync", fmt.Sprintf("  [QUORUM] Members[%d]: %s", len(c.members), members))
+	n.Log("corosync", "  [MAIN  ] Completed service synchronization, ready to provide service.")
 }
 
 // afterMembership lets votes, device and pmxcfs follow a change. The caller holds the lock.

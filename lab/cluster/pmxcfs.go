@@ -93,7 +93,7 @@ func (n *Node) startPmxcfs(_ context.Context, local bool) error {
 	content := mark + strings.Join(db.names(), "\n")
 	n.w.mu.Unlock()
 
-	if err := n.writeSystemFile(configDB, []byte(content), 0o600); err != nil {
+	if err := put(n.m.FS.View, configDB, []byte(content), 0o600); err != nil {
 		_ = n.stopPmxcfs(context.Background()) // it says that nothing is mounted yet
 		return err
 	}
@@ -232,7 +232,7 @@ func (n *Node) logQuorum() {
 		if writable {
 			text = "[status] notice: node has quorum"
 		}
-		n.log("pmxcfs", text)
+		n.Log("pmxcfs", text)
 	}
 }
 
@@ -310,10 +310,10 @@ func (n *Node) writeLocalConf(text []byte) bool {
 		before, err1 := ParseConf(string(old))
 		after, err2 := ParseConf(string(text))
 		if err1 == nil && err2 == nil && before.Version() > after.Version() {
-			n.log("pmxcfs", "[dcdb] crit: local corosync.conf is newer")
+			n.Log("pmxcfs", "[dcdb] crit: local corosync.conf is newer")
 			return false
 		}
 	}
 	const written = localConfPath + ".new" // who reads meanwhile gets the old file or the new one
-	return n.writeSystemFile(written, text, 0o644) == nil && n.m.FS.Rename(written, localConfPath) == nil
+	return put(n.m.FS.View, written, text, 0o644) == nil && n.m.FS.Rename(written, localConfPath) == nil
 }

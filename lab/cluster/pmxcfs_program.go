@@ -26,9 +26,9 @@ func (n *Node) pmxcfsProgram(ctx context.Context, p *machine.Proc) int {
 			return 0
 		}
 	}
-	if n.mounted() {
-		fmt.Fprintln(p.Stderr, "[main] notice: unable to acquire pmxcfs lock - trying again\n[main] crit: unable to acquire pmxcfs lock: Resource temporarily unavailable")
-		return pvetool.ExitDie
+	if n.Mounted() {
+		return pvetool.Die(p, pvetool.ExitDie, "[main] notice: unable to acquire pmxcfs lock - trying again\n"+
+			"[main] crit: unable to acquire pmxcfs lock: Resource temporarily unavailable")
 	}
 	if foreground {
 		if err := n.startPmxcfs(ctx, local); err != nil {
@@ -48,7 +48,7 @@ func (n *Node) pmxcfsProgram(ctx context.Context, p *machine.Proc) int {
 	daemon := machine.Proc{Argv: argv, Env: p.Env, Tag: p.Tag}
 	n.w.clock.AfterFunc(0, func() { n.m.Exec(context.WithoutCancel(ctx), daemon) })
 	const look, patience = 50 * time.Millisecond, 100
-	for i := 0; i < patience && !n.mounted(); i++ {
+	for i := 0; i < patience && !n.Mounted(); i++ {
 		if n.w.clock.Sleep(ctx, look) != nil {
 			return pvetool.ExitDie
 		}

@@ -3,9 +3,12 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -32,7 +35,7 @@ var pvecmUsage = map[string]string{
 func pvecmHelp() string {
 	var b strings.Builder
 	b.WriteString("USAGE: pvecm <COMMAND> [ARGS] [OPTIONS]\n\n")
-	for _, name := range []string{"add", "addnode", "apiver", "create", "delnode", "expected", "keygen", "mtunnel", "nodes", "qdevice remove", "qdevice setup", "status", "updatecerts"} {
+	for _, name := range slices.Sorted(maps.Keys(pvecmUsage)) {
 		fmt.Fprintf(&b, "       %s\n", pvecmUsage[name])
 	}
 	return b.String()
@@ -40,12 +43,6 @@ func pvecmHelp() string {
 
 // pvecm is the program of that name.
 func (n *Node) pvecm(ctx context.Context, p *machine.Proc) int {
-	if p.UID != 0 {
-		return pvetool.Die(p, pvetool.ExitDie, "please run as root")
-	}
-	if n.w.clock.Sleep(ctx, pvetool.PerlStart) != nil {
-		return pvetool.ExitDie
-	}
 	args := p.Args()
 	if len(args) == 0 {
 		fmt.Fprint(p.Stderr, "ERROR: no command specified\n", pvecmHelp())
@@ -88,7 +85,7 @@ func (n *Node) ready(p *machine.Proc, sub string) int {
 	if sub == "updatecerts" || sub == "mtunnel" || sub == "apiver" || sub == "keygen" {
 		return 0
 	}
-	if !n.mounted() {
+	if !n.Mounted() {
 		return pvetool.Die(p, pvetool.ExitDie, "pve configuration filesystem (pmxcfs) not mounted")
 	}
 	if !n.ownAddress().IsValid() {
@@ -97,22 +94,26 @@ func (n *Node) ready(p *machine.Proc, sub string) int {
 	return 0
 }
 
-func (n *Node) mounted() bool {
-	n.w.mu.Lock()
-	defer n.w.mu.Unlock()
-	return n.pmx.running
-}
-
-// canWrite reports whether /etc/pve is mounted and takes changes.
-func (n *Node) canWrite() bool {
-	n.w.mu.Lock()
-	defer n.w.mu.Unlock()
-	return n.writable()
-}
-
 func (n *Node) hasConf() bool {
 	_, err := n.m.FS.Stat("/etc/pve/corosync.conf")
 	return err == nil
+}
+
+// parseWord reads the arguments of a subcommand that takes one word, of which check says what is wrong with it.
+func parseWord(
+	args []string, known map[string]pvetool.Option, name string, check pvetool.Option,
+) (pvetool.Options, *pvetool.ParamError) {
+	o, perr := pvetool.Parse(args, known)
+	if perr != nil {
+		return o, perr
+	}
+	if len(o.Positional) != 1 {
+		return o, &pvetool.ParamError{Head: "not enough arguments"}
+	}
+	if _, problem := check.Normalise(o.Positional[0]); problem != "" {
+		return o, perl.Refused(name + ": " + problem)
+	}
+	return o, nil
 }
 
 func (n *Node) pvecmAPIVersion(_ context.Context, p *machine.Proc, _ []string) int {
@@ -148,14 +149,8 @@ func (n *Node) pvecmNodes(ctx context.Context, p *machine.Proc, args []string) i
 }
 
 func (n *Node) pvecmExpected(ctx context.Context, p *machine.Proc, args []string) int {
-	o, perr := pvetool.Parse(args, map[string]pvetool.Option{"expected": {Kind: pvetool.Int, Check: pvetool.AtLeast(1)}})
-	if perr == nil && len(o.Positional) == 1 {
-		if _, problem := (pvetool.Option{Kind: pvetool.Int, Check: pvetool.AtLeast(1)}).Normalise(o.Positional[0]); problem != "" {
-			perr = &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"expected: " + problem}}
-		}
-	} else if perr == nil {
-		perr = &pvetool.ParamError{Head: "not enough arguments"}
-	}
+	votes := pvetool.Option{Kind: pvetool.Int, Check: pvetool.AtLeast(1)}
+	o, perr := parseWord(args, map[string]pvetool.Option{"expected": votes}, "expected", votes)
 	if perr != nil {
 		return pvetool.Usage(p, perr, pvecmUsage["expected"])
 	}
@@ -182,7 +177,7 @@ func (n *Node) pvecmTunnel(_ context.Context, p *machine.Proc, args []string) in
 	if err != nil {
 		return pvetool.Usage(p, err, pvecmUsage["mtunnel"])
 	}
-	if !n.canWrite() {
+	if !n.Writable() {
 		p.Println("no quorum")
 		return 0
 	}
@@ -200,7 +195,7 @@ func (n *Node) pvecmUpdatecerts(ctx context.Context, p *machine.Proc, args []str
 		return pvetool.Usage(p, perr, pvecmUsage["updatecerts"])
 	}
 	const step, rounds = 5 * time.Second, 16
-	for i := 0; !n.canWrite(); i++ {
+	for i := 0; !n.Writable(); i++ {
 		if i == rounds {
 			return pvetool.Die(p, pvetool.ExitDie, "got timeout when trying to ensure cluster certificates and base file hierarchy is set up - no quorum (yet) or hung pmxcfs?")
 		}

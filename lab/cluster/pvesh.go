@@ -2,25 +2,13 @@ package cluster
 
 import (
 	"context"
-	"crypto/sha1" //nolint:gosec // the digest that Proxmox shows is a SHA-1
 	"fmt"
 	"io"
 	"strings"
 
-	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
-
-// pvesh is the program of that name.
-func (n *Node) pvesh(ctx context.Context, p *machine.Proc) int {
-	if p.UID != 0 {
-		return pvetool.Die(p, pvetool.ExitDie, "please run as root")
-	}
-	if n.w.clock.Sleep(ctx, pvetool.PerlStart) != nil {
-		return pvetool.ExitDie
-	}
-	return n.api.Shell(ctx, p)
-}
 
 type object = pvetool.Object
 
@@ -58,12 +46,14 @@ func (n *Node) apiStatus() any {
 	}
 	nodes := conf.Nodes()
 	out := []object{{
-		"id": "cluster", "name": conf.ClusterName(), "nodes": len(nodes), "quorate": flag(n.writable()), "type": "cluster", "version": conf.Version(),
+		"id": "cluster", "name": conf.ClusterName(), "nodes": len(nodes), "quorate": perl.Bool(n.writable()),
+		"type": "cluster", "version": conf.Version(),
 	}}
 	for _, entry := range nodes {
 		o := object{
-			"id": "node/" + entry.Name, "level": "", "local": flag(entry.Name == n.name), "name": entry.Name, "nodeid": entry.ID,
-			"online": flag(n.online(entry)), "type": "node",
+			"id": "node/" + entry.Name, "level": "", "local": perl.Bool(entry.Name == n.name), "name": entry.Name,
+			"nodeid": entry.ID,
+			"online": perl.Bool(n.online(entry)), "type": "node",
 		}
 		if ip := n.pmx.ips[entry.Name]; ip != "" {
 			o["ip"] = ip
@@ -80,11 +70,7 @@ func (n *Node) apiNodes() (any, error) {
 	}
 	out := []object{}
 	for _, s := range conf.nodeSections() {
-		o := object{"node": s.keys["name"]}
-		for key, value := range s.keys {
-			o[key] = value
-		}
-		out = append(out, o)
+		out = append(out, s.addTo(object{"node": s.keys["name"]}))
 	}
 	return out, nil
 }
@@ -97,19 +83,19 @@ func (n *Node) apiTotem() (any, error) {
 	return conf.totemObject(), nil
 }
 
+// addTo puts the keys of a section into an answer.
+func (s *section) addTo(o object) object {
+	for key, value := range s.keys {
+		o[key] = value
+	}
+	return o
+}
+
 func (c *Conf) totemObject() object {
 	totem := c.root.sub("totem")
-	out := object{}
-	for key, value := range totem.keys {
-		out[key] = value
-	}
-	links := object{}
+	out, links := totem.addTo(object{}), object{}
 	for _, s := range totem.subs["interface"] {
-		link := object{}
-		for key, value := range s.keys {
-			link[key] = value
-		}
-		links[s.keys["linknumber"]] = link
+		links[s.keys["linknumber"]] = s.addTo(object{})
 	}
 	if len(links) > 0 {
 		out["interface"] = links
@@ -133,13 +119,10 @@ func (n *Node) apiJoinInfo() (any, error) {
 		if other := n.w.Node(name); other != nil {
 			o["pve_addr"] = other.ip.String()
 		}
-		for key, value := range s.keys {
-			o[key] = value
-		}
-		nodes = append(nodes, o)
+		nodes = append(nodes, s.addTo(o))
 	}
 	return object{
-		"config_digest": fmt.Sprintf("%x", sha1.Sum(text)), //nolint:gosec // as above
+		"config_digest": pvetool.Digest(string(text)),
 		"nodelist":      nodes, "preferred_node": n.name, "totem": conf.totemObject(),
 	}, nil
 }
@@ -164,7 +147,7 @@ func (n *Node) apiDevice() any {
 // pveshJoin is the join through the API's own path: the same worker, whose task id comes last.
 func (n *Node) pveshJoin(ctx context.Context, r pvetool.Request) (any, error) {
 	upid, code := n.tasks.Run(ctx, r.Proc, &pvetool.Task{Kind: "clusterjoin"}, func(ctx context.Context, out io.Writer) error {
-		return n.joinByAPI(ctx, r.Proc, out, r.Options.Values["hostname"], r.Options, r.Options.Values["password"], &lineReader{r: r.Proc.Stdin})
+		return n.joinByAPI(ctx, r.Proc, out, r.Options.Values["hostname"], r.Options, r.Options.Values["password"])
 	})
 	if code != 0 {
 		return nil, pvetool.ErrKilled

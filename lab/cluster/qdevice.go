@@ -190,10 +190,5 @@ func (n *Node) deviceCast() int {
 
 // deviceSeen reports whether any member has a device registered: the status then has a column for it.
 func (n *Node) deviceSeen() bool {
-	for _, id := range n.coro.members {
-		if n.coro.flags[id].registered {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(n.coro.members, func(id int) bool { return n.coro.flags[id].registered })
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 // quorumStatus is what corosync-quorumtool shows of one node.
@@ -145,8 +146,7 @@ func (n *Node) quorumtool(_ context.Context, p *machine.Proc) int {
 	for i := 0; i < len(args); i++ {
 		letters, ok := strings.CutPrefix(args[i], "-")
 		if !ok || letters == "" {
-			fmt.Fprintln(p.Stderr, "usage: corosync-quorumtool <options>")
-			return 1
+			return pvetool.Die(p, 1, "usage: corosync-quorumtool <options>")
 		}
 		for at, letter := range letters {
 			switch letter {
@@ -168,8 +168,7 @@ func (n *Node) quorumtool(_ context.Context, p *machine.Proc) int {
 				action = 'h'
 			default:
 				if action != 'e' {
-					fmt.Fprintf(p.Stderr, "corosync-quorumtool: invalid option -- '%c'\n", letter)
-					return 1
+					return pvetool.Die(p, 1, "corosync-quorumtool: invalid option -- '%c'", letter)
 				}
 			}
 			if action == 'e' {
@@ -191,19 +190,16 @@ func (n *Node) runQuorumtool(p *machine.Proc, action rune, d display, expected s
 	case 'e':
 		votes, err := strconv.Atoi(expected)
 		if err != nil || votes < 1 {
-			fmt.Fprintln(p.Stderr, "New expected votes value was not valid, try a positive number")
-			return 1
+			return pvetool.Die(p, 1, "New expected votes value was not valid, try a positive number")
 		}
 		if err := n.setExpected(votes); err != nil {
-			fmt.Fprintln(p.Stderr, err)
-			return 1
+			return pvetool.Die(p, 1, "%v", err)
 		}
 		return 0
 	}
 	s, ok := n.quorumStatus()
 	if !ok {
-		fmt.Fprintln(p.Stderr, errNoCorosync)
-		return 1
+		return pvetool.Die(p, 1, "%s", errNoCorosync)
 	}
 	if action == 'l' {
 		s.writeMembers(p.Stdout, d)

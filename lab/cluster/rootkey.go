@@ -26,8 +26,8 @@ func (n *Node) ensureRootKey() error {
 		return err
 	}
 	line := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(public))) + " root@" + n.name + "\n"
-	if err := n.writeSystemFile(name, pem.EncodeToMemory(block), 0o600); err != nil {
+	if err := put(n.m.FS.View, name, pem.EncodeToMemory(block), 0o600); err != nil {
 		return err
 	}
-	return n.writeSystemFile(name+".pub", []byte(line), 0o644)
+	return put(n.m.FS.View, name+".pub", []byte(line), 0o644)
 }

@@ -1,10 +1,8 @@
 package cluster
 
 import (
-	"context"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/pxrun/pxrun/lab/clock"
 	"github.com/pxrun/pxrun/lab/machine"
@@ -36,11 +34,6 @@ func (w *World) OnNetworkChange(f func()) {
 	w.watchers = append(w.watchers, f)
 }
 
-// Phase lets faults cut into a long program and model time pass: see Options.Interrupt.
-func (n *Node) Phase(ctx context.Context, name string, d time.Duration) error {
-	return n.phase(ctx, name, d)
-}
-
 // World is the world that the node belongs to.
 func (n *Node) World() *World { return n.w }
 
@@ -54,10 +47,18 @@ func (n *Node) API() *pvetool.API { return &n.api }
 func (n *Node) Tasks() *pvetool.Tasks { return n.tasks }
 
 // Mounted reports whether pmxcfs is mounted.
-func (n *Node) Mounted() bool { return n.mounted() }
+func (n *Node) Mounted() bool {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	return n.pmx.running
+}
 
 // Writable reports whether /etc/pve is mounted and takes changes: the node is quorate, or in no cluster.
-func (n *Node) Writable() bool { return n.canWrite() }
+func (n *Node) Writable() bool {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	return n.writable()
+}
 
 // Online reports whether the node's pmxcfs sees another node, by name. A node always sees itself.
 func (n *Node) Online(name string) bool {
@@ -70,12 +71,8 @@ func (n *Node) Online(name string) bool {
 	if conf == nil || !n.pmx.clusteredSince {
 		return false
 	}
-	for _, entry := range conf.Nodes() {
-		if entry.Name == name {
-			return n.online(entry)
-		}
-	}
-	return false
+	entry, known := conf.Node(name)
+	return known && n.online(entry)
 }
 
 // Members are the names of the nodes in the node's corosync.conf; only its own on a standalone node.
@@ -107,9 +104,6 @@ func (n *Node) AddRRD(lines func() string) {
 	defer n.w.mu.Unlock()
 	n.rrd = append(n.rrd, lines)
 }
-
-// Log writes a line to the machine's journal.
-func (n *Node) Log(ident, text string) { n.log(ident, text) }
 
 // Stamp tells one state of a file in /etc/pve from any other: daemons that poll compare it in place of the counters in
 // .version, and read a file only when it has changed. Stamps of one file on nodes that share a database are equal. The

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/lab/internal/perl"
 )
 
 // virtualFiles are generated at each read.
@@ -29,13 +31,6 @@ func (n *Node) virtual(p string) ([]byte, bool) {
 	return nil, false
 }
 
-func flag(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
-}
-
 // online reports whether pmxcfs sees another node's corosync. The caller holds the lock.
 func (n *Node) online(entry ConfNode) bool {
 	if entry.Name == n.name {
@@ -57,12 +52,12 @@ func (n *Node) membersFile() string {
 		version = n.coro.conf.Version()
 	}
 	fmt.Fprintf(&b, ",\n\"cluster\": { \"name\": \"%s\", \"version\": %d, \"nodes\": %d, \"quorate\": %d },\n\"nodelist\": {\n",
-		conf.ClusterName(), version, len(nodes), flag(n.writable()))
+		conf.ClusterName(), version, len(nodes), perl.Bool(n.writable()))
 	for i, entry := range nodes {
 		if i > 0 {
 			b.WriteString(",\n")
 		}
-		fmt.Fprintf(&b, "  \"%s\": { \"id\": %d, \"online\": %d", entry.Name, entry.ID, flag(n.online(entry)))
+		fmt.Fprintf(&b, "  \"%s\": { \"id\": %d, \"online\": %d", entry.Name, entry.ID, perl.Bool(n.online(entry)))
 		if ip := n.pmx.ips[entry.Name]; ip != "" {
 			fmt.Fprintf(&b, ", \"ip\": \"%s\"", ip)
 		}

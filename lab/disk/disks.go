@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
@@ -234,11 +235,7 @@ func (d *Disks) newUUID() string {
 }
 
 func (d *Disks) byName(name string) *device {
-	at := slices.IndexFunc(d.disks, func(x *device) bool { return x.name == name && !x.gone })
-	if at < 0 {
-		return nil
-	}
-	return d.disks[at]
+	return lists.First(d.disks, func(x *device) bool { return x.name == name && !x.gone })
 }
 
 // find returns a disk, partition or volume by the kernel's name or "vg/lv". The lock is held.
@@ -377,6 +374,17 @@ func (d *Disks) wipe(b *block) {
 		}
 		one.fs, one.uuid, one.label, one.group, one.holder, one.mount = "", "", "", "", "", ""
 	}
+}
+
+// change runs f under the lock. Unless it fails, /dev follows.
+func (d *Disks) change(f func() error) error {
+	d.mu.Lock()
+	err := f()
+	d.mu.Unlock()
+	if err == nil {
+		d.link()
+	}
+	return err
 }
 
 // link makes /dev as the kernel and udev do: devices, links by id, and what /sys says.

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -11,7 +12,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 // row is one device with what hangs below it.
@@ -58,18 +61,7 @@ func (d *Disks) tree() []*row {
 }
 
 // everything is the tree without its shape. The lock is held.
-func (d *Disks) everything() []*row {
-	var out []*row
-	var walk func([]*row)
-	walk = func(list []*row) {
-		for _, r := range list {
-			out = append(out, r)
-			walk(r.children)
-		}
-	}
-	walk(d.tree())
-	return out
-}
+func (d *Disks) everything() []*row { return flatten(d.tree()) }
 
 func (r *row) kind() string {
 	switch {
@@ -114,10 +106,8 @@ func (r *row) column(name string) any {
 		}
 		return text(s)
 	}
-	spec := Spec{}
-	if r.on != nil {
-		spec = r.on.spec
-	}
+	on := cmp.Or(r.on, &device{}) // a volume is on none
+	spec := on.spec
 	switch name {
 	case "NAME":
 		return r.shortName()
@@ -164,7 +154,7 @@ func (r *row) column(name string) any {
 		}
 		return r.on.wwn()
 	case "ID", "ID-LINK":
-		if r.on == nil || spec.ID == "" {
+		if spec.ID == "" {
 			return nil
 		}
 		if !disk {
@@ -177,15 +167,9 @@ func (r *row) column(name string) any {
 		}
 		return ofDisk("running")
 	case "PTTYPE":
-		if r.on == nil {
-			return nil
-		}
-		return text(r.on.table)
+		return text(on.table)
 	case "PTUUID":
-		if r.on == nil {
-			return nil
-		}
-		return text(r.on.tableID)
+		return text(on.tableID)
 	case "PARTUUID":
 		return text(r.b.partID)
 	case "PARTTYPENAME", "PARTLABEL":
@@ -224,8 +208,7 @@ var knownColumns = strings.Fields("NAME KNAME PATH PKNAME TYPE SIZE FSTYPE UUID 
 func (d *Disks) lsblk(_ context.Context, p *machine.Proc) int {
 	o, rest, bad := options(p.Args(), "o:e:I:x:w:", "output", "exclude", "include", "sort")
 	if bad != "" {
-		fmt.Fprintf(p.Stderr, "lsblk: option requires an argument -- '%s'\n", bad)
-		return 1
+		return pvetool.Die(p, 1, "lsblk: option requires an argument -- '%s'", bad)
 	}
 	columns := strings.Split("NAME,MAJ:MIN,RM,SIZE,RO,TYPE,MOUNTPOINTS", ",")
 	switch list := o.get("o", "output"); {
@@ -240,8 +223,7 @@ func (d *Disks) lsblk(_ context.Context, p *machine.Proc) int {
 	}
 	for _, c := range columns {
 		if !slices.Contains(knownColumns, c) {
-			fmt.Fprintf(p.Stderr, "lsblk: unknown column: %s\n", c)
-			return 1
+			return pvetool.Die(p, 1, "lsblk: unknown column: %s", c)
 		}
 	}
 	d.mu.Lock()
@@ -273,8 +255,7 @@ func (d *Disks) chosen(p *machine.Proc, paths []string) (out []*row, status int)
 		}
 		at := slices.IndexFunc(all, func(r *row) bool { return r.b.name == name })
 		if at < 0 {
-			fmt.Fprintf(p.Stderr, "lsblk: %s: not a block device\n", path)
-			status = 32
+			status = pvetool.Die(p, 32, "lsblk: %s: not a block device", path)
 			continue
 		}
 		out = append(out, all[at])
@@ -387,11 +368,7 @@ func (d *Disks) lsblkText(p *machine.Proc, rows []*row, columns []string, o flag
 					branch, below = "└─", "  "
 				}
 			}
-			var line []string
-			for _, c := range columns {
-				line = append(line, cell(r, c, prefix+branch))
-			}
-			table = append(table, line)
+			table = append(table, lists.Map(columns, func(c string) string { return cell(r, c, prefix+branch) }))
 			walk(r.children, prefix+below)
 		}
 	}
@@ -439,9 +416,5 @@ func printTable(to io.Writer, table [][]string, right map[int]bool) {
 
 // sortedGroups lists the volume groups by name. The lock is held.
 func (d *Disks) sortedGroups() []*group {
-	var out []*group
-	for _, name := range slices.Sorted(maps.Keys(d.vgs)) {
-		out = append(out, d.vgs[name])
-	}
-	return out
+	return slices.SortedFunc(maps.Values(d.vgs), func(a, b *group) int { return strings.Compare(a.name, b.name) })
 }

@@ -1,10 +1,14 @@
 package disk
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // extent is the unit of sizes in LVM.
@@ -55,12 +59,7 @@ func (d *Disks) createVolume(vg, lv string, size int64, tags map[string]string) 
 		v.tags = map[string]string{}
 	}
 	g.volumes = append(g.volumes, v)
-	slices.SortFunc(g.volumes, func(a, b *volume) int {
-		if a.lv < b.lv {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(g.volumes, func(a, b *volume) int { return strings.Compare(a.lv, b.lv) })
 	return v, nil
 }
 
@@ -104,13 +103,9 @@ func (d *Disks) Volumes() []Volume {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var out []Volume
-	for _, name := range slices.Sorted(maps.Keys(d.vgs)) {
-		for _, v := range d.vgs[name].volumes {
-			one := Volume{Group: v.vg, Name: v.lv, Path: "/dev/" + v.name, UUID: v.uuid, Size: v.size, Tags: maps.Clone(v.tags)}
-			for _, pv := range d.vgs[name].pvs {
-				one.Devices = append(one.Devices, "/dev/"+pv.name)
-			}
-			out = append(out, one)
+	for _, g := range d.sortedGroups() {
+		for _, v := range g.volumes {
+			out = append(out, v.described(g.pvs...))
 		}
 	}
 	return out
@@ -119,56 +114,54 @@ func (d *Disks) Volumes() []Volume {
 // CreateVolume makes a logical volume on a device: in a new volume group if the device is empty, else in the one that is
 // on it. Size 0 takes all that is free.
 func (d *Disks) CreateVolume(deviceName, group, name string, size int64, tags map[string]string, signature string) (Volume, error) {
-	d.mu.Lock()
-	b, _ := d.find(deviceName)
-	if b == nil {
-		d.mu.Unlock()
-		return Volume{}, fmt.Errorf("Device /dev/%s not found.", deviceName) //nolint:revive,staticcheck // LVM's words
-	}
-	err := error(nil)
-	if b.group == "" {
-		err = d.createGroup(group, b)
-	} else {
-		group = b.group
-	}
-	var v *volume
-	if err == nil {
-		if size == 0 {
-			_, size = d.vgs[group].size()
+	var out Volume
+	err := d.change(func() error {
+		b, _ := d.find(deviceName)
+		if b == nil {
+			return fmt.Errorf("Device /dev/%s not found.", deviceName) //nolint:revive,staticcheck // LVM's words
 		}
-		v, err = d.createVolume(group, name, size, tags)
+		if b.group == "" {
+			if err := d.createGroup(group, b); err != nil {
+				return err
+			}
+		}
+		_, free := d.vgs[b.group].size()
+		v, err := d.createVolume(b.group, name, cmp.Or(size, free), tags)
+		if err == nil {
+			v.fs, out = signature, v.described(b)
+		}
+		return err
+	})
+	return out, err
+}
+
+// described is a volume on some devices.
+func (v *volume) described(on ...*block) Volume {
+	return Volume{
+		Group: v.vg, Name: v.lv, Path: "/dev/" + v.name, UUID: v.uuid, Size: v.size, Tags: maps.Clone(v.tags),
+		Devices: lists.Map(on, func(pv *block) string { return "/dev/" + pv.name }),
 	}
-	if err != nil {
-		d.mu.Unlock()
-		return Volume{}, err
-	}
-	v.fs = signature
-	out := Volume{Group: group, Name: name, Path: "/dev/" + v.name, UUID: v.uuid, Size: v.size, Tags: maps.Clone(v.tags), Devices: []string{"/dev/" + b.name}}
-	d.mu.Unlock()
-	d.link()
-	return out, nil
 }
 
 // CreatePartition makes a partition at the end of a disk with a GPT and returns its kernel name.
 func (d *Disks) CreatePartition(name string, size int64, kind string) (string, error) {
-	d.mu.Lock()
-	on := d.byName(name)
-	if on == nil || on.table != "gpt" {
-		d.mu.Unlock()
-		return "", errors.New("no GPT disk " + name)
-	}
-	free := on.size - 2*mib
-	for _, p := range on.parts {
-		free -= p.size
-	}
-	if size > free {
-		d.mu.Unlock()
-		return "", errors.New("Could not create partition from the end of the disk")
-	}
-	p := d.addPart(on, size, "", kind)
-	d.mu.Unlock()
-	d.link()
-	return p.name, nil
+	var made string
+	err := d.change(func() error {
+		on := d.byName(name)
+		if on == nil || on.table != "gpt" {
+			return errors.New("no GPT disk " + name)
+		}
+		free := on.size - 2*mib
+		for _, p := range on.parts {
+			free -= p.size
+		}
+		if size > free {
+			return errors.New("Could not create partition from the end of the disk")
+		}
+		made = d.addPart(on, size, "", kind).name
+		return nil
+	})
+	return made, err
 }
 
 // Encrypt makes a logical volume ("vg/lv") a LUKS container and opens it: what lay on the volume lies on the mapping then, whose

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/machine"
 )
 
@@ -42,19 +44,14 @@ func (d *Disks) report(_ context.Context, p *machine.Proc) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	size := func(n int64) string {
-		switch o.get("units") {
-		case "b", "B":
-			text := strconv.FormatInt(n, 10)
-			if !o.has("nosuffix") {
-				text += "B"
-			}
+		text, suffix := fmt.Sprintf("%.2f", float64(n)/gib), "g"
+		if strings.EqualFold(o.get("units"), "b") {
+			text, suffix = strconv.FormatInt(n, 10), "B"
+		}
+		if o.has("nosuffix") {
 			return text
 		}
-		text := fmt.Sprintf("%.2f", float64(n)/gib)
-		if !o.has("nosuffix") {
-			text += "g"
-		}
-		return text
+		return text + suffix
 	}
 	rows := d.lvmRows(kind.kind, size)
 	for _, v := range guests {
@@ -78,11 +75,7 @@ func (d *Disks) report(_ context.Context, p *machine.Proc) int {
 		table = nil
 	}
 	for _, r := range rows {
-		var line []string
-		for _, n := range names {
-			line = append(line, r[n])
-		}
-		table = append(table, line)
+		table = append(table, lists.Map(names, func(n string) string { return r[n] }))
 	}
 	if sep := o.get("separator"); o.has("separator") {
 		for _, line := range table {
@@ -149,7 +142,8 @@ func (d *Disks) lvmRows(kind string, size func(int64) string) []map[string]strin
 		}
 	}
 	if kind == "pv" {
-		for _, b := range d.orphanPVs() {
+		for _, r := range d.orphanPVs() {
+			b := r.b
 			rows = append(rows, map[string]string{"pv_name": "/dev/" + b.name, "pv_fmt": "lvm2", "pv_attr": "---", "pv_size": size(b.size), "pv_free": size(b.size), "pv_used": size(0), "pv_uuid": b.uuid})
 		}
 		slices.SortFunc(rows, func(a, b map[string]string) int { return strings.Compare(a["pv_name"], b["pv_name"]) })
@@ -158,14 +152,8 @@ func (d *Disks) lvmRows(kind string, size func(int64) string) []map[string]strin
 }
 
 // orphanPVs are physical volumes without a group.
-func (d *Disks) orphanPVs() []*block {
-	var out []*block
-	for _, r := range d.everything() {
-		if r.b.fs == "LVM2_member" && r.b.group == "" {
-			out = append(out, r.b)
-		}
-	}
-	return out
+func (d *Disks) orphanPVs() []*row {
+	return lists.Filter(d.everything(), func(r *row) bool { return r.b.fs == "LVM2_member" && r.b.group == "" })
 }
 
 func merged(a, b map[string]string) map[string]string {
@@ -255,17 +243,15 @@ func (d *Disks) vgcreate(_ context.Context, p *machine.Proc) int {
 		return complain(p, "Please enter physical volume name(s)")
 	}
 	name := d.Resolve(p.View(), rest[1])
-	d.mu.Lock()
-	b, _ := d.find(name)
-	err := fmt.Errorf("No device found for %s.", rest[1]) //nolint:revive,staticcheck // LVM's words
-	if b != nil {
-		err = d.createGroup(rest[0], b)
-	}
-	d.mu.Unlock()
+	err := d.change(func() error {
+		if b, _ := d.find(name); b != nil {
+			return d.createGroup(rest[0], b)
+		}
+		return fmt.Errorf("No device found for %s.", rest[1]) //nolint:revive,staticcheck // LVM's words
+	})
 	if err != nil {
 		return complain(p, "%v", err)
 	}
-	d.link()
 	p.Printf("  Volume group \"%s\" successfully created\n", rest[0])
 	return 0
 }
@@ -299,10 +285,7 @@ func parseSize(text string) int64 {
 	units := map[string]int64{"b": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30, "t": 1 << 40}
 	number := strings.TrimRight(strings.ToLower(text), "bkmgtie")
 	n, _ := strconv.ParseFloat(number, 64)
-	unit := strings.ToLower(text[len(number):])
-	if unit == "" {
-		unit = "m"
-	}
+	unit := cmp.Or(strings.ToLower(text[len(number):]), "m")
 	return int64(n * float64(units[unit[:1]]))
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
@@ -27,13 +28,11 @@ func (d *Disks) register() {
 func (d *Disks) Sgdisk(_ context.Context, p *machine.Proc) int {
 	o, rest, bad := options(p.Args(), "n:t:c:d:", "new", "typecode", "change-name", "delete")
 	if bad != "" || len(rest) != 1 {
-		fmt.Fprintln(p.Stderr, "Usage: sgdisk [OPTION...] <device>")
-		return 1
+		return pvetool.Die(p, 1, "Usage: sgdisk [OPTION...] <device>")
 	}
 	name := d.Resolve(p.View(), rest[0])
 	if name == "" {
-		fmt.Fprintf(p.Stderr, "Problem opening %s for reading! Error is 2.\nThe specified file does not exist!\n", rest[0])
-		return 2
+		return pvetool.Die(p, 2, "Problem opening %s for reading! Error is 2.\nThe specified file does not exist!", rest[0])
 	}
 	d.mu.Lock()
 	on := d.byName(name)
@@ -65,8 +64,7 @@ func (d *Disks) Sgdisk(_ context.Context, p *machine.Proc) int {
 		return 0
 	default:
 		d.mu.Unlock()
-		fmt.Fprintln(p.Stderr, "only -Z, -z, -o and -p are simulated")
-		return 1
+		return pvetool.Die(p, 1, "only -Z, -z, -o and -p are simulated")
 	}
 	d.link()
 	return 0
@@ -176,14 +174,12 @@ func (d *Disks) blkid(_ context.Context, p *machine.Proc) int {
 func (d *Disks) wipefs(_ context.Context, p *machine.Proc) int {
 	o, rest, bad := options(p.Args(), "o:t:O:", "offset", "types", "output")
 	if bad != "" || len(rest) == 0 {
-		fmt.Fprintln(p.Stderr, "wipefs: no device specified")
-		return 1
+		return pvetool.Die(p, 1, "wipefs: no device specified")
 	}
 	for _, path := range rest {
 		name := d.Resolve(p.View(), path)
 		if name == "" {
-			fmt.Fprintf(p.Stderr, "wipefs: error: %s: probing initialization failed: No such file or directory\n", path)
-			return 1
+			return pvetool.Die(p, 1, "wipefs: error: %s: probing initialization failed: No such file or directory", path)
 		}
 		d.mu.Lock()
 		b, on := d.find(name)
@@ -192,8 +188,7 @@ func (d *Disks) wipefs(_ context.Context, p *machine.Proc) int {
 		busy := d.busy(b, on)
 		if all && !pretend && busy != "" && !o.has("f", "force") {
 			d.mu.Unlock()
-			fmt.Fprintf(p.Stderr, "wipefs: error: %s: probing initialization failed: Device or resource busy\n", path)
-			return 1
+			return pvetool.Die(p, 1, "wipefs: error: %s: probing initialization failed: Device or resource busy", path)
 		}
 		if all && !pretend {
 			d.wipe(b)

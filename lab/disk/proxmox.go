@@ -1,14 +1,18 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -57,12 +61,7 @@ func (d *Disks) List(partitions bool) []Info {
 
 // Find returns one disk or partition by the kernel's name.
 func (d *Disks) Find(name string) (Info, bool) {
-	list := d.List(true)
-	at := slices.IndexFunc(list, func(i Info) bool { return i.Name == name })
-	if at < 0 {
-		return Info{}, false
-	}
-	return list[at], true
+	return lists.Find(d.List(true), func(i Info) bool { return i.Name == name })
 }
 
 // osds are the ids of the OSDs whose data lies on a device. The lock is held.
@@ -83,24 +82,19 @@ func (d *Disks) osds(b *block) []int {
 
 // Wipe takes everything off a device, unless it is in use.
 func (d *Disks) Wipe(name string) error {
-	d.mu.Lock()
-	b, on := d.find(name)
-	if b == nil {
-		d.mu.Unlock()
-		return fmt.Errorf("disk/partition '/dev/%s' not found", name)
-	}
-	switch d.busy(b, on) {
-	case "mounted":
-		d.mu.Unlock()
-		return fmt.Errorf("disk/partition '/dev/%s' is mounted", name)
-	case "holder":
-		d.mu.Unlock()
-		return fmt.Errorf("disk/partition '/dev/%s' has a holder", name)
-	}
-	d.wipe(b)
-	d.mu.Unlock()
-	d.link()
-	return nil
+	return d.change(func() error {
+		switch b, on := d.find(name); {
+		case b == nil:
+			return fmt.Errorf("disk/partition '/dev/%s' not found", name)
+		case d.busy(b, on) == "mounted":
+			return fmt.Errorf("disk/partition '/dev/%s' is mounted", name)
+		case d.busy(b, on) == "holder":
+			return fmt.Errorf("disk/partition '/dev/%s' has a holder", name)
+		default:
+			d.wipe(b)
+			return nil
+		}
+	})
 }
 
 // Clear takes everything off a device, in use or not.
@@ -155,9 +149,7 @@ func (d *Disks) Swap(name string, other Spec) (undo func(), err error) {
 		return nil, errors.New("no disk to swap at /dev/" + name)
 	}
 	other.Device = name
-	if other.Size == 0 {
-		other.Size = old.size
-	}
+	other.Size = cmp.Or(other.Size, old.size)
 	old.gone = true
 	groups := map[string]*group{} // they go with the disk
 	for _, b := range append(slices.Clone(old.parts), &old.block) {
@@ -177,9 +169,7 @@ func (d *Disks) Swap(name string, other Spec) (undo func(), err error) {
 		d.wipe(&fresh.block)
 		d.disks = slices.DeleteFunc(d.disks, func(x *device) bool { return x == fresh })
 		old.gone = false
-		for name, g := range groups {
-			d.vgs[name] = g
-		}
+		maps.Copy(d.vgs, groups)
 		d.mu.Unlock()
 		d.link()
 	}, nil
@@ -228,7 +218,7 @@ func (d *Disks) AddPaths(api *pvetool.API, tasks *pvetool.Tasks, node string) {
 // object is a disk in the form of the API.
 func (i Info) object(skipSmart bool) pvetool.Object {
 	o := pvetool.Object{
-		"devpath": i.Path, "gpt": map[bool]int{true: 1, false: 0}[i.GPT], "model": i.Spec.Model, "serial": i.Spec.Serial, "vendor": i.Spec.Vendor, "size": i.Size, "type": i.Class,
+		"devpath": i.Path, "gpt": perl.Bool(i.GPT), "model": i.Spec.Model, "serial": i.Spec.Serial, "vendor": i.Spec.Vendor, "size": i.Size, "type": i.Class,
 		"rpm": map[bool]int{true: 7200, false: 0}[i.Spec.Rotational], "by_id_link": "/dev/disk/by-id/" + i.Spec.ID, "osdid": -1, "osdid-list": nil,
 		"health": "UNKNOWN", "wearout": "N/A", "wwn": (&device{spec: i.Spec, block: block{name: i.Name}}).wwn(),
 	}
@@ -255,11 +245,7 @@ func (i Info) object(skipSmart bool) pvetool.Object {
 		o["mounted"] = 1
 	}
 	if len(i.OSDs) > 0 {
-		var ids []string
-		for _, id := range i.OSDs {
-			ids = append(ids, strconv.Itoa(id))
-		}
-		o["osdid"], o["osdid-list"] = i.OSDs[0], ids
+		o["osdid"], o["osdid-list"] = i.OSDs[0], lists.Map(i.OSDs, strconv.Itoa)
 	}
 	return o
 }

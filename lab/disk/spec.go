@@ -59,12 +59,8 @@ func (s Spec) label() string { return cmp.Or(s.ID, s.Device, s.Serial, "without 
 func (s Spec) withDefaults(number int) Spec {
 	s.Size = cmp.Or(s.Size, defaultSize)
 	_, name, _ := strings.Cut(s.ID, "-")
-	if s.Serial == "" {
-		s.Serial = name[strings.LastIndexByte(name, '_')+1:]
-	}
-	if s.Model == "" {
-		s.Model = strings.TrimSuffix(strings.TrimSuffix(name, s.Serial), "_")
-	}
+	s.Serial = cmp.Or(s.Serial, name[strings.LastIndexByte(name, '_')+1:])
+	s.Model = cmp.Or(s.Model, strings.TrimSuffix(strings.TrimSuffix(name, s.Serial), "_"))
 	s.Serial = cmp.Or(s.Serial, fmt.Sprintf("LAB%05d", number))
 	s.Model = cmp.Or(s.Model, map[bool]string{true: "LAB-HDD", false: "LAB-SSD"}[s.Rotational])
 	if s.ID == "" {

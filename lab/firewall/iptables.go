@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 // commandList is where the daemon leaves what it gives to iptables-restore.
@@ -71,8 +72,7 @@ func testRestore(_ context.Context, p *machine.Proc) int {
 	if number == 0 {
 		return 0
 	}
-	fmt.Fprintf(p.Stderr, "iptables-restore v1.8.11 (legacy): %s\nError occurred at line: %d\n%s\n", why, number, tryHelp)
-	return 2
+	return pvetool.Die(p, 2, "iptables-restore v1.8.11 (legacy): %s\nError occurred at line: %d\n%s", why, number, tryHelp)
 }
 
 // save is iptables-save: the loaded rules of the files, without their addresses.

@@ -179,20 +179,14 @@ func (w *World) List() []State {
 	seen := map[int]State{}
 	for _, h := range hosts {
 		a := &actor{Host: h, view: h.m.FS.View}
-		nodes, err := a.view.ReadDir("/etc/pve/nodes")
-		if err != nil {
-			continue
-		}
-		for _, n := range nodes {
-			for _, k := range []*kind{vm, ct} {
-				for _, id := range a.ids(k, n.Name) {
-					text, err := a.view.ReadFile(configPath(k, n.Name, id))
-					if _, known := seen[id]; err != nil || known {
-						continue
-					}
-					conf := ParseConfig(string(text))
-					seen[id] = State{ID: id, Type: k.api, Name: k.nameOf(conf, id), Node: n.Name, Lock: conf.Values["lock"], Runs: w.Where(id), Boots: boots[id]}
-				}
+		for _, g := range a.configsOn(a.nodeFolders()) {
+			if _, known := seen[g.id]; known {
+				continue
+			}
+			conf := ParseConfig(g.text)
+			seen[g.id] = State{
+				ID: g.id, Type: g.k.api, Name: g.k.nameOf(conf, g.id), Node: g.node, Lock: conf.Values["lock"],
+				Runs: w.Where(g.id), Boots: boots[g.id],
 			}
 		}
 	}

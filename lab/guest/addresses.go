@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -36,7 +37,7 @@ func (h *Host) booted(id int) bool {
 }
 
 func agentEnabled(value string) bool {
-	opts := properties(value)
+	opts := pvecfg.Properties(value)
 	on, _ := flag.Normalise(cmp.Or(opts[""], opts["enabled"]))
 	return on == "1"
 }
@@ -65,11 +66,11 @@ func (h *Host) interfaces(k *kind, id int, conf *Config) []pvetool.Object {
 	rows := []pvetool.Object{k.interfaceRow("lo", "00:00:00:00:00:00", []netip.Prefix{netip.MustParsePrefix("127.0.0.1/8"), netip.MustParsePrefix("::1/128")})}
 	onDrive := ParseConfig(conf.Special[cloudSection]).Values
 	for n, key := range conf.nics() {
-		nic := properties(conf.Values[key])
+		nic := pvecfg.Properties(conf.Values[key])
 		config := nic
 		if k == vm {
 			name := "ipconfig" + key[len("net"):]
-			config = properties(cmp.Or(onDrive[name], conf.Values[name], "ip=dhcp"))
+			config = pvecfg.Properties(cmp.Or(onDrive[name], conf.Values[name], "ip=dhcp"))
 		}
 		var addresses []netip.Prefix
 		for _, version := range []string{"ip", "ip6"} {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -176,7 +177,7 @@ func (h *Host) apiList(r pvetool.Request, k *kind) any {
 func (h *Host) guestOf(r pvetool.Request, k *kind) (int, *Config, error) {
 	id, err := parseID(r.Path["vmid"])
 	if err != nil {
-		return 0, nil, &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"vmid: " + err.Error()}}
+		return 0, nil, pvetool.Invalid("vmid", err.Error())
 	}
 	conf, err := h.byProgram(r.Proc).load(k, id)
 	return id, conf, err
@@ -188,11 +189,7 @@ func (h *Host) apiStatus(r pvetool.Request, k *kind) (any, error) {
 		return nil, err
 	}
 	o := h.summary(k, id, conf)
-	ha := pvetool.Object{"managed": 0}
-	if h.byProgram(r.Proc).managed(k, id) {
-		ha["managed"] = 1
-	}
-	o["ha"] = ha
+	o["ha"] = pvetool.Object{"managed": perl.Bool(h.byProgram(r.Proc).managed(k, id))}
 	return o, nil
 }
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -17,7 +17,7 @@ func only(list string) map[int]bool {
 		return nil
 	}
 	out := map[int]bool{}
-	for word := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' || r == ' ' || r == ';' }) {
+	for _, word := range perl.List(list) {
 		if id, err := parseID(word); err == nil {
 			out[id] = true
 		}

@@ -202,7 +202,7 @@ func (c *cloning) checkDrive(d drive) error {
 
 // config makes the clone's config without its volumes.
 func (c *cloning) config() *Config {
-	conf := newConfig()
+	conf := ParseConfig("")
 	conf.Description = c.notes
 	for _, key := range slices.Sorted(maps.Keys(c.source)) {
 		switch value := c.source[key]; family(key) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -23,7 +25,7 @@ func (c *Config) noteCloudChange(key, old, value string) {
 		return
 	}
 	section := ParseConfig(c.Special[cloudSection])
-	added := splitList(section.Values["added"])
+	added := perl.List(section.Values["added"])
 	onDrive, recorded := section.Values[key]
 	if !recorded && !slices.Contains(added, key) {
 		onDrive = old
@@ -49,7 +51,7 @@ func (a *actor) writeCloudDrive(ctx context.Context, conf *Config, say func(stri
 	if !conf.hasCloudDrive() {
 		return false, nil
 	}
-	for _, snippet := range properties(conf.Values["cicustom"]) {
+	for _, snippet := range pvecfg.Properties(conf.Values["cicustom"]) {
 		if snippet == "" {
 			continue
 		}
@@ -78,7 +80,7 @@ func updateCloudInit(ctx context.Context, c *call) int {
 func (c *Config) cloudRows() []pvetool.Object {
 	now, onDrive := vm.shown(c.Values), vm.shown(ParseConfig(c.Special[cloudSection]).Values)
 	listed, _ := onDrive["added"].(string)
-	added, rows := splitList(listed), []pvetool.Object{}
+	added, rows := perl.List(listed), []pvetool.Object{}
 	delete(onDrive, "added")
 	for _, key := range added {
 		rows = append(rows, pvetool.Object{"key": key, "pending": now[key]})

@@ -3,10 +3,11 @@ package guest
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 )
 
 // Config is a guest's config file.
@@ -23,63 +24,13 @@ type Config struct {
 	file string // as it was loaded
 }
 
-func newConfig() *Config {
-	return &Config{Values: map[string]string{}, Pending: map[string]string{}, Snapshots: map[string]map[string]string{}, Special: map[string]string{}}
-}
-
-// rawKey is a line for LXC itself. It may be repeated: the values are then joined by line ends.
-var rawKey = regexp.MustCompile(`^(lxc\.[a-z0-9_.-]+) *[:=] *(.*?)\s*$`)
-
 // ParseConfig reads a guest's config. Lines that it cannot read are skipped, as Proxmox does with a warning.
 func ParseConfig(text string) *Config {
-	c := newConfig()
-	into, special, snapshot := c.Values, "", false
-	for line := range strings.SplitSeq(text, "\n") {
-		if name, ok := strings.CutPrefix(strings.TrimSpace(line), "["); ok && strings.HasSuffix(name, "]") {
-			name, special = strings.TrimSuffix(name, "]"), ""
-			switch {
-			case strings.EqualFold(name, "pending"), name == "pve:pending":
-				into = c.Pending
-			case strings.HasPrefix(name, "special:"), strings.HasPrefix(name, "pve:"):
-				special = name
-			default:
-				into = map[string]string{}
-				c.Snapshots[name], snapshot = into, true
-			}
-			continue
-		}
-		if special != "" {
-			c.Special[special] += line + "\n"
-			continue
-		}
-		if comment, ok := strings.CutPrefix(line, "#"); ok {
-			if snapshot {
-				into["description"] = strings.TrimPrefix(into["description"]+"%0A"+comment, "%0A")
-			} else {
-				c.Description = append(c.Description, comment)
-			}
-			continue
-		}
-		if raw := rawKey.FindStringSubmatch(line); raw != nil {
-			if old, repeated := into[raw[1]]; repeated {
-				raw[2] = old + "\n" + raw[2]
-			}
-			into[raw[1]] = raw[2]
-			continue
-		}
-		key, value, ok := strings.Cut(line, ":")
-		if !ok || key == "" {
-			continue
-		}
-		if into[strings.TrimSpace(key)] = strings.TrimSpace(value); value == "  " {
-			into[key] = " " // an empty list of tags or boot devices
-		}
+	g := pvecfg.ParseGuest(text)
+	return &Config{
+		Description: g.Description, Values: g.Values, Pending: g.Pending, Deleted: g.Deleted,
+		Snapshots: g.Snapshots, Special: g.Special,
 	}
-	if gone, ok := c.Pending["delete"]; ok {
-		delete(c.Pending, "delete")
-		c.Deleted = splitList(gone)
-	}
-	return c
 }
 
 // String is the file as Proxmox writes it: options sorted, then what is pending, then the snapshots.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/sourcegraph/conc"
 
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -53,7 +55,7 @@ func (k *kind) defaultShutdown(c *Config) time.Duration {
 	if k == ct {
 		return 60 * time.Second
 	}
-	if down := properties(c.Values["startup"])["down"]; down != "" {
+	if down := pvecfg.Properties(c.Values["startup"])["down"]; down != "" {
 		if n, err := strconv.Atoi(down); err == nil {
 			return time.Duration(n) * time.Second
 		}
@@ -210,7 +212,7 @@ func (a *actor) inStartOrder() (all []ranked) {
 		for _, id := range a.ids(k, a.name) {
 			g := ranked{k, id, math.MaxInt}
 			if conf, err := a.load(k, id); err == nil {
-				p := properties(conf.Values["startup"])
+				p := pvecfg.Properties(conf.Values["startup"])
 				if n, err := strconv.Atoi(cmp.Or(p["order"], p[""])); err == nil {
 					g.order = n
 				}
@@ -237,17 +239,12 @@ func (h *Host) shutdown(context.Context) error {
 func (h *Host) stopAll(ctx context.Context, timeout time.Duration, only map[int]bool) {
 	a := h.byDaemon(ctx)
 	h.w.mu.Lock()
-	var all []*instance
-	for _, i := range h.running {
-		if only == nil || only[i.id] {
-			all = append(all, i)
-		}
-	}
+	all := slices.Collect(maps.Values(h.running))
 	h.w.mu.Unlock()
 	_, _ = h.node.Tasks().Background(ctx, &pvetool.Task{Kind: "stopall"}, worker(func(ctx context.Context, say func(string)) error {
 		var stopping conc.WaitGroup
 		for _, i := range all {
-			if a.managed(i.k, i.id) {
+			if only != nil && !only[i.id] || a.managed(i.k, i.id) {
 				continue
 			}
 			say(fmt.Sprintf("Stopping %s %d (timeout = %d seconds)", i.k.noun, i.id, int(timeout.Seconds())))

@@ -40,7 +40,7 @@ func create(ctx context.Context, c *call) int {
 		return c.fail(errNoWorker)
 	}
 	return c.task(ctx, c.k.task+"create", func(ctx context.Context, say func(string)) error {
-		e := c.editing(c.k, c.id, newConfig(), say)
+		e := c.editing(c.k, c.id, ParseConfig(""), say)
 		if err := e.orDiscard(ctx, c.build(ctx, e, values)); err != nil {
 			return fmt.Errorf("%s - %w", failure, err)
 		}

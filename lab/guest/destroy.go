@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -100,7 +101,7 @@ func (e *editor) freeAll(ctx context.Context, unreferenced bool) {
 func (c *call) forgetGuest(ctx context.Context, say func(string)) error {
 	id := strconv.Itoa(c.id)
 	without := func(list string) string {
-		return strings.Join(slices.DeleteFunc(splitList(list), func(other string) bool { return other == id }), ",")
+		return strings.Join(slices.DeleteFunc(perl.List(list), func(other string) bool { return other == id }), ",")
 	}
 	c.w.mu.Lock()
 	delete(c.w.systems, c.id)

@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -8,21 +9,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
-
-// properties reads "a,k=v,k2=v2": what comes without a key is under "".
-func properties(text string) map[string]string {
-	out := map[string]string{}
-	for part := range strings.SplitSeq(text, ",") {
-		key, value, ok := strings.Cut(part, "=")
-		if !ok {
-			key, value = "", part
-		}
-		out[key] = value
-	}
-	return out
-}
 
 // drive is a disk, a cdrom drive or a mount point of a config.
 type drive struct {
@@ -53,13 +42,9 @@ func (k *kind) drivesOf(values map[string]string) []drive {
 		if !keys.MatchString(key) && !spareKey.MatchString(key) {
 			continue
 		}
-		opts := properties(values[key])
-		d := drive{key: key, file: opts[""], opts: opts, unused: spareKey.MatchString(key)}
-		for _, name := range []string{"file", "volume"} {
-			if d.file == "" {
-				d.file = opts[name]
-			}
-		}
+		opts := pvecfg.Properties(values[key])
+		d := drive{key: key, file: cmp.Or(opts[""], opts["file"], opts["volume"]), opts: opts}
+		d.unused = spareKey.MatchString(key)
 		d.cdrom = opts["media"] == "cdrom"
 		d.cloud = strings.Contains(d.file, "-cloudinit")
 		out = append(out, d)
@@ -76,23 +61,7 @@ func (d drive) volume() (storage, name string, ok bool) {
 }
 
 // size is the drive's size in bytes as the config has it.
-func (d drive) size() int64 { return parseSize(d.opts["size"]) }
-
-// parseSize reads 32G, 512M, 4194304K, 1073741824.
-func parseSize(text string) int64 {
-	if text == "" {
-		return 0
-	}
-	shift := map[byte]int{'K': 10, 'M': 20, 'G': 30, 'T': 40}[text[len(text)-1]]
-	if shift != 0 {
-		text = text[:len(text)-1]
-	}
-	n, err := strconv.ParseFloat(text, 64)
-	if err != nil {
-		return 0
-	}
-	return int64(n * float64(int64(1)<<shift))
-}
+func (d drive) size() int64 { return pvecfg.Size(d.opts["size"]) }
 
 // formatSize writes a size as configs have it.
 func formatSize(n int64) string {
@@ -117,64 +86,27 @@ func (d drive) with(file string) string {
 
 // storage is an entry of storage.cfg.
 type storage struct {
+	section  pvetool.Section
 	id, kind string
 	path     string
-	content  []string
-	nodes    []string // nil is all
-	disabled bool
 	shared   bool
 	chained  bool // snapshots are volumes of their own
 }
 
-// sharedKinds are reached by all nodes without saying so.
-var sharedKinds = []string{"nfs", "cifs", "rbd", "cephfs", "iscsi", "iscsidirect", "glusterfs", "pbs", "zfs", "drbd"}
-
 // migratable are the kinds of local storages whose volumes can be copied to another node.
 var migratable = []string{"dir", "btrfs", "zfspool", "lvmthin", "lvm"}
 
-// parseStorages reads storage.cfg.
-func parseStorages(text string) map[string]*storage {
-	out := map[string]*storage{}
-	for _, s := range pvetool.ParseSections(text) {
-		one := &storage{id: s.ID, kind: s.Type, shared: s.Values["shared"] == "1" || slices.Contains(sharedKinds, s.Type)}
-		one.path = s.Values["path"]
-		one.chained = s.Values["snapshot-as-volume-chain"] == "1"
-		disable, ok := s.Values["disable"]
-		one.disabled = ok && disable != "0"
-		if nodes, ok := s.Values["nodes"]; ok {
-			one.nodes = splitList(nodes)
-		}
-		one.content = []string{"images", "rootdir"}
-		if content, ok := s.Values["content"]; ok {
-			one.content = splitList(content)
-		}
-		out[s.ID] = one
-	}
-	if out["local"] == nil {
-		out["local"] = &storage{id: "local", kind: "dir", path: "/var/lib/vz", content: []string{"iso", "vztmpl", "backup"}}
-	}
-	return out
-}
-
 // on reports whether a storage may be used on a node.
-func (s *storage) on(node string) bool {
-	return !s.disabled && (s.nodes == nil || slices.Contains(s.nodes, node))
-}
+func (s *storage) on(node string) bool { return pvecfg.Usable(s.section, node) == nil }
 
-func (s *storage) holds(content string) bool { return slices.Contains(s.content, content) }
+func (s *storage) holds(content string) bool { return pvecfg.Holds(s.section, content) }
 
 // check is Proxmox's check of a storage on a node: its refusal, or nil.
 func checkStorage(all map[string]*storage, id, node string) error {
-	s := all[id]
-	switch {
-	case s == nil:
+	if all[id] == nil {
 		return fmt.Errorf("storage '%s' does not exist", id)
-	case s.disabled:
-		return fmt.Errorf("storage '%s' is disabled", id)
-	case !s.on(node):
-		return fmt.Errorf("storage '%s' is not available on node '%s'", id, node)
 	}
-	return nil
+	return pvecfg.Usable(all[id].section, node)
 }
 
 // files reports whether the storage keeps volumes as files.
@@ -196,10 +128,7 @@ func (s *storage) newVolume(k *kind, id int, format string, taken map[string]boo
 		if !s.files() {
 			return s.id + ":" + name
 		}
-		if format == "" {
-			format = "raw"
-		}
-		return fmt.Sprintf("%s:%d/%s.%s", s.id, id, name, format)
+		return fmt.Sprintf("%s:%d/%s.%s", s.id, id, name, cmp.Or(format, "raw"))
 	}
 }
 

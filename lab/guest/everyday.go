@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -20,7 +21,7 @@ func (k *kind) everydayCommands() map[string]command {
 		"snapshot":     {positional: named, options: options{"description": text}, do: takeSnapshot},
 		"delsnapshot":  {positional: named, options: options{"force": flag}, do: deleteSnapshot},
 		"rollback":     {positional: named, options: options{"start": flag}, do: rollback},
-		"listsnapshot": {positional: []string{"vmid"}, options: options{}, do: listSnapshots},
+		"listsnapshot": {positional: []string{"vmid"}, options: options{}, do: withConfig(listSnapshots)},
 		"template":     {positional: []string{"vmid"}, options: options{}, do: makeTemplate},
 		"resize":       {positional: []string{"vmid", "disk", "size"}, options: declare("digest skiplock:b"), do: resize},
 		"clone": {positional: []string{"vmid", "newid"}, do: clone, options: options{
@@ -29,7 +30,7 @@ func (k *kind) everydayCommands() map[string]command {
 	}
 	if k == vm {
 		table["snapshot"].options["vmstate"], table["clone"].options["format"] = flag, text
-		table["agent"] = command{positional: []string{"vmid", "command"}, options: options{}, do: agentCommand}
+		table["agent"] = command{positional: []string{"vmid", "command"}, options: options{}, do: withConfig(agentCommand)}
 		table["monitor"] = command{positional: []string{"vmid"}, options: options{}, do: monitor}
 		table["guest cmd"], table["disk resize"] = table["agent"], table["resize"]
 	}
@@ -60,7 +61,7 @@ func resize(ctx context.Context, c *call) int {
 		if i < 0 {
 			return fmt.Errorf("disk '%s' does not exist", key)
 		}
-		d, size := drives[i], parseSize(wanted)
+		d, size := drives[i], pvecfg.Size(wanted)
 		if wanted[0] == '+' {
 			size += d.size()
 		}
@@ -79,11 +80,7 @@ func resize(ctx context.Context, c *call) int {
 }
 
 // agentCommand is qm agent and qm guest cmd.
-func agentCommand(_ context.Context, c *call) int {
-	conf, err := c.load(c.k, c.id)
-	if err != nil {
-		return c.fail(err)
-	}
+func agentCommand(_ context.Context, c *call, conf *Config) int {
 	if err := c.agentAnswers(c.id, conf); err != nil {
 		return c.fail(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -55,15 +56,11 @@ func execute(ctx context.Context, c *call) int {
 }
 
 // agentExecute is qm guest exec: it succeeds when the agent has run the program, and prints how that ended.
-func agentExecute(ctx context.Context, c *call) int {
-	conf, err := c.load(c.k, c.id)
-	if err != nil {
-		return c.fail(err)
-	}
+func agentExecute(ctx context.Context, c *call, conf *Config) int {
 	m, err := c.agent(conf)
 	switch {
 	case len(c.args) == 0:
-		return pvetool.Usage(c.p, &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"extra-args: No command given"}}, "qm guest exec <vmid> [<extra-args>] [OPTIONS]")
+		return pvetool.Usage(c.p, perl.Refused("extra-args: No command given"), "qm guest exec <vmid> [<extra-args>] [OPTIONS]")
 	case err != nil:
 		return c.fail(err)
 	case !has(ctx, m, c.args[0]):

@@ -57,11 +57,7 @@ func (k *kind) bootDisk(c *Config) int64 {
 }
 
 // status is qm status and pct status.
-func status(_ context.Context, c *call) int {
-	conf, err := c.load(c.k, c.id)
-	if err != nil {
-		return c.fail(err)
-	}
+func status(_ context.Context, c *call, conf *Config) int {
 	if !c.o.Is("verbose") {
 		c.p.Printf("status: %s\n", c.stateOf(c.id))
 		return 0
@@ -104,11 +100,7 @@ func (h *Host) summary(k *kind, id int, conf *Config) pvetool.Object {
 }
 
 // showConfig is qm config and pct config.
-func showConfig(_ context.Context, c *call) int {
-	conf, err := c.load(c.k, c.id)
-	if err != nil {
-		return c.fail(err)
-	}
+func showConfig(_ context.Context, c *call, conf *Config) int {
 	values := conf.merged()
 	if c.o.Is("current") {
 		values = conf.Values
@@ -131,11 +123,7 @@ func showConfig(_ context.Context, c *call) int {
 }
 
 // pending is qm pending and pct pending.
-func pending(_ context.Context, c *call) int {
-	conf, err := c.load(c.k, c.id)
-	if err != nil {
-		return c.fail(err)
-	}
+func pending(_ context.Context, c *call, conf *Config) int {
 	for _, row := range conf.pendingRows(c.k) {
 		if row["key"] == "digest" {
 			continue

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/machine"
 )
 
@@ -89,7 +90,7 @@ func (m *migration) losesMTU() bool {
 		return false
 	}
 	for key, value := range m.conf.Values {
-		card := properties(value)
+		card := pvecfg.Properties(value)
 		inherited := func(i machine.Interface) bool { return i.Name == card["bridge"] && i.MTU != 1500 }
 		if strings.HasPrefix(key, "net") && strings.HasPrefix(value, "virtio") && card["mtu"] == "" && slices.ContainsFunc(target.m.Interfaces(), inherited) {
 			return true

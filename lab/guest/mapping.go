@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 )
 
 // mapping is the resource mapping behind a device of a machine.
@@ -15,7 +17,7 @@ type mapping struct {
 
 // mappingOf reads the mapping that a device option names.
 func (a *actor) mappingOf(conf *Config, key string) mapping {
-	opts := properties(conf.Values[key])
+	opts := pvecfg.Properties(conf.Values[key])
 	m := mapping{name: cmp.Or(opts["mapping"], opts["dirid"], opts[""])}
 	file := map[string]string{"hostpci": "pci", "usb": "usb", "virtiofs": "directory"}[strings.TrimRight(key, "0123456789")]
 	content, _ := a.view.ReadFile("/etc/pve/mapping/" + file + ".cfg") // without the file, no node has the device
@@ -27,7 +29,7 @@ func (a *actor) mappingOf(conf *Config, key string) mapping {
 		for line := range strings.Lines(body) {
 			switch option, value, _ := strings.Cut(strings.TrimSpace(line), " "); option {
 			case "map":
-				m.nodes = append(m.nodes, properties(value)["node"])
+				m.nodes = append(m.nodes, pvecfg.Properties(value)["node"])
 			case "live-migration-capable":
 				m.live = value != "0"
 			}

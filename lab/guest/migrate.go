@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
 	"slices"
 	"strings"
@@ -119,13 +118,10 @@ func (s storageMap) String() string {
 	return strings.Join(parts, ",")
 }
 
-// destination is where a volume of a storage goes.
-func (m *migration) destination(storage string) string { return m.storageMap.of(storage) }
-
 // refusal is what is wrong before a task is made (reference §6.2).
 func (m *migration) refusal(warn func(string)) error {
 	if m.target == m.name {
-		return &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"target: target is local node."}}
+		return pvetool.Invalid("target", "target is local node.")
 	}
 	if !m.node.Writable() {
 		return errors.New("cluster not ready - no quorum?")
@@ -175,11 +171,11 @@ func (m *migration) storageRefusal(conf *Config) error {
 		if err := checkStorage(all, sid, m.name); err != nil {
 			return err
 		}
-		to := m.destination(sid)
+		to := m.storageMap.of(sid)
 		if err := checkStorage(all, to, m.target); err != nil {
 			return err
 		}
-		if !d.cdrom && !slices.Contains(all[to].content, m.k.diskType) {
+		if !d.cdrom && !all[to].holds(m.k.diskType) {
 			return fmt.Errorf("%s: content type '%s' is not available on storage '%s'", d.file, m.k.diskType, to)
 		}
 	}
@@ -192,6 +188,12 @@ func (m *migration) log(format string, args ...any) {
 }
 
 func (m *migration) logError(err error) { m.log("ERROR: %s", err) }
+
+// problem logs an error over which the migration goes on.
+func (m *migration) problem(err error) {
+	m.logError(err)
+	m.failed = true
+}
 
 func (m *migration) duration() string {
 	d := m.m.Clock().Elapsed() - m.begun
@@ -264,13 +266,18 @@ func (m *migration) findTarget() error {
 
 // ssh runs a command on the target as root, as migrations do. Its output is logged with the target's name before it.
 func (m *migration) ssh(ctx context.Context, argv ...string) int {
-	line := []string{
-		"/usr/bin/ssh", "-e", "none", "-o", "BatchMode=yes", "-o", "HostKeyAlias=" + m.target,
-		"-o", "UserKnownHostsFile=/etc/pve/nodes/" + m.target + "/ssh_known_hosts", "-o", "GlobalKnownHostsFile=none", "root@" + m.ip,
-	}
 	out := &prefixed{say: func(text string) { m.log("[%s] %s", m.target, text) }}
 	defer out.flush()
-	return pvetool.Run(ctx, m.proc, out, out, append(line, argv...)...)
+	return pvetool.Run(ctx, m.proc, out, out, m.onTarget(argv...)...)
+}
+
+// onTarget is the command line of ssh for a command.
+func (m *migration) onTarget(argv ...string) []string {
+	return append([]string{
+		"/usr/bin/ssh", "-e", "none", "-o", "BatchMode=yes", "-o", "HostKeyAlias=" + m.target,
+		"-o", "UserKnownHostsFile=/etc/pve/nodes/" + m.target + "/ssh_known_hosts", "-o", "GlobalKnownHostsFile=none",
+		"root@" + m.ip,
+	}, argv...)
 }
 
 // prefixed passes lines on.
@@ -300,10 +307,7 @@ func (w *prefixed) flush() {
 
 // connect proves that the target can be reached.
 func (m *migration) connect(ctx context.Context) error {
-	argv := []string{
-		"/usr/bin/ssh", "-e", "none", "-o", "BatchMode=yes", "-o", "HostKeyAlias=" + m.target,
-		"-o", "UserKnownHostsFile=/etc/pve/nodes/" + m.target + "/ssh_known_hosts", "-o", "GlobalKnownHostsFile=none", "root@" + m.ip, "/bin/true",
-	}
+	argv := m.onTarget("/bin/true")
 	said := []string{"# " + strings.Join(argv, " ")}
 	if !m.reachable(m.dest.m.BootID()) { // ARP gives up soon; only dropped packets take TCP's two minutes
 		argv = slices.Insert(argv, 1, "-o", "ConnectTimeout=10")
@@ -451,7 +455,7 @@ func (a *actor) replication(id int) []job {
 // switchReplication turns a job that led to the target round.
 func (m *migration) switchReplication() {
 	content, err := m.view.ReadFile(replicationFile)
-	if errors.Is(err, fs.ErrNotExist) || err != nil {
+	if err != nil {
 		return
 	}
 	all := pvetool.ParseSections(string(content))
@@ -468,7 +472,6 @@ func (m *migration) switchReplication() {
 		return
 	}
 	if err := m.view.WriteFile(replicationFile, []byte(pvetool.FormatSections(all, map[string][]string{"local": {"target"}})), 0o640); err != nil {
-		m.logError(fmt.Errorf("switch replication job target failed: %s", machine.Reason(err)))
-		m.failed = true
+		m.problem(fmt.Errorf("switch replication job target failed: %s", machine.Reason(err)))
 	}
 }

@@ -28,13 +28,13 @@ func (m *migration) prepareContainer(ctx context.Context) error {
 			}
 			return fmt.Errorf("cannot migrate local %s mount point '%s'", what, d.key)
 		}
-		to := m.destination(sid)
+		to := m.storageMap.of(sid)
 		for _, check := range []struct{ storage, node string }{{sid, m.name}, {to, m.target}} {
 			if err := checkStorage(all, check.storage, check.node); err != nil {
 				return err
 			}
 		}
-		if !slices.Contains(all[to].content, m.k.diskType) {
+		if !all[to].holds(m.k.diskType) {
 			return fmt.Errorf("%s: content type '%s' is not available on storage '%s'", d.file, m.k.diskType, to)
 		}
 		if !all[sid].shared && !slices.Contains(migratable, all[sid].kind) {
@@ -126,8 +126,7 @@ func (m *migration) finishContainer(ctx context.Context, restart bool) error {
 			return pvetool.ErrKilled
 		}
 		if err != nil {
-			m.logError(err)
-			m.failed = true
+			m.problem(err)
 		}
 	}
 	return nil

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 )
 
 // volume is a volume that must be copied to the target.
@@ -25,7 +27,7 @@ var deviceKeys = []string{"usb", "hostpci", "serial", "parallel"}
 // localDevices are a machine's devices of this node, mapped those that a resource mapping provides.
 func localDevices(c *Config, running bool) (local, mapped []string) {
 	for key, value := range c.Values {
-		opts := properties(value)
+		opts := pvecfg.Properties(value)
 		family := strings.TrimRight(key, "0123456789")
 		switch {
 		case slices.Contains(deviceKeys, family) && opts["mapping"] != "", family == "virtiofs":
@@ -109,10 +111,7 @@ func (m *migration) findVolumes(say func(v, from string)) ([]volume, []string) {
 // volumeProblem is why one local volume cannot be copied; "" if it can.
 func (m *migration) volumeProblem(d drive, name string, at *storage, attached bool) string {
 	base := baseName(name)
-	inSnapshot := false
-	for _, values := range m.conf.Snapshots {
-		inSnapshot = inSnapshot || slices.ContainsFunc(m.k.drivesOf(values), func(s drive) bool { return s.file == d.file })
-	}
+	inSnapshot := m.conf.inSnapshot(m.k, d.file)
 	carries := at.kind == "zfspool" || at.kind == "btrfs" || formatOf(name) == "qcow2" && !at.chained
 	switch {
 	case d.cdrom && !d.cloud:
@@ -136,22 +135,10 @@ func (m *migration) volumeProblem(d drive, name string, at *storage, attached bo
 
 // hasClones reports whether a disk of any guest is based on an image.
 func (a *actor) hasClones(base string) bool {
-	nodes, err := a.view.ReadDir("/etc/pve/nodes")
-	if err != nil {
-		return false
-	}
-	for _, n := range nodes {
-		for _, k := range []*kind{vm, ct} {
-			for _, id := range a.ids(k, n.Name) {
-				content, err := a.view.ReadFile(configPath(k, n.Name, id))
-				if err != nil {
-					continue
-				}
-				for _, d := range k.drivesOf(ParseConfig(string(content)).Values) {
-					if strings.Contains(d.file, base+"/") || strings.Contains(d.file, base+".") && strings.Count(d.file, "/") > 1 {
-						return true
-					}
-				}
+	for _, g := range a.configsOn(a.nodeFolders()) {
+		for _, d := range g.drives() {
+			if strings.Contains(d.file, base+"/") || strings.Contains(d.file, base+".") && strings.Count(d.file, "/") > 1 {
+				return true
 			}
 		}
 	}
@@ -164,7 +151,7 @@ func (m *migration) named(list []volume) []volume {
 	taken := map[string]bool{}
 	for i, v := range list {
 		sid, name, _ := strings.Cut(v.id, ":")
-		to := all[m.destination(sid)]
+		to := all[m.storageMap.of(sid)]
 		switch {
 		case to == nil:
 			list[i].to = v.id
@@ -222,7 +209,7 @@ func (m *migration) copyOffline(ctx context.Context) error {
 		}
 		if err := m.transfer(ctx, "migrate:copying", m.amount(v), m.speed(m.w.opt.DiskSpeed), func(int64) {}); err != nil {
 			if errors.Is(err, errTargetLost) {
-				err = fmt.Errorf("storage migration for '%s' to storage '%s' failed - command 'set -o pipefail && pvesm export …' failed: exit code 255", v.id, m.destination(strings.SplitN(v.id, ":", 2)[0]))
+				err = fmt.Errorf("storage migration for '%s' to storage '%s' failed - command 'set -o pipefail && pvesm export …' failed: exit code 255", v.id, m.storageMap.of(strings.SplitN(v.id, ":", 2)[0]))
 			}
 			return err
 		}

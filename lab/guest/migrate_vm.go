@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -16,7 +17,7 @@ func (m *migration) prepareMachine(ctx context.Context) error {
 	if m.running && m.conf.is("template") {
 		return errors.New("you can't start a vm if it's a template")
 	}
-	if m.running && properties(m.conf.Values["vga"])["clipboard"] == "vnc" && older(m.qemuVersion(), "10.1") {
+	if m.running && pvecfg.Properties(m.conf.Values["vga"])["clipboard"] == "vnc" && older(m.qemuVersion(), "10.1") {
 		return errors.New("VMs with 'clipboard' set to 'vnc' are not live migratable with QEMU/machine versions older than 10.1!")
 	}
 	if slices.ContainsFunc(m.replication(m.id), func(j job) bool { return j.removed }) {
@@ -73,10 +74,7 @@ func (m *migration) moveMachine(ctx context.Context) error {
 		return err
 	}
 	if m.running {
-		if err := m.moveRunning(ctx); err != nil {
-			return err
-		}
-		return nil
+		return m.moveRunning(ctx)
 	}
 	return m.finishOffline(ctx)
 }
@@ -91,8 +89,7 @@ func (m *migration) finishOffline(ctx context.Context) error {
 		return pvetool.ErrKilled
 	}
 	if err != nil {
-		m.logError(err)
-		m.failed = true
+		m.problem(err)
 	}
 	return nil
 }
@@ -120,8 +117,7 @@ func (m *migration) moveRunning(ctx context.Context) error {
 		return pvetool.ErrKilled
 	}
 	if err != nil {
-		m.failed = true
-		m.logError(fmt.Errorf("online migrate failure - %w", err))
+		m.problem(fmt.Errorf("online migrate failure - %w", err))
 		m.log("aborting phase 2 - cleanup resources")
 		m.log("migrate_cancel")
 		m.stopIncoming(ctx)
@@ -266,8 +262,7 @@ func (m *migration) stopIncoming(ctx context.Context) {
 func (m *migration) changeOver(ctx context.Context, source *instance) error {
 	m.w.setPaused(source, true)
 	if err := m.reassign(ctx); err != nil {
-		m.logError(err)
-		m.failed = true
+		m.problem(err)
 		m.dropIncoming()
 		return nil
 	}
@@ -277,16 +272,14 @@ func (m *migration) changeOver(ctx context.Context, source *instance) error {
 		return pvetool.ErrKilled // it stays paused on the target
 	}
 	if err != nil {
-		m.logError(err)
-		m.failed = true
+		m.problem(err)
 	}
 	if !m.resume() {
-		m.logError(fmt.Errorf("VM %d not running on the target", m.id))
-		m.failed = true
+		m.problem(fmt.Errorf("VM %d not running on the target", m.id))
 	}
 	if len(m.volumes) > 0 {
 		m.log("stopping NBD storage migration server on target.")
-		if properties(m.conf.Values["agent"])["fstrim_cloned_disks"] == "1" {
+		if pvecfg.Properties(m.conf.Values["agent"])["fstrim_cloned_disks"] == "1" {
 			m.log("issuing guest fstrim")
 		}
 	}
@@ -295,8 +288,7 @@ func (m *migration) changeOver(ctx context.Context, source *instance) error {
 		if killed(ctx, err) {
 			return pvetool.ErrKilled
 		}
-		m.logError(err)
-		m.failed = true
+		m.problem(err)
 	}
 	return nil
 }

@@ -10,11 +10,7 @@ import (
 )
 
 // moveDisk is qm move-disk and pct move-volume.
-func moveDisk(ctx context.Context, c *call) int {
-	conf, err := c.load(c.k, c.id)
-	if err != nil {
-		return c.fail(err)
-	}
+func moveDisk(ctx context.Context, c *call, conf *Config) int {
 	key, to := c.args[0], c.o.Values["storage"]
 	d, err := c.movable(conf, key, to)
 	if err != nil {
@@ -64,7 +60,7 @@ func (c *call) movable(conf *Config, key, to string) (drive, error) {
 	}
 	format := c.o.Values["format"]
 	switch {
-	case !slices.Contains(all[to].content, c.k.diskType):
+	case !all[to].holds(c.k.diskType):
 		return d, fmt.Errorf("storage '%s' does not support content-type '%s'", to, c.k.diskType)
 	case sid == to && (format == "" || format == formatOf(name)):
 		return d, errors.New("you can't move to the same storage with same format")
@@ -173,18 +169,10 @@ func (w *World) Volumes(node, sid string) []string {
 		nodes = h.node.Members()
 	}
 	var out []string
-	for _, n := range nodes {
-		for _, k := range []*kind{vm, ct} {
-			for _, id := range a.ids(k, n) {
-				text, err := a.view.ReadFile(configPath(k, n, id))
-				if err != nil {
-					continue
-				}
-				for _, d := range k.drivesOf(ParseConfig(string(text)).Values) {
-					if strings.HasPrefix(d.file, sid+":") && !d.cdrom {
-						out = append(out, fmt.Sprintf("%s %d", d.file, d.size()))
-					}
-				}
+	for _, g := range a.configsOn(nodes) {
+		for _, d := range g.drives() {
+			if strings.HasPrefix(d.file, sid+":") && !d.cdrom {
+				out = append(out, fmt.Sprintf("%s %d", d.file, d.size()))
 			}
 		}
 	}

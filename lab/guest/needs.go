@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 )
 
 // standardFiles are on every node. A name that ends in a slash is a folder.
@@ -66,7 +68,7 @@ func (a *actor) provides(k *kind, id int, c *Config, incoming bool) error {
 
 // lacks is the message with which one option fails on the node; "" if it does not.
 func (a *actor) lacks(k *kind, key, value string) string {
-	opts, words := properties(value), append(strings.Fields(value), "", "", "", "")
+	opts, words := pvecfg.Properties(value), append(strings.Fields(value), "", "", "", "")
 	unless := func(ok bool, format string, args ...any) string {
 		if ok {
 			return ""
@@ -144,6 +146,6 @@ func (h *Host) grants(file, first, count string) bool {
 }
 
 func virGL(c *Config) bool {
-	opts := properties(c.Values["vga"])
+	opts := pvecfg.Properties(c.Values["vga"])
 	return cmp.Or(opts["type"], opts[""]) == "virtio-gl"
 }

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -21,7 +23,7 @@ func storedTags(given string, style map[string]string) string {
 		given = strings.ToLower(given)
 	}
 	var tags []string
-	for _, tag := range splitList(given) {
+	for _, tag := range perl.List(given) {
 		if !slices.Contains(tags, tag) {
 			tags = append(tags, tag)
 		}
@@ -88,7 +90,7 @@ func (c *call) stored(key, value string) string {
 	case family(key) == "net":
 		return c.storedNIC(c.k, value)
 	case c.k == ct && (key == "nameserver" || key == "searchdomain"):
-		return strings.Join(splitList(value), " ")
+		return strings.Join(perl.List(value), " ")
 	}
 	return value
 }
@@ -113,7 +115,7 @@ func (h *Host) pinnedMachine(ostype, machine string) string {
 
 // storedNIC is a network card in its normal form. One without a MAC address gets a new one.
 func (a *actor) storedNIC(k *kind, value string) string {
-	opts := properties(value)
+	opts := pvecfg.Properties(value)
 	if k == ct {
 		if opts["type"] = "veth"; opts["hwaddr"] == "" {
 			opts["hwaddr"] = a.newMAC()

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -31,7 +33,7 @@ func (c *Config) hotplugs(feature string) bool {
 	if features == "1" {
 		features = "network,disk,usb"
 	}
-	return slices.Contains(splitList(features), feature)
+	return slices.Contains(perl.List(features), feature)
 }
 
 func differ(a, b map[string]string, keys ...string) bool {
@@ -40,13 +42,14 @@ func differ(a, b map[string]string, keys ...string) bool {
 
 // sameCard reports whether a VM's network card can change from one value to the other without being unplugged.
 func sameCard(old, value string) bool {
-	return strings.Split(old, ",")[0] == strings.Split(value, ",")[0] && !differ(properties(old), properties(value), "queues", "mtu")
+	return strings.Split(old, ",")[0] == strings.Split(value, ",")[0] &&
+		!differ(pvecfg.Properties(old), pvecfg.Properties(value), "queues", "mtu")
 }
 
 // hot reports whether a running guest takes a value at once; "" is a removal.
 func (e *editor) hot(key, value string) bool {
 	old, of := e.conf.Values[key], family(key)
-	was, will := properties(old), properties(value)
+	was, will := pvecfg.Properties(old), pvecfg.Properties(value)
 	d, isDrive := e.k.driveOf(key, value)
 	switch {
 	case slices.Contains(atOnce[e.k], of):
@@ -103,7 +106,7 @@ func (e *editor) plugCard(key, old, value string) error {
 	if e.k == vm && old != "" && !sameCard(old, value) && e.w.isBlank(e.id) {
 		return fmt.Errorf("error on hot-unplugging device '%s' - still busy in guest?", key) //nolint:revive,staticcheck // Proxmox's words
 	}
-	if bridge := properties(value)["bridge"]; bridge != "" && !e.hasBridge(bridge) {
+	if bridge := pvecfg.Properties(value)["bridge"]; bridge != "" && !e.hasBridge(bridge) {
 		return fmt.Errorf("bridge '%s' does not exist", bridge)
 	}
 	return nil
@@ -123,7 +126,7 @@ func (e *editor) apply(ctx context.Context, c *call, key, value string, destroy 
 			return err
 		}
 	}
-	if !isDrive || key != "rootfs" && properties(old)[""] != d.file {
+	if !isDrive || key != "rootfs" && pvecfg.Properties(old)[""] != d.file {
 		if err := e.detach(ctx, key, old, destroy); err != nil {
 			return err
 		}

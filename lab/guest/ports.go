@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 )
 
 // Ports calls found for each network device of the node's running guests, with the time of the guest's start on the lab's clock.
@@ -25,7 +27,7 @@ func (h *Host) TaggedPorts(found func(name, bridge, tag string, since time.Durat
 		}
 		for _, key := range slices.Sorted(maps.Keys(i.conf.Values)) {
 			number, ok := strings.CutPrefix(key, "net")
-			if nic := properties(i.conf.Values[key]); ok && nic["bridge"] != "" {
+			if nic := pvecfg.Properties(i.conf.Values[key]); ok && nic["bridge"] != "" {
 				found(fmt.Sprintf("%s%di%s", prefix, id, number), nic["bridge"], nic["tag"], i.started)
 			}
 		}

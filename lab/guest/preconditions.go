@@ -2,17 +2,17 @@ package guest
 
 import (
 	"cmp"
-	"crypto/sha1" //nolint:gosec // the digest that Proxmox shows is a SHA-1
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 func (c *Config) digest() string {
-	return fmt.Sprintf("%x", sha1.Sum([]byte(cmp.Or(c.file, c.String())))) //nolint:gosec // as above
+	return pvetool.Digest(cmp.Or(c.file, c.String()))
 }
 
 // preconditions are what pvesh get …/migrate says (reference §6.4).
@@ -28,10 +28,7 @@ func (h *Host) preconditions(r pvetool.Request, k *kind) (any, error) {
 		return nil, fmt.Errorf("no such cluster node '%s'", target)
 	}
 	a := h.byProgram(r.Proc)
-	running := 0
-	if h.runs(id) {
-		running = 1
-	}
+	running := perl.Bool(h.runs(id))
 	if k == ct {
 		allowed := slices.DeleteFunc(h.node.Members(), func(n string) bool { return n == h.name })
 		return pvetool.Object{"allowed-nodes": allowed, "not-allowed-nodes": pvetool.Object{}, "running": running}, nil
@@ -104,7 +101,7 @@ func (a *actor) affinity(sid string) affinity {
 	if err != nil {
 		return f
 	}
-	where := a.haNodes()
+	services := a.haStatus().Services
 	for _, s := range pvetool.ParseSections(string(text)) {
 		all := strings.FieldsFunc(s.Values["resources"], func(r rune) bool { return r == ',' || r == ' ' })
 		if _, off := s.Values["disable"]; off || s.Type != "resource-affinity" || !slices.Contains(all, sid) {
@@ -112,12 +109,12 @@ func (a *actor) affinity(sid string) affinity {
 		}
 		slices.Sort(all)
 		for _, other := range all {
-			switch {
+			switch node := services[other].Node; {
 			case other == sid:
 			case s.Values["affinity"] == "positive":
 				f.together = append(f.together, other)
-			case where[other] != "":
-				f.apart[where[other]] = append(f.apart[where[other]], other)
+			case node != "":
+				f.apart[node] = append(f.apart[node], other)
 			}
 		}
 	}
@@ -153,9 +150,10 @@ func (a *actor) localDisks(k *kind, id int, conf *Config) []pvetool.Object {
 			}
 			seen[d.file] = true
 			o := pvetool.Object{
-				"cdrom": bit(d.cdrom), "drivename": d.key, "is_attached": bit(current && !d.unused), "is_cloudinit": bit(d.cloud),
-				"is_tpmstate": bit(strings.HasPrefix(d.key, "tpmstate")), "is_unused": bit(d.unused), "is_vmstate": 0,
-				"replicate": bit(d.opts["replicate"] != "0"), "shared": 0, "volid": d.file,
+				"cdrom": perl.Bool(d.cdrom), "drivename": d.key, "is_attached": perl.Bool(current && !d.unused),
+				"is_cloudinit": perl.Bool(d.cloud),
+				"is_tpmstate":  perl.Bool(strings.HasPrefix(d.key, "tpmstate")), "is_unused": perl.Bool(d.unused), "is_vmstate": 0,
+				"replicate": perl.Bool(d.opts["replicate"] != "0"), "shared": 0, "volid": d.file,
 			}
 			if n := d.size(); n > 0 {
 				o["size"] = n
@@ -168,13 +166,6 @@ func (a *actor) localDisks(k *kind, id int, conf *Config) []pvetool.Object {
 		consider(values, false)
 	}
 	return out
-}
-
-func bit(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
 }
 
 var errNoWorkers = errors.New("either 'max-workers' parameter or max_workers in datacenter.cfg must be set!")

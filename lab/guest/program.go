@@ -13,6 +13,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -40,6 +41,17 @@ type command struct {
 	do    func(ctx context.Context, c *call) int
 }
 
+// withConfig makes a subcommand that fails unless the guest's config can be read.
+func withConfig(do func(context.Context, *call, *Config) int) func(context.Context, *call) int {
+	return func(ctx context.Context, c *call) int {
+		conf, err := c.load(c.k, c.id)
+		if err != nil {
+			return c.fail(err)
+		}
+		return do(ctx, c, conf)
+	}
+}
+
 func (k *kind) tool() string {
 	if k == vm {
 		return "qm"
@@ -64,9 +76,9 @@ var commandTables = sync.OnceValue(func() map[*kind]map[string]command {
 func (k *kind) commands() map[string]command {
 	table := map[string]command{
 		"list":    {options: map[string]pvetool.Option{"full": flag}, do: list},
-		"status":  {positional: []string{"vmid"}, options: map[string]pvetool.Option{"verbose": flag}, do: status},
-		"config":  {positional: []string{"vmid"}, options: map[string]pvetool.Option{"current": flag, "snapshot": text}, do: showConfig},
-		"pending": {positional: []string{"vmid"}, do: pending},
+		"status":  {positional: []string{"vmid"}, options: map[string]pvetool.Option{"verbose": flag}, do: withConfig(status)},
+		"config":  {positional: []string{"vmid"}, options: map[string]pvetool.Option{"current": flag, "snapshot": text}, do: withConfig(showConfig)},
+		"pending": {positional: []string{"vmid"}, do: withConfig(pending)},
 		"start": {positional: []string{"vmid"}, options: map[string]pvetool.Option{
 			"skiplock": flag, "timeout": num, "migratedfrom": text, "stateuri": text, "machine": text, "forcecpu": text, "targetstorage": text,
 			"migration_network": text, "migration_type": text, "debug": flag,
@@ -83,14 +95,14 @@ func (k *kind) commands() map[string]command {
 		table["unlink"] = command{positional: []string{"vmid"}, options: declare("idlist! force:b"), do: unlink}
 		table["cloudinit update"] = command{positional: []string{"vmid"}, do: updateCloudInit}
 		table["migrate"] = command{positional: []string{"vmid", "target"}, options: vmMigrateOptions, do: migrate}
-		table["guest exec"] = command{positional: []string{"vmid"}, words: true, options: map[string]pvetool.Option{"timeout": num, "synchronous": flag, "pass-stdin": flag}, do: agentExecute}
-		table["move-disk"] = command{positional: []string{"vmid", "disk"}, options: map[string]pvetool.Option{"storage": text, "format": text, "delete": flag, "bwlimit": num, "digest": text}, do: moveDisk}
+		table["guest exec"] = command{positional: []string{"vmid"}, words: true, options: map[string]pvetool.Option{"timeout": num, "synchronous": flag, "pass-stdin": flag}, do: withConfig(agentExecute)}
+		table["move-disk"] = command{positional: []string{"vmid", "disk"}, options: map[string]pvetool.Option{"storage": text, "format": text, "delete": flag, "bwlimit": num, "digest": text}, do: withConfig(moveDisk)}
 	} else {
 		table["set"] = command{positional: []string{"vmid"}, options: k.schemaWith("delete revert digest"), do: set}
 		table["create"] = command{positional: []string{"vmid", "ostemplate"}, options: k.schemaWith(createParameters + "restore:b password ssh-public-keys ignore-unpack-errors:b"), do: create}
 		table["exec"] = command{positional: []string{"vmid"}, words: true, options: map[string]pvetool.Option{"keep-env": flag}, do: execute}
 		table["migrate"] = command{positional: []string{"vmid", "target"}, options: ctMigrateOptions, do: migrate}
-		table["move-volume"] = command{positional: []string{"vmid", "volume"}, options: map[string]pvetool.Option{"storage": text, "delete": flag, "bwlimit": num, "digest": text}, do: moveDisk}
+		table["move-volume"] = command{positional: []string{"vmid", "volume"}, options: map[string]pvetool.Option{"storage": text, "delete": flag, "bwlimit": num, "digest": text}, do: withConfig(moveDisk)}
 	}
 	maps.Copy(table, k.everydayCommands())
 	return table
@@ -99,13 +111,7 @@ func (k *kind) commands() map[string]command {
 // program is qm or pct.
 func (h *Host) program(k *kind) machine.Program {
 	table := commandTables()[k]
-	return func(ctx context.Context, p *machine.Proc) int {
-		if p.UID != 0 {
-			return pvetool.Die(p, pvetool.ExitDie, "please run as root")
-		}
-		if h.m.Sleep(ctx, pvetool.PerlStart) != nil {
-			return pvetool.ExitKilled
-		}
+	return perl.Tool(func(ctx context.Context, p *machine.Proc) int {
 		if _, err := p.View().Lstat("/etc/pve/local"); err != nil {
 			if ctx.Err() != nil {
 				return pvetool.ExitKilled
@@ -129,7 +135,7 @@ func (h *Host) program(k *kind) machine.Program {
 			return pvetool.Die(p, pvetool.ExitDie, "ERROR: unknown command '%s %s'", k.tool(), strings.Join(args, " "))
 		}
 		return h.run(ctx, p, k, name, cmd, rest)
-	}
+	})
 }
 
 // run parses the words of a subcommand and does it.
@@ -149,7 +155,8 @@ func (h *Host) run(ctx context.Context, p *machine.Proc, k *kind, name string, c
 	}
 	// storage is an option of move-disk that is also taken as the third word.
 	want := len(cmd.positional)
-	if _, isMove := cmd.options["bwlimit"]; isMove && slices.Contains([]string{"disk", "volume"}, last(cmd.positional)) && len(o.Positional) == want+1 {
+	if _, isMove := cmd.options["bwlimit"]; isMove && len(o.Positional) == want+1 &&
+		slices.Contains([]string{"disk", "volume"}, cmd.positional[want-1]) {
 		o.Values["storage"], o.Positional = o.Positional[want], o.Positional[:want]
 	}
 	switch {
@@ -162,18 +169,11 @@ func (h *Host) run(ctx context.Context, p *machine.Proc, k *kind, name string, c
 	if want > 0 {
 		id, err := parseID(o.Positional[0])
 		if err != nil {
-			return pvetool.Usage(p, &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"vmid: " + err.Error()}}, synopsis)
+			return pvetool.Usage(p, perl.Refused("vmid: "+err.Error()), synopsis)
 		}
 		c.id, c.args = id, append(o.Positional[1:], words...)
 	}
 	return cmd.do(ctx, c)
-}
-
-func last(words []string) string {
-	if len(words) == 0 {
-		return ""
-	}
-	return words[len(words)-1]
 }
 
 // withKeyFile replaces the file that follows --sshkeys with its encoded content, as qm does.

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -31,12 +32,12 @@ func (h *Host) apiResources(_ context.Context, r pvetool.Request) (any, error) {
 	}
 	want := r.Options.Values["type"]
 	out := []pvetool.Object{}
-	states := a.haStates()
+	ha := a.haStatus()
 	if want == "" || want == "vm" {
-		out = append(out, a.guestRows(rrd, states)...)
+		out = append(out, a.guestRows(rrd, ha)...)
 	}
 	if want == "" || want == "node" {
-		out = append(out, a.nodeRows(rrd, states)...)
+		out = append(out, a.nodeRows(rrd, ha)...)
 	}
 	if want == "" || want == "storage" {
 		out = append(out, a.storageRows(rrd)...)
@@ -54,90 +55,51 @@ func (h *Host) apiResources(_ context.Context, r pvetool.Request) (any, error) {
 	return out, nil
 }
 
-// haStates are the states of services ("vm:100") and nodes that the HA manager keeps.
-func (a *actor) haStates() map[string]string {
-	text, err := a.view.ReadFile("/etc/pve/ha/manager_status")
-	if err != nil {
-		return nil
-	}
-	var status struct {
-		Nodes    map[string]string `json:"node_status"`
-		Services map[string]struct {
-			State string `json:"state"`
-		} `json:"service_status"`
-	}
-	if json.Unmarshal(text, &status) != nil {
-		return nil
-	}
-	out := status.Nodes
-	if out == nil {
-		out = map[string]string{}
-	}
-	for sid, s := range status.Services {
-		out[sid] = s.State
-	}
-	return out
+// haStatus is what the HA manager keeps of nodes and services ("vm:100").
+type haStatus struct {
+	Nodes    map[string]string `json:"node_status"`
+	Services map[string]struct {
+		State string `json:"state"`
+		Node  string `json:"node"`
+	} `json:"service_status"`
 }
 
-// haNodes are the nodes that the HA manager has its services on.
-func (a *actor) haNodes() map[string]string {
-	text, err := a.view.ReadFile("/etc/pve/ha/manager_status")
-	if err != nil {
-		return nil
+func (a *actor) haStatus() (status haStatus) {
+	if text, err := a.view.ReadFile("/etc/pve/ha/manager_status"); err != nil || json.Unmarshal(text, &status) != nil {
+		return haStatus{}
 	}
-	var status struct {
-		Services map[string]struct {
-			Node string `json:"node"`
-		} `json:"service_status"`
-	}
-	if json.Unmarshal(text, &status) != nil {
-		return nil
-	}
-	out := map[string]string{}
-	for sid, s := range status.Services {
-		out[sid] = s.Node
-	}
-	return out
+	return status
 }
 
-func (a *actor) guestRows(rrd map[string][]string, states map[string]string) []pvetool.Object {
+func (a *actor) guestRows(rrd map[string][]string, ha haStatus) []pvetool.Object {
 	var out []pvetool.Object
-	nodes, err := a.view.ReadDir("/etc/pve/nodes")
-	if err != nil {
-		return nil
-	}
-	for _, n := range nodes {
-		for _, k := range []*kind{vm, ct} {
-			for _, id := range a.ids(k, n.Name) {
-				o := pvetool.Object{"id": k.api + "/" + strconv.Itoa(id), "node": n.Name, "type": k.api, "vmid": id, "status": "unknown"}
-				if f := rrd["vm/"+strconv.Itoa(id)]; len(f) >= 15 {
-					o["uptime"], o["name"], o["status"], o["template"] = number(f[0]), f[1], f[2], number(f[3])
-					for i, key := range []string{"maxcpu", "cpu", "maxmem", "mem", "maxdisk", "disk", "netin", "netout", "diskread", "diskwrite"} {
-						o[key] = number(f[5+i])
-					}
-				}
-				if content, err := a.view.ReadFile(configPath(k, n.Name, id)); err == nil {
-					conf := ParseConfig(string(content))
-					for _, key := range []string{"lock", "tags"} {
-						if v := conf.Values[key]; v != "" {
-							o[key] = v
-						}
-					}
-				}
-				if state := states[k.sid+":"+strconv.Itoa(id)]; state != "" {
-					o["hastate"] = state
-				}
-				if pool := a.poolOf(id); pool != "" {
-					o["pool"] = pool
-				}
-				out = append(out, o)
+	for _, g := range a.configsOn(a.nodeFolders()) {
+		k, id := g.k, g.id
+		o := pvetool.Object{"id": k.api + "/" + strconv.Itoa(id), "node": g.node, "type": k.api, "vmid": id, "status": "unknown"}
+		if f := rrd["vm/"+strconv.Itoa(id)]; len(f) >= 15 {
+			o["uptime"], o["name"], o["status"], o["template"] = number(f[0]), f[1], f[2], number(f[3])
+			for i, key := range []string{"maxcpu", "cpu", "maxmem", "mem", "maxdisk", "disk", "netin", "netout", "diskread", "diskwrite"} {
+				o[key] = number(f[5+i])
 			}
 		}
+		conf := ParseConfig(g.text)
+		for _, key := range []string{"lock", "tags"} {
+			if v := conf.Values[key]; v != "" {
+				o[key] = v
+			}
+		}
+		if state := ha.Services[k.sid+":"+strconv.Itoa(id)].State; state != "" {
+			o["hastate"] = state
+		}
+		if pool := a.poolOf(id); pool != "" {
+			o["pool"] = pool
+		}
+		out = append(out, o)
 	}
 	return out
 }
 
-func (a *actor) nodeRows(rrd map[string][]string, states map[string]string) []pvetool.Object {
+func (a *actor) nodeRows(rrd map[string][]string, ha haStatus) []pvetool.Object {
 	var out []pvetool.Object
 	for _, name := range a.node.Members() {
 		o := pvetool.Object{"id": "node/" + name, "node": name, "type": "node", "level": "", "status": "offline"}
@@ -152,7 +114,7 @@ func (a *actor) nodeRows(rrd map[string][]string, states map[string]string) []pv
 			o["uptime"], o["maxcpu"], o["cpu"] = number(f[0]), number(f[4]), number(f[5])
 			o["maxmem"], o["mem"], o["maxdisk"], o["disk"] = number(f[7]), number(f[8]), number(f[11]), number(f[12])
 		}
-		if state := states[name]; state != "" && a.node.Release().Major() >= 9 {
+		if state := ha.Nodes[name]; state != "" && a.node.Release().Major() >= 9 {
 			o["hastate"] = state
 		}
 		out = append(out, o)
@@ -169,8 +131,9 @@ func (a *actor) storageRows(rrd map[string][]string) []pvetool.Object {
 				continue
 			}
 			o := pvetool.Object{
-				"id": "storage/" + node + "/" + id, "node": node, "storage": id, "type": "storage", "plugintype": s.kind, "shared": bit(s.shared),
-				"content": strings.Join(s.content, ","), "status": "unknown",
+				"id": "storage/" + node + "/" + id, "node": node, "storage": id, "type": "storage",
+				"plugintype": s.kind, "shared": perl.Bool(s.shared),
+				"content": s.section.Values["content"], "status": "unknown",
 			}
 			if f := rrd["storage/"+node+"/"+id]; len(f) >= 3 && a.node.Online(node) {
 				o["maxdisk"], o["disk"], o["status"] = number(f[1]), number(f[2]), "available"

@@ -41,7 +41,7 @@ func restore(ctx context.Context, c *call) int {
 		return c.fail(fmt.Errorf("%s - %w", failure, err))
 	}
 	return c.task(ctx, c.k.task+"restore", func(ctx context.Context, say func(string)) error {
-		e := c.editing(c.k, c.id, newConfig(), say)
+		e := c.editing(c.k, c.id, ParseConfig(""), say)
 		err := c.unpack(ctx, e, given)
 		switch {
 		case err == nil || killed(ctx, err):

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/machine"
 )
 
@@ -371,7 +372,7 @@ func (a *actor) fits(i *instance, say func(string)) error {
 		return failed
 	}
 	for key, value := range i.conf.Values {
-		bridge := properties(value)["bridge"]
+		bridge := pvecfg.Properties(value)["bridge"]
 		if !strings.HasPrefix(key, "net") || bridge == "" || a.hasBridge(bridge) {
 			continue
 		}
@@ -399,7 +400,7 @@ func (a *actor) fits(i *instance, say func(string)) error {
 // hasFeatures reports whether the node's processors have what the machine's has: with "host" all of the one that it was
 // started on, with x86-64-vN those of that level.
 func (h *Host) hasFeatures(i *instance) bool {
-	opts := properties(i.conf.Values["cpu"])
+	opts := pvecfg.Properties(i.conf.Values["cpu"])
 	kind := opts[""] + opts["cputype"]
 	model, level := h.m.CPU()
 	if kind == "host" {

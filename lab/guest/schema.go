@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -147,7 +148,7 @@ func propertyCheck(format string) func(string) string {
 	known := declare(propertyFormats[format])
 	first, _, _ := strings.Cut(strings.Fields(propertyFormats[format])[0], ":")
 	return func(value string) string {
-		given := properties(value)
+		given := pvecfg.Properties(value)
 		if bare := given[""]; bare != "" {
 			if first == "-" {
 				return "invalid format - value without key, but schema does not define a default key"

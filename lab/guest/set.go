@@ -9,15 +9,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 var invalid = pvetool.Invalid
-
-// splitList reads a list as Proxmox does.
-func splitList(text string) []string {
-	return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(",; ", r) })
-}
 
 // update is one call that changes a config. Changes first become pending; then those that can take effect do.
 type update struct {
@@ -60,7 +57,7 @@ func (c *call) update() (*update, error) {
 	if err != nil {
 		return nil, err
 	}
-	u := &update{call: c, values: values, remove: splitList(c.o.Values["delete"]), revert: splitList(c.o.Values["revert"])}
+	u := &update{call: c, values: values, remove: perl.List(c.o.Values["delete"]), revert: perl.List(c.o.Values["revert"])}
 	if len(values)+len(u.remove)+len(u.revert) == 0 {
 		return nil, errors.New("no options specified")
 	}
@@ -163,7 +160,7 @@ func (e *editor) unstage(ctx context.Context, key string) error {
 	value := e.conf.Pending[key]
 	delete(e.conf.Pending, key)
 	e.conf.Deleted = slices.DeleteFunc(e.conf.Deleted, func(gone string) bool { return strings.TrimPrefix(gone, "!") == key })
-	if d, ok := vm.driveOf(key, value); !ok || properties(e.conf.Values[key])[""] == d.file {
+	if d, ok := vm.driveOf(key, value); !ok || pvecfg.Properties(e.conf.Values[key])[""] == d.file {
 		return nil
 	}
 	return e.detach(ctx, key, value, false)
@@ -218,7 +215,7 @@ func (u *update) stageValue(ctx context.Context, e *editor, key, value string) (
 			conf.Pending["machine"] = pinned
 		}
 	case key == "boot":
-		for _, device := range splitList(properties(value)["order"]) {
+		for _, device := range perl.List(pvecfg.Properties(value)["order"]) {
 			if conf.merged()[device]+u.values[device] == "" {
 				return fmt.Errorf("invalid bootorder: device '%s' does not exist'", device)
 			}
@@ -242,7 +239,9 @@ func (u *update) stageValue(ctx context.Context, e *editor, key, value string) (
 	return err
 }
 
-func (c *Config) bootOrder() []string { return splitList(properties(c.merged()["boot"])["order"]) }
+func (c *Config) bootOrder() []string {
+	return perl.List(pvecfg.Properties(c.merged()["boot"])["order"])
+}
 
 func bootValue(devices []string) string {
 	if len(devices) == 0 {

@@ -204,11 +204,7 @@ func (c *Config) snapshotList() []snapshotEntry {
 	return append(out, snapshotEntry{Description: "You are here!", Name: "current", Parent: c.Values["parent"]})
 }
 
-func listSnapshots(_ context.Context, c *call) int {
-	conf, err := c.load(c.k, c.id)
-	if err != nil {
-		return c.fail(err)
-	}
+func listSnapshots(_ context.Context, c *call, conf *Config) int {
 	all := conf.snapshotList()
 	var branch func(parent string, depth int)
 	branch = func(parent string, depth int) {

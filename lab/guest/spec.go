@@ -82,7 +82,7 @@ func (s Spec) config(storages map[string]*storage) *Config {
 	if s.Config != "" {
 		return ParseConfig(s.Config)
 	}
-	k, c := s.kind(), newConfig()
+	k, c := s.kind(), ParseConfig("")
 	c.Values["memory"] = strconv.Itoa(max(s.MemoryMiB, 0))
 	if s.MemoryMiB == 0 {
 		c.Values["memory"] = strconv.Itoa(k.memory)

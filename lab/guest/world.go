@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -275,7 +277,14 @@ func locked(k *kind, c *Config) error {
 // storages reads storage.cfg.
 func (a *actor) storages() map[string]*storage {
 	text, _ := a.view.ReadFile("/etc/pve/storage.cfg") // what cannot be read is empty
-	return parseStorages(string(text))
+	out := map[string]*storage{}
+	for _, s := range pvecfg.Storages(string(text)) {
+		out[s.ID] = &storage{
+			section: s, id: s.ID, kind: s.Type, path: s.Values["path"],
+			shared: pvecfg.Shared(s), chained: s.Values["snapshot-as-volume-chain"] == "1",
+		}
+	}
+	return out
 }
 
 // datacenter reads a property string of datacenter.cfg.
@@ -283,7 +292,7 @@ func (a *actor) datacenter(key string) map[string]string {
 	text, _ := a.view.ReadFile("/etc/pve/datacenter.cfg")
 	for line := range strings.SplitSeq(string(text), "\n") {
 		if value, ok := strings.CutPrefix(line, key+":"); ok {
-			return properties(strings.TrimSpace(value))
+			return pvecfg.Properties(strings.TrimSpace(value))
 		}
 	}
 	return map[string]string{}
@@ -318,4 +327,33 @@ func (a *actor) ids(k *kind, node string) []int {
 	}
 	slices.Sort(out)
 	return out
+}
+
+// nodeFolders are the names of the nodes that have a folder in /etc/pve, members or not.
+func (a *actor) nodeFolders() []string {
+	entries, _ := a.view.ReadDir("/etc/pve/nodes") // there are none while /etc/pve is away
+	return lists.Map(entries, func(e vfs.Info) string { return e.Name })
+}
+
+// configFile is a guest's config as it lies in a node's folder.
+type configFile struct {
+	k          *kind
+	id         int
+	node, text string
+}
+
+func (f configFile) drives() []drive { return f.k.drivesOf(ParseConfig(f.text).Values) }
+
+// configsOn reads the configs of the guests of nodes.
+func (a *actor) configsOn(nodes []string) (files []configFile) {
+	for _, node := range nodes {
+		for _, k := range []*kind{vm, ct} {
+			for _, id := range a.ids(k, node) {
+				if text, err := a.view.ReadFile(configPath(k, node, id)); err == nil {
+					files = append(files, configFile{k, id, node, string(text)})
+				}
+			}
+		}
+	}
+	return files
 }

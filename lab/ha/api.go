@@ -48,14 +48,10 @@ func (s *Stack) route(verb, path string, options map[string]pvetool.Option, requ
 	s.node.API().Handle(pvetool.Route{
 		Verb: verb, Path: path, Options: options, Required: required,
 		Do: func(ctx context.Context, r pvetool.Request) (any, error) {
-			values := maps.Clone(r.Options.Values)
-			if values == nil {
-				values = map[string]string{}
-			}
+			values := map[string]string{}
+			maps.Copy(values, r.Options.Values)
 			maps.Copy(values, r.Path)
-			c := &call{stack: s, proc: r.Proc, view: r.Proc.View(), values: values}
-			c.path = path
-			return do(ctx, c)
+			return do(ctx, &call{stack: s, proc: r.Proc, view: r.Proc.View(), values: values, path: path})
 		},
 	})
 }
@@ -114,7 +110,7 @@ func (m *motion) object() object {
 func (s *Stack) groupPaths(get getter, act actor) {
 	const all, one = "/cluster/ha/groups", "/cluster/ha/groups/{group}"
 	create := groupOptions(false)
-	create["group"] = pvetool.Option{Check: configID}
+	create["group"] = pvetool.Option{Check: pvetool.ConfigID}
 	get(all, nil, func(_ context.Context, c *call) (any, error) { return c.groups() })
 	get(one, nil, func(_ context.Context, c *call) (any, error) { return c.group() })
 	act("create", all, create, []string{"group", "nodes"}, func(ctx context.Context, c *call) error { return c.addGroup(ctx) })
@@ -127,7 +123,7 @@ func (s *Stack) rulePaths(get getter, act actor) {
 	rules := func() bool { return featuresOf(s.node.Release()).rules }
 	kinds := pvetool.Option{Check: pvetool.OneOf(nodeAffinity, resourceAffinity)}
 	create, update := ruleOptions("", false), ruleOptions("", true)
-	create["rule"], create["type"] = pvetool.Option{Check: configID}, kinds
+	create["rule"], create["type"] = pvetool.Option{Check: pvetool.ConfigID}, kinds
 	update["type"] = kinds
 	get(all, map[string]pvetool.Option{"type": kinds, "resource": {}}, func(_ context.Context, c *call) (any, error) {
 		if !rules() {

@@ -1,14 +1,15 @@
 package ha
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha1" //nolint:gosec // the digest that Proxmox shows is a SHA-1
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -79,7 +80,7 @@ func (c *call) sections(name string) ([]pvetool.Section, string, error) {
 	if err != nil {
 		return nil, "", refuse(pvetool.ExitDie, "unable to read file '%s%s' - %s", pve, name, machine.Reason(err))
 	}
-	return readComments(pvetool.ParseSections(string(text))), digest(text), nil
+	return readComments(pvetool.ParseSections(string(text))), pvetool.Digest(string(text)), nil
 }
 
 func (c *call) write(name string, sections []pvetool.Section) error {
@@ -91,12 +92,10 @@ func (c *call) write(name string, sections []pvetool.Section) error {
 	return nil
 }
 
-func digest(text []byte) string { return fmt.Sprintf("%x", sha1.Sum(text)) } //nolint:gosec // as above
-
 // checkDigest refuses a change of what somebody else has changed.
 func (c *call) checkDigest(now string) error {
 	if want := c.value("digest"); want != "" && want != now {
-		return refuse(pvetool.ExitDie, "detected modified configuration - file changed by other user? Try again.")
+		return pvetool.ErrModified
 	}
 	return nil
 }
@@ -111,23 +110,66 @@ func (c *call) guests() map[string]guest {
 }
 
 // sid reads a resource's name: "vm:100", or a guest's bare number.
-func (c *call) sid() (sid, kind, id string, err error) {
+func (c *call) sid() (entry, error) {
 	given := c.value("sid")
-	if !strings.Contains(given, ":") {
-		if strings.Trim(given, "0123456789") != "" || given == "" {
-			return "", "", "", refuse(pvetool.ExitDie, "unable to parse service id '%s'", given)
-		}
+	if given != "" && strings.Trim(given, "0123456789") == "" {
 		g, ok := c.guests()[given]
 		if !ok {
-			return "", "", "", refuse(pvetool.ExitDie, "unable to detect SID from VMID - VM/CT %s does not exist", given)
+			return entry{}, refuse(pvetool.ExitDie, "unable to detect SID from VMID - VM/CT %s does not exist", given)
 		}
 		given = g.sid(given)
 	}
 	kind, id, ok := parseSID(given)
 	if !ok {
-		return "", "", "", refuse(pvetool.ExitDie, "unable to parse service id '%s'", c.value("sid"))
+		return entry{}, refuse(pvetool.ExitDie, "unable to parse service id '%s'", c.value("sid"))
 	}
-	return given, kind, id, nil
+	return entry{file: resourcesFile, kind: kind, id: id, noun: "resource", name: given}, nil
+}
+
+// entry is a resource or a group: where it is kept, and how messages call it.
+type entry struct{ file, kind, id, noun, name string }
+
+// find reads an entry that must exist, and the digest of its file.
+func (c *call) find(e entry) (sections []pvetool.Section, at int, digest string, err error) {
+	if sections, digest, err = c.sections(e.file); err != nil {
+		return nil, 0, "", err
+	}
+	if at = index(sections, e.kind, e.id); at < 0 {
+		err = refuse(pvetool.ExitDie, "no such %s '%s'", e.noun, e.name)
+	}
+	return sections, at, digest, cmp.Or(c.checkDigest(digest), err)
+}
+
+// create adds an entry with the given options.
+func (c *call) create(ctx context.Context, e entry, options map[string]pvetool.Option) error {
+	return c.locked(ctx, "create "+e.noun+" failed", func() error {
+		sections, _, err := c.sections(e.file)
+		if err != nil {
+			return err
+		}
+		if index(sections, e.kind, e.id) >= 0 {
+			return fmt.Errorf("%s ID '%s' already defined", e.noun, e.name)
+		}
+		s := pvetool.Section{Type: e.kind, ID: e.id, Values: map[string]string{}}
+		if err := c.apply(s, options); err != nil {
+			return err
+		}
+		return c.write(e.file, append(sections, s))
+	})
+}
+
+// update gives an entry the given options.
+func (c *call) update(ctx context.Context, e entry, options map[string]pvetool.Option) error {
+	return c.locked(ctx, "update "+e.noun+" failed", func() error {
+		sections, at, _, err := c.find(e)
+		if err != nil {
+			return err
+		}
+		if err := c.apply(sections[at], options); err != nil {
+			return err
+		}
+		return c.write(e.file, sections)
+	})
 }
 
 // index finds a section by its name in front of the colon and behind it.
@@ -154,7 +196,7 @@ func typed(values map[string]string, numbers, flags []string) object {
 		case slices.Contains(numbers, key):
 			out[key] = numberOf(values, key, 0)
 		case slices.Contains(flags, key):
-			out[key] = flag(flagOf(values, key, false))
+			out[key] = perl.Bool(flagOf(values, key, false))
 		default:
 			out[key] = value
 		}
@@ -163,19 +205,19 @@ func typed(values map[string]string, numbers, flags []string) object {
 }
 
 // apply writes given options into a section and takes out those in "delete".
-func (c *call) apply(into map[string]string, options map[string]pvetool.Option, required []string) error {
+func (c *call) apply(s pvetool.Section, options map[string]pvetool.Option) error {
 	for _, key := range list(c.value("delete")) {
 		if _, known := options[key]; !known || key == "delete" || key == "digest" {
 			return refuse(pvetool.ExitDie, "no such option '%s'", key)
 		}
-		if slices.Contains(required, key) {
+		if slices.Contains(requiredKeys[s.Type], key) {
 			return refuse(pvetool.ExitDie, "unable to delete required option '%s'", key)
 		}
-		delete(into, key)
+		delete(s.Values, key)
 	}
 	for key := range maps.Keys(options) {
-		if c.has(key) && key != "delete" && key != "digest" {
-			into[key] = c.value(key)
+		if c.has(key) && key != "delete" && key != "digest" && key != "type" {
+			s.Values[key] = c.value(key)
 		}
 	}
 	return nil

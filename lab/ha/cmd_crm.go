@@ -3,6 +3,7 @@ package ha
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,7 +12,7 @@ import (
 
 // managed refuses resources that the HA manager does not look after, ignored ones among them.
 func (c *call) managed() (sid string, err error) {
-	sid, kind, id, err := c.sid()
+	e, err := c.sid()
 	if err != nil {
 		return "", err
 	}
@@ -19,10 +20,10 @@ func (c *call) managed() (sid string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if at := index(sections, kind, id); at < 0 || sections[at].Values["state"] == wantIgnored {
-		return "", refuse(pvetool.ExitDie, "resource '%s' is not HA managed", sid)
+	if at := index(sections, e.kind, e.id); at < 0 || sections[at].Values["state"] == wantIgnored {
+		return "", refuse(pvetool.ExitDie, "resource '%s' is not HA managed", e.name)
 	}
-	return sid, c.checkState(sid)
+	return e.name, c.checkState(e.name)
 }
 
 // motion is what a request to move a resource brings about by the rules.
@@ -57,11 +58,7 @@ func (c *call) ask(m *motion) {
 		return
 	}
 	rules, _ := withGroups(config.rules, config.groups, config.conf)
-	var nodes []string
-	for node := range status.Nodes {
-		nodes = append(nodes, node)
-	}
-	placed, _ := compile(rules, nodes)
+	placed, _ := compile(rules, slices.Collect(maps.Keys(status.Nodes)))
 	for _, other := range placed.apart[m.sid] {
 		if s := status.Services[other]; s != nil && (s.Node == m.node || s.Target == m.node) {
 			m.blocking = append(m.blocking, other)

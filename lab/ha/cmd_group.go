@@ -3,13 +3,11 @@ package ha
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
-
-func sortedKeys(row object) []string { return slices.Sorted(maps.Keys(row)) }
 
 func groupOptions(update bool) map[string]pvetool.Option {
 	o := map[string]pvetool.Option{
@@ -30,6 +28,10 @@ func (c *call) noGroups(what string) error {
 	return nil
 }
 
+func (c *call) groupEntry() entry {
+	return entry{file: groupsFile, kind: "group", id: c.value("group"), noun: "ha group", name: c.value("group")}
+}
+
 // addGroup is `ha-manager groupadd`.
 func (c *call) addGroup(ctx context.Context) error {
 	if err := c.noGroups("create group"); err != nil {
@@ -38,22 +40,7 @@ func (c *call) addGroup(ctx context.Context) error {
 	if err := c.checkQuorum(); err != nil {
 		return err
 	}
-	return c.locked(ctx, "create ha group failed", func() error {
-		sections, _, err := c.sections(groupsFile)
-		if err != nil {
-			return err
-		}
-		id := c.value("group")
-		if index(sections, "group", id) >= 0 {
-			return fmt.Errorf("ha group ID '%s' already defined", id)
-		}
-		values := map[string]string{}
-		if err := c.apply(values, groupOptions(false), nil); err != nil {
-			return err
-		}
-		delete(values, "type")
-		return c.write(groupsFile, append(sections, pvetool.Section{Type: "group", ID: id, Values: values}))
-	})
+	return c.create(ctx, c.groupEntry(), groupOptions(false))
 }
 
 // setGroup is `ha-manager groupset`.
@@ -61,24 +48,7 @@ func (c *call) setGroup(ctx context.Context) error {
 	if err := c.noGroups("update group"); err != nil {
 		return err
 	}
-	return c.locked(ctx, "update ha group failed", func() error {
-		sections, now, err := c.sections(groupsFile)
-		if err != nil {
-			return err
-		}
-		if err := c.checkDigest(now); err != nil {
-			return err
-		}
-		at := index(sections, "group", c.value("group"))
-		if at < 0 {
-			return fmt.Errorf("no such ha group '%s'", c.value("group"))
-		}
-		if err := c.apply(sections[at].Values, groupOptions(true), []string{"nodes"}); err != nil {
-			return err
-		}
-		delete(sections[at].Values, "type")
-		return c.write(groupsFile, sections)
-	})
+	return c.update(ctx, c.groupEntry(), groupOptions(true))
 }
 
 // removeGroup is `ha-manager groupremove`. Removing what is not there succeeds.
@@ -111,14 +81,7 @@ func (c *call) groups() ([]object, error) {
 		return nil, err
 	}
 	sections, now, err := c.sections(groupsFile)
-	if err != nil {
-		return nil, err
-	}
-	out := []object{}
-	for _, s := range sections {
-		out = append(out, groupRow(s, now))
-	}
-	return out, nil
+	return lists.Map(sections, func(s pvetool.Section) object { return groupRow(s, now) }), err
 }
 
 func groupRow(s pvetool.Section, digest string) object {
@@ -132,13 +95,9 @@ func (c *call) group() (object, error) {
 	if err := c.noGroups("read group"); err != nil {
 		return nil, err
 	}
-	sections, now, err := c.sections(groupsFile)
+	sections, at, now, err := c.find(c.groupEntry())
 	if err != nil {
 		return nil, err
-	}
-	at := index(sections, "group", c.value("group"))
-	if at < 0 {
-		return nil, refuse(pvetool.ExitDie, "no such ha group '%s'", c.value("group"))
 	}
 	return groupRow(sections[at], now), nil
 }

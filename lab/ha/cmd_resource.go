@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -21,15 +22,8 @@ func atMost(length int) func(string) string {
 }
 
 func nodeName(value string) string {
-	if !validNodeName(value) {
+	if !validNodeName.MatchString(value) {
 		return "invalid format - value does not look like a valid node name"
-	}
-	return ""
-}
-
-func configID(value string) string {
-	if !validID(value) {
-		return fmt.Sprintf("invalid format - invalid configuration ID '%s'", value)
 	}
 	return ""
 }
@@ -55,7 +49,7 @@ func (s *Stack) resourceOptions(update bool) map[string]pvetool.Option {
 	o := map[string]pvetool.Option{
 		"state":       {Check: pvetool.OneOf(stateStarted, stateStopped, wantEnabled, wantDisabled, wantIgnored)},
 		"max_restart": {Kind: pvetool.Int, Check: pvetool.AtLeast(0)}, "max_relocate": {Kind: pvetool.Int, Check: pvetool.AtLeast(0)},
-		"group": {Check: configID}, "comment": {Check: oneLine}, "type": {Check: pvetool.OneOf("ct", "vm")},
+		"group": {Check: pvetool.ConfigID}, "comment": {Check: oneLine}, "type": {Check: pvetool.OneOf("ct", "vm")},
 	}
 	if featuresOf(s.node.Release()).rules {
 		o["failback"] = pvetool.Option{Kind: pvetool.Bool}
@@ -97,31 +91,17 @@ func (c *call) addResource(ctx context.Context) error {
 	if err := c.checkQuorum(); err != nil {
 		return err
 	}
-	sid, kind, id, err := c.sid()
+	e, err := c.sid()
 	if err != nil {
 		return refuse(exitExists, "%s", err)
 	}
-	if err := c.checkGuest(sid, kind, id); err != nil {
+	if err := c.checkGuest(e.name, e.kind, e.id); err != nil {
 		return err
 	}
 	if err := c.checkGroup(); err != nil {
 		return err
 	}
-	return c.locked(ctx, "create resource failed", func() error {
-		sections, _, err := c.sections(resourcesFile)
-		if err != nil {
-			return err
-		}
-		if index(sections, kind, id) >= 0 {
-			return fmt.Errorf("resource ID '%s' already defined", sid)
-		}
-		values := map[string]string{}
-		if err := c.apply(values, c.stack.resourceOptions(false), nil); err != nil {
-			return err
-		}
-		delete(values, "type")
-		return c.write(resourcesFile, append(sections, pvetool.Section{Type: kind, ID: id, Values: values}))
-	})
+	return c.create(ctx, e, c.stack.resourceOptions(false))
 }
 
 // checkGuest refuses resources without a guest of that kind.
@@ -154,42 +134,25 @@ func (c *call) checkState(sid string) error {
 
 // setResource is `ha-manager set`.
 func (c *call) setResource(ctx context.Context) error {
-	sid, kind, id, err := c.sid()
+	e, err := c.sid()
 	if err != nil {
 		return err
 	}
-	if t := c.value("type"); t != "" && t != kind {
+	if t := c.value("type"); t != "" && t != e.kind {
 		return refuse(pvetool.ExitDie, "types does not match")
 	}
 	if err := c.checkGroup(); err != nil {
 		return err
 	}
-	if err := c.checkState(sid); err != nil {
+	if err := c.checkState(e.name); err != nil {
 		return err
 	}
-	return c.locked(ctx, "update resource failed", func() error {
-		sections, now, err := c.sections(resourcesFile)
-		if err != nil {
-			return err
-		}
-		if err := c.checkDigest(now); err != nil {
-			return err
-		}
-		at := index(sections, kind, id)
-		if at < 0 {
-			return fmt.Errorf("no such resource '%s'", sid)
-		}
-		if err := c.apply(sections[at].Values, c.stack.resourceOptions(true), nil); err != nil {
-			return err
-		}
-		delete(sections[at].Values, "type")
-		return c.write(resourcesFile, sections)
-	})
+	return c.update(ctx, e, c.stack.resourceOptions(true))
 }
 
 // removeResource is `ha-manager remove`. The guest goes on as it is.
 func (c *call) removeResource(ctx context.Context) error {
-	sid, kind, id, err := c.sid()
+	e, err := c.sid()
 	if err != nil {
 		return err
 	}
@@ -197,22 +160,22 @@ func (c *call) removeResource(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if index(sections, kind, id) < 0 {
-		return refuse(pvetool.ExitDie, "cannot delete service '%s', not HA managed!", sid)
+	if index(sections, e.kind, e.id) < 0 {
+		return refuse(pvetool.ExitDie, "cannot delete service '%s', not HA managed!", e.name)
 	}
 	return c.locked(ctx, "delete resource failed", func() error {
 		sections, _, err := c.sections(resourcesFile)
 		if err != nil {
 			return err
 		}
-		sections = slices.DeleteFunc(sections, func(s pvetool.Section) bool { return s.Type == kind && s.ID == id })
+		sections = slices.DeleteFunc(sections, func(s pvetool.Section) bool { return s.Type == e.kind && s.ID == e.id })
 		if err := c.write(resourcesFile, sections); err != nil {
 			return err
 		}
 		if !featuresOf(c.stack.node.Release()).purge || c.value("purge") == "0" {
 			return nil
 		}
-		return c.purge(sid)
+		return c.purge(e.name)
 	})
 }
 
@@ -272,17 +235,13 @@ func resourceRow(s pvetool.Section, digest string) object {
 
 // resource is /cluster/ha/resources/SID.
 func (c *call) resource() (object, error) {
-	sid, kind, id, err := c.sid()
+	e, err := c.sid()
 	if err != nil {
 		return nil, err
 	}
-	sections, now, err := c.sections(resourcesFile)
+	sections, at, now, err := c.find(e)
 	if err != nil {
 		return nil, err
-	}
-	at := index(sections, kind, id)
-	if at < 0 {
-		return nil, refuse(pvetool.ExitDie, "no such resource '%s'", sid)
 	}
 	return resourceRow(sections[at], now), nil
 }
@@ -292,7 +251,7 @@ func listing(out io.Writer, rows []object, name func(object) string, hidden ...s
 	slices.SortFunc(rows, func(a, b object) int { return strings.Compare(name(a), name(b)) })
 	for _, row := range rows {
 		fmt.Fprintln(out, name(row))
-		for _, key := range sortedKeys(row) {
+		for _, key := range slices.Sorted(maps.Keys(row)) {
 			if !slices.Contains(hidden, key) {
 				fmt.Fprintf(out, "\t%s %v\n", key, row[key])
 			}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -175,12 +176,7 @@ func (c *call) checkManaged(resources []string) error {
 
 func (c *call) checkNodes(nodes map[string]int) error {
 	members := append(c.stack.node.Members(), c.stack.node.Name())
-	var unknown []string
-	for _, name := range slices.Sorted(maps.Keys(nodes)) {
-		if !slices.Contains(members, name) {
-			unknown = append(unknown, name)
-		}
-	}
+	unknown := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(name string) bool { return slices.Contains(members, name) })
 	if len(unknown) > 0 {
 		return fmt.Errorf("cannot use non-existent node(s) %s.", strings.Join(unknown, ", ")) //nolint:revive,staticcheck // Proxmox's words
 	}
@@ -230,24 +226,15 @@ func (c *call) rules() ([]*rule, string, error) {
 	if err != nil {
 		return nil, "", err
 	}
-	return parseRules(string(text)), digest(text), nil
+	return parseRules(string(text)), pvetool.Digest(string(text)), nil
 }
 
 func (c *call) writeRules(rules []*rule) error {
-	var sections []pvetool.Section
-	for _, r := range rules {
-		sections = append(sections, r.section())
-	}
-	return c.write(rulesFile, sections)
+	return c.write(rulesFile, lists.Map(rules, (*rule).section))
 }
 
 func findRule(rules []*rule, id string) *rule {
-	for _, r := range rules {
-		if r.ID == id {
-			return r
-		}
-	}
-	return nil
+	return lists.First(rules, func(r *rule) bool { return r.ID == id })
 }
 
 // ruleRows is /cluster/ha/rules, with the groups that have not been migrated, and the reasons for which rules are ignored.

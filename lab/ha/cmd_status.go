@@ -2,6 +2,7 @@ package ha
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
@@ -49,7 +51,7 @@ func (s *Stack) current(v *vfs.View) ([]object, error) {
 	if !quorate {
 		word = fmt.Sprintf("No quorum on node '%s'!", s.node.Name())
 	}
-	out := []object{{"id": "quorum", "type": "quorum", "node": s.node.Name(), "status": word, "quorate": flag(quorate)}}
+	out := []object{{"id": "quorum", "type": "quorum", "node": s.node.Name(), "status": word, "quorate": perl.Bool(quorate)}}
 	out = append(out, s.managerRows(v, status, len(config.conf), quorate)...)
 	for _, node := range slices.Sorted(maps.Keys(status.Nodes)) {
 		out = append(out, s.lrmRow(v, status, node))
@@ -99,10 +101,7 @@ func (s *Stack) managerRows(v *vfs.View, status *managerStatus, resources int, q
 	if !featuresOf(s.node.Release()).fencing {
 		return out
 	}
-	node := status.Master
-	if node == "" {
-		node = s.node.Name()
-	}
+	node := cmp.Or(status.Master, s.node.Name())
 	row := object{"id": "fencing", "type": "fencing", "node": node}
 	switch d := status.Disarm; {
 	case d != nil:
@@ -174,7 +173,7 @@ func (s *Stack) serviceRow(sid string, one *service, c *serviceConf, ignoring bo
 	}
 	row["request_state"], row["max_restart"], row["max_relocate"] = c.State, c.MaxRestart, c.MaxRelocate
 	if featuresOf(s.node.Release()).rules {
-		row["failback"] = flag(c.Failback)
+		row["failback"] = perl.Bool(c.Failback)
 	}
 	if c.Group != "" {
 		row["group"] = c.Group
@@ -216,13 +215,6 @@ func rawObject(v *vfs.View, name string) any {
 		return object{}
 	}
 	return out
-}
-
-func flag(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
 }
 
 var jsonKey = regexp.MustCompile(`(?m)^(\s*"(?:[^"\\]|\\.)*"):`)

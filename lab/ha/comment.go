@@ -17,11 +17,7 @@ func printComments(sections []pvetool.Section) {
 	}
 	for _, s := range sections {
 		if comment, ok := s.Values["comment"]; ok {
-			var bytes []byte
-			for _, r := range comment {
-				bytes = append(bytes, byte(r&0xff))
-			}
-			s.Values["comment"] = string(bytes)
+			s.Values["comment"] = pvetool.Unencoded(comment)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package ha
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -75,7 +76,7 @@ func prioritised(value string) (nodes map[string]int, wrong string) {
 			}
 			number = n
 		}
-		if !validNodeName(name) {
+		if !validNodeName.MatchString(name) {
 			return nodes, entry
 		}
 		nodes[name] = number
@@ -95,24 +96,7 @@ func formatNodes(nodes map[string]int) string {
 	return strings.Join(out, ",")
 }
 
-func validNodeName(name string) bool {
-	if name == "" || strings.HasPrefix(name, "-") || strings.HasSuffix(name, "-") {
-		return false
-	}
-	return !strings.ContainsFunc(name, func(r rune) bool {
-		return (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && r != '-'
-	})
-}
-
-// validID reports whether a group or rule may be called that.
-func validID(id string) bool {
-	if len(id) < 2 || id[0]|0x20 < 'a' || id[0]|0x20 > 'z' {
-		return false
-	}
-	return !strings.ContainsFunc(id, func(r rune) bool {
-		return (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && r != '-' && r != '_'
-	})
-}
+var validNodeName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?$`)
 
 // parseSID takes "vm:100" apart.
 func parseSID(sid string) (kind, id string, ok bool) {
@@ -129,7 +113,8 @@ func flagOf(values map[string]string, key string, otherwise bool) bool {
 	if !ok {
 		return otherwise
 	}
-	return value == "" || value == "1" || strings.EqualFold(value, "yes") || strings.EqualFold(value, "on") || strings.EqualFold(value, "true")
+	normal, _ := pvetool.Option{Kind: pvetool.Bool}.Normalise(value)
+	return value == "" || normal == "1"
 }
 
 func numberOf(values map[string]string, key string, otherwise int) int {
@@ -167,7 +152,7 @@ func parseGroups(text string) map[string]*group {
 	out := map[string]*group{}
 	for _, s := range pvetool.ParseSections(text) {
 		nodes, wrong := prioritised(s.Values["nodes"])
-		if strings.ToLower(s.Type) != "group" || !validID(s.ID) || wrong != "" {
+		if strings.ToLower(s.Type) != "group" || pvetool.ConfigID(s.ID) != "" || wrong != "" {
 			continue
 		}
 		out[s.ID] = &group{
@@ -201,7 +186,7 @@ func ruleOf(s pvetool.Section) *rule {
 		r.Nodes, wrong = prioritised(s.Values["nodes"])
 	}
 	known := r.Type == nodeAffinity && len(r.Nodes) > 0 || r.Type == resourceAffinity && (r.Affinity == positive || r.Affinity == negative)
-	if !validID(s.ID) || wrong != "" || !known || len(r.Resources) == 0 {
+	if pvetool.ConfigID(s.ID) != "" || wrong != "" || !known || len(r.Resources) == 0 {
 		return nil
 	}
 	return r

@@ -2,6 +2,7 @@ package ha
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -56,10 +57,7 @@ func (c *crm) set(state string) {
 
 // protectedLock is the lock of the master together with its watchdog.
 func (c *crm) protectedLock() bool {
-	if !c.take(&c.lock) {
-		return false
-	}
-	return c.stack.watchdog.update("crm")
+	return c.take(&c.lock) && c.stack.watchdog.update("crm")
 }
 
 func (c *crm) round() time.Duration {
@@ -219,13 +217,9 @@ func (c *crm) facts() (facts, error) {
 	if err != nil {
 		return f, err
 	}
-	f.conf, f.groups, f.rules, f.placing = config.conf, config.groups, config.rules, stamp
+	f.conf, f.groups, f.rules, f.placing = maps.Clone(config.conf), config.groups, config.rules, stamp
 	if !f.features.rules {
 		f.rules = nil
-	}
-	f.conf = make(map[string]*serviceConf, len(config.conf))
-	for sid, one := range config.conf {
-		f.conf[sid] = one
 	}
 	f.commands, err = c.takeCommands()
 	return f, err

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -78,22 +81,26 @@ func withoutLock(text string) (clean, removed string) {
 
 func (c *crm) change(sid string, set map[string]string, remove ...string) error {
 	return c.locked(func() error {
-		text, err := read(c.view, resourcesFile)
-		if err != nil {
-			return err
-		}
-		sections := pvetool.ParseSections(string(text))
-		for _, s := range sections {
-			if s.Type+":"+s.ID != sid {
-				continue
+		return c.editResources(func(of string, values map[string]string) {
+			if of == sid {
+				maps.Copy(values, set)
+				maps.DeleteFunc(values, func(key, _ string) bool { return slices.Contains(remove, key) })
 			}
-			maps.Copy(s.Values, set)
-			for _, key := range remove {
-				delete(s.Values, key)
-			}
-		}
-		return replace(c.view, resourcesFile, []byte(pvetool.FormatSections(sections, requiredKeys)))
+		})
 	})
+}
+
+// editResources lets edit change each resource of resources.cfg. The lock is held.
+func (c *crm) editResources(edit func(sid string, values map[string]string)) error {
+	text, err := read(c.view, resourcesFile)
+	if err != nil {
+		return err
+	}
+	sections := pvetool.ParseSections(string(text))
+	for _, s := range sections {
+		edit(s.Type+":"+s.ID, s.Values)
+	}
+	return replace(c.view, resourcesFile, []byte(pvetool.FormatSections(sections, requiredKeys)))
 }
 
 // migrateGroups writes the groups as rules, moves failback to the resources and removes the groups.
@@ -103,19 +110,11 @@ func (c *crm) migrateGroups(rules []*rule, failback map[string]bool) error {
 			return err
 		}
 		c.log("ha groups migration: migration to rules config successful")
-		text, err := read(c.view, resourcesFile)
+		err := c.editResources(func(sid string, values map[string]string) {
+			values["failback"] = strconv.Itoa(perl.Bool(failback[sid]))
+			delete(values, "group")
+		})
 		if err != nil {
-			return err
-		}
-		sections := pvetool.ParseSections(string(text))
-		for _, s := range sections {
-			s.Values["failback"] = "0"
-			if failback[s.Type+":"+s.ID] {
-				s.Values["failback"] = "1"
-			}
-			delete(s.Values, "group")
-		}
-		if err := replace(c.view, resourcesFile, []byte(pvetool.FormatSections(sections, requiredKeys))); err != nil {
 			return err
 		}
 		c.log("ha groups migration: migration to resources config successful")
@@ -128,9 +127,5 @@ func (c *crm) migrateGroups(rules []*rule, failback map[string]bool) error {
 }
 
 func formatRules(rules []*rule) string {
-	var sections []pvetool.Section
-	for _, r := range rules {
-		sections = append(sections, r.section())
-	}
-	return pvetool.FormatSections(sections, requiredKeys)
+	return pvetool.FormatSections(lists.Map(rules, (*rule).section), requiredKeys)
 }

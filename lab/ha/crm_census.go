@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 )
 
 // scheduler is that of one round.
@@ -51,11 +53,9 @@ func (c *crm) gauges(guests map[string]guest) map[string]gauge {
 
 // limits are max-cpu and max-memory of a guest's config (get_derived_property of qemu-server and pve-container).
 func limits(kind, config string) size {
-	current, _, _ := strings.Cut(config, "\n[")
 	n := map[string]float64{}
-	for line := range strings.Lines(current) {
-		key, value, _ := strings.Cut(line, ":")
-		n[key] = decimal(strings.TrimPrefix(strings.TrimSpace(value), "current="))
+	for key, value := range pvecfg.ParseGuest(config).Values {
+		n[key] = decimal(strings.TrimPrefix(value, "current="))
 	}
 	cpus := cmp.Or(n["vcpus"], cmp.Or(n["sockets"], 1)*cmp.Or(n["cores"], 1))
 	if kind == "lxc" {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // conflicts are the reasons for which rules are ignored, by rule and then by the option that is to blame (reference §5.2).
@@ -110,15 +112,8 @@ func (c conflicts) contradictions(together, apart []*rule) {
 // priorities refuses resource affinity together with node affinity of several priorities.
 func (c conflicts) priorities(byResource, byNode []*rule) {
 	for _, r := range byResource {
-		var paired []*rule
-		several := false
-		for _, n := range byNode {
-			if len(common(r.Resources, n.Resources)) > 0 {
-				paired = append(paired, n)
-				several = several || severalPriorities(n.Nodes)
-			}
-		}
-		if !several {
+		paired := about(byNode, r.Resources)
+		if !slices.ContainsFunc(paired, func(n *rule) bool { return severalPriorities(n.Nodes) }) {
 			continue
 		}
 		c.resources(r, "resources are in node affinity rules with multiple priorities")
@@ -131,12 +126,7 @@ func (c conflicts) priorities(byResource, byNode []*rule) {
 // manyHomes refuses resources that must stay together and have more than one node affinity rule.
 func (c conflicts) manyHomes(together, byNode []*rule) {
 	for _, set := range connected(together) {
-		var paired []*rule
-		for _, n := range byNode {
-			if len(common(set.resources, n.Resources)) > 0 {
-				paired = append(paired, n)
-			}
-		}
+		paired := about(byNode, set.resources)
 		if len(paired) < 2 {
 			continue
 		}
@@ -152,15 +142,10 @@ func (c conflicts) manyHomes(together, byNode []*rule) {
 // tooFewNodes refuses resources that must be apart and are restricted to fewer nodes than that takes.
 func (c conflicts) tooFewNodes(apart, byNode []*rule, nodes []string) {
 	for _, r := range apart {
-		var paired []*rule
+		paired := about(byNode, r.Resources)
 		located, allowed := map[string]bool{}, map[string]bool{}
-		for _, n := range byNode {
-			shared := common(r.Resources, n.Resources)
-			if len(shared) == 0 {
-				continue
-			}
-			paired = append(paired, n)
-			for _, sid := range shared {
+		for _, n := range paired {
+			for _, sid := range common(r.Resources, n.Resources) {
 				located[sid] = true
 			}
 			for node := range n.wanted(nodes) {
@@ -179,13 +164,12 @@ func (c conflicts) tooFewNodes(apart, byNode []*rule, nodes []string) {
 
 // common are the elements of both lists.
 func common(a, b []string) []string {
-	var out []string
-	for _, one := range a {
-		if slices.Contains(b, one) {
-			out = append(out, one)
-		}
-	}
-	return out
+	return lists.Filter(a, func(one string) bool { return slices.Contains(b, one) })
+}
+
+// about are the rules that name any of some resources.
+func about(rules []*rule, resources []string) []*rule {
+	return lists.Filter(rules, func(r *rule) bool { return len(common(resources, r.Resources)) > 0 })
 }
 
 func severalPriorities(nodes map[string]int) bool {

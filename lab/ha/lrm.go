@@ -61,10 +61,7 @@ func (l *lrm) set(state string) {
 
 // protectedLock is the node's lock together with its watchdog.
 func (l *lrm) protectedLock() bool {
-	if !l.take(&l.lock) {
-		return false
-	}
-	return l.stack.watchdog.update("lrm")
+	return l.take(&l.lock) && l.stack.watchdog.update("lrm")
 }
 
 // letGo gives up lock and watchdog. It must not be called with active services.

@@ -1,6 +1,7 @@
 package ha
 
 import (
+	"cmp"
 	"crypto/md5" //nolint:gosec // it makes identifiers, as the real manager does
 	"encoding/base64"
 	"encoding/json"
@@ -219,9 +220,7 @@ func (m *manager) result(s *service) (lrmResult, bool) {
 // move changes a service's state. Only the node, target and timeout of with are taken over; without a node it stays.
 func (m *manager) move(sid string, s *service, state string, with service) {
 	before, node := s.State, with.Node
-	if node == "" {
-		node = s.Node
-	}
+	node = cmp.Or(node, s.Node)
 	var details []string
 	*s = service{
 		State: state, Node: node, Target: with.Target, Timeout: with.Timeout, Failed: s.Failed, Maintenance: s.Maintenance,

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/lab/machine"
 )
 
 // commands takes in what crm_commands held. What is refused is only in the journal (reference §5.5).
@@ -178,7 +180,7 @@ func (m *manager) migrateGroups() {
 }
 
 // rulesVersion is the first pve-manager whose HA manager knows rules; its beta does not count here.
-var rulesVersion = []int{9, 0, 0}
+const rulesVersion = "9.0.0"
 
 func (m *manager) canMigrateGroups() error {
 	names := m.nodes.names()
@@ -207,7 +209,7 @@ func (m *manager) canMigrateGroups() error {
 			return fmt.Errorf("could not retrieve version from node '%s'", node)
 		}
 		m.logf("ha groups migration: node '%s' has version '%s'", node, version)
-		if less(numbers(version), rulesVersion) {
+		if machine.CompareVersions(version, rulesVersion) < 0 {
 			return fmt.Errorf("node '%s' needs at least pve-manager version '9.0.0~16'", node)
 		}
 	}

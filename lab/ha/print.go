@@ -4,7 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -37,7 +40,7 @@ func printConfig(_ context.Context, c *call) error {
 	listing(c.proc.Stdout, rows, func(row object) string { return fmt.Sprint(row["sid"]) }, "digest", "sid", "type", "errors")
 	for _, row := range rows {
 		if bad, ok := row["errors"].(object); ok {
-			for _, key := range sortedKeys(bad) {
+			for _, key := range slices.Sorted(maps.Keys(bad)) {
 				fmt.Fprintf(c.proc.Stderr, "error: property '%s' - %v\n", key, bad[key])
 			}
 		}
@@ -71,7 +74,7 @@ func printRules(_ context.Context, c *call) error {
 		return err
 	}
 	for _, row := range rows {
-		row["enabled"], row["state"] = flag(row["disable"] == nil), "in use"
+		row["enabled"], row["state"] = perl.Bool(row["disable"] == nil), "in use"
 		if row["errors"] != nil {
 			row["state"] = "ignored (conflicts)"
 		}

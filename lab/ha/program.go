@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -100,7 +101,7 @@ func (s *Stack) crmCommands(f features) []command {
 
 func ruleCommands() []command {
 	named := []string{"type", "rule"}
-	checks := map[string]pvetool.Option{"type": {Check: pvetool.OneOf(nodeAffinity, resourceAffinity)}, "rule": {Check: configID}}
+	checks := map[string]pvetool.Option{"type": {Check: pvetool.OneOf(nodeAffinity, resourceAffinity)}, "rule": {Check: pvetool.ConfigID}}
 	index := map[string]pvetool.Option{
 		"type": {Check: pvetool.OneOf(nodeAffinity, resourceAffinity)}, "resource": {}, "output-format": {Check: pvetool.OneOf("text", "json", "json-pretty", "yaml")},
 		"quiet": {Kind: pvetool.Bool}, "human-readable": {Kind: pvetool.Bool}, "noheader": {Kind: pvetool.Bool}, "noborder": {Kind: pvetool.Bool},
@@ -174,15 +175,9 @@ func (s *Stack) find(args []string) (command, []string, bool) {
 
 // parse reads arguments into values by name.
 func (cmd command) parse(args []string) (map[string]string, *pvetool.ParamError) {
-	o, perr := pvetool.Parse(args, cmd.options)
+	o, perr := perl.Parse(args, cmd.options, len(cmd.positional))
 	if perr != nil {
 		return nil, perr
-	}
-	switch {
-	case len(o.Positional) < len(cmd.positional):
-		return nil, &pvetool.ParamError{Head: "not enough arguments"}
-	case len(o.Positional) > len(cmd.positional):
-		return nil, &pvetool.ParamError{Head: "too many arguments"}
 	}
 	var lines []string
 	for i, name := range cmd.positional {
@@ -205,9 +200,6 @@ func (cmd command) parse(args []string) (map[string]string, *pvetool.ParamError)
 			}
 		}
 	}
-	if len(lines) > 0 {
-		slices.Sort(lines)
-		return nil, &pvetool.ParamError{Head: "Parameter verification failed.", Lines: lines}
-	}
-	return o.Values, nil
+	slices.Sort(lines)
+	return o.Values, perl.Refused(lines...)
 }

@@ -1,10 +1,8 @@
 package ha
 
 import (
-	"strconv"
-	"strings"
-
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/machine"
 )
 
 // features are what the HA managers of Proxmox's releases differ in (reference §0).
@@ -19,43 +17,10 @@ type features struct {
 }
 
 func featuresOf(r cluster.Release) features {
-	f := features{rules: r.Major() >= 9, idleCommands: !less(numbers(r.Version), []int{8, 3})}
-	for _, p := range r.Packages {
-		if p.Name == "pve-ha-manager" {
-			since := func(version ...int) bool { return !less(numbers(p.Version), version) }
-			f.purge, f.allGuests, f.fencing = since(5, 0, 7), since(5, 1, 2), since(5, 1, 3)
-			f.dynamic, f.negativeNodes = since(5, 2, 0), since(5, 2, 5)
-		}
+	since := func(version string) bool { return r.Has("pve-ha-manager", version) }
+	return features{
+		rules: r.Major() >= 9, idleCommands: machine.CompareVersions(r.Version, "8.3") >= 0,
+		purge: since("5.0.7"), allGuests: since("5.1.2"), fencing: since("5.1.3"),
+		dynamic: since("5.2.0"), negativeNodes: since("5.2.5"),
 	}
-	return f
-}
-
-// numbers are the leading numbers of a version such as "9.1.4" or "5.2.0+1".
-func numbers(version string) []int {
-	var out []int
-	for part := range strings.SplitSeq(version, ".") {
-		n, err := strconv.Atoi(part)
-		if err != nil {
-			break
-		}
-		out = append(out, n)
-	}
-	return out
-}
-
-// less compares two versions number by number; a missing number is 0.
-func less(a, b []int) bool {
-	for i := range max(len(a), len(b)) {
-		x, y := 0, 0
-		if i < len(a) {
-			x = a[i]
-		}
-		if i < len(b) {
-			y = b[i]
-		}
-		if x != y {
-			return x < y
-		}
-	}
-	return false
 }

@@ -1,6 +1,7 @@
 package hardware
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -68,9 +69,7 @@ func InstallBonds(m *machine.Machine, list []Bond) (*Bonds, error) {
 		}
 	}
 	for _, bond := range list {
-		if bond.Speed == 0 {
-			bond.Speed = defaultSpeed
-		}
+		bond.Speed = cmp.Or(bond.Speed, defaultSpeed)
 		m.ProcFile("/net/bonding/"+bond.Name, func() []byte { return []byte(b.show(bond)) })
 		card(bond.Name, bond.Speed*len(bond.Members))
 		for _, member := range bond.Members {

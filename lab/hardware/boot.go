@@ -1,6 +1,7 @@
 package hardware
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 // Loader is the boot loader of a Proxmox node with proxmox-boot-tool, which configures it.
@@ -205,20 +207,17 @@ func (l *Loader) program(ctx context.Context, p *machine.Proc) int {
 	case "kernel", "kernels":
 		return l.kernelCommand(p, args[1:])
 	}
-	fmt.Fprintf(p.Stderr, "Invalid/unknown command '%s'.\n", at(0))
-	return 1
+	return pvetool.Die(p, 1, "Invalid/unknown command '%s'.", at(0))
 }
 
 func (l *Loader) refreshCommand(ctx context.Context, p *machine.Proc) int {
 	fmt.Fprintln(p.Stdout, "Running hook script 'proxmox-auto-removal'..")
 	fmt.Fprintln(p.Stdout, "Running hook script 'zz-proxmox-boot'..")
 	if !l.esp() {
-		fmt.Fprintf(p.Stderr, "No %s found, skipping ESP sync.\n", espList)
-		return 0
+		return pvetool.Die(p, 0, "No %s found, skipping ESP sync.", espList)
 	}
 	if device := "/dev/disk/by-uuid/" + l.first(espList); !l.exists(device) {
-		fmt.Fprintf(p.Stderr, "WARN: %s does not exist - clean '%s'! - skipping\n", device, espList)
-		return 0
+		return pvetool.Die(p, 0, "WARN: %s does not exist - clean '%s'! - skipping", device, espList)
 	}
 	fmt.Fprintln(p.Stderr, "Copying and configuring kernels on /dev/disk/by-uuid/"+l.first(espList))
 	for _, k := range l.kernels() {
@@ -230,8 +229,7 @@ func (l *Loader) refreshCommand(ctx context.Context, p *machine.Proc) int {
 
 func (l *Loader) status(p *machine.Proc) int {
 	if !l.esp() {
-		fmt.Fprintf(p.Stderr, "E: %s does not exist.\n", espList)
-		return 2
+		return pvetool.Die(p, 2, "E: %s does not exist.", espList)
 	}
 	fmt.Fprintf(p.Stdout, "System currently booted with uefi\n%s is configured with: grub (versions: %s)\n", l.first(espList), strings.Join(l.listed(), ", "))
 	return 0
@@ -246,15 +244,12 @@ func (l *Loader) kernelCommand(p *machine.Proc, args []string) int {
 	case len(args) >= 1 && args[0] == "unpin" && (len(args) == 1 || len(args) == 2 && args[1] == "--next-boot"):
 		return l.unpin(p, len(args) == 2)
 	}
-	fmt.Fprintln(p.Stderr, "  /usr/sbin/proxmox-boot-tool kernel pin <kernel-version> [--next-boot]\n  /usr/sbin/proxmox-boot-tool kernel unpin [--next-boot]\n  /usr/sbin/proxmox-boot-tool kernel list")
-	return 1
+	return pvetool.Die(p, 1, "  /usr/sbin/proxmox-boot-tool kernel pin <kernel-version> [--next-boot]\n"+
+		"  /usr/sbin/proxmox-boot-tool kernel unpin [--next-boot]\n  /usr/sbin/proxmox-boot-tool kernel list")
 }
 
 func (l *Loader) list(p *machine.Proc) int {
-	manual := l.first(manualFile)
-	if manual == "" {
-		manual = "None."
-	}
+	manual := cmp.Or(l.first(manualFile), "None.")
 	fmt.Fprintf(p.Stdout, "Manually selected kernels:\n%s\n\nAutomatically selected kernels:\n%s\n", manual, strings.Join(l.kernels(), "\n"))
 	if pin := l.first(pinFile); pin != "" {
 		fmt.Fprintf(p.Stdout, "\nPinned kernel:\n%s\n", pin)
@@ -267,8 +262,8 @@ func (l *Loader) list(p *machine.Proc) int {
 
 func (l *Loader) pin(p *machine.Proc, version string, once bool) int {
 	if !l.exists("/boot/vmlinuz-" + version) {
-		fmt.Fprintf(p.Stderr, "E: no kernel image found in /boot for '%s', not setting default.\n\nPossible Proxmox kernel versions are:\n%s\n", version, strings.Join(l.kernels(), "\n"))
-		return 1
+		return pvetool.Die(p, 1, "E: no kernel image found in /boot for '%s', not setting default.\n\n"+
+			"Possible Proxmox kernel versions are:\n%s", version, strings.Join(l.kernels(), "\n"))
 	}
 	file := pinFile
 	if once {
@@ -278,8 +273,7 @@ func (l *Loader) pin(p *machine.Proc, version string, once bool) int {
 		fmt.Fprintf(p.Stdout, "Overriding previously pinned version '%s' with '%s'\n", old, version)
 	}
 	if err := p.View().WriteFile(file, []byte(version+"\n"), 0o644); err != nil {
-		fmt.Fprintf(p.Stderr, "/usr/sbin/proxmox-boot-tool: cannot create %s: %v\n", file, reason(err))
-		return 2
+		return pvetool.Die(p, 2, "/usr/sbin/proxmox-boot-tool: cannot create %s: %v", file, reason(err))
 	}
 	if l.esp() {
 		fmt.Fprintf(p.Stdout, "Set kernel '%s' in %s. Use the 'refresh' command to update the ESPs.\n", version, file)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 )
 
@@ -267,7 +268,7 @@ func (s *Startup) describe(list []machine.Interface, ports bool) []machine.Link 
 		l.NoCarrier = !s.AsInstalled() && (len(one.lower) > 0 || slices.Contains(w.cards, i.Name)) && !w.carrier(i.Name)
 		switch one.kind {
 		case kindBridge:
-			l.Data = map[string]any{"vlan_filtering": digit(one.aware)}
+			l.Data = map[string]any{"vlan_filtering": perl.Bool(one.aware)}
 		case kindBond:
 			l.Data = map[string]any{"mode": one.mode, "xmit_hash_policy": one.hashPolicy}
 			if slices.Contains(one.lower, one.primary) {
@@ -302,11 +303,4 @@ func (s *Startup) taps(exists func(string) bool) (out []machine.Link) {
 		out = append(out, l)
 	}
 	return out
-}
-
-func digit(on bool) int {
-	if on {
-		return 1
-	}
-	return 0
 }

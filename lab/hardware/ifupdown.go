@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 )
 
@@ -86,7 +87,7 @@ func (s *Startup) ifreload(ctx context.Context, p *machine.Proc) int {
 		fmt.Fprintln(p.Stderr, line)
 	}
 	failed := slices.ContainsFunc(messages, func(line string) bool { return strings.HasPrefix(line, "error") })
-	return max(exit(p, err), digit(failed))
+	return max(exit(p, err), perl.Bool(failed))
 }
 
 // possible is the part of a configuration that can be built from the cards, and what ifupdown2 says of the rest.
@@ -226,10 +227,10 @@ func (s *Startup) publish(old, next wiring) (err error) {
 	for _, one := range next.config {
 		dir, up := netDir+one.name+"/", next.carrier(one.name) || len(one.lower) == 0 && one.kind != ""
 		lower := slices.DeleteFunc(slices.Clone(one.lower), func(name string) bool { return next.of(name).name == "" })
-		files := map[string]any{"mtu": next.linkMTU(one.name), "operstate": status(!up), "carrier": digit(up)}
+		files := map[string]any{"mtu": next.linkMTU(one.name), "operstate": status(!up), "carrier": perl.Bool(up)}
 		switch one.kind {
 		case kindBridge:
-			files["bridge/vlan_filtering"] = digit(one.aware)
+			files["bridge/vlan_filtering"] = perl.Bool(one.aware)
 			for _, port := range lower {
 				files["brif/"+port+"/state"] = 3 // forwarding
 			}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 // Repositories are what a Proxmox node's apt reads, and the subscription that opens the enterprise ones.
@@ -116,8 +117,7 @@ func (r *Repositories) program(_ context.Context, p *machine.Proc) int {
 	}
 	args := p.Args()
 	if len(args) == 0 {
-		fmt.Fprintln(p.Stderr, "ERROR: no command specified\nUSAGE: pvesubscription <COMMAND> [ARGS] [OPTIONS]")
-		return 255
+		return pvetool.Die(p, 255, "ERROR: no command specified\nUSAGE: pvesubscription <COMMAND> [ARGS] [OPTIONS]")
 	}
 	switch args[0] {
 	case "get":
@@ -128,8 +128,8 @@ func (r *Repositories) program(_ context.Context, p *machine.Proc) int {
 		p.Printf("message: There is no subscription key\nserverid: %s\nstatus: notfound\nurl: https://www.proxmox.com/en/proxmox-virtual-environment/pricing\n", r.serverID())
 	case "set":
 		if len(args) < 2 || !keyForm.MatchString(args[1]) {
-			fmt.Fprintln(p.Stderr, "400 Parameter verification failed.\nkey: value does not match the regex pattern\npvesubscription set <key>")
-			return 255
+			return pvetool.Die(p, 255, "400 Parameter verification failed.\n"+
+				"key: value does not match the regex pattern\npvesubscription set <key>")
 		}
 		if err := r.store(args[1]); err != nil {
 			return p.Fail(255, "%s", machine.Reason(err))
@@ -146,8 +146,7 @@ func (r *Repositories) program(_ context.Context, p *machine.Proc) int {
 		}
 		r.settle()
 	default:
-		fmt.Fprintf(p.Stderr, "ERROR: unknown command 'pvesubscription %s'\n", args[0])
-		return 255
+		return pvetool.Die(p, 255, "ERROR: unknown command 'pvesubscription %s'", args[0])
 	}
 	return 0
 }

@@ -3,6 +3,8 @@ package machine
 import (
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/lab/internal/tty"
 )
 
 // setting takes one of apt's options, of -o or of a configuration file.
@@ -67,22 +69,9 @@ func (a *apt) confirmed(c *change, verb string) bool {
 		return true
 	}
 	a.p.Printf("Do you want to continue? [Y/n] ")
-	var answer []byte
-	one := make([]byte, 1)
-	for {
-		n, err := a.p.Stdin.Read(one)
-		if n == 1 && one[0] != '\n' {
-			answer = append(answer, one[0])
-		}
-		if err != nil && len(answer) == 0 {
-			break
-		}
-		if err != nil || n == 1 && one[0] == '\n' {
-			if len(answer) == 0 || answer[0] == 'y' || answer[0] == 'Y' {
-				return true
-			}
-			break
-		}
+	answer, err := tty.ReadLine(a.p.Stdin)
+	if answer == "" && err == nil || strings.HasPrefix(strings.ToLower(answer), "y") {
+		return true
 	}
 	a.p.Println("Abort.")
 	return false

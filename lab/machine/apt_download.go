@@ -74,12 +74,10 @@ func (a *apt) download(c *change, f AptFaults) int {
 		from := x.to.from
 		if f.away(from.uri) {
 			host := hostOf(from.uri)
-			fmt.Fprintf(p.Stderr, "E: Failed to fetch %s  Temporary failure resolving '%s'\nE: Unable to fetch some archives, maybe run apt-get update or try with --fix-missing?\n", a.uri(x.to), host)
-			return aptError
+			return p.quit(aptError, "E: Failed to fetch %s  Temporary failure resolving '%s'\nE: Unable to fetch some archives, maybe run apt-get update or try with --fix-missing?", a.uri(x.to), host)
 		}
 		if m.dropped(x.to) {
-			fmt.Fprintf(p.Stderr, "E: Failed to fetch %s  404  Not Found [IP: 192.0.2.80 80]\nE: Unable to fetch some archives, maybe run apt-get update or try with --fix-missing?\n", a.uri(x.to))
-			return aptError
+			return p.quit(aptError, "E: Failed to fetch %s  404  Not Found [IP: 192.0.2.80 80]\nE: Unable to fetch some archives, maybe run apt-get update or try with --fix-missing?", a.uri(x.to))
 		}
 		component, _, _ := strings.Cut(from.components, " ")
 		if !a.silent {
@@ -92,8 +90,7 @@ func (a *apt) download(c *change, f AptFaults) int {
 			return a.stopped(err)
 		}
 		if err := p.view.WriteFile(a.dirs.archives()+archiveName(x.to), []byte("!<arch>\n"+x.to.Name+" "+x.to.Version+"\n"), 0o644); err != nil {
-			fmt.Fprintf(p.Stderr, "E: Failed to fetch %s  Error writing to file - write (%d: %s)\nE: Unable to fetch some archives, maybe run apt-get update or try with --fix-missing?\n", a.uri(x.to), 28, Reason(err))
-			return aptError
+			return p.quit(aptError, "E: Failed to fetch %s  Error writing to file - write (%d: %s)\nE: Unable to fetch some archives, maybe run apt-get update or try with --fix-missing?", a.uri(x.to), 28, Reason(err))
 		}
 	}
 	if a.fetch {

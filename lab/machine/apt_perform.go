@@ -24,8 +24,8 @@ func (a *apt) hook(c *change) int {
 	} {
 		fmt.Fprintln(a.p.Stderr, "W: (pve-apt-hook)"+line)
 	}
-	fmt.Fprintln(a.p.Stderr, "E: Sub-process /usr/share/proxmox-ve/pve-apt-hook returned an error code (1)\nE: Failure running script /usr/share/proxmox-ve/pve-apt-hook")
-	return aptError
+	return a.p.quit(aptError, "E: Sub-process /usr/share/proxmox-ve/pve-apt-hook returned an error code (1)\n"+
+		"E: Failure running script /usr/share/proxmox-ve/pve-apt-hook")
 }
 
 // perform does what was planned, with dpkg's lines and a little model time for each package. Like dpkg it goes on with other
@@ -129,8 +129,7 @@ func (a *apt) stopped(err error) int {
 	if errors.Is(err, ErrKilled) || a.ctx.Err() != nil {
 		return a.cut()
 	}
-	fmt.Fprintf(a.p.Stderr, "E: %v\n", err)
-	return aptError
+	return a.p.quit(aptError, "E: %v", err)
 }
 
 // cut leaves dpkg in need of --configure -a: somebody killed it half-way.
@@ -142,8 +141,7 @@ func (a *apt) cut() int {
 }
 
 func (a *apt) failed(names []string) int {
-	fmt.Fprintf(a.p.Stderr, "Errors were encountered while processing:\n %s\nE: Sub-process /usr/bin/dpkg returned an error code (1)\n", strings.Join(names, "\n "))
-	return aptError
+	return a.p.quit(aptError, "Errors were encountered while processing:\n %s\nE: Sub-process /usr/bin/dpkg returned an error code (1)", strings.Join(names, "\n "))
 }
 
 // history writes an entry of /var/log/apt/history.log.

@@ -50,8 +50,7 @@ func (a *apt) update() int {
 		return a.fail("List directory " + lists + "/partial is missing. - Acquire (2: No such file or directory)")
 	}
 	if f.ListsLocked && lists == aptDirs(nil).lists() {
-		fmt.Fprintf(p.Stderr, "E: Could not get lock /var/lib/apt/lists/lock. It is held by process %d (%s)\nN: Be aware that removing the lock file is not a solution and may break your system.\nE: Unable to lock directory /var/lib/apt/lists/\n", f.LockedPID, cmp.Or(f.LockedBy, "apt-get"))
-		return aptError
+		return p.quit(aptError, "E: Could not get lock /var/lib/apt/lists/lock. It is held by process %d (%s)\nN: Be aware that removing the lock file is not a solution and may break your system.\nE: Unable to lock directory /var/lib/apt/lists/", f.LockedPID, cmp.Or(f.LockedBy, "apt-get"))
 	}
 	if m.Sleep(a.ctx, 2*time.Second) != nil {
 		return aptError
@@ -79,8 +78,7 @@ func (a *apt) update() int {
 	case len(failures) > 0 && a.strict:
 		return a.fail("Some index files failed to download. They have been ignored, or old ones used instead.")
 	case len(failures) > 0:
-		fmt.Fprintln(p.Stderr, "W: Some index files failed to download. They have been ignored, or old ones used instead.")
-		return 0
+		return p.quit(0, "W: Some index files failed to download. They have been ignored, or old ones used instead.")
 	}
 	now := m.Now()
 	_ = p.view.Chtimes(lists, now, now) // as renaming the downloaded lists does

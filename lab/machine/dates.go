@@ -157,10 +157,7 @@ func strftime(layout string, t time.Time) string {
 			}
 		}
 		if pad == '-' {
-			text = strings.TrimLeft(text, "0 ")
-			if text == "" {
-				text = "0"
-			}
+			text = cmp.Or(strings.TrimLeft(text, "0 "), "0")
 		}
 		b.WriteString(text)
 	}

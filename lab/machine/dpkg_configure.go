@@ -38,12 +38,10 @@ func (p *Proc) dpkgAudit() int {
 func (p *Proc) dpkgConfigure(ctx context.Context) int {
 	m := p.Machine
 	if p.UID != 0 {
-		fmt.Fprintln(p.Stderr, "dpkg: error: requested operation requires superuser privilege")
-		return 2
+		return p.quit(2, "dpkg: error: requested operation requires superuser privilege")
 	}
 	if holder, pid, ok := m.lockPackages(p); !ok {
-		fmt.Fprintf(p.Stderr, "dpkg: error: dpkg frontend lock was locked by %s process with pid %d\n", holder, pid)
-		return 2
+		return p.quit(2, "dpkg: error: dpkg frontend lock was locked by %s process with pid %d", holder, pid)
 	}
 	defer m.unlockPackages(p)
 	var options []string
@@ -79,8 +77,7 @@ func (p *Proc) dpkgConfigure(ctx context.Context) int {
 		m.SetInterrupted(false)
 	}
 	if len(bad) > 0 {
-		fmt.Fprintf(p.Stderr, "Errors were encountered while processing:\n %s\n", strings.Join(bad, "\n "))
-		return 1
+		return p.quit(1, "Errors were encountered while processing:\n %s", strings.Join(bad, "\n "))
 	}
 	return 0
 }

@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 )
@@ -15,8 +14,7 @@ func (p *Proc) dpkgVerify(names []string) (status int) {
 	for _, name := range names {
 		pkg, ok := all[name]
 		if !ok {
-			fmt.Fprintf(p.Stderr, "dpkg: package '%s' is not installed\n", name)
-			status = 1
+			status = p.quit(1, "dpkg: package '%s' is not installed", name)
 		}
 		p.verifyFiles(pkg.Conffiles, "c")
 		p.verifyFiles(pkg.Files, " ")

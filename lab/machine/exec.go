@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -150,9 +151,7 @@ func (m *Machine) exec(ctx context.Context, p Proc, files descriptors, started f
 	if len(p.Argv) == 0 {
 		return 0
 	}
-	if p.Dir == "" {
-		p.Dir = "/"
-	}
+	p.Dir = cmp.Or(p.Dir, "/")
 	if p.Env == nil {
 		p.Env = map[string]string{"PATH": defaultPath}
 	}

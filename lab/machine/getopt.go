@@ -2,6 +2,7 @@ package machine
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -21,6 +22,14 @@ func (f flags) last(name string) string {
 		return v[len(v)-1]
 	}
 	return ""
+}
+
+// number is the value given last for a name, unless that is missing or no number.
+func (f flags) number(name string, otherwise int) int {
+	if n, err := strconv.Atoi(f.last(name)); err == nil {
+		return n
+	}
+	return otherwise
 }
 
 func (f flags) all(name string) []string { return f.values[name] }

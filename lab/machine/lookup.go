@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -161,9 +162,7 @@ func lookup(view *vfs.View, name, path string) (string, error) {
 		}
 		return name, err
 	}
-	if path == "" {
-		path = defaultPath
-	}
+	path = cmp.Or(path, defaultPath)
 	var denied error
 	for dir := range strings.SplitSeq(path, ":") {
 		full := dir + "/" + name

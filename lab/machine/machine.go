@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -112,27 +113,15 @@ type Options struct {
 }
 
 func (o *Options) setDefaults() {
-	if o.Domain == "" {
-		o.Domain = "example.com"
-	}
+	o.Domain = cmp.Or(o.Domain, "example.com")
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
-	if o.Kernel == "" {
-		o.Kernel = "6.17.2-1-pve"
-	}
-	if o.CPUs == 0 {
-		o.CPUs = 4
-	}
-	if o.Memory == 0 {
-		o.Memory = 16 << 30
-	}
-	if o.CPUModel == "" {
-		o.CPUModel = "Lab CPU"
-	}
-	if o.CPULevel == 0 {
-		o.CPULevel = 3
-	}
+	o.Kernel = cmp.Or(o.Kernel, "6.17.2-1-pve")
+	o.CPUs = cmp.Or(o.CPUs, 4)
+	o.Memory = cmp.Or(o.Memory, 16<<30)
+	o.CPUModel = cmp.Or(o.CPUModel, "Lab CPU")
+	o.CPULevel = cmp.Or(o.CPULevel, 3)
 	if o.Scripts == nil {
 		o.Scripts = &Scripts{}
 	}
@@ -142,12 +131,8 @@ func (o *Options) setDefaults() {
 	if o.Codename == "" {
 		o.Codename, o.Release = "trixie", "13"
 	}
-	if o.BootTime == 0 {
-		o.BootTime = 40 * time.Second
-	}
-	if o.ShutdownTime == 0 {
-		o.ShutdownTime = 8 * time.Second
-	}
+	o.BootTime = cmp.Or(o.BootTime, 40*time.Second)
+	o.ShutdownTime = cmp.Or(o.ShutdownTime, 8*time.Second)
 }
 
 // New makes a running machine with the base system of a Debian server.

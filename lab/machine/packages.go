@@ -3,6 +3,7 @@ package machine
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -157,9 +158,7 @@ func (m *Machine) InstalledPackages() []Package {
 	m.packages.mu.Lock()
 	defer m.packages.mu.Unlock()
 	list := make([]Package, 0, len(m.packages.installed))
-	for _, p := range m.packages.installed {
-		list = append(list, p)
-	}
+	list = slices.AppendSeq(list, maps.Values(m.packages.installed))
 	slices.SortFunc(list, func(a, b Package) int { return strings.Compare(a.Name, b.Name) })
 	return list
 }
@@ -375,9 +374,12 @@ func versionOrder(s string) int {
 
 // digits cuts the number at a string's beginning, without leading zeros.
 func digits(s string) (number, rest string) {
-	end := 0
-	for end < len(s) && isDigit(s[end]) {
-		end++
-	}
-	return strings.TrimLeft(s[:end], "0"), s[end:]
+	number, rest = cutDigits(s)
+	return strings.TrimLeft(number, "0"), rest
+}
+
+// cutDigits splits a text behind the digits that it begins with.
+func cutDigits(text string) (digits, rest string) {
+	rest = strings.TrimLeft(text, "0123456789")
+	return text[:len(text)-len(rest)], rest
 }

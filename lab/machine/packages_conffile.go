@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io"
 	"strings"
+
+	"github.com/pxrun/pxrun/lab/internal/tty"
 )
 
 // conffileRule is what dpkg was told to do about configuration files.
@@ -83,31 +85,15 @@ func (m *Machine) askConffile(p *Proc, path string, force conffileRule) (keep bo
 `)
 	for {
 		io.WriteString(p.Stdout, "*** "+lastName(path)+" (Y/I/N/O/D/Z) [default=N] ? ")
-		line, err := readAnswer(p.Stdin)
+		line, err := tty.ReadLine(p.Stdin)
 		if err != nil {
 			return false, errors.New("end of file on stdin at conffile prompt")
 		}
-		switch strings.ToUpper(line) {
+		switch strings.ToUpper(strings.TrimSpace(line)) {
 		case "", "N", "O":
 			return true, nil
 		case "Y", "I":
 			return false, nil
-		}
-	}
-}
-
-// readAnswer reads a line and no byte more.
-func readAnswer(in io.Reader) (string, error) {
-	var line []byte
-	one := make([]byte, 1)
-	for {
-		n, err := in.Read(one)
-		if n == 1 && one[0] == '\n' {
-			return strings.TrimSpace(string(line)), nil
-		}
-		line = append(line, one[:n]...)
-		if err != nil {
-			return "", err
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/internal/tty"
 )
 
 // SetPhases lets f hear of the points that apt and dpkg reach: apt:update, apt:download, apt:unpack, apt:extract, apt:setup, each also with
@@ -156,10 +159,7 @@ func (m *Machine) setUp(ctx context.Context, p *Proc, name string, force conffil
 		return errors.New("dependency problems - leaving unconfigured")
 	}
 	p.Printf("Setting up %s (%s) ...\n", name, pkg.Version)
-	takes := pkg.Takes
-	if takes == 0 {
-		takes = time.Second
-	}
+	takes := cmp.Or(pkg.Takes, time.Second)
 	if m.Sleep(ctx, takes) != nil {
 		return ErrKilled
 	}
@@ -172,7 +172,7 @@ func (m *Machine) setUp(ctx context.Context, p *Proc, name string, force conffil
 	m.packageLog("status half-configured " + name + ":" + pkg.arch() + " " + pkg.Version)
 	if pkg.Question != "" && p.Env["DEBIAN_FRONTEND"] != "noninteractive" {
 		p.Printf("%s [yes/no] ", pkg.Question)
-		_, _ = readAnswer(p.Stdin) // at the end of input debconf takes the default
+		_, _ = tty.ReadLine(p.Stdin) // at the end of input debconf takes the default
 	}
 	if err := m.atPhase(ctx, "apt:setup", name); err != nil {
 		return err

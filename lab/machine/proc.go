@@ -116,6 +116,12 @@ func (p *Proc) Fail(code int, format string, args ...any) int {
 	return code
 }
 
+// quit is Fail for a message that does not begin with the program's name.
+func (p *Proc) quit(code int, format string, args ...any) int {
+	fmt.Fprintf(p.Stderr, format+"\n", args...)
+	return code
+}
+
 // Reason is the text that C programs print for an error: strerror of its number.
 func Reason(err error) string {
 	no := vfs.Errno(err)

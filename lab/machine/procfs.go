@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -129,26 +130,11 @@ func (m *Machine) CPU() (model string, level int) {
 	return m.opt.CPUModel, m.opt.CPULevel
 }
 
-func (m *Machine) mountTable() []byte {
-	var b []byte
+func (m *Machine) mountTable() (b []byte) {
+	escaped := func(field string) string { return strings.ReplaceAll(field, " ", `\040`) }
 	for _, at := range m.FS.Mounts() {
-		if f, ok := m.FS.Mounted(at).(mountInfo); ok {
-			source, kind, options := f.MountInfo()
-			b = fmt.Appendf(b, "%s %s %s %s 0 0\n", strings.ReplaceAll(source, " ", `\040`), strings.ReplaceAll(at, " ", `\040`), kind, options)
-			continue
-		}
-		switch at {
-		case "/":
-			b = append(b, "/dev/mapper/pve-root / ext4 rw,relatime,errors=remount-ro 0 0\n"...)
-		case "/proc":
-			b = append(b, "proc /proc proc rw,nosuid,nodev,noexec,relatime 0 0\n"...)
-		case "/dev":
-			b = append(b, "udev /dev devtmpfs rw,nosuid,relatime 0 0\n"...)
-		case "/etc/pve":
-			b = append(b, "/dev/fuse /etc/pve fuse rw,nosuid,nodev,relatime,user_id=0,group_id=0,default_permissions,allow_other 0 0\n"...)
-		default:
-			b = fmt.Appendf(b, "none %s tmpfs rw,relatime 0 0\n", at)
-		}
+		e := m.mounted(at)
+		b = fmt.Appendf(b, "%s %s %s %s 0 0\n", escaped(cmp.Or(e.source, "none")), escaped(at), e.kind, e.options)
 	}
 	return b
 }
@@ -272,23 +258,10 @@ func (p *procFS) ReadDir(path string) ([]vfs.Info, error) {
 	prefix := strings.TrimRight(path, "/") + "/"
 	names := map[string]bool{}
 	p.mu.RLock()
-	for _, set := range []func(func(string)){
-		func(f func(string)) {
-			for name := range p.files {
-				f(name)
-			}
-		},
-		func(f func(string)) {
-			for name := range p.dirs {
-				f(name)
-			}
-		},
-	} {
-		set(func(name string) {
-			if rest, ok := strings.CutPrefix(name, prefix); ok && rest != "" && !strings.Contains(rest, "/") {
-				names[rest] = true
-			}
-		})
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(p.files)), maps.Keys(p.dirs)) {
+		if rest, ok := strings.CutPrefix(name, prefix); ok && rest != "" && !strings.Contains(rest, "/") {
+			names[rest] = true
+		}
 	}
 	known := p.dirs[path]
 	p.mu.RUnlock()

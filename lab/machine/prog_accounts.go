@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 func runID(_ context.Context, p *Proc) int {
@@ -33,11 +35,7 @@ func runID(_ context.Context, p *Proc) int {
 	case opts.has("g"):
 		p.Println(group(groups[0]))
 	case opts.has("G"):
-		var names []string
-		for _, g := range groups {
-			names = append(names, group(g))
-		}
-		p.Println(strings.Join(names, " "))
+		p.Println(strings.Join(lists.Map(groups, group), " "))
 	default:
 		var names []string
 		for _, g := range groups {
@@ -54,11 +52,7 @@ func runWhoami(_ context.Context, p *Proc) int {
 }
 
 func runGroups(_ context.Context, p *Proc) int {
-	var names []string
-	for _, g := range p.Machine.groupsOf(p.UID) {
-		names = append(names, p.Machine.groupName(g))
-	}
-	p.Println(strings.Join(names, " "))
+	p.Println(strings.Join(lists.Map(p.Machine.groupsOf(p.UID), p.Machine.groupName), " "))
 	return 0
 }
 

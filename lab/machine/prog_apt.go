@@ -59,8 +59,7 @@ func runAptGet(ctx context.Context, p *Proc) int {
 	opts, rest, ok := p.getopt("yqsdfo:t:uVmb", "yes=y", "assume-yes=y", "quiet=q", "simulate=s", "dry-run=s", "just-print=s", "download-only=d", "fix-broken=f", "option=o", "no-install-recommends", "install-recommends",
 		"allow-downgrades", "allow-remove-essential", "allow-change-held-packages", "allow-releaseinfo-change", "only-upgrade", "purge", "auto-remove", "autoremove", "reinstall", "target-release=t", "fix-missing=m", "with-new-pkgs", "no-remove", "print-uris", "force-yes", "allow-unauthenticated", "no-upgrade", "error-on=", "upgradable")
 	if !ok {
-		fmt.Fprintf(p.Stderr, "E: Command line option is not understood\n")
-		return aptError
+		return p.quit(aptError, "E: Command line option is not understood")
 	}
 	a := &apt{
 		p: p, ctx: ctx, simulate: opts.has("s"), quiet: opts.has("q"), purge: opts.has("purge"), upgrade: opts.has("only-upgrade"),
@@ -82,8 +81,7 @@ func runAptGet(ctx context.Context, p *Proc) int {
 	}
 	a.verb, a.reinstall = verb, verb == "reinstall" || opts.has("reinstall")
 	if !a.simulate && !a.uris && p.UID != 0 && verb != "download" && verb != "check" {
-		fmt.Fprintln(p.Stderr, "E: Could not open lock file /var/lib/dpkg/lock-frontend - open (13: Permission denied)\nE: Unable to acquire the dpkg frontend lock (/var/lib/dpkg/lock-frontend), are you root?")
-		return aptError
+		return p.quit(aptError, "E: Could not open lock file /var/lib/dpkg/lock-frontend - open (13: Permission denied)\nE: Unable to acquire the dpkg frontend lock (/var/lib/dpkg/lock-frontend), are you root?")
 	}
 	if verb != "clean" && !p.sourcesReadable(a.dirs) {
 		return aptError
@@ -98,25 +96,22 @@ func runAptGet(ctx context.Context, p *Proc) int {
 		return a.change(func(c *change) int { return a.planRemove(c, names) })
 	case "dist-upgrade", "full-upgrade", "upgrade":
 		return a.change(func(c *change) int { return a.planUpgrade(c, verb != "upgrade") })
-	case "autoremove", "autopurge", "clean", "autoclean", "check", "download":
-		if verb == "clean" {
-			a.clean()
-		}
-		if verb == "autoremove" || verb == "autopurge" {
-			return a.change(a.planAutoremove)
-		}
-		if verb == "check" {
-			a.have = p.Machine.selection()
-			return a.checkDependencies(&change{})
-		}
+	case "autoremove", "autopurge":
+		return a.change(a.planAutoremove)
+	case "check":
+		a.have = p.Machine.selection()
+		return a.checkDependencies(&change{})
+	case "clean":
+		a.clean()
+		return 0
+	case "autoclean", "download":
 		return 0
 	}
 	return a.fail("Invalid operation " + verb)
 }
 
 func (a *apt) fail(text string) int {
-	fmt.Fprintln(a.p.Stderr, "E: "+text)
-	return aptError
+	return a.p.quit(aptError, "E: %s", text)
 }
 
 // locked waits for dpkg's lock as long as DPkg::Lock::Timeout says, and complains if it stays held. Else it has it.

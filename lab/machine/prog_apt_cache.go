@@ -3,7 +3,6 @@ package machine
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 )
@@ -117,8 +116,7 @@ func (a *apt) policy(name string) {
 func runAptConfig(_ context.Context, p *Proc) int {
 	args := p.Args()
 	if len(args) == 0 || args[0] != "dump" {
-		fmt.Fprintln(p.Stderr, "E: Arguments not in pairs")
-		return aptError
+		return p.quit(aptError, "E: Arguments not in pairs")
 	}
 	const dir = "/etc/apt/apt.conf.d"
 	list, _ := p.Machine.FS.ReadDir(dir) // none is an empty configuration
@@ -158,8 +156,7 @@ func runAptMark(_ context.Context, p *Proc) int {
 	case "hold", "unhold":
 		for _, name := range args[1:] {
 			if _, ok := m.Installed(name); !ok {
-				fmt.Fprintf(p.Stderr, "E: Can't select installed nor candidate version from package '%s' as it has neither of them\n", name)
-				return aptError
+				return p.quit(aptError, "E: Can't select installed nor candidate version from package '%s' as it has neither of them", name)
 			}
 			m.Hold(name, args[0] == "hold")
 			if args[0] == "hold" {

@@ -25,8 +25,7 @@ func runAwk(ctx context.Context, p *Proc) int {
 	}
 	if program == nil {
 		if len(rest) == 0 {
-			io.WriteString(p.Stderr, "usage: awk [-F fs][-v var=value][prog | -f progfile][file ...]\n")
-			return 2
+			return p.quit(2, "usage: awk [-F fs][-v var=value][prog | -f progfile][file ...]")
 		}
 		program, rest = rest[:1], rest[1:]
 	}

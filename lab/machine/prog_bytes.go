@@ -2,7 +2,6 @@ package machine
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"strconv"
@@ -36,12 +35,9 @@ func runTruncate(_ context.Context, p *Proc) int {
 // parseSize reads a number of bytes with a unit.
 func parseSize(text string) (int64, bool) {
 	units := map[string]int64{"": 1, "K": 1 << 10, "k": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40, "KB": 1000, "kB": 1000, "MB": 1e6, "GB": 1e9, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "B": 1, "c": 1}
-	end := 0
-	for end < len(text) && isDigit(text[end]) {
-		end++
-	}
-	n, err := strconv.ParseInt(text[:end], 10, 64)
-	unit, known := units[text[end:]]
+	count, suffix := cutDigits(text)
+	n, err := strconv.ParseInt(count, 10, 64)
+	unit, known := units[suffix]
 	if err != nil || !known || n > 1<<40 || n*unit > 1<<34 {
 		return 0, false
 	}
@@ -95,6 +91,5 @@ func runDd(ctx context.Context, p *Proc) int {
 			break
 		}
 	}
-	fmt.Fprintf(p.Stderr, "%d bytes copied, 0.001 s\n", total)
-	return 0
+	return p.quit(0, "%d bytes copied, 0.001 s", total)
 }

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,9 +35,7 @@ func (p *Proc) copySide(ctx context.Context, c *sshClient, text string) (copyPla
 	}
 	view := m.ViewOf(u)
 	view.Ctx, view.Actor = ctx, p
-	if path == "" {
-		path = "."
-	}
+	path = cmp.Or(path, ".")
 	return copyPlace{view: view, path: path, remote: true, host: side.host}, 0
 }
 
@@ -142,8 +141,7 @@ func runRsync(ctx context.Context, p *Proc) int {
 		}
 	}
 	failed := func(code int) int {
-		fmt.Fprintf(p.Stderr, "rsync: connection unexpectedly closed (0 bytes received so far) [Receiver]\nrsync error: unexplained error (code %d) at io.c(232) [Receiver=3.4.1]\n", code)
-		return code
+		return p.quit(code, "rsync: connection unexpectedly closed (0 bytes received so far) [Receiver]\nrsync error: unexplained error (code %d) at io.c(232) [Receiver=3.4.1]", code)
 	}
 	target, code := p.copySide(ctx, c, rest[len(rest)-1])
 	if code != 0 {
@@ -167,8 +165,7 @@ func runRsync(ctx context.Context, p *Proc) int {
 			err = copyAcross(source.view, strings.TrimRight(source.path, "/"), target.view, strings.TrimRight(to, "/"), opts.has("a", "r"), opts.has("a", "p", "t"))
 		}
 		if err != nil {
-			fmt.Fprintf(p.Stderr, "rsync: [sender] link_stat \"%s\" failed: %s (2)\nrsync error: some files/attrs were not transferred (see previous errors) (code 23) at main.c(1338) [sender=3.4.1]\n", source.path, Reason(err))
-			status = 23
+			status = p.quit(23, "rsync: [sender] link_stat \"%s\" failed: %s (2)\nrsync error: some files/attrs were not transferred (see previous errors) (code 23) at main.c(1338) [sender=3.4.1]", source.path, Reason(err))
 		}
 	}
 	return status

@@ -12,14 +12,6 @@ import (
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
-// into makes the path of a thing within a folder, or is the target itself.
-func (p *Proc) into(source, target string) string {
-	if info, err := p.view.Stat(target); err == nil && info.Mode.IsDir() {
-		return strings.TrimRight(target, "/") + "/" + lastName(source)
-	}
-	return target
-}
-
 func lastName(path string) string {
 	path = strings.TrimRight(path, "/")
 	return path[strings.LastIndexByte(path, '/')+1:]
@@ -58,7 +50,7 @@ func runMv(_ context.Context, p *Proc) int {
 	for _, source := range sources {
 		to := target
 		if !opts.has("T") {
-			to = p.into(source, target)
+			to = inFolder(p.view, source, target)
 		}
 		if opts.has("n") {
 			if _, err := p.view.Lstat(to); err == nil {
@@ -112,7 +104,7 @@ func runCp(_ context.Context, p *Proc) int {
 	for _, source := range sources {
 		to := target
 		if !opts.has("T") {
-			to = p.into(source, target)
+			to = inFolder(p.view, source, target)
 		}
 		info, err := p.view.Stat(source)
 		if o.links {
@@ -262,7 +254,7 @@ func runInstall(_ context.Context, p *Proc) int {
 			}
 		}
 		if !opts.has("T") {
-			to = p.into(source, target)
+			to = inFolder(p.view, source, target)
 		}
 		_ = p.view.Remove(to) // install replaces
 		err := p.copyContent(source, to, 0o600)

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
@@ -17,7 +18,7 @@ func (p *Proc) mountOf(path string) (at, kind string) {
 		path = real
 	}
 	at, _ = p.Machine.FS.MountOf(vfs.Clean(p.Dir, path))
-	return at, p.Machine.mountKind(at)
+	return at, p.Machine.mounted(at).kind
 }
 
 // mountInfo is implemented by mounted file systems that know what they are, such as those of a storage in the network.
@@ -26,23 +27,27 @@ type mountInfo interface {
 	MountInfo() (source, kind, options string)
 }
 
-func (m *Machine) mountKind(at string) string {
-	if f, ok := m.FS.Mounted(at).(mountInfo); ok {
-		_, kind, _ := f.MountInfo()
-		return kind
-	}
-	switch at {
-	case "/":
-		return "ext4"
-	case "/proc":
-		return "proc"
-	case "/dev":
-		return "devtmpfs"
-	case "/etc/pve":
-		return "fuse"
-	}
-	return "tmpfs"
+// mountEntry is a line of /proc/mounts without its mount point.
+type mountEntry struct{ source, kind, options string }
+
+var systemMounts = map[string]mountEntry{
+	"/":        {"/dev/mapper/pve-root", "ext4", "rw,relatime,errors=remount-ro"},
+	"/proc":    {"proc", "proc", "rw,nosuid,nodev,noexec,relatime"},
+	"/dev":     {"udev", "devtmpfs", "rw,nosuid,relatime"},
+	"/etc/pve": {"/dev/fuse", "fuse", "rw,nosuid,nodev,relatime,user_id=0,group_id=0,default_permissions,allow_other"},
 }
+
+// mounted describes what is mounted somewhere. A plain tmpfs has no source.
+func (m *Machine) mounted(at string) (e mountEntry) {
+	if f, ok := m.FS.Mounted(at).(mountInfo); ok {
+		e.source, e.kind, e.options = f.MountInfo()
+		return e
+	}
+	return cmp.Or(systemMounts[at], mountEntry{kind: "tmpfs", options: "rw,relatime"})
+}
+
+// mountSource is the source as df and findmnt name it.
+func (m *Machine) mountSource(at string) string { return cmp.Or(m.mounted(at).source, "tmpfs") }
 
 // sizeOf returns the size and the use of a mounted file system.
 func (p *Proc) sizeOf(at string) (size, used int64) {
@@ -117,7 +122,7 @@ func runDf(_ context.Context, p *Proc) int {
 		if size > 0 {
 			percent = fmt.Sprintf("%d%%", (used*100+size-1)/size)
 		}
-		values := map[string]string{"source": p.Machine.mountSource(at), "fstype": p.Machine.mountKind(at), "size": show(size), "used": show(used), "avail": show(size - used), "pcent": percent, "target": at}
+		values := map[string]string{"source": p.Machine.mountSource(at), "fstype": p.Machine.mounted(at).kind, "size": show(size), "used": show(used), "avail": show(size - used), "pcent": percent, "target": at}
 		var row []string
 		for _, c := range columns {
 			row = append(row, values[c])
@@ -143,32 +148,9 @@ func (p *Proc) dfMounts(paths []string) (mounts []string, status int) {
 	return mounts, status
 }
 
-func (m *Machine) mountSource(at string) string {
-	if f, ok := m.FS.Mounted(at).(mountInfo); ok {
-		source, _, _ := f.MountInfo()
-		return source
-	}
-	switch at {
-	case "/":
-		return "/dev/mapper/pve-root"
-	case "/dev":
-		return "udev"
-	case "/proc":
-		return "proc"
-	case "/etc/pve":
-		return "/dev/fuse"
-	}
-	return "tmpfs"
-}
-
 // table prints rows in columns: text to the left, numbers to the right.
 func (p *Proc) table(rows [][]string, columns []string) {
-	width := make([]int, len(columns))
-	for _, row := range rows {
-		for i, cell := range row {
-			width[i] = max(width[i], len(cell))
-		}
-	}
+	width := lists.Widths(rows)
 	for _, row := range rows {
 		for i, cell := range row {
 			left := columns[i] == "source" || columns[i] == "fstype" || columns[i] == "target"
@@ -254,7 +236,7 @@ func runFindmnt(_ context.Context, p *Proc) int {
 	for _, at := range mounts {
 		var row []string
 		for _, c := range columns {
-			row = append(row, map[string]string{"TARGET": at, "SOURCE": p.Machine.mountSource(at), "FSTYPE": p.Machine.mountKind(at), "OPTIONS": "rw,relatime"}[c])
+			row = append(row, map[string]string{"TARGET": at, "SOURCE": p.Machine.mountSource(at), "FSTYPE": p.Machine.mounted(at).kind, "OPTIONS": "rw,relatime"}[c])
 		}
 		p.Println(strings.Join(row, " "))
 	}

@@ -128,8 +128,8 @@ func runCmp(_ context.Context, p *Proc) int {
 	if len(b) < len(a) {
 		short = 1
 	}
-	p.Errorf("EOF on %s after byte %d, line %d", paths[short], len(content[short]), bytes.Count(content[short], []byte("\n")))
-	return 1
+	return p.Fail(1, "EOF on %s after byte %d, line %d", paths[short], len(content[short]),
+		bytes.Count(content[short], []byte("\n")))
 }
 
 func runComm(_ context.Context, p *Proc) int {

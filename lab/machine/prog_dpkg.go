@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // packagePrograms are dpkg, apt and their relatives.
@@ -61,51 +63,46 @@ func (k known) abbreviation() string {
 // field fills one ${…} of dpkg-query's format.
 func (k known) field(name string) string {
 	name, width, _ := strings.Cut(name, ";")
-	value := ""
-	switch name {
-	case "Package", "binary:Package":
-		value = k.Name
-	case "Version":
-		value = k.Version
-	case "Architecture":
-		value = k.arch()
-	case "Status":
-		value = k.want + " ok " + k.status
-	case "db:Status-Status":
-		value = k.status
-	case "db:Status-Want":
-		value = k.want
-	case "db:Status-Eflag":
-		value = "ok"
-	case "db:Status-Abbrev":
-		value = k.abbreviation()
-	case "Depends":
-		value = strings.Join(k.Depends, ", ")
-	case "Conflicts":
-		value = strings.Join(k.Conflicts, ", ")
-	case "Replaces":
-		value = strings.Join(k.Replaces, ", ")
-	case "Provides":
-		value = strings.Join(k.Provides, ", ")
-	case "Section":
-		value = k.Section
-	case "Installed-Size":
-		value = fmt.Sprint(k.Size / 1024)
-	case "source:Package", "Source":
-		value = k.Name
-	case "source:Version":
-		value = k.Version
-	case "binary:Summary", "Description":
-		value = k.Description
-	case "Maintainer":
-		value = "Debian"
-	case "Priority":
-		value = "optional"
-	}
 	if width != "" {
-		return fmt.Sprintf("%"+strings.TrimLeft(width, "+")+"s", value)
+		return fmt.Sprintf("%"+strings.TrimLeft(width, "+")+"s", k.field(name))
 	}
-	return value
+	switch name {
+	case "Package", "binary:Package", "source:Package", "Source":
+		return k.Name
+	case "Version", "source:Version":
+		return k.Version
+	case "Architecture":
+		return k.arch()
+	case "Status":
+		return k.want + " ok " + k.status
+	case "db:Status-Status":
+		return k.status
+	case "db:Status-Want":
+		return k.want
+	case "db:Status-Eflag":
+		return "ok"
+	case "db:Status-Abbrev":
+		return k.abbreviation()
+	case "Depends":
+		return strings.Join(k.Depends, ", ")
+	case "Conflicts":
+		return strings.Join(k.Conflicts, ", ")
+	case "Replaces":
+		return strings.Join(k.Replaces, ", ")
+	case "Provides":
+		return strings.Join(k.Provides, ", ")
+	case "Section":
+		return k.Section
+	case "Installed-Size":
+		return fmt.Sprint(k.Size / 1024)
+	case "binary:Summary", "Description":
+		return k.Description
+	case "Maintainer":
+		return "Debian"
+	case "Priority":
+		return "optional"
+	}
+	return ""
 }
 
 func (k known) format(spec string) string {
@@ -147,8 +144,7 @@ func runDpkgQuery(_ context.Context, p *Proc) int {
 		}
 		return p.dpkgSelect(rest, func(k known) { io.WriteString(p.Stdout, k.format(spec)) })
 	}
-	fmt.Fprintln(p.Stderr, "dpkg-query: error: need an action option")
-	return 2
+	return p.quit(2, "dpkg-query: error: need an action option")
 }
 
 // dpkgSelect calls show for packages that match names or patterns; a name that none matches is reported.
@@ -172,8 +168,7 @@ func (p *Proc) dpkgSelect(names []string, show func(known)) int {
 			}
 		}
 		if !found {
-			fmt.Fprintf(p.Stderr, "dpkg-query: no packages found matching %s\n", name)
-			status = 1
+			status = p.quit(1, "dpkg-query: no packages found matching %s", name)
 		}
 	}
 	for _, k := range all {
@@ -187,13 +182,11 @@ func (p *Proc) dpkgSelect(names []string, show func(known)) int {
 func (p *Proc) dpkgStatus(names []string) int {
 	status := 0
 	for _, name := range names {
-		at := slices.IndexFunc(p.Machine.database(), func(k known) bool { return k.Name == name })
-		if at < 0 {
-			fmt.Fprintf(p.Stderr, "dpkg-query: package '%s' is not installed and no information is available\nUse dpkg --info (= dpkg-deb --info) to examine archive files.\n", name)
-			status = 1
+		k, ok := lists.Find(p.Machine.database(), func(k known) bool { return k.Name == name })
+		if !ok {
+			status = p.quit(1, "dpkg-query: package '%s' is not installed and no information is available\nUse dpkg --info (= dpkg-deb --info) to examine archive files.", name)
 			continue
 		}
-		k := p.Machine.database()[at]
 		p.Printf("Package: %s\nStatus: %s ok %s\nPriority: optional\nSection: %s\nInstalled-Size: %d\nMaintainer: Debian\nArchitecture: %s\nVersion: %s\nDescription: %s\n\n", k.Name, k.want, k.status, cmp.Or(k.Section, "admin"), k.Size/1024, k.arch(), k.Version, cmp.Or(k.Description, k.Name))
 	}
 	return status
@@ -212,8 +205,7 @@ func (p *Proc) dpkgFiles(names []string) int {
 	for _, name := range names {
 		pkg, ok := p.Machine.Installed(name)
 		if !ok {
-			fmt.Fprintf(p.Stderr, "dpkg-query: package '%s' is not installed\n", name)
-			return 1
+			return p.quit(1, "dpkg-query: package '%s' is not installed", name)
 		}
 		p.Println("/.")
 		for _, path := range slices.Sorted(maps.Keys(pkg.Files)) {
@@ -237,8 +229,7 @@ func (p *Proc) dpkgSearch(paths []string) int {
 			}
 		}
 		if !found {
-			fmt.Fprintf(p.Stderr, "dpkg-query: no path found matching pattern %s\n", path)
-			status = 1
+			status = p.quit(1, "dpkg-query: no path found matching pattern %s", path)
 		}
 	}
 	return status
@@ -282,21 +273,18 @@ func runDpkg(ctx context.Context, p *Proc) int {
 	case opts.has("P", "r"):
 		for _, name := range rest {
 			if err := p.Machine.Remove(ctx, name, opts.has("P")); err != nil {
-				fmt.Fprintf(p.Stderr, "dpkg: error processing package %s (--remove):\n %v\n", name, err)
-				return 1
+				return p.quit(1, "dpkg: error processing package %s (--remove):\n %v", name, err)
 			}
 		}
 	default:
-		fmt.Fprintln(p.Stderr, "dpkg: error: need an action option")
-		return 2
+		return p.quit(2, "dpkg: error: need an action option")
 	}
 	return 0
 }
 
 func (p *Proc) dpkgCompare(args []string) int {
 	if len(args) != 3 {
-		fmt.Fprintln(p.Stderr, "dpkg: error: --compare-versions takes three arguments: <version> <relation> <version>")
-		return 2
+		return p.quit(2, "dpkg: error: --compare-versions takes three arguments: <version> <relation> <version>")
 	}
 	c := CompareVersions(args[0], args[2])
 	switch args[1] {
@@ -313,6 +301,5 @@ func (p *Proc) dpkgCompare(args []string) int {
 	case "gt", ">>":
 		return boolStatus(c > 0)
 	}
-	fmt.Fprintln(p.Stderr, "dpkg: error: --compare-versions bad relation")
-	return 2
+	return p.quit(2, "dpkg: error: --compare-versions bad relation")
 }

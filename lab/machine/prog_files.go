@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -128,9 +129,7 @@ func (p *Proc) removeAll(path string) error {
 		} else {
 			err = p.view.Remove(full)
 		}
-		if err != nil && first == nil {
-			first = err
-		}
+		first = cmp.Or(first, err)
 	}
 	if first != nil {
 		return first
@@ -155,7 +154,7 @@ func runLn(_ context.Context, p *Proc) int {
 		to := target
 		info, err := p.view.Lstat(target)
 		if !(opts.has("T") || opts.has("n") && err == nil && info.Mode&fs.ModeSymlink != 0) {
-			to = p.into(source, target)
+			to = inFolder(p.view, source, target)
 		}
 		if opts.has("f") {
 			if existing, err := p.view.Lstat(to); err == nil && !existing.Mode.IsDir() {

@@ -125,14 +125,6 @@ func not(t findTest, negate bool) findTest {
 }
 
 func (f *finder) primary(word string, args []string) (findTest, []string, error) {
-	value := func() (string, error) {
-		if len(args) == 0 {
-			return "", fmt.Errorf("missing argument to `%s'", word)
-		}
-		v := args[0]
-		args = args[1:]
-		return v, nil
-	}
 	switch word {
 	case "-print":
 		f.acts = true
@@ -170,12 +162,11 @@ func (f *finder) primary(word string, args []string) (findTest, []string, error)
 		}
 		return f.exec(args[:end], args[end] == "+"), args[end+1:], nil
 	}
-	v, err := value()
-	if err != nil {
-		return nil, nil, err
+	if len(args) == 0 {
+		return nil, nil, fmt.Errorf("missing argument to `%s'", word)
 	}
-	test, err := f.valueTest(word, v)
-	return test, args, err
+	test, err := f.valueTest(word, args[0])
+	return test, args[1:], err
 }
 
 func (f *finder) valueTest(word, v string) (findTest, error) {
@@ -270,11 +261,7 @@ func (f *finder) exec(argv []string, together bool) findTest {
 		return func(path string, _ vfs.Info) bool { f.batch = append(f.batch, path); return true }
 	}
 	return func(path string, _ vfs.Info) bool {
-		run := make([]string, len(argv))
-		for i, a := range argv {
-			run[i] = strings.ReplaceAll(a, "{}", path)
-		}
-		return f.p.Run(f.ctx, run...) == 0
+		return f.p.Run(f.ctx, substituted(argv, "{}", path)...) == 0
 	}
 }
 

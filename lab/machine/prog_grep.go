@@ -36,18 +36,9 @@ func runGrep(_ context.Context, p *Proc) int {
 	if code != 0 {
 		return code
 	}
-	g := &grep{p: p, opts: opts, max: -1}
-	if n, err := strconv.Atoi(opts.last("m")); err == nil {
-		g.max = n
-	}
-	for _, c := range []struct {
-		name string
-		to   *int
-	}{{"C", &g.after}, {"C", &g.before}, {"A", &g.after}, {"B", &g.before}} {
-		if n, err := strconv.Atoi(opts.last(c.name)); err == nil {
-			*c.to = n
-		}
-	}
+	around := opts.number("C", 0)
+	g := &grep{p: p, opts: opts, max: opts.number("m", -1)}
+	g.after, g.before = opts.number("A", around), opts.number("B", around)
 	fixed := opts.has("F") || p.Name() == "fgrep"
 	extended := opts.has("E", "P") || p.Name() == "egrep"
 	re, err := grepRegexp(patterns, fixed, extended, opts)
@@ -71,10 +62,8 @@ func runGrep(_ context.Context, p *Proc) int {
 		g.names = true
 	}
 	g.names = (g.names || len(paths) > 1 || opts.has("H")) && !opts.has("h")
-	for _, path := range paths {
-		if g.file(path) {
-			return 0
-		}
+	if slices.ContainsFunc(paths, g.file) {
+		return 0
 	}
 	if g.problem && !(g.found && opts.has("q")) {
 		return 2
@@ -95,9 +84,7 @@ func grepPatterns(p *Proc, opts flags, rest []string) (patterns, paths []string,
 	}
 	if !opts.has("e", "f") {
 		if len(rest) == 0 {
-			io := "Usage: grep [OPTION]... PATTERNS [FILE]...\nTry 'grep --help' for more information.\n"
-			p.Stderr.Write([]byte(io))
-			return nil, nil, 2
+			return nil, nil, p.quit(2, "Usage: grep [OPTION]... PATTERNS [FILE]...\nTry 'grep --help' for more information.")
 		}
 		patterns, rest = strings.Split(rest[0], "\n"), rest[1:]
 	}

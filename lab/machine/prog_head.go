@@ -118,10 +118,7 @@ func allBut(content []byte, n int, bytewise bool) []byte {
 	if bytewise {
 		return content[:max(0, len(content)-n)]
 	}
-	parts := bytes.SplitAfter(content, []byte("\n"))
-	if len(parts[len(parts)-1]) == 0 {
-		parts = parts[:len(parts)-1]
-	}
+	parts := slices.Collect(bytes.Lines(content))
 	return bytes.Join(parts[:max(0, len(parts)-n)], nil)
 }
 
@@ -160,10 +157,7 @@ func tail(c []byte, n int, fromStart, bytewise bool) []byte {
 		}
 		return c[max(0, len(c)-n):]
 	}
-	parts := bytes.SplitAfter(c, []byte("\n"))
-	if len(parts[len(parts)-1]) == 0 {
-		parts = parts[:len(parts)-1]
-	}
+	parts := slices.Collect(bytes.Lines(c))
 	if fromStart {
 		return bytes.Join(parts[min(max(n-1, 0), len(parts)):], nil)
 	}

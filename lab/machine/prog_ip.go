@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
-	"io"
 	"math"
 	"net/netip"
 	"slices"
@@ -23,9 +22,7 @@ type link struct {
 func (m *Machine) links(ports bool) []link {
 	list := []link{{1, Link{Interface: Interface{Name: "lo", MTU: 65536, Addrs: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/8"), netip.MustParsePrefix("::1/128")}}}}}
 	for n, i := range m.described(ports) {
-		if i.MTU == 0 {
-			i.MTU = 1500
-		}
+		i.MTU = cmp.Or(i.MTU, 1500)
 		list = append(list, link{n + 2, i})
 	}
 	return list
@@ -152,14 +149,12 @@ func runIP(_ context.Context, p *Proc) int {
 			details = true
 		case "-p", "-pretty", "-s", "-c", "-color", "-c=never":
 		default:
-			fmt.Fprintf(p.Stderr, "Option \"%s\" is unknown, try \"ip -help\".\n", args[0])
-			return 255
+			return p.quit(255, "Option \"%s\" is unknown, try \"ip -help\".", args[0])
 		}
 		args = args[1:]
 	}
 	if len(args) == 0 {
-		io.WriteString(p.Stderr, "Usage: ip [ OPTIONS ] OBJECT { COMMAND | help }\n")
-		return 255
+		return p.quit(255, "Usage: ip [ OPTIONS ] OBJECT { COMMAND | help }")
 	}
 	object := args[0]
 	args = args[1:]
@@ -179,8 +174,7 @@ func runIP(_ context.Context, p *Proc) int {
 			}
 			return 0
 		}
-		fmt.Fprintf(p.Stderr, "Object \"%s\" is unknown, try \"ip help\".\n", object)
-		return 1
+		return p.quit(1, "Object \"%s\" is unknown, try \"ip help\".", object)
 	}
 	device, up, to, only := "", false, "", map[string]string{}
 	for i := 0; i < len(args); i++ {
@@ -225,8 +219,7 @@ func runIP(_ context.Context, p *Proc) int {
 		}
 	}
 	if device != "" && len(list) == 0 {
-		fmt.Fprintf(p.Stderr, "Device \"%s\" does not exist.\n", device)
-		return 1
+		return p.quit(1, "Device \"%s\" does not exist.", device)
 	}
 	return p.showLinks(list, addresses, asJSON, brief, one, four, six, details)
 }
@@ -240,12 +233,7 @@ func (p *Proc) showLinks(list []link, addresses, asJSON, brief, one, four, six, 
 		}
 	}
 	if asJSON {
-		text, err := json.Marshal(out)
-		if err != nil {
-			return 1
-		}
-		p.Println(string(text))
-		return 0
+		return p.printJSON(out)
 	}
 	for _, l := range out {
 		switch {
@@ -280,18 +268,25 @@ func (p *Proc) showLinks(list []link, addresses, asJSON, brief, one, four, six, 
 	return 0
 }
 
+func (p *Proc) printJSON(value any) int {
+	text, err := json.Marshal(value)
+	if err != nil {
+		return 1
+	}
+	p.Println(string(text))
+	return 0
+}
+
 func (p *Proc) ipChange(object, verb string, args []string) int {
 	if p.UID != 0 {
-		io.WriteString(p.Stderr, "RTNETLINK answers: Operation not permitted\n")
-		return 2
+		return p.quit(2, "RTNETLINK answers: Operation not permitted")
 	}
 	p.Machine.mu.Lock()
 	edit := p.Machine.edit
 	p.Machine.mu.Unlock()
 	if edit != nil {
 		if err := edit(object, verb, args); err != nil {
-			fmt.Fprintln(p.Stderr, err)
-			return 1
+			return p.quit(1, "%v", err)
 		}
 		return 0
 	}
@@ -302,8 +297,7 @@ func (p *Proc) ipChange(object, verb string, args []string) int {
 	args = slices.DeleteFunc(slices.Clone(args), func(a string) bool { return a == "dev" })
 	at := slices.IndexFunc(list, func(i Interface) bool { return slices.Contains(args, i.Name) })
 	if at < 0 {
-		fmt.Fprintf(p.Stderr, "Cannot find device \"%s\"\n", strings.Join(args, " "))
-		return 1
+		return p.quit(1, "Cannot find device \"%s\"", strings.Join(args, " "))
 	}
 	i := &list[at]
 	i.Addrs = slices.Clone(i.Addrs)
@@ -336,8 +330,7 @@ func (p *Proc) ipRoute(args []string, asJSON, six bool) int {
 	if len(args) > 1 && args[0] == "get" {
 		to, err := netip.ParseAddr(args[1])
 		if err != nil {
-			fmt.Fprintf(p.Stderr, "Error: inet prefix is expected rather than \"%s\".\n", args[1])
-			return 1
+			return p.quit(1, "Error: inet prefix is expected rather than \"%s\".", args[1])
 		}
 		from := p.Machine.sourceFor(to)
 		for _, i := range p.Machine.Interfaces() {
@@ -346,16 +339,13 @@ func (p *Proc) ipRoute(args []string, asJSON, six bool) int {
 					continue
 				}
 				if asJSON {
-					text, _ := json.Marshal([]route{{Dst: to.String(), Dev: i.Name, Source: from.String()}})
-					p.Println(string(text))
-					return 0
+					return p.printJSON([]route{{Dst: to.String(), Dev: i.Name, Source: from.String()}})
 				}
 				p.Printf("%s dev %s src %s uid %d \n    cache \n", to, i.Name, from, p.UID)
 				return 0
 			}
 		}
-		io.WriteString(p.Stderr, "RTNETLINK answers: Network is unreachable\n")
-		return 2
+		return p.quit(2, "RTNETLINK answers: Network is unreachable")
 	}
 	if len(args) > 0 && !isListVerb(args[0]) {
 		return p.ipChange("route", args[0], args[1:])
@@ -385,12 +375,7 @@ func (p *Proc) ipRoute(args []string, asJSON, six bool) int {
 	}
 	routes = slices.DeleteFunc(routes, func(r route) bool { return onlyDefault && r.Dst != "default" })
 	if asJSON {
-		text, err := json.Marshal(routes)
-		if err != nil {
-			return 1
-		}
-		p.Println(string(text))
-		return 0
+		return p.printJSON(routes)
 	}
 	for _, r := range routes {
 		switch {

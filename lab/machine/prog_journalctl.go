@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // journalWriter makes journal lines of what a unit prints.
@@ -66,8 +69,7 @@ func runJournalctl(ctx context.Context, p *Proc) int {
 			}
 		}
 		if !ok {
-			fmt.Fprintf(p.Stderr, "Failed to parse timestamp: %s\n", text)
-			return 1
+			return p.quit(1, "Failed to parse timestamp: %s", text)
 		}
 		f.since = at
 	}
@@ -91,14 +93,14 @@ func runJournalctl(ctx context.Context, p *Proc) int {
 	return 0
 }
 
+var logLevels = []string{"emerg", "alert", "crit", "err", "warning", "notice", "info", "debug"}
+
 func priorityOf(text string) int {
 	if n, err := strconv.Atoi(text); err == nil {
 		return n
 	}
-	for i, name := range []string{"emerg", "alert", "crit", "err", "warning", "notice", "info", "debug"} {
-		if name == text {
-			return i
-		}
+	if i := slices.Index(logLevels, text); i >= 0 {
+		return i
 	}
 	return 7
 }
@@ -113,21 +115,15 @@ func (f journalFilter) selects(e Entry) bool {
 }
 
 func (p *Proc) showJournal(f journalFilter) int {
-	var list []Entry
-	for _, e := range p.Machine.Journal() {
-		if f.selects(e) {
-			list = append(list, e)
-		}
-	}
+	list := lists.Filter(p.Machine.Journal(), f.selects)
 	if f.last > 0 && len(list) > f.last {
 		list = list[len(list)-f.last:]
 	}
-	for i := range list {
-		at := i
-		if f.reverse {
-			at = len(list) - 1 - i
-		}
-		p.Println(p.journalLine(f.output, list[at]))
+	if f.reverse {
+		slices.Reverse(list)
+	}
+	for _, e := range list {
+		p.Println(p.journalLine(f.output, e))
 	}
 	return len(list)
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
@@ -20,22 +21,7 @@ func listPrograms() map[string]Program {
 
 // modeText is the first column of ls -l.
 func modeText(m fs.FileMode) string {
-	kind := byte('-')
-	switch {
-	case m.IsDir():
-		kind = 'd'
-	case m&fs.ModeSymlink != 0:
-		kind = 'l'
-	case m&fs.ModeCharDevice != 0:
-		kind = 'c'
-	case m&fs.ModeDevice != 0:
-		kind = 'b'
-	case m&fs.ModeNamedPipe != 0:
-		kind = 'p'
-	case m&fs.ModeSocket != 0:
-		kind = 's'
-	}
-	text := []byte{kind, '-', '-', '-', '-', '-', '-', '-', '-', '-'}
+	text := []byte{kindOfFile(m).letter, '-', '-', '-', '-', '-', '-', '-', '-', '-'}
 	for i := range 9 {
 		if m.Perm()&(1<<(8-i)) != 0 {
 			text[i+1] = "rwx"[i%3]
@@ -165,10 +151,9 @@ func (p *Proc) listInfos(list []vfs.Info, opts flags, total bool) {
 		}
 		p.Printf("total %d\n", blocks)
 	}
-	rows := make([][4]string, len(list))
-	var width [4]int
+	rows := make([][]string, len(list))
 	for n, i := range list {
-		rows[n] = [4]string{"1", p.Machine.userName(i.UID), p.Machine.groupName(i.GID), strconv.FormatInt(i.Size, 10)}
+		rows[n] = []string{"1", p.Machine.userName(i.UID), p.Machine.groupName(i.GID), strconv.FormatInt(i.Size, 10)}
 		if opts.has("n") {
 			rows[n][1], rows[n][2] = strconv.Itoa(i.UID), strconv.Itoa(i.GID)
 		}
@@ -178,10 +163,8 @@ func (p *Proc) listInfos(list []vfs.Info, opts flags, total bool) {
 		if opts.has("h") {
 			rows[n][3] = humanSize(i.Size)
 		}
-		for c := range width {
-			width[c] = max(width[c], len(rows[n][c]))
-		}
 	}
+	width := lists.Widths(rows)
 	now := p.Machine.Now()
 	for n, i := range list {
 		when := i.ModTime.UTC().Format("Jan _2 15:04")

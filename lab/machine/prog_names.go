@@ -3,7 +3,6 @@ package machine
 import (
 	"cmp"
 	"context"
-	"io"
 	"net/netip"
 	"slices"
 	"strings"
@@ -133,8 +132,7 @@ func runGetent(_ context.Context, p *Proc) int {
 		}
 		return 2
 	}
-	io.WriteString(p.Stderr, "Unknown database: "+args[0]+"\n")
-	return 1
+	return p.quit(1, "Unknown database: %s", args[0])
 }
 
 func (p *Proc) getentHosts(database string, names []string) int {

@@ -1,9 +1,9 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"math"
 	"slices"
 	"strconv"
@@ -62,13 +62,10 @@ func runNc(ctx context.Context, p *Proc) int {
 	}
 	port, err := strconv.Atoi(rest[1])
 	if err != nil {
-		io.WriteString(p.Stderr, "nc: port number invalid: "+rest[1]+"\n")
-		return 1
+		return p.quit(1, "nc: port number invalid: %s", rest[1])
 	}
 	wait, _ := duration(opts.last("w"))
-	if wait == 0 {
-		wait = 130 * time.Second
-	}
+	wait = cmp.Or(wait, 130*time.Second)
 	m, at, path := p.Machine.reachPort(rest[0], port)
 	say := func(text string) int {
 		if opts.has("v") {
@@ -77,8 +74,7 @@ func runNc(ctx context.Context, p *Proc) int {
 		return 1
 	}
 	if len(p.Machine.Resolve(rest[0])) == 0 {
-		fmt.Fprintf(p.Stderr, "nc: getaddrinfo for host \"%s\" port %d: Name or service not known\n", rest[0], port)
-		return 1
+		return p.quit(1, "nc: getaddrinfo for host \"%s\" port %d: Name or service not known", rest[0], port)
 	}
 	if m == nil || !path.Reachable || !m.Up() {
 		if p.Machine.Sleep(ctx, wait) != nil {

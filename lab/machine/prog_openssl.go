@@ -40,8 +40,7 @@ func OpenSSL(_ context.Context, p *Proc) int {
 	case "dgst", "sha256":
 		return p.opensslDigest(args[1:])
 	}
-	fmt.Fprintf(p.Stderr, "Invalid command '%s'; type \"help\" for a list.\n", args[0])
-	return 1
+	return p.quit(1, "Invalid command '%s'; type \"help\" for a list.", args[0])
 }
 
 func (p *Proc) opensslRand(args []string) int {
@@ -99,18 +98,15 @@ func (p *Proc) opensslX509(args []string) int {
 	}
 	content, err := p.ReadInput(path)
 	if err != nil {
-		fmt.Fprintf(p.Stderr, "Could not open file or uri for loading certificate from %s: %s\nUnable to load certificate\n", path, Reason(err))
-		return 1
+		return p.quit(1, "Could not open file or uri for loading certificate from %s: %s\nUnable to load certificate", path, Reason(err))
 	}
 	block, _ := pem.Decode(content)
 	if block == nil {
-		fmt.Fprintf(p.Stderr, "Could not find certificate from %s\n", path)
-		return 1
+		return p.quit(1, "Could not find certificate from %s", path)
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
-		fmt.Fprintf(p.Stderr, "Could not read certificate from %s\nUnable to load certificate\n", path)
-		return 1
+		return p.quit(1, "Could not read certificate from %s\nUnable to load certificate", path)
 	}
 	for _, what := range show {
 		p.showCertificate(what, cert, sum)
@@ -136,11 +132,7 @@ func (p *Proc) showCertificate(what string, cert *x509.Certificate, sum func([]b
 	switch what {
 	case "-fingerprint":
 		name, digest := sum(cert.Raw)
-		parts := make([]string, len(digest))
-		for i, b := range digest {
-			parts[i] = fmt.Sprintf("%02X", b)
-		}
-		p.Println(name + " Fingerprint=" + strings.Join(parts, ":"))
+		p.Println(name + " Fingerprint=" + strings.ReplaceAll(fmt.Sprintf("% X", digest), " ", ":"))
 	case "-enddate":
 		p.Println("notAfter=" + cert.NotAfter.UTC().Format(layout))
 	case "-startdate":

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -17,13 +18,7 @@ func runMktemp(_ context.Context, p *Proc) int {
 		return 1
 	}
 	template := "tmp.XXXXXXXXXX"
-	dir := p.Env["TMPDIR"]
-	if dir == "" {
-		dir = "/tmp"
-	}
-	if opts.last("p") != "" {
-		dir = opts.last("p")
-	}
+	dir := cmp.Or(opts.last("p"), p.Env["TMPDIR"], "/tmp")
 	inDir := len(rest) == 0 || opts.has("p", "t")
 	if len(rest) > 0 {
 		template = rest[0]
@@ -32,10 +27,7 @@ func runMktemp(_ context.Context, p *Proc) int {
 	if i := strings.LastIndexByte(template, 'X'); i >= 0 {
 		end = i + 1
 	}
-	start := end
-	for start > 0 && template[start-1] == 'X' {
-		start--
-	}
+	start := len(strings.TrimRight(template[:end], "X"))
 	if end-start < 3 {
 		return p.Fail(1, "too few X's in template ‘%s’", template)
 	}
@@ -112,10 +104,7 @@ func runDirname(_ context.Context, p *Proc) int {
 			p.Println("/")
 			continue
 		}
-		dir := strings.TrimRight(parentOf(trimmed), "/")
-		if dir == "" {
-			dir = "/"
-		}
+		dir := cmp.Or(strings.TrimRight(parentOf(trimmed), "/"), "/")
 		p.Println(dir)
 	}
 	return 0

@@ -3,7 +3,6 @@ package machine
 import (
 	"context"
 	"fmt"
-	"io"
 	"math"
 	"math/rand/v2"
 	"net/netip"
@@ -29,12 +28,11 @@ type ping struct {
 func runPing(ctx context.Context, p *Proc) int {
 	opts, rest, ok := p.getopt("c:i:W:w:qnM:s:I:46abdDfhLOrRUvVt:Q:l:m:p:S:T:")
 	if !ok || len(rest) == 0 {
-		io.WriteString(p.Stderr, "ping: usage error: Destination address required\n")
-		return 1
+		return p.quit(1, "ping: usage error: Destination address required")
 	}
-	g := &ping{p: p, count: -1, interval: time.Second, wait: 10 * time.Second, size: 56, quiet: opts.has("q"), dont: opts.last("M") == "do" || opts.last("M") == "probe"}
-	if n, err := strconv.Atoi(opts.last("c")); err == nil {
-		g.count = n
+	g := &ping{
+		p: p, count: opts.number("c", -1), interval: time.Second, wait: 10 * time.Second, size: opts.number("s", 56),
+		quiet: opts.has("q"), dont: opts.last("M") == "do" || opts.last("M") == "probe",
 	}
 	if d, ok := duration(opts.last("i")); ok && opts.has("i") {
 		g.interval = d
@@ -42,14 +40,10 @@ func runPing(ctx context.Context, p *Proc) int {
 	if d, ok := duration(opts.last("W")); ok && opts.has("W") {
 		g.wait = d
 	}
-	if n, err := strconv.Atoi(opts.last("s")); err == nil {
-		g.size = n
-	}
 	host := rest[len(rest)-1]
 	found := p.Machine.Resolve(host)
 	if len(found) == 0 {
-		io.WriteString(p.Stderr, "ping: "+host+": Name or service not known\n")
-		return 2
+		return p.quit(2, "ping: %s: Name or service not known", host)
 	}
 	to := found[0]
 	from := p.Machine.sourceFor(to)
@@ -57,17 +51,14 @@ func runPing(ctx context.Context, p *Proc) int {
 		if a, err := netip.ParseAddr(i); err == nil {
 			from = a
 			if !p.Machine.Owns(a) {
-				io.WriteString(p.Stderr, "ping: bind: Cannot assign requested address\n")
-				return 2
+				return p.quit(2, "ping: bind: Cannot assign requested address")
 			}
 		} else if from, ok = p.addressOf(i); !ok {
-			io.WriteString(p.Stderr, "ping: unknown iface: "+i+"\n")
-			return 2
+			return p.quit(2, "ping: unknown iface: %s", i)
 		}
 	}
 	if !from.IsValid() && !p.Machine.Owns(to) {
-		io.WriteString(p.Stderr, "ping: connect: Network is unreachable\n")
-		return 2
+		return p.quit(2, "ping: connect: Network is unreachable")
 	}
 	return g.run(ctx, host, from, to)
 }

@@ -1,9 +1,9 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -28,17 +28,9 @@ func processPrograms() map[string]Program {
 // duration reads "1.5", "10s", "2m", "1h", "1d".
 func duration(text string) (time.Duration, bool) {
 	unit := time.Second
-	if text != "" {
-		switch text[len(text)-1] {
-		case 's':
-			text = text[:len(text)-1]
-		case 'm':
-			text, unit = text[:len(text)-1], time.Minute
-		case 'h':
-			text, unit = text[:len(text)-1], time.Hour
-		case 'd':
-			text, unit = text[:len(text)-1], 24*time.Hour
-		}
+	units := map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour, "d": 24 * time.Hour}
+	if end := len(text) - 1; end >= 0 && units[text[end:]] != 0 {
+		text, unit = text[:end], units[text[end:]]
 	}
 	if text == "infinity" {
 		return 1 << 62, true
@@ -62,10 +54,7 @@ func runSleep(ctx context.Context, p *Proc) int {
 		}
 		total += d
 	}
-	if p.Machine.Sleep(ctx, total) != nil {
-		return 1
-	}
-	return 0
+	return boolStatus(p.Machine.Sleep(ctx, total) == nil)
 }
 
 func runTimeout(ctx context.Context, p *Proc) int {
@@ -225,10 +214,7 @@ func runEnv(ctx context.Context, p *Proc) int {
 
 // runChild runs a program for a wrapper that complains in its own words if there is none.
 func (p *Proc) runChild(ctx context.Context, child Proc, complaint string) int {
-	path := child.Env["PATH"]
-	if path == "" {
-		path = p.Env["PATH"]
-	}
+	path := cmp.Or(child.Env["PATH"], p.Env["PATH"])
 	if _, err := lookup(p.view, child.Argv[0], path); err != nil && !p.Machine.passesOver(ctx, child.Argv[0]) {
 		code := exitNotFound
 		if !errors.Is(err, os.ErrNotExist) {
@@ -306,8 +292,7 @@ func runTime(ctx context.Context, p *Proc) int {
 	}
 	before := p.Machine.Uptime()
 	code := p.runChild(ctx, p.child(rest), "cannot run %s: %s")
-	fmt.Fprintf(p.Stderr, "real %.2f\nuser 0.00\nsys 0.00\n", (p.Machine.Uptime() - before).Seconds())
-	return code
+	return p.quit(code, "real %.2f\nuser 0.00\nsys 0.00", (p.Machine.Uptime() - before).Seconds())
 }
 
 func runPower(_ context.Context, p *Proc) int {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 func runKill(_ context.Context, p *Proc) int {
@@ -115,15 +117,7 @@ func (p *Proc) psColumn(column string, one Process) string {
 }
 
 func (p *Proc) psTable(rows [][]string) {
-	var width []int
-	for _, row := range rows {
-		for i, cell := range row {
-			if i >= len(width) {
-				width = append(width, 0)
-			}
-			width[i] = max(width[i], len(cell))
-		}
-	}
+	width := lists.Widths(rows)
 	for _, row := range rows {
 		for i := range row {
 			_, err := strconv.Atoi(row[i])

@@ -3,6 +3,7 @@ package machine
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"io"
 	"regexp"
@@ -62,8 +63,7 @@ func runSed(ctx context.Context, p *Proc) int {
 	}
 	if script == nil {
 		if len(rest) == 0 {
-			io.WriteString(p.Stderr, "Usage: sed [OPTION]... {script-only-if-no-other-script} [input-file]...\n")
-			return 1
+			return p.quit(1, "Usage: sed [OPTION]... {script-only-if-no-other-script} [input-file]...")
 		}
 		script, rest = rest[:1], rest[1:]
 	}
@@ -161,8 +161,7 @@ func (s *sed) process(content []byte) {
 		s.pattern = s.lines[s.next]
 		s.next++
 		s.line++
-		again := s.cycle()
-		for again {
+		for again := true; again; {
 			again = s.cycle()
 		}
 	}
@@ -220,8 +219,7 @@ func (s *sed) execute() (show, again bool) {
 		case 'd':
 			return false, false
 		case 'D':
-			head, rest, more := strings.Cut(s.pattern, "\n")
-			_ = head
+			_, rest, more := strings.Cut(s.pattern, "\n")
 			if !more {
 				return false, false
 			}
@@ -375,19 +373,13 @@ func (s *sed) at(a *sedAddress) bool {
 	case a.plus > 0:
 		return false
 	}
-	re := a.re
-	if re == nil {
-		re = s.last
-	}
+	re := cmp.Or(a.re, s.last)
 	s.last = re
 	return re != nil && re.MatchString(s.pattern)
 }
 
 func (s *sed) substitute(c *sedCommand) {
-	re := c.re
-	if re == nil {
-		re = s.last
-	}
+	re := cmp.Or(c.re, s.last)
 	if re == nil {
 		return
 	}

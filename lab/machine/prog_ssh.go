@@ -35,8 +35,7 @@ type sshClient struct {
 }
 
 func (p *Proc) newSSHClient() *sshClient {
-	c := &sshClient{p: p, port: 22, options: map[string]string{}}
-	return c
+	return &sshClient{p: p, port: 22, options: map[string]string{}}
 }
 
 // option returns an -o value by its name without regard to case.
@@ -104,8 +103,7 @@ func runSSH(ctx context.Context, p *Proc) int {
 		}
 	}
 	if host == "" {
-		io.WriteString(p.Stderr, "usage: ssh [-46AaCfGgKkMNnqsTtVvXxYy] destination [command [argument ...]]\n")
-		return sshExit
+		return p.quit(sshExit, "usage: ssh [-46AaCfGgKkMNnqsTtVvXxYy] destination [command [argument ...]]")
 	}
 	c.target(host)
 	if len(args) > 0 && args[0] == "--" {
@@ -180,8 +178,7 @@ func (c *sshClient) run(ctx context.Context, command string) int {
 	sctx, _ := m.NewSession(ctx)
 	code = m.Exec(sctx, proc)
 	if ctx.Err() == nil && !m.Up() {
-		c.complain("Connection to %s closed by remote host.", c.host)
-		return sshExit
+		return c.complain("Connection to %s closed by remote host.", c.host)
 	}
 	return code
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"strings"
 
@@ -30,8 +29,7 @@ func runSSHKeygen(_ context.Context, p *Proc) int {
 	case opts.has("y"):
 		id, ok := readIdentity(p.view, cmp.Or(file, c.home()+"/.ssh/id_rsa"))
 		if !ok {
-			io.WriteString(p.Stderr, "Load key \""+file+"\": No such file or directory\n")
-			return sshExit
+			return p.quit(sshExit, "Load key \"%s\": No such file or directory", file)
 		}
 		p.Println(publicLine(id.public, ""))
 		return 0
@@ -48,8 +46,7 @@ func (p *Proc) keygenNew(c *sshClient, opts flags, file string) int {
 	switch kind {
 	case "rsa", "ed25519", "ecdsa":
 	default:
-		fmt.Fprintf(p.Stderr, "unknown key type %s\n", kind)
-		return sshExit
+		return p.quit(sshExit, "unknown key type %s", kind)
 	}
 	file = cmp.Or(file, c.home()+"/.ssh/id_"+kind)
 	if !opts.has("q") {
@@ -63,8 +60,7 @@ func (p *Proc) keygenNew(c *sshClient, opts flags, file string) int {
 		}
 	}
 	if opts.last("N") != "" {
-		fmt.Fprintln(p.Stderr, "keys with a passphrase are not simulated")
-		return 1
+		return p.quit(1, "keys with a passphrase are not simulated")
 	}
 	comment := p.Machine.userName(p.UID) + "@" + p.Machine.Name()
 	if opts.has("C") {
@@ -72,13 +68,11 @@ func (p *Proc) keygenNew(c *sshClient, opts flags, file string) int {
 	}
 	pair, err := newKeyPair(kind, comment, nil)
 	if err != nil {
-		fmt.Fprintln(p.Stderr, err)
-		return sshExit
+		return p.quit(sshExit, "%v", err)
 	}
 	_ = p.view.Mkdir(parentOf(file), 0o700) // usually there; the next step tells
 	if err := p.writeKeyPair(file, pair); err != nil {
-		fmt.Fprintf(p.Stderr, "Saving key \"%s\" failed: %s\n", file, Reason(err))
-		return 1
+		return p.quit(1, "Saving key \"%s\" failed: %s", file, Reason(err))
 	}
 	if !opts.has("q") {
 		_, fingerprint := keyFingerprint(pair.public)
@@ -115,8 +109,7 @@ func (p *Proc) keygenHostKeys() int {
 func (p *Proc) keygenRemove(file, host string) int {
 	content, err := p.view.ReadFile(file)
 	if err != nil {
-		fmt.Fprintf(p.Stderr, "Cannot stat %s: %s\n", file, Reason(err))
-		return sshExit
+		return p.quit(sshExit, "Cannot stat %s: %s", file, Reason(err))
 	}
 	var kept []string
 	found := false
@@ -129,8 +122,7 @@ func (p *Proc) keygenRemove(file, host string) int {
 		kept = append(kept, l.text)
 	}
 	if !found {
-		fmt.Fprintf(p.Stderr, "Host %s not found in %s\n", host, file)
-		return 0
+		return p.quit(0, "Host %s not found in %s", host, file)
 	}
 	text := strings.Join(kept, "\n")
 	if text != "" {
@@ -147,8 +139,7 @@ func (p *Proc) keygenRemove(file, host string) int {
 func (p *Proc) keygenFind(file, host string, fingerprints bool) int {
 	content, err := p.view.ReadFile(file)
 	if err != nil {
-		fmt.Fprintf(p.Stderr, "Cannot stat %s: %s\n", file, Reason(err))
-		return sshExit
+		return p.quit(sshExit, "Cannot stat %s: %s", file, Reason(err))
 	}
 	status := 1
 	for _, l := range parseKnownHosts(content) {
@@ -175,8 +166,7 @@ func (p *Proc) keygenList(file string) int {
 		}
 	}
 	if err != nil {
-		fmt.Fprintf(p.Stderr, "ssh-keygen: %s: %s\n", file, Reason(err))
-		return sshExit
+		return p.quit(sshExit, "ssh-keygen: %s: %s", file, Reason(err))
 	}
 	status := sshExit
 	show := func(key ssh.PublicKey, comment string) {

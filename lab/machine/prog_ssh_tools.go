@@ -1,9 +1,9 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -13,13 +13,9 @@ import (
 func runSSHCopyID(ctx context.Context, p *Proc) int {
 	opts, rest, ok := p.getopt("i:fno:p:sx")
 	if !ok || len(rest) == 0 {
-		io.WriteString(p.Stderr, "Usage: /usr/bin/ssh-copy-id [-h|-?|-f|-n|-s|-x] [-i [identity_file]] [-t target_path] [-F ssh_config] [[-o ssh_option] ...] [-p port] [user@]hostname\n")
-		return 1
+		return p.quit(1, "Usage: /usr/bin/ssh-copy-id [-h|-?|-f|-n|-s|-x] [-i [identity_file]] [-t target_path] [-F ssh_config] [[-o ssh_option] ...] [-p port] [user@]hostname")
 	}
-	path := opts.last("i")
-	if path == "" {
-		path = "~/.ssh/id_rsa"
-	}
+	path := cmp.Or(opts.last("i"), "~/.ssh/id_rsa")
 	c := p.newSSHClient()
 	path = c.expand(path)
 	if !strings.HasSuffix(path, ".pub") {
@@ -27,8 +23,7 @@ func runSSHCopyID(ctx context.Context, p *Proc) int {
 	}
 	public, err := p.view.ReadFile(path)
 	if err != nil {
-		fmt.Fprintf(p.Stderr, "\n/usr/bin/ssh-copy-id: ERROR: failed to open ID file '%s': %s\n", path, Reason(err))
-		return 1
+		return p.quit(1, "\n/usr/bin/ssh-copy-id: ERROR: failed to open ID file '%s': %s", path, Reason(err))
 	}
 	fmt.Fprintf(p.Stderr, "/usr/bin/ssh-copy-id: INFO: Source of key(s) to be installed: \"%s\"\n", path)
 	for _, o := range opts.all("o") {
@@ -45,8 +40,7 @@ func runSSHCopyID(ctx context.Context, p *Proc) int {
 	key, _, _, _, err := ssh.ParseAuthorizedKey(public)
 	from, _ := c.addresses()
 	if err == nil && found && m.Admits(u, from, true) && m.accepts(u, key) && !opts.has("f") {
-		fmt.Fprintf(p.Stderr, "\n/usr/bin/ssh-copy-id: WARNING: All keys were skipped because they already exist on the remote system.\n\t\t(if you think this is a mistake, you may want to use -f option)\n\n")
-		return 0
+		return p.quit(0, "\n/usr/bin/ssh-copy-id: WARNING: All keys were skipped because they already exist on the remote system.\n\t\t(if you think this is a mistake, you may want to use -f option)\n")
 	}
 	fmt.Fprintf(p.Stderr, "/usr/bin/ssh-copy-id: INFO: 1 key(s) remain to be installed -- if you are prompted now it is to install the new keys\n")
 	c.quiet = false
@@ -60,8 +54,7 @@ func runSSHCopyID(ctx context.Context, p *Proc) int {
 	if m.Exec(sctx, proc) != 0 {
 		return 1
 	}
-	fmt.Fprintf(p.Stderr, "\nNumber of key(s) added: 1\n\nNow try logging into the machine, with: \"ssh '%s'\"\nand check to make sure that only the key(s) you wanted were added.\n\n", rest[0])
-	return 0
+	return p.quit(0, "\nNumber of key(s) added: 1\n\nNow try logging into the machine, with: \"ssh '%s'\"\nand check to make sure that only the key(s) you wanted were added.\n", rest[0])
 }
 
 // preflight is the part of a login up to the host key, with ssh-copy-id's wording of its errors.
@@ -77,15 +70,13 @@ func (c *sshClient) preflight(ctx context.Context, p *Proc) int {
 		for line := range strings.SplitSeq(strings.TrimSpace(shown.String()), "\n") {
 			fmt.Fprintf(p.Stderr, "\n/usr/bin/ssh-copy-id: ERROR: %s\n", strings.TrimSpace(line))
 		}
-		io.WriteString(p.Stderr, "\n")
-		return 1
+		return p.quit(1, "")
 	}
 	return 0
 }
 
 func runSSHAdd(_ context.Context, p *Proc) int {
-	io.WriteString(p.Stderr, "Could not open a connection to your authentication agent.\n")
-	return 2
+	return p.quit(2, "Could not open a connection to your authentication agent.")
 }
 
 func runSSHKeyscan(ctx context.Context, p *Proc) int {

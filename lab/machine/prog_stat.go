@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -8,50 +9,38 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
-// fileType is stat's %F.
-func fileType(i vfs.Info) string {
-	switch {
-	case i.Mode.IsDir():
-		return "directory"
-	case i.Mode&fs.ModeSymlink != 0:
-		return "symbolic link"
-	case i.Mode&fs.ModeCharDevice != 0:
-		return "character special file"
-	case i.Mode&fs.ModeDevice != 0:
-		return "block special file"
-	case i.Mode&fs.ModeNamedPipe != 0:
-		return "fifo"
-	case i.Mode&fs.ModeSocket != 0:
-		return "socket"
-	case i.Size == 0:
-		return "regular empty file"
-	default:
-		return "regular file"
-	}
+// fileKind is a type of file: its letter in ls -l, its name in stat, and its bits in st_mode.
+type fileKind struct {
+	mode   fs.FileMode
+	letter byte
+	name   string
+	bits   uint32
 }
 
-func rawMode(m fs.FileMode) uint32 {
-	n := modeBits(m)
-	switch {
-	case m.IsDir():
-		n |= 0o040000
-	case m&fs.ModeSymlink != 0:
-		n |= 0o120000
-	case m&fs.ModeCharDevice != 0:
-		n |= 0o020000
-	case m&fs.ModeDevice != 0:
-		n |= 0o060000
-	case m&fs.ModeNamedPipe != 0:
-		n |= 0o010000
-	case m&fs.ModeSocket != 0:
-		n |= 0o140000
-	default:
-		n |= 0o100000
+var fileKinds = []fileKind{
+	{fs.ModeDir, 'd', "directory", 0o040000},
+	{fs.ModeSymlink, 'l', "symbolic link", 0o120000},
+	{fs.ModeCharDevice, 'c', "character special file", 0o020000},
+	{fs.ModeDevice, 'b', "block special file", 0o060000},
+	{fs.ModeNamedPipe, 'p', "fifo", 0o010000},
+	{fs.ModeSocket, 's', "socket", 0o140000},
+}
+
+func kindOfFile(m fs.FileMode) fileKind {
+	kind, _ := lists.Find(fileKinds, func(k fileKind) bool { return m&k.mode != 0 })
+	return cmp.Or(kind, fileKind{0, '-', "regular file", 0o100000})
+}
+
+// fileType is stat's %F.
+func fileType(i vfs.Info) string {
+	if i.Mode.IsRegular() && i.Size == 0 {
+		return "regular empty file"
 	}
-	return n
+	return kindOfFile(i.Mode).name
 }
 
 func runStat(_ context.Context, p *Proc) int {
@@ -135,7 +124,7 @@ func (p *Proc) statField(c byte, path string, i vfs.Info) string {
 	case 'A':
 		return modeText(i.Mode)
 	case 'f':
-		return strconv.FormatUint(uint64(rawMode(i.Mode)), 16)
+		return strconv.FormatUint(uint64(modeBits(i.Mode)|kindOfFile(i.Mode).bits), 16)
 	case 'F':
 		return fileType(i)
 	case 'g':
@@ -174,11 +163,9 @@ func (p *Proc) statField(c byte, path string, i vfs.Info) string {
 		return strconv.FormatInt(i.ModTime.Unix(), 10)
 	case 'x', 'y', 'z':
 		return i.ModTime.UTC().Format("2006-01-02 15:04:05.000000000 -0700")
-	case 'W':
-		return "0"
 	case 'w':
 		return "-"
-	case 't', 'T':
+	case 'W', 't', 'T':
 		return "0"
 	case '%':
 		return "%"

@@ -28,7 +28,7 @@ func runSudo(ctx context.Context, p *Proc) int {
 		return p.listSudo(opts.last("U"), rest)
 	}
 	rule := m.sudoRule(me, target.Name, strings.Join(rest, " "))
-	if rule == SudoPassword && p.UID != 0 {
+	if rule == SudoNone || rule == SudoPassword && p.UID != 0 {
 		if opts.has("n") {
 			return p.Fail(1, "a password is required")
 		}
@@ -37,14 +37,7 @@ func runSudo(ctx context.Context, p *Proc) int {
 		}
 	}
 	if rule == SudoNone {
-		if opts.has("n") {
-			return p.Fail(1, "a password is required")
-		}
-		if code := p.sudoPassword(me, opts); code != 0 {
-			return code
-		}
-		fmt.Fprintf(p.Stderr, "%s is not in the sudoers file.\n", me)
-		return 1
+		return p.quit(1, "%s is not in the sudoers file.", me)
 	}
 	env := map[string]string{"PATH": defaultPath, "SUDO_USER": me, "SUDO_UID": strconv.Itoa(p.UID), "USER": target.Name, "LOGNAME": target.Name, "HOME": target.Home, "SHELL": target.Shell}
 	for _, name := range []string{"LANG", "LC_ALL", "TERM", "DISPLAY"} {
@@ -85,8 +78,7 @@ func runSudo(ctx context.Context, p *Proc) int {
 // sudoPassword asks up to three times.
 func (p *Proc) sudoPassword(user string, opts flags) int {
 	if !opts.has("S") && !p.TTY {
-		fmt.Fprintf(p.Stderr, "sudo: a terminal is required to read the password; either use the -S option to read from standard input or configure an askpass helper\nsudo: a password is required\n")
-		return 1
+		return p.quit(1, "sudo: a terminal is required to read the password; either use the -S option to read from standard input or configure an askpass helper\nsudo: a password is required")
 	}
 	prompt := "[sudo] password for " + user + ": "
 	if opts.has("p") {
@@ -101,12 +93,10 @@ func (p *Proc) sudoPassword(user string, opts flags) int {
 		if p.Machine.CheckPassword(user, line) {
 			return 0
 		}
-		if try < 3 {
-			io.WriteString(p.Stderr, "Sorry, try again.\n")
-		} else {
-			p.Errorf("3 incorrect password attempts")
-			return 1
+		if try == 3 {
+			return p.Fail(1, "3 incorrect password attempts")
 		}
+		io.WriteString(p.Stderr, "Sorry, try again.\n")
 	}
 	io.WriteString(p.Stderr, "\n")
 	return p.Fail(1, "no password was provided\nsudo: a password is required")

@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"hash"
 	"io"
-	"os"
 	"strconv"
 	"strings"
 )
@@ -63,8 +62,7 @@ func sumProgram(newHash func() hash.Hash) Program {
 		for _, path := range paths {
 			h := newHash()
 			if err := p.copyFile(path, h); err != nil {
-				p.Errorf("%s: %s", path, Reason(err))
-				status = 1
+				status = p.Fail(1, "%s: %s", path, Reason(err))
 				continue
 			}
 			p.Printf("%s  %s\n", hex.EncodeToString(h.Sum(nil)), path)
@@ -122,20 +120,13 @@ func runHexdump(_ context.Context, p *Proc) int {
 	if !opts.has("p") && (opts.last("A") != "n" || opts.last("t") != "x1") {
 		return p.Fail(1, "formats other than those of od -An -tx1 and xxd -p are not simulated")
 	}
-	limit := -1
-	if n, err := strconv.Atoi(cmp.Or(opts.last("N"), opts.last("l"))); err == nil {
-		limit = n
+	path := cmp.Or(append(paths, "-")...)
+	in, done, err := p.openInput(path)
+	if err != nil {
+		return p.Fail(1, "%s: %s", path, Reason(err))
 	}
-	in := p.Stdin
-	if len(paths) > 0 && paths[0] != "-" {
-		f, err := p.Open(paths[0], os.O_RDONLY, 0)
-		if err != nil {
-			return p.Fail(1, "%s: %s", paths[0], Reason(err))
-		}
-		defer f.Close()
-		in = f
-	}
-	if limit >= 0 {
+	defer done()
+	if limit := opts.number("N", opts.number("l", -1)); limit >= 0 {
 		in = io.LimitReader(in, int64(limit))
 	}
 	content, err := io.ReadAll(in)

@@ -169,7 +169,7 @@ func runLogger(_ context.Context, p *Proc) int {
 	}
 	priority := 5
 	_, level, _ := strings.Cut(opts.last("p"), ".")
-	if at := slices.Index([]string{"emerg", "alert", "crit", "err", "warning", "notice", "info", "debug"}, level); at >= 0 {
+	if at := slices.Index(logLevels, level); at >= 0 {
 		priority = at
 	}
 	for line := range strings.SplitSeq(text, "\n") {

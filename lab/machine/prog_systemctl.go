@@ -3,11 +3,11 @@ package machine
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // systemdPrograms control units and read the journal.
@@ -72,8 +72,7 @@ func runSystemctl(ctx context.Context, p *Proc) int {
 		return 0
 	case "reboot", "poweroff", "halt":
 		if p.UID != 0 {
-			io.WriteString(p.Stderr, "Call to Reboot failed: Interactive authentication required.\n")
-			return 1
+			return p.quit(1, "Call to Reboot failed: Interactive authentication required.")
 		}
 		if verb == "poweroff" && opts.has("f") { // no unit is stopped
 			p.Machine.PowerOff()
@@ -82,8 +81,7 @@ func runSystemctl(ctx context.Context, p *Proc) int {
 		p.Machine.Shutdown(verb == "reboot")
 		return 0
 	}
-	io.WriteString(p.Stderr, "Unknown command verb '"+verb+"'.\n")
-	return 1
+	return p.quit(1, "Unknown command verb '%s'.", verb)
 }
 
 // systemctl is one run of the program.
@@ -91,6 +89,13 @@ type systemctl struct {
 	p    *Proc
 	ctx  context.Context //nolint:containedctx // lives as long as the program
 	opts flags
+}
+
+// say prints a line, unless -q is given.
+func (s *systemctl) say(line string) {
+	if !s.opts.has("q") {
+		s.p.Println(line)
+	}
 }
 
 // units finds the states of names, which may be patterns.
@@ -122,9 +127,7 @@ func (s *systemctl) isState(names []string, good func(UnitState) bool, bad int) 
 		status = 4
 	}
 	for _, u := range list {
-		if !s.opts.has("q") {
-			s.p.Println(u.Active)
-		}
+		s.say(u.Active)
 		if good(u) {
 			status = 0
 		}
@@ -154,17 +157,11 @@ func (s *systemctl) isEnabled(names []string) int {
 	status := 1
 	for _, u := range s.units(names) {
 		state := fileState(u)
-		if state == "" {
-			if !s.opts.has("q") {
-				s.p.Println("not-found")
-			}
+		s.say(cmp.Or(state, "not-found"))
+		switch state {
+		case "":
 			status = 4
-			continue
-		}
-		if !s.opts.has("q") {
-			s.p.Println(state)
-		}
-		if state == "enabled" || state == "static" {
+		case "enabled", "static":
 			status = 0
 		}
 	}
@@ -183,9 +180,7 @@ func (s *systemctl) systemRunning() int {
 	case slices.ContainsFunc(m.Units(), func(u UnitState) bool { return u.Active == "failed" }):
 		state = "degraded"
 	}
-	if !s.opts.has("q") {
-		s.p.Println(state)
-	}
+	s.say(state)
 	return boolStatus(state == "running")
 }
 
@@ -221,12 +216,7 @@ func properties(u UnitState) [][2]string {
 	}
 }
 
-func descriptionOf(u UnitState) string {
-	if u.Description != "" {
-		return u.Description
-	}
-	return u.Name
-}
+func descriptionOf(u UnitState) string { return cmp.Or(u.Description, u.Name) }
 
 // show prints properties in systemd's order whatever the order they were asked for in, units separated by blank lines.
 func (s *systemctl) show(names []string) int {
@@ -260,8 +250,7 @@ func (s *systemctl) show(names []string) int {
 func (s *systemctl) cat(names []string) int {
 	for _, u := range s.units(names) {
 		if u.Load == "not-found" {
-			fmt.Fprintf(s.p.Stderr, "No files found for %s.\n", u.Name)
-			return 1
+			return s.p.quit(1, "No files found for %s.", u.Name)
 		}
 		path := "/usr/lib/systemd/system/" + u.Name
 		if content, err := s.p.Machine.FS.ReadFile("/etc/systemd/system/" + u.Name); err == nil {
@@ -281,17 +270,13 @@ func (s *systemctl) status(names []string) int {
 	}
 	for i, u := range s.units(names) {
 		if u.Load == "not-found" {
-			fmt.Fprintf(s.p.Stderr, "Unit %s could not be found.\n", u.Name)
-			status = 4
+			status = s.p.quit(4, "Unit %s could not be found.", u.Name)
 			continue
 		}
 		if i > 0 {
 			s.p.Println("")
 		}
-		mark := map[string]string{"active": "●", "failed": "×"}[u.Active]
-		if mark == "" {
-			mark = "○"
-		}
+		mark := cmp.Or(map[string]string{"active": "●", "failed": "×"}[u.Active], "○")
 		since := u.Since.UTC().Format("Mon 2006-01-02 15:04:05 UTC")
 		s.p.Printf("%s %s - %s\n     Loaded: %s (/usr/lib/systemd/system/%s; %s; preset: enabled)\n     Active: %s (%s) since %s\n", mark, u.Name, descriptionOf(u), u.Load, u.Name, fileState(u), u.Active, u.Sub, since)
 		if u.MainPID > 0 {
@@ -331,12 +316,7 @@ func (s *systemctl) list(patterns []string) int {
 	if legend {
 		rows = append([][]string{{"UNIT", "LOAD", "ACTIVE", "SUB", "DESCRIPTION"}}, rows...)
 	}
-	width := make([]int, 5)
-	for _, row := range rows {
-		for i, cell := range row {
-			width[i] = max(width[i], len(cell))
-		}
-	}
+	width := lists.Widths(rows)
 	for i, row := range rows {
 		prefix := ""
 		if !s.opts.has("plain") {

@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // transient is a unit to be made by systemd-run.
@@ -35,12 +36,10 @@ func runSystemdRun(ctx context.Context, p *Proc) int {
 		return 1
 	}
 	if len(rest) == 0 {
-		io.WriteString(p.Stderr, "Command line to execute required.\n")
-		return 1
+		return p.quit(1, "Command line to execute required.")
 	}
 	if p.UID != 0 {
-		io.WriteString(p.Stderr, "Failed to start transient service unit: Interactive authentication required.\n")
-		return 1
+		return p.quit(1, "Failed to start transient service unit: Interactive authentication required.")
 	}
 	m := p.Machine
 	t := &transient{
@@ -59,20 +58,17 @@ func runSystemdRun(ctx context.Context, p *Proc) int {
 		return p.runChild(ctx, p.child(rest), "Failed to execute %s: %s")
 	}
 	if err := t.settings(p, opts); err != nil {
-		fmt.Fprintln(p.Stderr, err)
 		t.close()
-		return 1
+		return p.quit(1, "%v", err)
 	}
 	if _, err := lookup(m.FS.View, t.argv[0], t.env["PATH"]); err != nil && t.delay == 0 {
-		fmt.Fprintf(p.Stderr, "Failed to find executable %s: %s\n", t.argv[0], Reason(err))
 		t.close()
-		return 1
+		return p.quit(1, "Failed to find executable %s: %s", t.argv[0], Reason(err))
 	}
 	u, err := m.startTransient(ctx, t)
 	if err != nil {
-		fmt.Fprintf(p.Stderr, "Failed to start transient service unit: %v\n", err)
 		t.close()
-		return 1
+		return p.quit(1, "Failed to start transient service unit: %v", err)
 	}
 	if !opts.has("q") && !opts.has("P") {
 		if t.delay > 0 {
@@ -369,12 +365,7 @@ func (m *Machine) finishTransient(u *unit, t *transient, code int) {
 func (m *Machine) forget(u *unit) {
 	m.units.mu.Lock()
 	defer m.units.mu.Unlock()
-	for i, one := range m.units.list {
-		if one == u {
-			m.units.list = append(m.units.list[:i:i], m.units.list[i+1:]...)
-			return
-		}
-	}
+	m.units.list = lists.Filter(m.units.list, func(one *unit) bool { return one != u })
 }
 
 func (f *openFile) orEmpty() *openFile {

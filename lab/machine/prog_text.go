@@ -17,6 +17,8 @@ import (
 	"strings"
 	"sync"
 	"unicode/utf8"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // textPrograms print, cut and sort text.
@@ -60,18 +62,14 @@ func lines(text []byte) []string {
 
 // copyFile writes a file, or standard input for "-", to w as it comes.
 func (p *Proc) copyFile(path string, w io.Writer) error {
-	in := p.Stdin
-	if path != "-" {
-		f, err := p.Open(path, os.O_RDONLY, 0)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		in = f
+	in, done, err := p.openInput(path)
+	if err != nil {
+		return err
 	}
+	defer done()
 	room := copyRoom.Get().(*[32 << 10]byte)
 	defer copyRoom.Put(room)
-	_, err := io.CopyBuffer(struct{ io.Writer }{w}, struct{ io.Reader }{in}, room[:])
+	_, err = io.CopyBuffer(struct{ io.Writer }{w}, struct{ io.Reader }{in}, room[:])
 	return err
 }
 
@@ -112,8 +110,7 @@ func runCat(ctx context.Context, p *Proc) int {
 			return 1
 		}
 		if err != nil && !ended(ctx) {
-			p.Errorf("%s: %s", path, Reason(err))
-			status = 1
+			status = p.Fail(1, "%s: %s", path, Reason(err))
 		}
 	}
 	return status
@@ -126,7 +123,6 @@ func runWc(_ context.Context, p *Proc) int {
 	}
 	all := !opts.has("l", "w", "c", "m", "L")
 	var total [4]int
-	files := 0
 	show := func(counts [4]int, name string, width int) {
 		var fields []string
 		for i, letter := range []string{"l", "w", "m", "c"} {
@@ -153,7 +149,6 @@ func runWc(_ context.Context, p *Proc) int {
 		for i := range counts {
 			total[i] += counts[i]
 		}
-		files++
 		if name == "-" && len(paths) == 0 {
 			name = ""
 		}
@@ -260,10 +255,7 @@ func runUniq(_ context.Context, p *Proc) int {
 	if !ok {
 		return 1
 	}
-	if len(paths) > 1 {
-		paths = paths[:1]
-	}
-	skip, _ := strconv.Atoi(opts.last("f"))
+	paths, skip := paths[:min(len(paths), 1)], opts.number("f", 0)
 	key := func(line string) string {
 		for range skip {
 			line = strings.TrimLeft(line, " \t")
@@ -310,8 +302,7 @@ func runTee(_ context.Context, p *Proc) int {
 	for _, path := range paths {
 		f, err := p.Open(path, os.O_WRONLY|os.O_CREATE|flag, 0o666)
 		if err != nil {
-			p.Errorf("%s: %s", path, Reason(err))
-			status = 1
+			status = p.Fail(1, "%s: %s", path, Reason(err))
 			continue
 		}
 		defer f.Close()
@@ -457,10 +448,7 @@ func runPaste(_ context.Context, p *Proc) int {
 }
 
 func runYes(ctx context.Context, p *Proc) int {
-	text := strings.Join(p.Args(), " ")
-	if text == "" {
-		text = "y"
-	}
+	text := cmp.Or(strings.Join(p.Args(), " "), "y")
 	for !ended(ctx) {
 		if _, err := io.WriteString(p.Stdout, text+"\n"); err != nil {
 			return 1
@@ -476,20 +464,14 @@ func runColumn(_ context.Context, p *Proc) int {
 	}
 	return boolStatus(p.inputs(paths, func(_ string, c []byte) {
 		var rows [][]string
-		var widths []int
 		for _, line := range lines(c) {
 			fields := strings.Fields(line)
 			if opts.has("s") {
 				fields = strings.Split(line, opts.last("s"))
 			}
-			for i, f := range fields {
-				if i >= len(widths) {
-					widths = append(widths, 0)
-				}
-				widths[i] = max(widths[i], len(f))
-			}
 			rows = append(rows, fields)
 		}
+		widths := lists.Widths(rows)
 		for _, row := range rows {
 			for i := range row[:max(0, len(row)-1)] {
 				row[i] = fmt.Sprintf("%-*s", widths[i], row[i])

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 func runXargs(ctx context.Context, p *Proc) int {
@@ -30,11 +32,7 @@ func runXargs(ctx context.Context, p *Proc) int {
 	switch {
 	case opts.has("I"):
 		for _, item := range items {
-			argv := make([]string, len(rest))
-			for i := range rest {
-				argv[i] = strings.ReplaceAll(rest[i], opts.last("I"), item)
-			}
-			runs = append(runs, argv)
+			runs = append(runs, substituted(rest, opts.last("I"), item))
 		}
 	case n > 0:
 		for chunk := range slices.Chunk(items, n) {
@@ -43,7 +41,12 @@ func runXargs(ctx context.Context, p *Proc) int {
 	default:
 		runs = append(runs, append(slices.Clone(rest), items...))
 	}
-	return p.xargsRun(ctx, runs, opts.last("P"))
+	return p.xargsRun(ctx, runs, max(opts.number("P", 1), 1))
+}
+
+// substituted is a command with a text in the place of each mark.
+func substituted(argv []string, mark, text string) []string {
+	return lists.Map(argv, func(word string) string { return strings.ReplaceAll(word, mark, text) })
 }
 
 func xargsItems(text string, opts flags) []string {
@@ -107,11 +110,7 @@ func xargsWords(text string) []string {
 	return items
 }
 
-func (p *Proc) xargsRun(ctx context.Context, runs [][]string, parallel string) int {
-	limit, err := strconv.Atoi(parallel)
-	if err != nil || limit < 1 {
-		limit = 1
-	}
+func (p *Proc) xargsRun(ctx context.Context, runs [][]string, limit int) int {
 	status := 0
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -120,8 +119,7 @@ func (p *Proc) xargsRun(ctx context.Context, runs [][]string, parallel string) i
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			child := p.child(argv)
-			code := p.Spawn(ctx, child.Argv, eofReader{}, p.Stdout, p.Stderr)
+			code := p.Spawn(ctx, argv, eofReader{}, p.Stdout, p.Stderr)
 			mu.Lock()
 			defer mu.Unlock()
 			switch {

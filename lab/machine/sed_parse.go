@@ -106,26 +106,20 @@ func (s *sed) parseAddress(text string) (*sedAddress, string, error) {
 	case text[0] == '$':
 		return &sedAddress{last: true}, text[1:], nil
 	case isDigit(text[0]) || text[0] == '+':
-		end := 1
-		for end < len(text) && isDigit(text[end]) {
-			end++
-		}
-		n, err := strconv.Atoi(strings.TrimPrefix(text[:end], "+"))
+		line, rest := cutDigits(strings.TrimPrefix(text, "+"))
+		n, err := strconv.Atoi(line)
 		if err != nil {
 			return nil, "", errors.New("invalid address")
 		}
 		if text[0] == '+' {
-			return &sedAddress{plus: n}, text[end:], nil
+			return &sedAddress{plus: n}, rest, nil
 		}
 		a := &sedAddress{line: n}
-		if end < len(text) && text[end] == '~' {
-			start := end + 1
-			for end = start; end < len(text) && isDigit(text[end]); {
-				end++
-			}
-			a.step, _ = strconv.Atoi(text[start:end])
+		if step, ok := strings.CutPrefix(rest, "~"); ok {
+			step, rest = cutDigits(step)
+			a.step, _ = strconv.Atoi(step)
 		}
-		return a, text[end:], nil
+		return a, rest, nil
 	case text[0] == '/' || text[0] == '\\' && len(text) > 1:
 		delimiter := text[0]
 		if delimiter == '\\' {
@@ -190,13 +184,9 @@ func (s *sed) parseCommand(c *sedCommand, text string) (string, error) {
 	case '=', 'd', 'D', 'g', 'G', 'h', 'H', 'l', 'n', 'N', 'p', 'P', 'x', 'F', 'z':
 		return sedEnd(text)
 	case 'q', 'Q':
-		text = strings.TrimLeft(text, " ")
-		end := 0
-		for end < len(text) && isDigit(text[end]) {
-			end++
-		}
-		c.nth, _ = strconv.Atoi(text[:end])
-		return sedEnd(text[end:])
+		status, rest := cutDigits(strings.TrimLeft(text, " "))
+		c.nth, _ = strconv.Atoi(status)
+		return sedEnd(rest)
 	case 'a', 'i', 'c':
 		text = strings.TrimLeft(text, " \t")
 		if strings.HasPrefix(text, "\\\n") {

@@ -3,6 +3,7 @@ package machine
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 )
 
@@ -69,9 +70,7 @@ func (m *Machine) LoginProc(l Login) Proc {
 	if l.User.UID == 0 {
 		env["PATH"] = defaultPath
 	}
-	for k, v := range l.Env {
-		env[k] = v
-	}
+	maps.Copy(env, l.Env)
 	command := l.Command
 	if l.ForceCommand != "" {
 		env["SSH_ORIGINAL_COMMAND"] = command

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"strconv"
 	"strings"
 
@@ -114,8 +115,7 @@ func runShell(ctx context.Context, p *Proc) int {
 	s.name = p.Argv[0]
 	script, err := s.arguments(p.Args())
 	if err != nil {
-		p.Errorf("0: %v", err)
-		return 2
+		return p.Fail(2, "0: %v", err)
 	}
 	return s.main(script)
 }
@@ -316,10 +316,7 @@ func (s *shell) complain(format string, args ...any) {
 	if f == nil || f.w == nil {
 		return
 	}
-	line := s.line
-	if line == 0 {
-		line = 1
-	}
+	line := max(s.line, 1)
 	text := fmt.Sprintf(format, args...)
 	if attemptOf(s.ctx) != nil {
 		hear(s.ctx, []byte(text))
@@ -402,16 +399,7 @@ func (s *shell) prompt(name, fallback string) {
 // subshell is a copy whose changes the shell does not see. Release its files.
 func (s *shell) subshell() *shell {
 	c := *s
-	c.vars = make(map[string]variable, len(s.vars))
-	for k, v := range s.vars {
-		c.vars[k] = v
-	}
-	if s.funcs != nil {
-		c.funcs = make(map[string]function, len(s.funcs))
-		for k, v := range s.funcs {
-			c.funcs[k] = v
-		}
-	}
+	c.vars, c.funcs = maps.Clone(s.vars), maps.Clone(s.funcs)
 	c.files = s.files.clone()
 	c.jobs = nil
 	c.locals = nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"maps"
 	"strconv"
 	"strings"
 	"time"
@@ -369,9 +370,7 @@ func (s *shell) environment(extra map[string]string) map[string]string {
 			env[name] = v.value
 		}
 	}
-	for name, value := range extra {
-		env[name] = value
-	}
+	maps.Copy(env, extra)
 	if _, ok := env["PATH"]; !ok {
 		env["PATH"] = s.vars["PATH"].value
 	}

@@ -12,6 +12,8 @@ import (
 	"sync"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // shellJob is a background list.
@@ -90,12 +92,7 @@ func (s *shell) findJob(word string) *shellJob {
 		return nil
 	}
 	pid, err := strconv.Atoi(word)
-	for _, j := range s.jobs {
-		if err == nil && j.pid == pid {
-			return j
-		}
-	}
-	return nil
+	return lists.First(s.jobs, func(j *shellJob) bool { return err == nil && j.pid == pid })
 }
 
 // builtinWait waits for jobs; a trapped signal ends the waiting with 128+n.

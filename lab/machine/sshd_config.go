@@ -183,8 +183,7 @@ func runSshd(_ context.Context, p *Proc) int {
 		text, err = io.ReadAll(p.Stdin)
 	}
 	if err != nil {
-		fmt.Fprintln(p.Stderr, file+": No such file or directory")
-		return 1
+		return p.quit(1, "%s: No such file or directory", file)
 	}
 	if p.UID != 0 {
 		return p.Fail(1, "no hostkeys available -- exiting.")
@@ -197,8 +196,7 @@ func runSshd(_ context.Context, p *Proc) int {
 	from, _ := netip.ParseAddr(spec["addr"]) // it may be left out
 	c, faults := p.Machine.readSSHD(file, string(text), spec["user"], from)
 	if len(faults) > 0 {
-		fmt.Fprintf(p.Stderr, "%s\r\n", faults[0])
-		return 255
+		return p.quit(255, "%s\r", faults[0])
 	}
 	if opts.has("T") {
 		printSSHD(p, c)

@@ -10,8 +10,7 @@ import (
 
 func (s *systemctl) control(verb string, names []string) int {
 	if s.p.UID != 0 {
-		fmt.Fprintf(s.p.Stderr, "Failed to %s %s: Interactive authentication required.\n", verb, strings.Join(names, " "))
-		return 1
+		return s.p.quit(1, "Failed to %s %s: Interactive authentication required.", verb, strings.Join(names, " "))
 	}
 	if verb == "reset-failed" {
 		for _, u := range s.p.Machine.Units() {
@@ -24,13 +23,11 @@ func (s *systemctl) control(verb string, names []string) int {
 	status := 0
 	for _, u := range s.units(names) {
 		if u.Load == "not-found" {
-			fmt.Fprintf(s.p.Stderr, "Failed to %s %s: Unit %s not found.\n", verb, u.Name, u.Name)
-			status = 5
+			status = s.p.quit(5, "Failed to %s %s: Unit %s not found.", verb, u.Name, u.Name)
 			continue
 		}
 		if u.Load == "masked" && verb != "stop" {
-			fmt.Fprintf(s.p.Stderr, "Failed to %s %s: Unit %s is masked.\n", verb, u.Name, u.Name)
-			status = 1
+			status = s.p.quit(1, "Failed to %s %s: Unit %s is masked.", verb, u.Name, u.Name)
 			continue
 		}
 		if s.opts.has("no-block") {
@@ -117,8 +114,7 @@ func (m *Machine) resetFailed(name string) {
 func (s *systemctl) enable(verb string, names []string) int {
 	m := s.p.Machine
 	if s.p.UID != 0 {
-		fmt.Fprintf(s.p.Stderr, "Failed to %s unit: Interactive authentication required.\n", verb)
-		return 1
+		return s.p.quit(1, "Failed to %s unit: Interactive authentication required.", verb)
 	}
 	status := 0
 	for _, name := range names {
@@ -127,8 +123,7 @@ func (s *systemctl) enable(verb string, names []string) int {
 			u, ok = m.Unit(name)
 		}
 		if !ok && verb != "mask" {
-			fmt.Fprintf(s.p.Stderr, "Failed to %s unit: Unit %s does not exist\n", verb, u.Name)
-			status = 1
+			status = s.p.quit(1, "Failed to %s unit: Unit %s does not exist", verb, u.Name)
 			continue
 		}
 		link := "/etc/systemd/system/multi-user.target.wants/" + u.Name

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 // UnitState is what systemctl shows of a unit.
@@ -67,12 +69,7 @@ func (u *units) find(name string) *unit {
 	name = canonicalUnit(name)
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	for _, one := range u.list {
-		if one.Name == name {
-			return one
-		}
-	}
-	return nil
+	return lists.First(u.list, func(one *unit) bool { return one.Name == name })
 }
 
 // AddUnit makes a unit known, inactive. Units are started at boot in the order in which they were added. Adding one of
@@ -177,9 +174,7 @@ func (m *Machine) nextPID() int {
 	m.procs.mu.Lock()
 	defer m.procs.mu.Unlock()
 	m.procs.last++
-	if m.procs.last < 400 {
-		m.procs.last = 400
-	}
+	m.procs.last = max(m.procs.last, 400)
 	return m.procs.last
 }
 

@@ -42,12 +42,8 @@ func hashPassword(password string) string {
 
 // AddUser makes an account with its home folder, or changes an existing one.
 func (m *Machine) AddUser(u User) error {
-	if u.Shell == "" {
-		u.Shell = "/bin/bash"
-	}
-	if u.Home == "" {
-		u.Home = "/home/" + u.Name
-	}
+	u.Shell = cmp.Or(u.Shell, "/bin/bash")
+	u.Home = cmp.Or(u.Home, "/home/"+u.Name)
 	if u.GID == 0 && u.UID != 0 {
 		u.GID = u.UID
 	}

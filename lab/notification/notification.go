@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -92,10 +93,7 @@ func badRequest(format string, args ...any) error {
 }
 
 func find(sections []pvetool.Section, id string) (pvetool.Section, bool) {
-	if i := slices.IndexFunc(sections, func(s pvetool.Section) bool { return s.ID == id }); i >= 0 {
-		return sections[i], true
-	}
-	return pvetool.Section{}, false
+	return lists.Find(sections, func(s pvetool.Section) bool { return s.ID == id })
 }
 
 func read(r pvetool.Request) ([]pvetool.Section, error) {

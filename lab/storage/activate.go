@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -28,11 +30,7 @@ func (n *Node) activate(ctx context.Context, v *vfs.View, s pvetool.Section) err
 		return err
 	}
 	if base, _, ok := strings.Cut(s.Values["base"], ":"); ok {
-		b, err := readConfig(v).enabled(base, n.n.Name())
-		if err == nil {
-			err = n.activate(ctx, v, b)
-		}
-		if err != nil {
+		if _, err := n.use(ctx, v, base); err != nil {
 			return err
 		}
 	}
@@ -71,6 +69,15 @@ func (n *Node) activate(ctx context.Context, v *vfs.View, s pvetool.Section) err
 	return nil
 }
 
+// use finds a storage that the node may use, and activates it.
+func (n *Node) use(ctx context.Context, v *vfs.View, id string) (pvetool.Section, error) {
+	s, err := readConfig(v).enabled(id, n.name)
+	if err != nil {
+		return s, err
+	}
+	return s, n.activate(ctx, v, s)
+}
+
 func poolOf(dataset string) string {
 	pool, _, _ := strings.Cut(dataset, "/")
 	return pool
@@ -81,10 +88,7 @@ func serverOf(s pvetool.Section) string {
 	if s.Type != "iscsi" {
 		return s.Values["server"]
 	}
-	host, _, ok := strings.Cut(s.Values["portal"], ":")
-	if !ok {
-		return s.Values["portal"]
-	}
+	host, _, _ := strings.Cut(s.Values["portal"], ":")
 	return host
 }
 
@@ -94,7 +98,7 @@ var subdirs = map[string]string{
 }
 
 func subdir(s pvetool.Section, content string) string {
-	for _, pair := range list(s.Values["content-dirs"]) {
+	for _, pair := range perl.List(s.Values["content-dirs"]) {
 		if key, path, ok := strings.Cut(pair, "="); ok && key == content {
 			return s.Values["path"] + "/" + path
 		}
@@ -139,7 +143,7 @@ func (n *Node) activateFiles(v *vfs.View, s pvetool.Section) error {
 	if s.Values["create-subdirs"] == "0" || s.Values["mkdir"] == "0" {
 		return nil
 	}
-	for _, content := range list(s.Values["content"]) {
+	for _, content := range perl.List(s.Values["content"]) {
 		if subdirs[content] == "" {
 			continue
 		}
@@ -299,7 +303,7 @@ func (n *Node) information(ctx context.Context, v *vfs.View, warn io.Writer, con
 		one := state{Section: s}
 		_, err := c.enabled(s.ID, n.n.Name())
 		one.enabled = err == nil
-		if content != "" && (!one.enabled || !holds(s, content)) {
+		if content != "" && (!one.enabled || !pvecfg.Holds(s, content)) {
 			continue
 		}
 		if one.enabled {
@@ -333,7 +337,7 @@ func ContentFolders(s pvetool.Section) map[string][]string {
 		return nil
 	}
 	folders := map[string][]string{}
-	for _, content := range list(s.Values["content"]) {
+	for _, content := range perl.List(s.Values["content"]) {
 		dir := subdir(s, content)
 		folders[dir] = append(folders[dir], content)
 	}

@@ -8,6 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/internal/perl"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -45,12 +48,12 @@ func entryObject(c config, s pvetool.Section) pvetool.Object {
 		case key == "priority":
 			o[key] = 0
 		case slices.Contains(booleans, key):
-			o[key] = map[bool]int{true: 1}[value != "0"]
+			o[key] = perl.Bool(value != "0")
 		default:
 			o[key] = value
 		}
 	}
-	if kinds[s.Type].shared {
+	if pvecfg.Shared(s) {
 		o["shared"] = 1
 	}
 	return o
@@ -74,6 +77,14 @@ func (n *Node) declareWrites() {
 	n.n.API().Handle(pvetool.Route{Verb: "set", Path: "/storage/{storage}", Options: updateOptions(), Types: types, Do: do})
 }
 
+// indexOptions choose among the storages of a node, contentOptions among what one holds.
+var (
+	indexOptions = map[string]pvetool.Option{
+		"storage": {}, "content": optionOf("content"), "enabled": {Kind: pvetool.Bool}, "target": {}, "format": {Kind: pvetool.Bool},
+	}
+	contentOptions = map[string]pvetool.Option{"content": optionOf("content"), "vmid": {Kind: pvetool.Int}}
+)
+
 // addPaths puts the paths about storages into pvesh.
 func (n *Node) addPaths() {
 	n.declareWrites()
@@ -88,21 +99,12 @@ func (n *Node) addPaths() {
 	})
 	n.get("/storage/{storage}", nil, func(_ context.Context, r pvetool.Request) (any, error) {
 		c := readConfig(r.Proc.View())
-		s, ok := c.find(r.Path["storage"])
-		if !ok {
-			return nil, fmt.Errorf("storage '%s' does not exist", r.Path["storage"])
-		}
-		return entryObject(c, s), nil
+		s, err := c.existing(r.Path["storage"])
+		return entryObject(c, s), err
 	})
-	n.get("/nodes/{node}/storage", map[string]pvetool.Option{
-		"storage": {}, "content": optionOf("content"), "enabled": {Kind: pvetool.Bool}, "target": {}, "format": {Kind: pvetool.Bool},
-	}, func(ctx context.Context, r pvetool.Request) (any, error) {
+	n.get("/nodes/{node}/storage", indexOptions, func(ctx context.Context, r pvetool.Request) (any, error) {
 		states, err := n.index(ctx, r.Proc, r.Proc.Stderr, r.Options)
-		out := []pvetool.Object{}
-		for _, s := range states {
-			out = append(out, s.object())
-		}
-		return out, err
+		return lists.Map(states, state.object), err
 	})
 	n.get("/nodes/{node}/storage/{storage}/status", nil, func(ctx context.Context, r pvetool.Request) (any, error) {
 		id := r.Path["storage"]
@@ -116,38 +118,21 @@ func (n *Node) addPaths() {
 		}
 		return nil, fmt.Errorf("storage '%s' does not exist", id)
 	})
-	n.get("/nodes/{node}/storage/{storage}/content", map[string]pvetool.Option{"content": optionOf("content"), "vmid": {Kind: pvetool.Int}},
-		func(ctx context.Context, r pvetool.Request) (any, error) {
-			items, err := n.contents(ctx, r.Proc, r.Path["storage"], r.Options.Values["content"], r.Options.Int("vmid"))
-			out := []pvetool.Object{}
-			for _, i := range items {
-				out = append(out, i.object())
-			}
-			return out, err
-		})
+	n.get("/nodes/{node}/storage/{storage}/content", contentOptions, func(ctx context.Context, r pvetool.Request) (any, error) {
+		items, err := n.contents(ctx, r.Proc, r.Path["storage"], r.Options.Values["content"], r.Options.Int("vmid"))
+		return lists.Map(items, item.object), err
+	})
 }
 
 // addReplicationPaths puts the paths about replication into pvesh.
 func (n *Node) addReplicationPaths() {
 	n.get("/cluster/replication", nil, func(_ context.Context, r pvetool.Request) (any, error) {
 		jobs, _ := readJobs(r.Proc.View())
-		out := []pvetool.Object{}
 		slices.SortFunc(jobs, func(a, b job) int { return strings.Compare(a.id, b.id) })
-		for _, j := range jobs {
-			out = append(out, j.object())
-		}
-		return out, nil
+		return lists.Map(jobs, job.object), nil
 	})
 	n.get("/cluster/replication/{id}", nil, func(_ context.Context, r pvetool.Request) (any, error) {
-		jobs, digest := readJobs(r.Proc.View())
-		for _, j := range jobs {
-			if j.id == r.Path["id"] {
-				o := j.object()
-				o["digest"] = digest
-				return o, nil
-			}
-		}
-		return nil, fmt.Errorf("no such replication job '%s'", r.Path["id"])
+		return showJob(r.Proc.View(), r.Path["id"])
 	})
 	n.get("/nodes/{node}/replication", map[string]pvetool.Option{"guest": {Kind: pvetool.Int}}, func(_ context.Context, r pvetool.Request) (any, error) {
 		out := []pvetool.Object{}
@@ -160,12 +145,8 @@ func (n *Node) addReplicationPaths() {
 	})
 	create := jobOptions("id", "target", "type")
 	n.act("create", "/cluster/replication", create, []string{"id", "target", "type"}, func(ctx context.Context, r pvetool.Request) error {
-		values := map[string]string{}
-		for key, value := range r.Options.Values {
-			if key != "id" && key != "target" && key != "type" {
-				values[key] = value
-			}
-		}
+		values := maps.Clone(r.Options.Values)
+		maps.DeleteFunc(values, func(key, _ string) bool { return key == "id" || key == "target" || key == "type" })
 		return n.createJob(ctx, r.Proc, r.Options.Values["id"], r.Options.Values["target"], values)
 	})
 	n.act("set", "/cluster/replication/{id}", jobOptions("delete", "digest"), nil, func(ctx context.Context, r pvetool.Request) error {
@@ -216,7 +197,7 @@ func (n *Node) addBackupPaths() {
 				return backupJobObject(s), nil
 			}
 		}
-		return nil, paramError("id", "No such job '"+r.Path["id"]+"'")
+		return nil, pvetool.Invalid("id", "No such job '"+r.Path["id"]+"'")
 	})
 	n.act("create", "/cluster/backup", backupJobOptions("id"), nil, func(ctx context.Context, r pvetool.Request) error {
 		return n.createBackupJob(ctx, r.Proc, r.Options.Values)

@@ -1,11 +1,9 @@
 package storage
 
 import (
-	"fmt"
 	"maps"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -25,18 +23,10 @@ func parseJobs(raw []byte) []pvetool.Section {
 func formatJobs(sections []pvetool.Section, required map[string][]string) []byte {
 	sections = slices.Clone(sections)
 	for i, s := range sections {
-		var b strings.Builder
-		for _, c := range []byte(s.Values["comment"]) {
-			if c < ' ' || c > '~' || c == '%' || c == ':' {
-				fmt.Fprintf(&b, "%%%02X", c)
-			} else {
-				b.WriteByte(c)
-			}
-		}
-		if b.Len() > 0 {
+		if comment := s.Values["comment"]; comment != "" {
 			sections[i].Values = maps.Clone(s.Values)
-			sections[i].Values["comment"] = b.String()
+			sections[i].Values["comment"] = pvetool.EncodeText(comment)
 		}
 	}
-	return format(sections, required)
+	return []byte(pvetool.FormatSections(sections, required))
 }

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"cmp"
-	"crypto/sha1" //nolint:gosec // the digest that Proxmox shows is a SHA-1
 	"fmt"
 	"hash/fnv"
 	"io"
@@ -11,6 +10,9 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/internal/perl"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
@@ -23,29 +25,11 @@ type config struct {
 	digest  string
 }
 
-// readConfig reads storage.cfg and fills in what Proxmox fills in: a storage "local", the content of a type, sharing.
+// readConfig reads the storages of the types that the lab has.
 func readConfig(v *vfs.View) config {
-	raw, _ := v.ReadFile(storageFile)                     // none is fine
-	c := config{digest: fmt.Sprintf("%x", sha1.Sum(raw))} //nolint:gosec // as above
-	for _, s := range pvetool.ParseSections(string(raw)) {
-		if k, known := kinds[s.Type]; known {
-			if s.Values["content"] == "" {
-				s.Values["content"] = strings.Join(k.normal, ",")
-			}
-			c.entries = append(c.entries, s)
-		}
-	}
-	at := slices.IndexFunc(c.entries, func(s pvetool.Section) bool { return s.ID == "local" })
-	if at < 0 || c.entries[at].Type != "dir" || c.entries[at].Values["path"] != "/var/lib/vz" {
-		local := pvetool.Section{Type: "dir", ID: "local", Values: map[string]string{
-			"path": "/var/lib/vz", "prune-backups": "keep-all=1", "content": "backup,images,iso,rootdir,snippets,vztmpl", "priority": "0",
-		}}
-		c.entries = slices.DeleteFunc(c.entries, func(s pvetool.Section) bool { return s.ID == "local" })
-		c.entries = append([]pvetool.Section{local}, c.entries...)
-		at = 0
-	}
-	delete(c.entries[at].Values, "nodes") // no restriction for local
-	return c
+	raw, _ := v.ReadFile(storageFile) // none is fine
+	known := func(s pvetool.Section) bool { return kinds[s.Type].options != nil }
+	return config{entries: lists.Filter(pvecfg.Storages(string(raw)), known), digest: pvetool.Digest(string(raw))}
 }
 
 // write writes storage.cfg. The order of lists is that of perl's hashes: nobody can rely on it.
@@ -63,21 +47,12 @@ func (c config) write(v *vfs.View) error {
 		}
 		out[i] = pvetool.Section{Type: s.Type, ID: s.ID, Values: values}
 	}
-	return cluster.ReplaceFile(v, storageFile, format(out, required))
-}
-
-// format writes sections; an empty line ends each, the last one too.
-func format(sections []pvetool.Section, required map[string][]string) []byte {
-	text := strings.TrimRight(pvetool.FormatSections(sections, required), "\n")
-	if text == "" {
-		return nil
-	}
-	return []byte(text + "\n\n")
+	return cluster.ReplaceFile(v, storageFile, []byte(pvetool.FormatSections(out, required)))
 }
 
 // shuffled gives a list the order of a hash.
 func shuffled(text string) string {
-	words := list(text)
+	words := perl.List(text)
 	sum := func(s string) uint32 {
 		h := fnv.New32a()
 		_, _ = io.WriteString(h, s)
@@ -88,43 +63,22 @@ func shuffled(text string) string {
 }
 
 func (c config) find(id string) (pvetool.Section, bool) {
-	i := slices.IndexFunc(c.entries, func(s pvetool.Section) bool { return s.ID == id })
-	if i < 0 {
-		return pvetool.Section{}, false
+	return lists.Find(c.entries, func(s pvetool.Section) bool { return s.ID == id })
+}
+
+// existing is find with Proxmox's refusal.
+func (c config) existing(id string) (pvetool.Section, error) {
+	s, ok := c.find(id)
+	if !ok {
+		return s, fmt.Errorf("storage '%s' does not exist", id)
 	}
-	return c.entries[i], true
-}
-
-func disabled(s pvetool.Section) bool {
-	v, given := s.Values["disable"]
-	return given && v != "0"
-}
-
-func sharedStorage(s pvetool.Section) bool { return kinds[s.Type].shared || s.Values["shared"] == "1" }
-
-// holds reports whether a storage takes a type of content.
-func holds(s pvetool.Section, content string) bool {
-	return slices.Contains(list(s.Values["content"]), content)
-}
-
-// allowed reports whether a storage may be used on a node.
-func allowed(s pvetool.Section, node string) bool {
-	nodes := list(s.Values["nodes"])
-	return len(nodes) == 0 || slices.Contains(nodes, node)
+	return s, nil
 }
 
 // enabled is Proxmox's check of a storage on a node.
 func (c config) enabled(id, node string) (pvetool.Section, error) {
-	s, ok := c.find(id)
-	switch {
-	case !ok:
-		return s, fmt.Errorf("storage '%s' does not exist", id)
-	case disabled(s):
-		return s, fmt.Errorf("storage '%s' is disabled", id)
-	case !allowed(s, node):
-		return s, fmt.Errorf("storage '%s' is not available on node '%s'", id, node)
-	}
-	return s, nil
+	s, err := c.existing(id)
+	return s, cmp.Or(err, pvecfg.Usable(s, node))
 }
 
 var storageID = regexp.MustCompile(`(?i)^[a-z][a-z0-9_.-]*[a-z0-9]$`)
@@ -174,7 +128,7 @@ func checkContent(k kind, values map[string]string, warn io.Writer) error {
 		return nil
 	}
 	var kept []string
-	for _, c := range list(text) {
+	for _, c := range perl.List(text) {
 		if !slices.Contains(k.content, c) {
 			fmt.Fprintf(warn, "storage does not support content type '%s'\n", c)
 			continue

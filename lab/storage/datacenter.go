@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -149,7 +150,7 @@ func readDatacenter(v *vfs.View) map[string]string {
 // setDatacenter is PUT /cluster/options. What it does not change it writes anew too, in Proxmox's own form.
 func (n *Node) setDatacenter(ctx context.Context, p *machine.Proc, values map[string]string) error {
 	values = maps.Clone(values)
-	remove := list(values["delete"])
+	remove := perl.List(values["delete"])
 	delete(values, "delete")
 	known := n.datacenterOptions()
 	return n.n.Locked(ctx, p.View(), p.Stderr, "file-datacenter_cfg", func() error {
@@ -225,11 +226,11 @@ func getDatacenter(v *vfs.View) pvetool.Object {
 		case parted && problem == "":
 			o := partsObject(parts)
 			if tags, ok := parts["user-allow-list"]; ok {
-				o["user-allow-list"], allowed = list(tags), append(allowed, list(tags)...)
+				o["user-allow-list"], allowed = perl.List(tags), append(allowed, perl.List(tags)...)
 			}
 			out[key] = o
 		case key == "registered-tags":
-			out[key], allowed = list(value), append(allowed, list(value)...)
+			out[key], allowed = perl.List(value), append(allowed, perl.List(value)...)
 		case key == "description":
 			out[key] = value + "\n"
 		default:

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -102,7 +103,7 @@ func (n *Node) addDownloads() {
 func (n *Node) downloadURL(ctx context.Context, r pvetool.Request) (any, error) {
 	from, err := url.Parse(r.Options.Values["url"])
 	if err != nil || from.Scheme != "http" && from.Scheme != "https" {
-		return nil, paramError("url", "value does not match the regex pattern")
+		return nil, pvetool.Invalid("url", "value does not match the regex pattern")
 	}
 	return n.startDownload(ctx, r, "download", from, r.Options.Values["content"], r.Options.Values["filename"])
 }
@@ -118,10 +119,10 @@ func (n *Node) startDownload(ctx context.Context, r pvetool.Request, kind string
 	switch {
 	case s.Values["path"] == "":
 		return nil, fmt.Errorf("can't upload to storage type '%s', not a file based storage!", s.Type) //nolint:revive,staticcheck // Proxmox's words
-	case !holds(s, content):
+	case !pvecfg.Holds(s, content):
 		return nil, fmt.Errorf("storage '%s' is not configured for content-type '%s'", s.ID, content)
 	case !n.named(content, name) || strings.HasSuffix(name, ".ovf"):
-		return nil, paramError("filename", "wrong file extension")
+		return nil, pvetool.Invalid("filename", "wrong file extension")
 	}
 	if err := n.activate(ctx, v, s); err != nil {
 		return nil, err

@@ -10,24 +10,20 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
 // activated finds a storage of a node and activates it.
 func (w *World) activated(ctx context.Context, node *cluster.Node, id string) (*Node, *vfs.View, pvetool.Section, error) {
-	w.mu.Lock()
-	n := w.nodes[node.Name()]
-	w.mu.Unlock()
+	n := w.node(node.Name())
 	if n == nil {
 		return nil, nil, pvetool.Section{}, fmt.Errorf("node '%s' has no storages", node.Name())
 	}
 	v := *n.n.Machine().FS.View
 	v.Ctx = ctx
-	s, err := readConfig(&v).enabled(id, n.name)
-	if err == nil {
-		err = n.activate(ctx, &v, s)
-	}
+	s, err := n.use(ctx, &v, id)
 	return n, &v, s, err
 }
 
@@ -69,7 +65,7 @@ func (w *World) SetImage(ctx context.Context, node *cluster.Node, volid string, 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, other := range w.nodes {
-		if other == n || sharedStorage(s) {
+		if other == n || pvecfg.Shared(s) {
 			other.held = slices.DeleteFunc(other.held, func(v *volume) bool { return v.storage == id && v.name == name })
 		}
 	}

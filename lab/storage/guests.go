@@ -1,12 +1,17 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/internal/perl"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
@@ -21,15 +26,12 @@ type guestConfig struct {
 }
 
 type disk struct {
-	key, storage, name string
-	size               int64
-	replicate          bool
+	storage, name string
+	size          int64
+	replicate     bool
 }
 
-var (
-	diskKey = regexp.MustCompile(`^(?:(?:ide|sata|scsi|virtio|mp)\d+|efidisk0|tpmstate0|rootfs)$`)
-	suffix  = map[string]int64{"K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
-)
+var diskKey = regexp.MustCompile(`^(?:(?:ide|sata|scsi|virtio|mp)\d+|efidisk0|tpmstate0|rootfs)$`)
 
 // anyGuest stands for all guests where one can be named.
 const anyGuest = 0
@@ -67,7 +69,9 @@ func guests(v *vfs.View, only int) []guestConfig {
 				if err != nil {
 					continue
 				}
-				out = append(out, parseGuest(string(text), guestConfig{id: id, kind: kind, node: node.Name}))
+				values := pvecfg.ParseGuest(string(text)).Values
+				name := cmp.Or(values["name"], values["hostname"])
+				out = append(out, guestConfig{id: id, kind: kind, node: node.Name, name: name, disks: disksOf(values)})
 			}
 		}
 	}
@@ -75,60 +79,30 @@ func guests(v *vfs.View, only int) []guestConfig {
 	return out
 }
 
-// parseGuest reads the disks of a guest, as far as its first section goes.
-func parseGuest(text string, g guestConfig) guestConfig {
-	for line := range strings.SplitSeq(text, "\n") {
-		if strings.HasPrefix(line, "[") {
-			break
-		}
-		key, value, ok := strings.Cut(line, ":")
-		value = strings.TrimSpace(value)
-		switch {
-		case !ok:
-		case key == "name" || key == "hostname":
-			g.name = value
-		case diskKey.MatchString(key) && !strings.Contains(value, "media=cdrom"):
-			if d, ok := parseDisk(key, value); ok {
-				g.disks = append(g.disks, d)
-			}
+// disksOf lists the volumes among a guest's options, by key.
+func disksOf(values map[string]string) (disks []disk) {
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if d, ok := diskOf(values[key]); ok && diskKey.MatchString(key) && !strings.Contains(values[key], "media=cdrom") {
+			disks = append(disks, d)
 		}
 	}
-	return g
+	return disks
 }
 
-func parseDisk(key, value string) (disk, bool) {
-	volid, rest, _ := strings.Cut(value, ",")
-	volid = strings.TrimPrefix(strings.TrimPrefix(volid, "file="), "volume=")
+// diskOf reads a drive or a mount point; ok is false unless it is on a volume.
+func diskOf(value string) (d disk, ok bool) {
+	o := pvecfg.Properties(value)
+	volid := cmp.Or(o[""], o["file"], o["volume"])
 	storage, name, ok := strings.Cut(volid, ":")
 	if !ok || strings.HasPrefix(volid, "/") {
 		return disk{}, false
 	}
-	d := disk{key: key, storage: storage, name: name, replicate: true}
-	for option := range strings.SplitSeq(rest, ",") {
-		k, v, _ := strings.Cut(option, "=")
-		switch {
-		case k == "replicate" && v == "0":
-			d.replicate = false
-		case k == "size" && v != "":
-			unit := suffix[v[len(v)-1:]]
-			if unit == 0 {
-				unit = 1
-			}
-			n, _ := strconv.ParseInt(strings.TrimRight(v, "KMGT"), 10, 64)
-			d.size = n * unit
-		}
-	}
-	return d, true
+	return disk{storage: storage, name: name, size: pvecfg.Size(o["size"]), replicate: o["replicate"] != "0"}, true
 }
 
 // guest returns one of the cluster's guests.
 func guest(v *vfs.View, id int) (guestConfig, bool) {
-	all := guests(v, id)
-	i := slices.IndexFunc(all, func(g guestConfig) bool { return g.id == id })
-	if i < 0 {
-		return guestConfig{}, false
-	}
-	return all[i], true
+	return lists.Find(guests(v, id), func(g guestConfig) bool { return g.id == id })
 }
 
 // replicatable lists the volumes of a guest that replication copies. A volume that it should copy and cannot is an error.
@@ -159,7 +133,7 @@ func pool(v *vfs.View, name string) []int {
 		if len(fields) < 4 || fields[0] != "pool" || fields[1] != name {
 			continue
 		}
-		for _, id := range list(fields[3]) {
+		for _, id := range perl.List(fields[3]) {
 			if n, err := strconv.Atoi(id); err == nil {
 				out = append(out, n)
 			}

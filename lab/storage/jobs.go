@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -43,9 +45,9 @@ func scheduled(given map[string]string) (map[string]string, error) {
 	delete(values, "dow")
 	switch start := given["starttime"]; {
 	case start == "" && given["dow"] != "":
-		return nil, paramError("starttime", "missing property - 'dow' requires this property")
+		return nil, pvetool.Invalid("starttime", "missing property - 'dow' requires this property")
 	case start != "" && given["schedule"] != "":
-		return nil, paramError("starttime", "'starttime' and 'schedule' cannot both be set")
+		return nil, pvetool.Invalid("starttime", "'starttime' and 'schedule' cannot both be set")
 	case start != "":
 		values["schedule"] = strings.TrimSpace(strings.TrimPrefix(given["dow"], "mon,tue,wed,thu,fri,sat,sun") + " " + start)
 	}
@@ -80,27 +82,23 @@ func (n *Node) changeBackupJobs(ctx context.Context, p *machine.Proc, edit func(
 	})
 }
 
-func paramError(name, text string) error {
-	return &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{name + ": " + text}}
-}
-
 // verify is vzdump's check of a set of options.
 func verify(values map[string]string, complete bool) error {
 	_, all := values["all"]
 	all = all && values["all"] != "0"
 	switch {
 	case all && values["vmid"] != "":
-		return paramError("all", "option conflicts with option 'vmid'")
+		return pvetool.Invalid("all", "option conflicts with option 'vmid'")
 	case values["exclude"] != "" && values["vmid"] != "":
-		return paramError("exclude", "option conflicts with option 'vmid'")
+		return pvetool.Invalid("exclude", "option conflicts with option 'vmid'")
 	case values["pool"] != "" && values["vmid"] != "":
-		return paramError("pool", "option conflicts with option 'vmid'")
+		return pvetool.Invalid("pool", "option conflicts with option 'vmid'")
 	}
 	if values["exclude"] != "" && values["pool"] == "" {
 		values["all"], all = "1", true
 	}
 	if complete && !all && values["vmid"] == "" && values["pool"] == "" {
-		return paramError("vmid", "property is missing")
+		return pvetool.Invalid("vmid", "property is missing")
 	}
 	return nil
 }
@@ -116,11 +114,9 @@ func (n *Node) createBackupJob(ctx context.Context, p *machine.Proc, values map[
 	}
 	delete(values, "id")
 	if values["schedule"] == "" {
-		return paramError("schedule", "neither 'starttime' nor 'schedule' were set")
+		return pvetool.Invalid("schedule", "neither 'starttime' nor 'schedule' were set")
 	}
-	if values["enabled"] == "" {
-		values["enabled"] = "1"
-	}
+	values["enabled"] = cmp.Or(values["enabled"], "1")
 	if err := verify(values, true); err != nil {
 		return err
 	}
@@ -142,7 +138,7 @@ func (n *Node) updateBackupJob(ctx context.Context, p *machine.Proc, id string, 
 	if err != nil {
 		return err
 	}
-	remove := list(values["delete"])
+	remove := perl.List(values["delete"])
 	delete(values, "delete")
 	if len(values)+len(remove) == 0 {
 		return errors.New("no options specified")
@@ -158,7 +154,7 @@ func (n *Node) updateBackupJob(ctx context.Context, p *machine.Proc, id string, 
 		job := jobs[i].Values
 		for _, key := range remove {
 			if _, known := backupJobOptions()[key]; !known {
-				return nil, paramError("delete", "unknown option '"+key+"'")
+				return nil, pvetool.Invalid("delete", "unknown option '"+key+"'")
 			}
 			delete(job, key)
 		}
@@ -180,7 +176,7 @@ func (n *Node) updateBackupJob(ctx context.Context, p *machine.Proc, id string, 
 
 // replaceSelection lets a new way to choose guests take the place of the old one.
 func replaceSelection(job, values map[string]string) {
-	gone := []string(nil)
+	var gone []string
 	switch {
 	case values["vmid"] != "":
 		gone = []string{"all", "exclude", "pool"}
@@ -198,7 +194,7 @@ func (n *Node) deleteBackupJob(ctx context.Context, p *machine.Proc, id string) 
 	err := n.changeBackupJobs(ctx, p, func(jobs []pvetool.Section) ([]pvetool.Section, error) {
 		rest := slices.DeleteFunc(slices.Clone(jobs), func(s pvetool.Section) bool { return s.ID == id && s.Type == "vzdump" })
 		if len(rest) == len(jobs) {
-			return nil, fmt.Errorf("%w", paramError("id", "No such job '"+id+"'")) // over HTTPS, its status is 500
+			return nil, fmt.Errorf("%w", pvetool.Invalid("id", "No such job '"+id+"'")) // over HTTPS, its status is 500
 		}
 		return rest, nil
 	})

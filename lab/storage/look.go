@@ -11,23 +11,20 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 // pvesmStatus is `pvesm status`. It asks every storage, whichever is asked for.
-func (n *Node) pvesmStatus(ctx context.Context, p *machine.Proc, args []string) int {
-	known := map[string]pvetool.Option{"storage": {}, "content": optionOf("content"), "enabled": {Kind: pvetool.Bool}, "target": {}, "format": {Kind: pvetool.Bool}}
-	o, code := arguments(p, args, known, 0, "status [OPTIONS]")
-	if code >= 0 {
-		return code
-	}
+func (n *Node) pvesmStatus(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	states, err := n.index(ctx, p, p.Stderr, o)
 	if err != nil {
-		return n.die(ctx, p, err)
+		return err
 	}
 	n.printStatus(p.Stdout, states)
-	return 0
+	return nil
 }
 
 // index is the list of storages for pvesm and pvesh.
@@ -37,12 +34,12 @@ func (n *Node) index(ctx context.Context, p *machine.Proc, warn io.Writer, o pve
 		return nil, ctx.Err()
 	}
 	if id := o.Values["storage"]; id != "" && !slices.ContainsFunc(all, func(s state) bool { return s.ID == id }) {
-		return nil, &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"storage: No such storage."}}
+		return nil, pvetool.Invalid("storage", "No such storage.")
 	}
 	target := o.Values["target"]
 	return slices.DeleteFunc(all, func(s state) bool {
 		return o.Values["storage"] != "" && s.ID != o.Values["storage"] || o.Is("enabled") && !s.enabled ||
-			target != "" && (!allowed(s.Section, target) || disabled(s.Section))
+			target != "" && (!pvecfg.Allowed(s.Section, target) || pvecfg.Disabled(s.Section))
 	}), nil
 }
 
@@ -75,15 +72,9 @@ func (n *Node) printStatus(out io.Writer, states []state) {
 
 // object is a storage's state as the API shows it, with the types that it has there.
 func (s state) object() pvetool.Object {
-	flag := func(on bool) int {
-		if on {
-			return 1
-		}
-		return 0
-	}
 	o := pvetool.Object{
-		"storage": s.ID, "type": s.Type, "content": shuffled(s.Values["content"]), "shared": flag(sharedStorage(s.Section)),
-		"enabled": flag(s.enabled), "active": flag(s.active), "total": s.total, "used": s.used, "avail": s.total - s.used,
+		"storage": s.ID, "type": s.Type, "content": shuffled(s.Values["content"]), "shared": perl.Bool(pvecfg.Shared(s.Section)),
+		"enabled": perl.Bool(s.enabled), "active": perl.Bool(s.active), "total": s.total, "used": s.used, "avail": s.total - s.used,
 	}
 	if s.total > 0 {
 		o["used_fraction"] = float64(s.used) / float64(s.total)
@@ -92,14 +83,10 @@ func (s state) object() pvetool.Object {
 }
 
 // list is `pvesm list`. It asks its storage only.
-func (n *Node) list(ctx context.Context, p *machine.Proc, args []string) int {
-	o, code := arguments(p, args, map[string]pvetool.Option{"content": optionOf("content"), "vmid": {Kind: pvetool.Int}}, 1, "list <storage> [OPTIONS]")
-	if code >= 0 {
-		return code
-	}
+func (n *Node) list(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	items, err := n.contents(ctx, p, o.Positional[0], o.Values["content"], o.Int("vmid"))
 	if err != nil {
-		return n.die(ctx, p, err)
+		return err
 	}
 	width, digits := 0, 1
 	for _, i := range items {
@@ -116,29 +103,25 @@ func (n *Node) list(ctx context.Context, p *machine.Proc, args []string) int {
 			fmt.Fprintf(p.Stdout, "%-*s %-7s %-9s %*d\n", width, i.volid, i.format, i.content, digits, i.size)
 		}
 	}
-	return 0
+	return nil
 }
 
 // path is `pvesm path`.
-func (n *Node) path(ctx context.Context, p *machine.Proc, args []string) int {
-	o, code := arguments(p, args, nil, 1, "path <volume>")
-	if code >= 0 {
-		return code
-	}
+func (n *Node) path(_ context.Context, p *machine.Proc, o pvetool.Options) error {
 	id, name, ok := strings.Cut(o.Positional[0], ":")
 	if !ok {
-		return n.die(ctx, p, fmt.Errorf("unable to parse volume ID '%s'", o.Positional[0]))
+		return fmt.Errorf("unable to parse volume ID '%s'", o.Positional[0])
 	}
-	s, there := readConfig(p.View()).find(id)
-	if !there {
-		return n.die(ctx, p, fmt.Errorf("storage '%s' does not exist", id))
+	s, err := readConfig(p.View()).existing(id)
+	if err != nil {
+		return err
 	}
 	path, err := volumePath(s, name)
 	if err != nil {
-		return n.die(ctx, p, err)
+		return err
 	}
 	p.Println(path)
-	return 0
+	return nil
 }
 
 func volumePath(s pvetool.Section, name string) (string, error) {
@@ -163,16 +146,11 @@ func volumePath(s pvetool.Section, name string) (string, error) {
 }
 
 // scan is `pvesm scan`.
-func (n *Node) scan(ctx context.Context, p *machine.Proc, args []string) int {
-	o, code := arguments(p, args, map[string]pvetool.Option{"username": {}, "password": {}, "domain": {}, "fingerprint": {}, "port": {Kind: pvetool.Int}}, -1, "scan <type> [<server>] [OPTIONS]")
-	if code >= 0 {
-		return code
-	}
+func (n *Node) scan(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	what := append(o.Positional, "", "")
-	var err error
 	switch what[0] {
 	case "nfs", "cifs", "iscsi", "pbs":
-		err = n.scanServer(ctx, p, what[0], what[1])
+		return n.scanServer(ctx, p, what[0], what[1])
 	case "lvm":
 		for _, g := range n.volumeGroups() {
 			if !strings.Contains(g, "/") {
@@ -190,12 +168,9 @@ func (n *Node) scan(ctx context.Context, p *machine.Proc, args []string) int {
 			p.Println(pool)
 		}
 	default:
-		return pvetool.Die(p, pvetool.ExitDie, "ERROR: unknown command 'pvesm scan %s'", what[0])
+		return fmt.Errorf("ERROR: unknown command 'pvesm scan %s'", what[0])
 	}
-	if err != nil {
-		return n.die(ctx, p, err)
-	}
-	return 0
+	return nil
 }
 
 func (n *Node) scanServer(ctx context.Context, p *machine.Proc, kind, server string) error {

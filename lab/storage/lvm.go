@@ -2,6 +2,7 @@ package storage
 
 import (
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -16,12 +17,10 @@ func (v LogicalVolume) String() string { return v.Group + "/" + v.Name }
 
 // LogicalVolumes lists the guest volumes that a node sees on a storage. Proxmox VE 8 creates them with autoactivation, 9 without.
 func (w *World) LogicalVolumes(node *cluster.Node, s pvetool.Section) []LogicalVolume {
-	if s.Type != "lvm" && s.Type != "lvmthin" || !allowed(s, node.Name()) {
+	if s.Type != "lvm" && s.Type != "lvmthin" || !pvecfg.Allowed(s, node.Name()) {
 		return nil
 	}
-	w.mu.Lock()
-	n := w.nodes[node.Name()]
-	w.mu.Unlock()
+	n := w.node(node.Name())
 	items := n.blockVolumes(node.Machine().FS.As(0), s, anyGuest)
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/internal/perl"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -99,7 +101,7 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	w.mu.Unlock()
 	m := node.Machine()
 	for path, program := range map[string]machine.Program{
-		"/usr/sbin/pvesm": n.pvesm, "/usr/bin/pvesr": n.pvesr, "/usr/bin/vzdump": n.vzdump,
+		"/usr/sbin/pvesm": perl.Tool(n.pvesm), "/usr/bin/pvesr": perl.Tool(n.pvesr), "/usr/bin/vzdump": perl.Tool(n.vzdump),
 		"/usr/sbin/zpool": n.zpool, "/usr/sbin/zfs": n.zfs, "/usr/sbin/showmount": n.showmount,
 		"/usr/bin/proxmox-backup-client": n.backupClient,
 	} {
@@ -228,10 +230,7 @@ func (n *Node) unmount(at string) {
 
 func (n *Node) unmountAll() {
 	n.w.mu.Lock()
-	var at []string
-	for path := range n.mounts {
-		at = append(at, path)
-	}
+	at := slices.Collect(maps.Keys(n.mounts))
 	n.w.mu.Unlock()
 	for _, path := range at {
 		n.unmount(path)
@@ -282,19 +281,11 @@ func (n *Node) groupSpace(name string) (total, free int64, ok bool) {
 // Usable says whether a storage can be reached on a node: it is allowed there and becomes active. It blocks where a storage
 // hangs.
 func (w *World) Usable(ctx context.Context, node *cluster.Node, id string) error {
-	w.mu.Lock()
-	n := w.nodes[node.Name()]
-	w.mu.Unlock()
-	if n == nil {
+	if w.node(node.Name()) == nil {
 		return nil
 	}
-	v := *n.n.Machine().FS.View
-	v.Ctx = ctx
-	s, err := readConfig(&v).enabled(id, n.name)
-	if err != nil {
-		return err
-	}
-	return n.activate(ctx, &v, s)
+	_, _, _, err := w.activated(ctx, node, id)
+	return err
 }
 
 // Resources are the rows of storages in /cluster/resources, as a node sees them.
@@ -307,12 +298,12 @@ func (w *World) Resources(node *cluster.Node) []pvetool.Object {
 	for _, member := range node.Members() {
 		n := nodes[member]
 		for _, s := range c.entries {
-			if n == nil || !allowed(s, member) || disabled(s) {
+			if n == nil || !pvecfg.Allowed(s, member) || pvecfg.Disabled(s) {
 				continue
 			}
 			o := pvetool.Object{
 				"id": "storage/" + member + "/" + s.ID, "type": "storage", "storage": s.ID, "node": member, "plugintype": s.Type,
-				"content": shuffled(s.Values["content"]), "shared": map[bool]int{true: 1}[sharedStorage(s)], "status": "unknown",
+				"content": shuffled(s.Values["content"]), "shared": perl.Bool(pvecfg.Shared(s)), "status": "unknown",
 			}
 			if u, known := n.told(s.ID); known && node.Online(member) {
 				o["status"], o["disk"], o["maxdisk"] = "available", u.used, u.total

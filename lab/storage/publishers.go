@@ -99,7 +99,7 @@ func (n *Node) addPublishers() {
 		Do: func(ctx context.Context, r pvetool.Request) (any, error) {
 			reference := r.Options.Values["reference"]
 			if !strings.Contains(path.Base(reference), ":") {
-				return nil, paramError("reference", "value does not match the regex pattern")
+				return nil, pvetool.Invalid("reference", "value does not match the regex pattern")
 			}
 			from := &url.URL{Scheme: "docker", Path: reference}
 			return n.startDownload(ctx, r, "ociregistrypull", from, "vztmpl", cmp.Or(r.Options.Values["filename"], reference)+".tar")

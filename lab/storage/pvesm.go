@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -13,58 +14,60 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-// start is what all programs of this package begin with: its status is -1 when they may go on.
-func (n *Node) start(ctx context.Context, p *machine.Proc) int {
-	if p.UID != 0 {
-		return pvetool.Die(p, pvetool.ExitDie, "please run as root")
+// command is one of pvesm's.
+type command struct {
+	synopsis string // after its name
+	options  map[string]pvetool.Option
+	words    int
+	check    func(words []string) (problems []string) // of the words; it may be nil
+	do       func(context.Context, *machine.Proc, pvetool.Options) error
+}
+
+func (n *Node) commands() map[string]command {
+	number := pvetool.Option{Kind: pvetool.Int}
+	scan := map[string]pvetool.Option{"username": {}, "password": {}, "domain": {}, "fingerprint": {}, "port": number}
+	alloc, free := map[string]pvetool.Option{"format": {}}, map[string]pvetool.Option{"storage": {}, "delay": number}
+	return map[string]command{
+		"add":    {"<type> <storage> [OPTIONS]", createOptions(), 2, checkNew, n.add},
+		"set":    {"<storage> [OPTIONS]", updateOptions(), 1, nil, n.set},
+		"remove": {"<storage>", nil, 1, nil, n.remove},
+		"status": {"[OPTIONS]", indexOptions, 0, nil, n.pvesmStatus},
+		"list":   {"<storage> [OPTIONS]", contentOptions, 1, nil, n.list},
+		"scan":   {"<type> [<server>] [OPTIONS]", scan, perl.AnyNumber, nil, n.scan},
+		"alloc":  {"<storage> <vmid> <filename> <size> [OPTIONS]", alloc, 4, checkAlloc, n.alloc},
+		"free":   {"<volume> [OPTIONS]", free, 1, nil, n.free},
+		"path":   {"<volume>", nil, 1, nil, n.path},
 	}
-	if n.w.cluster.Clock().Sleep(ctx, pvetool.PerlStart) != nil {
-		return pvetool.ExitKilled
-	}
-	return -1
 }
 
 // pvesm is the program of that name.
 func (n *Node) pvesm(ctx context.Context, p *machine.Proc) int {
-	if code := n.start(ctx, p); code >= 0 {
-		return code
-	}
-	args := p.Args()
+	args := slices.Clone(p.Args())
 	if len(args) == 0 {
 		return pvetool.Die(p, pvetool.ExitDie, "ERROR: no command specified\nUSAGE: pvesm <COMMAND> [ARGS] [OPTIONS]")
 	}
-	command := map[string]func(context.Context, *machine.Proc, []string) int{
-		"add": n.add, "set": n.set, "remove": n.remove, "status": n.pvesmStatus, "list": n.list, "scan": n.scan,
-		"alloc": n.alloc, "free": n.free, "path": n.path,
-	}[args[0]]
-	if command == nil {
+	c, known := n.commands()[args[0]]
+	if !known {
 		return pvetool.Die(p, pvetool.ExitDie, "ERROR: unknown command 'pvesm %s'", args[0])
 	}
-	return command(ctx, p, args[1:])
-}
-
-// arguments reads the arguments of a command of pvesm; positional -1 takes any number of words. code is -1 when they are right.
-func arguments(p *machine.Proc, args []string, known map[string]pvetool.Option, positional int, synopsis string) (o pvetool.Options, code int) {
-	args = slices.Clone(args)
 	for i, arg := range args { // an option that may be given without its value, which is asked for then
 		if name := strings.TrimLeft(arg, "-"); name == "password" && arg != name && (i == len(args)-1 || strings.HasPrefix(args[i+1], "-")) {
 			args[i] = arg + "="
 		}
 	}
-	o, err := pvetool.Parse(args, known)
-	if err == nil && positional >= 0 && len(o.Positional) < positional {
-		err = &pvetool.ParamError{Head: "not enough arguments"}
-	} else if err == nil && positional >= 0 && len(o.Positional) > positional {
-		err = &pvetool.ParamError{Head: "too many arguments"}
+	o, perr := perl.Parse(args[1:], c.options, c.words)
+	if perr == nil && c.check != nil {
+		perr = perl.Refused(c.check(o.Positional)...)
 	}
-	if err != nil {
-		return o, pvetool.Usage(p, err, "pvesm "+synopsis)
+	if perr != nil {
+		return pvetool.Usage(p, perr, "pvesm "+args[0]+" "+c.synopsis)
 	}
-	return o, -1
+	return n.exit(ctx, p, c.do(ctx, p, o))
 }
 
 // secrets takes the sensitive options out of the others, with passwords asked for and files read.
@@ -137,10 +140,7 @@ func (n *Node) keep(p *machine.Proc, kindName, id string, values, secrets map[st
 			if json.Unmarshal([]byte(value), &decoded) != nil || decoded.Data == "" {
 				return errors.New("Value does not seems like a valid, JSON formatted encryption key!") //nolint:revive,staticcheck // Proxmox's words
 			}
-			values[key] = decoded.Fingerprint
-			if values[key] == "" {
-				values[key] = "1"
-			}
+			values[key] = cmp.Or(decoded.Fingerprint, "1")
 			err = write("/etc/pve/priv/storage/"+id+".enc", value+"\n")
 		case key == "master-pubkey":
 			values[key] = "1"
@@ -175,38 +175,31 @@ func forget(p *machine.Proc, kindName, id string, only ...string) {
 	}
 }
 
-// add is `pvesm add`. A storage that cannot be activated here is not written.
-func (n *Node) add(ctx context.Context, p *machine.Proc, args []string) int {
-	o, code := arguments(p, args, createOptions(), 2, "add <type> <storage> [OPTIONS]")
-	if code >= 0 {
-		return code
+// checkNew checks the type and the name of a new storage.
+func checkNew(words []string) (problems []string) {
+	if problem := pvetool.OneOf(slices.Sorted(maps.Keys(kinds))...)(words[0]); problem != "" {
+		problems = append(problems, "type: "+problem)
 	}
-	kindName, id := o.Positional[0], o.Positional[1]
-	var wrong []string
-	if _, known := kinds[kindName]; !known {
-		wrong = append(wrong, fmt.Sprintf("type: value '%s' does not have a value in the enumeration '%s'", kindName, strings.Join(kindNames(), ", ")))
+	if problem := checkID(words[1]); problem != "" {
+		problems = append(problems, "storage: "+problem)
 	}
-	if text := checkID(id); text != "" {
-		wrong = append(wrong, "storage: "+text)
-	}
-	if len(wrong) > 0 {
-		return pvetool.Usage(p, &pvetool.ParamError{Head: "Parameter verification failed.", Lines: wrong}, "pvesm add <type> <storage> [OPTIONS]")
-	}
-	if err := n.create(ctx, p, kindName, id, o.Values); err != nil {
-		return n.die(ctx, p, err)
-	}
-	return 0
+	return problems
 }
 
-func (n *Node) die(ctx context.Context, p *machine.Proc, err error) int {
-	if ctx.Err() != nil || errors.Is(err, pvetool.ErrKilled) {
+// exit ends a program as its error says.
+func (n *Node) exit(ctx context.Context, p *machine.Proc, err error) int {
+	switch {
+	case err == nil:
+		return 0
+	case ctx.Err() != nil || errors.Is(err, pvetool.ErrKilled):
 		return pvetool.ExitKilled
 	}
 	return pvetool.Die(p, pvetool.ExitDie, "%s", strings.TrimRight(err.Error(), "\n"))
 }
 
-func (n *Node) create(ctx context.Context, p *machine.Proc, kindName, id string, values map[string]string) error {
-	values = maps.Clone(values)
+// add is `pvesm add`. A storage that cannot be activated here is not written.
+func (n *Node) add(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
+	kindName, id, values := o.Positional[0], o.Positional[1], o.Values
 	if err := n.knows(values); err != nil {
 		return err
 	}
@@ -247,20 +240,9 @@ func (n *Node) create(ctx context.Context, p *machine.Proc, kindName, id string,
 }
 
 // set is `pvesm set`.
-func (n *Node) set(ctx context.Context, p *machine.Proc, args []string) int {
-	o, code := arguments(p, args, updateOptions(), 1, "set <storage> [OPTIONS]")
-	if code >= 0 {
-		return code
-	}
-	if err := n.update(ctx, p, o.Positional[0], o.Values); err != nil {
-		return n.die(ctx, p, err)
-	}
-	return 0
-}
-
-func (n *Node) update(ctx context.Context, p *machine.Proc, id string, values map[string]string) error {
-	values = maps.Clone(values)
-	remove, digest := list(values["delete"]), values["digest"]
+func (n *Node) set(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
+	id, values := o.Positional[0], o.Values
+	remove, digest := perl.List(values["delete"]), values["digest"]
 	delete(values, "delete")
 	delete(values, "digest")
 	if err := n.knows(values); err != nil {
@@ -278,7 +260,7 @@ func (n *Node) update(ctx context.Context, p *machine.Proc, id string, values ma
 		s, there := c.find(id)
 		switch {
 		case digest != "" && digest != c.digest:
-			return errors.New("detected modified configuration - file changed by other user? Try again.") //nolint:revive,staticcheck // Proxmox's words
+			return pvetool.ErrModified
 		case !there:
 			return fmt.Errorf("storage '%s' does not exist", id)
 		}
@@ -326,17 +308,13 @@ func mayDelete(options map[string]option, remove []string, set map[string]string
 }
 
 // remove is `pvesm remove`. Nobody asks whether guests use the storage, and nothing is unmounted.
-func (n *Node) remove(ctx context.Context, p *machine.Proc, args []string) int {
-	o, code := arguments(p, args, nil, 1, "remove <storage>")
-	if code >= 0 {
-		return code
-	}
+func (n *Node) remove(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	id := o.Positional[0]
 	err := n.n.Locked(ctx, p.View(), p.Stderr, "file-storage_cfg", func() error {
 		c := readConfig(p.View())
-		s, there := c.find(id)
-		if !there {
-			return fmt.Errorf("storage '%s' does not exist", id)
+		s, err := c.existing(id)
+		if err != nil {
+			return err
 		}
 		for _, other := range c.entries {
 			if base, _, ok := strings.Cut(other.Values["base"], ":"); ok && base == id {
@@ -348,9 +326,9 @@ func (n *Node) remove(ctx context.Context, p *machine.Proc, args []string) int {
 		return c.write(p.View())
 	})
 	if err != nil {
-		return n.die(ctx, p, fmt.Errorf("delete storage failed: %w", err))
+		return fmt.Errorf("delete storage failed: %w", err)
 	}
-	return 0
+	return nil
 }
 
 // knows rejects the options that Proxmox VE 8 lacks, or that 9 has dropped.

@@ -161,9 +161,7 @@ func (n *Node) followStolen(v *vfs.View) {
 // GuestMoved turns a guest's jobs round after it was migrated: the node that it left becomes the target of the job to the
 // node that it went to, and the state goes with it.
 func (w *World) GuestMoved(vmid int, from, to string) {
-	w.mu.Lock()
-	source, target := w.nodes[from], w.nodes[to]
-	w.mu.Unlock()
+	source, target := w.node(from), w.node(to)
 	if source == nil || target == nil {
 		return
 	}
@@ -203,11 +201,10 @@ func (n *Node) runNow(ctx context.Context, p *machine.Proc, id string) error {
 		return nil
 	}
 	jobs, _ := readJobs(v)
-	i := slices.IndexFunc(jobs, func(j job) bool { return j.id == id })
-	if i < 0 {
+	j, ok := findJob(jobs, id)
+	if !ok {
 		return fmt.Errorf("no such job '%s'", id)
 	}
-	j := jobs[i]
 	g, there := guest(v, j.guest)
 	switch {
 	case !j.enabled():
@@ -225,12 +222,12 @@ func (n *Node) runNow(ctx context.Context, p *machine.Proc, id string) error {
 // scheduleNow lets the scheduler run a job at its next round.
 func (n *Node) scheduleNow(v *vfs.View, id string) error {
 	jobs, _ := readJobs(v)
-	i := slices.IndexFunc(jobs, func(j job) bool { return j.id == id })
-	if i < 0 {
+	j, ok := findJob(jobs, id)
+	if !ok {
 		return fmt.Errorf("no such replication job '%s'", id)
 	}
-	if n.readStates()[strconv.Itoa(jobs[i].guest)][jobs[i].unique()] != nil {
-		n.changeState(jobs[i], func(s *jobState) { s.LastTry = 0 })
+	if n.readStates()[strconv.Itoa(j.guest)][j.unique()] != nil {
+		n.changeState(j, func(s *jobState) { s.LastTry = 0 })
 	}
 	return nil
 }
@@ -277,9 +274,7 @@ func (n *Node) replicate(ctx context.Context, v *vfs.View, j job) error {
 
 // sync copies the volumes of a guest to the target.
 func (n *Node) sync(v *vfs.View, j job) error {
-	n.w.mu.Lock()
-	target := n.w.nodes[j.target()]
-	n.w.mu.Unlock()
+	target := n.w.node(j.target())
 	g, there := guest(v, j.guest)
 	switch {
 	case !there:

@@ -3,7 +3,6 @@ package storage
 import (
 	"cmp"
 	"context"
-	"crypto/sha1" //nolint:gosec // the digest that Proxmox shows is a SHA-1
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +14,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -45,7 +46,7 @@ func readJobs(v *vfs.View) (jobs []job, digest string) {
 			jobs = append(jobs, job{id: s.ID, guest: id, values: s.Values})
 		}
 	}
-	return jobs, fmt.Sprintf("%x", sha1.Sum(raw)) //nolint:gosec // as above
+	return jobs, pvetool.Digest(string(raw))
 }
 
 // writeJobs writes replication.cfg. Two jobs of a guest to one target are refused.
@@ -76,13 +77,6 @@ func (n *Node) changeJobs(ctx context.Context, p *machine.Proc, edit func([]job,
 }
 
 var jobID = regexp.MustCompile(`^[1-9][0-9]{2,8}-\d{1,9}$`)
-
-func checkJobID(id string) *pvetool.ParamError {
-	if jobID.MatchString(id) {
-		return nil
-	}
-	return &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{fmt.Sprintf("id: invalid format - invalid replication job id '%s'", id)}}
-}
 
 func jobOptions(more ...string) map[string]pvetool.Option {
 	known := map[string]pvetool.Option{
@@ -136,7 +130,7 @@ func (n *Node) createJob(ctx context.Context, p *machine.Proc, id, target string
 	values["target"], values["source"] = target, g.node
 	clean(values)
 	return n.changeJobs(ctx, p, func(jobs []job, _ string) ([]job, error) {
-		if slices.ContainsFunc(jobs, func(j job) bool { return j.id == id }) {
+		if _, taken := findJob(jobs, id); taken {
 			return nil, fmt.Errorf("replication job '%s' already exists", id)
 		}
 		return append(jobs, job{id: id, guest: vmid, values: values}), nil
@@ -154,15 +148,15 @@ func clean(values map[string]string) {
 // updateJob is the API's method.
 func (n *Node) updateJob(ctx context.Context, p *machine.Proc, id string, values map[string]string) error {
 	values = maps.Clone(values)
-	remove, digest := list(values["delete"]), values["digest"]
+	remove, digest := perl.List(values["delete"]), values["digest"]
 	delete(values, "delete")
 	delete(values, "digest")
 	return n.changeJobs(ctx, p, func(jobs []job, now string) ([]job, error) {
 		if digest != "" && digest != now {
-			return nil, errors.New("detected modified configuration - file changed by other user? Try again.") //nolint:revive,staticcheck // Proxmox's words
+			return nil, pvetool.ErrModified
 		}
-		i := slices.IndexFunc(jobs, func(j job) bool { return j.id == id })
-		if i < 0 {
+		j, ok := findJob(jobs, id)
+		if !ok {
 			return nil, fmt.Errorf("no such job '%s'", id)
 		}
 		for _, key := range remove {
@@ -170,13 +164,13 @@ func (n *Node) updateJob(ctx context.Context, p *machine.Proc, id string, values
 			case "target":
 				return nil, fmt.Errorf("unable to delete required option '%s'", key)
 			case "disable", "comment", "rate", "schedule", "remove_job", "source":
-				delete(jobs[i].values, key)
+				delete(j.values, key)
 			default:
 				return nil, fmt.Errorf("no such option '%s'", key)
 			}
 		}
-		maps.Copy(jobs[i].values, values)
-		clean(jobs[i].values)
+		maps.Copy(j.values, values)
+		clean(j.values)
 		return jobs, nil
 	})
 }
@@ -184,17 +178,17 @@ func (n *Node) updateJob(ctx context.Context, p *machine.Proc, id string, values
 // deleteJob marks a job for removal, which the scheduler of the source does later.
 func (n *Node) deleteJob(ctx context.Context, p *machine.Proc, id string, keep, force bool) error {
 	if keep && force {
-		return &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"keep: conflicts with parameter 'force'"}}
+		return pvetool.Invalid("keep", "conflicts with parameter 'force'")
 	}
 	return n.changeJobs(ctx, p, func(jobs []job, _ string) ([]job, error) {
-		i := slices.IndexFunc(jobs, func(j job) bool { return j.id == id })
+		j, ok := findJob(jobs, id)
 		switch {
 		case force:
 			return slices.DeleteFunc(jobs, func(j job) bool { return j.id == id }), nil
-		case i < 0:
+		case !ok:
 			return nil, fmt.Errorf("no such job '%s'", id)
 		}
-		jobs[i].values["remove_job"] = map[bool]string{true: "local", false: "full"}[keep]
+		j.values["remove_job"] = map[bool]string{true: "local", false: "full"}[keep]
 		fmt.Fprintln(p.Stderr, "Replication job removal is a background task and will take some time.")
 		return jobs, nil
 	})
@@ -221,14 +215,10 @@ func (j job) object() pvetool.Object {
 
 // pvesr is the program of that name.
 func (n *Node) pvesr(ctx context.Context, p *machine.Proc) int {
-	if code := n.start(ctx, p); code >= 0 {
-		return code
-	}
 	args := p.Args()
 	if len(args) == 0 {
 		return pvetool.Die(p, pvetool.ExitDie, "ERROR: no command specified\nUSAGE: pvesr <COMMAND> [ARGS] [OPTIONS]")
 	}
-	err := error(nil)
 	switch args[0] {
 	case "list":
 		jobs, _ := readJobs(p.View())
@@ -240,46 +230,38 @@ func (n *Node) pvesr(ctx context.Context, p *machine.Proc) int {
 		}
 		n.printReplication(p, o.Int("guest"))
 	default:
-		var code int
-		if code, err = n.pvesrJob(ctx, p, args[0], args[1:]); code >= 0 {
-			return code
-		}
-	}
-	if err != nil {
-		return n.die(ctx, p, err)
+		return n.pvesrJob(ctx, p, args[0], args[1:])
 	}
 	return 0
 }
 
-// pvesrJob is a command of pvesr about one job. code is -1 unless its arguments are wrong.
-func (n *Node) pvesrJob(ctx context.Context, p *machine.Proc, command string, args []string) (code int, err error) {
+// pvesrJob is a command of pvesr about one job.
+func (n *Node) pvesrJob(ctx context.Context, p *machine.Proc, command string, args []string) int {
 	known := map[string]map[string]pvetool.Option{
 		"create-local-job": jobOptions(), "update": jobOptions("delete", "digest"), "delete": {"keep": {Kind: pvetool.Bool}, "force": {Kind: pvetool.Bool}},
 		"read": {}, "enable": {}, "disable": {}, "schedule-now": {}, "run": {"id": {}, "verbose": {Kind: pvetool.Bool}, "mail": {Kind: pvetool.Bool}},
 	}
 	options, exists := known[command]
 	if !exists {
-		return pvetool.Die(p, pvetool.ExitDie, "ERROR: unknown command 'pvesr %s'", command), nil
+		return pvetool.Die(p, pvetool.ExitDie, "ERROR: unknown command 'pvesr %s'", command)
 	}
-	o, perr := pvetool.Parse(args, options)
 	want := map[string]int{"create-local-job": 2, "run": 0}
 	words, special := want[command]
 	if !special {
 		words = 1
 	}
-	if perr == nil && len(o.Positional) != words {
-		perr = &pvetool.ParamError{Head: map[bool]string{true: "not enough arguments", false: "too many arguments"}[len(o.Positional) < words]}
-	}
+	o, perr := perl.Parse(args, options, words)
 	id := o.Values["id"]
 	if words > 0 && perr == nil {
 		id = o.Positional[0]
 	}
-	if perr == nil && id != "" {
-		perr = checkJobID(id)
+	if perr == nil && id != "" && !jobID.MatchString(id) {
+		perr = perl.Refused("id: invalid format - invalid replication job id '" + id + "'")
 	}
 	if perr != nil {
-		return pvetool.Usage(p, perr, "pvesr "+command+" [OPTIONS]"), nil
+		return pvetool.Usage(p, perr, "pvesr "+command+" [OPTIONS]")
 	}
+	var err error
 	switch command {
 	case "create-local-job":
 		err = n.createJob(ctx, p, id, o.Positional[1], o.Values)
@@ -296,19 +278,33 @@ func (n *Node) pvesrJob(ctx context.Context, p *machine.Proc, command string, ar
 	case "run":
 		err = n.runNow(ctx, p, id)
 	case "read":
-		err = n.readJob(p, id)
+		err = printJob(p, id)
 	}
-	return -1, err
+	return n.exit(ctx, p, err)
 }
 
-func (n *Node) readJob(p *machine.Proc, id string) error {
-	jobs, digest := readJobs(p.View())
-	i := slices.IndexFunc(jobs, func(j job) bool { return j.id == id })
-	if i < 0 {
-		return fmt.Errorf("no such replication job '%s'", id)
+// findJob finds a job by its ID. Its values are those of the list.
+func findJob(jobs []job, id string) (job, bool) {
+	return lists.Find(jobs, func(j job) bool { return j.id == id })
+}
+
+// showJob is one job as the API and pvesr show it.
+func showJob(v *vfs.View, id string) (pvetool.Object, error) {
+	jobs, digest := readJobs(v)
+	j, ok := findJob(jobs, id)
+	if !ok {
+		return nil, fmt.Errorf("no such replication job '%s'", id)
 	}
-	o := jobs[i].object()
+	o := j.object()
 	o["digest"] = digest
+	return o, nil
+}
+
+func printJob(p *machine.Proc, id string) error {
+	o, err := showJob(p.View(), id)
+	if err != nil {
+		return err
+	}
 	text, err := json.MarshalIndent(o, "", "   ")
 	p.Printf("%s\n", text)
 	return err

@@ -1,10 +1,10 @@
 package storage
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -12,8 +12,6 @@ import (
 type kind struct {
 	options map[string]option
 	content []string // what it can hold
-	normal  []string // what it holds when nothing is said
-	shared  bool     // always
 }
 
 // option is one option of a type.
@@ -27,20 +25,20 @@ const files = " content-dirs max-protected-backups maxfiles prune-backups format
 
 // kinds is the table of types. A star marks what is required and fixed, a hat what is fixed and may be left out.
 var kinds = map[string]kind{
-	"dir":     newKind("path* shared is_mountpoint snapshot-as-volume-chain^"+files, "backup images import iso none rootdir snippets vztmpl", "images rootdir", false),
-	"nfs":     newKind("path* server* export* options snapshot-as-volume-chain^"+files, "backup images import iso none rootdir snippets vztmpl", "images", true),
-	"cifs":    newKind("path* server* share* subdir username password domain smbversion options snapshot-as-volume-chain^"+files, "backup images import iso none rootdir snippets vztmpl", "images", true),
-	"cephfs":  newKind("path* monhost subdir options username fuse keyring fs-name"+files, "backup import iso snippets vztmpl none", "backup", true),
-	"rbd":     newKind("monhost pool namespace username krbd keyring bwlimit data-pool", "images rootdir", "images", true),
-	"lvm":     newKind("vgname* shared saferemove saferemove_throughput base^ tagged_only bwlimit saferemove-stepsize snapshot-as-volume-chain", "images rootdir", "images", false),
-	"lvmthin": newKind("vgname* thinpool* bwlimit", "images rootdir", "images rootdir", false),
-	"zfspool": newKind("pool* blocksize sparse bwlimit mountpoint", "images rootdir", "images rootdir", false),
-	"iscsi":   newKind("portal* target* bwlimit", "images none", "images", true),
-	"pbs":     newKind("server* datastore* namespace port username password encryption-key master-pubkey fingerprint max-protected-backups maxfiles prune-backups", "backup none", "backup", true),
+	"dir":     newKind("path* shared is_mountpoint snapshot-as-volume-chain^"+files, "backup images import iso none rootdir snippets vztmpl"),
+	"nfs":     newKind("path* server* export* options snapshot-as-volume-chain^"+files, "backup images import iso none rootdir snippets vztmpl"),
+	"cifs":    newKind("path* server* share* subdir username password domain smbversion options snapshot-as-volume-chain^"+files, "backup images import iso none rootdir snippets vztmpl"),
+	"cephfs":  newKind("path* monhost subdir options username fuse keyring fs-name"+files, "backup import iso snippets vztmpl none"),
+	"rbd":     newKind("monhost pool namespace username krbd keyring bwlimit data-pool", "images rootdir"),
+	"lvm":     newKind("vgname* shared saferemove saferemove_throughput base^ tagged_only bwlimit saferemove-stepsize snapshot-as-volume-chain", "images rootdir"),
+	"lvmthin": newKind("vgname* thinpool* bwlimit", "images rootdir"),
+	"zfspool": newKind("pool* blocksize sparse bwlimit mountpoint", "images rootdir"),
+	"iscsi":   newKind("portal* target* bwlimit", "images none"),
+	"pbs":     newKind("server* datastore* namespace port username password encryption-key master-pubkey fingerprint max-protected-backups maxfiles prune-backups", "backup none"),
 }
 
-func newKind(options, content, normal string, shared bool) kind {
-	k := kind{options: map[string]option{}, content: strings.Fields(content), normal: strings.Fields(normal), shared: shared}
+func newKind(options, content string) kind {
+	k := kind{options: map[string]option{}, content: strings.Fields(content)}
 	for word := range strings.FieldsSeq(common + " " + options) {
 		name := strings.TrimRight(word, "*^")
 		k.options[name] = option{optional: !strings.HasSuffix(word, "*"), fixed: name != word}
@@ -100,7 +98,7 @@ func optionOf(name string) pvetool.Option {
 		return pvetool.Option{Kind: pvetool.Int}
 	case name == "content":
 		return pvetool.Option{Check: func(v string) string {
-			for _, c := range list(v) {
+			for _, c := range perl.List(v) {
 				if !slices.Contains(contentTypes, c) {
 					return "invalid format - invalid content type '" + c + "'"
 				}
@@ -123,11 +121,4 @@ func optionOf(name string) pvetool.Option {
 		}}
 	}
 	return pvetool.Option{}
-}
-
-func kindNames() []string { return slices.Sorted(maps.Keys(kinds)) }
-
-// list takes a list value of Proxmox apart.
-func list(text string) []string {
-	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || r == ' ' || r == 0 })
 }

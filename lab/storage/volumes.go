@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -54,10 +55,7 @@ func (i item) object() pvetool.Object {
 
 // contents lists what a storage holds, after activating it; content "" is everything, vmid 0 of everybody.
 func (n *Node) contents(ctx context.Context, p *machine.Proc, id, content string, vmid int) ([]item, error) {
-	s, err := readConfig(p.View()).enabled(id, n.n.Name())
-	if err == nil {
-		err = n.activate(ctx, p.View(), s)
-	}
+	s, err := n.use(ctx, p.View(), id)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +65,7 @@ func (n *Node) contents(ctx context.Context, p *machine.Proc, id, content string
 	}
 	var out []item
 	for _, c := range wanted {
-		if !holds(s, c) {
+		if !pvecfg.Holds(s, c) {
 			continue
 		}
 		found, err := n.itemsOf(p.View(), s, c)
@@ -184,7 +182,7 @@ func (n *Node) blockVolumes(v *vfs.View, s pvetool.Section, owner int) []item {
 		for _, one := range other.held {
 			switch {
 			case owner != anyGuest && one.vmid != owner, one.storage != s.ID:
-			case other != n && !sharedStorage(s):
+			case other != n && !pvecfg.Shared(s):
 				elsewhere[one.name] = elsewhere[one.name] || one.snapshot == ""
 			default:
 				out = append(out, item{volid: s.ID + ":" + one.name, format: "raw", content: "images", size: one.size, vmid: one.vmid})
@@ -193,7 +191,7 @@ func (n *Node) blockVolumes(v *vfs.View, s pvetool.Section, owner int) []item {
 	}
 	n.w.mu.Unlock()
 	for _, g := range guests(v, owner) {
-		if g.node != n.n.Name() && !sharedStorage(s) {
+		if g.node != n.n.Name() && !pvecfg.Shared(s) {
 			continue
 		}
 		for _, d := range g.disks {
@@ -219,23 +217,24 @@ func (n *Node) allocated(id string) int64 {
 }
 
 // alloc is `pvesm alloc`.
-func (n *Node) alloc(ctx context.Context, p *machine.Proc, args []string) int {
-	o, code := arguments(p, args, map[string]pvetool.Option{"format": {}}, 4, "alloc <storage> <vmid> <filename> <size> [OPTIONS]")
-	if code >= 0 {
-		return code
-	}
+func (n *Node) alloc(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	id, name := o.Positional[0], o.Positional[2]
-	vmid, err := strconv.Atoi(o.Positional[1])
-	size, sizeErr := parseKiB(o.Positional[3])
-	if err != nil || sizeErr != nil {
-		return pvetool.Usage(p, &pvetool.ParamError{Head: "Parameter verification failed.", Lines: []string{"size: unable to parse size '" + o.Positional[3] + "'"}}, "pvesm alloc <storage> <vmid> <filename> <size> [OPTIONS]")
-	}
+	vmid, _ := strconv.Atoi(o.Positional[1]) // both are checked
+	size, _ := parseKiB(o.Positional[3])
 	volid, err := n.allocate(ctx, p, id, vmid, name, size)
 	if err != nil {
-		return n.die(ctx, p, err)
+		return err
 	}
 	p.Printf("successfully created '%s'\n", volid)
-	return 0
+	return nil
+}
+
+func checkAlloc(words []string) []string {
+	_, idErr := strconv.Atoi(words[1])
+	if _, err := parseKiB(words[3]); err != nil || idErr != nil {
+		return []string{"size: unable to parse size '" + words[3] + "'"}
+	}
+	return nil
 }
 
 func parseKiB(text string) (int64, error) {
@@ -251,10 +250,7 @@ func parseKiB(text string) (int64, error) {
 }
 
 func (n *Node) allocate(ctx context.Context, p *machine.Proc, id string, vmid int, name string, size int64) (string, error) {
-	s, err := readConfig(p.View()).enabled(id, n.n.Name())
-	if err == nil {
-		err = n.activate(ctx, p.View(), s)
-	}
+	s, err := n.use(ctx, p.View(), id)
 	if err != nil {
 		return "", err
 	}
@@ -293,28 +289,21 @@ func (n *Node) allocate(ctx context.Context, p *machine.Proc, id string, vmid in
 }
 
 // free is `pvesm free`.
-func (n *Node) free(ctx context.Context, p *machine.Proc, args []string) int {
-	o, code := arguments(p, args, map[string]pvetool.Option{"storage": {}, "delay": {Kind: pvetool.Int}}, 1, "free <volume> [OPTIONS]")
-	if code >= 0 {
-		return code
-	}
+func (n *Node) free(ctx context.Context, p *machine.Proc, o pvetool.Options) error {
 	volid := o.Positional[0]
 	if !strings.Contains(volid, ":") {
 		volid = o.Values["storage"] + ":" + volid
 	}
 	if err := n.release(ctx, p, volid); err != nil {
-		return n.die(ctx, p, err)
+		return err
 	}
 	p.Printf("Removed volume '%s'\n", volid)
-	return 0
+	return nil
 }
 
 func (n *Node) release(ctx context.Context, p *machine.Proc, volid string) error {
 	id, name, _ := strings.Cut(volid, ":")
-	s, err := readConfig(p.View()).enabled(id, n.n.Name())
-	if err == nil {
-		err = n.activate(ctx, p.View(), s)
-	}
+	s, err := n.use(ctx, p.View(), id)
 	if err != nil {
 		return err
 	}
@@ -334,7 +323,7 @@ func (n *Node) release(ctx context.Context, p *machine.Proc, volid string) error
 	for _, other := range n.w.nodes {
 		before := len(other.held)
 		other.held = slices.DeleteFunc(other.held, func(v *volume) bool {
-			return (other == n || sharedStorage(s)) && v.storage == id && v.name == name
+			return (other == n || pvecfg.Shared(s)) && v.storage == id && v.name == name
 		})
 		if len(other.held) < before {
 			return nil

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
@@ -18,9 +21,6 @@ import (
 
 // vzdump is the program of that name.
 func (n *Node) vzdump(ctx context.Context, p *machine.Proc) int {
-	if code := n.start(ctx, p); code >= 0 {
-		return code
-	}
 	known := maps.Clone(backupOptions)
 	known["stdout"], known["job-id"] = pvetool.Option{Kind: pvetool.Bool}, pvetool.Option{}
 	o, perr := pvetool.Parse(p.Args(), known)
@@ -35,10 +35,10 @@ func (n *Node) vzdump(ctx context.Context, p *machine.Proc) int {
 		return 0
 	}
 	if err := verify(values, true); err != nil {
-		return n.die(ctx, p, err)
+		return n.exit(ctx, p, err)
 	}
 	id := ""
-	if ids := list(values["vmid"]); len(ids) == 1 {
+	if ids := perl.List(values["vmid"]); len(ids) == 1 {
 		id = ids[0]
 	}
 	_, code := n.n.Tasks().Run(ctx, p, &pvetool.Task{Kind: "vzdump", ID: id, Hook: true}, func(ctx context.Context, out io.Writer) error {
@@ -64,8 +64,8 @@ func (n *Node) runBackupJob(s pvetool.Section) {
 
 // chosen are the guests of this node that options name.
 func (n *Node) chosen(v *vfs.View, values map[string]string) ([]guestConfig, error) {
-	ids, members := list(values["vmid"]), pool(v, values["pool"])
-	excluded := list(values["exclude"])
+	ids, members := perl.List(values["vmid"]), pool(v, values["pool"])
+	excluded := perl.List(values["exclude"])
 	var out []guestConfig
 	for _, g := range guests(v, anyGuest) {
 		id := strconv.Itoa(g.id)
@@ -88,15 +88,12 @@ func (n *Node) chosen(v *vfs.View, values map[string]string) ([]guestConfig, err
 
 // backUp backs guests up one after the other. One that fails does not hold up the others, but the job fails.
 func (n *Node) backUp(ctx context.Context, v *vfs.View, out io.Writer, values map[string]string) error {
-	id := values["storage"]
-	if id == "" {
-		id = "local"
-	}
+	id := cmp.Or(values["storage"], "local")
 	s, err := readConfig(v).enabled(id, n.n.Name())
 	switch {
 	case err != nil:
 		return fmt.Errorf("could not get storage information for '%s': %w", id, err)
-	case !holds(s, "backup"):
+	case !pvecfg.Holds(s, "backup"):
 		return fmt.Errorf("could not get storage information for '%s': can't use storage type '%s' for backup", id, s.Type)
 	}
 	if err := n.activate(ctx, v, s); err != nil {
@@ -184,15 +181,12 @@ func (n *Node) backUpOne(ctx context.Context, v *vfs.View, s pvetool.Section, g 
 
 // prune keeps the newest backups of a guest, as many as keep-last says; the other ways of counting are not modelled.
 func (n *Node) prune(v *vfs.View, s pvetool.Section, g guestConfig, values map[string]string) error {
-	rule := values["prune-backups"]
-	if rule == "" {
-		rule = s.Values["prune-backups"]
-	}
+	rule := cmp.Or(values["prune-backups"], s.Values["prune-backups"])
 	if most := s.Values["maxfiles"]; rule == "" && most != "" && n.n.Release().Major() < 9 {
 		rule = "keep-last=" + most
 	}
 	keep := 0
-	for _, part := range list(rule) {
+	for _, part := range perl.List(rule) {
 		if number, ok := strings.CutPrefix(part, "keep-last="); ok {
 			keep, _ = strconv.Atoi(number)
 		}

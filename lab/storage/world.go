@@ -1,15 +1,16 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
@@ -63,12 +64,7 @@ type export struct {
 	backups []Backup // of pbs
 }
 
-func (e *export) size() int64 {
-	if e.SizeGiB == 0 {
-		return 1 << 40
-	}
-	return int64(e.SizeGiB) << 30
-}
+func (e *export) size() int64 { return int64(cmp.Or(e.SizeGiB, 1024)) << 30 }
 
 // World holds the servers and the nodes that use them. It is safe for concurrent use.
 type World struct {
@@ -98,6 +94,13 @@ type Ceph interface {
 // New returns a world without servers. What hangs in it ends with ctx.
 func New(ctx context.Context, w *cluster.World) *World {
 	return &World{cluster: w, ctx: ctx, nodes: map[string]*Node{}, autoactivation: map[string]bool{}}
+}
+
+// node is the node of a name, or nil.
+func (w *World) node(name string) *Node {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.nodes[name]
 }
 
 // SetCeph says who answers for rbd and cephfs.
@@ -147,14 +150,7 @@ func (w *World) Serve(ctx context.Context, m *machine.Machine, exports []Export)
 
 // find returns an export of a server, by the server's name or address.
 func (w *World) find(kind, server, name string) *export {
-	m := w.cluster.Find(server)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	i := slices.IndexFunc(w.exports, func(e *export) bool { return e.Kind == kind && e.on == m && e.Name == name })
-	if m == nil || i < 0 || w.exports[i].missing {
-		return nil
-	}
-	return w.exports[i]
+	return lists.First(w.exported(kind, server), func(e *export) bool { return e.Name == name })
 }
 
 // exported lists what a server offers of a kind.
@@ -162,13 +158,7 @@ func (w *World) exported(kind, server string) []*export {
 	m := w.cluster.Find(server)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var out []*export
-	for _, e := range w.exports {
-		if m != nil && e.Kind == kind && e.on == m && !e.missing {
-			out = append(out, e)
-		}
-	}
-	return out
+	return lists.Filter(w.exports, func(e *export) bool { return e.Kind == kind && e.on == m && !e.missing })
 }
 
 // reaches reports whether a node gets an answer from a server of a kind.
@@ -197,12 +187,7 @@ func (n *Node) reaches(kind, server string) bool {
 func (w *World) Trouble(m *machine.Machine, name, what string) (undo func(), err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var hit []*export
-	for _, e := range w.exports {
-		if e.on == m && (name == "" || e.Name == name) {
-			hit = append(hit, e)
-		}
-	}
+	hit := lists.Filter(w.exports, func(e *export) bool { return e.on == m && (name == "" || e.Name == name) })
 	if len(hit) == 0 {
 		return nil, fmt.Errorf("%s has no export %q", m.Name(), name)
 	}
@@ -253,10 +238,7 @@ type mount struct {
 
 // MountInfo is what /proc/mounts says of it.
 func (m *mount) MountInfo() (source, kind, options string) {
-	if m.options == "" {
-		return m.source, m.kind, "rw,relatime"
-	}
-	return m.source, m.kind, m.options
+	return m.source, m.kind, cmp.Or(m.options, "rw,relatime")
 }
 
 // Usage is what df says of it.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/machine"
 )
 
@@ -24,9 +25,7 @@ var PoolTroubles = []string{"degraded", "resilvering", "errors", "damaged", "ful
 // PoolTrouble changes what is wrong with a pool of a node, and returns how to undo it: a disk is gone (degraded) or being replaced
 // (resilvering), a disk has had errors that were repaired (errors) or not (damaged), or there is hardly any room (full).
 func (w *World) PoolTrouble(node, pool, what string) (undo func(), err error) {
-	w.mu.Lock()
-	n := w.nodes[node]
-	w.mu.Unlock()
+	n := w.node(node)
 	if n == nil || !slices.ContainsFunc(n.datasets(), func(dataset string) bool { return poolOf(dataset) == pool }) {
 		return nil, fmt.Errorf("%s has no ZFS pool %q", node, pool)
 	}
@@ -55,14 +54,7 @@ func (n *Node) ails(pool string) string {
 
 // poolNames are the node's pools, each once.
 func (n *Node) poolNames() []string {
-	var names []string
-	for _, dataset := range n.datasets() {
-		if name := poolOf(dataset); !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
+	return slices.Compact(slices.Sorted(slices.Values(lists.Map(n.datasets(), poolOf))))
 }
 
 // zpool is the program of that name, as far as it lists and tells how pools are.

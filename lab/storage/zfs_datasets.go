@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
@@ -163,8 +164,7 @@ func (n *Node) zfs(ctx context.Context, p *machine.Proc) int {
 		err = n.commit(before, c.all)
 	}
 	if err != nil {
-		fmt.Fprintln(p.Stderr, err)
-		return 1
+		return pvetool.Die(p, 1, "%v", err)
 	}
 	return 0
 }

@@ -2,12 +2,12 @@ package updates
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 const (
@@ -59,8 +59,7 @@ func (n *Node) fsckFAT(_ context.Context, p *machine.Proc) int {
 	}
 	p.Println("fsck.fat 4.2 (2021-01-31)")
 	if !slices.Contains(n.esps(), strings.TrimPrefix(args[2], "/dev/disk/by-uuid/")) {
-		fmt.Fprintln(p.Stderr, "open: No such file or directory")
-		return 6
+		return pvetool.Die(p, 6, "open: No such file or directory")
 	}
 	kernels := min(len(n.kernels()), 4) // older ones are not kept there
 	used := kernels * (imageSize + initramfsSize) / espClusterSize

@@ -97,11 +97,11 @@ func Install(ctx context.Context, o Options) (*Node, error) {
 // base makes the installed packages what a node has from its installation.
 func (n *Node) base(ctx context.Context) error {
 	m := n.Machine
-	list := []machine.Package{{Name: "proxmox-kernel-" + n.Kernel + "-signed", Version: strings.TrimSuffix(n.Kernel, "-pve"), Section: "kernel", Origin: "Proxmox"}}
-	for _, p := range list {
-		if err := m.Install(ctx, p); err != nil {
-			return err
-		}
+	if err := m.Install(ctx, machine.Package{
+		Name: "proxmox-kernel-" + n.Kernel + "-signed", Version: strings.TrimSuffix(n.Kernel, "-pve"),
+		Section: "kernel", Origin: "Proxmox",
+	}); err != nil {
+		return err
 	}
 	for name, files := range conffiles {
 		p, ok := m.Installed(name)

@@ -3,6 +3,7 @@ package vfs
 import (
 	"context"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -104,9 +105,7 @@ func (t *Tree) Mount(path string, f FS) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	mounts := make(map[string]FS, len(t.mounts)+1)
-	for k, v := range t.mounts {
-		mounts[k] = v
-	}
+	maps.Copy(mounts, t.mounts)
 	mounts[clean] = f
 	t.remount(clean, mounts)
 	return nil

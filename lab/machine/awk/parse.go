@@ -3,6 +3,7 @@ package awk
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // program is a parsed script.
@@ -85,12 +86,7 @@ func (p *parser) is(texts ...string) bool {
 	if t.kind != tokOp && t.kind != tokWord {
 		return false
 	}
-	for _, s := range texts {
-		if t.text == s {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(texts, t.text)
 }
 
 func (p *parser) accept(text string) bool {
