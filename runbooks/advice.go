@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -156,6 +157,30 @@ func (a advice) rewrite(advised string) string {
 			strings.Join(missing, ", "), a.runbook)
 	}
 	return text
+}
+
+// advisedPolicy matches a policy for all guests, or for the first of a map. The entries after that are in effect already.
+var advisedPolicy = lazy.Compile(`^(?:\{ "\w+" = )?"(restart_container|migrate_with_disks|shutdown|leave)"`)
+
+// choices offers each setting of a refusal that an argument of the outermost runbook can make.
+func (a advice) choices(r *module.Refusal) (all []module.Choice) {
+	a.flags = false
+	for i, advised := range []string{r.Fix, r.Override} {
+		if advised != "" {
+			all = append(all, module.Choice{Text: a.rewrite(advised), Override: i == 1})
+		}
+		for _, s := range a.settings(advised) {
+			c := module.Choice{Text: outermost(a.passed, s.argument), Override: i == 1, Kind: s.attribute}
+			if m := advisedPolicy.FindStringSubmatch(s.value); m != nil {
+				c.Kind = m[1]
+			}
+			if c.Text != "" {
+				c.Arguments = c.Text + "=" + argumentValue(a.withPresent(s.argument, s.value))
+				all = append(all, c)
+			}
+		}
+	}
+	return all
 }
 
 // withPresent adds the elements that an argument has now to a list or map, because a second --arg replaces the first.

@@ -54,13 +54,12 @@ func TestChoicesSetTheArgumentsOfTheOutermostRunbook(t *testing.T) {
 		passed:    map[string]string{"reboot": "restart", "checks": "checks", "within": "within"},
 		values:    cty.ObjectVal(map[string]cty.Value{"checks": cty.ListVal([]cty.Value{cty.StringVal("ha")})}),
 	}
-	const usual = "the cause stays, and this check no longer stops the run"
 	require.Equal(t, []module.Choice{
 		{Text: "repair it, or a longer within"},
-		{Text: "set within", Arguments: "within="},
+		{Text: "within", Arguments: "within=", Kind: "wait"},
 		{Text: `reboot = "never" if it is safe; or checks = ["a, or b"]; or hold = ["a"]`, Override: true},
-		{Text: "set restart", Override: true, Arguments: "restart=never", Risk: usual},
-		{Text: "set checks", Override: true, Arguments: `checks=["a, or b", "ha"]`, Risk: usual},
+		{Text: "restart", Override: true, Arguments: "restart=never", Kind: "mode"},
+		{Text: "checks", Override: true, Arguments: `checks=["a, or b", "ha"]`, Kind: "ignore"},
 	}, a.choices(&module.Refusal{
 		Fix: "repair it, or a longer wait", Override: `mode = "never" if it is safe; or ignore = ["a, or b"]; or hold = ["a"]`,
 	}))
@@ -68,11 +67,11 @@ func TestChoicesSetTheArgumentsOfTheOutermostRunbook(t *testing.T) {
 	require.Equal(t, []module.Choice{{Text: byHand}}, a.choices(&module.Refusal{Fix: byHand}))
 }
 
-func TestAChoiceHasTheRiskOfWhatItAdds(t *testing.T) {
+func TestAChoiceHasTheKindOfWhatItAdds(t *testing.T) {
 	present := cty.MapVal(map[string]cty.Value{"100": cty.StringVal("restart_container")})
 	a := advice{arguments: map[string]string{"guests": "guests"}, values: cty.ObjectVal(map[string]cty.Value{"guests": present})}
 	require.Equal(t, module.Choice{
-		Text: "shut the guests down", Override: true, Risk: "the guests stay down until their node is back",
+		Text: "guests", Override: true, Kind: "shutdown",
 		Arguments: `guests={ "101" = "shutdown", "100" = "restart_container" }`,
 	}, a.choices(&module.Refusal{Override: `guests = { "101" = "shutdown", "100" = "restart_container" }`})[1])
 }

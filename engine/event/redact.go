@@ -145,7 +145,7 @@ func redactRefusal(r module.Refusal, redact func(string) string) *module.Refusal
 	if r.Choices != nil {
 		choices := slices.Clone(*r.Choices)
 		for i := range choices {
-			texts = append(texts, &choices[i].Text, &choices[i].Arguments, &choices[i].Risk)
+			texts = append(texts, &choices[i].Text, &choices[i].Arguments, &choices[i].Kind)
 		}
 		r.Choices = &choices
 	}

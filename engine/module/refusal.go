@@ -30,9 +30,10 @@ type Refusal struct {
 type Choice struct {
 	Text     string `json:"text"`
 	Override bool   `json:"override,omitempty"`
-	// Arguments is NAME=VALUE for the runbook. Risk is what a run with it may cost.
+	// Arguments is NAME=VALUE for the runbook, and Text then that name. Kind is the policy for guests that it sets, or
+	// else the attribute of the module.
 	Arguments string `json:"arguments,omitempty"`
-	Risk      string `json:"risk,omitempty"`
+	Kind      string `json:"kind,omitempty"`
 }
 
 // MarshalJSON repeats Fix in an empty "override", where existing programs look for the way to continue.

@@ -56,7 +56,7 @@ func TestAnOverrideLeadsToANewPlan(t *testing.T) {
 		w.Fleet.Reload(t.Context())
 		form := url.Values{"site": {"north"}, "runbook": {"outer"}, "arg.text": {"b"}}
 		path := "/plans/" + w.plan(form).ID
-		assert.Regexp(t, `(?s)Refused: .*Found.*correct the path.*Override.*value="make=true".*Risk:`, w.get(path))
+		assert.Regexp(t, `(?s)Refused: .*Found.*correct the path.*Override.*value="make=true">New plan: set make<.*Risk: the cause stays`, w.get(path))
 		choose := func(choice, words string) fleet.Plan {
 			response := w.do(http.MethodPost, path, url.Values{"choice": {choice}, "words": {words}})
 			require.Equal(t, http.StatusSeeOther, response.Code, response.Body.String())
@@ -114,7 +114,7 @@ func TestARefusalInARunLeadsToANewPlan(t *testing.T) {
 		refusedRun := func(withheld ...string) string {
 			run := w.Begin(func(m *journal.Meta) { m.Runbook, m.Arguments, m.Withheld = "outer", []string{"text=b"}, withheld })
 			r := &module.Refusal{Host: "pve1", Gate: "write", Saw: "no file", Override: "--arg make=true", Choices: &[]module.Choice{
-				{Text: "make = true", Override: true}, {Text: "set make", Override: true, Arguments: "make=true"},
+				{Text: "make = true", Override: true}, {Text: "make", Override: true, Arguments: "make=true", Kind: "shutdown"},
 			}}
 			run.Emit("note", "pve1", event.HostDone{Status: event.Refused, Error: r.Error()})
 			run.Emit("", "", event.RunDone{Status: event.Failed, Summary: event.Summary{Refused: module.Refusals{r}}})
@@ -125,6 +125,7 @@ func TestARefusalInARunLeadsToANewPlan(t *testing.T) {
 		path, choice := refusedRun(), url.Values{"choice": {"make=true"}}
 		page, _, _ := strings.Cut(w.get(path), `id="events"`)
 		assert.Regexp(t, `(?s)It was refused in note on pve1.*Refused: write.*no file.*value="make=true"`, page)
+		assert.Regexp(t, `(?s)>New plan: shut the guests down<.*Risk: the guests stay down`, page)
 		assert.NotContains(t, page, "--arg")
 		require.Equal(t, http.StatusSeeOther, w.do(http.MethodPost, path, choice).Code)
 		assert.Equal(t, map[string]string{"make": "true", "text": "b"}, w.Fleet.Plans()[0].Values)
