@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/output"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 // minWatch is the shortest pause between two looks: pvestatd of the nodes itself looks every ten seconds.
@@ -30,7 +31,7 @@ func (a *app) watchStatus(ctx context.Context, s statusReader, o statusOptions) 
 		}
 		code = controller.StatusCode(all)
 		var picture bytes.Buffer
-		fmt.Fprintf(&picture, "%s, every %s\n\n", a.Now().Format(time.TimeOnly), o.every)
+		fmt.Fprintf(&picture, "%s, every %s\n\n", a.Now().Format(time.TimeOnly), humanize.Span(o.every))
 		if s.several {
 			picture.WriteString(a.overview().Lines(reportClusters(all)))
 		} else if err := a.writeStatus(&picture, all[0].Report, all[0].Left); err != nil {

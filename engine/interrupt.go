@@ -152,7 +152,7 @@ func (e *Engine) watch(ctx context.Context, s *stopper, cancel context.CancelCau
 			defer timer.Stop()
 			pending = grace
 		case <-pending:
-			s.endWaits(fmt.Errorf("%w: stopped waiting after %s", ErrInterrupted, e.cfg.Grace))
+			s.endWaits(fmt.Errorf("%w: stopped waiting after %s", ErrInterrupted, humanize.Span(e.cfg.Grace)))
 			pending = nil
 		}
 	}

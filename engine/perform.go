@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -326,7 +327,7 @@ func (r *run) item(ctx context.Context, n *node, subject string, on []inventory.
 			return err
 		}
 		r.e.tell(ctx, n.task.Path, subject, event.Note{Text: fmt.Sprintf(
-			"attempt %d of %d failed, retrying in %s: %v", try, n.task.Retry.Attempts, n.task.Retry.Delay, err)})
+			"attempt %d of %d failed, retrying in %s: %v", try, n.task.Retry.Attempts, humanize.Span(n.task.Retry.Delay), err)})
 		waiting, stop := r.stopper.waiting(ctx)
 		slept := r.e.cfg.Clock.Sleep(waiting, n.task.Retry.Delay)
 		stop()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc/pool"
@@ -197,7 +198,7 @@ func (e *Engine) patiently(ctx context.Context, b *book, host string) (*link, er
 	}
 	for _, pause := range patience {
 		e.tell(ctx, "", host, event.Warning{Text: fmt.Sprintf(
-			"it cannot be reached, and %q may still be running there: retrying in %s", e.cfg.Past.Unknown[amidst].Change.Summary, pause)})
+			"it cannot be reached, and %q may still be running there: retrying in %s", e.cfg.Past.Unknown[amidst].Change.Summary, humanize.Span(pause))})
 		if e.cfg.Clock.Sleep(ctx, pause) != nil {
 			return k, err
 		}

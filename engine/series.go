@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc"
 )
@@ -198,7 +199,7 @@ func (s *Series) until(ctx context.Context) (own *stopper, release func()) {
 			return
 		}
 		if s.e.cfg.Clock.Sleep(own.waits, s.e.cfg.Grace) == nil {
-			own.endWaits(fmt.Errorf("%w: stopped waiting after %s", context.Cause(ctx), s.e.cfg.Grace))
+			own.endWaits(fmt.Errorf("%w: stopped waiting after %s", context.Cause(ctx), humanize.Span(s.e.cfg.Grace)))
 		}
 	})
 	return own, func() {

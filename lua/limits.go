@@ -3,6 +3,8 @@ package lua
 import (
 	"fmt"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 // Limits bound one call of a script. Reaching one ends the script, whatever it catches.
@@ -56,7 +58,7 @@ type LimitError struct {
 func (e *LimitError) Error() string { return e.Text }
 
 func (l Limits) timeError() error {
-	return &LimitError{"time", fmt.Sprintf("the script exceeded its time limit of %s", l.Time)}
+	return &LimitError{"time", fmt.Sprintf("the script exceeded its time limit of %s", humanize.Span(l.Time))}
 }
 
 func (l Limits) stepsError() error {

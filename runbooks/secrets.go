@@ -16,6 +16,7 @@ import (
 	"filippo.io/age/armor"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/zclconf/go-cty/cty"
@@ -201,7 +202,7 @@ func (r secretReader) run(ctx context.Context, argv []string) ([]byte, error) {
 	err := cmd.Run()
 	switch exit := (*exec.ExitError)(nil); {
 	case ctx.Err() != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return nil, fmt.Errorf("its command did not end within %s", r.timeout)
+		return nil, fmt.Errorf("its command did not end within %s", humanize.Span(r.timeout))
 	case errors.As(err, &exit):
 		// What it printed may hold the secret, so it is not shown.
 		return nil, fmt.Errorf("its command ended with status %d; run it by hand to see why", exit.ExitCode())

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -469,7 +470,7 @@ func (r *Report) clock(s NodeState) {
 	case !t.Synced:
 		r.add(Finding{Severity: Warning, Node: s.Host, Check: "time", Saw: "the clock is not synchronised", Look: "chronyc tracking", Remedy: "check the time servers in /etc/chrony/chrony.conf"})
 	case t.Offset.Abs() > maxOffset:
-		r.add(Finding{Severity: Warning, Node: s.Host, Check: "time", Saw: fmt.Sprintf("the clock is off by %s", t.Offset), Look: "chronyc tracking", Remedy: "wait for chrony, or chronyc makestep"})
+		r.add(Finding{Severity: Warning, Node: s.Host, Check: "time", Saw: fmt.Sprintf("the clock is off by %s", humanize.Span(t.Offset)), Look: "chronyc tracking", Remedy: "wait for chrony, or chronyc makestep"})
 	}
 }
 

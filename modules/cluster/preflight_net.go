@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -205,7 +206,7 @@ func compareClocks(clocks []clock, most time.Duration) []problem {
 			continue
 		}
 		found = append(found, problem{
-			check: checkTime, host: c.host, saw: fmt.Sprintf("its clock is %s off that of %s", apart.Round(time.Millisecond), middle.host), want: "at most " + most.String(), look: "chronyc tracking; date",
+			check: checkTime, host: c.host, saw: fmt.Sprintf("its clock is %s off that of %s", humanize.Span(apart.Round(time.Millisecond)), middle.host), want: "at most " + humanize.Span(most), look: "chronyc tracking; date",
 			cure: "step it with chrony: chronyc makestep",
 		})
 	}

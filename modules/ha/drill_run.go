@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -138,7 +139,7 @@ func (d *drill) note(s *ha.State, log func(string)) error {
 		g, _ := s.Guest(sid)
 		if ok && v.State == "started" && v.Running && v.Node != d.node && g.Node == v.Node {
 			d.took[sid] = s.Now.Sub(d.start)
-			log(fmt.Sprintf("%s runs on %s after %s", sid, v.Node, d.took[sid]))
+			log(fmt.Sprintf("%s runs on %s after %s", sid, v.Node, humanize.Span(d.took[sid])))
 			continue
 		}
 		waiting = append(waiting, fmt.Sprintf("%s is %s on %s", sid, v.State, v.Node))
@@ -229,11 +230,11 @@ func (d *drill) tell(t module.Target) {
 		took, ok := d.took[sid]
 		switch {
 		case !ok:
-			t.Warn(d.node, fmt.Sprintf("drill: %s did not run elsewhere within %s, target %s", sid, d.args.GiveUp, d.args.Target))
+			t.Warn(d.node, fmt.Sprintf("drill: %s did not run elsewhere within %s, target %s", sid, humanize.Span(d.args.GiveUp), humanize.Span(d.args.Target)))
 		case took > d.args.Target:
-			t.Warn(d.node, fmt.Sprintf("drill: %s ran elsewhere after %s, target %s missed", sid, took, d.args.Target))
+			t.Warn(d.node, fmt.Sprintf("drill: %s ran elsewhere after %s, target %s missed", sid, humanize.Span(took), humanize.Span(d.args.Target)))
 		default:
-			module.Tell(t, d.node, fmt.Sprintf("drill: %s ran elsewhere after %s, target %s met", sid, took, d.args.Target))
+			module.Tell(t, d.node, fmt.Sprintf("drill: %s ran elsewhere after %s, target %s met", sid, humanize.Span(took), humanize.Span(d.args.Target)))
 		}
 	}
 }
@@ -243,12 +244,12 @@ func (d *drill) judge() error {
 	var late []string
 	for _, sid := range d.guests {
 		if took := d.took[sid]; took > d.args.Target {
-			late = append(late, fmt.Sprintf("%s took %s", sid, took))
+			late = append(late, fmt.Sprintf("%s took %s", sid, humanize.Span(took)))
 		}
 	}
 	if len(late) == 0 {
 		return nil
 	}
 	slices.Sort(late)
-	return fmt.Errorf("the node is back; the target of %s was missed: %s", d.args.Target, strings.Join(late, ", "))
+	return fmt.Errorf("the node is back; the target of %s was missed: %s", humanize.Span(d.args.Target), strings.Join(late, ", "))
 }

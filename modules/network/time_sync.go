@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/schema"
@@ -277,7 +278,7 @@ func (a timeSyncArgs) fileChange(host string, s timeState) module.Change {
 
 // off says why the clock is not as it should be, nil if it is.
 func (a timeSyncArgs) off(s timeState) *module.Refusal {
-	r := &module.Refusal{Gate: "time", Want: fmt.Sprintf("a synchronised clock, at most %s off", a.MaxOffset), Look: "chronyc tracking; chronyc sources"}
+	r := &module.Refusal{Gate: "time", Want: fmt.Sprintf("a synchronised clock, at most %s off", humanize.Span(a.MaxOffset)), Look: "chronyc tracking; chronyc sources"}
 	switch {
 	case s.tracking == nil:
 		r.Saw, r.Fix = "chrony does not answer", "systemctl status chrony"
@@ -293,7 +294,7 @@ func (a timeSyncArgs) off(s timeState) *module.Refusal {
 			r.Saw += ": no answer from " + strings.Join(silent, ", ")
 		}
 	case s.tracking.Offset.Abs() > a.MaxOffset:
-		r.Saw, r.Fix = fmt.Sprintf("the clock is %s off", s.tracking.Offset.Round(time.Microsecond)), "wait while chrony slews the clock; step = true sets it at once"
+		r.Saw, r.Fix = fmt.Sprintf("the clock is %s off", humanize.Span(s.tracking.Offset.Round(time.Microsecond))), "wait while chrony slews the clock; step = true sets it at once"
 	default:
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -86,7 +87,7 @@ func (d *drill) perform(ctx context.Context, t module.Target) (drillOut, error) 
 	if err := d.stillFits(ctx, t, conn); err != nil {
 		return out, err
 	}
-	report := fmt.Sprintf("guest %d: backup %s old", d.Guest, d.age())
+	report := fmt.Sprintf("guest %d: backup %s old", d.Guest, humanize.Span(d.age()))
 	defer func() { module.Tell(t, d.copy.node, report) }()
 	var took time.Duration
 	for _, step := range []struct {
@@ -103,7 +104,7 @@ func (d *drill) perform(ctx context.Context, t module.Target) (drillOut, error) 
 		}
 		took = time.Since(began).Round(time.Second)
 		*step.seconds = int(took.Seconds())
-		report += fmt.Sprintf(", %s in %s", step.done, took)
+		report += fmt.Sprintf(", %s in %s", step.done, humanize.Span(took))
 	}
 	if err := t.Sleep(ctx, max(0, d.StayUp-took)); err != nil {
 		return out, err

@@ -207,7 +207,7 @@ func (g *question) wait(ctx context.Context, t module.Target) (failed error) {
 			return g.late(closed)
 		}
 		next = min(next, g.args.Within-waited)
-		tell(g.host, fmt.Sprintf("%s: %s; retrying in %s", nameOf(g.args.Script), v.Reading, next.Round(100*time.Millisecond)))
+		tell(g.host, fmt.Sprintf("%s: %s; retrying in %s", nameOf(g.args.Script), v.Reading, humanize.Span(next.Round(100*time.Millisecond))))
 		tell = t.Log
 		saw(&module.ClosedGatesError{Gates: []string{nameOf(g.args.Script)}, Cause: errors.New(v.Reading)})
 		if err := t.Sleep(ctx, next); err != nil {

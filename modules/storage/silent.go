@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -87,7 +88,7 @@ func (w *world) silent(node, id string) string {
 		return "has not been active here for five minutes"
 	}
 	if ago := w.Now.Sub(time.Unix(row.Time, 0)); ago > silence {
-		return fmt.Sprintf("was last reported here %s ago; the normal interval is ten seconds", ago.Round(time.Second))
+		return fmt.Sprintf("was last reported here %s ago; the normal interval is ten seconds", humanize.Span(ago.Round(time.Second)))
 	}
 	return ""
 }

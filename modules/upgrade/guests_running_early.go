@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -47,5 +48,5 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 }
 
 func (o outage) describe(g guest.Guest) string {
-	return fmt.Sprintf("%s went down with %s, for at most %s", g, o.node, o.most)
+	return fmt.Sprintf("%s went down with %s, for at most %s", g, o.node, humanize.Span(o.most))
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
@@ -85,7 +86,7 @@ func kernelOf(f gates.Facts, run string) (v gates.Verdict, known bool) {
 	}
 	s := f.States[i]
 	if by, since, yes := s.GoingDown(); yes && by != run {
-		v = gates.Verdict{Reading: module.Reading{Gate: checkKernel, Saw: fmt.Sprintf("run %s requested its restart %s ago, and it has not gone down yet", by, since.Round(time.Second)),
+		v = gates.Verdict{Reading: module.Reading{Gate: checkKernel, Saw: fmt.Sprintf("run %s requested its restart %s ago, and it has not gone down yet", by, humanize.Span(since.Round(time.Second))),
 			Want: "no restart under way"}, Look: "cat " + sentFile + "; systemctl list-jobs"}
 		return v, true
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/inventory"
@@ -190,7 +191,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) (health.Snapshot, *health.Upkeep) {
 	if m.Timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no answer within %s", m.Timeout))
+		ctx, cancel = context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no answer within %s", humanize.Span(m.Timeout)))
 		defer cancel()
 	}
 	cache, save := aptCache[health.UpdateCache](m.c, s.Request, "updates", cluster.Name)

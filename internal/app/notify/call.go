@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
@@ -196,7 +197,7 @@ func (c *call) judge(r request, response *http.Response, a answer) error {
 		text = "no receipt: " + text
 	}
 	if pause := pauseOf(response.Header.Get("Retry-After"), a, time.Now()); pause > 0 {
-		return fmt.Errorf("%s (retry after %s)", text, pause)
+		return fmt.Errorf("%s (retry after %s)", text, humanize.Span(pause))
 	}
 	if code >= http.StatusInternalServerError || code == http.StatusTooManyRequests || code == http.StatusRequestTimeout {
 		return errors.New(text)

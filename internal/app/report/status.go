@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
@@ -78,7 +79,7 @@ func (l Look) subsystems(r health.Report) []string {
 		if r.Stale != "" {
 			line = fmt.Sprintf("HA: %s, as last seen by %s", l.paint(caution, "not known"), r.Stale)
 			if h.Age > 0 {
-				line += fmt.Sprintf(" %s ago", h.Age.Round(time.Second))
+				line += fmt.Sprintf(" %s ago", humanize.Span(h.Age.Round(time.Second)))
 			}
 			line += fmt.Sprintf(": %s, master %s%s", Count(h.Resources, "guest"), h.Master, states(h))
 		}

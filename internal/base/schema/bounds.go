@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/input"
 )
 
@@ -53,7 +54,7 @@ func (f *Field) boundsOf(least, most string, t reflect.Type) (b bounds, err erro
 			d, err := input.Duration(s)
 			return float64(d), err
 		}
-		b.unit = func(v float64) string { return time.Duration(v).String() }
+		b.unit = func(v float64) string { return humanize.Span(time.Duration(v)) }
 	default:
 		return bounds{}, fmt.Errorf("min and max mean nothing for a %s", f.typeName(t))
 	}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -81,7 +82,7 @@ func (c *conn) Run(ctx context.Context, cmd transport.Command) (transport.Result
 		return r, &transport.LostError{Host: c.host, Command: cmd.String(), Cause: err}
 	case left <= 0 && unsent:
 		return r, &transport.UnreachableError{
-			Host: c.host, Phase: "connect", Cause: fmt.Errorf("no answer within %s", limit),
+			Host: c.host, Phase: "connect", Cause: fmt.Errorf("no answer within %s", humanize.Span(limit)),
 			Hint: "check whether the host is up and its SSH server answers",
 		}
 	case left <= 0:

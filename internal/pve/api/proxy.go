@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -132,7 +133,7 @@ func (p *proxy) send(ctx context.Context, r *transport.Request, limit time.Durat
 
 // write is exchange with the whole time limit, however long connecting has taken.
 func (p *proxy) write(ctx context.Context, t *tunnel, s *session, r *transport.Request, limit time.Duration) (*response, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s", limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s", humanize.Span(limit)))
 	defer cancel()
 	return p.exchange(ctx, t, s, r)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -114,7 +115,7 @@ func pauseAfter(waited, silent time.Duration) time.Duration {
 
 // left is the error of a job that is followed no longer and goes on.
 func (j *job) left(ctx context.Context, last error) error {
-	why := fmt.Errorf("it did not finish within %s", j.Timeout)
+	why := fmt.Errorf("it did not finish within %s", humanize.Span(j.Timeout))
 	if ctx.Err() != nil {
 		why = context.Cause(ctx)
 	}

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"golang.org/x/crypto/ssh"
@@ -260,7 +261,7 @@ func (h *handshake) unreachable(phase string, cause error, hint string) error {
 func (h *handshake) explainProxy(ctx context.Context, proxy *proxyConn) error {
 	cause := errors.New("it ended without a connection")
 	if errors.Is(context.Cause(ctx), errSlow) {
-		cause = fmt.Errorf("%w (%s)", errSlow, h.ep.timeout)
+		cause = fmt.Errorf("%w (%s)", errSlow, humanize.Span(h.ep.timeout))
 	} else if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -279,7 +280,7 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 				"run the command again, or log in with a key that the agent holds")
 		}
 		if errors.Is(context.Cause(ctx), errSlow) {
-			return h.unreachable(phase, fmt.Errorf("%w (%s)", errSlow, h.ep.timeout), "the host accepts connections but its SSH server does not answer: check its load and its sshd")
+			return h.unreachable(phase, fmt.Errorf("%w (%s)", errSlow, humanize.Span(h.ep.timeout)), "the host accepts connections but its SSH server does not answer: check its load and its sshd")
 		}
 		return ctx.Err()
 	}
@@ -346,7 +347,7 @@ func (d *Dialer) explainConnect(ctx context.Context, ep endpoint, err error) err
 		return make(phaseConnect, err, "fix the connection to the jump host first")
 	}
 	if errors.Is(context.Cause(ctx), errSlow) {
-		return make(phaseConnect, fmt.Errorf("%s: %w (%s)", ep.place(), errSlow, ep.timeout), "check whether the host is up and no firewall drops port "+fmt.Sprint(ep.port))
+		return make(phaseConnect, fmt.Errorf("%s: %w (%s)", ep.place(), errSlow, humanize.Span(ep.timeout)), "check whether the host is up and no firewall drops port "+fmt.Sprint(ep.port))
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()

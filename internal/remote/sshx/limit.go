@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -47,7 +48,7 @@ func (c *conn) unsent(ctx context.Context, command transport.Command, phase stri
 	if phase != phaseConnect {
 		hint = "the host is overloaded or hangs, or long commands occupy all sessions: raise sessions in its ssh block"
 	}
-	cause := fmt.Errorf("%w (%s)", errSlow, timeoutOf(command))
+	cause := fmt.Errorf("%w (%s)", errSlow, humanize.Span(timeoutOf(command)))
 	return &transport.UnreachableError{Host: hostName(c.host), Phase: phase, Cause: cause, Hint: hint}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/melbahja/goph"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc"
 	"golang.org/x/crypto/ssh"
@@ -143,7 +144,7 @@ func (l *link) askForLife(within time.Duration) {
 	case <-answered:
 	case <-l.dead:
 	case <-silence.C:
-		l.blame(fmt.Errorf("no keepalive response for %s", within))
+		l.blame(fmt.Errorf("no keepalive response for %s", humanize.Span(within)))
 		_ = l.wire.Close()
 	}
 }
@@ -383,7 +384,7 @@ func (l *link) prove(ctx context.Context) error {
 		return ctx.Err()
 	case <-limit.C:
 	}
-	l.blame(fmt.Errorf("no keepalive response for %s", 4*endStep+silencePatience))
+	l.blame(fmt.Errorf("no keepalive response for %s", humanize.Span(4*endStep+silencePatience)))
 	l.giveUp()
 	return l.unreachable("session", l.whyDead("the connection ended"), "the host or its SSH server hangs: check its console")
 }

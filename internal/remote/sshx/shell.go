@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc"
 	"golang.org/x/crypto/ssh"
@@ -308,7 +309,7 @@ func (s *shell) awaitStart(ctx context.Context, began <-chan struct{}) error {
 			return ctx.Err()
 		case <-limit.C:
 			s.stop()
-			return s.link.unreachable("shell", fmt.Errorf("the login shell did not start /bin/sh within %s%s", s.link.timeout, s.said()),
+			return s.link.unreachable("shell", fmt.Errorf("the login shell did not start /bin/sh within %s%s", humanize.Span(s.link.timeout), s.said()),
 				loginShellHint)
 		}
 	}

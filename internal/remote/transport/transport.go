@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
@@ -192,7 +193,7 @@ type TimeoutError struct {
 }
 
 func (e *TimeoutError) Error() string {
-	return fmt.Sprintf("%s: %s: killed after %s (timeout)", e.Host, e.Command, e.After)
+	return fmt.Sprintf("%s: %s: killed after %s (timeout)", e.Host, e.Command, humanize.Span(e.After))
 }
 
 // Unwrap lets errors.Is see a deadline.

@@ -226,7 +226,7 @@ func (f Facts) others(o Options) Verdict {
 			absent[name] = "not answering"
 		}
 		if run, since, yes := s.GoingDown(); yes && s.Host != f.Node {
-			absent[name] = fmt.Sprintf("about to go down: run %s requested its restart %s ago", run, since.Round(time.Second))
+			absent[name] = fmt.Sprintf("about to go down: run %s requested its restart %s ago", run, humanize.Span(since.Round(time.Second)))
 		}
 	}
 	if f.HA == nil {

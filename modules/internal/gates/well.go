@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -327,7 +328,7 @@ func (w well) storages() Verdict {
 
 func (w well) clock() Verdict {
 	const look = "chronyc tracking"
-	want := "a clock in sync, no more than " + w.o.MaxOffset.String() + " off"
+	want := "a clock in sync, no more than " + humanize.Span(w.o.MaxOffset) + " off"
 	s := w.self()
 	switch {
 	case s.Tracking == nil && !s.Units["chrony"].Installed():
@@ -339,9 +340,9 @@ func (w well) clock() Verdict {
 	case !s.Tracking.Synced:
 		return closed(WellClock, "it is not synchronised", want, look, "synchronise it with the time_sync module")
 	case s.Tracking.Offset.Abs() > w.o.Before.offsetLimit(w.o.MaxOffset):
-		return closed(WellClock, "it is "+s.Tracking.Offset.Round(time.Millisecond).String()+" off", want, look, "synchronise it with the time_sync module")
+		return closed(WellClock, "it is "+humanize.Span(s.Tracking.Offset.Round(time.Millisecond))+" off", want, look, "synchronise it with the time_sync module")
 	}
-	return open(WellClock, s.Tracking.Offset.Round(time.Microsecond).String()+" off", want)
+	return open(WellClock, humanize.Span(s.Tracking.Offset.Round(time.Microsecond))+" off", want)
 }
 
 func (w well) units() Verdict {

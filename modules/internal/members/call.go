@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -81,7 +82,7 @@ func WaitForWork(ctx context.Context, t module.Target, name string, limit time.D
 			seen = now
 		} else if err != nil && now-seen > taskWait {
 			return module.Fatal(fmt.Errorf("no answer for %s: %w\n  look: pvecm status\n  next: bring the node back, then pxrun resume",
-				taskWait, err))
+				humanize.Span(taskWait), err))
 		}
 		return err
 	}})
