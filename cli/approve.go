@@ -52,7 +52,7 @@ func runApprove(ctx context.Context, a *app, o runOptions, word string, yes bool
 func effectOfAnswer(q journal.Question, yes bool) string {
 	switch {
 	case q.Asks != "" && yes:
-		return "goes on. You said yes to \"" + report.Clean(strings.TrimSpace(q.Asks)) + "\""
+		return "continues. You said yes to \"" + report.Clean(strings.TrimSpace(q.Asks)) + "\""
 	case q.Asks != "":
 		return "ends; it asks again when it is resumed"
 	case q.Handover && yes:
@@ -60,7 +60,7 @@ func effectOfAnswer(q journal.Question, yes bool) string {
 	case q.Handover:
 		return "ends; " + q.Host + " stays out of service"
 	case yes:
-		return "goes on before " + q.Hosts()
+		return "continues with " + q.Hosts()
 	}
 	return "ends before " + q.Host
 }

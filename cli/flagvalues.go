@@ -3,7 +3,9 @@ package cli
 import (
 	"errors"
 	"strings"
+	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -14,7 +16,8 @@ func useInputParsers(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		switch f.Value.Type() {
 		case "duration":
-			f.Value = durationFlag{f.Value}
+			d, _ := time.ParseDuration(f.DefValue)
+			f.Value, f.DefValue = durationFlag{f.Value}, humanize.Span(d)
 		case "stringSlice":
 			f.Value = listFlag{f.Value}
 		default:

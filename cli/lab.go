@@ -35,12 +35,7 @@ While a lab runs, --lab on plan, apply, status and exec uses it; without one, --
   pxrun lab ssh -i site.hcl pve1
   pxrun lab fault add -i site.hcl power-off pve3
   pxrun lab down -i site.hcl`, exitOK),
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return invalid("unknown command %q of lab\nSee: pxrun lab --help", args[0])
-			}
-			return nil
-		},
+		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	site.flags(cmd.PersistentFlags())

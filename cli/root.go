@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"path/filepath"
@@ -254,17 +253,4 @@ func explain(err error) string {
 		return exitMeaning(exit.Code)
 	}
 	return transport.Explain(err)
-}
-
-// checked is one of cobra's checks of arguments with pxrun's exit code and a hint.
-func checked(check cobra.PositionalArgs) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if err := check(cmd, args); err != nil {
-			if len(args) == 0 {
-				err = fmt.Errorf("an argument is missing: %s %s", cmd.Parent().CommandPath(), cmd.Use)
-			}
-			return invalid("%w\nSee: %s --help", err, cmd.CommandPath())
-		}
-		return nil
-	}
 }

@@ -60,10 +60,11 @@ func (o *runOptions) arguments(a *app, args []string) error {
 		switch {
 		case exists(arg):
 			o.site.paths = append(o.site.paths, arg)
-		case o.Runbook == "" && !looksLikePath(arg):
+		case o.Runbook == "" && !looksLikePath(arg) && !strings.Contains(arg, "."): // no runbook has a dot in its name
 			o.Runbook = arg
 		default:
-			return invalid("%s: no such file or folder\nCheck the path, or write a first site: pxrun init", arg)
+			return invalid("%s: no such file or folder\n"+
+				"Check the path. To write a first site: pxrun init. To save a plan: pxrun plan --out FILE", arg)
 		}
 	}
 	return nil

@@ -1,7 +1,10 @@
 package cli
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
@@ -34,6 +37,23 @@ func wantSubcommands(cmd *cobra.Command) {
 
 // describes has, for each command that lists things, the subcommand that describes one of them.
 var describes = map[string]string{"modules": "show", "runbooks": "args", "runs": "show"}
+
+// checked is one of cobra's checks of the number of arguments. It names the first one that is missing or too many.
+func checked(check cobra.PositionalArgs) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if check(cmd, args) == nil {
+			return nil
+		}
+		usage := "Usage: " + cmd.UseLine() + "\nSee: " + cmd.CommandPath() + " --help"
+		for n := len(args) - 1; n >= 0; n-- {
+			if check(cmd, args[:n]) == nil {
+				return invalid("unexpected argument %q\n%s", args[n], usage)
+			}
+		}
+		names := strings.Fields(strings.ReplaceAll(cmd.Use, "...", ""))
+		return invalid("missing argument %s\n%s", names[min(1+len(args), len(names)-1)], usage)
+	}
+}
 
 // findCommand is the command that some words name below another. Words after one without subcommands are its arguments.
 func findCommand(cmd *cobra.Command, words []string) (*cobra.Command, error) {
@@ -79,16 +99,18 @@ func flagError(cmd *cobra.Command, err error) error {
 	hint := ""
 	if given, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok {
 		var names []string
-		collect := func(f *pflag.Flag) {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) { // parsing has added the inherited ones
 			if !f.Hidden {
 				names = append(names, f.Name)
 			}
-		}
-		cmd.Flags().VisitAll(collect)
-		cmd.InheritedFlags().VisitAll(collect)
+		})
 		if name := diag.Suggest(given, names); name != "" {
 			hint = "\nDid you mean: --" + name
 		}
+	}
+	if bad, ok := errors.AsType[*strconv.NumError](err); ok {
+		want := map[string]string{"ParseBool": "true or false", "ParseFloat": "a number"}[bad.Func]
+		err = fmt.Errorf("%sit must be %s", strings.TrimSuffix(err.Error(), bad.Error()), cmp.Or(want, "a whole number"))
 	}
 	return invalid("%w%s\nSee: %s --help", err, hint, cmd.CommandPath())
 }

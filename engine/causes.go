@@ -32,7 +32,7 @@ func (c causes) follow(step string, hosts []HostPlan) {
 		}
 		if all && first != "" {
 			h.Follows = first
-			h.Error = fmt.Sprintf("not planned: %s %s", path.Base(first), followed(h.status()))
+			h.Error = fmt.Sprintf("not planned: task %q %s", path.Base(first), followed(h.status()))
 		}
 	}
 }

@@ -27,7 +27,7 @@ func (e *BlockedError) Error() string {
 type StaleError struct{ Differences []string }
 
 func (e *StaleError) Error() string {
-	return "the plan is stale, plan again: " + strings.Join(e.Differences, "; ")
+	return "the plan is stale, plan again: " + strings.Join(e.Differences, "\n")
 }
 
 // HoldError is a change that was made and did not hold: the plan made after it still has something to do.

@@ -167,7 +167,7 @@ func TestPlan(t *testing.T) {
 			steps:  []engine.Step{task("one", kv{Key: "x", Value: "1"}), task("two", kv{Key: "y", Value: "1"}, on("a"))},
 			want: []string{
 				"site/one a error: a: connect: no route to host", "site/one b | set x to 1",
-				"site/two a error: not planned: one could not reach the host either",
+				"site/two a error: not planned: task \"one\" could not reach the host either",
 			},
 			exit: 4,
 		},
@@ -178,7 +178,7 @@ func TestPlan(t *testing.T) {
 				task("three", kv{Key: "y", Value: "1", Gate: "other"}, on("a")), task("four", kv{Key: "y", Value: "1", Gate: "ok"}, on("b")),
 			},
 			want: []string{
-				"site/one a error: a: refused: set x\n  saw: no ok\n  wanted: ok", "site/two a error: not planned: one was refused for the same reason",
+				"site/one a error: a: refused: set x\n  saw: no ok\n  wanted: ok", "site/two a error: not planned: task \"one\" was refused for the same reason",
 				"site/three a error: a: refused: set y\n  saw: no other\n  wanted: other", "site/four b error: b: refused: set y\n  saw: no ok\n  wanted: ok",
 			},
 			exit: 6,

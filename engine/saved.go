@@ -181,12 +181,12 @@ func (p *Plan) Same(now *Plan) error {
 	before, after := p.lines(), now.lines()
 	for _, l := range before {
 		if !slices.Contains(after, l) {
-			differ("no longer: %s", l)
+			differ("only in the saved plan: %s", l)
 		}
 	}
 	for _, l := range after {
 		if !slices.Contains(before, l) {
-			differ("now: %s", l)
+			differ("only in a plan made now: %s", l)
 		}
 	}
 	if len(stale.Differences) == 0 {

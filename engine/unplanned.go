@@ -74,7 +74,7 @@ func (p *planner) explain(t depends.Task, h *HostPlan) {
 	case len(own) > 0:
 		h.Refused, h.Error = own, own.Error()
 	default:
-		h.Follows, h.Error = first, fmt.Sprintf("not planned: it depends on %s", path.Base(first))
+		h.Follows, h.Error = first, fmt.Sprintf("not planned: it depends on task %q", path.Base(first))
 	}
 }
 

@@ -108,7 +108,7 @@ func (w *hostWork) add(n *node, h HostPlan) {
 	case h.Deferred != "":
 		w.unknown = fmt.Sprintf("%s: %s", n.task.Name, h.Deferred)
 	case h.Error != "":
-		w.unknown = fmt.Sprintf("%s could not be planned: %s", n.task.Name, h.Error)
+		w.unknown = fmt.Sprintf("task %q could not be planned", n.task.Name)
 	}
 }
 

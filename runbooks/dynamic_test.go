@@ -127,7 +127,7 @@ func TestDynamicBlocksWaitForResults(t *testing.T) {
 		task := findTask(rb.Steps, "w")
 		_, unknown, diags := task.Args(scopeOf(t, rb, "a", nil))
 		require.Empty(t, diags, body)
-		require.Equal(t, &engine.Unknown{Reason: "uses task.first.stdout, which is known after that task ran"}, unknown, body)
+		require.Equal(t, &engine.Unknown{Reason: "uses task.first.stdout, which is known once that task has run"}, unknown, body)
 		require.Equal(t, want, argsOf[wallArgs](t, rb, "w", "a", results).String(), body)
 		require.False(t, findTask(rb.Steps, "first").ShowsReads)
 		require.Empty(t, task.Follows)

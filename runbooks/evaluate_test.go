@@ -85,11 +85,11 @@ runbook "r" {
 
 	_, unknown, diags := second.When(scopeOf(t, rb, "a", nil))
 	require.Empty(t, diags)
-	require.Equal(t, "uses task.first.changed, which is known after that task ran", unknown.Reason)
+	require.Equal(t, "uses task.first.changed, which is known once that task has run", unknown.Reason)
 	_, unknown, diags = second.Args(scopeOf(t, rb, "a", nil))
 	require.Empty(t, diags)
-	require.Equal(t, "uses task.first.stdout, which is known after that task ran; uses task.first.results, which is known after that task ran; "+
-		"uses task.first.status, which is known after that task ran", unknown.Reason)
+	require.Equal(t, "uses task.first.stdout, which is known once that task has run; uses task.first.results, which is known once that task has run; "+
+		"uses task.first.status, which is known once that task has run", unknown.Reason)
 
 	results := map[string]engine.TaskResult{"first": {Status: event.Changed, Changed: true, Hosts: map[string]engine.HostResult{
 		"a": {Status: event.OK, Outputs: outputs("from a", false)},
@@ -194,7 +194,7 @@ runbook "r" {
 	second := findTask(rb.Steps, "second")
 	_, unknown, diags := second.Hosts(engine.Scope{})
 	require.Empty(t, diags)
-	require.Equal(t, "uses task.first.results, which is known after that task ran", unknown.Reason)
+	require.Equal(t, "uses task.first.results, which is known once that task has run", unknown.Reason)
 	hosts, unknown, diags := second.Hosts(engine.Scope{Results: map[string]engine.TaskResult{"first": {Hosts: map[string]engine.HostResult{
 		"a": {Changed: false}, "b": {Changed: true},
 	}}}})

@@ -81,7 +81,7 @@ func (l *loader) guestCluster(g *groupDecl) string {
 			}
 		}
 	}
-	l.report(diag.Error("Guests without a cluster", fmt.Sprintf("Say in which cluster of the files the guests of %q run: cluster = cluster.<name>.", g.name), at))
+	l.report(diag.Error("Guests without a cluster", fmt.Sprintf("Name the cluster in which the guests of %q run: cluster = cluster.<name>.", g.name), at))
 	return ""
 }
 

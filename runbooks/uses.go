@@ -50,7 +50,7 @@ func (u uses) reason(known func(taskUse) bool, facts bool) string {
 	var why []string
 	for _, t := range u.tasks {
 		if !known(t) {
-			why = append(why, "uses "+t.written+", which is known after that task ran")
+			why = append(why, "uses "+t.written+", which is known once that task has run")
 		}
 	}
 	if u.facts && !facts {

@@ -334,7 +334,7 @@ func (r *Report) strays(states, witnesses []NodeState) {
 			if cause != "" {
 				continue
 			}
-			f.Severity, f.Check, f.Follows, f.Brief = Critical, "membership", r.withoutQuorum(), "too few nodes are connected to those that answer"
+			f.Severity, f.Check, f.Follows, f.Brief = Critical, "membership", r.withoutQuorum(), "the nodes that answer have too few votes for quorum"
 		default:
 			f.Severity = Critical
 		}

@@ -162,7 +162,7 @@ func appeared(ctx context.Context, t module.Target, actor, name string, parts []
 		differs = "none"
 		return nil
 	}
-	err := t.WaitFor(ctx, module.Condition{Name: "pool " + name + " is as wanted", Timeout: appearTimeout, Check: look})
+	err := t.WaitFor(ctx, module.Condition{Name: "pool " + name + " has the declared settings", Timeout: appearTimeout, Check: look})
 	switch {
 	case err != nil && differs == "":
 		return false, err

@@ -87,7 +87,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 		return nil, err
 	}
 	if first, found := forecast.Of(t).Find(func(c forecast.Change) bool { return c.Does(groundwork) }); found {
-		w.coming = "an earlier task comes first: " + first.String()
+		w.coming = "planned again after this earlier change: " + first.String()
 	}
 	return w, nil
 }

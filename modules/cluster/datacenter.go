@@ -194,7 +194,7 @@ func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]m
 		}
 	}
 	c := module.Change{
-		ID: "datacenter/options", Host: host, Action: module.Update, Summary: "set " + strings.Join(names, ", ") + " of the datacenter", Before: before, After: after,
+		ID: "datacenter/options", Host: host, Action: module.Update, Summary: "set datacenter options " + strings.Join(names, ", "), Before: before, After: after,
 		Facts: []any{names}, Intent: diffs,
 		Predicted: v.Coming, Apply: func(ctx context.Context, t module.Target) error { return setDatacenter(ctx, t, host, a) },
 	}

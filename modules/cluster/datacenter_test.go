@@ -37,15 +37,15 @@ func TestLabDatacenter(t *testing.T) {
 		target.Form()
 		m := datacenter()
 		const wanted = "ha = { shutdown_policy = \"migrate\" }\nmigration = { network = \"10.9.0.0/24\" }\nmax_workers = 3\ncrs = { ha = \"static\", \"ha-rebalance-on-start\" = true }\ndescription = \"kept\\nby pxrun\""
-		require.Equal(t, []string{"set crs, description, ha, max_workers, migration of the datacenter"}, target.Converge(m, wanted))
+		require.Equal(t, []string{"set datacenter options crs, description, ha, max_workers, migration"}, target.Converge(m, wanted))
 		require.Contains(t, target.Must("pve2", "cat /etc/pve/datacenter.cfg"), "keyboard: en-us", "what is not named stays")
 
 		// Somebody sets another part, which a change of the first does not touch; drift is repaired.
 		target.Must("pve2", "pvesh set /cluster/options --migration type=insecure,network=10.9.0.0/24 --ha shutdown_policy=freeze")
-		require.Equal(t, []string{"set ha of the datacenter"}, target.Converge(m, wanted))
-		require.Equal(t, []string{"set migration of the datacenter"}, target.Converge(m, "migration = { network = \"10.8.0.0/24\" }"))
+		require.Equal(t, []string{"set datacenter options ha"}, target.Converge(m, wanted))
+		require.Equal(t, []string{"set datacenter options migration"}, target.Converge(m, "migration = { network = \"10.8.0.0/24\" }"))
 		require.Contains(t, target.Must("pve1", "cat /etc/pve/datacenter.cfg"), "migration: type=insecure,network=10.8.0.0/24")
-		require.Equal(t, []string{"set keyboard, migration of the datacenter"}, target.Converge(m, "remove = [\"migration.network\", \"keyboard\"]"))
+		require.Equal(t, []string{"set datacenter options keyboard, migration"}, target.Converge(m, "remove = [\"migration.network\", \"keyboard\"]"))
 
 		out, err := m.Read(t.Context(), target, testkit.Args(t, m, ""))
 		require.NoError(t, err)
@@ -79,6 +79,6 @@ func TestLabDatacenterOfPVE8(t *testing.T) {
 		require.ErrorContains(t, err, "pve1 has pve-cluster 8.1.0, which does not support replication")
 		var refusals module.Refusals
 		require.ErrorAs(t, err, &refusals)
-		require.Equal(t, []string{"set max_workers of the datacenter"}, target.Converge(datacenter(), "max_workers = 2"))
+		require.Equal(t, []string{"set datacenter options max_workers"}, target.Converge(datacenter(), "max_workers = 2"))
 	})
 }

@@ -250,7 +250,7 @@ func (v *linkView) fits(w linkWork) {
 		case !ok:
 			v.refuse(m.Host, fmt.Sprintf("no interface has %s of link %d", a, w.edit.Link), "the address on the node", "ip addr", "configure it, or correct links in the inventory")
 		case !iface.Up:
-			v.refuse(m.Host, fmt.Sprintf("%s with %s of link %d is down", iface.Name, a, w.edit.Link), "an interface that is up", "ip link", "")
+			v.refuse(m.Host, fmt.Sprintf("%s (%s, corosync link %d) is down", iface.Name, a, w.edit.Link), "an interface that is up", "ip link", "")
 		}
 		for _, n := range resolved.Nodes {
 			for link, used := range n.Links {

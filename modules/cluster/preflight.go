@@ -183,7 +183,7 @@ func installing(ctx context.Context, t module.Target, found []problem) module.Re
 		case err != nil:
 		case state != "active" && unfinished != "":
 			out = append(out, &module.Refusal{
-				Host: p.host, Gate: "preflight packages", Saw: "dpkg was interrupted, and packages are half installed", Want: "a node whose packages are installed",
+				Host: p.host, Gate: "preflight packages", Saw: "dpkg was interrupted, and packages are half installed", Want: "no half-installed packages",
 				Look: "dpkg --audit", Fix: "dpkg --configure -a, then pxrun resume",
 			})
 		case state == "active":

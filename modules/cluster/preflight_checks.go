@@ -195,7 +195,7 @@ func (v siteView) links(args preflightArgs) []problem {
 				add(problem{check: checkLinks, saw: fmt.Sprintf("no interface has %s of link %d", a, n), want: "the address on an interface", look: "ip addr", cure: "configure it, or correct links in the inventory"})
 				continue
 			case !iface.Up:
-				add(problem{check: checkLinks, saw: fmt.Sprintf("%s with %s of link %d is down", iface.Name, a, n), want: "an interface that is up", look: "ip link"})
+				add(problem{check: checkLinks, saw: fmt.Sprintf("%s (%s, corosync link %d) is down", iface.Name, a, n), want: "an interface that is up", look: "ip link"})
 			}
 			if first, known := mtu[n]; known && first.MTU != iface.MTU {
 				add(problem{
@@ -207,7 +207,7 @@ func (v siteView) links(args preflightArgs) []problem {
 		}
 	}
 	if len(v.wanted.Nodes) > 1 && len(v.wanted.Nodes[0].Links) == 1 {
-		found = append(found, problem{check: checkLinks, saw: "corosync has one link only: when it fails, the cluster stops", cure: "a second link on a network of its own keeps it up", warn: true})
+		found = append(found, problem{check: checkLinks, saw: "corosync has only one link, and quorum is lost if it fails", cure: "add a second link on a separate network", warn: true})
 	}
 	return found
 }

@@ -206,8 +206,9 @@ func compareClocks(clocks []clock, most time.Duration) []problem {
 			continue
 		}
 		found = append(found, problem{
-			check: checkTime, host: c.host, saw: fmt.Sprintf("its clock is %s off that of %s", humanize.Span(apart.Round(time.Millisecond)), middle.host), want: "at most " + humanize.Span(most), look: "chronyc tracking; date",
-			cure: "step it with chrony: chronyc makestep",
+			check: checkTime, host: c.host, saw: fmt.Sprintf("its clock differs by %s from that of %s", humanize.Span(apart.Round(time.Millisecond)), middle.host),
+			want: "at most " + humanize.Span(most), look: "chronyc tracking; date",
+			cure: "set the clock: chronyc makestep",
 		})
 	}
 	return found

@@ -130,7 +130,7 @@ func (v *removal) gate() module.Refusals {
 		}
 	}
 	if rest := v.ballot(v.others()); !rest.Quorate() {
-		refuse("", fmt.Sprintf("without %s %d of %d votes would be left and %d needed", node, rest.Total(), rest.Expected(), rest.Quorum()), "quorum after the removal", "pvecm status", "bring offline nodes back first")
+		refuse("", fmt.Sprintf("without %s, only %d of %d votes would be left and %d needed", node, rest.Total(), rest.Expected(), rest.Quorum()), "quorum after the removal", "pvecm status", "bring offline nodes back first")
 	}
 	return out
 }

@@ -33,7 +33,7 @@ type replacementArgs struct {
 	Again       string            `hcl:"again,optional" doc:"The fingerprint of the machine that an earlier replacement brought, to replace that one."`
 	Reused      []netip.Addr      `hcl:"reused_addresses,optional" doc:"Addresses of the node that another machine answers for now. They are not probed."`
 	AllowOlder  []string          `hcl:"allow_older,optional" doc:"Packages, or kernel, that may be older on the new machine than on the other nodes." example:"[\"kernel\"]"`
-	Within      time.Duration     `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for the new machine; 0s is no limit."`
+	Within      time.Duration     `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for the new machine; 0s means no limit."`
 }
 
 var keyFingerprint = lazy.Compile(`^(SHA256:[A-Za-z0-9+/]{43})?$`)

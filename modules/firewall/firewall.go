@@ -315,7 +315,7 @@ func (w *world) warn(t module.Target, want fw.File) {
 	rules := fmt.Sprint("the rules of ", w.at)
 	for _, n := range w.failing() {
 		report("the firewall", n.name, finding.Failing,
-			"the firewall cannot load its rules, so no change takes effect unless it mends that: "+n.failing)
+			"the firewall cannot load its rules, so no change takes effect unless it fixes that: "+n.failing)
 	}
 	switched := func(p place) string { return fmt.Sprint("the firewall of ", p) }
 	if !want.Enabled() {

@@ -137,7 +137,7 @@ func diskID(args moveDiskArgs) string { return fmt.Sprintf("guest/%d/%s", args.G
 // plannedStorage is why a storage is there only later: an earlier task makes it.
 func (w *world) plannedStorage(t module.Target, name string) string {
 	if action := forecast.Of(t).Storage(name); action != "" && action != module.Delete {
-		return "storage " + name + " comes with an earlier task"
+		return "storage " + name + " is created by an earlier task"
 	}
 	if _, there := config.FindSection(w.Storages, name); !there {
 		return forecast.Of(t).MayAdd(forecast.Storages|forecast.Ceph, "storage "+name)

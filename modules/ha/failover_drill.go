@@ -182,7 +182,7 @@ func (w *world) fencesItself(node string, dog watchState, err error) *module.Ref
 	case !known || lrm.State != "active" && !returned:
 		r.Saw = fmt.Sprintf("its LRM is in state %q, in which it holds no watchdog", lrm.State)
 	case w.Now.IsZero() || w.Now.Sub(lrm.Time) > lrmAge:
-		r.Saw = "its LRM has not written for " + humanize.Span(w.Now.Sub(lrm.Time).Round(time.Second))
+		r.Saw = "its LRM has not updated its status for " + humanize.Span(w.Now.Sub(lrm.Time).Round(time.Second))
 	case !dog.armed:
 		r.Saw = "its watchdog is not armed: /run/watchdog-mux.active does not exist"
 	default:

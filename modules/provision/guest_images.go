@@ -197,7 +197,7 @@ func (p *planning) planDownloads(node string, edit *guestconf.Edit, starts bool)
 		for _, c := range more {
 			p.forecast = cmp.Or(p.forecast, c.Predicted)
 			if p.earlier.makes(c.ID) {
-				p.forecast = cmp.Or(p.forecast, d.origin.shown+" comes with an earlier task")
+				p.forecast = cmp.Or(p.forecast, d.origin.shown+" is created by an earlier task")
 			} else if !slices.ContainsFunc(changes, func(other module.Change) bool { return other.ID == c.ID }) {
 				c.Group = ""
 				changes = append(changes, c)

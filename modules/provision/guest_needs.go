@@ -145,7 +145,7 @@ func (p *planning) lacksStorage(node, name, content string) lack {
 	case storage.Rejects(s, content):
 		l.saw, l.fix = fmt.Sprintf("storage %s does not take the content %s", name, content), "add "+content+" to its content, or name another"
 	case planned:
-		l.saw = fmt.Sprintf("storage %s comes with an earlier task", name)
+		l.saw = fmt.Sprintf("storage %s is created by an earlier task", name)
 		l.coming = l.saw
 	}
 	return l
@@ -197,7 +197,7 @@ func (p *planning) lacksFile(node, volume string) lack {
 	case l.saw != "" && l.coming == "", p.Fetches(volume):
 		return l
 	case p.earlier.makes(id) || p.earlier.makes(id+"@"+node):
-		return lack{saw: volume + " is missing", coming: volume + " comes with an earlier task"}
+		return lack{saw: volume + " is missing", coming: volume + " is created by an earlier task"}
 	case p.earlier.removes(id) || p.earlier.removes(id+"@"+node):
 		return lack{saw: "an earlier task removes " + volume, look: look, fix: "keep it, or name another"}
 	}
@@ -230,7 +230,7 @@ func (p *planning) lacksPool(name string) lack {
 	case name == "" || there && !p.earlier.removes(id):
 		return lack{}
 	case p.earlier.makes(id):
-		return lack{saw: "there is no pool " + name, coming: "pool " + name + " comes with an earlier task"}
+		return lack{saw: "there is no pool " + name, coming: "pool " + name + " is created by an earlier task"}
 	}
 	return lack{
 		saw: "there is no pool " + name, look: "pveum pool list", fix: "correct the name, or put a pool task before this one",

@@ -15,7 +15,7 @@ if [ -n "$unpacker" ]; then
 fi
 case $file:$(head -c 3 "$part" | tr -cd A-Z) in
 *.qcow2:QFI) ;;
-*.qcow2:*) fail "it is no qcow2 image: set name with the ending of its format, such as .raw" ;;
+*.qcow2:*) fail "it is not a qcow2 image: set name with the ending of its format, such as .raw" ;;
 *.raw:QFI) fail "it is a qcow2 image: set name with the ending .qcow2" ;;
 esac
 [ -z "$pin" ] || [ -s "$pin" ] || echo "$want $origin" >"$pin"

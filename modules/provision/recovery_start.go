@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -83,6 +84,7 @@ func (r *recovery) planWaits(from, to int, delay time.Duration) (changes []modul
 	if delay > 0 {
 		wait(fmt.Sprint("delay/", from), fmt.Sprintf("wait for %s, the startup delay of order %d", delay, from), delay,
 			func(ctx context.Context, t module.Target) error { return t.Sleep(ctx, delay) })
+		changes[0].Shown = fmt.Sprintf("wait for %s, the startup delay of order %d", humanize.Span(delay), from)
 	}
 	gates := map[int]string{}
 	for text, name := range r.Gates {

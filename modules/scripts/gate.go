@@ -74,7 +74,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 		return g.later(err.Error()), nil
 	case err != nil || v.Outcome == lua.Pass:
 	case v.Outcome == lua.Retry:
-		t.Warn(g.host, fmt.Sprintf("%s is closed for now: %s; the run will wait for it up to %s", g.name(), v.Reading, humanize.Span(a.Within)))
+		t.Warn(g.host, fmt.Sprintf("%s does not pass yet: %s; the run will wait for it up to %s", g.name(), v.Reading, humanize.Span(a.Within)))
 		return g.later("it is closed for now"), nil
 	case early:
 		t.Warn(g.host, fmt.Sprintf("%s currently fails: %s; the run checks it again", g.name(), v.Reading))
@@ -86,7 +86,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 // later stands in a plan for a question that only the run can have answered.
 func (g *question) later(why string) []module.Change {
 	return []module.Change{{
-		ID: g.host + "/gate", Host: g.host, Action: module.Run, Summary: "ask the gate " + nameOf(g.args.Script), Imperative: true, Asks: true, Predicted: why,
+		ID: g.host + "/gate", Host: g.host, Action: module.Run, Summary: "run the check " + nameOf(g.args.Script), Imperative: true, Asks: true, Predicted: why,
 		Facts: []any{nameOf(g.args.Script)},
 		Apply: func(ctx context.Context, t module.Target) error { return newQuestion(t, g.args, g.script).wait(ctx, t) },
 	}}

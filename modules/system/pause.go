@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 //go:embed pause.md
@@ -41,7 +42,7 @@ func planPause(_ context.Context, t module.Target, a pauseArgs) ([]module.Change
 		c.Facts = []any{a.Prompt}
 		c.Apply = func(ctx context.Context, t module.Target) error { return t.Approve(ctx, a.Prompt) }
 	} else {
-		c.Summary = fmt.Sprintf("wait for %s", a.Duration)
+		c.Summary, c.Shown = fmt.Sprintf("wait for %s", a.Duration), "wait for "+humanize.Span(a.Duration)
 		c.Facts = []any{a.Duration}
 		c.Apply = func(ctx context.Context, t module.Target) error {
 			saw, end := module.ReportWait(ctx, t, "the pause is over", a.Duration)

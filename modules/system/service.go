@@ -41,7 +41,7 @@ func (a serviceArgs) Validate() error {
 		errs = append(errs, schema.At("name", fmt.Errorf("%q is not a valid unit name", a.Name)))
 	}
 	if a.State == "" && a.Enabled == nil && a.Masked == nil {
-		errs = append(errs, errors.New("give state, enabled or masked"))
+		errs = append(errs, errors.New("set at least one of state, enabled and masked"))
 	}
 	if a.masks() && a.needsUnit() {
 		errs = append(errs, schema.At("masked", errors.New("a masked unit cannot be started, reloaded or enabled")))

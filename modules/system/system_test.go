@@ -78,7 +78,7 @@ func TestArgumentsThatMakeNoSenseAreRefused(t *testing.T) {
 		{"package", `names = ["Curl"]`, `names[0]: "Curl" is not a valid Debian package name.`},
 		{"package", `names = ["-y"]`, `names[0]: "-y" is not a valid Debian package name.`},
 		{"package", `names = ["a1", "a1"]`, `names[1]: "a1" is listed twice.`},
-		{"service", `name = "x"`, `give state, enabled or masked.`},
+		{"service", `name = "x"`, `set at least one of state, enabled and masked.`},
 		{"service", "name = \"x\"\nenabled = true\nmasked = true", `a masked unit cannot be started`},
 		{"file", "path = \"/x\"\ncontent = \"\"\nvalidate = \"true\"", `must contain %s`},
 		{"service", `name = "--now"` + "\n" + `state = "started"`, `name: "--now" is not a valid unit name.`},

@@ -280,7 +280,7 @@ func (f *evacuation) writes(ctx context.Context, t module.Target, s *ha.State) e
 	}
 	switch age := time.UnixMilli(now).Sub(s.LRMs[f.node].Time); {
 	case age > lrmFresh:
-		return fmt.Errorf("its LRM has not written for %s "+look, humanize.Span(age.Round(time.Second)), f.node)
+		return fmt.Errorf("its LRM has not updated its status for %s "+look, humanize.Span(age.Round(time.Second)), f.node)
 	case age < -lrmFresh:
 		return fmt.Errorf("its LRM has last written %s in the future: the node's clock was set back "+look, humanize.Span((-age).Round(time.Second)), f.node)
 	}

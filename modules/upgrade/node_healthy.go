@@ -84,7 +84,7 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 		Impact: module.Impact{Routine: true},
 	}
 	if forecast.Of(t).On(host).Any() {
-		change.Predicted = "earlier tasks change it first"
+		change.Predicted = "earlier tasks change the node first"
 		return []module.Change{change}, nil
 	}
 	_, bad, _ := examine(ctx, t, host, args)

@@ -56,7 +56,7 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 	case l == nil && (b != nil && b.Planning || drained):
 		return []module.Change{{
 			ID: node + "/release", Host: node, Action: module.Update, Summary: "return " + node + " to service, and start the guests that were stopped for it",
-			Predicted: "it reverts what the drain will set",
+			Predicted: "what to revert is known after the drain",
 			Apply:     func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
 		}}, nil
 	case l == nil:

@@ -203,7 +203,7 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 	}
 	switch {
 	case planned(t, forecast.Sources) || refreshPlanned(t, host):
-		c.Predicted = "the package lists will be newer by then"
+		c.Predicted = "the package lists are refreshed first, so the versions may differ"
 	case s.ListAge > args.MaxAge:
 		c.Predicted = "the package lists are " + old(s.ListAge)
 	case len(s.Unfinished) > 0 || s.Interrupted:

@@ -141,7 +141,7 @@ func TestTwoSchedulesOfOneClusterRunOneAfterTheOtherOrTheSecondIsToldAsLeftOut(t
 		n.untilVisits("(),(),()")
 		n.ends("patient", "changed")
 		require.Equal(t, "()(),()(),()()", n.visits())
-		n.received("pager", `hasty on pve was left out.*\n.*schedule nightly had the cluster`)
+		n.received("pager", `hasty on pve was left out.*\n.*schedule nightly was still working on the cluster`)
 	})
 }
 

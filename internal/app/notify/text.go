@@ -62,7 +62,7 @@ func (t *tracker) paused(b event.Paused) Message {
 
 func (t *tracker) handedOver() Message {
 	return t.message(string(event.Failed), "stopped for a shutdown, resume it",
-		"Its controller is shutting down, and a node may be out of service. To continue now: pxrun resume "+t.id+t.SharedFlags,
+		"The machine that runs pxrun is shutting down, and a node may be out of service. To continue now: pxrun resume "+t.id+t.SharedFlags,
 		"If pxrun serve is back on that machine within an hour, it continues by itself.")
 }
 
@@ -107,7 +107,11 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 				if hosts = including(hosts, h.Host); h.Status == event.Unreachable && b.Status != event.Unreachable {
 					silent = including(silent, h.Host)
 				}
-				causes = append(causes, fmt.Sprintf("%s on %s: %s", step.Step, h.Host, gist(strings.TrimPrefix(h.Error, h.Host+": "))))
+				cause := " on " + h.Host + ": " + gist(strings.TrimPrefix(h.Error, h.Host+": "))
+				told := slices.ContainsFunc(causes, func(earlier string) bool { return strings.HasSuffix(earlier, cause) })
+				if !told && (len(causes) == 0 || !strings.HasPrefix(h.Error, "not planned: ")) {
+					causes = append(causes, step.Step+cause)
+				}
 			}
 		}
 	}

@@ -182,7 +182,7 @@ func (v *driftView) unknown(all []drift.Unknown) {
 		reasons.add(u.Reason, u.Label())
 	}
 	if len(all) > 0 {
-		v.heading(v.paint(strong, "Unknown"))
+		v.heading(v.paint(strong, "Could not be compared"))
 	}
 	const few = 6
 	for _, reason := range reasons.keys {

@@ -108,7 +108,7 @@ func upkeepSummary(t health.Totals) []string {
 	}
 	add(t.Reboots, "reboots", "due")
 	add(t.Backups, "backups", "missing")
-	add(t.Unrecoverable, "recoveries", "impossible")
+	add(t.Unrecoverable, "restorable backups", "missing")
 	add(t.Certificates, "certificates", "to renew")
 	add(t.Subscriptions, "subscriptions", "to renew")
 	if len(unknown) > 0 {

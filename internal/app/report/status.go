@@ -267,7 +267,7 @@ func (l Look) findings(findings []pve.Finding) []string {
 		}
 		lines = append(lines, l.beside(marks[f.Severity]+" ", plain, text)...)
 		for i, text := range f.Consequences {
-			label := "so:     "
+			label := "effect: "
 			if i > 0 {
 				label = "        "
 			}

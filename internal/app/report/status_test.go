@@ -56,7 +56,7 @@ func TestStatusFitsTheScreenAndTellsWhatFollows(t *testing.T) {
 		}},
 		Findings: []pve.Finding{{
 			Severity: pve.Critical, Check: "quorum", Saw: "no node is quorate", Look: "pvecm status", Remedy: "bring nodes back",
-			Consequences: []string{"the HA master has not written for 4m2s", "what is shown of HA, storages and guests is what a-node-with-a-name remembers from before"},
+			Consequences: []string{"the HA master has not updated its status for 4m2s", "what is shown of HA, storages and guests is what a-node-with-a-name remembers from before"},
 		}},
 	}, Stale: "a-node-with-a-name", HA: &health.HA{Master: "b", Resources: 2, States: map[string]int{"started": 2}, Age: 242 * time.Second}, Guests: health.Guests{Total: 3, Running: 1},
 		Loads: []health.Load{{Node: "a-node-with-a-name", CPUs: 4, Load: 0.5, MemoryTotal: 100, MemoryFree: 50}}}
@@ -69,7 +69,7 @@ func TestStatusFitsTheScreenAndTellsWhatFollows(t *testing.T) {
 		}
 		require.Contains(t, out.String(), "HA: not known, as last seen by a-node-with-a-name 4m2s ago: 2 guests, master b, 2 started\n")
 		require.Contains(t, out.String(), "Guests: 3, state unknown\n")
-		require.Contains(t, out.String(), "\n    so:     the HA master has not written for 4m2s\n            what is shown of HA,")
+		require.Contains(t, out.String(), "\n    effect: the HA master has not updated its status for 4m2s\n            what is shown of HA,")
 	}
 }
 

@@ -64,7 +64,7 @@ func recoveryLine(r health.Recovery) string {
 		return "unknown, " + Clean(r.Error)
 	}
 	all := Count(r.Recoverable+len(r.Unrecoverable)+len(r.Unknown), "guest")
-	line := fmt.Sprintf("%d of %s could be restored from backups", r.Recoverable, all)
+	line := fmt.Sprintf("%d of %s can be restored from backups", r.Recoverable, all)
 	if len(r.Unknown) > 0 {
 		line += fmt.Sprintf(", %d unknown", len(r.Unknown))
 	}
@@ -157,7 +157,7 @@ func (l Look) upkeepFindings(u *health.Upkeep) []string {
 	if u == nil || len(u.Findings) == 0 {
 		return nil
 	}
-	return append([]string{"", l.paint(strong, "Maintenance that is due:")}, l.findings(mergedFindings(u))[1:]...)
+	return append([]string{"", l.paint(strong, "Routine work that is due:")}, l.findings(mergedFindings(u))[1:]...)
 }
 
 func mergedFindings(u *health.Upkeep) (merged []pve.Finding) {

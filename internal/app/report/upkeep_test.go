@@ -36,7 +36,7 @@ func TestStatusSaysWhatARecoveryWouldLose(t *testing.T) {
 	require.NoError(t, report.Metrics(&out, report.Cluster{Report: r}))
 	for _, line := range []string{
 		"Backups: 3 current; keep their encryption key outside the cluster",
-		"Recovery: 1 of 3 guests could be restored from backups, 1 unknown; up to 26h of data would be lost (vm 210)",
+		"Recovery: 1 of 3 guests can be restored from backups, 1 unknown; up to 26h of data would be lost (vm 210)",
 		`pxrun_recovery_guests{cluster="lab",state="unrecoverable"} 1`,
 		`pxrun_recovery_point_age_seconds{cluster="lab"} 90060`,
 		`pxrun_upkeep_complete{cluster="lab",topic="recovery"} 0`,
@@ -44,7 +44,7 @@ func TestStatusSaysWhatARecoveryWouldLose(t *testing.T) {
 		require.Contains(t, out.String(), line+"\n")
 	}
 	require.Contains(t, report.NewClusterPage(r).Upkeep, [2]string{
-		"Recovery", "1 of 3 guests could be restored from backups, 1 unknown; up to 26h of data would be lost (vm 210)",
+		"Recovery", "1 of 3 guests can be restored from backups, 1 unknown; up to 26h of data would be lost (vm 210)",
 	})
-	require.Contains(t, report.Look{}.ClusterLine(report.Cluster{Report: r}, 0), "recoveries impossible: 1+")
+	require.Contains(t, report.Look{}.ClusterLine(report.Cluster{Report: r}, 0), "restorable backups missing: 1+")
 }

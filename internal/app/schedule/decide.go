@@ -96,14 +96,14 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		return drop(event.Skipped, "nobody approved it by "+s.Stamp(q.Until))
 	case s.TooLate(due, now):
 		if other := b.occupant(due, s.LatestStart(due)); other != "" {
-			return drop(LeftOut, "a run of schedule "+other+" had the cluster")
+			return drop(LeftOut, "a run of schedule "+other+" was still working on the cluster")
 		}
 		if o := e.Obstacle; o != nil && o.Due.Equal(due) && o.Locked != "" {
 			return drop(LeftOut, o.Reason)
 		} else if o != nil && o.Due.Equal(due) {
 			return drop(Missed, o.Reason)
 		}
-		return drop(Missed, "no controller started it in time")
+		return drop(Missed, "no machine started it in time")
 	case q != nil && !q.Covers(s):
 		reason := fmt.Sprintf("the approval was asked for %s, but %s has %s", q.Terms, h.Controller, s.Terms())
 		if e.Obstacle == nil || !e.Obstacle.Due.Equal(due) {
@@ -186,7 +186,7 @@ func (b *Board) Busy(now time.Time) string {
 	return ""
 }
 
-// occupant names a schedule whose run had the cluster between two times.
+// occupant names a schedule whose run was still working on the cluster between two times.
 func (b *Board) occupant(from, to time.Time) string {
 	ran := func(o Outcome) bool { return o.Run != "" && o.Due.Before(to) && o.Ended.After(from) }
 	for _, name := range slices.Sorted(maps.Keys(b.Schedules)) {
@@ -210,7 +210,7 @@ func (s Schedule) NoTakeover(b *Board, now time.Time, began bool) string {
 	c := e.Claim
 	for _, name := range slices.Sorted(maps.Keys(b.Schedules)) {
 		if b.Entry(name).Claim.Live(now) {
-			return "schedule " + name + " has the cluster now"
+			return "schedule " + name + " is working on the cluster now"
 		}
 	}
 	switch {
@@ -225,7 +225,7 @@ func (s Schedule) NoTakeover(b *Board, now time.Time, began bool) string {
 	case !s.Enabled && !c.Restart:
 		return "the schedule is disabled"
 	case !began && s.TooLate(c.Due, now), now.Sub(c.Expires) > finishWithin && now.Sub(c.Deadline) > finishWithin:
-		return "no controller took it over in time"
+		return "no other machine took it over in time"
 	case !began:
 		return s.Blocked(e, now)
 	}

@@ -58,10 +58,10 @@ func TestWhatKeepsAFiringFromStarting(t *testing.T) {
 		outcome string
 	}{
 		"late, within the window":    {func(*Schedule, *Board) {}, 3 * time.Hour, Start, ""},
-		"after the window":           {func(*Schedule, *Board) {}, 4 * time.Hour, Drop, "missed no controller started it in time"},
-		"late without a window":      {func(s *Schedule, _ *Board) { s.Window = 0 }, time.Hour, Drop, "missed no controller started it in time"},
+		"after the window":           {func(*Schedule, *Board) {}, 4 * time.Hour, Drop, "missed no machine started it in time"},
+		"late without a window":      {func(s *Schedule, _ *Board) { s.Window = 0 }, time.Hour, Drop, "missed no machine started it in time"},
 		"caught up":                  {catchUp, 9 * time.Hour, Start, ""},
-		"caught up only once":        {catchUp, 25 * time.Hour, Drop, "missed no controller started it in time"},
+		"caught up only once":        {catchUp, 25 * time.Hour, Drop, "missed no machine started it in time"},
 		"caught up in a blackout":    {func(s *Schedule, _ *Board) { s.CatchUp, s.Blackout = true, dates(t, "2027-01-11") }, 23 * time.Hour, Drop, "skipped blackout: 2027-01-11"},
 		"a blackout":                 {func(s *Schedule, _ *Board) { s.Blackout = dates(t, "2027-01-01..2027-01-10") }, 0, Drop, "skipped blackout: 2027-01-01..2027-01-10"},
 		"a pause":                    {paused(time.Time{}), 0, Drop, "skipped paused by ann"},
@@ -74,7 +74,7 @@ func TestWhatKeepsAFiringFromStarting(t *testing.T) {
 		"approved":                   {asked(Question{By: "ann", Yes: true}), 0, Start, ""},
 		"another schedule runs":      {busy(0), time.Minute, Wait, ""},
 		"another schedule has died":  {busy(0), 10 * time.Minute, Start, ""},
-		"another one runs all night": {busy(4 * time.Hour), 4 * time.Hour, Drop, "left out a run of schedule backup had the cluster"},
+		"another one runs all night": {busy(4 * time.Hour), 4 * time.Hour, Drop, "left out a run of schedule backup was still working on the cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, b := nightly(), &Board{}

@@ -166,7 +166,7 @@ func (w *worker) reportUnknown(due time.Time, cause error) {
 	if _, free := w.sch.Blackout.Covers(due); free {
 		return
 	}
-	body := fmt.Sprintf("%s could not reach the cluster for %s of %s. To see whether another controller ran it: %s\n%s",
+	body := fmt.Sprintf("%s could not reach the cluster for %s of %s. To see whether another machine ran it: %s\n%s",
 		w.c.Owner, w.sch.Runbook, w.sch.Stamp(due), w.command("schedule list"), transport.Explain(cause))
 	w.postHere(notify.Message{
 		ID: w.firingID(due) + "/unknown", Moment: event.MomentMissed, Subject: w.subject("may have been missed, check the cluster"), Body: body,
@@ -182,13 +182,13 @@ func (w *worker) late(due time.Time, reason string) notify.Message {
 
 func (w *worker) differs(due time.Time, c schedule.Conflict) notify.Message {
 	return notify.Message{
-		ID: w.firingID(due) + "/differs", Moment: event.MomentAttention, Subject: w.subject("differs between controllers, give them the same files"),
-		Body: "The first controller to start a run uses its own files.\n" + c.Text,
+		ID: w.firingID(due) + "/differs", Moment: event.MomentAttention, Subject: w.subject("differs between the machines that run it, give them the same files"),
+		Body: "The first machine to start a run uses its own files.\n" + c.Text,
 	}
 }
 
 func (w *worker) takenOver(dead schedule.Claim) notify.Message {
-	body := fmt.Sprintf("%s stopped during %s, and %s has taken it over. The cluster needs nothing; check the controller that stopped.", dead.Controller, w.sch.Runbook, w.c.Owner)
+	body := fmt.Sprintf("%s stopped during %s, and %s has taken it over. The cluster needs nothing; check the machine that stopped.", dead.Controller, w.sch.Runbook, w.c.Owner)
 	if dead.HandedOver {
 		body = fmt.Sprintf("%s shut down during %s, and %s has taken it over. No action needed.", dead.Controller, w.sch.Runbook, w.c.Owner)
 	}

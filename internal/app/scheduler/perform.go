@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	errClaimLost  = errors.New("another controller has taken the run over")
+	errClaimLost  = errors.New("another machine has taken the run over")
 	errWindowOver = errors.New("the schedule's window ended before the run could start")
 )
 

@@ -102,7 +102,7 @@ func (s Status) State() (word, detail string) {
 	case s.Pause.Covers(s.Now):
 		return "paused", s.Pause.Describe(s.Schedule)
 	case overdue && s.TooLate(due, s.Now):
-		return "overdue", s.Stamp(due) + " has no result: no controller has started it"
+		return "overdue", s.Stamp(due) + " has no result: no machine has started it"
 	case s.Obstacle != nil:
 		return "blocked", s.Stamp(s.Obstacle.Due) + " has not started: " + oneLine(s.Obstacle.Reason)
 	case q != nil && q.By == "" && s.Now.Before(q.Until):

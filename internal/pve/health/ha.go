@@ -50,7 +50,7 @@ func (r *Report) haDaemons(s *ha.State, members []pve.NodeState) {
 			follows = pve.CauseQuorum
 		}
 		r.add(pve.Finding{
-			Severity: pve.Critical, Node: s.Manager.Master, Check: "ha", Follows: follows, Saw: fmt.Sprintf("the HA master has not written for %s", humanize.Span(s.Now.Sub(s.Manager.Time).Round(time.Second))),
+			Severity: pve.Critical, Node: s.Manager.Master, Check: "ha", Follows: follows, Saw: fmt.Sprintf("the HA master has not updated its status for %s", humanize.Span(s.Now.Sub(s.Manager.Time).Round(time.Second))),
 			Look: "ha-manager status; systemctl status pve-ha-crm", Remedy: "another node takes over within two minutes if the master is gone",
 		})
 	}
@@ -59,9 +59,9 @@ func (r *Report) haDaemons(s *ha.State, members []pve.NodeState) {
 		if !m.Writable || there && s.Now.Sub(l.Time) <= stale {
 			continue
 		}
-		saw := "the LRM has never written"
+		saw := "the LRM has never reported its status"
 		if there {
-			saw = fmt.Sprintf("the LRM has not written for %s", humanize.Span(s.Now.Sub(l.Time).Round(time.Second)))
+			saw = fmt.Sprintf("the LRM has not updated its status for %s", humanize.Span(s.Now.Sub(l.Time).Round(time.Second)))
 		}
 		r.add(pve.Finding{
 			Severity: pve.Critical, Node: m.Host, Check: "ha", Saw: saw, Look: "systemctl status pve-ha-lrm",

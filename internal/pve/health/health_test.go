@@ -155,10 +155,10 @@ func TestFindings(t *testing.T) {
 		}, ""},
 		"stale master": {func(a, _ map[string]string) {
 			a["ha_manager"] = strings.Replace(a["ha_manager"], fmt.Sprint(now-5), fmt.Sprint(now-90), 1)
-		}, "critical ha pve1: the HA master has not written for 1m30s"},
+		}, "critical ha pve1: the HA master has not updated its status for 1m30s"},
 		"stale LRM": {func(a, _ map[string]string) {
 			a["ha_lrm"] = strings.Replace(a["ha_lrm"], fmt.Sprint(now-4), fmt.Sprint(now-40), 1)
-		}, "critical ha pve2: the LRM has not written for 40s"},
+		}, "critical ha pve2: the LRM has not updated its status for 40s"},
 		"service in error": {func(a, _ map[string]string) {
 			a["ha_manager"] = strings.Replace(a["ha_manager"], `"state":"started"`, `"state":"error"`, 1)
 		}, "critical ha : in state error: vm:100 on pve1"},

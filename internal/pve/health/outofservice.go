@@ -37,7 +37,7 @@ func (r *Report) outOfService(n Node, work atWork) {
 		r.add(f)
 		return
 	}
-	f.Saw = fmt.Sprintf("run %s took it out of service at %s and has not released it; guests that ran on it: %d",
+	f.Saw = fmt.Sprintf("run %s took it out of service at %s and has not returned it to service; guests that ran on it: %d",
 		written.Run, time.Unix(written.Since, 0).Format("2006-01-02 15:04 MST"), len(written.Guests))
 	if work.on(written.Run) {
 		f.Saw = fmt.Sprintf("run %s has had it out of service since %s and is still running; guests that ran on it: %d",

@@ -146,7 +146,7 @@ func TestWithoutQuorumOldWordsAreCalledOld(t *testing.T) {
 	require.Len(t, r.Findings, 2, strings.Join(says(r), "\n"))
 	require.Equal(t, "quorum", r.Findings[0].Check)
 	consequences := strings.Join(r.Findings[0].Consequences, "\n")
-	require.Contains(t, consequences, "the HA master has not written for 6m40s")
+	require.Contains(t, consequences, "the HA master has not updated its status for 6m40s")
 	require.Contains(t, consequences, "Ceph does not answer")
 	require.Contains(t, consequences, "the HA, storage and guest data is what a1 had before quorum was lost")
 	require.Contains(t, r.Findings[1].Saw, "b1, b2, b3 are down")

@@ -150,7 +150,7 @@ func (l *BackupLists) choose(s Snapshot) (chosen map[string][]storage.Backup, lo
 func (u *Upkeep) warnOfLosses(by map[loss][]string) {
 	for _, l := range []loss{noKey, damaged, noStorage, noJob} {
 		if len(by[l]) > 0 {
-			u.warn("", "recovery", "guests that could not be recovered, as they "+l.why+": "+few(by[l]), "", l.remedy)
+			u.warn("", "recovery", "guests that cannot be restored after a disaster, as they "+l.why+": "+few(by[l]), "", l.remedy)
 		}
 	}
 	others := func(ids []string, named loss, saw, look, remedy string) {

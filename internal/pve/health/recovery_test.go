@@ -36,7 +36,7 @@ func TestWhetherAGuestCouldBeRecovered(t *testing.T) {
 	type said = map[string]string
 	const (
 		conf              = "/etc/pve/nodes/pve1/qemu-server/100.conf:"
-		inside            = "^guests that could not be recovered, as they have no backup outside the cluster: 100$"
+		inside            = "^guests that cannot be restored after a disaster, as they have no backup outside the cluster: 100$"
 		keyless           = "^.* need a key that their storage lacks: 100$"
 		failed, encrypted = `,"verification":{"state":"failed"}`, `,"encrypted":"ab:cd"`
 		lost, unknown     = 0, -1

@@ -77,7 +77,7 @@ func (m *sim) sort(i int) leaving {
 	case !r.sure || !m.read(r.at) && !r.Template:
 		l.fixed = true
 		l.block(Block{
-			Gate: UnknownGate, Code: guest.StateUnknown, Saw: "whether it runs is not known", Want: "its state",
+			Gate: UnknownGate, Code: guest.StateUnknown, Saw: "it is not known whether it is running", Want: "a node that reports its state",
 			Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID),
 		})
 		return l
@@ -93,10 +93,10 @@ func (m *sim) sort(i int) leaving {
 	}
 	if r.Lock != "" {
 		p.Locked = r.Lock
-		p.Notes = append(p.Notes, "it is locked now ("+r.Lock+"): the run waits for that")
+		p.Notes = append(p.Notes, "it is locked now ("+r.Lock+"): the run will wait until that ends")
 	}
 	if r.transient() {
-		p.Notes = append(p.Notes, "the HA manager is busy with it ("+r.Managed.Service.State+"): the run waits for that")
+		p.Notes = append(p.Notes, "the HA manager is busy with it ("+r.Managed.Service.State+"): the run will wait until that ends")
 	}
 	switch suspended := slices.Contains(m.s.Suspended, r.ID); {
 	case r.named && r.policy == Refuse:
@@ -283,7 +283,8 @@ func (m *sim) byManager(all []leaving) {
 		if short := r.Memory - p.free; short > 0 && !m.s.Overcommit {
 			blocks = append(blocks, Block{
 				Gate: MemoryGate, Code: guest.MemoryShort, ShortBytes: short,
-				Saw:  fmt.Sprintf("the HA manager would put it on %s, which has %s left for its %s: %s short", p.name, guest.FormatBytes(max(p.free, 0)), guest.FormatBytes(r.Memory), guest.FormatBytes(short)),
+				Saw: fmt.Sprintf("it needs %s of memory, and the HA manager would put it on %s: %s",
+					guest.FormatBytes(r.Memory), p.name, p.memoryLeft()),
 				Want: "a node with enough memory for it", Look: "pvesh get /cluster/resources --type vm", Fix: "set a node affinity for another node, or crs: ha=static", Override: "overcommit = true",
 			})
 		}

@@ -82,7 +82,7 @@ func TestLockedGuestsAreWaitedFor(t *testing.T) {
 	g := plan(t, p, "pve1", 100)
 	require.Equal(t, Moves, g.Fate)
 	require.Equal(t, "backup", g.Locked)
-	require.Equal(t, []string{"it is locked now (backup): the run waits for that"}, g.Notes)
+	require.Equal(t, []string{"it is locked now (backup): the run will wait until that ends"}, g.Notes)
 	require.Contains(t, p.MayChange, "The run waits for locked guests; one that stays locked stops the run before its node.")
 }
 
@@ -144,6 +144,6 @@ func TestPoliciesThatNobodyHasAreTold(t *testing.T) {
 	w.guest(100, "pve1", gib, tagged("web"))
 	w.s.Policies = Policies{Guests: map[int]Policy{100: Migrate, 1000: Refuse}, Tags: map[string]Policy{"web": Migrate, "wbe": Shutdown}}
 	require.Equal(t, []string{
-		"guests has a policy for 1000 (block), and there is no such guest", `tagged has a policy for "wbe" (shutdown), and no guest has that tag`,
+		"the argument guests has a policy for 1000 (block), and there is no such guest", `the argument tagged has a policy for "wbe" (shutdown), and no guest has that tag`,
 	}, w.prove().Warnings)
 }

@@ -24,7 +24,7 @@ func TestTwoNodesAndAQDevice(t *testing.T) {
 	w.s.Ballot.DeviceOnline = false
 	p = w.prove()
 	require.Len(t, p.Blocks, 2)
-	require.Equal(t, "without pve2 1 of 3 votes would be left, 1 short; the QDevice does not vote", p.Blocks[0].Saw)
+	require.Equal(t, "without pve2, only 1 of 3 votes would be left, 1 short; the QDevice does not vote", p.Blocks[0].Saw)
 }
 
 // Three hyperconverged nodes: votes, monitors and OSDs bear one of them away, and memory is tight.

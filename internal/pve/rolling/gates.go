@@ -65,7 +65,7 @@ func (m *sim) lacksNumber(one *Node) *Block {
 		override = `tolerate = ["` + strings.Join(m.counted, `", "`) + `"]`
 	}
 	return &Block{
-		Gate: AwayGate, Saw: strings.Join(saw, "; "), Want: "no more than " + fmt.Sprint(m.limit(one)) + " out at once",
+		Gate: AwayGate, Saw: strings.Join(saw, "; "), Want: fmt.Sprintf("at most %d out of service at a time", m.limit(one)),
 		Look: "pvecm nodes; ha-manager status", Fix: fix, Override: override,
 	}
 }
@@ -110,8 +110,8 @@ func (m *sim) lacksVotes(set []int) *Block {
 	}
 	b := &Block{
 		Gate: VotesGate, ShortVotes: v.Needed - v.Left,
-		Saw:  fmt.Sprintf("without %s %d of %d votes would be left, %d short%s", strings.Join(m.without(set), ", "), v.Left, m.s.Ballot.Expected(), v.Needed-v.Left, device),
-		Want: fmt.Sprintf("%d votes", v.Needed), Look: look, Fix: fix,
+		Saw:  fmt.Sprintf("without %s, only %d of %d votes would be left, %d short%s", strings.Join(m.without(set), ", "), v.Left, m.s.Ballot.Expected(), v.Needed-v.Left, device),
+		Want: fmt.Sprintf("%d votes for quorum", v.Needed), Look: look, Fix: fix,
 	}
 	if m.s.Ballot.Pair() && len(m.without(set)) == 1 {
 		return m.lacksPartner(b)
@@ -151,7 +151,8 @@ func (m *sim) cephAtLarge() []Block {
 		return slices.ContainsFunc(out, func(name string) bool { return slices.Contains(c.OSDs[name], id) })
 	})
 	if len(down) > 0 {
-		add(fmt.Sprintf("OSDs %s are down", strings.Trim(fmt.Sprint(down), "[]")), "all OSDs up that are in", "ceph osd tree", "bring them back")
+		add("down: osd."+strings.ReplaceAll(strings.Trim(fmt.Sprint(down), "[]"), " ", ", osd."),
+			"every OSD up, unless it is marked out", "ceph osd tree", "bring them back")
 	}
 	var silent []string
 	for _, mon := range c.Monitors {
@@ -190,7 +191,7 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 		return &Block{Gate: CephGate, Saw: saw, Want: want, Look: look, Fix: "wait, or repair Ceph first"}
 	}
 	if needed := len(c.Monitors)/2 + 1; left < needed && len(c.Monitors) > 0 {
-		return "", block(fmt.Sprintf("without %s %d of %d monitors would be left, %d short", names, left, len(c.Monitors), needed-left), fmt.Sprintf("%d monitors", needed), "ceph quorum_status")
+		return "", block(fmt.Sprintf("without %s, only %d of %d monitors would be left, %d short", names, left, len(c.Monitors), needed-left), fmt.Sprintf("%d monitors", needed), "ceph quorum_status")
 	}
 	said = fmt.Sprintf("%d of %d monitors left", left, len(c.Monitors))
 	no := "Ceph could not be asked whether they may stop together"
@@ -207,7 +208,7 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 		no = a.Said
 	}
 	look := "ceph osd ok-to-stop " + m.osdsOf(parts)
-	return "", block("Ceph does not let "+names+" go: "+no, "ok to stop", look)
+	return "", block("Ceph cannot do without "+names+": "+no, "ok to stop", look)
 }
 
 func (m *sim) osdsOf(nodes []string) string {

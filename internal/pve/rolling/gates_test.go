@@ -16,12 +16,12 @@ func TestVotesWhileANodeIsAway(t *testing.T) {
 		short   int
 	}{
 		"three nodes":               {[]string{"pve1", "pve2", "pve3"}, func(*world) {}, Votes{2, 2, 0}, "", 0},
-		"two nodes":                 {[]string{"pve1", "pve2"}, func(*world) {}, Votes{1, 2, 0}, "without pve1 1 of 2 votes would be left, 1 short; " + pve.QuorumLossCost, 1},
+		"two nodes":                 {[]string{"pve1", "pve2"}, func(*world) {}, Votes{1, 2, 0}, "without pve1, only 1 of 2 votes would be left, 1 short; " + pve.QuorumLossCost, 1},
 		"two nodes and a QDevice":   {[]string{"pve1", "pve2"}, func(w *world) { w.s.Ballot.Device, w.s.Ballot.DeviceOnline = 1, true }, Votes{2, 2, 1}, "", 0},
-		"a QDevice that is away":    {[]string{"pve1", "pve2"}, func(w *world) { w.s.Ballot.Device = 1 }, Votes{1, 2, 0}, "without pve1 1 of 3 votes would be left, 1 short; the QDevice does not vote", 1},
+		"a QDevice that is away":    {[]string{"pve1", "pve2"}, func(w *world) { w.s.Ballot.Device = 1 }, Votes{1, 2, 0}, "without pve1, only 1 of 3 votes would be left, 1 short; the QDevice does not vote", 1},
 		"four nodes":                {[]string{"pve1", "pve2", "pve3", "pve4"}, func(*world) {}, Votes{3, 3, 0}, "", 0},
-		"a failed node counts not":  {[]string{"pve1", "pve2", "pve3"}, func(w *world) { w.s.Failed = []string{"pve3"} }, Votes{1, 2, 0}, "without pve1, pve3 1 of 3 votes would be left, 1 short", 1},
-		"a node with three votes":   {[]string{"pve1", "pve2", "pve3"}, func(w *world) { w.s.Ballot.Nodes[0].Votes = 3 }, Votes{2, 3, 0}, "without pve1 2 of 5 votes would be left, 1 short", 1},
+		"a failed node counts not":  {[]string{"pve1", "pve2", "pve3"}, func(w *world) { w.s.Failed = []string{"pve3"} }, Votes{1, 2, 0}, "without pve1, pve3, only 1 of 3 votes would be left, 1 short", 1},
+		"a node with three votes":   {[]string{"pve1", "pve2", "pve3"}, func(w *world) { w.s.Ballot.Nodes[0].Votes = 3 }, Votes{2, 3, 0}, "without pve1, only 2 of 5 votes would be left, 1 short", 1},
 		"nobody knows who can vote": {[]string{"pve1", "pve2", "pve3"}, func(w *world) { w.s.Ballot.Nodes = nil }, Votes{0, 1, 0}, "the votes are unknown", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -64,7 +64,7 @@ func TestCephWhileANodeIsAway(t *testing.T) {
 			c.Monitors = []string{"pve2", "pve3"}
 			c.Quorum = c.Monitors
 			c.Stop = append(c.Stop, StopAnswer{Nodes: []string{"pve2", "pve3"}, OK: true})
-		}, "no Ceph daemons", []string{"pve2: without pve2 1 of 2 monitors would be left, 1 short", "pve3: without pve3 1 of 2 monitors would be left, 1 short"}},
+		}, "no Ceph daemons", []string{"pve2: without pve2, only 1 of 2 monitors would be left, 1 short", "pve3: without pve3, only 1 of 2 monitors would be left, 1 short"}},
 		"nothing is known": {func(c *Ceph) { c.Unknown = "the monitors did not answer" }, "", []string{"the state of Ceph is not known: the monitors did not answer"}},
 		"not clean":        {func(c *Ceph) { c.Dirty = "placement groups: 3 active+undersized" }, "2 of 3 monitors left, may stop", []string{"placement groups: 3 active+undersized"}},
 		"it complains":     {func(c *Ceph) { c.Complaints = []string{"POOL_FULL: 1 pool full"} }, "2 of 3 monitors left, may stop", []string{"Ceph reports: POOL_FULL: 1 pool full"}},
@@ -72,9 +72,9 @@ func TestCephWhileANodeIsAway(t *testing.T) {
 			c.Complaints = []string{"AUTH_INSECURE_KEYS_ALLOWED: a", "AUTH_INSECURE_SERVICE_TICKETS: b"}
 		}, "2 of 3 monitors left, may stop", []string{"Ceph reports: AUTH_INSECURE_KEYS_ALLOWED: a; AUTH_INSECURE_SERVICE_TICKETS: b"}},
 		"OSDs are down":         {func(c *Ceph) { c.Down = []int{4, 5} }, "2 of 3 monitors left, may stop", []string{"OSDs 4 5 are down"}},
-		"a monitor is silent":   {func(c *Ceph) { c.Quorum = []string{"pve1", "pve2"} }, "without pve1 1 of 3 monitors would be left, 1 short", []string{"the monitors of pve3 are not in the quorum", "pve1: without pve1 1 of 3 monitors would be left, 1 short", "pve2: without pve2 1 of 3 monitors would be left, 1 short"}},
-		"it may not stop":       {func(c *Ceph) { c.Stop[0] = StopAnswer{[]string{"pve1"}, false, "12 PGs would become offline"} }, "Ceph does not let pve1 go: 12 PGs would become offline", []string{"pve1: Ceph does not let pve1 go: 12 PGs would become offline"}},
-		"it was not asked":      {func(c *Ceph) { c.Stop = c.Stop[1:] }, "Ceph does not let pve1 go: Ceph could not be asked whether it may stop", []string{"pve1: Ceph does not let pve1 go: Ceph could not be asked whether it may stop"}},
+		"a monitor is silent":   {func(c *Ceph) { c.Quorum = []string{"pve1", "pve2"} }, "without pve1, only 1 of 3 monitors would be left, 1 short", []string{"the monitors of pve3 are not in the quorum", "pve1: without pve1, only 1 of 3 monitors would be left, 1 short", "pve2: without pve2, only 1 of 3 monitors would be left, 1 short"}},
+		"it may not stop":       {func(c *Ceph) { c.Stop[0] = StopAnswer{[]string{"pve1"}, false, "12 PGs would become offline"} }, "Ceph cannot do without pve1: 12 PGs would become offline", []string{"pve1: Ceph cannot do without pve1: 12 PGs would become offline"}},
+		"it was not asked":      {func(c *Ceph) { c.Stop = c.Stop[1:] }, "Ceph cannot do without pve1: Ceph could not be asked whether it may stop", []string{"pve1: Ceph cannot do without pve1: Ceph could not be asked whether it may stop"}},
 		"one answer for all":    {func(c *Ceph) { c.Stop = []StopAnswer{{[]string{"pve1", "pve2", "pve3"}, true, ""}} }, "2 of 3 monitors left, may stop", nil},
 		"only pools warn of it": {func(c *Ceph) { c.Warnings = []string{"pool vm keeps two copies"} }, "2 of 3 monitors left, may stop", nil},
 	} {

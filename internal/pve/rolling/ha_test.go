@@ -99,7 +99,7 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		}, "", "the HA manager has no target for it: every remaining node runs a service that it has a negative affinity with; it would stay on the node"},
 		"without room there": {func(w *world) {
 			w.guest(101, "pve2", 60*gib)
-		}, "", "the HA manager would put it on pve2, which has 4 GiB left for its 8 GiB: 4 GiB short"},
+		}, "", "it needs 8 GiB of memory, and the HA manager would put it on pve2: only 4 GiB free"},
 		"disarmed": {func(w *world) { w.s.Site.HA.Manager.Disarmed = "freeze" }, "", "the HA manager would put it on pve2: the HA stack is disarmed (freeze): commands are ignored"},
 		"in error": {func(w *world) { w.s.Site.Guests[0].Managed.Service.State = "error" }, "", "the HA manager would put it on pve2: the HA manager has it in state error: it does nothing with it"},
 		"a storage that is not there": {func(w *world) { w.s.Site.Storages[0].Values["nodes"] = "pve1,pve3" }, "",
@@ -231,7 +231,7 @@ func TestWhatTheHAManagerDoesAlreadyIsWaitedFor(t *testing.T) {
 	plans := Targets(w.s, "pve1", nil)
 	require.Equal(t, "pve3", plans[0].To)
 	require.Equal(t, "it is already migrating there; the HA manager decides", plans[0].Why)
-	require.Equal(t, []string{"it is locked now (migrate): the run waits for that", "the HA manager is busy with it (migrate): the run waits for that"}, plans[0].Notes)
+	require.Equal(t, []string{"it is locked now (migrate): the run will wait until that ends", "the HA manager is busy with it (migrate): the run will wait until that ends"}, plans[0].Notes)
 	require.Equal(t, "pve2", plans[1].To)
 
 	w.s.Site.Guests[1].Managed.Service.State = "recovery"

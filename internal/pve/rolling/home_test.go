@@ -62,7 +62,7 @@ func TestWhoCannotComeHomeIsTold(t *testing.T) {
 	s, _ = p.Step("pve1")
 	require.Equal(t, []Fate{Moves, Stays}, []Fate{s.Home[0].Fate, s.Home[1].Fate})
 	require.Equal(t, "it cannot return: pve1 is 16 GiB short of its memory", s.Home[1].Why)
-	require.Equal(t, []string{"the running guests of pve1 may use 16 GiB more memory than it has outside its reserve"}, p.Warnings)
+	require.Equal(t, []string{"the memory of pve1 is overcommitted by 16 GiB, counting its running guests and the reserve"}, p.Warnings)
 }
 
 func TestWhatGoesThereAndBackIsCopiedTwice(t *testing.T) {

@@ -42,7 +42,7 @@ func (m *sim) warnings(p *Proof) []string {
 	}
 	for i := range m.places {
 		if n := &m.places[i]; n.capacity > 0 && n.first < 0 {
-			out = append(out, fmt.Sprintf("the running guests of %s may use %s more memory than it has outside its reserve", n.name, guest.FormatBytes(-n.first)))
+			out = append(out, fmt.Sprintf("the memory of %s is overcommitted by %s, counting its running guests and the reserve", n.name, guest.FormatBytes(-n.first)))
 		}
 	}
 	if total := p.Seconds; m.s.Window > 0 && total > m.s.Window.Seconds() {
@@ -56,12 +56,12 @@ func (m *sim) nobody() (out []string) {
 	named := m.namedPolicies()
 	for _, id := range slices.Sorted(maps.Keys(named.Guests)) {
 		if !slices.ContainsFunc(m.guests, func(r resident) bool { return r.ID == id }) {
-			out = append(out, fmt.Sprintf("guests has a policy for %d (%s), and there is no such guest", id, named.Guests[id]))
+			out = append(out, fmt.Sprintf("the argument guests has a policy for %d (%s), and there is no such guest", id, named.Guests[id]))
 		}
 	}
 	for _, tag := range slices.Sorted(maps.Keys(named.Tags)) {
 		if !slices.ContainsFunc(m.guests, func(r resident) bool { return slices.Contains(r.Tags, tag) }) {
-			out = append(out, fmt.Sprintf("tagged has a policy for %q (%s), and no guest has that tag", tag, named.Tags[tag]))
+			out = append(out, fmt.Sprintf("the argument tagged has a policy for %q (%s), and no guest has that tag", tag, named.Tags[tag]))
 		}
 	}
 	return out

@@ -35,10 +35,10 @@ func TestTargetsAreNodesThatCanTakeTheGuest(t *testing.T) {
 			w.s.Policies.Default = MigrateWithDisks
 			w.s.Space = map[string]map[string]int64{"pve2": {"local-zfs": 60 * gib}, "pve3": {"local-zfs": 200 * gib}}
 		}, "pve3", "storage local-zfs of pve2 is 40 GiB short of what would be copied to it"},
-		"ARC of ZFS":     {nil, func(w *world) { w.node("pve2").ReserveBytes = 58 * gib }, "pve3", "pve2: 6 GiB left, 2 GiB short"},
-		"memory of OSDs": {nil, func(w *world) { w.s.Site.Nodes["pve2"].Kept = 60 * gib }, "pve3", "pve2: 4 GiB left, 4 GiB short"},
-		"reserve":        {nil, func(w *world) { w.s.Site.Nodes["pve2"].Memory = 15 * gib; w.s.Reserve.Bytes = 8 * gib }, "pve3", "pve2: 7 GiB left, 1 GiB short"},
-		"half":           {nil, func(w *world) { w.s.Site.Nodes["pve2"].Memory = 15 * gib; w.s.Reserve.Percent = 50 }, "pve3", "pve2: 7.5 GiB left, 512 MiB short"},
+		"ARC of ZFS":     {nil, func(w *world) { w.node("pve2").ReserveBytes = 58 * gib }, "pve3", "pve2: only 6 GiB free"},
+		"memory of OSDs": {nil, func(w *world) { w.s.Site.Nodes["pve2"].Kept = 60 * gib }, "pve3", "pve2: only 4 GiB free"},
+		"reserve":        {nil, func(w *world) { w.s.Site.Nodes["pve2"].Memory = 15 * gib; w.s.Reserve.Bytes = 8 * gib }, "pve3", "pve2: only 7 GiB free"},
+		"half":           {nil, func(w *world) { w.s.Site.Nodes["pve2"].Memory = 15 * gib; w.s.Reserve.Percent = 50 }, "pve3", "pve2: only 7.5 GiB free"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld("pve1", "pve2", "pve3")
@@ -85,7 +85,7 @@ func TestWhatIsShortIsSaidInNumbers(t *testing.T) {
 	g := plan(t, p, "pve1", 100)
 	require.Equal(t, MemoryGate, g.Blocks[0].Gate)
 	require.Equal(t, 14*gib, g.Blocks[0].ShortBytes)
-	require.Equal(t, "14 GiB short of its 48 GiB at the least; no node can take it: pve2: 24 GiB left, 24 GiB short; pve3: 34 GiB left, 14 GiB short", g.Blocks[0].Saw)
+	require.Equal(t, "it needs 48 GiB of memory, and no node can take it: pve2: only 24 GiB free; pve3: only 34 GiB free", g.Blocks[0].Saw)
 	require.Equal(t, 3, len(p.Blocks), "nor do the other nodes find room")
 
 	w.s.Policies.Default = Shutdown

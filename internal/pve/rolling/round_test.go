@@ -32,7 +32,7 @@ func TestNodesGoTogetherOnlyIfAllBearsIt(t *testing.T) {
 		"one at a time": {3, func(*world) {}, [][]string{{"pve1"}, {"pve2"}, {"pve3"}}, "no more than 1 at once"},
 		"two of five":   {5, func(w *world) { w.s.Max.Count = 2 }, [][]string{{"pve1", "pve2"}, {"pve3", "pve4"}, {"pve5"}}, "no more than 2 at once"},
 		"votes": {4, func(w *world) { w.s.Max.Count = 2 }, [][]string{{"pve1"}, {"pve2"}, {"pve3"}, {"pve4"}},
-			"without pve1, pve4 2 of 4 votes would be left, 1 short"},
+			"without pve1, pve4, only 2 of 4 votes would be left, 1 short"},
 		"a QDevice helps": {4, func(w *world) { w.s.Max.Count = 2; w.s.Ballot.Device, w.s.Ballot.DeviceOnline = 1, true }, [][]string{{"pve1", "pve2"}, {"pve3", "pve4"}}, "no more than 2 at once"},
 		"a share":         {10, func(w *world) { w.s.Max.Percent = 25 }, [][]string{{"pve1", "pve10"}, {"pve2", "pve3"}, {"pve4", "pve5"}, {"pve6", "pve7"}, {"pve8", "pve9"}}, "no more than 2 at once"},
 		"a small share":   {3, func(w *world) { w.s.Max.Percent = 20 }, [][]string{{"pve1"}, {"pve2"}, {"pve3"}}, "no more than 1 at once"},
@@ -49,7 +49,7 @@ func TestNodesGoTogetherOnlyIfAllBearsIt(t *testing.T) {
 			for _, n := range nodes(5) {
 				w.s.Ceph.Stop = append(w.s.Ceph.Stop, StopAnswer{Nodes: []string{n}, OK: true})
 			}
-		}, [][]string{{"pve1"}, {"pve2"}, {"pve3"}, {"pve4"}, {"pve5"}}, "Ceph does not let pve1, pve5 go: Ceph could not be asked whether they may stop together"},
+		}, [][]string{{"pve1"}, {"pve2"}, {"pve3"}, {"pve4"}, {"pve5"}}, "Ceph cannot do without pve1, pve5: Ceph could not be asked whether they may stop together"},
 		"Ceph lets two go": {5, func(w *world) {
 			w.s.Max.Count = 2
 			w.s.Ceph = &Ceph{OSDs: map[string][]int{"pve1": {0}, "pve2": {1}, "pve3": {2}}, Stop: []StopAnswer{
@@ -93,7 +93,7 @@ func TestWhatMayBeginBesideNodesThatAreAway(t *testing.T) {
 			w.node("pve4").Site = "b"
 		}, []string{"pve1"}, ""},
 		"votes":           {func(w *world) { w.s.Ballot.Nodes[4].Votes = 3 }, []string{"pve1"}, ""},
-		"too few votes":   {func(w *world) { w.s.Ballot.Nodes[2].Votes = 3 }, []string{}, "without pve1, pve3 3 of 7 votes would be left, 1 short"},
+		"too few votes":   {func(w *world) { w.s.Ballot.Nodes[2].Votes = 3 }, []string{}, "without pve1, pve3, only 3 of 7 votes would be left, 1 short"},
 		"the first alone": {func(w *world) { w.s.Canary = 1 }, []string{}, "the first nodes go one at a time"},
 		"none is left": {func(w *world) {
 			for _, n := range []string{"pve1", "pve2", "pve4", "pve5"} {
@@ -180,7 +180,7 @@ func TestNodesThatHaveFailedCountAsOut(t *testing.T) {
 	t.Run("votes", func(t *testing.T) {
 		w := failed("pve1", "pve4")
 		w.s.Max = Limit{Count: 1}
-		require.Contains(t, w.prove().Against("pve2")[0].Saw, "without pve1, pve2, pve4 3 of 6 votes would be left, 1 short")
+		require.Contains(t, w.prove().Against("pve2")[0].Saw, "without pve1, pve2, pve4, only 3 of 6 votes would be left, 1 short")
 	})
 	t.Run("Ceph", func(t *testing.T) {
 		w := failed("pve1")
@@ -190,9 +190,9 @@ func TestNodesThatHaveFailedCountAsOut(t *testing.T) {
 			Stop: []StopAnswer{{Nodes: []string{"pve2"}, OK: true}, {Nodes: []string{"pve6", "pve1"}, OK: true}, {Nodes: []string{"pve4", "pve1"}, OK: true}},
 		}
 		p := w.prove()
-		require.Contains(t, p.Against("pve2")[0].Saw, "Ceph does not let pve1, pve2 go: Ceph could not be asked whether they may stop together")
+		require.Contains(t, p.Against("pve2")[0].Saw, "Ceph cannot do without pve1, pve2: Ceph could not be asked whether they may stop together")
 		require.Empty(t, p.Against("pve6"))
-		require.Contains(t, p.Against("pve3")[0].Saw, "without pve1, pve3 1 of 3 monitors would be left")
+		require.Contains(t, p.Against("pve3")[0].Saw, "without pve1, pve3, only 1 of 3 monitors would be left")
 		w.s.Failed = nil
 		w.s.Nodes = w.s.Nodes[1:]
 		require.Contains(t, w.prove().Against("pve6")[0].Saw, "OSDs 0 are down")

@@ -50,7 +50,7 @@ func (m *sim) blocks(v *mover) []Block {
 	first.Saw = "no node can take it: " + strings.Join(told, "; ")
 	if short > 0 {
 		first.Gate, first.Code, first.ShortBytes = MemoryGate, guest.MemoryShort, short
-		first.Saw = fmt.Sprintf("%s short of its %s at the least; %s", guest.FormatBytes(short), guest.FormatBytes(v.r.Memory), first.Saw)
+		first.Saw = fmt.Sprintf("it needs %s of memory, and %s", guest.FormatBytes(v.r.Memory), first.Saw)
 		first.Want, first.Fix = "a node with capacity for its configured memory", "stop guests, add memory, or set a lower reserve"
 		first.Override = "overcommit = true"
 	}
@@ -64,7 +64,7 @@ func (m *sim) lacks(v *mover, to int, first *Block) (why string, short int64) {
 	case p.unfit != "":
 		return strings.TrimPrefix(p.unfit, p.name+" "), 0
 	case p.out:
-		return "is out itself", 0
+		return "is out of service at that time", 0
 	case p.drained:
 		return "is out of service: it was drained, and not returned to service", 0
 	}
@@ -79,6 +79,13 @@ func (m *sim) lacks(v *mover, to int, first *Block) (why string, short int64) {
 		}
 		return strings.TrimPrefix(move.Reasons[0].Saw, p.name+" "), 0
 	}
-	lacking := v.r.Memory - p.free
-	return fmt.Sprintf("%s left, %s short", guest.FormatBytes(max(p.free, 0)), guest.FormatBytes(lacking)), lacking
+	return p.memoryLeft(), v.r.Memory - p.free
+}
+
+// memoryLeft says how much memory a node has for further guests.
+func (p *place) memoryLeft() string {
+	if p.free < 0 {
+		return "overcommitted by " + guest.FormatBytes(-p.free)
+	}
+	return "only " + guest.FormatBytes(p.free) + " free"
 }

@@ -44,7 +44,7 @@ func (e *HostKeyError) Error() string {
 	}
 	text := "the host key is " + e.Problem + ": the host shows " + shown
 	for _, k := range e.Known {
-		text += fmt.Sprintf(", known is %s %s (%s)", k.Kind, k.Fingerprint, k.Place)
+		text += fmt.Sprintf("; expected %s %s (%s)", k.Kind, k.Fingerprint, k.Place)
 	}
 	return text
 }

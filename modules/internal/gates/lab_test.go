@@ -316,6 +316,6 @@ func TestALaggingClockDoesNotHideADeadAgent(t *testing.T) {
 		require.True(t, lrm().OK, lrm().Saw)
 		fault(t, tgt, lab.Fault{Kind: "ha-dead", Target: "pve2", Value: "lrm"})
 		require.NoError(t, tgt.Lab.Clock().Sleep(t.Context(), 2*time.Minute))
-		require.Contains(t, lrm().Saw, "it has not written for ")
+		require.Contains(t, lrm().Saw, "it has not updated its status for ")
 	})
 }

@@ -330,7 +330,7 @@ func (f Facts) age(node string, written time.Time) time.Duration {
 func silence(age, limit time.Duration) string {
 	switch {
 	case age > limit:
-		return "has not written for " + humanize.Span(age.Round(time.Second))
+		return "has not updated its status for " + humanize.Span(age.Round(time.Second))
 	case age < -limit:
 		return "has last written " + humanize.Span((-age).Round(time.Second)) + " in the future of its node's clock, which was set back: whether it is running is unknown"
 	}
