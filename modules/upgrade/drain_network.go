@@ -35,10 +35,8 @@ func (a drainArgs) routes(plans []rolling.Plan) []moves.Route {
 // routes are the ways that guests take in a whole run.
 func (b blockArgs) routes(p rolling.Proof) []moves.Route {
 	var routes []moves.Route
-	for _, round := range p.Rounds {
-		for _, step := range round.Steps {
-			routes = append(routes, b.of(step.Node).routes(step.Guests)...)
-		}
+	for _, step := range p.Steps() {
+		routes = append(routes, b.of(step.Node).routes(step.Guests)...)
 	}
 	return routes
 }

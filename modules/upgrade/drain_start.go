@@ -26,10 +26,8 @@ func (a drainArgs) stopping(plans []rolling.Plan, reboots bool) (ids []int) {
 
 // stopping are the guests that stop in a whole run.
 func (b blockArgs) stopping(p rolling.Proof) (ids []int) {
-	for _, round := range p.Rounds {
-		for _, step := range round.Steps {
-			ids = append(ids, b.of(step.Node).stopping(step.Guests, step.Reboot != rolling.No)...)
-		}
+	for _, step := range p.Steps() {
+		ids = append(ids, b.of(step.Node).stopping(step.Guests, step.Reboot != rolling.No)...)
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)

@@ -89,6 +89,18 @@ func TestWhoHearsOfARun(t *testing.T) {
 	}
 }
 
+func TestACauseOfSeveralTasksIsListedOnce(t *testing.T) {
+	var done event.RunDone
+	done.Status = event.Refused
+	for i, text := range []string{"pve3: no route", `not planned: task "a" could not reach the host either`, "pve3: no route", "disk full"} {
+		hosts := []event.HostSummary{{Host: "pve3", Status: event.Refused, Error: text}}
+		done.Summary.Steps = append(done.Summary.Steps, event.StepSummary{Step: "abcd"[i : i+1], Hosts: hosts})
+	}
+	heard := hear(t, notify.Run{}, attempt(done), "refused")
+	require.Len(t, heard, 1)
+	require.Contains(t, heard[0], " / a on pve3: no route / d on pve3: disk full / Not done")
+}
+
 func TestAFailureIsOneMessageThatSaysWhatToDo(t *testing.T) {
 	run := notify.Run{Schedule: "night", By: "schedule night (pxrun@ops)", Flags: " -i /site --state-dir /s", SharedFlags: " -i /site"}
 	done := event.RunDone{Status: event.Failed, Summary: event.Summary{

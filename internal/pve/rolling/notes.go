@@ -4,26 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
-
-// window says what does not fit into the time that there is.
-func (m *sim) window(p *Proof) {
-	limit := m.s.Window.Seconds()
-	if limit <= 0 || len(p.Rounds) == 0 {
-		return
-	}
-	if first := p.Rounds[0].Seconds; first > limit {
-		p.Blocks = append(p.Blocks, Block{
-			Gate: WindowGate, Node: p.Rounds[0].Nodes[0], Saw: fmt.Sprintf("it takes about %s, but the window has %s: %s short", span(first), span(limit), span(first-limit)),
-			Want: "time for at least one node", Fix: "set a longer window",
-		})
-	}
-}
 
 // warnings are worth knowing and stop nothing.
 func (m *sim) warnings(p *Proof) []string {
@@ -44,9 +28,6 @@ func (m *sim) warnings(p *Proof) []string {
 		if n := &m.places[i]; n.capacity > 0 && n.first < 0 {
 			out = append(out, fmt.Sprintf("the memory of %s is overcommitted by %s, counting its running guests and the reserve", n.name, guest.FormatBytes(-n.first)))
 		}
-	}
-	if total := p.Seconds; m.s.Window > 0 && total > m.s.Window.Seconds() {
-		out = append(out, fmt.Sprintf("the run takes about %s, longer than the %s available: what does not fit is left for the next run", span(total), span(m.s.Window.Seconds())))
 	}
 	return out
 }
@@ -72,45 +53,33 @@ func (m *sim) mayChange(p *Proof) []string {
 	if len(p.Rounds) == 0 {
 		return nil
 	}
-	out := []string{"Guests that are started, stopped, moved or given more memory in the meantime change the placement; it is recalculated before each node."}
-	if m.single() {
-		out = nil
+	var out []string
+	note := func(applies bool, text string) {
+		if applies {
+			out = append(out, text)
+		}
 	}
+	steps := p.Steps()
 	some := func(f func(Plan) bool) bool {
-		return slices.ContainsFunc(p.Rounds, func(r Round) bool {
-			return slices.ContainsFunc(r.Steps, func(s Step) bool { return slices.ContainsFunc(s.Guests, f) })
-		})
+		return slices.ContainsFunc(steps, func(s Step) bool { return slices.ContainsFunc(s.Guests, f) })
 	}
-	if some(func(g Plan) bool { return g.ByHA && g.Fate == Moves }) {
-		out = append(out, "The HA manager decides where HA guests go; the plan predicts this from its rules.")
-	}
-	if m.s.Scheduler == dynamic {
-		out = append(out, "The dynamic scheduler of the HA manager chooses by the load at that moment; the plan uses the current load.")
-	}
-	if slices.ContainsFunc(p.Rounds, func(r Round) bool { return len(r.Nodes) > 1 }) && p.Moves > 0 {
-		out = append(out, "Where memory is tight, the nodes of a round are drained one after the other, which takes longer.")
-	}
-	if some(func(g Plan) bool { return g.Locked != "" }) {
-		out = append(out, "The run waits for locked guests; one that stays locked stops the run before its node.")
-	}
-	if some(func(g Plan) bool { return g.Fate == Moves && g.RAMBytes > 0 }) {
-		out = append(out, "A VM that dirties memory faster than the network transfers it takes longer than estimated.")
-	}
-	if slices.ContainsFunc(p.Rounds, func(r Round) bool {
-		return slices.ContainsFunc(r.Steps, func(s Step) bool { return s.Reboot == Perhaps })
-	}) {
-		out = append(out, "Whether a node restarts is known when its packages are installed.")
-	}
-	if slices.ContainsFunc(m.s.Nodes, func(n Node) bool { return n.Work.Manual }) {
-		out = append(out, "Times and downtimes include one reboot, but not the manual work.")
-	}
-	if m.s.Ceph != nil {
-		out = append(out, "Ceph is asked again just before each node stops: this answer reflects the current state, with all nodes up.")
-	}
+	note(!m.single(), "Guests that are started, stopped, moved or given more memory in the meantime change the placement; "+
+		"it is recalculated before each node.")
+	note(some(func(g Plan) bool { return g.ByHA && g.Fate == Moves }),
+		"The HA manager decides where HA guests go; the plan predicts this from its rules.")
+	note(m.s.Scheduler == dynamic,
+		"The dynamic scheduler of the HA manager chooses by the load at that moment; the plan uses the current load.")
+	note(slices.ContainsFunc(p.Rounds, func(r Round) bool { return len(r.Nodes) > 1 }) && p.Moves > 0,
+		"Where memory is tight, the nodes of a round are drained one after the other, which takes longer.")
+	note(some(func(g Plan) bool { return g.Locked != "" }),
+		"The run waits for locked guests; one that stays locked stops the run before its node.")
+	note(some(func(g Plan) bool { return g.Fate == Moves && g.RAMBytes > 0 }),
+		"A VM that dirties memory faster than the network transfers it takes longer than estimated.")
+	note(slices.ContainsFunc(steps, func(s Step) bool { return s.Reboot == Perhaps }),
+		"Whether a node restarts is known when its packages are installed.")
+	note(slices.ContainsFunc(m.s.Nodes, func(n Node) bool { return n.Work.Manual }),
+		"Times and downtimes include one reboot, but not the manual work.")
+	note(m.s.Ceph != nil,
+		"Ceph is asked again just before each node stops: this answer reflects the current state, with all nodes up.")
 	return out
-}
-
-// span is a time for people.
-func span(seconds float64) string {
-	return humanize.Span(time.Duration(seconds * float64(time.Second)).Round(time.Second))
 }

@@ -160,7 +160,6 @@ const (
 	HAGate      Gate = "ha"
 	OwnGate     Gate = "own"
 	AwayGate    Gate = "away" // too many nodes are out already
-	WindowGate  Gate = "window"
 	UnknownGate Gate = "unknown"
 )
 
@@ -169,7 +168,7 @@ func (g Gate) Reason() string {
 	return map[Gate]string{
 		VotesGate: "quorum is at risk", CephGate: "Ceph is at risk", MemoryGate: "not enough memory", GuestGate: "a guest cannot move",
 		SingleGate: "there is no other node", HAGate: "HA cannot move a guest", OwnGate: "pxrun would stop itself",
-		AwayGate: "too many nodes would be down", WindowGate: "not enough time", UnknownGate: "the state is unknown",
+		AwayGate: "too many nodes would be down", UnknownGate: "the state is unknown",
 	}[g]
 }
 
@@ -227,10 +226,8 @@ func (p Proof) Against(node string) (out []Block) {
 // Takes is about how many seconds each node takes.
 func (p Proof) Takes() map[string]float64 {
 	out := map[string]float64{}
-	for _, r := range p.Rounds {
-		for _, s := range r.Steps {
-			out[s.Node] = s.Seconds
-		}
+	for _, s := range p.Steps() {
+		out[s.Node] = s.Seconds
 	}
 	return out
 }

@@ -43,7 +43,6 @@ func prove(s *Situation) *Proof {
 		p.Next = p.Rounds[0].Nodes
 	}
 	p.sum()
-	m.window(p)
 	p.LosesQuorum = m.s.Ballot.Pair() && m.s.QuorumLoss &&
 		slices.ContainsFunc(p.Rounds, func(r Round) bool { return r.Votes.Left < r.Votes.Needed })
 	p.Warnings = m.warnings(p)

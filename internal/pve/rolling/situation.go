@@ -1,8 +1,6 @@
 package rolling
 
 import (
-	"time"
-
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
@@ -52,8 +50,6 @@ type Situation struct {
 	// Scheduler is how the HA manager chooses nodes: basic (""), static or dynamic, of crs in datacenter.cfg.
 	Scheduler string
 	Speeds    Speeds
-	// Window is how long the run may take; 0 is without limit.
-	Window time.Duration
 	// Pack has guests packed rather than spread, as a proof found it necessary (Proof.Packed).
 	Pack bool
 	// Overcommit lets nodes take more memory than they have.

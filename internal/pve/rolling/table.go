@@ -93,13 +93,19 @@ func about(seconds float64) string {
 // Tables are all tables that have something to say: what stands against the run first.
 func (p Proof) Tables() []Table {
 	tables := []Table{p.Obstacles(), p.Overview()}
-	for _, r := range p.Rounds {
-		for _, s := range r.Steps {
-			tables = append(tables, s.Table())
-		}
+	for _, s := range p.Steps() {
+		tables = append(tables, s.Table())
 	}
 	tables = append(tables, p.Stopping(), p.Idle())
 	return slices.DeleteFunc(tables, func(t Table) bool { return len(t.Rows) == 0 })
+}
+
+// Steps are those of all rounds, in their order.
+func (p Proof) Steps() (all []Step) {
+	for _, r := range p.Rounds {
+		all = append(all, r.Steps...)
+	}
+	return all
 }
 
 // Overview has a line for each node that goes, in their order.
@@ -231,12 +237,10 @@ func (p Plan) because() string {
 // Stopping lists the guests that do not answer for a while.
 func (p Proof) Stopping() Table {
 	t := Table{Detail: true, Title: "Guests that stop", Columns: []Column{{"guest", false}, {"node", false}, {"what happens", false}, {"for about", true}, {"policy", false}, {"why", false}}}
-	for _, r := range p.Rounds {
-		for _, s := range r.Steps {
-			for _, g := range slices.Concat(s.Guests, s.Home) {
-				if g.Stopping() {
-					t.add("warn", g.Guest, s.Node, g.what(), about(g.Downtime), string(g.Policy), g.because())
-				}
+	for _, s := range p.Steps() {
+		for _, g := range slices.Concat(s.Guests, s.Home) {
+			if g.Stopping() {
+				t.add("warn", g.Guest, s.Node, g.what(), about(g.Downtime), string(g.Policy), g.because())
 			}
 		}
 	}

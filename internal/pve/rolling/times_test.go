@@ -2,7 +2,6 @@ package rolling
 
 import (
 	"testing"
-	"time"
 
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/stretchr/testify/require"
@@ -80,19 +79,9 @@ func TestNodesThatGoTogetherShareTheNetworkOfTheirTargets(t *testing.T) {
 	require.InDelta(t, p.Rounds[0].Steps[0].Seconds, p.Seconds, 0.001, "at the same time")
 }
 
-func TestTheWindow(t *testing.T) {
-	w := newWorld("pve1", "pve2", "pve3")
-	w.s.Window = 5 * time.Minute
-	p := w.prove()
-	require.Len(t, p.Blocks, 1)
-	require.Equal(t, "pve1: it takes about 5m25s, but the window has 5m: 25s short", p.Blocks[0].String())
-	w.s.Window = 10 * time.Minute
-	p = w.prove()
-	require.Empty(t, p.Blocks)
-	require.Equal(t, []string{"the run takes about 16m15s, longer than the 10m available: what does not fit is left for the next run"}, p.Warnings)
+func TestEachNodeHasItsTime(t *testing.T) {
+	p := newWorld("pve1", "pve2", "pve3").prove()
 	require.Equal(t, map[string]float64{"pve1": 325, "pve2": 325, "pve3": 325}, p.Takes())
-	w.s.Window = time.Hour
-	require.Empty(t, w.prove().Warnings)
 }
 
 func TestDowntimes(t *testing.T) {
