@@ -16,8 +16,10 @@ func useInputParsers(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		switch f.Value.Type() {
 		case "duration":
-			d, _ := time.ParseDuration(f.DefValue)
-			f.Value, f.DefValue = durationFlag{f.Value}, humanize.Span(d)
+			f.Value = durationFlag{f.Value}
+			if d, err := time.ParseDuration(f.DefValue); err == nil { // else the flag has its own text, such as 90d
+				f.DefValue = humanize.Span(d)
+			}
 		case "stringSlice":
 			f.Value = listFlag{f.Value}
 		default:

@@ -321,7 +321,7 @@ func TestSavedPlan(t *testing.T) {
 	w.machines["b"].put("y", "1")
 	now, _ := w.engine(t).Plan(t.Context(), rb)
 	err = loaded.Same(now)
-	require.ErrorContains(t, err, "no longer: site/two on b: set y to 1")
+	require.ErrorContains(t, err, "only in the saved plan: site/two on b: set y to 1")
 	require.Equal(t, 6, engine.ExitCode(event.Summary{}, err))
 
 	w.machines["b"].put("y", "before")

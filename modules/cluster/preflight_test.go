@@ -80,7 +80,7 @@ func TestPreflightRefuses(t *testing.T) {
 			w.pings = "5 packets transmitted, 0 received, 100% packet loss, time 4100ms"
 		}, checkLinks, "does not answer", false},
 		{"closed port", ``, func(w *world) { w.ports["192.0.2.12:8006"] = true }, checkPorts, "TCP port 8006 of pve2 (192.0.2.12)", false},
-		{"clock off", ``, func(w *world) { w.nodes["pve2"].skew = time.Minute }, checkTime, "1m0s off", false},
+		{"clock off", ``, func(w *world) { w.nodes["pve2"].skew = time.Minute }, checkTime, "differs by 1m from", false},
 		{"no pmxcfs", ``, func(w *world) { w.nodes["pve2"].mounted = false }, checkPmxcfs, "/etc/pve is not mounted", false},
 		{"guests on a joiner", ``, func(w *world) { w.nodes["pve2"].guests = []string{"100"} }, checkGuests, "guest 100", false},
 		{"left-over key", ``, func(w *world) { w.nodes["pve2"].authkey = true }, checkHalf, "/etc/corosync/authkey", false},

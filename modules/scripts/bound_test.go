@@ -42,7 +42,7 @@ func TestAGateOfGuestsIsAskedWhereTheyAre(t *testing.T) {
 		l.Earlier = []module.Planned{{Module: "packages_download"}}
 		changes, err := ask(t, l, script, tagged)
 		require.NoError(t, err)
-		require.Equal(t, "it is closed at the moment", changes[0].Predicted)
+		require.Equal(t, "it does not pass at the moment", changes[0].Predicted)
 		l.Earlier = nil
 
 		_, err = ask(t, l, script, `guests = { tag = "postgers" }`)

@@ -75,10 +75,10 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 	case err != nil || v.Outcome == lua.Pass:
 	case v.Outcome == lua.Retry:
 		t.Warn(g.host, fmt.Sprintf("%s does not pass yet: %s; the run will wait for it up to %s", g.name(), v.Reading, humanize.Span(a.Within)))
-		return g.later("it is closed for now"), nil
+		return g.later("it does not pass yet"), nil
 	case early:
 		t.Warn(g.host, fmt.Sprintf("%s currently fails: %s; the run checks it again", g.name(), v.Reading))
-		return g.later("it is closed at the moment"), nil
+		return g.later("it does not pass at the moment"), nil
 	}
 	return nil, g.closed(v, err)
 }

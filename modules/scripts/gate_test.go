@@ -153,7 +153,7 @@ func TestAPlanTellsOfAGateThatIsClosedForNow(t *testing.T) {
 	changes, err := ask(t, pve1, `retry("not yet")`, "")
 	require.NoError(t, err)
 	require.Len(t, changes, 1, "the run is to wait for it")
-	require.Equal(t, "it is closed for now", changes[0].Predicted)
+	require.Equal(t, "it does not pass yet", changes[0].Predicted)
 	require.Equal(t, []string{"pve1: the gate g.lua does not pass yet: not yet; the run will wait for it up to 5m"}, pve1.Warnings())
 	require.ErrorContains(t, changes[0].Apply(t.Context(), pve1), "saw: retry: not yet")
 }

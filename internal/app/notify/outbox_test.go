@@ -182,7 +182,7 @@ func TestNoControllerSendsDuringThePauseThatAServiceAsksFor(t *testing.T) {
 
 func TestRetryAfterReachesTheError(t *testing.T) {
 	for header, want := range map[string]string{
-		"120": `\(retry after 2m0s\)`, time.Now().Add(90 * time.Minute).UTC().Format(http.TimeFormat): `\(retry after 1h`, "soon": "Requests$",
+		"120": `\(retry after 2m\)`, time.Now().Add(90 * time.Minute).UTC().Format(http.TimeFormat): `\(retry after 1h`, "soon": "Requests$",
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Retry-After", header)

@@ -60,7 +60,7 @@ func TestSentMeansAccepted(t *testing.T) {
 				{200, "", "Please log in", "no receipt"},
 				{200, "", `{"error":"blocked"}`, "no receipt"},
 				{200, "", `{"success":false}`, "no receipt"},
-				{503, "Retry-After: 120", "", "(retry after 2m0s)"},
+				{503, "Retry-After: 120", "", "(retry after 2m)"},
 				{429, "", `{"parameters":{"retry_after":30}}`, "(retry after 30s)"},
 				{429, "", `{"retry_after":29.2}`, "(retry after 30s)"},
 				{429, "", `{"retry_after_ms":30000}`, "(retry after 30s)"},

@@ -36,9 +36,9 @@ func gateText(g engine.GatePlan) string {
 	case g.Later != "":
 		return text + " is checked during the run: " + Clean(g.Later)
 	case g.OK:
-		text += " is open"
+		text += " passes"
 	default:
-		text += " is closed for now"
+		text += " does not pass yet"
 	}
 	if g.Saw != "" {
 		text += ": " + Clean(g.Saw)

@@ -71,7 +71,7 @@ func TestCephWhileANodeIsAway(t *testing.T) {
 		"old keys": {func(c *Ceph) {
 			c.Complaints = []string{"AUTH_INSECURE_KEYS_ALLOWED: a", "AUTH_INSECURE_SERVICE_TICKETS: b"}
 		}, "2 of 3 monitors left, may stop", []string{"Ceph reports: AUTH_INSECURE_KEYS_ALLOWED: a; AUTH_INSECURE_SERVICE_TICKETS: b"}},
-		"OSDs are down":         {func(c *Ceph) { c.Down = []int{4, 5} }, "2 of 3 monitors left, may stop", []string{"OSDs 4 5 are down"}},
+		"OSDs are down":         {func(c *Ceph) { c.Down = []int{4, 5} }, "2 of 3 monitors left, may stop", []string{"down: osd.4, osd.5"}},
 		"a monitor is silent":   {func(c *Ceph) { c.Quorum = []string{"pve1", "pve2"} }, "without pve1, only 1 of 3 monitors would be left, 1 short", []string{"the monitors of pve3 are not in the quorum", "pve1: without pve1, only 1 of 3 monitors would be left, 1 short", "pve2: without pve2, only 1 of 3 monitors would be left, 1 short"}},
 		"it may not stop":       {func(c *Ceph) { c.Stop[0] = StopAnswer{[]string{"pve1"}, false, "12 PGs would become offline"} }, "Ceph cannot do without pve1: 12 PGs would become offline", []string{"pve1: Ceph cannot do without pve1: 12 PGs would become offline"}},
 		"it was not asked":      {func(c *Ceph) { c.Stop = c.Stop[1:] }, "Ceph cannot do without pve1: Ceph could not be asked whether it may stop", []string{"pve1: Ceph cannot do without pve1: Ceph could not be asked whether it may stop"}},

@@ -195,7 +195,7 @@ func TestNodesThatHaveFailedCountAsOut(t *testing.T) {
 		require.Contains(t, p.Against("pve3")[0].Saw, "without pve1, pve3, only 1 of 3 monitors would be left")
 		w.s.Failed = nil
 		w.s.Nodes = w.s.Nodes[1:]
-		require.Contains(t, w.prove().Against("pve6")[0].Saw, "OSDs 0 are down")
+		require.Contains(t, w.prove().Against("pve6")[0].Saw, "down: osd.0")
 	})
 	t.Run("it is no target", func(t *testing.T) {
 		w := failed("pve1")
