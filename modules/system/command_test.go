@@ -193,6 +193,9 @@ func TestPauseWaitsOrAsks(t *testing.T) {
 	changes := testkit.Converge(t, m, target, `duration = "90s"`)
 	require.Equal(t, []string{"wait for 1m30s"}, testkit.Summaries(changes))
 	require.Equal(t, 90.0, target.Elapsed().Seconds())
+	long := testkit.Plan(t, m, target, `duration = "10m"`)[0]
+	require.Equal(t, "wait for 10m", long.Text())
+	require.Equal(t, "wait for 10m0s", long.Summary, "saved plans have this text")
 
 	ask := testkit.Plan(t, m, target, `prompt = "Go on?"`)
 	require.ErrorContains(t, testkit.Apply(t.Context(), target, ask), "--auto-approve")
