@@ -271,7 +271,6 @@ var gateTitles = map[rolling.Gate]string{
 	rolling.HAGate:      "HA cannot handle a guest",
 	rolling.OwnGate:     "pxrun would stop itself",
 	rolling.AwayGate:    "too many nodes would be out of service",
-	rolling.WindowGate:  "the window is too short",
 	rolling.UnknownGate: "the state is not known",
 }
 

@@ -163,15 +163,6 @@ const (
 	UnknownGate Gate = "unknown"
 )
 
-// Reason says in a few words what a block of this gate means.
-func (g Gate) Reason() string {
-	return map[Gate]string{
-		VotesGate: "quorum is at risk", CephGate: "Ceph is at risk", MemoryGate: "not enough memory", GuestGate: "a guest cannot move",
-		SingleGate: "there is no other node", HAGate: "HA cannot move a guest", OwnGate: "pxrun would stop itself",
-		AwayGate: "too many nodes would be down", UnknownGate: "the state is unknown",
-	}[g]
-}
-
 // Block stands against the run: what is the case, what would have to be, how to look for oneself, how to go on.
 type Block struct {
 	Gate  Gate   `json:"gate"`
