@@ -16,7 +16,6 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 )
@@ -122,7 +121,7 @@ func TestJSONIsStable(t *testing.T) {
 			t.Errorf("%s does not come back:\n%s", e.Body.Kind(), diff)
 		}
 	}
-	testkit.Golden(t, "events.jsonl", []byte(lines.String()))
+	golden(t, "events.jsonl", []byte(lines.String()))
 }
 
 func TestEventsOfALaterVersionAreKept(t *testing.T) {

@@ -1,4 +1,4 @@
-package testkit
+package event_test
 
 import (
 	"flag"
@@ -11,8 +11,8 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files with what the tests got")
 
-// Golden compares with testdata/<name>, or writes it when the test runs with -update.
-func Golden(tb testing.TB, name string, got []byte) {
+// golden compares with testdata/<name>, or writes it when the test runs with -update.
+func golden(tb testing.TB, name string, got []byte) {
 	tb.Helper()
 	path := filepath.Join("testdata", name)
 	if *update {
