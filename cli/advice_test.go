@@ -57,8 +57,8 @@ var neverShown = map[string]string{
 	"replacement": "restart target_storage ignore_options overcommit ensure",
 	// Each of its steps is given the arguments that it uses.
 	"replace_node/replacement": `with_local_disks policy=true abandon again fingerprint reused_addresses`,
-	// permanent replaces the advice on guests. It has no window, and its first step refuses a loss of quorum.
-	"replace_node/drain": "guests window allow_quorum_loss",
+	// permanent replaces the advice on guests. Its first step refuses a loss of quorum.
+	"replace_node/drain": "guests allow_quorum_loss",
 	// These keep only some objections and gates, and ask for no space in /boot.
 	"packages_download":     "allow_removals min_free_boot",
 	"ceph_upgrade_packages": "hold min_free_boot min_free_root",
@@ -81,13 +81,12 @@ var neverShown = map[string]string{
 	"network": "previous_address",
 	// Their objects are never removed, and have no fixed field.
 	"node_options": "ensure", "ceph_config": "ensure",
-	// Not in a rolling block, not in this mode, not without a window.
+	// Not in a rolling block, or not in this mode.
 	"handover":               "guests allow_quorum_loss",
 	"maintenance/handover":   "guests=[%q]",
 	"rolling_upgrade/reboot": "guests",
 	"rolling_reboot/reboot":  "guests",
 	"major_upgrade/reboot":   "guests mode",
-	"maintenance/drain":      "window",
 	// Here and above, allow_quorum_loss is the drain's. The gate only reports that it was used.
 	"reboot": "allow_quorum_loss",
 	// Not for a drained node.

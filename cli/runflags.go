@@ -64,7 +64,7 @@ func (o *runOptions) arguments(a *app, args []string) error {
 			o.Runbook = arg
 		default:
 			return invalid("%s: no such file or folder\n"+
-				"Check the path. To write a first site: pxrun init. To save a plan: pxrun plan --out FILE", arg)
+				"Check the path. To save a plan: pxrun plan --out FILE. To write a first site: pxrun init", arg)
 		}
 	}
 	return nil
