@@ -461,7 +461,7 @@ func (a *assumer) size(node inventory.Host) {
 		for usual < needed {
 			usual *= 2
 		}
-		a.spec.Assumed = append(a.spec.Assumed, fmt.Sprintf("hardware with %d %s", usual/unit, what))
+		a.spec.Assumed = append(a.spec.Assumed, fmt.Sprintf("capacity: %d %s", usual/unit, what))
 		return usual
 	}
 	if memory+reserved > usualMemory && a.formed != nil {
