@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/scaffold"
 	"github.com/pxrun/pxrun/internal/app/siteimport"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/spf13/cobra"
 )
 
@@ -59,10 +60,7 @@ func (o initOptions) check(a *app, cmd *cobra.Command, args []string) error {
 	case fromExample && o.blank, len(args) > 0 && (fromExample || o.blank):
 		return invalid("use only one of HOST, --example and --blank; init writes to the current folder\nSee: pxrun init --help")
 	case fromExample && !known:
-		var names []string
-		for _, e := range examples.All() {
-			names = append(names, e.Name)
-		}
+		names := lists.Map(examples.All(), func(e examples.Example) string { return e.Name })
 		return invalid("there is no example %q.%s\n%s\nChoose one: pxrun init --example NAME",
 			o.example, diag.DidYouMean(o.example, names), exampleList())
 	case o.guests && (fromExample || o.blank), (o.ansible || len(o.clusters) > 0) && len(args) == 0:
@@ -94,10 +92,7 @@ func (o initOptions) command() string {
 }
 
 func exampleList() string {
-	var lines []string
-	for _, e := range examples.All() {
-		lines = append(lines, fmt.Sprintf("  %-21s %s", e.Name, e.Summary))
-	}
+	lines := lists.Map(examples.All(), func(e examples.Example) string { return fmt.Sprintf("  %-21s %s", e.Name, e.Summary) })
 	return strings.Join(lines, "\n")
 }
 

@@ -3,6 +3,8 @@ package cli
 import (
 	"fmt"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // section is a heading of a listing with its rows.
@@ -35,10 +37,7 @@ func listing(sections []section) string {
 func folded(title string, sections []section) section {
 	all := section{title: title}
 	for _, s := range sections {
-		var names []string
-		for _, r := range s.rows {
-			names = append(names, r.name)
-		}
+		names := lists.Map(s.rows, func(r row) string { return r.name })
 		all.rows = append(all.rows, row{s.title, strings.Join(names, ", ")})
 	}
 	return all

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -20,10 +21,7 @@ func runRunbooksArgs(ctx context.Context, a *app, o siteOptions, name string) er
 	if err != nil {
 		return err
 	}
-	var names []string
-	for _, r := range all {
-		names = append(names, r.Name)
-	}
+	names := lists.Map(all, func(r stockObject) string { return r.Name })
 	i := slices.Index(names, name)
 	if i < 0 {
 		return invalid("%q is not a runbook.%s\nSee: pxrun runbooks", name, diag.DidYouMean(name, names))

@@ -121,13 +121,4 @@ func (a *app) commandsWith(names []string, o runOptions) string {
 }
 
 // list joins names for a sentence.
-func list(names []string) string {
-	text := ""
-	for i, name := range names {
-		if i > 0 {
-			text += ", "
-		}
-		text += name
-	}
-	return text
-}
+func list(names []string) string { return strings.Join(names, ", ") }

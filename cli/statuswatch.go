@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/output"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/wait"
 )
 
 // minWatch is the shortest pause between two looks: pvestatd of the nodes itself looks every ten seconds.
@@ -40,10 +41,8 @@ func (a *app) watchStatus(ctx context.Context, s statusReader, o statusOptions) 
 		if err := a.draw(a.secrets.Redact(picture.String())); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, o.every) != nil {
 			return exitWith(code)
-		case <-time.After(o.every):
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/scheduler"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -35,10 +36,7 @@ func (a *app) inWaves(
 		a.note("a temporary lab has no soaks and no rounds. To try them, start one that stays: pxrun lab up --detach")
 		return plain()
 	}
-	var clusters []string
-	for _, p := range parts {
-		clusters = append(clusters, p.Request.Cluster)
-	}
+	clusters := lists.Map(parts, func(p *controller.Part) string { return p.Request.Cluster })
 	s, err := scheduler.Open(ctx, c, r)
 	if err != nil {
 		return err

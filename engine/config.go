@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
@@ -134,18 +135,7 @@ type Clock struct {
 }
 
 // SystemClock is the real time.
-func SystemClock() Clock { return Clock{Now: time.Now, Sleep: sleep} }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
+func SystemClock() Clock { return Clock{Now: time.Now, Sleep: wait.Sleep} }
 
 func (c Config) withDefaults() Config {
 	if c.Dials <= 0 {
@@ -167,7 +157,7 @@ func (c Config) withDefaults() Config {
 		c.Began = c.Clock.Now()
 	}
 	if c.Clock.Sleep == nil {
-		c.Clock.Sleep = sleep
+		c.Clock.Sleep = wait.Sleep
 	}
 	if c.Bus == nil {
 		c.Bus = event.NewBus(event.BusConfig{Run: c.RunID, Now: c.Clock.Now})

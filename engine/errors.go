@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -20,7 +21,7 @@ type BlockedError struct {
 }
 
 func (e *BlockedError) Error() string {
-	return fmt.Sprintf("the plan has %s and was not applied; nothing was changed:\n  %s", plural(len(e.Failures), "problem"), strings.Join(e.Failures, "\n  "))
+	return fmt.Sprintf("the plan has %s and was not applied; nothing was changed:\n  %s", humanize.Count(len(e.Failures), "problem"), strings.Join(e.Failures, "\n  "))
 }
 
 // StaleError is a plan, or one of its changes, that no longer fits the cluster.
@@ -176,10 +177,3 @@ func cause(ctx context.Context, err error) error {
 
 // changeError says which change failed.
 func changeError(c module.Change, err error) error { return fmt.Errorf("%s: %w", c.Summary, err) }
-
-func plural(n int, word string) string {
-	if n == 1 {
-		return "1 " + word
-	}
-	return fmt.Sprintf("%d %ss", n, word)
-}

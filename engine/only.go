@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -125,9 +126,7 @@ func (s *selection) ask(text string) error {
 	if len(nodes) == 1 {
 		name = s.name(Ref{nodes[0].task.Path, key})
 	}
-	if !slices.Contains(s.named, name) {
-		s.named = append(s.named, name)
-	}
+	s.named = lists.AppendNew(s.named, name)
 	return nil
 }
 
@@ -164,11 +163,8 @@ func (s *selection) find(given string) ([]*node, error) {
 			return nodes, nil
 		}
 	}
-	names := func(nodes []*node) (all []string) {
-		for _, n := range nodes {
-			all = append(all, s.name(Ref{Path: n.task.Path}))
-		}
-		return all
+	names := func(nodes []*node) []string {
+		return lists.Map(nodes, func(n *node) string { return s.name(Ref{Path: n.task.Path}) })
 	}
 	inner := where(func(n *node) bool {
 		return strings.HasSuffix(n.task.Path, "/"+name) || n.spec.Name+"/"+path.Base(n.task.Path) == name // as in vm.web
@@ -185,10 +181,7 @@ func (s *selection) find(given string) ([]*node, error) {
 func hasKey(key string) func(Item) bool { return func(item Item) bool { return item.Key == key } }
 
 func noItem(key string, items []Item) error {
-	var keys []string
-	for _, item := range items {
-		keys = append(keys, item.Key)
-	}
+	keys := lists.Map(items, func(item Item) string { return item.Key })
 	return fmt.Errorf("the task has no item %q.%s", key, among(key, keys))
 }
 

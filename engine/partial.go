@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/owed"
 )
@@ -100,13 +101,10 @@ func (p *Plan) changing() (all []Ref) {
 }
 
 // borrowed are the tasks and items for whose changes this process has noted a debt.
-func (d *debts) borrowed() (all []Ref) {
+func (d *debts) borrowed() []Ref {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, debt := range d.own {
-		all = append(all, Ref{debt.Step, debt.Item})
-	}
-	return all
+	return lists.Map(d.own, func(debt owed.Note) Ref { return Ref{debt.Step, debt.Item} })
 }
 
 // leftBefore describes the tasks and items up to n that the selection leaves out, as far as their arguments are known.

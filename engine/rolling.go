@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/sourcegraph/conc"
 )
 
@@ -55,7 +56,7 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	r.explain(b, w.reason)
 	if w.postponed && len(w.failed) == 0 {
 		r.failWith(&RunError{Status: status, postponed: true, Reason: fmt.Sprintf("%d of %s done, %d left for the next run. %s",
-			len(w.done), plural(len(order), "node"), len(w.left), w.reason)})
+			len(w.done), humanize.Count(len(order), "node"), len(w.left), w.reason)})
 		return false
 	}
 	if w.refused {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -115,7 +116,7 @@ func endReason(err error) string {
 // reason is the first line of an error: the rest stands where it belongs.
 func reason(err error) string {
 	if blocked, ok := err.(*BlockedError); ok { //nolint:errorlint // only the bare one has its details elsewhere
-		return "the plan has " + plural(len(blocked.Failures), "problem")
+		return "the plan has " + humanize.Count(len(blocked.Failures), "problem")
 	}
 	return err.Error()
 }

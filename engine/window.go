@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 // window decides how many hosts of a rolling block may be under way. It does no work and knows no time: the caller begins
@@ -113,7 +115,7 @@ func (w *window) judge(what string) {
 	case len(w.failed) > w.maxFailed:
 		w.halt(what)
 	case !w.tolerant && len(w.failed) >= w.max && len(w.left) > 0:
-		w.halt(fmt.Sprintf("%s, and no more than %s may be unavailable", what, plural(w.max, "host")))
+		w.halt(fmt.Sprintf("%s, and no more than %s may be unavailable", what, humanize.Count(w.max, "host")))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 //go:embed */[^.]*
@@ -38,12 +39,7 @@ func All() (all []Example) {
 
 // Find returns the example with this name.
 func Find(name string) (Example, bool) {
-	for _, e := range All() {
-		if e.Name == name {
-			return e, true
-		}
-	}
-	return Example{}, false
+	return lists.Find(All(), func(e Example) bool { return e.Name == name })
 }
 
 var (

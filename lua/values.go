@@ -3,6 +3,7 @@ package lua
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/secret"
@@ -186,14 +187,7 @@ func (s *session) luaAt(l *lua.LState, v Value, depth int) (lua.LValue, error) {
 // objectCost is what an object costs, in bytes.
 const objectCost = 160
 
-func keysOf[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
-}
+func keysOf[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 func (s *session) list(l *lua.LState, n, depth int, item func(i int) Value) (lua.LValue, error) {
 	if err := errors.Join(s.meter.work(n), s.meter.alloc(tableCost+int64(n)*slotCost)); err != nil {

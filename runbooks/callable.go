@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -166,7 +167,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		hooksOf: called.Labels[0], calls: append(slices.Clone(bu.calls), called.Labels[0]),
 		defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, blockNames: bu.blockNames, info: &RunbookInfo{},
 		own: bu.own, procedure: bu.procedure, namesakes: namesakes{},
-		many: appendNew(slices.Clone(bu.many), l.manyOf(called)...),
+		many: lists.AppendNew(slices.Clone(bu.many), l.manyOf(called)...),
 	}
 	if bu.procedure == "" && l.isBuiltIn(called.DefRange.Filename) {
 		inner.procedure = inner.name

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/inventory"
 )
 
@@ -53,12 +54,7 @@ func (l *loader) checkLinkCounts(c *clusterDecl) {
 	}
 }
 
-func links(n int) string {
-	if n == 1 {
-		return "1 link"
-	}
-	return fmt.Sprintf("%d links", n)
-}
+func links(n int) string { return humanize.Count(n, "link") }
 
 func (l *loader) checkLinkAddresses(c *clusterDecl) {
 	type owner struct {

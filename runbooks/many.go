@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -65,7 +66,7 @@ func (l *loader) selectClusters(attr *hcl.Attribute) (chosen []string) {
 		pattern, found := item.AsString(), false
 		for _, name := range names {
 			if ok, _ := path.Match(pattern, name); ok { // a malformed pattern matches nothing
-				chosen, found = appendNew(chosen, name), true
+				chosen, found = lists.AppendNew(chosen, name), true
 			}
 		}
 		if !found {
@@ -74,15 +75,6 @@ func (l *loader) selectClusters(attr *hcl.Attribute) (chosen []string) {
 		}
 	}
 	return chosen
-}
-
-func appendNew(list []string, more ...string) []string {
-	for _, s := range more {
-		if !slices.Contains(list, s) {
-			list = append(list, s)
-		}
-	}
-	return list
 }
 
 // manyOf lists the clusters that a runbook is built for, one at a time: those of its attribute clusters, or else
@@ -107,7 +99,7 @@ func (l *loader) manyOf(b *hcl.Block) []string {
 		if called, ok := l.decls.runbooks.get(task.Labels[0]); ok {
 			inner, _, _ := called.Body.PartialContent(runbookSchema)
 			bound := l.boundTo(called)
-			clusters = appendNew(clusters, bound...)
+			clusters = lists.AppendNew(clusters, bound...)
 			needed = needed || bound != nil && leavesToCaller(called, inner)
 		}
 	}
@@ -181,7 +173,7 @@ func (l *loader) loadForEach(b *hcl.Block, clusters []string) {
 	l.forClusters(clusters, func(c *clusterDecl) {
 		l.taskCount, l.usedOnce = tasks, maps.Clone(used) // the limit is that of one run
 		l.loadRunbook(b, c)
-		l.infos[kept].Tags = appendNew(l.infos[kept].Tags, l.infos[len(l.infos)-1].Tags...)
+		l.infos[kept].Tags = lists.AppendNew(l.infos[kept].Tags, l.infos[len(l.infos)-1].Tags...)
 		l.further[name] = append(l.further[name], l.runbooks[kept+1:]...)
 		l.runbooks, l.infos = l.runbooks[:kept+1], l.infos[:kept+1]
 	})
@@ -199,7 +191,7 @@ func (l *loader) forClusters(clusters []string, evaluate func(c *clusterDecl)) {
 			if having[d.Error()] == nil {
 				found = append(found, d)
 			}
-			having[d.Error()] = appendNew(having[d.Error()], name)
+			having[d.Error()] = lists.AppendNew(having[d.Error()], name)
 		}
 		l.diags = l.diags[:known]
 	}

@@ -3,6 +3,8 @@ package event
 import (
 	"slices"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Terms are what a run was granted and what it still owes in its rolling blocks. They are folded from its events, so every
@@ -60,10 +62,7 @@ func (t Terms) Of(block, host string) HostTerms {
 
 // Find gives the first host that matches.
 func (t Terms) Find(match func(HostTerms) bool) (HostTerms, bool) {
-	if i := slices.IndexFunc(t.Hosts, match); i >= 0 {
-		return t.Hosts[i], true
-	}
-	return HostTerms{}, false
+	return lists.Find(t.Hosts, match)
 }
 
 // Clone makes a copy that later events do not change.

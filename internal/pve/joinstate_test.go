@@ -17,7 +17,7 @@ func confOf(cluster string, version int, names ...string) *CorosyncConf {
 
 // fresh is a node right after its installation.
 func fresh(name string) NodeState {
-	return NodeState{Host: name, Hostname: name, Mounted: true, Writable: true, ConfigDB: true, Certs: []string{name}, Members: &Members{NodeName: name}}
+	return NodeState{Host: name, Hostname: name, Mounted: true, Writable: true, Certs: []string{name}, Members: &Members{NodeName: name}}
 }
 
 // member is a node of a cluster in which all is well: every node of the configuration is online.

@@ -1,6 +1,7 @@
 package pve
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -81,12 +82,7 @@ func (d Difference) String() string {
 	return text
 }
 
-func orNone(s string) string {
-	if s == "" {
-		return "not set"
-	}
-	return s
-}
+func orNone(s string) string { return cmp.Or(s, "not set") }
 
 // Drift is how a cluster differs from what is wanted.
 type Drift struct {

@@ -54,9 +54,7 @@ type NodeState struct {
 	ConfsEqual  bool
 	ConfSum     string // SHA-256 of /etc/pve/corosync.conf
 	Authkey     bool   // /etc/corosync/authkey is there
-	ConfigDB    bool   // /var/lib/pve-cluster/config.db is there
 	DeviceStore bool   // certificates of a QDevice are there
-	IDRSA       bool   // /root/.ssh/id_rsa.pub is there
 	Certs       []string
 	QDeviceNote []byte        // content of the note of a QDevice that was taken off for a while
 	Quorum      *QuorumStatus // nil while corosync does not answer
@@ -304,12 +302,8 @@ func (p parser) corosync() {
 		switch strings.TrimSpace(line) {
 		case "/etc/corosync/authkey":
 			p.Authkey = true
-		case "/var/lib/pve-cluster/config.db":
-			p.ConfigDB = true
 		case "/etc/corosync/qdevice/net/nssdb":
 			p.DeviceStore = true
-		case "/root/.ssh/id_rsa.pub":
-			p.IDRSA = true
 		}
 	}
 	if text, ok := p.text("quorum", 2); ok {

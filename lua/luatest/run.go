@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/lua"
 )
 
@@ -132,14 +133,7 @@ func (r *running) sleep(ctx context.Context, d time.Duration) error {
 	if sleep := r.environment().Sleep; sleep != nil {
 		return sleep(ctx, d)
 	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return wait.Sleep(ctx, d)
 }
 
 // told remembers what a command printed last: failures need not show it again.

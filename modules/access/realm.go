@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"encoding/json"
@@ -56,9 +57,7 @@ type realmArgs struct {
 var realmName = lazy.Compile(`^[A-Za-z][A-Za-z0-9._-]{1,31}$`)
 
 func (a *realmArgs) ValidateTask(name string) error {
-	if a.ID != "" {
-		name = a.ID
-	}
+	name = cmp.Or(a.ID, name)
 	if !realmName.MatchString(name) {
 		return fmt.Errorf("%q is not a valid name for a realm: use a letter, then 1 to 31 letters, digits, dots, - and _", name)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -124,10 +125,7 @@ func rotate(ctx context.Context, s *reconcile.Session, a tokenArgs, current secr
 	for i, call := range calls {
 		var answer json.RawMessage
 		if err := s.Do(ctx, call, &answer); err != nil {
-			var left []string
-			for _, c := range calls[i:] {
-				left = append(left, c.String()+"?"+c.Params.Encode())
-			}
+			left := lists.Map(calls[i:], func(c api.Call) string { return c.String() + "?" + c.Params.Encode() })
 			return fmt.Errorf("%w; not done: %s", err, strings.Join(left, ", "))
 		}
 		if call.SecretAnswer {

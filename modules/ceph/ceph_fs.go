@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -45,7 +46,7 @@ func cephFS() module.Module {
 	}, module.Funcs[fsArgs, cephOut]{
 		Probes: func(t module.Target, _ fsArgs) []module.Probe { return probes(t) },
 		Plan: func(ctx context.Context, t module.Target, args fsArgs) ([]module.Change, error) {
-			name := orDefault(args.Name, t.Task())
+			name := cmp.Or(args.Name, t.Task())
 			if err := checkPoolName(name); err != nil {
 				return nil, err
 			}
@@ -109,7 +110,7 @@ func (w *world) createFS(gate, name string, s fsSettings) (module.Change, bool) 
 			return module.Change{}, false
 		}
 	}
-	if s.PGNum == nil && orDefault(s.Autoscale, "on") == "on" {
+	if s.PGNum == nil && cmp.Or(s.Autoscale, "on") == "on" {
 		s.PGNum = &firstPGs
 	}
 	argv := []string{"--name", name}
@@ -139,7 +140,7 @@ exit "$rc"`
 // makeFS makes a CephFS. Like a pool's, its creation exits 0 when it failed.
 func makeFS(ctx context.Context, t module.Target, actor, name string, argv []string, s fsSettings) error {
 	var printed string
-	want := ceph.Wanted{Autoscale: orDefault(s.Autoscale, "on")}
+	want := ceph.Wanted{Autoscale: cmp.Or(s.Autoscale, "on")}
 	job := module.Job{Name: "ceph-fs-" + name, Timeout: daemonTimeout, Command: transport.Command{Script: fsScript, Argv: append([]string{name, want.Autoscale}, argv...), Mutates: true}}
 	failed := members.WhileLocked(ctx, t, actor+": pveceph fs create "+name, func() error {
 		r, err := t.Detach(ctx, actor, job)

@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -258,12 +259,12 @@ func (w *world) advise(name string, s poolSettings) {
 		hosts[host]++
 	}
 	if e := s.Erasure; e != nil {
-		if domain := orDefault(e.FailureDomain, "host"); domain == "host" && len(hosts) < e.K+e.M {
+		if domain := cmp.Or(e.FailureDomain, "host"); domain == "host" && len(hosts) < e.K+e.M {
 			w.warn("", "pool %s needs %d hosts with OSDs for k=%d, m=%d, and there are %d: it never becomes clean", name, e.K+e.M, e.K, e.M, len(hosts))
 		}
 	}
 	if e := s.Erasure; e != nil && e.M == 1 {
-		w.warn("", "pool %s tolerates the loss of one %s (m = 1), and until that is back a second one loses data: use m = 2", name, orDefault(e.FailureDomain, "host"))
+		w.warn("", "pool %s tolerates the loss of one %s (m = 1), and until that is back a second one loses data: use m = 2", name, cmp.Or(e.FailureDomain, "host"))
 	}
 	size, minSize := w.sizes(name, s)
 	rule := s.ruleWanted()
@@ -302,7 +303,7 @@ func (w *world) hasPlaces(gate, name string, s poolSettings) bool {
 	}
 	if _, there := w.Map.Pool(name + "-data"); s.Erasure != nil && !there {
 		e := s.Erasure
-		rules = append(rules, ceph.Rule{Domain: orDefault(e.FailureDomain, "host"), Class: e.DeviceClass})
+		rules = append(rules, ceph.Rule{Domain: cmp.Or(e.FailureDomain, "host"), Class: e.DeviceClass})
 	}
 	for _, r := range rules {
 		if (r.Class == "" && r.Domain == "host") || w.Map.Places(r, func(ceph.OSD) bool { return true }) > 0 {
@@ -354,11 +355,4 @@ func (w *world) sizes(name string, s poolSettings) (size, minSize int) {
 		minSize = *s.MinSize
 	}
 	return size, min(minSize, size)
-}
-
-func orDefault(text, otherwise string) string {
-	if text == "" {
-		return otherwise
-	}
-	return text
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -97,11 +98,7 @@ func (u *upgrade) blocked(changes []module.Change, o ceph.Obstacle) []module.Cha
 }
 
 func listed(daemons []ceph.Process) string {
-	names := make([]string, len(daemons))
-	for i, p := range daemons {
-		names[i] = p.String()
-	}
-	return strings.Join(names, ", ")
+	return strings.Join(lists.Map(daemons, ceph.Process.String), ", ")
 }
 
 func (u *upgrade) restart(batch []ceph.Process, start time.Duration) module.Change {
@@ -150,10 +147,7 @@ func (u *upgrade) awaitTurn(ctx context.Context, t module.Target, batch []ceph.P
 
 // restartNow needs no detached job: systemd finishes a restart whose client is gone.
 func (u *upgrade) restartNow(ctx context.Context, t module.Target, host string, batch []ceph.Process, start time.Duration) error {
-	units := make([]string, len(batch))
-	for i, p := range batch {
-		units[i] = p.Unit()
-	}
+	units := lists.Map(batch, ceph.Process.Unit)
 	// Ceph's units allow few starts in half an hour; reset-failed clears that count.
 	restart := transport.Command{Script: `systemctl reset-failed "$@"; systemctl restart "$@"`, Argv: units, Mutates: true, Timeout: daemonTimeout}
 	if _, err := members.Exec(ctx, t, host, restart); err != nil {

@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -26,7 +27,7 @@ func checkCrushName(name string) error {
 
 // ruleWanted is the CRUSH rule that the settings describe.
 func (s poolSettings) ruleWanted() ceph.Rule {
-	r := ceph.Rule{Name: s.CrushRule, Root: "default", Class: s.DeviceClass, Domain: orDefault(s.FailureDomain, "host")}
+	r := ceph.Rule{Name: s.CrushRule, Root: "default", Class: s.DeviceClass, Domain: cmp.Or(s.FailureDomain, "host")}
 	if s.PerDomain != nil {
 		r.Per = *s.PerDomain
 	}

@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -18,12 +19,7 @@ func (w *world) startChange(host, kind, id string) module.Change {
 	}
 }
 
-func orUnknown(state string) string {
-	if state == "" {
-		return "unknown"
-	}
-	return state
-}
+func orUnknown(state string) string { return cmp.Or(state, "unknown") }
 
 // startDaemon starts a unit. One that failed too often in a short time must be forgiven first.
 func startDaemon(ctx context.Context, t module.Target, host, kind, id string) error {

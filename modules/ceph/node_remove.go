@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -56,11 +57,8 @@ func (w *world) withoutNode(ctx context.Context, t module.Target, node string, w
 	return changes, nil
 }
 
-func idWords(osds []ceph.OSD) (words []string) {
-	for _, o := range osds {
-		words = append(words, strconv.Itoa(o.ID))
-	}
-	return words
+func idWords(osds []ceph.OSD) []string {
+	return lists.Map(osds, func(o ceph.OSD) string { return strconv.Itoa(o.ID) })
 }
 
 // gateNode refuses unless Ceph can do without the node.

@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,13 +46,13 @@ func (w *world) createPool(gate, name string, s poolSettings) (module.Change, bo
 	}
 	number("size", &size)
 	number("min_size", &minSize)
-	if s.PGNum == nil && orDefault(s.Autoscale, "on") == "on" {
+	if s.PGNum == nil && cmp.Or(s.Autoscale, "on") == "on" {
 		s.PGNum = &firstPGs
 	}
 	number("pg_num", s.PGNum)
 	number("pg_num_min", s.PGNumMin)
-	option("pg_autoscale_mode", orDefault(s.Autoscale, "on"))
-	option("application", orDefault(s.Application, "rbd"))
+	option("pg_autoscale_mode", cmp.Or(s.Autoscale, "on"))
+	option("application", cmp.Or(s.Application, "rbd"))
 	if s.TargetSize != "" {
 		option("target_size", s.TargetSize)
 	}
@@ -302,7 +303,7 @@ func (w *world) usedBy(part, name string) string {
 			continue
 		}
 		pool := s.Values["pool"]
-		if s.Type == "rbd" && (orDefault(pool, "rbd") == part || s.Values["data-pool"] == part || pool == name) {
+		if s.Type == "rbd" && (cmp.Or(pool, "rbd") == part || s.Values["data-pool"] == part || pool == name) {
 			return "storage " + s.ID + " uses it"
 		}
 	}

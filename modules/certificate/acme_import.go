@@ -73,7 +73,7 @@ func declareAccount(name string, have object.Values, nodes map[string]files) obj
 		add("directory", cty.StringVal(have["directory"]))
 	}
 	if have["contact"] != "" {
-		add("contact", list(strings.Split(have["contact"], ",")))
+		add("contact", object.Texts(strings.Split(have["contact"], ",")))
 	}
 	if have["tos_url"] != "" {
 		add("accept_terms", cty.True)
@@ -84,7 +84,7 @@ func declareAccount(name string, have object.Values, nodes map[string]files) obj
 		if f.acme.account != name {
 			continue
 		}
-		domains[node], task.IDs = list(f.acme.texts()), append(task.IDs, domainsID(node))
+		domains[node], task.IDs = object.Texts(f.acme.texts()), append(task.IDs, domainsID(node))
 		if why := f.whyOrder(f.acme, ""); why != "" {
 			order, task.Notes = false, append(task.Notes, node+" would get a certificate without order = false: "+why)
 		}

@@ -220,16 +220,8 @@ func (certificateModule) Existing(ctx context.Context, name string, conn transpo
 	}
 	task.Args = []object.Arg{{Name: "chain", Value: cty.StringVal(n.custom.pem())}}
 	if n.served == nil {
-		task.Args = append(task.Args, object.Arg{Name: "allow", Value: list([]string{"unverified"})})
+		task.Args = append(task.Args, object.Arg{Name: "allow", Value: object.Texts([]string{"unverified"})})
 	}
 	task.Notes = []string{"the key of the certificate of " + name + " is not imported: add key before you reinstall the node"}
 	return []object.Declared{task}, nil
-}
-
-func list(texts []string) cty.Value {
-	values := make([]cty.Value, len(texts))
-	for i, text := range texts {
-		values[i] = cty.StringVal(text)
-	}
-	return cty.TupleVal(values)
 }

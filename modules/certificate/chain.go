@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
@@ -84,9 +85,7 @@ func (c chain) names() (names []string) {
 	if len(c) == 0 {
 		return nil
 	}
-	for _, name := range c[0].DNSNames {
-		names = append(names, strings.ToLower(name))
-	}
+	names = lists.Map(c[0].DNSNames, strings.ToLower)
 	for _, ip := range c[0].IPAddresses {
 		names = append(names, ip.String())
 	}

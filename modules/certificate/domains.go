@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -113,18 +114,12 @@ func (c acmeConfig) equal(other acmeConfig) bool {
 	return c.account == other.account && slices.Equal(c.domains, other.domains)
 }
 
-func (c acmeConfig) names() (names []string) {
-	for _, d := range c.domains {
-		names = append(names, d.name)
-	}
-	return names
+func (c acmeConfig) names() []string {
+	return lists.Map(c.domains, func(d domain) string { return d.name })
 }
 
-func (c acmeConfig) texts() (texts []string) {
-	for _, d := range c.domains {
-		texts = append(texts, d.String())
-	}
-	return texts
+func (c acmeConfig) texts() []string {
+	return lists.Map(c.domains, domain.String)
 }
 
 func (c acmeConfig) shown() map[string]any {

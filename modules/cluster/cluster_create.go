@@ -55,7 +55,7 @@ func clusterCreate() module.Module {
 		Name: "cluster_create", Summary: "Create a cluster on its first node", Doc: clusterCreateDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[clusterCreateArgs, clusterOut]{
-		Probes: func(t module.Target, _ clusterCreateArgs) []module.Probe { return probes(t) },
+		Probes: func(t module.Target, _ clusterCreateArgs) []module.Probe { return members.Probes(t) },
 		Plan:   planCreate,
 		Read: func(ctx context.Context, t module.Target, args clusterCreateArgs) (clusterOut, error) {
 			if t.Cluster() == nil {

@@ -49,8 +49,10 @@ func corosyncLink() module.Module {
 		Name: "corosync_link", Summary: "Add or change corosync links to match the inventory, one at a time", Doc: corosyncLinkDoc, Scope: module.PerCluster, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
 	}, module.Funcs[corosyncLinkArgs, corosyncLinkOut]{
-		Probes: func(t module.Target, _ corosyncLinkArgs) []module.Probe { return append(probes(t), flows.Probes(t)...) },
-		Plan:   planLinks,
+		Probes: func(t module.Target, _ corosyncLinkArgs) []module.Probe {
+			return append(members.Probes(t), flows.Probes(t)...)
+		},
+		Plan: planLinks,
 		Read: func(ctx context.Context, t module.Target, args corosyncLinkArgs) (corosyncLinkOut, error) {
 			var out corosyncLinkOut
 			if t.Cluster() == nil {

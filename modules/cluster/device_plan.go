@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -153,12 +154,7 @@ func (v *deviceView) forget() []deviceStep {
 	return []deviceStep{{kind: stepForget, host: v.members[0].Host}}
 }
 
-func orNothing(s string) string {
-	if s == "" {
-		return "of no name"
-	}
-	return s
-}
+func orNothing(s string) string { return cmp.Or(s, "of no name") }
 
 func votesText(n int) string {
 	switch n {

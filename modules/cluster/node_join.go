@@ -57,7 +57,7 @@ func nodeJoin() module.Module {
 		ExplicitFacts: true,
 	}, module.Funcs[nodeJoinArgs, clusterOut]{
 		Probes: func(t module.Target, _ nodeJoinArgs) []module.Probe {
-			return append(probes(t), flows.Probes(t, members.Peers(t)...)...)
+			return append(members.Probes(t), flows.Probes(t, members.Peers(t)...)...)
 		},
 		Plan: planJoin,
 		Read: func(ctx context.Context, t module.Target, args nodeJoinArgs) (clusterOut, error) {

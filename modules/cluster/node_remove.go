@@ -55,7 +55,7 @@ func nodeRemove() module.Module {
 		Purpose:       module.Procedure,
 	}, module.Funcs[nodeRemoveArgs, nodeRemoveOut]{
 		Probes: func(t module.Target, a nodeRemoveArgs) []module.Probe {
-			return slices.DeleteFunc(probes(t), func(p module.Probe) bool { return p.Host == a.Node })
+			return slices.DeleteFunc(members.Probes(t), func(p module.Probe) bool { return p.Host == a.Node })
 		},
 		Plan: planRemove,
 		Read: readRemove,

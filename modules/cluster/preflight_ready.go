@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc/pool"
 )
 
@@ -47,9 +48,9 @@ type readyNode struct {
 }
 
 func preflightProbes(t module.Target, args preflightArgs) []module.Probe {
-	list := probes(t)
+	list := members.Probes(t)
 	if args.For == "running" {
-		for _, p := range probes(t) {
+		for _, p := range members.Probes(t) {
 			list = append(list, module.Probe{Host: p.Host, Command: readyProbe},
 				module.Probe{Host: p.Host, Command: storage.StatesCall().Command()})
 		}

@@ -63,9 +63,11 @@ func qdevice() module.Module {
 		Name: "qdevice", Summary: "Add a QDevice, the tie-breaking vote for an even number of nodes", Doc: qdeviceDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[qdeviceArgs, qdeviceOut]{
-		Probes: func(t module.Target, _ qdeviceArgs) []module.Probe { return append(probes(t), flows.Probes(t)...) },
-		Plan:   planDevice,
-		Read:   readDevice,
+		Probes: func(t module.Target, _ qdeviceArgs) []module.Probe {
+			return append(members.Probes(t), flows.Probes(t)...)
+		},
+		Plan: planDevice,
+		Read: readDevice,
 	})
 }
 

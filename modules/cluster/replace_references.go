@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -55,9 +56,7 @@ func (r *replacing) planRemoval(ctx context.Context, t module.Target) ([]module.
 	maps.Copy(entries, r.record.Entries)
 	ids := slices.Clone(r.record.Jobs)
 	for _, j := range jobs {
-		if !slices.Contains(ids, j.ID) {
-			ids = append(ids, j.ID)
-		}
+		ids = lists.AppendNew(ids, j.ID)
 	}
 	var changes []module.Change
 	if len(entries)+len(ids) > len(r.record.Entries)+len(r.record.Jobs) {

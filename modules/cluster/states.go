@@ -17,18 +17,6 @@ import (
 
 var errNoCluster = errors.New(`the runbook names no cluster: write "cluster = cluster.<name>" in it`)
 
-// probes lists the one read of each of the cluster's nodes that the modules of this family share.
-func probes(t module.Target) []module.Probe {
-	if t.Cluster() == nil {
-		return nil
-	}
-	var list []module.Probe
-	for _, name := range t.Cluster().Nodes {
-		list = append(list, module.Probe{Host: name, Command: pve.ProbeNode(pve.Options{})})
-	}
-	return list
-}
-
 // firstMember is the first node that is a member of the cluster, or else the first node.
 func firstMember(states []pve.NodeState, cluster string) string {
 	return append(pve.MembersOf(states, cluster), states...)[0].Host

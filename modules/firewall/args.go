@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
@@ -173,9 +174,5 @@ func rules(blocks []ruleBlock) (list []fw.Rule) {
 }
 
 func join(ports []config.Scalar) string {
-	texts := make([]string, len(ports))
-	for i, p := range ports {
-		texts[i] = string(p)
-	}
-	return strings.Join(texts, ",")
+	return strings.Join(lists.Map(ports, func(p config.Scalar) string { return string(p) }), ",")
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -128,10 +129,7 @@ func (b *body) definitions(f fw.File) {
 	}
 	for _, s := range f.Sets {
 		var inner body
-		var entries []string
-		for _, e := range s.Entries {
-			entries = append(entries, e.String())
-		}
+		entries := lists.Map(s.Entries, fw.Entry.String)
 		inner.list("entries", entries)
 		inner.text("comment", s.Comment)
 		b.block("ip_set", inner, s.Name)

@@ -5,15 +5,13 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-func (a haResourceArgs) declares(string) (ids []string) {
-	for _, sid := range a.Resources {
-		ids = append(ids, "ha/"+sid)
-	}
-	return ids
+func (a haResourceArgs) declares(string) []string {
+	return lists.Map(a.Resources, func(sid string) string { return "ha/" + sid })
 }
 
 // declares includes the rule that a group is on Proxmox VE 9, also one that an upgrade has converted.
@@ -43,9 +41,6 @@ func lister[T any](
 		if why, bad := state.Unread[part]; bad {
 			return nil, fmt.Errorf("%s: reading HA's %s failed: %s", node, part, why)
 		}
-		for _, one := range all(state) {
-			ids = append(ids, "ha/"+name(one))
-		}
-		return ids, nil
+		return lists.Map(all(state), func(one T) string { return "ha/" + name(one) }), nil
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -74,10 +75,7 @@ func surveyNodes(ctx context.Context, t module.Target) ([]surveyedNode, error) {
 		return nil, err
 	}
 	nodes = append(nodes, outsideNodes(ctx, t)...)
-	var stages []major.Stage
-	for _, n := range nodes {
-		stages = append(stages, n.stage)
-	}
+	stages := lists.Map(nodes, func(n surveyedNode) major.Stage { return n.stage })
 	for i, n := range nodes {
 		// Updates of 8 that appear once the run has its versions are no reason to leave the cluster mixed.
 		pinned := hasVersions(t, n.name)

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -115,9 +115,5 @@ func complete(e, was entry, found []entry) (whole entry, saw, fix string) {
 
 // storedAt returns the entry for the same place as e, or nil.
 func storedAt(stored []entry, e entry) entry {
-	i := slices.IndexFunc(stored, func(s entry) bool { return s["node"] == e["node"] && s["path"] == e["path"] })
-	if i < 0 {
-		return nil
-	}
-	return stored[i]
+	return lists.First(stored, func(s entry) bool { return s["node"] == e["node"] && s["path"] == e["path"] })
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -150,11 +151,8 @@ func (w *rewiring) merge() {
 	w.New = w.with(w.merged)
 }
 
-func (w *rewiring) declaredNames() (names []string) {
-	for _, d := range w.declared {
-		names = append(names, d.Name)
-	}
-	return names
+func (w *rewiring) declaredNames() []string {
+	return lists.Map(w.declared, func(d interfaces.Declared) string { return d.Name })
 }
 
 // touched names the declared interfaces whose own lines change.

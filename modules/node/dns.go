@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -49,9 +49,7 @@ func canonicalServers(servers []string) string {
 		if address, err := netip.ParseAddr(server); err == nil {
 			server = address.String()
 		}
-		if !slices.Contains(unique, server) {
-			unique = append(unique, server)
-		}
+		unique = lists.AppendNew(unique, server)
 	}
 	return strings.Join(unique, ",")
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -195,11 +196,7 @@ func planKernel(ctx context.Context, t module.Target, a kernelArgs) ([]module.Ch
 }
 
 func names(settings []kernel.Setting) string {
-	texts := make([]string, len(settings))
-	for i, k := range settings {
-		texts[i] = k.String()
-	}
-	return strings.Join(texts, ", ")
+	return strings.Join(lists.Map(settings, kernel.Setting.String), ", ")
 }
 
 func shown(values kernel.Values) map[string]any {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -41,18 +42,11 @@ func (p *planning) withoutDoubt(look string, find func() []doubt) error {
 		names = append(names, strconv.Quote(name))
 	}
 	for _, d := range doubts {
-		saw, fix, names = addOnce(saw, d.saw), addOnce(fix, d.fix), addOnce(names, strconv.Quote(d.name))
+		saw, fix, names = lists.AppendNew(saw, d.saw), lists.AppendNew(fix, d.fix), lists.AppendNew(names, strconv.Quote(d.name))
 	}
 	r := p.refuse(strings.Join(saw, "\n"), "nothing blank in the place of data", strings.Join(fix, "\n"))
 	r.Look, r.Override = look, "allow_blank = ["+strings.Join(names, ", ")+"]"
 	return r
-}
-
-func addOnce(list []string, text string) []string {
-	if slices.Contains(list, text) {
-		return list
-	}
-	return append(list, text)
 }
 
 func (p *planning) allowed(d doubt) bool {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -166,10 +167,7 @@ func (p *planning) locateDownloads() error {
 
 // keptAt is the volume of the kept image at a path; "" if there is none.
 func (p *planning) keptAt(file string) string {
-	if i := slices.IndexFunc(p.kept, func(k keptImage) bool { return k.path == file }); i >= 0 {
-		return p.kept[i].volume
-	}
-	return ""
+	return lists.First(p.kept, func(k keptImage) bool { return k.path == file }).volume
 }
 
 // Fetches reports whether the task itself provides a file, or asks a storage for it.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -132,10 +133,7 @@ func (p *planning) lacksStorage(node, name, content string) lack {
 	l := lack{look: "cat /etc/pve/storage.cfg"}
 	switch s, there, planned := p.storage(name); {
 	case !there:
-		var names []string
-		for _, s := range p.Storages {
-			names = append(names, s.ID)
-		}
+		names := lists.Map(p.Storages, func(s config.Section) string { return s.ID })
 		l.saw = strings.TrimSuffix(fmt.Sprintf("there is no storage %s.%s", name, diag.DidYouMean(name, names)), ".")
 		l.fix = "correct the name, or put a storage task before this one"
 	case s.Is("disable"):

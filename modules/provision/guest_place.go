@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/modules/internal/held"
@@ -103,10 +104,7 @@ func (p *planning) best(nodes []string, n needs) (string, error) {
 	for i, l := range lacks {
 		by[l.saw] = append(by[l.saw], nodes[i])
 	}
-	var lines []string
-	for _, saw := range slices.Sorted(maps.Keys(by)) {
-		lines = append(lines, strings.Join(by[saw], ", ")+": "+saw)
-	}
+	lines := lists.Map(slices.Sorted(maps.Keys(by)), func(saw string) string { return strings.Join(by[saw], ", ") + ": " + saw })
 	r := p.refuse(strings.Join(lines, "\n"), "a node that has what the guest needs", lacks[0].fix)
 	r.Look, r.Override = lacks[0].look, lacks[0].override
 	return "", r

@@ -12,6 +12,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -135,11 +136,7 @@ func (s imageStore) places(t module.Target, view *members.View, f imageFile) ([]
 		acting := slices.IndexFunc(nodes, func(n string) bool { return slices.Contains(view.Actors, n) })
 		nodes = nodes[max(acting, 0):][:1]
 	}
-	places := make([]imagePlace, len(nodes))
-	for i, node := range nodes {
-		places[i] = s.place(f, node)
-	}
-	return places, nil
+	return lists.Map(nodes, func(node string) imagePlace { return s.place(f, node) }), nil
 }
 
 func (s imageStore) place(f imageFile, node string) imagePlace {

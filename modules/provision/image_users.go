@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -65,9 +66,7 @@ func parseImageUsers(found, volume string) []imageUser {
 			// Proxmox VE derives the instance's ID from user and network data, unless a meta snippet gives it.
 			u.renews = parts["meta"] == volume || parts["meta"] == "" && (parts["user"] == volume || parts["network"] == volume)
 		}
-		if !slices.Contains(users, u) {
-			users = append(users, u)
-		}
+		users = lists.AppendNew(users, u)
 	}
 	slices.SortStableFunc(users, func(a, b imageUser) int { return a.id - b.id })
 	return users

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -38,14 +39,11 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 	if was != nil {
 		record = *was
 	}
-	var ids []string
-	for _, one := range chosen {
-		ids = append(ids, strconv.Itoa(one.ID))
-	}
+	ids := lists.Map(chosen, func(one *candidate) string { return strconv.Itoa(one.ID) })
 	more := slices.DeleteFunc(slices.Clone(lost), func(id int) bool { return slices.Contains(record.Guests, id) })
 	for _, id := range more {
 		for _, b := range c.byGuest[id] {
-			record.Storages, record.Newest = addOnce(record.Storages, storageOf(b)), max(record.Newest, b.Time.Unix())
+			record.Storages, record.Newest = lists.AppendNew(record.Storages, storageOf(b)), max(record.Newest, b.Time.Unix())
 		}
 	}
 	record.Guests = slices.Concat(record.Guests, more)
@@ -182,7 +180,7 @@ func takenBack(record *held.Recovery, jobs []map[string]plain) (back []held.Sett
 			}
 			for _, id := range config.SplitList(s.Value) {
 				if own(id) {
-					ids = addOnce(ids, id)
+					ids = lists.AppendNew(ids, id)
 				}
 			}
 			s.Value = strings.Join(ids, ",")

@@ -218,9 +218,7 @@ func (r *recovery) unmatched(c *catalog, lost []int, chosen []*candidate, record
 		p, named := r.of(id), slices.Contains(r.recoveryArgs.Guests, id)
 		g, there := r.Guest(id)
 		_, found := p.choose(c, nil)
-		if p.kind == "" {
-			p.kind = "guest"
-		}
+		p.kind = cmp.Or(p.kind, "guest")
 		switch recovered := record != nil && slices.Contains(record.Guests, id); {
 		case there && named && !recovered:
 			r.t.Warn(g.Node, g.String()+" exists, and is never overwritten. To take its backup, destroy it first")

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -25,7 +26,7 @@ const aPerson = "ask"
 func (r *recovery) knowsGates() error {
 	known := []string{aPerson}
 	for _, g := range module.GatesOf(r.t) {
-		known = addOnce(known, g.Name)
+		known = lists.AppendNew(known, g.Name)
 	}
 	for _, name := range r.Gates {
 		if !slices.Contains(known, name) {

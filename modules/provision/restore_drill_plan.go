@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -117,7 +118,7 @@ func (d *drill) findBackup(ctx context.Context, t module.Target, all, usable []s
 	if !there {
 		var searched []string
 		for _, s := range sources {
-			searched = addOnce(searched, s.storage)
+			searched = lists.AppendNew(searched, s.storage)
 		}
 		return d.refuse(strings.TrimSpace("it has no backup "+d.Backup)+" on "+strings.Join(searched, ", "), "a backup",
 			fmt.Sprintf("pvesm list %s --vmid %d", searched[0], d.Guest), fmt.Sprintf("create one: vzdump %d --storage %s", d.Guest, searched[0]))

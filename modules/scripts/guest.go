@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/lua"
 )
@@ -35,12 +36,7 @@ func (g *scriptGuest) node() string { return g.Fields()["node"].(string) }
 
 func (g *scriptGuest) Host() lua.Host {
 	node := g.node()
-	for _, h := range g.c.hosts {
-		if h.Name() == node {
-			return h
-		}
-	}
-	return nil
+	return lists.First(g.c.hosts, func(h lua.Host) bool { return h.Name() == node })
 }
 
 // locate reads the guest from the node that has it: one round trip if it has not moved. If its last node does not answer, the others

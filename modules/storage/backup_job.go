@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -228,11 +229,7 @@ func checkBackupJob(ctx context.Context, s *reconcile.Session, a backupJobArgs, 
 }
 
 func ids(list []int) string {
-	var out []string
-	for _, id := range list {
-		out = append(out, strconv.Itoa(id))
-	}
-	return strings.Join(out, ",")
+	return strings.Join(lists.Map(list, strconv.Itoa), ",")
 }
 
 // choice is which guests a job backs up, for people.

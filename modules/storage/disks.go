@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -109,10 +110,7 @@ func (n *nodeDisks) rows(answer string, fields int) [][]string {
 }
 
 func (n *nodeDisks) device(d *ceph.Disk) device {
-	if i := slices.IndexFunc(n.devices, func(x device) bool { return x.Path == d.Path }); i >= 0 {
-		return n.devices[i]
-	}
-	return device{}
+	return lists.First(n.devices, func(x device) bool { return x.Path == d.Path })
 }
 
 // holds reports whether a path is the disk or something on it.

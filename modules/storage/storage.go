@@ -308,12 +308,7 @@ func (w *world) fixed(a storageArgs, have config.Section, diffs []storage.Differ
 	}
 }
 
-func orNothing(text string) string {
-	if text == "" {
-		return "not set"
-	}
-	return text
-}
+func orNothing(text string) string { return cmp.Or(text, "not set") }
 
 // nameSome names the users of a storage, a few of them.
 func nameSome(users []storage.Reference) string {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -227,10 +228,7 @@ var (
 
 // entry is the first four fields of the line in /etc/fstab.
 func (a mountArgs) entry() []string {
-	options := slices.Clone(a.Options)
-	if !slices.Contains(options, "nofail") {
-		options = append(options, "nofail")
-	}
+	options := lists.AppendNew(slices.Clone(a.Options), "nofail")
 	if networkType.MatchString(a.Type) && !slices.Contains(options, "_netdev") {
 		options = append(options, "_netdev")
 	}

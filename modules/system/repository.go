@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -303,14 +304,7 @@ var loginInURI = lazy.Compile(`(://)[^/@\s]+@`)
 // shownSources is a file of sources as plans and journals may have it.
 func shownSources(text string) string { return loginInURI.ReplaceAllString(text, "${1}(secret)@") }
 
-func sortedPaths(files pve.SourceFiles) []string {
-	paths := make([]string, 0, len(files))
-	for path := range files {
-		paths = append(paths, path)
-	}
-	slices.Sort(paths)
-	return paths
-}
+func sortedPaths(files pve.SourceFiles) []string { return slices.Sorted(maps.Keys(files)) }
 
 // refreshAndProve refreshes the lists. What apt only warns of is an error too: the lists would be those of before.
 func refreshAndProve(ctx context.Context, t module.Target) error {

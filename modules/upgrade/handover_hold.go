@@ -3,11 +3,11 @@ package upgrade
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -67,10 +67,7 @@ func writeRunID(ctx context.Context, t module.Target, host, file string) error {
 
 // heldBy is the run that has reserved a node for manual work; "" if none has.
 func (w *world) heldBy(node string) string {
-	if i := slices.IndexFunc(w.states, func(s pve.NodeState) bool { return s.Host == node }); i >= 0 {
-		return w.states[i].HandedOverBy
-	}
-	return ""
+	return lists.First(w.states, func(s pve.NodeState) bool { return s.Host == node }).HandedOverBy
 }
 
 // refuseHeld refuses a node that another run has reserved, unless the planned changes ask a person about it again.

@@ -1,12 +1,13 @@
 package upgrade
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
@@ -41,9 +42,7 @@ func impactOf(p rolling.Proof, nodes []rolling.Node) module.Impact {
 					if noted[note] == nil {
 						notes = append(notes, note)
 					}
-					if !slices.Contains(noted[note], g.Guest) {
-						noted[note] = append(noted[note], g.Guest)
-					}
+					noted[note] = lists.AppendNew(noted[note], g.Guest)
 				}
 				if !g.Stopping() {
 					continue
@@ -82,10 +81,4 @@ func migrationOf(p rolling.Plan) []module.Moved {
 }
 
 // someGuests names a few guests and counts the rest.
-func someGuests(guests []string) string {
-	const most = 3
-	if len(guests) <= most {
-		return strings.Join(guests, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(guests[:most], ", "), len(guests)-most)
-}
+func someGuests(guests []string) string { return humanize.Few(guests, 3) }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/power"
@@ -229,11 +230,7 @@ func powerStep(host, id, summary string, apply func(context.Context, module.Targ
 
 // guestList names guests for a plan.
 func guestList(guests []guest.Guest) string {
-	names := make([]string, len(guests))
-	for i, g := range guests {
-		names[i] = g.String()
-	}
-	return strings.Join(names, ", ")
+	return strings.Join(lists.Map(guests, guest.Guest.String), ", ")
 }
 
 // byNode works on guests: on all nodes at once, and on each node in order.

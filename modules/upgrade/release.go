@@ -67,7 +67,7 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 	if err != nil {
 		return nil, err
 	}
-	f := filling{node: node, args: args, w: w, l: *l, away: away, stopped: map[string]bool{}, going: map[string]bool{}}
+	f := filling{node: node, args: args, w: w, l: *l, stopped: map[string]bool{}, going: map[string]bool{}}
 	if n := w.Nodes[node]; n == nil || n.Err != nil || !w.Online(node) {
 		return nil, module.Refusals{{
 			Host: node, Gate: "release " + node, Saw: "the node is unavailable: the cluster does not see it, or it does not answer", Want: "a node that is online and healthy",
@@ -153,7 +153,6 @@ type filling struct {
 	args releaseArgs
 	w    *world
 	l    ledger
-	away []string
 	// stopped are guests that somebody has stopped since the node was drained.
 	stopped map[string]bool
 	// going are guests that still run although a run that was cut off has asked them to shut down.

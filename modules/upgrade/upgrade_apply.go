@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -377,12 +378,7 @@ func nextStep(after packages.State, out string) string {
 	return b.String()
 }
 
-func orAbsent(version string) string {
-	if version == "" {
-		return "not installed"
-	}
-	return version
-}
+func orAbsent(version string) string { return cmp.Or(version, "not installed") }
 
 // kept are the configuration files that were kept although their package brought others: those that dpkg told of, and those whose
 // new version lies beside them since.

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -26,11 +27,8 @@ func referenceTo(root, name string) hclwrite.Tokens {
 	return hclwrite.TokensForTraversal(hcl.Traversal{hcl.TraverseRoot{Name: root}, hcl.TraverseAttr{Name: name}})
 }
 
-func quoted(texts ...string) (all []hclwrite.Tokens) {
-	for _, text := range texts {
-		all = append(all, tokensOf(text))
-	}
-	return all
+func quoted(texts ...string) []hclwrite.Tokens {
+	return lists.Map(texts, func(text string) hclwrite.Tokens { return tokensOf(text) })
 }
 
 func writeVars(b *hclwrite.Body, vars variables) {
@@ -51,11 +49,7 @@ func tokensOf(value any) hclwrite.Tokens {
 		}
 		return tokensOf(v.String())
 	case []any:
-		var items []hclwrite.Tokens
-		for _, item := range v {
-			items = append(items, tokensOf(item))
-		}
-		return hclwrite.TokensForTuple(items)
+		return hclwrite.TokensForTuple(lists.Map(v, tokensOf))
 	case variables:
 		var attributes []hclwrite.ObjectAttrTokens
 		for _, key := range slices.Sorted(maps.Keys(v)) {

@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // variables have the value types of input.JSON.
@@ -180,11 +182,7 @@ func byPrecedence(a, b *group) int {
 func (m *member) ancestors() []*group {
 	all := slices.Clone(m.parents)
 	for i := 0; i < len(all); i++ {
-		for _, parent := range all[i].parents {
-			if !slices.Contains(all, parent) {
-				all = append(all, parent)
-			}
-		}
+		all = lists.AppendNew(all, all[i].parents...)
 	}
 	slices.SortFunc(all, byPrecedence)
 	return all

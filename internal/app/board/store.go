@@ -18,6 +18,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -76,13 +77,10 @@ func New(cfg Config) *Store {
 }
 
 // Hosts names those that can give access to the board, beginning with the one that answered last.
-func (st *Store) Hosts() (names []string) {
+func (st *Store) Hosts() []string {
 	st.turn <- struct{}{}
 	defer func() { <-st.turn }()
-	for _, h := range st.hosts {
-		names = append(names, h.Name)
-	}
-	return names
+	return lists.Map(st.hosts, func(h inventory.Host) string { return h.Name })
 }
 
 // Close closes the connection. Call it while the store is idle.

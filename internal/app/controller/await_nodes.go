@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -69,10 +70,7 @@ func (s *session) awaitNode(ctx context.Context, h inventory.Host, limit time.Du
 			text := fmt.Sprintf("%s %s when the run was cut off, %s ago, and %s: waiting for that", h.Name, what, humanize.Duration(s.c.Now().Sub(since)), why)
 			s.c.View.Info(text)
 		}
-		select {
-		case <-waiting.Done():
-		case <-time.After(restartEvery):
-		}
+		_ = wait.Sleep(waiting, restartEvery) // the loop looks at the context
 	}
 }
 

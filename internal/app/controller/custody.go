@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/records"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/lease"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -49,10 +50,7 @@ func (k *custody) Acquire(ctx context.Context, o engine.Owner, cl *inventory.Clu
 	if err != nil {
 		return nil, err
 	}
-	var names []string
-	for _, h := range hosts {
-		names = append(names, h.Name)
-	}
+	names := lists.Map(hosts, func(h inventory.Host) string { return h.Name })
 	if cl != nil {
 		k.s.mirror.Cover(slices.Concat(names, cl.Nodes))
 	}

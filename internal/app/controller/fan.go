@@ -57,9 +57,6 @@ func (f *Fan) pass(handOver bool) {
 	}
 }
 
-// Stopped is closed at the first interrupt or shutdown.
-func (f *Fan) Stopped() <-chan struct{} { return f.stopped.Done() }
-
 // Interrupted reports whether Stopped is closed.
 func (f *Fan) Interrupted() bool { return f.stopped.Err() != nil }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/pool"
@@ -104,10 +105,7 @@ func (s *session) awaitJobsOn(ctx context.Context, host string, conn transport.C
 			}
 			running = &jobs[i]
 		}
-		select {
-		case <-waiting.Done():
-		case <-time.After(restartEvery):
-		}
+		_ = wait.Sleep(waiting, restartEvery) // the loop looks at the context
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

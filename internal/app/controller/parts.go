@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -87,11 +88,8 @@ func (s ClusterChoice) Check(names []string, whose string) error {
 	return nil
 }
 
-func clusterNames(site *inventory.Site) (names []string) {
-	for _, c := range site.Clusters {
-		names = append(names, c.Name)
-	}
-	return names
+func clusterNames(site *inventory.Site) []string {
+	return lists.Map(site.Clusters, func(c *inventory.Cluster) string { return c.Name })
 }
 
 // Split says how a request is divided among clusters.

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Request says what to do, and on which site. The journal keeps it, without sensitive values, so that a run can be resumed.
@@ -94,12 +95,7 @@ func (r Request) unattended() bool { return r.Schedule != "" || r.Takeover }
 
 // Paths are the files and folders to read, each once.
 func (r Request) Paths() []string {
-	var paths []string
-	for _, p := range r.Files {
-		if !slices.Contains(paths, p) {
-			paths = append(paths, p)
-		}
-	}
+	paths := lists.AppendNew([]string(nil), r.Files...)
 	if len(paths) == 0 {
 		return []string{"."}
 	}
@@ -108,10 +104,7 @@ func (r Request) Paths() []string {
 
 // onSite puts the files and variables of a recorded run before those of r.
 func (r Request) onSite(m journal.Meta) Request {
-	var vars []string
-	for _, name := range slices.Sorted(maps.Keys(m.Vars)) {
-		vars = append(vars, name+"="+m.Vars[name])
-	}
+	vars := lists.Map(slices.Sorted(maps.Keys(m.Vars)), func(name string) string { return name + "=" + m.Vars[name] })
 	r.Files, r.VarFiles, r.Vars, r.Lab = slices.Concat(m.Files, r.Files), slices.Concat(m.VarFiles, r.VarFiles), append(vars, r.Vars...), m.Lab
 	return r
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -80,9 +81,7 @@ func (c *Controller) revertible(ctx context.Context, r Request, o Selection) (*j
 
 func runsOf(pending []event.Pending) (runs []string) {
 	for _, p := range pending {
-		if !slices.Contains(runs, p.Run) {
-			runs = append(runs, p.Run)
-		}
+		runs = lists.AppendNew(runs, p.Run)
 	}
 	return runs
 }

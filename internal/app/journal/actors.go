@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Resumption is one time that a run was resumed.
@@ -18,10 +20,7 @@ type Resumption struct {
 
 // By names the person or schedule that started the run, and those that resumed it.
 func (m Meta) By() string {
-	var resumers []string
-	for _, r := range m.Resumed {
-		resumers = append(resumers, actor(r.Controller, r.Schedule))
-	}
+	resumers := lists.Map(m.Resumed, func(r Resumption) string { return actor(r.Controller, r.Schedule) })
 	if len(resumers) == 0 {
 		return actor(m.Controller, m.Schedule)
 	}

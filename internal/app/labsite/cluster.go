@@ -42,7 +42,6 @@ const (
 
 // grown makes of fresh nodes a cluster that has been there for long. Without a cluster the machines stay as they are.
 type grown struct {
-	site    *inventory.Site
 	cluster *inventory.Cluster
 	nodes   []inventory.Host
 	setup   Setup
@@ -53,7 +52,7 @@ type grown struct {
 }
 
 func grow(spec lab.Spec, site *inventory.Site, cluster *inventory.Cluster, o Setup, release string) (*grown, error) {
-	g := &grown{site: site, cluster: cluster, setup: o, release: release, spec: spec, formed: lab.Formed{Files: map[string]string{}, HA: map[string]string{}, Guests: map[string][]guest.Spec{}}}
+	g := &grown{cluster: cluster, setup: o, release: release, spec: spec, formed: lab.Formed{Files: map[string]string{}, HA: map[string]string{}, Guests: map[string][]guest.Spec{}}}
 	for _, name := range cluster.Nodes {
 		if h, ok := site.Host(name); ok {
 			g.nodes = append(g.nodes, h)

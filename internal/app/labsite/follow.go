@@ -1,6 +1,7 @@
 package labsite
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -156,9 +157,7 @@ func (f *follower) tell(t *engine.Task, s engine.Scope, args any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	host, e := s.Host.Name, &f.expected
-	if t.DelegateTo != "" {
-		host = t.DelegateTo
-	}
+	host = cmp.Or(t.DelegateTo, host)
 	switch module := t.Module.Spec().Name; module {
 	case "package", "kernel", "sysctl":
 		var u usage

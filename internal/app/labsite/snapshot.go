@@ -1,6 +1,7 @@
 package labsite
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -71,10 +72,7 @@ func WriteInventory(s *snapshot.Snapshot, dir string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	name := s.Cluster
-	if name == "" {
-		name = "cluster"
-	}
+	name := cmp.Or(s.Cluster, "cluster")
 	var b strings.Builder
 	fmt.Fprintf(&b, "cluster %q {\n", name)
 	for _, n := range s.Nodes {

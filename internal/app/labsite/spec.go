@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/bmc"
@@ -145,9 +146,5 @@ func moves(h inventory.Host) bool {
 
 // HostNames are the names of the machines of a lab, for messages.
 func HostNames(spec lab.Spec) string {
-	names := make([]string, len(spec.Hosts))
-	for i, h := range spec.Hosts {
-		names[i] = h.Name
-	}
-	return strings.Join(names, ", ")
+	return strings.Join(lists.Map(spec.Hosts, func(h lab.HostSpec) string { return h.Name }), ", ")
 }

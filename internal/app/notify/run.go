@@ -2,11 +2,11 @@ package notify
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Run is what the messages of a run need to know beside its events.
@@ -172,7 +172,7 @@ func (t *tracker) observe(e event.Event) {
 		}
 	case event.Note:
 		if b.Result && e.Step != "" && e.Host == "" {
-			t.results = including(t.results, b.Text)
+			t.results = lists.AppendNew(t.results, b.Text)
 		}
 	case event.UndoDone:
 		if b.Error == "" && !b.ByChange {
@@ -180,17 +180,17 @@ func (t *tracker) observe(e event.Event) {
 		}
 	case event.NodeDone:
 		if succeeded(b.Status) {
-			t.nodesDone = including(t.nodesDone, e.Host)
+			t.nodesDone = lists.AppendNew(t.nodesDone, e.Host)
 		}
 	case module.NodeDown:
-		t.down = including(t.down, e.Host)
+		t.down = lists.AppendNew(t.down, e.Host)
 	case module.PackageSet:
 		t.packages = t.packages.With(b)
 		for _, g := range b.Groups {
 			for _, host := range g.Hosts {
 				key := event.TaskHost{Task: b.Task, Host: host}
 				for _, v := range g.Packages {
-					t.shown[key] = including(t.shown[key], v.Package)
+					t.shown[key] = lists.AppendNew(t.shown[key], v.Package)
 				}
 			}
 		}
@@ -201,7 +201,7 @@ func (t *tracker) observe(e event.Event) {
 			t.expected[e.Step] = b.Differ
 		}
 	case module.KeptFile:
-		t.kept[b] = including(t.kept[b], e.Host)
+		t.kept[b] = lists.AppendNew(t.kept[b], e.Host)
 	case module.RebootCheck:
 		delete(t.rebootDue, e.Host)
 		if len(b.Reasons) > 0 {
@@ -284,11 +284,4 @@ func (t *tracker) recovered() bool {
 	}
 	past := event.Fold(t.Past)
 	return t.FailedBefore || len(t.Past) > 0 && Failure(past.Status) && (past.HandedOver == nil || t.failed)
-}
-
-func including(list []string, item string) []string {
-	if slices.Contains(list, item) {
-		return list
-	}
-	return append(list, item)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Services limit the size of a message, so lists and errors are shortened.
@@ -39,7 +40,7 @@ func (t *tracker) message(moment, what string, lines ...string) Message {
 func (t *tracker) started() Message {
 	work := "It has started"
 	if t.opening.Tasks > 0 { // a script decides as it goes
-		work = report.Count(t.opening.Tasks, "task") + " on " + list(t.opening.Hosts, maxItems)
+		work = report.Count(t.opening.Tasks, "task") + " on " + humanize.Few(t.opening.Hosts, maxItems)
 	}
 	return t.message(event.MomentStarted, "started", work+". No action needed.")
 }
@@ -70,7 +71,7 @@ func (t *tracker) handedOver() Message {
 func (t *tracker) ended(b event.RunDone) Message {
 	var topics, chores, left []string
 	for _, c := range t.chores(b) {
-		topics, chores = including(topics, c.topic), append(chores, c.text)
+		topics, chores = lists.AppendNew(topics, c.topic), append(chores, c.text)
 	}
 	for _, u := range b.Summary.Left {
 		where := " on " + u.Host
@@ -104,8 +105,8 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 	for _, step := range b.Summary.Steps {
 		for _, h := range step.Hosts {
 			if h.Error != "" {
-				if hosts = including(hosts, h.Host); h.Status == event.Unreachable && b.Status != event.Unreachable {
-					silent = including(silent, h.Host)
+				if hosts = lists.AppendNew(hosts, h.Host); h.Status == event.Unreachable && b.Status != event.Unreachable {
+					silent = lists.AppendNew(silent, h.Host)
 				}
 				cause := " on " + h.Host + ": " + gist(strings.TrimPrefix(h.Error, h.Host+": "))
 				told := slices.ContainsFunc(causes, func(earlier string) bool { return strings.HasSuffix(earlier, cause) })
@@ -124,13 +125,13 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 		event.Cancelled: "The run was cancelled", event.Deferred: "The run left nodes for later",
 	}[b.Status], "The run failed")
 	if len(hosts) > 0 {
-		what, first = what+" at "+list(hosts, 3), first+" at "+list(hosts, 3)
+		what, first = what+" at "+humanize.Few(hosts, 3), first+" at "+humanize.Few(hosts, 3)
 	}
 	situation := state(b.Summary.Left)
 	if len(t.down) > 0 { // more urgent than any temporary change, and those are listed below
-		situation = "node down: " + list(t.down, 3)
+		situation = "node down: " + humanize.Few(t.down, 3)
 	} else if len(silent) > 0 {
-		situation = strings.TrimSuffix("no answer from "+list(silent, 3)+", "+situation, ", ")
+		situation = strings.TrimSuffix("no answer from "+humanize.Few(silent, 3)+", "+situation, ", ")
 	}
 	if situation == "" && t.rejected != "" {
 		situation = "rejected by " + t.rejected
@@ -182,13 +183,13 @@ func state(left []module.Undo) string {
 	var states []string
 	for _, u := range left {
 		if u.State != "" && !u.Minor {
-			states = including(states, u.State)
+			states = lists.AppendNew(states, u.State)
 		}
 	}
 	if len(states) == 0 && len(left) > 0 {
 		return "temporary changes are in place"
 	}
-	return list(states, 3)
+	return humanize.Few(states, 3)
 }
 
 // chore is something that a run leaves for a person. topic is for the subject.
@@ -199,12 +200,12 @@ func (t *tracker) chores(b event.RunDone) []chore {
 	if succeeded(b.Status) || b.Status == event.Deferred { // after a failure, resuming sees to them
 		hosts := slices.Sorted(maps.Keys(t.rebootDue))
 		for _, host := range hosts {
-			reboots = append(reboots, chore{"reboot " + list(hosts, 3), fmt.Sprintf("%s still needs a reboot: %s. Drain and reboot it, or let the runbook do so.", host, gist(t.rebootDue[host]))})
+			reboots = append(reboots, chore{"reboot " + humanize.Few(hosts, 3), fmt.Sprintf("%s still needs a reboot: %s. Drain and reboot it, or let the runbook do so.", host, gist(t.rebootDue[host]))})
 		}
 	}
 	for f, hosts := range t.kept {
 		files = append(files, chore{"review kept configuration files", fmt.Sprintf("%s was kept on %s, and its package has a new version. Compare them there: %s",
-			f.Path, list(hosts, maxItems), shellescape.QuoteCommand([]string{"diff", f.Path, f.New}))})
+			f.Path, humanize.Few(hosts, maxItems), shellescape.QuoteCommand([]string{"diff", f.Path, f.New}))})
 	}
 	slices.SortFunc(files, func(a, b chore) int { return cmp.Compare(a.text, b.text) })
 	versions := t.leftOut()
@@ -228,7 +229,7 @@ func (t *tracker) diverged() []chore {
 	}
 	names := slices.Sorted(maps.Keys(differ))
 	return []chore{{"package versions differ", fmt.Sprintf("the nodes now differ in %s (%s: %s). "+
-		"See who installed it in /var/log/apt/history.log, and upgrade again.", list(names, maxItems), names[0], gist(differ[names[0]]))}}
+		"See who installed it in /var/log/apt/history.log, and upgrade again.", humanize.Few(names, maxItems), names[0], gist(differ[names[0]]))}}
 }
 
 // leftOut are the packages that dropped out of one host's set, as after a hold by hand, while other hosts get them.
@@ -243,7 +244,7 @@ func (t *tracker) leftOut() (chores []chore) {
 		})
 		if len(names) > 0 {
 			chores = append(chores, chore{"package versions differ", fmt.Sprintf(
-				"%s did not get what the other hosts get: %s. Look there: apt-mark showhold", key.Host, list(names, maxItems))})
+				"%s did not get what the other hosts get: %s. Look there: apt-mark showhold", key.Host, humanize.Few(names, maxItems))})
 		}
 	}
 	slices.SortFunc(chores, func(a, b chore) int { return cmp.Compare(a.text, b.text) })
@@ -258,15 +259,15 @@ func (t *tracker) progress(b event.RunDone) (lines []string) {
 		for _, h := range step.Hosts {
 			changes += len(h.Done)
 			if !succeeded(h.Status) && !slices.Contains(t.nodesDone, h.Host) {
-				open = including(open, h.Host)
+				open = lists.AppendNew(open, h.Host)
 			}
 		}
 	}
 	if len(t.nodesDone) > 0 {
-		lines = append(lines, "Nodes done: "+list(slices.Sorted(slices.Values(t.nodesDone)), maxItems)+".")
+		lines = append(lines, "Nodes done: "+humanize.Few(slices.Sorted(slices.Values(t.nodesDone)), maxItems)+".")
 	}
 	if len(open) > 0 {
-		lines = append(lines, "Not done: "+list(open, maxItems)+".")
+		lines = append(lines, "Not done: "+humanize.Few(open, maxItems)+".")
 	}
 	if changes > 0 || t.reverted == 0 {
 		lines = append(lines, fmt.Sprintf("%s in %s.", report.Count(changes, "change"), humanize.Span((t.earlier.took+b.Duration).Round(time.Second))))
@@ -275,13 +276,6 @@ func (t *tracker) progress(b event.RunDone) (lines []string) {
 		lines = append(lines, fmt.Sprintf("Temporary changes reverted: %d.", t.reverted))
 	}
 	return lines
-}
-
-func list(names []string, most int) string {
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return strings.Join(names, ", ")
 }
 
 func capped(lines []string) []string {

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc"
 )
@@ -88,9 +89,7 @@ func (m *Mirror) Cover(hosts []string) {
 
 func (m *Mirror) cover(hosts ...string) {
 	add := func(cluster, host string) {
-		if !slices.Contains(m.groups[cluster], host) {
-			m.groups[cluster] = append(m.groups[cluster], host)
-		}
+		m.groups[cluster] = lists.AppendNew(m.groups[cluster], host)
 	}
 	for _, host := range hosts { // these are connected already, so they come first
 		add(clusterOf(m.cfg.Site, host), host)

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // component is a BEGIN…END block of an iCalendar file.
@@ -26,17 +27,11 @@ type component struct {
 type property struct {
 	name, value string
 	parameters  map[string]string
-	line        int
 }
 
 // all lists the properties of a name that have a value: feeds write "RRULE:" for an event that happens once.
-func (c *component) all(name string) (found []property) {
-	for _, p := range c.properties {
-		if p.name == name && p.value != "" {
-			found = append(found, p)
-		}
-	}
-	return found
+func (c *component) all(name string) []property {
+	return lists.Filter(c.properties, func(p property) bool { return p.name == name && p.value != "" })
 }
 
 var unescape = strings.NewReplacer(`\\`, `\`, `\n`, " ", `\N`, " ", `\`, "")
@@ -63,7 +58,6 @@ func parseComponents(raw []byte) (all []*component, _ error) {
 			return nil, &input.EncodingError{Line: number}
 		}
 		p, ok := parseProperty(text)
-		p.line = number
 		name, top := strings.ToUpper(p.value), len(open)-1
 		switch {
 		case text == "", top < 0 && complete && p.name != "BEGIN":

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc"
 )
@@ -191,7 +192,7 @@ func (w *worker) status(id string) event.Status {
 // keep renews the claim until ctx ends. Losing it stops nothing: a run cannot start without its claim, and once it has started
 // the lease keeps it apart from its successor.
 func (w *worker) keep(ctx context.Context) {
-	for pause := schedule.RenewEvery; sleep(ctx, pause) == nil; {
+	for pause := schedule.RenewEvery; wait.Sleep(ctx, pause) == nil; {
 		switch err := w.holding(ctx, func(e *schedule.Entry, now time.Time) { e.Take(*e.Claim, now, w.me) }); {
 		case errors.Is(err, errClaimLost):
 			return

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -28,11 +29,8 @@ func sweepOf(cluster string) schedule.Schedule {
 	return schedule.Schedule{Name: sweepPrefix + cluster, Cluster: cluster, Location: time.UTC}
 }
 
-func (s *Scheduler) sweeps() (all []schedule.Schedule) {
-	for _, box := range s.outboxes() {
-		all = append(all, sweepOf(box.Cluster))
-	}
-	return all
+func (s *Scheduler) sweeps() []schedule.Schedule {
+	return lists.Map(s.outboxes(), func(box schedule.Schedule) schedule.Schedule { return sweepOf(box.Cluster) })
 }
 
 func requestSweep(dir, cluster string, now time.Time) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -216,7 +217,7 @@ func (w *worker) awaitTurn(ctx context.Context, claim schedule.Claim) error {
 		if !t.Soon {
 			pause = min(examineEvery, t.Until.Sub(now))
 		}
-		if err := sleep(ctx, pause+time.Duration(i+1)*time.Second); err != nil {
+		if err := wait.Sleep(ctx, pause+time.Duration(i+1)*time.Second); err != nil {
 			return err
 		}
 	}

@@ -7,9 +7,7 @@ import (
 	"context"
 	"crypto/rand"
 	"slices"
-	"time"
 
-	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/diag"
@@ -91,5 +89,3 @@ func (s *Scheduler) Request(sch schedule.Schedule) controller.Request {
 	r.Runbook, r.Cluster, r.Arguments, r.ArgumentsInFile = sch.Runbook, sch.Cluster, sch.Arguments, true
 	return r
 }
-
-func sleep(ctx context.Context, d time.Duration) error { return engine.SystemClock().Sleep(ctx, d) }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/sourcegraph/conc"
 )
@@ -183,9 +184,6 @@ func (s *Scheduler) pending(dir string, now time.Time, running map[string]bool) 
 
 // timed is everything that a tick looks at: the schedules and the digests.
 func (s *Scheduler) timed() []schedule.Schedule {
-	var all []schedule.Schedule
-	for _, d := range s.doc.Schedules {
-		all = append(all, d.Schedule)
-	}
+	all := lists.Map(s.doc.Schedules, func(d runbooks.Schedule) schedule.Schedule { return d.Schedule })
 	return append(all, s.digests()...)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/stretchr/testify/require"
 )
 
@@ -83,7 +84,7 @@ func TestANewOrChangedScheduleHasNoPastFirings(t *testing.T) {
 func TestTwoHundredClustersStartInOrderBoundedAndEachByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ticker := fleet(t, 200)
-		require.NoError(t, sleep(t.Context(), 2*time.Hour))
+		require.NoError(t, wait.Sleep(t.Context(), 2*time.Hour))
 		var order, want []string
 		var atWork atomic.Int32
 		most := int32(0)
@@ -96,7 +97,7 @@ func TestTwoHundredClustersStartInOrderBoundedAndEachByItself(t *testing.T) {
 				if c.Settled = time.Now(); name == "s7" {
 					err = errors.New("exit 1")
 				}
-				return errors.Join(err, sleep(t.Context(), 10*time.Second), c.save(filepath.Dir(log), name))
+				return errors.Join(err, wait.Sleep(t.Context(), 10*time.Second), c.save(filepath.Dir(log), name))
 			}, nil
 		}
 		require.EqualError(t, ticker.Supervise(t.Context()), "these schedules did not succeed: s7")

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/sourcegraph/conc/pool"
 )
 
@@ -277,7 +278,7 @@ func (w *worker) awaitOthers(ctx context.Context) (schedule.Member, error) {
 		if !told {
 			w.c.View.Info("waiting for " + m.Claim.Controller + ", which works on this cluster or has just stopped")
 		}
-		if err := sleep(ctx, watchEvery); err != nil {
+		if err := wait.Sleep(ctx, watchEvery); err != nil {
 			return m, err
 		}
 	}

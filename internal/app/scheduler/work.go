@@ -149,7 +149,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 				return wait, err
 			}
 			if watched = false; now.Sub(w.failing) < watchFor { // this machine may have just started
-				if err := sleep(ctx, schedule.RenewEvery); err != nil {
+				if err := wait.Sleep(ctx, schedule.RenewEvery); err != nil {
 					return wait, err
 				}
 				continue
@@ -185,7 +185,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 		if watched = true; w.c.Now().Sub(began) > watchFor {
 			return wait, nil
 		}
-		if err := sleep(ctx, pause); err != nil {
+		if err := wait.Sleep(ctx, pause); err != nil {
 			return wait, err
 		}
 	}

@@ -58,7 +58,7 @@ func (w *writer) writeObjects(guests bool, chosen func(module string) bool) {
 		case t.perHost:
 			setList(b, "hosts", t.nodes)
 		case len(t.nodes) > 1:
-			b.SetAttributeRaw("for_each", hclwrite.TokensForFunctionCall("toset", hclwrite.TokensForValue(listOf(t.nodes))))
+			b.SetAttributeRaw("for_each", hclwrite.TokensForFunctionCall("toset", hclwrite.TokensForValue(object.Texts(t.nodes))))
 		}
 		object.Write(b, t.Args)
 		if len(t.nodes) > 1 {

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -165,15 +166,7 @@ func word(name string) string {
 func set(b *hclwrite.Body, name, value string) { b.SetAttributeValue(name, cty.StringVal(value)) }
 
 func setList(b *hclwrite.Body, name string, values []string) {
-	b.SetAttributeValue(name, listOf(values))
-}
-
-func listOf(values []string) cty.Value {
-	list := make([]cty.Value, len(values))
-	for i, v := range values {
-		list[i] = cty.StringVal(v)
-	}
-	return cty.TupleVal(list)
+	b.SetAttributeValue(name, object.Texts(values))
 }
 
 func setBool(b *hclwrite.Body, name string, v bool) { b.SetAttributeValue(name, cty.BoolVal(v)) }

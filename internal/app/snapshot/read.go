@@ -61,7 +61,6 @@ type reader struct {
 	*Snapshot
 	connect Connect
 	surveys []major.Survey
-	states  map[string]pve.NodeState
 	rows    map[string]map[string]storage.Row
 	running map[string]map[int]guest.Kind
 	// statuses are what the cluster last heard of guests, for those of nodes that cannot be asked.
@@ -86,7 +85,7 @@ func Read(ctx context.Context, host string, conn transport.Conn, connect Connect
 	}
 	r := &reader{
 		Snapshot: &Snapshot{Format: Format, From: first.Hostname, Files: map[string]string{}}, connect: connect, surveys: surveys,
-		states: map[string]pve.NodeState{}, running: map[string]map[int]guest.Kind{}, statuses: map[int]string{}, ceph: map[string]*ceph.Node{},
+		running: map[string]map[int]guest.Kind{}, statuses: map[int]string{}, ceph: map[string]*ceph.Node{},
 	}
 	if first.Conf != nil {
 		r.Cluster = first.Conf.ClusterName

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/app/labsite"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/lua/luatest"
@@ -63,9 +64,5 @@ func testGuest(t map[string]lua.Value) (labsite.Guest, error) {
 }
 
 func joined(items []lua.Value, separator string) string {
-	words := make([]string, len(items))
-	for i, item := range items {
-		words[i] = luatest.Word(item)
-	}
-	return strings.Join(words, separator)
+	return strings.Join(lists.Map(items, luatest.Word), separator)
 }

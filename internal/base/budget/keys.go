@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
 )
@@ -18,12 +19,7 @@ func CheckKeys(body *hclsyntax.Body, src []byte) diag.List {
 		if !ok {
 			return nil
 		}
-		var items []hclsyntax.ObjectConsItem
-		for _, item := range object.Items {
-			if isLiteral(item.KeyExpr) {
-				items = append(items, item)
-			}
-		}
+		items := lists.Filter(object.Items, func(item hclsyntax.ObjectConsItem) bool { return isLiteral(item.KeyExpr) })
 		return repeatedKeys(items, nil, func(a, b hclsyntax.Expression) bool {
 			return string(a.Range().SliceBytes(src)) != string(b.Range().SliceBytes(src))
 		})

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"maps"
 	"math/big"
 	"reflect"
 	"slices"
@@ -79,7 +80,7 @@ func (d *decoder) mapping(f *Field, v cty.Value, into reflect.Value, path cty.Pa
 		return
 	}
 	into.Set(reflect.MakeMapWithSize(into.Type(), len(items)))
-	for _, key := range sortedKeys(items) {
+	for _, key := range slices.Sorted(maps.Keys(items)) {
 		item := reflect.New(into.Type().Elem()).Elem()
 		d.element(f, items[key], item, path.IndexString(key))
 		into.SetMapIndex(reflect.ValueOf(key).Convert(into.Type().Key()), item)

@@ -3,10 +3,10 @@ package schema
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"reflect"
 	"slices"
-	"sort"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
@@ -71,7 +71,7 @@ func (d *decoder) body(b *Body, v cty.Value, into reflect.Value, path cty.Path) 
 // unknown reports the names that no field has. It returns those that they were probably meant to be.
 func (d *decoder) unknown(b *Body, attrs map[string]cty.Value, path cty.Path) map[string]bool {
 	meant := map[string]bool{}
-	for _, name := range sortedKeys(attrs) {
+	for _, name := range slices.Sorted(maps.Keys(attrs)) {
 		if _, known := b.Field(name); known {
 			continue
 		}
@@ -255,13 +255,4 @@ func (d *decoder) refuseSecret(v cty.Value, path cty.Path) bool {
 		"%s holds a secret, and would be shown in plans or in the argument list of a process. Only arguments that are made for secrets take one.",
 		d.subject(path))
 	return true
-}
-
-func sortedKeys(m map[string]cty.Value) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	return keys
 }

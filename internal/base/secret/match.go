@@ -1,8 +1,9 @@
 package secret
 
 import (
-	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 const (
@@ -79,9 +80,7 @@ func (m *matcher) addPieces(f form) {
 	if f.piece == 0 {
 		return
 	}
-	if !slices.Contains(m.sizes, f.piece) {
-		m.sizes = append(m.sizes, f.piece)
-	}
+	m.sizes = lists.AppendNew(m.sizes, f.piece)
 	for i := 0; i+f.piece <= len(f.text) && len(m.pieces) < maxPieces; i += f.step {
 		piece := f.text[i : i+f.piece]
 		if strings.Count(piece, piece[:1]) == len(piece) {

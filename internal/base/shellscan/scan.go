@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 const (
@@ -37,10 +39,7 @@ func scanScript(text string, depth int) (found string) {
 func scanNode(node syntax.Node, depth int) string {
 	switch node := node.(type) {
 	case *syntax.CallExpr:
-		argv := make([]string, len(node.Args))
-		for i, word := range node.Args {
-			argv[i] = literal(word.Parts)
-		}
+		argv := lists.Map(node.Args, func(word *syntax.Word) string { return literal(word.Parts) })
 		return scanCommand(argv, depth)
 	case *syntax.Redirect:
 		if target := literal(node.Word.Parts); strings.Contains(node.Op.String(), ">") && persistent(target) {

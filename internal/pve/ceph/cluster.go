@@ -104,23 +104,23 @@ func (c *Cluster) conversation(a frame.Answer) {
 		}
 	}
 	var e error
-	if c.Status, e = ParseStatus(jsonOf(parts["status"])); e != nil {
+	if c.Status, e = ParseStatus(JSONOf(parts["status"])); e != nil {
 		fail(e)
 	}
-	if c.Map, e = ParseDump(jsonOf(parts["dump"])); e != nil {
+	if c.Map, e = ParseDump(JSONOf(parts["dump"])); e != nil {
 		fail(e)
 	} else {
-		if e = c.Map.addTree(jsonOf(parts["tree"])); e != nil {
+		if e = c.Map.addTree(JSONOf(parts["tree"])); e != nil {
 			fail(e)
 		}
-		if e = c.Map.addMetadata(jsonOf(parts["metadata"])); e != nil {
+		if e = c.Map.addMetadata(JSONOf(parts["metadata"])); e != nil {
 			fail(e)
 		}
 	}
-	if c.Rules, e = ParseRules(jsonOf(parts["rules"])); e != nil {
+	if c.Rules, e = ParseRules(JSONOf(parts["rules"])); e != nil {
 		fail(e)
 	}
-	if c.Filesystems, e = ParseFilesystems(jsonOf(parts["fs"])); e != nil {
+	if c.Filesystems, e = ParseFilesystems(JSONOf(parts["fs"])); e != nil {
 		fail(e)
 	}
 	if err != nil {
@@ -149,8 +149,8 @@ func splitAnswers(text string) (parts map[string]string, failed *frame.Answer, e
 	return parts, failed, ended
 }
 
-// jsonOf is the line that holds the answer; Ceph's libraries print warnings of their own around it.
-func jsonOf(text string) []byte {
+// JSONOf is the line that holds the answer; Ceph's libraries print warnings of their own around it.
+func JSONOf(text string) []byte {
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); strings.HasPrefix(line, "{") || strings.HasPrefix(line, "[") {
 			return []byte(line)
@@ -198,4 +198,4 @@ func StatusCommand(limit time.Duration) transport.Command {
 }
 
 // StatusOf reads the answer to StatusCommand.
-func StatusOf(out []byte) (*Status, error) { return ParseStatus(jsonOf(string(out))) }
+func StatusOf(out []byte) (*Status, error) { return ParseStatus(JSONOf(string(out))) }

@@ -111,7 +111,7 @@ func (a *answerReader) decode(name string, into any) {
 		a.err = fmt.Errorf("ceph failed (exit %s): %s", status, cmp.Or(lastLine([]byte(body)), "the monitors did not answer"))
 	default:
 		// Some answers span lines whatever the format.
-		start := max(0, strings.Index(body, "\n"+string(jsonOf(body))))
+		start := max(0, strings.Index(body, "\n"+string(JSONOf(body))))
 		if err := json.NewDecoder(strings.NewReader(body[start:])).Decode(into); err != nil {
 			a.err = fmt.Errorf("ceph: invalid answer %q: %w", name, err)
 		}

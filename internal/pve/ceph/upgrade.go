@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -21,11 +22,7 @@ var steps = []Step{{"quincy", "reef", "17.2.6-pve1"}, {"reef", "squid", "18.2.4-
 
 // StepTo returns the step that ends at a release.
 func StepTo(release string) (Step, bool) {
-	i := slices.IndexFunc(steps, func(s Step) bool { return s.To == release })
-	if i < 0 {
-		return Step{}, false
-	}
-	return steps[i], true
+	return lists.Find(steps, func(s Step) bool { return s.To == release })
 }
 
 // Obstacle is a reason against a Step.

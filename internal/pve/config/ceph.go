@@ -1,10 +1,10 @@
 package config
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Ceph is a ceph.conf: values by section and key.
@@ -42,9 +42,7 @@ func (c Ceph) MonHosts() []string {
 		if m := monEndpoint.FindStringSubmatch(host); m != nil {
 			host = m[1] + m[2]
 		}
-		if !slices.Contains(hosts, host) {
-			hosts = append(hosts, host)
-		}
+		hosts = lists.AppendNew(hosts, host)
 	}
 	return hosts
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 const namePattern = `[A-Za-z][A-Za-z0-9_-]+`
@@ -69,11 +70,7 @@ func (f File) alias(name string) netip.Prefix {
 }
 
 func (f File) group(name string) (Group, bool) {
-	i := slices.IndexFunc(f.Groups, func(g Group) bool { return g.Name == name })
-	if i < 0 {
-		return Group{}, false
-	}
-	return f.Groups[i], true
+	return lists.Find(f.Groups, func(g Group) bool { return g.Name == name })
 }
 
 // qualify gives a reference the scope in which Proxmox VE finds it: a guest's own names hide the cluster's.

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Own is the name of the set and of the group that AllowCluster adds.
@@ -77,9 +79,7 @@ func opening(flows []Flow, own []netip.Addr) (rules []Rule) {
 		default:
 			*field = far.String()
 		}
-		if !slices.Contains(rules, r) {
-			rules = append(rules, r)
-		}
+		rules = lists.AppendNew(rules, r)
 	}
 	slices.SortFunc(rules, func(a, b Rule) int { return cmp.Compare(a.Comment+a.String(), b.Comment+b.String()) })
 	return rules

@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Fault is a part of a file that Proxmox VE would skip, misread or fail to load.
@@ -193,10 +194,7 @@ func (c *checker) include(r Rule, inGroup bool) error {
 	case c.cluster == nil:
 		return nil
 	}
-	var names []string
-	for _, g := range c.cluster.Groups {
-		names = append(names, g.Name)
-	}
+	names := lists.Map(c.cluster.Groups, func(g Group) string { return g.Name })
 	if !slices.Contains(names, r.Action) {
 		return unknown("group", r.Action, names)
 	}

@@ -81,8 +81,6 @@ type Guest struct {
 	// Status is what the cluster last heard: running, stopped, paused …, up to ten seconds old; "" when it has heard nothing for
 	// five minutes.
 	Status string
-	// Uptime is that of the process, as old as Status.
-	Uptime time.Duration
 }
 
 // Mark is the line in a guest's description that says that pxrun is creating it. The call that creates the guest writes it,

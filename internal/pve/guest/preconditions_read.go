@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/pool"
@@ -85,9 +86,5 @@ func check(ctx context.Context, conn transport.Conn, node string, id int) (reply
 }
 
 func idList(ids []int) string {
-	texts := make([]string, len(ids))
-	for i, id := range ids {
-		texts[i] = strconv.Itoa(id)
-	}
-	return strings.Join(texts, ", ")
+	return strings.Join(lists.Map(ids, strconv.Itoa), ", ")
 }

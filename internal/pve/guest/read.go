@@ -65,7 +65,7 @@ func siteOf(node string, answers frame.Answers) *Site {
 	s.Mappings, s.LiveMappings = parseMappings(string(answers.Text("mappings")))
 	s.Guests = ParseConfigs(answers.Text("configs"))
 	s.Space = parseSpace(string(answers.Get("ha_rrd").Text))
-	s.join(storage.ParseJobs(answers.Text("replication")), parseUptimes(string(answers.Get("ha_rrd").Text)))
+	s.join(storage.ParseJobs(answers.Text("replication")))
 	return s
 }
 
@@ -81,7 +81,7 @@ func (s *Site) datacenter(options pve.Datacenter) {
 
 // join brings together what the files say of each guest. A guest that .vmlist has and whose config was not seen moved or came
 // while the node was read: it is told as unread, so that nobody takes it for absent.
-func (s *Site) join(replication []Job, uptimes map[string]time.Duration) {
+func (s *Site) join(replication []Job) {
 	pools := map[int]string{}
 	for name, ids := range s.Pools {
 		for _, id := range ids {
@@ -112,22 +112,11 @@ func (s *Site) join(replication []Job, uptimes map[string]time.Duration) {
 	for i := range s.Guests {
 		g := &s.Guests[i]
 		known := status[g.SID()]
-		g.Status, g.Uptime = known.Running, uptimes[strconv.Itoa(g.ID)]
+		g.Status = known.Running
 		if g.Name == "" {
 			g.Name = known.Name
 		}
 	}
-}
-
-// parseUptimes reads how long guests have been running out of .rrd.
-func parseUptimes(text string) map[string]time.Duration {
-	out := map[string]time.Duration{}
-	for id, f := range pve.RRDGuests.Rows(text) {
-		if n, err := strconv.ParseInt(f[0], 10, 32); err == nil {
-			out[id] = time.Duration(n) * time.Second
-		}
-	}
-	return out
 }
 
 // parseSpace reads what is free on the storages of nodes out of .rrd: pve-storage-9.0/NODE/STORAGE:TIME:TOTAL:USED.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
@@ -196,13 +197,7 @@ func (c *comparison) elements(key, text string) []string {
 	if style["ordering"] != "config" {
 		return config.SplitList(text)
 	}
-	var unique []string
-	for _, tag := range split(text) {
-		if !slices.Contains(unique, tag) {
-			unique = append(unique, tag)
-		}
-	}
-	return unique
+	return lists.AppendNew([]string(nil), split(text)...)
 }
 
 func split(text string) []string {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/schema"
@@ -224,17 +223,6 @@ func (b *builder) block(name string, i int, slot string, further Properties, w w
 		maps.Copy(w.props, f.parse("discard="+discard))
 	}
 	b.add(path, slot, w)
-}
-
-// Images are the disk images that new disks would be copied from, and the ISO images in drives.
-func (w Want) Images() (volumes []string) {
-	for _, wish := range w.wishes {
-		if image := cmp.Or(wish.image, wish.props["file"]); storageOf(image) != "" && !wish.gone() {
-			volumes = append(volumes, image)
-		}
-	}
-	slices.Sort(volumes)
-	return slices.Compact(volumes)
 }
 
 // WithImage gives a disk or a CD-ROM drive another image.

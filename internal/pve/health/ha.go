@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
@@ -102,13 +101,7 @@ func (r *Report) haServices(s *ha.State, h *HA) {
 }
 
 // few lists the first things of many.
-func few(items []string) string {
-	const most = 5
-	if len(items) <= most {
-		return strings.Join(items, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(items[:most], ", "), len(items)-most)
-}
+func few(items []string) string { return humanize.Few(items, 5) }
 
 // haLeftovers: what somebody may have forgotten.
 func (r *Report) haLeftovers(s *ha.State) {

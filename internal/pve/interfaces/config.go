@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Kind is what an interface is. The first four are the names of a task's blocks.
@@ -52,11 +53,7 @@ type Config []Interface
 
 // Get finds an interface.
 func (c Config) Get(name string) (Interface, bool) {
-	i := slices.IndexFunc(c, func(i Interface) bool { return i.Name == name })
-	if i < 0 {
-		return Interface{}, false
-	}
-	return c[i], true
+	return lists.Find(c, func(i Interface) bool { return i.Name == name })
 }
 
 // Addresses are those of the interfaces that are brought up.

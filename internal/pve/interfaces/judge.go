@@ -7,6 +7,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Problem is something that is known to fail.
@@ -71,9 +73,7 @@ func (j *judge) exists(i Interface) {
 			Missing: lower.Name,
 			Fix:     "correct the name; the node has " + strings.Join(j.cards(), ", "),
 		}
-		if !slices.Contains(j.problems, p) {
-			j.problems = append(j.problems, p)
-		}
+		j.problems = lists.AppendNew(j.problems, p)
 	}
 }
 

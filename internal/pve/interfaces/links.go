@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Link is an interface as the kernel has it.
@@ -88,11 +90,7 @@ func (l Link) has(p netip.Prefix) bool {
 
 // Get finds a link by any of its names.
 func (ls Links) Get(name string) (Link, bool) {
-	i := slices.IndexFunc(ls, func(l Link) bool { return slices.Contains(l.names(), name) })
-	if i < 0 {
-		return Link{}, false
-	}
-	return ls[i], true
+	return lists.Find(ls, func(l Link) bool { return slices.Contains(l.names(), name) })
 }
 
 // own is the kernel's name of an interface.

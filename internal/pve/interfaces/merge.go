@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
@@ -58,11 +59,8 @@ func (f *File) Lasting(d Declared) (keys []string) {
 }
 
 // values are those of an interface's lines with a key, normalized.
-func (f *File) values(name, key string) (values []string) {
-	for _, at := range f.find(name, key) {
-		values = append(values, normal(key, f.lines[at].value()))
-	}
-	return values
+func (f *File) values(name, key string) []string {
+	return lists.Map(f.find(name, key), func(at int) string { return normal(key, f.lines[at].value()) })
 }
 
 // Merge returns the file with the declarations. Lines that already mean what is declared keep their spelling.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // The kinds of settings.
@@ -174,11 +176,7 @@ func (d Difference) String() string {
 
 // List is differences in one line.
 func List(all []Difference) string {
-	texts := make([]string, len(all))
-	for i, d := range all {
-		texts[i] = d.String()
-	}
-	return strings.Join(texts, ", ")
+	return strings.Join(lists.Map(all, Difference.String), ", ")
 }
 
 // Differences are those of the settings that pxrun has changed.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
@@ -101,10 +102,7 @@ func (s State) has(key string) bool { return len(s.facts[key]) > 0 }
 func (s State) fact(key string) string { return strings.Join(s.facts[key], " ") }
 
 func (s State) text(name string) string {
-	if i := slices.IndexFunc(s.files, func(f File) bool { return f.Path == name }); i >= 0 {
-		return s.files[i].Text
-	}
-	return ""
+	return lists.First(s.files, func(f File) bool { return f.Path == name }).Text
 }
 
 // answers are those of one kind, each named by its source.

@@ -3,8 +3,8 @@ package major
 import (
 	"slices"
 	"strconv"
-	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
@@ -35,13 +35,5 @@ var BackupJobs = surveyReads{
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	return []Finding{{Name: "backups:uncovered", Text: "no backup job in jobs.cfg covers these guests: " + firstOf(ids, 20)}}, nil
+	return []Finding{{Name: "backups:uncovered", Text: "no backup job in jobs.cfg covers these guests: " + humanize.Few(ids, 20)}}, nil
 })
-
-// firstOf lists some words, and counts the others.
-func firstOf(words []string, shown int) string {
-	if len(words) <= shown {
-		return strings.Join(words, ", ")
-	}
-	return strings.Join(words[:shown], ", ") + " and " + strconv.Itoa(len(words)-shown) + " more"
-}

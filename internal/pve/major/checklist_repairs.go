@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
@@ -38,10 +39,7 @@ func startService(h ruleHit) []Finding {
 }
 
 func configureKeyrings(h ruleHit) []Finding {
-	var files []string
-	for _, id := range config.SplitList(h.subject) {
-		files = append(files, "/etc/pve/priv/ceph/"+id+".conf")
-	}
+	files := lists.Map(config.SplitList(h.subject), func(id string) string { return "/etc/pve/priv/ceph/" + id + ".conf" })
 	return h.repairedBy("storage:keyrings", Repair{
 		Summary: "configure the keyring of external RBD storages: " + h.subject, Script: migrationsDir + "pve-rbd-storage-configure-keyring",
 		Files: files, Revert: `sed -i -E '/^\s*keyring\s*=\s*\/etc\/pve\/priv\/ceph\//d' ` + shellescape.QuoteCommand(files), Shared: true,

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
@@ -172,7 +173,7 @@ func pendingUpdates(h ruleHit) []Finding {
 		f.Kind, names = Blocker, core
 	}
 	slices.Sort(names)
-	f.Text = updatesPending + firstOf(names, 6)
+	f.Text = updatesPending + humanize.Few(names, 6)
 	return []Finding{f}
 }
 

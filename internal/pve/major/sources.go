@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
@@ -179,12 +180,7 @@ func suitesOf9(suites []string) []string {
 
 // withWords appends the words that the list lacks.
 func withWords(list []string, words ...string) []string {
-	for _, w := range words {
-		if !slices.Contains(list, w) {
-			list = append(slices.Clip(list), w)
-		}
-	}
-	return list
+	return lists.AppendNew(slices.Clip(list), words...)
 }
 
 // debianEntries merges entries by address. Only Debian's own servers are asked for more than the node had: a mirror may lack it.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
@@ -83,7 +84,7 @@ func (u Unfinished) String() string {
 	}
 	switch {
 	case len(u.Packages) > 0:
-		parts = append(parts, "dpkg has not finished with "+firstOf(u.Packages, 4))
+		parts = append(parts, "dpkg has not finished with "+humanize.Few(u.Packages, 4))
 	case u.Interrupted:
 		parts = append(parts, "dpkg has not finished")
 	}

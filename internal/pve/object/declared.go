@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -40,11 +41,7 @@ type Declared struct {
 
 // Texts is the value of a list of strings.
 func Texts(words []string) cty.Value {
-	values := make([]cty.Value, len(words))
-	for i, word := range words {
-		values[i] = cty.StringVal(word)
-	}
-	return cty.TupleVal(values)
+	return cty.TupleVal(lists.Map(words, cty.StringVal))
 }
 
 // Arg is an argument of a task, or a nested block.
@@ -117,11 +114,7 @@ func (f Field) value(t reflect.Type, text string) cty.Value {
 		if f.Set {
 			elements = f.sorted(text) // Proxmox VE lists some in the order of a Perl hash
 		}
-		var values []cty.Value
-		for _, element := range elements {
-			values = append(values, f.value(t.Elem(), element))
-		}
-		return cty.TupleVal(values)
+		return cty.TupleVal(lists.Map(elements, func(element string) cty.Value { return f.value(t.Elem(), element) }))
 	case reflect.Map:
 		values := map[string]cty.Value{}
 		for key, value := range config.ParseProperties(text, f.Bare) {

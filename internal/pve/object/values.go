@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
@@ -49,11 +50,7 @@ func textOf(value any) string {
 	case map[string]any:
 		return config.FormatProperties(valuesOf(value))
 	case []any:
-		lines := make([]string, len(value))
-		for i, element := range value {
-			lines[i] = textOf(element)
-		}
-		return strings.Join(lines, "\n")
+		return strings.Join(lists.Map(value, textOf), "\n")
 	}
 	return fmt.Sprint(value)
 }

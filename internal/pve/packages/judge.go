@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -279,12 +280,7 @@ func (s State) space(l Limits) Objections {
 }
 
 // Count is a number of packages for people.
-func Count(n int) string {
-	if n == 1 {
-		return "1 package"
-	}
-	return fmt.Sprintf("%d packages", n)
-}
+func Count(n int) string { return humanize.Count(n, "package") }
 
 // Bytes is a size for people.
 func Bytes(n int64) string {

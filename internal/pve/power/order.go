@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -93,11 +94,8 @@ func (s Stop) End(stage int) time.Duration {
 }
 
 // Kept are the guests that may still run when a stage is down.
-func (s Stop) Kept(stage int) (sids []string) {
-	for _, g := range slices.Concat(slices.Concat(s.Stages[stage+1:]...), s.Last) {
-		sids = append(sids, g.SID())
-	}
-	return sids
+func (s Stop) Kept(stage int) []string {
+	return lists.Map(slices.Concat(slices.Concat(s.Stages[stage+1:]...), s.Last), guest.Guest.SID)
 }
 
 func seconds(d time.Duration) int { return int(d / time.Second) }

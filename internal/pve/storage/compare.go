@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"maps"
 	"path"
 	"slices"
@@ -69,9 +70,7 @@ func sameOption(have config.Section, option, want string) bool {
 func sameValue(have config.Section, option, want string, flags map[string]string) bool {
 	value := have.Value(option)
 	if unset, isFlag := flags[option]; isFlag {
-		if value == "" {
-			value = unset
-		}
+		value = cmp.Or(value, unset)
 		return config.Flag(value) == config.Flag(want) || want == "" && config.Flag(value) == "0"
 	}
 	switch option {

@@ -129,9 +129,6 @@ var local = transport.Command{Timeout: probeTimeout, Script: frame.Script(
 	frame.Read{Name: "jobs", Seconds: readSeconds, Command: `sh -c 'for f in /var/lib/pve-manager/jobs/vzdump-*.json; do if [ -e "$f" ]; then echo "#$f"; cat "$f"; echo; fi; done'`},
 )}
 
-// LocalProbe is the command that ReadLocal runs: the same text each time.
-func LocalProbe() transport.Command { return local }
-
 // ReadLocal reads what a node alone knows, in one round trip.
 func ReadLocal(ctx context.Context, node string, conn transport.Conn) (*Local, error) {
 	answers, err := frame.Ask(ctx, conn, local)
@@ -141,7 +138,7 @@ func ReadLocal(ctx context.Context, node string, conn transport.Conn) (*Local, e
 	return ParseLocal(answers), nil
 }
 
-// ParseLocal reads the answers to LocalProbe.
+// ParseLocal reads the answers to the command of ReadLocal.
 func ParseLocal(a frame.Answers) *Local {
 	l := &Local{Unread: a.Unread("syncs", "jobs"), JobsSince: map[string]time.Time{}}
 	var err error

@@ -227,7 +227,7 @@ func TestActive(t *testing.T) {
 }
 
 func TestEveryTypeTakesWhatItNeeds(t *testing.T) {
-	for _, name := range KindNames() {
+	for name := range kinds {
 		k, _ := KindOf(name)
 		for _, option := range append(k.Required, "nodes", "content", "disable") {
 			require.True(t, k.Takes(option), "%s of %s", option, name)

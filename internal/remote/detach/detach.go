@@ -12,7 +12,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"path"
 	"slices"
@@ -23,6 +22,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -32,8 +32,6 @@ type Runner struct {
 	Folder string
 	// Sleep waits; nil means real time.
 	Sleep func(ctx context.Context, d time.Duration) error
-	// Random is the source of nonces; nil means the system's.
-	Random io.Reader
 }
 
 // The pauses between looks at a job. They are short for the five seconds that a small VM takes to migrate, since a drain pays the last
@@ -115,14 +113,8 @@ func (r *Runner) describe(host, run string, j module.Job) (*job, error) {
 			return nil, fmt.Errorf("%s: job %q: the environment variable %q cannot be set in a shell", host, j.Name, name)
 		}
 	}
-	random := r.Random
-	if random == nil {
-		random = rand.Reader
-	}
 	nonce := make([]byte, 8)
-	if _, err := io.ReadFull(random, nonce); err != nil {
-		return nil, fmt.Errorf("job %q: make a nonce: %w", j.Name, err)
-	}
+	rand.Read(nonce)
 	folder := folderOf(r.Folder)
 	if run == "" {
 		run = "-"
@@ -240,14 +232,7 @@ func (j *job) sleep(ctx context.Context, d time.Duration) error {
 	if j.Sleep != nil {
 		return j.Sleep(ctx, d)
 	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return wait.Sleep(ctx, d)
 }
 
 // clear removes the files of a job whose result has arrived.

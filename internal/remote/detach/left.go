@@ -1,6 +1,7 @@
 package detach
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -45,12 +46,7 @@ func ListCommand(folder string) string {
 	return "sh -c " + shellescape.Quote(listScript) + " sh " + shellescape.Quote(folderOf(folder))
 }
 
-func folderOf(folder string) string {
-	if folder == "" {
-		return "/run/pxrun"
-	}
-	return folder
-}
+func folderOf(folder string) string { return cmp.Or(folder, "/run/pxrun") }
 
 // List lists the jobs on a node.
 func (r *Runner) List(ctx context.Context, c transport.Conn) ([]Left, error) {

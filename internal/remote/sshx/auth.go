@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"golang.org/x/crypto/ssh"
 )
 
@@ -148,10 +149,7 @@ func (l *login) accepted() *offer {
 
 // tried lists what the server did not accept.
 func (l *login) tried() string {
-	var parts []string
-	for _, o := range l.offers {
-		parts = append(parts, o.fingerprint()+" ("+o.source+")")
-	}
+	parts := lists.Map(l.offers, func(o offer) string { return o.fingerprint() + " (" + o.source + ")" })
 	if !l.ep.password.Empty() || l.answered && !l.withheld {
 		parts = append(parts, "a password")
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"golang.org/x/crypto/ssh"
 )
 
@@ -17,13 +18,7 @@ const krlMagic = "SSHKRL\n\x00"
 
 // revocations are the @revoked lines of known hosts.
 func revocations(lines []hostLine) []hostLine {
-	var revoked []hostLine
-	for _, l := range lines {
-		if l.marker == markerRevoked {
-			revoked = append(revoked, l)
-		}
-	}
-	return revoked
+	return lists.Filter(lines, func(l hostLine) bool { return l.marker == markerRevoked })
 }
 
 // checkRevocation refuses a key that RevokedHostKeys lists. The file is read for each login, so a long run sees new entries.

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // dump is the output of ssh -G by keyword.
@@ -75,10 +77,7 @@ func printsAs(d directive, value string, t tokens) bool {
 	case "user", "port":
 		return word == value
 	}
-	expanded := make([]string, len(d.args))
-	for i, path := range d.args {
-		expanded[i] = t.path(path)
-	}
+	expanded := lists.Map(d.args, t.path)
 	return value == strings.Join(d.args, " ") || value == strings.Join(expanded, " ")
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/inventory"
 )
 
@@ -187,11 +188,7 @@ func (c *clientConfig) settingsBySSH(ctx context.Context, own *reading) (setting
 
 // shape names the directives of some settings, without their values.
 func shape(s settings) string {
-	keywords := make([]string, len(s))
-	for i, d := range s {
-		keywords[i] = d.keyword
-	}
-	return strings.Join(keywords, " ")
+	return strings.Join(lists.Map(s, func(d directive) string { return d.keyword }), " ")
 }
 
 func sameLines(a, b settings) bool {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // query is what follows "ssh" on a command line. user and port may be empty.
@@ -25,12 +27,7 @@ func (s *settings) add(d directive) {
 
 // line returns the first line of a directive, or the zero value.
 func (s settings) line(keyword string) directive {
-	for _, d := range s {
-		if d.keyword == keyword {
-			return d
-		}
-	}
-	return directive{}
+	return lists.First(s, func(d directive) bool { return d.keyword == keyword })
 }
 
 // all returns every word of a directive.

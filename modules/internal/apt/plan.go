@@ -146,12 +146,7 @@ func decide(have State, r Request) work {
 	return w
 }
 
-func orNewest(version string) string {
-	if version == "" {
-		return "the newest"
-	}
-	return version
-}
+func orNewest(version string) string { return cmp.Or(version, "the newest") }
 
 func (w work) action(r Request) module.Action {
 	switch r.State {

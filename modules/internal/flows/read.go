@@ -8,6 +8,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/sshd"
@@ -72,17 +73,14 @@ func probe() transport.Command {
 }
 
 // Probes are the reads that a Gate makes on some hosts; without hosts, on the cluster's first node.
-func Probes(t module.Target, hosts ...string) (list []module.Probe) {
+func Probes(t module.Target, hosts ...string) []module.Probe {
 	if t.Cluster() == nil {
 		return nil
 	}
 	if len(hosts) == 0 {
 		hosts = t.Cluster().Nodes[:min(1, len(t.Cluster().Nodes))]
 	}
-	for _, host := range hosts {
-		list = append(list, module.Probe{Host: host, Command: probe()})
-	}
-	return list
+	return lists.Map(hosts, func(host string) module.Probe { return module.Probe{Host: host, Command: probe()} })
 }
 
 func ask(ctx context.Context, t module.Target, host string) (frame.Answers, error) {

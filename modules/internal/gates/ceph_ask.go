@@ -214,13 +214,13 @@ func ParseCeph(out []byte, exit int) CephFacts {
 	}
 	var err error
 	if c.Status, err = ceph.StatusOf([]byte(parts["status"])); err == nil {
-		c.Map, err = ceph.ParseDump(jsonLine(parts["dump"]))
+		c.Map, err = ceph.ParseDump(ceph.JSONOf(parts["dump"]))
 	}
 	if err == nil {
-		err = c.Map.Locate(jsonLine(parts["tree"]), jsonLine(parts["metadata"]))
+		err = c.Map.Locate(ceph.JSONOf(parts["tree"]), ceph.JSONOf(parts["metadata"]))
 	}
 	if err == nil {
-		c.Mons, err = ceph.MonNames(jsonLine(parts["mons"]))
+		c.Mons, err = ceph.MonNames(ceph.JSONOf(parts["mons"]))
 	}
 	if err != nil {
 		c.Silence = "Ceph's answer cannot be parsed: " + err.Error()
@@ -278,14 +278,4 @@ func complaint(body string) string {
 		return lines[0][:200] + "…"
 	}
 	return lines[0]
-}
-
-// jsonLine is the line that holds the answer; Ceph's libraries print lines of their own around it.
-func jsonLine(text string) []byte {
-	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); strings.HasPrefix(line, "{") || strings.HasPrefix(line, "[") {
-			return []byte(line)
-		}
-	}
-	return []byte(text)
 }

@@ -12,6 +12,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
@@ -170,9 +171,6 @@ func (f *facts) destinations(l expected) []netip.AddrPort {
 }
 
 // lose is the same loss for each login.
-func (f *facts) lose(why string) (losses []loss) {
-	for _, l := range f.logins {
-		losses = append(losses, loss{of: l.of, why: why})
-	}
-	return losses
+func (f *facts) lose(why string) []loss {
+	return lists.Map(f.logins, func(l expected) loss { return loss{of: l.of, why: why} })
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/sourcegraph/conc"
 )
 
@@ -15,16 +16,11 @@ const askNextAfter = 5 * time.Second
 
 // Peers are the given nodes, and then the other nodes of the cluster.
 func Peers(t module.Target, first ...string) []string {
-	var all, out []string
+	var all []string
 	if t.Cluster() != nil {
 		all = t.Cluster().Nodes
 	}
-	for _, name := range slices.Concat(first, all) {
-		if !slices.Contains(out, name) {
-			out = append(out, name)
-		}
-	}
-	return out
+	return lists.AppendNew([]string(nil), slices.Concat(first, all)...)
 }
 
 // Ask reads something that every quorate node knows, and returns the first answer. It asks the nodes in their order: the

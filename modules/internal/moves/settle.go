@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -79,9 +79,7 @@ func (s *settling) await(ctx context.Context, t module.Target) error {
 // due lists the moves that are yet to be made. It also watches guests that move against the prediction.
 func (s *settling) due(state *ha.State) (left []error) {
 	watch := func(sid string) {
-		if !slices.Contains(s.moves, sid) {
-			s.moves = append(s.moves, sid)
-		}
+		s.moves = lists.AppendNew(s.moves, sid)
 	}
 	for _, r := range s.manager.Settle(state) {
 		if sid := r.Guest.SID(); !s.others[sid] {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -64,13 +65,10 @@ type kindModule[A any] struct {
 }
 
 // Declares implements module.Declarer.
-func (m *kindModule[A]) Declares(t module.Target, args any) (ids []string) {
+func (m *kindModule[A]) Declares(t module.Target, args any) []string {
 	a, _ := args.(*A)
 	all, _ := m.planner.Objects(t.Task(), *a) // the plan reports the error
-	for _, o := range all {
-		ids = append(ids, m.planner.ID(t.Host().Name, o.Key))
-	}
-	return ids
+	return lists.Map(all, func(o object.Object) string { return m.planner.ID(t.Host().Name, o.Key) })
 }
 
 // Known implements module.Foreseer.
