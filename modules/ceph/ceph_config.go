@@ -124,26 +124,19 @@ exec ` + ceph.Concurrent + ` "$@" -f json`
 // defineKind makes a module of a kind whose objects the monitors keep. kind gets the world of one plan; nil in an import.
 func defineKind[A any](spec module.Spec, kind func(*world) reconcile.Kind[A]) module.Module {
 	spec.ExplicitFacts = true
-	return reconcile.DefineWith(spec, reconcile.NewPlanner(kind(nil)), module.Funcs[A, cephOut]{
-		Probes: func(t module.Target, _ A) []module.Probe { return probes(t) },
-		Read:   func(ctx context.Context, t module.Target, _ A) (cephOut, error) { return outputs(ctx, t) },
-		Plan: func(ctx context.Context, t module.Target, a A) (changes []module.Change, err error) {
-			w, err := look(ctx, t)
+	plan := func(ctx context.Context, t module.Target, w *world, a A) (changes []module.Change, err error) {
+		if k := kind(w); w.answers(k.Noun + " " + t.Task()) {
+			s, err := reconcile.OpenOn(ctx, t, w.actor(), k.Noun)
 			if err != nil {
 				return nil, err
 			}
-			if k := kind(w); w.answers(k.Noun + " " + t.Task()) {
-				s, err := reconcile.OpenOn(ctx, t, w.actor(), k.Noun)
-				if err != nil {
-					return nil, err
-				}
-				if changes, err = reconcile.NewPlanner(k).Plan(ctx, s, a); err != nil {
-					return nil, err
-				}
+			if changes, err = reconcile.NewPlanner(k).Plan(ctx, s, a); err != nil {
+				return nil, err
 			}
-			return w.done(t, changes)
-		},
-	})
+		}
+		return w.done(t, changes)
+	}
+	return reconcile.DefineWith(spec, reconcile.NewPlanner(kind(nil)), onWorld(plan))
 }
 
 var settings = &reconcile.Collection{

@@ -46,17 +46,9 @@ func cephCrush() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_crush", Summary: "Place hosts in datacenters, rooms or racks of the CRUSH map", Doc: crushDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
-	}, module.Funcs[crushSettings, cephOut]{
-		Probes: func(t module.Target, _ crushSettings) []module.Probe { return probes(t) },
-		Plan: func(ctx context.Context, t module.Target, args crushSettings) ([]module.Change, error) {
-			w, err := look(ctx, t)
-			if err != nil {
-				return nil, err
-			}
-			return w.done(t, w.crush(args))
-		},
-		Read: func(ctx context.Context, t module.Target, _ crushSettings) (cephOut, error) { return outputs(ctx, t) },
-	})
+	}, onWorld(func(ctx context.Context, t module.Target, w *world, args crushSettings) ([]module.Change, error) {
+		return w.done(t, w.crush(args))
+	}))
 }
 
 // placement is what is going to be moved: hosts into buckets, which are made or hung below the root first.

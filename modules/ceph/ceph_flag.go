@@ -47,26 +47,18 @@ func cephFlag() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_flag", Summary: "Set or unset a flag such as noout, for the cluster or one node", Doc: flagDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
-	}, module.Funcs[flagArgs, cephOut]{
-		Probes: func(t module.Target, _ flagArgs) []module.Probe { return probes(t) },
-		Plan: func(ctx context.Context, t module.Target, args flagArgs) ([]module.Change, error) {
-			w, err := look(ctx, t)
-			if err != nil {
+	}, onWorld(func(ctx context.Context, t module.Target, w *world, args flagArgs) ([]module.Change, error) {
+		node := strings.Join(args.Node, "")
+		name := strings.TrimSpace("Ceph's flag " + args.Flag + " " + node)
+		claim.Of(t, name, name).Ensure(args.Ensure)
+		changes := w.flag(args)
+		if len(changes) > 0 && args.Ensure == "absent" {
+			if yes, err := held.Back(ctx, t, changes[0].Summary, held.Flag(args.Flag, node)); yes || err != nil {
 				return nil, err
 			}
-			node := strings.Join(args.Node, "")
-			name := strings.TrimSpace("Ceph's flag " + args.Flag + " " + node)
-			claim.Of(t, name, name).Ensure(args.Ensure)
-			changes := w.flag(args)
-			if len(changes) > 0 && args.Ensure == "absent" {
-				if yes, err := held.Back(ctx, t, changes[0].Summary, held.Flag(args.Flag, node)); yes || err != nil {
-					return nil, err
-				}
-			}
-			return w.done(t, changes)
-		},
-		Read: func(ctx context.Context, t module.Target, _ flagArgs) (cephOut, error) { return outputs(ctx, t) },
-	})
+		}
+		return w.done(t, changes)
+	}))
 }
 
 // flag plans one flag.

@@ -43,21 +43,17 @@ func cephFS() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_fs", Summary: "Create a CephFS", Doc: fsDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
-	}, module.Funcs[fsArgs, cephOut]{
-		Probes: func(t module.Target, _ fsArgs) []module.Probe { return probes(t) },
-		Plan: func(ctx context.Context, t module.Target, args fsArgs) ([]module.Change, error) {
-			name := cmp.Or(args.Name, t.Task())
-			if err := checkPoolName(name); err != nil {
-				return nil, err
-			}
-			w, err := look(ctx, t)
-			if err != nil {
-				return nil, err
-			}
-			return w.done(t, w.filesystem(name, args.fsSettings))
-		},
-		Read: func(ctx context.Context, t module.Target, _ fsArgs) (cephOut, error) { return outputs(ctx, t) },
-	})
+	}, funcs(func(ctx context.Context, t module.Target, args fsArgs) ([]module.Change, error) {
+		name := cmp.Or(args.Name, t.Task())
+		if err := checkPoolName(name); err != nil {
+			return nil, err
+		}
+		w, err := look(ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		return w.done(t, w.filesystem(name, args.fsSettings))
+	}))
 }
 
 // filesystem plans a CephFS and its storage.

@@ -70,17 +70,9 @@ func cephInit() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_init", Summary: "Set up all of Ceph: packages, monitors, managers, OSDs, pools, CephFS, storages", Doc: initDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
-	}, module.Funcs[initArgs, cephOut]{
-		Probes: func(t module.Target, _ initArgs) []module.Probe { return probes(t) },
-		Plan: func(ctx context.Context, t module.Target, args initArgs) ([]module.Change, error) {
-			w, err := look(ctx, t)
-			if err != nil {
-				return nil, err
-			}
-			return w.doneIfOpen(ctx, t, w.whole(t, args), &args.networks)
-		},
-		Read: func(ctx context.Context, t module.Target, _ initArgs) (cephOut, error) { return outputs(ctx, t) },
-	})
+	}, onWorld(func(ctx context.Context, t module.Target, w *world, args initArgs) ([]module.Change, error) {
+		return w.doneIfOpen(ctx, t, w.whole(t, args), &args.networks)
+	}))
 }
 
 // whole plans the story from the packages to the storages. Each part is what the module of its name plans; each sees what the

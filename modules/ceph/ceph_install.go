@@ -48,17 +48,9 @@ func cephInstall() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_install", Summary: "Install Ceph on nodes, all at once", Doc: installDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
-	}, module.Funcs[installArgs, cephOut]{
-		Probes: func(t module.Target, _ installArgs) []module.Probe { return probes(t) },
-		Plan: func(ctx context.Context, t module.Target, args installArgs) ([]module.Change, error) {
-			w, err := look(ctx, t)
-			if err != nil {
-				return nil, err
-			}
-			return w.done(t, w.install(hostsOf(t), args.software))
-		},
-		Read: func(ctx context.Context, t module.Target, _ installArgs) (cephOut, error) { return outputs(ctx, t) },
-	})
+	}, onWorld(func(ctx context.Context, t module.Target, w *world, args installArgs) ([]module.Change, error) {
+		return w.done(t, w.install(hostsOf(t), args.software))
+	}))
 }
 
 // install plans the installation on each host that lacks it. Nodes install beside each other.

@@ -36,20 +36,12 @@ func cephKeys() module.Module {
 		Name: "ceph_keys", Summary: "Report Ceph keys with the insecure cipher; rotate the daemons' keys on request", Doc: keysDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 		Purpose:       module.Check,
-	}, module.Funcs[keysArgs, cephOut]{
-		Probes: func(t module.Target, _ keysArgs) []module.Probe { return probes(t) },
-		Plan: func(ctx context.Context, t module.Target, args keysArgs) ([]module.Change, error) {
-			w, err := look(ctx, t)
-			if err != nil {
-				return nil, err
-			}
-			if forecast.Of(t).Any() {
-				w.coming = "earlier tasks change the cluster first"
-			}
-			return w.done(t, w.keys(args))
-		},
-		Read: func(ctx context.Context, t module.Target, _ keysArgs) (cephOut, error) { return outputs(ctx, t) },
-	})
+	}, onWorld(func(ctx context.Context, t module.Target, w *world, args keysArgs) ([]module.Change, error) {
+		if forecast.Of(t).Any() {
+			w.coming = "earlier tasks change the cluster first"
+		}
+		return w.done(t, w.keys(args))
+	}))
 }
 
 // absent reports whether the cluster is known to have no Ceph.

@@ -35,21 +35,13 @@ func cephMDS() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_mds", Summary: "Create metadata servers for CephFS", Doc: mdsDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
-	}, module.Funcs[mdsArgs, cephOut]{
-		Probes: func(t module.Target, _ mdsArgs) []module.Probe { return probes(t) },
-		Plan: func(ctx context.Context, t module.Target, args mdsArgs) ([]module.Change, error) {
-			w, err := look(ctx, t)
-			if err != nil {
-				return nil, err
-			}
-			hosts := inRun(t, args.Nodes)
-			if args.Ensure == "absent" {
-				return w.done(t, w.withoutMDS(args.Nodes, hosts))
-			}
-			return w.done(t, w.metadataServers(hosts))
-		},
-		Read: func(ctx context.Context, t module.Target, _ mdsArgs) (cephOut, error) { return outputs(ctx, t) },
-	})
+	}, onWorld(func(ctx context.Context, t module.Target, w *world, args mdsArgs) ([]module.Change, error) {
+		hosts := inRun(t, args.Nodes)
+		if args.Ensure == "absent" {
+			return w.done(t, w.withoutMDS(args.Nodes, hosts))
+		}
+		return w.done(t, w.metadataServers(hosts))
+	}))
 }
 
 func (w *world) metadataServers(hosts []string) []module.Change {

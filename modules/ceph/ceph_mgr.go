@@ -50,24 +50,16 @@ func cephMgr() module.Module {
 	m := module.Define(module.Spec{
 		Name: "ceph_mgr", Summary: "Create Ceph managers", Doc: mgrDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
-	}, module.Funcs[mgrArgs, cephOut]{
-		Probes: func(t module.Target, _ mgrArgs) []module.Probe { return probes(t) },
-		Plan: func(ctx context.Context, t module.Target, args mgrArgs) ([]module.Change, error) {
-			w, err := look(ctx, t)
-			if err != nil {
-				return nil, err
-			}
-			for _, name := range args.Modules {
-				claim.Of(t, mgrModules.Path+"/"+name, mgrModules.Noun+" "+name).Ensure("present")
-			}
-			hosts := inRun(t, args.Nodes)
-			if args.Ensure == "absent" {
-				return w.done(t, w.withoutManagers(args.Nodes, hosts))
-			}
-			return w.done(t, append(w.managers(hosts), w.managerModules(args.Modules)...))
-		},
-		Read: func(ctx context.Context, t module.Target, _ mgrArgs) (cephOut, error) { return outputs(ctx, t) },
-	})
+	}, onWorld(func(ctx context.Context, t module.Target, w *world, args mgrArgs) ([]module.Change, error) {
+		for _, name := range args.Modules {
+			claim.Of(t, mgrModules.Path+"/"+name, mgrModules.Noun+" "+name).Ensure("present")
+		}
+		hosts := inRun(t, args.Nodes)
+		if args.Ensure == "absent" {
+			return w.done(t, w.withoutManagers(args.Nodes, hosts))
+		}
+		return w.done(t, append(w.managers(hosts), w.managerModules(args.Modules)...))
+	}))
 	declares := func(a mgrArgs, _ string) (ids []string) {
 		for _, name := range a.Modules {
 			ids = append(ids, mgrModules.ID("", name))

@@ -30,21 +30,13 @@ func cephMon() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_mon", Summary: "Create Ceph monitors, one after the other", Doc: monDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
-	}, module.Funcs[monArgs, cephOut]{
-		Probes: func(t module.Target, _ monArgs) []module.Probe { return probes(t) },
-		Plan: func(ctx context.Context, t module.Target, args monArgs) ([]module.Change, error) {
-			w, err := look(ctx, t)
-			if err != nil {
-				return nil, err
-			}
-			hosts := inRun(t, args.Nodes)
-			if args.Ensure == "absent" {
-				return w.done(t, w.withoutMonitors(args.Nodes, hosts))
-			}
-			return w.doneIfOpen(ctx, t, w.monitors(hosts, args.Addresses, nil), nil)
-		},
-		Read: func(ctx context.Context, t module.Target, _ monArgs) (cephOut, error) { return outputs(ctx, t) },
-	})
+	}, onWorld(func(ctx context.Context, t module.Target, w *world, args monArgs) ([]module.Change, error) {
+		hosts := inRun(t, args.Nodes)
+		if args.Ensure == "absent" {
+			return w.done(t, w.withoutMonitors(args.Nodes, hosts))
+		}
+		return w.doneIfOpen(ctx, t, w.monitors(hosts, args.Addresses, nil), nil)
+	}))
 }
 
 // monitors plans those that are missing, and starts those that do not run. Creating one holds the lock of ceph.conf, so

@@ -97,21 +97,13 @@ func cephOSD() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_osd", Summary: "Create OSDs on disks, or remove them", Doc: osdDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
-	}, module.Funcs[osdArgs, cephOut]{
-		Probes: func(t module.Target, _ osdArgs) []module.Probe { return probes(t) },
-		Plan: func(ctx context.Context, t module.Target, args osdArgs) ([]module.Change, error) {
-			w, err := look(ctx, t)
-			if err != nil {
-				return nil, err
-			}
-			if args.Ensure == "absent" {
-				return w.done(t, w.withoutOSDs(args))
-			}
-			changes := w.osds(disksOf(t, args.Disks), osdWishes{upWait: args.UpWait, startStopped: args.Start}, nil)
-			return w.doneIfOpen(ctx, t, changes, nil)
-		},
-		Read: func(ctx context.Context, t module.Target, _ osdArgs) (cephOut, error) { return outputs(ctx, t) },
-	})
+	}, onWorld(func(ctx context.Context, t module.Target, w *world, args osdArgs) ([]module.Change, error) {
+		if args.Ensure == "absent" {
+			return w.done(t, w.withoutOSDs(args))
+		}
+		changes := w.osds(disksOf(t, args.Disks), osdWishes{upWait: args.UpWait, startStopped: args.Start}, nil)
+		return w.doneIfOpen(ctx, t, changes, nil)
+	}))
 }
 
 // disk is one that shall be an OSD.

@@ -112,31 +112,27 @@ func cephPool() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_pool", Summary: "Create a Ceph pool and keep its settings", Doc: poolDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
-	}, module.Funcs[poolArgs, cephOut]{
-		Probes: func(t module.Target, _ poolArgs) []module.Probe { return probes(t) },
-		Plan: func(ctx context.Context, t module.Target, args poolArgs) ([]module.Change, error) {
-			name := args.Name
-			if name == "" {
-				name = t.Task()
-				if err := checkPoolName(name); err != nil {
-					return nil, err
-				}
-			}
-			if o := claim.Of(t, "/ceph/pool/"+name, "Ceph pool "+name); o.Ensure(args.Ensure) {
-				o.Arguments(args, "size", "min_size", "autoscale", "pg_num", "pg_num_min", "target_size", "target_size_ratio",
-					"crush_rule", "device_class", "failure_domain", "application")
-			}
-			w, err := look(ctx, t)
-			if err != nil {
+	}, funcs(func(ctx context.Context, t module.Target, args poolArgs) ([]module.Change, error) {
+		name := args.Name
+		if name == "" {
+			name = t.Task()
+			if err := checkPoolName(name); err != nil {
 				return nil, err
 			}
-			if args.Ensure == "absent" {
-				return w.done(t, w.withoutPool(name, args))
-			}
-			return w.done(t, w.pool(name, args.poolSettings))
-		},
-		Read: func(ctx context.Context, t module.Target, _ poolArgs) (cephOut, error) { return outputs(ctx, t) },
-	})
+		}
+		if o := claim.Of(t, "/ceph/pool/"+name, "Ceph pool "+name); o.Ensure(args.Ensure) {
+			o.Arguments(args, "size", "min_size", "autoscale", "pg_num", "pg_num_min", "target_size", "target_size_ratio",
+				"crush_rule", "device_class", "failure_domain", "application")
+		}
+		w, err := look(ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		if args.Ensure == "absent" {
+			return w.done(t, w.withoutPool(name, args))
+		}
+		return w.done(t, w.pool(name, args.poolSettings))
+	}))
 }
 
 // wanted are the settings that the runbook names, for a pool that holds the data, its metadata, or both.

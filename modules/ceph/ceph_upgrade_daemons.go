@@ -32,15 +32,9 @@ func cephUpgradeDaemons() module.Module {
 		Scope: module.PerCluster, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
-	}, module.Funcs[upgradeDaemonsArgs, cephOut]{
-		Probes: func(t module.Target, _ upgradeDaemonsArgs) []module.Probe { return probes(t) },
-		Plan: func(ctx context.Context, t module.Target, args upgradeDaemonsArgs) ([]module.Change, error) {
-			return planUpgrade(ctx, t, args.upgradeArgs, func(u *upgrade) []module.Change { return u.restarts(args.Start) })
-		},
-		Read: func(ctx context.Context, t module.Target, _ upgradeDaemonsArgs) (cephOut, error) {
-			return outputs(ctx, t)
-		},
-	})
+	}, funcs(func(ctx context.Context, t module.Target, args upgradeDaemonsArgs) ([]module.Change, error) {
+		return planUpgrade(ctx, t, args.upgradeArgs, func(u *upgrade) []module.Change { return u.restarts(args.Start) })
+	}))
 }
 
 // batches are the outdated daemons as they restart: the OSDs of a node together, all others alone.

@@ -20,13 +20,9 @@ func cephUpgradeFinish() module.Module {
 		Name: "ceph_upgrade_finish", Summary: "Require Ceph's new release of all OSDs, once every daemon runs it", Doc: upgradeFinishDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
-	}, module.Funcs[upgradeArgs, cephOut]{
-		Probes: func(t module.Target, _ upgradeArgs) []module.Probe { return probes(t) },
-		Plan: func(ctx context.Context, t module.Target, args upgradeArgs) ([]module.Change, error) {
-			return planUpgrade(ctx, t, args, (*upgrade).finish)
-		},
-		Read: func(ctx context.Context, t module.Target, _ upgradeArgs) (cephOut, error) { return outputs(ctx, t) },
-	})
+	}, funcs(func(ctx context.Context, t module.Target, args upgradeArgs) ([]module.Change, error) {
+		return planUpgrade(ctx, t, args, (*upgrade).finish)
+	}))
 }
 
 func (u *upgrade) finish() []module.Change {

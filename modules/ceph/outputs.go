@@ -19,6 +19,28 @@ type cephOut struct {
 	Flags  []string `hcl:"flags" doc:"The flags that are set on the whole cluster, such as noout."`
 }
 
+// funcs completes a module's plan with the reads and the outputs that the modules of this family share.
+func funcs[A any](plan func(context.Context, module.Target, A) ([]module.Change, error)) module.Funcs[A, cephOut] {
+	return module.Funcs[A, cephOut]{
+		Probes: func(t module.Target, _ A) []module.Probe { return probes(t) },
+		Plan:   plan,
+		Read:   func(ctx context.Context, t module.Target, _ A) (cephOut, error) { return outputs(ctx, t) },
+	}
+}
+
+// onWorld is funcs for a plan that begins with a look at the world.
+func onWorld[A any](
+	plan func(context.Context, module.Target, *world, A) ([]module.Change, error),
+) module.Funcs[A, cephOut] {
+	return funcs(func(ctx context.Context, t module.Target, args A) ([]module.Change, error) {
+		w, err := look(ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		return plan(ctx, t, w, args)
+	})
+}
+
 func outputs(ctx context.Context, t module.Target) (cephOut, error) {
 	w, err := look(ctx, t)
 	if err != nil {

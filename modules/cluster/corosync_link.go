@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/internal/flows"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed corosync_link.md

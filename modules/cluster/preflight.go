@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed preflight.md
@@ -173,11 +174,7 @@ func installing(ctx context.Context, t module.Target, found []problem) module.Re
 		}
 		asked[p.host] = true
 		unit := detach.Unit(p.host, "upgrade")
-		conn, err := t.Conn(ctx, p.host)
-		if err != nil {
-			continue
-		}
-		r, err := conn.Run(ctx, transport.Command{Script: installingScript, Argv: []string{unit}, Timeout: 20 * time.Second})
+		r, err := members.Try(ctx, t, p.host, transport.Command{Script: installingScript, Argv: []string{unit}, Timeout: 20 * time.Second})
 		state, unfinished, _ := strings.Cut(r.Out(), "\n")
 		switch {
 		case err != nil:

@@ -315,12 +315,9 @@ func readBackups(ctx context.Context, t module.Target, host, id string) (map[str
 func nodeClock(ctx context.Context, t module.Target, states []pve.NodeState) (time.Time, error) {
 	var last error
 	for _, s := range states {
-		conn, err := t.Conn(ctx, s.Host)
+		r, err := members.Try(ctx, t, s.Host, transport.Command{Argv: []string{"date", "+%s.%N"}, Timeout: 10 * time.Second})
 		if err == nil {
-			var r transport.Result
-			if r, err = conn.Run(ctx, transport.Command{Argv: []string{"date", "+%s.%N"}, Timeout: 10 * time.Second}); err == nil {
-				return unixTime(r.Out())
-			}
+			return unixTime(r.Out())
 		}
 		last = err
 	}

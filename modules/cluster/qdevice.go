@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/flows"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed qdevice.md

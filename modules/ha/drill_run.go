@@ -197,17 +197,9 @@ func (d *drill) back(ctx context.Context, t module.Target) error {
 		// Its guests were started elsewhere and nothing has ended them here: two of each write to the same disks.
 		return module.Fatal(fmt.Errorf("%s has not restarted, although %s run elsewhere: they may run on it too. Stop them there at once (look: qm list, pct list, ps; cut its power if in doubt), then: systemctl start corosync", d.node, names(slices.Sorted(maps.Keys(d.took)))))
 	}
-	conn, err := t.Conn(ctx, d.node)
-	if err != nil {
-		return err
-	}
 	// Harmless on a node that has restarted: the unit is started at boot.
 	start := transport.Command{Argv: []string{"systemctl", "start", "corosync"}, Mutates: true, Timeout: time.Minute}
-	r, err := conn.Run(ctx, start)
-	if err == nil {
-		err = r.Err(start)
-	}
-	if err != nil {
+	if err := members.Do(ctx, t, d.node, start); err != nil {
 		return err
 	}
 	states := pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{Brief: true}, t.Conn)

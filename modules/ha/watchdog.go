@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed watchdog.md
@@ -173,15 +174,8 @@ func (w watchState) decide(t module.Target, args watchdogArgs) []module.Change {
 		ID: host + "/watchdog", Host: host, Action: module.Update, Summary: fmt.Sprintf("choose %s as the watchdog of %s from its next boot on", args.Module, host),
 		Before: map[string]any{"module": w.configured}, After: map[string]any{"module": args.Module},
 		Apply: func(ctx context.Context, t module.Target) error {
-			conn, err := t.Conn(ctx, host)
-			if err != nil {
-				return err
-			}
 			command := transport.Command{Script: chooseWatchdog, Argv: []string{watchdogFile, args.Module}, Mutates: true, Timeout: 30 * time.Second}
-			r, err := conn.Run(ctx, command)
-			if err == nil {
-				err = r.Err(command)
-			}
+			err := members.Do(ctx, t, host, command)
 			if err == nil {
 				t.Warn(host, "the watchdog changes when the node is restarted")
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // StartRefusals are the reasons for which guests could not start again as they are, for modules that stop them for a while.
@@ -75,11 +76,7 @@ func (l *lifecycle) mayRestart(ctx context.Context, t module.Target, now observe
 	if err = p.admitStart(now.Guest); err != nil || l.kind != guest.VM {
 		return err
 	}
-	conn, err := t.Conn(ctx, now.Node)
-	if err != nil {
-		return err
-	}
-	r, err := conn.Run(ctx, transport.Command{Script: guestconf.ShowCommand, Argv: []string{strconv.Itoa(l.ID)}, Timeout: questionWait})
+	r, err := members.Try(ctx, t, now.Node, transport.Command{Script: guestconf.ShowCommand, Argv: []string{strconv.Itoa(l.ID)}, Timeout: questionWait})
 	if err != nil || r.Exit == 0 {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 var (
@@ -105,12 +106,8 @@ case $(printf '%s\n' "$file" | get -S --spider 2>&1) in *' 404 '*) exit 4 ;; esa
 // readList has a node ask the publisher for the digest, by the way that its download will take.
 func (o imageOrigin) readList(ctx context.Context, t module.Target, node string) (string, error) {
 	r, err := module.Remember(t, fmt.Sprint("sums ", o.url, " ", o.list), module.AcrossSettings, func() (transport.Result, error) {
-		conn, err := t.Conn(ctx, node)
-		if err != nil {
-			return transport.Result{}, err
-		}
 		urls := fmt.Appendf(nil, "%s\n%s\n", o.url, o.list)
-		return conn.Run(ctx, transport.Command{Script: listScript, Stdin: urls, Timeout: 2 * time.Minute})
+		return members.Try(ctx, t, node, transport.Command{Script: listScript, Stdin: urls, Timeout: 2 * time.Minute})
 	})
 	if err != nil {
 		return "", err
@@ -166,11 +163,7 @@ func approvedDigest(t module.Target, field string) string {
 
 // readPin reads the digest that the first download has recorded; "" if there was none.
 func readPin(ctx context.Context, t module.Target, node, pin string) (string, error) {
-	conn, err := t.Conn(ctx, node)
-	if err != nil {
-		return "", err
-	}
-	r, err := conn.Run(ctx, transport.Command{Script: `if [ -e "$1" ]; then cat "$1"; else test -d /etc/pve/priv; fi`, Argv: []string{pin}})
+	r, err := members.Try(ctx, t, node, transport.Command{Script: `if [ -e "$1" ]; then cat "$1"; else test -d /etc/pve/priv; fi`, Argv: []string{pin}})
 	digest, _, _ := strings.Cut(strings.TrimSpace(string(r.Stdout)), " ")
 	if err == nil && (r.Exit != 0 || digest != "" && !checksumForm.MatchString(digest)) {
 		err = fmt.Errorf("%s: %s cannot be read: %s", node, pin, cmp.Or(strings.TrimSpace(string(r.Stderr)), "correct or remove it"))

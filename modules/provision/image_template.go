@@ -130,11 +130,7 @@ func (p imagePlace) refuseOCI(ctx context.Context, t module.Target, pulls bool) 
 	if p.content != "vztmpl" || !strings.HasSuffix(p.name, ".tar") || forecast.Of(t).On(p.node).May(forecast.Installs) {
 		return nil
 	}
-	conn, err := t.Conn(ctx, p.node)
-	if err != nil {
-		return err
-	}
-	r, err := conn.Run(ctx, transport.Command{Script: pve.PackagesRead(ociImages.Package).Command + " && test -f /usr/bin/skopeo"})
+	r, err := members.Try(ctx, t, p.node, transport.Command{Script: pve.PackagesRead(ociImages.Package).Command + " && test -f /usr/bin/skopeo"})
 	switch installed, gate := pve.ParsePackages(r.Stdout), "image "+p.volume(); {
 	case err != nil:
 		return err

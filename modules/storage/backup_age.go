@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // ages is what is known of the backups of a job's guests.
@@ -124,11 +125,7 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 // keeps no date of creation. A backup that fails writes the config too, but before the job's state. In doubt it is false.
 func (w *world) awaitsFirstRun(ctx context.Context, t module.Target, a backupJobArgs, id int) bool {
 	g := w.Guests[slices.IndexFunc(w.Guests, func(g pve.Guest) bool { return g.ID == strconv.Itoa(id) })]
-	conn, err := t.Conn(ctx, g.Node)
-	if err != nil {
-		return false
-	}
-	r, err := conn.Run(ctx, transport.Command{
+	r, err := members.Try(ctx, t, g.Node, transport.Command{
 		Script: `stat -c %Y "/var/lib/pve-manager/jobs/vzdump-$1.json" /etc/pve/local/*/"$2.conf"`, Argv: []string{a.ID, g.ID},
 		Timeout: 15 * time.Second,
 	})

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/held"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/precheck"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -158,11 +159,7 @@ func (w *world) checkPool(ctx context.Context, t module.Target, a storageArgs, a
 		len(a.Nodes) > 0 && !slices.Contains(a.Nodes, actor) {
 		return nil
 	}
-	conn, err := t.Conn(ctx, actor)
-	if err != nil {
-		return err
-	}
-	r, err := conn.Run(ctx, poolNames)
+	r, err := members.Try(ctx, t, actor, poolNames)
 	pool, _, _ := strings.Cut(a.Pool, "/")
 	if err != nil || r.Exit != 0 || slices.Contains(strings.Fields(string(r.Stdout)), pool) {
 		return err // without an answer of ZFS, pvesm decides

@@ -83,11 +83,7 @@ func timed(ctx context.Context, t module.Target, node string, do func() error) (
 
 // nodeTime is a node's clock in milliseconds; 0 if it cannot be told.
 func nodeTime(ctx context.Context, t module.Target, node string) int64 {
-	conn, err := t.Conn(ctx, node)
-	if err != nil {
-		return 0
-	}
-	r, err := conn.Run(ctx, transport.Command{Argv: []string{"date", "+%s%3N"}, Timeout: 10 * time.Second})
+	r, err := members.Try(ctx, t, node, transport.Command{Argv: []string{"date", "+%s%3N"}, Timeout: 10 * time.Second})
 	if err != nil {
 		return 0
 	}

@@ -347,11 +347,7 @@ func (f *evacuation) explain(ctx context.Context, t module.Target, since int64, 
 	}
 	var said []string
 	for _, host := range []string{f.node, f.actor} {
-		conn, failed := t.Conn(ctx, host)
-		if failed != nil {
-			continue
-		}
-		r, failed := conn.Run(ctx, transport.Command{
+		r, failed := members.Try(ctx, t, host, transport.Command{
 			Argv: []string{"journalctl", "-u", "pve-ha-crm", "-u", "pve-ha-lrm", "--no-pager", "-q", "-o", "cat", "-n", "100", "--since", "@" + strconv.FormatInt(since, 10)}, Timeout: 30 * time.Second,
 		})
 		if failed != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc/pool"
 )
 
@@ -183,11 +184,7 @@ func readBaseline(ctx context.Context, t module.Target) baseline {
 	for i, node := range nodes {
 		work.Go(func() {
 			read := transport.Command{Script: `[ ! -e "$1" ] || cat "$1"`, Argv: []string{ranFile}, Timeout: 20 * time.Second}
-			var r transport.Result
-			conn, err := t.Conn(ctx, node)
-			if err == nil {
-				r, err = conn.Run(ctx, read)
-			}
+			r, err := members.Try(ctx, t, node, read)
 			if (err != nil || r.Exit != 0) && ctx.Err() == nil {
 				t.Warn(node, "the record of the guests that ran on "+node+" cannot be read: they may be missing from this check")
 			}
@@ -267,10 +264,6 @@ done`
 
 // stoppedByHand reports whether somebody has stopped a guest on its node since a time: it is meant to be stopped then.
 func stoppedByHand(ctx context.Context, t module.Target, g guest.Guest, since int64) (bool, error) {
-	conn, err := t.Conn(ctx, g.Node)
-	if err != nil {
-		return false, err
-	}
-	r, err := conn.Run(ctx, transport.Command{Script: byHandScript, Argv: []string{strconv.Itoa(g.ID), strconv.FormatInt(since, 10)}, Timeout: 20 * time.Second})
+	r, err := members.Try(ctx, t, g.Node, transport.Command{Script: byHandScript, Argv: []string{strconv.Itoa(g.ID), strconv.FormatInt(since, 10)}, Timeout: 20 * time.Second})
 	return strings.TrimSpace(string(r.Stdout)) == "yes", err
 }

@@ -169,11 +169,7 @@ func countWithout(ctx context.Context, t module.Target, host string) bool {
 	}
 	ctx, done := context.WithTimeout(ctx, 5*time.Second)
 	defer done()
-	conn, err := t.Conn(ctx, other)
-	if err != nil {
-		return true
-	}
-	r, err := conn.Run(ctx, transport.Command{Argv: []string{"corosync-quorumtool", "-siH"}, Timeout: askTimeout})
+	r, err := members.Try(ctx, t, other, transport.Command{Argv: []string{"corosync-quorumtool", "-siH"}, Timeout: askTimeout})
 	if err != nil {
 		return true
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 const sshPort = 22
@@ -27,11 +28,7 @@ func seenByOthers(ctx context.Context, t module.Target, host string) (seen []str
 		if other == host {
 			continue
 		}
-		conn, err := t.Conn(ctx, other)
-		if err != nil {
-			continue
-		}
-		r, err := conn.Run(ctx, transport.Command{Argv: []string{"cat", "/etc/pve/.members"}, Timeout: 20 * time.Second})
+		r, err := members.Try(ctx, t, other, transport.Command{Argv: []string{"cat", "/etc/pve/.members"}, Timeout: 20 * time.Second})
 		if err != nil {
 			continue
 		}

@@ -163,11 +163,7 @@ func (f filling) upAgain(ctx context.Context, t module.Target, g guest.Guest, er
 
 // stoppedAt is when a guest was stopped, in seconds by the node's clock; 0 if that is not known.
 func (f filling) stoppedAt(ctx context.Context, t module.Target, sid string) int64 {
-	conn, err := t.Conn(ctx, f.node)
-	if err != nil {
-		return 0
-	}
-	r, err := conn.Run(ctx, transport.Command{Argv: []string{"cat", stoppedNotes + sid}, Timeout: 20 * time.Second})
+	r, err := members.Try(ctx, t, f.node, transport.Command{Argv: []string{"cat", stoppedNotes + sid}, Timeout: 20 * time.Second})
 	if err != nil || r.Exit != 0 {
 		return 0
 	}

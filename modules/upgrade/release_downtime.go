@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // startsScript prints the node's time, and for each guest (vm:100) that still has a note of its shutdown a line with
@@ -33,11 +34,7 @@ func (f filling) recordAutostarts(ctx context.Context, t module.Target, guests .
 	if len(c.Argv) == 0 {
 		return false
 	}
-	conn, err := t.Conn(ctx, f.node)
-	if err != nil {
-		return false
-	}
-	r, err := conn.Run(ctx, c)
+	r, err := members.Try(ctx, t, f.node, c)
 	if err != nil {
 		return false
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // stopScript asks Ceph whether it bears that sets of daemons stop. Each argument is a set: its OSDs and monitors, "0 1/pve1 pve2".
@@ -146,12 +147,7 @@ func (w *world) askStops(ctx context.Context, t module.Target, c *rolling.Ceph, 
 	if len(sets) == 0 {
 		return
 	}
-	conn, err := t.Conn(ctx, w.ceph.From)
-	if err != nil {
-		c.Unknown = err.Error()
-		return
-	}
-	r, err := conn.Run(ctx, transport.Command{Script: stopScript, Argv: sets, Timeout: time.Duration(2+len(sets)/4) * time.Minute})
+	r, err := members.Try(ctx, t, w.ceph.From, transport.Command{Script: stopScript, Argv: sets, Timeout: time.Duration(2+len(sets)/4) * time.Minute})
 	if err != nil {
 		c.Unknown = err.Error()
 		return

@@ -252,12 +252,8 @@ func holdChange(ctx context.Context, t module.Target, args upgradeArgs, s packag
 		return nil, nil
 	}
 	host := t.Host().Name
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return nil, err
-	}
 	// A package that is not installed cannot be on hold, and makes dpkg-query fail.
-	r, err := conn.Run(ctx, transport.Command{Argv: append([]string{"dpkg-query", "-W", "-f", `${Package} ${Version} ${db:Status-Status}\n`}, names...)})
+	r, err := members.Try(ctx, t, host, transport.Command{Argv: append([]string{"dpkg-query", "-W", "-f", `${Package} ${Version} ${db:Status-Status}\n`}, names...)})
 	if err != nil {
 		return nil, err
 	}

@@ -128,11 +128,7 @@ func isWritable(r transport.Result) bool { return bytes.HasPrefix(r.Stdout, []by
 
 // pmxcfsWritable reports whether /etc/pve is mounted and takes changes (reference §2.1).
 func pmxcfsWritable(ctx context.Context, t module.Target) (bool, error) {
-	conn, err := t.Conn(ctx, t.Host().Name)
-	if err != nil {
-		return false, err
-	}
-	r, err := conn.Run(ctx, transport.Command{Script: pmxcfsMode, Timeout: askTimeout})
+	r, err := members.Try(ctx, t, t.Host().Name, transport.Command{Script: pmxcfsMode, Timeout: askTimeout})
 	return isWritable(r), err
 }
 

@@ -124,7 +124,7 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 
 // follow acts on a firing until it is Done, or must wait for a later tick.
 func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, error) {
-	done, wait := schedule.Decision{Action: schedule.Done}, schedule.Decision{Action: schedule.Wait}
+	done, later := schedule.Decision{Action: schedule.Done}, schedule.Decision{Action: schedule.Wait}
 	watched := false // the claim's holder has had a chance to renew it while the board could be read
 	for began := w.c.Now(); ; {
 		var d schedule.Decision
@@ -146,16 +146,16 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 				w.failing = now
 			}
 			if ctx.Err() != nil || due.IsZero() || !w.sch.TooLate(due, now) && now.Before(w.sch.LatestStart(due)) {
-				return wait, err
+				return later, err
 			}
 			if watched = false; now.Sub(w.failing) < watchFor { // this machine may have just started
 				if err := wait.Sleep(ctx, schedule.RenewEvery); err != nil {
-					return wait, err
+					return later, err
 				}
 				continue
 			}
 			if w.reportUnknown(due, err); !w.sch.TooLate(due, now) { // it is caught up when the cluster is back
-				return wait, err
+				return later, err
 			}
 			return done, err
 		}
@@ -167,7 +167,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 		case schedule.Drop:
 			return done, nil
 		case schedule.Start:
-			return wait, w.perform(ctx, d.Claim) // the next tick reads on the board whether it is settled
+			return later, w.perform(ctx, d.Claim) // the next tick reads on the board whether it is settled
 		case schedule.Recover:
 			if !watched && !d.Claim.HandedOver { // it may have expired only because its host was restarted, or quorum was lost
 				pause = schedule.RenewEvery
@@ -175,18 +175,18 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 			}
 			claim, err := w.takeOver(ctx, d.Claim)
 			if claim != nil {
-				return wait, w.perform(ctx, *claim)
+				return later, w.perform(ctx, *claim)
 			}
 			if err != nil {
-				return wait, err
+				return later, err
 			}
 		case schedule.Watch:
 		}
 		if watched = true; w.c.Now().Sub(began) > watchFor {
-			return wait, nil
+			return later, nil
 		}
 		if err := wait.Sleep(ctx, pause); err != nil {
-			return wait, err
+			return later, err
 		}
 	}
 }

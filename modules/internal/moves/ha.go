@@ -56,11 +56,7 @@ func (m *Move) byHA(ctx context.Context, t module.Target, w *guest.Site) error {
 
 // clock is the time by the clock of the CRM's master, for its journal; 0 if it cannot be told.
 func (m *Move) clock(ctx context.Context, t module.Target, w *guest.Site) int64 {
-	conn, err := t.Conn(ctx, w.HA.Manager.Master)
-	if err != nil {
-		return 0
-	}
-	r, err := conn.Run(ctx, transport.Command{Argv: []string{"date", "+%s"}})
+	r, err := members.Try(ctx, t, w.HA.Manager.Master, transport.Command{Argv: []string{"date", "+%s"}})
 	if err != nil {
 		return 0
 	}

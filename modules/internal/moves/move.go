@@ -295,19 +295,13 @@ func (m *Move) end(ctx context.Context, t module.Target, lines []string) error {
 	if active, err := JobActive(ctx, t, m.Guest); err == nil && !active {
 		return nil
 	}
-	conn, err := t.Conn(ctx, m.Guest.Node)
-	if err != nil {
-		return err
-	}
 	unit := detach.Unit(m.Guest.Node, jobName(m.Guest.ID))
 	kill := transport.Command{Argv: []string{"systemctl", "kill", "--signal=TERM", unit}, Mutates: true, Timeout: 30 * time.Second}
-	if r, err := conn.Run(ctx, kill); err != nil {
-		return err
-	} else if err := r.Err(kill); err != nil {
+	if err := members.Do(ctx, t, m.Guest.Node, kill); err != nil {
 		return err
 	}
 	var last verdict
-	err = t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("the migration of %s has ended", m.Guest), Timeout: endTime, Every: 2 * time.Second, Check: func(ctx context.Context) error {
+	err := t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("the migration of %s has ended", m.Guest), Timeout: endTime, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		if active, err := JobActive(ctx, t, m.Guest); err != nil || active {
 			return errors.Join(err, errors.New("it is running (look: "+m.look()+")"))
 		}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed judge.pl
@@ -49,16 +50,9 @@ func judge(ctx context.Context, host string, questions []*question) error {
 	if err != nil {
 		return err
 	}
-	conn, err := questions[0].t.Conn(ctx, host)
-	if err != nil {
-		return err
-	}
 	c := transport.Command{Script: "# check options\nexec perl -e \"$1\"", Argv: []string{program}, Stdin: input}
-	r, err := conn.Run(ctx, c)
+	r, err := members.Exec(ctx, questions[0].t, host, c)
 	if err != nil {
-		return err
-	}
-	if err := r.Err(c); err != nil {
 		return err
 	}
 	var a answer
