@@ -10,8 +10,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/sourcegraph/conc"
-	"github.com/sourcegraph/conc/pool"
 )
 
 // releaseWithin bounds giving back a lease, and taking back temporary changes, at the end of a run.
@@ -274,18 +274,8 @@ func (r *run) step(ctx context.Context, s Step, only []string) bool {
 		}
 		return r.task(ctx, n, only) && (!n.spec.Wakes || r.relock())
 	case *Parallel:
-		goesOn := make([]bool, len(s.Steps))
-		work := pool.New().WithMaxGoroutines(max(len(s.Steps), 1))
-		for i, child := range s.Steps {
-			work.Go(func() { goesOn[i] = r.step(ctx, child, only) })
-		}
-		work.Wait()
-		for _, ok := range goesOn {
-			if !ok {
-				return false
-			}
-		}
-		return true
+		goesOn := wait.All(s.Steps, len(s.Steps), func(child Step) bool { return r.step(ctx, child, only) })
+		return !slices.Contains(goesOn, false)
 	case *Rolling:
 		if r.b.passesOver(s) {
 			return r.steps(ctx, slices.Concat(s.Steps, s.Between), only)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
@@ -211,22 +213,12 @@ func (l *links) close() error {
 	all := l.byHost
 	l.byHost = map[string]*link{}
 	l.mu.Unlock()
-	errs := make([]error, 0, len(all))
-	var wait sync.WaitGroup
-	var mu sync.Mutex
-	for _, k := range all {
-		wait.Go(func() {
-			raw, _ := k.conns()
-			if raw == nil {
-				return
-			}
-			err := raw.Close()
-			mu.Lock()
-			errs = append(errs, err)
-			mu.Unlock()
-		})
-	}
-	wait.Wait()
+	errs := wait.All(slices.Collect(maps.Values(all)), len(all), func(k *link) error {
+		if raw, _ := k.conns(); raw != nil {
+			return raw.Close()
+		}
+		return nil
+	})
 	return errors.Join(errs...)
 }
 

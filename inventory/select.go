@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Select returns the hosts that a pattern stands for, in the site's order. It is what --limit, exec and texts in a
@@ -129,33 +130,17 @@ func nobody(kind, name string, known []string) error {
 
 // Group returns the group of a name.
 func (s *Site) Group(name string) (Group, bool) {
-	i := slices.IndexFunc(s.Groups, func(g Group) bool { return g.Name == name })
-	if i < 0 {
-		return Group{}, false
-	}
-	return s.Groups[i], true
+	return lists.Find(s.Groups, func(g Group) bool { return g.Name == name })
 }
 
 func (s *Site) hostNames() []string {
-	names := make([]string, len(s.Hosts))
-	for i, h := range s.Hosts {
-		names[i] = h.Name
-	}
-	return names
+	return lists.Map(s.Hosts, func(h Host) string { return h.Name })
 }
 
 func (s *Site) groupNames() []string {
-	names := make([]string, len(s.Groups))
-	for i, g := range s.Groups {
-		names[i] = g.Name
-	}
-	return names
+	return lists.Map(s.Groups, func(g Group) string { return g.Name })
 }
 
 func (s *Site) clusterNames() []string {
-	names := make([]string, len(s.Clusters))
-	for i, c := range s.Clusters {
-		names[i] = c.Name
-	}
-	return names
+	return lists.Map(s.Clusters, func(c *Cluster) string { return c.Name })
 }

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/sourcegraph/conc/pool"
 )
 
 // NodeState is what one node says about itself and its cluster, read in one round trip. A node of any kind can be
@@ -100,20 +100,13 @@ func ReadNode(ctx context.Context, host string, conn transport.Conn, o Options) 
 
 // ReadCluster reads hosts at once. The states stand in the order of the hosts.
 func ReadCluster(ctx context.Context, hosts []string, o Options, connect func(ctx context.Context, host string) (transport.Conn, error)) []NodeState {
-	states := make([]NodeState, len(hosts))
-	p := pool.New().WithMaxGoroutines(64)
-	for i, host := range hosts {
-		p.Go(func() {
-			conn, err := connect(ctx, host)
-			if err != nil {
-				states[i] = NodeState{Host: host, Err: err}
-				return
-			}
-			states[i] = ReadNode(ctx, host, conn, o)
-		})
-	}
-	p.Wait()
-	return states
+	return wait.All(hosts, 64, func(host string) NodeState {
+		conn, err := connect(ctx, host)
+		if err != nil {
+			return NodeState{Host: host, Err: err}
+		}
+		return ReadNode(ctx, host, conn, o)
+	})
 }
 
 // NodeOf makes a state of the answers to NodeReads.

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed ceph_fs.md
@@ -135,18 +134,9 @@ exit "$rc"`
 
 // makeFS makes a CephFS. Like a pool's, its creation exits 0 when it failed.
 func makeFS(ctx context.Context, t module.Target, actor, name string, argv []string, s fsSettings) error {
-	var printed string
 	want := ceph.Wanted{Autoscale: cmp.Or(s.Autoscale, "on")}
 	job := module.Job{Name: "ceph-fs-" + name, Timeout: daemonTimeout, Command: transport.Command{Script: fsScript, Argv: append([]string{name, want.Autoscale}, argv...), Mutates: true}}
-	failed := members.WhileLocked(ctx, t, actor+": pveceph fs create "+name, func() error {
-		r, err := t.Detach(ctx, actor, job)
-		if err == nil {
-			if printed = lastWords(string(r.Stdout), string(r.Stderr)); members.Locked(printed) {
-				err = errors.New(printed)
-			}
-		}
-		return err
-	})
+	printed, failed := detachTool(ctx, t, actor, "pveceph fs create "+name, job)
 	c, err := readCluster(ctx, t, actor)
 	if err != nil {
 		return errors.Join(failed, err)

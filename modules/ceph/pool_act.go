@@ -180,11 +180,7 @@ const appearTimeout = 30 * time.Second
 func placed(c *ceph.Cluster, names []string) bool {
 	for _, name := range names {
 		p, _ := c.Map.Pool(name)
-		rule := ceph.Rule{Domain: "host"}
-		if i := slices.IndexFunc(c.Rules, func(r ceph.Rule) bool { return r.ID == p.Rule }); i >= 0 {
-			rule = c.Rules[i]
-		}
-		if c.Map.Places(rule, func(ceph.OSD) bool { return true }) < p.Size {
+		if c.Map.Places(c.RuleOf(p), func(ceph.OSD) bool { return true }) < p.Size {
 			return false
 		}
 	}
@@ -233,11 +229,10 @@ func (w *world) setPool(name string, want ceph.Wanted, diff []ceph.Setting) modu
 	}
 }
 
-// applySettings sets what differs and reads the pool until it is so: the exit status tells nothing.
-func applySettings(ctx context.Context, t module.Target, actor, name string, argv []string, want ceph.Wanted) error {
-	var printed string
-	err := members.WhileLocked(ctx, t, actor+": pveceph pool set "+name, func() error {
-		r, err := t.Detach(ctx, actor, tool("ceph-pool-"+name, daemonTimeout, argv...))
+// detachTool runs a job of pveceph, again while it misses a lock. printed are its last words: its exit status tells nothing.
+func detachTool(ctx context.Context, t module.Target, actor, name string, job module.Job) (printed string, err error) {
+	err = members.WhileLocked(ctx, t, actor+": "+name, func() error {
+		r, err := t.Detach(ctx, actor, job)
 		if err == nil {
 			if printed = lastWords(string(r.Stdout), string(r.Stderr)); members.Locked(printed) {
 				err = errors.New(printed)
@@ -245,6 +240,12 @@ func applySettings(ctx context.Context, t module.Target, actor, name string, arg
 		}
 		return err
 	})
+	return printed, err
+}
+
+// applySettings sets what differs and reads the pool until it is so: the exit status tells nothing.
+func applySettings(ctx context.Context, t module.Target, actor, name string, argv []string, want ceph.Wanted) error {
+	printed, err := detachTool(ctx, t, actor, "pveceph pool set "+name, tool("ceph-pool-"+name, daemonTimeout, argv...))
 	if err != nil {
 		return fmt.Errorf("%s: pveceph pool set %s: %w", actor, name, err)
 	}

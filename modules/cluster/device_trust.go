@@ -146,16 +146,7 @@ func trustArbiter(ctx context.Context, t module.Target, node, arbiter, address s
 	if _, err := act(ctx, t, arbiter, transport.Command{Script: admitScript, Argv: []string{keyBlob(keys[0])}, Stdin: []byte(keys[0] + "\n"), Mutates: true}); err != nil {
 		return fmt.Errorf("%s: add the key of %s to root's authorized_keys: %w", arbiter, node, err)
 	}
-	known := make([]string, len(a.HostKeys))
-	for i, line := range a.HostKeys {
-		fields := strings.Fields(line)
-		known[i] = address + " " + fields[0] + " " + fields[1]
-	}
-	_, err = act(ctx, t, node, transport.Command{Script: trustScript, Argv: []string{address}, Stdin: []byte(strings.Join(known, "\n")), Mutates: true})
-	if err != nil {
-		return fmt.Errorf("%s: log in to %s as root at %s with /root/.ssh/id_rsa (look: ssh -o BatchMode=yes root@%s true): %w", node, arbiter, address, address, err)
-	}
-	return nil
+	return trust(ctx, t, node, arbiter, address, a.HostKeys)
 }
 
 // amongScript logs in from a node to every member as pvecm does, itself included. Its input has a line "NAME ADDRESS" for

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -68,14 +69,18 @@ func (r *joinRun) prepare(ctx context.Context, t module.Target, node, via pve.No
 	if len(via.HostKeys) == 0 {
 		return fmt.Errorf("%s: its SSH host keys could not be read (look: ls /etc/ssh/ssh_host_*_key.pub)", via.Host)
 	}
-	known := make([]string, len(via.HostKeys))
-	for i, line := range via.HostKeys {
+	return trust(ctx, t, node.Host, via.Host, addr, via.HostKeys)
+}
+
+// trust has root on a node accept the host keys of another host at an address, and proves the login there.
+func trust(ctx context.Context, t module.Target, node, other, addr string, hostKeys []string) error {
+	known := lists.Map(hostKeys, func(line string) string {
 		fields := strings.Fields(line)
-		known[i] = addr + " " + fields[0] + " " + fields[1]
-	}
-	_, err := act(ctx, t, node.Host, transport.Command{Script: trustScript, Argv: []string{addr}, Stdin: []byte(strings.Join(known, "\n")), Mutates: true})
-	if err != nil {
-		return fmt.Errorf("%s: log in to %s as root at %s with /root/.ssh/id_rsa (look: ssh -o BatchMode=yes root@%s true): %w", node.Host, via.Host, addr, addr, err)
+		return addr + " " + fields[0] + " " + fields[1]
+	})
+	c := transport.Command{Script: trustScript, Argv: []string{addr}, Stdin: []byte(strings.Join(known, "\n")), Mutates: true}
+	if _, err := act(ctx, t, node, c); err != nil {
+		return fmt.Errorf("%s: log in to %s as root at %s with /root/.ssh/id_rsa (look: ssh -o BatchMode=yes root@%s true): %w", node, other, addr, addr, err)
 	}
 	return nil
 }

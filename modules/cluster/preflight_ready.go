@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -19,7 +20,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
-	"github.com/sourcegraph/conc/pool"
 )
 
 // readyProbe reads what the nodes of a running cluster have room for, before anything is done to them.
@@ -61,12 +61,7 @@ func preflightProbes(t module.Target, args preflightArgs) []module.Probe {
 // ready checks what work on a running cluster needs of its nodes: storages that are active and not full, room, sound pools of ZFS, and
 // backups if they are asked for.
 func (v siteView) ready(ctx context.Context, t module.Target, args preflightArgs) []problem {
-	nodes := make([]readyNode, len(v.states))
-	p := pool.New().WithMaxGoroutines(64)
-	for i, s := range v.states {
-		p.Go(func() { nodes[i] = readReady(ctx, t, s.Host) })
-	}
-	p.Wait()
+	nodes := wait.All(v.states, 64, func(s pve.NodeState) readyNode { return readReady(ctx, t, s.Host) })
 	var found []problem
 	for _, n := range nodes {
 		found = append(found, n.judge(args)...)

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -114,10 +115,7 @@ func unmet(texts []string) error {
 
 func readLinks(ctx context.Context, conn transport.Conn) (interfaces.Links, error) {
 	r, err := conn.Run(ctx, linksCommand)
-	if err == nil {
-		err = r.Err(linksCommand)
-	}
-	if err != nil {
+	if err := cmp.Or(err, r.Err(linksCommand)); err != nil {
 		return nil, err
 	}
 	return interfaces.ParseLinks(r.Stdout)

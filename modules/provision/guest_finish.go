@@ -198,10 +198,7 @@ func (l *lifecycle) discard(ctx context.Context, t module.Target, g observed) er
 		c.Script = `"$1" unlock "$2" && "$1" set "$2" --protection 0 && "$1" destroy "$2"`
 	}
 	r, err := t.Detach(ctx, g.Node, module.Job{Name: "discard-" + id, Command: c, Timeout: copyWait})
-	if err == nil {
-		err = r.Err(c)
-	}
-	if err != nil {
+	if err := cmp.Or(err, r.Err(c)); err != nil {
 		return fmt.Errorf("remove the half-made %s: %w", g, err)
 	}
 	t.Warn(g.Node, fmt.Sprintf("removed the half-made %s. A volume that was being copied may be left; look: pvesm list STORAGE --vmid %s", g, id))
@@ -289,10 +286,7 @@ func (l *lifecycle) arrive(ctx context.Context, t module.Target) (observed, erro
 	id := strconv.Itoa(l.ID)
 	c := transport.Command{Argv: []string{l.kind.Tool(), "migrate", id, string(l.Node)}, Mutates: true}
 	r, err := t.Detach(ctx, now.Node, module.Job{Name: "arrive-" + id, Command: c, Timeout: copyWait})
-	if err == nil {
-		err = r.Err(c)
-	}
-	if err != nil {
+	if err := cmp.Or(err, r.Err(c)); err != nil {
 		return now, fmt.Errorf("migrate the new %s to %s: %w", now, l.Node, err)
 	}
 	if now, err = observe(ctx, t, l.ID); err == nil && l.astray(now.Node) {

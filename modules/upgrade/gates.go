@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/modules/internal/gates"
-	"github.com/sourcegraph/conc/pool"
 )
 
 // gateOptions say what a gate lets pass: see gates.Options. Gate and Away need not be filled in.
@@ -48,15 +48,10 @@ func leftOut(ctx context.Context, t module.Target, but []string) []string {
 		return nil
 	}
 	nodes := slices.DeleteFunc(slices.Clone(t.Cluster().Nodes), func(n string) bool { return slices.Contains(but, n) })
-	ours := make([]bool, len(nodes))
-	work := pool.New().WithMaxGoroutines(64)
-	for i, node := range nodes {
-		work.Go(func() {
-			l, err := readLedger(ctx, t, node)
-			ours[i] = err == nil && l != nil && l.Run == t.Run()
-		})
-	}
-	work.Wait()
+	ours := wait.All(nodes, 64, func(node string) bool {
+		l, err := readLedger(ctx, t, node)
+		return err == nil && l != nil && l.Run == t.Run()
+	})
 	out := []string{} // asked, and none
 	for i, node := range nodes {
 		if ours[i] {

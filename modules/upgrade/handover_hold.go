@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -39,10 +40,7 @@ func readHandover(ctx context.Context, t module.Target, host string) (heldBy, co
 		Argv:   []string{pve.HandoverNote, confirmedFile}, Timeout: askTimeout,
 	}
 	r, err := conn.Run(ctx, probe)
-	if err == nil {
-		err = r.Err(probe)
-	}
-	if err != nil {
+	if err := cmp.Or(err, r.Err(probe)); err != nil {
 		return "", "", fmt.Errorf("read its reservation: %w", err)
 	}
 	heldBy, confirmedIn, _ = strings.Cut(string(r.Stdout), "\n")

@@ -11,12 +11,12 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
-	"github.com/sourcegraph/conc"
 )
 
 // powerNode is what a node says of itself without /etc/pve.
@@ -79,13 +79,7 @@ func outputOf(ctx context.Context, t module.Target, host, what string, c transpo
 func onEach(ctx context.Context, nodes []string, within time.Duration, do func(ctx context.Context, node string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	errs := make([]error, len(nodes))
-	var all conc.WaitGroup
-	for i, node := range nodes {
-		all.Go(func() { errs[i] = do(ctx, node) })
-	}
-	all.Wait()
-	return errors.Join(errs...)
+	return errors.Join(wait.All(nodes, len(nodes), func(node string) error { return do(ctx, node) })...)
 }
 
 // runOnEach runs one command on all nodes at once.

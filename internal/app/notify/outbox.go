@@ -13,7 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/outbox"
-	"github.com/sourcegraph/conc"
+	"github.com/pxrun/pxrun/internal/base/wait"
 )
 
 // Outbox delivers the messages about one cluster. A message is first written to a file of this machine, and moves from
@@ -125,12 +125,7 @@ func (o *Outbox) flush(ctx context.Context, share bool) {
 				return !waits || at.After(now)
 			})
 		})
-		added := make([]bool, len(due))
-		var sending conc.WaitGroup
-		for i, t := range due {
-			sending.Go(func() { added[i] = o.drain(ctx, t, share) })
-		}
-		sending.Wait()
+		added := wait.All(due, len(due), func(t Target) bool { return o.drain(ctx, t, share) })
 		notices = slices.Contains(added, true) && ctx.Err() == nil
 	}
 	if err := o.unstored.Swap(nil); err != nil {

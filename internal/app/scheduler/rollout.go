@@ -44,18 +44,12 @@ func (s *Scheduler) Rollout(ctx context.Context, family string) (schedule.Rollou
 
 // readRollout reads the boards of all clusters at once. A run that a person has resumed counts as it has ended.
 func (s *Scheduler) readRollout(ctx context.Context, members []schedule.Schedule) schedule.Rollout {
-	r := make(schedule.Rollout, len(members))
-	p := pool.New().WithMaxGoroutines(maxConnections)
-	for i, sch := range members {
-		p.Go(func() {
-			w := s.worker(sch, nil)
-			defer w.board.close()
-			w.members = members
-			r[i] = w.member(ctx)
-		})
-	}
-	p.Wait()
-	return r
+	return wait.All(members, maxConnections, func(sch schedule.Schedule) schedule.Member {
+		w := s.worker(sch, nil)
+		defer w.board.close()
+		w.members = members
+		return w.member(ctx)
+	})
 }
 
 func (w *worker) member(ctx context.Context) schedule.Member {

@@ -27,6 +27,9 @@ func (t Text) Empty() bool { return t.value.Empty() }
 // Given reports whether a text was written at all, an empty one included.
 func (t Text) Given() bool { return t.value.text != nil }
 
+// Secret returns the text as a String.
+func (t Text) Secret() String { return t.value }
+
 // String returns the text, or Masked.
 func (t Text) String() string {
 	if t.hidden {

@@ -1,4 +1,4 @@
-// Package wait lets real time pass.
+// Package wait waits for real time to pass, and for work that is done at once.
 package wait
 
 import (

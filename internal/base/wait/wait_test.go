@@ -20,3 +20,15 @@ func TestSleepEndsWithItsTimeOrItsContext(t *testing.T) {
 		require.Equal(t, 90*time.Second, time.Since(began))
 	})
 }
+
+func TestAllKeepsTheOrderAndItsLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		ended := All([]time.Duration{5 * time.Second, time.Second, 2 * time.Second}, 2, func(d time.Duration) float64 {
+			<-time.After(d)
+			return time.Since(began).Seconds()
+		})
+		require.Equal(t, []float64{5, 1, 3}, ended)
+		require.Empty(t, All(nil, 0, time.Duration.Seconds))
+	})
+}

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/sourcegraph/conc/pool"
 )
 
 // InstallFlag is there while pveceph install runs. Left behind, it makes every pveceph command fail (reference §8.1).
@@ -89,20 +89,13 @@ func ReadNode(ctx context.Context, host string, conn transport.Conn) *Node {
 
 // ReadNodes reads hosts at once, in their order.
 func ReadNodes(ctx context.Context, hosts []string, connect func(ctx context.Context, host string) (transport.Conn, error)) []*Node {
-	nodes := make([]*Node, len(hosts))
-	p := pool.New().WithMaxGoroutines(64)
-	for i, host := range hosts {
-		p.Go(func() {
-			conn, err := connect(ctx, host)
-			if err != nil {
-				nodes[i] = &Node{Host: host, Err: err}
-				return
-			}
-			nodes[i] = ReadNode(ctx, host, conn)
-		})
-	}
-	p.Wait()
-	return nodes
+	return wait.All(hosts, 64, func(host string) *Node {
+		conn, err := connect(ctx, host)
+		if err != nil {
+			return &Node{Host: host, Err: err}
+		}
+		return ReadNode(ctx, host, conn)
+	})
 }
 
 // ParseNode reads the answers to ProbeNode.

@@ -5,10 +5,20 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // fullest is how much of what is left may be used after OSDs are taken away: Ceph warns at 85 %.
 const fullest = 0.85
+
+// RuleOf is the CRUSH rule of a pool. One that is not known counts as spreading copies over hosts.
+func (c *Cluster) RuleOf(p Pool) Rule {
+	if rule, known := lists.Find(c.Rules, func(r Rule) bool { return r.ID == p.Rule }); known {
+		return rule
+	}
+	return Rule{Domain: "host"}
+}
 
 // Lost says what would not work without some OSDs: pools that find fewer places than they keep copies, or too little space
 // for the data. "" if nothing speaks against it. It counts places only; whether data has moved is for safe-to-destroy.
@@ -16,10 +26,7 @@ func (c *Cluster) Lost(ids []int) string {
 	var why []string
 	gone := func(o OSD) bool { return slices.Contains(ids, o.ID) }
 	for _, p := range c.Map.Pools {
-		rule := Rule{Domain: "host"}
-		if i := slices.IndexFunc(c.Rules, func(r Rule) bool { return r.ID == p.Rule }); i >= 0 {
-			rule = c.Rules[i]
-		}
+		rule := c.RuleOf(p)
 		if places := c.Map.Places(rule, func(o OSD) bool { return !gone(o) }); places < p.Size {
 			why = append(why, fmt.Sprintf("pool %s keeps %d copies and would find %d places (%s)", p.Name, p.Size, places, rule.Over()))
 		}
@@ -135,10 +142,7 @@ func (c *Cluster) AtRisk(own []OSD) string {
 	}
 	ids := IDs(own)
 	for _, p := range c.Map.Pools {
-		rule := Rule{Domain: "host"}
-		if i := slices.IndexFunc(c.Rules, func(r Rule) bool { return r.ID == p.Rule }); i >= 0 {
-			rule = c.Rules[i]
-		}
+		rule := c.RuleOf(p)
 		places := func(mine bool) int {
 			return c.Map.Places(rule, func(o OSD) bool {
 				below := rule.Root == "" || slices.Contains(slices.Collect(maps.Values(o.Above)), rule.Root)

@@ -7,13 +7,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/sourcegraph/conc/pool"
 )
 
 // memory tells what the node has, and what its OSDs and the cache of ZFS take of it.
@@ -60,23 +59,16 @@ func readNode(ctx context.Context, node string, conn transport.Conn, probe trans
 
 // ReadNodes reads several nodes at once into the site.
 func (s *Site) ReadNodes(ctx context.Context, nodes []string, connect func(context.Context, string) (transport.Conn, error)) {
-	var mu sync.Mutex
-	asking := pool.New().WithMaxGoroutines(64)
-	for _, name := range nodes {
-		asking.Go(func() {
-			n := &Node{Name: name}
-			conn, err := connect(ctx, name)
-			if err != nil {
-				n.Err = err
-			} else {
-				n = ReadNode(ctx, name, conn)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			s.Nodes[name] = n
-		})
+	read := wait.All(nodes, 64, func(name string) *Node {
+		conn, err := connect(ctx, name)
+		if err != nil {
+			return &Node{Name: name, Err: err}
+		}
+		return ReadNode(ctx, name, conn)
+	})
+	for i, n := range read {
+		s.Nodes[nodes[i]] = n
 	}
-	asking.Wait()
 	s.keep()
 	s.ReadFiles(ctx, connect)
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
@@ -166,11 +167,7 @@ func (s *State) Resource(sid string) (Resource, bool) {
 
 // Group returns a group by its name.
 func (s *State) Group(name string) (Group, bool) {
-	i := slices.IndexFunc(s.Groups, func(g Group) bool { return g.Name == name })
-	if i < 0 {
-		return Group{}, false
-	}
-	return s.Groups[i], true
+	return lists.Find(s.Groups, func(g Group) bool { return g.Name == name })
 }
 
 // Rule returns a rule by its id.

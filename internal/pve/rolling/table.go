@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -70,12 +71,7 @@ func (p Proof) Summary() []string {
 	return out
 }
 
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
-}
+func count(n int, what string) string { return humanize.Count(n, what) }
 
 // about is a time as exact as it is known: 40 s, 12 min, 2 h 10 min.
 func about(seconds float64) string {

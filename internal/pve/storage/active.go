@@ -5,11 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/sourcegraph/conc/pool"
 )
 
 // ErrHangs is a storage that gives no answer.
@@ -31,17 +30,9 @@ const activeTimeout = 50 * time.Second
 // storage gave no answer; then the question must not be asked over and over, since each leaves a process behind.
 func Active(ctx context.Context, id string, nodes []string, connect func(context.Context, string) (transport.Conn, error)) map[string]error {
 	out := map[string]error{}
-	var mu sync.Mutex
-	asking := pool.New().WithMaxGoroutines(16)
-	for _, node := range nodes {
-		asking.Go(func() {
-			err := activeOn(ctx, id, node, connect)
-			mu.Lock()
-			defer mu.Unlock()
-			out[node] = err
-		})
+	for i, err := range wait.All(nodes, 16, func(node string) error { return activeOn(ctx, id, node, connect) }) {
+		out[nodes[i]] = err
 	}
-	asking.Wait()
 	return out
 }
 

@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/sourcegraph/conc/pool"
 )
 
 // HangSeconds is how long a share may take to say how full it is before it counts as hanging.
@@ -40,18 +39,11 @@ func Hanging(ctx context.Context, s config.Section, nodes []string, connect func
 		return nil
 	}
 	var out []string
-	var mu sync.Mutex
-	asking := pool.New().WithMaxGoroutines(64)
-	for _, node := range nodes {
-		asking.Go(func() {
-			if hangsOn(ctx, path, node, connect) {
-				mu.Lock()
-				defer mu.Unlock()
-				out = append(out, node)
-			}
-		})
+	for i, hangs := range wait.All(nodes, 64, func(node string) bool { return hangsOn(ctx, path, node, connect) }) {
+		if hangs {
+			out = append(out, nodes[i])
+		}
 	}
-	asking.Wait()
 	slices.Sort(out)
 	return out
 }

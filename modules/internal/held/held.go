@@ -3,6 +3,7 @@
 package held
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -92,10 +93,7 @@ func read(ctx context.Context, t module.Target) (map[Thing]string, error) {
 			return "", nil //nolint:nilerr // a task that needs this node says so itself
 		}
 		r, err := conn.Run(ctx, probe)
-		if err == nil {
-			err = r.Err(probe)
-		}
-		if err != nil {
+		if err := cmp.Or(err, r.Err(probe)); err != nil {
 			return "", fmt.Errorf("%s: read which procedures are in progress: %w", *node, err)
 		}
 		return string(r.Stdout), nil
