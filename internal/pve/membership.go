@@ -91,11 +91,6 @@ type Drift struct {
 	Differences []Difference `json:"differences,omitempty"`
 }
 
-// Empty reports whether all is as wanted.
-func (d Drift) Empty() bool {
-	return len(d.Missing) == 0 && len(d.Foreign) == 0 && len(d.Differences) == 0
-}
-
 // CompareMembership compares a cluster's corosync.conf with what is wanted. Links that are still names after Resolved are not compared.
 func CompareMembership(w Wanted, conf *CorosyncConf) Drift {
 	var d Drift

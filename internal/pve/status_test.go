@@ -182,3 +182,8 @@ func TestWantedFromInventory(t *testing.T) {
 		{Name: "pve3", Votes: 1},
 	}, w.Nodes)
 }
+
+// Empty reports whether all is as wanted.
+func (d Drift) Empty() bool {
+	return len(d.Missing) == 0 && len(d.Foreign) == 0 && len(d.Differences) == 0
+}

@@ -1,5 +1,5 @@
 // Package testkit is what tests of modules and connections are made with: a scripted connection, a connection to a
-// local shell, a stand-in for the engine, golden files, and the suites that every module and every connection must
+// local shell, a stand-in for the engine, and the suites that every module and every connection must
 // pass. Only tests import it.
 package testkit
 

@@ -91,12 +91,7 @@ func (r *Run) Ask(ctx context.Context, q Question, sleep func(context.Context, t
 	}
 }
 
-// Answer answers the question of a run that waits. A run that waits for none is a NoQuestionError.
-func (s *Store) Answer(id string, yes bool, by string) (Question, error) {
-	return s.AnswerOnly(id, "", yes, by)
-}
-
-// AnswerOnly is Answer for the question with an ID; "" stands for any.
+// AnswerOnly answers the question with an ID; "" stands for any. A run that waits for none is a NoQuestionError.
 func (s *Store) AnswerOnly(id, question string, yes bool, by string) (Question, error) {
 	var q Question
 	err := readJSON(s.folder(id), questionFile, &q)

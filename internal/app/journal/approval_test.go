@@ -14,7 +14,7 @@ func TestARunWaitsForAnAnswer(t *testing.T) {
 	run, err := store.Create(journal.Meta{Command: "apply"})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, run.Close()) })
-	_, err = store.Answer(run.ID(), true, "ann@desk")
+	_, err = store.AnswerOnly(run.ID(), "", true, "ann@desk")
 	var none *journal.NoQuestionError
 	require.ErrorAs(t, err, &none)
 
@@ -25,10 +25,10 @@ func TestARunWaitsForAnAnswer(t *testing.T) {
 		require.True(t, waiting)
 		require.Equal(t, "pve2", q.Host)
 		if looks == 3 {
-			asked, err := store.Answer(run.ID(), true, "ann@desk")
+			asked, err := store.AnswerOnly(run.ID(), "", true, "ann@desk")
 			require.NoError(t, err)
 			require.Equal(t, 2, asked.Number)
-			_, err = store.Answer(run.ID(), false, "bob")
+			_, err = store.AnswerOnly(run.ID(), "", false, "bob")
 			require.ErrorAs(t, err, &none, "the first answer counts")
 		}
 		return nil
@@ -48,7 +48,7 @@ func TestAnAnswerToAnEarlierQuestionDoesNotCount(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, run.Close()) })
 	ctx, cancel := context.WithCancel(t.Context())
 	_, err = run.Ask(ctx, journal.Question{Number: 1, PID: 7}, func(ctx context.Context, _ time.Duration) error {
-		_, err := store.Answer(run.ID(), true, "ann")
+		_, err := store.AnswerOnly(run.ID(), "", true, "ann")
 		require.NoError(t, err)
 		cancel() // the process ends before it sees the answer
 		return ctx.Err()

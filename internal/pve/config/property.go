@@ -57,17 +57,3 @@ func DecodeText(text string) string {
 	}
 	return b.String()
 }
-
-// EncodeText is the percent encoding of comments and descriptions: control characters, "%" and what is not ASCII.
-func EncodeText(text string) string {
-	const hex = "0123456789ABCDEF"
-	var b strings.Builder
-	for i := range len(text) {
-		if c := text[i]; c < 0x20 || c == '%' || c > 0x7e {
-			b.WriteString("%" + string(hex[c>>4]) + string(hex[c&15]))
-		} else {
-			b.WriteByte(c)
-		}
-	}
-	return b.String()
-}

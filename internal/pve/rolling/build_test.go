@@ -2,6 +2,7 @@ package rolling
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -131,4 +132,14 @@ func plan(t *testing.T, p Proof, node string, id int) Plan {
 	}
 	require.Fail(t, "no plan", "guest %d is not in the step of %s", id, node)
 	return Plan{}
+}
+
+// Step finds the step of a node.
+func (p Proof) Step(node string) (Step, bool) {
+	for _, r := range p.Rounds {
+		if i := slices.IndexFunc(r.Steps, func(s Step) bool { return s.Node == node }); i >= 0 {
+			return r.Steps[i], true
+		}
+	}
+	return Step{}, false
 }

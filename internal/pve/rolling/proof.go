@@ -1,10 +1,6 @@
 package rolling
 
-import (
-	"slices"
-
-	"github.com/pxrun/pxrun/internal/pve/guest"
-)
+import "github.com/pxrun/pxrun/internal/pve/guest"
 
 // Proof is how a run would go, and what stands against it.
 type Proof struct {
@@ -189,16 +185,6 @@ func (b Block) String() string {
 		where += b.Guest + ": "
 	}
 	return where + b.Saw
-}
-
-// Step finds the step of a node.
-func (p Proof) Step(node string) (Step, bool) {
-	for _, r := range p.Rounds {
-		if i := slices.IndexFunc(r.Steps, func(s Step) bool { return s.Node == node }); i >= 0 {
-			return r.Steps[i], true
-		}
-	}
-	return Step{}, false
 }
 
 // Holds reports whether nothing stands against the run.
