@@ -324,17 +324,17 @@ func awaitEnd(ctx context.Context, access lab.Access) error {
 }
 
 // openLab finds the running lab of the site that flags and arguments name.
-func (a *app) openLab(ctx context.Context, site siteOptions, paths []string) (*runbooks.Document, lab.Access, error) {
+func (a *app) openLab(ctx context.Context, site siteOptions, paths []string) (lab.Access, error) {
 	site.paths = paths
 	doc, err := a.load(ctx, site, false)
 	if err != nil {
-		return nil, lab.Access{}, err
+		return lab.Access{}, err
 	}
 	access, err := a.runningLab(ctx, doc)
 	if errors.Is(err, lab.ErrNoLab) {
-		return nil, lab.Access{}, noLab()
+		return lab.Access{}, noLab()
 	}
-	return doc, access, err
+	return access, err
 }
 
 func noLab() error { return invalid("no lab of this site is running\nStart it with: pxrun lab up") }
@@ -345,7 +345,7 @@ func newLabStatusCommand(a *app, site *siteOptions) *cobra.Command {
 		Long: long(`Shows the machines of the running lab as the simulation knows them, and planned faults. "pxrun status --lab" shows the cluster as it
 looks from outside.`, exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			_, access, err := a.openLab(cmd.Context(), *site, args)
+			access, err := a.openLab(cmd.Context(), *site, args)
 			if err != nil {
 				return err
 			}
@@ -399,7 +399,7 @@ func newLabSSHCommand(a *app, site *siteOptions) *cobra.Command {
 		Long: long(`Runs OpenSSH's client with the lab's key and known hosts. Its exit status is that of the command.`, exitOK),
 		Args: checked(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			_, access, err := a.openLab(cmd.Context(), *site, nil)
+			access, err := a.openLab(cmd.Context(), *site, nil)
 			if err != nil {
 				return err
 			}

@@ -56,7 +56,7 @@ func runFaultAdd(ctx context.Context, a *app, site siteOptions, f lab.Fault) err
 	if err := labsite.CheckFault(&f, a.global.inventory); err != nil {
 		return err
 	}
-	_, access, err := a.openLab(ctx, site, nil)
+	access, err := a.openLab(ctx, site, nil)
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func newFaultListCommand(a *app, site *siteOptions) *cobra.Command {
 func runFaultList(ctx context.Context, a *app, site siteOptions) error {
 	var faults []lab.Fault
 	if len(site.files(a)) > 0 && len(a.global.inventory) > 0 {
-		_, access, err := a.openLab(ctx, site, nil)
+		access, err := a.openLab(ctx, site, nil)
 		if err != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func newFaultClearCommand(a *app, site *siteOptions) *cobra.Command {
 					return invalid("invalid fault ID %q\nSee: pxrun lab fault list", args[0])
 				}
 			}
-			_, access, err := a.openLab(cmd.Context(), *site, nil)
+			access, err := a.openLab(cmd.Context(), *site, nil)
 			if err != nil {
 				return err
 			}

@@ -67,7 +67,7 @@ func newGuestRemoveCommand(a *app, site *siteOptions) *cobra.Command {
 
 // askLab sends a request whose answer says only whether it was done.
 func askLab(ctx context.Context, a *app, site siteOptions, r lab.Request) error {
-	_, access, err := a.openLab(ctx, site, nil)
+	access, err := a.openLab(ctx, site, nil)
 	if err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func newGuestListCommand(a *app, site *siteOptions) *cobra.Command {
 }
 
 func runGuestList(ctx context.Context, a *app, site siteOptions) error {
-	_, access, err := a.openLab(ctx, site, nil)
+	access, err := a.openLab(ctx, site, nil)
 	if err != nil {
 		return err
 	}

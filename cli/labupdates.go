@@ -61,7 +61,7 @@ func newUpdatesListCommand(a *app, site *siteOptions) *cobra.Command {
 }
 
 func runUpdatesList(ctx context.Context, a *app, site siteOptions) error {
-	_, access, err := a.openLab(ctx, site, nil)
+	access, err := a.openLab(ctx, site, nil)
 	if err != nil {
 		return err
 	}

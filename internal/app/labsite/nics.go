@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/hardware"
@@ -68,10 +69,7 @@ func assumeNoBridge(spec *lab.Spec, doc *runbooks.Document) (wirings []wiring) {
 // withoutBridge is how a node starts if its first network task takes for granted that the login address is on a NIC, as
 // on a hoster's Debian. It is nil if the task fits the installer's vmbr0.
 func withoutBridge(login string, declared []interfaces.Declared) []interfaces.Declared {
-	var bridge interfaces.Declared
-	if i := slices.IndexFunc(declared, func(d interfaces.Declared) bool { return d.Name == "vmbr0" }); i >= 0 {
-		bridge = declared[i]
-	}
+	bridge := lists.First(declared, func(d interfaces.Declared) bool { return d.Name == "vmbr0" })
 	own, err := netip.ParsePrefix(login + "/24")
 	if a := bridge.V4.Address; err != nil || bridge.Absent || bridge.V4.Gateway != nil || a != nil && !a.IsValid() {
 		return nil
@@ -180,10 +178,7 @@ var virtual = lazy.Compile(`^(vmbr|bond|vlan)\d+$`)
 // descend finds the NICs below an interface, and the tag with which its frames arrive there.
 func descend(devices []device, name string, tag, depth int, found func(nic string, tag int)) {
 	const deepest = 8 // a task may declare a loop
-	var d device
-	if at := slices.IndexFunc(devices, func(d device) bool { return d.Name == name }); at >= 0 {
-		d = devices[at]
-	}
+	d := lists.First(devices, func(d device) bool { return d.Name == name })
 	lower := slices.Concat(d.Ports, d.Members)
 	switch parent, number, dotted := strings.Cut(name, "."); {
 	case dotted || d.Parent != "":

@@ -24,8 +24,6 @@ type Want struct {
 	Kind guest.Kind
 	// Name is "" if it is not declared.
 	Name string
-	// Options are the keys that the argument options sets.
-	Options []string
 
 	wishes   map[string]wish
 	raw      map[string][]string // the lines of each raw LXC key
@@ -81,9 +79,6 @@ func newBuilder(kind guest.Kind, name string, further Further) *builder {
 	}
 	for _, key := range sorted(further.Options) {
 		b.further(fmt.Sprintf("options[%q]", key), key, string(further.Options[key]))
-		if further.Options[key] != "" {
-			b.Options = append(b.Options, key)
-		}
 	}
 	for i, key := range further.Remove {
 		b.further(fmt.Sprintf("remove[%d]", i), key, "")
