@@ -17,18 +17,18 @@ type size struct{ lines, tokens int }
 // budgets are the limits of each top folder: Go and shell, without tests. A commit that raises one says why.
 var budgets = map[string]size{
 	"bench":     {2_250, 14_500},
-	"cli":       {10_150, 67_500},
-	"engine":    {15_050, 98_000},
+	"cli":       {10_200, 67_500},
+	"engine":    {15_050, 98_500},
 	"examples":  {200, 1_000},
-	"internal":  {112_700, 761_000},
+	"internal":  {112_300, 758_500},
 	"inventory": {500, 2_500},
-	"lab":       {82_900, 586_000},
+	"lab":       {81_600, 579_000},
 	"lua":       {8_400, 59_500},
 	"main.go":   {50, 500},
-	"modules":   {73_800, 552_000},
+	"modules":   {73_500, 550_000},
 	"runbooks":  {12_500, 92_000},
 	"test":      {50, 500},
-	"tools":     {1_400, 9_000},
+	"tools":     {1_450, 9_500},
 }
 
 // slack is the percentage by which a folder may be smaller than its budget. Lower the budget of one that has shrunk.

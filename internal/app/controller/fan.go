@@ -57,7 +57,7 @@ func (f *Fan) pass(handOver bool) {
 	}
 }
 
-// Interrupted reports whether Stopped is closed.
+// Interrupted reports whether there was an interrupt or a shutdown.
 func (f *Fan) Interrupted() bool { return f.stopped.Err() != nil }
 
 // Run calls run with a context and interrupts of its own. After an interrupt it returns engine.ErrInterrupted instead.
