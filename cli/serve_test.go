@@ -31,7 +31,9 @@ func documentedRole(pattern string) access.Role {
 	switch {
 	case pattern == "GET /static/{file}":
 		return access.Public
-	case endsIn("/audit", "/apply", "/force"), pattern == "POST /plans/{plan}": // the last gives arguments
+	case endsIn("/audit", "/apply", "/force"):
+		return access.Administer
+	case pattern == "POST /plans/{plan}", pattern == "POST /runs/{run}": // they give arguments
 		return access.Administer
 	case strings.HasPrefix(pattern, "GET "):
 		return access.Look
