@@ -59,7 +59,7 @@ func (t transcript) turn(e event.Event) []string {
 	case event.Rejected:
 		return t.remark(e, caution, "rejected by "+b.By)
 	case event.Inherited:
-		return t.remark(e, caution, "run "+b.From+" has left an approval, a soak or tasks between hosts owed, which binds this run")
+		return t.remark(e, caution, "this run takes over the open approval, soak time or `between` tasks of run "+b.From)
 	case event.HandedOver:
 		if b.Restart != "" {
 			return t.remark(e, caution, "Handed over for the restart of "+b.Restart+", where pxrun runs. The run continues by itself.")
