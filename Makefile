@@ -9,7 +9,7 @@ FUZZTIME ?= 10s
 FOR ?=
 TESTFLAGS ?=
 # The longest come first, so that they are at work while others wait.
-PACKAGES ?= ./test/rolling ./cli ./...
+PACKAGES ?= ./test/kinds ./test/rolling ./cli ./...
 SCENARIOS = $(addprefix ./,$(sort $(dir $(shell git grep --untracked -l '^func TestScenario' -- '*_test.go'))))
 
 # The program is built without cgo, and so are the tests: everything is compiled once, and without tables for debuggers. The compiler and the tests take a
