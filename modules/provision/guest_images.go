@@ -212,7 +212,7 @@ func (p *planning) planDownload(node string, d *download, field string) ([]modul
 	f, _ := d.file() // locateDownloads has checked it
 	if l := p.lacksStorage(node, f.storage, f.content); l.saw != "" && l.coming == "" || d.store.root() == "" {
 		l.saw = cmp.Or(l.saw, "storage "+f.storage+" holds no files")
-		l.fix, l.coming = "set image_storage to a storage of the node that takes the content "+f.content, p.mayProvide(0)
+		l.fix, l.coming = "set image_storage to a storage of the node that takes the content "+f.content, p.whyComing(l)
 		return nil, p.require(node, l)
 	}
 	plan := imagePlan{imageFile: f, reader: p.From, forecast: d.store.forecast, places: []imagePlace{d.store.place(f, node)}}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -71,14 +72,15 @@ func needsOf(kind guest.Kind, params url.Values) needs {
 }
 
 // lack is something that a node does not have. An earlier task may provide it: then coming says so.
-type lack struct{ saw, look, fix, override, coming string }
+type lack struct {
+	saw, look, fix, override, coming string
+	ofStorage                        bool // only a change of storage.cfg can provide it
+}
 
 // lacks returns the first need that a node will not meet, or else one that it meets only after earlier tasks.
 func (p *planning) lacks(node *guest.Node, n needs) (found lack) {
 	ends := func(l lack) bool {
-		if l.saw != "" && l.coming == "" {
-			l.coming = p.mayProvide(0)
-		}
+		l.coming = p.whyComing(l)
 		if l.saw != "" && (found.saw == "" || l.coming == "") {
 			found = l
 		}
@@ -119,6 +121,29 @@ func (p *planning) mayProvide(effects forecast.Effect) string {
 	return earlier.MayBring(effects|forecast.Files|forecast.CallsAPI, "what it needs")
 }
 
+// storageWriter matches the files and API paths by which storage.cfg can change. Ceph's pools and new disks can add a storage.
+var storageWriter = lazy.Compile(`storage|/ceph/|/disks/`)
+
+// whyComing is the reason why earlier tasks may end a lack; "" if they cannot.
+func (p *planning) whyComing(l lack) string {
+	if l.saw == "" || l.coming != "" {
+		return l.coming
+	}
+	if !l.ofStorage {
+		return p.mayProvide(0)
+	}
+	const unforeseen = forecast.Files | forecast.CallsAPI
+	earlier := forecast.Of(p.t)
+	c, found := earlier.Find(func(c forecast.Change) bool { return c.Does(unforeseen) && storageWriter.MatchString(c.ID) })
+	if found {
+		return "an earlier task may create what it needs: " + c.String()
+	}
+	if earlier.Awaits(unforeseen | forecast.Storages | forecast.Ceph) {
+		return "an earlier task is planned later, and may provide what it needs"
+	}
+	return earlier.MayBring(0, "what it needs")
+}
+
 // storage is a storage as it is after the earlier tasks. planned says that one of them adds or changes it.
 func (p *planning) storage(name string) (s config.Section, there, planned bool) {
 	s, there = config.FindSection(p.Storages, name)
@@ -130,7 +155,7 @@ func (p *planning) storage(name string) (s config.Section, there, planned bool) 
 }
 
 func (p *planning) lacksStorage(node, name, content string) lack {
-	l := lack{look: "cat /etc/pve/storage.cfg"}
+	l := lack{look: "cat /etc/pve/storage.cfg", ofStorage: true}
 	switch s, there, planned := p.storage(name); {
 	case !there:
 		names := lists.Map(p.Storages, func(s config.Section) string { return s.ID })

@@ -89,8 +89,8 @@ func (p *planning) choose(c *catalog, begun *restoreNote) (storage.Backup, bool)
 // planReturn plans a guest whose task names its backup. begun is the note of a restore that is not finished.
 func (p *planning) planReturn(begun *restoreNote) ([]module.Change, error) {
 	from := p.restore.from[0]
-	if l := p.lacksStorage(p.From, from, "backup"); l.saw != "" && cmp.Or(l.coming, p.mayProvide(0)) != "" {
-		p.forecast = cmp.Or(l.coming, p.mayProvide(0))
+	if coming := p.whyComing(p.lacksStorage(p.From, from, "backup")); coming != "" {
+		p.forecast = coming
 		g := p.foresee(guestconf.Config{Kind: p.kind}.Clone(p.ID, p.name, ""), cmp.Or(string(p.Node), p.nodes[0]), p.template())
 		return []module.Change{{
 			ID: guestID(p.ID), Action: module.Create, Summary: fmt.Sprintf("restore %s from storage %s", g, from), Facts: []any{g.String(), from},

@@ -1,8 +1,10 @@
 package kinds_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/stretchr/testify/require"
@@ -57,6 +59,32 @@ func TestOneMistakeGivesOneMessage(t *testing.T) {
 			require.Equal(s.t, len(tt.saw), strings.Count(out, "saw: "), "%s\n%s", tt.name, out)
 			for _, saw := range tt.saw {
 				require.Regexp(s.t, "saw: .*"+saw, out, tt.name)
+			}
+		}
+	})
+}
+
+func TestAMissingStorageIsRefusedUnlessAnEarlierTaskCanAddIt(t *testing.T) {
+	t.Parallel()
+	object := func(path, key, values string) string {
+		return fmt.Sprintf("task \"api_object\" \"a\" {\npath = %q\nkey = %q\nvalues = { %s }\n}\n", path, key, values)
+	}
+	const refused, expected = "there is no storage spare", "an earlier task may create what it needs"
+	earlier := map[string]string{
+		"task \"file\" \"a\" {\npath = \"/etc/motd\"\ncontent = \"hello\"\n}\n":  refused,
+		object("/pools/spare", "poolid", `comment = "one"`):                      refused,
+		object("/storage/spare", "storage", `type = "dir", path = "/srv"`):       expected,
+		"task \"command\" \"a\" { run = \"pvesm add dir spare --path /srv\" }\n": expected,
+	}
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		for first, want := range earlier {
+			for _, need := range []string{`restore_from = "spare"`, "disk \"scsi0\" {\nstorage = \"spare\"\nsize = \"1G\"\n}"} {
+				s.declare(first + "task \"vm\" \"db\" {\nid = 310\n" + need + "\n}")
+				code, out := s.run("plan", "site", "-i", s.dir)
+				require.Contains(t, out, want)
+				require.Equal(t, want == expected, code == 0, out)
 			}
 		}
 	})
