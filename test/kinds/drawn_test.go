@@ -169,7 +169,12 @@ func (s *drawnSite) begin(r round) bool {
 	for _, node := range drawnNodes {
 		s.shellOn(node, "rm -rf /run/followed; mkdir /run/followed")
 	}
-	return r.foreign != "" && s.shell("if ("+r.foreign+") >/dev/null 2>&1; then echo done; fi") != "" && r.deletes
+	if r.foreign == "" {
+		return false
+	}
+	done := s.shell("if ("+r.foreign+") >/dev/null 2>&1; then echo done; fi") != ""
+	<-time.After(time.Minute) // for an HA guest, qm stop only leaves a request for the manager's next round
+	return done && r.deletes
 }
 
 // settled checks that nothing is left to do, and that drift and the import agree.
