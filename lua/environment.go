@@ -30,9 +30,12 @@ type Environment struct {
 	Steps Steps
 	// HTTP makes requests; nil where scripts may not.
 	HTTP *http.Client
-	// InterceptPost, if set, is called instead of sending a POST request that may change something. If it returns nil, the script gets an
+	// InterceptPost, if set, is called instead of sending a request that may change something. If it returns nil, the script gets an
 	// empty response.
 	InterceptPost func(ctx context.Context, server string) error
+	// Send, if set, gets every other request, and sends it by calling send. If it returns nil without that, the script gets an
+	// empty response.
+	Send func(ctx context.Context, r Request, send func(context.Context) error) error
 	// SaveReport writes a file on the controller, and Notify sends a message; nil where scripts may not.
 	SaveReport func(ctx context.Context, path, text string) error
 	Notify     func(ctx context.Context, subject, body string, to []string) error

@@ -17,108 +17,174 @@ import (
 // maxBody is how much of an answer is read.
 const maxBody = 1 << 20
 
+// maxRedirects is how many requests one call may lead to.
+const maxRedirects = 10
+
+// Request is what may be shown of a script's request. Its path is not: that of a webhook is a credential.
+type Request struct {
+	Method, Server string
+	// Changes says that it may change something.
+	Changes bool
+}
+
 // web are the functions that ask servers.
 func web(env Environment) []Func {
+	body := Param{Name: "body", Type: typeText + "|" + typeSecret, Doc: "the request body"}
+	return []Func{
+		env.method(http.MethodGet, `local status = http.get("http://192.0.2.80/health").status`),
+		env.method(http.MethodPost,
+			`http.post("http://192.0.2.80/notes", json.encode({text = "done"}), {headers = {["Content-Type"] = "application/json"}})`, body),
+		env.method(http.MethodPut, `http.put("http://192.0.2.80/backends/pve1/state", "drain")`, body),
+		env.method(http.MethodPatch, `http.patch("http://192.0.2.80/devices/7", json.encode({status = "offline"}))`, body),
+		env.method(http.MethodDelete, `http.delete("http://192.0.2.80/notes/7")`),
+	}
+}
+
+var responseParam = Param{Name: "answer", Type: typeTable, Doc: "the response, whatever the status", Fields: []Param{
+	{Name: "status", Type: typeNumber, Doc: "its status, such as 200"},
+	{Name: "body", Type: typeText, Doc: "its body, of up to 1 MiB"},
+	{Name: "headers", Type: typeTable, Doc: "its headers, under names such as Content-Type"},
+}}
+
+// method declares the function of one HTTP method. body is its second parameter, if it has such a one.
+func (e *Environment) method(method, example string, body ...Param) Func {
 	options := Param{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
 		{Name: "headers", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "headers of the request, strings or secrets"},
 		{Name: "timeout", Type: typeDuration, Optional: true, Default: 10 * time.Second, Doc: "how long the whole exchange may take"},
-	}}
-	postOptions := options
-	postOptions.Fields = append(slices.Clone(options.Fields), Param{
-		Name: "changes", Type: typeBool, Optional: true, Default: true, Doc: "whether the request may change something; if so, plans and `--check` do not send it",
-	})
-	address := Param{Name: "url", Type: typeText, Doc: "the address, http or https"}
-	answer := []Param{{Name: "answer", Type: typeTable, Doc: "the response, whatever the status", Fields: []Param{
-		{Name: "status", Type: typeNumber, Doc: "its status, such as 200"},
-		{Name: "body", Type: typeText, Doc: "its body, of up to 1 MiB"},
-		{Name: "headers", Type: typeTable, Doc: "its headers, under names such as Content-Type"},
-	}}}
-	const fails = "scripts may not make requests there (`http = true` in the task allows it, `--http` with `pxrun run`); the server does not answer in time, or redirects a request with secrets to another server; the body is too long"
-	return []Func{
 		{
-			Name: "http.get", Doc: "Sends a GET request.", Params: []Param{address, options}, Returns: answer, Errors: fails,
-			Example: `local status = http.get("http://192.0.2.80/health").status`,
-			Call: func(ctx context.Context, args []Value) ([]Value, error) {
-				return env.request(ctx, http.MethodGet, args[0].(string), nil, args[1].(map[string]Value))
-			},
+			Name: "changes", Type: typeBool, Optional: true, Default: method != http.MethodGet,
+			Doc: "whether the request may change something; if so, it is [a change](requests.md), and a plan does not send it",
 		},
-		{
-			Name: "http.post", Doc: "Sends a POST request.",
-			Params: []Param{address, {Name: "body", Type: typeText + "|" + typeSecret, Doc: "the request body"}, postOptions}, Returns: answer, Errors: fails,
-			Example: `http.post("http://192.0.2.80/notes", json.encode({text = "done"}), {headers = {["Content-Type"] = "application/json"}})`,
-			Call: func(ctx context.Context, args []Value) ([]Value, error) {
-				return env.request(ctx, http.MethodPost, args[0].(string), args[1], args[2].(map[string]Value))
-			},
+	}}
+	if method == http.MethodDelete {
+		options.Fields = append(options.Fields, Param{
+			Name: "body", Type: typeText + "|" + typeSecret, Optional: true, Doc: "a request body, for the few servers that want one",
+		})
+	}
+	address := Param{Name: "url", Type: typeText, Doc: "the address, http or https"}
+	return Func{
+		Name: "http." + strings.ToLower(method), Doc: "Sends a " + method + " request.", Example: example,
+		Params: slices.Concat([]Param{address}, body, []Param{options}), Returns: []Param{responseParam},
+		Errors: "scripts may not make requests there (`http = true` in the task allows it, `--http` with `pxrun run`); " +
+			"the server does not answer in time, or redirects a request with secrets to another server; the body is too long",
+		Call: func(ctx context.Context, args []Value) ([]Value, error) {
+			options := args[len(args)-1].(map[string]Value)
+			content := options["body"]
+			if len(body) > 0 {
+				content = args[1]
+			}
+			response, err := e.request(ctx, method, args[0].(string), content, options)
+			return []Value{response}, err
 		},
 	}
 }
 
-func (e Environment) request(ctx context.Context, method, address string, body Value, options map[string]Value) ([]Value, error) {
+// unsentResponse is what a script gets for a request that was not sent.
+func unsentResponse() Value {
+	return map[string]Value{"status": http.StatusOK, "body": "", "headers": map[string]Value{}}
+}
+
+func (e *Environment) request(ctx context.Context, method, address string, body Value, options map[string]Value) (Value, error) {
 	if e.HTTP == nil {
 		return nil, errors.New("this script may not make requests: write http = true in its task or module, or give --http to pxrun run")
 	}
-	parsed, err := url.Parse(address)
-	if err != nil || parsed.Host == "" || parsed.Scheme != "http" && parsed.Scheme != "https" {
-		return nil, errors.New("argument 1 (url) must start with http:// or https://")
-	}
-	ctx, cancel := context.WithTimeout(ctx, options["timeout"].(time.Duration))
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, method, address, strings.NewReader(hidden(body).Reveal()))
+	x, err := newExchange(ctx, method, address, body, options)
 	if err != nil {
 		return nil, err
 	}
-	_, hides := body.(secret.String)
+	response := unsentResponse()
+	send := func(ctx context.Context) (err error) {
+		response, err = x.send(ctx, *e.HTTP)
+		return err
+	}
+	r := Request{Method: method, Server: x.request.URL.Host, Changes: options["changes"].(bool)}
+	switch {
+	case r.Changes && e.InterceptPost != nil:
+		err = e.InterceptPost(ctx, r.Server)
+	case e.Send != nil:
+		err = e.Send(ctx, r, send)
+	default:
+		err = send(ctx)
+	}
+	return response, err
+}
+
+// exchange is a request that is ready to be sent.
+type exchange struct {
+	request *http.Request
+	timeout time.Duration
+	secrets bool // its body or a header is one
+}
+
+func newExchange(ctx context.Context, method, address string, body Value, options map[string]Value) (*exchange, error) {
+	request, err := http.NewRequestWithContext(ctx, method, address, strings.NewReader(hidden(body).Reveal()))
+	if err != nil || request.URL.Host == "" || !slices.Contains([]string{"http", "https"}, request.URL.Scheme) {
+		return nil, errors.New("argument 1 (url) must start with http:// or https://")
+	}
+	x := &exchange{request: request, timeout: options["timeout"].(time.Duration)}
+	_, x.secrets = body.(secret.String)
 	for name, value := range options["headers"].(map[string]Value) {
 		switch value.(type) {
 		case string:
 		case secret.String:
-			hides = true
+			x.secrets = true
 		default:
 			return nil, fmt.Errorf("headers: %s must be a string or a secret, got %s", name, kindOf(value))
 		}
 		request.Header.Set(name, hidden(value).Reveal())
 	}
-	if changes, _ := options["changes"].(bool); changes && e.InterceptPost != nil {
-		// Only the server is passed on: the path of a webhook is a credential.
-		return []Value{map[string]Value{"status": http.StatusOK, "body": "", "headers": map[string]Value{}}}, e.InterceptPost(ctx, parsed.Host)
+	return x, nil
+}
+
+// send returns the response. Its errors name the server alone, since they are recorded.
+func (x *exchange) send(ctx context.Context, client http.Client) (Value, error) {
+	ctx, cancel := context.WithTimeout(ctx, x.timeout)
+	defer cancel()
+	server := x.request.URL.Host
+	if x.secrets || client.CheckRedirect == nil {
+		client.CheckRedirect = x.redirect
 	}
-	client := *e.HTTP
-	if hides {
-		client.CheckRedirect = stay
-	}
-	response, err := client.Do(request)
-	if ctx.Err() != nil {
-		return nil, fmt.Errorf("no response from %s within %s", parsed.Host, options["timeout"])
-	}
+	response, err := client.Do(x.request.WithContext(ctx))
 	if err != nil {
-		return nil, err
+		if ctx.Err() != nil {
+			return nil, fmt.Errorf("no response from %s within %s", server, x.timeout)
+		}
+		if whole, ok := errors.AsType[*url.Error](err); ok {
+			err = whole.Err
+		}
+		return nil, fmt.Errorf("request to %s: %w", server, err)
 	}
 	defer func() { _ = response.Body.Close() }()
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxBody+1))
-	if ctx.Err() != nil {
-		return nil, fmt.Errorf("incomplete response from %s within %s", parsed.Host, options["timeout"])
-	}
-	if err != nil {
+	switch {
+	case ctx.Err() != nil:
+		return nil, fmt.Errorf("incomplete response from %s within %s", server, x.timeout)
+	case err != nil:
 		return nil, err
-	}
-	if len(text) > maxBody {
+	case len(text) > maxBody:
 		return nil, fmt.Errorf("the response is larger than %s", size(maxBody))
 	}
 	headers := map[string]Value{}
 	for name := range response.Header {
 		headers[name] = response.Header.Get(name)
 	}
-	return []Value{map[string]Value{"status": response.StatusCode, "body": string(text), "headers": headers}}, nil
+	return map[string]Value{"status": response.StatusCode, "body": string(text), "headers": headers}, nil
 }
 
-// stay follows a server to another place on it, and to no other: secrets of the request would go there too.
-func stay(next *http.Request, before []*http.Request) error {
-	first := before[0].URL
+// redirect decides whether to follow a server to another place.
+func (x *exchange) redirect(next *http.Request, before []*http.Request) error {
+	first, method := before[0].URL, before[len(before)-1].Method
+	downgraded := next.URL.Scheme != first.Scheme && next.URL.Scheme != "https"
+	elsewhere := next.URL.Host != first.Host || downgraded
+	leadsToResult := method == http.MethodPost || next.Response.StatusCode == http.StatusSeeOther
 	switch {
-	case len(before) >= 10:
+	case len(before) >= maxRedirects:
 		return errors.New("too many redirects")
-	case next.URL.Host != first.Host || next.URL.Scheme != first.Scheme && next.URL.Scheme != "https":
-		return fmt.Errorf("%s redirects to %s://%s, which would get its secrets: if you trust that server, request its URL directly", first.Host, next.URL.Scheme, next.URL.Host)
+	case x.secrets && elsewhere:
+		return fmt.Errorf("%s redirects to %s://%s, which would get its secrets: if you trust that server, request its URL directly",
+			first.Host, next.URL.Scheme, next.URL.Host)
+	case next.Method != method && !leadsToResult:
+		return http.ErrUseLastResponse // the 200 of a GET would pass for that of a DELETE that never happened
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ type gateArgs struct {
 	Within  time.Duration            `hcl:"within,optional" default:"5m" min:"0s" doc:"How long a run keeps retrying while the script calls retry."`
 	Limit   time.Duration            `hcl:"limit,optional" default:"1m" min:"1s" doc:"Timeout for each attempt."`
 	Args    map[string]string        `hcl:"args,optional" doc:"Values for the script's global args."`
-	HTTP    bool                     `hcl:"http,optional" doc:"Allow http.get and http.post. Requests are sent from the machine that runs pxrun."`
+	HTTP    bool                     `hcl:"http,optional" doc:"Allow HTTP requests. They are sent from the machine that runs pxrun."`
 	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secrets that the script can read with secret(name)."`
 
 	Guests   *guarded `hcl:"guests,optional" doc:"Check only hosts that have a guest with this tag. The script's global guests lists all guests with the tag." example:"tag(\"postgres\")"`
