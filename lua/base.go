@@ -22,7 +22,7 @@ var kept = map[string]bool{
 // interpreters share them.
 type library struct {
 	base, math, table []entry
-	remove            lua.LGFunction
+	arithmetic        []entry // see stringArithmetic
 }
 
 type entry struct {
@@ -47,14 +47,14 @@ func newLibrary() library {
 		return all
 	}
 	globals := l.G.Global
-	globals.RawSetString("tonumber", l.NewFunction(tonumber(globals.RawGetString("tonumber").(*lua.LFunction).GFunction)))
+	globals.RawSetString("tonumber", l.NewFunction(tonumber))
 	l.SetField(globals.RawGetString("math"), "huge", lua.LNumber(math.Inf(1)))
 	math, table := globals.RawGetString("math").(*lua.LTable), globals.RawGetString("table").(*lua.LTable)
 	return library{
-		base:   entries(globals, func(name string) bool { return kept[name] }),
-		math:   entries(math, func(name string) bool { return name != "random" && name != "randomseed" }),
-		table:  entries(table, func(name string) bool { return name == "maxn" || name == "getn" }),
-		remove: table.RawGetString("remove").(*lua.LFunction).GFunction,
+		base:       entries(globals, func(name string) bool { return kept[name] }),
+		math:       entries(math, func(name string) bool { return name != "random" && name != "randomseed" }),
+		table:      entries(table, func(name string) bool { return name == "maxn" || name == "getn" }),
+		arithmetic: entries(l.SetFuncs(l.NewTable(), stringArithmetic()), func(string) bool { return true }),
 	}
 }
 
@@ -84,7 +84,7 @@ func (s *session) open() {
 	} {
 		globals.RawSetString(name, l.NewFunction(f))
 	}
-	s.charges = []lua.LValue{l.NewFunction(s.concat), l.NewFunction(s.set), l.NewFunction(s.fill), l.NewFunction(s.charge)}
+	s.charges = []lua.LValue{l.NewFunction(s.concat), l.NewFunction(s.set), l.NewFunction(s.fill), l.NewFunction(s.charge), l.NewFunction(loopBound)}
 	globals.RawSetString("math", s.openMath(shared.math))
 	globals.RawSetString("table", s.openTable(shared))
 	s.openString(globals)
@@ -255,7 +255,7 @@ const caughtWork = 5000
 
 // protected calls what was pushed with n arguments and returns what it raised.
 func (s *session) protected(l *lua.LState, n int) lua.LValue {
-	err := l.PCall(n, lua.MultRet, nil)
+	err := catch(l, n, lua.MultRet)
 	if err == nil {
 		return nil
 	}

@@ -3,6 +3,8 @@ package lua
 import (
 	"context"
 	"time"
+
+	lua "github.com/yuin/gopher-lua"
 )
 
 // patience is how many steps a script makes between two looks at the clock.
@@ -80,6 +82,11 @@ func (m *meter) work(n int) error {
 		m.look()
 	}
 	return m.over
+}
+
+// chargeSteps charges n steps of a function that all sessions share. The next instruction looks at the limit.
+func chargeSteps(l *lua.LState, n int) {
+	l.Context().(*meter).steps += int64(n)
 }
 
 // alloc charges n bytes that are about to be allocated.

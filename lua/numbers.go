@@ -1,11 +1,11 @@
 package lua
 
 import (
+	"errors"
 	"math"
 	"strconv"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -40,21 +40,64 @@ func checkString(l *lua.LState, arg int) string {
 	return l.CheckString(arg)
 }
 
-var decimal = lazy.Compile(`^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$`)
+// spaces may stand around a number.
+const spaces = " \t\n\v\f\r"
 
-// maxDecimal bounds the text that is matched against decimal, in bytes.
-const maxDecimal = 100
-
-// tonumber adds what the interpreter's function rejects and Lua accepts: "1e3", integers beyond 63 bits, and a trailing carriage return.
-func tonumber(builtin lua.LGFunction) lua.LGFunction {
-	return func(l *lua.LState) int {
-		if raw, ok := l.Get(1).(lua.LString); ok && l.Get(2) == lua.LNil && len(raw) <= maxDecimal {
-			text := strings.TrimSpace(string(raw))
-			if n, err := strconv.ParseFloat(text, 64); err == nil && decimal.MatchString(text) {
-				l.Push(lua.LNumber(n))
-				return 1
-			}
-		}
-		return builtin(l)
+// parseNumber reads a decimal or hexadecimal number, as C's strtod does. The words "inf" and "nan" are no numbers: a gate
+// that compared them with a threshold could open.
+func parseNumber(text string) (float64, bool) {
+	text = strings.Trim(text, spaces)
+	if strings.ContainsAny(text, "_nN") {
+		return 0, false
 	}
+	if strings.ContainsAny(text, "xX") && !strings.ContainsAny(text, "pP") {
+		text += "p0"
+	}
+	n, err := strconv.ParseFloat(text, 64)
+	return n, err == nil || errors.Is(err, strconv.ErrRange)
+}
+
+// parseInteger reads a whole number in a base from 2 to 36.
+func parseInteger(text string, base int) (float64, bool) {
+	text, negative := strings.CutPrefix(strings.Trim(text, spaces), "-")
+	if !negative {
+		text = strings.TrimPrefix(text, "+")
+	}
+	if base == 16 {
+		text = strings.TrimPrefix(strings.ToLower(text), "0x")
+	}
+	n, err := strconv.ParseUint(text, base, 64)
+	ok := err == nil || errors.Is(err, strconv.ErrRange)
+	if negative {
+		return -float64(n), ok
+	}
+	return float64(n), ok
+}
+
+// toNumber is a number, or the one that a string spells.
+func toNumber(l *lua.LState, v lua.LValue) (float64, bool) {
+	switch v := v.(type) {
+	case lua.LNumber:
+		return float64(v), true
+	case lua.LString:
+		chargeSteps(l, len(v)/16)
+		return parseNumber(string(v))
+	}
+	return 0, false
+}
+
+func tonumber(l *lua.LState) int {
+	n, ok := toNumber(l, l.CheckAny(1))
+	if base := l.OptInt(2, 10); base != 10 {
+		if base < 2 || base > 36 {
+			l.ArgError(2, "base out of range")
+		}
+		n, ok = parseInteger(checkString(l, 1), base)
+	}
+	if ok {
+		l.Push(lua.LNumber(n))
+	} else {
+		l.Push(lua.LNil)
+	}
+	return 1
 }

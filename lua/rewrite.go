@@ -15,6 +15,7 @@ const (
 	setName    = "([]=)"    // ([]=)(t, k, v) is t[k] = v
 	fillName   = "({})"     // ({})(t, k, v, …) sets the computed fields of a table that is being made
 	chargeName = "(charge)" // (charge)(n) charges what a block makes: its tables and functions
+	boundName  = "(bound)"  // see loopBound
 	calleeName = "(callee)" // see calleeFirst
 )
 
@@ -48,7 +49,7 @@ func instrument(chunk []ast.Stmt) ([]ast.Stmt, error) {
 	main.SetLine(line)
 	main.SetLastLine(last)
 	functions := &ast.LocalAssignStmt{
-		Names: []string{concatName, setName, fillName, chargeName},
+		Names: []string{concatName, setName, fillName, chargeName, boundName},
 		Exprs: []ast.Expr{at(&ast.Comma3Expr{}, main)},
 	}
 	return []ast.Stmt{at(functions, main), at(&ast.ReturnStmt{Exprs: []ast.Expr{main}}, main)}, r.err
@@ -153,7 +154,7 @@ func (r *rewriter) stmt(s ast.Stmt, f *frame) ast.Stmt {
 		s.Then = r.block(s.Then, f)
 		s.Else = r.block(s.Else, f)
 	case *ast.NumberForStmt:
-		s.Init, s.Limit, s.Step = r.expr(s.Init, f), r.expr(s.Limit, f), r.expr(s.Step, f)
+		s.Init, s.Limit, s.Step = r.bound(s.Init, f), r.bound(s.Limit, f), r.bound(s.Step, f)
 		s.Stmts = r.block(s.Stmts, f)
 	case *ast.GenericForStmt:
 		r.exprs(s.Exprs, f)
@@ -172,6 +173,15 @@ func (r *rewriter) stmt(s ast.Stmt, f *frame) ast.Stmt {
 		r.exprs(s.Exprs, f)
 	}
 	return s
+}
+
+// bound rewrites the start, limit or step of a loop, which may be a string.
+func (r *rewriter) bound(e ast.Expr, f *frame) ast.Expr {
+	switch e.(type) {
+	case nil, *ast.NumberExpr, *ast.UnaryLenOpExpr:
+		return r.expr(e, f)
+	}
+	return single(call(boundName, e, single(r.expr(e, f))))
 }
 
 // calleeFirst finds what a loop calls before the loop begins, where that is a field of what another call returns, as in

@@ -93,6 +93,7 @@ func (r *rewriter) table(e *ast.TableExpr, f *frame) ast.Expr {
 			kept = append(kept, field)
 			continue
 		}
+		single(field.Value)
 		field.Key = r.expr(field.Key, f)
 		if _, ok := field.Key.(*ast.StringExpr); ok {
 			kept, names = append(kept, field), namesCost
@@ -126,7 +127,7 @@ func (r *rewriter) assign(s *ast.AssignStmt, f *frame) ast.Stmt {
 		}
 	}
 	r.exprs(s.Rhs, f)
-	if fields == 0 {
+	if fields == 0 && len(s.Lhs) == 1 && len(s.Rhs) == 1 {
 		return s
 	}
 	if target, ok := s.Lhs[0].(*ast.AttrGetExpr); ok && len(s.Lhs) == 1 && len(s.Rhs) == 1 {

@@ -17,7 +17,7 @@ func (s *session) openString(globals *lua.LTable) {
 		"reverse": s.stringReverse, "sub": s.stringSub, "upper": s.stringCase('a', 'z', 'A'-'a'),
 	})
 	globals.RawSetString("string", library)
-	methods := l.CreateTable(0, 2)
+	methods := s.functions(s.script.runtime.library.arithmetic, nil)
 	methods.RawSetString("__index", library)
 	methods.RawSetString("__metatable", lua.LFalse)
 	l.SetMetatable(lua.LString(""), methods)

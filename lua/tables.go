@@ -197,18 +197,10 @@ func (s *session) slots(t *lua.LTable, n int64) int64 {
 	return cost
 }
 
-// openTable makes the table library. What allocates or calls back is the session's own; remove charges its work beforehand.
+// openTable makes the table library. What allocates or calls back is the session's own.
 func (s *session) openTable(shared *library) *lua.LTable {
-	remove := func(l *lua.LState) int {
-		t := l.CheckTable(1)
-		s.work(l, t.MaxN()/64)
-		if t.MaxN() == 1 {
-			defer s.markList(t)
-		}
-		return shared.remove(l)
-	}
 	return s.functions(shared.table, map[string]lua.LGFunction{
-		"insert": s.tableInsert, "concat": s.tableConcat, "unpack": s.unpack, "sort": s.tableSort, "remove": remove,
+		"insert": s.tableInsert, "concat": s.tableConcat, "unpack": s.unpack, "sort": s.tableSort, "remove": s.tableRemove,
 	})
 }
 
@@ -273,6 +265,21 @@ func (s *session) tableInsert(l *lua.LState) int {
 		l.RaiseError("table.insert takes a table, an optional position, and a value")
 	}
 	return 0
+}
+
+func (s *session) tableRemove(l *lua.LState) int {
+	t := l.CheckTable(1)
+	n := t.Len()
+	at := l.OptInt(2, n)
+	if at < 1 || at > n {
+		return 0
+	}
+	s.work(l, (n-at)/64)
+	l.Push(t.Remove(at))
+	if n == 1 {
+		s.markList(t)
+	}
+	return 1
 }
 
 func (s *session) tableConcat(l *lua.LState) int {

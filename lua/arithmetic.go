@@ -1,0 +1,89 @@
+package lua
+
+import (
+	"math"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// operator is an arithmetic operator.
+type operator struct {
+	event   string // its metamethod
+	compute func(a, b float64) float64
+}
+
+var (
+	modulo         = operator{"__mod", remainder}
+	exponentiation = operator{"__pow", math.Pow}
+)
+
+// remainder is Lua's %. The conversion rounds the product, which some processors would fuse with the subtraction.
+func remainder(a, b float64) float64 { return a - float64(math.Floor(a/b)*b) }
+
+// stringArithmetic are the metamethods of strings. Without them the interpreter reads a string as Go does, "010" as 8.
+func stringArithmetic() map[string]lua.LGFunction {
+	methods := map[string]lua.LGFunction{"__unm": negate}
+	for _, o := range []operator{
+		{"__add", func(a, b float64) float64 { return a + b }},
+		{"__sub", func(a, b float64) float64 { return a - b }},
+		{"__mul", func(a, b float64) float64 { return a * b }},
+		{"__div", func(a, b float64) float64 { return a / b }},
+		modulo,
+		exponentiation,
+	} {
+		methods[o.event] = o.call
+	}
+	return methods
+}
+
+func (o operator) call(l *lua.LState) int { return o.apply(l, l.Get(1), l.Get(2)) }
+
+func (o operator) apply(l *lua.LState, left, right lua.LValue) int {
+	a, leftIsNumber := toNumber(l, left)
+	b, rightIsNumber := toNumber(l, right)
+	if leftIsNumber && rightIsNumber {
+		l.Push(lua.LNumber(o.compute(a, b)))
+		return 1
+	}
+	for _, operand := range []lua.LValue{left, right} {
+		method := l.GetMetaField(operand, o.event)
+		if method != lua.LNil && operand.Type() != lua.LTString {
+			l.Push(callForValue(l, method, left, right))
+			return 1
+		}
+	}
+	l.RaiseError("cannot perform %s operation between %s and %s", o.event[2:], left.Type(), right.Type())
+	return 0
+}
+
+func negate(l *lua.LState) int {
+	n, ok := toNumber(l, l.Get(1))
+	if !ok {
+		l.RaiseError("attempt to negate a string that is not a number")
+	}
+	l.Push(lua.LNumber(-n))
+	return 1
+}
+
+// loopBound converts a string that is the start, limit or step of a loop. The loop itself refuses what is no number.
+func loopBound(l *lua.LState) int {
+	if l.Get(1).Type() != lua.LTString {
+		return 1
+	}
+	if n, ok := toNumber(l, l.Get(1)); ok {
+		l.Push(lua.LNumber(n))
+	}
+	return 1
+}
+
+// callForValue calls a function and returns its first result.
+func callForValue(l *lua.LState, f lua.LValue, args ...lua.LValue) lua.LValue {
+	l.Push(f)
+	for _, arg := range args {
+		l.Push(arg)
+	}
+	l.Call(len(args), 1)
+	result := l.Get(-1)
+	l.Pop(1)
+	return result
+}
