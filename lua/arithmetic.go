@@ -14,7 +14,7 @@ type operator struct {
 
 var (
 	modulo         = operator{"__mod", remainder}
-	exponentiation = operator{"__pow", math.Pow}
+	exponentiation = operator{"__pow", power}
 )
 
 // remainder is Lua's %. The conversion rounds the product, which some processors would fuse with the subtraction.
@@ -36,9 +36,12 @@ func stringArithmetic() map[string]lua.LGFunction {
 	return methods
 }
 
-func (o operator) call(l *lua.LState) int { return o.apply(l, l.Get(1), l.Get(2)) }
-
-func (o operator) apply(l *lua.LState, left, right lua.LValue) int {
+// call takes the two operands. A third argument is the left one once more, read after the right one; see inRegister.
+func (o operator) call(l *lua.LState) int {
+	left, right := l.Get(1), l.Get(2)
+	if l.GetTop() > 2 {
+		left = l.Get(3)
+	}
 	a, leftIsNumber := toNumber(l, left)
 	b, rightIsNumber := toNumber(l, right)
 	if leftIsNumber && rightIsNumber {

@@ -11,15 +11,13 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// kept are the basic functions of Lua that scripts have. Everything else that the interpreter brings is taken out: what
+// kept are the basic functions that scripts have from the interpreter. The others are replaced, or taken out: what
 // reads files, compiles text, or reaches into functions.
 var kept = map[string]bool{
-	"_VERSION": true, "assert": true, "error": true, "getmetatable": true, "ipairs": true, "next": true, "pairs": true,
-	"rawequal": true, "rawget": true, "select": true, "tonumber": true, "type": true,
+	"_VERSION": true, "getmetatable": true, "ipairs": true, "rawequal": true, "rawget": true, "type": true,
 }
 
-// library are the functions of the interpreter that scripts have as they are. They hold no state, so that all
-// interpreters share them.
+// library are the functions that hold no state, so that all interpreters share them.
 type library struct {
 	base, math, table []entry
 	arithmetic        []entry // see stringArithmetic
@@ -33,28 +31,24 @@ type entry struct {
 func newLibrary() library {
 	l := lua.NewState(lua.Options{SkipOpenLibs: true})
 	defer l.Close()
-	for _, open := range []lua.LGFunction{lua.OpenBase, lua.OpenMath, lua.OpenTable} {
-		open(l)
-		l.SetTop(0)
-	}
-	entries := func(t *lua.LTable, wanted func(name string) bool) []entry {
-		var all []entry
-		t.ForEach(func(name, value lua.LValue) {
-			if wanted(name.String()) {
-				all = append(all, entry{name.String(), value})
-			}
-		})
+	lua.OpenBase(l)
+	entries := func(functions map[string]lua.LGFunction, all ...entry) []entry {
+		for _, name := range keysOf(functions) {
+			all = append(all, entry{name, l.NewFunction(functions[name])})
+		}
 		return all
 	}
-	globals := l.G.Global
-	globals.RawSetString("tonumber", l.NewFunction(tonumber))
-	l.SetField(globals.RawGetString("math"), "huge", lua.LNumber(math.Inf(1)))
-	math, table := globals.RawGetString("math").(*lua.LTable), globals.RawGetString("table").(*lua.LTable)
+	base := entries(map[string]lua.LGFunction{
+		"next": nextField, "pairs": pairsWith(l.NewFunction(nextField)), "select": selectArguments, "tonumber": tonumber,
+	})
+	for _, name := range keysOf(kept) {
+		base = append(base, entry{name, l.GetGlobal(name)})
+	}
 	return library{
-		base:       entries(globals, func(name string) bool { return kept[name] }),
-		math:       entries(math, func(name string) bool { return name != "random" && name != "randomseed" }),
-		table:      entries(table, func(name string) bool { return name == "maxn" || name == "getn" }),
-		arithmetic: entries(l.SetFuncs(l.NewTable(), stringArithmetic()), func(string) bool { return true }),
+		base:       base,
+		math:       entries(mathFunctions(), entry{"pi", lua.LNumber(math.Pi)}, entry{"huge", lua.LNumber(math.Inf(1))}),
+		table:      entries(map[string]lua.LGFunction{"getn": tableGetn, "maxn": tableMaxn}),
+		arithmetic: entries(stringArithmetic()),
 	}
 }
 
@@ -80,11 +74,11 @@ func (s *session) open() {
 	}
 	for name, f := range map[string]lua.LGFunction{
 		"pcall": s.pcall, "xpcall": s.xpcall, "print": s.print, "rawset": s.rawset, "require": s.require,
-		"setmetatable": s.setmetatable, "tostring": s.tostring, "unpack": s.unpack,
+		"setmetatable": s.setmetatable, "tostring": s.tostring, "unpack": s.unpack, "assert": s.assert, "error": s.raiseValue,
 	} {
 		globals.RawSetString(name, l.NewFunction(f))
 	}
-	s.charges = []lua.LValue{l.NewFunction(s.concat), l.NewFunction(s.set), l.NewFunction(s.fill), l.NewFunction(s.charge), l.NewFunction(loopBound)}
+	s.charges = s.hiddenFunctions()
 	globals.RawSetString("math", s.openMath(shared.math))
 	globals.RawSetString("table", s.openTable(shared))
 	s.openString(globals)
@@ -203,8 +197,8 @@ func (s *session) openMath(shared []entry) *lua.LTable {
 		case 0:
 			l.Push(lua.LNumber(s.random.Float64()))
 		default:
-			if high = l.CheckInt(1); l.GetTop() > 1 {
-				low, high = high, l.CheckInt(2)
+			if high = checkInt(l, 1); l.GetTop() > 1 {
+				low, high = high, checkInt(l, 2)
 			}
 			if high < low || high-low < 0 {
 				l.RaiseError("math.random: the interval from %d to %d is empty", low, high)
@@ -214,7 +208,7 @@ func (s *session) openMath(shared []entry) *lua.LTable {
 		return 1
 	}
 	seed := func(l *lua.LState) int {
-		s.random = rand.New(rand.NewPCG(s.call.Seed, uint64(l.CheckInt64(1))))
+		s.random = rand.New(rand.NewPCG(s.call.Seed, uint64(checkInt(l, 1))))
 		return 0
 	}
 	return s.functions(shared, map[string]lua.LGFunction{"random": random, "randomseed": seed})
@@ -234,7 +228,7 @@ func (s *session) pcall(l *lua.LState) int {
 
 // xpcall calls its handler when the stack is unwound: there is no debug library that could look at it.
 func (s *session) xpcall(l *lua.LState) int {
-	f, handler := l.CheckAny(1), l.CheckFunction(2)
+	f, handler := l.CheckAny(1), l.CheckAny(2)
 	l.SetTop(0)
 	l.Push(f)
 	err := s.protected(l, 0)
@@ -242,13 +236,21 @@ func (s *session) xpcall(l *lua.LState) int {
 		l.Insert(lua.LTrue, 1)
 		return l.GetTop()
 	}
-	l.SetTop(0)
 	l.Push(lua.LFalse)
-	l.Push(handler)
-	l.Push(err)
-	l.Call(1, lua.MultRet)
-	return l.GetTop()
+	for range maxHandlings {
+		l.Push(handler)
+		l.Push(err)
+		if err = s.protected(l, 1); err == nil {
+			l.SetTop(2)
+			return 2
+		}
+	}
+	l.Push(lua.LString("error in error handling"))
+	return 2
 }
+
+// maxHandlings is how often xpcall calls a handler that fails: it gets its own error too.
+const maxHandlings = 10
 
 // caughtWork is what an error costs that is caught, in steps: the interpreter lists the calls that led to it.
 const caughtWork = 5000
@@ -300,14 +302,15 @@ func (s *session) tell(text string) {
 
 // shown is what tostring gives.
 func (s *session) shown(l *lua.LState, v lua.LValue) string {
-	if n, ok := v.(lua.LNumber); ok {
-		return number(float64(n))
+	method := l.GetMetaField(v, "__tostring")
+	if method == lua.LNil {
+		return stringOf(v)
 	}
-	shown, ok := l.ToStringMeta(v).(lua.LString)
-	if !ok {
+	shown := callForValue(l, method, v)
+	if !lua.LVCanConvToString(shown) {
 		l.RaiseError("__tostring must return a string")
 	}
-	return string(shown)
+	return stringOf(shown)
 }
 
 func (s *session) tostring(l *lua.LState) int {
@@ -315,7 +318,14 @@ func (s *session) tostring(l *lua.LState) int {
 		l.Push(text)
 		return 1
 	}
-	s.newText(l, s.shown(l, l.Get(1)))
+	method := l.GetMetaField(l.Get(1), "__tostring")
+	if method == lua.LNil {
+		s.newText(l, stringOf(l.Get(1)))
+		return 1
+	}
+	shown := callForValue(l, method, l.Get(1))
+	s.alloc(l, int64(len(lua.LVAsString(shown)))+stringCost)
+	l.Push(shown)
 	return 1
 }
 
@@ -332,8 +342,8 @@ func (s *session) setmetatable(l *lua.LState) int {
 }
 
 func (s *session) unpack(l *lua.LState) int {
-	t, from := l.CheckTable(1), l.OptInt(2, 1)
-	to := l.OptInt(3, t.Len())
+	t, from := l.CheckTable(1), optInt(l, 2, 1)
+	to := optInt(l, 3, t.Len())
 	if to < from {
 		return 0
 	}
@@ -342,7 +352,7 @@ func (s *session) unpack(l *lua.LState) int {
 	}
 	s.work(l, to-from)
 	for i := from; i <= to; i++ {
-		l.Push(t.RawGetInt(i))
+		l.Push(itemAt(t, i))
 	}
 	return to - from + 1
 }

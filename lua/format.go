@@ -3,6 +3,7 @@ package lua
 import (
 	"fmt"
 	"math"
+	"strconv"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
@@ -68,27 +69,19 @@ func (s *session) flags(l *lua.LState, format string) string {
 }
 
 func (s *session) formatted(l *lua.LState, flags string, verb byte, arg int) string {
+	c := readConversion(flags)
 	switch verb {
-	case 'd', 'i', 'u':
-		return fmt.Sprintf("%"+flags+"d", int64(s.integer(l, arg)))
-	case 'o', 'x', 'X':
-		n := s.integer(l, arg)
-		if n < 0 {
-			return fmt.Sprintf("%"+flags+string(verb), uint64(int64(n)))
-		}
-		return fmt.Sprintf("%"+flags+string(verb), int64(n))
+	case 'd', 'i':
+		n := checkWhole(l, arg, 1<<63)
+		return c.integer(c.sign(n < 0), uint64(math.Abs(n)), 10)
+	case 'u', 'o', 'x', 'X':
+		return c.unsigned(checkWhole(l, arg, 1<<64), verb)
 	case 'c':
-		return fmt.Sprintf("%"+flags+"s", string([]byte{byte(int64(s.integer(l, arg)))}))
-	case 'e', 'E', 'f', 'g', 'G':
-		n := float64(l.CheckNumber(arg))
-		width, _, precise := strings.Cut(flags, ".")
-		if math.IsInf(n, 0) || math.IsNaN(n) {
-			return fmt.Sprintf("%"+strings.TrimLeft(width, "+ #0")+"s", number(n))
-		}
-		if !precise {
-			flags += ".6" // C's default; Go's %g has none
-		}
-		return fmt.Sprintf("%"+flags+string(verb), n)
+		return c.padded(string([]byte{byte(int64(checkWhole(l, arg, 1<<63)))}))
+	case 'e', 'f', 'g':
+		return c.float(checkNumber(l, arg), verb)
+	case 'E', 'G':
+		return strings.ToUpper(c.float(checkNumber(l, arg), verb-'A'+'a'))
 	case 's':
 		if isSecret(l.Get(arg)) {
 			l.RaiseError("string.format: a secret cannot be converted to a string; concatenate it with .., which gives a secret")
@@ -98,7 +91,10 @@ func (s *session) formatted(l *lua.LState, flags string, verb byte, arg int) str
 			return text
 		}
 		s.alloc(l, int64(len(text))+stringCost)
-		return fmt.Sprintf("%"+flags+"s", text)
+		if c.precision >= 0 {
+			text = text[:min(len(text), c.precision)]
+		}
+		return c.padded(text)
 	case 'q':
 		return s.quoted(l, checkString(l, arg))
 	}
@@ -106,12 +102,110 @@ func (s *session) formatted(l *lua.LState, flags string, verb byte, arg int) str
 	return ""
 }
 
-func (s *session) integer(l *lua.LState, arg int) lua.LNumber {
-	n := l.CheckNumber(arg)
-	if math.IsNaN(float64(n)) || math.Abs(float64(n)) >= 1<<63 {
+// checkWhole is an argument without its fraction. It must fit 64 bits, and be less than limit.
+func checkWhole(l *lua.LState, arg int, limit float64) float64 {
+	n := checkNumber(l, arg)
+	if math.IsNaN(n) || n < math.MinInt64 || n >= limit {
 		l.ArgError(arg, "the number has no integer representation")
 	}
-	return n
+	return math.Trunc(n)
+}
+
+// conversion is what stands between a % and its verb. It follows C: Go's fmt counts characters where C counts bytes, and
+// treats signs, zeros and prefixes differently.
+type conversion struct {
+	flags     string
+	width     int
+	precision int // -1 if none is given
+}
+
+func readConversion(text string) conversion {
+	sizes := strings.TrimLeft(text, "-+ #0")
+	width, precision, hasPrecision := strings.Cut(sizes, ".")
+	c := conversion{flags: text[:len(text)-len(sizes)], precision: -1}
+	c.width, _ = strconv.Atoi("0" + width)
+	if hasPrecision {
+		c.precision, _ = strconv.Atoi("0" + precision)
+	}
+	return c
+}
+
+func (c conversion) has(flag rune) bool { return strings.ContainsRune(c.flags, flag) }
+
+func (c conversion) sign(negative bool) string {
+	switch {
+	case negative:
+		return "-"
+	case c.has('+'):
+		return "+"
+	case c.has(' '):
+		return " "
+	}
+	return ""
+}
+
+func (c conversion) padded(text string) string {
+	padding := strings.Repeat(" ", max(c.width-len(text), 0))
+	if c.has('-') {
+		return text + padding
+	}
+	return padding + text
+}
+
+func (c conversion) paddedNumber(prefix, digits string) string {
+	if c.has('0') && !c.has('-') {
+		digits = leadingZeros(digits, c.width-len(prefix))
+	}
+	return c.padded(prefix + digits)
+}
+
+func leadingZeros(digits string, width int) string {
+	return strings.Repeat("0", max(width-len(digits), 0)) + digits
+}
+
+func (c conversion) integer(prefix string, n uint64, base int) string {
+	digits := strings.TrimPrefix(strconv.FormatUint(n, base), "0")
+	if base == 8 && c.has('#') {
+		digits = "0" + digits
+	}
+	if c.precision < 0 {
+		return c.paddedNumber(prefix, leadingZeros(digits, 1))
+	}
+	return c.padded(prefix + leadingZeros(digits, c.precision))
+}
+
+func (c conversion) unsigned(n float64, verb byte) string {
+	bits := uint64(math.Abs(n))
+	if n < 0 {
+		bits = -bits
+	}
+	prefix := ""
+	if c.has('#') && bits != 0 {
+		prefix = "0x"
+	}
+	switch verb {
+	case 'u':
+		return c.integer("", bits, 10)
+	case 'o':
+		return c.integer("", bits, 8)
+	case 'x':
+		return c.integer(prefix, bits, 16)
+	}
+	return strings.ToUpper(c.integer(prefix, bits, 16))
+}
+
+func (c conversion) float(n float64, verb byte) string {
+	if math.IsInf(n, 0) || math.IsNaN(n) {
+		return c.padded(c.sign(n < 0) + number(math.Abs(n)))
+	}
+	if c.precision < 0 {
+		c.precision = 6
+	}
+	format := "%.*"
+	if c.has('#') {
+		format = "%#.*"
+	}
+	return c.paddedNumber(c.sign(math.Signbit(n)), fmt.Sprintf(format+string(verb), c.precision, math.Abs(n)))
 }
 
 // quoted is a text as Lua reads it.

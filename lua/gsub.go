@@ -28,7 +28,7 @@ func (s *session) stringGsub(l *lua.LState) int {
 	text := checkString(l, 1)
 	p := s.pattern(l, checkString(l, 2), true)
 	replace := s.replacement(l)
-	limit := l.OptInt(4, math.MaxInt)
+	limit := optInt(l, 4, math.MaxInt)
 	out := builder{s: s, l: l}
 	count, copied, at := 0, 0, 0
 	for count < limit && at <= len(text) {

@@ -18,6 +18,8 @@ func number(n float64) string {
 		return "inf"
 	case math.IsInf(n, -1):
 		return "-inf"
+	case n == 0 && math.Signbit(n):
+		return "-0"
 	case n == math.Trunc(n) && math.Abs(n) < 1<<63:
 		return strconv.FormatInt(int64(n), 10)
 	}
@@ -38,6 +40,31 @@ func checkString(l *lua.LState, arg int) string {
 		return number(float64(n))
 	}
 	return l.CheckString(arg)
+}
+
+func optString(l *lua.LState, arg int, otherwise string) string {
+	if l.Get(arg) == lua.LNil {
+		return otherwise
+	}
+	return checkString(l, arg)
+}
+
+// checkNumber is l.CheckNumber with Lua's reading of strings.
+func checkNumber(l *lua.LState, arg int) float64 {
+	n, ok := toNumber(l, l.Get(arg))
+	if !ok {
+		l.TypeError(arg, lua.LTNumber)
+	}
+	return n
+}
+
+func checkInt(l *lua.LState, arg int) int { return int(checkNumber(l, arg)) }
+
+func optInt(l *lua.LState, arg, otherwise int) int {
+	if l.Get(arg) == lua.LNil {
+		return otherwise
+	}
+	return checkInt(l, arg)
 }
 
 // spaces may stand around a number.
@@ -88,7 +115,7 @@ func toNumber(l *lua.LState, v lua.LValue) (float64, bool) {
 
 func tonumber(l *lua.LState) int {
 	n, ok := toNumber(l, l.CheckAny(1))
-	if base := l.OptInt(2, 10); base != 10 {
+	if base := optInt(l, 2, 10); base != 10 {
 		if base < 2 || base > 36 {
 			l.ArgError(2, "base out of range")
 		}

@@ -4,20 +4,34 @@ import (
 	"errors"
 	"strconv"
 
+	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 )
 
 // The interpreter has no limit of memory, and no place to put one: `s = s .. s` and `t[50000000] = 1` are single
 // instructions. So the syntax tree is rewritten before it is compiled: what allocates becomes a call of a function that
-// charges the meter. The functions have names that no script can write.
+// charges the meter. What the interpreter would compute differently from Lua 5.1 is rewritten too. The functions have
+// names that no script can write.
 const (
 	concatName = "(..)"     // (..)(a, b, c) is a .. b .. c
 	setName    = "([]=)"    // ([]=)(t, k, v) is t[k] = v
-	fillName   = "({})"     // ({})(t, k, v, …) sets the computed fields of a table that is being made
+	fillName   = "({})"     // makes a table; see listItem
 	chargeName = "(charge)" // (charge)(n) charges what a block makes: its tables and functions
 	boundName  = "(bound)"  // see loopBound
-	calleeName = "(callee)" // see calleeFirst
+	moduloName = "(%)"      // see operator.call
+	powerName  = "(^)"
 )
+
+// hiddenNames are in the order of hiddenFunctions.
+var hiddenNames = []string{concatName, setName, fillName, chargeName, boundName, moduloName, powerName}
+
+func (s *session) hiddenFunctions() []lua.LValue {
+	functions := make([]lua.LValue, 0, len(hiddenNames))
+	for _, f := range []lua.LGFunction{s.concat, s.set, s.fill, s.charge, loopBound, modulo.call, exponentiation.call} {
+		functions = append(functions, s.state.NewFunction(f))
+	}
+	return functions
+}
 
 // What the things that a block makes cost, in bytes, at most: measured, see TestWhatIsChargedCoversWhatIsUsed.
 const (
@@ -32,14 +46,14 @@ const (
 // maxNesting bounds how deep expressions and blocks nest: the compiler recurses over them.
 const maxNesting = 400
 
-var errTooDeep = errors.New("expressions or blocks are nested too deep")
-
-// maxPairs is how many computed fields one call of ({}) takes: a call has at most some 250 arguments.
-const maxPairs = 50
+var (
+	errTooDeep        = errors.New("expressions or blocks are nested too deep")
+	errTooManyTargets = errors.New("an assignment has too many variables")
+)
 
 // instrument makes the chunk that is compiled: a function that takes the charging functions and returns the script.
 func instrument(chunk []ast.Stmt) ([]ast.Stmt, error) {
-	r := &rewriter{}
+	r := &rewriter{scope: scope{locals: []string{"arg"}}}
 	var outer frame
 	main := &ast.FunctionExpr{ParList: &ast.ParList{HasVargs: true}, Stmts: r.block(chunk, &outer)}
 	line, last := 1, 1
@@ -48,11 +62,8 @@ func instrument(chunk []ast.Stmt) ([]ast.Stmt, error) {
 	}
 	main.SetLine(line)
 	main.SetLastLine(last)
-	functions := &ast.LocalAssignStmt{
-		Names: []string{concatName, setName, fillName, chargeName, boundName},
-		Exprs: []ast.Expr{at(&ast.Comma3Expr{}, main)},
-	}
-	return []ast.Stmt{at(functions, main), at(&ast.ReturnStmt{Exprs: []ast.Expr{main}}, main)}, r.err
+	functions := declaration(main, hiddenNames, at(&ast.Comma3Expr{}, main))
+	return []ast.Stmt{functions, at(&ast.ReturnStmt{Exprs: []ast.Expr{main}}, main)}, r.err
 }
 
 // at gives a new node the place of one that it stands for.
@@ -63,6 +74,7 @@ func at[N ast.PositionHolder](n N, like ast.PositionHolder) N {
 }
 
 type rewriter struct {
+	scope
 	depth int
 	err   error
 }
@@ -88,127 +100,117 @@ func (r *rewriter) enter() bool {
 	return true
 }
 
+func is[N any](node any) bool {
+	_, ok := node.(N)
+	return ok
+}
+
+func variable(name string, like ast.PositionHolder) ast.Expr {
+	return at(&ast.IdentExpr{Value: name}, like)
+}
+
+// numeral writes a number so that the compiler reads it exactly.
+func numeral(n float64, like ast.PositionHolder) ast.Expr {
+	return at(&ast.NumberExpr{Value: strconv.FormatFloat(n, 'e', -1, 64)}, like)
+}
+
 func call(name string, like ast.PositionHolder, args ...ast.Expr) *ast.FuncCallExpr {
-	f := at(&ast.IdentExpr{Value: name}, like)
-	return at(&ast.FuncCallExpr{Func: f, Args: args}, like)
+	return at(&ast.FuncCallExpr{Func: variable(name, like), Args: args}, like)
+}
+
+func declaration(like ast.PositionHolder, names []string, values ...ast.Expr) ast.Stmt {
+	return at(&ast.LocalAssignStmt{Names: names, Exprs: values}, like)
+}
+
+func doBlock(like ast.PositionHolder, stmts ...ast.Stmt) ast.Stmt {
+	return at(&ast.DoBlockStmt{Stmts: stmts}, like)
+}
+
+// charge is the statement that pays for cost bytes, or none.
+func charge(cost int, like ast.PositionHolder) []ast.Stmt {
+	if cost == 0 {
+		return nil
+	}
+	return []ast.Stmt{at(&ast.FuncCallStmt{Expr: call(chargeName, like, numeral(float64(cost), like))}, like)}
 }
 
 // block rewrites statements and puts the charge for what they make in front, and behind each label that they can be
-// repeated from. Conditions are those that are evaluated each time the block is.
-func (r *rewriter) block(stmts []ast.Stmt, in *frame, conditions ...*ast.Expr) []ast.Stmt {
-	defer func() { r.depth-- }()
-	if !r.enter() || len(stmts) == 0 && len(conditions) == 0 {
+// repeated from.
+func (r *rewriter) block(stmts []ast.Stmt, in *frame) []ast.Stmt {
+	if len(stmts) == 0 {
 		return stmts
 	}
-	own := frame{names: in.names}
-	if own.names == nil {
-		own.names = map[string]bool{}
-		in.names = own.names
-	}
-	var out []ast.Stmt
-	var labels []int
-	for i, s := range stmts {
-		out = append(out, r.stmt(s, &own))
-		if _, ok := s.(*ast.LabelStmt); ok && i < len(stmts)-1 {
-			labels = append(labels, len(out))
-		}
-	}
-	for _, c := range conditions {
-		*c = r.expr(*c, &own)
-	}
-	if own.cost == 0 {
-		return out
-	}
-	var like ast.PositionHolder
-	if len(stmts) > 0 {
-		like = stmts[0]
-	} else {
-		like = *conditions[0]
-	}
-	charge := func() ast.Stmt {
-		n := at(&ast.NumberExpr{Value: strconv.Itoa(own.cost)}, like)
-		return at(&ast.FuncCallStmt{Expr: call(chargeName, like, n)}, like)
-	}
-	for i := len(labels) - 1; i >= 0; i-- {
-		out = append(out[:labels[i]], append([]ast.Stmt{charge()}, out[labels[i]:]...)...)
-	}
-	return append([]ast.Stmt{charge()}, out...)
+	return r.blockUntil(endScopeBeforeLabels(stmts), nil, in)
 }
 
-func (r *rewriter) stmt(s ast.Stmt, f *frame) ast.Stmt {
+// blockUntil is block with the condition of a repeat, which sees the block's locals; nil is none.
+func (r *rewriter) blockUntil(stmts []ast.Stmt, until *ast.Expr, in *frame) []ast.Stmt {
+	outer := r.scope
+	defer func() { r.scope, r.depth = outer, r.depth-1 }()
+	if !r.enter() {
+		return stmts
+	}
+	if in.names == nil {
+		in.names = map[string]bool{}
+	}
+	own := frame{names: in.names}
+	var rewritten []ast.Stmt
+	for _, s := range stmts {
+		rewritten = append(rewritten, r.stmt(s, &own)...)
+	}
+	if until != nil {
+		*until = tested(r.expr(*until, &own))
+	}
+	if len(stmts) == 0 {
+		return charge(own.cost, *until)
+	}
+	out := charge(own.cost, stmts[0])
+	for i, s := range rewritten {
+		out = append(out, s)
+		if !is[*ast.LabelStmt](s) {
+			continue
+		}
+		out = append(out, mark(closeMark, s))
+		if i < len(rewritten)-1 {
+			out = append(out, charge(own.cost, s)...)
+		}
+	}
+	return out
+}
+
+func (r *rewriter) stmt(s ast.Stmt, f *frame) []ast.Stmt {
 	switch s := s.(type) {
 	case *ast.AssignStmt:
-		return r.assign(s, f)
+		return []ast.Stmt{r.assign(s, f)}
 	case *ast.LocalAssignStmt:
-		r.exprs(s.Exprs, f)
+		return r.local(s, f)
 	case *ast.FuncCallStmt:
 		s.Expr = r.expr(s.Expr, f)
 	case *ast.DoBlockStmt:
 		s.Stmts = r.block(s.Stmts, f)
-	case *ast.WhileStmt:
-		s.Stmts = r.block(s.Stmts, f, &s.Condition)
-	case *ast.RepeatStmt:
-		s.Stmts = r.block(s.Stmts, f, &s.Condition)
 	case *ast.IfStmt:
-		s.Condition = r.expr(s.Condition, f)
+		s.Condition = tested(r.expr(s.Condition, f))
 		s.Then = r.block(s.Then, f)
 		s.Else = r.block(s.Else, f)
-	case *ast.NumberForStmt:
-		s.Init, s.Limit, s.Step = r.bound(s.Init, f), r.bound(s.Limit, f), r.bound(s.Step, f)
-		s.Stmts = r.block(s.Stmts, f)
-	case *ast.GenericForStmt:
-		r.exprs(s.Exprs, f)
-		s.Stmts = r.block(s.Stmts, f)
-		return calleeFirst(s)
+	case *ast.WhileStmt, *ast.RepeatStmt, *ast.NumberForStmt, *ast.GenericForStmt:
+		return []ast.Stmt{r.loop(s, f), mark(closeMark, s)}
+	case *ast.BreakStmt:
+		return []ast.Stmt{mark(closeMark, s), s}
+	case *ast.GotoStmt:
+		return []ast.Stmt{mark(skipMark, s), s} // its first instruction closes upvalues
 	case *ast.FuncDefStmt:
+		f.cost += fieldCost
 		if s.Name.Func != nil {
 			s.Name.Func = r.expr(s.Name.Func, f)
-		}
-		if s.Name.Receiver != nil {
+			r.function(s.Func, f)
+		} else {
 			s.Name.Receiver = r.expr(s.Name.Receiver, f)
+			r.function(s.Func, f, "self")
 		}
-		f.cost += fieldCost
-		r.function(s.Func, f)
 	case *ast.ReturnStmt:
 		r.exprs(s.Exprs, f)
 	}
-	return s
-}
-
-// bound rewrites the start, limit or step of a loop, which may be a string.
-func (r *rewriter) bound(e ast.Expr, f *frame) ast.Expr {
-	switch e.(type) {
-	case nil, *ast.NumberExpr, *ast.UnaryLenOpExpr:
-		return r.expr(e, f)
-	}
-	return single(call(boundName, e, single(r.expr(e, f))))
-}
-
-// calleeFirst finds what a loop calls before the loop begins, where that is a field of what another call returns, as in
-// `for line in host:run("ls").stdout:gmatch("%S+")`: the compiler overwrites the field there with one of the loop's own variables.
-func calleeFirst(s *ast.GenericForStmt) ast.Stmt {
-	called, ok := s.Exprs[0].(*ast.FuncCallExpr)
-	if !ok {
-		return s
-	}
-	callee := &called.Func
-	if called.Func == nil {
-		callee = &called.Receiver
-	}
-	root := *callee
-	for {
-		field, ok := root.(*ast.AttrGetExpr)
-		if !ok {
-			break
-		}
-		root = field.Object
-	}
-	if _, ok := root.(*ast.FuncCallExpr); !ok || root == *callee {
-		return s
-	}
-	first := at(&ast.LocalAssignStmt{Names: []string{calleeName}, Exprs: []ast.Expr{*callee}}, *callee)
-	*callee = at(&ast.IdentExpr{Value: calleeName}, *callee)
-	return at(&ast.DoBlockStmt{Stmts: []ast.Stmt{first, s}}, s)
+	return []ast.Stmt{s}
 }
 
 func (r *rewriter) exprs(list []ast.Expr, f *frame) {
@@ -218,9 +220,17 @@ func (r *rewriter) exprs(list []ast.Expr, f *frame) {
 }
 
 // function rewrites the body of a function and charges the block for the closure.
-func (r *rewriter) function(e *ast.FunctionExpr, f *frame) {
+func (r *rewriter) function(e *ast.FunctionExpr, f *frame, implicit ...string) {
+	outer := r.scope
+	r.own = len(r.locals)
+	r.declare(implicit...)
+	r.declare(e.ParList.Names...)
+	if e.ParList.HasVargs {
+		r.declare("arg")
+	}
 	var inner frame
 	e.Stmts = r.block(e.Stmts, &inner)
+	r.scope = outer
 	f.cost += closureCost + upvalueCost*(len(inner.names)+4)
 	for n := range inner.names {
 		f.name(n)

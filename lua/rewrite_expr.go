@@ -2,9 +2,9 @@ package lua
 
 import (
 	"slices"
-	"strconv"
 
 	"github.com/yuin/gopher-lua/ast"
+	"github.com/yuin/gopher-lua/parse"
 )
 
 func (r *rewriter) expr(e ast.Expr, f *frame) ast.Expr {
@@ -13,6 +13,8 @@ func (r *rewriter) expr(e ast.Expr, f *frame) ast.Expr {
 		return e
 	}
 	switch e := e.(type) {
+	case *ast.NumberExpr:
+		return r.number(e)
 	case *ast.IdentExpr:
 		f.name(e.Value)
 	case *ast.AttrGetExpr:
@@ -21,7 +23,7 @@ func (r *rewriter) expr(e ast.Expr, f *frame) ast.Expr {
 		return r.table(e, f)
 	case *ast.FuncCallExpr:
 		if e.Func != nil {
-			e.Func = r.expr(e.Func, f)
+			e.Func = r.expr(r.callee(e.Func), f)
 		}
 		if e.Receiver != nil {
 			e.Receiver = r.expr(e.Receiver, f)
@@ -29,16 +31,19 @@ func (r *rewriter) expr(e ast.Expr, f *frame) ast.Expr {
 		r.exprs(e.Args, f)
 	case *ast.LogicalOpExpr:
 		e.Lhs, e.Rhs = r.expr(e.Lhs, f), r.expr(e.Rhs, f)
+		return foldLogical(e)
 	case *ast.RelationalOpExpr:
 		e.Lhs, e.Rhs = r.expr(e.Lhs, f), r.expr(e.Rhs, f)
 	case *ast.ArithmeticOpExpr:
 		e.Lhs, e.Rhs = r.expr(e.Lhs, f), r.expr(e.Rhs, f)
+		return r.arithmetic(e)
 	case *ast.StringConcatOpExpr:
 		return r.concat(e, f)
 	case *ast.UnaryMinusOpExpr:
 		e.Expr = r.expr(e.Expr, f)
 	case *ast.UnaryNotOpExpr:
 		e.Expr = r.expr(e.Expr, f)
+		return foldNot(e)
 	case *ast.UnaryLenOpExpr:
 		e.Expr = r.expr(e.Expr, f)
 	case *ast.FunctionExpr:
@@ -77,84 +82,41 @@ func (r *rewriter) concat(e *ast.StringConcatOpExpr, f *frame) ast.Expr {
 	return join(pieces)
 }
 
-// table rewrites a table constructor. Its size is charged by the block. Computed keys, which may be any number, and an
-// end of unknown length are charged as the table is made.
-func (r *rewriter) table(e *ast.TableExpr, f *frame) ast.Expr {
-	f.cost += tableCost + itemCost*len(e.Fields)
-	var kept []*ast.Field
-	var pairs []ast.Expr
-	names := 0
-	for i, field := range e.Fields {
-		field.Value = r.expr(field.Value, f)
-		if field.Key == nil {
-			if i < len(e.Fields)-1 {
-				single(field.Value)
-			}
-			kept = append(kept, field)
-			continue
-		}
-		single(field.Value)
-		field.Key = r.expr(field.Key, f)
-		if _, ok := field.Key.(*ast.StringExpr); ok {
-			kept, names = append(kept, field), namesCost
-			continue
-		}
-		pairs = append(pairs, single(field.Key), single(field.Value))
+// number rewrites a numeral, which the compiler would read as Go does: 0010 as 8, and 1e999 as no number.
+func (r *rewriter) number(e *ast.NumberExpr) ast.Expr {
+	n, ok := parseNumber(e.Value)
+	if !ok {
+		r.err = &parse.Error{Pos: ast.Position{Line: e.Line()}, Message: "malformed number", Token: e.Value}
 	}
-	f.cost += names
-	open := len(e.Fields) > 0 && e.Fields[len(e.Fields)-1].Key == nil && many(e.Fields[len(e.Fields)-1].Value)
-	if len(pairs) == 0 && !open {
-		return e
-	}
-	e.Fields = kept
-	var made ast.Expr = e
-	for first := true; first || len(pairs) > 0; first = false {
-		n := min(len(pairs), 2*maxPairs)
-		filled := call(fillName, e, append([]ast.Expr{made}, pairs[:n]...)...)
-		filled.AdjustRet = true
-		made, pairs = filled, pairs[n:]
-	}
-	return made
+	return numeral(n, e)
 }
 
-// assign rewrites an assignment to fields. Several at once are evaluated first and assigned then, as Lua does.
-func (r *rewriter) assign(s *ast.AssignStmt, f *frame) ast.Stmt {
-	fields := 0
-	for i, target := range s.Lhs {
-		s.Lhs[i] = r.expr(target, f)
-		if _, ok := target.(*ast.AttrGetExpr); ok {
-			fields++
-		}
+// arithmetic makes calls of % and ^, which the interpreter rounds differently from Lua.
+func (r *rewriter) arithmetic(e *ast.ArithmeticOpExpr) ast.Expr {
+	switch e.Operator {
+	case "%":
+		return r.operation(e, moduloName, modulo)
+	case "^":
+		return r.operation(e, powerName, exponentiation)
 	}
-	r.exprs(s.Rhs, f)
-	if fields == 0 && len(s.Lhs) == 1 && len(s.Rhs) == 1 {
-		return s
-	}
-	if target, ok := s.Lhs[0].(*ast.AttrGetExpr); ok && len(s.Lhs) == 1 && len(s.Rhs) == 1 {
-		set := call(setName, s, single(target.Object), single(target.Key), single(s.Rhs[0]))
-		return at(&ast.FuncCallStmt{Expr: set}, s)
-	}
-	return r.assignMany(s)
+	return e
 }
 
-func (r *rewriter) assignMany(s *ast.AssignStmt) ast.Stmt {
-	ident := func(name string) ast.Expr { return at(&ast.IdentExpr{Value: name}, s) }
-	places := at(&ast.LocalAssignStmt{}, s)
-	values := at(&ast.LocalAssignStmt{Exprs: s.Rhs}, s)
-	var sets []ast.Stmt
-	for i, target := range s.Lhs {
-		n := strconv.Itoa(i)
-		value := "(value " + n + ")"
-		values.Names = append(values.Names, value)
-		field, ok := target.(*ast.AttrGetExpr)
-		if !ok {
-			sets = append(sets, at(&ast.AssignStmt{Lhs: []ast.Expr{target}, Rhs: []ast.Expr{ident(value)}}, s))
-			continue
-		}
-		object, key := "(object "+n+")", "(key "+n+")"
-		places.Names = append(places.Names, object, key)
-		places.Exprs = append(places.Exprs, single(field.Object), single(field.Key))
-		sets = append(sets, at(&ast.FuncCallStmt{Expr: call(setName, s, ident(object), ident(key), ident(value))}, s))
+func (r *rewriter) operation(e *ast.ArithmeticOpExpr, name string, o operator) ast.Expr {
+	a, leftKnown := constantNumber(e.Lhs)
+	b, rightKnown := constantNumber(e.Rhs)
+	switch {
+	case leftKnown && rightKnown:
+		return numeral(o.compute(a, b), e)
+	case r.inRegister(e.Lhs) && !inert(e.Rhs):
+		return single(call(name, e, e.Lhs, e.Rhs, e.Lhs))
 	}
-	return at(&ast.DoBlockStmt{Stmts: append([]ast.Stmt{places, values}, sets...)}, s)
+	return single(call(name, e, e.Lhs, single(e.Rhs)))
+}
+
+func constantNumber(e ast.Expr) (float64, bool) {
+	if n, ok := e.(*ast.NumberExpr); ok {
+		return parseNumber(n.Value)
+	}
+	return 0, false
 }

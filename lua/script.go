@@ -94,6 +94,7 @@ func compile(name string, src []byte, change func([]ast.Stmt)) (proto *lua.Funct
 	if line, _, _ := bytes.Cut(src, []byte("\n")); bytes.HasPrefix(line, []byte("#!")) {
 		src = append(bytes.Repeat([]byte(" "), len(line)), src[len(line):]...)
 	}
+	src = plainBlanks(src)
 	// The compiler panics on what it cannot express, such as a function with too many locals.
 	defer func() {
 		if p := recover(); p != nil {
@@ -123,26 +124,6 @@ func compile(name string, src []byte, change func([]ast.Stmt)) (proto *lua.Funct
 	}
 	tame(proto)
 	return proto, nil
-}
-
-// tame takes two things out of compiled functions. Tail calls: the interpreter counts them without end and then lists
-// each in an error's trace; as calls they count against the depth. And the table `arg` of functions with `...`, which
-// would be allocated at each call.
-func tame(proto *lua.FunctionProto) {
-	proto.IsVarArg &^= lua.VarArgNeedsArg
-	for i := 0; i < len(proto.Code); i++ {
-		switch instruction := proto.Code[i]; int(instruction >> 26) {
-		case lua.OP_TAILCALL:
-			proto.Code[i] = instruction&(1<<26-1) | uint32(lua.OP_CALL)<<26
-		case lua.OP_SETLIST:
-			if instruction>>9&0x1ff == 0 {
-				i++ // the next word is a number and no instruction
-			}
-		}
-	}
-	for _, inner := range proto.FunctionPrototypes {
-		tame(inner)
-	}
 }
 
 // compileProblem points at the place of a syntax error: the word that does not fit, or the line.

@@ -39,8 +39,8 @@ func span(length, from, to int) (int, int) {
 }
 
 func (s *session) stringByte(l *lua.LState) int {
-	text, from := checkString(l, 1), l.OptInt(2, 1)
-	from, to := span(len(text), from, l.OptInt(3, from))
+	text, from := checkString(l, 1), optInt(l, 2, 1)
+	from, to := span(len(text), from, optInt(l, 3, from))
 	if to-from > maxResults {
 		l.RaiseError("string.byte: more than %d values", maxResults)
 	}
@@ -53,7 +53,7 @@ func (s *session) stringByte(l *lua.LState) int {
 func (s *session) stringChar(l *lua.LState) int {
 	bytes := make([]byte, l.GetTop())
 	for i := range bytes {
-		n := l.CheckInt(i + 1)
+		n := checkInt(l, i+1)
 		if n < 0 || n > 255 {
 			l.ArgError(i+1, "invalid value")
 		}
@@ -86,7 +86,7 @@ func (s *session) stringCase(low, high byte, by int) lua.LGFunction {
 }
 
 func (s *session) stringRep(l *lua.LState) int {
-	text, n := checkString(l, 1), l.CheckInt(2)
+	text, n := checkString(l, 1), checkInt(l, 2)
 	if n <= 0 || text == "" {
 		s.text(l, "")
 		return 1
@@ -114,7 +114,7 @@ func (s *session) stringReverse(l *lua.LState) int {
 
 func (s *session) stringSub(l *lua.LState) int {
 	text := checkString(l, 1)
-	from, to := span(len(text), l.CheckInt(2), l.OptInt(3, -1))
+	from, to := span(len(text), checkInt(l, 2), optInt(l, 3, -1))
 	s.part(l, text, from, to)
 	return 1
 }
@@ -155,7 +155,7 @@ func (s *session) pattern(l *lua.LState, text string, anchor bool) *pattern.Patt
 
 // start is where a search begins.
 func start(l *lua.LState, arg, length int) int {
-	at := l.OptInt(arg, 1)
+	at := optInt(l, arg, 1)
 	if at < 0 {
 		at = length + at + 1
 	}
@@ -232,15 +232,13 @@ func (s *session) stringGmatch(l *lua.LState) int {
 	at := 0
 	l.Push(l.NewFunction(func(l *lua.LState) int {
 		if at > len(text) {
-			l.Push(lua.LNil)
-			return 1
+			return 0
 		}
 		m, ok, err := p.Find(text, at, s.meter.work)
 		s.must(l, err)
 		if !ok {
 			at = math.MaxInt
-			l.Push(lua.LNil)
-			return 1
+			return 0
 		}
 		if at = m.End; m.End == m.Start {
 			at++

@@ -2,7 +2,6 @@ package lua
 
 import (
 	"math"
-	"sort"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
@@ -61,13 +60,7 @@ func (s *session) concatMeta(l *lua.LState, lhs, rhs lua.LValue) lua.LValue {
 		}
 		l.RaiseError("attempt to concatenate a %s value", bad.Type())
 	}
-	l.Push(f)
-	l.Push(lhs)
-	l.Push(rhs)
-	l.Call(2, 1)
-	result := l.Get(-1)
-	l.Pop(1)
-	return result
+	return callForValue(l, f, lhs, rhs)
 }
 
 // charge pays for the tables and functions that a block makes.
@@ -75,19 +68,6 @@ func (s *session) charge(l *lua.LState) int {
 	n, _ := l.Get(1).(lua.LNumber)
 	s.alloc(l, int64(n))
 	return 0
-}
-
-// fill sets the computed fields of a table that is being made, and pays for what its end brought.
-func (s *session) fill(l *lua.LState) int {
-	t := l.CheckTable(1)
-	if n := t.MaxN(); n > 0 {
-		s.alloc(l, firstSlotCost+int64(n)*slotCost)
-	}
-	for i := 2; i < l.GetTop(); i += 2 {
-		s.store(l, t, l.Get(i), l.Get(i+1))
-	}
-	l.SetTop(1)
-	return 1
 }
 
 // set is the assignment to a field.
@@ -162,14 +142,27 @@ func alone(v lua.LValue) lua.LValue {
 	return v
 }
 
+// listIndex is a key that the interpreter keeps in a table's list; 0 for any other.
+func listIndex(key lua.LValue) int {
+	n, _ := key.(lua.LNumber)
+	if n >= 1 && n < lua.LNumber(lua.MaxArrayIndex) && n == lua.LNumber(int(n)) {
+		return int(n)
+	}
+	return 0
+}
+
+// itemAt is t.RawGetInt, which would miss the keys outside the list.
+func itemAt(t *lua.LTable, i int) lua.LValue {
+	if i < 1 || i >= lua.MaxArrayIndex {
+		return t.RawGet(lua.LNumber(i))
+	}
+	return t.RawGetInt(i)
+}
+
 // room is what a new field of a table costs.
 func (s *session) room(t *lua.LTable, key lua.LValue) int64 {
-	if n, ok := key.(lua.LNumber); ok {
-		i := float64(n)
-		if i >= 1 && i < float64(lua.MaxArrayIndex) && i == math.Trunc(i) {
-			// The list is filled up to the index.
-			return s.slots(t, int64(i)-int64(t.MaxN()))
-		}
+	if index := listIndex(key); index > 0 {
+		return s.slots(t, int64(index-t.MaxN())) // the list is filled up to the index
 	}
 	_, named := key.(lua.LString)
 	first, _ := t.Next(lua.LNil)
@@ -210,13 +203,8 @@ func (s *session) tableSort(l *lua.LState) int {
 	less := func(a, b lua.LValue) bool { return s.less(l, a, b) }
 	if before != nil {
 		less = func(a, b lua.LValue) bool {
-			l.Push(before)
-			l.Push(a)
-			l.Push(b)
-			l.Call(2, 1)
-			answer := lua.LVAsBool(l.Get(-1))
-			l.Pop(1)
-			return answer
+			s.work(l, 1)
+			return lua.LVAsBool(callForValue(l, before, a, b))
 		}
 	}
 	n := t.MaxN()
@@ -225,7 +213,7 @@ func (s *session) tableSort(l *lua.LState) int {
 	for i := range items {
 		items[i] = t.RawGetInt(i + 1)
 	}
-	sort.Slice(items, func(i, j int) bool { return less(items[i], items[j]) })
+	quicksort(items, less)
 	for i, item := range items {
 		t.RawSetInt(i+1, item)
 	}
@@ -254,9 +242,14 @@ func (s *session) tableInsert(l *lua.LState) int {
 		s.alloc(l, s.slots(t, 1))
 		t.Append(alone(l.Get(2)))
 	case 3:
-		at, n := l.CheckInt(2), t.MaxN()
+		at, n := checkInt(l, 2), t.MaxN()
 		if at < 1 || at > n+1 {
-			l.RaiseError("table.insert: position %d is outside the list, which has %d items", at, n)
+			for i := n + 1; i > at; i-- {
+				s.work(l, 1)
+				s.store(l, t, lua.LNumber(i), itemAt(t, i-1))
+			}
+			s.store(l, t, lua.LNumber(at), l.Get(3))
+			return 0
 		}
 		s.alloc(l, s.slots(t, 1))
 		s.work(l, (n-at+1)/64)
@@ -267,10 +260,27 @@ func (s *session) tableInsert(l *lua.LState) int {
 	return 0
 }
 
+func tableGetn(l *lua.LState) int {
+	l.Push(lua.LNumber(l.CheckTable(1).Len()))
+	return 1
+}
+
+func tableMaxn(l *lua.LState) int {
+	var largest lua.LNumber
+	l.CheckTable(1).ForEach(func(key, _ lua.LValue) {
+		chargeSteps(l, 1)
+		if n, ok := key.(lua.LNumber); ok {
+			largest = max(largest, n)
+		}
+	})
+	l.Push(largest)
+	return 1
+}
+
 func (s *session) tableRemove(l *lua.LState) int {
 	t := l.CheckTable(1)
 	n := t.Len()
-	at := l.OptInt(2, n)
+	at := optInt(l, 2, n)
 	if at < 1 || at > n {
 		return 0
 	}
@@ -283,11 +293,11 @@ func (s *session) tableRemove(l *lua.LState) int {
 }
 
 func (s *session) tableConcat(l *lua.LState) int {
-	t, sep := l.CheckTable(1), l.OptString(2, "")
-	from, to := l.OptInt(3, 1), l.OptInt(4, t.Len())
+	t, sep := l.CheckTable(1), optString(l, 2, "")
+	from, to := optInt(l, 3, 1), optInt(l, 4, t.Len())
 	total := int64(stringCost)
 	for i := from; i <= to; i++ {
-		v := t.RawGetInt(i)
+		v := itemAt(t, i)
 		if !lua.LVCanConvToString(v) {
 			l.RaiseError("table.concat: item %d is a %s", i, v.Type())
 		}
@@ -304,7 +314,7 @@ func (s *session) tableConcat(l *lua.LState) int {
 	var b strings.Builder
 	b.Grow(int(total))
 	for i := from; i <= to; i++ {
-		b.WriteString(stringOf(t.RawGetInt(i)))
+		b.WriteString(stringOf(itemAt(t, i)))
 		if i < to {
 			b.WriteString(sep)
 		}

@@ -2,8 +2,8 @@
 # What takes long: whole upgrades with mixes of faults that nobody has seen yet, the tests of every package, most with the race detector, all chains of kills
 # among them, and fuzzing. `make soak` calls it.
 #
-#   tools/soak.sh        everything: 3,000 mixes, all cuts of a run, 1,000 drawn sites, all packages, a minute for each fuzz target. It takes hours.
-#   tools/soak.sh 30m    a sixth of the time each for mixes, cuts and drawn sites, then tests in a new order each time, then fuzz targets
+#   tools/soak.sh        everything: 3,000 mixes, all cuts of a run, 1,000 drawn sites, 100,000 Lua programs, all packages, a minute for each fuzz target. It takes hours.
+#   tools/soak.sh 30m    a sixth of the time each for mixes, cuts and drawn sites, then Lua programs, tests in a new order each time, then fuzz targets
 #
 # A part that has begun is finished. What failed is listed at the end, with the command that repeats it.
 set -uo pipefail
@@ -43,6 +43,8 @@ else
   run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioCutAnywhere -seed $first
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -draws 1000
 fi
+# Five programs for each second take a few percent of the time.
+run $plain "$go" test -vet=off -timeout 0 ./lua -run TestGeneratedPrograms -seed $first -programs $((${total:-20000} * 5))
 
 # tests FOLDER: a pattern for each test of a package. Each script of the tests that only run scripts has its own.
 tests() {

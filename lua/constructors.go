@@ -1,0 +1,141 @@
+package lua
+
+import (
+	"slices"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+	"github.com/yuin/gopher-lua/ast"
+)
+
+// A table constructor that the compiler cannot be trusted with becomes a call: {a, [k] = v, f()} is ({})("ik*", a, k, v, f()).
+// The letters of the first argument say what the others are.
+const (
+	listItem  = 'i'
+	keyFirst  = 'k' // a key and its value
+	keyLast   = 'v' // a value and its key; see inRegister
+	restItems = '*' // all further arguments are items
+	continued = '+' // the result is a function that takes further fields in the same way
+)
+
+// maxFields is how many fields one call of ({}) takes: each needs registers.
+const maxFields = 16
+
+// maxBatches is how many batches of items the compiler can number.
+const maxBatches = 511
+
+// table rewrites a table constructor. Its size is charged by the block. Computed keys, which may be any number, and an
+// end of unknown length are charged as the table is made.
+func (r *rewriter) table(e *ast.TableExpr, f *frame) ast.Expr {
+	items, computed := 0, false
+	for i, field := range e.Fields {
+		field.Key, field.Value = r.expr(field.Key, f), r.expr(field.Value, f)
+		if field.Key != nil || i < len(e.Fields)-1 {
+			single(field.Value)
+		}
+		if field.Key == nil {
+			items++
+		}
+		computedKey := field.Key != nil && !is[*ast.StringExpr](field.Key)
+		computed = computed || computedKey || many(field.Value)
+	}
+	f.cost += tableCost + itemCost*len(e.Fields)
+	maxItems := maxBatches * lua.FieldsPerFlush
+	if items < len(e.Fields) {
+		f.cost += namesCost
+		maxItems = lua.FieldsPerFlush - 1 // the compiler stores a full batch again after a named field
+	}
+	if computed || items > maxItems {
+		return r.tableByCalls(e)
+	}
+	return e
+}
+
+func (r *rewriter) tableByCalls(e *ast.TableExpr) ast.Expr {
+	made := variable(fillName, e)
+	left := len(e.Fields)
+	for fields := range slices.Chunk(e.Fields, maxFields) {
+		layout := at(&ast.StringExpr{}, e)
+		args := []ast.Expr{layout}
+		add := func(letter rune, values ...ast.Expr) {
+			layout.Value += string(letter)
+			args = append(args, values...)
+		}
+		for _, field := range fields {
+			switch {
+			case many(field.Value):
+				add(restItems, field.Value)
+			case field.Key == nil:
+				add(listItem, field.Value)
+			case r.inRegister(field.Key):
+				add(keyLast, field.Value, field.Key)
+			default:
+				add(keyFirst, field.Key, field.Value)
+			}
+		}
+		left -= len(fields)
+		if left > 0 {
+			add(continued)
+		}
+		made = at(&ast.FuncCallExpr{Func: made, Args: args, AdjustRet: true}, e)
+	}
+	return made
+}
+
+// constructor is a table that is being made.
+type constructor struct {
+	session *session
+	table   *lua.LTable
+	items   int // how many it has been given
+}
+
+// fill is ({}).
+func (s *session) fill(l *lua.LState) int {
+	layout := l.CheckString(1)
+	keys := strings.Count(layout, string(keyFirst)) + strings.Count(layout, string(keyLast))
+	return constructor{session: s, table: l.CreateTable(l.GetTop()-1-2*keys, keys)}.add(l)
+}
+
+func (c constructor) add(l *lua.LState) int {
+	arg := 2
+	for _, letter := range l.CheckString(1) {
+		switch letter {
+		case listItem:
+			c.addItem(l.Get(arg))
+			arg++
+		case keyFirst:
+			c.addField(l, l.Get(arg), l.Get(arg+1))
+			arg += 2
+		case keyLast:
+			c.addField(l, l.Get(arg+1), l.Get(arg))
+			arg += 2
+		case restItems:
+			c.session.alloc(l, int64(l.GetTop()+1-arg)*slotCost)
+			for ; arg <= l.GetTop(); arg++ {
+				c.addItem(l.Get(arg))
+			}
+		case continued:
+			l.Push(l.NewFunction(c.add))
+			return 1
+		}
+	}
+	l.Push(c.table)
+	return 1
+}
+
+func (c *constructor) addItem(value lua.LValue) {
+	c.items++
+	c.table.RawSetInt(c.items, alone(value))
+}
+
+func (c *constructor) addField(l *lua.LState, key, value lua.LValue) {
+	if name, ok := key.(lua.LString); ok {
+		c.table.RawSetString(string(name), value) // the block has paid for it
+		return
+	}
+	// Lua stores items in batches, so those of an unfinished batch replace a later field with their index.
+	index, stored := listIndex(key), c.items-c.items%lua.FieldsPerFlush
+	if index <= stored || index > c.items {
+		c.session.store(l, c.table, key, value)
+	}
+}

@@ -1,0 +1,54 @@
+package lua
+
+import (
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// nextField is Lua's next.
+func nextField(l *lua.LState) int {
+	t, key := l.CheckTable(1), l.Get(2)
+	// The interpreter skips a field if table.remove has made the list end before the key. Go on from its end then.
+	if index := listIndex(key); index > 0 && t.RawGetInt(index) == lua.LNil {
+		key = lua.LNumber(min(index, t.Len()))
+		if key == lua.LNumber(0) {
+			key = lua.LNil
+		}
+	}
+	key, value := t.Next(key)
+	l.Push(key)
+	if key == lua.LNil {
+		return 1
+	}
+	l.Push(value)
+	return 2
+}
+
+// pairsWith makes Lua's pairs.
+func pairsWith(iterator *lua.LFunction) lua.LGFunction {
+	return func(l *lua.LState) int {
+		t := l.CheckTable(1)
+		l.Push(iterator)
+		l.Push(t)
+		l.Push(lua.LNil)
+		return 3
+	}
+}
+
+// selectArguments is Lua's select.
+func selectArguments(l *lua.LState) int {
+	count := l.GetTop() - 1
+	if text, ok := l.Get(1).(lua.LString); ok && strings.HasPrefix(string(text), "#") {
+		l.Push(lua.LNumber(count))
+		return 1
+	}
+	from := checkInt(l, 1)
+	if from < 0 {
+		from += count + 1
+	}
+	if from < 1 {
+		l.ArgError(1, "index out of range")
+	}
+	return max(count+1-from, 0)
+}

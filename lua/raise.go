@@ -1,0 +1,52 @@
+package lua
+
+import (
+	"fmt"
+	"slices"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// raiseValue is Lua's error.
+func (s *session) raiseValue(l *lua.LState) int {
+	value, level := l.Get(1), optInt(l, 2, 1)
+	if level > 0 && lua.LVCanConvToString(value) {
+		value = lua.LString(s.position(l, level) + stringOf(value))
+	}
+	l.Error(value, 0)
+	return 0
+}
+
+func (s *session) assert(l *lua.LState) int {
+	if !l.ToBool(1) {
+		l.Error(lua.LString(s.position(l, 1)+optString(l, 2, "assertion failed!")), 0)
+	}
+	return l.GetTop()
+}
+
+// position is "file:line: " of the call that is level calls up, and "" if that is not in a script.
+func (s *session) position(l *lua.LState, level int) string {
+	for depth := 1; ; depth++ {
+		frame, ok := l.GetStack(depth)
+		if !ok {
+			return ""
+		}
+		f, err := l.GetInfo("fSl", frame, lua.LNil)
+		if !s.isOperator(f) {
+			level--
+		}
+		if level > 0 {
+			continue
+		}
+		if err != nil || frame.CurrentLine < 1 {
+			return ""
+		}
+		return fmt.Sprintf("%s:%d: ", frame.Source, frame.CurrentLine)
+	}
+}
+
+// isOperator reports whether a function stands for what is no call in Lua.
+func (s *session) isOperator(f lua.LValue) bool {
+	same := func(e entry) bool { return e.value == f }
+	return slices.Contains(s.charges, f) || slices.ContainsFunc(s.script.runtime.library.arithmetic, same)
+}

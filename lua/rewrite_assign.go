@@ -1,0 +1,87 @@
+package lua
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/yuin/gopher-lua/ast"
+)
+
+// assign rewrites an assignment.
+func (r *rewriter) assign(s *ast.AssignStmt, f *frame) ast.Stmt {
+	r.exprs(s.Lhs, f)
+	r.exprs(s.Rhs, f)
+	if len(s.Lhs) == 1 && len(s.Rhs) == 1 && r.direct(s.Lhs[0], s.Rhs[0]) {
+		return assignment(s.Lhs[0], s.Rhs[0])
+	}
+	return r.assignInSteps(s)
+}
+
+// direct reports whether a value can go to its target without a temporary.
+func (r *rewriter) direct(target, value ast.Expr) bool {
+	if field, ok := target.(*ast.AttrGetExpr); ok {
+		readsLate := r.inRegister(field.Object) || r.inRegister(field.Key)
+		return !readsLate || (inert(field.Key) && inert(value))
+	}
+	switch value.(type) {
+	case *ast.LogicalOpExpr, *ast.FuncCallExpr, *ast.Comma3Expr:
+		// The compiler would compute these in the local's register, and harm it or its neighbours.
+		return !r.inRegister(target)
+	}
+	return true
+}
+
+// inert reports whether an expression is a constant or a name, so that evaluating it changes nothing.
+func inert(e ast.Expr) bool {
+	_, constant := constantTruth(e)
+	return constant || is[*ast.IdentExpr](e)
+}
+
+// assignInSteps evaluates tables, keys and values from left to right, and then assigns from right to left, as Lua does.
+func (r *rewriter) assignInSteps(s *ast.AssignStmt) ast.Stmt {
+	if len(s.Lhs) > maxLocals {
+		r.err = errTooManyTargets
+		return s
+	}
+	var steps []ast.Stmt
+	evaluate := func(e *ast.Expr) {
+		name := "(place " + strconv.Itoa(len(steps)) + ")"
+		steps = append(steps, declaration(*e, []string{name}, *e))
+		*e = variable(name, *e)
+	}
+	var late []*ast.Expr
+	var values []string
+	for i, target := range s.Lhs {
+		values = append(values, "(value "+strconv.Itoa(i)+")")
+		switch target := target.(type) {
+		case *ast.AttrGetExpr:
+			for _, part := range []*ast.Expr{&target.Object, &target.Key} {
+				_, constant := constantTruth(*part)
+				if r.inRegister(*part) {
+					late = append(late, part)
+				} else if !constant {
+					evaluate(part)
+				}
+			}
+		case *ast.IdentExpr:
+			for _, part := range late {
+				if isName(*part, target.Value) {
+					evaluate(part) // `t[i], i = …` uses the old i
+				}
+			}
+		}
+	}
+	steps = append(steps, declaration(s, values, s.Rhs...))
+	for i, target := range slices.Backward(s.Lhs) {
+		steps = append(steps, assignment(target, variable(values[i], target)))
+	}
+	return doBlock(s, steps...)
+}
+
+// assignment sets one variable, or one field with its charge.
+func assignment(target, value ast.Expr) ast.Stmt {
+	if field, ok := target.(*ast.AttrGetExpr); ok {
+		return at(&ast.FuncCallStmt{Expr: call(setName, target, field.Object, field.Key, single(value))}, target)
+	}
+	return at(&ast.AssignStmt{Lhs: []ast.Expr{target}, Rhs: []ast.Expr{value}}, target)
+}

@@ -1,0 +1,56 @@
+package lua
+
+import (
+	"cmp"
+
+	lua "github.com/yuin/gopher-lua"
+	"github.com/yuin/gopher-lua/ast"
+)
+
+// Marks stand for instructions that no syntax tree can ask for.
+const (
+	closeMark = "(close)" // closes the upvalues of all locals that are out of scope
+	skipMark  = "(skip)"  // skips the next instruction
+)
+
+// mark compiles to one instruction, which reads a global into the first free register. tame replaces it.
+func mark(name string, like ast.PositionHolder) ast.Stmt {
+	return doBlock(like, declaration(like, []string{name}, variable(name, like)))
+}
+
+// The parts of an instruction.
+const (
+	opcodeShift = 26
+	wideOperand = 1<<18 - 1
+	jumpBias    = wideOperand >> 1
+)
+
+func withOpcode(instruction uint32, opcode int) uint32 {
+	return instruction&(1<<opcodeShift-1) | uint32(opcode)<<opcodeShift
+}
+
+// tame replaces the marks in compiled functions, and takes two things out. Tail calls: the interpreter counts them without
+// end and then lists each in an error's trace; as calls they count against the depth. And the table `arg` of functions with
+// `...`, which would be allocated at each call.
+func tame(proto *lua.FunctionProto) {
+	proto.IsVarArg &^= lua.VarArgNeedsArg
+	for i, instruction := range proto.Code {
+		switch int(instruction >> opcodeShift) {
+		case lua.OP_TAILCALL:
+			proto.Code[i] = withOpcode(instruction, lua.OP_CALL)
+		case lua.OP_GETGLOBAL:
+			switch proto.Constants[instruction&wideOperand].String() {
+			case closeMark:
+				proto.Code[i] = withOpcode(instruction, lua.OP_CLOSE)
+			case skipMark:
+				proto.Code[i] = withOpcode(jumpBias+1, lua.OP_JMP)
+			}
+		}
+	}
+	for i, called := range proto.DbgCalls {
+		proto.DbgCalls[i].Name = cmp.Or(called.Name, "?") // a trace through t[""]() would panic
+	}
+	for _, inner := range proto.FunctionPrototypes {
+		tame(inner)
+	}
+}

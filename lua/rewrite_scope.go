@@ -1,0 +1,74 @@
+package lua
+
+import (
+	"slices"
+
+	"github.com/yuin/gopher-lua/ast"
+)
+
+// scope is the local variables that are visible at a place.
+type scope struct {
+	locals []string // the outermost first
+	own    int      // where those of the innermost function begin
+}
+
+// maxLocals is more than the compiler accepts in a function.
+const maxLocals = 256
+
+func (s *scope) declare(names ...string) {
+	room := maxLocals - len(s.locals[s.own:]) // keeps searches short in a script that will be refused
+	s.locals = append(s.locals, names[:min(room, len(names))]...)
+}
+
+// inRegister reports whether an expression is a local of the innermost function. As an operand, table or key, Lua reads
+// it only when the operation is performed: `t[n] = f()` sees what f has made of n.
+func (s *scope) inRegister(e ast.Expr) bool {
+	name, ok := e.(*ast.IdentExpr)
+	return ok && slices.Contains(s.locals[s.own:], name.Value)
+}
+
+// local rewrites a declaration.
+func (r *rewriter) local(s *ast.LocalAssignStmt, f *frame) []ast.Stmt {
+	isLocalFunction := s.LastLine() != 0 // the parser leaves no other trace of `local function f`
+	if isLocalFunction {
+		r.declare(s.Names...)
+		r.exprs(s.Exprs, f)
+		return []ast.Stmt{s}
+	}
+	defer r.declare(s.Names...)
+	if len(s.Names) == 1 && len(s.Exprs) == 1 {
+		return r.singleLocal(s, f)
+	}
+	r.exprs(s.Exprs, f)
+	return []ast.Stmt{s}
+}
+
+// singleLocal rewrites `local f = value`. If the value is a function, the compiler would let it see the new f.
+func (r *rewriter) singleLocal(s *ast.LocalAssignStmt, f *frame) []ast.Stmt {
+	itself := selfName(s.Names[0])
+	outer := r.scope
+	if is[*ast.FunctionExpr](s.Exprs[0]) {
+		r.declare(itself)
+	}
+	r.exprs(s.Exprs, f)
+	r.scope = outer
+	if !is[*ast.FunctionExpr](s.Exprs[0]) {
+		return []ast.Stmt{s}
+	}
+	if f.names[itself] {
+		return []ast.Stmt{declaration(s, []string{itself}, s.Exprs...), declaration(s, s.Names, variable(itself, s))}
+	}
+	s.Exprs = append(s.Exprs, at(&ast.NilExpr{}, s))
+	return []ast.Stmt{s}
+}
+
+func selfName(name string) string { return "(function " + name + ")" }
+
+// callee lets `local f = function() f() end` call itself where Lua would fail for want of another f. Sites rely on that.
+func (r *rewriter) callee(e ast.Expr) ast.Expr {
+	name, ok := e.(*ast.IdentExpr)
+	if !ok || slices.Contains(r.locals, name.Value) || !slices.Contains(r.locals, selfName(name.Value)) {
+		return e
+	}
+	return at(&ast.LogicalOpExpr{Operator: "or", Lhs: e, Rhs: variable(selfName(name.Value), e)}, e)
+}
