@@ -50,7 +50,7 @@ func (o *runOptions) scriptFlags(f *pflag.FlagSet) {
 	o.network.flags(f)
 	o.limitFlag(f)
 	f.StringVar(&o.Script.Cluster, "cluster", "", "the cluster to work on, if the site has more than one")
-	f.BoolVar(&o.Script.HTTP, "http", false, "allow http.get and http.post")
+	f.BoolVar(&o.Script.HTTP, "http", false, "allow HTTP requests")
 }
 
 // oneDash lets --check be written with one dash.

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/sourcegraph/conc"
 )
 
@@ -41,6 +42,9 @@ func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary
 // verdict is how the run ended as a whole. A run that was interrupted is never a success.
 func (r *run) verdict(ctx context.Context, s event.Summary, err error) (event.Status, error) {
 	status := event.OK
+	if _, requests := outside.Count(s.Sent); requests > 0 {
+		status = event.Changed
+	}
 	for _, step := range s.Steps {
 		status = worse(status, step.Status)
 	}

@@ -162,7 +162,9 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 // prove judges the plan that follows the changes: nothing but bare commands may be left to do.
 func (r *run) prove(ctx context.Context, n *node, look *target, made, left []module.Change, o *outcome) error {
 	left = slices.DeleteFunc(left, func(c module.Change) bool { return c.Imperative })
-	if len(left) > 0 {
+	if len(left) > 0 && look.Incomplete() {
+		look.LeaveOut("the proof that it took effect")
+	} else if len(left) > 0 {
 		for _, c := range left {
 			r.unsettle(c.Host)
 		}

@@ -44,7 +44,7 @@ type Config struct {
 	// Compare makes plans that only tell how the hosts differ from what is declared: without gates, hooks, procedures and
 	// the courses of rolling blocks. They must not be applied.
 	Compare bool
-	// Rehearsal tells modules to leave the files of the controller alone.
+	// Rehearsal keeps the run to its hosts: it sends nothing, and leaves the files of the controller alone.
 	Rehearsal bool
 	// Parallelism is how many hosts are worked on at once. Default 32.
 	Parallelism int

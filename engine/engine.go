@@ -21,6 +21,7 @@ type Engine struct {
 
 	censuses censusLog
 	packages packageTerms
+	outside  outsideLog
 
 	asking chan struct{} // one question at a time: see attend
 

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -84,6 +85,9 @@ func ExitCode(s event.Summary, err error) int {
 		}
 	}
 	code := statusExit(status, err)
+	if _, requests := outside.Count(s.Sent); requests > 0 && code != ExitRefused { // a gate that asks by POST still refuses
+		done = true
+	}
 	if done && (code == ExitFailed || code == ExitUnreachable || code == ExitRefused) {
 		return ExitPartly
 	}

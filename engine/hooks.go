@@ -81,7 +81,11 @@ func (n *node) pass(ctx context.Context, t *target, asked *call, changes []modul
 				return err
 			}
 			if len(later) > 0 && len(t.gates.said()) == before { // otherwise it has said itself why it is closed
-				t.gates.add(GatePlan{Reading: module.Reading{Gate: h.Name}, Later: later[0].Predicted})
+				why := later[0].Predicted
+				if later[0].Shown != "" {
+					why += "; it will " + later[0].Shown
+				}
+				t.gates.add(GatePlan{Reading: module.Reading{Gate: h.Name}, Later: why})
 			}
 		}
 	}

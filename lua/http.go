@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/outside"
 )
 
 // maxBody is how much of an answer is read.
@@ -79,7 +80,7 @@ func (e *Environment) method(method, example string, body ...Param) Func {
 	}
 }
 
-// unsentResponse is what a script gets for a request that was not sent.
+// unsentResponse is what a script gets for a request that a preview does not send.
 func unsentResponse() Value {
 	return map[string]Value{"status": http.StatusOK, "body": "", "headers": map[string]Value{}}
 }
@@ -105,6 +106,9 @@ func (e *Environment) request(ctx context.Context, method, address string, body 
 		err = e.Send(ctx, r, send)
 	default:
 		err = send(ctx)
+	}
+	if left, ok := errors.AsType[*outside.LeftOutError](err); ok {
+		return leftOutResponse{left.Door, method + " " + address + " " + hidden(body).Reveal()}, nil
 	}
 	return response, err
 }

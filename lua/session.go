@@ -33,6 +33,8 @@ type Result struct {
 	Values []Value
 	// Verdict is what it said with pass, retry or fail; nil if nothing.
 	Verdict *Verdict
+	// LeftOut says that the script has no result, since it needs the answer to a request that a rehearsal left out.
+	LeftOut bool
 	// Steps and Memory are what it used of its limits.
 	Steps, Memory int64
 }
@@ -47,6 +49,7 @@ type session struct {
 	state   *lua.LState
 	charges []lua.LValue // what instrument's chunk takes
 	turn    sync.Mutex
+	omitted omissions
 
 	random     *rand.Rand
 	patterns   map[string]*pattern.Pattern
@@ -93,7 +96,7 @@ func (s *Script) perform(ctx context.Context, call Call, then func(run *session)
 	defer run.meter.cancel(context.Canceled)
 	run.turn.Lock()
 	defer run.turn.Unlock()
-	return run.run(then)
+	return run.excuse(run.run(then))
 }
 
 func newSession(ctx context.Context, script *Script, call Call) *session {

@@ -160,6 +160,8 @@ func (s *session) luaAt(l *lua.LState, v Value, depth int) (lua.LValue, error) {
 		return s.guestTable(l, v, depth)
 	case Object:
 		return s.object(v), s.meter.alloc(objectCost)
+	case leftOutResponse:
+		return s.leftOutTable(l, v)
 	case *Function:
 		return v.f, nil
 	case []string:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/outside"
 )
 
 // Event is one thing that happened. Its JSON form is the stable output of --json: see docs/events.md.
@@ -65,6 +66,8 @@ type (
 	// ChangeStarted is the journal's "about to".
 	ChangeStarted struct {
 		Change module.Change `json:"change"`
+		// Outside is set for a change that touches no host.
+		Outside outside.Kind `json:"outside,omitempty"`
 		// HookDue says that the task's after hook is due on the host from now on.
 		HookDue bool `json:"hook_due,omitempty"`
 	}
@@ -77,6 +80,8 @@ type (
 		GoesOn bool `json:"goes_on,omitempty"`
 		// Untouched says that it failed before it changed anything.
 		Untouched bool `json:"untouched,omitempty"`
+		// Outside is that of its ChangeStarted.
+		Outside outside.Kind `json:"outside,omitempty"`
 	}
 	// HostDone is a task that ended on a host: ok, changed, failed, refused, unreachable, skipped or cancelled.
 	HostDone struct {
@@ -308,6 +313,9 @@ const (
 type Summary struct {
 	// Steps are the tasks in the runbook's order.
 	Steps []StepSummary `json:"steps"`
+	// Sent are the changes outside the hosts. LeftOut is what a rehearsal did not do, since it lies there.
+	Sent    []outside.Entry `json:"sent,omitempty"`
+	LeftOut []outside.Entry `json:"left_out,omitempty"`
 	// Left are temporary changes that are still in place.
 	Left []module.Undo `json:"left,omitempty"`
 	// Findings are declared and not in effect.

@@ -180,7 +180,7 @@ func (f *Folding) Add(e Event) {
 		if b.HookDue {
 			f.setHook(e, true)
 		}
-		if b.Change.Hook != module.After {
+		if b.Change.Hook != module.After && b.Outside == "" {
 			f.owed[Owed{e.Step, e.Host}] = true
 		}
 	case ChangeDone:
@@ -203,6 +203,7 @@ func (f *Folding) Add(e Event) {
 		switch {
 		case b.Error != "":
 			delete(f.takings, key)
+		case b.Outside.Informs(): // it leaves nothing to resume
 		case takes:
 			t.Done = true
 			f.takings[key] = t

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -133,6 +134,12 @@ func (s Summary) redacted(redact func(string) string) Summary {
 	}
 	if p := s.Partial; p != nil {
 		s.Partial = &Partial{redactAll(p.Only, redact), redactAll(p.Added, redact), p.LeftOut, redactAll(p.Owed, redact)}
+	}
+	s.Sent, s.LeftOut = slices.Clone(s.Sent), slices.Clone(s.LeftOut)
+	for _, list := range [][]outside.Entry{s.Sent, s.LeftOut} {
+		for i := range list {
+			list[i].What = redact(list[i].What)
+		}
 	}
 	for i := range s.Left {
 		s.Left[i] = redactUndo(s.Left[i], redact)

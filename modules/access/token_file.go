@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 	"golang.org/x/sys/unix"
@@ -64,7 +65,7 @@ func planFile(s *reconcile.Session, a tokenArgs, current secret.String, rotates 
 	if path == "" {
 		return nil, nil
 	}
-	if module.SituationOf(s.Target).Rehearsal {
+	if outside.DoorOf(s.Target).LeaveOut("write the secret of API token " + a.ID + " to " + path) {
 		s.Target.Warn(s.Node, "a rehearsal neither checks nor writes "+path)
 		return nil, nil
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -18,11 +17,11 @@ import (
 
 // access is what a task allows its script.
 type access struct {
-	secrets       map[string]secret.String
-	http          bool // it may ask servers
-	changes       bool // it may change hosts, where the run may
-	runbook       bool // it changes hosts through Hands
-	interceptPost func(ctx context.Context, server string) error
+	secrets map[string]secret.String
+	http    bool // it may ask servers
+	changes bool // it may change hosts, where the run may
+	runbook bool // it changes hosts through Hands
+	posts   *postGuard
 }
 
 // environment is what a script of a task may reach: every host of the site, and the cluster.
@@ -33,7 +32,7 @@ func environment(t module.Target, a access) lua.Environment {
 	}
 	clock := &runClock{now: func() time.Time { return module.WallTime(t) }, sleep: t.Sleep}
 	env := lua.Environment{
-		Now: clock.Now, Sleep: clock.Sleep, InterceptPost: a.interceptPost,
+		Now: clock.Now, Sleep: clock.Sleep,
 		Secret: func(_ context.Context, name string) (secret.String, error) {
 			if value, ok := a.secrets[name]; ok {
 				return value, nil
@@ -42,8 +41,7 @@ func environment(t module.Target, a access) lua.Environment {
 		},
 	}
 	if a.http {
-		// A connection ends with its answer: nobody would close those that are kept.
-		env.HTTP = &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}}
+		allowRequests(&env, t, a.posts)
 	}
 	for _, h := range t.Site().Hosts {
 		env.Hosts = append(env.Hosts, host(h, func(ctx context.Context, name string) (transport.Conn, error) {

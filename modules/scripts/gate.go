@@ -69,8 +69,11 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 		return g.later("earlier tasks change what it checks"), nil
 	}
 	v, err := g.ask(ctx, t)
+	if a.HTTP && err == nil {
+		t.Record(g.host, module.Reading{Saw: nameOf(a.Script) + " may send HTTP requests", OK: true})
+	}
 	switch {
-	case errors.Is(err, errPostsLater):
+	case g.posts.refused.Load() != nil:
 		return g.later(err.Error()), nil
 	case err != nil || v.Outcome == lua.Pass:
 	case v.Outcome == lua.Retry:
@@ -87,7 +90,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 func (g *question) later(why string) []module.Change {
 	return []module.Change{{
 		ID: g.host + "/gate", Host: g.host, Action: module.Run, Summary: "run the check " + nameOf(g.args.Script), Imperative: true, Asks: true, Predicted: why,
-		Facts: []any{nameOf(g.args.Script)},
+		Facts: []any{nameOf(g.args.Script)}, Shown: maySend(g.args.HTTP, "run the check "+nameOf(g.args.Script)),
 		Apply: func(ctx context.Context, t module.Target) error { return newQuestion(t, g.args, g.script).wait(ctx, t) },
 	}}
 }
@@ -104,7 +107,8 @@ type question struct {
 
 func newQuestion(t module.Target, a gateArgs, script *lua.Script) *question {
 	g := &question{args: a, script: script, host: t.Host().Name, task: t.Task()}
-	g.call = newCall(t, access{secrets: a.Secrets, http: a.HTTP, interceptPost: g.posts.interceptor(t)}, a.Args, a.Limit)
+	g.posts.planning = !module.Performing(t)
+	g.call = newCall(t, access{secrets: a.Secrets, http: a.HTTP, posts: &g.posts}, a.Args, a.Limit)
 	return g
 }
 
@@ -126,8 +130,8 @@ func (g *question) ask(ctx context.Context, t module.Target) (*lua.Verdict, erro
 	if v == nil {
 		v, err = g.answer(ctx)
 	}
-	if g.posts.refused.Load() {
-		return nil, errPostsLater
+	if later := g.posts.refused.Load(); later != nil {
+		return nil, later
 	}
 	r := module.Reading{Gate: nameOf(g.args.Script), Want: "pass", Took: max(time.Since(began), 1)}
 	if err != nil {
@@ -141,6 +145,9 @@ func (g *question) ask(ctx context.Context, t module.Target) (*lua.Verdict, erro
 
 func (g *question) answer(ctx context.Context) (*lua.Verdict, error) {
 	result, err := g.script.Run(ctx, g.call)
+	if result.LeftOut {
+		return &lua.Verdict{Outcome: lua.Pass, Reading: "left out, since its server cannot be asked"}, nil
+	}
 	if err == nil && result.Verdict == nil {
 		err = errNoVerdict
 	}

@@ -19,7 +19,7 @@ var luaDoc string
 type luaArgs struct {
 	Script  schema.Path              `hcl:"script" doc:"The Lua file, relative to the folder of the file that names it."`
 	Args    map[string]string        `hcl:"args,optional" doc:"Values for the script's global args."`
-	HTTP    bool                     `hcl:"http,optional" doc:"Allow http.get and http.post. Requests are sent from the machine that runs pxrun."`
+	HTTP    bool                     `hcl:"http,optional" doc:"Allow HTTP requests. They are sent from the machine that runs pxrun."`
 	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secrets that the script can read with secret(name)."`
 }
 
@@ -50,6 +50,7 @@ func planLua(_ context.Context, t module.Target, a luaArgs) ([]module.Change, er
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/script", Host: host, Action: module.Run, Summary: "run " + filepath.Base(string(a.Script)), Imperative: true,
+		Shown:  maySend(a.HTTP, "run "+filepath.Base(string(a.Script))),
 		Facts:  []any{filepath.Base(string(a.Script))},
 		Impact: module.Impact{Opaque: true},
 		Apply:  func(ctx context.Context, t module.Target) error { return a.run(ctx, t, script) },

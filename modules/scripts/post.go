@@ -2,25 +2,47 @@ package scripts
 
 import (
 	"context"
-	"errors"
+	"net/http"
+	"strings"
 	"sync/atomic"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/lua"
 )
 
-// errPostsLater is why a plan leaves a script to the run.
-var errPostsLater = errors.New("it calls http.post, which a plan does not send; pass {changes = false} if the request only reads")
+// sendsLaterError is why a plan leaves a script to the run.
+type sendsLaterError struct{ method string }
 
-// postGuard keeps a script from sending POST requests during planning. It remembers the attempt, since the script may catch the error.
-type postGuard struct{ refused atomic.Bool }
+func (e *sendsLaterError) Error() string {
+	return "it calls http." + strings.ToLower(e.method) + ", which a plan does not send; pass {changes = false} if the request only reads"
+}
 
-// interceptor is the value for lua.Environment.InterceptPost.
-func (g *postGuard) interceptor(t module.Target) func(context.Context, string) error {
-	if module.Performing(t) {
-		return nil
+// postGuard keeps a script from sending changes during planning. It remembers the attempt, since the script may catch the error.
+type postGuard struct {
+	planning bool
+	refused  atomic.Pointer[sendsLaterError]
+}
+
+// allowRequests gives a script a client whose requests all pass the door of the run. guard may be nil.
+func allowRequests(env *lua.Environment, t module.Target, guard *postGuard) {
+	// A connection ends with its answer: nobody would close those that are kept.
+	env.HTTP = &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}}
+	env.Send = func(ctx context.Context, r lua.Request, send func(context.Context) error) error {
+		if r.Changes && guard != nil && guard.planning {
+			later := &sendsLaterError{r.Method}
+			guard.refused.CompareAndSwap(nil, later)
+			return later
+		}
+		return outside.DoorOf(t).Send(ctx, outside.HTTP(r.Method, r.Server, r.Changes), send)
 	}
-	return func(context.Context, string) error {
-		g.refused.Store(true)
-		return errPostsLater
+}
+
+// maySend is what a plan shows in place of a change's summary if its script may send requests; else "". The summary
+// itself stays, since saved plans hold it.
+func maySend(http bool, summary string) string {
+	if !http {
+		return ""
 	}
+	return summary + " (may send HTTP requests)"
 }

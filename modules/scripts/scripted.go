@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lua"
@@ -83,8 +84,8 @@ func (m *scripted) Plan(ctx context.Context, t module.Target, args any) ([]modul
 
 // waits is why an error of a plan is none yet: an earlier task is still going to change the host that it looks at.
 func waits(t module.Target, err error) string {
-	if errors.Is(err, errPostsLater) {
-		return errPostsLater.Error()
+	if later, ok := errors.AsType[*sendsLaterError](err); ok {
+		return later.Error()
 	}
 	_, careless := errors.AsType[*transport.ReadOnlyError](err)
 	_, away := errors.AsType[*transport.UnreachableError](err)
@@ -114,6 +115,9 @@ func (m *scripted) Read(ctx context.Context, t module.Target, args any) (any, er
 	if err != nil {
 		return nil, err
 	}
+	if len(values) == 0 && outside.DoorOf(t).Incomplete() {
+		return outputs, nil
+	}
 	table, ok := first(values).(map[string]lua.Value)
 	if !ok {
 		return nil, m.failed("read", "it must return a table with the outputs")
@@ -140,12 +144,9 @@ func (m *scripted) failed(function, message string) error {
 // call calls a function of the file with the task's host or hosts, its arguments and, if there is one, a change. Only apply
 // gets hosts that can be changed.
 func (m *scripted) call(ctx context.Context, t module.Target, function string, args any, change map[string]lua.Value) ([]lua.Value, error) {
-	var posts postGuard
-	may := access{http: m.declared.HTTP, changes: function == "apply"}
-	if change == nil {
-		may.interceptPost = posts.interceptor(t)
-	}
-	env := environment(own{t}, may)
+	posts := &postGuard{planning: change == nil && !module.Performing(t)}
+	may := access{http: m.declared.HTTP, changes: function == "apply", posts: posts}
+	env := environment(own{t, outside.DoorOf(t)}, may)
 	env.Secret = func(context.Context, string) (secret.String, error) {
 		return secret.String{}, errors.New("a module gets its secrets as arguments: declare one of the type secret")
 	}
@@ -177,8 +178,8 @@ func (m *scripted) call(ctx context.Context, t module.Target, function string, a
 		Limits: lua.Limits{Time: m.declared.Limit}, Seed: seed(t), API: lua.Declare(env), Print: func(line string) { t.Log(t.Host().Name, line) },
 	}, function, given...)
 	switch {
-	case posts.refused.Load():
-		return nil, fmt.Errorf("%s: %s: %w", m.file.Path, function, errPostsLater)
+	case posts.refused.Load() != nil:
+		return nil, fmt.Errorf("%s: %s: %w", m.file.Path, function, posts.refused.Load())
 	case err != nil:
 		return nil, err
 	case result.Verdict == nil:
@@ -204,7 +205,10 @@ func first(values []lua.Value) lua.Value {
 }
 
 // own lets a task change its own hosts, and look at all others.
-type own struct{ module.Target }
+type own struct {
+	module.Target
+	outside.Door
+}
 
 // Conn returns the connection to any host.
 func (o own) Conn(ctx context.Context, host string) (transport.Conn, error) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lua"
@@ -105,6 +106,7 @@ func (m *scripted) change(t module.Target, args any, v lua.Value) (module.Change
 	made := module.Change{
 		ID: c.Host + "/" + c.ID, Host: c.Host, Summary: c.Summary, Action: module.Action(c.Action), Risk: module.Risk(c.Risk),
 		Before: before, After: after, Imperative: c.Imperative, Predicted: c.Predicted,
+		Shown:  maySend(m.declared.HTTP, c.Summary),
 		Impact: module.Impact{Access: []string{"*"}}, // only the script knows what its values mean
 		Apply:  func(ctx context.Context, t module.Target) error { return m.apply(ctx, t, args, table) },
 	}
@@ -129,6 +131,10 @@ func (m *scripted) apply(ctx context.Context, t module.Target, args any, table m
 	if holds := first(values); holds != nil && holds != false {
 		return nil
 	}
+	if door := outside.DoorOf(t); door.Incomplete() {
+		door.LeaveOut("the proof that it took effect")
+		return nil
+	}
 	why := "the change was applied but did not take effect"
 	if len(values) > 1 {
 		why = fmt.Sprintf("%s: %v", why, masked(values[1]))
@@ -141,6 +147,7 @@ func (m *scripted) later(t module.Target, why string) []module.Change {
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/" + m.file.Module, Host: host, Action: module.Run, Risk: module.Risk(m.declared.Risk), Summary: "see what " + m.file.Module + " has to do", Predicted: why,
+		Shown:  maySend(m.declared.HTTP, "see what "+m.file.Module+" has to do"),
 		Impact: module.Impact{Opaque: true},
 		Apply:  func(context.Context, module.Target) error { return errors.New("it must be planned again first") },
 	}}

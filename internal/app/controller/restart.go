@@ -154,6 +154,9 @@ func (k *restarter) Prepare(ctx context.Context) error {
 		return err
 	}
 	s, unit := k.s, !k.supervised()
+	if s.engine.LeaveOut("", "the unit that continues the run after a restart of this machine") {
+		return nil
+	}
 	k.prepared = true // so that finish removes what a failure leaves
 	cmp.Or(s.signals.command, s.signals).ExpectsRestart.Store(true)
 	if s.req.Schedule != "" {

@@ -32,6 +32,8 @@ type scriptRun struct {
 
 	asking sync.Mutex // one question at a time
 	all    bool       // the answer to all further ones is yes
+
+	unasked sync.Once // warns of requests that nobody has approved
 }
 
 // scriptLimits are for scripts that wait for hours and do little themselves. Time is the user's.
@@ -116,9 +118,7 @@ func (s *scriptRun) environment() lua.Environment {
 	env.Task, env.Steps = s.Task, &scriptSteps{run: s, begun: map[string]time.Time{}}
 	env.SaveReport, env.Notify = s.saveReport, s.sendMessage
 	env.OnLookup = func(excluded string) { s.remember(func(n *scriptNotes) { n.excluded = excluded }) }
-	if s.req.Script.Check {
-		env.InterceptPost = s.planPost
-	}
+	env.Send = s.request
 	return env
 }
 

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/module"
 )
 
 // scriptNotes collects what explains a script's outcome and is not reported when it happens.
@@ -60,12 +59,4 @@ func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.St
 		})
 	}
 	return result, err
-}
-
-// planPost lists a request in the plan instead of sending it.
-func (s *scriptRun) planPost(ctx context.Context, server string) error {
-	s.remember(func(n *scriptNotes) { n.skipped = "http.post to " + server })
-	change := module.Change{ID: server + "/post", Host: server, Action: module.Run, Summary: "send a POST request", Imperative: true}
-	s.series.AddPlanned(engine.TaskPlan{Step: s.path(ctx, "post"), Module: "http", Hosts: []engine.HostPlan{{Host: server, Changes: []module.Change{change}}}})
-	return nil
 }

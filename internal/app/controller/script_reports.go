@@ -12,12 +12,11 @@ import (
 	"strings"
 
 	"github.com/google/renameio/v2"
-	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/plan/outside"
 )
 
 // reportExtensions keep a script from replacing site files, scripts or keys by mistake.
@@ -52,7 +51,8 @@ func (s *scriptRun) saveReport(ctx context.Context, path, text string) error {
 	if err := checkReportPath(path); err != nil {
 		return err
 	}
-	return s.deliver(ctx, "report", "save "+path, text, func() error { return writeReport(".", path, s.c.Secrets.Redact(text)) })
+	a := outside.Action{Kind: outside.File, Name: "report", Summary: "save " + path}
+	return s.deliver(ctx, a, text, func(context.Context) error { return writeReport(".", path, s.c.Secrets.Redact(text)) })
 }
 
 // sendMessage is a script's notify.
@@ -75,14 +75,15 @@ func (s *scriptRun) sendMessage(ctx context.Context, subject, body string, only 
 	if s.req.Lab {
 		m.Subject = "[lab] " + m.Subject
 	}
-	return s.deliver(ctx, "notify", "notify: "+subject, body, func() error { return s.post(ctx, m, to) })
+	a := outside.Action{Kind: outside.Message, Name: "notify", Summary: "notify: " + subject}
+	return s.deliver(ctx, a, body, func(ctx context.Context) error { return s.post(ctx, m, to) })
 }
 
 // post sends a script's message through the run's outbox.
 func (s *scriptRun) post(ctx context.Context, m notify.Message, to []notify.Target) error {
 	sink, ok := s.messages.(notifier)
-	if !ok { // a rehearsal sends nothing
-		return nil
+	if !ok {
+		return errors.New("this run cannot send messages")
 	}
 	if len(m.Body) > outbox.MaxBody { // the outbox would shorten it
 		to = slices.DeleteFunc(to, func(t notify.Target) bool { return s.c.Notify(ctx, s.doc, m, t.Name) == nil })
@@ -92,20 +93,16 @@ func (s *scriptRun) post(ctx context.Context, m notify.Message, to []notify.Targ
 	return ctx.Err()
 }
 
-// deliver sends something out of the run and notes that in the journal. --check lists it instead, and a test prints it.
-func (s *scriptRun) deliver(ctx context.Context, name, summary, content string, send func() error) error {
-	const host = "controller"
-	switch {
-	case s.req.Script.Check:
-		change := module.Change{ID: host + "/" + name, Host: host, Action: module.Run, Summary: summary, Imperative: true}
-		s.series.AddPlanned(engine.TaskPlan{Step: s.path(ctx, name), Module: name, Hosts: []engine.HostPlan{{Host: host, Changes: []module.Change{change}}}})
-		return nil
-	case s.c.Sandboxed:
-		s.print(summary + "\n" + content)
+// deliver sends a result out of the run. A test prints it instead.
+func (s *scriptRun) deliver(ctx context.Context, a outside.Action, content string, send func(context.Context) error) error {
+	if s.c.Sandboxed && !s.req.Script.Check && !s.req.Rehearsal {
+		s.print(a.Summary + "\n" + content)
 		return nil
 	}
-	if err := send(); err != nil {
-		return err
+	a.To = "controller"
+	err := s.sendOut(ctx, a, send)
+	if _, leftOut := errors.AsType[*outside.LeftOutError](err); leftOut {
+		return nil
 	}
-	return s.bus.Emit(ctx, "", "", event.Note{Text: summary})
+	return err
 }

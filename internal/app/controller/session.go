@@ -194,6 +194,11 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 		cfg.Approve = s.approve
 	}
 	s.engine = engine.New(cfg)
+	if cfg.Rehearsal { // it has no notifier
+		for _, n := range s.doc.Notifies {
+			s.engine.LeaveOut("", fmt.Sprintf("the run's messages to notify %q", n.Name))
+		}
+	}
 }
 
 // lastWarnings are what the network has to say about a whole run.

@@ -165,7 +165,8 @@ func (t *tracker) observe(e event.Event) {
 		}
 	case event.ChangeStarted:
 		t.began = true
-		t.changed = t.changed || !b.Change.Asks && !b.Change.CacheOnly
+		slight := b.Change.Asks || b.Change.CacheOnly || b.Outside.Informs()
+		t.changed = t.changed || !slight
 	case event.ChangeDone:
 		if b.Error == "" {
 			t.current.changes++

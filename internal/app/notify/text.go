@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/outside"
 )
 
 // Services limit the size of a message, so lists and errors are shortened.
@@ -253,7 +254,8 @@ func (t *tracker) leftOut() (chores []chore) {
 
 // progress says how far the run got.
 func (t *tracker) progress(b event.RunDone) (lines []string) {
-	changes := t.earlier.changes
+	changes, _ := outside.Count(b.Summary.Sent)
+	changes += t.earlier.changes
 	var open []string
 	for _, step := range b.Summary.Steps {
 		for _, h := range step.Hosts {

@@ -161,7 +161,8 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 			m.pinned = append(m.pinned, e.Host)
 		}
 	case event.ChangeStarted:
-		if b.Change.Asks {
+		hostless := b.Outside != "" && !m.started() // such a run must not wait for nodes
+		if b.Change.Asks || hostless {
 			return nil
 		}
 		if m.soon(); !m.canTravel(e.Step, b.Change) {

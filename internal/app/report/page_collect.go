@@ -89,6 +89,10 @@ func (m *pageMaker) add(e event.Event) {
 		now.Status, m.p.Status, m.summary = b.Status, b.Status, b.Summary
 		m.p.elapsed, m.p.refused = m.story.History().Elapsed, b.Summary.Refused
 		m.settle(e.Time, false)
+		for _, left := range b.Summary.LeftOut {
+			e.Step = left.Step
+			m.p.Warnings = m.message(m.p.Warnings, "w", e, "left out: "+left.What)
+		}
 	case event.HostConnected:
 		m.host(e.Host)
 		m.failure(e, b.Error)

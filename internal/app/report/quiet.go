@@ -38,6 +38,8 @@ func (q *quietSink) Handle(_ context.Context, e event.Event) error {
 	case event.RunDone:
 		if b.Status != event.OK && b.Status != event.Changed {
 			lines = q.t.lines(e, s)
+		} else {
+			lines = q.t.leftOut(b.Summary.LeftOut)
 		}
 	}
 	return writeLines(q.w, lines)

@@ -118,11 +118,17 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 	}
 	tail := t.paint(dim, fmt.Sprintf("  %s, run %s", Duration(b.Duration), t.run))
 	changed := Count(done, "change") + " made on " + Count(on, "host")
-	if done == 0 {
+	sent := sentText(b.Summary.Sent)
+	switch {
+	case done > 0 && sent != "":
+		tail = " " + sent + "." + tail
+	case done > 0:
+	case sent != "":
+		changed = sent
+	case t.broken > 0:
+		changed = "no change was completed"
+	default:
 		changed = "nothing was changed"
-		if t.broken > 0 {
-			changed = "no change was completed"
-		}
 	}
 	if t.broken > 0 {
 		was := " was"
@@ -133,13 +139,16 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 	}
 	switch restored := Count(t.restored, "temporary change") + " reverted"; {
 	case t.restored == 0:
-	case done == 0 && t.broken == 0:
+	case done == 0 && t.broken == 0 && sent == "":
 		changed = restored
 	default:
 		changed += "; " + restored
 	}
 	switch b.Status {
 	case event.OK, event.Changed:
+		if done == 0 && sent != "" {
+			return t.paint(good, "Done.") + " " + sent + "." + tail
+		}
 		if done == 0 && t.scripted() {
 			return t.paint(good, "Done.") + " Nothing was changed." + tail
 		}

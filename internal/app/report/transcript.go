@@ -80,7 +80,7 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 		}
 		return t.remark(e, bad, "Interrupted again: stopping now.")
 	case event.RunDone:
-		return t.summary(e, b)
+		return append(t.summary(e, b), t.leftOut(b.Summary.LeftOut)...)
 	default:
 		if lines := t.turn(e); lines != nil {
 			return append(t.opening(event.StepStarted{}), lines...)

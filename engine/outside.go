@@ -1,0 +1,143 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/outside"
+)
+
+var _ outside.Door = (*target)(nil)
+
+// outsideLog is what has left the run past its hosts, and what a rehearsal has kept in.
+type outsideLog struct {
+	begun atomic.Int64
+
+	mu            sync.Mutex
+	sent, leftOut []outside.Entry
+}
+
+// add counts an entry in one of the two lists.
+func (l *outsideLog) add(list *[]outside.Entry, entry outside.Entry) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i := slices.IndexFunc(*list, func(e outside.Entry) bool { return e.Step == entry.Step && e.What == entry.What })
+	if i < 0 {
+		*list = append(*list, entry)
+		return
+	}
+	(*list)[i].Count += entry.Count
+}
+
+func (l *outsideLog) lists() (sent, leftOut []outside.Entry) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.sent), slices.Clone(l.leftOut)
+}
+
+// LeaveOut reports whether the run is a rehearsal, which reaches nothing but its hosts. If so, its summary lists what.
+// step is "" for what belongs to no task.
+func (e *Engine) LeaveOut(step, what string) bool {
+	if e.cfg.Rehearsal {
+		e.outside.add(&e.outside.leftOut, outside.Entry{Step: step, What: what})
+	}
+	return e.cfg.Rehearsal
+}
+
+// LeaveOut implements outside.Door.
+func (t *target) LeaveOut(what string) bool { return t.e.LeaveOut(t.n.task.Path, what) }
+
+// Incomplete implements outside.Door.
+func (t *target) Incomplete() bool {
+	_, leftOut := t.e.outside.lists()
+	return slices.ContainsFunc(leftOut, func(e outside.Entry) bool { return e.Step == t.n.task.Path })
+}
+
+// Send implements outside.Door.
+func (t *target) Send(ctx context.Context, a outside.Action, send func(context.Context) error) error {
+	switch {
+	case t.LeaveOut(a.Summary):
+		return &outside.LeftOutError{Door: t}
+	case a.Reads:
+		return send(ctx)
+	case t.run == nil || t.e.cfg.Command == "plan":
+		return fmt.Errorf("a plan does not %s", a.Summary)
+	}
+	c := outsideChange(t.Host().Name, a)
+	c.ID += fmt.Sprintf("-%d", t.e.outside.begun.Add(1)) // a script may have several under way
+	return t.run.sendOut(ctx, t.n, c, a, send)
+}
+
+func outsideChange(host string, a outside.Action) module.Change {
+	return module.Change{ID: a.To + "/" + a.Name, Host: host, Action: module.Run, Summary: a.Summary, Imperative: true}
+}
+
+// sendOut makes a change outside the hosts: first it is written down. It needs no lease, since a run may have to tell
+// somebody that the nodes are down.
+func (r *run) sendOut(ctx context.Context, n *node, c module.Change, a outside.Action, send func(context.Context) error) error {
+	if err := r.announce(ctx, n, c.Host, event.ChangeStarted{Change: c, Outside: a.Kind}); err != nil {
+		return err
+	}
+	began := r.e.cfg.Clock.Now()
+	err := send(ctx)
+	done := event.ChangeDone{ID: c.ID, Duration: r.e.cfg.Clock.Now().Sub(began), Outside: a.Kind, Untouched: a.NeverLeft(err)}
+	if err != nil {
+		done.Error = n.conceal(err).Error()
+	}
+	if !done.Untouched {
+		r.e.outside.add(&r.e.outside.sent, outside.Entry{Step: n.task.Path, Kind: a.Kind, What: a.Summary, Count: 1})
+	}
+	r.e.tell(context.WithoutCancel(ctx), n.task.Path, c.Host, done)
+	return err
+}
+
+// Send is Do for a task without a host, whose one change lies outside. Its failure is the script's to judge: it does
+// not fail the series.
+func (s *Series) Send(ctx context.Context, path string, a outside.Action, look Look, send func(context.Context) error) error {
+	door := s.Target().(*looking)
+	if s.e.cfg.Rehearsal {
+		return door.Send(ctx, a, send)
+	}
+	c := outsideChange(a.To, a)
+	task := TaskPlan{Step: path, Module: a.Name, Hosts: []HostPlan{{Host: a.To, Changes: []module.Change{c}}}}
+	if a.Kind == outside.Request {
+		task.Module = "http"
+	}
+	if s.e.cfg.Command == "plan" {
+		s.AddPlanned(task)
+		return nil
+	}
+	p := s.Planned()
+	p.Tasks = []TaskPlan{task}
+	if err := look(ctx, p); err != nil {
+		return err
+	}
+	if err := door.run.goOn(ctx); err != nil {
+		return err
+	}
+	return s.asTask(ctx, task, func() error { return door.run.sendOut(ctx, &node{task: &Task{Path: path}}, c, a, send) })
+}
+
+// asTask tells of the beginning and the end of a task that no module performs.
+func (s *Series) asTask(ctx context.Context, task TaskPlan, perform func() error) error {
+	s.mu.Lock()
+	s.tasks++
+	index := s.tasks
+	s.mu.Unlock()
+	ctx = context.WithoutCancel(ctx)
+	place, began := task.Hosts[0].Host, s.e.cfg.Clock.Now()
+	s.e.tell(ctx, task.Step, "", event.StepStarted{Index: index, Module: task.Module, Hosts: []string{place}})
+	err := perform()
+	done := event.HostDone{Status: event.Changed, Changed: 1, Duration: s.e.cfg.Clock.Now().Sub(began)}
+	if err != nil {
+		done.Status, done.Changed, done.Error = statusOf(err), 0, err.Error()
+	}
+	s.e.tell(ctx, task.Step, place, done)
+	s.e.tell(ctx, task.Step, "", event.StepDone{Status: done.Status, Duration: done.Duration})
+	return err
+}

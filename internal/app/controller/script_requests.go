@@ -1,0 +1,52 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/lua"
+)
+
+// request gets every HTTP request of a script.
+func (s *scriptRun) request(ctx context.Context, r lua.Request, send func(context.Context) error) error {
+	a := outside.HTTP(r.Method, r.Server, r.Changes)
+	if r.Changes && s.req.Script.Check {
+		s.remember(func(n *scriptNotes) { n.skipped = "http." + a.Name + " to " + a.To })
+	}
+	return s.sendOut(ctx, a, send)
+}
+
+// sendOut makes a task of what a script sends past the hosts.
+func (s *scriptRun) sendOut(ctx context.Context, a outside.Action, send func(context.Context) error) error {
+	if a.Reads {
+		return outside.DoorOf(s.series.Target()).Send(ctx, a, send)
+	}
+	path := s.path(ctx, a.Name)
+	return s.series.Send(ctx, path, a, func(ctx context.Context, p *engine.Plan) error {
+		err := s.approveSending(ctx, a, p)
+		if err != nil && !errors.Is(err, engine.ErrInterrupted) {
+			task := unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err}
+			s.remember(func(n *scriptNotes) { n.unstarted = append(n.unstarted, task) })
+		}
+		return err
+	}, send)
+}
+
+// approveSending asks as for any task if somebody is there. Without a terminal it lets the action pass: jobs in cron
+// that change no host have no --auto-approve.
+func (s *scriptRun) approveSending(ctx context.Context, a outside.Action, p *engine.Plan) (err error) {
+	if s.c.Prompter != nil || s.req.AutoApprove {
+		return s.look(ctx, p)
+	}
+	if !a.Kind.Informs() {
+		s.unasked.Do(func() {
+			const text = "requests are sent without approval, since there is no terminal; use --auto-approve, or --check to preview them"
+			err = s.bus.Emit(ctx, "", "", event.Warning{Text: text})
+		})
+	}
+	return err
+}

@@ -1,0 +1,79 @@
+package lua
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"path/filepath"
+
+	"github.com/pxrun/pxrun/internal/plan/outside"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// leftOutResponse stands for the response to a request that a rehearsal has left out. The script goes on as long as it
+// can do with the status 200, so that what it does to hosts is rehearsed. Where it needs more, it ends without failing.
+type leftOutResponse struct {
+	door outside.Door
+	// request tells it from other requests. It is never shown.
+	request string
+}
+
+// omissions are the requests of a session that were left out.
+type omissions struct {
+	door    outside.Door // nil if there is none
+	repeats map[string]int
+	// assumed says that the script has read a status.
+	assumed bool
+}
+
+// maxRepeats is how often a script may make the same request before it counts as waiting for another answer.
+const maxRepeats = 10
+
+var errNeedsAnswer = errors.New("the script needs the answer to a request that was left out")
+
+func (s *session) leftOutTable(l *lua.LState, r leftOutResponse) (lua.LValue, error) {
+	if s.omitted.door == nil {
+		s.omitted = omissions{door: r.door, repeats: map[string]int{}}
+	}
+	s.omitted.repeats[r.request]++
+	if s.omitted.repeats[r.request] > maxRepeats {
+		return nil, s.meter.end(errNeedsAnswer)
+	}
+	meta := l.CreateTable(0, 1)
+	meta.RawSetString("__index", l.NewFunction(func(l *lua.LState) int {
+		if l.Get(2) != lua.LString("status") {
+			s.must(l, s.meter.end(errNeedsAnswer))
+		}
+		s.omitted.assumed = true
+		l.Push(lua.LNumber(http.StatusOK))
+		return 1
+	}))
+	response := l.CreateTable(0, 0)
+	response.Metatable = meta
+	return response, s.meter.alloc(2*tableCost + objectCost + int64(len(r.request)))
+}
+
+// excuse turns the end of a script that may be due to a missing answer into an entry of what was left out. An error of
+// a host or of a limit stays one.
+func (s *session) excuse(result Result, err error) (Result, error) {
+	if s.omitted.door == nil {
+		return result, err
+	}
+	failed, _ := errors.AsType[*Error](err)
+	raisedItself := failed != nil && failed.Cause == nil
+	waits := result.Verdict != nil && result.Verdict.Outcome == Retry
+	decided := result.Verdict != nil || len(result.Values) > 0 || raisedItself
+	if !errors.Is(err, errNeedsAnswer) && !waits && !(decided && s.omitted.assumed) {
+		return result, err
+	}
+	what := "the result of " + filepath.Base(s.script.Name)
+	if failed != nil && failed.Line > 0 {
+		what = fmt.Sprintf("%s from line %d", filepath.Base(failed.File), failed.Line)
+	}
+	what += ", which needs the server's answer"
+	if raisedItself {
+		what += "; with the status 200 it says: " + failed.Message
+	}
+	s.omitted.door.LeaveOut(what)
+	return Result{LeftOut: true, Steps: result.Steps, Memory: result.Memory}, nil
+}
