@@ -56,14 +56,23 @@ func BenchmarkGate(b *testing.B) {
 // Instructions per second, and what the charged ones cost.
 func BenchmarkLoop(b *testing.B) {
 	for name, body := range map[string]string{
-		"empty":    ``,
-		"add":      `x = x + i`,
-		"set":      `t[1] = i`,
-		"concat":   `x = "a" .. i`,
-		"call":     `f(i)`,
-		"table":    `x = {}`,
-		"find":     `x = s:find("%d+")`,
-		"tostring": `x = tostring(i)`,
+		"empty":        ``,
+		"add":          `x = x + i`,
+		"modulo":       `x = i % 7`,
+		"modulo-large": `x = (i + 500000) % 7`,
+		"power":        `x = i ^ 2`,
+		"root":         `x = i ^ 0.3`,
+		"field":        `t.x = i + 1`,
+		"inner":        `for j = i, i + 2 do x = x + j end`,
+		"ipairs":       `for _ in ipairs(t) do end`,
+		"pcall":        `pcall(f)`,
+		"caught":       `pcall(error, "x")`,
+		"set":          `t[1] = i`,
+		"concat":       `x = "a" .. i`,
+		"call":         `f(i)`,
+		"table":        `x = {}`,
+		"find":         `x = s:find("%d+")`,
+		"tostring":     `x = tostring(i)`,
 	} {
 		b.Run(name, func(b *testing.B) {
 			measure(b, `local x, t, s, f = 0, {}, "text 42", function() end for i = 1, 1000 do `+body+` end`, 1000)

@@ -149,6 +149,7 @@ func TestSyntaxErrorsPointAtTheirPlace(t *testing.T) {
 		"\nif x then":                "x.lua:2,1-10: Lua syntax error; unexpected end of the script: syntax error",
 		"x = {\n  a = 1\n  bcd = 2}": `x.lua:3,3-6: Lua syntax error; syntax error near "bcd"`,
 		"x = 'open":                  "x.lua:1",
+		"x = 1.5e+x":                 `malformed number near "1.5e+x"`,
 		"goto nowhere":               "x.lua:1",
 		"break":                      "x.lua:1",
 	} {

@@ -29,6 +29,7 @@ var hoards = map[string]string{
 	"odd keys":                        `for i = 1, 10000 do t[i + 0.5] = i end`,
 	"odd keys in small tables":        `for i = 1, 2500 do local u = {} u[i + 0.5] = i t[i] = u end`,
 	"computed keys":                   `for i = 1, 1000 do t[i] = {["k" .. i] = i} end`,
+	"computed odd keys":               `for i = 1, 2500 do t[i] = {i, [i + 0.5] = i, name = i} end`,
 	"tables as keys":                  `for i = 1, 5000 do t[{}] = true end`,
 	"functions":                       `for i = 1, 10000 do t[i] = function() return i end end`,
 	"functions of functions":          `local f for i = 1, 10000 do local g = f f = function() return g, i, t end end t.f = f`,

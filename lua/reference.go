@@ -1,6 +1,7 @@
 package lua
 
 import (
+	_ "embed"
 	"fmt"
 	"strings"
 	"time"
@@ -8,11 +9,14 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
+//go:embed differences.txt
+var differences string
+
 // Markdown is the reference page of an API: docs/lua.md.
 func (a *API) Markdown() string {
 	var b strings.Builder
 	b.WriteString("<!-- Generated from the declarations of package lua; do not edit. Run: make docs -->\n\n")
-	b.WriteString(strings.ReplaceAll(introduction, "%LIMITS%\n", limitRows()+"\n"))
+	b.WriteString(strings.NewReplacer("%LIMITS%", limitRows(), "%DIFFERENCES%", differences).Replace(introduction))
 	b.WriteString(a.Reference())
 	return b.String()
 }
@@ -55,10 +59,11 @@ Scripts are Lua 5.1. They run inside pxrun, each in a new interpreter. They run
 ## What a script has
 
 A script has the whole language, the functions ` + "`assert error getmetatable ipairs next pairs pcall print rawequal rawget rawset require select setmetatable tonumber tostring type unpack xpcall`" + `,
-the libraries ` + "`math`, `table` and `string`" + ` (with ` + "`find`, `match`, `gmatch`, `gsub`, `format`, `rep`" + ` …), and the functions below. There are no ` + "`os`, `io`, `debug`, `load`" + ` and coroutines.
+the libraries ` + "`math`, `table` and `string`" + ` (with ` + "`find`, `match`, `gmatch`, `gsub`, `format`, `rep`" + ` …), and the functions below.
 
 ` + "`require(\"checks.disks\")`" + ` reads ` + "`lua/checks/disks.lua`" + `, and never leaves the folder ` + "`lua`" + `, even through a link. That folder is beside the script's folder, or else beside the script. Names that begin with ` + "`pxrun.`" + ` are [built-in modules](scripts.md#modules-for-your-own-scripts). ` + "`print`" + ` writes to the run's log, which ` + "`-v`" + ` shows. What a runbook prints is always shown. ` + "`math.random`" + ` gives the same numbers in the same run.
 
+%DIFFERENCES%
 ## Undefined globals
 
 A global that nothing sets is nil, so a misspelt name makes a condition false. pxrun warns of each one before the script runs: in ` + "`run`, `test`, `validate`" + `,
@@ -73,8 +78,6 @@ missing without a warning, write ` + "`_G.name`" + `. Gates and hooks that only 
 %LIMITS%
 A script that reaches a limit is stopped, whatever it catches with ` + "`pcall`" + `. The memory limit counts all that the script ever allocates, even if it is freed.
 Each value counts with the largest size that it can have, so the script really uses about half of the limit.
-
-Numbers become strings as in Lua 5.1 (%.14g), except that integers keep all their digits.
 
 Errors name the file and the line; an error in a required file also names the calling line. Durations are written ` + "`\"90s\"`, `\"5m\"`" + ` or as a number of seconds.
 `

@@ -93,10 +93,11 @@ func (r *rewriter) number(e *ast.NumberExpr) ast.Expr {
 
 // arithmetic makes calls of % and ^, which the interpreter rounds differently from Lua.
 func (r *rewriter) arithmetic(e *ast.ArithmeticOpExpr) ast.Expr {
-	switch e.Operator {
-	case "%":
+	right, _ := constantNumber(e.Rhs)
+	switch {
+	case e.Operator == "%":
 		return r.operation(e, moduloName, modulo)
-	case "^":
+	case e.Operator == "^" && right != 2: // it gets a square right
 		return r.operation(e, powerName, exponentiation)
 	}
 	return e

@@ -88,7 +88,7 @@ func (r *rewriter) loop(s ast.Stmt, f *frame) ast.Stmt {
 // bound rewrites the start, limit or step of a loop, which may be a string.
 func (r *rewriter) bound(e ast.Expr, f *frame) ast.Expr {
 	switch e.(type) {
-	case nil, *ast.NumberExpr, *ast.UnaryLenOpExpr:
+	case nil, *ast.NumberExpr, *ast.UnaryLenOpExpr, *ast.UnaryMinusOpExpr, *ast.ArithmeticOpExpr:
 		return r.expr(e, f)
 	}
 	return single(call(boundName, e, single(r.expr(e, f))))

@@ -84,6 +84,8 @@ var runaways = map[string]string{
 	`xpcall(function() while true do end end, function() while true do end end)`:                         "steps",
 	`local function f() pcall(f) f() end f()`:                                                            "steps",
 	`repeat local x = 1 until false`:                                                                     "steps",
+	`table.insert({}, -1e15, 1)`:                                                                         "steps",
+	`table.insert({}, 60000000, 1)`:                                                                      "memory",
 	`::a:: goto a`:                                                                                       "steps",
 	`for i = 1, 1e18 do end`:                                                                             "steps",
 	`setmetatable(_G, {__index = function() while true do end end}) return nothing`:                      "steps",
