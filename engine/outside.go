@@ -61,14 +61,15 @@ func (t *target) Incomplete() bool {
 // Send implements outside.Door.
 func (t *target) Send(ctx context.Context, a outside.Action, send func(context.Context) error) error {
 	switch {
-	case t.LeaveOut(a.Summary):
+	case t.LeaveOut(a.String()):
 		return &outside.LeftOutError{Door: t}
 	case a.Reads:
 		return send(ctx)
 	case t.run == nil || t.e.cfg.Command == "plan":
-		return fmt.Errorf("a plan does not %s", a.Summary)
+		return fmt.Errorf("a plan does not %s", a)
 	}
 	c := outsideChange(t.Host().Name, a)
+	c.Summary = a.String()
 	c.ID += fmt.Sprintf("-%d", t.e.outside.begun.Add(1)) // a script may have several under way
 	return t.run.sendOut(ctx, t.n, c, a, send)
 }
@@ -90,7 +91,7 @@ func (r *run) sendOut(ctx context.Context, n *node, c module.Change, a outside.A
 		done.Error = n.conceal(err).Error()
 	}
 	if !done.Untouched {
-		r.e.outside.add(&r.e.outside.sent, outside.Entry{Step: n.task.Path, Kind: a.Kind, What: a.Summary, Count: 1})
+		r.e.outside.add(&r.e.outside.sent, outside.Entry{Step: n.task.Path, Kind: a.Kind, What: a.String(), Count: 1})
 	}
 	r.e.tell(context.WithoutCancel(ctx), n.task.Path, c.Host, done)
 	return err

@@ -36,8 +36,16 @@ type Action struct {
 func HTTP(method, server string, changes bool) Action {
 	return Action{
 		Kind: Request, Name: strings.ToLower(method), To: server,
-		Summary: "send a " + method + " request to " + server, Reads: !changes,
+		Summary: "send a " + method + " request", Reads: !changes,
 	}
+}
+
+// String is the summary for a place that does not show To.
+func (a Action) String() string {
+	if a.Kind == Request {
+		return a.Summary + " to " + a.To
+	}
+	return a.Summary
 }
 
 // Door is a target that knows what may leave its run.
