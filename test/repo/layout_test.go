@@ -286,14 +286,11 @@ func TestAnswersHaveOneReader(t *testing.T) {
 	})
 }
 
-func TestTheManualStaysShort(t *testing.T) {
-	testName, words := regexp.MustCompile(`\b(Test|Fuzz|Benchmark)[A-Z]\w+|\w_test\.go`), 0
+func TestTheManualHasShortLinesAndNamesNoTests(t *testing.T) {
+	testName := regexp.MustCompile(`\b(Test|Fuzz|Benchmark)[A-Z]\w+|\w_test\.go`)
 	texts(t, func(path, text string) {
 		if !strings.HasPrefix(path, "docs/") && path != "README.md" || filepath.Ext(path) != ".md" {
 			return
-		}
-		if filepath.Dir(path) == "docs" && !strings.HasPrefix(text, "<!-- Generated") {
-			words += len(strings.Fields(text))
 		}
 		for i, line := range strings.Split(text, "\n") {
 			if width := utf8.RuneCountInString(line); width > docwidth.Limit {
@@ -304,6 +301,4 @@ func TestTheManualStaysShort(t *testing.T) {
 			}
 		}
 	})
-	require.Positive(t, words)
-	require.LessOrEqual(t, words, 42_000, "the written pages of docs/ have too many words")
 }

@@ -11,24 +11,22 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// size is how much source a folder has. Tokens are counted too, since dense lines are not less code.
-type size struct{ lines, tokens int }
-
-// budgets are the limits of each top folder: Go and shell, without tests. A commit that raises one says why.
-var budgets = map[string]size{
-	"bench":     {2_250, 14_500},
-	"cli":       {10_200, 67_500},
-	"engine":    {15_050, 98_500},
-	"examples":  {200, 1_000},
-	"internal":  {112_300, 758_500},
-	"inventory": {500, 2_500},
-	"lab":       {81_600, 579_000},
-	"lua":       {8_400, 59_500},
-	"main.go":   {50, 500},
-	"modules":   {73_500, 550_000},
-	"runbooks":  {12_500, 92_000},
-	"test":      {50, 500},
-	"tools":     {1_450, 9_500},
+// budgets are the limits of each top folder in tokens, so that comments and line breaks are free. They count Go and
+// shell, without tests. A commit that raises one says why.
+var budgets = map[string]int{
+	"bench":     14_500,
+	"cli":       67_500,
+	"engine":    98_500,
+	"examples":  1_000,
+	"internal":  758_500,
+	"inventory": 2_500,
+	"lab":       579_000,
+	"lua":       59_500,
+	"main.go":   500,
+	"modules":   550_000,
+	"runbooks":  92_000,
+	"test":      500,
+	"tools":     9_500,
 }
 
 // slack is the percentage by which a folder may be smaller than its budget. Lower the budget of one that has shrunk.
@@ -57,17 +55,17 @@ func isSource(name string) bool {
 }
 
 func TestEachTopFolderKeepsItsBudget(t *testing.T) {
-	sizes := map[string]size{}
+	sizes := map[string]int{}
 	texts(t, func(name, text string) {
 		if top, _, _ := strings.Cut(name, "/"); isSource(name) {
-			sizes[top] = size{sizes[top].lines + strings.Count(text, "\n"), sizes[top].tokens + tokens(name, text)}
+			sizes[top] += tokens(name, text)
 		}
 	})
 	assert.Len(t, sizes, len(budgets))
 	for top, is := range sizes {
 		budget := budgets[top]
-		assert.True(t, is.lines <= budget.lines && is.tokens <= budget.tokens, "%s has %+v, above %+v", top, is, budget)
-		assert.LessOrEqual(t, budget.lines, max(is.lines*(100+slack)/100, is.lines+100), "%s has shrunk to %+v", top, is)
+		assert.LessOrEqual(t, is, budget, "%s has too many tokens", top)
+		assert.LessOrEqual(t, budget, max(is*(100+slack)/100, is+1000), "%s has shrunk to %d tokens", top, is)
 	}
 }
 
