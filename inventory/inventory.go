@@ -20,6 +20,8 @@ type Site struct {
 	// Hosts are all hosts, nodes of clusters included, in the files' order. Names are unique over the site.
 	Hosts  []Host
 	Groups []Group
+	// Vars are the values of the variable blocks.
+	Vars map[string]cty.Value
 
 	positions map[string]int // in Hosts, by name; see IndexHosts
 }

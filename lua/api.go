@@ -119,11 +119,7 @@ func (s *session) function(f *Func, name, class string) lua.LGFunction {
 		if f.builtin != nil {
 			return f.builtin(s, l, args)
 		}
-		around, step := s.outside, s.steps[l]
-		if f.Computes {
-			around = s.inside
-		}
-		values, err := around(func(ctx context.Context) ([]Value, error) { return f.Call(within(ctx, step), args) })
+		values, err := s.callFunc(l, f, name, args)
 		s.must(l, s.meter.over)
 		if err != nil {
 			s.raise(l, name, err)
@@ -137,6 +133,18 @@ func (s *session) function(f *Func, name, class string) lua.LGFunction {
 		}
 		return len(values)
 	}
+}
+
+func (s *session) callFunc(l *lua.LState, f *Func, name string, args []Value) ([]Value, error) {
+	step := s.steps[l]
+	call := func(ctx context.Context) ([]Value, error) { return f.Call(within(ctx, step), args) }
+	switch {
+	case f.Computes:
+		return s.inside(call)
+	case s.preview != nil:
+		return s.callInPreview(l, f, name, args)
+	}
+	return s.outside(call)
 }
 
 // raise raises what a host function returned. Run finds the error itself again if nothing catches it.
@@ -192,6 +200,7 @@ func (s *session) arguments(l *lua.LState, f *Func, class string) ([]Value, erro
 		take = s.exactValue
 	}
 	for i, p := range f.Params {
+		s.revealWithin(l, l.Get(first+i))
 		v, err := take(l.Get(first + i))
 		if err == nil {
 			v, err = p.convert(v)

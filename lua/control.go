@@ -181,6 +181,11 @@ func waiting(env Environment) builtin {
 				return 1
 			}
 			l.Pop(1)
+			if s.preview != nil && !s.preview.Waits() {
+				s.noteGap(l, "waits for something that is not so yet", s.lastSkipped)
+				l.Push(lua.LTrue)
+				return 1
+			}
 			left := end.Sub(env.Now())
 			if left <= 0 {
 				l.RaiseError("wait: timed out after %s", timeout)

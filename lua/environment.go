@@ -20,6 +20,11 @@ type Environment struct {
 	// matched if the result is empty, and otherwise "". It may be nil.
 	Excluded []Host
 	OnLookup func(excluded string)
+	// Own reports whether the runbook is for a host. hosts() returns another only if its filter names that host or
+	// its cluster. nil means all.
+	Own func(Host) bool
+	// Variable finds a variable of the site by its name.
+	Variable func(name string) (Value, error)
 	// Cluster is the cluster of the run; nil if none.
 	Cluster Cluster
 	// Secret finds a secret by its name.

@@ -13,6 +13,7 @@ import (
 // globalUses is what one file does with global variables.
 type globalUses struct {
 	read     []globalRead // the first read of each, in the order of the lines
+	reads    map[globalRead]bool
 	set      []string
 	updates  map[globalRead]int // assignments that fail while their variable is nil, as x = x + 1; it may be a local
 	updated  []string           // the globals among them
@@ -30,6 +31,7 @@ type globalRead struct {
 // scanCode finds the plain reads and assignments. The compiler has decided which names are global.
 func (u *globalUses) scanCode(main *lua.FunctionProto) {
 	first := map[string]int{}
+	u.reads = map[globalRead]bool{}
 	for queue := []*lua.FunctionProto{main}; len(queue) > 0; queue = queue[1:] {
 		p := queue[0]
 		queue = append(queue, p.FunctionPrototypes...)
@@ -43,6 +45,7 @@ func (u *globalUses) scanCode(main *lua.FunctionProto) {
 			case lua.OP_GETGLOBAL:
 				name, line := p.Constants[instruction&0x3ffff].String(), p.DbgSourcePositions[i]
 				first[name] = min(line, cmp.Or(first[name], line))
+				u.reads[globalRead{name, line}] = true
 			case lua.OP_SETGLOBAL:
 				u.assign(globalRead{p.Constants[instruction&0x3ffff].String(), p.DbgSourcePositions[i]})
 			case lua.OP_SETLIST:

@@ -29,7 +29,8 @@ func (h hostObject) String() string { return h.Name() }
 func sites(env Environment) []Func {
 	return []Func{
 		{
-			Name: "hosts", Doc: "The hosts of the site, in the order of its files; with a filter, those that match all its conditions.",
+			Name: "hosts", Doc: "The hosts of the site, in the order of its files; with a filter, those that match all its conditions. " +
+				"A declared runbook gets hosts that it is not for only by their name or their cluster.",
 			Params: []Param{{Name: "filter", Type: typeTable, Optional: true, Doc: "conditions", Fields: []Param{
 				{Name: "name", Type: typeText + "|host", Optional: true, Doc: "a host, a name, or a pattern with * and ?"},
 				{Name: "group", Type: typeText, Optional: true, Doc: "a group that the host is in"},
@@ -51,7 +52,7 @@ func sites(env Environment) []Func {
 				}
 				chosen := []Value{}
 				for _, h := range env.Hosts {
-					if fits(h, filter) {
+					if fits(h, filter) && env.offers(h, filter) {
 						chosen = append(chosen, hostObject{h})
 					}
 				}
@@ -66,6 +67,7 @@ func sites(env Environment) []Func {
 			},
 		},
 		hostByName(env),
+		siteVariable(env),
 		{
 			Name: "cluster", Doc: "The cluster that the run is for.",
 			Returns: []Param{{Name: "cluster", Type: "cluster", Doc: "the cluster"}}, Errors: "the run has no cluster",
@@ -91,6 +93,12 @@ func sites(env Environment) []Func {
 			},
 		},
 	}
+}
+
+// offers reports whether hosts() may return a host that fits a filter.
+func (e Environment) offers(h Host, filter map[string]Value) bool {
+	named := filter["name"] == h.Name() || filter["cluster"] != nil
+	return named || e.Own == nil || e.Own(h)
 }
 
 func fits(h Host, filter map[string]Value) bool {

@@ -17,13 +17,13 @@ type Steps interface {
 }
 
 // errNoRunbook is what the functions of runbooks say in other scripts.
-var errNoRunbook = errors.New("only available in runbooks: pxrun run FILE")
+var errNoRunbook = errors.New(`only available in runbooks: declare runbook "NAME" { script = "FILE" }, or use pxrun run FILE`)
 
 // performing are the functions that only runbooks have.
 func performing(env Environment) []Func {
 	return []Func{
 		{
-			Name: "task", Doc: "Performs a task of a module, as `task \"module\" \"…\" { … }` in HCL does: plans it, makes the changes, and plans again as proof. Only available in runbooks: see `pxrun run`.",
+			Name: "task", Doc: "Performs a task of a module, as `task \"module\" \"…\" { … }` in HCL does: plans it, makes the changes, and plans again as proof. Only available in runbooks.",
 			Params: []Param{
 				{Name: "module", Type: typeText, Doc: "the module, such as \"service\", or a runbook, such as \"rolling_upgrade\""},
 				{Name: "args", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "its arguments, named as in HCL. A block is a table, and repeated blocks are a list. " +
@@ -44,7 +44,7 @@ func performing(env Environment) []Func {
 			},
 		},
 		{
-			Name: "step", Doc: "Calls a function, and never again once it has returned: `pxrun resume` finds the result in the journal. Only available in runbooks: see `pxrun run`.",
+			Name: "step", Doc: "Calls a function, and never again once it has returned: `pxrun resume` finds the result in the journal. Only available in runbooks.",
 			Params: []Param{
 				{Name: "name", Type: typeText, Doc: "its name, unique in the run"},
 				{Name: "fn", Type: typeFunction, Doc: "what to do"},
@@ -101,6 +101,7 @@ func (s *session) inStep(l *lua.LState, name string, f *Function) Value {
 	s.steps[l] = name
 	l.Push(f.f)
 	l.Call(0, 1)
+	s.revealWithin(l, l.Get(-1))
 	value, err := s.exactValue(l.Get(-1))
 	l.Pop(1)
 	if err == nil {
@@ -123,7 +124,7 @@ func StepOf(ctx context.Context) string {
 
 // within tells a host function in which step it is called.
 func within(ctx context.Context, step string) context.Context {
-	if step == "" {
+	if step == StepOf(ctx) { // a script that another has called begins outside of steps
 		return ctx
 	}
 	return context.WithValue(ctx, stepKey{}, step)

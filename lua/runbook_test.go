@@ -118,6 +118,6 @@ func TestOtherScriptsSayThatTheyAreNoRunbooks(t *testing.T) {
 	env, _ := world()
 	for _, src := range []string{`task("service")`, `step("a", function() end)`} {
 		_, err := in(t, env, src)
-		require.ErrorContains(t, err, "only available in runbooks: pxrun run FILE")
+		require.ErrorContains(t, err, "only available in runbooks: declare runbook")
 	}
 }

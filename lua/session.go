@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/lua/pattern"
 	lua "github.com/yuin/gopher-lua"
 )
@@ -68,6 +69,10 @@ type session struct {
 	guestMeta *lua.LTable
 	yielded   []string // globals of the API that the script uses for itself
 	uses      map[string]nameUse
+
+	preview     *preview.Tracker // nil unless changes are only planned
+	unread      map[*lua.LTable]placeholder
+	lastSkipped preview.Subject
 }
 
 // Run runs the script in an interpreter of its own. The error is an *Error.
@@ -109,6 +114,9 @@ func newSession(ctx context.Context, script *Script, call Call) *session {
 		SkipOpenLibs:     true,
 	})
 	s.open()
+	if s.preview = preview.Of(ctx); s.preview != nil {
+		s.watchGlobals()
+	}
 	s.state.SetContext(s.meter)
 	return s
 }

@@ -15,7 +15,7 @@ import (
 
 // providedTo says which scripts get the globals that others lack.
 var providedTo = map[string]string{
-	"checking": " Only runbooks (pxrun run) have it.",
+	"checking": " Only runbooks have it.",
 	"self":     " Only gates, hooks and lua tasks have it, and functions declared with a colon.",
 	"guests":   " Only gates have it; use cluster():guests().",
 	"args":     " Only runbooks, gates, hooks and lua tasks have it; a module's functions get it as a parameter.",

@@ -156,6 +156,8 @@ func (s *session) luaAt(l *lua.LState, v Value, depth int) (lua.LValue, error) {
 		return lua.LString(v), s.meter.alloc(int64(len(v)) + stringCost)
 	case secret.String:
 		return s.object(secretObject{v}), s.meter.alloc(objectCost)
+	case placeholder:
+		return s.placeholderTable(l, v)
 	case guestObject:
 		return s.guestTable(l, v, depth)
 	case Object:

@@ -98,6 +98,7 @@ func world(change ...func(*lua.Environment)) (lua.Environment, []*machine) {
 	}
 	env := lua.Environment{
 		Cluster: pve{},
+		Variable: func(name string) (lua.Value, error) { return "the value of " + name, nil },
 		Secret: func(_ context.Context, name string) (secret.String, error) {
 			if name != "db_password" {
 				return secret.String{}, errors.New("there is no secret " + name)

@@ -32,7 +32,7 @@ func environment(t module.Target, a access) lua.Environment {
 	}
 	clock := &runClock{now: func() time.Time { return module.WallTime(t) }, sleep: t.Sleep}
 	env := lua.Environment{
-		Now: clock.Now, Sleep: clock.Sleep,
+		Now: clock.Now, Sleep: clock.Sleep, Variable: variablesOf(t.Site()),
 		Secret: func(_ context.Context, name string) (secret.String, error) {
 			if value, ok := a.secrets[name]; ok {
 				return value, nil

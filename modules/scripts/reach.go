@@ -20,7 +20,7 @@ func Reach(
 	if n := len(sleeps); n > 0 && sleeps[n-1] != nil {
 		sleep = sleeps[n-1]
 	}
-	env := lua.Environment{Sleep: sleep}
+	env := lua.Environment{Sleep: sleep, Variable: variablesOf(site)}
 	for _, h := range site.Hosts {
 		env.Hosts = append(env.Hosts, host(h, connect))
 	}

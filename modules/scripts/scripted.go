@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/calls"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -46,7 +47,8 @@ func Scripted(ctx context.Context, file module.Script) (module.Module, diag.List
 	if len(r.wrong) > 0 {
 		return nil, diag.Sort(r.wrong)
 	}
-	return m, script.UnsetGlobals(api)
+	misplaced := calls.Check(script.Uses(), calls.Place{Kind: calls.Module, HTTP: m.declared.HTTP})
+	return m, append(script.UnsetGlobals(api), misplaced...)
 }
 
 // scripted is a module that a Lua file declares.

@@ -110,6 +110,7 @@ func (m *scripted) change(t module.Target, args any, v lua.Value) (module.Change
 		Impact: module.Impact{Access: []string{"*"}}, // only the script knows what its values mean
 		Apply:  func(ctx context.Context, t module.Target) error { return m.apply(ctx, t, args, table) },
 	}
+	made.Impact.Opaque = c.Imperative && m.declared.Verify == nil
 	if c.Undo != nil {
 		made.Undo = &module.Undo{Host: c.Host, Summary: c.Undo.Summary, Command: transport.Command{Script: c.Undo.Run, Mutates: true}}
 	}

@@ -1,0 +1,161 @@
+// Package calls finds the calls in a script's text that cannot work where the site uses the script.
+package calls
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/lua"
+)
+
+// Kind is what a script is used as, in the words of a message.
+type Kind string
+
+// The kinds.
+const (
+	Runbook Kind = "a runbook"
+	Task    Kind = "a lua task or hook"
+	Gate    Kind = "a gate"
+	Module  Kind = "a module"
+)
+
+// Names are those that a script can ask for. nil means that they are not known.
+type Names []string
+
+// KeysOf are the names in a map, which may be none.
+func KeysOf[V any](m map[string]V) Names {
+	return append(Names{}, slices.Sorted(maps.Keys(m))...)
+}
+
+// lacks says what is wrong with a name that is written out; "" if nothing is, or that is not known.
+func (n Names) lacks(written lua.Value, format string) string {
+	name, ok := written.(string)
+	if !ok || n == nil || slices.Contains(n, name) {
+		return ""
+	}
+	return fmt.Sprintf(format, name) + diag.DidYouMean(name, n)
+}
+
+// Place is what a script has where it is used.
+type Place struct {
+	Kind      Kind
+	HTTP      bool
+	NoCluster bool
+
+	Secrets, Variables, Arguments, Hosts Names
+	// Tasks are the modules and runbooks, and ArgumentsOf gives what one of them takes.
+	Tasks       Names
+	ArgumentsOf func(task string) Names
+}
+
+// Check gives warnings, since a script may never come to such a call.
+func Check(uses []lua.Use, p Place) (found diag.List) {
+	told := map[string]bool{}
+	for _, u := range uses {
+		problem := p.problem(u)
+		if problem == "" || told[problem] {
+			continue
+		}
+		told[problem] = true
+		found = append(found, diag.Warning("Cannot work here", problem, u.At)...)
+	}
+	return found
+}
+
+// Tasks are the modules and runbooks that a script names.
+func Tasks(uses []lua.Use) (names []string) {
+	for _, u := range uses {
+		if name, ok := argument(u, 0).(string); ok && u.Name == "task" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func argument(u lua.Use, i int) lua.Value {
+	if i >= len(u.Args) {
+		return nil
+	}
+	return u.Args[i]
+}
+
+func (p Place) problem(u lua.Use) string {
+	if problem := p.misplaced(u); problem != "" {
+		return problem
+	}
+	if name, ok := strings.CutPrefix(u.Name, "args."); ok {
+		return p.Arguments.lacks(name, "The runbook declares no argument %q, so it is nil.")
+	}
+	first := argument(u, 0)
+	switch u.Name {
+	case "task":
+		return p.wrongTask(u)
+	case "var":
+		return p.Variables.lacks(first, "The site has no variable %q.")
+	case "host":
+		return p.Hosts.lacks(first, "The site has no host %q.")
+	case "secret":
+		if p.Kind == Runbook {
+			return p.Secrets.lacks(first, "The site has no secret %q.")
+		}
+		return p.Secrets.lacks(first, "The script is given no secret %q. Write secrets = { %[1]s = secret.%[1]s } beside script.")
+	}
+	return ""
+}
+
+var ofRunbooks = []string{"task", "step", "notify", "report.save", ":migrate"}
+
+func (p Place) misplaced(u lua.Use) string {
+	name := strings.TrimPrefix(u.Name, ":")
+	switch {
+	case p.Kind != Runbook && slices.Contains(ofRunbooks, u.Name):
+		return fmt.Sprintf(`%s works only in a runbook, and this script is used as %s. Declare it as runbook "NAME" { script = "FILE" }.`,
+			name, p.Kind)
+	case p.Kind == Gate && changes(u):
+		return fmt.Sprintf("%s may change something, and a gate only reads. Use query for a command that only reads, or a hook.", name)
+	case p.Kind != Gate && u.Name == "retry":
+		return fmt.Sprintf("retry works only in a gate, and this script is used as %s. Use wait instead.", p.Kind)
+	case p.Kind == Module && u.Name == "secret":
+		return "A module gets its secrets as arguments. Declare one of the type secret."
+	case !p.HTTP && strings.HasPrefix(u.Name, "http."):
+		return fmt.Sprintf("%s needs http = true where the script is declared as %s.", name, p.Kind)
+	case p.NoCluster && u.Name == "cluster":
+		return "The script is used in a runbook that has no cluster. Add cluster = cluster.<name> to that."
+	}
+	return ""
+}
+
+// changes reports whether a call of a method is sure to count as a change.
+func changes(u lua.Use) bool {
+	switch u.Name {
+	case ":write", ":start", ":shutdown", ":reboot", ":set", ":delete_snapshot", ":rollback":
+		return true
+	case ":snapshot": // that of a cluster has no argument, and only reads
+		return len(u.Args) > 0
+	case ":run":
+		options, written := argument(u, 1).(map[string]lua.Value)
+		if !written {
+			return len(u.Args) == 1
+		}
+		value, set := options["changes"]
+		return !set || value == true
+	}
+	return false
+}
+
+func (p Place) wrongTask(u lua.Use) string {
+	name, written := argument(u, 0).(string)
+	if !written || !slices.Contains(p.Tasks, name) {
+		return p.Tasks.lacks(argument(u, 0), "%q is neither a module nor a runbook.")
+	}
+	given, _ := argument(u, 1).(map[string]lua.Value)
+	for _, key := range KeysOf(given) {
+		if problem := p.ArgumentsOf(name).lacks(key, name+" takes no argument %q."); problem != "" {
+			return problem
+		}
+	}
+	return ""
+}

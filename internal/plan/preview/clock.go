@@ -1,0 +1,59 @@
+package preview
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// maxStillReads is how often a clock is read before it begins to move, which ends a loop that waits for a deadline.
+const maxStillReads = 1000
+
+// Clock is the time of a preview. It stands still but for the pauses that it skips, so that a saved plan comes out the same
+// when it is made again.
+type Clock struct {
+	tracker *Tracker
+
+	mu    sync.Mutex
+	now   time.Time
+	reads int
+}
+
+// NewClock begins at the time of the plan.
+func NewClock(t *Tracker, at time.Time) *Clock { return &Clock{tracker: t, now: at} }
+
+// Now replaces the real clock of a script.
+func (c *Clock) Now(actual func() time.Time) func() time.Time {
+	return func() time.Time {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.reads++
+		switch {
+		case c.tracker.Waits():
+			c.now = actual()
+		case c.reads > maxStillReads:
+			c.now = c.now.Add(100 * time.Millisecond)
+		}
+		return c.now
+	}
+}
+
+// Sleep replaces the real pauses of a script.
+func (c *Clock) Sleep(actual func(context.Context, time.Duration) error) func(context.Context, time.Duration) error {
+	return func(ctx context.Context, d time.Duration) error {
+		if c.tracker.Waits() {
+			return actual(ctx, d)
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.now = c.now.Add(d)
+		return nil
+	}
+}
+
+// WasRead reports whether the script has asked for the time.
+func (c *Clock) WasRead() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.reads > 0
+}

@@ -1,0 +1,81 @@
+package preview
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// Source is where a read gets its answer.
+type Source int
+
+// The sources. A GuestConfig has the planned changes of the guest's own methods applied to it; a Guest has not.
+const (
+	Host Source = iota + 1
+	Guest
+	GuestConfig
+	Cluster
+	Server
+)
+
+// Read is a call that only looks.
+type Read struct {
+	Source Source
+	Subject
+	// Text is the command or the path, if it has one.
+	Text string
+}
+
+// pending is what the run will have done by now, and the preview has not.
+type pending struct {
+	hosts   []string
+	guests  []int
+	outside bool
+	paused  bool
+}
+
+func (p *pending) add(about Subject, e Effect) {
+	switch {
+	case about.Guest != 0:
+		p.guests = lists.AppendNew(p.guests, about.Guest)
+	case len(e.Hosts) == 0:
+		p.outside = true
+	default:
+		p.hosts = lists.AppendNew(p.hosts, e.Hosts...)
+	}
+}
+
+// beyondHost matches the commands and paths by which one machine sees others.
+var beyondHost = lazy.Compile(`/(etc|mnt)/pve\b|\b(qm|pct|pve(sh|cm|sm|um|sr|ceph)|ha-manager|corosync-\w+|ceph|rbd|rados|` +
+	`zfs|lvs|ssh|curl|wget|ping|nc|dig|psql|mysql|mariadb|etcdctl|kubectl|patronictl)\b`)
+
+func (p pending) doubt(r Read) string {
+	switch {
+	case p.changes(r):
+		return "reads something that its earlier changes may alter"
+	case p.paused:
+		return "reads something after a pause, which a plan skips"
+	}
+	return ""
+}
+
+func (p pending) changes(r Read) bool {
+	hosts := len(p.hosts) > 0
+	anything := hosts || len(p.guests) > 0 || p.outside
+	if beyondHost.MatchString(r.Text) {
+		return anything
+	}
+	switch r.Source {
+	case Host:
+		return slices.Contains(p.hosts, r.Host)
+	case Guest:
+		return hosts || slices.Contains(p.guests, r.Guest)
+	case GuestConfig:
+		return hosts
+	case Cluster:
+		return hosts || len(p.guests) > 0
+	default:
+		return anything
+	}
+}

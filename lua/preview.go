@@ -1,0 +1,122 @@
+package lua
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/preview"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// sourceOf says where a function gets its answer, if it is not skipped; 0 for one that reads nothing.
+func sourceOf(function string, failed bool) preview.Source {
+	switch function {
+	case "host:run", "host:query", "host:read", "host:facts":
+		return preview.Host
+	case "guest:run", "guest:query", "cluster:guest":
+		return preview.Guest
+	}
+	switch {
+	case strings.HasPrefix(function, "guest:"): // those that change a guest read it first
+		return preview.GuestConfig
+	case strings.HasPrefix(function, "cluster:"):
+		return preview.Cluster
+	case strings.HasPrefix(function, "http."):
+		return preview.Server
+	case function == "host:write" && failed:
+		return preview.Host
+	}
+	return 0
+}
+
+// subjectOf finds the host or guest that a list of values begins with.
+func subjectOf(values []Value) (about preview.Subject, found bool) {
+	if len(values) == 0 {
+		return about, false
+	}
+	switch v := values[0].(type) {
+	case hostObject:
+		return preview.Subject{Host: v.Name()}, true
+	case guestObject:
+		about.Guest, found = v.Fields()["id"].(int)
+	}
+	return about, found
+}
+
+// callInPreview calls a function of the API, and notes what the plan cannot know of its results.
+func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Value) ([]Value, error) {
+	call := &preview.Call{}
+	call.Subject, _ = subjectOf(args)
+	step := s.steps[l]
+	if name == "time.sleep" && !s.preview.Waits() {
+		if err := s.preview.SkipPause(); err != nil {
+			s.noteGap(l, "waits", call.Subject)
+			return nil, s.meter.end(err)
+		}
+	}
+	values, err := s.outside(func(ctx context.Context) ([]Value, error) { return f.Call(call.In(within(ctx, step)), args) })
+	if call.Skipped && err == nil {
+		return s.placeholders(l, name, call, values), nil
+	}
+	read := preview.Read{Source: sourceOf(name, err != nil), Subject: call.Subject}
+	if read.Source == 0 {
+		return values, err
+	}
+	if about, found := subjectOf(values); found && err == nil {
+		read.Subject = about
+	}
+	if f.Name == "run" || f.Name == "query" || f.Name == "read" {
+		read.Text = fmt.Sprint(args[1])
+	}
+	if why := s.preview.Doubt(read); why != "" {
+		s.noteGap(l, why, read.Subject)
+	}
+	return values, err
+}
+
+// noteGap notes that the plan is incomplete from the line at hand. In a loop without an end, that ends the script.
+func (s *session) noteGap(l *lua.LState, why string, about preview.Subject) {
+	gap := preview.Gap{File: s.script.Name, Why: why}
+	for level := 0; gap.Line == 0; level++ {
+		frame, ok := l.GetStack(level)
+		if !ok {
+			break
+		}
+		if _, err := l.GetInfo("Sl", frame, lua.LNil); err == nil && frame.CurrentLine > 0 {
+			gap.File, gap.Line = frame.Source, frame.CurrentLine
+		}
+	}
+	if err := s.preview.Note(gap, about); err != nil {
+		s.must(l, s.meter.end(err))
+	}
+}
+
+// watchGlobals covers the functions of Lua by which a script gets at a skipped call without reading a field.
+func (s *session) watchGlobals() {
+	around := func(name string, wrapper func(l *lua.LState, original lua.LGFunction) int) {
+		if f, ok := s.state.GetGlobal(name).(*lua.LFunction); ok && f.IsG {
+			watched := *f
+			watched.GFunction = func(l *lua.LState) int { return wrapper(l, f.GFunction) }
+			s.state.SetGlobal(name, &watched)
+		}
+	}
+	for _, name := range []string{"pairs", "next", "rawget", "setmetatable"} {
+		around(name, func(l *lua.LState, original lua.LGFunction) int {
+			if t, ok := l.Get(1).(*lua.LTable); ok {
+				s.reveal(l, t, "")
+			}
+			return original(l)
+		})
+	}
+	for _, name := range []string{"pcall", "xpcall"} {
+		around(name, func(l *lua.LState, original lua.LGFunction) int {
+			before := s.preview.Skipped()
+			results := original(l)
+			if s.preview.Skipped() > before {
+				s.noteGap(l, "catches the failure of a change, and the plan assumes that it succeeds", s.lastSkipped)
+			}
+			return results
+		})
+	}
+}

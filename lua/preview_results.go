@@ -1,0 +1,98 @@
+package lua
+
+import (
+	"maps"
+
+	"github.com/pxrun/pxrun/internal/plan/preview"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// placeholder is the result of a call that a preview has skipped. Its table has only the known fields. Asking it for
+// another is a gap of the plan, and fills in the guessed ones.
+type placeholder struct {
+	function string
+	about    preview.Subject
+	known    map[string]Value
+	guessed  map[string]Value
+}
+
+// placeholders marks the results of a skipped call.
+func (s *session) placeholders(l *lua.LState, function string, call *preview.Call, values []Value) []Value {
+	s.lastSkipped = call.Subject
+	for i, v := range values {
+		switch v := v.(type) {
+		case map[string]Value:
+			p := placeholder{function: function, about: call.Subject, guessed: maps.Clone(v)}
+			if changed, has := v["changed"]; has && !call.Unsure {
+				p.known = map[string]Value{"changed": changed}
+			}
+			values[i] = p
+		case string: // it cannot tell when it is used
+			s.noteGap(l, usesResult(function, ""), call.Subject)
+		}
+	}
+	return values
+}
+
+func usesResult(function, field string) string {
+	if field != "" {
+		return "uses " + field + " from " + function + ", which is known only in the run"
+	}
+	return "uses the result of " + function + ", which is known only in the run"
+}
+
+func (s *session) placeholderTable(l *lua.LState, p placeholder) (lua.LValue, error) {
+	made, err := s.lua(l, p.known)
+	if err != nil {
+		return nil, err
+	}
+	t := made.(*lua.LTable)
+	meta := l.CreateTable(0, 1)
+	meta.RawSetString("__index", l.NewFunction(func(l *lua.LState) int {
+		key := l.Get(2)
+		s.reveal(l, t, shortKey(key))
+		l.Push(t.RawGet(key))
+		return 1
+	}))
+	t.Metatable = meta
+	if s.unread == nil {
+		s.unread = map[*lua.LTable]placeholder{}
+	}
+	s.unread[t] = p
+	return t, nil
+}
+
+// reveal makes a plain table of a placeholder that the script looks into. It leaves other tables alone.
+func (s *session) reveal(l *lua.LState, t *lua.LTable, field string) {
+	p, ok := s.unread[t]
+	if !ok {
+		return
+	}
+	delete(s.unread, t)
+	t.Metatable = lua.LNil
+	for _, name := range keysOf(p.guessed) {
+		if t.RawGetString(name) == lua.LNil {
+			value, err := s.lua(l, p.guessed[name])
+			s.must(l, err)
+			t.RawSetString(name, value)
+		}
+	}
+	s.noteGap(l, usesResult(p.function, field), p.about)
+}
+
+// revealWithin reveals the placeholders in a value that leaves the script.
+func (s *session) revealWithin(l *lua.LState, v lua.LValue) {
+	if len(s.unread) == 0 {
+		return
+	}
+	seen := map[*lua.LTable]bool{}
+	for queue := []lua.LValue{v}; len(queue) > 0; queue = queue[1:] {
+		t, ok := queue[0].(*lua.LTable)
+		if !ok || seen[t] {
+			continue
+		}
+		seen[t] = true
+		s.reveal(l, t, "")
+		t.ForEach(func(_, item lua.LValue) { queue = append(queue, item) })
+	}
+}

@@ -1,0 +1,204 @@
+package lua
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/yuin/gopher-lua/ast"
+	"github.com/yuin/gopher-lua/parse"
+)
+
+// Use is a place in a script's text that names something which the script does not define.
+type Use struct {
+	// Name is a global, "task", a field of one, "http.get", or a method, ":write".
+	Name string
+	At   diag.Range
+	// Called is false where it is only read, or handed to a function such as pcall.
+	Called bool
+	// Args are those of a call, as far as they are written out: strings, booleans, and tables by their named fields. Any
+	// other value is nil.
+	Args []Value
+}
+
+// Uses lists them for the script, and for those parts of the files that it requires which it can come to. Nothing is
+// executed.
+func (s *Script) Uses() []Use {
+	files, _ := s.withRequired()
+	own := map[string]bool{}
+	var waiting []*section
+	for _, f := range files {
+		for _, name := range f.globals.set {
+			own[name] = true
+		}
+		for _, statement := range f.statements() {
+			part := &section{file: f}
+			if f != s {
+				part.defines = definedFunction(statement)
+			}
+			part.scan(statement, own)
+			waiting = append(waiting, part)
+		}
+	}
+	uses := slices.DeleteFunc(reachable(waiting), func(u Use) bool {
+		root, _, _ := strings.Cut(u.Name, ".")
+		return own[root] || own[u.Name]
+	})
+	slices.SortFunc(uses, func(a, b Use) int {
+		return cmp.Or(cmp.Compare(a.At.Filename, b.At.Filename), a.At.Start.Byte-b.At.Start.Byte)
+	})
+	return uses
+}
+
+func (s *Script) statements() []ast.Stmt {
+	text := s.text
+	if bytes.HasPrefix(text, []byte("#")) {
+		text = append([]byte("--"), text...)
+	}
+	chunk, _ := parse.Parse(bytes.NewReader(text), s.Name) // it has been compiled
+	return chunk
+}
+
+// section is a statement at the top of a file.
+type section struct {
+	file *Script
+	// defines is the name of a library's function; "" for code that counts anyway.
+	defines  string
+	mentions []string
+	uses     []Use
+}
+
+// reachable are the uses of all sections but the functions that no other reachable section mentions.
+func reachable(waiting []*section) (uses []Use) {
+	mentioned := map[string]bool{"": true}
+	for before := 0; before != len(waiting); {
+		before = len(waiting)
+		waiting = slices.DeleteFunc(waiting, func(part *section) bool {
+			if !mentioned[part.defines] {
+				return false
+			}
+			for _, name := range part.mentions {
+				mentioned[name] = true
+			}
+			uses = append(uses, part.uses...)
+			return true
+		})
+	}
+	return uses
+}
+
+func definedFunction(statement ast.Stmt) string {
+	isFunction := func(values []ast.Expr) bool {
+		if len(values) != 1 {
+			return false
+		}
+		_, is := values[0].(*ast.FunctionExpr)
+		return is
+	}
+	switch s := statement.(type) {
+	case *ast.FuncDefStmt:
+		return cmp.Or(s.Name.Method, lastName(s.Name.Func))
+	case *ast.LocalAssignStmt:
+		if isFunction(s.Exprs) {
+			return s.Names[0]
+		}
+	case *ast.AssignStmt:
+		if isFunction(s.Rhs) {
+			return lastName(s.Lhs[0])
+		}
+	}
+	return ""
+}
+
+// lastName is c of a.b.c.
+func lastName(expr ast.Expr) string {
+	switch e := expr.(type) {
+	case *ast.IdentExpr:
+		return e.Value
+	case *ast.AttrGetExpr:
+		name, _ := literal(e.Key).(string)
+		return name
+	}
+	return ""
+}
+
+// scan finds the uses and the mentions of a statement, and adds the fields and methods that it defines to own.
+func (part *section) scan(statement ast.Stmt, own map[string]bool) {
+	noted := map[ast.Expr]bool{}
+	walk([]ast.Stmt{statement}, func(node any) {
+		switch n := node.(type) {
+		case *ast.FuncDefStmt:
+			own[":"+definedFunction(n)] = true
+		case *ast.AssignStmt:
+			own[":"+definedFunction(n)] = true
+			for _, target := range n.Lhs {
+				own[part.global(target)] = true
+			}
+		case *ast.Field:
+			name, _ := literal(n.Key).(string)
+			if _, isFunction := n.Value.(*ast.FunctionExpr); isFunction {
+				own[":"+name] = true
+			}
+		case *ast.FuncCallExpr:
+			noted[n.Func] = true
+			part.call(n)
+		case *ast.IdentExpr, *ast.AttrGetExpr:
+			expr := n.(ast.Expr)
+			part.mentions = append(part.mentions, lastName(expr))
+			if name := part.global(expr); name != "" && !noted[expr] {
+				part.uses = append(part.uses, Use{Name: name, At: part.file.wordAt(expr.Line(), name)})
+			}
+		}
+	})
+}
+
+func (part *section) call(n *ast.FuncCallExpr) {
+	name := part.global(n.Func)
+	if n.Method != "" {
+		name = ":" + n.Method
+		part.mentions = append(part.mentions, n.Method)
+	}
+	if name == "" {
+		return
+	}
+	use := Use{Name: name, At: part.file.wordAt(n.Line(), name), Called: true}
+	for _, arg := range n.Args {
+		use.Args = append(use.Args, literal(arg))
+	}
+	part.uses = append(part.uses, use)
+}
+
+// global is the name of a global or of one of its fields; "" for any other expression.
+func (part *section) global(expr ast.Expr) string {
+	suffix := ""
+	if field, ok := expr.(*ast.AttrGetExpr); ok && lastName(field) != "" {
+		expr, suffix = field.Object, "."+lastName(field)
+	}
+	ident, ok := expr.(*ast.IdentExpr)
+	if !ok || !part.file.globals.reads[globalRead{ident.Value, ident.Line()}] {
+		return ""
+	}
+	return ident.Value + suffix
+}
+
+func literal(expr ast.Expr) Value {
+	switch e := expr.(type) {
+	case *ast.StringExpr:
+		return e.Value
+	case *ast.TrueExpr:
+		return true
+	case *ast.FalseExpr:
+		return false
+	case *ast.TableExpr:
+		fields := map[string]Value{}
+		for _, f := range e.Fields {
+			if name, ok := f.Key.(*ast.StringExpr); ok {
+				fields[name.Value] = literal(f.Value)
+			}
+		}
+		return fields
+	}
+	return nil
+}
