@@ -81,7 +81,9 @@ func (o *runOptions) applyRequest(a *app, cmd *cobra.Command, args []string) (r 
 		}
 	}
 	if saved == nil {
-		err = o.arguments(a, args)
+		if args, err = o.takeScript(args); err == nil {
+			err = o.arguments(a, args)
+		}
 		return o.request(a), err
 	}
 	for _, flag := range []string{"cluster", "limit", "tags", "skip-tags", "only"} {

@@ -20,6 +20,7 @@ func (a *app) controller(o networkOptions) *controller.Controller {
 	c.Connect = func(ctx context.Context, doc *runbooks.Document, r controller.Request, warn func(string)) (controller.Network, error) {
 		o := o
 		o.lab, o.cluster = r.Lab, r.Cluster
+		o.scripted = r.Scripted
 		net, err := a.network(ctx, doc, o, warn)
 		if err != nil {
 			return nil, err

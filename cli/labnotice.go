@@ -44,8 +44,8 @@ type labNotes struct {
 }
 
 // expect tells a lab what is about to run. It returns nil for a lab that cannot be told.
-func (a *app) expect(ctx context.Context, doc *runbooks.Document, cluster string, access *labsite.Access, running bool) *labNotes {
-	if err := access.Expect(ctx, doc, cluster, a.command == "run"); err != nil {
+func (a *app) expect(ctx context.Context, doc *runbooks.Document, o networkOptions, access *labsite.Access, running bool) *labNotes {
+	if err := access.Expect(ctx, doc, o.cluster, o.scripted); err != nil {
 		a.note("The lab fails at what it cannot simulate (" + err.Error() + "). Start it again: pxrun lab down, pxrun lab up")
 		return nil
 	}

@@ -31,6 +31,8 @@ type networkOptions struct {
 	release string
 	// cluster is the one that the files were loaded for; "" if none was chosen.
 	cluster string
+	// scripted says that a script decides on the commands.
+	scripted bool
 	// rehearsal is a lab that is there already, clock its time.
 	rehearsal *labsite.Access
 	clock     engine.Clock
@@ -90,7 +92,7 @@ func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOpti
 		}
 		access = new(*access) // the networks of several clusters may share a lab
 		n.close, n.site, cfg.Site = stop, access.Site, access.Site
-		n.lab = a.expect(ctx, doc, o.cluster, access, stop == nil && a.practice == nil)
+		n.lab = a.expect(ctx, doc, o, access, stop == nil && a.practice == nil)
 		cfg.DialContext = access.DialContext
 		cfg.LastIdentities, cfg.ExtraKnownHosts = []string{access.IdentityFile}, []string{access.KnownHostsFile}
 	} else {

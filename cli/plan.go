@@ -22,6 +22,7 @@ func newPlanCommand(a *app) *cobra.Command {
 		Use: "plan [RUNBOOK] [PATH...]", Short: "Show what would change, without changing anything",
 		Long: long(`Connects to the hosts and shows what would change. The connections are read-only. A PATH is a file or folder of the site; the
 default is -i, or else the current folder. RUNBOOK is needed if the files have several, and none is named site.
+It may also be a Lua file.
 
 `+clustersHelp+`
 Changes that several clusters share are shown once.
@@ -32,6 +33,13 @@ Changes that several clusters share are shown once.
   pxrun plan --only 'guests[web]'
   pxrun plan rolling -i site.hcl --limit 'pve1,pve2'`, exitOK, exitFailed, exitChanges, exitUnreachable, exitRefused, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			args, err := o.takeScript(args)
+			if err != nil {
+				return err
+			}
+			if o.Script.File != "" && o.out != "" {
+				return needsDeclaration("a saved plan", o.Script.File)
+			}
 			if err := o.arguments(a, args); err != nil {
 				return err
 			}

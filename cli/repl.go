@@ -33,27 +33,26 @@ Tab completes, the arrow keys recall earlier lines, and ?hosts explains a functi
 exits.`, exitOK, exitFailed, exitInterrupted),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o.Script.Check = !changes
-			return runRepl(cmd.Context(), a, o)
+			return runRepl(cmd.Context(), a, o, changes)
 		},
 	}
 	o.scriptFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&changes, "changes", false, "allow changes to hosts")
-	cmd.Flags().DurationVar(&o.Script.Timeout, "timeout", scriptTime, "end a line after this `TIME`")
+	cmd.Flags().DurationVar(&o.Script.Timeout, "timeout", controller.ScriptTime, "end a line after this `TIME`")
 	return cmd
 }
 
-func runRepl(ctx context.Context, a *app, o runOptions) error {
+func runRepl(ctx context.Context, a *app, o runOptions, changes bool) error {
 	if a.global.json {
 		return invalid("repl is interactive and has no JSON form; use: pxrun run FILE --json")
 	}
 	a.still = true
-	r := &repl{app: a, check: o.Script.Check, signals: controller.NewInterrupts()}
+	r := &repl{app: a, check: !changes, signals: controller.NewInterrupts()}
 	c := a.controller(o.network)
 	if c.Prompter != nil {
 		c.Prompter = prompter{a, r.ask}
 	}
-	return c.Interact(ctx, o.request(a), r.signals, func(p *controller.Prompt) (err error) {
+	return c.Interact(ctx, o.request(a), changes, r.signals, func(p *controller.Prompt) (err error) {
 		r.Prompt = p
 		if r.lines, err = a.lines(); err != nil {
 			return err

@@ -2,17 +2,16 @@ package cli
 
 import (
 	"slices"
-	"time"
 
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/luafile"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
-// scriptTime is how long a runbook may take where nobody says.
-const scriptTime = 24 * time.Hour
-
 func newRunCommand(a *app) *cobra.Command {
 	var o runOptions
+	var check bool
 	cmd := &cobra.Command{
 		Use: "run FILE.lua -i PATH [-- ARGUMENT...]", Short: "Run a runbook that is written in Lua",
 		Long: long(`Runs a Lua script against a site. The script reads hosts, runs tasks of any module, and decides what comes next: see
@@ -22,6 +21,8 @@ A task or command that may change a host is shown first and needs approval. With
 --check shows what would change and changes nothing.
 
 Interrupts and "pxrun resume" work as with apply. A completed step("name", …) is not repeated.
+
+To schedule or rehearse the script, or to run it on several clusters, declare it: runbook "patch" { script = "patch.lua" }
 
   pxrun run patch.lua -i site.hcl --lab --auto-approve
   pxrun run patch.lua -i site.hcl --check -- pve1 reboot=no`, exitOK, exitFailed, exitChanges, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
@@ -33,15 +34,21 @@ Interrupts and "pxrun resume" work as with apply. A completed step("name", …) 
 				return invalid("run needs one Lua file; put the script's arguments after --\nSee: pxrun run --help")
 			}
 			o.Script.File = args[0]
+			o.Script.Stepwise = true
 			ctx, signals, stop := twoStage(cmd.Context(), a.Streams)
 			defer stop()
-			return a.controller(o.network).Run(ctx, o.request(a), signals)
+			c := a.controller(o.network)
+			if check {
+				return c.Check(ctx, o.request(a), signals)
+			}
+			_, err := c.Apply(ctx, o.request(a), signals)
+			return err
 		},
 	}
 	o.scriptFlags(cmd.Flags())
-	cmd.Flags().BoolVar(&o.Script.Check, "check", false, "only show what would change; exit 2 if anything would")
+	cmd.Flags().BoolVar(&check, "check", false, "only show what would change; exit 2 if anything would")
 	cmd.Flags().BoolVar(&o.AutoApprove, "auto-approve", false, "make changes without asking")
-	cmd.Flags().DurationVar(&o.Script.Timeout, "timeout", scriptTime, "end the script after this `TIME`")
+	cmd.Flags().DurationVar(&o.Script.Timeout, "timeout", controller.ScriptTime, "end the script after this `TIME`")
 	return cmd
 }
 
@@ -51,6 +58,28 @@ func (o *runOptions) scriptFlags(f *pflag.FlagSet) {
 	o.limitFlag(f)
 	f.StringVar(&o.Script.Cluster, "cluster", "", "the cluster to work on, if the site has more than one")
 	f.BoolVar(&o.Script.HTTP, "http", false, "allow HTTP requests")
+}
+
+// takeScript lets plan and apply name a Lua file in the place of a runbook. It returns the other words.
+func (o *runOptions) takeScript(words []string) ([]string, error) {
+	if len(words) == 0 || !luafile.Is(words[0]) {
+		return words, nil
+	}
+	cluster := o.split.Clusters.One()
+	switch {
+	case len(o.Only)+len(o.Tags)+len(o.SkipTags) > 0:
+		return nil, invalid("%s is a script, so --only, --tags and --skip-tags have no tasks to choose from", words[0])
+	case cluster == "" && len(o.split.Clusters) > 0:
+		return nil, needsDeclaration("a run on several clusters", words[0])
+	}
+	o.Script = controller.Script{File: words[0], Words: o.Arguments, Cluster: cluster, Timeout: controller.ScriptTime}
+	o.Arguments = nil
+	o.split.Clusters = nil
+	return words[1:], nil
+}
+
+func needsDeclaration(what, file string) error {
+	return invalid("%s needs a runbook of the site.\nDeclare the script, and use that name: runbook \"NAME\" { script = %q }", what, file)
 }
 
 // oneDash lets --check be written with one dash.

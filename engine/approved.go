@@ -41,6 +41,9 @@ func (a approved) of(step, host, item string) *HostPlan {
 	return a[approvedKey{step: step}]
 }
 
+// Covers reports whether an approval of h is one of these changes too.
+func (h *HostPlan) Covers(changes []module.Change) bool { return h.refuse(changes) == nil }
+
 // refuse says which of the changes nobody approved.
 func (h *HostPlan) refuse(changes []module.Change) error {
 	if h == nil {

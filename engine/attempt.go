@@ -40,7 +40,10 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	look.key = approvedKey{n.task.Path, subject, c.item}
 	r.warm(ctx, n, c, on)
 	changes, err := n.planPastHook(ctx, look, c)
-	if err == nil && len(changes) > 0 && len(n.task.Checks) > 0 {
+	if err == nil && len(changes) > 0 && (len(n.task.Checks) > 0 || n.gatesFirst()) {
+		if err := look.passGates(ctx); err != nil {
+			return err
+		}
 		if err := n.pass(ctx, look, c, changes); err != nil {
 			return err
 		}
@@ -125,7 +128,8 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 		r.records[n.index].acted.Store(true)
 	}
 	r.owe(n, c, false)
-	if err := r.announce(ctx, n, c.Host, event.ChangeStarted{Change: shown, HookDue: n.task.After != nil}); err != nil {
+	started := event.ChangeStarted{Change: shown, HookDue: n.task.After != nil, Raw: c.Impact.Opaque}
+	if err := r.announce(ctx, n, c.Host, started); err != nil {
 		return err
 	}
 	start := r.e.cfg.Clock.Now()

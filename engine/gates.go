@@ -36,6 +36,28 @@ func (t *target) Gates() (all []module.Gate) {
 	return all
 }
 
+// gatesFirst reports whether the task takes its host out of service, and no rolling block has asked the gates for it.
+func (n *node) gatesFirst() bool {
+	_, drains := n.task.Module.(module.Roller)
+	return drains && len(n.task.Gates) > 0
+}
+
+// passGates asks the gates of such a task about its host.
+func (t *target) passGates(ctx context.Context) error {
+	if !t.n.gatesFirst() {
+		return nil
+	}
+	for _, gate := range t.Gates() {
+		if gate.Host != t.Host().Name {
+			continue
+		}
+		if err := gate.Ask(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // askGate plans the target's task, which is a gate.
 func (t *target) askGate(ctx context.Context, item *Item) error {
 	ctx, cancel := t.n.timeout(ctx)

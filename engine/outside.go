@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/internal/plan/preview"
 )
 
 var _ outside.Door = (*target)(nil)
@@ -105,12 +106,18 @@ func (s *Series) Send(ctx context.Context, path string, a outside.Action, look L
 		return door.Send(ctx, a, send)
 	}
 	c := outsideChange(a.To, a)
+	if a.Kind == outside.Message {
+		c.Facts = []any{} // a reading in its subject does not make a saved plan stale
+	}
 	task := TaskPlan{Step: path, Module: a.Name, Hosts: []HostPlan{{Host: a.To, Changes: []module.Change{c}}}}
 	if a.Kind == outside.Request {
 		task.Module = "http"
 	}
-	if s.e.cfg.Command == "plan" {
+	if s.previews {
 		s.AddPlanned(task)
+		if !a.Kind.Informs() {
+			preview.Skip(ctx, preview.Effect{})
+		}
 		return nil
 	}
 	p := s.Planned()

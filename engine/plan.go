@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/preview"
 )
 
 // PlanFormat is the version of the plan's stored form.
@@ -28,6 +29,9 @@ type Plan struct {
 	Findings []finding.Finding `json:"findings,omitempty"`
 	// Partial is nil unless the plan is for a part of its runbook: see Runbook.Only.
 	Partial *event.Partial `json:"partial,omitempty"`
+	// Script says that it is the preview of a script. Incomplete are the places from which its run may go another way.
+	Script     bool          `json:"script,omitempty"`
+	Incomplete []preview.Gap `json:"incomplete,omitempty"`
 	// ErrorsCaught marks the plan of a script that continues after the tasks that cannot be planned.
 	ErrorsCaught bool `json:"-"`
 
@@ -131,7 +135,7 @@ func (p *Plan) Empty() bool {
 			}
 		}
 	}
-	return true
+	return len(p.Incomplete) == 0
 }
 
 // Blocked says why the plan must not be performed; nil if nothing stands against it. Hosts of tasks that say

@@ -293,6 +293,9 @@ func (p *planner) changes(ctx context.Context, n *node, t *target, c *call) ([]m
 		return changes, err
 	}
 	if err == nil && len(changes) > 0 && !p.weighs {
+		if err := t.passGates(ctx); err != nil {
+			return nil, err
+		}
 		err = n.pass(ctx, t, c, changes)
 	}
 	if err != nil {
@@ -496,6 +499,7 @@ func (e *Engine) finishPlan(ctx context.Context, p *Plan, start time.Time) {
 	done := event.RunDone{Status: event.Cancelled, Duration: e.cfg.Clock.Now().Sub(start)}
 	if p != nil {
 		done.Status, done.Summary.Findings, done.Summary.Partial = event.OK, p.Findings, p.Partial
+		done.Summary.Incomplete = p.Incomplete
 		for _, t := range p.Tasks {
 			for _, h := range t.Hosts {
 				done.Status = worse(done.Status, h.status())

@@ -113,6 +113,10 @@ func (p *Plan) facts() string {
 func (p *Plan) sum(digest func(module.Change) string) string {
 	h := sha256.New()
 	fmt.Fprintf(h, "%d\x00%s\x00%s\x00%s\x00", p.Format, p.Runbook, p.Cluster, p.Source)
+	if p.Script {
+		fmt.Fprint(h, p.scriptSums(digest))
+		return hex.EncodeToString(h.Sum(nil))
+	}
 	for _, t := range p.Tasks {
 		fmt.Fprintf(h, "task %s %s %t %t\x00", t.Step, t.Module, t.Skipped != "", t.Deferred != "")
 		for _, hp := range t.Hosts {
@@ -158,6 +162,9 @@ func (p *Plan) Same(now *Plan) error {
 	if p.facts() == "" && p.Digest() == now.Digest() {
 		return nil
 	}
+	if p.facts() == now.facts() {
+		return nil
+	}
 	now = now.alignedWith(p)
 	if p.facts() == now.facts() {
 		return nil
@@ -201,6 +208,9 @@ func (p *Plan) Same(now *Plan) error {
 // lines are the parts of a plan that are compared one by one, as people read them.
 func (p *Plan) lines() []string {
 	var lines []string
+	for _, gap := range p.Incomplete {
+		lines = append(lines, fmt.Sprintf("it is incomplete from line %d", gap.Line))
+	}
 	for _, t := range p.Tasks {
 		if t.Skipped != "" || t.Deferred != "" {
 			state := "is left out"

@@ -14,13 +14,14 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc"
 )
 
 // Series is a run whose tasks nobody knows beforehand: a script decides on each when its turn comes. They are planned and
-// performed as those of a runbook are, each as soon as it is there, and several at once if they come at once. With the
-// command "plan" nothing is performed.
+// performed as those of a runbook are, each as soon as it is there, and several at once if they come at once. In a
+// preview nothing is performed.
 type Series struct {
 	e     *Engine
 	rb    Runbook // without steps
@@ -30,6 +31,8 @@ type Series struct {
 	work  context.Context // ends when what is under way must
 	going context.Context // ends when nothing new may begin
 	close func()
+
+	previews bool
 
 	holding sync.Mutex // one lease is taken at a time
 	leases  heldLeases
@@ -42,20 +45,29 @@ type Series struct {
 	dropped map[string]string
 	steps   []event.StepSummary
 	plan    Plan
-	planned []module.Planned // with the command "plan": what would have been done by now
+	planned []module.Planned // in a preview: what would have been done by now
 }
 
 // Look sees what a task is going to do before it is done, if that is anything. An error keeps it from being done.
 type Look func(ctx context.Context, p *Plan) error
 
-// Begin starts a series; End must follow. Steps of the runbook are passed over.
+// Begin starts a series; End must follow. Steps of the runbook are passed over. With the command "plan" it is a preview.
 func (e *Engine) Begin(ctx context.Context, rb *Runbook) *Series {
+	if e.cfg.Command == "plan" {
+		return e.Preview(ctx, rb)
+	}
+	s := e.newSeries(ctx, rb)
+	e.tellUnknown(ctx)
+	return s
+}
+
+func (e *Engine) newSeries(ctx context.Context, rb *Runbook) *Series {
 	s := &Series{
 		e: e, rb: *rb, began: e.cfg.Clock.Now(), state: e.newState(), stop: newStopper(), leases: heldLeases{}, dropped: map[string]string{},
 		plan: Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: rb.Name, Source: e.cfg.Source},
 	}
 	s.rb.Steps = nil
-	started := event.RunStarted{Command: e.cfg.Command, Runbook: rb.Name}
+	started := event.RunStarted{Command: e.cfg.Command, Runbook: rb.Name, Script: true}
 	if rb.Cluster != nil {
 		s.plan.Cluster = rb.Cluster.Name
 		started.Cluster, started.Hosts = rb.Cluster.Name, rb.Cluster.Nodes
@@ -64,10 +76,11 @@ func (e *Engine) Begin(ctx context.Context, rb *Runbook) *Series {
 			started.Hosts = append(started.Hosts, h.Name)
 		}
 	}
-	e.opened = true
-	e.tell(ctx, "", "", started)
-	e.bindPackages(ctx)
-	e.tellUnknown(ctx)
+	if !e.opened {
+		e.opened = true
+		e.tell(ctx, "", "", started)
+		e.bindPackages(ctx)
+	}
 
 	work, cancel := context.WithCancelCause(ctx)
 	watching, endWatch := context.WithCancel(ctx)
@@ -89,7 +102,7 @@ func (e *Engine) Begin(ctx context.Context, rb *Runbook) *Series {
 // Context ends when nothing new may begin: after an interrupt, or when the lease is lost. Its cause says why.
 func (s *Series) Context() context.Context { return s.going }
 
-// Planned is all that was planned so far, with the command "plan".
+// Planned is all that was planned so far, in a preview.
 func (s *Series) Planned() *Plan {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,7 +138,7 @@ func (t *looking) Conn(ctx context.Context, host string) (transport.Conn, error)
 	return transport.ReadOnly(unclosed{raw}), nil
 }
 
-// Forget lets later tasks not build on what earlier ones would have done, with the command "plan".
+// Forget lets later tasks not build on what earlier ones would have done, in a preview.
 func (s *Series) Forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,7 +147,7 @@ func (s *Series) Forget() {
 
 // Do plans steps, mostly one task, shows the plan, performs it and proves that it holds. The paths of tasks must be the only ones of
 // their names. If something cannot be planned for one of its hosts, nothing is done on any. When ctx ends, the change under way is
-// finished, as after an interrupt, and the series may go on. The error is nil only if everything was done; with the command "plan",
+// finished, as after an interrupt, and the series may go on. The error is nil only if everything was done; in a preview,
 // if it could be. The result is that of the task; of several only whether they changed anything.
 func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, error) {
 	rb := s.rb
@@ -163,8 +176,16 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 		return TaskResult{}, err
 	}
 	err = notBegun(p)
-	if s.e.cfg.Command == "plan" {
+	if s.previews {
+		if err == nil && !p.Empty() {
+			preview.Skip(ctx, p.effect(s.rb.Site))
+		}
 		return found, err
+	}
+	if err == nil {
+		if late := s.outOfTime(b, p); late != nil {
+			return TaskResult{}, late
+		}
 	}
 	r, result := s.e.newRun(b, stop, s.state), TaskResult{}
 	if err == nil {
@@ -214,7 +235,7 @@ func (s *Series) look(going context.Context, b *book, earlier []module.Planned) 
 	s.e.reach(going, b)
 	p := &planner{e: s.e, b: b, told: causes{}, plan: &Plan{Format: PlanFormat, Created: s.e.cfg.Clock.Now(), Runbook: s.rb.Name, Cluster: s.plan.Cluster, Source: s.plan.Source}}
 	planned := p.steps(going, b.rb.Steps, earlier, nil)[len(earlier):]
-	if s.e.cfg.Command == "plan" || p.plan.changeCount() > 1 { // the host judges a lone change anyway, before it is made
+	if s.previews || p.plan.changeCount() > 1 { // the host judges a lone change anyway, before it is made
 		p.checkLate(going)
 	}
 	switch {
@@ -223,7 +244,7 @@ func (s *Series) look(going context.Context, b *book, earlier []module.Planned) 
 	case p.problems.HasErrors():
 		return TaskResult{}, nil, p.problems
 	}
-	if s.e.cfg.Command == "plan" {
+	if s.previews {
 		s.mu.Lock()
 		s.plan.Tasks, s.plan.Blocks = append(s.plan.Tasks, p.plan.Tasks...), append(s.plan.Blocks, p.plan.Blocks...)
 		s.planned = append(s.planned, planned...)
@@ -373,7 +394,7 @@ func (s *Series) End(ctx context.Context, failed error) (event.Summary, error) {
 	sum := r.summary(&Plan{}, nil)
 	sum.Steps = s.steps
 	status, err := r.verdict(ctx, sum, failed)
-	if s.e.cfg.Command == "plan" {
+	if s.previews {
 		for _, t := range s.plan.Tasks {
 			for _, h := range t.Hosts {
 				status = worse(status, h.status())

@@ -114,7 +114,7 @@ type Task struct {
 	// Checks must let the task begin, Before and After are done around its changes; nil where there is none.
 	Checks        []*Hook
 	Before, After *Hook
-	// Gates are the site's gate blocks, for a module that asks them itself: see module.Gated.
+	// Gates are the site's gate blocks, which must let a module.Roller begin. Other modules ask them: see module.Gated.
 	Gates []*Task
 	// Follows are the paths of the earlier tasks of which an expression asks whether they have changed. The answer is
 	// yes until this task has succeeded after such a change, in whichever run.

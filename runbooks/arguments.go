@@ -241,6 +241,9 @@ func (bu *builder) dryRun(t *engine.Task, a *arguments, when condition) {
 			items = items[1:]
 		}
 	}
+	bu.l.report(firstWrong(bu.l.site.Host, hosts[:min(len(hosts), 1)], items, a.uses, func(s engine.Scope) diag.List {
+		return bu.checkCalls(a, s)
+	}))
 	bu.l.report(firstWrong(bu.l.site.Host, hosts, items, when.uses, func(s engine.Scope) diag.List {
 		if when.evaluate == nil {
 			return nil

@@ -156,6 +156,11 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	case slices.Contains(bu.calls, called.Labels[0]):
 		l.report(diag.Error("Runbook inside itself", fmt.Sprintf("The runbook %q would contain itself: %s.", called.Labels[0], strings.Join(append(bu.calls, called.Labels[0]), " → ")), b.LabelRanges[0]))
 		return nil, wrong
+	case hasScript(called):
+		detail := fmt.Sprintf("The tasks of %q are known only when its script runs, so it cannot stand among steps. "+
+			"Apply it by itself, or call task(%[1]q) in a script.", b.Labels[0])
+		l.report(diag.Error("Script among steps", detail, b.LabelRanges[0]))
+		return nil, wrong
 	case bu.passesOver(called, b):
 		return nil, wrong
 	}

@@ -46,6 +46,8 @@ type Document struct {
 	// secretText are the secrets that were read, by name.
 	secretText map[string]secret.String
 	late       func(ctx context.Context, name string) (secret.String, error) // reads one that the files declare
+	guard      func(t *engine.Task, cluster string) diag.List
+	seen       *filesSeen
 }
 
 // RunbookInfo describes a runbook for lists.
@@ -68,8 +70,9 @@ type RunbookInfo struct {
 	// Drift says whether pxrun drift compares it without being given its name; nil leaves that to its tasks.
 	Drift *bool
 
-	known bool // its arguments were given, as far as they were
-	Range diag.Range
+	script *Script
+	known  bool // its arguments were given, as far as they were
+	Range  diag.Range
 }
 
 func (l *loader) document() *Document {
@@ -77,7 +80,7 @@ func (l *loader) document() *Document {
 		Site: l.site, Files: l.src.files, Names: l.src.names(), Variables: l.variables, Secrets: l.hidden.list(),
 		Runbooks: l.infos, Schedules: l.schedules, Notifies: l.notifies, ModuleDecls: l.modules, Modules: l.tasks, built: l.runbooks,
 		reads: l.around.seen.snapshot(), inputs: l.around.inputs.snapshot(), secretText: l.secretText, base: l.src.base, late: l.secretByName(),
-		Waves: l.waves, further: l.further,
+		Waves: l.waves, further: l.further, guard: l.guard, seen: l.around.seen,
 	}
 }
 

@@ -137,10 +137,27 @@ func (w *sourceWalk) reach(name string) {
 			content = w.read(content, node)
 		}
 		w.found[name] = content
+		if kind == "runbook" {
+			w.reachScript(w.d.ScriptOf(label))
+		}
 	case kind == "host": // a node is declared in its cluster
 		if h, ok := w.d.Site.Host(label); ok && h.Cluster != "" {
 			w.reach("cluster." + h.Cluster)
 		}
+	}
+}
+
+// reachScript takes in the modules, runbooks and hosts that a runbook's script names. s may be nil.
+func (w *sourceWalk) reachScript(s *Script) {
+	if s == nil {
+		return
+	}
+	for _, name := range s.tasks {
+		w.reach("runbook." + name)
+		w.reach("module." + name)
+	}
+	for _, name := range s.Hosts {
+		w.reach("host." + name)
 	}
 }
 
@@ -215,6 +232,9 @@ func (w *sourceWalk) reachFiles() {
 		names := func(text []byte) bool { return bytes.Contains(text, []byte(filepath.Base(path))) }
 		if slices.ContainsFunc(own, names) || !slices.ContainsFunc(others, names) {
 			w.found[relative(w.d.folder(), w.d.locate(path))] = sum[:]
+			if w.d.seen.readsVariables(path) {
+				w.reach("var")
+			}
 		}
 	}
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/base/budget"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
@@ -29,7 +31,11 @@ const maxReadFile = 4 << 20
 type filesSeen struct {
 	mu   sync.Mutex
 	sums map[string][sha256.Size]byte
+	// withVariables are the scripts that may ask for variables of the site.
+	withVariables []string
 }
+
+var callOfVar = lazy.Compile(`(^|[^\w/"'])var\s*[("',]`)
 
 func (s *filesSeen) add(path string, text []byte) {
 	if s == nil {
@@ -41,6 +47,15 @@ func (s *filesSeen) add(path string, text []byte) {
 		s.sums = map[string][sha256.Size]byte{}
 	}
 	s.sums[path] = sha256.Sum256(text)
+	if input.HasSuffix(path, ".lua") && callOfVar.MatchString(string(text)) {
+		s.withVariables = lists.AppendNew(s.withVariables, path)
+	}
+}
+
+func (s *filesSeen) readsVariables(path string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Contains(s.withVariables, path)
 }
 
 func (s *filesSeen) snapshot() map[string][sha256.Size]byte {

@@ -107,22 +107,34 @@ func (bu *builder) forGate(b *hcl.Block) *builder {
 	return &own
 }
 
-// gated gives the gate blocks to a task that stops a whole cluster, or that says it asks them.
-func (bu *builder) gated(t *engine.Task) {
+// gated gives the gate blocks to a task that stops a whole cluster, that says it asks them, or that drains a node for which
+// no rolling block asks them.
+func (bu *builder) gated(t *engine.Task, p position) {
 	args := t.Module.NewArgs()
 	_, asks := args.(interface{ AsksGates() })
-	if _, stops := args.(module.Urgency); !stops && !asks || bu.cluster == nil || bu.l.opts.WithoutGates {
-		return
+	_, stops := args.(module.Urgency)
+	_, drains := t.Module.(module.Roller)
+	inItsTurn := p.rolling != nil && t.DelegateTo == ""
+	if asks || stops || (drains && !inItsTurn) {
+		t.Gates = bu.gateTasks(t.Path)
+	}
+}
+
+// gateTasks builds the gate blocks for the task of a path.
+func (bu *builder) gateTasks(path string) (gates []*engine.Task) {
+	if bu.cluster == nil || bu.l.opts.WithoutGates {
+		return nil
 	}
 	for _, name := range bu.l.decls.gates.order {
 		b := bu.l.decls.gates.byName[name]
 		own := bu.forGate(b)
 		if gate := own.task(inPlaceOf(b, gateModule, name), position{hook: true}, cty.NilVal); gate != nil {
-			gate.Path, gate.Label = t.Path, name
-			t.Gates = append(t.Gates, gate)
+			gate.Path, gate.Label = path, name
+			gates = append(gates, gate)
 		}
 		bu.checks = own.checks
 	}
+	return gates
 }
 
 // withTrue is a body with one attribute more.

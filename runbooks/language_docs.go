@@ -74,12 +74,15 @@ var languageDocs = map[string]string{
 	"secret.timeout":     "How long the command may take.",
 	"secret.description": "What it is for.",
 
-	"runbook":             "A procedure: steps that run in the order of the file.",
+	"runbook":             "A procedure: steps that run in the order of the file, or a script.",
 	"runbook.clusters":    "Several clusters or patterns. It runs on each, with that cluster's vars.",
 	"runbook.cluster":     "The cluster that it is for: cluster.lab. Its nodes are the hosts of tasks that name none.",
 	"runbook.plain_names": "Whether the runbooks that it uses name their objects as they do alone: web, not guests.web. Without it, a prefix gets a warning.",
 	"runbook.drift":       "Whether pxrun drift compares it when no runbook is named. By default it does, except for a procedure such as an upgrade.",
 	"runbook.description": "What it does, for lists.",
+	"runbook.script":      "A Lua file that is its body, instead of steps. The arguments are in its table args.",
+	"runbook.http":        "Whether its script may send requests from the machine that runs pxrun.",
+	"runbook.timeout":     "How long its script may run. The default is 24 hours.",
 	"runbook.hosts":       "The hosts of tasks that name none.",
 
 	"task":             "A step: a module or another runbook, with a name and its arguments.",

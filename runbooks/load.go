@@ -89,6 +89,8 @@ type loader struct {
 	taskCount int             // see maxExpandedTasks
 	usedOnce  map[*hcl.Block]bool
 	many      map[*hcl.Block][]string // see manyOf
+	scripts   map[*hcl.Block]scriptFile
+	afterLoad *sync.Mutex // held by whoever asks the loader again
 
 	site      *inventory.Site
 	values    map[string]cty.Value // of the runbooks' expressions
@@ -109,6 +111,8 @@ func newLoader(ctx context.Context, o Options, src *sources) *loader {
 		around:      surroundings{env: o.environment(), home: o.Home, seen: &filesSeen{}, inputs: &filesSeen{}, hidden: hidden.add, secrets: o.Redactor},
 		variableBy:  map[string]*Variable{},
 		many:        map[*hcl.Block][]string{},
+		scripts:     map[*hcl.Block]scriptFile{},
+		afterLoad:   &sync.Mutex{},
 		further:     map[string][]*engine.Runbook{},
 		usedOnce:    map[*hcl.Block]bool{},
 		argumentsOf: map[*engine.Task]*arguments{},
@@ -232,7 +236,10 @@ func (l *loader) loadSite() {
 // assemble makes the inventory. Variables of a cluster and of groups apply to hosts that do not set them; a later
 // group wins.
 func (l *loader) assemble() *inventory.Site {
-	site := &inventory.Site{}
+	site := &inventory.Site{Vars: map[string]cty.Value{}}
+	for _, v := range l.variables {
+		site.Vars[v.Name] = v.Value
+	}
 	for _, c := range l.skeleton.clusters {
 		site.Clusters = append(site.Clusters, &inventory.Cluster{Name: c.name, Nodes: c.nodeNames(), SSH: l.clusterSSH[c.name], Range: c.block.DefRange})
 	}
@@ -283,15 +290,12 @@ func (l *loader) staticValues() map[string]cty.Value {
 	for _, c := range l.site.Clusters {
 		clusters[c.Name] = l.clusterObject(c, hosts)
 	}
-	vars, locals := map[string]cty.Value{}, map[string]cty.Value{}
-	for _, v := range l.variables {
-		vars[v.Name] = v.Value
-	}
+	locals := map[string]cty.Value{}
 	for _, name := range l.decls.localNames {
 		locals[name] = l.get(ref{"local", name}, l.decls.locals[name].NameRange)
 	}
 	return map[string]cty.Value{
-		"var": cty.ObjectVal(vars), "local": cty.ObjectVal(locals), "host": cty.ObjectVal(hosts),
+		"var": cty.ObjectVal(l.site.Vars), "local": cty.ObjectVal(locals), "host": cty.ObjectVal(hosts),
 		"group": cty.ObjectVal(groups), "cluster": cty.ObjectVal(clusters),
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/lua"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -26,6 +27,8 @@ type Options struct {
 	// Scripted makes a module of the Lua file of a module block, or says all that is wrong with it. Without it such blocks are
 	// errors.
 	Scripted func(ctx context.Context, file module.Script) (module.Module, diag.List)
+	// Compile reads the script of a runbook. Without it such a runbook is not checked, and cannot run.
+	Compile func(file module.Script) (*lua.Script, diag.List)
 	// Facts is the type of self.facts. cty.NilType stands for anything.
 	Facts cty.Type
 	// ResolveSecrets reads the secrets that the files use. Without it they are unknown, which is enough to validate.

@@ -23,6 +23,7 @@ var (
 	runbookSchema = &hcl.BodySchema{
 		Attributes: []hcl.AttributeSchema{
 			{Name: "cluster"}, {Name: "clusters"}, {Name: "description"}, {Name: "hosts"}, {Name: "drift"}, {Name: "plain_names"},
+			{Name: "script"}, {Name: "http"}, {Name: "timeout"},
 		},
 		Blocks: append([]hcl.BlockHeaderSchema{{Type: "argument", LabelNames: []string{"name"}}}, stepBlocks...),
 	}
@@ -94,6 +95,9 @@ func (l *loader) loadRunbooks() {
 		l.askForSecrets(l.decls.gates.byName[name].Body)
 	}
 	l.optional = false
+	for _, name := range l.decls.runbooks.order {
+		l.scriptOf(l.decls.runbooks.byName[name]) // its problems concern no cluster in particular
+	}
 	for _, name := range l.wanted() {
 		if b, ok := l.callable(name); ok && l.manyOf(b) != nil {
 			l.loadForEach(b, l.manyOf(b))
@@ -178,6 +182,7 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	defer l.relocate(first, callSite{values: values})
 	bu.bind(declared, values, at, rb.Name)
 	info.known = at != hcl.Range{}
+	info.script = bu.script(b)
 	bu.collectTasks(content.Blocks)
 	bu.collectHooks()
 	rb.Steps, _ = bu.steps(content.Blocks, position{})
@@ -187,7 +192,7 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 			check()
 		}
 	}
-	if len(rb.Steps) == 0 && bu.many == nil && !l.diags.HasErrors() {
+	if len(rb.Steps) == 0 && info.script == nil && bu.many == nil && !l.diags.HasErrors() {
 		l.report(diag.Warning("Empty runbook", fmt.Sprintf("The runbook %q has no steps.", rb.Name), b.DefRange))
 	}
 	info.Tasks = append(bu.all, info.Tasks...)
@@ -204,7 +209,8 @@ func (l *loader) runbookCluster(content *hcl.BodyContent, body hcl.Body) *cluste
 	if len(l.skeleton.clusters) != 1 {
 		return nil
 	}
-	if usesOwnCluster(body) || content.Attributes["hosts"] == nil && tasksWithoutHosts(content.Blocks) {
+	needsHosts := content.Attributes["script"] != nil || tasksWithoutHosts(content.Blocks)
+	if usesOwnCluster(body) || (needsHosts && content.Attributes["hosts"] == nil) {
 		return l.skeleton.clusters[0]
 	}
 	return nil

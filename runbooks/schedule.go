@@ -144,6 +144,9 @@ func (l scheduleLoader) action(s *Schedule, a attributes) {
 	action := ""
 	a.oneOf("action", &action, languageWords["schedule.action"]...)
 	s.Drift = action == "drift"
+	if b, own := l.decls.runbooks.get(s.Runbook); own && s.Drift && hasScript(b) {
+		l.report(diag.Error("Script cannot be compared", scriptHasNoState, a.from["action"].Range))
+	}
 	if a.flag("undeclared", &s.Undeclared); s.Undeclared && !s.Drift {
 		l.report(diag.Error("Invalid schedule", `undeclared needs action = "drift".`, a.from["undeclared"].Range))
 	}

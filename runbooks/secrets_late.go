@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/secret"
 )
@@ -16,11 +15,10 @@ func (d *Document) Secret(ctx context.Context, name string) (secret.String, erro
 
 // secretByName makes Document.Secret. Until it is called the loader is at rest, so it can be asked again.
 func (l *loader) secretByName() func(context.Context, string) (secret.String, error) {
-	var one sync.Mutex
 	read := map[string]secret.String{}
 	return func(ctx context.Context, name string) (secret.String, error) {
-		one.Lock()
-		defer one.Unlock()
+		l.afterLoad.Lock()
+		defer l.afterLoad.Unlock()
 		if value, ok := read[name]; ok {
 			return value, nil
 		}

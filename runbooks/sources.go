@@ -84,6 +84,11 @@ func (s *sources) expand(path string) []string {
 		s.fail(path, "No such file", "File not read", err)
 		return nil
 	}
+	if !info.IsDir() && input.HasSuffix(path, ".lua") {
+		detail := fmt.Sprintf(`%q is a script, not a site. Declare it as runbook "NAME" { script = %[1]q }, and use that name.`, path)
+		s.add(diag.Error("Not a site", detail, diag.Range{}))
+		return nil
+	}
 	if !info.IsDir() {
 		return []string{filepath.Clean(path)}
 	}

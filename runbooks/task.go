@@ -80,7 +80,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 		bu.refer(t, body, p)
 	}
 	bu.around(t, content.Blocks, sc, p)
-	bu.gated(t)
+	bu.gated(t, p)
 	bu.checks = append(bu.checks, func() { bu.dryRun(t, args, when) })
 	bu.env.tasks[b.Labels[1]] = shape
 	return t

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/calls"
 )
 
 var waveSchema = &hcl.BodySchema{
@@ -40,13 +41,18 @@ func (l *loader) loadWaves() {
 func (l *loader) upgrades(runbook string) bool {
 	seen := map[*hcl.Block]bool{}
 	var in func(body hcl.Body) bool
+	var installs func(task string) bool
 	called := func(name string) bool {
 		b, ok := l.callable(name)
 		if !ok || seen[b] {
 			return false
 		}
 		seen[b] = true
-		return in(b.Body)
+		return in(b.Body) || slices.ContainsFunc(calls.Tasks(l.scriptOf(b).uses), installs)
+	}
+	installs = func(task string) bool {
+		m, isModule := l.tasks.Get(task)
+		return (isModule && m.Spec().PinsPackages) || called(task)
 	}
 	in = func(body hcl.Body) bool {
 		syntax, ok := body.(*hclsyntax.Body)
@@ -54,8 +60,7 @@ func (l *loader) upgrades(runbook string) bool {
 			if b.Type != "task" || len(b.Labels) == 0 {
 				return in(b.Body)
 			}
-			m, isModule := l.tasks.Get(b.Labels[0])
-			return isModule && m.Spec().PinsPackages || called(b.Labels[0])
+			return installs(b.Labels[0])
 		})
 	}
 	return called(runbook)

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/internal/plan/preview"
 )
 
 // Event is one thing that happened. Its JSON form is the stable output of --json: see docs/events.md.
@@ -42,6 +43,8 @@ type (
 		Hosts   []string `json:"hosts"`
 		// Urgent says that the run powers a cluster off under a deadline. Nobody is to be told to resume it.
 		Urgent bool `json:"urgent,omitempty"`
+		// Script says that the body of the runbook is a script.
+		Script bool `json:"script,omitempty"`
 	}
 	// HostConnected is a host that was dialled; Error says why it could not be. Key says that a key was enough to log in.
 	HostConnected struct {
@@ -70,6 +73,8 @@ type (
 		Outside outside.Kind `json:"outside,omitempty"`
 		// HookDue says that the task's after hook is due on the host from now on.
 		HookDue bool `json:"hook_due,omitempty"`
+		// Raw says that it is the user's own command or script, whose effect pxrun does not verify.
+		Raw bool `json:"raw,omitempty"`
 	}
 	// ChangeDone is the journal's "done". An empty Error is success.
 	ChangeDone struct {
@@ -322,6 +327,8 @@ type Summary struct {
 	Findings []finding.Finding `json:"findings,omitempty"`
 	// Refused are the refusals that kept work from being done. Their texts are also among the errors and reasons.
 	Refused module.Refusals `json:"refused,omitempty"`
+	// Incomplete are the places from which a script may go another way than its plan. Only plans have them.
+	Incomplete []preview.Gap `json:"incomplete,omitempty"`
 	// Partial is nil unless --only chose a part of the runbook.
 	Partial *Partial `json:"partial,omitempty"`
 }

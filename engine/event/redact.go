@@ -128,6 +128,10 @@ func (s Summary) redacted(redact func(string) string) Summary {
 	for i, f := range s.Findings {
 		s.Findings[i] = f.Map(redact)
 	}
+	s.Incomplete = slices.Clone(s.Incomplete)
+	for i, gap := range s.Incomplete {
+		s.Incomplete[i].Why = redact(gap.Why)
+	}
 	s.Refused = slices.Clone(s.Refused)
 	for i, r := range s.Refused {
 		s.Refused[i] = redactRefusal(*r, redact)

@@ -2,7 +2,7 @@
 #
 #   pxrun lab up --formed --detach
 #   pxrun run inventory.lua --lab
-#   pxrun run tags.lua --lab --check -- add=prod
+#   pxrun plan tags --lab --arg add=prod
 #   pxrun lab down
 #   pxrun test
 

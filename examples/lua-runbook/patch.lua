@@ -1,5 +1,5 @@
 -- Upgrades the nodes one after the other: the canaries first, then the one with the fewest guests, and none that is
--- too busy. Set the limit with -- max_load=4; the default is 8.
+-- too busy. The argument max_load sets the limit.
 
 local max_load = tonumber(args.max_load or 8)
 
@@ -31,9 +31,7 @@ task("packages_download")
 for _, place in ipairs(order) do
   local node = hosts({name = place.name})[1]
   step("patch " .. node.name, function()
-    if not checking then
-      wait(function() return load(node) < max_load end, {timeout = "1h", every = "1m"})
-    end
+    wait(function() return load(node) < max_load end, {timeout = "1h", every = "1m"})
     task("drain", {hosts = node})
     local upgraded = task("upgrade", {hosts = node})
     if upgraded.reboot_required then

@@ -3,8 +3,8 @@
 #   pxrun lab up --detach
 #   pxrun apply --lab
 #   pxrun lab updates add release
-#   pxrun run patch.lua --lab --check
-#   pxrun run patch.lua --lab -- max_load=4
+#   pxrun plan patch --lab
+#   pxrun apply patch --lab --arg max_load=4
 #   pxrun lab down
 
 cluster "prod" {
@@ -18,7 +18,18 @@ cluster "prod" {
 
 host "nas" { address = "192.0.2.89" }
 
-runbook "form" {
+runbook "patch" {
+  description = "Upgrade the nodes, the least busy first"
+  script      = "patch.lua"
+
+  argument "max_load" {
+    description = "A node waits until its load is below this."
+    type        = number
+    default     = 8
+  }
+}
+
+runbook "site" {
   description = "Make the cluster, to try it"
   cluster     = cluster.prod
 

@@ -20,8 +20,10 @@ import (
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/modules/ceph"
 	"github.com/pxrun/pxrun/modules/cluster"
+	"github.com/pxrun/pxrun/modules/guest"
 	"github.com/pxrun/pxrun/modules/ha"
 	"github.com/pxrun/pxrun/modules/major"
+	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/pxrun/pxrun/modules/system"
 	"github.com/pxrun/pxrun/modules/upgrade"
 	"github.com/stretchr/testify/require"
@@ -30,7 +32,9 @@ import (
 var builtIn = registryWith(upgrade.All())
 
 func registryWith(upgrades []module.Module) module.Registry {
-	return module.NewRegistry(slices.Concat(ceph.All(), cluster.All(), ha.All(), major.All(), system.All(), upgrades)...)
+	return module.NewRegistry(slices.Concat(
+		ceph.All(), cluster.All(), guest.All(), ha.All(), major.All(), scripts.All(), system.All(), upgrades,
+	)...)
 }
 
 // controller is a machine with its own user, copy of the site and state folder.
@@ -53,6 +57,9 @@ func (n *night) laptop(user string) *controller {
 	c := &controller{n: n, user: user, site: filepath.Join(dir, "site.hcl"), state: filepath.Join(dir, "state")}
 	c.LabOf, c.RTT = n.labOf, time.Millisecond
 	require.NoError(n.t, os.WriteFile(c.site, []byte(n.site), 0o600))
+	for name, text := range n.files {
+		require.NoError(n.t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
 	n.controllers = append(n.controllers, c)
 	return c
 }

@@ -26,12 +26,14 @@ const (
 type night struct {
 	t           *testing.T
 	site        string
-	release     string // of new clusters; "" for 9.1.8
+	files       map[string]string // beside the site
+	release     string            // of new clusters; "" for 9.1.8
 	hosts       []string
 	labs        []*lab.Lab
 	controllers []*controller
 	machines    []*computer
-	container   bool // the first node of new clusters also runs ct 200
+	container   bool                                                          // the first node of new clusters also runs ct 200
+	prepare     func(hosts []lab.HostSpec, formed *lab.Formed) []lab.HostSpec // edits new clusters; may be nil
 	log         testkit.Transcript
 
 	mu    sync.Mutex

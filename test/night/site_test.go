@@ -53,7 +53,7 @@ func (n *night) addLab(kind string, hosts []lab.HostSpec, formed *lab.Formed) (b
 	key := filepath.Join(n.t.TempDir(), "key")
 	require.NoError(n.t, os.WriteFile(key, made.ClientKey(), 0o600))
 	for _, h := range hosts {
-		if h.Exports == nil {
+		if h.PVE != "" || kind == "host" {
 			n.hosts = append(n.hosts, h.Name)
 			blocks += fmt.Sprintf("%s %q {\n address = %q\n host_key = %q\n ssh {\n user = \"root\"\n identity_file = %q\n}\n}\n",
 				kind, h.Name, h.Address, labkit.HostKey(n.t, made, h.Name), key)
@@ -98,6 +98,9 @@ func (n *night) cluster(name string, size int, updates ...string) {
 	if len(formed.Guests) > 0 {
 		hosts = append(hosts, lab.HostSpec{Name: "nas", Address: subnet + "90", Exports: []storage.Export{{Kind: "nfs", Name: "/srv/san"}}})
 		formed.Files = map[string]string{"storage.cfg": "nfs: san\n\texport /srv/san\n\tpath /mnt/pve/san\n\tserver " + subnet + "90\n\tcontent images,rootdir\n"}
+	}
+	if n.prepare != nil {
+		hosts = n.prepare(hosts, &formed)
 	}
 	n.site += fmt.Sprintf("cluster %q {\n%s}\n", name, n.addLab("node", hosts, &formed))
 }

@@ -17,7 +17,9 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 		return "", err
 	}
 	defer func() { err = closing(s, err) }()
-	if s.hurry(began); !s.req.AutoApprove && !r.agreed && c.Prompter == nil {
+	s.hurry(began)
+	asksFirst := !s.req.AutoApprove && !r.agreed && !r.Script.Stepwise
+	if asksFirst && c.Prompter == nil {
 		return "", Invalid("no terminal to ask for approval.\nUse --auto-approve, or apply a plan saved with: pxrun plan --out FILE")
 	}
 	if r.Saved != nil {
@@ -31,11 +33,7 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 	if s.urgent {
 		c.ensureState()
 	}
-	command := "apply"
-	if r.Rehearsal {
-		command = "rehearse"
-	}
-	meta, err := s.meta(command)
+	meta, err := s.invocation()
 	if err != nil {
 		return "", err
 	}
@@ -46,9 +44,23 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 	return run.ID(), s.perform(ctx, run)
 }
 
+// invocation is the record of a new run.
+func (s *session) invocation() (journal.Meta, error) {
+	switch {
+	case s.req.Script.File != "":
+		return s.fileMeta()
+	case s.req.Rehearsal:
+		return s.meta("rehearse")
+	}
+	return s.meta("apply")
+}
+
 // perform plans, shows, asks and applies.
 func (s *session) perform(ctx context.Context, run *journal.Run) error {
 	defer s.noteHandover()
+	if s.req.Script.Stepwise {
+		return s.runScript(ctx, nil)
+	}
 	plan, err := s.planUnderTerms(ctx)
 	if err != nil {
 		s.engine.Abandon(ctx, "it could not be planned")
@@ -57,7 +69,8 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 	if err := s.showWithWay(plan); err != nil {
 		return err
 	}
-	if s.req.Saved != nil {
+	decidesAnew := plan.Script && s.req.approvesUnseen()
+	if s.req.Saved != nil && !decidesAnew {
 		if err := s.req.Saved.plan.Same(plan); err != nil {
 			s.engine.Abandon(ctx, "the saved plan is stale")
 			return Fail(engine.ExitRefused, err)
@@ -72,7 +85,9 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		return stateError(err)
 	}
 	if err := run.Update(func(m *journal.Meta) {
-		m.Arguments, m.Withheld, m.Sources = s.publicArguments(), s.withheld(), s.doc.Sources(s.book, m.ID)
+		if s.req.Script.File == "" {
+			m.Arguments, m.Withheld, m.Sources = s.publicArguments(), s.withheld(), s.doc.Sources(s.book, m.ID)
+		}
 	}); err != nil {
 		s.engine.Abandon(ctx, "the arguments could not be recorded")
 		return stateError(err)
@@ -84,6 +99,9 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		}
 	}
 	s.inherit(ctx, run)
+	if plan.Script {
+		return s.runScript(ctx, plan.Blocked())
+	}
 	if !plan.Empty() {
 		s.detachAtStart()
 	}
@@ -118,6 +136,5 @@ func (s *session) agree(ctx context.Context, plan *engine.Plan) error {
 // review shows a plan that is made while the run is under way. Only --auto-approve, typed by a person, covers it: a saved plan,
 // a schedule or a click in the server did not show it.
 func (s *session) review(plan *engine.Plan) (approved bool, err error) {
-	typed := s.req.AutoApprove && (s.req.Saved == nil || s.req.agreed)
-	return typed && !s.req.unattended() && !s.signals.HandsOver.Load(), s.showPlan(plan)
+	return s.req.approvesUnseen() && !s.req.unattended() && !s.signals.HandsOver.Load(), s.showPlan(plan)
 }

@@ -50,6 +50,15 @@ func (s *session) detachAtStart() {
 	}
 }
 
+// detachNow is for a script, which may read or wait for hours before its first task.
+func (s *session) detachNow(ctx context.Context) error {
+	if s.detacher == nil {
+		return nil
+	}
+	s.detachAtStart()
+	return s.bus.Emit(ctx, "", "", event.Note{Text: "the script starts"})
+}
+
 func beginsWork(body event.Body) bool {
 	switch b := body.(type) {
 	case event.StepStarted:
@@ -62,7 +71,8 @@ func beginsWork(body event.Body) bool {
 
 // Handle implements event.Sink.
 func (d *detacher) Handle(ctx context.Context, e event.Event) error {
-	if !beginsWork(e.Body) || !d.armed.Swap(false) {
+	begins := beginsWork(e.Body) || d.s.script != nil
+	if !begins || !d.armed.Swap(false) {
 		return nil
 	}
 	err := d.s.run.MarkDetached()

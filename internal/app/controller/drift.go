@@ -105,6 +105,9 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 		if err != nil {
 			return nil, nil, err
 		}
+		if doc.ScriptOf(book.Name) != nil {
+			return nil, nil, Invalid("runbook %q is a script, which declares no state.\nTo see what it would change: pxrun plan %[1]s", book.Name)
+		}
 		if err := needsChoice(doc, book.Name, r.Cluster); err != nil {
 			return nil, nil, err
 		}
@@ -144,6 +147,9 @@ func isPart(doc *runbooks.Document, part runbooks.RunbookInfo) bool {
 
 // notDeclaring says why a runbook is compared only if it is named; "" if it is compared anyway.
 func notDeclaring(doc *runbooks.Document, info runbooks.RunbookInfo) string {
+	if doc.ScriptOf(info.Name) != nil {
+		return "it is a script"
+	}
 	if info.Drift != nil && !*info.Drift {
 		return "it says drift = false"
 	}

@@ -45,7 +45,7 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 		VarFiles: r.VarFiles, Runbook: r.Runbook, Cluster: r.Cluster, Unsaved: r.Unsaved, ResolveSecrets: secrets, SecretsOf: r.SecretsOf, Scripted: scripts.Scripted, Facts: pve.FactsType(),
 		Environ: c.Environ, Home: c.Home, Modules: c.Modules, Now: c.Now, Version: c.Release, Prompt: c.AskSecret, Redactor: c.Secrets,
 		CommandLine: !r.ArgumentsInFile && r.Schedule == "", CheckUnused: r.CheckUnused, OptionalNotify: r.optionalNotify,
-		WithoutGates: r.withoutGates,
+		WithoutGates: r.withoutGates, Compile: scripts.CompileRunbook,
 	}
 	if c.Loads != nil {
 		opts.Kept, opts.Now = &c.Loads.secrets, func() time.Time { return c.Loads.Time }
@@ -76,6 +76,9 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 
 // prepare loads the site and finds the runbook.
 func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
+	if r.Script.File != "" {
+		return c.prepareFile(ctx, r)
+	}
 	if r.Runbook == "" { // the loader needs the name, to take its arguments and to read only its secrets
 		names, _ := runbooks.Peek(r.Paths())
 		if slices.Contains(names, runbooks.SiteRunbook) && len(names)+len(r.Arguments) > 1 {
@@ -95,6 +98,11 @@ func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
 	s := &session{c: c, doc: doc, req: r}
 	if s.book, err = c.chooseRunbook(doc, r.Runbook); err != nil {
 		return nil, err
+	}
+	s.script = doc.ScriptOf(s.book.Name)
+	if s.script != nil && len(r.Only)+len(r.Tags)+len(r.SkipTags) > 0 {
+		return nil, Invalid("runbook %q is a script, so --only, --tags and --skip-tags have no tasks to choose from.\n"+
+			"Use --limit, or give it an argument", s.book.Name)
 	}
 	if err := checkTags(doc, s.book.Name, slices.Concat(r.Tags, r.SkipTags)); err != nil {
 		return nil, err

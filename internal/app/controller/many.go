@@ -97,7 +97,13 @@ func (p *Part) Code() int {
 
 // Ready reports whether the cluster has a plan with something to do, and nothing stands against it.
 func (p *Part) Ready() bool {
-	return !p.Began && p.Plan != nil && p.Code() == engine.ExitDone && p.Held == "" && !p.Plan.Empty()
+	return p.runs() && !p.Plan.Empty()
+}
+
+// runs reports whether the cluster gets a run. A script gets one without any change, for what it prints.
+func (p *Part) runs() bool {
+	planned := !p.Began && p.Plan != nil && p.Code() == engine.ExitDone && p.Held == ""
+	return planned && (p.Plan.Script || !p.Plan.Empty())
 }
 
 // Worst is the most serious exit status of the parts. As for one cluster, a difference counts before what is unknown.
@@ -209,6 +215,9 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 	if !parts[0].Request.AutoApprove && c.Prompter == nil {
 		return errNoApproval
 	}
+	for _, p := range parts {
+		p.Request.beforeApply = true
+	}
 	if err := c.PlanMany(ctx, parts, signals); err != nil {
 		return err
 	}
@@ -218,7 +227,7 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 	fan := signals.Fan()
 	defer fan.Close()
 	var failed atomic.Bool
-	for todo := slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return !p.Ready() }); len(todo) > 0; {
+	for todo := slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return !p.runs() }); len(todo) > 0; {
 		wave := slices.DeleteFunc(slices.Clone(todo), func(p *Part) bool { return p.Wave != todo[0].Wave })
 		todo = todo[len(wave):]
 		atOnce, viewed := min(max(wave[0].AtOnce, 1), len(wave)), c.For

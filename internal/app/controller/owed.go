@@ -18,7 +18,7 @@ import (
 // its way, so only tasks that are owed cost a second plan.
 func (s *session) planUnderTerms(ctx context.Context) (*engine.Plan, error) {
 	plan, err := s.plan(ctx)
-	if err != nil || len(plan.Blocks) == 0 {
+	if err != nil || len(plan.Blocks) == 0 || plan.Script { // a script binds its blocks when it comes to them
 		return plan, err
 	}
 	blocks, tasksOf := engine.RollingBlocks(s.book.Steps), ""

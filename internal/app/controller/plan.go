@@ -63,6 +63,9 @@ func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interr
 
 // plan makes the plan and tells problems of the runbook's expressions.
 func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
+	if s.script != nil {
+		return s.previewScript(ctx)
+	}
 	cluster := cmp.Or(s.book.Cluster, &inventory.Cluster{}).Name
 	earlier, save := aptCache[packages.Solutions](s.c, s.req, "simulations", cluster)
 	memo := &packages.Memo{Version: s.c.Version, Earlier: earlier, Applying: s.recorded}

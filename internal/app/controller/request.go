@@ -48,6 +48,10 @@ type Request struct {
 	Script Script
 	// amongOthers says that the plan is shown with those of other clusters, and agreed that it was approved with them.
 	amongOthers, agreed bool
+	// beforeApply says that the plan is made for a run that follows.
+	beforeApply bool
+	// Scripted tells Connect that a script decides on the commands.
+	Scripted bool `json:"-"`
 	// apart says that Parts has made the request, so that it is for Cluster and nothing else.
 	apart bool
 
@@ -80,14 +84,15 @@ type Request struct {
 	Rehearsal bool
 }
 
-// Script is the part of a Request that only a runbook in Lua has.
+// Script is the part of a Request that stands in for the runbook block of a file which the site does not declare.
 type Script struct {
 	File    string
 	Words   []string // become its table args
 	Cluster string
-	Check   bool // plan only
 	HTTP    bool
 	Timeout time.Duration
+	// Stepwise makes no plan of the whole script: each change is shown and approved when the script comes to it.
+	Stepwise bool
 }
 
 // unattended reports whether no person has started this process.
@@ -121,6 +126,7 @@ func (r Request) resuming(m journal.Meta) Request {
 		return r
 	}
 	r.Script = Script{File: cmp.Or(r.Script.File, m.Extra[extraScript]), Words: slices.Concat(m.Arguments, r.Arguments), Cluster: m.Cluster, HTTP: m.Extra[extraHTTP] == "true"}
+	r.Script.Stepwise = true
 	r.Arguments = nil // they were withheld words
 	if d, err := time.ParseDuration(m.Extra[extraTime]); err == nil {
 		r.Script.Timeout = d

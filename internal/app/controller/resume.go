@@ -64,7 +64,7 @@ func (c *Controller) resumable(run journal.Info, r Request) error {
 	case run.Command == "run" && !onlyWithheld(r.Arguments, run.Withheld):
 		return Invalid("run %s is a script, which takes no --arg", run.ID)
 	case run.Command != "run" && r.Script.File != "":
-		return Invalid("run %s is not a script: leave --script out", run.ID)
+		return Invalid("run %s is not a script of pxrun run: leave --script out", run.ID)
 	case r.Lab && !run.Lab && !c.Sandboxed:
 		return Invalid("run %s changed real hosts, which --lab does not reach", run.ID)
 	}
@@ -88,22 +88,14 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 	}
 	asked := r
 	r = r.resuming(info.Meta)
-	var script *scriptRun
-	var s *session
-	if info.Command == "run" {
-		script, err = c.prepareScript(ctx, r)
-	} else {
-		s, err = c.prepare(ctx, r)
-	}
+	s, err := c.prepare(ctx, r)
 	if err != nil {
 		return err
 	}
-	if script != nil {
-		s = script.session
-	} else if err := s.checkSources(info, asked); err != nil {
+	if err := s.checkSources(info, asked); err != nil {
 		return closing(s, err)
 	}
-	return closing(s, s.takeOver(ctx, store, info, script, signals))
+	return closing(s, s.takeOver(ctx, store, info, signals))
 }
 
 // expectKeys precedes the first login for runs that go on here: a node of theirs may be booting, and refuse keys for now.
@@ -127,8 +119,8 @@ func (c *Controller) finishedElsewhere(run journal.Info) bool {
 	return finished
 }
 
-// takeOver continues a run from its newest journal. script is nil for a runbook.
-func (s *session) takeOver(ctx context.Context, store *journal.Store, known journal.Info, script *scriptRun, signals *Interrupts) (err error) {
+// takeOver continues a run from its newest journal.
+func (s *session) takeOver(ctx context.Context, store *journal.Store, known journal.Info, signals *Interrupts) (err error) {
 	c, id := s.c, known.ID
 	if s.req.Lab && !c.LabRuns(ctx, s.doc) {
 		return Invalid("run %s was made in a lab that no longer runs; there is nothing to resume", id)
@@ -171,13 +163,10 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 		return err
 	}
 	owned = false
-	if script != nil {
-		s.detachAtStart()
-		err = script.resume(ctx, run, &record.History)
-	} else {
-		err = s.perform(ctx, run)
+	if run.Meta().Extra[extraDigest] != s.scriptDigest {
+		s.note(s.book.Name + " has changed since the run began; completed steps keep their results")
 	}
-	if err != nil {
+	if err := s.perform(ctx, run); err != nil {
 		return err
 	}
 	if len(record.History.Unknown) > 0 { // else nothing was cut off

@@ -1,31 +1,47 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"hash/fnv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/scripts"
+	"github.com/pxrun/pxrun/runbooks"
+	"github.com/zclconf/go-cty/cty"
 )
 
-// scriptRun is a runbook in Lua under way. It is what the script's functions lead to; the changes are the engine's.
+// scriptRun is a script under way. It is what the script's functions lead to; the changes are the engine's.
 type scriptRun struct {
 	*session
-	script *lua.Script
-	digest string // of its text
-	id     string // of the run; "" if nothing is recorded
-	past   *event.History
-	series *engine.Series
+	*scriptPass
+	// current is the session's script, or that of a runbook which it has called.
+	current *runbooks.Script
+	// prefix begins the names of its steps and tasks; "" for the session's own script.
+	prefix  string
+	callers []string
+}
+
+// scriptPass is what the scripts of one preview, or of one run, share.
+type scriptPass struct {
+	series   *engine.Series
+	previews bool
+	silent   bool
+	clock    *preview.Clock // nil for the real one
+	changed  atomic.Int64   // tasks that have changed something
 
 	mu    sync.Mutex
-	names map[string]int // how many tasks have begun of each name, steps included
+	names map[string]int    // how many tasks have begun of each name, steps included
+	stems map[string]string // those names by the tasks' paths
 	notes scriptNotes
 
 	binding sync.Mutex // one call of bindBlocks at a time
@@ -36,49 +52,79 @@ type scriptRun struct {
 	unasked sync.Once // warns of requests that nobody has approved
 }
 
-// scriptLimits are for scripts that wait for hours and do little themselves. Time is the user's.
-func scriptLimits(o Script) lua.Limits {
-	return lua.Limits{Time: o.Timeout, Steps: 2_000_000_000, Memory: 1 << 30, Output: 64 << 20}
+func (s *session) newScriptRun(series *engine.Series) *scriptRun {
+	pass := &scriptPass{series: series, names: map[string]int{}, stems: map[string]string{}}
+	return &scriptRun{session: s, scriptPass: pass, current: s.script}
 }
 
-// interpret runs the script and ends the run.
-func (s *scriptRun) interpret(ctx context.Context) error {
+// ScriptTime is how long a script may take where nobody says.
+const ScriptTime = 24 * time.Hour
+
+// runScript runs the script and ends the run. With an obstacle, it only ends the run.
+func (s *session) runScript(ctx context.Context, obstacle error) error {
 	s.signals.SetWorking(true)
 	defer s.signals.SetWorking(false)
-	s.series = s.engine.Begin(ctx, s.book)
-	result, err := s.script.Run(s.series.Context(), lua.Call{
-		Limits: scriptLimits(s.req.Script), Seed: seed(s.id), API: lua.Declare(s.environment()),
-		Globals: map[string]lua.Value{"args": told(s.req.Script.Words), "checking": s.req.Script.Check},
-		Print:   s.print,
-	})
+	run := s.newScriptRun(s.engine.Begin(ctx, s.book))
+	if obstacle != nil {
+		summary, err := run.series.End(ctx, obstacle)
+		return exitTold(engine.ExitCode(summary, err), err)
+	}
+	err := s.detachNow(ctx)
 	if err == nil {
-		if err = s.verdict(result.Verdict); err != nil {
-			err = fmt.Errorf("%s: %w", s.script.Name, err)
-		}
+		err = run.interpret(run.series.Context())
 	}
-	if err != nil && !errors.Is(err, engine.ErrInterrupted) {
-		_ = s.bus.Emit(ctx, "", "", event.Warning{Text: err.Error()})
+	if err != nil && !errors.Is(err, engine.ErrInterrupted) && !errors.Is(err, engine.ErrHandedOver) {
+		s.note(err.Error())
 	}
-	for _, text := range s.notes.warnings(err) {
+	for _, text := range run.notes.warnings(err) {
 		s.note(text)
 	}
-	if s.req.Script.Check && (err == nil || !s.series.Planned().Empty()) { // that there is nothing to do nobody knows after an error
-		plan := s.series.Planned()
-		plan.ErrorsCaught = err == nil
-		if shown := s.showPlan(plan); shown != nil && err == nil {
-			err = shown
-		}
-	}
-	summary, err := s.series.End(ctx, err)
+	summary, err := run.series.End(ctx, err)
 	code := engine.ExitCode(summary, err)
-	if err == nil && s.req.Script.Check {
-		code = s.series.Planned().ExitCode(true)
-	}
 	if err != nil {
 		return Fail(code, &ScriptError{err})
 	}
 	return Exit(code)
 }
+
+// interpret runs the current script to its end.
+func (s *scriptRun) interpret(ctx context.Context) error {
+	code := s.current.Code
+	if tracker := preview.Of(ctx); tracker != nil {
+		noteChecking(tracker, code)
+	}
+	result, err := code.Run(ctx, s.call())
+	if err != nil {
+		return err
+	}
+	if err := s.verdict(result.Verdict); err != nil {
+		return fmt.Errorf("%s: %w", code.Name, err)
+	}
+	return nil
+}
+
+// call has limits for a script that waits for hours and does little itself.
+func (s *scriptRun) call() lua.Call {
+	var args lua.Value = told(s.req.Script.Words)
+	if s.declared() {
+		args = scripts.Values(s.current.Args)
+	}
+	return lua.Call{
+		Limits:  lua.Limits{Time: cmp.Or(s.current.Timeout, ScriptTime), Steps: 2_000_000_000, Memory: 1 << 30, Output: 64 << 20},
+		Seed:    s.seed(),
+		API:     lua.Declare(s.environment()),
+		Globals: map[string]lua.Value{"args": args, "checking": s.previews},
+		Print:   s.print,
+	}
+}
+
+// declared reports whether the current script is the body of a runbook block, not a file of the command line.
+func (s *scriptRun) declared() bool { return s.current.Args != cty.NilVal }
+
+// verdictError is a script that has ended itself with fail or retry.
+type verdictError struct{ lua.Verdict }
+
+func (e *verdictError) Error() string { return fmt.Sprintf("%s: %s", e.Outcome, e.Reading) }
 
 // verdict is what pass, retry and fail mean where nobody waits for an answer.
 func (s *scriptRun) verdict(v *lua.Verdict) error {
@@ -91,22 +137,36 @@ func (s *scriptRun) verdict(v *lua.Verdict) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("%s: %s", v.Outcome, v.Reading)
+	return &verdictError{*v}
 }
 
 func (s *scriptRun) print(line string) {
+	if s.silent {
+		return
+	}
 	_ = s.bus.Emit(context.Background(), "", "", event.Note{Text: line, Result: true})
 }
 
-// seed makes math.random the same in the same run.
-func seed(run string) uint64 {
+// seed makes math.random the same in the same run, and in a saved plan and its run.
+func (s *session) seed() uint64 {
+	run := s.plannedAt.UTC().Format(time.RFC3339Nano)
+	if s.run != nil && s.req.Saved == nil {
+		run = s.run.ID()
+	}
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(run))
 	return h.Sum64()
 }
 
 func (s *scriptRun) environment() lua.Environment {
-	env := scripts.Runbook(s.series.Target(), s, s.req.Script.HTTP)
+	env := scripts.Runbook(s.series.Target(), s, s.current.HTTP)
+	if s.declared() {
+		env.Own = func(h lua.Host) bool { return s.isFor(h.Name()) }
+	}
+	if s.clock != nil {
+		env.Now = s.clock.Now(env.Now)
+		env.Sleep = s.clock.Sleep(env.Sleep)
+	}
 	env.Secret = func(ctx context.Context, name string) (value secret.String, err error) {
 		err = s.c.View.Suspend(func() error { // a passphrase may be asked for
 			value, err = s.doc.Secret(ctx, name)
@@ -120,20 +180,4 @@ func (s *scriptRun) environment() lua.Environment {
 	env.OnLookup = func(excluded string) { s.remember(func(n *scriptNotes) { n.excluded = excluded }) }
 	env.Send = s.request
 	return env
-}
-
-// look shows what a task would change, and asks.
-func (s *scriptRun) look(ctx context.Context, p *engine.Plan) error {
-	s.asking.Lock()
-	defer s.asking.Unlock()
-	switch {
-	case s.req.AutoApprove || s.all:
-		return nil
-	case s.c.Prompter == nil:
-		return errors.New("no terminal to ask for approval; use --auto-approve, or --check to preview the changes")
-	}
-	return s.c.View.Suspend(func() (err error) {
-		s.all, err = s.c.Prompter.ApproveTask(ctx, p)
-		return err
-	})
 }

@@ -12,8 +12,9 @@ import (
 // scriptNotes collects what explains a script's outcome and is not reported when it happens.
 type scriptNotes struct {
 	unstarted []unstartedTask
-	skipped   string // the last command or request that --check did not perform
-	excluded  string // the host that --limit hid from the last call of hosts()
+	skipped   string   // the last command or request that --check did not perform
+	excluded  string   // the host that --limit hid from the last call of hosts()
+	foreign   []string // nodes of other clusters that have had their warning
 }
 
 // unstartedTask is a task that was refused or not approved.
@@ -53,10 +54,13 @@ func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.St
 		approved = err == nil
 		return err
 	})
-	if err != nil && (!approved || result.Status == "") && !s.req.Script.Check && !errors.Is(err, engine.ErrInterrupted) {
+	if err != nil && (!approved || result.Status == "") && !s.previews && !errors.Is(err, engine.ErrInterrupted) {
 		s.remember(func(n *scriptNotes) {
 			n.unstarted = append(n.unstarted, unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err})
 		})
+	}
+	if result.Changed {
+		s.changed.Add(1)
 	}
 	return result, err
 }

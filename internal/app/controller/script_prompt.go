@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/scripts"
 )
@@ -22,31 +21,46 @@ type Prompt struct {
 	run *scriptRun
 }
 
-// Interact opens a prompt for the time of loop.
-func (c *Controller) Interact(ctx context.Context, r Request, signals *Interrupts, loop func(*Prompt) error) (err error) {
+// Interact opens a prompt for the time of loop. Without changes it only plans.
+func (c *Controller) Interact(ctx context.Context, r Request, changes bool, signals *Interrupts, loop func(*Prompt) error) (err error) {
 	s, err := c.prepareSite(ctx, r, replName)
 	if err != nil {
 		return err
 	}
-	defer func() { err = closing(s.session, err) }()
-	if err := s.open(ctx, func() (journal.Meta, error) { return s.meta(replName) }, signals); err != nil {
+	defer func() { err = closing(s, err) }()
+	if err := s.openPrompt(ctx, changes, signals); err != nil {
 		return err
 	}
-	s.series = s.engine.Begin(ctx, s.book)
-	p := &Prompt{Book: s.book, API: lua.Declare(s.environment()), run: s}
-	p.Lua, err = lua.New(scripts.Modules(replName)).Prompt(lua.Call{
-		Limits: scriptLimits(r.Script), Seed: seed(s.id), API: p.API, Globals: map[string]lua.Value{"args": told(nil), "checking": r.Script.Check}, Print: s.print,
-	})
+	run := s.newScriptRun(s.engine.Begin(ctx, s.book))
+	run.previews = !changes
+	call := run.call()
+	p := &Prompt{Book: s.book, API: call.API, run: run}
+	p.Lua, err = lua.New(scripts.Modules(replName)).Prompt(call)
 	if err == nil {
 		err = loop(p)
 	}
 	cut := p.Context().Err() != nil
-	summary, ended := s.series.End(ctx, err)
+	summary, ended := run.series.End(ctx, err)
 	if code := engine.ExitCode(summary, ended); code == engine.ExitInterrupted && cut {
 		return exitTold(code, ended)
 	}
 	if unrecorded, ok := errors.AsType[*engine.UnrecordedError](ended); ok && err == nil {
 		return unrecorded
+	}
+	return err
+}
+
+func (s *session) openPrompt(ctx context.Context, changes bool, signals *Interrupts) error {
+	if err := s.connect(ctx); err != nil {
+		return err
+	}
+	if !changes {
+		s.planOnly(signals)
+		return nil
+	}
+	meta, err := s.meta(replName)
+	if err == nil {
+		_, err = s.begin(meta, signals)
 	}
 	return err
 }
@@ -60,7 +74,7 @@ func (p *Prompt) Eval(ctx context.Context, text string) ([]lua.Value, error) {
 	before := len(s.series.Planned().Tasks)
 	s.series.Forget() // every line stands for itself
 	result, err := p.Lua.Run(ctx, text)
-	if s.req.Script.Check {
+	if s.previews {
 		plan := s.series.Planned()
 		if plan.Tasks = plan.Tasks[before:]; len(plan.Tasks) > 0 {
 			err = errors.Join(s.showPlan(plan), err)

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/zclconf/go-cty/cty"
 )
 
 // reportExtensions keep a script from replacing site files, scripts or keys by mistake.
@@ -51,8 +52,30 @@ func (s *scriptRun) saveReport(ctx context.Context, path, text string) error {
 	if err := checkReportPath(path); err != nil {
 		return err
 	}
-	a := outside.Action{Kind: outside.File, Name: "report", Summary: "save " + path}
-	return s.deliver(ctx, a, text, func(context.Context) error { return writeReport(".", path, s.c.Secrets.Redact(text)) })
+	folder, err := s.reportFolder()
+	if err != nil {
+		return err
+	}
+	a := outside.Action{Kind: outside.File, Name: "report", Summary: "save " + filepath.Join(folder, path)}
+	return s.deliver(ctx, a, text, func(context.Context) error {
+		if err := os.MkdirAll(folder, 0o700); err != nil {
+			return err
+		}
+		return writeReport(folder, path, s.c.Secrets.Redact(text))
+	})
+}
+
+// reportFolder is the working directory for a file of the command line. A runbook of the site is also run by services, which
+// can write only to the state folder, and on several clusters at once.
+func (s *session) reportFolder() (string, error) {
+	if s.script.Args == cty.NilVal {
+		return ".", nil
+	}
+	state, err := s.c.StateDir()
+	if s.book.Cluster == nil {
+		return filepath.Join(state, "reports"), err
+	}
+	return filepath.Join(state, "reports", s.book.Cluster.Name), err
 }
 
 // sendMessage is a script's notify.
@@ -95,7 +118,7 @@ func (s *scriptRun) post(ctx context.Context, m notify.Message, to []notify.Targ
 
 // deliver sends a result out of the run. A test prints it instead.
 func (s *scriptRun) deliver(ctx context.Context, a outside.Action, content string, send func(context.Context) error) error {
-	if s.c.Sandboxed && !s.req.Script.Check && !s.req.Rehearsal {
+	if s.c.Sandboxed && !s.previews && !s.req.Rehearsal {
 		s.print(a.Summary + "\n" + content)
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 // request gets every HTTP request of a script.
 func (s *scriptRun) request(ctx context.Context, r lua.Request, send func(context.Context) error) error {
 	a := outside.HTTP(r.Method, r.Server, r.Changes)
-	if r.Changes && s.req.Script.Check {
+	if r.Changes && s.previews {
 		s.remember(func(n *scriptNotes) { n.skipped = "http." + a.Name + " to " + a.To })
 	}
 	return s.sendOut(ctx, a, send)
@@ -39,7 +39,11 @@ func (s *scriptRun) sendOut(ctx context.Context, a outside.Action, send func(con
 // approveSending asks as for any task if somebody is there. Without a terminal it lets the action pass: jobs in cron
 // that change no host have no --auto-approve.
 func (s *scriptRun) approveSending(ctx context.Context, a outside.Action, p *engine.Plan) (err error) {
-	if s.c.Prompter != nil || s.req.AutoApprove {
+	planned := s.shown != nil
+	if planned && a.Kind.Informs() { // it tells of what the run has found, which the plan may not have
+		return nil
+	}
+	if planned || s.c.Prompter != nil || s.req.AutoApprove {
 		return s.look(ctx, p)
 	}
 	if !a.Kind.Informs() {

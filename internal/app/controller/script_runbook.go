@@ -8,9 +8,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/lua"
+	"github.com/pxrun/pxrun/runbooks"
 )
 
 // runbook performs a runbook of the site, or a built-in one, as one task of the script. The files are read again, as if it was named on the
@@ -39,6 +42,9 @@ func (s *scriptRun) runbook(ctx context.Context, name string, args map[string]lu
 		}
 		book, more := doc.Runbook(name)
 		if problems = more; !problems.HasErrors() {
+			if script := doc.ScriptOf(name); script != nil {
+				return s.callScript(ctx, name, script)
+			}
 			rename(book.Steps, name+"/", s.path(ctx, name)+"/")
 			if err := s.bindBlocks(ctx, engine.RollingBlocks(book.Steps)); err != nil {
 				return nil, err
@@ -47,18 +53,37 @@ func (s *scriptRun) runbook(ctx context.Context, name string, args map[string]lu
 			return map[string]lua.Value{"changed": result.Changed, "results": map[string]lua.Value{}}, err
 		}
 	}
+	return nil, fmt.Errorf("%s: %w", name, detailsOf(problems))
+}
+
+// callScript runs a runbook that is a script too, as a part of this one.
+func (s *scriptRun) callScript(ctx context.Context, name string, script *runbooks.Script) (map[string]lua.Value, error) {
+	if name == s.book.Name || slices.Contains(s.callers, name) {
+		return nil, fmt.Errorf("the runbook %q would contain itself", name)
+	}
+	inner := *s
+	inner.current = script
+	inner.callers = append(slices.Clone(s.callers), name)
+	inner.prefix = strings.TrimPrefix(s.path(ctx, name), s.book.Name+"/") + "/"
+	before := s.changed.Load()
+	err := inner.interpret(ctx)
+	return map[string]lua.Value{"changed": s.changed.Load() > before, "results": map[string]lua.Value{}}, err
+}
+
+// detailsOf makes an error for a script of problems in the files.
+func detailsOf(problems diag.List) error {
 	var wrong []error
 	for _, p := range problems {
-		if p.Detail != "" {
+		if p.Severity == hcl.DiagError && p.Detail != "" {
 			wrong = append(wrong, errors.New(p.Detail))
 		}
 	}
-	return nil, fmt.Errorf("%s: %w", name, errors.Join(wrong...))
+	return errors.Join(wrong...)
 }
 
 // bindBlocks gives rolling blocks names that no other runbook of the script has, and binds them to what is owed.
 func (s *scriptRun) bindBlocks(ctx context.Context, blocks []*engine.Rolling) error {
-	if s.run == nil || len(blocks) == 0 {
+	if s.previews || len(blocks) == 0 {
 		return nil
 	}
 	s.binding.Lock()

@@ -19,6 +19,7 @@ type scriptSteps struct {
 // Begin begins a step, unless an earlier process of the run has been through it.
 func (k *scriptSteps) Begin(ctx context.Context, name string) (lua.Value, bool, error) {
 	s := k.run
+	name = s.prefix + name
 	s.mu.Lock()
 	_, twice := k.begun[name]
 	k.begun[name] = s.c.Now()
@@ -27,11 +28,13 @@ func (k *scriptSteps) Begin(ctx context.Context, name string) (lua.Value, bool, 
 		return nil, false, fmt.Errorf("duplicate step name %q: results are recorded by name, so each must be unique", name)
 	}
 	if s.past != nil {
-		if result, over := s.past.Stages[name]; over {
+		if result, over := s.past.Stages[name]; over && s.previews {
+			return result, true, nil
+		} else if over {
 			return result, true, s.bus.Emit(ctx, "", "", event.StageDone{Stage: name, Result: result, Before: true})
 		}
 	}
-	if s.id == "" {
+	if s.previews {
 		return nil, false, nil
 	}
 	return nil, false, s.bus.Emit(ctx, "", "", event.StageStarted{Stage: name})
@@ -40,7 +43,8 @@ func (k *scriptSteps) Begin(ctx context.Context, name string) (lua.Value, bool, 
 // End writes the result down, so that the step is not done again.
 func (k *scriptSteps) End(ctx context.Context, name string, result lua.Value) error {
 	s := k.run
-	if s.id == "" {
+	name = s.prefix + name
+	if s.previews {
 		return nil
 	}
 	if hidesSecret(result, s.c.Secrets.Redact) {

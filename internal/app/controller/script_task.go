@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,13 +46,21 @@ func (s *scriptRun) Task(ctx context.Context, name string, args map[string]lua.V
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	decoded, err := runbooks.Given{Module: m, Site: s.doc.Site, Cluster: s.book.Cluster, Dir: filepath.Dir(s.req.Script.File), Value: value}.Decode()
+	decoded, err := runbooks.Given{Module: m, Site: s.doc.Site, Cluster: s.book.Cluster, Dir: s.folder(), Value: value}.Decode()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, inLua(err))
 	}
 	t.Args = func(engine.Scope) (any, *engine.Unknown, diag.List) { return decoded, nil, nil }
 	result, err := s.do(ctx, t)
 	return resultOf(result, m.Spec().Scope == module.PerCluster), err
+}
+
+// folder is where the relative paths of a script begin. The prompt has no file.
+func (s *scriptRun) folder() string {
+	if s.current.Code == nil {
+		return "."
+	}
+	return filepath.Dir(s.current.Code.Name)
 }
 
 // inLua writes what an error says of HCL's punctuation in that of Lua.
@@ -87,9 +96,16 @@ func (s *scriptRun) common(t *engine.Task, args map[string]lua.Value) (rest map[
 			return nil, fmt.Errorf("%s: it must be %s", name, map[string]string{"sensitive": "true or false", "timeout": `a duration such as "90s" or a number of seconds`}[name])
 		}
 	}
-	if t.Hosts == nil && s.book.Cluster == nil {
-		return nil, errors.New("hosts: required, because the site has no cluster")
+	if t.Hosts != nil {
+		return rest, nil
 	}
+	hosts := s.current.Hosts
+	if hosts == nil && s.book.Cluster == nil {
+		return nil, errors.New("hosts: required, because the site has no cluster")
+	} else if hosts == nil {
+		hosts = s.book.Cluster.Nodes
+	}
+	t.Hosts = func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return hosts, nil, nil }
 	return rest, nil
 }
 
@@ -156,7 +172,7 @@ func resultOf(r engine.TaskResult, whole bool) map[string]lua.Value {
 func (s *scriptRun) Run(ctx context.Context, host string, c lua.Command) (lua.Output, error) {
 	var out lua.Output
 	err := s.act(ctx, host, scripts.NewCommand(c, &out), cty.EmptyObjectVal)
-	if s.req.Script.Check && c.KnownChange == "" {
+	if s.previews && c.KnownChange == "" {
 		s.remember(func(n *scriptNotes) { n.skipped = fmt.Sprintf("%q on %s", scripts.OneLine(c), host) })
 	}
 	if c.Check && out.Exit != 0 {
@@ -202,18 +218,21 @@ func (s *scriptRun) Perform(ctx context.Context, host, name string, m module.Mod
 	return result.Changed, err
 }
 
-// Previews is true for a script with --check. At the prompt, each line starts from the real state.
-func (s *scriptRun) Previews() bool { return s.req.Script.Check && s.script != nil }
+// Previews is true in the preview of a script. At the prompt, each line starts from the real state.
+func (s *scriptRun) Previews() bool { return s.previews && s.current.Code != nil }
 
 // do has the engine perform a task.
 func (s *scriptRun) do(ctx context.Context, t *engine.Task) (engine.TaskResult, error) {
 	t.Path = s.path(ctx, t.Module.Spec().Name)
+	if err := s.guard(t); err != nil {
+		return engine.TaskResult{}, err
+	}
 	return s.runSteps(ctx, t.Path, []engine.Step{t})
 }
 
 // path names a task in a way that is the same when the run is resumed: by its step, its module, and a number if there are several.
 func (s *scriptRun) path(ctx context.Context, name string) string {
-	path := s.book.Name + "/"
+	path := s.book.Name + "/" + s.prefix
 	if step := lua.StepOf(ctx); step != "" {
 		path += step + "/"
 	}
@@ -222,7 +241,16 @@ func (s *scriptRun) path(ctx context.Context, name string) string {
 	defer s.mu.Unlock()
 	s.names[path]++
 	if n := s.names[path]; n > 1 {
+		stem := path
 		path += fmt.Sprintf("-%d", n)
+		s.stems[path] = stem
 	}
 	return path
+}
+
+// stemOf is a path without the number that the method path has given it.
+func (s *scriptPass) stemOf(path string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return cmp.Or(s.stems[path], path)
 }

@@ -44,10 +44,17 @@ type session struct {
 	urgent    bool            // see hurry
 	// messages is the bus's sink for the notify blocks; nil if there is none.
 	messages event.Sink
+
+	script       *runbooks.Script // nil for a runbook of steps
+	scriptDigest string           // of a file that the site does not declare
+	past         *event.History   // nil unless the run is resumed
+	plannedAt    time.Time        // as the script's preview saw it
+	shown        *shownChanges    // nil unless the script has had a preview
 }
 
 // connect prepares the connections of the run.
 func (s *session) connect(ctx context.Context) (err error) {
+	s.req.Scripted = s.script != nil && s.script.Code != nil
 	s.net, err = s.c.Connect(ctx, s.doc, s.req, s.note)
 	if net, ok := s.net.(interface {
 		Follow(*engine.Runbook) *engine.Runbook
@@ -90,6 +97,7 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 		return stateError(err)
 	}
 	s.recorded, s.run, s.source = true, run, source
+	s.past = past
 	s.mirror = s.mirrorTo(run)
 	sinks := []event.Sink{run}
 	if !s.urgent {
@@ -274,5 +282,5 @@ func closing(s *session, err error) error {
 
 // onlyOutput reports whether the output is all that the session produced: a plan, or a script that changed nothing.
 func (s *session) onlyOutput() bool {
-	return s.run == nil || s.run.Meta().Command == "run" && s.run.History().Changes == 0
+	return s.run == nil || (s.req.Script.File != "" && s.run.History().Changes == 0)
 }

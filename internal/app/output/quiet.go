@@ -26,7 +26,7 @@ func Quiet(out, errs io.Writer, o report.Options) event.Sink {
 func (q *quiet) Handle(ctx context.Context, e event.Event) error {
 	switch b := e.Body.(type) {
 	case event.RunStarted:
-		if b.Command == "run" || strings.HasSuffix(b.Runbook, ".lua") {
+		if b.Script && b.Command != "repl" {
 			q.Sink = q.forScript
 		}
 	case event.Note:

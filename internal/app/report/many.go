@@ -103,6 +103,9 @@ func PlanResult(p *engine.Plan) string {
 	} else if code != engine.ExitDone {
 		return "cannot be planned"
 	}
+	if len(p.Incomplete) > 0 {
+		return cmp.Or(planCounts(p), "no changes so far") + "; incomplete"
+	}
 	if p.Empty() && len(p.Findings) > 0 {
 		return "no changes; " + Count(len(p.Findings), "finding")
 	}
@@ -150,7 +153,7 @@ func (v *manyView) render() string {
 	if len(out) > 0 {
 		v.hanging(v.paint(bad, "Left out:")+" ", plain, strings.Join(out, ", ")+". Nothing will be changed there.")
 	}
-	switch text := fmt.Sprintf("%s on %s.", planCounts(v.plan), Count(busy, "cluster")); {
+	switch text := fmt.Sprintf("%s on %s.", cmp.Or(planCounts(v.plan), "changes that are not known yet"), Count(busy, "cluster")); {
 	case busy > 0 && !v.Summary && (v.short || v.folded || v.counted):
 		v.hanging(v.paint(strong, "Plan:")+" ", plain, text+" -v shows all."+strings.Join(v.legend, ""))
 	case busy > 0:
@@ -309,6 +312,7 @@ func (v *manyView) remarks() {
 				o := outlookOf(c.Plan)
 				o.hosts = one.hosts
 				one.outlook(o)
+				one.incomplete()
 			})
 		}
 		for _, write := range writers {

@@ -70,7 +70,8 @@ type Page struct {
 
 	changed  map[string]bool // hosts on which something was changed
 	location *time.Location
-	touched  bool          // a change has failed after it may have changed something
+	touched  bool // a change has failed after it may have changed something
+	raw      rawChanges
 	elapsed  time.Duration // 0 while the run has no end
 	flags    string
 	refused  module.Refusals // those that ended the last attempt

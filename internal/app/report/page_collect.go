@@ -178,6 +178,7 @@ func (m *pageMaker) step(e event.Event) {
 			m.acts(e.Time)
 		}
 	case event.ChangeStarted:
+		m.p.raw.add(b)
 		m.acts(e.Time)
 		if k := [2]string{e.Step, e.Host}; m.open[k].IsZero() {
 			m.open[k] = e.Time

@@ -264,7 +264,7 @@ func (p *Page) verdict() string {
 	case p.well() || p.Status == event.Skipped:
 		text = "It succeeded: " + done
 		if p.Changes > 0 {
-			text += ", checked"
+			text += p.raw.proof(p.Changes)
 		}
 	case p.Status == event.Deferred:
 		text = "It ran out of time and left the rest for the next run: " + done

@@ -386,14 +386,19 @@ func (v *planView) problems() {
 func (v *planView) total() {
 	text := planCounts(v.plan)
 	v.paragraph()
-	if v.plan.Blocked() != nil && v.plan.ErrorsCaught {
+	defer v.incomplete()
+	if v.plan.ErrorsCaught {
 		v.line("%s A run would continue, and end as failed.", v.paint(bad, "The script catches these errors."))
 	} else if v.plan.Blocked() != nil {
 		v.line("%s Fix the problems above and plan again. Nothing was changed.", v.paint(bad, "This cannot be applied."))
 		return
+	} else if v.plan.Script && len(problemsOf(v.plan, false)) > 0 {
+		v.line("%s If the run meets it too, it fails there.", v.paint(bad, "The plan ends at this problem."))
 	}
 	if text == "" {
-		if v.plan.Empty() {
+		if v.plan.Empty() && v.plan.Script {
+			v.line("%s The script finds nothing to change.", v.paint(strong, "No changes."))
+		} else if v.plan.Empty() {
 			v.line("%s %s", v.paint(strong, "No changes."), unchanged(v.plan.Findings, v.plan.Partial))
 		}
 		return

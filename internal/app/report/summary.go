@@ -155,7 +155,7 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 		if done == 0 {
 			return t.paint(good, "No changes.") + " " + unchanged(b.Summary.Findings, b.Summary.Partial) + tail
 		}
-		return t.paint(good, "Done.") + " " + Count(done, "change") + " on " + Count(on, "host") + ", checked." + tail
+		return t.paint(good, "Done.") + " " + Count(done, "change") + " on " + Count(on, "host") + t.raw.proof(done) + "." + tail
 	default:
 		word := statusWord(b.Status)
 		if b.Status == event.NotRun && done > 0 {

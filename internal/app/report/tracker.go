@@ -45,8 +45,9 @@ type tracker struct {
 	first     time.Time // when the first of the attempts seen began
 	steps     map[string]*stepState
 	active    []*stepState
-	finished  int  // steps
-	broken    int  // changes that were begun and failed
+	finished  int // steps
+	broken    int // changes that were begun and failed
+	raw       rawChanges
 	planning  bool // tasks are being planned, before the first one acts
 	acted     bool // the first task that acts has been announced
 	restored  int  // temporary changes that were taken back
@@ -131,6 +132,7 @@ func (t *tracker) see(e event.Event) *stepState {
 			s.reason = b.Skipped + b.Deferred
 		}
 	case event.ChangeStarted:
+		t.raw.add(b)
 		if s != nil {
 			s.running[b.Change.ID], s.since[b.Change.ID] = new(b.Change), e.Time
 			s.host(e.Host).doing, s.host(e.Host).since = headline(b.Change.Text()), e.Time

@@ -100,6 +100,9 @@ func (w *worker) installsExactly(ctx context.Context) bool {
 	if err != nil || problems.HasErrors() {
 		return false
 	}
+	if script := doc.ScriptOf(w.sch.Runbook); script != nil {
+		return script.Installs
+	}
 	rb, problems := doc.Runbook(w.sch.Runbook)
 	return !problems.HasErrors() && slices.ContainsFunc(rb.Steps, installs)
 }

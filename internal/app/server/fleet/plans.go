@@ -158,7 +158,7 @@ func (f *Fleet) makePlan(c *controller.Controller, p *heldPlan, r controller.Req
 			return
 		case plan.Blocked() != nil:
 			p.State, p.Error = PlanBlocked, f.explain(plan.Blocked())
-		case plan.Empty():
+		case plan.Empty() && !plan.Script: // a script is also run for what it prints
 			p.State = PlanEmpty
 		default:
 			p.State, p.request = PlanReady, r

@@ -13,6 +13,9 @@ import (
 // needsPerson says why a plan must not be applied unseen; "" if it may be. Approving a deferred task or a prediction approves whatever
 // it turns into, which may be destructive.
 func needsPerson(p *engine.Plan) string {
+	if len(p.Incomplete) > 0 {
+		return "the plan is incomplete from " + p.Incomplete[0].Place()
+	}
 	for _, t := range p.Tasks {
 		if t.Deferred != "" || slices.ContainsFunc(t.Hosts, func(h engine.HostPlan) bool { return h.Deferred != "" }) {
 			return fmt.Sprintf("the changes of task %s are not known before the run", t.Step)

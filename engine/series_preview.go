@@ -1,0 +1,75 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// Preview starts a series that only plans. EndPreview must follow, and then Begin or Abandon, as after Plan.
+func (e *Engine) Preview(ctx context.Context, rb *Runbook) *Series {
+	s := e.newSeries(ctx, rb)
+	s.previews = true
+	s.plan.Script = true
+	return s
+}
+
+// EndPreview ends a preview with the plan that was made of it. It returns ErrInterrupted if that is not whole.
+func (s *Series) EndPreview(ctx context.Context, p *Plan) error {
+	s.close()
+	if s.stop.stopped() != nil || ctx.Err() != nil {
+		s.e.finishPlan(ctx, nil, s.began)
+		return ErrInterrupted
+	}
+	if s.e.cfg.Command == "plan" {
+		s.e.finishPlan(ctx, p, s.began)
+	}
+	return nil
+}
+
+// effect is what the plan of a script's call would change.
+func (p *Plan) effect(site *inventory.Site) preview.Effect {
+	effect := preview.Effect{Unsure: true}
+	add := func(host string) {
+		if _, ours := site.Host(host); ours {
+			effect.Hosts = append(effect.Hosts, host)
+		}
+	}
+	for _, t := range p.Tasks {
+		for _, h := range t.Hosts {
+			if h.Deferred != "" {
+				add(h.Host)
+			}
+			for _, c := range acts(h.Changes) {
+				add(c.Host)
+				effect.Unsure = effect.Unsure && c.Predicted != ""
+			}
+		}
+	}
+	return effect
+}
+
+// scriptSums identify the plan of a script. Its functions may run in parallel, so the order and the numbers of its tasks
+// are no part of that.
+func (p *Plan) scriptSums(digest func(module.Change) string) []string {
+	sums := []string{fmt.Sprintf("incomplete %t", len(p.Incomplete) > 0)}
+	for _, t := range p.Tasks {
+		if t.changesNothing() {
+			continue
+		}
+		sum := t.Module
+		for _, h := range t.Hosts {
+			sum += " " + h.sum(func(c module.Change) string {
+				c.Predicted = "" // it names whichever change came first
+				return digest(c)
+			})
+		}
+		sums = append(sums, sum)
+	}
+	slices.Sort(sums)
+	return sums
+}

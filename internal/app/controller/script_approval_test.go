@@ -1,0 +1,68 @@
+package controller
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/stretchr/testify/assert"
+)
+
+func planOfChanges(changes ...module.Change) *engine.Plan {
+	p := &engine.Plan{}
+	for _, c := range changes {
+		p.Tasks = append(p.Tasks, engine.TaskPlan{Step: "job/task", Hosts: []engine.HostPlan{{Host: c.Host, Changes: []module.Change{c}}}})
+	}
+	return p
+}
+
+func TestWithoutAPersonAScriptKeepsToItsPlan(t *testing.T) {
+	command := func(host, text string) module.Change {
+		return module.Change{ID: host + "/run", Host: host, Action: module.Run, Summary: text, Impact: module.Impact{Opaque: true}}
+	}
+	write := func(text string) module.Change {
+		return module.Change{ID: "a/file", Host: "a", Action: module.Update, After: text}
+	}
+	remove := func(name string) module.Change {
+		return module.Change{ID: name, Host: "a", Action: module.Delete, Risk: module.RiskDestructive}
+	}
+	touch := command("a", "touch log-0200")
+	for name, c := range map[string]struct {
+		run                       *engine.Plan
+		dated, incomplete, unseen bool
+		approved                  bool
+	}{
+		"in another order":         {run: planOfChanges(write("x"), touch), approved: true},
+		"twice":                    {run: planOfChanges(touch, touch)},
+		"on another host":          {run: planOfChanges(command("b", "touch log-0200")), dated: true},
+		"another command":          {run: planOfChanges(command("a", "rm log-0200")), dated: true},
+		"other content":            {run: planOfChanges(write("y"))},
+		"another number":           {run: planOfChanges(command("a", "touch log-0201"))},
+		"a later time":             {run: planOfChanges(command("a", "touch log-0201")), dated: true, approved: true},
+		"another deletion":         {run: planOfChanges(remove("snap-2")), dated: true},
+		"after an incomplete plan": {run: planOfChanges(write("y")), incomplete: true, approved: true},
+		"with --auto-approve":      {run: planOfChanges(write("y")), unseen: true, approved: true},
+	} {
+		s := (&session{c: &Controller{}, req: Request{AutoApprove: true, Saved: &SavedPlan{}}}).newScriptRun(nil)
+		if c.unseen {
+			s.req.Saved = nil
+		}
+		s.shown = newShownChanges(planOfChanges(touch, write("x"), remove("snap-1")), s.stemOf, c.dated)
+		s.shown.incomplete = c.incomplete
+		if err := s.look(t.Context(), c.run); c.approved {
+			assert.NoError(t, err, name)
+		} else {
+			assert.ErrorContains(t, err, "was not planned", name)
+		}
+	}
+}
+
+func TestAnErrorInACompletePreviewKeepsTheRunFromStarting(t *testing.T) {
+	busy, mistake := planOfChanges(module.Change{}), errors.New("nil")
+	assert.False(t, runsDespite(mistake, busy))
+	assert.False(t, runsDespite(&verdictError{}, &engine.Plan{}))
+	assert.True(t, runsDespite(&verdictError{}, busy), "a script that notifies and then fails")
+	assert.True(t, runsDespite(mistake, &engine.Plan{Incomplete: []preview.Gap{{Line: 3}}}))
+}

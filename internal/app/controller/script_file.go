@@ -1,0 +1,110 @@
+package controller
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/lua"
+	"github.com/pxrun/pxrun/modules/scripts"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// Check is Plan for pxrun run --check. Its error has the exit code, which says whether the plan lists a change.
+func (c *Controller) Check(ctx context.Context, r Request, signals *Interrupts) error {
+	plan, err := c.Plan(ctx, r, "", signals)
+	if err != nil {
+		return err
+	}
+	plan.Incomplete = nil
+	if err := plan.Blocked(); err != nil {
+		return Fail(plan.ExitCode(true), &ScriptError{err})
+	}
+	return Exit(plan.ExitCode(true))
+}
+
+// prepareFile makes a runbook of a script that the site does not declare.
+func (c *Controller) prepareFile(ctx context.Context, r Request) (*session, error) {
+	for _, word := range r.Script.Words {
+		c.Secrets.Add(secretOfWord(word))
+	}
+	src, err := os.ReadFile(r.Script.File)
+	if err != nil {
+		return nil, Invalid("%w", err)
+	}
+	script, problems := scripts.CompileRunbook(module.Script{Path: r.Script.File, Text: runbooks.Normalize(src)})
+	if err := c.check(problems); err != nil {
+		return nil, err
+	}
+	s, err := c.prepareSite(ctx, r, filepath.Base(r.Script.File))
+	if err != nil {
+		return nil, err
+	}
+	s.script.Code = script
+	s.scriptDigest = fmt.Sprintf("%x", sha256.Sum256(src))
+	return s, nil
+}
+
+// prepareSite loads the site and chooses the cluster. name is that of the runbook that it will be for.
+func (c *Controller) prepareSite(ctx context.Context, r Request, name string) (*session, error) {
+	r.SecretsOf = []string{} // none but the inventory's must be there; the script asks for those that it needs
+	doc, err := c.Load(ctx, r, true)
+	if err != nil {
+		return nil, err
+	}
+	book := &engine.Runbook{Name: name, Site: doc.Site}
+	if r.Script.Cluster != "" || len(doc.Site.Clusters) > 0 {
+		if book.Cluster, err = ChooseCluster(doc, r.Script.Cluster); err != nil {
+			return nil, err
+		}
+	}
+	s := &session{c: c, doc: doc, book: book, req: r, script: &runbooks.Script{HTTP: r.Script.HTTP, Timeout: r.Script.Timeout}}
+	return s, s.limitTo(r.Limit)
+}
+
+// What the journal's Extra has of a script.
+const (
+	extraScript = "script"
+	extraHTTP   = "http"
+	extraTime   = "timeout"
+	extraDigest = "digest"
+)
+
+// fileMeta is what resume needs to know of this invocation.
+func (s *session) fileMeta() (journal.Meta, error) {
+	m, err := s.meta("run")
+	if err != nil {
+		return m, err
+	}
+	file, err := filepath.Abs(s.req.Script.File)
+	if err != nil {
+		return m, err
+	}
+	words, withheld := recordedWords(s.req.Script.Words, s.c.Secrets.RedactCommand)
+	m.Arguments, m.Withheld = words, append(m.Withheld, withheld...)
+	m.Extra = map[string]string{extraScript: file, extraHTTP: strconv.FormatBool(s.req.Script.HTTP), extraTime: s.req.Script.Timeout.String(), extraDigest: s.scriptDigest}
+	return m, nil
+}
+
+var namedWord = lazy.Compile(`^[A-Za-z_][A-Za-z0-9_-]*=`)
+
+// told is the script's table args.
+func told(words []string) lua.Table {
+	t := lua.Table{Named: map[string]lua.Value{}}
+	for _, word := range words {
+		if name, value, _ := strings.Cut(word, "="); namedWord.MatchString(word) {
+			t.Named[name] = value
+			continue
+		}
+		t.List = append(t.List, word)
+	}
+	return t
+}

@@ -1,0 +1,54 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+)
+
+// isFor reports whether a host is one of the runbook's own: one that it names, or else any but a node of another cluster.
+func (s *scriptRun) isFor(host string) bool {
+	if s.current.Hosts != nil {
+		return slices.Contains(s.current.Hosts, host)
+	}
+	return s.otherClusterOf(host) == ""
+}
+
+// otherClusterOf is the cluster of a host, unless that is the run's or the run has none.
+func (s *session) otherClusterOf(host string) string {
+	h, _ := s.doc.Site.Host(host)
+	if s.book.Cluster == nil || h.Cluster == s.book.Cluster.Name {
+		return ""
+	}
+	return h.Cluster
+}
+
+// guard gives a task of the script the safeguards that it would have in the files.
+func (s *scriptRun) guard(t *engine.Task) error {
+	if s.book.Cluster == nil {
+		return nil
+	}
+	if problems := s.doc.Guard(t, s.book.Cluster.Name); problems.HasErrors() {
+		return detailsOf(problems)
+	}
+	hosts, _, _ := t.Hosts(engine.Scope{}) // a script gives them as values
+	for _, host := range hosts {
+		if other := s.otherClusterOf(host); other != "" && s.firstUse(host) {
+			text := fmt.Sprintf("the script uses this node of the cluster %q, and the run is for the cluster %q", other, s.book.Cluster.Name)
+			_ = s.bus.Emit(context.Background(), "", host, event.Warning{Text: text})
+		}
+	}
+	return nil
+}
+
+func (s *scriptRun) firstUse(host string) (first bool) {
+	s.remember(func(n *scriptNotes) {
+		if first = !slices.Contains(n.foreign, host); first {
+			n.foreign = append(n.foreign, host)
+		}
+	})
+	return first
+}

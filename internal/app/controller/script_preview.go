@@ -1,0 +1,92 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/lua"
+)
+
+// previewScript runs the script with all changes only planned.
+func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
+	s.signals.SetWorking(true)
+	defer s.signals.SetWorking(false)
+	stepwise := s.req.Script.Stepwise
+	pass := s.newScriptRun(s.engine.Preview(ctx, s.book))
+	pass.previews = true
+	pass.silent = s.recorded || s.req.beforeApply // the run prints it
+	s.plannedAt = module.WallTime(pass.series.Target())
+	if s.req.Saved != nil {
+		s.plannedAt = s.req.Saved.plan.Created
+	}
+	tracker := &preview.Tracker{Patient: stepwise}
+	pass.clock = preview.NewClock(tracker, s.plannedAt)
+
+	failure := pass.interpret(tracker.In(pass.series.Context()))
+	if errors.Is(failure, preview.ErrEndless) {
+		s.note(failure.Error())
+		failure = nil
+	}
+	plan := pass.series.Planned()
+	plan.Created = s.plannedAt
+	plan.Incomplete = tracker.Gaps()
+	plan.ErrorsCaught = failure == nil && plan.Blocked() != nil
+	goesAhead := !stepwise && runsDespite(failure, plan)
+	if pass.series.Context().Err() == nil {
+		pass.addFailure(ctx, plan, failure)
+	}
+	for i := range plan.Tasks {
+		plan.Tasks[i].Continue = plan.Tasks[i].Continue || (goesAhead && hasError(plan.Tasks[i]))
+	}
+	if err := pass.series.EndPreview(ctx, plan); err != nil {
+		return nil, Exit(engine.ExitInterrupted) // the report has said so
+	}
+	s.shown = newShownChanges(plan, pass.stemOf, pass.clock.WasRead())
+	return plan, nil
+}
+
+func hasError(t engine.TaskPlan) bool {
+	return slices.ContainsFunc(t.Hosts, func(h engine.HostPlan) bool { return h.Error != "" })
+}
+
+// runsDespite reports whether a plan can be applied whatever problems it has. That is so if the script catches them, if
+// they may come from a placeholder, and if it calls fail on purpose after doing something, such as sending a message.
+func runsDespite(failure error, plan *engine.Plan) bool {
+	_, onPurpose := errors.AsType[*verdictError](failure)
+	return failure == nil || len(plan.Incomplete) > 0 || (onPurpose && !plan.Empty())
+}
+
+// addFailure puts the error that has ended the script into its plan.
+func (s *scriptRun) addFailure(ctx context.Context, plan *engine.Plan, failure error) {
+	if failure == nil {
+		return
+	}
+	for _, text := range s.notes.warnings(failure) {
+		s.note(text)
+	}
+	if _, ofTask := errors.AsType[*engine.BlockedError](failure); ofTask {
+		s.note(failure.Error()) // the plan has the problem, but not its line
+		return
+	}
+	step := s.book.Name + "/script"
+	failed := engine.HostPlan{Host: "controller", Error: failure.Error(), Unreachable: ExitCode(failure) == engine.ExitUnreachable}
+	plan.Tasks = append(plan.Tasks, engine.TaskPlan{Step: step, Module: "lua", Hosts: []engine.HostPlan{failed}})
+	if !s.recorded { // programs read a plan in its events
+		_ = s.bus.Emit(ctx, step, failed.Host, event.HostDone{Status: event.Failed, Error: failed.Error})
+	}
+}
+
+// noteChecking marks the lines at which a script asks whether it is previewed.
+func noteChecking(tracker *preview.Tracker, script *lua.Script) {
+	for _, use := range script.Uses() {
+		if use.Name == "checking" {
+			gap := preview.Gap{File: use.At.Filename, Line: use.At.Start.Line, Why: "uses checking, so it acts differently in the run"}
+			_ = tracker.Note(gap, preview.Subject{}) // this is no loop
+		}
+	}
+}

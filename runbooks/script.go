@@ -1,0 +1,144 @@
+package runbooks
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/calls"
+	"github.com/pxrun/pxrun/lua"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// Script is the body of a runbook that is written in Lua. Such a runbook has no steps.
+type Script struct {
+	// Code is nil without Options.Compile.
+	Code *lua.Script
+	HTTP bool
+	// Timeout is 0 if the runbook sets none.
+	Timeout time.Duration
+	// Args is an object with the values of the arguments.
+	Args cty.Value
+	// Hosts are those that the runbook names; nil if it has no such attribute.
+	Hosts []string
+	// Installs says that it names a module or a runbook that installs updates.
+	Installs bool
+
+	tasks []string // the modules and runbooks that it names
+}
+
+// scriptFile is what all builds of a runbook share.
+type scriptFile struct {
+	code *lua.Script
+	uses []lua.Use
+}
+
+// scriptOf reads the script of a runbook once. It is zero if there is none, or something is wrong with it.
+func (l *loader) scriptOf(runbook *hcl.Block) scriptFile {
+	file, known := l.scripts[runbook]
+	if !known {
+		if file.code = l.compileScript(runbook); file.code != nil {
+			file.uses = file.code.Uses()
+		}
+		l.scripts[runbook] = file
+	}
+	return file
+}
+
+func (l *loader) compileScript(runbook *hcl.Block) *lua.Script {
+	content, _, _ := runbook.Body.PartialContent(runbookSchema)
+	attr := content.Attributes["script"]
+	if attr == nil {
+		return nil
+	}
+	var name string
+	if _, ok := l.attributes(content, scope{}).text("script", &name); !ok {
+		l.report(diag.Error("Invalid script", "script must be the path of a Lua file.", attr.Range))
+		return nil
+	}
+	files := fileReader{dir: filepath.Dir(l.src.open(runbook.DefRange.Filename)), home: l.around.home, seen: l.around.seen}
+	text, err := files.read(name, input.Foreign)
+	if err != nil {
+		l.report(diag.Error("Unreadable script", fmt.Sprintf("The script cannot be read: %v.", err), attr.Expr.Range()))
+		return nil
+	}
+	if l.opts.Compile == nil {
+		return nil
+	}
+	code, problems := l.opts.Compile(module.Script{Path: files.locate(name), Text: Normalize([]byte(text)), Uses: l.around.seen.add})
+	l.report(problems)
+	return code
+}
+
+// script builds the body of a runbook that has the attribute script. For any other it returns nil.
+func (bu *builder) script(runbook *hcl.Block) *Script {
+	l := bu.l
+	l.report(bu.mixedBody())
+	if bu.content.Attributes["script"] == nil {
+		return nil
+	}
+	file := l.scriptOf(runbook)
+	args := bu.env.base.Variables["arg"].AsValueMap()
+	for name, v := range args {
+		args[name] = secret.Spread(v)
+	}
+	s := &Script{Code: file.code, Args: cty.ObjectVal(args), Installs: l.upgrades(bu.name), tasks: calls.Tasks(file.uses)}
+	a := bu.attributes(bu.content)
+	a.flag("http", &s.HTTP)
+	a.duration("timeout", &s.Timeout)
+	if bu.hosts != nil {
+		s.Hosts, _, _ = bu.hostsFunc(bu.hosts, position{}, "")(engine.Scope{})
+	} else if bu.cluster == nil && len(l.skeleton.clusters) > 1 && !bu.clusterIsWrong() {
+		l.report(diag.Error("Which cluster?",
+			`The site has several clusters. Add cluster = cluster.<name>, clusters = ["*"] or hosts = … to the runbook.`, runbook.DefRange))
+	}
+	bu.gateTasks("") // their scripts are among the sources of its plans
+	l.report(calls.Check(file.uses, bu.placeOfRunbook(s)))
+	return s
+}
+
+// mixedBody refuses steps beside a script, and the attributes of a script beside steps.
+func (bu *builder) mixedBody() (wrong diag.List) {
+	attributes := bu.content.Attributes
+	if attributes["script"] == nil {
+		for _, name := range []string{"http", "timeout"} {
+			if attr := attributes[name]; attr != nil {
+				detail := fmt.Sprintf("%s is for a runbook whose body is a script. Add script, or move it into a task.", name)
+				wrong = append(wrong, diag.Error("No script", detail, attr.NameRange)...)
+			}
+		}
+		return wrong
+	}
+	if drift := bu.info.Drift; drift != nil && *drift {
+		wrong = diag.Error("Script cannot be compared", scriptHasNoState, attributes["drift"].Range)
+	}
+	if i := slices.IndexFunc(bu.content.Blocks, func(b *hcl.Block) bool { return b.Type != "argument" }); i >= 0 {
+		const detail = "A runbook has a script or steps, not both. Call task(…) in the script, which can also run another runbook."
+		wrong = append(wrong, diag.Error("Steps beside a script", detail, bu.content.Blocks[i].DefRange)...)
+	}
+	return wrong
+}
+
+const scriptHasNoState = "A script declares no state that drift could compare. pxrun plan shows what it would change."
+
+func hasScript(runbook *hcl.Block) bool {
+	content, _, _ := runbook.Body.PartialContent(runbookSchema)
+	return content.Attributes["script"] != nil
+}
+
+// ScriptOf is the body of a runbook that is written in Lua; nil for any other.
+func (d *Document) ScriptOf(runbook string) *Script {
+	for _, info := range d.Runbooks {
+		if info.Name == runbook {
+			return info.script
+		}
+	}
+	return nil
+}
