@@ -317,6 +317,9 @@ type acting struct {
 
 func (a *acting) Run(ctx context.Context, c command) (transport.Result, error) {
 	c.Secrets = a.t.Secrets()
+	if c.Sheltered {
+		c.Warn = func(text string) { a.t.Warn(a.k.host.Name, text) }
+	}
 	if c.Mutates {
 		a.k.mutating()
 	}

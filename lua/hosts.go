@@ -161,7 +161,7 @@ func runMethod(target func(self Value) (string, runner)) Func {
 			{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
 				{Name: "stdin", Type: typeText + "|" + typeSecret, Optional: true, Doc: "what it reads from standard input; nothing otherwise"},
 				{Name: "env", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "variables of its environment, strings or secrets"},
-				{Name: "timeout", Type: typeDuration, Optional: true, Default: time.Minute, Doc: "how long it may run"},
+				{Name: "timeout", Type: typeDuration, Optional: true, Default: time.Minute, Doc: "how long it may run; then it is killed, unless it is installing packages"},
 				{Name: "changes", Type: typeBool, Optional: true, Default: true, Doc: "whether it may change the host; gates refuse such commands. Well-known changes, such as `systemctl stop`, count as changes even with false"},
 				{Name: "trust", Type: typeBool, Optional: true, Default: false, Doc: "accept `changes = false` even for a command that looks like a change"},
 				{Name: "check", Type: typeBool, Optional: true, Default: true, Doc: "whether a non-zero exit status is an error"},

@@ -51,7 +51,8 @@ func (r *Remote) Run(ctx context.Context, c Command) (Output, error) {
 	}
 	command := transport.Command{
 		Argv: c.Argv, Script: c.Script, Stdin: []byte(c.Stdin.Reveal()), Mutates: c.Mutates, Timeout: c.Timeout, Env: map[string]string{},
-		Abridge: true, // a script has less memory than an answer may take
+		Abridge:   true, // a script has less memory than an answer may take
+		Sheltered: c.Mutates,
 	}
 	for name, value := range c.Env {
 		command.Env[name] = value.Reveal()

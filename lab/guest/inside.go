@@ -52,7 +52,7 @@ func execute(ctx context.Context, c *call) int {
 	if m == nil || !has(ctx, m, c.args[0]) {
 		return pvetool.Die(c.p, 127, "lxc-attach: %d: ../src/lxc/attach.c: lxc_attach_run_command: 1841 No such file or directory - Failed to exec \"%s\"", c.id, c.args[0])
 	}
-	return m.Exec(ctx, machine.Proc{Argv: c.args, Stdin: c.p.Stdin, Stdout: c.p.Stdout, Stderr: c.p.Stderr})
+	return c.p.Attach(ctx, m, c.args)
 }
 
 // agentExecute is qm guest exec: it succeeds when the agent has run the program, and prints how that ended.

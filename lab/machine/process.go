@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -20,6 +21,8 @@ type process struct {
 	started   time.Duration     // of uptime
 	cancel    context.CancelCauseFunc
 	session   *Session
+	sid       int          // 0 outside a session
+	hide      func()       // of a process in a container: takes it off the table of the node
 	killed    Signal       // set at the end, by end
 	gap       atomic.Bool  // it has said that the lab lacks a part of it
 	unwritten atomic.Int32 // errno of the first write to standard output that failed
@@ -42,6 +45,7 @@ type Process struct {
 	// Started is the uptime at which it began.
 	Started time.Duration
 	env     map[string]string
+	sid     int
 }
 
 type pidKey struct{}
@@ -55,24 +59,39 @@ func (m *Machine) start(parent context.Context, argv []string, env map[string]st
 	} else {
 		p.ppid = 1
 	}
-	t := &m.procs
+	p.hide = m.showOnNode(parent, p)
+	m.procs.add(p)
+	return context.WithValue(ctx, pidKey{}, p.pid), p
+}
+
+// add gives a process its ID, and that of its session: the ID of the session's first process.
+func (t *processes) add(p *process) {
 	t.mu.Lock()
+	defer t.mu.Unlock()
 	t.last++
 	if t.last < 400 {
 		t.last = 400 + t.last
 	}
 	p.pid = t.last
 	t.all[p.pid] = p
-	t.mu.Unlock()
-	return context.WithValue(ctx, pidKey{}, p.pid), p
+	if s := p.session; s != nil && &s.m.procs == t {
+		s.leader = cmp.Or(s.leader, p.pid)
+		p.sid = s.leader
+	}
+}
+
+func (t *processes) remove(p *process) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.all, p.pid)
 }
 
 // end takes a process off the table and returns the exit status that its parent sees.
 func (m *Machine) end(ctx context.Context, p *process, code int) int {
-	t := &m.procs
-	t.mu.Lock()
-	delete(t.all, p.pid)
-	t.mu.Unlock()
+	m.procs.remove(p)
+	if p.hide != nil {
+		p.hide()
+	}
 	var sig Signal
 	if errors.As(context.Cause(ctx), &sig) {
 		code = 128 + int(sig)
@@ -155,7 +174,7 @@ func (m *Machine) Process(pid int) (Process, bool) {
 }
 
 func (p *process) listed() Process {
-	return Process{PID: p.pid, PPID: p.ppid, UID: p.uid, Argv: p.argv, Started: p.started, env: p.env}
+	return Process{PID: p.pid, PPID: p.ppid, UID: p.uid, Argv: p.argv, Started: p.started, env: p.env, sid: p.sid}
 }
 
 // Command is the process's command line as ps shows it.

@@ -188,8 +188,9 @@ func (p *procFS) processFile(one Process, name string) ([]byte, bool) {
 	case "maps":
 		return append(p.m.processMaps(one), p.imageMaps(one)...), true
 	case "stat":
+		session := cmp.Or(one.sid, one.PID)
 		start := one.Started.Milliseconds() / 10
-		return fmt.Appendf(nil, "%d (%s) S %d %d %d 0 -1 4194304 0 0 0 0 0 0 0 0 20 0 1 0 %d 0 0\n", one.PID, command, one.PPID, one.PID, one.PID, start), true
+		return fmt.Appendf(nil, "%d (%s) S %d %d %d 0 -1 4194304 0 0 0 0 0 0 0 0 20 0 1 0 %d 0 0\n", one.PID, command, one.PPID, one.PID, session, start), true
 	case "status":
 		return fmt.Appendf(nil, "Name:\t%s\nState:\tS (sleeping)\nPid:\t%d\nPPid:\t%d\nUid:\t%d\t%d\t%d\t%d\n", command, one.PID, one.PPID, one.UID, one.UID, one.UID, one.UID), true
 	}

@@ -10,7 +10,8 @@ import (
 // Session is the processes that one login started. Those that made a session of their own (setsid, systemd-run) have
 // left it.
 type Session struct {
-	m *Machine
+	m      *Machine
+	leader int // guarded by the process table
 }
 
 type sessionKey struct{}

@@ -12,7 +12,9 @@ func (p *process) cannotWrite(err error, output bool) {
 	var no syscall.Errno
 	switch {
 	case errors.Is(err, syscall.EPIPE):
-		p.signal(SIGPIPE)
+		if !p.isApt() { // apt ignores it, and gives dpkg a terminal of its own
+			p.signal(SIGPIPE)
+		}
 	case output && errors.As(err, &no):
 		p.unwritten.CompareAndSwap(0, int32(no))
 	}

@@ -145,7 +145,7 @@ func (s *session) run(ctx context.Context, command string) {
 	if noise != "" {
 		_, _ = io.out.Write([]byte(noise)) // a client that left hears nothing
 	}
-	code, killed := srv.m.ExecSignal(ctx, proc)
+	code, killed := srv.m.ExecLogin(ctx, proc)
 	io.finish()
 	s.exit(code, killed)
 }

@@ -73,7 +73,10 @@ func execute(ctx context.Context, connect connector, d guest.Detail, c lua.Comma
 	if err != nil {
 		return lua.Output{}, err
 	}
-	r, err := guest.Exec(ctx, conn, d, transport.Command{Argv: c.Argv, Script: c.Script, Stdin: []byte(c.Stdin.Reveal()), Mutates: c.Mutates, Timeout: c.Timeout})
+	r, err := guest.Exec(ctx, conn, d, transport.Command{
+		Argv: c.Argv, Script: c.Script, Stdin: []byte(c.Stdin.Reveal()), Mutates: c.Mutates, Timeout: c.Timeout,
+		Sheltered: c.Mutates && d.Kind == guest.CT, // in a VM it is the agent's child, which nothing on the node ends
+	})
 	if err != nil {
 		return lua.Output{}, fmt.Errorf("%s: %w", d, err)
 	}

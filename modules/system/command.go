@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/remote/installing"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -211,6 +212,7 @@ func perform(ctx context.Context, t module.Target, c transport.Command, name str
 		c.Timeout = 0
 		r, err = t.Detach(ctx, t.Host().Name, module.Job{Name: "command-" + fingerprint(c), Command: c, Timeout: limit(ctx, detachedLimit)})
 	} else {
+		c.Sheltered = installing.Mentioned(c.Script, string(c.Stdin)) || installing.Mentioned(c.Argv...)
 		r, err = look(ctx, t, c)
 	}
 	if err != nil {

@@ -141,6 +141,11 @@ func (c *conn) Batch(ctx context.Context, commands []transport.Command) ([]trans
 			return nil, err
 		}
 	}
+	if i := slices.IndexFunc(commands, isSheltered); i >= 0 {
+		if err := c.awaitInstallations(ctx, commands[i]); err != nil {
+			return nil, err
+		}
+	}
 	results := make([]transport.Result, 0, len(commands))
 	unsent, resent := 0, false
 	var deadline time.Time // of the first command without a result; sending it again does not extend it
@@ -190,6 +195,9 @@ func (l *link) run(ctx, call context.Context, commands []transport.Command) ([]t
 	n := slices.IndexFunc(commands, needsSession)
 	if n < 0 {
 		n = len(commands)
+	}
+	if i := slices.IndexFunc(commands[:n], isSheltered); i >= 0 {
+		n = i + 1 // the output of the next could overtake its relays
 	}
 	if n > 0 {
 		if err := l.checkSudo(call); err != nil {

@@ -29,6 +29,8 @@ type link struct {
 	announce string
 	// replaced is set if the login starts zsh in place of the requested command.
 	replaced atomic.Bool
+	// settled is set once no package installation of an earlier link runs any more.
+	settled atomic.Bool
 
 	wg     conc.WaitGroup
 	dead   chan struct{}

@@ -273,6 +273,12 @@ func (s *solo) wait(ctx, call context.Context, c transport.Command) (transport.R
 	if s.start.finished() {
 		pid = s.start.status[transport.Stdout]
 	}
+	if c.Sheltered {
+		if left := s.link.spare(ctx, c, pid); left != nil {
+			_ = s.channel.Close()
+			return transport.Result{}, left
+		}
+	}
 	s.link.endSession(s.channel, s.ended, pid)
 	return transport.Result{}, cause
 }

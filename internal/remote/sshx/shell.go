@@ -32,6 +32,8 @@ type shell struct {
 	channel ssh.Channel  // set before opened is closed
 	err     error        // why it could not be opened; set before dead is closed
 	garbled error
+	// sheltered says that it has run a sheltered command, which may have left an installation in the background.
+	sheltered bool
 
 	mu        sync.Mutex
 	abandoned bool
@@ -253,6 +255,7 @@ func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([
 		calls[i] = newCall(marker, c)
 		*text = appendLine(*text, c, marker)
 		s.push(calls[i])
+		s.sheltered = s.sheltered || c.Sheltered
 	}
 	// Written beside the waiting: a long list fills the channel's window while its first outputs already come back.
 	select {
@@ -366,6 +369,11 @@ func (s *shell) await(ctx, limited context.Context, c *call, command transport.C
 	case <-limited.Done():
 	}
 	cause := s.link.killed(ctx, command)
+	if s.sheltered {
+		if left := s.link.spare(ctx, command, s.pid()); left != nil {
+			return transport.Result{}, left
+		}
+	}
 	s.stop()
 	return transport.Result{}, cause
 }

@@ -180,6 +180,7 @@ func builtin(c transport.Command) []string {
 
 // appendLine appends one command as it is written to a shared shell.
 func appendLine(b []byte, c transport.Command, marker string) []byte {
+	start := len(b)
 	switch words := builtin(c); {
 	case words != nil:
 		b = append(appendWords(b, words), " </dev/null"...)
@@ -190,6 +191,9 @@ func appendLine(b []byte, c transport.Command, marker string) []byte {
 		b = appendSubshell(append(b, " 2>/dev/null|"...), c)
 	}
 	b = append(append(b, ";__pxrun "...), marker...)
+	if c.Sheltered {
+		b = append(b[:start], shelteredLine(string(b[start:]))...)
+	}
 	return append(b, '\n')
 }
 
@@ -211,11 +215,14 @@ func sessionText(c transport.Command, marker string, input bool) string {
 	if len(c.Env) > 0 {
 		text, c.Env = text+readEnvironment, nil
 	}
-	text += string(appendSubshell(nil, c))
+	command := string(appendSubshell(nil, c))
 	if !input {
-		text += "</dev/null"
+		command += "</dev/null"
 	}
-	return text
+	if c.Sheltered {
+		command = shelteredSession(command)
+	}
+	return text + command
 }
 
 // newMarker makes a word that no output can hold by chance or by intent.

@@ -53,6 +53,11 @@ type Command struct {
 	Secrets *secret.Redactor `json:"-"`
 	// Own asks for a session of its own: for commands that must be killed alone or that print without end.
 	Own bool
+	// Sheltered is for a command of the user that may install packages. While it does, neither its limit nor its context kills
+	// it, and it outlives the connection. It first waits for installations that an earlier connection has left that way.
+	Sheltered bool `json:"-"`
+	// Warn is told that a sheltered command waits, or is left running. May be nil.
+	Warn func(text string) `json:"-"`
 	// Abridge lets a Result leave out the middle of a long output: for commands whose output is shown to people or
 	// ignored. Without it the output is whole, or the error is a *CutError.
 	Abridge bool `json:"-"`

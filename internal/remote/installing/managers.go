@@ -1,0 +1,53 @@
+package installing
+
+import (
+	"path"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// managers are the programs that install packages, as the kernel names their processes: by at most 15 characters.
+var managers = []string{
+	"apt", "apt-get", "aptitude", "aptitude-curses", "nala", "dpkg", "dpkg-reconfigur", "unattended-upgr", "do-release-upgr",
+	"pveupgrade", "dnf", "dnf-3", "dnf4", "dnf5", "dnf-automatic", "microdnf", "tdnf", "yum", "rpm", "zypper", "Zypp-main",
+	"apk", "pacman", "emerge", "opkg", "xbps-install", "xbps-remove", "nixos-rebuild",
+}
+
+const nameLength = 15
+
+// Mentioned reports whether a word of some texts is the name or path of a package manager.
+func Mentioned(texts ...string) bool {
+	separates := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(";&|()'\"`", r) }
+	for _, text := range texts {
+		for word := range strings.FieldsFuncSeq(text, separates) {
+			name := path.Base(word)
+			if slices.Contains(managers, name[:min(len(name), nameLength)]) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// installs reports whether a process may be changing packages. In doubt it is.
+func (p Process) installs() bool {
+	switch p.Name {
+	case "ssh": // it carries the output of a program on another host
+		return Mentioned(p.args...)
+	case "apt", "apt-get":
+		return aptVerb(p.args) != "update" // one that hangs on a mirror would keep its lock
+	default:
+		return slices.Contains(managers, p.Name)
+	}
+}
+
+// aptVerb is the first of apt's arguments that is neither an option nor the setting of one.
+func aptVerb(args []string) string {
+	for _, arg := range args {
+		if !strings.HasPrefix(arg, "-") && !strings.Contains(arg, "=") {
+			return arg
+		}
+	}
+	return ""
+}

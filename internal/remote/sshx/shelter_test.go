@@ -1,0 +1,33 @@
+package sshx
+
+import (
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/stretchr/testify/require"
+)
+
+func TestRelaysChangeNoResult(t *testing.T) {
+	c := connect(t, newServer(t).serve())
+	for _, own := range []bool{false, true} {
+		command := transport.Command{
+			Script: "cat; yes | head -n 1; printf %s \"$A\" >&2; exit 3 # )", Stdin: []byte("it's\n"),
+			Env: map[string]string{"A": "a\nb"}, Mutates: true, Sheltered: true, Own: own,
+		}
+		results, err := c.Batch(t.Context(), []transport.Command{command, {Script: "echo next"}})
+		require.NoError(t, err)
+		require.Equal(t, "it's\ny\n", string(results[0].Stdout))
+		require.Equal(t, "a\nb", string(results[0].Stderr))
+		require.Equal(t, 3, results[0].Exit)
+		require.Equal(t, "next", results[1].Out())
+	}
+}
+
+func TestAShelteredCommandDoesNotWaitForItsDaemon(t *testing.T) {
+	c := connect(t, newServer(t).serve())
+	started, err := c.Run(t.Context(), transport.Command{Script: "sleep 600 & echo $!", Mutates: true, Sheltered: true})
+	require.NoError(t, err)
+	killed, err := c.Run(t.Context(), transport.Command{Argv: []string{"kill", started.Out()}, Mutates: true})
+	require.NoError(t, err)
+	require.Zero(t, killed.Exit, "it was still running")
+}
