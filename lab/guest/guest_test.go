@@ -106,7 +106,6 @@ func TestStatusOfAllGuestsIsInRRDAndResources(t *testing.T) {
 		require.Equal(t, "lxc/201 backup pve2", strings.Join([]string{rows[1]["id"].(string), rows[1]["lock"].(string), rows[1]["node"].(string)}, " "))
 		all := s.must(1, "pvesh get /cluster/resources --output-format json")
 		require.Contains(t, all, `"id":"node/pve2"`)
-		require.Contains(t, all, `"id":"storage/pve1/local-lvm"`)
 
 		s.must(1, "qm migrate 100 pve2 --online >/dev/null; true")
 		s.settle()

@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,7 +47,9 @@ func (c *call) movable(conf *Config, key, to string) (drive, error) {
 	}
 	sid, name, ok := d.volume()
 	switch {
-	case d.key == "" || d.unused:
+	case d.unused && c.k == ct:
+		return d, fmt.Errorf("cannot move volume '%s', only configured volumes can be moved to another storage", key)
+	case d.key == "":
 		return d, fmt.Errorf("%s '%s' does not exist", what, key)
 	case d.cdrom && !d.cloud:
 		return d, errors.New("you can't move a cdrom")
@@ -67,7 +70,7 @@ func (c *call) movable(conf *Config, key, to string) (drive, error) {
 	case c.k == ct && c.runs(c.id):
 		return d, errors.New("cannot move volumes of a running container")
 	}
-	if c.o.Is("delete") && conf.inSnapshot(c.k, d.file) {
+	if c.o.Is("delete") && !d.cloud && conf.inSnapshot(c.k, d.file) {
 		return d, errors.New("you can't move a disk with snapshots and delete the source")
 	}
 	return d, nil
@@ -96,12 +99,17 @@ func (c *call) relocate(ctx context.Context, d drive, to string, say func(string
 			_ = c.outliving().change(context.WithoutCancel(ctx), c.k, c.id, func(conf *Config) error { delete(conf.Values, "lock"); return nil })
 		}()
 	}
+	live := c.runs(c.id) && !d.unused && !d.cloud
+	if live {
+		if err := c.canMirror(d, to); err != nil {
+			return err
+		}
+	}
 	say(fmt.Sprintf("create full clone of drive %s (%s)", d.key, d.file))
 	at := c.storages()[to]
 	if err := c.reach(ctx, c.storages(), to); err != nil {
 		return err
 	}
-	live := c.runs(c.id)
 	if live {
 		say("drive mirror is starting for drive-" + d.key)
 	}
@@ -117,13 +125,41 @@ func (c *call) relocate(ctx context.Context, d drive, to string, say func(string
 		if d.cloud {
 			name = cloudName
 		}
-		volume, err := e.allocate(ctx, at, c.o.Values["format"], d.size(), name)
-		if err == nil {
+		volume, err := e.allocate(ctx, at, c.formatOn(at, d), d.size(), name)
+		switch {
+		case err != nil:
+		case d.unused && !c.o.Is("delete"):
+			conf.Values[conf.freeKey("unused")] = d.file
+		default:
 			err = e.detach(ctx, d.key, conf.Values[d.key], c.o.Is("delete"))
 		}
 		conf.Values[d.key] = d.with(volume)
 		return err
 	})
+}
+
+// canMirror refuses what is not copied from a running VM (qemu-server 9.2.6, clone_disk). Of the drives that use io_uring, it
+// knows those that say so.
+func (c *call) canMirror(d drive, to string) error {
+	from, _, _ := d.volume()
+	kind := c.storages()[to].kind
+	usesRing := strings.Contains(d.with(d.file), ",aio=io_uring")
+	switch {
+	case d.key == "tpmstate0":
+		return errors.New("cannot move TPM state while VM is running")
+	case usesRing && from != to && (kind == "lvm" || kind == "cifs"):
+		return errors.New("target storage is known to cause issues with aio=io_uring (used by current drive)")
+	}
+	return nil
+}
+
+// formatOn is the format of a drive's copy: the one that was asked for, or else its own, if the storage has that.
+func (c *call) formatOn(at *storage, d drive) string {
+	if c.k == ct || (!at.files() && !at.chained) {
+		return "raw"
+	}
+	_, name, _ := d.volume()
+	return cmp.Or(c.o.Values["format"], formatOf(name))
 }
 
 // copyWithin lets the time of a copy pass.

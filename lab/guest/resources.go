@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -38,9 +37,6 @@ func (h *Host) apiResources(_ context.Context, r pvetool.Request) (any, error) {
 	}
 	if want == "" || want == "node" {
 		out = append(out, a.nodeRows(rrd, ha)...)
-	}
-	if want == "" || want == "storage" {
-		out = append(out, a.storageRows(rrd)...)
 	}
 	h.w.mu.Lock()
 	more := h.w.resources
@@ -118,28 +114,6 @@ func (a *actor) nodeRows(rrd map[string][]string, ha haStatus) []pvetool.Object 
 			o["hastate"] = state
 		}
 		out = append(out, o)
-	}
-	return out
-}
-
-func (a *actor) storageRows(rrd map[string][]string) []pvetool.Object {
-	var out []pvetool.Object
-	all := a.storages()
-	for _, node := range a.node.Members() {
-		for id, s := range all {
-			if !s.on(node) {
-				continue
-			}
-			o := pvetool.Object{
-				"id": "storage/" + node + "/" + id, "node": node, "storage": id, "type": "storage",
-				"plugintype": s.kind, "shared": perl.Bool(s.shared),
-				"content": s.section.Values["content"], "status": "unknown",
-			}
-			if f := rrd["storage/"+node+"/"+id]; len(f) >= 3 && a.node.Online(node) {
-				o["maxdisk"], o["disk"], o["status"] = number(f[1]), number(f[2]), "available"
-			}
-			out = append(out, o)
-		}
 	}
 	return out
 }

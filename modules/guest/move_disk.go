@@ -27,9 +27,9 @@ var moveDiskDoc string
 
 type moveDiskArgs struct {
 	Guest           int           `hcl:"guest" min:"100" doc:"The id of the guest."`
-	Disk            string        `hcl:"disk" doc:"The disk, by its key in the guest's config: scsi0, virtio1, rootfs, mp0."`
+	Disk            string        `hcl:"disk" doc:"The disk, by its key in the guest's config: scsi0, efidisk0, unused0, rootfs, mp0."`
 	Storage         string        `hcl:"storage" doc:"The storage to move it to."`
-	Format          string        `hcl:"format,optional" oneof:"raw qcow2 vmdk" doc:"The format of its image there, of virtual machines and on storages that keep files (default: the storage's)."`
+	Format          string        `hcl:"format,optional" oneof:"raw qcow2 vmdk" doc:"The format of its image there, of virtual machines and on storages that keep files (default: its present one, if the storage has that)."`
 	DeleteSource    bool          `hcl:"delete_source,optional" doc:"Whether the old volume is deleted. Without, it stays in the guest's config as an unused disk."`
 	Restart         bool          `hcl:"restart,optional" doc:"Whether a container that runs may be stopped for it and started afterwards: its volumes cannot be moved while it runs."`
 	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long the container may take to shut down. After it the task fails, and the container keeps running."`
@@ -39,7 +39,7 @@ type moveDiskArgs struct {
 	MoveTimeout     time.Duration `hcl:"move_timeout,optional" default:"6h" min:"1m" doc:"How long it may take. After it the run fails and the copy continues: it is not cancelled."`
 }
 
-var diskForm = lazy.Compile(`^(?:ide|sata|scsi|virtio|mp)\d+$|^(?:efidisk|tpmstate)0$|^rootfs$`)
+var diskForm = lazy.Compile(`^(?:ide|sata|scsi|virtio|mp|unused)\d+$|^(?:efidisk|tpmstate)0$|^rootfs$`)
 
 // Validate checks the disk's name.
 func (a *moveDiskArgs) Validate() error {
@@ -112,7 +112,8 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 	}
 	w.ask(ctx, t, []string{g.Node})
 	if refusals := w.refuseDisk(gate, g, there, args); len(refusals) > 0 {
-		if waits := w.plannedStorage(t, args.Storage); waits == "" || len(refusals) > 1 {
+		obstacle, _ := w.driveMove(g, v, args).obstacle()
+		if w.plannedStorage(t, args.Storage) == "" || len(refusals) > 1 || obstacle != "" {
 			return nil, refusals
 		}
 	}
@@ -158,14 +159,12 @@ func (w *world) refuseDisk(gate string, g guest.Guest, there bool, args moveDisk
 	show := fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID)
 	v, has := diskOf(g, args.Disk)
 	running, known := w.Runs(g)
-	switch {
-	case !has:
+	if !has {
 		no(fmt.Sprintf("%s has no disk %s", g, args.Disk), "one of its disks", show, "correct the name of the disk")
 		return out
-	case v.CDROM:
-		no(args.Disk+" is a CD drive", "a disk", show, "correct the name of the disk")
-	case v.Storage == "":
-		no(fmt.Sprintf("%s is %s of the node", args.Disk, v.File), "a volume of a storage", show, "name a disk that has a volume")
+	}
+	if saw, fix := w.driveMove(g, v, args).obstacle(); saw != "" {
+		no(saw, "a drive that Proxmox VE can move there", show, fix)
 	}
 	if !known {
 		no("whether it runs on "+g.Node+" is not known", "its state", fmt.Sprintf("%s status %d", g.Kind.Tool(), g.ID), "bring the node back")
@@ -186,7 +185,7 @@ func (w *world) refuseDisk(gate string, g guest.Guest, there bool, args moveDisk
 	if g.Kind == guest.CT && args.Format != "" {
 		no("format applies only to VM images", "no format", show, "leave format out")
 	}
-	if args.DeleteSource && v.Snapshot != "" {
+	if args.DeleteSource && v.Snapshot != "" && !v.CloudInit {
 		no(fmt.Sprintf("the snapshot %s needs the old volume", v.Snapshot), "no snapshots of the disk", fmt.Sprintf("%s listsnapshot %d", g.Kind.Tool(), g.ID), "remove the snapshot, or delete_source = false")
 	}
 	w.refuseStorage(no, g, args)
@@ -215,7 +214,7 @@ func (w *world) refuseStorage(no func(saw, want, look, fix string) *module.Liste
 // diskChanges are the changes that move a disk: a container that runs is stopped before and started after.
 func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []module.Change {
 	after := disk{Volume: args.Storage + ":…", Size: guest.FormatBytes(v.Size), Source: "stays as an unused disk"}
-	if args.DeleteSource {
+	if args.DeleteSource || v.CloudInit { // Proxmox VE keeps no unused cloud-init drive
 		after.Source = "is deleted"
 	}
 	if v.Size > 0 {

@@ -150,6 +150,7 @@ func (g *Guest) plain(values map[string]string) {
 		g.Emulated = values["kvm"] != "" && !config.Bool(values["kvm"])
 		cpu := config.ParseProperties(values["cpu"], "cputype")
 		g.CPU = cpu["cputype"]
+		g.Machine = values["machine"]
 		g.UUID = strings.ToLower(config.ParseProperties(values["smbios1"], "")["uuid"])
 		g.Clipboard = config.ParseProperties(values["vga"], "type")["clipboard"] == "vnc"
 	}
@@ -250,6 +251,9 @@ func (g *Guest) volume(key, value string) (Volume, bool) {
 	}
 	if v.File == "" || v.File == "none" {
 		return Volume{}, false
+	}
+	if g.Kind == VM {
+		v.Option = value
 	}
 	v.CloudInit = strings.HasSuffix(v.Name(), "-cloudinit")
 	if !strings.HasPrefix(v.File, "/") {

@@ -61,6 +61,8 @@ type Guest struct {
 	Cores  int
 	// CPU is the type of the virtual processors; "" is Proxmox's default, which runs everywhere.
 	CPU string
+	// Machine is a VM's option of that name.
+	Machine string
 	// UUID is the identity that a machine sees as that of its board, in lower case; "" for containers.
 	UUID string
 	// MACs are the hardware addresses of a container, in lower case.
@@ -124,6 +126,8 @@ type Volume struct {
 	Declared  bool
 	Replicate bool
 	Format    string
+	// Option is the whole value of a VM's drive.
+	Option string
 }
 
 // Name is the volume's name without its folder and format: vm-100-disk-0.

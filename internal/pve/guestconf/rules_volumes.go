@@ -184,24 +184,36 @@ func (s *subject) absent(volume string) bool {
 	return m != nil && !path.IsAbs(volume) && s.host.Lacks(volume, number(m[1]))
 }
 
+func isMirrored(key string) bool { return oneOf(family(key), "scsi virtio sata ide") }
+
+// CannotMirror is Unmirrorable for one drive, given the VM's option machine and the version of its node's QEMU.
+func CannotMirror(key, drive, machine, qemu string, from, to config.Section) bool {
+	if !isMirrored(key) {
+		return false
+	}
+	p := formatOf(guest.VM, key).parse(drive)
+	cachedByDefault := p["cache"] == "" && from.Type == "btrfs" && !from.Is("nocow")
+	cached := oneOf(p["cache"], "writeback writethrough unsafe") || cachedByDefault
+	takes := func(s config.Section) bool {
+		return !oneOf(s.Type, "lvm cifs") && (s.Type != "rbd" || !s.Is("krbd") || !cached)
+	}
+	// From machine version 10.0 on, a disk that names no aio gets the one that suits the copy.
+	pinned := pinnedMachine.FindString(config.ParseProperties(machine, "type")["type"])
+	major := pve.Major(cmp.Or(pinned[strings.LastIndexByte(pinned, '-')+1:], qemu))
+	usesByDefault := p["aio"] == "" && major > 0 && major < 10 && takes(from)
+	uses := p["aio"] == "io_uring" || usesByDefault
+	return p["media"] != "cdrom" && from.ID != to.ID && uses && !takes(to)
+}
+
 // Unmirrorable is a disk of a running VM that Proxmox VE does not copy to a storage, because the disk uses io_uring and the
 // storage cannot; "" if there is none.
 func (c Config) Unmirrorable(host Host, to config.Section) string {
-	// From machine version 10.0 on, a disk that names no aio gets the one that suits the copy.
-	pinned := pinnedMachine.FindString(c.volume("machine", c.Current["machine"]))
-	major := pve.Major(cmp.Or(pinned[strings.LastIndexByte(pinned, '-')+1:], host.Node().QEMU))
 	for _, key := range sorted(c.Current) {
-		if !oneOf(family(key), "scsi virtio sata ide") {
+		if !isMirrored(key) {
 			continue
 		}
-		p := formatOf(guest.VM, key).parse(c.Current[key])
-		from := host.Storage(storageOf(p["file"]))
-		cached := oneOf(p["cache"], "writeback writethrough unsafe") || p["cache"] == "" && from.Type == "btrfs" && !from.Is("nocow")
-		takes := func(s config.Section) bool {
-			return !oneOf(s.Type, "lvm cifs") && (s.Type != "rbd" || !s.Is("krbd") || !cached)
-		}
-		uses := p["aio"] == "io_uring" || p["aio"] == "" && major > 0 && major < 10 && takes(from)
-		if p["media"] != "cdrom" && from.ID != to.ID && uses && !takes(to) {
+		from := host.Storage(storageOf(c.volume(key, c.Current[key])))
+		if CannotMirror(key, c.Current[key], c.Current["machine"], host.Node().QEMU, from, to) {
 			return key
 		}
 	}

@@ -1,0 +1,68 @@
+package guest
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+)
+
+// driveMove is what decides whether a kind of drive can go to a kind of storage.
+type driveMove struct {
+	guest    guest.Guest
+	drive    guest.Volume
+	from, to config.Section
+	format   string
+	running  bool
+	node     guest.Node
+}
+
+// obstacle says what prevents the move and what to do about it; both are empty if nothing does. It follows qemu-server 9.2.6
+// (move_vm_disk, clone_disk) and pve-container 6.1.10 (move_volume).
+func (m driveMove) obstacle() (saw, fix string) {
+	v := m.drive
+	isTPM := v.Key == "tpmstate0"
+	converts := m.guest.Kind == guest.VM && m.format != "" && m.format != "raw"
+	switch {
+	case v.CDROM && !v.CloudInit:
+		return v.Key + " is a CD drive", "correct the name of the disk"
+	case v.Storage == "":
+		return fmt.Sprintf("%s is %s of the node", v.Key, v.File), "name a disk that has a volume"
+	case v.Unused && m.guest.Kind == guest.CT:
+		return v.Key + " of a container cannot be moved", "attach it as a mount point first"
+	case isTPM && m.running:
+		return "the VM runs: its TPM state cannot be moved meanwhile", "stop it first"
+	case isTPM && converts && pve.Major(m.node.Manager) == 8:
+		return "Proxmox VE 8 keeps a TPM state only as raw", "leave format out"
+	case m.to.Type == "iscsi" || m.to.Type == "iscsidirect":
+		return fmt.Sprintf("storage %s (%s) cannot create volumes", m.to.ID, m.to.Type), "name another storage"
+	case converts && !keeps(m.to, m.format): // Proxmox VE would take another format, and the task would never be done
+		return fmt.Sprintf("storage %s (%s) cannot keep %s as %s", m.to.ID, m.to.Type, v.Key, m.format), "leave format out"
+	case m.running && guestconf.CannotMirror(v.Key, v.Option, m.guest.Machine, m.node.QEMU, m.from, m.to):
+		return fmt.Sprintf("the VM runs, and %s uses io_uring, which storage %s cannot take", v.Key, m.to.ID),
+			"stop it first, or restart it with aio=threads for that disk"
+	}
+	return "", ""
+}
+
+// keeps reports whether a storage can have images of a format other than raw. A plugin that is not known here may.
+func keeps(s config.Section, format string) bool {
+	if s.Type == "lvm" {
+		return format == "qcow2" && s.Is("snapshot-as-volume-chain")
+	}
+	return !slices.Contains([]string{"lvmthin", "zfspool", "zfs", "rbd", "btrfs"}, s.Type)
+}
+
+func (w *world) driveMove(g guest.Guest, v guest.Volume, args moveDiskArgs) driveMove {
+	m := driveMove{guest: g, drive: v, format: args.Format}
+	m.running, _ = w.Runs(g)
+	m.from, _ = config.FindSection(w.Storages, v.Storage)
+	m.to, _ = config.FindSection(w.Storages, args.Storage)
+	if node := w.Site.Nodes[g.Node]; node != nil {
+		m.node = *node
+	}
+	return m
+}
