@@ -7,7 +7,13 @@ for _, g in ipairs(cluster():guests({kind = "ct", status = "running", tag = args
   local system, updates = g:config().ostype, "skipped"
   if system == "debian" or system == "ubuntu" then
     g:run("apt-get update -o APT::Update::Error-Mode=any", {timeout = "5m"})
-    updates = #regex.all(g:query("apt-get -s --with-new-pkgs upgrade"), "(?m)^Inst ")
+    -- An installation that was cut off leaves packages that apt no longer counts as updates.
+    local states = g:query({"dpkg-query", "-W", "-f", "${Status}\n"})
+    local unfinished = #regex.all(states, "half-|unpacked|triggers-")
+    if unfinished > 0 then
+      g:run("DEBIAN_FRONTEND=noninteractive dpkg --force-confold --configure -a", {timeout = "1h"})
+    end
+    updates = unfinished + #regex.all(g:query("apt-get -s --with-new-pkgs upgrade"), "(?m)^Inst ")
     if updates > 0 then
       g:run("DEBIAN_FRONTEND=noninteractive " .. upgrade, {timeout = "1h"})
     end

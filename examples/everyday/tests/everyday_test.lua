@@ -74,6 +74,15 @@ test("container updates", function()
   expect.matches(run("container-updates").output, "debian +0")
 end)
 
+test("container updates finish what was cut off", function()
+  site({{id = 200, node = "pve2", type = "lxc", system = "web"}}, {"libc"})
+  c:fault("die", {phase = "apt:setup", times = 1})
+  host("web"):run("apt-get update; apt-get -y upgrade", {check = false})
+  expect.matches(host("web"):run("dpkg --audit", {check = false}).stdout, "half configured")
+  expect.matches(run("container-updates").output, "debian +[1-9]")
+  expect.equal(host("web"):query("dpkg --audit"), "")
+end)
+
 test("backups", function()
   site {{id = 100, node = "pve2", disk = "local-lvm:1"}, {id = 101, node = "pve1"}, {id = 102, node = "pve1", tags = {"no-backup"}}}
   host("pve2"):run("vzdump 100 --storage local")
