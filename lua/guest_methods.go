@@ -76,16 +76,14 @@ func guestChanges() []Func {
 		},
 		{
 			Name: "shutdown", Doc: "Shuts the guest down and waits until it has stopped. An HA guest gets the HA state stopped.",
-			Params: []Param{optionsParam(
-				Param{Name: "timeout", Type: typeDuration, Optional: true, Default: 3 * time.Minute, Doc: "how long the guest may take"},
-				Param{Name: "force", Type: typeBool, Optional: true, Default: false, Doc: "power it off after the timeout instead of failing"},
-			)},
+			Params:  []Param{optionsParam(shutdownParams()...)},
 			Example: `shutdown({timeout = "5m"})`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {
 				o := args[1].(map[string]Value)
 				return oneResult(guestOf(args).Shutdown(ctx, o["timeout"].(time.Duration), o["force"].(bool)))
 			},
 		},
+		guestReboot(),
 		{
 			Name: "set", Doc: "Sets options, as `qm set` and `pct set` do. A change that waits for the guest's next start is reported as a warning. " +
 				"A network card keeps its MAC address unless one is given. Disks, locks, `template`, `cipassword` and `sshkeys` are refused. " +
@@ -118,6 +116,7 @@ func guestChanges() []Func {
 				return oneResult(guestOf(args).DeleteSnapshot(ctx, args[1].(string)))
 			},
 		},
+		guestRollback(name),
 		{
 			Name: "migrate", Doc: "Moves the guest to another node, as a task of the module `migrate`. Only available in runbooks.",
 			Params: []Param{
@@ -137,6 +136,13 @@ func guestChanges() []Func {
 		f.Example = "cluster():guest(100):" + f.Example
 	}
 	return all
+}
+
+func shutdownParams() []Param {
+	return []Param{
+		{Name: "timeout", Type: typeDuration, Optional: true, Default: 3 * time.Minute, Doc: "how long the guest may take"},
+		{Name: "force", Type: typeBool, Optional: true, Default: false, Doc: "power it off after the timeout instead of failing"},
+	}
 }
 
 func optionsParam(fields ...Param) Param {

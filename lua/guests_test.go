@@ -34,6 +34,9 @@ func (vm) Set(context.Context, map[string]string) (bool, error)         { return
 func (vm) Snapshot(context.Context, string, string, bool) (bool, error) { return true, nil }
 func (vm) DeleteSnapshot(context.Context, string) (bool, error)         { return true, nil }
 
+func (vm) Reboot(context.Context, time.Duration, bool, bool) (bool, error) { return true, nil }
+func (vm) Rollback(context.Context, string, *bool, bool) (bool, error)     { return true, nil }
+
 func (g vm) Migrate(_ context.Context, node string, _ map[string]lua.Value) (bool, error) {
 	return g.put("node", node)
 }
@@ -69,6 +72,7 @@ func TestMistakesWithGuestsAndHelpers(t *testing.T) {
 		{`cluster():guests({kind = "lxc"})`, `use "vm" or "ct"`},
 		{`cluster():guest(100).start()`, "call it with a colon"},
 		{`cluster():guest(100):set({description = secret("db_password")})`, "a secret cannot"},
+		{`cluster():guest(100):reboot({allow = {"all"}})`, `unknown refusal "all"`},
 		{`cluster():api("--help")`, "invalid path"},
 		{`report.csv({{secret("db_password")}}, {"a"})`, "row 1: a: a secret cannot"},
 		{`report.save("a.txt", secret("db_password"))`, "got a secret"},

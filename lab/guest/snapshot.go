@@ -156,8 +156,13 @@ func rollback(ctx context.Context, c *call) int {
 }
 
 func (c *call) canRollBack(conf *Config, name string) error {
-	if conf.Snapshots[name] == nil {
+	switch state := conf.Snapshots[name]["snapstate"]; {
+	case conf.is("template"):
+		return errors.New("you can't rollback if vm is a template")
+	case conf.Snapshots[name] == nil:
 		return noSnapshot(name)
+	case state != "":
+		return fmt.Errorf("unable to rollback to incomplete snapshot (snapstate = %s)", state)
 	}
 	all := c.storages()
 	for _, d := range c.k.disksOf(conf.Snapshots[name]) {
@@ -171,6 +176,7 @@ func (c *call) canRollBack(conf *Config, name string) error {
 // restore makes a snapshot current. Volumes that were added since become unused.
 func (c *Config) restore(k *kind, name string) {
 	before := k.disksOf(c.Values)
+	clear(c.Pending)
 	maps.DeleteFunc(c.Values, func(key, _ string) bool { return !outsideSnapshots(key) })
 	for key, value := range c.Snapshots[name] {
 		if key != "snaptime" && !outsideSnapshots(key) {

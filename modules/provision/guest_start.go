@@ -73,19 +73,28 @@ func (l *lifecycle) mayRestart(ctx context.Context, t module.Target, now observe
 	e, done := earlierOf(t)
 	defer done()
 	p := &planning{lifecycle: l, guests: w, ctx: ctx, t: t, earlier: e, gate: "restart " + l.String()}
-	if err = p.admitStart(now.Guest); err != nil || l.kind != guest.VM {
+	if err = p.admitStart(now.Guest); err != nil {
 		return err
 	}
-	r, err := members.Try(ctx, t, now.Node, transport.Command{Script: guestconf.ShowCommand, Argv: []string{strconv.Itoa(l.ID)}, Timeout: questionWait})
+	return p.admitCommand(now.Guest)
+}
+
+// admitCommand refuses a VM for which its node cannot build the command of a start.
+func (p *planning) admitCommand(g guest.Guest) error {
+	if g.Kind != guest.VM {
+		return nil
+	}
+	show := transport.Command{Script: guestconf.ShowCommand, Argv: []string{strconv.Itoa(g.ID)}, Timeout: questionWait}
+	r, err := members.Try(p.ctx, p.t, g.Node, show)
 	if err != nil || r.Exit == 0 {
 		return err
 	}
 	said := strings.TrimSpace(string(r.Stderr))
-	refusal := p.refusalOf(now.Node, guestconf.Flaw{
+	refusal := p.refusalOf(g.Node, guestconf.Flaw{
 		Saw: said[strings.LastIndexByte(said, '\n')+1:],
-		Fix: fmt.Sprintf("it is still running. Correct the task, or drop a pending change with: qm set %d --revert OPTION", l.ID),
+		Fix: fmt.Sprintf("it is still running. Correct the task, or drop a pending change with: qm set %d --revert OPTION", g.ID),
 	})
-	refusal.Look = fmt.Sprint("qm pending ", l.ID)
+	refusal.Look = fmt.Sprint("qm pending ", g.ID)
 	return refusal
 }
 

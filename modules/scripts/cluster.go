@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -22,6 +23,7 @@ type cluster struct {
 	hosts   []lua.Host // those that the script has
 	perform performer  // nil if the script is read-only
 	preview *preview
+	target  module.Target                                                                                     // nil outside a run
 	task    func(ctx context.Context, module string, args map[string]lua.Value) (map[string]lua.Value, error) // nil outside runbooks
 }
 

@@ -94,7 +94,7 @@ func changing(t module.Target) func(ctx context.Context, host string) (transport
 
 // clusterOf is the cluster of the run, as scripts see it.
 func clusterOf(t module.Target) *cluster {
-	return &cluster{wanted: t.Cluster(), site: t.Site(), connect: looking(t)}
+	return &cluster{wanted: t.Cluster(), site: t.Site(), connect: looking(t), target: t}
 }
 
 func host(h inventory.Host, connect func(ctx context.Context, host string) (transport.Conn, error)) lua.Host {

@@ -23,6 +23,8 @@ type Detail struct {
 	Current, Options map[string]string
 	// History are the snapshots, oldest first.
 	History []Snapshot
+	// Saved are the options of each snapshot.
+	Saved map[string]map[string]string
 }
 
 // Snapshot is a snapshot of a guest.
@@ -83,7 +85,7 @@ func ReadDetail(ctx context.Context, node string, conn transport.Conn, id int) (
 
 // ParseDetail adds what Parse leaves out of a config: all options, descriptions and pending changes.
 func ParseDetail(g Guest, text string) Detail {
-	d := Detail{Guest: g}
+	d := Detail{Guest: g, Saved: map[string]map[string]string{}}
 	for i, section := range strings.Split("\n"+text, "\n[") {
 		header, body, _ := strings.Cut(section, "\n")
 		name, values := strings.TrimSuffix(strings.TrimSpace(header), "]"), sectionOptions(body)
@@ -96,6 +98,7 @@ func ParseDetail(g Guest, text string) Detail {
 				delete(d.Options, strings.TrimPrefix(key, "!"))
 			}
 		case !strings.Contains(name, ":"):
+			d.Saved[name] = values
 			d.History = append(d.History, Snapshot{
 				Name: name, Description: values["description"], Parent: values["parent"], Time: int64(number(values["snaptime"], 0)),
 				Memory: values["vmstate"] != "", State: values["snapstate"],

@@ -3,6 +3,7 @@ package guest
 import (
 	_ "embed"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -218,7 +219,12 @@ func (s TakeSnapshot) Decide(d Detail) (*Step, error) {
 
 // Predict implements Operation.
 func (s TakeSnapshot) Predict(d Detail) Detail {
+	s.Memory = s.Memory && d.Running()
 	d.History = append(slices.Clone(d.History), Snapshot(s))
+	saved := map[string]map[string]string{}
+	maps.Copy(saved, d.Saved)
+	saved[s.Name] = d.Current
+	d.Saved = saved
 	return d
 }
 

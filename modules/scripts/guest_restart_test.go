@@ -1,0 +1,61 @@
+package scripts
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/lua"
+	"github.com/stretchr/testify/require"
+)
+
+func TestRebootAndRollback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		target := labkit.New(t, 3, func(s *lab.Spec) {
+			disks := []guest.Disk{{Storage: "local-lvm", SizeGiB: 1}}
+			s.Hosts[0].Guests = []guest.Spec{{ID: 100, Disks: disks}, {ID: 101}, {ID: 102, Deaf: true}, {ID: 200, Type: "lxc", Disks: disks}}
+		})
+		target.Form()
+		on := func(script string) string { return target.Must("pve1", script) }
+		run := func(id, src string) error {
+			script, problems := lua.New(nil).Compile("x.lua", []byte("local g = cluster():guest("+id+") "+src))
+			require.Empty(t, problems)
+			_, err := script.Run(t.Context(), newCall(target, access{changes: true}, nil, lastingScript))
+			return err
+		}
+		on("ha-manager add vm:101")
+		for id, tool := range map[string]string{"100": "qm", "101": "qm", "200": "pct"} {
+			process := func() string { return on(tool + " status " + id + " --verbose | grep ^pid") }
+			require.NoError(t, run(id, `g:start() g:snapshot("old") g:set({memory = 768})`))
+			before := process()
+			require.NoError(t, run(id, `assert(g:reboot())`))
+			require.NotEqual(t, before, process())
+			require.Contains(t, on(tool+" config "+id+" --current 1"), "memory: 768")
+
+			require.NoError(t, run(id, `assert(g:rollback("old"))`))
+			require.Contains(t, on(tool+" status "+id), "running")
+			require.NotContains(t, on(tool+" config "+id), "memory: 768")
+			require.NoError(t, run(id, `g:rollback("old", {start = false}) g:rollback("old")`))
+			require.Contains(t, on(tool+" status "+id), "stopped")
+			require.NoError(t, run(id, `g:rollback("old", {start = true})`))
+		}
+		require.Contains(t, on("ha-manager status"), "vm:101 (pve1, started)")
+
+		require.ErrorContains(t, run("102", `g:start() g:reboot({timeout = 2})`), "still runs")
+		require.NoError(t, run("102", `g:reboot({timeout = 2, force = true})`))
+
+		on("sed -i '1i net5: virtio,bridge=gone' /etc/pve/qemu-server/100.conf; qm snapshot 100 bad")
+		require.ErrorContains(t, run("100", `g:reboot()`), "could not start")
+		require.NoError(t, run("100", `g:rollback("old")`))
+		require.ErrorContains(t, run("100", `g:rollback("bad")`), "could not start")
+		require.Contains(t, on("qm status 100"), "running")
+		on("pvesm set local-lvm --disable 1")
+		require.ErrorContains(t, run("100", `g:rollback("old")`), "whose storage is not available")
+
+		on(`pvesm set local-lvm --disable 0; printf '#!/bin/sh\n' >/usr/local/sbin/qm; chmod +x /usr/local/sbin/qm; sleep 2`)
+		require.ErrorContains(t, run("100", `g:reboot()`), "had no effect")
+		require.ErrorContains(t, run("100", `g:rollback("old")`), "had no effect")
+	})
+}
