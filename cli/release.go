@@ -13,7 +13,7 @@ import (
 
 func newReleaseCommand(a *app) *cobra.Command {
 	var o runOptions
-	var all bool
+	var all, forget bool
 	var unfinished []string
 	cmd := &cobra.Command{
 		Use: "release [RUN|HOST...]", Short: "List or revert what failed runs left set, such as noout",
@@ -25,15 +25,21 @@ Release is refused while another run is working on the same cluster, and for a n
 It frees the cluster's lock (the lease) of a run that was killed on this machine, so the next run need not wait. With -i, runs of other
 machines are found on the nodes.
 
+Release also pays the undos of hooks and scripts, and runs a hook that must still follow another, such as after_release. It reads their
+scripts and secrets from the site. If you have done that work by hand, --forget takes it off the list.
+
   pxrun release
   pxrun release pve3 -i site.hcl`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && !all {
+				if forget {
+					return invalid("--forget needs runs, hosts or --all")
+				}
 				return a.listPending(cmd.Context(), o)
 			}
 			ctx, stop := interruptible(cmd.Context(), a.Streams)
 			defer stop()
-			return a.controller(o.network).Revert(ctx, o.request(a), controller.Selection{Words: args, All: all, Unfinished: unfinished})
+			return a.controller(o.network).Revert(ctx, o.request(a), controller.Selection{Words: args, All: all, Unfinished: unfinished, Forget: forget})
 		},
 	}
 	f := cmd.Flags()
@@ -41,6 +47,9 @@ machines are found on the nodes.
 	o.network.flags(f)
 	f.BoolVar(&all, "all", false, "revert everything that is listed")
 	f.StringSliceVar(&unfinished, "allow-unfinished", nil, "return these `HOSTS` to service although an installation on them has not finished")
+	f.BoolVar(&forget, "forget", false, "take what hooks and scripts have left off the list, and revert nothing")
+	f.StringArrayVar(&o.Arguments, "arg", nil, "give an argument of the run that its record lacks: `NAME=VALUE`; may be given more than once")
+	f.StringVar(&o.Script.File, "script", "", "where the run's Lua runbook is on this machine: a `FILE`")
 	return cmd
 }
 
@@ -70,7 +79,7 @@ func (a *app) listPending(ctx context.Context, o runOptions) error {
 	}
 	rows := make([][]string, len(pending))
 	for i, p := range pending {
-		rows[i] = []string{p.Subject(), p.Undo.Summary, p.Run, p.Since.Local().Format(time.DateTime)}
+		rows[i] = []string{p.Subject(), report.Clean(p.Undo.Summary), p.Run, p.Since.Local().Format(time.DateTime)}
 	}
 	return report.Table(a.Out, []string{"host", "to be done", "left by run", "since"}, rows, a.look())
 }

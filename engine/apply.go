@@ -84,6 +84,7 @@ type run struct {
 	refused module.Refusals   // those that ended a rolling block
 	lease   confirmer         // nil where nothing is locked
 	blocks  map[*Rolling]module.Block
+	hooked  map[event.Owed]bool // the tasks of hooks that are through
 
 	// unlock gives the lease back for a while; retake is nil if it must be kept.
 	unlock func() (retake func() error)
@@ -97,6 +98,9 @@ type state struct {
 	worked  map[string]int      // hosts on which the work of a rolling block was begun
 	owed    map[event.Owed]bool // what a task has still to do after its changes
 	settled map[string]int      // by host: when a change without an undo was last begun, or one failed
+
+	changed  map[event.Owed]int // when a task with a before hook last began a change of its own
+	renewals map[string]func()  // ends the renewal, by the ID of its undo
 
 	slots slotQueue
 }
@@ -133,7 +137,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	defer endWatch()
 
 	r.e.tellUnknown(ctx)
-	if p.Empty() {
+	if p.Empty() && len(r.scriptUndos()) == 0 {
 		r.nothing(ctx, p)
 		r.clearDebts(work)
 		return r.yield(ctx, work)
@@ -163,6 +167,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	if errors.Is(r.stopped(), ErrInterrupted) && r.interrupts() == 1 {
 		r.undoWhatIsSafe(work)
 	}
+	r.settleBook(work)
 	r.reportEarlyEnd(work)
 	r.reviewFindings(work)
 	r.clearDebts(work)

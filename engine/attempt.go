@@ -37,6 +37,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if err != nil || c.skip != "" {
 		return err
 	}
+	act.asked = c
 	look.key = approvedKey{n.task.Path, subject, c.item}
 	r.warm(ctx, n, c, on)
 	changes, err := n.planPastHook(ctx, look, c)
@@ -85,12 +86,16 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	return r.result(ctx, n, look, c.args, len(changes)+len(after) > 0 || look.madeBefore, o)
 }
 
-func (r *run) evaluate(ctx context.Context, n *node, subject string, item *Item) (*call, error) {
+func (r *run) gatherFacts(ctx context.Context, n *node, subject string) {
 	if n.task.NeedsFacts {
 		if k, err := r.e.links.get(ctx, r.b.rb.Site, subject); err == nil {
 			_ = r.e.gather(ctx, k) // told as a warning; the expression that needs them fails
 		}
 	}
+}
+
+func (r *run) evaluate(ctx context.Context, n *node, subject string, item *Item) (*call, error) {
+	r.gatherFacts(ctx, n, subject)
 	c := n.callOf(r.e.scope(r.b, n, r.b.host(subject), item, r.results.view()))
 	switch {
 	case c.problems.HasErrors():
@@ -121,6 +126,9 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 		if err := r.register(ctx, n, c); err != nil {
 			return err
 		}
+	}
+	if err := r.expectCounterpart(ctx, act, c); err != nil {
+		return err
 	}
 	before := r.footing(c.Host)
 	r.begun(n, c)
@@ -157,6 +165,9 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 		r.hangUp(c)
 	}
 	r.e.tell(ctx, n.task.Path, c.Host, done)
+	if err == nil && c.Hook == module.After {
+		return r.afterHookDone(ctx, act, c.Host)
+	}
 	if _, reverted := errors.AsType[*module.RevertedError](err); reverted {
 		return errors.Join(err, r.crossOff(context.WithoutCancel(ctx), []module.Change{c}))
 	}

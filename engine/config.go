@@ -97,6 +97,8 @@ type Config struct {
 	Pending []event.Pending
 	// DueHooks maps the after hooks that other runs have left due to those runs. It is called often, and may be nil.
 	DueHooks func() map[event.Owed]string
+	// Declaring reads from the site the runbook whose hook or script has left a temporary change. nil refuses.
+	Declaring func(ctx context.Context, p event.Pending) (*Runbook, error)
 	// Clock is the engine's time. Default: the system's.
 	Clock Clock
 }

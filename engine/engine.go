@@ -34,6 +34,8 @@ type Engine struct {
 
 	restarting atomic.Pointer[string] // see restartingMachine
 
+	counterparts sync.Map // of event.Owed: the hooks that ran outside a turn, by their first task
+
 	termsMu sync.Mutex
 	terms   event.Terms // see earlierTerms
 }

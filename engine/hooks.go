@@ -174,7 +174,10 @@ func (n *node) hookChanges(ctx context.Context, t *target, asked *call, h *Hook,
 			c.Apply = func(ctx context.Context, t module.Target) error {
 				ctx, cancel := h.within(ctx)
 				defer cancel()
-				return cause(ctx, apply(ctx, t.(*target).at(host)))
+				whole := t.(*target)
+				act := whole.at(host)
+				act.asked, act.side = whole.asked, side
+				return cause(ctx, apply(ctx, act))
 			}
 			all = append(all, c)
 		}

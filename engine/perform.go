@@ -40,7 +40,11 @@ func (r *run) task(ctx context.Context, n *node, only []string) bool {
 		ended = r.work(ctx, n, hosts, items)
 		r.doubtOthers(n, hosts, ended)
 	}
-	return r.conclude(ctx, n, ended, err, only != nil)
+	goesOn := r.conclude(ctx, n, ended, err, only != nil)
+	if goesOn && n.task.Point != nil && len(only) == 1 {
+		r.hookTaskDone(ctx, n, only[0])
+	}
+	return goesOn
 }
 
 // prepare finds the hosts and items of a task, or why it does not run.
@@ -312,7 +316,10 @@ func (r *run) stepDone(ctx context.Context, rec *record) {
 }
 
 // item performs a task for one subject and item, again if it fails and the task allows it.
-func (r *run) item(ctx context.Context, n *node, subject string, on []inventory.Host, item *Item, o *outcome) error {
+func (r *run) item(ctx context.Context, n *node, subject string, on []inventory.Host, item *Item, o *outcome) (failed error) {
+	if n.task.Before != nil || n.task.After != nil {
+		defer func() { r.settleTask(ctx, n, subject, item, endingOf(failed == nil)) }()
+	}
 	for try := 1; ; try++ {
 		o.notDone = nil
 		err := n.advise(r.attempt(ctx, n, subject, on, item, o))

@@ -198,6 +198,9 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step) turn {
 	if _, out := r.droppedAt(host); out || r.cutShort(g.b, host) {
 		ok = false
 	}
+	if ok {
+		r.settleTurn(ctx, g.b, host, endedWell) // before the soak, which must see the host as it will stay
+	}
 	unfinished := false
 	if ok && len(r.blockOf(g.b, host).Later) > 0 {
 		if g.b.Soak > 0 {
@@ -213,7 +216,10 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step) turn {
 			r.skipped(g.b, host, func(n *node) bool { return slices.Contains(all, n) })
 		}
 	}
-	asItWas := !ok && r.giveUp(ctx, g.b, host)
+	if ok && !unfinished {
+		r.settleTurn(ctx, g.b, host, endedWell)
+	}
+	asItWas := !ok && r.revertTurn(ctx, g.b, host)
 	done := event.NodeDone{Block: g.b.Name, Status: event.OK, Duration: r.e.cfg.Clock.Now().Sub(start), Unfinished: unfinished}
 	if !ok {
 		done.Status = event.Failed
@@ -301,6 +307,10 @@ func (g *rolling) skipIdle(ctx context.Context) bool {
 				_ = g.r.crossOffPast(ctx, then.n, []string{host}, then.changes) // the list stays longer than it must be
 			}
 			g.r.skipped(g.b, host, func(*node) bool { return true })
+			g.r.settleTurn(ctx, g.b, host, endedWell)
+			if err := g.r.blocked(); err != nil {
+				g.w.halt(err.Error())
+			}
 			if g.currentTerms().Of(g.b.Name, host).Open {
 				g.unclosed = append(g.unclosed, host)
 				continue

@@ -280,6 +280,7 @@ func (s *Series) perform(going context.Context, r *run, p *Plan, found TaskResul
 	r.approved = approve(p)
 	s.e.approvePackages(s.work, r.b)
 	r.steps(s.work, r.b.rb.Steps, nil)
+	r.settleBook(s.work)
 	return r.whole(), r.failed()
 }
 
@@ -389,6 +390,7 @@ func (s *Series) End(ctx context.Context, failed error) (event.Summary, error) {
 	if errors.Is(s.stop.stopped(), ErrInterrupted) && s.stop.interrupts() == 1 {
 		r.undoWhatIsSafe(s.work)
 	}
+	failed = s.settleSeries(r, failed)
 	s.giveBack()
 	s.close()
 	sum := r.summary(&Plan{}, nil)

@@ -107,6 +107,10 @@ type Task struct {
 	DelegateTo string
 	// Aside says that the task stands in a hook or between hosts: what it does is no reason to begin a host of a rolling block.
 	Aside bool
+	// Point is where a hook block has put the task; nil for any other.
+	Point *HookPoint
+	// Declared is the Path that the site gives the task, also where a script performs it under another; "" if a script made it.
+	Declared string
 	// Advise rewrites the override of a refusal for users who do not write the task themselves; nil leaves it as the module says it.
 	Advise func(override string) string
 	// Choices gives module.Refusal.Choices for a refusal as the module made it; may be nil.

@@ -36,6 +36,10 @@ type target struct {
 	acts    bool
 	block   *module.Block // of a task in a rolling block
 
+	// asked is what the changes are made for, and side the hook that makes them, if one does.
+	asked *call
+	side  module.Hook
+
 	gates *gateLog // of a task that is being planned
 	late  *lateChecks
 	sheet *claim.Sheet

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -23,6 +24,8 @@ type pendingUndo struct {
 	on string
 	// prepares and interim are those of module.Change.
 	prepares, interim bool
+	// failed says that this process has tried the undo of a script in vain.
+	failed bool
 }
 
 // inherited are the temporary changes that were in place before this process.
@@ -55,6 +58,12 @@ func (r *run) begun(n *node, c module.Change) {
 			r.worked = map[string]int{}
 		}
 		r.worked[c.Host] = r.moment
+	}
+	if n.task.Before != nil && c.Hook == "" {
+		if r.changed == nil {
+			r.changed = map[event.Owed]int{}
+		}
+		r.changed[event.Owed{Step: n.task.Path, Host: c.Host}] = r.moment
 	}
 	if c.Undo == nil {
 		r.settle(c.Host, r.moment)
@@ -140,6 +149,9 @@ func (r *run) strike(ctx context.Context, which func(pendingUndo) bool) error {
 	r.mu.Unlock()
 	var err error
 	for _, p := range gone {
+		if p.Run == r.e.cfg.RunID {
+			r.endRenewal(p.ID)
+		}
 		told := r.e.undoneOf(r.b.rb.Site, p.Pending)
 		told.ByChange = true
 		err = errors.Join(err, r.e.cfg.Bus.Emit(ctx, p.Step, p.Undo.Host, told))
@@ -149,8 +161,19 @@ func (r *run) strike(ctx context.Context, which func(pendingUndo) bool) error {
 
 // putBack takes a temporary change back, and writes down that it did, or why it could not.
 func (e *Engine) putBack(ctx context.Context, site *inventory.Site, p event.Pending) error {
+	return e.putBackIn(ctx, nil, site, p)
+}
+
+// putBackIn is putBack during a run, whose tasks and results the undo of a script may need.
+func (e *Engine) putBackIn(ctx context.Context, during *run, site *inventory.Site, p event.Pending) error {
 	began := e.cfg.Clock.Now()
-	out, err := e.takeBack(ctx, site, p)
+	var out string
+	var err error
+	if o := p.Undo.Origin; o != nil && o.Kind != undo.Command {
+		err = e.fromSite(ctx, during, p)
+	} else {
+		out, err = e.takeBack(ctx, site, p)
+	}
 	failed := cause(ctx, err)
 	told := e.undoneOf(site, p)
 	if failed != nil {
@@ -174,6 +197,9 @@ func (e *Engine) undoneOf(site *inventory.Site, p event.Pending) event.UndoDone 
 			told.About = node
 		}
 	}
+	if p.Undo.Origin != nil {
+		told.About = p.Subject()
+	}
 	if p.Run != e.cfg.RunID {
 		told.Of = p.Run
 	}
@@ -188,6 +214,9 @@ func (r *run) undoWhatIsSafe(ctx context.Context) {
 	r.mu.Unlock()
 	kept, failing, told := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, p := range slices.Backward(all) {
+		if p.Undo.Origin != nil { // see settleUndos
+			continue
+		}
 		if kept[about(p.Pending)] || failing[about(p.Pending)] && !p.Undo.Apart {
 			continue
 		}
@@ -341,12 +370,7 @@ func about(p event.Pending) string {
 // with those of other hosts. It takes the lease like any run: a *LockedError says that another run is at work there. It returns what is
 // still in place.
 func (e *Engine) Undo(ctx context.Context, site *inventory.Site, pending []event.Pending) ([]event.Pending, error) {
-	var concerned []string
-	for _, p := range pending {
-		node, _, _ := strings.Cut(p.ID, "/")
-		concerned = append(concerned, p.Undo.Host, node)
-	}
-	held, release, err := e.Hold(ctx, site, concerned)
+	held, release, err := e.Hold(ctx, site, hostsConcerned(pending))
 	if err != nil {
 		return pending, err
 	}
@@ -355,12 +379,16 @@ func (e *Engine) Undo(ctx context.Context, site *inventory.Site, pending []event
 	var errs []error
 	failed := map[string]bool{} // what stands before it of the same thing rests on what could not be taken back
 	for _, p := range slices.Backward(pending) {
-		if held.Err() != nil || failed[about(p)] && !p.Undo.Apart { // what is under way when the lease is lost comes to its end
+		stillOut := p.Undo.Origin != nil && failed[p.Run+" "+p.Subject()]
+		waits := (failed[about(p)] || stillOut) && !p.Undo.Apart
+		if held.Err() != nil || waits { // what is under way when the lease is lost comes to its end
 			left = append(left, p)
 			continue
 		}
 		if err := e.putBack(ctx, site, p); err != nil {
-			failed[about(p)] = true
+			if p.Undo.Origin == nil || !p.Undo.Origin.Always {
+				failed[about(p)] = true
+			}
 			left = append(left, p)
 			errs = append(errs, fmt.Errorf("%s: %s: %w", p.Undo.Host, p.Undo.Summary, err))
 		}
@@ -370,4 +398,14 @@ func (e *Engine) Undo(ctx context.Context, site *inventory.Site, pending []event
 		errs = append(errs, context.Cause(held))
 	}
 	return left, errors.Join(errs...)
+}
+
+// hostsConcerned are those whose lease covers temporary changes.
+func hostsConcerned(pending []event.Pending) []string {
+	var concerned []string
+	for _, p := range pending {
+		node, _, _ := strings.Cut(p.ID, "/")
+		concerned = append(concerned, p.Undo.Host, node, p.Subject())
+	}
+	return concerned
 }

@@ -116,6 +116,7 @@ func (s *session) function(f *Func, name, class string) lua.LGFunction {
 		if err != nil {
 			l.RaiseError("%s: %s", name, err)
 		}
+		s.beforeCall(l, f, name, args)
 		if f.builtin != nil {
 			return f.builtin(s, l, args)
 		}

@@ -425,6 +425,7 @@ func TestTheDeclarationIsWhole(t *testing.T) {
 	client := server.Client()
 	defer client.CloseIdleConnections()
 	env, _ := world(func(e *lua.Environment) { e.HTTP, e.Task, e.Steps = client, noTask, &memory{} })
+	env.Undos = &keptUndos{}
 	env.SaveReport = func(context.Context, string, string) error { return nil }
 	env.Notify = func(context.Context, string, string, []string) error { return nil }
 	api := lua.Declare(env)

@@ -33,6 +33,8 @@ type Environment struct {
 	Task func(ctx context.Context, module string, args map[string]Value) (map[string]Value, error)
 	// Steps remember what is done; nil where nothing is.
 	Steps Steps
+	// Undos keep what takes changes back; nil where scripts may register nothing.
+	Undos Undos
 	// HTTP makes requests; nil where scripts may not.
 	HTTP *http.Client
 	// InterceptPost, if set, is called instead of sending a request that may change something. If it returns nil, the script gets an
@@ -141,6 +143,7 @@ func Declare(env Environment) *API {
 	env = env.withClock()
 	api := &API{Funcs: control(env), Classes: []Class{hostClass(), clusterClass(), guestClass(), secretClass()}}
 	api.Funcs = append(api.Funcs, performing(env)...)
+	api.Funcs = append(api.Funcs, undoFuncs(env)...)
 	api.Funcs = append(api.Funcs, sites(env)...)
 	for _, f := range slices.Concat(data(), regexes(), textFuncs(), formats()) {
 		f.Computes = true

@@ -29,6 +29,7 @@ var ErrIncomplete = errors.New("there is more to come")
 func (r *Runtime) Prompt(call Call) (*Prompt, error) {
 	call.Limits = call.Limits.withDefaults()
 	p := &Prompt{s: newSession(context.Background(), &Script{Name: promptName, runtime: r, source: &source{}}, call), call: call}
+	p.s.undos.typed = true
 	return p, p.s.setGlobals()
 }
 

@@ -98,6 +98,10 @@ func (s *session) inStep(l *lua.LState, name string, f *Function) Value {
 	if s.steps == nil {
 		s.steps = map[*lua.LState]string{}
 	}
+	if s.outerSteps == nil {
+		s.outerSteps = map[string]string{}
+	}
+	s.outerSteps[name] = outer
 	s.steps[l] = name
 	l.Push(f.f)
 	l.Call(0, 1)

@@ -64,6 +64,8 @@ type session struct {
 	wide       bool  // a parallel is under way
 	classes    map[string]*lua.LTable
 	steps      map[*lua.LState]string // in which step each thread is
+	outerSteps map[string]string      // the step around each step
+	undos      undoState
 
 	guests    map[lua.LValue]guestObject // by their tables
 	guestMeta *lua.LTable

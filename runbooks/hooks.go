@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
@@ -52,6 +53,18 @@ func (bu *builder) hooked(p position, points ...string) ([]engine.Step, map[stri
 			}
 			p = p.with(done)
 		}
+	}
+	return steps, made
+}
+
+// hookedAt builds the steps of the hooks on one side of a task.
+func (bu *builder) hookedAt(p position, side module.Hook, task *hcl.Block) ([]engine.Step, map[string]taskInfo) {
+	p.hook = true
+	points := pointsOf(string(side)+"_", task)
+	steps, made := bu.hooked(p, points...)
+	written := slices.IndexFunc(points, func(point string) bool { return len(bu.l.hooksAt(bu.hooksOf, point)) > 0 })
+	if written >= 0 {
+		bu.l.notePoint(p.rolling, hookPlace{side, task.Labels[0]}, points[written], steps)
 	}
 	return steps, made
 }

@@ -102,6 +102,8 @@ type loader struct {
 	further   map[string][]*engine.Runbook // the builds of a runbook for its other clusters
 	schedules []Schedule
 	notifies  []Notify
+
+	placedHooks map[*engine.Rolling][]placedHook
 }
 
 func newLoader(ctx context.Context, o Options, src *sources) *loader {

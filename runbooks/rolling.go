@@ -72,6 +72,7 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	asked, passed := bu.steps(checks, aside)
 	held, released := bu.bound(r)
 	done, made := bu.steps(steps, inner.with(passed))
+	pairHooks(bu.l.placedHooks[r])
 	r.Steps = slices.Concat(held, asked, done)
 	if over, ok := content.Attributes["over"]; ok {
 		bu.followOver(r, over.Expr, p)

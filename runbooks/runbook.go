@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/zclconf/go-cty/cty"
@@ -334,15 +335,11 @@ func (bu *builder) steps(blocks hcl.Blocks, p position) ([]engine.Step, map[stri
 		}
 		hooks := p.rolling != nil && b.Type == "task" && !p.hook
 		if hooks {
-			at := p
-			at.hook = true
-			add(bu.hooked(at, pointsOf("before_", b)...))
+			add(bu.hookedAt(p, module.Before, b))
 		}
 		add(bu.step(b, p))
 		if hooks {
-			at := p
-			at.hook = true
-			add(bu.hooked(at, pointsOf("after_", b)...))
+			add(bu.hookedAt(p, module.After, b))
 		}
 	}
 	return steps, made

@@ -58,6 +58,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 		Path: bu.name + "/" + b.Labels[1], Name: bu.prefix + b.Labels[1], Label: bu.objectPrefix + bu.namesakes.written(b), Module: m,
 		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook, ShowsReads: true, Unreferenced: true, Procedure: bu.procedure,
 	}
+	t.Declared = t.Path
 	bu.constants(t, content)
 	bu.advise(t, b, p)
 	sc := bu.scope(p, b.Labels[1])

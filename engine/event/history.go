@@ -263,6 +263,9 @@ func (f *Folding) undone(e Event, b UndoDone) {
 	case b.Of != "" && b.Of != e.Run:
 		f.h.Undone = append(f.h.Undone, Undone{b.Of, e.Host, b.ID})
 	default:
+		if !b.ByChange {
+			f.pending[undoKey{e.Host, b.ID}].reopen(f.stages)
+		}
 		delete(f.pending, undoKey{e.Host, b.ID})
 	}
 }

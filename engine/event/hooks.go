@@ -27,3 +27,24 @@ func (f *Folding) hookStates() []HookState {
 		return cmp.Or(cmp.Compare(a.Step, b.Step), cmp.Compare(a.Host, b.Host))
 	})
 }
+
+// Reverted notes that another run has taken a temporary change of this one back: what made it must run again.
+func (h *History) Reverted(p Pending) {
+	if p.Undo.Origin == nil {
+		return
+	}
+	p.reopen(h.Stages)
+	h.BeforeRestart = slices.DeleteFunc(slices.Clone(h.BeforeRestart), func(c Completed) bool {
+		return c.Step == p.Step && c.Host == p.Subject()
+	})
+}
+
+// reopen forgets the results of the steps in which a script has registered the undo.
+func (p Pending) reopen(stages map[string]any) {
+	if p.Undo.Origin == nil {
+		return
+	}
+	for _, step := range p.Undo.Origin.Steps {
+		delete(stages, step)
+	}
+}

@@ -16,9 +16,9 @@ func (c BusConfig) redacted(body Body) Body {
 	if !ok || c.RedactCommand == nil {
 		return redactBody(body, c.Redact)
 	}
-	command := redactUndo(b.Undo, c.RedactCommand).Command
+	runnable := redactUndo(b.Undo, c.RedactCommand)
 	b.Undo = redactUndo(b.Undo, c.Redact)
-	b.Undo.Command = command
+	b.Undo.Command, b.Undo.Origin = runnable.Command, runnable.Origin
 	return b
 }
 
@@ -248,6 +248,16 @@ func redactUndo(u module.Undo, redact func(string) string) module.Undo {
 	u.Command.Script = redact(u.Command.Script)
 	u.Command.Stdin = []byte(redact(string(u.Command.Stdin)))
 	u.Command.Request = redactRequest(u.Command.Request, redact)
+	if u.Origin != nil {
+		origin := *u.Origin
+		origin.Function, origin.Values = redact(origin.Function), maps.Clone(origin.Values)
+		for name, value := range origin.Values {
+			if text, ok := value.(string); ok {
+				origin.Values[name] = redact(text)
+			}
+		}
+		u.Origin = &origin
+	}
 	return u
 }
 

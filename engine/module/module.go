@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -232,6 +233,8 @@ type Undo struct {
 	ByHand string
 	// Guest is, for the report, the guest that it moves back, or starts again where From is To; nil if it is about something else.
 	Guest *Moved
+	// Origin is set for what a hook or script has left; modules leave it nil.
+	Origin *undo.Origin
 }
 
 // Target is what a module acts on and with. The engine makes one for each task and host.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -22,12 +23,13 @@ type undoJSON struct {
 	State    string        `json:"state,omitempty"`
 	Minor    bool          `json:"minor,omitempty"`
 	About    string        `json:"about,omitempty"`
+	Origin   *undo.Origin  `json:"origin,omitempty"`
 }
 
 // MarshalJSON writes the parts that another run needs to take the change back.
 func (u Undo) MarshalJSON() ([]byte, error) {
 	c := u.Command
-	return json.Marshal(undoJSON{u.Host, u.Summary, c.Argv, c.Script, string(c.Stdin), c.Timeout, u.Anywhere, u.Apart, u.ByHand, u.Guest, u.State, u.Minor, u.About})
+	return json.Marshal(undoJSON{u.Host, u.Summary, c.Argv, c.Script, string(c.Stdin), c.Timeout, u.Anywhere, u.Apart, u.ByHand, u.Guest, u.State, u.Minor, u.About, u.Origin})
 }
 
 // UnmarshalJSON reads them back. The command is marked as mutating, whatever it was.
@@ -39,6 +41,7 @@ func (u *Undo) UnmarshalJSON(data []byte) error {
 	*u = Undo{Host: j.Host, Summary: j.Summary, Anywhere: j.Anywhere, Apart: j.Apart, ByHand: j.ByHand, Guest: j.Guest, State: j.State, Minor: j.Minor, About: j.About, Command: transport.Command{
 		Argv: j.Argv, Script: j.Script, Mutates: true, Timeout: j.Timeout,
 	}}
+	u.Origin = j.Origin
 	if j.Stdin != "" {
 		u.Command.Stdin = []byte(j.Stdin)
 	}

@@ -21,6 +21,7 @@ type access struct {
 	http    bool // it may ask servers
 	changes bool // it may change hosts, where the run may
 	runbook bool // it changes hosts through Hands
+	undos   lua.Undos
 	posts   *postGuard
 }
 
@@ -32,7 +33,7 @@ func environment(t module.Target, a access) lua.Environment {
 	}
 	clock := &runClock{now: func() time.Time { return module.WallTime(t) }, sleep: t.Sleep}
 	env := lua.Environment{
-		Now: clock.Now, Sleep: clock.Sleep, Variable: variablesOf(t.Site()),
+		Now: clock.Now, Sleep: clock.Sleep, Undos: a.undos, Variable: variablesOf(t.Site()),
 		Secret: func(_ context.Context, name string) (secret.String, error) {
 			if value, ok := a.secrets[name]; ok {
 				return value, nil

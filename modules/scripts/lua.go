@@ -53,19 +53,26 @@ func planLua(_ context.Context, t module.Target, a luaArgs) ([]module.Change, er
 		Shown:  maySend(a.HTTP, "run "+filepath.Base(string(a.Script))),
 		Facts:  []any{filepath.Base(string(a.Script))},
 		Impact: module.Impact{Opaque: true},
-		Apply:  func(ctx context.Context, t module.Target) error { return a.run(ctx, t, script) },
+		Apply: func(ctx context.Context, t module.Target) error {
+			again := func(ctx context.Context) error { return a.run(ctx, t, script, renewing{}) }
+			return a.run(ctx, t, script, taskUndos{t, again})
+		},
 	}}, nil
 }
 
 // lastingScript bounds a script whose task has a timeout, which ends it before.
 const lastingScript = 24 * time.Hour
 
-func (a luaArgs) run(ctx context.Context, t module.Target, script *lua.Script) error {
+func (a luaArgs) call(ctx context.Context, t module.Target, undos lua.Undos) lua.Call {
 	var limit time.Duration
 	if _, bounded := ctx.Deadline(); bounded {
 		limit = lastingScript
 	}
-	result, err := script.Run(ctx, newCall(t, access{secrets: a.Secrets, http: a.HTTP, changes: true}, a.Args, limit))
+	return newCall(t, access{secrets: a.Secrets, http: a.HTTP, changes: true, undos: undos}, a.Args, limit)
+}
+
+func (a luaArgs) run(ctx context.Context, t module.Target, script *lua.Script, undos lua.Undos) error {
+	result, err := script.Run(ctx, a.call(ctx, t, undos))
 	switch {
 	case err != nil:
 		return err

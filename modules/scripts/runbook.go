@@ -27,6 +27,9 @@ type Hands interface {
 // of the run leaves out are none of its hosts.
 func Runbook(t module.Target, h Hands, http bool) lua.Environment {
 	env := environment(t, access{http: http, runbook: true})
+	if h != nil {
+		env.Undos = runbookUndos{taskUndos{t: t}, h}
+	}
 	all := env.Hosts
 	env.Hosts = nil
 	for _, host := range all {

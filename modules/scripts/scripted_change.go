@@ -18,22 +18,22 @@ import (
 
 // change is the table with which plan announces a change.
 type change struct {
-	Summary    string    `hcl:"summary" doc:"What will be done, as plans show it."`
-	Before     cty.Value `hcl:"before,optional" doc:"The current value. Multi-line strings are shown as a diff. It is hidden if a secret replaces it."`
-	After      cty.Value `hcl:"after,optional" doc:"The new value."`
-	Data       cty.Value `hcl:"data,optional" doc:"Any other data for apply; it is not shown."`
-	Host       string    `hcl:"host,optional" doc:"With cluster scope, the host to change, or its name; default: the first host. In apply and verify it is always a host object."`
-	Action     string    `hcl:"action,optional" default:"update" oneof:"create update delete run reboot" doc:"What kind of change it is."`
-	Risk       string    `hcl:"risk,optional" oneof:"disruptive destructive" doc:"The risk of this change; default: the module's."`
-	Imperative bool      `hcl:"imperative,optional" default:"false" doc:"Set if the change cannot be verified on the host, such as sending a message. The next plan may list it again."`
-	ID         string    `hcl:"id,optional" doc:"Identifies the change on its host and is the same in every plan; default: the summary."`
-	Predicted  string    `hcl:"predicted,optional" doc:"Why the change is only predicted: it depends on an earlier task. It is planned again before it is applied."`
-	Undo       *undo     `hcl:"undo,optional" doc:"How to revert a temporary change: pxrun release does that when a run could not."`
-	Undoes     words     `hcl:"undoes,optional" doc:"The ids of temporary changes of the host that this one reverts."`
+	Summary    string     `hcl:"summary" doc:"What will be done, as plans show it."`
+	Before     cty.Value  `hcl:"before,optional" doc:"The current value. Multi-line strings are shown as a diff. It is hidden if a secret replaces it."`
+	After      cty.Value  `hcl:"after,optional" doc:"The new value."`
+	Data       cty.Value  `hcl:"data,optional" doc:"Any other data for apply; it is not shown."`
+	Host       string     `hcl:"host,optional" doc:"With cluster scope, the host to change, or its name; default: the first host. In apply and verify it is always a host object."`
+	Action     string     `hcl:"action,optional" default:"update" oneof:"create update delete run reboot" doc:"What kind of change it is."`
+	Risk       string     `hcl:"risk,optional" oneof:"disruptive destructive" doc:"The risk of this change; default: the module's."`
+	Imperative bool       `hcl:"imperative,optional" default:"false" doc:"Set if the change cannot be verified on the host, such as sending a message. The next plan may list it again."`
+	ID         string     `hcl:"id,optional" doc:"Identifies the change on its host and is the same in every plan; default: the summary."`
+	Predicted  string     `hcl:"predicted,optional" doc:"Why the change is only predicted: it depends on an earlier task. It is planned again before it is applied."`
+	Undo       *undoTable `hcl:"undo,optional" doc:"How to revert a temporary change: pxrun release does that when a run could not."`
+	Undoes     words      `hcl:"undoes,optional" doc:"The ids of temporary changes of the host that this one reverts."`
 }
 
-// undo is how a temporary change is taken back.
-type undo struct {
+// undoTable is how a temporary change is taken back.
+type undoTable struct {
 	Summary string `hcl:"summary" doc:"What the revert does."`
 	Run     string `hcl:"run" doc:"A script for the host's sh that does it. It must be safe to run twice, and hold no secret."`
 }

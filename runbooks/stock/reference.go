@@ -9,7 +9,8 @@ const referenceHead = `<!-- Generated from the heads of the scripts in runbooks/
 
 # Built-in scripts
 
-These scripts check the preconditions of an upgrade or another change. They are part of pxrun, and they only read.
+These scripts check the preconditions of an upgrade or another change. They are part of pxrun, and all but
+[alertmanager_silence](#alertmanager_silence) only read.
 To use one, name it in a [` + "`gate`" + `](modules/gate.md) task, and pass its arguments in ` + "`args`" + `.
 
 ` + "```hcl" + `

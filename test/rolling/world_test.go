@@ -28,13 +28,14 @@ import (
 	"github.com/pxrun/pxrun/modules/cluster"
 	"github.com/pxrun/pxrun/modules/ha"
 	"github.com/pxrun/pxrun/modules/major"
+	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/pxrun/pxrun/modules/system"
 	"github.com/pxrun/pxrun/modules/upgrade"
 	"github.com/stretchr/testify/require"
 )
 
 // builtIn are the modules that an upgrade and its hooks use. With all of them, each change of any module would run these tests anew.
-var builtIn = module.NewRegistry(slices.Concat(cluster.All(), system.All(), upgrade.All(), major.All(), ha.All(), ceph.All())...)
+var builtIn = module.NewRegistry(slices.Concat(cluster.All(), system.All(), upgrade.All(), major.All(), ha.All(), ceph.All(), scripts.All())...)
 
 // world is a cluster in a lab that pxrun's command line upgrades, over a network in memory and in no time but the lab's.
 type world struct {
@@ -126,7 +127,8 @@ func (c *controller) run(args ...string) (int, string) { return c.asked("", args
 // asked does it with a person at the terminal who gives an answer; without one, nobody is there.
 func (c *controller) asked(answer string, args ...string) (int, string) {
 	var both bytes.Buffer
-	code := cli.Main(append(args, "--state-dir", c.state), cli.Streams{
+	flags := slices.Index(append(slices.Clone(args), "--"), "--")
+	code := cli.Main(slices.Concat(args[:flags], []string{"--state-dir", c.state}, args[flags:]), cli.Streams{
 		In: strings.NewReader(answer), InTerminal: answer != "", Out: io.MultiWriter(&both, c.tap), Err: &both, Now: c.now, Dial: c.Dial,
 		Modules: builtIn, Send: c.send, Signals: c.Listen,
 	})

@@ -166,12 +166,10 @@ func (s *session) inherit(ctx context.Context, run *journal.Run) {
 	if err != nil || len(run.Meta().Resumed) > 0 { // resuming has read the nodes
 		return
 	}
-	hosts := s.mirror.Unsettled(store)
-	if len(hosts) == 0 {
-		return
-	}
-	if err := s.pull(ctx, records.Nodes{Site: s.doc.Site, Hosts: hosts, Connect: s.mirror.Conn}, only()); err != nil {
-		s.note(err.Error())
+	if hosts := s.mirror.Unsettled(store); len(hosts) > 0 { // none if they were read for the run's terms
+		if err := s.pull(ctx, records.Nodes{Site: s.doc.Site, Hosts: hosts, Connect: s.mirror.Conn}, only()); err != nil {
+			s.note(err.Error())
+		}
 	}
 	s.engine.Inherit(s.leftBefore(run))
 }

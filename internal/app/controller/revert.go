@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -21,6 +22,8 @@ type Selection struct {
 	All   bool
 	// Unfinished are the hosts that may return to service in the middle of an installation.
 	Unfinished []string
+	// Forget takes what hooks and scripts have left off the record, and reverts nothing.
+	Forget bool
 }
 
 // Revert undoes temporary changes that runs left behind. Without files in r it connects as those runs did.
@@ -79,6 +82,16 @@ func (c *Controller) revertible(ctx context.Context, r Request, o Selection) (*j
 	return c.Runs(ctx, r, "")
 }
 
+// builtIn reports whether a module has made a temporary change, and no hook or script.
+func builtIn(p event.Pending) bool { return p.Undo.Origin == nil }
+
+func subjectsOf(pending []event.Pending) (hosts []string) {
+	for _, p := range pending {
+		hosts = lists.AppendNew(hosts, p.Subject())
+	}
+	return hosts
+}
+
 func runsOf(pending []event.Pending) (runs []string) {
 	for _, p := range pending {
 		runs = lists.AppendNew(runs, p.Run)
@@ -102,7 +115,9 @@ func (s *session) stillPending(ctx context.Context, store *journal.Store, o Sele
 // takeBack undoes temporary changes in a run of its own, so that the journal knows what was taken back.
 func (c *Controller) takeBack(ctx context.Context, store *journal.Store, r Request, o Selection, left, chosen []event.Pending) (err error) {
 	r.SecretsOf = []string{} // none but the inventory's must be there
-	doc, err := c.Load(ctx, r, true)
+	site := r
+	site.Arguments, site.Script = nil, Script{} // they are for the runbooks that declare undos
+	doc, err := c.Load(ctx, site, true)
 	if err != nil {
 		return err
 	}
@@ -138,7 +153,10 @@ func (c *Controller) takeBack(ctx context.Context, store *journal.Store, r Reque
 	if err := s.awaitJobs(ctx, nodesOf(doc.Site), runs, releaseWithin); err != nil {
 		return err
 	}
-	if err := s.refuseUnfinished(ctx, store, chosen, o.Unfinished); err != nil {
+	settle := (*engine.Engine).Undo
+	if o.Forget {
+		settle = (*engine.Engine).Forget
+	} else if err := s.refuseUnfinished(ctx, store, chosen, o.Unfinished); err != nil {
 		return err
 	}
 	meta := journal.Meta{Command: "release", Runbook: "release", Cluster: clusterOfPending(doc.Site, chosen), Version: c.Version, Controller: c.Owner, Lab: r.Lab}
@@ -146,7 +164,11 @@ func (c *Controller) takeBack(ctx context.Context, store *journal.Store, r Reque
 		return err
 	}
 	began := c.Now()
-	kept, err := s.engine.Undo(ctx, doc.Site, chosen)
+	kept, err := settle(s.engine, ctx, doc.Site, chosen)
+	if len(kept) > 0 && !o.Forget && !slices.ContainsFunc(kept, builtIn) {
+		err = fmt.Errorf("%w\nFix the cause and release again. Or do it by hand, and then: pxrun release --forget %s%s",
+			err, strings.Join(subjectsOf(kept), " "), c.Hint(r))
+	}
 	done := event.RunDone{Status: event.Changed, Duration: c.Now().Sub(began)}
 	if err != nil {
 		done.Status, done.Reason = event.Failed, err.Error()
@@ -205,6 +227,10 @@ func nodesOf(site *inventory.Site) (names []string) {
 }
 
 func (c *Controller) nothingLeft(o Selection) {
+	if o.Forget {
+		c.View.Info("No hook or script has left anything to forget there.")
+		return
+	}
 	if o.All {
 		c.View.Info("Nothing is left in place.")
 		return

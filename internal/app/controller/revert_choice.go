@@ -49,6 +49,9 @@ func notUnderWay(store *journal.Store, chosen []event.Pending) error {
 }
 
 func choosePending(store *journal.Store, pending []event.Pending, o Selection) []event.Pending {
+	if o.Forget {
+		pending = slices.DeleteFunc(slices.Clone(pending), builtIn)
+	}
 	if o.All {
 		return pending
 	}
@@ -65,7 +68,7 @@ func choosePending(store *journal.Store, pending []event.Pending, o Selection) [
 func (o Selection) concerned(store *journal.Store, site *inventory.Site, chosen []event.Pending) []string {
 	words := slices.Clone(o.Words)
 	for _, p := range chosen {
-		words = append(words, p.Undo.Host)
+		words = append(words, p.Undo.Host, p.Subject())
 	}
 	every := o.All || slices.ContainsFunc(o.Words, func(word string) bool {
 		_, err := store.Find(word)
@@ -136,7 +139,7 @@ func (c *Controller) releaseParts(store *journal.Store, req Request, o Selection
 func clusterOfPending(site *inventory.Site, pending []event.Pending) string {
 	cluster := ""
 	for i, p := range pending {
-		h, _ := site.Host(p.Undo.Host)
+		h, _ := site.Host(p.Subject())
 		if i > 0 && h.Cluster != cluster {
 			return ""
 		}

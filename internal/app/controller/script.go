@@ -29,6 +29,8 @@ type scriptRun struct {
 	// prefix begins the names of its steps and tasks; "" for the session's own script.
 	prefix  string
 	callers []string
+	// calledIn are the steps in which the callers have called it.
+	calledIn []string
 }
 
 // scriptPass is what the scripts of one preview, or of one run, share.
@@ -105,17 +107,21 @@ func (s *scriptRun) interpret(ctx context.Context) error {
 
 // call has limits for a script that waits for hours and does little itself.
 func (s *scriptRun) call() lua.Call {
-	var args lua.Value = told(s.req.Script.Words)
-	if s.declared() {
-		args = scripts.Values(s.current.Args)
-	}
 	return lua.Call{
 		Limits:  lua.Limits{Time: cmp.Or(s.current.Timeout, ScriptTime), Steps: 2_000_000_000, Memory: 1 << 30, Output: 64 << 20},
 		Seed:    s.seed(),
 		API:     lua.Declare(s.environment()),
-		Globals: map[string]lua.Value{"args": args, "checking": s.previews},
+		Globals: s.globals(),
 		Print:   s.print,
 	}
+}
+
+func (s *scriptRun) globals() map[string]lua.Value {
+	var args lua.Value = told(s.req.Script.Words)
+	if s.declared() {
+		args = scripts.Values(s.current.Args)
+	}
+	return map[string]lua.Value{"args": args, "checking": s.previews}
 }
 
 // declared reports whether the current script is the body of a runbook block, not a file of the command line.
@@ -167,17 +173,22 @@ func (s *scriptRun) environment() lua.Environment {
 		env.Now = s.clock.Now(env.Now)
 		env.Sleep = s.clock.Sleep(env.Sleep)
 	}
-	env.Secret = func(ctx context.Context, name string) (value secret.String, err error) {
-		err = s.c.View.Suspend(func() error { // a passphrase may be asked for
-			value, err = s.doc.Secret(ctx, name)
-			return err
-		})
-		s.c.Secrets.Add(value)
-		return value, err
+	env.Secret = s.secret
+	if s.prefix != "" {
+		env.Undos = calledUndos{env.Undos, s}
 	}
 	env.Task, env.Steps = s.Task, &scriptSteps{run: s, begun: map[string]time.Time{}}
 	env.SaveReport, env.Notify = s.saveReport, s.sendMessage
 	env.OnLookup = func(excluded string) { s.remember(func(n *scriptNotes) { n.excluded = excluded }) }
 	env.Send = s.request
 	return env
+}
+
+func (s *session) secret(ctx context.Context, name string) (value secret.String, err error) {
+	err = s.c.View.Suspend(func() error { // a passphrase may be asked for
+		value, err = s.doc.Secret(ctx, name)
+		return err
+	})
+	s.c.Secrets.Add(value)
+	return value, err
 }

@@ -65,6 +65,9 @@ func (s *scriptRun) callScript(ctx context.Context, name string, script *runbook
 	inner.current = script
 	inner.callers = append(slices.Clone(s.callers), name)
 	inner.prefix = strings.TrimPrefix(s.path(ctx, name), s.book.Name+"/") + "/"
+	if step := lua.StepOf(ctx); step != "" {
+		inner.calledIn = append(slices.Clone(s.calledIn), s.prefix+step)
+	}
 	before := s.changed.Load()
 	err := inner.interpret(ctx)
 	return map[string]lua.Value{"changed": s.changed.Load() > before, "results": map[string]lua.Value{}}, err

@@ -181,6 +181,7 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	s.bus, s.signals = bus, signals
 	cfg.Bus, cfg.Interrupts, cfg.Shutdown, cfg.Source = bus, signals.C, signals.shutdown, s.source
 	cfg.DueHooks = sync.OnceValue(s.dueHooks)
+	cfg.Declaring = s.declaring
 	s.restarter = &restarter{s: s}
 	cfg.Secrets, cfg.Restarter = s.c.Secrets, s.restarter
 	cfg.HostKeys, _ = s.net.(engine.HostKeys)

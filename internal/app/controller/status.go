@@ -203,7 +203,7 @@ func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inv
 	return snapshot, upkeep
 }
 
-func (m *Monitor) leftInCluster(site Site, cluster *inventory.Cluster) ([]event.Pending, error) {
+func (m *Monitor) leftInCluster(site *monitoredSite, cluster *inventory.Cluster) ([]event.Pending, error) {
 	store, err := m.c.Store()
 	if err != nil {
 		return nil, err
@@ -218,7 +218,9 @@ func (m *Monitor) leftInCluster(site Site, cluster *inventory.Cluster) ([]event.
 	}
 	pending, err := read()
 	return slices.DeleteFunc(slices.Clone(pending), func(p event.Pending) bool {
-		if !slices.Contains(cluster.Nodes, p.Undo.Host) {
+		host, known := site.doc.Site.Host(p.Subject())
+		ofSite := !builtIn(p) && known && host.Cluster == "" // such a host has no status of its own
+		if !ofSite && !slices.Contains(cluster.Nodes, p.Undo.Host) && !slices.Contains(cluster.Nodes, p.Subject()) {
 			return true
 		}
 		run, err := store.Info(p.Run)

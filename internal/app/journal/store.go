@@ -231,7 +231,11 @@ func (s *Store) Resume(id string) (*Run, *Record, error) {
 			return nil, nil, errors.Join(err, run.Close())
 		}
 		record.History.Pending = slices.DeleteFunc(record.History.Pending, func(p event.Pending) bool {
-			return !slices.ContainsFunc(pending, func(q event.Pending) bool { return q.Run == p.Run && q.ID == p.ID && q.Undo.Host == p.Undo.Host })
+			reverted := !slices.ContainsFunc(pending, func(q event.Pending) bool { return q.Run == p.Run && q.ID == p.ID && q.Undo.Host == p.Undo.Host })
+			if reverted {
+				record.History.Reverted(p)
+			}
+			return reverted
 		})
 	}
 	for _, e := range record.Events {

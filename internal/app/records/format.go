@@ -78,6 +78,9 @@ func encode(h *header, offset int64, lines []byte) (string, error) {
 
 // assembly merges copies of one log.
 type assembly struct {
+	// unheard are the hosts of the undos of scripts that a source could not speak for, by offset.
+	unheard map[int64]string
+
 	id     string
 	header header
 	lines  map[int64]entry // by offset
@@ -91,7 +94,7 @@ type entry struct {
 // add reads one copy. A revert is a command that runs as root, so it is accepted only for hosts that the source speaks for.
 func (a *assembly) add(log []byte, speaksFor func(host string) bool) {
 	if a.lines == nil {
-		a.lines = map[int64]entry{}
+		a.lines, a.unheard = map[int64]entry{}, map[int64]string{}
 	}
 	for line := range bytes.Lines(log) {
 		key, text, _ := bytes.Cut(line, []byte(" "))
@@ -112,6 +115,8 @@ func (a *assembly) add(log []byte, speaksFor func(host string) bool) {
 		}
 		if u, is := e.Body.(event.UndoRegistered); !is || speaksFor(u.Undo.Host) {
 			a.lines[offset] = entry{text, e}
+		} else if u.Undo.Origin != nil {
+			a.unheard[offset] = u.Undo.Host
 		}
 	}
 }

@@ -160,6 +160,11 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 		if m.cover(e.Host); clusterOf(m.cfg.Site, e.Host) == "" {
 			m.pinned = append(m.pinned, e.Host)
 		}
+		if b.Undo.Origin != nil { // a script makes its change without a further announcement
+			m.soon()
+			m.barrier = m.due
+			return m.start()
+		}
 	case event.ChangeStarted:
 		hostless := b.Outside != "" && !m.started() // such a run must not wait for nodes
 		if b.Change.Asks || hostless {

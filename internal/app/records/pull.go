@@ -68,7 +68,7 @@ func (n Nodes) pull(ctx context.Context, to Import, id string, f *found, local *
 				errs = append(errs, err)
 				continue
 			}
-			a.add(log, func(other string) bool { return other == host || cluster != "" && clusterOf(n.Site, other) == cluster })
+			a.add(log, n.speaksFor(host))
 		}
 		remote.Sizes[host], clusters = f.sizes[host], append(clusters, cluster)
 	}
@@ -77,6 +77,9 @@ func (n Nodes) pull(ctx context.Context, to Import, id string, f *found, local *
 	}
 	if a.header.Revision == 0 || !credible(a.header.Meta, clusters, to.Lab) {
 		return nil
+	}
+	if !n.hear(ctx, &a, fmt.Sprintf("%s/%s/%s.log", Dir, id, f.version)) {
+		clear(remote.Sizes) // so that the next pull tries again
 	}
 	if remote.Closed = a.complete(); a.header.Final == 0 && f.age < liveFor {
 		remote.LiveUntil, remote.Question = seen.Add(liveFor-f.age), a.header.Question
@@ -89,6 +92,33 @@ func (n Nodes) pull(ctx context.Context, to Import, id string, f *found, local *
 		return nil // that process finds out by itself
 	}
 	return err
+}
+
+// speaksFor says for which hosts the copy of a host may hold commands.
+func (n Nodes) speaksFor(host string) func(other string) bool {
+	cluster := clusterOf(n.Site, host)
+	return func(other string) bool {
+		return other == host || (cluster != "" && clusterOf(n.Site, other) == cluster)
+	}
+}
+
+// hear reads the undos that scripts have registered for hosts outside the surveyed ones, from those that may speak for
+// them. It reports whether it has found all.
+func (n Nodes) hear(ctx context.Context, a *assembly, file string) bool {
+	all, asked := true, map[string]bool{}
+	for offset, about := range maps.Clone(a.unheard) {
+		for _, h := range n.Site.Hosts {
+			if a.lines[offset].text != nil || asked[h.Name] || !n.speaksFor(h.Name)(about) {
+				continue
+			}
+			asked[h.Name] = true
+			if log, err := n.read(ctx, h.Name, file, transport.OutputLimit); err == nil {
+				a.add(log, n.speaksFor(h.Name))
+			}
+		}
+		all = all && a.lines[offset].text != nil
+	}
+	return all
 }
 
 // credible reports whether an invocation may have come from hosts of these clusters, and is fit to be printed.

@@ -1,0 +1,159 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/undo"
+	"github.com/sourcegraph/conc"
+)
+
+var _ undo.Keeper = (*target)(nil)
+
+// needsNewerVersion is the command of an undo that is found in the site. Only a pxrun that knows no origins runs it,
+// and so keeps the undo on record.
+const needsNewerVersion = "echo 'only a newer pxrun can revert this' >&2; exit 1"
+
+// undoID is the same whenever a script registers the same undo. It does not begin with a host: what does is taken for
+// a part of that host's drain.
+func undoID(o undo.Origin) string {
+	return "script:" + path.Join(o.Host, o.Task, o.Item, o.Hook, cmp.Or(o.Key, string(o.Kind)))
+}
+
+// declared is the path by which origins know the task.
+func (n *node) declared() string { return cmp.Or(n.task.Declared, n.task.Path) }
+
+// placed fills in where an undo comes from. host is the one that the script or hook acts on.
+func (t *target) placed(o undo.Origin, host string, side module.Hook) undo.Origin {
+	o.Host, o.Task, o.Item, o.Hook = t.asked.host, t.n.declared(), t.asked.item, string(side)
+	if t.n.whole() {
+		o.Host = host
+	}
+	return o
+}
+
+// RegisterUndo implements undo.Keeper.
+func (t *target) RegisterUndo(ctx context.Context, req undo.Request) error {
+	if t.asked == nil {
+		return errors.New("an undo can be registered only while a task makes its changes")
+	}
+	origin := t.placed(req.Origin, t.Host().Name, t.side)
+	if req.OfRunbook {
+		origin.Task = ""
+	} else if origin.Kind == undo.Function && t.n.task.Declared == "" {
+		return errors.New("the site does not declare this task, so pxrun release could not find its script: " +
+			"use undo.run, or register the undo in the runbook's own script")
+	}
+	u := module.Undo{Host: req.On, Summary: req.Summary, Command: req.Command, Apart: origin.Always, Origin: &origin}
+	if err := t.run.enlist(ctx, t.n, u); err != nil {
+		return err
+	}
+	if req.Renew != nil {
+		t.run.renew(t.n, origin, req)
+	}
+	// The hook has said itself what takes it back.
+	counterpart := undoID(t.placed(undo.Origin{Kind: undo.Counterpart}, t.Host().Name, t.side))
+	return t.run.strike(ctx, func(p pendingUndo) bool { return p.ID == counterpart })
+}
+
+// DropUndo implements undo.Keeper.
+func (t *target) DropUndo(ctx context.Context, key string) error {
+	var own undo.Origin // that of a runbook's script has no task
+	if t.asked != nil {
+		own = t.placed(undo.Origin{Key: key}, t.Host().Name, t.side)
+	}
+	return t.run.strike(ctx, func(p pendingUndo) bool {
+		o := p.Undo.Origin
+		if o == nil || o.Key != key || o.Task != own.Task || p.Run != t.e.cfg.RunID {
+			return false
+		}
+		return own.Task == "" || p.ID == undoID(own)
+	})
+}
+
+// enlist puts the undo of a hook or script on record. If the run has it already, it keeps its place in the order. If
+// another run has, this one takes it over.
+func (r *run) enlist(ctx context.Context, n *node, u module.Undo) error {
+	if u.Origin.Kind != undo.Command {
+		u.Host, u.Command = u.Origin.Host, command{Script: needsNewerVersion}
+	}
+	id, run := undoID(*u.Origin), r.e.cfg.RunID
+	if slices.ContainsFunc(r.inPlace(), func(p pendingUndo) bool { return p.ID == id && p.Run == run }) {
+		return nil
+	}
+	if err := r.announce(ctx, n, u.Host, event.UndoRegistered{ID: id, Undo: u}); err != nil {
+		return err
+	}
+	entry := event.Pending{Run: run, Step: n.task.Path, ID: id, Since: r.e.cfg.Clock.Now(), Undo: u}
+	r.mu.Lock()
+	r.moment++
+	r.pending = append(r.pending, pendingUndo{Pending: entry, begun: r.moment, on: u.Origin.Host})
+	r.mu.Unlock()
+	return r.strike(ctx, func(p pendingUndo) bool { return p.ID == id && p.Run != run })
+}
+
+// inPlace are the temporary changes of the moment, oldest first.
+func (s *state) inPlace() []pendingUndo {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.pending)
+}
+
+// renew keeps a change that expires by itself alive until endRenewal. It goes by the real time, as the server does on
+// which the change expires.
+func (r *run) renew(n *node, o undo.Origin, req undo.Request) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	id := undoID(o)
+	if r.renewals[id] != nil {
+		return
+	}
+	ended := make(chan struct{})
+	ctx, cancel := context.WithCancel(context.Background())
+	var renewing conc.WaitGroup
+	renewing.Go(func() {
+		for {
+			select {
+			case <-ended:
+				return
+			case <-time.After(req.Every):
+			}
+			if !r.mayRevert() {
+				return
+			}
+			if err := guard(n.spec.Name, func() error { return n.conceal(req.Renew(ctx)) }); err != nil {
+				text := fmt.Sprintf("%s could not renew its change, and will try again: %v", n.task.Name, err)
+				r.e.tell(ctx, n.task.Path, o.Host, event.Warning{Text: text})
+			}
+		}
+	})
+	if r.renewals == nil {
+		r.renewals = map[string]func(){}
+	}
+	r.renewals[id] = func() {
+		defer cancel()
+		close(ended)
+		if !r.mayRevert() {
+			cancel()
+		}
+		renewing.Wait() // before an undo it runs to its end: a request that is cut off could still arrive
+	}
+}
+
+// endRenewal returns when the change of an undo is no longer renewed.
+func (s *state) endRenewal(id string) {
+	s.mu.Lock()
+	end := s.renewals[id]
+	delete(s.renewals, id)
+	s.mu.Unlock()
+	if end != nil {
+		end()
+	}
+}

@@ -1,0 +1,206 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/undo"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// undoPayer is implemented by the arguments of a module whose script can register a function as its undo.
+type undoPayer interface {
+	PayUndo(ctx context.Context, t module.Target, o undo.Origin) error
+}
+
+// fromSite pays an undo whose code is in the site: the record only says whose it is. during is the run under way, or nil.
+func (e *Engine) fromSite(ctx context.Context, during *run, p event.Pending) error {
+	o := *p.Undo.Origin
+	if o.Host != p.Undo.Host { // only that one was checked against the source of the record
+		return fmt.Errorf("its record is for both %s and %s", p.Undo.Host, o.Host)
+	}
+	r, err := e.aside(ctx, during, p)
+	if err != nil {
+		return err
+	}
+	n := r.b.originOf(p)
+	if n == nil {
+		return fmt.Errorf("the site has no task %s any more", o.Task)
+	}
+	hosts, _, _ := e.hostsOf(r.b, n, Scope{Results: r.results.view()}) // nil if they depend on results
+	if r.b.host(o.Host) == nil || (hosts != nil && !slices.Contains(hosts, o.Host)) {
+		return fmt.Errorf("%s is not a host of task %s", o.Host, o.Task)
+	}
+	e.links.forget(everyHost)
+	switch {
+	case o.Kind == undo.Function:
+		return r.callUndo(ctx, n, o)
+	case o.Kind != undo.Counterpart:
+		return fmt.Errorf("only a newer pxrun can pay an undo of the kind %q", o.Kind)
+	case o.Hook != "":
+		return r.runAfterHook(ctx, n, o)
+	}
+	return r.runCounterpart(ctx, n, o.Host)
+}
+
+// aside makes a run for one undo. It has a stopper of its own, since an undo is paid after an interrupt too.
+func (e *Engine) aside(ctx context.Context, during *run, p event.Pending) (*run, error) {
+	fresh := &state{owed: map[event.Owed]bool{}}
+	if during != nil && during.b.originOf(p) != nil {
+		r := e.newRun(during.b, newStopper(), fresh)
+		r.results.byName = during.results.all()
+		return r, nil
+	}
+	if e.cfg.Declaring == nil {
+		return nil, errors.New("this run cannot read the runbook that it comes from")
+	}
+	rb, err := e.cfg.Declaring(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	b, problems := e.readBook(rb)
+	if problems.HasErrors() {
+		return nil, problems
+	}
+	return e.newRun(b, newStopper(), fresh), nil
+}
+
+// placeOf is the host that the task acts on for a subject.
+func (n *node) placeOf(subject string) string {
+	if n.task.DelegateTo != "" && !n.whole() {
+		return n.task.DelegateTo
+	}
+	return subject
+}
+
+// revisit evaluates the arguments of a task or its hook for the origin of an undo, and makes the target to act on.
+// The task's condition is not asked: it held when the undo was registered.
+func (r *run) revisit(ctx context.Context, n *node, h *Hook, o undo.Origin) (*target, any, error) {
+	var item *Item
+	if n.task.Items != nil {
+		items, _, _ := n.itemsOf(Scope{Results: r.results.view()})
+		i := slices.IndexFunc(items, func(item *Item) bool { return item.Key == o.Item })
+		if i < 0 {
+			return nil, nil, fmt.Errorf("task %s has no item %q now", o.Task, o.Item)
+		}
+		item = items[i]
+	}
+	subject := o.Host
+	if n.whole() {
+		subject = r.subject(n, []string{o.Host})
+	}
+	r.gatherFacts(ctx, n, subject)
+	evaluate := n.task.Args
+	if h != nil {
+		evaluate = h.Args
+	}
+	args, unknown, problems := evaluate(r.e.scope(r.b, n, r.b.host(subject), item, r.results.view()))
+	switch {
+	case problems.HasErrors():
+		return nil, nil, problems
+	case unknown != nil:
+		return nil, nil, fmt.Errorf("task %s %s: resume the run instead", o.Task, unknown.Reason)
+	}
+	on := []inventory.Host{*r.b.host(n.placeOf(o.Host))}
+	return &target{e: r.e, b: r.b, n: n, hosts: on, run: r, acts: true}, args, nil
+}
+
+func (r *run) callUndo(ctx context.Context, n *node, o undo.Origin) error {
+	hook, bound := (*Hook)(nil), n.timeout
+	if o.Hook != "" {
+		hook = map[module.Hook]*Hook{module.Before: n.task.Before, module.After: n.task.After}[module.Hook(o.Hook)]
+		if hook == nil {
+			return fmt.Errorf("task %s has no %s hook any more", o.Task, o.Hook)
+		}
+		bound = hook.within
+	}
+	act, args, err := r.revisit(ctx, n, hook, o)
+	if err != nil {
+		return err
+	}
+	payer, ok := args.(undoPayer)
+	if !ok {
+		return fmt.Errorf("task %s runs no script any more", o.Task)
+	}
+	ctx, cancel := bound(ctx)
+	defer cancel()
+	return cause(ctx, guard(n.spec.Name, func() error { return n.conceal(payer.PayUndo(ctx, act, o)) }))
+}
+
+func (r *run) runAfterHook(ctx context.Context, n *node, o undo.Origin) error {
+	after := n.task.After
+	if after == nil {
+		return fmt.Errorf("task %s has no after hook any more", o.Task)
+	}
+	act, args, err := r.revisit(ctx, n, after, o)
+	if err != nil {
+		return err
+	}
+	act.asked = &call{host: o.Host, item: o.Item, hooks: map[*Hook]any{after: args}}
+	changes, err := n.hookChanges(ctx, act, act.asked, after, act.hosts, module.After)
+	for _, c := range changes {
+		if err == nil {
+			err = r.change(ctx, n, act, c)
+		}
+	}
+	return r.endAside(ctx, err)
+}
+
+// runCounterpart performs the hook that follows a task, once for all tasks that wait for it on the host.
+func (r *run) runCounterpart(ctx context.Context, opener *node, host string) error {
+	tasks := r.b.counterpartTasks(opener)
+	if len(tasks) == 0 {
+		return fmt.Errorf("no hook follows task %s any more", opener.declared())
+	}
+	key := event.Owed{Step: tasks[0].task.Path, Host: host}
+	if _, ran := r.e.counterparts.Load(key); ran {
+		return nil
+	}
+	for _, n := range tasks {
+		if err := r.performAlone(ctx, n, host); err != nil {
+			return r.endAside(ctx, fmt.Errorf("task %s: %w", n.task.Path, err))
+		}
+	}
+	r.e.counterparts.Store(key, true)
+	return r.endAside(ctx, nil)
+}
+
+// performAlone performs a task of a rolling block outside the host's turn.
+func (r *run) performAlone(ctx context.Context, n *node, host string) error {
+	hosts, items, skip, err := r.prepare(n)
+	if err != nil || skip != "" || !slices.Contains(hosts, host) {
+		return err
+	}
+	o := r.perHost(ctx, n, host, items)
+	r.results.put(n.task, map[string]HostResult{host: o.result})
+	return o.err
+}
+
+// endAside settles the undos that a counterpart has registered itself.
+func (r *run) endAside(ctx context.Context, err error) error {
+	r.settleUndos(ctx, func(undo.Origin, *node) ending { return endingOf(err == nil) })
+	return errors.Join(err, r.blocked())
+}
+
+// Forget takes temporary changes off the record without reverting them. Like Undo it takes the lease, and returns what
+// is still on record.
+func (e *Engine) Forget(ctx context.Context, site *inventory.Site, pending []event.Pending) ([]event.Pending, error) {
+	_, release, err := e.Hold(ctx, site, hostsConcerned(pending))
+	if err != nil {
+		return pending, err
+	}
+	defer release()
+	for i, p := range pending {
+		told := e.undoneOf(site, p)
+		told.ByChange = true
+		if err := e.cfg.Bus.Emit(ctx, p.Step, p.Undo.Host, told); err != nil {
+			return pending[i:], err
+		}
+		e.tell(ctx, p.Step, told.About, event.Note{Text: "forgotten: " + p.Undo.Summary, Result: true})
+	}
+	return nil, nil
+}

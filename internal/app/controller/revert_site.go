@@ -1,0 +1,64 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+)
+
+// declaring implements engine.Config.Declaring. It reads the site as a resume of the undo's run would, so a record from
+// the nodes chooses no more here than it does there.
+func (s *session) declaring(ctx context.Context, p event.Pending) (book *engine.Runbook, err error) {
+	err = s.c.View.Suspend(func() error { // a passphrase may be asked for
+		book, err = s.readDeclaring(ctx, p)
+		return err
+	})
+	return book, err
+}
+
+func (s *session) readDeclaring(ctx context.Context, p event.Pending) (*engine.Runbook, error) {
+	origin := p.Undo.Origin
+	if origin.Task == "" && s.script != nil {
+		return s.undoBook(origin.Host)
+	}
+	r, err := s.requestOf(ctx, p.Run)
+	if err != nil {
+		return nil, err
+	}
+	if name, _, _ := strings.Cut(origin.Task, "/"); name != "" && name != r.Runbook { // a script has called it
+		r.Runbook, r.Arguments, r.Cluster, r.Script = name, s.req.Arguments, cmp.Or(r.Cluster, r.Script.Cluster), Script{}
+	}
+	loaded, err := s.c.prepare(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if origin.Task == "" {
+		return loaded.undoBook(origin.Host)
+	}
+	return loaded.book, nil
+}
+
+// requestOf is the invocation of a run, on the files of this session.
+func (s *session) requestOf(ctx context.Context, run string) (Request, error) {
+	store, err := s.c.Store()
+	if err != nil {
+		return Request{}, err
+	}
+	info, err := store.Info(run)
+	if err != nil {
+		return Request{}, RecordError(err)
+	}
+	r, err := s.c.complete(ctx, s.req, info.Meta)
+	if err != nil {
+		return Request{}, err
+	}
+	if info.Command != "run" { // --script is for another of the runs
+		r.Script = Script{}
+	}
+	r = r.resuming(info.Meta)
+	r.Files, r.Tags, r.SkipTags, r.Only, r.optionalNotify = s.req.Files, nil, nil, nil, true
+	return r, nil
+}

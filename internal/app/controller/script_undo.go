@@ -1,0 +1,49 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/lua"
+	"github.com/pxrun/pxrun/modules/scripts"
+)
+
+// calledUndos are those of a script that another script has called.
+type calledUndos struct {
+	lua.Undos
+	run *scriptRun
+}
+
+// Register gives the steps the names that the journal has for them.
+func (c calledUndos) Register(ctx context.Context, u lua.Undo) error {
+	if u.Function != "" {
+		return errors.New("the arguments of a runbook that a script calls are not on record, so its function could not be " +
+			"called again: use undo.run, or register the undo in the calling script")
+	}
+	u.Steps = lists.Map(u.Steps, func(step string) string { return c.run.prefix + step })
+	u.Steps = append(u.Steps, c.run.calledIn...)
+	return c.Undos.Register(ctx, u)
+}
+
+// undoBook stands for the session's script in the payment of its undos: one task without a path, as their origins have it.
+func (s *session) undoBook(host string) (*engine.Runbook, error) {
+	m, known := s.c.Modules.Get("lua")
+	if !known || s.script == nil || s.script.Code == nil {
+		return nil, fmt.Errorf("%s is no script any more", s.book.Name)
+	}
+	run := s.newScriptRun(nil)
+	body := scripts.Body{Script: s.script.Code, HTTP: s.script.HTTP, Secret: s.secret, Globals: run.globals()}
+	if run.declared() {
+		body.Own = func(h lua.Host) bool { return run.isFor(h.Name()) }
+	}
+	task := &engine.Task{
+		Module: m,
+		Hosts:  func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return []string{host}, nil, nil },
+		Args:   func(engine.Scope) (any, *engine.Unknown, diag.List) { return body, nil, nil },
+	}
+	return &engine.Runbook{Name: s.book.Name, Site: s.book.Site, Cluster: s.book.Cluster, Steps: []engine.Step{task}}, nil
+}

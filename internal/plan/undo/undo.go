@@ -1,0 +1,64 @@
+// Package undo is what the engine and the modules share about the undos of hooks and scripts (ADR 98). Such an undo is
+// a module.Undo with an Origin. The package knows neither Lua nor the journal.
+package undo
+
+import (
+	"context"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// Kind says how an undo is paid.
+type Kind string
+
+// The kinds. Only a command is on record itself: the others are found in the site.
+const (
+	Command     Kind = "command"
+	Function    Kind = "function"    // of the script that registered it
+	Counterpart Kind = "counterpart" // of a hook that has registered nothing
+)
+
+// Origin says where in a site an undo comes from. It is on record, so it names no file, server or secret.
+type Origin struct {
+	Kind Kind `json:"kind"`
+	// Key tells the undo from the others of its script.
+	Key string `json:"key,omitempty"`
+	// Host is the host that the task ran for. A command may run on another.
+	Host string `json:"host"`
+	// Task is the path of the task in the runbook that declares it; "" for a runbook's own script.
+	Task string `json:"task,omitempty"`
+	Item string `json:"item,omitempty"`
+	// Hook is "before" or "after" for the script of such a block of the task.
+	Hook string `json:"hook,omitempty"`
+	// Steps are those of a Lua runbook in which it was registered. A resume repeats them once it is paid.
+	Steps []string `json:"steps,omitempty"`
+	// Always says that it is paid after a success too.
+	Always bool `json:"always,omitempty"`
+
+	Function string         `json:"function,omitempty"`
+	Values   map[string]any `json:"values,omitempty"`
+}
+
+// Request is an undo as a script registers it.
+type Request struct {
+	// Origin lacks Host, Task, Item and Hook, which the engine knows.
+	Origin  Origin
+	Summary string
+	// OfRunbook says that the script is the body of the runbook.
+	OfRunbook bool
+	// Command is run on the host On.
+	On      string
+	Command transport.Command
+	// Renew, if set, is called at intervals of Every until the undo is settled.
+	Renew func(context.Context) error
+	Every time.Duration
+}
+
+// Keeper is a module.Target that keeps the undos of its script.
+type Keeper interface {
+	// RegisterUndo returns when the undo is on record.
+	RegisterUndo(ctx context.Context, r Request) error
+	// DropUndo takes an undo off the record unpaid. One that is not there is no error: a resumed script drops it again.
+	DropUndo(ctx context.Context, key string) error
+}

@@ -1,0 +1,185 @@
+package lua
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// Undos keep what takes the changes of a script back.
+type Undos interface {
+	// Register returns when the undo is on record.
+	Register(ctx context.Context, u Undo) error
+	// Drop takes the undo with an ID off the record unpaid, if it is there.
+	Drop(ctx context.Context, id string) error
+}
+
+// Undo is a command on a host, or else a function of the script: see Script.Undo.
+type Undo struct {
+	// ID is the same for the same command or call.
+	ID      string
+	Host    string
+	Command Command
+
+	Function string
+	Values   map[string]Value
+	// Renew is the interval at which the script is to run again; 0 for never.
+	Renew time.Duration
+
+	// Always says that it is paid after a success too.
+	Always bool
+	// Steps are those in which it is registered, the innermost first.
+	Steps []string
+}
+
+var errNoUndos = errors.New("only available in lua tasks, hooks and runbooks, and not in a function of undo.define")
+
+// undoFuncs are the functions by which a script says how its changes are taken back.
+func undoFuncs(env Environment) []Func {
+	always := Param{
+		Name: "always", Type: typeBool, Optional: true, Default: false,
+		Doc: "pay it however the task, turn or run ends, and not only on a revert",
+	}
+	id := []Param{{Name: "id", Type: typeText, Doc: "what undo.drop takes"}}
+	return []Func{
+		{
+			Name: "undo.run", Doc: "Registers a command that takes the next change back. See [hooks and undo](undo.md).",
+			Params: []Param{
+				{Name: "host", Type: "host", Doc: "where it runs"},
+				{Name: "command", Type: typeText + "|" + typeTexts, Doc: "as for host:run; it must be safe to run twice"},
+				{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
+					always,
+					{Name: "timeout", Type: typeDuration, Optional: true, Default: 2 * time.Minute, Doc: "how long it may run"},
+				}},
+			},
+			Returns: id, Errors: "the script is a gate or a module; the command contains a secret",
+			Example: `undo.run(host("pve1"), "systemctl start cron")`,
+			builtin: registering(env, "undo.run", commandUndo),
+		},
+		{
+			Name: "undo.define", Doc: "Names a function for undo.call. It must come before the script first uses a host or a server.",
+			Params: []Param{
+				{Name: "name", Type: typeText, Doc: "what it does, for lists and reports"},
+				{Name: "fn", Type: typeFunction, Doc: "gets the values of undo.call; it must be safe to run twice"},
+			},
+			Errors:  "it comes too late; the name is taken",
+			Example: `undo.define("start cron", function(values) host(values.node):run("systemctl start cron") end)`,
+			builtin: defineUndo,
+		},
+		{
+			Name: "undo.call", Doc: "Registers a call of a function of undo.define that takes the next change back.",
+			Params: []Param{
+				{Name: "name", Type: typeText, Doc: "the function's name"},
+				{
+					Name: "values", Type: typeTable, Optional: true, Default: map[string]Value{},
+					Doc: "what the function gets: named numbers, booleans and single words",
+				},
+				{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
+					always,
+					{
+						Name: "renew", Type: typeDuration, Optional: true,
+						Doc: "run the script of the task or hook again at this interval, for a change that expires by itself",
+					},
+				}},
+			},
+			Returns: id, Errors: "the script is a gate or a module; there is no such function; a value is not plain",
+			Example: "undo.define(\"say\", function(values) print(values.node) end)\nundo.call(\"say\", {node = \"pve1\"})",
+			builtin: registering(env, "undo.call", functionUndo),
+		},
+		{
+			Name: "undo.drop", Doc: "Takes an undo of this script off the record without paying it.",
+			Params:  []Param{{Name: "id", Type: typeText, Doc: "what undo.run or undo.call has returned"}},
+			Errors:  "the script is a gate or a module",
+			Example: `undo.drop(undo.run(host("pve1"), "systemctl start cron"))`,
+			Call: func(ctx context.Context, args []Value) ([]Value, error) {
+				id := args[0].(string)
+				if env.Undos == nil {
+					return nil, errNoUndos
+				}
+				if !undoIDForm.MatchString(id) {
+					return nil, fmt.Errorf("argument 1 (id): %q is not a result of undo.run or undo.call", id)
+				}
+				return nil, env.Undos.Drop(ctx, id)
+			},
+		},
+	}
+}
+
+var undoIDForm = lazy.Compile(`^[0-9a-f]{16}$`)
+
+// registering makes a function that registers the undo which read finds in its arguments.
+func registering(env Environment, name string, read func(*session, []Value) (Undo, error)) builtin {
+	return func(s *session, l *lua.LState, args []Value) int {
+		if env.Undos == nil {
+			s.raise(l, name, errNoUndos)
+		}
+		u, err := read(s, args)
+		if err != nil {
+			s.raise(l, name, err)
+		}
+		u.Always = args[2].(map[string]Value)["always"].(bool)
+		identity := fmt.Sprintf("%q %q %q %q %v %t", u.Host, u.Command.Script, u.Command.Argv, u.Function, u.Values, u.Always)
+		u.ID = fmt.Sprintf("%.8x", sha256.Sum256([]byte(identity)))
+		step := s.steps[l]
+		for in := step; in != "" && !slices.Contains(u.Steps, in); in = s.outerSteps[in] {
+			u.Steps = append(u.Steps, in)
+		}
+		_, err = s.outside(func(ctx context.Context) ([]Value, error) { return nil, env.Undos.Register(within(ctx, step), u) })
+		if err != nil {
+			s.raise(l, name, err)
+		}
+		s.newText(l, u.ID)
+		return 1
+	}
+}
+
+func commandUndo(_ *session, args []Value) (Undo, error) {
+	c := Command{Mutates: true, Timeout: args[2].(map[string]Value)["timeout"].(time.Duration)}
+	c.Script, _ = args[1].(string)
+	c.Argv, _ = args[1].([]string)
+	if c.Script == "" && (len(c.Argv) == 0 || c.Argv[0] == "") {
+		return Undo{}, errors.New("argument 2 (command) is empty")
+	}
+	return Undo{Host: hostOf(args).Name(), Command: c}, nil
+}
+
+func functionUndo(s *session, args []Value) (Undo, error) {
+	name, values := args[0].(string), args[1].(map[string]Value)
+	if s.undos.defined[name] == nil {
+		return Undo{}, fmt.Errorf("argument 1 (name): undo.define has named no function %q.%s",
+			name, diag.DidYouMean(name, keysOf(s.undos.defined)))
+	}
+	if err := checkPlain(values); err != nil {
+		return Undo{}, fmt.Errorf("argument 2 (values): %w", err)
+	}
+	renew, given := args[2].(map[string]Value)["renew"].(time.Duration)
+	if given && renew < time.Second {
+		return Undo{}, errors.New("argument 3 (options): renew must be at least 1s")
+	}
+	return Undo{Function: name, Values: values, Renew: renew}, nil
+}
+
+func defineUndo(s *session, l *lua.LState, args []Value) int {
+	name := args[0].(string)
+	switch {
+	case s.undos.typed:
+		l.RaiseError("undo.define: a function that is typed at the prompt cannot be found again: use undo.run")
+	case s.undos.firstAct != "":
+		l.RaiseError("undo.define: move it above the first call of %s: an undo repeats only what comes before that", s.undos.firstAct)
+	case name == "":
+		l.RaiseError("undo.define: argument 1 (name) is empty")
+	case s.undos.defined[name] != nil:
+		l.RaiseError("undo.define: %q is defined already", name)
+	case s.undos.defined == nil:
+		s.undos.defined = map[string]*Function{}
+	}
+	s.undos.defined[name] = args[1].(*Function)
+	return 0
+}

@@ -1,0 +1,181 @@
+package lua
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// undoState is what a session knows of the functions that are undos.
+type undoState struct {
+	defined map[string]*Function
+	// firstAct names the call that has ended the script's preamble; "" until then.
+	firstAct string
+	// typed says that the code comes from a prompt, and cannot be read again.
+	typed bool
+	// due is nil unless the session only serves to call one of the functions.
+	due *dueUndo
+}
+
+// dueUndo is a call from a record.
+type dueUndo struct {
+	function string
+	values   map[string]Value
+	named    []string // texts of the site that may name servers
+
+	called bool
+	err    error
+}
+
+// errUndone ends a script after the function of its undo, in a way that pcall cannot catch.
+var errUndone = errors.New("the undo is over")
+
+// Undo calls a function that the script has given to undo.define. For that it runs the script's preamble: all that
+// comes before the first call that may reach a host or a server.
+//
+// The values may come from a node, and must not lead a request astray. If there are any, the function can only ask
+// servers that the script's files or one of the texts in named spell out.
+func (s *Script) Undo(ctx context.Context, call Call, function string, values map[string]Value, named []string) error {
+	if err := checkPlain(values); err != nil {
+		return fmt.Errorf("the recorded values of %q: %w", function, err)
+	}
+	due := &dueUndo{function: function, values: values, named: slices.Clone(named)}
+	files, _ := s.withRequired()
+	for _, f := range files {
+		due.named = append(due.named, string(f.text))
+	}
+	call.Limits = call.Limits.withDefaults()
+	ctx, cancel := context.WithTimeoutCause(ctx, call.Limits.Time, call.Limits.timeError())
+	defer cancel()
+	run := newSession(ctx, s, call)
+	defer run.meter.cancel(context.Canceled)
+	run.undos.due = due
+	run.turn.Lock()
+	defer run.turn.Unlock()
+	_, err := run.run(func(run *session) error {
+		run.endPreamble(run.state, function)
+		return nil
+	})
+	if due.called {
+		_, err = run.excuse(Result{}, due.err)
+	}
+	return err
+}
+
+// inPreamble lists the functions, and tables of functions, that a preamble may call beside those that only compute.
+var inPreamble = []string{
+	"undo.define", "cluster", "host", "hosts", "secret", "var", "log", "list", "time.now", "time.format", "time.parse",
+}
+
+// beforeCall precedes each function of the API.
+func (s *session) beforeCall(l *lua.LState, f *Func, name string, args []Value) {
+	if s.undos.firstAct == "" && !f.Computes {
+		table, _, _ := strings.Cut(name, ".")
+		if !slices.Contains(inPreamble, name) && !slices.Contains(inPreamble, table) {
+			s.endPreamble(l, name)
+			s.must(l, s.meter.over)
+		}
+	}
+	if due := s.undos.due; due != nil && len(due.values) > 0 && strings.HasPrefix(name, "http.") {
+		address, _ := args[0].(string)
+		if err := checkServer(address, due.named); err != nil {
+			s.raise(l, name, err)
+		}
+	}
+}
+
+// endPreamble calls the function that is due, if one is, and then ends the script.
+func (s *session) endPreamble(l *lua.LState, by string) {
+	s.undos.firstAct = by
+	if due := s.undos.due; due != nil && !due.called {
+		due.called = true
+		due.err = s.callUndo(l, due)
+		_ = s.meter.end(errUndone) // an earlier end is in due.err
+	}
+}
+
+func (s *session) callUndo(l *lua.LState, due *dueUndo) error {
+	f := s.undos.defined[due.function]
+	if f == nil {
+		return &Error{File: s.script.Name, Message: fmt.Sprintf("it defines no undo %q", due.function)}
+	}
+	values, err := s.lua(l, due.values)
+	if err == nil {
+		l.Push(f.f)
+		l.Push(values)
+		err = cmp.Or(l.PCall(1, 0, nil), s.meter.over)
+	}
+	if err == nil {
+		return nil
+	}
+	var verdict *Verdict
+	if raised, ok := errors.AsType[*lua.ApiError](err); ok {
+		verdict = verdictOf(raised.Object)
+	}
+	switch {
+	case verdict == nil:
+		return s.failure(s.script.Name, err)
+	case verdict.Outcome != Pass:
+		return &Error{File: s.script.Name, Message: verdict.Reading}
+	}
+	return nil
+}
+
+// plainWord means nothing to a shell, and is neither an option nor an absolute path.
+var plainWord = lazy.Compile(`^(\w[\w.:@/+=,-]{0,199})?$`)
+
+// checkPlain refuses values that cannot be recorded, or that could do harm if a record were forged.
+func checkPlain(values map[string]Value) error {
+	for _, name := range keysOf(values) {
+		if !plainWord.MatchString(name) {
+			return fmt.Errorf("the name %q is not a single word", name)
+		}
+		switch v := values[name].(type) {
+		case bool:
+		case float64:
+			if math.IsNaN(v) || math.IsInf(v, 0) {
+				return fmt.Errorf("%s must be a finite number", name)
+			}
+		case string:
+			if !plainWord.MatchString(v) || strings.Contains(v, "..") || strings.Contains(v, "//") {
+				return fmt.Errorf("%s must be a single word such as a name or an ID: "+
+					"the function takes URLs, paths and other texts from args or from the script", name)
+			}
+		default:
+			return fmt.Errorf("%s must be a string, a number or a boolean, got %s: "+
+				"the function can call host(…) and secret(…) itself", name, kindOf(v))
+		}
+	}
+	return nil
+}
+
+var writtenURL = lazy.Compile(`https?://(?:[^\s/@"']+@)?(\[[\w:.]+\]|[\w.-]+)`)
+
+// checkServer refuses an address unless one of the texts is its server, or has a URL of it.
+func checkServer(address string, named []string) error {
+	parsed, err := url.Parse(address)
+	if err != nil || parsed.Host == "" {
+		return errors.New("argument 1 (url) must start with http:// or https://")
+	}
+	server := parsed.Hostname()
+	for _, text := range named {
+		if text == server || text == parsed.Host {
+			return nil
+		}
+		for _, found := range writtenURL.FindAllStringSubmatch(text, -1) {
+			if strings.Trim(found[1], "[]") == server {
+				return nil
+			}
+		}
+	}
+	return fmt.Errorf("an undo with values may only ask servers that the site names: "+
+		"write the URL of %s in the script or its args", server)
+}

@@ -1,0 +1,200 @@
+package scripts
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/undo"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/lua"
+)
+
+// taskUndos keep the undos of a task's or hook's script.
+type taskUndos struct {
+	t module.Target
+	// again runs the script once more.
+	again func(context.Context) error
+}
+
+// Register implements lua.Undos.
+func (k taskUndos) Register(ctx context.Context, u lua.Undo) error {
+	request, err := undoRequest(k.t, u)
+	if err != nil {
+		return err
+	}
+	if u.Renew > 0 {
+		request.Renew, request.Every = k.again, u.Renew
+	}
+	return keeperOf(k.t).RegisterUndo(ctx, request)
+}
+
+// Drop implements lua.Undos.
+func (k taskUndos) Drop(ctx context.Context, id string) error { return keeperOf(k.t).DropUndo(ctx, id) }
+
+// renewing are the undos of a script that runs again to renew its change: the first time has registered them.
+type renewing struct{}
+
+func (renewing) Register(context.Context, lua.Undo) error { return nil }
+func (renewing) Drop(context.Context, string) error       { return nil }
+
+// runbookUndos keep the undos of a runbook's own script. Each is a task, so that it is shown and approved: it may be
+// paid when nobody can be asked.
+type runbookUndos struct {
+	taskUndos
+	hands Hands
+}
+
+// Register implements lua.Undos.
+func (k runbookUndos) Register(ctx context.Context, u lua.Undo) error {
+	if u.Renew > 0 {
+		return errors.New("renew would run the whole runbook again: it is for lua tasks and hooks")
+	}
+	request, err := undoRequest(k.t, u)
+	if err != nil {
+		return err
+	}
+	request.OfRunbook = true
+	host := cmp.Or(u.Host, firstHost(k.t))
+	if host == "" {
+		return errors.New("the run has no host that could keep the undo on record")
+	}
+	change := module.Change{
+		ID: host + "/undo", Host: host, Action: module.Run, Imperative: true, Summary: "register the undo: " + request.Summary,
+		Shown: whole("register the undo: run ", u.Command),
+		Apply: func(ctx context.Context, t module.Target) error { return keeperOf(t).RegisterUndo(ctx, request) },
+	}
+	_, err = k.hands.Perform(ctx, host, "undo", module.Define(undoSpec, module.Funcs[struct{}, struct{}]{
+		Plan: func(context.Context, module.Target, struct{}) ([]module.Change, error) {
+			return []module.Change{change}, nil
+		},
+	}))
+	return err
+}
+
+var undoSpec = module.Spec{Name: "undo", Summary: "Register an undo of a script", MayBeAway: true}
+
+// firstHost is the host under which the function of a runbook is listed: a node of its cluster, if the run has one.
+func firstHost(t module.Target) string {
+	var names []string
+	if c := t.Cluster(); c != nil {
+		names = slices.Clone(c.Nodes)
+	}
+	for _, h := range t.Site().Hosts {
+		names = append(names, h.Name)
+	}
+	if i := slices.IndexFunc(names, t.Selected); i >= 0 {
+		return names[i]
+	}
+	return ""
+}
+
+func keeperOf(t module.Target) undo.Keeper {
+	if keeper, ok := t.(undo.Keeper); ok {
+		return keeper
+	}
+	return noKeeper{}
+}
+
+// noKeeper stands for a target outside a run.
+type noKeeper struct{}
+
+var errNoRecord = errors.New("there is no run that could keep an undo on record")
+
+func (noKeeper) RegisterUndo(context.Context, undo.Request) error { return errNoRecord }
+func (noKeeper) DropUndo(context.Context, string) error           { return errNoRecord }
+
+// undoRequest is an undo as it goes on record.
+func undoRequest(t module.Target, u lua.Undo) (undo.Request, error) {
+	r := undo.Request{Origin: undo.Origin{Key: u.ID, Always: u.Always, Steps: u.Steps}}
+	if u.Function == "" {
+		if !t.Selected(u.Host) {
+			return r, fmt.Errorf("--limit leaves %s out of the run", u.Host)
+		}
+		r.Origin.Kind, r.On = undo.Command, u.Host
+		r.Command = transport.Command{Script: u.Command.Script, Argv: u.Command.Argv, Timeout: u.Command.Timeout}
+		r.Summary = fmt.Sprintf("run %s on %s", OneLine(u.Command), u.Host)
+	} else {
+		r.Origin.Kind, r.Origin.Function, r.Origin.Values = undo.Function, u.Function, u.Values
+		r.Summary = u.Function + listedValues(u.Values)
+	}
+	recorded := strings.Join(slices.Concat([]string{r.Summary, r.Command.Script}, r.Command.Argv, u.Steps), "\n")
+	if secrets := module.SecretsOf(t); secrets != nil && secrets.RedactCommand(recorded) != recorded {
+		return r, errors.New("it contains a secret, which must not be on record: call secret(…) in a function of undo.define")
+	}
+	return r, nil
+}
+
+func listedValues(values map[string]lua.Value) string {
+	if len(values) == 0 {
+		return ""
+	}
+	var pairs []string
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		pairs = append(pairs, fmt.Sprintf("%s=%v", name, values[name]))
+	}
+	return " (" + strings.Join(pairs, ", ") + ")"
+}
+
+// PayUndo calls a function of the task's script, with the task's arguments, secrets and permissions.
+func (a luaArgs) PayUndo(ctx context.Context, t module.Target, o undo.Origin) error {
+	script, err := compile(a.Script)
+	if err != nil {
+		return err
+	}
+	return callUndo(ctx, t, script, a.call(ctx, t, nil), o)
+}
+
+// Body is the script of a runbook, as far as its undos need it.
+type Body struct {
+	Script  *lua.Script
+	Globals map[string]lua.Value
+	HTTP    bool
+	Own     func(lua.Host) bool
+	Secret  func(ctx context.Context, name string) (secret.String, error)
+}
+
+// PayUndo calls a function of the script. Like that of a task it acts directly: it was approved when it was registered.
+func (b Body) PayUndo(ctx context.Context, t module.Target, o undo.Origin) error {
+	env := environment(t, access{http: b.HTTP, changes: true})
+	env.Secret, env.Own = b.Secret, b.Own
+	call := lua.Call{Seed: seed(t), API: lua.Declare(env), Globals: b.Globals, Print: func(line string) { t.Log(o.Host, line) }}
+	return callUndo(ctx, t, b.Script, call, o)
+}
+
+func callUndo(ctx context.Context, t module.Target, script *lua.Script, call lua.Call, o undo.Origin) error {
+	named := textsIn(call.Globals)
+	for _, v := range t.Site().Vars {
+		named = append(named, textsIn(value(secret.Spread(v)))...)
+	}
+	for _, h := range t.Site().Hosts {
+		named = append(named, h.Name, h.Address)
+		for _, v := range h.Vars {
+			named = append(named, textsIn(value(v))...)
+		}
+	}
+	return script.Undo(ctx, call, o.Function, o.Values, named)
+}
+
+// textsIn are the strings of a value, at any depth.
+func textsIn(v lua.Value) (texts []string) {
+	switch v := v.(type) {
+	case string:
+		return []string{v}
+	case lua.Table:
+		return append(textsIn(v.List), textsIn(v.Named)...)
+	case map[string]lua.Value:
+		return textsIn(slices.Collect(maps.Values(v)))
+	case []lua.Value:
+		for _, item := range v {
+			texts = append(texts, textsIn(item)...)
+		}
+	}
+	return texts
+}
