@@ -151,7 +151,28 @@ func (g *scriptGuest) applyRestart(ctx context.Context, a actor, task restartTas
 			return err
 		}
 	}
+	if d.Kind == guest.VM {
+		if err := g.awaitCleanup(ctx, a, d); err != nil {
+			return err
+		}
+	}
 	return g.proveRestart(ctx, task, d, began)
+}
+
+// awaitCleanup waits for the program that Proxmox VE starts when a VM has stopped. If the VM already runs again, that locks its
+// config for 30 seconds, and the script's next change would fail (qemu-server 9.2.6, CLI/qm.pm, cleanup).
+func (g *scriptGuest) awaitCleanup(ctx context.Context, a actor, d guest.Detail) error {
+	find := transport.Command{Argv: []string{"pgrep", "-f", fmt.Sprintf("/qm cleanup %d ", d.ID)}}
+	return a.WaitFor(ctx, module.Condition{
+		Name: "Proxmox VE has cleaned up after " + d.String(), Timeout: 5 * time.Minute,
+		Check: func(ctx context.Context) error {
+			r, err := runOn(ctx, g.c.connect, d.Node, find)
+			if err == nil && r.Exit == 0 {
+				return fmt.Errorf("`qm cleanup` still runs on %s as process %s", d.Node, r.Out())
+			}
+			return err
+		},
+	})
 }
 
 // proveRestart reads the guest, and the tasks of its node since the job began.

@@ -44,7 +44,9 @@ func TestRebootAndRollback(t *testing.T) {
 		require.Contains(t, on("ha-manager status"), "vm:101 (pve1, started)")
 
 		require.ErrorContains(t, run("102", `g:start() g:reboot({timeout = 2})`), "still runs")
+		on("echo 'sleep 120; touch /root/cleaned' >/root/qm; systemd-run sh /root/qm cleanup 102 1 0")
 		require.NoError(t, run("102", `g:reboot({timeout = 2, force = true})`))
+		on("test -e /root/cleaned")
 
 		on("sed -i '1i net5: virtio,bridge=gone' /etc/pve/qemu-server/100.conf; qm snapshot 100 bad")
 		require.ErrorContains(t, run("100", `g:reboot()`), "could not start")

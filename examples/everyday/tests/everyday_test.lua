@@ -76,7 +76,7 @@ end)
 
 test("container updates finish what was cut off", function()
   site({{id = 200, node = "pve2", type = "lxc", system = "web"}}, {"libc"})
-  c:fault("die", {phase = "apt:setup", times = 1})
+  c:fault("die", {phase = "apt:setup"})
   host("web"):run("apt-get update; apt-get -y upgrade", {check = false})
   expect.matches(host("web"):run("dpkg --audit", {check = false}).stdout, "half configured")
   expect.matches(run("container-updates").output, "debian +[1-9]")
