@@ -46,7 +46,7 @@ func TestScenarioEachEverydayScriptRunsFromASchedule(t *testing.T) {
 			return append(hosts, lab.HostSpec{Name: "inner", Address: subnet + "91", Updates: []string{"libc"}})
 		}
 		n.cluster("pve", 3, "libc")
-		n.fault(lab.Fault{Kind: "disk-smart", Host: "pve2", Value: "sda:failing"})
+		n.fault(lab.Fault{Kind: "disk-smart", Target: "pve2", Value: "sda:failing"})
 		var ann *controller
 		says := func(node, command, want string) func() {
 			return func() { require.Regexp(t, want, ann.ask(node, command)) }
@@ -221,5 +221,24 @@ func TestAScriptOfSeveralClustersKeepsToEach(t *testing.T) {
 		ann.must("apply", "job", "--auto-approve")
 		require.Equal(t, "a,bb", n.visits())
 		require.Equal(t, 2, strings.Count(ann.must("apply", "look", "--auto-approve"), "hello from"))
+	})
+}
+
+func TestATakeoverKnowsTheStepsOfAScriptThatOnlySendsRequests(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.cluster("pve", 1)
+		n.script("job", `
+step("once", function()
+  pcall(http.post, "http://127.0.0.1:0/", "") -- nothing can listen there
+  notify("requested")
+end)
+time.sleep("2m")`, "http = true")
+		n.nightly("job")
+		n.servers("ann", "bob")
+		n.pass(90 * time.Second)
+		n.received("pager", "requested")
+		n.runner().kill()
+		require.Equal(t, 1, n.ends("nightly", "ok").Takeovers)
+		n.received("pager")
 	})
 }

@@ -32,8 +32,22 @@ func (s *scriptRun) sendOut(ctx context.Context, a outside.Action, send func(con
 			task := unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err}
 			s.remember(func(n *scriptNotes) { n.unstarted = append(n.unstarted, task) })
 		}
-		return err
+		if err != nil || a.Kind.Informs() || !s.declared() {
+			return err
+		}
+		return s.recordOnHosts(ctx)
 	}, send)
+}
+
+// recordOnHosts starts the run's record on those of its hosts that answer. Without one, a machine that takes the run over
+// would send the requests of completed steps again.
+func (s *scriptRun) recordOnHosts(ctx context.Context) error {
+	hosts := s.run.History().Hosts
+	if s.book.Cluster == nil && s.script.Hosts != nil {
+		hosts = s.script.Hosts
+	}
+	s.mirror.Cover(hosts)
+	return s.mirror.Start(ctx)
 }
 
 // approveSending asks as for any task if somebody is there. Without a terminal it lets the action pass: jobs in cron
