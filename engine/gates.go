@@ -37,9 +37,11 @@ func (t *target) Gates() (all []module.Gate) {
 }
 
 // gatesFirst reports whether the task takes its host out of service, and no rolling block has asked the gates for it.
-func (n *node) gatesFirst() bool {
-	_, drains := n.task.Module.(module.Roller)
-	return drains && len(n.task.Gates) > 0
+func (n *node) gatesFirst() bool { return n.drains() && len(n.task.Gates) > 0 }
+
+func (n *node) drains() bool {
+	_, rolls := n.task.Module.(module.Roller)
+	return rolls
 }
 
 // passGates asks the gates of such a task about its host.

@@ -59,8 +59,8 @@ func (g *rolling) relock(ctx context.Context, retake func() error) error {
 
 // unlock gives back the leases of a series for the wait of one task, unless other tasks rely on them.
 func (s *Series) unlock(going context.Context, r *run) (retake func() error) {
-	s.holding.Lock()
-	defer s.holding.Unlock()
+	s.holding <- struct{}{}
+	defer func() { <-s.holding }()
 	if s.users.Load() > 1 {
 		return nil
 	}

@@ -34,7 +34,7 @@ type Series struct {
 
 	previews bool
 
-	holding sync.Mutex // one lease is taken at a time
+	holding chan struct{} // one lease is taken at a time
 	leases  heldLeases
 	release []func()
 	users   atomic.Int32 // tasks that rely on the leases
@@ -67,6 +67,7 @@ func (e *Engine) newSeries(ctx context.Context, rb *Runbook) *Series {
 		plan: Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: rb.Name, Source: e.cfg.Source},
 	}
 	s.rb.Steps = nil
+	s.holding = make(chan struct{}, 1)
 	started := event.RunStarted{Command: e.cfg.Command, Runbook: rb.Name, Script: true}
 	if rb.Cluster != nil {
 		s.plan.Cluster = rb.Cluster.Name
@@ -180,10 +181,11 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 		if err == nil && !p.Empty() {
 			preview.Skip(ctx, p.effect(s.rb.Site))
 		}
+		preview.Doubt(ctx, unforeseen(b, p, earlier))
 		return found, err
 	}
 	if err == nil {
-		if late := s.outOfTime(b, p); late != nil {
+		if late := s.outOfTime(b); late != nil {
 			return TaskResult{}, late
 		}
 	}

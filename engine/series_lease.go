@@ -36,8 +36,8 @@ func (s *Series) hold(going context.Context, b *book) (confirmer, error) {
 	if s.e.cfg.Locker == nil {
 		return mine, nil
 	}
-	s.holding.Lock()
-	defer s.holding.Unlock()
+	s.holding <- struct{}{}
+	defer func() { <-s.holding }()
 	for _, g := range groups(s.rb.Site, b.leased()) {
 		lease := s.leases[g.hosts[0].Name]
 		if lease == nil {
@@ -87,8 +87,8 @@ func runsNothing(away *transport.UnreachableError) bool {
 
 // giveBack gives back all leases, and those that a killed process of the same run may have left: nobody else will before they run out.
 func (s *Series) giveBack() {
-	s.holding.Lock()
-	defer s.holding.Unlock()
+	s.holding <- struct{}{}
+	defer func() { <-s.holding }()
 	if s.e.cfg.Past != nil && s.e.cfg.Locker != nil && s.stop.stopped() == nil {
 		left := slices.DeleteFunc(slices.Clone(s.e.cfg.Past.Looked), func(host string) bool { return s.leases[host] != nil })
 		var ahead atomic.Pointer[func(string) ([]command, int)]

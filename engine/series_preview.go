@@ -53,6 +53,23 @@ func (p *Plan) effect(site *inventory.Site) preview.Effect {
 	return effect
 }
 
+// unforeseen says why a call may get another plan in the run, although its modules do not say so; "" if it will not.
+func unforeseen(b *book, p *Plan, earlier []module.Planned) string {
+	movesGuests := func(c module.Planned) bool {
+		return c.Module == "guest" || c.Impact.Opaque || c.Impact.Moves+len(c.Impact.Migrations) > 0
+	}
+	commandOnItsHost := func(c module.Planned) bool {
+		return c.Module != "guest" && c.Impact.Opaque && slices.Contains(b.hosts, c.Host)
+	}
+	switch {
+	case slices.ContainsFunc(b.nodes, (*node).drains) && slices.ContainsFunc(earlier, movesGuests):
+		return "drains a node whose guests its earlier changes may alter"
+	case (p.Empty() || p.Blocked() != nil) && slices.ContainsFunc(earlier, commandOnItsHost):
+		return "has a task that is planned without the effect of its earlier commands"
+	}
+	return ""
+}
+
 // scriptSums identify the plan of a script. Its functions may run in parallel, so the order and the numbers of its tasks
 // are no part of that.
 func (p *Plan) scriptSums(digest func(module.Change) string) []string {

@@ -4,18 +4,17 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 )
 
 // outOfTime keeps a script from taking a further host out of service after Config.BeginBy. A rolling block sees to that
 // itself.
-func (s *Series) outOfTime(b *book, p *Plan) error {
+func (s *Series) outOfTime(b *book) error {
 	end := s.e.cfg.BeginBy
-	if end.IsZero() || s.e.cfg.Clock.Now().Before(end) || p.Empty() {
+	if end.IsZero() || s.e.cfg.Clock.Now().Before(end) {
 		return nil
 	}
 	for _, n := range b.nodes {
-		if _, drains := n.task.Module.(module.Roller); drains && n.block == nil && !s.state.hasBegun(s.e.cfg.RunID, n) {
+		if n.drains() && n.block == nil && !s.hasBegun(n) {
 			reason := "the schedule's window has ended, so the next node is left for the next run"
 			return &RunError{Status: event.Failed, Reason: reason, postponed: true}
 		}
@@ -23,9 +22,13 @@ func (s *Series) outOfTime(b *book, p *Plan) error {
 	return nil
 }
 
-// hasBegun reports whether a task of a run has temporary changes in place.
-func (s *state) hasBegun(run string, n *node) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.ContainsFunc(s.pending, func(p pendingUndo) bool { return p.Run == run && p.Step == n.task.Path })
+// hasBegun reports whether an earlier process of the run has drained the task's host, or was cut off there.
+func (s *Series) hasBegun(n *node) bool {
+	past := s.e.cfg.Past
+	if past == nil {
+		return false
+	}
+	drained := func(p event.Pending) bool { return p.Step == n.task.Path }
+	cutOff := func(u event.Unfinished) bool { return slices.Contains(n.hosts, u.Change.Host) }
+	return slices.ContainsFunc(past.Pending, drained) || slices.ContainsFunc(slices.Concat(past.Unknown, past.GoesOn), cutOff)
 }

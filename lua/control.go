@@ -182,7 +182,7 @@ func waiting(env Environment) builtin {
 			}
 			l.Pop(1)
 			if s.preview != nil && !s.preview.Waits() {
-				s.noteGap(l, "waits for something that is not so yet", s.lastSkipped)
+				s.noteGap(l, "waits for something that is not so yet")
 				l.Push(lua.LTrue)
 				return 1
 			}

@@ -10,7 +10,7 @@ import (
 )
 
 // sourceOf says where a function gets its answer, if it is not skipped; 0 for one that reads nothing.
-func sourceOf(function string, failed bool) preview.Source {
+func sourceOf(function string) preview.Source {
 	switch function {
 	case "host:run", "host:query", "host:read", "host:facts":
 		return preview.Host
@@ -24,8 +24,6 @@ func sourceOf(function string, failed bool) preview.Source {
 		return preview.Cluster
 	case strings.HasPrefix(function, "http."):
 		return preview.Server
-	case function == "host:write" && failed:
-		return preview.Host
 	}
 	return 0
 }
@@ -51,15 +49,19 @@ func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Valu
 	step := s.steps[l]
 	if name == "time.sleep" && !s.preview.Waits() {
 		if err := s.preview.SkipPause(); err != nil {
-			s.noteGap(l, "waits", call.Subject)
+			s.noteGap(l, "waits")
 			return nil, s.meter.end(err)
 		}
 	}
 	values, err := s.outside(func(ctx context.Context) ([]Value, error) { return f.Call(call.In(within(ctx, step)), args) })
+	s.lastCall = fmt.Sprint(name, args)
+	if call.Doubt != "" {
+		s.noteGap(l, call.Doubt)
+	}
 	if call.Skipped && err == nil {
 		return s.placeholders(l, name, call, values), nil
 	}
-	read := preview.Read{Source: sourceOf(name, err != nil), Subject: call.Subject}
+	read := preview.Read{Source: sourceOf(name), Subject: call.Subject}
 	if read.Source == 0 {
 		return values, err
 	}
@@ -70,13 +72,13 @@ func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Valu
 		read.Text = fmt.Sprint(args[1])
 	}
 	if why := s.preview.Doubt(read); why != "" {
-		s.noteGap(l, why, read.Subject)
+		s.noteGap(l, why)
 	}
 	return values, err
 }
 
 // noteGap notes that the plan is incomplete from the line at hand. In a loop without an end, that ends the script.
-func (s *session) noteGap(l *lua.LState, why string, about preview.Subject) {
+func (s *session) noteGap(l *lua.LState, why string) {
 	gap := preview.Gap{File: s.script.Name, Why: why}
 	for level := 0; gap.Line == 0; level++ {
 		frame, ok := l.GetStack(level)
@@ -87,7 +89,7 @@ func (s *session) noteGap(l *lua.LState, why string, about preview.Subject) {
 			gap.File, gap.Line = frame.Source, frame.CurrentLine
 		}
 	}
-	if err := s.preview.Note(gap, about); err != nil {
+	if err := s.preview.Note(gap, s.lastCall); err != nil {
 		s.must(l, s.meter.end(err))
 	}
 }
@@ -114,7 +116,7 @@ func (s *session) watchGlobals() {
 			before := s.preview.Skipped()
 			results := original(l)
 			if s.preview.Skipped() > before {
-				s.noteGap(l, "catches the failure of a change, and the plan assumes that it succeeds", s.lastSkipped)
+				s.noteGap(l, "catches the failure of a change, and the plan assumes that it succeeds")
 			}
 			return results
 		})

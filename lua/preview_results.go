@@ -11,24 +11,23 @@ import (
 // another is a gap of the plan, and fills in the guessed ones.
 type placeholder struct {
 	function string
-	about    preview.Subject
+	call     string // see session.lastCall
 	known    map[string]Value
 	guessed  map[string]Value
 }
 
 // placeholders marks the results of a skipped call.
 func (s *session) placeholders(l *lua.LState, function string, call *preview.Call, values []Value) []Value {
-	s.lastSkipped = call.Subject
 	for i, v := range values {
 		switch v := v.(type) {
 		case map[string]Value:
-			p := placeholder{function: function, about: call.Subject, guessed: maps.Clone(v)}
+			p := placeholder{function: function, call: s.lastCall, guessed: maps.Clone(v)}
 			if changed, has := v["changed"]; has && !call.Unsure {
 				p.known = map[string]Value{"changed": changed}
 			}
 			values[i] = p
 		case string: // it cannot tell when it is used
-			s.noteGap(l, usesResult(function, ""), call.Subject)
+			s.noteGap(l, usesResult(function, ""))
 		}
 	}
 	return values
@@ -77,7 +76,8 @@ func (s *session) reveal(l *lua.LState, t *lua.LTable, field string) {
 			t.RawSetString(name, value)
 		}
 	}
-	s.noteGap(l, usesResult(p.function, field), p.about)
+	s.lastCall = p.call
+	s.noteGap(l, usesResult(p.function, field))
 }
 
 // revealWithin reveals the placeholders in a value that leaves the script.

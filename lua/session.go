@@ -72,9 +72,9 @@ type session struct {
 	yielded   []string // globals of the API that the script uses for itself
 	uses      map[string]nameUse
 
-	preview     *preview.Tracker // nil unless changes are only planned
-	unread      map[*lua.LTable]placeholder
-	lastSkipped preview.Subject
+	preview  *preview.Tracker // nil unless changes are only planned
+	unread   map[*lua.LTable]placeholder
+	lastCall string // with its arguments: it tells a loop over many things from one that waits
 }
 
 // Run runs the script in an interpreter of its own. The error is an *Error.

@@ -130,6 +130,7 @@ func (s Summary) redacted(redact func(string) string) Summary {
 	}
 	s.Incomplete = slices.Clone(s.Incomplete)
 	for i, gap := range s.Incomplete {
+		s.Incomplete[i].File = redact(gap.File)
 		s.Incomplete[i].Why = redact(gap.Why)
 	}
 	s.Refused = slices.Clone(s.Refused)

@@ -37,7 +37,7 @@ func (g *scriptGuest) Run(ctx context.Context, c lua.Command) (out lua.Output, e
 		}
 		return &guestChange{
 			Change: module.Change{
-				ID: d.SID() + "/run", Host: d.Node, Action: module.Run, Imperative: true,
+				ID: d.SID() + "/run", Host: d.Node, Action: module.Run, Imperative: true, Impact: module.Impact{Opaque: true},
 				Summary: fmt.Sprintf("run in %s: %s", d, OneLine(c)), Shown: whole(fmt.Sprintf("run in %s: ", d), c),
 			},
 			apply: func(ctx context.Context, a actor) (err error) {

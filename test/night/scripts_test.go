@@ -60,7 +60,7 @@ func TestScenarioEachEverydayScriptRunsFromASchedule(t *testing.T) {
 			check                     func()
 		}{
 			{"inventory", `csv = "guests.csv"`, "ok", saved("guests.csv", "101,guest101,vm,pve1,running")},
-			{"permissions", `csv = "roles.csv"`, "ok", saved("roles.csv", "root@pam,active,/vms,PVEAuditor")},
+			{"permissions", `csv = "roles.csv"`, "ok", saved("roles.csv", "bob@pve,active,/vms,PVEAuditor")},
 			{"backups", `hours = 2`, "ok", sent("without a recent backup: 4")},
 			{"disks", ``, "ok", sent("disks to replace: 1")},
 			{"certificates", `days = 1000`, "ok", sent("certificates to renew: 3")},
@@ -82,7 +82,7 @@ func TestScenarioEachEverydayScriptRunsFromASchedule(t *testing.T) {
 			n.schedule(job.script, runbook, fmt.Sprintf("%d 2 * * *", 3*i), "arguments = {"+job.arguments+"}")
 		}
 		ann = n.server("ann")
-		ann.ask("pve1", "pveum acl modify /vms --users root@pam --roles PVEAuditor")
+		ann.ask("pve1", "pveum user add bob@pve && pveum acl modify /vms --users bob@pve --roles PVEAuditor")
 		for _, job := range jobs {
 			n.ends(job.script, job.status)
 			job.check()
@@ -97,7 +97,7 @@ func TestScenarioThePatchScriptRunsFromAScheduleAndIsTakenOver(t *testing.T) {
 		n.nightly("patch")
 		n.servers("ann", "bob")
 		cy := n.laptop("cy")
-		require.Regexp(t, `incomplete from \S*patch.lua:\d+(?s:.*)uses reboot_required from task`, cy.must("plan", "patch"))
+		require.Regexp(t, `incomplete from patch.lua:\d+(?s:.*)uses 'reboot_required' from task(?s:.*)drains a node whose`, cy.must("plan", "patch"))
 		old := strings.TrimSpace(n.file("pve1", "/proc/sys/kernel/osrelease"))
 		require.Contains(t, cy.ask("pve1", "uname -r"), old)
 

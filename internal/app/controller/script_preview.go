@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine"
@@ -35,6 +36,11 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	plan := pass.series.Planned()
 	plan.Created = s.plannedAt
 	plan.Incomplete = tracker.Gaps()
+	for i, gap := range plan.Incomplete {
+		if short, err := filepath.Rel(pass.folder(), gap.File); err == nil && filepath.IsAbs(gap.File) {
+			plan.Incomplete[i].File = short
+		}
+	}
 	plan.ErrorsCaught = failure == nil && plan.Blocked() != nil
 	goesAhead := !stepwise && runsDespite(failure, plan)
 	if pass.series.Context().Err() == nil {
@@ -86,7 +92,7 @@ func noteChecking(tracker *preview.Tracker, script *lua.Script) {
 	for _, use := range script.Uses() {
 		if use.Name == "checking" {
 			gap := preview.Gap{File: use.At.Filename, Line: use.At.Start.Line, Why: "uses checking, so it acts differently in the run"}
-			_ = tracker.Note(gap, preview.Subject{}) // this is no loop
+			_ = tracker.Note(gap, "") // this is no loop
 		}
 	}
 }

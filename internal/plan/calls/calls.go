@@ -116,6 +116,10 @@ func (p Place) misplaced(u lua.Use) string {
 			name, p.Kind)
 	case p.Kind == Gate && changes(u):
 		return fmt.Sprintf("%s may change something, and a gate only reads. Use query for a command that only reads, or a hook.", name)
+	case (p.Kind == Gate || p.Kind == Module) && strings.HasPrefix(u.Name, "undo."):
+		return fmt.Sprintf("%s works only in a runbook, a lua task or a hook, and this script is used as %s.", name, p.Kind)
+	case p.Kind == Runbook && renews(u):
+		return "The option renew of undo.call works only in a lua task or a hook, and this script is used as a runbook."
 	case p.Kind != Gate && u.Name == "retry":
 		return fmt.Sprintf("retry works only in a gate, and this script is used as %s. Use wait instead.", p.Kind)
 	case p.Kind == Module && u.Name == "secret":
@@ -126,6 +130,12 @@ func (p Place) misplaced(u lua.Use) string {
 		return "The script is used in a runbook that has no cluster. Add cluster = cluster.<name> to that."
 	}
 	return ""
+}
+
+func renews(u lua.Use) bool {
+	options, _ := argument(u, 2).(map[string]lua.Value)
+	_, set := options["renew"]
+	return set && u.Name == "undo.call"
 }
 
 // changes reports whether a call of a method is sure to count as a change.

@@ -32,6 +32,8 @@ func TestCallsThatCannotWorkAreNamedWithTheirLine(t *testing.T) {
 		{calls.Task, `for _, task in ipairs({}) do task() end`, ""},
 		{calls.Task, `function notify() end notify()`, ""},
 		{calls.Task, `print(report.table({}, {})) -- step()`, ""},
+		{calls.Gate, `undo.run(self, "true")`, "undo.run works only"},
+		{calls.Runbook, `undo.call("f", {}, {renew = "1m"})`, "option renew"},
 		{calls.Task, `retry("later")`, "retry works only in a gate"},
 		{calls.Task, `http.put("u", "")`, "http.put needs http = true"},
 		{calls.Task, `secret("other")`, `given no secret "other"`},

@@ -15,6 +15,8 @@ type Call struct {
 	Skipped bool
 	// Unsure says that it is not even known whether it will change anything.
 	Unsure bool
+	// Doubt is why the run may plan it differently, as Gap.Why; "" if there is no reason.
+	Doubt string
 }
 
 type callKey struct{}
@@ -45,4 +47,11 @@ func Skip(ctx context.Context, e Effect) {
 	t.calls++
 	t.pauses = 0
 	t.pending.add(call.Subject, e)
+}
+
+// Doubt sets that of the call at hand, unless why is "". It does nothing outside a preview.
+func Doubt(ctx context.Context, why string) {
+	if call, ok := ctx.Value(callKey{}).(*Call); ok && why != "" {
+		call.Doubt = why
+	}
 }

@@ -25,8 +25,9 @@ func (g Gap) Place() string { return fmt.Sprintf("%s:%d", g.File, g.Line) }
 var ErrEndless = errors.New("the preview ends here, in a loop that waits for something to change")
 
 const (
-	// maxRepeats is how often a line may meet the same gap about the same subject.
+	// maxRepeats is how often a line may meet the same gap after the same call. maxRounds bounds the different calls.
 	maxRepeats = 100
+	maxRounds  = 20_000
 	// maxPauses is how many pauses are skipped without a change between them.
 	maxPauses = 20
 )
@@ -46,7 +47,7 @@ type Tracker struct {
 
 type repeat struct {
 	Gap
-	Subject
+	call string
 }
 
 type trackerKey struct{}
@@ -69,8 +70,8 @@ func (t *Tracker) Gaps() []Gap {
 	return slices.Clone(t.gaps)
 }
 
-// Note adds a gap. It returns ErrEndless if the script keeps coming back to it.
-func (t *Tracker) Note(g Gap, about Subject) error {
+// Note adds a gap that follows a call. It returns ErrEndless if the script keeps coming back to it.
+func (t *Tracker) Note(g Gap, call string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	sameLine := func(known Gap) bool { return known.File == g.File && known.Line == g.Line }
@@ -80,9 +81,9 @@ func (t *Tracker) Note(g Gap, about Subject) error {
 	if t.repeats == nil {
 		t.repeats = map[repeat]int{}
 	}
-	key := repeat{g, about}
+	key := repeat{g, call}
 	t.repeats[key]++
-	if t.repeats[key] > maxRepeats {
+	if t.repeats[key] > maxRepeats || len(t.repeats) > maxRounds {
 		return ErrEndless
 	}
 	return nil
