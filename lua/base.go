@@ -279,8 +279,9 @@ func (s *session) protected(l *lua.LState, n int) lua.LValue {
 func (s *session) print(l *lua.LState) int {
 	parts := make([]string, 0, l.GetTop())
 	total := 0
+	tostring := l.GetGlobal("tostring")
 	for i := 1; i <= l.GetTop(); i++ {
-		part := s.shown(l, l.Get(i))
+		part := printedBy(l, tostring, l.Get(i))
 		total += len(part) + 1
 		s.must(l, s.meter.print(len(part)+1))
 		parts = append(parts, part)
@@ -288,6 +289,19 @@ func (s *session) print(l *lua.LState) int {
 	s.alloc(l, int64(total))
 	s.tell(strings.Join(parts, "\t"))
 	return 0
+}
+
+// printedBy converts a value with the script's tostring, which it may have replaced.
+func printedBy(l *lua.LState, tostring, v lua.LValue) string {
+	l.Push(tostring)
+	l.Push(v)
+	l.Call(1, 1)
+	text := l.Get(-1)
+	l.Pop(1)
+	if !lua.LVCanConvToString(text) {
+		l.RaiseError("print needs a string from tostring, but got %s", text.Type())
+	}
+	return stringOf(text)
 }
 
 // tell hands lines to whoever listens.

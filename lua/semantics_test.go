@@ -75,3 +75,13 @@ func TestWhatLuaLacksKeepsWorking(t *testing.T) {
 		assert.Equal(t, c.want, printed, c.src)
 	}
 }
+
+// This is no row of asInLua, since the print of printedByLua does not see a program's globals.
+func TestPrintUsesAReplacedTostring(t *testing.T) {
+	_, printed, err := run(t, `tostring = type print(1, nil) tostring = function(v) return #v end print("ab")`)
+	assert.NoError(t, err)
+	assert.Equal(t, "number\tnil\n2", printed)
+
+	_, _, err = run(t, `tostring = function() end print(1)`)
+	assert.ErrorContains(t, err, "print needs a string from tostring, but got nil")
+}
