@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -81,6 +82,7 @@ func TestPlansThatNeedAPerson(t *testing.T) {
 	change := func(c module.Change) string {
 		return of(engine.TaskPlan{Hosts: []engine.HostPlan{{}, {Changes: []module.Change{{}, c}}}})
 	}
+	assert.Contains(t, needsPerson(&engine.Plan{Incomplete: []preview.Gap{{File: "job.lua", Line: 3}}}), "job.lua:3")
 	assert.Empty(t, change(module.Change{Risk: module.RiskDisruptive}))
 	assert.Empty(t, change(module.Change{Predicted: "later", Asks: true}))
 	assert.Contains(t, change(module.Change{Risk: module.RiskDestructive}), "destructive")
