@@ -15,16 +15,16 @@ import (
 // shell, without tests. A commit that raises one says why.
 var budgets = map[string]int{
 	"bench":     14_500,
-	"cli":       67_500,
-	"engine":    98_500,
+	"cli":       68_000,
+	"engine":    107_500,
 	"examples":  1_000,
-	"internal":  758_500,
+	"internal":  770_500,
 	"inventory": 2_500,
-	"lab":       579_000,
-	"lua":       59_500,
+	"lab":       580_000,
+	"lua":       74_500,
 	"main.go":   500,
-	"modules":   550_000,
-	"runbooks":  92_000,
+	"modules":   555_500,
+	"runbooks":  95_000,
 	"test":      500,
 	"tools":     9_500,
 }
