@@ -36,6 +36,8 @@ type Engine struct {
 
 	counterparts sync.Map // of event.Owed: the hooks that ran outside a turn, by their first task
 
+	leftRunning sync.Map // has the hosts on which a sheltered command may have gone on
+
 	termsMu sync.Mutex
 	terms   event.Terms // see earlierTerms
 }

@@ -331,7 +331,11 @@ func (a *acting) Run(ctx context.Context, c command) (transport.Result, error) {
 		c.OutputBlocks = c.Output == nil // a module reads line by line
 		c.Output = a.t.listen(a.k.host.Name, c.Output)
 	}
-	return a.conn.Run(ctx, c)
+	result, err := a.conn.Run(ctx, c)
+	if err != nil && c.Sheltered {
+		a.t.e.leftRunning.Store(a.k.host.Name, true)
+	}
+	return result, err
 }
 
 func (a *acting) Batch(ctx context.Context, cs []command) ([]transport.Result, error) {

@@ -169,9 +169,15 @@ func (e *Engine) putBackIn(ctx context.Context, during *run, site *inventory.Sit
 	began := e.cfg.Clock.Now()
 	var out string
 	var err error
-	if o := p.Undo.Origin; o != nil && o.Kind != undo.Command {
+	origin := p.Undo.Origin
+	if origin != nil {
+		err = e.awaitInstallations(ctx, site, p)
+	}
+	switch {
+	case err != nil:
+	case origin != nil && origin.Kind != undo.Command:
 		err = e.fromSite(ctx, during, p)
-	} else {
+	default:
 		out, err = e.takeBack(ctx, site, p)
 	}
 	failed := cause(ctx, err)
@@ -344,6 +350,7 @@ func (e *Engine) undoOn(ctx context.Context, site *inventory.Site, p event.Pendi
 	}
 	c := p.Undo.Command
 	c.Mutates = true
+	c.Sheltered = p.Undo.Origin != nil
 	if c.Timeout <= 0 {
 		c.Timeout = 2 * time.Minute
 	}

@@ -85,7 +85,8 @@ func (r *run) enlist(ctx context.Context, n *node, u module.Undo) error {
 		u.Host, u.Command = u.Origin.Host, command{Script: needsNewerVersion}
 	}
 	id, run := undoID(*u.Origin), r.e.cfg.RunID
-	if slices.ContainsFunc(r.inPlace(), func(p pendingUndo) bool { return p.ID == id && p.Run == run }) {
+	same := func(p pendingUndo) bool { return p.ID == id && p.Run == run }
+	if slices.ContainsFunc(r.inPlace(), same) {
 		return nil
 	}
 	if err := r.announce(ctx, n, u.Host, event.UndoRegistered{ID: id, Undo: u}); err != nil {
@@ -94,7 +95,9 @@ func (r *run) enlist(ctx context.Context, n *node, u module.Undo) error {
 	entry := event.Pending{Run: run, Step: n.task.Path, ID: id, Since: r.e.cfg.Clock.Now(), Undo: u}
 	r.mu.Lock()
 	r.moment++
-	r.pending = append(r.pending, pendingUndo{Pending: entry, begun: r.moment, on: u.Origin.Host})
+	if !slices.ContainsFunc(r.pending, same) { // a parallel function may have been quicker
+		r.pending = append(r.pending, pendingUndo{Pending: entry, begun: r.moment, on: u.Origin.Host})
+	}
 	r.mu.Unlock()
 	return r.strike(ctx, func(p pendingUndo) bool { return p.ID == id && p.Run != run })
 }

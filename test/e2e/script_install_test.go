@@ -47,3 +47,18 @@ func TestAScriptsInstallationIsNeverKilled(t *testing.T) {
 		require.Equal(t, "installed", h.sh("dpkg-query -W -f '${db:Status-Status}' e2e-slow"))
 	}
 }
+
+// sshd passes no signal on to root, so a kill takes its time. This installation begins once the time-out has passed.
+func TestALateInstallationIsSparedAndHoldsTheUndoBack(t *testing.T) {
+	t.Parallel()
+	h, a := debian(t)
+	h.publish("Package: e2e-slow\nVersion: 1\n--\nuntil [ -e /run/go ]; do sleep 0.1; done; echo configured >>/run/log")
+	a.site([]*host{h}, "")
+	a.write("s.lua", `undo.run(host("app"), "echo undone >>/run/log")
+host("app"):run("sleep 3.5; dpkg -i /srv/apt/*.deb", {timeout = "3s"})`)
+	p := a.start("run", "s.lua", "-i", "site.hcl", "--auto-approve")
+	p.await("package installation is still running")
+	h.write("/run/go", "")
+	p.end().says("installation goes on (dpkg")
+	require.Equal(t, "configured\nundone\n", h.read("/run/log"))
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/melbahja/goph"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/remote/installing"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc"
 	"golang.org/x/crypto/ssh"
@@ -317,14 +318,17 @@ const endStep = time.Second
 
 // endSession stops what runs in a session: politely, by force, by force from a second session where sshd will not
 // signal (a shell under sudo belongs to root), and at last by closing the channel.
-func (l *link) endSession(channel ssh.Channel, ended <-chan struct{}, pid int) {
+//
+// A command may begin to install packages at any moment. So it asks spare, which may be nil, before each step, and gives up
+// with its error.
+func (l *link) endSession(spare func() error, channel ssh.Channel, ended <-chan struct{}, pid int) error {
 	signal := func(name string) {
 		_, _ = channel.SendRequest("signal", false, ssh.Marshal(struct{ Name string }{name}))
 	}
 	steps := []func(){
 		func() { signal("TERM") },
 		func() { signal("KILL") },
-		func() { l.kill(pid) },
+		func() { l.kill(pid, spare != nil) },
 		func() { _ = channel.Close() },
 	}
 	if l.become.sudo {
@@ -332,19 +336,25 @@ func (l *link) endSession(channel ssh.Channel, ended <-chan struct{}, pid int) {
 	}
 	heard := l.wire.heard.Load()
 	for _, step := range steps {
+		if spare != nil {
+			if left := spare(); left != nil {
+				return left
+			}
+		}
 		step()
 		limit := time.NewTimer(endStep)
 		select {
 		case <-ended:
 			limit.Stop()
-			return
+			return nil
 		case <-l.dead:
 			limit.Stop()
-			return
+			return nil
 		case <-limit.C:
 		}
 	}
 	l.doubt(heard)
+	return nil
 }
 
 // doubt notes that the server has said nothing since, although it was asked several times. It may be frozen, or only
@@ -392,11 +402,15 @@ func (l *link) prove(ctx context.Context) error {
 }
 
 // kill kills the process group of a remote process from a session of its own.
-func (l *link) kill(pid int) {
+func (l *link) kill(pid int, sheltered bool) {
 	if pid == 0 {
 		return
 	}
-	script := fmt.Sprintf(`g=%d;if read -r s </proc/$g/stat;then s=${s##*") "};set -- $s;g=$3;fi;kill -s KILL -- -"$g"`, pid)
+	script := fmt.Sprintf(`g=%d;if read -r s </proc/$g/stat;then s=${s##*") "};set -- $s;g=$3;fi;`, pid)
+	if sheltered { // a round trip has passed since the last look
+		script += installing.InGroup("$g") + "||"
+	}
+	script += `kill -s KILL -- -"$g"`
 	ctx, cancel := context.WithTimeout(context.Background(), endStep)
 	defer cancel()
 	killer, err := l.startSolo(ctx, transport.Command{Script: script}, streams{})

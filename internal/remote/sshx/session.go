@@ -273,13 +273,14 @@ func (s *solo) wait(ctx, call context.Context, c transport.Command) (transport.R
 	if s.start.finished() {
 		pid = s.start.status[transport.Stdout]
 	}
+	var spare func() error
 	if c.Sheltered {
-		if left := s.link.spare(ctx, c, pid); left != nil {
-			_ = s.channel.Close()
-			return transport.Result{}, left
-		}
+		spare = func() error { return s.link.spare(ctx, c, pid) }
 	}
-	s.link.endSession(s.channel, s.ended, pid)
+	if left := s.link.endSession(spare, s.channel, s.ended, pid); left != nil {
+		_ = s.channel.Close()
+		return transport.Result{}, left
+	}
 	return transport.Result{}, cause
 }
 

@@ -369,13 +369,11 @@ func (s *shell) await(ctx, limited context.Context, c *call, command transport.C
 	case <-limited.Done():
 	}
 	cause := s.link.killed(ctx, command)
+	var spare func() error
 	if s.sheltered {
-		if left := s.link.spare(ctx, command, s.pid()); left != nil {
-			return transport.Result{}, left
-		}
+		spare = func() error { return s.link.spare(ctx, command, s.pid()) }
 	}
-	s.stop()
-	return transport.Result{}, cause
+	return transport.Result{}, cmp.Or(s.stopUnless(spare), cause)
 }
 
 // lostShellError is a shell or session that ended before its commands. If nothing was sent, nothing can have run.
@@ -388,14 +386,18 @@ func (e *lostShellError) Error() string { return e.cause.Error() }
 func (e *lostShellError) Unwrap() error { return e.cause }
 
 // stop ends the shell and what runs in it. One that is still being opened ends when it is open.
-func (s *shell) stop() {
+func (s *shell) stop() { _ = s.stopUnless(nil) } // nothing can object
+
+// stopUnless is stop with the question of endSession.
+func (s *shell) stopUnless(spare func() error) error {
 	s.mu.Lock()
 	channel := s.channel
 	s.abandoned = true
 	s.mu.Unlock()
-	if channel != nil {
-		s.link.endSession(channel, s.dead, s.pid())
+	if channel == nil {
+		return nil
 	}
+	return s.link.endSession(spare, channel, s.dead, s.pid())
 }
 
 // pid is the remote process id, 0 while it is not known.

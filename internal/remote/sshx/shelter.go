@@ -42,7 +42,7 @@ func shelteredSession(command string) string {
 	return "exec 4>&1;exit $({ " + through(relay, command+" 4>&- 5>&-;echo $? >&5") + " >&4; } 5>&1)"
 }
 
-// spare is asked before the session of a shell is killed. It returns nil if that may be done, and otherwise the error of the
+// spare is asked before each attempt to kill the session of a shell. It returns nil if that may be done, and otherwise the error of the
 // command that is left running.
 func (l *link) spare(ctx context.Context, c transport.Command, shell int) error {
 	if shell == 0 { // it has not begun
@@ -59,6 +59,7 @@ func (l *link) spare(ctx context.Context, c transport.Command, shell int) error 
 	default:
 		return nil
 	}
+	l.settled.Store(false)
 	if ctx.Err() == nil {
 		return &leftRunningError{host: l.name, after: timeoutOf(c), reason: reason}
 	}
@@ -123,8 +124,8 @@ func (c *conn) awaitInstallations(ctx context.Context, next transport.Command) e
 			}
 			return nil
 		case time.Now().After(deadline):
-			return fmt.Errorf("%s: an earlier package installation (%s) has not ended within %s; look: ps -ef --forest",
-				hostName(c.host), installer, humanize.Span(limit))
+			return fmt.Errorf("%s: %w (%s) has not ended within %s; look: ps -ef --forest",
+				hostName(c.host), transport.ErrInstalling, installer, humanize.Span(limit))
 		case !told:
 			warn(next, fmt.Sprintf("an earlier package installation is still running (%s): waiting for it to end", installer))
 		}

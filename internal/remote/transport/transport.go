@@ -203,3 +203,6 @@ func (e *TimeoutError) Error() string {
 
 // Unwrap lets errors.Is see a deadline.
 func (e *TimeoutError) Unwrap() error { return context.DeadlineExceeded }
+
+// ErrInstalling is in the error of a sheltered command that has waited in vain.
+var ErrInstalling = errors.New("an earlier package installation")
