@@ -82,7 +82,7 @@ func (v *clusterView) Report(run *journal.Run) event.Sink {
 	case a.global.json:
 		sink = report.NewJSON(v)
 	case a.global.quiet:
-		sink = report.NewQuiet(v, o)
+		sink = output.Quiet(v, v, o)
 	default:
 		sink = report.NewPlain(v, o)
 	}

@@ -181,7 +181,9 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 		if err == nil && !p.Empty() {
 			preview.Skip(ctx, p.effect(s.rb.Site))
 		}
-		preview.Doubt(ctx, unforeseen(b, p, earlier))
+		if preview.Of(ctx) != nil {
+			preview.Planned(ctx, previewedTasks(b, p))
+		}
 		return found, err
 	}
 	if err == nil {

@@ -53,21 +53,28 @@ func (p *Plan) effect(site *inventory.Site) preview.Effect {
 	return effect
 }
 
-// unforeseen says why a call may get another plan in the run, although its modules do not say so; "" if it will not.
-func unforeseen(b *book, p *Plan, earlier []module.Planned) string {
-	movesGuests := func(c module.Planned) bool {
-		return c.Module == "guest" || c.Impact.Opaque || c.Impact.Moves+len(c.Impact.Migrations) > 0
+// previewedTasks describes the tasks of a script's call.
+func previewedTasks(b *book, p *Plan) (tasks []preview.Task) {
+	for _, planned := range p.Tasks {
+		n := b.byPath(planned.Step)
+		if n == nil || planned.Skipped != "" {
+			continue
+		}
+		task := preview.Task{Module: planned.Module, Hosts: planned.On, Whole: n.whole(), Drains: n.drains()}
+		for _, h := range planned.Hosts {
+			if c := n.calls[callKey{h.Host, h.Item}]; c != nil && c.args != nil {
+				task.Args = n.task.Module.Args().Encode(c.args)
+			}
+			task.Idle = task.Idle || len(h.Changes) == 0
+			for _, c := range acts(h.Changes) {
+				task.Changes = true
+				task.Raw = task.Raw || c.Impact.Opaque
+				task.Moves = task.Moves || c.Impact.Moves+len(c.Impact.Migrations) > 0
+			}
+		}
+		tasks = append(tasks, task)
 	}
-	commandOnItsHost := func(c module.Planned) bool {
-		return c.Module != "guest" && c.Impact.Opaque && slices.Contains(b.hosts, c.Host)
-	}
-	switch {
-	case slices.ContainsFunc(b.nodes, (*node).drains) && slices.ContainsFunc(earlier, movesGuests):
-		return "drains a node whose guests its earlier changes may alter"
-	case (p.Empty() || p.Blocked() != nil) && slices.ContainsFunc(earlier, commandOnItsHost):
-		return "has a task that is planned without the effect of its earlier commands"
-	}
-	return ""
+	return tasks
 }
 
 // scriptSums identify the plan of a script. Its functions may run in parallel, so the order and the numbers of its tasks

@@ -20,7 +20,7 @@ func sourceOf(function string) preview.Source {
 	switch {
 	case strings.HasPrefix(function, "guest:"): // those that change a guest read it first
 		return preview.GuestConfig
-	case strings.HasPrefix(function, "cluster:"):
+	case strings.HasPrefix(function, "cluster:"), function == "time.now": // changes take time
 		return preview.Cluster
 	case strings.HasPrefix(function, "http."):
 		return preview.Server
@@ -54,7 +54,9 @@ func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Valu
 		}
 	}
 	values, err := s.outside(func(ctx context.Context) ([]Value, error) { return f.Call(call.In(within(ctx, step)), args) })
-	s.lastCall = fmt.Sprint(name, args)
+	if name != "time.now" { // it is the same in every loop
+		s.lastCall = fmt.Sprint(name, args)
+	}
 	if call.Doubt != "" {
 		s.noteGap(l, call.Doubt)
 	}

@@ -21,6 +21,8 @@ type Use struct {
 	// Args are those of a call, as far as they are written out: strings, booleans, and tables by their named fields. Any
 	// other value is nil.
 	Args []Value
+	// Missing says that it requires a file which cannot be read or compiled.
+	Missing bool
 }
 
 // Uses lists them for the script, and for those parts of the files that it requires which it can come to. Nothing is
@@ -131,6 +133,7 @@ func (part *section) scan(statement ast.Stmt, own map[string]bool) {
 		switch n := node.(type) {
 		case *ast.FuncDefStmt:
 			own[":"+definedFunction(n)] = true
+			own[part.global(n.Name.Func)] = true
 		case *ast.AssignStmt:
 			own[":"+definedFunction(n)] = true
 			for _, target := range n.Lhs {
@@ -166,6 +169,10 @@ func (part *section) call(n *ast.FuncCallExpr) {
 	use := Use{Name: name, At: part.file.wordAt(n.Line(), name), Called: true}
 	for _, arg := range n.Args {
 		use.Args = append(use.Args, literal(arg))
+	}
+	if name == "require" && len(use.Args) > 0 {
+		module, written := use.Args[0].(string)
+		use.Missing = written && part.file.runtime.required(strings.ReplaceAll(module, "/", ".")) == nil
 	}
 	part.uses = append(part.uses, use)
 }

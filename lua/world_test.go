@@ -97,7 +97,7 @@ func world(change ...func(*lua.Environment)) (lua.Environment, []*machine) {
 		{name: "db1", address: "192.0.2.21", groups: []string{"databases"}, vars: map[string]lua.Value{"site": "a"}},
 	}
 	env := lua.Environment{
-		Cluster: pve{},
+		Cluster:  pve{},
 		Variable: func(name string) (lua.Value, error) { return "the value of " + name, nil },
 		Secret: func(_ context.Context, name string) (secret.String, error) {
 			if name != "db_password" {

@@ -41,7 +41,7 @@ func TestRebootAndRollback(t *testing.T) {
 			require.Contains(t, on(tool+" status "+id), "stopped")
 			require.NoError(t, run(id, `g:rollback("old", {start = true})`))
 		}
-		require.Contains(t, on("ha-manager status"), "vm:101 (pve1, started)")
+		require.Contains(t, on("sleep 20; ha-manager status"), "vm:101 (pve1, started)", "after the manager's next rounds")
 
 		require.ErrorContains(t, run("102", `g:start() g:reboot({timeout = 2})`), "still runs")
 		on("echo 'sleep 120; touch /root/cleaned' >/root/qm; systemd-run sh /root/qm cleanup 102 1 0")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -147,7 +148,9 @@ func TestWhatAPlanReturnsIsChecked(t *testing.T) {
 	} {
 		target := testkit.NewTarget(t, "pve1", testkit.NewConn(t, "pve1"))
 		target.Named = "room"
-		m := scripted(t, `plan = function(host) return `+returned+` end`)
+		m, warned := declare(t, `return { summary = "Do it", apply = function() end, plan = function(host) return `+returned+` end}`)
+		misplaced := regexp.MustCompile(`^(retry|secret|http)\b`).MatchString(returned)
+		require.Equal(t, misplaced, warned != nil, "%s: %v", returned, warned)
 		changes, err := testkit.TryPlan(t, m, target, "")
 		require.ErrorContains(t, err, want, returned)
 		require.Empty(t, changes)

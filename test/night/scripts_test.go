@@ -220,7 +220,7 @@ func TestAScriptOfSeveralClustersKeepsToEach(t *testing.T) {
 		require.Equal(t, ",b", n.visits())
 		ann.must("apply", "job", "--auto-approve")
 		require.Equal(t, "a,bb", n.visits())
-		require.Equal(t, 2, strings.Count(ann.must("apply", "look", "--auto-approve"), "hello from"))
+		require.Equal(t, 2, strings.Count(ann.must("apply", "look", "--auto-approve", "-q"), "hello from"))
 	})
 }
 
@@ -240,5 +240,48 @@ time.sleep("2m")`, "http = true")
 		n.runner().kill()
 		require.Equal(t, 1, n.ends("nightly", "ok").Takeovers)
 		n.received("pager")
+	})
+}
+
+func TestAStepIsOnTheHostsBeforeTheScriptGoesOn(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.script("job", `step("a", function() host("web1"):run("echo -n x >>/root/visits") end) print("past it") time.sleep("1m")`)
+		ann, bob := n.laptop("ann"), n.laptop("bob")
+		past := make(chan struct{})
+		ann.onLine = func(line string) {
+			if strings.Contains(line, "past it") {
+				close(past)
+			}
+		}
+		ann.Processes.Go(func() { ann.run("apply", "job", "--auto-approve") })
+		<-past
+		ann.kill()
+		n.pass(3 * time.Minute)
+		bob.must("resume", "--auto-approve")
+		require.Equal(t, "x,", n.visits())
+	})
+}
+
+func TestASavedPlanThatTakesItsOwnChangesBackIsAppliedToItsEnd(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.container = true
+		n.cluster("pve", 2, "libc")
+		jobs := map[string]string{
+			"bounce": `for _, state in ipairs({"stopped", "started"}) do task("service", {hosts = "pve1", name = "chrony", state = state}) end`,
+			"back":   `local g = cluster():guest(101) g:migrate("pve2") g:migrate("pve1")`,
+			"move":   `local g = cluster():guest(200) g:shutdown() g:migrate("pve2") g:start()`,
+		}
+		for name, text := range jobs {
+			n.script(name, text)
+		}
+		ann := n.laptop("ann")
+		for _, name := range []string{"bounce", "back", "move"} {
+			plan := filepath.Join(t.TempDir(), "plan")
+			require.Contains(t, ann.must("plan", name, "--out", plan), "incomplete from "+name+".lua:1")
+			ann.must("apply", plan)
+		}
+		require.Contains(t, ann.ask("pve1", "systemctl is-active chrony && qm status 101"), "running")
+		require.Contains(t, ann.ask("pve2", "pct status 200"), "running")
 	})
 }

@@ -16,9 +16,9 @@ import (
 var budgets = map[string]int{
 	"bench":     14_500,
 	"cli":       68_000,
-	"engine":    107_500,
+	"engine":    108_000,
 	"examples":  1_000,
-	"internal":  770_500,
+	"internal":  772_000,
 	"inventory": 2_500,
 	"lab":       580_000,
 	"lua":       74_500,

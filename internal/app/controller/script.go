@@ -38,6 +38,7 @@ type scriptPass struct {
 	series   *engine.Series
 	previews bool
 	silent   bool
+	printed  atomic.Bool
 	clock    *preview.Clock // nil for the real one
 	changed  atomic.Int64   // tasks that have changed something
 
@@ -93,7 +94,7 @@ func (s *session) runScript(ctx context.Context, obstacle error) error {
 func (s *scriptRun) interpret(ctx context.Context) error {
 	code := s.current.Code
 	if tracker := preview.Of(ctx); tracker != nil {
-		noteChecking(tracker, code)
+		defer noteChecking(tracker, code)
 	}
 	result, err := code.Run(ctx, s.call())
 	if err != nil {
@@ -147,6 +148,7 @@ func (s *scriptRun) verdict(v *lua.Verdict) error {
 }
 
 func (s *scriptRun) print(line string) {
+	s.printed.Store(true)
 	if s.silent {
 		return
 	}

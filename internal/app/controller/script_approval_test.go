@@ -61,8 +61,9 @@ func TestWithoutAPersonAScriptKeepsToItsPlan(t *testing.T) {
 
 func TestAnErrorInACompletePreviewKeepsTheRunFromStarting(t *testing.T) {
 	busy, mistake := planOfChanges(module.Change{}), errors.New("nil")
-	assert.False(t, runsDespite(mistake, busy))
-	assert.False(t, runsDespite(&verdictError{}, &engine.Plan{}))
-	assert.True(t, runsDespite(&verdictError{}, busy), "a script that notifies and then fails")
-	assert.True(t, runsDespite(mistake, &engine.Plan{Incomplete: []preview.Gap{{Line: 3}}}))
+	assert.False(t, runsDespite(mistake, busy, false))
+	assert.False(t, runsDespite(&verdictError{}, &engine.Plan{}, false))
+	assert.True(t, runsDespite(&verdictError{}, busy, false), "a script that notifies and then fails")
+	assert.True(t, runsDespite(&verdictError{}, &engine.Plan{}, true), "a check that prints its report and then fails")
+	assert.True(t, runsDespite(mistake, &engine.Plan{Incomplete: []preview.Gap{{Line: 3}}}, false))
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -38,6 +39,9 @@ func (c *Controller) prepareFile(ctx context.Context, r Request) (*session, erro
 	}
 	src, err := os.ReadFile(r.Script.File)
 	if err != nil {
+		if declared, _ := runbooks.Peek(r.Paths()); slices.Contains(declared, r.Script.File) {
+			return nil, Invalid("%s is a runbook of the site, not a file.\nRun it with: pxrun apply %[1]s%s", r.Script.File, c.Hint(r))
+		}
 		return nil, Invalid("%w", err)
 	}
 	script, problems := scripts.CompileRunbook(module.Script{Path: r.Script.File, Text: runbooks.Normalize(src)})

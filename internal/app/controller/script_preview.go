@@ -42,7 +42,8 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 		}
 	}
 	plan.ErrorsCaught = failure == nil && plan.Blocked() != nil
-	goesAhead := !stepwise && runsDespite(failure, plan)
+	goesAhead := !stepwise && runsDespite(failure, plan, pass.printed.Load())
+	onlyFailed := stepwise && failure != nil && len(plan.Tasks) == 0
 	if pass.series.Context().Err() == nil {
 		pass.addFailure(ctx, plan, failure)
 	}
@@ -51,6 +52,9 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	}
 	if err := pass.series.EndPreview(ctx, plan); err != nil {
 		return nil, Exit(engine.ExitInterrupted) // the report has said so
+	}
+	if onlyFailed { // there is no plan to show
+		return nil, Fail(ExitCode(failure), &ScriptError{failure})
 	}
 	s.shown = newShownChanges(plan, pass.stemOf, pass.clock.WasRead())
 	return plan, nil
@@ -61,10 +65,10 @@ func hasError(t engine.TaskPlan) bool {
 }
 
 // runsDespite reports whether a plan can be applied whatever problems it has. That is so if the script catches them, if
-// they may come from a placeholder, and if it calls fail on purpose after doing something, such as sending a message.
-func runsDespite(failure error, plan *engine.Plan) bool {
+// they may come from a placeholder, and if it calls fail on purpose after printing or doing something.
+func runsDespite(failure error, plan *engine.Plan, printed bool) bool {
 	_, onPurpose := errors.AsType[*verdictError](failure)
-	return failure == nil || len(plan.Incomplete) > 0 || (onPurpose && !plan.Empty())
+	return failure == nil || len(plan.Incomplete) > 0 || (onPurpose && (printed || !plan.Empty()))
 }
 
 // addFailure puts the error that has ended the script into its plan.
@@ -82,7 +86,9 @@ func (s *scriptRun) addFailure(ctx context.Context, plan *engine.Plan, failure e
 	step := s.book.Name + "/script"
 	failed := engine.HostPlan{Host: "controller", Error: failure.Error(), Unreachable: ExitCode(failure) == engine.ExitUnreachable}
 	plan.Tasks = append(plan.Tasks, engine.TaskPlan{Step: step, Module: "lua", Hosts: []engine.HostPlan{failed}})
-	if !s.recorded { // programs read a plan in its events
+	if s.req.Script.Stepwise {
+		s.note(failed.Error)
+	} else if !s.recorded { // programs read a plan in its events
 		_ = s.bus.Emit(ctx, step, failed.Host, event.HostDone{Status: event.Failed, Error: failed.Error})
 	}
 }

@@ -183,7 +183,12 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 		m.soon()
 		m.barrier = m.due
 		return m.start()
-	case module.PackageSet, module.VersionCheck, event.StageDone:
+	case event.StageDone: // a successor must not repeat it
+		m.soon()
+		if m.started() {
+			m.barrier = m.due
+		}
+	case module.PackageSet, module.VersionCheck:
 		m.soon()
 	}
 	return nil

@@ -14,10 +14,12 @@ import (
 
 // PlanPage is what Plan shows, laid out for PageTemplates.
 type PlanPage struct {
-	Total    string
-	Problems []problemGroup
-	Lists    PlanLists
-	Findings []finding.Finding
+	Total string
+	// Incomplete says from where a script may go another way.
+	Incomplete string
+	Problems   []problemGroup
+	Lists      PlanLists
+	Findings   []finding.Finding
 	// Rollouts have the order of the nodes and their evacuation.
 	Rollouts []pageSection
 	Tasks    []pagePlanTask
@@ -64,6 +66,7 @@ func NewPlanOutlook(p *engine.Plan) (o PlanOutlook) {
 func NewPlanPage(p *engine.Plan) PlanPage {
 	page := PlanPage{Total: planText(p, (*planView).total), Problems: groupProblems(problemsOf(p, true)), Lists: ListsOf(p)}
 	page.Findings = p.Findings
+	page.Incomplete = planText(p, (*planView).incomplete)
 	for _, t := range p.Tasks {
 		page.Tasks = append(page.Tasks, newPagePlanTask(p, t))
 	}

@@ -39,6 +39,7 @@ func (v *planView) render() string {
 	if v.Summary {
 		v.warnings()
 		v.total()
+		v.incomplete()
 		return strings.TrimPrefix(v.String(), "\n")
 	}
 	v.heading()
@@ -67,6 +68,7 @@ func (v *planView) render() string {
 	}
 	v.problems()
 	v.total()
+	v.incomplete()
 	return v.String()
 }
 
@@ -386,7 +388,6 @@ func (v *planView) problems() {
 func (v *planView) total() {
 	text := planCounts(v.plan)
 	v.paragraph()
-	defer v.incomplete()
 	if v.plan.ErrorsCaught {
 		v.line("%s A run would continue, and end as failed.", v.paint(bad, "The script catches these errors."))
 	} else if v.plan.Blocked() != nil {

@@ -6,8 +6,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/shellscan"
 	"github.com/pxrun/pxrun/lua"
 )
 
@@ -90,6 +92,12 @@ func (p Place) problem(u lua.Use) string {
 		return p.Arguments.lacks(name, "The runbook declares no argument %q, so it is nil.")
 	}
 	first := argument(u, 0)
+	if u.Missing {
+		return fmt.Sprintf("require finds no module %q, or it has a syntax error.", first)
+	}
+	if table, _, inTable := strings.Cut(u.Name, "."); inTable && u.Called {
+		return functionsIn()[table].lacks(u.Name, "There is no function %s.")
+	}
 	switch u.Name {
 	case "task":
 		return p.wrongTask(u)
@@ -105,6 +113,17 @@ func (p Place) problem(u lua.Use) string {
 	}
 	return ""
 }
+
+// functionsIn has the functions of pxrun by the tables that they are in.
+var functionsIn = sync.OnceValue(func() map[string]Names {
+	tables := map[string]Names{}
+	for _, f := range lua.Declare(lua.Environment{}).Funcs {
+		if table, _, ok := strings.Cut(f.Name, "."); ok {
+			tables[table] = append(tables[table], f.Name)
+		}
+	}
+	return tables
+})
 
 var ofRunbooks = []string{"task", "step", "notify", "report.save", ":migrate"}
 
@@ -145,6 +164,9 @@ func changes(u lua.Use) bool {
 		return true
 	case ":snapshot": // that of a cluster has no argument, and only reads
 		return len(u.Args) > 0
+	case ":query":
+		command, _ := argument(u, 0).(string)
+		return len(u.Args) == 1 && shellscan.Script(command) != ""
 	case ":run":
 		options, written := argument(u, 1).(map[string]lua.Value)
 		if !written {

@@ -1,6 +1,7 @@
 package calls_test
 
 import (
+	"io/fs"
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/plan/calls"
@@ -10,7 +11,10 @@ import (
 
 type library struct{}
 
-func (library) Source(string) (string, []byte, error) {
+func (library) Source(name string) (string, []byte, error) {
+	if name != "lib" {
+		return "", nil, fs.ErrNotExist
+	}
 	return "lib.lua", []byte(`local M = {}
 local function send() notify("x") end
 function M.tell() send() end
@@ -34,6 +38,10 @@ func TestCallsThatCannotWorkAreNamedWithTheirLine(t *testing.T) {
 		{calls.Task, `print(report.table({}, {})) -- step()`, ""},
 		{calls.Gate, `undo.run(self, "true")`, "undo.run works only"},
 		{calls.Runbook, `undo.call("f", {}, {renew = "1m"})`, "option renew"},
+		{calls.Task, `require("nope")`, `no module "nope"`},
+		{calls.Task, `text.strip("a")`, "no function text.strip"},
+		{calls.Task, `pcall(require, "nope") function text.strip() end text.strip()`, ""},
+		{calls.Gate, `self:query("systemctl stop cron")`, "a gate only reads"},
 		{calls.Task, `retry("later")`, "retry works only in a gate"},
 		{calls.Task, `http.put("u", "")`, "http.put needs http = true"},
 		{calls.Task, `secret("other")`, `given no secret "other"`},

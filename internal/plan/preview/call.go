@@ -48,10 +48,3 @@ func Skip(ctx context.Context, e Effect) {
 	t.pauses = 0
 	t.pending.add(call.Subject, e)
 }
-
-// Doubt sets that of the call at hand, unless why is "". It does nothing outside a preview.
-func Doubt(ctx context.Context, why string) {
-	if call, ok := ctx.Value(callKey{}).(*Call); ok && why != "" {
-		call.Doubt = why
-	}
-}

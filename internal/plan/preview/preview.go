@@ -39,8 +39,9 @@ type Tracker struct {
 
 	mu      sync.Mutex
 	pending pending
-	calls   int // that were planned and not made
-	pauses  int // skipped since the last of those
+	tasks   []namedTask // those with changes
+	calls   int         // that were planned and not made
+	pauses  int         // skipped since the last of those
 	gaps    []Gap
 	repeats map[repeat]int
 }

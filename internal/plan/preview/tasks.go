@@ -1,0 +1,107 @@
+package preview
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/zclconf/go-cty/cty"
+)
+
+// Task is a planned task of the script. Its module has read the hosts as they are, not as earlier tasks will leave them.
+type Task struct {
+	Module string
+	Hosts  []string
+	// Args is an object; cty.NilVal if they are not known.
+	Args cty.Value
+	// Whole says that it works on the cluster, and Drains that it takes a node out of service.
+	Whole, Drains bool
+	// Idle says that for some host it has found nothing to do, or a problem.
+	Idle bool
+	// Changes says that it has any. Raw and Moves say that one is the user's own command, or moves guests.
+	Changes, Raw, Moves bool
+}
+
+// Planned notes the tasks of the call at hand, and gives it a Doubt if those of earlier calls may alter their plans.
+func Planned(ctx context.Context, tasks []Task) {
+	t := Of(ctx)
+	call, ok := ctx.Value(callKey{}).(*Call)
+	if t == nil || !ok {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	earlier := t.tasks
+	for _, task := range tasks {
+		named := namedTask{task, thingsIn(task.Args)}
+		for i := 0; i < len(earlier) && call.Doubt == ""; i++ {
+			call.Doubt = named.doubtAfter(earlier[i])
+		}
+		if task.Changes {
+			t.tasks = append(t.tasks, named)
+		}
+	}
+}
+
+type namedTask struct {
+	Task
+	things []string
+}
+
+// naming are the arguments by which modules are told what to work on.
+var naming = []string{"name", "names", "path", "id", "guest", "guests", "creates", "removes"}
+
+func thingsIn(args cty.Value) (things []string) {
+	if args == cty.NilVal {
+		return nil
+	}
+	plain, _ := args.UnmarkDeep()
+	for name, v := range plain.AsValueMap() {
+		if !slices.Contains(naming, name) {
+			continue
+		}
+		for _, part := range cty.DeepValues(v) {
+			switch {
+			case part.IsNull() || !part.IsKnown():
+			case part.Type() == cty.String && part.AsString() != "":
+				things = append(things, part.AsString())
+			case part.Type() == cty.Number && !part.RawEquals(cty.Zero):
+				things = append(things, part.AsBigFloat().String())
+			}
+		}
+	}
+	return things
+}
+
+// guestMethod is the module of a guest's own methods, which build on each other in a preview.
+const guestMethod = "guest"
+
+func (t Task) aboutGuests() bool {
+	return t.Moves || slices.Contains([]string{guestMethod, "vm", "container", "migrate", "move_disk", "ha_resource"}, t.Module)
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(item string) bool { return slices.Contains(b, item) })
+}
+
+func (t namedTask) doubtAfter(earlier namedTask) string {
+	if t.Drains && (earlier.Raw || earlier.aboutGuests()) {
+		return "drains a node whose guests its earlier changes may alter"
+	}
+	sharedFile := slices.ContainsFunc(t.things, func(name string) bool { return strings.HasPrefix(name, "/etc/pve/") })
+	samePlace := t.Whole || sharedFile || overlap(t.Hosts, earlier.Hosts)
+	sameModule := t.Module == earlier.Module
+	sameThing := overlap(t.things, earlier.things)
+	perhapsSame := sameModule && (len(t.things) == 0 || len(earlier.things) == 0)
+	sameGuests := !sameModule && t.aboutGuests() && earlier.aboutGuests()
+	command := earlier.Raw && earlier.Module != guestMethod
+	switch {
+	case t.Module == guestMethod: // see Read
+		return ""
+	case samePlace && sameModule && sameThing,
+		t.Idle && samePlace && (sameThing || perhapsSame || command),
+		t.Idle && sameGuests:
+		return "has a task that is planned without the effect of its earlier changes"
+	}
+	return ""
+}
