@@ -208,7 +208,7 @@ func (s *session) openMath(shared []entry) *lua.LTable {
 		return 1
 	}
 	seed := func(l *lua.LState) int {
-		s.random = rand.New(rand.NewPCG(s.call.Seed, uint64(checkInt(l, 1))))
+		s.random = rand.New(rand.NewPCG(s.call.Seed, uint64(checkInt(l, 1)))) //nolint:gosec // math.random must repeat for a seed
 		return 0
 	}
 	return s.functions(shared, map[string]lua.LGFunction{"random": random, "randomseed": seed})

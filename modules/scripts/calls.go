@@ -39,7 +39,7 @@ func checkCalls(script schema.Path, place calls.Place) diag.List {
 	}
 	compiled, err := compile(script)
 	if err != nil {
-		return nil // checkOwn reports it
+		return nil //nolint:nilerr // checkOwn reports it
 	}
 	return calls.Check(compiled.Uses(), place)
 }

@@ -74,7 +74,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 	}
 	switch {
 	case g.posts.refused.Load() != nil:
-		return g.later(err.Error()), nil
+		return g.later(err.Error()), nil //nolint:nilerr // the run asks it
 	case err != nil || v.Outcome == lua.Pass:
 	case v.Outcome == lua.Retry:
 		t.Warn(g.host, fmt.Sprintf("%s does not pass yet: %s; the run will wait for it up to %s", g.name(), v.Reading, humanize.Span(a.Within)))
