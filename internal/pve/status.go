@@ -37,6 +37,10 @@ type Finding struct {
 	Follows string `json:"-"`
 	// Brief is what it says as a consequence; empty means Saw.
 	Brief string `json:"-"`
+	// Subject tells the findings of one check on one node apart, such as by a pool's name. It holds no reading.
+	Subject string `json:"-"`
+	// Degraded says that redundancy is lost: a disk of a mirror, a path, a member of a bond, a link.
+	Degraded bool `json:"-"`
 }
 
 // Report is the state of a cluster for people and for monitoring.
