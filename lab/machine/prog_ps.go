@@ -200,7 +200,7 @@ func runKillall(_ context.Context, p *Proc) int {
 			if lastName(one.Argv[0]) == arg && one.PID != p.pid {
 				found = true
 				p.Machine.Kill(one.PID, sig)
-				p.Machine.daemonKilled(one.PID)
+				p.Machine.daemonKilled(one.PID, sig)
 			}
 		}
 		if !found {
@@ -211,10 +211,10 @@ func runKillall(_ context.Context, p *Proc) int {
 }
 
 // daemonKilled marks the unit of a killed daemon as failed.
-func (m *Machine) daemonKilled(pid int) {
+func (m *Machine) daemonKilled(pid int, by Signal) {
 	for _, u := range m.Units() {
 		if u.MainPID == pid && pid != 0 && !u.Transient {
-			m.FailUnit(u.Name)
+			m.KillUnit(u.Name, by)
 		}
 	}
 }
