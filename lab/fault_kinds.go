@@ -79,7 +79,10 @@ func allFaults() map[string]faultKind {
 	add("storage-gone", "the host's export is missing", "export (default: all)", true, exportTrouble("missing"))
 	add("storage-full", "the host's export is full", "export (default: all)", true, exportTrouble("full"))
 	add("storage-read-only", "the host's export is read-only", "export (default: all)", true, exportTrouble("read-only"))
-	add("zfs-pool", "a ZFS pool is unhealthy", "pool and problem: tank:degraded, resilvering, errors, damaged or full", true, poolTrouble)
+	add("zfs-pool", "a ZFS pool is unhealthy",
+		"pool and problem: tank:degraded, resilvering, attaching, suspended, errors, damaged or full", true, poolTrouble)
+	add("raid-member", "a software mirror loses a disk", "array (default: md0)", true, degradeArray)
+	add("lun-path", "a path of a multipath device fails", "disk or WWID (default: any)", true, cutPath)
 	add("disk-smart", "a disk has a SMART problem", "disk and problem: sdb:failing, pending, worn or silent", true, ailingDisk)
 	add("cut-ssh", "all SSH connections to the node drop", "", true, cutSSH)
 	add("sshd-hang", "sshd accepts connections but hangs", "", true, hangSSH)

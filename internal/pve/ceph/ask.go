@@ -19,3 +19,8 @@ const Concurrent = "timeout -k 2 45 ceph --connect-timeout 10"
 
 // askAtOnce defines q NAME QUESTION for a pipeline of questions, which run side by side and print "#NAME STATUS" and the answer in order.
 const askAtOnce = `q() { k=$1; shift; o=$(` + Concurrent + ` "$@" -f json 2>&1 </dev/null); r=$?; cat; printf "\n#%s %s\n%s\n" "$k" "$r" "$o"; }`
+
+// SilenceRemedy is the way on where no monitor answers. pxrun does not choose: monitors that are down look much like
+// monitors that are gone.
+const SilenceRemedy = "bring Ceph's monitors back; or, if Ceph is abandoned and has no OSD and no storage, " +
+	"on one node: mv /etc/pve/ceph.conf /root/ceph.conf.abandoned"
