@@ -91,7 +91,7 @@ func (p *planner) rolling(ctx context.Context, block *Rolling, planned []module.
 		bp.Error = err.Error()
 		bp.Order = []string{}
 	} else {
-		p.course(ctx, block, &bp, hosts, works)
+		p.watchedCourse(ctx, block, &bp, hosts, works)
 	}
 	if block.Pause == BeforeHost || block.Pause == AfterFirst && len(bp.Order) > 1 {
 		bp.Impact.Excludes = append(bp.Impact.Excludes, "the wait for approval")

@@ -31,7 +31,10 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 		concerned = slices.Concat(order, cl.Nodes)
 	}
 	roll.terms = termsOf(r.e.earlierTerms(), b.Name, concerned, r.e.cfg.FinishBegun)
+	roll.watch = r.e.watchOf(r.b, b, order, r.results.view())
+	r.watches.Store(b, roll.watch)
 	roll.through(ctx)
+	roll.endWatch(ctx)
 	for _, rec := range r.recordsOf(b) {
 		if rec.begun {
 			r.stepDone(ctx, rec)
@@ -81,6 +84,7 @@ type rolling struct {
 	unclosed []string
 	ends     chan turn     // how turns have ended
 	retry    time.Duration // Course.Retry of the last course
+	watch    *blockWatch   // nil if it has none
 
 	mu    sync.Mutex
 	terms event.Terms
@@ -330,10 +334,7 @@ func (g *rolling) choose(ctx context.Context) (host string, takes time.Duration,
 	}
 	r.e.links.forget(everyHost)
 	t := &target{e: r.e, b: r.b, run: r, block: r.blockOf(g.b, "")}
-	course, err := r.e.course(ctx, r.b, t, asked{block: g.b, hosts: g.hosts, works: g.works, state: w}, r.results.view())
-	if err == nil && len(course.Refusals) > 0 {
-		err = course.Refusals
-	}
+	course, err := g.watchedCourse(ctx, t)
 	if err == nil && course.Restarts != "" {
 		err = r.e.expectRestart(ctx, course.Restarts)
 	}

@@ -92,15 +92,25 @@ func plain(r rune) rune {
 	return '-'
 }
 
-// Open leaves out the incidents that are accepted. A name without its time accepts every repetition, and * stands for
-// any part of a name.
+// Open leaves out the incidents that are accepted.
 func Open(all []Incident, accepted []string) []Incident {
-	return lists.Filter(all, func(i Incident) bool {
-		series, _, _ := strings.Cut(i.Name, "@")
-		return !slices.ContainsFunc(accepted, func(pattern string) bool {
-			return matches(pattern, i.Name) || matches(pattern, series)
-		})
+	return lists.Filter(all, func(i Incident) bool { return !i.AcceptedBy(accepted) })
+}
+
+// AcceptedBy reports whether one of the names accepts it. A name without its time accepts every repetition, and *
+// stands for any part of a name.
+func (i Incident) AcceptedBy(names []string) bool {
+	return slices.ContainsFunc(names, func(pattern string) bool {
+		return matches(pattern, i.Name) || matches(pattern, untimed(i.Name))
 	})
+}
+
+// Repeats reports whether another incident is the same thing, at whatever time.
+func (i Incident) Repeats(other Incident) bool { return untimed(i.Name) == untimed(other.Name) }
+
+func untimed(name string) string {
+	series, _, _ := strings.Cut(name, "@")
+	return series
 }
 
 func matches(pattern, name string) bool {

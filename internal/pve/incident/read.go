@@ -3,6 +3,7 @@ package incident
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,11 @@ import (
 type Reading struct {
 	Report health.Report
 	nodes  []node
+}
+
+// Whole reports whether every node that was asked has told all.
+func (r Reading) Whole() bool {
+	return !slices.ContainsFunc(r.nodes, func(n node) bool { return n.silent != "" || len(n.unread) > 0 })
 }
 
 // node is what one node tells.
