@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Proxmox VE logs that a VM has ended, but not why. Two traces tell a QEMU that has quit from one that has died.
@@ -43,14 +44,20 @@ type witness struct {
 
 const died = "QEMU ended without a shutdown"
 
-// vmEnds pairs each end of a VM with the traces before it.
-func vmEnds(journal []entry) []end {
+// vmEnds pairs each end of a VM with the traces before it. A VM that has moved away quits, and gets no cleanup.
+func vmEnds(journal []entry, tasks []task) []end {
+	moves := lists.Filter(tasks, func(t task) bool { return t.kind == "qmigrate" && !t.end.IsZero() && !t.failed() })
 	var ends []end
 	var quits []time.Time
 	named := map[string]witness{}
 	for _, e := range journal {
 		if vmQuitLine.MatchString(e.Text) {
-			quits = append(quits, e.at())
+			ending := func(t task) bool { return t.end.Sub(e.at()).Abs() <= oneEvent }
+			if i := slices.IndexFunc(moves, ending); i >= 0 {
+				moves = slices.Delete(moves, i, i+1)
+			} else {
+				quits = append(quits, e.at())
+			}
 		}
 		if id, how, tells := e.witness(); tells {
 			named[id] = witness{at: e.at(), how: how}
@@ -105,7 +112,7 @@ func containerEnds(journal []entry) []end {
 func (s search) crashes(n node) []Incident {
 	var all []Incident
 	tasks, journal := slices.Clone(n.tasks), n.inService()
-	for _, e := range slices.Concat(vmEnds(journal), containerEnds(journal)) {
+	for _, e := range slices.Concat(vmEnds(journal, tasks), containerEnds(journal)) {
 		if i := slices.IndexFunc(tasks, e.askedBy); i >= 0 {
 			tasks = slices.Delete(tasks, i, i+1)
 			continue

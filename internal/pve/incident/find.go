@@ -110,12 +110,18 @@ func (s search) findings() []Incident {
 	return all
 }
 
-// followsFromOut reports whether a node that may be down can explain lost redundancy. It cannot for a node's own disks.
+// followsFromOut reports whether a node that is down, or may be, can explain lost redundancy. It cannot for a node's
+// own disks.
 func (s search) followsFromOut(f pve.Finding) bool {
-	down := slices.ContainsFunc(s.run.Out, func(host string) bool {
-		n, asked := s.node(host)
-		return !asked || n.silent != "" || s.Report.OutOfService[host]
+	out := slices.ContainsFunc(s.run.Out, func(host string) bool {
+		_, asked := s.node(host)
+		return !asked || s.Report.OutOfService[host]
 	})
+	fallenSilent := slices.ContainsFunc(s.nodes, func(n node) bool {
+		_, marked := s.mark.Nodes[n.host]
+		return marked && n.silent != ""
+	})
+	down := out || fallenSilent
 	return down && !slices.Contains([]string{"zfs", "raid", "multipath"}, f.Check)
 }
 
