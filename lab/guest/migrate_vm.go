@@ -274,7 +274,7 @@ func (m *migration) changeOver(ctx context.Context, source *instance) error {
 	if err != nil {
 		m.problem(err)
 	}
-	if !m.resume() {
+	if !m.resume(source) {
 		m.problem(fmt.Errorf("VM %d not running on the target", m.id))
 	}
 	if len(m.volumes) > 0 {
@@ -294,14 +294,19 @@ func (m *migration) changeOver(ctx context.Context, source *instance) error {
 }
 
 // resume lets the machine on the target run, and reports whether it does.
-func (m *migration) resume() bool {
+func (m *migration) resume(source *instance) bool {
 	i := m.incoming()
 	if i == nil || !m.reachable(m.dest.m.BootID()) {
 		return false
 	}
 	m.w.mu.Lock()
 	i.incoming = false
+	i.booted, i.mute = source.booted, source.mute
+	if source.halted == internalError { // only a reset ends it
+		i.halted = internalError
+	}
 	m.w.mu.Unlock()
+	m.dest.arrived(i)
 	return true
 }
 

@@ -19,6 +19,8 @@ const (
 	messageStopped        = "9d1aaa27d60140bd96365438aad20286"
 	messageSucceeded      = "7ad2d189f7e94e70a38c781354912448"
 	messageFailed         = "d9b373ed55a64feb8242e02dbe79a49c"
+	messageRestart        = "5eb03494b6584870a536b337290809b3"
+	messageOutOfMemory    = "fe6faa94e7774663a0da52717891d8ef"
 	messageProcessExited  = "98e322203f7a4ed290d09fe03c09fe15"
 )
 
@@ -69,6 +71,21 @@ func (m *Machine) logExit(unit, process string, end ending) {
 	})
 	m.LogResult(unit, end.result())
 }
+
+// LogStarted writes that systemd has started a unit which a model keeps itself, such as a guest's.
+func (m *Machine) LogStarted(unit, description string) {
+	name := unit
+	if description != "" {
+		name += " - " + description
+	}
+	m.logUnit(unit, 6, "Started "+name+".", map[string]string{"MESSAGE_ID": messageStarted})
+}
+
+// LogKilled writes that a signal has ended the main process of such a unit.
+func (m *Machine) LogKilled(unit string, by Signal) { m.logExit(unit, "Main", killed(by)) }
+
+// LogExited writes that it has exited with an error.
+func (m *Machine) LogExited(unit string, status int) { m.logExit(unit, "Main", exited(status)) }
 
 // LogResult writes what systemd says when a unit has ended, with "success" or another result.
 func (m *Machine) LogResult(unit, result string) {

@@ -161,6 +161,7 @@ func runPgrep(_ context.Context, p *Proc) int {
 		switch {
 		case p.Name() == "pkill":
 			p.Machine.Kill(one.PID, sig)
+			p.Machine.daemonSignalled(one.PID, sig)
 		case opts.has("a"):
 			p.Printf("%d %s\n", one.PID, one.Command())
 		case opts.has("l"):
@@ -208,15 +209,6 @@ func runKillall(_ context.Context, p *Proc) int {
 		}
 	}
 	return boolStatus(found)
-}
-
-// daemonKilled marks the unit of a killed daemon as failed.
-func (m *Machine) daemonKilled(pid int, by Signal) {
-	for _, u := range m.Units() {
-		if u.MainPID == pid && pid != 0 && !u.Transient {
-			m.KillUnit(u.Name, by)
-		}
-	}
 }
 
 func runPidof(_ context.Context, p *Proc) int {
