@@ -90,7 +90,7 @@ func (n *Node) addUnits() {
 		},
 		{Name: "watchdog-mux.service", Description: "Proxmox VE watchdog multiplexer", Static: true, Enabled: true, Command: "/usr/sbin/watchdog-mux"},
 		{Name: "pve-firewall.service", Description: "Proxmox VE firewall", Enabled: true},
-		{Name: "pvestatd.service", Description: "PVE Status Daemon", Enabled: true, RestartAfter: restartSec},
+		{Name: "pvestatd.service", Description: "PVE Status Daemon", Enabled: true},
 		{
 			Name: "pvedaemon.service", Description: "PVE API Daemon", Enabled: true, RestartAfter: restartSec,
 			OnReload: func(context.Context) error { return nil },
@@ -99,10 +99,7 @@ func (n *Node) addUnits() {
 			Name: "pveproxy.service", Description: "PVE API Proxy Server", Enabled: true, RestartAfter: restartSec,
 			Ports: []int{apiPort}, OnReload: func(context.Context) error { return nil },
 		},
-		{
-			Name: "spiceproxy.service", Description: "PVE SPICE Proxy Server", Enabled: true, RestartAfter: restartSec,
-			Ports: []int{spicePort},
-		},
+		{Name: "spiceproxy.service", Description: "PVE SPICE Proxy Server", Enabled: true, Ports: []int{spicePort}},
 		{Name: "pve-ha-crm.service", Description: "PVE Cluster HA Resource Manager Daemon", Enabled: true},
 		{Name: "pve-ha-lrm.service", Description: "PVE Local HA Resource Manager Daemon", Enabled: true},
 		{Name: "pvescheduler.service", Description: "Proxmox VE scheduler", Enabled: true},
