@@ -18,11 +18,12 @@ func withTwoGuests(h *lab.HostSpec) {
 
 func TestTraces(t *testing.T) {
 	const traces = `sleep 120; journalctl -o cat; cat /etc/pve/.rrd /var/log/pve/tasks/index; ls /run/qemu-server
+systemctl --failed
 echo '{"execute":"guest-ping"}' | socat -t 1 - UNIX-CONNECT:/run/qemu-server/100.qga,shut-none`
 	for _, c := range []struct{ kind, value, script, has, lacks string }{
 		{kind: "guest-crash", value: "vm", has: `segfault.*unregistering.*Finished cleanup for 100`, lacks: `100\.pid`},
 		{kind: "guest-kill", value: "100", has: `100.scope: Deactivated.*cleanup`, lacks: `segfault|reset by peer`},
-		{kind: "guest-crash", has: `pve-container@200.service: Failed`, lacks: `cleanup`},
+		{kind: "guest-crash", has: `pve-container@200.service: Failed.*@200.service +loaded +failed`, lacks: `cleanup`},
 		{kind: "guest-oom", has: `100.scope: Failed with result 'oom-kill'`, lacks: `scope: Deactivated`},
 		{kind: "guest-io-error", has: `guest100:io-error.*100\.pid`, lacks: `"return"`},
 		{kind: "guest-internal-error", has: `KVM internal error.*guest100:internal-error`, lacks: `cleanup`},

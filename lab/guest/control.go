@@ -129,6 +129,13 @@ func reboot(ctx context.Context, c *call) int {
 	}
 	timeout := cmp.Or(time.Duration(c.o.Int("timeout"))*time.Second, c.k.defaultShutdown(conf))
 	return c.task(ctx, c.k.task+"reboot", func(ctx context.Context, say func(string)) error {
+		if c.k == vm {
+			unlock, err := c.lockFile(ctx, vm, c.id)
+			if err != nil {
+				return err
+			}
+			defer unlock()
+		}
 		if err := locked(c.k, conf); err != nil {
 			return err
 		}

@@ -18,10 +18,16 @@ func (i *instance) unit() string {
 	return fmt.Sprintf("pve-container@%d.service", i.id)
 }
 
+// containerUnit is known to the lab's systemd only from a failure until the next start.
+func (i *instance) containerUnit() machine.Unit {
+	return machine.Unit{Name: i.unit(), Description: fmt.Sprintf("PVE LXC Container: %d", i.id), Static: true}
+}
+
 func (h *Host) logStart(i *instance) {
 	description := ""
 	if i.k == ct {
-		description = fmt.Sprintf("PVE LXC Container: %d", i.id)
+		description = i.containerUnit().Description
+		h.m.RemoveUnit(i.unit())
 	}
 	h.m.LogStarted(i.unit(), description)
 }
@@ -29,7 +35,8 @@ func (h *Host) logStart(i *instance) {
 func (h *Host) logFailedStart(i *instance) {
 	h.logStart(i)
 	if i.k == ct {
-		h.m.LogExited(i.unit(), 1)
+		h.m.AddUnit(i.containerUnit())
+		h.m.ExitUnit(i.unit(), 1)
 		return
 	}
 	h.m.LogResult(i.unit(), "success")
@@ -38,8 +45,12 @@ func (h *Host) logFailedStart(i *instance) {
 // logEnd writes the end of a guest's process, by a signal or in order. A scope has no main process, so systemd does
 // not learn how QEMU ended.
 func (h *Host) logEnd(i *instance, by machine.Signal) {
+	if !h.m.Up() {
+		return
+	}
 	if i.k == ct && by != 0 {
-		h.m.LogKilled(i.unit(), by)
+		h.m.AddUnit(i.containerUnit())
+		h.m.KillUnit(i.unit(), by)
 		return
 	}
 	if i.k == ct {
@@ -52,7 +63,7 @@ func (h *Host) logEnd(i *instance, by machine.Signal) {
 	}
 	quit := by == 0 || handled
 	h.logTapsGone(i, quit)
-	if quit {
+	if quit && i.daemon.PID()%4 != 0 { // a race, which real nodes lose about that often
 		h.logEventDaemon(eventDaemonPID, "read: Connection reset by peer")
 	}
 	h.m.LogResult(i.unit(), "success")
@@ -100,6 +111,8 @@ func (h *Host) cleanUpAfter(i *instance) {
 		if !h.runs(i.id) {
 			h.removeRunFiles(i.id)
 			h.logEventDaemon(machine.PID(ctx), "Finished cleanup for "+id)
+		} else if h.m.Sleep(ctx, 30*time.Second) == nil {
+			h.logEventDaemon(machine.PID(ctx), "aborting cleanup, VM is still running after 30 seconds")
 		}
 	})
 }

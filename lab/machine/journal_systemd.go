@@ -81,12 +81,6 @@ func (m *Machine) LogStarted(unit, description string) {
 	m.logUnit(unit, 6, "Started "+name+".", map[string]string{"MESSAGE_ID": messageStarted})
 }
 
-// LogKilled writes that a signal has ended the main process of such a unit.
-func (m *Machine) LogKilled(unit string, by Signal) { m.logExit(unit, "Main", killed(by)) }
-
-// LogExited writes that it has exited with an error.
-func (m *Machine) LogExited(unit string, status int) { m.logExit(unit, "Main", exited(status)) }
-
 // LogResult writes what systemd says when a unit has ended, with "success" or another result.
 func (m *Machine) LogResult(unit, result string) {
 	if result == "success" {

@@ -111,7 +111,7 @@ func (o *oracle) down() (ids []int) {
 }
 
 // firstError is where a run's output turns from plan and progress, which name all guests, to what went wrong.
-var firstError = regexp.MustCompile(`(?ms)(^(Error|Failed|Stopped|Refused|Blocked)|: failed|: refused).*`)
+var firstError = regexp.MustCompile(`(?ms)(^(Error|Failed|Stopped|Refused|Blocked|! refused)|: failed|: refused).*`)
 
 // requireRunningOrNamed wants each guest that was down when the run failed to run by now, or to be named by the failure.
 func (o *oracle) requireRunningOrNamed(down []int, out string) {
