@@ -16,8 +16,9 @@ const reaction = 5 * time.Second
 
 // oracle reads from the lab when a symptom shows and when each node begins to install.
 type oracle struct {
-	n     *night
-	close func()
+	n       *night
+	symptom symptom
+	close   func()
 
 	mu      sync.Mutex
 	shown   bool
@@ -32,11 +33,12 @@ func newOracle(n *night) *oracle {
 }
 
 func (o *oracle) watch(s symptom) {
+	o.symptom = s
 	ctx, stop := context.WithCancel(o.n.t.Context())
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		for o.n.w.lab.Clock().Sleep(ctx, 500*time.Millisecond) == nil {
-			o.lookAtSymptom(s)
+			o.lookAtSymptom()
 			o.lookAtNodes()
 		}
 	})
@@ -46,7 +48,8 @@ func (o *oracle) watch(s symptom) {
 	}
 }
 
-func (o *oracle) lookAtSymptom(s symptom) {
+func (o *oracle) lookAtSymptom() {
+	s := o.symptom
 	faults := o.n.w.lab.Faults()
 	at := slices.IndexFunc(faults, func(f lab.Fault) bool { return f.Package != "" })
 	o.mu.Lock()
@@ -78,6 +81,7 @@ func (o *oracle) lookAtNodes() {
 }
 
 func (o *oracle) hasShown() bool {
+	o.lookAtSymptom() // a run can end between two looks
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.shown
@@ -111,7 +115,7 @@ func (o *oracle) down() (ids []int) {
 }
 
 // firstError is where a run's output turns from plan and progress, which name all guests, to what went wrong.
-var firstError = regexp.MustCompile(`(?ms)(^(Error|Failed|Stopped|Refused|Blocked|! refused)|: failed|: refused).*`)
+var firstError = regexp.MustCompile(`(?ms)(^(Error|Failed|Stopped|Refused|Blocked| +saw:)|: failed|: refused).*`)
 
 // requireRunningOrNamed wants each guest that was down when the run failed to run by now, or to be named by the failure.
 func (o *oracle) requireRunningOrNamed(down []int, out string) {
