@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -85,6 +86,10 @@ type rolling struct {
 	ends     chan turn     // how turns have ended
 	retry    time.Duration // Course.Retry of the last course
 	watch    *blockWatch   // nil if it has none
+	// trials and favor are those of the last course. trial is the one that is open.
+	trials []module.Trial
+	favor  map[string]string
+	trial  *openTrial
 
 	mu    sync.Mutex
 	terms event.Terms
@@ -122,8 +127,8 @@ func (g *rolling) through(ctx context.Context) {
 			}
 			w.begin(host)
 			g.publish()
-			steps := g.stepsFor(host)
-			hosts.Go(func() { g.ends <- g.turn(ctx, host, steps) })
+			steps, trial := g.stepsFor(host), trialOf(g.trials, host)
+			hosts.Go(func() { g.ends <- g.turn(ctx, host, steps, trial) })
 		}
 		g.publish()
 		if len(w.away) == 0 {
@@ -154,6 +159,9 @@ func (g *rolling) awaitTurn(ctx context.Context) {
 	select {
 	case end := <-g.ends:
 		g.ended(end)
+	case <-g.trialPassed():
+		g.trial = nil
+		g.collect()
 	case <-due:
 		g.collect()
 	}
@@ -164,6 +172,9 @@ func (g *rolling) ended(end turn) {
 		g.w.halt(err.Error()) // before the turn that it cut off counts as a failure
 	}
 	g.w.ended(end.host, end.ok)
+	if g.trial != nil && g.trial.Second == end.host {
+		g.trial = nil
+	}
 	if end.asItWas {
 		g.w.restored = append(g.w.restored, end.host)
 	}
@@ -195,8 +206,8 @@ func (g *rolling) stepsFor(host string) []Step {
 	return g.b.Steps
 }
 
-// turn takes a host through the steps, lets it soak, and does what is between hosts.
-func (g *rolling) turn(ctx context.Context, host string, steps []Step) turn {
+// turn takes a host through the steps, lets it soak, and does what is between hosts. trial is to prove the host.
+func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial module.Trial) turn {
 	r, start := g.r, g.r.e.cfg.Clock.Now()
 	ok := r.steps(ctx, steps, []string{host})
 	if _, out := r.droppedAt(host); out || r.cutShort(g.b, host) {
@@ -208,7 +219,10 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step) turn {
 	unfinished := false
 	if ok && len(r.blockOf(g.b, host).Later) > 0 {
 		if g.b.Soak > 0 {
-			g.soak(ctx, host)
+			g.beginSoak(ctx, host)
+		}
+		if !g.b.soaksDuring(trial) {
+			g.endSoak(ctx, host)
 		}
 		if unfinished = r.blocked() != nil; !unfinished {
 			ok = r.steps(ctx, g.b.Between, []string{host})
@@ -249,7 +263,7 @@ func (g *rolling) publish() {
 	}
 	g.r.blocks[g.b] = module.Block{
 		Name: g.b.Name, Away: slices.Clone(g.w.away), Later: slices.Clone(g.w.left), Done: slices.Clone(g.w.done),
-		Failed: g.w.out(),
+		Failed: g.w.out(), Favor: g.favor,
 	}
 }
 
@@ -268,7 +282,7 @@ func (r *run) blockOf(b *Rolling, host string) *module.Block {
 // next is the host that is to be begun now; false if none may, be it for now or for good.
 func (g *rolling) next(ctx context.Context) (string, bool) {
 	w := g.w
-	for w.ready() && ctx.Err() == nil {
+	for w.ready() && g.trial == nil && ctx.Err() == nil {
 		if g.skipIdle(ctx) {
 			continue
 		}
@@ -293,6 +307,8 @@ func (g *rolling) next(ctx context.Context) (string, bool) {
 			continue
 		}
 		g.count++
+		g.openTrialBefore(host, v.trialLimit)
+		takes += cmp.Or(v.trialLimit, trialBefore(g.trials, host).Wait)
 		g.record(ctx, host, event.NodeStarted{Block: g.b.Name, Index: g.count, Of: g.total, Takes: takes, First: v.first})
 		return host, true
 	}
@@ -349,6 +365,7 @@ func (g *rolling) choose(ctx context.Context) (host string, takes time.Duration,
 		g.retry = course.Retry
 		return "", 0, false
 	}
+	g.trials, g.favor = course.Trials, course.Favor
 	r.e.tellCourse(ctx, n.task.Path, g.b.Name, course)
 	next := slices.DeleteFunc(slices.Clone(course.Next), func(h string) bool { return !slices.Contains(w.left, h) })
 	switch {

@@ -210,6 +210,9 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		s.Nodes[0].Work.Reboot = rolling.No // what a reboot needs is left to that task
 	}
 	e.deferring = s.DeferStops
+	if b != nil {
+		s.Favor, e.inTrial = b.Favor, b.InTrial
+	}
 	for _, name := range later {
 		s.Nodes = append(s.Nodes, rolling.Node{Name: name}) // so that room is left for what must leave them
 	}

@@ -32,6 +32,8 @@ type emptying struct {
 	keepStopped []guest.Guest
 	// deferring says that the reboot shuts guests down, if there is one.
 	deferring bool
+	// inTrial says that the node is yet to wait for the first one. No guest is shut down before that.
+	inTrial bool
 }
 
 // changes are what is left to do until the node is empty: nothing if it is.
@@ -106,7 +108,10 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 		acts = append(acts, e.maintain(plans, enter, len(moving) > 0))
 	}
 	l = l.with(decided)
-	acts = slices.Concat(acts, moving, e.goDown(&l, stopping))
+	acts = append(acts, moving...)
+	if !e.inTrial {
+		acts = append(acts, e.goDown(&l, stopping)...)
+	}
 	ours := e.old == nil || (t.Run() == "" || e.old.Run == t.Run()) && e.old.QuorumLoss == l.QuorumLoss
 	// In a rolling block an empty node gets a ledger too: its gates are read and its baseline is recorded before the work begins.
 	if len(acts) == 0 && ours && (e.old != nil && e.noted(decided) || len(decided) == 0 && t.Block() == nil) {

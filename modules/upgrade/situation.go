@@ -31,6 +31,8 @@ type world struct {
 	silence string
 	// ledgers are those of the nodes that are out of service; only lookWithLedgers reads them.
 	ledgers map[string]*ledger
+	// latest also has the last closed ledger of the other nodes.
+	latest map[string]*ledger
 }
 
 // look reads the cluster. Nodes that are away are asked nothing; the actor is another than avoid if there is one. Everything is
