@@ -27,7 +27,7 @@ func TestTheFirstNodeIsProvedWithGuests(t *testing.T) {
 			both(w, "c").guest(102, "b", gib).managed(102).s.Site.HA.Manager.Master = "c"
 		}, runsBoth + "c changes", 600},
 		"its own guests come back by way of the second": {
-			func(w *world) { both(w, "a").node("a").Canary = true }, runsBoth + "b changes", 600,
+			func(w *world) { both(w, "a").node("a").Canary = true }, runsBoth, 600,
 		},
 		"guests that come home need no further wait": {func(w *world) {
 			both(w, "a").node("a").Canary = true
