@@ -100,7 +100,7 @@ func TestAfterARevertAGuestRunsOrIsNamed(t *testing.T) {
 				happen(tgt, c.before)
 				failsWith(t, tgt.Apply(changes), c.drain)
 				happen(tgt, c.after)
-				failsWith(t, revertAll(t, tgt, changes), c.revert)
+				failsWith(t, tryUndos(t, tgt, changes), c.revert)
 				require.Equal(t, c.runs, tgt.Lab.Guests().Where(100))
 			})
 		})
@@ -116,7 +116,7 @@ func failsWith(t *testing.T, err error, text string) {
 	require.ErrorContains(t, err, text)
 }
 
-func revertAll(t *testing.T, tgt *labkit.Target, changes []module.Change) (failed error) {
+func tryUndos(t *testing.T, tgt *labkit.Target, changes []module.Change) (failed error) {
 	t.Helper()
 	for _, c := range slices.Backward(changes) {
 		r, err := tgt.Conns[c.Undo.Host].Run(t.Context(), c.Undo.Command)

@@ -15,6 +15,10 @@ func TestEveryRefusalOfAMoveNamesAPolicyThatWorks(t *testing.T) {
 	advised := regexp.MustCompile(`("100"|containers|overcommit) = "?(\w+)`)
 	for name, tie := range map[string]func(*world, *guest.Guest){
 		"a mapped device": func(_ *world, g *guest.Guest) { g.Mapped = []guest.Device{{Key: "hostpci0", Mapping: "gpu"}} },
+		"a paused VM": func(w *world, g *guest.Guest) {
+			device(g)
+			g.Status, w.s.Site.Nodes["a"].Running[100] = "paused", guest.VM
+		},
 		"a bridge":        func(_ *world, g *guest.Guest) { g.Bridges = []string{"vmbr7"} },
 		"a local disk":    func(_ *world, g *guest.Guest) { local(g) },
 		"and a device":    func(_ *world, g *guest.Guest) { local(g); device(g) },

@@ -162,7 +162,7 @@ func (m *sim) stop(l *leaving, why string) {
 		l.block(Block{
 			Gate: GuestGate, Saw: "it is " + r.Status + ", and cannot be shut down", Want: "a VM that runs or is stopped",
 			Look: fmt.Sprintf("qm status %d", r.ID), Fix: fmt.Sprintf("qm resume %[1]d, or hibernate it: qm suspend %[1]d --todisk 1", r.ID),
-			Override: `guests = { ` + theID + ` = "leave" }: the reboot powers it off, and it is started afterwards`,
+			Override: leaveIt,
 		})
 		return
 	}
@@ -258,8 +258,8 @@ func (r *resident) withWayOn(b Block, all []Block) Block {
 	case b.Code == guest.NeedsRestart && r.named: // its own policy counts before containers
 		b.Override = restartIt + ", or " + shutIt
 	}
-	if r.Paused() && strings.Contains(b.Override, shutIt) {
-		b.Fix = strings.TrimPrefix(fmt.Sprintf("%s; before a shutdown: qm resume %d", b.Fix, r.ID), "; ")
+	if r.Paused() { // it cannot be shut down
+		b.Override = strings.ReplaceAll(b.Override, shutIt, leaveIt)
 	}
 	return b
 }
@@ -320,11 +320,16 @@ const (
 	theID     = `"ID"`
 	shutIt    = `guests = { ` + theID + ` = "shutdown" }`
 	restartIt = `guests = { ` + theID + ` = "restart_container" }`
+	leaveIt   = `guests = { ` + theID + ` = "leave" }: the reboot powers it off, and it is started afterwards`
 	copyIt    = `guests = { ` + theID + ` = "migrate_with_disks" }`
 )
 
 // permanentAdvice is for a node that does not come back, where nothing would start a guest again.
-var permanentAdvice = strings.NewReplacer(shutIt, "shut it down yourself and plan again", copyIt, `policy = "migrate_with_disks"`)
+var permanentAdvice = strings.NewReplacer(
+	shutIt, "shut it down yourself and plan again",
+	leaveIt, "stop it yourself and plan again",
+	copyIt, `policy = "migrate_with_disks"`,
+)
 
 // policyAdvice replaces the advice for a single migration where a guest policy offers more.
 var policyAdvice = map[guest.Code]struct{ fix, override string }{
