@@ -119,6 +119,9 @@ func failsWith(t *testing.T, err error, text string) {
 func tryUndos(t *testing.T, tgt *labkit.Target, changes []module.Change) (failed error) {
 	t.Helper()
 	for _, c := range slices.Backward(changes) {
+		if c.Undo == nil {
+			continue
+		}
 		r, err := tgt.Conns[c.Undo.Host].Run(t.Context(), c.Undo.Command)
 		failed = errors.Join(failed, err, r.Err(c.Undo.Command))
 	}
@@ -198,15 +201,16 @@ func TestTheLastOrderForAGuest(t *testing.T) {
 			"qmstop:100":                                    "",
 			"old: qmstop:1000":                              "",
 			"old: stopall: qmshutdown:100":                  orderStop,
-			"old: stopall: qmshutdown:100 startall:":        "start",
-			"old: qmshutdown:100 stopall: startall:":        orderStop,
-			"old: stopall: startall: vzstop:100 startall:":  orderStop,
+			"old: stopall: qmshutdown:100 boot:":            "start",
+			"old: qmshutdown:100 stopall: boot:":            orderStop,
+			"old: stopall: boot: vzstop:100 boot:":          orderStop,
+			"old: stopall: qmstop:100 stopall: boot:":       orderStop,
 			"old: vzstart:100 vzshutdown:100 vzmigrate:100": orderStopAndMove,
 		} {
-			tgt.Must("pve1", "n=0; for task in "+tasks+`; do
-				n=$((n + 1)); echo "UPID:pve1:00000001:00000001:0000000$n:$task:root@pam: 00000009 OK"
+			tgt.Must("pve1", "n=4026531840; for task in "+tasks+`; do
+				n=$((n + 1)); printf "UPID:pve1:00000001:00000001:%08X:$task:root@pam: F0000009 OK\n" $n
 			done >/var/log/pve/tasks/index; : >/var/log/pve/tasks/active`)
-			order, err := lastOrder(t.Context(), tgt, "pve1", 100, 2)
+			order, err := lastOrder(t.Context(), tgt, "pve1", 100, 0xF0000002)
 			require.NoError(t, err)
 			require.Equal(t, want, order, tasks)
 		}

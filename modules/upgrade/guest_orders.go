@@ -18,7 +18,7 @@ import (
 )
 
 // ordersScript defines last_order, which reads a node's task log and prints the last order for a guest since a time. A
-// stop between stopall and startall is part of a reboot. The log is rotated at 50 kB (libpve-common-perl 9,
+// stop between stopall and the node's boot is part of a reboot. The log is rotated at 50 kB (libpve-common-perl 9,
 // RESTEnvironment.pm, active_workers).
 //
 //go:embed guest_orders.sh
