@@ -170,7 +170,15 @@ func (r *run) convergeAgain(ctx, unbounded context.Context, c *call, look, act *
 	if err != nil || len(changes) == 0 {
 		return err
 	}
-	approved := r.approved.of(n.task.Path, look.key.host, c.item)
+	host := look.key.host
+	value, _ := r.watches.Load(n.block)
+	if w, _ := value.(*blockWatch); w != nil { // no guest is shut down for a host that will not be changed
+		err := w.ask(ctx, r.watching(w, host), func(t module.Target) error { return w.BeforeChange(ctx, t, host) })
+		if err != nil {
+			return err
+		}
+	}
+	approved := r.approved.of(n.task.Path, host, c.item)
 	if err := n.unapproved(approved, changes); err != nil {
 		return err
 	}

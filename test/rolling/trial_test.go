@@ -78,3 +78,18 @@ func TestScenarioAColleagueRevertsGuestsThatCrashedOnTheFirstNode(t *testing.T) 
 		require.True(t, w.runs("pve3", 100, 101, 102)())
 	})
 }
+
+func TestScenarioACrashOnTheFirstNodeRevertsTheSecond(t *testing.T) {
+	inWorld(t, three(emptyFirst, mayStop(100)), func(t *testing.T, w *world) {
+		ended := w.controller().start(upgradeWords(w)...)
+		w.until(w.runs("pve1", 100, 102))
+		w.pass(trialSoak - time.Minute)
+		_, err := w.lab.AddFault(lab.Fault{Kind: "guest-crash", Target: "pve1", Value: "100"})
+		require.NoError(t, err)
+		code, out := ended()
+		require.NotEqual(t, done, code)
+		require.NotContains(t, out, "shut down vm 101")
+		require.Contains(t, w.must("pve3", "dpkg-query -W pve-manager"), nine)
+		require.True(t, w.runs("pve3", 100, 101, 102)())
+	})
+}
