@@ -15,6 +15,7 @@ const trialSoak = 8 * time.Minute
 func emptyFirst(s *shape) {
 	noHA(s)
 	mayStop(101)(s)
+	s.prefer = ""
 	s.current, s.args = 0, []string{"soak=8m", "containers=restart_container", `guests={"101"="shutdown"}`}
 	for i := range 3 {
 		s.guests[i].node = "pve3"
