@@ -178,6 +178,11 @@ func (m *migration) sendMemory(ctx context.Context) error {
 	if m.insecure && !m.m.Connects(m.ip, 60000) {
 		return m.statusError(errTargetLost)
 	}
+	if !m.insecure && m.reachable(m.dest.m.BootID()) && !m.m.ForwardsSocket(m.ip) {
+		m.log("channel 2: open failed: connect failed: open failed")
+		m.log("migration status error: failed - ram_save_setup failed: Input/output error")
+		return errors.New("aborting")
+	}
 	speed := m.speed(m.w.opt.RAMSpeed)
 	begun := m.m.Clock().Elapsed()
 	progress := func(done int64) {

@@ -143,6 +143,11 @@ func (r *Report) deadStorages(source Node, nodes []Node, loads rrd) {
 	}
 }
 
+// IsDeadStorage reports whether a finding is of a storage that has failed under a guest. A full one names no node.
+func IsDeadStorage(f pve.Finding) bool {
+	return f.Check == "storage" && f.Severity == pve.Critical && f.Node != ""
+}
+
 // usersOn are the guests that run on a node, by the places of their disks. Those of unknown status count: a storage
 // that hangs also ends the reports on guests.
 func (r *Report) usersOn(node string, disks map[int][]string) map[string][]string {

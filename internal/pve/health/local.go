@@ -11,6 +11,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/sshd"
 )
 
 // The checks that need only one node's answers.
@@ -20,6 +21,7 @@ const (
 	CheckMultipath = "multipath"
 	CheckBonds     = "bonds"
 	CheckShares    = "shares"
+	CheckSSHD      = "sshd"
 )
 
 // localCheck is one of them. judge gets the answer to read; its findings need neither Node nor Check, and are warnings
@@ -36,6 +38,7 @@ var localChecks = []localCheck{
 	{CheckMultipath, "multipath -ll", multipathRead, Local.multipath},
 	{CheckBonds, "cat /proc/net/bonding/*", bondsRead, Local.bonds},
 	{CheckShares, "cat /proc/mounts", sharesRead, Local.shares},
+	{CheckSSHD, "sshd -T", sshd.MigrationRead(), Local.migration},
 }
 
 // LocalChecks are the names of the checks of Local.Findings.
@@ -124,7 +127,7 @@ func (c localCheck) findings(l Local) (found []pve.Finding) {
 		found = []pve.Finding{{
 			Subject: subjectUnread,
 			Saw:     fmt.Sprintf("the state of %s cannot be read: %v", c.name, err),
-			Remedy:  "find out why the command fails or hangs; the journal names failing devices",
+			Remedy:  "find out why the command fails or hangs",
 		}}
 	default:
 		found = c.judge(l, text)

@@ -61,3 +61,27 @@ func TestWhatBreaksOnANodeIsFound(t *testing.T) {
 		require.LessOrEqual(t, len(strings.Fields(target.Must("pve3", "pgrep -x stat || :"))), 1)
 	})
 }
+
+func TestSSHDIsReportedWhereALiveMigrationFails(t *testing.T) {
+	const file, options = " >/etc/ssh/sshd_config.d/a.conf; ", " >/etc/pve/datacenter.cfg"
+	for setUp, fails := range map[string]bool{
+		"echo AllowTcpForwarding local" + file:                                                  false,
+		"echo PermitOpen 127.0.0.1:8006" + file:                                                 true,
+		`printf 'Match Address 192.0.2.13\nDisableForwarding yes\n'` + file:                     true,
+		`printf 'Match User ann\nDisableForwarding yes\n'` + file:                               false,
+		"echo AllowTcpForwarding no" + file + "echo migration: insecure" + options:              false,
+		"echo PermitOpen none" + file + "echo migration: secure,network=192.0.2.0/24" + options: true,
+		"sed -i '/root@pve3/s/^/restrict /' /etc/pve/priv/authorized_keys":                      true,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			target := labkit.New(t, 3, nil)
+			target.Form()
+			require.NoError(t, target.Lab.AddGuest(t.Context(), "pve3", guest.Spec{ID: 100, Running: true}))
+			target.Must("pve2", setUp)
+			status := statusOf(t, target)
+			require.Equal(t, fails, strings.Contains(status, "sshd pve2: live migrations to it fail"), "%s\n%s", setUp, status)
+			log := target.Must("pve3", "qm migrate 100 pve2 --online 2>&1 || :")
+			require.Equal(t, !fails, strings.Contains(log, "finished successfully"), log)
+		})
+	}
+}
