@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/health"
 )
 
 // Run is what the run that asks can explain. The zero value is a soak: all nodes were upgraded before the mark.
@@ -99,7 +100,7 @@ func (s search) findings() []Incident {
 		switch {
 		case f.Degraded && !s.followsFromOut(f):
 			i.Kind, i.subject = Redundancy, strings.TrimSuffix(f.Check+"-"+f.Subject, "-")
-		case f.Check == "storage" && f.Severity == pve.Critical:
+		case health.IsDeadStorage(f):
 			i.Kind, i.subject = Storage, f.Subject
 		default:
 			continue
@@ -122,7 +123,7 @@ func (s search) followsFromOut(f pve.Finding) bool {
 		return marked && n.silent != ""
 	})
 	down := out || fallenSilent
-	return down && !slices.Contains([]string{"zfs", "raid", "multipath"}, f.Check)
+	return down && !slices.Contains([]string{health.CheckZFS, health.CheckRAID, health.CheckMultipath}, f.Check)
 }
 
 // merged makes one incident of each series.
