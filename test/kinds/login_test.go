@@ -222,7 +222,8 @@ func TestEditsThatEndLiveMigration(t *testing.T) {
 
 		s.shellOn("pve2", "qm create 900 --memory 64 && qm start 900")
 		s.shell("sleep 30")
-		out := s.expect(engine.ExitRefused, "plan", "rolling_reboot", "-i", s.dir)
+		s.declare(task("migrate", "m", "guests = [900]", `target = "pve1"`))
+		out := s.expect(engine.ExitRefused, "plan", "site", "-i", s.dir)
 		require.Contains(t, out, "live migrations to pve")
 	})
 }

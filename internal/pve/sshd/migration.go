@@ -93,3 +93,16 @@ func AgainstMigration(answer string) (why, look string) {
 	}
 	return NodeKeyAgainstSockets(parts[0], facts["peer"]), "cat /root/.ssh/authorized_keys"
 }
+
+// LimitsRead costs one grep, and so can travel with frequent reads. Unlimited understands its answer.
+var LimitsRead = frame.Read{
+	Name: "sshd_limits", Seconds: 2, Pmxcfs: true,
+	Command: "sh -c " + shellescape.Quote(`exec grep -hsiE `+
+		`'^[^#]*((tcp|local|disable|port-)forwarding|permit(open|root)|restrict|(allow|deny)users|match|include)' `+
+		Main+" "+Main+".d/*.conf /root/.ssh/authorized_keys"),
+}
+
+// Unlimited reports whether these settings are as Proxmox VE installs them, so that MigrationRead is not needed.
+func Unlimited(answers frame.Answers) bool {
+	return string(answers.Get(LimitsRead.Name).Text) == "Include "+Main+".d/*.conf\nPermitRootLogin yes\n"
+}

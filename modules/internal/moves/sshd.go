@@ -47,7 +47,7 @@ func liveSources(site *guest.Site, routes []Route) map[string][]string {
 	sources := map[string][]string{}
 	for _, r := range routes {
 		from, to := site.Nodes[r.From], site.Nodes[r.To]
-		if !r.Live || from == nil || to == nil || to.Err != nil || from == to {
+		if !r.Live || from == nil || to == nil || to.Err != nil || to.StockSSHD || from == to {
 			continue
 		}
 		if !r.Network.IsValid() {
