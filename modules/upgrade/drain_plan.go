@@ -195,7 +195,7 @@ func (e emptying) taken() module.Refusals {
 // What cannot be read is not taken for gone, and a command that still waits for the HA master counts too.
 // The request goes first, then the LRM changes its mode, then the manager has the node online and sends guests back (pve-ha-manager 5.2.0,
 // NodeStatus.pm, update). A node that is down gets no further than the first step. Returning guests get five minutes.
-var leaveScript = quorateScript + reviveScript + shellfile.Fill(leaveFile, "caveat", module.UndoCaveat) + reviveHAScript
+var leaveScript = quorateScript + reviveAllScript + shellfile.Fill(leaveFile, "caveat", module.UndoCaveat) + reviveHAScript
 
 //go:embed drain_leave.sh
 var leaveFile string

@@ -70,11 +70,3 @@ revive() (
 	[ "$status" = running ] || down "does not start on $at: $said"
 	[ "$at" = "$home" ] || echo "@caveat@$id was started on $at, and stays there"
 )
-# revive_all HOME FATES, with the ledger on standard input
-revive_all() {
-	failed=
-	for entry in $(tr '{' '\n' | sed -nE "s/^\"sid\":\"((vm|ct):[0-9]+)\".*\"fate\":\"($2)\"(,\"to\":\"([^\"]*)\")?.*/\1=\5/p"); do
-		why=$(revive "${entry%=*}" "$1" "${entry#*=}" 2>&1 >/dev/null) || failed="${failed:+$failed; }$why"
-	done
-	[ -z "$failed" ] || { echo "$failed"; return 1; }
-}
