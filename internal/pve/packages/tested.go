@@ -60,13 +60,17 @@ func (s State) Repositories() []string {
 	return slices.Compact(names)
 }
 
-// repositoriesOf lists the host's repositories of "pve" or "ceph", and reports whether those of the others differ.
-func (s State) repositoriesOf(product string, t *Tested) (own string, differ bool) {
-	of := func(all []string) string {
-		return strings.Join(lists.Filter(all, func(name string) bool { return strings.HasPrefix(name, product) }), ", ")
-	}
-	own = of(s.Repositories())
-	return own, t.Repositories != nil && own != "" && own != of(t.Repositories)
+// RepositoriesOf lists those of "pve" or "ceph".
+func (s State) RepositoriesOf(product string) string { return ofProduct(product, s.Repositories()) }
+
+func ofProduct(product string, all []string) string {
+	return strings.Join(lists.Filter(all, func(name string) bool { return strings.HasPrefix(name, product) }), ", ")
+}
+
+// compareRepositories is RepositoriesOf, and reports whether the other nodes are known to differ.
+func (s State) compareRepositories(product string, t *Tested) (own string, differ bool) {
+	own = s.RepositoriesOf(product)
+	return own, t.Repositories != nil && own != "" && own != ofProduct(product, t.Repositories)
 }
 
 // fitted is what the tested versions mean for this host. Those of the nodes of its own cluster need no fitting.
@@ -138,7 +142,7 @@ func (s State) fitCeph(t *Tested) {
 	const client = "ceph-common"
 	tested := t.Versions[client]
 	offer, offered := s.Offer.Find(client)
-	own, differ := s.repositoriesOf("ceph", t)
+	own, differ := s.compareRepositories("ceph", t)
 	leftBehind := differ && !AtLeast(tested, s.Versions[client])
 	switch {
 	case tested == "":
@@ -158,14 +162,14 @@ func (s State) ofCeph(name string) bool { return s.Sources[name].Name == "ceph" 
 // get the tested version. Debian's packages are the same for both sides.
 func (s State) admitOlder(t *Tested) {
 	for _, product := range []string{"pve", "ceph"} {
-		own, differ := s.repositoriesOf(product, t)
+		own, differ := s.compareRepositories(product, t)
 		if !differ {
 			continue
 		}
 		t.OtherRepository = t.OtherRepository || product == "pve"
 		older := lists.Filter(s.Offer.Installs, func(c Change) bool {
-			ofProduct := !strings.HasPrefix(c.Origin, "Debian") && s.ofCeph(c.Name) == (product == "ceph")
-			return ofProduct && t.Versions[c.Name] != "" && !AtLeast(c.To, t.Versions[c.Name])
+			fromThere := !strings.HasPrefix(c.Origin, "Debian") && s.ofCeph(c.Name) == (product == "ceph")
+			return fromThere && t.Versions[c.Name] != "" && !AtLeast(c.To, t.Versions[c.Name])
 		})
 		for _, c := range older {
 			delete(t.Versions, c.Name)

@@ -17,7 +17,7 @@ import (
 
 // file exists from the first change of an update until all nodes have it and no incident is open. It binds every
 // run, from any machine.
-const file = "/etc/pve/priv/pxrun-update.json"
+const file = incident.UpdateFile
 
 const format = 1
 
