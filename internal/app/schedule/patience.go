@@ -33,7 +33,10 @@ func (p *Patience) Pause(t Turn, now time.Time) time.Duration {
 		p.busy = now
 	}
 	quiet := cmp.Or(p.busy, p.Began)
-	limit := cmp.Or(p.Window, sooner(quiet.Add(ShortSoak+2*turnEvery), p.Began.Add(LongestWait)))
+	limit := p.Window
+	if limit.IsZero() {
+		limit = sooner(quiet.Add(ShortSoak+2*turnEvery), p.Began.Add(LongestWait))
+	}
 	mayBoot := t.Hold.Cause == Unreadable && (p.Unattended || !p.busy.IsZero())
 	switch {
 	case !now.Before(limit):

@@ -128,6 +128,7 @@ func TestEveryWaitEnds(t *testing.T) {
 	}{
 		"a run that never ends":  {turn: Turn{Soon: true}, want: LongestWait},
 		"the same in a window":   {Patience{Window: due.Add(time.Hour)}, Turn{Soon: true}, time.Hour},
+		"no window, in a zone":   {Patience{Window: time.Time{}.Local()}, Turn{Soon: true}, LongestWait},
 		"a long soak":            {turn: Turn{Until: due.Add(2 * time.Hour)}},
 		"a node that may boot":   {Patience{Unattended: true}, silent, bootWithin},
 		"the same with a person": {turn: silent},
