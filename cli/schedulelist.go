@@ -84,7 +84,10 @@ func (a *app) showSchedule(s scheduler.Status, history bool) error {
 		s.Pause = nil
 	}
 	if a.global.json {
-		return report.WriteObject(a.Out, scheduleObject{"schedule", s.Name, s.Runbook, s.Cluster, word, detail, next, s.Pause, s.History, s.Conflict, s.Undelivered, s.Found, held})
+		return report.WriteObject(a.Out, scheduleObject{
+			"schedule", s.Name, s.Runbook, s.Cluster, word, detail, next,
+			s.Pause, s.History, s.Conflict, s.Undelivered, s.Found, held,
+		})
 	}
 	what := s.Runbook
 	if s.Drift {

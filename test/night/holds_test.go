@@ -107,11 +107,15 @@ func TestTheRemedyOfEachHoldWorksWhenItIsTyped(t *testing.T) {
 		"silent before its turn": {
 			"", fault("sshd-refuse", "east1"), "east cannot be read", "staging1 west1", "without it", "staging1 west1 last1",
 		},
-		"silent after it": {"east", fault("sshd-refuse", "east1"), "east cannot be read", "staging1 east1", "without it", all},
+		"silent after it": {
+			"east", fault("sshd-refuse", "east1"), "east cannot be read", "staging1 east1", "without it", all,
+		},
 		"staging is silent": {
 			"", fault("sshd-refuse", "staging1"), "staging cannot be read", "staging1", "anyway", "staging1 east1",
 		},
-		"staging is unwell": {"", fault("pveproxy-down", "staging1"), "is not healthy", "staging1", "anyway", "staging1 east1"},
+		"staging is unwell": {
+			"", fault("pveproxy-down", "staging1"), "is not healthy", "staging1", "anyway", "staging1 east1",
+		},
 		"paused": {
 			"", func(c *controller) { c.must("schedule", "pause", "weekly.east") },
 			"east is paused by ann", "staging1 west1", "without it", "staging1 west1 last1",
@@ -143,6 +147,16 @@ func TestAPauseAndAFailureEndAsTheyAdvise(t *testing.T) {
 	})
 }
 
+func TestADisabledFirstWaveIsRunByHand(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.fleet()
+		n.schedule("weekly", "up", "0 3 1 1 *", `enabled = cluster.name != "staging"`)
+		ann := n.laptop("ann")
+		ann.types("To go on now", ann.must("schedule", "list"))
+		require.Equal(t, n.hosts, n.having("9.1.9"))
+	})
+}
+
 func TestOnlyAReplacedPackageEndsASoak(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		for name, command := range map[string]string{"add": "install htop", "replace": "dist-upgrade"} {
@@ -166,7 +180,8 @@ func TestASoakWithoutAMarkIsReadFromTheLogs(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		ann := n.staged()
 		forget := func() {
-			require.NoError(t, n.labOf("staging1").Machine("staging1").FS.Remove("/var/lib/pxrun/pxrun-soak-weekly.staging.json"))
+			files := n.labOf("staging1").Machine("staging1").FS
+			require.NoError(t, files.Remove("/var/lib/pxrun/pxrun-soak-weekly.staging.json"))
 		}
 		forget()
 		ann.must("schedule", "run", "weekly.east", "--auto-approve")

@@ -86,7 +86,8 @@ func (y *relay) hold(ctx context.Context, next string) string {
 	}
 	y.mu.Lock()
 	defer y.mu.Unlock()
-	for _, lines := range wait.All(y.names, len(y.names), func(name string) []string { return y.against(ctx, name, next) }) {
+	against := func(name string) []string { return y.against(ctx, name, next) }
+	for _, lines := range wait.All(y.names, len(y.names), against) {
 		if len(lines) > 0 {
 			y.c.View.Warn(next + " is held: " + strings.Join(lines, "\n"))
 			return lines[0]
@@ -112,7 +113,7 @@ func (y *relay) against(ctx context.Context, name, next string) []string {
 	return nil
 }
 
-// incidents are those of a cluster that hold the next. The next one only remembers its own, before its mark is replaced.
+// incidents are those of a cluster that hold the next. That one only remembers its own, before its mark goes.
 func (y *relay) incidents(ctx context.Context, name, next string) ([]incident.Incident, error) {
 	cluster := y.clusters[name]
 	defer cluster.Store.Close() // its nodes may boot before the next look

@@ -43,7 +43,9 @@ func (m Member) Has(round int) bool {
 
 // Awaited reports whether a cluster of the same or a later wave has yet to get what m got in a round.
 func (r Rollout) Awaited(m Member, round int) bool {
-	return slices.ContainsFunc(r[len(r.Before(m)):], func(o Member) bool { return o.Cluster != m.Cluster && !o.Has(round) })
+	return slices.ContainsFunc(r[len(r.Before(m)):], func(o Member) bool {
+		return o.Cluster != m.Cluster && !o.Has(round)
+	})
 }
 
 // Hold is what keeps a cluster from its turn in the current round, even if some others are run before it.

@@ -79,7 +79,9 @@ func TestWhatAClusterWaitsFor(t *testing.T) {
 		"done running":  {Reason: "wave first comes first", Soon: true},
 		"done, running": {Reason: "other clusters of wave second are running", Soon: true},
 		"done,, done":   {Reason: "it has the versions of wave first"},
-		"soaking":       {Reason: "wave first soaks until " + due.Add(time.Hour).UTC().Format(TimeLayout), Until: due.Add(time.Hour)},
+		"soaking": {
+			Reason: "wave first soaks until " + due.Add(time.Hour).UTC().Format(TimeLayout), Until: due.Add(time.Hour),
+		},
 	} {
 		r := inRoundTwo(states)
 		want.Round = 2

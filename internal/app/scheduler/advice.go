@@ -128,7 +128,8 @@ func (w *worker) heldMessage(o schedule.Outcome) notify.Message {
 	lines := slices.Concat(
 		[]string{"Wave " + w.sch.Wave.Name + " and those after it wait: " + o.Reason + "."},
 		w.Advice(w.passed.rollout, w.passed.Hold),
-		[]string{"When the hold ends, they start at their next scheduled time. See: " + w.command("schedule list", w.sch.Family)},
+		[]string{"When the hold ends, they start at their next scheduled time."},
+		[]string{"See: " + w.command("schedule list", w.sch.Family)},
 	)
 	return notify.Message{
 		ID: w.firingID(o.Due) + "/held", Moment: event.MomentAttention, Body: w.c.Secrets.Redact(strings.Join(lines, "\n")),

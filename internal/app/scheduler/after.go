@@ -55,7 +55,8 @@ func (w *worker) unmet(ctx context.Context) (reason, moment string) {
 		return fmt.Sprintf("schedule %s has succeeded only since %s", m.Name, w.sch.Stamp(m.Green.Since)), event.MomentSkipped
 	case !w.sch.After.SameVersions:
 	case m.Green.Versions == "":
-		return "the last run of schedule " + m.Name + " recorded no package versions; its next run will", event.MomentAttention
+		return "the last run of schedule " + m.Name + " recorded no package versions; its next run will",
+			event.MomentAttention
 	default:
 		if w.tested, err = w.testedVersions(ctx, first, *m.Green, record); err != nil {
 			return err.Error(), event.MomentAttention

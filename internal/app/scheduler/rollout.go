@@ -132,7 +132,9 @@ func (s *Scheduler) examine(ctx context.Context, r schedule.Rollout, keep bool) 
 }
 
 // examineOwn is examine for the worker's cluster. It returns the packages of a good one of the first wave.
-func (w *worker) examineOwn(ctx context.Context, r schedule.Rollout, m *schedule.Member, keep bool) map[string]packages.State {
+func (w *worker) examineOwn(
+	ctx context.Context, r schedule.Rollout, m *schedule.Member, keep bool,
+) map[string]packages.State {
 	open := func(o schedule.Member) bool { return o.Cluster != m.Cluster && !r.Stage(o).Done() }
 	if m.Unread != "" || !slices.ContainsFunc(r[len(r.Before(*m)):], open) {
 		return nil
@@ -159,7 +161,9 @@ func (w *worker) examineOwn(ctx context.Context, r schedule.Rollout, m *schedule
 	return nodes
 }
 
-func (w *worker) findIncidents(ctx context.Context, r schedule.Rollout, m *schedule.Member, keep bool) (soak.Record, error) {
+func (w *worker) findIncidents(
+	ctx context.Context, r schedule.Rollout, m *schedule.Member, keep bool,
+) (soak.Record, error) {
 	record, err := w.soakOf(ctx, *m, keep)
 	if err != nil {
 		return record, err

@@ -58,7 +58,7 @@ func (w *worker) beginSoak(ctx context.Context, run string) string {
 }
 
 // soakOf reads the record of the cluster's last good run. That run has left none if it was of an older version, was
-// resumed by hand, or lost its controller at the end. The record is then made from the nodes' logs, and stored if keep says so.
+// resumed by hand, or lost its controller at the end. The record is then made from the nodes' logs; keep stores it.
 func (w *worker) soakOf(ctx context.Context, m schedule.Member, keep bool) (soak.Record, error) {
 	c, last := w.soak(), m.LastGood()
 	lacks := func(r soak.Record) bool { return m.Green != nil && r.Run != last.Run && r.Ended.Before(last.Ended) }

@@ -53,7 +53,9 @@ func (w *worker) awaitTurn(ctx context.Context, claim schedule.Claim) error {
 }
 
 // tryTurn enters the round, unless the turn that it returns has a reason. known is the reason of the last try.
-func (w *worker) tryTurn(ctx context.Context, r schedule.Rollout, window time.Time, known string) (schedule.Turn, error) {
+func (w *worker) tryTurn(
+	ctx context.Context, r schedule.Rollout, window time.Time, known string,
+) (schedule.Turn, error) {
 	me := r[w.place()]
 	turn := r.Turn(me, w.chosen)
 	finished := !r.First(me) && r.Stage(me).Done()

@@ -167,7 +167,7 @@ func (u *Upgrade) part(ctx context.Context, r schedule.Rollout, m schedule.Membe
 	return p
 }
 
-// noteHold keeps the advice for the end of the command. A hold on others has more to say than one on the cluster itself.
+// noteHold keeps the advice for the end of the command. A hold on others says more than one on the cluster itself.
 func (u *Upgrade) noteHold(r schedule.Rollout, h schedule.Hold) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -16,9 +16,10 @@ const argument = "accept_incidents"
 // Accepted reads the names of incidents from a runbook's arguments, which are NAME=VALUE. No name has a character that
 // a list is written with.
 func Accepted(arguments []string) (names []string, err error) {
+	punctuation := func(r rune) bool { return strings.ContainsRune("[]\", \t\n", r) }
 	for _, a := range arguments {
 		if name, list, _ := strings.Cut(a, "="); strings.TrimSpace(name) == argument {
-			names = append(names, strings.FieldsFunc(list, func(r rune) bool { return strings.ContainsRune("[]\", \t\n", r) })...)
+			names = append(names, strings.FieldsFunc(list, punctuation)...)
 		}
 	}
 	for _, name := range names {

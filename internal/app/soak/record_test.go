@@ -54,7 +54,9 @@ func TestAnAcceptedIncidentHoldsAgainWhenItRepeats(t *testing.T) {
 }
 
 func TestAStateIsRememberedOnlyBeforeTheMarkIsReplaced(t *testing.T) {
-	found := []incident.Incident{{Name: "redundancy:pve1:zfs", Seen: true}, {Name: "unread:pve2", Kind: incident.Unread, Seen: true}}
+	found := []incident.Incident{
+		{Name: "redundancy:pve1:zfs", Seen: true}, {Name: "unread:pve2", Kind: incident.Unread, Seen: true},
+	}
 	var r Record
 	r.Remember(found, false)
 	require.Empty(t, r.Open)

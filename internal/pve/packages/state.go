@@ -153,8 +153,8 @@ func Parse(frames frame.Answers) (State, error) {
 	for _, r := range Reads() {
 		a := frames.Get(r.Name)
 		switch r.Name {
-		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps", "kernel_sizes", "summary", "stock",
-			"built_from":
+		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps",
+			"kernel_sizes", "summary", "stock", "built_from":
 			continue // judged below, or an extra
 		}
 		if a.RC != 0 {

@@ -44,7 +44,8 @@ func TestTestedVersionsOnAnUnlikeHost(t *testing.T) {
 		"daemons follow the client": {host: ceph, tested: client("19.2"), repositories: same, want: both("19.2")},
 		"the record of an old run":  {host: ceph, tested: client("19.2"), want: both("19.2")},
 		"daemons stay with it": {
-			host: ceph, tested: client("19.1"), repositories: other, want: both("19.1"), note: "enable the repository ceph-squid",
+			host: ceph, tested: client("19.1"), repositories: other, want: both("19.1"),
+			note: "enable the repository ceph-squid",
 		},
 		"a client that is left behind": {
 			host: ceph, tested: client("19.0"), repositories: other, want: both("19.3"), note: "cannot test 19.3",

@@ -108,7 +108,7 @@ func memberOf(r schedule.Rollout, m schedule.Member, status scheduler.Status, no
 	v := Member{Cluster: m.Cluster, Schedule: m.Name, Stage: string(stage), Problem: cmp.Or(m.Unread, m.Unwell, m.Stale)}
 	v.State, _ = status.State()
 	if open := slices.Concat(m.Incidents, m.Stopped); len(open) > 0 {
-		v.Problem = open[0].Event()
+		v.Problem = schedule.IncidentsOf(m.Cluster, open).Reason
 	}
 	switch {
 	case stage == schedule.Unknown:
