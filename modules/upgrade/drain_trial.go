@@ -82,6 +82,11 @@ func (w *world) soak(ctx context.Context, t module.Target, r module.Roll, left [
 	if s.First == "" || len(r.Away) > 0 {
 		return s, nil
 	}
+	if n := w.Nodes[s.First]; n != nil && n.Err == nil && (r.Soak == 0 || len(n.Running) == 0) {
+		// No age matters, which saves a round trip.
+		s.Ran = witnessesOf(guest.Uptimes{Running: n.Running}, w.Site, w.latest[s.First])
+		return s, nil
+	}
 	var err error
 	s.Ran, err = w.witnesses(ctx, t, s.First)
 	return s, err
