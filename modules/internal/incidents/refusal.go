@@ -45,7 +45,7 @@ func refusal(open []incident.Incident, updated map[string][]string, accepted []s
 	maps.Copy(got, updated)
 	return module.Refusals{{
 		Gate:     gate,
-		Saw:      strings.Join(append(lists.Map(open, incident.Incident.Event), whoGotWhat(got)...), "\n"),
+		Saw:      strings.Join(append(slices.Compact(lists.Map(open, incident.Incident.Event)), whoGotWhat(got)...), "\n"),
 		Want:     "no incident since the update began",
 		Look:     strings.Join(looks, "\n"),
 		Fix:      "find out whether the update is the cause, before another node gets it",
