@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"time"
 )
 
 // What can go wrong with Ceph, for the lab's faults.
@@ -61,7 +62,8 @@ func (m *Model) KillOSD(id string, stays bool) error {
 	m.mu.Unlock()
 	node.m.FailUnit(unit)
 	if !stays {
-		node.m.ScheduleRestart(unit)
+		const restarts = 10 * time.Second
+		m.world.Clock().AfterFunc(restarts, func() { _ = node.m.StartUnit(context.Background(), unit) }) // the unit shows what became of it
 	}
 	return nil
 }

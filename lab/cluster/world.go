@@ -124,12 +124,11 @@ type Node struct {
 	tasks   *pvetool.Tasks
 
 	// Guarded by World.mu.
-	coro         corosync
-	coroSession  int // counts starts and stops
-	pmx          pmxcfs
-	qdev         qdevice
-	rrd          []func() string
-	storageRound func() (time.Time, bool)
+	coro        corosync
+	coroSession int // counts starts and stops
+	pmx         pmxcfs
+	qdev        qdevice
+	rrd         []func() string
 }
 
 // Name is the host name.

@@ -195,7 +195,6 @@ func kill(m *Machine, args []string, out io.Writer, complain func(string, ...any
 				complain("No such process")
 				status = 1
 			}
-			m.daemonSignalled(pid, sig)
 		}
 	}
 	return status

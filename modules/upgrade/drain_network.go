@@ -23,11 +23,10 @@ func (a drainArgs) routes(plans []rolling.Plan) []moves.Route {
 		if p.Fate != rolling.Moves {
 			continue
 		}
-		live := p.Way == guest.Live
-		streams := live || p.DiskBytes > 0
-		routes = append(routes, moves.Route{From: p.From, To: p.To, Streams: streams, Live: live})
+		streams := p.Way == guest.Live || p.DiskBytes > 0
+		routes = append(routes, moves.Route{From: p.From, To: p.To, Streams: streams})
 		if p.ByHA || a.BringHome != string(rolling.ReturnNever) {
-			routes = append(routes, moves.Route{From: p.To, To: p.From, Streams: streams, Live: live})
+			routes = append(routes, moves.Route{From: p.To, To: p.From, Streams: streams})
 		}
 	}
 	return routes

@@ -139,11 +139,7 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 		if sch.After != nil {
 			s.amendOther(ctx, sch.After.Schedule)
 		}
-		reason, _ := w.unmet(ctx)
-		if w.hold.Cause != schedule.NoHold {
-			reason = s.explain(nil, w.hold)
-		}
-		if reason != "" {
+		if reason, _ := w.unmet(ctx); reason != "" {
 			return heldBack(reason)
 		}
 	}
@@ -168,13 +164,10 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 	if sch.Drift { // a run sends its own messages; those of a comparison would wait for a tick
 		defer w.outbox.Flush(ctx)
 	}
-	switch err := w.perform(ctx, claim); {
-	case err != nil || w.passed == nil:
-		return err
-	case w.passed.Held():
-		return heldBack(s.explain(w.passed.rollout, w.passed.Hold))
+	if err = w.perform(ctx, claim); err == nil && w.passed != nil {
+		return heldBack(w.passed.Reason)
 	}
-	return heldBack(w.passed.Reason)
+	return err
 }
 
 func refused(format string, args ...any) error {
