@@ -28,9 +28,11 @@ func newFaultAddCommand(a *app, site *siteOptions) *cobra.Command {
 	var f lab.Fault
 	cmd := &cobra.Command{
 		Use: "add KIND [HOST]", Short: "Inject a fault, now or on a trigger",
-		Long: long(`Injects a fault at once, or when --match, --phase or --after triggers it. HOST is the machine; some kinds need none.
+		Long: long(`Injects a fault at once, or when --match, --phase, --package or --after triggers it.
+HOST is the machine; some kinds need none.
 
   pxrun lab fault add -i site.hcl power-off pve3
+  pxrun lab fault add -i site.hcl guest-crash --package pve-qemu-kvm --phase guest:arrived:vm --after 20s
   pxrun lab fault add -i site.hcl lie pve2 --match 'pvecm add' --value 'Unable to join'
   pxrun lab fault add -i site.hcl cut-ssh pve2 --match 'pvecm add'`, exitOK),
 		Args: checked(cobra.RangeArgs(1, 2)),
@@ -46,6 +48,7 @@ func newFaultAddCommand(a *app, site *siteOptions) *cobra.Command {
 	flags.StringVar(&f.Value, "value", "", "the fault's parameter: see lab fault list")
 	flags.StringVar(&f.Match, "match", "", "trigger when a program starts whose command line matches this regular `EXPRESSION`")
 	flags.StringVar(&f.Phase, "phase", "", "trigger at this point inside a long program, such as join:added")
+	flags.StringVar(&f.Package, "package", "", "trigger on each node that gets this update: `NAME` or NAME=VERSION")
 	flags.IntVar(&f.Nth, "nth", 0, "trigger at the n-th matching call")
 	flags.BoolVar(&f.Every, "every", false, "trigger at each matching call")
 	flags.DurationVar(&f.After, "after", 0, "trigger after this much lab time")

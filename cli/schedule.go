@@ -87,7 +87,8 @@ func newScheduleRunCommand(a *app, o *runOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "run NAME", Short: "Run a schedule now", Args: checked(cobra.ExactArgs(1)),
 		Long: long(`Runs a schedule now, in your name, with a window that begins now. It shows the plan and asks, as apply does. The next firing still
-runs.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
+runs. An --arg wins over the schedule's own. Incidents of other clusters that it accepts stay accepted,
+also if you then answer no.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
 			if u := s.UpgradeOf(args[0]); u != nil && !force {
 				return u.Apply(ctx, signals)
@@ -96,6 +97,7 @@ runs.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterr
 		}),
 	}
 	cmd.Flags().BoolVar(&o.AutoApprove, "auto-approve", false, "run without asking")
+	o.argFlag(cmd.Flags())
 	cmd.Flags().BoolVar(&force, "force", false, "run despite a blackout, a pause, an after block or the waves")
 	return cmd
 }

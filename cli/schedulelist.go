@@ -30,6 +30,7 @@ the recent firings too. Messages that have not been delivered are shown with the
 			if len(all) == 0 {
 				a.note("the site has no schedule block. See an example, in an empty folder: pxrun init --example nightly-upgrade")
 			}
+			s.AddHolds(ctx, all)
 			code, shown := exitOK, map[string]bool{}
 			for _, status := range all {
 				if shown[status.Cluster] && !a.global.json { // they are those of the cluster
@@ -61,6 +62,8 @@ type scheduleObject struct {
 	Conflict    *schedule.Conflict `json:"conflict,omitempty"`
 	Undelivered []outbox.Item      `json:"undelivered,omitempty"`
 	Drift       *drift.State       `json:"drift,omitempty"`
+	// Held says what keeps it from its turn in the waves.
+	Held string `json:"held,omitempty"`
 }
 
 func (a *app) showEdited(edited []scheduler.Status, err error) error {
@@ -75,12 +78,16 @@ func (a *app) showEdited(edited []scheduler.Status, err error) error {
 func (a *app) showSchedule(s scheduler.Status, history bool) error {
 	word, detail := s.State()
 	detail = a.secrets.Redact(detail)
+	held := a.secrets.Redact(s.Held)
 	next := s.NextRun()
 	if !s.Pause.Covers(s.Now) {
 		s.Pause = nil
 	}
 	if a.global.json {
-		return report.WriteObject(a.Out, scheduleObject{"schedule", s.Name, s.Runbook, s.Cluster, word, detail, next, s.Pause, s.History, s.Conflict, s.Undelivered, s.Found})
+		return report.WriteObject(a.Out, scheduleObject{
+			"schedule", s.Name, s.Runbook, s.Cluster, word, detail, next,
+			s.Pause, s.History, s.Conflict, s.Undelivered, s.Found, held,
+		})
 	}
 	what := s.Runbook
 	if s.Drift {
@@ -89,6 +96,9 @@ func (a *app) showSchedule(s scheduler.Status, history bool) error {
 	lines := []string{strings.TrimSuffix(s.Name+": "+what+" on "+s.Cluster, " on "), "  now   " + strings.ReplaceAll(cmp.Or(detail, word), "\n", "\n        ")}
 	if s.Pause != nil && word != "paused" {
 		lines = append(lines, "        "+s.Pause.Describe(s.Schedule))
+	}
+	if held != "" {
+		lines = append(lines, "  held  "+strings.ReplaceAll(held, "\n", "\n        "))
 	}
 	if !next.IsZero() {
 		lines = append(lines, "  next  "+s.Stamp(next))

@@ -86,6 +86,8 @@ type run struct {
 	blocks  map[*Rolling]module.Block
 	hooked  map[event.Owed]bool // the tasks of hooks that are through
 
+	watches sync.Map // *blockWatch by *Rolling
+
 	// unlock gives the lease back for a while; retake is nil if it must be kept.
 	unlock func() (retake func() error)
 }
@@ -140,6 +142,9 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	if p.Empty() && len(r.scriptUndos()) == 0 {
 		r.nothing(ctx, p)
 		r.clearDebts(work)
+		if err := r.endUnfinished(ctx, work); err != nil {
+			return err
+		}
 		return r.yield(ctx, work)
 	}
 	if r.e.early.Load() {

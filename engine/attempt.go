@@ -26,6 +26,10 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	defer func() { err = cause(ctx, err) }()
 
 	block := r.blockOf(n.block, on[0].Name)
+	trial := r.dueTrial(n, subject)
+	if trial != nil {
+		block.InTrial = true
+	}
 	look := &target{e: r.e, b: r.b, n: n, hosts: on, run: r, block: block}
 	act := &target{e: r.e, b: r.b, n: n, hosts: on, run: r, acts: true, block: block}
 	if n.needsHost() {
@@ -65,6 +69,10 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		o.notDone = promises(changes)
 		return err
 	}
+	if err := r.passWatch(ctx, n, subject, changes); err != nil {
+		o.notDone = promises(changes)
+		return err
+	}
 	if len(changes) > 0 && (hp == nil || len(hp.Changes) == 0 || hp.Changes[0].Predicted != "") {
 		r.e.tell(ctx, n.task.Path, subject, event.StepPlanned{Changes: n.shown(changes, r.e.cfg.Secrets)})
 	}
@@ -72,7 +80,16 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		o.notDone = promises(changes)
 		return err
 	}
-	if err := r.converge(ctx, unbounded, c, look, act, hp, changes, o); err != nil {
+	err = r.converge(ctx, unbounded, c, look, act, hp, changes, o)
+	if err == nil && trial != nil {
+		err = trial.await(unbounded, look)
+		ctx, cancel = n.timeout(unbounded)
+		defer cancel()
+		if err == nil {
+			err = r.convergeAgain(ctx, unbounded, c, look, act, o)
+		}
+	}
+	if err != nil {
 		o.notDone = append(o.notDone, promises(after)...)
 		return err
 	}

@@ -13,6 +13,9 @@ import (
 
 // book is a runbook as the engine works with it: its tasks in order, each with what is known about it so far.
 type book struct {
+	// unfinished has the watch of each block whose plan has met an unfinished update: *blockWatch by *Rolling.
+	unfinished sync.Map
+
 	rb     *Runbook
 	nodes  []*node
 	byTask map[*Task]*node

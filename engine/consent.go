@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
@@ -67,7 +68,7 @@ func (g *rolling) decide(host string, takes time.Duration) verdict {
 	cfg := g.r.e.cfg
 	return position{
 		block: g.b, terms: g.currentTerms(), now: cfg.Clock.Now(), began: g.began, beginBy: cfg.BeginBy, unattended: cfg.FinishBegun,
-		left: g.w.left, idle: g.unclosed, away: g.w.away, host: host, takes: takes,
+		left: g.w.left, idle: g.unclosed, away: g.w.away, host: host, takes: takes, trial: trialBefore(g.trials, host),
 	}.decide()
 }
 
@@ -77,7 +78,7 @@ func (g *rolling) obey(ctx context.Context, v verdict) {
 	case closeTurn:
 		g.unclosed = without(g.unclosed, v.host)
 		g.publish()
-		if end := g.turn(ctx, v.host, nil); !end.ok {
+		if end := g.turn(ctx, v.host, nil, module.Trial{}); !end.ok {
 			g.w.done = without(g.w.done, v.host)
 			g.ended(end)
 		}
@@ -85,7 +86,8 @@ func (g *rolling) obey(ctx context.Context, v verdict) {
 		g.unclosed, g.w.done = without(g.unclosed, v.host), without(g.w.done, v.host)
 		g.w.down(v.host, v.host+" failed before the takeover")
 	case awaitSoak:
-		g.soak(ctx, v.host)
+		g.beginSoak(ctx, v.host)
+		g.endSoak(ctx, v.host)
 	case awaitWindow:
 		g.awaitWindow(ctx, v.until)
 	case askApproval:
@@ -111,17 +113,32 @@ func (c Config) mustFinish(b *Rolling, hosts ...string) bool {
 	})
 }
 
-// soak serves the soak of a host, or what an earlier process has left of it.
-func (g *rolling) soak(ctx context.Context, host string) {
-	clock, served := g.r.e.cfg.Clock, time.Duration(0)
-	began := clock.Now()
-	switch own := g.currentTerms().Of(g.b.Name, host); {
-	case own.Soaked:
-		return
-	case !own.SoakSince.IsZero():
-		served = min(max(began.Sub(own.SoakSince), 0), g.b.Soak)
+// soakServed is how much of a host's soak has passed; open is false before its beginning and after its end.
+func (g *rolling) soakServed(host string) (served time.Duration, open bool) {
+	since := g.currentTerms().Of(g.b.Name, host).SoakSince
+	if since.IsZero() {
+		return 0, false
 	}
+	return min(max(g.r.e.cfg.Clock.Now().Sub(since), 0), g.b.Soak), true
+}
+
+// beginSoak begins the soak of a host, or takes up what an earlier process has left of it.
+func (g *rolling) beginSoak(ctx context.Context, host string) {
+	if g.currentTerms().Of(g.b.Name, host).Soaked {
+		return
+	}
+	served, _ := g.soakServed(host)
 	g.record(ctx, host, event.Waiting{For: event.SoakOver, Saw: "soaking", Duration: served, Limit: g.b.Soak})
+}
+
+// endSoak waits for the rest of a soak that has begun.
+func (g *rolling) endSoak(ctx context.Context, host string) {
+	served, open := g.soakServed(host)
+	if !open {
+		return
+	}
+	clock := g.r.e.cfg.Clock
+	began := clock.Now()
 	waiting, stop := g.r.untilStopped(ctx)
 	defer stop()
 	waited := event.Waited{For: event.SoakOver}

@@ -24,6 +24,7 @@ func (e *Engine) course(ctx context.Context, b *book, t *target, a asked, result
 		return nil, nil
 	}
 	roll := module.Roll{Block: a.block.Name, MaxUnavailable: a.block.MaxUnavailable.of(len(a.hosts)), Canary: newWindow(a.hosts, a.block).canaries, Planning: a.state == nil, PerSite: a.block.PerSite}
+	roll.Soak = a.block.Soak
 	if a.block.MaxUnavailable.Percent {
 		roll.Percent = a.block.MaxUnavailable.N
 	} else if a.block.PerSite {
@@ -91,7 +92,7 @@ func (p *planner) rolling(ctx context.Context, block *Rolling, planned []module.
 		bp.Error = err.Error()
 		bp.Order = []string{}
 	} else {
-		p.course(ctx, block, &bp, hosts, works)
+		p.watchedCourse(ctx, block, &bp, hosts, works)
 	}
 	if block.Pause == BeforeHost || block.Pause == AfterFirst && len(bp.Order) > 1 {
 		bp.Impact.Excludes = append(bp.Impact.Excludes, "the wait for approval")
@@ -153,9 +154,10 @@ func (p *planner) course(ctx context.Context, block *Rolling, bp *BlockPlan, hos
 		return
 	}
 	bp.Impact, bp.Rounds = course.Impact, course.Rounds
+	bp.TrialTime = block.trialTime(course.Order, course.Trials)
 	n, _ := p.b.roller(block)
 	if !p.e.cfg.mustFinish(block, hosts...) {
-		f := block.foresee(p.e.cfg.Clock.Now(), course.Order, course.Takes, bp.AtOnce)
+		f := block.foresee(p.e.cfg.Clock.Now(), course, bp.AtOnce)
 		advised := len(course.Refusals)
 		f.tell(course)
 		_ = n.advise(course.Refusals[advised:]) // in place

@@ -16,10 +16,12 @@ type forecast struct {
 	ends  string    // what ends the time: "the window closes Sat 05:00 UTC"
 	// most says that the gates may let fewer go at once, so that more hosts are late.
 	most string
+	// shortened says that the first host waits for only a part of its trial.
+	shortened string
 }
 
 // foresee goes through the hosts in their order as allowed will, up to max of them at once and the first ones alone.
-func (b *Rolling) foresee(now time.Time, order []string, takes map[string]time.Duration, most int) forecast {
+func (b *Rolling) foresee(now time.Time, c *module.Course, most int) forecast {
 	var f forecast
 	var end time.Time
 	if b.Hours != nil {
@@ -43,20 +45,32 @@ func (b *Rolling) foresee(now time.Time, order []string, takes map[string]time.D
 	for i := range free {
 		free[i] = now
 	}
-	for i, host := range order {
+	for i, host := range c.Order {
 		first := 0
 		for j := range free {
 			if free[j].Before(free[first]) {
 				first = j
 			}
 		}
-		done := free[first].Add(takes[host])
+		done, trial := free[first].Add(c.Takes[host]), trialBefore(c.Trials, host)
+		if spare := end.Sub(done); i == 0 && spare > 0 && spare < trial.Wait {
+			trial.Wait = shortTrial(spare)
+			f.shortened = shortTrialText(trial, trial.Wait)
+		}
+		done = done.Add(trial.Wait)
 		if done.After(end) {
-			f.late = order[i:]
+			f.late = c.Order[i:]
 			return f
 		}
-		free[first] = done.Add(b.Soak)
-		if i < b.Canary { // nobody begins beside it
+		for j := range free { // nobody begins during a trial
+			free[j] = free[j].Add(trial.Wait)
+		}
+		own := trialOf(c.Trials, host)
+		free[first] = done
+		if !b.soaksDuring(own) {
+			free[first] = done.Add(b.Soak)
+		}
+		if i < b.Canary || own.First == host { // nobody begins beside it
 			for j := range free {
 				free[j] = free[first]
 			}
@@ -71,6 +85,9 @@ func (f forecast) tell(c *module.Course) {
 	var lead []string
 	if !f.opens.IsZero() {
 		lead = append(lead, fmt.Sprintf("The first starts when the window opens, %s.", stamp(f.opens)))
+	}
+	if f.shortened != "" {
+		lead = append(lead, f.shortened)
 	}
 	switch {
 	case len(f.late) == 0:

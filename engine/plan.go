@@ -74,6 +74,8 @@ type BlockPlan struct {
 	Impact               module.Impact `json:"-"`
 	Rounds, AtOnce, Late int           `json:"-"`
 	Soak                 time.Duration `json:"-"`
+	// TrialTime is what proving the first host with guests adds to the soaks between rounds.
+	TrialTime time.Duration `json:"-"`
 	// Error says why the block must not be begun.
 	Error   string          `json:"error,omitempty"`
 	Refused module.Refusals `json:"refused,omitempty"`

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,7 +32,10 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 		concerned = slices.Concat(order, cl.Nodes)
 	}
 	roll.terms = termsOf(r.e.earlierTerms(), b.Name, concerned, r.e.cfg.FinishBegun)
+	roll.watch = r.e.watchOf(r.b, b, order, r.results.view())
+	r.watches.Store(b, roll.watch)
 	roll.through(ctx)
+	roll.endWatch(ctx)
 	for _, rec := range r.recordsOf(b) {
 		if rec.begun {
 			r.stepDone(ctx, rec)
@@ -81,6 +85,11 @@ type rolling struct {
 	unclosed []string
 	ends     chan turn     // how turns have ended
 	retry    time.Duration // Course.Retry of the last course
+	watch    *blockWatch   // nil if it has none
+	// trials and favor are those of the last course. trial is the one that is open.
+	trials []module.Trial
+	favor  map[string]string
+	trial  *openTrial
 
 	mu    sync.Mutex
 	terms event.Terms
@@ -118,8 +127,8 @@ func (g *rolling) through(ctx context.Context) {
 			}
 			w.begin(host)
 			g.publish()
-			steps := g.stepsFor(host)
-			hosts.Go(func() { g.ends <- g.turn(ctx, host, steps) })
+			steps, trial := g.stepsFor(host), trialOf(g.trials, host)
+			hosts.Go(func() { g.ends <- g.turn(ctx, host, steps, trial) })
 		}
 		g.publish()
 		if len(w.away) == 0 {
@@ -150,6 +159,9 @@ func (g *rolling) awaitTurn(ctx context.Context) {
 	select {
 	case end := <-g.ends:
 		g.ended(end)
+	case <-g.trialPassed():
+		g.trial = nil
+		g.collect()
 	case <-due:
 		g.collect()
 	}
@@ -160,6 +172,9 @@ func (g *rolling) ended(end turn) {
 		g.w.halt(err.Error()) // before the turn that it cut off counts as a failure
 	}
 	g.w.ended(end.host, end.ok)
+	if g.trial != nil && g.trial.Second == end.host {
+		g.trial = nil
+	}
 	if end.asItWas {
 		g.w.restored = append(g.w.restored, end.host)
 	}
@@ -191,8 +206,8 @@ func (g *rolling) stepsFor(host string) []Step {
 	return g.b.Steps
 }
 
-// turn takes a host through the steps, lets it soak, and does what is between hosts.
-func (g *rolling) turn(ctx context.Context, host string, steps []Step) turn {
+// turn takes a host through the steps, lets it soak, and does what is between hosts. trial is to prove the host.
+func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial module.Trial) turn {
 	r, start := g.r, g.r.e.cfg.Clock.Now()
 	ok := r.steps(ctx, steps, []string{host})
 	if _, out := r.droppedAt(host); out || r.cutShort(g.b, host) {
@@ -204,7 +219,10 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step) turn {
 	unfinished := false
 	if ok && len(r.blockOf(g.b, host).Later) > 0 {
 		if g.b.Soak > 0 {
-			g.soak(ctx, host)
+			g.beginSoak(ctx, host)
+		}
+		if !g.b.soaksDuring(trial) {
+			g.endSoak(ctx, host)
 		}
 		if unfinished = r.blocked() != nil; !unfinished {
 			ok = r.steps(ctx, g.b.Between, []string{host})
@@ -245,7 +263,7 @@ func (g *rolling) publish() {
 	}
 	g.r.blocks[g.b] = module.Block{
 		Name: g.b.Name, Away: slices.Clone(g.w.away), Later: slices.Clone(g.w.left), Done: slices.Clone(g.w.done),
-		Failed: g.w.out(),
+		Failed: g.w.out(), Favor: g.favor,
 	}
 }
 
@@ -264,7 +282,7 @@ func (r *run) blockOf(b *Rolling, host string) *module.Block {
 // next is the host that is to be begun now; false if none may, be it for now or for good.
 func (g *rolling) next(ctx context.Context) (string, bool) {
 	w := g.w
-	for w.ready() && ctx.Err() == nil {
+	for w.ready() && g.trial == nil && ctx.Err() == nil {
 		if g.skipIdle(ctx) {
 			continue
 		}
@@ -289,6 +307,8 @@ func (g *rolling) next(ctx context.Context) (string, bool) {
 			continue
 		}
 		g.count++
+		g.openTrialBefore(host, v.trialLimit)
+		takes += cmp.Or(v.trialLimit, trialBefore(g.trials, host).Wait)
 		g.record(ctx, host, event.NodeStarted{Block: g.b.Name, Index: g.count, Of: g.total, Takes: takes, First: v.first})
 		return host, true
 	}
@@ -330,10 +350,7 @@ func (g *rolling) choose(ctx context.Context) (host string, takes time.Duration,
 	}
 	r.e.links.forget(everyHost)
 	t := &target{e: r.e, b: r.b, run: r, block: r.blockOf(g.b, "")}
-	course, err := r.e.course(ctx, r.b, t, asked{block: g.b, hosts: g.hosts, works: g.works, state: w}, r.results.view())
-	if err == nil && len(course.Refusals) > 0 {
-		err = course.Refusals
-	}
+	course, err := g.watchedCourse(ctx, t)
 	if err == nil && course.Restarts != "" {
 		err = r.e.expectRestart(ctx, course.Restarts)
 	}
@@ -348,6 +365,7 @@ func (g *rolling) choose(ctx context.Context) (host string, takes time.Duration,
 		g.retry = course.Retry
 		return "", 0, false
 	}
+	g.trials, g.favor = course.Trials, course.Favor
 	r.e.tellCourse(ctx, n.task.Path, g.b.Name, course)
 	next := slices.DeleteFunc(slices.Clone(course.Next), func(h string) bool { return !slices.Contains(w.left, h) })
 	switch {

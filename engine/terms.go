@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 )
 
 // position is all that decides what a rolling block may do next. A run that was never interrupted is only the simplest case:
@@ -25,6 +26,7 @@ type position struct {
 	// host is the candidate, and takes its expected time; "" asks what is due before one is chosen.
 	host  string
 	takes time.Duration
+	trial module.Trial // that the candidate has to wait for
 }
 
 // action is what a block does next.
@@ -50,6 +52,8 @@ type verdict struct {
 	ask    event.Paused // of askApproval
 	// first says that the host to proceed with is the one after which an approval is due.
 	first bool
+	// trialLimit shortens the trial that it has to wait for; 0 does not.
+	trialLimit time.Duration
 }
 
 // decide is the one function that says what may happen next: for the first process of a run, a takeover, a resume, and the
@@ -83,13 +87,15 @@ func (p position) decide() verdict {
 		again.Until = WithinWindow(again.Until, p.beginBy)
 		return verdict{action: askApproval, host: h.Host, ask: again}
 	}
-	if v := p.inTime(); v.action != proceed {
+	v := p.inTimeWithTrial()
+	if v.action != proceed {
 		return v
 	}
 	if p.needsApproval(own) {
 		return verdict{action: askApproval, host: p.host, ask: p.question()}
 	}
-	return verdict{first: p.block.Pause == AfterFirst && !own.Approved && !own.Started}
+	v.first = p.block.Pause == AfterFirst && !own.Approved && !own.Started
+	return v
 }
 
 // cutOff reports whether a takeover has yet to finish a host. That comes first, whatever the time.
@@ -99,7 +105,8 @@ func (p position) cutOff(h event.HostTerms) bool {
 
 // soaking reports whether another host's soak has time left that no turn of this process is serving.
 func (p position) soaking(h event.HostTerms) bool {
-	return !h.SoakSince.IsZero() && h.Host != p.host && !slices.Contains(p.away, h.Host) && p.now.Before(h.SoakSince.Add(p.block.Soak))
+	served := h.Host == p.host || slices.Contains(p.away, h.Host) || p.servesSoak(h.Host)
+	return !h.SoakSince.IsZero() && !served && p.now.Before(h.SoakSince.Add(p.block.Soak))
 }
 
 // stillAsked reports whether a question of an earlier process covers the candidate. One that has expired meanwhile stands for

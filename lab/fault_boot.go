@@ -12,7 +12,7 @@ import (
 )
 
 // bootPhases are the points of a node's start at which a fault can strike: after firmware and boot loader, before the first unit.
-var bootPhases = []string{"boot:start"}
+var bootPhases = []string{"boot:start", "boot:done"}
 
 // boot decides how a host comes up.
 func (h *host) boot(ctx context.Context) (machine.Boot, error) {

@@ -14,7 +14,8 @@ import (
 // migratePhases are the points of guests' starts, stops, migrations and disk moves at which a fault can strike. Those of
 // migrations are also reached as "migrate:transfer:100", for the one guest.
 var migratePhases = []string{
-	"guest:worker", "guest:template",
+	"guest:worker", "guest:template", "guest:start:vm", "guest:start:ct",
+	"guest:arrived", "guest:arrived:vm", "guest:arrived:ct",
 	"guest:create", "guest:clone", "guest:restore", "guest:start", "guest:stop", "migrate:start", "migrate:locked", "migrate:copying", "migrate:connected", "migrate:transfer", "migrate:moved", "move-disk:copying",
 }
 
@@ -97,19 +98,6 @@ func guestFault(set func(w *guest.World, id int, on bool)) strike {
 		set(l.guests, id, true)
 		return func() error { set(l.guests, id, false); return nil }, nil
 	}
-}
-
-// crashGuest ends a guest's process.
-func crashGuest(_ context.Context, l *Lab, h *host, f Fault) (func() error, error) {
-	g, err := guestsOf(l, h)
-	if err != nil {
-		return nil, err
-	}
-	id, err := guestID(f.Value)
-	if err != nil {
-		return nil, err
-	}
-	return nil, g.Crash(id)
 }
 
 // loseBridge gives a bridge another name, so that no guest can use it; its addresses stay.

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -27,4 +28,19 @@ func ailingDisk(_ context.Context, _ *Lab, h *host, f Fault) (func() error, erro
 	}
 	name, what, _ := strings.Cut(f.Value, ":")
 	return func() error { return h.disks.Ail(name, "") }, h.disks.Ail(name, what)
+}
+
+func degradeArray(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
+	if h.disks == nil {
+		return nil, fmt.Errorf("%s has no local disks", h.spec.Name)
+	}
+	name := cmp.Or(f.Value, "md0")
+	return func() error { return h.disks.DegradeArray(name, false) }, h.disks.DegradeArray(name, true)
+}
+
+func cutPath(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
+	if h.disks == nil {
+		return nil, fmt.Errorf("%s has no local disks", h.spec.Name)
+	}
+	return h.disks.CutPath(f.Value)
 }

@@ -27,6 +27,9 @@ type Fault struct {
 	Target string `json:"target,omitempty"`
 	Value  string `json:"value,omitempty"`
 
+	// Package ties the fault to NAME=VERSION, or with NAME alone to any version but the present one. It happens on each
+	// host that has that version, or on the target only. Without Match or Phase it happens at the installation.
+	Package string `json:"package,omitempty"`
 	// Match is a regular expression on a program's command line, like "pvecm add": the fault happens when such a program
 	// starts on the target.
 	Match string `json:"match,omitempty"`
@@ -55,6 +58,9 @@ func (f Fault) String() string {
 			parts = append(parts, p.name+"="+p.value)
 		}
 	}
+	if f.Package != "" {
+		parts = append(parts, "package="+f.Package)
+	}
 	if f.Nth > 1 {
 		parts = append(parts, fmt.Sprintf("nth=%d", f.Nth))
 	}
@@ -81,8 +87,9 @@ type FaultKind struct {
 type planned struct {
 	Fault
 	match *regexp.Regexp
-	gone  chan struct{} // closed when it is cleared
-	calls int
+	gone  chan struct{}  // closed when it is cleared
+	calls map[string]int // by the host that it strikes
+	tie   *tie
 	undo  []func() error
 	stop  func() bool
 }
@@ -116,7 +123,7 @@ func (l *Lab) AddFault(f Fault) (int, error) {
 	if !ok {
 		return 0, fmt.Errorf("unknown fault %q; use one of %s", f.Kind, strings.Join(faultNames(), ", "))
 	}
-	p := &planned{Fault: f, gone: make(chan struct{})}
+	p := &planned{Fault: f, gone: make(chan struct{}), calls: map[string]int{}}
 	if f.Match != "" {
 		match, err := regexp.Compile(f.Match)
 		if err != nil {
@@ -127,7 +134,15 @@ func (l *Lab) AddFault(f Fault) (int, error) {
 	if f.Phase != "" && !slices.Contains(Phases(), phaseOf(f.Phase)) {
 		return 0, fmt.Errorf("fault %s: unknown phase %q; use one of %s", f.Kind, f.Phase, strings.Join(Phases(), ", "))
 	}
-	if kind.needsTarget && l.net.host(f.Target) == nil {
+	needsTarget := kind.needsTarget
+	if f.Package != "" {
+		var err error
+		if p.tie, err = l.newTie(f.Package); err != nil {
+			return 0, fmt.Errorf("fault %s: %w", f.Kind, err)
+		}
+		needsTarget = f.Target != ""
+	}
+	if needsTarget && l.net.host(f.Target) == nil {
 		return 0, fmt.Errorf("fault %s: no host %q in the lab", f.Kind, f.Target)
 	}
 	if kind.inProgram && f.Match == "" && f.Phase == "" {
@@ -139,17 +154,17 @@ func (l *Lab) AddFault(f Fault) (int, error) {
 	l.faults.list = append(l.faults.list, p)
 	l.faults.mu.Unlock()
 
-	if f.Match != "" || f.Phase != "" {
+	if f.Match != "" || f.Phase != "" || f.Package != "" {
 		return p.ID, nil
 	}
 	if f.After > 0 {
-		stop := l.clock.AfterFunc(f.After, func() { _ = l.strike(l.ctx, p) }) // a fault that cannot happen shows no hits
+		stop := l.clock.AfterFunc(f.After, func() { _ = l.strike(l.ctx, p, f.Target) }) // a fault that cannot happen shows no hits
 		l.faults.mu.Lock()
 		p.stop = stop
 		l.faults.mu.Unlock()
 		return p.ID, nil
 	}
-	if err := l.strike(l.ctx, p); err != nil {
+	if err := l.strike(l.ctx, p, f.Target); err != nil {
 		_ = l.ClearFault(p.ID)
 		return 0, fmt.Errorf("fault %s: %w", f.Kind, err)
 	}
@@ -198,14 +213,14 @@ func (l *Lab) ClearFault(id int) error {
 }
 
 // strike makes a fault happen. What it returns is the failure of the program in which it happened, if any.
-func (l *Lab) strike(ctx context.Context, p *planned) error {
+func (l *Lab) strike(ctx context.Context, p *planned, target string) error {
 	kind := faultKinds[p.Kind]
-	f := p.Fault
-	f.cleared = p.gone
 	l.faults.mu.Lock()
+	f := p.Fault
+	f.Target, f.cleared = target, p.gone
 	p.Hits++ // at once: one that lasts is to be seen while it does
 	l.faults.mu.Unlock()
-	undo, err := kind.strike(ctx, l, l.net.host(p.Target), f)
+	undo, err := kind.strike(ctx, l, l.net.host(target), f)
 	l.faults.mu.Lock()
 	var text *programFailure
 	if err != nil && !errors.As(err, &text) && ctx.Err() == nil {
@@ -217,7 +232,7 @@ func (l *Lab) strike(ctx context.Context, p *planned) error {
 		cleared = true
 	default:
 		if undo != nil {
-			p.undo = append(p.undo, undo)
+			p.undo = append(p.undo, p.tie.keep(target, undo))
 		}
 	}
 	l.faults.mu.Unlock()
@@ -245,17 +260,17 @@ func (e *programFailure) Unwrap() error {
 }
 
 // due returns the faults that happen now at a call, a call being counted for each that matches.
-func (l *Lab) due(matches func(*planned) bool) []*planned {
+func (l *Lab) due(host string, matches func(*planned) bool) []*planned {
 	l.faults.mu.Lock()
 	defer l.faults.mu.Unlock()
 	var out []*planned
 	for _, p := range l.faults.list {
-		if !matches(p) {
+		if !matches(p) || !l.onTarget(p, host) || !p.tie.holds(l, host) {
 			continue
 		}
-		p.calls++
-		first := max(1, p.Nth)
-		if p.calls != first && (!p.Every || p.calls < first) {
+		p.calls[p.victim(host)]++
+		calls, first := p.calls[p.victim(host)], max(1, p.Nth)
+		if calls != first && (!p.Every || calls < first) {
 			continue
 		}
 		if p.Chance <= 0 || p.Chance >= 1 || l.faults.random.Float64() < p.Chance {
@@ -275,29 +290,38 @@ func (l *Lab) onTarget(p *planned, host string) bool {
 
 // interrupt is asked by the model's long programs at their phases.
 func (l *Lab) interrupt(ctx context.Context, node, phase string) error {
-	for _, p := range l.due(func(p *planned) bool { return p.Phase != "" && p.Phase == phase && l.onTarget(p, node) }) {
-		if p.After > 0 {
-			if err := l.clock.Sleep(ctx, p.After); err != nil {
-				return err
-			}
-		}
-		if err := l.strike(ctx, p); err != nil {
+	if phase == installedPhase {
+		l.untie(node)
+	}
+	for _, p := range l.due(node, func(p *planned) bool { return p.phase() == phase }) {
+		if err := l.trigger(ctx, p, node); err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
 }
 
+// trigger makes a fault happen whose moment has come on a host. A program waits for its delay, unless it is a symptom.
+func (l *Lab) trigger(ctx context.Context, p *planned, host string) error {
+	if p.isSymptom() {
+		l.showSymptom(p, host)
+		return nil
+	}
+	if p.After > 0 {
+		if err := l.clock.Sleep(ctx, p.After); err != nil {
+			return err
+		}
+	}
+	return l.strike(ctx, p, p.victim(host))
+}
+
 // beforeProgram is asked when a program starts on a machine. handled means that the program is not run.
 func (l *Lab) beforeProgram(ctx context.Context, host string, argv []string) (failure *programFailure, handled bool) {
 	matches := func(p *planned) bool {
-		return p.match != nil && l.onTarget(p, host) && p.match.MatchString(strings.Join(argv, " "))
+		return p.match != nil && p.match.MatchString(strings.Join(argv, " "))
 	}
-	for _, p := range l.due(matches) {
-		if p.After > 0 && l.clock.Sleep(ctx, p.After) != nil {
-			return nil, false
-		}
-		err := l.strike(ctx, p)
+	for _, p := range l.due(host, matches) {
+		err := l.trigger(ctx, p, host)
 		if errors.As(err, &failure) {
 			return failure, true
 		}

@@ -96,6 +96,7 @@ func New(spec Spec) (*Lab, error) {
 	l.storage.SetCeph(l.ceph)
 	l.guests = guest.New(l.world, guest.Options{RAMSpeed: int64(spec.RAMSpeed) << 20, DiskSpeed: int64(spec.DiskSpeed) << 20})
 	l.ha = ha.New(l.world, l.guests)
+	l.storage.HoldGuestsWith(l.guests.HoldForBackup)
 	l.guests.OnMoved(l.storage.GuestMoved)
 	l.guests.StorageUsable(l.storage.Usable)
 	l.guests.KeepImages(l.storage)

@@ -84,6 +84,11 @@ func (h *host) installUpdates(ctx context.Context, kernel string) error {
 			h.setPenalties(true)
 		}
 	})
+	h.machine.OnPower(func(up bool) {
+		if up {
+			_ = h.lab.interrupt(h.lab.ctx, h.spec.Name, "boot:done") // there is no program to fail
+		}
+	})
 	for _, name := range slices.Sorted(maps.Keys(h.spec.Versions)) {
 		if err := h.updates.Set(ctx, name, h.spec.Versions[name]); err != nil {
 			return err
@@ -94,7 +99,7 @@ func (h *host) installUpdates(ctx context.Context, kernel string) error {
 
 // aptPhases are the points of apt and dpkg at which a fault can strike. Those with packages are also reached as
 // "apt:setup:pve-manager", for the one package.
-var aptPhases = []string{"apt:update", "apt:download", "apt:unpack", "apt:extract", "apt:setup", "apt:end"}
+var aptPhases = []string{"apt:update", "apt:download", "apt:unpack", "apt:extract", "apt:setup", "apt:installed", "apt:end"}
 
 func updateFaults(add addKind) {
 	add("conffile", "an update conflicts with a modified configuration file", "file (default: /etc/vzdump.conf)", true, changeConffile)

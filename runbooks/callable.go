@@ -90,6 +90,9 @@ func (l *loader) directArguments(declared []*Variable, runbook string, at hcl.Ra
 	}
 	for _, a := range append(l.argumentsFromEnvironment(declared), l.opts.Arguments...) {
 		i := slices.IndexFunc(declared, func(v *Variable) bool { return v.Name == a.Name })
+		if i < 0 && a.Name == "accept_incidents" && len(l.site.Clusters) > 1 {
+			continue // it also lifts the hold of one cluster on another, whatever the runbook
+		}
 		if i < 0 {
 			l.report(diag.Error("Unknown argument", fmt.Sprintf("The runbook %q has no argument %q.%s", runbook, a.Name, suggestion(a.Name, namesOf(declared))), at))
 			continue

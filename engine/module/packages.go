@@ -20,6 +20,9 @@ type TestedPackages struct {
 	Versions map[string]string `json:"versions"`
 	// Kernels are those that its nodes have booted.
 	Kernels []string `json:"kernels"`
+	// Sources has the versions by source package, and Repositories names those of Proxmox VE and Ceph that it uses.
+	Sources      map[string]string `json:"sources,omitempty"`
+	Repositories []string          `json:"repositories,omitempty"`
 }
 
 // Kind names the record.

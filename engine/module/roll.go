@@ -26,6 +26,8 @@ type Roll struct {
 	// number. What a place is, the Roller knows.
 	PerSite bool
 	Percent int
+	// Soak is how long a host is watched before the next one is worked on.
+	Soak time.Duration
 	// Away are the hosts that are under way, Done those that are through, Failed those that failed and may be in any state.
 	// All are empty while planning.
 	Away, Done, Failed []string
@@ -69,6 +71,20 @@ type Course struct {
 	Restarts string
 	// Showing is the course for people and programs: who moves where and why, what is left, what stops.
 	Showing *Showing
+	// Trials prove the hosts that go first. Favor maps a host to the one that should get guests of it for that.
+	Trials []Trial
+	Favor  map[string]string
+}
+
+// Trial has a host that went first run guests for the soak time before a second one is worked on.
+type Trial struct {
+	First, Second string
+	// Loads says that First needs guests of Second for it. Wait is about how long Second waits once they have moved.
+	Loads bool
+	Wait  time.Duration
+	// Await, if set, is called when the Roller's task has made its changes on Second, outside of the task's timeout. It
+	// calls sleep for the time that is left. The task is then planned and applied once more.
+	Await func(ctx context.Context, t Target, sleep func(until string, d time.Duration) error) error
 }
 
 // Find gives a host of the block.
@@ -92,6 +108,10 @@ type Block struct {
 	Later, Done []string
 	// Failed are the hosts whose turn failed, now or before a resume: they may be in any state, and are not begun again.
 	Failed []string
+	// Favor is that of the latest Course.
+	Favor map[string]string
+	// InTrial tells the Roller's task that Trial.Await is yet to come: it leaves what interrupts service for later.
+	InTrial bool
 }
 
 // Out are the other hosts that must not be counted on: those that are under way, and those that have failed. A task outside of a

@@ -10,6 +10,8 @@ type Bond struct {
 	Mode    string // the kernel's word: 802.3ad, active-backup, balance-rr, …; its description when there is no word for it
 	Up      bool
 	Members []BondMember
+	// Aggregator is the active one of 802.3ad; 0 without one.
+	Aggregator int
 }
 
 // BondMember is one card of a bond.
@@ -33,6 +35,9 @@ func ParseBond(name string, text []byte) Bond {
 	b := Bond{Name: name}
 	var member *BondMember
 	for line := range strings.Lines(string(text)) {
+		if id, ok := strings.CutPrefix(line, "\tAggregator ID:"); ok {
+			b.Aggregator = atoi(strings.TrimSpace(id))
+		}
 		if strings.HasPrefix(line, "\t") {
 			continue // of the active aggregator
 		}

@@ -35,7 +35,7 @@ Aggregator ID: 2
 `
 
 func TestBond(t *testing.T) {
-	want := Bond{Name: "bond0", Mode: "802.3ad", Up: true, Members: []BondMember{
+	want := Bond{Name: "bond0", Mode: "802.3ad", Up: true, Aggregator: 1, Members: []BondMember{
 		{Name: "eno1", Up: true, Speed: 10000, FullDuplex: true, Aggregator: 1}, {Name: "eno2", Failures: 3, Aggregator: 2},
 	}}
 	if diff := cmp.Diff(want, ParseBond("bond0", []byte(lacp))); diff != "" {

@@ -162,6 +162,7 @@ func (l Lost) why() string {
 // Fold shows what follows from something under its cause, as one finding. A finding whose cause is not among them stays as it is, so that
 // leaving a cause out hides nothing.
 func Fold(findings []Finding) []Finding {
+	findings = Distinct(findings)
 	cause := map[string]int{}
 	for i, f := range findings {
 		if _, known := cause[f.Cause]; f.Cause != "" && !known {
@@ -197,4 +198,11 @@ func Fold(findings []Finding) []Finding {
 		}
 	}
 	return out
+}
+
+// Distinct leaves one of the findings that count the lost parts of one thing. They differ only in their Subject.
+func Distinct(findings []Finding) []Finding {
+	return slices.CompactFunc(slices.Clone(findings), func(a, b Finding) bool {
+		return a.Degraded && a.Node == b.Node && a.Check == b.Check && a.Saw == b.Saw
+	})
 }

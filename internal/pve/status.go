@@ -37,6 +37,10 @@ type Finding struct {
 	Follows string `json:"-"`
 	// Brief is what it says as a consequence; empty means Saw.
 	Brief string `json:"-"`
+	// Subject tells the findings of one check on one node apart, such as by a pool's name. It holds no reading.
+	Subject string `json:"-"`
+	// Degraded says that redundancy is lost: a disk of a mirror, a path, a member of a bond, a link.
+	Degraded bool `json:"-"`
 }
 
 // Report is the state of a cluster for people and for monitoring.
@@ -239,6 +243,7 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 	if conf.Device != nil && !casting {
 		r.add(Finding{
 			Severity: Warning, Check: "qdevice", Saw: "the QDevice on " + conf.Device.Host + " casts no vote",
+			Subject: conf.Device.Host, Degraded: true,
 			Look: "corosync-qdevice-tool -s", Remedy: "check corosync-qnetd on the arbiter, TCP 5403 to it, and corosync-qdevice on every node",
 		})
 	}
@@ -434,6 +439,7 @@ func (r *Report) links(s NodeState, conf *CorosyncConf) {
 		case !l.Connected:
 			f := Finding{
 				Severity: Warning, Node: s.Host, Check: "links", Saw: fmt.Sprintf("link %d to %s is down", l.Link, peer),
+				Subject: fmt.Sprintf("%s/%d", peer, l.Link), Degraded: true,
 				Look: "corosync-cfgtool -n", Remedy: fmt.Sprintf("check the network of link %d and UDP port %d", l.Link, 5405+l.Link),
 			}
 			f.Follows, f.Brief = r.linkCause(nameOf(s), peer)
@@ -441,7 +447,8 @@ func (r *Report) links(s NodeState, conf *CorosyncConf) {
 		case l.RTT >= WarnRTT:
 			f := Finding{
 				Severity: Warning, Node: s.Host, Check: "links", Saw: fmt.Sprintf("link %d to %s has a round-trip time of %s", l.Link, peer, l.RTT),
-				Look: "corosync-cmapctl -m stats", Remedy: "give corosync a dedicated network",
+				Subject: fmt.Sprintf("%s/%d/rtt", peer, l.Link),
+				Look:    "corosync-cmapctl -m stats", Remedy: "give corosync a dedicated network",
 			}
 			if l.RTT >= FailRTT {
 				f.Severity = Critical

@@ -122,6 +122,9 @@ func (n *Node) startTask(ctx context.Context, p *machine.Proc, c command, o pvet
 // lastTask is the id of the node's task that ended last.
 func (n *Node) lastTask() string {
 	index, err := n.m.FS.ReadFile("/var/log/pve/tasks/index")
+	if err != nil { // it has just been rotated
+		index, err = n.m.FS.ReadFile("/var/log/pve/tasks/index.1")
+	}
 	if err != nil {
 		return ""
 	}

@@ -25,8 +25,26 @@ func (n *Node) addUnit(c *Cluster, d *daemon, dir string) {
 			}
 			return n.daemonStarts(c, d, dir)
 		},
-		OnStop: func(context.Context) error { n.daemonStops(c, d, true); return nil },
+		OnStop:       func(context.Context) error { n.daemonStops(c, d, true); return nil },
+		OnCrash:      func(by machine.Signal) { n.daemonCrashes(c, d, by) },
+		RestartAfter: restartSec,
 	})
+}
+
+// restartSec is that of Ceph's units.
+const restartSec = 10 * time.Second
+
+// daemonCrashes ends a daemon. The crash report is written by its signal handler, which SIGKILL does not reach.
+func (n *Node) daemonCrashes(c *Cluster, d *daemon, by machine.Signal) {
+	n.daemonStops(c, d, false)
+	at := n.m.Now()
+	id := at.UTC().Format("2006-01-02T15:04:05.000000Z_") + n.m.BootID()
+	n.model.mu.Lock()
+	defer n.model.mu.Unlock()
+	if by != machine.SIGKILL {
+		c.crashes = append(c.crashes, crash{id: id, entity: d.kind + "." + d.id, host: n.name, at: at})
+	}
+	c.observe(n.model.now())
 }
 
 // restartGap keeps a daemon that was just stopped away for long enough that the cluster notices.

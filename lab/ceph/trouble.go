@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"time"
 )
 
 // What can go wrong with Ceph, for the lab's faults.
@@ -62,8 +61,7 @@ func (m *Model) KillOSD(id string, stays bool) error {
 	m.mu.Unlock()
 	node.m.FailUnit(unit)
 	if !stays {
-		const restarts = 10 * time.Second
-		m.world.Clock().AfterFunc(restarts, func() { _ = node.m.StartUnit(context.Background(), unit) }) // the unit shows what became of it
+		node.m.ScheduleRestart(unit)
 	}
 	return nil
 }

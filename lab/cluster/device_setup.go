@@ -185,7 +185,7 @@ func (n *Node) deviceRemove(ctx context.Context, p *machine.Proc) error {
 		}
 		if member == nodes[len(nodes)-1] {
 			// Without its configuration the daemon exits and is restarted. On the node that is stopped last, systemd has given up by then.
-			member.m.SetUnitState("corosync-qdevice.service", "failed", "failed", "exit-code")
+			member.m.ExitUnit("corosync-qdevice.service", 1)
 		}
 		if err := n.Phase(ctx, "qdevice-remove:stores", 0); err != nil {
 			return err

@@ -70,24 +70,35 @@ func (n *Node) register() {
 	}
 }
 
+// restartSec is systemd's default.
+const restartSec = 100 * time.Millisecond
+
 // addUnits adds the units in the order in which they start at boot.
 func (n *Node) addUnits() {
 	for _, u := range []machine.Unit{
 		{
 			Name: "pve-cluster.service", Description: "The Proxmox VE cluster filesystem", Enabled: true, Command: "/usr/bin/pmxcfs",
-			OnStart: n.onClusterStart, OnStop: n.stopPmxcfs,
-			BootDelay: time.Second, // sshd answers by then, and refuses root's keys, which are in /etc/pve
+			OnStart: n.onClusterStart, OnStop: n.stopPmxcfs, RestartAfter: restartSec,
+			OnCrash:   func(machine.Signal) { _ = n.stopPmxcfs(context.Background()) }, // it is gone either way
+			BootDelay: time.Second,                                                     // sshd answers by then, and refuses root's keys, which are in /etc/pve
 		},
 		{
 			Name: "corosync.service", Description: "Corosync Cluster Engine", Enabled: true, Command: "/usr/sbin/corosync -f",
 			Condition: func() bool { return exists(n.m.FS.View, localConfPath) },
 			OnStart:   n.onCorosyncStart, OnStop: func(context.Context) error { n.stopCorosync(); return nil },
+			OnCrash: func(machine.Signal) { n.haltCorosync(false) },
 		},
 		{Name: "watchdog-mux.service", Description: "Proxmox VE watchdog multiplexer", Static: true, Enabled: true, Command: "/usr/sbin/watchdog-mux"},
 		{Name: "pve-firewall.service", Description: "Proxmox VE firewall", Enabled: true},
 		{Name: "pvestatd.service", Description: "PVE Status Daemon", Enabled: true},
-		{Name: "pvedaemon.service", Description: "PVE API Daemon", Enabled: true, OnReload: func(context.Context) error { return nil }},
-		{Name: "pveproxy.service", Description: "PVE API Proxy Server", Enabled: true, Ports: []int{apiPort}, OnReload: func(context.Context) error { return nil }},
+		{
+			Name: "pvedaemon.service", Description: "PVE API Daemon", Enabled: true, RestartAfter: restartSec,
+			OnReload: func(context.Context) error { return nil },
+		},
+		{
+			Name: "pveproxy.service", Description: "PVE API Proxy Server", Enabled: true, RestartAfter: restartSec,
+			Ports: []int{apiPort}, OnReload: func(context.Context) error { return nil },
+		},
 		{Name: "spiceproxy.service", Description: "PVE SPICE Proxy Server", Enabled: true, Ports: []int{spicePort}},
 		{Name: "pve-ha-crm.service", Description: "PVE Cluster HA Resource Manager Daemon", Enabled: true},
 		{Name: "pve-ha-lrm.service", Description: "PVE Local HA Resource Manager Daemon", Enabled: true},

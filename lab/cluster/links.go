@@ -206,6 +206,6 @@ func (n *Node) cfgtoolKill(p *machine.Proc, arg string) int {
 	if err != nil {
 		return pvetool.Die(p, 1, "%v", err)
 	}
-	victim.m.SetUnitState("corosync.service", "failed", "failed", "exit-code")
+	victim.m.ExitUnit("corosync.service", 255)
 	return 0
 }

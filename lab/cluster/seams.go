@@ -3,6 +3,7 @@ package cluster
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/pxrun/pxrun/lab/clock"
 	"github.com/pxrun/pxrun/lab/machine"
@@ -95,6 +96,14 @@ func (n *Node) SameDatabase(other *Node) bool {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	return n.pmx.running && other.pmx.running && n.pmx.db == other.pmx.db
+}
+
+// SetStorageRound says when pvestatd last got through the node's storages, and whether pmxcfs still has that report.
+// All of them are reported together, local too. round is called as the function of AddRRD is.
+func (n *Node) SetStorageRound(round func() (at time.Time, kept bool)) {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	n.storageRound = round
 }
 
 // AddRRD adds lines to what the node's pvestatd tells the others (.rrd). lines is called with the world's lock held: it

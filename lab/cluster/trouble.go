@@ -13,7 +13,7 @@ var ErrKilled = pvetool.ErrKilled
 // CrashCorosync ends the node's corosync as a crash does: nobody hears a goodbye, and the unit shows it.
 func (n *Node) CrashCorosync() {
 	n.haltCorosync(false)
-	n.m.SetUnitState("corosync.service", "failed", "failed", "signal")
+	n.m.FailUnit("corosync.service")
 }
 
 // HoldLock takes a lock of the cluster file system for somebody who renews it for ever. release gives it back.

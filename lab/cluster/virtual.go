@@ -129,15 +129,27 @@ func (n *Node) rrdFile() string {
 
 const diskTotal, diskUsed = 270553174016, 27515682816
 
+// localRow is the line of the storage local.
+func (n *Node) localRow(prefix string) string {
+	at, kept := n.now(), true
+	if n.storageRound != nil {
+		at, kept = n.storageRound()
+	}
+	if !kept {
+		return ""
+	}
+	return fmt.Sprintf("%s/%s/local:%d:%d:%d\n", prefix, n.name, at.Unix(), diskTotal, diskUsed)
+}
+
 func (n *Node) rrdLines() string {
 	memory := n.memory
 	used := memory / 4
 	now := n.now().Unix()
 	uptime := int(n.m.ShownUptime().Seconds())
 	if n.release.Major() < 9 {
-		return fmt.Sprintf("pve2-node/%s:%d::%d:0.12:%d:0.0125:0.0002:%d:%d:0:0:%d:%d:1234:5678\npve2-storage/%s/local:%d:%d:%d\n",
-			n.name, uptime, now, n.cpus, memory, used, diskTotal, diskUsed, n.name, now, diskTotal, diskUsed)
+		return fmt.Sprintf("pve2-node/%s:%d::%d:0.12:%d:0.0125:0.0002:%d:%d:0:0:%d:%d:1234:5678\n",
+			n.name, uptime, now, n.cpus, memory, used, diskTotal, diskUsed) + n.localRow("pve2-storage")
 	}
-	return fmt.Sprintf("pve-node-9.0/%s:%d::%d:0.12:%d:0.0125:0.0002:%d:%d:0:0:%d:%d:1234:5678:%d:0:0.36:0.00:0.00:0.00:0.00\npve-storage-9.0/%s/local:%d:%d:%d\n",
-		n.name, uptime, now, n.cpus, memory, used, diskTotal, diskUsed, memory-used, n.name, now, diskTotal, diskUsed)
+	return fmt.Sprintf("pve-node-9.0/%s:%d::%d:0.12:%d:0.0125:0.0002:%d:%d:0:0:%d:%d:1234:5678:%d:0:0.36:0.00:0.00:0.00:0.00\n",
+		n.name, uptime, now, n.cpus, memory, used, diskTotal, diskUsed, memory-used) + n.localRow("pve-storage-9.0")
 }

@@ -124,11 +124,12 @@ type Node struct {
 	tasks   *pvetool.Tasks
 
 	// Guarded by World.mu.
-	coro        corosync
-	coroSession int // counts starts and stops
-	pmx         pmxcfs
-	qdev        qdevice
-	rrd         []func() string
+	coro         corosync
+	coroSession  int // counts starts and stops
+	pmx          pmxcfs
+	qdev         qdevice
+	rrd          []func() string
+	storageRound func() (time.Time, bool)
 }
 
 // Name is the host name.

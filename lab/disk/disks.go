@@ -27,6 +27,8 @@ type Disks struct {
 	vgs   map[string]*group
 	pools map[string][]vdev // the imported ZFS pools
 	paths multipathd
+	// arrays are the software mirrors, and whether each is degraded.
+	arrays map[string]bool
 }
 
 // block is anything with a size that something can lie on: a disk, a partition or a logical volume.
@@ -53,6 +55,7 @@ type device struct {
 	tableID string
 	parts   []*block
 	gone    bool   // pulled out of its slot
+	cut     bool   // a path to a LUN that has failed
 	ails    string // one of Ailments, or ""
 }
 

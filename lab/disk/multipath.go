@@ -2,6 +2,7 @@ package disk
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -148,6 +149,9 @@ func (d *Disks) multipathd(_ context.Context, p *machine.Proc) int {
 		state, check := "undef", "undef"
 		if slices.Contains(d.paths.maps, one.spec.LUN) {
 			state, check = "active", "ready"
+			if one.cut {
+				state, check = "failed", "faulty"
+			}
 		}
 		p.Println(strings.NewReplacer("%w", one.spec.LUN, "%d", one.name, "%t", state, "%T", check).Replace(format))
 	}
@@ -170,4 +174,25 @@ func (d *Disks) dmsetup(_ context.Context, p *machine.Proc) int {
 		p.Println("mpath-" + wwid)
 	}
 	return 0
+}
+
+// CutPath fails a path, and returns how to restore it. name is its disk, or a WWID for the first path that still works;
+// "" takes any LUN.
+func (d *Disks) CutPath(name string) (restore func() error, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, one := range d.disks {
+		named := name == "" || name == one.name || name == one.spec.LUN
+		if !named || one.spec.LUN == "" || one.gone || one.cut {
+			continue
+		}
+		one.cut = true
+		return func() error {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			one.cut = false
+			return nil
+		}, nil
+	}
+	return nil, fmt.Errorf("%s has no working path %q to a LUN", d.m.Name(), name)
 }

@@ -2,7 +2,6 @@ package guest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -54,9 +53,15 @@ func (a *actor) add(ctx context.Context, s Spec, storages map[string]*storage) e
 	h.w.mu.Lock()
 	h.w.dirty[s.ID], h.w.deaf[s.ID] = s.Dirty, s.Deaf
 	h.w.systems[s.ID] = s.System
+	if s.Agent && s.System == "" {
+		delete(h.w.systems, s.ID)
+	}
 	h.w.mu.Unlock()
 	if s.Running {
 		i := &instance{k: k, id: s.ID, conf: conf, qemu: h.qemuVersion(), model: h.cpuModel()}
+		if s.Agent {
+			i.booted = -bootTime
+		}
 		if err := a.fits(i, func(string) {}); err != nil && s.Config == "" {
 			return fmt.Errorf("guest %d: %w", s.ID, err)
 		}
@@ -140,16 +145,6 @@ func (h *Host) Edit(ctx context.Context, id int, edit func(values map[string]str
 		}
 	}
 	return fmt.Errorf("guest %d is not on %s", id, h.name)
-}
-
-// Crash ends a guest's process as a crash does.
-func (h *Host) Crash(id int) error {
-	i := h.instanceOf(id)
-	if i == nil {
-		return errors.New("guest " + strconv.Itoa(id) + " does not run on " + h.name)
-	}
-	h.m.Kill(i.daemon.PID(), machine.SIGKILL)
-	return nil
 }
 
 func (h *Host) cpuModel() string {

@@ -33,7 +33,10 @@ func (w *World) isBlank(id int) bool {
 
 func (h *Host) booted(id int) bool {
 	i := h.instanceOf(id)
-	return i != nil && h.m.Clock().Elapsed()-i.started >= bootTime
+	now := h.m.Clock().Elapsed()
+	h.w.mu.Lock()
+	defer h.w.mu.Unlock()
+	return i != nil && now-i.booted >= bootTime
 }
 
 func agentEnabled(value string) bool {
@@ -47,13 +50,15 @@ func agentEnabled(value string) bool {
 func (h *Host) agentAnswers(id int, conf *Config) error {
 	h.w.mu.Lock()
 	_, fromSpec := h.w.systems[id]
+	i := h.running[id]
+	silent := i != nil && (i.mute || i.status() != "running")
 	h.w.mu.Unlock()
 	switch {
 	case !agentEnabled(conf.Values["agent"]):
 		return errors.New("No QEMU guest agent configured") //nolint:revive,staticcheck // Proxmox's words
 	case !h.runs(id):
 		return fmt.Errorf("VM %d is not running", id)
-	case h.w.inside(id) == nil && (fromSpec || h.w.isBlank(id) || !h.booted(id)):
+	case silent, h.w.inside(id) == nil && (fromSpec || h.w.isBlank(id) || !h.booted(id)):
 		return errNoAgent
 	}
 	return nil

@@ -129,6 +129,13 @@ func reboot(ctx context.Context, c *call) int {
 	}
 	timeout := cmp.Or(time.Duration(c.o.Int("timeout"))*time.Second, c.k.defaultShutdown(conf))
 	return c.task(ctx, c.k.task+"reboot", func(ctx context.Context, say func(string)) error {
+		if c.k == vm {
+			unlock, err := c.lockFile(ctx, vm, c.id)
+			if err != nil {
+				return err
+			}
+			defer unlock()
+		}
 		if err := locked(c.k, conf); err != nil {
 			return err
 		}
@@ -167,7 +174,7 @@ func (h *Host) boot(context.Context) error {
 	h.booting.Add(1)
 	if !h.m.Work([]string{"/usr/bin/perl", "-T", "/usr/bin/pvesh", "--nooutput", "create", "/nodes/localhost/startall"}, func(ctx context.Context) {
 		defer h.booting.Add(-1)
-		h.startAll(ctx, false, nil)
+		h.startAll(pvetool.ByDaemon(ctx, "pve-guests"), false, nil)
 	}) {
 		h.booting.Add(-1)
 	}
@@ -229,7 +236,7 @@ func (h *Host) shutdown(context.Context) error {
 	done := make(chan struct{})
 	if h.m.Work([]string{"/usr/bin/perl", "-T", "/usr/bin/pvesh", "--nooutput", "create", "/nodes/localhost/stopall"}, func(ctx context.Context) {
 		defer close(done)
-		h.stopAll(ctx, 180*time.Second, nil)
+		h.stopAll(pvetool.ByDaemon(ctx, "pve-guests"), 180*time.Second, nil)
 	}) {
 		<-done
 	}
@@ -249,7 +256,10 @@ func (h *Host) stopAll(ctx context.Context, timeout time.Duration, only map[int]
 			}
 			say(fmt.Sprintf("Stopping %s %d (timeout = %d seconds)", i.k.noun, i.id, int(timeout.Seconds())))
 			stopping.Go(func() {
-				_ = a.halt(ctx, i.k, i.id, timeout, true) // force leaves nothing behind
+				task := &pvetool.Task{Kind: i.k.task + "shutdown", ID: strconv.Itoa(i.id)}
+				_, _ = h.node.Tasks().Background(ctx, task, func(ctx context.Context, _ io.Writer) error {
+					return a.halt(ctx, i.k, i.id, timeout, true) // force leaves nothing behind
+				})
 			})
 		}
 		stopping.Wait()

@@ -16,7 +16,7 @@ import (
 // pressButton asks a guest to shut down, and does not wait.
 func (h *Host) pressButton(i *instance) {
 	h.w.mu.Lock()
-	deaf := h.w.deaf[i.id] || i.paused
+	deaf := h.w.deaf[i.id] || i.paused || i.halted != ""
 	h.w.mu.Unlock()
 	if !deaf {
 		h.m.Clock().AfterFunc(shutdownTime, func() { h.goneDown(i) })

@@ -61,7 +61,7 @@ func TestStartAndStop(t *testing.T) {
 		s.must(1, "kill -9 $(cat /run/qemu-server/102.pid)")
 		s.settle()
 		require.Equal(t, "status: stopped\n", s.must(1, "qm status 102"))
-		s.must(1, "test -e /run/qemu-server/102.pid") // a killed one leaves it
+		s.must(1, "test ! -e /run/qemu-server/102.pid") // qmeventd has cleaned up
 	})
 }
 

@@ -84,14 +84,19 @@ func (w *World) Shutdown(ctx context.Context, node, sid string, timeout time.Dur
 	return err
 }
 
-// Migrate moves a guest with its local disks, a running container by stopping and starting it.
+// Migrate moves a guest with its local disks. A container, or a VM that is relocated, is first shut down in a task of
+// its own; the LRM of the target starts it.
 func (w *World) Migrate(ctx context.Context, node, sid, target string, online bool) error {
 	a, k, id, err := w.service(ctx, node, sid)
 	if err != nil {
 		return err
 	}
+	if k == ct || !online {
+		online = false
+		_ = w.Shutdown(ctx, node, sid, haShutdown) // its task has the error, and the migration is refused
+	}
 	// The HA manager sets force and with-local-disks for machines (reference §5.5).
-	m := &migration{actor: a, k: k, id: id, target: target, online: online, restart: k == ct, force: true, withDisks: true, timeout: haShutdown}
+	m := &migration{actor: a, k: k, id: id, target: target, online: online, force: true, withDisks: true, timeout: haShutdown}
 	if err := m.refusal(func(string) {}); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,7 +68,9 @@ func migrate(ctx context.Context, c *call) int {
 // read takes over the options of a command.
 func (m *migration) read(o pvetool.Options) {
 	m.online, m.force, m.withDisks, m.restart = o.Is("online"), o.Is("force"), o.Is("with-local-disks"), o.Is("restart")
-	m.network, m.insecure = o.Values["migration_network"], o.Values["migration_type"] == "insecure"
+	dc := m.datacenter("migration")
+	m.network = o.Values["migration_network"]
+	m.insecure = cmp.Or(o.Values["migration_type"], dc["type"], dc[""]) == "insecure"
 	m.limit = int64(o.Int("bwlimit")) << 10
 	m.timeout = 180 * time.Second
 	if _, ok := o.Values["timeout"]; ok {
@@ -245,7 +248,7 @@ func (m *migration) findTarget() error {
 	m.ip = m.dest.node.Address().String()
 	if m.network == "" {
 		if dc := m.datacenter("migration"); dc["network"] != "" {
-			m.network, m.insecure = dc["network"], dc["type"] == "insecure"
+			m.network, m.insecure = dc["network"], cmp.Or(dc["type"], dc[""]) == "insecure"
 		}
 	}
 	if m.network == "" {

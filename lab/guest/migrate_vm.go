@@ -178,6 +178,11 @@ func (m *migration) sendMemory(ctx context.Context) error {
 	if m.insecure && !m.m.Connects(m.ip, 60000) {
 		return m.statusError(errTargetLost)
 	}
+	if !m.insecure && m.reachable(m.dest.m.BootID()) && !m.m.ForwardsSocket(m.ip) {
+		m.log("channel 2: open failed: connect failed: open failed")
+		m.log("migration status error: failed - ram_save_setup failed: Input/output error")
+		return errors.New("aborting")
+	}
 	speed := m.speed(m.w.opt.RAMSpeed)
 	begun := m.m.Clock().Elapsed()
 	progress := func(done int64) {
@@ -274,7 +279,7 @@ func (m *migration) changeOver(ctx context.Context, source *instance) error {
 	if err != nil {
 		m.problem(err)
 	}
-	if !m.resume() {
+	if !m.resume(source) {
 		m.problem(fmt.Errorf("VM %d not running on the target", m.id))
 	}
 	if len(m.volumes) > 0 {
@@ -294,14 +299,19 @@ func (m *migration) changeOver(ctx context.Context, source *instance) error {
 }
 
 // resume lets the machine on the target run, and reports whether it does.
-func (m *migration) resume() bool {
+func (m *migration) resume(source *instance) bool {
 	i := m.incoming()
 	if i == nil || !m.reachable(m.dest.m.BootID()) {
 		return false
 	}
 	m.w.mu.Lock()
 	i.incoming = false
+	i.booted, i.mute = source.booted, source.mute
+	if source.halted == internalError { // only a reset ends it
+		i.halted = internalError
+	}
 	m.w.mu.Unlock()
+	m.dest.arrived(i)
 	return true
 }
 

@@ -47,6 +47,7 @@ func (h *Host) post() {
 	if _, err := h.m.FS.ReadFile("/etc/pve/.members"); err != nil { // it hangs with pmxcfs
 		return
 	}
+	h.node.Tasks().Sweep()
 	told := row{writer: h.name, at: h.m.Clock().Elapsed(), date: h.m.Now().Unix(), major: h.node.Release().Major()}
 	changed := map[int]row{}
 	h.node.EachGuest(func(id int, kind string, version uint64) {

@@ -28,6 +28,11 @@ type instance struct {
 	started     time.Duration // on the lab's clock
 	// incoming machines wait for a migration; paused ones have it and do not run.
 	incoming, paused bool
+	// halted is the state of a QEMU that does not run its guest for another reason: io-error, internal-error, prelaunch.
+	halted string
+	// booted is when the system inside began to boot, and mute that its agent has hung since. Both travel too.
+	booted time.Duration
+	mute   bool
 }
 
 // status is what the guest's process says of itself. The lock is held.
@@ -35,7 +40,7 @@ func (i *instance) status() string {
 	if i.incoming || i.paused {
 		return "paused"
 	}
-	return "running"
+	return cmp.Or(i.halted, "running")
 }
 
 func (h *Host) statusOf(i *instance) string {
@@ -56,6 +61,14 @@ func (h *Host) runs(id int) bool { return h.instanceOf(id) != nil }
 
 func pidFile(id int) string { return fmt.Sprintf("/run/qemu-server/%d.pid", id) }
 
+func agentSocket(id int) string { return fmt.Sprintf("/run/qemu-server/%d.qga", id) }
+
+func (h *Host) removeRunFiles(id int) {
+	for _, name := range []string{pidFile(id), agentSocket(id)} {
+		_ = h.m.FS.Remove(name) // it may be gone
+	}
+}
+
 // group is the guest's control group.
 func (i *instance) group() string {
 	if i.k == vm {
@@ -75,9 +88,11 @@ func (h *Host) enter(i *instance) error {
 		return errors.New("the node is going down")
 	}
 	i.daemon, i.started = daemon, h.m.Clock().Elapsed()
+	i.booted += i.started
+	h.logStart(i)
 	h.w.mu.Lock()
 	h.running[i.id], h.sockets = i, append(h.sockets, i.socket()...)
-	if !i.incoming {
+	if i.status() == "running" {
 		h.w.boots[i.id]++
 	}
 	h.w.mu.Unlock()
@@ -93,36 +108,47 @@ func (h *Host) enter(i *instance) error {
 	if err := h.m.FS.MkdirAll("/run/qemu-server", 0o755); err != nil {
 		return err
 	}
+	if agentEnabled(i.conf.Values["agent"]) {
+		if err := h.m.FS.WriteFile(agentSocket(i.id), nil, 0o750); err != nil {
+			return err
+		}
+	}
 	return h.m.FS.WriteFile(pidFile(i.id), []byte(strconv.Itoa(daemon.PID())+"\n"), 0o644)
 }
 
 // leave ends a guest's process in order.
 func (h *Host) leave(i *instance) {
-	h.forget(i)
+	if !h.forget(i) {
+		return
+	}
+	h.logEnd(i, 0)
 	_ = h.m.FS.Remove(i.group())
 	if i.k == vm {
-		_ = h.m.FS.Remove(pidFile(i.id)) // an unclean end leaves it
+		h.removeRunFiles(i.id)
 	}
 	i.daemon.End()
 }
 
-// forget takes a guest off the running ones.
-func (h *Host) forget(i *instance) {
+// forget takes a guest off the running ones, and reports whether it was among them.
+func (h *Host) forget(i *instance) bool {
 	h.w.mu.Lock()
-	if h.running[i.id] == i {
+	ran := h.running[i.id] == i
+	if ran {
 		delete(h.running, i.id)
 		h.sockets = bytes.ReplaceAll(h.sockets, i.socket(), nil)
 	}
 	h.w.mu.Unlock()
-	if i.k == vm {
+	if ran && i.k == vm {
 		_ = h.m.FS.Remove(i.group()) // systemd removes an empty scope; a container's cgroup is removed by lxc-start
 	}
+	return ran
 }
 
-// ended hears that a guest's process is gone. A killed machine leaves its pid file, a killed container its cgroup.
+// ended hears that a guest's process is gone. A killed machine leaves its pid file to qmeventd,
+// a killed container its cgroup.
 func (h *Host) ended(i *instance, sig machine.Signal) {
-	if sig != 0 {
-		h.forget(i)
+	if sig != 0 && h.forget(i) {
+		h.logEnd(i, sig)
 	}
 }
 
@@ -279,17 +305,44 @@ func (a *actor) launch(ctx context.Context, k *kind, id int, o startOptions, say
 	if err := a.provides(k, id, c, o.incoming != ""); err != nil {
 		return err
 	}
-	if err := a.node.Phase(ctx, "guest:start", startTime); err != nil {
-		return err
-	}
 	i := &instance{k: k, id: id, conf: c, qemu: o.qemu, model: o.model, incoming: o.incoming != ""}
 	if i.qemu == "" {
 		i.qemu, i.model = a.qemuVersion(), a.cpuModel()
 	}
+	if err := a.spawn(ctx, i, say); err != nil {
+		if !killed(ctx, err) {
+			a.logFailedStart(i)
+		}
+		return err
+	}
+	if !i.incoming {
+		a.arrived(i)
+	}
+	return nil
+}
+
+// spawn is the part of a start that QEMU or LXC does.
+func (a *actor) spawn(ctx context.Context, i *instance, say func(string)) error {
+	if err := a.node.Phase(ctx, "guest:start", 0); err != nil {
+		return err
+	}
+	if err := a.node.Phase(ctx, "guest:start:"+i.k.sid, startTime); err != nil {
+		return err
+	}
 	if err := a.fits(i, say); err != nil {
 		return err
 	}
+	if a.runs(i.id) { // another start was faster, and there is one unit for both
+		return nil
+	}
 	return a.enter(i)
+}
+
+// arrived is the phase at which a guest has begun to run on the node, by a start or a migration.
+func (h *Host) arrived(i *instance) {
+	for _, phase := range []string{"guest:arrived", "guest:arrived:" + i.k.sid} {
+		_ = h.node.Phase(context.Background(), phase, 0) // there is no program to fail
+	}
 }
 
 // prepare applies what is pending and writes the cloud-init drive.
@@ -440,7 +493,7 @@ func (a *actor) halt(ctx context.Context, k *kind, id int, timeout time.Duration
 		return nil
 	}
 	a.w.mu.Lock()
-	deaf := a.w.deaf[id]
+	deaf := a.w.deaf[id] || i.halted != ""
 	a.w.mu.Unlock()
 	switch {
 	case timeout == 0:

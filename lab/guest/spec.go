@@ -37,8 +37,10 @@ type Spec struct {
 	// Deaf guests do not react to a shutdown.
 	Deaf bool `json:"deaf,omitempty"`
 	// System is the host of the lab that is inside: commands of the guest agent and of pct exec run there. Without one the agent
-	// does not answer.
+	// does not answer, unless Agent is set.
 	System string `json:"system,omitempty"`
+	// Agent gives a VM a guest agent that answers once the VM has booted.
+	Agent bool `json:"agent,omitempty"`
 }
 
 // Disk is a disk of a Spec.
@@ -110,7 +112,7 @@ func (s Spec) config(storages map[string]*storage) *Config {
 	if s.Lock != "" {
 		c.Values["lock"] = s.Lock
 	}
-	if s.System != "" && k == vm {
+	if (s.System != "" || s.Agent) && k == vm {
 		c.Values["agent"] = "1"
 	}
 	maps.Copy(c.Values, s.Options)
@@ -172,6 +174,7 @@ func ParseSpec(id string, words []string) (Spec, error) {
 	}
 	s := Spec{ID: n, Options: map[string]string{}}
 	flags := map[string]*bool{"running": &s.Running, "template": &s.Template, "onboot": &s.OnBoot, "dirty": &s.Dirty, "deaf": &s.Deaf}
+	flags["qga"] = &s.Agent
 	texts := map[string]*string{"type": &s.Type, "name": &s.Name, "lock": &s.Lock, "pool": &s.Pool, "system": &s.System}
 	numbers := map[string]*int{"memory": &s.MemoryMiB, "cores": &s.Cores}
 	for _, word := range words {

@@ -126,6 +126,7 @@ func (w *World) Install(node *cluster.Node) (*Host, error) {
 	h.m.ProcessImages(h.initImage)
 	h.m.Register("lxc-info", h.lxcInfo)
 	h.m.Register("lxc-stop", h.lxcStop)
+	h.m.Register("socat", h.socat)
 	h.m.Register("qemu-img", imageInfo)
 	h.m.Register("/usr/sbin/qm", h.program(vm))
 	h.m.Register("/usr/sbin/pct", h.program(ct))

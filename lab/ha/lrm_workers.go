@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 // worker is something that an LRM does, or has still to do, with one service.
@@ -154,7 +156,7 @@ func (l *lrm) launch(w *worker) {
 	w.running = true
 	sid, order, target, timeout := w.sid, w.order, w.target, w.timeout
 	l.stack.clock.AfterFunc(0, func() {
-		exit := l.carryOut(l.ctx, sid, order, target, timeout)
+		exit := l.carryOut(pvetool.ByDaemon(l.ctx, "pve-ha-lrm"), sid, order, target, timeout)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.finished = append(l.finished, outcome{sid: sid, exit: exit})

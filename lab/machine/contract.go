@@ -65,6 +65,10 @@ type Unit struct {
 	After []string
 	// BootDelay is how long after the unit before it this one starts in a boot.
 	BootDelay time.Duration
+	// RestartAfter is RestartSec= of a unit with Restart=on-failure; without it a crashed daemon stays down.
+	RestartAfter time.Duration
+	// OnCrash is called in place of OnStop when CrashUnit ends the daemon.
+	OnCrash func(by Signal)
 }
 
 // Interface is a network interface with its addresses and MTU.

@@ -161,6 +161,7 @@ func New(o Options) *Machine {
 	m.programs, m.builtins = map[string]Program{}, builtinTable()
 	m.installBase()
 	m.disk.SetLimit(o.Disk)
+	m.logBoot(m.Now().Add(-before))
 	return m
 }
 

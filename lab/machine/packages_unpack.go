@@ -14,8 +14,9 @@ import (
 	"github.com/pxrun/pxrun/lab/internal/tty"
 )
 
-// SetPhases lets f hear of the points that apt and dpkg reach: apt:update, apt:download, apt:unpack, apt:extract, apt:setup, each also with
-// ":package" where there is one, and apt:end. An error makes the program fail there; one that wraps ErrKilled ends it.
+// SetPhases lets f hear of the points that apt and dpkg reach: apt:update, apt:download, apt:unpack, apt:extract,
+// apt:setup, apt:installed, each also with ":package" where there is one, and apt:end.
+// An error makes the program fail there; one that wraps ErrKilled ends it.
 func (m *Machine) SetPhases(f func(ctx context.Context, phase string) error) {
 	m.packages.mu.Lock()
 	defer m.packages.mu.Unlock()
@@ -191,7 +192,7 @@ func (m *Machine) setUp(ctx context.Context, p *Proc, name string, force conffil
 		return scriptFailed(name)
 	}
 	m.packageLog("status installed " + name + ":" + pkg.arch() + " " + pkg.Version)
-	return nil
+	return m.atPhase(context.WithoutCancel(ctx), "apt:installed", name)
 }
 
 // ErrScript, returned by a package's hook, is a script that has printed its reason itself.

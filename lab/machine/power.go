@@ -138,6 +138,7 @@ func (m *Machine) boot(ctx context.Context) {
 	m.bootID, m.upgradedFrom = m.uuid(), ""
 	m.bootedAt, m.upSince = m.clock.Elapsed(), m.opt.Wall()
 	m.mu.Unlock()
+	m.logBoot(m.Now())
 	m.clearRun()
 	m.rereadUnitFiles()
 	for _, name := range m.units.enabled() {
@@ -171,6 +172,7 @@ func (m *Machine) Shutdown(reboot bool) {
 		return m.power == booting || m.bootID != boot
 	}
 	m.wg.Go(func() {
+		m.logShutdown(reboot)
 		if m.stopUnits(context.Background(), over); over() {
 			return
 		}
@@ -178,6 +180,7 @@ func (m *Machine) Shutdown(reboot bool) {
 		if m.clock.Sleep(context.Background(), m.opt.ShutdownTime) != nil || over() {
 			return
 		}
+		m.logJournald(m.Now(), messageJournalStopped, "Journal stopped")
 		m.PowerOff()
 		if reboot {
 			m.PowerOn()

@@ -60,6 +60,17 @@ func (k known) abbreviation() string {
 	return want + map[string]string{"installed": "i ", "config-files": "c ", "half-configured": "F ", "unpacked": "U ", "half-installed": "H "}[k.status]
 }
 
+// sourceOf names the source package of a binary package that has another name; else "".
+func sourceOf(name string) string {
+	if strings.HasPrefix(name, "ceph-") {
+		return "ceph"
+	}
+	return map[string]string{
+		"libc6": "glibc", "libpve-cluster-perl": "pve-cluster", "zfsutils-linux": "zfs-linux",
+		"openssh-client": "openssh", "openssh-server": "openssh", "systemd-boot": "systemd", "systemd-cryptsetup": "systemd",
+	}[name]
+}
+
 // field fills one ${…} of dpkg-query's format.
 func (k known) field(name string) string {
 	name, width, _ := strings.Cut(name, ";")
@@ -67,8 +78,12 @@ func (k known) field(name string) string {
 		return fmt.Sprintf("%"+strings.TrimLeft(width, "+")+"s", k.field(name))
 	}
 	switch name {
-	case "Package", "binary:Package", "source:Package", "Source":
+	case "Package", "binary:Package":
 		return k.Name
+	case "source:Package":
+		return cmp.Or(sourceOf(k.Name), k.Name)
+	case "Source":
+		return sourceOf(k.Name)
 	case "Version", "source:Version":
 		return k.Version
 	case "Architecture":

@@ -3,7 +3,10 @@ package machine
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
+	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,122 +30,118 @@ func (w *journalWriter) Write(p []byte) (int, error) {
 			w.partial = text
 			return len(p), nil
 		}
-		w.m.Log(Entry{Unit: w.unit, Ident: w.ident, Priority: 6, Text: line})
+		w.m.logRecord(record{Entry: Entry{Unit: w.unit, Ident: w.ident, Priority: 6, Text: line}, transport: "stdout"})
 		text = rest
 	}
 }
 
-// journalFilter selects journal lines.
-type journalFilter struct {
-	unit, ident, grep string
-	priority          int // -1: all
-	last              int // 0: all
-	since             time.Time
-	output            string
-	reverse           bool
-}
-
 func runJournalctl(ctx context.Context, p *Proc) int {
-	opts, _, ok := p.getopt("u:t:n:p:S:U:g:o:b::kfreqxam", "unit=u", "identifier=t", "lines=n", "priority=p", "since=S", "until=U", "grep=g", "output=o", "boot", "boot=", "dmesg=k", "follow=f", "reverse=r", "no-pager", "quiet=q",
-		"no-hostname", "all=a", "utc", "pager-end=e", "flush", "sync", "rotate", "vacuum-time=", "vacuum-size=", "disk-usage", "no-tail", "merge=m", "catalog=x", "cursor-file=", "show-cursor", "after-cursor=")
+	opts, matches, ok := p.getoptOf(withBootOffset(p.Args()), "u:t:n:p:S:U:g:o:b:kfreqxam",
+		"unit=u", "identifier=t", "lines=n", "priority=p", "since=S", "until=U", "grep=g", "output=o", "boot=b",
+		"dmesg=k", "follow=f", "reverse=r", "no-pager", "quiet=q", "output-fields=", "system", "no-hostname", "all=a",
+		"utc", "pager-end=e", "flush", "sync", "rotate", "vacuum-time=", "vacuum-size=", "disk-usage", "no-tail",
+		"merge=m", "catalog=x", "cursor-file=", "show-cursor", "after-cursor=")
 	if !ok {
 		return 1
 	}
-	f := journalFilter{unit: opts.last("u"), ident: opts.last("t"), grep: opts.last("g"), priority: -1, output: opts.last("o"), reverse: opts.has("r")}
-	if f.unit != "" {
-		f.unit = canonicalUnit(f.unit)
+	if opts.has("flush", "sync", "rotate", "vacuum-time", "vacuum-size") {
+		return 0
 	}
-	if n, err := strconv.Atoi(opts.last("n")); err == nil {
-		f.last = n
-	} else if opts.has("n") && opts.last("n") != "all" {
-		f.last = 10
+	q, err := p.Machine.journalQuery(opts, matches)
+	if err != nil {
+		return p.quit(1, "%v", err)
 	}
-	if text := opts.last("p"); text != "" {
-		f.priority = priorityOf(text)
-	}
-	if text := opts.last("S"); text != "" {
-		at, ok := parseDate(text, p.Machine.Now())
-		if !ok && strings.HasPrefix(text, "-") {
-			var d time.Duration
-			if d, ok = duration(strings.TrimSuffix(strings.TrimSuffix(text[1:], "in"), "ec")); ok {
-				at = p.Machine.Now().Add(-d)
-			}
-		}
-		if !ok {
-			return p.quit(1, "Failed to parse timestamp: %s", text)
-		}
-		f.since = at
-	}
-	shown := p.showJournal(f)
-	if shown == 0 && !opts.has("q") && f.output != "cat" && f.output != "json" {
+	records := p.Machine.journal.all()
+	shown := p.showJournal(q, records)
+	if shown == 0 && !q.quiet {
 		p.Println("-- No entries --")
 	}
 	if !opts.has("f") {
-		return 0
+		return boolStatus(shown > 0 || !opts.has("g"))
 	}
-	seen := len(p.Machine.Journal())
+	q.last, q.reverse = allLines, false
 	for p.Machine.Sleep(ctx, 500*time.Millisecond) == nil {
-		all := p.Machine.Journal()
-		for _, e := range all[min(seen, len(all)):] {
-			if f.selects(e) {
-				p.Println(p.journalLine(f.output, e))
-			}
-		}
-		seen = len(all)
+		seen := records[len(records)-1].serial
+		records = p.Machine.journal.all()
+		p.showJournal(q, records[max(0, seen+1-records[0].serial):])
 	}
 	return 0
 }
 
-var logLevels = []string{"emerg", "alert", "crit", "err", "warning", "notice", "info", "debug"}
+var bootName = regexp.MustCompile(`^([-+]?\d+|[0-9a-f]{32}|all)$`)
 
-func priorityOf(text string) int {
-	if n, err := strconv.Atoi(text); err == nil {
-		return n
+// withBootOffset fills in the optional argument of -b.
+func withBootOffset(args []string) []string {
+	var out []string
+	for i, arg := range args {
+		out = append(out, arg)
+		named := i+1 < len(args) && bootName.MatchString(args[i+1])
+		if (arg == "-b" || arg == "--boot") && !named {
+			out = append(out, "0")
+		}
 	}
-	if i := slices.Index(logLevels, text); i >= 0 {
-		return i
-	}
-	return 7
+	return out
 }
 
-func (f journalFilter) selects(e Entry) bool {
-	switch {
-	case f.unit != "" && e.Unit != f.unit, f.ident != "" && e.Ident != f.ident, f.priority >= 0 && e.Priority > f.priority,
-		f.grep != "" && !strings.Contains(e.Text, f.grep), !f.since.IsZero() && e.Time.Before(f.since):
-		return false
+func (p *Proc) showJournal(q journalQuery, records []record) int {
+	list := lists.Filter(records, q.selects)
+	if q.last != allLines && len(list) > q.last {
+		list = list[len(list)-q.last:]
 	}
-	return true
-}
-
-func (p *Proc) showJournal(f journalFilter) int {
-	list := lists.Filter(p.Machine.Journal(), f.selects)
-	if f.last > 0 && len(list) > f.last {
-		list = list[len(list)-f.last:]
-	}
-	if f.reverse {
+	if q.reverse {
 		slices.Reverse(list)
 	}
-	for _, e := range list {
-		p.Println(p.journalLine(f.output, e))
+	for i, r := range list {
+		if i > 0 && !q.quiet && r.boot != list[i-1].boot {
+			p.Printf("-- Boot %s --\n", r.boot)
+		}
+		p.Println(p.journalLine(q, r))
 	}
 	return len(list)
 }
 
-func (p *Proc) journalLine(output string, e Entry) string {
-	pid := e.PID
-	tag := e.Ident
-	if pid > 0 {
-		tag = fmt.Sprintf("%s[%d]", e.Ident, pid)
-	}
-	switch output {
+func (p *Proc) journalLine(q journalQuery, r record) string {
+	at := r.Time.UTC().Format("Jan 02 15:04:05")
+	switch q.output {
 	case "cat":
-		return e.Text
+		return r.Text
 	case "json":
-		return fmt.Sprintf(`{"__REALTIME_TIMESTAMP":"%d","PRIORITY":"%d","_SYSTEMD_UNIT":%q,"SYSLOG_IDENTIFIER":%q,"_PID":"%d","MESSAGE":%q}`, e.Time.UnixMicro(), e.Priority, e.Unit, e.Ident, pid, e.Text)
+		return r.json(q.fields)
 	case "short-iso":
-		return fmt.Sprintf("%s %s %s: %s", e.Time.UTC().Format("2006-01-02T15:04:05+00:00"), p.Machine.Name(), tag, e.Text)
+		at = r.Time.UTC().Format("2006-01-02T15:04:05+00:00")
+	case "short-unix":
+		at = fmt.Sprintf("%d.%06d", r.Time.Unix(), r.Time.Nanosecond()/1000)
 	}
-	return fmt.Sprintf("%s %s %s: %s", e.Time.UTC().Format("Jan 02 15:04:05"), p.Machine.Name(), tag, e.Text)
+	tag := r.Ident
+	if r.PID > 0 {
+		tag = fmt.Sprintf("%s[%d]", r.Ident, r.PID)
+	}
+	return fmt.Sprintf("%s %s %s: %s", at, p.Machine.Name(), tag, r.Text)
+}
+
+// json has the named fields, or all. The record's address is always there.
+func (r record) json(names []string) string {
+	at, uptime := r.Time.UnixMicro(), r.uptime.Microseconds()
+	object := map[string]string{
+		"__CURSOR":              fmt.Sprintf("s=%s;i=%x;b=%[1]s;m=%[3]x;t=%x;x=0", r.boot, r.serial, uptime, at),
+		"__REALTIME_TIMESTAMP":  strconv.FormatInt(at, 10),
+		"__MONOTONIC_TIMESTAMP": strconv.FormatInt(uptime, 10),
+		"_BOOT_ID":              r.boot,
+	}
+	if len(names) == 0 {
+		names = commonFields
+		maps.Copy(object, r.fields)
+	}
+	for _, name := range names {
+		if value := r.field(name); value != "" {
+			object[name] = value
+		}
+	}
+	var out strings.Builder
+	encoder := json.NewEncoder(&out)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(object) // strings cannot fail
+	return strings.TrimSuffix(out.String(), "\n")
 }
 
 func runSystemdCat(ctx context.Context, p *Proc) int {

@@ -161,6 +161,7 @@ func runPgrep(_ context.Context, p *Proc) int {
 		switch {
 		case p.Name() == "pkill":
 			p.Machine.Kill(one.PID, sig)
+			p.Machine.daemonSignalled(one.PID, sig)
 		case opts.has("a"):
 			p.Printf("%d %s\n", one.PID, one.Command())
 		case opts.has("l"):
@@ -200,7 +201,7 @@ func runKillall(_ context.Context, p *Proc) int {
 			if lastName(one.Argv[0]) == arg && one.PID != p.pid {
 				found = true
 				p.Machine.Kill(one.PID, sig)
-				p.Machine.daemonKilled(one.PID)
+				p.Machine.daemonKilled(one.PID, sig)
 			}
 		}
 		if !found {
@@ -208,15 +209,6 @@ func runKillall(_ context.Context, p *Proc) int {
 		}
 	}
 	return boolStatus(found)
-}
-
-// daemonKilled marks the unit of a killed daemon as failed.
-func (m *Machine) daemonKilled(pid int) {
-	for _, u := range m.Units() {
-		if u.MainPID == pid && pid != 0 && !u.Transient {
-			m.FailUnit(u.Name)
-		}
-	}
 }
 
 func runPidof(_ context.Context, p *Proc) int {

@@ -218,7 +218,7 @@ func (c *sshClient) login(ctx context.Context) (*Machine, User, int) {
 		return nil, User{}, code
 	}
 	u, ok := m.User(c.user)
-	if !ok || !c.authenticate(m, u) {
+	if !ok || !c.authenticate(ctx, m, u) {
 		return nil, User{}, c.complain("%s@%s: Permission denied (publickey,password).", c.user, host)
 	}
 	return m, u, 0
@@ -257,7 +257,7 @@ func (p *Proc) appendLine(path, line string, mode fs.FileMode) error {
 }
 
 // authenticate tries the client's keys, then (on a terminal) a password.
-func (c *sshClient) authenticate(m *Machine, u User) bool {
+func (c *sshClient) authenticate(ctx context.Context, m *Machine, u User) bool {
 	paths := c.identities
 	from, _ := c.addresses()
 	if id := c.option("identityfile", ""); id != "" {
@@ -274,7 +274,7 @@ func (c *sshClient) authenticate(m *Machine, u User) bool {
 			c.complain("@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@\r\n@         WARNING: UNPROTECTED PRIVATE KEY FILE!          @\r\n@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@@\r\nPermissions %04o for '%s' are too open.", info.Mode.Perm(), path)
 			continue
 		}
-		if id, ok := readIdentity(c.p.view, path); ok && m.Admits(u, from, true) && m.accepts(u, id.public) {
+		if id, ok := readIdentity(c.p.view, path); ok && m.Admits(u, from, true) && m.accepts(ctx, u, id.public) {
 			m.Log(Entry{Unit: "ssh.service", Ident: "sshd-session", Priority: 6, Text: fmt.Sprintf("Accepted publickey for %s from %s port 40000 ssh2", u.Name, c.p.Machine.Name())})
 			return true
 		}

@@ -39,12 +39,12 @@ func runSSHCopyID(ctx context.Context, p *Proc) int {
 	u, found := m.User(c.user)
 	key, _, _, _, err := ssh.ParseAuthorizedKey(public)
 	from, _ := c.addresses()
-	if err == nil && found && m.Admits(u, from, true) && m.accepts(u, key) && !opts.has("f") {
+	if err == nil && found && m.Admits(u, from, true) && m.accepts(ctx, u, key) && !opts.has("f") {
 		return p.quit(0, "\n/usr/bin/ssh-copy-id: WARNING: All keys were skipped because they already exist on the remote system.\n\t\t(if you think this is a mistake, you may want to use -f option)\n")
 	}
 	fmt.Fprintf(p.Stderr, "/usr/bin/ssh-copy-id: INFO: 1 key(s) remain to be installed -- if you are prompted now it is to install the new keys\n")
 	c.quiet = false
-	if !found || !c.authenticate(m, u) {
+	if !found || !c.authenticate(ctx, m, u) {
 		c.complain("%s@%s: Permission denied (publickey,password).", c.user, c.host)
 		return 1
 	}

@@ -283,7 +283,8 @@ func (s *systemctl) status(names []string) int {
 			s.p.Printf("   Main PID: %d (%s)\n", u.MainPID, strings.TrimSuffix(u.Name, ".service"))
 		}
 		s.p.Println("")
-		s.p.showJournal(journalFilter{unit: u.Name, last: 10, priority: -1})
+		own := func(r record) bool { return r.Unit == u.Name }
+		s.p.showJournal(journalQuery{conditions: []func(record) bool{own}, last: 10, quiet: true}, s.p.Machine.journal.all())
 		if u.Active != "active" {
 			status = 3
 		}

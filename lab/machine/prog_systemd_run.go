@@ -287,7 +287,7 @@ func (m *Machine) startTransient(ctx context.Context, t *transient) (*unit, erro
 func (m *Machine) runTransient(ctx context.Context, u *unit, t *transient, started func()) {
 	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, pidKey{}, 1))
 	defer cancel(nil)
-	m.Log(Entry{Unit: t.name, Ident: "systemd", PID: 1, Priority: 6, Text: fmt.Sprintf("Started %s - %s.", t.name, t.description)})
+	m.logJob(t.name, messageStarted, "Started %s - %s.")
 	p := Proc{Argv: t.argv, Env: t.env, Dir: t.dir, UID: t.uid, Tag: t.tag}
 	log := func() *openFile {
 		f := &openFile{w: &journalWriter{m: m, unit: t.name, ident: lastName(t.argv[0])}}
@@ -353,9 +353,9 @@ func (m *Machine) finishTransient(u *unit, t *transient, code int) {
 	})
 	state, _ := m.Unit(t.name)
 	if state.Active == "failed" {
-		m.Log(Entry{Unit: t.name, Ident: "systemd", PID: 1, Priority: 4, Text: fmt.Sprintf("%s: Failed with result '%s'.", t.name, state.Result)})
+		m.logExit(t.name, "Main", ending{code: state.ExitCode, status: state.ExitStatus})
 	} else {
-		m.Log(Entry{Unit: t.name, Ident: "systemd", PID: 1, Priority: 6, Text: t.name + ": Deactivated successfully."})
+		m.LogResult(t.name, "success")
 	}
 	if state.Active == "inactive" || state.Active == "failed" && u.collect {
 		m.forget(u)

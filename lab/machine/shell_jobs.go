@@ -195,6 +195,7 @@ func kill(m *Machine, args []string, out io.Writer, complain func(string, ...any
 				complain("No such process")
 				status = 1
 			}
+			m.daemonSignalled(pid, sig)
 		}
 	}
 	return status

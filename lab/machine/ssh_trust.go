@@ -2,6 +2,7 @@ package machine
 
 import (
 	"bytes"
+	"context"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha1" //nolint:gosec // what hashed known_hosts lines are made with
@@ -120,9 +121,11 @@ func readIdentity(view *vfs.View, path string) (identity, bool) {
 }
 
 // accepts reports whether a user's authorized_keys hold a key, read as sshd reads them.
-func (m *Machine) accepts(u User, key ssh.PublicKey) bool {
+func (m *Machine) accepts(ctx context.Context, u User, key ssh.PublicKey) bool {
+	files := m.FS.As(0)
+	files.Ctx = ctx // a client can be ended while its server hangs
 	for _, name := range []string{"/.ssh/authorized_keys", "/.ssh/authorized_keys2"} {
-		content, err := m.FS.ReadFile(u.Home + name)
+		content, err := files.ReadFile(u.Home + name)
 		if err != nil {
 			continue
 		}

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -11,6 +12,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"golang.org/x/crypto/ssh"
 )
 
 const sshdMain = "/etc/ssh/sshd_config"
@@ -163,6 +166,46 @@ func (m *Machine) Admits(u User, from netip.Addr, byKey bool) bool {
 	return true
 }
 
+// ForwardsSocket reports whether root's ssh from this machine gets through to a Unix socket of another.
+func (m *Machine) ForwardsSocket(host string) bool {
+	to, from, _, _ := m.reach(host)
+	if to == nil {
+		return false
+	}
+	c, _ := to.sshdConfigFor("root", from)
+	for _, key := range []string{"allowtcpforwarding", "allowstreamlocalforwarding"} {
+		if strings.EqualFold(c[key], "no") || strings.EqualFold(c[key], "remote") {
+			return false
+		}
+	}
+	places := strings.Fields(cmp.Or(c["permitopen"], "any"))
+	anywhere := places[0] == "any" || slices.Contains(places, "*:*")
+	return anywhere && !strings.EqualFold(c["disableforwarding"], "yes") && to.keyForwards(m)
+}
+
+// keyForwards reports whether the options of another machine's key let it reach Unix sockets.
+func (m *Machine) keyForwards(other *Machine) bool {
+	id, known := readIdentity(other.FS.View, "/root/.ssh/id_rsa")
+	content, _ := m.FS.ReadFile("/root/.ssh/authorized_keys") // without it, the login has failed before
+	for _, line := range lines(content) {
+		key, _, options, _, err := ssh.ParseAuthorizedKey([]byte(line))
+		if err != nil || !known || !bytes.Equal(key.Marshal(), id.public.Marshal()) {
+			continue
+		}
+		allowed, limited := true, false
+		for _, option := range options {
+			switch name, _, _ := strings.Cut(strings.ToLower(option), "="); name {
+			case "restrict", "no-port-forwarding", "port-forwarding":
+				allowed = name == "port-forwarding"
+			case "permitopen":
+				limited = !slices.Contains(options, `permitopen="*:*"`)
+			}
+		}
+		return allowed && !limited
+	}
+	return true
+}
+
 // checkSSHD is what ssh.service does before it starts or reloads the daemon.
 func (m *Machine) checkSSHD(context.Context) error {
 	if _, faults := m.sshdConfigFor("", netip.Addr{}); len(faults) > 0 {
@@ -211,6 +254,11 @@ func printSSHD(p *Proc, set map[string]string) {
 		"authorizedkeysfile": ".ssh/authorized_keys .ssh/authorized_keys2",
 	}
 	maps.Copy(c, set)
+	for key, usual := range map[string]string{
+		"allowtcpforwarding": "yes", "allowstreamlocalforwarding": "yes", "disableforwarding": "no", "permitopen": "any",
+	} {
+		c[key] = strings.ToLower(cmp.Or(c[key], usual))
+	}
 	c["permitrootlogin"] = strings.Replace(strings.ToLower(c["permitrootlogin"]), "prohibit-", "without-", 1)
 	for address := range strings.FieldsSeq(c["listenaddress"]) {
 		for port := range strings.FieldsSeq(c["port"]) {

@@ -77,7 +77,7 @@ func (s *systemctl) act(ctx context.Context, verb string, u UnitState) error {
 			sig = SIGTERM
 		}
 		if !m.Kill(u.MainPID, sig) {
-			m.daemonKilled(u.MainPID)
+			m.daemonKilled(u.MainPID, sig)
 		}
 	}
 	return nil

@@ -232,7 +232,7 @@ func (m *Machine) startLocked(ctx context.Context, u *unit) error {
 	}
 	life := 0
 	m.setState(u, func(s *UnitState) { s.Active, s.Sub, life = "activating", "start", m.units.losses })
-	m.Log(Entry{Unit: u.Name, Ident: "systemd", PID: 1, Priority: 6, Text: fmt.Sprintf("Starting %s - %s...", u.Name, u.Description)})
+	m.logJob(u.Name, messageStarting, "Starting %s - %s...")
 	if hook := m.startHook(u); hook != nil {
 		err := hook(ctx)
 		if m.units.lostSince(life) { // what hung in it until now has begun before the power went
@@ -242,8 +242,8 @@ func (m *Machine) startLocked(ctx context.Context, u *unit) error {
 			m.setState(u, func(s *UnitState) {
 				s.Active, s.Sub, s.Result, s.ExitStatus, s.ExitCode = "failed", "failed", "exit-code", 1, 1
 			})
-			m.Log(Entry{Unit: u.Name, Ident: "systemd", PID: 1, Priority: 3, Text: fmt.Sprintf("%s: Failed with result 'exit-code'.", u.Name)})
-			m.Log(Entry{Unit: u.Name, Ident: "systemd", PID: 1, Priority: 3, Text: fmt.Sprintf("Failed to start %s - %s.", u.Name, u.Description)})
+			m.logExit(u.Name, "Control", exited(1))
+			m.logJob(u.Name, messageStartFailed, "Failed to start %s - %s.")
 			return &ErrUnitFailed{Name: u.Name, Cause: err}
 		}
 	}
@@ -258,7 +258,7 @@ func (m *Machine) startLocked(ctx context.Context, u *unit) error {
 			s.Sub = "active"
 		}
 	})
-	m.Log(Entry{Unit: u.Name, Ident: "systemd", PID: 1, Priority: 6, Text: fmt.Sprintf("Started %s - %s.", u.Name, u.Description)})
+	m.logJob(u.Name, messageStarted, "Started %s - %s.")
 	return nil
 }
 
@@ -276,7 +276,25 @@ func (m *Machine) UnitActive(name string) bool {
 }
 
 // FailUnit makes a unit look crashed, without calling its OnStop.
-func (m *Machine) FailUnit(name string) { m.SetUnitState(name, "failed", "failed", "signal") }
+func (m *Machine) FailUnit(name string) { m.KillUnit(name, SIGSEGV) }
+
+// KillUnit ends a unit's main process by a signal, without calling its OnStop.
+func (m *Machine) KillUnit(name string, by Signal) { m.endUnit(name, killed(by)) }
+
+// ExitUnit lets a unit's main process exit with an error, without calling its OnStop.
+func (m *Machine) ExitUnit(name string, status int) { m.endUnit(name, exited(status)) }
+
+func (m *Machine) endUnit(name string, end ending) {
+	u := m.units.find(name)
+	if u == nil {
+		return
+	}
+	m.setState(u, func(s *UnitState) {
+		s.Active, s.Sub = "failed", "failed"
+		s.Result, s.ExitCode, s.ExitStatus = end.result(), end.code, end.status
+	})
+	m.logExit(u.Name, "Main", end)
+}
 
 // BreakUnit makes every start of a unit fail, with a reason for the journal; "" mends it.
 func (m *Machine) BreakUnit(name, why string) {
@@ -334,7 +352,7 @@ func (m *Machine) stopLocked(ctx context.Context, u *unit) error {
 		return nil
 	}
 	m.setState(u, func(s *UnitState) { s.Active, s.Sub = "deactivating", "stop-sigterm" })
-	m.Log(Entry{Unit: u.Name, Ident: "systemd", PID: 1, Priority: 6, Text: fmt.Sprintf("Stopping %s - %s...", u.Name, u.Description)})
+	m.logJob(u.Name, messageStopping, "Stopping %s - %s...")
 	var err error
 	if hook := m.hook(u, func(u Unit) func(context.Context) error { return u.OnStop }); hook != nil {
 		err = hook(ctx)
@@ -345,7 +363,12 @@ func (m *Machine) stopLocked(ctx context.Context, u *unit) error {
 			s.Active, s.Sub, s.Result = "failed", "failed", "exit-code"
 		}
 	})
-	m.Log(Entry{Unit: u.Name, Ident: "systemd", PID: 1, Priority: 6, Text: fmt.Sprintf("Stopped %s - %s.", u.Name, u.Description)})
+	if err != nil {
+		m.logExit(u.Name, "Control", exited(1))
+	} else {
+		m.LogResult(u.Name, "success")
+	}
+	m.logJob(u.Name, messageStopped, "Stopped %s - %s.")
 	if err != nil {
 		return &ErrUnitFailed{Name: u.Name, Cause: err}
 	}

@@ -24,7 +24,7 @@ var unsimulated = map[string]string{
 	"grep":        "z I include",
 	"hostname":    "A F",
 	"install":     "t",
-	"journalctl":  "U k disk-usage cursor-file show-cursor after-cursor",
+	"journalctl":  "disk-usage cursor-file show-cursor after-cursor",
 	"ln":          "r t b",
 	"logger":      "f",
 	"ls":          "i s Q v time-style group-directories-first",

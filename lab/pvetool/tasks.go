@@ -1,6 +1,7 @@
 package pvetool
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,15 +43,16 @@ type Task struct {
 // Run runs a worker in the foreground as the command line does: its output and errors all go to stdout, only what it died
 // of goes to stderr in one line (reference §1.3). It returns the task's id and the exit status of the command.
 func (t *Tasks) Run(ctx context.Context, p *machine.Proc, task *Task, worker func(context.Context, io.Writer) error) (upid string, code int) {
+	ctx = context.WithValue(ctx, authorKey{}, machine.Entry{Ident: p.Name(), PID: p.PID()})
 	upid, over := t.begin(ctx, task)
 	defer over()
 	logged := &taskLog{t: t, name: LogPath(upid)}
 	err := worker(ctx, io.MultiWriter(p.Stdout, logged))
 	if ctx.Err() != nil || errors.Is(err, ErrKilled) {
-		t.end(upid, task, logged.String(), errors.New("unexpected status"))
+		t.end(ctx, upid, task, logged.String(), errors.New("unexpected status"))
 		return upid, ExitKilled // nobody reads the rest
 	}
-	t.end(upid, task, logged.String(), err)
+	t.end(ctx, upid, task, logged.String(), err)
 	if err == nil {
 		return upid, 0
 	}
@@ -68,7 +70,7 @@ func (t *Tasks) Background(ctx context.Context, task *Task, worker func(context.
 	logged := &taskLog{t: t, name: LogPath(upid)}
 	err = worker(ctx, logged)
 	if ctx.Err() == nil {
-		t.end(upid, task, logged.String(), err)
+		t.end(ctx, upid, task, logged.String(), err)
 	}
 	return upid, err
 }
@@ -124,7 +126,8 @@ const (
 )
 
 // begin makes a task id, with the number and the start of the process that works on it (reference §1.5), and notes the task
-// as running. The process is there until over is called, or the power goes: the list of active tasks keeps what was cut off.
+// as running. The process is there until over is called, or the power goes: the list of active tasks keeps what was cut off
+// until its next update.
 func (t *Tasks) begin(ctx context.Context, task *Task) (upid string, over func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -135,8 +138,8 @@ func (t *Tasks) begin(ctx context.Context, task *Task) (upid string, over func()
 		pid, start, over = worker.PID(), worker.Started(), worker.End
 	}
 	upid = fmt.Sprintf("UPID:%s:%08X:%08X:%08X:%s:%s:root@pam:", t.m.Name(), pid, start.Milliseconds()/10, t.m.Now().Unix(), task.Kind, task.ID)
-	active, _ := t.m.FS.ReadFile(taskActive)
-	t.write(taskActive, append(active, upid+" 1\n"...), 0o644)
+	t.updateActive(activeTask{upid: upid})
+	t.log(ctx, 6, "<root@pam> starting task "+upid)
 	t.write(LogPath(upid), nil, 0o640)
 	if w, ok := ctx.Value(watcherKey{}).(watcher); ok && w.m == t.m && w.pid == machine.PID(ctx) {
 		w.started(upid)
@@ -145,7 +148,7 @@ func (t *Tasks) begin(ctx context.Context, task *Task) (upid string, over func()
 }
 
 // end writes the task's log and its line in the index.
-func (t *Tasks) end(upid string, task *Task, text string, err error) {
+func (t *Tasks) end(ctx context.Context, upid string, task *Task, text string, err error) {
 	status, last := "OK", "TASK OK"
 	switch {
 	case err != nil:
@@ -158,12 +161,32 @@ func (t *Tasks) end(upid string, task *Task, text string, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.write(LogPath(upid), []byte(text+last+"\n"), 0o640)
-	if index, err := t.m.FS.Open(taskIndex, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644); err == nil {
-		fmt.Fprintf(index, "%s %08X %s\n", upid, t.m.Now().Unix(), status)
-		_ = index.Close() // see write
+	if !t.m.Up() { // it is archived after the next boot
+		return
 	}
-	active, _ := t.m.FS.ReadFile(taskActive)
-	t.write(taskActive, []byte(strings.Replace(string(active), upid+" 1\n", "", 1)), 0o644)
+	t.updateActive(activeTask{upid: upid, end: t.ending(status)})
+	priority := 6
+	if err != nil {
+		priority = 3
+		t.log(ctx, priority, status)
+	}
+	t.log(ctx, priority, "<root@pam> end task "+upid+" "+status)
+}
+
+type authorKey struct{}
+
+// ByDaemon returns a context whose background tasks appear in the journal under a daemon's name.
+func ByDaemon(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, authorKey{}, machine.Entry{Ident: name, Unit: name + ".service"})
+}
+
+func (t *Tasks) log(ctx context.Context, priority int, text string) {
+	e, _ := ctx.Value(authorKey{}).(machine.Entry)
+	daemon, _ := t.m.Unit(e.Unit)
+	e.Ident = cmp.Or(e.Ident, "pvesh")
+	e.PID = cmp.Or(e.PID, daemon.MainPID, machine.PID(ctx))
+	e.Priority, e.Text = priority, text
+	t.m.Log(e)
 }
 
 // LogPath is where a task's log lies (reference §1.5).

@@ -113,6 +113,7 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	n.addBackupPaths()
 	n.addDatacenterPaths()
 	node.AddRRD(n.rrd)
+	node.SetStorageRound(n.lastRound)
 	m.OnPower(func(up bool) {
 		if !up {
 			n.unmountAll()

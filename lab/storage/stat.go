@@ -39,6 +39,12 @@ func (n *Node) stat() {
 // rrdAge is the age at which pmxcfs drops what it was told.
 const rrdAge = 5 * time.Minute
 
+func (n *Node) lastRound() (at time.Time, kept bool) {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	return n.seenTime, n.elapsed()-n.seenAt <= rrdAge
+}
+
 // rrd are the node's lines in .rrd.
 func (n *Node) rrd() string {
 	n.w.mu.Lock()

@@ -50,7 +50,8 @@ func (n *Node) vzdump(ctx context.Context, p *machine.Proc) int {
 // runBackupJob runs a job in the background, as the scheduler does.
 func (n *Node) runBackupJob(s pvetool.Section) {
 	v := n.n.Machine().FS.View
-	upid, err := n.n.Tasks().Background(n.w.ctx, &pvetool.Task{Kind: "vzdump"}, func(ctx context.Context, out io.Writer) error {
+	ctx := pvetool.ByDaemon(n.w.ctx, "pvescheduler")
+	upid, err := n.n.Tasks().Background(ctx, &pvetool.Task{Kind: "vzdump"}, func(ctx context.Context, out io.Writer) error {
 		return n.backUp(ctx, v, out, s.Values)
 	})
 	n.noteJob(s.ID, func(st map[string]any) {
@@ -138,12 +139,26 @@ func (n *Node) guestLog(v *vfs.View, out io.Writer, g guestConfig) func(format s
 	}
 }
 
+// GuestHolder keeps a guest in the state that a backup of some mode needs, while read reads its disks.
+type GuestHolder func(ctx context.Context, node string, id int, mode string, read func() error) error
+
+// HoldGuestsWith connects backups to the model of guests. It is called before any node is installed.
+func (w *World) HoldGuestsWith(hold GuestHolder) { w.holder = hold }
+
+func (n *Node) holdGuest(ctx context.Context, id int, mode string, read func() error) error {
+	if n.w.holder == nil {
+		return read()
+	}
+	return n.w.holder(ctx, n.n.Name(), id, mode, read)
+}
+
 // backupDuration is what a small guest takes.
 const backupDuration = 5 * time.Second
 
 func (n *Node) backUpOne(ctx context.Context, v *vfs.View, s pvetool.Section, g guestConfig, values map[string]string) error {
 	begin := n.n.Machine().Now()
-	if err := n.n.Phase(ctx, "backup:run", backupDuration); err != nil {
+	read := func() error { return n.n.Phase(ctx, "backup:run", backupDuration) }
+	if err := n.holdGuest(ctx, g.id, values["mode"], read); err != nil {
 		return err
 	}
 	notes := strings.NewReplacer("{{guestname}}", g.name, "{{node}}", g.node, "{{vmid}}", strconv.Itoa(g.id)).Replace(values["notes-template"])

@@ -68,6 +68,7 @@ func (e *export) size() int64 { return int64(cmp.Or(e.SizeGiB, 1024)) << 30 }
 
 // World holds the servers and the nodes that use them. It is safe for concurrent use.
 type World struct {
+	holder  GuestHolder
 	cluster *cluster.World
 	ctx     context.Context //nolint:containedctx // ends with the lab; what hangs and what the scheduler runs end with it
 

@@ -20,10 +20,11 @@ const (
 )
 
 // PoolTroubles are what can be wrong with a ZFS pool.
-var PoolTroubles = []string{"degraded", "resilvering", "errors", "damaged", "full"}
+var PoolTroubles = []string{"degraded", "resilvering", "attaching", "suspended", "errors", "damaged", "full"}
 
 // PoolTrouble changes what is wrong with a pool of a node, and returns how to undo it: a disk is gone (degraded) or being replaced
 // (resilvering), a disk has had errors that were repaired (errors) or not (damaged), or there is hardly any room (full).
+// A pool that resilvers a further disk (attaching) is ONLINE; one without any disk is suspended.
 func (w *World) PoolTrouble(node, pool, what string) (undo func(), err error) {
 	n := w.node(node)
 	if n == nil || !slices.ContainsFunc(n.datasets(), func(dataset string) bool { return poolOf(dataset) == pool }) {
@@ -142,6 +143,9 @@ func (n *Node) listPools(p *machine.Proc, o poolFlags, pools []string) int {
 		if what == "degraded" || what == "resilvering" {
 			health = "DEGRADED"
 		}
+		if what == "suspended" {
+			health = "SUSPENDED"
+		}
 		amount := func(bytes int64) string {
 			if o.exact {
 				return strconv.FormatInt(bytes, 10)
@@ -188,10 +192,16 @@ func (n *Node) poolStatus(p *machine.Proc, pool string) {
 	case "degraded":
 		state, why = "DEGRADED", "One or more devices could not be used because the label is missing or\n\tinvalid.  Sufficient replicas exist for the pool to continue\n\tfunctioning in a degraded state."
 		disks[1] = [4]string{"7318465093012345678", "UNAVAIL", "0", "  was /dev/disk/by-id/" + disks[1][0]}
-	case "resilvering":
+	case "suspended":
+		state, why = "SUSPENDED", "One or more devices are faulted in response to IO failures."
+		disks[0][1], disks[1][1] = "REMOVED", "REMOVED"
+	case "resilvering", "attaching":
 		state, why = "DEGRADED", "One or more devices is currently being resilvered.  The pool will\n\tcontinue to function, possibly in a degraded state."
 		scan = "resilver in progress since " + p.Machine.Now().Add(-time.Hour).Format(time.ANSIC) + "\n\t5.1G scanned at 41.1M/s, 4.0G issued at 27.8M/s, 10G total\n\t4.0G resilvered, 40.11% done, 00:03:31 to go"
 		disks[1][3] = "  (resilvering)"
+		if n.ails(pool) == "attaching" {
+			state = "ONLINE"
+		}
 	case "errors":
 		why = "One or more devices has experienced an unrecoverable error.  An\n\tattempt was made to correct the error.  Applications are unaffected."
 		disks[1][2] = "3"
@@ -207,10 +217,15 @@ func (n *Node) poolStatus(p *machine.Proc, pool string) {
 	row := func(name, state, sums, note string) {
 		p.Printf("\t%-36s%-9s%5s %5s %5s%s\n", name, state, "0", "0", sums, note)
 	}
+	state = strings.Replace(state, "SUSPENDED", "UNAVAIL", 1)
 	row(pool, state, "0", "")
 	if layout, ok := n.layouts()[pool]; ok {
-		for _, device := range layout {
-			row(device, "ONLINE", "0", "")
+		for i, device := range layout {
+			if i == len(layout)-1 { // the last disk has the trouble
+				row(device, disks[1][1], disks[1][2], "")
+			} else {
+				row(device, "ONLINE", "0", "")
+			}
 		}
 	} else {
 		row("  mirror-0", state, "0", "")

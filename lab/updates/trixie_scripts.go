@@ -75,7 +75,7 @@ func (n *Node) withScripts(p machine.Package, next cluster.Release) machine.Pack
 	case "openssh-server":
 		p.OnUnpack = func(old machine.Package) error {
 			if machine.CompareVersions(old.Version, fixedOpenSSH) < 0 {
-				m.FailUnit("ssh")
+				m.ExitUnit("ssh", 255)
 			}
 			return nil
 		}
@@ -85,7 +85,7 @@ func (n *Node) withScripts(p machine.Package, next cluster.Release) machine.Pack
 			if m.BootedDebian() != next.Codename {
 				n.chronyDown.Store(true)
 				m.BreakUnit("chrony", "the new chronyd does not start before a reboot")
-				m.FailUnit("chrony")
+				m.ExitUnit("chrony", 1)
 			}
 			return nil
 		})

@@ -76,6 +76,7 @@ type Fault struct {
 	Every                           bool
 	Chance                          float64
 	After                           time.Duration
+	Package                         string
 }
 
 // Planned is a fault in a lab.

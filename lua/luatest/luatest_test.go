@@ -166,7 +166,7 @@ func TestALabIsAskedForWhatTheTestSays(t *testing.T) {
 		`apply --auto-approve rolling_upgrade --arg canary=1 --arg soak=1s --arg tagged={"db":"leave"} --limit pve1`,
 		"plan --detailed-exitcode", "run --auto-approve check.lua -- a 1", "status",
 		"{Module:gate Args:map[script:g.lua] Hosts:[pve1] Plan:true}",
-		"{Kind:fail Host:pve1 Value:3 Match:qm Phase: Nth:2 Every:false Chance:0 After:5s}",
+		"{Kind:fail Host:pve1 Value:3 Match:qm Phase: Nth:2 Every:false Chance:0 After:5s Package:}",
 		"pve2 false",
 	}, b.asked)
 }

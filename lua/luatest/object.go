@@ -56,6 +56,7 @@ func labClass() lua.Class {
 				{Name: "value", Type: "string|number", Optional: true, Doc: "how much, or what"},
 				{Name: "match", Type: "string", Optional: true, Default: "", Doc: "when a program starts whose command line this regular expression matches"},
 				{Name: "phase", Type: "string", Optional: true, Default: "", Doc: "at this point inside a long program, such as migrate:transfer"},
+				{Name: "package", Type: "string", Optional: true, Doc: "on each node that gets this update: NAME or NAME=VERSION"},
 				{Name: "nth", Type: "number", Optional: true, Doc: "at the n-th matching call"},
 				{Name: "every", Type: "boolean", Optional: true, Default: false, Doc: "at each matching call"},
 				{Name: "chance", Type: "number", Optional: true, Doc: "how likely at a matching call, up to 1; the lab's seed decides"},
@@ -133,6 +134,7 @@ func faultClass() lua.Class {
 func addFault(ctx context.Context, args []lua.Value) ([]lua.Value, error) {
 	o := args[2].(map[string]lua.Value)
 	f := Fault{Kind: args[1].(string), Host: o["host"].(string), Match: o["match"].(string), Phase: o["phase"].(string), Every: o["every"].(bool)}
+	f.Package, _ = o["package"].(string)
 	f.Chance, _ = o["chance"].(float64)
 	f.After, _ = o["after"].(time.Duration)
 	if o["value"] != nil {

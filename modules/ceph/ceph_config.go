@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/existing"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -113,10 +114,14 @@ func (a configArgs) Validate() error {
 // askJSON asks the monitors. Without any, the answer stays as it is.
 func askJSON(ctx context.Context, s *reconcile.Session, answer any, question ...string) error {
 	const script = `timeout 10 grep -qs 'mon.host' /etc/pve/ceph.conf; case $? in 0) ;; 1|2) exit 0;; *) exit 1;; esac
+(` + ceph.IfAble + `) || { printf elsewhere; exit 0; }
 exec ` + ceph.Concurrent + ` "$@" -f json`
 	out, err := s.Run(ctx, transport.Command{Script: script, Argv: question})
 	if err != nil || out == "" {
 		return err
+	}
+	if out == "elsewhere" {
+		return fmt.Errorf("%s has no connection to a monitor: %w", s.Node, existing.ErrElsewhere)
 	}
 	return json.Unmarshal([]byte(out), answer)
 }

@@ -110,6 +110,9 @@ func (u *upgrade) restart(batch []ceph.Process, start time.Duration) module.Chan
 			if err != nil || len(due) == 0 {
 				return module.Untouched(err)
 			}
+			if err := u.watch.BeforeChange(ctx, t, host); err != nil {
+				return module.Untouched(err)
+			}
 			return u.restartNow(ctx, t, host, due, start)
 		},
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
 
@@ -37,6 +38,9 @@ func (u *upgrade) finish() []module.Change {
 		Final: fmt.Sprintf("after require-osd-release %s, no OSD of an older release can join the cluster", to),
 		Apply: func(ctx context.Context, t module.Target) error {
 			if err := u.awaitHealthy(ctx, t); err != nil {
+				return module.Untouched(err)
+			}
+			if err := u.watch.End(ctx, t, watch.Complete); err != nil {
 				return module.Untouched(err)
 			}
 			return tell(ctx, t, u.admin, "osd", "require-osd-release", to)

@@ -296,6 +296,9 @@ func (in installer) installOn(ctx context.Context, t module.Target, host string)
 		if err = in.stock(ctx, t, host, s); err == nil {
 			err = in.awaitHealthy(ctx, t)
 		}
+		if err == nil {
+			err = in.watch.Begin(ctx, t)
+		}
 		if err != nil {
 			return module.Untouched(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/incidents"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -20,7 +21,12 @@ type upgradeArgs struct {
 	To     string        `hcl:"to" oneof:"reef squid tentacle" doc:"The release after the one that the cluster runs." example:"\"squid\""`
 	Accept []string      `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
 	Within time.Duration `hcl:"healthy_within,optional" default:"1h" min:"1m" doc:"How long each wait for a healthy Ceph may take."`
+
+	Incidents []string `hcl:"accept_incidents,optional" doc:"Incidents, by name, that do not stop the update." example:"[\"daemon:pve1:ceph-osd-3\"]"`
 }
+
+// Validate checks the names of incidents.
+func (a *upgradeArgs) Validate() error { return incidents.CheckNames(a.Incidents) }
 
 // causedByUpgrade are the health checks that the upgrade itself raises.
 var causedByUpgrade = []string{ceph.LegacyKeys, "OSD_UPGRADE_FINISHED", "DAEMON_OLD_VERSION"}
@@ -39,6 +45,7 @@ type upgrade struct {
 	admin   string // the node that talks to the monitors
 	running *ceph.Running
 	hostOf  map[string]string // by daemon: "osd.3"
+	watch   *incidents.Watch
 }
 
 // planUpgrade reads the cluster, refuses one that cannot take the step, and lets plan decide.
@@ -64,7 +71,14 @@ func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs, plan fu
 	if len(w.refusals) > 0 {
 		return w.done(t, nil)
 	}
-	return w.doneIfOpen(ctx, t, plan(u), nil)
+	u.watch = incidents.New(args.Incidents, nil)
+	changes := plan(u)
+	if len(changes) > 0 {
+		if err := incidents.New(args.Incidents, nil).Plan(ctx, t); err != nil {
+			return nil, err
+		}
+	}
+	return w.doneIfOpen(ctx, t, changes, nil)
 }
 
 // reachable refuses unless all nodes take part and the monitors answer.

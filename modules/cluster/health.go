@@ -62,7 +62,7 @@ func healthModule() module.Module {
 			if r.Ceph != nil {
 				out.Ceph = r.Ceph.Health
 			}
-			for _, f := range r.Findings {
+			for _, f := range pve.Distinct(r.Findings) {
 				switch f.Severity {
 				case pve.Critical:
 					out.Critical++

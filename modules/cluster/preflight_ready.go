@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -23,13 +24,13 @@ import (
 )
 
 // readyProbe reads what the nodes of a running cluster have room for, before anything is done to them.
-var readyProbe = transport.Command{Timeout: 90 * time.Second, Script: frame.Script(
+var readyProbe = transport.Command{Timeout: 90 * time.Second, Script: frame.Script(append(
+	health.LocalReads(),
 	major.UnfinishedRead,
 	frame.Read{Name: "config", Seconds: 10, Command: "cat /etc/pve/storage.cfg", Pmxcfs: true},
-	frame.Read{Name: "room", Seconds: 10, Command: `sh -c 'df -PB1 / /boot; true'`},
-	frame.Read{Name: "zfs", Seconds: 20, Command: `sh -c 'if command -v zpool >/dev/null 2>&1; then exec zpool list -H; fi'`},
+	health.SpaceRead,
 	frame.Read{Name: "templates", Seconds: 10, Command: `sh -c 'grep -l "^template: 1" /etc/pve/local/qemu-server/*.conf /etc/pve/local/lxc/*.conf 2>/dev/null; true'`, Pmxcfs: true},
-)}
+)...)}
 
 // bootRoom is what has to be free at /boot for a kernel and its initrd, rootRoom at / for packages (reference §7.6).
 const (
@@ -91,7 +92,7 @@ func (n readyNode) judge(args preflightArgs) []problem {
 	if n.err != nil {
 		return []problem{{check: checkRead, host: n.host, saw: "its free space cannot be read: " + n.err.Error(), want: "an answer", look: "pvesm status; df -h"}}
 	}
-	return slices.Concat(n.storages(args.Full), n.room(), n.zfs(args.Full), n.majorUpgrade(args.Mixed))
+	return slices.Concat(n.storages(args.Full), n.room(), n.findings(), n.fullPools(args.Full), n.majorUpgrade(args.Mixed))
 }
 
 // majorUpgrade keeps other runbooks from a node that is on its way to Proxmox VE 9: they would restart it without boot_ready. The
@@ -132,30 +133,17 @@ func (n readyNode) storages(full int) []problem {
 }
 
 // room wants some at / and /boot. A folder without a file system of its own is that above it.
-func (n readyNode) room() []problem {
-	text, why := n.answers.Get("room").Found()
-	if why != "" {
-		return []problem{{check: checkSpace, host: n.host, saw: "df: " + why, want: "an answer", look: "df -h / /boot"}}
+func (n readyNode) room() (found []problem) {
+	all, err := health.LocalOf(n.host, n.answers).FileSystems()
+	if err != nil {
+		return []problem{{check: checkSpace, host: n.host, saw: "df: " + err.Error(), want: "an answer", look: "df -h"}}
 	}
-	var found []problem
-	seen := map[string]bool{}
-	for line := range strings.Lines(string(text)) {
-		f := strings.Fields(line)
-		if len(f) < 6 || seen[f[5]] {
-			continue
-		}
-		free, err := strconv.ParseInt(f[3], 10, 64)
-		if err != nil {
-			continue // the heading
-		}
-		seen[f[5]] = true
-		needs := int64(rootRoom)
-		if f[5] == "/boot" {
-			needs = bootRoom
-		}
-		if free < needs {
+	needs := map[string]int64{"/": rootRoom, "/boot": bootRoom}
+	for _, fs := range all {
+		if fs.Free < needs[fs.Mount] {
 			found = append(found, problem{
-				check: checkSpace, host: n.host, saw: fmt.Sprintf("%d MiB are free at %s", free>>20, f[5]), want: fmt.Sprintf("%d MiB at least", needs>>20), look: "df -h " + f[5],
+				check: checkSpace, host: n.host, saw: fmt.Sprintf("%d MiB are free at %s", fs.Free>>20, fs.Mount),
+				want: fmt.Sprintf("%d MiB at least", needs[fs.Mount]>>20), look: "df -h " + fs.Mount,
 				cure: "remove old kernels (apt-get autoremove), packages (apt-get clean) and logs",
 			})
 		}
@@ -163,26 +151,26 @@ func (n readyNode) room() []problem {
 	return found
 }
 
-// zfs wants the pools of ZFS online and not full.
-func (n readyNode) zfs(full int) []problem {
-	text, why := n.answers.Get("zfs").Found()
-	if why != "" {
-		return []problem{{check: checkZFS, host: n.host, saw: "zpool list: " + why, want: "an answer", look: "zpool status"}}
-	}
-	var found []problem
-	for line := range strings.Lines(string(text)) {
-		f := strings.Fields(line)
-		if len(f) < 10 {
-			continue
-		}
-		if health := f[9]; health != "ONLINE" {
+// findings are those that status has of the node, judged by their severity.
+func (n readyNode) findings() (found []problem) {
+	for _, f := range pve.Distinct(health.LocalOf(n.host, n.answers).Findings()) {
+		if f.Severity != pve.Info {
 			found = append(found, problem{
-				check: checkZFS, host: n.host, saw: "the pool " + f[0] + " is " + health, want: "ONLINE", look: "zpool status " + f[0], cure: "replace the disk that failed, and wait for the resilver",
+				check: f.Check, host: n.host, warn: !health.Severe(f),
+				saw: f.Saw, want: "every ZFS pool ONLINE, and nothing critical", look: f.Look, cure: f.Remedy,
 			})
 		}
-		if used, err := strconv.Atoi(strings.TrimSuffix(f[7], "%")); err == nil && used >= full {
+	}
+	return found
+}
+
+func (n readyNode) fullPools(full int) (found []problem) {
+	for _, p := range health.LocalOf(n.host, n.answers).Pools() {
+		if p.Percent >= int64(full) {
 			found = append(found, problem{
-				check: checkZFS, host: n.host, saw: fmt.Sprintf("the pool %s is %d %% full", f[0], used), want: fmt.Sprintf("less than %d %%", full), look: "zpool list " + f[0], cure: "remove old snapshots and volumes",
+				check: health.CheckZFS, host: n.host, saw: fmt.Sprintf("the pool %s is %d %% full", p.Name, p.Percent),
+				want: fmt.Sprintf("less than %d %%", full), look: "zpool list " + p.Name,
+				cure: "remove old snapshots and volumes",
 			})
 		}
 	}

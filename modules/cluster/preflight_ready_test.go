@@ -23,18 +23,18 @@ func TestRoomOfANode(t *testing.T) {
 		rc         int
 		want       []string
 	}{
-		"room enough":        {"room", df + "/dev/a 9 9 90000000000 9% /\n/dev/b 9 9 300000000 9% /boot\n", 0, nil},
-		"/boot is full":      {"room", df + "/dev/a 9 9 90000000000 9% /\n/dev/b 9 9 104857600 9% /boot\n", 0, []string{"space: 100 MiB are free at /boot"}},
-		"no /boot, full /":   {"room", df + "/dev/a 9 9 1048576 9% /\n/dev/a 9 9 1048576 9% /\n", 0, []string{"space: 1 MiB are free at /"}},
-		"no ZFS":             {"zfs", "", 0, nil},
-		"sound pools":        {"zfs", "rpool\t900G\t10G\t890G\t-\t-\t0%\t1%\t1.00x\tONLINE\t-\n", 0, nil},
-		"a degraded pool":    {"zfs", "rpool\t900G\t10G\t890G\t-\t-\t0%\t1%\t1.00x\tDEGRADED\t-\n", 0, []string{"zfs: the pool rpool is DEGRADED"}},
-		"a full pool":        {"zfs", "rpool\t900G\t10G\t890G\t-\t-\t0%\t97%\t1.00x\tONLINE\t-\n", 0, []string{"zfs: the pool rpool is 97 % full"}},
-		"ZFS does not speak": {"zfs", "", 124, []string{"zfs: zpool list: no answer within its time limit"}},
+		"room enough":        {"h_df", df + "/dev/a 9 9 90000000000 9% /\n/dev/b 9 9 300000000 9% /boot\n", 0, nil},
+		"/boot is full":      {"h_df", df + "/dev/a 9 9 90000000000 9% /\n/dev/b 9 9 104857600 9% /boot\n", 0, []string{"space: 100 MiB are free at /boot"}},
+		"no /boot, full /":   {"h_df", df + "/dev/a 9 9 1048576 9% /\n/dev/a 9 9 1048576 9% /\n", 0, []string{"space: 1 MiB are free at /"}},
+		"no ZFS":             {"h_zfs", "", 0, nil},
+		"sound pools":        {"h_zfs", "  pool: rpool\n state: ONLINE\n#list\nrpool\t1\n", 0, nil},
+		"a degraded pool":    {"h_zfs", "  pool: rpool\n state: DEGRADED\n#list\nrpool\t1\n", 0, []string{"zfs: the pool rpool is DEGRADED"}},
+		"a full pool":        {"h_zfs", "  pool: rpool\n state: ONLINE\n#list\nrpool\t97\n", 0, []string{"zfs: the pool rpool is 97 % full"}},
+		"ZFS does not speak": {"h_zfs", "", 124, []string{"zfs: the state of zfs cannot be read: no answer within its time limit"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			answers := map[string]frame.Answer{"unfinished": {}, "room": {}, "zfs": {}}
+			answers := map[string]frame.Answer{"unfinished": {}, "h_df": {}, "h_zfs": {}}
 			answers[test.read] = frame.Answer{Text: []byte(test.text), RC: test.rc}
 			n := readyNode{host: "pve1", answers: frame.Of(answers)}
 			var got []string

@@ -64,7 +64,7 @@ func (n *fakeNode) snapshot(script string) string {
 	section("joining", map[bool]string{true: "4711\n"}[n.joining], joining)
 	section("keys", strings.Join(n.keys, "\n")+"\n", 0)
 	section("hostkeys", n.hostKey+"\n", 0)
-	for _, name := range []string{"unfinished", "storages", "room", "zfs", "files", "login"} {
+	for _, name := range []string{"unfinished", "storages", "h_df", "h_zfs", "files", "login"} {
 		section(name, "", 0)
 	}
 	out.WriteString("@@n end\n")

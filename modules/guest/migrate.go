@@ -179,6 +179,7 @@ func (a migrateArgs) routes(steps []step) []moves.Route {
 	var routes []moves.Route
 	for _, s := range steps {
 		r := moves.Route{From: s.guest.Node, To: s.Target, Streams: s.Way == guest.Live || len(s.Copied) > 0}
+		r.Live = s.Way == guest.Live
 		if s.guest.Kind == guest.VM && !s.ByHA {
 			r.Network = a.MigrationNetwork
 		}

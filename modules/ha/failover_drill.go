@@ -217,7 +217,7 @@ func (w *world) drillGates(node string, args failoverDrillArgs, r health.Report,
 	refuse := func(saw, want, look, fix string) *module.Listed {
 		return refusals.Add(&module.Refusal{Host: node, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
 	}
-	for _, f := range r.Findings {
+	for _, f := range pve.Distinct(r.Findings) {
 		closed := f.Severity == pve.Critical || args.Findings == "warning" && f.Severity == pve.Warning || f.Check == "memory" && f.Node == node
 		if closed && !slices.Contains(args.Ignore, f.Check) {
 			refuse(f.Saw, "a healthy cluster", f.Look, f.Remedy).Override = fmt.Sprintf("ignore = [%q]", f.Check)

@@ -101,7 +101,8 @@ func TestScriptsAboutOneHost(t *testing.T) {
 		expect(t, pve1, "zfs_health", `pools = "tank, other"`, "fail", "there is no pool other")
 		for what, want := range map[string][2]string{
 			"degraded": {"fail", "tank is DEGRADED"}, "resilvering": {"retry", "tank is being resilvered"}, "full": {"fail", "tank is 97 % full"},
-			"errors": {"fail", "2-part3 has had 0 read, 0 write and 3 checksum errors"}, "damaged": {"fail", "has damaged data: 1 data errors"},
+			"attaching": {"retry", "tank is being resilvered"},
+			"errors":    {"fail", "2-part3 has had 0 read, 0 write and 3 checksum errors"}, "damaged": {"fail", "has damaged data: 1 data errors"},
 		} {
 			during(t, pve1, fault("zfs-pool", "tank:"+what), func() { expect(t, pve1, "zfs_health", "", want[0], want[1]) })
 		}

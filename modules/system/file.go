@@ -38,7 +38,7 @@ type fileArgs struct {
 	Force     bool        `hcl:"force,optional" doc:"Replace a link by a file, or a file by a link. A directory is never replaced." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
 
-	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
+	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task may take away: pxrun's own, those between the nodes, or only their use for live migration."`
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the path that do not keep it from being removed or replaced, as the refusal names them." example:"[\"account www-data\"]"`
 }
 

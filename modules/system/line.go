@@ -29,7 +29,7 @@ type lineArgs struct {
 	Create    bool        `hcl:"create,optional" doc:"Create the file if it is missing." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
 
-	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
+	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task may take away: pxrun's own, those between the nodes, or only their use for live migration."`
 }
 
 // Validate checks what the tags can't say.

@@ -29,7 +29,7 @@ type templateArgs struct {
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
 
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the path that do not keep it from being removed, as the refusal names them." example:"[\"account www-data\"]"`
-	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
+	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task may take away: pxrun's own, those between the nodes, or only their use for live migration."`
 }
 
 // Validate checks what the tags can't say.

@@ -102,3 +102,11 @@ func (h *guestHistory) seenIn(c module.Census) {
 	}
 	h.node, h.until, h.running, h.lostWithNode = c.Node, c.At, true, false
 }
+
+// lastNode is where the guest last ran; "" if it was never seen to.
+func (h *guestHistory) lastNode() string {
+	if h == nil {
+		return ""
+	}
+	return h.node
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/incidents"
 )
 
 //go:embed drain.md
@@ -51,13 +52,15 @@ type drainArgs struct {
 	Tolerate inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance, and nodes that may be drained although someone else put them in maintenance." example:"[cluster.lab.pve5]"`
 	Accept   []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
 	Ignore   []string           `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network, cannot_start." example:"[\"ha\"]"`
+
+	Incidents []string `hcl:"accept_incidents,optional" doc:"Incidents, by name, that do not stop the update." example:"[\"crash:pve1:vm104\"]"`
 }
 
 var guestPolicies = []string{"migrate", "migrate_with_disks", "shutdown", "restart_container", "leave", "block"}
 
 // Validate checks policies, ids, gates and the reserve.
 func (a *drainArgs) Validate() error {
-	var errs []error
+	errs := []error{incidents.CheckNames(a.Incidents)}
 	check := func(path, policy string) {
 		if !slices.Contains(guestPolicies, policy) {
 			errs = append(errs, schema.At(path, fmt.Errorf("unknown policy %q: use one of %s", policy, strings.Join(guestPolicies, ", "))))
@@ -125,12 +128,12 @@ type drainer struct {
 
 func drain(ownBootID, ownMachine func() string) module.Module {
 	d := drainer{ownBootID, ownMachine}
-	return module.DefineRoller(module.Spec{
+	return watchingDrain{module.DefineRoller(module.Spec{
 		Name: "drain", Summary: "Take a node out of service, and migrate its running guests away", Doc: drainDoc,
 		Risk: module.RiskDisruptive, Serves: true, Replans: true,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
-	}, module.Funcs[drainArgs, drainOut]{Plan: d.plan, Read: readDrain}, d.roll)
+	}, module.Funcs[drainArgs, drainOut]{Plan: d.plan, Read: readDrain}, d.roll)}
 }
 
 // situation is what decisions about one node rest on.
@@ -207,6 +210,9 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		s.Nodes[0].Work.Reboot = rolling.No // what a reboot needs is left to that task
 	}
 	e.deferring = s.DeferStops
+	if b != nil {
+		s.Favor, e.inTrial = b.Favor, b.InTrial
+	}
 	for _, name := range later {
 		s.Nodes = append(s.Nodes, rolling.Node{Name: name}) // so that room is left for what must leave them
 	}

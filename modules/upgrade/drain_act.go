@@ -25,6 +25,18 @@ func (m *mover) run(ctx context.Context, t module.Target) error {
 			return err
 		}
 	}
+	if err := m.doubts.await(ctx, m.to); err != nil {
+		return err
+	}
+	own := &doubt{guest: m.guest.String(), target: m.to, settled: make(chan struct{})}
+	defer close(own.settled)
+	err := m.attempts(ctx, t, func() { m.doubts.raise(own) })
+	own.failed = err != nil
+	return err
+}
+
+// attempts moves the guest. taskFailed is called as soon as the task of an attempt has failed.
+func (m *mover) attempts(ctx context.Context, t module.Target, taskFailed func()) error {
 	var last error
 	waited := false
 	for try := 1; try <= m.args.Attempts; try++ {
@@ -35,12 +47,19 @@ func (m *mover) run(ctx context.Context, t module.Target) error {
 			}
 		}
 		j := m.job()
-		j.Ran = try > 1
+		j.Ran, j.TaskFailed = try > 1, taskFailed
 		took, err := timed(ctx, t, m.w.actor, func() error { return j.Run(ctx, t) })
 		record := module.Moved{Guest: m.guest.String(), From: m.node, To: m.to, Way: string(j.Way), Why: "drain", Took: took}
 		if err == nil {
 			t.Record(m.node, record)
 			recordBreak(t, m.to, m.guest, j, took)
+			return nil
+		}
+		if j.Ran && errors.Is(err, moves.ErrStopped) && m.guest.Kind == guest.CT {
+			return last // that attempt has shut it down
+		}
+		if why := overtaken(ctx, t, j, err, m.w.Now.Unix()); why != "" {
+			t.Warn(m.node, why)
 			return nil
 		}
 		record.Error = moves.FirstLine(err)
@@ -54,7 +73,7 @@ func (m *mover) run(ctx context.Context, t module.Target) error {
 			hangs = true // it takes the guest's lock with it
 		}
 		switch _, refused := errors.AsType[module.Refusals](err); {
-		case ctx.Err() != nil || hangs:
+		case ctx.Err() != nil || hangs || j.DownOnTarget:
 			return err
 		case refused && !waited && j.Has(guest.IsLocked):
 			// A backup or a snapshot began since the node was looked at.

@@ -1,21 +1,31 @@
 kind=qemu; [ "$1" = pct ] && kind=lxc
 conf=$([ "$kind" = lxc ] && echo lxc || echo qemu-server)
+case $kind in lxc) sid="ct:$2";; *) sid="vm:$2";; esac
 ended "pxrun-back-$2" || exit 1
 grep -qs '^lock: migrate' "/etc/pve/nodes/$4/$conf/$2.conf" && { echo "$2 is on its way from $4 to $3 still, or locked by a migration that has died" >&2; exit 1; }
-[ -e "/etc/pve/nodes/$4/$conf/$2.conf" ] && exit 0
+if [ -e "/etc/pve/nodes/$4/$conf/$2.conf" ]; then
+	lost=$(revive "$sid" "$4" "$3" 2>&1) || echo "@caveat@$lost" # the ledger's undo fails for it
+	exit 0
+fi
 [ -e "/etc/pve/nodes/$3/$conf/$2.conf" ] || { echo "@caveat@$2 is no longer on $3, and is left where it is"; exit 0; }
 grep -q '^lock:' "/etc/pve/nodes/$3/$conf/$2.conf" && { echo "$2 is locked" >&2; exit 1; }
 if [ "$kind" = lxc ]; then set -- "$@" --restart 1; else set -- "$@" --online 1 --with-local-disks 1; fi
-id=$2 from=$3 to=$4; shift 4
-case $kind in lxc) sid="ct:$id";; *) sid="vm:$id";; esac
+tool=$1 id=$2 from=$3 to=$4; shift 4
 managed=$(ha_state "$sid") || exit 1
 [ "${managed:-ignored}" = ignored ] || { echo "@caveat@$id is under HA now, and stays on $from"; exit 0; }
+locate
+case $status in running | paused | suspended | prelaunch) ;; *) revive "$sid" "$to" "$from"; exit ;; esac
 timeout -k 5 60 pvesh get "/nodes/$to/qemu" >/dev/null 2>&1 || { echo "$to does not answer: $id stays on $from" >&2; exit 1; }
 if [ "$kind" = qemu ]; then
 	why=$(older "$to" "$from") || { echo "the versions of $to and $from cannot be read: $id stays on $from" >&2; exit 1; }
 	[ -z "$why" ] || { echo "@caveat@$id stays on $from: $why, and live migrations go to newer versions only"; exit 0; }
 fi
-log=/run/pxrun-back-$id.log
+since=$(date +%s) log=/run/pxrun-back-$id.log
 systemd-run --quiet --collect --wait --unit="pxrun-back-$id" /bin/sh -c 'log=$1; shift; exec "$@" >"$log" 2>&1' sh "$log" pvesh create "/nodes/$from/$kind/$id/migrate" --target "$to" "$@"
 cat "$log"; rm -f "$log"
+if ! lost=$(revive "$sid" "$to" "$from" 2>&1); then
+	revive "$sid" "$from" "$to" >/dev/null 2>&1 || { echo "$lost" >&2; exit 1; }
+	echo "@caveat@$lost; it runs on $from again"
+	exit 0
+fi
 [ -e "/etc/pve/nodes/$to/$conf/$id.conf" ] || { echo "$id did not come back to $to" >&2; exit 1; }

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,8 +35,9 @@ type evacuation struct {
 	here    map[string]bool      // guests that were on the node then
 	started map[string]time.Time // when a guest was first seen on its way
 	tries   moves.Attempts
-	failed  []string          // guests with a failed attempt since locks were last read
-	arrived map[string]string // where guests went
+	failed  []string           // guests with a failed attempt since locks were last read
+	arrived map[string]string  // where guests went
+	running map[int]guest.Kind // guests that were seen to run there
 
 	migrated []haMigration
 }
@@ -53,6 +55,7 @@ const (
 
 func (f *evacuation) run(ctx context.Context, t module.Target) error {
 	f.here, f.started, f.tries, f.arrived = map[string]bool{}, map[string]time.Time{}, moves.Attempts{}, map[string]string{}
+	f.running = map[int]guest.Kind{}
 	since := nodeTime(ctx, t, f.actor) / 1000
 	s, err := f.read(ctx, t)
 	if err == nil && slices.Contains(s.Manager.Maintenance, f.node) && len(f.frozenOn(s)) > 0 {
@@ -252,6 +255,9 @@ func (f *evacuation) deviated() bool {
 
 // left reports what is still on the node, or on its way to it; nil if the LRM has nothing left (reference §5.6).
 func (f *evacuation) left(ctx context.Context, t module.Target, s *ha.State) error {
+	if err := f.failedStart(s); err != nil {
+		return err
+	}
 	var here []string
 	for _, sid := range slices.Sorted(maps.Keys(s.Manager.Services)) {
 		svc := s.Manager.Services[sid]
@@ -268,7 +274,56 @@ func (f *evacuation) left(ctx context.Context, t module.Target, s *ha.State) err
 	if len(here) > 0 {
 		return fmt.Errorf("still on it: %s (look: ha-manager status)", strings.Join(here, ", "))
 	}
+	if err := f.restarted(ctx, t, s); err != nil {
+		return err
+	}
 	return f.writes(ctx, t, s)
+}
+
+// restarting are the containers that ran on the node and that the HA manager is to start elsewhere.
+func (f *evacuation) restarting(s *ha.State) (all []guest.Guest) {
+	for _, p := range f.expected {
+		g := guest.Guest{ID: p.ID, Kind: p.Kind, Name: p.Name}
+		wanted, _ := s.Resource(g.SID())
+		if svc, known := s.Service(g.SID()); known && p.Way == guest.Restart && wanted.State == "started" {
+			g.Node, g.Managed.Service = svc.Node, svc
+			all = append(all, g)
+		}
+	}
+	return all
+}
+
+// failedStart ends the drain at the first container that does not start. The HA manager would try the next node.
+func (f *evacuation) failedStart(s *ha.State) error {
+	for _, g := range f.restarting(s) {
+		if svc := g.Managed.Service; svc.FailedOn != "" || svc.State == "error" {
+			return module.Fatal(fmt.Errorf("%s does not start on %s\n  next: fix that, or give it the policy shutdown",
+				g, cmp.Or(svc.FailedOn, g.Node)))
+		}
+	}
+	return nil
+}
+
+// restarted reports whether those containers run. Until then, no other guest follows them.
+func (f *evacuation) restarted(ctx context.Context, t module.Target, s *ha.State) error {
+	for _, g := range f.restarting(s) {
+		if g.Managed.Service.Running || f.running[g.ID] != "" {
+			continue
+		}
+		conn, err := t.Conn(ctx, g.Node) // it knows a round earlier than the HA manager
+		if err != nil {
+			return err
+		}
+		running, err := guest.ReadRunning(ctx, g.Node, conn)
+		if err != nil {
+			return err
+		}
+		maps.Copy(f.running, running)
+		if running[g.ID] == "" {
+			return fmt.Errorf("%s has not started on %s yet (look: ha-manager status)", g, g.Node)
+		}
+	}
+	return nil
 }
 
 // writes reports whether the node's LRM lives: whether what it has written is young by the clock of its own node.

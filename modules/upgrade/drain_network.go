@@ -23,10 +23,11 @@ func (a drainArgs) routes(plans []rolling.Plan) []moves.Route {
 		if p.Fate != rolling.Moves {
 			continue
 		}
-		streams := p.Way == guest.Live || p.DiskBytes > 0
-		routes = append(routes, moves.Route{From: p.From, To: p.To, Streams: streams})
+		live := p.Way == guest.Live
+		streams := live || p.DiskBytes > 0
+		routes = append(routes, moves.Route{From: p.From, To: p.To, Streams: streams, Live: live})
 		if p.ByHA || a.BringHome != string(rolling.ReturnNever) {
-			routes = append(routes, moves.Route{From: p.To, To: p.From, Streams: streams})
+			routes = append(routes, moves.Route{From: p.To, To: p.From, Streams: streams, Live: live})
 		}
 	}
 	return routes

@@ -1,13 +1,18 @@
-versions() {
-	query='dpkg-query -W pve-manager pve-qemu-kvm'
-	if [ "$(readlink /etc/pve/local)" = "nodes/$1" ]; then $query; return; fi
-	ip=$(grep "\"$1\": *{.*\"ip\"" /etc/pve/.members | sed 's/.*"ip": *"\([^"]*\)".*/\1/')
-	[ -n "$ip" ] || return 1
-	keys=/etc/pve/nodes/$1/ssh_known_hosts
-	set -- -n -o BatchMode=yes -o "HostKeyAlias=$1"
+# on NODE SCRIPT [SECONDS]
+on() (
+	node=$1 script=$2 limit=${3:-30}
+	if [ "$(timeout -k 1 10 readlink /etc/pve/local)" = "nodes/$node" ]; then
+		timeout -k 5 "$limit" sh -c "$script" </dev/null
+		exit
+	fi
+	ip=$(timeout -k 1 10 grep "\"$node\": *{.*\"ip\"" /etc/pve/.members | sed 's/.*"ip": *"\([^"]*\)".*/\1/')
+	[ -n "$ip" ] || exit 255
+	keys=/etc/pve/nodes/$node/ssh_known_hosts
+	set -- -n -o BatchMode=yes -o "HostKeyAlias=$node"
 	if [ -f "$keys" ]; then set -- "$@" -o "UserKnownHostsFile=$keys" -o GlobalKnownHostsFile=none; fi
-	timeout -k 5 30 ssh "$@" "root@$ip" "$query"
-}
+	timeout -k 5 "$limit" ssh "$@" "root@$ip" "$script"
+)
+versions() { on "$1" 'dpkg-query -W pve-manager pve-qemu-kvm'; }
 older() {
 	target=$(versions "$1") && origin=$(versions "$2") || return 1
 	for package in pve-qemu-kvm pve-manager; do

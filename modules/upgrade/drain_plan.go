@@ -32,6 +32,9 @@ type emptying struct {
 	keepStopped []guest.Guest
 	// deferring says that the reboot shuts guests down, if there is one.
 	deferring bool
+	// inTrial says that the node is yet to wait for the first one. No guest is shut down before that.
+	inTrial bool
+	doubts  *doubts
 }
 
 // changes are what is left to do until the node is empty: nothing if it is.
@@ -53,6 +56,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 	if e.deferring {
 		l.Deferred = &deferral{Shutdown: e.args.Shutdown, Lock: e.args.Lock, Workers: e.workers}
 	}
+	e.doubts = &doubts{}
 	var acts []module.Change
 	if unset := e.wantsNoout(); len(unset) > 0 {
 		l.NooutHosts, l.Noout, l.NooutFrom = union(l.NooutHosts, unset), true, e.w.ceph.From
@@ -106,7 +110,10 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 		acts = append(acts, e.maintain(plans, enter, len(moving) > 0))
 	}
 	l = l.with(decided)
-	acts = slices.Concat(acts, moving, e.goDown(&l, stopping))
+	acts = append(acts, moving...)
+	if !e.inTrial {
+		acts = append(acts, e.goDown(&l, stopping)...)
+	}
 	ours := e.old == nil || (t.Run() == "" || e.old.Run == t.Run()) && e.old.QuorumLoss == l.QuorumLoss
 	// In a rolling block an empty node gets a ledger too: its gates are read and its baseline is recorded before the work begins.
 	if len(acts) == 0 && ours && (e.old != nil && e.noted(decided) || len(decided) == 0 && t.Block() == nil) {
@@ -148,7 +155,7 @@ func (e emptying) note(l ledger) module.Change {
 		Impact:     module.Impact{Routine: len(left) == 0},
 		Imperative: true, // it is written anew when something is decided otherwise
 		Undo: &module.Undo{Host: e.node, Summary: "delete the drain record of " + e.node, State: e.node + " has a record of an unfinished drain", Minor: true, Command: transport.Command{
-			Script: unclaimLedgerScript, Argv: []string{l.claim()}, Mutates: true, Timeout: time.Minute,
+			Script: revertLedgerScript, Argv: []string{l.claim(), e.node}, Mutates: true, Timeout: reviveLimit,
 		}},
 		Apply: func(ctx context.Context, t module.Target) error { return writeLedger(ctx, t, l) },
 	}
@@ -188,7 +195,7 @@ func (e emptying) taken() module.Refusals {
 // What cannot be read is not taken for gone, and a command that still waits for the HA master counts too.
 // The request goes first, then the LRM changes its mode, then the manager has the node online and sends guests back (pve-ha-manager 5.2.0,
 // NodeStatus.pm, update). A node that is down gets no further than the first step. Returning guests get five minutes.
-var leaveScript = quorateScript + haManagerScript + shellfile.Fill(leaveFile, "caveat", module.UndoCaveat)
+var leaveScript = quorateScript + reviveAllScript + shellfile.Fill(leaveFile, "caveat", module.UndoCaveat) + reviveHAScript
 
 //go:embed drain_leave.sh
 var leaveFile string
@@ -202,7 +209,7 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 	}
 	if enter {
 		c.Undo = &module.Undo{Host: actor, Summary: "disable maintenance mode on " + e.node, State: e.node + " is in maintenance", Command: transport.Command{
-			Script: leaveScript, Argv: []string{e.node}, Mutates: true, Timeout: 12 * time.Minute,
+			Script: leaveScript, Argv: []string{e.node}, Mutates: true, Timeout: 30 * time.Minute,
 		}, Anywhere: true, Apart: true, ByHand: "ha-manager crm-command node-maintenance disable " + e.node}
 	} else {
 		c.ID = e.node + "/maintenance/follow"
@@ -243,7 +250,7 @@ func (e emptying) move(g guest.Guest, p rolling.Plan, inBlock bool) module.Chang
 		Facts: []any{g.String(), string(p.Way)},
 		Apply: func(ctx context.Context, t module.Target) error {
 			m := mover{emptying: e, guest: g, to: p.To, options: p.Options()}
-			m.options.Ignore = e.args.IgnoreOptions
+			m.options.Ignore, m.options.Overcommit = e.args.IgnoreOptions, e.args.Overcommit
 			return m.run(ctx, t)
 		},
 	}
@@ -305,7 +312,7 @@ const endedScript = `ended() {
 // bringBackScript takes a guest ($2, with the program $1) back from $3 to $4, if it still is where it was put and nothing holds it.
 // pvesh passes the migration on to the node that the guest is on. It runs in a unit, which an attempt after this one waits for: it would die
 // with the connection, a container between its stop and its start. A node that does not answer would keep it waiting.
-var bringBackScript = endedScript + quorateScript + haStateScript + olderScript + shellfile.Fill(bringBackFile, "caveat", module.UndoCaveat)
+var bringBackScript = endedScript + quorateScript + reviveScript + shellfile.Fill(bringBackFile, "caveat", module.UndoCaveat)
 
 //go:embed drain_bring_back.sh
 var bringBackFile string
@@ -357,5 +364,6 @@ type mover struct {
 func (m *mover) job() *moves.Move {
 	return &moves.Move{
 		Guest: m.guest, Move: guest.Move{Target: m.to}, Actor: m.w.actor, Options: m.options, Shutdown: m.args.Shutdown, Timeout: m.args.Move, Bwlimit: m.args.Bwlimit, EndStalled: true,
+		OnlyRunning: true,
 	}
 }

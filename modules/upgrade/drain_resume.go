@@ -14,25 +14,28 @@ import (
 // Without HA only their ledgers tell.
 func lookWithLedgers(ctx context.Context, t module.Target, avoid string, away []string) (*world, error) {
 	var mu sync.Mutex
-	ledgers, errs := map[string]*ledger{}, map[string]error{}
+	ledgers, latest, errs := map[string]*ledger{}, map[string]*ledger{}, map[string]error{}
 	w, err := lookThrough(ctx, t, avoid, away, func(ctx context.Context, node string) (transport.Conn, error) {
-		got := func(l *ledger, err error) {
+		got := func(open, closed *ledger, err error) {
 			mu.Lock()
 			defer mu.Unlock()
-			if errs[node] = err; l != nil {
-				ledgers[node] = l
+			errs[node] = err
+			if open != nil {
+				ledgers[node], latest[node] = open, open
+			} else if closed != nil {
+				latest[node] = closed
 			}
 		}
 		conn, err := t.Conn(ctx, node)
 		if err != nil {
-			got(nil, err)
+			got(nil, nil, err)
 		}
 		return withLedger{conn, node, got}, err
 	})
 	if err != nil {
 		return nil, err
 	}
-	w.ledgers = ledgers
+	w.ledgers, w.latest = ledgers, latest
 	for node, err := range errs {
 		if n := w.Nodes[node]; n != nil && n.Err == nil {
 			n.Err = err // it may be out, so it neither goes nor gets guests
@@ -45,18 +48,17 @@ func lookWithLedgers(ctx context.Context, t module.Target, avoid string, away []
 type withLedger struct {
 	transport.Conn
 	node string
-	got  func(*ledger, error)
+	got  func(open, closed *ledger, err error)
 }
 
 // Run runs c behind the read of the ledger.
 func (w withLedger) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
 	results, err := w.Batch(ctx, []transport.Command{ledgerProbe, c})
 	if len(results) == 0 {
-		w.got(nil, fmt.Errorf("%s: read %s: %w", w.node, ledgerFile, err))
+		w.got(nil, nil, fmt.Errorf("%s: read %s: %w", w.node, ledgerFile, err))
 		return transport.Result{}, err
 	}
-	open, _, failed := parseLedgers(w.node, results[0])
-	w.got(open, failed)
+	w.got(parseLedgers(w.node, results[0]))
 	if err != nil {
 		return transport.Result{}, err
 	}

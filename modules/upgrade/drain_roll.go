@@ -40,15 +40,22 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if err != nil {
 		return module.Course{}, err
 	}
+	if s.Soak, err = w.soak(ctx, t, r, s.Nodes); err != nil {
+		return module.Course{}, err
+	}
 	p := rolling.Prove(s)
 	p.ReleaseOnly = clean
 	c := module.Course{Order: p.Order, Next: p.Next, Why: p.Why, Takes: map[string]time.Duration{}, Showing: showingOf(p)}
 	c.Rounds, c.Impact = len(p.Rounds), impactOf(p, s.Nodes)
+	c.Trials, c.Favor = w.trialsOf(p), p.Favor
+	if len(p.Trials) > 0 && len(c.Next) > 1 {
+		c.Next = c.Next[:1] // the others would not wait for the trial
+	}
 	if p.Retry {
 		c.Retry = drainRetry
 	}
 	for node, seconds := range p.Takes() {
-		c.Takes[node] = time.Duration(seconds * float64(time.Second))
+		c.Takes[node] = rolling.Duration(seconds)
 	}
 	c.Order = slices.Concat(clean, c.Order)
 	announceOwn(&c, s.Own, r)

@@ -3,7 +3,8 @@ package upgrade
 import _ "embed"
 
 // olderScript defines older, the gate guest.OlderTarget for an undo, which may run long after its plan. It prints in what a node ($1) is
-// older than another ($2), or nothing. Other nodes are reached as a migration reaches them (pve-cluster 9, SSHInfo.pm, ssh_info_to_ssh_opts).
+// older than another ($2), or nothing. It also defines on, which reaches other nodes as a migration does
+// (pve-cluster 9, SSHInfo.pm, ssh_info_to_ssh_opts).
 //
 //go:embed drain_older.sh
 var olderScript string

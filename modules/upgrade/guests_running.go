@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -85,7 +84,7 @@ type lostGuest struct {
 	cause string
 }
 
-// baseline is what ran before: by the guests' ids in the HA manager, since when nobody but a person or an accident can have stopped them.
+// baseline is what ran before: by the guests' ids in the HA manager, since when a stop counts as wanted.
 type baseline struct {
 	ledger
 	since map[string]int64
@@ -123,7 +122,7 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 			continue
 		}
 		lost := lostGuest{deadGuest: d}
-		switch byHand, err := stoppedByHand(ctx, t, g, c.ran.since[g.SID()]); {
+		switch byHand, err := stoppedByHand(ctx, t, g, c.ran.since[g.SID()], h.lastNode()); {
 		case err != nil:
 			lost.saw += " (its node's tasks cannot be read)"
 		case byHand:
@@ -201,7 +200,7 @@ func readBaseline(ctx context.Context, t module.Target) baseline {
 			if !all.ours[g.SID] {
 				all.Guests = append(all.Guests, g)
 			}
-			all.ours[g.SID], all.since[g.SID] = true, max(all.since[g.SID], l.Released)
+			all.ours[g.SID], all.since[g.SID] = true, max(all.since[g.SID], l.Since)
 		}
 	}
 	for _, l := range notes {
@@ -223,7 +222,7 @@ func (a guestsRunningArgs) changes(t module.Target, lost []lostGuest) []module.C
 	var out []module.Change
 	for _, l := range lost {
 		g := l.guest
-		if l.cause == "" || g.ByHA() || g.Lock != "" || !strings.Contains(l.saw, "does not run") {
+		if l.cause == "" || !l.startable() {
 			t.Warn(g.Node, fmt.Sprintf("%s, and ran before (look: %s status %d)", l.saw, g.Kind.Tool(), g.ID))
 			continue
 		}
@@ -239,6 +238,7 @@ func (a guestsRunningArgs) changes(t module.Target, lost []lostGuest) []module.C
 
 // startAgain starts a guest where it is, and proves that it runs.
 func startAgain(ctx context.Context, t module.Target, g guest.Guest, within time.Duration) error {
+	since := nodeTime(ctx, t, g.Node) / 1000
 	err := runOn(ctx, t, g.Node, "start "+g.String(), transport.Command{
 		Argv: []string{g.Kind.Tool(), "start", strconv.Itoa(g.ID)}, Mutates: true, Timeout: within,
 	})
@@ -249,21 +249,9 @@ func startAgain(ctx context.Context, t module.Target, g guest.Guest, within time
 			return failed
 		}
 		running, failed := guest.ReadRunning(ctx, g.Node, conn)
-		if _, runs := running[g.ID]; failed != nil || !runs {
-			return errors.Join(err, failed, fmt.Errorf("%s does not run (look: %s status %d)", g, g.Kind.Tool(), g.ID))
+		if failed == nil && (running[g.ID] != "" || takenOver(ctx, t, g, since)) {
+			return nil
 		}
-		return nil
+		return errors.Join(err, failed, fmt.Errorf("%s does not run (look: %s status %d)", g, g.Kind.Tool(), g.ID))
 	}})
-}
-
-// byHandScript looks in the node's list of tasks whether a guest ($1) was stopped or shut down since a time ($2). The list
-// is rotated at 50 kB (libpve-common-perl 9, RESTEnvironment.pm, active_workers).
-const byHandScript = `cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index /var/log/pve/tasks/active 2>/dev/null | grep -E ":(qm|vz)(stop|shutdown):$1:" | while IFS=: read -r _ _ _ _ at _; do
-	if [ $((0x$at)) -ge "$2" ]; then echo yes; break; fi
-done`
-
-// stoppedByHand reports whether somebody has stopped a guest on its node since a time: it is meant to be stopped then.
-func stoppedByHand(ctx context.Context, t module.Target, g guest.Guest, since int64) (bool, error) {
-	r, err := members.Try(ctx, t, g.Node, transport.Command{Script: byHandScript, Argv: []string{strconv.Itoa(g.ID), strconv.FormatInt(since, 10)}, Timeout: 20 * time.Second})
-	return strings.TrimSpace(string(r.Stdout)) == "yes", err
 }

@@ -13,7 +13,7 @@ import (
 // lossReporter makes guests_running a module.EarlyEndReporter: the failure of a node usually ends the run too.
 type lossReporter struct{ module.Module }
 
-// ReportEarlyEnd names the guests that went down with a node.
+// ReportEarlyEnd names the guests that ran, and do not now.
 func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 	if len(historiesOf(t)) == 0 {
 		return
@@ -43,6 +43,13 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 				t.Warn(h.node, fmt.Sprintf("%s went down with %s and does not run (look: %s status %d on %s)", g, h.node, g.Kind.Tool(), g.ID, g.Node))
 				t.Record(h.node, module.Downtime{Guest: g.String(), How: "stopped", Least: true})
 			}
+		case !h.running && g.Lock == "":
+			if byHand, _ := stoppedByHand(ctx, t, g, h.since, h.node); !byHand {
+				t.Warn(g.Node, fmt.Sprintf("%s does not run on %s, and ran before (look: %s status %d)",
+					g, g.Node, g.Kind.Tool(), g.ID))
+			}
+		case !h.running:
+			t.Warn(g.Node, fmt.Sprintf("%s does not run on %s, and is locked (%s)", g, g.Node, g.Lock))
 		}
 	}
 }

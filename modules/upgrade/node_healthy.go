@@ -32,7 +32,7 @@ type nodeHealthyArgs struct {
 	Failed     []string           `hcl:"allow_failed,optional" doc:"Units that may have failed, with * for any part of a name." example:"[\"zfs-import@*.service\"]"`
 	Inactive   bool               `hcl:"allow_inactive_storages,optional" default:"false" doc:"Accept inactive storages that were already inactive before the drain."`
 	UpgradedTo *int               `hcl:"upgraded_to,optional" min:"9" max:"9" doc:"The release that the node must run after a major upgrade. Adds the checks release, lxcfs, resets and pve8to9." example:"9"`
-	Ignore     []string           `hcl:"ignore,optional" doc:"Checks to ignore: kernel, pmxcfs, membership, links, services, lrm, network, storages, clock, units, packages, ceph, osds, pgs, release, lxcfs, resets, pve8to9." example:"[\"storages\"]"`
+	Ignore     []string           `hcl:"ignore,optional" doc:"Checks to ignore: kernel, pmxcfs, membership, links, services, lrm, network, storages, clock, units, packages, ceph, osds, pgs, zfs, raid, multipath, bonds, shares, sshd, release, lxcfs, resets, pve8to9." example:"[\"storages\"]"`
 }
 
 // checkKernel is the check whether the node runs what the restart was for.
@@ -87,7 +87,12 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 		change.Predicted = "earlier tasks change the node first"
 		return []module.Change{change}, nil
 	}
-	_, bad, _ := examine(ctx, t, host, args)
+	all, bad, _ := examine(ctx, t, host, args)
+	for _, v := range all {
+		if v.Reading.Override == gates.NotNew {
+			t.Warn(host, v.Gate+": "+v.Saw)
+		}
+	}
 	if len(bad) == 0 && args.UpgradedTo != nil && checkerDue(ctx, t, host) {
 		return []module.Change{change}, nil
 	}

@@ -25,7 +25,7 @@ func (e emptying) stoppedMeanwhile(ctx context.Context, t module.Target) ([]gues
 		if d, _ := e.old.find(g.SID()); d.Fate == fateStopped || d.Fate == fateLeft {
 			continue // stopped for this drain
 		}
-		byHand, err := stoppedByHand(ctx, t, g, h.since)
+		byHand, err := stoppedByHand(ctx, t, g, h.since, h.node)
 		if err != nil {
 			return nil, err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
@@ -62,6 +63,9 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 	s, err := readPackages(ctx, t)
 	if err != nil {
 		return nil, err
+	}
+	if !module.Performing(t) {
+		apt.WarnOfUnlike(t, host, s)
 	}
 	const gate = "download packages"
 	if !s.Interrupted && !planned(t, forecast.Sources) {
@@ -147,6 +151,7 @@ func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate 
 		s = minorUpgrade.Follow(t, host, s)
 	}
 	if s.Upgrade.Nothing() || s.Stocked() {
+		apt.WarnOfUnlike(t, host, s)
 		if !open {
 			minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
 		}

@@ -85,8 +85,9 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 		return nil, leaving
 	}
 	for _, d := range l.Guests {
-		if g, died := f.died(d); died {
-			if f.stopped[d.SID], err = stoppedByHand(ctx, t, g, l.Since); err != nil {
+		// The stop of a guest that the drain has shut down is pxrun's own.
+		if g, down := f.down(d); down && d.Fate != fateStopped {
+			if f.stopped[d.SID], err = stoppedByHand(ctx, t, g, l.Since, node, d.To); err != nil {
 				return nil, err
 			}
 		}
@@ -222,6 +223,9 @@ func (f filling) starts() (out []module.Change, away []string) {
 		switch {
 		case known && runs && resumed && !f.going[d.SID]:
 			continue
+		case f.stopped[d.SID]:
+			away = append(away, g.String()+" was stopped outside this run, and is not started")
+			continue
 		case g.ByHA() && f.l.Ignored[d.SID] != "":
 			continue // it is back under HA, in the state that was last asked for
 		case g.Node != f.node && !g.ByHA():
@@ -240,9 +244,16 @@ func (f filling) starts() (out []module.Change, away []string) {
 
 // died finds a guest that was moved off the node and does not run where it is now, although nothing holds it and nobody else would start it.
 func (f filling) died(d ledgerGuest) (guest.Guest, bool) {
+	g, down := f.down(d)
+	wanted := f.stopped[d.SID] || slices.Contains(f.args.MayStop, strconv.Itoa(g.ID))
+	return g, down && !wanted && d.Fate == fateMoved && g.Lock == ""
+}
+
+// down finds a guest of the ledger that is not under HA and does not run.
+func (f filling) down(d ledgerGuest) (guest.Guest, bool) {
 	g, ok := f.guest(d.SID)
 	runs, known := f.w.Runs(g)
-	return g, ok && !f.stopped[d.SID] && d.Fate == fateMoved && known && !runs && g.Lock == "" && !g.ByHA() && !slices.Contains(f.args.MayStop, strconv.Itoa(g.ID))
+	return g, ok && known && !runs && !g.ByHA()
 }
 
 func (f filling) guest(sid string) (guest.Guest, bool) {

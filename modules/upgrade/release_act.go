@@ -122,6 +122,11 @@ func failsBack(s *ha.State, sid string) bool {
 
 // start starts a guest that was stopped for the node, and proves that it runs.
 func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d ledgerGuest) error {
+	if heldByTask(ctx, t, g) {
+		if err := (emptying{node: f.node, w: f.w, args: drainArgs{Lock: f.args.Move}}).unlocked(ctx, t, g); err != nil {
+			return err
+		}
+	}
 	stopped := f.stoppedAt(ctx, t, d.SID)
 	if f.going[d.SID] && f.recordAutostarts(ctx, t, d) {
 		stopped = 0
@@ -147,12 +152,18 @@ func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d le
 
 // upAgain waits until a guest that was started runs. What a program says of a start counts less than that: err is what it said.
 func (f filling) upAgain(ctx context.Context, t module.Target, g guest.Guest, err error) error {
+	if err == nil && !g.ByHA() {
+		return nil // startScript has seen it run; should it have stopped since, prove asks why
+	}
 	return t.WaitFor(ctx, module.Condition{Name: g.String() + " runs", Timeout: f.args.Start, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		site, failed := moves.Read(ctx, t, f.w.actor)
 		if failed != nil {
 			return failed
 		}
-		at, _ := site.Guest(g.ID)
+		at, exists := site.Guest(g.ID)
+		if !exists || (at.Node != g.Node && !at.ByHA()) {
+			return nil // somebody has removed or moved it
+		}
 		moves.AskNodes(ctx, t, site, []string{f.node, at.Node})
 		if up, known := site.Runs(at); !known || !up {
 			return errors.Join(err, fmt.Errorf("%s does not run (look: %s status %d)", g, g.Kind.Tool(), g.ID))
@@ -171,13 +182,21 @@ func (f filling) stoppedAt(ctx context.Context, t module.Target, sid string) int
 	return n
 }
 
-// bringHome moves a guest back. One that cannot come is a warning: it runs where it is.
+// bringHome moves a guest back. One that somebody else has got to first is a warning.
 func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) error {
 	j := &moves.Move{
 		Guest: g, Move: guest.Move{Target: f.node}, Actor: f.w.actor, Options: guest.Options{LocalDisks: true, Restart: true, Returning: true},
-		Shutdown: f.args.Shutdown, Timeout: f.args.Move, EndStalled: true,
+		Shutdown: f.args.Shutdown, Timeout: f.args.Move, EndStalled: true, OnlyRunning: true,
 	}
 	took, err := timed(ctx, t, f.w.actor, func() error { return j.Run(ctx, t) })
+	why := overtaken(ctx, t, j, err, f.w.Now.Unix())
+	if why == "" && (j.Has(guest.IsLocked) || j.Has(guest.MemoryShort)) {
+		why = fmt.Sprintf("%s stays on %s: %s", g, g.Node, j.Reasons[0])
+	}
+	if why != "" {
+		t.Warn(f.node, why)
+		return nil
+	}
 	record := module.Moved{Guest: g.String(), From: g.Node, To: f.node, Way: string(j.Way), Why: "return", Took: took}
 	if err != nil {
 		record.Error = moves.FirstLine(err)

@@ -20,7 +20,12 @@ type deadGuest struct {
 	saw   string
 	// helped says that the HA manager may start it still, lasting that nothing starts it but a person.
 	helped, lasting bool
+	// stopped says that its node has told so.
+	stopped bool
 }
+
+// startable reports whether the guest is down, and neither the HA manager nor a lock has it.
+func (d deadGuest) startable() bool { return d.stopped && !d.guest.ByHA() && d.guest.Lock == "" }
 
 // dead are the guests of a ledger that do not run, wherever they are. Guests that are gone, and those that somebody has told the HA
 // manager to stop, are as somebody wants them.
@@ -50,7 +55,8 @@ func (l ledger) dead(site *guest.Site) []deadGuest {
 		case !known:
 			out = append(out, deadGuest{guest: g, saw: fmt.Sprintf("whether %s runs on %s cannot be determined", g, g.Node), helped: true})
 		case !runs:
-			out = append(out, deadGuest{guest: g, saw: fmt.Sprintf("%s does not run on %s%s", g, g.Node, locked), helped: g.ByHA()})
+			saw := fmt.Sprintf("%s does not run on %s%s", g, g.Node, locked)
+			out = append(out, deadGuest{guest: g, saw: saw, helped: g.ByHA(), stopped: true})
 		}
 	}
 	return out
@@ -77,7 +83,8 @@ func (f filling) prove(ctx context.Context, t module.Target) error {
 			}
 		}
 		moves.AskNodes(ctx, t, site, nodes)
-		if dead = f.l.dead(site); len(dead) == 0 {
+		dead = slices.DeleteFunc(f.l.dead(site), func(d deadGuest) bool { return f.explained(ctx, t, d) })
+		if len(dead) == 0 {
 			return nil
 		}
 		failed := errors.New(strings.Join(sawOf(dead), "; "))
@@ -90,6 +97,9 @@ func (f filling) prove(ctx context.Context, t module.Target) error {
 		return t.WaitFor(ctx, module.Condition{Name: "the guests of " + f.node + " run", Timeout: limit, Every: 2 * time.Second, Check: look})
 	}
 	err := wait(standsStill)
+	if err != nil && ctx.Err() == nil && f.startLate(ctx, t, dead) {
+		err = wait(standsStill)
+	}
 	if err != nil && len(dead) > 0 && !slices.ContainsFunc(dead, func(d deadGuest) bool { return !d.helped }) {
 		err = wait(max(f.args.Settle, time.Second))
 	}
@@ -97,6 +107,28 @@ func (f filling) prove(ctx context.Context, t module.Target) error {
 		return err
 	}
 	return f.judgeDead(t, dead)
+}
+
+// explained reports whether a guest is down because a person has stopped it, or a running task has.
+func (f filling) explained(ctx context.Context, t module.Target, d deadGuest) bool {
+	if !d.stopped {
+		return false
+	}
+	was, _ := f.l.find(d.guest.SID())
+	byHand, _ := stoppedByHand(ctx, t, d.guest, f.l.Since, f.node, was.To) // in doubt it has to run
+	return byHand || heldByTask(ctx, t, d.guest)
+}
+
+// startLate starts the guests that have stopped since the release was planned, as it does those that had before. It
+// reports whether one of them runs now.
+func (f filling) startLate(ctx context.Context, t module.Target, dead []deadGuest) (started bool) {
+	for _, d := range dead {
+		if d.startable() && !slices.Contains(f.args.MayStop, strconv.Itoa(d.guest.ID)) {
+			t.Warn(d.guest.Node, d.saw+": starting it again")
+			started = startAgain(ctx, t, d.guest, f.args.Start) == nil || started // judgeDead names one that stays down
+		}
+	}
+	return started
 }
 
 func sawOf(dead []deadGuest) []string {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -31,6 +30,8 @@ type world struct {
 	silence string
 	// ledgers are those of the nodes that are out of service; only lookWithLedgers reads them.
 	ledgers map[string]*ledger
+	// latest also has the last closed ledger of the other nodes.
+	latest map[string]*ledger
 }
 
 // look reads the cluster. Nodes that are away are asked nothing; the actor is another than avoid if there is one. Everything is
@@ -133,32 +134,22 @@ func (w *world) noActor() string {
 
 // askCeph reads Ceph's state from the first of some nodes that has a way to it. It reports whether others need not be asked.
 func (w *world) askCeph(ctx context.Context, t module.Target, nodes []string) bool {
-	for _, name := range nodes {
-		conn, err := t.Conn(ctx, name)
-		if err != nil {
-			w.silence = err.Error()
-			continue
-		}
-		c, err := ceph.ReadCluster(ctx, name, conn)
-		switch {
-		case err != nil:
-			w.silence = err.Error()
-			continue
-		case c.Conf == nil && len(c.Unread) == 0:
-			w.silence = ""
-			return true // no Ceph
-		case !c.Answers:
-			w.silence = c.Silence
-			if why := c.Unread["conf"]; why != "" {
-				w.silence = "cannot determine whether Ceph is configured: " + why
-			}
-			if !strings.Contains(c.Silence, "no connection") {
-				return true
-			}
-			continue
-		}
+	if len(nodes) == 0 {
+		return false
+	}
+	switch c, err := ceph.ReadAny(ctx, nodes, t.Conn); {
+	case err != nil:
+		w.silence = err.Error()
+	case c.Conf == nil && len(c.Unread) == 0:
+		w.silence = ""
+		return true // no Ceph
+	case c.Answers:
 		w.ceph, w.silence = c, ""
 		return true
+	case c.Unread["conf"] != "":
+		w.silence = "cannot determine whether Ceph is configured: " + c.Unread["conf"]
+	default:
+		w.silence = c.Silence
 	}
 	return false
 }

@@ -49,6 +49,7 @@ runbook "ceph_upgrade" {
     default     = false
     description = "Rotate the keys of Ceph's daemons at the end, if Ceph reports them as insecure"
   }
+  arguments "rolling_upgrade" "accept_incidents" {}
 
   task "ceph_upgrade_packages" "packages" {
     to             = arg.to
@@ -59,6 +60,7 @@ runbook "ceph_upgrade" {
     allow_repositories = arg.allow_repositories
 
     allow_other_versions = arg.allow_other_versions
+    accept_incidents     = arg.accept_incidents
   }
 
   task "ceph_upgrade_daemons" "daemons" {
@@ -66,12 +68,16 @@ runbook "ceph_upgrade" {
     ceph_accept    = arg.ceph_accept
     healthy_within = arg.healthy_within
     start_within   = arg.start_within
+
+    accept_incidents = arg.accept_incidents
   }
 
   task "ceph_upgrade_finish" "finish" {
     to             = arg.to
     ceph_accept    = arg.ceph_accept
     healthy_within = arg.healthy_within
+
+    accept_incidents = arg.accept_incidents
   }
 
   task "ceph_keys" "keys" {

@@ -80,7 +80,7 @@ runbook "major_upgrade" {
   arguments "rolling_upgrade" "canary_nodes soak window stop_after" {}
 
   # Overrides, by exact name. The report lists those that were needed.
-  arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore ignore_preflight max_nodes backups_within ignore_checks allow_failed ignore_findings may_stop" {}
+  arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore ignore_preflight max_nodes backups_within ignore_checks allow_failed ignore_findings may_stop accept_incidents" {}
   argument "accept_rules" {
     type        = list(string)
     default     = []
@@ -132,6 +132,7 @@ runbook "major_upgrade" {
     task "drain" "evacuate" {
       ignore_options    = arg.ignore_options
       allow_quorum_loss = arg.allow_quorum_loss
+      accept_incidents  = arg.accept_incidents
 
       policy     = arg.policy
       containers = arg.containers

@@ -20,7 +20,7 @@ runbook "rolling_reboot" {
 
   # Overrides, by exact name.
   arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore decided ignore_preflight max_nodes backups_within" {}
-  arguments "rolling_upgrade" "ignore_checks allow_failed ignore_findings may_stop" {}
+  arguments "rolling_upgrade" "ignore_checks allow_failed ignore_findings may_stop accept_incidents" {}
 
   # Time limits for each phase of a node.
   arguments "rolling_upgrade" "drain_within move_within unlocked_within return_within healthy_within stalled_within release_within" {}

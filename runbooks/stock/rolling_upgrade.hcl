@@ -202,6 +202,12 @@ runbook "rolling_upgrade" {
   }
 
   # Overrides, by exact name. The report lists those that were needed.
+  argument "accept_incidents" {
+    type        = list(string)
+    default     = []
+    description = "Incidents, by name, that do not stop the update"
+    group       = "Overrides"
+  }
   argument "ceph_accept" {
     type        = list(string)
     default     = []
@@ -368,6 +374,7 @@ runbook "rolling_upgrade" {
     task "drain" "evacuate" {
       ignore_options    = arg.ignore_options
       allow_quorum_loss = arg.allow_quorum_loss
+      accept_incidents  = arg.accept_incidents
       defer_stops       = true
 
       policy      = arg.policy

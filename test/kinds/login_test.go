@@ -189,3 +189,41 @@ func TestAnAdminMayGiveALoginUp(t *testing.T) {
 		s.expect(engine.ExitUnreachable, "exec", "-i", s.dir, "pve1", "--", "true")
 	})
 }
+
+func TestEditsThatEndLiveMigration(t *testing.T) {
+	t.Parallel()
+	const hardened = "AllowTcpForwarding no"
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		for _, c := range []struct {
+			setUp, tasks string
+			exit         int
+		}{
+			{"", dropIn(hardened), engine.ExitRefused},
+			{"", dropIn("Match Address 192.0.2.12\n PermitOpen 127.0.0.1:8006"), engine.ExitRefused},
+			{"", task("line", "l", `path = "/etc/ssh/sshd_config"`, `line = "DisableForwarding yes"`), engine.ExitRefused},
+			{"", dropIn(hardened, `allow_lost_logins = ["migration"]`), 0},
+			{"", dropIn(hardened, `allow_lost_logins = ["nodes"]`), 0},
+			{"", dropIn(hardened + "\nMatch User root Address 192.0.2.0/24\n AllowTcpForwarding local"), 0},
+			{"echo migration: insecure >/etc/pve/datacenter.cfg", dropIn(hardened), 0},
+			{"echo migration: secure,network=192.0.2.0/24 >/etc/pve/datacenter.cfg", dropIn(hardened), engine.ExitRefused},
+		} {
+			s.shell(c.setUp)
+			s.declare(c.tasks)
+			if out := s.expect(c.exit, "plan", "site", "-i", s.dir); c.exit != 0 {
+				require.Contains(t, out, `allow_lost_logins = ["migration"]`)
+			}
+		}
+		s.declare(dropIn(hardened, `allow_lost_logins = ["migration"]`))
+		s.expect(0, "apply", "site", "-i", s.dir, "--auto-approve")
+		s.declare(dropIn(hardened + "\nX11Forwarding no")) // it ends nothing any more
+		s.expect(0, "plan", "site", "-i", s.dir)
+
+		s.shellOn("pve2", "qm create 900 --memory 64 && qm start 900")
+		s.shell("sleep 30")
+		s.declare(task("migrate", "m", "guests = [900]", `target = "pve1"`))
+		out := s.expect(engine.ExitRefused, "plan", "site", "-i", s.dir)
+		require.Contains(t, out, "live migrations to pve")
+	})
+}

@@ -22,6 +22,7 @@ type shape struct {
 	arbiter bool   // a QDevice votes
 	lone    bool   // one node, in no cluster
 	ceph    bool   // on the first three nodes
+	zfs     bool   // each node has the pool and storage tank
 	rules   bool   // HA rules (groups in Proxmox VE 8) for the HA guests
 	prefer  string // nodes of a node affinity for the HA guests in Proxmox VE 9, instead of all
 	guests  []placed
@@ -107,6 +108,9 @@ func (s shape) spec(seed uint64) lab.Spec {
 		if s.arbiter {
 			h.Packages = []string{"corosync-qdevice"}
 		}
+		if s.zfs {
+			h.Pools = []string{"tank"}
+		}
 		if s.ceph && i <= 3 {
 			h.Disks = []disk.Spec{{ID: fmt.Sprintf("ata-ACME_SSD_%d", i)}}
 		}
@@ -183,6 +187,9 @@ func (s shape) storages() string {
 		"nfs: san\n\texport /srv/san\n\tpath /mnt/pve/san\n\tserver 192.0.2.90\n\tcontent images,rootdir\n\n"
 	if s.ceph {
 		text += "rbd: vm\n\tcontent images,rootdir\n\tkrbd 0\n\tpool vm\n\n"
+	}
+	if s.zfs {
+		text += "zfspool: tank\n\tpool tank\n\tcontent images,rootdir\n\n"
 	}
 	return text
 }

@@ -12,7 +12,7 @@ import (
 
 var (
 	seedFlag  = flag.Uint64("seed", 0, "run only the mix of this seed")
-	mixesFlag = flag.Int("mixes", 0, "how many mixes of faults are run, each of which takes about two seconds of one processor; 0 is 24 with -short and 500 without")
+	mixesFlag = flag.Int("mixes", 0, "how many mixes of faults are run, each of which takes about two seconds of one processor; 0 is a few with -short and 500 without")
 	firstFlag = flag.Uint64("first", 1, "the seed of the first mix")
 	forFlag   = flag.Duration("for", 0, "run mixes for this long, instead of a number of them")
 )
@@ -23,7 +23,14 @@ const atOnce = 16
 // TestScenarioMixes upgrades clusters in which several things go wrong, drawn from a seed. One of them again:
 //
 //	go test ./test/rolling -run TestScenarioMixes -seed N
-func TestScenarioMixes(t *testing.T) {
+func TestScenarioMixes(t *testing.T) { eachSeed(t, 24, playMix) }
+
+func playMix(t *testing.T, seed uint64) { mixOf(t, seed) }
+
+// eachSeed plays the seeds that the flags ask for; with -short alone, the first few.
+func eachSeed(t *testing.T, few int, play func(*testing.T, uint64)) {
+	name := t.Name()
+	mixes := func(t *testing.T, first uint64, n int) { playSeeds(t, name, first, n, play) }
 	if raceDetector() && *seedFlag == 0 {
 		t.Skip(tooSlowWithRace)
 	}
@@ -43,7 +50,7 @@ func TestScenarioMixes(t *testing.T) {
 	switch {
 	case n > 0:
 	case testing.Short():
-		n = 24
+		n = few
 	default:
 		n = 500
 	}
@@ -79,16 +86,21 @@ func TestScenarioMixesThatOnceFailed(t *testing.T) {
 // mixes runs those of n seeds, several at once.
 func mixes(t *testing.T, first uint64, n int) {
 	t.Helper()
+	playSeeds(t, "TestScenarioMixes", first, n, playMix)
+}
+
+func playSeeds(t *testing.T, test string, first uint64, n int, play func(*testing.T, uint64)) {
+	t.Helper()
 	for i := range uint64(n) {
 		seed := first + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			t.Cleanup(func() {
 				if t.Failed() {
-					t.Logf("again: go test ./test/rolling -run TestScenarioMixes -seed %d", seed)
+					t.Logf("again: go test ./test/rolling -run %s -seed %d", test, seed)
 				}
 			})
-			mixOf(t, seed)
+			play(t, seed)
 		})
 	}
 }

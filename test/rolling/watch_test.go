@@ -283,3 +283,10 @@ func (v *watch) allowStop(id int) {
 	g.mayStop = true
 	v.must[id] = g
 }
+
+// addExcuse notes why a guest may be down for good.
+func (v *watch) addExcuse(id int, why string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.excused[id] = why
+}

@@ -10,7 +10,7 @@ if [ "$place" = cluster ]; then
 elif [ -O / ]; then dir=/var/lib/pxrun
 else dir=$HOME/.local/state/pxrun
 fi
-file=$dir/pxrun-schedules.json
+file=$dir/${5:-pxrun-schedules.json}
 if [ -z "$new" ]; then
 	date +%s
 	if [ -e "$file" ]; then cat "$file"; else quorate; fi

@@ -24,7 +24,7 @@ import (
 )
 
 // boardScript reads or replaces the board. Arguments: where it is (cluster or host); to replace it also the revision that was
-// read, the new one, and the size of the new text, which is on standard input.
+// read, the new one, and the size of the new text, which is on standard input. A fifth names another file beside it.
 //
 // A read prints the node's time and the board. A node without quorum does not answer: its copy may be old. In /etc/pve the
 // comparison is guarded by a lock directory, which pmxcfs grants to one node and frees 120 s after its holder died.

@@ -1,7 +1,9 @@
 package controller
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -161,7 +163,7 @@ func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Inter
 			continue
 		}
 		if i := slices.IndexFunc(parts, func(q *Part) bool { return q.Wave < p.Wave && q.Code() != engine.ExitDone }); i >= 0 {
-			p.Held = fmt.Sprintf("held by %s, of an earlier wave", parts[i].Request.Cluster)
+			p.Held = cmp.Or(p.Held, fmt.Sprintf("held by %s, of an earlier wave", parts[i].Request.Cluster))
 		}
 	}
 	if v, ok := c.View.(ManyView); ok {
@@ -209,8 +211,8 @@ func (c *Controller) Outcome(parts []*Part) error {
 	return Exit(code)
 }
 
-// ApplyMany plans the clusters, asks once, and applies each plan in an ordinary run, wave by wave. After a failure or an
-// interrupt no further cluster begins.
+// ApplyMany plans the clusters, asks once, and applies each plan in an ordinary run, wave by wave. After a failure, an
+// incident or an interrupt no further cluster begins.
 func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Interrupts) error {
 	if !parts[0].Request.AutoApprove && c.Prompter == nil {
 		return errNoApproval
@@ -224,6 +226,11 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 	if err := c.AgreeMany(ctx, parts); err != nil {
 		return err
 	}
+	update, err := c.newRelay(ctx, parts)
+	if err != nil {
+		return err
+	}
+	defer update.close()
 	fan := signals.Fan()
 	defer fan.Close()
 	var failed atomic.Bool
@@ -240,13 +247,20 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 				if failed.Load() || fan.Interrupted() || ctx.Err() != nil {
 					return
 				}
+				if reason := update.hold(ctx, p.Request.Cluster); reason != "" {
+					p.Err = Fail(engine.ExitRefused, errors.New("held: "+reason))
+					failed.Store(true)
+					return
+				}
 				p.Began, p.Err = true, fan.Run(ctx, func(ctx context.Context, own *Interrupts) (err error) {
 					p.Run, err = viewed(p.Request.Cluster).Apply(ctx, p.Request, own)
 					return err
 				})
 				if p.Err != nil {
 					failed.Store(true)
+					return
 				}
+				update.passed(ctx, p)
 			})
 		}
 		running.Wait()

@@ -16,7 +16,7 @@ import (
 )
 
 // faultPart is the beginning of a part of --fault that is not part of the value before it: phases have colons, too.
-var faultPart = lazy.Compile(`^(value|match|phase|nth|chance|after)=|^every$`)
+var faultPart = lazy.Compile(`^(value|match|phase|package|nth|chance|after)=|^every$`)
 
 // ParseFault reads KIND:HOST[:VALUE][:WHEN…].
 func ParseFault(text string) (lab.Fault, error) {
@@ -59,6 +59,8 @@ func setFault(f *lab.Fault, key, value string) (err error) {
 		f.Match = value
 	case "phase":
 		f.Phase = value
+	case "package":
+		f.Package = value
 	case "every":
 		f.Every = true
 	case "nth":

@@ -269,6 +269,16 @@ func (e *Entry) lastTried() int {
 	return -1
 }
 
+// LastGood is the last firing in the history that has succeeded; the zero value if there is none.
+func (e *Entry) LastGood() Outcome {
+	for _, o := range slices.Backward(e.History) {
+		if o.Succeeded() {
+			return o
+		}
+	}
+	return Outcome{}
+}
+
 // failedLast reports whether the last firing that was tried did not end well.
 func (e *Entry) failedLast() bool {
 	i := e.lastTried()

@@ -1,7 +1,6 @@
 package schedule
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -9,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
 // Round is the pass through the waves that a cluster has last entered (ADR 93). Rounds count from 1.
@@ -49,6 +49,11 @@ type Member struct {
 	// Unwell is what is wrong with its health, and Stale why its versions do not count as tested. Only clusters
 	// that others wait for are examined.
 	Unwell, Stale string
+	// Incidents are those since its upgrade in round Soak. Stopped are those at which an update has stopped halfway.
+	Incidents, Stopped []incident.Incident
+	Soak               int
+	// Began is the last round that an unread cluster has begun, as the first wave knows; nil if that does not.
+	Began *int
 }
 
 // Rollout has the clusters of one upgrade, in the order of their waves.
@@ -97,15 +102,18 @@ func (r Rollout) Stage(m Member) Stage { return r.stageIn(r.Round(), m) }
 func (r Rollout) stageIn(round int, m Member) Stage {
 	c, entered := m.Claim, round > 0 && m.Round.Number == round
 	began := c != nil && (c.Run != "" || c.Token == m.Round.Token)
+	awaitsTakeover := began && c.StartedBy == "" && !c.Abandoned(m.Now)
 	switch {
 	case m.Unread != "":
 		return Unknown
-	case began && (c.Live(m.Now) || c.StartedBy == "" && !c.Abandoned(m.Now)): // a takeover may still come
+	case began && c.Live(m.Now), awaitsTakeover:
 		return Running
 	case !entered:
 		return Waiting
 	case began && c.Run != "":
 		return Failed
+	case m.Green != nil && !r.First(m) && r.blind():
+		return Waiting
 	case m.Green != nil && m.Now.Before(m.Soaked()) && m.Wave != r[len(r)-1].Wave:
 		return Soaking
 	case m.Green != nil:
@@ -114,6 +122,13 @@ func (r Rollout) stageIn(round int, m Member) Stage {
 		return Failed
 	}
 	return Waiting
+}
+
+// blind reports whether the round is in doubt: a cluster of the first wave may have begun a new one, and is silent.
+func (r Rollout) blind() bool {
+	return slices.ContainsFunc(r, func(m Member) bool {
+		return m.Unread != "" && r.First(m) && (m.Began == nil || *m.Began > r.Round())
+	})
 }
 
 // failedInRound reports whether a run has ended badly since the cluster entered its round. One that the window or a
@@ -147,66 +162,36 @@ func (r Rollout) Before(m Member) Rollout {
 	return r[:slices.IndexFunc(r, func(o Member) bool { return o.Wave == m.Wave })]
 }
 
-// hold is what keeps a cluster from its turn until a person acts; "" if nothing does. A failure also holds the
-// clusters of its own wave that have not begun.
-func (r Rollout) hold(round int, m Member) string {
-	for i, o := range r {
-		earlier := i < len(r.Before(m))
-		if o.Cluster == m.Cluster || !earlier && o.Wave != m.Wave {
-			continue
-		}
-		switch stage := r.stageIn(round, o); {
-		case stage == Unknown:
-			return "cluster " + o.Cluster + " cannot be read"
-		case stage == Failed && (earlier || m.Round.Number != round):
-			return "the upgrade of cluster " + o.Cluster + " has not succeeded"
-		case !earlier:
-		case o.rejection() != "":
-			return "the upgrade of cluster " + o.Cluster + " was " + o.rejection()
-		case o.Unwell != "" || o.Stale != "":
-			return cmp.Or(o.Unwell, o.Stale)
-		}
-	}
-	return ""
-}
-
-// Held is what holds the round, and the first cluster that waits for it; both are "" if nothing does.
-func (r Rollout) Held() (reason, cluster string) {
-	round := r.Round()
-	for _, m := range r {
-		if reason := r.hold(round, m); reason != "" && r.stageIn(round, m) == Waiting {
-			return reason, m.Cluster
-		}
-	}
-	return "", ""
-}
-
 // Turn says whether a cluster may start its run.
 type Turn struct {
 	// Reason is why it may not; "" if it may.
 	Reason string
 	// Round is the one that it would enter.
 	Round int
-	// Held says that a person must act. Soon says that runs under way are all it waits for, Until when a soak ends.
-	Held, Soon bool
-	Until      time.Time
+	Hold  Hold
+	// Soon says that runs under way are all it waits for, Until when a soak ends.
+	Soon  bool
+	Until time.Time
 }
+
+// Held reports whether a person must act.
+func (t Turn) Held() bool { return t.Hold.Cause != NoHold }
 
 // Turn decides for a cluster. chosen are the clusters that a person has asked for; nil for a firing.
 func (r Rollout) Turn(m Member, chosen []string) Turn {
 	t := Turn{Round: r.Round()}
-	if r.First(m) && (t.Round == 0 || r.Stage(m).Done() && r.Over(chosen)) {
+	if r.First(m) && (t.Round == 0 || (r.Stage(m).Done() && r.Over(chosen))) {
 		t.Round++
 	}
-	switch stage, hold := r.stageIn(t.Round, m), r.hold(t.Round, m); {
+	switch stage, hold := r.stageIn(t.Round, m), r.hold(t.Round, m, nil); {
 	case stage.Done() && r.First(m):
 		t.Reason = "the later waves have yet to get its versions"
 	case stage.Done():
 		t.Reason = "it has the versions of wave " + r[0].Wave.Name
 	case stage == Failed && chosen == nil && !r.First(m):
 		t.Reason = "its upgrade has not succeeded, and is not repeated before the next round"
-	case hold != "":
-		t.Reason, t.Held = hold, true
+	case hold.Cause != NoHold:
+		t.Reason, t.Hold = hold.Reason, hold
 	default:
 		r.queue(m, &t)
 	}
@@ -241,14 +226,16 @@ func (r Rollout) queue(m Member, t *Turn) {
 // are rejected or gone.
 func (r Rollout) Over(chosen []string) bool {
 	open := slices.DeleteFunc(slices.Clone(r), func(m Member) bool {
-		return r.Stage(m).Done() || chosen != nil && !slices.Contains(chosen, m.Cluster)
+		leftOut := chosen != nil && !slices.Contains(chosen, m.Cluster)
+		return leftOut || r.Stage(m).Done()
 	})
 	void := func(m Member) bool { return r.First(m) && r.Stage(m).Done() && m.rejection()+m.Stale != "" }
 	stuck := func(m Member) bool {
 		stage := r.Stage(m)
-		return stage == Failed || stage == Unknown || m.Pause.Covers(m.Now) || !m.Enabled || r.hold(r.Round(), m) != ""
+		return stage == Failed || stage == Unknown || m.Pause.Covers(m.Now) || !m.Enabled || r.Hold(m, nil).Cause != NoHold
 	}
-	return len(open) == 0 || slices.ContainsFunc(r, void) || chosen == nil && slices.ContainsFunc(open, stuck)
+	abandoned := chosen == nil && slices.ContainsFunc(open, stuck)
+	return len(open) == 0 || abandoned || slices.ContainsFunc(r, void)
 }
 
 // SettleSkip is Settle for a firing that is not the cluster's turn. It replaces the skip before it, so that nights of

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -13,6 +14,8 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/app/soak"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -23,35 +26,64 @@ import (
 // unmet says why the schedule's after block holds a firing back, and at which moment that is reported; "" if it does not. Waiting
 // out the days is normal. Everything else would keep the cluster from its updates unnoticed.
 func (w *worker) unmet(ctx context.Context) (reason, moment string) {
-	if w.tested = nil; w.sch.After == nil {
+	w.tested, w.hold = nil, schedule.Hold{}
+	if w.sch.After == nil {
 		return "", ""
 	}
-	first, err := w.find(w.sch.After.Schedule)
+	sch, err := w.find(w.sch.After.Schedule)
 	if err != nil {
 		return err.Error(), event.MomentAttention
 	}
-	st := w.store(first.Cluster)
-	defer st.close()
-	b, now, err := st.read(ctx)
-	if err != nil {
-		return "schedule " + first.Name + ": " + err.Error(), event.MomentAttention
+	first := w.worker(sch, nil)
+	defer first.board.close()
+	m := first.member(ctx)
+	switch {
+	case m.Unread != "":
+		return "schedule " + m.Name + ": " + m.Unread, event.MomentAttention
+	case m.Claim != nil:
+		return "the last run of schedule " + m.Name + " has not ended", event.MomentAttention
+	case m.Green == nil:
+		return "schedule " + m.Name + " has not run yet, or its last run did not succeed", event.MomentAttention
 	}
-	switch e := b.Entry(first.Name); {
-	case e.Claim != nil:
-		return "the last run of schedule " + first.Name + " has not ended", event.MomentAttention
-	case e.Green == nil:
-		return "schedule " + first.Name + " has not run yet, or its last run did not succeed", event.MomentAttention
-	case now.Before(w.sch.Ready(*e.Green)):
-		return fmt.Sprintf("schedule %s has succeeded only since %s", first.Name, w.sch.Stamp(e.Green.Since)), event.MomentSkipped
+	record, err := w.heed(ctx, first, m)
+	switch {
+	case err != nil:
+		return "schedule " + m.Name + ": " + err.Error(), event.MomentAttention
+	case w.hold.Cause != schedule.NoHold:
+		return w.hold.Reason, event.MomentAttention
+	case m.Now.Before(w.sch.Ready(*m.Green)):
+		return fmt.Sprintf("schedule %s has succeeded only since %s", m.Name, w.sch.Stamp(m.Green.Since)), event.MomentSkipped
 	case !w.sch.After.SameVersions:
-	case e.Green.Versions == "":
-		return "the last run of schedule " + first.Name + " recorded no package versions; its next run will", event.MomentAttention
+	case m.Green.Versions == "":
+		return "the last run of schedule " + m.Name + " recorded no package versions; its next run will",
+			event.MomentAttention
 	default:
-		if w.tested, err = w.testedVersions(ctx, first, *e.Green); err != nil {
+		if w.tested, err = w.testedVersions(ctx, first, *m.Green, record); err != nil {
 			return err.Error(), event.MomentAttention
 		}
 	}
 	return "", ""
+}
+
+// heed sets w.hold if the first schedule's cluster has had incidents with an update that this one has yet to get.
+func (w *worker) heed(ctx context.Context, first *worker, m schedule.Member) (soak.Record, error) {
+	if !heeds(w.sch, first.sch) {
+		return soak.Record{}, nil
+	}
+	record, err := first.soakOf(ctx, m, true)
+	if err != nil {
+		return record, err
+	}
+	current := record
+	if w.hasFollowed(ctx, w.sch, record) {
+		current = soak.Record{Accepted: record.Accepted}
+	}
+	ofSoak, stopped, err := first.soak().Holding(ctx, current, first.happened(ctx, m, current), w.accepted(w.sch), true)
+	if open := slices.Concat(ofSoak, stopped); len(open) > 0 {
+		w.hold = schedule.IncidentsOf(m.Cluster, open)
+		w.hold.By, w.hold.Of = first.sch, w.sch
+	}
+	return record, err
 }
 
 // refreshLists fetches the package lists and dates them, so that the run installs from the lists that were compared.
@@ -60,37 +92,75 @@ var refreshLists = transport.Command{
 	Mutates: true, Timeout: 10 * time.Minute,
 }
 
-// testedVersions reads what the first schedule's cluster has been running since its last good run. The board has only the
-// fingerprint of that.
-func (w *worker) testedVersions(ctx context.Context, first schedule.Schedule, green schedule.Green) (*module.TestedPackages, error) {
-	states, err := w.readPackages(ctx, first.Cluster)
-	if err != nil {
+// testedVersions reads what the first schedule's cluster has been running since its last good run.
+func (w *worker) testedVersions(
+	ctx context.Context, first *worker, green schedule.Green, record soak.Record,
+) (*module.TestedPackages, error) {
+	states, stale, err := first.soaked(ctx, green, record)
+	switch {
+	case err != nil:
 		return nil, err
+	case stale != "":
+		return nil, fmt.Errorf("%s; the days begin again with the next run of schedule %s", stale, first.sch.Name)
+	case !w.installsExactly(ctx):
+		return nil, w.sameVersions(ctx, first.sch, versionsOf(states))
 	}
-	if versionsOf(states).Fingerprint() != green.Versions {
-		return nil, fmt.Errorf("the packages or running kernels of cluster %s are not those that schedule %s last recorded", first.Cluster, first.Name)
+	return testedBy([]leader{{first.sch.Cluster, states}}), nil
+}
+
+// testedFor is what the leaders have tested for a cluster; nil without leaders.
+func (s *Scheduler) testedFor(ctx context.Context, cluster string, leaders []leader) *module.TestedPackages {
+	if len(leaders) == 0 {
+		return nil
 	}
-	if !w.installsExactly(ctx) {
-		return nil, w.sameVersions(ctx, first, versionsOf(states))
+	if len(alike(leaders, leaders[0].nodes)) < len(leaders) {
+		own, _ := s.readPackages(ctx, cluster) // its run reports the nodes that do not answer
+		leaders = alike(leaders, own)
 	}
-	return testedBy("cluster "+first.Cluster, states), nil
+	return testedBy(leaders)
+}
+
+// alike prefers the leaders that have the release of some nodes, and of these the ones that have their repositories.
+func alike(leaders []leader, nodes map[string]packages.State) []leader {
+	for _, trait := range []func(packages.State) string{
+		func(s packages.State) string { return s.OS.Codename },
+		func(s packages.State) string { return s.RepositoriesOf("pve") },
+	} {
+		own := lists.Map(slices.Collect(maps.Values(nodes)), trait)
+		shares := func(s packages.State) bool { return slices.Contains(own, trait(s)) }
+		same := lists.Filter(leaders, func(l leader) bool {
+			return slices.ContainsFunc(slices.Collect(maps.Values(l.nodes)), shares)
+		})
+		if len(same) > 0 {
+			leaders = same
+		}
+	}
+	return leaders
 }
 
 // testedBy has the newest version of each package on the nodes of some clusters, and the kernels that these run.
-func testedBy(who string, clusters ...map[string]packages.State) *module.TestedPackages {
-	tested := &module.TestedPackages{By: who, Versions: map[string]string{}}
-	for _, nodes := range clusters {
-		for _, s := range nodes {
-			tested.Kernels = append(tested.Kernels, s.Boot.Running)
+func testedBy(leaders []leader) *module.TestedPackages {
+	tested := &module.TestedPackages{
+		By:       "cluster " + strings.Join(lists.Map(leaders, func(l leader) string { return l.cluster }), ", "),
+		Versions: map[string]string{}, Sources: map[string]string{},
+	}
+	keepNewest := func(versions map[string]string, name, version string) {
+		if name != "" && !packages.AtLeast(versions[name], version) {
+			versions[name] = version
+		}
+	}
+	for _, l := range leaders {
+		for _, s := range l.nodes {
+			tested.Kernels = lists.AppendNew(tested.Kernels, s.Boot.Running)
+			tested.Repositories = lists.AppendNew(tested.Repositories, s.Repositories()...)
 			for name, version := range s.Versions {
-				if !packages.AtLeast(tested.Versions[name], version) {
-					tested.Versions[name] = version
-				}
+				keepNewest(tested.Versions, name, version)
+				keepNewest(tested.Sources, s.Sources[name].Name, s.Sources[name].Version)
 			}
 		}
 	}
 	slices.Sort(tested.Kernels)
-	tested.Kernels = slices.Compact(tested.Kernels)
+	slices.Sort(tested.Repositories)
 	return tested
 }
 

@@ -139,7 +139,11 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 		if sch.After != nil {
 			s.amendOther(ctx, sch.After.Schedule)
 		}
-		if reason, _ := w.unmet(ctx); reason != "" {
+		reason, _ := w.unmet(ctx)
+		if w.hold.Cause != schedule.NoHold {
+			reason = s.explain(nil, w.hold)
+		}
+		if reason != "" {
 			return heldBack(reason)
 		}
 	}
@@ -164,10 +168,13 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 	if sch.Drift { // a run sends its own messages; those of a comparison would wait for a tick
 		defer w.outbox.Flush(ctx)
 	}
-	if err = w.perform(ctx, claim); err == nil && w.passed != nil {
-		return heldBack(w.passed.Reason)
+	switch err := w.perform(ctx, claim); {
+	case err != nil || w.passed == nil:
+		return err
+	case w.passed.Held():
+		return heldBack(s.explain(w.passed.rollout, w.passed.Hold))
 	}
-	return err
+	return heldBack(w.passed.Reason)
 }
 
 func refused(format string, args ...any) error {

@@ -83,7 +83,7 @@ func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now 
 	if settled != nil {
 		signal := notify.PingFailure
 		trouble := slices.ContainsFunc(posted, func(m notify.Message) bool { return m.Moment == event.MomentAttention })
-		trouble = trouble || w.passed != nil && w.passed.Held // also on the nights after its message
+		trouble = trouble || (w.passed != nil && w.passed.Held()) // also on the nights after its message
 		if settled.Succeeded() || settled.Status == event.Skipped && !trouble {
 			signal = notify.PingSuccess
 		}
@@ -146,9 +146,12 @@ func (w *worker) outcome(o schedule.Outcome, moment string) notify.Message {
 	}
 	if o.Run == "" {
 		what += ", nothing was changed"
-		if o.Status == event.Skipped {
+		switch {
+		case moment == event.MomentAttention && w.hold.Cause != schedule.NoHold:
+			body += ".\n" + w.c.Secrets.Redact(strings.Join(w.Advice(nil, w.hold), "\n"))
+		case o.Status == event.Skipped:
 			body += ". To run it anyway: " + w.command("schedule run", w.sch.Name, "--force")
-		} else if w.removed == "" {
+		case w.removed == "":
 			body += ". To run it now: " + w.command("schedule run", w.sch.Name)
 		}
 	} else {

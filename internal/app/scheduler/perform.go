@@ -64,7 +64,7 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 		}))
 	}
 	if o.Succeeded() && !w.sch.Drift {
-		o.Versions = w.fingerprint(ctx)
+		o.Versions = w.beginSoak(ctx, o.Run)
 	}
 	o.Reason = w.c.Secrets.Redact(o.Reason)
 	report := moment != "" && claim.StartedBy == ""
@@ -123,7 +123,9 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 		return locked != nil || errors.Is(w.holding(ctx, func(*schedule.Entry, time.Time) {}), errClaimLost)
 	}
 	if claim.Run != "" {
-		r.Arguments, r.SpareArguments = nil, r.Arguments // the run keeps those that it began with
+		if claim.StartedBy == "" { // only a person changes the arguments that the run began with
+			r.Arguments, r.SpareArguments = nil, r.Arguments
+		}
 		err = w.c.Resume(ctx, claim.Run, r, w.signals)
 		o.Status = w.status(o.Run)
 		return o, "", err
@@ -144,14 +146,12 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 			return o, moment, nil
 		}
 	}
-	if w.sch.Wave != nil && !w.forced {
-		if err := w.awaitTurn(ctx, claim); err != nil {
-			return o, "", err
-		}
-		if w.passed != nil {
-			o.Status, o.Reason = event.Skipped, w.passed.Reason
-			return o, "", nil
-		}
+	if err := w.prepare(ctx, claim); err != nil {
+		return o, "", err
+	}
+	if w.passed != nil {
+		o.Status, o.Reason = event.Skipped, w.passed.Reason
+		return o, "", nil
 	}
 	if claim.StartedBy == "" {
 		w.ping(ctx, notify.PingStart, w.sch.Terms())
@@ -174,6 +174,14 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 		o.Status, o.Reason = event.Skipped, "the plan was not applied"
 	}
 	return o, moment, err
+}
+
+// prepare does what other clusters need before a new run.
+func (w *worker) prepare(ctx context.Context, claim schedule.Claim) error {
+	if w.sch.Wave != nil && !w.forced {
+		return w.awaitTurn(ctx, claim)
+	}
+	return w.closeSoak(ctx, w.readRollout(ctx, w.members))
 }
 
 // status is how a run of this machine ended; "" if it has not, or that cannot be read.

@@ -9,16 +9,15 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
-	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/app/soak"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/sourcegraph/conc/pool"
 )
 
 // Families lists the schedule blocks that upgrade in waves.
@@ -37,13 +36,26 @@ func (s *Scheduler) Rollout(ctx context.Context, family string) (schedule.Rollou
 	if err != nil {
 		return nil, err
 	}
-	r := s.readRollout(ctx, members)
-	s.examine(ctx, r)
+	reading := ctx
+	if deadline, ok := ctx.Deadline(); ok { // a silent cluster must leave time to examine the others
+		var cancel context.CancelFunc
+		reading, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	r := s.readBoards(reading, members)
+	s.askFirstWave(ctx, r)
+	s.examine(ctx, r, false)
 	return r, nil
 }
 
 // readRollout reads the boards of all clusters at once. A run that a person has resumed counts as it has ended.
 func (s *Scheduler) readRollout(ctx context.Context, members []schedule.Schedule) schedule.Rollout {
+	r := s.readBoards(ctx, members)
+	s.askFirstWave(ctx, r)
+	return r
+}
+
+func (s *Scheduler) readBoards(ctx context.Context, members []schedule.Schedule) schedule.Rollout {
 	return wait.All(members, maxConnections, func(sch schedule.Schedule) schedule.Member {
 		w := s.worker(sch, nil)
 		defer w.board.close()
@@ -70,62 +82,99 @@ func (w *worker) member(ctx context.Context) schedule.Member {
 	return m
 }
 
-// examine notes what is wrong with the upgraded clusters that later ones wait for. It returns the versions that the
-// first wave runs; nil unless all of it is done and unchanged.
-func (s *Scheduler) examine(ctx context.Context, r schedule.Rollout) *module.TestedPackages {
-	var awaited schedule.Rollout
-	for _, m := range r {
-		if !r.Stage(m).Done() {
-			awaited = r.Before(m)
-		}
+// askFirstWave finds out which rounds the clusters that do not answer have begun.
+func (s *Scheduler) askFirstWave(ctx context.Context, r schedule.Rollout) {
+	silent := slices.ContainsFunc(r, func(m schedule.Member) bool { return m.Unread != "" })
+	first, found := lists.Find(r, func(m schedule.Member) bool { return r.First(m) && m.Unread == "" })
+	if !silent || !found {
+		return
 	}
-	states := make([]map[string]packages.State, len(awaited))
-	stale, unwell := make([]string, len(awaited)), make([]string, len(awaited))
-	p := pool.New().WithMaxGoroutines(maxConnections)
-	for i, m := range awaited {
-		if !r.Stage(m).Done() {
-			continue
-		}
-		first := r.First(m)
-		p.Go(func() {
-			if unwell[i] = s.unwell(ctx, m.Schedule); !first {
-				return
-			}
-			read, err := s.readPackages(ctx, m.Cluster)
-			if err != nil {
-				unwell[i] = cmp.Or(unwell[i], "the packages of cluster "+m.Cluster+" cannot be read")
-			} else if stale[i] = staleness(m, read); stale[i] == "" {
-				states[i] = read
-			}
-		})
+	w := s.worker(first.Schedule, nil)
+	defer w.board.close()
+	record, err := w.soak().Read(ctx)
+	if err != nil || record.Began[first.Cluster] < first.Round.Number { // older versions take no notes
+		return
 	}
-	p.Wait()
-	for i := range awaited {
-		r[i].Stale, r[i].Unwell = stale[i], unwell[i]
+	for i, m := range r {
+		r[i].Began = new(record.Began[m.Cluster])
 	}
-	var names []string
-	for i, m := range awaited {
-		if r.First(m) {
-			if names = append(names, m.Cluster); states[i] == nil {
-				return nil
-			}
-		}
-	}
-	if names == nil {
-		return nil
-	}
-	return testedBy("cluster "+strings.Join(names, ", "), states...)
 }
 
-// staleness is "" if a cluster still has the packages that its upgrade has left.
-func staleness(m schedule.Member, states map[string]packages.State) string {
-	switch m.Green.Versions {
-	case versionsOf(states).Fingerprint():
-		return ""
-	case "":
-		return "the upgrade of cluster " + m.Cluster + " has recorded no package versions"
+// leader is a cluster with the packages that have soaked on its nodes.
+type leader struct {
+	cluster string
+	nodes   map[string]packages.State
+}
+
+// examine notes what is wrong with the clusters that others wait for. With keep, they remember their incidents and
+// which are accepted. It returns the first wave; nil unless all of it is done and unchanged.
+func (s *Scheduler) examine(ctx context.Context, r schedule.Rollout, keep bool) (leaders []leader) {
+	type result struct {
+		member schedule.Member
+		nodes  map[string]packages.State
 	}
-	return "the packages or running kernels of cluster " + m.Cluster + " have changed since its upgrade"
+	results := wait.All(r, maxConnections, func(m schedule.Member) result {
+		w := s.worker(m.Schedule, nil)
+		defer w.board.close()
+		nodes := w.examineOwn(ctx, r, &m, keep)
+		return result{m, nodes}
+	})
+	for i, found := range results {
+		r[i] = found.member
+		if r.First(found.member) {
+			leaders = append(leaders, leader{found.member.Cluster, found.nodes})
+		}
+	}
+	if slices.ContainsFunc(leaders, func(l leader) bool { return l.nodes == nil }) {
+		return nil
+	}
+	return leaders
+}
+
+// examineOwn is examine for the worker's cluster. It returns the packages of a good one of the first wave.
+func (w *worker) examineOwn(
+	ctx context.Context, r schedule.Rollout, m *schedule.Member, keep bool,
+) map[string]packages.State {
+	open := func(o schedule.Member) bool { return o.Cluster != m.Cluster && !r.Stage(o).Done() }
+	if m.Unread != "" || !slices.ContainsFunc(r[len(r.Before(*m)):], open) {
+		return nil
+	}
+	record, err := w.findIncidents(ctx, r, m, keep)
+	if err != nil {
+		m.Unread, m.Began = oneLine(w.c.Secrets.Redact(transport.Explain(err))), nil
+		return nil
+	}
+	waitsBehind := func(o schedule.Member) bool { return o.Wave != m.Wave && open(o) }
+	if !r.Stage(*m).Done() || !slices.ContainsFunc(r[len(r.Before(*m)):], waitsBehind) {
+		return nil
+	}
+	m.Unwell = w.unwell(ctx, m.Schedule)
+	if !r.First(*m) {
+		return nil
+	}
+	nodes, stale, err := w.soaked(ctx, *m.Green, record)
+	if err != nil {
+		m.Unwell = cmp.Or(m.Unwell, "the packages of cluster "+m.Cluster+" cannot be read")
+		return nil
+	}
+	m.Stale = stale
+	return nodes
+}
+
+func (w *worker) findIncidents(
+	ctx context.Context, r schedule.Rollout, m *schedule.Member, keep bool,
+) (soak.Record, error) {
+	record, err := w.soakOf(ctx, *m, keep)
+	if err != nil {
+		return record, err
+	}
+	var found []incident.Incident
+	if r.Awaited(*m, record.Round) {
+		found = w.happened(ctx, *m, record)
+	}
+	m.Soak = record.Round
+	m.Incidents, m.Stopped, err = w.soak().Holding(ctx, record, found, w.accepted(m.Schedule), keep)
+	return record, err
 }
 
 // unwell says what pxrun status finds wrong with a cluster. It leaves out readings, so that it stays the same while
@@ -147,105 +196,4 @@ func (s *Scheduler) unwell(ctx context.Context, sch schedule.Schedule) string {
 	}
 	failed := cmp.Or(strings.Join(slices.Compact(checks), ", "), "connection")
 	return fmt.Sprintf("cluster %s is not healthy (failed checks: %s)", sch.Cluster, failed)
-}
-
-const (
-	// turnEvery paces the wait for other clusters, and examineEvery the looks at those that soak.
-	turnEvery    = 30 * time.Second
-	examineEvery = 2 * time.Minute
-	// patience is how long a soak is waited for without a window.
-	patience = time.Hour
-)
-
-// passedOver is a claim that it was not the turn of.
-type passedOver struct {
-	schedule.Turn
-	// speaks says that this is the one cluster that reports the hold.
-	speaks bool
-}
-
-// awaitTurn waits for the other clusters while that can lead to a run within the window, and enters the round. It
-// sets w.passed if the claim may not start its run.
-func (w *worker) awaitTurn(ctx context.Context, claim schedule.Claim) error {
-	limit, told := cmp.Or(claim.Deadline, w.c.Now().Add(patience)), ""
-	for examined := false; ; examined = true {
-		r := w.readRollout(ctx, w.members)
-		i := slices.IndexFunc(r, func(m schedule.Member) bool { return m.Name == w.sch.Name })
-		t := r.Turn(r[i], w.chosen)
-		idle := t.Held || !r.First(r[i]) && r.Stage(r[i]).Done()
-		if t.Reason == "" || !t.Until.IsZero() || !examined && !idle { // examining costs far more than reading
-			w.tested = w.examine(ctx, r)
-			t = r.Turn(r[i], w.chosen)
-		}
-		if r.First(r[i]) {
-			w.tested = nil
-		}
-		if t.Reason == "" && !claim.Deadline.IsZero() && !w.c.Now().Before(limit) {
-			t.Reason = "its window closed before it could start"
-		}
-		if t.Reason == "" {
-			if entered, err := w.enter(ctx, i, t.Round); entered || err != nil {
-				return err
-			}
-			t.Reason, t.Soon = "another cluster has started", true
-		}
-		now := w.c.Now()
-		inTime := now.Before(limit) || claim.Deadline.IsZero() && t.Soon
-		if !inTime || !t.Soon && (t.Until.IsZero() || !t.Until.Before(limit)) {
-			_, speaker := r.Held()
-			late := !t.Held && r.First(r[i]) && !r.Stage(r[i]).Done() // the whole round waits for its next firing
-			w.passed = &passedOver{t, late || t.Held && speaker == w.sch.Cluster}
-			if late {
-				w.passed.Reason = "the window of cluster " + w.sch.Cluster + " closed before it could start"
-			}
-			return nil
-		}
-		if t.Reason != told {
-			w.c.View.Info(w.sch.Cluster + " waits: " + t.Reason)
-		}
-		if told = t.Reason; t.Soon && claim.Deadline.IsZero() {
-			limit = now.Add(patience + turnEvery)
-		}
-		// Each cluster has its own pace, so that two which gave way to each other do not meet again.
-		pause := turnEvery
-		if !t.Soon {
-			pause = min(examineEvery, t.Until.Sub(now))
-		}
-		if err := wait.Sleep(ctx, pause+time.Duration(i+1)*time.Second); err != nil {
-			return err
-		}
-	}
-}
-
-// enter announces the run on the cluster's board, and then looks at the others again. Of two clusters that begin at
-// the same moment at least one sees the other, so the limit of a wave holds without a common lock.
-func (w *worker) enter(ctx context.Context, i, round int) (entered bool, err error) {
-	announce := func(token string) error {
-		return w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
-			if _, err := w.held(b); err != nil {
-				return err
-			}
-			b.Enter(w.sch.Name, schedule.Round{Number: round, Entered: now, Token: token})
-			return nil
-		})
-	}
-	if err := announce(w.me.Token); err != nil {
-		return false, err
-	}
-	r := w.readRollout(ctx, w.members)
-	if t := r.Turn(r[i], w.chosen); t.Reason == "" && t.Round == round {
-		return true, nil
-	}
-	return false, announce("")
-}
-
-// heldMessage tells once that the later waves do not go on.
-func (w *worker) heldMessage(o schedule.Outcome) notify.Message {
-	body := fmt.Sprintf("Wave %s and those after it wait: %s.\n"+
-		"Once that is fixed, they start at their next scheduled time. Otherwise they wait for the first wave to run again.\n"+
-		"See: %s\nand: %s", w.sch.Wave.Name, o.Reason, w.command("status"), w.command("schedule list", w.sch.Family))
-	return notify.Message{
-		ID: w.firingID(o.Due) + "/held", Moment: event.MomentAttention, Body: body,
-		Subject: "pxrun: the waves of schedule " + w.sch.Family + " are held",
-	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -21,6 +22,8 @@ type Scheduler struct {
 	doc  *runbooks.Document
 	me   schedule.Holder
 	net  controller.Network // nil unless opened
+	// applying are the clusters of a pxrun apply, to which the arguments of schedules do not apply; else nil.
+	applying []string
 }
 
 // Load reads a site, but no secrets. The scheduler cannot connect.
@@ -34,6 +37,9 @@ func Load(ctx context.Context, c *controller.Controller, site controller.Request
 
 // Open reads a site and prepares its connections. Close must be called.
 func Open(ctx context.Context, c *controller.Controller, site controller.Request) (*Scheduler, error) {
+	if _, err := soak.Accepted(site.Arguments); err != nil {
+		return nil, controller.Invalid("--arg %w", err)
+	}
 	site.SecretsOf = []string{} // a run reads those of its runbook
 	doc, err := c.Load(ctx, site, true)
 	if err != nil {
@@ -83,9 +89,12 @@ func (s *Scheduler) find(name string) (schedule.Schedule, error) {
 	return found[0], nil
 }
 
-// Request is what a schedule asks of the controller.
+// Request is what a schedule asks of the controller. Arguments of the command line win over its own.
 func (s *Scheduler) Request(sch schedule.Schedule) controller.Request {
 	r := s.site
-	r.Runbook, r.Cluster, r.Arguments, r.ArgumentsInFile = sch.Runbook, sch.Cluster, sch.Arguments, true
+	r.Runbook, r.Cluster = sch.Runbook, sch.Cluster
+	if s.applying == nil {
+		r.Arguments, r.ArgumentsInFile = slices.Concat(sch.Arguments, r.Arguments), true
+	}
 	return r
 }

@@ -27,6 +27,8 @@ type Status struct {
 	Resuming string
 	// Asks is what its run waits for; "" if that has no open question.
 	Asks string
+	// Held says what keeps it from its turn in the waves, and the ways on. Only AddHolds sets it.
+	Held string
 	// Found is what a drift schedule has found; nil before its first firing.
 	Found *drift.State
 	// Err is why the state is not known.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/sourcegraph/conc/pool"
 )
 
@@ -23,11 +24,16 @@ type Upgrade struct {
 	s       *Scheduler
 	members []schedule.Schedule
 	chosen  []string
-	// scheduled says that the arguments, windows, blackouts and pauses of the schedule apply.
+	// scheduled says that the windows and blackouts of the schedule apply. Its pauses always do.
 	scheduled bool
 	parts     []*controller.Part
 	// open are the clusters whose run of this round is resumed if it is unfinished.
 	open map[string]bool
+	// partial says that members lacks absent clusters.
+	partial bool
+
+	mu    sync.Mutex
+	holds []heldIn
 }
 
 // UpgradeOf prepares an upgrade by the schedule of a block; nil if that has no waves.
@@ -49,6 +55,7 @@ func (s *Scheduler) Upgrade(runbook string, clusters, allowed []string) (*Upgrad
 		return nil, controller.Invalid("an upgrade in waves takes whole clusters and the whole runbook.\n" +
 			"For a part, name one cluster with --cluster")
 	}
+	s.applying = clusters
 	for _, family := range s.Families() {
 		u := s.UpgradeOf(family)
 		if u.members[0].Runbook == runbook && !slices.ContainsFunc(clusters, u.lacks) {
@@ -80,54 +87,122 @@ func (u *Upgrade) lacks(cluster string) bool { return !slices.Contains(u.chosen,
 
 // Plan shows what the upgrade would do now. Clusters whose turn does not come within this command say why.
 func (u *Upgrade) Plan(ctx context.Context, signals *controller.Interrupts) ([]*controller.Part, error) {
-	r := u.s.readRollout(ctx, u.members)
-	tested := u.s.examine(ctx, r)
-	if slices.ContainsFunc(r, func(m schedule.Member) bool { return r.First(m) && !u.lacks(m.Cluster) }) && r.Over(u.chosen) {
-		r, tested = r.Next(), nil
+	err := u.plan(ctx, signals, false)
+	if err == nil {
+		u.showHolds()
+	}
+	return u.parts, err
+}
+
+// plan with keep lets the clusters remember their incidents, and which are accepted.
+func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, keep bool) error {
+	r, leaders := u.survey(ctx, keep)
+	leads := slices.ContainsFunc(r, func(m schedule.Member) bool { return r.First(m) && !u.lacks(m.Cluster) })
+	if leads && r.Over(u.chosen) {
+		for _, m := range r {
+			if m.Stale != "" {
+				u.s.c.View.Warn("a new round begins, with a new soak: " + m.Stale)
+			}
+		}
+		r, leaders = r.Next(), nil
 	}
 	u.open = map[string]bool{}
 	for _, m := range r {
-		if u.lacks(m.Cluster) {
-			continue
+		if !u.lacks(m.Cluster) {
+			u.parts = append(u.parts, u.part(ctx, r, m, leaders))
 		}
-		p := &controller.Part{Request: u.s.site, Note: "wave " + m.Wave.Name, Wave: len(r.Before(m))}
-		if p.Request.Runbook, p.Request.Cluster = m.Runbook, m.Cluster; u.scheduled {
-			p.Request = u.s.Request(m.Schedule)
-		}
-		stage := r.Stage(m)
-		switch u.open[m.Cluster] = stage == schedule.Running || stage == schedule.Failed; {
-		case stage.Done():
-			p.Skip, p.Note = true, "upgraded in this round"
-		case u.open[m.Cluster] && u.s.unfinished(ctx, m) != "":
-			p.Skip, p.Later, p.Note = true, true, "resumes its unfinished run"
-		case r.First(m):
-			p.Held = u.outOfReach(r, m)
-		default:
-			p.Held, p.Request.Tested = u.outOfReach(r, m), tested
-			if p.Later = tested == nil && p.Held == ""; p.Later {
-				p.Note += ", planned again for the versions of wave " + r[0].Wave.Name
-			}
-		}
-		u.parts = append(u.parts, p)
 	}
-	return u.parts, u.s.c.PlanMany(ctx, u.parts, signals)
+	return u.s.c.PlanMany(ctx, u.parts, signals)
 }
 
-// outOfReach says why this command will not get to a cluster; "" if it may.
+// survey reads and examines the clusters. Absent ones that the command leaves out have no further part in it.
+func (u *Upgrade) survey(ctx context.Context, keep bool) (schedule.Rollout, []leader) {
+	all := u.s.readRollout(ctx, u.members)
+	leaders := u.s.examine(ctx, all, keep)
+	r := all.Without(u.chosen)
+	if len(r) == len(all) {
+		return r, leaders
+	}
+	for _, m := range all {
+		stays := slices.ContainsFunc(r, func(o schedule.Member) bool { return o.Cluster == m.Cluster })
+		if !stays && m.Unread != "" {
+			u.s.c.View.Warn("cluster " + m.Cluster + " cannot be read. It is left out, so the round goes on without it")
+		}
+	}
+	u.members, u.partial = lists.Map(r, func(m schedule.Member) schedule.Schedule { return m.Schedule }), true
+	return r, u.s.examine(ctx, r, keep)
+}
+
+// part is the share of one cluster, before it is planned.
+func (u *Upgrade) part(ctx context.Context, r schedule.Rollout, m schedule.Member, leaders []leader) *controller.Part {
+	p := &controller.Part{Request: u.s.Request(m.Schedule), Note: "wave " + m.Wave.Name, Wave: len(r.Before(m))}
+	stage := r.Stage(m)
+	if stage.Done() {
+		p.Skip, p.Note = true, "upgraded in this round"
+		return p
+	}
+	u.open[m.Cluster] = stage == schedule.Running || stage == schedule.Failed
+	hold := r.Hold(m, u.chosen)
+	if m.Pause.Covers(m.Now) {
+		hold = m.PauseHold()
+	}
+	switch {
+	case hold.Cause != schedule.NoHold:
+		p.Held = hold.Reason
+		u.noteHold(r, hold)
+	case u.open[m.Cluster] && u.s.unfinished(ctx, m) != "":
+		p.Skip, p.Later, p.Note = true, true, "resumes its unfinished run"
+		return p
+	default:
+		p.Held = u.outOfReach(r, m)
+	}
+	if r.First(m) {
+		return p
+	}
+	p.Request.Tested = u.s.testedFor(ctx, m.Cluster, leaders)
+	if leaders == nil && p.Held == "" {
+		p.Later = true
+		p.Note += ", planned again for the versions of wave " + r[0].Wave.Name
+	}
+	return p
+}
+
+// noteHold keeps the advice for the end of the command. A hold on others says more than one on the cluster itself.
+func (u *Upgrade) noteHold(r schedule.Rollout, h schedule.Hold) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	i := slices.IndexFunc(u.holds, func(o heldIn) bool { return o.Reason == h.Reason })
+	if i < 0 {
+		u.holds = append(u.holds, heldIn{h, r})
+	} else if known := u.holds[i]; known.By.Cluster == known.Of.Cluster {
+		u.holds[i] = heldIn{h, r}
+	}
+}
+
+type heldIn struct {
+	schedule.Hold
+	rollout schedule.Rollout
+}
+
+func (u *Upgrade) showHolds() {
+	for _, h := range u.holds {
+		u.s.c.View.Warn(h.Of.Cluster + " is held: " + u.s.explain(h.rollout, h.Hold))
+	}
+}
+
+// outOfReach says why this command will not get to a cluster that nothing holds; "" if it may.
 func (u *Upgrade) outOfReach(r schedule.Rollout, m schedule.Member) string {
 	if reason := m.Blocked(&m.Entry, m.Now); u.scheduled && reason != "" {
 		return reason
 	}
 	for _, o := range r.Before(m) {
 		switch stage := r.Stage(o); {
-		case o.Unwell+o.Stale != "":
-			return cmp.Or(o.Unwell, o.Stale)
-		case stage == schedule.Soaking && o.Soaked().Sub(o.Now) > patience:
+		case stage == schedule.Soaking && o.Soaked().Sub(o.Now) > schedule.ShortSoak:
 			return "wave " + o.Wave.Name + " soaks until " + m.Stamp(o.Soaked())
 		case stage.Done():
 		case u.lacks(o.Cluster):
-			return "wave " + o.Wave.Name + " comes first"
-		case o.Wave.Soak > patience:
+			return "wave " + o.Wave.Name + " comes first: add " + o.Cluster + " to --cluster"
+		case o.Wave.Soak > schedule.ShortSoak:
 			return "after wave " + o.Wave.Name + " and its soak of " + humanize.Span(o.Wave.Soak)
 		}
 	}
@@ -147,7 +222,8 @@ func (s *Scheduler) unfinished(ctx context.Context, m schedule.Member) string {
 	if err != nil { // without a record it has changed nothing, and a new run finds the lease of one that lives
 		return ""
 	}
-	if record.State == journal.Running || record.History.Status != event.Deferred && controller.Incomplete(record.Info, true) {
+	halfway := record.History.Status != event.Deferred && controller.Incomplete(record.Info, true)
+	if halfway || record.State == journal.Running {
 		return id
 	}
 	return ""
@@ -155,57 +231,76 @@ func (s *Scheduler) unfinished(ctx context.Context, m schedule.Member) string {
 
 // Apply plans, asks once, and runs one wave after the other as far as the soaks allow.
 func (u *Upgrade) Apply(ctx context.Context, signals *controller.Interrupts) error {
-	parts, err := u.Plan(ctx, signals)
-	if err != nil {
+	if err := u.plan(ctx, signals, true); err != nil {
 		return err
 	}
-	if err := u.s.c.AgreeMany(ctx, parts); err != nil {
+	defer u.showHolds()
+	if err := u.s.c.AgreeMany(ctx, u.parts); err != nil {
 		return err
 	}
 	fan := signals.Fan()
 	var stopped atomic.Bool
-	for i := range u.s.doc.Waves {
-		wave := &u.s.doc.Waves[i]
-		runs := pool.New().WithMaxGoroutines(wave.MaxParallel)
-		for _, p := range parts {
-			if !slices.Contains(wave.Clusters, p.Request.Cluster) || p.Skip && !p.Later || p.Held != "" || p.Code() != engine.ExitDone {
-				continue
+	for _, wave := range u.s.doc.Waves {
+		for _, begun := range []bool{true, false} { // a cluster that has failed holds the rest of its wave
+			runs := pool.New().WithMaxGoroutines(wave.MaxParallel)
+			for _, p := range u.due(wave, begun) {
+				runs.Go(func() {
+					if stopped.Load() || fan.Interrupted() {
+						p.Held = "not started"
+						return
+					}
+					p.Err = fan.Run(ctx, func(ctx context.Context, own *controller.Interrupts) error { return u.run(ctx, p, own) })
+					if p.Err != nil || p.Held != "" {
+						stopped.Store(true)
+					}
+				})
 			}
-			runs.Go(func() {
-				if stopped.Load() || fan.Interrupted() {
-					p.Held = "not started"
-					return
-				}
-				p.Err = fan.Run(ctx, func(ctx context.Context, own *controller.Interrupts) error { return u.run(ctx, p, own) })
-				if p.Err != nil || p.Held != "" {
-					stopped.Store(true)
-				}
-			})
+			runs.Wait()
 		}
-		runs.Wait()
 	}
 	fan.Close()
 	return u.end(ctx, fan.Interrupted())
 }
 
+// due are the parts of a wave that are to run, and have or have not begun in this round.
+func (u *Upgrade) due(wave schedule.Wave, begun bool) []*controller.Part {
+	return lists.Filter(u.parts, func(p *controller.Part) bool {
+		wanted := !p.Skip || p.Later
+		free := p.Held == "" && p.Code() == engine.ExitDone
+		return wanted && free && u.open[p.Request.Cluster] == begun && slices.Contains(wave.Clusters, p.Request.Cluster)
+	})
+}
+
+// updateReasons says what the clusters that are left wait for, now that others have run.
+func (u *Upgrade) updateReasons(ctx context.Context, left []*controller.Part) {
+	r := u.s.readRollout(ctx, u.members)
+	u.s.examine(ctx, r, true)
+	for _, p := range left {
+		m := lists.First(r, func(m schedule.Member) bool { return m.Cluster == p.Request.Cluster })
+		switch turn := r.Turn(m, u.chosen); {
+		case m.Pause.Covers(m.Now):
+		case turn.Held():
+			p.Held = turn.Reason
+			u.noteHold(r, turn.Hold)
+		case !turn.Until.IsZero():
+			p.Held = turn.Reason
+		}
+	}
+}
+
 // end shows what has become of each cluster. It is an error while one has yet to be upgraded.
 func (u *Upgrade) end(ctx context.Context, interrupted bool) error {
-	left := slices.DeleteFunc(slices.Clone(u.parts), func(p *controller.Part) bool { return p.Held == "" })
-	if len(left) > 0 && !interrupted {
-		r := u.s.readRollout(ctx, u.members)
-		for _, p := range left {
-			m := r[slices.IndexFunc(r, func(m schedule.Member) bool { return m.Cluster == p.Request.Cluster })]
-			if t := r.Turn(m, u.chosen); t.Held || !t.Until.IsZero() {
-				p.Held = t.Reason
-			}
-		}
+	left := lists.Filter(u.parts, func(p *controller.Part) bool { return p.Held != "" })
+	began := slices.ContainsFunc(u.parts, func(p *controller.Part) bool { return p.Began })
+	if len(left) > 0 && began && !interrupted {
+		u.updateReasons(ctx, left)
 	}
 	switch err := u.s.c.Outcome(u.parts); {
 	case err != nil || len(left) == 0:
 		return err
 	case interrupted:
 		return controller.Exit(engine.ExitInterrupted)
-	case slices.ContainsFunc(u.parts, func(p *controller.Part) bool { return p.Began }):
+	case began:
 		return controller.Exit(engine.ExitPartly)
 	}
 	return controller.Exit(engine.ExitRefused)
@@ -222,9 +317,7 @@ func (u *Upgrade) run(ctx context.Context, p *controller.Part, signals *controll
 		p.Request.Saved = nil
 	}
 	w.members, w.chosen, w.approved = u.members, u.chosen, &p.Request
-	if !u.scheduled {
-		w.sch.Arguments = u.s.site.Arguments
-	}
+	w.partial = u.partial
 	if p.Skip { // its plan was not shown, so a new run asks
 		w.approved = nil
 	}
@@ -253,7 +346,8 @@ func (u *Upgrade) run(ctx context.Context, p *controller.Part, signals *controll
 		if other := b.Busy(now); other != "" {
 			return refused("schedule %s is running on the cluster\nSee: %s", other, w.command("schedule list"))
 		}
-		if claim.Due = now; u.scheduled {
+		claim.Due = now
+		if u.scheduled {
 			claim.Deadline = sch.Deadline(now, now)
 		}
 		claim = e.Take(claim, now, w.me)
@@ -262,24 +356,15 @@ func (u *Upgrade) run(ctx context.Context, p *controller.Part, signals *controll
 	if err == nil && !done {
 		err = w.perform(ctx, claim)
 	}
-	if p.Began, p.Run = w.passed == nil, w.ran; w.passed != nil {
-		p.Held = w.passed.Reason
+	p.Began, p.Run = w.passed == nil, w.ran
+	if w.passed == nil {
+		return err
+	}
+	p.Held = w.passed.Reason
+	if w.passed.Held() {
+		u.noteHold(w.passed.rollout, w.passed.Hold)
+	} else {
+		w.c.View.Warn("not started: " + p.Held)
 	}
 	return err
-}
-
-// awaitOthers waits while another process works on the cluster's upgrade. The claim of a dead one ends by itself.
-func (w *worker) awaitOthers(ctx context.Context) (schedule.Member, error) {
-	for told := false; ; told = true {
-		m := w.member(ctx)
-		if !m.Claim.Live(m.Now) {
-			return m, nil
-		}
-		if !told {
-			w.c.View.Info("waiting for " + m.Claim.Controller + ", which works on this cluster or has just stopped")
-		}
-		if err := wait.Sleep(ctx, watchEvery); err != nil {
-			return m, err
-		}
-	}
 }

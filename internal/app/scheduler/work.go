@@ -43,6 +43,10 @@ type worker struct {
 	// forced leaves the waves aside. passed is set if it was not the turn of the claim at hand.
 	forced bool
 	passed *passedOver
+	// partial says that members lacks absent clusters.
+	partial bool
+	// hold has the incidents that unmet has found.
+	hold schedule.Hold
 	// ran is the run of the last claim.
 	ran string
 }

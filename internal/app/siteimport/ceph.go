@@ -62,12 +62,15 @@ func (w *writer) ceph() {
 	}
 	conf := w.Ceph.Conf
 	b := w.task("ceph_init", "ceph")
+	if hosts := w.cephHosts(); len(hosts) < len(w.Conf.Nodes) {
+		setList(b, "hosts", hosts)
+	}
 	set(b, "network", conf.PublicNetwork)
 	if conf.ClusterNetwork != "" && conf.ClusterNetwork != conf.PublicNetwork {
 		set(b, "cluster_network", conf.ClusterNetwork)
 	}
 	for _, n := range w.CephNodes {
-		if release := n.Release(); release != "" {
+		if release := n.Release(); n.Binary && release != "" {
 			set(b, "version", release)
 			break
 		}
@@ -97,6 +100,14 @@ func (w *writer) ceph() {
 			setBool(block, "storage", true)
 		}
 	}
+}
+
+// cephHosts are the nodes without those that are known to only compute.
+func (w *writer) cephHosts() []string {
+	return slices.DeleteFunc(w.Conf.Names(), func(name string) bool {
+		n := w.CephNodes[name]
+		return n != nil && !n.Binary
+	})
 }
 
 func (w *writer) pool(b *hclwrite.Body, p ceph.Pool) {

@@ -67,12 +67,14 @@ func Read(
 	if err := f.shared(ctx, s.Hostname, conn); err != nil {
 		return nil, nil, err
 	}
-	if f.Conf == nil {
-		if f.Ceph != nil {
-			f.Ceph, f.CephProblem = nil, "the node is in no cluster"
-		}
-	} else {
+	if f.Conf != nil {
 		notes = f.others(ctx, s, connect)
+	}
+	if err := f.askCeph(ctx); err != nil {
+		return nil, nil, err
+	}
+	if f.Conf == nil && f.Ceph != nil {
+		f.Ceph, f.CephProblem = nil, "the node is in no cluster"
 	}
 	if f.Ceph != nil {
 		notes = append(notes, f.disks(ctx)...)
@@ -127,7 +129,20 @@ func (f *Found) shared(ctx context.Context, node string, conn transport.Conn) er
 	if f.Rest, err = readRest(ctx, conn); err != nil {
 		return fmt.Errorf("%s: list the files of /etc/pve: %w", node, err)
 	}
-	cluster, err := ceph.ReadCluster(ctx, node, conn)
+	return nil
+}
+
+// askCeph reads Ceph's state on a node that can ask for it.
+func (f *Found) askCeph(ctx context.Context) error {
+	var names []string
+	conns := map[string]transport.Conn{}
+	for _, n := range f.reached {
+		names = append(names, n.Name)
+		conns[n.Name] = n.Conn
+	}
+	cluster, err := ceph.ReadAny(ctx, names, func(_ context.Context, name string) (transport.Conn, error) {
+		return conns[name], nil
+	})
 	if err != nil {
 		return err
 	}

@@ -252,7 +252,16 @@ func (r *reader) askCeph(ctx context.Context, conn transport.Conn) error {
 	if r.Files["ceph.conf"] == "" {
 		return nil
 	}
-	c, err := ceph.ReadCluster(ctx, r.From, conn)
+	names, conns := []string{r.From}, map[string]transport.Conn{r.From: conn}
+	for i, n := range r.Nodes {
+		if r.conns[i] != nil && n.Name != r.From {
+			names = append(names, n.Name)
+			conns[n.Name] = r.conns[i]
+		}
+	}
+	c, err := ceph.ReadAny(ctx, names, func(_ context.Context, name string) (transport.Conn, error) {
+		return conns[name], nil
+	})
 	if err != nil {
 		return err
 	}
@@ -262,7 +271,7 @@ func (r *reader) askCeph(ctx context.Context, conn transport.Conn) error {
 	case !c.Answers:
 		return fmt.Errorf("Ceph is set up and does not answer, so that a copy without it would not be the cluster: %s (look: ceph -s)", c.Silence) //nolint:staticcheck // a name
 	default:
-		r.Ceph = cephOf(c, r.ceph, activeManager(ctx, conn))
+		r.Ceph = cephOf(c, r.ceph, activeManager(ctx, conns[c.From]))
 		for _, o := range r.Ceph.OSDs {
 			if o.Device == "" {
 				r.note("the disk of osd.%d could not be determined", o.ID)

@@ -214,6 +214,7 @@ func (l *testLab) Command(ctx context.Context, words []string) (luatest.Outcome,
 // AddFault plans a fault, or makes it happen.
 func (l *testLab) AddFault(_ context.Context, f luatest.Fault) (luatest.Planned, error) {
 	planned := lab.Fault{Kind: f.Kind, Target: f.Host, Value: f.Value, Match: f.Match, Phase: f.Phase, Nth: f.Nth, Every: f.Every, Chance: f.Chance, After: f.After}
+	planned.Package = f.Package
 	if err := labsite.CheckFault(&planned, l.bench.runner.Sites); err != nil {
 		return nil, err
 	}

@@ -19,3 +19,17 @@ const Concurrent = "timeout -k 2 45 ceph --connect-timeout 10"
 
 // askAtOnce defines q NAME QUESTION for a pipeline of questions, which run side by side and print "#NAME STATUS" and the answer in order.
 const askAtOnce = `q() { k=$1; shift; o=$(` + Concurrent + ` "$@" -f json 2>&1 </dev/null); r=$?; cat; printf "\n#%s %s\n%s\n" "$k" "$r" "$o"; }`
+
+// SilenceRemedy is the way on where no monitor answers. pxrun does not choose: monitors that are down look much like
+// monitors that are gone.
+const SilenceRemedy = "bring Ceph's monitors back; or, if Ceph is abandoned and has no OSD and no storage, " +
+	"on one node: mv /etc/pve/ceph.conf /root/ceph.conf.abandoned"
+
+// IfAble ends a script with the status 3 on a node that cannot ask the cluster's Ceph. One that only computes has no
+// /etc/ceph/ceph.conf, or a file for another Ceph.
+const IfAble = `[ -e /etc/ceph/ceph.conf ] || exit 3
+[ -L /etc/ceph/ceph.conf ] || ls -d /var/lib/ceph/mon/ceph-* >/dev/null 2>&1 || exit 3
+`
+
+// Tries is how many nodes may wait for the monitors in vain before Ceph counts as silent. The first may be cut off.
+const Tries = 2

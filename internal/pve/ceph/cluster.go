@@ -1,7 +1,9 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -29,6 +31,9 @@ type Cluster struct {
 	Map         *OSDMap
 	Rules       []Rule
 	Filesystems []Filesystem
+
+	// unable says that the node did not ask the monitors at all.
+	unable bool
 }
 
 // cephSeconds bounds the whole conversation with the monitors, clusterTimeout everything.
@@ -47,8 +52,7 @@ var clusterProbe = transport.Command{Timeout: clusterTimeout, Script: frame.Scri
 	frame.Read{Name: "keyring", Seconds: readSeconds, Command: "ls /etc/pve/priv/ceph.client.admin.keyring", Pmxcfs: true},
 	frame.Read{Name: "storages", Seconds: readSeconds, Command: "cat /etc/pve/storage.cfg", Pmxcfs: true},
 	frame.Read{Name: "firewall", Seconds: readSeconds, Command: "grep -isE '^ *enable: *[1-9]' /etc/pve/firewall/cluster.fw", Pmxcfs: true},
-	frame.Read{Name: "ceph", Seconds: cephSeconds, Pmxcfs: true, Command: `sh -c 'if [ ! -e /etc/ceph/ceph.conf ]; then exit 3; fi
-` + askAtOnce + `
+	frame.Read{Name: "ceph", Seconds: cephSeconds, Pmxcfs: true, Command: `sh -c '` + IfAble + askAtOnce + `
 : | q status -s | q dump osd dump | q tree osd tree | q metadata osd metadata | q rules osd crush rule dump | q fs fs ls; echo; echo "#end"'`},
 )}
 
@@ -62,6 +66,41 @@ func ReadCluster(ctx context.Context, host string, conn transport.Conn) (*Cluste
 		return nil, fmt.Errorf("read Ceph's state from %s: %w", host, err)
 	}
 	return ParseCluster(host, answers), nil
+}
+
+// ReadAny asks nodes in turn until one has Ceph's answer, or knows that there is no Ceph. Otherwise it returns what says
+// most about the silence. It fails if no node can be read.
+func ReadAny(
+	ctx context.Context, hosts []string, connect func(context.Context, string) (transport.Conn, error),
+) (*Cluster, error) {
+	var best *Cluster
+	failure := errors.New("there is no node to ask for Ceph's state")
+	tries := 0
+	for _, host := range hosts {
+		var c *Cluster
+		conn, err := connect(ctx, host)
+		if err == nil {
+			c, err = ReadCluster(ctx, host, conn)
+		}
+		switch {
+		case err != nil:
+			failure = err
+		case c.Answers, c.Conf == nil && len(c.Unread) == 0:
+			return c, nil
+		case c.unable:
+			best = cmp.Or(best, c)
+		default:
+			best = c
+			tries++
+		}
+		if tries == Tries {
+			break
+		}
+	}
+	if best == nil {
+		return nil, failure
+	}
+	return best, nil
 }
 
 // ParseCluster reads the answers to ProbeCluster.
@@ -86,6 +125,7 @@ func (c *Cluster) conversation(a frame.Answer) {
 	switch {
 	case a.RC == notHere, a.RC != 0 && c.Conf.lacksMonitors():
 		c.Silence = "this node has no connection to a monitor"
+		c.unable = true
 		return
 	case a.Hung():
 		c.Silence = "the monitors did not answer"

@@ -3,6 +3,7 @@ package existing
 
 import (
 	"context"
+	"errors"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -23,6 +24,9 @@ type Listing struct {
 	Tasks        []object.Declared
 	Err          error
 }
+
+// ErrElsewhere is the answer of a module that cannot list its objects on this node. The next one is asked.
+var ErrElsewhere = errors.New("the node cannot ask for them")
 
 // readsAtOnce bounds the load on a node, where a read may start a Perl program.
 const readsAtOnce = 8
@@ -73,6 +77,11 @@ func ask(ctx context.Context, modules []module.Module, nodes []Node, of func(mod
 	}
 	return iter.Mapper[question, Listing]{MaxGoroutines: readsAtOnce}.Map(questions, func(q *question) Listing {
 		q.Tasks, q.Err = q.read(ctx, q.Node, transport.ReadOnly(q.conn))
+		for _, n := range nodes[1:] {
+			if errors.Is(q.Err, ErrElsewhere) {
+				q.Tasks, q.Err = q.read(ctx, n.Name, transport.ReadOnly(n.Conn))
+			}
+		}
 		return q.Listing
 	})
 }

@@ -189,7 +189,9 @@ type Node struct {
 	Interfaces    []string
 	QEMU, Manager string // versions of the packages pve-qemu-kvm and pve-manager
 	HAManager     string // and of pve-ha-manager
-	Err           error
+	// StockSSHD says that its sshd is known to have no limits on forwarding.
+	StockSSHD bool
+	Err       error
 
 	signature string          // family and model number of the processors
 	qemuFlags map[string]bool // by flagKey; empty if unknown

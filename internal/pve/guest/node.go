@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/sshd"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -33,6 +34,7 @@ var nodeReads = []frame.Read{
 	{Name: "speeds", Seconds: readSeconds, Command: `sh -c 'for f in /sys/class/net/*/speed; do s=; read -r s <"$f"; f=${f%/speed}; echo "${f##*/} $s"; done 2>/dev/null; :'`},
 	{Name: "addresses", Seconds: readSeconds, Command: "ip -j addr"},
 	{Name: "versions", Seconds: readSeconds, Command: `dpkg-query -W -f '${Package} ${Version}\n' pve-qemu-kvm pve-manager pve-ha-manager`},
+	sshd.LimitsRead,
 }
 
 // NodeProbe is the command that ReadNode runs: the same text each time.
@@ -92,6 +94,7 @@ func (s *Site) keep() {
 // ParseNode reads the answers to NodeProbe. A node whose running guests cannot be told is an error: nothing may be decided on it.
 func ParseNode(name string, answers frame.Answers) *Node {
 	n := &Node{Name: name, Running: map[int]Kind{}, Flags: map[string]bool{}}
+	n.StockSSHD = sshd.Unlimited(answers)
 	n.Running, n.Err = parseRunning(name, answers.Get("running").Text, answers.Get("running").RC)
 	n.Memory, n.Available, n.ARC = pve.ParseMemory(string(answers.Get("memory").Text))
 	fields(answers.Get("memory").Text, ":", func(key, value string) {

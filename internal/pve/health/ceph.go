@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve"
@@ -10,6 +11,9 @@ import (
 
 // causeCeph is the cause of what does not work because Ceph does not serve.
 const causeCeph = "ceph"
+
+// Ceph's health checks for daemons that are down.
+const monDown, osdDown = "MON_DOWN", "OSD_DOWN"
 
 // Ceph is the short form of what its monitors say.
 type Ceph struct {
@@ -28,20 +32,11 @@ type Ceph struct {
 
 // ceph judges what the monitors say. What the nodes that are lost explain follows from their loss.
 func (r *Report) ceph(n Node, all Snapshot) {
-	text, err := n.text("h_ceph")
-	text, _, _ = strings.Cut(text, versionsMark)
-	if err == nil && strings.TrimSpace(text) == "" {
-		return // there is no Ceph
-	}
-	var s *ceph.Status
-	if err == nil {
-		s, err = ceph.ParseStatus([]byte(text))
-	}
+	s, _, err := all.cephAnswer()
 	if err != nil {
-		r.Ceph = &Ceph{Health: "unknown"}
-		r.add(pve.Finding{
-			Severity: pve.Critical, Node: n.Host, Check: "ceph", Cause: causeCeph, Follows: r.silence(n), Saw: "Ceph does not answer: " + err.Error(), Look: "timeout 15 ceph --connect-timeout 10 -s", Remedy: "check the monitors: systemctl status 'ceph-mon@*' on their nodes",
-		})
+		r.cephSilent(n, all, err)
+	}
+	if s == nil {
 		return
 	}
 	c := &Ceph{
@@ -50,6 +45,7 @@ func (r *Report) ceph(n Node, all Snapshot) {
 	}
 	r.Ceph = c
 	why, half := r.explain(n, all, s), all.cephUpgrade()
+	down := map[string]int{monDown: c.Mons - c.InQuorum, osdDown: c.OSDs - c.Up}
 	for _, text := range c.Complains {
 		remedy, maintenance := cephRemedy(text)
 		f := pve.Finding{Severity: pve.Warning, Check: "ceph", Saw: text, Look: "ceph health detail", Remedy: remedy}
@@ -64,13 +60,30 @@ func (r *Report) ceph(n Node, all Snapshot) {
 			f.Remedy = "leave it set: " + half.String()
 		}
 		f.Follows, f.Brief = why.of(name, s)
+		f.Subject = name
+		if daemons, counted := down[name]; counted {
+			r.Findings = append(r.Findings, losses(f, max(daemons, 1))...)
+			delete(down, name)
+			continue
+		}
 		r.add(f)
 	}
-	if c.InQuorum < c.Mons && s.Health.Checks["MON_DOWN"].Severity == "" {
-		r.add(pve.Finding{Severity: pve.Warning, Check: "ceph", Follows: why.monitors, Saw: fmt.Sprintf("%d of %d monitors are in quorum", c.InQuorum, c.Mons), Look: "ceph quorum_status", Remedy: "start the monitor that is missing"})
+	// Ceph does not complain of what is muted, nor of an OSD that it has marked out.
+	monitors := pve.Finding{
+		Severity: pve.Warning, Check: "ceph", Subject: monDown, Follows: why.monitors,
+		Saw:  fmt.Sprintf("%d of %d monitors are in quorum", c.InQuorum, c.Mons),
+		Look: "ceph quorum_status", Remedy: "start the monitor that is missing",
 	}
+	if s.Health.Checks[monDown].Muted {
+		monitors.Severity = pve.Info
+	}
+	r.Findings = slices.Concat(r.Findings, losses(monitors, down[monDown]), losses(pve.Finding{
+		Severity: pve.Info, Check: "ceph", Subject: osdDown, Follows: why.osds,
+		Saw:  fmt.Sprintf("Ceph: %d of %d OSDs are down", c.OSDs-c.Up, c.OSDs),
+		Look: "ceph osd tree", Remedy: "start them, or replace their disks",
+	}, down[osdDown]))
 	if saw := s.Serving(); saw != "" {
-		r.add(pve.Finding{Severity: pve.Critical, Check: "ceph", Cause: causeCeph, Follows: why.osds, Saw: saw, Look: "ceph pg stat", Remedy: "bring the OSDs back: their data is unavailable"})
+		r.add(pve.Finding{Severity: pve.Critical, Check: "ceph", Subject: "inactive", Cause: causeCeph, Follows: why.osds, Saw: saw, Look: "ceph pg stat", Remedy: "bring the OSDs back: their data is unavailable"})
 	}
 }
 
@@ -88,7 +101,6 @@ func (s Snapshot) cephUpgrade() ceph.Unfinished {
 			installed = append(installed, strings.TrimSpace(version))
 		}
 	}
-	text, _ := s.Nodes[s.shared].text("h_ceph") // its failure is a finding of health
-	_, versions, _ := strings.Cut(text, versionsMark)
+	_, versions, _ := s.cephAnswer() // its failure is a finding of health
 	return ceph.ParseVersions(versions).Unfinished(installed...)
 }

@@ -95,7 +95,8 @@ func (r *Report) haServices(s *ha.State, h *HA) {
 			follows = pve.CauseOf(r.Lost, nodes[state]...)
 		}
 		r.add(pve.Finding{
-			Severity: pve.Critical, Check: "ha", Follows: follows, Saw: fmt.Sprintf("in state %s: %s", state, few(bad[state])), Look: "ha-manager status; journalctl -u pve-ha-crm", Remedy: remedies[state],
+			Severity: pve.Critical, Check: "ha", Subject: state, Follows: follows,
+			Saw: fmt.Sprintf("in state %s: %s", state, few(bad[state])), Look: "ha-manager status; journalctl -u pve-ha-crm", Remedy: remedies[state],
 		})
 	}
 }

@@ -44,41 +44,25 @@ func (r *Report) node(n Node, work atWork) {
 	r.Loads = append(r.Loads, l)
 }
 
-// fileSystems judges what df says. A folder that is missing makes df exit 1 and still answer for the others.
+// fileSystems judges what df says.
 func (r *Report) fileSystems(n Node, l *Load) {
-	text, err := n.text("h_df", 1)
-	if err != nil {
-		return
-	}
-	seen := map[string]bool{}
-	for line := range strings.Lines(text) {
-		f := strings.Fields(line)
-		if len(f) != 6 || seen[f[5]] {
-			continue
+	all, _ := Local{node: n}.FileSystems() // the table shows no size then
+	for _, fs := range all {
+		if fs.Mount == "/" {
+			l.RootTotal, l.RootUsed = fs.Total, fs.Used
 		}
-		total, err := strconv.ParseInt(f[1], 10, 64)
-		if err != nil || total == 0 {
-			continue
+		use := StorageUse{Total: fs.Total, Used: fs.Used}
+		severity := use.Severity()
+		if severity == "" && fs.Mount == "/boot" && fs.Free < bootNeeds {
+			severity = pve.Warning
 		}
-		seen[f[5]] = true
-		used, _ := strconv.ParseInt(f[2], 10, 64)
-		free, _ := strconv.ParseInt(f[3], 10, 64)
-		if f[5] == "/" {
-			l.RootTotal, l.RootUsed = total, used
+		if severity != "" {
+			r.add(pve.Finding{
+				Severity: severity, Node: n.Host, Check: "disk", Subject: fs.Mount,
+				Saw:  fmt.Sprintf("%s is %d %% full, %s free", fs.Mount, use.Percent(), size(fs.Free)),
+				Look: "df -h " + fs.Mount, Remedy: "remove old backups, images or kernels, or make it larger",
+			})
 		}
-		finding := pve.Finding{
-			Node: n.Host, Check: "disk", Saw: fmt.Sprintf("%s is %d %% full, %s free", f[5], 100*used/total, size(free)), Look: "df -h " + f[5],
-			Remedy: "remove old backups, images or kernels, or make it larger",
-		}
-		switch percent := 100 * used / total; {
-		case percent >= fullCritical:
-			finding.Severity = pve.Critical
-		case percent >= fullWarning || f[5] == "/boot" && free < bootNeeds:
-			finding.Severity = pve.Warning
-		default:
-			continue
-		}
-		r.add(finding)
 	}
 }
 
@@ -151,12 +135,9 @@ func (r *Report) failedUnits(n Node) {
 	if err != nil {
 		return
 	}
-	var failed []string
-	for line := range strings.Lines(text) {
-		if f := strings.Fields(strings.TrimLeft(line, "● *")); len(f) > 0 && !r.down(n.Host, strings.TrimSuffix(f[0], ".service")) {
-			failed = append(failed, f[0])
-		}
-	}
+	failed := slices.DeleteFunc(FailedUnits(text), func(unit string) bool {
+		return r.down(n.Host, strings.TrimSuffix(unit, ".service"))
+	})
 	if i := slices.Index(failed, "corosync-qdevice.service"); i >= 0 && n.Conf != nil && n.Conf.Device == nil {
 		failed = slices.Delete(failed, i, i+1)
 		r.add(pve.Finding{
@@ -206,7 +187,8 @@ func (r *Report) replication(n Node) {
 		for _, target := range slices.Sorted(maps.Keys(guests[guest])) {
 			if state := guests[guest][target]; state.FailCount > 0 {
 				r.add(pve.Finding{
-					Severity: pve.Warning, Node: n.Host, Check: "replication", Saw: fmt.Sprintf("replication of guest %s to %s has failed %d times: %s", guest, target, state.FailCount, state.Error),
+					Severity: pve.Warning, Node: n.Host, Check: "replication", Subject: guest + "/" + target,
+					Saw:  fmt.Sprintf("replication of guest %s to %s has failed %d times: %s", guest, target, state.FailCount, state.Error),
 					Look: "pvesr status", Remedy: "fix the cause; replication retries automatically",
 				})
 			}

@@ -36,8 +36,8 @@ func read(name, command string) frame.Read {
 var nodeReads = []frame.Read{
 	read("h_load", `cat /proc/uptime /proc/loadavg`),
 	read("h_started", `grep -m 1 starttime /etc/pve/.version`),
-	read("h_df", `df -PB1 / /boot /var/lib/vz`),
-	read("h_failed", `systemctl list-units --failed --no-legend --plain`),
+	SpaceRead,
+	read("h_failed", FailedUnitsCommand),
 	read("h_kernels", `sh -c 'for p in next-boot-pin proxmox-boot-pin; do if [ -s /etc/kernel/$p ]; then echo "pin $(cat /etc/kernel/$p)"; break; fi; done; ls /boot/vmlinuz-*-pve 2>/dev/null | sort -V | tail -n 1'`),
 	read("h_replication", `cat /var/lib/pve-manager/pve-replication-state.json`),
 	read("h_cert", `openssl x509 -enddate -noout -in /etc/pve/local/pve-ssl.pem`),
@@ -54,17 +54,16 @@ var nodeReads = []frame.Read{
 var sharedReads = []frame.Read{
 	read("h_rrd", `cat /etc/pve/.rrd`),
 	read("h_storage", `cat /etc/pve/storage.cfg`),
-	read("h_locks", `sh -c 'cd /etc/pve/nodes && grep -Hs "^lock:" */qemu-server/*.conf */lxc/*.conf'`),
+	read("h_storage_time", `stat -c %Y /etc/pve/storage.cfg`),
+	guestsRead,
 	read("h_lease", `sh -c 'if [ -e /etc/pve/priv/pxrun-lease.json ]; then cat /etc/pve/priv/pxrun-lease.json; fi'`),
 	read("h_mons", `grep "^\[mon\." /etc/pve/ceph.conf`),
-	{Name: "h_ceph", Seconds: cephSeconds, Command: `sh -c '[ -e /etc/pve/ceph.conf ] || exit 0
-ceph --connect-timeout 10 versions -f json 2>/dev/null |
-	{ ceph --connect-timeout 10 -s -f json </dev/null || exit; echo; echo "` + versionsMark + `"; cat; }'`},
 }
 
 var nodeProbe, sharedProbe = probeWith(false), probeWith(true)
 
 func probeWith(shared bool, more ...frame.Read) transport.Command {
+	more = slices.Concat(LocalReads(), []frame.Read{cephRead(shared)}, more)
 	reads := slices.Concat(ownReads(), nodeReads, more)
 	if shared {
 		reads = slices.Concat(pve.NodeReads(), nodeReads, ha.Reads(), sharedReads, more)

@@ -152,9 +152,11 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 	}
 	work := s.work()
 	r.atWork(work)
+	paths := mostPaths(s.Nodes)
 	for _, n := range s.Nodes {
 		if n.Err == nil {
 			r.node(n, work)
+			r.Findings = append(r.Findings, Local{node: n, paths: paths}.Findings()...)
 		} else if s.Reserved[n.Host] != "" { // it is off for manual work
 			r.OutOfService[n.Host] = true
 		}
@@ -173,6 +175,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 			members = s.States()
 		}
 		r.storages(source, rrd, members)
+		r.deadStorages(source, s.Nodes, rrd)
 		r.memory(rrd, s)
 		r.statistics(source, rrd, members)
 	} else if r.Formed || r.Standalone {

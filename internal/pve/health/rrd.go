@@ -22,7 +22,7 @@ type rrdGuest struct {
 	memory       int64 // configured maximum, bytes
 }
 
-type rrdStorage struct{ total, used int64 }
+type rrdStorage struct{ time, total, used int64 }
 
 // readRRD reads the file of a node. Keys have other names on Proxmox VE 8.
 func readRRD(n Node) rrd {
@@ -51,7 +51,7 @@ func readRRD(n Node) rrd {
 		if r.storages[storage] == nil {
 			r.storages[storage] = map[string]rrdStorage{}
 		}
-		r.storages[storage][node] = rrdStorage{total, used}
+		r.storages[storage][node] = rrdStorage{number(f[0]), total, used}
 	}
 	return r
 }

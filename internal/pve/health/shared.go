@@ -21,10 +21,9 @@ func (r *Report) guests(n Node, s *ha.State, loads rrd) {
 			r.Guests.Running++
 		}
 	}
-	text, _ := n.text("h_locks", 1) // what cannot be read shows no lock
 	var locked []string
 	locks := map[string]string{}
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(n.guestLines()) {
 		path, lock, ok := strings.Cut(strings.TrimSpace(line), ":lock:")
 		if !ok {
 			continue
@@ -73,11 +72,10 @@ func (r *Report) storages(n Node, loads rrd, members []pve.NodeState) {
 	sections, _ := config.ParseSections([]byte(text))
 	for _, s := range sections {
 		storage := Storage{ID: s.ID, Type: s.Type, Disabled: s.Is("disable"), Shared: pvestorage.Shared(s)}
-		allowed := s.List("nodes")
 		for _, m := range members {
 			told, fresh := loads.storages[s.ID][m.Hostname]
 			online := r.Standalone || n.Members.Online(m.Hostname) // a single node has no list of members
-			if storage.Disabled || loads.awaited(m.Hostname) || !online || len(allowed) > 0 && !slices.Contains(allowed, m.Hostname) {
+			if storage.Disabled || loads.awaited(m.Hostname) || !online || !usedBy(s, m.Hostname) {
 				continue
 			}
 			if !fresh {
@@ -92,18 +90,15 @@ func (r *Report) storages(n Node, loads rrd, members []pve.NodeState) {
 			}
 		}
 		r.Storages = append(r.Storages, storage)
-		follows := ""
-		if ours := s.Type == "rbd" || s.Type == "cephfs"; ours && s.Values["monhost"] == "" {
-			follows = causeCeph // if Ceph serves, there is no such cause
-		}
-		r.storage(storage, follows)
+		r.storage(storage, causeOfStorage(s))
 	}
 }
 
 func (r *Report) storage(s Storage, follows string) {
 	if len(s.Missing) > 0 {
 		r.add(pve.Finding{
-			Severity: pve.Warning, Check: "storage", Follows: follows, Saw: fmt.Sprintf("%s (%s) is not reported active by %s", s.ID, s.Type, few(s.Missing)),
+			Severity: pve.Warning, Check: "storage", Subject: s.ID, Follows: follows,
+			Saw:  fmt.Sprintf("%s (%s) is not reported active by %s", s.ID, s.Type, few(s.Missing)),
 			Look: "pvesm status --storage " + s.ID, Remedy: "check the server and the network path to it, or disable the storage",
 		})
 	}
@@ -111,6 +106,7 @@ func (r *Report) storage(s Storage, follows string) {
 		return
 	}
 	f := pve.Finding{Check: "storage", Saw: fmt.Sprintf("%s is %d %% full", s.ID, 100*s.Used/s.Total), Look: "pvesm status --storage " + s.ID, Remedy: "remove what is not needed, or make it larger"}
+	f.Subject = s.ID + "/full"
 	if f.Severity = (StorageUse{Total: s.Total, Used: s.Used}).Severity(); f.Severity != "" {
 		r.add(f)
 	}

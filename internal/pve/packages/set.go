@@ -24,14 +24,6 @@ type Terms struct {
 	Tested *Tested
 }
 
-// Tested are the versions that other nodes have. A package that they lack cannot be tested there, and is not limited.
-type Tested struct {
-	By       string
-	Versions map[string]string
-	// Kernels are those that have booted there; nil if that does not matter.
-	Kernels []string
-}
-
 // Under returns the state as a run with these terms sees it: Upgrade is what is left of the pinned set, or an estimate of the
 // upgrade to the tested versions. Offer keeps what apt would do.
 func (s State) Under(t Terms) State {
@@ -40,10 +32,12 @@ func (s State) Under(t Terms) State {
 	case t.Pinned:
 		s.Upgrade, s.Unknown, s.ListAge, s.Policies = s.remaining(), "", 0, nil
 	case t.Tested != nil:
-		s.Upgrade, s.Policies = s.estimate(), nil
+		s.Terms.Tested = s.fitted(*t.Tested)
 		if len(s.NotOffered()) > 0 {
 			s.ListAge = neverFetched
 		}
+		s.admitOlder(s.Terms.Tested)
+		s.Upgrade, s.Policies = s.estimate(), nil
 	default:
 		return s
 	}
@@ -163,6 +157,7 @@ func (s State) Pins(hold []string) Pins {
 				pins[name] = tested
 			}
 		}
+		s.newSiblings(pins)
 	}
 	for _, name := range slices.Concat(hold, s.Held) {
 		if have := s.Versions[name]; have != "" {
@@ -211,8 +206,7 @@ func (s State) Deviations(pins Pins, sim Simulation) []Deviation {
 			add(c.Name, "%s is not available", c.To)
 		}
 	}
-	if name, kernel := s.bootedAfter(sim); s.limited() && s.Terms.Tested.Kernels != nil && kernel != "" &&
-		!slices.Contains(s.Terms.Tested.Kernels, kernel) {
+	if name, kernel := s.bootedAfter(sim); s.limited() && kernel != "" && !s.Terms.Tested.allows(kernel) {
 		add(name, "has a kernel that %s has not booted", s.Terms.Tested.By)
 	}
 	return out

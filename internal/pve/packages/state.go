@@ -25,6 +25,8 @@ type State struct {
 	Versions, Configured map[string]string
 	Policies             map[string]Policy
 	Files                pve.SourceFiles
+	// Sources are by binary package.
+	Sources map[string]Source
 	// Indexes are the package lists that apt has.
 	Indexes []pve.Index
 	// Subscribed tells that there is a subscription key or a login for the enterprise server, valid or not.
@@ -104,6 +106,7 @@ func Reads() []frame.Read {
 		{Name: "os", Seconds: 5, Command: `cat /etc/os-release`},
 		{Name: "files", Seconds: 10, Command: `sh -c 'for f in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources; do if [ -f "$f" ]; then grep -H "" "$f"; fi; done; true'`},
 		{Name: "installed", Seconds: 20, Command: `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`},
+		{Name: "built_from", Seconds: 20, Command: `dpkg-query -W -f '${Package} ${source:Package} ${source:Version}\n'`},
 		{Name: "policy", Seconds: 60, Command: `apt-cache policy ` + names},
 		pve.OriginsRead,
 		espRead,
@@ -150,7 +153,8 @@ func Parse(frames frame.Answers) (State, error) {
 	for _, r := range Reads() {
 		a := frames.Get(r.Name)
 		switch r.Name {
-		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps", "kernel_sizes", "summary", "stock":
+		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps",
+			"kernel_sizes", "summary", "stock", "built_from":
 			continue // judged below, or an extra
 		}
 		if a.RC != 0 {
@@ -166,6 +170,7 @@ func Parse(frames frame.Answers) (State, error) {
 	s.Installed, s.Policies = maps.Clone(s.Versions), ParsePolicy(text("policy"))
 	maps.DeleteFunc(s.Installed, func(name, _ string) bool { return !slices.Contains(tracked, name) })
 	s.Indexes, s.ESPs = pve.ParseIndexes(frames.Get("origins").Text), parseESPs(text("esps"))
+	s.Sources = parseSources(text("built_from"))
 	s.KernelSize = parseKernelSize(text("kernel_sizes"))
 	s.Subscribed = strings.TrimSpace(text("subscription")) == "yes"
 	seconds, err := strconv.ParseInt(strings.TrimSpace(text("age")), 10, 64)

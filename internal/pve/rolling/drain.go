@@ -78,7 +78,7 @@ func (m *sim) sort(i int) leaving {
 		l.fixed = true
 		l.block(Block{
 			Gate: UnknownGate, Code: guest.StateUnknown, Saw: "it is not known whether it is running", Want: "a node that reports its state",
-			Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID),
+			Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Fix: "plan again when " + p.From + " answers",
 		})
 		return l
 	case !r.running && r.Template:
@@ -162,7 +162,7 @@ func (m *sim) stop(l *leaving, why string) {
 		l.block(Block{
 			Gate: GuestGate, Saw: "it is " + r.Status + ", and cannot be shut down", Want: "a VM that runs or is stopped",
 			Look: fmt.Sprintf("qm status %d", r.ID), Fix: fmt.Sprintf("qm resume %[1]d, or hibernate it: qm suspend %[1]d --todisk 1", r.ID),
-			Override: `guests = { ` + theID + ` = "leave" }: the reboot powers it off, and it is started afterwards`,
+			Override: leaveIt,
 		})
 		return
 	}
@@ -240,9 +240,28 @@ func (m *sim) fall(l *leaving, blocks []Block) {
 				// No other node can be upgraded first while this one is out.
 				b.Fix, b.Override = "stop the machine until "+l.plan.From+" is finished: live migrations go to newer versions only", shutIt
 			}
-			l.block(b)
+			l.block(m.guests[l.i].withWayOn(b, blocks))
 		}
 	}
+}
+
+// withWayOn completes one of the blocks of a guest that cannot move with a policy that lifts them all.
+func (r *resident) withWayOn(b Block, all []Block) Block {
+	// No policy lets a container restart and copy its disks, and one permission does not lift another reason.
+	others := slices.ContainsFunc(all, func(o Block) bool { return o.Code != b.Code })
+	permits := b.Code == guest.LocalDisk || b.Code == guest.NeedsRestart
+	switch {
+	case b.Code == guest.InHAError, b.Code == guest.HADisarmed:
+		return b // a shutdown needs the HA manager too
+	case b.Override == "", permits && others, b.Code == guest.LocalDisk && r.Kind == guest.CT:
+		b.Override = shutIt
+	case b.Code == guest.NeedsRestart && r.named: // its own policy counts before containers
+		b.Override = restartIt + ", or " + shutIt
+	}
+	if r.Paused() { // it cannot be shut down
+		b.Override = strings.ReplaceAll(b.Override, shutIt, leaveIt)
+	}
+	return b
 }
 
 // byManager foretells where the HA manager puts its services, in the order in which it looks at them.
@@ -298,27 +317,40 @@ func (m *sim) byManager(all []leaving) {
 
 // ID stands for that of the guest in what is said of its policy.
 const (
-	theID  = `"ID"`
-	shutIt = `guests = { ` + theID + ` = "shutdown" }`
-	copyIt = `guests = { ` + theID + ` = "migrate_with_disks" }`
+	theID     = `"ID"`
+	shutIt    = `guests = { ` + theID + ` = "shutdown" }`
+	restartIt = `guests = { ` + theID + ` = "restart_container" }`
+	leaveIt   = `guests = { ` + theID + ` = "leave" }: the reboot powers it off, and it is started afterwards`
+	copyIt    = `guests = { ` + theID + ` = "migrate_with_disks" }`
 )
 
 // permanentAdvice is for a node that does not come back, where nothing would start a guest again.
-var permanentAdvice = strings.NewReplacer(shutIt, "shut it down yourself and plan again", copyIt, `policy = "migrate_with_disks"`)
+var permanentAdvice = strings.NewReplacer(
+	shutIt, "shut it down yourself and plan again",
+	leaveIt, "stop it yourself and plan again",
+	copyIt, `policy = "migrate_with_disks"`,
+)
 
 // policyAdvice replaces the advice for a single migration where a guest policy offers more.
 var policyAdvice = map[guest.Code]struct{ fix, override string }{
-	guest.LocalDisk:      {"", copyIt + ", which copies them over the network, or " + shutIt},
-	guest.NeedsRestart:   {"", `containers = "restart_container", or ` + shutIt},
-	guest.LocalDevice:    {"remove the devices from its config", shutIt},
-	guest.HasSnapshot:    {"remove the snapshot", shutIt},
-	guest.StorageMissing: {"make the storage available on another node, or move or remove the volume", shutIt},
-	guest.StorageContent: {"add the content type to the storage, or move the volume", shutIt},
-	guest.LocalPath:      {"", shutIt},
-	guest.StorageKind:    {"move the disk first: move_disk", shutIt},
-	guest.MoveRefused:    {"resolve what Proxmox VE reports", shutIt},
-	guest.TargetLacks:    {"give it a node that can run it, or change its config", shutIt},
-	guest.CPUDiffers:     {"give it a portable cpu type and restart it", shutIt},
+	guest.LocalDisk:         {"", copyIt + ", which copies them over the network, or " + shutIt},
+	guest.NeedsRestart:      {"", `containers = "restart_container", or ` + shutIt},
+	guest.LocalDevice:       {"remove the devices from its config", shutIt},
+	guest.HasSnapshot:       {"remove the snapshot", shutIt},
+	guest.StorageMissing:    {"make the storage available on another node, or move or remove the volume", shutIt},
+	guest.StorageContent:    {"add the content type to the storage, or move the volume", shutIt},
+	guest.LocalPath:         {"", shutIt},
+	guest.StorageKind:       {"move the disk first: move_disk", shutIt},
+	guest.MoveRefused:       {"resolve what Proxmox VE reports", shutIt},
+	guest.TargetLacks:       {"give it a node that can run it, or change its config", shutIt},
+	guest.MappingMissing:    {"add the device of another node to the mapping, if it migrates live", shutIt},
+	guest.BridgeMissing:     {"create the bridge on another node", shutIt},
+	guest.NotReplicated:     {"replicate it to a node that is in service", shutIt},
+	guest.PreconditionsSaid: {"resolve what Proxmox VE reports", shutIt},
+	guest.NoTarget:          {"bring another node into service", shutIt},
+	guest.ForeignVolume:     {"detach the volume, or give it to this guest", shutIt},
+	guest.StateUnknown:      {"plan again when that is known", shutIt},
+	guest.CPUDiffers:        {"give it a portable cpu type and restart it", shutIt},
 }
 
 func blockOf(r guest.Reason) Block {

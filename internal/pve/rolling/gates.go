@@ -131,7 +131,7 @@ func (m *sim) cephAtLarge() []Block {
 		return &blocks[len(blocks)-1]
 	}
 	if c.Unknown != "" {
-		add("the state of Ceph is not known: "+c.Unknown, "an answer from its monitors", "ceph -s", "")
+		add("the state of Ceph is not known: "+c.Unknown, "an answer from its monitors", "ceph -s", ceph.SilenceRemedy)
 		return blocks
 	}
 	if c.Dirty != "" {

@@ -57,6 +57,9 @@ func (m *sim) next(left []int) (at int, why string) {
 	if at < 0 {
 		return -1, ""
 	}
+	if leader := m.leader(left, at); leader != at {
+		return leader, "so that the first node is proved with guests"
+	}
 	return at, m.because(&m.places[at], through)
 }
 

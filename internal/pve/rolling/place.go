@@ -21,6 +21,8 @@ type mover struct {
 	confirmed guest.Move
 	// choice is where it goes, of so many nodes that would do.
 	choice, choices int
+	// favors is the node that it is to prove.
+	favors string
 }
 
 // anywhere are the reasons that are the same for every target.
@@ -57,6 +59,7 @@ func (m *sim) byUs(all []leaving) {
 		return
 	}
 	slices.SortFunc(movers, func(a, b *mover) int { return cmp.Or(cmp.Compare(b.r.Memory, a.r.Memory), cmp.Compare(a.i, b.i)) })
+	m.favorites(movers)
 	packing := func(list []*mover) int64 { return m.attempt(list, fitting) }
 	tries := []func([]*mover) int64{packing, m.attemptNarrow, m.search}
 	if !m.s.Pack {
@@ -161,7 +164,7 @@ func (m *sim) room(v *mover, to int, b *board) bool {
 }
 
 // pick chooses a node: for a machine one with processors of the same maker if there is any, since not every machine runs on after another move;
-// then one that is through, so that the guest need not move again.
+// then one that is through, so that the guest need not move again; then the one that it favors.
 func (m *sim) pick(v *mover, b *board, how manner) int {
 	for v.stuck == nil {
 		best, choices, rank, score := -1, 0, 0, 0.0
@@ -175,11 +178,14 @@ func (m *sim) pick(v *mover, b *board, how manner) int {
 				s = -float64(b.free[to])
 			}
 			r := 0
-			if b.back[to] {
+			if v.favors != "" && v.favors == m.places[to].name {
 				r = 1
 			}
-			if v.r.Kind == guest.VM && m.makers[to] == m.makers[v.r.at] {
+			if b.back[to] {
 				r += 2
+			}
+			if v.r.Kind == guest.VM && m.makers[to] == m.makers[v.r.at] {
+				r += 4
 			}
 			if best < 0 || r > rank || r == rank && s > score {
 				best, rank, score = to, r, s
@@ -245,6 +251,8 @@ func (m *sim) reason(v *mover) string {
 		return "the target of its replication; " + left
 	case v.choices == 1:
 		return "the only node that can take it; " + left
+	case v.favors == p.name:
+		return "so that the first node is proved with it; " + left
 	case p.upgraded:
 		return "upgraded already; " + left
 	case p.back && p.node != nil:

@@ -17,6 +17,9 @@ type Proof struct {
 	Retry bool `json:"-"`
 	// Packed says that guests had to be packed rather than spread for all of them to fit.
 	Packed bool `json:"packed,omitempty"`
+	// Trials prove the first node with guests. Favor is set if that needs other targets than the usual ones.
+	Trials []Trial           `json:"trials,omitempty"`
+	Favor  map[string]string `json:"-"`
 	// Blocks stand against the run. Nothing does if there are none.
 	Blocks   []Block  `json:"blocks,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`

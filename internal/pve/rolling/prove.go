@@ -8,9 +8,18 @@ import (
 	"strings"
 )
 
-// Prove simulates the whole run. Guests are spread over the nodes; if one finds no room then, in any step, they are packed from
-// the beginning, so that what is left for big guests stays in one piece.
+// Prove simulates the whole run.
 func Prove(s Situation) Proof {
+	p := spreadOrPack(s)
+	if s.Soak == nil || len(s.Away) > 0 {
+		return p
+	}
+	return arrange(s, p)
+}
+
+// spreadOrPack spreads guests over the nodes; if one finds no room then, in any step, they are packed from the
+// beginning, so that what is left for big guests stays in one piece.
+func spreadOrPack(s Situation) Proof {
 	p := prove(&s)
 	if s.Pack || !slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.Gate == MemoryGate }) {
 		return *p

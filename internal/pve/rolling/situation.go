@@ -58,6 +58,12 @@ type Situation struct {
 	DeferStops bool
 	// QuorumLoss lets one of two nodes without a QDevice go.
 	QuorumLoss bool
+	// Soak has the first node proved with guests; nil does not.
+	Soak *Soak
+	// Favor maps a node to the one that gets a VM and a container of it if it can, as in Proof.Favor.
+	Favor map[string]string
+	// lead are the nodes that go first where the order is free.
+	lead []string
 }
 
 // Node is a node that the run goes over.

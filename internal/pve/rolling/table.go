@@ -60,6 +60,9 @@ func (p Proof) Summary() []string {
 	if len(p.ReleaseOnly) > 0 {
 		out = append(out, "Returned to service first: "+strings.Join(p.ReleaseOnly, ", ")+".")
 	}
+	for _, t := range p.Trials {
+		out = append(out, t.summary()...)
+	}
 	if p.Again > 0 {
 		out = append(out, count(p.Again, "extra migration")+": a guest migrates twice if no finished node has capacity for it yet.")
 	}
@@ -73,9 +76,12 @@ func (p Proof) Summary() []string {
 
 func count(n int, what string) string { return humanize.Count(n, what) }
 
+// Duration converts the seconds of a proof.
+func Duration(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
+
 // about is a time as exact as it is known: 40 s, 12 min, 2 h 10 min.
 func about(seconds float64) string {
-	switch d := time.Duration(seconds * float64(time.Second)); {
+	switch d := Duration(seconds); {
 	case d < 90*time.Second:
 		return fmt.Sprintf("%d s", int(d.Round(time.Second).Seconds()))
 	case d < 2*time.Hour:

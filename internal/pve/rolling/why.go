@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -74,7 +75,7 @@ func (m *sim) lacks(v *mover, to int, first *Block) (why string, short int64) {
 	}
 	if !move.Can() {
 		if first.Code == "" {
-			b := blockOf(move.Reasons[0])
+			b := v.r.withWayOn(blockOf(move.Reasons[0]), lists.Map(move.Reasons, blockOf))
 			first.Code, first.Fix, first.Override = b.Code, b.Fix, b.Override
 		}
 		return strings.TrimPrefix(move.Reasons[0].Saw, p.name+" "), 0

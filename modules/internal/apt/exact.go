@@ -29,7 +29,10 @@ func (in Installer) Bind(t module.Target, host string, s packages.State) package
 			terms.Set = append(terms.Set, packages.Change{Name: v.Package, From: v.Before, To: v.After})
 		}
 		if tested := keeper.TestedPackages(); tested != nil {
-			terms.Tested = &packages.Tested{By: tested.By, Versions: tested.Versions, Kernels: tested.Kernels}
+			terms.Tested = &packages.Tested{
+				By: tested.By, Versions: tested.Versions, Kernels: tested.Kernels,
+				Sources: tested.Sources, Repositories: tested.Repositories,
+			}
 		}
 	}
 	return s.Under(terms)
@@ -248,8 +251,22 @@ func (k Stock) refuse(t module.Target, host string, s packages.State, all []pack
 	if tested := s.Terms.Tested; tested != nil && tested.Kernels != nil {
 		r.Want = "the versions that " + tested.By + " has booted and run with"
 		r.Fix = "upgrade and restart " + tested.By + " first, or use a mirror that keeps old versions"
+		if tested.OtherRepository {
+			r.Fix += fmt.Sprintf(". It uses %s, and this node %s: a version of one may never come to the other",
+				strings.Join(tested.Repositories, ", "), strings.Join(s.Repositories(), ", "))
+		}
 	}
 	return r
+}
+
+// WarnOfUnlike says where the cluster that has tested the versions differs from a host, and what follows from that.
+func WarnOfUnlike(t module.Target, host string, s packages.State) {
+	if s.Terms.Tested == nil {
+		return
+	}
+	for _, note := range s.Terms.Tested.Notes {
+		t.Warn(host, note)
+	}
 }
 
 // warn names what the upgrade does not do although the terms have it, and what it does untested.
@@ -272,6 +289,7 @@ func (k Stock) warn(t module.Target, host string, s packages.State, sim packages
 			untested = append(untested, c.Name)
 		}
 	}
+	WarnOfUnlike(t, host, s)
 	if len(untested) > 0 {
 		t.Warn(host, "upgraded without a test, since "+tested.By+" does not have them: "+strings.Join(untested, ", "))
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
@@ -19,6 +20,7 @@ type Baseline struct {
 	items map[string][]string
 	state pve.NodeState
 	osds  *ceph.OSDMap
+	local health.Local
 
 	unfinished major.Unfinished
 }
@@ -31,7 +33,7 @@ var BaselineScript = frame.Unbuffered(slices.Concat(
 )...)
 
 // PreviewProbe is the cheap part of BaselineScript, for plans.
-var PreviewProbe = probe(slices.DeleteFunc(WellReads(), func(r frame.Read) bool { return r.Name == "well_storages" || r == major.UnfinishedRead }))
+var PreviewProbe = probe(slices.DeleteFunc(systemReads(), func(r frame.Read) bool { return r == major.UnfinishedRead }))
 
 // optionalServices are those without which a node still votes and runs guests. Whether HA needs its daemons is for the gate HA.
 var optionalServices = []string{"pveproxy", "pvescheduler", "pve-ha-lrm", "pve-ha-crm", "watchdog-mux"}
@@ -40,6 +42,7 @@ var optionalServices = []string{"pveproxy", "pvescheduler", "pve-ha-lrm", "pve-h
 func ParseBaseline(answers frame.Answers) Baseline {
 	b := Baseline{state: pve.NodeOf("", answers), items: map[string][]string{WellUnits: failedUnits(answers.Text("well_failed"), nil)}}
 	_, b.items[WellNetwork], _ = interfacesOf(answers.Text("well_network"))
+	b.local = health.LocalOf("", answers)
 	b.unfinished, _ = major.ParseUnfinished(answers.Get(major.UnfinishedRead.Name))
 	for _, name := range optionalServices {
 		if stopped(b.state.Units[name]) {

@@ -31,3 +31,23 @@ func TestBaselineOfUnfinishedPackages(t *testing.T) {
 	require.Equal(t, "dpkg has not finished with lxcfs", verdict("unpacked lxcfs 6\n"+old).Saw)
 	require.False(t, verdict("exit 2\n").OK)
 }
+
+func TestBaselineOfRedundancy(t *testing.T) {
+	const pool, path = "  pool: tank\n state: DEGRADED\n", "36|failed|faulty\n"
+	now := Facts{Own: frame.Of(map[string]frame.Answer{"h_zfs": {Text: []byte(pool)}, "h_multipath": {Text: []byte(path)}})}
+	stored := func(name, text string) string { return "@@n " + name + "\n" + text + "\n@@n rc 0\n" }
+	for file, want := range map[string][]string{
+		stored("h_zfs", "") + stored("h_multipath", ""):     {"zfs", "multipath"},
+		stored("h_zfs", pool) + stored("h_multipath", path): nil,
+		stored("well_failed", ""):                           {"zfs"}, // written by an older version
+	} {
+		before := ParseBaseline(frame.Stored(frame.Answer{Text: []byte("@@n begin\n" + file + "@@n end\n")}))
+		var stopping []string
+		for _, v := range Well(now, WellOptions{Before: before}) {
+			if v.Reading.Override == "" && (v.Gate == "zfs" || v.Gate == "multipath") {
+				stopping = append(stopping, v.Gate)
+			}
+		}
+		require.Equal(t, want, stopping, file)
+	}
+}

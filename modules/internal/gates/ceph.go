@@ -12,7 +12,7 @@ import (
 
 // silent is the verdict on a Ceph that does not answer.
 func silent(why string) Verdict {
-	return closed(Ceph, why, "an answer from Ceph: an unknown state is not safe", "ceph -s; ceph health detail", "bring its monitors back")
+	return closed(Ceph, why, "an answer from Ceph: an unknown state is not safe", "ceph -s; ceph health detail", ceph.SilenceRemedy)
 }
 
 // benign are health checks that say nothing about a node that goes down: those that Proxmox's own rolling restart lets pass

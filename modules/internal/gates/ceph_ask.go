@@ -34,8 +34,7 @@ const notHere = 3
 
 // stateScript asks Ceph for its state. Every question starts an interpreter, so all are asked at once: each stands in a pipe behind
 // the one before it, and keeps its answer until it has passed that one's on. With $1 nothing more is asked.
-const stateScript = `[ -e /etc/ceph/ceph.conf ] || exit 3
-` + asking + `first=$(: | ask status -s -f json | ask dump osd dump -f json | ask tree osd tree -f json | ask metadata osd metadata -f json | ask mons mon dump -f json)
+const stateScript = ceph.IfAble + asking + `first=$(: | ask status -s -f json | ask dump osd dump -f json | ask tree osd tree -f json | ask metadata osd metadata -f json | ask mons mon dump -f json)
 printf '%s\n' "$first"
 case $first in *"
 #failed "*) exit 1;; esac
@@ -127,30 +126,42 @@ func (r *reader) askCeph(ctx context.Context) {
 	}
 	r.f.OSDs, r.f.Mons = r.daemons()
 	nodes := append([]string{r.f.own()}, r.f.namesIn(r.o.Away)...)
-	for _, host := range append(from, r.node) {
-		conn, err := r.t.Conn(ctx, host)
+	c := askAny(ctx, r.t, append(from, r.node), func(conn transport.Conn) (CephFacts, bool, error) {
+		return converse(ctx, conn, nodes, slices.Clone(r.f.OSDs), slices.Clone(r.f.Mons), r.o.NoStop)
+	})
+	r.f.Ceph = &c
+}
+
+// askAny has the conversation on one host after the other, until Ceph answers.
+func askAny(ctx context.Context, t module.Target, hosts []string, ask func(transport.Conn) (CephFacts, bool, error)) CephFacts {
+	silence, tries := "no node has a connection to a monitor", 0
+	for _, host := range hosts {
+		conn, err := t.Conn(ctx, host)
 		if err != nil {
-			r.f.Ceph = &CephFacts{Silence: err.Error()}
+			silence = err.Error()
 			continue
 		}
-		c, here, err := converse(ctx, conn, nodes, slices.Clone(r.f.OSDs), slices.Clone(r.f.Mons), r.o.NoStop)
-		switch {
+		switch c, here, err := ask(conn); {
 		case err != nil:
-			r.f.Ceph = &CephFacts{Silence: err.Error()}
-			return
+			return CephFacts{Silence: err.Error()}
 		case !here:
-			r.f.Ceph = &CephFacts{Silence: "no node has a connection to a monitor"}
-			continue
+		case c.Silence == "":
+			return c
+		default:
+			silence = c.Silence
+			tries++
 		}
-		r.f.Ceph = &c
-		return
+		if tries == ceph.Tries {
+			break
+		}
 	}
+	return CephFacts{Silence: silence}
 }
 
 // unused is the status of the question where the cluster has no Ceph.
 const unused = 4
 
-// CephBears asks from one node whether Ceph bears that another stops, and nothing else. It is open where there is no Ceph.
+// CephBears asks, from one node if that can, whether Ceph bears that another stops, and nothing else. It is open where there is no Ceph.
 func CephBears(ctx context.Context, t module.Target, from, node string) Verdict {
 	conn, err := t.Conn(ctx, from)
 	if err != nil {
@@ -165,13 +176,11 @@ func CephBears(ctx context.Context, t module.Target, from, node string) Verdict 
 	case r.Exit != 0:
 		return silent("whether Ceph is configured cannot be read on " + from)
 	}
-	c, here, err := converse(ctx, conn, []string{node}, nil, nil, false)
-	switch {
-	case err != nil:
-		return silent(err.Error())
-	case !here:
-		return silent(from + " has no connection to a monitor")
-	case c.Silence != "":
+	others := slices.DeleteFunc(slices.Clone(clusterOf(t, node)), func(host string) bool { return host == from })
+	c := askAny(ctx, t, append([]string{from}, others...), func(conn transport.Conn) (CephFacts, bool, error) {
+		return converse(ctx, conn, []string{node}, nil, nil, false)
+	})
+	if c.Silence != "" {
 		return silent(c.Silence)
 	}
 	return Facts{Node: node, Ceph: &c}.cephStop(Options{})

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
@@ -34,7 +35,11 @@ const (
 )
 
 // WellChecks are all of them.
-var WellChecks = []string{WellAnswers, WellPmxcfs, WellMember, WellLinks, WellServices, WellLRM, WellNetwork, WellStorages, WellClock, WellUnits, WellPackages, WellCeph, WellOSDs, WellPGs}
+var WellChecks = slices.Concat(
+	[]string{WellAnswers, WellPmxcfs, WellMember, WellLinks, WellServices, WellLRM, WellNetwork, WellStorages},
+	[]string{WellClock, WellUnits, WellPackages, WellCeph, WellOSDs, WellPGs},
+	health.LocalChecks(),
+)
 
 // WellOptions say what a node must be like.
 type WellOptions struct {
@@ -62,12 +67,21 @@ const networkScript = `sh -c 'for f in /etc/network/interfaces /etc/network/inte
 
 // WellReads are the reads of the node itself that Well needs.
 func WellReads() []frame.Read {
+	return slices.Concat(systemReads(), health.LocalReads(), []frame.Read{storagesRead})
+}
+
+// storagesRead also activates the storages, as guests that come back need them. It comes last, since it may hang.
+var storagesRead = frame.Read{
+	Name: "well_storages", Seconds: 30, Pmxcfs: true,
+	Command: `sh -c 'if [ -e /etc/pve/storage.cfg ]; then exec pvesm status; fi'`,
+}
+
+func systemReads() []frame.Read {
 	reads := slices.DeleteFunc(pve.NodeReads(), func(r frame.Read) bool { return !slices.Contains([]string{"units", "time"}, r.Name) })
 	return append(reads,
-		frame.Read{Name: "well_failed", Seconds: readSeconds, Command: `systemctl list-units --failed --no-legend --plain`},
+		frame.Read{Name: "well_failed", Seconds: readSeconds, Command: health.FailedUnitsCommand},
 		major.UnfinishedRead,
 		frame.Read{Name: "well_network", Seconds: readSeconds, Command: networkScript},
-		frame.Read{Name: "well_storages", Seconds: 30, Command: `sh -c 'if [ -e /etc/pve/storage.cfg ]; then exec pvesm status; fi'`, Pmxcfs: true},
 	)
 }
 
@@ -75,14 +89,32 @@ func WellReads() []frame.Read {
 // stays closed, with that as its override.
 func Well(f Facts, o WellOptions) []Verdict {
 	verdicts := wellVerdicts(f, o)
+	local := localVerdicts(f, o.Before)
 	o.Before = Baseline{}
 	for i, strict := range wellVerdicts(f, o) {
 		if !strict.OK && verdicts[i].OK {
 			verdicts[i] = overridden(strict, "no different before the drain")
 		}
 	}
+	return append(verdicts, local...)
+}
+
+// localVerdicts has one for each finding that status has of the node's disks, paths, bonds, shares and sshd.
+func localVerdicts(f Facts, before Baseline) (verdicts []Verdict) {
+	const want = "nothing severe, and nothing new since the drain"
+	stopping, tolerated := health.LocalOf(f.Node, f.Own).Since(before.local)
+	for _, found := range stopping {
+		verdicts = append(verdicts, closed(found.Check, found.Saw, want, found.Look, found.Remedy))
+	}
+	for _, found := range tolerated {
+		v := closed(found.Check, found.Saw, want, found.Look, found.Remedy)
+		verdicts = append(verdicts, overridden(v, NotNew))
+	}
 	return verdicts
 }
+
+// NotNew is the override of a finding that does not count against a node.
+const NotNew = "not known to be new"
 
 func wellVerdicts(f Facts, o WellOptions) []Verdict {
 	if f.Err != nil {
@@ -372,21 +404,13 @@ func (w well) packages() Verdict {
 
 // failedUnits reads the list of systemctl, without those that are harmless or allowed.
 func failedUnits(text []byte, allowed []string) []string {
-	var bad []string
-	for line := range strings.Lines(string(text)) {
-		f := strings.Fields(strings.TrimLeft(line, "● *"))
-		if len(f) == 0 {
-			continue
-		}
+	return slices.DeleteFunc(health.FailedUnits(string(text)), func(unit string) bool {
 		may := func(pattern string) bool {
-			ok, _ := path.Match(pattern, f[0])
-			return ok || pattern == strings.TrimSuffix(f[0], ".service")
+			ok, _ := path.Match(pattern, unit)
+			return ok || pattern == strings.TrimSuffix(unit, ".service")
 		}
-		if !slices.ContainsFunc(harmlessUnits, may) && !slices.ContainsFunc(allowed, may) {
-			bad = append(bad, f[0])
-		}
-	}
-	return bad
+		return slices.ContainsFunc(harmlessUnits, may) || slices.ContainsFunc(allowed, may)
+	})
 }
 
 // ceph looks at the node's monitor, at its OSDs, and at the placement groups of all.

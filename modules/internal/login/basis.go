@@ -232,6 +232,13 @@ func within(file, pattern string) bool {
 const (
 	OfPxrun = "pxrun"
 	OfNodes = "nodes"
+	// ofMigration is a part of OfNodes.
+	ofMigration = "migration"
 )
 
-func (g *Guard) keeps(login string) bool { return !slices.Contains(g.allowed, login) }
+func (g *Guard) keeps(login string) bool {
+	if login == ofMigration && !g.keeps(OfNodes) {
+		return false
+	}
+	return !slices.Contains(g.allowed, login)
+}

@@ -58,6 +58,14 @@ func (g *Guard) File(ctx context.Context, c *module.Change, file File) error {
 	if err != nil {
 		return err
 	}
+	locksNodesOut := slices.ContainsFunc(losses, func(l loss) bool { return l.of == OfNodes && !l.unsure })
+	if (r == daemon || r == keys) && file.Change != nil && !locksNodesOut {
+		more, err := g.byEditedForwarding(ctx, f, edits)
+		if err != nil {
+			return err
+		}
+		losses = append(losses, more...)
+	}
 	err = g.settle(c.Summary, losses)
 	better := map[role]string{network: "network", firewall: "firewall"}[r]
 	if refusal, ok := errors.AsType[*module.Refusal](err); ok && better != "" {

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/internal/pve/sshd"
@@ -35,6 +36,8 @@ type facts struct {
 	peers   []pve.Member
 	inbound []netip.Addr // where other nodes log in to it
 	logins  []expected
+	// migration has the datacenter's type and network of migrations.
+	migration map[string]string
 }
 
 // expected is a login that must go on working.
@@ -120,6 +123,7 @@ func behind(site *inventory.Site, jump inventory.Host, user string) (addresses [
 // addNodes adds the logins of the other nodes. The host's own key stands for theirs: all are in one file.
 func (g *Guard) addNodes(f *facts, members *pve.Members, options pve.Datacenter, groups []string, key string) {
 	f.node = members.NodeName
+	f.migration = config.ParseProperties(options["migration"], "type")
 	nodes := members.Nodes
 	for _, h := range g.t.Site().Hosts { // those that are yet to form the cluster
 		if members.Cluster == nil && h.Cluster != "" && h.Cluster == g.t.Host().Cluster && h.Name != g.host() {

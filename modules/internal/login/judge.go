@@ -26,7 +26,11 @@ type loss struct {
 
 func (l loss) what() string { return cmp.Or(l.effect, losers[l.of]) }
 
-var losers = map[string]string{OfPxrun: "pxrun could not log in again", OfNodes: "the other nodes could not log in"}
+var losers = map[string]string{
+	OfPxrun:     "pxrun could not log in again",
+	OfNodes:     "the other nodes could not log in",
+	ofMigration: "no VM could migrate live to this node",
+}
 
 const noJump = "pxrun could not reach the hosts behind this jump host"
 
@@ -58,13 +62,16 @@ func (g *Guard) refusal(gate string, losses []loss) *module.Refusal {
 	for _, l := range losses {
 		saw, names = append(saw, l.what()+": "+l.why), append(names, l.of)
 	}
-	look := ""
+	look, fix := "", ""
+	if losses[0].of == ofMigration {
+		fix = sshd.MigrationRemedy
+	}
 	if losses[0].connection != "" {
 		look = "sshd -T -C " + losses[0].connection
 	}
 	return &module.Refusal{
 		Host: g.host(), Gate: gate, Saw: strings.Join(saw, "\n"), Want: "logins that still work after the change",
-		Look: look, Override: override(names),
+		Look: look, Fix: fix, Override: override(names),
 	}
 }
 

@@ -41,11 +41,20 @@ type Move struct {
 	EndStalled bool
 	// Ran says that the guest ran before an earlier attempt: wherever this one finds it, it has to run there.
 	Ran bool
+	// OnlyRunning ends the move of a guest that has stopped since it was decided with ErrStopped.
+	OnlyRunning bool
+	// TaskFailed, if set, is called when the task has failed, before it is known what has become of the guest.
+	TaskFailed func()
+	// DownOnTarget says, after a failure, that the guest has arrived and does not run.
+	DownOnTarget bool
 	// Frozen is, after a live move, how long the machine stood still at its end, as the migration's log says; 0 if it does not.
 	Frozen time.Duration
 
 	running bool // when it set out
 }
+
+// ErrStopped is the answer to Move.OnlyRunning.
+var ErrStopped = errors.New("the guest does not run any more")
 
 // StallError is a live move that did not come to its end in time, since the machine writes memory faster than the network
 // carries. It was ended, and the machine runs where it was.
@@ -103,6 +112,9 @@ func (m *Move) Run(ctx context.Context, t module.Target) error {
 		return nil
 	case g.Node != m.Guest.Node:
 		return fmt.Errorf("%s is on %s now, and was on %s when this was planned: plan again", g, g.Node, m.Guest.Node)
+	}
+	if runs, known := site.Runs(g); m.OnlyRunning && known && !runs && g.Lock == "" {
+		return ErrStopped
 	}
 	o := m.Options
 	o.Mine = UnderWay(ctx, t, []guest.Guest{g})[g.ID]
@@ -353,6 +365,9 @@ func (m *Move) settle(ctx context.Context, t module.Target, failed error) error 
 	if failed != nil {
 		limit = landTime / 4
 	}
+	if failed != nil && m.TaskFailed != nil {
+		m.TaskFailed()
+	}
 	var last verdict
 	same := 0
 	err := t.WaitFor(ctx, module.Condition{
@@ -375,6 +390,7 @@ func (m *Move) settle(ctx context.Context, t module.Target, failed error) error 
 			return errors.New(last.text)
 		},
 	})
+	m.DownOnTarget = last.down
 	switch {
 	case last.done && failed == nil:
 		return nil
@@ -397,6 +413,7 @@ type verdict struct {
 	done bool
 	// final says that waiting will not change it once the task has ended.
 	final bool
+	down  bool // on the target
 	text  string
 }
 
@@ -422,7 +439,7 @@ func (m *Move) judge(s *guest.Site) verdict {
 	case g.Node == m.Target && !hereKnown:
 		return verdict{text: fmt.Sprintf("%s is on %s, which does not say whether it runs there", g, m.Target)}
 	case g.Node == m.Target && m.running && !here:
-		return verdict{text: fmt.Sprintf("%s is on %s and does not run there", g, m.Target)}
+		return verdict{down: true, text: fmt.Sprintf("%s is on %s and does not run there", g, m.Target)}
 	case g.Node == m.Target && stillThere:
 		return verdict{text: fmt.Sprintf("%s is on %s, and a process of it is still on %s", g, m.Target, m.Guest.Node)}
 	case g.Node == m.Target:

@@ -20,6 +20,8 @@ type Route struct {
 	Network netip.Prefix
 	// Streams says that memory or disks are sent, which an insecure migration does beside SSH.
 	Streams bool
+	// Live says that a running VM takes it.
+	Live bool
 }
 
 // insecurePort is the first of the ports on which the target of an insecure migration listens. Nothing does before, so
@@ -28,7 +30,7 @@ const insecurePort = 60000
 
 // TryRoutes refuses routes whose migration network does not carry a migration, which Proxmox VE would find out by
 // hanging for two minutes. Routes without such a network, and those to or from a node that was not read, are not tried.
-// override names the argument that skips this.
+// Live migrations also need the target's sshd to forward. override names the argument that skips this.
 func TryRoutes(ctx context.Context, t module.Target, site *guest.Site, routes []Route, override string) (module.Refusals, error) {
 	if _, changes := forecast.Last[[]pve.DatacenterDiff](forecast.Of(t)); changes {
 		return nil, nil // the network may be another by then, and this is planned again
@@ -44,6 +46,9 @@ func TryRoutes(ctx context.Context, t module.Target, site *guest.Site, routes []
 				refusals = append(refusals, refusal)
 			}
 		}
+	}
+	if len(refusals) == 0 {
+		refusals = bySSHD(ctx, t, site, routes)
 	}
 	for _, r := range refusals {
 		r.Gate, r.Override = "migration network", override

@@ -24,9 +24,12 @@ for line in self:run({"zpool", "list", "-Hpo", "name,health,capacity"}, {changes
   if not errors then error("zpool status of " .. pool .. " has no errors line", 0) end
   if errors ~= "No known data errors" then problems[#problems + 1] = "has damaged data: " .. errors end
   if (tonumber(used) or 0) > limit then problems[#problems + 1] = "is " .. used .. " % full" end
-  if #problems == 0 then
+  local resilvering = status:find("resilver[^\n]* in progress") -- after zpool attach, the pool is ONLINE meanwhile
+  if resilvering and #problems == 0 then
+    waiting[#waiting + 1] = pool .. " is being resilvered"
+  elseif #problems == 0 then
     fine[#fine + 1] = pool .. " is online and " .. used .. " % full"
-  elseif status:find("resilver[^\n]* in progress") then
+  elseif resilvering then
     waiting[#waiting + 1] = pool .. " is being resilvered: " .. table.concat(problems, ", ")
   else
     wrong[#wrong + 1] = pool .. " " .. table.concat(problems, ", ")

@@ -20,8 +20,10 @@ type Rollout struct {
 	// Round counts the passes through the waves; 0 before the first.
 	Round int `json:"round"`
 	// Held is what keeps the waves from going on until a person acts.
-	Held  string `json:"held,omitempty"`
-	Waves []Wave `json:"waves"`
+	Held string `json:"held,omitempty"`
+	// Advice has the details of the hold and the ways on, one on a line.
+	Advice []string `json:"advice,omitempty"`
+	Waves  []Wave   `json:"waves"`
 }
 
 // Wave is the clusters that are upgraded together.
@@ -59,6 +61,7 @@ type Member struct {
 type rolloutState struct {
 	members schedule.Rollout
 	read    time.Time
+	advice  []string
 }
 
 // Rollouts lists the upgrades in waves of all sites that load, once they have been read.
@@ -78,7 +81,7 @@ func (f *Fleet) Rollouts() []Rollout {
 func (s *site) rolloutOf(state rolloutState, now time.Time) Rollout {
 	r := state.members
 	v := Rollout{Site: s.info.Name, Name: r[0].Family, Runbook: r[0].Runbook, Read: state.read, Round: r.Round()}
-	v.Held, _ = r.Held()
+	v.Held, v.Advice = r.Held().Reason, slices.Clone(state.advice)
 	for i, m := range r {
 		if i == 0 || m.Wave != r[i-1].Wave {
 			v.Waves = append(v.Waves, Wave{Name: m.Wave.Name, Soak: m.Wave.Soak, MaxParallel: m.Wave.MaxParallel})
@@ -104,6 +107,9 @@ func memberOf(r schedule.Rollout, m schedule.Member, status scheduler.Status, no
 	stage, turn := r.Stage(m), r.Turn(m, nil)
 	v := Member{Cluster: m.Cluster, Schedule: m.Name, Stage: string(stage), Problem: cmp.Or(m.Unread, m.Unwell, m.Stale)}
 	v.State, _ = status.State()
+	if open := slices.Concat(m.Incidents, m.Stopped); len(open) > 0 {
+		v.Problem = schedule.IncidentsOf(m.Cluster, open).Reason
+	}
 	switch {
 	case stage == schedule.Unknown:
 		return v
@@ -112,7 +118,7 @@ func memberOf(r schedule.Rollout, m schedule.Member, status scheduler.Status, no
 		return v
 	case stage == schedule.Failed:
 		v.Run = m.OpenRun(m.Now)
-	case stage == schedule.Waiting && turn.Held:
+	case stage == schedule.Waiting && turn.Held():
 		v.Stage = "held"
 	case stage == schedule.Waiting:
 		v.Stage = "pending" // a schedule that is waiting needs an approval
@@ -166,16 +172,12 @@ func (f *Fleet) readRollouts(ctx context.Context, s *site, open *scheduler.Sched
 		state := rolloutState{read: f.now()}
 		err := within(ctx, 2*readWithin, func(ctx context.Context) (err error) {
 			state.members, err = open.Rollout(ctx, family)
-			if ctx.Err() != nil && slices.ContainsFunc(state.members, func(m schedule.Member) bool { return m.Unread != "" }) {
-				for i := range state.members { // a silent cluster has left no time to examine the others
-					state.members[i].Unwell = ""
-				}
-			}
 			return err
 		})
 		if err != nil {
 			return // the last reading stays, with its date
 		}
+		state.advice = open.Advice(state.members, state.members.Held())
 		all = append(all, state)
 	}
 	s.mu.Lock()

@@ -140,6 +140,7 @@ func TestThePagesShowTheWaves(t *testing.T) {
 		for _, page := range []string{"/", "/schedules", "/schedules/north/weekly.tokyo"} {
 			require.Contains(t, w.get(page), "held:</b> the packages or running kernels of cluster staging have changed")
 		}
+		require.Contains(t, w.get("/schedules"), "To begin a new round now: pxrun schedule run weekly")
 		require.Contains(t, w.get("/"), "Waiting for you")
 	})
 }

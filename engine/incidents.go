@@ -1,0 +1,194 @@
+package engine
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/sourcegraph/conc"
+)
+
+// blockWatch is the watch of a rolling block, with the Roller's task, whose arguments its refusals name.
+type blockWatch struct {
+	watch.Watch
+	n     *node
+	hosts []string
+	// changing has the hosts whose work has begun.
+	changing sync.Map
+}
+
+// watchOf is nil if a block is not watched.
+func (e *Engine) watchOf(b *book, block *Rolling, hosts []string, results map[string]TaskResult) *blockWatch {
+	n, roller := b.roller(block)
+	keeper, keeps := roller.(watch.Keeper)
+	if _, hasWork := b.partsOf(block); !keeps || !hasWork || len(hosts) == 0 {
+		return nil
+	}
+	var args []any
+	for _, host := range hosts {
+		c := n.callOf(e.scope(b, n, b.host(host), nil, results))
+		if !c.problems.HasErrors() && c.unknown == "" && c.skip == "" { // else the course reports it
+			args = append(args, c.args)
+		}
+	}
+	w := keeper.Watch(&target{e: e, b: b, n: n, hosts: b.inventory(hosts)}, args)
+	if w == nil {
+		return nil
+	}
+	return &blockWatch{Watch: w, n: n, hosts: hosts}
+}
+
+func (w *blockWatch) ask(ctx context.Context, t *target, question func(module.Target) error) error {
+	t.n, t.hosts = w.n, t.b.inventory(w.hosts)
+	return cause(ctx, w.n.advise(guard(w.n.spec.Name, func() error { return question(t) })))
+}
+
+// watching is the target of a watch, as a host of its block sees it. It may write, to keep its record.
+func (r *run) watching(w *blockWatch, host string) *target {
+	return &target{e: r.e, b: r.b, run: r, acts: true, block: r.blockOf(w.n.block, host)}
+}
+
+// watchedCourse plans the course of a block, and meanwhile asks its watch.
+func (p *planner) watchedCourse(ctx context.Context, block *Rolling, bp *BlockPlan, hosts []string, works map[string]*hostWork) {
+	w := p.e.watchOf(p.b, block, hosts, p.results.view())
+	if w == nil {
+		p.course(ctx, block, bp, hosts, works)
+		return
+	}
+	var err error
+	var both conc.WaitGroup
+	both.Go(func() { p.course(ctx, block, bp, hosts, works) })
+	both.Go(func() {
+		err = w.ask(ctx, &target{e: p.e, b: p.b}, func(t module.Target) error { return w.Plan(ctx, t) })
+	})
+	both.Wait()
+	if w.Unfinished() {
+		p.b.unfinished.Store(block, p.e.watchOf(p.b, block, hosts, p.results.view()))
+	}
+	if err == nil {
+		return
+	}
+	if bp.Error != "" {
+		bp.Error += "\n"
+	}
+	bp.Step, bp.Error, bp.Refused = w.n.task.Path, bp.Error+err.Error(), append(bp.Refused, refusals(err)...)
+}
+
+// watchedCourse asks the Roller, and meanwhile the watch. After an incident the course has only the hosts to finish.
+func (g *rolling) watchedCourse(ctx context.Context, t *target) (*module.Course, error) {
+	r := g.r
+	looking, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var finish []string
+	var incidents error
+	var beside conc.WaitGroup
+	if w := g.watch; w != nil {
+		beside.Go(func() {
+			incidents = w.ask(looking, r.watching(w, ""), func(t module.Target) (err error) {
+				finish, err = w.BeforeTurn(looking, t)
+				return err
+			})
+		})
+	}
+	course, err := r.e.course(ctx, r.b, t, asked{block: g.b, hosts: g.hosts, works: g.works, state: g.w}, r.results.view())
+	if err == nil && len(course.Refusals) > 0 {
+		err = course.Refusals
+	}
+	if err != nil {
+		cancel() // the end of the block looks again
+	}
+	beside.Wait()
+	if err != nil || incidents == nil {
+		return course, err
+	}
+	course.Next = slices.DeleteFunc(slices.Clone(course.Next), func(host string) bool {
+		work := g.works[host]
+		cleanUp := work != nil && work.cleanUp
+		return !cleanUp && !slices.Contains(finish, host)
+	})
+	if len(course.Next) == 0 {
+		g.watch = nil // it has said all
+		return nil, incidents
+	}
+	return course, nil
+}
+
+// passWatch asks the watch before the first work after a host's drain, and before any installation.
+func (r *run) passWatch(ctx context.Context, n *node, host string, changes []module.Change) error {
+	if n.block == nil || n.yields() || len(acts(changes)) == 0 {
+		return nil
+	}
+	value, _ := r.watches.Load(n.block)
+	w, _ := value.(*blockWatch)
+	if w == nil {
+		return nil
+	}
+	_, begun := w.changing.Load(host)
+	first := !begun && n.index > w.n.index
+	if !first && !n.spec.PinsPackages {
+		return nil
+	}
+	err := w.ask(ctx, r.watching(w, host), func(t module.Target) error { return w.BeforeChange(ctx, t, host) })
+	if err == nil && first {
+		w.changing.Store(host, true)
+	}
+	return err
+}
+
+// endWatch makes a block fail after an incident, whatever else it has come to.
+func (g *rolling) endWatch(ctx context.Context) {
+	r, w := g.r, g.w
+	if g.watch == nil || r.stopped() != nil || ctx.Err() != nil {
+		return
+	}
+	how := watch.Failed
+	switch {
+	case len(w.failed) > 0:
+	case w.reason == "":
+		how = watch.Complete
+	case w.postponed:
+		how = watch.Postponed
+	}
+	err := r.endWatch(ctx, g.watch, how)
+	if err == nil {
+		return
+	}
+	if w.reason != "" && !w.postponed {
+		r.e.tell(ctx, "", "", event.Warning{Text: err.Error()})
+		return
+	}
+	w.reason, w.postponed = "", false
+	w.refuse(err.Error())
+}
+
+func (r *run) endWatch(ctx context.Context, w *blockWatch, how watch.Ending) error {
+	err := w.ask(ctx, r.watching(w, ""), func(t module.Target) error { return w.End(ctx, t, how) })
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.refused = append(r.refused, refusals(err)...)
+	return err
+}
+
+// endUnfinished is for a plan with nothing to do. An earlier run may have ended after its last host, before its watch.
+func (r *run) endUnfinished(ctx, work context.Context) error {
+	for _, block := range RollingBlocks(r.b.rb.Steps) {
+		value, _ := r.b.unfinished.Load(block)
+		w, _ := value.(*blockWatch)
+		if w == nil {
+			continue
+		}
+		release, err := r.hold(ctx, work, true)
+		if err != nil {
+			return err
+		}
+		err = r.endWatch(work, w, watch.Complete)
+		release()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,77 @@
+package engine_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/stretchr/testify/require"
+)
+
+// watcher has an incident from its n-th look on. The plan's look is the first.
+type watcher struct {
+	module.Roller
+	from, looks int
+	finish      []string
+}
+
+func (w *watcher) look() error {
+	w.looks++
+	if w.looks < w.from {
+		return nil
+	}
+	return module.Refusals{{Gate: "an incident"}}
+}
+
+func (w *watcher) Watch(module.Target, []any) watch.Watch                 { return w }
+func (w *watcher) Unfinished() bool                                       { return true }
+func (w *watcher) Plan(context.Context, module.Target) error              { return w.look() }
+func (w *watcher) End(context.Context, module.Target, watch.Ending) error { return w.look() }
+func (w *watcher) BeforeTurn(context.Context, module.Target) ([]string, error) {
+	return w.finish, w.look()
+}
+
+func (w *watcher) BeforeChange(context.Context, module.Target, string) error {
+	if len(w.finish) > 0 {
+		return nil
+	}
+	return w.look()
+}
+
+func TestNoHostIsWorkedOnAfterAnIncident(t *testing.T) {
+	const first = "h01 out=1, h01 work=1, h01 out="
+	for name, c := range map[string]struct {
+		watcher watcher
+		idle    bool
+		did     string
+	}{
+		"in the plan":            {watcher: watcher{from: 1}},
+		"before the second turn": {watcher: watcher{from: 4}, did: first},
+		"after the second drain": {watcher: watcher{from: 5}, did: first + ", h00 out=1"},
+		"after the last turn":    {watcher: watcher{from: 6}, did: first + ", h00 out=1, h00 work=1, h00 out="},
+		"with a host to finish":  {watcher: watcher{from: 2, finish: []string{"h01"}}, did: first},
+		"with nothing to do":     {watcher: watcher{from: 2}, idle: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newTurns(2)
+				for _, m := range f.machines {
+					if c.idle {
+						m.put("work", "1")
+					}
+				}
+				b := f.upgrade(backwards, nil)
+				drain := b.Steps[0].(*engine.Task)
+				c.watcher.Roller = drain.Module.(module.Roller)
+				drain.Module = &c.watcher
+				_, err := f.engine(t).apply(t, f.runbook(b))
+				require.Error(t, err)
+				require.Equal(t, c.did, strings.Join(f.turns(), ", "))
+			})
+		})
+	}
+}

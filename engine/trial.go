@@ -1,0 +1,190 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// trialBefore is the trial that a host has to wait for; the zero Trial if there is none.
+func trialBefore(trials []module.Trial, host string) module.Trial {
+	return lists.First(trials, func(t module.Trial) bool { return t.Second == host })
+}
+
+// trialOf is the trial that proves a host; the zero Trial if there is none.
+func trialOf(trials []module.Trial, host string) module.Trial {
+	return lists.First(trials, func(t module.Trial) bool { return t.First == host })
+}
+
+// soaksDuring reports whether the second host of a trial may be drained during the soak of the first, so that one wait
+// serves both. Tasks between hosts and approvals come after that soak and before that drain, which rules it out.
+func (b *Rolling) soaksDuring(t module.Trial) bool {
+	pauses := b.Pause == BeforeHost || b.Pause == AfterFirst
+	return t.Loads && len(b.Between) == 0 && !pauses
+}
+
+// trialTime is what trials add to the soaks between the hosts of an order.
+func (b *Rolling) trialTime(order []string, trials []module.Trial) (sum time.Duration) {
+	for _, host := range order {
+		sum += trialBefore(trials, host).Wait
+		if b.soaksDuring(trialOf(trials, host)) {
+			sum -= b.Soak
+		}
+	}
+	return sum
+}
+
+// shortTrial is the wait of a trial that the time does not allow in full. spare is what the host's work leaves of that
+// time. Half of it is kept, since the work may take longer than estimated.
+func shortTrial(spare time.Duration) time.Duration {
+	return max(spare/2, time.Second).Round(time.Second)
+}
+
+func shortTrialText(t module.Trial, most time.Duration) string {
+	return fmt.Sprintf("%s is proved with guests for %s only: there is no time for the soak and %s together. "+
+		"A longer window or stop_after, or a shorter soak, gives it the whole time.",
+		t.First, humanize.Span(most), t.Second)
+}
+
+// withTrial is the position whose candidate also takes the time of its trial.
+func (p position) withTrial() position {
+	p.takes += p.trial.Wait
+	return p
+}
+
+// servesSoak reports whether the candidate's trial stands for the rest of a host's soak.
+func (p position) servesSoak(host string) bool {
+	return host == p.trial.First && p.block.soaksDuring(p.trial) && p.withTrial().inTime().action == proceed
+}
+
+// inTimeWithTrial is inTime for the candidate and its trial. If they do not fit although no other host has used up
+// time, they would not in the next window either. The trial is then shortened, or the cluster would never be finished.
+func (p position) inTimeWithTrial() verdict {
+	v := p.withTrial().inTime()
+	_, working := p.terms.Find(func(h event.HostTerms) bool { return !h.Attempt.StartedAt.IsZero() })
+	if v.action != postponeRest || working {
+		return v
+	}
+	if alone := p.inTime(); alone.action != proceed {
+		return alone
+	}
+	done := p.now.Add(p.takes)
+	end := WithinWindow(done.Add(p.trial.Wait), p.beginBy)
+	if p.block.Hours != nil {
+		_, closes := p.block.Hours.At(p.now)
+		end = WithinWindow(end, closes)
+	}
+	if p.block.StopAfter > 0 {
+		end = WithinWindow(end, p.began.Add(p.block.StopAfter))
+	}
+	return verdict{trialLimit: shortTrial(end.Sub(done))}
+}
+
+// openTrial is a trial whose second host is in its turn. No further host begins until it has passed.
+type openTrial struct {
+	module.Trial
+	g      *rolling
+	limit  time.Duration // of the wait; 0 is none
+	passed chan struct{}
+}
+
+// openTrialBefore opens the trial that a host has to wait for, if there is one.
+func (g *rolling) openTrialBefore(host string, limit time.Duration) {
+	t := trialBefore(g.trials, host)
+	if t.Await == nil {
+		return
+	}
+	g.trial = &openTrial{Trial: t, g: g, limit: limit, passed: make(chan struct{})}
+	n, _ := g.r.b.roller(g.b)
+	g.r.records[n.index].trial.Store(g.trial)
+}
+
+// trialPassed is closed when the open trial has passed. Without one it never is.
+func (g *rolling) trialPassed() <-chan struct{} {
+	if g.trial == nil {
+		return nil
+	}
+	return g.trial.passed
+}
+
+// dueTrial is the trial that a task has to wait for on a host; nil if there is none.
+func (r *run) dueTrial(n *node, host string) *openTrial {
+	if t := r.records[n.index].trial.Load(); t != nil && t.Second == host {
+		return t
+	}
+	return nil
+}
+
+// await waits until the first host has run guests for the soak time, and at least for the rest of its own soak.
+func (t *openTrial) await(ctx context.Context, look *target) error {
+	r := t.g.r
+	look.lookAgain()
+	err := guard(look.n.spec.Name, func() error {
+		return t.Await(ctx, look, func(until string, d time.Duration) error { return t.sleep(ctx, look, until, d) })
+	})
+	if err != nil {
+		return err
+	}
+	t.g.endSoak(ctx, t.First)
+	if err := r.stopped(); err != nil {
+		return err
+	}
+	r.e.links.forget(everyHost)
+	r.records[look.n.index].trial.Store(nil)
+	look.block.InTrial = false
+	close(t.passed)
+	return nil
+}
+
+func (t *openTrial) sleep(ctx context.Context, look *target, until string, d time.Duration) error {
+	e, step := look.e, look.n.task.Path
+	if t.limit > 0 && t.limit < d {
+		d = t.limit
+		look.Warn(t.Second, shortTrialText(t.Trial, d))
+	} else {
+		e.tell(ctx, step, t.Second, event.Note{Text: "waiting until " + until, Result: true})
+	}
+	e.tell(ctx, step, t.Second, event.Waiting{For: until, Saw: t.First + " soaks with guests", Limit: d})
+	waiting, stop := t.g.r.untilStopped(ctx)
+	defer stop()
+	began := e.cfg.Clock.Now()
+	err := cause(waiting, e.cfg.Clock.Sleep(waiting, d))
+	waited := event.Waited{For: until, Duration: e.cfg.Clock.Now().Sub(began)}
+	if err != nil {
+		waited.Error = err.Error()
+	}
+	e.tell(ctx, step, t.Second, waited)
+	look.lookAgain()
+	return err
+}
+
+// convergeAgain makes the changes that were left for after a trial, and those that have become due during it.
+func (r *run) convergeAgain(ctx, unbounded context.Context, c *call, look, act *target, o *outcome) error {
+	n := look.n
+	changes, err := n.plan(ctx, look, c)
+	if err != nil || len(changes) == 0 {
+		return err
+	}
+	host := look.key.host
+	value, _ := r.watches.Load(n.block)
+	if w, _ := value.(*blockWatch); w != nil { // no guest is shut down for a host that will not be changed
+		err := w.ask(ctx, r.watching(w, host), func(t module.Target) error { return w.BeforeChange(ctx, t, host) })
+		if err != nil {
+			return err
+		}
+	}
+	approved := r.approved.of(n.task.Path, host, c.item)
+	if err := n.unapproved(approved, changes); err != nil {
+		return err
+	}
+	if err := n.pass(ctx, look, c, changes); err != nil {
+		return err
+	}
+	o.status = worse(o.status, event.Changed)
+	return r.converge(ctx, unbounded, c, look, act, approved, changes, o)
+}

@@ -1,0 +1,138 @@
+package scheduler
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/app/soak"
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// Advice has the details of a hold and the ways on, one on a line. The terminal, the notification and the page show it.
+func (s *Scheduler) Advice(r schedule.Rollout, h schedule.Hold) []string {
+	switch h.Cause {
+	case schedule.HasIncidents:
+		return append(soak.Details(h.Incidents),
+			"If the update is not the cause: "+s.again(h)+" "+soak.Flag(h.Incidents, s.accepted(h.Of)))
+	case schedule.Unreadable:
+		silent := lists.First(r, func(m schedule.Member) bool { return m.Cluster == h.By.Cluster })
+		return []string{silent.Unread, "To see what to fix: " + s.command("status --cluster", h.By.Cluster), s.around(r, h)}
+	case schedule.Unhealthy:
+		return []string{"To see what to fix: " + s.command("status --cluster", h.By.Cluster), s.outOfTurn(h.Of)}
+	case schedule.Paused:
+		return []string{"To end the pause: " + s.command("schedule resume", h.By.Name), s.around(r, h)}
+	case schedule.Rejected, schedule.Changed:
+		return []string{"To begin a new round now: " + s.again(h)}
+	case schedule.HasFailed:
+		return []string{"Once the cause is fixed: " + s.again(h)}
+	case schedule.Disabled, schedule.OutOfTime:
+		return []string{"To go on now: " + s.again(h)}
+	case schedule.NoHold:
+	}
+	return nil
+}
+
+// again is the command that takes the round up, with the cluster that holds it.
+func (s *Scheduler) again(h schedule.Hold) string {
+	switch {
+	case s.applying != nil:
+		return s.apply(h.Of, lists.AppendNew(slices.Clone(s.applying), h.By.Cluster)...)
+	case h.Of.Wave == nil:
+		return s.withVariables("schedule run", h.Of.Name)
+	}
+	return s.withVariables("schedule run", h.Of.Family)
+}
+
+// around is the way on without an absent cluster.
+func (s *Scheduler) around(r schedule.Rollout, h schedule.Hold) string {
+	var others []string
+	for _, m := range r {
+		wanted := s.applying == nil || slices.Contains(s.applying, m.Cluster)
+		if wanted && m.Cluster != h.By.Cluster && !r.Absent(m) {
+			others = append(others, m.Cluster)
+		}
+	}
+	needed := slices.ContainsFunc(r.Without(others), func(m schedule.Member) bool { return m.Cluster == h.By.Cluster })
+	if needed || len(others) == 0 || h.By.Cluster == h.Of.Cluster {
+		return s.outOfTurn(h.Of)
+	}
+	return "To go on without it: " + s.apply(h.Of, append(others, "!"+h.By.Cluster)...)
+}
+
+func (s *Scheduler) outOfTurn(sch schedule.Schedule) string {
+	return "To upgrade " + sch.Cluster + " anyway, to untested versions: " + s.apply(sch, sch.Cluster)
+}
+
+// apply is the command that runs a schedule's runbook on some clusters, with the values that are in effect here.
+func (s *Scheduler) apply(sch schedule.Schedule, clusters ...string) string {
+	words := []string{"apply", sch.Runbook, "--cluster", shellescape.Quote(strings.Join(clusters, ","))}
+	for _, a := range s.Request(sch).Arguments {
+		name, _, _ := strings.Cut(a, "=")
+		if s.doc.SensitiveArgument(sch.Runbook, name) {
+			a = name + "=..."
+		}
+		words = append(words, "--arg", shellescape.Quote(a))
+	}
+	return s.withVariables(words...)
+}
+
+// withVariables is command with the variables of this one. Their values are never printed, so a --var is left to the
+// reader.
+func (s *Scheduler) withVariables(words ...string) string {
+	files, _ := controller.Absolute(s.site.VarFiles) // they were read
+	for _, file := range files {
+		words = append(words, "--var-file", shellescape.Quote(file))
+	}
+	return s.command(words...)
+}
+
+// explain is a hold with its advice, for the terminal.
+func (s *Scheduler) explain(r schedule.Rollout, h schedule.Hold) string {
+	lines := append([]string{h.Reason}, s.Advice(r, h)...)
+	if len(s.site.Vars) > 0 {
+		lines = append(lines, "Add the --var of this command.")
+	}
+	return strings.Join(lines, "\n")
+}
+
+// AddHolds sets Held for the schedules that the waves hold. It examines their clusters, which List does not.
+func (s *Scheduler) AddHolds(ctx context.Context, all []Status) {
+	rollouts := map[string]schedule.Rollout{}
+	for i, status := range all {
+		if status.Wave == nil {
+			continue
+		}
+		if rollouts[status.Family] == nil {
+			rollouts[status.Family], _ = s.Rollout(ctx, status.Family) // it exists
+		}
+		r := rollouts[status.Family]
+		m := lists.First(r, func(m schedule.Member) bool { return m.Name == status.Name })
+		switch h, first := r.Hold(m, nil), r.Held(); {
+		case h.Cause == schedule.NoHold || r.Stage(m) != schedule.Waiting:
+		case h.Reason == first.Reason && m.Name != first.Of.Name && len(all) >= len(r): // the advice is shown once
+			all[i].Held = h.Reason
+		default:
+			all[i].Held = s.explain(r, h)
+		}
+	}
+}
+
+// heldMessage tells once that the later waves do not go on.
+func (w *worker) heldMessage(o schedule.Outcome) notify.Message {
+	lines := slices.Concat(
+		[]string{"Wave " + w.sch.Wave.Name + " and those after it wait: " + o.Reason + "."},
+		w.Advice(w.passed.rollout, w.passed.Hold),
+		[]string{"When the hold ends, they start at their next scheduled time."},
+		[]string{"See: " + w.command("schedule list", w.sch.Family)},
+	)
+	return notify.Message{
+		ID: w.firingID(o.Due) + "/held", Moment: event.MomentAttention, Body: w.c.Secrets.Redact(strings.Join(lines, "\n")),
+		Subject: "pxrun: the waves of schedule " + w.sch.Family + " are held",
+	}
+}

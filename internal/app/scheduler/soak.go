@@ -1,0 +1,163 @@
+package scheduler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/app/soak"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+)
+
+// soak is the record that the schedule keeps on its cluster.
+func (w *worker) soak() soak.Cluster {
+	return soak.Of(w.doc.Site, w.sch.Cluster, w.sch.Name, w.board.Store, w.net.Open)
+}
+
+// heeds reports whether incidents on the cluster of first hold a schedule.
+func heeds(sch, first schedule.Schedule) bool {
+	follows := sch.After != nil && sch.After.Schedule == first.Name
+	return follows && !first.Drift && !sch.Drift && first.Cluster != "" && first.Cluster != sch.Cluster
+}
+
+// followers are the schedules whose after block heeds this one.
+func (w *worker) followers() (all []schedule.Schedule) {
+	for _, d := range w.doc.Schedules {
+		if heeds(d.Schedule, w.sch) {
+			all = append(all, d.Schedule)
+		}
+	}
+	return all
+}
+
+func (w *worker) soaks() bool { return w.sch.Wave != nil || len(w.followers()) > 0 }
+
+// beginSoak marks the end of a good run. It returns the fingerprint for the board, which stays if the soak goes on.
+func (w *worker) beginSoak(ctx context.Context, run string) string {
+	if !w.soaks() {
+		return w.fingerprint(ctx)
+	}
+	u := soak.Upgrade{Run: run, Fingerprint: w.fingerprint(ctx)}
+	b, now, err := w.board.read(ctx)
+	if err != nil {
+		return u.Fingerprint // soakOf makes up for the mark
+	}
+	u.Round, u.Ended = b.Round(w.sch.Name).Number, now
+	record, err := w.soak().Begin(ctx, u)
+	if err != nil {
+		w.c.View.Warn("the beginning of the soak is not recorded, and will be read from the nodes' logs: " + err.Error())
+		return u.Fingerprint
+	}
+	return record.Fingerprint
+}
+
+// soakOf reads the record of the cluster's last good run. That run has left none if it was of an older version, was
+// resumed by hand, or lost its controller at the end. The record is then made from the nodes' logs; keep stores it.
+func (w *worker) soakOf(ctx context.Context, m schedule.Member, keep bool) (soak.Record, error) {
+	c, last := w.soak(), m.LastGood()
+	lacks := func(r soak.Record) bool { return m.Green != nil && r.Run != last.Run && r.Ended.Before(last.Ended) }
+	record, err := c.Read(ctx)
+	if err != nil || !lacks(record) {
+		return record, err
+	}
+	u := soak.Upgrade{Run: last.Run, Ended: last.Ended, Round: m.Round.Number, Mark: c.MarkAt(ctx, last.Ended)}
+	if u.Mark.IsZero() {
+		return record, errors.New("no node answers")
+	}
+	if u.Installed, err = c.Installed(ctx); err != nil {
+		return record, err
+	}
+	record.Follow(u)
+	whole := len(u.Mark.Nodes) == len(w.hosts(m.Cluster))
+	if !keep || !whole {
+		return record, nil
+	}
+	return record, c.Update(ctx, func(stored *soak.Record) {
+		if lacks(*stored) {
+			stored.Follow(u)
+		}
+	})
+}
+
+// closeSoak precedes a run, which will replace the mark. What has happened since the old one stays on record, unless
+// all clusters have that update by now. r is nil without waves.
+func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
+	if !w.soaks() {
+		return nil
+	}
+	m := w.member(ctx)
+	record, err := w.soakOf(ctx, m, true)
+	if err != nil {
+		return err
+	}
+	lacks := func(follower schedule.Schedule) bool { return !w.hasFollowed(ctx, follower, record) }
+	inWaves := w.sch.Wave != nil && (w.partial || r.Awaited(m, record.Round))
+	if !inWaves && !slices.ContainsFunc(w.followers(), lacks) {
+		return w.soak().Update(ctx, (*soak.Record).End)
+	}
+	found := w.happened(ctx, m, record)
+	return w.soak().Update(ctx, func(stored *soak.Record) { stored.Remember(found, true) })
+}
+
+// happened is nothing once a further run has begun: that run explains what it does, and watches for the rest.
+func (w *worker) happened(ctx context.Context, m schedule.Member, record soak.Record) []incident.Incident {
+	if m.Green == nil {
+		return nil
+	}
+	return w.soak().Since(ctx, record.Mark)
+}
+
+// hasFollowed reports whether a schedule has succeeded since another cluster got its packages.
+func (s *Scheduler) hasFollowed(ctx context.Context, follower schedule.Schedule, record soak.Record) bool {
+	st := s.store(follower.Cluster)
+	defer st.close()
+	b, _, err := st.read(ctx)
+	return err == nil && b.Entry(follower.Name).LastGood().Due.After(record.Since)
+}
+
+// accepted are the incidents that the command line or one of the schedules accepts.
+func (s *Scheduler) accepted(schedules ...schedule.Schedule) []string {
+	names, _ := soak.Accepted(s.site.Arguments) // Open has checked them
+	for _, sch := range schedules {
+		own, _ := soak.Accepted(sch.Arguments) // a wrong name accepts nothing, and the runbook reports it
+		names = lists.AppendNew(names, own...)
+	}
+	return names
+}
+
+// soaked reads the packages that have soaked on the cluster. stale says why they are not those that its upgrade left.
+func (w *worker) soaked(
+	ctx context.Context, green schedule.Green, record soak.Record,
+) (states map[string]packages.State, stale string, err error) {
+	if green.Versions == "" {
+		return nil, "the upgrade of cluster " + w.sch.Cluster + " has recorded no package versions", nil
+	}
+	states, err = w.readPackages(ctx, w.sch.Cluster)
+	if err != nil || versionsOf(states).Fingerprint() == green.Versions {
+		return states, "", err
+	}
+	stale = "the packages or running kernels of cluster " + w.sch.Cluster + " have changed since its upgrade"
+	if record.Fingerprint != green.Versions {
+		return nil, stale, nil
+	}
+	var now soak.Installed
+	for node, s := range states {
+		now.Add(node, s.Boot.Running, s.Versions)
+		maps.DeleteFunc(s.Versions, func(name, _ string) bool { return record.Installed.Packages[name] == nil })
+	}
+	const named = 3
+	changes := record.Installed.Changes(now)
+	if len(changes) == 0 {
+		return states, "", nil
+	}
+	if len(changes) > named {
+		changes = append(changes[:named], fmt.Sprintf("and %d more", len(changes)-named))
+	}
+	return nil, stale + " (now " + strings.Join(changes, ", ") + ")", nil
+}

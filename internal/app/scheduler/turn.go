@@ -1,0 +1,171 @@
+package scheduler
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/app/soak"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/wait"
+)
+
+// passedOver is a claim that it was not the turn of.
+type passedOver struct {
+	schedule.Turn
+	rollout schedule.Rollout
+	// speaks says that this is the one cluster that reports the hold.
+	speaks bool
+}
+
+// place is that of the worker's cluster in a rollout.
+func (w *worker) place() int {
+	return slices.IndexFunc(w.members, func(o schedule.Schedule) bool { return o.Name == w.sch.Name })
+}
+
+// awaitTurn waits for the other clusters while that can lead to a run in time, and enters the round. It sets w.passed
+// if the claim may not start its run.
+func (w *worker) awaitTurn(ctx context.Context, claim schedule.Claim) error {
+	patience := schedule.Patience{Began: w.c.Now(), Window: claim.Deadline, Unattended: claim.StartedBy == ""}
+	// Each cluster has its own pace, so that two which gave way to each other do not meet again.
+	offset := time.Duration(w.place()+1) * time.Second
+	shown := ""
+	for {
+		r := w.readRollout(ctx, w.members)
+		turn, err := w.tryTurn(ctx, r, claim.Deadline, shown)
+		if err != nil || turn.Reason == "" {
+			return err
+		}
+		pause := patience.Pause(turn, w.c.Now())
+		if pause == 0 {
+			w.passed = w.passOver(r, turn, claim.Deadline)
+			return nil
+		}
+		if turn.Reason != shown {
+			w.c.View.Info(w.sch.Cluster + " waits: " + turn.Reason)
+			shown = turn.Reason
+		}
+		if err := wait.Sleep(ctx, pause+offset); err != nil {
+			return err
+		}
+	}
+}
+
+// tryTurn enters the round, unless the turn that it returns has a reason. known is the reason of the last try.
+func (w *worker) tryTurn(
+	ctx context.Context, r schedule.Rollout, window time.Time, known string,
+) (schedule.Turn, error) {
+	me := r[w.place()]
+	turn := r.Turn(me, w.chosen)
+	finished := !r.First(me) && r.Stage(me).Done()
+	stillQueued := turn.Reason == known && (turn.Soon || turn.Held())
+	if finished || stillQueued { // examining costs far more than reading
+		return turn, nil
+	}
+	leaders := w.examine(ctx, r, true)
+	turn = r.Turn(me, w.chosen)
+	if turn.Reason != "" {
+		return turn, nil
+	}
+	if !window.IsZero() && !w.c.Now().Before(window) {
+		turn.Reason = "its window closed before it could start"
+		return turn, nil
+	}
+	w.tested = nil
+	if !r.First(me) {
+		w.tested = w.testedFor(ctx, me.Cluster, leaders)
+	}
+	entered, err := w.enter(ctx, r, turn.Round)
+	if !entered {
+		turn.Reason, turn.Soon = "another cluster has started", true
+	}
+	return turn, err
+}
+
+// passOver ends a wait. Where that holds the round, it says so.
+func (w *worker) passOver(r schedule.Rollout, turn schedule.Turn, window time.Time) *passedOver {
+	me := r[w.place()]
+	switch {
+	case turn.Held():
+		return &passedOver{Turn: turn, rollout: r, speaks: r.Held().Of.Cluster == me.Cluster}
+	case turn.Soon && window.IsZero():
+		turn.Reason = "cluster " + me.Cluster + " has waited " + humanize.Span(schedule.LongestWait) + ": " + turn.Reason
+	case r.First(me) && !r.Stage(me).Done(): // the whole round waits for its next firing
+		turn.Reason = "the window of cluster " + me.Cluster + " closed before it could start"
+	default:
+		return &passedOver{Turn: turn, rollout: r}
+	}
+	turn.Hold = schedule.Hold{Cause: schedule.OutOfTime, Reason: turn.Reason, By: me.Schedule, Of: me.Schedule}
+	return &passedOver{Turn: turn, rollout: r, speaks: true}
+}
+
+// enter announces the run on the cluster's board, and then looks at the others again. Of two clusters that begin at
+// the same moment at least one sees the other, so the limit of a wave holds without a common lock.
+func (w *worker) enter(ctx context.Context, r schedule.Rollout, round int) (entered bool, err error) {
+	announce := func(token string) error {
+		return w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
+			if _, err := w.held(b); err != nil {
+				return err
+			}
+			b.Enter(w.sch.Name, schedule.Round{Number: round, Entered: now, Token: token})
+			return nil
+		})
+	}
+	if err := w.closeSoak(ctx, r); err != nil {
+		return false, err
+	}
+	if err := w.tellFirstWave(ctx, r, round); err != nil {
+		return false, err
+	}
+	if err := announce(w.me.Token); err != nil {
+		return false, err
+	}
+	again := w.readRollout(ctx, w.members)
+	if turn := again.Turn(again[w.place()], w.chosen); turn.Reason == "" && turn.Round == round {
+		return true, nil
+	}
+	return false, announce("")
+}
+
+// tellFirstWave notes there that this cluster begins a round. If it falls silent, the update may be the cause.
+func (w *worker) tellFirstWave(ctx context.Context, r schedule.Rollout, round int) error {
+	for _, m := range r {
+		if !r.First(m) || m.Unread != "" {
+			continue
+		}
+		first := w.worker(m.Schedule, nil)
+		err := first.soak().Update(ctx, func(record *soak.Record) {
+			if record.Began == nil {
+				record.Began = map[string]int{}
+			}
+			record.Began[w.sch.Cluster] = round
+		})
+		first.board.close()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitOthers waits while another process works on the cluster's upgrade. The claim of a dead one ends by itself.
+func (w *worker) awaitOthers(ctx context.Context) (schedule.Member, error) {
+	deadline := w.c.Now().Add(schedule.LongestWait)
+	m := w.member(ctx)
+	if m.Claim.Live(m.Now) {
+		w.c.View.Info("waiting for " + m.Claim.Controller + ", which works on this cluster or has just stopped; " +
+			"at most until " + w.sch.Stamp(deadline))
+	}
+	for m.Claim.Live(m.Now) {
+		if !w.c.Now().Before(deadline) {
+			return m, refused("%s still works on this cluster after %s\nSee: %s",
+				m.Claim.Controller, humanize.Span(schedule.LongestWait), w.command("runs"))
+		}
+		if err := wait.Sleep(ctx, watchEvery); err != nil {
+			return m, err
+		}
+		m = w.member(ctx)
+	}
+	return m, nil
+}

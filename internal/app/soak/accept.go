@@ -1,0 +1,56 @@
+package soak
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+)
+
+const argument = "accept_incidents"
+
+// Accepted reads the names of incidents from a runbook's arguments, which are NAME=VALUE. No name has a character that
+// a list is written with.
+func Accepted(arguments []string) (names []string, err error) {
+	punctuation := func(r rune) bool { return strings.ContainsRune("[]\", \t\n", r) }
+	for _, a := range arguments {
+		if name, list, _ := strings.Cut(a, "="); strings.TrimSpace(name) == argument {
+			names = append(names, strings.FieldsFunc(list, punctuation)...)
+		}
+	}
+	for _, name := range names {
+		if err := incident.CheckName(name); err != nil {
+			return nil, fmt.Errorf("%s: %w", argument, err)
+		}
+	}
+	return names, nil
+}
+
+// Flag accepts the incidents on a command line, beside those that are accepted already.
+func Flag(open []incident.Incident, accepted []string) string {
+	names := lists.Map(lists.AppendNew(slices.Clone(accepted), Names(open)...), strconv.Quote)
+	return "--arg " + argument + "=" + shellescape.Quote("["+strings.Join(names, ",")+"]")
+}
+
+// Names are those of the incidents.
+func Names(all []incident.Incident) []string {
+	return lists.Map(all, func(i incident.Incident) string { return i.Name })
+}
+
+// Details say what happened, when and where, which packages those nodes got, and where to look.
+func Details(open []incident.Incident) []string {
+	var got, looks []string
+	for _, i := range open {
+		if i.Node != "" && i.Kind != incident.Unread {
+			got = lists.AppendNew(got, incident.Got(i.Node, i.Packages))
+		}
+		if i.Node != "" && i.Look != "" && len(looks) < 3 {
+			looks = append(looks, "Look on "+i.Node+": "+i.Look)
+		}
+	}
+	return slices.Concat(lists.Map(open, incident.Incident.Event), got, looks)
+}

@@ -1,0 +1,179 @@
+package soak
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/board"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// lookWithin bounds one reading of all nodes.
+const lookWithin = 2 * time.Minute
+
+// Cluster reads a cluster, and keeps one of its records.
+type Cluster struct {
+	board.File[Record]
+	site    *inventory.Site
+	cluster *inventory.Cluster
+	open    Opener
+}
+
+// Opener makes a new connection.
+type Opener func(context.Context, inventory.Host) (transport.Conn, error)
+
+// Of connects to nothing yet. store is the cluster's board, and key names the record: a schedule has its own.
+func Of(site *inventory.Site, cluster, key string, store *board.Store, open Opener) Cluster {
+	return Cluster{
+		File: board.File[Record]{Store: store, Name: "pxrun-soak-" + key + ".json"}, site: site, open: open,
+		cluster: lists.First(site.Clusters, func(c *inventory.Cluster) bool { return c.Name == cluster }),
+	}
+}
+
+// connected reads over new connections: a node may have booted since the last look.
+func (c Cluster) connected(ctx context.Context, read func(context.Context, health.Connector)) {
+	ctx, cancel := context.WithTimeout(ctx, lookWithin)
+	defer cancel()
+	var mu sync.Mutex
+	var opened []transport.Conn
+	read(ctx, func(ctx context.Context, name string) (transport.Conn, error) {
+		host, _ := c.site.Host(name) // it is a node of the site
+		conn, err := c.open(ctx, host)
+		if err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			opened = append(opened, conn)
+		}
+		return conn, err
+	})
+	mu.Lock()
+	defer mu.Unlock()
+	for _, conn := range opened {
+		_ = conn.Close() // it has only read
+	}
+}
+
+func (c Cluster) look(ctx context.Context, since incident.Mark) (r incident.Reading) {
+	c.connected(ctx, func(ctx context.Context, connect health.Connector) {
+		r = incident.Look(ctx, c.cluster.Nodes, connect, pve.WantedCluster(c.cluster, c.site), since)
+	})
+	return r
+}
+
+// Mark is the present moment.
+func (c Cluster) Mark(ctx context.Context) incident.Mark { return c.look(ctx, incident.Mark{}).Mark() }
+
+// MarkAt is a past moment.
+func (c Cluster) MarkAt(ctx context.Context, at time.Time) (m incident.Mark) {
+	c.connected(ctx, func(ctx context.Context, connect health.Connector) {
+		m = incident.MarkAt(ctx, c.cluster.Nodes, connect, pve.WantedCluster(c.cluster, c.site), at)
+	})
+	return m
+}
+
+// Since finds the incidents since a mark.
+func (c Cluster) Since(ctx context.Context, mark incident.Mark) []incident.Incident {
+	if mark.IsZero() {
+		return nil
+	}
+	return incident.Find(mark, c.look(ctx, mark), incident.Run{})
+}
+
+// Stopped are the incidents at which an update of the cluster has stopped halfway.
+func (c Cluster) Stopped(ctx context.Context) ([]incident.Incident, error) {
+	r, err := c.Store.Run(ctx, transport.Command{Script: `[ ! -e "$1" ] || cat "$1"`, Argv: []string{incident.UpdateFile}})
+	if err != nil || len(r.Stdout) == 0 {
+		return nil, err
+	}
+	var update struct {
+		Open []incident.Incident `json:"open"`
+	}
+	if err := json.Unmarshal(r.Stdout, &update); err != nil {
+		return nil, fmt.Errorf("%s is damaged (%w): remove it", incident.UpdateFile, err)
+	}
+	return update.Open, nil
+}
+
+var installedCommand = transport.Command{
+	Script: `uname -r && dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`, Timeout: time.Minute,
+}
+
+// Installed reads the nodes that answer. It fails if none does.
+func (c Cluster) Installed(ctx context.Context) (Installed, error) {
+	type answer struct {
+		text []byte
+		err  error
+	}
+	var answers []answer
+	c.connected(ctx, func(ctx context.Context, connect health.Connector) {
+		answers = wait.All(c.cluster.Nodes, len(c.cluster.Nodes), func(node string) answer {
+			conn, err := connect(ctx, node)
+			if err != nil {
+				return answer{err: err}
+			}
+			r, err := conn.Run(ctx, installedCommand)
+			return answer{r.Stdout, cmp.Or(err, r.Err(installedCommand))}
+		})
+	})
+	var in Installed
+	var failed error
+	for i, a := range answers {
+		if a.err != nil {
+			failed = errors.Join(failed, a.err)
+			continue
+		}
+		kernel, _, _ := strings.Cut(string(a.text), "\n")
+		in.Add(c.cluster.Nodes[i], kernel, pve.ParsePresentPackages(a.text))
+	}
+	if len(in.Kernels) == 0 {
+		return in, failed
+	}
+	return in, nil
+}
+
+// Begin stores the mark and the packages of an upgrade that has just ended.
+func (c Cluster) Begin(ctx context.Context, u Upgrade) (stored Record, err error) {
+	u.Mark = c.Mark(ctx)
+	if u.Mark.IsZero() {
+		return stored, errors.New("no node answers")
+	}
+	if u.Installed, err = c.Installed(ctx); err != nil {
+		return stored, err
+	}
+	err = c.Update(ctx, func(r *Record) {
+		r.Follow(u)
+		stored = *r
+	})
+	return stored, err
+}
+
+// Holding lists the incidents of a record that hold other clusters, with those that were found since its mark and
+// those that have stopped a later update. With keep, the cluster remembers them and what the names accept.
+func (c Cluster) Holding(
+	ctx context.Context, r Record, found []incident.Incident, accept []string, keep bool,
+) (ofSoak, stopped []incident.Incident, err error) {
+	if stopped, err = c.Stopped(ctx); err != nil {
+		return nil, nil, err
+	}
+	ofSoak = r.With(found)
+	if all := slices.Concat(ofSoak, stopped); keep && len(all) > 0 {
+		err = c.Update(ctx, func(stored *Record) {
+			stored.Remember(found, false)
+			stored.Accept(all, accept)
+		})
+	}
+	return incident.Open(ofSoak, accept), incident.Open(stopped, slices.Concat(accept, r.Accepted)), err
+}

@@ -1,0 +1,41 @@
+// Package watch is how the engine has a rolling block watched for incidents, without knowing what they are (ADR 100).
+package watch
+
+import (
+	"context"
+
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// Keeper is a Roller that watches its block.
+type Keeper interface {
+	// Watch gets the arguments of the Roller's task on each host. It is nil if the block spreads no update.
+	Watch(t module.Target, args []any) Watch
+}
+
+// Watch lasts for one plan of a block, or for one pass through it. Its refusals are the open incidents.
+type Watch interface {
+	// Plan judges what has happened since an unfinished update began. It writes nothing.
+	Plan(ctx context.Context, t module.Target) error
+	// Unfinished reports whether the last call has met such an update.
+	Unfinished() bool
+	// BeforeTurn is called before a host is chosen. The hosts in finish may go on despite the error: they have the
+	// update already, and are out of service.
+	BeforeTurn(ctx context.Context, t module.Target) (finish []string, err error)
+	// BeforeChange is called before a host gets the update.
+	BeforeChange(ctx context.Context, t module.Target, host string) error
+	// End is called after the last turn, unless the run was interrupted.
+	End(ctx context.Context, t module.Target, how Ending) error
+}
+
+// Ending is how a block has ended.
+type Ending int
+
+const (
+	// Complete says that all its hosts are through.
+	Complete Ending = iota
+	// Postponed says that some are left for the next run.
+	Postponed
+	// Failed says that a host has failed or was refused. It may be in any state.
+	Failed
+)

@@ -1,0 +1,72 @@
+package health
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+)
+
+// cephElsewhere is the status of cephRead on a node that leaves the question to others.
+const cephElsewhere = 3
+
+// cephRead asks Ceph on nodes with a monitor, and on a witness that has its configuration. A node that only computes
+// has none, and to find that out first would cost a round trip.
+func cephRead(witness bool) frame.Read {
+	able := `[ -d "$1" ] || exit 3; [ -e /etc/pve/ceph.conf ] || exit 0`
+	if witness {
+		able = `[ -e /etc/pve/ceph.conf ] || exit 0; [ -d "$1" ] || [ -L /etc/ceph/ceph.conf ] || exit 3`
+	}
+	return frame.Read{Name: "h_ceph", Seconds: cephSeconds, Command: `sh -c 'set -- /var/lib/ceph/mon/ceph-*; ` + able + `
+ceph --connect-timeout 10 versions -f json 2>/dev/null |
+	{ ceph --connect-timeout 10 -s -f json </dev/null || exit; echo; echo "` + versionsMark + `"; cat; }'`}
+}
+
+// cephAnswer is the first answer that a node has got. Without Ceph there is neither a status nor an error.
+func (s Snapshot) cephAnswer() (status *ceph.Status, versions string, failure error) {
+	source := s.Nodes[s.shared]
+	for i, n := range slices.Concat([]Node{source}, s.Nodes) {
+		text, err := n.text("h_ceph")
+		hasNone := err == nil && strings.TrimSpace(text) == ""
+		if hasNone && i == 0 {
+			return nil, "", nil
+		}
+		if hasNone || n.Err != nil || n.answers.Get("h_ceph").RC == cephElsewhere {
+			continue
+		}
+		text, versions, _ = strings.Cut(text, versionsMark)
+		if err == nil {
+			status, err = ceph.StatusOf([]byte(text))
+		}
+		if err == nil {
+			return status, versions, nil
+		}
+		failure = cmp.Or(failure, err)
+	}
+	return nil, "", cmp.Or(failure, errors.New("no node that answers has a monitor"))
+}
+
+// cephSilent reports a Ceph that no node can ask.
+func (r *Report) cephSilent(n Node, all Snapshot, err error) {
+	r.Ceph = &Ceph{Health: "unknown"}
+	f := pve.Finding{
+		Severity: pve.Critical, Node: n.Host, Check: "ceph", Cause: causeCeph, Follows: r.silence(n),
+		Saw: "Ceph does not answer: " + err.Error(), Look: "timeout 15 ceph --connect-timeout 10 -s",
+		Remedy: "check the monitors: systemctl status 'ceph-mon@*' on their nodes",
+	}
+	entries, _ := config.ParseSections(n.answers.Text("h_storage"))
+	stores := slices.ContainsFunc(entries, func(e config.Section) bool { return causeOfStorage(e) == causeCeph })
+	mayHaveOSDs := slices.ContainsFunc(all.Nodes, func(n Node) bool {
+		count, known := osds(n)
+		return count > 0 || !known
+	})
+	if !stores && !mayHaveOSDs {
+		f.Remedy = ceph.SilenceRemedy
+	}
+	r.add(f)
+}

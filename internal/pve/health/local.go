@@ -1,0 +1,196 @@
+package health
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/sshd"
+)
+
+// The checks that need only one node's answers.
+const (
+	CheckZFS       = "zfs"
+	CheckRAID      = "raid"
+	CheckMultipath = "multipath"
+	CheckBonds     = "bonds"
+	CheckShares    = "shares"
+	CheckSSHD      = "sshd"
+)
+
+// localCheck is one of them. judge gets the answer to read; its findings need neither Node nor Check, and are warnings
+// unless they say otherwise.
+type localCheck struct {
+	name, look string
+	read       frame.Read
+	judge      func(l Local, text string) []pve.Finding
+}
+
+var localChecks = []localCheck{
+	{CheckZFS, "zpool status", zfsRead, Local.zfs},
+	{CheckRAID, "cat /proc/mdstat", raidRead, Local.raid},
+	{CheckMultipath, "multipath -ll", multipathRead, Local.multipath},
+	{CheckBonds, "cat /proc/net/bonding/*", bondsRead, Local.bonds},
+	{CheckShares, "cat /proc/mounts", sharesRead, Local.shares},
+	{CheckSSHD, "sshd -T", sshd.MigrationRead(), Local.migration},
+}
+
+// LocalChecks are the names of the checks of Local.Findings.
+func LocalChecks() (names []string) {
+	for _, c := range localChecks {
+		names = append(names, c.name)
+	}
+	return names
+}
+
+// LocalReads are the reads whose answers LocalOf understands. Read includes them.
+func LocalReads() (reads []frame.Read) {
+	for _, c := range localChecks {
+		reads = append(reads, c.read)
+	}
+	return reads
+}
+
+func script(name, text string) frame.Read { return read(name, "sh -c "+shellescape.Quote(text)) }
+
+// alone is shell text that runs "$@" once no process with that command line is left. A process that waits for a dead
+// device may survive SIGKILL. Further readings then time out in this wait, which can be killed.
+const alone = `pgrep -ax "$1" 2>/dev/null | while read -r pid line; do
+	[ "$line" != "$*" ] || while [ -e "/proc/$pid" ]; do sleep 0.2; done
+done
+"$@"`
+
+// Local is the part of a reading that one node answers for.
+type Local struct {
+	node Node
+	// paths is, by LUN, the most paths that it has on other nodes, or had earlier.
+	paths map[string]int
+}
+
+// LocalOf takes a node's answers to LocalReads.
+func LocalOf(host string, answers frame.Answers) Local {
+	return Local{node: Node{NodeState: pve.NodeState{Host: host}, answers: answers}}
+}
+
+// Findings are those that Judge reports of the node under LocalChecks.
+func (l Local) Findings() (all []pve.Finding) {
+	for _, c := range localChecks {
+		all = append(all, c.findings(l)...)
+	}
+	return all
+}
+
+// Since parts the findings into those that stop a run and those that do not. A finding stops it if it is new. Where the
+// earlier reading cannot tell, as that of the zero value, its severity decides.
+func (l Local) Since(before Local) (stopping, tolerated []pve.Finding) {
+	l.paths = mostPaths([]Node{before.node})
+	for _, c := range localChecks {
+		old := c.findings(before)
+		compared := before.node.answers.Has(c.read.Name)
+		for _, f := range c.findings(l) {
+			stops := Severe(f)
+			if compared {
+				stops = f.Severity != pve.Info && !slices.ContainsFunc(old, sameSubject(f))
+			}
+			if stops {
+				stopping = append(stopping, f)
+			} else {
+				tolerated = append(tolerated, f)
+			}
+		}
+	}
+	return pve.Distinct(stopping), pve.Distinct(tolerated)
+}
+
+func sameSubject(f pve.Finding) func(pve.Finding) bool {
+	return func(other pve.Finding) bool { return other.Subject == f.Subject }
+}
+
+// subjectUnread is that of the finding that a check could not be made. No device has such a name.
+const subjectUnread = "(unread)"
+
+// Severe reports whether a finding of Local keeps a run from beginning: it is critical, or a pool is not known to be whole.
+func Severe(f pve.Finding) bool {
+	return f.Severity == pve.Critical || (f.Check == CheckZFS && (f.Degraded || f.Subject == subjectUnread))
+}
+
+func (c localCheck) findings(l Local) (found []pve.Finding) {
+	switch text, err := l.node.text(c.read.Name); {
+	case errors.Is(err, errAbsent):
+	case err != nil:
+		found = []pve.Finding{{
+			Subject: subjectUnread,
+			Saw:     fmt.Sprintf("the state of %s cannot be read: %v", c.name, err),
+			Remedy:  "find out why the command fails or hangs",
+		}}
+	default:
+		found = c.judge(l, text)
+	}
+	for i := range found {
+		f := &found[i]
+		f.Node, f.Check = l.node.Host, c.name
+		f.Severity = cmp.Or(f.Severity, pve.Warning)
+		f.Look = cmp.Or(f.Look, c.look)
+	}
+	return found
+}
+
+// losses repeats a finding for each lost part, so that a further loss is a new finding. Parts are counted and not
+// named, since a boot may rename disks and cards.
+func losses(f pve.Finding, lost int) (all []pve.Finding) {
+	whole := f.Subject
+	for i := range lost {
+		f.Subject, f.Degraded = fmt.Sprintf("%s/%d", whole, i+1), true
+		all = append(all, f)
+	}
+	return all
+}
+
+// SpaceRead is the read of Local.FileSystems.
+var SpaceRead = read("h_df", `df -PB1 / /boot /var/lib/vz`)
+
+// FileSystem is a line of df, in bytes.
+type FileSystem struct {
+	Mount             string
+	Total, Used, Free int64
+}
+
+// FileSystems are those of the system's folders, each once.
+func (l Local) FileSystems() (all []FileSystem, err error) {
+	text, err := l.node.text(SpaceRead.Name, 1) // df still answers for the others if a folder is missing
+	for line := range strings.Lines(text) {
+		f := strings.Fields(line)
+		if len(f) != 6 || slices.ContainsFunc(all, func(seen FileSystem) bool { return seen.Mount == f[5] }) {
+			continue
+		}
+		if total := number(f[1]); total > 0 {
+			all = append(all, FileSystem{Mount: f[5], Total: total, Used: number(f[2]), Free: number(f[3])})
+		}
+	}
+	return all, err
+}
+
+// number is 0 for a heading or a dash.
+func number(text string) int64 {
+	n, _ := strconv.ParseInt(text, 10, 64)
+	return n
+}
+
+// FailedUnitsCommand prints what FailedUnits reads.
+const FailedUnitsCommand = `systemctl list-units --failed --no-legend --plain`
+
+// FailedUnits are the names in systemctl's list.
+func FailedUnits(text string) (units []string) {
+	for line := range strings.Lines(text) {
+		if f := strings.Fields(strings.TrimLeft(line, "● *")); len(f) > 0 {
+			units = append(units, f[0])
+		}
+	}
+	return units
+}

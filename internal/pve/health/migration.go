@@ -1,0 +1,14 @@
+package health
+
+import (
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/sshd"
+)
+
+func (Local) migration(text string) []pve.Finding {
+	why, look := sshd.AgainstMigration(text)
+	if why == "" {
+		return nil
+	}
+	return []pve.Finding{{Saw: "live migrations to it fail: " + why, Look: look, Remedy: sshd.MigrationRemedy}}
+}

@@ -1,0 +1,147 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/pve"
+)
+
+var (
+	raidRead = read("h_raid", "cat /proc/mdstat")
+	// A question would start a stopped multipathd through its socket.
+	multipathRead = script("h_multipath", `command -v multipathd >/dev/null || exit 0
+systemctl -q is-active multipathd || exit 0
+exec multipathd show paths raw format "%w|%t|%T"`)
+	bondsRead = script("h_bonds", `set -- /proc/net/bonding/*
+[ ! -e "$1" ] || grep -hsE "^[[:space:]]*(iface|(bond[-_])?slaves)[[:space:]]" /etc/network/interfaces /etc/network/interfaces.d/*
+[ ! -e /run/openvswitch/ovs-vswitchd.pid ] || ovs-appctl -T 3 bond/show
+for f in "$@"; do [ ! -e "$f" ] || { echo "@ $f"; cat "$f"; }; done
+exit 0`)
+
+	raidArray = lazy.Compile(`(?m)^(md\S+) : (\S+).*\n(.*)`)
+	raidDisks = lazy.Compile(`\[\d+/\d+\] \[([U_]+)\]`)
+)
+
+// raid counts the losses of all arrays together: those that mdadm.conf does not name change their numbers with a boot.
+func (Local) raid(text string) []pve.Finding {
+	var saw []string
+	lost := 0
+	for _, array := range raidArray.FindAllStringSubmatch(text, -1) {
+		name, state, details := array[1], array[2], array[3]
+		isContainer := strings.Contains(details, "external:imsm") || strings.Contains(details, "external:ddf")
+		switch disks := raidDisks.FindStringSubmatch(details); {
+		case disks != nil && strings.Contains(disks[1], "_"):
+			missing := strings.Count(disks[1], "_")
+			lost += missing
+			saw = append(saw, fmt.Sprintf("%s is degraded: it lacks %d of %d disks", name, missing, len(disks[1])))
+		case state != "active" && !isContainer:
+			lost++
+			saw = append(saw, name+" is "+state)
+		}
+	}
+	return losses(pve.Finding{
+		Subject: "md", Saw: "the software RAID " + strings.Join(saw, "; "),
+		Remedy: "replace the disk that failed, add it with mdadm, and wait for the recovery",
+	}, lost)
+}
+
+// lun counts the paths of a multipath map.
+type lun struct{ listed, working int }
+
+func parseLUNs(text string) map[string]lun {
+	luns := map[string]lun{}
+	for line := range strings.Lines(text) {
+		f := strings.Split(strings.TrimSpace(line), "|")
+		if len(f) != 3 || f[0] == "" || f[1] == "undef" { // a disk in no map
+			continue
+		}
+		l := luns[f[0]]
+		l.listed++
+		if f[1] == "active" && f[2] != "faulty" {
+			l.working++
+		}
+		luns[f[0]] = l
+	}
+	return luns
+}
+
+func (n Node) luns() map[string]lun { return parseLUNs(string(n.answers.Text(multipathRead.Name))) }
+
+func mostPaths(nodes []Node) map[string]int {
+	most := map[string]int{}
+	for _, n := range nodes {
+		for wwid, l := range n.luns() {
+			most[wwid] = max(most[wwid], l.listed)
+		}
+	}
+	return most
+}
+
+// multipath does not rely on failed paths alone: one that is dead during a boot is not listed at all.
+func (l Local) multipath(text string) (found []pve.Finding) {
+	const redundant = 2
+	luns := parseLUNs(text)
+	for _, wwid := range slices.Sorted(maps.Keys(luns)) {
+		working, expected := luns[wwid].working, max(luns[wwid].listed, l.paths[wwid], redundant)
+		all := losses(pve.Finding{
+			Subject: wwid, Saw: fmt.Sprintf("the multipath device %s has %d of %d paths", wwid, working, expected),
+			Remedy: "check the adapters, cables and portals that lead to it",
+		}, expected)
+		found = append(found, all[working:]...) // numbered by what is left, which holds when failed paths leave the list
+	}
+	return found
+}
+
+func (Local) bonds(text string) (found []pve.Finding) {
+	parts := strings.Split("\n"+text, "\n@ ")
+	declared := map[string][]string{}
+	lost := map[string][]string{}
+	name := ""
+	for line := range strings.Lines(parts[0]) {
+		line, _, _ = strings.Cut(line, "#")
+		switch f := strings.Fields(line); {
+		case len(f) < 2:
+		case f[0] == "iface", f[0] == "----":
+			name = f[1]
+		case strings.HasSuffix(f[0], "slaves") && !slices.Contains([]string{"none", "glob", "regex"}, f[1]):
+			declared[name] = f[1:]
+		case f[0] == "member" && f[len(f)-1] == "disabled": // of Open vSwitch
+			lost[name] = append(lost[name], strings.TrimSuffix(f[1], ":")+" is down")
+		}
+	}
+	for _, part := range parts[1:] {
+		file, state, _ := strings.Cut(part, "\n")
+		b := pve.ParseBond(path.Base(file), []byte(state))
+		lost[b.Name] = lostMembers(b, declared[b.Name])
+	}
+	for _, bond := range slices.Sorted(maps.Keys(lost)) {
+		found = append(found, losses(pve.Finding{
+			Subject: bond, Saw: "the bond " + bond + " is degraded: " + few(lost[bond]),
+			Remedy: "check the cable, the port of the switch, and the card's name and driver",
+		}, len(lost[bond]))...)
+	}
+	return found
+}
+
+// lostMembers describes the members that carry nothing.
+func lostMembers(b pve.Bond, declared []string) (lost []string) {
+	absent := len(declared) - len(b.Members) // the file may use a card's alternative name
+	for _, m := range b.Members {
+		declared = slices.DeleteFunc(declared, func(name string) bool { return name == m.Name })
+		switch {
+		case !m.Up:
+			lost = append(lost, m.Name+" is down")
+		case b.Aggregator != 0 && m.Aggregator != b.Aggregator:
+			lost = append(lost, m.Name+" is outside the active LACP group")
+		}
+	}
+	for range min(absent, len(declared)) {
+		lost = append(lost, strings.Join(declared, " or ")+" is missing")
+	}
+	return lost
+}

@@ -1,0 +1,56 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+)
+
+// sharesRead asks all mounted shares at once, and mounts nothing. It prints "STATUS PATH" for each, and stat's errors.
+var sharesRead = script("h_shares", `while read -r source at kind rest; do
+	case $kind in nfs|nfs4|cifs|smb3|ceph|fuse.ceph*|fuse.glusterfs|fuse.sshfs|ocfs2|gfs2) ;; *) continue;; esac
+	case $at in *040*) at=$(printf '%s\n' "$at" | sed 's/\\040/ /g');; esac
+	(
+		timeout -s KILL `+strconv.Itoa(storage.HangSeconds)+` sh -c `+shellescape.Quote(alone)+` sh \
+			stat -f -c %T -- "$at" >/dev/null </dev/null
+		printf '%s %s\n' "$?" "$at"
+	) &
+done </proc/mounts
+wait`)
+
+// deadShares says what is wrong with shares, by their mount points.
+func deadShares(text string) map[string]string {
+	dead := map[string]string{}
+	for line := range strings.Lines(text) {
+		switch status, at, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " "); status {
+		case "124", "137":
+			dead[at] = fmt.Sprintf("does not respond within %d s", storage.HangSeconds)
+		case "1":
+			_, reason, _ := strings.Cut(text, "'"+at+"': ")
+			reason, _, _ = strings.Cut(reason, "\n")
+			// A refusal is an answer, and a share may have been unmounted meanwhile.
+			if reason != "Permission denied" && reason != "No such file or directory" {
+				dead[at] = strings.TrimSuffix("fails: "+reason, ": ")
+			}
+		}
+	}
+	return dead
+}
+
+func (Local) shares(text string) (found []pve.Finding) {
+	dead := deadShares(text)
+	for _, at := range slices.Sorted(maps.Keys(dead)) {
+		found = append(found, pve.Finding{
+			Subject: at, Saw: "the share at " + at + " " + dead[at],
+			Look:   "timeout -s KILL 5 stat -f " + shellescape.Quote(at),
+			Remedy: "bring its server back, or umount -f -l " + shellescape.Quote(at),
+		})
+	}
+	return found
+}

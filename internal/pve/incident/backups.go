@@ -1,0 +1,89 @@
+package incident
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
+)
+
+// backupErrorsScript reads the log of each guest's last backup on the node. A job's task only says "job errors".
+const backupErrorsScript = `grep -ahs 'ERROR: Backup of VM' /var/log/vzdump/*.log; exit 0`
+
+var (
+	backupError = lazy.Compile(`ERROR: Backup of VM ([0-9]+) failed - (.*)`)
+	number      = lazy.Compile(`[0-9]+`)
+)
+
+func parseBackupErrors(text string) map[string]string {
+	all := map[string]string{}
+	for _, m := range backupError.FindAllStringSubmatch(text, -1) {
+		all[m[1]] = strings.TrimSpace(m[2])
+	}
+	return all
+}
+
+// backupFailures takes a failed task apart by guests, as far as their logs tell.
+func (n node) backupFailures(t task) []Incident {
+	reasons := map[string]string{}
+	for id, why := range n.backupErrors {
+		if t.result == "job errors" && (t.id == "" || t.id == id) {
+			reasons[id] = why
+		}
+	}
+	if len(reasons) == 0 {
+		reasons[t.id] = t.result
+	}
+	var all []Incident
+	for _, id := range slices.Sorted(maps.Keys(reasons)) {
+		if notTried(reasons[id]) {
+			continue
+		}
+		i := Incident{Kind: Backup, Node: n.host, At: t.end, subject: id, trouble: "backup:" + id, Look: t.look()}
+		i.What = "the backup of guest " + id + " failed: " + reasons[id]
+		if id == "" {
+			i.What = "a backup job failed: " + t.result
+		}
+		if t.result != "job errors" { // it failed before any guest, such as on its storage
+			i.trouble = "backup:" + number.ReplaceAllString(t.result, "N")
+		}
+		all = append(all, i)
+	}
+	return all
+}
+
+func (s search) failedBackups(n node) []Incident {
+	var all []Incident
+	for _, t := range n.tasks {
+		if t.kind == "vzdump" && t.failed() && s.afterMark(n, t.start) && s.upgraded(n, t.start) {
+			all = append(all, n.backupFailures(t)...)
+		}
+	}
+	return all
+}
+
+// failingBackups is the trouble of the last backups on any node: it moves with the guests. Jobs cannot be told apart
+// in the task log, so one that failed within the last day counts although another has succeeded since.
+func (r Reading) failingBackups() []string {
+	var known []string
+	for _, n := range r.nodes {
+		for id := range n.backupErrors {
+			known = append(known, "backup:"+id)
+		}
+		later := map[string]bool{}
+		for _, t := range slices.Backward(n.tasks) {
+			if t.kind != "vzdump" || t.end.IsZero() {
+				continue
+			}
+			recentJob := t.id == "" && n.now.Sub(t.end) < lookBack
+			if t.failed() && (recentJob || !later[t.id]) {
+				for _, i := range n.backupFailures(t) {
+					known = append(known, i.trouble)
+				}
+			}
+			later[t.id] = true
+		}
+	}
+	return known
+}

@@ -1,0 +1,165 @@
+package incident
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/health"
+)
+
+// Run is what the run that asks can explain. The zero value is a soak: all nodes were upgraded before the mark.
+type Run struct {
+	// Upgrading says that the nodes get their update after the mark.
+	Upgrading bool
+	// Out are the nodes that may be down.
+	Out []string
+}
+
+// search is a reading with what it is held against.
+type search struct {
+	Reading
+	mark Mark
+	run  Run
+}
+
+// Find lists the incidents between a mark and a reading, oldest first. Repetitions are one incident, with the last time.
+func Find(since Mark, now Reading, run Run) []Incident {
+	if since.IsZero() {
+		return nil
+	}
+	s := search{Reading: now, mark: since, run: run}
+	var all []Incident
+	for _, n := range now.nodes {
+		all = append(all, s.onNode(n)...)
+	}
+	all = slices.Concat(all, s.pausedGuests(), s.findings())
+	all = lists.Filter(all, func(i Incident) bool { return !slices.Contains(since.Known, i.trouble) })
+	slices.SortStableFunc(all, func(a, b Incident) int { return a.At.Compare(b.At) })
+	return lists.Map(merged(all), s.complete)
+}
+
+func (s search) onNode(n node) []Incident {
+	mark, marked := s.mark.Nodes[n.host]
+	if !marked {
+		return nil
+	}
+	if n.silent != "" {
+		return s.unread(n, "it does not answer: "+n.silent)
+	}
+	if len(n.unread) > 0 { // half of the traces would make a crash of a shutdown
+		return s.unread(n, "its traces cannot be read: "+strings.Join(n.unread, "; "))
+	}
+	logged := lists.Filter(slices.Concat(s.crashes(n), n.faults()), func(i Incident) bool { return i.At.After(mark.At) })
+	return slices.Concat(s.boots(n), logged, s.failedStarts(n), s.failedBackups(n), s.failedReplication(n), s.silentAgents(n))
+}
+
+func (s search) unread(n node, what string) []Incident {
+	if n.silent != "" && slices.Contains(s.run.Out, n.host) {
+		return nil
+	}
+	return []Incident{{Kind: Unread, Node: n.host, At: s.now(), Seen: true, What: what}}
+}
+
+// now is the latest time that a node tells, or has told.
+func (s search) now() time.Time {
+	times := []time.Time{{}}
+	for _, n := range s.nodes {
+		times = append(times, n.now, s.mark.Nodes[n.host].At)
+	}
+	return slices.MaxFunc(times, time.Time.Compare)
+}
+
+// node finds a node by its name in the inventory, or in the cluster.
+func (s search) node(name string) (node, bool) {
+	return lists.Find(s.nodes, func(n node) bool { return name != "" && (n.host == name || n.hostname == name) })
+}
+
+// afterMark is for the times of tasks, which are whole seconds.
+func (s search) afterMark(n node, at time.Time) bool {
+	return !at.Before(s.mark.Nodes[n.host].At.Truncate(time.Second))
+}
+
+// upgraded reports whether a node had its update at a time.
+func (s search) upgraded(n node, at time.Time) bool {
+	if !s.run.Upgrading {
+		return true
+	}
+	since, updated := n.updatedAt(s.mark.Nodes[n.host].At)
+	return updated && !at.Before(since)
+}
+
+// findings are lost redundancy and dead storages.
+func (s search) findings() []Incident {
+	var all []Incident
+	for _, f := range s.Report.Findings {
+		i := Incident{Node: f.Node, At: s.now(), Seen: true, What: f.Saw, Look: f.Look}
+		switch {
+		case f.Degraded && !s.followsFromOut(f):
+			i.Kind, i.subject = Redundancy, strings.TrimSuffix(f.Check+"-"+f.Subject, "-")
+		case health.IsDeadStorage(f):
+			i.Kind, i.subject = Storage, f.Subject
+		default:
+			continue
+		}
+		i.trouble = i.series()
+		all = append(all, i)
+	}
+	return all
+}
+
+// followsFromOut reports whether a node that is down, or may be, can explain lost redundancy. It cannot for a node's
+// own disks.
+func (s search) followsFromOut(f pve.Finding) bool {
+	out := slices.ContainsFunc(s.run.Out, func(host string) bool {
+		_, asked := s.node(host)
+		return !asked || s.Report.OutOfService[host]
+	})
+	fallenSilent := slices.ContainsFunc(s.nodes, func(n node) bool {
+		_, marked := s.mark.Nodes[n.host]
+		return marked && n.silent != ""
+	})
+	down := out || fallenSilent
+	return down && !slices.Contains([]string{health.CheckZFS, health.CheckRAID, health.CheckMultipath}, f.Check)
+}
+
+// merged makes one incident of each series.
+func merged(all []Incident) []Incident {
+	var out []Incident
+	index, count := map[string]int{}, map[string]int{}
+	for _, i := range all {
+		series := i.series()
+		at, again := index[series]
+		switch {
+		case !again:
+			index[series], count[series] = len(out), 1
+			out = append(out, i)
+		case i.At.Sub(out[at].At) > oneEvent:
+			count[series]++
+			i.What += fmt.Sprintf("; %d times so far", count[series])
+			out[at] = i
+		}
+	}
+	return out
+}
+
+// complete adds the name and the packages.
+func (s search) complete(i Incident) Incident {
+	if i.Name == "" {
+		i.Name = i.series()
+		if !i.Seen {
+			i.Name += i.At.UTC().Format("@0102T150405")
+		}
+	}
+	if n, found := s.node(i.Node); found {
+		since := s.mark.Nodes[n.host].At
+		if !s.run.Upgrading {
+			since = since.Add(-lookBack)
+		}
+		i.Packages = n.packagesSince(since)
+	}
+	return i
+}

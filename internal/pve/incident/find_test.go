@@ -1,0 +1,231 @@
+package incident
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/stretchr/testify/require"
+)
+
+type story struct {
+	name, want    string
+	before, after func(*world)
+}
+
+func tell(t *testing.T, stories []story) {
+	t.Helper()
+	for _, s := range stories {
+		t.Run(s.name, func(t *testing.T) {
+			found, err := find(s.before, s.after)
+			require.NoError(t, err)
+			require.Equal(t, s.want, strings.Join(lists.Map(found, func(i Incident) string { return untimed(i.Name) }), " "))
+			for _, i := range found {
+				require.NoError(t, CheckName(i.Name))
+				require.True(t, i.AcceptedBy([]string{i.Name}))
+			}
+		})
+	}
+}
+
+func TestBoots(t *testing.T) {
+	tell(t, []story{
+		{name: "by pxrun", after: func(w *world) { w.pve1.rebootByPxrun(100); w.pve1.task(101, "qmshutdown:100", "OK") }},
+		{name: "a fence", want: "boot:pve2", after: func(w *world) { w.pve2.boot(200) }},
+		{name: "a reset after pxrun's", want: "boot:pve1", after: func(w *world) { w.pve1.rebootByPxrun(100); w.pve1.boot(400) }},
+		{name: "a reset before pxrun's", want: "boot:pve1", after: func(w *world) { w.pve1.boot(70); w.pve1.rebootByPxrun(400) }},
+		{name: "without a journal", want: "boot:pve2", after: func(w *world) { w.pve2.BootID = "other" }},
+		{name: "of an empty node, in good order", after: func(w *world) { w.pve1.shutdown(100); w.pve1.boot(160) }},
+		{name: "under guests", want: "boot:pve2", after: func(w *world) {
+			w.pve2.shutdown(100)
+			w.pve2.task(101, "qmshutdown:101", "OK")
+			w.pve2.boot(160)
+		}},
+		{name: "off for its soak", want: "boot:pve1", after: func(w *world) { w.run = Run{}; w.pve1.shutdown(9); w.pve1.boot(3500) }},
+		{name: "before the mark", before: func(w *world) { w.pve1.boot(-20); w.pve1.boot(-9) }, after: func(*world) {}},
+	})
+}
+
+func TestEndsOfGuests(t *testing.T) {
+	const crash = "crash:pve1:vm100"
+	tell(t, []story{
+		{name: "killed", want: crash, after: func(w *world) { w.pve1.cleanup(100, 100) }},
+		{name: "healed by HA", want: crash, after: func(w *world) { w.pve1.cleanup(100, 100); w.pve1.task(99, "qmstart:100", "OK") }},
+		{name: "powered off inside", after: func(w *world) { w.pve1.quit(99); w.pve1.cleanup(100, 100) }},
+		{name: "its NIC left in good order", after: func(w *world) {
+			w.pve1.kernel(99, "tap100i0: left allmulticast mode")
+			w.pve1.cleanup(100, 100)
+		}},
+		{name: "killed while another quits", want: crash, after: func(w *world) {
+			w.pve1.quit(99)
+			w.pve1.kernel(99, "tap100i0 (unregistering): left allmulticast mode")
+			w.pve1.cleanup(100, 100)
+			w.pve1.cleanup(101, 102)
+		}},
+		{name: "killed after another has quit", want: crash, after: func(w *world) {
+			w.pve1.quit(98)
+			w.pve1.cleanup(99, 102)
+			w.pve1.cleanup(100, 100)
+		}},
+		{name: "killed after another has moved away", want: crash, after: func(w *world) {
+			w.pve1.task(94, "qmigrate:102", "OK")
+			w.pve1.quit(98)
+			w.pve1.cleanup(110, 100)
+		}},
+		{name: "stopped", after: func(w *world) { w.pve1.task(95, "qmstop:100", "OK"); w.pve1.cleanup(101, 100) }},
+		{name: "being stopped", after: func(w *world) { w.pve1.task(95, "qmstop:100", ""); w.pve1.cleanup(200, 100) }},
+		{name: "another was stopped", want: crash, after: func(w *world) { w.pve1.task(95, "qmstop:102", "OK"); w.pve1.cleanup(101, 100) }},
+		{name: "killed right after a restart", want: crash, after: func(w *world) {
+			w.pve1.task(95, "qmreboot:100", "OK")
+			w.pve1.cleanup(101, 100)
+			w.pve1.cleanup(110, 100)
+		}},
+		{name: "killed in a migration", want: crash, after: func(w *world) {
+			w.pve1.task(95, "qmigrate:100", "migration problems")
+			w.pve1.cleanup(99, 100)
+		}},
+		{name: "killed in a backup", want: crash, after: func(w *world) { w.pve1.task(95, "vzdump:", ""); w.pve1.cleanup(99, 100) }},
+		{name: "a stopped VM is backed up", after: func(w *world) { w.pve1.task(95, "vzdump:", ""); w.pve1.cleanup(99, 300) }},
+		{name: "a container is killed", want: "crash:pve1:ct200", after: func(w *world) { w.pve1.fails(99, "pve-container@200.service", "signal") }},
+		{name: "a container is stopped", after: func(w *world) {
+			w.pve1.task(98, "vzstop:200", "OK")
+			w.pve1.fails(99, "pve-container@200.service", "exit-code")
+		}},
+	})
+}
+
+func TestStatesOfGuests(t *testing.T) {
+	status := func(s string) func(*world) { return func(w *world) { w.report.GuestList[0].Status = s } }
+	const exited = "start failed: QEMU exited with code 1"
+	tell(t, []story{
+		{name: "paused by an error", want: "paused:pve1:vm100", after: status("io-error")},
+		{name: "paused by a person", after: status("paused")},
+		{name: "paused before", before: status("io-error"), after: status("io-error")},
+		{name: "a failed start", want: "start:pve2:ct200", after: func(w *world) { w.pve2.task(99, "vzstart:200", "startup for container '200' failed") }},
+		{name: "started twice", after: func(w *world) { w.pve1.task(99, "qmstart:100", "VM 100 already running") }},
+		{name: "started with warnings", after: func(w *world) { w.pve1.task(99, "qmstart:100", "WARNINGS: 1") }},
+		{name: "a new VM fails on the upgraded node", want: "start:pve1:vm300", after: func(w *world) { w.pve1.task(99, "qmstart:300", exited) }},
+		{name: "a new VM fails elsewhere", after: func(w *world) { w.pve2.task(99, "qmstart:300", exited) }},
+		{name: "a new VM lacks its ISO", after: func(w *world) { w.pve1.task(99, "qmstart:300", "volume 'local:iso/a.iso' does not exist") }},
+		{
+			name:   "it did not start before",
+			before: func(w *world) { w.pve2.task(-1e6, "qmstart:300", exited) },
+			after:  func(w *world) { w.pve1.task(99, "qmstart:300", exited) },
+		},
+		{name: "an agent is silent after the move", want: "agent:pve1:vm101", after: (*world).moveWeb},
+		{name: "it answers", after: func(w *world) { w.moveWeb(); w.pve1.text["i_agents"] = "vm101\n" }},
+		{name: "it never did", before: func(w *world) { w.pve2.text["i_agents"] = "" }, after: (*world).moveWeb},
+		{name: "it has not moved", after: func(w *world) { w.pve2.text["i_agents"] = "" }},
+		{name: "it is backed up", after: func(w *world) { w.moveWeb(); w.report.GuestList[1].Lock = "backup" }},
+	})
+}
+
+func TestFaultsOfNodes(t *testing.T) {
+	kernel := func(text string) func(*world) { return func(w *world) { w.pve1.kernel(300, text) } }
+	unit := func(name, result string) func(*world) { return func(w *world) { w.pve1.fails(300, name, result) } }
+	const hang = "e1000e 0000:00:1f.6 eno1: Detected Hardware Unit Hang:\n  TDH <1>"
+	tell(t, []story{
+		{name: "a daemon", want: "daemon:pve1:pvestatd", after: unit("pvestatd.service", "signal")},
+		{name: "an OSD", want: "daemon:pve1:ceph-osd-3", after: unit("ceph-osd@3.service", "core-dump")},
+		{name: "a daemon exits", want: "daemon:pve1:corosync", after: unit("corosync.service", "exit-code")},
+		{name: "a timer's job", after: unit("pve-daily-update.service", "exit-code")},
+		{name: "a first try at boot", after: func(w *world) { w.pve1.rebootByPxrun(230); unit("ceph-osd@3.service", "exit-code")(w) }},
+		{name: "killed by the shutdown", after: func(w *world) { w.pve1.shutdown(290); unit("lxcfs.service", "signal")(w) }},
+		{name: "a worker", want: "daemon:pve1:pvedaemon", after: kernel("pvedaemon worke[71]: segfault at 8 ip 5 sp 7 error 4 in perl")},
+		{name: "a guest's program", after: kernel("traps: php[71] general protection fault ip:7f sp:7f error:0")},
+		{name: "an oops", want: "kernel:pve1", after: kernel("BUG: kernel NULL pointer dereference, address: 0000000000000008")},
+		{name: "a lockup", want: "kernel:pve1", after: kernel("watchdog: BUG: soft lockup - CPU#3 stuck for 26s! [kvm:1]")},
+		{name: "firmware", after: kernel("[Firmware Bug]: TSC_DEADLINE disabled due to Errata")},
+		{name: "a NIC", want: "nic:pve1:eno1", after: kernel(hang)},
+		{name: "an older watchdog", want: "nic:pve1:enp2s0", after: kernel("NETDEV WATCHDOG: enp2s0 (r8169): transmit queue 0 timed out")},
+		{name: "once before", want: "nic:pve1:eno1", before: func(w *world) { w.pve1.kernel(-9, hang) }, after: kernel(hang)},
+		{name: "only before", before: func(w *world) { w.pve1.kernel(-9, hang) }, after: func(*world) {}},
+		{name: "chronic", before: func(w *world) { w.pve1.kernel(-900, hang); w.pve1.kernel(-9, hang) }, after: kernel(hang)},
+		{name: "a path that has healed", want: "redundancy:pve1:8:16", after: kernel("device-mapper: multipath: 252:5: Failing path 8:16.")},
+		{name: "silent", want: "unread:pve2", after: func(w *world) { w.pve2.Err = errors.New("no route") }},
+		{name: "tolerated", after: func(w *world) { w.pve2.Err, w.run.Out = errors.New("no route"), []string{"pve2"} }},
+		{name: "silent before", before: func(w *world) { w.pve2.Err = errors.New("no route") }, after: func(*world) {}},
+		{name: "the journal hangs", want: "unread:pve1", after: func(w *world) { w.pve1.exit["i_kernel"] = 124 }},
+		{name: "the journal has no match", after: func(w *world) { w.pve1.exit["i_kernel"] = 1 }},
+		{name: "the journal fails", want: "unread:pve1", after: func(w *world) {
+			w.pve1.exit["i_kernel"], w.pve1.text["i_kernel"] = 1, "Failed to open journal"
+		}},
+	})
+}
+
+func TestBackupsAndRedundancy(t *testing.T) {
+	const ssh = "command '/usr/bin/ssh root@pve1' failed: exit code 255"
+	broken := func(w *world) { w.pve2.backupFails(-5e5, 101, "no space") }
+	lost := func(w *world) { w.degraded("zfs", "tank/sda") }
+	tell(t, []story{
+		{name: "a backup", want: "backup:pve1:100", before: broken, after: func(w *world) { w.pve1.backupFails(99, 100, "got timeout") }},
+		{name: "a whole job", want: "backup:pve1", after: func(w *world) { w.pve1.task(99, "vzdump:", "could not activate storage 'pbs'") }},
+		{name: "on an old node", after: func(w *world) { w.pve2.backupFails(99, 101, "got timeout") }},
+		{name: "in a soak", want: "backup:pve2:101", after: func(w *world) { w.run = Run{}; w.pve2.backupFails(99, 101, "got timeout") }},
+		{name: "the broken one has moved", before: broken, after: func(w *world) { w.pve1.backupFails(99, 101, "no space") }},
+		{name: "it met the drain", after: func(w *world) { w.pve1.backupFails(99, 101, "VM is locked (migrate)") }},
+		{name: "replication", want: "replication:pve2:101", after: func(w *world) { w.pve2.replicationFails(900, "pve1", ssh) }},
+		{name: "it met the reboot", after: func(w *world) { w.pve1.rebootByPxrun(830); w.pve2.replicationFails(900, "pve1", ssh) }},
+		{
+			name:   "it failed before",
+			before: func(w *world) { w.pve2.replicationFails(-9, "pve1", ssh) },
+			after:  func(w *world) { w.pve2.replicationFails(900, "pve1", ssh) },
+		},
+		{name: "a second disk", want: "redundancy:pve1:zfs-tank-sdb", before: lost, after: func(w *world) { w.degraded("zfs", "tank/sdb") }},
+		{name: "beside a node that is away", want: "redundancy:pve1:zfs-tank-sda", after: func(w *world) {
+			w.run.Out = []string{"pve3"}
+			w.degraded("links", "pve3")
+			lost(w)
+		}},
+		{name: "a dead storage", want: "storage:pve1:nas", after: func(w *world) {
+			w.report.Findings = []pve.Finding{{Severity: pve.Critical, Node: "pve1", Check: "storage", Subject: "nas"}}
+		}},
+	})
+}
+
+func TestAnIncidentSaysWhatWhenWhereAndWhichPackages(t *testing.T) {
+	found, err := find(nil, func(w *world) { w.pve1.cleanup(100, 100); w.pve1.cleanup(200, 100) })
+	require.NoError(t, err)
+	require.Len(t, found, 1)
+	require.Equal(t, "pve1: vm 100 (db) crashed: QEMU ended without a shutdown; 2 times so far ("+
+		second(200).Local().Format("2006-01-02 15:04:05 MST")+"); pve1 got pve-qemu-kvm 10.1.2-1, bash 5.2-2", found[0].String())
+	for name, accepts := range map[string]bool{
+		"crash:pve1:vm100@0301T020320": true,
+		"crash:pve1:vm100@0301T020140": false,
+		"crash:pve1:vm100":             true,
+		"crash:*:vm100":                true,
+		"crash:pve1:vm10":              false,
+		"crash:pve1":                   false,
+	} {
+		require.Equal(t, accepts, len(Open(found, []string{name})) == 0, name)
+	}
+	for _, name := range []string{"", "*", "crash", "chrash:pve1", "crash:["} {
+		require.Error(t, CheckName(name), name)
+	}
+}
+
+func FuzzTraces(f *testing.F) {
+	p := newWorld().pve1
+	p.cleanup(9, 100)
+	p.backupFails(9, 100, "no space")
+	p.replicationFails(9, "pve2", "no space")
+	for _, text := range p.text {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		w := newWorld()
+		mark := w.read(0).Mark()
+		answers := map[string]frame.Answer{}
+		for _, read := range reads(epoch) {
+			answers[read.Name] = frame.Answer{Text: []byte(text)}
+		}
+		r := Reading{nodes: []node{nodeOf(w.pve1.NodeState, frame.Of(answers))}}
+		require.False(t, r.Mark().IsZero())
+		for _, i := range Find(mark, r, Run{}) {
+			require.NoError(t, CheckName(i.Name))
+		}
+	})
+}

@@ -1,0 +1,112 @@
+package incident
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/health"
+)
+
+func keyOf(g health.Guest) string { return g.Type + strconv.Itoa(g.ID) }
+
+func (r Reading) guest(key string) health.Guest {
+	return lists.First(r.Report.GuestList, func(g health.Guest) bool { return keyOf(g) == key })
+}
+
+// describe makes "vm 100 (web01)" of "vm100".
+func (r Reading) describe(key string) string {
+	text := key[:2] + " " + key[2:]
+	if name := r.guest(key).Name; name != "" {
+		text += " (" + name + ")"
+	}
+	return text
+}
+
+// pausedGuests are the VMs that QEMU has stopped. One that a person has paused has the status paused.
+func (s search) pausedGuests() []Incident {
+	var all []Incident
+	for _, g := range s.Report.GuestList {
+		if slices.Contains([]string{"io-error", "internal-error", "guest-panicked", "watchdog"}, g.Status) {
+			all = append(all, Incident{
+				Kind: Paused, Node: g.Node, At: s.now(), Seen: true, subject: keyOf(g), trouble: "paused:" + keyOf(g),
+				What: s.describe(keyOf(g)) + " is paused by an error: " + g.Status,
+				Look: "qm status " + strconv.Itoa(g.ID) + " --verbose",
+			})
+		}
+	}
+	return all
+}
+
+// failedStarts counts a guest that did not run at the mark only on an upgraded node, and only if it lacks nothing.
+func (s search) failedStarts(n node) []Incident {
+	var all []Incident
+	for _, t := range n.tasks {
+		if !t.starts() || !t.failed() || notTried(t.result) || !s.afterMark(n, t.end) {
+			continue
+		}
+		suspect := s.upgraded(n, t.end) && !strings.Contains(t.result, "does not exist")
+		if suspect || s.mark.ran(t.guest()) {
+			all = append(all, Incident{
+				Kind: Start, Node: n.host, At: t.end, subject: t.guest(), trouble: "start:" + t.guest(),
+				What: s.describe(t.guest()) + " failed to start: " + t.result, Look: t.look(),
+			})
+		}
+	}
+	return all
+}
+
+// failingStarts is the trouble of the guests that do not run, and whose last start has failed.
+func (r Reading) failingStarts() []string {
+	last := map[string]task{}
+	var running, known []string
+	for _, n := range r.nodes {
+		running = append(running, n.running...)
+		for _, t := range n.tasks {
+			if t.starts() && !t.start.Before(last[t.guest()].start) {
+				last[t.guest()] = t
+			}
+		}
+	}
+	for guest, t := range last {
+		if t.failed() && !slices.Contains(running, guest) {
+			known = append(known, "start:"+guest)
+		}
+	}
+	return known
+}
+
+// silentAgents are those of the VMs that have come to a node, or were started there, since their agent answered.
+func (s search) silentAgents(n node) []Incident {
+	var all []Incident
+	for _, key := range sorted(n.running) {
+		from, answered := s.mark.agentOn(key)
+		if !answered || slices.Contains(n.agents, key) {
+			continue
+		}
+		arrived := slices.ContainsFunc(n.tasks, func(t task) bool {
+			return t.starts() && t.guest() == key && s.afterMark(n, t.start)
+		})
+		g := s.guest(key)
+		// A backup keeps the agent's socket busy, and a migration has a QEMU on both nodes.
+		canAnswer := g.Node == n.hostname && g.Lock == "" && g.Status != "paused" && g.Status != "suspended"
+		if canAnswer && (arrived || from != n.host) {
+			all = append(all, Incident{
+				Kind: Agent, Node: n.host, At: n.now, Seen: true, subject: key,
+				What: "the guest agent of " + s.describe(key) + " answered on " + from + " before, and is silent now",
+				Look: "qm guest cmd " + strconv.Itoa(g.ID) + " ping",
+			})
+		}
+	}
+	return all
+}
+
+func (m Mark) agentOn(guest string) (host string, answered bool) {
+	for host, n := range m.Nodes {
+		if slices.Contains(n.Agents, guest) {
+			return host, true
+		}
+	}
+	return "", false
+}

@@ -1,0 +1,129 @@
+// Package incident answers one question: what has happened to a cluster since a mark? A cluster heals itself, so its
+// present state does not tell. The answer comes from traces that the nodes keep anyway (ADR 100).
+package incident
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// Kind is the first part of an incident's name.
+type Kind string
+
+// The kinds of incidents.
+const (
+	Boot        Kind = "boot"
+	Crash       Kind = "crash"
+	Paused      Kind = "paused"
+	Start       Kind = "start"
+	Agent       Kind = "agent"
+	Daemon      Kind = "daemon"
+	Kernel      Kind = "kernel"
+	NIC         Kind = "nic"
+	Backup      Kind = "backup"
+	Replication Kind = "replication"
+	Redundancy  Kind = "redundancy"
+	Storage     Kind = "storage"
+	// Unread is a node whose traces cannot be read. It ends when they can.
+	Unread Kind = "unread"
+)
+
+// Incident is something that has happened since a mark, and that neither a run nor a person's task explains.
+type Incident struct {
+	// Name is KIND:NODE:SUBJECT, followed by @TIME if a trace tells the time.
+	Name string `json:"name"`
+	Kind Kind   `json:"kind"`
+	Node string `json:"node,omitempty"`
+	// At is by the node's clock. It is the time of the reading if Seen is set.
+	At time.Time `json:"at"`
+	// Seen says that this is a present state, whose beginning is not known.
+	Seen bool   `json:"seen,omitempty"`
+	What string `json:"what"`
+	Look string `json:"look,omitempty"`
+	// Packages are those that the node got, as "NAME VERSION", the likeliest causes first.
+	Packages []string `json:"packages,omitempty"`
+
+	subject string
+	// trouble is what a mark remembers of it if it was there before.
+	trouble string
+}
+
+// Event says what happened, when and where.
+func (i Incident) Event() string {
+	when := i.At.Local().Format("2006-01-02 15:04:05 MST")
+	if i.Seen {
+		when = "seen " + when
+	}
+	if i.Node == "" {
+		return fmt.Sprintf("%s (%s)", i.What, when)
+	}
+	return fmt.Sprintf("%s: %s (%s)", i.Node, i.What, when)
+}
+
+// String adds the node's packages to Event.
+func (i Incident) String() string {
+	if i.Node == "" {
+		return i.Event()
+	}
+	return i.Event() + "; " + Got(i.Node, i.Packages)
+}
+
+// MayPass reports whether ordinary life looks the same for a while: an agent is silent while its guest reboots.
+func (i Incident) MayPass() bool { return i.Seen && i.Kind != Paused }
+
+// series is the name without the time.
+func (i Incident) series() string {
+	parts := lists.Filter([]string{string(i.Kind), i.Node, i.subject}, func(part string) bool { return part != "" })
+	return strings.Map(plain, strings.Join(parts, ":"))
+}
+
+// plain keeps a name free of what a shell, HCL or a pattern would take for its own.
+func plain(r rune) rune {
+	letter := 'a' <= r && r <= 'z'
+	capital := 'A' <= r && r <= 'Z'
+	if letter || capital || strings.ContainsRune("0123456789:._", r) {
+		return r
+	}
+	return '-'
+}
+
+// Open leaves out the incidents that are accepted.
+func Open(all []Incident, accepted []string) []Incident {
+	return lists.Filter(all, func(i Incident) bool { return !i.AcceptedBy(accepted) })
+}
+
+// AcceptedBy reports whether one of the names accepts it. A name without its time accepts every repetition, and *
+// stands for any part of a name.
+func (i Incident) AcceptedBy(names []string) bool {
+	return slices.ContainsFunc(names, func(pattern string) bool {
+		return matches(pattern, i.Name) || matches(pattern, untimed(i.Name))
+	})
+}
+
+// Repeats reports whether another incident is the same thing, at whatever time.
+func (i Incident) Repeats(other Incident) bool { return untimed(i.Name) == untimed(other.Name) }
+
+func untimed(name string) string {
+	series, _, _ := strings.Cut(name, "@")
+	return series
+}
+
+func matches(pattern, name string) bool {
+	ok, _ := path.Match(pattern, name) // a malformed pattern accepts nothing
+	return ok
+}
+
+// CheckName refuses what can be the name of no incident.
+func CheckName(name string) error {
+	kinds := []Kind{Boot, Crash, Paused, Start, Agent, Daemon, Kernel, NIC, Backup, Replication, Redundancy, Storage, Unread}
+	kind, rest, _ := strings.Cut(name, ":")
+	if _, err := path.Match(name, ""); err != nil || rest == "" || !slices.Contains(kinds, Kind(kind)) {
+		return fmt.Errorf(`%q is not the name of an incident: copy it from the refusal, such as "crash:pve1:vm104"`, name)
+	}
+	return nil
+}

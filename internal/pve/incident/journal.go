@@ -1,0 +1,102 @@
+package incident
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+)
+
+// The IDs of systemd's messages (sd-messages.h).
+const (
+	journalStarted = "f77379a8490b408bbe5f6940505a777b"
+	shutdownBegins = "98268866d1d54a499c4e98921d93bc40"
+	unitFailed     = "d9b373ed55a64feb8242e02dbe79a49c"
+)
+
+// entry is a line of a node's journal.
+type entry struct {
+	Micros    int64  `json:"__REALTIME_TIMESTAMP,string"`
+	Boot      string `json:"_BOOT_ID"`
+	ID        string `json:"MESSAGE_ID"`
+	Text      string `json:"MESSAGE"`
+	Transport string `json:"_TRANSPORT"`
+	Unit      string `json:"UNIT"`
+	Result    string `json:"UNIT_RESULT"`
+}
+
+func (e entry) at() time.Time { return time.UnixMicro(e.Micros) }
+
+// selection is a part of the journal. Each has its own limit of lines, so that a flood of one kind hides no other.
+type selection struct{ name, matches, pattern string }
+
+const fromKernel = "_TRANSPORT=kernel"
+
+var selections = []selection{
+	{"i_boots", "MESSAGE_ID=" + journalStarted + " MESSAGE_ID=" + shutdownBegins, ""},
+	{"i_units", "MESSAGE_ID=" + unitFailed, `^(` + daemons + `|pve-container|[0-9]+)[@.]`},
+	{"i_ends", "SYSLOG_IDENTIFIER=qmeventd + " + fromKernel, vmEnded + "|" + vmQuit + "|" + tapLeft},
+	{"i_kernel", fromKernel, oops + "|" + segfault + "|" + memberFailed},
+	{"i_nics", fromKernel, nicHangs},
+}
+
+// journalReads read from a time, which is a shell word.
+func journalReads(from string) []frame.Read {
+	return lists.Map(selections, func(s selection) frame.Read {
+		script := "exec journalctl -q --no-pager -r -n 2000 --since @" + from +
+			" -o json --output-fields=MESSAGE,MESSAGE_ID,_TRANSPORT,UNIT,UNIT_RESULT "
+		if s.pattern != "" {
+			script += "-g " + shellescape.Quote(s.pattern) + " "
+		}
+		return shell(s.name, script+s.matches)
+	})
+}
+
+// readJournal puts the selections together, oldest first.
+func (n *node) readJournal(answers frame.Answers) {
+	for _, s := range selections {
+		a := answers.Get(s.name)
+		if a.RC != 0 && !noMatch(a) {
+			n.cannotRead("the journal", a)
+			break
+		}
+		for _, line := range slices.Backward(strings.Split(string(a.Text), "\n")) {
+			var e entry
+			if json.Unmarshal([]byte(line), &e) == nil { // else a warning, or a message that is no text
+				n.journal = append(n.journal, e)
+			}
+		}
+	}
+	slices.SortStableFunc(n.journal, func(a, b entry) int { return a.at().Compare(b.at()) })
+}
+
+// noMatch reports whether journalctl has failed only because its pattern matches nothing. It warns for good of a
+// file that a crash has cut.
+func noMatch(a frame.Answer) bool {
+	for line := range strings.Lines(strings.TrimSpace(string(a.Text))) {
+		if !strings.HasPrefix(line, "Journal file ") {
+			return false
+		}
+	}
+	return a.RC == 1
+}
+
+// inService leaves out what the node has logged while it shut down, when daemons are killed and paths go away.
+func (n node) inService() []entry {
+	ending := map[string]bool{}
+	return lists.Filter(n.journal, func(e entry) bool {
+		if e.ID == shutdownBegins {
+			ending[e.Boot] = true
+		}
+		return !ending[e.Boot]
+	})
+}
+
+// around is the command that shows the journal up to a moment.
+func around(at time.Time) string {
+	return "journalctl -n 50 --until '" + at.Add(5*time.Second).UTC().Format(time.DateTime) + " UTC'"
+}

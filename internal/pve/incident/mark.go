@@ -1,0 +1,111 @@
+package incident
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// UpdateFile is the record of an update that has not reached all nodes of its cluster. Its field "open" has the
+// incidents that stop it, and that hold other clusters too.
+const UpdateFile = "/etc/pve/priv/pxrun-update.json"
+
+// Mark is a moment of a cluster. It is stored, so its fields stay.
+type Mark struct {
+	// Nodes are those that answered.
+	Nodes map[string]NodeMark `json:"nodes,omitempty"`
+	// Known is the trouble that the cluster had already.
+	Known []string `json:"known,omitempty"`
+}
+
+// NodeMark is a node's part of a mark.
+type NodeMark struct {
+	// At is by the node's own clock, as its traces are.
+	At   time.Time `json:"at"`
+	Boot string    `json:"boot"`
+	// Running are its guests, as "vm100", and Agents those whose agent answered.
+	Running []string `json:"running,omitempty"`
+	Agents  []string `json:"agents,omitempty"`
+}
+
+// IsZero reports whether the mark has no node.
+func (m Mark) IsZero() bool { return len(m.Nodes) == 0 }
+
+// Mark is the moment of the reading.
+func (r Reading) Mark() Mark {
+	m := Mark{}.Follow(r)
+	s := search{mark: m, Reading: r}
+	var events []Incident
+	for _, n := range r.nodes {
+		events = slices.Concat(events, s.crashes(n), n.faults())
+		for _, job := range n.replication {
+			m.Known = append(m.Known, job.trouble())
+		}
+	}
+	for _, i := range slices.Concat(s.pausedGuests(), s.findings()) {
+		m.Known = append(m.Known, i.trouble)
+	}
+	m.Known = sorted(slices.Concat(m.Known, chronic(events), r.failingStarts(), r.failingBackups()))
+	return m
+}
+
+// Follow adds the nodes that answer for the first time, and notes whose agent answers now. It keeps the mark's times.
+func (m Mark) Follow(r Reading) Mark {
+	nodes := map[string]NodeMark{}
+	maps.Copy(nodes, m.Nodes)
+	for _, n := range r.nodes {
+		if n.silent != "" {
+			continue
+		}
+		own, marked := nodes[n.host]
+		if !marked {
+			own = NodeMark{At: n.now.UTC(), Boot: n.boot, Running: sorted(n.running)}
+		}
+		own.Agents = sorted(n.agents)
+		nodes[n.host] = own
+	}
+	m.Nodes = nodes
+	return m
+}
+
+// Age is how old the mark is at a reading, by the nodes' clocks.
+func (m Mark) Age(r Reading) time.Duration {
+	var ages []time.Duration
+	for _, n := range r.nodes {
+		if own, marked := m.Nodes[n.host]; marked && n.silent == "" {
+			ages = append(ages, n.now.Sub(own.At))
+		}
+	}
+	if len(ages) == 0 {
+		return 0
+	}
+	return slices.Min(ages)
+}
+
+func (m Mark) ran(guest string) bool {
+	for _, n := range m.Nodes {
+		if slices.Contains(n.Running, guest) {
+			return true
+		}
+	}
+	return false
+}
+
+// oneEvent is how far apart the lines of one event may be.
+const oneEvent = 3 * time.Second
+
+// chronic is the trouble that has come more than once. What has happened once excuses nothing.
+func chronic(events []Incident) []string {
+	var known []string
+	first := map[string]time.Time{}
+	for _, i := range events {
+		if at, again := first[i.trouble]; !again {
+			first[i.trouble] = i.At
+		} else if i.At.Sub(at).Abs() > oneEvent {
+			known = append(known, i.trouble)
+		}
+	}
+	return known
+}
+
+func sorted(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }

@@ -1,0 +1,92 @@
+package incident
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// installation is a package that dpkg has unpacked.
+type installation struct {
+	at            time.Time
+	name, version string
+}
+
+// packagesScript prints the node's time zone, and dpkg's installations from a time on, which is a shell word.
+func packagesScript(from string) string {
+	return `date +%z
+cat /var/log/dpkg.log.1 /var/log/dpkg.log 2>/dev/null |
+	awk -v from="$(date -d @` + from + ` +%F)" '$1 >= from && ($3 == "install" || $3 == "upgrade")'`
+}
+
+func parseInstallations(text string) []installation {
+	zone, log, _ := strings.Cut(text, "\n")
+	var all []installation
+	for line := range strings.Lines(log) {
+		words := strings.Fields(line) // day, time, action, package:architecture, old version, new version
+		if len(words) != 6 {
+			continue
+		}
+		if at, err := time.Parse(time.DateTime+" -0700", words[0]+" "+words[1]+" "+zone); err == nil {
+			name, _, _ := strings.Cut(words[3], ":")
+			all = append(all, installation{at: at, name: name, version: words[5]})
+		}
+	}
+	return all
+}
+
+func (n node) installedSince(since time.Time) []installation {
+	return lists.Filter(n.installed, func(i installation) bool { return !i.at.Before(since.Truncate(time.Second)) })
+}
+
+// updatedAt is when the node first got a package since a time, or else when pxrun restarted it.
+func (n node) updatedAt(since time.Time) (at time.Time, updated bool) {
+	if all := n.installedSince(since); len(all) > 0 {
+		return all[0].at, true
+	}
+	return n.restart.At, n.restart.At.After(since)
+}
+
+var corePackage = lazy.Compile(`^(proxmox-kernel|pve-|qemu|lxc|corosync|ceph|zfs|ifupdown|openvswitch|libpve|libknet)`)
+
+// packagesSince lists those first on which guests depend.
+func (n node) packagesSince(since time.Time) []string {
+	var core, rest []string
+	for _, i := range n.installedSince(since) {
+		if corePackage.MatchString(i.name) {
+			core = lists.AppendNew(core, i.name+" "+i.version)
+		} else {
+			rest = lists.AppendNew(rest, i.name+" "+i.version)
+		}
+	}
+	return slices.Concat(core, rest)
+}
+
+// Updated has the nodes that got packages or were restarted by pxrun since a mark, each with its packages.
+func (r Reading) Updated(since Mark) map[string][]string {
+	all := map[string][]string{}
+	for _, n := range r.nodes {
+		mark, marked := since.Nodes[n.host]
+		if _, updated := n.updatedAt(mark.At); marked && updated {
+			all[n.host] = n.packagesSince(mark.At)
+		}
+	}
+	return all
+}
+
+// Got says which packages a node got.
+func Got(node string, packages []string) string {
+	const named = 12
+	switch {
+	case len(packages) == 0:
+		return node + " got no packages"
+	case len(packages) <= named:
+		return node + " got " + strings.Join(packages, ", ")
+	}
+	return fmt.Sprintf("%s got %s and %d more (see /var/log/dpkg.log)",
+		node, strings.Join(packages[:named], ", "), len(packages)-named)
+}

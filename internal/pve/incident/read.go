@@ -1,0 +1,142 @@
+package incident
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// Reading is a cluster now, with the traces of its past.
+type Reading struct {
+	Report health.Report
+	nodes  []node
+}
+
+// Whole reports whether every node that was asked has told all.
+func (r Reading) Whole() bool {
+	return !slices.ContainsFunc(r.nodes, func(n node) bool { return n.silent != "" || len(n.unread) > 0 })
+}
+
+// node is what one node tells.
+type node struct {
+	host, hostname string
+	// silent is why it tells nothing, and unread says which traces it cannot tell.
+	silent string
+	unread []string
+
+	now, booted time.Time
+	boot        string
+	restart     pve.Restart
+
+	journal     []entry
+	tasks       []task
+	installed   []installation
+	replication []replica
+	// running and agents have guests as "vm100". backupErrors has the error of each guest's last backup here.
+	running, agents []string
+	backupErrors    map[string]string
+}
+
+// lookBack is how far a reading goes behind its mark: for trouble that was there before, and for tasks under way.
+const lookBack = 24 * time.Hour
+
+// Look reads the health of a cluster and its traces since a mark, each node in one round trip. With the zero Mark it
+// reads what a new mark needs.
+func Look(ctx context.Context, hosts []string, connect health.Connector, w pve.Wanted, since Mark) Reading {
+	snapshot := health.ReadWith(ctx, hosts, connect, func(host string) []frame.Read {
+		return reads(since.Nodes[host].At)
+	})
+	r := Reading{Report: health.Judge(snapshot, w)}
+	for _, n := range snapshot.Nodes {
+		r.nodes = append(r.nodes, nodeOf(n.NodeState, n.Answers()))
+	}
+	return r
+}
+
+// pingAgents asks all agents at once. qm would start Perl for each; socat comes with qemu-server. QEMU drops the
+// answer to a client that has closed its side, and readbytes ends the wait with the answer.
+const pingAgents = `for s in /run/qemu-server/[1-9]*.qga; do
+	[ -e "$s" ] || continue
+	id=${s##*/}
+	echo '{"execute":"guest-ping"}' |
+		timeout 3 socat -t 1 - "UNIX-CONNECT:$s,shut-none,readbytes=14" 2>/dev/null |
+		grep -aq -e return -e error && echo "vm${id%.qga}" &
+done
+wait`
+
+func reads(mark time.Time) []frame.Read {
+	// A new mark reads all tasks, since a weekly backup may have failed days ago.
+	early, tasksFrom := fmt.Sprintf("$(($(date +%%s) - %.0f))", lookBack.Seconds()), int64(0)
+	from := early
+	if !mark.IsZero() {
+		tasksFrom = mark.Add(-lookBack).Unix()
+		early, from = fmt.Sprint(tasksFrom), fmt.Sprint(mark.Add(-endsWithin).Unix())
+	}
+	return append(journalReads(from),
+		shell("i_tasks", tasksScript(tasksFrom)),
+		shell("i_packages", packagesScript(early)),
+		shell("i_running", guest.RunningFunc+"running_guests"),
+		shell("i_agents", pingAgents),
+		shell("i_backups", backupErrorsScript),
+		shell("i_replication", replicationScript),
+		shell("i_uptime", "cat /proc/uptime"),
+	)
+}
+
+func shell(name, script string) frame.Read {
+	return frame.Read{Name: name, Seconds: 20, Command: "sh -c " + shellescape.Quote(script)}
+}
+
+func nodeOf(state pve.NodeState, answers frame.Answers) node {
+	n := node{host: state.Host, hostname: state.Hostname, now: state.Time, boot: bootID(state.BootID), restart: state.Restart}
+	switch {
+	case state.Err != nil:
+		n.silent, _, _ = strings.Cut(transport.Explain(state.Err), "\n")
+		return n
+	case n.now.IsZero() || n.boot == "":
+		n.silent = "it does not tell its time and boot ID"
+		return n
+	}
+	text := func(name, what string) string {
+		a := answers.Get(name)
+		if a.RC != 0 {
+			n.cannotRead(what, a)
+			return ""
+		}
+		return string(a.Text)
+	}
+	n.readJournal(answers)
+	n.tasks = parseTasks(text("i_tasks", "the task log"))
+	n.installed = parseInstallations(text("i_packages", "dpkg's log"))
+	n.running = strings.Fields(strings.ReplaceAll(text("i_running", "the running guests"), ":", ""))
+	n.agents = strings.Fields(text("i_agents", "the guest agents"))
+	n.backupErrors = parseBackupErrors(text("i_backups", "the logs of backups"))
+	n.replication = parseReplication(text("i_replication", "the state of replication"))
+	seconds, _, _ := strings.Cut(text("i_uptime", "the uptime"), " ")
+	uptime, _ := time.ParseDuration(seconds + "s") // without it, a boot is dated now
+	n.booted = n.now.Add(-uptime)
+	return n
+}
+
+func (n *node) cannotRead(what string, a frame.Answer) {
+	why, _, _ := strings.Cut(strings.TrimSpace(string(a.Text)), "\n")
+	switch {
+	case a.Hung():
+		why = "no answer within its time limit"
+	case why == "":
+		why = fmt.Sprintf("exit status %d", a.RC)
+	}
+	n.unread = append(n.unread, what+": "+why)
+}
+
+// bootID is the journal's form of a boot ID.
+func bootID(id string) string { return strings.ReplaceAll(id, "-", "") }

@@ -1,0 +1,143 @@
+package incident
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/health"
+)
+
+// The mark is taken at second 0, pve1 gets its update at 60, and the reading is made at 3600.
+var epoch = time.Date(2026, 3, 1, 2, 0, 0, 0, time.UTC)
+
+func second(s int) time.Time { return epoch.Add(time.Duration(s) * time.Second) }
+
+// printer is a node that prints its answers.
+type printer struct {
+	pve.NodeState
+	booted int
+	text   map[string]string
+	exit   map[string]int
+}
+
+type world struct {
+	pve1, pve2 *printer
+	report     health.Report
+	run        Run
+}
+
+func newWorld() *world {
+	node := func(name, running string) *printer {
+		return &printer{
+			NodeState: pve.NodeState{Host: name, Hostname: name, BootID: "0-" + name}, booted: -1e6,
+			text: map[string]string{"i_running": running, "i_packages": "+0100\n"}, exit: map[string]int{},
+		}
+	}
+	w := &world{pve1: node("pve1", "vm:100\nvm:102\nct:200\n"), pve2: node("pve2", "vm:101\n"), run: Run{Upgrading: true}}
+	w.pve2.text["i_agents"] = "vm101\n"
+	w.report.GuestList = []health.Guest{
+		{ID: 100, Type: "vm", Name: "db", Node: "pve1", Status: "running"},
+		{ID: 101, Type: "vm", Name: "web", Node: "pve2", Status: "running"},
+	}
+	return w
+}
+
+func (w *world) read(at int) Reading {
+	r := Reading{Report: w.report}
+	for _, p := range []*printer{w.pve1, w.pve2} {
+		p.Time, p.text["i_uptime"] = second(at), fmt.Sprintf("%d.00 1.00\n", at-p.booted)
+		answers := map[string]frame.Answer{}
+		for _, read := range reads(epoch) {
+			answers[read.Name] = frame.Answer{Text: []byte(p.text[read.Name]), RC: p.exit[read.Name]}
+		}
+		r.nodes = append(r.nodes, nodeOf(p.NodeState, frame.Of(answers)))
+	}
+	return r
+}
+
+// find lets things happen before and after a mark, which goes through its stored form.
+func find(before, after func(*world)) ([]Incident, error) {
+	w := newWorld()
+	if before != nil {
+		before(w)
+	}
+	stored, err := json.Marshal(w.read(0).Mark())
+	if err != nil {
+		return nil, err
+	}
+	var mark Mark
+	err = json.Unmarshal(stored, &mark)
+	w.pve1.text["i_packages"] += "2026-03-01 03:01:00 upgrade bash:amd64 5.2-1 5.2-2\n" +
+		"2026-03-01 03:01:02 upgrade pve-qemu-kvm:amd64 10.0.2-4 10.1.2-1\n"
+	after(w)
+	return Find(mark, w.read(3600), w.run), err
+}
+
+// log adds a line to the selections that journalctl would give it to. The first field is the one to match.
+func (p *printer) log(at int, text string, fields ...string) {
+	line := fmt.Sprintf(`{"__REALTIME_TIMESTAMP":"%d","_BOOT_ID":%q,"MESSAGE":%q`, second(at).UnixMicro(), bootID(p.BootID), text)
+	for _, field := range fields {
+		name, value, _ := strings.Cut(field, "=")
+		line += fmt.Sprintf(",%q:%q", name, value)
+	}
+	for _, s := range selections {
+		if strings.Contains(s.matches, fields[0]) && regexp.MustCompile(s.pattern).MatchString(text) {
+			p.text[s.name] = line + "}\n" + p.text[s.name]
+		}
+	}
+}
+
+func (p *printer) kernel(at int, text string)   { p.log(at, text, fromKernel) }
+func (p *printer) qmeventd(at int, text string) { p.log(at, text, "SYSLOG_IDENTIFIER=qmeventd") }
+func (p *printer) cleanup(at, id int)           { p.qmeventd(at, fmt.Sprint("Starting cleanup for ", id)) }
+func (p *printer) quit(at int)                  { p.qmeventd(at, "read: Connection reset by peer") }
+func (p *printer) shutdown(at int)              { p.log(at, "System is rebooting.", "MESSAGE_ID="+shutdownBegins) }
+
+func (p *printer) fails(at int, unit, result string) {
+	p.log(at, unit+": Failed with result '"+result+"'.", "MESSAGE_ID="+unitFailed, "UNIT="+unit, "UNIT_RESULT="+result)
+}
+
+func (p *printer) boot(at int) {
+	p.BootID, p.booted = fmt.Sprint(at, "-", p.Host), at
+	p.log(at+2, "Journal started", "MESSAGE_ID="+journalStarted)
+}
+
+func (p *printer) rebootByPxrun(at int) {
+	p.Restart = pve.Restart{Run: "r", BootID: p.BootID, At: second(at)}
+	p.shutdown(at)
+	p.boot(at + 60)
+}
+
+// task takes five seconds. what is "qmstart:100". Without a result it is still running.
+func (p *printer) task(at int, what, result string) {
+	end := fmt.Sprintf("%08X %s", second(at+5).Unix(), result)
+	if result == "" {
+		end = "0"
+	}
+	p.text["i_tasks"] += fmt.Sprintf("UPID:%s:000004D2:0001E240:%08X:%s:root@pam: %s\n", p.Host, second(at).Unix(), what, end)
+}
+
+func (p *printer) backupFails(at, id int, why string) {
+	p.task(at, "vzdump:", "job errors")
+	p.text["i_backups"] += fmt.Sprintf("2026-03-01 03:00:00 ERROR: Backup of VM %d failed - %s\n", id, why)
+}
+
+func (p *printer) replicationFails(at int, to, why string) {
+	p.text["i_replication"] = fmt.Sprintf(`{"101":{"local/%s":{"fail_count":1,"last_try":%d,"error":%q}}}`, to, second(at).Unix(), why)
+}
+
+// moveWeb brings VM 101 to pve1, where its agent does not answer.
+func (w *world) moveWeb() {
+	w.pve2.text["i_running"], w.pve2.text["i_agents"] = "", ""
+	w.pve1.text["i_running"] += "vm:101\n"
+	w.report.GuestList[1].Node = "pve1"
+}
+
+func (w *world) degraded(check, subject string) {
+	w.report.Findings = append(w.report.Findings, pve.Finding{Node: "pve1", Check: check, Subject: subject, Degraded: true})
+}

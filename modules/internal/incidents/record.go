@@ -1,0 +1,136 @@
+package incidents
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// file exists from the first change of an update until all nodes have it and no incident is open. It binds every
+// run, from any machine.
+const file = incident.UpdateFile
+
+const format = 1
+
+type record struct {
+	Format int           `json:"format"`
+	Run    string        `json:"run"`
+	Mark   incident.Mark `json:"mark"`
+	// Open outlasts the traces, and states that have healed. Accepted has whole names.
+	Open     []incident.Incident `json:"open,omitempty"`
+	Accepted []string            `json:"accepted,omitempty"`
+}
+
+// judge adds what was found to a record, and takes out what is accepted. Doubts are states that may pass; they become
+// incidents of the record once they have lasted.
+func (r record) judge(found []incident.Incident, accept []string, lasted bool) (next record, doubts []incident.Incident) {
+	all := slices.Clone(r.Open)
+	for _, i := range incident.Open(found, r.Accepted) {
+		if at := slices.IndexFunc(all, i.Repeats); at < 0 {
+			all = append(all, i)
+		} else if all[at].Name != i.Name {
+			all[at] = i
+		}
+	}
+	next = r
+	next.Open, next.Accepted = nil, slices.Clone(r.Accepted)
+	for _, i := range all {
+		certain := !i.MayPass() || lasted || slices.ContainsFunc(r.Open, i.Repeats)
+		switch {
+		case i.AcceptedBy(accept):
+			next.Accepted = append(next.Accepted, i.Name)
+		case certain && i.Kind != incident.Unread:
+			next.Open = append(next.Open, i)
+		default:
+			doubts = append(doubts, i)
+		}
+	}
+	return next, doubts
+}
+
+func (r record) sameIncidents(other record) bool {
+	return slices.Equal(names(r.Open), names(other.Open)) && slices.Equal(r.Accepted, other.Accepted)
+}
+
+func names(all []incident.Incident) []string {
+	return lists.Map(all, func(i incident.Incident) string { return i.Name })
+}
+
+// load gives nil if there is no record.
+func load(ctx context.Context, t module.Target) (*record, error) {
+	text, err := onQuorateNode(ctx, t, transport.Command{Script: `[ ! -e "$1" ] || cat "$1"`})
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", file, err)
+	}
+	return parse(text)
+}
+
+func parse(text []byte) (*record, error) {
+	if len(bytes.TrimSpace(text)) == 0 {
+		return nil, nil
+	}
+	refusal := &module.Refusal{
+		Gate: gate, Want: "the record of the unfinished update", Look: "cat " + file,
+		Fix: "check the cluster yourself, then remove the file",
+	}
+	var r record
+	switch err := json.Unmarshal(text, &r); {
+	case r.Format > format:
+		refusal.Saw, refusal.Fix = file+" is from a newer pxrun", "use that version"
+	case err != nil:
+		refusal.Saw = file + " is damaged: " + err.Error()
+	case r.Mark.IsZero():
+		refusal.Saw = file + " is damaged: it has no mark"
+	default:
+		return &r, nil
+	}
+	return nil, module.Refusals{refusal}
+}
+
+// saveScript counts the bytes, since a cut connection looks like the end of the input.
+const saveScript = `cat >"$1.new" && [ "$(wc -c <"$1.new")" -eq %d ] && mv "$1.new" "$1" || { rm -f "$1.new"; exit 1; }`
+
+func save(ctx context.Context, t module.Target, r record) error {
+	text, err := json.Marshal(r)
+	if err == nil {
+		_, err = onQuorateNode(ctx, t, transport.Command{Script: fmt.Sprintf(saveScript, len(text)), Stdin: text, Mutates: true})
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", file, err)
+	}
+	return nil
+}
+
+func remove(ctx context.Context, t module.Target) error {
+	if _, err := onQuorateNode(ctx, t, transport.Command{Script: `rm -f "$1" "$1.new"`, Mutates: true}); err != nil {
+		return fmt.Errorf("remove %s: %w", file, err)
+	}
+	return nil
+}
+
+// onQuorateNode runs a script with the file as $1. A node without quorum may have an old one.
+func onQuorateNode(ctx context.Context, t module.Target, c transport.Command) ([]byte, error) {
+	c.Script = "# the record of the update\n" +
+		`[ "$(stat -c %a /etc/pve/local)" = 755 ] || { echo "no quorum" >&2; exit 1; }` + "\n" + c.Script
+	c.Argv, c.Timeout, c.Quiet = []string{file}, 20*time.Second, true
+	return members.Ask(ctx, present(t), func(ctx context.Context, node string) ([]byte, error) {
+		r, err := members.Exec(ctx, t, node, c)
+		return r.Stdout, err
+	})
+}
+
+// present are the nodes that no other turn is working on.
+func present(t module.Target) []string {
+	return lists.Filter(t.Cluster().Nodes, func(node string) bool {
+		return t.Block() == nil || !slices.Contains(t.Block().Away, node)
+	})
+}

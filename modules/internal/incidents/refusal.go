@@ -1,0 +1,71 @@
+package incidents
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+)
+
+const gate = "an incident stops the update"
+
+// CheckNames validates the argument accept_incidents.
+func CheckNames(accept []string) error {
+	var errs []error
+	for i, name := range accept {
+		if err := incident.CheckName(name); err != nil {
+			errs = append(errs, schema.At(fmt.Sprintf("accept_incidents[%d]", i), err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// refusal is one for all incidents, so that one override accepts them. updated has the packages by node.
+func refusal(open []incident.Incident, updated map[string][]string, accepted []string) error {
+	if len(open) == 0 {
+		return nil
+	}
+	var looks []string
+	got := map[string][]string{}
+	for _, i := range open {
+		if i.Node != "" && i.Kind != incident.Unread {
+			got[i.Node] = i.Packages
+		}
+		if i.Look != "" && len(looks) < 3 {
+			looks = lists.AppendNew(looks, strings.TrimPrefix("on "+i.Node+": "+i.Look, "on : "))
+		}
+	}
+	maps.Copy(got, updated)
+	return module.Refusals{{
+		Gate:     gate,
+		Saw:      strings.Join(append(slices.Compact(lists.Map(open, incident.Incident.Event)), whoGotWhat(got)...), "\n"),
+		Want:     "no incident since the update began",
+		Look:     strings.Join(looks, "\n"),
+		Fix:      "find out whether the update is the cause, before another node gets it",
+		Override: override(slices.Concat(accepted, names(open))),
+	}}
+}
+
+func override(accept []string) string {
+	return "accept_incidents = [" + strings.Join(lists.Map(accept, strconv.Quote), ", ") + "]"
+}
+
+// whoGotWhat has one line for the nodes that got the same packages.
+func whoGotWhat(got map[string][]string) []string {
+	var lines []string
+	nodes := slices.Sorted(maps.Keys(got))
+	for _, node := range nodes {
+		alike := lists.Filter(nodes, func(other string) bool { return slices.Equal(got[other], got[node]) })
+		if alike[0] == node {
+			lines = append(lines, incident.Got(strings.Join(alike, ", "), got[node]))
+		}
+	}
+	return lines
+}

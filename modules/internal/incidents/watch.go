@@ -1,0 +1,263 @@
+// Package incidents stops an update that goes from node to node, once something has happened since it began (ADR 100).
+package incidents
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+)
+
+const (
+	// patience is how long a doubt may last, such as the silence of an agent whose guest reboots.
+	patience  = 5 * time.Minute
+	lookEvery = 15 * time.Second
+	// abandonedAfter ends an unfinished update without an open incident. What happens later says little about it.
+	abandonedAfter = 14 * 24 * time.Hour
+)
+
+// Watch implements watch.Watch.
+type Watch struct {
+	accept, tolerated []string
+
+	// busy guards the rest. It is held during waits, so it is a channel.
+	busy chan struct{}
+	// record is nil before the first look. stored says that the cluster has one, outdated that that one differs.
+	record           *record
+	stored, outdated bool
+	reading          incident.Reading
+	doubts           []incident.Incident
+	// finish are the nodes that an earlier process has left out of service with the update.
+	finish  []string
+	refused bool
+}
+
+var _ watch.Watch = (*Watch)(nil)
+
+// New takes the names of the incidents to accept, and the nodes that may be down.
+func New(accept, tolerated []string) *Watch {
+	return &Watch{accept: accept, tolerated: tolerated, busy: make(chan struct{}, 1)}
+}
+
+func (w *Watch) lock() (unlock func()) {
+	w.busy <- struct{}{}
+	return func() { <-w.busy }
+}
+
+// Unfinished implements watch.Watch.
+func (w *Watch) Unfinished() bool {
+	defer w.lock()()
+	return w.stored
+}
+
+// Plan implements watch.Watch. A node that is out of service may still be finished, so then it only warns.
+func (w *Watch) Plan(ctx context.Context, t module.Target) error {
+	defer w.lock()()
+	earlier, err := load(ctx, t)
+	if _, damaged := errors.AsType[*module.Refusal](err); damaged {
+		return err
+	}
+	if earlier == nil { // a cluster without quorum is for other gates
+		return nil
+	}
+	w.begin(ctx, t, earlier)
+	w.judge(t, false)
+	open := slices.Concat(w.record.Open, w.doubts)
+	if len(w.record.Open) > 0 && len(w.halfDone(t)) == 0 {
+		return w.refuse(open)
+	}
+	for _, i := range w.record.Open {
+		t.Warn("", "no further node gets the update unless the incident "+i.Name+" is accepted: "+i.String())
+	}
+	for _, i := range w.doubts {
+		t.Warn("", "no further node gets the update while this lasts: "+i.Event())
+	}
+	return nil
+}
+
+// BeforeTurn implements watch.Watch.
+func (w *Watch) BeforeTurn(ctx context.Context, t module.Target) ([]string, error) {
+	defer w.lock()()
+	if err := w.look(ctx, t); err != nil {
+		return nil, err
+	}
+	if len(w.halfDone(t)) > 0 { // its own turn waits until it is healthy
+		return w.finish, w.conclude(ctx, t, nil)
+	}
+	return nil, w.settle(ctx, t)
+}
+
+// BeforeChange implements watch.Watch. The record is on the cluster before the first change.
+func (w *Watch) BeforeChange(ctx context.Context, t module.Target, host string) error {
+	defer w.lock()()
+	if t.Block() != nil && slices.Contains(w.finish, host) {
+		return nil
+	}
+	return w.admit(ctx, t)
+}
+
+// Begin is BeforeChange for nodes that change at the same time: one look serves all.
+func (w *Watch) Begin(ctx context.Context, t module.Target) error {
+	defer w.lock()()
+	if w.stored && !w.refused {
+		return nil
+	}
+	return w.admit(ctx, t)
+}
+
+func (w *Watch) admit(ctx context.Context, t module.Target) error {
+	if err := w.look(ctx, t); err != nil {
+		return err
+	}
+	if err := w.settle(ctx, t); err != nil || w.stored {
+		w.refused = err != nil
+		return err
+	}
+	return w.store(ctx, t)
+}
+
+// End implements watch.Watch.
+func (w *Watch) End(ctx context.Context, t module.Target, how watch.Ending) error {
+	defer w.lock()()
+	if how == watch.Failed && (w.refused || !w.stored) {
+		return nil
+	}
+	if err := w.look(ctx, t); err != nil {
+		return err
+	}
+	var err error
+	if how == watch.Failed { // the failure is not delayed by a wait
+		err = w.conclude(ctx, t, lists.Filter(w.doubts, func(i incident.Incident) bool { return i.Kind == incident.Redundancy }))
+	} else {
+		err = w.settle(ctx, t)
+	}
+	if err != nil || !w.stored || !w.over(t, how) {
+		return err
+	}
+	return remove(ctx, t)
+}
+
+// over reports whether no node is left to protect: all have the update, or none has.
+func (w *Watch) over(t module.Target, how watch.Ending) bool {
+	updated := w.reading.Updated(w.record.Mark)
+	if len(updated) == 0 && w.reading.Whole() && len(w.reading.Report.OutOfService) == 0 {
+		return true
+	}
+	return how == watch.Complete && !slices.ContainsFunc(t.Cluster().Nodes, func(node string) bool {
+		_, has := updated[node]
+		return !has && !t.Selected(node)
+	})
+}
+
+// begin makes the first reading: against the mark of an unfinished update, or for a new mark.
+func (w *Watch) begin(ctx context.Context, t module.Target, earlier *record) {
+	w.record, w.stored = earlier, earlier != nil
+	if earlier != nil {
+		w.read(ctx, t, earlier.Mark)
+		updated := w.reading.Updated(earlier.Mark)
+		w.finish = lists.Filter(w.halfDone(t), func(node string) bool {
+			_, has := updated[node]
+			return has
+		})
+		if len(earlier.Open) > 0 || earlier.Mark.Age(w.reading) < abandonedAfter {
+			return
+		}
+	}
+	w.read(ctx, t, incident.Mark{})
+	w.record, w.outdated = &record{Format: format, Run: t.Run(), Mark: w.reading.Mark()}, true
+}
+
+func (w *Watch) read(ctx context.Context, t module.Target, since incident.Mark) {
+	w.reading = incident.Look(ctx, present(t), t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), since)
+}
+
+func (w *Watch) look(ctx context.Context, t module.Target) error {
+	if w.record != nil && !w.record.Mark.IsZero() {
+		w.read(ctx, t, w.record.Mark)
+	} else {
+		earlier, err := load(ctx, t)
+		if err != nil {
+			return err
+		}
+		w.begin(ctx, t, earlier)
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if w.record.Mark.IsZero() {
+		return errors.New("look for incidents: no node answers")
+	}
+	w.judge(t, false)
+	return nil
+}
+
+func (w *Watch) out(t module.Target) []string { return slices.Concat(t.Block().Out(), w.tolerated) }
+
+// halfDone are the nodes that are out of service, although this process does not work on them.
+func (w *Watch) halfDone(t module.Target) []string {
+	return lists.Filter(t.Cluster().Nodes, func(node string) bool {
+		return w.reading.Report.OutOfService[node] && !slices.Contains(w.out(t), node)
+	})
+}
+
+// judge brings the record up to the last reading.
+func (w *Watch) judge(t module.Target, lasted bool) {
+	found := incident.Find(w.record.Mark, w.reading, incident.Run{Upgrading: true, Out: w.out(t)})
+	next, doubts := w.record.judge(found, w.accept, lasted)
+	for _, name := range next.Accepted[len(w.record.Accepted):] {
+		i := lists.First(slices.Concat(w.record.Open, found), func(i incident.Incident) bool { return i.Name == name })
+		t.Record(i.Node, module.Reading{Gate: "incidents", Saw: i.Event(), Want: "no incident", Override: override([]string{name})})
+	}
+	if len(doubts) == 0 {
+		next.Mark = next.Mark.Follow(w.reading)
+	}
+	w.outdated = w.outdated || !next.sameIncidents(*w.record)
+	w.record, w.doubts = &next, doubts
+}
+
+// settle waits until the doubts have passed or have lasted, unless there is an incident anyway.
+func (w *Watch) settle(ctx context.Context, t module.Target) error {
+	for waited := time.Duration(0); len(w.doubts) > 0 && len(w.record.Open) == 0; waited += lookEvery {
+		if waited == 0 {
+			t.Warn("", "waiting up to 5 minutes for this to pass: "+w.doubts[0].Event())
+		}
+		if waited >= patience {
+			w.judge(t, true)
+			break
+		}
+		if err := t.Sleep(ctx, lookEvery); err != nil {
+			return err
+		}
+		if err := w.look(ctx, t); err != nil {
+			return err
+		}
+	}
+	return w.conclude(ctx, t, w.doubts)
+}
+
+// conclude stores what has changed, and refuses the open incidents and the given doubts.
+func (w *Watch) conclude(ctx context.Context, t module.Target, doubts []incident.Incident) error {
+	var unsaved error
+	if w.stored && w.outdated {
+		unsaved = w.store(ctx, t)
+	}
+	return errors.Join(w.refuse(slices.Concat(w.record.Open, doubts)), unsaved)
+}
+
+func (w *Watch) store(ctx context.Context, t module.Target) error {
+	if err := save(ctx, t, *w.record); err != nil {
+		return err
+	}
+	w.stored, w.outdated = true, false
+	return nil
+}
+
+func (w *Watch) refuse(open []incident.Incident) error {
+	return refusal(open, w.reading.Updated(w.record.Mark), w.accept)
+}

@@ -1,0 +1,100 @@
+package incidents
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/stretchr/testify/require"
+)
+
+func TestWhatARecordKeeps(t *testing.T) {
+	type list = []incident.Incident
+	crash := incident.Incident{Name: "crash:a:vm100@1", Kind: incident.Crash}
+	again := incident.Incident{Name: "crash:a:vm100@2", Kind: incident.Crash}
+	agent := incident.Incident{Name: "agent:a:vm100", Kind: incident.Agent, Seen: true}
+	silent := incident.Incident{Name: "unread:a", Kind: incident.Unread, Seen: true}
+	for name, c := range map[string]struct {
+		before, want  record
+		found, doubts list
+		accept        []string
+		lasted        bool
+	}{
+		"a new incident":          {found: list{crash}, want: record{Open: list{crash}}},
+		"one whose trace is gone": {before: record{Open: list{crash, agent}}, want: record{Open: list{crash, agent}}},
+		"an acceptance": {
+			before: record{Open: list{crash}}, accept: []string{"crash:*"}, want: record{Accepted: []string{crash.Name}},
+		},
+		"an earlier acceptance": {
+			before: record{Accepted: []string{crash.Name}}, found: list{crash}, want: record{Accepted: []string{crash.Name}},
+		},
+		"a repetition": {
+			before: record{Open: list{crash}}, found: list{again}, accept: []string{crash.Name}, want: record{Open: list{again}},
+		},
+		"a doubt":                 {found: list{agent}, doubts: list{agent}},
+		"doubts that have lasted": {found: list{agent, silent}, lasted: true, want: record{Open: list{agent}}, doubts: list{silent}},
+	} {
+		next, doubts := c.before.judge(c.found, c.accept, c.lasted)
+		require.Equal(t, c.want, next, name)
+		require.Equal(t, c.doubts, doubts, name)
+	}
+}
+
+func TestFormatOneOpensAndDamageIsRefused(t *testing.T) {
+	r, err := parse([]byte(`{"format":1,"run":"r","mark":{"nodes":{"a":{"at":"2026-03-01T02:00:00Z","boot":"b",` +
+		`"running":["vm100"],"agents":["vm100"]}},"known":["backup:100"]},"accepted":["boot:a@1"],"open":[{` +
+		`"name":"paused:a:vm100","kind":"paused","node":"a","at":"2026-03-01T02:00:00Z","seen":true,"what":"w",` +
+		`"look":"l","packages":["p 1"]}]}`))
+	require.NoError(t, err)
+	at, guests := time.Date(2026, 3, 1, 2, 0, 0, 0, time.UTC), []string{"vm100"}
+	require.Equal(t, &record{
+		Format: 1, Run: "r", Accepted: []string{"boot:a@1"},
+		Mark: incident.Mark{
+			Nodes: map[string]incident.NodeMark{"a": {At: at, Boot: "b", Running: guests, Agents: guests}},
+			Known: []string{"backup:100"},
+		},
+		Open: []incident.Incident{{
+			Name: "paused:a:vm100", Kind: incident.Paused, Node: "a", At: at, Seen: true, What: "w", Look: "l",
+			Packages: []string{"p 1"},
+		}},
+	}, r)
+	for text, says := range map[string]string{`{"format":1,"ma`: "damaged", `{}`: "no mark", `{"format":2}`: "newer"} {
+		_, err := parse([]byte(text))
+		require.ErrorContains(t, err, says)
+	}
+}
+
+func TestAResetBindsEveryLaterWatchUntilItIsAccepted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tgt, ctx := labkit.New(t, 3, nil), t.Context()
+		tgt.Form()
+		first := New(nil, nil)
+		require.NoError(t, first.BeforeChange(ctx, tgt, "pve1"))
+		tgt.Must("pve1", `echo "$(date '+%F %T') upgrade corosync:amd64 3.1.9-1 3.1.9-2" >>/var/log/dpkg.log`)
+		require.NoError(t, first.End(ctx, tgt, watch.Postponed))
+
+		tgt.Lab.Machine("pve3").PowerOff()
+		require.ErrorContains(t, New(nil, nil).BeforeChange(ctx, tgt, "pve2"), "pve3: it does not answer")
+		tgt.Lab.Machine("pve3").PowerOn()
+		require.NoError(t, tgt.Sleep(ctx, 3*time.Minute))
+
+		_, turn := New(nil, nil).BeforeTurn(ctx, tgt)
+		for _, err := range []error{
+			turn, New(nil, nil).Plan(ctx, tgt), New(nil, nil).Begin(ctx, tgt), New(nil, nil).End(ctx, tgt, watch.Complete),
+		} {
+			refusal, refused := errors.AsType[*module.Refusal](err)
+			require.True(t, refused, err)
+			require.Contains(t, refusal.Saw, "pve3: it booted without a shutdown")
+			require.Contains(t, refusal.Saw, "pve1 got corosync 3.1.9-2")
+		}
+
+		require.NoError(t, New([]string{"boot:pve3"}, nil).BeforeChange(ctx, tgt, "pve2"))
+		require.NoError(t, New(nil, nil).End(ctx, tgt, watch.Complete))
+		tgt.Must("pve2", "test ! -e "+file)
+	})
+}

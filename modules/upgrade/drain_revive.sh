@@ -1,0 +1,72 @@
+since=
+# locate sets at and status: where the guest is, and how. A guest that was removed is "gone".
+locate() {
+	at= status=unknown
+	list=$(timeout -k 1 10 cat /etc/pve/.vmlist) || return 0
+	at=$(printf '%s\n' "$list" | sed -n "s/^\"$id\": *{ *\"node\": *\"\([^\"]*\)\".*/\1/p")
+	[ -n "$at" ] || { status=gone; return 0; }
+	status=$(on "$at" "$tool status $id" 2>/dev/null | sed -n 's/^status: //p')
+	status=${status:-unknown}
+}
+down() { echo "${sid%:*} $id ran before, and $1" >&2; exit 1; }
+within() {
+	rounds=$(($1 / 2))
+	shift
+	until "$@"; do
+		rounds=$((rounds - 1))
+		[ "$rounds" -gt 0 ] || return 1
+		sleep 2
+	done
+}
+service_has() { tr -d ' \n' </etc/pve/ha/manager_status | grep -q "\"$sid\":{[^}]*\"$1\":\"$2\""; }
+rests_at_home() { service_has node "$home" && service_has state stopped; }
+ha_done() {
+	locate
+	[ "$status" = running ] || service_has state error || [ "$(ha_state "$sid")" != started ]
+}
+# Only "disabled" ends the state error. The note tells a later attempt that no person has asked for that.
+by_ha() {
+	note=@stopped@$sid
+	within 300 ha_done
+	[ "$status" != running ] || return 0
+	if service_has state error && [ "$(ha_state "$sid")" = started ]; then
+		on "$home" "date +%s >'$note'" && ha_manager set "$sid" --state disabled
+	fi
+	if [ "$(ha_state "$sid")" = disabled ] && on "$home" "test -e '$note'"; then
+		within 120 service_has state stopped
+		rests_at_home || { ha_manager migrate "$sid" "$home" && within 600 rests_at_home; }
+		ha_manager set "$sid" --state started || down "is disabled in HA: ha-manager set $sid --state started"
+		on "$home" "rm -f '$note'"
+		within 300 ha_done
+	fi
+	[ "$status" = running ] || [ "$(ha_state "$sid")" != started ] ||
+		down "the HA manager does not get it to run on $at (look: ha-manager status)"
+}
+order_on() { tasks=$(on "$1" "$task_log") && printf '%s\n' "$tasks" | last_order "$id" "${since:-0}"; }
+wanted_stopped() {
+	[ -n "$since" ] || since=$(on "$home" "cat @ledger@" 2>/dev/null | sed -n 's/.*"since":\([0-9]*\).*/\1/p')
+	order=$(order_on "$at") || down "does not run on $at, whose tasks cannot be read"
+	case $order in start) return 1 ;; stop*) return 0 ;; esac
+	[ "$at" = "$home" ] || [ "$at" = "$away" ] || return 0
+	[ "$(order_on "$home")" = stop-and-move ] || [ "$(order_on "$away")" = stop-and-move ]
+}
+# revive SID HOME TARGET
+revive() (
+	sid=$1 id=${1#*:} home=$2 away=${3:-$2} tool=qm
+	[ "${sid%:*}" = vm ] || tool=pct
+	locate
+	case $status in running | paused | suspended | prelaunch | gone) exit 0 ;; esac
+	[ -n "$at" ] || down "/etc/pve does not say where it is"
+	managed=$(ha_state "$sid") || down "its HA state cannot be read"
+	if [ "${managed:-ignored}" != ignored ]; then by_ha; exit; fi
+	[ "$status" = stopped ] || down "its status on $at is $status (look: $tool status $id)"
+	if wanted_stopped; then echo "@caveat@$id was stopped on purpose, and stays so on $at"; exit 0; fi
+	if [ "$at" = "$away" ] && [ "$at" != "$home" ]; then
+		on "$at" "systemd-run --quiet --collect --wait --unit=pxrun-back-$id $tool migrate $id '$home'" 7200 >/dev/null 2>&1
+		locate
+	fi
+	said=$(on "$at" "$tool start $id" 300 2>&1 | tail -n 1)
+	locate
+	[ "$status" = running ] || down "does not start on $at: $said"
+	[ "$at" = "$home" ] || echo "@caveat@$id was started on $at, and stays there"
+)

@@ -1,0 +1,218 @@
+package upgrade
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/stretchr/testify/require"
+)
+
+// guestEvent is something that happens to guest 100, which a drain sends from pve2 to pve1.
+type guestEvent func(*labkit.Target)
+
+func typed(node, script string) guestEvent {
+	return func(tgt *labkit.Target) { tgt.Must(node, script) }
+}
+
+func crashesOn(node string) guestEvent {
+	return func(tgt *labkit.Target) { tgt.Fault(lab.Fault{Kind: "guest-crash", Target: node, Value: "100"}) }
+}
+
+func noStartOn(nodes ...string) guestEvent {
+	return func(tgt *labkit.Target) {
+		for _, node := range nodes {
+			tgt.Fault(lab.Fault{Kind: "fail", Target: node, Phase: "guest:start", Every: true, Value: "it is broken"})
+		}
+	}
+}
+
+func happen(tgt *labkit.Target, events []guestEvent) {
+	for _, e := range events {
+		e(tgt)
+	}
+}
+
+func oneGuest(t *testing.T, kind string, managed bool) *labkit.Target {
+	t.Helper()
+	tgt, g := drainLab(t, nil), onSAN(100)
+	g.Type = kind
+	addGuest(t, tgt, "pve2", g)
+	if managed {
+		tgt.Must("pve1", "ha-manager add 100 --state started")
+		tgt.Eventually("pve1", "ha-manager status | grep -q ':100 (pve2, started)'")
+	}
+	return tgt
+}
+
+const restartAndReturn = "containers = \"restart_container\"\nbring_home = \"moved\""
+
+func TestAfterARevertAGuestRunsOrIsNamed(t *testing.T) {
+	t.Parallel()
+	type events = []guestEvent
+	home := []string{"pve2"}
+	givenUp := typed("pve1", "until ha-manager status | grep -q ':100 .*error'; do sleep 5; done")
+	for name, c := range map[string]struct {
+		kind, args    string
+		ha            bool
+		before, after events // the drain
+		drain, revert string // their errors
+		runs          []string
+	}{
+		"no start on the target": {kind: "lxc", before: events{noStartOn("pve1")}, drain: "does not run there", runs: home},
+		"no start anywhere": {
+			kind: "lxc", before: events{noStartOn("pve1", "pve2")},
+			drain: "does not run there", revert: "ct 100 ran before, and does not start on pve2",
+		},
+		"no start at home":          {kind: "lxc", after: events{noStartOn("pve2")}, runs: []string{"pve1"}},
+		"a crash":                   {after: events{crashesOn("pve1")}, runs: home},
+		"a crash, not to come home": {args: `bring_home = "never"`, after: events{crashesOn("pve1")}, runs: home},
+		"a crash after a restart":   {after: events{typed("pve1", "qm stop 100; qm start 100"), crashesOn("pve1")}, runs: home},
+		"a crash where it was left": {args: `guests = { "100" = "leave" }`, after: events{crashesOn("pve2")}, runs: home},
+		"shut down for the drain":   {args: `guests = { "100" = "shutdown" }`, runs: home},
+		"stopped by a person":       {after: events{typed("pve1", "qm shutdown 100")}},
+		"stopped and taken home":    {after: events{typed("pve1", "qm stop 100; qm migrate 100 pve2")}},
+		"stopped and moved on":      {kind: "lxc", after: events{typed("pve1", "pct stop 100; pct migrate 100 pve3")}},
+		"removed":                   {after: events{typed("pve1", "qm stop 100; qm destroy 100")}},
+		"HA, stopped by a person":   {ha: true, after: events{typed("pve1", "ha-manager set vm:100 --state disabled; sleep 60")}},
+		"HA, in state error": {
+			kind: "lxc", ha: true, before: events{noStartOn("pve1", "pve3")}, after: events{givenUp},
+			drain: "ct 100 (guest100) does not start on pve1", runs: home,
+		},
+		"HA, no start anywhere": {
+			ha: true, after: events{noStartOn("pve1", "pve2", "pve3"), crashesOn("pve1")},
+			revert: "vm 100 ran before, and the HA manager does not get it to run",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				tgt := oneGuest(t, c.kind, c.ha)
+				if c.args == "" {
+					c.args = restartAndReturn
+				}
+				changes, err := tgt.Plan(drainModule(), c.args)
+				require.NoError(t, err)
+				happen(tgt, c.before)
+				failsWith(t, tgt.Apply(changes), c.drain)
+				happen(tgt, c.after)
+				failsWith(t, tryUndos(t, tgt, changes), c.revert)
+				require.Equal(t, c.runs, tgt.Lab.Guests().Where(100))
+			})
+		})
+	}
+}
+
+func failsWith(t *testing.T, err error, text string) {
+	t.Helper()
+	if text == "" {
+		require.NoError(t, err)
+		return
+	}
+	require.ErrorContains(t, err, text)
+}
+
+func tryUndos(t *testing.T, tgt *labkit.Target, changes []module.Change) (failed error) {
+	t.Helper()
+	for _, c := range slices.Backward(changes) {
+		if c.Undo == nil {
+			continue
+		}
+		r, err := tgt.Conns[c.Undo.Host].Run(t.Context(), c.Undo.Command)
+		failed = errors.Join(failed, err, r.Err(c.Undo.Command))
+	}
+	return failed
+}
+
+func TestOrdinaryLifeFailsNeitherDrainNorRelease(t *testing.T) {
+	t.Parallel()
+	for script, runs := range map[string]bool{
+		"qm shutdown 100":                               false,
+		"qm stop 100; qm migrate 100 pve3":              false,
+		"qm stop 100; qm destroy 100":                   false,
+		"qm migrate 100 pve3 --online 1":                true,
+		"qm reboot 100; sleep 5":                        true,
+		"kill $(cat /run/qemu-server/100.pid); sleep 5": true, // no task, as after a shutdown from within
+	} {
+		for _, moment := range []string{"in the drain", "between", "in the release"} {
+			t.Run(script+" "+moment, func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) {
+					tgt := oneGuest(t, "", false)
+					at := func(now string) {
+						if now == moment {
+							tgt.Must(tgt.Lab.Guests().Where(100)[0], script)
+						}
+					}
+					changes, err := tgt.Plan(drainModule(), restartAndReturn)
+					require.NoError(t, err)
+					at("in the drain")
+					require.NoError(t, tgt.Apply(changes))
+					at("between")
+					changes, err = tgt.Plan(release(), "")
+					require.NoError(t, err)
+					at("in the release")
+					require.NoError(t, tgt.Apply(changes))
+					require.Equal(t, runs, len(tgt.Lab.Guests().Where(100)) == 1)
+				})
+			})
+		}
+	}
+}
+
+func TestNoGuestFollowsOneThatDidNotStart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt, big := oneGuest(t, "lxc", false), onSAN(200)
+		big.MemoryMiB = 8192
+		addGuest(t, tgt, "pve3", big)
+		addGuest(t, tgt, "pve2", onSAN(101))
+		noStartOn("pve1")(tgt)
+		changes, err := tgt.Plan(drainModule(), restartAndReturn)
+		require.NoError(t, err)
+		first := make(chan error)
+		go func() { first <- tgt.Apply(changes[:2]) }()
+		tgt.Eventually("pve2", "grep -q :vzmigrate:100: /var/log/pve/tasks/index && sleep 5")
+		require.ErrorContains(t, tgt.Apply(changes[2:]), "not begun: the move of ct 100 (guest100) to pve1 has just failed")
+		require.Error(t, <-first)
+	})
+}
+
+func TestOvercommitHoldsWhenTheGuestMoves(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := oneGuest(t, "lxc", false)
+		tgt.Must("pve2", "pct set 100 --memory 900000")
+		_, err := tgt.Plan(drainModule(), restartAndReturn)
+		require.ErrorContains(t, err, "overcommit = true")
+		tgt.Converge(drainModule(), restartAndReturn+"\novercommit = true")
+	})
+}
+
+func TestTheLastOrderForAGuest(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labkit.New(t, 1, nil)
+		for tasks, want := range map[string]string{
+			"qmstop:100":                                    "",
+			"old: qmstop:1000":                              "",
+			"old: stopall: qmshutdown:100":                  orderStop,
+			"old: stopall: qmshutdown:100 boot:":            "start",
+			"old: qmshutdown:100 stopall: boot:":            orderStop,
+			"old: stopall: boot: vzstop:100 boot:":          orderStop,
+			"old: stopall: qmstop:100 stopall: boot:":       orderStop,
+			"old: vzstart:100 vzshutdown:100 vzmigrate:100": orderStopAndMove,
+		} {
+			tgt.Must("pve1", "n=4026531840; for task in "+tasks+`; do
+				n=$((n + 1)); printf "UPID:pve1:00000001:00000001:%08X:$task:root@pam: F0000009 OK\n" $n
+			done >/var/log/pve/tasks/index; : >/var/log/pve/tasks/active`)
+			order, err := lastOrder(t.Context(), tgt, "pve1", 100, 0xF0000002)
+			require.NoError(t, err)
+			require.Equal(t, want, order, tasks)
+		}
+	})
+}

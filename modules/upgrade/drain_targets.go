@@ -1,0 +1,48 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+)
+
+// doubts are the moves of a drain whose task has failed. It takes a while to see what has become of such a guest, and no
+// other sets out for its target meanwhile.
+type doubts struct {
+	mu  sync.Mutex
+	all []*doubt
+}
+
+type doubt struct {
+	guest, target string
+	settled       chan struct{}
+	failed        bool // valid once it is settled
+}
+
+func (d *doubts) raise(one *doubt) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.all = append(d.all, one)
+}
+
+// await waits for the doubts about a target, each of which ends with its move. It fails if one of those has.
+func (d *doubts) await(ctx context.Context, target string) error {
+	d.mu.Lock()
+	all := slices.Clone(d.all)
+	d.mu.Unlock()
+	for _, one := range all {
+		if one.target != target {
+			continue
+		}
+		select {
+		case <-one.settled:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		if one.failed {
+			return fmt.Errorf("not begun: the move of %s to %s has just failed", one.guest, target)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,171 @@
+package upgrade
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+)
+
+// turns are the latest ledgers of a cluster's nodes. They tell any run, on any machine, which node has gone first.
+type turns struct {
+	finished []*ledger // of the block's nodes that need nothing more
+	waiting  []*ledger // of those with work
+	outside  []*ledger // of nodes that --limit leaves out, and that may have the update
+}
+
+// unproved is the node that has gone first and that no second one has followed; "" if there is none. opening says that
+// this run has finished no node.
+func (t turns) unproved(run string) (node string, opening bool) {
+	ofRun := func(run string) func(*ledger) bool { return func(l *ledger) bool { return l.Run == run } }
+	switch own := lists.Filter(t.finished, ofRun(run)); {
+	case len(own) == 1:
+		return own[0].Node, false
+	case len(own) > 1:
+		return "", false
+	}
+	earlier := slices.Concat(t.finished, t.outside)
+	if len(earlier) == 0 {
+		return "", true
+	}
+	latest := slices.MaxFunc(earlier, func(a, b *ledger) int { return cmp.Compare(a.Since, b.Since) })
+	ahead := lists.Filter(t.finished, func(l *ledger) bool {
+		return !slices.ContainsFunc(t.waiting, func(w *ledger) bool { return w.Since > l.Since || w.Run == l.Run })
+	})
+	if len(ahead) > 1 || len(lists.Filter(earlier, ofRun(latest.Run))) > 1 {
+		return "", true
+	}
+	return latest.Node, true
+}
+
+// turnsOf sorts the latest ledgers by what a block has to do with their nodes.
+func (w *world) turnsOf(t module.Target, r module.Roll, left []rolling.Node) (all turns) {
+	for _, node := range slices.Sorted(maps.Keys(w.latest)) {
+		l := w.latest[node]
+		switch h, inBlock := r.Find(node); {
+		case slices.Contains(r.Done, node), r.Planning && h.Idle != "":
+			all.finished = append(all.finished, l)
+		case inBlock:
+			all.waiting = append(all.waiting, l)
+		case !t.Selected(node) && w.ledgers[node] == nil && !w.behind(node, left):
+			all.outside = append(all.outside, l)
+		}
+	}
+	return all
+}
+
+// behind reports whether a node is known to lack versions that others are about to get.
+func (w *world) behind(node string, others []rolling.Node) bool {
+	has := w.Nodes[node]
+	return has == nil || slices.ContainsFunc(others, func(n rolling.Node) bool {
+		return pve.CompareVersions(has.QEMU, n.Work.QEMU) < 0 || pve.CompareVersions(has.Manager, n.Work.Manager) < 0
+	})
+}
+
+// soak is what the proof of a block has to arrange.
+func (w *world) soak(ctx context.Context, t module.Target, r module.Roll, left []rolling.Node) (*rolling.Soak, error) {
+	s := &rolling.Soak{Seconds: r.Soak.Seconds()}
+	s.First, s.Opening = w.turnsOf(t, r, left).unproved(t.Run())
+	if s.Opening && r.Soak == 0 {
+		s.First = "" // such a block, as that of a maintenance, need not continue an earlier run
+	}
+	if s.First == "" || len(r.Away) > 0 {
+		return s, nil
+	}
+	if n := w.Nodes[s.First]; n != nil && n.Err == nil && (r.Soak == 0 || len(n.Running) == 0) {
+		// No age matters, which saves a round trip.
+		s.Ran = witnessesOf(guest.Uptimes{Running: n.Running}, w.Site, w.latest[s.First])
+		return s, nil
+	}
+	var err error
+	s.Ran, err = w.witnesses(ctx, t, s.First)
+	return s, err
+}
+
+// witnesses reads the guests that prove a finished node.
+func (w *world) witnesses(ctx context.Context, t module.Target, node string) ([]rolling.Witness, error) {
+	conn, err := t.Conn(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	u, err := guest.ReadUptimes(ctx, node, conn)
+	if err != nil {
+		return nil, err
+	}
+	return witnessesOf(u, w.Site, w.latest[node]), nil
+}
+
+// witnessesOf leaves out paused guests, and those that have run on through the node's turn: they use the old programs.
+func witnessesOf(u guest.Uptimes, site *guest.Site, turn *ledger) (all []rolling.Witness) {
+	for _, id := range slices.Sorted(maps.Keys(u.Running)) {
+		g, known := site.Guest(id)
+		if !known {
+			g = guest.Guest{ID: id, Kind: u.Running[id]}
+		}
+		d, _ := turn.find(g.SID())
+		ranOn := d.mayRun() && u.Now.Add(-u.Ages[id]).Unix() <= turn.Since
+		if !ranOn && !g.Paused() {
+			all = append(all, rolling.Witness{Guest: g.String(), Kind: g.Kind, Seconds: u.Ages[id].Seconds()})
+		}
+	}
+	return all
+}
+
+// trialsOf are the trials of a proof for the engine.
+func (w *world) trialsOf(p rolling.Proof) (all []module.Trial) {
+	for _, trial := range p.Trials {
+		out := module.Trial{
+			First: trial.First, Second: trial.Second, Wait: rolling.Duration(trial.Wait), Loads: trial.Loads,
+		}
+		// The HA manager may close a gap, against the prediction.
+		if trial.Loads || trial.Wait > 0 || len(trial.Gaps) > 0 {
+			out.Await = func(ctx context.Context, t module.Target, sleep func(string, time.Duration) error) error {
+				return w.awaitTrial(ctx, t, trial, sleep)
+			}
+		}
+		all = append(all, out)
+	}
+	return all
+}
+
+// awaitTrial waits for what the guests on the first node lack of the soak time. Whether one that is gone afterwards has
+// crashed or was stopped is for the look for incidents to say.
+func (w *world) awaitTrial(
+	ctx context.Context, t module.Target, trial rolling.Trial, sleep func(string, time.Duration) error,
+) error {
+	ran, err := w.witnesses(ctx, t, trial.First)
+	if err != nil {
+		return err
+	}
+	var names []string
+	left := 0.0
+	for _, g := range rolling.Oldest(ran) {
+		names, left = append(names, g.Guest), max(left, trial.Soak-g.Seconds)
+	}
+	if left > 0 {
+		soak := humanize.Span(rolling.Duration(trial.Soak))
+		until := fmt.Sprintf("%s has run %s for %s", trial.First, strings.Join(names, " and "), soak)
+		if err := sleep(until, rolling.Duration(left)); err != nil {
+			return err
+		}
+		if ran, err = w.witnesses(ctx, t, trial.First); err != nil {
+			return err
+		}
+	}
+	for _, kind := range trial.Kinds {
+		if !slices.ContainsFunc(ran, func(g rolling.Witness) bool { return g.Kind == kind }) {
+			t.Warn(trial.First, fmt.Sprintf("it is not proved with a %s: none runs on it now", rolling.Noun(kind)))
+		}
+	}
+	return nil
+}

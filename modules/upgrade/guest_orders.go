@@ -1,0 +1,115 @@
+package upgrade
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
+)
+
+// ordersScript defines last_order, which reads a node's task log and prints the last order for a guest since a time. A
+// stop between stopall and the node's boot is part of a reboot. The log is rotated at 50 kB (libpve-common-perl 9,
+// RESTEnvironment.pm, active_workers).
+//
+//go:embed guest_orders.sh
+var ordersScript string
+
+// What last_order prints, besides "start" and nothing.
+const (
+	orderStop        = "stop"
+	orderStopAndMove = "stop-and-move"
+)
+
+func lastOrder(ctx context.Context, t module.Target, node string, id int, since int64) (string, error) {
+	r, err := members.Try(ctx, t, node, transport.Command{
+		Script: ordersScript + `sh -c "$task_log" | last_order "$1" "$2"`,
+		Argv:   []string{strconv.Itoa(id), strconv.FormatInt(since, 10)}, Timeout: 20 * time.Second,
+	})
+	return r.Out(), err
+}
+
+// stoppedByHand reports whether somebody has stopped a guest since a time: it is meant to be stopped then. That may have
+// been on one of the earlier nodes, before it was moved.
+func stoppedByHand(ctx context.Context, t module.Target, g guest.Guest, since int64, earlier ...string) (bool, error) {
+	if g.ByHA() { // the tasks of the HA manager look like a person's
+		return g.Managed.State == "stopped" || g.Managed.State == "disabled", nil
+	}
+	order, err := lastOrder(ctx, t, g.Node, g.ID, since)
+	if order != "" || err != nil {
+		return order == orderStop || order == orderStopAndMove, err
+	}
+	for _, node := range earlier {
+		if node == "" || node == g.Node {
+			continue
+		}
+		if order, err := lastOrder(ctx, t, node, g.ID, since); order == orderStopAndMove || err != nil {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// heldByTask reports whether a guest is locked by a task that is still running, such as a backup that has stopped it.
+func heldByTask(ctx context.Context, t module.Target, g guest.Guest) bool {
+	if g.Lock == "" {
+		return false
+	}
+	return slices.ContainsFunc(gates.Read(ctx, t, g.Node, gates.ReadOptions{NoCeph: true}).Workers, func(w gates.Worker) bool {
+		if w.Type == "vzdump" { // a job for several guests names none
+			return g.Lock == "backup"
+		}
+		return w.ID == strconv.Itoa(g.ID) && w.Type != "vncproxy"
+	})
+}
+
+// overtaken says why a move that has failed is not needed any more; "" if it is. since is when it was decided.
+func overtaken(ctx context.Context, t module.Target, j *moves.Move, failed error, since int64) string {
+	if errors.Is(failed, moves.ErrStopped) {
+		return j.Guest.String() + " has stopped meanwhile, and stays on " + j.Guest.Node
+	}
+	_, hangs := errors.AsType[*members.HungError](failed)
+	_, lost := errors.AsType[*members.LostError](failed)
+	if failed == nil || hangs || lost {
+		return ""
+	}
+	site, err := moves.Again(ctx, t, j.Actor, j.Guest.Node, j.Target)
+	if err != nil {
+		return ""
+	}
+	g, exists := site.Guest(j.Guest.ID)
+	switch runs, known := site.Runs(g); {
+	case !exists:
+		return j.Guest.String() + " was removed meanwhile"
+	case g.Node != j.Guest.Node && g.Node != j.Target:
+		return fmt.Sprintf("%s was moved to %s outside this run", g, g.Node)
+	case known && !runs:
+		if byHand, _ := stoppedByHand(ctx, t, g, since, j.Guest.Node); byHand { // in doubt the move has failed
+			return g.String() + " was stopped outside this run"
+		}
+	}
+	return ""
+}
+
+// takenOver reports whether somebody has removed, moved or stopped a guest that was to be started at a time.
+func takenOver(ctx context.Context, t module.Target, was guest.Guest, since int64) bool {
+	site, err := moves.Read(ctx, t, was.Node)
+	if err != nil {
+		return false
+	}
+	g, exists := site.Guest(was.ID)
+	if !exists || (g.Node != was.Node && !g.ByHA()) {
+		return true
+	}
+	byHand, _ := stoppedByHand(ctx, t, g, since) // in doubt the start has failed
+	return byHand && since > 0
+}

@@ -1,0 +1,192 @@
+package rolling_test
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/stretchr/testify/require"
+)
+
+func oneOf[T any](r *rand.Rand, all ...T) T { return all[r.IntN(len(all))] }
+
+// The guests that a night adds to those of draw.
+const (
+	plainVM = 150 + iota
+	container
+	replicated
+	brokenVM
+	firstNew
+)
+
+// drawBusy makes a cluster in which most symptoms can show.
+func drawBusy(r *rand.Rand) shape {
+	s := draw(r)
+	s.args[slices.Index(s.args, "soak=10s")] = "soak=" + oneOf(r, "10s", "1m", "3m")
+	s.zfs = r.IntN(3) == 0
+	add := func(id int, kind, storage string, ha bool) {
+		spec := guest.Spec{ID: id, Type: kind, Running: true, Disks: []guest.Disk{{Storage: storage, SizeGiB: 1}}}
+		s.guests = append(s.guests, placed{node: anyNode(r, s), Spec: spec, ha: ha, mayStop: kind == "lxc"})
+	}
+	add(plainVM, "qemu", "san", r.IntN(2) == 0)
+	add(container, "lxc", "san", r.IntN(2) == 0)
+	if s.zfs {
+		add(replicated, "qemu", "tank", false)
+	}
+	for i, g := range s.guests {
+		s.guests[i].Agent = g.Type != "lxc" && r.IntN(3) > 0
+	}
+	return s
+}
+
+// symptom is a fault of the lab that comes with a bad update.
+type symptom struct {
+	kind, value string
+	phase       string // "" if it may come at any moment
+	fits        func(shape) bool
+	// latency is how long the node takes to show it to anybody.
+	latency time.Duration
+}
+
+const statusRound = 10 * time.Second // of pvestatd
+
+func hasZFS(s shape) bool { return s.zfs }
+
+var symptoms = []symptom{
+	{kind: "reset"},
+	{kind: "kernel-oops"},
+	{kind: "nic-hang"},
+	{kind: "daemon-crash", value: "pvedaemon"},
+	{kind: "daemon-crash", value: "pvestatd"},
+	{kind: "daemon-crash", value: "pve-cluster"},
+	{kind: "daemon-crash", value: "corosync"},
+	{kind: "daemon-crash", value: "ceph-osd", fits: hasCeph},
+	{kind: "daemon-crash", value: "ceph-mgr", fits: hasCeph},
+	{kind: "zfs-pool", value: "tank:degraded", fits: hasZFS},
+	{kind: "guest-crash", phase: "guest:arrived:vm"},
+	{kind: "guest-crash", phase: "guest:arrived:ct"},
+	{kind: "guest-kill", phase: "guest:arrived"},
+	{kind: "guest-oom", phase: "guest:arrived:vm"},
+	{kind: "guest-io-error", phase: "guest:arrived:vm", latency: statusRound},
+	{kind: "guest-internal-error", phase: "guest:arrived:vm", latency: statusRound},
+	{kind: "guest-agent-silent", phase: "guest:arrived:vm"},
+	{kind: "fail", value: "start failed: QEMU exited with code 1", phase: "guest:start:vm"},
+	{kind: "fail", value: "startup for container failed", phase: "guest:start:ct"},
+	{kind: "fail", value: "job failed with err -5 - Input/output error", phase: "backup:run"},
+	{kind: "fail", value: "command 'zfs send' failed: exit code 1", phase: "replication:sync", fits: hasZFS},
+}
+
+// drawUpdate makes two of three updates bad, most of them on every node.
+func (n *night) drawUpdate(r *rand.Rand) symptom {
+	if r.IntN(3) == 0 {
+		return symptom{}
+	}
+	s := oneOf(r, lists.Filter(symptoms, func(s symptom) bool { return s.fits == nil || s.fits(n.shape) })...)
+	f := lab.Fault{
+		Kind: s.kind, Value: s.value, Target: oneOf(r, "", "", "", anyNode(r, n.shape)),
+		Package: oneOf(r, "pve-manager="+n.shape.next(), "qemu-server"),
+		Phase:   cmp.Or(s.phase, oneOf(r, "", "boot:done", "guest:arrived")),
+	}
+	switch s.kind {
+	case "fail", "guest-agent-silent":
+		f.Every = true
+	default:
+		f.After = time.Duration(oneOf(r, 0, r.IntN(30), r.IntN(300))) * time.Second
+	}
+	n.fault(f)
+	if s.phase == "backup:run" {
+		for range 3 * n.shape.nodes {
+			n.sometimes(r, "vzdump ID")
+		}
+	}
+	return s
+}
+
+// drawPast gives the cluster its jobs, and what was broken before the night.
+func (n *night) drawPast(r *rand.Rand) {
+	if n.shape.zfs {
+		from := n.w.lab.Guests().Where(replicated)[0]
+		to := oneOf(r, lists.Filter(n.shape.names(), func(node string) bool { return node != from })...)
+		n.w.must(from, fmt.Sprintf("pvesr create-local-job %d-0 %s --schedule '*/2'", replicated, to))
+	}
+	node := anyNode(r, n.shape)
+	switch kind := oneOf(r, "", "", "kernel-oops", "nic-hang", "daemon-crash", "guest-agent-silent", "start"); kind {
+	case "":
+	case "start":
+		spec := guest.Spec{ID: brokenVM, Options: map[string]string{"net0": "virtio,bridge=gone"}}
+		require.NoError(n.t, n.w.lab.AddGuest(n.ctx, node, spec))
+		start := func() { n.command(node, fmt.Sprintf("qm start %d", brokenVM)) }
+		start()
+		n.later(time.Minute+sometime(r, n.shape), start)
+	default:
+		n.happen(lab.Fault{Kind: kind, Target: node})
+	}
+	n.w.pass(time.Minute)
+}
+
+// The deeds of ordinary life: events of the lab, and commands on the node of a guest.
+var (
+	stops = []string{"guest-poweroff", "TOOL shutdown ID", "TOOL stop ID", "TOOL stop ID && sleep 40 && TOOL start ID"}
+	deeds = append([]string{
+		"guest-reboot", "TOOL reboot ID", "TOOL start ID", "TOOL migrate ID OTHER LIVE", "vzdump ID", "vzdump ID --mode stop",
+		"qm create NEW --memory 512 --scsi0 san:1 --net0 virtio,bridge=vmbr0 --start 1",
+	}, stops...)
+)
+
+func (n *night) drawLife(r *rand.Rand) {
+	for range r.IntN(8) {
+		n.sometimes(r, oneOf(r, deeds...))
+	}
+}
+
+// sometimes plans a deed with some guest.
+func (n *night) sometimes(r *rand.Rand, deed string) {
+	g := oneOf(r, lists.Filter(n.shape.guests, func(g placed) bool { return !g.Template })...)
+	tool, live := "qm", "--online"
+	if g.Type == "lxc" {
+		tool, live = "pct", "--restart"
+	}
+	if g.ha { // Proxmox VE always refuses that
+		deed = strings.TrimSuffix(deed, " --mode stop")
+	}
+	id, fresh := strconv.Itoa(g.ID), strconv.Itoa(firstNew+r.IntN(800))
+	words := strings.NewReplacer("TOOL", tool, "ID", id, "OTHER", anyNode(r, n.shape), "LIVE", live, "NEW", fresh)
+	n.later(sometime(r, n.shape), func() {
+		state, found := lists.Find(n.w.lab.Guests().List(), func(s guest.State) bool { return s.ID == g.ID })
+		if !found || !n.w.lab.Machine(state.Node).Accepting() {
+			return
+		}
+		if slices.Contains(stops, deed) {
+			n.oracle.mayStayDown(g.ID)
+		} else if strings.Contains(deed, "reboot") || strings.Contains(deed, "stop") {
+			n.w.watch.allowStop(g.ID)
+		}
+		if strings.HasPrefix(deed, "guest-") {
+			n.happen(lab.Fault{Kind: deed, Target: state.Node, Value: id})
+			return
+		}
+		n.command(state.Node, words.Replace(deed))
+	})
+}
+
+// command is a person's. It may be refused, as when the guest is locked.
+func (n *night) command(node, script string) {
+	n.log("on %s: %s", node, script)
+	if out, code := n.w.on(node, script); code != 0 {
+		n.log("%s: exit %d: %q", script, code, out[max(0, len(out)-160):])
+	}
+}
+
+// happen lets an event happen if it can.
+func (n *night) happen(f lab.Fault) {
+	if _, err := n.w.lab.AddFault(f); err == nil {
+		n.log("on %s: %s %s", f.Target, f.Kind, f.Value)
+	}
+}
