@@ -42,6 +42,9 @@ func listTasks(_ context.Context, r pvetool.Request) (any, error) {
 		}
 		for _, line := range slices.Backward(strings.Split(text, "\n")) {
 			words := strings.SplitN(line, " ", 3)
+			if file == "active" && len(words) == 3 { // it has ended, and is in the index
+				continue
+			}
 			f := strings.Split(words[0], ":")
 			if len(f) < 8 || f[5] != cmp.Or(want["typefilter"], f[5]) || f[6] != cmp.Or(want["vmid"], f[6]) || hex(f[4]) < int64(r.Options.Int("since")) {
 				continue

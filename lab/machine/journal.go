@@ -62,7 +62,7 @@ func (m *Machine) logRecord(r record) {
 		r.Time = m.Now()
 	}
 	r.boot = strings.ReplaceAll(m.BootID(), "-", "")
-	r.uptime = max(0, m.ShownUptime()-m.Now().Sub(r.Time))
+	r.uptime = max(0, m.Uptime()-m.Now().Sub(r.Time)) // model time, as the uptimes of guests
 	j := &m.journal
 	j.mu.Lock()
 	defer j.mu.Unlock()
