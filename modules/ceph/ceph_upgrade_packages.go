@@ -277,6 +277,7 @@ func (in installer) installation(host string, s packages.State) module.Change {
 		ID: host + "/ceph-packages", Host: host, Action: module.Update, Group: "install", Summary: fmt.Sprintf("install Ceph %s on %s", in.step.To, host),
 		Before: map[string]any{"ceph": s.Installed["ceph-common"]}, After: map[string]any{"ceph": in.step.To},
 		Final: in.noWayBack(), Undoes: []string{host + "/ceph-download"},
+		Slots: map[string]int{"install Ceph": 1}, // so that a bad package reaches one node
 		Facts: []any{in.step.From},
 		Apply: func(ctx context.Context, t module.Target) error { return in.installOn(ctx, t, host) },
 	}
@@ -297,7 +298,7 @@ func (in installer) installOn(ctx context.Context, t module.Target, host string)
 			err = in.awaitHealthy(ctx, t)
 		}
 		if err == nil {
-			err = in.watch.Begin(ctx, t)
+			err = in.watch.BeforeChange(ctx, t, host)
 		}
 		if err != nil {
 			return module.Untouched(err)

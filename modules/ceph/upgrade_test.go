@@ -107,6 +107,10 @@ func TestScenarioUpgradeRevertsItsSettings(t *testing.T) {
 		require.ErrorContains(t, tgt.Apply(changes[at("osd.0"):]), "OSD_DOWN")
 		tgt.Must("pve1", "ceph osd metadata 0 | grep reef")
 		heal(t, tgt)
+		require.ErrorContains(t, tgt.Apply(changes[at("osd.0"):]), "ceph-osd@2 crashed")
+		tgt.Must("pve1", "ceph osd metadata 0 | grep reef")
+		changes, err = tgt.Plan(cephUpgradeDaemons(), toSquid+"\naccept_incidents = [\"daemon:pve3:ceph-osd-2\"]")
+		require.NoError(t, err)
 
 		require.NoError(t, tgt.Apply(changes[at("osd.0"):at("mds.pve1")]))
 		require.ErrorContains(t, undo(t, tgt, reduce), "two releases")

@@ -135,6 +135,29 @@ func TestTheRemedyOfEachHoldWorksWhenItIsTyped(t *testing.T) {
 	}
 }
 
+func TestAnIncidentStopsTheRunOfAnotherCluster(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.cluster("staging", 1, "pve-manager=9.1.9")
+		n.cluster("east", 3, "pve-manager=9.1.9")
+		n.site += "wave \"first\" { clusters = cluster.staging }\nwave \"second\" { clusters = \"*\" }\n"
+		ann := n.laptop("ann")
+		stopped := make(chan string)
+		go func() {
+			_, out := ann.run("apply", "rolling_upgrade", "--cluster", "*", "--arg", "soak=2m", "--auto-approve")
+			stopped <- out
+		}()
+		n.until(func() bool { return len(n.having("9.1.9")) == 2 })
+		n.faultOn(lab.Fault{Kind: "kernel-oops", Target: "staging1"})
+		out := <-stopped
+		require.Len(t, n.having("9.1.9"), 2, out)
+		require.Contains(t, out, "staging1: the kernel had an oops")
+		out = ann.stops("resume", "--auto-approve")
+		require.Len(t, n.having("9.1.9"), 2, out)
+		ann.must(append([]string{"resume", "--auto-approve"}, n.after("override", out)...)...)
+		require.Equal(t, n.hosts, n.having("9.1.9"))
+	})
+}
+
 func TestAPauseAndAFailureEndAsTheyAdvise(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		ann := n.staged()

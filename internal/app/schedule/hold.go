@@ -73,10 +73,7 @@ func (r Rollout) hold(round int, m Member, run []string) Hold {
 // holdBy is what one cluster has against m. One of the same wave counts only with what the update may have done to it.
 func (r Rollout) holdBy(round int, o, m Member, earlier bool) Hold {
 	stage, cluster := r.stageIn(round, o), "cluster "+o.Cluster
-	incidents := o.Stopped
-	if !m.Has(o.Soak) {
-		incidents = slices.Concat(o.Incidents, incidents)
-	}
+	incidents := o.Against(m)
 	nothingNew := o.Began != nil && (*o.Began == 0 || m.Has(*o.Began))
 	switch {
 	case stage == Unknown && !earlier && nothingNew:
@@ -99,6 +96,14 @@ func (r Rollout) holdBy(round int, o, m Member, earlier bool) Hold {
 		return Hold{Cause: Disabled, Reason: "the schedule of " + cluster + " is disabled"}
 	}
 	return Hold{}
+}
+
+// Against are the cluster's incidents that concern another: that one has yet to get the update.
+func (m Member) Against(other Member) []incident.Incident {
+	if other.Has(m.Soak) {
+		return m.Stopped
+	}
+	return slices.Concat(m.Incidents, m.Stopped)
 }
 
 // PauseHold is the hold of a paused cluster on itself.

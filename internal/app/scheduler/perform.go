@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc"
 )
@@ -110,6 +111,9 @@ func (w *worker) request(claim schedule.Claim) controller.Request {
 func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outcome, moment string, err error) {
 	o.Firing, w.found, w.passed = claim.Firing, nil, nil
 	r := w.request(claim)
+	if w.sch.Wave != nil && !w.forced {
+		ctx = incident.WithElsewhere(ctx, w.incidentsElsewhere)
+	}
 	started := false
 	r.Starting = func(ctx context.Context, id string) error {
 		if claim.Run == "" && !claim.Deadline.IsZero() && !w.c.Now().Before(claim.Deadline) { // BeginBy holds back only rolling blocks

@@ -177,6 +177,26 @@ func (w *worker) findIncidents(
 	return record, err
 }
 
+// elsewhereWithin bounds the look at other clusters, during which a node is drained.
+const elsewhereWithin = 2 * time.Minute
+
+// incidentsElsewhere are those of the other clusters that have begun the round of a run that is under way.
+func (w *worker) incidentsElsewhere(ctx context.Context) []incident.Incident {
+	ctx, cancel := context.WithTimeout(ctx, elsewhereWithin)
+	defer cancel()
+	r := w.readBoards(ctx, w.members)
+	me := r[w.place()]
+	begun := lists.Filter(r, func(m schedule.Member) bool {
+		return m.Unread == "" && m.Cluster != me.Cluster && m.Round.Number == me.Round.Number
+	})
+	return slices.Concat(wait.All(begun, maxConnections, func(m schedule.Member) []incident.Incident {
+		other := w.worker(m.Schedule, nil)
+		defer other.board.close()
+		_, _ = other.findIncidents(ctx, r, &m, true) // silence holds only those that have not begun
+		return m.Against(me)
+	})...)
+}
+
 // unwell says what pxrun status finds wrong with a cluster. It leaves out readings, so that it stays the same while
 // the trouble does.
 func (s *Scheduler) unwell(ctx context.Context, sch schedule.Schedule) string {

@@ -186,7 +186,10 @@ type heldIn struct {
 
 func (u *Upgrade) showHolds() {
 	for _, h := range u.holds {
-		u.s.c.View.Warn(h.Of.Cluster + " is held: " + u.s.explain(h.rollout, h.Hold))
+		lasts := slices.ContainsFunc(u.parts, func(p *controller.Part) bool { return p.Held == h.Reason })
+		if lasts { // else a run of this command has ended it
+			u.s.c.View.Warn(h.Of.Cluster + " is held: " + u.s.explain(h.rollout, h.Hold))
+		}
 	}
 }
 

@@ -94,7 +94,7 @@ func (c Cluster) Since(ctx context.Context, mark incident.Mark) []incident.Incid
 
 // Stopped are the incidents at which an update of the cluster has stopped halfway.
 func (c Cluster) Stopped(ctx context.Context) ([]incident.Incident, error) {
-	r, err := c.Store.Run(ctx, transport.Command{Script: `[ ! -e "$1" ] || cat "$1"`, Argv: []string{incident.UpdateFile}})
+	r, err := c.Store.Run(ctx, transport.Command{Script: `[ ! -e "$1" ] || cat "$1"`, Argv: []string{health.UpdateFile}})
 	if err != nil || len(r.Stdout) == 0 {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (c Cluster) Stopped(ctx context.Context) ([]incident.Incident, error) {
 		Open []incident.Incident `json:"open"`
 	}
 	if err := json.Unmarshal(r.Stdout, &update); err != nil {
-		return nil, fmt.Errorf("%s is damaged (%w): remove it", incident.UpdateFile, err)
+		return nil, fmt.Errorf("%s is damaged (%w): remove it", health.UpdateFile, err)
 	}
 	return update.Open, nil
 }

@@ -43,6 +43,7 @@ func TestWhatBreaksOnANodeIsFound(t *testing.T) {
 			{"zfs-pool", "pve3", "tank:degraded", "warning zfs pve3: the pool tank is DEGRADED"},
 			{"zfs-pool", "pve3", "tank:attaching", "warning zfs pve3: the pool tank is being resilvered"},
 			{"zfs-pool", "pve3", "tank:suspended", "critical storage pve3: storage ssd has failed under vm:100"},
+			{"guest-io-error", "pve3", "100", "warning guests pve3: vm 100 is paused by an error"},
 			{"raid-member", "pve3", "", "warning raid pve3: the software RAID md0 is degraded"},
 			{"lun-path", "pve3", "", "warning multipath pve3: the multipath device " + wwid + " has 1 of 2 paths"},
 			{"bond-member", "pve3", "eno2", "warning bonds pve3: the bond bond0 is degraded: eno2 is down"},
@@ -52,6 +53,9 @@ func TestWhatBreaksOnANodeIsFound(t *testing.T) {
 			require.NoError(t, target.Sleep(t.Context(), time.Minute))
 			require.Empty(t, statusOf(t, target))
 			target.Fault(lab.Fault{Kind: c.kind, Target: c.on, Value: c.value})
+			if c.kind == "guest-io-error" { // pvestatd reports it
+				require.NoError(t, target.Sleep(t.Context(), 15*time.Second))
+			}
 			require.Contains(t, statusOf(t, target), c.want)
 		}
 		for range 3 {

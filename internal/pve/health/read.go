@@ -56,6 +56,7 @@ var sharedReads = []frame.Read{
 	read("h_storage", `cat /etc/pve/storage.cfg`),
 	read("h_storage_time", `stat -c %Y /etc/pve/storage.cfg`),
 	guestsRead,
+	updateRead,
 	read("h_lease", `sh -c 'if [ -e /etc/pve/priv/pxrun-lease.json ]; then cat /etc/pve/priv/pxrun-lease.json; fi'`),
 	read("h_mons", `grep "^\[mon\." /etc/pve/ceph.conf`),
 }

@@ -169,6 +169,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 		rrd := readRRD(source)
 		r.highAvailability(state, members)
 		r.guests(source, state, rrd)
+		r.openIncidents(source)
 		r.ceph(source, s)
 		rrd.young = s.justStarted()
 		if r.Standalone { // it is a member of nothing

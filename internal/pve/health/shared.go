@@ -33,6 +33,15 @@ func (r *Report) guests(n Node, s *ha.State, loads rrd) {
 		locked = append(locked, fmt.Sprintf("%s (%s)", id, locks[id]))
 	}
 	r.GuestList = listGuests(s, locks)
+	for _, g := range r.GuestList {
+		if g.PausedByError() {
+			r.add(pve.Finding{
+				Severity: pve.Warning, Node: g.Node, Check: "guests",
+				Saw:  fmt.Sprintf("vm %d is paused by an error: %s", g.ID, g.Status),
+				Look: fmt.Sprintf("qm status %d --verbose", g.ID), Remedy: "remove the cause, then resume or restart the VM",
+			})
+		}
+	}
 	slices.Sort(locked)
 	if r.Guests.Locked = len(locked); len(locked) > 0 {
 		r.add(pve.Finding{

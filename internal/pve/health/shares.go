@@ -9,20 +9,24 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 // sharesRead asks all mounted shares at once, and mounts nothing. It prints "STATUS PATH" for each, and stat's errors.
-var sharesRead = script("h_shares", `while read -r source at kind rest; do
+// Its own limit lies far behind that for a share, or a slow node would hide which one hangs.
+var sharesRead = frame.Read{Name: "h_shares", Seconds: 30, Command: "sh -c " + shellescape.Quote(sharesScript)}
+
+var sharesScript = `while read -r source at kind rest; do
 	case $kind in nfs|nfs4|cifs|smb3|ceph|fuse.ceph*|fuse.glusterfs|fuse.sshfs|ocfs2|gfs2) ;; *) continue;; esac
 	case $at in *040*) at=$(printf '%s\n' "$at" | sed 's/\\040/ /g');; esac
 	(
-		timeout -s KILL `+strconv.Itoa(storage.HangSeconds)+` sh -c `+shellescape.Quote(alone)+` sh \
+		timeout -s KILL ` + strconv.Itoa(storage.HangSeconds) + ` sh -c ` + shellescape.Quote(alone) + ` sh \
 			stat -f -c %T -- "$at" >/dev/null </dev/null
 		printf '%s %s\n' "$?" "$at"
 	) &
 done </proc/mounts
-wait`)
+wait`
 
 // deadShares says what is wrong with shares, by their mount points.
 func deadShares(text string) map[string]string {

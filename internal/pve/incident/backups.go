@@ -12,8 +12,9 @@ import (
 const backupErrorsScript = `grep -ahs 'ERROR: Backup of VM' /var/log/vzdump/*.log; exit 0`
 
 var (
-	backupError = lazy.Compile(`ERROR: Backup of VM ([0-9]+) failed - (.*)`)
-	number      = lazy.Compile(`[0-9]+`)
+	backupError   = lazy.Compile(`ERROR: Backup of VM ([0-9]+) failed - (.*)`)
+	noSuchStorage = lazy.Compile(`storage '[^']*' does not exist`)
+	number        = lazy.Compile(`[0-9]+`)
 )
 
 func parseBackupErrors(text string) map[string]string {
@@ -56,11 +57,18 @@ func (n node) backupFailures(t task) []Incident {
 func (s search) failedBackups(n node) []Incident {
 	var all []Incident
 	for _, t := range n.tasks {
-		if t.kind == "vzdump" && t.failed() && s.afterMark(n, t.start) && s.upgraded(n, t.start) {
+		if t.kind == "vzdump" && t.failed() && !s.mistyped(t) && s.afterMark(n, t.start) && s.upgraded(n, t.start) {
 			all = append(all, n.backupFailures(t)...)
 		}
 	}
 	return all
+}
+
+// mistyped reports whether a backup names a storage or a guest that the cluster does not have.
+func (s search) mistyped(t task) bool {
+	listed := s.guest("vm"+t.id).ID != 0 || s.guest("ct"+t.id).ID != 0
+	noSuchGuest := t.id != "" && len(s.Report.GuestList) > 0 && !listed
+	return noSuchGuest || noSuchStorage.MatchString(t.result)
 }
 
 // failingBackups is the trouble of the last backups on any node: it moves with the guests. Jobs cannot be told apart

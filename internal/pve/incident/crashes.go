@@ -14,18 +14,17 @@ const (
 	// A QEMU that quits leaves the end of qmeventd's last command unread. The line names no VM.
 	vmQuit = `^read: Connection reset by peer`
 	// A QEMU that quits takes its NICs off their bridges. After its death the kernel does, while it unregisters them.
-	tapLeft = `^tap([0-9]+)i[0-9]+( \(unregistering\))?: left allmulticast mode`
+	tapLeft = `^tap([0-9]+)i[0-9]+( \(unregistering\))?: left (?:allmulticast|promiscuous) mode`
 )
 
 // endsWithin is how long after a guest's end its cleanup may begin.
 const endsWithin = 30 * time.Second
 
 var (
-	vmEndedLine   = lazy.Compile(vmEnded)
-	vmQuitLine    = lazy.Compile(vmQuit)
-	tapLeftLine   = lazy.Compile(tapLeft)
-	containerUnit = lazy.Compile(`^pve-container@([0-9]+)\.service$`)
-	vmScope       = lazy.Compile(`^([0-9]+)\.scope$`)
+	vmEndedLine = lazy.Compile(vmEnded)
+	vmQuitLine  = lazy.Compile(vmQuit)
+	tapLeftLine = lazy.Compile(tapLeft)
+	vmScope     = lazy.Compile(`^([0-9]+)\.scope$`)
 )
 
 // end is the end of a guest's process.
@@ -34,6 +33,8 @@ type end struct {
 	at    time.Time
 	// how is "" if the guest ended in good order.
 	how string
+	// quiet says that the traces do not tell how a container ended, and early that it had only just started.
+	quiet, early bool
 }
 
 // witness is a trace of how a VM has ended.
@@ -98,40 +99,34 @@ func (e entry) witness() (id, how string, tells bool) {
 	return m[1], died, true
 }
 
-func containerEnds(journal []entry) []end {
-	var ends []end
-	for _, e := range journal {
-		if m := containerUnit.FindStringSubmatch(e.Unit); m != nil && e.ID == unitFailed {
-			ends = append(ends, end{guest: "ct" + m[1], at: e.at(), how: "its unit failed (" + e.Result + ")"})
-		}
-	}
-	return ends
-}
-
 // crashes are the ends of guests that were not in good order, and that no task has asked for. A task explains one end.
 func (s search) crashes(n node) []Incident {
-	var all []Incident
+	var crashed, quiet []end
 	tasks, journal := slices.Clone(n.tasks), n.inService()
-	for _, e := range slices.Concat(vmEnds(journal, tasks), containerEnds(journal)) {
-		if i := slices.IndexFunc(tasks, e.askedBy); i >= 0 {
-			tasks = slices.Delete(tasks, i, i+1)
-			continue
-		}
+	for _, e := range slices.Concat(vmEnds(journal, tasks), containerEnds(journal, tasks)) {
+		asked := slices.IndexFunc(tasks, e.askedBy)
 		// The backup of a stopped VM starts a QEMU, and ends it.
 		forBackup := !s.mark.ran(e.guest) && slices.ContainsFunc(tasks, e.duringBackup)
-		if e.how == "" || forBackup {
-			continue
+		switch {
+		case asked >= 0:
+			tasks = slices.Delete(tasks, asked, asked+1)
+		case e.quiet:
+			quiet = append(quiet, e)
+		case e.how != "" && !forBackup:
+			crashed = append(crashed, e)
 		}
-		all = append(all, Incident{
+	}
+	return lists.Map(append(crashed, s.suspectEnds(n, quiet)...), func(e end) Incident {
+		return Incident{
 			Kind: Crash, Node: n.host, At: e.at, subject: e.guest, trouble: "crash:" + e.guest,
 			What: s.describe(e.guest) + " crashed: " + e.how, Look: around(e.at),
-		})
-	}
-	return all
+		}
+	})
 }
 
+// endingTasks lacks qmigrate: a VM that has moved away leaves no end to explain.
 var endingTasks = []string{
-	"qmstop", "qmshutdown", "qmreboot", "qmsuspend", "qmrollback", "qmigrate",
+	"qmstop", "qmshutdown", "qmreboot", "qmsuspend", "qmrollback",
 	"vzstop", "vzshutdown", "vzreboot", "vzsuspend", "vzrollback", "vzmigrate",
 }
 

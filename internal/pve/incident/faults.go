@@ -37,7 +37,7 @@ func (n node) faults() []Incident {
 		var i Incident
 		if e.Transport == "kernel" {
 			i = kernelFault(e.Text)
-		} else if n.daemonCrashed(e) {
+		} else if e.daemonCrashed() {
 			name := strings.TrimSuffix(e.Unit, ".service")
 			i = Incident{Kind: Daemon, subject: name, What: name + " crashed (" + e.Result + ")"}
 		}
@@ -81,13 +81,13 @@ func (e entry) killed() bool {
 }
 
 // daemonCrashed lets a daemon exit and try again while its node boots. The QDevice exits whenever corosync restarts.
-func (n node) daemonCrashed(e entry) bool {
+func (e entry) daemonCrashed() bool {
 	if e.ID != unitFailed || !daemonUnit.MatchString(e.Unit) {
 		return false
 	}
 	if e.Result != "exit-code" {
 		return e.killed()
 	}
-	booting := e.Boot == n.boot && e.at().Sub(n.booted) < settlesWithin
+	booting := e.sinceBoot() < settlesWithin
 	return !booting && e.Unit != "corosync-qdevice.service"
 }

@@ -159,7 +159,7 @@ func (s search) complete(i Incident) Incident {
 		if !s.run.Upgrading {
 			since = since.Add(-lookBack)
 		}
-		i.Packages = n.packagesSince(since)
+		i.Packages = n.packagesBetween(since, i.At)
 	}
 	return i
 }

@@ -75,6 +75,14 @@ func TestEndsOfGuests(t *testing.T) {
 			w.pve1.quit(98)
 			w.pve1.cleanup(110, 100)
 		}},
+		{name: "killed after it has come back", want: crash, after: func(w *world) {
+			w.pve1.task(90, "qmigrate:100", "OK")
+			w.pve1.cleanup(110, 100)
+		}},
+		{name: "it quits on Open vSwitch", after: func(w *world) {
+			w.pve1.kernel(99, "tap100i0: left promiscuous mode")
+			w.pve1.cleanup(100, 100)
+		}},
 		{name: "stopped", after: func(w *world) { w.pve1.task(95, "qmstop:100", "OK"); w.pve1.cleanup(101, 100) }},
 		{name: "being stopped", after: func(w *world) { w.pve1.task(95, "qmstop:100", ""); w.pve1.cleanup(200, 100) }},
 		{name: "another was stopped", want: crash, after: func(w *world) { w.pve1.task(95, "qmstop:102", "OK"); w.pve1.cleanup(101, 100) }},
@@ -97,6 +105,30 @@ func TestEndsOfGuests(t *testing.T) {
 	})
 }
 
+func TestQuietEndsOfContainers(t *testing.T) {
+	const crash = "crash:pve1:ct200"
+	tell(t, []story{
+		{name: "powered off", after: func(w *world) { w.pve1.lives(100, 60) }},
+		{name: "dead at once", want: crash, after: func(w *world) { w.pve1.lives(100, 4) }},
+		{name: "healed by HA", want: crash, after: func(w *world) { w.pve1.lives(100, 4); w.pve1.lives(115, 900) }},
+		{name: "on an old node", after: func(w *world) { w.pve2.lives(100, 4) }},
+		{name: "stopped at once", after: func(w *world) { w.pve1.lives(100, 4); w.pve1.task(103, "vzstop:200", "OK") }},
+		{name: "backed up at once", after: func(w *world) { w.pve1.lives(100, 4); w.pve1.task(103, "vzdump:200", "OK") }},
+		{name: "rebooted at once", after: func(w *world) { w.pve1.lives(100, 4); w.pve1.container(105, unitStarted) }},
+		{name: "twice", after: func(w *world) { w.pve1.lives(100, 60); w.pve1.lives(170, 60) }},
+		{name: "again and again", want: crash, after: func(w *world) {
+			for at := 100; at < 300; at += 70 {
+				w.pve1.lives(at, 60)
+			}
+		}},
+		{
+			name:   "a short job",
+			before: func(w *world) { w.pve1.text["i_running"] = "" },
+			after:  func(w *world) { w.pve1.lives(100, 4) },
+		},
+	})
+}
+
 func TestStatesOfGuests(t *testing.T) {
 	status := func(s string) func(*world) { return func(w *world) { w.report.GuestList[0].Status = s } }
 	const exited = "start failed: QEMU exited with code 1"
@@ -109,6 +141,7 @@ func TestStatesOfGuests(t *testing.T) {
 		{name: "started with warnings", after: func(w *world) { w.pve1.task(99, "qmstart:100", "WARNINGS: 1") }},
 		{name: "a new VM fails on the upgraded node", want: "start:pve1:vm300", after: func(w *world) { w.pve1.task(99, "qmstart:300", exited) }},
 		{name: "a new VM fails elsewhere", after: func(w *world) { w.pve2.task(99, "qmstart:300", exited) }},
+		{name: "a new VM is too large", after: func(w *world) { w.pve1.task(99, "qmstart:300", "MAX 4 vcpus allowed per VM") }},
 		{name: "a new VM lacks its ISO", after: func(w *world) { w.pve1.task(99, "qmstart:300", "volume 'local:iso/a.iso' does not exist") }},
 		{
 			name:   "it did not start before",
@@ -162,6 +195,8 @@ func TestBackupsAndRedundancy(t *testing.T) {
 	lost := func(w *world) { w.degraded("zfs", "tank/sda") }
 	tell(t, []story{
 		{name: "a backup", want: "backup:pve1:100", before: broken, after: func(w *world) { w.pve1.backupFails(99, 100, "got timeout") }},
+		{name: "no such guest", after: func(w *world) { w.pve1.task(99, "vzdump:999", "job errors") }},
+		{name: "no such storage", after: func(w *world) { w.pve1.task(99, "vzdump:100", "storage 'typo' does not exist") }},
 		{name: "a whole job", want: "backup:pve1", after: func(w *world) { w.pve1.task(99, "vzdump:", "could not activate storage 'pbs'") }},
 		{name: "on an old node", after: func(w *world) { w.pve2.backupFails(99, 101, "got timeout") }},
 		{name: "in a soak", want: "backup:pve2:101", after: func(w *world) { w.run = Run{}; w.pve2.backupFails(99, 101, "got timeout") }},

@@ -24,11 +24,11 @@ func (r Reading) describe(key string) string {
 	return text
 }
 
-// pausedGuests are the VMs that QEMU has stopped. One that a person has paused has the status paused.
+// pausedGuests are the VMs that QEMU has stopped.
 func (s search) pausedGuests() []Incident {
 	var all []Incident
 	for _, g := range s.Report.GuestList {
-		if slices.Contains([]string{"io-error", "internal-error", "guest-panicked", "watchdog"}, g.Status) {
+		if g.PausedByError() {
 			all = append(all, Incident{
 				Kind: Paused, Node: g.Node, At: s.now(), Seen: true, subject: keyOf(g), trouble: "paused:" + keyOf(g),
 				What: s.describe(keyOf(g)) + " is paused by an error: " + g.Status,
@@ -46,7 +46,8 @@ func (s search) failedStarts(n node) []Incident {
 		if !t.starts() || !t.failed() || notTried(t.result) || !s.afterMark(n, t.end) {
 			continue
 		}
-		suspect := s.upgraded(n, t.end) && !strings.Contains(t.result, "does not exist")
+		broke := containsAny(t.result, "fail", "timeout", ".pm line ") // else Proxmox VE has refused its configuration
+		suspect := s.upgraded(n, t.end) && broke && !strings.Contains(t.result, "does not exist")
 		if suspect || s.mark.ran(t.guest()) {
 			all = append(all, Incident{
 				Kind: Start, Node: n.host, At: t.end, subject: t.guest(), trouble: "start:" + t.guest(),

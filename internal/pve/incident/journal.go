@@ -15,12 +15,15 @@ import (
 const (
 	journalStarted = "f77379a8490b408bbe5f6940505a777b"
 	shutdownBegins = "98268866d1d54a499c4e98921d93bc40"
+	unitStarted    = "39f53479d3a045ac8e11786248231fbf"
+	unitEnded      = "7ad2d189f7e94e70a38c781354912448"
 	unitFailed     = "d9b373ed55a64feb8242e02dbe79a49c"
 )
 
 // entry is a line of a node's journal.
 type entry struct {
 	Micros    int64  `json:"__REALTIME_TIMESTAMP,string"`
+	Uptime    int64  `json:"__MONOTONIC_TIMESTAMP,string"`
 	Boot      string `json:"_BOOT_ID"`
 	ID        string `json:"MESSAGE_ID"`
 	Text      string `json:"MESSAGE"`
@@ -31,6 +34,9 @@ type entry struct {
 
 func (e entry) at() time.Time { return time.UnixMicro(e.Micros) }
 
+// sinceBoot measures durations, which a clock that is set would distort.
+func (e entry) sinceBoot() time.Duration { return time.Duration(e.Uptime) * time.Microsecond }
+
 // selection is a part of the journal. Each has its own limit of lines, so that a flood of one kind hides no other.
 type selection struct{ name, matches, pattern string }
 
@@ -39,6 +45,7 @@ const fromKernel = "_TRANSPORT=kernel"
 var selections = []selection{
 	{"i_boots", "MESSAGE_ID=" + journalStarted + " MESSAGE_ID=" + shutdownBegins, ""},
 	{"i_units", "MESSAGE_ID=" + unitFailed, `^(` + daemons + `|pve-container|[0-9]+)[@.]`},
+	{"i_containers", "MESSAGE_ID=" + unitStarted + " MESSAGE_ID=" + unitEnded, `pve-container@`},
 	{"i_ends", "SYSLOG_IDENTIFIER=qmeventd + " + fromKernel, vmEnded + "|" + vmQuit + "|" + tapLeft},
 	{"i_kernel", fromKernel, oops + "|" + segfault + "|" + memberFailed},
 	{"i_nics", fromKernel, nicHangs},

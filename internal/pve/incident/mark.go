@@ -6,10 +6,6 @@ import (
 	"time"
 )
 
-// UpdateFile is the record of an update that has not reached all nodes of its cluster. Its field "open" has the
-// incidents that stop it, and that hold other clusters too.
-const UpdateFile = "/etc/pve/priv/pxrun-update.json"
-
 // Mark is a moment of a cluster. It is stored, so its fields stay.
 type Mark struct {
 	// Nodes are those that answered.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -51,19 +50,28 @@ func (n node) updatedAt(since time.Time) (at time.Time, updated bool) {
 	return n.restart.At, n.restart.At.After(since)
 }
 
-var corePackage = lazy.Compile(`^(proxmox-kernel|pve-|qemu|lxc|corosync|ceph|zfs|ifupdown|openvswitch|libpve|libknet)`)
+// likelyCauses are the beginnings of the names of the packages on which guests depend most.
+var likelyCauses = strings.Fields(`proxmox-kernel pve-qemu qemu lxc pve-container pve-manager corosync pve-cluster
+	pve-ha zfs ifupdown openvswitch libknet ceph pve- libpve`)
 
-// packagesSince lists those first on which guests depend.
-func (n node) packagesSince(since time.Time) []string {
-	var core, rest []string
-	for _, i := range n.installedSince(since) {
-		if corePackage.MatchString(i.name) {
-			core = lists.AppendNew(core, i.name+" "+i.version)
-		} else {
-			rest = lists.AppendNew(rest, i.name+" "+i.version)
-		}
+func unlikeliness(name string) int {
+	if i := slices.IndexFunc(likelyCauses, func(start string) bool { return strings.HasPrefix(name, start) }); i >= 0 {
+		return i
 	}
-	return slices.Concat(core, rest)
+	return len(likelyCauses)
+}
+
+// packagesBetween lists the likeliest causes first.
+func (n node) packagesBetween(since, until time.Time) []string {
+	var all []string
+	for _, i := range n.installedSince(since) {
+		if i.at.After(until) {
+			break
+		}
+		all = lists.AppendNew(all, i.name+" "+i.version)
+	}
+	slices.SortStableFunc(all, func(a, b string) int { return unlikeliness(a) - unlikeliness(b) })
+	return all
 }
 
 // Updated has the nodes that got packages or were restarted by pxrun since a mark, each with its packages.
@@ -72,7 +80,7 @@ func (r Reading) Updated(since Mark) map[string][]string {
 	for _, n := range r.nodes {
 		mark, marked := since.Nodes[n.host]
 		if _, updated := n.updatedAt(mark.At); marked && updated {
-			all[n.host] = n.packagesSince(mark.At)
+			all[n.host] = n.packagesBetween(mark.At, n.now)
 		}
 	}
 	return all

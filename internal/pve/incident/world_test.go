@@ -81,6 +81,7 @@ func find(before, after func(*world)) ([]Incident, error) {
 // log adds a line to the selections that journalctl would give it to. The first field is the one to match.
 func (p *printer) log(at int, text string, fields ...string) {
 	line := fmt.Sprintf(`{"__REALTIME_TIMESTAMP":"%d","_BOOT_ID":%q,"MESSAGE":%q`, second(at).UnixMicro(), bootID(p.BootID), text)
+	line += fmt.Sprintf(`,"__MONOTONIC_TIMESTAMP":"%d000000"`, at-p.booted)
 	for _, field := range fields {
 		name, value, _ := strings.Cut(field, "=")
 		line += fmt.Sprintf(",%q:%q", name, value)
@@ -140,4 +141,16 @@ func (w *world) moveWeb() {
 
 func (w *world) degraded(check, subject string) {
 	w.report.Findings = append(w.report.Findings, pve.Finding{Node: "pve1", Check: check, Subject: subject, Degraded: true})
+}
+
+// lives lets a task start container 200, which ends without a failure after some seconds.
+func (p *printer) lives(at, seconds int) {
+	p.task(at-4, "vzstart:200", "OK")
+	p.container(at, unitStarted)
+	p.container(at+seconds, unitEnded)
+}
+
+func (p *printer) container(at int, id string) {
+	const unit = "pve-container@200.service"
+	p.log(at, unit, "MESSAGE_ID="+id, "UNIT="+unit)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -17,7 +18,7 @@ import (
 
 // file exists from the first change of an update until all nodes have it and no incident is open. It binds every
 // run, from any machine.
-const file = incident.UpdateFile
+const file = health.UpdateFile
 
 const format = 1
 

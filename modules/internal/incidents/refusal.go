@@ -48,7 +48,7 @@ func refusal(open []incident.Incident, updated map[string][]string, accepted []s
 		Saw:      strings.Join(append(slices.Compact(lists.Map(open, incident.Incident.Event)), whoGotWhat(got)...), "\n"),
 		Want:     "no incident since the update began",
 		Look:     strings.Join(looks, "\n"),
-		Fix:      "find out whether the update is the cause, before another node gets it",
+		Fix:      "find out whether the update is the cause. If so, wait for a fixed version and apply anew: a resume keeps the old one",
 		Override: override(slices.Concat(accepted, names(open))),
 	}}
 }

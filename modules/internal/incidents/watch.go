@@ -33,6 +33,8 @@ type Watch struct {
 	stored, outdated bool
 	reading          incident.Reading
 	doubts           []incident.Incident
+	// elsewhere are the incidents of other clusters. They go into the record, so that they bind any resume.
+	elsewhere []incident.Incident
 	// finish are the nodes that an earlier process has left out of service with the update.
 	finish  []string
 	refused bool
@@ -99,19 +101,7 @@ func (w *Watch) BeforeChange(ctx context.Context, t module.Target, host string) 
 	if t.Block() != nil && slices.Contains(w.finish, host) {
 		return nil
 	}
-	return w.admit(ctx, t)
-}
-
-// Begin is BeforeChange for nodes that change at the same time: one look serves all.
-func (w *Watch) Begin(ctx context.Context, t module.Target) error {
-	defer w.lock()()
-	if w.stored && !w.refused {
-		return nil
-	}
-	return w.admit(ctx, t)
-}
-
-func (w *Watch) admit(ctx context.Context, t module.Target) error {
+	w.elsewhere = incident.Elsewhere(ctx)
 	if err := w.look(ctx, t); err != nil {
 		return err
 	}
@@ -209,6 +199,7 @@ func (w *Watch) halfDone(t module.Target) []string {
 // judge brings the record up to the last reading.
 func (w *Watch) judge(t module.Target, lasted bool) {
 	found := incident.Find(w.record.Mark, w.reading, incident.Run{Upgrading: true, Out: w.out(t)})
+	found = append(found, w.elsewhere...)
 	next, doubts := w.record.judge(found, w.accept, lasted)
 	for _, name := range next.Accepted[len(w.record.Accepted):] {
 		i := lists.First(slices.Concat(w.record.Open, found), func(i incident.Incident) bool { return i.Name == name })
@@ -234,6 +225,9 @@ func (w *Watch) settle(ctx context.Context, t module.Target) error {
 		if err := t.Sleep(ctx, lookEvery); err != nil {
 			return err
 		}
+		if len(w.elsewhere) > 0 {
+			w.elsewhere = incident.Elsewhere(ctx)
+		}
 		if err := w.look(ctx, t); err != nil {
 			return err
 		}
@@ -244,7 +238,8 @@ func (w *Watch) settle(ctx context.Context, t module.Target) error {
 // conclude stores what has changed, and refuses the open incidents and the given doubts.
 func (w *Watch) conclude(ctx context.Context, t module.Target, doubts []incident.Incident) error {
 	var unsaved error
-	if w.stored && w.outdated {
+	binds := w.stored || len(w.elsewhere) > 0
+	if binds && w.outdated {
 		unsaved = w.store(ctx, t)
 	}
 	return errors.Join(w.refuse(slices.Concat(w.record.Open, doubts)), unsaved)

@@ -2,12 +2,15 @@ package incidents
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/stretchr/testify/require"
@@ -85,13 +88,16 @@ func TestAResetBindsEveryLaterWatchUntilItIsAccepted(t *testing.T) {
 
 		_, turn := New(nil, nil).BeforeTurn(ctx, tgt)
 		for _, err := range []error{
-			turn, New(nil, nil).Plan(ctx, tgt), New(nil, nil).Begin(ctx, tgt), New(nil, nil).End(ctx, tgt, watch.Complete),
+			turn, New(nil, nil).Plan(ctx, tgt), New(nil, nil).End(ctx, tgt, watch.Complete),
 		} {
 			refusal, refused := errors.AsType[*module.Refusal](err)
 			require.True(t, refused, err)
 			require.Contains(t, refusal.Saw, "pve3: it booted without a shutdown")
 			require.Contains(t, refusal.Saw, "pve1 got corosync 3.1.9-2")
 		}
+
+		status := health.Judge(health.Read(ctx, tgt.In.Nodes, tgt.Conn), pve.WantedCluster(tgt.In, tgt.Whole))
+		require.Contains(t, fmt.Sprint(status.Findings), "the incident boot:pve3@")
 
 		require.NoError(t, New([]string{"boot:pve3"}, nil).BeforeChange(ctx, tgt, "pve2"))
 		require.NoError(t, New(nil, nil).End(ctx, tgt, watch.Complete))

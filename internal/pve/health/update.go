@@ -1,0 +1,38 @@
+package health
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/pve"
+)
+
+// UpdateFile is the record of an update that has not reached all nodes of its cluster. Its field "open" has the
+// incidents that stop it, and that hold other clusters too.
+const UpdateFile = "/etc/pve/priv/pxrun-update.json"
+
+var updateRead = script("h_update", `[ ! -e `+UpdateFile+` ] || cat `+UpdateFile)
+
+// openIncidents reports what keeps an update from going on.
+func (r *Report) openIncidents(source Node) {
+	var update struct {
+		Open []struct {
+			Name string `json:"name"`
+			What string `json:"what"`
+		} `json:"open"`
+	}
+	_ = json.Unmarshal(source.answers.Text(updateRead.Name), &update) // the upgrade reports a damaged record
+	for _, i := range update.Open {
+		r.add(pve.Finding{
+			Severity: pve.Warning, Check: "incidents", Subject: i.Name,
+			Saw:  fmt.Sprintf("the incident %s stops the update: %s", i.Name, i.What),
+			Look: "cat " + UpdateFile, Remedy: "find its cause; the plan of the upgrade says how to accept it",
+		})
+	}
+}
+
+// PausedByError reports whether QEMU has stopped the VM. One that a person has paused has the status paused.
+func (g Guest) PausedByError() bool {
+	return slices.Contains([]string{"io-error", "internal-error", "guest-panicked", "watchdog"}, g.Status)
+}
