@@ -80,15 +80,13 @@ func (p *planner) watchedCourse(ctx context.Context, block *Rolling, bp *BlockPl
 // watchedCourse asks the Roller, and meanwhile the watch. After an incident the course has only the hosts to finish.
 func (g *rolling) watchedCourse(ctx context.Context, t *target) (*module.Course, error) {
 	r := g.r
-	looking, cancel := context.WithCancel(ctx)
-	defer cancel()
 	var finish []string
 	var incidents error
 	var beside conc.WaitGroup
 	if w := g.watch; w != nil {
 		beside.Go(func() {
-			incidents = w.ask(looking, r.watching(w, ""), func(t module.Target) (err error) {
-				finish, err = w.BeforeTurn(looking, t)
+			incidents = w.ask(ctx, r.watching(w, ""), func(t module.Target) (err error) {
+				finish, err = w.BeforeTurn(ctx, t)
 				return err
 			})
 		})
@@ -97,10 +95,7 @@ func (g *rolling) watchedCourse(ctx context.Context, t *target) (*module.Course,
 	if err == nil && len(course.Refusals) > 0 {
 		err = course.Refusals
 	}
-	if err != nil {
-		cancel() // the end of the block looks again
-	}
-	beside.Wait()
+	beside.Wait() // also after a refusal: a node that is down may be about to boot, which the end of the block reports
 	if err != nil || incidents == nil {
 		return course, err
 	}

@@ -14,7 +14,6 @@ import (
 
 // watcher has an incident from its n-th look on. The plan's look is the first.
 type watcher struct {
-	module.Roller
 	from, looks int
 	finish      []string
 }
@@ -27,7 +26,13 @@ func (w *watcher) look() error {
 	return module.Refusals{{Gate: "an incident"}}
 }
 
-func (w *watcher) Watch(module.Target, []any) watch.Watch                 { return w }
+type watchedRoller struct {
+	module.Roller
+	watcher *watcher
+}
+
+func (r watchedRoller) Watch(module.Target, []any) watch.Watch { return r.watcher }
+
 func (w *watcher) Unfinished() bool                                       { return true }
 func (w *watcher) Plan(context.Context, module.Target) error              { return w.look() }
 func (w *watcher) End(context.Context, module.Target, watch.Ending) error { return w.look() }
@@ -66,11 +71,46 @@ func TestNoHostIsWorkedOnAfterAnIncident(t *testing.T) {
 				}
 				b := f.upgrade(backwards, nil)
 				drain := b.Steps[0].(*engine.Task)
-				c.watcher.Roller = drain.Module.(module.Roller)
-				drain.Module = &c.watcher
+				drain.Module = watchedRoller{drain.Module.(module.Roller), &c.watcher}
 				_, err := f.engine(t).apply(t, f.runbook(b))
 				require.Error(t, err)
 				require.Equal(t, c.did, strings.Join(f.turns(), ", "))
+			})
+		})
+	}
+}
+
+func TestAHostThatIsOccupiedAgainIsDrainedAgain(t *testing.T) {
+	for name, c := range map[string]struct {
+		refusals, drains int
+		occupied, done   bool
+	}{
+		"once":                       {refusals: 1, occupied: true, drains: 2, done: true},
+		"without end":                {refusals: 99, occupied: true, drains: 4},
+		"refused for another reason": {refusals: 1, drains: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newTurns(1)
+				b := f.upgrade(backwards, nil)
+				apply := func(context.Context, module.Target) error {
+					if c.refusals == 0 {
+						return nil
+					}
+					c.refusals--
+					if c.occupied {
+						f.machines["h00"].put("out", "")
+					}
+					return module.Untouched(&watch.DrainedError{Cause: module.Refusals{{Gate: "empty"}}})
+				}
+				b.Steps[1].(*engine.Task).Module = module.Define(module.Spec{Name: "work", Summary: "work"}, module.Funcs[kv, kvOut]{
+					Plan: func(context.Context, module.Target, kv) ([]module.Change, error) {
+						return []module.Change{{ID: "work", Host: "h00", Summary: "work", Imperative: true, Apply: apply}}, nil
+					},
+				})
+				_, err := f.engine(t).apply(t, f.runbook(b))
+				require.Equal(t, c.done, err == nil, err)
+				require.Equal(t, c.drains, strings.Count(strings.Join(f.turns(), " "), "out=1"))
 			})
 		})
 	}

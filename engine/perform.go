@@ -322,7 +322,7 @@ func (r *run) item(ctx context.Context, n *node, subject string, on []inventory.
 	}
 	for try := 1; ; try++ {
 		o.notDone = nil
-		err := n.advise(r.attempt(ctx, n, subject, on, item, o))
+		err := r.attemptDrained(ctx, n, subject, on, item, o)
 		if err == nil {
 			return nil
 		}

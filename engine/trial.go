@@ -47,7 +47,7 @@ func shortTrial(spare time.Duration) time.Duration {
 
 func shortTrialText(t module.Trial, most time.Duration) string {
 	return fmt.Sprintf("%s is proved with guests for %s only: there is no time for the soak and %s together. "+
-		"A longer window or stop_after, or a shorter soak, gives it the whole time.",
+		"Give the run more time, or shorten the soak.",
 		t.First, humanize.Span(most), t.Second)
 }
 
@@ -165,12 +165,18 @@ func (t *openTrial) sleep(ctx context.Context, look *target, until string, d tim
 
 // convergeAgain makes the changes that were left for after a trial, and those that have become due during it.
 func (r *run) convergeAgain(ctx, unbounded context.Context, c *call, look, act *target, o *outcome) error {
-	n := look.n
-	changes, err := n.plan(ctx, look, c)
+	changes, err := look.n.plan(ctx, look, c)
 	if err != nil || len(changes) == 0 {
 		return err
 	}
-	host := look.key.host
+	return r.convergeLate(ctx, unbounded, c, look, act, changes, o)
+}
+
+// convergeLate makes changes that a Roller's task has planned after its first ones were done.
+func (r *run) convergeLate(
+	ctx, unbounded context.Context, c *call, look, act *target, changes []module.Change, o *outcome,
+) error {
+	n, host := look.n, look.key.host
 	value, _ := r.watches.Load(n.block)
 	if w, _ := value.(*blockWatch); w != nil { // no guest is shut down for a host that will not be changed
 		err := w.ask(ctx, r.watching(w, host), func(t module.Target) error { return w.BeforeChange(ctx, t, host) })

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -75,3 +76,6 @@ func fromLedger(ctx context.Context, t module.Target, node string) (noout, left 
 	}
 	return l.noouts(), left, l.QuorumLoss && l.Run == t.Run()
 }
+
+// whileDrained is the error of gates that want a drained node to be empty still.
+func whileDrained(refusals module.Refusals) error { return &blockwatch.DrainedError{Cause: refusals} }

@@ -24,8 +24,9 @@ import (
 //go:embed guest_orders.sh
 var ordersScript string
 
-// What last_order prints, besides "start" and nothing.
+// What last_order prints, besides nothing.
 const (
+	orderStart       = "start"
 	orderStop        = "stop"
 	orderStopAndMove = "stop-and-move"
 )
@@ -98,6 +99,12 @@ func overtaken(ctx context.Context, t module.Target, j *moves.Move, failed error
 		}
 	}
 	return ""
+}
+
+// restartedInPlace reports whether somebody has started a guest on the node that it was to leave at a time.
+func restartedInPlace(ctx context.Context, t module.Target, j *moves.Move, since int64) bool {
+	order, _ := lastOrder(ctx, t, j.Guest.Node, j.Guest.ID, since) // in doubt the move has failed
+	return order == orderStart && !j.DownOnTarget
 }
 
 // takenOver reports whether somebody has removed, moved or stopped a guest that was to be started at a time.

@@ -155,7 +155,7 @@ func (a majorInstallArgs) judgeAndInstall(ctx context.Context, t module.Target, 
 		return module.Untouched(err)
 	}
 	if rs := (upgradeArgs{Tolerate: a.Tolerate, Ignore: a.Ignore}).clusterGates(ctx, t, majorGate, s); len(rs) > 0 {
-		return module.Untouched(rs)
+		return module.Untouched(whileDrained(rs))
 	}
 	return runUpgradeJob(ctx, t, s, majorCommand())
 }

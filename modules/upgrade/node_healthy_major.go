@@ -3,7 +3,6 @@ package upgrade
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -20,7 +19,7 @@ const (
 	checkRelease = "release"
 	checkLXCFS   = "lxcfs"
 	checkChecker = "pve8to9"
-	checkResets  = "resets"
+	checkResets  = "resets" // now an incident; sites may still name it
 )
 
 // upgradedReads are what upgradedVerdicts needs. They start no Perl program, so they can be polled.
@@ -50,53 +49,28 @@ func checkerDue(ctx context.Context, t module.Target, host string) bool {
 	return err != nil || l != nil
 }
 
-// confirmUpgraded makes the checks that waiting cannot help, on a node that has passed all others.
+// confirmUpgraded asks pve8to9 about a node that has passed all other checks. Waiting cannot help that.
 func confirmUpgraded(ctx context.Context, t module.Target, host string, ignore []string) error {
-	checks := []gates.Verdict{{
-		Reading: module.Reading{Gate: checkResets, Saw: strings.Join(resetNodes(ctx, t, host), "; "), Want: "no other node restarted"},
-		Look:    "journalctl -b -1 -e -u corosync -u pve-cluster -u watchdog-mux, on those nodes", Fix: "find out why before another node leaves the cluster, then resume",
-	}, {
-		Reading: module.Reading{Gate: checkChecker, Saw: strings.Join(checkerFailures(ctx, t, host), "; "), Want: "no failure"},
-		Look:    "pve8to9", Fix: "resolve the cause, then resume",
-	}}
+	failures := strings.Join(checkerFailures(ctx, t, host), "; ")
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	r := module.Reading{Gate: checkChecker, Saw: failures, Want: "no failure"}
+	override := fmt.Sprintf("ignore = [%q]", r.Gate)
 	var refusals module.Refusals
-	for _, v := range checks {
-		switch override := fmt.Sprintf("ignore = [%q]", v.Gate); {
-		case v.Saw == "":
-			v.OK, v.Saw = true, v.Want
-		case slices.Contains(ignore, v.Gate):
-			v.Reading.Override = override
-		default:
-			refusals = append(refusals, &module.Refusal{Host: host, Gate: host + " is healthy: " + v.Gate, Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix, Override: override})
-		}
-		t.Record(host, v.Reading)
+	switch {
+	case failures == "":
+		r.OK, r.Saw = true, r.Want
+	case slices.Contains(ignore, r.Gate):
+		r.Override = override
+	default:
+		refusals = module.Refusals{{
+			Host: host, Gate: host + " is healthy: " + r.Gate, Saw: r.Saw, Want: r.Want,
+			Look: "pve8to9", Fix: "resolve the cause, then resume", Override: override,
+		}}
 	}
+	t.Record(host, r)
 	return asError(refusals)
-}
-
-// resetNodes names the other nodes that have booted since the run last looked at their guests. When a node rejoins, the corosync of
-// Proxmox VE 8 can hang so that the others fence themselves; minutes later the cluster looks healthy again.
-func resetNodes(ctx context.Context, t module.Target, host string) []string {
-	keeper, ok := t.(module.CensusKeeper)
-	if !ok {
-		return nil
-	}
-	boots := map[string]string{}
-	for _, c := range keeper.Censuses() {
-		if c.Node != host && !slices.Contains(t.Block().Out(), c.Node) {
-			boots[c.Node] = c.BootID
-		}
-	}
-	var out []string
-	for _, s := range pve.ReadCluster(ctx, slices.Sorted(maps.Keys(boots)), pve.Options{Brief: true}, t.Conn) {
-		if s.BootID != "" && s.BootID != boots[s.Host] { // one that is down is for the check of membership
-			out = append(out, s.Host+" restarted unexpectedly while "+host+" was out of service")
-		}
-	}
-	return out
 }
 
 // checkerFailures lists what blocks the node. A checker that cannot be run or read is a failure too.

@@ -38,6 +38,7 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	}
 	switch next, unread := boot.Read(s.more[0]); {
 	case len(refusals) > 0:
+		return module.Untouched(whileDrained(refusals))
 	case waited || unread != nil:
 		refusals = gates.NextBoot(ctx, t, host, args.Decided, boot.Ahead{})
 	default:

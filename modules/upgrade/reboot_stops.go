@@ -99,8 +99,8 @@ func (e emptying) mayReboot(ctx context.Context, t module.Target, args rebootArg
 	if err != nil {
 		return err
 	}
-	if len(refusals) == 0 {
-		refusals = gates.NextBoot(ctx, t, e.node, args.Decided, boot.Ahead{})
+	if len(refusals) > 0 {
+		return whileDrained(refusals)
 	}
-	return asError(refusals)
+	return asError(gates.NextBoot(ctx, t, e.node, args.Decided, boot.Ahead{}))
 }

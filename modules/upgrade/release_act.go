@@ -188,7 +188,13 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 		Guest: g, Move: guest.Move{Target: f.node}, Actor: f.w.actor, Options: guest.Options{LocalDisks: true, Restart: true, Returning: true},
 		Shutdown: f.args.Shutdown, Timeout: f.args.Move, EndStalled: true, OnlyRunning: true,
 	}
-	took, err := timed(ctx, t, f.w.actor, func() error { return j.Run(ctx, t) })
+	move := func() error { return j.Run(ctx, t) }
+	took, err := timed(ctx, t, f.w.actor, move)
+	if err != nil && restartedInPlace(ctx, t, j, f.w.Now.Unix()) {
+		t.Warn(f.node, g.String()+" was restarted during its migration: trying again")
+		j.Ran = true
+		took, err = timed(ctx, t, f.w.actor, move)
+	}
 	why := overtaken(ctx, t, j, err, f.w.Now.Unix())
 	if why == "" && (j.Has(guest.IsLocked) || j.Has(guest.MemoryShort)) {
 		why = fmt.Sprintf("%s stays on %s: %s", g, g.Node, j.Reasons[0])

@@ -168,7 +168,10 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, gate string, 
 			return s, err
 		}
 	}
-	return s, asError(a.clusterGates(ctx, t, gate, s))
+	if rs := a.clusterGates(ctx, t, gate, s); len(rs) > 0 {
+		return s, whileDrained(rs)
+	}
+	return s, nil
 }
 
 // stock fetches lists that are old, unless the host has its set already, and has apt work out what the set needs.

@@ -1,0 +1,57 @@
+package engine
+
+import (
+	"context"
+	"errors"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// mostRedrains ends a race with somebody who keeps starting guests.
+const mostRedrains = 3
+
+// attemptDrained is attempt for a task that needs its host drained. People start guests on such a host, or move some
+// there. The block's Roller then drains it again, under the same policies.
+func (r *run) attemptDrained(ctx context.Context, n *node, subject string, on []inventory.Host, item *Item, o *outcome) error {
+	for redrains := 0; ; redrains++ {
+		err := n.advise(r.attempt(ctx, n, subject, on, item, o))
+		_, needsDrain := errors.AsType[*watch.DrainedError](err)
+		if !needsDrain || n.block == nil || redrains == mostRedrains {
+			return err
+		}
+		roller, _ := r.b.roller(n.block)
+		if roller == nil || roller.index > n.index {
+			return err
+		}
+		changed, failed := r.redrain(ctx, roller, subject, on, o)
+		if failed != nil {
+			return errors.Join(err, roller.advise(failed))
+		}
+		if !changed {
+			return err
+		}
+		o.notDone = nil
+	}
+}
+
+func (r *run) redrain(ctx context.Context, n *node, host string, on []inventory.Host, o *outcome) (changed bool, err error) {
+	unbounded := ctx
+	ctx, cancel := n.timeout(ctx)
+	defer cancel()
+	c, err := r.evaluate(ctx, n, host, nil)
+	if err != nil || c.skip != "" || n.left != "" {
+		return false, err
+	}
+	block := r.blockOf(n.block, host)
+	look := &target{e: r.e, b: r.b, n: n, hosts: on, run: r, block: block, key: approvedKey{n.task.Path, host, c.item}}
+	act := &target{e: r.e, b: r.b, n: n, hosts: on, run: r, block: block, acts: true, asked: c}
+	r.e.links.forget(everyHost)
+	changes, err := n.plan(ctx, look, c)
+	if err != nil || len(changes) == 0 {
+		return false, err
+	}
+	r.e.tell(ctx, n.task.Path, host, event.Note{Text: "it has got guests since its drain: draining it again", Result: true})
+	return true, cause(ctx, r.convergeLate(ctx, unbounded, c, look, act, changes, o))
+}

@@ -1,0 +1,9 @@
+package watch
+
+// DrainedError is a refusal of a task that needs its host drained. The engine then checks that the drain still holds.
+type DrainedError struct{ Cause error }
+
+func (e *DrainedError) Error() string { return e.Cause.Error() }
+
+// Unwrap gives the cause.
+func (e *DrainedError) Unwrap() error { return e.Cause }
