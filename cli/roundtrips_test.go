@@ -65,6 +65,7 @@ func countTripsOfStatus(t *testing.T, f *faraway) {
 }
 
 // countExchangesOfUpgradePlan guards the reads that an upgrade repeats before each node. A new one should travel with another.
+// One of them is made once: whether an update is unfinished.
 func countExchangesOfUpgradePlan(t *testing.T, f *faraway) {
 	t.Helper()
 	_, out, done := f.pxrun(0, 0, "plan", "rolling_upgrade", "-i", f.path("site.hcl"), "--arg", "containers=restart_container")
@@ -72,5 +73,5 @@ func countExchangesOfUpgradePlan(t *testing.T, f *faraway) {
 	for _, h := range f.lab.Spec().Hosts {
 		got[h.Name] = len(done.took("exchange", h.Name))
 	}
-	require.Equal(t, map[string]int{"pve1": 11, "pve2": 8, "pve3": 8}, got, out)
+	require.Equal(t, map[string]int{"pve1": 12, "pve2": 8, "pve3": 8}, got, out)
 }

@@ -122,14 +122,29 @@ func (m *mix) run(r *rand.Rand) ended {
 
 var (
 	deadLock   = regexp.MustCompile(`no migration is running: the last one has died.*\s+next: .* then, on (\w+): (.*)`)
+	toAccept   = regexp.MustCompile(`override: --arg accept_incidents='(.*)'`)
 	onNewerOut = regexp.MustCompile(`fix: stop the machine until \w+ is finished.*\s+override: .*?"(\d+)\\?" ?= ?\\?"shutdown`)
 )
+
+// accept resumes with the override that a run has printed.
+func (m *mix) accept(refusal string) (int, string) {
+	names := toAccept.FindStringSubmatch(refusal)
+	if names == nil {
+		return -1, ""
+	}
+	code, out := m.next.resume("--arg", "accept_incidents="+names[1])
+	m.keep("accepted", code, out)
+	return code, out
+}
 
 // followAdvice does what the guide's table says for the outcomes that a resume alone does not end. None is
 // accepted without a fault of the lab.
 func (m *mix) followAdvice(out string) (did []string) {
 	if len(m.faults) == 0 {
 		return nil
+	}
+	if toAccept.MatchString(out) {
+		_, out = m.accept(out)
 	}
 	for _, lock := range deadLock.FindAllStringSubmatch(out, -1) {
 		m.w.on(lock[1], lock[2])
@@ -140,7 +155,7 @@ func (m *mix) followAdvice(out string) (did []string) {
 	if powerCut && strings.Contains(out, "then remove the pin with pxrun release") {
 		code, out := m.next.run("release", "--all", "-i", m.w.path("site.hcl"))
 		m.keep("released", code, out)
-		code, out = m.next.upgrade()
+		code, out = m.next.upgrade("--arg", `accept_incidents=["boot:*"]`)
 		m.keep("started again", code, out)
 		did = append(did, "pxrun release")
 	}
@@ -152,7 +167,7 @@ func (m *mix) followAdvice(out string) (did []string) {
 	}
 	if len(policies) > 0 {
 		arg := "guests={" + strings.Join(slices.Compact(policies), ",") + "}"
-		code, out := m.next.upgrade("--arg", arg)
+		code, out := m.next.upgrade("--arg", arg, "--arg", `accept_incidents=["daemon:*"]`)
 		m.keep("started again", code, out)
 		did = append(did, arg)
 	}

@@ -82,6 +82,6 @@ func TestThePlanOfThirtyTwoNodes(t *testing.T) {
 		t.Skip("32 nodes with 1,000 guests")
 	}
 	c := planWith(t, large(32, 1))
-	require.Equal(t, map[string]int{"perl": 32, "pvesm": 32}, c.perl)
+	require.Equal(t, map[string]int{"perl": 32}, c.perl)
 	require.Less(t, c.took, 2*time.Second)
 }

@@ -88,9 +88,10 @@ var guestFaults = []single{
 	},
 	{
 		name: "a guest dies after its node was given back", shape: three(both, mayStop(100)),
-		what:   when(isOut("pve2"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-crash", Target: "pve1", Value: "100"}) }),
-		says:   []string{"start vm 100 (guest100) on pve1 again: it ran before, and the run had stopped or moved it"},
-		stands: bothNew,
+		incident: "crash:pve1:vm100",
+		what:     when(isOut("pve2"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-crash", Target: "pve1", Value: "100"}) }),
+		code:     partly, says: []string{"vm 100 (guest100) crashed", "pve1 got "}, stands: "100 stopped, 103 on pve3, pve1 new",
+		again: []string{"start vm 100 (guest100) on pve1 again: it ran before, and the run had stopped or moved it"},
 	},
 	{
 		name: "a person stops a guest after its node was given back", shape: three(both, mayStop(100)),
@@ -98,20 +99,30 @@ var guestFaults = []single{
 		never: []string{"start vm 100"}, stands: "100 stopped, pve1 new, pve2 new",
 	},
 	{
+		name: "a person starts a guest on the node that installs", shape: three(),
+		what: when(installs("pve1"), func(m *mix) {
+			m.w.must("pve1", "qm create 300 --memory 512 --scsi0 san:1 --start 1")
+		}),
+		says: []string{"draining it again", "vm 300 (VM 300): pve1 → "}, stands: "pve1 new",
+	},
+	{
 		name: "a guest dies that the run has nothing to do with", shape: three(mayStop(103)),
 		what: mended(when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-crash", Target: "pve2", Value: "103"}) }), func(m *mix) { m.w.must("pve2", "qm start 103") }),
-		says: []string{"vm 103 (guest103) does not run on pve2, and ran before (look: qm status 103)"}, stands: "103 stopped, pve1 new",
+		says: []string{"vm 103 (guest103) does not run on pve2, and ran before (look: qm status 103)"},
+		code: partly, stands: "100 on pve3, 103 stopped",
 	},
 	{
 		name: "a node dies while guests come home from it", shape: three(),
-		what: strikes(lab.Fault{Kind: "power-off", Target: "pve3", Phase: "migrate:transfer:100"}),
-		code: partly, says: []string{"vm 100 (guest100)", "the cluster has not seen pve3", "next: bring pve3 back", "pxrun resume"}, stands: "100 stopped, 102 stopped, pve1 new, pve1 out, pve3 down",
+		incident: "boot:pve3",
+		what:     strikes(lab.Fault{Kind: "power-off", Target: "pve3", Phase: "migrate:transfer:100"}),
+		code:     partly, says: []string{"vm 100 (guest100)", "the cluster has not seen pve3", "next: bring pve3 back", "pxrun resume"}, stands: "100 stopped, 102 stopped, pve1 new, pve1 out, pve3 down",
 		knows: "pve1/drain/ct:102 pve1/drain/vm:100 pve1/ledger",
 	},
 	{
 		name: "the node through which the cluster is read dies while guests come home from it", shape: three(noHA, viaPve2),
-		what: when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "pve2", Phase: "migrate:transfer:100"}) }),
-		code: partly, says: []string{"the cluster has not seen pve2"}, never: []string{"did not finish within"},
+		incident: "boot:pve2",
+		what:     when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "pve2", Phase: "migrate:transfer:100"}) }),
+		code:     partly, says: []string{"the cluster has not seen pve2"}, never: []string{"did not finish within"},
 		stands: "100 stopped, pve1 new, pve1 out, pve2 down", knows: "pve1/drain/vm:100 pve1/ledger",
 	},
 	{

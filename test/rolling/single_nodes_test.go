@@ -23,8 +23,9 @@ var nodeFaults = []single{
 	},
 	{
 		name: "a node returns on the old kernel", shape: three(),
-		what: mended(strikes(lab.Fault{Kind: "old-kernel", Target: "pve1"}), restarts("pve1")),
-		code: partly, says: []string{"pve1 came back, and runs kernel 6.17.2-1-pve instead of 6.17.4-1-pve", "proxmox-boot-tool refresh", "pxrun resume"}, stands: upgradedOut, knows: emptiedKnown,
+		incident: "boot:pve1",
+		what:     mended(strikes(lab.Fault{Kind: "old-kernel", Target: "pve1"}), restarts("pve1")),
+		code:     partly, says: []string{"pve1 came back, and runs kernel 6.17.2-1-pve instead of 6.17.4-1-pve", "proxmox-boot-tool refresh", "pxrun resume"}, stands: upgradedOut, knows: emptiedKnown,
 	},
 	{
 		name: "a node returns without a link", shape: three(),
@@ -82,6 +83,11 @@ var nodeFaults = []single{
 	{
 		name: "the arbiter dies while the first node is emptied", shape: three(two),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "arbiter"}) }),
+		code: partly, says: []string{"redundancy:qdevice", "pxrun resume"},
+	},
+	{
+		name: "the arbiter dies while the first node installs", shape: three(two),
+		what: when(installs("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "arbiter"}) }),
 		code: partly, says: []string{"1 of 3 votes are left without pve1, 2 are needed", "the QDevice is not counted", "corosync-quorumtool", "pxrun resume"},
 		stands: "100 on pve2, 101 on pve2, 102 on pve2, pve1 maintenance, pve1 new, pve1 out", knows: emptiedKnown,
 	},
@@ -92,8 +98,9 @@ var nodeFaults = []single{
 	},
 	{
 		name: "a second node dies while the first is out", shape: three(both),
-		what: when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "pve3"}) }),
-		code: partly, says: []string{"saw: pve3 is down", "vm 100 (guest100) last ran on pve3", "look: cat /etc/pve/.members", "pve1 failed", "pxrun resume"},
+		incident: "boot:pve3",
+		what:     when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "pve3"}) }),
+		code:     partly, says: []string{"saw: pve3 is down", "vm 100 (guest100) last ran on pve3", "look: cat /etc/pve/.members", "pve1 failed", "pxrun resume"},
 		stands: "100 stopped, 101 on pve2, 102 stopped, pve1 maintenance, pve1 new, pve1 out, pve3 down", knows: emptiedKnown,
 	},
 }

@@ -53,7 +53,8 @@ var packageFaults = []single{
 	},
 	{
 		name: "a node loses its power while packages are unpacked", shape: three(),
-		what: mended(strikes(lab.Fault{Kind: "power-off", Target: "pve1", Phase: "apt:unpack"}), configure),
-		code: partly, says: []string{"the cluster has not seen pve1", "next: bring pve1 back", "pve1 failed", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
+		incident: "boot:pve1",
+		what:     mended(strikes(lab.Fault{Kind: "power-off", Target: "pve1", Phase: "apt:unpack"}), configure),
+		code:     partly, says: []string{"the cluster has not seen pve1", "next: bring pve1 back", "pve1 failed", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
 	},
 }

@@ -29,6 +29,8 @@ type single struct {
 	knows  string
 	// resume says that there is something to go on with afterwards; again is of what that says.
 	again []string
+	// incident is the name, without its time, that a resume has to accept.
+	incident string
 	// ends looks at more, after all.
 	ends func(m *mix)
 }
@@ -60,6 +62,13 @@ func (c single) play(t *testing.T) {
 		if code != done || m.next != m.first || m.clean() != "" {
 			code, out = m.next.resume()
 			m.keep("resumed", code, out)
+			if c.incident != "" {
+				m.equal("it is done without the override:", false, code == done)
+				m.says("the refusal", out, []string{`accept_incidents='["` + c.incident}, nil)
+				var more string
+				code, more = m.accept(out)
+				out += more
+			}
 			m.equal("the second run ends with", done, code)
 			m.says("the second run", out, c.again, nil)
 		} else if len(c.again) > 0 {
@@ -268,6 +277,10 @@ func isDown(node string) func(*mix) bool {
 
 func isOn(id int, node string) func(*mix) bool {
 	return func(m *mix) bool { return slices.Contains(m.w.lab.Guests().Where(id), node) }
+}
+
+func installs(node string) func(*mix) bool {
+	return func(m *mix) bool { return m.w.has(node, "/var/log/dpkg.log")() }
 }
 
 func isOut(node string) func(*mix) bool {

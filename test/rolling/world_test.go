@@ -206,12 +206,12 @@ const (
 )
 
 // resume goes on with the run, or begins anew where nothing was begun.
-func (c *controller) resume() (int, string) {
-	code, out := c.run("resume", "--auto-approve")
+func (c *controller) resume(args ...string) (int, string) {
+	code, out := c.run(append([]string{"resume", "--auto-approve"}, args...)...)
 	if code != nothingToGo {
 		return code, out
 	}
-	again, more := c.upgrade()
+	again, more := c.upgrade(args...)
 	return again, out + more
 }
 
