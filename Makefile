@@ -44,7 +44,7 @@ API_RELEASE := fe67627
 APIDIFF := golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f
 
 .DEFAULT_GOAL := help
-.PHONY: help build package test scenarios race soak lint fmt fuzz lab docs generate api verify cover bench e2e accept demo demo-night picture clean
+.PHONY: help build package test scenarios race mutants soak lint fmt fuzz lab docs generate api verify cover bench e2e accept demo demo-night picture clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -58,7 +58,7 @@ package: ## build a .deb, an archive and checksums in dist/; takes GOARCH, GOOS,
 	@rm dist/pxrun
 
 # Property tests draw the same inputs each time. `make soak` draws new ones.
-test scenarios race: export RAPID_SEED ?= 1
+test scenarios race mutants: export RAPID_SEED ?= 1
 
 test: ## run all tests that are quick
 	$(PLAIN) $(GO) $(TEST) -short $(MANY) -timeout 15m -skip '^TestScenario' $(PACKAGES)
@@ -68,6 +68,9 @@ scenarios: ## run the long scenarios of the command line on the lab
 
 race: ## run the quick tests of what has goroutines, with the race detector
 	$(RACE) $(GO) $(TEST) -race -cpu 1 -short $(MANY) -timeout 15m -skip TestRunawaysEndAtTheirLimit $(CONCURRENT)
+
+mutants: ## remove each listed safeguard in turn, and want a test of its package to fail; takes TOPICS
+	$(PLAIN) $(GO) run ./tools/mutants $(TOPICS)
 
 soak: ## run everything, as long as it takes or FOR=30m: all tests, most with the race detector, new mixes of faults, fuzzing
 	$(RACE) PLAIN='$(PLAIN)' GO='$(GO)' tools/soak.sh $(FOR)

@@ -2,8 +2,8 @@
 # What takes long: whole upgrades with mixes of faults that nobody has seen yet, the tests of every package, most with the race detector, all chains of kills
 # among them, and fuzzing. `make soak` calls it.
 #
-#   tools/soak.sh        everything: 3,000 mixes, 2,000 updates, all cuts of a run, 1,000 drawn sites, 100,000 Lua programs, all packages, a minute for each fuzz target. It takes hours.
-#   tools/soak.sh 30m    a sixth of the time each for mixes, bad updates, cuts and drawn sites, then Lua programs, tests in a new order each time, then fuzz targets
+#   tools/soak.sh        everything: 3,000 mixes, 2,000 updates, all cuts of a run, 1,000 drawn sites, 100,000 Lua programs, all mutants, all packages, a minute for each fuzz target. It takes hours.
+#   tools/soak.sh 30m    a sixth of the time each for mixes, bad updates, cuts and drawn sites, then Lua programs, mutants, tests in a new order each time, then fuzz targets
 #
 # A part that has begun is finished. What failed is listed at the end, with the command that repeats it.
 set -uo pipefail
@@ -47,6 +47,11 @@ else
 fi
 # Five programs for each second take a few percent of the time.
 run $plain "$go" test -vet=off -timeout 0 ./lua -run TestGeneratedPrograms -seed $first -programs $((${total:-20000} * 5))
+
+# Without a limit all safeguards are removed in turn, and with one those of a drawn topic.
+topics=()
+[[ -z $total ]] || topics=("$(basename "$(shuf -e -n 1 tools/mutants/safeguards/*.txt)" .txt)")
+run $plain "$go" run ./tools/mutants "${topics[@]}"
 
 # tests FOLDER: a pattern for each test of a package. Each script of the tests that only run scripts has its own.
 tests() {

@@ -1,0 +1,48 @@
+// Command mutants removes each listed safeguard in turn, and wants a test of the same package to fail. It changes no
+// file: the compiler gets an overlay. `make mutants` calls it.
+//
+//	go run ./tools/mutants [-only TEXT] [TOPIC...]
+//
+// A topic is a file in tools/mutants/safeguards. Blank lines separate its entries:
+//
+//	# What the safeguard prevents, in one sentence.
+//	file internal/pve/lease/lease.go
+//	test TestOfTheSamePackage
+//	- text that occurs once in the file, within one line
+//	+ what replaces it
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+)
+
+func main() {
+	only := flag.String("only", "", "take only the entries with this `text` in their sentence, file or test")
+	flag.Parse()
+	if err := run(*only, flag.Args()); err != nil {
+		fmt.Fprintln(os.Stderr, "mutants:", err)
+		os.Exit(1)
+	}
+}
+
+func run(only string, topics []string) error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	safeguards, err := load(".", topics)
+	if err != nil {
+		return err
+	}
+	safeguards = slices.DeleteFunc(safeguards, func(s safeguard) bool {
+		return !strings.Contains(s.prevents+"\n"+s.file+"\n"+s.test, only)
+	})
+	if len(safeguards) == 0 {
+		return fmt.Errorf("no entry in %s is selected", listFolder)
+	}
+	return tryAll(ctx, ".", safeguards, os.Stdout)
+}
