@@ -182,6 +182,7 @@ func (r *run) endUnfinished(ctx, work context.Context) error {
 		err = r.endWatch(work, w, watch.Complete)
 		release()
 		if err != nil {
+			r.e.tell(ctx, "", "", event.Warning{Text: err.Error()}) // no task has it
 			return err
 		}
 	}

@@ -137,6 +137,11 @@ func (p *Plan) Empty() bool {
 			}
 		}
 	}
+	for _, b := range p.Blocks {
+		if b.Error != "" {
+			return false
+		}
+	}
 	return len(p.Incomplete) == 0
 }
 
