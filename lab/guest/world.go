@@ -34,7 +34,8 @@ const (
 type World struct {
 	cluster *cluster.World
 	opt     Options
-	images  Images
+	images  ownedImages
+	keeper  imageSetter  // as KeepImages has got it
 	pools   sync.Mutex   // held while a guest joins or leaves a pool
 	draws   atomic.Int64 // of MAC addresses and UUIDs
 

@@ -1,6 +1,7 @@
 package repo
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -10,8 +11,11 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/lab/guest"
+	labstorage "github.com/pxrun/pxrun/lab/storage"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules"
+	"github.com/pxrun/pxrun/modules/network"
 	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/pxrun/pxrun/modules/storage"
 	"github.com/pxrun/pxrun/runbooks"
@@ -35,6 +39,16 @@ var _ = func(site *inventory.Site, sink event.Sink, s runbooks.Schedule) []any {
 		cli.SystemStreams(module.NewRegistry()), scripts.Reach(site, nil, nil, engine.SystemClock().Sleep),
 		event.Buffered(sink, 1).Flush, s.Blackout.Next(time.Now()),
 	}
+}
+
+// 6d48e148 lists all images of a storage, and 71955214 those of an owner. Calls of both compile.
+var _ = func(ctx context.Context, w *labstorage.World, b network.Block) {
+	var images guest.Images = w
+	_, _ = w.Images(ctx, nil, "local")
+	_, _ = w.Images(ctx, nil, "local", 100)
+	_, _ = images.Images(ctx, nil, "local")
+	_, _ = images.Images(ctx, nil, "local", 100)
+	b.Options["bridge-fd"] = "0"
 }
 
 func TestAProgramHasTheModulesThatItNamesOrElseAll(t *testing.T) {

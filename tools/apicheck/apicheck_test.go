@@ -28,9 +28,18 @@ func TestOnlyChangesThatOthersCanSeeCount(t *testing.T) {
 		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
-	require.NoError(t, stripTree(t.Context(), dir))
-	exposed, err := exposedTypes(t.Context(), dir, "example.org/m")
+	libraries, err := librariesOf(t.Context(), dir)
 	require.NoError(t, err)
+	then, err := load(dir, "example.org/m", libraries)
+	require.NoError(t, err)
+	exposed := exposedTypes(then)
+
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "api/new.go"), []byte("package api; func New() {}"), 0o600))
+	now, err := load(dir, "example.org/m", libraries)
+	require.NoError(t, err)
+	require.Empty(t, breaks(then, now))
+	require.Equal(t, []string{"./api.New: added"}, additions(then, now))
+	require.Equal(t, []string{"./api.New: removed"}, breaks(now, then))
 
 	for line, counts := range map[string]bool{
 		"./api.F: removed":                           true,
@@ -46,14 +55,20 @@ func TestOnlyChangesThatOthersCanSeeCount(t *testing.T) {
 		"./internal/in.InBody: removed":              false,
 		"package example.org/m/internal/in: removed": false,
 	} {
-		require.Equal(t, counts, len(visible("- "+line+"\n", "example.org/m", exposed)) == 1, line)
+		require.Equal(t, counts, len(visible([]string{line}, "example.org/m", exposed)) == 1, line)
 	}
 }
 
 func TestAChangeIsAcceptedOnlyAsItIsListed(t *testing.T) {
-	const list = "# a comment\n\n./a.F: removed\n"
-	require.Empty(t, judge([]string{"./a.F: removed"}, list))
-	require.Equal(t, []string{"./a.F: changed", "accepted, but not found: ./a.F: removed"}, judge([]string{"./a.F: changed"}, list))
+	all, err := parseReleases("# a comment\nrelease a\n  ./a.F: removed\n\nrelease b\n  ./a.G: added\n")
+	require.NoError(t, err)
+	require.Empty(t, all[0].judge([]string{"./a.F: removed"}))
+	require.Equal(t, []string{"./a.F: removed", "listed, but no longer true: ./a.G: added"},
+		all[1].judge([]string{"./a.F: removed"}))
+	for _, text := range []string{"", "./a.F: removed\nrelease a"} {
+		_, err = parseReleases(text)
+		require.Error(t, err)
+	}
 }
 
 func TestAMissingReleaseSaysHowToGetIt(t *testing.T) {

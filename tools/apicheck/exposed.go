@@ -1,14 +1,13 @@
 package main
 
 import (
-	"context"
-	"go/importer"
 	"go/token"
 	"go/types"
-	"io"
-	"os"
 	"regexp"
+	"slices"
 	"strings"
+
+	"golang.org/x/exp/apidiff"
 )
 
 // exposure is what code outside a module can use. apidiff compares a type of another package by its name only, so it
@@ -21,33 +20,39 @@ type exposure struct {
 	seen  map[types.Type]bool
 }
 
-// exposedTypes finds the public packages of the module in dir, and the types that their declarations lead to.
-func exposedTypes(ctx context.Context, dir, module string) (*exposure, error) {
-	packages, err := list(ctx, dir, true)
-	if err != nil {
-		return nil, err
-	}
-	files := map[string]string{}
-	reader := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
-		return os.Open(files[path])
-	})
+// exposedTypes finds the public packages of a module, and the types that their declarations lead to.
+func exposedTypes(m *apidiff.Module) *exposure {
 	e := &exposure{public: map[string]bool{}, types: map[string]bool{}, seen: map[types.Type]bool{}}
-	for _, p := range packages {
-		files[p.ImportPath] = p.Export
-		internal := strings.Contains(strings.TrimPrefix(p.ImportPath, module)+"/", "/internal/")
-		if p.DepOnly || internal || p.Name == "main" || len(p.GoFiles) == 0 {
+	for _, p := range m.Packages {
+		internal := strings.Contains(strings.TrimPrefix(p.Path(), m.Path)+"/", "/internal/")
+		if internal || p.Name() == "main" {
 			continue
 		}
-		public, err := reader.Import(p.ImportPath)
-		if err != nil {
-			return nil, err
-		}
-		for _, name := range public.Scope().Names() {
-			e.public[p.ImportPath] = e.public[p.ImportPath] || token.IsExported(name)
-			e.member(public.Scope().Lookup(name))
+		for _, name := range p.Scope().Names() {
+			e.public[p.Path()] = e.public[p.Path()] || token.IsExported(name)
+			e.member(p.Scope().Lookup(name))
 		}
 	}
-	return e, nil
+	return e
+}
+
+// breaks are the incompatible changes that code outside the module can see.
+func breaks(then, now *apidiff.Module) []string {
+	return visible(messages(then, now, false), then.Path, exposedTypes(then))
+}
+
+// additions are the compatible ones. Every main is released, so they must stay too.
+func additions(then, now *apidiff.Module) []string {
+	return visible(messages(then, now, true), now.Path, exposedTypes(now))
+}
+
+func messages(then, now *apidiff.Module, compatible bool) (all []string) {
+	for _, change := range apidiff.ModuleChanges(then, now).Changes {
+		if change.Compatible == compatible {
+			all = append(all, change.Message)
+		}
+	}
+	return slices.Compact(all)
 }
 
 func (e *exposure) member(o types.Object) {
@@ -102,11 +107,11 @@ func (e *exposure) walk(t types.Type) {
 var subject = regexp.MustCompile(`^\.(/[^.]+)\.(?:\(\*)?(\w+)`)
 
 // visible returns the lines of apidiff's report that are about something exposed. A line of unknown form is kept.
-func visible(report, module string, e *exposure) (changes []string) {
-	for line := range strings.Lines(report) {
-		line = strings.TrimPrefix(strings.TrimSpace(line), "- ")
+func visible(report []string, module string, e *exposure) (changes []string) {
+	for _, line := range report {
+		what, _, _ := strings.Cut(line, ": ")
 		keep := true
-		if path, ok := strings.CutPrefix(strings.TrimSuffix(line, ": removed"), "package "); ok {
+		if path, ok := strings.CutPrefix(what, "package "); ok {
 			keep = e.public[path] // an exposed type that has moved is reported where it is used
 		} else if m := subject.FindStringSubmatch(line); m != nil {
 			keep = e.public[module+m[1]] || e.types[module+m[1]+"."+m[2]]

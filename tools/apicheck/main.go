@@ -1,5 +1,5 @@
-// Command apicheck compares the Go API of the module in the working directory with that of a release. It fails on an
-// incompatible change that is not in the list of accepted ones. `make api` calls it.
+// Command apicheck compares the Go API of the module in the working directory with that of each release in a list. It
+// fails on a difference that the list does not have. `make api` calls it.
 package main
 
 import (
@@ -8,79 +8,93 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"go/types"
 	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/exp/apidiff"
 )
 
 const timeLimit = 10 * time.Minute
 
 func main() {
-	apidiff := flag.String("apidiff", "apidiff", "the `program` golang.org/x/exp/cmd/apidiff")
-	release := flag.String("release", "", "the `commit` to compare with")
-	accepted := flag.String("accepted", "", "the `file` of accepted changes")
+	list := flag.String("releases", "", "the `file` of releases")
 	flag.Parse()
-	if err := run(*apidiff, *release, *accepted); err != nil {
+	if err := run(*list); err != nil {
 		fmt.Fprintln(os.Stderr, "apicheck:", err)
 		os.Exit(1)
 	}
 }
 
-func run(apidiff, release, acceptedFile string) (err error) {
+func run(list string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, timeLimit)
 	defer cancel()
-	accepted, err := os.ReadFile(acceptedFile)
-	if err != nil {
-		return fmt.Errorf("read the accepted changes: %w", err)
-	}
-	work, err := os.MkdirTemp("", "apicheck")
+	text, err := os.ReadFile(list)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
-	changes, err := compare(ctx, apidiff, release, work)
+	releases, err := parseReleases(string(text))
 	if err != nil {
+		return fmt.Errorf("%s: %w", list, err)
+	}
+	problems, err := check(ctx, releases)
+	if err != nil || len(problems) == 0 {
 		return err
 	}
-	if problems := judge(changes, string(accepted)); len(problems) > 0 {
-		return fmt.Errorf("the Go API differs from that of %s:\n  %s\nKeep the old form beside the new one. "+
-			"If that is impossible, update %s and the table under \"Go API\" in CONTRIBUTING.md",
-			release, strings.Join(problems, "\n  "), acceptedFile)
-	}
-	return nil
+	return fmt.Errorf("the Go API differs from what %s says:\n%s\n"+
+		"Keep an old form beside the new one, and list what you add. See docs/internals/compatibility.md",
+		list, strings.Join(problems, "\n"))
 }
 
-// compare returns the incompatible changes since a release that code outside the module can see.
-func compare(ctx context.Context, apidiff, release, work string) ([]string, error) {
-	tree, exports := filepath.Join(work, "tree"), filepath.Join(work, "release.api")
-	if err := extract(ctx, release, tree); err != nil {
+func check(ctx context.Context, releases []release) (problems []string, err error) {
+	module, err := output(ctx, ".", "go", "list", "-m")
+	if err != nil {
 		return nil, err
 	}
-	module, err := output(ctx, tree, "go", "list", "-m")
+	libraries, err := librariesOf(ctx, ".")
 	if err != nil {
+		return nil, err
+	}
+	now, err := load(".", module, libraries)
+	if err != nil {
+		return nil, err
+	}
+	for i, r := range releases {
+		then, err := loadCommit(ctx, r.commit, module, libraries)
+		if err != nil {
+			return nil, err
+		}
+		changes := breaks(then, now)
+		if i == len(releases)-1 {
+			changes = append(changes, additions(then, now)...)
+		}
+		if found := r.judge(changes); len(found) > 0 {
+			problems = append(problems, "release "+r.commit+"\n  "+strings.Join(found, "\n  "))
+		}
+	}
+	return problems, nil
+}
+
+func loadCommit(ctx context.Context, commit, module string, libraries types.Importer) (m *apidiff.Module, err error) {
+	work, err := os.MkdirTemp("", "apicheck")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
+	tree := filepath.Join(work, "tree")
+	if err := extract(ctx, commit, tree); err != nil {
 		return nil, err
 	}
 	if err := relocate(tree, ".", module); err != nil {
 		return nil, err
 	}
-	if err := stripTree(ctx, tree); err != nil {
-		return nil, err
-	}
-	exposed, err := exposedTypes(ctx, tree, module)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := output(ctx, tree, apidiff, "-m", "-w", exports, module); err != nil {
-		return nil, err
-	}
-	report, err := output(ctx, ".", apidiff, "-m", "-incompatible", "-allow-internal", exports, module)
-	return visible(report, module, exposed), err
+	return load(tree, module, libraries)
 }
 
 // extract writes the files of a commit to a new folder.
@@ -92,32 +106,11 @@ func extract(ctx context.Context, commit, dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	if _, err := output(ctx, ".", "git", "archive", "-o", dir+".tar", commit); err != nil {
+	if _, err := output(ctx, ".", "git", "archive", "-o", dir+".tar", commit, "*.go", "*go.mod", ":!*_test.go"); err != nil {
 		return err
 	}
 	_, err := output(ctx, dir, "tar", "-xf", dir+".tar")
 	return err
-}
-
-// judge lists the changes that are not accepted, and the accepted ones that no longer occur.
-func judge(changes []string, list string) (problems []string) {
-	var accepted []string
-	for line := range strings.Lines(list) {
-		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
-			accepted = append(accepted, line)
-		}
-	}
-	for _, change := range changes {
-		if !slices.Contains(accepted, change) {
-			problems = append(problems, change)
-		}
-	}
-	for _, change := range accepted {
-		if !slices.Contains(changes, change) {
-			problems = append(problems, "accepted, but not found: "+change)
-		}
-	}
-	return problems
 }
 
 func output(ctx context.Context, dir, program string, args ...string) (string, error) {
