@@ -39,9 +39,8 @@ SCRIPTS   = $(shell git grep -l '^\#!' -- '*.sh' .ci/run tools/pack/debian)
 FRAGMENTS = $(filter-out $(SCRIPTS),$(shell git ls-files '*.sh'))
 EXPECTED := SC2034,SC2154,SC1007,SC1010,SC1090,SC2045,SC2046,SC2125,SC2254
 
-# The Go API stays compatible with this commit.
-API_RELEASE := fe67627
-APIDIFF := golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f
+# Lines that have changed since this commit have no dense conditions.
+PLAIN_SINCE := 42e63911
 
 .DEFAULT_GOAL := help
 .PHONY: help build package test scenarios race mutants soak lint fmt fuzz lab docs generate api verify cover bench e2e accept demo demo-night picture clean
@@ -78,6 +77,7 @@ soak: ## run everything, as long as it takes or FOR=30m: all tests, most with th
 lint: ## check formatting and suspicious code, in what is new since the first release; needs shellcheck
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); \
 	  if [ -n "$$unformatted" ]; then echo "not formatted:"; echo "$$unformatted"; exit 1; fi
+	$(PLAIN) $(GO) run ./tools/conditions -since $(PLAIN_SINCE)
 	shellcheck --severity=warning $(SCRIPTS)
 	shellcheck --severity=warning --shell=dash --exclude=$(EXPECTED) $(FRAGMENTS)
 	$(PLAIN) $(GO) run $(LINTER) run $(CHANGED)
@@ -104,9 +104,8 @@ generate: ## write the reference pages that come from the code
 	$(PLAIN) $(GO) generate ./...
 	$(PLAIN) $(GO) $(TEST) ./cli -run TestReference -update
 
-api: ## check that the Go API is compatible with the last release
-	$(PLAIN) GOBIN='$(CURDIR)/bin' $(GO) install $(APIDIFF)
-	$(PLAIN) $(GO) run ./tools/apicheck -apidiff '$(CURDIR)/bin/apidiff' -release $(API_RELEASE) -accepted tools/apicheck/accepted.txt
+api: ## check that the Go API is compatible with every release
+	$(PLAIN) $(GO) run ./tools/apicheck -releases tools/apicheck/releases.txt
 
 verify: generate api ## check that generated files, formatting and dependencies are current, and the Go API
 	$(PLAIN) $(GO) run . fmt --check examples

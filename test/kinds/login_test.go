@@ -211,7 +211,8 @@ func TestEditsThatEndLiveMigration(t *testing.T) {
 		} {
 			s.shell(c.setUp)
 			s.declare(c.tasks)
-			if out := s.expect(c.exit, "plan", "site", "-i", s.dir); c.exit != 0 {
+			out := s.expect(c.exit, "plan", "site", "-i", s.dir)
+			if c.exit != 0 {
 				require.Contains(t, out, `allow_lost_logins = ["migration"]`)
 			}
 		}

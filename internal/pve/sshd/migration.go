@@ -77,7 +77,8 @@ func AgainstMigration(answer string) (why, look string) {
 		spec, text, _ := strings.Cut(part, "\n")
 		s := ParseSettings(text)
 		l := Login{User: User{Name: "root", UID: "0"}}
-		if _, from, _ := strings.Cut(spec, ",addr="); !facts.Uses("guessed") {
+		_, from, _ := strings.Cut(spec, ",addr=")
+		if !facts.Uses("guessed") {
 			l.From, _ = netip.ParseAddr(from) // what is no address counts as unknown
 		}
 		setting := s.Against(l)
