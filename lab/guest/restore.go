@@ -160,7 +160,8 @@ func (u *unpacking) volumes(ctx context.Context, conf *Config, given map[string]
 		if err != nil {
 			return err
 		}
-		if given[d.key] = value; newDisk.MatchString(d.file) {
+		given[d.key] = value
+		if newDisk.MatchString(d.file) {
 			u.filled = append(u.filled, u.k.drivesOf(map[string]string{d.key: value})...)
 		}
 	}

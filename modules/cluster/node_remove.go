@@ -157,7 +157,8 @@ func planRemove(ctx context.Context, t module.Target, args nodeRemoveArgs) ([]mo
 // Addresses that stand for another machine, such as one that forwards a port, say nothing about it.
 func (v *removal) byInventory(t module.Target) {
 	h, known := t.Site().Host(v.args.Node)
-	if !known || h.SSH.Port != 0 && h.SSH.Port != 22 {
+	forwarded := h.SSH.Port != 0 && h.SSH.Port != 22
+	if !known || forwarded {
 		return
 	}
 	if a, err := netip.ParseAddr(h.Address); err == nil && !a.IsLoopback() && !slices.Contains(v.addrs, a.String()) {

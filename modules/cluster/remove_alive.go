@@ -78,7 +78,9 @@ func (v *removal) lookForLife(ctx context.Context, t module.Target, actor string
 // logsIn reports whether the inventory's way to the node leads to a machine of its name.
 func (v *removal) logsIn(ctx context.Context, t module.Target) bool {
 	h, known := t.Site().Host(v.args.Node)
-	if a, err := netip.ParseAddr(h.Address); !known || err == nil && slices.Contains(v.args.Reused, a) {
+	a, err := netip.ParseAddr(h.Address)
+	reused := err == nil && slices.Contains(v.args.Reused, a)
+	if !known || reused {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, loginTime)
@@ -122,7 +124,9 @@ func (v *removal) alive() *module.Refusal {
 	var all []reach.Result
 	for _, m := range v.members {
 		for _, found := range v.life.probed[m.Host] {
-			if all = append(all, found); found.Answer == "" || found.Remembered() && r.Saw != "" {
+			all = append(all, found)
+			addsNothing := found.Remembered() && r.Saw != ""
+			if found.Answer == "" || addsNothing {
 				continue
 			}
 			r.Saw, r.Fix = fmt.Sprintf("%s answers %s from %s", found.To, found.Answer, m.Host), "power it off"

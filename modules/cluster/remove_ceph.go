@@ -15,22 +15,30 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
+// cephView is Ceph as a removal needs it. Without Ceph, Answers is false.
+type cephView struct {
+	*ceph.Cluster
+	daemons map[string]map[string][]any // by kind and host
+}
+
 // inCeph lists what Ceph still has of the node. It refuses a member unless Ceph says that it can do without its OSDs.
-func (v *removal) inCeph(ctx context.Context, t module.Target) (left []pve.Leftover, refusal *module.Refusal) {
-	node := v.args.Node
-	add := func(saw, keep string) { left = append(left, pve.Leftover{Kind: pve.LeftCeph, Saw: saw, Keep: keep}) }
-	type answer struct {
-		*ceph.Cluster
-		daemons map[string]map[string][]any // by kind and host
-	}
-	c, err := members.Ask(ctx, hostsOf(v.members), func(ctx context.Context, host string) (*answer, error) {
+func (v *removal) inCeph(ctx context.Context, t module.Target) ([]pve.Leftover, *module.Refusal) {
+	return v.judgeCeph(readCephView(ctx, t, hostsOf(v.members)))
+}
+
+func readCephView(ctx context.Context, t module.Target, hosts []string) (*cephView, error) {
+	return members.Ask(ctx, hosts, func(ctx context.Context, host string) (*cephView, error) {
 		conn, err := t.Conn(ctx, host)
 		if err != nil {
 			return nil, err
 		}
 		c, err := ceph.ReadCluster(ctx, host, conn)
-		if err != nil || c.Unread["conf"] == "" && (!c.Conf.Inited() || len(c.Conf.MonHosts) == 0) {
-			return &answer{Cluster: c}, err
+		if err != nil {
+			return nil, err
+		}
+		setUp := c.Conf.Inited() && len(c.Conf.MonHosts) > 0
+		if !setUp && c.Unread["conf"] == "" {
+			return &cephView{Cluster: c}, nil
 		}
 		if !c.Answers {
 			return nil, errors.New(c.Silence)
@@ -40,9 +48,15 @@ func (v *removal) inCeph(ctx context.Context, t module.Target) (left []pve.Lefto
 		if err != nil {
 			return nil, err
 		}
-		a := &answer{Cluster: c}
+		a := &cephView{Cluster: c}
 		return a, json.Unmarshal([]byte(out), &a.daemons)
 	})
+}
+
+// judgeCeph is inCeph for what was read. err is why nothing was.
+func (v *removal) judgeCeph(c *cephView, err error) (left []pve.Leftover, refusal *module.Refusal) {
+	node := v.args.Node
+	add := func(saw, keep string) { left = append(left, pve.Leftover{Kind: pve.LeftCeph, Saw: saw, Keep: keep}) }
 	if err != nil {
 		add(fmt.Sprintf("perhaps OSDs with the only copy of data: Ceph cannot be asked (%v)", err), "keep its disks until ceph -s is healthy")
 	}

@@ -104,18 +104,51 @@ func (c copies) serves(s config.Section) bool {
 	return named || slices.Contains(slices.Concat(c.addrs, c.own), strings.Trim(server, "[]"))
 }
 
+// copyProof is what would show that a node has a volume.
+type copyProof int
+
+const (
+	noCopy copyProof = iota // nothing can
+	byKind                  // nothing need: the storage is shared by its kind
+	byPath
+	byReplica
+	byListing
+)
+
+// proofOf decides from the configuration alone what a node must be asked about a guest's volume.
+func (c copies) proofOf(node string, g guest.Guest, v guest.Volume) copyProof {
+	s, known := config.FindSection(c.site.Storages, v.Storage)
+	usable := known && !s.Is("disable") && len(storage.NodesOf(s, []string{node})) > 0
+	replicated := slices.ContainsFunc(g.Jobs, func(j guest.Job) bool { return j.Target == node })
+	switch {
+	case v.Storage == "" && v.Declared:
+		return byPath
+	case !usable, c.serves(s):
+		return noCopy
+	case storage.NodeLocal(s) && replicated:
+		return byReplica
+	case storage.NodeLocal(s):
+		return noCopy
+	case claimedShared(s):
+		return byListing
+	}
+	return byKind
+}
+
 // has reports whether a node has a guest's volume, or its replica, when the leaving one is gone.
 func (c copies) has(ctx context.Context, node string, g guest.Guest, v guest.Volume) bool {
-	switch s, known := config.FindSection(c.site.Storages, v.Storage); {
-	case v.Storage == "" && v.Declared:
+	switch c.proofOf(node, g, v) {
+	case byKind:
+		return true
+	case byPath:
 		_, err := act(ctx, c.t, node, transport.Command{Argv: []string{"test", "-e", v.File}, Timeout: removeTimeout})
 		return err == nil
-	case !known || s.Is("disable") || len(storage.NodesOf(s, []string{node})) == 0 || c.serves(s):
-		return false
-	case storage.NodeLocal(s):
-		return slices.ContainsFunc(g.Jobs, func(j guest.Job) bool { return j.Target == node }) && !c.synced(ctx, node, v).IsZero()
+	case byReplica:
+		return !c.synced(ctx, node, v).IsZero()
+	case byListing:
+		return c.lists(ctx, node, v)
 	default:
-		return !claimedShared(s) || c.lists(ctx, node, v)
+		return false
 	}
 }
 
@@ -172,7 +205,7 @@ func (c copies) warnOfLiving(ctx context.Context) {
 		for _, item := range all {
 			safe := slices.ContainsFunc(c.site.Guests, func(g guest.Guest) bool { // it leaves with its guest, or is a replica
 				i := slices.IndexFunc(g.Volumes, func(v guest.Volume) bool { return (!v.CDROM || v.CloudInit) && item.is(v) })
-				return i >= 0 && (g.Node == c.args.Node || len(g.Jobs) > 0 && c.lists(ctx, g.Node, g.Volumes[i]))
+				return i >= 0 && (g.Node == c.args.Node || (len(g.Jobs) > 0 && c.lists(ctx, g.Node, g.Volumes[i])))
 			})
 			if !safe && (!claimedShared(s) || !c.elsewhere(ctx, s, guest.Volume{Storage: s.ID, File: item.Volid})) {
 				byContent[item.Content] = append(byContent[item.Content], item.Volid)
@@ -206,13 +239,15 @@ func (c copies) warnOfDead(ctx context.Context) {
 		failed := g.ByHA() && g.Managed.Service.State == "error"
 		for _, v := range disksOf(g) {
 			s, suspect := config.FindSection(own, v.Storage)
-			unproved := failed && (suspect && !claimedShared(s) || v.Storage == "") && c.synced(ctx, g.Node, v).IsZero()
-			if unproved || suspect && !c.lists(ctx, g.Node, v) {
+			unshared := (suspect && !claimedShared(s)) || v.Storage == ""
+			unproved := failed && unshared && c.synced(ctx, g.Node, v).IsZero()
+			if unproved || (suspect && !c.lists(ctx, g.Node, v)) {
 				c.t.Warn(node, fmt.Sprintf("%s may lack its %s on %s. If it came from this node, the only copy of %s is still here",
 					g, v.Key, g.Node, v.File))
 			}
 		}
-		if slices.ContainsFunc(g.Jobs, func(j guest.Job) bool { return j.Source == node || j.Target == node && g.ByHA() }) {
+		cameFromIt := func(j guest.Job) bool { return j.Source == node || (j.Target == node && g.ByHA()) }
+		if slices.ContainsFunc(g.Jobs, cameFromIt) {
 			c.warnOfReplica(ctx, g.Node, g)
 		}
 	}

@@ -25,7 +25,10 @@ func (r *replacing) planAwait(ctx context.Context, t module.Target) ([]module.Ch
 		if s.Err == nil && slices.Contains(sshkey.Fingerprints(s.HostKeys), r.record.NewKey) {
 			return nil, nil
 		}
-		if key, err := r.shownKey(ctx, t); r.listed && (err != nil && !r.online(r.node) || err == nil && key.Fingerprint != r.record.NewKey) {
+		key, err := r.shownKey(ctx, t)
+		silent := err != nil && !r.online(r.node)
+		another := err == nil && key.Fingerprint != r.record.NewKey
+		if r.listed && (silent || another) {
 			return nil, r.lostAgain()
 		}
 	}

@@ -139,7 +139,8 @@ func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Chan
 			}
 			continue
 		}
-		if i := slices.IndexFunc(site.Guests, func(other guest.Guest) bool { return other.ID == g.ID }); g.ByHA() {
+		if g.ByHA() {
+			i := slices.IndexFunc(site.Guests, func(other guest.Guest) bool { return other.ID == g.ID })
 			site.Guests[i].Node = to // for the rules of those that follow
 		}
 		argv := []string{g.Kind.Tool(), "migrate", strconv.Itoa(g.ID), to}

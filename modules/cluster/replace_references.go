@@ -108,7 +108,8 @@ func (r *replacing) sections(ctx context.Context, t module.Target, path string) 
 
 // planRestore puts back what planRemoval and drain have taken away, where the site has not.
 func (r *replacing) planRestore(ctx context.Context, t module.Target) (changes []module.Change, err error) {
-	joins := forecast.Of(t).On(r.node).May(forecast.Joins) || !module.Performing(t) && module.Noted(t, toJoin+r.node)
+	named := !module.Performing(t) && module.Noted(t, toJoin+r.node)
+	joins := named || forecast.Of(t).On(r.node).May(forecast.Joins)
 	if !r.online(r.node) && !joins {
 		return nil, r.refuse("it is not a member that is online, and the site's runbook does not join it", "a member", "pvecm nodes",
 			"name it in the nodes of a node_join task")

@@ -183,7 +183,8 @@ func (r *replacing) checkRunning() error {
 // checkOff refuses a node that the cluster does not see, and that shows signs of life.
 func (r *replacing) checkOff(ctx context.Context, t module.Target) error {
 	// The step stop waits for one that is still going down. One that was removed by hand may still run its guests.
-	if r.record.PoweredOff || !r.listed && len(r.guests()) == 0 {
+	outAndEmpty := !r.listed && len(r.guests()) == 0
+	if r.record.PoweredOff || outAndEmpty {
 		return nil
 	}
 	alive, err := r.signsOfLife(ctx, t)
@@ -219,7 +220,8 @@ func (r *replacing) signsOfLife(ctx context.Context, t module.Target) (*module.R
 
 func (r *replacing) reinstalled(ctx context.Context, t module.Target, key transport.HostKey) bool {
 	if !key.Trusted {
-		return key.Fingerprint == r.given.Fingerprint || r.record.PoweredOff && !r.record.isOld(key.Fingerprint)
+		newSincePowerOff := r.record.PoweredOff && !r.record.isOld(key.Fingerprint)
+		return key.Fingerprint == r.given.Fingerprint || newSincePowerOff
 	}
 	s := pve.ReadCluster(ctx, []string{r.node}, pve.Options{}, t.Conn)[0]
 	return s.Err == nil && s.Mounted && !inCluster(s)
@@ -255,7 +257,8 @@ func (r *replacing) plan(ctx context.Context, t module.Target) (changes []module
 	case step == "finish" && r.record.FinishedBy == "":
 		changes = append(changes, r.noting("finished", "record that "+r.node+" is replaced", func(rec *replaceRecord) { rec.FinishedBy = t.Run() }))
 	}
-	if b := t.Block(); forecast.Of(t).Any() || b != nil && b.Planning {
+	inPlannedBlock := t.Block() != nil && t.Block().Planning
+	if forecast.Of(t).Any() || inPlannedBlock {
 		for i := range changes {
 			changes[i].Predicted = "earlier steps of the replacement come first"
 		}

@@ -29,7 +29,8 @@ type backupSource struct {
 // that only other nodes can read.
 func backupSources(storages []config.Section, from, all, usable []string) (sources []backupSource, unseen []string) {
 	for _, s := range storages {
-		if len(from) > 0 && !slices.Contains(from, s.ID) || s.Is("disable") || storage.Rejects(s, "backup") {
+		wanted := len(from) == 0 || slices.Contains(from, s.ID)
+		if !wanted || s.Is("disable") || storage.Rejects(s, "backup") {
 			continue
 		}
 		nodes := storage.NodesOf(s, usable)

@@ -67,7 +67,8 @@ func (l Life) restoring() *restoring {
 	r := &restoring{
 		from: []string{l.RestoreFrom}, newest: l.RestoreNewest, reused: l.Reused, overcommit: l.Overcommit, perNode: 2, perStorage: 2,
 	}
-	if r.before, _ = parseMoment(l.RestoreBefore); l.Storage != "" { // validate has read it
+	r.before, _ = parseMoment(l.RestoreBefore) // validate has read it
+	if l.Storage != "" {
 		r.Storages = map[string]string{"*": l.Storage}
 	}
 	return r

@@ -127,7 +127,8 @@ func (l *lifecycle) callCreation(ctx context.Context, t module.Target, node stri
 		// Only this call can have made an empty config, so that needs no mark.
 		now, unread := observe(ctx, t, l.ID)
 		_, marked := cutMark(now.config(), l.ID)
-		if unread != nil || now.Node != node || now.Lock != "create" || !marked && strings.TrimSpace(now.text) != "lock: create" {
+		own := marked || strings.TrimSpace(now.text) == "lock: create"
+		if unread != nil || now.Node != node || now.Lock != "create" || !own {
 			return err
 		}
 		if active, unread := l.beingMade(ctx, t, node); active || unread != nil {

@@ -33,6 +33,8 @@ type needs struct {
 	readers []string
 	// fits is what the ties say of the nodes among which pxrun chooses.
 	fits map[string]guest.Fit
+	// brief has a refusal name no nodes if all lack the same.
+	brief bool
 }
 
 // guestOf is the guest that parameters of the API describe.
@@ -74,7 +76,8 @@ func needsOf(kind guest.Kind, params url.Values) needs {
 // lack is something that a node does not have. An earlier task may provide it: then coming says so.
 type lack struct {
 	saw, look, fix, override, coming string
-	ofStorage                        bool // only a change of storage.cfg can provide it
+	redirect                         string // the fix in a recovery, which can take another storage or bridge
+	ofStorage                        bool   // only a change of storage.cfg can provide it
 }
 
 // lacks returns the first need that a node will not meet, or else one that it meets only after earlier tasks.
@@ -161,6 +164,7 @@ func (p *planning) lacksStorage(node, name, content string) lack {
 		names := lists.Map(p.Storages, func(s config.Section) string { return s.ID })
 		l.saw = strings.TrimSuffix(fmt.Sprintf("there is no storage %s.%s", name, diag.DidYouMean(name, names)), ".")
 		l.fix = "correct the name, or put a storage task before this one"
+		l.redirect = p.redirectAdvice("storages", name)
 	case s.Is("disable"):
 		l.saw, l.fix = fmt.Sprintf("storage %s is disabled", name), "enable it"
 	case len(storage.NodesOf(s, []string{node})) == 0:
@@ -179,6 +183,7 @@ func (p *planning) lacksBridge(node *guest.Node, name string) lack {
 		return lack{}
 	}
 	l := lack{saw: "there is no bridge " + name, look: "ip link show type bridge", fix: "correct the name, or create the bridge first"}
+	l.redirect = p.redirectAdvice("bridges", name)
 	earlier, what := forecast.Of(p.t), "the bridge "+name
 	l.coming = cmp.Or(earlier.MayBring(forecast.AppliesSDN, what), earlier.MayAdd(forecast.Rewires, what))
 	network, _ := members.PlannedNetwork(p.t, node.Name)
@@ -244,6 +249,7 @@ func (p *planning) require(node string, l lack) error {
 		p.forecast = cmp.Or(p.forecast, l.coming)
 		return nil
 	}
+	l.fix = cmp.Or(l.redirect, l.fix)
 	return &module.Refusal{Host: node, Gate: p.gate, Saw: l.saw, Want: "what the guest needs", Look: l.look, Fix: l.fix, Override: l.override}
 }
 

@@ -100,14 +100,24 @@ func (p *planning) best(nodes []string, n needs) (string, error) {
 	case len(nodes) == 1:
 		return "", p.require(nodes[0], lacks[0])
 	}
+	return "", p.noNodeFits(nodes, lacks, n.brief)
+}
+
+// noNodeFits tells what each of several nodes lacks.
+func (p *planning) noNodeFits(nodes []string, lacks []lack, brief bool) *module.Refusal {
 	by := map[string][]string{}
+	var redirect string
 	for i, l := range lacks {
 		by[l.saw] = append(by[l.saw], nodes[i])
+		redirect = cmp.Or(redirect, l.redirect)
 	}
 	lines := lists.Map(slices.Sorted(maps.Keys(by)), func(saw string) string { return strings.Join(by[saw], ", ") + ": " + saw })
-	r := p.refuse(strings.Join(lines, "\n"), "a node that has what the guest needs", lacks[0].fix)
+	if brief && len(by) == 1 {
+		lines = []string{lacks[0].saw}
+	}
+	r := p.refuse(strings.Join(lines, "\n"), "a node that has what the guest needs", cmp.Or(redirect, lacks[0].fix))
 	r.Look, r.Override = lacks[0].look, lacks[0].override
-	return "", r
+	return r
 }
 
 // warnOfMemory warns of a new VM that is to start on a node without room for it. A container's memory is only a limit.

@@ -28,6 +28,7 @@ type planning struct {
 	t       module.Target
 	earlier *earlier
 	gate    string
+	subject string // what the refusal of a flaw calls the guest, where the gate does not name it
 	// comparing says that the plan only shows differences. forecast is why it rests on earlier tasks.
 	comparing bool
 	forecast  string

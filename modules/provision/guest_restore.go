@@ -70,14 +70,26 @@ func (p *planning) catalog(r *restoring) (*catalog, error) {
 	return c, nil
 }
 
+// plannedRestore is what a run takes over from the After of an approved restore. Saved plans and journals store it.
+type plannedRestore struct {
+	Backup       string    `json:"backup"`
+	StaysStopped stopCause `json:"stays stopped"`
+}
+
+// plannedRestoreOf is empty for nil, and for a forecast.
+func plannedRestoreOf(approved *module.Change) (planned plannedRestore) {
+	if approved != nil {
+		stored, _ := json.Marshal(approved.After) // it is a map of strings, of one type or another
+		_ = json.Unmarshal(stored, &planned)      // anything else names no backup
+	}
+	return planned
+}
+
 // choose picks the guest's backup. That of an unfinished restore or of the approved plan stays.
 func (p *planning) choose(c *catalog, begun *restoreNote) (storage.Backup, bool) {
-	var kept struct{ Backup string }
-	if was := p.approved(); begun != nil {
+	kept := plannedRestoreOf(p.approved())
+	if begun != nil {
 		kept.Backup = begun.Backup
-	} else if was != nil {
-		text, _ := json.Marshal(was.After) // it may come from a journal
-		_ = json.Unmarshal(text, &kept)    // a forecast names none
 	}
 	all := slices.DeleteFunc(slices.Clone(c.byGuest[p.ID]), func(b storage.Backup) bool { return p.kind != "" && b.Kind != string(p.kind) })
 	if i := slices.IndexFunc(all, func(b storage.Backup) bool { return b.Volume == kept.Backup && !b.Damaged }); i >= 0 {
@@ -174,10 +186,12 @@ func (p *planning) asRestored() {
 
 // judgeRestore refuses a backup of another guest, or one that cannot become as declared.
 func (p *planning) judgeRestore(r *restoration) error {
-	if name := r.Config.Name(); p.want.Kind == "" { // it has no task
+	name := r.Config.Name()
+	renamed := p.RenameFrom != nil && name == *p.RenameFrom
+	if p.want.Kind == "" { // it has no task
 		p.name = name
 		p.gate = p.lifecycle.String()
-	} else if !strings.EqualFold(name, p.name) && (p.RenameFrom == nil || name != *p.RenameFrom) {
+	} else if !strings.EqualFold(name, p.name) && !renamed {
 		return p.refuse(fmt.Sprintf("%s is a backup of a guest named %q", r.backup.Volume, name), "a backup of "+p.gate,
 			fmt.Sprintf("correct the task; or, if it is the same guest, write rename_from = %q in it", name))
 	}
@@ -202,9 +216,11 @@ func (p *planning) placeRestore(r *restoration, readers []string, begun bool) (s
 	if !begun && !p.restore.overcommit {
 		n.sizes = r.Sizes
 	}
+	n.brief = p.restore.recovery
 	node, err := p.place(n, "")
 	if refusal, ok := err.(*module.Refusal); ok && p.restore.recovery { //nolint:errorlint // place does not wrap it
-		r.stuck = strings.TrimPrefix(refusal.Saw, strings.Join(p.nodes, ", ")+": ")
+		r.stuck = refusal.Saw
+		n.brief = false
 		n.proposal, n.files, n.guest = nil, nil, guest.Guest{Bridges: n.guest.Bridges}
 		node, err = p.place(n, "")
 	}
@@ -270,45 +286,81 @@ func (p *planning) warnOfRestore(r *restoration, c *catalog) {
 // restoreChange is the change that restores a guest, and leaves it stopped and marked.
 func (p *planning) restoreChange(r *restoration, starts, begun bool) module.Change {
 	l, g, b := p.lifecycle, r.guest, r.backup
-	mark := restoreMark{
-		backup: b.Volume, recovery: p.restore.recovery, start: starts,
-		onboot: config.Bool(r.after.Next["onboot"]), protection: config.Bool(r.after.Next["protection"]),
-	}
-	params := parameters(r.Params)
-	for key, value := range map[string]string{
-		"description": withMark(r.after.Next["description"], p.ID) + mark.String(), "onboot": "0", "protection": "0",
-	} {
-		params.Set(key, value)
-		r.Config.Next[key] = value
-	}
-	if params.Set("vmid", strconv.Itoa(p.ID)); p.kind == guest.CT {
-		params["ostemplate"], params["restore"] = []string{b.Volume}, []string{"1"}
-	} else {
-		params.Set("archive", b.Volume)
-	}
-	call := api.Call{Method: http.MethodPost, Path: api.Join("/nodes", g.Node, p.kind.API()), Params: params, Timeout: restoreWait}
+	heldBack := r.heldBack(p.restore.recovery, starts)
+	maps.Copy(r.Config.Next, heldBack)
+	call := r.call(heldBack)
 	note := restoreNote{Guest: p.ID, Node: g.Node, Backup: b.Volume, Then: r.Then, Moves: r.Moves}
-	c := module.Change{
-		ID: guestID(p.ID), Host: g.Node, Action: module.Create, Facts: []any{g.String(), begun}, After: r.shown(), Group: "restore",
-		Summary: fmt.Sprintf("restore %s on %s from its backup of %s (%s)", g, g.Node, moment(b.Time), guest.FormatBytes(b.Size)),
-		Slots:   p.storageSlots(g.Node, slices.Collect(maps.Keys(r.Sizes))),
-		Apply:   func(ctx context.Context, t module.Target) error { return l.comeBack(ctx, t, note, call) },
+
+	summary := fmt.Sprintf("restore %s on %s from its backup of %s (%s)",
+		g, g.Node, moment(b.Time), guest.FormatBytes(b.Size))
+	if begun {
+		summary = "wait for the unfinished restore; if that has failed, remove what is left and " + summary
 	}
-	c.Impact.Takes = 10*time.Second + time.Duration(b.Size/restoreRate)*time.Second
-	for slot := range c.Slots {
-		c.Slots[slot] = p.restore.perStorage
-	}
-	if c.Slots["restore@"+g.Node] = p.restore.perNode; begun {
-		c.Summary = "wait for the unfinished restore; if that has failed, remove what is left and " + c.Summary
-	}
-	if g.Status = stateStopped; starts && !mark.recovery {
+	g.Status = stateStopped
+	if starts && !p.restore.recovery { // a recovery starts it in a later step
 		g.Status = stateRunning
 	}
-	if c.Intent = g; mark.recovery {
+	c := module.Change{
+		ID:      guestID(p.ID),
+		Host:    g.Node,
+		Action:  module.Create,
+		Summary: summary,
+		Facts:   []any{g.String(), begun},
+		After:   r.shown(),
+		Intent:  g,
+		Group:   "restore",
+		Slots:   p.restoreSlots(r),
+		Impact:  module.Impact{Takes: 10*time.Second + time.Duration(b.Size/restoreRate)*time.Second},
+		Apply:   func(ctx context.Context, t module.Target) error { return l.comeBack(ctx, t, note, call) },
+	}
+	if p.restore.recovery {
 		forecast.Add(&c, blueprint{r.Config.Guest(p.ID, g.Node), r.Config})
 	}
 	p.precheck(g, guestconf.Edit{}, call)
 	return c
+}
+
+// heldBack are the options of the guest until it is finished: no boot starts it, and what a failure leaves can be
+// removed. The mark keeps their real values.
+func (r *restoration) heldBack(recovery, starts bool) map[string]string {
+	mark := restoreMark{
+		backup:     r.backup.Volume,
+		recovery:   recovery,
+		start:      starts,
+		onboot:     config.Bool(r.after.Next["onboot"]),
+		protection: config.Bool(r.after.Next["protection"]),
+	}
+	return map[string]string{
+		"description": withMark(r.after.Next["description"], r.guest.ID) + mark.String(),
+		"onboot":      "0",
+		"protection":  "0",
+	}
+}
+
+// call restores the guest, with some options in place of those in its backup.
+func (r *restoration) call(options map[string]string) api.Call {
+	g := r.guest
+	params := parameters(r.Params)
+	maps.Copy(params, parameters(options))
+	params.Set("vmid", strconv.Itoa(g.ID))
+	if g.Kind == guest.CT {
+		params.Set("ostemplate", r.backup.Volume)
+		params.Set("restore", "1")
+	} else {
+		params.Set("archive", r.backup.Volume)
+	}
+	path := api.Join("/nodes", g.Node, g.Kind.API())
+	return api.Call{Method: http.MethodPost, Path: path, Params: params, Timeout: restoreWait}
+}
+
+// restoreSlots limit the restores that share the guest's node or one of its storages.
+func (p *planning) restoreSlots(r *restoration) map[string]int {
+	slots := p.storageSlots(r.guest.Node, slices.Collect(maps.Keys(r.Sizes)))
+	for slot := range slots {
+		slots[slot] = p.restore.perStorage
+	}
+	slots["restore@"+r.guest.Node] = p.restore.perNode
+	return slots
 }
 
 func (r *restoration) shown() map[string]string {

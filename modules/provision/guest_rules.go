@@ -86,9 +86,14 @@ func (p *planning) admit(node *guest.Node, pr *guestconf.Proposal) error {
 }
 
 func (p *planning) refusalOf(node string, f guestconf.Flaw) *module.Refusal {
-	r := p.refuse("it could not start: "+f.Saw, "a config with which it can start", f.Fix)
-	if r.Host, r.Override = node, fmt.Sprintf("allow = [%q]", wordOf(f)); f.AtWrite {
+	r := p.refuse(cmp.Or(p.subject, "it")+" could not start: "+f.Saw, "a config with which it can start", f.Fix)
+	r.Host = node
+	r.Override = fmt.Sprintf("allow = [%q]", wordOf(f))
+	if f.AtWrite {
 		r.Saw, r.Want = f.Saw, "a config that Proxmox VE accepts"
+		if p.subject != "" {
+			r.Saw = p.subject + ": " + f.Saw
+		}
 	}
 	return r
 }

@@ -38,13 +38,10 @@ func StartRefusals(ctx context.Context, t module.Target, ids ...int) (refusals m
 			continue
 		}
 		l := &lifecycle{Life: Life{ID: id}, kind: g.Kind, name: g.Name}
-		err := (&planning{lifecycle: l, guests: w, ctx: ctx, t: t, earlier: e}).admitStart(g)
+		err := (&planning{lifecycle: l, guests: w, ctx: ctx, t: t, earlier: e, subject: g.String()}).admitStart(g)
 		flaws, refused := errors.AsType[module.Refusals](err)
 		if err != nil && !refused {
 			refusals = append(refusals, unknown(err))
-		}
-		for _, r := range flaws {
-			r.Saw = g.String() + strings.TrimPrefix(r.Saw, "it")
 		}
 		refusals = append(refusals, flaws...)
 	}

@@ -45,50 +45,92 @@ const probedAtOnce = 64
 // learned prints the MAC addresses from which the node's bridges have seen frames in the last minutes.
 var learned = transport.Command{Script: `if command -v bridge >/dev/null; then bridge fdb show; fi`, Timeout: questionWait}
 
+// heard is what one node has noticed of the machines around it.
+type heard struct {
+	answers []reach.Result
+	macs    map[string]bool // that its bridges have learned
+}
+
 // stillAlive refuses the originals that give a sign of life, except at the reused addresses.
 func stillAlive(ctx context.Context, t module.Target, all []original, reused []string) error {
 	var alive module.Refusals
-	refuse := func(o original, address, saw, look string) {
-		if !slices.ContainsFunc(reused, func(r string) bool { return strings.EqualFold(r, address) }) {
-			alive = append(alive, &module.Refusal{
-				Host: o.from, Gate: "no copy runs beside " + o.name, Saw: address + " " + saw, Want: "an original that is off", Look: look,
-				Fix:      "switch it off. A node remembers an answer for a minute, and a MAC address for five",
-				Override: fmt.Sprintf("reused_addresses = [%q], if another machine has that address now", address),
-			})
-		}
-	}
 	for some := range slices.Chunk(all, probedAtOnce) {
-		probes, seen := map[string][]reach.Probe{}, map[string]string{}
-		for _, o := range some {
-			for _, ip := range o.ips {
-				probes[o.from] = append(probes[o.from], reach.Probe{To: ip, Ping: true})
-			}
-		}
-		results, err := reach.Run(ctx, t.Conn, probes, reach.Quick)
+		byNode, err := listen(ctx, t, some)
 		if err != nil {
 			return err
 		}
 		for _, o := range some {
-			for _, r := range results[o.from] {
-				if r.Answer != "" && slices.Contains(o.ips, r.To) {
-					refuse(o, r.To.String(), "answers "+r.Answer, fmt.Sprintf("ping -c 3 %s; ip neigh show to %[1]s", r.To))
-				}
-			}
-			if _, asked := seen[o.from]; !asked && len(o.macs) > 0 {
-				r, err := runOn(ctx, t, o.from, learned)
-				if seen[o.from] = "\n" + string(r.Stdout); err != nil {
-					return err
-				}
-			}
-			for _, mac := range slices.Compact(slices.Sorted(slices.Values(o.macs))) {
-				if strings.Contains(seen[o.from], "\n"+mac+" ") {
-					refuse(o, mac, "sends frames", "bridge fdb show | grep "+mac)
-				}
-			}
+			alive = append(alive, o.signsOfLife(byNode[o.from], reused)...)
 		}
 	}
 	if len(alive) > 0 {
 		return alive
 	}
 	return nil
+}
+
+// listen has the nodes probe the addresses of their originals, and then read their bridges.
+func listen(ctx context.Context, t module.Target, all []original) (map[string]heard, error) {
+	probes := map[string][]reach.Probe{}
+	for _, o := range all {
+		for _, ip := range o.ips {
+			probes[o.from] = append(probes[o.from], reach.Probe{To: ip, Ping: true})
+		}
+	}
+	answers, err := reach.Run(ctx, t.Conn, probes, reach.Quick)
+	if err != nil {
+		return nil, err
+	}
+	byNode := map[string]heard{}
+	for _, o := range all {
+		h := byNode[o.from]
+		h.answers = answers[o.from]
+		if h.macs == nil && len(o.macs) > 0 {
+			r, err := runOn(ctx, t, o.from, learned)
+			if err != nil {
+				return nil, err
+			}
+			h.macs = parseLearned(string(r.Stdout))
+		}
+		byNode[o.from] = h
+	}
+	return byNode, nil
+}
+
+func parseLearned(table string) map[string]bool {
+	macs := map[string]bool{}
+	for line := range strings.Lines(table) {
+		mac, _, _ := strings.Cut(line, " ")
+		macs[mac] = true
+	}
+	return macs
+}
+
+// signsOfLife has a refusal for each address of the original that its node has heard from, unless that is reused.
+func (o original) signsOfLife(h heard, reused []string) (alive module.Refusals) {
+	refuse := func(address, saw, look string) {
+		if slices.ContainsFunc(reused, func(r string) bool { return strings.EqualFold(r, address) }) {
+			return
+		}
+		alive = append(alive, &module.Refusal{
+			Host:     o.from,
+			Gate:     "no copy runs beside " + o.name,
+			Saw:      address + " " + saw,
+			Want:     "an original that is off",
+			Look:     look,
+			Fix:      "switch it off. A node remembers an answer for a minute, and a MAC address for five",
+			Override: fmt.Sprintf("reused_addresses = [%q], if another machine has that address now", address),
+		})
+	}
+	for _, r := range h.answers {
+		if r.Answer != "" && slices.Contains(o.ips, r.To) {
+			refuse(r.To.String(), "answers "+r.Answer, fmt.Sprintf("ping -c 3 %s; ip neigh show to %[1]s", r.To))
+		}
+	}
+	for _, mac := range slices.Compact(slices.Sorted(slices.Values(o.macs))) {
+		if h.macs[mac] {
+			refuse(mac, "sends frames", "bridge fdb show | grep "+mac)
+		}
+	}
+	return alive
 }

@@ -59,7 +59,9 @@ func (r *recovery) planRestores() ([]module.Change, error) {
 	}
 	lost := slices.DeleteFunc(slices.Sorted(maps.Keys(c.byGuest)), func(id int) bool {
 		g, there := r.Guest(id)
-		return there && (notes[id] == nil || !halfRestored(g, r.texts[id])) || r.of(id).Ensure == "absent"
+		unfinished := notes[id] != nil && halfRestored(g, r.texts[id])
+		whole := there && !unfinished
+		return whole || r.of(id).Ensure == "absent"
 	})
 	chosen, refusals := r.candidates(c, lost, notes)
 	changes, originals, more := r.restoreAll(c, chosen, record)
@@ -83,7 +85,8 @@ func (r *recovery) candidates(c *catalog, lost []int, notes map[int]*restoreNote
 		one := &candidate{planning: r.of(*id), begun: notes[*id] != nil}
 		var found bool
 		one.backup, found = one.choose(c, notes[*id])
-		if !found || !one.begun && !r.chosen(*id, r.pools[*id], func() []string { return r.Tags }) {
+		mayBeChosen := one.begun || r.chosen(*id, r.pools[*id], func() []string { return r.Tags })
+		if !found || !mayBeChosen {
 			return nil
 		}
 		one.kind = guest.Kind(one.backup.Kind)
@@ -126,15 +129,17 @@ func (r *recovery) refusalsOf(c *candidate, err error) module.Refusals {
 		all = module.Refusals{c.refuse(err.Error(), "a backup that can be judged", "run it again")}
 	}
 	for _, refusal := range all {
-		for kind, name := range map[string]string{"there is no storage ": "storages", "there is no bridge ": "bridges"} {
-			if _, missing, ok := strings.Cut(refusal.Saw, kind); ok {
-				missing = strings.TrimRight(strings.Fields(missing)[0], ".")
-				refusal.Fix = fmt.Sprintf("declare it in the site, or lead it to another one: %s = { %q = \"OTHER\" }", name, missing)
-			}
-		}
 		_ = r.skippable(refusal, c.ID) // it returns its argument
 	}
 	return all
+}
+
+// redirectAdvice tells how an argument of a recovery replaces a storage or a bridge; "" outside a recovery.
+func (p *planning) redirectAdvice(argument, missing string) string {
+	if p.restore == nil || !p.restore.recovery {
+		return ""
+	}
+	return fmt.Sprintf("declare it in the site, or lead it to another one: %s = { %q = \"OTHER\" }", argument, missing)
 }
 
 func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Recovery) (
@@ -146,8 +151,9 @@ func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Reco
 	}
 	for _, one := range chosen {
 		last := storage.Newest(c.byGuest[one.ID])[one.ID]
-		if record != nil && slices.Contains(record.Guests, one.ID) && last.Time.Unix() > record.Newest &&
-			!slices.Contains(r.recoveryArgs.Guests, one.ID) {
+		awaited := record != nil && slices.Contains(record.Guests, one.ID)
+		backedUpSince := awaited && last.Time.Unix() > record.Newest
+		if backedUpSince && !slices.Contains(r.recoveryArgs.Guests, one.ID) {
 			refusal := one.refuse("it has got a backup since the recovery began: "+last.Volume, "an original that is off", "switch it off")
 			refusal.Override = fmt.Sprintf("guests = [%d], once you know who made that backup", one.ID)
 			refusals = append(refusals, refusal)
@@ -164,12 +170,13 @@ func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Reco
 		why := r.staysStopped(one, restored, newest.Sub(last.Time))
 		change := one.restoreChange(restored, why == "", one.begun)
 		if shown, ok := change.After.(map[string]string); ok && why != "" {
-			shown["stays stopped"] = why
+			shown["stays stopped"] = string(why)
 		}
 		if why == "" {
 			r.earlier.placed[restored.guest.Node] += restored.guest.Memory
 		}
-		if change.Predicted = cmp.Or(r.coming, one.forecast); !one.begun {
+		change.Predicted = cmp.Or(r.coming, one.forecast)
+		if !one.begun {
 			originals = append(originals, restored.original)
 		}
 		changes = append(changes, change)
@@ -178,35 +185,39 @@ func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Reco
 }
 
 // staysStopped says why a restored guest is not started; "" if it is. A backup does not tell whether its guest ran.
-func (r *recovery) staysStopped(c *candidate, restored *restoration, behind time.Duration) string {
+func (r *recovery) staysStopped(c *candidate, restored *restoration, behind time.Duration) stopCause {
 	g := restored.guest
 	switch {
 	case g.Template:
-		return "it is a template"
+		return stopTemplate
 	case r.Start == "none", slices.Contains(r.StayStopped, g.ID), c.State == stateStopped:
-		return "as asked"
+		return stopAsked
 	case restored.stuck != "":
 		c.warnOnce(fmt.Sprintf("%s is restored, but cannot start: %s", g, restored.stuck))
-		return stuckGuest
-	case plannedAsStuck(c.approved()): // a run keeps to the approved node, and does not ask again who has the device
-		return stuckGuest
+		return stopStuck
+	case plannedRestoreOf(c.approved()).StaysStopped == stopStuck:
+		return stopStuck // a run keeps to the approved node, and does not ask again who has the device
 	case r.Start == "all", r.declared[g.ID] != nil, slices.Contains(r.recoveryArgs.Guests, g.ID):
 	case behind > abandonedAfter:
-		return "its backups ended long before the others, so it may have been removed on purpose"
+		return stopAbandoned
 	case !config.Bool(restored.after.Next["onboot"]) && !g.Startup.Ordered:
-		return "it has neither a task, nor a start at boot, nor a startup order"
+		return stopUnused
 	}
 	g.Status = stateRunning
 	c.warnOfMemory(g)
 	return ""
 }
 
-const stuckGuest = "it cannot start"
+// stopCause is why a restored guest is not started. Saved plans store and compare these values, so they must stay.
+type stopCause string
 
-// plannedAsStuck reports whether an approved restore, which may be nil, has said that its guest cannot start.
-func plannedAsStuck(approved *module.Change) bool {
-	return approved != nil && strings.Contains(fmt.Sprint(approved.After), "stays stopped:"+stuckGuest)
-}
+const (
+	stopTemplate  stopCause = "it is a template"
+	stopAsked     stopCause = "as asked"
+	stopStuck     stopCause = "it cannot start"
+	stopAbandoned stopCause = "its backups ended long before the others, so it may have been removed on purpose"
+	stopUnused    stopCause = "it has neither a task, nor a start at boot, nor a startup order"
+)
 
 // unmatched refuses choices that lead to nothing, and warns of the declared guests that do not come back.
 func (r *recovery) unmatched(c *catalog, lost []int, chosen []*candidate, record *held.Recovery) (refusals module.Refusals) {

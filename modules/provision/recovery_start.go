@@ -119,7 +119,8 @@ func (r *recovery) releasing(g guest.Guest, starts bool) module.Change {
 		ID: guestID(g.ID) + "/finish", Host: g.Node, Action: module.Run, Summary: fmt.Sprintf("finish %s, which stays stopped", g),
 		Facts: []any{g.String()}, Group: fmt.Sprint("order ", g.Startup.Rank()), Slots: nodeSlots(g.Node),
 		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
-			if now.Unfinished = false; starts && !now.Running() {
+			now.Unfinished = false // only the mark is left
+			if starts && !now.Running() {
 				if err := stillAlive(ctx, t, []original{originalOf(t, now.Guest, now.config())}, reused); err != nil {
 					return module.Untouched(err)
 				}

@@ -43,7 +43,8 @@ func planDrill(ctx context.Context, t module.Target, a drillArgs) (*drill, error
 	}
 	usable := view.Actors
 	if len(a.Node) > 0 {
-		if usable = a.Node; !slices.Contains(view.Actors, a.Node[0]) {
+		usable = a.Node
+		if !slices.Contains(view.Actors, a.Node[0]) {
 			return nil, d.refuse(a.Node[0]+" is not a quorate member, or --limit leaves it out", "a node that the run may use",
 				"pvecm status", "set another node, or none")
 		}

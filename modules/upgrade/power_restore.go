@@ -91,14 +91,16 @@ func (r restoring) wanted(g guest.Guest) bool {
 	case slices.Contains(r.args.Skip, g.ID), g.Template:
 		return false
 	case g.ByHA():
-		return r.record.Has(power.HAState, g.SID()) || r.record.Has(power.Ran, g.SID()) && g.Managed.State == "started"
+		ranUnderHA := r.record.Has(power.Ran, g.SID()) && g.Managed.State == "started"
+		return r.record.Has(power.HAState, g.SID()) || ranUnderHA
 	}
 	return r.record.Has(power.Ran, g.SID())
 }
 
 // owed reports whether a wanted guest is not yet as it was.
 func (r restoring) owed(g guest.Guest) bool {
-	return r.wanted(g) && (!r.runs(g) || g.ByHA() && g.Managed.State != "started")
+	notRequested := g.ByHA() && g.Managed.State != "started"
+	return r.wanted(g) && (!r.runs(g) || notRequested)
 }
 
 func (r restoring) usable(node string) bool {
@@ -106,7 +108,8 @@ func (r restoring) usable(node string) bool {
 }
 
 func (r restoring) startable(g guest.Guest) bool {
-	return r.owed(g) && (r.usable(g.Node) || g.ByHA() && slices.Contains(r.args.Dead, g.Node))
+	movedByHA := g.ByHA() && slices.Contains(r.args.Dead, g.Node)
+	return r.owed(g) && (r.usable(g.Node) || movedByHA)
 }
 
 // thawScript lets HA fence dead nodes. It leaves a node's resources frozen for as long as the agent's last status says "restart".
@@ -198,7 +201,8 @@ func (r restoring) settle(ctx context.Context, t module.Target, done func(power.
 
 // close reads the cluster again, settles what holds, and fails if anything is left.
 func (r restoring) close(ctx context.Context, t module.Target) error {
-	if r.powerView = lookAtCluster(ctx, t, r.all, startPatience); !r.quorate() || r.site.Missing("configs") != "" {
+	r.powerView = lookAtCluster(ctx, t, r.all, startPatience)
+	if !r.quorate() || r.site.Missing("configs") != "" {
 		return errNoQuorum
 	}
 	open := map[power.Entry]bool{}

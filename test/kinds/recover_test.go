@@ -285,7 +285,7 @@ func (s *site) rejecting(command string) (code int, out string) {
 			case <-done:
 				return
 			case <-time.After(time.Minute):
-				s.run("reject")
+				s.run("approve", "--reject")
 			}
 		}
 	})

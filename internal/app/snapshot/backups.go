@@ -49,7 +49,8 @@ func (s *Snapshot) ReadBackups(ctx context.Context, conn transport.Conn, connect
 	s.Backups = map[string]Backups{}
 	sections, _ := config.ParseSections([]byte(s.Files["storage.cfg"])) // this package has written it
 	for _, one := range sections {
-		if one.Value("server") == "" || one.Is("disable") || one.Type != "pbs" && !slices.Contains(one.List("content"), "backup") {
+		takesBackups := one.Type == "pbs" || slices.Contains(one.List("content"), "backup")
+		if one.Value("server") == "" || one.Is("disable") || !takesBackups {
 			continue
 		}
 		b, err := s.backupsOn(ctx, conn, connect, one)

@@ -71,11 +71,13 @@ func Restore(kind guest.Kind, id int, text string, want Want, to Redirect) Resto
 		case !f.drive, p["media"] == "cdrom" && !cloudInit:
 		case cloudInit, slices.Contains(archived, key), kind == guest.CT && from != "":
 			v := newVolumeOf{key, from, cmp.Or(want.wishes[key].Storage, redirect(to.Storages, from)), guest.ParseSize(p["size"]), cloudInit}
-			if volumes = append(volumes, v); family(key) == "mp" && !config.Bool(p["backup"]) {
+			volumes = append(volumes, v)
+			if family(key) == "mp" && !config.Bool(p["backup"]) {
 				r.Outside = append(r.Outside, key)
 			}
 		default:
-			if r.Outside = append(r.Outside, key); kind == guest.VM && p["backup"] != "" && !config.Bool(p["backup"]) {
+			r.Outside = append(r.Outside, key)
+			if kind == guest.VM && p["backup"] != "" && !config.Bool(p["backup"]) {
 				delete(c.Next, key)
 			}
 		}
@@ -113,7 +115,8 @@ func (r *Restoration) distribute(id int, want Want, volumes []newVolumeOf) {
 			r.Moves[v.slot] = v.to
 			r.Sizes[largest.to] += v.size
 		}
-		if r.Sizes[v.to] += v.size; want.wishes[v.slot].volume != p[f.bare] {
+		r.Sizes[v.to] += v.size
+		if want.wishes[v.slot].volume != p[f.bare] {
 			rename(p, f.bare, v.to, id, v.slot)
 		}
 		c.Next[v.slot] = f.print(p)

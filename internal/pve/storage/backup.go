@@ -69,7 +69,8 @@ func ParseBackups(text []byte) ([]Backup, error) {
 	var out []Backup
 	for _, b := range raw {
 		id, err := strconv.Atoi(strings.Trim(string(b.VMID), `"`))
-		if err != nil || b.CTime <= 0 || b.Size == 1 && strings.HasPrefix(b.Format, "pbs-") {
+		unfinished := b.Size == 1 && strings.HasPrefix(b.Format, "pbs-")
+		if err != nil || b.CTime <= 0 || unfinished {
 			continue
 		}
 		kind := "vm"

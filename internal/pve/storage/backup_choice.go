@@ -21,7 +21,8 @@ const VerifiedLead = 7 * 24 * time.Hour
 // before, unless that is zero. With newest, a verified one is not preferred.
 func Choose(backups []Backup, before time.Time, newest bool) (Backup, bool) {
 	usable := slices.DeleteFunc(slices.Clone(backups), func(b Backup) bool {
-		return b.Damaged || b.Size == 0 || !before.IsZero() && b.Time.After(before)
+		tooLate := !before.IsZero() && b.Time.After(before)
+		return b.Damaged || b.Size == 0 || tooLate
 	})
 	if len(usable) == 0 {
 		return Backup{}, false
@@ -37,5 +38,9 @@ func Choose(backups []Backup, before time.Time, newest bool) (Backup, bool) {
 
 // OpensWith reports whether a key may decrypt the backup. key is a fingerprint, AnyKey, or "" for none.
 func (b Backup) OpensWith(key string) bool {
-	return b.Key == "" || key != "" && (key == AnyKey || b.Key == AnyKey || strings.EqualFold(key, b.Key))
+	if b.Key == "" {
+		return true
+	}
+	mayFit := key == AnyKey || b.Key == AnyKey || strings.EqualFold(key, b.Key)
+	return key != "" && mayFit
 }

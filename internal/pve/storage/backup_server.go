@@ -86,7 +86,8 @@ func (s BackupServer) parseSnapshots(text []byte) (all []Backup, err error) {
 	}
 	for _, one := range listed {
 		id, err := strconv.Atoi(one.ID)
-		if err != nil || one.Size == 0 || one.Kind != "vm" && one.Kind != "ct" {
+		ofGuest := one.Kind == "vm" || one.Kind == "ct"
+		if err != nil || one.Size == 0 || !ofGuest {
 			continue
 		}
 		b := Backup{Guest: id, Kind: one.Kind, Time: time.Unix(one.Time, 0), Size: one.Size, Key: one.Fingerprint}

@@ -63,8 +63,15 @@ const byRecovery = "a recovery is open, until pxrun apply recover_complete"
 
 func (r Recovery) holds(thing Thing) bool {
 	id, _ := strconv.Atoi(thing.name) // no guest has the ID 0
-	return thing == anyRecovered && len(r.Guests) > 0 || thing == Recovered(id) && slices.Contains(r.Guests, id) ||
-		thing == Backups(thing.name) && slices.Contains(r.Storages, thing.name)
+	switch thing {
+	case anyRecovered:
+		return len(r.Guests) > 0
+	case Recovered(id):
+		return slices.Contains(r.Guests, id)
+	case Backups(thing.name):
+		return slices.Contains(r.Storages, thing.name)
+	}
+	return false
 }
 
 func (h holders) addRecovery(content string) error {
@@ -101,7 +108,7 @@ func LeftStopped(ctx context.Context, t module.Target, change string, id int, ru
 		return false, err
 	}
 	guest, earlier := "guest/"+strconv.Itoa(id), forecast.Of(t)
-	if earlier.Changes(guest+"/start") || !earlier.Changes(guest+"/finish") && runs() {
+	if earlier.Changes(guest+"/start") || (!earlier.Changes(guest+"/finish") && runs()) {
 		return false, nil
 	}
 	return Back(ctx, t, change, Recovered(id))
