@@ -87,7 +87,8 @@ func (l scheduleLoader) members(block Schedule, content *hcl.BodyContent, cluste
 		for _, cluster := range w.Clusters {
 			if j := slices.Index(clusters, cluster); j >= 0 {
 				s := all[j]
-				if s.Wave = &l.waves[i]; first == "" || first == w.Name {
+				s.Wave = &l.waves[i]
+				if first == "" || first == w.Name {
 					first = w.Name
 				} else {
 					s.Cron, s.Approval = s.laterCron, nil // the approval of the first wave is that of all

@@ -62,15 +62,17 @@ func (n *night) playWaves(byHand bool, c cut) (result, []string) {
 		bob.must("schedule", "tick")
 	}
 	w := &waveWitness{n: n, out: map[string]bool{}, rebooted: map[string]bool{}}
-	for end, second := time.Now().Add(3*time.Hour), false; !w.over() || byHand && second && len(exit) == 0; w.look() {
+	for end, second := time.Now().Add(3*time.Hour), false; !w.over() || (byHand && second && len(exit) == 0); w.look() {
 		require.True(n.t, time.Now().Before(end), "the waves do not end: %v", w.course)
 		n.step()
 		if cutAt := seen.at(); !cutAt.IsZero() && !second && time.Since(cutAt) >= 30*time.Second {
 			ann.stop()
-			if second = true; c.publish {
+			second = true
+			if c.publish {
 				n.publish("pve-manager=9.1.10")
 			}
-			if bob.timer = !byHand; byHand {
+			bob.timer = !byHand
+			if byHand {
 				bob.Processes.Go(func() { exit <- bob.insist(command) })
 			}
 		}

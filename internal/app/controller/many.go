@@ -184,7 +184,8 @@ func (c *Controller) AgreeMany(ctx context.Context, parts []*Part) error {
 		}
 	}
 	for _, p := range parts {
-		if p.Later || p.Plan != nil && p.Code() == engine.ExitDone && p.Held == "" {
+		ready := p.Plan != nil && p.Code() == engine.ExitDone && p.Held == ""
+		if p.Later || ready {
 			p.Request.agreed, p.Request.Saved = true, p.saved
 		}
 	}

@@ -139,11 +139,13 @@ func divide(doc *runbooks.Document, r Request, split Split) (parts []*Part, err 
 	if err := split.Clusters.Check(names, whose); err != nil {
 		return nil, err
 	}
-	if r.apart = true; r.Runbook == "" && len(split.Clusters) == 0 && declaresFor(doc, "") {
+	r.apart = true
+	if r.Runbook == "" && len(split.Clusters) == 0 && declaresFor(doc, "") {
 		names = append(names, "")
 	}
 	for _, name := range names {
-		if r.Cluster = name; !split.Clusters.Has(name) {
+		r.Cluster = name
+		if !split.Clusters.Has(name) {
 			continue
 		}
 		p := &Part{Request: r, Wave: len(doc.Waves)}

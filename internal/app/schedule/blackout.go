@@ -31,7 +31,8 @@ type series struct {
 }
 
 func (s *series) excludes(wall time.Time) bool {
-	if s.except[wall.Unix()] || wall.Before(s.after) || !s.before.IsZero() && !wall.Before(s.before) {
+	ended := !s.before.IsZero() && !wall.Before(s.before)
+	if s.except[wall.Unix()] || wall.Before(s.after) || ended {
 		return true
 	}
 	return slices.ContainsFunc(s.exceptRules, func(r *rule) bool { return slices.Collect(r.between(wall, wall)) != nil })

@@ -135,7 +135,8 @@ const (
 // Successor is the claim for the controller that goes on with an expired one.
 func (c *Claim) Successor() Claim {
 	next := *c
-	if next.Takeovers++; c.HandedOver {
+	next.Takeovers++
+	if c.HandedOver {
 		next.Handovers++
 	}
 	next.Failure, next.HandedOver, next.Restart = "", false, false
@@ -310,7 +311,8 @@ func (e *Entry) Amend(o Outcome) {
 		later, claim := slices.Clone(e.History[i+1:]), e.Claim
 		o.Firing, e.History = e.History[i].Firing, slices.Clone(e.History[:i])
 		e.Settle(o)
-		if e.History, e.Claim = append(e.History, later...), claim; claim != nil {
+		e.History, e.Claim = append(e.History, later...), claim
+		if claim != nil {
 			claim.AfterFailure = e.failedLast()
 		}
 	}

@@ -77,7 +77,8 @@ func (c *calendarReader) periods(e *component, changes []*component) ([]Period, 
 		return nil, err
 	}
 	p := Period{Name: summary(e), From: start.instant(), To: lasts.after(start.wall, start.loc)}
-	if isChange(e) || changes == nil && slices.Concat(e.all("RRULE"), e.all("RDATE"), e.all("EXDATE")) == nil {
+	single := changes == nil && slices.Concat(e.all("RRULE"), e.all("RDATE"), e.all("EXDATE")) == nil
+	if isChange(e) || single {
 		return []Period{p}, nil
 	}
 	p.repeat = &series{loc: start.loc, length: lasts, dates: []time.Time{start.wall}, except: map[int64]bool{}}

@@ -53,7 +53,7 @@ func parseCron(text string) (c Cron, err error) {
 		err = errors.New("the names are @hourly, @daily, @midnight, @weekly, @monthly and @yearly")
 	case strings.Contains(text, "tz="):
 		err = errors.New("a time zone belongs in the argument timezone")
-	case len(fields) < 4 || strings.Contains(text, ":") || text[0] >= 'a' && text[0] <= 'z':
+	case len(fields) < 4 || strings.Contains(text, ":") || (text[0] >= 'a' && text[0] <= 'z'):
 		err = c.readEvent(text)
 	default:
 		err = c.readLine(fields)
@@ -63,11 +63,12 @@ func parseCron(text string) (c Cron, err error) {
 
 func (c *Cron) readLine(fields []string) error {
 	second, year, n := "0", "*", len(fields)
-	if n == 7 || n == 6 && hasYear(fields[5]) {
+	if n == 7 || (n == 6 && hasYear(fields[5])) {
 		fields, year = fields[:n-1], fields[n-1]
 	}
+	quartz := n == 7 && (fields[3] == "?" || fields[5] == "?")
 	switch {
-	case len(fields) == 6 && (startsWithSecond(fields) || n == 7 && (fields[3] == "?" || fields[5] == "?")):
+	case len(fields) == 6 && (startsWithSecond(fields) || quartz):
 		second, fields = fields[0], fields[1:]
 		c.warn("its first field is read as the second, and %q as %s; leave the second out",
 			strings.ToUpper(strings.Join(fields, " ")), fiveFields)
@@ -159,10 +160,13 @@ func (c *Cron) next(wall time.Time) time.Time {
 
 func (c *Cron) firesOn(day time.Time) bool {
 	_, inYears := slices.BinarySearch(c.years, day.Year())
-	if c.years != nil && !inYears || !slices.Contains(c.months, int(day.Month())) {
+	if (c.years != nil && !inYears) || !slices.Contains(c.months, int(day.Month())) {
 		return false
 	}
 	passes := func(test dayTest) bool { return test(day) }
 	inMonth, inWeek := slices.ContainsFunc(c.monthDays, passes), slices.ContainsFunc(c.weekDays, passes)
-	return inMonth && inWeek || c.eitherDay && (inMonth || inWeek)
+	if c.eitherDay {
+		return inMonth || inWeek
+	}
+	return inMonth && inWeek
 }

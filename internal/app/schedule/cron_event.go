@@ -44,7 +44,8 @@ func (c *Cron) readEvent(text string) error {
 	case len(words) == 1 && strings.Contains(words[0], ":"):
 		copy(at, strings.SplitN(words[0], ":", 3))
 	case len(words) == 1:
-		if at[0], at[1] = "*", words[0]; !strings.ContainsAny(words[0], "*/") {
+		at[0], at[1] = "*", words[0]
+		if !strings.ContainsAny(words[0], "*/") {
 			c.warn(`a number without a colon is a minute, so it fires every hour; a time of day is written "02:00"`)
 		}
 	}

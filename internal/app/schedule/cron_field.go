@@ -70,17 +70,18 @@ func (f field) values(text string) (all []int, _ error) {
 }
 
 func (f field) span(text string, stepped bool) (first, last int, err error) {
-	if last = f.max; f.weekly {
+	last = f.max
+	if f.weekly {
 		last = int(time.Saturday)
 	}
 	from, to, isRange := strings.Cut(strings.Replace(text, "..", "-", 1), "-")
 	switch {
 	case text == "*" || text == "?":
 		return f.min, last, nil
-	case stepped && (text == "0" && f.min == 1 || text == "7" && f.weekly):
+	case stepped && text == "0" && f.min == 1, stepped && text == "7" && f.weekly:
 		return 0, last, nil
 	}
-	if first, err = f.number(from); err != nil || !isRange && stepped {
+	if first, err = f.number(from); err != nil || (!isRange && stepped) {
 		return first, last, err
 	}
 	if !isRange {

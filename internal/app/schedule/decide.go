@@ -179,7 +179,9 @@ func (c *Claim) Abandoned(now time.Time) bool { return c != nil && !c.Live(now.A
 // Busy names the schedule that has the cluster at now; "" if none has.
 func (b *Board) Busy(now time.Time) string {
 	for _, name := range slices.Sorted(maps.Keys(b.Schedules)) {
-		if c := b.Entry(name).Claim; c.Live(now) || c.Live(now.Add(-takeoverGrace)) && c.StartedBy == "" {
+		c := b.Entry(name).Claim
+		awaitsTakeover := c.Live(now.Add(-takeoverGrace)) && c.StartedBy == ""
+		if c.Live(now) || awaitsTakeover {
 			return name
 		}
 	}
@@ -190,7 +192,9 @@ func (b *Board) Busy(now time.Time) string {
 func (b *Board) occupant(from, to time.Time) string {
 	ran := func(o Outcome) bool { return o.Run != "" && o.Due.Before(to) && o.Ended.After(from) }
 	for _, name := range slices.Sorted(maps.Keys(b.Schedules)) {
-		if e := b.Entry(name); e.Claim.Live(from) && e.Claim.Due.Before(to) || slices.ContainsFunc(e.History, ran) {
+		e := b.Entry(name)
+		claimed := e.Claim.Live(from) && e.Claim.Due.Before(to)
+		if claimed || slices.ContainsFunc(e.History, ran) {
 			return name
 		}
 	}

@@ -80,12 +80,14 @@ const (
 // reaches all controllers between two firings is no conflict.
 func (s Schedule) Observe(e *Entry, due, now time.Time, controller string) bool {
 	mine, text := e.Definitions[controller], s.definition()
-	if mine.Text == text && mine.Due.Equal(due) || !due.After(e.Settled.Add(-time.Second)) {
+	unchanged := mine.Text == text && mine.Due.Equal(due)
+	if unchanged || !due.After(e.Settled.Add(-time.Second)) {
 		return false
 	}
 	from := mine.Since
 	if mine.Text != text {
-		if mine.Since, from = now, now; !mine.Due.Equal(due) {
+		mine.Since, from = now, now
+		if !mine.Due.Equal(due) {
 			from = now.Add(-sameTick)
 		}
 	}
@@ -130,7 +132,8 @@ func (s Schedule) Overdue(e *Entry, now time.Time) (last time.Time, ok bool) {
 			from = d.Due.Add(-time.Second)
 		}
 	}
-	if !s.Enabled || e.Claim != nil || from.IsZero() || e.Timing != "" && e.Timing != s.timing() {
+	retimed := e.Timing != "" && e.Timing != s.timing()
+	if !s.Enabled || e.Claim != nil || from.IsZero() || retimed {
 		return last, false
 	}
 	for _, span := range []time.Duration{time.Hour, 24 * time.Hour, forgetAfter} { // spares counting the firings of years

@@ -139,7 +139,8 @@ type moment struct {
 func parseMoment(text string, loc *time.Location) (m moment, err error) {
 	digits, utc := strings.CutSuffix(strings.ToUpper(strings.TrimSpace(text)), "Z")
 	layout := "20060102T150405"
-	if m.loc, m.date = loc, len(digits) == 8; m.date {
+	m.loc, m.date = loc, len(digits) == 8
+	if m.date {
 		layout = "20060102"
 	} else if utc {
 		m.loc, m.utc = time.UTC, true

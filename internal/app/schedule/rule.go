@@ -80,7 +80,8 @@ func (r *rule) weekOf(t time.Time) time.Time {
 func (r *rule) within(first, end, from, to time.Time) (all []time.Time) {
 	var days []time.Time
 	for day := first; day.Before(end); day = day.Add(oneDay) {
-		needed := r.positions != nil || !day.After(to) && day.Add(oneDay).After(from)
+		inRange := !day.After(to) && day.Add(oneDay).After(from)
+		needed := r.positions != nil || inRange
 		if needed && r.matches(day) {
 			days = append(days, day)
 		}
@@ -115,8 +116,8 @@ func (r *rule) atPositions(days []time.Time) (all []time.Time) {
 
 func (r *rule) matches(day time.Time) bool {
 	if !selects(r.months, int(day.Month()), 12) ||
-		r.monthDays != nil && !selects(r.monthDays, day.Day(), daysInMonth(day)) ||
-		r.yearDays != nil && !selects(r.yearDays, day.YearDay(), daysInYear(day)) {
+		(r.monthDays != nil && !selects(r.monthDays, day.Day(), daysInMonth(day))) ||
+		(r.yearDays != nil && !selects(r.yearDays, day.YearDay(), daysInYear(day))) {
 		return false
 	}
 	if r.weeks != nil {

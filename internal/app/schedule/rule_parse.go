@@ -45,7 +45,7 @@ func (p *ruleParts) take(name string) string {
 func (p *ruleParts) numbers(name string, low, high int) (all []int) {
 	for item := range strings.FieldsFuncSeq(p.take(name), func(r rune) bool { return r == ',' }) {
 		n, err := strconv.Atoi(item)
-		if err != nil || n < low || n > high || n == 0 && low < 0 {
+		if err != nil || n < low || n > high || (n == 0 && low < 0) {
 			p.fail("%s cannot be %q", name, item)
 			return nil
 		}
@@ -60,7 +60,8 @@ func (p *ruleParts) weekdays(name string) (all []ordinalDay) {
 		cut := max(0, len(item)-2)
 		weekday := slices.Index(ruleWeekdays, item[cut:])
 		n, err := strconv.Atoi(item[:cut])
-		if weekday < 0 || cut > 0 && (err != nil || n == 0 || n < -53 || n > 53) {
+		badOrdinal := cut > 0 && (err != nil || n == 0 || n < -53 || n > 53)
+		if weekday < 0 || badOrdinal {
 			p.fail("%s cannot be %q", name, item)
 			return nil
 		}
@@ -175,7 +176,8 @@ func (c *calendarReader) endAfter(r *rule, count int, startCounts bool) error {
 	}
 	if left > 0 {
 		for last = range r.between(from, endOfTime) {
-			if left--; left == 0 {
+			left--
+			if left == 0 {
 				break
 			}
 		}

@@ -102,7 +102,8 @@ func (s Schedule) LatestStart(due time.Time) time.Time { return due.Add(cmp.Or(s
 
 // TooLate reports whether a firing may not start any more.
 func (s Schedule) TooLate(due, now time.Time) bool {
-	return s.superseded(due, now) || !s.CatchUp && !now.Before(s.LatestStart(due))
+	expired := !s.CatchUp && !now.Before(s.LatestStart(due))
+	return s.superseded(due, now) || expired
 }
 
 // horizon is how far a run without a window looks for the next blackout.

@@ -33,7 +33,8 @@ func firstInstant(wall time.Time, loc *time.Location) time.Time {
 // instant is like firstInstant, but a time that a clock change skips has the offset from before it (RFC 5545, 3.3.5).
 func instant(wall time.Time, loc *time.Location) time.Time {
 	at := firstInstant(wall, loc)
-	if before := at.Add(-time.Second); wallClock(at).After(wall) {
+	if wallClock(at).After(wall) {
+		before := at.Add(-time.Second)
 		return before.Add(wall.Sub(wallClock(before)))
 	}
 	return at

@@ -68,7 +68,7 @@ func loadCursor(dir string, sch schedule.Schedule, now time.Time) (cursor, error
 		return c, nil
 	}
 	c = cursor{Timing: timing, Terms: sch.Terms(), Settled: now.Add(-firstLookBack), Orphan: c.Orphan || !c.NotBefore.IsZero()}
-	c.Orphan = c.Orphan || len(text) == 0 && sch.MayBeRunning(now)
+	c.Orphan = c.Orphan || (len(text) == 0 && sch.MayBeRunning(now))
 	return c, c.save(dir, sch.Name)
 }
 

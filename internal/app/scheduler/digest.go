@@ -80,10 +80,12 @@ func digestOf(week []Status, since time.Time, runs string) notify.Message {
 			which = "the last "
 			fmt.Fprintf(&body, "  earlier runs: %s\n", runs)
 		}
-		interrupted = interrupted || s.Claim != nil && !s.Claim.Live(s.Now)
+		expired := s.Claim != nil && !s.Claim.Live(s.Now)
+		interrupted = interrupted || expired
 		for _, o := range s.History {
 			if o.Ended.After(since) {
-				if firings++; o.Succeeded() {
+				firings++
+				if o.Succeeded() {
 					succeeded++
 				}
 				fmt.Fprintf(&body, "  %s\n", s.Describe(o))

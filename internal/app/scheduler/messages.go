@@ -60,7 +60,8 @@ func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now 
 		posted, settled = nil, nil
 		e := b.Entry(w.sch.Name)
 		defer func(before time.Time) {
-			if waiting = len(b.Outbox.Waiting) > 0; e.Settled.After(before) {
+			waiting = len(b.Outbox.Waiting) > 0
+			if e.Settled.After(before) {
 				settled = &e.History[len(e.History)-1]
 			}
 		}(e.Settled)
@@ -84,7 +85,8 @@ func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now 
 		signal := notify.PingFailure
 		trouble := slices.ContainsFunc(posted, func(m notify.Message) bool { return m.Moment == event.MomentAttention })
 		trouble = trouble || (w.passed != nil && w.passed.Held()) // also on the nights after its message
-		if settled.Succeeded() || settled.Status == event.Skipped && !trouble {
+		harmlessSkip := settled.Status == event.Skipped && !trouble
+		if settled.Succeeded() || harmlessSkip {
 			signal = notify.PingSuccess
 		}
 		w.ping(ctx, signal, Status{Schedule: w.sch}.Describe(*settled))

@@ -79,8 +79,11 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 			if news := e.SettleSkip(o); news && w.passed.speaks && claim.StartedBy == "" {
 				post(w.heldMessage(o))
 			}
-		} else if e.Settle(o); report {
-			post(w.outcome(o, moment))
+		} else {
+			e.Settle(o)
+			if report {
+				post(w.outcome(o, moment))
+			}
 		}
 		if w.found != nil {
 			w.storeDrift(b, o.Due, now, post)

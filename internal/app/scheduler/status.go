@@ -55,7 +55,8 @@ func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error)
 			}
 			undelivered := s.c.Outbox(s.doc, s.site, cluster, nil).Waiting(b.Outbox)
 			for _, status := range statuses {
-				if status.Err, status.Undelivered = err, undelivered; err != nil {
+				status.Err, status.Undelivered = err, undelivered
+				if err != nil {
 					continue
 				}
 				status.Found = driftOf(b, status.Schedule)

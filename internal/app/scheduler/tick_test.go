@@ -94,7 +94,8 @@ func TestTwoHundredClustersStartInOrderBoundedAndEachByItself(t *testing.T) {
 				defer atWork.Add(-1)
 				sch := schedule.Schedule{Name: name, Cluster: "c" + name[1:], Cron: "0 2 * * SAT", Location: time.UTC, Enabled: true}
 				c, err := loadCursor(filepath.Dir(log), sch, time.Now())
-				if c.Settled = time.Now(); name == "s7" {
+				c.Settled = time.Now()
+				if name == "s7" {
 					err = errors.New("exit 1")
 				}
 				return errors.Join(err, wait.Sleep(t.Context(), 10*time.Second), c.save(filepath.Dir(log), name))

@@ -108,7 +108,8 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 		var d schedule.Decision
 		w.failing = c.Failing
 		d, err = follow(ctx, due)
-		if c.Failing = w.failing; w.restarting {
+		c.Failing = w.failing
+		if w.restarting {
 			d.Until = w.c.Now().Add(goingDown)
 		}
 		if w.outbox.Due() {
@@ -150,16 +151,19 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 			if w.failing.IsZero() || w.failing.After(now) {
 				w.failing = now
 			}
-			if ctx.Err() != nil || due.IsZero() || !w.sch.TooLate(due, now) && now.Before(w.sch.LatestStart(due)) {
+			hasTime := due.IsZero() || (!w.sch.TooLate(due, now) && now.Before(w.sch.LatestStart(due)))
+			if ctx.Err() != nil || hasTime {
 				return later, err
 			}
-			if watched = false; now.Sub(w.failing) < watchFor { // this machine may have just started
+			watched = false
+			if now.Sub(w.failing) < watchFor { // this machine may have just started
 				if err := wait.Sleep(ctx, schedule.RenewEvery); err != nil {
 					return later, err
 				}
 				continue
 			}
-			if w.reportUnknown(due, err); !w.sch.TooLate(due, now) { // it is caught up when the cluster is back
+			w.reportUnknown(due, err)
+			if !w.sch.TooLate(due, now) { // it is caught up when the cluster is back
 				return later, err
 			}
 			return done, err
@@ -187,7 +191,8 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 			}
 		case schedule.Watch:
 		}
-		if watched = true; w.c.Now().Sub(began) > watchFor {
+		watched = true
+		if w.c.Now().Sub(began) > watchFor {
 			return later, nil
 		}
 		if err := wait.Sleep(ctx, pause); err != nil {
@@ -242,7 +247,8 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 		if record == nil && unreadable == nil {
 			settled.Run = ""
 		}
-		if e.Settle(*settled); settled.Status == schedule.Interrupted {
+		e.Settle(*settled)
+		if settled.Status == schedule.Interrupted {
 			post(w.outcome(*settled, ""))
 		}
 		b.Outbox.Withdraw(notify.QuestionsOf(dead.Run), now)
