@@ -24,9 +24,13 @@ type destination struct {
 	send  sendFunc
 }
 
+// withoutAuthority matches a URL that has no host, and so may lack the two slashes: "teams:?host=…", "pagerduty:/KEY".
+var withoutAuthority = lazy.Compile(`^([A-Za-z]+):(\?|/[^/])`)
+
 // resolve reads a URL. Its error has the cause and the form to write, and no secret.
 func resolve(text string) (destination, error) {
 	text = strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
+	text = withoutAuthority.ReplaceAllString(text, "$1://$2")
 	scheme, _, _ := strings.Cut(strings.ToLower(text), "://")
 	name, _, custom := strings.Cut(scheme, "+")
 	s, known := services[name]
@@ -48,6 +52,9 @@ func resolve(text string) (destination, error) {
 		err = fmt.Errorf("the scheme %s takes no suffix", name)
 	case custom && scheme != name+"+https" && scheme != name+"+http":
 		err = fmt.Errorf("the scheme %s takes only +https or +http", name)
+	case scheme == "teams":
+		to.url = unwrapTeams(u)
+		to.send, err = s.read(to.url)
 	default:
 		to.send, err = s.read(u)
 	}

@@ -155,6 +155,32 @@ func openDiscord(u *url.URL) (sendFunc, error) {
 	}, nil
 }
 
+// unwrapTeams turns teams://?host=ADDRESS, which newer versions of shoutrrr take, into teams+ADDRESS. The parts of the
+// address are then masked like those of any URL. Other URLs stay as they are.
+func unwrapTeams(u *url.URL) *url.URL {
+	var address string
+	var rest []string // of the query of an address that was pasted without encoding
+	for pair := range strings.SplitSeq(u.RawQuery, "&") {
+		switch key, value, _ := strings.Cut(pair, "="); strings.ToLower(key) {
+		case "host":
+			address = value
+		case "title", "color", "": // a card has the subject as its title
+		default:
+			rest = append(rest, pair)
+		}
+	}
+	if strings.Contains(address, "?") && !strings.Contains(address, "%26") {
+		address = strings.Join(append([]string{address}, rest...), "&")
+	} else if decoded, err := url.QueryUnescape(address); err == nil {
+		address = decoded
+	}
+	inner, err := url.Parse("teams+" + strings.TrimSpace(address))
+	if err != nil || (inner.Scheme != "teams+https" && inner.Scheme != "teams+http") {
+		return u
+	}
+	return inner
+}
+
 // teamsAddress is the address of a workflow, or of an older connector.
 func teamsAddress(u *url.URL) (*url.URL, error) {
 	if scheme, ok := strings.CutPrefix(u.Scheme, "teams+"); ok {
