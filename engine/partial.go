@@ -150,7 +150,10 @@ func (h *HostPlan) suggestLeft(t depends.Task, left []unplanned) {
 	for i, r := range h.Refused {
 		if text := hint(r.Saw); text != "" {
 			own := *r
-			own.Fix = strings.TrimSuffix(text+"; or "+r.Fix, "; or ")
+			own.Fix = text
+			if r.Fix != "" {
+				own.Fix += "; or " + r.Fix
+			}
 			h.Refused[i] = &own
 			h.Error = h.Refused.Error()
 		}

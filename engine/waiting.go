@@ -30,7 +30,7 @@ func (t *target) reportWait(ctx context.Context, last *event.Waiting, saw error,
 
 // readingOf is what a failed check saw, and which gates it found closed. The advice of a refusal is left for when the wait has failed.
 func readingOf(saw error) (reading string, gates []string) {
-	reading = strings.TrimPrefix(saw.Error(), "waiting: ")
+	reading = saw.Error()
 	if refusals, ok := errors.AsType[module.Refusals](saw); ok {
 		var seen []string
 		for _, r := range refusals {

@@ -19,8 +19,7 @@ import (
 func (a *arguments) explain(diags diag.List) diag.List {
 	var better diag.List
 	for _, d := range clean(diags) {
-		missing := d.Summary == "Missing required argument" || strings.HasPrefix(d.Summary, "Missing ") && strings.HasSuffix(d.Summary, " block")
-		if missing || d.Subject != nil && overlaps(a.wrong, *d.Subject) {
+		if diag.IsMissing(d) || (d.Subject != nil && overlaps(a.wrong, *d.Subject)) {
 			continue // said elsewhere, and better: by the module's declaration, or before the evaluation
 		}
 		better = append(better, a.placeOf(d).explain(diag.List{d})...)
@@ -76,14 +75,15 @@ func blockAround(body *hclsyntax.Body, at hcl.Range) *hclsyntax.Block {
 // follows tells a problem that only follows from a misspelt name.
 func (a *arguments) follows(e *schema.Error, diags diag.List) bool {
 	for _, d := range diags {
-		if d.Summary != "Unknown argument" && d.Summary != "Unknown block" {
+		if !diag.IsMisspelt(d) {
 			continue
 		}
 		if e.Whole {
 			return true // the module judges all of its arguments at once, and one of them is not what was meant
 		}
 		p := a.placeOf(d)
-		if len(e.Path) == 0 || !strings.HasPrefix(e.Summary, "Missing required ") {
+		missing := e.Summary == diag.MissingArgument || e.Summary == diag.MissingBlock
+		if len(e.Path) == 0 || !missing {
 			continue
 		}
 		name, isBlock, ok := p.nameAt(d)
@@ -98,13 +98,14 @@ func (a *arguments) follows(e *schema.Error, diags diag.List) bool {
 // detail adds to a secret in the wrong place which arguments take one, and to a wrong value what other tools mean by
 // the argument's name: template = "local:…" is an image.
 func (a *arguments) detail(e *schema.Error) string {
-	if (e.Summary == "Wrong type" || e.Summary == "Invalid value") && len(e.Path) == 1 && !strings.Contains(e.Detail, "Did you mean") {
+	wrong := e.Summary == diag.WrongType || e.Summary == diag.InvalidValue
+	if wrong && len(e.Path) == 1 && !strings.Contains(e.Detail, "Did you mean") {
 		step, _ := e.Path[0].(cty.GetAttrStep)
 		if m, _ := words.In(a.module.Spec().Name, a.module.Args()).Listed(step.Name); m.Form != "" && m.Name != step.Name {
 			return e.Detail + didYouMean(m.Form, "")
 		}
 	}
-	if e.Summary != "Secret in a plain argument" {
+	if e.Summary != diag.PlainSecret {
 		return e.Detail
 	}
 	var takers []string

@@ -240,5 +240,5 @@ func (c *attributeCheck) unknownHost(at hcl.Traverser, s *shape, name, before st
 }
 
 func (c *attributeCheck) report(at hcl.Traverser, format string, args ...any) {
-	c.diags = append(c.diags, diag.Error("Unknown attribute", fmt.Sprintf(format, args...), at.SourceRange())...)
+	c.diags = append(c.diags, diag.Error(diag.Unknown("attribute"), fmt.Sprintf(format, args...), at.SourceRange())...)
 }

@@ -46,7 +46,7 @@ func (a attributes) wrong(name string, at hcl.Range, wanted string, got cty.Valu
 }
 
 func wrongType(name, wanted string, got cty.Value, at hcl.Range) diag.List {
-	return diag.Error("Wrong type", fmt.Sprintf("%s must be %s, not %s.", name, wanted, describe(got)), at)
+	return diag.Error(diag.WrongType, fmt.Sprintf("%s must be %s, not %s.", name, wanted, describe(got)), at)
 }
 
 // describe says what a value is without saying what it holds.
@@ -136,7 +136,7 @@ func wholeNumber(name string, v cty.Value, least, most int, at hcl.Range) (int, 
 	}
 	n, exact := num.AsBigFloat().Int64()
 	if exact != big.Exact {
-		return 0, diag.Error("Wrong type", fmt.Sprintf("%s must be a whole number, not a fraction.", name), at)
+		return 0, diag.Error(diag.WrongType, fmt.Sprintf("%s must be a whole number, not a fraction.", name), at)
 	}
 	if n < int64(least) || n > int64(most) {
 		return 0, diag.Error("Value out of bounds", fmt.Sprintf("%s must be from %d to %d, not %d.", name, least, most, n), at)
@@ -234,7 +234,7 @@ func (a attributes) oneOf(name string, into *string, words ...string) {
 			return
 		}
 	}
-	a.report(diag.Error("Invalid value", fmt.Sprintf("%s must be %s, not %q.%s", name, either(words), text, diag.DidYouMean(text, words)), at))
+	a.report(diag.Error(diag.InvalidValue, fmt.Sprintf("%s must be %s, not %q.%s", name, either(words), text, diag.DidYouMean(text, words)), at))
 }
 
 func either(words []string) string {

@@ -35,10 +35,10 @@ func (p bodyPlace) explain(diags diag.List) diag.List {
 	meant := p.meant(diags)
 	for _, d := range clean(diags) {
 		switch d.Summary {
-		case "Unsupported argument", "Unsupported block type":
+		case diag.UnsupportedArgument, diag.UnsupportedBlock:
 			better = append(better, p.unknown(d))
 			continue
-		case "Missing required argument":
+		case diag.MissingArgument:
 			name := between(d.Detail, `"`, `"`)
 			if !slices.Contains(meant, name) {
 				better = append(better, diag.Error(d.Summary, fmt.Sprintf("%s needs the argument %q.", p.what, name), p.at)...)
@@ -97,7 +97,7 @@ func (p bodyPlace) unknown(d *hcl.Diagnostic) *hcl.Diagnostic {
 		kind = "block"
 	}
 	problem := func(format string, args ...any) *hcl.Diagnostic {
-		return diag.Error("Unknown "+kind, fmt.Sprintf(format, args...), *d.Subject)[0]
+		return diag.Error(diag.Unknown(kind), fmt.Sprintf(format, args...), *d.Subject)[0]
 	}
 	switch {
 	case isBlock && slices.Contains(p.known(false), name):
@@ -151,9 +151,8 @@ func (p bodyPlace) header(name string) string {
 
 // labels explains a block with too few or too many labels.
 func (p bodyPlace) labels(d *hcl.Diagnostic) *hcl.Diagnostic {
-	_, name, ok := strings.Cut(d.Summary, " for ")
-	missing, extra := strings.HasPrefix(d.Summary, "Missing "), strings.HasPrefix(d.Summary, "Extraneous label")
-	if !ok || d.Subject == nil || !missing && !extra || !slices.Contains(p.known(true), name) {
+	name, extra := diag.WrongLabels(d)
+	if d.Subject == nil || !slices.Contains(p.known(true), name) {
 		return d
 	}
 	what := "A label is missing."

@@ -43,7 +43,7 @@ func (x *expansion) generate(d *dynamic, ctx *hcl.EvalContext) (all []generated,
 	case diags.HasErrors() || !v.IsKnown() || v.Type().IsSetType() && !v.IsWhollyKnown():
 		return nil, false, diags
 	case v.IsNull():
-		return nil, false, diag.Error("Wrong type", "for_each must be a map, a list or a set, not null. "+
+		return nil, false, diag.Error(diag.WrongType, "for_each must be a map, a list or a set, not null. "+
 			"For no blocks give an empty list, as in x == null ? [] : x.", at)
 	case !v.CanIterateElements():
 		return nil, false, wrongType("for_each", "a map, a list or a set", v, at)

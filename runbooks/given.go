@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
@@ -30,13 +31,13 @@ func (n hostNames) check(body *schema.Body, args any) []*schema.Error {
 	}
 	check := func(path cty.Path, name string) {
 		if !slices.Contains(n.hosts, name) {
-			report(path, "Unknown host", fmt.Sprintf("There is no host %q.%s", name, suggestion(name, n.hosts)))
+			report(path, diag.Unknown("host"), fmt.Sprintf("There is no host %q.%s", name, suggestion(name, n.hosts)))
 		}
 	}
 	checkNode := func(path cty.Path, name string) {
 		switch {
 		case !slices.Contains(n.hosts, name):
-			report(path, "Unknown host", fmt.Sprintf("There is no host %q.%s", name, suggestion(name, append(slices.Clone(n.nodes), n.hosts...))))
+			report(path, diag.Unknown("host"), fmt.Sprintf("There is no host %q.%s", name, suggestion(name, append(slices.Clone(n.nodes), n.hosts...))))
 		case len(n.nodes) > 0 && !slices.Contains(n.nodes, name):
 			report(path, "Not a node", fmt.Sprintf("The host %q is not a node of the cluster %q, which has %s.", name, n.cluster, enumerate(n.nodes)))
 		}

@@ -103,7 +103,7 @@ func selectHosts(site *inventory.Site, v cty.Value, places placesOf) ([]string, 
 			}
 		case t == cty.String:
 			if err := chosen.Add(site, v.AsString()); err != nil {
-				diags = append(diags, diag.Error("No such host", sentence(err.Error()), at)...)
+				diags = append(diags, diag.Error(diag.NoSuchHost, sentence(err.Error()), at)...)
 			}
 		case t.IsObjectType() && t.HasAttribute("nodes"):
 			collect(v.GetAttr("nodes"))
@@ -112,7 +112,7 @@ func selectHosts(site *inventory.Site, v cty.Value, places placesOf) ([]string, 
 		case t.IsObjectType() && t.HasAttribute("name") && t.AttributeType("name") == cty.String:
 			collect(v.GetAttr("name"))
 		default:
-			diags = append(diags, diag.Error("Wrong type", fmt.Sprintf("hosts takes values such as cluster.lab.nodes, host.web or \"pve*\", not %s.", describe(v)), at)...)
+			diags = append(diags, diag.Error(diag.WrongType, fmt.Sprintf("hosts takes values such as cluster.lab.nodes, host.web or \"pve*\", not %s.", describe(v)), at)...)
 		}
 	}
 	collect(v)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -92,7 +93,7 @@ func mergeObjects(objects []cty.Value, merge func(name string, values []cty.Valu
 
 // explainItemKey says which keys there are if HCL has missed one in the items of a task.
 func explainItemKey(d *hcl.Diagnostic) {
-	if d.Summary != "Invalid index" && d.Summary != "Unsupported attribute" || d.Subject == nil {
+	if (d.Summary != diag.InvalidIndex && d.Summary != diag.UnsupportedAttribute) || d.Subject == nil {
 		return
 	}
 	expr := d.Expression
@@ -121,6 +122,6 @@ func explainItemKey(d *hcl.Diagnostic) {
 	if len(keys) > 12 {
 		has += fmt.Sprintf(" There are %d more.", len(keys)-12)
 	}
-	d.Summary, d.Detail = "Unknown item", fmt.Sprintf("%s has no such key. %s The items of a list have their index as "+
+	d.Summary, d.Detail = diag.Unknown("item"), fmt.Sprintf("%s has no such key. %s The items of a list have their index as "+
 		"the key; with for_each = toset(…) it is their value.", written(t), has)
 }

@@ -41,7 +41,7 @@ func (l *loader) believable() diag.List {
 	}
 	syntax := len(l.src.diags)
 	return slices.Concat(l.diags[:syntax], slices.DeleteFunc(l.diags[syntax:], func(d *hcl.Diagnostic) bool {
-		return d.Subject == nil || l.src.broken[d.Subject.Filename] || strings.HasPrefix(d.Summary, "Unknown ") && d.Summary != "Unknown argument" && d.Summary != "Unknown block" || d.Summary == "No such host"
+		return d.Subject == nil || l.src.broken[d.Subject.Filename] || diag.IsUndeclared(d)
 	}))
 }
 
@@ -144,7 +144,7 @@ func clean(diags diag.List) diag.List {
 	for _, d := range diags {
 		explainItemKey(d)
 		d.Expression, d.EvalContext = nil, nil
-		if d.Summary == "Invalid template interpolation value" {
+		if d.Summary == diag.InvalidInterpolation {
 			d.Summary, d.Detail = "Not a string", d.Detail+interpolationHint(d.Detail)
 		}
 	}

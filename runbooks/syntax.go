@@ -12,7 +12,7 @@ import (
 // explainSyntax makes the parser's complaints about the commonest slips say what to do, and drops those that only follow:
 // one quotation mark too few makes a text of every line after it.
 func explainSyntax(diags diag.List, src []byte) diag.List {
-	if i := slices.IndexFunc(diags, func(d *hcl.Diagnostic) bool { return d.Summary == "Invalid character encoding" }); i >= 0 {
+	if i := slices.IndexFunc(diags, func(d *hcl.Diagnostic) bool { return d.Summary == diag.InvalidEncoding }); i >= 0 {
 		if _, err := input.Content(src); err != nil {
 			diags[i].Detail = sentence(err.Error())
 		}
@@ -25,8 +25,9 @@ func explainSyntax(diags diag.List, src []byte) diag.List {
 	quote := false
 	for _, d := range clean(diags) {
 		switch d.Summary {
-		case "Invalid multi-line string", "Unterminated template string":
-			if heredoc := d.Subject != nil && d.Summary == "Unterminated template string" && !quote && emptyAt(src, *d.Subject); heredoc {
+		case diag.MultiLineString, diag.UnterminatedTemplate:
+			heredoc := d.Subject != nil && d.Summary == diag.UnterminatedTemplate && !quote && emptyAt(src, *d.Subject)
+			if heredoc {
 				d.Detail = "A heredoc (<<) ends with its marker on a line of its own. The marker is missing."
 				break
 			}
@@ -36,9 +37,9 @@ func explainSyntax(diags diag.List, src []byte) diag.List {
 			quote = true
 			d.Summary = "Unterminated string"
 			d.Detail = "The closing quote is missing on this line. For several lines use \\n, or a heredoc: <<-EOT, the lines, EOT."
-		case "Missing newline after argument":
+		case diag.MissingNewline:
 			d.Detail = "The argument ends here, and something follows on the same line. Put strings in quotes, and each argument on a line of its own."
-		case "Argument or block definition required":
+		case diag.DefinitionRequired:
 			d.Detail += hintAt(src, d.Subject)
 		}
 		better = append(better, d)

@@ -47,7 +47,7 @@ func explainHabit(diags diag.List, src []byte) diag.List {
 	if m := heredocShell.FindSubmatch(line); m != nil {
 		return diag.Error("Invalid heredoc marker", fmt.Sprintf("Write %s%s, without spaces or quotes. Inside it, $${ gives a literal ${.", m[1], m[2]), at)
 	}
-	if m := yamlPair.FindSubmatch(line); m != nil && first.Summary == "Argument or block definition required" {
+	if m := yamlPair.FindSubmatch(line); m != nil && first.Summary == diag.DefinitionRequired {
 		return diag.Error("YAML syntax", "pxrun reads HCL, not YAML: an argument is name = value, with strings in quotes."+keywordEquivalents.hint(string(m[1])), at)
 	}
 	if m := bareInterpolation.FindSubmatch(line); m != nil && bytes.HasPrefix(src[at.Start.Byte:], []byte("$")) {

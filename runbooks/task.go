@@ -106,7 +106,7 @@ func (bu *builder) module(b *hcl.Block) (module.Module, bool) {
 	if hint == "" {
 		hint = " The command `pxrun modules` lists the available ones."
 	}
-	bu.l.report(diag.Error("Unknown module", fmt.Sprintf("%q is not a module.%s", name, hint), b.LabelRanges[0]))
+	bu.l.report(diag.Error(diag.Unknown("module"), fmt.Sprintf("%q is not a module.%s", name, hint), b.LabelRanges[0]))
 	return nil, false
 }
 

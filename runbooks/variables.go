@@ -131,7 +131,7 @@ func (v *Variable) accept(g given, functions map[string]function.Function) diag.
 		if g.from == "--arg" {
 			name = "--arg " + name
 		}
-		return diag.Error("Invalid value", name+": "+why, g.at)
+		return diag.Error(diag.InvalidValue, name+": "+why, g.at)
 	}
 	if v.Sensitive {
 		val = val.Mark(secret.Mark)
@@ -279,7 +279,7 @@ func (v *Variable) parseText(text, from, filename string) (cty.Value, diag.List)
 // explainType says which types there are.
 func explainType(expr hcl.Expression, diags diag.List) diag.List {
 	for _, d := range diags {
-		if d.Summary != "Invalid type specification" {
+		if d.Summary != diag.InvalidType {
 			continue
 		}
 		known := []string{"any", "bool", "list", "map", "number", "object", "set", "string", "tuple"}

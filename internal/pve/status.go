@@ -41,6 +41,9 @@ type Finding struct {
 	Subject string `json:"-"`
 	// Degraded says that redundancy is lost: a disk of a mirror, a path, a member of a bond, a link.
 	Degraded bool `json:"-"`
+	// CephCheck is the name of Ceph's health check that it repeats, and Run the run that it is about, if any.
+	CephCheck string `json:"-"`
+	Run       string `json:"-"`
 }
 
 // Report is the state of a cluster for people and for monitoring.

@@ -162,10 +162,12 @@ func (u *upgrade) until(ctx context.Context, t module.Target, kind, name string,
 
 // unhealthy says why no daemon should stop now; "" if one may. Muted or accepted checks do not hide missing redundancy.
 func (a upgradeArgs) unhealthy(s *ceph.Status) string {
-	why := slices.DeleteFunc(s.Complaints(), func(complaint string) bool {
-		name, _, _ := strings.Cut(complaint, ":")
-		return gates.Harmless(name, false, slices.Concat(a.Accept, causedByUpgrade))
-	})
+	var why []string
+	for _, complaint := range s.Unmuted() {
+		if !gates.Harmless(complaint.Check, false, slices.Concat(a.Accept, causedByUpgrade)) {
+			why = append(why, complaint.String())
+		}
+	}
 	if unclean := s.Clean(); unclean != "" {
 		why = append(why, unclean)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -97,12 +98,13 @@ func (a healthArgs) preview(ctx context.Context, t module.Target) error {
 	}
 	var lasting module.Refusals
 	all, _ := a.gate(r)
-	for _, one := range all {
-		switch check := strings.TrimPrefix(one.Gate, "health: "); check {
+	for _, f := range all {
+		one := refusalOfFinding(f)
+		switch f.Check {
 		case "certificate", "disk", "storage":
 			lasting = append(lasting, one)
 		default:
-			t.Warn(one.Host, fmt.Sprintf("%s: %s; task %q will fail unless that is fixed first", check, one.Saw, t.Task()))
+			t.Warn(one.Host, fmt.Sprintf("%s: %s; task %q will fail unless that is fixed first", f.Check, one.Saw, t.Task()))
 		}
 	}
 	if len(lasting) > 0 {
@@ -139,7 +141,9 @@ func (a healthArgs) look(ctx context.Context, t module.Target) error {
 		if err != nil {
 			return module.Fatal(err)
 		}
-		if refusals, warnings = a.gate(r); len(refusals) > 0 {
+		var closing []pve.Finding
+		closing, warnings = a.gate(r)
+		if refusals = lists.Map(closing, refusalOfFinding); len(refusals) > 0 {
 			return refusals
 		}
 		return nil
@@ -163,10 +167,10 @@ func (a healthArgs) look(ctx context.Context, t module.Target) error {
 }
 
 // gate refuses from the severity that the task names; what is less bad is a warning.
-func (a healthArgs) gate(r health.Report) (refusals module.Refusals, warnings []pve.Finding) {
+func (a healthArgs) gate(r health.Report) (closing, warnings []pve.Finding) {
 	// What is left out explains nothing: what follows from it is found as it would be without it.
 	counted := slices.DeleteFunc(slices.Clone(r.Findings), func(f pve.Finding) bool {
-		if name, _, _ := strings.Cut(f.Saw, ":"); ceph.Accepts(a.Accept, name) {
+		if f.CephCheck != "" && ceph.Accepts(a.Accept, f.CephCheck) {
 			return true
 		}
 		return slices.Contains(a.Ignore, f.Check) || f.Node != "" && slices.Contains(a.Tolerate, f.Node)
@@ -175,13 +179,18 @@ func (a healthArgs) gate(r health.Report) (refusals module.Refusals, warnings []
 		closed := a.FailOn != "never" && f.Severity == pve.Critical || a.FailOn == "warning" && f.Severity == pve.Warning
 		switch {
 		case closed:
-			refusals = append(refusals, &module.Refusal{
-				Host: f.Node, Gate: "health: " + f.Check, Saw: strings.Join(append([]string{f.Saw}, f.Consequences...), "\n"), Want: "no " + string(f.Severity) + " finding", Look: f.Look,
-				Fix: f.Remedy, Override: fmt.Sprintf("ignore = [%q]", f.Check),
-			})
+			closing = append(closing, f)
 		case f.Severity != pve.Info:
 			warnings = append(warnings, f)
 		}
 	}
-	return refusals, warnings
+	return closing, warnings
+}
+
+func refusalOfFinding(f pve.Finding) *module.Refusal {
+	return &module.Refusal{
+		Host: f.Node, Gate: "health: " + f.Check, Saw: strings.Join(append([]string{f.Saw}, f.Consequences...), "\n"),
+		Want: "no " + string(f.Severity) + " finding", Look: f.Look,
+		Fix: f.Remedy, Override: fmt.Sprintf("ignore = [%q]", f.Check),
+	}
 }

@@ -109,6 +109,8 @@ type problem struct {
 	// override replaces the usual one. noOverride says that a later task would refuse in any case.
 	override   string
 	noOverride bool
+	// shared says that nodes which see the same have one problem.
+	shared bool
 }
 
 func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now func() time.Time) error {

@@ -126,7 +126,10 @@ func (n readyNode) storages(full int) []problem {
 		case s.Status == "inactive":
 			found = append(found, bad("storage "+s.ID+" is inactive", "every storage of the node active", "fix the storage, or disable it"))
 		case s.Status == "active" && s.Total > 0 && 100*s.Used >= int64(full)*s.Total:
-			found = append(found, bad(fmt.Sprintf("storage %s is %d %% full", s.ID, 100*s.Used/s.Total), fmt.Sprintf("less than %d %%", full), "remove what is not needed, or make it larger"))
+			p := bad(fmt.Sprintf("storage %s is %d %% full", s.ID, 100*s.Used/s.Total),
+				fmt.Sprintf("less than %d %%", full), "remove what is not needed, or make it larger")
+			p.shared = true
+			found = append(found, p)
 		}
 	}
 	return found
@@ -182,7 +185,7 @@ func foldShared(found []problem) []problem {
 	var out []problem
 	for _, p := range found {
 		i := slices.IndexFunc(out, func(o problem) bool {
-			return o.check == checkStorages && p.check == checkStorages && o.saw == p.saw && strings.Contains(p.saw, "% full")
+			return o.shared && p.shared && o.saw == p.saw
 		})
 		if i >= 0 {
 			continue

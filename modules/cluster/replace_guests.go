@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -103,11 +102,8 @@ func (r *replacing) barred(g guest.Guest, by string) module.Refusals {
 		"cat /etc/pve/ha/*.cfg", "let "+by+" allow another node")
 }
 
-// noChoice is advice for those who name the target of a migration.
-var noChoice = regexp.MustCompile(`,? or (name )?another target`)
-
 func (r *replacing) stuck(g guest.Guest, saw, fix string) module.Refusals {
-	refusals := r.refuse(g.String()+": "+saw, "a guest that another node can take", "cat "+r.configOf(g, r.node), noChoice.ReplaceAllString(fix, ""))
+	refusals := r.refuse(g.String()+": "+saw, "a guest that another node can take", "cat "+r.configOf(g, r.node), fix)
 	refusals[0].Override = fmt.Sprintf("abandon = [%d], to give the guest up and keep only its config", g.ID)
 	if g.ByHA() {
 		refusals[0].Override += "; first: ha-manager remove " + g.SID()
@@ -130,7 +126,9 @@ func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Chan
 		}
 		move := guest.CanMove(site, g, to, guest.Options{LocalDisks: r.given.LocalDisks})
 		if reasons := slices.DeleteFunc(move.Reasons, func(x guest.Reason) bool { return x.Code == guest.IsTemplate }); len(reasons) > 0 {
-			switch why = reasons[0]; why.Code {
+			why = reasons[0]
+			why.Fix = cmp.Or(why.Repair, why.Fix)
+			switch why.Code {
 			case guest.LocalDisk:
 				why.Fix = `to copy its disks, use the argument policy = "migrate_with_disks"`
 			case guest.StorageMissing, guest.StorageContent:

@@ -3,6 +3,7 @@ package ha
 import (
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -121,7 +122,7 @@ func planFence(ctx context.Context, t module.Target, args fenceDeviceArgs, turns
 // there, all gates are read at the task's turn.
 func (d device) unread(t module.Target, turns *turns, cause error) ([]module.Change, error) {
 	effects := forecast.Rewires
-	if strings.Contains(cause.Error(), noIPMITool) {
+	if errors.As(cause, new(noToolError)) {
 		effects = forecast.Installs
 	}
 	if !forecast.Of(t).On(d.via).May(effects | forecast.Opaque) {

@@ -56,7 +56,12 @@ func (d device) run(ctx context.Context, t module.Target, what string) (string, 
 		return "", err
 	}
 	if r.Exit != 0 {
-		return "", fmt.Errorf("ipmitool on %s could not ask the controller of %s (%s, power %s): exit %d: %s", d.via, d.node, d.args.Address, what, r.Exit, strings.TrimSpace(string(r.Stderr)))
+		err := fmt.Errorf("ipmitool on %s could not ask the controller of %s (%s, power %s): exit %d: %s",
+			d.via, d.node, d.args.Address, what, r.Exit, strings.TrimSpace(string(r.Stderr)))
+		if r.Exit == ipmi.NotInstalled {
+			return "", noToolError{err}
+		}
+		return "", err
 	}
 	return strings.TrimSpace(string(r.Stdout)), nil
 }
@@ -73,8 +78,8 @@ func (d device) status(ctx context.Context, t module.Target) (string, error) {
 	return "", fmt.Errorf("%s: the controller of %s answers %q", d.via, d.node, text)
 }
 
-// noIPMITool is part of the error of a host without ipmitool.
-const noIPMITool = "not installed"
+// noToolError is the error of a host without ipmitool.
+type noToolError struct{ error }
 
 // refusal is what an unreadable controller means: fencing by it would not work either.
 func (d device) refusal(err error) *module.Refusal {
@@ -82,10 +87,10 @@ func (d device) refusal(err error) *module.Refusal {
 		Host: d.node, Gate: "fence device of " + d.node, Saw: err.Error(), Want: "a controller that reports the power status",
 		Look: fmt.Sprintf("on %s: ipmitool -v -I %s -H %s -U %s -a chassis power status", d.via, d.args.Interface, d.args.Address, d.args.User), Fix: "check the controller's address, user and network",
 	}
-	switch saw := err.Error(); {
-	case strings.Contains(saw, noIPMITool):
+	switch {
+	case errors.As(err, new(noToolError)):
 		r.Fix = fmt.Sprintf("install it on %s: a package task with names = [\"ipmitool\"]", d.via)
-	case strings.Contains(saw, "Unable to establish"):
+	case strings.Contains(err.Error(), "Unable to establish"): // ipmitool's words
 		r.Fix = "run ipmitool with -v: \"RAKP 2 HMAC is invalid\" means a wrong password, \"unauthorized name\" a wrong user; otherwise check the address and the network"
 	}
 	return r

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -179,7 +180,7 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 			return nil, nil // what does not exist neither runs nor starts
 		}
 	}
-	changes, err := a.decide(t.Host().Name, u)
+	steps, err := a.decide(t.Host().Name, u)
 	if err != nil && u.load == "masked" && module.SituationOf(t).Comparing {
 		finding.Report(t, finding.Finding{Subject: unit, Host: t.Host().Name, State: finding.Disabled, Text: err.Error()})
 		return nil, nil
@@ -187,21 +188,22 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 	if err != nil {
 		return nil, err
 	}
-	if len(changes) > 0 && a.State != "stopped" && strings.HasPrefix(unit, "pve-ha-") {
+	if len(steps) > 0 && a.State != "stopped" && strings.HasPrefix(unit, "pve-ha-") {
 		if yes, err := held.Back(ctx, t, "the change of "+unit, held.HAServices(t.Host().Name)); yes || err != nil {
 			return nil, err
 		}
 	}
 	a.reportBoot(t, u)
-	for i := range changes {
+	changes := lists.Map(steps, func(s unitStep) module.Change { return s.change })
+	for i, step := range steps {
 		changes[i].Predicted = predicted
-		if r := a.refuse(t, changes[i], u, activity); r != nil {
+		if r := a.refuse(t.Host().Name, step.verb, activity); r != nil {
 			return nil, r
 		}
-		if verb, _, _ := strings.Cut(changes[i].Summary, " "); logins != nil {
-			err = logins.Unit(ctx, &changes[i], verb, unit, u.active == "active")
+		if logins != nil {
+			err = logins.Unit(ctx, &changes[i], step.verb, unit, u.active == "active")
 		} else if u.own {
-			login.OwnUnit(t, a.AllowLost, &changes[i], verb, unit)
+			login.OwnUnit(t, a.AllowLost, &changes[i], step.verb, unit)
 		}
 		if err != nil {
 			return nil, err
@@ -226,17 +228,24 @@ func (a serviceArgs) mayAppear(t module.Target) string {
 	return earlier.MayBring(forecast.Installs, "the unit")
 }
 
+// unitStep is a change with the verb of systemctl that makes it.
+type unitStep struct {
+	verb   string
+	change module.Change
+}
+
 // decide is what has to be done to a unit, in the order in which it is done.
-func (a serviceArgs) decide(host string, u unitState) ([]module.Change, error) {
-	var changes []module.Change
+func (a serviceArgs) decide(host string, u unitState) ([]unitStep, error) {
+	var steps []unitStep
 	add := func(verb string, risk module.Risk, imperative bool, before, after any) {
-		changes = append(changes, module.Change{
+		c := module.Change{
 			ID: host + "/" + verb, Host: host, Summary: verb + " " + a.unit(), Action: module.Update, Risk: risk, Imperative: imperative,
 			Facts:  []any{a.unit()},
 			Before: before, After: after,
 			Apply: func(ctx context.Context, t module.Target) error { return a.systemctl(ctx, t, verb, u) },
-		})
-		changes[len(changes)-1].Impact.Switch(a.unit(), verb == "stop" || verb == "disable", verb == "start" || verb == "enable")
+		}
+		c.Impact.Switch(a.unit(), verb == "stop" || verb == "disable", verb == "start" || verb == "enable")
+		steps = append(steps, unitStep{verb, c})
 	}
 	masked := u.load == "masked" || strings.HasPrefix(u.file, "masked")
 	unmask := masked && a.Masked != nil && !*a.Masked
@@ -274,10 +283,10 @@ func (a serviceArgs) decide(host string, u unitState) ([]module.Change, error) {
 	if a.masks() && cmp.Or(u.file, u.load) != "masked" {
 		add("mask", module.RiskNone, false, nil, nil)
 	}
-	if u.reload && len(changes) > 0 {
-		changes[0].Apply = afterDaemonReload(changes[0].Apply)
+	if u.reload && len(steps) > 0 {
+		steps[0].change.Apply = afterDaemonReload(steps[0].change.Apply)
 	}
-	return changes, nil
+	return steps, nil
 }
 
 // afterDaemonReload makes systemd read changed unit files before it acts on them.

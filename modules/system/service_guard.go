@@ -62,12 +62,10 @@ func parseActivity(out string) activity {
 }
 
 // refuse says no to what reference §14 forbids. What could not be read counts as active.
-func (a serviceArgs) refuse(t module.Target, c module.Change, u unitState, r transport.Result) error {
-	verb, _, _ := strings.Cut(c.Summary, " ")
+func (a serviceArgs) refuse(host, verb string, r transport.Result) error {
 	if verb != "stop" && verb != "restart" && verb != "disable" && verb != "mask" {
 		return nil
 	}
-	host := t.Host().Name
 	if verb == "mask" && slices.Contains(clusterUnits, a.bare()) {
 		return a.no(host, verb, "the node would boot without its cluster or its HA", "a unit that Proxmox VE can do without",
 			"systemctl status "+a.unit(), "leave out masked")

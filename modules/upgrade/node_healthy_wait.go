@@ -101,9 +101,9 @@ func (w *waiting) until(ctx context.Context, name string, limit time.Duration, c
 			if len(last) == 0 {
 				return nil
 			}
-			text := "waiting: " + strings.Join(texts(last), "; ")
+			text := strings.Join(texts(last), "; ")
 			if text != w.told {
-				w.t.Log(w.host, text)
+				w.t.Log(w.host, "waiting: "+text)
 				w.told = text
 			}
 			return gates.StillClosed(last, notYetError(text))

@@ -58,10 +58,15 @@ func (s *stopping) closed(c *ceph.Cluster, silence error) (names []string, all m
 	if silence != nil {
 		add("ceph", silence.Error(), "a healthy Ceph", "ceph -s")
 	} else if c != nil {
-		complaints := slices.DeleteFunc(append(c.Status.Complaints(), c.Status.Clean()), func(check string) bool {
-			name, _, _ := strings.Cut(check, ":")
-			return check == "" || gates.Harmless(name, false, nil)
-		})
+		var complaints []string
+		for _, complaint := range c.Status.Unmuted() {
+			if !gates.Harmless(complaint.Check, false, nil) {
+				complaints = append(complaints, complaint.String())
+			}
+		}
+		if unclean := c.Status.Clean(); unclean != "" {
+			complaints = append(complaints, unclean)
+		}
 		if len(complaints) > 0 {
 			add("ceph", "Ceph: "+strings.Join(complaints, "; "), "a healthy Ceph", "ceph health detail")
 		}

@@ -56,9 +56,8 @@ func (w *world) cephFacts(ctx context.Context, t module.Target, nodes, away, acc
 	if c.Dirty = w.ceph.Status.Clean(); unsettled {
 		c.Dirty = w.ceph.Status.Serving()
 	}
-	c.Complaints = slices.DeleteFunc(w.ceph.Status.Complaints(), func(check string) bool {
-		name, _, _ := strings.Cut(check, ":")
-		return gates.Harmless(name, unsettled, accept)
+	c.Complaints = slices.DeleteFunc(w.ceph.Status.Unmuted(), func(complaint ceph.Complaint) bool {
+		return gates.Harmless(complaint.Check, unsettled, accept)
 	})
 	if len(nodes) > 0 {
 		c.Complaints = append(c.Complaints, w.flagComplaints(ctx, t, away, accept)...)
@@ -94,8 +93,8 @@ func (a drainArgs) acceptedChecks() []string {
 
 // flagComplaints are the flags that would close the gate of a drain, each under the name of its health check. A noout that a node's
 // ledger accounts for does not count; only nodes that have one are asked.
-func (w *world) flagComplaints(ctx context.Context, t module.Target, away, accept []string) []string {
-	var own, out []string
+func (w *world) flagComplaints(ctx context.Context, t module.Target, away, accept []string) (out []ceph.Complaint) {
+	var own []string
 	for _, node := range w.Names() {
 		switch buckets := w.buckets(node); {
 		case slices.Contains(away, node):
@@ -107,7 +106,7 @@ func (w *world) flagComplaints(ctx context.Context, t module.Target, away, accep
 	}
 	for _, flag := range ceph.MaintenanceFlags(w.ceph.Status, w.ceph.Map, own) {
 		if !slices.Contains(accept, flag.Check()) {
-			out = append(out, fmt.Sprintf("%s: %s flag(s) set", flag.Check(), flag))
+			out = append(out, ceph.Complaint{Check: flag.Check(), Message: flag.String() + " flag(s) set"})
 		}
 	}
 	return out

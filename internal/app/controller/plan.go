@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -73,7 +74,7 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 	plan, problems := s.engine.Plan(memo.In(ctx), s.book)
 	s.signals.SetWorking(false)
 	save(memo.Used())
-	cut := func(p *hcl.Diagnostic) bool { return p.Summary == "Interrupted" }
+	cut := func(p *hcl.Diagnostic) bool { return p.Summary == diag.Interrupted }
 	if ctx.Err() != nil || plan == nil && slices.ContainsFunc(problems, cut) {
 		return nil, Exit(engine.ExitInterrupted) // the report has said so
 	}

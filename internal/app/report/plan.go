@@ -309,15 +309,6 @@ func changeNotes(c module.Change) []string {
 	return notes
 }
 
-// deferredText says what must happen before a task can be planned.
-func deferredText(reason string) string {
-	reason = Clean(reason)
-	if strings.HasPrefix(reason, "known after") || strings.HasPrefix(reason, "needs ") {
-		return reason
-	}
-	return "planned later: " + reason
-}
-
 // secondPlan is one line for all tasks after a checkpoint, at the first of them. The plan's last lines name them.
 func (v *planView) secondPlan(t engine.TaskPlan) {
 	later := slices.DeleteFunc(slices.Clone(v.plan.Tasks), func(x engine.TaskPlan) bool { return x.Deferred != engine.SecondPlan })

@@ -68,7 +68,7 @@ func (l Look) rowOf(g changeGroup) row {
 			r.details = append(r.details, l.essentials(was, is)...)
 		case !folds:
 			r.details = append(r.details, field)
-		case !slices.Contains(strings.Fields(g.Summary), show(after[key])):
+		case !hasWord(g.Summary, show(after[key])):
 			r.optional = append(r.optional, field)
 		}
 	}

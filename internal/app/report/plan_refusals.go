@@ -1,15 +1,11 @@
 package report
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 )
-
-// guestMark stands for a guest's ID in a refusal.
-const guestMark = "\x00"
 
 // mergeGuests makes one refusal of those that differ only in their guest and its node. Its override covers all of them.
 func mergeGuests(refusals []*module.Refusal) []*module.Refusal {
@@ -44,39 +40,4 @@ func mergeGuests(refusals []*module.Refusal) []*module.Refusal {
 		merged[i] = &one
 	}
 	return merged
-}
-
-// forAllGuests extends the map entries for the first guest of a group to all of them.
-func forAllGuests(text string, group []*module.Refusal) string {
-	entry := regexp.MustCompile(`"` + regexp.QuoteMeta(refusedGuestID(group[0])) + `"( = "\w+")`)
-	entries := make([]string, len(group))
-	for i, r := range group {
-		entries[i] = `"` + refusedGuestID(r) + `"$1`
-	}
-	return entry.ReplaceAllString(text, strings.Join(entries, ", "))
-}
-
-// withoutGuest is what a refusal would say of any guest.
-func withoutGuest(r *module.Refusal) module.Refusal {
-	if r.Guest == "" {
-		return *r
-	}
-	mark := func(text string) string { return wordOf(refusedGuestID(r)).ReplaceAllString(text, guestMark) }
-	return module.Refusal{
-		Gate: r.Gate, Saw: strings.TrimPrefix(r.Saw, r.Guest), Want: r.Want, Look: mark(r.Look), Fix: mark(r.Fix), Override: mark(r.Override),
-	}
-}
-
-func refusedGuestID(r *module.Refusal) string {
-	_, rest, _ := strings.Cut(r.Guest, " ")
-	id, _, _ := strings.Cut(rest, " ")
-	return id
-}
-
-// eachOf turns ": it is a container" into ": each is a container".
-func eachOf(saw string) string {
-	if rest, ok := strings.CutPrefix(saw, ": it "); ok {
-		return ": each " + rest
-	}
-	return saw
 }

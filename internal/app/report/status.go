@@ -5,7 +5,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
@@ -261,11 +260,7 @@ func (l Look) findings(findings []pve.Finding) []string {
 	}
 	lines := []string{""}
 	for _, f := range findings {
-		text := f.Saw
-		if f.Node != "" && !strings.HasPrefix(text, f.Node) {
-			text = f.Node + ": " + text
-		}
-		lines = append(lines, l.beside(marks[f.Severity]+" ", plain, text)...)
+		lines = append(lines, l.beside(marks[f.Severity]+" ", plain, withNode(f.Node, f.Saw))...)
 		for i, text := range f.Consequences {
 			label := "effect: "
 			if i > 0 {

@@ -48,9 +48,6 @@ const (
 	askAgain = 10 * time.Minute
 )
 
-// rejectedBy begins the reason of a firing that a person has said no to.
-const rejectedBy = "rejected by "
-
 // Decide says what to do about a firing, and writes that on the board. The decision counts once the board is stored.
 func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 	e := b.Entry(s.Name)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -147,7 +146,7 @@ func (m Member) Soaked() time.Time { return m.Green.Since.Add(m.Wave.Soak) }
 // rejection says who has said no to a firing, unless a later one has run.
 func (e *Entry) rejection() string {
 	for _, o := range slices.Backward(e.History) {
-		if strings.HasPrefix(o.Reason, rejectedBy) {
+		if o.rejected() {
 			return o.Reason
 		}
 		if o.Run != "" || o.Succeeded() {
@@ -243,8 +242,7 @@ func (r Rollout) Over(chosen []string) bool {
 func (e *Entry) SettleSkip(o Outcome) (news bool) {
 	n := len(e.History)
 	var last Outcome
-	if n > 0 && e.History[n-1].Status == event.Skipped && e.History[n-1].Run == "" &&
-		!strings.HasPrefix(e.History[n-1].Reason, rejectedBy) {
+	if n > 0 && e.History[n-1].Status == event.Skipped && e.History[n-1].Run == "" && !e.History[n-1].rejected() {
 		last, e.History = e.History[n-1], e.History[:n-1]
 	}
 	e.Settle(o)

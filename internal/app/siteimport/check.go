@@ -197,7 +197,11 @@ func verdict(t engine.TaskPlan) (why string, changes, unreachable bool) {
 		case len(h.Refused) > 0:
 			var seen []string
 			for _, r := range h.Refused {
-				seen = append(seen, strings.TrimPrefix(r.Host+": "+cmp.Or(r.Saw, r.Gate), ": "))
+				text := cmp.Or(r.Saw, r.Gate)
+				if r.Host != "" {
+					text = r.Host + ": " + text
+				}
+				seen = append(seen, text)
 			}
 			why = "its plan is refused: " + strings.Join(seen, "; ")
 		case len(h.Changes) > 0:

@@ -74,7 +74,7 @@ func (m *meter) checkTime() {
 		m.fail("Evaluation too slow", fmt.Sprintf("This expression did not finish within %s. Check it for nested loops, "+
 			"and move what is the same for all elements into a local value.", m.budget.limits.Time), m.whole)
 	case m.budget.interrupted(m.started):
-		m.fail("Interrupted", "This expression was still being evaluated.", m.whole)
+		m.fail(diag.Interrupted, "This expression was still being evaluated.", m.whole)
 	}
 }
 

@@ -51,12 +51,12 @@ func (d *decoder) value(f *Field, v cty.Value, into reflect.Value, path cty.Path
 		return
 	}
 	if v.IsNull() {
-		d.report(path, "Wrong type", "%s must be %s, not null.", d.subject(path), article(f.typeName(into.Type())))
+		d.report(path, diag.WrongType, "%s must be %s, not null.", d.subject(path), article(f.typeName(into.Type())))
 		return
 	}
 	if k == kindCustom {
 		if err := into.Addr().Interface().(fromCty).FromCty(v); err != nil {
-			d.report(path, "Invalid value", "%s", sentence(err.Error()))
+			d.report(path, diag.InvalidValue, "%s", sentence(err.Error()))
 		}
 		return
 	}
@@ -89,7 +89,7 @@ func (d *decoder) mapping(f *Field, v cty.Value, into reflect.Value, path cty.Pa
 
 func (d *decoder) element(f *Field, v cty.Value, into reflect.Value, path cty.Path) {
 	if k := kindOf(into.Type()); isNull(v) && k != kindValue && k != kindPointer {
-		d.report(path, "Wrong type", "%s must be %s, not null.", d.subject(path), article(f.typeName(into.Type())))
+		d.report(path, diag.WrongType, "%s must be %s, not null.", d.subject(path), article(f.typeName(into.Type())))
 		return
 	}
 	if isNull(v) && kindOf(into.Type()) == kindPointer {
@@ -114,7 +114,7 @@ func (d *decoder) secretText(f *Field, v cty.Value, into reflect.Value, path cty
 		return
 	}
 	if v.Type() != cty.String || v.IsNull() {
-		d.report(path, "Wrong type", "%s must be %s, not %s.", d.subject(path), article(f.typeName(into.Type())), describe(v))
+		d.report(path, diag.WrongType, "%s must be %s, not %s.", d.subject(path), article(f.typeName(into.Type())), describe(v))
 		return
 	}
 	if kindOf(into.Type()) == kindText {
@@ -146,7 +146,7 @@ func (d *decoder) scalar(f *Field, k kind, v cty.Value, into reflect.Value, path
 		if len(f.OneOf) > 0 && v.Type().IsPrimitiveType() {
 			hint = " Did you mean one of " + strings.Join(f.OneOf, ", ") + "?"
 		}
-		d.report(path, "Wrong type", "%s must be %s, not %s.%s", d.subject(path), article(f.typeName(into.Type())), describe(v), hint)
+		d.report(path, diag.WrongType, "%s must be %s, not %s.%s", d.subject(path), article(f.typeName(into.Type())), describe(v), hint)
 		return
 	}
 	wrong := ""
@@ -164,7 +164,7 @@ func (d *decoder) scalar(f *Field, k kind, v cty.Value, into reflect.Value, path
 		wrong = d.setText(k, into, text)
 	}
 	if wrong != "" {
-		d.report(path, "Invalid value", "%s: %s", d.subject(path), sentence(wrong))
+		d.report(path, diag.InvalidValue, "%s: %s", d.subject(path), sentence(wrong))
 	}
 }
 

@@ -75,7 +75,7 @@ func (d *decoder) unknown(b *Body, attrs map[string]cty.Value, path cty.Path) ma
 		if _, known := b.Field(name); known {
 			continue
 		}
-		d.report(path.GetAttr(name), "Unsupported argument", "%q is not an argument here.%s", name, b.suggest(name))
+		d.report(path.GetAttr(name), diag.UnsupportedArgument, "%q is not an argument here.%s", name, b.suggest(name))
 		meant[diag.Suggest(name, b.names())] = true
 	}
 	return meant
@@ -92,13 +92,13 @@ func (d *decoder) attributes(v cty.Value, path cty.Path, wanted, shape string) (
 	case whole.IsNull():
 		return nil, true
 	case secret.Is(cty.True.WithMarks(marks)):
-		d.report(path, "Secret in a plain argument", "%s is secret as a whole, its names included, which would be shown. Only its values may be secret.", d.subject(path))
+		d.report(path, diag.PlainSecret, "%s is secret as a whole, its names included, which would be shown. Only its values may be secret.", d.subject(path))
 		return nil, false
 	case !whole.IsKnown():
 		d.report(path, NotKnown, "The value is known only after earlier tasks have run.")
 		return nil, false
 	case !t.IsObjectType() && !t.IsMapType():
-		d.report(path, "Wrong type", "%s must be %s, not %s. Write it in braces: %s.", d.subject(path), wanted, describe(whole), shape)
+		d.report(path, diag.WrongType, "%s must be %s, not %s. Write it in braces: %s.", d.subject(path), wanted, describe(whole), shape)
 		return nil, false
 	}
 	attrs := make(map[string]cty.Value, whole.LengthInt())
@@ -119,11 +119,11 @@ func (d *decoder) field(f *Field, v cty.Value, into reflect.Value, path cty.Path
 		v = f.def
 		d = &decoder{dir: d.dir, base: d.base, trusted: true}
 	case isNull(v) && f.Required:
-		what := "argument"
+		what, summary := "argument", diag.MissingArgument
 		if f.Block {
-			what = "block"
+			what, summary = "block", diag.MissingBlock
 		}
-		d.report(path, "Missing required "+what, "The %s %q is required: %s", what, f.Name, f.Doc)
+		d.report(path, summary, "The %s %q is required: %s", what, f.Name, f.Doc)
 		return
 	case isNull(v):
 		return
@@ -191,7 +191,7 @@ func (d *decoder) elements(v cty.Value, path cty.Path) ([]cty.Value, bool) {
 		d.report(path, NotKnown, "The value is known only after earlier tasks have run.")
 		return nil, false
 	case !t.IsTupleType() && !t.IsListType() && !t.IsSetType():
-		d.report(path, "Wrong type", "%s must be a list, not %s. Write it in brackets: [ … ].", d.subject(path), describe(whole))
+		d.report(path, diag.WrongType, "%s must be a list, not %s. Write it in brackets: [ … ].", d.subject(path), describe(whole))
 		return nil, false
 	}
 	var list []cty.Value
@@ -224,7 +224,7 @@ func (d *decoder) failed(err error, path cty.Path) {
 		}
 	default:
 		if at, ok := errors.AsType[*atError](err); ok {
-			d.report(append(slices.Clone(path), at.path...), "Invalid value", "%s", sentence(at.cause.Error()))
+			d.report(append(slices.Clone(path), at.path...), diag.InvalidValue, "%s", sentence(at.cause.Error()))
 			return
 		}
 		d.report(path, "Invalid arguments", "%s", sentence(err.Error()))
@@ -251,7 +251,7 @@ func (d *decoder) refuseSecret(v cty.Value, path cty.Path) bool {
 	if !secret.Is(v) {
 		return false
 	}
-	d.report(path, "Secret in a plain argument",
+	d.report(path, diag.PlainSecret,
 		"%s holds a secret, and would be shown in plans or in the argument list of a process. Only arguments that are made for secrets take one.",
 		d.subject(path))
 	return true

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/base/budget"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
@@ -72,7 +73,7 @@ func templateError(diags hcl.Diagnostics) error {
 		if d.Severity != hcl.DiagError {
 			continue
 		}
-		if d.Summary == "Unknown variable" {
+		if d.Summary == diag.UnknownVariable {
 			d.Detail += " A template sees only the vars of its task: pass vars = { x = var.x } and write ${x}. For a literal ${ write $${."
 		}
 		at := ""

@@ -1,10 +1,13 @@
 package ceph
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Status is what ceph -s says.
@@ -139,17 +142,25 @@ func (s *Status) states() string {
 	return strings.Join(parts, ", ")
 }
 
-// Complaints are the health checks that are not muted, as "NAME: message", in alphabetical order.
-func (s *Status) Complaints() []string {
-	var out []string
+// Complaint is a health check that Ceph has raised.
+type Complaint struct{ Check, Message string }
+
+func (c Complaint) String() string { return c.Check + ": " + c.Message }
+
+// Unmuted are the health checks that are not muted, in alphabetical order.
+func (s *Status) Unmuted() []Complaint {
+	var out []Complaint
 	for name, c := range s.Health.Checks {
 		if !c.Muted {
-			out = append(out, name+": "+c.Summary.Message)
+			out = append(out, Complaint{name, c.Summary.Message})
 		}
 	}
-	slices.Sort(out)
+	slices.SortFunc(out, func(a, b Complaint) int { return cmp.Compare(a.Check, b.Check) })
 	return out
 }
+
+// Complaints are Unmuted as texts.
+func (s *Status) Complaints() []string { return lists.Map(s.Unmuted(), Complaint.String) }
 
 // InQuorum reports whether a monitor is part of the quorum.
 func (s *Status) InQuorum(mon string) bool { return s != nil && slices.Contains(s.QuorumNames, mon) }

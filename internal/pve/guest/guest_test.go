@@ -199,7 +199,11 @@ func TestPreconditionsAsRecorded(t *testing.T) {
 	p = ParsePreconditions(answers[2], 0)
 	require.Equal(t, []string{"local:100/vm-100-disk-0.raw"}, p.LocalDisks)
 	p = ParsePreconditions(answers[3], 0)
-	require.Equal(t, []string{"storage local-zfs is not available there", "the mapped device gpu1 is not available there", "vm:101 keeps it away by a rule (resource-affinity)"}, p.Not["pve3"])
+	require.Equal(t, []Obstacle{
+		{StorageMissing, "storage local-zfs is not available there"},
+		{MappingMissing, "the mapped device gpu1 is not available there"},
+		{Saw: "vm:101 keeps it away by a rule (resource-affinity)"},
+	}, p.Not["pve3"])
 	require.Equal(t, "VM is locked (backup)", ParsePreconditions("VM is locked (backup)", 255).Refused)
 	require.NotEmpty(t, ParsePreconditions("", 0).Refused, "no answer is no consent")
 

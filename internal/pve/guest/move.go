@@ -57,8 +57,19 @@ const (
 // Reason is why a guest cannot move, or (as a note) what is to be known about it.
 type Reason struct {
 	Code Code
-	// Saw is what is the case, Want what would have to be, Look how to see for oneself, Fix the remedy, Override the argument that permits it.
-	Saw, Want, Look, Fix, Override string
+	// Saw is what is the case, Want what would have to be, Look how to see for oneself, Fix the remedy.
+	Saw, Want, Look, Fix string
+	// Repair, if set, is Fix for those who do not choose the target.
+	Repair string
+	// Override is the argument that permits it.
+	Override string
+}
+
+// orElsewhere adds another target to the remedy.
+func (r *Reason) orElsewhere() *Reason {
+	r.Repair = r.Fix
+	r.Fix += ", or name another target"
+	return r
 }
 
 func (r Reason) String() string { return r.Saw }
@@ -230,7 +241,8 @@ func (d *decision) target() {
 		d.no(NoTarget, fmt.Sprintf("%s is not a node of the cluster, which has %s", d.to, strings.Join(d.s.Names(), ", ")), "a node of the cluster", "pvecm nodes", "")
 		return
 	case !d.online(d.to):
-		d.no(NoTarget, d.to+" is offline", "a node that is online", "pvecm status", "bring it back, or name another target")
+		d.no(NoTarget, d.to+" is offline", "a node that is online", "pvecm status",
+			"bring it back").orElsewhere()
 		return
 	}
 	if d.s.HA == nil || d.s.HA.Manager == nil || d.released(d.to) {
@@ -238,7 +250,9 @@ func (d *decision) target() {
 	}
 	status := d.s.HA.Manager.Nodes[d.to]
 	if slices.Contains(d.s.HA.Manager.Maintenance, d.to) || status == "maintenance" {
-		d.no(NoTarget, d.to+" is in maintenance", "a node that takes guests", "ha-manager status", "ha-manager crm-command node-maintenance disable "+d.to+", or another target")
+		fix := "ha-manager crm-command node-maintenance disable " + d.to
+		d.no(NoTarget, d.to+" is in maintenance", "a node that takes guests", "ha-manager status",
+			fix+", or another target").Repair = fix
 	} else if d.g.ByHA() && status != "" && status != "online" {
 		d.no(NoTarget, fmt.Sprintf("the HA manager reports %s as %s", d.to, status), "online", "ha-manager status", "")
 	}
@@ -279,7 +293,8 @@ func (d *decision) devices() {
 		nodes := d.s.Mappings[device.Mapping]
 		switch {
 		case !slices.Contains(nodes, d.to):
-			d.no(MappingMissing, fmt.Sprintf("%s is mapped as %s, which %s does not have", device.Key, device.Mapping, d.to), "a mapping for "+d.to, "cat /etc/pve/mapping/*.cfg", "add it, or name another target")
+			d.no(MappingMissing, fmt.Sprintf("%s is mapped as %s, which %s does not have", device.Key, device.Mapping, d.to), "a mapping for "+d.to, "cat /etc/pve/mapping/*.cfg",
+				"add it").orElsewhere()
 		case d.running && !d.s.LiveMappings[device.Mapping]:
 			d.no(LocalDevice, fmt.Sprintf("%s is a mapped device: with it a machine is not moved while it runs", device.Key), "no such device, or a machine that is stopped", d.show(), "stop it first")
 		}

@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -14,7 +15,7 @@ import (
 type Preconditions struct {
 	Running bool
 	// Not holds, for each node that will not do, why.
-	Not map[string][]string
+	Not map[string][]Obstacle
 	// LocalDisks and LocalResources are what must be copied, and what keeps the machine where it is.
 	LocalDisks     []string
 	LocalResources []string
@@ -22,6 +23,12 @@ type Preconditions struct {
 	LocalMedia []string
 	// Refused is what the call itself failed with: VM is locked (backup).
 	Refused string
+}
+
+// Obstacle is why Proxmox VE does not allow a node. Code is set if pxrun looks for the same itself.
+type Obstacle struct {
+	Code Code
+	Saw  string
 }
 
 // ParsePreconditions reads what pvesh printed: JSON, or what the call failed with. Noise before the JSON is skipped.
@@ -53,21 +60,22 @@ func ParsePreconditions(body string, exit int) Preconditions {
 		}
 		return Preconditions{Refused: said}
 	}
-	p := Preconditions{Running: strings.Trim(string(raw.Running), `"`) == "1", Not: map[string][]string{}, LocalResources: raw.Resources}
+	p := Preconditions{Running: strings.Trim(string(raw.Running), `"`) == "1", Not: map[string][]Obstacle{}, LocalResources: raw.Resources}
 	for node, why := range raw.Not {
 		if why == nil {
 			continue
 		}
 		for _, s := range why.Storages {
-			p.Not[node] = append(p.Not[node], "storage "+s+" is not available there")
+			p.Not[node] = append(p.Not[node], Obstacle{StorageMissing, "storage " + s + " is not available there"})
 		}
 		for _, r := range why.Resources {
-			p.Not[node] = append(p.Not[node], "the mapped device "+r+" is not available there")
+			p.Not[node] = append(p.Not[node], Obstacle{MappingMissing, "the mapped device " + r + " is not available there"})
 		}
 		for _, h := range why.HA {
-			p.Not[node] = append(p.Not[node], fmt.Sprintf("%s keeps it away by a rule (%s)", h.SID, h.Cause))
+			saw := fmt.Sprintf("%s keeps it away by a rule (%s)", h.SID, h.Cause)
+			p.Not[node] = append(p.Not[node], Obstacle{Saw: saw})
 		}
-		slices.Sort(p.Not[node])
+		slices.SortFunc(p.Not[node], func(a, b Obstacle) int { return cmp.Compare(a.Saw, b.Saw) })
 	}
 	for _, disk := range raw.Disks {
 		p.LocalDisks = append(p.LocalDisks, disk.Volume)
@@ -114,10 +122,15 @@ func (m *Move) Add(p Preconditions, o Options) {
 		m.Way = Nowhere
 	}
 	for _, why := range p.Not[m.Target] {
-		if strings.HasPrefix(why, "storage ") && (len(o.Storages) > 0 || m.Has(StorageMissing)) || strings.HasPrefix(why, "the mapped") && m.Has(MappingMissing) {
+		mapped := why.Code == StorageMissing && len(o.Storages) > 0
+		known := why.Code != "" && m.Has(why.Code)
+		if mapped || known {
 			continue
 		}
-		m.Reasons = append(m.Reasons, Reason{Code: PreconditionsSaid, Saw: "Proxmox VE says of " + m.Target + ": " + why, Want: "a node that it allows", Look: look, Fix: "name another target"})
+		m.Reasons = append(m.Reasons, Reason{
+			Code: PreconditionsSaid, Saw: "Proxmox VE says of " + m.Target + ": " + why.Saw,
+			Want: "a node that it allows", Look: look, Fix: "name another target",
+		})
 		m.Way = Nowhere
 	}
 }

@@ -21,7 +21,7 @@ func TestEachVMGetsItsOwnPreconditions(t *testing.T) {
 	}
 	got, err := ReadPreconditions(t.Context(), "pve1", conn, []int{100, 101, 102, 103, 104})
 	require.EqualError(t, err, "ask pve1 about the migration of 103: timed out after 60 s")
-	none := map[string][]string{}
+	none := map[string][]Obstacle{}
 	require.Equal(t, map[int]Preconditions{
 		100: {Running: true, Not: none}, 101: {Running: true, Not: none, LocalResources: []string{"usb0"}},
 		102: {Refused: "exit 255 without a message"}, 104: {Refused: "VM is locked (backup)"},

@@ -143,7 +143,8 @@ func (d *decision) machine(from, to *Node) {
 	case d.g.Kind == CT:
 	case to.CPUs > 0 && d.g.Cores > to.CPUs:
 		d.no(TargetLacks, fmt.Sprintf("%s has %d CPUs, too few for its %d vCPUs", d.to, to.CPUs, d.g.Cores),
-			"a node with as many CPUs as the VM", d.show()+"; nproc", "give it fewer cores and restart it, or name another target")
+			"a node with as many CPUs as the VM", d.show()+"; nproc",
+			"give it fewer cores and restart it").orElsewhere()
 	case from != nil && !d.g.Emulated && from.virtualizes() && !to.virtualizes():
 		d.no(TargetLacks, d.to+" has no hardware virtualization", "a node with KVM", "ls /dev/kvm", "enable it in the firmware")
 	}

@@ -113,7 +113,8 @@ func (d *decision) usable(name, node, volume string) (config.Section, bool) {
 	case s.Is("disable"):
 		d.no(StorageMissing, fmt.Sprintf("storage %s of %s is disabled", name, volume), "an enabled one", look, "set target_storage")
 	case !d.there(s, node):
-		d.no(StorageMissing, fmt.Sprintf("storage %s of %s is not available on %s", name, volume, node), "a storage of both nodes", look, "set target_storage, or name another target")
+		d.no(StorageMissing, fmt.Sprintf("storage %s of %s is not available on %s", name, volume, node), "a storage of both nodes", look,
+			"set target_storage").orElsewhere()
 	default:
 		return s, true
 	}
@@ -192,12 +193,14 @@ func (d *decision) hardware() {
 	}
 	for _, bridge := range d.g.Bridges {
 		if !slices.Contains(to.Interfaces, bridge) {
-			d.no(BridgeMissing, fmt.Sprintf("%s has no bridge %s", d.to, bridge), "the bridges of its network cards", "ip link show "+bridge, "create the bridge, or name another target")
+			d.no(BridgeMissing, fmt.Sprintf("%s has no bridge %s", d.to, bridge), "the bridges of its network cards", "ip link show "+bridge,
+				"create the bridge").orElsewhere()
 		}
 	}
 	if free := to.Memory - to.Kept - d.committed(d.to) - d.o.Promised; d.g.Memory > free && !d.o.Overcommit {
 		d.no(MemoryShort, fmt.Sprintf("%s has %s of %s left beside the guests that it runs, %s short", d.to, FormatBytes(max(free, 0)), FormatBytes(to.Memory-to.Kept), FormatBytes(d.g.Memory-max(free, 0))),
-			"its configured memory, "+FormatBytes(d.g.Memory), "pvesh get /cluster/resources --type vm", "free memory there, or name another target").Override = "overcommit = true"
+			"its configured memory, "+FormatBytes(d.g.Memory), "pvesh get /cluster/resources --type vm",
+			"free memory there").orElsewhere().Override = "overcommit = true"
 	}
 	from := d.s.Nodes[d.g.Node]
 	d.machine(from, to)

@@ -46,10 +46,13 @@ func (r *Report) ceph(n Node, all Snapshot) {
 	r.Ceph = c
 	why, half := r.explain(n, all, s), all.cephUpgrade()
 	down := map[string]int{monDown: c.Mons - c.InQuorum, osdDown: c.OSDs - c.Up}
-	for _, text := range c.Complains {
-		remedy, maintenance := cephRemedy(text)
-		f := pve.Finding{Severity: pve.Warning, Check: "ceph", Saw: text, Look: "ceph health detail", Remedy: remedy}
-		name, _, _ := strings.Cut(text, ":")
+	for _, complaint := range s.Unmuted() {
+		remedy, maintenance := cephRemedy(complaint)
+		name := complaint.Check
+		f := pve.Finding{
+			Severity: pve.Warning, Check: "ceph", CephCheck: name,
+			Saw: complaint.String(), Look: "ceph health detail", Remedy: remedy,
+		}
 		if s.Health.Checks[name].Severity == "HEALTH_ERR" {
 			f.Severity = pve.Critical
 		}

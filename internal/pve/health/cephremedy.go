@@ -37,12 +37,12 @@ var cephRemedies = map[string]string{
 	"AUTH_INSECURE_GLOBAL_ID_RECLAIM_ALLOWED": "when every client is up to date: ceph config set mon auth_allow_insecure_global_id_reclaim false",
 }
 
-// cephRemedy is what is to be done about one complaint, which is the name of a check and its message.
-func cephRemedy(complaint string) (remedy string, maintenance bool) {
-	name, message, _ := strings.Cut(complaint, ":")
+// cephRemedy is what is to be done about one complaint.
+func cephRemedy(complaint ceph.Complaint) (remedy string, maintenance bool) {
+	name := complaint.Check
 	switch name {
 	case "OSDMAP_FLAGS":
-		flags, _, _ := strings.Cut(strings.TrimSpace(message), " ")
+		flags, _, _ := strings.Cut(strings.TrimSpace(complaint.Message), " ")
 		var unset []string
 		for flag := range strings.SplitSeq(flags, ",") {
 			if command := (ceph.Flag{Name: flag}).Unset(); !slices.Contains(unset, command) {

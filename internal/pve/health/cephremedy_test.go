@@ -1,8 +1,10 @@
 package health
 
 import (
+	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/stretchr/testify/require"
 )
 
@@ -16,7 +18,8 @@ func TestRemediesOfCephNameWhatIsThere(t *testing.T) {
 		"SOMETHING_NEW: this is not known yet":         "follow the health detail; Ceph's documentation of health checks explains SOMETHING_NEW",
 	} {
 		t.Run(complaint, func(t *testing.T) {
-			remedy, _ := cephRemedy(complaint)
+			check, message, _ := strings.Cut(complaint, ": ")
+			remedy, _ := cephRemedy(ceph.Complaint{Check: check, Message: message})
 			require.Equal(t, want, remedy)
 		})
 	}

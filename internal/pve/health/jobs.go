@@ -23,6 +23,7 @@ func (r *Report) jobs(n Node) {
 	r.Jobs[n.Host] = list
 	for _, j := range list {
 		f := pve.Finding{Severity: pve.Info, Node: n.Host, Check: "jobs", Look: "systemctl status " + j.Unit, Remedy: "pxrun resume " + j.Run + " reattaches to it, if no run is attached"}
+		f.Run = j.Run
 		what := j.Name
 		if what == "" {
 			what = j.Unit

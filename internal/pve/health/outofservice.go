@@ -37,6 +37,7 @@ func (r *Report) outOfService(n Node, work atWork) {
 		r.add(f)
 		return
 	}
+	f.Run = written.Run
 	f.Saw = fmt.Sprintf("run %s took it out of service at %s and has not returned it to service; guests that ran on it: %d",
 		written.Run, time.Unix(written.Since, 0).Format("2006-01-02 15:04 MST"), len(written.Guests))
 	if work.on(written.Run) {

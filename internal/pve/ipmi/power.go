@@ -31,3 +31,6 @@ func ParsePower(text string) (state string, ok bool) {
 	state = strings.TrimPrefix(strings.TrimSpace(text), "Chassis Power is ")
 	return state, state == "on" || state == "off"
 }
+
+// NotInstalled is the exit status of Controller.Power on a host without ipmitool.
+const NotInstalled = 127

@@ -34,7 +34,9 @@ func TestEveryRefusalOfAMoveNamesAPolicyThatWorks(t *testing.T) {
 			w.s.Policies.Guests = map[int]Policy{100: Migrate}
 		},
 		"Proxmox VE's check": func(w *world, _ *guest.Guest) {
-			w.s.Preconditions = map[int]guest.Preconditions{100: {Not: map[string][]string{"b": {"no"}}}}
+			w.s.Preconditions = map[int]guest.Preconditions{100: {Not: map[string][]guest.Obstacle{
+				"b": {{Saw: "no"}},
+			}}}
 		},
 	} {
 		for _, managed := range []bool{false, true} {

@@ -72,7 +72,7 @@ func (m *sim) lacksNumber(one *Node) *Block {
 
 // unready is why a node itself cannot go through with it; nil if it can.
 func (m *sim) unready(p *place) *Block {
-	if p.unfit == "" || p.maintained && p.unfit == p.name+inMaintenance {
+	if p.unfit == "" || (p.maintained && p.fitAfterwards) {
 		return nil
 	}
 	return &Block{Gate: UnknownGate, Saw: p.unfit, Want: "a node that is online and reachable", Look: "pvecm nodes; ssh " + p.name,
@@ -138,13 +138,13 @@ func (m *sim) cephAtLarge() []Block {
 		add(c.Dirty, "all placement groups active and clean", "ceph -s", "wait until they are")
 	}
 	for _, complaint := range c.Complaints {
-		name, _, _ := strings.Cut(complaint, ":")
-		override := fmt.Sprintf("ceph_accept = [%q]", ceph.AcceptWord(name))
+		override := fmt.Sprintf("ceph_accept = [%q]", ceph.AcceptWord(complaint.Check))
 		if i := slices.IndexFunc(blocks, func(b Block) bool { return b.Override == override }); i >= 0 {
-			blocks[i].Saw += "; " + complaint
+			blocks[i].Saw += "; " + complaint.String()
 			continue
 		}
-		add("Ceph reports: "+complaint, "no health warning other than the accepted ones", "ceph health detail", "resolve the health check").Override = override
+		add("Ceph reports: "+complaint.String(), "no health warning other than the accepted ones",
+			"ceph health detail", "resolve the health check").Override = override
 	}
 	out := slices.Concat(m.s.Away, m.s.Failed) // that their daemons are down is no news; whether Ceph bears one node more it says itself
 	down := slices.DeleteFunc(slices.Clone(c.Down), func(id int) bool {

@@ -29,7 +29,9 @@ func TestTargetsAreNodesThatCanTakeTheGuest(t *testing.T) {
 		"replicated":  {func(g *guest.Guest) { g.Jobs = []guest.Job{{ID: "100-0", Target: "pve3"}} }, func(*world) {}, "pve3", ""},
 		"other maker": {func(g *guest.Guest) { g.CPU = "host" }, func(w *world) { w.s.Site.Nodes["pve2"].Model = "Epyc" }, "pve3", `its processor is the node's own (cpu: host), and pve2 has "Epyc" where pve1 has "Xeon"`},
 		"Proxmox VE refuses": {nil, func(w *world) {
-			w.s.Preconditions = map[int]guest.Preconditions{100: {Not: map[string][]string{"pve2": {"vm:101 keeps it away by a rule (resource-affinity)"}}}}
+			w.s.Preconditions = map[int]guest.Preconditions{100: {Not: map[string][]guest.Obstacle{
+				"pve2": {{Saw: "vm:101 keeps it away by a rule (resource-affinity)"}},
+			}}}
 		}, "pve3", "Proxmox VE says of pve2: vm:101 keeps it away by a rule (resource-affinity)"},
 		"room on the storage": {local, func(w *world) {
 			w.s.Policies.Default = MigrateWithDisks
@@ -165,7 +167,9 @@ func TestUpgradesOpenTheWayForNewerMachines(t *testing.T) {
 func TestPreconditionsHoldForTheWholeRun(t *testing.T) {
 	w := newWorld("pve1", "pve2", "pve3")
 	w.guest(100, "pve1", 8*gib).guest(101, "pve2", 16*gib)
-	w.s.Preconditions = map[int]guest.Preconditions{100: {Not: map[string][]string{"pve2": {"storage san is not available there"}}}}
+	w.s.Preconditions = map[int]guest.Preconditions{100: {Not: map[string][]guest.Obstacle{
+		"pve2": {{Code: guest.StorageMissing, Saw: "storage san is not available there"}},
+	}}}
 	w.node("pve1").Canary = true
 	p := w.prove()
 	require.Equal(t, "pve3", plan(t, p, "pve1", 100).To)

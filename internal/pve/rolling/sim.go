@@ -44,6 +44,8 @@ type place struct {
 	capacity, free int64
 	// unfit is why no guest may come, ever; "" if one may.
 	unfit string
+	// fitAfterwards says that its maintenance is all that makes it unfit.
+	fitAfterwards bool
 	// out says that it is away right now; back that nothing more is done to it in this run; maintained that it is in maintenance.
 	out, back, maintained bool
 	first                 int64 // what was free at the beginning
@@ -135,7 +137,7 @@ func (m *sim) place(name string) place {
 		maintained := slices.Contains(h.Manager.Maintenance, name) || status == "maintenance"
 		p.haOnline = status == "online" && !maintained
 		if p.maintained = maintained; maintained && p.unfit == "" {
-			p.unfit = name + inMaintenance
+			p.unfit, p.fitAfterwards = name+inMaintenance, true
 		}
 	}
 	p.haOnline = p.haOnline && m.x.Online(name)
@@ -253,8 +255,8 @@ func (m *sim) finish(at int) {
 		// Whoever asked for it, it ends when the node is released.
 		p.maintained, p.haOnline = false, true
 		m.x.Release(p.name)
-		if p.unfit == p.name+inMaintenance {
-			p.unfit = ""
+		if p.fitAfterwards {
+			p.unfit, p.fitAfterwards = "", false
 		}
 	}
 	if p.node == nil || p.node.Work.Packages == 0 && !p.node.Work.Unsure && p.node.Work.QEMU == "" && p.node.Work.Manager == "" {

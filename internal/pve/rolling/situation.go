@@ -2,6 +2,7 @@ package rolling
 
 import (
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -115,7 +116,7 @@ type Ceph struct {
 	// Dirty is what keeps placement groups from being active and clean (ceph.Status.Clean), Complaints the health checks that
 	// are not accepted. Either stops everything.
 	Dirty      string
-	Complaints []string
+	Complaints []ceph.Complaint
 	// Monitors are the nodes with a monitor in the monitor map, Quorum those whose monitor is in the quorum.
 	Monitors, Quorum []string
 	// OSDs are the OSDs by node; Down are those that are down and still in.

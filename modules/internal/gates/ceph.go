@@ -48,8 +48,9 @@ func (f Facts) ceph(o Options) []Verdict {
 		return []Verdict{silent(c.Silence)}
 	}
 	health, stop := f.cephHealth(o), f.cephStop(o)
+	busy := strings.Contains(c.OSDRefusal, "EBUSY") || strings.Contains(c.MonRefusal, "EBUSY") // as Ceph answers
 	// A whole Ceph that cannot spare the node has too few copies or monitors, and waiting adds none.
-	stop.Lasting = health.OK && !o.InBlock && len(o.Away) == 0 && strings.Contains(stop.Saw, "EBUSY")
+	stop.Lasting = health.OK && !o.InBlock && len(o.Away) == 0 && busy
 	return []Verdict{health, f.cephFlags(o), stop}
 }
 

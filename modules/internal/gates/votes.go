@@ -232,10 +232,11 @@ func (f Facts) others(o Options) Verdict {
 	if f.HA == nil {
 		return closed(Others, "no quorate node could report which nodes are in maintenance", want, look, "")
 	}
+	inMaintenance := map[string]bool{}
 	if m := f.HA.Manager; m != nil {
 		for name, status := range m.Nodes {
 			if status == "maintenance" || slices.Contains(m.Maintenance, name) {
-				absent[name] = "in maintenance"
+				absent[name], inMaintenance[name] = "in maintenance", true
 			}
 		}
 	}
@@ -246,7 +247,7 @@ func (f Facts) others(o Options) Verdict {
 	var found, borne, named []string
 	for _, name := range slices.Sorted(maps.Keys(absent)) {
 		switch {
-		case name == f.own() || slices.Contains(away, name) || absent[name] == "in maintenance" && slices.Contains(ours, name):
+		case name == f.own(), slices.Contains(away, name), inMaintenance[name] && slices.Contains(ours, name):
 		case slices.Contains(tolerated, name):
 			borne, named = append(borne, name+" is "+absent[name]), append(named, strconv.Quote(name))
 		default:

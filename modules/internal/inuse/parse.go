@@ -12,8 +12,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
-// add notes a use, if its target is a path or a tag. saw has a %s for the target.
-func (h *Host) add(kind, id, target string, r reach, saw string) {
+// add notes a use, if its target is a path or a tag. format has a %s for the target.
+func (h *Host) add(kind, id, target string, r reach, format string) {
 	name := target
 	if byID, ok := strings.CutPrefix(target, "ID="); ok {
 		target = "/dev/disk/by-id/" + byID
@@ -23,7 +23,8 @@ func (h *Host) add(kind, id, target string, r reach, saw string) {
 	} else if !strings.Contains(target, "=") {
 		return
 	}
-	h.uses = append(h.uses, Use{Kind: kind, Name: kind + " " + id, Saw: strings.Replace(saw, "%s", name, 1), target: target, reach: r})
+	saw := strings.Replace(format, "%s", name, 1)
+	h.uses = append(h.uses, Use{Kind: kind, Name: kind + " " + id, Saw: saw, target: target, reach: r})
 }
 
 var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\134`, `\`)

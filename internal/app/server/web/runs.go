@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/report"
@@ -66,7 +65,7 @@ func (d runData) Concerns() []pve.Finding {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(d.Reading.Report.Findings), func(f pve.Finding) bool {
-		return f.Severity == pve.Info || f.Severity == pve.Warning && strings.Contains(f.Saw, d.ID)
+		return f.Severity == pve.Info || (f.Severity == pve.Warning && f.Run == d.ID)
 	})
 }
 
