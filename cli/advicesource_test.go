@@ -123,7 +123,12 @@ func (s *goSource) index(owner types.Object, decl ast.Node) {
 			s.values[to] = append(s.values[to], ownedExpr{e, owner})
 		}
 	}
+	var permissionEnd token.Pos
 	ast.Inspect(decl, func(n ast.Node) bool {
+		if call, ok := n.(*ast.CallExpr); ok && call.Pos() >= permissionEnd && s.permitStep(call) != "" {
+			assign(anyPermission, call)
+			permissionEnd = call.End()
+		}
 		switch n := n.(type) {
 		case *ast.Ident:
 			s.uses[owner] = append(s.uses[owner], s.info.Uses[n])
@@ -194,12 +199,65 @@ func (s *goSource) text(e ast.Expr, unknown func(ast.Expr)) string {
 		if types.ExprString(e.Fun) == "fmt.Sprintf" {
 			return s.formatted(e.Args, unknown)
 		}
+		if s.permitStep(e) != "" {
+			return s.permission(e, unknown)
+		}
 	}
 	if c, ok := s.object(e).(*types.Const); ok && c.Val().Kind() == constant.String {
 		return constant.StringVal(c.Val())
 	}
 	unknown(e)
 	return unknownPart
+}
+
+// anyPermission stands for wherever a permit.Permission goes: each is advice.
+var anyPermission = types.NewVar(token.NoPos, nil, "override", nil)
+
+// permitStep is the function or method of the package permit by which a call makes a permission, or "".
+func (s *goSource) permitStep(call *ast.CallExpr) string {
+	callee, ok := call.Fun.(*ast.SelectorExpr)
+	if !ok {
+		return ""
+	}
+	switch name := callee.Sel.Name; name {
+	case "Set", "List", "Map", "Attribute", "Text":
+		if types.ExprString(callee.X) == "permit" {
+			return name
+		}
+	case "After", "Then":
+		if inner, ok := callee.X.(*ast.CallExpr); ok && s.permitStep(inner) != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+// permission is the text of a call for which permitStep holds.
+func (s *goSource) permission(call *ast.CallExpr, unknown func(ast.Expr)) string {
+	value := func(i int) string {
+		given := call.Args[i]
+		if types.ExprString(given) == "true" || types.ExprString(given) == "false" {
+			return types.ExprString(given)
+		}
+		if typ := s.info.TypeOf(given); typ != nil && strings.Contains(typ.String(), "int") {
+			return unknownPart
+		}
+		return `"` + s.text(given, func(ast.Expr) {}) + `"`
+	}
+	first, receiver := s.text(call.Args[0], unknown), call.Fun.(*ast.SelectorExpr).X
+	switch s.permitStep(call) {
+	case "Set":
+		return first + " = " + value(1)
+	case "List":
+		return first + " = [" + value(1) + "]"
+	case "Map":
+		return first + " = { " + value(1) + " = " + value(2) + " }"
+	case "After":
+		return first + s.text(receiver, unknown)
+	case "Then":
+		return s.text(receiver, unknown) + first
+	}
+	return first
 }
 
 func (s *goSource) formatted(args []ast.Expr, unknown func(ast.Expr)) string {

@@ -40,7 +40,11 @@ func (n *node) advise(err error) error {
 		if r.Fix != "" {
 			r.Fix = n.task.Advise(r.Fix)
 		}
-		r.Override = n.task.Advise(r.Override)
+		if n.task.AdviseOverride != nil {
+			r.Override = n.task.AdviseOverride(r)
+		} else {
+			r.Override = n.task.Advise(r.Override)
+		}
 		if after := r.Error(); after != before {
 			pairs = append(pairs, before, after)
 		}

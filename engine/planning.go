@@ -43,7 +43,8 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	problems = diag.Sort(append(problems, p.problems...))
 	if ctx.Err() != nil {
 		e.finishPlan(ctx, nil, start)
-		return nil, append(problems, diag.Error(diag.Interrupted, "Planning was interrupted. Nothing was changed.", diag.Range{})...)
+		return nil, append(problems,
+			diag.Error(diag.Interrupted, "Planning was interrupted. Nothing was changed.", diag.Range{})...)
 	}
 	if e.cfg.Command == "plan" {
 		e.finishPlan(ctx, p.plan, start)

@@ -113,6 +113,8 @@ type Task struct {
 	Declared string
 	// Advise rewrites the override of a refusal for users who do not write the task themselves; nil leaves it as the module says it.
 	Advise func(override string) string
+	// AdviseOverride, if set beside Advise, rewrites the override in its place. It sees the whole refusal.
+	AdviseOverride func(*module.Refusal) string
 	// Choices gives module.Refusal.Choices for a refusal as the module made it; may be nil.
 	Choices func(*module.Refusal) []module.Choice
 	// Checks must let the task begin, Before and After are done around its changes; nil where there is none.

@@ -11,6 +11,9 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -52,7 +55,7 @@ func (bu *builder) advise(t *engine.Task, task *hcl.Block, p position) {
 	for _, f := range t.Module.Args().Fields() {
 		a.arguments[f.Name] = argumentIn(body.Attributes[f.Name])
 	}
-	t.Choices, t.Advise = a.choices, a.rewrite
+	t.Choices, t.Advise, t.AdviseOverride = a.choices, a.rewrite, a.rewriteOverride
 }
 
 // plainArguments maps the attributes of a block that are just arg.NAME to that name.
@@ -97,59 +100,51 @@ func argumentIn(attr *hclsyntax.Attribute) string {
 	return ""
 }
 
-const (
-	adviceString = `"(?:[^"\\]|\\.)*"`
-	adviceValue  = adviceString + `|[\[{](?:` + adviceString + `|[^"\]}])*[\]}]|\w+`
-)
-
-// adviceWord also matches strings and flags, so that no word in them is taken for an attribute.
-var adviceWord = lazy.Compile(adviceString + `|--arg \w+|(?:(?:longer|lower|higher) )?([\w./-]*\w)(?: = (?:` + adviceValue + `))?`)
-
 // No punctuation may stick to a flag that is pasted: several flags follow each other, and a remark becomes a comment.
 var (
 	flagSeparator = lazy.Compile(`[,;] ((?:or )?--arg )`)
 	flagRemark    = lazy.Compile(`(--arg \w+=(?:(?:'[^']*'|\\')+|[^\s']+))[,:;] `)
 )
 
-// setting is an attribute that advice names. The advice on a terminal and the choices on a page are both made of these.
-type setting struct {
-	// argument is "" if none sets the attribute. value is HCL, or "" if the advice only says "a longer wait".
-	attribute, argument, value string
-	// from and to are its place in the advice.
-	from, to int
-}
-
-// settings reads advice as a module wrote it. A plain word such as "wait" is an attribute only in "wait = 1" or "a longer wait".
-func (a advice) settings(advised string) (all []setting) {
-	for _, at := range adviceWord.Compiled().FindAllStringSubmatchIndex(advised, -1) {
-		if at[2] < 0 {
-			continue
-		}
-		name := advised[at[2]:at[3]]
-		argument, isAttribute := a.arguments[name]
-		if isAttribute && (len(name) < at[1]-at[0] || strings.Contains(name, "_")) {
-			all = append(all, setting{name, argument, strings.TrimPrefix(advised[at[3]:at[1]], " = "), at[2], at[1]})
-		}
+// settingsOf are those of a refusal's override. Its text is read only if the module has given no value.
+func settingsOf(r *module.Refusal) []permit.Setting {
+	if p, ok := permit.Of(r); ok {
+		return p.Settings()
 	}
-	return all
+	return prose.Settings(r.Override)
 }
 
-// rewrite replaces attributes by arguments, and says which have none.
-func (a advice) rewrite(advised string) string {
+// own are the settings of attributes that the task has.
+func (a advice) own(settings []permit.Setting) []permit.Setting {
+	return lists.Filter(settings, func(s permit.Setting) bool {
+		_, known := a.arguments[s.Attribute]
+		return known
+	})
+}
+
+func (a advice) rewrite(advised string) string { return a.translate(advised, prose.Settings(advised)) }
+
+func (a advice) rewriteOverride(r *module.Refusal) string {
+	return a.translate(r.Override, settingsOf(r))
+}
+
+// translate replaces the attributes in advice by arguments, and says which have none.
+func (a advice) translate(advised string, settings []permit.Setting) string {
 	var missing []string
 	text, done := "", 0
-	for _, s := range a.settings(advised) {
-		written := s.argument + advised[s.from+len(s.attribute):s.to]
+	for _, s := range a.own(settings) {
+		argument := a.arguments[s.Attribute]
+		written := argument + advised[s.From+len(s.Attribute):s.To]
 		switch {
-		case s.argument == "":
-			written = advised[s.from:s.to]
-			if !slices.Contains(missing, s.attribute) {
-				missing = append(missing, s.attribute)
+		case argument == "":
+			written = advised[s.From:s.To]
+			if !slices.Contains(missing, s.Attribute) {
+				missing = append(missing, s.Attribute)
 			}
 		case a.flags:
-			written = "--arg " + s.argument + "=" + flagValue(a.withPresent(s.argument, s.value))
+			written = "--arg " + argument + "=" + flagValue(a.withPresent(argument, s.Value))
 		}
-		text, done = text+advised[done:s.from]+written, s.to
+		text, done = text+advised[done:s.From]+written, s.To
 	}
 	text = flagRemark.ReplaceAllString(flagSeparator.ReplaceAllString(text+advised[done:], " $1"), "$1  # ")
 	if len(missing) > 0 {
@@ -159,25 +154,29 @@ func (a advice) rewrite(advised string) string {
 	return text
 }
 
-// advisedPolicy matches a policy for all guests, or for the first of a map. The entries after that are in effect already.
-var advisedPolicy = lazy.Compile(`^(?:\{ "\w+" = )?"(restart_container|migrate_with_disks|shutdown|leave)"`)
+// guestPolicies are the values that give a choice its kind.
+var guestPolicies = []string{"restart_container", "migrate_with_disks", "shutdown", "leave"}
 
 // choices offers each setting of a refusal that an argument of the outermost runbook can make.
-func (a advice) choices(r *module.Refusal) (all []module.Choice) {
+func (a advice) choices(r *module.Refusal) []module.Choice {
 	a.flags = false
-	for i, advised := range []string{r.Fix, r.Override} {
-		if advised != "" {
-			all = append(all, module.Choice{Text: a.rewrite(advised), Override: i == 1})
+	return append(a.choicesIn(r.Fix, prose.Settings(r.Fix), false), a.choicesIn(r.Override, settingsOf(r), true)...)
+}
+
+func (a advice) choicesIn(advised string, settings []permit.Setting, overrides bool) []module.Choice {
+	if advised == "" {
+		return nil
+	}
+	all := []module.Choice{{Text: a.translate(advised, settings), Override: overrides}}
+	for _, s := range a.own(settings) {
+		argument := a.arguments[s.Attribute]
+		c := module.Choice{Text: outermost(a.passed, argument), Override: overrides, Kind: s.Attribute}
+		if slices.Contains(guestPolicies, s.Word) {
+			c.Kind = s.Word
 		}
-		for _, s := range a.settings(advised) {
-			c := module.Choice{Text: outermost(a.passed, s.argument), Override: i == 1, Kind: s.attribute}
-			if m := advisedPolicy.FindStringSubmatch(s.value); m != nil {
-				c.Kind = m[1]
-			}
-			if c.Text != "" {
-				c.Arguments = c.Text + "=" + argumentValue(a.withPresent(s.argument, s.value))
-				all = append(all, c)
-			}
+		if c.Text != "" {
+			c.Arguments = c.Text + "=" + argumentValue(a.withPresent(argument, s.Value))
+			all = append(all, c)
 		}
 	}
 	return all

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -74,4 +75,16 @@ func TestAChoiceHasTheKindOfWhatItAdds(t *testing.T) {
 		Text: "guests", Override: true, Kind: "shutdown",
 		Arguments: `guests={ "101" = "shutdown", "100" = "restart_container" }`,
 	}, a.choices(&module.Refusal{Override: `guests = { "101" = "shutdown", "100" = "restart_container" }`})[1])
+}
+
+func TestAnOverrideThatIsAValueIsNotParsed(t *testing.T) {
+	a := advice{flags: true, arguments: map[string]string{"wipe": "erase", "guests": "policies"}}
+	r := permit.With(&module.Refusal{}, permit.Join(", or ",
+		permit.Set("wipe", "new").After(`wipe = "old" is outdated: `), permit.Map("guests", "100", "leave")))
+	require.Equal(t, `wipe = "old" is outdated: --arg erase=new or --arg policies='{ "100" = "leave" }'`,
+		a.rewriteOverride(r))
+	require.Equal(t, []module.Choice{
+		{Text: "erase", Override: true, Arguments: "erase=new", Kind: "wipe"},
+		{Text: "policies", Override: true, Arguments: `policies={ "100" = "leave" }`, Kind: "leave"},
+	}, a.choices(r)[1:])
 }

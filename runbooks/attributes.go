@@ -234,7 +234,8 @@ func (a attributes) oneOf(name string, into *string, words ...string) {
 			return
 		}
 	}
-	a.report(diag.Error(diag.InvalidValue, fmt.Sprintf("%s must be %s, not %q.%s", name, either(words), text, diag.DidYouMean(text, words)), at))
+	a.report(diag.Error(diag.InvalidValue,
+		fmt.Sprintf("%s must be %s, not %q.%s", name, either(words), text, diag.DidYouMean(text, words)), at))
 }
 
 func either(words []string) string {

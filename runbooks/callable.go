@@ -94,7 +94,8 @@ func (l *loader) directArguments(declared []*Variable, runbook string, at hcl.Ra
 			continue // it also lifts the hold of one cluster on another, whatever the runbook
 		}
 		if i < 0 {
-			l.report(diag.Error(diag.UnknownArgument, fmt.Sprintf("The runbook %q has no argument %q.%s", runbook, a.Name, suggestion(a.Name, namesOf(declared))), at))
+			l.report(diag.Error(diag.UnknownArgument, fmt.Sprintf("The runbook %q has no argument %q.%s", runbook,
+				a.Name, suggestion(a.Name, namesOf(declared))), at))
 			continue
 		}
 		v, diags := declared[i].parseText(a.Value, "--arg", "--arg "+a.Name)

@@ -30,7 +30,8 @@ func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]
 	bu.attributes(content).text("part", &part)
 	switch i := slices.Index(depends.Parts, part); {
 	case i < 0 && part != "":
-		l.report(diag.Error(diag.Unknown("part"), "The parts are "+strings.Join(depends.Parts, ", ")+".", content.Attributes["part"].Expr.Range()))
+		l.report(diag.Error(diag.Unknown("part"), "The parts are "+strings.Join(depends.Parts, ", ")+".",
+			content.Attributes["part"].Expr.Range()))
 		return nil, nil
 	case i > 0: // the first part has built its steps
 		return bu.parts[depends.Part(i)], map[string]taskInfo{b.Labels[1]: {any: true}}
@@ -38,8 +39,9 @@ func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]
 	called, found := l.decls.runbooks.get(name)
 	if !found {
 		if bu.env.base.Variables["arg"].IsWhollyKnown() && !diags.HasErrors() { // else nobody runs it now
-			l.report(diag.Error(diag.Unknown("runbook"), fmt.Sprintf("The site has no runbook %q. Name the one that sets the cluster up; it has: %s.",
-				name, cmp.Or(strings.Join(l.decls.runbooks.order, ", "), "none")), content.Attributes["name"].Expr.Range()))
+			l.report(diag.Error(diag.Unknown("runbook"),
+				fmt.Sprintf("The site has no runbook %q. Name the one that sets the cluster up; it has: %s.",
+					name, cmp.Or(strings.Join(l.decls.runbooks.order, ", "), "none")), content.Attributes["name"].Expr.Range()))
 		}
 		return nil, nil
 	}

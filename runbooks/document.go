@@ -133,7 +133,8 @@ func (d *Document) Builds() (all []*engine.Runbook) {
 func (d *Document) Runbook(name string) (*engine.Runbook, diag.List) {
 	i := slices.IndexFunc(d.built, func(rb *engine.Runbook) bool { return rb.Name == name })
 	if i < 0 {
-		return nil, diag.Error(diag.Unknown("runbook"), fmt.Sprintf("There is no runbook %q.%s", name, suggestion(name, append(d.RunbookNames(), stockNames()...))), diag.Range{})
+		return nil, diag.Error(diag.Unknown("runbook"), fmt.Sprintf("There is no runbook %q.%s", name,
+			suggestion(name, append(d.RunbookNames(), stockNames()...))), diag.Range{})
 	}
 	for _, a := range d.Runbooks[i].Arguments {
 		if a.Default == cty.NilVal && !d.Runbooks[i].known {

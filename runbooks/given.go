@@ -37,7 +37,8 @@ func (n hostNames) check(body *schema.Body, args any) []*schema.Error {
 	checkNode := func(path cty.Path, name string) {
 		switch {
 		case !slices.Contains(n.hosts, name):
-			report(path, diag.Unknown("host"), fmt.Sprintf("There is no host %q.%s", name, suggestion(name, append(slices.Clone(n.nodes), n.hosts...))))
+			report(path, diag.Unknown("host"), fmt.Sprintf("There is no host %q.%s", name,
+				suggestion(name, append(slices.Clone(n.nodes), n.hosts...))))
 		case len(n.nodes) > 0 && !slices.Contains(n.nodes, name):
 			report(path, "Not a node", fmt.Sprintf("The host %q is not a node of the cluster %q, which has %s.", name, n.cluster, enumerate(n.nodes)))
 		}

@@ -112,7 +112,10 @@ func selectHosts(site *inventory.Site, v cty.Value, places placesOf) ([]string, 
 		case t.IsObjectType() && t.HasAttribute("name") && t.AttributeType("name") == cty.String:
 			collect(v.GetAttr("name"))
 		default:
-			diags = append(diags, diag.Error(diag.WrongType, fmt.Sprintf("hosts takes values such as cluster.lab.nodes, host.web or \"pve*\", not %s.", describe(v)), at)...)
+			diags = append(diags,
+				diag.Error(diag.WrongType,
+					fmt.Sprintf("hosts takes values such as cluster.lab.nodes, host.web or \"pve*\", not %s.",
+						describe(v)), at)...)
 		}
 	}
 	collect(v)

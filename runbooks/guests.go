@@ -41,7 +41,8 @@ func (l *loader) declareGuests() {
 
 func (l *loader) checkPlainGroup(g *groupDecl) {
 	if g.content.Attributes["hosts"] == nil {
-		l.report(diag.Error(diag.MissingArgument, fmt.Sprintf("The group %q needs hosts or guests.", g.name), g.block.DefRange))
+		l.report(diag.Error(diag.MissingArgument, fmt.Sprintf("The group %q needs hosts or guests.", g.name),
+			g.block.DefRange))
 	}
 	if len(g.content.Blocks) > 0 || g.content.Attributes["cluster"] != nil {
 		l.report(diag.Error("Group without guests", "In a group, ssh and cluster apply only to its guests. Write the settings into the hosts.", g.block.DefRange))

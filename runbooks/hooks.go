@@ -98,7 +98,8 @@ func (bu *builder) hooksDone() {
 		if len(bu.points) == 0 {
 			hint = " Only rolling blocks have such points, and it has none."
 		}
-		bu.l.report(diag.Error(diag.Unknown("point"), fmt.Sprintf("The runbook %q has no point %q.%s", bu.hooksOf, b.Labels[1], hint), b.LabelRanges[1]))
+		bu.l.report(diag.Error(diag.Unknown("point"),
+			fmt.Sprintf("The runbook %q has no point %q.%s", bu.hooksOf, b.Labels[1], hint), b.LabelRanges[1]))
 	}
 }
 
@@ -122,10 +123,13 @@ func (l *loader) checkHooks() {
 	for _, b := range l.decls.hooks {
 		if _, ok := l.callable(b.Labels[0]); !ok {
 			known := append(slices.Clone(l.decls.runbooks.order), stockNames()...)
-			l.report(diag.Error(diag.Unknown("runbook"), fmt.Sprintf("There is no runbook %q.%s", b.Labels[0], suggestion(b.Labels[0], known)), b.LabelRanges[0]))
+			l.report(diag.Error(diag.Unknown("runbook"), fmt.Sprintf("There is no runbook %q.%s", b.Labels[0],
+				suggestion(b.Labels[0], known)), b.LabelRanges[0]))
 		}
 		if !strings.HasPrefix(b.Labels[1], "before_") && !strings.HasPrefix(b.Labels[1], "after_") && b.Labels[1] != betweenNodes {
-			l.report(diag.Error(diag.Unknown("point"), fmt.Sprintf("%q is not a hook point. The points are before_<task>, after_<task> and %s.", b.Labels[1], betweenNodes), b.LabelRanges[1]))
+			l.report(diag.Error(diag.Unknown("point"),
+				fmt.Sprintf("%q is not a hook point. The points are before_<task>, after_<task> and %s.", b.Labels[1],
+					betweenNodes), b.LabelRanges[1]))
 		}
 	}
 }

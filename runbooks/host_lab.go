@@ -24,7 +24,8 @@ func (l *loader) evalLab(node attributes) (lab inventory.Lab) {
 		at := node.from["lab"].Expr.Range()
 		a.from[name] = &hcl.Attribute{Name: name, Expr: hcl.StaticExpr(parts[name], at)}
 		if names := []string{"cpus", "has", "memory", "storage"}; !slices.Contains(names, name) {
-			l.report(diag.Error(diag.Unknown("attribute"), fmt.Sprintf("lab has no attribute %q.%s", name, suggestion(name, names)), at))
+			l.report(diag.Error(diag.Unknown("attribute"),
+				fmt.Sprintf("lab has no attribute %q.%s", name, suggestion(name, names)), at))
 		}
 	}
 	gibs := func(name string) int {

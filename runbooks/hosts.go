@@ -100,7 +100,9 @@ func linkOf(v cty.Value, at hcl.Range) (inventory.Link, diag.List) {
 				}
 				link.Priority = n
 			default:
-				return link, diag.Error(diag.Unknown("attribute"), fmt.Sprintf("A link has an address and a priority, but no %q.%s", name, diag.DidYouMean(name, []string{"address", "priority"})), at)
+				return link, diag.Error(diag.Unknown("attribute"),
+					fmt.Sprintf("A link has an address and a priority, but no %q.%s", name,
+						diag.DidYouMean(name, []string{"address", "priority"})), at)
 			}
 		}
 		var given bool
@@ -161,7 +163,8 @@ func osdOf(v cty.Value, at hcl.Range) (inventory.OSD, diag.List) {
 	for name, part := range v.AsValueMap() {
 		into, isText := texts[name]
 		if !isText {
-			diags = append(diags, diag.Error(diag.Unknown("attribute"), fmt.Sprintf("An OSD has no attribute %q.%s", name, suggestion(name, names)), at)...)
+			diags = append(diags, diag.Error(diag.Unknown("attribute"),
+				fmt.Sprintf("An OSD has no attribute %q.%s", name, suggestion(name, names)), at)...)
 			continue
 		}
 		converted, err := convert.Convert(part, cty.String)

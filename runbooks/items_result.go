@@ -122,6 +122,7 @@ func explainItemKey(d *hcl.Diagnostic) {
 	if len(keys) > 12 {
 		has += fmt.Sprintf(" There are %d more.", len(keys)-12)
 	}
-	d.Summary, d.Detail = diag.Unknown("item"), fmt.Sprintf("%s has no such key. %s The items of a list have their index as "+
-		"the key; with for_each = toset(…) it is their value.", written(t), has)
+	d.Summary, d.Detail = diag.Unknown("item"),
+		fmt.Sprintf("%s has no such key. %s The items of a list have their index as "+
+			"the key; with for_each = toset(…) it is their value.", written(t), has)
 }

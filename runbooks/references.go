@@ -67,8 +67,9 @@ func (l *loader) checkCalls(expr hcl.Expression) diag.List {
 			return nil
 		}
 		if _, known := functions[call.Name]; !known {
-			diags = append(diags, diag.Error(diag.Unknown("function"), fmt.Sprintf("There is no function %q.%s", call.Name,
-				diag.DidYouMean(call.Name, slices.Collect(maps.Keys(functions)))), call.NameRange)...)
+			diags = append(diags,
+				diag.Error(diag.Unknown("function"), fmt.Sprintf("There is no function %q.%s", call.Name,
+					diag.DidYouMean(call.Name, slices.Collect(maps.Keys(functions)))), call.NameRange)...)
 		}
 		return nil
 	})
@@ -142,7 +143,8 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 		known = append(known, "arg")
 	}
 	hint := cmp.Or(l.rootHint(root), referenceEquivalent(root), diag.DidYouMean(root, known), " A string must be in quotes.")
-	return diag.Error(diag.Unknown("reference"), fmt.Sprintf("%q is not defined here. References start with %s.%s", root, enumerate(known), hint), t[0].SourceRange())
+	return diag.Error(diag.Unknown("reference"), fmt.Sprintf("%q is not defined here. References start with %s.%s",
+		root, enumerate(known), hint), t[0].SourceRange())
 }
 
 // rootHint guesses what a bare name was meant to be.
@@ -164,7 +166,8 @@ func (l *loader) checkStep(t hcl.Traversal, kind string, known []string) diag.Li
 	if !ok || slices.Contains(known, name) {
 		return nil
 	}
-	return diag.Error(diag.Unknown(kind), fmt.Sprintf("There is no %s %q.%s", kind, name, suggestion(name, known)), t[:2].SourceRange())
+	return diag.Error(diag.Unknown(kind), fmt.Sprintf("There is no %s %q.%s", kind, name, suggestion(name, known)),
+		t[:2].SourceRange())
 }
 
 func (l *loader) checkAttribute(t hcl.Traversal, i int, kind string, attributes []string) diag.List {
@@ -176,7 +179,8 @@ func (l *loader) checkAttribute(t hcl.Traversal, i int, kind string, attributes 
 	if kind == "host" && name == "groups" || name == "facts" {
 		hint = " Only self has it."
 	}
-	return diag.Error(diag.Unknown("attribute"), fmt.Sprintf("%s has no attribute %q.%s", written(t[:i]), name, hint), t[i].SourceRange())
+	return diag.Error(diag.Unknown("attribute"), fmt.Sprintf("%s has no attribute %q.%s", written(t[:i]), name, hint),
+		t[i].SourceRange())
 }
 
 func (l *loader) checkCluster(t hcl.Traversal, sc scope) diag.List {
@@ -211,7 +215,8 @@ func (l *loader) checkCluster(t hcl.Traversal, sc scope) diag.List {
 	if attr == "vars" {
 		return nil
 	}
-	return diag.Error(diag.Unknown("node"), fmt.Sprintf("The cluster %q has no node %q.%s", name, attr, suggestion(attr, append(c.nodeNames(), "nodes", "name"))), t[2].SourceRange())
+	return diag.Error(diag.Unknown("node"), fmt.Sprintf("The cluster %q has no node %q.%s", name, attr,
+		suggestion(attr, append(c.nodeNames(), "nodes", "name"))), t[2].SourceRange())
 }
 
 func (l *loader) checkTask(t hcl.Traversal, sc scope) diag.List {
@@ -234,7 +239,8 @@ func (l *loader) checkTask(t hcl.Traversal, sc scope) diag.List {
 		case sc.tasks.later(name):
 			return diag.Error("Task runs later", fmt.Sprintf("The task %q comes later, so its result is not known here. Only results of earlier tasks can be used.", name), at)
 		}
-		return diag.Error(diag.Unknown("task"), fmt.Sprintf("The runbook has no task %q.%s", name, suggestion(name, sc.tasks.names())), at)
+		return diag.Error(diag.Unknown("task"),
+			fmt.Sprintf("The runbook has no task %q.%s", name, suggestion(name, sc.tasks.names())), at)
 	}
 	return sc.tasks.namesakes.ambiguous(name, sc.tasks.visible, at)
 }

@@ -129,7 +129,8 @@ func (l scheduleLoader) timing(s *Schedule, a attributes) {
 	if s.Location = l.zones[s.Timezone]; s.Location == nil {
 		zone, err := input.Zone(s.Timezone)
 		if err != nil {
-			l.report(diag.Error(diag.Unknown("time zone"), fmt.Sprintf("%q is not a known time zone such as \"Europe/Berlin\" or \"UTC\".", s.Timezone), at))
+			l.report(diag.Error(diag.Unknown("time zone"),
+				fmt.Sprintf("%q is not a known time zone such as \"Europe/Berlin\" or \"UTC\".", s.Timezone), at))
 		}
 		l.zones[s.Timezone], s.Location = zone, cmp.Or(zone, time.UTC)
 	}
@@ -247,7 +248,8 @@ func (l scheduleLoader) arguments(s Schedule, a attributes) (texts []string) {
 		value, at := values[name], a.from["arguments"].Expr.Range()
 		switch i := slices.Index(namesOf(declared), name); {
 		case i < 0:
-			l.report(diag.Error(diag.UnknownArgument, fmt.Sprintf("The runbook %q has no argument %q.%s", s.Runbook, name, suggestion(name, namesOf(declared))), at))
+			l.report(diag.Error(diag.UnknownArgument, fmt.Sprintf("The runbook %q has no argument %q.%s", s.Runbook,
+				name, suggestion(name, namesOf(declared))), at))
 		case value.ContainsMarked() || declared[i].Sensitive:
 			l.report(diag.Error("Secret argument", fmt.Sprintf("%s is secret, and the arguments of a schedule are recorded on the nodes. Use secret.<name> inside the runbook instead.", name), at))
 		case value.IsWhollyKnown() && !value.IsNull():

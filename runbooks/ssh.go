@@ -180,8 +180,9 @@ func (l *loader) checkHop(text string, at hcl.Range) diag.List {
 		return nil
 	}
 	if !strings.ContainsAny(text, "@.:") {
-		return diag.Error(diag.Unknown("host"), fmt.Sprintf("There is no host %q to use as a jump host.%s For a machine that is not in the files write user@%s.",
-			text, diag.DidYouMean(text, l.skeleton.hostNames()), text), at)
+		return diag.Error(diag.Unknown("host"),
+			fmt.Sprintf("There is no host %q to use as a jump host.%s For a machine that is not in the files write user@%s.",
+				text, diag.DidYouMean(text, l.skeleton.hostNames()), text), at)
 	}
 	to, err := input.ParseLogin(text)
 	if err == nil {

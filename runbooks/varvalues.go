@@ -85,7 +85,8 @@ func (v *Variable) choose(values map[string]given, functions map[string]function
 }
 
 func unknownVariable(name string, g given, known []string) diag.List {
-	return diag.Error(diag.UnknownVariable, fmt.Sprintf("%s sets variable %q, which no file declares.%s", g.from, name, diag.DidYouMean(name, known)), g.at)
+	return diag.Error(diag.UnknownVariable,
+		fmt.Sprintf("%s sets variable %q, which no file declares.%s", g.from, name, diag.DidYouMean(name, known)), g.at)
 }
 
 // fromEnvironment reads PXRUN_VAR_x. Those that match no variable are left alone: the environment may serve many sites.

@@ -154,6 +154,7 @@ func (s Summary) redacted(redact func(string) string) Summary {
 
 func redactRefusal(r module.Refusal, redact func(string) string) *module.Refusal {
 	texts := []*string{&r.Gate, &r.Saw, &r.Want, &r.Look, &r.Fix, &r.Override, &r.Decision, &r.Guest}
+	r.Permission = nil // it repeats Override
 	if r.Choices != nil {
 		choices := slices.Clone(*r.Choices)
 		for i := range choices {

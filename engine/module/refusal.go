@@ -24,6 +24,8 @@ type Refusal struct {
 	Guest string `json:"guest,omitempty"`
 	// Choices are Fix and Override for a page; the engine sets them. The pointer keeps a Refusal comparable.
 	Choices *[]Choice `json:"choices,omitempty"`
+	// Permission is Override as a value, which built-in modules give. Other modules leave it nil.
+	Permission any `json:"-"`
 }
 
 // Choice is Fix or Override without flags or, with Arguments, one of the settings that the Choice before it names.

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/held"
@@ -97,9 +98,9 @@ func without(list, other string) []string {
 }
 
 // overridable names the override of a refusal. Other errors, and nil, stay as they are.
-func overridable(err error, override string) error {
+func overridable(err error, override permit.Permission) error {
 	if refusal, ok := errors.AsType[*module.Refusal](err); ok {
-		refusal.Override = override
+		permit.Offer(refusal, override)
 	}
 	return err
 }

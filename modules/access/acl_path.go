@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -24,7 +25,7 @@ func checkPath(ctx context.Context, s *reconcile.Session, a aclArgs, path string
 	if slices.ContainsFunc(a.AllowMissing, func(allowed string) bool { return normalPath(allowed) == path }) {
 		return nil
 	}
-	return overridable(needsObject(ctx, s, path), fmt.Sprintf("allow_missing = [%q]", path))
+	return overridable(needsObject(ctx, s, path), permit.List("allow_missing", path))
 }
 
 func needsObject(ctx context.Context, s *reconcile.Session, path string) error {

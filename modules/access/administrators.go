@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -53,7 +54,7 @@ func keepAdministrators[A interface{ allowed() []string }](
 	}
 	return nil, overridable(s.Refuse(fmt.Sprintf("this takes away the last administrator %s: %s", kind, names),
 		"another enabled user, without an expiry, who has Permissions.Modify on /", fix),
-		fmt.Sprintf(`allow_last_administrator = ["%s"]`, strings.Join(lost, `", "`)))
+		permit.List("allow_last_administrator", lost...))
 }
 
 // mayTakeRights spares most changes the reads. A new entry on / can: it replaces those of the user's groups.

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -130,13 +131,14 @@ func checkMember(ctx context.Context, s *reconcile.Session, a poolArgs, id, gues
 	for other, values := range all {
 		if other != id && slices.Contains(elements(values["vms"]), guest) && !slices.Contains(a.TakeFrom, other) {
 			return overridable(s.Refuse(fmt.Sprintf("guest %s is in pool %s", guest, other), "a guest of no other pool",
-				"let an earlier task take it out of that pool"), fmt.Sprintf("take_from = [%q]", other))
+				"let an earlier task take it out of that pool"), permit.List("take_from", other))
 		}
 	}
 	if slices.ContainsFunc(a.AllowMissing, func(allowed int) bool { return strconv.Itoa(allowed) == guest }) {
 		return nil
 	}
-	return overridable(needsGuest(ctx, s, guest), "allow_missing = ["+guest+"]")
+	vmid, _ := strconv.Atoi(guest) // the arguments have numbers
+	return overridable(needsGuest(ctx, s, guest), permit.List("allow_missing", vmid))
 }
 
 func checkEmpty(s *reconcile.Session, a poolArgs, id string, all object.Objects) error {
@@ -147,7 +149,7 @@ func checkEmpty(s *reconcile.Session, a poolArgs, id string, all object.Objects)
 	}
 	if held := elements(all[id]["vms"] + "," + all[id]["storage"]); len(held) > 0 && !a.Release {
 		return overridable(s.Refuse("it has the members "+strings.Join(held, ", "), "an empty pool",
-			"move them to other pools first"), "release_members = true")
+			"move them to other pools first"), permit.Set("release_members", true))
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -103,7 +104,7 @@ func checkRealm(ctx context.Context, s *reconcile.Session, a realmArgs, step rec
 			return err
 		}
 		return overridable(s.Refuse(fmt.Sprintf("it has users (%d), such as %s", len(ids), ids[0]), "a realm without users",
-			"remove them in an earlier task"), "keep_users = true")
+			"remove them in an earlier task"), permit.Set("keep_users", true))
 	}
 	if step.Want.Absent {
 		return nil

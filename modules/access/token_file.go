@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 	"golang.org/x/sys/unix"
@@ -101,7 +102,7 @@ func planFile(s *reconcile.Session, a tokenArgs, current secret.String, rotates 
 	if !file.text.Empty() && !file.holds(current) {
 		if !a.ReplaceFile && !module.SituationOf(s.Target).Comparing { // a refusal would hide that the token is gone
 			return nil, overridable(s.Refuse(path+" holds something else than the token's secret", "that secret, or no file",
-				"remove the file if it is outdated, or correct secret_file"), "replace_file = true")
+				"remove the file if it is outdated, or correct secret_file"), permit.Set("replace_file", true))
 		}
 		c.Risk, c.Final = module.RiskDestructive, "the loss of what "+path+" holds"
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -64,7 +65,7 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	if len(foreign) > 0 {
 		refusal := s.Refuse("changes are pending that no earlier task declares: "+strings.Join(foreign, ", "),
 			"only the site's own changes", "apply or revert them under Datacenter > SDN")
-		refusal.Override = fmt.Sprintf(`include_pending = ["%s"]`, strings.Join(slices.Concat(a.Include, foreign), `", "`))
+		permit.Offer(refusal, permit.List("include_pending", slices.Concat(a.Include, foreign)...))
 		return nil, refusal
 	}
 	for earlier := range forecast.Of(t).All() {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
@@ -244,8 +245,9 @@ func mayWipe(m ceph.Match, word string) bool {
 }
 
 // permission is the word to write, after what the runbook has for another state of the disk.
-func permission(m ceph.Match, given string) string {
-	return blockdev.Outdated(given) + fmt.Sprintf("if nothing on it is needed: wipe = %q on this very disk", m.Disk.Word())
+func permission(m ceph.Match, given string) permit.Permission {
+	condition := blockdev.Outdated(given) + "if nothing on it is needed: "
+	return permit.Set("wipe", m.Disk.Word()).After(condition).Then(" on this very disk")
 }
 
 // dataDisks are the names under which disks are to be OSDs, by node and device. A disk can have several names.
@@ -283,7 +285,8 @@ func (w *world) suggest(host, device string) string {
 
 // refuseDisk says why a disk is left alone.
 func (w *world) refuseDisk(d disk, m ceph.Match, gate string) {
-	want, fix, override := "a disk with nothing on it, or with an OSD of this cluster", "", ""
+	want, fix := "a disk with nothing on it, or with an OSD of this cluster", ""
+	var override permit.Permission
 	switch m.Found {
 	case ceph.Carries:
 		if busy := m.Disk.Busy(); len(busy) > 0 {
@@ -309,7 +312,8 @@ func (w *world) refuseDisk(d disk, m ceph.Match, gate string) {
 	if m.Disk != nil {
 		saw = fmt.Sprintf("%s (%s): %s", m.Disk.Path, m.Disk.Describe(), saw)
 	}
-	w.refuse(d.host, gate, saw, want, m.Look, fix).Override = override
+	refusal := w.refuse(d.host, gate, saw, want, m.Look, fix)
+	permit.Offer(refusal, override)
 }
 
 // strays tells of OSDs that are allocated and belong to no host: what creations that failed leave behind.

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
 
@@ -220,8 +221,11 @@ func (w *world) settings(name string, s poolSettings) []module.Change {
 		diff := parts[part].Compare(p, w.Rules)
 		for _, d := range diff {
 			if d.Lowered && !slices.Contains(s.Lower, d.Option) {
-				w.refuse("", fmt.Sprintf("change pool %s", part), fmt.Sprintf("%s is %v, and the runbook says %v", d.Option, d.Before, d.After), "no reduction in redundancy", "ceph osd pool ls detail",
-					"").Override = fmt.Sprintf("lower = [%q] in the pool", d.Option)
+				refusal := w.refuse("", fmt.Sprintf("change pool %s", part),
+					fmt.Sprintf("%s is %v, and the runbook says %v", d.Option, d.Before, d.After),
+					"no reduction in redundancy", "ceph osd pool ls detail",
+					"")
+				permit.Offer(refusal, permit.List("lower", d.Option).Then(" in the pool"))
 			}
 		}
 		if len(diff) > 0 {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -133,9 +134,11 @@ func (in installer) objections(host string, s packages.State, about ...string) m
 	var out module.Refusals
 	for _, o := range s.Objections(in.limits).Only(about...) {
 		if o.About == "space" {
-			o.Override = "" // this module has no argument for it
+			o.Override = permit.Permission{} // this module has no argument for it
 		}
-		out = append(out, &module.Refusal{Host: host, Gate: in.gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Fix: o.Fix, Override: o.Override})
+		out = append(out, permit.With(&module.Refusal{
+			Host: host, Gate: in.gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Fix: o.Fix,
+		}, o.Override))
 	}
 	return out
 }

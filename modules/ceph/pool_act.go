@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -282,7 +283,9 @@ func (w *world) withoutPool(name string, args poolArgs) []module.Change {
 			continue
 		}
 		if args.Destroy != name {
-			w.refuse("", gate, fmt.Sprintf("the pool is there, and destroy is %q", args.Destroy), "the pool's name in destroy: everything in it is lost", "ceph df; rbd -p "+part+" ls", "").Override = fmt.Sprintf("destroy = %q", name)
+			refusal := w.refuse("", gate, fmt.Sprintf("the pool is there, and destroy is %q", args.Destroy),
+				"the pool's name in destroy: everything in it is lost", "ceph df; rbd -p "+part+" ls", "")
+			permit.Offer(refusal, permit.Set("destroy", name))
 			return nil
 		}
 		if user := w.usedBy(part, name); user != "" {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -220,10 +221,10 @@ func (u *upgrade) okToStop(ctx context.Context, t module.Target, batch []ceph.Pr
 func (u *upgrade) refuseLasting() {
 	for _, f := range ceph.MaintenanceFlags(u.running.Status, u.running.Map, nil) {
 		if own := f == (ceph.Flag{Name: "noout"}) && u.ownsNoout(); !own && !ceph.Accepts(u.args.Accept, f.Check()) {
-			u.refusals.Add(&module.Refusal{
+			u.refusals.Add(permit.With(&module.Refusal{
 				Gate: u.gate, Saw: f.String() + " is set", Want: "no maintenance flags except those of this upgrade", Look: "ceph osd dump | grep flags",
-				Fix: "if no one is working on Ceph: " + f.Unset(), Override: fmt.Sprintf("ceph_accept = [%q]", f.Check()),
-			})
+				Fix: "if no one is working on Ceph: " + f.Unset(),
+			}, permit.List("ceph_accept", f.Check())))
 		}
 	}
 	for _, host := range u.nodes {

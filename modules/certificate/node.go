@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -198,7 +199,7 @@ func (n *node) unverifiable(allow []string) *module.Refusal {
 func (n *node) refuse(f flaw) *module.Refusal {
 	r := &module.Refusal{Host: n.name, Gate: "certificate of " + n.name, Saw: f.saw, Want: f.want, Fix: f.fix}
 	if f.allow != "" {
-		r.Override = fmt.Sprintf("allow = [%q]", f.allow)
+		permit.Offer(r, permit.List("allow", f.allow))
 	}
 	return r
 }

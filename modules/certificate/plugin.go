@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
@@ -99,7 +100,7 @@ func checkPlugin(ctx context.Context, s *reconcile.Session, p plugin, step recon
 	emptied := slices.Contains(step.Secrets, "data") || step.Action == module.Create
 	if len(lines) == 0 && emptied && !slices.Contains(p.Allow, "no_plugin_data") {
 		r := s.Refuse("the task has no data for it", "the DNS provider's credentials", "set data in plugin to a secret")
-		r.Override = `allow = ["no_plugin_data"]`
+		permit.Offer(r, permit.List("allow", "no_plugin_data"))
 		return r
 	}
 	if p.API == "" && step.Action == module.Update {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -124,7 +125,10 @@ func (v *deviceView) wanted() []deviceStep {
 	}
 	if wrong != "" {
 		if !v.args.Replace {
-			v.refuse("", "set the QDevice up", wrong, fmt.Sprintf("the arbiter %s, the algorithm ffsplit and one vote", want), "cat /etc/pve/corosync.conf", "").Override = "replace = true removes it and sets it up again"
+			refusal := v.refuse("", "set the QDevice up", wrong,
+				fmt.Sprintf("the arbiter %s, the algorithm ffsplit and one vote", want), "cat /etc/pve/corosync.conf",
+				"")
+			permit.Offer(refusal, permit.Set("replace", true).Then(" removes it and sets it up again"))
 			return nil
 		}
 		v.refusals = append(v.refusals, deviceGates("replace the QDevice", v.members, v.conf)...)

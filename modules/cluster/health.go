@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -104,7 +105,8 @@ func (a healthArgs) preview(ctx context.Context, t module.Target) error {
 		case "certificate", "disk", "storage":
 			lasting = append(lasting, one)
 		default:
-			t.Warn(one.Host, fmt.Sprintf("%s: %s; task %q will fail unless that is fixed first", f.Check, one.Saw, t.Task()))
+			t.Warn(one.Host,
+				fmt.Sprintf("%s: %s; task %q will fail unless that is fixed first", f.Check, one.Saw, t.Task()))
 		}
 	}
 	if len(lasting) > 0 {
@@ -188,9 +190,9 @@ func (a healthArgs) gate(r health.Report) (closing, warnings []pve.Finding) {
 }
 
 func refusalOfFinding(f pve.Finding) *module.Refusal {
-	return &module.Refusal{
+	return permit.With(&module.Refusal{
 		Host: f.Node, Gate: "health: " + f.Check, Saw: strings.Join(append([]string{f.Saw}, f.Consequences...), "\n"),
 		Want: "no " + string(f.Severity) + " finding", Look: f.Look,
-		Fix: f.Remedy, Override: fmt.Sprintf("ignore = [%q]", f.Check),
-	}
+		Fix: f.Remedy,
+	}, permit.List("ignore", f.Check))
 }

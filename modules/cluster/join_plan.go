@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -290,13 +291,18 @@ func (j *joining) deviceFits(conf *pve.CorosyncConf, joins []joinStep, even bool
 		return
 	}
 	if _, err := netip.ParseAddr(conf.Device.Host); err != nil {
-		j.refuse("", "remove the QDevice", fmt.Sprintf("its host is %q", conf.Device.Host), "an IP address, which pvecm qdevice setup needs", "cat /etc/pve/corosync.conf", "").Override = `qdevice = "leave_off"`
+		refusal := j.refuse("", "remove the QDevice", fmt.Sprintf("its host is %q", conf.Device.Host),
+			"an IP address, which pvecm qdevice setup needs", "cat /etc/pve/corosync.conf", "")
+		permit.Offer(refusal, permit.Set("qdevice", "leave_off"))
 	}
 	for _, step := range joins {
 		if s, ok := stateOf(j.states, step.host); ok && s.Packages["corosync-qdevice"] == "" &&
 			!j.earlier.On(step.host).May(forecast.Installs|forecast.Opaque) {
-			j.refuse(step.host, "remove the QDevice", "the package corosync-qdevice is not installed, so that it could not be set up again", "the package on every node",
-				"dpkg-query -W corosync-qdevice", "install it with a package task before this one").Override = `qdevice = "leave_off"`
+			refusal := j.refuse(step.host, "remove the QDevice",
+				"the package corosync-qdevice is not installed, so that it could not be set up again",
+				"the package on every node",
+				"dpkg-query -W corosync-qdevice", "install it with a package task before this one")
+			permit.Offer(refusal, permit.Set("qdevice", "leave_off"))
 		}
 	}
 }

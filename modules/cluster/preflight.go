@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/remote/detach"
@@ -107,7 +108,7 @@ type problem struct {
 	saw, want, look, cure string
 	warn                  bool
 	// override replaces the usual one. noOverride says that a later task would refuse in any case.
-	override   string
+	override   permit.Permission
 	noOverride bool
 	// shared says that nodes which see the same have one problem.
 	shared bool
@@ -209,7 +210,7 @@ func judge(t module.Target, args preflightArgs, found []problem) error {
 		}
 		r := refusals.Add(&module.Refusal{Host: p.host, Gate: "preflight " + p.check, Saw: p.saw, Want: p.want, Look: p.look, Fix: p.cure})
 		if !p.noOverride {
-			r.Override = cmp.Or(p.override, fmt.Sprintf("ignore = [%q]", p.check))
+			permit.Offer(r, cmp.Or(p.override, permit.List("ignore", p.check)))
 		}
 	}
 	if len(refusals) > 0 {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -83,7 +84,7 @@ func (v siteView) resolve(s pve.NodeState, address string, add func(problem)) {
 			want: "an address that other nodes can reach", look: look, cure: remove + ", and " + cure,
 		}
 		if ok && s.HasAddress(own) { // Proxmox VE skips the loopback address, other programs do not
-			p.cure, p.override = remove, `ignore = ["hostname"], if you cannot `+remove
+			p.cure, p.override = remove, permit.List("ignore", "hostname").Then(", if you cannot "+remove)
 		}
 		add(p)
 	case !ok:

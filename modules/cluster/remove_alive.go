@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ipmi"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -117,7 +118,8 @@ func (v *removal) alive() *module.Refusal {
 		r.Saw = fmt.Sprintf("its management controller %s reports that the power is on", f.Address)
 		if v.life.powerErr != nil {
 			r.Saw = fmt.Sprintf("its management controller %s cannot be read: %v", f.Address, v.life.powerErr)
-			r.Fix, r.Override = "check the controller's address, user and network", "no fence block, if the controller is lost too"
+			r.Fix = "check the controller's address, user and network"
+			permit.Offer(r, permit.Text("no fence block, if the controller is lost too"))
 		}
 		return r
 	}
@@ -131,7 +133,7 @@ func (v *removal) alive() *module.Refusal {
 			}
 			r.Saw, r.Fix = fmt.Sprintf("%s answers %s from %s", found.To, found.Answer, m.Host), "power it off"
 			r.Look = fmt.Sprintf("on %s: ping -c 3 %[2]s; ip neigh show to %[2]s", m.Host, found.To)
-			r.Override = fmt.Sprintf("reused_addresses = [%q], if another machine has that address now", found.To)
+			permit.Offer(r, permit.List("reused_addresses", found.To.String()).Then(", if another machine has that address now"))
 			if !found.Remembered() {
 				return r
 			}
@@ -142,11 +144,13 @@ func (v *removal) alive() *module.Refusal {
 	switch {
 	case v.life.loggedIn:
 		r.Saw, r.Look = "it is running: pxrun logs in to it, although the other nodes do not reach it", "on "+v.args.Node+": qm list; pct list"
-		r.Fix, r.Override = "power it off", "an inventory without it, if this is a new machine of the same name"
+		r.Fix = "power it off"
+		permit.Offer(r, permit.Text("an inventory without it, if this is a new machine of the same name"))
 	case r.Saw != "":
 	case v.life.power != "off" && len(all) > 0 && !slices.ContainsFunc(all, reach.Result.Asked):
 		r.Saw, r.Look = fmt.Sprintf("none of its addresses could be asked; %s: %s", all[0].To, all[0].Silence()), "ip route get "+all[0].To.String()
-		r.Fix, r.Override = "bring the nodes' networks up", "a fence block, to ask its management controller"
+		r.Fix = "bring the nodes' networks up"
+		permit.Offer(r, permit.Text("a fence block, to ask its management controller"))
 	default:
 		return nil
 	}

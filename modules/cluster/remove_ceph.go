@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -61,10 +62,10 @@ func (v *removal) judgeCeph(c *cephView, err error) (left []pve.Leftover, refusa
 		add(fmt.Sprintf("perhaps OSDs with the only copy of data: Ceph cannot be asked (%v)", err), "keep its disks until ceph -s is healthy")
 	}
 	if err != nil && v.listed && len(v.args.Allow) == 0 {
-		return left, &module.Refusal{
+		return left, permit.With(&module.Refusal{
 			Host: node, Gate: "remove " + node, Saw: left[0].Saw, Want: "Ceph's word that the other hosts have all data",
-			Look: "ceph -s", Fix: "bring Ceph's monitors back first", Override: `allow = ["ceph_unknown"], and keep its disks`,
-		}
+			Look: "ceph -s", Fix: "bring Ceph's monitors back first",
+		}, permit.List("allow", "ceph_unknown").Then(", and keep its disks"))
 	}
 	if err != nil || !c.Answers {
 		return left, nil //nolint:nilerr // it is among the leftovers
@@ -87,11 +88,10 @@ func (v *removal) judgeCeph(c *cephView, err error) (left []pve.Leftover, refusa
 	}
 	add("perhaps the only copy of Ceph's data: "+why, "keep its disks")
 	if v.listed && slices.ContainsFunc(own, func(o ceph.OSD) bool { return !slices.Contains(v.args.AbandonOSDs, o.ID) }) {
-		refusal = &module.Refusal{
+		refusal = permit.With(&module.Refusal{
 			Host: node, Gate: "remove " + node, Saw: why, Want: "enough replicas of all data on the other hosts",
 			Look: "ceph health detail; ceph osd tree", Fix: "bring the node or its disks back until Ceph has copied their data",
-			Override: "abandon_osds = " + strings.ReplaceAll(fmt.Sprint(ceph.IDs(own)), " ", ", "),
-		}
+		}, permit.List("abandon_osds", ceph.IDs(own)...))
 	}
 	return left, refusal
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -104,10 +105,11 @@ func (r *replacing) barred(g guest.Guest, by string) module.Refusals {
 
 func (r *replacing) stuck(g guest.Guest, saw, fix string) module.Refusals {
 	refusals := r.refuse(g.String()+": "+saw, "a guest that another node can take", "cat "+r.configOf(g, r.node), fix)
-	refusals[0].Override = fmt.Sprintf("abandon = [%d], to give the guest up and keep only its config", g.ID)
+	override := permit.List("abandon", g.ID).Then(", to give the guest up and keep only its config")
 	if g.ByHA() {
-		refusals[0].Override += "; first: ha-manager remove " + g.SID()
+		override = override.Then("; first: ha-manager remove " + g.SID())
 	}
+	permit.Offer(refusals[0], override)
 	return refusals
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -136,7 +137,7 @@ func (r *replacing) refuse(saw, want, look, fix string) module.Refusals {
 // replacedAlready is the refusal that keeps a second apply from taking the new machine out.
 func (r *replacing) replacedAlready(saw string) module.Refusals {
 	refusals := r.refuse(saw, "a machine that is to be replaced", "cat "+replaceRecordPath(r.node), "")
-	refusals[0].Override = fmt.Sprintf("again = %q, to replace that machine too", r.record.NewKey)
+	permit.Offer(refusals[0], permit.Set("again", r.record.NewKey).Then(", to replace that machine too"))
 	return refusals
 }
 
@@ -194,7 +195,8 @@ func (r *replacing) checkOff(ctx context.Context, t module.Target) error {
 	if alive != nil {
 		alive.Gate = "replace " + r.node
 		if key, err := r.shownKey(ctx, t); err == nil && !key.Trusted {
-			alive.Override = fmt.Sprintf("fingerprint = %q, if its console shows that key and it has been reinstalled already", key.Fingerprint)
+			permit.Offer(alive, permit.Set("fingerprint",
+				key.Fingerprint).Then(", if its console shows that key and it has been reinstalled already"))
 		}
 		return module.Refusals{alive}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/modules/internal/trial"
 )
@@ -78,7 +79,8 @@ func (w *world) fencing(ctx context.Context, t module.Target) error {
 		t.Warn(r.Host, r.Saw)
 		return nil
 	}
-	r.Gate, r.Override = w.gate, "allow_fencing = true"
+	r.Gate = w.gate
+	permit.Offer(r, permit.Set("allow_fencing", true))
 	r.Fix = "open corosync and take it out of allow_closed; or " + r.Fix
 	return r
 }

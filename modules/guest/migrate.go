@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -164,7 +165,7 @@ func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]modu
 	if refusals := refuse(steps, coming); len(refusals) > 0 {
 		return nil, refusals
 	}
-	refusals, err := moves.TryRoutes(ctx, t, w.Site, args.routes(steps), "check_network = false")
+	refusals, err := moves.TryRoutes(ctx, t, w.Site, args.routes(steps), permit.Set("check_network", false))
 	if err != nil {
 		return nil, err
 	}

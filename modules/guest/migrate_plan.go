@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -87,7 +88,10 @@ func (w *world) decide(chosen []guest.Guest, args migrateArgs, mine map[int]bool
 		m := guest.CanMove(w.Site, g, to, o)
 		running, _ := w.Runs(g)
 		if running && g.Kind == guest.VM && !args.Live {
-			m.Reasons = append(m.Reasons, guest.Reason{Code: guest.NeedsRestart, Saw: "it runs, and live = false", Want: "a machine that is stopped", Look: fmt.Sprintf("qm status %d", g.ID), Fix: "stop it", Override: "live = true"})
+			m.Reasons = append(m.Reasons, guest.Reason{
+				Code: guest.NeedsRestart, Saw: "it runs, and live = false", Want: "a machine that is stopped",
+				Look: fmt.Sprintf("qm status %d", g.ID), Fix: "stop it", Override: permit.Set("live", true),
+			})
 			m.Way = guest.Nowhere
 		}
 		if running && m.Can() {

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -120,7 +121,8 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 	if running, _ := w.Runs(g); g.Kind == guest.CT && running && len(args.Allow) == 0 {
 		refusals := provision.StartRefusals(ctx, t, g.ID)
 		for _, r := range refusals {
-			r.Gate, r.Override = gate, `allow = ["cannot_start"]`
+			r.Gate = gate
+			permit.Offer(r, permit.List("allow", "cannot_start"))
 		}
 		if len(refusals) > 0 {
 			return nil, refusals
@@ -177,7 +179,9 @@ func (w *world) refuseDisk(gate string, g guest.Guest, there bool, args moveDisk
 		no(fmt.Sprintf("the HA manager is busy with it: state %s on %s", s, g.Managed.Service.Node), "started or stopped", "ha-manager status", "wait until it is done")
 	}
 	if g.Kind == guest.CT && running && !args.Restart {
-		no("the container runs: its volumes cannot be moved meanwhile", "a container that is stopped", fmt.Sprintf("pct status %d", g.ID), "stop it first").Override = "restart = true, which stops it for as long as the copy takes"
+		refusal := no("the container runs: its volumes cannot be moved meanwhile", "a container that is stopped",
+			fmt.Sprintf("pct status %d", g.ID), "stop it first")
+		permit.Offer(refusal, permit.Set("restart", true).Then(", which stops it for as long as the copy takes"))
 	}
 	if g.Kind == guest.CT && running && args.Restart && g.ByHA() {
 		no("the container runs under HA, which starts it again when it is stopped", "a container that may be stopped", "ha-manager status", "take it out of HA or set its state to stopped first")

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -14,5 +15,7 @@ func cephBears(ctx context.Context, t module.Target, watcher, node string) *modu
 	if v.OK {
 		return nil
 	}
-	return &module.Refusal{Host: node, Gate: "cut " + node + " off", Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix, Override: v.Override}
+	return permit.With(&module.Refusal{
+		Host: node, Gate: "cut " + node + " off", Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix,
+	}, v.Override)
 }

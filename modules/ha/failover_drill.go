@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -220,7 +221,8 @@ func (w *world) drillGates(node string, args failoverDrillArgs, r health.Report,
 	for _, f := range pve.Distinct(r.Findings) {
 		closed := f.Severity == pve.Critical || args.Findings == "warning" && f.Severity == pve.Warning || f.Check == "memory" && f.Node == node
 		if closed && !slices.Contains(args.Ignore, f.Check) {
-			refuse(f.Saw, "a healthy cluster", f.Look, f.Remedy).Override = fmt.Sprintf("ignore = [%q]", f.Check)
+			refusal := refuse(f.Saw, "a healthy cluster", f.Look, f.Remedy)
+			permit.Offer(refusal, permit.List("ignore", f.Check))
 		}
 	}
 	if rest := b.Without(node); !rest.Quorate() {
@@ -255,7 +257,8 @@ func (w *world) drillGates(node string, args failoverDrillArgs, r health.Report,
 	}
 	if len(lost) > 0 && args.Guests != "lose" {
 		slices.Sort(lost)
-		refuse(names(lost)+" on it, not under HA, running or not known to be stopped: they would die with the node", "no such guest", "qm list; pct list", "migrate them, or put them under HA").Override = `guests = "lose"`
+		refusal := refuse(names(lost)+" on it, not under HA, running or not known to be stopped: they would die with the node", "no such guest", "qm list; pct list", "migrate them, or put them under HA")
+		permit.Offer(refusal, permit.Set("guests", "lose"))
 	}
 	slices.SortStableFunc(refusals, func(a, b *module.Refusal) int { return strings.Compare(a.Saw, b.Saw) })
 	return refusals

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -144,10 +145,10 @@ func (d device) unread(t module.Target, turns *turns, cause error) ([]module.Cha
 }
 
 func (d device) unconfirmed() module.Refusals {
-	return module.Refusals{{
+	return module.Refusals{permit.With(&module.Refusal{
 		Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("confirm = %q", d.args.Confirm),
-		Want: fmt.Sprintf("confirm = %q", d.node), Override: "set confirm to the node's name",
-	}}
+		Want: fmt.Sprintf("confirm = %q", d.node),
+	}, permit.Text("set confirm to the node's name"))}
 }
 
 // severalRefuse refuses to leave several nodes of a cluster without power by one task: each may be borne, all of them not.

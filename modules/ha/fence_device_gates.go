@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -44,11 +45,11 @@ func (d device) unproved(whose identity) *module.Refusal {
 	if whose.proved || d.args.Unproved == "accept" {
 		return nil
 	}
-	return &module.Refusal{
+	return permit.With(&module.Refusal{
 		Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("that the controller at %s is its own is not proved: %s", d.args.Address, whose.saw),
 		Want: "the node itself to report its controller's address", Look: fmt.Sprintf("on %s: ipmitool lan print", d.node),
-		Fix: "resolve that error", Override: `unproved = "accept" if you are sure of the address`,
-	}
+		Fix: "resolve that error",
+	}, permit.Set("unproved", "accept").Then(" if you are sure of the address"))
 }
 
 // clusterRefuses keeps the power on where the cluster would lose its quorum with the node, or Ceph its data. A node that counts
@@ -83,9 +84,10 @@ func (d device) guestsRefuse(ctx context.Context, t module.Target) *module.Refus
 	if d.args.Guests == "lose" {
 		return nil
 	}
-	refusal := &module.Refusal{
-		Host: d.node, Gate: "cut the power of " + d.node, Want: "a node on which no guest runs", Look: "qm list; pct list", Fix: "migrate them", Override: `guests = "lose"`,
-	}
+	refusal := permit.With(&module.Refusal{
+		Host: d.node, Gate: "cut the power of " + d.node, Want: "a node on which no guest runs",
+		Look: "qm list; pct list", Fix: "migrate them",
+	}, permit.Set("guests", "lose"))
 	w, err := look(ctx, t)
 	if err != nil {
 		refusal.Saw = "whether guests run there could not be read: " + err.Error()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -157,18 +158,19 @@ func compareRules(t module.Target, s *ha.State, groups []savedGroup, accept []st
 	for _, g := range groups {
 		diff := g.differences(s)
 		r := module.Reading{Gate: "HA group " + g.Name, Saw: "rule " + g.rule() + " " + strings.Join(diff, ", "), Want: "a rule that places guests as the group did", OK: len(diff) == 0}
-		override := fmt.Sprintf("accept = [%q]", g.Name)
+		override := permit.List("accept", g.Name)
 		switch {
 		case len(g.Resources) == 0:
 			r.Saw, r.Want = "unused, and deleted", "no rule"
 		case r.OK:
 			r.Saw += "matches"
 		case slices.Contains(accept, g.Name):
-			r.Override = override
+			r.Override = override.String()
 		default:
-			out = append(out, &module.Refusal{
-				Gate: r.Gate, Saw: r.Saw, Want: r.Want, Look: "ha-manager rules config; cat " + savedGroupsFile, Fix: "correct the rule or the resource, then resume", Override: override,
-			})
+			out = append(out, permit.With(&module.Refusal{
+				Gate: r.Gate, Saw: r.Saw, Want: r.Want, Look: "ha-manager rules config; cat " + savedGroupsFile,
+				Fix: "correct the rule or the resource, then resume",
+			}, override))
 		}
 		t.Record(s.From, r)
 	}

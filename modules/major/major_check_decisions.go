@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/major"
 )
 
@@ -35,10 +36,13 @@ func (a checkArgs) enforce(t module.Target, nodes []surveyedNode) error {
 				noted[text] = append(noted[text], n.name)
 			case major.Decision:
 				if answer := a.answer(f.Name); answer != "" {
-					t.Record(n.name, module.Reading{Gate: f.Name, Saw: f.Text, Override: decidedArgument(f.Name, answer)})
+					t.Record(n.name, module.Reading{
+						Gate: f.Name, Saw: f.Text, Override: permit.Map("decided", f.Name, answer).String(),
+					})
 					continue
 				}
-				refusal.Decision, refusal.Override = f.Name, decidedArgument(f.Name, "your answer")
+				refusal.Decision = f.Name
+				permit.Offer(refusal, permit.Map("decided", f.Name, "your answer"))
 				refusals = append(refusals, refusal)
 			case major.Blocker:
 				refusals = append(refusals, refusal)
@@ -56,10 +60,6 @@ func (a checkArgs) enforce(t module.Target, nodes []surveyedNode) error {
 		return refusals
 	}
 	return nil
-}
-
-func decidedArgument(name, answer string) string {
-	return fmt.Sprintf("decided = { %q = %q }", name, answer)
 }
 
 // unmatched has a warning for each answer to which there is no question.

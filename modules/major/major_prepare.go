@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -57,15 +58,17 @@ func (a prepareArgs) changes(t module.Target, nodes []surveyedNode) ([]module.Ch
 				continue
 			}
 			names = append(names, f.Name)
-			skip := fmt.Sprintf("skip = [%q]", f.Name)
+			skip := permit.List("skip", f.Name)
 			switch {
 			case slices.Contains(a.Skip, f.Name):
 				t.Warn(n.name, "skipped: "+f.Repair.Summary)
-				t.Record(n.name, module.Reading{Gate: f.Name, Saw: f.Text, Override: skip})
+				t.Record(n.name, module.Reading{Gate: f.Name, Saw: f.Text, Override: skip.String()})
 			case f.Repair.Apt && n.stage == major.Switched:
-				refusals = append(refusals, &module.Refusal{
-					Host: n.name, Gate: f.Repair.Summary, Saw: "the sources name trixie already, so apt could upgrade a part of the node", Fix: "switch the sources back to bookworm", Override: skip,
-				})
+				refusals = append(refusals, permit.With(&module.Refusal{
+					Host: n.name, Gate: f.Repair.Summary,
+					Saw: "the sources name trixie already, so apt could upgrade a part of the node",
+					Fix: "switch the sources back to bookworm",
+				}, skip))
 			default:
 				if round++; round == len(rounds) {
 					rounds = append(rounds, nil)

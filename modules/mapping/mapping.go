@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -224,16 +225,15 @@ func (k kind) checkUsers(ctx context.Context, s *reconcile.Session, allowed []st
 		case earlier.Changes(fmt.Sprint("guest/", g.ID)) || earlier.Awaits(forecast.Guests) || earlier.May(forecast.Moves):
 			s.Forecast = cmp.Or(s.Forecast, "an earlier task may take the mapping from "+name)
 		default:
-			users = append(users, strconv.Quote(name))
+			users = append(users, name)
 		}
 	}
 	if users == nil {
 		return nil
 	}
-	list := strings.Join(users, ", ")
-	r := s.Refuse(strings.ReplaceAll(list, `"`, "")+" would not start without it", "no guest that uses what is removed",
+	r := s.Refuse(strings.Join(users, ", ")+" would not start without it", "no guest that uses what is removed",
 		"take the device from the guest first, with an earlier task")
-	r.Override = "allow_in_use = [" + list + "]"
+	permit.Offer(r, permit.List("allow_in_use", users...))
 	return r
 }
 

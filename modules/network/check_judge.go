@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 )
@@ -64,8 +65,9 @@ type report struct {
 
 // problem is something that the check found.
 type problem struct {
-	host, saw, want, look, fix, override string
-	warn                                 bool
+	host, saw, want, look, fix string
+	override                   permit.Permission
+	warn                       bool
 }
 
 // questions lists what each node measures: every way to every other node on every link.
@@ -133,7 +135,9 @@ func (v *networkView) judge(args networkCheckArgs) []problem {
 			if a.TooBig && a.Answer != "" {
 				add(problem{
 					saw: fmt.Sprintf("packets of %d bytes do not get from %s to %s (%s, link %d) unfragmented", a.Size, a.From, a.To, a.to, a.link), want: "that size on the whole path",
-					look: fmt.Sprintf("ping -M do -s %d -I %s %s; corosync-cfgtool -n", a.Payload(), a.From, a.To), fix: "set the same MTU on the switch ports and interfaces of this network", override: "a lower mtu in the task",
+					look:     fmt.Sprintf("ping -M do -s %d -I %s %s; corosync-cfgtool -n", a.Payload(), a.From, a.To),
+					fix:      "set the same MTU on the switch ports and interfaces of this network",
+					override: permit.Attribute("mtu").After("a lower ").Then(" in the task"),
 				})
 			}
 		}
@@ -165,12 +169,14 @@ func (a answer) judgeLink(args networkCheckArgs) (problem, bool) {
 	case a.lost() > 0 && a.Trips.Lost() > args.MaxLoss:
 		return problem{
 			saw: fmt.Sprintf("%d of %d packets to %s on link %d (%s) were lost", a.lost(), a.Trips.Sent, a.to, a.link, a.To), want: fmt.Sprintf("at most %g%%: corosync suffers from lost packets", args.MaxLoss), look: look,
-			fix: "find the bad cable, port or load", override: "a higher max_loss in the task",
+			fix:      "find the bad cable, port or load",
+			override: permit.Attribute("max_loss").After("a higher ").Then(" in the task"),
 		}, true
 	case a.Trips.Average >= args.MaxRTT:
 		return problem{
 			saw: fmt.Sprintf("%s on link %d (%s) is %s away", a.to, a.link, a.To, a.Trips.Average), want: "less than " + args.MaxRTT.String() + " round trip", look: look,
-			fix: "corosync needs a network with the latency of a LAN", override: "a higher max_rtt in the task",
+			fix:      "corosync needs a network with the latency of a LAN",
+			override: permit.Attribute("max_rtt").After("a higher ").Then(" in the task"),
 		}, true
 	case a.Trips.Average >= args.WarnRTT:
 		return problem{saw: fmt.Sprintf("%s on link %d (%s) is %s away", a.to, a.link, a.To, a.Trips.Average), warn: true}, true
@@ -272,7 +278,7 @@ func (want bondArgs) judge(b pve.Bond, minSpeed int) []problem {
 		}
 		if m.Speed < minSpeed {
 			add(fmt.Sprintf("%s has %d Mbit/s", m.Name, m.Speed), fmt.Sprintf("%d at least", minSpeed), "check its cable and switch port")
-			found[len(found)-1].override = "a lower min_speed in the task"
+			found[len(found)-1].override = permit.Attribute("min_speed").After("a lower ").Then(" in the task")
 		}
 	}
 	if b.Mode == "802.3ad" && len(aggregators) > 1 {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -128,7 +129,9 @@ func planCheck(ctx context.Context, t module.Target, args networkCheckArgs) erro
 			t.Warn(p.host, p.saw)
 			continue
 		}
-		refusals = append(refusals, &module.Refusal{Host: p.host, Gate: "network check", Saw: p.saw, Want: p.want, Look: p.look, Fix: p.fix, Override: p.override})
+		refusals = append(refusals, permit.With(&module.Refusal{
+			Host: p.host, Gate: "network check", Saw: p.saw, Want: p.want, Look: p.look, Fix: p.fix,
+		}, p.override))
 	}
 	if len(refusals) > 0 {
 		return refusals

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
@@ -26,13 +27,13 @@ func (w *rewiring) refuse(p interfaces.Problem, look string) {
 	}
 	r := w.refusals.Add(&module.Refusal{Host: w.host, Gate: networkGate, Saw: p.Saw, Want: p.Want, Look: look, Fix: p.Fix})
 	if p.Allow != "" {
-		r.Override = w.allowing(p.Allow)
+		permit.Offer(r, w.allowing(p.Allow))
 	}
 }
 
 // allowing is the task's argument allow with one more name.
-func (w *rewiring) allowing(name string) string {
-	return fmt.Sprintf(`allow = ["%s"]`, strings.Join(append(slices.Clone(w.args.Allow), name), `", "`))
+func (w *rewiring) allowing(name string) permit.Permission {
+	return permit.List("allow", append(slices.Clone(w.args.Allow), name)...)
 }
 
 // judge refuses a change that is known to fail.

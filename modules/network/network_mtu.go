@@ -182,7 +182,7 @@ func (p *sizeProof) judge(ways []way, results map[string][]reach.Result) error {
 					w.peer, w.To, w.own, w.Size, override)
 				continue
 			}
-			err := errors.New(w.dropped(r) + "; to keep the change all the same, set " + override)
+			err := errors.New(w.dropped(r) + "; to keep the change all the same, set " + override.String())
 			if p.drops++; p.drops > 1 {
 				return module.Fatal(err)
 			}

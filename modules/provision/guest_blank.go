@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -37,15 +37,14 @@ func (p *planning) withoutDoubt(look string, find func() []doubt) error {
 	if len(doubts) == 0 {
 		return nil
 	}
-	var saw, fix, names []string
-	for _, name := range p.AllowBlank {
-		names = append(names, strconv.Quote(name))
-	}
+	var saw, fix []string
+	names := slices.Clone(p.AllowBlank)
 	for _, d := range doubts {
-		saw, fix, names = lists.AppendNew(saw, d.saw), lists.AppendNew(fix, d.fix), lists.AppendNew(names, strconv.Quote(d.name))
+		saw, fix, names = lists.AppendNew(saw, d.saw), lists.AppendNew(fix, d.fix), lists.AppendNew(names, d.name)
 	}
 	r := p.refuse(strings.Join(saw, "\n"), "nothing blank in the place of data", strings.Join(fix, "\n"))
-	r.Look, r.Override = look, "allow_blank = ["+strings.Join(names, ", ")+"]"
+	r.Look = look
+	permit.Offer(r, permit.List("allow_blank", names...))
 	return r
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -75,9 +76,10 @@ func needsOf(kind guest.Kind, params url.Values) needs {
 
 // lack is something that a node does not have. An earlier task may provide it: then coming says so.
 type lack struct {
-	saw, look, fix, override, coming string
-	redirect                         string // the fix in a recovery, which can take another storage or bridge
-	ofStorage                        bool   // only a change of storage.cfg can provide it
+	saw, look, fix, coming string
+	override               permit.Permission
+	redirect               string // the fix in a recovery, which can take another storage or bridge
+	ofStorage              bool   // only a change of storage.cfg can provide it
 }
 
 // lacks returns the first need that a node will not meet, or else one that it meets only after earlier tasks.
@@ -250,7 +252,9 @@ func (p *planning) require(node string, l lack) error {
 		return nil
 	}
 	l.fix = cmp.Or(l.redirect, l.fix)
-	return &module.Refusal{Host: node, Gate: p.gate, Saw: l.saw, Want: "what the guest needs", Look: l.look, Fix: l.fix, Override: l.override}
+	return permit.With(&module.Refusal{
+		Host: node, Gate: p.gate, Saw: l.saw, Want: "what the guest needs", Look: l.look, Fix: l.fix,
+	}, l.override)
 }
 
 func (p *planning) lacksPool(name string) lack {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/modules/internal/held"
@@ -116,7 +117,8 @@ func (p *planning) noNodeFits(nodes []string, lacks []lack, brief bool) *module.
 		lines = []string{lacks[0].saw}
 	}
 	r := p.refuse(strings.Join(lines, "\n"), "a node that has what the guest needs", cmp.Or(redirect, lacks[0].fix))
-	r.Look, r.Override = lacks[0].look, lacks[0].override
+	r.Look = lacks[0].look
+	permit.Offer(r, lacks[0].override)
 	return r
 }
 

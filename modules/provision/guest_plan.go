@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -191,7 +192,7 @@ func (p *planning) identify(g guest.Guest, have guestconf.Config) error {
 		r.Fix = fmt.Sprintf("apply the runbook that uses this one, with plain_names = false; or write name = %q", name)
 	}
 	if g.Kind == p.kind && p.Ensure != "absent" { // the name is all that guards a destruction
-		r.Override = fmt.Sprintf("rename_from = %q", name)
+		permit.Offer(r, permit.Set("rename_from", name))
 	}
 	return r
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -35,7 +36,7 @@ func (p *planning) planRemoval(g guest.Guest, protected bool) ([]module.Change, 
 			"remove those first, or move their disks with move_disk")
 	case (d.Running() || g.Managed.State == "started") && p.State != stateStopped:
 		r := p.refuse(g.String()+" is running", "a stopped guest", "shut it down first")
-		r.Override = `state = "stopped"`
+		permit.Offer(r, permit.Set("state", "stopped"))
 		return nil, r
 	}
 	lost := map[string]string{}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -242,7 +243,8 @@ func (p *planning) lacksRoom(node *guest.Node, sizes map[string]int64) lack {
 			return lack{
 				saw: fmt.Sprintf("storage %s will have %s free, and its disks take up to %s", name, guest.FormatBytes(max(left, 0)),
 					guest.FormatBytes(sizes[name])),
-				look: "pvesm status", fix: "make room, or use another storage", override: "overcommit = true, if the storage is thin",
+				look: "pvesm status", fix: "make room, or use another storage",
+				override: permit.Set("overcommit", true).Then(", if the storage is thin"),
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -88,7 +89,7 @@ func (p *planning) admit(node *guest.Node, pr *guestconf.Proposal) error {
 func (p *planning) refusalOf(node string, f guestconf.Flaw) *module.Refusal {
 	r := p.refuse(cmp.Or(p.subject, "it")+" could not start: "+f.Saw, "a config with which it can start", f.Fix)
 	r.Host = node
-	r.Override = fmt.Sprintf("allow = [%q]", wordOf(f))
+	permit.Offer(r, permit.List("allow", wordOf(f)))
 	if f.AtWrite {
 		r.Saw, r.Want = f.Saw, "a config that Proxmox VE accepts"
 		if p.subject != "" {
@@ -114,7 +115,8 @@ func (p *planning) flawOn(node *guest.Node, pr *guestconf.Proposal) lack {
 	for _, f := range refused {
 		if p.mends(f) == "" {
 			r := p.refusalOf(node.Name, f)
-			return lack{saw: r.Saw, fix: r.Fix, override: r.Override}
+			override, _ := permit.Of(r)
+			return lack{saw: r.Saw, fix: r.Fix, override: override}
 		}
 	}
 	return lack{}

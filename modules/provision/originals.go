@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/reach"
@@ -112,15 +113,14 @@ func (o original) signsOfLife(h heard, reused []string) (alive module.Refusals) 
 		if slices.ContainsFunc(reused, func(r string) bool { return strings.EqualFold(r, address) }) {
 			return
 		}
-		alive = append(alive, &module.Refusal{
-			Host:     o.from,
-			Gate:     "no copy runs beside " + o.name,
-			Saw:      address + " " + saw,
-			Want:     "an original that is off",
-			Look:     look,
-			Fix:      "switch it off. A node remembers an answer for a minute, and a MAC address for five",
-			Override: fmt.Sprintf("reused_addresses = [%q], if another machine has that address now", address),
-		})
+		alive = append(alive, permit.With(&module.Refusal{
+			Host: o.from,
+			Gate: "no copy runs beside " + o.name,
+			Saw:  address + " " + saw,
+			Want: "an original that is off",
+			Look: look,
+			Fix:  "switch it off. A node remembers an answer for a minute, and a MAC address for five",
+		}, permit.List("reused_addresses", address).Then(", if another machine has that address now")))
 	}
 	for _, r := range h.answers {
 		if r.Answer != "" && slices.Contains(o.ips, r.To) {

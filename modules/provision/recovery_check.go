@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
@@ -85,6 +86,8 @@ func (r *recovery) preview(s storage.BackupServer) (refusals module.Refusals) {
 
 // skippable tells how to go on without a guest.
 func (r *recovery) skippable(refusal *module.Refusal, id int) *module.Refusal {
-	refusal.Override = cmp.Or(refusal.Override, fmt.Sprintf("except = [%d], to continue without it", id))
+	if refusal.Override == "" {
+		permit.Offer(refusal, permit.List("except", id).Then(", to continue without it"))
+	}
 	return refusal
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -155,7 +156,7 @@ func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Reco
 		backedUpSince := awaited && last.Time.Unix() > record.Newest
 		if backedUpSince && !slices.Contains(r.recoveryArgs.Guests, one.ID) {
 			refusal := one.refuse("it has got a backup since the recovery began: "+last.Volume, "an original that is off", "switch it off")
-			refusal.Override = fmt.Sprintf("guests = [%d], once you know who made that backup", one.ID)
+			permit.Offer(refusal, permit.List("guests", one.ID).Then(", once you know who made that backup"))
 			refusals = append(refusals, refusal)
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -82,12 +83,12 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 		return nil
 	}
 	gate := func(saw string) *module.Refusal {
-		return &module.Refusal{
+		return permit.With(&module.Refusal{
 			Gate: "backups of job " + a.ID + " are too old", Saw: saw,
 			Want: "a backup of every guest, at most " + humanize.Span(a.NewestWithin) + " old",
 			Look: "pvesm list " + a.Storage + " --content backup",
-			Fix:  `create one: vzdump <guest> --storage ` + a.Storage, Override: `on_stale = "warn"`,
-		}
+			Fix:  `create one: vzdump <guest> --storage ` + a.Storage,
+		}, permit.Set("on_stale", "warn"))
 	}
 	found, err := w.readAges(ctx, t, a, job)
 	if err != nil {

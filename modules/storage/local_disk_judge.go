@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
@@ -151,8 +152,8 @@ func (v *verdict) take(n *nodeDisks, name string, reserved map[string]string) {
 	case len(users) > 0:
 		v.refuse(saw+strings.Join(users, "; "), want, m.Look, fix)
 	case m.Found != ceph.Free && v.args.Wipe[name] != d.Word():
-		v.refuse(saw+m.Saw, want, m.Look, "").Override = blockdev.Outdated(v.args.Wipe[name]) +
-			fmt.Sprintf("if nothing on it is needed: wipe = { %q = %q }", name, d.Word())
+		condition := blockdev.Outdated(v.args.Wipe[name]) + "if nothing on it is needed: "
+		permit.Offer(v.refuse(saw+m.Saw, want, m.Look, ""), permit.Map("wipe", name, d.Word()).After(condition))
 	default:
 		v.disks = append(v.disks, poolDisk{Disk: d, lasting: n.Names(d), name: name, wipe: m.Found != ceph.Free})
 	}

@@ -7,12 +7,12 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -159,7 +159,7 @@ func checkMountPoint(ctx context.Context, s *reconcile.Session, a datasetArgs, a
 		return err
 	}
 	r := s.Refuse(point+" has files, which the data set would hide", "an empty mount point", "move them away, or choose another mountpoint")
-	r.Override = `properties = { "overlay" = "on" }`
+	permit.Offer(r, permit.Map("properties", "overlay", "on"))
 	return r
 }
 
@@ -198,7 +198,8 @@ func checkDestroy(ctx context.Context, s *reconcile.Session, a datasetArgs, all 
 	}
 	r := s.Refuse("that would destroy what is in "+strings.Join(lost, ", "), "no files, snapshots or children",
 		"move the data away first, and remove children in an earlier task")
-	r.Look, r.Override = "zfs list -r -t all "+a.Name, "allow_destroy = "+quotedList(lost)
+	r.Look = "zfs list -r -t all " + a.Name
+	permit.Offer(r, permit.List("allow_destroy", lost...))
 	return r
 }
 
@@ -243,10 +244,6 @@ func checkUsers(ctx context.Context, s *reconcile.Session, a datasetArgs, storag
 		return nil
 	}
 	r := s.Refuse(strings.Join(slices.Sorted(maps.Values(users)), "; "), "a data set that nothing uses", "end these uses with earlier tasks")
-	r.Override = "allow_in_use = " + quotedList(slices.Sorted(maps.Keys(users)))
+	permit.Offer(r, permit.List("allow_in_use", slices.Sorted(maps.Keys(users))...))
 	return r
-}
-
-func quotedList(names []string) string {
-	return "[" + strings.ReplaceAll(strconv.Quote(strings.Join(names, "\n")), `\n`, `", "`) + "]"
 }

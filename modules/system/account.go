@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -153,18 +154,18 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 // planNeeds creates the missing groups, if it may. For what else is missing, coming is the reason for a forecast.
 func (a accountArgs) planNeeds(t module.Target, s accountState) (changes []module.Change, coming string, err error) {
 	host := t.Host().Name
-	refuse := func(missing, override string) error {
-		return &module.Refusal{
+	refuse := func(missing string, override permit.Permission) error {
+		return permit.With(&module.Refusal{
 			Host: host, Gate: "change the account " + a.Name, Saw: missing + " does not exist",
-			Fix: "correct the name, or create it with an earlier task", Override: override,
-		}
+			Fix: "correct the name, or create it with an earlier task",
+		}, override)
 	}
 	if !s.exists {
 		coming = mayBringName(t, 0, "account", a.Name)
 	}
 	if shell := s.facts["missing"]; shell != "" {
 		if coming = mayBring(t, shell); coming == "" {
-			return nil, "", refuse(shell, "")
+			return nil, "", refuse(shell, permit.Permission{})
 		}
 	}
 	for group := range strings.FieldsSeq(s.facts["missing_groups"]) {
@@ -178,7 +179,7 @@ func (a accountArgs) planNeeds(t module.Target, s accountState) (changes []modul
 			})
 		default:
 			if coming = mayBringName(t, forecast.Services, "group", group); coming == "" {
-				return nil, "", refuse("the group "+group, "create_groups = true")
+				return nil, "", refuse("the group "+group, permit.Set("create_groups", true))
 			}
 		}
 	}

@@ -2,11 +2,10 @@ package system
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
 )
@@ -36,7 +35,7 @@ func (k taking) check(ctx context.Context, t module.Target) (coming string, err 
 		case forecast.Of(t).Some(func(c forecast.Change) bool { return mayEnd(c, host, u) }):
 			coming = "an earlier task may end its use by " + u.Name
 		default:
-			uses, names = append(uses, u), append(names, fmt.Sprintf("%q", u.Name))
+			uses, names = append(uses, u), append(names, u.Name)
 		}
 	}
 	if len(uses) == 0 {
@@ -45,7 +44,7 @@ func (k taking) check(ctx context.Context, t module.Target) (coming string, err 
 	r := &module.Refusal{Host: host, Gate: k.gate, Want: "a path that nothing else uses", Look: "findmnt"}
 	r.Saw, r.Fix = inuse.Tell(uses)
 	if !slices.ContainsFunc(uses, func(u inuse.Use) bool { return u.Kind == k.firm }) {
-		r.Override = "allow_in_use = [" + strings.Join(names, ", ") + "]"
+		permit.Offer(r, permit.List("allow_in_use", names...))
 	}
 	return "", r
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
@@ -80,10 +81,10 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 	coming := ""
 	if then, _ := have.afterPlanned(t); !then.exists {
 		if coming = mayBring(t, a.Path); coming == "" && have.unmounted == "" && !a.Create && a.Ensure != "absent" {
-			return nil, &module.Refusal{
+			return nil, permit.With(&module.Refusal{
 				Host: host, Gate: e.summary, Saw: "the file does not exist", Want: "an existing file",
-				Fix: "correct the path", Override: "create = true",
-			}
+				Fix: "correct the path",
+			}, permit.Set("create", true))
 		}
 	}
 	warnings, err := a.awaitStart(ctx, t, &e, have.path)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -64,7 +65,8 @@ func (a fileArgs) checkNeeds(ctx context.Context, t module.Target, have state, t
 	// The folder may be on a file system that hosts share, so the tasks of all hosts count.
 	makes := func(c forecast.Change) bool { return beyondEdits(c) || strings.Contains(c.ID, folder+"/") }
 	if have.noFolder && !a.Parents && have.unmounted == "" && mayBring(t, folder) == "" && !forecast.Of(t).Some(makes) {
-		r.Saw, r.Override = "the directory "+folder+" does not exist", "parents = true"
+		r.Saw = "the directory " + folder + " does not exist"
+		permit.Offer(r, permit.Set("parents", true))
 		return r
 	}
 	for _, n := range []struct{ noun, database, name string }{{"user", "passwd", a.Owner}, {"group", "group", a.Group}} {

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -181,7 +182,10 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 	}
 	for _, e := range s.sources {
 		if suite := e.WrongSuite(s.codename); suite != "" && !slices.ContainsFunc(a.Repos, e.At) {
-			add(fmt.Sprintf("%s has %s enabled with the suite %s", e.File, e.Address(), suite), "the suites of "+s.codename+" only: any other crosses releases at the next upgrade", "cat "+e.File, "change or disable that entry; a release upgrade is a separate procedure").Override = "name it in allow_repositories"
+			refusal := add(fmt.Sprintf("%s has %s enabled with the suite %s", e.File, e.Address(), suite),
+				"the suites of "+s.codename+" only: any other crosses releases at the next upgrade", "cat "+e.File,
+				"change or disable that entry; a release upgrade is a separate procedure")
+			permit.Offer(refusal, permit.Attribute("allow_repositories").After("name it in "))
 		}
 	}
 	enterprise := func(w pve.RepoWish) bool { return w.Kind == pve.RepoEnterprise && !w.Mirrored(s.files) }
@@ -255,10 +259,11 @@ func (a repositoryArgs) judgeLeftOn(t module.Target, s repositoryState, refresh 
 		if product, _, _ := strings.Cut(e.Product(), "-"); product == "pve" || product == "ceph" {
 			fix = fmt.Sprintf(`add %s = "no-subscription" to this task, or run pvesubscription set KEY`, product)
 		}
-		out.Add(&module.Refusal{
+		refusal := out.Add(&module.Refusal{
 			Host: host, Gate: "choose the repositories", Saw: saw, Want: "no repository that answers 401 to apt-get update",
 			Look: "pvesubscription get", Fix: fix,
-		}).Override = fmt.Sprintf("allow_repositories = [%q]", e.Address())
+		})
+		permit.Offer(refusal, permit.List("allow_repositories", e.Address()))
 	}
 	return out
 }

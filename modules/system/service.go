@@ -194,7 +194,7 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 		}
 	}
 	a.reportBoot(t, u)
-	changes := lists.Map(steps, func(s unitStep) module.Change { return s.change })
+	changes := changesOfSteps(steps)
 	for i, step := range steps {
 		changes[i].Predicted = predicted
 		if r := a.refuse(t.Host().Name, step.verb, activity); r != nil {
@@ -232,6 +232,10 @@ func (a serviceArgs) mayAppear(t module.Target) string {
 type unitStep struct {
 	verb   string
 	change module.Change
+}
+
+func changesOfSteps(steps []unitStep) []module.Change {
+	return lists.Map(steps, func(s unitStep) module.Change { return s.change })
 }
 
 // decide is what has to be done to a unit, in the order in which it is done.

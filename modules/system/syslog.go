@@ -116,7 +116,7 @@ func planSyslog(ctx context.Context, t module.Target, a syslogArgs) ([]module.Ch
 		unit.active = "inactive"
 	}
 	started, err := service.decide(host, unit)
-	return append(append(changes, written...), started...), err
+	return append(append(changes, written...), changesOfSteps(started)...), err
 }
 
 // restartWithout restarts rsyslog before the file $1 is removed. What is left of it tells a later run to repeat that.

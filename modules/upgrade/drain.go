@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
@@ -288,10 +289,10 @@ func refusalsOf(blocks []rolling.Block) module.Refusals {
 		if b.Guest != "" {
 			saw = b.Guest + ": " + saw
 		}
-		out = append(out, &module.Refusal{
+		out = append(out, permit.With(&module.Refusal{
 			Host: b.Node, Gate: gateTitles[b.Gate], Guest: b.Guest,
-			Saw: saw, Want: b.Want, Look: b.Look, Fix: b.Fix, Override: b.Override,
-		})
+			Saw: saw, Want: b.Want, Look: b.Look, Fix: b.Fix,
+		}, b.Override))
 	}
 	return out
 }

@@ -2,10 +2,10 @@ package upgrade
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -44,7 +44,7 @@ func (b blockArgs) routes(p rolling.Proof) []moves.Route {
 
 // tryRoutes refuses routes that the migration network does not carry, and a firewall that keeps a node from rejoining Ceph.
 func (w *world) tryRoutes(ctx context.Context, t module.Target, routes []moves.Route) (module.Refusals, error) {
-	refusals, err := moves.TryRoutes(ctx, t, w.Site, routes, fmt.Sprintf("ignore = [%q]", gates.MigrationNetwork))
+	refusals, err := moves.TryRoutes(ctx, t, w.Site, routes, permit.List("ignore", gates.MigrationNetwork))
 	if err != nil || w.ceph == nil || !w.ceph.Firewall || !w.ceph.Answers || w.ceph.Conf == nil {
 		return refusals, err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -185,10 +186,10 @@ func (e emptying) taken() module.Refusals {
 	if ours || e.w.HA == nil || e.w.HA.Manager == nil || !slices.Contains(e.w.HA.Manager.Maintenance, e.node) || slices.Contains(e.args.Tolerate, e.node) {
 		return nil
 	}
-	return module.Refusals{{
+	return module.Refusals{permit.With(&module.Refusal{
 		Host: e.node, Gate: "drain " + e.node, Saw: "it was put into maintenance outside pxrun: someone may be working on it", Want: "a node that no one else is working on",
-		Look: "ha-manager status", Fix: "ha-manager crm-command node-maintenance disable " + e.node, Override: fmt.Sprintf("tolerate = [%q]", e.node),
-	}}
+		Look: "ha-manager status", Fix: "ha-manager crm-command node-maintenance disable " + e.node,
+	}, permit.List("tolerate", e.node))}
 }
 
 // leaveScript ends the maintenance of a node ($1) if it still is in it, and waits until the HA manager has done that.

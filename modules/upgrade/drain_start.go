@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/provision"
@@ -37,7 +38,8 @@ func (b blockArgs) stopping(p rolling.Proof) (ids []int) {
 func refuseToStop(ctx context.Context, t module.Target, ids []int) module.Refusals {
 	refusals := provision.StartRefusals(ctx, t, ids...)
 	for _, r := range refusals {
-		r.Gate, r.Override = "a guest could not start again", `ignore = ["`+gates.CannotStart+`"]`
+		r.Gate = "a guest could not start again"
+		permit.Offer(r, permit.List("ignore", gates.CannotStart))
 	}
 	return refusals
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -56,18 +57,18 @@ func confirmUpgraded(ctx context.Context, t module.Target, host string, ignore [
 		return context.Cause(ctx)
 	}
 	r := module.Reading{Gate: checkChecker, Saw: failures, Want: "no failure"}
-	override := fmt.Sprintf("ignore = [%q]", r.Gate)
+	override := permit.List("ignore", r.Gate)
 	var refusals module.Refusals
 	switch {
 	case failures == "":
 		r.OK, r.Saw = true, r.Want
 	case slices.Contains(ignore, r.Gate):
-		r.Override = override
+		r.Override = override.String()
 	default:
-		refusals = module.Refusals{{
+		refusals = module.Refusals{permit.With(&module.Refusal{
 			Host: host, Gate: host + " is healthy: " + r.Gate, Saw: r.Saw, Want: r.Want,
-			Look: "pve8to9", Fix: "resolve the cause, then resume", Override: override,
-		}}
+			Look: "pve8to9", Fix: "resolve the cause, then resume",
+		}, override)}
 	}
 	t.Record(host, r)
 	return asError(refusals)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -133,10 +134,11 @@ func (w *waiting) refusals(bad []gates.Verdict, limit time.Duration, stalled str
 		if v.Fix != "" {
 			fix = v.Fix + "; then resume"
 		}
-		override := strings.TrimPrefix(fmt.Sprintf("%s; or ignore = [%q]", v.Override, v.Gate), "; or ")
-		out = append(out, &module.Refusal{
-			Host: w.host, Gate: fmt.Sprintf("%s is healthy within %s: %s", w.host, humanize.Span(limit), v.Gate), Saw: saw, Want: v.Want, Look: v.Look, Fix: fix, Override: override,
-		})
+		override := permit.Join("; or ", v.Override, permit.List("ignore", v.Gate))
+		out = append(out, permit.With(&module.Refusal{
+			Host: w.host, Gate: fmt.Sprintf("%s is healthy within %s: %s", w.host, humanize.Span(limit), v.Gate),
+			Saw: saw, Want: v.Want, Look: v.Look, Fix: fix,
+		}, override))
 	}
 	return out
 }

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -49,7 +49,9 @@ func readPackagesOf(ctx context.Context, t module.Target, host string) (packages
 func refused(host, gate string, list packages.Objections) module.Refusals {
 	out := make(module.Refusals, len(list))
 	for i, o := range list {
-		out[i] = &module.Refusal{Host: host, Gate: gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Fix: o.Fix, Override: o.Override}
+		out[i] = permit.With(&module.Refusal{
+			Host: host, Gate: gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Fix: o.Fix,
+		}, o.Override)
 	}
 	return out
 }
@@ -127,16 +129,12 @@ func unsubscribed(host, gate string, s packages.State, l packages.Limits) module
 	if len(uris) == 0 {
 		return nil
 	}
-	var allowed []string // the override replaces the whole list
-	for _, uri := range slices.Compact(slices.Concat(l.Repositories, uris)) {
-		allowed = append(allowed, strconv.Quote(uri))
-	}
-	return module.Refusals{{
+	allowed := slices.Compact(slices.Concat(l.Repositories, uris)) // the override replaces the whole list
+	return module.Refusals{permit.With(&module.Refusal{
 		Host: host, Gate: gate, Saw: "there is no subscription key, so apt would get 401 Unauthorized from " + strings.Join(uris, ", "),
 		Want: "repositories that answer", Look: "pvesubscription get",
-		Fix:      "enter a subscription, or enable repositories that need none with the module repository: " + free(uris),
-		Override: "allow_repositories = [" + strings.Join(allowed, ", ") + "]: if a proxy supplies the credentials",
-	}}
+		Fix: "enter a subscription, or enable repositories that need none with the module repository: " + free(uris),
+	}, permit.List("allow_repositories", allowed...).Then(": if a proxy supplies the credentials"))}
 }
 
 // free are the arguments of the module repository that enable what needs no subscription.

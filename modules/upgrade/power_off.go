@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/power"
@@ -171,7 +172,8 @@ func (s *stopping) plan(ctx context.Context, t module.Target) ([]module.Change, 
 	c, silence := s.askCeph(ctx, t)
 	names, closed := s.closed(c, silence)
 	for _, r := range s.cannotStart(ctx, t) {
-		r.Gate, r.Override = stopGate, `ignore = ["cannot_start"]`
+		r.Gate = stopGate
+		permit.Offer(r, permit.List("ignore", "cannot_start"))
 		names, closed = append(names, "cannot_start"), append(closed, r)
 	}
 	for i, r := range closed {

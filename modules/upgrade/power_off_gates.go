@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/power"
@@ -27,7 +28,9 @@ func without(names, others []string) []string {
 func (s *stopping) closed(c *ceph.Cluster, silence error) (names []string, all module.Refusals) {
 	add := func(name, saw, want, look string) {
 		names = append(names, name)
-		all.Add(&module.Refusal{Gate: stopGate, Saw: saw, Want: want, Look: look, Override: fmt.Sprintf("ignore = [%q]", name)})
+		all.Add(permit.With(&module.Refusal{
+			Gate: stopGate, Saw: saw, Want: want, Look: look,
+		}, permit.List("ignore", name)))
 	}
 	if len(s.away) > 0 {
 		add("nodes", fmt.Sprintf("no answer from %s: %v", strings.Join(s.away, ", "), s.why), "all nodes answer", "pxrun status")
@@ -98,7 +101,8 @@ func askGates(ctx context.Context, all []module.Gate) module.Refusals {
 		if said, ok := errors.AsType[*module.Refusal](err); ok {
 			r = *said
 		}
-		r.Host, r.Gate, r.Fix, r.Override = g.Host, stopGate, "", `ignore = ["gates"]`
+		r.Host, r.Gate, r.Fix = g.Host, stopGate, ""
+		permit.Offer(&r, permit.List("ignore", "gates"))
 		r.Saw = fmt.Sprintf("the gate %q is closed: %s", g.Name, r.Saw)
 		return &r
 	})

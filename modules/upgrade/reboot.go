@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -166,7 +167,7 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 		refusals := alone(t, host)
 		if own := r.refuseOwn(ctx, t, host, s); own != nil {
 			if args.Mode != rebootMajor {
-				own.Override = `mode = "never", which restarts no node`
+				permit.Offer(own, permit.Set("mode", "never").Then(", which restarts no node"))
 			}
 			refusals = append(refusals, own)
 		}
@@ -352,7 +353,9 @@ func gateOptionsOf(ctx context.Context, t module.Target, host string, args reboo
 	others.Wait()
 	o.Noout, o.Stay, o.QuorumLoss = noout, append(left, args.Guests...), quorumLoss
 	if t.Block() == nil { // in a block, the drain decides which guests stay
-		o.StayOverride = "name each guest that may be shut down with the node: guests = [%q]"
+		o.StayOverride = func(sid string) permit.Permission {
+			return permit.List("guests", sid).After("name each guest that may be shut down with the node: ")
+		}
 	}
 	return o
 }

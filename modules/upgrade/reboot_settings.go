@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 )
 
@@ -20,11 +21,10 @@ func (s start) newSettingsSince() bool {
 // refuseMissed names the kernel settings that a node has come back without.
 func refuseMissed(s start) error {
 	all := slices.DeleteFunc(slices.Clone(s.Settings), func(d kernel.Difference) bool { return !missed(d) })
-	return &module.Refusal{
-		Saw:      "this run has restarted it, and these kernel settings are not in effect: " + kernel.List(all),
-		Want:     "running values that are the configured ones",
-		Look:     "cat /proc/cmdline; modprobe -c; journalctl -b -u systemd-modules-load",
-		Fix:      "remove the cause and restart the drained node manually; then pxrun resume",
-		Override: `decided = { "` + missedSettings + `" = "your reason" }`,
-	}
+	return permit.With(&module.Refusal{
+		Saw:  "this run has restarted it, and these kernel settings are not in effect: " + kernel.List(all),
+		Want: "running values that are the configured ones",
+		Look: "cat /proc/cmdline; modprobe -c; journalctl -b -u systemd-modules-load",
+		Fix:  "remove the cause and restart the drained node manually; then pxrun resume",
+	}, permit.Map("decided", missedSettings, "your reason"))
 }

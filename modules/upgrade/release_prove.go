@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
@@ -173,8 +174,8 @@ func (f filling) judgeDead(t module.Target, dead []deadGuest) error {
 	if g.Lock != "" {
 		cure = fmt.Sprintf("if no task is running on it, remove the lock (%s unlock %d) and %s", g.Kind.Tool(), g.ID, cure)
 	}
-	return module.Refusals{{
+	return module.Refusals{permit.With(&module.Refusal{
 		Host: f.node, Gate: "release " + f.node + " (" + gate + ")", Saw: strings.Join(sawOf(refused), "; "), Want: want, Look: look,
-		Fix: cure + ", then pxrun resume", Override: fmt.Sprintf("may_stop = [%q]", strconv.Itoa(g.ID)),
-	}}
+		Fix: cure + ", then pxrun resume",
+	}, permit.List("may_stop", strconv.Itoa(g.ID)))}
 }

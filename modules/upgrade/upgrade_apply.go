@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -264,7 +265,7 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 		}
 		// For a drained node that is no way on: drain and reboot have the same gate, without an override.
 		if v.Gate == gates.Quorum && !v.OK && v.Reading.Override == "" && !o.Empty {
-			v.Override = `ignore = ["quorum"]: corosync stops on this node for only a few seconds`
+			v.Override = permit.List("ignore", "quorum").Then(": corosync stops on this node for only a few seconds")
 		}
 		t.Record(host, v.Reading)
 		mine = append(mine, v)

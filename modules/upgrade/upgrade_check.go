@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -237,10 +238,9 @@ func lagRefusals(node string, lags []packages.Lag) module.Refusals {
 	if len(names) == 0 {
 		return nil
 	}
-	return module.Refusals{{
+	return module.Refusals{permit.With(&module.Refusal{
 		Host: node, Gate: checkGate, Saw: "it would end up with " + strings.Join(saw, ", "), Want: "the same versions on all nodes: guests cannot migrate to older ones",
-		Look:     "apt-cache policy " + names[0],
-		Fix:      "give all nodes the same repositories and pins, then apt-get update",
-		Override: fmt.Sprintf(`allow_different = ["%s"]`, strings.Join(names, `", "`)),
-	}}
+		Look: "apt-cache policy " + names[0],
+		Fix:  "give all nodes the same repositories and pins, then apt-get update",
+	}, permit.List("allow_different", names...))}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/prose"
 )
 
 // The values of Unknown.Status.
@@ -112,7 +113,7 @@ func (r *Report) host(at Place, h engine.HostPlan, redact func(string) string) b
 func differences(at Place, c module.Change, redact func(string) string) (all []Difference) {
 	// The ID of a change for the whole cluster may begin with whichever node has answered.
 	object, hosted := strings.CutPrefix(c.ID, c.Host+"/")
-	if hosted && at.Host == "" && slices.Contains(strings.FieldsFunc(c.Summary, isSeparator), c.Host) {
+	if hosted && at.Host == "" && prose.NamesItsHost(c) {
 		at.Host = c.Host
 	}
 	d := Difference{Place: at, Kind: Changed, Object: redact(object), Fix: redact(c.Summary)}
@@ -137,8 +138,6 @@ func differences(at Place, c module.Change, redact func(string) string) (all []D
 	}
 	return all
 }
-
-func isSeparator(r rune) bool { return strings.ContainsRune(" ,:;()", r) }
 
 // masked hides both values if one has a secret: the other is then likely to have its predecessor, which no redactor knows.
 func masked(name, declared, found string, redact func(string) string) (string, string) {

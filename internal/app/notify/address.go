@@ -24,7 +24,7 @@ type destination struct {
 	send  sendFunc
 }
 
-// withoutAuthority matches a URL that has no host, and so may lack the two slashes: "teams:?host=…", "pagerduty:/KEY".
+// withoutAuthority matches a URL that has neither a host nor the two slashes: "teams:?host=…", "pagerduty:/KEY".
 var withoutAuthority = lazy.Compile(`^([A-Za-z]+):(\?|/[^/])`)
 
 // resolve reads a URL. Its error has the cause and the form to write, and no secret.

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/internal/plan/prose"
 )
 
 // Services limit the size of a message, so lists and errors are shortened.
@@ -111,7 +112,7 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 				}
 				cause := " on " + h.Host + ": " + gist(strings.TrimPrefix(h.Error, h.Host+": "))
 				told := slices.ContainsFunc(causes, func(earlier string) bool { return strings.HasSuffix(earlier, cause) })
-				if !told && (len(causes) == 0 || !strings.HasPrefix(h.Error, "not planned: ")) {
+				if !told && (len(causes) == 0 || !prose.IsNotPlanned(h.Error)) {
 					causes = append(causes, step.Step+cause)
 				}
 			}

@@ -114,7 +114,8 @@ func (d *decoder) secretText(f *Field, v cty.Value, into reflect.Value, path cty
 		return
 	}
 	if v.Type() != cty.String || v.IsNull() {
-		d.report(path, diag.WrongType, "%s must be %s, not %s.", d.subject(path), article(f.typeName(into.Type())), describe(v))
+		d.report(path, diag.WrongType, "%s must be %s, not %s.", d.subject(path), article(f.typeName(into.Type())),
+			describe(v))
 		return
 	}
 	if kindOf(into.Type()) == kindText {
@@ -146,7 +147,8 @@ func (d *decoder) scalar(f *Field, k kind, v cty.Value, into reflect.Value, path
 		if len(f.OneOf) > 0 && v.Type().IsPrimitiveType() {
 			hint = " Did you mean one of " + strings.Join(f.OneOf, ", ") + "?"
 		}
-		d.report(path, diag.WrongType, "%s must be %s, not %s.%s", d.subject(path), article(f.typeName(into.Type())), describe(v), hint)
+		d.report(path, diag.WrongType, "%s must be %s, not %s.%s", d.subject(path), article(f.typeName(into.Type())),
+			describe(v), hint)
 		return
 	}
 	wrong := ""

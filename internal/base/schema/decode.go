@@ -92,13 +92,16 @@ func (d *decoder) attributes(v cty.Value, path cty.Path, wanted, shape string) (
 	case whole.IsNull():
 		return nil, true
 	case secret.Is(cty.True.WithMarks(marks)):
-		d.report(path, diag.PlainSecret, "%s is secret as a whole, its names included, which would be shown. Only its values may be secret.", d.subject(path))
+		d.report(path, diag.PlainSecret,
+			"%s is secret as a whole, its names included, which would be shown. Only its values may be secret.",
+			d.subject(path))
 		return nil, false
 	case !whole.IsKnown():
 		d.report(path, NotKnown, "The value is known only after earlier tasks have run.")
 		return nil, false
 	case !t.IsObjectType() && !t.IsMapType():
-		d.report(path, diag.WrongType, "%s must be %s, not %s. Write it in braces: %s.", d.subject(path), wanted, describe(whole), shape)
+		d.report(path, diag.WrongType, "%s must be %s, not %s. Write it in braces: %s.", d.subject(path), wanted,
+			describe(whole), shape)
 		return nil, false
 	}
 	attrs := make(map[string]cty.Value, whole.LengthInt())
@@ -191,7 +194,8 @@ func (d *decoder) elements(v cty.Value, path cty.Path) ([]cty.Value, bool) {
 		d.report(path, NotKnown, "The value is known only after earlier tasks have run.")
 		return nil, false
 	case !t.IsTupleType() && !t.IsListType() && !t.IsSetType():
-		d.report(path, diag.WrongType, "%s must be a list, not %s. Write it in brackets: [ … ].", d.subject(path), describe(whole))
+		d.report(path, diag.WrongType, "%s must be a list, not %s. Write it in brackets: [ … ].", d.subject(path),
+			describe(whole))
 		return nil, false
 	}
 	var list []cty.Value

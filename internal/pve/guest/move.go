@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
 // Way is how a guest goes to another node.
@@ -62,7 +64,9 @@ type Reason struct {
 	// Repair, if set, is Fix for those who do not choose the target.
 	Repair string
 	// Override is the argument that permits it.
-	Override string
+	Override permit.Permission
+	// Ignorable says that Options.Ignore can lift it.
+	Ignorable bool
 }
 
 // orElsewhere adds another target to the remedy.
@@ -228,7 +232,9 @@ func (d *decision) identity() {
 			fmt.Sprintf("wait for the task; pxrun never removes a lock. If no task is running: %s unlock %d", d.g.Kind.Tool(), d.g.ID))
 	}
 	if d.running && d.g.Kind == CT && !d.o.Restart {
-		d.no(NeedsRestart, "it is a running container: containers cannot move live", "permission to shut it down, move it and start it again", fmt.Sprintf("pct status %d", d.g.ID), "").Override = "restart = true"
+		d.no(NeedsRestart, "it is a running container: containers cannot move live",
+			"permission to shut it down, move it and start it again", fmt.Sprintf("pct status %d", d.g.ID),
+			"").Override = permit.Set("restart", true)
 	}
 	if d.running && d.g.Kind == VM && d.g.Clipboard {
 		d.note(ClipboardNotLive, "it uses the VNC clipboard: with machine versions older than 10.1 it does not move live")
@@ -293,7 +299,8 @@ func (d *decision) devices() {
 		nodes := d.s.Mappings[device.Mapping]
 		switch {
 		case !slices.Contains(nodes, d.to):
-			d.no(MappingMissing, fmt.Sprintf("%s is mapped as %s, which %s does not have", device.Key, device.Mapping, d.to), "a mapping for "+d.to, "cat /etc/pve/mapping/*.cfg",
+			d.no(MappingMissing, fmt.Sprintf("%s is mapped as %s, which %s does not have", device.Key, device.Mapping,
+				d.to), "a mapping for "+d.to, "cat /etc/pve/mapping/*.cfg",
 				"add it").orElsewhere()
 		case d.running && !d.s.LiveMappings[device.Mapping]:
 			d.no(LocalDevice, fmt.Sprintf("%s is a mapped device: with it a machine is not moved while it runs", device.Key), "no such device, or a machine that is stopped", d.show(), "stop it first")

@@ -60,7 +60,10 @@ func ParsePreconditions(body string, exit int) Preconditions {
 		}
 		return Preconditions{Refused: said}
 	}
-	p := Preconditions{Running: strings.Trim(string(raw.Running), `"`) == "1", Not: map[string][]Obstacle{}, LocalResources: raw.Resources}
+	p := Preconditions{
+		Running: strings.Trim(string(raw.Running), `"`) == "1", Not: map[string][]Obstacle{},
+		LocalResources: raw.Resources,
+	}
 	for node, why := range raw.Not {
 		if why == nil {
 			continue
@@ -69,7 +72,8 @@ func ParsePreconditions(body string, exit int) Preconditions {
 			p.Not[node] = append(p.Not[node], Obstacle{StorageMissing, "storage " + s + " is not available there"})
 		}
 		for _, r := range why.Resources {
-			p.Not[node] = append(p.Not[node], Obstacle{MappingMissing, "the mapped device " + r + " is not available there"})
+			p.Not[node] = append(p.Not[node],
+				Obstacle{MappingMissing, "the mapped device " + r + " is not available there"})
 		}
 		for _, h := range why.HA {
 			saw := fmt.Sprintf("%s keeps it away by a rule (%s)", h.SID, h.Cause)

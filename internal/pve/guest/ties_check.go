@@ -5,10 +5,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-)
 
-// IgnoreOptionsArgument is the argument that fills Options.Ignore.
-const IgnoreOptionsArgument = "ignore_options"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+)
 
 // ties checks what the guest's options ask of the target. For a guest that does not run, only what binds it to its node
 // is a reason; the rest are notes.
@@ -22,7 +21,8 @@ func (d *decision) ties() {
 		switch {
 		case r.Saw == "":
 		case d.running || t.need == needOwnDevice || t.need == needOwnFolder:
-			r.Look, r.Override = d.show(), fmt.Sprintf("%s = [%q]", IgnoreOptionsArgument, own)
+			r.Look, r.Override = d.show(), permit.List("ignore_options", own)
+			r.Ignorable = true
 			d.m.Reasons = append(d.m.Reasons, r)
 		case t.need != needStop:
 			d.note(r.Code, r.Saw)

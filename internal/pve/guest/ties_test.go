@@ -93,7 +93,7 @@ func TestWhatOptionsAskOfTheTarget(t *testing.T) {
 		}
 		require.NotEmpty(t, m.Reasons, tt.saw)
 		require.Contains(t, m.Reasons[0].Saw, tt.saw)
-		if _, name, ok := strings.Cut(m.Reasons[0].Override, `"`); ok {
+		if _, name, ok := strings.Cut(m.Reasons[0].Override.String(), `"`); ok {
 			o.Ignore = []string{strings.TrimSuffix(name, `"]`)}
 			require.Empty(t, CanMove(s, tt.guest, "pve2", o).Reasons, "the override that is named lets it pass")
 		}

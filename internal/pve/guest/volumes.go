@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
@@ -113,7 +114,8 @@ func (d *decision) usable(name, node, volume string) (config.Section, bool) {
 	case s.Is("disable"):
 		d.no(StorageMissing, fmt.Sprintf("storage %s of %s is disabled", name, volume), "an enabled one", look, "set target_storage")
 	case !d.there(s, node):
-		d.no(StorageMissing, fmt.Sprintf("storage %s of %s is not available on %s", name, volume, node), "a storage of both nodes", look,
+		d.no(StorageMissing, fmt.Sprintf("storage %s of %s is not available on %s", name, volume, node),
+			"a storage of both nodes", look,
 			"set target_storage").orElsewhere()
 	default:
 		return s, true
@@ -144,7 +146,8 @@ func (d *decision) local(v Volume, from config.Section) {
 		d.no(ForeignVolume, fmt.Sprintf("%s belongs to guest %s", v.File, owner[1]), "volumes of its own", d.show(), "")
 	}
 	if !d.o.LocalDisks && !v.CloudInit && (live && !v.Unused && !v.Detached || d.g.ByHA()) {
-		d.no(LocalDisk, fmt.Sprintf("%s (%s) is on the local storage %s", v.File, FormatBytes(v.Size), v.Storage), "permission to copy it over the network", d.show(), "").Override = "with_local_disks = true"
+		d.no(LocalDisk, fmt.Sprintf("%s (%s) is on the local storage %s", v.File, FormatBytes(v.Size), v.Storage),
+			"permission to copy it over the network", d.show(), "").Override = permit.Set("with_local_disks", true)
 	}
 	d.m.Copied = append(d.m.Copied, v)
 }
@@ -193,14 +196,15 @@ func (d *decision) hardware() {
 	}
 	for _, bridge := range d.g.Bridges {
 		if !slices.Contains(to.Interfaces, bridge) {
-			d.no(BridgeMissing, fmt.Sprintf("%s has no bridge %s", d.to, bridge), "the bridges of its network cards", "ip link show "+bridge,
+			d.no(BridgeMissing, fmt.Sprintf("%s has no bridge %s", d.to, bridge), "the bridges of its network cards",
+				"ip link show "+bridge,
 				"create the bridge").orElsewhere()
 		}
 	}
 	if free := to.Memory - to.Kept - d.committed(d.to) - d.o.Promised; d.g.Memory > free && !d.o.Overcommit {
 		d.no(MemoryShort, fmt.Sprintf("%s has %s of %s left beside the guests that it runs, %s short", d.to, FormatBytes(max(free, 0)), FormatBytes(to.Memory-to.Kept), FormatBytes(d.g.Memory-max(free, 0))),
 			"its configured memory, "+FormatBytes(d.g.Memory), "pvesh get /cluster/resources --type vm",
-			"free memory there").orElsewhere().Override = "overcommit = true"
+			"free memory there").orElsewhere().Override = permit.Set("overcommit", true)
 	}
 	from := d.s.Nodes[d.g.Node]
 	d.machine(from, to)

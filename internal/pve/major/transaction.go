@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
@@ -43,7 +44,7 @@ func JudgeUpgrade(s packages.State, r Relations, l packages.Limits, options []st
 	if open := slices.DeleteFunc(removals.Manual, func(name string) bool { return slices.Contains(l.Removals, name) }); len(open) > 0 {
 		out = append(out, packages.Objection{
 			Saw: "apt would remove manually installed packages that nothing replaces: " + strings.Join(open, ", "), Want: "no unapproved removals", Look: look,
-			Override: fmt.Sprintf(`allow_removals = ["%s"]`, strings.Join(withWords(l.Removals, open...), `", "`)),
+			Override: permit.List("allow_removals", withWords(l.Removals, open...)...),
 		})
 	}
 	return out

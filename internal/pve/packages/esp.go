@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
@@ -84,7 +85,9 @@ func (s State) espSpace(l Limits) Objections {
 		if e.Free >= 0 && e.Free < need {
 			out = append(out, Objection{
 				About: "space", Saw: fmt.Sprintf("%s free on the EFI system partition %s", Bytes(e.Free), e.UUID), Want: Bytes(need) + " for the new kernel and its initramfs",
-				Look: "proxmox-boot-tool status; proxmox-boot-tool kernel list", Fix: "purge an old kernel and run proxmox-boot-tool refresh", Override: fmt.Sprintf("min_free_boot = %d", bootLimitFor(e.Free)),
+				Look:     "proxmox-boot-tool status; proxmox-boot-tool kernel list",
+				Fix:      "purge an old kernel and run proxmox-boot-tool refresh",
+				Override: permit.Set("min_free_boot", bootLimitFor(e.Free)),
 			})
 		}
 	}

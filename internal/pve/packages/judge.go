@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -24,8 +25,9 @@ type Limits struct {
 // Objection is why an upgrade must not begin.
 type Objection struct {
 	// About is sources, dpkg, release, removals, holds, space or kernel.
-	About                          string
-	Saw, Want, Look, Fix, Override string
+	About                string
+	Saw, Want, Look, Fix string
+	Override             permit.Permission
 }
 
 // Objections are all that is said against an upgrade.
@@ -106,7 +108,7 @@ func (s State) sources(l Limits) Objections {
 				About: "sources", Saw: fmt.Sprintf("%s has suite %s (%s), and this host is Debian %s", e.File, suite, e.Address(), s.OS.Codename),
 				Want: "repositories of the installed release only", Look: "apt-cache policy; grep -r . " + e.File,
 				Fix:      "disable that repository: a new release is not a minor upgrade. " + majorPath(major),
-				Override: fmt.Sprintf("allow_repositories = [%q]", e.Address()),
+				Override: permit.List("allow_repositories", e.Address()),
 			})
 		}
 		ours = ours || slices.Contains(e.Types, "deb") && (e.Product() == "pve" || l.accepts(e))
@@ -114,7 +116,9 @@ func (s State) sources(l Limits) Objections {
 	if s.IsNode() && !ours {
 		out = append(out, Objection{
 			About: "sources", Saw: "no repository of Proxmox VE is enabled", Want: "one: without it an upgrade keeps Proxmox VE back, or removes parts of it",
-			Look: "apt-get update; apt-cache policy pve-manager", Fix: `enable one with the module repository: pve = "no-subscription"`, Override: `allow_repositories = ["ADDRESS"]: for a mirror of your own`,
+			Look:     "apt-get update; apt-cache policy pve-manager",
+			Fix:      `enable one with the module repository: pve = "no-subscription"`,
+			Override: permit.List("allow_repositories", "ADDRESS").Then(": for a mirror of your own"),
 		})
 	}
 	return out
@@ -230,7 +234,7 @@ func (s State) removals(l Limits) Objections {
 	if len(others) > 0 {
 		out = append(out, Objection{
 			About: "removals", Saw: "apt would remove " + strings.Join(others, ", "), Want: "no unapproved removals", Look: simulate,
-			Override: fmt.Sprintf(`allow_removals = ["%s"]`, strings.Join(others, `", "`)),
+			Override: permit.List("allow_removals", others...),
 		})
 	}
 	return out
@@ -248,7 +252,8 @@ func (s State) holds(l Limits) Objections {
 	}
 	return Objections{{
 		About: "holds", Saw: "on hold: " + strings.Join(wrong, ", "), Want: "no part of Proxmox VE on hold: the others would be upgraded past it",
-		Look: "apt-mark showhold", Fix: "apt-mark unhold " + strings.Join(wrong, " "), Override: fmt.Sprintf(`hold = ["%s"]`, strings.Join(wrong, `", "`)),
+		Look: "apt-mark showhold", Fix: "apt-mark unhold " + strings.Join(wrong, " "),
+		Override: permit.List("hold", wrong...),
 	}}
 }
 
@@ -267,13 +272,14 @@ func (s State) space(l Limits) Objections {
 	if root.Free < need {
 		out = append(out, Objection{
 			About: "space", Saw: fmt.Sprintf("%s free at /", Bytes(root.Free)), Want: Bytes(need), Look: "df -h /", Fix: "free up space (apt-get clean, old logs)",
-			Override: fmt.Sprintf("min_free_root = %d", limitFor(root.Free-(need-l.FreeRoot))),
+			Override: permit.Set("min_free_root", limitFor(root.Free-(need-l.FreeRoot))),
 		})
 	}
 	if need := max(l.FreeBoot, s.kernelSpace(l)); boot.Mount != "" && boot.Free < need {
 		out = append(out, Objection{
 			About: "space", Saw: fmt.Sprintf("%s free at /boot", Bytes(boot.Free)), Want: Bytes(need) + " for a kernel and its initramfs", Look: "df -h /boot; ls /boot",
-			Fix: "remove a kernel that is neither running nor the newest (apt-get purge its package)", Override: fmt.Sprintf("min_free_boot = %d", bootLimitFor(boot.Free)),
+			Fix:      "remove a kernel that is neither running nor the newest (apt-get purge its package)",
+			Override: permit.Set("min_free_boot", bootLimitFor(boot.Free)),
 		})
 	}
 	return out

@@ -135,8 +135,8 @@ func TestObjections(t *testing.T) {
 				require.NotEmpty(t, o.About)
 				require.NotEmpty(t, o.Want)
 				require.NotEmpty(t, o.Look)
-				require.NotEmpty(t, o.Fix+o.Override)
-				said = append(said, o.Saw+" | "+o.Want+" | "+o.Fix+" | "+o.Override)
+				require.NotEmpty(t, o.Fix+o.Override.String())
+				said = append(said, o.Saw+" | "+o.Want+" | "+o.Fix+" | "+o.Override.String())
 			}
 			if c.wants == nil {
 				require.Empty(t, said)

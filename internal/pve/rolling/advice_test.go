@@ -49,8 +49,8 @@ func TestEveryRefusalOfAMoveNamesAPolicyThatWorks(t *testing.T) {
 			require.NotEmpty(t, blocks, name)
 			for _, b := range blocks {
 				require.False(t, strings.HasSuffix(b.Fix, "target"), "a drain takes no target: %s", b.Fix)
-				require.Regexp(t, advised, b.Override, name)
-				for _, m := range advised.FindAllStringSubmatch(b.Override, -1) {
+				require.Regexp(t, advised, b.Override.String(), name)
+				for _, m := range advised.FindAllStringSubmatch(b.Override.String(), -1) {
 					s := w.s
 					switch m[1] {
 					case "containers":
@@ -64,5 +64,28 @@ func TestEveryRefusalOfAMoveNamesAPolicyThatWorks(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestAdviceOnPolicies(t *testing.T) {
+	for _, c := range []struct {
+		moveBy, stayBy Policy
+		permanent      bool
+		fix, override  string
+	}{
+		{"", "", false, "repair", ""},
+		{"", Shutdown, false, "repair", `guests = { "101" = "shutdown", "100" = "leave" }`},
+		{"", Shutdown, true, "repair; or shut it down yourself and plan again", ""},
+		{"", Leave, true, "repair", "stop it yourself and plan again"},
+		{
+			MigrateWithDisks, Shutdown, true, "repair",
+			`policy = "migrate_with_disks", which copies them over the network, or shut it down yourself and plan again`,
+		},
+	} {
+		l := leaving{plan: Plan{ID: 101}, named: map[int]Policy{100: Leave, 101: Migrate}, permanent: c.permanent}
+		b := Block{Fix: "repair", moveBy: c.moveBy, stayBy: c.stayBy}
+		l.advise(&b)
+		require.Equal(t, c.fix, b.Fix)
+		require.Equal(t, c.override, b.Override.String())
 	}
 }

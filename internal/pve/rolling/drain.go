@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -101,14 +101,18 @@ func (m *sim) sort(i int) leaving {
 	switch suspended := slices.Contains(m.s.Suspended, r.ID); {
 	case r.named && r.policy == Refuse:
 		l.fixed = true
-		l.block(Block{Gate: GuestGate, Saw: "its policy is block, and it runs", Want: "a guest that can leave this node, or is stopped", Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Fix: "move or stop it yourself", Override: shutIt})
+		l.block(Block{
+			Gate: GuestGate, Saw: "its policy is block, and it runs",
+			Want: "a guest that can leave this node, or is stopped",
+			Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Fix: "move or stop it yourself", stayBy: Shutdown,
+		})
 	case m.single():
 		m.alone(&l)
 	case suspended && r.policy != Shutdown && r.policy != Leave:
 		l.fixed = true
 		l.block(Block{
 			Gate: HAGate, Saw: "an earlier drain has suspended HA for it, and its policy is now " + string(r.policy), Want: "the policy shutdown or leave",
-			Look: "ha-manager config", Fix: "pxrun release " + p.From + " first", Override: shutIt,
+			Look: "ha-manager config", Fix: "pxrun release " + p.From + " first", stayBy: Shutdown,
 		})
 	case (r.named || suspended) && r.policy == Shutdown:
 		m.stop(&l, "its policy is shutdown")
@@ -137,13 +141,7 @@ func (m *sim) read(at int) bool {
 
 func (l *leaving) block(b Block) {
 	b.Node, b.Guest = l.plan.From, l.plan.Guest
-	if l.permanent && b.Override == shutIt {
-		b.Fix, b.Override = strings.TrimPrefix(b.Fix+"; or "+permanentAdvice.Replace(shutIt), "; or "), ""
-	} else if l.permanent {
-		b.Override = permanentAdvice.Replace(b.Override)
-	}
-	b.Override = strings.ReplaceAll(b.Override, theID, fmt.Sprintf("%q", fmt.Sprint(l.plan.ID)))
-	b.Fix, b.Override = withPolicies(b.Fix, l.named), withPolicies(b.Override, l.named)
+	l.advise(&b)
 	l.plan.Fate, l.plan.To = Blocked, ""
 	l.plan.Blocks = append(l.plan.Blocks, b)
 	if l.plan.Why == "" {
@@ -162,7 +160,7 @@ func (m *sim) stop(l *leaving, why string) {
 		l.block(Block{
 			Gate: GuestGate, Saw: "it is " + r.Status + ", and cannot be shut down", Want: "a VM that runs or is stopped",
 			Look: fmt.Sprintf("qm status %d", r.ID), Fix: fmt.Sprintf("qm resume %[1]d, or hibernate it: qm suspend %[1]d --todisk 1", r.ID),
-			Override: leaveIt,
+			stayBy: Leave,
 		})
 		return
 	}
@@ -238,7 +236,8 @@ func (m *sim) fall(l *leaving, blocks []Block) {
 		for _, b := range blocks {
 			if b.Code == guest.OlderTarget && m.places[m.guests[l.i].at].drained {
 				// No other node can be upgraded first while this one is out.
-				b.Fix, b.Override = "stop the machine until "+l.plan.From+" is finished: live migrations go to newer versions only", shutIt
+				b.Fix = "stop the machine until " + l.plan.From + " is finished: live migrations go to newer versions only"
+				b.offerOnlyShutdown()
 			}
 			l.block(m.guests[l.i].withWayOn(b, blocks))
 		}
@@ -250,16 +249,17 @@ func (r *resident) withWayOn(b Block, all []Block) Block {
 	// No policy lets a container restart and copy its disks, and one permission does not lift another reason.
 	others := slices.ContainsFunc(all, func(o Block) bool { return o.Code != b.Code })
 	permits := b.Code == guest.LocalDisk || b.Code == guest.NeedsRestart
+	offered := !b.Override.IsZero() || b.stayBy != ""
 	switch {
 	case b.Code == guest.InHAError, b.Code == guest.HADisarmed:
 		return b // a shutdown needs the HA manager too
-	case b.Override == "", permits && others, b.Code == guest.LocalDisk && r.Kind == guest.CT:
-		b.Override = shutIt
+	case !offered, permits && others, b.Code == guest.LocalDisk && r.Kind == guest.CT:
+		b.offerOnlyShutdown()
 	case b.Code == guest.NeedsRestart && r.named: // its own policy counts before containers
-		b.Override = restartIt + ", or " + shutIt
+		b.Override, b.moveBy, b.stayBy = permit.Permission{}, RestartContainer, Shutdown
 	}
-	if r.Paused() { // it cannot be shut down
-		b.Override = strings.ReplaceAll(b.Override, shutIt, leaveIt)
+	if r.Paused() && b.stayBy == Shutdown { // it cannot be shut down
+		b.stayBy = Leave
 	}
 	return b
 }
@@ -282,7 +282,7 @@ func (m *sim) byManager(all []leaving) {
 		if to < 0 {
 			m.fall(l, []Block{{
 				Gate: HAGate, Saw: "the HA manager has no target for it: " + why + "; it would stay on the node", Want: "a node that its rules allow",
-				Look: "ha-manager rules config; ha-manager status", Fix: "change the rules", Override: shutIt,
+				Look: "ha-manager rules config; ha-manager status", Fix: "change the rules", stayBy: Shutdown,
 			}})
 			continue
 		}
@@ -304,7 +304,9 @@ func (m *sim) byManager(all []leaving) {
 				Gate: MemoryGate, Code: guest.MemoryShort, ShortBytes: short,
 				Saw: fmt.Sprintf("it needs %s of memory, and the HA manager would put it on %s: %s",
 					guest.FormatBytes(r.Memory), p.name, p.memoryLeft()),
-				Want: "a node with enough memory for it", Look: "pvesh get /cluster/resources --type vm", Fix: "set a node affinity for another node, or crs: ha=static", Override: "overcommit = true",
+				Want: "a node with enough memory for it", Look: "pvesh get /cluster/resources --type vm",
+				Fix:      "set a node affinity for another node, or crs: ha=static",
+				Override: permit.Set("overcommit", true),
 			})
 		}
 		if len(blocks) > 0 {
@@ -315,52 +317,41 @@ func (m *sim) byManager(all []leaving) {
 	}
 }
 
-// ID stands for that of the guest in what is said of its policy.
-const (
-	theID     = `"ID"`
-	shutIt    = `guests = { ` + theID + ` = "shutdown" }`
-	restartIt = `guests = { ` + theID + ` = "restart_container" }`
-	leaveIt   = `guests = { ` + theID + ` = "leave" }: the reboot powers it off, and it is started afterwards`
-	copyIt    = `guests = { ` + theID + ` = "migrate_with_disks" }`
-)
-
-// permanentAdvice is for a node that does not come back, where nothing would start a guest again.
-var permanentAdvice = strings.NewReplacer(
-	shutIt, "shut it down yourself and plan again",
-	leaveIt, "stop it yourself and plan again",
-	copyIt, `policy = "migrate_with_disks"`,
-)
-
-// policyAdvice replaces the advice for a single migration where a guest policy offers more.
-var policyAdvice = map[guest.Code]struct{ fix, override string }{
-	guest.LocalDisk:         {"", copyIt + ", which copies them over the network, or " + shutIt},
-	guest.NeedsRestart:      {"", `containers = "restart_container", or ` + shutIt},
-	guest.LocalDevice:       {"remove the devices from its config", shutIt},
-	guest.HasSnapshot:       {"remove the snapshot", shutIt},
-	guest.StorageMissing:    {"make the storage available on another node, or move or remove the volume", shutIt},
-	guest.StorageContent:    {"add the content type to the storage, or move the volume", shutIt},
-	guest.LocalPath:         {"", shutIt},
-	guest.StorageKind:       {"move the disk first: move_disk", shutIt},
-	guest.MoveRefused:       {"resolve what Proxmox VE reports", shutIt},
-	guest.TargetLacks:       {"give it a node that can run it, or change its config", shutIt},
-	guest.MappingMissing:    {"add the device of another node to the mapping, if it migrates live", shutIt},
-	guest.BridgeMissing:     {"create the bridge on another node", shutIt},
-	guest.NotReplicated:     {"replicate it to a node that is in service", shutIt},
-	guest.PreconditionsSaid: {"resolve what Proxmox VE reports", shutIt},
-	guest.NoTarget:          {"bring another node into service", shutIt},
-	guest.ForeignVolume:     {"detach the volume, or give it to this guest", shutIt},
-	guest.StateUnknown:      {"plan again when that is known", shutIt},
-	guest.CPUDiffers:        {"give it a portable cpu type and restart it", shutIt},
+// policyRemedies replace the advice for a single migration where a guest policy offers more.
+var policyRemedies = map[guest.Code]string{
+	guest.LocalDisk:         "",
+	guest.NeedsRestart:      "",
+	guest.LocalDevice:       "remove the devices from its config",
+	guest.HasSnapshot:       "remove the snapshot",
+	guest.StorageMissing:    "make the storage available on another node, or move or remove the volume",
+	guest.StorageContent:    "add the content type to the storage, or move the volume",
+	guest.LocalPath:         "",
+	guest.StorageKind:       "move the disk first: move_disk",
+	guest.MoveRefused:       "resolve what Proxmox VE reports",
+	guest.TargetLacks:       "give it a node that can run it, or change its config",
+	guest.MappingMissing:    "add the device of another node to the mapping, if it migrates live",
+	guest.BridgeMissing:     "create the bridge on another node",
+	guest.NotReplicated:     "replicate it to a node that is in service",
+	guest.PreconditionsSaid: "resolve what Proxmox VE reports",
+	guest.NoTarget:          "bring another node into service",
+	guest.ForeignVolume:     "detach the volume, or give it to this guest",
+	guest.StateUnknown:      "plan again when that is known",
+	guest.CPUDiffers:        "give it a portable cpu type and restart it",
 }
 
 func blockOf(r guest.Reason) Block {
 	b := Block{Gate: GuestGate, Code: r.Code, Saw: r.Saw, Want: r.Want, Look: r.Look, Fix: r.Fix, Override: r.Override}
-	if strings.HasPrefix(r.Override, guest.IgnoreOptionsArgument) {
-		b.Override += ", or " + shutIt
-	} else if a, ok := policyAdvice[r.Code]; ok {
-		b.Fix, b.Override = a.fix, a.override
+	if r.Ignorable {
+		b.stayBy = Shutdown
+	} else if fix, ok := policyRemedies[r.Code]; ok {
+		b.Fix = fix
+		b.offerOnlyShutdown()
 	}
 	switch r.Code {
+	case guest.LocalDisk:
+		b.moveBy = MigrateWithDisks
+	case guest.NeedsRestart:
+		b.Override = permit.Set("containers", string(RestartContainer))
 	case guest.StateUnknown:
 		b.Gate = UnknownGate
 	case guest.InHAError, guest.HADisarmed:

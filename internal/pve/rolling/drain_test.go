@@ -69,7 +69,7 @@ func TestWhatBecomesOfAGuest(t *testing.T) {
 				require.Equal(t, "pve1: "+g.Guest+": "+tt.why, p.Blocks[0].String())
 				require.NotEmpty(t, p.Blocks[0].Want)
 				require.NotEmpty(t, p.Blocks[0].Look)
-				require.NotEmpty(t, p.Blocks[0].Fix+p.Blocks[0].Override)
+				require.NotEmpty(t, p.Blocks[0].Fix+p.Blocks[0].Override.String())
 			}
 		})
 	}

@@ -49,7 +49,7 @@ func TestMachineOnAHalfUpgradedNodeIsRefusedWithAWayOut(t *testing.T) {
 		w.s.Site.Nodes["pve3"].QEMU = "10.1.2-1"
 		p := w.prove()
 		require.Equal(t, "pve3", p.Order[0])
-		require.Equal(t, `guests = { "103" = "shutdown" }`, p.Blocks[0].Override)
+		require.Equal(t, `guests = { "103" = "shutdown" }`, p.Blocks[0].Override.String())
 		w.s.Policies.Guests = map[int]Policy{103: Shutdown}
 		require.Empty(t, w.prove().Blocks)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
@@ -60,9 +61,9 @@ func (m *sim) lacksNumber(one *Node) *Block {
 	if i := slices.IndexFunc(m.counted, func(name string) bool { return slices.Contains(m.s.Drained, name) }); i >= 0 {
 		fix = "a drain has left " + m.counted[i] + " out of service: resume or release that run (pxrun status names it)"
 	}
-	override := ""
+	var override permit.Permission
 	if len(m.counted) > 0 {
-		override = `tolerate = ["` + strings.Join(m.counted, `", "`) + `"]`
+		override = permit.List("tolerate", m.counted...)
 	}
 	return &Block{
 		Gate: AwayGate, Saw: strings.Join(saw, "; "), Want: fmt.Sprintf("at most %d out of service at a time", m.limit(one)),
@@ -138,7 +139,7 @@ func (m *sim) cephAtLarge() []Block {
 		add(c.Dirty, "all placement groups active and clean", "ceph -s", "wait until they are")
 	}
 	for _, complaint := range c.Complaints {
-		override := fmt.Sprintf("ceph_accept = [%q]", ceph.AcceptWord(complaint.Check))
+		override := permit.List("ceph_accept", ceph.AcceptWord(complaint.Check))
 		if i := slices.IndexFunc(blocks, func(b Block) bool { return b.Override == override }); i >= 0 {
 			blocks[i].Saw += "; " + complaint.String()
 			continue

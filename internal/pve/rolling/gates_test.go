@@ -68,9 +68,16 @@ func TestCephWhileANodeIsAway(t *testing.T) {
 		}, "no Ceph daemons", []string{"pve2: without pve2, only 1 of 2 monitors would be left, 1 short", "pve3: without pve3, only 1 of 2 monitors would be left, 1 short"}},
 		"nothing is known": {func(c *Ceph) { c.Unknown = "the monitors did not answer" }, "", []string{"the state of Ceph is not known: the monitors did not answer"}},
 		"not clean":        {func(c *Ceph) { c.Dirty = "placement groups: 3 active+undersized" }, "2 of 3 monitors left, may stop", []string{"placement groups: 3 active+undersized"}},
-		"it complains":     {func(c *Ceph) { c.Complaints = []ceph.Complaint{{Check: "POOL_FULL", Message: "1 pool full"}} }, "2 of 3 monitors left, may stop", []string{"Ceph reports: POOL_FULL: 1 pool full"}},
+		"it complains": {func(c *Ceph) {
+			c.Complaints = []ceph.Complaint{
+				{Check: "POOL_FULL", Message: "1 pool full"},
+			}
+		}, "2 of 3 monitors left, may stop", []string{"Ceph reports: POOL_FULL: 1 pool full"}},
 		"old keys": {func(c *Ceph) {
-			c.Complaints = []ceph.Complaint{{Check: "AUTH_INSECURE_KEYS_ALLOWED", Message: "a"}, {Check: "AUTH_INSECURE_SERVICE_TICKETS", Message: "b"}}
+			c.Complaints = []ceph.Complaint{
+				{Check: "AUTH_INSECURE_KEYS_ALLOWED", Message: "a"},
+				{Check: "AUTH_INSECURE_SERVICE_TICKETS", Message: "b"},
+			}
 		}, "2 of 3 monitors left, may stop", []string{"Ceph reports: AUTH_INSECURE_KEYS_ALLOWED: a; AUTH_INSECURE_SERVICE_TICKETS: b"}},
 		"OSDs are down":         {func(c *Ceph) { c.Down = []int{4, 5} }, "2 of 3 monitors left, may stop", []string{"down: osd.4, osd.5"}},
 		"a monitor is silent":   {func(c *Ceph) { c.Quorum = []string{"pve1", "pve2"} }, "without pve1, only 1 of 3 monitors would be left, 1 short", []string{"the monitors of pve3 are not in the quorum", "pve1: without pve1, only 1 of 3 monitors would be left, 1 short", "pve2: without pve2, only 1 of 3 monitors would be left, 1 short"}},

@@ -97,7 +97,8 @@ func (m *sim) cannotReturn(l *leaving, at int, move guest.Move) bool {
 		for _, reason := range move.Reasons {
 			b := blockOf(reason)
 			b.Gate, b.Saw = HAGate, "the HA manager would migrate it back to "+home.name+", where it cannot go: "+b.Saw
-			b.Fix, b.Override = "set failback = false for it, in an ha_resource task or with ha-manager", shutIt
+			b.Fix = "set failback = false for it, in an ha_resource task or with ha-manager"
+			b.offerOnlyShutdown()
 			l.block(b)
 			l.plan.Blocks[len(l.plan.Blocks)-1].Node = home.name
 		}

@@ -1,6 +1,9 @@
 package rolling
 
-import "github.com/pxrun/pxrun/internal/pve/guest"
+import (
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+)
 
 // Proof is how a run would go, and what stands against it.
 type Proof struct {
@@ -168,15 +171,18 @@ type Block struct {
 	Node  string `json:"node,omitempty"`  // in whose step
 	Guest string `json:"guest,omitempty"` // "vm 100 (web01)"
 	// Code is guest.Code for what keeps a guest from moving.
-	Code     guest.Code `json:"code,omitempty"`
-	Saw      string     `json:"saw"`
-	Want     string     `json:"want"`
-	Look     string     `json:"look,omitempty"`
-	Fix      string     `json:"fix,omitempty"`      // a remedy
-	Override string     `json:"override,omitempty"` // a permission
+	Code     guest.Code        `json:"code,omitempty"`
+	Saw      string            `json:"saw"`
+	Want     string            `json:"want"`
+	Look     string            `json:"look,omitempty"`
+	Fix      string            `json:"fix,omitempty"` // a remedy
+	Override permit.Permission `json:"override,omitzero"`
 	// ShortBytes and ShortVotes are how much is missing.
 	ShortBytes int64 `json:"short_bytes,omitempty"`
 	ShortVotes int   `json:"short_votes,omitempty"`
+
+	// moveBy and stayBy are the policies for its guest that lift it, until leaving.block adds them to Override.
+	moveBy, stayBy Policy
 }
 
 func (b Block) String() string {

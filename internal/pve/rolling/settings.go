@@ -1,13 +1,6 @@
 package rolling
 
-import (
-	"fmt"
-	"maps"
-	"slices"
-	"strings"
-
-	"github.com/pxrun/pxrun/internal/base/lazy"
-)
+import "maps"
 
 // Settings are the fields of a Situation that each node's drain may set differently. They hold while that node is drained and
 // released, for all guests on it and all targets.
@@ -68,23 +61,4 @@ func (m *sim) namedPolicies() Policies {
 		maps.Copy(all.Guests, m.s.Settings[node].Policies.Guests)
 	}
 	return all
-}
-
-var guestsArgument = lazy.Compile(`guests = \{ [^{}]* \}`)
-
-// withPolicies completes the argument guests in advice with the policies that other guests already have. Pasted, it
-// replaces the whole map.
-func withPolicies(advice string, named map[int]Policy) string {
-	if len(named) == 0 {
-		return advice
-	}
-	return guestsArgument.ReplaceAllStringFunc(advice, func(argument string) string {
-		argument = strings.TrimSuffix(argument, " }")
-		for _, id := range slices.Sorted(maps.Keys(named)) {
-			if key := fmt.Sprintf(`"%d"`, id); named[id] != "" && !strings.Contains(argument, key) {
-				argument += fmt.Sprintf(", %s = %q", key, named[id])
-			}
-		}
-		return argument + " }"
-	})
 }

@@ -1,10 +1,9 @@
 package rolling
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -27,20 +26,22 @@ func (m *sim) alone(l *leaving) {
 		l.block(Block{
 			Gate: SingleGate, Saw: "running, and " + why + " to move to", Want: "permission to shut guests down and start them again",
 			Look: "qm list; pct list", Override: override,
-			Fix: "stop the guests yourself, or use the override; a schedule takes it as arguments = { " + override + " }",
+			Fix: "stop the guests yourself, or use the override; a schedule takes it as arguments = { " +
+				override.String() + " }",
 		})
 	}
 }
 
 // permission is one override that lets all running guests of a node stop.
-func (m *sim) permission(at int) string {
+func (m *sim) permission(at int) permit.Permission {
 	var vms, containers bool
-	var named, parts []string
+	var named []int
+	var parts []permit.Permission
 	for _, i := range m.places[at].here {
 		switch r := &m.guests[i]; {
 		case !r.running || r.policy == Shutdown || r.policy == Leave:
 		case r.named:
-			named = append(named, fmt.Sprintf(`"%d" = "shutdown"`, r.ID))
+			named = append(named, r.ID)
 		case r.Kind == guest.CT:
 			containers = true
 		default:
@@ -48,15 +49,15 @@ func (m *sim) permission(at int) string {
 		}
 	}
 	if vms {
-		parts = append(parts, `policy = "shutdown"`)
+		parts = append(parts, permit.Set("policy", "shutdown"))
 	}
 	if containers {
-		parts = append(parts, `containers = "shutdown"`)
+		parts = append(parts, permit.Set("containers", "shutdown"))
 	}
 	if len(named) > 0 {
-		parts = append(parts, "guests = { "+strings.Join(named, ", ")+" }")
+		parts = append(parts, policyFor(named, Shutdown, m.named))
 	}
-	return strings.Join(parts, ", ")
+	return permit.Join(", ", parts...)
 }
 
 // keep lets a guest run on if stops are deferred and its node does not reboot, and reports whether it does. otherwise
@@ -96,6 +97,6 @@ func (m *sim) lacksPartner(b *Block) *Block {
 		return nil
 	}
 	b.Saw += "; " + pve.QuorumLossCost
-	b.Fix, b.Override = "set up a QDevice", "allow_quorum_loss = true"
+	b.Fix, b.Override = "set up a QDevice", permit.Set("allow_quorum_loss", true)
 	return b
 }

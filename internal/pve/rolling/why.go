@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -53,7 +55,7 @@ func (m *sim) blocks(v *mover) []Block {
 		first.Gate, first.Code, first.ShortBytes = MemoryGate, guest.MemoryShort, short
 		first.Saw = fmt.Sprintf("it needs %s of memory, and %s", guest.FormatBytes(v.r.Memory), first.Saw)
 		first.Want, first.Fix = "a node with capacity for its configured memory", "stop guests, add memory, or set a lower reserve"
-		first.Override = "overcommit = true"
+		first.Override, first.moveBy, first.stayBy = permit.Set("overcommit", true), "", ""
 	}
 	return []Block{first}
 }
@@ -63,7 +65,7 @@ func (m *sim) lacks(v *mover, to int, first *Block) (why string, short int64) {
 	p := &m.places[to]
 	switch {
 	case p.unfit != "":
-		return strings.TrimPrefix(p.unfit, p.name+" "), 0
+		return prose.WithoutSubject(p.unfit, p.name), 0
 	case p.out:
 		return "is out of service at that time", 0
 	case p.drained:
@@ -77,8 +79,9 @@ func (m *sim) lacks(v *mover, to int, first *Block) (why string, short int64) {
 		if first.Code == "" {
 			b := v.r.withWayOn(blockOf(move.Reasons[0]), lists.Map(move.Reasons, blockOf))
 			first.Code, first.Fix, first.Override = b.Code, b.Fix, b.Override
+			first.moveBy, first.stayBy = b.moveBy, b.stayBy
 		}
-		return strings.TrimPrefix(move.Reasons[0].Saw, p.name+" "), 0
+		return prose.WithoutSubject(move.Reasons[0].Saw, p.name), 0
 	}
 	return p.memoryLeft(), v.r.Memory - p.free
 }

@@ -11,6 +11,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -243,11 +244,10 @@ func (k Stock) refuse(t module.Target, host string, s packages.State, all []pack
 	if len(names) == 0 {
 		return nil
 	}
-	r := &module.Refusal{
+	r := permit.With(&module.Refusal{
 		Host: host, Gate: k.Gate, Saw: strings.Join(saw, "; "), Want: "the versions that this run has shown",
 		Look: "apt-cache policy " + names[0], Fix: "start a new run, which plans with what the repositories have now",
-		Override: fmt.Sprintf(`allow_other_versions = ["%s"]`, strings.Join(slices.Concat(k.Allow, names), `", "`)),
-	}
+	}, permit.List("allow_other_versions", slices.Concat(k.Allow, names)...))
 	if tested := s.Terms.Tested; tested != nil && tested.Kernels != nil {
 		r.Want = "the versions that " + tested.By + " has booted and run with"
 		r.Fix = "upgrade and restart " + tested.By + " first, or use a mirror that keeps old versions"

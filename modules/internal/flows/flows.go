@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -44,13 +44,13 @@ func (g Gate) Read(ctx context.Context, t module.Target) Gate {
 	return g
 }
 
-func (g Gate) allows(flow string) (allowed bool, argument, override string) {
+func (g Gate) allows(flow string) (allowed bool, argument string, override permit.Permission) {
 	argument = "allow_closed"
 	if g.InAllow {
 		argument, flow = "allow", "closed:"+flow
 	}
-	names := strings.Join(append(slices.Clone(g.Allowed), flow), `", "`)
-	return slices.Contains(g.Allowed, flow), argument, fmt.Sprintf(`%s = ["%s"]`, argument, names)
+	names := append(slices.Clone(g.Allowed), flow)
+	return slices.Contains(g.Allowed, flow), argument, permit.List(argument, names...)
 }
 
 // Judge has one refusal for each kind of flow. What is allowed, spare or closed already gets a warning.
@@ -82,10 +82,10 @@ func (g Gate) Judge(losses []fw.Loss, fix string, warn func(host, text string)) 
 		}
 		if list := closes[name]; len(list) > 0 {
 			_, _, override := g.allows(name)
-			refusals.Add(&module.Refusal{
+			refusals.Add(permit.With(&module.Refusal{
 				Gate: g.Name, Saw: list[0].String() + more(len(list)), Want: list[0].Flow.Name + " stays open",
-				Fix: remedy(list[0], fix), Override: override,
-			})
+				Fix: remedy(list[0], fix),
+			}, override))
 		}
 	}
 	return refusals
@@ -217,8 +217,8 @@ func (g Gate) unread(t module.Target, why error) error {
 		t.Warn(g.Host, saw)
 		return nil
 	}
-	return &module.Refusal{
+	return permit.With(&module.Refusal{
 		Host: g.Host, Gate: g.Name, Saw: saw, Want: "proof that the firewall admits what the nodes need",
-		Look: "timeout 5 cat " + ClusterFile, Fix: "repair /etc/pve", Override: override,
-	}
+		Look: "timeout 5 cat " + ClusterFile, Fix: "repair /etc/pve",
+	}, override)
 }

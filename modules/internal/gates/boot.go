@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/major"
 )
@@ -47,7 +48,7 @@ func (a BootRules) Judge(host string, proofs []boot.Proof, tried map[string]stri
 			default:
 				r := v.Refusals.Add(&module.Refusal{Host: host, Gate: gate, Saw: reading.Saw, Want: p.Claim, Look: p.Look, Fix: f.Remedy()})
 				if f.Kind != major.Blocker {
-					r.Override = fmt.Sprintf(`decided = { %q = "your reason" }`, f.Name)
+					permit.Offer(r, permit.Map("decided", f.Name, "your reason"))
 				}
 			}
 			v.readings = append(v.readings, reading)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
 
@@ -85,13 +86,15 @@ func (f Facts) cephHealth(o Options) Verdict {
 		case ceph.Accepts(o.CephAccept, name):
 			borne, named = append(borne, name+": "+check.Summary.Message), append(named, strconv.Quote(name))
 		default:
-			bad, accept = append(bad, name+": "+check.Summary.Message), append(accept, strconv.Quote(ceph.AcceptWord(name)))
+			bad, accept = append(bad, name+": "+check.Summary.Message), append(accept, ceph.AcceptWord(name))
 			stays = stays || slices.Contains(ofSettings, name) || slices.Contains(ceph.LegacyKeyChecks, name)
 		}
 	}
-	fix, override := "wait until Ceph has recovered", ""
+	fix, override := "wait until Ceph has recovered", permit.Permission{}
 	if len(accept) > 0 {
-		fix, override = "resolve the health check", "ceph_accept = ["+strings.Join(slices.Compact(accept), ", ")+"], if it is harmless while a node is down"
+		fix = "resolve the health check"
+		override = permit.List("ceph_accept",
+			slices.Compact(accept)...).Then(", if it is harmless while a node is down")
 	}
 	unclean := c.Status.Clean()
 	if away && c.Status.Serving() == "" {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
 // The gates, as they are named in readings and in Options.Ignore.
@@ -52,8 +53,8 @@ type Options struct {
 	// Empty asks for a node without running guests, but for those in Stay ("vm:100").
 	Empty bool
 	Stay  []string
-	// StayOverride, if the module has one, is the format of the override that adds a guest to Stay.
-	StayOverride string
+	// StayOverride, if the module has one, gives the override that adds a guest to Stay.
+	StayOverride func(sid string) permit.Permission
 	// Coming counts guests that the HA manager brings, or may bring, as running on the node, with Empty: for what takes it down.
 	Coming bool
 	// Noout are the hosts of the CRUSH map for which this run has set noout.
@@ -74,7 +75,8 @@ type Options struct {
 type Verdict struct {
 	module.Reading
 	// Fix is a remedy. Override is the argument that would let the gate pass; Reading.Override is the one that did.
-	Look, Fix, Override string
+	Look, Fix string
+	Override  permit.Permission
 	// Lasting says that waiting will not open it.
 	Lasting bool
 	// recheck says that Lasting counts only from the second reading on: what was seen may be about to end.
@@ -186,9 +188,11 @@ func (j Judgement) Refusals(gate string) module.Refusals {
 		}
 		override := v.Override
 		if slices.Contains(Ignorable, v.Gate) {
-			override = strings.TrimPrefix(override+fmt.Sprintf("; or ignore = [%q]", v.Gate), "; or ")
+			override = permit.Join("; or ", override, permit.List("ignore", v.Gate))
 		}
-		out = append(out, &module.Refusal{Host: j.Node, Gate: gate, Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix, Override: override})
+		out = append(out, permit.With(&module.Refusal{
+			Host: j.Node, Gate: gate, Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix,
+		}, override))
 	}
 	return out
 }
@@ -216,7 +220,7 @@ func closed(gate, saw, want, look, fix string) Verdict {
 }
 
 // unless names the argument that would let a closed gate pass.
-func (v Verdict) unless(override string) Verdict { v.Override = override; return v }
+func (v Verdict) unless(override permit.Permission) Verdict { v.Override = override; return v }
 
 // overridden is a closed gate that an argument lets pass.
 func overridden(v Verdict, argument string) Verdict { v.Reading.Override = argument; return v }

@@ -45,8 +45,8 @@ func (f Facts) guests(o Options) Verdict {
 	}
 	if len(here) > 0 {
 		v := closed(Guests, strings.Join(here, ", ")+" running on it", want, look, "move or stop them first")
-		if o.StayOverride != "" {
-			v.Override = fmt.Sprintf(o.StayOverride, here[0])
+		if o.StayOverride != nil {
+			v.Override = o.StayOverride(here[0])
 		}
 		if f.leaving(here) || !slices.ContainsFunc(here, f.withoutTask) {
 			return v

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 )
@@ -249,17 +249,17 @@ func (f Facts) others(o Options) Verdict {
 		switch {
 		case name == f.own(), slices.Contains(away, name), inMaintenance[name] && slices.Contains(ours, name):
 		case slices.Contains(tolerated, name):
-			borne, named = append(borne, name+" is "+absent[name]), append(named, strconv.Quote(name))
+			borne, named = append(borne, name+" is "+absent[name]), append(named, name)
 		default:
-			found, named = append(found, name+" is "+absent[name]), append(named, strconv.Quote(name))
+			found, named = append(found, name+" is "+absent[name]), append(named, name)
 		}
 	}
-	override := "tolerate = [" + strings.Join(named, ", ") + "]"
+	override := permit.List("tolerate", named...)
 	if len(found) > 0 {
 		return closed(Others, strings.Join(append(found, borne...), ", "), want, look, "bring it back").unless(override)
 	}
 	if len(borne) > 0 {
-		return overridden(closed(Others, strings.Join(borne, ", "), want, look, ""), override)
+		return overridden(closed(Others, strings.Join(borne, ", "), want, look, ""), override.String())
 	}
 	saw := "all other nodes are online"
 	if len(away) > 0 {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -385,7 +386,8 @@ func (w well) units() Verdict {
 	}
 	bad := slices.DeleteFunc(failedUnits(text, w.o.Failed), func(unit string) bool { return w.o.Before.had(WellUnits, unit) })
 	if len(bad) > 0 {
-		return closed(WellUnits, "failed: "+strings.Join(bad, ", "), want, "systemctl status "+strings.Join(bad, " "), "repair the unit").unless(fmt.Sprintf("allow_failed = [%q]", bad[0]))
+		return closed(WellUnits, "failed: "+strings.Join(bad, ", "), want, "systemctl status "+strings.Join(bad, " "),
+			"repair the unit").unless(permit.List("allow_failed", bad[0]))
 	}
 	return open(WellUnits, "none failed", want)
 }

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
@@ -43,19 +43,16 @@ func refusal(open []incident.Incident, updated map[string][]string, accepted []s
 		}
 	}
 	maps.Copy(got, updated)
-	return module.Refusals{{
-		Gate:     gate,
-		Saw:      strings.Join(append(slices.Compact(lists.Map(open, incident.Incident.Event)), whoGotWhat(got)...), "\n"),
-		Want:     "no incident since the update began",
-		Look:     strings.Join(looks, "\n"),
-		Fix:      "find out whether the update is the cause. If so, wait for a fixed version and apply anew: a resume keeps the old one",
-		Override: override(slices.Concat(accepted, names(open))),
-	}}
+	return module.Refusals{permit.With(&module.Refusal{
+		Gate: gate,
+		Saw:  strings.Join(append(slices.Compact(lists.Map(open, incident.Incident.Event)), whoGotWhat(got)...), "\n"),
+		Want: "no incident since the update began",
+		Look: strings.Join(looks, "\n"),
+		Fix:  "find out whether the update is the cause. If so, wait for a fixed version and apply anew: a resume keeps the old one",
+	}, override(slices.Concat(accepted, names(open))))}
 }
 
-func override(accept []string) string {
-	return "accept_incidents = [" + strings.Join(lists.Map(accept, strconv.Quote), ", ") + "]"
-}
+func override(accept []string) permit.Permission { return permit.List("accept_incidents", accept...) }
 
 // whoGotWhat has one line for the nodes that got the same packages.
 func whoGotWhat(got map[string][]string) []string {

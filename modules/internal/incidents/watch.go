@@ -203,7 +203,9 @@ func (w *Watch) judge(t module.Target, lasted bool) {
 	next, doubts := w.record.judge(found, w.accept, lasted)
 	for _, name := range next.Accepted[len(w.record.Accepted):] {
 		i := lists.First(slices.Concat(w.record.Open, found), func(i incident.Incident) bool { return i.Name == name })
-		t.Record(i.Node, module.Reading{Gate: "incidents", Saw: i.Event(), Want: "no incident", Override: override([]string{name})})
+		t.Record(i.Node, module.Reading{
+			Gate: "incidents", Saw: i.Event(), Want: "no incident", Override: override([]string{name}).String(),
+		})
 	}
 	if len(doubts) == 0 {
 		next.Mark = next.Mark.Follow(w.reading)

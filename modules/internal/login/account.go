@@ -7,6 +7,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
 // Account judges a change of a user's shell or groups, and puts it under the guard if somebody logs in as that user. groups are all
@@ -47,6 +48,6 @@ func (g *Guard) Unless(login string, r *module.Refusal) *module.Refusal {
 		g.t.Warn(g.host(), "a login may be lost, as the task allows: "+r.Saw)
 		return nil
 	}
-	r.Override = override(append(slices.Clone(g.allowed), login))
+	permit.Offer(r, override(append(slices.Clone(g.allowed), login)))
 	return r
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/internal/pve/sshd"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
@@ -69,15 +70,13 @@ func (g *Guard) refusal(gate string, losses []loss) *module.Refusal {
 	if losses[0].connection != "" {
 		look = "sshd -T -C " + losses[0].connection
 	}
-	return &module.Refusal{
+	return permit.With(&module.Refusal{
 		Host: g.host(), Gate: gate, Saw: strings.Join(saw, "\n"), Want: "logins that still work after the change",
-		Look: look, Fix: fix, Override: override(names),
-	}
+		Look: look, Fix: fix,
+	}, override(names))
 }
 
-func override(logins []string) string {
-	return `allow_lost_logins = ["` + strings.Join(logins, `", "`) + `"]`
-}
+func override(logins []string) permit.Permission { return permit.List("allow_lost_logins", logins...) }
 
 // askScript has sshd check the configuration in the file $1, which may be standard input, and print its settings for each of the
 // connections that follow.

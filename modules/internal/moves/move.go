@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -84,9 +85,10 @@ func (m *Move) Refused() module.Refusals {
 		if fix == "" {
 			fix = "leave the guest out"
 		}
-		out = append(out, &module.Refusal{
-			Host: m.Guest.Node, Gate: fmt.Sprintf("move %s to %s", m.Guest, m.Target), Saw: r.Saw, Want: r.Want, Look: r.Look, Fix: fix, Override: r.Override,
-		})
+		out = append(out, permit.With(&module.Refusal{
+			Host: m.Guest.Node, Gate: fmt.Sprintf("move %s to %s", m.Guest, m.Target), Saw: r.Saw, Want: r.Want,
+			Look: r.Look, Fix: fix,
+		}, r.Override))
 	}
 	return out
 }
@@ -125,7 +127,8 @@ func (m *Move) Run(ctx context.Context, t module.Target) error {
 	m.Guest, m.Move, m.Mine = g, guest.CanMove(site, g, m.Target, o), o.Mine
 	if refusals := m.Refused(); len(refusals) > 0 {
 		for _, r := range refusals { // the reasons name arguments of migrate, which a drain lacks
-			r.Fix, r.Override = "the guest or its target has changed: plan again, or resume the run", ""
+			r.Fix = "the guest or its target has changed: plan again, or resume the run"
+			permit.Offer(r, permit.Permission{})
 		}
 		return refusals
 	}

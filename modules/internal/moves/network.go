@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/reach"
@@ -31,7 +32,9 @@ const insecurePort = 60000
 // TryRoutes refuses routes whose migration network does not carry a migration, which Proxmox VE would find out by
 // hanging for two minutes. Routes without such a network, and those to or from a node that was not read, are not tried.
 // Live migrations also need the target's sshd to forward. override names the argument that skips this.
-func TryRoutes(ctx context.Context, t module.Target, site *guest.Site, routes []Route, override string) (module.Refusals, error) {
+func TryRoutes(
+	ctx context.Context, t module.Target, site *guest.Site, routes []Route, override permit.Permission,
+) (module.Refusals, error) {
 	if _, changes := forecast.Last[[]pve.DatacenterDiff](forecast.Of(t)); changes {
 		return nil, nil // the network may be another by then, and this is planned again
 	}
@@ -51,7 +54,8 @@ func TryRoutes(ctx context.Context, t module.Target, site *guest.Site, routes []
 		refusals = bySSHD(ctx, t, site, routes)
 	}
 	for _, r := range refusals {
-		r.Gate, r.Override = "migration network", override
+		r.Gate = "migration network"
+		permit.Offer(r, override)
 	}
 	return refusals, nil
 }

@@ -1,0 +1,145 @@
+// Package permit holds the override of a refusal as a value: which attributes to set to what, within the words around
+// them. The text, the flags for a built-in runbook and the choices on a page are all made from it.
+package permit
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// Permission is an override. The zero value is none. Equal permissions are ==, and so are refusals that hold them.
+type Permission struct {
+	text string
+	last any // a link, or nil: a slice would not be comparable
+}
+
+type link struct {
+	setting Setting
+	earlier any
+}
+
+// Setting is an attribute that a permission names.
+type Setting struct {
+	Attribute string
+	// Value is HCL, or "" if the user must choose one.
+	Value string
+	// Word is the value of a string, or that of the first entry of a map.
+	Word string
+	// From and To are its place in the text.
+	From, To int
+}
+
+// Entry is an entry of a map.
+type Entry struct{ Key, Value string }
+
+type scalar interface{ string | bool | int | int64 }
+
+// Set is `attribute = value`.
+func Set[V scalar](attribute string, value V) Permission {
+	word, _ := any(value).(string)
+	return assignment(attribute, source(value), word)
+}
+
+// List is `attribute = [elements]`.
+func List[V scalar](attribute string, elements ...V) Permission {
+	return assignment(attribute, "["+strings.Join(lists.Map(elements, source), ", ")+"]", "")
+}
+
+// Map is `attribute = { key = value }`, with further entries after it.
+func Map(attribute, key, value string, further ...Entry) Permission {
+	entries := lists.Map(append([]Entry{{key, value}}, further...), func(e Entry) string {
+		return source(e.Key) + " = " + source(e.Value)
+	})
+	return assignment(attribute, "{ "+strings.Join(entries, ", ")+" }", value)
+}
+
+// Attribute names an attribute, and leaves its value to the user.
+func Attribute(name string) Permission {
+	return Permission{name, link{setting: Setting{Attribute: name, To: len(name)}}}
+}
+
+// Text is words that set nothing, whatever they look like.
+func Text(words string) Permission { return Permission{text: words} }
+
+func assignment(attribute, value, word string) Permission {
+	text := attribute + " = " + value
+	return Permission{text, link{setting: Setting{Attribute: attribute, Value: value, Word: word, To: len(text)}}}
+}
+
+// source is a value in HCL.
+func source[V scalar](value V) string {
+	text := fmt.Sprintf("%#v", value)
+	return strings.ReplaceAll(strings.ReplaceAll(text, "${", "$${"), "%{", "%%{")
+}
+
+// Join puts a separator between those parts that are not empty.
+func Join(separator string, parts ...Permission) (all Permission) {
+	for _, part := range parts {
+		if all.text != "" && part.text != "" {
+			all.text += separator
+		}
+		for _, s := range part.Settings() {
+			s.From += len(all.text)
+			s.To += len(all.text)
+			all.last = link{s, all.last}
+		}
+		all.text += part.text
+	}
+	return all
+}
+
+// After puts words before p.
+func (p Permission) After(words string) Permission { return Join("", Text(words), p) }
+
+// Then puts words behind p.
+func (p Permission) Then(words string) Permission { return Join("", p, Text(words)) }
+
+// Settings are in the order of the text.
+func (p Permission) Settings() (all []Setting) {
+	for l, ok := p.last.(link); ok; l, ok = l.earlier.(link) {
+		all = append(all, l.setting)
+	}
+	slices.Reverse(all)
+	return all
+}
+
+// IsZero reports whether there is no permission.
+func (p Permission) IsZero() bool { return p.text == "" }
+
+func (p Permission) String() string { return p.text }
+
+// MarshalText stores only the text.
+func (p Permission) MarshalText() ([]byte, error) { return []byte(p.text), nil }
+
+// UnmarshalText gives a permission that can be shown, and has no settings.
+func (p *Permission) UnmarshalText(text []byte) error {
+	*p = Text(string(text))
+	return nil
+}
+
+// Offer makes p the override of a refusal.
+func Offer[R *module.Refusal | *module.Listed](refusal R, p Permission) {
+	r := (*module.Refusal)(refusal)
+	r.Override, r.Permission = p.text, p
+	if p.IsZero() {
+		r.Permission = nil
+	}
+}
+
+// With is Offer within an expression.
+func With(r *module.Refusal, p Permission) *module.Refusal {
+	Offer(r, p)
+	return r
+}
+
+// Of is the override of a refusal. ok is false if it was given, or replaced since, as a text; p is then that text.
+func Of(r *module.Refusal) (p Permission, ok bool) {
+	if p, ok = r.Permission.(Permission); ok && p.text == r.Override {
+		return p, true
+	}
+	return Text(r.Override), false
+}

@@ -1,0 +1,50 @@
+package permit
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAPermissionIsWrittenAsHCL(t *testing.T) {
+	for want, p := range map[string]Permission{
+		`force = true`:                      Set("force", true),
+		`min_free = 12`:                     Set("min_free", int64(12)),
+		`except = [100, 101]`:               List("except", 100, 101),
+		`allow = ["a\"b", "$${c} %%{d}"]`:   List("allow", `a"b`, "${c} %{d}"),
+		`guests = { "2" = "a", "1" = "b" }`: Map("guests", "2", "a", Entry{"1", "b"}),
+		`a lower mtu in the task`:           Attribute("mtu").After("a lower ").Then(" in the task"),
+		`a = 1, or b = 2`:                   Join(", or ", Permission{}, Set("a", 1), Text(""), Set("b", 2)),
+	} {
+		require.Equal(t, want, p.String())
+	}
+}
+
+func TestSettingsKeepTheirPlaces(t *testing.T) {
+	p := Join(" or ", Set("a", "x").After("b = 1: "), Map("c", "k", "y").Then("!"))
+	require.Equal(t, []Setting{
+		{Attribute: "a", Value: `"x"`, Word: "x", From: 7, To: 14},
+		{Attribute: "c", Value: `{ "k" = "y" }`, Word: "y", From: 18, To: 35},
+	}, p.Settings())
+}
+
+func TestARefusalHoldsItsPermission(t *testing.T) {
+	made := func() *module.Refusal { return With(&module.Refusal{}, Join(", ", Set("a", 1), List("b", 2))) }
+	r := made()
+	require.True(t, *r == *made(), "refusals stay comparable")
+
+	stored, err := json.Marshal(r)
+	require.NoError(t, err)
+	require.JSONEq(t, `{"gate": "", "override": "a = 1, b = [2]"}`, string(stored))
+
+	p, ok := Of(r)
+	require.True(t, ok)
+	require.Len(t, p.Settings(), 2)
+
+	r.Override = "c = 3"
+	p, ok = Of(r)
+	require.False(t, ok)
+	require.Equal(t, Text("c = 3"), p)
+}

@@ -1,0 +1,19 @@
+package cluster
+
+import (
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/stretchr/testify/require"
+)
+
+func TestHealthAcceptsOnlyChecksOfCeph(t *testing.T) {
+	var r health.Report
+	r.Findings = []pve.Finding{
+		{Severity: pve.Critical, Check: "ceph", CephCheck: "POOL_FULL", Saw: "a pool is full"},
+		{Severity: pve.Critical, Check: "storage", Saw: "POOL_FULL: a storage of that name is inactive"},
+	}
+	closing, _ := healthArgs{Accept: []string{"POOL_FULL", ""}}.gate(r)
+	require.Equal(t, r.Findings[1:], closing)
+}
