@@ -157,7 +157,7 @@ func (s search) complete(i Incident) Incident {
 	if n, found := s.node(i.Node); found {
 		since := s.mark.Nodes[n.host].At
 		if !s.run.Upgrading {
-			since = since.Add(-lookBack)
+			since = n.lastUpdateBefore(since)
 		}
 		i.Packages = n.packagesBetween(since, i.At)
 	}

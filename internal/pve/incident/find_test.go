@@ -242,6 +242,15 @@ func TestAnIncidentSaysWhatWhenWhereAndWhichPackages(t *testing.T) {
 	}
 }
 
+func TestASoakBlamesOnlyTheLastUpdateBeforeTheIncident(t *testing.T) {
+	found, err := find(func(w *world) {
+		w.pve1.text["i_packages"] += "2026-02-28 21:00:00 install old:all <none> 1\n" +
+			"2026-03-01 01:00:00 upgrade a:all 1 2\n2026-03-01 01:05:00 upgrade b:all 1 2\n"
+	}, func(w *world) { w.run = Run{}; w.pve1.cleanup(30, 100) })
+	require.NoError(t, err)
+	require.Equal(t, []string{"a 2", "b 2"}, found[0].Packages)
+}
+
 func FuzzTraces(f *testing.F) {
 	p := newWorld().pve1
 	p.cleanup(9, 100)

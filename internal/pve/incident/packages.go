@@ -50,6 +50,19 @@ func (n node) updatedAt(since time.Time) (at time.Time, updated bool) {
 	return n.restart.At, n.restart.At.After(since)
 }
 
+// lastUpdateBefore is when the node's last series of installations before a time began.
+func (n node) lastUpdateBefore(end time.Time) time.Time {
+	const longestPause = 30 * time.Minute
+	began := end
+	for _, i := range slices.Backward(n.installed) {
+		ofSeries := began.Equal(end) || began.Sub(i.at) < longestPause
+		if i.at.Before(began) && ofSeries {
+			began = i.at
+		}
+	}
+	return began
+}
+
 // likelyCauses are the beginnings of the names of the packages on which guests depend most.
 var likelyCauses = strings.Fields(`proxmox-kernel pve-qemu qemu lxc pve-container pve-manager corosync pve-cluster
 	pve-ha zfs ifupdown openvswitch libknet ceph pve- libpve`)
