@@ -20,7 +20,7 @@ func (s *Scheduler) Advice(r schedule.Rollout, h schedule.Hold) []string {
 	case schedule.HasIncidents:
 		return append(soak.Details(h.Incidents),
 			"If the update is not the cause: "+s.again(h)+" "+soak.Flag(h.Incidents, s.accepted(h.Of)),
-			"If it is, install the fixed version there first: "+s.apply(h.By, h.By.Cluster))
+			"If it is, install the fixed version there before you accept it: "+s.apply(h.By, h.By.Cluster))
 	case schedule.Unreadable:
 		silent := lists.First(r, func(m schedule.Member) bool { return m.Cluster == h.By.Cluster })
 		return []string{silent.Unread, "To see what to fix: " + s.command("status --cluster", h.By.Cluster), s.around(r, h)}
