@@ -179,8 +179,8 @@ func importAnsible(ctx context.Context, a *app, o importOptions) (result importe
 }
 
 // files lays an imported site out. In a folder of its own it is split if people would, else only if it must be.
-func (o importOptions) files(result importedObject, main string, inFolder bool) (scaffold.Files, error) {
-	site := siteimport.Site{Text: result.HCL, Notes: result.Notes}
+func (o importOptions) files(a *app, result importedObject, main string, inFolder bool) (scaffold.Files, error) {
+	site := siteimport.Site{Text: result.HCL, Notes: result.Notes, Modules: a.Modules.All()}
 	switch {
 	case o.ansible && site.Readable():
 		return scaffold.Files{main: site.Text}, nil
@@ -200,7 +200,7 @@ func writeImported(a *app, o importOptions, result importedObject, inFolder bool
 	if result.File = o.out; inFolder {
 		main, result.File = main+"/"+scaffold.SiteFile, filepath.Join(place, scaffold.SiteFile)
 	}
-	files, err := o.files(result, main, inFolder)
+	files, err := o.files(a, result, main, inFolder)
 	if err == nil && len(files) > 1 && filepath.Ext(result.File) != ".hcl" {
 		err = errors.New("the site is too large for one file, so nothing was written; give it a folder: -o FOLDER/")
 	}

@@ -169,7 +169,7 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 	if o.ansible {
 		site.lead, site.next = "It has "+report.Count(found.Hosts, "host")+". Check it:", []string{"pxrun inventory"}
 	}
-	site.files, err = o.files(found, scaffold.SiteFile, true)
+	site.files, err = o.files(a, found, scaffold.SiteFile, true)
 	return site, err
 }
 

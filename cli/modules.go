@@ -99,15 +99,15 @@ func runModulesList(ctx context.Context, a *app, o siteOptions) error {
 		return err
 	}
 	own := topic.Topic{Title: "Modules of this site"}
-	var builtIn []string
+	var builtIn []module.Module
 	for _, name := range all.Names() {
+		m, _ := all.Get(name)
 		if a.global.json {
-			m, _ := all.Get(name)
 			err = cmp.Or(err, report.WriteObject(a.Out, describeModule(m, sources[name])))
 		} else if sources[name] != "" {
 			own.Modules = append(own.Modules, name)
 		} else {
-			builtIn = append(builtIn, name)
+			builtIn = append(builtIn, m)
 		}
 	}
 	if a.global.json {

@@ -71,7 +71,8 @@ func (t *target) WallTime() time.Time {
 // Situation implements module.Situated.
 func (t *target) Situation() module.Situation {
 	s := module.Situation{
-		Beside: t.beside, Deferred: t.deferred, Rehearsal: t.e.cfg.Rehearsal, Comparing: t.e.cfg.Compare, Step: t.key.step,
+		Beside: t.beside, Deferred: t.deferred.names,
+		Rehearsal: t.e.cfg.Rehearsal, Comparing: t.e.cfg.Compare, Step: t.key.step,
 		Urgent: t.e.cfg.Urgent, Elapsed: t.e.cfg.Clock.Now().Sub(t.e.cfg.Began),
 	}
 	if t.key.item != "" {

@@ -38,7 +38,7 @@ func (t *Task) hooks() []*Hook {
 }
 
 // hookModule is the module of the task's before and after hooks, as which later tasks see them.
-func (t *Task) hookModule() string { return cmp.Or(t.Before, t.After).Module.Spec().Name }
+func (t *Task) hookModule() module.Module { return cmp.Or(t.Before, t.After).Module }
 
 // evaluateHooks makes the arguments of a task's hooks.
 func (n *node) evaluateHooks(s Scope, c *call) {
@@ -111,7 +111,7 @@ func (n *node) planPastHook(ctx context.Context, t *target, asked *call) ([]modu
 		return changes, err
 	}
 	deferred, sheet := t.deferred, t.sheet // which has the task's claims already
-	t.deferred, t.sheet = append(slices.Clip(deferred), n.task.hookModule()), nil
+	t.deferred, t.sheet = deferred.with(n.task.hookModule()), nil
 	changes, still := n.plan(ctx, t, asked)
 	t.deferred, t.sheet = deferred, sheet
 	if t.needsHook = len(changes) > 0; !t.needsHook {

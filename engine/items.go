@@ -139,7 +139,7 @@ func laterItemsSee(planned []module.Planned, n *node, h HostPlan) []module.Plann
 		if c.Setting || n.spec.ItemsAtOnce && c.Hook == "" {
 			planned = append(planned, plannedBy(n, h, c))
 		} else if c.Hook != "" && !n.spec.ItemsAtOnce {
-			planned = append(planned, module.Planned{Module: n.task.hookModule(), Change: c})
+			planned = append(planned, asPlanned(n.task.hookModule(), c))
 		}
 	}
 	return planned

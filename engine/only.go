@@ -14,7 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -273,11 +273,12 @@ func (s *selection) protects(n *node) bool {
 	if n.block != nil {
 		return (n.yields() || n.spec.Purpose == module.Check) && s.any(func(o *node) bool { return o.block == n.block })
 	}
-	if !depends.Guards(n.spec.Name) {
+	guards := func(o *node) bool { return traits.Of(o.task.Module).Guards }
+	if !guards(n) {
 		return false
 	}
 	inside := func(o *node) bool { return strings.HasPrefix(o.task.Path, path.Dir(n.task.Path)+"/") }
-	onlyGates := !slices.ContainsFunc(s.b.nodes, func(o *node) bool { return inside(o) && !depends.Guards(o.spec.Name) })
+	onlyGates := !slices.ContainsFunc(s.b.nodes, func(o *node) bool { return inside(o) && !guards(o) })
 	return s.any(func(o *node) bool {
 		return o.index > n.index && (onlyGates || inside(o)) && !atOnce(s.b.rb.Steps, n.task, o.task)
 	})

@@ -68,7 +68,7 @@ type planner struct {
 	weighs bool
 	// beside and deferred are those of module.Situation for the task at hand.
 	beside   []module.Planned
-	deferred []string
+	deferred deferredModules
 	// unsure says that an earlier task for a whole cluster is deferred.
 	unsure bool
 	// quiet says that the run is under way, so its steps must not be told as begun or done.
@@ -141,11 +141,11 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 		}
 	}
 	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, func(h HostPlan) bool { return h.Deferred != "" }) {
-		p.deferred, p.unsure = append(p.deferred, n.spec.Name), p.unsure || n.whole()
+		p.deferred, p.unsure = p.deferred.with(n.task.Module), p.unsure || n.whole()
 	}
 	hooked := func(c module.Change) bool { return c.Hook != "" }
 	if slices.ContainsFunc(tp.Hosts, func(h HostPlan) bool { return slices.ContainsFunc(h.Changes, hooked) }) {
-		p.deferred = append(p.deferred, n.task.hookModule()) // what it does is not known
+		p.deferred = p.deferred.with(n.task.hookModule()) // what it does is not known
 	}
 	p.trace(n, tp.Hosts)
 	planned = p.report(ctx, n, tp, start)
@@ -262,7 +262,7 @@ func plannedBy(n *node, h HostPlan, c module.Change) module.Planned {
 	if h.Item != "" {
 		c.ID = strings.TrimSuffix(c.ID, "["+h.Item+"]")
 	}
-	return module.Planned{Module: n.spec.Name, Change: c}
+	return asPlanned(n.task.Module, c)
 }
 
 // unlessIdle leaves out the tasks of a rolling block that serve others which have nothing to do on the host. What clears up

@@ -47,7 +47,7 @@ type target struct {
 	results map[string]TaskResult
 	// beside and deferred are those of module.Situation.
 	beside   []module.Planned
-	deferred []string
+	deferred deferredModules
 	key      approvedKey // of the subject and item that are planned
 
 	mu   sync.Mutex

@@ -52,7 +52,7 @@ func (p *planner) dependent(n *node, h *HostPlan) depends.Task {
 	var args cty.Value
 	// After a panic the arguments are not known, and the problem is shown as the task's own.
 	_ = guard(n.spec.Name, func() error { args = n.task.Module.Args().Encode(h.args); return nil })
-	t := depends.Describe(n.spec.Name, cmp.Or(n.task.Label, n.task.Name), args, nodes)
+	t := depends.Describe(n.task.Module, cmp.Or(n.task.Label, n.task.Name), args, nodes)
 	if t.Unreached = h.Unreachable && !h.needsAll; !n.whole() {
 		t.Host = h.Host
 	}

@@ -102,7 +102,7 @@ func acts(changes []module.Change) []module.Change {
 // add counts what one task would do on the host.
 func (w *hostWork) add(n *node, h HostPlan) {
 	for _, c := range acts(h.Changes) {
-		w.changes = append(w.changes, module.Planned{Module: n.spec.Name, Change: c})
+		w.changes = append(w.changes, asPlanned(n.task.Module, c))
 	}
 	switch {
 	case h.Deferred != "":

@@ -9,11 +9,11 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
 // applyRunbook is the task that applies a runbook of the site, chosen by its attribute name, after an engine.Checkpoint.
-// With the attribute part it applies one of depends.Parts, and the checkpoint follows the first.
+// With the attribute part it applies one of partNames, and the checkpoint follows the first.
 const applyRunbook = "apply_runbook"
 
 // applies reports whether a block is that task. A site's own module or runbook of the same name comes first in its files.
@@ -28,13 +28,13 @@ func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]
 	var name, part string
 	bu.attributes(content).text("name", &name)
 	bu.attributes(content).text("part", &part)
-	switch i := slices.Index(depends.Parts, part); {
+	switch i := slices.Index(partNames, part); {
 	case i < 0 && part != "":
-		l.report(diag.Error(diag.Unknown("part"), "The parts are "+strings.Join(depends.Parts, ", ")+".",
+		l.report(diag.Error(diag.Unknown("part"), "The parts are "+strings.Join(partNames, ", ")+".",
 			content.Attributes["part"].Expr.Range()))
 		return nil, nil
 	case i > 0: // the first part has built its steps
-		return bu.parts[depends.Part(i)], map[string]taskInfo{b.Labels[1]: {any: true}}
+		return bu.parts[traits.BeforeRestore+traits.Part(i)], map[string]taskInfo{b.Labels[1]: {any: true}}
 	}
 	called, found := l.decls.runbooks.get(name)
 	if !found {
@@ -54,7 +54,7 @@ func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]
 	bu.checks = caller.checks
 	if part != "" {
 		bu.parts = l.inParts(steps)
-		return append(bu.parts[depends.Frame], &engine.Checkpoint{Name: "the recovery of the guests"}), made
+		return append(bu.parts[traits.BeforeRestore], &engine.Checkpoint{Name: "the recovery of the guests"}), made
 	}
 	return append([]engine.Step{&engine.Checkpoint{Name: fmt.Sprintf("the runbook %q", name)}}, steps...), made
 }

@@ -5,21 +5,24 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
+// partNames are the names of the parts, from traits.BeforeRestore on.
+var partNames = []string{"frame", "guests", "rest"}
+
 // inParts sorts the steps of a site into the parts of a recovery (ADR 92). Within a part they keep their order.
-func (l *loader) inParts(steps []engine.Step) map[depends.Part][]engine.Step {
-	parts, fixed := make([]depends.Part, len(steps)), make([]bool, len(steps))
-	uses, stepOf, usual := make([][]int, len(steps)), map[string]int{}, depends.Frame
+func (l *loader) inParts(steps []engine.Step) map[traits.Part][]engine.Step {
+	parts, fixed := make([]traits.Part, len(steps)), make([]bool, len(steps))
+	uses, stepOf, usual := make([][]int, len(steps)), map[string]int{}, traits.BeforeRestore
 	for i, step := range steps {
-		fixed[i] = true
+		parts[i], fixed[i] = traits.BeforeRestore, true
 		for _, t := range tasksIn(step) {
 			part, sure := l.partOf(t)
 			if !sure {
 				part = usual
-			} else if part == depends.Guests {
-				usual = depends.Rest // a command after a guest may need it
+			} else if part == traits.BeforeStart {
+				usual = traits.AfterStart // a command after a guest may need it
 			}
 			parts[i], fixed[i], stepOf[t.Path] = max(parts[i], part), fixed[i] && sure, i
 			if t.Refers == nil {
@@ -37,7 +40,7 @@ func (l *loader) inParts(steps []engine.Step) map[depends.Part][]engine.Step {
 			}
 		}
 	}
-	sorted := map[depends.Part][]engine.Step{}
+	sorted := map[traits.Part][]engine.Step{}
 	for i, step := range steps {
 		for _, used := range uses[i] {
 			parts[i] = max(parts[i], parts[used])
@@ -47,16 +50,20 @@ func (l *loader) inParts(steps []engine.Step) map[depends.Part][]engine.Step {
 	return sorted
 }
 
-func (l *loader) partOf(t *engine.Task) (part depends.Part, fixed bool) {
+func (l *loader) partOf(t *engine.Task) (part traits.Part, fixed bool) {
 	hosts := []string{t.DelegateTo}
 	if t.Hosts != nil {
 		own, _, _ := t.Hosts(engine.Scope{}) // hosts that only a run knows are taken for nodes
 		hosts = append(hosts, own...)
 	}
 	if slices.ContainsFunc(hosts, func(name string) bool { h, _ := l.site.Host(name); return h.Guest != nil }) {
-		return depends.Rest, true
+		return traits.AfterStart, true
 	}
-	return depends.PartOf(t.Module.Spec().Name, l.argumentsOf[t].has("guest", "guests"))
+	declared := traits.Of(t.Module)
+	if declared.GuestArgument != "" && l.argumentsOf[t].has(declared.GuestArgument) {
+		return traits.BeforeStart, true
+	}
+	return declared.Part, declared.Part != traits.ByPlace
 }
 
 func tasksIn(steps ...engine.Step) (all []*engine.Task) {

@@ -10,7 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -68,7 +68,7 @@ type builder struct {
 	// calls are the runbooks that this one stands inside of, itself included.
 	calls []string
 	// parts are the steps of the runbook that is applied in parts.
-	parts map[depends.Part][]engine.Step
+	parts map[traits.Part][]engine.Step
 	// procedure is engine.Task.Procedure.
 	procedure string
 	// objectPrefix precedes the names of objects that are named after their tasks. With plainNames it does not grow

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
@@ -35,6 +36,17 @@ type aclArgs struct {
 	AllowMissing []string `hcl:"allow_missing,optional" doc:"Paths whose object need not exist yet." example:"[\"/vms/200\"]"`
 	Guard
 	object.Presence
+}
+
+// Traits implements traits.Declarer.
+func (*aclArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Access,
+		Rank:          4,
+		Part:          traits.AfterStart,
+		Import:        traits.Import{Runbook: "access"},
+		NotInSnapshot: true,
+	}
 }
 
 func (a *aclArgs) Validate() error {

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
@@ -30,6 +31,17 @@ type tokenArgs struct {
 	ReplaceFile bool        `hcl:"replace_file,optional" doc:"Overwrite secret_file even if it holds something else than the token's secret."`
 	Rotate      string      `hcl:"rotate,optional" doc:"The fingerprint of a secret that must be replaced." example:"\"3fa9c1d2\""`
 	object.Presence
+}
+
+// Traits implements traits.Declarer.
+func (*tokenArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Access,
+		Rank:          5,
+		Makes:         traits.Ref{Thing: "token", In: "label|id"},
+		Import:        traits.Import{Runbook: "access"},
+		NotInSnapshot: true,
+	}
 }
 
 type tokenOutputs struct {

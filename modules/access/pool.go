@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -38,6 +39,18 @@ type poolArgs struct {
 	TakeFrom     []string `hcl:"take_from,optional" doc:"Pools that guests may be moved out of." example:"[\"staging\"]"`
 	Release      bool     `hcl:"release_members,optional" doc:"Remove the pool even if it has guests or storages. They stay."`
 	object.Presence
+}
+
+// Traits implements traits.Declarer.
+func (*poolArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Guests,
+		Rank:          4,
+		Makes:         traits.Ref{Thing: traits.Pool, In: "label|id"},
+		Part:          traits.BeforeRestore,
+		GuestArgument: "guests",
+		Import:        traits.Import{Runbook: "access"},
+	}
 }
 
 var poolID = lazy.Compile(`^[\w.-]+(/[\w.-]+){0,2}$`)

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -53,6 +54,17 @@ type realmArgs struct {
 	KeepUsers bool `hcl:"keep_users,optional" default:"false" doc:"Remove the realm although it has users, who then cannot log in."`
 	Guard
 	object.Common
+}
+
+// Traits implements traits.Declarer.
+func (*realmArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Access,
+		Rank:          6,
+		Makes:         traits.Ref{Thing: "realm", In: "label|id"},
+		Import:        traits.Import{Runbook: "access", Files: []string{"domains.cfg"}},
+		NotInSnapshot: true,
+	}
 }
 
 var realmName = lazy.Compile(`^[A-Za-z][A-Za-z0-9._-]{1,31}$`)

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -23,6 +24,17 @@ type roleArgs struct {
 	Privileges []string `hcl:"privileges,optional" pve:"privs,set" doc:"All its privileges." example:"[\"VM.Audit\"]"`
 	Guard
 	object.Presence
+}
+
+// Traits implements traits.Declarer.
+func (*roleArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Access,
+		Rank:          3,
+		Makes:         traits.Ref{Thing: "role", In: "label|id"},
+		Import:        traits.Import{Runbook: "access"},
+		NotInSnapshot: true,
+	}
 }
 
 func (a *roleArgs) Validate() error {

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -37,6 +38,17 @@ type userArgs struct {
 	Password  secret.String `hcl:"password,optional" pve:"password" doc:"The password, of 8 to 64 characters. Only for the realm pve."`
 	Guard
 	object.Presence
+}
+
+// Traits implements traits.Declarer.
+func (*userArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Access,
+		Rank:          1,
+		Makes:         traits.Ref{Thing: "user", In: "label|id"},
+		Import:        traits.Import{Runbook: "access"},
+		NotInSnapshot: true,
+	}
 }
 
 var (

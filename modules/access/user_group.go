@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -18,6 +19,17 @@ type userGroupArgs struct {
 	Comment *string `hcl:"comment,optional" pve:"comment" doc:"A description."`
 	Guard
 	object.Presence
+}
+
+// Traits implements traits.Declarer.
+func (*userGroupArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Access,
+		Rank:          2,
+		Makes:         traits.Ref{Thing: "group", In: "label|id"},
+		Import:        traits.Import{Runbook: "access"},
+		NotInSnapshot: true,
+	}
 }
 
 func (a *userGroupArgs) Validate() error {

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/flows"
@@ -41,6 +42,25 @@ type args struct {
 	Remove  []string                 `hcl:"remove,optional" doc:"Parameters that must not be set."`
 	object.Presence
 	flows.Override
+}
+
+// Traits implements traits.Declarer.
+func (*args) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Cluster,
+		Rank:    7,
+		Effects: forecast.CallsAPI,
+		AlsoMakes: []traits.Ref{
+			{Thing: traits.Bridge, In: "path", Form: "^/cluster/sdn/vnets/([^/]+)$"},
+			{Thing: traits.Storage, In: "path", Form: "^/storage/([^/]+)$"},
+			{Thing: traits.Pool, In: "path", Form: "^/pools/(.+)$"},
+			{Thing: traits.PCIMapping, In: "path", Form: "^/cluster/mapping/pci/(.+)"},
+			{Thing: traits.USBMapping, In: "path", Form: "^/cluster/mapping/usb/(.+)"},
+			{Thing: traits.DirMapping, In: "path", Form: "^/cluster/mapping/dir/(.+)"},
+		},
+		Part:          traits.BeforeRestore,
+		NotInSnapshot: true,
+	}
 }
 
 // unsuitable are paths whose objects this module would handle wrongly.

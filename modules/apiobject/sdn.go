@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -37,6 +38,17 @@ const (
 type sdnArgs struct {
 	Include []string `hcl:"include_pending,optional" doc:"The paths of objects whose pending changes may be applied although no earlier task declares them." example:"[\"/cluster/sdn/zones/old\"]"`
 	flows.Override
+}
+
+// Traits implements traits.Declarer.
+func (sdnArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Network,
+		Rank:          3,
+		Effects:       forecast.AppliesSDN,
+		Part:          traits.BeforeRestore,
+		NotInSnapshot: true,
+	}
 }
 
 func sdnApply() module.Module {

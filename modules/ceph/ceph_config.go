@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/existing"
@@ -35,6 +36,17 @@ type configArgs struct {
 	Settings map[string]config.Scalar `hcl:"settings,optional" doc:"Settings by their names in Ceph. Others stay as they are." example:"{ osd_memory_target = \"6G\" }"`
 	Secrets  map[string]secret.String `hcl:"secrets,optional" doc:"Settings whose values are secret."`
 	Remove   []string                 `hcl:"remove,optional" doc:"Settings that must not be set for who."`
+}
+
+// Traits implements traits.Declarer.
+func (configArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Ceph,
+		Rank:    10,
+		Effects: forecast.Ceph,
+		RestsOn: append(setup(), "ceph_mgr_module"),
+		Part:    traits.BeforeRestore,
+	}
 }
 
 var (

@@ -11,8 +11,10 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed ceph_crush.md
@@ -22,6 +24,17 @@ var crushDoc string
 type crushSettings struct {
 	Kind  string                   `hcl:"kind,optional" default:"datacenter" oneof:"chassis rack row pdu pod room datacenter zone region" doc:"The type of the buckets that contain the hosts."`
 	Hosts map[inventory.Ref]string `hcl:"locations" min:"1" doc:"The name of the bucket by host. Hosts that are left out stay where they are." example:"{ pve1 = \"north\", pve2 = \"south\" }"`
+}
+
+// Traits implements traits.Declarer.
+func (*crushSettings) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Ceph,
+		Rank:    9,
+		Effects: forecast.Ceph,
+		RestsOn: setup(),
+		Part:    traits.BeforeRestore,
+	}
 }
 
 // Validate checks what can be checked without a node.

@@ -11,9 +11,11 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/held"
 )
 
@@ -28,6 +30,17 @@ type flagArgs struct {
 	Node      inventory.Refs `hcl:"node,optional" doc:"The one node whose OSDs it is for (default: the whole cluster). Possible for noout, noin, noup and nodown." example:"cluster.lab.pve1"`
 	Ensure    string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the flag should be set or not."`
 	Temporary bool           `hcl:"temporary,optional" doc:"Whether the flag is temporary: it is unset when the run is aborted, and by pxrun release. A flag that was set before is left alone."`
+}
+
+// Traits implements traits.Declarer.
+func (*flagArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Ceph,
+		Rank:    11,
+		Effects: forecast.Ceph,
+		RestsOn: setup(),
+		Part:    traits.BeforeRestore,
+	}
 }
 
 // Validate checks what belongs together.

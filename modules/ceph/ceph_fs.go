@@ -11,8 +11,10 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed ceph_fs.md
@@ -28,6 +30,18 @@ type fsSettings struct {
 type fsArgs struct {
 	Name string `hcl:"name,optional" doc:"The file system's name (default: the task's)." example:"\"cephfs\""`
 	fsSettings
+}
+
+// Traits implements traits.Declarer.
+func (*fsArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Ceph,
+		Rank:    7,
+		Effects: forecast.Ceph,
+		Makes:   traits.Ref{Thing: traits.Storage, In: "label|name"},
+		RestsOn: append(setup(), "ceph_osd"),
+		Part:    traits.BeforeRestore,
+	}
 }
 
 // Validate checks the name.

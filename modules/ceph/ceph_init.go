@@ -13,7 +13,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed ceph_init.md
@@ -43,6 +45,22 @@ type initArgs struct {
 	Start     bool                  `hcl:"start_stopped,optional" doc:"Whether to start an OSD that was stopped manually. Otherwise it is only reported."`
 	UpWait    time.Duration         `hcl:"up_timeout,optional" default:"5m" min:"30s" doc:"How long a new OSD may take until it is up."`
 }
+
+// Traits implements traits.Declarer.
+func (*initArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Ceph,
+		Rank:    1,
+		Effects: forecast.Ceph | forecast.Installs,
+		Makes:   traits.Ref{Thing: traits.Storage, In: `label|.*\.name`},
+		RestsOn: []string{"network", "node_join"},
+		Part:    traits.BeforeRestore,
+		Import:  traits.Import{Runbook: "site"},
+	}
+}
+
+// setup lists the modules on which the daemons, pools and settings of Ceph rest.
+func setup() []string { return []string{"node_join", "ceph_install", "ceph_init", "ceph_mon"} }
 
 // Validate checks what can be checked without a node.
 func (a *initArgs) Validate() error {

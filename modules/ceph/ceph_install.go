@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -39,6 +40,17 @@ func (s software) validate() error {
 
 type installArgs struct {
 	software
+}
+
+// Traits implements traits.Declarer.
+func (*installArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Ceph,
+		Rank:    2,
+		Effects: forecast.Ceph | forecast.Installs,
+		RestsOn: []string{"node_join"},
+		Part:    traits.BeforeRestore,
+	}
 }
 
 // Validate checks the release.

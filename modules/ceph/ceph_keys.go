@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -19,6 +20,11 @@ var keysDoc string
 type keysArgs struct {
 	Rotate bool          `hcl:"rotate,optional" doc:"Rotate the keys of Ceph's own daemons. Without it the task only reports what is left to do."`
 	Within time.Duration `hcl:"within,optional" default:"6h" min:"1m" doc:"How long the rotation may take."`
+}
+
+// Traits implements traits.Declarer.
+func (keysArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Ceph, Rank: 13, Effects: forecast.Ceph, Part: traits.BeforeRestore}
 }
 
 const (

@@ -8,7 +8,9 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed ceph_mds.md
@@ -17,6 +19,17 @@ var mdsDoc string
 type mdsArgs struct {
 	Nodes  inventory.Refs `hcl:"nodes,optional" doc:"The nodes that should have a metadata server (default: the hosts of the task). A CephFS needs one, and one that stands by." example:"cluster.lab.nodes"`
 	Ensure string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the metadata servers should exist. One that a file system needs is never removed."`
+}
+
+// Traits implements traits.Declarer.
+func (*mdsArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Ceph,
+		Rank:    8,
+		Effects: forecast.Ceph,
+		RestsOn: setup(),
+		Part:    traits.BeforeRestore,
+	}
 }
 
 // Validate checks the names: Ceph takes no id that begins with a digit.

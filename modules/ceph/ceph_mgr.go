@@ -12,8 +12,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -24,6 +26,17 @@ type mgrArgs struct {
 	Nodes   inventory.Refs `hcl:"nodes,optional" doc:"Nodes with a manager (default: the task's hosts; in ceph_init those with a monitor). One is active, others stand by." example:"cluster.lab.nodes"`
 	Modules []string       `hcl:"modules,optional" doc:"Modules of the manager to enable. Others stay as they are." example:"[\"prometheus\"]"`
 	Ensure  string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the managers should exist. The last one is never removed."`
+}
+
+// Traits implements traits.Declarer.
+func (mgrArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Ceph,
+		Rank:    4,
+		Effects: forecast.Ceph,
+		RestsOn: setup(),
+		Part:    traits.BeforeRestore,
+	}
 }
 
 var (

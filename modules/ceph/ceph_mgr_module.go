@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -23,6 +24,17 @@ var mgrModuleDoc string
 type mgrModuleArgs struct {
 	Name   string `hcl:"name,optional" pve:"name,key" doc:"The module, as ceph mgr module ls lists it (default: the task's name)."`
 	Ensure string `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it is enabled."`
+}
+
+// Traits implements traits.Declarer.
+func (mgrModuleArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Ceph,
+		Rank:    12,
+		Effects: forecast.Ceph,
+		RestsOn: append(setup(), "package"),
+		Part:    traits.BeforeRestore,
+	}
 }
 
 // ValidateTask checks the name.

@@ -10,8 +10,10 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed ceph_mon.md
@@ -24,6 +26,17 @@ type monArgs struct {
 	Nodes     inventory.Refs        `hcl:"nodes,optional" doc:"The nodes that should have a monitor (default: the hosts of the task; in ceph_init the first three)." example:"cluster.lab.nodes"`
 	Addresses map[string]netip.Addr `hcl:"addresses,optional" doc:"The monitor's address by node, where a node has several in the public network." example:"{ pve1 = \"10.0.3.1\" }"`
 	Ensure    string                `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the monitors should exist. Removal never leaves fewer than three."`
+}
+
+// Traits implements traits.Declarer.
+func (monArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Ceph,
+		Rank:    3,
+		Effects: forecast.Ceph,
+		RestsOn: setup(),
+		Part:    traits.BeforeRestore,
+	}
 }
 
 func cephMon() module.Module {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -27,6 +28,11 @@ type nodeArgs struct {
 	Step   string            `hcl:"step" oneof:"remove wipe verify" doc:"The step of the replacement."`
 	Wipe   bool              `hcl:"wipe,optional" doc:"Whether the disks of the removed OSDs may be erased without a question."`
 	Within time.Duration     `hcl:"within,optional" default:"24h" min:"1m" doc:"How long Ceph may take to copy the data."`
+}
+
+// Traits implements traits.Declarer.
+func (nodeArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 21, Effects: forecast.Ceph, Part: traits.BeforeRestore}
 }
 
 func cephNode() module.Module {

@@ -12,9 +12,11 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
 )
 
@@ -44,6 +46,17 @@ type osdArgs struct {
 	Start   bool          `hcl:"start_stopped,optional" doc:"Whether to start an OSD that was stopped manually. Otherwise it is only reported."`
 	UpWait  time.Duration `hcl:"up_timeout,optional" default:"5m" min:"30s" doc:"How long a new OSD may take until it is up."`
 	Drain   time.Duration `hcl:"drain_timeout,optional" default:"12h" min:"1m" doc:"With ensure = \"absent\": how long the data may take to move away from an OSD."`
+}
+
+// Traits implements traits.Declarer.
+func (*osdArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Ceph,
+		Rank:    5,
+		Effects: forecast.Ceph,
+		RestsOn: setup(),
+		Part:    traits.BeforeRestore,
+	}
 }
 
 // Validate checks what can be checked without a node.

@@ -16,7 +16,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed ceph_pool.md
@@ -55,6 +57,18 @@ type poolArgs struct {
 	Ensure  string `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the pool should exist."`
 	Destroy string `hcl:"destroy,optional" doc:"With ensure = \"absent\": the pool's name once more. Everything in it is lost."`
 	poolSettings
+}
+
+// Traits implements traits.Declarer.
+func (*poolArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Ceph,
+		Rank:    6,
+		Effects: forecast.Ceph,
+		Makes:   traits.Ref{Thing: traits.Storage, In: "label|name"},
+		RestsOn: append(setup(), "ceph_osd"),
+		Part:    traits.BeforeRestore,
+	}
 }
 
 // Validate checks what belongs together.

@@ -10,8 +10,10 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -21,6 +23,11 @@ var upgradeDaemonsDoc string
 type upgradeDaemonsArgs struct {
 	upgradeArgs
 	Start time.Duration `hcl:"start_within,optional" default:"20m" min:"1m" doc:"How long a restarted daemon may take to join the cluster. An OSD may convert its store first."`
+}
+
+// Traits implements traits.Declarer.
+func (upgradeDaemonsArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 15, Effects: forecast.Ceph, Part: traits.BeforeRestore}
 }
 
 // statsDelay covers two periods of the OSDs' reports. Until then the manager may show placement groups as they were before a restart.

@@ -11,11 +11,13 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -27,6 +29,16 @@ type upgradePackagesArgs struct {
 	Removals     []string `hcl:"allow_removals,optional" doc:"Packages that the installation may remove." example:"[\"ceph-mgr-rook\"]"`
 	Other        []string `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one is no longer available." example:"[\"libc6\"]"`
 	Repositories []string `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite and origin are not checked." example:"[\"http://mirror.example.com/pve\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (upgradePackagesArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Steps,
+		Rank:    14,
+		Effects: forecast.Ceph | forecast.Installs,
+		Part:    traits.BeforeRestore,
+	}
 }
 
 const (

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/inventory"
@@ -298,7 +299,9 @@ func TestLabInstallationCountsOnAPlannedRepository(t *testing.T) {
 			require.NoError(t, err)
 			return strings.Count(strings.Join(tgt.Warnings(), "\n"), "it is not changed")
 		}
-		tgt.Earlier = []module.Planned{{Module: "repository", Change: module.Change{Host: "pve1", Intent: forecast.CephRepository("test")}}}
+		tgt.Earlier = []module.Planned{
+			traits.Planned("repository", forecast.Sources, module.Change{Host: "pve1", Intent: forecast.CephRepository("test")}),
+		}
 		require.Zero(t, warned())
 		tgt.Earlier = nil
 		require.Equal(t, 1, warned())

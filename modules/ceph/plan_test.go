@@ -6,8 +6,10 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
 
@@ -282,13 +284,15 @@ func TestPartsOnWhatEarlierTasksMake(t *testing.T) {
 		require.NotEmpty(t, changes)
 		for _, c := range changes {
 			require.NotEmpty(t, c.Predicted, c.Summary)
-			tgt.Earlier = append(tgt.Earlier, module.Planned{Module: m.Spec().Name, Change: c})
+			tgt.Earlier = append(tgt.Earlier, traits.Planned(m.Spec().Name, traits.Of(m).Effects, c))
 		}
 		return changes
 	}
-	tgt.Earlier = []module.Planned{{Module: "cluster_create", Change: module.Change{ID: "pve1/create", Host: "pve1", Action: module.Create, Summary: `create cluster "lab"`}}}
+	tgt.Earlier = []module.Planned{
+		traits.Planned("cluster_create", forecast.Founds|forecast.Joins, module.Change{ID: "pve1/create", Host: "pve1", Action: module.Create, Summary: `create cluster "lab"`}),
+	}
 	for _, name := range s.order[1:] {
-		tgt.Earlier = append(tgt.Earlier, module.Planned{Module: "node_join", Change: module.Change{ID: name + "/join", Host: name, Action: module.Create, Summary: "join " + name}})
+		tgt.Earlier = append(tgt.Earlier, traits.Planned("node_join", forecast.Joins, module.Change{ID: name + "/join", Host: name, Action: module.Create, Summary: "join " + name}))
 	}
 	all := plan(cephInit(), whole)
 	require.Len(t, all, 20)

@@ -10,8 +10,10 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/incidents"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -24,6 +26,11 @@ type upgradeArgs struct {
 	Within time.Duration `hcl:"healthy_within,optional" default:"1h" min:"1m" doc:"How long each wait for a healthy Ceph may take."`
 
 	Incidents []string `hcl:"accept_incidents,optional" doc:"Incidents, by name, that do not stop the update." example:"[\"daemon:pve1:ceph-osd-3\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (*upgradeArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 16, Effects: forecast.Ceph, Part: traits.BeforeRestore}
 }
 
 // Validate checks the names of incidents.

@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -33,6 +34,16 @@ type acmeArgs struct {
 	Issuer  string              `hcl:"issuer,optional" doc:"A text that the issuer of each certificate must contain." example:"\"Let's Encrypt\""`
 	Order   bool                `hcl:"order,optional" default:"true" doc:"Whether to order the certificates that are needed."`
 	Allow   []string            `hcl:"allow,optional" doc:"Refusals to let pass: no_plugin_data, unverified."`
+}
+
+// Traits implements traits.Declarer.
+func (*acmeArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Access,
+		Rank:          7,
+		Import:        traits.Import{Runbook: "security"},
+		NotInSnapshot: true,
+	}
 }
 
 var email = lazy.Compile(`^[\w+~-]+(\.[\w+~-]+)*@[a-zA-Z0-9-]+(\.[a-zA-Z0-9-]+)*$`)

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -31,6 +32,16 @@ type certificateArgs struct {
 	Key   secret.String `hcl:"key,optional" doc:"The private key in PEM format. It can be left out if the node has it."`
 	Allow []string      `hcl:"allow,optional" doc:"Refusals to let pass: expired, not_yet_valid, chain_order, other_name, acme_domains, unverified."`
 	object.Presence
+}
+
+// Traits implements traits.Declarer.
+func (*certificateArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Access,
+		Rank:          8,
+		Import:        traits.Import{Runbook: "security"},
+		NotInSnapshot: true,
+	}
 }
 
 // Validate checks what needs no node.

@@ -13,9 +13,11 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -29,6 +31,18 @@ type clusterCreateArgs struct {
 	Node             inventory.NodeRefs `hcl:"node,optional" doc:"The first node, which creates the cluster and may hold guests (default: the first in the inventory)." example:"cluster.lab.pve1"`
 	TokenCoefficient *int               `hcl:"token_coefficient,optional" min:"0" doc:"Milliseconds that the token timeout grows with each node beyond two (needs pve-cluster 9.1.0, whose default is 125)."`
 	QuorumTimeout    time.Duration      `hcl:"quorum_timeout,optional" default:"90s" min:"5s" doc:"How long to wait until the new cluster can be written to."`
+}
+
+// Traits implements traits.Declarer.
+func (*clusterCreateArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:      traits.Cluster,
+		Rank:       1,
+		Effects:    forecast.Founds | forecast.Joins,
+		CarriesAll: true,
+		Part:       traits.BeforeRestore,
+		Import:     traits.Import{Runbook: "site"},
+	}
 }
 
 // Validate checks the name, which cannot be changed later.

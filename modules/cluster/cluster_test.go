@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 )
@@ -87,7 +89,7 @@ func TestCreateFinishesWhatWasWritten(t *testing.T) {
 	target := w.target()
 	require.Empty(t, refusedBy(t, preflight(time.Now), target))
 	for _, c := range testkit.Plan(t, clusterCreate(), target, ``) {
-		target.Earlier = append(target.Earlier, module.Planned{Module: "cluster_create", Change: c})
+		target.Earlier = append(target.Earlier, traits.Planned("cluster_create", forecast.Founds|forecast.Joins, c))
 	}
 	require.Equal(t, []string{`join pve2 to cluster "lab"`}, testkit.Summaries(testkit.Plan(t, nodeJoin(), target, ``)))
 	changes := testkit.Converge(t, clusterCreate(), w.target(), ``)

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -26,6 +27,15 @@ type corosyncLinkArgs struct {
 	Cluster       string        `hcl:"cluster,optional" doc:"The name of the cluster, where cluster_create gave it another one than the inventory." example:"\"lab\""`
 	QuorumTimeout time.Duration `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long the nodes may take to have the new configuration and to be connected by it."`
 	flows.Override
+}
+
+// Traits implements traits.Declarer.
+func (*corosyncLinkArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Cluster,
+		Rank:    4,
+		RestsOn: []string{"network", "node_join"},
+	}
 }
 
 // Validate checks the name.

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -58,6 +59,16 @@ type datacenterArgs struct {
 	ConsentText    string      `hcl:"consent_text,optional" doc:"What users agree to before they log in, as Markdown (pve-cluster 8.1.0)."`
 	Remove         []string    `hcl:"remove,optional" doc:"Options that must not be set, by their names in Proxmox VE, and parts of them." example:"[\"http_proxy\", \"migration.network\"]"`
 	flows.Override
+}
+
+// Traits implements traits.Declarer.
+func (*datacenterArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:  traits.Cluster,
+		Rank:   6,
+		Part:   traits.BeforeRestore,
+		Import: traits.Import{Runbook: "site"},
+	}
 }
 
 // partsByName are the options that have parts, by Proxmox's names.

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -29,6 +30,11 @@ type healthArgs struct {
 	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Nodes whose findings are ignored." example:"[cluster.lab.pve5]"`
 	Ignore    []string           `hcl:"ignore,optional" doc:"Checks to ignore: the words before the colon in the plan's warnings." example:"[\"kernel\", \"tasks\"]"`
 	Accept    []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (healthArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Checks, Rank: 1, Guards: true}
 }
 
 type healthOut struct {

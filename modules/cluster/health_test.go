@@ -6,9 +6,11 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
 
@@ -43,7 +45,9 @@ func TestHealthAsksBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tgt := labkit.New(t, 2, nil)
 		tgt.Form()
-		tgt.Earlier = []module.Planned{{Module: "upgrade"}}
+		tgt.Earlier = []module.Planned{
+			traits.Planned("upgrade", forecast.Installs|forecast.Upgrades, module.Change{}),
+		}
 		tgt.Must("pve1", "systemctl stop pveproxy")
 		_, err := tgt.Plan(healthModule(), "ask_before = true")
 		require.NoError(t, err)

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
 
@@ -33,7 +35,7 @@ func TestJoinIsForecastWhileTheClusterIsPlanned(t *testing.T) {
 	w := newWorld(t, "pve1", "pve2", "pve3")
 	target := w.target()
 	for _, c := range testkit.Plan(t, clusterCreate(), target, ``) {
-		target.Earlier = append(target.Earlier, module.Planned{Module: "cluster_create", Change: c})
+		target.Earlier = append(target.Earlier, traits.Planned("cluster_create", forecast.Founds|forecast.Joins, c))
 	}
 	changes := testkit.Plan(t, nodeJoin(), target, ``)
 	require.Equal(t, []string{`join pve2 to cluster "lab"`, `join pve3 to cluster "lab"`}, testkit.Summaries(changes))

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/flows"
@@ -32,6 +33,18 @@ type nodeJoinArgs struct {
 	QDevice       string             `hcl:"qdevice,optional" default:"restore" oneof:"restore leave_off" doc:"What happens to a QDevice, which must be removed while nodes join: set up again when the number of nodes is even, or left off."`
 	QuorumTimeout time.Duration      `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long a node may take to join and to be seen by all."`
 	flows.Override
+}
+
+// Traits implements traits.Declarer.
+func (*nodeJoinArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Cluster,
+		Rank:    2,
+		Effects: forecast.Joins,
+		Makes:   traits.Ref{Thing: traits.Members},
+		Part:    traits.BeforeRestore,
+		Import:  traits.Import{Runbook: "site"},
+	}
 }
 
 // Validate checks what belongs together.

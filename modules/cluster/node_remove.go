@@ -10,8 +10,10 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -28,6 +30,11 @@ type nodeRemoveArgs struct {
 	AbandonOSDs   []int         `hcl:"abandon_osds,optional" doc:"OSDs of the node that are given up although Ceph may need their data." example:"[3]"`
 	Allow         []string      `hcl:"allow,optional" oneof:"ceph_unknown" doc:"Refusals to let pass. ceph_unknown removes the node although Ceph does not answer."`
 	Fence         *removeFence  `hcl:"fence,block" doc:"The node's management controller, which must report that the power is off. It is only read."`
+}
+
+// Traits implements traits.Declarer.
+func (*nodeRemoveArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Cluster, Rank: 3, Effects: forecast.Leaves}
 }
 
 // Validate checks the name, which is asked for twice.

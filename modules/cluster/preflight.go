@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/remote/detach"
@@ -37,6 +38,16 @@ type preflightArgs struct {
 	Full          int           `hcl:"full,optional" default:"95" min:"1" max:"100" doc:"Usage in percent at which a storage or ZFS pool counts as full, for a running cluster."`
 	Backups       time.Duration `hcl:"backups_within,optional" default:"0s" min:"0s" doc:"Maximum age of a guest's newest backup, for a running cluster; 0 disables the check." example:"\"26h\""`
 	MaxTimeOffset time.Duration `hcl:"max_time_offset,optional" default:"1s" min:"0s" doc:"How far the clocks of two nodes may be apart."`
+}
+
+// Traits implements traits.Declarer.
+func (*preflightArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:  traits.Checks,
+		Rank:   2,
+		Guards: true,
+		Import: traits.Import{Runbook: "site"},
+	}
 }
 
 // The names of the checks, which ignore takes.

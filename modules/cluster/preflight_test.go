@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
 
@@ -31,7 +33,7 @@ func TestPreflightPassesFreshNodesAndTheClusterTheyBecome(t *testing.T) {
 
 func TestPreflightSaysThatItCannotBuildOnAPlannedJoin(t *testing.T) {
 	target := newWorld(t, "pve1", "pve2").target()
-	target.Earlier = []module.Planned{{Module: "node_join"}}
+	target.Earlier = []module.Planned{traits.Planned("node_join", forecast.Joins, module.Change{})}
 	_, err := testkit.TryPlan(t, preflight(time.Now), target, `for = "running"`)
 	refusals, _ := errors.AsType[module.Refusals](err)
 	require.NotEmpty(t, refusals, err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -31,6 +32,16 @@ type qdeviceArgs struct {
 	Replace       bool           `hcl:"replace,optional" doc:"Recreate a QDevice that has another arbiter or algorithm, or that does not vote although all its daemons run." default:"false"`
 	QuorumTimeout time.Duration  `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long the QDevice may take to vote on every node."`
 	flows.Override
+}
+
+// Traits implements traits.Declarer.
+func (*qdeviceArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Cluster,
+		Rank:    5,
+		RestsOn: []string{"node_join"},
+		Import:  traits.Import{Runbook: "site"},
+	}
 }
 
 // Validate checks what belongs together.

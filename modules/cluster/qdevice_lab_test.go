@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
@@ -125,7 +126,7 @@ func TestLabQDeviceForecasts(t *testing.T) {
 			changes, err := target.Plan(m, src)
 			require.NoError(t, err)
 			for _, c := range changes {
-				target.Earlier = append(target.Earlier, module.Planned{Module: m.Spec().Name, Change: c})
+				target.Earlier = append(target.Earlier, traits.Planned(m.Spec().Name, traits.Of(m).Effects, c))
 			}
 		}
 		target.refused(qdevice(), wantDevice, `no node is a member of a cluster "lab"`)

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -35,6 +36,11 @@ type replacementArgs struct {
 	Reused      []netip.Addr      `hcl:"reused_addresses,optional" doc:"Addresses of the node that another machine answers for now. They are not probed."`
 	AllowOlder  []string          `hcl:"allow_older,optional" doc:"Packages, or kernel, that may be older on the new machine than on the other nodes." example:"[\"kernel\"]"`
 	Within      time.Duration     `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for the new machine; 0s means no limit."`
+}
+
+// Traits implements traits.Declarer.
+func (*replacementArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 20, Effects: forecast.Replaces}
 }
 
 var keyFingerprint = lazy.Compile(`^(SHA256:[A-Za-z0-9+/]{43})?$`)

@@ -10,9 +10,11 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 type args struct {
@@ -29,6 +31,20 @@ type args struct {
 	Sets         []setBlock               `hcl:"ip_set,block" doc:"An IP set, which rules name as +NAME. Not for a node."`
 	Groups       []groupBlock             `hcl:"group,block" doc:"A security group: rules that any scope can use. Only for the cluster."`
 	Rules        []ruleBlock              `hcl:"rule,block" doc:"A rule. The first one that matches decides."`
+}
+
+// Traits implements traits.Declarer.
+func (*args) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Network,
+		Rank:          2,
+		Effects:       forecast.Filters,
+		Makes:         traits.Ref{In: `.*\.name`},
+		Part:          traits.BeforeRestore,
+		GuestArgument: "guest",
+		Import:        traits.Import{Runbook: "security", Files: []string{"firewall/*", "nodes/*/host.fw"}},
+		NotInSnapshot: true,
+	}
 }
 
 type aliasBlock struct {

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -44,6 +45,11 @@ type migrateArgs struct {
 	Parallel         int               `hcl:"parallel,optional" default:"1" min:"1" max:"8" doc:"Maximum concurrent migrations from a node, and to a node."`
 	ShutdownTimeout  time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a container may take to shut down. Proxmox VE waits as long once more; then the move fails, and the container keeps running."`
 	MoveTimeout      time.Duration     `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take. After it the run fails and the migration continues: it is not cancelled."`
+}
+
+// Traits implements traits.Declarer.
+func (*migrateArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Guests, Rank: 5, Effects: forecast.Moves, Part: traits.AfterStart}
 }
 
 // Validate checks that guests and targets are named.

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -38,6 +39,17 @@ type moveDiskArgs struct {
 	Allow           []string      `hcl:"allow,optional" oneof:"cannot_start" doc:"Refusals to let pass, if a hook script or a newer Proxmox VE makes them wrong."`
 	Bwlimit         int           `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit in KiB/s; 0 uses the datacenter's limit."`
 	MoveTimeout     time.Duration `hcl:"move_timeout,optional" default:"6h" min:"1m" doc:"How long it may take. After it the run fails and the copy continues: it is not cancelled."`
+}
+
+// Traits implements traits.Declarer.
+func (*moveDiskArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Guests,
+		Rank:    6,
+		Effects: forecast.Moves,
+		Needs:   []traits.Ref{{Thing: traits.Storage, In: "storage"}},
+		Part:    traits.AfterStart,
+	}
 }
 
 var diskForm = lazy.Compile(`^(?:ide|sata|scsi|virtio|mp|unused)\d+$|^(?:efidisk|tpmstate)0$|^rootfs$`)

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -39,6 +40,11 @@ type failoverDrillArgs struct {
 	Findings string         `hcl:"fail_on,optional" default:"critical" oneof:"critical warning" doc:"The lowest severity of a finding that prevents the drill."`
 
 	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
+}
+
+// Traits implements traits.Declarer.
+func (*failoverDrillArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Availability, Rank: 6, Part: traits.AfterStart}
 }
 
 // drillFence is how the power is cut.

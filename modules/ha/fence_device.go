@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -35,6 +36,11 @@ type fenceDeviceArgs struct {
 	Return    time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long a power-cycled node may take to restart and be seen by every node again."`
 
 	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
+}
+
+// Traits implements traits.Declarer.
+func (*fenceDeviceArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Availability, Rank: 5, Effects: forecast.PowersOn}
 }
 
 // Validate checks the address, which becomes an argument on another host.

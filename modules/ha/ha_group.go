@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/held"
@@ -28,6 +29,16 @@ type haGroupArgs struct {
 	Comment    *string                   `hcl:"comment,optional" doc:"A note (default: unchanged)."`
 	Ensure     string                    `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist. With absent, the group or rule is removed and its guests stay under HA."`
 	HATimeout  time.Duration             `hcl:"ha_timeout,optional" default:"5m" min:"10s" doc:"How long the HA manager may take to follow, and Proxmox VE 9 to convert groups to rules."`
+}
+
+// Traits implements traits.Declarer.
+func (*haGroupArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:  traits.Availability,
+		Rank:   3,
+		Makes:  traits.Ref{Thing: "group", In: "label|name"},
+		Import: traits.Import{Runbook: "availability"},
+	}
 }
 
 // Validate checks what needs no cluster.

@@ -8,6 +8,7 @@ import (
 	"reflect"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -23,13 +24,20 @@ const (
 
 var savedGroupsProbe = transport.Command{Script: `cd /etc/pve/priv && if [ -e "$1" ]; then cat "$1"; fi`, Argv: []string{savedGroupsFile}, Timeout: commandTimeout}
 
+type groupsSaveArgs struct{}
+
+// Traits implements traits.Declarer.
+func (groupsSaveArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 12}
+}
+
 func haGroupsSave() module.Module {
 	return module.Define(module.Spec{
 		Name: "ha_groups_save", Summary: "Save the HA groups before Proxmox VE 9 converts them to rules", Doc: groupsSaveDoc, Scope: module.PerCluster, Serves: true,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
-	}, module.Funcs[struct{}, struct{}]{
-		Probes: func(t module.Target, _ struct{}) []module.Probe { return conversionProbes(t) },
+	}, module.Funcs[groupsSaveArgs, struct{}]{
+		Probes: func(t module.Target, _ groupsSaveArgs) []module.Probe { return conversionProbes(t) },
 		Plan:   planGroupsSave,
 	})
 }
@@ -42,7 +50,7 @@ func conversionProbes(t module.Target) []module.Probe {
 	return append(list, module.Probe{Host: list[0].Host, Command: savedGroupsProbe})
 }
 
-func planGroupsSave(ctx context.Context, t module.Target, _ struct{}) ([]module.Change, error) {
+func planGroupsSave(ctx context.Context, t module.Target, _ groupsSaveArgs) ([]module.Change, error) {
 	if b := t.Block(); b != nil && b.Planning {
 		return nil, nil // edits during the run cannot be predicted
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -24,6 +25,11 @@ var migratedDoc string
 type migratedArgs struct {
 	Within time.Duration `hcl:"within,optional" default:"10m" min:"10s" doc:"How long to wait for the conversion. The HA manager tries once a minute."`
 	Accept []string      `hcl:"accept,optional" doc:"Groups whose rule may differ from the saved group." example:"[\"databases\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (migratedArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 13}
 }
 
 const conversionGate = "HA groups become rules"

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/modules/internal/moves"
@@ -34,6 +35,17 @@ type haResourceArgs struct {
 
 	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After it the task fails, and the guest keeps running."`
 	Force           bool          `hcl:"force,optional" doc:"Whether a guest that has not shut down after shutdown_timeout is powered off."`
+}
+
+// Traits implements traits.Declarer.
+func (*haResourceArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:  traits.Availability,
+		Rank:   1,
+		Makes:  traits.Ref{Thing: "HA", In: "label|resources"},
+		Part:   traits.AfterStart,
+		Import: traits.Import{Runbook: "availability"},
+	}
 }
 
 // Validate checks the ids.

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/held"
@@ -31,6 +32,17 @@ type haRuleArgs struct {
 	Comment   *string                   `hcl:"comment,optional" doc:"A note (default: unchanged)."`
 	Ensure    string                    `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist. With absent, the rule is removed and its guests stay under HA."`
 	HATimeout time.Duration             `hcl:"ha_timeout,optional" default:"2m" min:"10s" doc:"How long the HA manager may take to know all nodes, and to begin a move."`
+}
+
+// Traits implements traits.Declarer.
+func (*haRuleArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Availability,
+		Rank:    2,
+		RestsOn: []string{"node_join"},
+		Part:    traits.AfterStart,
+		Import:  traits.Import{Runbook: "availability"},
+	}
 }
 
 // Validate checks that the arguments belong to the type.

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
@@ -63,7 +64,7 @@ func TestLabTasksBuildOnEarlierOnes(t *testing.T) {
 			changes, err := target.Plan(m, src)
 			require.NoError(t, err)
 			for _, c := range changes {
-				target.Earlier = append(target.Earlier, module.Planned{Module: m.Spec().Name, Change: c})
+				target.Earlier = append(target.Earlier, traits.Planned(m.Spec().Name, traits.Of(m).Effects, c))
 			}
 			return testkit.Summaries(changes)
 		}

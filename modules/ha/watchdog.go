@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -25,6 +26,11 @@ var watchdogDoc string
 
 type watchdogArgs struct {
 	Module string `hcl:"module,optional" doc:"The watchdog kernel module: softdog, iTCO_wdt, ipmi_watchdog, … (default: unchanged, which is softdog on a fresh node)." example:"\"ipmi_watchdog\""`
+}
+
+// Traits implements traits.Declarer.
+func (*watchdogArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Availability, Rank: 4}
 }
 
 var kernelModule = lazy.Compile(`^[A-Za-z0-9_-]+$`)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -22,6 +23,11 @@ var bootReadyDoc string
 type bootReadyArgs struct {
 	Repair  bool              `hcl:"repair,optional" default:"true" doc:"Make the repairs that are safe. With false, what needs one is refused."`
 	Decided map[string]string `hcl:"decided,optional" doc:"Findings to accept as they are, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"dkms:nvidia:missing\" = \"the GPU is not in use\" }"`
+}
+
+// Traits implements traits.Declarer.
+func (bootReadyArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Checks, Rank: 4, Effects: forecast.RepairsBoot}
 }
 
 func (a bootReadyArgs) rules() gates.BootRules {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/sourcegraph/conc/iter"
 )
@@ -16,6 +17,11 @@ var checkDoc string
 
 type checkArgs struct {
 	Decided map[string]string `hcl:"decided,optional" doc:"Your answers, by the exact names that the plan lists. They appear in the report. An empty answer does not count." example:"{ console = \"IPMI on all nodes\" }"`
+}
+
+// Traits implements traits.Declarer.
+func (checkArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 8, Guards: true}
 }
 
 func majorCheck() module.Module {

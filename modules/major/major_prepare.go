@@ -10,9 +10,11 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -21,6 +23,11 @@ var prepareDoc string
 
 type prepareArgs struct {
 	Skip []string `hcl:"skip,optional" doc:"Repairs to leave out, by the names in brackets in the plan. They appear in the report." example:"[\"microcode\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (prepareArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 9, Effects: forecast.Stages}
 }
 
 func majorPrepare() module.Module {

@@ -11,9 +11,11 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // Args are what all three kinds take. E is an entry of the kind.
@@ -25,10 +27,60 @@ type Args[E block] struct {
 	object.Common
 }
 
+type usbArgs struct {
+	Args[usbBlock]
+}
+
+// Traits implements traits.Declarer.
+func (usbArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Guests,
+		Rank:          8,
+		Effects:       forecast.Maps,
+		Makes:         traits.Ref{Thing: traits.USBMapping, In: "label|name"},
+		Needs:         []traits.Ref{{Thing: traits.USB, In: "id|path"}},
+		Part:          traits.BeforeRestore,
+		Import:        traits.Import{Runbook: "mappings", First: true, Files: []string{"mapping/usb.cfg"}},
+		NotInSnapshot: true,
+	}
+}
+
+type dirArgs struct {
+	Args[dirBlock]
+}
+
+// Traits implements traits.Declarer.
+func (dirArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Guests,
+		Rank:          9,
+		Effects:       forecast.Maps,
+		Makes:         traits.Ref{Thing: traits.DirMapping, In: "label|name"},
+		Needs:         []traits.Ref{{Thing: traits.Path, In: "path", Form: traits.AbsolutePath}},
+		Part:          traits.BeforeRestore,
+		Import:        traits.Import{Runbook: "mappings", First: true, Files: []string{"mapping/directory.cfg"}},
+		NotInSnapshot: true,
+	}
+}
+
 type pciArgs struct {
 	Args[pciBlock]
 	Mdev *bool `hcl:"mdev,optional" pve:"mdev,unset=0" doc:"Whether the devices provide mediated devices (default: what the first says)."`
 	Live *bool `hcl:"live_migration_capable,optional" pve:"live-migration-capable,unset=0" doc:"Whether a VM can migrate while it runs. Device and driver must support that."`
+}
+
+// Traits implements traits.Declarer.
+func (pciArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Guests,
+		Rank:          7,
+		Effects:       forecast.Maps,
+		Makes:         traits.Ref{Thing: traits.PCIMapping, In: "label|name"},
+		Needs:         []traits.Ref{{Thing: traits.PCI, In: "path", Form: traits.PCIAddress}},
+		Part:          traits.BeforeRestore,
+		Import:        traits.Import{Runbook: "mappings", First: true, Files: []string{"mapping/pci.cfg"}},
+		NotInSnapshot: true,
+	}
 }
 
 type pciBlock struct {

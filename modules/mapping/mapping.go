@@ -39,8 +39,8 @@ type kind struct{ name, file, noun, lister string }
 func All() []module.Module {
 	return []module.Module{
 		define[pciArgs]("mapping_pci", kind{"pci", "pci", "PCI mapping", "lspci -Dnn"}, "a PCI device", pciDoc),
-		define[Args[usbBlock]]("mapping_usb", kind{"usb", "usb", "USB mapping", "lsusb; lsusb -t"}, "a USB device", usbDoc),
-		define[Args[dirBlock]]("mapping_dir", kind{"dir", "directory", "directory mapping", ""}, "a directory", dirDoc),
+		define[usbArgs]("mapping_usb", kind{"usb", "usb", "USB mapping", "lsusb; lsusb -t"}, "a USB device", usbDoc),
+		define[dirArgs]("mapping_dir", kind{"dir", "directory", "directory mapping", ""}, "a directory", dirDoc),
 	}
 }
 

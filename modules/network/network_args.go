@@ -13,8 +13,10 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 type networkArgs struct {
@@ -24,6 +26,20 @@ type networkArgs struct {
 	VLANs   []vlanBlock   `hcl:"vlan,block" doc:"A VLAN interface."`
 	Within  time.Duration `hcl:"revert_after,optional" default:"60s" min:"20s" max:"2m" doc:"How long a node waits for the confirmation before it reverts the change."`
 	Allow   []string      `hcl:"allow,optional" doc:"Findings that only warn, by the names that their refusals give." example:"[\"gateway:198.51.100.1\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (*networkArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Network,
+		Rank:          1,
+		Effects:       forecast.Rewires,
+		Makes:         traits.Ref{In: `.*\.(name|address)`},
+		AlsoMakes:     []traits.Ref{{Thing: traits.Bridge, In: `bridge\.name`}},
+		Part:          traits.BeforeRestore,
+		Import:        traits.Import{Runbook: "networks"},
+		NotInSnapshot: true,
+	}
 }
 
 // Block is what every kind of interface has.

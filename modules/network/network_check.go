@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -30,6 +31,11 @@ type networkCheckArgs struct {
 	MTU      int           `hcl:"mtu,optional" min:"576" max:"65536" doc:"The size of packets that must pass unfragmented (default: that of each interface)."`
 	MinSpeed int           `hcl:"min_speed,optional" min:"0" doc:"The minimum speed of each card of a bond, in Mbit/s." example:"10000"`
 	Bonds    []bondArgs    `hcl:"bond,block" doc:"Bonds that every node must have."`
+}
+
+// Traits implements traits.Declarer.
+func (*networkCheckArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Checks, Rank: 3}
 }
 
 type bondArgs struct {

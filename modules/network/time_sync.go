@@ -16,10 +16,12 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -31,6 +33,11 @@ type timeSyncArgs struct {
 	MaxOffset time.Duration `hcl:"max_offset,optional" default:"50ms" min:"1ms" doc:"Maximum clock offset. Ceph warns at 50 ms."`
 	Step      bool          `hcl:"step,optional" default:"false" doc:"Whether to step a clock with a larger offset. Running programs see the time jump."`
 	Wait      time.Duration `hcl:"wait,optional" default:"2m" min:"5s" doc:"How long the clock may take to be synchronised after something was changed."`
+}
+
+// Traits implements traits.Declarer.
+func (*timeSyncArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Nodes, Rank: 2, Effects: forecast.Installs}
 }
 
 var serverName = lazy.Compile(`^[A-Za-z0-9]([A-Za-z0-9.:-]*[A-Za-z0-9])?$`)

@@ -17,10 +17,12 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -39,6 +41,16 @@ type kernelArgs struct {
 
 	Options map[string]map[string]config.Scalar `hcl:"module_options,optional" doc:"Options by module and name. An empty string removes one." example:"{ kvm = { ignore_msrs = 1 } }"`
 	Menu    map[string]config.Scalar            `hcl:"grub_menu,optional" doc:"GRUB's timeout in seconds, timeout_style and terminal. An empty string removes one." example:"{ timeout = 10 }"`
+}
+
+// Traits implements traits.Declarer.
+func (*kernelArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Nodes,
+		Rank:    3,
+		Effects: forecast.Devices,
+		Import:  traits.Import{Runbook: "nodes"},
+	}
 }
 
 // Validate checks what needs no node.

@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -39,6 +40,15 @@ type optionsArgs struct {
 	Description *string                  `hcl:"description,optional" pve:"description" doc:"The node's notes in the web interface."`
 	Options     map[string]config.Scalar `hcl:"options,optional" doc:"Further keys of the node's configuration, by their names in Proxmox VE."`
 	Remove      []string                 `hcl:"remove,optional" doc:"Keys of the node's configuration that must not be set."`
+}
+
+// Traits implements traits.Declarer.
+func (*optionsArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:  traits.Nodes,
+		Rank:   1,
+		Import: traits.Import{Runbook: "nodes"},
+	}
 }
 
 // The settings of a node are one object with this key.

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -36,6 +37,15 @@ type metricArgs struct {
 	Verify       *bool                    `hcl:"verify_certificate,optional" pve:"verify,unset=1" doc:"For https: whether the server's certificate is checked."`
 	Disabled     *bool                    `hcl:"disabled,optional" pve:"disable,unset=0" doc:"Whether it is switched off."`
 	object.Common
+}
+
+// Traits implements traits.Declarer.
+func (*metricArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:  traits.Notifications,
+		Rank:   3,
+		Import: traits.Import{Runbook: "notifications", Files: []string{"status.cfg"}},
+	}
 }
 
 // metricTypes say what each type takes. names has its own names of the parameters that several types have.

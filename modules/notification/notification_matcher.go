@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -32,6 +33,16 @@ type matcherArgs struct {
 	Comment  *string  `hcl:"comment,optional" pve:"comment" doc:"A note."`
 	Disabled *bool    `hcl:"disabled,optional" pve:"disable,unset=0" doc:"Whether it is switched off."`
 	object.Common
+}
+
+// Traits implements traits.Declarer.
+func (*matcherArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Notifications,
+		Rank:          2,
+		Import:        traits.Import{Runbook: "notifications", Files: []string{"notifications.cfg"}},
+		NotInSnapshot: true,
+	}
 }
 
 var (

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -44,6 +45,17 @@ type targetArgs struct {
 	Disabled   *bool                    `hcl:"disabled,optional" pve:"disable,unset=0" doc:"Whether it is switched off."`
 	SendTest   bool                     `hcl:"send_test,optional" doc:"Send a test message after the target was added or changed."`
 	object.Common
+}
+
+// Traits implements traits.Declarer.
+func (*targetArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Notifications,
+		Rank:          1,
+		Makes:         traits.Ref{Thing: "target", In: "label|name"},
+		Import:        traits.Import{Runbook: "notifications", Files: []string{"notifications.cfg"}},
+		NotInSnapshot: true,
+	}
 }
 
 const endpoints = "/cluster/notifications/endpoints"

@@ -4,13 +4,16 @@ import (
 	"cmp"
 	_ "embed"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed container.md
@@ -23,6 +26,21 @@ type containerArgs struct {
 	Image string `hcl:"image,optional" doc:"What to create it from: a template of pveam (debian-13-standard), an OCI image (docker://nginx:1.27), a URL, or an archive on a storage (local:vztmpl/debian.tar.zst). It is not used afterwards."`
 	guestconf.Download
 	guestconf.Container
+}
+
+// Traits implements traits.Declarer.
+func (containerArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Guests,
+		Rank:    2,
+		Effects: forecast.Guests,
+		Makes:   traits.Ref{Thing: traits.Guest, In: "id"},
+		Needs: slices.Concat(guestNeeds, []traits.Ref{
+			{Thing: traits.Path, In: `mount\.volume|lxc\.(lxc\.)?mount\.entry`, Form: traits.AbsolutePath},
+		}),
+		Part:   traits.BeforeStart,
+		Import: traits.Import{Runbook: "guests"},
+	}
 }
 
 // Validate checks the arguments against each other.

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
@@ -26,6 +27,18 @@ type imageArgs struct {
 	Name     string      `hcl:"name,optional" doc:"The file's name on the storage. By default it follows from url or source."`
 	Type     string      `hcl:"type,optional" doc:"The content type. By default it follows from the name." oneof:"import iso vztmpl snippets"`
 	Ensure   string      `hcl:"ensure,optional" doc:"Whether the file must exist." default:"present" oneof:"present absent"`
+}
+
+// Traits implements traits.Declarer.
+func (*imageArgs) Traits() traits.Traits {
+	const fileStem = `([^/]{3,}?)(?:\.[a-z][a-z0-9]*)*$` // the start of the file's name
+	return traits.Traits{
+		Topic: traits.Guests,
+		Rank:  3,
+		Makes: traits.Ref{Thing: traits.Volume, In: "name|url|source|template", Form: fileStem},
+		Needs: []traits.Ref{{Thing: traits.Storage, In: "storage"}},
+		Part:  traits.BeforeRestore,
+	}
 }
 
 const (

@@ -13,7 +13,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed recovery.md
@@ -47,6 +49,11 @@ type recoveryArgs struct {
 	Lost    map[string]int `hcl:"lost_seconds,optional" doc:"For report: the age of each drilled guest's backup."`
 	Took    map[string]int `hcl:"took_seconds,optional" doc:"For report: how long each took to come back."`
 	Missing []int          `hcl:"missing,optional" doc:"For report: the chosen guests that did not come back."`
+}
+
+// Traits implements traits.Declarer.
+func (*recoveryArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 22, Effects: forecast.Guests, CarriesAll: true}
 }
 
 // Validate checks what needs no cluster.

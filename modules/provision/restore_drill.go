@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -35,6 +36,16 @@ type drillArgs struct {
 	StayUp  time.Duration  `hcl:"stay_up,optional" default:"30s" min:"0s" doc:"How long after its start the copy must still run."`
 	Agent   string         `hcl:"agent,optional" default:"check" oneof:"check ignore" doc:"Whether a VM's guest agent must answer if it is configured."`
 	Command []string       `hcl:"command,optional" doc:"A program and its arguments, repeated inside the copy until it exits with 0. A VM needs the guest agent." example:"[\"pg_isready\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (*drillArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic: traits.Storages,
+		Rank:  8,
+		Needs: []traits.Ref{{Thing: traits.Storage, In: `(.*\.)?storage`}},
+		Part:  traits.AfterStart,
+	}
 }
 
 // Validate checks that the copy is not the guest.

@@ -8,8 +8,10 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed vm.md
@@ -18,6 +20,43 @@ var vmDoc string
 type vmArgs struct {
 	Life
 	guestconf.VM
+}
+
+// Traits implements traits.Declarer.
+func (vmArgs) Traits() traits.Traits {
+	const mappingName = `(?:mapping|dirid)=([\w-]+)`
+	return traits.Traits{
+		Topic:   traits.Guests,
+		Rank:    1,
+		Effects: forecast.Guests,
+		Makes:   traits.Ref{Thing: traits.Guest, In: "id"},
+		Needs: slices.Concat(guestNeeds, []traits.Ref{
+			{Thing: traits.PCI, In: `options\.hostpci\d+`, Form: traits.PCIAddress},
+			{Thing: traits.PCIMapping, In: `options\.hostpci\d+`, Form: mappingName},
+			{Thing: traits.USBMapping, In: `options\.usb\d+`, Form: mappingName},
+			{Thing: traits.DirMapping, In: `options\.virtiofs\d+`, Form: mappingName},
+		}),
+		Part:   traits.BeforeStart,
+		Import: traits.Import{Runbook: "guests"},
+	}
+}
+
+// guestNeeds are the needs of both VMs and containers.
+var guestNeeds = []traits.Ref{
+	{Thing: traits.Storage, In: `(.*\.|.*image_)?storage`},
+	{Thing: traits.Bridge, In: `nic\.bridge`},
+	{
+		Thing: traits.Volume,
+		In:    `(.*\.)?image|cloud_init\.snippets\..*|options\.(hookscript|cicustom)`,
+		Form:  `[\w.-]+:(?:iso|vztmpl|import|snippets)/[^,/]+`,
+	},
+	{
+		Thing: traits.Device,
+		In:    `disk\.volume|options\.(dev|serial|parallel)\d+|device\.path`,
+		Form:  traits.AbsolutePath,
+	},
+	{Thing: traits.Guest, In: "clone", Form: `^[1-9]\d+$`},
+	{Thing: traits.Pool, In: "pool"},
 }
 
 // Validate checks the arguments against each other.

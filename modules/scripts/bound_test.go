@@ -5,7 +5,9 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
 
@@ -39,7 +41,7 @@ func TestAGateOfGuestsIsAskedWhereTheyAre(t *testing.T) {
 		require.ErrorContains(t, err, "fail: 1 guest, db on pve2")
 
 		// Guests are there before earlier tasks change anything, so they are asked about; only the run's answer counts.
-		l.Earlier = []module.Planned{{Module: "packages_download"}}
+		l.Earlier = []module.Planned{traits.Planned("packages_download", forecast.Downloads, module.Change{})}
 		changes, err := ask(t, l, script, tagged)
 		require.NoError(t, err)
 		require.Equal(t, "it does not pass at the moment", changes[0].Predicted)

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -28,6 +29,11 @@ type gateArgs struct {
 
 	Guests   *guarded `hcl:"guests,optional" doc:"Check only hosts that have a guest with this tag. The script's global guests lists all guests with the tag." example:"tag(\"postgres\")"`
 	Anywhere bool     `hcl:"anywhere,optional" doc:"With guests: also check while they are on other nodes."`
+}
+
+// Traits implements traits.Declarer.
+func (gateArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Checks, Rank: 6, Guards: true}
 }
 
 // Validate checks what a built-in script is asked for.

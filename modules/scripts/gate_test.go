@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lua"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
@@ -160,7 +162,9 @@ func TestAPlanTellsOfAGateThatIsClosedForNow(t *testing.T) {
 
 func TestAPlanLeavesAGateOpenThatLooksAtWhatWillChange(t *testing.T) {
 	pve1 := target(t)
-	pve1.Earlier = []module.Planned{{Module: "service"}}
+	pve1.Earlier = []module.Planned{
+		traits.Planned("service", forecast.Services|forecast.Mounts|forecast.Devices, module.Change{}),
+	}
 	changes, err := ask(t, pve1, `fail("not asked")`, "")
 	require.NoError(t, err)
 	require.Len(t, changes, 1)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -42,8 +43,9 @@ func asTask(t module.Target, h Hands) performer {
 		if !t.Selected(node) {
 			return false, excludedNode(node)
 		}
-		return h.Perform(ctx, node, name, module.Define(module.Spec{Name: "guest", Summary: "Change a guest for a script"}, module.Funcs[struct{}, struct{}]{
-			Plan: func(ctx context.Context, _ module.Target, _ struct{}) ([]module.Change, error) {
+		spec := module.Spec{Name: "guest", Summary: "Change a guest for a script"}
+		return h.Perform(ctx, node, name, module.Define(spec, module.Funcs[guestMethodArgs, struct{}]{
+			Plan: func(ctx context.Context, _ module.Target, _ guestMethodArgs) ([]module.Change, error) {
 				c, err := plan(ctx)
 				switch {
 				case c == nil || err != nil:
@@ -106,3 +108,8 @@ func (d direct) WaitFor(ctx context.Context, c module.Condition) error {
 		}
 	}
 }
+
+type guestMethodArgs struct{}
+
+// Traits implements traits.Declarer. Unlike a command, a method of a guest is not opaque.
+func (guestMethodArgs) Traits() traits.Traits { return traits.Traits{} }

@@ -10,7 +10,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/lua"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed lua.md
@@ -21,6 +23,11 @@ type luaArgs struct {
 	Args    map[string]string        `hcl:"args,optional" doc:"Values for the script's global args."`
 	HTTP    bool                     `hcl:"http,optional" doc:"Allow HTTP requests. They are sent from the machine that runs pxrun."`
 	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secrets that the script can read with secret(name)."`
+}
+
+// Traits implements traits.Declarer.
+func (luaArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Files, Rank: 8, Effects: forecast.Opaque}
 }
 
 // Validate checks what a built-in script is asked for.

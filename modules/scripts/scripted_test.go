@@ -11,8 +11,10 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/stretchr/testify/require"
 )
@@ -199,7 +201,9 @@ func TestAPlanThatCannotLookYetIsMadeInTheRun(t *testing.T) {
 	_, err := testkit.TryPlan(t, m, target, "")
 	require.ErrorContains(t, err, "exit 127: not found")
 
-	target.Earlier = []module.Planned{{Module: "package", Change: module.Change{Host: "pve2", Summary: "install nginx"}}}
+	target.Earlier = []module.Planned{
+		traits.Planned("package", forecast.Installs, module.Change{Host: "pve2", Summary: "install nginx"}),
+	}
 	_, err = testkit.TryPlan(t, m, target, "")
 	require.Error(t, err, "that happens elsewhere")
 

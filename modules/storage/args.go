@@ -12,9 +12,11 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 type storageArgs struct {
@@ -53,6 +55,19 @@ type storageArgs struct {
 	Remove        []string                 `hcl:"remove,optional" doc:"Options that must not be set, by their names in Proxmox VE." example:"[\"nodes\"]"`
 	Ensure        string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the entry should exist. Data on the storage is never deleted."`
 	ActiveWithin  time.Duration            `hcl:"active_within,optional" default:"2m" min:"10s" doc:"How long it may take until the storage is active on every node that may use it."`
+}
+
+// Traits implements traits.Declarer.
+func (*storageArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Storages,
+		Rank:    1,
+		Effects: forecast.Storages,
+		Makes:   traits.Ref{Thing: traits.Storage, In: "label|id"},
+		Needs:   []traits.Ref{{Thing: traits.Storage, In: `changed\.storage`}},
+		Part:    traits.BeforeRestore,
+		Import:  traits.Import{Runbook: "storages"},
+	}
 }
 
 // Validate checks what needs no cluster: each attribute against the type.

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -51,6 +52,17 @@ type backupJobArgs struct {
 	NewestWithin time.Duration            `hcl:"newest_within,optional" min:"1m" doc:"Every guest of the job must have a backup on the storage that is no older than this. A job that was made or rescheduled more recently than that is given its time." example:"\"26h\""`
 	OnStale      string                   `hcl:"on_stale,optional" default:"refuse" oneof:"refuse warn" doc:"Whether a guest without such a backup stops the run or causes a warning."`
 	Ensure       string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job should exist. Its backups are never deleted."`
+}
+
+// Traits implements traits.Declarer.
+func (*backupJobArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:  traits.Storages,
+		Rank:   6,
+		Needs:  []traits.Ref{{Thing: traits.Storage, In: `(.*\.)?storage`}},
+		Part:   traits.AfterStart,
+		Import: traits.Import{Runbook: "backups"},
+	}
 }
 
 var jobName = lazy.Compile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,49}$`)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	pveguest "github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
@@ -316,7 +317,9 @@ func TestReplication(t *testing.T) {
 		target, m := labTarget(t, 3), replication()
 		job := "guest = 100\ntarget = \"pve2\"\n"
 		refuses(t, target, m, job, "zfs, which does not exist")
-		target.Earlier = []module.Planned{{Module: "storage", Change: module.Change{ID: "storage/zfs", Action: module.Create, Intent: forecast.Storage{ID: "zfs"}}}}
+		target.Earlier = []module.Planned{
+			traits.Planned("storage", forecast.Storages, module.Change{ID: "storage/zfs", Action: module.Create, Intent: forecast.Storage{ID: "zfs"}}),
+		}
 		changes, err := target.Plan(m, job)
 		require.NoError(t, err)
 		require.Equal(t, "storage zfs is created by an earlier task", changes[0].Predicted)
@@ -421,14 +424,16 @@ func TestBackupJobs(t *testing.T) {
 		require.Empty(t, out.(backupJobOut).Stale)
 		require.Positive(t, out.(backupJobOut).Newest["100"])
 		created := module.Change{ID: "guest/300", Action: module.Create, Intent: pveguest.Guest{ID: 300, Node: "pve1"}}
-		target.Earlier = []module.Planned{{Module: "vm", Change: created}}
+		target.Earlier = []module.Planned{traits.Planned("vm", forecast.Guests, created)}
 		_, err = target.Plan(m, aged)
 		require.NoError(t, err, "a guest that is still to be created has no backup")
 
 		// Backups that cannot be listed count as none.
 		target.Fault(lab.Fault{Kind: "storage-hang", Target: "nas", Value: "/export/pve"})
 		refuses(t, target, m, aged, "storage nas does not respond")
-		target.Earlier = []module.Planned{{Module: "storage", Change: module.Change{ID: "storage/nas", Action: module.Update, Intent: forecast.Storage{ID: "nas"}}}}
+		target.Earlier = []module.Planned{
+			traits.Planned("storage", forecast.Storages, module.Change{ID: "storage/nas", Action: module.Update, Intent: forecast.Storage{ID: "nas"}}),
+		}
 		_, err = target.Plan(m, aged)
 		require.NoError(t, err, "the change of the storage must not wait for its own effect")
 		target.Earlier = nil
@@ -444,13 +449,14 @@ func TestPlanBeforeTheClusterIsFormed(t *testing.T) {
 		target := labkit.New(t, 2, nil)
 		refuses(t, target, storageModule(), nas, `no node is a member of a cluster "lab"`)
 		target.Earlier = []module.Planned{
-			{Module: "cluster_create", Change: module.Change{ID: "pve1/create", Host: "pve1"}}, {Module: "node_join", Change: module.Change{ID: "pve2/join", Host: "pve2"}},
+			traits.Planned("cluster_create", forecast.Founds|forecast.Joins, module.Change{ID: "pve1/create", Host: "pve1"}),
+			traits.Planned("node_join", forecast.Joins, module.Change{ID: "pve2/join", Host: "pve2"}),
 		}
 		changes, err := target.Plan(storageModule(), nas+`nodes = ["pve1", "pve2"]`)
 		require.NoError(t, err)
 		require.Equal(t, []string{"add storage nas (nfs 192.0.2.9:/export/pve)"}, testkit.Summaries(changes))
 		require.Equal(t, "the cluster is created by an earlier task", changes[0].Predicted)
-		target.Earlier = append(target.Earlier, module.Planned{Module: "storage", Change: changes[0]})
+		target.Earlier = append(target.Earlier, traits.Planned("storage", forecast.Storages, changes[0]))
 		changes, err = target.Plan(backupJob(), "id = \"nightly\"\nschedule = \"02:30\"\nstorage = \"nas\"\nall = true")
 		require.NoError(t, err)
 		require.NotEmpty(t, changes[0].Predicted)
@@ -467,7 +473,9 @@ func TestPlanWhileTheClusterIsToBeFinished(t *testing.T) {
 		target.Eventually("pve1", "[ \"$(stat -c %a /etc/pve/local)\" = 555 ]")
 		target.Eventually("pve2", "[ \"$(stat -c %a /etc/pve/local)\" = 555 ]")
 		refuses(t, target, storageModule(), nas, "no member that answers is quorate")
-		target.Earlier = []module.Planned{{Module: "cluster_create", Change: module.Change{ID: "pve1/create", Host: "pve1"}}}
+		target.Earlier = []module.Planned{
+			traits.Planned("cluster_create", forecast.Founds|forecast.Joins, module.Change{ID: "pve1/create", Host: "pve1"}),
+		}
 		changes, err := target.Plan(storageModule(), nas)
 		require.NoError(t, err)
 		require.Equal(t, []string{"add storage nas (nfs 192.0.2.9:/export/pve)"}, testkit.Summaries(changes))

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -32,6 +33,21 @@ type localDiskArgs struct {
 	Ashift      int               `hcl:"ashift,optional" doc:"The sector size of a new ZFS pool as a power of two, from 9 to 16 (default: 12)."`
 	Compression string            `hcl:"compression,optional" oneof:"on off gzip lz4 lzjb zle zstd" doc:"The compression of a new ZFS pool (default: on)."`
 	Wipe        map[string]string `hcl:"wipe,optional" doc:"Permissions to wipe: for a disk's path, the token that the plan prints for its content." example:"{ \"/dev/disk/by-id/ata-A1\" = \"ext4-3f9a1c2e\" }"`
+}
+
+// Traits implements traits.Declarer.
+func (*localDiskArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Storages,
+		Rank:    2,
+		Effects: forecast.Mounts | forecast.Devices,
+		Makes:   traits.Ref{Thing: traits.Storage, In: "label|pool"},
+		AlsoMakes: []traits.Ref{
+			{Thing: traits.Tree, In: "label|pool"},
+			{Thing: traits.DiskPool, In: "label|pool"},
+		},
+		Part: traits.BeforeRestore,
+	}
 }
 
 type localDiskOut struct {

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
@@ -28,6 +29,11 @@ type multipathArgs struct {
 	WWIDs        []string      `hcl:"wwids" min:"1" doc:"The WWIDs of all iSCSI LUNs that the node reaches over several paths." example:"[\"36001405a1b2c3d4e5f60718293a4b5c6\"]"`
 	Paths        int           `hcl:"paths,optional" default:"2" min:"1" doc:"How many active paths each LUN must have at least."`
 	ActiveWithin time.Duration `hcl:"active_within,optional" default:"1m" min:"1s" doc:"How long the paths may take to become active."`
+}
+
+// Traits implements traits.Declarer.
+func (*multipathArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Storages, Rank: 4, Effects: forecast.Devices, Part: traits.BeforeRestore}
 }
 
 type multipathOut struct {

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -40,6 +41,16 @@ type replicationArgs struct {
 	Remove   []string          `hcl:"remove,optional" oneof:"schedule rate comment disable" doc:"Options that must not be set." example:"[\"rate\"]"`
 	Ensure   string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job should exist. Removing it deletes the replica, which needs both nodes online."`
 	Within   time.Duration     `hcl:"within,optional" default:"30m" min:"1m" doc:"How long the first copy may take, and the removal."`
+}
+
+// Traits implements traits.Declarer.
+func (*replicationArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:  traits.Storages,
+		Rank:   7,
+		Part:   traits.AfterStart,
+		Import: traits.Import{Runbook: "availability"},
+	}
 }
 
 // Validate checks what needs no cluster.

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -31,6 +32,22 @@ type datasetArgs struct {
 	AllowDestroy []string            `hcl:"allow_destroy,optional" doc:"Data sets whose data and snapshots a removal may destroy: this one, and each below it."`
 	AllowInUse   []string            `hcl:"allow_in_use,optional" doc:"Users that do not keep it from being destroyed or moved, as the refusal names them." example:"[\"guest 100\"]"`
 	object.Presence
+}
+
+// Traits implements traits.Declarer.
+func (*datasetArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Storages,
+		Rank:          3,
+		Effects:       forecast.Mounts,
+		Makes:         traits.Ref{Thing: traits.Path, In: "name"},
+		AlsoMakes:     []traits.Ref{{Thing: traits.Path, In: `properties\.mountpoint`, Form: "^/?(.+)"}},
+		Needs:         []traits.Ref{{Thing: traits.Dataset, In: "name"}},
+		RestsOn:       []string{"local_disk"},
+		Part:          traits.BeforeRestore,
+		Import:        traits.Import{Runbook: "storages", First: true},
+		NotInSnapshot: true,
+	}
 }
 
 var (

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -45,6 +46,15 @@ type accountArgs struct {
 	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
 
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the home directory that do not keep it from being deleted, as the refusal names them." example:"[\"guest 100\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (accountArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic: traits.Files,
+		Rank:  5,
+		Makes: traits.Ref{In: "name"},
+	}
 }
 
 // account is the Intent of a change that creates or removes a user, with the group of the same name.

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -38,6 +39,11 @@ type aptRepositoryArgs struct {
 	KeyFile       schema.Path     `hcl:"key_file,optional" doc:"A file of the site with its key, armored or binary."`
 	SignedBy      string          `hcl:"signed_by,optional" doc:"A keyring that the host already has, by its absolute path."`
 	Ensure        string          `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the host has it. Its packages stay installed."`
+}
+
+// Traits implements traits.Declarer.
+func (aptRepositoryArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Nodes, Rank: 6, Effects: forecast.Sources}
 }
 
 const (

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
 //go:embed assert.md
@@ -16,6 +17,11 @@ var assertDoc string
 type assertArgs struct {
 	That    []bool `hcl:"that" doc:"The conditions, all of which must be true." min:"1"`
 	Message string `hcl:"message,optional" doc:"The message when one is false: what must hold, and what to do."`
+}
+
+// Traits implements traits.Declarer.
+func (assertArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Checks, Rank: 5, Guards: true}
 }
 
 func newAssert() module.Module {

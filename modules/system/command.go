@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/installing"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -45,6 +46,23 @@ type commandArgs struct {
 	Detach   bool              `hcl:"detach,optional" doc:"Run it as a systemd unit that survives a lost connection and is found again by a later run." default:"false"`
 	guards
 }
+
+// Traits implements traits.Declarer.
+func (commandArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:     traits.Files,
+		Rank:      6,
+		Effects:   forecast.Opaque,
+		AlsoMakes: []traits.Ref{{Thing: traits.DiskPool, In: "script", Form: zpoolCreate}},
+		Needs:     []traits.Ref{{Thing: traits.Dataset, In: "script", Form: zfsCreate}},
+	}
+}
+
+// What the text of a command or script says of ZFS.
+const (
+	zpoolCreate = `\bzpool create +(?:-[oOmR] +\S+ +|-\w+ +)*([\w.-]+)`
+	zfsCreate   = `(?m)\bzfs create [^;&|\n]*?\s?([A-Za-z][\w.:-]*/[\w./:-]+) *(?:$|[;&|])`
+)
 
 type commandResult struct {
 	Stdout string `hcl:"stdout" doc:"What a read_only command printed, without the last newline; empty for others."`

@@ -17,6 +17,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )
@@ -40,6 +42,17 @@ type fileArgs struct {
 
 	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task may take away: pxrun's own, those between the nodes, or only their use for live migration."`
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the path that do not keep it from being removed or replaced, as the refusal names them." example:"[\"account www-data\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (fileArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Files,
+		Rank:    1,
+		Effects: forecast.Files,
+		Makes:   traits.Ref{Thing: traits.Path, In: "path"},
+		Part:    traits.BeforeRestore,
+	}
 }
 
 // Validate checks what the tags can't say.

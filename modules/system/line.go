@@ -13,6 +13,8 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
@@ -31,6 +33,11 @@ type lineArgs struct {
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
 
 	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task may take away: pxrun's own, those between the nodes, or only their use for live migration."`
+}
+
+// Traits implements traits.Declarer.
+func (lineArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Files, Rank: 3, Effects: forecast.Devices}
 }
 
 // Validate checks what the tags can't say.

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
@@ -32,6 +33,17 @@ type mountArgs struct {
 	Ensure  string   `hcl:"ensure,optional" doc:"Whether it is mounted and listed in /etc/fstab." default:"present" oneof:"present absent"`
 
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the path that do not keep it from being unmounted, as the refusal names them." example:"[\"account www-data\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (mountArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:     traits.Storages,
+		Rank:      5,
+		Effects:   forecast.Mounts | forecast.Devices,
+		AlsoMakes: []traits.Ref{{Thing: traits.Path, In: "path"}},
+		Part:      traits.BeforeRestore,
+	}
 }
 
 var (

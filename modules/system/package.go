@@ -12,7 +12,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
@@ -26,6 +28,17 @@ type packageArgs struct {
 	UpdateCache bool     `hcl:"update_cache,optional" doc:"Refresh the package lists first, when something may have to be installed and they are older than an hour or than the repositories in /etc/apt." default:"true"`
 
 	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
+}
+
+// Traits implements traits.Declarer.
+func (packageArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Nodes,
+		Rank:    7,
+		Effects: forecast.Installs,
+		Makes:   traits.Ref{In: "names"},
+		RestsOn: []string{"apt_repository", "repository"},
+	}
 }
 
 var packageName = lazy.Compile(`^[a-z0-9][a-z0-9+.-]+$`)

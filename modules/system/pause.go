@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
 //go:embed pause.md
@@ -17,6 +18,11 @@ var pauseDoc string
 type pauseArgs struct {
 	Duration time.Duration `hcl:"duration,optional" doc:"How long to wait." example:"2m"`
 	Prompt   string        `hcl:"prompt,optional" doc:"A yes/no question for the person at the terminal; no ends the run."`
+}
+
+// Traits implements traits.Declarer.
+func (pauseArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Checks, Rank: 8}
 }
 
 // Validate checks what the tags can't say.

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -35,6 +36,11 @@ type repositoryArgs struct {
 	CephRelease string   `hcl:"ceph_release,optional" doc:"The release of Ceph: squid, tentacle and so on (default: that of the node's Ceph daemons; without any, squid unless its Ceph client is newer; on arm64, tentacle)." example:"\"squid\""`
 	Repos       []string `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite and subscription are not checked." example:"[\"http://mirror.example.com/pve\"]"`
 	Update      bool     `hcl:"update,optional" doc:"Whether the package lists are refreshed when the repositories are newer, which proves that they can be read." default:"true"`
+}
+
+// Traits implements traits.Declarer.
+func (repositoryArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Nodes, Rank: 5, Effects: forecast.Sources}
 }
 
 // Validate checks what belongs together.

@@ -15,7 +15,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed script.md
@@ -31,6 +33,17 @@ type scriptArgs struct {
 	OKExit      []int             `hcl:"ok_exit,optional" doc:"The exit statuses that mean success." default:"[0]" min:"1"`
 	Detach      bool              `hcl:"detach,optional" doc:"Run it as a systemd unit that survives a lost connection and is found again by a later run." default:"false"`
 	guards
+}
+
+// Traits implements traits.Declarer.
+func (scriptArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:     traits.Files,
+		Rank:      7,
+		Effects:   forecast.Opaque,
+		AlsoMakes: []traits.Ref{{Thing: traits.DiskPool, In: "script", Form: zpoolCreate}},
+		Needs:     []traits.Ref{{Thing: traits.Dataset, In: "script", Form: zfsCreate}},
+	}
 }
 
 // Validate checks what the tags can't say.

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/held"
@@ -31,6 +32,16 @@ type serviceArgs struct {
 	Masked  *bool  `hcl:"masked,optional" doc:"Whether nothing can start it; left alone when not given."`
 
 	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
+}
+
+// Traits implements traits.Declarer.
+func (serviceArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Files,
+		Rank:    4,
+		Effects: forecast.Services | forecast.Mounts | forecast.Devices,
+		RestsOn: []string{"package"},
+	}
 }
 
 var unitName = lazy.Compile(`^[A-Za-z0-9_:][A-Za-z0-9_:.@\\-]*$`)

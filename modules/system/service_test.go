@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
 
@@ -102,11 +104,14 @@ func TestServiceThatFailsToStayUpIsAFailure(t *testing.T) {
 func TestServiceOfAnEarlierTaskIsAForecast(t *testing.T) {
 	target, l := local(t)
 	systemd(t, l, "x.service", map[string]string{"LoadState": "not-found"})
-	target.Earlier = []module.Planned{{Module: "package", Change: module.Change{Host: "pve1", Summary: "install x"}}}
+	target.Earlier = []module.Planned{
+		traits.Planned("package", forecast.Installs, module.Change{Host: "pve1", Summary: "install x"}),
+	}
 	changes := testkit.Plan(t, get(t, "service"), target, "name = \"x\"\nstate = \"started\"")
 	require.Contains(t, changes[0].Predicted, "install x")
 	for _, other := range []module.Planned{
-		{Module: "package", Change: module.Change{Host: "pve2"}}, {Module: "file", Change: module.Change{Host: "pve1", ID: "pve1//etc/motd"}},
+		traits.Planned("package", forecast.Installs, module.Change{Host: "pve2"}),
+		traits.Planned("file", forecast.Files, module.Change{Host: "pve1", ID: "pve1//etc/motd"}),
 	} {
 		target.Earlier[0] = other
 		_, err := testkit.TryPlan(t, get(t, "service"), target, "name = \"x\"\nstate = \"started\"")

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -27,6 +28,11 @@ const sysctlFile = "/etc/sysctl.d/zz-pxrun.conf"
 type sysctlArgs struct {
 	Values map[string]config.Scalar `hcl:"values,optional" doc:"The settings and their values." example:"{ \"vm.swappiness\" = 10 }"`
 	Unset  []string                 `hcl:"unset,optional" doc:"Settings to take out of the file. Their running values stay until the next boot."`
+}
+
+// Traits implements traits.Declarer.
+func (sysctlArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Nodes, Rank: 4}
 }
 
 var sysctlKey = lazy.Compile(`^[a-z]+(\.[A-Za-z0-9_-]+(/[A-Za-z0-9_-]+)*)+$`)

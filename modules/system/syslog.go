@@ -12,8 +12,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed syslog.md
@@ -27,6 +29,11 @@ type syslogArgs struct {
 	Protocol string `hcl:"protocol,optional" doc:"How messages are sent." default:"udp" oneof:"udp tcp"`
 	Severity string `hcl:"severity,optional" doc:"The lowest severity that is sent." default:"info" oneof:"debug info notice warning err crit alert emerg"`
 	Ensure   string `hcl:"ensure,optional" doc:"Whether messages are forwarded." default:"present" oneof:"present absent"`
+}
+
+// Traits implements traits.Declarer.
+func (syslogArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Notifications, Rank: 4, Effects: forecast.Installs}
 }
 
 var serverName = lazy.Compile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)

@@ -9,6 +9,8 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/login"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -30,6 +32,17 @@ type templateArgs struct {
 
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the path that do not keep it from being removed, as the refusal names them." example:"[\"account www-data\"]"`
 	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task may take away: pxrun's own, those between the nodes, or only their use for live migration."`
+}
+
+// Traits implements traits.Declarer.
+func (templateArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Files,
+		Rank:    2,
+		Effects: forecast.Files,
+		Makes:   traits.Ref{Thing: traits.Path, In: "path"},
+		Part:    traits.BeforeRestore,
+	}
 }
 
 // Validate checks what the tags can't say.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -26,6 +27,11 @@ type waitForArgs struct {
 	Command string        `hcl:"command,optional" doc:"Shell text that changes nothing and must succeed."`
 	Gone    bool          `hcl:"gone,optional" doc:"Wait for the opposite: none of them may hold any more." default:"false"`
 	Every   time.Duration `hcl:"every,optional" doc:"The maximum interval between checks." default:"2s" min:"100ms"`
+}
+
+// Traits implements traits.Declarer.
+func (waitForArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Checks, Rank: 7}
 }
 
 // Validate checks what the tags can't say.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -25,6 +26,11 @@ var guestsRunningDoc string
 type guestsRunningArgs struct {
 	Start   time.Duration `hcl:"start_timeout,optional" default:"5m" min:"1s" doc:"How long a guest may take to start."`
 	MayStop []string      `hcl:"may_stop,optional" doc:"Guests, by id, that may be stopped although they ran before." example:"[\"104\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (guestsRunningArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 7}
 }
 
 type guestsRunningOut struct {

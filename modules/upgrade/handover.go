@@ -10,8 +10,10 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/sourcegraph/conc"
 )
@@ -30,6 +32,11 @@ type handoverArgs struct {
 	Ignore      []string       `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags." example:"[\"links\"]"`
 
 	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
+}
+
+// Traits implements traits.Declarer.
+func (*handoverArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 4, Effects: forecast.HandsOver}
 }
 
 // Validate checks the names of gates, and that reminders do not flood anybody.

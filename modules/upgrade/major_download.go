@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -61,8 +62,16 @@ func (a MajorArgs) limits() packages.Limits {
 
 const majorGate = "upgrade to Proxmox VE 9"
 
+// majorDownloadModule has the traits, since major_install shares the arguments.
+type majorDownloadModule struct{ module.Module }
+
+// Traits implements traits.Declarer.
+func (majorDownloadModule) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 10}
+}
+
 func majorDownload() module.Module {
-	return module.Define(module.Spec{
+	return majorDownloadModule{module.Define(module.Spec{
 		Name: "major_download", Summary: "Simulate and download the upgrade to Proxmox VE 9, without installing it", Doc: majorDownloadDoc,
 		Serves:        true,
 		ExplicitFacts: true,
@@ -70,7 +79,7 @@ func majorDownload() module.Module {
 	}, module.Funcs[MajorArgs, struct{}]{
 		Probes: func(t module.Target, _ MajorArgs) []module.Probe { return aptStateProbes(t) },
 		Plan:   planMajorDownload,
-	})
+	})}
 }
 
 func aptStateProbes(t module.Target) []module.Probe {

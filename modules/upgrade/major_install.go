@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -25,6 +27,15 @@ type majorInstallArgs struct {
 	MajorArgs
 	Tolerate inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
 	Ignore   []string           `hcl:"ignore,optional" doc:"Gates to ignore, as in the module upgrade: others, quorum." example:"[\"quorum\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (*majorInstallArgs) Traits() traits.Traits {
+	return traits.Traits{
+		Topic:   traits.Steps,
+		Rank:    11,
+		Effects: forecast.Installs | forecast.Upgrades | forecast.NextRelease,
+	}
 }
 
 // Validate checks names and addresses.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -33,6 +34,11 @@ type nodeHealthyArgs struct {
 	Inactive   bool               `hcl:"allow_inactive_storages,optional" default:"false" doc:"Accept inactive storages that were already inactive before the drain."`
 	UpgradedTo *int               `hcl:"upgraded_to,optional" min:"9" max:"9" doc:"The release that the node must run after a major upgrade. Adds the checks release, lxcfs and pve8to9." example:"9"`
 	Ignore     []string           `hcl:"ignore,optional" doc:"Checks to ignore: kernel, pmxcfs, membership, links, services, lrm, network, storages, clock, units, packages, ceph, osds, pgs, zfs, raid, multipath, bonds, shares, sshd, release, lxcfs, pve8to9." example:"[\"storages\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (*nodeHealthyArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 5}
 }
 
 // checkKernel is the check whether the node runs what the restart was for.

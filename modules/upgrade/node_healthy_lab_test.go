@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	labdisk "github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/modules/ceph"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
 
@@ -48,7 +50,9 @@ func TestANodeThatIsWellNeedsNoWait(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, nodeHealthyOut{Healthy: true, Problems: []string{}}, out)
 
-				tgt.Earlier = []module.Planned{{Module: "reboot", Change: module.Change{Host: "pve2"}}}
+				tgt.Earlier = []module.Planned{
+					traits.Planned("reboot", forecast.Reboots|forecast.Devices, module.Change{Host: "pve2"}),
+				}
 				changes := wellPlan(t, tgt, "")
 				require.Equal(t, []string{"check that pve2 is healthy"}, testkit.Summaries(changes))
 				require.NotEmpty(t, changes[0].Predicted)

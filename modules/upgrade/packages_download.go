@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -23,6 +24,11 @@ type downloadArgs struct {
 	Other       []string      `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one is no longer available." example:"[\"libc6\"]"`
 	Hold        []string      `hcl:"hold,optional" doc:"As in the module upgrade. In a schedule with after, their tested versions are not asked for."`
 	MinFreeRoot int           `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must stay free on / after the download."`
+}
+
+// Traits implements traits.Declarer.
+func (downloadArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 1, Effects: forecast.Downloads}
 }
 
 type downloadOut struct {

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/power"
@@ -31,6 +32,11 @@ type powerOffArgs struct {
 	Force     bool          `hcl:"force,optional" doc:"Stop guests hard that take longer. A deadline implies it."`
 	Autostart bool          `hcl:"autostart,optional" doc:"Let onboot and HA start the guests that ran when the nodes boot. A deadline implies it."`
 	Ignore    []string      `hcl:"ignore,optional" oneof:"nodes quorum guests cannot_start ceph gates" doc:"Checks that only warn, as all do under a deadline. gates skips the site's gate blocks."`
+}
+
+// Traits implements traits.Declarer.
+func (*powerOffArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 17}
 }
 
 // Validate refuses a deadline that leaves no time for anything.

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed power_on.md
@@ -20,6 +22,11 @@ var powerOnDoc string
 type powerOnArgs struct {
 	Within time.Duration `hcl:"within,optional" default:"15m" min:"10s" doc:"How long to wait for all nodes. After that, quorum is enough."`
 	Dead   []string      `hcl:"dead,optional" doc:"Nodes that stay off, and are not waited for."`
+}
+
+// Traits implements traits.Declarer.
+func (powerOnArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 18, Effects: forecast.PowersOn}
 }
 
 const (

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -25,6 +26,11 @@ type powerRestoreArgs struct {
 	StartWithin time.Duration `hcl:"start_within,optional" default:"5m" min:"10s" doc:"How long the guests of one startup order may take to run."`
 	Dead        []string      `hcl:"dead,optional" doc:"Nodes that you know to be off. HA may then recover their guests on other nodes."`
 	Skip        []int         `hcl:"skip,optional" doc:"Guests that stay stopped although they ran."`
+}
+
+// Traits implements traits.Declarer.
+func (powerRestoreArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 19}
 }
 
 func powerRestore() module.Module {

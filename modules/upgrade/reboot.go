@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -38,6 +39,11 @@ type rebootArgs struct {
 	Ignore   []string       `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags." example:"[\"ha\"]"`
 
 	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
+}
+
+// Traits implements traits.Declarer.
+func (*rebootArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Nodes, Rank: 9, Effects: forecast.Reboots | forecast.Devices}
 }
 
 var guestID = lazy.Compile(`^(vm|ct):[1-9][0-9]*$`)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -28,6 +29,11 @@ type releaseArgs struct {
 	Shutdown time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a container may take to shut down before it migrates back."`
 	MayStop  []string      `hcl:"may_stop,optional" doc:"Guests, by id, that may be stopped in the end although they ran before." example:"[\"104\"]"`
 	Settle   time.Duration `hcl:"settle,optional" default:"10m" min:"0s" doc:"How long to wait for HA guests to return automatically. One that does not return causes a warning."`
+}
+
+// Traits implements traits.Declarer.
+func (releaseArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 6}
 }
 
 type releaseOut struct {

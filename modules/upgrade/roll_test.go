@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -49,7 +50,9 @@ func TestTimesAreReckonedFromTheLinksThatGuestsGoOver(t *testing.T) {
 
 func TestVersionsThatAnUpgradeLeavesAreNotTakenForNewer(t *testing.T) {
 	upgrade := func(id, predicted string, versions forecast.Packages) rolling.Work {
-		return workOf(module.RollHost{Work: []module.Planned{{Module: "upgrade", Change: module.Change{ID: "pve1/" + id, Host: "pve1", Predicted: predicted, Intent: versions}}}})
+		return workOf(module.RollHost{Work: []module.Planned{
+			traits.Planned("upgrade", forecast.Installs|forecast.Upgrades, module.Change{ID: "pve1/" + id, Host: "pve1", Predicted: predicted, Intent: versions}),
+		}})
 	}
 	nodes := []rolling.Node{
 		{Name: "pve1", Work: upgrade(Job, afterDownload, forecast.Packages{"libc6": "2"})},

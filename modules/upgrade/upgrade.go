@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -32,6 +33,11 @@ type upgradeArgs struct {
 	MinFreeBoot int                `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"How many MiB have to be free at /boot. A new kernel also needs a tenth more than the largest present one takes, there and on each EFI system partition of proxmox-boot-tool; a value below the default caps that."`
 	Tolerate    inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
 	Ignore      []string           `hcl:"ignore,optional" doc:"Gates to ignore: others (no other node down or in maintenance), quorum (the cluster keeps its quorum while corosync restarts on this node)." example:"[\"quorum\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (*upgradeArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Nodes, Rank: 8, Effects: forecast.Installs | forecast.Upgrades}
 }
 
 var debianName = lazy.Compile(`^[a-z0-9][a-z0-9+.-]+$`)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -35,6 +36,11 @@ type upgradeCheckArgs struct {
 	MinFreeRoot int      `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"As in the module upgrade."`
 	MinFreeBoot int      `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"As in the module upgrade."`
 	Final       bool     `hcl:"final,optional" doc:"Only compare the installed versions, after the upgrade, and warn of differences."`
+}
+
+// Traits implements traits.Declarer.
+func (upgradeCheckArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Rank: 2, Effects: forecast.Compares, Guards: true}
 }
 
 func (a upgradeCheckArgs) limits() packages.Limits {

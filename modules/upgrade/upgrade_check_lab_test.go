@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
 
@@ -36,7 +38,9 @@ func TestUpgradeCheckRefreshesListsThatAreBehind(t *testing.T) {
 				require.NoError(t, err)
 				require.NotEmpty(t, changes)
 
-				tgt.Of, tgt.Rolls, tgt.Earlier = tgt.All[1], &module.Block{}, []module.Planned{{Module: checkModule, Change: changes[0]}}
+				tgt.Of, tgt.Rolls, tgt.Earlier = tgt.All[1], &module.Block{}, []module.Planned{
+					traits.Planned(checkModule, forecast.Compares, changes[0]),
+				}
 				expected, err := tgt.Plan(upgradePackages(), "")
 				require.NoError(t, err)
 				require.Len(t, expected, 1, "the plan does not skip pve2")
@@ -54,10 +58,14 @@ func TestUpgradeCheckPredictsNoWorkOnAnUpgradedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tgt := unevenLists(t, "qemu", "pve1")
 		work := func(on int, fetching string) []module.Change {
-			tgt.Earlier = []module.Planned{{Module: "packages_download", Change: module.Change{Host: fetching, Predicted: "old lists"}}}
+			tgt.Earlier = []module.Planned{
+				traits.Planned("packages_download", forecast.Downloads, module.Change{Host: fetching, Predicted: "old lists"}),
+			}
 			changes, err := tgt.Plan(upgradeCheck(), "")
 			require.NoError(t, err)
-			tgt.Of, tgt.Rolls, tgt.Earlier = tgt.All[on], &module.Block{}, []module.Planned{{Module: checkModule, Change: changes[0]}}
+			tgt.Of, tgt.Rolls, tgt.Earlier = tgt.All[on], &module.Block{}, []module.Planned{
+				traits.Planned(checkModule, forecast.Compares, changes[0]),
+			}
 			changes, err = tgt.Plan(upgradePackages(), "")
 			require.NoError(t, err)
 			return changes

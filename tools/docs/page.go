@@ -24,7 +24,7 @@ func index(all []module.Module) string {
 	var b strings.Builder
 	b.WriteString(header + "# Modules\n\nWhat a task can do. `pxrun modules show NAME` prints the same pages.\n")
 	registry := module.NewRegistry(all...)
-	for _, t := range topic.Group(registry.Names()) {
+	for _, t := range topic.Group(all) {
 		fmt.Fprintf(&b, "\n## %s\n\n", t.Title)
 		if t.Title == topic.Steps {
 			b.WriteString("You need these only to write or change a procedure such as `rolling_upgrade`.\n\n")

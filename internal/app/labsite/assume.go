@@ -100,7 +100,9 @@ func (a *assumer) all() {
 		aPCIMapping: a.mapping, aUSBMapping: a.mapping, aDirMapping: a.mapping,
 	}
 	for _, one := range a.given() {
-		give[one.kind](one)
+		if provide := give[one.kind]; provide != nil {
+			provide(one)
+		}
 	}
 	for name, text := range a.mappings {
 		a.clusterFile(name, text)

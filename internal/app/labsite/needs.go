@@ -8,88 +8,47 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// Kinds of things that tasks name.
+// Kinds of things that tasks name, as a lab lists them.
 const (
-	aBridge   = "bridge"
-	aStorage  = "storage"
-	aVolume   = "volume"
-	aPath     = "path"
-	aDevice   = "device"
-	aPCI      = "PCI"
-	aUSB      = "USB"
-	aTemplate = "template"
-	aPool     = "pool"
-	aTree     = "tree" // a path with all below it
-	aDataset  = "data set"
-	aDiskPool = "storage-pool"
-	// The kinds of mappings start with the name of their file.
-	aPCIMapping = "pci-mapping"
-	aUSBMapping = "usb-mapping"
-	aDirMapping = "directory-mapping"
+	aBridge     = string(traits.Bridge)
+	aStorage    = string(traits.Storage)
+	aVolume     = string(traits.Volume)
+	aPath       = string(traits.Path)
+	aDevice     = string(traits.Device)
+	aPCI        = string(traits.PCI)
+	aUSB        = string(traits.USB)
+	aTemplate   = string(traits.Guest)
+	aPool       = string(traits.Pool)
+	aTree       = string(traits.Tree)
+	aDataset    = string(traits.Dataset)
+	aDiskPool   = string(traits.DiskPool)
+	aPCIMapping = string(traits.PCIMapping)
+	aUSBMapping = string(traits.USBMapping)
+	aDirMapping = string(traits.DirMapping)
 )
 
-// reference says that the arguments of some modules name a kind of thing. The name is the last group of form, or the whole value.
-type reference struct {
-	modules  string
-	argument *lazy.Regexp
-	kind     string
-	form     *lazy.Regexp
+// kinds are those that a lab knows, in the order in which it gets them.
+var kinds = []string{
+	aStorage, aBridge, aVolume, aPath, aDevice, aUSB, aPCI, aPCIMapping, aUSBMapping, aDirMapping, aDataset, aTemplate,
+	aPool, aTree, aDiskPool,
 }
 
-const guests = "vm container"
+var re = lazy.Compile
 
-var (
-	re       = lazy.Compile
-	anything = re(`.+`)
-	absolute = re(`^(?:path=)?(/[^, ]+)`)
-	mapped   = re(`(?:mapping|dirid)=([\w-]+)`)
-)
+// references are the arguments that name things, by module.
+type references map[string][]traits.Ref
 
-// uses are the arguments whose thing a node needs.
-var uses = []reference{
-	{guests + " image backup_job move_disk restore_drill storage", re(`(^|\.|image_)storage$`), aStorage, anything},
-	{guests, re(`^nic\.bridge$`), aBridge, anything},
-	{guests, re(`(^|\.)image$|^cloud_init\.snippets\.|^options\.(hookscript|cicustom)$`), aVolume, re(`[\w.-]+:(?:iso|vztmpl|import|snippets)/[^,/]+`)},
-	{"container", re(`^mount\.volume$|^lxc\.(lxc\.)?mount\.entry$`), aPath, absolute},
-	{guests, re(`^disk\.volume$|^options\.(dev|serial|parallel)\d+$|^device\.path$`), aDevice, absolute},
-	{"mapping_dir", re(`^path$`), aPath, absolute},
-	{"mapping_usb", re(`^(id|path)$`), aUSB, anything},
-	{"vm mapping_pci", re(`^options\.hostpci\d+$|^path$`), aPCI, re(`(?i)(?:^|[=;])((?:[0-9a-f]{4}:)?[0-9a-f]{2}:[0-9a-f]{2}(?:\.\d)?)`)},
-	{"vm", re(`^options\.hostpci\d+$`), aPCIMapping, mapped},
-	{"vm", re(`^options\.usb\d+$`), aUSBMapping, mapped},
-	{"vm", re(`^options\.virtiofs\d+$`), aDirMapping, mapped},
-	{"zfs_dataset", re(`^name$`), aDataset, anything},
-	{"command script", re(`^script$`), aDataset, re(`(?m)\bzfs create [^;&|\n]*?\s?([A-Za-z][\w.:-]*/[\w./:-]+) *(?:$|[;&|])`)},
-	{guests, re(`^clone$`), aTemplate, re(`^[1-9]\d+$`)},
-	{guests, re(`^pool$`), aPool, anything},
-}
-
-// makes are the arguments whose thing a task makes. A task's label counts as its argument "label", and the text
-// of a command as "script".
-var makes = []reference{
-	{"storage local_disk ceph_pool ceph_fs ceph_init", re(`^(label|id)$|(^|\.)name$|^storage$`), aStorage, anything},
-	{"local_disk", re(`^pool$`), aStorage, anything},
-	{"network", re(`^bridge\.name$`), aBridge, anything},
-	{"api_object", re(`^path$`), aBridge, re(`^/cluster/sdn/vnets/([^/]+)$`)},
-	{"api_object", re(`^path$`), aStorage, re(`^/storage/([^/]+)$`)},
-	{"api_object", re(`^path$`), aPool, re(`^/pools/(.+)$`)},
-	{"pool", re(`^(label|id)$`), aPool, anything},
-	{guests, re(`^id$`), aTemplate, anything},
-	{"image", re(`^(name|url|source|template)$`), aVolume, re(`([^/]{3,}?)(?:\.[a-z][a-z0-9]*)*$`)}, // the start of the file's name
-	{"file template mount", re(`^path$`), aPath, anything},
-	{"zfs_dataset", re(`^(name|properties\.mountpoint)$`), aPath, re(`^/?(.+)`)},
-	{"local_disk", re(`^(label|pool)$`), aTree, anything},
-	{"mapping_pci", re(`^(label|name)$`), aPCIMapping, anything},
-	{"mapping_usb", re(`^(label|name)$`), aUSBMapping, anything},
-	{"mapping_dir", re(`^(label|name)$`), aDirMapping, anything},
-	{"api_object", re(`^path$`), aPCIMapping, re(`^/cluster/mapping/pci/(.+)`)},
-	{"api_object", re(`^path$`), aUSBMapping, re(`^/cluster/mapping/usb/(.+)`)},
-	{"api_object", re(`^path$`), aDirMapping, re(`^/cluster/mapping/dir/(.+)`)},
-	{"local_disk", re(`^(label|pool)$`), aDiskPool, anything},
-	{"command script", re(`^script$`), aDiskPool, re(`\bzpool create +(?:-[oOmR] +\S+ +|-\w+ +)*([\w.-]+)`)},
+// add keeps those of a module's references whose things a lab knows.
+func (r references) add(module string, refs ...traits.Ref) {
+	for _, ref := range refs {
+		if slices.Contains(kinds, string(ref.Thing)) {
+			r[module] = append(r[module], ref)
+		}
+	}
 }
 
 // making matches a line of a script that may make what it names.
@@ -101,34 +60,32 @@ type need struct {
 	by         declared
 }
 
-// named lists the things that a table finds in tasks.
-func named(table []reference, tasks []declared) (all []need) {
-	for _, r := range table {
-		modules := strings.Fields(r.modules)
-		for _, d := range tasks {
-			if !slices.Contains(modules, d.module) {
-				continue
-			}
+// named lists the things that tasks name, in the order of kinds.
+func (r references) named(tasks []declared) (all []need) {
+	for _, d := range tasks {
+		for _, ref := range r[d.module] {
 			var found []string
 			for argument, values := range d.values {
-				if r.argument.MatchString(argument) {
+				if ref.Reads(argument) {
 					found = append(found, values...)
 				}
 			}
 			slices.Sort(found)
 			for _, value := range found {
-				for _, m := range r.form.FindAllStringSubmatch(value, -1) {
-					all = append(all, need{r.kind, m[len(m)-1], d})
+				for _, name := range ref.Names(value) {
+					all = append(all, need{string(ref.Thing), name, d})
 				}
 			}
 		}
 	}
+	slices.SortStableFunc(all, func(a, b need) int { return slices.Index(kinds, a.kind) - slices.Index(kinds, b.kind) })
 	return all
 }
 
 // needs is what the tasks of one cluster declare.
 type needs struct {
 	tasks   []declared
+	uses    references
 	made    map[string][]string // by kind
 	zpools  map[string][]string // the ZFS pools that tasks make, by node
 	scripts string              // the lines that may make something
@@ -136,20 +93,24 @@ type needs struct {
 
 // needsOf evaluates a site once, and sorts its tasks by cluster.
 func needsOf(doc *runbooks.Document) map[string]*needs {
-	modules := map[string]bool{"command": true, "script": true, "cluster_create": true, "node_join": true}
-	for _, r := range slices.Concat(uses, makes) {
-		for name := range strings.FieldsSeq(r.modules) {
+	uses, makes := references{}, references{}
+	modules := map[string]bool{"cluster_create": true, "node_join": true}
+	for name, t := range traits.ByName(doc.Modules.All()) {
+		uses.add(name, t.Needs...)
+		makes.add(name, t.Makes)
+		makes.add(name, t.AlsoMakes...)
+		if uses[name] != nil || makes[name] != nil {
 			modules[name] = true
 		}
 	}
 	all := map[string]*needs{}
 	for _, c := range doc.Site.Clusters {
-		all[c.Name] = &needs{made: map[string][]string{}, zpools: map[string][]string{}}
+		all[c.Name] = &needs{uses: uses, made: map[string][]string{}, zpools: map[string][]string{}}
 	}
 	for _, d := range declarations(doc, slices.Sorted(maps.Keys(modules))...) {
 		if n := all[d.cluster]; n != nil && d.get("ensure") != "absent" && d.get("state") != "absent" {
 			script := strings.ReplaceAll(cmp.Or(d.get("run"), d.get("content"), strings.Join(d.values["argv"], " ")), "\\\n", " ")
-			d.values["label"], d.values["script"] = []string{d.label}, []string{script}
+			d.values[traits.Label], d.values["script"] = []string{d.label}, []string{script}
 			if id := cmp.Or(d.get("id"), d.label); d.module == "storage" && d.get("type") == "" && id != "local" {
 				d.values = map[string][]string{"changed.storage": {id}} // it makes none
 			}
@@ -158,7 +119,7 @@ func needsOf(doc *runbooks.Document) map[string]*needs {
 		}
 	}
 	for _, n := range all {
-		for _, one := range named(makes, n.tasks) {
+		for _, one := range makes.named(n.tasks) {
 			n.made[one.kind] = append(n.made[one.kind], one.name)
 			if one.kind == aDiskPool {
 				n.zpools[one.by.host] = append(n.zpools[one.by.host], one.name)
@@ -171,7 +132,7 @@ func needsOf(doc *runbooks.Document) map[string]*needs {
 // given lists what the tasks use and none of them makes.
 func (n *needs) given() []need {
 	judged := map[[5]string]bool{}
-	return slices.DeleteFunc(named(uses, n.tasks), func(one need) bool {
+	return slices.DeleteFunc(n.uses.named(n.tasks), func(one need) bool {
 		key := [5]string{one.kind, one.name, one.by.module, one.by.host, one.by.get("node")}
 		if judged[key] {
 			return true

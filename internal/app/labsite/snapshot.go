@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/snapshot"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -51,19 +52,16 @@ func sameNodes(s *snapshot.Snapshot, site *inventory.Site) error {
 	return nil
 }
 
-// uncopied are the modules that compare with what a snapshot does not have.
-var uncopied = []string{
-	"network", "firewall", "sdn_apply", "api_object", "realm", "user", "user_group", "role", "acl", "api_token", "acme",
-	"certificate", "notification_target", "notification_matcher", "mapping_pci", "mapping_usb", "mapping_dir", "zfs_dataset",
-}
-
 // Uncopied lists the modules of a runbook whose tasks find a copy as it was installed.
 func Uncopied(doc *runbooks.Document, runbook string) []string {
 	rb, problems := doc.Runbook(runbook)
 	if problems.HasErrors() {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(uncopied), func(module string) bool { return len(tasksOf(module, rb.Steps)) == 0 })
+	declared := traits.ByName(doc.Modules.All())
+	return slices.DeleteFunc(doc.Modules.Names(), func(module string) bool {
+		return !declared[module].NotInSnapshot || len(tasksOf(module, rb.Steps)) == 0
+	})
 }
 
 // WriteInventory writes the inventory of a cluster that no site describes into dir, and returns its files.

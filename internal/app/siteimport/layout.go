@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/budget"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
 const (
@@ -21,34 +22,12 @@ const (
 	maxTaskSize = budget.MaxFileSize - 1<<10
 )
 
-// topics name the runbooks for the tasks of modules. Those of "" stay in the runbook site, and all others are "settings".
-var topics = map[string]string{
-	"":              "preflight cluster_create node_join qdevice datacenter ceph_init",
-	"storages":      "zfs_dataset storage",
-	"mappings":      "mapping_dir mapping_pci mapping_usb",
-	"guests":        "vm container",
-	"availability":  "ha_resource ha_group ha_rule replication",
-	"access":        "realm user_group role user api_token pool acl",
-	"notifications": "notification_target notification_matcher metric_server",
-	"backups":       "backup_job",
-	"nodes":         "node_options kernel",
-	"security":      "certificate acme firewall",
-	"networks":      "network",
-}
-
-func topicOf(module string) string {
-	for topic, modules := range topics {
-		if slices.Contains(strings.Fields(modules), module) {
-			return topic
-		}
-	}
-	return "settings"
-}
-
 // Site is an imported site as one text of any size, with the notes on what it leaves out.
 type Site struct {
 	Text  string
 	Notes []string
+	// Modules say which runbook takes their tasks.
+	Modules []module.Module
 }
 
 // Readable reports whether pxrun can read the site as one file.
@@ -95,12 +74,13 @@ func (s Site) Split(main, prefix string) (map[string]string, error) {
 	site, cluster := before+strings.TrimSuffix(start[0], "\n")+"plain_names = true\n", start[1]
 	books, parts := map[string]*strings.Builder{}, map[string]int{}
 	var book *strings.Builder
-	var topic, last string
+	declared := traits.ByName(s.Modules)
+	topic, last := "site", ""
 	for task := range strings.SplitSeq(tasks, "\n\n") { // no task has an empty line
 		if m := taskStart.FindStringSubmatch(task); m != nil {
-			topic = topicOf(m[1])
+			topic = cmp.Or(declared[m[1]].Import.Runbook, "settings")
 		}
-		if topic == "" {
+		if topic == "site" {
 			site, last = site+"\n"+task+"\n", ""
 			continue
 		}

@@ -26,9 +26,7 @@ type objectTask struct {
 func makesGuests(module string) bool { return module == "vm" || module == "container" }
 
 // foundation reports whether storages or guests rest on the objects of a module, so that these come before them.
-func foundation(module string) bool {
-	return module == "zfs_dataset" || strings.HasPrefix(module, "mapping_")
-}
+func (f *Found) foundation(module string) bool { return f.traits[module].Import.First }
 
 // Modules are those whose objects an import writes. Guests are written on request.
 func Modules(all []module.Module, guests bool) []module.Module {
@@ -38,7 +36,7 @@ func Modules(all []module.Module, guests bool) []module.Module {
 // objects writes the guests that the modules have listed, or the other objects. Guests come first, since HA, jobs, pools
 // and ACLs refer to them. So a guest's task does not name its pool: the pool's task has its members.
 func (w *writer) objects(guests bool) {
-	w.writeObjects(guests, func(module string) bool { return makesGuests(module) == guests && !foundation(module) })
+	w.writeObjects(guests, func(module string) bool { return makesGuests(module) == guests && !w.foundation(module) })
 }
 
 func (w *writer) writeObjects(guests bool, chosen func(module string) bool) {

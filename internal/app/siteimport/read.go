@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/existing"
@@ -41,6 +42,7 @@ type Found struct {
 	Objects []existing.Listing
 
 	reached []existing.Node
+	traits  map[string]traits.Traits
 }
 
 // Connect dials a node by its name and the address that the cluster knows it by.
@@ -82,6 +84,7 @@ func Read(
 	for _, more := range iter.Map(f.reached, func(n *existing.Node) []string { return otherLines(ctx, *n, n.Name == f.First) }) {
 		notes = append(notes, more...)
 	}
+	f.traits = traits.ByName(modules)
 	f.Objects = existing.List(ctx, modules, f.reached)
 	for _, l := range f.Objects {
 		if l.Err != nil && makesGuests(l.Module) && ctx.Err() == nil {

@@ -18,13 +18,11 @@ import (
 )
 
 // otherFiles say what the files of /etc/pve hold that have no task. The first pattern that matches counts. "" stands
-// for a file that is imported, or that Proxmox VE keeps for itself. A file that is not listed is named by its path.
+// for a file that this package imports, or that Proxmox VE keeps for itself. Kinds name theirs in their traits.
 var otherFiles = []struct{ patterns, holds string }{
-	{"firewall/* nodes/*/host.fw", ""},
 	{"priv/realm/*", "bind passwords of realms"},
 	{"priv/tfa.cfg", "second factors"},
 	{"priv/shadow.cfg priv/token.cfg", "passwords and the secrets of API tokens"},
-	{"domains.cfg notifications.cfg status.cfg mapping/*", ""},
 	{"sdn/*", "SDN"},
 	{"virtual-guest/*", "custom CPU models"},
 	{"ha/fence.cfg", "fence devices"},
@@ -155,8 +153,8 @@ func (w *writer) restOfSections(file string, text []byte) {
 func (w *writer) restOfFiles(list string) {
 	files := map[string][]string{}
 	for line := range strings.Lines(list) {
-		if name, ok := strings.CutPrefix(strings.TrimSpace(line), "/etc/pve/"); ok && holds(name) != "" {
-			files[holds(name)] = append(files[holds(name)], name)
+		if name, ok := strings.CutPrefix(strings.TrimSpace(line), "/etc/pve/"); ok && w.holds(name) != "" {
+			files[w.holds(name)] = append(files[w.holds(name)], name)
 		}
 	}
 	for _, what := range slices.Sorted(maps.Keys(files)) {
@@ -164,12 +162,19 @@ func (w *writer) restOfFiles(list string) {
 	}
 }
 
-func holds(file string) string {
+func (f *Found) holds(file string) string {
+	matches := func(pattern string) bool {
+		ok, _ := path.Match(pattern, file) // the patterns are valid
+		return ok
+	}
+	for _, declared := range f.traits {
+		if slices.ContainsFunc(declared.Import.Files, matches) {
+			return ""
+		}
+	}
 	for _, kind := range otherFiles {
-		for pattern := range strings.FieldsSeq(kind.patterns) {
-			if ok, _ := path.Match(pattern, file); ok { // the patterns are valid
-				return kind.holds
-			}
+		if slices.ContainsFunc(strings.Fields(kind.patterns), matches) {
+			return kind.holds
 		}
 	}
 	return "other files"

@@ -71,7 +71,7 @@ func Write(ctx context.Context, f *Found, l Login, try Planner) (text []byte, no
 	w.forming()
 	w.datacenter()
 	w.ceph()
-	w.writeObjects(false, foundation)
+	w.writeObjects(false, w.foundation)
 	w.storages()
 	w.objects(true)
 	w.highAvailability()

@@ -1,24 +1,32 @@
 package topic
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/modules"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/stretchr/testify/require"
 )
 
-func TestEveryBuiltInModuleHasOneTopic(t *testing.T) {
-	var listed []string
-	for _, topic := range topics {
-		listed = append(listed, strings.Fields(topic.modules)...)
-	}
-	require.ElementsMatch(t, module.NewRegistry(modules.All()...).Names(), listed, "name each module once in topics")
+type ranked struct {
+	module.Module
+	topic traits.Topic
+	rank  int
 }
 
+func (r ranked) Traits() traits.Traits { return traits.Traits{Topic: r.topic, Rank: r.rank} }
+
 func TestGroupKeepsTheOrderOfTopicsAndLosesNoModule(t *testing.T) {
-	require.Equal(t,
-		[]Topic{{"Guests", []string{"vm", "container"}}, {Steps, []string{"drain"}}, {"Other modules", []string{"mine"}}},
-		Group([]string{"container", "drain", "mine", "vm"}))
+	named := func(name string) module.Module {
+		return module.Define(module.Spec{Name: name}, module.Funcs[struct{}, struct{}]{})
+	}
+	require.Equal(t, []Topic{
+		{"Guests", []string{"vm", "container", "added"}}, {Steps, []string{"drain"}}, {"Other modules", []string{"mine"}},
+	}, Group([]module.Module{
+		ranked{named("added"), traits.Guests, 0},
+		ranked{named("container"), traits.Guests, 2},
+		ranked{named("drain"), traits.Steps, 1},
+		named("mine"),
+		ranked{named("vm"), traits.Guests, 1},
+	}))
 }

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -25,13 +27,16 @@ type Task struct {
 	Uses  string
 	// Unreached says that it only lacks a host which --limit can leave out. What it has made before is then still there.
 	Unreached bool
+
+	traits traits.Traits
 }
 
 // Describe is the Task for some arguments, which may be cty.NilVal. nodes are those of the cluster in the inventory.
-func Describe(module, label string, args cty.Value, nodes []inventory.Host) Task {
-	t, m, uses := Task{Module: module}, makers[module], values(args, nil)
+func Describe(m module.Module, label string, args cty.Value, nodes []inventory.Host) Task {
+	t := Task{Module: m.Spec().Name, traits: traits.Of(m)}
+	made, uses := t.traits.Makes, values(args, nil)
 	for _, h := range nodes {
-		if m.nodes {
+		if made.Thing == traits.Members {
 			t.Makes = append(t.Makes, h.Name)
 		}
 		for _, link := range h.Node.Links {
@@ -39,18 +44,15 @@ func Describe(module, label string, args cty.Value, nodes []inventory.Host) Task
 		}
 	}
 	t.Uses = strings.Join(uses, "\n")
-	if m.names == nil {
-		return t
-	}
-	for _, name := range values(args, m.names) {
+	for _, name := range values(args, made.Reads) {
 		if p, err := netip.ParsePrefix(name); err == nil {
 			name = p.Addr().String()
-		} else if m.files {
+		} else if isFile(made.Thing) {
 			name = path.Base(name)
 		}
 		t.Makes = append(t.Makes, name)
 	}
-	if m.noun != "" { // without one, a label such as "web" would match by chance
+	if made.Reads(traits.Label) {
 		t.Makes = append(t.Makes, label)
 	}
 	return t
@@ -59,51 +61,65 @@ func Describe(module, label string, args cty.Value, nodes []inventory.Host) Task
 // Explains reports whether what a later task saw may follow from t. It does if the later task rests on all that t does,
 // or if it names something that t makes, and its problem is about that.
 func (t Task) Explains(later Task, saw string) bool {
-	m := makers[t.Module]
+	thing := t.traits.Makes.Thing
+	carried := t.traits.CarriesAll && later.Host == ""
 	switch {
 	case t.Host != "" && later.Host != "" && t.Host != later.Host:
 		return false
-	case !t.Unreached && (m.all && later.Host == "" || slices.Contains(m.carries, later.Module)):
+	case !t.Unreached && (carried || slices.Contains(later.traits.RestsOn, t.Module)):
 		return true
 	}
-	return strings.Contains(saw, m.noun) && slices.ContainsFunc(t.Makes, func(name string) bool {
-		return (m.files || mentions(saw, name)) && mentions(later.Uses, name) // a file's problem may name only its place
+	return strings.Contains(saw, nounOf(thing)) && slices.ContainsFunc(t.Makes, func(name string) bool {
+		named := isFile(thing) || mentions(saw, name) // a file's problem may name only its place
+		return named && mentions(later.Uses, name)
 	})
 }
 
 // Provides is Explains for a task that is left out, and has most often done its work in an earlier run. With byName,
 // the later task must name something that it makes.
 func (t Task) Provides(later Task, saw string, byName bool) bool {
-	t.Unreached = byName || makers[t.Module].all && !strings.Contains(saw, "cluster")
+	t.Unreached = byName || (t.traits.CarriesAll && !strings.Contains(saw, "cluster"))
 	return t.Explains(later, saw)
 }
 
-// Guards reports whether the tasks of a module stop a run, lest later tasks do harm.
-func Guards(module string) bool {
-	return slices.Contains([]string{"gate", "assert", "preflight", "health", "upgrade_check", "major_check"}, module)
+// nounOf is what a problem says if it is about such a thing; "" if it may give only the name.
+func nounOf(thing traits.Thing) string {
+	switch thing {
+	case traits.Path, traits.Volume, traits.Guest:
+		return ""
+	case traits.PCIMapping, traits.USBMapping, traits.DirMapping:
+		return "mapping"
+	case traits.Members:
+		return "not a node"
+	default:
+		return string(thing)
+	}
 }
 
-// values are the texts and numbers in the attributes of some names, at any depth. With nil they are all, and the keys
-// of maps too.
-func values(v cty.Value, attributes []string) (all []string) {
+// isFile reports whether the names of a thing are paths or URLs.
+func isFile(thing traits.Thing) bool { return thing == traits.Path || thing == traits.Volume }
+
+// values are the texts and numbers in the wanted arguments. With nil they are all, and the keys of maps too.
+func values(v cty.Value, wanted func(argument string) bool) (all []string) {
 	if v == cty.NilVal {
 		return nil
 	}
 	v, _ = v.UnmarkDeep()
 	for at, v := range cty.DeepValues(v) {
-		attribute := ""
+		var argument []string
 		for _, step := range at {
 			if a, ok := step.(cty.GetAttrStep); ok {
-				attribute = a.Name
+				argument = append(argument, a.Name)
 			}
 		}
 		switch {
-		case v.IsNull() || !v.IsKnown() || attributes != nil && !slices.Contains(attributes, attribute):
+		case v.IsNull() || !v.IsKnown():
+		case wanted != nil && !wanted(strings.Join(argument, ".")):
 		case v.Type() == cty.String && v.AsString() != "":
 			all = append(all, v.AsString())
 		case v.Type() == cty.Number && v.AsBigFloat().Sign() != 0:
 			all = append(all, v.AsBigFloat().Text('f', -1))
-		case attributes == nil && len(at) > 0 && (v.Type().IsMapType() || v.Type().IsObjectType()):
+		case wanted == nil && len(at) > 0 && (v.Type().IsMapType() || v.Type().IsObjectType()):
 			for key := range v.AsValueMap() {
 				all = append(all, key)
 			}

@@ -4,15 +4,26 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
 )
 
 type task = depends.Task
 
-var describe = depends.Describe
+func describe(name, label string, args cty.Value, nodes []inventory.Host) task {
+	m, _ := module.NewRegistry(modules.All()...).Get(name)
+	return depends.Describe(m, label, args, nodes)
+}
+
+func on(name, host string) task {
+	t := describe(name, "", cty.NilVal, nil)
+	t.Host = host
+	return t
+}
 
 func TestExplains(t *testing.T) {
 	with := func(name, value string) cty.Value {
@@ -25,10 +36,12 @@ func TestExplains(t *testing.T) {
 	user := func(args cty.Value) task { return describe("acl", "", args, nil) }
 	linked := func(link string) task { return describe("cluster_create", "", cty.NilVal, nodes(link)) }
 	nas := describe("storage", "nas", cty.NilVal, nil)
-	network := describe("network", "", with("address", "10.0.0.1/24"), nil)
+	network := describe("network", "", cty.ObjectVal(map[string]cty.Value{"bridge": with("address", "10.0.0.1/24")}), nil)
 	join := describe("node_join", "", cty.NilVal, nodes("10.0.0.2"))
 	group := user(cty.ObjectVal(map[string]cty.Value{"nodes": with("b", "1")}))
-	nginx := task{Module: "package", Host: "a"}
+	nginx := on("package", "a")
+	unreached := on("cluster_create", "")
+	unreached.Unreached = true
 	for name, tt := range map[string]struct {
 		earlier, later task
 		saw            string
@@ -42,10 +55,10 @@ func TestExplains(t *testing.T) {
 		"a link":             {network, linked("10.0.0.1"), "no interface has 10.0.0.1", true},
 		"another link":       {network, linked("10.0.0.11"), "no interface has 10.0.0.11", false},
 		"the key of a map":   {join, group, `"b" is not a node of the cluster`, true},
-		"the whole cluster":  {task{Module: "cluster_create"}, task{Module: "user"}, "no member", true},
-		"a node is down":     {task{Module: "cluster_create", Unreached: true}, task{Module: "user"}, "no group", false},
-		"the same host":      {nginx, task{Module: "service", Host: "a"}, "no unit", true},
-		"another host":       {nginx, task{Module: "service", Host: "b"}, "no unit", false},
+		"the whole cluster":  {on("cluster_create", ""), task{Module: "user"}, "no member", true},
+		"a node is down":     {unreached, task{Module: "user"}, "no group", false},
+		"the same host":      {nginx, on("service", "a"), "no unit", true},
+		"another host":       {nginx, on("service", "b"), "no unit", false},
 		"nothing that lasts": {describe("preflight", "nas", cty.NilVal, nil), user(with("id", "nas")), "nas", false},
 	} {
 		require.Equal(t, tt.want, tt.earlier.Explains(tt.later, tt.saw), name)

@@ -7,18 +7,26 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
 // Earlier are the tasks before one. It is empty while a plan is applied.
 type Earlier struct {
 	planned  []module.Planned
 	deferred []string
+	awaited  Effect   // the effects of the deferred modules
 	hosts    []string // nil for all
 }
 
 // Of returns the tasks before that of a target.
 func Of(t module.Target) Earlier {
-	return Earlier{planned: t.Planned(), deferred: module.SituationOf(t).Deferred}
+	e := Earlier{planned: t.Planned(), deferred: module.SituationOf(t).Deferred}
+	if d, ok := t.(traits.Deferrer); ok {
+		e.awaited = d.DeferredEffects()
+	} else if len(e.deferred) > 0 {
+		e.awaited = Opaque
+	}
+	return e
 }
 
 // Beside returns the earlier tasks of the same parallel block, whose changes may come before or after a task's own.
@@ -30,8 +38,7 @@ func Work(h module.RollHost) Earlier { return Earlier{planned: h.Work} }
 // Own returns a task's own changes as later tasks will see them.
 func Own(effects Effect, changes ...module.Change) (e Earlier) {
 	for _, c := range changes {
-		Add(&c, effects)
-		e.planned = append(e.planned, module.Planned{Change: c})
+		e.planned = append(e.planned, traits.Planned("", effects, c))
 	}
 	return e
 }
@@ -104,9 +111,7 @@ func (e Earlier) Will(effects Effect) bool {
 }
 
 // Awaits reports whether a deferred task, whose changes are not known yet, may have one of the effects.
-func (e Earlier) Awaits(effects Effect) bool {
-	return slices.ContainsFunc(e.deferred, func(name string) bool { return effectsOf(name)&effects != 0 })
-}
+func (e Earlier) Awaits(effects Effect) bool { return e.awaited&effects != 0 }
 
 // AwaitsKind reports whether a deferred task declares an object of a kind, such as "pool".
 func (e Earlier) AwaitsKind(kind string) bool { return slices.Contains(e.deferred, kind) }
@@ -145,7 +150,8 @@ type Change struct {
 
 // Does reports whether the change has one of the effects.
 func (c Change) Does(effects Effect) bool {
-	return effectsOf(c.planned.Module)&effects != 0 || slices.ContainsFunc(valuesOf(c.planned.Intent), func(v any) bool {
+	ofModule, intent := traits.Unpack(c.planned)
+	return ofModule&effects != 0 || slices.ContainsFunc(valuesOf(intent), func(v any) bool {
 		own, _ := v.(Effect)
 		return own&effects != 0
 	})
@@ -174,7 +180,8 @@ func valuesOf(intent any) values {
 
 // Value returns the value of a type that a change carries.
 func Value[V any](c Change) (v V, ok bool) {
-	for _, value := range valuesOf(c.planned.Intent) {
+	_, intent := traits.Unpack(c.planned)
+	for _, value := range valuesOf(intent) {
 		if v, ok = value.(V); ok {
 			break
 		}

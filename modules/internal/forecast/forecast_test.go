@@ -1,28 +1,18 @@
 package forecast_test
 
 import (
-	"maps"
-	"slices"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/testkit"
-	"github.com/pxrun/pxrun/modules"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
 
-func TestEveryBuiltInModuleDeclaresItsEffects(t *testing.T) {
-	names := []string{"", "guest", "run"} // a task's own changes, and what only a Lua script performs
-	for _, m := range modules.All() {
-		names = append(names, m.Spec().Name)
-	}
-	require.ElementsMatch(t, names, slices.Collect(maps.Keys(forecast.Declared())))
-}
-
 func TestAModuleOfTheSiteMayBringAnythingToItsHost(t *testing.T) {
 	earlier := forecast.Of(&testkit.Target{Earlier: []module.Planned{
-		{Module: "repository", Change: module.Change{Host: "pve1"}}, {Module: "tunable", Change: module.Change{Host: "pve2"}},
+		traits.Planned("repository", forecast.Sources, module.Change{Host: "pve1"}), {Module: "tunable", Change: module.Change{Host: "pve2"}},
 	}})
 	require.Empty(t, earlier.On("pve1").MayBring(forecast.Installs, "it"))
 	require.NotEmpty(t, earlier.On("pve2").MayBring(forecast.Installs, "it"))
