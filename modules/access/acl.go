@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -92,6 +93,9 @@ func acl() module.Module {
 		Wants: grantsOf, Check: checkGrant, Review: keepAdministrators[aclArgs], Import: importACL, After: noteRewritten[aclArgs],
 		Describe: func(_ aclArgs, step reconcile.Step, c *module.Change) {
 			g := parseGrant(step.Want.Key)
+			if g.path == "/" {
+				forecast.Add(c, onRoot)
+			}
 			c.Summary = fmt.Sprintf(map[module.Action]string{
 				module.Create: "grant %s on %s to %s %s", module.Delete: "revoke %s on %s from %s %s",
 				module.Update: "change propagate of %s on %s for %s %s",

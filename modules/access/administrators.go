@@ -57,13 +57,16 @@ func keepAdministrators[A interface{ allowed() []string }](
 		permit.List("allow_last_administrator", lost...))
 }
 
+// onRoot marks the changes of ACL entries on /.
+const onRoot forecast.Tag = "ACL entry on /"
+
 // mayTakeRights spares most changes the reads. A new entry on / can: it replaces those of the user's groups.
 func mayTakeRights(c module.Change) bool {
-	switch kind, key, _ := strings.Cut(c.ID, "/"); {
-	case kind == acls.Name:
-		return parseGrant(key).path == "/"
-	case kind == users.Name && c.Action == module.Update:
-		fields, _ := forecast.Last[forecast.Fields](forecast.Own(0, c))
+	switch changed, _ := forecast.Carried[forecast.Object](c); {
+	case changed.Kind == acls.Name:
+		return parseGrant(changed.Key).path == "/"
+	case changed.Kind == users.Name && c.Action == module.Update:
+		fields, _ := forecast.Carried[forecast.Fields](c)
 		return slices.ContainsFunc([]string{"enable", "expire", "groups"}, func(name string) bool { _, set := fields[name]; return set })
 	}
 	return c.Action != module.Create
@@ -72,8 +75,9 @@ func mayTakeRights(c module.Change) bool {
 // removesBystander reports whether a change removes a user whom no entry on / names or will name, nor any of its groups.
 // That spares it the comparison of all users, which also reports a read that fails here.
 func removesBystander(ctx context.Context, s *reconcile.Session, c module.Change) bool {
-	kind, id, _ := strings.Cut(c.ID, "/")
-	if kind != users.Name || c.Action != module.Delete || id == root || s.Planned(users, id) != nil {
+	changed, _ := forecast.Carried[forecast.Object](c)
+	id := changed.Key
+	if changed.Kind != users.Name || c.Action != module.Delete || id == root || s.Planned(users, id) != nil {
 		return false
 	}
 	user, err := s.Find(ctx, users, id)
@@ -93,9 +97,9 @@ func removesBystander(ctx context.Context, s *reconcile.Session, c module.Change
 			return false
 		}
 	}
-	for _, others := range []forecast.Earlier{forecast.About(s.Target, acls.Name+"//:"), forecast.Beside(s.Target)} {
-		for other := range others.All() {
-			if key, ok := strings.CutPrefix(other.ID, acls.Name+"/"); ok && concerns(key) {
+	for _, others := range []forecast.Earlier{forecast.Tagged(s.Target, onRoot), forecast.Beside(s.Target)} {
+		for _, other := range forecast.Each[forecast.Object](others) {
+			if other.Kind == acls.Name && concerns(other.Key) {
 				return false
 			}
 		}

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -23,10 +24,14 @@ func TestLockout(t *testing.T) {
 			"/vms:user:bob@pve:Administrator": {}, "/:token:bob@pve!ci:Administrator": {},
 		},
 	}
-	add := func(id string) module.Change { return module.Change{ID: id, Action: module.Create} }
-	remove := func(id string) module.Change { return module.Change{ID: id, Action: module.Delete} }
+	change := func(id string, action module.Action, set forecast.Fields) module.Change {
+		kind, key, _ := strings.Cut(id, "/")
+		return module.Change{Action: action, Intent: forecast.Several{forecast.Object{Kind: kind, Key: key}, set}}
+	}
+	add := func(id string) module.Change { return change(id, module.Create, nil) }
+	remove := func(id string) module.Change { return change(id, module.Delete, nil) }
 	set := func(id, field, value string) module.Change {
-		return module.Change{ID: id, Action: module.Update, Intent: forecast.Fields{field: value}}
+		return change(id, module.Update, forecast.Fields{field: value})
 	}
 	type changes = []module.Change
 	ann, bob, noRoot := []string{"ann@corp"}, add("acl//:user:bob@pve:Administrator"), set("user/"+root, "enable", "0")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -34,10 +35,17 @@ func (st state) after(changes forecast.Earlier) state {
 		next[name] = maps.Clone(objects)
 	}
 	for c := range changes.All() {
-		kind, key, _ := strings.Cut(c.ID, "/")
 		if added, ok := forecast.Value[guest.Guest](c); ok && next[pools.Name][added.Pool] != nil {
-			next.setMembers(added.Pool, append(elements(next[pools.Name][added.Pool]["vms"]), key))
+			next.setMembers(added.Pool, append(elements(next[pools.Name][added.Pool]["vms"]), strconv.Itoa(added.ID)))
 		}
+		if id, ok := forecast.Value[forecast.Destroyed](c); ok {
+			next.remove(guests.Name, strconv.Itoa(int(id)))
+		}
+		changed, ok := forecast.Value[forecast.Object](c)
+		if !ok {
+			continue
+		}
+		kind, key := changed.Kind, changed.Key
 		if c.Action == module.Delete {
 			next.remove(kind, key)
 		} else if next[kind] != nil {

@@ -143,7 +143,7 @@ func proveFlows(ctx context.Context, t module.Target, a args, c module.Change) e
 	err := gate.Read(ctx, t).Check(ctx, t, nil, forecast.CallsAPI, c)
 	refusals, refused := errors.AsType[module.Refusals](err)
 	if refused && forecast.Of(t).Some(func(p forecast.Change) bool {
-		return p.Does(forecast.Opaque) || p.Imperative || path.Ext(p.ID) == ".fw"
+		return p.Does(forecast.Opaque) || p.Imperative || p.Brings(forecast.Need{Thing: forecast.Rules})
 	}) {
 		t.Warn(c.Host, refusals[0].Saw+"; this task is refused unless an earlier one opens that")
 		return nil
@@ -192,9 +192,10 @@ func kindOf(a args) reconcile.Kind[args] {
 			return step.Have[field] == "" || step.Have[field] == v[0].Reveal(), nil
 		},
 		Describe: func(a args, step reconcile.Step, c *module.Change) {
+			forecast.Add(c, forecast.Path{API: a.Path})
 			c.Impact.Access = []string{"*"} // what the values mean is not known
 			if after, _ := c.After.(map[string]any); step.Action == module.Create {
-				fields, _ := forecast.Last[forecast.Fields](forecast.Own(0, *c))
+				fields, _ := forecast.Carried[forecast.Fields](*c)
 				for field, p := range a.Create {
 					fields[field] = strings.Join(p.values, "\n")
 					after[field] = fields[field]

@@ -37,7 +37,7 @@ func noteImpact(ctx context.Context, s *reconcile.Session, a args, c *module.Cha
 	if err != nil {
 		return err
 	}
-	set, _ := forecast.Last[object.Values](forecast.Own(0, *c))
+	set, _ := forecast.Carried[object.Values](*c)
 	switch {
 	case a.Path == "/cluster/options":
 		return moves.NoteRebalancing(ctx, s.Target, have["crs"], set["crs"], c)
@@ -94,7 +94,7 @@ func refuseStop(ctx context.Context, t module.Target, g guest.Guest, c *module.C
 
 // edited is the HA state after a change of an object. have are the object's fields before it.
 func edited(s *ha.State, c forecast.Change, have object.Values, remove []string) *ha.State {
-	m := haPath.FindStringSubmatch(c.ID)
+	m := haPath.FindStringSubmatch(c.Path().API)
 	if m == nil {
 		return s
 	}

@@ -81,7 +81,7 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 		return nil, refusal
 	}
 	for earlier := range forecast.Of(t).All() {
-		if path := strings.TrimPrefix(earlier.ID, name+"/"); earlier.Does(forecast.CallsAPI) && isPendingKind(path) {
+		if path := earlier.Path().API; path != "" && isPendingKind(path) {
 			pending[path], s.Forecast = "pending", "an earlier task changes SDN"
 		}
 	}

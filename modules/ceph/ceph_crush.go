@@ -108,7 +108,8 @@ func (w *world) crush(a crushSettings) []module.Change {
 	}
 	c := module.Change{
 		ID: w.actor() + "/" + kindCrush + "/" + a.Kind, Host: w.actor(), Action: module.Update, Summary: p.summary(), Before: before, After: after,
-		Facts: []any{p.kind, p.hosts, p.to},
+		Intent: makes{kind: kindCrush},
+		Facts:  []any{p.kind, p.hosts, p.to},
 	}
 	if len(before) > 0 && !w.mayMove(&c, p, gate) {
 		return nil

@@ -131,7 +131,8 @@ func (w *world) createFS(gate, name string, s fsSettings) (module.Change, bool) 
 	argv = append(argv, "--add-storage", "0")
 	return module.Change{
 		ID: actor + "/" + kindFS + "/" + name, Host: actor, Action: module.Create, Summary: gate, After: after,
-		Apply: func(ctx context.Context, t module.Target) error { return makeFS(ctx, t, actor, name, argv, s) },
+		Intent: makes{kind: kindFS, name: name},
+		Apply:  func(ctx context.Context, t module.Target) error { return makeFS(ctx, t, actor, name, argv, s) },
 	}, true
 }
 

@@ -173,7 +173,8 @@ func (w *world) monitor(host string, address netip.Addr, n *networks) (module.Ch
 	}
 	return module.Change{
 		ID: host + "/" + kindMon, Host: host, Action: module.Create, Summary: "create a monitor on " + host, After: after,
-		Apply: func(ctx context.Context, t module.Target) error { return makeMonitor(ctx, t, host, argv) },
+		Intent: makes{kind: kindMon},
+		Apply:  func(ctx context.Context, t module.Target) error { return makeMonitor(ctx, t, host, argv) },
 	}, true
 }
 

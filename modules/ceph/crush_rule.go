@@ -75,7 +75,8 @@ func (w *world) rule(gate string, s poolSettings) []module.Change {
 	}
 	return w.plan([]module.Change{{
 		ID: actor + "/" + kindRule + "/" + want.Name, Host: actor, Action: module.Create, Summary: "create CRUSH rule " + want.Name, After: after,
-		Apply: func(ctx context.Context, t module.Target) error { return makeRule(ctx, t, actor, want) },
+		Intent: makes{kind: kindRule, name: want.Name},
+		Apply:  func(ctx context.Context, t module.Target) error { return makeRule(ctx, t, actor, want) },
 	}})
 }
 

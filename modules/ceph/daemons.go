@@ -82,7 +82,8 @@ func (w *world) daemons(kind string, hosts []string, coming func(host string) bo
 		argv := []string{"pveceph", kind, "create", option, host}
 		changes = append(changes, w.plan([]module.Change{{
 			ID: host + "/ceph-" + kind, Host: host, Action: module.Create, Summary: gate, After: map[string]any{words[kind]: host},
-			Apply: func(ctx context.Context, t module.Target) error { return makeDaemon(ctx, t, host, kind, argv) },
+			Intent: makes{kind: "ceph-" + kind},
+			Apply:  func(ctx context.Context, t module.Target) error { return makeDaemon(ctx, t, host, kind, argv) },
 		}})...)
 	}
 	return changes

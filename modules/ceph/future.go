@@ -1,8 +1,6 @@
 package ceph
 
 import (
-	"strings"
-
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -23,6 +21,9 @@ const (
 	kindStorage = "ceph-storage"
 	kindFlag    = "ceph-flag"
 )
+
+// makes is the Intent of a change that creates something of a kind, or that moves hosts in the CRUSH map.
+type makes struct{ kind, name string }
 
 // future is what will be there when the changes planned so far are made.
 type future struct {
@@ -59,19 +60,10 @@ func planned(earlier forecast.Earlier) future {
 
 // add notes what a change is going to make. Changes that mend or remove make nothing new.
 func (f *future) add(c forecast.Change) {
-	parts := strings.SplitN(c.ID, "/", 3)
-	if len(parts) < 2 {
-		return
-	}
-	f.placed = f.placed || parts[1] == kindCrush
-	if c.Action != module.Create {
-		return
-	}
-	name := ""
-	if len(parts) == 3 {
-		name = parts[2]
-	}
-	switch parts[1] {
+	made, _ := forecast.Value[makes](c)
+	switch name := made.name; made.kind {
+	case kindCrush:
+		f.placed = true
 	case kindInstall:
 		f.installed[c.Host] = true
 	case kindInit:

@@ -75,7 +75,8 @@ func (w *world) initialise(n networks, mons []string) []module.Change {
 	}
 	return w.plan([]module.Change{{
 		ID: host + "/" + kindInit, Host: host, Action: module.Create, Summary: fmt.Sprintf("create the Ceph cluster on network %s", n.Network.Masked()), After: after,
-		Facts: []any{n.Network.Masked().String()}, Intent: used, Impact: module.Impact{On: "Ceph"},
+		Intent: forecast.Several{makes{kind: kindInit}, used},
+		Facts:  []any{n.Network.Masked().String()}, Impact: module.Impact{On: "Ceph"},
 		Apply: func(ctx context.Context, t module.Target) error { return makeCluster(ctx, t, host, argv) },
 	}})
 }

@@ -53,7 +53,7 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 	c := module.Change{
 		ID: d.host + "/" + kindOSD + "/" + path.Base(d.Device), Host: d.host, Action: module.Create, Group: kindOSD,
 		Summary: fmt.Sprintf("create an OSD from %s on %s", path.Base(d.Device), d.host), After: after,
-		Intent: forecast.Disks{Names: []string{d.Device}},
+		Intent: forecast.Several{makes{kind: kindOSD}, forecast.Disks{Names: []string{d.Device}}},
 	}
 	c.Impact.Disks = []string{"OSD: " + path.Base(d.Device)}
 	for _, device := range []string{d.DBDevice, d.WALDevice} {

@@ -78,7 +78,8 @@ func (w *world) createPool(gate, name string, s poolSettings) (module.Change, bo
 	w.writes = append(w.writes, precheck.Post(actor, gate, api.Join("/nodes", actor, "ceph", "pool"), params))
 	return module.Change{
 		ID: actor + "/" + kindPool + "/" + name, Host: actor, Action: module.Create, Summary: "create pool " + name, After: after,
-		Apply: func(ctx context.Context, t module.Target) error { return makePool(ctx, t, actor, name, argv, s) },
+		Intent: makes{kind: kindPool, name: name},
+		Apply:  func(ctx context.Context, t module.Target) error { return makePool(ctx, t, actor, name, argv, s) },
 	}, true
 }
 

@@ -67,7 +67,7 @@ func (w *world) storage(id, kind, key string, want map[string]string, order []st
 	}
 	return w.plan([]module.Change{{
 		ID: actor + "/" + kindStorage + "/" + id, Host: actor, Action: module.Create, Summary: gate, After: after,
-		Intent: forecast.Storage{ID: id, Options: options},
+		Intent: forecast.Several{makes{kind: kindStorage, name: id}, forecast.Storage{ID: id, Options: options}},
 		Apply: func(ctx context.Context, t module.Target) error {
 			failed := work(ctx, t, actor, tool("ceph-storage-"+id, daemonTimeout, argv...))
 			c, err := readCluster(ctx, t, actor)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
@@ -251,7 +250,8 @@ func growth(t module.Target, conf *pve.CorosyncConf) (count int, why string) {
 	names := conf.Names()
 	creates := false
 	for p := range forecast.Of(t).All() {
-		joins := p.Does(forecast.Joins) && strings.HasSuffix(p.ID, "/"+string(stepJoin))
+		step, _ := forecast.Value[stepKind](p)
+		joins := step == stepJoin
 		create := p.Does(forecast.Founds)
 		if (joins || create) && !slices.Contains(names, p.Host) {
 			names = append(names, p.Host)

@@ -187,6 +187,7 @@ type joinStep struct {
 // change makes a step one of the engine's changes.
 func (j *joining) change(s joinStep) module.Change {
 	c := module.Change{ID: s.host + "/" + string(s.kind), Host: s.host, Action: module.Create, Predicted: s.predicted}
+	c.Intent = s.kind
 	run := j.plain()
 	device := &deviceRun{cluster: j.cluster, timeout: j.args.QuorumTimeout}
 	switch s.kind {

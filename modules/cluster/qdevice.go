@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -18,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/flows"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -142,7 +142,10 @@ func deviceChanges(ctx context.Context, t module.Target, args qdeviceArgs, state
 	if err != nil {
 		return nil, err
 	}
-	setups := slices.DeleteFunc(slices.Clone(changes), func(c module.Change) bool { return !strings.HasSuffix(c.ID, string(stepDeviceOn)) })
+	setups := slices.DeleteFunc(slices.Clone(changes), func(c module.Change) bool {
+		_, setsUp := forecast.Carried[flows.Arbiter](c)
+		return !setsUp
+	})
 	gate := flows.Gate{Name: "set the QDevice up", Host: firstMember(states, v.cluster), Allowed: args.AllowClosed}
 	if err := gate.Read(ctx, t).Check(ctx, t, states, 0, setups...); err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -183,7 +184,7 @@ func earlierMoves(earlier forecast.Earlier) map[int]string {
 
 // foretold are the moves of guests that do not exist yet, while earlier tasks may make them.
 func foretold(w *world, t module.Target, args migrateArgs) []module.Change {
-	if !forecast.Of(t).Any() {
+	if !forecast.Of(t).AnyFor(forecast.Need{Thing: traits.Guest}) {
 		return nil
 	}
 	var out []module.Change

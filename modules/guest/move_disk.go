@@ -109,7 +109,7 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 		return nil, err
 	}
 	g, there := w.Guest(args.Guest)
-	if !there && forecast.Of(t).Any() {
+	if !there && forecast.Of(t).AnyFor(forecast.Need{Thing: traits.Guest}) {
 		return []module.Change{{
 			ID: diskID(args), Host: w.actor, Action: module.Update, Summary: gate, After: disk{Volume: args.Storage + ":…"},
 			Predicted: "the guest does not exist yet: an earlier task may create it",
@@ -155,7 +155,7 @@ func (w *world) plannedStorage(t module.Target, name string) string {
 		return "storage " + name + " is created by an earlier task"
 	}
 	if _, there := config.FindSection(w.Storages, name); !there {
-		return forecast.Of(t).MayAdd(forecast.Storages|forecast.Ceph, "storage "+name)
+		return forecast.Of(t).MayAddStorage(name)
 	}
 	return ""
 }

@@ -262,7 +262,7 @@ func (w *world) addResource(sid string, args haResourceArgs) (step, *module.Refu
 	predicted := w.earlier.Forecast(guestID(sid), exists)
 	switch {
 	case !exists && predicted != "":
-	case !exists && w.coming == "":
+	case !exists && (w.coming == "" || w.noNewGuests):
 		return step{}, &module.Refusal{Gate: gate, Saw: sid + " does not exist in the cluster", Want: "a guest of that id", Look: "cat /etc/pve/.vmlist", Fix: "correct the id, or create the guest first"}
 	case !exists:
 		predicted = sid + " does not exist yet: " + w.coming

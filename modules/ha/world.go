@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -29,6 +30,8 @@ type world struct {
 	*ha.State
 	// coming is why parts of the state are not there yet: earlier tasks of this plan are going to make them.
 	coming string
+	// noNewGuests says that they only change files and objects that bring no guest.
+	noNewGuests bool
 	// silent are nodes whose release is not known because they did not answer.
 	silent []string
 	// packages are the installed versions, by node.
@@ -101,6 +104,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 	}
 	if forecast.Of(t).Any() && w.coming == "" {
 		w.coming = "earlier tasks change the cluster first"
+		w.noNewGuests = !forecast.Of(t).AnyFor(forecast.Need{Thing: traits.Guest})
 	}
 	quorate := slices.ContainsFunc(members, func(m pve.NodeState) bool { return m.Writable })
 	if !quorate && len(planned) > 0 {

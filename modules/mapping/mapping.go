@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -105,7 +106,7 @@ func (k kind) resolve(ctx context.Context, s *reconcile.Session, entries []entry
 		found, err := k.look(ctx, t, e)
 		whole, saw, fix := complete(e, was, found)
 		state, earlier := finding.Failing, forecast.Of(t).On(node)
-		coming := earlier.MayBring(k.bringers(), cmp.Or(e["path"], e["id"]))
+		coming := k.mayBring(earlier, cmp.Or(e["path"], e["id"]))
 		switch {
 		case err != nil:
 			state, saw, fix, coming = finding.Unreachable, "it cannot be checked: "+err.Error(), "make the node answer", ""
@@ -136,12 +137,13 @@ func (k kind) resolve(ctx context.Context, s *reconcile.Session, entries []entry
 	return nil
 }
 
-// bringers are the effects that may bring what an entry names.
-func (k kind) bringers() forecast.Effect {
+// mayBring is the reason for a forecast if an earlier task may bring what an entry names.
+func (k kind) mayBring(earlier forecast.Earlier, what string) string {
 	if k.name == "dir" {
-		return forecast.Files | forecast.Mounts | forecast.Storages | forecast.Installs | forecast.Ceph
+		const effects = forecast.Files | forecast.Mounts | forecast.Storages | forecast.Installs | forecast.Ceph
+		return earlier.MayBring(effects, what, forecast.Need{Thing: traits.Path, Name: what})
 	}
-	return forecast.Devices
+	return earlier.MayBring(forecast.Devices, what)
 }
 
 const fixMdev = "leave mdev out, and load the same driver on all nodes"

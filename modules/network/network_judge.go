@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
@@ -77,7 +78,8 @@ func (w *rewiring) judge(ctx context.Context) error {
 // awaits makes the plan a forecast if earlier tasks may bring what the node lacks.
 func (w *rewiring) awaits(effects forecast.Effect, what string) bool {
 	earlier := forecast.Of(w.t).On(w.host)
-	coming := cmp.Or(earlier.MayBring(effects, what), earlier.MayAdd(forecast.Rewires, what))
+	need := forecast.Need{Thing: traits.Bridge}
+	coming := cmp.Or(earlier.MayBring(effects, what), earlier.MayAdd(forecast.Rewires, what, need))
 	w.forecast = cmp.Or(w.forecast, coming)
 	return coming != ""
 }

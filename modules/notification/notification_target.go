@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
@@ -165,9 +164,9 @@ func usedBy(target string, existing object.Objects, earlier forecast.Earlier) (n
 		sendsTo[name] = values["target"]
 	}
 	for c, fields := range forecast.Each[forecast.Fields](earlier) {
-		name, isMatcher := strings.CutPrefix(c.ID, matchers.ID("", ""))
-		if list, set := fields["target"]; isMatcher && (set || c.Action == module.Delete) {
-			sendsTo[name] = list
+		changed, _ := forecast.Value[forecast.Object](c)
+		if list, set := fields["target"]; changed.Kind == matchers.Name && (set || c.Action == module.Delete) {
+			sendsTo[changed.Key] = list
 		}
 	}
 	for name, list := range sendsTo {

@@ -71,7 +71,8 @@ func TestNewTargetsThatCannotWork(t *testing.T) {
 
 func TestEarlierTasksDecideWhoUsesATarget(t *testing.T) {
 	change := func(name string, action module.Action, set forecast.Fields) module.Change {
-		return module.Change{ID: matchers.ID("", name), Action: action, Intent: set}
+		matcher := forecast.Object{Kind: matchers.Name, Key: name}
+		return module.Change{Action: action, Intent: forecast.Several{matcher, set}}
 	}
 	existing := object.Objects{"kept": {"target": "a\nops"}, "removed": {"target": "ops"}, "other": {"target": "ops2"}}
 	require.Equal(t, []string{"kept", "new"}, usedBy("ops", existing, forecast.Own(0,

@@ -12,10 +12,12 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // blueprint is a guest with its config, as it is or as an earlier task leaves it.
@@ -201,7 +203,8 @@ func (p *planning) source() (src blueprint, known bool, err error) {
 	if !there || p.earlier.removes(guestID(p.Clone)) {
 		return src, false, p.require("", lack{
 			saw: fmt.Sprintf("there is no guest %d to clone", p.Clone), look: "pvesh get /cluster/resources --type vm",
-			fix: "correct clone, or put the task of the template before this one", coming: p.mayProvide(0),
+			fix:    "correct clone, or put the task of the template before this one",
+			coming: p.mayProvide(0, forecast.Need{Thing: traits.Guest, Name: strconv.Itoa(p.Clone)}),
 		})
 	}
 	src = blueprint{g, guestconf.Parse(g.Kind, p.texts[g.ID])}

@@ -5,14 +5,15 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -79,7 +80,8 @@ type lack struct {
 	saw, look, fix, coming string
 	override               permit.Permission
 	redirect               string // the fix in a recovery, which can take another storage or bridge
-	ofStorage              bool   // only a change of storage.cfg can provide it
+	// needs are what the path of an earlier change must bring to end it. Without any, that is anySetup.
+	needs []forecast.Need
 }
 
 // lacks returns the first need that a node will not meet, or else one that it meets only after earlier tasks.
@@ -111,42 +113,68 @@ func (p *planning) lacksTie(node *guest.Node, n needs) lack {
 	if runs := !p.template() && cmp.Or(p.State, g.Status, stateRunning) == stateRunning; choosing || runs {
 		l.saw = cmp.Or(l.saw, fit.Lacks)
 	}
-	if l.saw != "" {
-		l.coming = p.mayProvide(system)
+	if l.saw == "" {
+		return l
 	}
+	l.needs = setupAt(cmp.Or(fit.AbsentName, fit.LacksName))
+	l.coming = p.mayProvide(system, l.needs...)
 	return l
 }
 
-// mayProvide is the reason for a forecast if earlier tasks may provide what the guest lacks; "" if they cannot.
-func (p *planning) mayProvide(effects forecast.Effect) string {
-	earlier := forecast.Of(p.t)
-	if earlier.Awaits(forecast.Storages|forecast.Guests|forecast.Ceph|forecast.Maps) || earlier.AwaitsKind("image") || earlier.AwaitsKind("pool") {
-		return "an earlier task is planned later, and may provide what it needs"
+var anySetup = forecast.Need{Thing: forecast.Setup}
+
+// setupAt are the needs of a node that lacks something at a path. Any other name leaves them open.
+func setupAt(name string) []forecast.Need {
+	switch {
+	case !path.IsAbs(name):
+		return []forecast.Need{anySetup}
+	case strings.HasPrefix(name, "/dev/"), strings.HasPrefix(name, "/sys/"):
+		return []forecast.Need{{Thing: traits.Path, Name: name}, {Thing: traits.Device}}
 	}
-	return earlier.MayBring(effects|forecast.Files|forecast.CallsAPI, "what it needs")
+	return []forecast.Need{{Thing: traits.Path, Name: name}}
 }
 
-// storageWriter matches the files and API paths by which storage.cfg can change. Ceph's pools and new disks can add a storage.
-var storageWriter = lazy.Compile(`storage|/ceph/|/disks/`)
+// mayProvide is the reason for a forecast if earlier tasks may provide what the guest lacks; "" if they cannot.
+// The first of the needs is what it lacks, and others are what that can come with.
+func (p *planning) mayProvide(effects forecast.Effect, needs ...forecast.Need) string {
+	earlier, thing := forecast.Of(p.t), needs[0].Thing
+	if awaits(earlier, thing) {
+		return "an earlier task is planned later, and may provide what it needs"
+	}
+	if file, found := earlier.Activated(); found && thing != traits.Storage {
+		return "an earlier task may create what it needs: " + file.String()
+	}
+	return earlier.MayBring(effects|forecast.Files|forecast.CallsAPI, "what it needs", needs...)
+}
+
+// awaits reports whether a deferred task is of a kind that can make a thing.
+func awaits(earlier forecast.Earlier, thing traits.Thing) bool {
+	const storages = forecast.Storages | forecast.Ceph
+	switch thing {
+	case traits.Bridge:
+		return earlier.Awaits(forecast.Rewires)
+	case traits.Storage:
+		return earlier.Awaits(storages | forecast.Files | forecast.CallsAPI)
+	case traits.Pool:
+		return earlier.AwaitsKind("pool")
+	case traits.Guest:
+		return earlier.Awaits(forecast.Guests)
+	case forecast.AnyMapping:
+		return earlier.Awaits(forecast.Maps)
+	default:
+		return earlier.Awaits(storages|forecast.Guests|forecast.Maps) || earlier.AwaitsKind("image")
+	}
+}
 
 // whyComing is the reason why earlier tasks may end a lack; "" if they cannot.
 func (p *planning) whyComing(l lack) string {
 	if l.saw == "" || l.coming != "" {
 		return l.coming
 	}
-	if !l.ofStorage {
-		return p.mayProvide(0)
+	if l.needs == nil {
+		return p.mayProvide(0, anySetup)
 	}
-	const unforeseen = forecast.Files | forecast.CallsAPI
-	earlier := forecast.Of(p.t)
-	c, found := earlier.Find(func(c forecast.Change) bool { return c.Does(unforeseen) && storageWriter.MatchString(c.ID) })
-	if found {
-		return "an earlier task may create what it needs: " + c.String()
-	}
-	if earlier.Awaits(unforeseen | forecast.Storages | forecast.Ceph) {
-		return "an earlier task is planned later, and may provide what it needs"
-	}
-	return earlier.MayBring(0, "what it needs")
+	return p.mayProvide(0, l.needs...)
 }
 
 // storage is a storage as it is after the earlier tasks. planned says that one of them adds or changes it.
@@ -160,7 +188,7 @@ func (p *planning) storage(name string) (s config.Section, there, planned bool) 
 }
 
 func (p *planning) lacksStorage(node, name, content string) lack {
-	l := lack{look: "cat /etc/pve/storage.cfg", ofStorage: true}
+	l := lack{look: "cat /etc/pve/storage.cfg", needs: []forecast.Need{{Thing: traits.Storage, Name: name}}}
 	switch s, there, planned := p.storage(name); {
 	case !there:
 		names := lists.Map(p.Storages, func(s config.Section) string { return s.ID })
@@ -187,7 +215,8 @@ func (p *planning) lacksBridge(node *guest.Node, name string) lack {
 	l := lack{saw: "there is no bridge " + name, look: "ip link show type bridge", fix: "correct the name, or create the bridge first"}
 	l.redirect = p.redirectAdvice("bridges", name)
 	earlier, what := forecast.Of(p.t), "the bridge "+name
-	l.coming = cmp.Or(earlier.MayBring(forecast.AppliesSDN, what), earlier.MayAdd(forecast.Rewires, what))
+	l.needs = []forecast.Need{{Thing: traits.Bridge, Name: name, Host: node.Name}}
+	l.coming = cmp.Or(earlier.MayBring(forecast.AppliesSDN, what), earlier.MayAdd(forecast.Rewires, what, l.needs[0]))
 	network, _ := members.PlannedNetwork(p.t, node.Name)
 	if _, planned := network.Links.Get(name); planned {
 		l.coming = "an earlier task creates " + what
@@ -209,7 +238,8 @@ func (p *planning) lacksMapping(node, name string) lack {
 	}
 	return lack{
 		saw: "there is no device for the mapping " + name, look: "cat /etc/pve/mapping/*.cfg",
-		fix: "correct the name, or map a device with an earlier mapping_pci, mapping_usb or mapping_dir task",
+		fix:   "correct the name, or map a device with an earlier mapping_pci, mapping_usb or mapping_dir task",
+		needs: []forecast.Need{{Thing: forecast.AnyMapping, Name: path.Base(name)}},
 	}
 }
 
@@ -223,13 +253,14 @@ func (p *planning) lacksFile(node, volume string) lack {
 	content, _, _ := strings.Cut(name, "/")
 	l := p.lacksStorage(node, store, content)
 	id, look := "image/"+volume, "pvesm list "+store
+	ways := []forecast.Need{{Thing: traits.Volume, Name: volume}, {Thing: traits.Storage, Name: store}}
 	switch {
 	case l.saw != "" && l.coming == "", p.Fetches(volume):
 		return l
 	case p.earlier.makes(id) || p.earlier.makes(id+"@"+node):
 		return lack{saw: volume + " is missing", coming: volume + " is created by an earlier task"}
 	case p.earlier.removes(id) || p.earlier.removes(id+"@"+node):
-		return lack{saw: "an earlier task removes " + volume, look: look, fix: "keep it, or name another"}
+		return lack{saw: "an earlier task removes " + volume, look: look, fix: "keep it, or name another", needs: ways}
 	}
 	if s, _, _ := p.storage(store); storage.Shared(s) && len(storage.NodesOf(s, []string{p.From})) > 0 {
 		node = p.From // one listing serves all nodes
@@ -242,7 +273,10 @@ func (p *planning) lacksFile(node, volume string) lack {
 	case err != nil:
 		return lack{saw: fmt.Sprintf("storage %s cannot be listed: %v", store, err), look: look, fix: "make the storage available"}
 	}
-	return lack{saw: "there is no " + volume, look: look, fix: "correct the name, or put an image task before this one"}
+	return lack{
+		saw: "there is no " + volume, look: look, fix: "correct the name, or put an image task before this one",
+		needs: ways,
+	}
 }
 
 // require refuses a lack, or makes the plan a forecast.
@@ -267,6 +301,6 @@ func (p *planning) lacksPool(name string) lack {
 	}
 	return lack{
 		saw: "there is no pool " + name, look: "pveum pool list", fix: "correct the name, or put a pool task before this one",
-		coming: p.mayProvide(0),
+		coming: p.mayProvide(0, forecast.Need{Thing: traits.Pool, Name: name}),
 	}
 }

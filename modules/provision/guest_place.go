@@ -154,7 +154,10 @@ func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosi
 	if l.saw != "" && l.coming == "" {
 		return l
 	}
-	return cmp.Or(p.flawOn(node, n.proposal), l)
+	if flaw := p.flawOn(node, n.proposal); flaw.saw != "" {
+		return flaw
+	}
+	return l
 }
 
 // haRanks are the nodes' priorities for the guest, by its HA group or rules. Below 0 it must not run there.

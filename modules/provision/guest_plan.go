@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/precheck"
 )
@@ -74,8 +75,8 @@ func (l *lifecycle) plan(ctx context.Context, t module.Target) ([]module.Change,
 	changes, err := p.decide()
 	for i := range changes {
 		changes[i].Predicted = cmp.Or(p.coming, p.forecast)
-		if changes[i].Intent == nil && p.survey != nil {
-			changes[i].Intent = p.survey
+		if _, creates := forecast.Carried[guest.Guest](changes[i]); !creates && p.survey != nil {
+			forecast.Add(&changes[i], p.survey)
 		}
 		if p.comparing { // a difference stays the same when its guest moves
 			changes[i].Host = ""

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -66,8 +67,9 @@ func (p *planning) planRemoval(g guest.Guest, protected bool) ([]module.Change, 
 	p.warnOfRemains(g)
 	return append(changes, module.Change{
 		ID: guestID(g.ID), Host: g.Node, Action: module.Delete, Risk: module.RiskDestructive, Summary: "destroy " + g.String(),
-		Final: g.String() + " is destroyed with its disks and snapshots, and leaves HA, replication and backup jobs" + purged,
-		Facts: []any{g.String()}, Before: lost, Slots: p.storageSlots(g.Node, storagesOf(g)),
+		Intent: forecast.Destroyed(g.ID),
+		Final:  g.String() + " is destroyed with its disks and snapshots, and leaves HA, replication and backup jobs" + purged,
+		Facts:  []any{g.String()}, Before: lost, Slots: p.storageSlots(g.Node, storagesOf(g)),
 		Apply: p.withGuest(func(ctx context.Context, t module.Target, now observed) error {
 			if now.String() != g.String() { // it may have waited for its turn
 				return fmt.Errorf("%s has become %s: plan again", g, now)

@@ -127,11 +127,11 @@ func (p *planning) mends(f guestconf.Flaw) string {
 	if !f.OfSetup {
 		return ""
 	}
-	destroys := func(c forecast.Change) bool { return c.Action == module.Delete && strings.HasPrefix(c.ID, "guest/") }
+	destroys := func(c forecast.Change) bool { return c.Action == module.Delete && c.Does(forecast.Guests) }
 	if forecast.Of(p.t).Some(destroys) {
 		return "an earlier task may free what it needs"
 	}
-	return p.mayProvide(system | forecast.Moves | forecast.Rewires | forecast.AppliesSDN)
+	return p.mayProvide(system|forecast.Moves|forecast.Rewires|forecast.AppliesSDN, setupAt(f.Path)...)
 }
 
 // judge sorts the flaws of a proposal. A flaw that the guest already has counts only if the task starts it, or wants it stopped.

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc"
 )
@@ -158,7 +159,7 @@ func (l *list) fill(ctx context.Context, t module.Target, at shelf) {
 // surveyed is the survey of the plan, also while that is applied.
 func (p *planning) surveyed() *survey {
 	for _, c := range module.SituationOf(p.t).Approved {
-		if s, ok := c.Intent.(*survey); ok && p.survey == nil {
+		if s, ok := forecast.Carried[*survey](c); ok && p.survey == nil {
 			p.survey = s
 		}
 	}

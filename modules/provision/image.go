@@ -87,7 +87,7 @@ func planImage(ctx context.Context, t module.Target, a imageArgs) ([]module.Chan
 		return nil, nil
 	}
 	if refusal := store.refuse(f); refusal != nil && !absent {
-		if forecast.Of(t).MayAdd(forecast.Storages|forecast.Ceph, f.storage) != "" {
+		if forecast.Of(t).MayAddStorage(f.storage) != "" {
 			return []module.Change{{
 				ID: "image/" + f.volume(), Host: view.Actors[0], Action: module.Create, Summary: "add " + f.volume(),
 				Intent: f.volume(), Predicted: "an earlier task may set up storage " + f.storage,

@@ -138,6 +138,7 @@ func (r *recovery) releasing(g guest.Guest, starts bool) module.Change {
 	}
 	if starts {
 		c.ID, c.Summary = guestID(g.ID)+"/start", "start "+g.String()
+		c.Intent = forecast.Power{Guest: g.ID, Status: stateRunning}
 	}
 	return c
 }

@@ -64,7 +64,7 @@ func (*storageArgs) Traits() traits.Traits {
 		Rank:    1,
 		Effects: forecast.Storages,
 		Makes:   traits.Ref{Thing: traits.Storage, In: "label|id"},
-		Needs:   []traits.Ref{{Thing: traits.Storage, In: `changed\.storage`}},
+		Needs:   []traits.Ref{{Thing: traits.Storage, In: `changed\.storage`}}, // the ID of a task without a type
 		Part:    traits.BeforeRestore,
 		Import:  traits.Import{Runbook: "storages"},
 	}

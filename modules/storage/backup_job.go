@@ -263,7 +263,7 @@ func (w *world) backupTarget(session *reconcile.Session, a backupJobArgs) *modul
 	refuse := func(saw, fix string) *module.Refusal {
 		return &module.Refusal{Gate: "backup job " + a.ID, Saw: saw, Want: "a storage that takes backups", Look: "pvesh get /storage/" + a.Storage, Fix: fix}
 	}
-	switch coming := forecast.Of(session.Target).MayAdd(forecast.Storages|forecast.Ceph, "storage "+a.Storage); {
+	switch coming := forecast.Of(session.Target).MayAddStorage(a.Storage); {
 	case !there && slices.Contains(w.coming, a.Storage):
 		return nil
 	case !there && coming != "":

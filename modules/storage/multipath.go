@@ -91,7 +91,8 @@ func planMultipath(ctx context.Context, t module.Target, a multipathArgs) ([]mod
 		return nil, err
 	}
 	// A login by an earlier task shows its LUNs only after a moment: while applying, the wait for the paths decides.
-	login := forecast.Of(t).May(forecast.Storages) || forecast.Of(t).On(host).Any()
+	login := forecast.Of(t).May(forecast.Storages) ||
+		forecast.Of(t).On(host).AnyFor(forecast.Need{Thing: traits.Device})
 	if refusals := n.multipathRefusals(a, login || module.Performing(t)); len(refusals) > 0 {
 		return nil, refusals
 	}

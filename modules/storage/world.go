@@ -61,9 +61,9 @@ func withSettings(site storage.Site, earlier forecast.Earlier) *storage.Site {
 	for c := range earlier.All() {
 		if s, ok := forecast.Value[forecast.Storage](c); ok {
 			site.Storages = edited(site.Storages, s.ID, c.Action, s.Options)
-		} else if job, ok := strings.CutPrefix(c.ID, backupJobKind+"/"); ok {
+		} else if job, _ := forecast.Value[forecast.Object](c); job.Kind == backupJobKind {
 			fields, _ := forecast.Value[forecast.Fields](c) // a removal has none
-			site.Backups = edited(site.Backups, job, c.Action, fields)
+			site.Backups = edited(site.Backups, job.Key, c.Action, fields)
 		}
 	}
 	return &site

@@ -59,9 +59,9 @@ func checkDataset(ctx context.Context, s *reconcile.Session, a datasetArgs, step
 		return err
 	}
 	earlier := forecast.Of(s.Target).On(s.Node)
-	for c := range earlier.All() {
-		if other, ok := strings.CutPrefix(c.ID, datasets.ID(s.Node, "")); ok && (under(other, a.Name) || under(a.Name, other)) {
-			s.Forecast = cmp.Or(s.Forecast, "an earlier task changes data set "+other)
+	for _, other := range forecast.Each[forecast.Object](earlier) {
+		if other.Kind == datasets.Name && (under(other.Key, a.Name) || under(a.Name, other.Key)) {
+			s.Forecast = cmp.Or(s.Forecast, "an earlier task changes data set "+other.Key)
 		}
 	}
 	if have := step.Have; !step.Want.Absent && have["mounted"] == "no" && have["canmount"] == "on" && path.IsAbs(have["mountpoint"]) {

@@ -57,6 +57,9 @@ func (accountArgs) Traits() traits.Traits {
 	}
 }
 
+// newGroup is the Intent of a change that creates a group.
+type newGroup string
+
 // account is the Intent of a change that creates or removes a user, with the group of the same name.
 type account string
 
@@ -185,7 +188,8 @@ func (a accountArgs) planNeeds(t module.Target, s accountState) (changes []modul
 		case a.CreateGroups:
 			changes = append(changes, module.Change{
 				ID: id, Host: host, Summary: "create the group " + group, Action: module.Create,
-				Apply: func(ctx context.Context, t module.Target) error { return mutate(ctx, t, "groupadd", "-f", group) },
+				Intent: newGroup(group),
+				Apply:  func(ctx context.Context, t module.Target) error { return mutate(ctx, t, "groupadd", "-f", group) },
 			})
 		default:
 			if coming = mayBringName(t, forecast.Services, "group", group); coming == "" {

@@ -162,6 +162,7 @@ func planAptRepository(ctx context.Context, t module.Target, a aptRepositoryArgs
 	}
 	host, have := t.Host().Name, s.files[a.file()]
 	c := module.Change{ID: host + a.file(), Host: host, Action: module.Update, Summary: "change the apt repository " + a.Name}
+	c.Intent = forecast.Path{File: a.file()}
 	if have == "" {
 		c.Action, c.Summary = module.Create, "add the apt repository "+a.Name
 		c.Impact.Access = []string{"*"} // its packages run as root
@@ -229,7 +230,8 @@ func (a aptRepositoryArgs) judge(t module.Target, s repositoryState, text string
 			continue
 		}
 		earlier := forecast.Of(t).On(host)
-		if earlier.May(forecast.Opaque) || earlier.Some(func(c forecast.Change) bool { return strings.HasSuffix(c.ID, e.File) }) {
+		changesIt := func(c forecast.Change) bool { return c.Path().File == e.File }
+		if earlier.May(forecast.Opaque) || earlier.Some(changesIt) {
 			coming = "an earlier task may change " + e.File
 			continue
 		}

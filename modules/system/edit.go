@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // edit changes a part of a text file. It is kept as a function of the text, so that it can be made on whatever earlier
@@ -57,6 +58,7 @@ func (e edit) plan(t module.Target, have textFile) ([]module.Change, error) {
 		ID: host + "/" + e.path, Host: host, Summary: e.summary, Action: module.Update, Facts: []any{map[string]string{"validate": e.validate}},
 		Slots: map[string]int{have.slot(host): 1}, Intent: intent, Apply: e.apply, Predicted: coming, Impact: impactOfFile(e.path),
 	}
+	forecast.Add(&c, forecast.Path{File: e.path})
 	if c.Before, c.After = changedLines(have.text, text); e.secret {
 		c.Before, c.After = nil, secret.Masked
 	}

@@ -172,6 +172,7 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 		Before: before, After: after, Intent: a.intent(want), Predicted: coming, Impact: impactOfFile(a.Path),
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, a, want) },
 	}}
+	forecast.Add(&changes[0], forecast.Path{File: a.Path, Link: a.State == "link"})
 	if changes, err = guardPath(ctx, logins, changes, a.touches(have)); err != nil {
 		return nil, err
 	}

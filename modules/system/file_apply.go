@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // placeCopy defines `place_copy FILE`, for use after `unmounted`. $beside is the copy's name beside the file. $copy is
@@ -98,7 +99,8 @@ func (a fileArgs) moveCopy(ctx context.Context, t module.Target, have state) ([]
 	}
 	host, old := t.Host().Name, a.Path+".pxrun~"
 	return []module.Change{{
-		ID: host + "/" + old, Host: host, Action: module.Update, Intent: edit{},
+		ID: host + "/" + old, Host: host, Action: module.Update,
+		Intent:  forecast.Several{edit{}, forecast.Path{File: old}},
 		Summary: fmt.Sprintf("move the backup %s to %s, where it has no effect", old, path.Dir(r.Out())),
 		Apply:   func(ctx context.Context, t module.Target) error { return a.keepCopy(ctx, t, old) },
 	}}, nil

@@ -87,7 +87,8 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 	e := a.edit(host)
 	coming := ""
 	if then, _ := have.afterPlanned(t); !then.exists {
-		if coming = mayBring(t, a.Path); coming == "" && have.unmounted == "" && !a.Create && a.Ensure != "absent" {
+		coming = cmp.Or(mayBring(t, a.Path), mayBring(t, have.path))
+		if coming == "" && have.unmounted == "" && !a.Create && a.Ensure != "absent" {
 			return nil, permit.With(&module.Refusal{
 				Host: host, Gate: e.summary, Saw: "the file does not exist", Want: "an existing file",
 				Fix: "correct the path",
@@ -105,6 +106,7 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 	}
 	if err == nil && len(changes) == 0 && coming != "" {
 		changes = []module.Change{{ID: host + "/" + a.Path, Host: host, Summary: e.summary, Action: module.Update, Apply: e.apply}}
+		forecast.Add(&changes[0], forecast.Path{File: a.Path})
 	}
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
@@ -17,7 +18,7 @@ func (e edit) Edit() (login.Edit, bool) {
 // guardPath passes the change of a path, if there is one, through the guard of the logins.
 func guardPath(ctx context.Context, logins *login.Guard, changes []module.Change, file login.File) ([]module.Change, error) {
 	for i := range changes {
-		if e, ok := changes[i].Intent.(edit); ok {
+		if e, ok := forecast.Carried[edit](changes[i]); ok {
 			file.Change = e.change
 		}
 		if err := logins.File(ctx, &changes[i], file); err != nil {

@@ -3,11 +3,11 @@ package system
 import (
 	"context"
 	"path"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -16,15 +16,22 @@ import (
 // mayBring is the reason for a forecast if an earlier task may create what is missing on the host, and else "".
 func mayBring(t module.Target, missing string) string {
 	earlier := forecast.Of(t).On(t.Host().Name)
-	if earlier.Awaits(forecast.Opaque|forecast.Installs|forecast.Files|forecast.Devices) || earlier.Some(beyondEdits) {
+	if earlier.Awaits(forecast.Opaque|forecast.Installs|forecast.Files|forecast.Devices) ||
+		earlier.Some(func(c forecast.Change) bool { return mayCreate(c, missing) }) {
 		return "an earlier task may create " + missing
 	}
 	return ""
 }
 
-func beyondEdits(c forecast.Change) bool {
-	_, known := forecast.Value[edit](c)
-	return !known
+// mayCreate reports whether a change may create something unseen. What an edit leaves is known.
+func mayCreate(c forecast.Change, missing string) bool {
+	if _, known := forecast.Value[edit](c); known {
+		return false
+	}
+	ofPath := c.Does(forecast.Files | forecast.CallsAPI)
+	// The API keeps its objects in /etc/pve, and storages and the settings of a node elsewhere too.
+	byAPI := c.Does(forecast.CallsAPI) && (onPmxcfs(missing) || c.Brings(forecast.Need{Thing: forecast.Setup}))
+	return !ofPath || byAPI || c.Brings(forecast.Need{Thing: traits.Path, Name: missing})
 }
 
 // mayBringName is mayBring for a user or a group. A service may bring one from a directory server.
@@ -33,8 +40,9 @@ func mayBringName(t module.Target, more forecast.Effect, noun, name string) stri
 	earlier := forecast.Of(t).On(host)
 	if earlier.AwaitsKind("account") || earlier.Some(func(c forecast.Change) bool {
 		made, _ := forecast.Value[account](c)
-		return c.Action != module.Delete && (string(made) == name ||
-			slices.Contains([]string{"group " + name, "/etc/passwd", "/etc/group"}, strings.TrimPrefix(c.ID, host+"/")))
+		group, _ := forecast.Value[newGroup](c)
+		named := string(made) == name || string(group) == name
+		return (named && c.Action != module.Delete) || c.Brings(forecast.Need{Thing: forecast.Account})
 	}) {
 		return "an earlier task may create " + what
 	}
@@ -63,7 +71,9 @@ func (a fileArgs) checkNeeds(ctx context.Context, t module.Target, have state, t
 	r := &module.Refusal{Host: t.Host().Name, Gate: todo.summary(a), Fix: "correct the name, or create it with an earlier task"}
 	folder := path.Dir(path.Clean(a.Path))
 	// The folder may be on a file system that hosts share, so the tasks of all hosts count.
-	makes := func(c forecast.Change) bool { return beyondEdits(c) || strings.Contains(c.ID, folder+"/") }
+	makes := func(c forecast.Change) bool {
+		return mayCreate(c, folder) || strings.Contains(c.Path().File, folder+"/")
+	}
 	if have.noFolder && !a.Parents && have.unmounted == "" && mayBring(t, folder) == "" && !forecast.Of(t).Some(makes) {
 		r.Saw = "the directory " + folder + " does not exist"
 		permit.Offer(r, permit.Set("parents", true))

@@ -242,7 +242,7 @@ func planRepository(ctx context.Context, t module.Target, a repositoryArgs) ([]m
 		})
 	}
 	if a.Ceph != "" && len(changes) > 0 {
-		changes[0].Intent = forecast.CephRepository(a.Ceph)
+		forecast.Add(&changes[0], forecast.CephRepository(a.Ceph))
 	}
 	return changes, nil
 }
@@ -289,6 +289,7 @@ func fileChanges(host string, before, after pve.SourceFiles) []module.Change {
 		}
 		c := module.Change{
 			ID: host + path, Host: host, Action: module.Update, Summary: "change " + path, Before: shownSources(old), After: shownSources(text),
+			Intent: forecast.Path{File: path},
 			Apply: func(ctx context.Context, t module.Target) error {
 				conn, err := t.Conn(ctx, host)
 				if err != nil {

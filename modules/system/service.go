@@ -223,17 +223,13 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 	return changes, nil
 }
 
-// unitSource matches the paths from which systemd makes units.
-var unitSource = lazy.Compile(`/systemd/|/init\.d/|/etc/(fs|crypt)tab`)
-
 // mayAppear is the reason for a forecast if an earlier task may bring the unit, and else "".
 func (a serviceArgs) mayAppear(t module.Target) string {
 	if !a.needsUnit() && module.SituationOf(t).Comparing {
 		return ""
 	}
 	earlier := forecast.Of(t).On(t.Host().Name)
-	if earlier.Awaits(forecast.Files) ||
-		earlier.Some(func(c forecast.Change) bool { return c.Action != module.Delete && unitSource.MatchString(c.ID) }) {
+	if earlier.Awaits(forecast.Files) || earlier.Brings(forecast.Need{Thing: forecast.Unit}) {
 		return "an earlier task may create the unit"
 	}
 	return earlier.MayBring(forecast.Installs, "the unit")

@@ -111,7 +111,7 @@ func TestServiceOfAnEarlierTaskIsAForecast(t *testing.T) {
 	require.Contains(t, changes[0].Predicted, "install x")
 	for _, other := range []module.Planned{
 		traits.Planned("package", forecast.Installs, module.Change{Host: "pve2"}),
-		traits.Planned("file", forecast.Files, module.Change{Host: "pve1", ID: "pve1//etc/motd"}),
+		traits.Planned("file", forecast.Files, module.Change{Host: "pve1", Intent: forecast.Path{File: "/etc/motd"}}),
 	} {
 		target.Earlier[0] = other
 		_, err := testkit.TryPlan(t, get(t, "service"), target, "name = \"x\"\nstate = \"started\"")

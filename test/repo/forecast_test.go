@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -72,6 +73,37 @@ func (c compiled) trespasses(t *testing.T, path string, names ...string) (places
 			places = append(places, c.files.Position(ident.Pos()).String()+": "+ident.Name)
 		}
 	}
+	return append(places, c.searchedIDs(files, info)...)
+}
+
+// storedIDs are the files that read changes of journals and saved plans, which carry no values.
+var storedIDs = []string{"modules/cluster/reforms.go", "modules/provision/guest_place.go"}
+
+// searchedIDs returns the places at which the ID of a change is searched or taken apart.
+func (c compiled) searchedIDs(files []*ast.File, info *types.Info) (places []string) {
+	from := func(e ast.Expr, packages ...string) (name string) {
+		selector, ok := e.(*ast.SelectorExpr)
+		if !ok {
+			return ""
+		}
+		if owner := info.Uses[selector.Sel].Pkg(); owner == nil || !slices.Contains(packages, owner.Name()) {
+			return ""
+		}
+		return selector.Sel.Name
+	}
+	isID := func(e ast.Expr) bool { return from(e, "module", "forecast") == "ID" }
+	for _, file := range files {
+		name := c.files.Position(file.Pos()).Filename
+		if slices.ContainsFunc(storedIDs, func(allowed string) bool { return strings.HasSuffix(name, allowed) }) {
+			continue
+		}
+		for node := range ast.Preorder(file) {
+			call, ok := node.(*ast.CallExpr)
+			if ok && from(call.Fun, "strings", "path", "regexp", "lazy") != "" && slices.ContainsFunc(call.Args, isID) {
+				places = append(places, c.files.Position(call.Pos()).String()+": ID")
+			}
+		}
+	}
 	return places
 }
 
@@ -87,10 +119,12 @@ func TestModulesKnowEarlierTasksOnlyByTheForecast(t *testing.T) {
 	bad := filepath.Join(t.TempDir(), "bad.go")
 	require.NoError(t, os.WriteFile(bad, []byte(`package bad
 import m "`+self+`/engine/module"
+import "strings"
+func guest(c m.Change) bool { return strings.HasPrefix(c.ID, "guest/") }
 type wrapped struct{ m.Target }
 func joins(t wrapped, h m.RollHost) bool {
 	s := m.SituationOf(t)
 	return t.Planned()[0].Module == "node_join" || s.Deferred[0] == "vm" || s.Beside[0].After != nil || h.Work[0].Summary == ""
 }`), 0o600))
-	require.Len(t, c.trespasses(t, self+"/modules/bad", bad), 4)
+	require.Len(t, c.trespasses(t, self+"/modules/bad", bad), 5)
 }

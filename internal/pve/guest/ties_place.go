@@ -47,6 +47,8 @@ func (g Guest) Snippets() (volumes []string) {
 type Fit struct {
 	// Absent is a folder or device of Own that the node is known not to have. Lacks is anything else that a start needs.
 	Absent, Lacks string
+	// AbsentName and LacksName are the paths or other names that they are about.
+	AbsentName, LacksName string
 }
 
 // Fits judges nodes by the guest's ties, except for snippets. Of what is optional or depends on the processors, a node
@@ -74,9 +76,9 @@ func Fits(ctx context.Context, g Guest, nodes []*Node, connect func(context.Cont
 		var fit Fit
 		for i, t := range slices.Backward(g.Ties) {
 			if saw := d.check(t).Saw; saw != "" && i < len(own) && to.FilesErr == nil {
-				fit.Absent = saw
+				fit.Absent, fit.AbsentName = saw, t.what
 			} else if saw != "" {
-				fit.Lacks = saw
+				fit.Lacks, fit.LacksName = saw, t.what
 			}
 		}
 		if fit.Lacks == "" && len(nodes) > 1 && n.Err == nil {

@@ -53,6 +53,8 @@ type Flaw struct {
 	AtWrite bool
 	// OfSetup says that it rests on the node's files, storages or network, which another task can change.
 	OfSetup bool
+	// Path is the file or device that it rests on, if the rule knows one.
+	Path string
 }
 
 // moment is a set of calls in which Proxmox VE applies a rule.
@@ -84,6 +86,7 @@ type subject struct {
 	key     string
 	p       properties
 	ofSetup bool
+	path    string
 }
 
 var rules = map[guest.Kind][]rule{
@@ -107,7 +110,7 @@ func (p Proposal) Flaws(host Host) (flaws []Flaw) {
 			s := &subject{Proposal: p, host: host, key: key}
 			s.p = formatOf(p.After.Kind, key).parse(cmp.Or(p.Edit.Set[key], p.After.Next[key]))
 			if saw := r.saw(s); saw != "" {
-				flaws = append(flaws, Flaw{Saw: saw, Fix: r.fix, AtWrite: at != atStart, OfSetup: s.ofSetup})
+				flaws = append(flaws, Flaw{Saw: saw, Fix: r.fix, AtWrite: at != atStart, OfSetup: s.ofSetup, Path: s.path})
 			}
 		}
 	}
@@ -206,6 +209,15 @@ func (s *subject) holds(script string, args ...string) bool {
 	return s.host.Holds(script, args...)
 }
 
-func (s *subject) missing(path string) bool { return s.holds(`! test -e "$1"`, path) }
+// holdsAt is holds for a condition on one path, which the flaw then names.
+func (s *subject) holdsAt(script, path string) bool {
+	holds := s.holds(script, path)
+	if holds {
+		s.path = path
+	}
+	return holds
+}
+
+func (s *subject) missing(path string) bool { return s.holdsAt(`! test -e "$1"`, path) }
 
 func oneOf(word, words string) bool { return slices.Contains(strings.Fields(words), word) }

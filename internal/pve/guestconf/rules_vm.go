@@ -153,6 +153,7 @@ var deviceRules = []rule{
 	{atStart, "hostpci", "correct the address, and enable the IOMMU; see lspci", func(s *subject) string {
 		for _, address := range split(s.p["host"]) {
 			if s.holds(`cd /sys/bus/pci/devices && ! ls -d *"$1" *"$1".* 2>/dev/null | grep -q .`, strings.ToLower(address)) {
+				s.path = "/sys/bus/pci/devices/" + address
 				return fmt.Sprintf("the node has no PCI device %s for %s", address, s.key)
 			}
 		}

@@ -112,7 +112,8 @@ var containerRules = []rule{
 		return say(slices.ContainsFunc(s.all("net"), twin), "two interfaces have the name %s", s.p["name"])
 	}},
 	{atWrite, "dev", "name a device of the node", func(s *subject) string {
-		return say(s.holds(`! test -e "$1" || test -d "$1"`, s.p["path"]), "the node has no device %s for %s", s.p["path"], s.key)
+		return say(s.holdsAt(`! test -e "$1" || test -d "$1"`, s.p["path"]),
+			"the node has no device %s for %s", s.p["path"], s.key)
 	}},
 	{atWrite, ctDisks, "give it a size", func(s *subject) string {
 		st := s.storage()
@@ -164,7 +165,7 @@ var sharedRules = []rule{
 func plainHook(s *subject) string {
 	name, file, _ := strings.Cut(s.get(s.key), ":")
 	file = path.Join(s.host.Storage(name).Values["path"], file)
-	return say(s.holds(`test -f "$1" && ! test -x "$1"`, file), "the hook script %s is not executable", file)
+	return say(s.holdsAt(`test -f "$1" && ! test -x "$1"`, file), "the hook script %s is not executable", file)
 }
 
 var (

@@ -90,7 +90,8 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 			return nil, err
 		}
 		c.After, c.Risk = effects.Shown(todo.wanted), effects.Risk()
-	case todo.refresh || earlier.On(host).Any() || earlier.Awaits(forecast.Sources|forecast.Files|forecast.Opaque):
+	case todo.refresh, earlier.On(host).AnyFor(forecast.Need{Thing: forecast.Package}),
+		earlier.Awaits(forecast.Sources | forecast.Files | forecast.Opaque):
 		// The lists may know more once they are fresh, or an earlier task has added to them.
 		c.Predicted = cmp.Or(coming, "the package lists do not know all of it yet")
 	default:

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -30,8 +29,8 @@ func MayBeMended(t module.Target, host, file string) bool {
 
 func changesAccess(earlier forecast.Earlier, file string) bool {
 	return earlier.Some(func(c forecast.Change) bool {
-		return strings.HasSuffix(c.ID, file) || strings.HasSuffix(c.ID, path.Dir(file)) ||
-			strings.Contains(c.ID, "/etc/apt/auth.conf") || strings.HasSuffix(c.ID, "/etc/subscription")
+		changed := c.Path().File
+		return changed == file || changed == path.Dir(file) || c.Brings(forecast.Need{Thing: forecast.AptLogin})
 	})
 }
 
@@ -39,7 +38,7 @@ func changesAccess(earlier forecast.Earlier, file string) bool {
 func hope(earlier forecast.Earlier) string {
 	const what = "a subscription or other repositories"
 	if earlier.Awaits(forecast.Files | forecast.Sources) {
-		return earlier.MayAdd(forecast.Files|forecast.Sources, what)
+		return earlier.MayAdd(forecast.Files|forecast.Sources, what, forecast.Need{Thing: forecast.AptLogin})
 	}
 	return earlier.MayBring(0, what)
 }
@@ -47,7 +46,7 @@ func hope(earlier forecast.Earlier) string {
 // staleAfter reports whether the lists may be old after the earlier tasks. A change of the sources makes them so.
 func staleAfter(earlier forecast.Earlier, stale bool) bool {
 	for c := range earlier.All() {
-		if c.Does(forecast.Sources) || strings.Contains(c.ID, aptDir+"/sources.list") {
+		if c.Does(forecast.Sources) || c.Brings(forecast.Need{Thing: forecast.AptSources}) {
 			stale = !c.CacheOnly
 		}
 	}

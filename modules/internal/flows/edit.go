@@ -56,15 +56,12 @@ func (r Reading) lostByEdit(before, after fw.State) []fw.Loss {
 	return slices.DeleteFunc(r.Losses(before, after), func(l fw.Loss) bool { return l.Flow.Name == fw.ControllerWeb })
 }
 
-// apiObject starts the ID of any object of the API. Its path follows.
-const apiObject = "api_object/"
-
 // APIPath matches the paths at which the API changes what nodes admit, apart from the rules.
 var APIPath = lazy.Compile(`^/(?:cluster|nodes/([^/]+))/firewall/(?:options$|aliases/([^/]+)$|ipset/([^/]+)/(.+))`)
 
 // editByAPI makes the change of an object that APIPath matches.
 func editByAPI(files Files, c forecast.Change) {
-	m := APIPath.FindStringSubmatch(strings.TrimPrefix(c.ID, apiObject))
+	m := APIPath.FindStringSubmatch(c.Path().API)
 	if m == nil {
 		return
 	}

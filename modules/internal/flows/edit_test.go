@@ -38,7 +38,7 @@ func TestWhatTheAPIMakesOfAFile(t *testing.T) {
 		{"ipset/missing/10.2.0.7", module.Change{Action: module.Create}, all},
 	} {
 		files := Files{ClusterFile: all}
-		c.change.ID = "api_object//cluster/firewall/" + c.path
+		forecast.Add(&c.change, forecast.Path{API: "/cluster/firewall/" + c.path})
 		edit(files, c.change)
 		got := fw.Parse(fw.Cluster, files[ClusterFile])
 		got.Skipped = nil
@@ -47,7 +47,8 @@ func TestWhatTheAPIMakesOfAFile(t *testing.T) {
 
 	files := Files{}
 	for _, path := range strings.Fields("/nodes/localhost /nodes/pve2/qemu/100 /cluster/sdn/vnets/cluster") {
-		edit(files, module.Change{ID: "api_object/" + path + "/firewall/options", Host: "pve2", Intent: fields{"enable": "0"}})
+		intent := forecast.Several{forecast.Path{API: path + "/firewall/options"}, fields{"enable": "0"}}
+		edit(files, module.Change{Host: "pve2", Intent: intent})
 	}
 	require.Equal(t, Files{NodeFile("pve2"): "[OPTIONS]\n\nenable: 0\n\n"}, files)
 }

@@ -185,7 +185,7 @@ func (r Reading) SDN(earlier forecast.Earlier) ([]fw.SDN, error) {
 		if p.Does(forecast.AppliesSDN) {
 			running = maps.Clone(pending)
 		}
-		if path, isSDN := strings.CutPrefix(p.ID, apiObject+"/cluster/sdn/"); isSDN {
+		if path, isSDN := strings.CutPrefix(p.Path().API, "/cluster/sdn/"); isSDN {
 			editSDN(pending, path, p)
 		}
 	}

@@ -45,6 +45,18 @@ const (
 	PowersOn                            // switches a node on
 )
 
+// Object is the object of a kind that a change adds, changes or removes. Kind is the name of its collection.
+type Object struct{ Kind, Key string }
+
+// Destroyed is the ID of a guest that a change destroys.
+type Destroyed int
+
+// Power is the status, "running" or "stopped", that a change gives to a guest.
+type Power struct {
+	Guest  int
+	Status string
+}
+
 // Fields are the fields of an object that a change sets. Those that it removes are empty.
 type Fields map[string]string
 
@@ -102,4 +114,9 @@ func (e Earlier) Storage(id string) (last module.Action) {
 		}
 	}
 	return last
+}
+
+// MayAddStorage is MayAdd for a storage.
+func (e Earlier) MayAddStorage(id string) string {
+	return e.MayAdd(Storages|Ceph, "storage "+id, Need{Thing: traits.Storage, Name: id})
 }

@@ -120,9 +120,12 @@ func (e Earlier) AwaitsKind(kind string) bool { return slices.Contains(e.deferre
 func (e Earlier) May(effects Effect) bool { return e.Awaits(effects) || e.Will(effects) }
 
 // MayBring is the reason for a forecast if what a task lacks may come with one of the effects, or with an opaque task.
-// It is "" if nothing can bring it: then the task is refused in the plan.
-func (e Earlier) MayBring(effects Effect, what string) string {
-	if c, found := e.Find(func(c Change) bool { return c.Does(effects | Opaque) }); found {
+// It is "" if nothing can bring it: then the task is refused in the plan. Files and CallsAPI count only for deferred
+// tasks: a planned change has a path, which must bring one of the needs.
+func (e Earlier) MayBring(effects Effect, what string, needs ...Need) string {
+	pathless := (effects | Opaque) &^ (Files | CallsAPI)
+	brings := func(c Change) bool { return c.Does(pathless) || slices.ContainsFunc(needs, c.Brings) }
+	if c, found := e.Find(brings); found {
 		return "an earlier task may create " + what + ": " + c.String()
 	}
 	if e.Awaits(effects | Opaque) {
@@ -132,15 +135,15 @@ func (e Earlier) MayBring(effects Effect, what string) string {
 }
 
 // MayAdd is MayBring for an object of the cluster, whose planned changes a reader knows by their values. Only a
-// deferred task with one of the effects, or a task that can change any object, may add one unseen.
-func (e Earlier) MayAdd(deferred Effect, what string) string {
+// deferred task with one of the effects, an opaque task, or the change of a path may add one unseen.
+func (e Earlier) MayAdd(deferred Effect, what string, need Need) string {
 	if e.Awaits(deferred) {
 		return "an earlier task that is planned later may create " + what
 	}
-	return e.MayBring(CallsAPI, what)
+	return e.MayBring(CallsAPI, what, need)
 }
 
-// Change is a change of an earlier task. Its ID names the object.
+// Change is a change of an earlier task. Its ID is only for comparing: values say what it does.
 type Change struct {
 	ID, Host, Predicted   string
 	Action                module.Action
@@ -151,6 +154,9 @@ type Change struct {
 // Does reports whether the change has one of the effects.
 func (c Change) Does(effects Effect) bool {
 	ofModule, intent := traits.Unpack(c.planned)
+	if ofModule&effects&Devices != 0 && c.Path().File != "" && !c.Brings(Need{Thing: traits.Device}) {
+		ofModule &^= Devices // a line may name a driver, but not in this file
+	}
 	return ofModule&effects != 0 || slices.ContainsFunc(valuesOf(intent), func(v any) bool {
 		own, _ := v.(Effect)
 		return own&effects != 0
@@ -165,22 +171,29 @@ func (c Change) ForLua() map[string]any {
 	return map[string]any{"module": c.planned.Module, "host": c.Host, "summary": c.String(), "action": string(c.Action)}
 }
 
-// values is the Intent of a change that carries several.
-type values []any
+// Several is the Intent of a change that carries several.
+type Several []any
 
 // Add lets a change carry a value or an Effect, beside what its Intent holds.
-func Add(c *module.Change, value any) { c.Intent = append(values{value}, valuesOf(c.Intent)...) }
+func Add(c *module.Change, value any) { c.Intent = append(Several{value}, valuesOf(c.Intent)...) }
 
-func valuesOf(intent any) values {
-	if all, several := intent.(values); several {
+func valuesOf(intent any) Several {
+	if all, several := intent.(Several); several {
 		return all
 	}
-	return values{intent}
+	return Several{intent}
 }
 
 // Value returns the value of a type that a change carries.
 func Value[V any](c Change) (v V, ok bool) {
 	_, intent := traits.Unpack(c.planned)
+	return valueIn[V](intent)
+}
+
+// Carried is Value for a task's own change.
+func Carried[V any](c module.Change) (v V, ok bool) { return valueIn[V](c.Intent) }
+
+func valueIn[V any](intent any) (v V, ok bool) {
 	for _, value := range valuesOf(intent) {
 		if v, ok = value.(V); ok {
 			break

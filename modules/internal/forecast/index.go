@@ -2,7 +2,6 @@ package forecast
 
 import (
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -14,6 +13,7 @@ type index struct {
 	seen    Earlier
 	lastID  string
 	byID    map[string][]Change
+	byTag   map[Tag][]module.Planned
 	members []string
 }
 
@@ -27,11 +27,12 @@ func indexOf(t module.Target) *index {
 	n := len(x.seen.planned)
 	if n == 0 || n > len(all.planned) || &all.planned[0] != &x.seen.planned[0] || all.planned[n-1].ID != x.lastID {
 		n, x.byID, x.members = 0, map[string][]Change{}, nil
+		x.byTag = map[Tag][]module.Planned{}
 	}
 	for c := range all.From(n).All() {
 		x.byID[c.ID], x.lastID = append(x.byID[c.ID], c), c.ID
-		if head, rest, _ := strings.Cut(c.ID, ":"); rest != "" {
-			x.byID[head+":"] = append(x.byID[head+":"], c)
+		if tag, ok := Value[Tag](c); ok {
+			x.byTag[tag] = append(x.byTag[tag], *c.planned)
 		}
 		if s, ok := Value[Storage](c); ok && c.ID != "storage/"+s.ID {
 			x.byID["storage/"+s.ID] = append(x.byID["storage/"+s.ID], c)
@@ -54,17 +55,26 @@ func LastOf(t module.Target, id string) *Change {
 	return nil
 }
 
-// About returns only the earlier changes that have an ID, at a cost that does not grow with the plan. An id that ends
-// at its first colon stands for all that begin so.
+// About returns only the earlier changes that have an ID, at a cost that does not grow with the plan.
 func About(t module.Target, id string) (e Earlier) {
 	x := indexOf(t)
 	defer x.mu.Unlock()
 	for _, c := range x.byID[id] {
-		if strings.HasPrefix(c.ID, id) {
+		if c.ID == id {
 			e.planned = append(e.planned, *c.planned)
 		}
 	}
 	return e
+}
+
+// Tag is a value by which a module finds some changes again among thousands.
+type Tag string
+
+// Tagged is About for the changes that carry a tag.
+func Tagged(t module.Target, tag Tag) Earlier {
+	x := indexOf(t)
+	defer x.mu.Unlock()
+	return Earlier{planned: slices.Clone(x.byTag[tag])}
 }
 
 // Members are the hosts that earlier changes make members, the one that creates the cluster first.

@@ -1,12 +1,14 @@
 package members
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -35,27 +37,16 @@ func foreseeGuests(t module.Target, changes forecast.Earlier) Guests {
 	g := Guests{Added: map[int]guest.Guest{}, Removed: map[int]bool{}, Status: map[int]string{}}
 	g.earlier = forecast.Of(t)
 	for c := range changes.All() {
-		rest, ok := strings.CutPrefix(c.ID, "guest/")
-		if !ok {
-			continue
+		if power, ok := forecast.Value[forecast.Power](c); ok {
+			g.Status[power.Guest] = power.Status
 		}
-		number, what, _ := strings.Cut(rest, "/")
-		id, _ := strconv.Atoi(number) // no guest has the ID 0
-		switch added, creates := forecast.Value[guest.Guest](c); {
-		case what == "start":
-			g.Status[id] = "running"
-		case what == "stop":
-			g.Status[id] = "stopped"
-		case what != "":
-		case c.Action == module.Delete:
-			g.Removed[id] = true
-			delete(g.Added, id)
-		case c.Action == module.Create && creates:
-			g.Added[id], g.Status[id] = added, "stopped"
-			if added.Status != "" {
-				g.Status[id] = added.Status
-			}
-			delete(g.Removed, id)
+		if id, ok := forecast.Value[forecast.Destroyed](c); ok {
+			g.Removed[int(id)] = true
+			delete(g.Added, int(id))
+		}
+		if added, ok := forecast.Value[guest.Guest](c); ok && c.Action == module.Create {
+			g.Added[added.ID], g.Status[added.ID] = added, cmp.Or(added.Status, "stopped")
+			delete(g.Removed, added.ID)
 		}
 	}
 	return g
@@ -74,7 +65,8 @@ func (g Guests) Forecast(id int, exists bool) string {
 		return "an earlier task creates " + added.String()
 	}
 	if !exists {
-		return g.earlier.MayAdd(forecast.Guests, fmt.Sprint("guest ", id))
+		need := forecast.Need{Thing: traits.Guest, Name: strconv.Itoa(id)}
+		return g.earlier.MayAdd(forecast.Guests, "guest "+need.Name, need)
 	}
 	return ""
 }

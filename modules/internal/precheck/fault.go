@@ -48,7 +48,8 @@ func mayPass(f fault, earlier forecast.Earlier) string {
 		return "an earlier task installs packages of Proxmox VE"
 	}
 	if strings.Contains(f.text, "Custom cputype") && (earlier.Awaits(forecast.Opaque|forecast.Files|forecast.CallsAPI) ||
-		earlier.Some(func(p forecast.Change) bool { return p.Imperative || strings.Contains(p.ID, "cpu-models") })) {
+		earlier.Some(func(p forecast.Change) bool { return p.Imperative }) ||
+		earlier.Brings(forecast.Need{Thing: forecast.CPUModel})) {
 		return "an earlier task may add the CPU model"
 	}
 	return ""

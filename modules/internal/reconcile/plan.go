@@ -227,6 +227,7 @@ func (p *Planner[A]) change(s *Session, a A, step Step) module.Change {
 	}
 	fields := forecast.Fields{}
 	forecast.Add(&c, fields)
+	forecast.Add(&c, forecast.Object{Kind: p.Name, Key: step.Want.Key})
 	switch step.Action {
 	case module.Create:
 		maps.Copy(fields, step.Want.Values)

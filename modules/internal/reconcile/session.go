@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -199,8 +200,8 @@ func (s *Session) Needs(ctx context.Context, c *Collection, keys ...string) erro
 			s.Forecast = cmp.Or(s.Forecast, fmt.Sprintf("an earlier task adds %s %s", c.Noun, key))
 		case !exists && forecast.Of(s.Target).AwaitsKind(c.Name):
 			s.Forecast = cmp.Or(s.Forecast, fmt.Sprintf("an earlier task that is planned later adds %s %s", c.Noun, key))
-		case !exists && forecast.Of(s.Target).MayAdd(0, key) != "":
-			s.Forecast = cmp.Or(s.Forecast, forecast.Of(s.Target).MayAdd(0, c.Noun+" "+key))
+		case !exists && s.mayAdd(c, key) != "":
+			s.Forecast = cmp.Or(s.Forecast, s.mayAdd(c, key))
 		case !exists:
 			hint := diag.DidYouMean(key, slices.Sorted(maps.Keys(all)))
 			return s.Refuse(fmt.Sprintf("there is no %s %s.%s", c.Noun, key, hint), want,
@@ -208,6 +209,11 @@ func (s *Session) Needs(ctx context.Context, c *Collection, keys ...string) erro
 		}
 	}
 	return nil
+}
+
+// mayAdd is the reason for a forecast if a task of another kind may add an object.
+func (s *Session) mayAdd(c *Collection, key string) string {
+	return forecast.Of(s.Target).MayAdd(0, c.Noun+" "+key, forecast.Need{Thing: traits.Thing(c.Noun), Name: key})
 }
 
 // saw notes that an object exists. That holds for a few seconds unless something is deleted, and spares Needs a read
