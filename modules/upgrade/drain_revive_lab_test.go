@@ -20,7 +20,10 @@ func typed(node, script string) guestEvent {
 }
 
 func crashesOn(node string) guestEvent {
-	return func(tgt *labkit.Target) { tgt.Fault(lab.Fault{Kind: "guest-crash", Target: node, Value: "100"}) }
+	return func(tgt *labkit.Target) {
+		tgt.Fault(lab.Fault{Kind: "guest-crash", Target: node, Value: "100"})
+		synctest.Wait() // the fault only sends the signal
+	}
 }
 
 func noStartOn(nodes ...string) guestEvent {
