@@ -199,3 +199,16 @@ func TestKeepBearsSilenceAndKeepsTheClustersLeaseByAnotherNode(t *testing.T) {
 	require.NoFileExists(t, file)
 	require.NoFileExists(t, w.path("lock-pve2", "lease.json"))
 }
+
+// The other run works on another node, so the host's own lease shows nothing.
+func TestAClustersLeaseThatWasAwayIsLost(t *testing.T) {
+	w := newWorld(t, "pve1", "pve2")
+	w.form("lab", "pve1", "pve2")
+	l, clock := w.held("run1", []string{"pve1", "pve2"}, "pve1")
+	require.NoError(t, os.Remove(w.path("pve-lab", "priv", "pxrun-lease.json")))
+	other, err := w.acquire("run2", "pve2")
+	require.NoError(t, err)
+	w.release(other)
+	clock.pass(time.Minute)
+	isLost(t, l.Confirm(t.Context(), "pve1"))
+}
