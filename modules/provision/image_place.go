@@ -98,7 +98,7 @@ func (s imageStore) refuse(f imageFile) *module.Refusal {
 	case s.root() == "":
 		r.Saw = fmt.Sprintf("storage %s is of type %s, which holds no files", s.ID, s.Type)
 		r.Fix = "name a storage of type dir, nfs, cifs or cephfs"
-	case config.Bool(s.Values["disable"]):
+	case s.Is("disable"):
 		r.Saw, r.Fix = "storage "+s.ID+" is disabled", "enable it in an earlier task"
 	case storage.Rejects(s.Section, f.content):
 		held := storage.Content(s.Section)
