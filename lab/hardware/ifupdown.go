@@ -280,12 +280,39 @@ func (s *Startup) ifquery(_ context.Context, p *machine.Proc) (status int) {
 	return status
 }
 
-// bridge lists the VLANs of the bridges' configured ports. The lab's guests send no frames, so its bridges learn no address.
+var (
+	guestPort = regexp.MustCompile(`^(tap|veth)(\d+)i(\d+)$`)
+	guestMAC  = regexp.MustCompile(`(?m)^net(\d+):.*=((?:[[:xdigit:]]{2}:){5}[[:xdigit:]]{2})`)
+)
+
+// printLearned lists the MAC addresses behind the ports of the node's running guests. No frames come over the cables.
+func (s *Startup) printLearned(p *machine.Proc) {
+	if s.around.Taps == nil {
+		return
+	}
+	for _, tap := range s.around.Taps() {
+		port := guestPort.FindStringSubmatch(tap.Name)
+		if port == nil {
+			continue
+		}
+		folder := map[string]string{"tap": "qemu-server", "veth": "lxc"}[port[1]]
+		text, _ := s.m.FS.ReadFile("/etc/pve/" + folder + "/" + port[2] + ".conf") // it may have just migrated
+		current, _, _ := strings.Cut(string(text), "\n[")
+		for _, nic := range guestMAC.FindAllStringSubmatch(current, -1) {
+			if nic[1] == port[3] {
+				p.Printf("%s dev %s master %s\n", strings.ToLower(nic[2]), tap.Name, tap.Bridge)
+			}
+		}
+	}
+}
+
+// bridge lists the addresses that the bridges know, or the VLANs of their configured ports.
 func (s *Startup) bridge(_ context.Context, p *machine.Proc) int {
 	if slices.Equal(p.Args(), []string{"fdb", "show"}) {
 		for _, one := range s.wiring().config {
 			p.Printf("33:33:00:00:00:01 dev %s self permanent\n", one.name)
 		}
+		s.printLearned(p)
 		return 0
 	}
 	if strings.Join(p.Args(), " ") != "-j -compressvlans vlan show" {
