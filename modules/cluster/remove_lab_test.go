@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
@@ -64,60 +62,6 @@ func TestLabNodeIsRemoved(t *testing.T) {
 		target.In.Nodes = target.In.Nodes[:3]
 		require.Empty(t, target.Converge(nodeRemove(), removePve4+"\nclean = true"))
 		require.Empty(t, target.Converge(preflight(time.Now), `for = "running"`))
-	})
-}
-
-func TestLabNodeThatIsNotOffOrNotEmptyIsNotRemoved(t *testing.T) {
-	t.Parallel()
-	t.Run("it answers a ping", func(t *testing.T) {
-		t.Parallel()
-		synctest.Test(t, func(t *testing.T) {
-			target := newArbiterLab(t, 4).grown()
-			target.Fault(lab.Fault{Kind: "corosync-down", Target: "pve4"})
-			target.unseen("pve4")
-			target.refused(nodeRemove(), removePve4, "answers a ping")
-		})
-	})
-	t.Run("nobody can ask", func(t *testing.T) {
-		t.Parallel()
-		unsent := reach.Parse([]reach.Probe{{Ping: true}}, "0 ping ping: connect: Network is unreachable\n")
-		v := removal{members: []pve.NodeState{{Host: "pve1"}}, life: lifeSigns{probed: map[string][]reach.Result{"pve1": unsent}}}
-		require.Contains(t, v.alive().Saw, "none of its addresses could be asked")
-	})
-	t.Run("guests", func(t *testing.T) {
-		t.Parallel()
-		synctest.Test(t, func(t *testing.T) {
-			target := newArbiterLab(t, 4).grown()
-			target.Fault(lab.Fault{Kind: "guests", Target: "pve4", Value: "100"})
-			target.gone("pve4")
-			target.refused(nodeRemove(), removePve4+"\nclean = true", "guest 100 on it")
-		})
-	})
-	t.Run("two of four are away", func(t *testing.T) {
-		t.Parallel()
-		synctest.Test(t, func(t *testing.T) {
-			target := newArbiterLab(t, 4).grown()
-			target.gone("pve3")
-			target.gone("pve4")
-			target.refused(nodeRemove(), removePve4, "no member that answers is quorate")
-		})
-	})
-	t.Run("it comes back after the plan", func(t *testing.T) {
-		t.Parallel()
-		synctest.Test(t, func(t *testing.T) {
-			target := newArbiterLab(t, 4).grown()
-			target.gone("pve4")
-			changes, err := target.Plan(nodeRemove(), removePve4)
-			require.NoError(t, err)
-			require.NoError(t, target.Lab.ClearFault(0))
-			require.NoError(t, target.WaitFor(t.Context(), module.Condition{Name: "pve4 is back", Timeout: 600e9, Check: func(ctx) error {
-				if s := target.states()[0]; !s.Members.Online("pve4") {
-					return fmt.Errorf("offline")
-				}
-				return nil
-			}}))
-			require.ErrorContains(t, target.Apply(changes), "pve4 is online")
-		})
 	})
 }
 

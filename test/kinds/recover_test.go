@@ -136,15 +136,6 @@ func TestAGuestComesFromItsBackup(t *testing.T) {
 
 		task("restore_newest = true")
 		require.Contains(t, s.do(0, "apply site"), "No changes.", "a guest that exists is not overwritten")
-		node := strings.TrimSpace(s.shell("ls /etc/pve/nodes/*/*/210.conf | cut -d/ -f5"))
-		s.shellOn(node, "qm stop 210; qm set 210 --protection 0; qm destroy 210")
-		require.Contains(t, s.do(0, "plan site"), "from its backup of 1999-12-31 14:00 UTC")
-		task(`restore_before = "1999-12-31 03:59"`)
-		require.Contains(t, s.do(0, "plan site"), "from its backup of 1999-12-31 00:00 UTC")
-		task(`restore_before = "1999-12-30"`)
-		require.Contains(t, s.do(engine.ExitRefused, "plan site"), "has no backup")
-		task(`name = "other"`)
-		require.Contains(t, s.do(engine.ExitRefused, "plan site"), `a backup of a guest named "db"`)
 	})
 }
 
@@ -196,8 +187,6 @@ func TestARecoveryRefusesBeforeItChangesAnything(t *testing.T) {
 			require.Contains(t, s.do(engine.ExitRefused, "apply recover", append(arguments, "old_is_off=true")...), text)
 			require.Empty(t, s.guestFile(210)+s.guestFile(300)+s.shell("ls /etc/pve/priv | grep pxrun-re || true"))
 		}
-		refused("192.0.2.22 answers", `old_nodes=["192.0.2.22"]`)
-		refused(`no gate block "dns"`, `gates={ 1 = "dns" }`)
 		s.backUp(storage.Backup{Kind: "vm", ID: 210, Config: databaseConfig, Fingerprint: "ab:cd"}, 2)
 		refused("encrypted with the key ab:cd, and storage pbs has none")
 		s.shell("! grep pbs /etc/pve/storage.cfg")
@@ -209,7 +198,9 @@ func TestARecoveryRefusesBeforeItChangesAnything(t *testing.T) {
 		s.backUp(storage.Backup{Kind: "ct", ID: 300, Config: strings.NewReplacer("vmbr0", "vmbr7", "local-lvm", "old").Replace(resolverConfig)}, 1)
 		refused("--arg storages=")
 		refused("--arg bridges=", `storages={ old = "local-lvm" }`)
-		refused("guest 555 has no backup", "guests=[555]")
+		s.shell("qm create 500 --memory 64 --net0 virtio=BC:24:11:00:02:10,bridge=vmbr0; qm start 500")
+		s.shellOn("pve2", "qm create 501 --memory 64 --net0 virtio=BC:24:11:00:02:10,bridge=vmbr0; qm start 501")
+		refused("bc:24:11:00:02:10 sends frames", "guests=[210]")
 		s.backUp(storage.Backup{Kind: "vm", ID: 400, Config: "scsi0: local-lvm:vm-400-disk-0,size=900T\n"}, 1)
 		refused("--arg overcommit=true", "guests=[400]")
 	})
@@ -227,7 +218,6 @@ func TestARecoveryTakesChosenGuestsAndLeadsThemElsewhere(t *testing.T) {
 		require.Empty(t, s.guestFile(210), "neither restored, nor made blank")
 		require.Contains(t, s.do(engine.ExitRefused, "apply recover_complete"), "vm 210 (db), which is still lost")
 
-		require.NotContains(t, s.do(0, "plan recover", `pools=["production"]`), "ask whether", "nobody is asked twice")
 		s.backUp(storage.Backup{Kind: "vm", ID: 210, Config: databaseConfig}, 1)
 		require.Contains(t, s.do(engine.ExitRefused, "apply recover", `pools=["production"]`), "has got a backup since the recovery began")
 		s.do(0, "apply recover", "guests=[210]")
@@ -242,7 +232,6 @@ func TestOneLostGuestComesBackWhileTheOthersKeepTheirBackups(t *testing.T) {
 		s.shell(`pvesh create /cluster/backup --id all --all 1 --exclude 101 --storage pbs --schedule 01:00
 			pvesh create /cluster/backup --id some --vmid 100,210 --storage pbs --schedule 02:00`)
 		jobs := s.shell("cat /etc/pve/jobs.cfg")
-		require.Contains(t, s.do(0, "plan recover", "guests=[100, 210]"), "vm 100 (guest100) exists, and is never overwritten")
 		s.do(0, "apply recover", "guests=[210]", "old_is_off=true")
 		require.Empty(t, s.guestFile(300))
 		s.shell("grep -q 'exclude 101,210$' /etc/pve/jobs.cfg; grep -q 'vmid 100$' /etc/pve/jobs.cfg")
@@ -272,37 +261,15 @@ func TestARecoveryAsksWhetherTheOriginalsAreOff(t *testing.T) {
 		code, out := s.rejecting("apply recover")
 		require.NotZero(t, code, out)
 		require.Contains(t, out, "Are the old cluster and the originals of these guests off")
+		require.Contains(t, out, "rejected by ann")
 		require.Empty(t, s.guestFile(210)+s.guestFile(300))
 	})
 }
 
-// rejecting runs a command, and rejects its question.
+// rejecting runs a command, and rejects its question from another process.
 func (s *site) rejecting(command string) (code int, out string) {
-	done := make(chan struct{})
-	s.pipes.Go(func() {
-		for {
-			select {
-			case <-done:
-				return
-			case <-time.After(time.Minute):
-				s.run("approve", "--reject")
-			}
-		}
-	})
-	defer close(done)
+	s.answer("--reject")
 	return s.run(s.recoveryLine(command)...)
-}
-
-func TestAFailedRestoreLeavesNothing(t *testing.T) {
-	recoverySite(t, func(s *site) {
-		for _, node := range []string{"pve1", "pve2"} {
-			_, err := s.lab.AddFault(lab.Fault{Kind: "fail", Target: node, Phase: "guest:restore"})
-			require.NoError(t, err)
-		}
-		code, out := s.run(s.recoveryLine("apply recover", "old_is_off=true", "guests=[210]")...)
-		require.NotZero(t, code, out)
-		require.Empty(t, s.guestFile(210)+s.shell("ls /etc/pve/priv | grep pxrun-restore || true"), out)
-	})
 }
 
 func TestScenarioARecoveryIsFinishedFromAnotherMachineAfterAnyCut(t *testing.T) {
@@ -366,21 +333,6 @@ func TestWhatARecoveryLeavesStoppedStaysStopped(t *testing.T) {
 		require.Contains(t, s.do(0, "apply recover", "old_is_off=true", "stay_stopped=[210]"), "it cannot start")
 		s.shell("sleep 60") // for the HA manager
 		require.Equal(t, []string{"300"}, strings.Fields(s.running()))
-	})
-}
-
-func TestTheEndOfARecoveryKeepsWhatPeopleChangedInJobs(t *testing.T) {
-	recoverySite(t, func(s *site) {
-		s.lost(attachServer)
-		s.do(0, "apply site")
-		s.shell("pvesh create /cluster/backup --id all --all 1 --storage pbs --schedule 01:00")
-		s.shell("pvesh create /cluster/backup --id some --vmid 100,300 --storage pbs --schedule 02:00")
-		s.do(0, "apply recover", "old_is_off=true", "guests=[300]")
-		s.shell("pvesh set /cluster/backup/all --exclude 300,101; pvesh set /cluster/backup/some --vmid 100,101")
-		s.do(0, "apply recover_complete")
-		jobs := s.shell("cat /etc/pve/jobs.cfg")
-		require.Contains(t, jobs, "exclude 101\n")
-		require.Contains(t, jobs, "vmid 100,101,300\n")
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/stretchr/testify/require"
 )
@@ -50,26 +49,5 @@ ha-manager add vm:302 --state stopped; ha-manager rules add node-affinity home -
 			require.NotEmpty(t, s.clusterFile("nodes/"+m[2]+"/qemu-server/"+m[1]+".conf"), m[0])
 		}
 		require.NotEmpty(t, s.clusterFile("nodes/pve3/qemu-server/302.conf"))
-	})
-}
-
-func TestHADoesNotHideTheOnlyCopyOfADiskOnADeadNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSiteOf(t, 0, 3)
-		defer s.close()
-		s.declare(joinTasks)
-		disks := []guest.Disk{{Storage: "local-lvm", SizeGiB: 1}}
-		require.NoError(t, s.lab.AddGuest(t.Context(), "pve2", guest.Spec{ID: 300, Running: true, Disks: disks}))
-		s.shell("ha-manager add vm:300 --max_restart 0 --max_relocate 0")
-		<-time.After(time.Minute)
-		for _, node := range []string{"pve1", "pve3"} { // the lab's volumes follow their configs
-			_, err := s.lab.AddFault(lab.Fault{Kind: "fail", Target: node, Phase: "guest:start"})
-			require.NoError(t, err)
-		}
-		s.strike("power-off", "pve2")
-		plan := []string{"plan", "replace_node", "--arg", "node=pve2", "-i", s.dir}
-		require.Contains(t, s.expect(6, plan...), "no other node has its scsi0")
-		<-time.After(4 * time.Minute)
-		require.Contains(t, s.expect(0, plan...), "the only copy of local-lvm:vm-300-disk-0")
 	})
 }

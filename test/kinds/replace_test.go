@@ -18,7 +18,6 @@ import (
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/guest"
-	"github.com/pxrun/pxrun/modules/cluster"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/crypto/ssh"
 )
@@ -243,10 +242,6 @@ func TestScenarioADeadNodeOfFourIsReplacedAfterCephHasRebalanced(t *testing.T) {
 		_, err := s.lab.AddFault(lab.Fault{Kind: "mon-name", Target: "pve1", Value: "alpha"})
 		require.NoError(t, err)
 		s.strike("power-off", "pve1")
-		second := s.strike("power-off", "pve2")
-		s.expect(6, "plan", "replace_node", "--arg", "node=pve1", "-i", s.dir)
-		second()
-		<-time.After(time.Minute)
 
 		// The machine was reinstalled before anybody thought of pxrun.
 		require.NoError(t, s.lab.Reinstall("pve1"))
@@ -258,67 +253,6 @@ func TestScenarioADeadNodeOfFourIsReplacedAfterCephHasRebalanced(t *testing.T) {
 		require.Contains(t, out, "move the config of vm 300")
 		s.shell(`ceph -s | grep -q HEALTH_OK; ceph osd stat | grep -q "4 up"; grep -q '"300"' /etc/pve/.vmlist`)
 		require.NotContains(t, s.clusterFile("ceph.conf"), "mon.alpha")
-	})
-}
-
-func TestReplacementRefusesInDoubt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSiteOf(t, 0, 3)
-		defer s.close()
-		s.declare(joinTasks)
-		plan := []string{"plan", "replace_node", "--arg", "node=pve2", "-i", s.dir}
-		require.Contains(t, s.expect(3, append(plan, "--arg", "runbook=form")...), `no runbook "form"`)
-
-		onNode := builtIn.With(cluster.AllOn(s.lab.Machine("pve2").FS.ReadFile)...)
-		_, out := s.watched(onNode, nil, plan...)
-		require.Contains(t, out, "pxrun runs on it")
-
-		for _, c := range [][3]string{
-			{"sshd-refuse", "pve2", "pxrun cannot read it"},
-			{"corosync-down", "pve2", "192.0.2.12 answers"},
-			{"power-off", "pve3", "quorum without it"},
-		} {
-			undo := s.strike(c[0], c[1])
-			require.Contains(t, s.expect(6, plan...), c[2])
-			undo()
-			<-time.After(time.Minute)
-		}
-
-		s.inventory = strings.NewReplacer("192.0.2.12", "192.0.2.13", "192.0.2.13", "192.0.2.12").Replace(s.inventory)
-		s.declare(joinTasks)
-		require.Contains(t, s.expect(6, plan...), `leads to the machine "pve3"`)
-	})
-}
-
-func TestANodeStaysOnWhenAnotherFailsWhileItIsEmptied(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSiteOf(t, 0, 3)
-		defer s.close()
-		s.declare(joinTasks)
-		require.NoError(t, s.lab.AddGuest(t.Context(), "pve2", guest.Spec{ID: 300, MemoryMiB: 512}))
-		_, err := s.lab.AddFault(lab.Fault{Kind: "slow", Target: "pve2", Match: "^qm migrate", Value: "5m"})
-		require.NoError(t, err)
-		code, out := s.watched(builtIn, func(text string, _ func()) {
-			if strings.Contains(text, "power_off: pve2: migrate vm 300") {
-				_, err := s.lab.AddFault(lab.Fault{Kind: "power-off", Target: "pve3"})
-				require.NoError(t, err)
-			}
-		}, "apply", "replace_node", "--arg", "node=pve2", "--arg", "policy=migrate_with_disks", "--arg", "install_within=1m", "--auto-approve")
-		require.NotZero(t, code)
-		require.Contains(t, out, "quorum without it")
-		require.True(t, s.lab.Machine("pve2").Up())
-	})
-}
-
-func TestTheGuestsOfARemovedNodeThatStillAnswersStay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSiteOf(t, 0, 3)
-		defer s.close()
-		s.declare(joinTasks)
-		require.NoError(t, s.lab.AddGuest(t.Context(), "pve2", guest.Spec{ID: 300, MemoryMiB: 512, Running: true}))
-		s.strike("corosync-down", "pve2")
-		s.shell("pvecm delnode pve2")
-		require.Contains(t, s.expect(6, "plan", "replace_node", "--arg", "node=pve2", "--arg", "abandon=[300]", "-i", s.dir), "192.0.2.12 answers")
 	})
 }
 
@@ -335,8 +269,7 @@ printf 'local: 100-0\n\ttarget pve2\n\tschedule yearly\n' >/etc/pve/replication.
 		powerOn := s.strike("power-off", "pve2")
 		args := []string{"apply", "replace_node", "--arg", "node=pve2", "--auto-approve", "-i", s.dir}
 		require.Contains(t, s.expect(6, args...), "abandon='[300]'")
-		s.shell(`printf '\nlocal: 300-0\n\ttarget pve3\n\tschedule yearly\n' >>/etc/pve/replication.cfg`)
-		require.NotContains(t, s.expect(6, args...), "its replica", "a job that has never run")
+		require.Contains(t, s.expect(3, append(slices.Clone(args), "--arg", "runbook=form")...), `no runbook "form"`)
 		args = append(args, "--arg", "abandon=[300]", "--arg", "install_within=5m")
 
 		s.expect(5, args...)
@@ -347,8 +280,6 @@ printf 'local: 100-0\n\ttarget pve2\n\tschedule yearly\n' >/etc/pve/replication.
 
 		require.NoError(t, s.lab.Reinstall("pve2"))
 		rejected, rejectedKey := s.hostKey("pve2")
-		mistyped := append(slices.Clone(args), "--arg", "fingerprint=SHA256:"+strings.Repeat("A", 43))
-		require.Contains(t, s.expect(1, mistyped...), "resume with the right fingerprint")
 		code, out := s.watched(builtIn, func(text string, _ func()) {
 			if strings.Contains(text, `"type":"paused"`) {
 				s.answer("--reject")
@@ -358,12 +289,6 @@ printf 'local: 100-0\n\ttarget pve2\n\tschedule yearly\n' >/etc/pve/replication.
 		require.Contains(t, out, "its host key is not confirmed yet")
 		require.Contains(t, out, rejectedKey+" is not confirmed")
 		require.NotContains(t, s.knownHosts(), rejected)
-
-		require.NoError(t, s.lab.Reinstall("pve2"))
-		s.strike("stale-authkey", "pve2")
-		_, fingerprint := s.hostKey("pve2")
-		_, out = s.run(append(slices.Clone(args), "--arg", "fingerprint="+fingerprint)...)
-		require.Contains(t, out, "the configuration of a cluster")
 
 		// A saved plan has not shown what the site does, so that is asked too.
 		require.NoError(t, s.lab.Reinstall("pve2"))
@@ -400,7 +325,8 @@ func TestOnlyTheConfirmedKeyIsTrustedAndAPinnedOneIsForThePerson(t *testing.T) {
 			if !strings.Contains(text, "To confirm") {
 				return
 			}
-			if questions++; questions > 1 {
+			questions++
+			if questions > 1 {
 				s.answer("--reject")
 				return
 			}

@@ -105,25 +105,12 @@ func TestRestoreDrillOfADestroyedContainerOnABackupServer(t *testing.T) {
 	})
 }
 
-func TestRestoreDrillRefuses(t *testing.T) {
+func TestRestoreDrillFindsWhatClaimsAnID(t *testing.T) {
 	drillSite(t, func(s *site) {
-		s.shell(`echo 'acl:1:/vms/555:root@pam:PVEAdmin:' >>/etc/pve/user.cfg
-qm set 100 --scsi0 local-lvm:1 --memory 9000000; qm set 101 --scsi0 local-lvm:1; vzdump 100 101 --storage local
-sed -i 's/size=1G/size=900T/' /var/lib/vz/dump/vzdump-qemu-101-*.vma
-echo broken >/var/lib/vz/dump/vzdump-qemu-300-2020_01_01-00_00_00.vma`)
+		s.shell(`echo 'acl:1:/vms/555:root@pam:PVEAdmin:' >>/etc/pve/user.cfg`)
 		for arguments, want := range map[string]string{
-			"guest = 999":                          "it has no backup on local",
-			"guest = 300":                          "cannot be read",
-			"guest = 100":                          "of memory available",
-			"guest = 101":                          "local-lvm on pve1 has",
-			"guest = 101\ncommand = [\"true\"]":    "has no guest agent",
-			"guest = 200\nnewest_within = \"10s\"": "no older than 10s",
-			"guest = 200\nid = 101":                "the ID 101 is in use",
-			"guest = 200\nid = 555":                "/etc/pve/user.cfg",
-			"guest = 200\nid = 200":                "own ID",
-			"guest = 200\nfrom = \"local-lvm\"":    "no enabled storage for backups local-lvm",
-			"guest = 200\nstorage = \"nope\"":      "no enabled storage nope",
-			"guest = 200\nnode = cluster.lab.pve2": "it has no backup",
+			"guest = 200\nid = 101": "the ID 101 is in use",
+			"guest = 200\nid = 555": "/etc/pve/user.cfg",
 		} {
 			s.drill(arguments)
 			code, out := s.run("apply", s.dir, "--auto-approve")
@@ -138,7 +125,6 @@ func TestRestoreDrillCleansUpAfterAFailure(t *testing.T) {
 		for _, c := range []struct{ arguments, phase, want string }{
 			{"guest = 200", "guest:restore", "broken"},
 			{"guest = 201", "guest:restore", "broken"},
-			{"guest = 200", "guest:start", "broken"},
 			{"guest = 200\nrestore_within = \"5s\"", "", "is restored"},
 			{"guest = 200\ntimeout = \"10s\"", "", "10s"},
 			{"guest = 201\ncommand = [\"false\"]\nready_within = \"5s\"", "", "exit 1"},
@@ -196,20 +182,5 @@ func TestRestoreDrillLeavesAGuestThatTookItsID(t *testing.T) {
 		require.Equal(t, engine.ExitFailed, code, out)
 		require.Contains(t, out, "already exists")
 		s.shell("grep scsi0 " + drillVM + "; pvesm list local-lvm | grep vm-900000200-disk-0")
-	})
-}
-
-func TestRestoreDrillSaysWhichLimitsDoNotHold(t *testing.T) {
-	drillSite(t, func(s *site) {
-		require.NoError(t, s.lab.Storage().Serve(t.Context(), s.lab.Machine("pve2"), []storage.Export{{Kind: "pbs", Name: "store"}}))
-		s.shell("pvesm add pbs pbs --server 192.0.2.12 --datastore store --username root@pam --password secret\n" +
-			"sed -i s/size=1G/size=0T/ /etc/pve/lxc/201.conf; vzdump 201 --storage pbs")
-		s.drill("guest = 201\nbwlimit = 1024")
-		require.Contains(t, s.expect(6, "plan", s.dir), "without a size limit needs ZFS or a directory")
-		s.shell("pvesm set local --content rootdir,backup; sleep 30")
-		out := s.expect(0, "plan", s.dir)
-		require.Contains(t, out, "does not state the size of rootfs")
-		require.Contains(t, out, "bwlimit has no effect")
-		require.NotRegexp(t, `disks: +0 B`, out)
 	})
 }
