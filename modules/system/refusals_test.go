@@ -1,6 +1,7 @@
 package system
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -61,5 +62,28 @@ func TestWhereNothingIsMounted(t *testing.T) {
 		"has the type xfs":       {source: "/dev/sdb1", kind: "xfs"},
 	} {
 		testkit.Refused(t, args.refuseMount(state), want)
+	}
+}
+
+func TestNothingIsWrittenBeneathAMissingMount(t *testing.T) {
+	for point, want := range map[string]string{"": "", "/srv": "/srv is not mounted", "/etc/pve": "start pve-cluster"} {
+		_, err := needMount(testkit.NewTarget(t, "pve1", nil), "write", point)
+		testkit.Refused(t, err, want)
+	}
+}
+
+func TestOnlyRootsTaskEditsTheKeysOfTheCluster(t *testing.T) {
+	for _, c := range []struct {
+		uid             int
+		otherKeys, want string
+	}{
+		{0, "keep", ""},
+		{0, "remove", "the nodes log in to each other"},
+		{1000, "keep", "the nodes log in to each other"},
+	} {
+		args, state := accountArgs{OtherKeys: c.otherKeys}, accountState{exists: true, uid: c.uid}
+		have := textFile{path: clusterKeys, exists: true}
+		_, err := args.planKeyFile(t.Context(), testkit.NewTarget(t, "pve1", nil), state, clusterKeys, have, slices.Clone)
+		testkit.Refused(t, err, c.want)
 	}
 }
