@@ -4,8 +4,10 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -16,7 +18,8 @@ func smallCluster(t *testing.T) *reconcile.Session {
 		OnOutput(roles.Path, `[{"roleid":"PVEAuditor"}]`).
 		OnOutput(guests.Path, `[{"vmid":100},{"vmid":101}]`)
 	target := testkit.NewTarget(t, "pve1", conn)
-	target.Earlier = []module.Planned{{Module: "vm", Change: module.Change{ID: "guest/101", Action: module.Delete}}}
+	destroy := module.Change{ID: "guest/101", Action: module.Delete, Intent: forecast.Destroyed(101)}
+	target.Earlier = []module.Planned{traits.Planned("vm", forecast.Guests, destroy)}
 	return &reconcile.Session{Node: "pve1", Conn: conn, Target: target}
 }
 

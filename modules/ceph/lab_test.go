@@ -174,8 +174,8 @@ func driftIsMended(t *testing.T, tgt *labkit.Target) {
 	require.Equal(t, []string{"give osd.0 the device class nvme"}, tgt.Converge(cephOSD(), on("pve1", "A", `class = "nvme"`)))
 }
 
-// permit gives the arguments of a node's second disk with the permission that the plan prints.
-func permit(t *testing.T, tgt *labkit.Target, node string) string {
+// withPermission gives the arguments of a node's second disk with the permission that the plan prints.
+func withPermission(t *testing.T, tgt *labkit.Target, node string) string {
 	t.Helper()
 	_, err := tgt.Plan(cephOSD(), on(node, "B"))
 	if err == nil {
@@ -209,7 +209,7 @@ func TestLabDisksThatAreNotWhatTheyShouldBe(t *testing.T) {
 		used("ata-ACME_pve1-B=xfs")
 		refuse(on("pve1", "B"), "xfs on ")
 		used("nvme-ACME_pve1-N=mounted")
-		wipe := permit(t, tgt, "pve1")
+		wipe := withPermission(t, tgt, "pve1")
 		refuse(strings.Replace(wipe, "wipe =", "db_device = \"/dev/disk/by-id/nvme-ACME_pve1-N\"\n  wipe =", 1), "for the OSD's database")
 		tgt.Must("pve1", `echo "UUID=$(lsblk -no UUID /dev/disk/by-id/ata-ACME_pve1-B) /mnt/old xfs defaults 0 2" >>/etc/fstab`)
 		refuse(wipe, "for /mnt/old")
@@ -221,7 +221,7 @@ func TestLabDisksThatAreNotWhatTheyShouldBe(t *testing.T) {
 		for _, content := range []string{"partitions", "lvm", "osd"} {
 			heal(t, tgt)
 			tgt.Fault(lab.Fault{Kind: "disk-used", Target: "pve2", Value: "ata-ACME_pve2-B=" + content})
-			now := permit(t, tgt, "pve2")
+			now := withPermission(t, tgt, "pve2")
 			require.NotEqual(t, before, now, "a permission is for what lay there")
 			if before != "" {
 				refuse(before, "was written for other content than the disk has now")
@@ -236,7 +236,7 @@ func TestLabDisksThatAreNotWhatTheyShouldBe(t *testing.T) {
 		tgt.Fault(lab.Fault{Kind: "disk-used", Target: "pve2", Value: "ata-ACME_pve2-B=ext4"})
 		require.ErrorContains(t, tgt.Apply(changes), "the disk as it was planned")
 		require.Contains(t, tgt.Must("pve2", "lsblk -no FSTYPE /dev/disk/by-id/ata-ACME_pve2-B"), "ext4", "it was left alone")
-		tgt.Converge(cephOSD(), permit(t, tgt, "pve2"))
+		tgt.Converge(cephOSD(), withPermission(t, tgt, "pve2"))
 		for _, content := range []string{"zfs", "raid", "mounted"} {
 			heal(t, tgt)
 			tgt.Fault(lab.Fault{Kind: "disk-used", Target: "pve3", Value: "ata-ACME_pve3-B=" + content})
@@ -275,7 +275,7 @@ func TestLabCreationsThatFail(t *testing.T) {
 			err = tgt.Apply(changes)
 			require.Error(t, err, phase)
 			require.Contains(t, err.Error(), "pveceph osd create", phase)
-			again, err := tgt.Plan(cephOSD(), permit(t, tgt, node))
+			again, err := tgt.Plan(cephOSD(), withPermission(t, tgt, node))
 			require.NoError(t, err, phase)
 			require.Len(t, again, 1, phase)
 			require.NoError(t, tgt.Apply(again), phase)

@@ -5,13 +5,16 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 func TestAGuestThatWillBeDestroyedIsNotReplicated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		target := labTarget(t, 2)
-		target.Earlier = []module.Planned{{Module: "vm", Change: module.Change{ID: "guest/100", Action: module.Delete}}}
+		destroy := module.Change{ID: "guest/100", Action: module.Delete, Intent: forecast.Destroyed(100)}
+		target.Earlier = []module.Planned{traits.Planned("vm", forecast.Guests, destroy)}
 		refuses(t, target, replication(), "guest = 100\ntarget = \"pve2\"", "an earlier task destroys guest 100")
 	})
 }

@@ -47,7 +47,7 @@ func TestWhichEditsLoseALogin(t *testing.T) {
 			lost := strings.Fields(c.lost)
 			var refusal *module.Refusal
 			require.ErrorAs(t, err, &refusal)
-			assert.Equal(t, override(lost), refusal.Override)
+			assert.Equal(t, override(lost).String(), refusal.Override)
 
 			_, err = n.write(c.path, c.text, lost[1:]...)
 			assert.Error(t, err, "with a part of the override")

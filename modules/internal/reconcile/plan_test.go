@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/assert"
@@ -53,7 +54,7 @@ func (b *bench) after(earlier ...object.Object) *bench {
 	for _, want := range earlier {
 		changes, err := b.plan(want)
 		require.NoError(b.target.TB, err)
-		b.target.Earlier = append(b.target.Earlier, module.Planned{Module: "realm", Change: changes[0]})
+		b.target.Earlier = append(b.target.Earlier, traits.Planned("realm", 0, changes[0]))
 	}
 	return b
 }
