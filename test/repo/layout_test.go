@@ -267,8 +267,11 @@ func TestOnlyTheControllerLoadsSitesAndStartsEngines(t *testing.T) {
 // ignored, or checked for its gap.
 func TestAnswersHaveOneReader(t *testing.T) {
 	rules := map[*regexp.Regexp][]string{
-		regexp.MustCompile(`@@.* (begin|rc)\b|" begin"`): {"internal/pve/frame/frame.go", "internal/pve/frame/split.go"},
-		regexp.MustCompile(`frame\.Stored\(`):            {"modules/upgrade/node_healthy.go", "modules/upgrade/node_healthy_baseline.go"},
+		regexp.MustCompile(`@@.* (begin|rc)\b|" begin"`): {
+			"internal/pve/frame/frame.go", "internal/pve/frame/split.go",
+			"internal/testkit/canned/reads.go", // it plays the node, and reads no answer
+		},
+		regexp.MustCompile(`frame\.Stored\(`): {"modules/upgrade/node_healthy.go", "modules/upgrade/node_healthy_baseline.go"},
 		regexp.MustCompile(`Abridge: +true|\.Abridge\b.* = `): {
 			"cli/exec.go", "internal/testkit/conformance.go", "lua/remote.go", "modules/guest/move_disk_act.go",
 			"modules/internal/moves/move.go", "modules/system/command.go", "modules/system/guards.go",

@@ -108,7 +108,7 @@ func (c conn) Run(_ context.Context, cmd transport.Command) (transport.Result, e
 	if c.cut[cmd.Script] {
 		return transport.Result{}, nil
 	}
-	if strings.Contains(cmd.Script, "@@%s begin") {
+	if isFramed(cmd.Script) {
 		return transport.Result{Stdout: c.framed(cmd.Script)}, nil
 	}
 	result := c.answer(cmd, text)

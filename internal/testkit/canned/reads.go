@@ -8,6 +8,8 @@ import (
 	"strings"
 )
 
+func isFramed(script string) bool { return strings.Contains(script, "@@%s begin") }
+
 // framed answers a script of package frame. A read that nobody has prepared succeeds and prints nothing.
 func (c conn) framed(script string) []byte {
 	usual := c.usualReads()
