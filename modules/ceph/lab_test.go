@@ -300,7 +300,9 @@ func TestLabInstallationCountsOnAPlannedRepository(t *testing.T) {
 			return strings.Count(strings.Join(tgt.Warnings(), "\n"), "it is not changed")
 		}
 		tgt.Earlier = []module.Planned{
-			traits.Planned("repository", forecast.Sources, module.Change{Host: "pve1", Intent: forecast.CephRepository("test")}),
+			traits.Planned("repository", forecast.Sources, module.Change{
+				Host: "pve1", Intent: forecast.CephRepository("test"),
+			}),
 		}
 		require.Zero(t, warned())
 		tgt.Earlier = nil

@@ -289,10 +289,14 @@ func TestPartsOnWhatEarlierTasksMake(t *testing.T) {
 		return changes
 	}
 	tgt.Earlier = []module.Planned{
-		traits.Planned("cluster_create", forecast.Founds|forecast.Joins, module.Change{ID: "pve1/create", Host: "pve1", Action: module.Create, Summary: `create cluster "lab"`}),
+		traits.Planned("cluster_create", forecast.Founds|forecast.Joins, module.Change{
+			ID: "pve1/create", Host: "pve1", Action: module.Create, Summary: `create cluster "lab"`,
+		}),
 	}
 	for _, name := range s.order[1:] {
-		tgt.Earlier = append(tgt.Earlier, traits.Planned("node_join", forecast.Joins, module.Change{ID: name + "/join", Host: name, Action: module.Create, Summary: "join " + name}))
+		tgt.Earlier = append(tgt.Earlier, traits.Planned("node_join", forecast.Joins, module.Change{
+			ID: name + "/join", Host: name, Action: module.Create, Summary: "join " + name,
+		}))
 	}
 	all := plan(cephInit(), whole)
 	require.Len(t, all, 20)

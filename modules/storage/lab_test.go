@@ -318,7 +318,9 @@ func TestReplication(t *testing.T) {
 		job := "guest = 100\ntarget = \"pve2\"\n"
 		refuses(t, target, m, job, "zfs, which does not exist")
 		target.Earlier = []module.Planned{
-			traits.Planned("storage", forecast.Storages, module.Change{ID: "storage/zfs", Action: module.Create, Intent: forecast.Storage{ID: "zfs"}}),
+			traits.Planned("storage", forecast.Storages, module.Change{
+				ID: "storage/zfs", Action: module.Create, Intent: forecast.Storage{ID: "zfs"},
+			}),
 		}
 		changes, err := target.Plan(m, job)
 		require.NoError(t, err)
@@ -432,7 +434,9 @@ func TestBackupJobs(t *testing.T) {
 		target.Fault(lab.Fault{Kind: "storage-hang", Target: "nas", Value: "/export/pve"})
 		refuses(t, target, m, aged, "storage nas does not respond")
 		target.Earlier = []module.Planned{
-			traits.Planned("storage", forecast.Storages, module.Change{ID: "storage/nas", Action: module.Update, Intent: forecast.Storage{ID: "nas"}}),
+			traits.Planned("storage", forecast.Storages, module.Change{
+				ID: "storage/nas", Action: module.Update, Intent: forecast.Storage{ID: "nas"},
+			}),
 		}
 		_, err = target.Plan(m, aged)
 		require.NoError(t, err, "the change of the storage must not wait for its own effect")
@@ -449,7 +453,9 @@ func TestPlanBeforeTheClusterIsFormed(t *testing.T) {
 		target := labkit.New(t, 2, nil)
 		refuses(t, target, storageModule(), nas, `no node is a member of a cluster "lab"`)
 		target.Earlier = []module.Planned{
-			traits.Planned("cluster_create", forecast.Founds|forecast.Joins, module.Change{ID: "pve1/create", Host: "pve1"}),
+			traits.Planned("cluster_create", forecast.Founds|forecast.Joins, module.Change{
+				ID: "pve1/create", Host: "pve1",
+			}),
 			traits.Planned("node_join", forecast.Joins, module.Change{ID: "pve2/join", Host: "pve2"}),
 		}
 		changes, err := target.Plan(storageModule(), nas+`nodes = ["pve1", "pve2"]`)
@@ -474,7 +480,9 @@ func TestPlanWhileTheClusterIsToBeFinished(t *testing.T) {
 		target.Eventually("pve2", "[ \"$(stat -c %a /etc/pve/local)\" = 555 ]")
 		refuses(t, target, storageModule(), nas, "no member that answers is quorate")
 		target.Earlier = []module.Planned{
-			traits.Planned("cluster_create", forecast.Founds|forecast.Joins, module.Change{ID: "pve1/create", Host: "pve1"}),
+			traits.Planned("cluster_create", forecast.Founds|forecast.Joins, module.Change{
+				ID: "pve1/create", Host: "pve1",
+			}),
 		}
 		changes, err := target.Plan(storageModule(), nas)
 		require.NoError(t, err)

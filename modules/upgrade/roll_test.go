@@ -51,7 +51,9 @@ func TestTimesAreReckonedFromTheLinksThatGuestsGoOver(t *testing.T) {
 func TestVersionsThatAnUpgradeLeavesAreNotTakenForNewer(t *testing.T) {
 	upgrade := func(id, predicted string, versions forecast.Packages) rolling.Work {
 		return workOf(module.RollHost{Work: []module.Planned{
-			traits.Planned("upgrade", forecast.Installs|forecast.Upgrades, module.Change{ID: "pve1/" + id, Host: "pve1", Predicted: predicted, Intent: versions}),
+			traits.Planned("upgrade", forecast.Installs|forecast.Upgrades, module.Change{
+				ID: "pve1/" + id, Host: "pve1", Predicted: predicted, Intent: versions,
+			}),
 		}})
 	}
 	nodes := []rolling.Node{

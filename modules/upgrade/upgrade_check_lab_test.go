@@ -59,7 +59,9 @@ func TestUpgradeCheckPredictsNoWorkOnAnUpgradedNode(t *testing.T) {
 		tgt := unevenLists(t, "qemu", "pve1")
 		work := func(on int, fetching string) []module.Change {
 			tgt.Earlier = []module.Planned{
-				traits.Planned("packages_download", forecast.Downloads, module.Change{Host: fetching, Predicted: "old lists"}),
+				traits.Planned("packages_download", forecast.Downloads, module.Change{
+					Host: fetching, Predicted: "old lists",
+				}),
 			}
 			changes, err := tgt.Plan(upgradeCheck(), "")
 			require.NoError(t, err)

@@ -12,7 +12,8 @@ import (
 
 func TestAModuleOfTheSiteMayBringAnythingToItsHost(t *testing.T) {
 	earlier := forecast.Of(&testkit.Target{Earlier: []module.Planned{
-		traits.Planned("repository", forecast.Sources, module.Change{Host: "pve1"}), {Module: "tunable", Change: module.Change{Host: "pve2"}},
+		traits.Planned("repository", forecast.Sources, module.Change{Host: "pve1"}),
+		{Module: "tunable", Change: module.Change{Host: "pve2"}},
 	}})
 	require.Empty(t, earlier.On("pve1").MayBring(forecast.Installs, "it"))
 	require.NotEmpty(t, earlier.On("pve2").MayBring(forecast.Installs, "it"))
