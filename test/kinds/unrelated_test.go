@@ -48,6 +48,7 @@ func TestOnlyATaskThatCanBringWhatIsMissingLetsThePlanPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 0)
 		defer s.close()
+		s.shell("mkdir -p /sys/bus/pci/devices") // without it, nothing is known of PCI devices
 		for _, c := range cases {
 			code, out := s.planOf(terse(append(slices.Clone(unrelated), c.task)...))
 			assert.Equal(t, engine.ExitRefused, code, out)
