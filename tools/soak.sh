@@ -1,6 +1,6 @@
 #!/bin/bash
 # What takes long: whole upgrades with mixes of faults that nobody has seen yet, the tests of every package, most with the race detector, all chains of kills
-# among them, and fuzzing. `make soak` calls it.
+# among them, fuzzing, and a build for macOS. `make soak` calls it.
 #
 #   tools/soak.sh        everything: 3,000 mixes, 2,000 updates, all cuts of a run, 1,000 drawn sites, 100,000 Lua programs, all mutants, all packages, a minute for each fuzz target. It takes hours.
 #   tools/soak.sh 30m    a sixth of the time each for mixes, bad updates, cuts and drawn sites, then Lua programs, mutants, tests in a new order each time, then fuzz targets
@@ -32,6 +32,9 @@ run() {
   echo "== $*"
   env "$@" || failures+=("${*@Q}")
 }
+
+# docs/install.md offers macOS.
+run $plain GOOS=darwin GOARCH=arm64 "$go" build -o /dev/null .
 
 first=$((RANDOM * 32768 + RANDOM + 1000))
 if [[ -n $total ]]; then
