@@ -3,6 +3,7 @@ package kinds_test
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"path"
 	"regexp"
@@ -189,15 +190,55 @@ type drawer struct {
 	*rand.Rand
 	hints   map[string]hints
 	modules []string
+	own     []string // the modules that need the site's backend
 	tasks   int
 	earlier []drawnTask // than the task that is being drawn
 }
 
-func newDrawer(all map[string]hints, seed uint64) *drawer {
-	d := &drawer{Rand: rand.New(rand.NewPCG(seed, 0)), hints: all}
+// backend is a storage system that only some sites use.
+type backend struct {
+	need    string // see needs
+	storage string // for the disks of guests
+	setup   string
+	// state prints what its modules change, and no file shows.
+	state string
+}
+
+var backends = []backend{
+	{
+		need: "ZFS", storage: "local-zfs",
+		state: `for d in $(zfs list -H -o name | grep ^tank/d | sort); do
+			zfs get -Hp quota,compression,atime,recordsize,mounted,com.example:note $d; done`,
+	},
+	{
+		need: "Ceph", storage: "disks", setup: "pveceph pool create disks --pg_num 8 --add_storages 1",
+		state: `ceph config dump; ceph osd dump | grep ^flags
+			ceph mgr module ls -f json | grep -o '"enabled_modules":[^]]*'
+			ceph osd pool ls detail -f json | grep -oE '"(pool_name|\w*size\w*|pg_autoscale_mode|pg_num_min)":[^,]*'`,
+	},
+}
+
+// backendOf gives, of five seeds in a row, one ZFS and one Ceph.
+func backendOf(seed uint64) backend {
+	return []backend{backends[1], {}, {}, {}, backends[0]}[seed%5]
+}
+
+func newDrawer(all map[string]hints, seed uint64, with ...backend) *drawer {
+	d := &drawer{Rand: rand.New(rand.NewPCG(seed, 0)), hints: maps.Clone(all)}
+	d.hints["*"] = maps.Clone(all["*"])
+	for _, b := range with {
+		if b.storage != "" {
+			d.hints["*"]["storage ="] = []string{d.hints["*"]["storage ="][0] + " | " + strconv.Quote(b.storage)}
+		}
+	}
 	for _, m := range modules.All() {
-		if name := m.Spec().Name; m.Spec().Purpose == module.State && all[name]["skip:"] == nil {
+		name := m.Spec().Name
+		switch h := all[name]; {
+		case m.Spec().Purpose != module.State, h["skip:"] != nil:
+		case h["needs:"] == nil:
 			d.modules = append(d.modules, name)
+		case slices.ContainsFunc(with, func(b backend) bool { return h.lists("needs:", b.need) }):
+			d.modules, d.own = append(d.modules, name), append(d.own, name)
 		}
 	}
 	// Guests have the most arguments, and others refer to them.
@@ -394,7 +435,11 @@ func (d *drawer) edited(old []drawnTask, more int) []drawnTask {
 		d.earlier = append(d.earlier, next)
 	}
 	for more > 0 {
-		if t, ok := d.task(d.pick(d.modules)); ok {
+		from := d.modules
+		if d.own != nil && len(d.earlier) < 2 { // among all modules, most sites would get none of them
+			from = d.own
+		}
+		if t, ok := d.task(d.pick(from)); ok {
 			d.earlier, d.tasks, more = append(d.earlier, t), d.tasks+1, more-1
 		}
 	}
@@ -416,7 +461,7 @@ func TestEveryStateModuleIsDrawnOrHasAReason(t *testing.T) {
 			}
 		}
 	}
-	d := newDrawer(all, 1)
+	d := newDrawer(all, 1, backends...)
 	for _, name := range d.modules { // a kind follows those that it refers to
 		found := slices.ContainsFunc(d.earlier, func(t drawnTask) bool { return t.module == name })
 		for try := 0; try < 20 && !found; try++ {

@@ -27,7 +27,7 @@ import (
 
 var (
 	firstSeed   = flag.Uint64("seed", 1, "the seed of the first drawn site")
-	drawCount   = flag.Int("draws", 3, "how many sites are drawn")
+	drawCount   = flag.Int("draws", 5, "how many sites are drawn")
 	drawFor     = flag.Duration("for", 0, "draw sites for this long, instead of counting them")
 	shrinkTries = flag.Int("shrink", 80, "how many smaller sites are tried after a failure")
 )
@@ -85,6 +85,8 @@ var hoped = regexp.MustCompile(`an earlier task (that is planned later may creat
 // drawnSite is a lab whose every command comes from a machine that knows nothing of the others.
 type drawnSite struct {
 	*site
+	backend      backend
+	nodes        []string
 	initial      map[string]string // see outcome
 	mu           sync.Mutex
 	conns        []net.Conn
@@ -92,8 +94,16 @@ type drawnSite struct {
 	interrupts   chan<- os.Signal
 }
 
-func newDrawnSite(t *testing.T) *drawnSite {
-	s := &drawnSite{site: newSiteFor(t, []string{"shared storage", "ZFS", "spare NIC", "containers"})}
+func newDrawnSite(t *testing.T, b backend) *drawnSite {
+	wanted := []string{"shared storage", "ZFS", "spare NIC", "containers"}
+	if b.need != "" && !slices.Contains(wanted, b.need) {
+		wanted = append(wanted, b.need)
+	}
+	s := &drawnSite{site: newSiteFor(t, wanted), backend: b}
+	s.nodes = strings.Fields(s.shell("ls /etc/pve/nodes"))
+	if b.setup != "" {
+		s.shell(b.setup)
+	}
 	s.inventory += "secret \"one\" { env = \"ONE\" }\nsecret \"two\" { env = \"TWO\" }\n"
 	s.env = []string{"ONE=first-s3cret", "TWO=second-s3cret"}
 	s.write("app.tmpl", "word = ${word}\n")
@@ -166,7 +176,7 @@ func (s *drawnSite) planning() []string {
 // begin makes a round's edit. It reports whether something is certainly left to do.
 func (s *drawnSite) begin(r round) bool {
 	s.declare(r.site())
-	for _, node := range drawnNodes {
+	for _, node := range s.nodes {
 		s.shellOn(node, "rm -rf /run/followed; mkdir /run/followed")
 	}
 	if r.foreign == "" {
@@ -199,7 +209,6 @@ func (s *drawnSite) settled(r round) error {
 }
 
 var (
-	drawnNodes = []string{"pve1", "pve2"}
 	// byChance is what differs between any two runs: MAC addresses, UUIDs, salted hashes, times and the nodes' keys.
 	byChance = regexp.MustCompile(`AAAA\S+ (root@|pxrun-lab)|(?i)(\b[0-9a-f]{2}:){5}[0-9a-f]{2}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\$[56y]\$[^:\s]+|\b9\d{8}\b`)
 	// bookkeeping is what tells of runs, and not of their results. A lease that has expired stays until the next one.
@@ -209,7 +218,7 @@ var (
 // files reads the files below some paths from the lab itself, by node and path.
 func (s *drawnSite) files(roots ...string) map[string]string {
 	all := map[string]string{}
-	for _, node := range drawnNodes {
+	for _, node := range s.nodes {
 		tree := s.lab.Machine(node).FS
 		for paths := slices.Clone(roots); len(paths) > 0; paths = paths[1:] {
 			path := paths[0]
@@ -240,9 +249,12 @@ func (s *drawnSite) files(roots ...string) map[string]string {
 // outcome is what has changed on the nodes since the lab was formed: their files, and what runs.
 func (s *drawnSite) outcome() map[string]string {
 	all := s.files("/etc", "/srv", "/home", "/mnt", "/boot/grub", "/var/lib/pxrun", "/proc/mounts", "/proc/sys/vm", "/proc/sys/net")
-	for _, node := range drawnNodes {
+	for _, node := range s.nodes {
 		all[node+":guests"] = s.shellOn(node, `qm list | awk '{ print $1, $3 }'; pct list; pvesm list local-lvm`)
 		all[node+":addresses"] = s.shellOn(node, `ip -o addr show | awk '{ print $2, $4 }' | sort`)
+		if s.backend.state != "" {
+			all[node+":"+s.backend.need] = s.shellOn(node, s.backend.state)
+		}
 		for _, unit := range s.lab.Machine(node).Units() {
 			if unit.Active == "active" {
 				all[node+":"+unit.Name] = unit.Sub
@@ -257,6 +269,10 @@ func (s *drawnSite) outcome() map[string]string {
 		}
 	}
 	return all
+}
+
+func (s *drawnSite) backendChanged() bool {
+	return s.backend.state != "" && s.shell(s.backend.state) != s.initial["pve1:"+s.backend.need]
 }
 
 func differences(whole, cut map[string]string) (text string) {
@@ -282,9 +298,9 @@ func (s *drawnSite) followed() map[string]int {
 // twins are two labs that get the same sites. On one of them each run is cut, and applied again.
 type twins struct{ whole, cut *drawnSite }
 
-func withTwins(t *testing.T, use func(twins)) {
+func withTwins(t *testing.T, b backend, use func(twins)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := twins{newDrawnSite(t), newDrawnSite(t)}
+		w := twins{newDrawnSite(t, b), newDrawnSite(t, b)}
 		defer w.whole.close()
 		defer w.cut.close()
 		use(w)
@@ -353,8 +369,8 @@ func (w twins) playCut(r round, end int) error {
 }
 
 // replay plays rounds on new labs, up to the first that fails or is refused.
-func replay(t *testing.T, rounds []round) (err error) {
-	withTwins(t, func(w twins) {
+func replay(t *testing.T, b backend, rounds []round) (err error) {
+	withTwins(t, b, func(w twins) {
 		for i := 0; i < len(rounds) && err == nil; i++ {
 			err = w.play(rounds[i])
 		}
@@ -395,7 +411,7 @@ func reductions(rounds []round) (all []func([]round) []round) {
 }
 
 // shrunk are smaller rounds that break the same property.
-func shrunk(t *testing.T, rounds []round, fault *broken) ([]round, *broken) {
+func shrunk(t *testing.T, b backend, rounds []round, fault *broken) ([]round, *broken) {
 	tries := *shrinkTries
 	for _, reduce := range reductions(rounds) {
 		smaller := reduce(rounds)
@@ -403,7 +419,7 @@ func shrunk(t *testing.T, rounds []round, fault *broken) ([]round, *broken) {
 			continue
 		}
 		tries--
-		if again := new(broken); errors.As(replay(t, smaller), &again) && again.property == fault.property {
+		if again := new(broken); errors.As(replay(t, b, smaller), &again) && again.property == fault.property {
 			rounds, fault = smaller, again
 		}
 	}
@@ -415,18 +431,21 @@ func TestDrawnSites(t *testing.T) {
 	t.Parallel()
 	all, began := readHints(t), time.Now()
 	var draws, played, refused int
+	changed := map[string]bool{} // the backends on which a run has changed something
 	for ; time.Since(began) < *drawFor || *drawFor == 0 && draws < *drawCount; draws++ {
 		seed := *firstSeed + uint64(draws) //nolint:gosec // a count is not negative
+		b := backendOf(seed)
 		var rounds []round
 		var fault *broken
-		withTwins(t, func(w twins) {
+		withTwins(t, b, func(w twins) {
 			var site []drawnTask
-			for d, n := newDrawer(all, seed), 0; n < 4 && fault == nil; n++ {
+			for d, n := newDrawer(all, seed, b), 0; n < 4 && fault == nil; n++ {
 				r := d.round(site)
 				played++
 				if err := w.play(r); !errors.Is(err, errRefused) {
 					site, rounds = r.tasks, append(rounds, r)
 					errors.As(err, &fault)
+					changed[b.need] = changed[b.need] || w.cut.backendChanged()
 				} else if refused++; r.foreign != "" {
 					return // the edit cannot be taken back
 				} else if testing.Verbose() {
@@ -435,11 +454,15 @@ func TestDrawnSites(t *testing.T) {
 			}
 		})
 		if fault != nil {
-			rounds, fault = shrunk(t, rounds, fault)
+			rounds, fault = shrunk(t, b, rounds, fault)
 			t.Errorf("seed %d: it is not true that %v\n%v\nAgain: go test ./test/kinds -run TestDrawnSites -seed %[1]d -draws 1",
 				seed, fault, rounds)
 		}
 	}
 	t.Logf("%d draws with %d rounds, of which %d were refused", draws, played, refused)
 	require.LessOrEqual(t, refused, 2+played/4, "too many plans are refused for the rest to prove much; -v shows them")
+	if *firstSeed == 1 && draws > 1 { // the sites of CI
+		require.True(t, changed["ZFS"], "no site has changed a data set of ZFS")
+		require.True(t, changed["Ceph"], "no site has changed Ceph")
+	}
 }
