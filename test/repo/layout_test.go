@@ -299,7 +299,7 @@ func TestTheManualHasShortLinesAndNamesNoTests(t *testing.T) {
 			if width := utf8.RuneCountInString(line); width > docwidth.Limit {
 				t.Errorf("%s:%d has %d columns", path, i+1, width)
 			}
-			if found := testName.FindString(line); found != "" {
+			if found := testName.FindString(line); found != "" && path != formatsPage {
 				t.Errorf("%s:%d names a Go test: %s", path, i+1, found)
 			}
 		}

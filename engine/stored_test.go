@@ -1,0 +1,45 @@
+package engine_test
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/plan/owed"
+	"github.com/pxrun/pxrun/internal/testkit/storedkit"
+	"github.com/stretchr/testify/require"
+)
+
+// As 3a009c5f stores it.
+func TestStoredFactsDigest(t *testing.T) {
+	const text = `{"format":1,"created":"2026-11-22T01:02:03Z","runbook":"site","source":"s",
+		"tasks":[{"step":"site/motd","module":"file","hosts":[{"host":"web","changes":[
+		{"id":"web/motd","host":"web","summary":"change the greeting","action":"update","before":"a","after":"b"}]}]}],
+		"digest":"10d0c81a9724bb3974a7bae08ebeaf338cbc4d2b39c103b4c65d82c4417d92ec",
+		"facts_digest":"7293d81dc536c2fe96bcd3534364cc4f52cac4f54956a40d2ef9438ed4d227eb"}`
+	saved, err := engine.LoadPlan(strings.NewReader(text))
+	require.NoError(t, err)
+	var now engine.Plan
+	require.NoError(t, json.Unmarshal([]byte(text), &now))
+	change := &now.Tasks[0].Hosts[0].Changes[0]
+
+	change.Facts = []any{"issue"}
+	require.Error(t, saved.Same(&now))
+	change.Facts, change.Summary = []any{"motd"}, "other words: 2 of them"
+	require.NoError(t, saved.Same(&now))
+}
+
+// As 42e63911 stores them.
+func TestStoredDebts(t *testing.T) {
+	const debt = `{"token":"T","step":"site/conf","run":"01RUN","at":"pve2","limit":["pve1"]}`
+	const payment = `{"token":"T","step":"site/conf","by":"site/reload","host":"pve1","item":"a"}`
+	require.Equal(t, []string{".owed", ".paid"}, []string{owed.Debts, owed.Payments})
+	for dir, unprivileged := range map[string]bool{"/var/lib/pxrun": false, "/home/ann/.local/state/pxrun": true} {
+		host := storedkit.NewHost(t, storedkit.Files{
+			dir + "/owed/T.owed": debt + "\n", dir + "/owed/T.paid": payment + "\n",
+		})
+		host.Unprivileged = unprivileged
+		storedkit.Kept(t, "["+debt+","+payment+"]", owed.Parse(host.Output(owed.Read)))
+	}
+}
