@@ -57,8 +57,8 @@ var neverShown = map[string]string{
 	"replacement": "restart target_storage ignore_options overcommit ensure",
 	// Each of its steps is given the arguments that it uses.
 	"replace_node/replacement": `with_local_disks policy=true abandon again fingerprint reused_addresses`,
-	// permanent replaces the advice on guests. Its first step refuses a loss of quorum.
-	"replace_node/drain": "guests allow_quorum_loss",
+	// permanent replaces the advice on guests. Its first step refuses a loss of quorum, and so a single node.
+	"replace_node/drain": "guests allow_quorum_loss policy=shutdown containers=shutdown",
 	// These keep only some objections and gates, and ask for no space in /boot.
 	"packages_download":     "allow_removals min_free_boot",
 	"ceph_upgrade_packages": "hold min_free_boot min_free_root",
@@ -83,7 +83,7 @@ var neverShown = map[string]string{
 	"node_options": "ensure", "ceph_config": "ensure",
 	// Not in a rolling block, or not in this mode.
 	"handover":               "guests allow_quorum_loss",
-	"maintenance/handover":   "guests=[%q]",
+	"maintenance/handover":   `guests=["X"]`,
 	"rolling_upgrade/reboot": "guests",
 	"rolling_reboot/reboot":  "guests",
 	"major_upgrade/reboot":   "guests mode",

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"go/ast"
 	gobuild "go/build"
@@ -132,6 +133,10 @@ func (s *goSource) index(owner types.Object, decl ast.Node) {
 		switch n := n.(type) {
 		case *ast.Ident:
 			s.uses[owner] = append(s.uses[owner], s.info.Uses[n])
+		case *ast.SelectorExpr:
+			if owner != nil && s.info.Uses[n.Sel] == nil && !n.Sel.IsExported() {
+				s.uses[owner] = append(s.uses[owner], onlyMethod(owner.Pkg(), n.Sel.Name))
+			}
 		case *ast.AssignStmt:
 			for i := range min(len(n.Lhs), len(n.Rhs)) {
 				assign(s.object(n.Lhs[i]), n.Rhs[i])
@@ -155,6 +160,19 @@ func (s *goSource) index(owner types.Object, decl ast.Node) {
 		}
 		return true
 	})
+}
+
+// onlyMethod finds a method by its name, if no other member in the package has that. A value that has passed through
+// the standard library has no type to ask.
+func onlyMethod(p *types.Package, name string) (only types.Object) {
+	for _, declared := range p.Scope().Names() {
+		member, _, _ := types.LookupFieldOrMethod(p.Scope().Lookup(declared).Type(), true, p, name)
+		if member != nil && only != nil && member != only {
+			return nil
+		}
+		only = cmp.Or(only, member)
+	}
+	return only
 }
 
 func (s *goSource) indexLiteral(owner types.Object, n *ast.CompositeLit, assign func(types.Object, ast.Expr)) {

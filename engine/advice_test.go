@@ -45,3 +45,16 @@ func TestTheNextStepOfAnErrorIsRewritten(t *testing.T) {
 	})))
 	require.Contains(t, s.Steps[0].Hosts[0].Error, "old\n  next: new")
 }
+
+func TestAnOverrideIsRewrittenFromItsValue(t *testing.T) {
+	refuse := func(context.Context, module.Target, kv) ([]module.Change, error) {
+		return nil, &module.Refusal{Gate: "closed", Fix: "repair", Override: "text", Permission: "value"}
+	}
+	w := newWorld("a")
+	s, _ := w.engine(t).apply(t, w.runbook(task("one", kv{}, func(t *engine.Task) {
+		t.Module = module.Define(module.Spec{Name: "kv", Summary: "refuses"}, module.Funcs[kv, kvOut]{Plan: refuse})
+		t.Advise = strings.ToUpper
+		t.AdviseOverride = func(r *module.Refusal) string { return fmt.Sprint(r.Permission) }
+	})))
+	require.Contains(t, s.Steps[0].Hosts[0].Error, "fix: REPAIR\n  override: value")
+}

@@ -237,8 +237,7 @@ func (w *world) settings(name string, s poolSettings) []module.Change {
 			if d.Lowered && !slices.Contains(s.Lower, d.Option) {
 				refusal := w.refuse("", fmt.Sprintf("change pool %s", part),
 					fmt.Sprintf("%s is %v, and the runbook says %v", d.Option, d.Before, d.After),
-					"no reduction in redundancy", "ceph osd pool ls detail",
-					"")
+					"no reduction in redundancy", "ceph osd pool ls detail", "")
 				permit.Offer(refusal, permit.List("lower", d.Option).Then(" in the pool"))
 			}
 		}

@@ -125,8 +125,8 @@ func (v *deviceView) wanted() []deviceStep {
 	if wrong != "" {
 		if !v.args.Replace {
 			refusal := v.refuse("", "set the QDevice up", wrong,
-				fmt.Sprintf("the arbiter %s, the algorithm ffsplit and one vote", want), "cat /etc/pve/corosync.conf",
-				"")
+				fmt.Sprintf("the arbiter %s, the algorithm ffsplit and one vote", want),
+				"cat /etc/pve/corosync.conf", "")
 			permit.Offer(refusal, permit.Set("replace", true).Then(" removes it and sets it up again"))
 			return nil
 		}

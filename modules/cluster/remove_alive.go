@@ -133,7 +133,8 @@ func (v *removal) alive() *module.Refusal {
 			}
 			r.Saw, r.Fix = fmt.Sprintf("%s answers %s from %s", found.To, found.Answer, m.Host), "power it off"
 			r.Look = fmt.Sprintf("on %s: ping -c 3 %[2]s; ip neigh show to %[2]s", m.Host, found.To)
-			permit.Offer(r, permit.List("reused_addresses", found.To.String()).Then(", if another machine has that address now"))
+			permit.Offer(r, permit.List("reused_addresses", found.To.String()).
+				Then(", if another machine has that address now"))
 			if !found.Remembered() {
 				return r
 			}

@@ -201,8 +201,8 @@ func (r *replacing) checkOff(ctx context.Context, t module.Target) error {
 	if alive != nil {
 		alive.Gate = "replace " + r.node
 		if key, err := r.shownKey(ctx, t); err == nil && !key.Trusted {
-			permit.Offer(alive, permit.Set("fingerprint",
-				key.Fingerprint).Then(", if its console shows that key and it has been reinstalled already"))
+			permit.Offer(alive, permit.Set("fingerprint", key.Fingerprint).
+				Then(", if its console shows that key and it has been reinstalled already"))
 		}
 		return module.Refusals{alive}
 	}

@@ -263,7 +263,8 @@ func (w *world) drillGates(node string, args failoverDrillArgs, r health.Report,
 	}
 	if len(lost) > 0 && args.Guests != "lose" {
 		slices.Sort(lost)
-		refusal := refuse(names(lost)+" on it, not under HA, running or not known to be stopped: they would die with the node", "no such guest", "qm list; pct list", "migrate them, or put them under HA")
+		refusal := refuse(names(lost)+" on it, not under HA, running or not known to be stopped: "+
+			"they would die with the node", "no such guest", "qm list; pct list", "migrate them, or put them under HA")
 		permit.Offer(refusal, permit.Set("guests", "lose"))
 	}
 	slices.SortStableFunc(refusals, func(a, b *module.Refusal) int { return strings.Compare(a.Saw, b.Saw) })
