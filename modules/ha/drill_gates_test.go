@@ -1,0 +1,37 @@
+package ha
+
+import (
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/testkit"
+)
+
+func TestADrillNeedsGuestsThatHACanRecover(t *testing.T) {
+	const sid = "vm:100"
+	nodes := []string{"pve1", "pve2", "pve3"}
+	conf := &pve.CorosyncConf{}
+	for _, name := range nodes {
+		conf.Nodes = append(conf.Nodes, pve.ConfNode{Name: name, Votes: 1})
+	}
+	ballot := pve.BallotOf(conf, func(string) bool { return true }, true)
+	pinned := ha.Rule{Type: ha.NodeAffinity, Strict: true, Resources: []string{sid}, Nodes: ha.Nodes{"pve2": 0}}
+	for want, change := range map[string]func(*ha.State){
+		"":                      func(*ha.State) {},
+		"in maintenance: pve1":  func(s *ha.State) { s.Manager.Maintenance = []string{"pve1"} },
+		"disarmed: freeze":      func(s *ha.State) { s.Manager.Disarmed = "freeze" },
+		"is in state migrate":   func(s *ha.State) { s.Manager.Services[sid] = ha.Service{Node: "pve2", State: "migrate"} },
+		"has written no status": func(s *ha.State) { s.LRMs = nil },
+		"may run on pve2 only":  func(s *ha.State) { s.Rules = []ha.Rule{pinned} },
+	} {
+		w := &world{nodes: nodes, State: &ha.State{
+			Resources: []ha.Resource{{SID: sid, State: "started"}},
+			Manager:   &ha.Manager{Services: map[string]ha.Service{sid: {Node: "pve2", State: "started"}}},
+			LRMs:      map[string]ha.LRM{"pve2": {State: "active", Started: map[string]bool{sid: true}}},
+		}}
+		change(w.State)
+		testkit.Refused(t, w.drillGates("pve2", failoverDrillArgs{}, health.Report{}, ballot), want)
+	}
+}
