@@ -30,8 +30,16 @@ func (s *Server) authConfig(ctx context.Context, remote net.Addr) (*ssh.ServerCo
 	}
 	out := &ssh.ServerConfig{ServerVersion: "SSH-2.0-OpenSSH_10.0p2 Debian-7", MaxAuthTries: tries}
 	if c.yes("pubkeyauthentication", true) {
+		refused := 0 // OpenSSH counts each key that is offered in vain, and x/crypto only the later ones
 		out.PublicKeyCallback = func(meta ssh.ConnMetadata, key ssh.PublicKey) (*ssh.Permissions, error) {
-			return s.checkKey(ctx, c, meta, key)
+			if refused >= tries {
+				return nil, errors.New("too many authentication failures")
+			}
+			permissions, err := s.checkKey(ctx, c, meta, key)
+			if err != nil {
+				refused++
+			}
+			return permissions, err
 		}
 	}
 	if c.yes("passwordauthentication", true) {

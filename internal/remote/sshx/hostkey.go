@@ -183,7 +183,7 @@ var errHostCertificate = errors.New("the host's certificate is not valid")
 // checkCertificate lets x/crypto judge validity and principals of a certificate from a known authority.
 func checkCertificate(name string, k known, remote net.Addr, cert *ssh.Certificate) error {
 	checker := ssh.CertChecker{IsHostAuthority: func(authority ssh.PublicKey, _ string) bool { return has(k.authorities, authority) }}
-	if err := checker.CheckHostKey(name, remote, cert); err != nil {
+	if err := checker.CheckHostKey(name, remote, namedIfUnnamed(cert, name)); err != nil {
 		return fmt.Errorf("%w: %w", errHostCertificate, err)
 	}
 	return nil

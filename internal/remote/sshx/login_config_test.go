@@ -43,7 +43,7 @@ func TestTooManyKeysAreExplained(t *testing.T) {
 	s := newServer(t)
 	s.allow = []ssh.PublicKey{}
 	h := s.serve().host()
-	for range 8 {
+	for range 14 { // this server allows twice as many as OpenSSH
 		_, path := newKey(t)
 		h.SSH.IdentityFiles = append(h.SSH.IdentityFiles, path)
 	}

@@ -54,6 +54,9 @@ func listsKey(list []byte, key ssh.PublicKey) (bool, error) {
 		if line = bytes.TrimSpace(line); len(line) == 0 || line[0] == '#' {
 			continue
 		}
+		if bytes.HasPrefix(line, []byte("ssh-dss")) { // x/crypto neither reads nor accepts such a key
+			continue
+		}
 		listed, _, _, _, err := ssh.ParseAuthorizedKey(line)
 		if err != nil {
 			return false, fmt.Errorf("line %d: %w", i+1, err)

@@ -77,7 +77,8 @@ func TestPinnedKeyCanBeRevoked(t *testing.T) {
 func TestRevokedAuthorityRevokesItsCertificates(t *testing.T) {
 	host, _ := newKey(t)
 	authority, _ := newKey(t)
-	listed, err := listsKey(ssh.MarshalAuthorizedKey(authority.PublicKey()), &ssh.Certificate{Key: host.PublicKey(), SignatureKey: authority.PublicKey()})
+	list := append([]byte("ssh-dss AAAAB3NzaC1kc3M= old\n"), ssh.MarshalAuthorizedKey(authority.PublicKey())...)
+	listed, err := listsKey(list, &ssh.Certificate{Key: host.PublicKey(), SignatureKey: authority.PublicKey()})
 	require.NoError(t, err)
 	require.True(t, listed)
 }

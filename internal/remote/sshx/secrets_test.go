@@ -106,6 +106,7 @@ func TestAnExpiredCertificateDoesNotHideAKnownKey(t *testing.T) {
 	authority, _ := newKey(t)
 	s := newServer(t)
 	cert := &ssh.Certificate{Key: s.hostKey.PublicKey(), CertType: ssh.HostCert, ValidBefore: 1}
+	cert.ValidPrincipals = []string{"127.0.0.1"}
 	require.NoError(t, cert.SignCert(zeroes{}, authority))
 	var err error
 	s.hostKey, err = ssh.NewCertSigner(cert, s.hostKey)
