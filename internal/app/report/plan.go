@@ -141,7 +141,7 @@ func (v *planView) task(t engine.TaskPlan) {
 	name := stepName(t.Step, v.plan.Runbook)
 	title := t.Module + " " + v.paint(strong, name)
 	heading := func(mark, remark string) {
-		v.line("%s %s%s", mark, pad(title, v.column), remark)
+		v.line("%s %s%s", mark, pad(title+" ", v.column), remark)
 	}
 	changes := taskChanges(t)
 	switch {
