@@ -8,22 +8,42 @@ STAMP = $(shell git rev-parse HEAD >/dev/null 2>&1 && echo -buildvcs=true)
 FUZZTIME ?= 10s
 FOR ?=
 TESTFLAGS ?=
-# The longest come first, so that they are at work while others wait.
-PACKAGES ?= ./test/kinds ./test/rolling ./cli ./...
-SCENARIOS = $(addprefix ./,$(sort $(dir $(shell git grep --untracked -l '^func TestScenario' -- '*_test.go'))))
+PACKAGES ?=
+
+# having PATTERN,FILES: the packages whose tests have a line like that.
+having = $(patsubst %/,./%,$(sort $(dir $(shell git grep --untracked -l '$(1)' -- $(2)))))
+ALL = $(shell $(GO) list ./... | sed 's,^github.com/pxrun/pxrun,.,')
+# These play whole stories on the lab. The longest come first, so that they are at work while others wait.
+STORIES := ./test/rolling ./test/kinds ./test/night ./cli
+# One story for each main job, and what else `make test` wants of those packages.
+MAIN_JOBS := TestFreshNodesGetTheirNetworkAndFormACluster TestPoolsStoragesAndAGuestAreOnePlan \
+  TestAnUpgradeBesideAutoRebalance/static TestMajorUpgrade/cluster_of_two TestOneFiringIsOneRun \
+  TestLaterWavesInstallWhatTheFirstHasSoaked TestARecoveryBringsBackAll TestADeadNodeIsReplacedOnly \
+  TestAPlannedStopAndStart TestServeSignsIn TestScripts/(drift|import|lua-run|status)$$ \
+  TestEveryKindHasACase TestEveryStateModuleIsDrawn TestReference OfTheManual
+MAIN := '$(subst $() ,|,$(MAIN_JOBS))'
+# Their tests on the lab are left to `make scenarios`.
+LAB_MODULES = $(call having,labkit\.,'modules/*_test.go')
 
 # The program is built without cgo, and so are the tests: everything is compiled once, and without tables for debuggers. The compiler and the tests take a
 # quarter less time when their garbage is collected less often. `make lint` has `go vet`.
 export GOFLAGS := $(GOFLAGS) -gcflags=all=-dwarf=false
+# Checks compile pxrun's own code without inlining, which saves a quarter of the time. The lab needs it to be fast.
+NO_INLINING := '-gcflags=github.com/pxrun/pxrun/...=-l -dwarf=false' -gcflags=github.com/pxrun/pxrun/lab/...=-dwarf=false
+quick test scenarios race e2e accept mutants lint generate api verify: GOFLAGS += $(NO_INLINING)
 PLAIN := CGO_ENABLED=0 GOGC=800 GOMEMLIMIT=1GiB
 TEST  := test -vet=off $(TESTFLAGS)
 # Most tests wait for simulated nodes, so more of them run at once than there are processors.
-MANY  := -p 4 -parallel 8
+# Simulated time has its own limits, so the time-out is wide enough for a busy machine.
+MANY  := -short -p 4 -parallel 8 -timeout 1h
+CHECK := $(PLAIN) $(GO) $(TEST) $(MANY)
 
 # Where goroutines share state. The race detector needs a C compiler, and a program with it sleeps a second before it ends, unless told not to. Scripts that
 # run into their limits have one goroutine, and take the detector a minute.
 CONCURRENT := ./engine/... ./internal/remote/... ./internal/pve/lease ./lua/... \
-  ./internal/app/journal ./internal/app/records ./internal/app/server/...
+  ./internal/app/journal ./internal/app/records ./internal/app/server/... ./internal/app/scheduler ./internal/app/controller
+# Most of the scheduler and the controller runs only in stories.
+CONCURRENT_STORIES := TestOneFiringIsOneRun|TestLaterWavesInstallWhat|TestATakeoverDoesNotRepeat|TestAScheduledRunCanBe|TestAnUpgradeByHandGoesOn
 # Tests with the detector get one processor each (-cpu 1). Go 1.26 runs all timers of a synctest bubble in one context of the detector,
 # and crashes when two threads use it at once.
 RACE := CGO_ENABLED=1 GOGC=800 GOMEMLIMIT=1GiB GORACE=atexit_sleep_ms=0
@@ -31,7 +51,9 @@ RACE := CGO_ENABLED=1 GOGC=800 GOMEMLIMIT=1GiB GORACE=atexit_sleep_ms=0
 # The linter looks at packages that have changed since the first release, and tells of the lines that have.
 RELEASED = $(shell awk '/new-from-rev:/ { print $$2 }' .golangci.yml)
 CHANGED = $(addprefix ./,$(sort $(dir $(shell git diff --name-only --diff-filter=d $(RELEASED) -- '*.go' ':!bench'))))
-LINTER := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+LINTER_VERSION := 2.12.2
+# Name an installed golangci-lint, and it is not compiled.
+LINTER ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINTER_VERSION)
 
 # Scripts for nodes have no first line with #!, and no directives: their bytes are stored and compared. They are parts of longer
 # scripts, and share variables with the other parts. They split words and expand patterns on purpose.
@@ -43,7 +65,7 @@ EXPECTED := SC2034,SC2154,SC1007,SC1010,SC1090,SC2045,SC2046,SC2125,SC2254
 PLAIN_SINCE := 42e63911
 
 .DEFAULT_GOAL := help
-.PHONY: help build package test scenarios race mutants soak lint fmt fuzz lab docs generate api verify cover bench e2e accept demo demo-night picture clean
+.PHONY: help build package quick test scenarios race mutants soak lint fmt fuzz lab docs generate api verify cover bench e2e accept demo demo-night picture clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -57,16 +79,27 @@ package: ## build a .deb, an archive and checksums in dist/; takes GOARCH, GOOS,
 	@rm dist/pxrun
 
 # Property tests draw the same inputs each time. `make soak` draws new ones.
-test scenarios race mutants: export RAPID_SEED ?= 1
+quick test scenarios race mutants: export RAPID_SEED ?= 1
 
-test: ## run all tests that are quick
-	$(PLAIN) $(GO) $(TEST) -short $(MANY) -timeout 15m -skip '^TestScenario' $(PACKAGES)
+quick: ## run the tests that start no lab
+	@PXRUN_TEST_QUICK=1 $(CHECK) -skip '^TestScenario' $(filter-out $(STORIES) ./lab% %/labsite %/testbench %/labkit %/sshx,$(ALL))
 
-scenarios: ## run the long scenarios of the command line on the lab
-	$(PLAIN) $(GO) $(TEST) -short $(MANY) -timeout 15m -run '^TestScenario' $(SCENARIOS)
+test: ## test every package, and play each main job once; with PACKAGES, all tests of those
+ifdef PACKAGES
+	$(CHECK) $(PACKAGES)
+else
+	@$(CHECK) -skip '^TestScenario' $(filter-out $(STORIES) $(LAB_MODULES),$(ALL)) || failed=1; \
+	PXRUN_TEST_QUICK=1 $(CHECK) -skip '^TestScenario' $(LAB_MODULES) || failed=1; \
+	$(CHECK) -run $(MAIN) $(STORIES) && [ -z "$$failed" ]
+endif
+
+scenarios: ## run all other stories on the lab
+	@$(CHECK) -skip $(MAIN) $(STORIES) $(LAB_MODULES) || failed=1; \
+	$(CHECK) -run '^TestScenario' $(filter-out $(STORIES) $(LAB_MODULES),$(call having,^func TestScenario,'*_test.go')) && [ -z "$$failed" ]
 
 race: ## run the quick tests of what has goroutines, with the race detector
-	$(RACE) $(GO) $(TEST) -race -cpu 1 -short $(MANY) -timeout 15m -skip TestRunawaysEndAtTheirLimit $(CONCURRENT)
+	$(RACE) $(GO) $(TEST) -race -cpu 1 $(MANY) -skip TestRunawaysEndAtTheirLimit $(CONCURRENT)
+	$(RACE) $(GO) $(TEST) -race -cpu 1 $(MANY) -run '$(CONCURRENT_STORIES)' ./test/night
 
 mutants: ## remove each listed safeguard in turn, and want a test of its package to fail; takes TOPICS
 	$(PLAIN) $(GO) run ./tools/mutants $(TOPICS)
@@ -80,8 +113,8 @@ lint: ## check formatting and suspicious code, in what is new since the first re
 	$(PLAIN) $(GO) run ./tools/conditions -since $(PLAIN_SINCE)
 	shellcheck --severity=warning $(SCRIPTS)
 	shellcheck --severity=warning --shell=dash --exclude=$(EXPECTED) $(FRAGMENTS)
-	$(PLAIN) $(GO) run $(LINTER) run $(CHANGED)
-	cd bench && $(PLAIN) $(GO) run $(LINTER) run
+	$(PLAIN) $(LINTER) run $(CHANGED)
+	cd bench && $(PLAIN) $(LINTER) run
 
 fmt: ## format the Go and HCL files
 	gofmt -w $$($(GO) list -f '{{.Dir}}' ./...)
@@ -123,7 +156,7 @@ bench: build ## measure pxrun against plain SSH clients and Ansible on this mach
 	$(GO) -C bench run .
 
 e2e: ## tests against real sshd and Debian in network namespaces; needs root
-	$(PLAIN) $(GO) $(TEST) -count=1 -parallel 4 -timeout 15m -tags e2e ./test/e2e/...
+	$(PLAIN) $(GO) $(TEST) -count=1 -parallel 4 -timeout 1h -tags e2e ./test/e2e/...
 
 accept: ## run the acceptance scripts on the lab, or with NODE=root@ADDRESS on a disposable cluster; takes ONLY=REGEX
 	$(PLAIN) $(GO) -C test/kinds $(TEST) -count=1 -v -parallel 8 -timeout 12h -run '^TestKinds$$/$(ONLY)' -args -node='$(NODE)'

@@ -51,6 +51,9 @@ func TestEveryTextOfEveryEventIsRedacted(t *testing.T) {
 		require.True(t, ok)
 		body.Set(reflect.ValueOf(redactBody(filled, func(string) string { return "masked" })))
 		eachString(body, "", func(field string, v reflect.Value) {
+			if v.Interface() == nil { // it was dropped
+				return
+			}
 			if _, name, _ := strings.Cut(field, "."); !slices.Contains(identifiers, name) && !slices.Contains(identifiers, field) {
 				assert.EqualValues(t, "masked", v.Interface(), "%s of %s", field, kind.Kind())
 			}

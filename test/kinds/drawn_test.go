@@ -22,6 +22,7 @@ import (
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/stretchr/testify/require"
 )
 
@@ -153,6 +154,7 @@ func (s *drawnSite) pxrun(end int, args ...string) (int, string) {
 		s.conns = append(s.conns, conn)
 		return mortal{conn, s}, nil
 	}
+	defer labkit.Limit(s.t)()
 	code := cli.Main(args, streams)
 	s.noSecretIn("the output of "+args[0], out.String())
 	return code, out.String()

@@ -138,6 +138,7 @@ func (s *site) declare(tasks string) {
 // run runs a command line. No secret may be in its output.
 func (s *site) run(args ...string) (int, string) {
 	s.t.Helper()
+	defer labkit.Limit(s.t)()
 	var out testkit.Transcript
 	streams := s.streams(&out)
 	streams.Signals = func(to chan<- os.Signal) func() { s.signals = to; return s.cutOff(to) }

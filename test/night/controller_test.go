@@ -107,6 +107,9 @@ func (c *controller) main(args []string, out io.Writer) int {
 	if m := c.on; m != nil {
 		streams.Modules, streams.Boot, streams.Hostname = registryWith(upgrade.AllOn(m.read)), booter{m, c}, m.name
 	}
+	if !slices.Contains(args, "serve") {
+		defer labkit.Limit(c.n.t)()
+	}
 	return cli.Main(args, streams)
 }
 

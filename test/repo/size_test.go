@@ -18,15 +18,15 @@ var budgets = map[string]int{
 	"cli":       68_000,
 	"engine":    113_000,
 	"examples":  1_000,
-	"internal":  808_000,
+	"internal":  815_000,
 	"inventory": 2_500,
 	"lab":       592_000,
 	"lua":       74_500,
 	"main.go":   500,
-	"modules":   570_000,
+	"modules":   578_000,
 	"runbooks":  95_000,
 	"test":      500,
-	"tools":     9_500,
+	"tools":    12_600,
 }
 
 // slack is the percentage by which a folder may be smaller than its budget. Lower the budget of one that has shrunk.

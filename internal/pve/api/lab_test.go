@@ -18,6 +18,7 @@ import (
 
 func TestCallsOverSSHGiveTheSameByBothWays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		labkit.SkipIfQuick(t)
 		l, err := lab.New(lab.Spec{Seed: 1, Hosts: []lab.HostSpec{{Name: "pve1", Address: "192.0.2.11", PVE: "9.1.8"}}})
 		require.NoError(t, err)
 		defer l.Close()

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/machine"
@@ -33,6 +34,7 @@ func (c labConn) Run(ctx context.Context, cmd transport.Command) (transport.Resu
 // The lease of a run that forms a cluster keeps others out before, between and after, whichever node they enter by.
 func TestLeaseOverTheFormingOfACluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		labkit.SkipIfQuick(t)
 		l, err := lab.New(lab.Spec{Seed: 1, Hosts: []lab.HostSpec{
 			{Name: "pve1", Address: "192.0.2.11", PVE: "9.1.8", RootPassword: "pw"}, {Name: "pve2", Address: "192.0.2.12", PVE: "9.1.8"}, {Name: "pve3", Address: "192.0.2.13", PVE: "9.1.8"},
 		}})

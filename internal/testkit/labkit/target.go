@@ -41,6 +41,8 @@ const Password = "s3cret-root"
 func New(t testing.TB, n int, change func(*lab.Spec)) *Target {
 	t.Helper()
 	require.NotPanics(t, synctest.Wait, "a lab needs simulated time: wrap the test in synctest.Test")
+	SkipIfQuick(t)
+	t.Cleanup(Limit(t))
 	spec := lab.Spec{Seed: 1}
 	for i := range n {
 		spec.Hosts = append(spec.Hosts, lab.HostSpec{

@@ -29,6 +29,7 @@ func TestCallsThroughTheEngineUnderSudo(t *testing.T) {
 	for _, way := range []string{"https", "pvesh"} {
 		t.Run(way, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				labkit.SkipIfQuick(t)
 				l, err := lab.New(lab.Spec{Seed: 1, Hosts: []lab.HostSpec{{
 					Name: "pve1", Address: "192.0.2.11", PVE: "9.1.8", Guests: []guest.Spec{{ID: 100, Running: true}},
 					Users: []lab.UserSpec{{Name: "ops", Sudo: "nopasswd"}},
