@@ -95,3 +95,9 @@ func TestTheNodesNameKeepsAnAddress(t *testing.T) {
 		testkit.Refused(t, w.refusals, want)
 	}
 }
+
+func TestTwoNamesOfANICAreRefusedIfTheFileHasNeither(t *testing.T) {
+	w := withTwoNICs(t, `interface "eth0" { mtu = 9000 }; interface "enp1s0" { mtu = 1400 }`)
+	w.merge()
+	testkit.Refused(t, w.refusals, "under two of its names")
+}

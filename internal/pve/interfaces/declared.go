@@ -105,6 +105,11 @@ func Respell(declared []Declared, c Config, links Links) []Declared {
 				return other
 			}
 		}
+		for _, d := range declared { // the file has none of its names, so its first block decides
+			if slices.Contains(l.names(), d.Name) {
+				return d.Name
+			}
+		}
 		return name
 	}
 	out := slices.Clone(declared)
