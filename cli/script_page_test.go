@@ -105,7 +105,7 @@ func checkExists(ts *testscript.TestScript, root, command string) {
 // recipe is what "make TARGET" does once pxrun is built. Any other command stays as it is.
 func recipe(ts *testscript.TestScript, root, command string) string {
 	if target, ok := strings.CutPrefix(command, "make "); ok {
-		rule := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(target) + `:.*\n((?:\t.*\n)+)`)
+		rule := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(target) + `:.*\n(?:ifdef .*\n)?((?:\t.*\n)+)`)
 		m := rule.FindStringSubmatch(ts.ReadFile(filepath.Join(root, "Makefile")))
 		if m == nil {
 			ts.Fatalf("the Makefile has no target %s", target)

@@ -85,7 +85,7 @@ func (h *nodeHost) Lacks(volume string, owner int) bool {
 
 // disk looks for a guest's disk. The size is 0 if it is not known.
 func (h *nodeHost) disk(volume string, owner int) (size int64, lacks bool) {
-	v, params := guest.Volume{File: volume}, url.Values{"vmid": {strconv.Itoa(owner)}}
+	v, params := guest.Volume{}, url.Values{"vmid": {strconv.Itoa(owner)}}
 	v.Storage, _, _ = strings.Cut(volume, ":")
 	if _, coming := h.earlier.blueprints[owner]; coming && owner != h.ID {
 		return 0, false

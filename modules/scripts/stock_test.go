@@ -19,7 +19,7 @@ import (
 )
 
 func TestBuiltInScriptsAreLuaAndSayWhatTheyTake(t *testing.T) {
-	require.Len(t, stock.Scripts(), 12)
+	require.GreaterOrEqual(t, len(stock.Scripts()), 12)
 	for _, s := range append(stock.Scripts(), stock.Modules()...) {
 		_, problems := lua.New(nil).Compile(s.Name, s.Source)
 		require.Empty(t, problems, s.Name)

@@ -196,7 +196,11 @@ func TestScenarioARunSurvivesAPowerCutOfTheNodeThatHoldsIt(t *testing.T) {
 		n.fault(lab.Fault{Kind: "power-off", Target: "pve3"})
 		n.pass(5 * time.Minute)
 		require.NoError(t, n.labs[0].ClearFault(0))
-		n.ends("nightly", "changed")
+		n.ends("nightly", "failed")
+		require.Equal(t, []string{"pve2", "pve3"}, n.having("9.1.8"), "the power cut is an incident")
+		require.False(t, n.drained("pve1"), "the takeover finishes the node that was begun")
+		require.Contains(t, n.paged(), "pve3: it booted without a shutdown")
+		n.laptop("ann").must("resume", "--auto-approve", "--arg", `accept_incidents=["boot:pve3"]`)
 		for _, node := range n.hosts {
 			require.False(t, n.hasManager(node, "9.1.8") || n.drained(node), node)
 		}

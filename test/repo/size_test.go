@@ -26,7 +26,7 @@ var budgets = map[string]int{
 	"modules":   578_000,
 	"runbooks":  95_000,
 	"test":      500,
-	"tools":    12_600,
+	"tools":     12_600,
 }
 
 // slack is the percentage by which a folder may be smaller than its budget. Lower the budget of one that has shrunk.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
 
@@ -65,8 +66,8 @@ func TestScenarioMixesThatOnceFailed(t *testing.T) {
 	mixes(t, 20247897, 1)  // without HA, a resume must still begin with the node that has noout
 	mixes(t, 705978311, 1) // one clock jumps twice, and both faults are cleared
 	mixes(t, 690202831, 1) // a guest's lock is cleared while pmxcfs hangs
+	mixes(t, 20247963, 1)  // the HA agent of a half upgraded node is down
 	for seed, advice := range map[uint64]string{
-		20247963:  `guests={"103"="shutdown"}`,    // HA returns a VM to a half upgraded node whose agent is down
 		451043188: "pxrun release",                // the power fails during the one boot of a new kernel
 		20248247:  "qm unlock 103; qm resume 103", // pmxcfs hangs at the switch-over, and the VM stays locked and paused
 	} {
@@ -111,4 +112,17 @@ func mixOf(t *testing.T, seed uint64) ended {
 	r := rand.New(rand.NewPCG(seed, 1))
 	s := draw(r)
 	return upgradeWith(t, s, seed, drawTroubles(r, s)...)
+}
+
+func TestScenarioAVMOnAHalfUpgradedNodeHasAWayOn(t *testing.T) {
+	if raceDetector() {
+		t.Skip(tooSlowWithRace)
+	}
+	t.Parallel()
+	broken := strikes(lab.Fault{Kind: "unit-fails", Target: "pve1", Value: "pve-ha-lrm.service"})
+	e := upgradeWith(t, three(two, noHA), 1, mended(broken, func(m *mix) {
+		m.w.must("pve1", "systemctl reset-failed pve-ha-lrm; systemctl start pve-ha-lrm")
+		m.w.must("pve2", "qm migrate 100 pve1 --online")
+	}))
+	require.Equal(t, []string{`guests={"100"="shutdown"}`}, e.advice)
 }

@@ -93,8 +93,9 @@ var nodeFaults = []single{
 	},
 	{
 		name: "the arbiter dies while the first node is out", shape: three(two),
-		what: when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "arbiter"}) }),
-		code: partly, says: []string{"QDevice", "pxrun resume"}, stands: "pve1 new",
+		incident: "redundancy:qdevice",
+		what:     when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "arbiter"}) }),
+		code:     partly, says: []string{"QDevice", "pxrun resume"}, stands: "pve1 new",
 	},
 	{
 		name: "a second node dies while the first is out", shape: three(both),

@@ -69,7 +69,7 @@ func liveSources(site *guest.Site, routes []Route) map[string][]string {
 func askSSHD(ctx context.Context, t module.Target, node string, from []string) *module.Refusal {
 	conn, err := t.Conn(ctx, node)
 	if err != nil {
-		return nil
+		return nil //nolint:nilerr // a refusal is the result here, not a failure
 	}
 	read := sshd.MigrationRead(from...)
 	answers, _ := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(read), Timeout: time.Minute})
