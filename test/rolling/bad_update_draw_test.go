@@ -164,6 +164,7 @@ func (n *night) sometimes(r *rand.Rand, deed string) {
 			return
 		}
 		if slices.Contains(stops, deed) {
+			n.oracle.beforeStop(state.Node, g.ID)
 			n.oracle.mayStayDown(g.ID)
 		} else if strings.Contains(deed, "reboot") || strings.Contains(deed, "stop") {
 			n.w.watch.allowStop(g.ID)

@@ -23,6 +23,7 @@ type oracle struct {
 	mu      sync.Mutex
 	shown   bool
 	visible time.Duration // from when the traces of the first symptom can be read
+	erased  bool          // a person has ended the pause of a VM, which leaves no trace
 	begun   map[string]bool
 	stopped map[int]bool          // guests that people or they themselves have stopped
 	ran     map[int]time.Duration // when each guest was last seen running
@@ -91,7 +92,18 @@ func (o *oracle) hasShown() bool {
 func (o *oracle) shownBy(at time.Duration) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.shown && o.visible+reaction < at
+	return o.shown && !o.erased && o.visible+reaction < at
+}
+
+// beforeStop notes that a person is about to end a VM that an error has paused.
+func (o *oracle) beforeStop(node string, id int) {
+	if o.symptom.latency == 0 {
+		return
+	}
+	_, code := o.n.w.on(node, fmt.Sprintf("grep -q '/%d:.*-error:' /etc/pve/.rrd", id))
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.erased = o.erased || code == 0
 }
 
 // mayStayDown notes that a guest is stopped on purpose.

@@ -66,11 +66,24 @@ func (n *night) play(r *rand.Rand) {
 		if left := n.clean(); left != "" && !n.oracle.hasShown() {
 			n.fail("the run ends as done, but: %s", left)
 		}
+	case !n.oracle.hasShown() && n.mustStop(out):
+		n.log("ordinary life has left no safe way on")
 	case !n.oracle.hasShown():
 		n.fail("the run ends with %d, although no symptom has shown", code)
 	default:
 		n.afterTheStop(r, out, down)
 	}
+}
+
+// mustStop knows the two deeds that stop a good update (docs/incidents.md). A VM that has come to run on the only
+// upgraded node cannot leave it live, and a container that powers off as it starts looks like one that died.
+func (n *night) mustStop(out string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	done := strings.Join(n.events, "\n")
+	stranded := strings.Contains(done, "start ") && strings.Contains(out, "running on it") && onNewerOut.MatchString(out)
+	shortLived := strings.Contains(done, "guest-poweroff") && strings.Contains(out, "ended right after its start")
+	return stranded || shortLived
 }
 
 // upgradeWithCut runs the upgrade to its end: if it is cut off, it is resumed or taken over once.
