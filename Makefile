@@ -13,8 +13,9 @@ PACKAGES ?=
 # having PATTERN,FILES: the packages whose tests have a line like that.
 having = $(patsubst %/,./%,$(sort $(dir $(shell git grep --untracked -l '$(1)' -- $(2)))))
 ALL = $(shell $(GO) list ./... | sed 's,^github.com/pxrun/pxrun,.,')
-# These play whole stories on the lab. The longest come first, so that they are at work while others wait.
-STORIES := ./test/rolling ./test/kinds ./test/night ./cli
+# These play whole stories on the lab. Those in simulated time never wait, and cost less when few run at once.
+SIMULATED := ./test/rolling ./test/kinds ./test/night
+STORIES := $(SIMULATED) ./cli
 # One story for each main job, and what else `make test` wants of those packages.
 MAIN_JOBS := TestFreshNodesGetTheirNetworkAndFormACluster TestPoolsStoragesAndAGuestAreOnePlan \
   TestAnUpgradeBesideAutoRebalance/static TestMajorUpgrade/cluster_of_two TestOneFiringIsOneRun \
@@ -94,7 +95,8 @@ else
 endif
 
 scenarios: ## run all other stories on the lab
-	@$(CHECK) -skip $(MAIN) $(STORIES) $(LAB_MODULES) || failed=1; \
+	@$(CHECK) -skip $(MAIN) ./cli $(LAB_MODULES) || failed=1; \
+	$(CHECK) -skip $(MAIN) -p 2 -parallel $$(getconf _NPROCESSORS_ONLN) $(SIMULATED) || failed=1; \
 	$(CHECK) -run '^TestScenario' $(filter-out $(STORIES) $(LAB_MODULES),$(call having,^func TestScenario,'*_test.go')) && [ -z "$$failed" ]
 
 race: ## run the quick tests of what has goroutines, with the race detector
