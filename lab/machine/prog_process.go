@@ -163,7 +163,8 @@ func (m *Machine) deadline(limit time.Duration, f func()) (stop func()) {
 			f()
 		}
 	}
-	patience := realPatience
+	// A longer limit gets more, or it would end together with a shorter one inside it.
+	patience := realPatience + min(limit/20, time.Second)
 	if more := m.patience.Load(); more != nil {
 		patience += (*more)()
 	}

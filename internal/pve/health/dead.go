@@ -66,7 +66,7 @@ type symptoms struct {
 
 func symptomsOf(n Node, loads rrd, settled bool) symptoms {
 	s := symptoms{
-		shares: deadShares(string(n.answers.Text(sharesRead.Name))), pools: Local{node: n}.Pools(),
+		shares: deadShares(string(n.answers.Get(sharesRead.Name).Text)), pools: Local{node: n}.Pools(),
 		reported: map[string]int64{}, settled: settled && !loads.young[n.Hostname],
 	}
 	for id, nodes := range loads.storages {

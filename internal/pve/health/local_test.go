@@ -80,6 +80,8 @@ func TestAStorageIsCriticalOnlyIfDeadUnderAGuest(t *testing.T) {
 	}{
 		"it works":        {nil, false},
 		"it hangs":        {reads{"h_shares": hangs}, true},
+		"the read hangs":  {reads{"h_shares": "rc124|asked /mnt/pve/nas\nasked /b\n0 /b\n"}, true},
+		"it has answered": {reads{"h_shares": "rc124|asked /mnt/pve/nas\nasked /b\n0 /mnt/pve/nas\n"}, false},
 		"another hangs":   {reads{"h_shares": "137 /mnt/pve/na\n", "h_rrd": rows(200, 200)}, false},
 		"it is skipped":   {reads{"h_rrd": rows(5, 90)}, true},
 		"it is new":       {reads{"h_rrd": rows(5, now), "h_storage_time": fmt.Sprint(now - 5)}, false},

@@ -13,13 +13,14 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
-// sharesRead asks all mounted shares at once, and mounts nothing. It prints "STATUS PATH" for each, and stat's errors.
-// Its own limit lies far behind that for a share, or a slow node would hide which one hangs.
+// sharesRead asks all mounted shares at once, and mounts nothing. It prints "asked PATH" and later "STATUS PATH" for
+// each, and stat's errors. Its own limit lies far behind that for a share.
 var sharesRead = frame.Read{Name: "h_shares", Seconds: 30, Command: "sh -c " + shellescape.Quote(sharesScript)}
 
 var sharesScript = `while read -r source at kind rest; do
 	case $kind in nfs|nfs4|cifs|smb3|ceph|fuse.ceph*|fuse.glusterfs|fuse.sshfs|ocfs2|gfs2) ;; *) continue;; esac
 	case $at in *040*) at=$(printf '%s\n' "$at" | sed 's/\\040/ /g');; esac
+	printf 'asked %s\n' "$at"
 	(
 		timeout -s KILL ` + strconv.Itoa(storage.HangSeconds) + ` sh -c ` + shellescape.Quote(alone) + ` sh \
 			stat -f -c %T -- "$at" >/dev/null </dev/null
@@ -28,12 +29,14 @@ var sharesScript = `while read -r source at kind rest; do
 done </proc/mounts
 wait`
 
-// deadShares says what is wrong with shares, by their mount points.
+// deadShares says what is wrong with shares, by their mount points. The text may be that of a read that timed out.
 func deadShares(text string) map[string]string {
 	dead := map[string]string{}
 	for line := range strings.Lines(text) {
-		switch status, at, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " "); status {
-		case "124", "137":
+		status, at, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		delete(dead, at)
+		switch status {
+		case "asked", "124", "137":
 			dead[at] = fmt.Sprintf("does not respond within %d s", storage.HangSeconds)
 		case "1":
 			_, reason, _ := strings.Cut(text, "'"+at+"': ")
