@@ -30,15 +30,24 @@ type localCheck struct {
 	name, look string
 	read       frame.Read
 	judge      func(l Local, text string) []pve.Finding
+	cause      cause
 }
 
+// cause is where the findings of a check can come from.
+type cause int
+
+const (
+	anyNode cause = iota
+	ownNode
+)
+
 var localChecks = []localCheck{
-	{CheckZFS, "zpool status", zfsRead, Local.zfs},
-	{CheckRAID, "cat /proc/mdstat", raidRead, Local.raid},
-	{CheckMultipath, "multipath -ll", multipathRead, Local.multipath},
-	{CheckBonds, "cat /proc/net/bonding/*", bondsRead, Local.bonds},
-	{CheckShares, "cat /proc/mounts", sharesRead, Local.shares},
-	{CheckSSHD, "sshd -T", sshd.MigrationRead(), Local.migration},
+	{CheckZFS, "zpool status", zfsRead, Local.zfs, ownNode},
+	{CheckRAID, "cat /proc/mdstat", raidRead, Local.raid, ownNode},
+	{CheckMultipath, "multipath -ll", multipathRead, Local.multipath, ownNode},
+	{CheckBonds, "cat /proc/net/bonding/*", bondsRead, Local.bonds, anyNode},
+	{CheckShares, "cat /proc/mounts", sharesRead, Local.shares, anyNode},
+	{CheckSSHD, "sshd -T", sshd.MigrationRead(), Local.migration, anyNode},
 }
 
 // LocalChecks are the names of the checks of Local.Findings.
@@ -47,6 +56,11 @@ func LocalChecks() (names []string) {
 		names = append(names, c.name)
 	}
 	return names
+}
+
+// OfOwnNode reports whether a finding cannot come from another node's outage.
+func OfOwnNode(f pve.Finding) bool {
+	return slices.ContainsFunc(localChecks, func(c localCheck) bool { return c.name == f.Check && c.cause == ownNode })
 }
 
 // LocalReads are the reads whose answers LocalOf understands. Read includes them.

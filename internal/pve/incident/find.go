@@ -123,7 +123,7 @@ func (s search) followsFromOut(f pve.Finding) bool {
 		return marked && n.silent != ""
 	})
 	down := out || fallenSilent
-	return down && !slices.Contains([]string{health.CheckZFS, health.CheckRAID, health.CheckMultipath}, f.Check)
+	return down && !health.OfOwnNode(f)
 }
 
 // merged makes one incident of each series.
