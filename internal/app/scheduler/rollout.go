@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -181,20 +182,37 @@ func (w *worker) findIncidents(
 const elsewhereWithin = 2 * time.Minute
 
 // incidentsElsewhere are those of the other clusters that have begun the round of a run that is under way.
-func (w *worker) incidentsElsewhere(ctx context.Context) []incident.Incident {
+func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, error) {
 	ctx, cancel := context.WithTimeout(ctx, elsewhereWithin)
 	defer cancel()
 	r := w.readBoards(ctx, w.members)
 	me := r[w.place()]
-	begun := lists.Filter(r, func(m schedule.Member) bool {
-		return m.Unread == "" && m.Cluster != me.Cluster && m.Round.Number == me.Round.Number
-	})
-	return slices.Concat(wait.All(begun, maxConnections, func(m schedule.Member) []incident.Incident {
+	type look struct {
+		found []incident.Incident
+		err   error
+	}
+	others := lists.Filter(r, func(m schedule.Member) bool { return m.Cluster != me.Cluster })
+	looks := wait.All(others, maxConnections, func(m schedule.Member) look {
+		if m.Unread != "" {
+			return look{err: errors.New(m.Unread)}
+		}
+		if m.Round.Number != me.Round.Number {
+			return look{}
+		}
 		other := w.worker(m.Schedule, nil)
 		defer other.board.close()
-		_, _ = other.findIncidents(ctx, r, &m, true) // silence holds only those that have not begun
-		return m.Against(me)
-	})...)
+		_, err := other.findIncidents(ctx, r, &m, true)
+		return look{m.Against(me), err}
+	})
+	var found []incident.Incident
+	var unread []error
+	for i, l := range looks {
+		found = append(found, l.found...)
+		if l.err != nil {
+			unread = append(unread, fmt.Errorf("cluster %s: %w", others[i].Cluster, l.err))
+		}
+	}
+	return found, errors.Join(unread...)
 }
 
 // unwell says what pxrun status finds wrong with a cluster. It leaves out readings, so that it stays the same while

@@ -101,7 +101,7 @@ func (w *Watch) BeforeChange(ctx context.Context, t module.Target, host string) 
 	if t.Block() != nil && slices.Contains(w.finish, host) {
 		return nil
 	}
-	w.elsewhere = incident.Elsewhere(ctx)
+	w.lookElsewhere(ctx, t)
 	if err := w.look(ctx, t); err != nil {
 		return err
 	}
@@ -196,6 +196,15 @@ func (w *Watch) halfDone(t module.Target) []string {
 	})
 }
 
+// lookElsewhere asks the other clusters of a round. A silent one does not stop a run: no cluster needs another.
+func (w *Watch) lookElsewhere(ctx context.Context, t module.Target) {
+	found, err := incident.Elsewhere(ctx)
+	if err != nil {
+		t.Warn("", "an incident on another cluster would not be seen: "+err.Error())
+	}
+	w.elsewhere = found
+}
+
 // judge brings the record up to the last reading.
 func (w *Watch) judge(t module.Target, lasted bool) {
 	found := incident.Find(w.record.Mark, w.reading, incident.Run{Upgrading: true, Out: w.out(t)})
@@ -228,7 +237,7 @@ func (w *Watch) settle(ctx context.Context, t module.Target) error {
 			return err
 		}
 		if len(w.elsewhere) > 0 {
-			w.elsewhere = incident.Elsewhere(ctx)
+			w.lookElsewhere(ctx, t)
 		}
 		if err := w.look(ctx, t); err != nil {
 			return err

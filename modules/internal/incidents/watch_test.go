@@ -1,6 +1,7 @@
 package incidents
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -102,5 +103,21 @@ func TestAResetBindsEveryLaterWatchUntilItIsAccepted(t *testing.T) {
 		require.NoError(t, New([]string{"boot:pve3"}, nil).BeforeChange(ctx, tgt, "pve2"))
 		require.NoError(t, New(nil, nil).End(ctx, tgt, watch.Complete))
 		tgt.Must("pve2", "test ! -e "+file)
+	})
+}
+
+func TestAnotherClusterStopsARunByAnIncidentAndNotBySilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labkit.New(t, 3, nil)
+		tgt.Form()
+		beside := func(err error, found ...incident.Incident) context.Context {
+			return incident.WithElsewhere(t.Context(), func(context.Context) ([]incident.Incident, error) { return found, err })
+		}
+		require.NoError(t, New(nil, nil).BeforeChange(beside(errors.New("cluster b: silent")), tgt, "pve1"))
+		require.Contains(t, fmt.Sprint(tgt.Warnings()), "cluster b: silent")
+
+		crash := incident.Incident{Name: "crash:b1:vm100@1", Kind: incident.Crash, Node: "b1", What: "vm 100 crashed"}
+		require.ErrorContains(t, New(nil, nil).BeforeChange(beside(nil, crash), tgt, "pve1"), crash.What)
+		require.ErrorContains(t, New(nil, nil).BeforeChange(t.Context(), tgt, "pve1"), crash.What, "after a takeover")
 	})
 }
