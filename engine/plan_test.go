@@ -353,3 +353,8 @@ func TestChangesOfItemsHaveIDsOfTheirOwn(t *testing.T) {
 	}
 	require.Equal(t, []string{"a/k[x]", "a/k[y]"}, ids)
 }
+
+func TestAPlanWithARefusedBlockIsNotEmpty(t *testing.T) {
+	require.True(t, (&engine.Plan{Blocks: []engine.BlockPlan{{}}}).Empty())
+	require.False(t, (&engine.Plan{Blocks: []engine.BlockPlan{{Error: "an incident"}}}).Empty())
+}

@@ -1,14 +1,19 @@
 package upgrade
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/stretchr/testify/require"
 )
 
@@ -217,5 +222,32 @@ func TestTheLastOrderForAGuest(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, want, order, tasks)
 		}
+	})
+}
+
+func TestAGuestThatRebootsOnItsWayHomeArrives(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := oneGuest(t, "", false)
+		changes, err := tgt.Plan(drainModule(), restartAndReturn)
+		require.NoError(t, err)
+		require.NoError(t, tgt.Apply(changes))
+		changes, err = tgt.Plan(release(), "")
+		require.NoError(t, err)
+		host := tgt.Lab.Guests().Where(100)[0]
+		var met atomic.Bool
+		tgt.Lab.Machine(host).BeforeExec(func(_ context.Context, p *machine.Proc) (int, bool) {
+			if p.Argv[0] != "qm" && p.Argv[0] != "pvesh" {
+				return 0, false
+			}
+			if !strings.Contains(strings.Join(p.Argv, " "), "migrate") || p.Argv[1] == "get" || met.Swap(true) {
+				return 0, false
+			}
+			tgt.Must(host, "qm reboot 100; sleep 5")
+			return p.Fail(255, "can't lock file '/var/lock/qemu-server/lock-100.conf' - got timeout"), true
+		})
+		require.NoError(t, tgt.Apply(changes))
+		require.Contains(t, fmt.Sprint(tgt.Warnings()), "restarted during its migration")
+		require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(100))
 	})
 }
