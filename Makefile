@@ -31,7 +31,7 @@ LAB_MODULES = $(call having,labkit\.,'modules/*_test.go')
 export GOFLAGS := $(GOFLAGS) -gcflags=all=-dwarf=false
 # Checks compile pxrun's own code without inlining, which saves a quarter of the time. The lab needs it to be fast.
 NO_INLINING := '-gcflags=github.com/pxrun/pxrun/...=-l -dwarf=false' -gcflags=github.com/pxrun/pxrun/lab/...=-dwarf=false
-quick test scenarios race e2e accept mutants lint generate api verify: GOFLAGS += $(NO_INLINING)
+quick test scenarios race e2e e2e-vm accept mutants lint generate api verify: GOFLAGS += $(NO_INLINING)
 PLAIN := CGO_ENABLED=0 GOGC=800 GOMEMLIMIT=1GiB
 TEST  := test -vet=off $(TESTFLAGS)
 # Most tests wait for simulated nodes, so more of them run at once than there are processors.
@@ -66,7 +66,7 @@ EXPECTED := SC2034,SC2154,SC1007,SC1010,SC1090,SC2045,SC2046,SC2125,SC2254
 PLAIN_SINCE := 42e63911
 
 .DEFAULT_GOAL := help
-.PHONY: help build package quick test scenarios race mutants soak lint fmt fuzz lab docs generate api verify cover bench e2e accept demo demo-night picture clean
+.PHONY: help build package quick test scenarios race mutants soak lint fmt fuzz lab docs generate api verify cover bench e2e e2e-vm accept demo demo-night picture clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -159,6 +159,9 @@ bench: build ## measure pxrun against plain SSH clients and Ansible on this mach
 
 e2e: ## tests against real sshd and Debian in network namespaces; needs root
 	$(PLAIN) $(GO) $(TEST) -count=1 -parallel 4 -timeout 1h -tags e2e ./test/e2e/...
+
+e2e-vm: ## tests against a real kernel, ZFS and boot loaders in an emulated machine; needs root; takes ONLY=REGEX
+	$(PLAIN) $(GO) -C test/kinds $(TEST) -count=1 -v -timeout 3h -tags e2e -run '^TestOnARealKernel$$/$(ONLY)'
 
 accept: ## run the acceptance scripts on the lab, or with NODE=root@ADDRESS on a disposable cluster; takes ONLY=REGEX
 	$(PLAIN) $(GO) -C test/kinds $(TEST) -count=1 -v -parallel 8 -timeout 12h -run '^TestKinds$$/$(ONLY)' -args -node='$(NODE)'

@@ -55,11 +55,13 @@ type Bonds struct {
 	configured []Bond // by the interfaces file
 	down       map[string]bool
 	failures   map[string]int
+	active     map[string]string // by bond
 }
 
 // InstallBonds makes a machine's bonds visible where the kernel shows them: /proc/net/bonding and /sys/class/net.
 func InstallBonds(m *machine.Machine, list []Bond) (*Bonds, error) {
 	b := &Bonds{m: m, list: list, down: map[string]bool{}, failures: map[string]int{}}
+	b.elect()
 	var failed error
 	card := func(name string, speed int) {
 		dir := "/sys/class/net/" + name
@@ -91,12 +93,27 @@ func (b *Bonds) SetDown(member string, down bool) error {
 		b.failures[member]++
 	}
 	b.down[member] = down
+	b.elect()
 	b.mu.Unlock()
 	state := "up"
 	if down {
 		state = "down"
 	}
 	return b.m.FS.WriteFile("/sys/class/net/"+member+"/operstate", []byte(state+"\n"), 0o644)
+}
+
+// elect gives each bond its active member. One that has taken over stays when the other's cable is back.
+func (b *Bonds) elect() {
+	active := map[string]string{}
+	for _, bond := range slices.Concat(b.list, b.configured) {
+		for _, member := range bond.Members {
+			preferred := active[bond.Name] == "" || member == b.active[bond.Name]
+			if preferred && !b.down[member] {
+				active[bond.Name] = member
+			}
+		}
+	}
+	b.active = active
 }
 
 func (b *Bonds) unplugged(nic string) bool {
@@ -110,6 +127,7 @@ func (b *Bonds) configure(list []Bond) {
 	b.mu.Lock()
 	old := b.configured
 	b.configured = list
+	b.elect()
 	b.mu.Unlock()
 	for _, bond := range old {
 		b.m.ProcFile("/net/bonding/"+bond.Name, nil)
@@ -135,10 +153,7 @@ func (b *Bonds) show(bond Bond) string {
 	case "802.3ad", "balance-xor":
 		out.WriteString("Transmit Hash Policy: layer2+3 (2)\n")
 	case "active-backup":
-		active := "None"
-		if len(up) > 0 {
-			active = up[0]
-		}
+		active := cmp.Or(b.active[bond.Name], "None")
 		fmt.Fprintf(&out, "Primary Slave: None\nCurrently Active Slave: %s\n", active)
 	}
 	fmt.Fprintf(&out, "MII Status: %s\nMII Polling Interval (ms): 100\nUp Delay (ms): 0\nDown Delay (ms): 0\nPeer Notification Delay (ms): 0\n", status(len(up) == 0))

@@ -44,19 +44,6 @@ func localApt(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// debianMirror is the first of this machine's sources that has main of a release of Debian.
-func debianMirror(t *testing.T) string {
-	t.Helper()
-	for line := range strings.Lines(localApt(t, "indextargets", "--no-release-info", "--format", "$(RELEASE) $(REPO_URI)", "Component: main")) {
-		suite, uri, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if slices.Contains(suites, suite) && strings.Contains(uri, "debian") {
-			return uri
-		}
-	}
-	require.FailNow(t, "this test needs a mirror of Debian among apt's sources")
-	return ""
-}
-
 // fetchArchive downloads today's list of a suite. It changes nothing of this machine's apt.
 func fetchArchive(t *testing.T, mirror, suite string) archive {
 	t.Helper()

@@ -8,12 +8,12 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/gofrs/flock"
+	"github.com/pxrun/pxrun/test/internal/debian"
 )
 
 // land is where the hosts of all tests live.
@@ -35,8 +35,8 @@ func run(m *testing.M) (status int, err error) {
 	if os.Geteuid() != 0 {
 		return 0, fmt.Errorf("these tests make namespaces and mounts: run them as root")
 	}
-	if missing := missingPackages(); len(missing) > 0 {
-		return 0, fmt.Errorf("these tests need more of Debian's packages: apt-get install %s", strings.Join(missing, " "))
+	if err := debian.Require(context.Background(), packageNames()); err != nil {
+		return 0, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
@@ -63,17 +63,7 @@ func run(m *testing.M) (status int, err error) {
 //go:embed packages.txt
 var packageList string
 
-// missingPackages are those of packages.txt that this machine lacks.
-func missingPackages() (missing []string) {
-	for line := range strings.Lines(packageList) {
-		name, _, _ := strings.Cut(strings.TrimSpace(line), "#")
-		if name == "" {
-			continue
-		}
-		status, err := exec.CommandContext(context.Background(), "dpkg-query", "-W", "-f", "${Status}", name).Output() //nolint:gosec // a name of the list
-		if err != nil || !strings.HasSuffix(string(status), "ok installed") {
-			missing = append(missing, name)
-		}
-	}
-	return missing
+func packageNames() []string {
+	_, names, _ := strings.Cut(packageList, "\n") // the first line is a comment
+	return strings.Fields(names)
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/test/internal/debian"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -32,7 +33,8 @@ type eight struct {
 
 func newEight(t *testing.T) eight {
 	t.Helper()
-	mirror := debianMirror(t)
+	mirror, err := debian.Mirror(t.Context())
+	require.NoError(t, err)
 	old, next := fetchArchive(t, mirror, "bookworm"), fetchArchive(t, mirror, "trixie")
 	asked := slices.Concat(installerPackages, old.withPriority("required", "important", "standard"))
 	asked = slices.DeleteFunc(asked, func(name string) bool { return name == "ifupdown" || name == "systemd-timesyncd" })

@@ -95,7 +95,7 @@ func needsOf(archive *txtar.Archive) (wanted []string) {
 
 // tell carries a script out.
 func tell(ctx context.Context, site *site, archive *txtar.Archive) {
-	s, at := story{site: site}, ""
+	s, at := story{site: site, fewImports: site.real != nil}, ""
 	defer func() {
 		if s.t.Failed() {
 			s.t.Log("in section", at)
@@ -117,6 +117,7 @@ type story struct {
 	*site
 	base, lock string
 	last       string // the tasks of the last step that was applied
+	fewImports bool   // only in steps that expect something of the import
 }
 
 func (s *story) section(name, text string) {
@@ -246,7 +247,8 @@ func (s *story) imported(step string) {
 	args := []string{"import", s.named("root@192.0.2.11"), "--guests", "--force", "-o", file}
 	if s.real == nil {
 		args = append(args, "--identity", s.key())
-	} else if !strings.Contains(step, "# import: ") {
+	}
+	if s.fewImports && !strings.Contains(step, "# import: ") {
 		return
 	}
 	s.expect(0, args...)

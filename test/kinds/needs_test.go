@@ -158,7 +158,12 @@ var implied = map[string]string{
 // newSiteFor builds a lab that has what a script needs.
 func newSiteFor(t *testing.T, wanted []string) *site {
 	t.Helper()
-	nodes := 2
+	return newFittedSite(t, 2, wanted, func(*lab.Spec, *lab.Formed) {})
+}
+
+// newFittedSite adds what a script needs to a lab that has at least some nodes, and a base.
+func newFittedSite(t *testing.T, nodes int, wanted []string, base fitting) *site {
+	t.Helper()
 	for _, name := range wanted {
 		_, known := needs[name]
 		require.True(t, known || strings.HasPrefix(name, "lab: "), "there is no need %q", name)
@@ -166,6 +171,7 @@ func newSiteFor(t *testing.T, wanted []string) *site {
 	}
 	var hosts []lab.HostSpec
 	s := newSiteWith(t, 0, nodes, func(spec *lab.Spec, f *lab.Formed) {
+		base(spec, f)
 		for _, name := range wanted {
 			if form := needs[name].form; form != nil {
 				form(spec, f)

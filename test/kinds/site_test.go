@@ -60,6 +60,7 @@ type site struct {
 	t         testing.TB
 	lab       *lab.Lab
 	real      *realCluster      // in place of the lab
+	emulated  emulated          // in place of the lab
 	names     map[string]string // those of the real cluster, by the lab's
 	dir, home string
 	inventory string
@@ -70,6 +71,12 @@ type site struct {
 	signals   chan<- os.Signal // of the command that runs
 	pipes     conc.WaitGroup
 	sent      testkit.Transcript // the notifications
+}
+
+// emulated is a machine with a real kernel, in a network of its own.
+type emulated interface {
+	Run(ctx context.Context, script string) (string, error)
+	Dial(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // newSite forms the cluster. pve1 has the stopped VMs 100 and 101.
@@ -188,6 +195,9 @@ func (s *site) dial(ctx context.Context, network, address string) (net.Conn, err
 	if s.real != nil {
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
+	if s.emulated != nil {
+		return s.emulated.Dial(ctx, network, address)
+	}
 	return labkit.Connect(s.lab, address, time.Millisecond, &s.pipes)
 }
 
@@ -201,6 +211,11 @@ func (s *site) shellOn(node, script string) string {
 	s.t.Helper()
 	if s.real != nil {
 		out, err := s.real.exec(s.named(node), script)
+		require.NoError(s.t, err, script)
+		return out
+	}
+	if s.emulated != nil {
+		out, err := s.emulated.Run(s.t.Context(), script)
 		require.NoError(s.t, err, script)
 		return out
 	}
