@@ -31,7 +31,7 @@ LAB_MODULES = $(call having,labkit\.,'modules/*_test.go')
 export GOFLAGS := $(GOFLAGS) -gcflags=all=-dwarf=false
 # Checks compile pxrun's own code without inlining, which saves a quarter of the time. The lab needs it to be fast.
 NO_INLINING := '-gcflags=github.com/pxrun/pxrun/...=-l -dwarf=false' -gcflags=github.com/pxrun/pxrun/lab/...=-dwarf=false
-quick test scenarios race e2e e2e-vm accept mutants lint generate api verify: GOFLAGS += $(NO_INLINING)
+quick test stories simulations race e2e e2e-vm accept mutants lint generate api verify: GOFLAGS += $(NO_INLINING)
 PLAIN := CGO_ENABLED=0 GOGC=800 GOMEMLIMIT=1GiB
 TEST  := test -vet=off $(TESTFLAGS)
 # Most tests wait for simulated nodes, so more of them run at once than there are processors.
@@ -39,10 +39,14 @@ TEST  := test -vet=off $(TESTFLAGS)
 MANY  := -short -p 4 -parallel 8 -timeout 1h
 CHECK := $(PLAIN) $(GO) $(TEST) $(MANY)
 
-# Where goroutines share state. The race detector needs a C compiler, and a program with it sleeps a second before it ends, unless told not to. Scripts that
-# run into their limits have one goroutine, and take the detector a minute.
+# Where goroutines share state. The race detector needs a C compiler, and a program with it sleeps a second before it ends, unless told not to.
 CONCURRENT := ./engine/... ./internal/remote/... ./internal/pve/lease ./lua/... \
   ./internal/app/journal ./internal/app/records ./internal/app/server/... ./internal/app/scheduler ./internal/app/controller
+# These have one goroutine, and take the detector minutes.
+SEQUENTIAL := TestRunawaysEndAtTheirLimit|TestGeneratedPrograms|TestSyntaxThatNests|TestWhatIsCharged|TestWrongArguments
+# Ciphers and hashes share nothing, and are many times slower with the detector.
+ARITHMETIC := crypto/internal/fips140/edwards25519/field crypto/internal/fips140/mlkem golang.org/x/crypto/blowfish
+UNWATCHED := $(foreach packages,$(ARITHMETIC),'-gcflags=$(packages)=-race=false -dwarf=false')
 # Most of the scheduler and the controller runs only in stories.
 CONCURRENT_STORIES := TestOneFiringIsOneRun|TestLaterWavesInstallWhat|TestATakeoverDoesNotRepeat|TestAScheduledRunCanBe|TestAnUpgradeByHandGoesOn
 # Tests with the detector get one processor each (-cpu 1). Go 1.26 runs all timers of a synctest bubble in one context of the detector,
@@ -66,7 +70,7 @@ EXPECTED := SC2034,SC2154,SC1007,SC1010,SC1090,SC2045,SC2046,SC2125,SC2254
 PLAIN_SINCE := 42e63911
 
 .DEFAULT_GOAL := help
-.PHONY: help build package quick test scenarios race mutants soak lint fmt fuzz lab docs generate api verify cover bench e2e e2e-vm accept demo demo-night picture clean
+.PHONY: help build package quick test scenarios stories simulations race mutants soak lint fmt fuzz lab docs generate api verify cover bench e2e e2e-vm accept demo demo-night picture clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -80,7 +84,7 @@ package: ## build a .deb, an archive and checksums in dist/; takes GOARCH, GOOS,
 	@rm dist/pxrun
 
 # Property tests draw the same inputs each time. `make soak` draws new ones.
-quick test scenarios race mutants: export RAPID_SEED ?= 1
+quick test stories simulations race mutants: export RAPID_SEED ?= 1
 
 quick: ## run the tests that start no lab
 	@PXRUN_TEST_QUICK=1 $(CHECK) -skip '^TestScenario' $(filter-out $(STORIES) ./lab% %/labsite %/testbench %/labkit %/sshx,$(ALL))
@@ -94,14 +98,18 @@ else
 	$(CHECK) -run $(MAIN) $(STORIES) && [ -z "$$failed" ]
 endif
 
-scenarios: ## run all other stories on the lab
+scenarios: stories simulations ## run all other stories on the lab
+
+stories:
 	@$(CHECK) -skip $(MAIN) ./cli $(LAB_MODULES) || failed=1; \
-	$(CHECK) -skip $(MAIN) -p 2 -parallel $$(getconf _NPROCESSORS_ONLN) $(SIMULATED) || failed=1; \
 	$(CHECK) -run '^TestScenario' $(filter-out $(STORIES) $(LAB_MODULES),$(call having,^func TestScenario,'*_test.go')) && [ -z "$$failed" ]
 
+simulations:
+	@$(CHECK) -skip $(MAIN) -p 1 -parallel $$(getconf _NPROCESSORS_ONLN) $(SIMULATED)
+
 race: ## run the quick tests of what has goroutines, with the race detector
-	$(RACE) $(GO) $(TEST) -race -cpu 1 $(MANY) -skip TestRunawaysEndAtTheirLimit $(CONCURRENT)
-	$(RACE) $(GO) $(TEST) -race -cpu 1 $(MANY) -run '$(CONCURRENT_STORIES)' ./test/night
+	$(RACE) $(GO) $(TEST) -race $(UNWATCHED) -cpu 1 $(MANY) -skip '$(SEQUENTIAL)' $(CONCURRENT)
+	$(RACE) $(GO) $(TEST) -race $(UNWATCHED) -cpu 1 $(MANY) -run '$(CONCURRENT_STORIES)' ./test/night
 
 mutants: ## remove each listed safeguard in turn, and want a test of its package to fail; takes TOPICS
 	$(PLAIN) $(GO) run ./tools/mutants $(TOPICS)

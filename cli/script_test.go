@@ -69,6 +69,7 @@ func runScripts(t *testing.T, dir string) {
 			env.Setenv("HOME", home)
 			env.Setenv("LC_ALL", "C.UTF-8")
 			env.Setenv("TERM", "xterm")
+			env.Setenv("GOGC", os.Getenv("GOGC"))
 			env.Setenv(swiftEnv, swift())
 			env.Setenv(raceEnv, os.Getenv(raceEnv))
 			env.Defer(func() { endLabs(state) })
