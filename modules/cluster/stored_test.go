@@ -3,6 +3,7 @@ package cluster
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/testkit/storedkit"
 	"github.com/stretchr/testify/require"
 )
@@ -19,4 +20,9 @@ func TestStoredReplacement(t *testing.T) {
 		storedkit.Kept(t, text, record)
 		require.Equal(t, older, record.AllowOlder)
 	}
+}
+
+func TestStoredQDeviceNote(t *testing.T) {
+	require.Equal(t, "/etc/pve/priv/pxrun-qdevice.json", pve.QDeviceNote)
+	require.Equal(t, "192.0.2.9", noteOf([]pve.NodeState{{}, {QDeviceNote: []byte(`{"host":"192.0.2.9"}`)}}))
 }

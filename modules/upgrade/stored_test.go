@@ -24,3 +24,18 @@ func TestStoredLedgers(t *testing.T) {
 		storedkit.Kept(t, text, l)
 	}
 }
+
+// As 71955214 stores them.
+func TestStoredNotes(t *testing.T) {
+	host := storedkit.NewHost(t, storedkit.Files{
+		"/var/lib/pxrun/reboot":     "run 01RUN\nboot_id b1\nkernel 6.14.8-2-pve\nexpect 6.17.4-1-pve\nat 1795309323\n",
+		"/var/lib/pxrun/kernel-pin": "boot_id b1\nold 6.14.8-2-pve\nnew 6.17.4-1-pve\nbefore \n",
+		"/var/lib/pxrun/handover":   "01RUN\n",
+	})
+	sent, pins := parseNotes(host.Output(notesProbe))
+	require.Equal(t, &sentNote{Run: "01RUN", BootID: "b1", Kernel: "6.14.8-2-pve", Expect: "6.17.4-1-pve", At: "1795309323"}, sent)
+	require.Equal(t, &pinNote{BootID: "b1", Old: "6.14.8-2-pve", New: "6.17.4-1-pve"}, pins)
+	heldBy, _, err := readHandover(t.Context(), host.Target(), "pve1")
+	require.NoError(t, err)
+	require.Equal(t, "01RUN", heldBy)
+}
