@@ -194,10 +194,20 @@ announce() {
 	timeout -k 1 40 python3 -c "$neighbours" announce $(awk '$1 == "addr" { print $4 }' before) >/dev/null 2>&1 &
 }
 
+# ifupdown2 exits with 89 while another has its lock: that of a person, or one that was killed and has not ended yet.
+reload() {
+	tries=0
+	until ifreload -a; do
+		code=$?
+		[ $code = 89 ] && [ $((tries += 1)) -lt 20 ] || return $code
+		sleep 1
+	done
+}
+
 # The HA watchdog does not wait for a slow reload, so the kernel is also corrected while one goes on.
 restore() {
 	rm -f reloaded
-	{ ifreload -a; echo $? >reloaded; } &
+	{ reload; echo $? >reloaded; } &
 	waited=0
 	until [ -s reloaded ] || [ $((waited += 1)) -gt 60 ]; do sleep 0.1; done
 	[ -s reloaded ] || { mend; announce; }

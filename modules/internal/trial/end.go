@@ -28,9 +28,9 @@ func (r *run) guarded() []*node {
 	return slices.DeleteFunc(slices.Clone(r.nodes), func(n *node) bool { return !n.started })
 }
 
-// conclude waits for the end of all guards, and reports what they did. A confirmation whose answer was lost may have counted.
-func (r *run) conclude(ctx context.Context, failure error) error {
-	err := r.until(ctx, "the guard has finished", r.Within+revertTime, func(ctx context.Context) error {
+// awaitGuards waits longer for a revert that is known to be running. One in /etc/pve may wait for quorum for ever.
+func (r *run) awaitGuards(ctx context.Context) error {
+	finished := func(ctx context.Context) error {
 		return each(r.guarded(), func(n *node) error {
 			if n.status.over() {
 				return nil
@@ -40,7 +40,18 @@ func (r *run) conclude(ctx context.Context, failure error) error {
 			}
 			return fmt.Errorf("%s: the guard is %s", n.name, n.status.State)
 		})
-	})
+	}
+	err := r.until(ctx, "the guard has finished", r.Within+revertTime, finished)
+	slow := !r.shared() && r.nodes[0].status.State == reverting
+	if slow && ctx.Err() == nil {
+		return r.until(ctx, "the slow revert has finished", slowRevertTime, finished)
+	}
+	return err
+}
+
+// conclude waits for the end of all guards, and reports what they did. A confirmation whose answer was lost may have counted.
+func (r *run) conclude(ctx context.Context, failure error) error {
+	err := r.awaitGuards(ctx)
 	stays := r.confirmed || r.nodes[0].status.State == kept
 	r.reconnect(ctx, stays)
 	switch {

@@ -20,9 +20,16 @@ because() { [ -s why ] || echo "$1" >why; }
 clock() { read -r now _ </proc/uptime; now=${now%.*}; }
 is_open() { [ "$(readlink "$root/open")" = "$id" ]; }
 
+# limited SECONDS COMMAND kills all processes of the command at once. A SIGTERM would end only the shell, and timeout
+# with it: a program that catches the signal, as ifreload does, would live on with its lock.
+limited() { timeout -s KILL "$@" </dev/null; }
 # bounded SECONDS FUNCTION runs what may hang in /etc/pve.
-bounded() { timeout -k 1 "$1" sh "$dir/guard" "$2" >>log 2>&1 </dev/null; }
-hook() { timeout -k 2 "$1" sh -e "$2" >>log 2>&1 </dev/null; }
+bounded() { limited "$1" sh "$dir/guard" "$2" >>log 2>&1; }
+hook() {
+	limited "$1" sh -e "$2" >>log 2>&1 && return
+	[ $? != 137 ] || echo "$2 was killed; it may take $1 s" >>log
+	return 1
+}
 
 # "each FUNCTION VERSION" of the settings calls these with a version (old or new), a number and a path.
 same() { if [ -e "$1.$2" ]; then cmp -s "$1.$2" "$3"; else [ ! -e "$3" ]; fi; }
@@ -142,8 +149,9 @@ watch() {
 }
 
 rescue() { [ -n "$rescued" ] || { hook 20 rescue && rescued=1; }; }
-restore() { hook 60 restore || hook 60 restore; }
-differences() { timeout -k 1 10 sh snapshot compare 2>/dev/null </dev/null || echo "the running state cannot be read"; }
+# The first attempt may hang by chance. The second has time for a node that is slow.
+restore() { hook 60 restore || hook 300 restore; }
+differences() { limited 10 sh snapshot compare 2>/dev/null || echo "the running state cannot be read"; }
 
 # settle succeeds once the files of /etc/pve are final. Only a node that can write has a current view of them.
 settle() {

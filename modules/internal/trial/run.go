@@ -18,6 +18,8 @@ import (
 const (
 	// revertTime is what a revert may take beyond the deadline.
 	revertTime = 90 * time.Second
+	// slowRevertTime is added for a guard that says that it is still reverting. It covers both attempts of guard.sh.
+	slowRevertTime = 6 * time.Minute
 	// loginsTime is how long new logins may fail on nodes that have reported the change.
 	loginsTime = 15 * time.Second
 	pollEvery  = 500 * time.Millisecond

@@ -63,6 +63,11 @@ func TestABadChangeIsRevertedBeforeTheWatchdogFires(t *testing.T) {
 			trial.Activate += "; echo half-way; exit 3"
 			return trial
 		}, "exit status 3 (half-way)"},
+		"slow revert": {1, func(b *bench) Trial {
+			trial := b.network(wrongAddress)
+			trial.Restore += "; sleep 200"
+			return trial
+		}, "no confirmation arrived"},
 		"reload hangs": {2, func(b *bench) Trial {
 			trial := b.network(noLinks)
 			trial.Activate += "; sleep 100; touch /root/late"
