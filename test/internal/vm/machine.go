@@ -102,6 +102,7 @@ func Attach(ctx context.Context, dir string) (*Machine, error) {
 }
 
 func launch(ctx context.Context, dir string, more ...string) (*Machine, error) {
+	ctx = context.WithoutCancel(ctx) // Stop ends it
 	cmd := child(ctx, dir, "sh", slices.Concat([]string{"-ec", wiring() + "\nexec \"$@\"", "sh"}, hardware(), more)...)
 	cmd.SysProcAttr.Cloneflags = syscall.CLONE_NEWNET
 	var complaint strings.Builder

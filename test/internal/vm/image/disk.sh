@@ -23,6 +23,7 @@ for card in nic0 nic1 nic2 nic3 nic4 nas0 far3 far4; do
 	number=$((number + 1))
 done
 printf '[Match]\nOriginalName=*\n[Link]\nMACAddressPolicy=none\n' >/etc/systemd/network/98-virtual.link
+python3 -m compileall -q /usr/share/ifupdown2
 mkdir -p /etc/network/ifupdown2/policy.d
 echo '{"bridge": {"module_globals": {"bridge_set_static_mac_from_port": "yes"}}}' \
 	>/etc/network/ifupdown2/policy.d/mac.json
@@ -69,8 +70,8 @@ for name in gpt-auto ssh sysv getty hibernate-resume tpm2 debug run system-updat
 	ln -s /dev/null /etc/systemd/system-generators/systemd-$name-generator
 done
 
-# This menu serves until the machine has run update-grub.
-arguments='console=ttyS0 mitigations=off no_timer_check cryptomgr.notests'
+# With random addresses, QEMU would translate a program anew each time that it starts.
+arguments='console=ttyS0 norandmaps mitigations=off init_on_alloc=0 apparmor=0 audit=0 no_timer_check cryptomgr.notests'
 cat >/etc/default/grub <<END
 GRUB_DEFAULT=0
 GRUB_TIMEOUT=0
@@ -80,6 +81,7 @@ GRUB_CMDLINE_LINUX="$arguments"
 END
 mkdir -p /boot/grub
 cp -r /usr/lib/grub/x86_64-efi /boot/grub
+# This menu serves until the machine has run update-grub.
 printf 'linux %s root=/dev/vda2 ro %s quiet\ninitrd %s\nboot\n' /boot/vmlinuz-* "$arguments" /boot/initrd.img-* \
 	>/boot/grub/grub.cfg
 grub-mkimage -O x86_64-efi -p '(,gpt2)/boot/grub' -o /BOOTX64.EFI part_gpt ext2 fat
