@@ -156,6 +156,8 @@ func TestUnitsFromFiles(t *testing.T) {
 		m := newWorld(t, "pve1").machines[0]
 		check(t, m, []step{
 			{"printf '[Service]\\nType=oneshot\\nExecStart=/bin/sh -c \"echo ran >/tmp/ran\"\\n[Install]\\nWantedBy=multi-user.target\\n' >/etc/systemd/system/mine.service; systemctl daemon-reload; systemctl enable --now mine 2>/dev/null; cat /tmp/ran; systemctl is-active mine", "ran\nactive\n", 0},
+			{"timeout 1 sh -c '(sleep 3; echo late) & wait'; echo $?; sleep 5", "124\n", 0},
+			{`timeout -k 1 1 sh -c '(trap "" TERM; sleep 3; echo left) & wait'; echo $?; sleep 5`, "124\nleft\n", 0},
 			{"printf '[Service]\\nExecStart=/no/such/program\\n' >/etc/systemd/system/bad.service; systemctl daemon-reload; systemctl start bad 2>/dev/null; echo $?; systemctl is-active bad", "1\nfailed\n", 3},
 		})
 	})

@@ -67,7 +67,7 @@ func (p *Proc) sizeOf(at string) (size, used int64) {
 	return size, used
 }
 
-func runDf(_ context.Context, p *Proc) int {
+func runDf(ctx context.Context, p *Proc) int {
 	opts, paths, ok := p.getopt("PhkB:TaiHl t:x:", "portability=P", "human-readable=h", "block-size=B", "print-type=T", "output=", "type=t", "exclude-type=x", "all=a", "local=l")
 	if !ok {
 		return 1
@@ -117,6 +117,12 @@ func runDf(_ context.Context, p *Proc) int {
 		rows[0] = append(rows[0], heads[c])
 	}
 	for _, at := range mounts {
+		if opts.has("l") && p.Machine.isShare(at) {
+			continue
+		}
+		if !p.awaitShare(ctx, at) {
+			return 1
+		}
 		size, used := p.sizeOf(at)
 		percent := "0%"
 		if size > 0 {
@@ -243,9 +249,9 @@ func runFindmnt(_ context.Context, p *Proc) int {
 	return 0
 }
 
-func runMountpoint(_ context.Context, p *Proc) int {
+func runMountpoint(ctx context.Context, p *Proc) int {
 	opts, rest, ok := p.getopt("qd", "quiet=q")
-	if !ok || len(rest) != 1 {
+	if !ok || len(rest) != 1 || !p.awaitShare(ctx, rest[0]) {
 		return 1
 	}
 	is := p.Machine.FS.Mounted(vfs.Clean(p.Dir, rest[0])) != nil

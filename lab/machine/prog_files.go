@@ -23,8 +23,6 @@ func filePrograms() map[string]Program {
 	}
 }
 
-func runSync(context.Context, *Proc) int { return 0 }
-
 func runMkdir(_ context.Context, p *Proc) int {
 	opts, paths, ok := p.getopt("pm:v", "parents=p", "mode=m")
 	if !ok {

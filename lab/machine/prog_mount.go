@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/lab/vfs"
 )
@@ -50,8 +51,8 @@ func Mount(_ context.Context, p *Proc) int {
 }
 
 // Umount is umount(8), for what Mount has mounted.
-func Umount(_ context.Context, p *Proc) int {
-	_, rest, ok := p.getopt("", "no-canonicalize", "internal-only")
+func Umount(ctx context.Context, p *Proc) int {
+	_, rest, ok := p.getopt("", "no-canonicalize", "internal-only", "lazy", "no-mtab")
 	if !ok || len(rest) != 1 {
 		return 1
 	}
@@ -59,6 +60,10 @@ func Umount(_ context.Context, p *Proc) int {
 	mounted := p.Machine.FS.Mounted(at)
 	if mounted == nil {
 		return p.Fail(32, "%s: not mounted.", at)
+	}
+	if detached, private := ctx.Value(detachedKey{}).(*sync.Map); private {
+		detached.Store(at, true)
+		return 0
 	}
 	if _, ours := mounted.(*scratchFS); !ours || p.UID != 0 {
 		return p.Fail(32, "unmounting is not simulated, except by root for what mount has mounted")
@@ -70,4 +75,46 @@ func Umount(_ context.Context, p *Proc) int {
 		return p.Fail(32, "%s: %s.", at, Reason(err))
 	}
 	return 0
+}
+
+// detachedKey finds the mount points that a private mount namespace has lost. Only awaitShare heeds them.
+type detachedKey struct{}
+
+func runUnshare(ctx context.Context, p *Proc) int {
+	private := []string{"--mount", "--propagation", "private"}
+	args := p.Args()
+	if len(args) <= len(private) || !slices.Equal(args[:len(private)], private) {
+		return Omitted(ctx, p)
+	}
+	return p.Run(context.WithValue(ctx, detachedKey{}, &sync.Map{}), args[len(private):]...)
+}
+
+func (m *Machine) isShare(at string) bool {
+	return slices.Contains([]string{"nfs", "nfs4", "cifs"}, m.mounted(at).kind)
+}
+
+// awaitShare waits until the share answers on which a path lies, if any. It is false if the process was ended.
+func (p *Proc) awaitShare(ctx context.Context, path string) bool {
+	at, _ := p.Machine.FS.MountOf(vfs.Clean(p.Dir, path))
+	if detached, private := ctx.Value(detachedKey{}).(*sync.Map); private {
+		if _, gone := detached.Load(at); gone {
+			return true
+		}
+	}
+	if p.Machine.isShare(at) {
+		_, _ = p.view.Stat(at) // an error is an answer
+	}
+	return !ended(ctx)
+}
+
+// runSync takes each share for one that has data to write.
+func runSync(ctx context.Context, p *Proc) int {
+	_, paths, ok := p.getopt("fd", "file-system=f", "data=d")
+	if len(paths) == 0 {
+		paths = p.Machine.FS.Mounts()
+	}
+	for _, path := range paths {
+		ok = ok && p.awaitShare(ctx, path)
+	}
+	return boolStatus(ok)
 }

@@ -127,12 +127,18 @@ func runReadlink(_ context.Context, p *Proc) int {
 	for _, path := range paths {
 		var text string
 		var err error
-		if canonical {
+		switch isShare := p.Machine.isShare(path); {
+		case isShare && canonical: // the kernel knows that a mount point is no link
+			text = path
+		case isShare:
+			status = 1
+			continue
+		case canonical:
 			text, err = p.view.Realpath(path, !opts.has("e"))
 			if err != nil && opts.has("m") {
 				text, err = vfs.Clean(p.Dir, path), nil
 			}
-		} else {
+		default:
 			text, err = p.view.Readlink(path)
 		}
 		if err != nil {

@@ -79,9 +79,17 @@ func runTimeout(ctx context.Context, p *Proc) int {
 	cctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	// The child runs in the goroutine of timeout, whose stack has grown already: most scripts have a limit on each of their commands.
-	guard := &timeLimit{signal: sig, cancel: cancel}
+	guard := &timeLimit{signal: sig, cancel: cancel, m: p.Machine, session: sessionOf(ctx)}
+	if !opts.has("f") {
+		cctx = context.WithValue(cctx, timeLimitKey{}, guard)
+	}
 	if k, ok := duration(opts.last("k")); ok && opts.has("k") {
-		guard.kill = func() func() bool { return p.Machine.clock.AfterFunc(k, func() { cancel(SIGKILL) }) }
+		guard.kill = func() func() bool {
+			return p.Machine.clock.AfterFunc(k, func() {
+				guard.signalJobs(SIGKILL)
+				cancel(SIGKILL)
+			})
+		}
 	}
 	stop := p.Machine.deadline(limit, guard.expire)
 	code := p.Machine.exec(cctx, child, p.files, guard.begin)
@@ -94,12 +102,15 @@ func runTimeout(ctx context.Context, p *Proc) int {
 
 // timeLimit ends a child of timeout that takes too long.
 type timeLimit struct {
-	signal Signal
-	cancel context.CancelCauseFunc
-	kill   func() (stop func() bool) // begins the time after which it is killed; nil if it never is
+	m       *Machine
+	session *Session
+	signal  Signal
+	cancel  context.CancelCauseFunc
+	kill    func() (stop func() bool) // begins the time after which it is killed; nil if it never is
 
 	mu       sync.Mutex
-	child    *process // once it runs
+	child    *process   // once it runs
+	jobs     []*process // the others of its process group
 	expired  bool
 	over     bool
 	stopKill func() bool
@@ -129,6 +140,28 @@ func (l *timeLimit) expire() {
 		return
 	}
 	child.signal(l.signal)
+	l.signalJobs(l.signal)
+}
+
+type timeLimitKey struct{}
+
+// joinTimeLimit puts a background job into the process group of the timeout that it runs under, if any.
+func (m *Machine) joinTimeLimit(ctx context.Context, job *process) {
+	l, _ := ctx.Value(timeLimitKey{}).(*timeLimit)
+	if l == nil || l.m != m || l.session != job.session {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.jobs = append(l.jobs, job)
+}
+
+func (l *timeLimit) signalJobs(sig Signal) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, job := range l.jobs {
+		job.signal(sig)
+	}
 }
 
 // end reports whether the child, which has ended, was out of time.

@@ -19,6 +19,7 @@ func systemPrograms() map[string]Program {
 		"/usr/sbin/update-initramfs": Omitted, "/usr/sbin/update-grub": Omitted, "getconf": runGetconf, "who": Omitted, "w": Omitted, "last": Omitted,
 		"/usr/sbin/useradd": runUseradd, "/usr/sbin/usermod": runUsermod, "/usr/sbin/groupadd": runGroupadd, "/usr/sbin/chpasswd": runChpasswd, "printenv": runPrintenv,
 		"/usr/sbin/userdel": runUserdel, "/usr/sbin/visudo": runVisudo, "/usr/sbin/nologin": runNologin, "umount": Umount,
+		"unshare": runUnshare,
 	}
 }
 

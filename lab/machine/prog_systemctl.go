@@ -15,13 +15,14 @@ func systemdPrograms() map[string]Program {
 	return map[string]Program{
 		"systemctl": runSystemctl, "systemd-run": runSystemdRun, "journalctl": runJournalctl, "hostnamectl": runHostnamectl, "timedatectl": runTimedatectl, "loginctl": Omitted,
 		"systemd-cat": runSystemdCat, "systemd-detect-virt": runDetectVirt, "systemd-analyze": Omitted, "systemd-tmpfiles": Omitted, "/usr/sbin/service": runService, "systemd-escape": Omitted,
-		"/usr/lib/systemd/systemd-sysctl": runSystemdSysctl,
+		"/usr/lib/systemd/systemd-sysctl": runSystemdSysctl, "/usr/lib" + fstabGenerator: runFstabGenerator,
 	}
 }
 
 func runSystemctl(ctx context.Context, p *Proc) int {
 	opts, rest, ok := p.getopt("p:P:qaln:t:s:fH:", "property=p", "quiet=q", "all=a", "full=l", "no-legend", "no-legend=", "plain", "value", "now", "no-block", "failed", "state=", "type=t",
-		"no-pager", "runtime", "system", "signal=s", "kill-who=", "kill-whom=", "no-ask-password", "force=f", "wait", "lines=n", "job-mode=", "message=", "no-wall", "user", "output=")
+		"no-pager", "runtime", "system", "signal=s", "kill-who=", "kill-whom=", "no-ask-password", "force=f", "wait", "lines=n", "job-mode=", "message=", "no-wall", "user", "output=",
+		"no-reload")
 	if !ok {
 		return 1
 	}
@@ -48,6 +49,9 @@ func runSystemctl(ctx context.Context, p *Proc) int {
 	case "start", "stop", "restart", "reload", "try-restart", "reload-or-restart", "try-reload-or-restart", "condrestart", "kill", "reset-failed":
 		return s.control(verb, names)
 	case "enable", "disable", "mask", "unmask", "reenable", "preset":
+		if p.UID == 0 && !opts.has("no-reload") {
+			s.reload()
+		}
 		return s.enable(verb, names)
 	case "list-units":
 		return s.list(names)
@@ -64,9 +68,7 @@ func runSystemctl(ctx context.Context, p *Proc) int {
 	case "list-timers", "list-jobs", "list-sockets", "daemon-reexec", "set-property", "set-environment", "import-environment":
 		return 0
 	case "daemon-reload":
-		p.Machine.generateMounts()
-		_ = p.Machine.FS.WriteFile("/run/systemd/systemd-units-load", nil, 0o444) // only its time matters
-		return p.Machine.loadUnitFiles()
+		return s.reload()
 	case "get-default":
 		p.Println("multi-user.target")
 		return 0

@@ -29,6 +29,7 @@ func sessionOf(ctx context.Context) *Session {
 
 // leaveSession is a context whose processes belong to no session.
 func leaveSession(ctx context.Context) context.Context {
+	ctx = context.WithValue(ctx, timeLimitKey{}, (*timeLimit)(nil))
 	return context.WithValue(ctx, sessionKey{}, (*Session)(nil))
 }
 

@@ -43,6 +43,7 @@ func (s *shell) startJob(st *syntax.Stmt) {
 	sub.view.Ctx = ctx
 	sub.signals.share(sub.traps)
 	sub.signals.attach(entry)
+	s.m.joinTimeLimit(ctx, entry)
 	s.jobNo++
 	job := &shellJob{number: s.jobNo, pid: entry.pid, text: text, done: make(chan struct{})}
 	s.jobs = append(s.jobs, job)

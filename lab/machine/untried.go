@@ -90,7 +90,7 @@ var shippedPrograms = strings.Fields(`addgroup adduser apparmor_parser arc_summa
 	mkfs.vfat mkfs.xfs mknod mkswap newaliases nft nsenter nslookup numfmt openvt passwd patch perl postalias postconf postfix postmap
 	postqueue pvdisplay pve-efiboot-tool pve-network-interface-pinning pveam pvedaemon pveperf pveproxy
 	pvereport pvestatd pveupdate pveupgrade pvresize pvscan qmrestore resize2fs rmmod sendmail setfacl setterm sfdisk sgdisk shred
-	shuf socat split swapoff swapon tar taskset tc top tput tune2fs unshare unxz unzstd update-alternatives update-ca-certificates
+	shuf socat split swapoff swapon tar taskset tc top tput tune2fs unxz unzstd update-alternatives update-ca-certificates
 	update-locale update-pciids update-rc.d vgdisplay vgextend vgscan wall wget xfs_growfs xz zcat zdb zgrep zstd
 	apt-listchanges chfn debconf debconf-communicate dpkg-statoverride dpkg-trigger dumpe2fs faillock file findfs grpck invoke-rc.d
 	ldconfig ldd localedef lsinitramfs lsmem lsns mandb newusers pam-auth-update pwck run-parts setcap setupcon ssh-copy-id

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -26,6 +27,10 @@ func (s *Server) perl(ctx context.Context, p *machine.Proc) int {
 		return s.printTicket(ctx, p)
 	case strings.Contains(script, "load_current_config") && strings.Contains(script, "vm_commandline"):
 		return s.opt.ShowCommand(ctx, p)
+	case strings.Contains(script, "*PVE::Storage::storage_info") && len(args) > 4: // -e SCRIPT -- ID ARGUMENT…
+		_, tool, _ := strings.Cut(script, "use PVE::CLI::")
+		tool, _, _ = strings.Cut(tool, ";")
+		return p.Run(perl.WithOnlyStorage(ctx, s.node.Name(), args[3]), append([]string{tool}, args[4:]...)...)
 	case strings.HasPrefix(script, "BEGIN") && strings.Contains(script, "use PVE::CLI::pvesh"):
 		// The module reads @ARGV while it is loaded: with -M it would know none of a path's parameters.
 		return s.pveshFromInput(ctx, p)

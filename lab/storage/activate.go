@@ -298,11 +298,12 @@ func (n *Node) cephStatus(s pvetool.Section) (usage, error) {
 // information is the state of all storages, as the status commands ask for it: one storage that hangs makes all of it hang.
 func (n *Node) information(ctx context.Context, v *vfs.View, warn io.Writer, content string) []state {
 	c := readConfig(v)
+	only := perl.OnlyStorage(ctx, n.name)
 	var out []state
 	for _, s := range c.entries {
 		one := state{Section: s}
 		_, err := c.enabled(s.ID, n.n.Name())
-		one.enabled = err == nil
+		one.enabled = err == nil && (only == "" || only == s.ID)
 		if content != "" && (!one.enabled || !pvecfg.Holds(s, content)) {
 			continue
 		}

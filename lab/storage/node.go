@@ -115,10 +115,13 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	node.AddRRD(n.rrd)
 	node.SetStorageRound(n.lastRound)
 	m.OnPower(func(up bool) {
-		if !up {
+		if up {
+			n.mountListed()
+		} else {
 			n.unmountAll()
 		}
 	})
+	m.BeforeExec(n.mountPrograms)
 	n.stat() // a node that has run for a while has told of its storages
 	n.every(statRound, "pvestatd.service", n.stat)
 	n.every(minute, "pvescheduler.service", n.schedule)
