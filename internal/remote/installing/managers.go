@@ -58,3 +58,9 @@ func InGroup(group string) string {
 	others := slices.DeleteFunc(slices.Clone(managers), func(name string) bool { return name == "apt" || name == "apt-get" })
 	return `grep -sqE "^[0-9]+ \((` + strings.Join(others, "|") + `)\) [^Z] [0-9]+ ` + group + ` " /proc/[0-9]*/stat`
 }
+
+// InSession is a shell command that succeeds if a session has a package manager. apt counts, since its dpkg has a
+// session of its own.
+func InSession(session string) string {
+	return `grep -sqE "^[0-9]+ \((` + strings.Join(managers, "|") + `)\) [^Z] [0-9]+ [0-9]+ ` + session + ` " /proc/[0-9]*/stat`
+}

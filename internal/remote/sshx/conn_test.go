@@ -232,6 +232,34 @@ func TestTimeoutKillsTheWholeGroupAndTheNextCommandRuns(t *testing.T) {
 	}
 }
 
+func TestAStoppedCommandLeavesNoProcess(t *testing.T) {
+	const deaf = `sh -c 'trap "" TERM HUP; echo $$; exec sleep 600 >/dev/null 2>&1'`
+	for name, c := range map[string]transport.Command{
+		"it ignores SIGTERM":    {Script: deaf + "; true"},
+		"in a session for it":   {Script: deaf + "; true", Own: true},
+		"in another group":      {Script: "timeout 600 " + deaf + "; true"},
+		"of a sheltered script": {Script: "timeout 600 " + deaf + "; true", Sheltered: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			conn := connect(t, newServer(t).serve())
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			var child string
+			c.Mutates = true
+			c.Output = func(stream transport.Stream, line string) {
+				if stream == transport.Stdout && child == "" {
+					child = line
+					cancel()
+				}
+			}
+			_, err := conn.Run(ctx, c)
+			require.ErrorIs(t, err, context.Canceled)
+			ends(t, child)
+		})
+	}
+}
+
 // running reports whether a process exists and is more than a zombie that nobody has reaped.
 func running(pid string) bool {
 	stat, err := os.ReadFile("/proc/" + pid + "/stat")

@@ -320,15 +320,18 @@ const endStep = time.Second
 // signal (a shell under sudo belongs to root), and at last by closing the channel.
 //
 // A command may begin to install packages at any moment. So it asks spare, which may be nil, before each step, and gives up
-// with its error.
-func (l *link) endSession(spare func() error, channel ssh.Channel, ended <-chan struct{}, pid int) error {
+// with its error. With sweep it also ends what has outlived the signals: sshd sends them to one process group only.
+func (l *link) endSession(spare func() error, channel ssh.Channel, ended <-chan struct{}, pid int, sweep bool) error {
 	signal := func(name string) {
 		_, _ = channel.SendRequest("signal", false, ssh.Marshal(struct{ Name string }{name}))
 	}
 	steps := []func(){
 		func() { signal("TERM") },
 		func() { signal("KILL") },
-		func() { l.kill(pid, spare != nil) },
+		func() {
+			l.kill(pid, killGroup(spare != nil)+sweepSession, endStep)
+			sweep = false
+		},
 		func() { _ = channel.Close() },
 	}
 	if l.become.sudo {
@@ -346,6 +349,9 @@ func (l *link) endSession(spare func() error, channel ssh.Channel, ended <-chan 
 		select {
 		case <-ended:
 			limit.Stop()
+			if sweep {
+				l.kill(pid, sweepSession, 3*endStep)
+			}
 			return nil
 		case <-l.dead:
 			limit.Stop()
@@ -401,17 +407,34 @@ func (l *link) prove(ctx context.Context) error {
 	return l.unreachable("session", l.whyDead("the connection ended"), "the host or its SSH server hangs: check its console")
 }
 
-// kill kills the process group of a remote process from a session of its own.
-func (l *link) kill(pid int, sheltered bool) {
-	if pid == 0 {
-		return
-	}
-	script := fmt.Sprintf(`g=%d;if read -r s </proc/$g/stat;then s=${s##*") "};set -- $s;g=$3;fi;`, pid)
+// killGroup is shell text that kills the process group of the process $g, and sets $s to its session.
+func killGroup(sheltered bool) string {
+	script := `if read -r x </proc/$g/stat;then set -- ${x##*") "};g=$3 s=$4;fi;`
 	if sheltered { // a round trip has passed since the last look
 		script += installing.InGroup("$g") + "||"
 	}
-	script += `kill -s KILL -- -"$g"`
-	ctx, cancel := context.WithTimeout(context.Background(), endStep)
+	return script + `kill -s KILL -- -"$g";`
+}
+
+// sweepSession ends the processes of the session $s, unless packages are being installed there. An SSH server that
+// gives a login no session of its own would be among them.
+var sweepSession = `read -r x </proc/$$/stat||exit;set -- ${x##*") "};[ "$4" != "$s" ]||exit;` +
+	`for signal in TERM KILL;do ` +
+	`left=$(grep -slE "\) [^Z] [0-9]+ [0-9]+ $s [^)]*$" /proc/[0-9]*/stat|cut -d/ -f3);[ -n "$left" ]||exit;` +
+	installing.InSession("$s") + `&&exit;kill -s $signal $left;[ $signal = KILL ]||sleep 0.5;done 2>/dev/null`
+
+// mayLeaveLocks is false for a read that is merely no longer wanted.
+func mayLeaveLocks(c transport.Command, cause error) bool {
+	return c.Mutates || errors.Is(cause, context.DeadlineExceeded)
+}
+
+// kill runs a script in a session of its own, with the ID of a remote process in $g and $s.
+func (l *link) kill(pid int, script string, limit time.Duration) {
+	if pid == 0 {
+		return
+	}
+	script = fmt.Sprintf("g=%d s=%[1]d;", pid) + script
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	killer, err := l.startSolo(ctx, transport.Command{Script: script}, streams{})
 	if err != nil {

@@ -277,7 +277,7 @@ func (s *solo) wait(ctx, call context.Context, c transport.Command) (transport.R
 	if c.Sheltered {
 		spare = func() error { return s.link.spare(ctx, c, pid) }
 	}
-	if left := s.link.endSession(spare, s.channel, s.ended, pid); left != nil {
+	if left := s.link.endSession(spare, s.channel, s.ended, pid, mayLeaveLocks(c, cause)); left != nil {
 		_ = s.channel.Close()
 		return transport.Result{}, left
 	}

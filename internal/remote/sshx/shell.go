@@ -373,7 +373,7 @@ func (s *shell) await(ctx, limited context.Context, c *call, command transport.C
 	if s.sheltered {
 		spare = func() error { return s.link.spare(ctx, command, s.pid()) }
 	}
-	return transport.Result{}, cmp.Or(s.stopUnless(spare), cause)
+	return transport.Result{}, cmp.Or(s.stopUnless(spare, mayLeaveLocks(command, cause)), cause)
 }
 
 // lostShellError is a shell or session that ended before its commands. If nothing was sent, nothing can have run.
@@ -386,10 +386,10 @@ func (e *lostShellError) Error() string { return e.cause.Error() }
 func (e *lostShellError) Unwrap() error { return e.cause }
 
 // stop ends the shell and what runs in it. One that is still being opened ends when it is open.
-func (s *shell) stop() { _ = s.stopUnless(nil) } // nothing can object
+func (s *shell) stop() { _ = s.stopUnless(nil, false) } // nothing can object
 
 // stopUnless is stop with the question of endSession.
-func (s *shell) stopUnless(spare func() error) error {
+func (s *shell) stopUnless(spare func() error, sweep bool) error {
 	s.mu.Lock()
 	channel := s.channel
 	s.abandoned = true
@@ -397,7 +397,7 @@ func (s *shell) stopUnless(spare func() error) error {
 	if channel == nil {
 		return nil
 	}
-	return s.link.endSession(spare, channel, s.dead, s.pid())
+	return s.link.endSession(spare, channel, s.dead, s.pid(), sweep)
 }
 
 // pid is the remote process id, 0 while it is not known.
