@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -334,14 +335,16 @@ func (s deviceStep) change(run *deviceRun, args qdeviceArgs) module.Change {
 
 // startUnit starts a service and has it started at each boot.
 func startUnit(ctx context.Context, t module.Target, host, unit string) error {
-	if _, err := act(ctx, t, host, transport.Command{Argv: []string{"systemctl", "enable", "--now", unit}, Mutates: true, Timeout: time.Minute}); err != nil {
+	c := transport.Command{Script: shares.Systemctl("enable", "--now", unit), Mutates: true, Timeout: time.Minute}
+	if _, err := act(ctx, t, host, c); err != nil {
 		return fmt.Errorf("%s: start %s (look: systemctl status %s): %w", host, unit, unit, err)
 	}
 	return nil
 }
 
 func stopUnit(ctx context.Context, t module.Target, host, unit string) error {
-	if _, err := act(ctx, t, host, transport.Command{Argv: []string{"systemctl", "disable", "--now", unit}, Mutates: true, Timeout: time.Minute}); err != nil {
+	c := transport.Command{Script: shares.Systemctl("disable", "--now", unit), Mutates: true, Timeout: time.Minute}
+	if _, err := act(ctx, t, host, c); err != nil {
 		return fmt.Errorf("%s: stop %s (look: systemctl status %s): %w", host, unit, unit, err)
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -203,7 +204,8 @@ func planTime(ctx context.Context, t module.Target, a timeSyncArgs) ([]module.Ch
 		changes = append(changes, module.Change{
 			ID: host + "/chrony", Host: host, Action: module.Update, Summary: "start chrony, now and at each boot", Before: map[string]any{"state": s.unit.Active, "enabled": s.unit.Enabled},
 			Apply: func(ctx context.Context, t module.Target) error {
-				return members.Do(ctx, t, t.Host().Name, transport.Command{Argv: []string{"systemctl", "enable", "--now", "chrony"}, Mutates: true})
+				enable := transport.Command{Script: shares.Systemctl("enable", "--now", "chrony"), Mutates: true}
+				return members.Do(ctx, t, t.Host().Name, enable)
 			},
 		})
 	}

@@ -24,7 +24,7 @@ for conf in /etc/pve/nodes/*/qemu-server/"$id".conf /etc/pve/nodes/*/lxc/"$id".c
 	[ ! -e "$conf" ] || die "guest $id could not be removed:" $(echo "$said" | grep -v UPID:)
 done
 if [ -z "$left" ]; then
-	volumes=$(timeout 60 pvesm list "$storage" --vmid "$id") || left="the volumes with the ID $id on $storage could not be listed"
+	volumes=$(timeout -s KILL 60 pvesm list "$storage" --vmid "$id") || left="the volumes with the ID $id on $storage could not be listed"
 	volumes=$(echo "$volumes" | awk -v id="$id" '$NF == id && NF > 4 { printf "%s ", $1 }') # --vmid also lists files to import
 	[ -z "$volumes" ] || left="volumes with the ID $id stay: ${volumes}(to remove one: pvesm free VOLUME)"
 fi

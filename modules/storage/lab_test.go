@@ -154,7 +154,9 @@ func TestStorageThatHangs(t *testing.T) {
 		require.ErrorContains(t, err, "look on pve1: timeout 30 pvesm status; timeout 10 showmount -e 192.0.2.9")
 
 		// Another storage is not held up by it.
+		began := target.Lab.Clock().Elapsed()
 		require.Len(t, target.Converge(m, "id = \"files\"\ntype = \"dir\"\npath = \"/srv/files\""), 1)
+		require.Less(t, (target.Lab.Clock().Elapsed() - began).Seconds(), 10.0)
 	})
 }
 

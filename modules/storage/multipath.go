@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -145,9 +146,9 @@ func writeMultipath(host, have, want string) module.Change {
 }
 
 // activateScript takes the WWIDs. By default multipathd maps only those that multipath -a has recorded.
-const activateScript = `# map the LUNs
+var activateScript = "# map the LUNs\n" + shares.PastDead + `
 for wwid in "$@"; do multipath -a "$wwid" >&2 || { echo "multipath -a $wwid failed" >&2; exit 1; }; done
-systemctl enable --now multipathd.service && multipathd reconfigure >&2`
+past_dead_shares systemctl enable --now multipathd.service && multipathd reconfigure >&2`
 
 func activateMultipath(ctx context.Context, t module.Target, a multipathArgs) error {
 	c := transport.Command{Script: activateScript, Argv: a.WWIDs, Timeout: actTimeout}

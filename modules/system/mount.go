@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -169,7 +170,7 @@ const tryMount = `# try the new entry
 d=$(mktemp -d) || exit
 trap 'rmdir "$d/try" "$d"' EXIT
 mkdir "$d/try" || exit
-said=$(timeout 45 mount -t "$2" -o "$3" "$1" "$d/try" 2>&1) && { umount "$d/try"; exit; }
+said=$(timeout -s KILL 45 mount -t "$2" -o "$3" "$1" "$d/try" 2>&1) && { umount "$d/try"; exit; }
 echo "/etc/fstab is unchanged, because the new entry cannot be mounted: $said" | tr -s '\n ' ' ' >&2
 exit 1`
 
@@ -187,7 +188,7 @@ func (a mountArgs) trial(s mountState) transport.Command {
 }
 
 func daemonReload() transport.Command {
-	return transport.Command{Argv: []string{"systemctl", "daemon-reload"}}
+	return transport.Command{Script: shares.Systemctl("daemon-reload"), Timeout: settleLimit}
 }
 
 // generated reports whether the unit that systemd has made for the path is as the task wants it.

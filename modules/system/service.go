@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -303,7 +304,7 @@ func (a serviceArgs) decide(host string, u unitState) ([]unitStep, error) {
 // afterDaemonReload makes systemd read changed unit files before it acts on them.
 func afterDaemonReload(apply func(context.Context, module.Target) error) func(context.Context, module.Target) error {
 	return func(ctx context.Context, t module.Target) error {
-		if _, err := run(ctx, t, transport.Command{Argv: []string{"systemctl", "daemon-reload"}, Mutates: true}); err != nil {
+		if err := alter(ctx, t, daemonReload()); err != nil {
 			return err
 		}
 		return apply(ctx, t)
@@ -322,16 +323,30 @@ func (a serviceArgs) systemctl(ctx context.Context, t module.Target, verb string
 	if verb == "enable" || verb == "disable" { // they do not take an alias
 		argv[2] = cmp.Or(u.id, a.unit())
 	}
-	if _, err := run(ctx, t, transport.Command{Argv: argv, Mutates: true, Timeout: limit(ctx, settleLimit)}); err != nil {
+	if err := runSystemctl(ctx, t, argv); err != nil {
 		return fmt.Errorf("%w; see journalctl -u %s", err, a.unit())
 	}
 	switch verb {
 	case "unmask":
-		return mutate(ctx, t, "systemctl", "unmask", "--runtime", a.unit())
+		return runSystemctl(ctx, t, []string{"systemctl", "unmask", "--runtime", a.unit()})
 	case "enable", "disable", "mask":
 		return nil
 	}
 	return a.settle(ctx, t, verb)
+}
+
+func runSystemctl(ctx context.Context, t module.Target, argv []string) error {
+	plain := transport.Command{Argv: argv, Mutates: true, Timeout: limit(ctx, settleLimit)}
+	sent := plain
+	switch argv[1] {
+	case "enable", "disable", "mask", "unmask":
+		sent.Script, sent.Argv = shares.Systemctl(argv[1:]...), nil
+	}
+	r, err := look(ctx, t, sent)
+	if err != nil {
+		return err
+	}
+	return r.Err(plain)
 }
 
 // settle waits until the unit has come to rest, since a type of unit can say "started" and still fail.

@@ -58,7 +58,7 @@ func writeConfirmation(ctx context.Context, t module.Target, host string) error 
 // writeRunID syncs after the rename as well: the power may be cut right afterwards.
 func writeRunID(ctx context.Context, t module.Target, host, file string) error {
 	return runOn(ctx, t, host, "write "+file, transport.Command{
-		Script: `umask 077; mkdir -p ` + notesDir + ` && echo "$2" >"$1.new" && sync && mv "$1.new" "$1" && sync`,
+		Script: `umask 077; mkdir -p ` + notesDir + ` && echo "$2" >"$1.new" && sync -f "$1.new" && mv "$1.new" "$1" && sync -f "$1"`,
 		Argv:   []string{file, t.Run()}, Mutates: true, Timeout: time.Minute,
 	})
 }

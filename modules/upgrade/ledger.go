@@ -170,7 +170,7 @@ const claimedScript = `claimed() { set -- ` + claimFiles + `*; [ -e "$1" ]; }
 const writeLedgerScript = claimedScript + `umask 077
 mkdir -p ` + notesDir + ` || exit 1
 if [ -e "$1" ]; then claimed || : >` + claimFiles + `0; else rm -f ` + claimFiles + `*; fi
-: >"` + claimFiles + `$2" && cat >"$1.new" && sync && mv "$1.new" "$1" && sync ` + notesDir
+: >"` + claimFiles + `$2" && cat >"$1.new" && sync -f "$1.new" && mv "$1.new" "$1" && sync ` + notesDir
 
 func writeLedger(ctx context.Context, t module.Target, l ledger) error {
 	data, err := json.Marshal(l)

@@ -19,7 +19,7 @@ const baselineFile = notesDir + "/baseline"
 func withBaseline(script string) string {
 	return `first=; [ -e ` + ledgerFile + ` ] || { first=1; rm -f ` + baselineFile + `; }
 ` + script + ` || exit
-[ -z "$first" ] || timeout 20 sh -c ` + shellescape.Quote(gates.BaselineScript) + ` >` + baselineFile + ` 2>/dev/null || :`
+[ -z "$first" ] || timeout -s KILL 20 sh -c ` + shellescape.Quote(gates.BaselineScript) + ` >` + baselineFile + ` 2>/dev/null || :`
 }
 
 var baselineRead = frame.Read{Name: "baseline", Seconds: 10, Command: `sh -c '[ -e ` + ledgerFile + ` ] && cat ` + baselineFile + `'`}

@@ -101,7 +101,7 @@ umask 077
 mkdir -p ` + notesDir + `
 f=` + sentFile + `
 printf 'run %s\nboot_id %s\nkernel %s\nexpect %s\nat %s\n' "$2" "$1" "$3" "$4" "$(date +%s.%N)" >"$f.new"
-sync
+sync -f "$f.new" / /usr /boot
 mv "$f.new" "$f"
 sync "${f%/*}"
 systemctl is-active --quiet pxrun-reboot.timer || systemd-run --quiet --collect --unit=pxrun-reboot --on-active="$6" --timer-property=AccuracySec=100ms systemctl reboot`

@@ -116,7 +116,7 @@ before=
 umask 077
 mkdir -p "$d"
 printf 'boot_id %s\nold %s\nnew %s\nbefore %s\n' "$1" "$2" "$3" "$before" >"$f.new"
-sync
+sync -f "$f.new" / /usr /boot
 mv "$f.new" "$f"
 sync "$d"
 proxmox-boot-tool kernel pin "$2"

@@ -112,7 +112,7 @@ func (st *Store) Read(ctx context.Context) (b *schedule.Board, now time.Time, er
 
 // Peek is a read of the board that can travel with other commands, for a view. It gives up on an /etc/pve that hangs.
 func (st *Store) Peek() transport.Command {
-	return transport.Command{Argv: []string{"timeout", "2", "sh", "-c", boardScript, "sh", st.place}}
+	return transport.Command{Argv: []string{"timeout", "-s", "KILL", "2", "sh", "-c", boardScript, "sh", st.place}}
 }
 
 // Peeked reads the answer to Peek.

@@ -23,6 +23,15 @@ unmounted() {
 		fi
 	esac
 	for at in /etc/pve "$@"; do ! bare_above "$at" || return 0; done
+	# Another share may be dead, so no link is looked for below it.
+	[ $# -eq 0 ] || [ ! -r /proc/mounts ] || while read -r _ from key _; do
+		case $key in nfs* | cifs | smb3 | ceph | fuse.*) ;; *) continue ;; esac
+		case $real/ in "$from"/*) continue ;; esac
+		for at; do
+			shift
+			case $at/ in "$from"/*) ;; *) set -- "$@" "$at" ;; esac
+		done
+	done </proc/mounts
 	[ $# -gt 0 ] || return 1
 	at=$(timeout 5 readlink -m -- "$@" | while read -r at; do ! bare_above "$at" || echo "$at"; done)
 	bare=${at%%"

@@ -36,6 +36,28 @@ func arguments(r *transport.Request, params url.Values) []string {
 // loaded with -M.
 const fromStdin = `BEGIN { local $/ = "\0"; chomp(@ARGV = <STDIN>) } use PVE::CLI::pvesh; PVE::CLI::pvesh->run_cli_handler()`
 
+// oneStorage makes Proxmox VE take all storages for disabled but that of the first argument and its base, in the
+// memory of one process. For the status of one it would activate them all, and wait for each that is dead.
+const oneStorage = `BEGIN { $id = shift } use PVE::Storage; my $all = \&PVE::Storage::storage_info; ` +
+	`*PVE::Storage::storage_info = sub { my $ids = $_[0]{ids}; my ($base) = split /:/, ($ids->{$id} // {})->{base}; ` +
+	`$ids->{$_}{disable} = 1 for grep { $_ ne $id && $_ ne $base } keys %$ids; goto &$all }; `
+
+// OneStorage is the command line of pvesh or pvesm for a question about the status of one storage.
+func OneStorage(id, tool string, args ...string) []string {
+	program := oneStorage + "use PVE::CLI::" + tool + "; PVE::CLI::" + tool + "->run_cli_handler()"
+	return append([]string{"perl", "-e", program, "--", id}, args...)
+}
+
+var statusPath = lazy.Compile(`^/nodes/[^/]+/storage/([^/]+)/status$`)
+
+// statusOf is the storage whose status a request reads, or "".
+func statusOf(r *transport.Request) string {
+	if m := statusPath.FindStringSubmatch(r.Path); m != nil && r.Method == http.MethodGet {
+		return m[1]
+	}
+	return ""
+}
+
 // Pvesh is the command that makes an API call without pveproxy. Other commands are returned as they are.
 func Pvesh(c transport.Command) transport.Command {
 	r := c.Request
@@ -47,6 +69,9 @@ func Pvesh(c transport.Command) transport.Command {
 		c.Output = nil
 	}
 	if len(r.Secrets) == 0 && !oversized(r) {
+		if id := statusOf(r); id != "" {
+			c.Argv = OneStorage(id, "pvesh", arguments(r, r.Reveal())...)
+		}
 		return c
 	}
 	words := arguments(r, r.Reveal())
@@ -58,8 +83,8 @@ func Pvesh(c transport.Command) transport.Command {
 	return c
 }
 
-// killAfter is how many seconds a pvesh gets to end, after its time is over.
-const killAfter = 2
+// killMargin lets the host end a pvesh before its session is given up.
+const killMargin = 4 * time.Second
 
 // RunPvesh makes an API call by pvesh, which run starts on the host. A read that may hang is ended by the host itself,
 // even if the connection is gone by then.
@@ -69,8 +94,8 @@ func RunPvesh(ctx context.Context, host string, call transport.Command,
 	c, limit, guarded := Pvesh(call), cmp.Or(call.Timeout, transport.DefaultTimeout), mayHang(call.Request)
 	if guarded {
 		seconds := strconv.Itoa(int(math.Ceil(limit.Seconds())))
-		c.Argv = append([]string{"timeout", "-k", strconv.Itoa(killAfter), seconds}, c.Argv...)
-		c.Own, c.Timeout = true, limit+2*killAfter*time.Second
+		c.Argv = append([]string{"timeout", "-s", "KILL", seconds}, c.Argv...)
+		c.Own, c.Timeout = true, limit+killMargin
 	}
 	r, err := run(ctx, c)
 	// Name the call, not the Perl program.

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -47,7 +49,7 @@ func (c *conn) send(ctx context.Context, r *transport.Request, limit time.Durati
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	if err := c.storageAnswers(ctx, r.Path); err != nil {
+	if err := c.storageAnswers(ctx, r); err != nil {
 		return transport.Result{}, err
 	}
 	select {
@@ -67,11 +69,15 @@ func (c *conn) send(ctx context.Context, r *transport.Request, limit time.Durati
 	return result, err
 }
 
-var reportsCommand = transport.Command{Script: "date +%s; timeout 5 grep -aF -e -storage /etc/pve/.rrd", Timeout: 15 * time.Second}
+var reportsCommand = transport.Command{
+	Script:  `date +%s; timeout 5 grep -ahE -e '-storage|^[a-z]+: ' /etc/pve/.rrd /etc/pve/storage.cfg`,
+	Timeout: 15 * time.Second,
+}
 
-// storageAnswers fails if a path names a storage, or all of a node, and pvestatd has not just heard from it.
-func (c *conn) storageAnswers(ctx context.Context, path string) error {
-	parts := append(strings.Split(path, "/"), "")
+// storageAnswers fails if a path names a storage, or all of a node, and pvestatd has not just heard from it. For
+// the status of one storage Proxmox VE asks all, so those on a server must have answered too.
+func (c *conn) storageAnswers(ctx context.Context, request *transport.Request) error {
+	parts := append(strings.Split(request.Path, "/"), "")
 	if parts[3] != "storage" {
 		return nil
 	}
@@ -80,11 +86,24 @@ func (c *conn) storageAnswers(ctx context.Context, path string) error {
 		node = c.host
 	}
 	r, err := c.Conn.Run(ctx, reportsCommand)
-	if err == nil && !reported(string(r.Stdout), node, id) {
+	if err != nil {
+		return err
+	}
+	text := string(r.Stdout)
+	othersHoldItUp := statusOf(request) != "" && !serversReported(text, node)
+	if othersHoldItUp || !reported(text, node, id) {
 		return errStorage
 	}
-	return err
+	return nil
 }
+
+// serversReported reports whether each storage on a server that the text declares has a recent row.
+func serversReported(text, node string) bool {
+	silent := func(m []string) bool { return !reported(text, node, m[1]) }
+	return !slices.ContainsFunc(onServer.FindAllStringSubmatch(text, -1), silent)
+}
+
+var onServer = lazy.Compile(`(?m)^(?:nfs|cifs|cephfs|glusterfs|iscsi|iscsidirect|pbs|rbd|zfs): (\S+)`)
 
 // reported finds a recent row pve-storage-9.0/NODE/ID:TIME:… behind the node's time. An empty id stands for any.
 func reported(text, node, id string) bool {

@@ -20,7 +20,7 @@ func TestAfterAHungReadOnlyPveshReadsTheNode(t *testing.T) {
 			raw.Close()
 		})
 		require.Equal(t, "pvesh", n.do(t, Get("/nodes/pve1/qemu/100/migrate", nil)))
-		require.Regexp(t, `^timeout -k 2 \d+ pvesh get /nodes/pve1/qemu/100/migrate`, n.seen()[2])
+		require.Regexp(t, `^timeout -s KILL \d+ pvesh get /nodes/pve1/qemu/100/migrate`, n.seen()[2])
 		require.Equal(t, again, n.do(t, Get("/nodes/pve1/qemu/101/migrate", nil)), reason)
 		require.Equal(t, "https", n.do(t, Get("/nodes/pve1/tasks/UPID/status", nil)))
 		require.Equal(t, "https", n.do(t, read))
@@ -44,4 +44,14 @@ func TestAReportMustBeRecent(t *testing.T) {
 		require.Equal(t, want, reported("1000\n"+rows, place[0], place[1]), place)
 	}
 	require.False(t, reported(rows, "pve1", "local"), "without the node's time")
+}
+
+func TestTheStatusOfAStorageAsksNoOther(t *testing.T) {
+	const text = "1000\npve-storage-9.0/pve1/nas:995:10:1\ndir: local\nnfs: nas\n"
+	require.True(t, serversReported(text, "pve1"))
+	require.False(t, serversReported(text+"cifs: old\n", "pve1"))
+
+	const status = "/nodes/pve1/storage/local/status"
+	require.Equal(t, OneStorage("local", "pvesh", "get", status, "--output-format", "json"), Pvesh(Get(status, nil).Command()).Argv)
+	require.Equal(t, "pvesh", Pvesh(Get("/nodes/pve1/storage/local/content", nil).Command()).Argv[0])
 }

@@ -112,16 +112,18 @@ r() { printf '@@%s %s\n' "$N" "$1"; shift; "$@" 2>&1 </dev/null; printf '\n@@%s 
 
 // frameHead starts a snapshot script: it defines c NAME SECONDS COMMAND…, which makes one read, and p SECONDS NAMES SCRIPT
 // ARGUMENT…, which makes a group of reads of pmxcfs. When that does not answer once, it is not asked again: each access would hang.
+//
+// A read has nothing to clean up. After SIGTERM timeout would end with its child, and leave a grandchild that catches it.
 const frameHead = `# read the state of the node
 N=$(cat /proc/sys/kernel/random/uuid 2>/dev/null)
 [ -n "$N" ] || N=$$-$(date +%s%N)
 LC_ALL=C; export LC_ALL
 h=
-c() { k=$1; t=$2; shift 2; printf '@@%s %s\n' "$N" "$k"; timeout -k 2 "$t" "$@" 2>&1 </dev/null; printf '\n@@%s rc %s\n' "$N" "$?"; }
+c() { k=$1; t=$2; shift 2; printf '@@%s %s\n' "$N" "$k"; timeout -s KILL "$t" "$@" 2>&1 </dev/null; printf '\n@@%s rc %s\n' "$N" "$?"; }
 p() {
 	t=$1 n=$2 s=$3; shift 3
 	if [ -z "$h" ]; then
-		timeout -k 2 "$t" sh -c "$s" sh "$N" "$@" </dev/null
+		timeout -s KILL "$t" sh -c "$s" sh "$N" "$@" </dev/null
 		case $? in 124|137) h=1; printf '\n@@%s rc 124\n' "$N";; esac
 	fi
 	if [ -n "$h" ]; then for k in $n; do printf '@@%s %s\n\n@@%s rc 124\n' "$N" "$k" "$N"; done; fi

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -17,8 +18,8 @@ import (
 // each, and stat's errors. Its own limit lies far behind that for a share.
 var sharesRead = frame.Read{Name: "h_shares", Seconds: 30, Command: "sh -c " + shellescape.Quote(sharesScript)}
 
-var sharesScript = `while read -r source at kind rest; do
-	case $kind in nfs|nfs4|cifs|smb3|ceph|fuse.ceph*|fuse.glusterfs|fuse.sshfs|ocfs2|gfs2) ;; *) continue;; esac
+var sharesScript = shares.IsShare + `while read -r source at kind rest; do
+	is_share "$kind" || continue
 	case $at in *040*) at=$(printf '%s\n' "$at" | sed 's/\\040/ /g');; esac
 	printf 'asked %s\n' "$at"
 	(

@@ -58,12 +58,20 @@ func ReadWithUpkeep(ctx context.Context, hosts []string, connect Connector, cach
 			reads = slices.Concat(reads, backupJobReads, []frame.Read{rootCertRead}, recoveryReads)
 		}
 		if host == hosts[0] && lists.byID == nil {
-			return withLists(probeWith(shared, append(reads, listsRead)...), "$(remote 2>/dev/null)")
+			return untilDeadline(ctx, withLists(probeWith(shared, append(reads, listsRead)...), "$(remote 2>/dev/null)"))
 		}
-		return probeWith(shared, reads...)
+		return untilDeadline(ctx, probeWith(shared, reads...))
 	})
 	lists.complete(ctx, s, connect)
 	return s, judgeUpkeep(s, cache, lists)
+}
+
+// untilDeadline leaves it to the caller's deadline, if there is one, when a node is given up.
+func untilDeadline(ctx context.Context, probe transport.Command) transport.Command {
+	if deadline, ok := ctx.Deadline(); ok {
+		probe.Timeout += max(0, time.Until(deadline))
+	}
+	return probe
 }
 
 func judgeUpkeep(s Snapshot, cache UpdateCache, lists *BackupLists) *Upkeep {

@@ -136,3 +136,23 @@ func TestASilentNodeMakesTotalsPartial(t *testing.T) {
 	want := health.Totals{Updates: p, Security: p, Reboots: p, Certificates: p, Subscriptions: p, ListsAge: time.Minute}
 	require.Equal(t, want, upkeep(t, nil, map[string]string{"down": "no route"}).Totals())
 }
+
+// limitOf is a node that only notes the limit of its command.
+type limitOf struct {
+	transport.Conn
+	limit time.Duration
+}
+
+func (l *limitOf) Run(_ context.Context, c transport.Command) (transport.Result, error) {
+	l.limit = c.Timeout
+	return transport.Result{}, context.DeadlineExceeded
+}
+
+func TestANodeHasAllTheTimeThatTheCallerGives(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
+	defer cancel()
+	var node limitOf
+	connect := func(context.Context, string) (transport.Conn, error) { return &node, nil }
+	health.ReadWithUpkeep(ctx, []string{"pve1"}, connect, health.UpdateCache{}, &health.BackupLists{})
+	require.Greater(t, node.limit, time.Hour)
+}

@@ -138,7 +138,7 @@ systemd-run --quiet --collect --unit="$unit" -p DefaultDependencies=no /bin/sh "
 func (s Stop) Order(node string, spent time.Duration) transport.Command {
 	lines := []string{"ordered=1"}
 	if s.Within > 0 {
-		lines = append(lines, "touch "+Hurry, `for g in $(running_guests); do note ran "$g"; done`, "timeout 5 sync "+File, "timeout 20 vzdump -stop &",
+		lines = append(lines, "touch "+Hurry, `for g in $(running_guests); do note ran "$g"; done`, "timeout 5 sync "+File, "timeout -k 2 20 vzdump -stop &",
 			fmt.Sprintf("outrun_watchdog %d &", seconds(WithoutQuorum)))
 		if s.HA {
 			lines = append(lines, "stop_ha &", "nap; nap")

@@ -8,23 +8,18 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // ErrHangs is a storage that gives no answer.
 var ErrHangs = errors.New("it does not respond")
 
-// activeScript asks for the state of one storage. pvesm status asks every storage, whichever is named: one that hangs holds
-// up the answer about all others. Then a list of nothing tells, which asks its own storage only.
-const activeScript = `timeout -k 2 25 pvesm status --storage "$1"
-r=$?
-case $r in
-124|137) timeout -k 2 15 pvesm list "$1" --content none >/dev/null 2>&1 && echo "@@answers"; exit 124;;
-esac
-exit $r`
-
-// activeTimeout is longer than the script ever takes unless even SIGKILL does not end what it started.
-const activeTimeout = 50 * time.Second
+// activeCommand asks for the state of one storage, and of no other.
+func activeCommand(id string) transport.Command {
+	ask := api.OneStorage(id, "pvesm", "status", "--storage", id)
+	return transport.Command{Script: "# pvesm status\n" + `timeout -s KILL 25 "$@"`, Argv: ask, Timeout: 30 * time.Second, Own: true}
+}
 
 // Active asks nodes at once whether a storage is active on them. The error of a node is nil if it is. ErrHangs is in it if the
 // storage gave no answer; then the question must not be asked over and over, since each leaves a process behind.
@@ -41,7 +36,7 @@ func activeOn(ctx context.Context, id, node string, connect func(context.Context
 	if err != nil {
 		return err
 	}
-	r, err := conn.Run(ctx, transport.Command{Script: activeScript, Argv: []string{id}, Timeout: activeTimeout, Own: true})
+	r, err := conn.Run(ctx, activeCommand(id))
 	if _, killed := errors.AsType[*transport.TimeoutError](err); killed {
 		return ErrHangs
 	}
@@ -51,13 +46,11 @@ func activeOn(ctx context.Context, id, node string, connect func(context.Context
 	return judge(id, r)
 }
 
-// judge reads the answer of activeScript.
+// judge reads the answer of activeCommand.
 func judge(id string, r transport.Result) error {
 	said := strings.Join(strings.Fields(string(r.Stderr)), " ")
 	switch {
-	case r.Exit == 124 && strings.Contains(string(r.Stdout), "@@answers"):
-		return nil // another storage hangs, not this one
-	case r.Exit == 124:
+	case r.Exit == 124, r.Exit == 137:
 		return ErrHangs
 	case r.Exit != 0:
 		return fmt.Errorf("pvesm status: exit %d: %s", r.Exit, said)

@@ -22,6 +22,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -124,7 +125,7 @@ func (r *Runner) describe(host, run string, j module.Job) (*job, error) {
 	}
 	unit := Unit(host, j.Name)
 	dir := path.Join(folder, unit)
-	body := startFile(dir, j.Command, transport.SetLocale)
+	body := startFile(dir, j.Command, transport.SetLocale, pastDeadShares)
 	return &job{
 		Runner: r, unit: unit, dir: dir, hash: commandHash(dir, j.Command), run: run, nonce: hex.EncodeToString(nonce), body: body, Job: j,
 	}, nil
@@ -133,13 +134,18 @@ func (r *Runner) describe(host, run string, j module.Job) (*job, error) {
 // commandHash identifies a job's command on the node. It is computed with a fixed locale and must never change: a resumed
 // run has to recognize the jobs that another version of pxrun started.
 func commandHash(dir string, c transport.Command) string {
-	sum := sha256.Sum256([]byte(startFile(dir, c, "export LC_ALL=C")))
+	sum := sha256.Sum256([]byte(startFile(dir, c, "export LC_ALL=C", func(line string) string { return line })))
 	return hex.EncodeToString(sum[:16])
+}
+
+// pastDeadShares wraps the line of a job: packages and Proxmox's tools make systemd reload, often many times.
+func pastDeadShares(line string) string {
+	return shares.PastDead + "job() {\n" + line + "}\npast_dead_shares job\n"
 }
 
 // startFile is the script that the unit runs. Standard input comes from a file that is removed as soon as it is open,
 // since it may hold a secret. The exit status appears at once and whole.
-func startFile(dir string, c transport.Command, exportLocale string) string {
+func startFile(dir string, c transport.Command, exportLocale string, wrap func(line string) string) string {
 	words := slices.Clone(c.Argv)
 	if c.Script != "" {
 		words = append([]string{"/bin/sh", "-c", c.Script, "sh"}, words...)
@@ -152,7 +158,7 @@ func startFile(dir string, c transport.Command, exportLocale string) string {
 		fmt.Fprintf(&b, "export %s=%s\n", k, shellescape.Quote(c.Env[k]))
 	}
 	b.WriteString("exec <\"$d/stdin\"\nrm -f \"$d/stdin\"\n")
-	fmt.Fprintf(&b, "( umask 022; exec %s ) >\"$d/out\" 2>\"$d/err\"\n", shellescape.QuoteCommand(words))
+	b.WriteString(wrap("( umask 022; exec " + shellescape.QuoteCommand(words) + " ) >\"$d/out\" 2>\"$d/err\"\n"))
 	b.WriteString("echo $? >\"$d/rc.new\"\nmv \"$d/rc.new\" \"$d/rc\"\n")
 	return b.String()
 }

@@ -9,6 +9,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/pve/sshd"
 )
 
@@ -116,7 +117,7 @@ func (f *facts) withSSHD(way wayBack, r role) (_ wayBack, how string) {
 	}
 	way.save += "\n" + saveUnits
 	if way.reactivate = restartSSHD; r == unit || f.socket {
-		way.reactivate = "systemctl daemon-reload\n" + restartSSHD
+		way.reactivate = shares.Systemctl("daemon-reload") + "\n" + restartSSHD
 	}
 	way.activate = checkSSHD + way.reactivate + checkUnits
 	return way, "restarts sshd; "

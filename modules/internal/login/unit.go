@@ -9,6 +9,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/shares"
 )
 
 // Units by what they do for a login. The names are patterns, without ".service".
@@ -81,7 +82,10 @@ func (g *Guard) Unit(ctx context.Context, c *module.Change, verb, unit string, a
 	case among(enders, unit) && starts:
 		losses = f.lose(unit + " stops sshd")
 	case among(filters, unit) && starts:
-		way := wayBack{undo: systemctl("disable --now"), leaves: unit + " is now stopped and disabled, so its rules protect nothing.\n"}
+		way := wayBack{
+			undo:   shares.Systemctl("disable", "--now", unit),
+			leaves: unit + " is now stopped and disabled, so its rules protect nothing.\n",
+		}
 		return g.protect(ctx, c, f, way, "")
 	case among(helpers, unit) && opposite[verb] != "":
 		return g.protect(ctx, c, f, wayBack{undo: systemctl(opposite[verb])}, "")

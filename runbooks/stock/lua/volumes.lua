@@ -5,9 +5,9 @@
 -- lists the storages that could not be read, with the reason. A shared storage is read once, from a node where it is active.
 local volumes = {}
 
-local function get(node, path)
+local function get(node, path, parameters)
   local c = cluster()
-  local ok, data = pcall(c.api, c, "/nodes/" .. node.name .. path)
+  local ok, data = pcall(c.api, c, "/nodes/" .. node.name .. path, parameters)
   if not ok then return nil, tostring(data) end
   return data, "the answer is empty"
 end
@@ -29,7 +29,7 @@ end
 function volumes.list(kinds)
   local nodes, unread = hosts({cluster = cluster().name}), {}
   local places = parallel(nodes, function(node)
-    local list, why = get(node, "/storage")
+    local list, why = get(node, "/storage", {content = table.concat(kinds, ",")}) -- another storage may hang
     return list or why
   end)
   local chosen, order = {}, {}

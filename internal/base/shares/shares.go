@@ -1,0 +1,45 @@
+// Package shares has shell text that keeps commands from waiting for a network file system whose server is gone.
+package shares
+
+import (
+	_ "embed"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+)
+
+// IsShare defines `is_share TYPE`, for a type of /proc/mounts.
+const IsShare = `is_share() {
+	case $1 in nfs|nfs4|cifs|smb3|ceph|fuse.ceph*|fuse.glusterfs|fuse.sshfs|ocfs2|gfs2) ;; *) return 1 ;; esac
+}
+`
+
+// generator runs systemd-fstab-generator as a boot does: with no share mounted. Only its own mount namespace loses them.
+const generator = `#!/bin/sh
+# Written by pxrun, so that a reload of systemd does not wait for a dead share.
+PATH=/usr/sbin:/usr/bin:/sbin:/bin
+real=/lib/systemd/system-generators/systemd-fstab-generator
+unshare --mount --propagation private true || exec "$real" "$@"
+exec unshare --mount --propagation private sh -c '` + IsShare + `mounts=$(cat /proc/mounts)
+printf "%s\n" "$mounts" | while read -r _ at kind _; do
+	is_share "$kind" || continue
+	case $at in / | /usr | /etc) continue ;; esac
+	umount --lazy --no-mtab --no-canonicalize --internal-only "$(printf "%s\n" "$at" | sed "s/[\\]040/ /g")"
+done 2>/dev/null
+exec "$@"' sh "$real" "$@"
+`
+
+//go:embed reload.sh
+var reload string
+
+// PastDead defines `past_dead_shares COMMAND…`, for commands that may make systemd reload. systemd's generator looks at
+// each mount point of /etc/fstab, and a dead one blocks systemd for 90 s. If there is one, the generator is wrapped
+// until the last such command has ended (ADR 108). A generator that the admin has replaced or masked is left alone.
+var PastDead = IsShare + "generator_text() { printf %s " + shellescape.Quote(generator) + "; }\n" + reload
+
+// Systemctl is a script that runs systemctl with a verb that reloads systemd, such as daemon-reload or enable.
+func Systemctl(args ...string) string {
+	command := "systemctl " + shellescape.QuoteCommand(args)
+	title, _, _ := strings.Cut(command, "\n")
+	return "# " + title + "\n" + PastDead + "past_dead_shares " + command
+}
