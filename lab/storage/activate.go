@@ -304,7 +304,8 @@ func (n *Node) information(ctx context.Context, v *vfs.View, warn io.Writer, con
 		one := state{Section: s}
 		_, err := c.enabled(s.ID, n.n.Name())
 		one.enabled = err == nil && (only == "" || only == s.ID)
-		if content != "" && (!one.enabled || !pvecfg.Holds(s, content)) {
+		holds := func(kind string) bool { return pvecfg.Holds(s, kind) }
+		if content != "" && (!one.enabled || !slices.ContainsFunc(perl.List(content), holds)) {
 			continue
 		}
 		if one.enabled {

@@ -195,8 +195,8 @@ func foldShared(found []problem) []problem {
 	return out
 }
 
-// shares are the types of storages that all nodes see alike.
-var shares = []string{"nfs", "cifs", "pbs", "cephfs", "glusterfs"}
+// sharedTypes are the types of storages that all nodes see alike.
+var sharedTypes = []string{"nfs", "cifs", "pbs", "cephfs", "glusterfs"}
 
 // backups wants a backup of every guest but templates that is no older than a limit, on any storage for backups.
 func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNode, limit time.Duration) []problem {
@@ -267,7 +267,7 @@ func (n readyNode) backupStorages() []backupStorage {
 	for _, s := range n.states {
 		section, ok := config.FindSection(sections, s.ID)
 		if ok && (slices.Contains(section.List("content"), "backup") || s.Type == "pbs") {
-			out = append(out, backupStorage{s.ID, slices.Contains(shares, s.Type) || section.Is("shared")})
+			out = append(out, backupStorage{s.ID, slices.Contains(sharedTypes, s.Type) || section.Is("shared")})
 		}
 	}
 	return out

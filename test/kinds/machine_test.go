@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/hardware"
+	"github.com/pxrun/pxrun/lab/storage"
 	"github.com/rogpeppe/go-internal/txtar"
 	"github.com/stretchr/testify/require"
 )
@@ -28,6 +29,16 @@ type part struct {
 }
 
 var parts = map[string]part{
+	"path": {
+		fault: func(string) lab.Fault { return lab.Fault{Kind: "lun-path", Target: "pve1"} },
+		pull:  `ip -n nas rule add from "$1" blackhole`,
+		plug:  `ip -n nas rule del from "$1" blackhole`,
+	},
+	"server": {
+		fault: func(string) lab.Fault { return lab.Fault{Kind: "power-off", Target: "nas"} },
+		pull:  "ip -n nas rule add ipproto tcp sport 2049 blackhole",
+		plug:  "ip -n nas rule del ipproto tcp sport 2049 blackhole",
+	},
 	"disk": {},
 	"cable": {
 		fault: func(nic string) lab.Fault { return lab.Fault{Kind: "bond-member", Target: "pve1", Value: nic} },
@@ -84,6 +95,8 @@ func likeTheMachine(spec *lab.Spec, formed *lab.Formed) {
 		{Name: "nic0", Networks: front}, {Name: "nic1", Networks: front}, {Name: "nic2", Networks: front},
 		{Name: "nic3"}, {Name: "nic4"},
 	}
+	exports := []storage.Export{{Kind: "nfs", Name: "/export/archive"}, {Kind: "nfs", Name: "/export/backup"}}
+	spec.Hosts = append(spec.Hosts, lab.HostSpec{Name: "nas", Address: "192.0.2.9", Exports: exports})
 }
 
 type labChassis struct{ *site }

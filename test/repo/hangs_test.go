@@ -25,7 +25,7 @@ var hangRules = []struct {
 		"a program may catch SIGTERM and keep its locks: use timeout -s KILL, or -k",
 	},
 	{
-		"sync", regexp.MustCompile("(^|[;&|]|then|else|do)\\s*\\bsync\\s*($|[;&|`])"),
+		"sync", regexp.MustCompile("(^|[;&|]|then|else|do)\\s*\\bsync(`|\\s*($|[;&|]))"),
 		regexp.MustCompile(`sync -f -- "\$1/"; else sync`), // a user who may not read the folder has no other way
 		"it waits for every share: name a file, with -f for its file system",
 	},

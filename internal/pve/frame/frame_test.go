@@ -102,7 +102,7 @@ func TestEveryReadHasItsAnswer(t *testing.T) {
 	marker := string(got["marker"].Text)
 	delete(got, "marker")
 	require.Equal(t, map[string]frame.Answer{
-		"first": answer("it's $1\nmore\n", 0), "own": answer("a  b\n", 0), "missing": answer("cat: /none: No such file or directory\n", 1), "slow": answer("", 0), "hung": answer("", 124),
+		"first": answer("it's $1\nmore\n", 0), "own": answer("a  b\n", 0), "missing": answer("cat: /none: No such file or directory\n", 1), "slow": answer("", 0), "hung": answer("", 137),
 	}, got)
 	require.True(t, strings.HasSuffix(marker, "x end\n"), "what a read prints cannot end the answer: %q", marker)
 }

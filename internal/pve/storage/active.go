@@ -17,8 +17,10 @@ var ErrHangs = errors.New("it does not respond")
 
 // activeCommand asks for the state of one storage, and of no other.
 func activeCommand(id string) transport.Command {
+	// A pvesm that something else has killed must not pass for one that hangs.
+	const script = "# pvesm status\n" + `timeout -s KILL 25 sh -c '"$@" || exit 255' sh "$@"`
 	ask := api.OneStorage(id, "pvesm", "status", "--storage", id)
-	return transport.Command{Script: "# pvesm status\n" + `timeout -s KILL 25 "$@"`, Argv: ask, Timeout: 30 * time.Second, Own: true}
+	return transport.Command{Script: script, Argv: ask, Timeout: 30 * time.Second, Own: true}
 }
 
 // Active asks nodes at once whether a storage is active on them. The error of a node is nil if it is. ErrHangs is in it if the
