@@ -18,7 +18,7 @@ var ErrHangs = errors.New("it does not respond")
 // activeCommand asks for the state of one storage, and of no other.
 func activeCommand(id string) transport.Command {
 	// A pvesm that something else has killed must not pass for one that hangs.
-	const script = "# pvesm status\n" + `timeout -s KILL 25 sh -c '"$@" || exit 255' sh "$@"`
+	const script = "# pvesm status\n" + `timeout -s KILL 25 sh -c '"$@" || exit 255' sh "$@" || exit $(($? == 137 ? 124 : 255))`
 	ask := api.OneStorage(id, "pvesm", "status", "--storage", id)
 	return transport.Command{Script: script, Argv: ask, Timeout: 30 * time.Second, Own: true}
 }
@@ -52,7 +52,7 @@ func activeOn(ctx context.Context, id, node string, connect func(context.Context
 func judge(id string, r transport.Result) error {
 	said := strings.Join(strings.Fields(string(r.Stderr)), " ")
 	switch {
-	case r.Exit == 124, r.Exit == 137:
+	case r.Exit == 124:
 		return ErrHangs
 	case r.Exit != 0:
 		return fmt.Errorf("pvesm status: exit %d: %s", r.Exit, said)

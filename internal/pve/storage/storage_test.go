@@ -222,7 +222,7 @@ func TestActive(t *testing.T) {
 	require.EqualError(t, judge("nas", transport.Result{Stdout: []byte(table("disabled"))}), "it is disabled")
 	require.EqualError(t, judge("other", transport.Result{Stdout: []byte(table("active"))}), "pvesm status does not show it")
 	require.ErrorIs(t, judge("nas", transport.Result{Exit: 124}), ErrHangs)
-	require.ErrorIs(t, judge("nas", transport.Result{Exit: 137}), ErrHangs)
+	require.NotErrorIs(t, judge("nas", transport.Result{Exit: 137}), ErrHangs)
 	require.ErrorContains(t, judge("nas", transport.Result{Exit: 255, Stderr: []byte("please run as root\n")}), "exit 255: please run as root")
 }
 
