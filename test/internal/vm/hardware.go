@@ -41,7 +41,7 @@ func wiring() string {
 
 // hardware is QEMU's command line. Its files are in the working directory.
 func hardware() []string {
-	line := `qemu-system-x86_64 -accel tcg -machine q35,smm=off,sata=off,i8042=off -cpu qemu64 -m 2048
+	line := `qemu-system-x86_64 -accel tcg -machine q35,smm=off,sata=off,i8042=off -cpu qemu64,-svm -m 2048
 		-nodefaults -display none -serial file:console -qmp unix:monitor,server=on,wait=off -pidfile pid
 		-drive if=pflash,format=raw,readonly=on,file=/usr/share/OVMF/OVMF_CODE_4M.fd
 		-drive if=pflash,format=qcow2,file=firmware.qcow2

@@ -63,15 +63,41 @@ END
 cd /etc/systemd/system
 find ./*.wants -type l ! -name 'zfs*' ! -name 'lvm2*' ! -name 'dm-event*' ! -name remote-fs.target -delete
 systemctl enable nas networking ssh
-systemctl mask getty.target ldconfig systemd-hwdb-update systemd-journal-catalog-update systemd-binfmt
 systemctl set-default multi-user.target
+
+# A boot does only what concerns storage and network. That halves its time.
+systemctl mask getty.target ldconfig modprobe@ dev-hugepages.mount dev-mqueue.mount sys-kernel-debug.mount \
+	sys-kernel-tracing.mount
+for name in hwdb-update journal-catalog-update journal-flush binfmt logind user-sessions update-done sysusers \
+	random-seed boot-random-seed udev-load-credentials tmpfiles-setup-dev; do
+	ln -s /dev/null systemd-$name.service
+done
+amend() { mkdir -p "$1.service.d" && cat >"$1.service.d/image.conf"; }
+amend systemd-udev-trigger <<END
+[Service]
+ExecStart=
+ExecStart=udevadm trigger -c add -s virtio -s block -s net -s scsi -s misc
+END
+amend networking <<END
+[Unit]
+Before=ssh.service
+[Service]
+ExecStartPre=mkdir -p /run/network
+ExecStart=
+ExecStart=ifup -a
+ExecStop=
+END
+rm -f /etc/network/if-*.d/bridge /etc/network/if-*.d/ethtool /usr/lib/udev/hwdb.bin
+(cd /usr/lib/udev/rules.d && rm -f ./*-network-interface.rules ./*-sg3_*)
+sed -i '/systemd-sysctl/d' /usr/lib/udev/rules.d/99-systemd.rules
 mkdir -p /etc/systemd/system-generators
 for name in gpt-auto ssh sysv getty hibernate-resume tpm2 debug run system-update rc-local; do
 	ln -s /dev/null /etc/systemd/system-generators/systemd-$name-generator
 done
 
 # With random addresses, QEMU would translate a program anew each time that it starts.
-arguments='console=ttyS0 norandmaps mitigations=off init_on_alloc=0 apparmor=0 audit=0 no_timer_check cryptomgr.notests'
+arguments='console=ttyS0 norandmaps mitigations=off init_on_alloc=0 lsm=capability audit=0 no_timer_check'
+arguments="$arguments cryptomgr.notests udev.children_max=3 SYSTEMD_SECCOMP=0"
 cat >/etc/default/grub <<END
 GRUB_DEFAULT=0
 GRUB_TIMEOUT=0
