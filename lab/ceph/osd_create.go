@@ -240,7 +240,7 @@ func (n *Node) fillOSD(ctx context.Context, out io.Writer, k *Cluster, one *osd,
 	}
 	fmt.Fprintf(out, "Running command: /usr/bin/ceph-osd --cluster ceph --osd-objectstore bluestore --mkfs -i %s --monmap %s/activate.monmap --keyfile - --osd-data %s/ --osd-uuid %s --setuser ceph --setgroup ceph\n--> ceph-volume lvm prepare successful for: %s\n", one.id, dir, dir, uuid, data.Path)
 	n.do(k, func() {
-		one.devices = []string{data.Name}
+		one.devices = []string{cmp.Or(strings.TrimPrefix(data.Parent, "/dev/"), data.Name)}
 		one.size, one.weight = volume.Size, round5(float64(volume.Size)/(1<<40))
 		host := k.crush.host(n.name)
 		host.osds = append(host.osds, one.number)

@@ -134,8 +134,12 @@ func (n *Node) volumeZap(p *machine.Proc, args []string) int {
 		switch {
 		case t.volume != "":
 			n.disks.RemoveVolume(t.volume, destroy)
-		case destroy || len(t.osds) == 0 && !t.lvm:
+		case destroy:
 			n.disks.Clear(t.device)
+		case len(t.osds) == 0 && !t.lvm:
+			if err := n.disks.Wipe(t.device); err != nil {
+				return p.Fail(1, "%v", err)
+			}
 		default:
 			return pvetool.Die(p, 1, "stderr: wipefs: error: %s: probing initialization failed: Device or resource busy\n--> failed to wipefs device, will try again to workaround probable race condition\n-->  RuntimeError: could not complete wipefs on device: %s", t.path, t.path)
 		}

@@ -87,6 +87,7 @@ func New(m *machine.Machine, specs []Spec) (*Disks, error) {
 		return nil, errors.New("the machine has no /dev")
 	}
 	d := &Disks{m: m, dev: dev, vgs: map[string]*group{}, pools: map[string][]vdev{}}
+	specs, partitions := splitPartitions(specs)
 	taken := map[string]bool{}
 	for _, s := range specs {
 		taken[s.Device] = true
@@ -109,6 +110,9 @@ func New(m *machine.Machine, specs []Spec) (*Disks, error) {
 		one.size = one.spec.Size
 		d.disks = append(d.disks, one)
 		d.fill(one)
+	}
+	for _, s := range partitions {
+		d.addNamedPart(s)
 	}
 	d.link()
 	d.register()
@@ -181,19 +185,29 @@ func (d *Disks) fill(one *device) {
 	case "partitions":
 		d.label(one)
 		d.addPart(one, one.size-2*mib, "ext4", "Linux filesystem").label = "data"
-	case "lvm":
-		_ = d.createGroup(d.freeGroup("data"), &one.block) // the name is free, the disk empty
 	case "zfs":
 		d.labelZFS(one, "tank")
+	default:
+		d.fillBlock(&one.block, one.spec.Content)
+	}
+}
+
+// fillBlock puts what needs no partition table on a disk or partition.
+func (d *Disks) fillBlock(one *block, content string) {
+	switch content {
+	case "lvm":
+		_ = d.createGroup(d.freeGroup("data"), one) // the name is free, the disk empty
+	case "zfs":
+		one.fs, one.uuid = "zfs_member", d.newUUID()
 	case "ext4", "xfs":
-		one.fs, one.uuid = one.spec.Content, d.newUUID()
+		one.fs, one.uuid = content, d.newUUID()
 	case "mounted":
 		one.fs, one.uuid, one.mount = "ext4", d.newUUID(), "/mnt/data"
 	case "raid":
 		one.fs, one.uuid = "linux_raid_member", d.newUUID()
 	case "osd":
 		vg := "ceph-" + d.newUUID()
-		_ = d.createGroup(vg, &one.block)
+		_ = d.createGroup(vg, one)
 		id, fsid := d.newUUID(), d.newUUID()
 		_, free := d.vgs[vg].size()
 		v, _ := d.createVolume(vg, "osd-block-"+id, free, map[string]string{
@@ -217,7 +231,14 @@ func (d *Disks) freeGroup(name string) string {
 func (d *Disks) label(on *device) { on.table, on.tableID = "gpt", d.newUUID() }
 
 func (d *Disks) addPart(on *device, size int64, filesystem, kind string) *block {
-	number := len(on.parts) + 1
+	last := 0
+	for _, p := range on.parts {
+		last = max(last, p.partnum)
+	}
+	return d.addPartAt(on, last+1, size, filesystem, kind)
+}
+
+func (d *Disks) addPartAt(on *device, number int, size int64, filesystem, kind string) *block {
 	name := fmt.Sprintf("%s%d", on.name, number)
 	if strings.HasPrefix(on.name, "nvme") {
 		name = fmt.Sprintf("%sp%d", on.name, number)
@@ -328,8 +349,8 @@ func (d *Disks) used(b *block, on *device) string {
 		return "mounted"
 	case b.holder != "":
 		return "Device Mapper"
-	case b.kind == "BIOS boot":
-		return "BIOS boot"
+	case partitionUses[b.kind] != "":
+		return partitionUses[b.kind]
 	case on == nil || b != &on.block || on.table == "":
 		return ""
 	}

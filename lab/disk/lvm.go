@@ -124,6 +124,7 @@ func (d *Disks) CreateVolume(deviceName, group, name string, size int64, tags ma
 			if err := d.createGroup(group, b); err != nil {
 				return err
 			}
+			b.retype("Linux LVM") // as pveceph does
 		}
 		_, free := d.vgs[b.group].size()
 		v, err := d.createVolume(b.group, name, cmp.Or(size, free), tags)

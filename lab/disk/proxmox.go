@@ -92,16 +92,21 @@ func (d *Disks) Wipe(name string) error {
 			return fmt.Errorf("disk/partition '/dev/%s' has a holder", name)
 		default:
 			d.wipe(b)
+			b.retype("Linux filesystem")
 			return nil
 		}
 	})
 }
 
-// Clear takes everything off a device, in use or not.
+// Clear takes everything off a device, in use or not. A partition leaves its table, as after ceph-volume's zap --destroy.
 func (d *Disks) Clear(name string) {
 	d.mu.Lock()
-	if b, _ := d.find(name); b != nil {
+	b, on := d.find(name)
+	if b != nil {
 		d.wipe(b)
+	}
+	if on != nil {
+		on.parts = slices.DeleteFunc(on.parts, func(p *block) bool { return p == b })
 	}
 	d.mu.Unlock()
 	d.link()

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// Spec says what a disk is and what lies on it when the lab begins.
+// Spec says what a disk is and what lies on it when the lab begins. With the name of a partition, such as "sdb3" or
+// "ata-A1-part3", it describes that partition and implies its disk.
 type Spec struct {
 	// Device is the kernel's name ("sdb", "nvme0n1"); "" is the next free one.
 	Device string `json:"device,omitempty"`

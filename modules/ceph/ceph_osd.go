@@ -28,10 +28,10 @@ const byID = blockdev.ByID
 // diskBlock is a disk of a task, where the inventory does not name it.
 type diskBlock struct {
 	Node      inventory.Refs `hcl:"node" doc:"The node that the disk is in." example:"cluster.lab.pve1"`
-	Device    string         `hcl:"device" doc:"The disk, by its path in /dev/disk/by-id." example:"\"/dev/disk/by-id/ata-A1\""`
-	DBDevice  string         `hcl:"db_device,optional" doc:"A faster disk for the OSD's database, by its path in /dev/disk/by-id. Several OSDs may share it."`
+	Device    string         `hcl:"device" doc:"The disk or partition, by its path in /dev/disk/by-id." example:"\"/dev/disk/by-id/ata-A1\""`
+	DBDevice  string         `hcl:"db_device,optional" doc:"A faster disk or partition for the OSD's database, by its path in /dev/disk/by-id. Several OSDs may share it."`
 	DBSize    float64        `hcl:"db_size,optional" min:"1" doc:"Size of the database in GiB (default: a tenth of the disk)."`
-	WALDevice string         `hcl:"wal_device,optional" doc:"A disk for the write-ahead log, by its path in /dev/disk/by-id."`
+	WALDevice string         `hcl:"wal_device,optional" doc:"A disk or partition for the write-ahead log, by its path in /dev/disk/by-id."`
 	WALSize   float64        `hcl:"wal_size,optional" min:"0.5" doc:"Size of the log in GiB (default: a hundredth of the disk)."`
 	Class     string         `hcl:"class,optional" doc:"The device class for CRUSH, such as ssd, nvme or hdd (default: detected by Ceph)."`
 	Encrypted bool           `hcl:"encrypted,optional" doc:"Whether the OSD is encrypted with a key that the monitors keep."`
@@ -86,7 +86,7 @@ func checkDisks(disks []diskBlock) error {
 			continue
 		}
 		for name, path := range map[string]string{"device": d.Device, "db_device": d.DBDevice, "wal_device": d.WALDevice} {
-			if err := blockdev.CheckName(path); path != "" && err != nil {
+			if err := blockdev.CheckName(path); path != "" && err != nil && !blockdev.IsKernelPartition(path) {
 				errs = append(errs, schema.At(at+"."+name, err))
 			}
 		}
@@ -195,6 +195,7 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		case m.Found == ceph.HasOSD:
 			mends = append(mends, w.mend(d, m.OSD, wishes.startStopped)...)
 		case (m.Found == ceph.Free || m.Found == ceph.Carries || m.Found == ceph.Cut) && !w.unused(d.host, gate, m.Disk):
+		case m.Disk != nil && !w.apart(d.host, gate, m.Disk, disks):
 		case m.Found == ceph.Free, mayWipe(m, d.Wipe):
 			if c, ok := w.create(d, m, gate, wishes.upWait, n, data); ok {
 				creates = append(creates, c)
@@ -215,7 +216,7 @@ func (w *world) lasting(disks []disk) []disk {
 			d := &out[i]
 			for _, name := range []*string{&d.Device, &d.DBDevice, &d.WALDevice} {
 				if n := w.local[d.host]; n != nil && *name != "" {
-					if on, ok := n.Disk(*name); ok {
+					if on, ok := n.Device(*name); ok {
 						do(d.host, name, on)
 					}
 				}
@@ -226,9 +227,10 @@ func (w *world) lasting(disks []disk) []disk {
 	each(func(host string, name *string, on *ceph.Disk) {
 		n, shifted := w.local[host], false
 		for i := range n.Disks {
-			shifted = shifted || !named[&n.Disks[i]] && len(n.OSDsOn(&n.Disks[i])) > 0
+			shifted = shifted || hasUnnamedOSD(n, &n.Disks[i], named)
 		}
-		if names := n.Names(on); blockdev.IsKernelName(*name) && len(names) > 0 && (!shifted || len(n.OSDsOn(on)) > 0) {
+		unstable := blockdev.IsKernelName(*name) || blockdev.IsKernelPartition(*name)
+		if names := n.Names(on); unstable && len(names) > 0 && (!shifted || len(n.OSDsOn(on)) > 0) {
 			w.warn(host, "%s", blockdev.Unstable(*name, names))
 			*name = names[0]
 		}
@@ -244,6 +246,10 @@ func (w *world) unused(host, gate string, d *ceph.Disk) bool {
 		return false
 	}
 	saw, fix := inuse.Tell(h.OfDisk(d))
+	if group := h.SpanningGroup(d); saw == "" && group != "" && d.IsPartition() {
+		saw = "it belongs to the volume group " + group + ", which has other devices"
+		fix = fmt.Sprintf("pvmove %s; vgreduce %s %[1]s", d.Path, group)
+	}
 	if saw != "" {
 		w.refuse(host, gate, fmt.Sprintf("%s (%s): %s", d.Path, d.Describe(), saw), "a disk that nothing needs",
 			"lsblk -f "+d.Path, "name another disk, or take this one out of use first: "+fix)
@@ -271,7 +277,7 @@ func (w *world) dataDisks(disks []disk) map[string]string {
 		if n == nil {
 			continue // refused by need
 		}
-		if on, ok := n.Disk(d.Device); ok && out[d.host+on.Path] == "" {
+		if on, ok := n.Device(d.Device); ok && out[d.host+on.Path] == "" {
 			out[d.host+on.Path] = d.Device
 		}
 	}
@@ -288,10 +294,8 @@ func deviceOf(m ceph.Match) string {
 // suggest names a disk the lasting way.
 func (w *world) suggest(host, device string) string {
 	n := w.local[host]
-	for i := range n.Disks {
-		if names := n.Names(&n.Disks[i]); n.Disks[i].Path == device && len(names) > 0 {
-			return fmt.Sprintf("at this moment it is %s", names[0])
-		}
+	if d, ok := n.Device(device); ok && len(n.Names(d)) > 0 {
+		return "at this moment it is " + n.Names(d)[0]
 	}
 	return ""
 }
@@ -310,6 +314,8 @@ func (w *world) refuseDisk(d disk, m ceph.Match, gate string) {
 	case ceph.Missing:
 		want = "the disk that the runbook names"
 		fix = "if the disk was replaced: remove the old OSD (ceph_osd with ensure = \"absent\"), and write the new disk's name"
+	case ceph.NoPartition:
+		want, fix = "the partition that the runbook names", "create it first, as with sgdisk --new, or name another"
 	case ceph.Swapped:
 		want = "the disk that the cluster knows"
 		fix = "find out which disk this is; a disk that replaces another one needs a new OSD"

@@ -28,7 +28,8 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 	w.reaches(d.host, gate, "public network", w.public(n))
 	w.reaches(d.host, gate, "cluster network", w.private(n))
 	after := map[string]any{"disk": m.Disk.Describe(), "device": d.Device}
-	for _, part := range []struct{ word, device string }{{"database", d.DBDevice}, {"log", d.WALDevice}} {
+	partitions := m.Disk.IsPartition()
+	for _, part := range d.sides(m.Disk) {
 		if part.device == "" {
 			continue
 		}
@@ -36,6 +37,10 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 		if ok && data[d.host+on.Path] != "" {
 			w.refuse(d.host, gate, fmt.Sprintf("%s, for the OSD's %s, is to be an OSD itself", part.device, part.word), "a disk for databases alone", "ls -l "+byID, "name another disk")
 			continue
+		}
+		if ok && on.IsPartition() {
+			partitions = true
+			w.promise(d.host, gate, on, part)
 		}
 		if ok {
 			after[part.word] = fmt.Sprintf("%s (%s)", part.device, on.Describe())
@@ -68,6 +73,9 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 		c.Before = map[string]any{"destroyed": strings.Join(contents(m), "; ")}
 	}
 	planned := making{disk: d, serial: m.Disk.Serial, size: m.Disk.Size, wipe: wipe, wait: upWait}
+	if partitions {
+		planned.node, planned.partUUID = w.states[d.host].Hostname, m.Disk.PartUUID
+	}
 	c.Apply = func(ctx context.Context, t module.Target) error { return planned.make(ctx, t) }
 	return c, true
 }
@@ -90,10 +98,10 @@ func (w *world) part(d disk, word, device, gate string) (*ceph.Disk, bool) {
 	on, why := ceph.MatchPart(w.local[d.host], device)
 	if why != "" {
 		w.refuse(d.host, gate, fmt.Sprintf("%s, for the OSD's %s: %s", device, word, why), "a disk with nothing on it, or with databases of other OSDs",
-			"lsblk -f; ls -l "+byID, "name another disk; disks for databases are never wiped")
+			"lsblk -f; ls -l "+byID, "name another disk, or an empty partition; disks for databases are never wiped")
 		return nil, false
 	}
-	if own, ok := w.local[d.host].Disk(d.Device); ok && own.Path == on.Path {
+	if own, ok := w.local[d.host].Device(d.Device); ok && own.Path == on.Path {
 		w.refuse(d.host, gate, fmt.Sprintf("%s and %s are the same disk, %s", d.Device, device, on.Path), "two disks", "ls -l "+byID, "leave the "+word+" out: it is then stored on the disk itself")
 		return nil, false
 	}
@@ -107,6 +115,8 @@ type making struct {
 	size   int64
 	wipe   bool
 	wait   time.Duration
+	// If any of its devices is a partition: the name of the node, and the PARTUUID of the device for its data.
+	node, partUUID string
 }
 
 // createScript makes an OSD of the disk that was planned and of no other: between plan and act a disk can have been pulled,
@@ -163,8 +173,12 @@ func (m making) make(ctx context.Context, t module.Target) error {
 		wipe = "yes"
 	}
 	argv := append([]string{m.Device, m.serial, strconv.FormatInt(m.size, 10), wipe, m.DBDevice, m.WALDevice}, m.options()...)
+	script := createScript
+	if m.node != "" {
+		script, argv = partitionScript+script, append([]string{m.node, m.partUUID}, argv...)
+	}
 	failed := work(ctx, t, m.host, module.Job{
-		Name: "ceph-osd-" + path.Base(m.Device), Timeout: osdTimeout, Command: transport.Command{Script: createScript, Argv: argv, Mutates: true},
+		Name: "ceph-osd-" + path.Base(m.Device), Timeout: osdTimeout, Command: transport.Command{Script: script, Argv: argv, Mutates: true},
 	})
 	if failed == nil {
 		return m.await(ctx, t)
@@ -185,6 +199,8 @@ func leftovers(m ceph.Match) string {
 	switch {
 	case m.Found == ceph.Free || m.Disk == nil:
 		return "\n  the disk is still empty; look at ceph osd tree for an id without a host"
+	case m.Disk.IsPartition(): // ceph-volume would delete the partition itself
+		return "\n  on the partition now: " + m.Saw + "; the next plan says how to clean up"
 	case m.Found == ceph.Cut:
 		return fmt.Sprintf("\n  %s; clean up with: ceph osd purge %d --yes-i-really-mean-it; ceph-volume lvm zap --destroy %s", m.Saw, m.OSD, m.Disk.Path)
 	}

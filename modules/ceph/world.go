@@ -39,6 +39,9 @@ type world struct {
 	// uses reads who needs the disks of a node. It is asked only about disks that are to be taken.
 	uses map[string]func() (*inuse.Host, error)
 
+	// promised are the bytes that planned databases and logs take of a partition.
+	promised map[*ceph.Disk]int64
+
 	writes   []precheck.Write
 	warnings []warning
 	findings []finding.Finding
@@ -72,7 +75,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 	w := &world{
 		name: t.Cluster().Name, nodes: t.Cluster().Nodes, states: map[string]pve.NodeState{}, local: map[string]*ceph.Node{},
 		Cluster: &ceph.Cluster{}, earlier: forecast.Of(t), will: planned(forecast.Of(t)),
-		uses: map[string]func() (*inuse.Host, error){},
+		uses: map[string]func() (*inuse.Host, error){}, promised: map[*ceph.Disk]int64{},
 	}
 	states := members.ForeseeNetwork(t, pve.ReadCluster(ctx, w.nodes, pve.Options{}, t.Conn))
 	for _, s := range states {

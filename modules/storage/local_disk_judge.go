@@ -136,12 +136,16 @@ func (v *verdict) take(n *nodeDisks, name string, reserved map[string]string) {
 		v.refuse(m.Saw, "the disk that the task names", m.Look, "correct disks")
 		return
 	}
+	if d.IsPartition() {
+		v.refuse(fmt.Sprintf("%s is %s, which is not a whole disk", name, d.Path), want, "lsblk", "correct disks")
+		return
+	}
 	users, fix := n.users(d), "name another disk, or take this one out of use first"
 	if saw, ending := inuse.Tell(n.uses.OfDisk(d)); saw != "" {
 		users, fix = append(users, saw), fix+": "+ending
 	}
 	for _, other := range slices.Sorted(maps.Keys(reserved)) {
-		if n.Links[other] == d.Path || other == d.Path {
+		if on, ok := n.Device(other); ok && holds(d, on.Path) {
 			users = append(users, "the site needs it for "+reserved[other])
 		}
 	}

@@ -387,6 +387,7 @@ func (c *copied) ceph(s *snapshot.Snapshot) *labceph.Formed {
 			c.note("osd.%d is not in the rehearsal: it runs on no node of the cluster", o.ID)
 			continue
 		}
+		c.addPartitions(o)
 		out.OSDs = append(out.OSDs, labceph.FormedOSD(o))
 	}
 	for _, b := range in.Buckets {
@@ -409,13 +410,28 @@ func (c *copied) ceph(s *snapshot.Snapshot) *labceph.Formed {
 	return out
 }
 
+const tebibyte = 1 << 40
+
+var partitionPath = lazy.Compile(`(-part|^/dev/[a-z]+|^/dev/nvme\d+n\d+p)\d+$`)
+
+// addPartitions gives an OSD the partitions that it lies on. A snapshot lists only whole disks.
+func (c *copied) addPartitions(o snapshot.OSD) {
+	i := slices.IndexFunc(c.spec.Hosts, func(h lab.HostSpec) bool { return h.Name == o.Node })
+	for _, path := range []string{o.Device, o.DB, o.WAL} {
+		if i >= 0 && partitionPath.MatchString(path) {
+			part := diskAt(path)
+			part.Size = int64(o.Weight * tebibyte)
+			addDisk(&c.spec.Hosts[i], part, 1)
+		}
+	}
+}
+
 // inventDisk gives an OSD whose disk is not known one of its weight, and returns its path; "" if the lab has no such node.
 func (c *copied) inventDisk(o snapshot.OSD) string {
 	i := slices.IndexFunc(c.spec.Hosts, func(h lab.HostSpec) bool { return h.Name == o.Node && h.PVE != "" })
 	if i < 0 {
 		return ""
 	}
-	const tebibyte = 1 << 40
 	made := disk.Spec{ID: fmt.Sprintf("ata-REHEARSAL_osd%d", o.ID), Size: int64(o.Weight * tebibyte), Rotational: o.Class == "hdd"}
 	c.spec.Hosts[i].Disks = append(c.spec.Hosts[i].Disks, made)
 	c.note("the disks of some OSDs are not known: the rehearsal gives them disks of the same size")

@@ -24,25 +24,29 @@ type Disk struct {
 	// UUID is that of the signature, TableUUID that of the partition table, PartUUID that of the partition.
 	UUID, TableUUID, PartUUID string
 	Below                     []Disk
+	// Of a partition: its type, and the path of its disk. It has the disk's serial number and model.
+	PartType, Whole string
+	inArray         bool // its disk belongs to a RAID or to multipath
 }
 
 type rawDisk struct {
-	Name   string    `json:"name"`
-	Kernel string    `json:"kname"`
-	Path   string    `json:"path"`
-	Type   string    `json:"type"`
-	Size   number    `json:"size"`
-	Spins  flag      `json:"rota"`
-	FS     string    `json:"fstype"`
-	Table  string    `json:"pttype"`
-	Mounts []*string `json:"mountpoints"`
-	Mount  *string   `json:"mountpoint"` // before util-linux 2.37
-	Serial string    `json:"serial"`
-	Model  string    `json:"model"`
-	UUID   string    `json:"uuid"`
-	PTUUID string    `json:"ptuuid"`
-	PartID string    `json:"partuuid"`
-	Below  []rawDisk `json:"children"`
+	Name     string    `json:"name"`
+	Kernel   string    `json:"kname"`
+	Path     string    `json:"path"`
+	Type     string    `json:"type"`
+	Size     number    `json:"size"`
+	Spins    flag      `json:"rota"`
+	FS       string    `json:"fstype"`
+	Table    string    `json:"pttype"`
+	Mounts   []*string `json:"mountpoints"`
+	Mount    *string   `json:"mountpoint"` // before util-linux 2.37
+	Serial   string    `json:"serial"`
+	Model    string    `json:"model"`
+	UUID     string    `json:"uuid"`
+	PTUUID   string    `json:"ptuuid"`
+	PartID   string    `json:"partuuid"`
+	PartType string    `json:"parttype"`
+	Below    []rawDisk `json:"children"`
 }
 
 // number reads a size that lsblk gives as a number or, in older releases, as text.
@@ -84,8 +88,9 @@ func disksOf(raw []rawDisk) []Disk {
 		d := Disk{
 			Name: r.Name, Kernel: r.Kernel, Path: r.Path, Type: r.Type, Size: int64(r.Size), FS: r.FS, Table: r.Table,
 			Serial: strings.TrimSpace(r.Serial), Model: strings.TrimSpace(r.Model), Spins: bool(r.Spins), Below: disksOf(r.Below),
-			UUID: r.UUID, TableUUID: r.PTUUID, PartUUID: r.PartID,
+			UUID: r.UUID, TableUUID: r.PTUUID, PartUUID: r.PartID, PartType: r.PartType,
 		}
+		d.adoptPartitions()
 		for _, m := range append(r.Mounts, r.Mount) {
 			if m != nil && *m != "" && !slices.Contains(d.Mounts, *m) {
 				d.Mounts = append(d.Mounts, *m)
@@ -133,7 +138,9 @@ func (d *Disk) Carries() []string {
 	var out []string
 	for _, b := range d.All() {
 		switch {
-		case b.Type == "part" && b.FS == "" && len(b.Below) == 0:
+		case b == d && b.FS == "" && partitionUses[b.PartType] != "":
+			out = append(out, fmt.Sprintf("%s has the partition type of %s", b.Name, partitionUses[b.PartType]))
+		case b != d && b.Type == "part" && b.FS == "" && len(b.Below) == 0:
 			out = append(out, fmt.Sprintf("partition %s (%s)", b.Name, Bytes(b.Size)))
 		case b.Type == "lvm":
 			out = append(out, "logical volume "+unmapped(b.Name))
@@ -196,7 +203,7 @@ func shortKind(signature string) string {
 // Busy lists what uses the disk at this moment, so that it cannot be wiped even when that is wanted: mounts, swap, RAID,
 // ZFS. Logical volumes and partitions that nothing uses are no obstacle.
 func (d *Disk) Busy() []string {
-	var out []string
+	out := d.boundPartition()
 	for _, b := range d.All() {
 		for _, m := range b.Mounts {
 			out = append(out, fmt.Sprintf("%s is in use as %s", b.Name, m))

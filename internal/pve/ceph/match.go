@@ -12,14 +12,15 @@ type Found string
 
 // The findings.
 const (
-	Free      Found = "free"      // nothing lies on it
-	HasOSD    Found = "osd"       // an OSD of this cluster lies on it: as wanted
-	Carries   Found = "carries"   // something else does
-	Serves    Found = "serves"    // databases or logs of OSDs of this cluster do
-	Missing   Found = "missing"   // the node has no such disk
-	Swapped   Found = "swapped"   // it is not the disk that the cluster knows
-	Cut       Found = "cut"       // an OSD whose creation was cut off
-	Unmatched Found = "unmatched" // it cannot be told
+	Free        Found = "free"         // nothing lies on it
+	HasOSD      Found = "osd"          // an OSD of this cluster lies on it: as wanted
+	Carries     Found = "carries"      // something else does
+	Serves      Found = "serves"       // databases or logs of OSDs of this cluster do
+	Missing     Found = "missing"      // the node has no such disk
+	NoPartition Found = "no partition" // it has the disk, but not that partition
+	Swapped     Found = "swapped"      // it is not the disk that the cluster knows
+	Cut         Found = "cut"          // an OSD whose creation was cut off
+	Unmatched   Found = "unmatched"    // it cannot be told
 )
 
 // Match is a finding with what was seen, and the command to look for oneself.
@@ -36,7 +37,7 @@ func MatchDisk(n *Node, m *OSDMap, fsid, byID string) Match {
 	if why := n.unreadDisks(); why != "" {
 		return Match{Found: Unmatched, Saw: why, Look: "lsblk -f; ls -l /dev/disk/by-id"}
 	}
-	d, ok := n.Disk(byID)
+	d, ok := n.Device(byID)
 	if !ok {
 		return n.missing(m, byID)
 	}
@@ -61,10 +62,18 @@ func MatchDisk(n *Node, m *OSDMap, fsid, byID string) Match {
 		found.Saw = "it holds " + strings.Join(users, ", ")
 		return found
 	}
-	if what := d.Carries(); len(what) > 0 {
+	if what := d.obstacles(); len(what) > 0 {
 		return Match{Found: Carries, Disk: d, Saw: strings.Join(what, "; "), Look: look}
 	}
 	return Match{Found: Free, Disk: d, Look: look}
+}
+
+// obstacles lists why a device is not free.
+func (d *Disk) obstacles() []string {
+	if what := d.Carries(); len(what) > 0 {
+		return what
+	}
+	return d.Busy()
 }
 
 func (n *Node) unreadDisks() string {
@@ -79,10 +88,14 @@ func (n *Node) unreadDisks() string {
 // missing says what the node has in place of a disk that is not there.
 func (n *Node) missing(m *OSDMap, byID string) Match {
 	if device, ok := n.Links[byID]; ok {
-		return Match{Found: Missing, Saw: fmt.Sprintf("%s is %s, which is not a whole disk", byID, device), Look: "lsblk"}
+		return Match{Found: Missing, Saw: fmt.Sprintf("%s is %s, which is neither a disk nor a partition", byID, device), Look: "lsblk"}
+	}
+	disk, number, _ := strings.Cut(byID, "-part")
+	if d, ok := n.Disk(disk); ok {
+		return Match{Found: NoPartition, Saw: fmt.Sprintf("%s has no partition %s", disk, number), Look: "lsblk " + d.Path}
 	}
 	saw := fmt.Sprintf("the node has no %s", byID)
-	if o, ok := n.lastOn(m, byID); ok {
+	if o, ok := n.lastOn(m, disk); ok {
 		saw += fmt.Sprintf("; osd.%d was on it and is %s", o.ID, upDown(o.Up))
 	}
 	var free []string
@@ -188,11 +201,11 @@ func MatchPart(n *Node, byID string) (d *Disk, why string) {
 	if why := n.unreadDisks(); why != "" {
 		return nil, why
 	}
-	d, ok := n.Disk(byID)
+	d, ok := n.Device(byID)
 	if !ok {
 		return nil, n.missing(nil, byID).Saw
 	}
-	what := d.Carries()
+	what := d.obstacles()
 	switch {
 	case len(what) == 0, d.hasCephGroup() && !d.hasOSDVolume() && len(d.Busy()) == 0:
 		return d, ""

@@ -126,7 +126,8 @@ func TestMatchDisk(t *testing.T) {
 		{"cut off", osdOn("9"), ceph.Cut, "osd.9 is on it, down, and part of no host"},
 		{"taken out of the CRUSH map with its data", osdOn("10"), ceph.Unmatched, "has held data before"},
 		{"gone", testNode{disks: []string{blank("sdb", "NEW")}, links: []string{"ata-ACME_SSD_NEW /dev/sdb"}}, ceph.Missing, "the node has no /dev/disk/by-id/ata-ACME_SSD_A1; osd.0 was on it and is up; disks with nothing on them: /dev/disk/by-id/ata-ACME_SSD_NEW (960.2 GB, ACME SSD, serial NEW)"},
-		{"partition's name", testNode{links: []string{"ata-ACME_SSD_A1 /dev/sda3"}}, ceph.Missing, "which is not a whole disk"},
+		{"partition's name", testNode{links: []string{"ata-ACME_SSD_A1 /dev/sda3"}}, ceph.Carries, "in use as /"},
+		{"volume's name", testNode{links: []string{"ata-ACME_SSD_A1 /dev/dm-0"}}, ceph.Missing, "neither a disk nor"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

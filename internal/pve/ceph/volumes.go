@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ func ParseVolumes(text []byte) ([]Volume, error) {
 	var raw map[string][]struct {
 		Devices []string          `json:"devices"`
 		Path    string            `json:"lv_path"`
+		Raw     string            `json:"path"` // all that a database on a bare partition has
 		Type    string            `json:"type"`
 		Tags    map[string]string `json:"tags"`
 	}
@@ -30,8 +32,8 @@ func ParseVolumes(text []byte) ([]Volume, error) {
 				continue
 			}
 			v := Volume{OSD: id, Part: part, FSID: p.Tags["ceph.cluster_fsid"], Class: p.Tags["ceph.crush_device_class"]}
-			if p.Path != "" {
-				v.Paths = append(v.Paths, p.Path)
+			if path := cmp.Or(p.Path, p.Raw); path != "" {
+				v.Paths = append(v.Paths, path)
 			}
 			v.Paths = append(v.Paths, p.Devices...)
 			out = append(out, v)
@@ -58,9 +60,15 @@ func (n *Node) OSDsOn(d *Disk) map[int][]string {
 	return out
 }
 
-// DiskOf returns the disk on which a part of an OSD lies.
+// DiskOf returns the disk or partition that was given for a part of an OSD. A partition without LVM was cut from its disk by
+// the tool that made the OSD.
 func (n *Node) DiskOf(osd int, part string) (*Disk, bool) {
 	for i := range n.Disks {
+		for _, p := range n.Disks[i].Partitions() {
+			if p.FS == "LVM2_member" && slices.Contains(n.OSDsOn(p)[osd], part) {
+				return p, true
+			}
+		}
 		if slices.Contains(n.OSDsOn(&n.Disks[i])[osd], part) {
 			return &n.Disks[i], true
 		}

@@ -23,6 +23,11 @@ func CheckByID(path string) error {
 
 var kernelName = lazy.Compile(`^/dev/((s|v|xv)d[a-z]+|nvme\d+n\d+)$`)
 
+var kernelPartition = lazy.Compile(`^/dev/((s|v|xv)d[a-z]+|nvme\d+n\d+p)\d+$`)
+
+// IsKernelPartition is IsKernelName for a partition.
+func IsKernelPartition(path string) bool { return kernelPartition.MatchString(path) }
+
 // IsKernelName reports whether a path names a whole disk as the kernel does until the next start.
 func IsKernelName(path string) bool { return kernelName.MatchString(path) }
 

@@ -118,7 +118,7 @@ func (h *Host) OfDisk(d *ceph.Disk) []Use {
 // namesOf returns the paths and tags of all that is on a disk, and its volume groups. A file system may span other
 // devices, whose paths then count too.
 func (h *Host) namesOf(d *ceph.Disk) (names map[string]bool, groups []string) {
-	names = map[string]bool{}
+	names = map[string]bool{d.Whole: d.IsPartition()} // who has the disk has its partitions
 	for _, b := range d.All() {
 		names[b.Path], names["/dev/"+b.Kernel] = true, true
 		if group := h.groups[b.Path]; group != "" {
@@ -135,6 +135,16 @@ func (h *Host) namesOf(d *ceph.Disk) (names map[string]bool, groups []string) {
 		}
 	}
 	return names, groups
+}
+
+// SpanningGroup is the volume group on a device if it has other devices too, and else "".
+func (h *Host) SpanningGroup(d *ceph.Disk) string {
+	for device, group := range h.groups {
+		if device != d.Path && group == h.groups[d.Path] {
+			return group
+		}
+	}
+	return ""
 }
 
 func mountsOf(d *ceph.Disk) (points []string) {
