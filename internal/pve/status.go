@@ -190,6 +190,12 @@ func Standalone(states []NodeState) bool {
 	return len(states) == 1 && states[0].IsPVE() && ClassifyJoin("", states[0], nil).Phase == PhaseFresh
 }
 
+// Single reports whether the nodes of a site are one, in no cluster or in one of its own.
+func Single(states []NodeState) bool {
+	conf := NewestConf(states)
+	return Standalone(states) || (len(states) == 1 && conf != nil && len(conf.Nodes) == 1)
+}
+
 func (r *Report) standalone(s NodeState) {
 	n := &r.Nodes[0]
 	r.Standalone, r.Quorate, r.Votes.Bearable, n.Online, n.Quorate = true, s.Writable, 0, true, s.Writable

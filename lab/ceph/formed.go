@@ -233,8 +233,9 @@ func (c *Cluster) formMap(f Formed) error {
 		}
 	}
 	for _, r := range f.Rules {
-		if c.crush.rule(r.Name) != nil {
-			continue // replicated_rule
+		if first := c.crush.rule(r.Name); first != nil { // replicated_rule
+			first.domain = cmp.Or(r.Domain, first.domain)
+			continue
 		}
 		made := c.crush.addRule(rule{name: r.Name, root: cmp.Or(r.Root, "default"), domain: r.Domain, per: r.Per, class: r.Class, erasure: r.Erasure})
 		made.id = r.ID

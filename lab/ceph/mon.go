@@ -176,6 +176,9 @@ func (n *Node) admitMon(fsid string, c conf, r monRequest) *mon {
 		if size := c["global"]["osd_pool_default_size"]; size != "" {
 			_, _ = fmt.Sscan(size, &k.defaultSize) // Proxmox wrote it
 		}
+		if c["global"]["osd_crush_chooseleaf_type"] == "0" {
+			k.crush.rule("replicated_rule").domain = "osd"
+		}
 	}
 	k.settle()
 	d := &mon{daemon: daemon{kind: "mon", id: r.id}, addr: netip.MustParseAddr(r.addrs[0])} // checked

@@ -99,7 +99,7 @@ func (w *world) whole(t module.Target, a initArgs) []module.Change {
 	hosts := hostsOf(t)
 	mons := w.monHosts(t, a.Mons, hosts)
 	changes := w.install(hosts, a.software)
-	changes = append(changes, w.initialise(a.networks, mons)...)
+	changes = append(changes, w.initialise(w.fitted(a.networks, len(disksOf(t, a.Disks))), mons)...)
 	if len(w.refusals) > 0 || len(w.errs) > 0 {
 		return nil // what follows would only complain of the same
 	}

@@ -67,10 +67,10 @@ func (w *world) monitors(hosts []string, addresses map[string]netip.Addr, n *net
 			continue
 		}
 		if c, ok := w.monitor(host, addresses[host], n); ok {
-			changes = append(changes, w.plan([]module.Change{c})...)
+			changes = append(changes, w.plan([]module.Change{w.overOSDs(c)})...)
 		}
 	}
-	if advice := ceph.MonAdvice(w.countMons()); advice != "" {
+	if advice := ceph.MonAdvice(w.countMons()); advice != "" && !w.single() {
 		w.warn("", "%s", advice)
 	}
 	return changes

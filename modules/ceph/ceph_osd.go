@@ -170,6 +170,7 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		return nil
 	}
 	w.strays()
+	w.outgrown()
 	var creates, mends []module.Change
 	disks = w.lasting(disks)
 	data := w.dataDisks(disks)
@@ -195,7 +196,7 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		case m.Found == ceph.HasOSD:
 			mends = append(mends, w.mend(d, m.OSD, wishes.startStopped)...)
 		case (m.Found == ceph.Free || m.Found == ceph.Carries || m.Found == ceph.Cut) && !w.unused(d.host, gate, m.Disk):
-		case m.Disk != nil && !w.apart(d.host, gate, m.Disk, disks):
+		case m.Found == ceph.Carries && !w.apart(d.host, gate, m.Disk, disks):
 		case m.Found == ceph.Free, mayWipe(m, d.Wipe):
 			if c, ok := w.create(d, m, gate, wishes.upWait, n, data); ok {
 				creates = append(creates, c)

@@ -268,8 +268,8 @@ func (w *world) sameCode(name string, data ceph.Pool, e erasureBlock) bool {
 // advise warns of pools that bear too little, by the number of places that there will be.
 func (w *world) advise(name string, s poolSettings) {
 	hosts := w.Map.Hosts("")
-	for host := range w.will.osds {
-		hosts[host]++
+	for host, coming := range w.will.osds {
+		hosts[host] += coming
 	}
 	if e := s.Erasure; e != nil {
 		if domain := cmp.Or(e.FailureDomain, "host"); domain == "host" && len(hosts) < e.K+e.M {
@@ -280,12 +280,9 @@ func (w *world) advise(name string, s poolSettings) {
 		w.warn("", "pool %s tolerates the loss of one %s (m = 1), and until that is back a second one loses data: use m = 2", name, cmp.Or(e.FailureDomain, "host"))
 	}
 	size, minSize := w.sizes(name, s)
-	rule := s.ruleWanted()
-	if r, ok := w.Rule(s.CrushRule); ok {
-		rule = r
-		if r.Class != "" {
-			hosts = w.Map.Hosts(r.Class)
-		}
+	rule, exists := w.ruleOf(name, s)
+	if exists && rule.Class != "" {
+		hosts = w.Map.Hosts(rule.Class)
 	}
 	places := len(hosts)
 	switch {
@@ -351,7 +348,7 @@ func (w *world) classes() []string {
 
 // sizes are the copies that a pool will keep.
 func (w *world) sizes(name string, s poolSettings) (size, minSize int) {
-	size, minSize = 3, 2
+	size, minSize = *cmp.Or(w.will.copies.size, new(3)), *cmp.Or(w.will.copies.minSize, new(2))
 	if c := confOf(w); c.Size > 0 && c.MinSize > 0 {
 		size, minSize = c.Size, c.MinSize
 	}

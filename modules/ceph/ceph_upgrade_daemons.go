@@ -75,6 +75,9 @@ func (u *upgrade) restarts(start time.Duration) []module.Change {
 		return changes
 	}
 	u.refuseLasting()
+	if u.single() {
+		u.warn("", "one node: guests on Ceph cannot read or write while its daemons restart")
+	}
 	if why := u.args.unhealthy(u.running.Status); why != "" {
 		u.warn("", "no daemon restarts until Ceph is healthy: %s", why)
 	}

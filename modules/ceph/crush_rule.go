@@ -54,7 +54,7 @@ func (w *world) rule(gate string, s poolSettings) []module.Change {
 		return nil
 	}
 	if !s.describes() {
-		if !w.Answers && s.CrushRule == "replicated_rule" {
+		if !w.Answers && s.CrushRule == defaultRule {
 			return nil // every new cluster has it
 		}
 		names := make([]string, len(w.Rules))

@@ -25,10 +25,14 @@ const (
 // makes is the Intent of a change that creates something of a kind, or that moves hosts in the CRUSH map.
 type makes struct{ kind, name string }
 
+// copies is the Intent of the change that sets the defaults of new pools. nil leaves one to Proxmox VE.
+type copies struct{ size, minSize *int }
+
 // future is what will be there when the changes planned so far are made.
 type future struct {
 	members, installed, mons, mgrs, mds map[string]bool
 	inited                              bool
+	copies                              copies
 	firstMon                            string
 	osds                                map[string]int // by node
 	placed                              bool           // hosts are moved in the CRUSH map
@@ -68,6 +72,7 @@ func (f *future) add(c forecast.Change) {
 		f.installed[c.Host] = true
 	case kindInit:
 		f.inited = true
+		f.copies, _ = forecast.Value[copies](c)
 	case kindMon:
 		if !f.anyMon() {
 			f.firstMon = c.Host

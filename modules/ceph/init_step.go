@@ -19,7 +19,7 @@ import (
 type networks struct {
 	Network        netip.Prefix  `hcl:"network" doc:"The network on which clients and monitors talk. It is fixed once the cluster is made." example:"\"10.0.3.0/24\""`
 	ClusterNetwork *netip.Prefix `hcl:"cluster_network,optional" doc:"A network of its own for the copies between OSDs (default: the same). It is fixed once the cluster is made."`
-	Size           *int          `hcl:"size,optional" min:"1" max:"7" doc:"Number of replicas of new pools (default: 3)."`
+	Size           *int          `hcl:"size,optional" min:"1" max:"7" doc:"Number of replicas of new pools (default: 3, or 2 on a single node with two disks)."`
 	MinSize        *int          `hcl:"min_size,optional" min:"1" max:"7" doc:"Minimum replicas for new pools to accept writes (default: 2)."`
 }
 
@@ -75,7 +75,7 @@ func (w *world) initialise(n networks, mons []string) []module.Change {
 	}
 	return w.plan([]module.Change{{
 		ID: host + "/" + kindInit, Host: host, Action: module.Create, Summary: fmt.Sprintf("create the Ceph cluster on network %s", n.Network.Masked()), After: after,
-		Intent: forecast.Several{makes{kind: kindInit}, used},
+		Intent: forecast.Several{makes{kind: kindInit}, used, copies{n.Size, n.MinSize}},
 		Facts:  []any{n.Network.Masked().String()}, Impact: module.Impact{On: "Ceph"},
 		Apply: func(ctx context.Context, t module.Target) error { return makeCluster(ctx, t, host, argv) },
 	}})

@@ -209,6 +209,9 @@ func (u *upgrade) okToStop(ctx context.Context, t module.Target, batch []ceph.Pr
 	if len(batch) == 0 || batch[0].Kind != "mon" && batch[0].Kind != "osd" {
 		return nil
 	}
+	if u.single() { // nothing else could serve: the plan says that I/O waits
+		return nil
+	}
 	question := []string{batch[0].Kind, "ok-to-stop"}
 	for _, p := range batch {
 		question = append(question, p.ID)

@@ -86,6 +86,9 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 		w.uses[n.Host] = sync.OnceValues(func() (*inuse.Host, error) { return inuse.ReadDisks(ctx, t, n.Host) })
 	}
 	w.members = pve.MembersOf(states, w.name)
+	if pve.Standalone(states) {
+		w.members = states
+	}
 	if err := w.readCluster(ctx, t); err != nil {
 		return nil, err
 	}

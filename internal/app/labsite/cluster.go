@@ -208,11 +208,17 @@ func (g *grown) ceph() *labceph.Formed {
 			f.OSDs = append(f.OSDs, labceph.FormedOSD{ID: len(f.OSDs), Node: h.Name, Host: h.Name, Class: class, Device: d.Device, DB: d.DBDevice, WAL: d.WALDevice, Up: true, In: true})
 		}
 	}
+	size, usual := min(copies, len(g.nodes)), copies
+	if len(g.nodes) == 1 {
+		size = min(copies, len(f.OSDs))
+		usual = size
+		f.Rules = []labceph.FormedRule{{Name: "replicated_rule", Domain: "osd"}}
+	}
 	network := around(addresses[0])
 	f.Conf = fmt.Sprintf("[global]\n\tauth_client_required = cephx\n\tauth_cluster_required = cephx\n\tauth_service_required = cephx\n\tcluster_network = %s\n\tfsid = %s\n"+
 		"\tmon_allow_pool_delete = true\n\tmon_host = %s\n\tms_bind_ipv4 = true\n\tms_bind_ipv6 = false\n\tosd_pool_default_min_size = %d\n\tosd_pool_default_size = %d\n\tpublic_network = %s\n\n"+
-		"[client]\n\tkeyring = /etc/pve/priv/$cluster.$name.keyring\n%s", network, labFSID, strings.Join(addresses, " "), fewCopies, copies, network, sections)
-	size := min(copies, len(g.nodes))
+		"[client]\n\tkeyring = /etc/pve/priv/$cluster.$name.keyring\n%s", network, labFSID, strings.Join(addresses, " "),
+		min(fewCopies, usual), usual, network, sections)
 	for i, p := range []labceph.FormedPool{{Name: ".mgr", PGs: 1, Applicant: "mgr"}, {Name: "vm", PGs: 32, Applicant: "rbd"}} {
 		p.ID, p.Size, p.MinSize, p.Rule = i+1, size, min(fewCopies, size), "replicated_rule"
 		f.Pools = append(f.Pools, p)

@@ -10,6 +10,9 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
+// LeafOption says over what the default CRUSH rule spreads copies: 0 is OSDs. Only the first monitor reads it.
+const LeafOption = "osd_crush_chooseleaf_type"
+
 // Conf is /etc/pve/ceph.conf.
 type Conf struct {
 	FSID string
@@ -18,6 +21,8 @@ type Conf struct {
 	MonHosts                      []string
 	// Size and MinSize are those of new pools; 0 if the file names none.
 	Size, MinSize int
+	// LeafType is the value of LeafOption.
+	LeafType string
 
 	sections config.Ceph
 }
@@ -27,6 +32,7 @@ func ParseConf(text []byte) *Conf {
 	c := &Conf{sections: config.ParseCeph(text)}
 	global := c.sections["global"]
 	c.FSID, c.PublicNetwork, c.ClusterNetwork = global["fsid"], global["public_network"], global["cluster_network"]
+	c.LeafType = global[LeafOption]
 	c.MonHosts = c.sections.MonHosts()
 	c.Size, _ = strconv.Atoi(global["osd_pool_default_size"])
 	c.MinSize, _ = strconv.Atoi(global["osd_pool_default_min_size"])

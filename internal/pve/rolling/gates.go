@@ -187,6 +187,9 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 	if len(parts) == 0 {
 		return "no Ceph daemons", nil
 	}
+	if m.single() && slices.Equal(c.Monitors, parts) && len(c.OSDs) <= 1 {
+		return "stops with its only node", nil
+	}
 	names := strings.Join(parts, ", ")
 	block := func(saw, want, look string) *Block {
 		return &Block{Gate: CephGate, Saw: saw, Want: want, Look: look, Fix: "wait, or repair Ceph first"}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
 
@@ -148,9 +149,19 @@ func (f Facts) cephFlags(o Options) Verdict {
 	return open(CephFlags, "none is set by others", want)
 }
 
+// hasAllOfCeph reports whether the site is one node, and no other machine has a part of its Ceph.
+func (f Facts) hasAllOfCeph() bool {
+	c := f.Ceph
+	elsewhere := func(o ceph.OSD) bool { return o.Up && !slices.Contains(c.OSDs[f.own()], o.ID) }
+	return pve.Single(f.States) && len(c.AskedMons) == len(c.Mons) && !slices.ContainsFunc(c.Map.OSDs, elsewhere)
+}
+
 func (f Facts) cephStop(o Options) Verdict {
 	want := "Ceph to tolerate that " + strings.Join(append([]string{f.Node}, o.Away...), ", ") + " stop"
 	c := f.Ceph
+	if f.hasAllOfCeph() {
+		return open(CephStop, "Ceph stops with its only node, as the guests do", want)
+	}
 	look := "ceph osd ok-to-stop " + strings.Join(c.Asked, " ")
 	if len(c.Asked) == 0 {
 		look = "ceph osd tree; ceph osd metadata"
