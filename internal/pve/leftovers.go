@@ -132,7 +132,7 @@ func namedInJobs(node string, replication, jobs []byte) []Leftover {
 	var left []Leftover
 	sections, _ := config.ParseSections(replication)
 	for _, s := range sections {
-		_, going := s.Values["remove_job"]
+		going := s.Values["remove_job"] == "local" // a full removal waits for the node for ever
 		if going || s.Values["target"] != node && s.Values["source"] != node {
 			continue
 		}

@@ -36,6 +36,8 @@ func TestLeftovers(t *testing.T) {
 		{"rule of it alone", map[string]string{"rules": "node-affinity: r1\n\tnodes pve4:3\n\tresources vm:100\n"}, []string{"HA rule r1 has the nodes pve4:3"}, 1, ""},
 		{"a name that begins alike", map[string]string{"storage": "nfs: a\n\tnodes pve41,pve1\n", "keys": "ssh-rsa AAAA root@pve41\n"}, nil, 0, ""},
 		{"storage", map[string]string{"storage": "nfs: a\n\tnodes pve4,pve1\n\tserver x\n"}, []string{"storage a has the nodes pve1,pve4"}, 0, "pve1"},
+		{"endless removal", map[string]string{"replication": "local: 100-0\n\ttarget pve4\n\tremove_job full\n"},
+			[]string{"replication job 100-0 goes to pve4"}, 0, ""},
 		{"replication", map[string]string{"replication": "local: 100-0\n\ttarget pve4\n\tsource pve1\n\nlocal: 101-0\n\ttarget pve1\n\tsource pve4\n\nlocal: 102-0\n\ttarget pve4\n\tremove_job local\n"},
 			[]string{"replication job 100-0 goes to pve4", "replication job 101-0 comes from pve4"}, 1, ""},
 		{"backup", map[string]string{"jobs": "vzdump: j1\n\tnode pve4\n\tschedule 02:00\n"}, []string{"backup job j1 runs on pve4 only"}, 1, ""},

@@ -43,7 +43,8 @@ type migration struct {
 	ip      string
 	begun   time.Duration
 	say     func(string)
-	failed  bool // it went on over errors
+	sync    func() error // runs the replication job to the target; nil without jobs
+	failed  bool         // it went on over errors
 }
 
 // migrate is qm migrate and pct migrate.
@@ -209,8 +210,30 @@ var (
 	errProblems = errors.New("migration problems")
 )
 
-// do is the worker: what every migration has in common.
+// replicator is a keeper of images that also replicates them.
+type replicator interface {
+	Migrating(ctx context.Context, id int, from, to string, live bool, move func(sync func() error) error) error
+}
+
+// do is the worker.
 func (m *migration) do(ctx context.Context, say func(string)) error {
+	r, replicates := m.w.keeper.(replicator)
+	if !replicates || len(m.replication(m.id)) == 0 {
+		return m.run(ctx, say)
+	}
+	return r.Migrating(ctx, m.id, m.name, m.target, m.k == vm && m.runs(m.id), func(sync func() error) error {
+		m.sync = sync
+		return m.run(ctx, say)
+	})
+}
+
+// replicated reports whether a job leads to the target.
+func (m *migration) replicated() bool {
+	return slices.ContainsFunc(m.replication(m.id), func(j job) bool { return j.target == m.target && !j.removed })
+}
+
+// run is what every migration has in common.
+func (m *migration) run(ctx context.Context, say func(string)) error {
 	m.say, m.begun = say, m.m.Clock().Elapsed()
 	if err := m.findTarget(); err != nil {
 		return err

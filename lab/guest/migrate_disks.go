@@ -45,8 +45,7 @@ func localDevices(c *Config, running bool) (local, mapped []string) {
 // findVolumes lists the volumes that must be copied, and says why they cannot be.
 func (m *migration) findVolumes(say func(v, from string)) ([]volume, []string) {
 	all := m.storages()
-	jobs := m.replication(m.id)
-	replicated := slices.ContainsFunc(jobs, func(j job) bool { return j.target == m.target })
+	replicated := m.replicated()
 	var out []volume
 	var problems []string
 	refuse := func(file, why string) {
@@ -83,7 +82,11 @@ func (m *migration) findVolumes(say func(v, from string)) ([]volume, []string) {
 		case why != "":
 			refuse(d.file, why)
 		default:
-			out = append(out, volume{id: d.file, drive: d.key, size: d.size(), attached: attached, live: attached && m.running && m.k == vm && !d.cloud, synced: replicated && d.opts["replicate"] != "0"})
+			out = append(out, volume{
+				id: d.file, drive: d.key, size: d.size(), attached: attached,
+				live:   attached && m.running && m.k == vm && !d.cloud,
+				synced: replicated && !d.cloud && d.opts["replicate"] != "0",
+			})
 		}
 	}
 	for _, d := range m.k.drivesOf(m.conf.Values) {
@@ -120,7 +123,7 @@ func (m *migration) volumeProblem(d drive, name string, at *storage, attached bo
 		return ""
 	case attached && m.running && m.k == vm && !m.withDisks:
 		return "can't live migrate attached local disks without with-local-disks option"
-	case inSnapshot && m.running && m.k == vm && (len(m.replication(m.id)) == 0 || d.opts["replicate"] == "0"):
+	case inSnapshot && m.running && m.k == vm && (!m.replicated() || d.opts["replicate"] == "0"):
 		return "online storage migration not possible if non-replicated snapshot exists"
 	case inSnapshot && !carries:
 		return "non-migratable snapshot exists"
@@ -153,7 +156,7 @@ func (m *migration) named(list []volume) []volume {
 		sid, name, _ := strings.Cut(v.id, ":")
 		to := all[m.storageMap.of(sid)]
 		switch {
-		case to == nil:
+		case to == nil, v.synced:
 			list[i].to = v.id
 		case to.id == sid || to.files() == all[sid].files():
 			list[i].to = to.id + ":" + name
@@ -196,11 +199,16 @@ func (m *migration) speed(natural int64) int64 {
 // errTargetLost is the end of a copy whose target has gone.
 var errTargetLost = errors.New("aborting")
 
-// copyOffline copies the volumes that are not mirrored.
+// copyOffline replicates, and copies the other volumes that are not mirrored.
 func (m *migration) copyOffline(ctx context.Context) error {
+	if m.sync != nil {
+		if err := m.sync(); err != nil {
+			return err
+		}
+	}
 	first := true
 	for _, v := range m.volumes {
-		if v.live {
+		if v.live || v.synced {
 			continue
 		}
 		if first {

@@ -20,7 +20,7 @@ func (m *migration) prepareMachine(ctx context.Context) error {
 	if m.running && pvecfg.Properties(m.conf.Values["vga"])["clipboard"] == "vnc" && older(m.qemuVersion(), "10.1") {
 		return errors.New("VMs with 'clipboard' set to 'vnc' are not live migratable with QEMU/machine versions older than 10.1!")
 	}
-	if slices.ContainsFunc(m.replication(m.id), func(j job) bool { return j.removed }) {
+	if slices.ContainsFunc(m.replication(m.id), func(j job) bool { return j.removed && j.target == m.target }) {
 		return errors.New("refusing to migrate replicated VM whose replication job is marked for removal")
 	}
 	local, mapped := localDevices(m.conf, m.running)

@@ -2,8 +2,10 @@ package storage
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -22,13 +24,13 @@ type guestConfig struct {
 	node string
 	name string
 	// disks are its volumes.
-	disks []disk
+	disks  []disk
+	config pvecfg.Guest
 }
 
 type disk struct {
 	storage, name string
 	size          int64
-	replicate     bool
 }
 
 var diskKey = regexp.MustCompile(`^(?:(?:ide|sata|scsi|virtio|mp)\d+|efidisk0|tpmstate0|rootfs)$`)
@@ -69,9 +71,12 @@ func guests(v *vfs.View, only int) []guestConfig {
 				if err != nil {
 					continue
 				}
-				values := pvecfg.ParseGuest(string(text)).Values
+				parsed := pvecfg.ParseGuest(string(text))
+				values := parsed.Values
 				name := cmp.Or(values["name"], values["hostname"])
-				out = append(out, guestConfig{id: id, kind: kind, node: node.Name, name: name, disks: disksOf(values)})
+				out = append(out, guestConfig{
+					id: id, kind: kind, node: node.Name, name: name, disks: disksOf(values), config: parsed,
+				})
 			}
 		}
 	}
@@ -97,7 +102,7 @@ func diskOf(value string) (d disk, ok bool) {
 	if !ok || strings.HasPrefix(volid, "/") {
 		return disk{}, false
 	}
-	return disk{storage: storage, name: name, size: pvecfg.Size(o["size"]), replicate: o["replicate"] != "0"}, true
+	return disk{storage: storage, name: name, size: pvecfg.Size(o["size"])}, true
 }
 
 // guest returns one of the cluster's guests.
@@ -105,21 +110,40 @@ func guest(v *vfs.View, id int) (guestConfig, bool) {
 	return lists.Find(guests(v, id), func(g guestConfig) bool { return g.id == id })
 }
 
+// replicatedDrives lists the drives that are not left out of replication: unused and pending ones and those of snapshots
+// too.
+func (g guestConfig) replicatedDrives() (drives []string) {
+	sections := []map[string]string{g.config.Values, g.config.Pending}
+	for _, values := range slices.AppendSeq(sections, maps.Values(g.config.Snapshots)) {
+		for _, key := range slices.Sorted(maps.Keys(values)) {
+			isDrive := diskKey.MatchString(key) || key == "vmstate" || strings.HasPrefix(key, "unused")
+			if o := pvecfg.Properties(values[key]); isDrive && o["media"] != "cdrom" && o["replicate"] != "0" {
+				drives = append(drives, values[key])
+			}
+		}
+	}
+	return drives
+}
+
 // replicatable lists the volumes of a guest that replication copies. A volume that it should copy and cannot is an error.
 func (g guestConfig) replicatable(c config) ([]disk, error) {
 	var out []disk
-	for _, d := range g.disks {
-		if !d.replicate {
-			continue
-		}
-		s, ok := c.find(d.storage)
+	for _, drive := range g.replicatedDrives() {
+		d, isVolume := diskOf(drive)
+		s, known := c.find(d.storage)
 		switch {
-		case !ok:
+		case !isVolume && g.kind == "lxc":
+			return nil, errors.New("unable to replicate mountpoint type 'bind'")
+		case !isVolume:
+			return nil, fmt.Errorf("unable to replicate local file/device '%s'", pvecfg.Properties(drive)[""])
+		case !known:
 			return nil, fmt.Errorf("storage '%s' does not exist", d.storage)
+		case pvecfg.Shared(s), !strings.Contains(path.Base(d.name), fmt.Sprintf("-%d-", g.id)):
 		case s.Type != "zfspool":
 			return nil, fmt.Errorf("missing replicate feature on volume '%s:%s'", d.storage, d.name)
+		default:
+			out = append(out, d)
 		}
-		out = append(out, d)
 	}
 	return out, nil
 }

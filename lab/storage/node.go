@@ -71,6 +71,8 @@ type Node struct {
 	zfsRuns  sync.Mutex
 	zfsFiles map[string]*vfs.Mem // of the data sets that zfs has mounted; guarded by zfsRuns
 
+	guestLocks map[int]string // the boot in which a guest's migration lock was taken; guarded by World.mu
+
 	obstacles []*Obstacle // guarded by World.mu
 }
 
@@ -81,6 +83,7 @@ type volume struct {
 	size          int64
 	sparse        bool   // it reserves no space
 	snapshot      string // of its last replication
+	diverged      bool   // the guest's own volume no longer has that snapshot
 }
 
 // row is a line of pvestatd.
@@ -94,7 +97,8 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	n := &Node{
 		w: w, n: node, name: node.Name(), old: node.Release().Major() < 9, pools: o.Pools, groups: append([]string{"pve", "pve/data"}, o.Groups...), space: o.GroupSpace, mounts: map[string]*export{},
 		runs: map[string]run{}, fault: o.Fault, troubles: map[string]func() error{}, diskPools: o.DiskPools, diskGroups: o.DiskGroups,
-		onNode: o.OnNode, size: o.Size, sizes: o.Sizes, zfsFiles: map[string]*vfs.Mem{},
+		guestLocks: map[int]string{},
+		onNode:     o.OnNode, size: o.Size, sizes: o.Sizes, zfsFiles: map[string]*vfs.Mem{},
 	}
 	w.mu.Lock()
 	w.nodes[node.Name()] = n

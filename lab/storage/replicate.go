@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
@@ -77,6 +78,7 @@ type status struct {
 // statuses lists the jobs of guests that are on this node. Jobs of a guest that came here without a migration are turned
 // round.
 func (n *Node) statuses(v *vfs.View) []status {
+	n.followStolen(v)
 	jobs, _ := readJobs(v)
 	all, here := n.readStates(), n.n.Name()
 	var out []status
@@ -88,6 +90,9 @@ func (n *Node) statuses(v *vfs.View) []status {
 		s := status{job: j, kind: g.kind}
 		if st := all[strconv.Itoa(j.guest)][j.unique()]; st != nil {
 			s.state = *st
+		}
+		if _, alive := n.n.Machine().Process(s.state.PID); !alive {
+			s.state.PID = 0
 		}
 		switch {
 		case j.values["remove_job"] != "":
@@ -112,10 +117,14 @@ func retryAfter(failures int) time.Duration {
 }
 
 // replicateDue runs what is due.
-func (n *Node) replicateDue() {
+func (n *Node) replicateDue(ctx context.Context) {
 	v := n.n.Machine().FS.View
-	n.followStolen(v)
-	for _, s := range n.statuses(v) {
+	all := n.statuses(v)
+	n.purgeStates(all)
+	for _, s := range all {
+		if !n.n.Writable() { // the choice of a job takes a lock of the cluster
+			return
+		}
 		if !s.enabled() && s.values["remove_job"] == "" {
 			continue
 		}
@@ -130,11 +139,31 @@ func (n *Node) replicateDue() {
 		last := n.runs[s.id]
 		due := s.values["remove_job"] != "" || s.state.LastTry == 0 || !last.known || n.elapsed()-last.tried >= wait
 		n.w.mu.Unlock()
-		if !due || s.state.FailCount > 0 && !n.n.Online(s.target()) {
+		if !due || s.next == 0 {
 			continue
 		}
-		_ = n.replicate(n.w.ctx, v, s.job) // its state says how it went
+		_ = n.replicateLocked(ctx, v, s.job) // its state says how it went
 	}
+}
+
+// purgeStates forgets the states of all but some jobs.
+func (n *Node) purgeStates(kept []status) {
+	for id, targets := range n.readStates() {
+		for target := range targets {
+			if !slices.ContainsFunc(kept, func(s status) bool { return strconv.Itoa(s.guest) == id && s.unique() == target }) {
+				n.dropState(id, target)
+			}
+		}
+	}
+}
+
+func (n *Node) dropState(guest, target string) {
+	n.changeStates(func(all states) {
+		delete(all[guest], target)
+		if len(all[guest]) == 0 {
+			delete(all, guest)
+		}
+	})
 }
 
 // followStolen turns jobs round whose guest was brought here by others, as HA does.
@@ -144,10 +173,10 @@ func (n *Node) followStolen(v *vfs.View) {
 	for _, j := range jobs {
 		source := j.values["source"]
 		g, there := guest(v, j.guest)
-		if !there || g.node != n.n.Name() || source == "" || source == n.n.Name() {
+		if !there || g.node != n.n.Name() || source == n.n.Name() {
 			continue
 		}
-		if j.target() == n.n.Name() {
+		if j.target() == n.n.Name() && source != "" {
 			j.values["target"] = source
 		}
 		j.values["source"] = n.n.Name()
@@ -167,6 +196,10 @@ func (w *World) GuestMoved(vmid int, from, to string) {
 	}
 	v := source.n.Machine().FS.View
 	jobs, _ := readJobs(v)
+	g, _ := guest(v, vmid)
+	if _, synced := jobTo(jobs, vmid, to); g.kind == "lxc" && !synced {
+		return // its new node takes it for stolen
+	}
 	for _, j := range jobs {
 		if j.guest != vmid {
 			continue
@@ -183,7 +216,6 @@ func (w *World) GuestMoved(vmid int, from, to string) {
 		moved["local/"+from] = moved["local/"+to]
 		delete(moved, "local/"+to)
 	}
-	source.changeStates(func(s states) { delete(s, id) })
 	if moved != nil {
 		target.changeStates(func(s states) { s[id] = moved })
 	}
@@ -193,11 +225,7 @@ func (w *World) GuestMoved(vmid int, from, to string) {
 func (n *Node) runNow(ctx context.Context, p *machine.Proc, id string) error {
 	v := p.View()
 	if id == "" {
-		for _, s := range n.statuses(v) {
-			if s.enabled() {
-				_ = n.replicate(ctx, v, s.job) // its state says how it went
-			}
-		}
+		n.replicateDue(ctx)
 		return nil
 	}
 	jobs, _ := readJobs(v)
@@ -216,7 +244,7 @@ func (n *Node) runNow(ctx context.Context, p *machine.Proc, id string) error {
 	case j.target() == n.n.Name():
 		return errors.New("unable to sync to local node")
 	}
-	return n.replicate(ctx, v, j)
+	return n.replicateLocked(ctx, v, j)
 }
 
 // scheduleNow lets the scheduler run a job at its next round.
@@ -252,7 +280,7 @@ func (n *Node) replicate(ctx context.Context, v *vfs.View, j job) error {
 	})
 	err := n.n.Phase(ctx, "replication:sync", syncTime)
 	if err == nil {
-		err = n.sync(v, j)
+		err = n.sync(v, j, begin)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -264,7 +292,7 @@ func (n *Node) replicate(ctx context.Context, v *vfs.View, j job) error {
 		s.PID, s.PTime, s.Duration = 0, "", (n.elapsed() - started).Seconds()
 		if err != nil {
 			s.FailCount++
-			s.Error = strings.ReplaceAll(err.Error(), "\n", " ")
+			s.Error = err.Error()
 			return
 		}
 		s.LastSync, s.FailCount, s.Error = begin, 0, ""
@@ -273,7 +301,7 @@ func (n *Node) replicate(ctx context.Context, v *vfs.View, j job) error {
 }
 
 // sync copies the volumes of a guest to the target.
-func (n *Node) sync(v *vfs.View, j job) error {
+func (n *Node) sync(v *vfs.View, j job, begin int64) error {
 	target := n.w.node(j.target())
 	g, there := guest(v, j.guest)
 	switch {
@@ -285,17 +313,18 @@ func (n *Node) sync(v *vfs.View, j job) error {
 		}
 		return fmt.Errorf("command '/usr/bin/ssh -e none -o 'BatchMode=yes' -o 'HostKeyAlias=%s' root@%s -- pvesr prepare-local-job %s' failed: exit code 255", j.target(), j.target(), j.id)
 	}
+	if how := j.values["remove_job"]; how != "" {
+		if how == "full" && target != n {
+			target.dropReplicas(g.id, nil)
+		}
+		return nil
+	}
 	c := readConfig(v)
 	disks, err := g.replicatable(c)
 	if err != nil {
 		return err
 	}
-	if j.values["remove_job"] != "" {
-		if j.values["remove_job"] == "full" {
-			target.drop(g.id)
-		}
-		return nil
-	}
+	target.dropReplicas(g.id, disks)
 	for _, d := range disks {
 		s, err := c.enabled(d.storage, j.target())
 		if err != nil {
@@ -306,35 +335,47 @@ func (n *Node) sync(v *vfs.View, j job) error {
 				return fmt.Errorf("command 'zfs list -o name -H %s' failed: exit code 1", s.Values["pool"])
 			}
 		}
-		target.store(&volume{storage: d.storage, name: d.name, vmid: g.id, size: d.size}, s.Values["pool"]+"/"+d.name, j.id)
+		snapshot := fmt.Sprintf("%s/%s@__replicate_%s_%d__", s.Values["pool"], d.name, j.id, begin)
+		sent := volume{
+			storage: d.storage, name: d.name, vmid: g.id, size: d.size, sparse: s.Values["sparse"] == "1", snapshot: snapshot,
+		}
+		if !n.send(sent, target) {
+			return fmt.Errorf("No common base snapshot on volume(s) %s:%s", d.storage, d.name) //nolint:staticcheck // Proxmox's words
+		}
 	}
 	return nil
 }
 
-// store keeps a replica, with the snapshot by which a job has sent it.
-func (n *Node) store(v *volume, dataset, job string) {
-	v.snapshot = fmt.Sprintf("%s@__replicate_%s_%d__", dataset, job, n.n.Machine().Now().Unix())
+// send gives a volume its new snapshot on both nodes, unless the target has another volume of that name.
+func (n *Node) send(v volume, target *Node) bool {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
-	n.held = append(slices.DeleteFunc(n.held, func(o *volume) bool { return o.storage == v.storage && o.name == v.name }), v)
+	same := func(o *volume) bool { return o.storage == v.storage && o.name == v.name }
+	if old, there := lists.Find(target.held, same); there && (old.snapshot == "" || old.diverged) {
+		return false
+	}
+	if own, there := lists.Find(n.held, same); there {
+		v.size, v.sparse = own.size, own.sparse
+	}
+	for _, node := range []*Node{n, target} {
+		node.held = append(slices.DeleteFunc(node.held, same), new(v))
+	}
+	return true
 }
 
-// drop removes the copies of a guest's volumes.
-func (n *Node) drop(vmid int) {
+// dropReplicas removes the copies of a guest's volumes, except some.
+func (n *Node) dropReplicas(vmid int, except []disk) {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
-	n.held = slices.DeleteFunc(n.held, func(o *volume) bool { return o.vmid == vmid })
+	n.held = slices.DeleteFunc(n.held, func(o *volume) bool {
+		wanted := slices.ContainsFunc(except, func(d disk) bool { return d.storage == o.storage && d.name == o.name })
+		return o.vmid == vmid && o.snapshot != "" && !wanted
+	})
 }
 
 // dropJob takes a job out of the config and the state.
 func (n *Node) dropJob(v *vfs.View, j job) error {
-	n.changeStates(func(all states) {
-		id := strconv.Itoa(j.guest)
-		delete(all[id], j.unique())
-		if len(all[id]) == 0 {
-			delete(all, id)
-		}
-	})
+	n.dropState(strconv.Itoa(j.guest), j.unique())
 	jobs, _ := readJobs(v)
 	return writeJobs(v, slices.DeleteFunc(jobs, func(o job) bool { return o.id == j.id }))
 }

@@ -197,7 +197,8 @@ func (n *Node) deleteJob(ctx context.Context, p *machine.Proc, id string, keep, 
 // object is a job as the API shows it.
 func (j job) object() pvetool.Object {
 	_, number, _ := strings.Cut(j.id, "-")
-	o := pvetool.Object{"id": j.id, "type": "local", "guest": strconv.Itoa(j.guest), "jobnum": number}
+	jobnum, _ := strconv.Atoi(number) // checked at its creation
+	o := pvetool.Object{"id": j.id, "type": "local", "guest": j.guest, "jobnum": jobnum}
 	for key, value := range j.values {
 		switch key {
 		case "disable":

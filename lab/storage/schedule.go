@@ -75,7 +75,7 @@ type run struct {
 
 // schedule is what pvescheduler does each minute.
 func (n *Node) schedule() {
-	n.replicateDue()
+	n.replicateDue(n.w.ctx)
 	n.backUpDue()
 }
 

@@ -183,7 +183,7 @@ func (n *Node) blockVolumes(v *vfs.View, s pvetool.Section, owner int) []item {
 			switch {
 			case owner != anyGuest && one.vmid != owner, one.storage != s.ID:
 			case other != n && !pvecfg.Shared(s):
-				elsewhere[one.name] = elsewhere[one.name] || one.snapshot == ""
+				elsewhere[one.name] = true
 			default:
 				out = append(out, item{volid: s.ID + ":" + one.name, format: "raw", content: "images", size: one.size, vmid: one.vmid})
 			}

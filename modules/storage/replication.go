@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
@@ -133,22 +134,24 @@ func (w *world) decide(a replicationArgs) (decision, *module.Refusal) {
 		return refuse(fmt.Sprintf("there is no guest %d", a.Guest), "a guest of this id", "cat /etc/pve/.vmlist", "create the guest first, or correct the id")
 	}
 	d := decision{source: w.Guests[i].Node, target: string(a.Target)}
-	if d.source == d.target {
-		// The guest has moved to where its copy was: the job turned round with it (reference §10).
-		j := slices.IndexFunc(w.Jobs, func(j storage.Job) bool {
-			return j.Guest == a.Guest && j.Removing == "" && (a.Number == nil || j.ID == a.name(*a.Number))
-		})
-		if _, added := w.earlier.Added[a.Guest]; added {
-			return refuse(fmt.Sprintf("an earlier task creates guest %d on %s itself", a.Guest, a.Target), "a target that the guest is not on", "",
-				"give the guest's task another node, or name another target")
-		}
-		if j < 0 {
-			return refuse(fmt.Sprintf("guest %d lives on %s itself", a.Guest, a.Target), "a target that the guest is not on", "cat /etc/pve/.vmlist",
-				"name the node that the copy is to be on, or migrate the guest away first")
-		}
-		d.job, d.exists, d.turned, d.target = w.Jobs[j], true, true, w.Jobs[j].Target
-	} else if j := slices.IndexFunc(w.Jobs, func(j storage.Job) bool { return j.Guest == a.Guest && j.Target == d.target }); j >= 0 {
-		d.job, d.exists = w.Jobs[j], true
+	_, added := w.earlier.Added[a.Guest]
+	jobs := w.jobsOf(a, d.source)
+	matching := slices.IndexFunc(jobs, func(j storage.Job) bool { return j.Removing == "" && len(a.compare(j)) == 0 })
+	switch {
+	case d.source == d.target && added:
+		return refuse(fmt.Sprintf("an earlier task creates guest %d on %s itself", a.Guest, a.Target), "a target that the guest is not on", "",
+			"give the guest's task another node, or name another target")
+	case d.source == d.target && len(jobs) == 0:
+		return refuse(fmt.Sprintf("guest %d lives on %s itself", a.Guest, a.Target), "a target that the guest is not on", "cat /etc/pve/.vmlist",
+			"name the node that the copy is to be on, or migrate the guest away first")
+	case len(jobs) > 1 && matching < 0:
+		return decision{}, a.ambiguous(jobs)
+	case len(jobs) > 0:
+		d.job, d.exists, d.turned = jobs[max(matching, 0)], true, d.source == d.target
+		d.target = d.job.Target
+	case a.Number != nil && slices.ContainsFunc(w.Jobs, a.names):
+		return refuse("job "+a.name(*a.Number)+" has another target", "a free number", "pvesr list",
+			"leave number out, or remove that job: its target cannot be changed")
 	}
 	if !slices.Contains(w.Nodes, d.target) {
 		return refuse(fmt.Sprintf("%s is not a node of the cluster, which has %s", d.target, strings.Join(w.Nodes, ", ")), "a node of the cluster", "pvecm nodes", "correct target, or join the node first")
@@ -161,6 +164,49 @@ func (w *world) decide(a replicationArgs) (decision, *module.Refusal) {
 		d.diffs = a.compare(d.job)
 	}
 	return d, nil
+}
+
+// jobsOf lists the jobs that a task can mean while its guest is on a node. Migrations pass the targets around among a
+// guest's jobs, and nothing records which job had which (reference §10).
+func (w *world) jobsOf(a replicationArgs, node string) []storage.Job {
+	own := slices.DeleteFunc(slices.Clone(w.Jobs), func(j storage.Job) bool { return j.Guest != a.Guest })
+	direct := slices.IndexFunc(own, func(j storage.Job) bool { return j.Target == string(a.Target) })
+	numbered := slices.IndexFunc(own, a.names)
+	switch {
+	case direct < 0 && node != string(a.Target):
+		return nil
+	case numbered >= 0:
+		return own[numbered : numbered+1]
+	case direct >= 0:
+		return own[direct : direct+1]
+	case a.Number != nil:
+		return nil
+	}
+	for _, other := range w.replications {
+		if other.Guest != a.Guest || other.Target == a.Target || other.Ensure == "absent" {
+			continue
+		}
+		theirs := func(j storage.Job) bool {
+			return other.names(j) || (other.Number == nil && j.Target == string(other.Target))
+		}
+		if len(own) > 1 || a.Ensure == "absent" { // one job serves two tasks that name its two ends
+			own = slices.DeleteFunc(own, theirs)
+		}
+	}
+	return own
+}
+
+func (a *replicationArgs) ambiguous(jobs []storage.Job) *module.Refusal {
+	ids := lists.Map(jobs, func(j storage.Job) string { return j.ID + " to " + j.Target })
+	return &module.Refusal{
+		Gate: a.gate(), Saw: fmt.Sprintf("the guest is on %s, and has the jobs %s", a.Target, strings.Join(ids, ", ")),
+		Want: "one job that the task means", Look: "pvesr list", Fix: "set number to that of the job",
+	}
+}
+
+// names reports whether the task has the number of a job.
+func (a *replicationArgs) names(j storage.Job) bool {
+	return a.Number != nil && j.ID == a.name(*a.Number)
 }
 
 func (a *replicationArgs) name(number int) string { return fmt.Sprintf("%d-%d", a.Guest, number) }
@@ -195,12 +241,12 @@ func (w *world) gates(a replicationArgs, d decision) *module.Refusal {
 	for _, id := range w.coming {
 		storages = append(storages, config.Section{Type: "zfspool", ID: id}) // whether it is one is seen when it is there
 	}
-	ids, why := storage.Replicatable(a.Guest, w.Drives, storages)
+	ids, why := storage.Replicatable(a.Guest, slices.Concat(w.Drives, w.Paths), storages)
 	if why != "" {
 		return &module.Refusal{
-			Gate: a.gate(), Saw: fmt.Sprintf("guest %d cannot be replicated: %s", a.Guest, why), Want: "every disk on ZFS (zfspool), or marked replicate=0",
-			Look: fmt.Sprintf("grep -E '^(scsi|virtio|sata|ide|efidisk|tpmstate|rootfs|mp)[0-9]*:' /etc/pve/nodes/%s/*/%d.conf", d.source, a.Guest),
-			Fix:  "move its disks to a storage of type zfspool, or exclude them from replication in the guest's config",
+			Gate: a.gate(), Saw: fmt.Sprintf("guest %d cannot be replicated: %s", a.Guest, why), Want: "every local disk on ZFS (zfspool), or marked replicate=0",
+			Look: fmt.Sprintf("grep -E '^(scsi|virtio|sata|ide|efidisk|tpmstate|rootfs|mp|unused)[0-9]*:' /etc/pve/nodes/%s/*/%d.conf", d.source, a.Guest),
+			Fix:  "move its disks to a storage of type zfspool, or set replicate=0 on them; remove unused ones",
 		}
 	}
 	for _, id := range ids {
@@ -224,7 +270,7 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 	if o := claim.Of(t, a.gate(), fmt.Sprintf("replication of guest %d to %s", a.Guest, a.Target)); o.Ensure(a.Ensure) {
 		o.SetAll(a.wanted(), a.Remove...)
 	}
-	w, err := look(ctx, t, a.gate())
+	w, err := lookAtJobs(ctx, t, a, "")
 	if err != nil {
 		return nil, err
 	}
@@ -360,7 +406,7 @@ func syncOf(ctx context.Context, t module.Target, source string, job storage.Job
 }
 
 func readReplication(ctx context.Context, t module.Target, a replicationArgs) (replicationOut, error) {
-	w, err := look(ctx, t, a.gate())
+	w, err := lookAtJobs(ctx, t, a, "")
 	if err != nil {
 		return replicationOut{}, err
 	}

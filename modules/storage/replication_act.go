@@ -5,18 +5,37 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
+// lookAtJobs is lookFrom, with the other replication tasks.
+func lookAtJobs(ctx context.Context, t module.Target, a replicationArgs, writer string) (*world, error) {
+	w, err := lookFrom(ctx, t, a.gate(), writer)
+	if err != nil {
+		return nil, err
+	}
+	onTarget := func(j storage.Job) bool { return j.Guest == a.Guest && j.Source == string(a.Target) }
+	if slices.ContainsFunc(w.Jobs, onTarget) { // else they are not needed
+		for _, other := range depends.Declared[replicationArgs](t) {
+			w.replications = append(w.replications, other)
+		}
+	}
+	return w, nil
+}
+
 // again reads the world and decides anew: between plan and apply a guest may have moved.
 func again(ctx context.Context, t module.Target, a replicationArgs, writer string) (*world, decision, error) {
-	w, err := lookFrom(ctx, t, a.gate(), writer)
+	w, err := lookAtJobs(ctx, t, a, writer)
 	if err != nil {
 		return nil, decision{}, err
 	}
@@ -100,20 +119,30 @@ func updateReplication(ctx context.Context, t module.Target, a replicationArgs, 
 
 // planNoReplication removes the job between the guest and the node, whichever way it leads.
 func (w *world) planNoReplication(t module.Target, a replicationArgs) ([]module.Change, error) {
-	i := slices.IndexFunc(w.Jobs, func(j storage.Job) bool {
-		return j.Guest == a.Guest && (j.Target == string(a.Target) || j.Source == string(a.Target)) && (a.Number == nil || j.ID == a.name(*a.Number))
-	})
-	if i < 0 {
+	g, exists := lists.Find(w.Guests, func(g pve.Guest) bool { return g.ID == strconv.Itoa(a.Guest) })
+	jobs := w.jobsOf(a, g.Node)
+	switch {
+	case len(jobs) == 0, a.Number != nil && !a.names(jobs[0]), w.earlier.Gone(a.Guest):
 		return nil, nil
+	case len(jobs) > 1:
+		return nil, module.Refusals{a.ambiguous(jobs)}
 	}
-	job := w.Jobs[i]
-	for _, node := range []string{job.Source, job.Target} {
-		if node != "" && !w.View.Online(node) {
-			return nil, module.Refusals{{
-				Gate: "remove replication job " + job.ID, Saw: node + " is unavailable", Want: "both nodes, which remove the copy together", Look: "pvecm status",
-				Fix: "bring the node back; pxrun never removes a job by force, which leaves the copy behind",
-			}}
-		}
+	job := jobs[0]
+	refuse := func(saw, fix string) ([]module.Change, error) {
+		return nil, module.Refusals{{
+			Gate: "remove replication job " + job.ID, Saw: saw, Look: "pvecm status; pvesr list", Fix: fix,
+			Want: "the guest's node and the target, which remove the copy together",
+		}}
+	}
+	switch {
+	case !exists:
+		return refuse(fmt.Sprintf("there is no guest %d, so no node runs the job", a.Guest),
+			"pvesr delete "+job.ID+" --force, which leaves the copy on "+job.Target)
+	case !w.View.Online(job.Source):
+		return refuse(job.Source+" is unavailable", "bring the node back")
+	case !w.View.Online(job.Target) && job.Removing != "local":
+		return refuse(job.Target+" is unavailable",
+			"bring the node back, or leave the copy there: pvesr delete "+job.ID+" --keep")
 	}
 	summary := fmt.Sprintf("remove replication job %s and the copy of guest %d on %s", job.ID, a.Guest, job.Target)
 	if job.Removing != "" {

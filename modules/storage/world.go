@@ -30,6 +30,8 @@ func probes(t module.Target) []module.Probe {
 
 // world is what the modules of this family decide on.
 type world struct {
+	replications []replicationArgs // the runbook's; only lookAtJobs lists them
+
 	*members.View
 	*storage.Site
 	// coming are names of storages that earlier tasks of the plan are going to make.

@@ -121,12 +121,16 @@ func (f *evacuation) awaitEmpty(ctx context.Context, t module.Target) error {
 		if err := f.unlocked(ctx, t, *locked); err != nil {
 			return err
 		}
+		if err := moves.AwaitSync(ctx, t, *locked, f.args.Move); err != nil {
+			return err
+		}
 		waited[locked.SID()] = true
 		delete(f.tries, locked.SID())
 	}
 }
 
-// lockedGuest finds a guest whose migration has just failed and that something else has locked; nil if there is none.
+// lockedGuest finds a guest whose migration has just failed and that something else has locked, or is replicating;
+// nil if there is none.
 func (f *evacuation) lockedGuest(ctx context.Context, t module.Target, except map[string]bool) (*guest.Guest, error) {
 	if len(f.failed) == 0 {
 		return nil, nil
@@ -136,7 +140,10 @@ func (f *evacuation) lockedGuest(ctx context.Context, t module.Target, except ma
 		return nil, err
 	}
 	for _, g := range site.Guests {
-		if g.Lock != "" && g.Lock != "migrate" && slices.Contains(f.failed, g.SID()) && !except[g.SID()] {
+		if !slices.Contains(f.failed, g.SID()) || except[g.SID()] {
+			continue
+		}
+		if (g.Lock != "" && g.Lock != "migrate") || moves.Syncing(ctx, t, g) {
 			return &g, nil
 		}
 	}

@@ -25,6 +25,15 @@ func (f filling) leaveMaintenance(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return err
 	}
+	// Replication catches up when the node is back. The HA manager would stop a container, and then fail to move it.
+	for _, g := range f.w.Guests {
+		if before.Manager.Services[g.SID()].MaintenanceNode != f.node {
+			continue
+		}
+		if err := moves.AwaitSync(ctx, t, g, f.args.Move); err != nil {
+			return err
+		}
+	}
 	argv := []string{"ha-manager", "crm-command", "node-maintenance", "disable", f.node}
 	if _, err := members.Run(ctx, t, f.w.actor, strings.Join(argv, " "), transport.Command{Argv: argv, Timeout: time.Minute}); err != nil {
 		return err

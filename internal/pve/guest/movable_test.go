@@ -21,6 +21,11 @@ func TestVolumesAndDevicesAreJudgedAsProxmoxDoes(t *testing.T) {
 	qcow := stopped(vm("scsi0: san:100/vm-100-disk-0.qcow2", "[a]", "scsi0: san:100/vm-100-disk-0.qcow2", "vmstate: san:100/vm-100-state-a.raw"))
 	unreplicated := vm("scsi0: tank:vm-100-disk-0,replicate=0", "[a]", "scsi0: tank:vm-100-disk-0,replicate=0")
 	unreplicated.Jobs = []Job{{ID: "100-0", Target: "pve2"}}
+	replicated := func(line string, more ...Job) Guest {
+		g := vm("scsi0: tank:vm-100-disk-0", line)
+		g.Jobs = append([]Job{{ID: "100-0", Target: "pve2"}}, more...)
+		return g
+	}
 	for name, tt := range map[string]struct {
 		guest   Guest
 		storage string
@@ -42,6 +47,10 @@ func TestVolumesAndDevicesAreJudgedAsProxmoxDoes(t *testing.T) {
 		"snapshot inside qcow2":       {qcow, "dir: san", nil},
 		"snapshot as a volume chain":  {qcow, "dir: san\n\tsnapshot-as-volume-chain 1", []Code{HasSnapshot}},
 		"snapshot not replicated":     {unreplicated, "", []Code{HasSnapshot}},
+		"another job is removed":      {replicated("", Job{Target: "pve3", Removing: "full"}), "", nil},
+		"its job meets LVM":           {replicated("unused0: local-lvm:vm-100-disk-1"), "", []Code{JobFails}},
+		"its job meets a device":      {replicated("scsi1: /dev/lun,shared=1"), "", []Code{JobFails}},
+		"its job skips a device":      {replicated("scsi1: /dev/lun,shared=1,replicate=0"), "", nil},
 		"device declared shared":      {vm("scsi0: /dev/mapper/lun1,shared=1"), "", nil},
 		"local linked clone":          {vm("scsi0: tank:base-900-disk-0/vm-100-disk-0"), "", []Code{HasClones}},
 		"local linked clone, a file":  {vm("scsi0: local:900/base-900-disk-0.qcow2/100/vm-100-disk-0.qcow2"), "", []Code{HasClones}},

@@ -43,6 +43,7 @@ const (
 	StorageContent    Code = "content"      // it does not take such volumes
 	StorageKind       Code = "storage-type" // its volumes cannot be copied
 	NotReplicated     Code = "replication"  // it is replicated elsewhere
+	JobFails          Code = "job-fails"    // the migration runs a replication job that cannot succeed
 	JobRemoved        Code = "job"          // a replication job is about to go
 	BridgeMissing     Code = "bridge"       // the target lacks it
 	CPUDiffers        Code = "cpu"          // the target cannot run its processor
@@ -118,6 +119,8 @@ type Move struct {
 	RAM, Disk int64
 	// Copied are the volumes that do.
 	Copied []Volume
+	// New are those of them that have no replica on the target, and so take space there.
+	New []Volume
 	// Reasons are what keeps it from moving; none means that it can. Notes do not.
 	Reasons, Notes []Reason
 }

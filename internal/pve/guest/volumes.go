@@ -35,7 +35,12 @@ func (d *decision) volumes() {
 		}
 	}
 	for _, v := range d.m.Copied {
-		d.m.Disk += d.bytes(v)
+		if d.replicated(v) {
+			d.m.Disk += v.Size / 100 // only what has changed
+			continue
+		}
+		d.m.Disk += v.Size
+		d.m.New = append(d.m.New, v)
 	}
 }
 
@@ -59,12 +64,11 @@ func (d *decision) eject(v Volume) string {
 	return strings.Join(steps, ", and ")
 }
 
-// bytes is how much of a volume has to be sent: of one that is replicated to the target, next to nothing.
-func (d *decision) bytes(v Volume) int64 {
-	if v.Replicate && slices.ContainsFunc(d.g.Jobs, func(j Job) bool { return j.Target == d.to && j.Removing == "" }) {
-		return v.Size / 100
-	}
-	return v.Size
+// replicated reports whether a job copies a local volume to the target.
+func (d *decision) replicated(v Volume) bool {
+	s, _ := d.section(v.Storage)
+	return v.Replicate && !v.CDROM && s.Type == "zfspool" &&
+		slices.ContainsFunc(d.g.Jobs, func(j Job) bool { return j.Target == d.to && j.Removing == "" })
 }
 
 // stored looks at a volume of a storage.
@@ -125,7 +129,6 @@ func (d *decision) usable(name, node, volume string) (config.Section, bool) {
 
 // local looks at a volume that only its node has: whether it can be copied (qemu-server 9.2.6, QemuMigrate.pm, scan_local_volumes).
 func (d *decision) local(v Volume, from config.Section) {
-	replicated := v.Replicate && slices.ContainsFunc(d.g.Jobs, func(j Job) bool { return j.Target == d.to && j.Removing == "" })
 	carries := from.Type == "zfspool" || from.Type == "btrfs" || v.Format == "qcow2" && !from.Is("snapshot-as-volume-chain")
 	live := d.running && d.g.Kind == VM
 	switch {
@@ -135,7 +138,7 @@ func (d *decision) local(v Volume, from config.Section) {
 	case cloneForm.MatchString(v.File):
 		d.no(HasClones, v.File+" is a linked clone on a local storage", "a full copy", d.show(), "move the disk to another storage first: move_disk")
 	case v.CloudInit, v.Key == "vmstate": // these have no snapshots of their own
-	case v.Snapshot != "" && live && !replicated:
+	case v.Snapshot != "" && live && !d.replicated(v):
 		d.no(HasSnapshot, fmt.Sprintf("%s has the snapshot %s, which cannot be migrated while the VM runs", v.File, v.Snapshot), "no snapshots", fmt.Sprintf("qm listsnapshot %d", d.g.ID), "remove the snapshot, or stop the machine")
 	case v.Snapshot != "" && !carries:
 		d.no(HasSnapshot, fmt.Sprintf("%s has the snapshot %s, which storage %s cannot send", v.File, v.Snapshot, v.Storage), "no snapshots", fmt.Sprintf("%s listsnapshot %d", d.g.Kind.Tool(), d.g.ID), "remove the snapshot")
@@ -170,6 +173,10 @@ func (d *decision) replication() {
 	}
 	look := "cat /etc/pve/replication.cfg"
 	for _, j := range d.g.Jobs {
+		if j.Target != d.to {
+			continue
+		}
+		d.syncs(j)
 		if j.Removing != "" {
 			d.no(JobRemoved, "its replication job "+j.ID+" is about to be removed", "no pending removal of the job", look, "wait until pvescheduler has removed it")
 		}
@@ -181,6 +188,22 @@ func (d *decision) replication() {
 			targets[i] = j.Target
 		}
 		d.no(NotReplicated, "it is replicated to "+strings.Join(targets, ", ")+", not to "+d.to, "a target of its replication", look, "name one of them as target")
+	}
+}
+
+// syncs looks at the job that the migration runs first, even if it is disabled (reference §10).
+func (d *decision) syncs(j Job) {
+	for _, v := range d.g.Volumes {
+		s, known := d.section(v.Storage)
+		onZFS := s.Type == "zfspool"
+		switch {
+		case !v.Replicate, v.CDROM, known && d.shared(s):
+		case v.Storage == "" && v.Declared, known && !onZFS:
+			d.no(JobFails, fmt.Sprintf("its migration runs replication job %s, which cannot copy %s", j.ID, v.File),
+				"local volumes on ZFS", d.show(), "set replicate=0 on "+v.Key+", or move or remove it")
+		case onZFS && d.o.storage(v.Storage) != v.Storage:
+			d.note(NotReplicated, fmt.Sprintf("%s stays on storage %s, where its replica is", v.File, v.Storage))
+		}
 	}
 }
 

@@ -153,7 +153,7 @@ func (m *sim) full(to int, move guest.Move) (short int64, storage string) {
 		return 0, ""
 	}
 	needed := map[string]int64{}
-	for _, v := range move.Copied {
+	for _, v := range move.New {
 		needed[v.Storage] += v.Size
 	}
 	for name, bytes := range needed {

@@ -207,7 +207,7 @@ func (m *sim) give(l *leaving, to int, move guest.Move, why string) {
 	speed := m.s.Speeds.each()
 	l.plan.Seconds, l.plan.Downtime = move.Duration(speed).Seconds(), move.Downtime(speed).Seconds()
 	if space := m.places[to].space; space != nil {
-		for _, v := range move.Copied {
+		for _, v := range move.New {
 			if _, known := space[v.Storage]; known {
 				space[v.Storage] -= v.Size
 			}
@@ -297,6 +297,9 @@ func (m *sim) byManager(all []leaving) {
 			l.fixed = l.fixed || r.everywhere(reason)
 			b := blockOf(reason)
 			b.Saw = "the HA manager would put it on " + p.name + ": " + b.Saw
+			if reason.Code == guest.NotReplicated {
+				b.Fix = "replicate it to " + p.name + " too, or give it a node affinity for the nodes with its replicas"
+			}
 			blocks = append(blocks, b)
 		}
 		if short := r.Memory - p.free; short > 0 && !m.s.Overcommit {

@@ -28,8 +28,8 @@ type mover struct {
 // anywhere are the reasons that are the same for every target.
 var anywhere = []guest.Code{
 	guest.IsTemplate, guest.IsLocked, guest.InHAError, guest.HADisarmed, guest.LocalDevice, guest.LocalDisk, guest.LocalMedium, guest.LocalPath,
-	guest.HasClones, guest.ForeignVolume, guest.StorageKind, guest.StorageContent, guest.JobRemoved, guest.NeedsRestart, guest.StateUnknown, guest.MoveRefused,
-	guest.UnknownOption,
+	guest.HasClones, guest.ForeignVolume, guest.StorageKind, guest.StorageContent, guest.NeedsRestart,
+	guest.StateUnknown, guest.MoveRefused, guest.UnknownOption,
 }
 
 // everywhere reports whether a reason is the same for every target. A snapshot travels to where a volume is replicated.

@@ -214,6 +214,16 @@ func TestGuestsAreSpreadEvenly(t *testing.T) {
 	require.Equal(t, map[string]int{"pve2": 2, "pve3": 2, "pve4": 2, "pve5": 2}, got)
 }
 
+func TestAReplicaNeedsNoFurtherSpace(t *testing.T) {
+	for want, jobs := range map[Fate][]guest.Job{Moves: {{ID: "100-0", Target: "pve2"}}, Blocked: nil} {
+		w := newWorld("pve1", "pve2", "pve3")
+		w.guest(100, "pve1", 4*gib, local, func(g *guest.Guest) { g.Jobs = jobs })
+		w.s.Policies.Default = MigrateWithDisks
+		w.s.Space = map[string]map[string]int64{"pve2": {"local-zfs": gib}, "pve3": {"local-zfs": gib}}
+		require.Equal(t, want, plan(t, w.prove(), "pve1", 100).Fate)
+	}
+}
+
 func TestReplicationTurnsRoundWithTheGuest(t *testing.T) {
 	w := newWorld("pve1", "pve2", "pve3")
 	w.guest(100, "pve1", 4*gib, func(g *guest.Guest) { g.Jobs = []guest.Job{{ID: "100-0", Target: "pve2"}} })
@@ -226,7 +236,7 @@ func TestReplicationTurnsRoundWithTheGuest(t *testing.T) {
 	require.Equal(t, "pve1", plan(t, p, "pve2", 100).To, "it is replicated back to pve1 by then")
 	require.Equal(t, "pve2", w.s.Site.Guests[0].Jobs[0].Target, "the snapshot stays as it was")
 
-	// A container would be taken by any node, and lose its replication there.
+	// Any node would take a container, but it would be down for a full copy.
 	w.guest(102, "pve1", 4*gib, container, func(g *guest.Guest) { g.Jobs = []guest.Job{{ID: "102-0", Target: "pve9"}} })
 	w.s.Policies.Containers = RestartContainer
 	require.Equal(t, Blocked, plan(t, w.prove(), "pve1", 102).Fate)

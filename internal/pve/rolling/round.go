@@ -98,7 +98,7 @@ func (m *sim) undo(s set) {
 			continue
 		}
 		if space := m.places[l.to].space; space != nil {
-			for _, v := range l.move.Copied {
+			for _, v := range l.move.New {
 				if _, known := space[v.Storage]; known {
 					space[v.Storage] += v.Size
 				}

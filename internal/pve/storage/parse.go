@@ -57,8 +57,6 @@ type Reference struct {
 	Volume    string // "local-zfs:vm-100-disk-0"
 	// Replicate is false for a disk that replication is told to leave out.
 	Replicate bool
-	// Spare is a disk that no longer belongs to the guest's hardware.
-	Spare bool
 }
 
 // Storage is the name of the storage.
@@ -70,11 +68,12 @@ func (r Reference) Storage() string {
 func (r Reference) String() string { return fmt.Sprintf("guest %d (%s %s)", r.Guest, r.Key, r.Volume) }
 
 // driveLine is a line of grep over all configs of guests: the file, the option, and the volume.
-var driveLine = lazy.Compile(`^/etc/pve/nodes/([^/]+)/(qemu-server|lxc)/(\d+)\.conf:\s*([a-z]+\d*)\s*:\s*(?:file=|volume=)?([A-Za-z][A-Za-z0-9._-]*):([^,\s]+)(.*)$`)
+var driveLine = lazy.Compile(`^/etc/pve/nodes/([^/]+)/(qemu-server|lxc)/(\d+)\.conf:\s*([a-z]+\d*)\s*:\s*` +
+	`(?:file=|volume=)?([A-Za-z][A-Za-z0-9._-]*:|/)([^,\s]+)(.*)$`)
 
 // ParseReferences reads the drives of all guests' configs, in snapshots too, as grep prints them.
-func ParseReferences(text []byte) []Reference {
-	var out []Reference
+// Those of devices and folders of a node are the paths.
+func ParseReferences(text []byte) (volumes, paths []Reference) {
 	for line := range strings.Lines(string(text)) {
 		m := driveLine.FindStringSubmatch(strings.TrimRight(line, "\r\n"))
 		if m == nil {
@@ -84,14 +83,17 @@ func ParseReferences(text []byte) []Reference {
 		if err != nil || id == 0 {
 			continue
 		}
-		r := Reference{Guest: id, Node: m[1], Key: m[4], Volume: m[5] + ":" + m[6], Replicate: true}
-		r.Spare = strings.HasPrefix(r.Key, "unused")
+		r := Reference{Guest: id, Node: m[1], Key: m[4], Volume: m[5] + m[6], Replicate: true}
 		if options := config.ParseProperties(m[7], ""); options["replicate"] != "" && !config.Bool(options["replicate"]) || options["media"] == "cdrom" {
 			r.Replicate = false
 		}
-		out = append(out, r)
+		if m[5] == "/" {
+			paths = append(paths, r)
+		} else {
+			volumes = append(volumes, r)
+		}
 	}
-	return out
+	return volumes, paths
 }
 
 // References lists who names a storage, each guest once.

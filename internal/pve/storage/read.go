@@ -32,6 +32,7 @@ type Site struct {
 	Rows    map[string]map[string]Row
 	Guests  []pve.Guest
 	Drives  []Reference
+	Paths   []Reference // devices and folders of nodes
 	// Changed is when storage.cfg was last written.
 	Changed time.Time
 	// Pools are the members of resource pools by name.
@@ -85,13 +86,15 @@ func Parse(node string, a frame.Answers) *Site {
 	}
 	s.Storages, s.Jobs, s.Rows = ParseStorages(cfg), ParseJobs(a.Text("replication")), ParseRows(a.Text("rrd"))
 	s.Backups = ParseBackupJobs(a.Text("jobs"))
-	s.Drives, s.Pools = ParseReferences(a.Text("drives")), ParsePools(a.Text("users"))
+	s.Drives, s.Paths = ParseReferences(a.Text("drives"))
+	s.Pools = ParsePools(a.Text("users"))
 	if text := a.Text("guests"); len(text) > 0 {
 		var err error
 		if s.Guests, err = pve.ParseGuests(text); err != nil {
 			s.Unread["guests"] = err.Error()
 		}
 	}
+	followGuests(s.Jobs, s.Guests)
 	return s
 }
 

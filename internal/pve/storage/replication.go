@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
@@ -49,6 +51,26 @@ func ParseJobs(text []byte) []Job {
 		out = append(out, j)
 	}
 	return out
+}
+
+// followGuests corrects the jobs of guests that have moved without them, as by a recovery. Their new node does the same
+// within a minute.
+func followGuests(jobs []Job, guests []pve.Guest) {
+	if len(jobs) == 0 {
+		return
+	}
+	nodes := make(map[string]string, len(guests))
+	for _, g := range guests {
+		nodes[g.ID] = g.Node
+	}
+	for i := range jobs {
+		j := &jobs[i]
+		node := cmp.Or(nodes[strconv.Itoa(j.Guest)], j.Source)
+		if j.Target == node && j.Source != "" {
+			j.Target = j.Source
+		}
+		j.Source = node
+	}
 }
 
 // FreeNumber is the lowest number that no job of a guest has.
@@ -101,19 +123,26 @@ func ParseSyncs(text []byte) (map[int]map[string]Sync, error) {
 	return out, nil
 }
 
-// Replicatable says why a guest's volumes cannot be replicated: those that are on no ZFS. None at all is a reason too.
+var volumeOwner = lazy.Compile(`[:/](?:vm|base|subvol|basevol)-(\d+)-[^/]*$`)
+
+// Replicatable says why a guest cannot be replicated: its own local volumes, unused ones too, must be on ZFS.
+// None at all is a reason too.
 func Replicatable(guest int, all []Reference, storages []config.Section) (ids []string, why string) {
 	var wrong []string
 	seen := map[string]bool{}
 	for _, r := range all {
-		if r.Guest != guest || !r.Replicate || r.Spare || seen[r.Volume] {
+		if r.Guest != guest || !r.Replicate || seen[r.Volume] {
 			continue
 		}
 		seen[r.Volume] = true
 		s, there := config.FindSection(storages, r.Storage())
+		owner := volumeOwner.FindStringSubmatch(r.Volume)
 		switch {
+		case strings.HasPrefix(r.Volume, "/"):
+			wrong = append(wrong, fmt.Sprintf("%s is %s of the node", r.Key, r.Volume))
 		case !there:
 			wrong = append(wrong, fmt.Sprintf("%s is on storage %s, which does not exist", r.Volume, r.Storage()))
+		case Shared(s), owner != nil && owner[1] != strconv.Itoa(guest):
 		case s.Type != "zfspool":
 			wrong = append(wrong, fmt.Sprintf("%s is on storage %s of type %s", r.Volume, s.ID, s.Type))
 		case !slices.Contains(ids, s.ID):

@@ -93,10 +93,10 @@ const drives = `/etc/pve/nodes/pve1/qemu-server/100.conf:scsi0: tank:vm-100-disk
 `
 
 func TestReferences(t *testing.T) {
-	all := ParseReferences([]byte(drives))
+	all, _ := ParseReferences([]byte(drives))
 	require.Len(t, all, 6, "neither devices, folders nor empty drives")
 	require.Equal(t, []Reference{
-		{100, "pve1", "scsi0", "tank:vm-100-disk-0", true, false}, {200, "pve2", "rootfs", "tank:subvol-200-disk-0", true, false},
+		{100, "pve1", "scsi0", "tank:vm-100-disk-0", true}, {200, "pve2", "rootfs", "tank:subvol-200-disk-0", true},
 	}, References(all, "tank"))
 	require.Equal(t, "guest 102 (unused0 nas:102/vm-102-disk-0.raw)", References(all, "nas")[1].String())
 	storages := ParseStorages([]byte(storageCfg + "\nlvmthin: local-lvm\n\tvgname pve\n\tthinpool data\n"))
@@ -200,7 +200,8 @@ func FuzzSite(f *testing.F) {
 			}
 		}
 		ParseLocal(frame.Stored(frame.Answer{Text: text}))
-		for _, r := range ParseReferences(text) {
+		volumes, _ := ParseReferences(text)
+		for _, r := range volumes {
 			if r.Node == "" {
 				t.Fatalf("reference %+v", r)
 			}

@@ -444,18 +444,24 @@ func TestRunningTasks(t *testing.T) {
 func TestRunningReplication(t *testing.T) {
 	t.Parallel()
 	state := `{"100":{"local/pve2":{"pid":411,"ptime":"5","last_sync":1}},"101":{"local/pve1":{"pid":"412"},"local/pve2":{"last_sync":3}}}`
+	alive := func(pid, start string) string { return "\n" + pid + strings.Repeat(" 0", 19) + " " + start }
 	for name, test := range map[string]struct {
 		text string
 		rc   int
 		want []Worker
 		err  string
 	}{
-		"none":            {},
-		"nothing runs":    {text: state},
-		"one of two runs": {text: state + "\n411\n", want: []Worker{{Node: "pve3", Type: "replication", ID: "100", To: "pve2"}}},
-		"both":            {text: state + "\n411\n412\n", want: []Worker{{Node: "pve3", Type: "replication", ID: "100", To: "pve2"}, {Node: "pve3", Type: "replication", ID: "101", To: "pve1"}}},
-		"no sense":        {text: "{\n411\n", err: "the state of replication cannot be parsed"},
-		"no answer":       {rc: 124, err: "no answer within its time limit"},
+		"none":         {},
+		"nothing runs": {text: state},
+		"one of two runs": {text: state + alive("411", "5"),
+			want: []Worker{{Node: "pve3", Type: "replication", ID: "100", To: "pve2"}}},
+		"both": {text: state + alive("411", "5") + alive("412", "6"), want: []Worker{
+			{Node: "pve3", Type: "replication", ID: "100", To: "pve2"},
+			{Node: "pve3", Type: "replication", ID: "101", To: "pve1"},
+		}},
+		"pid used again": {text: state + alive("411", "9")},
+		"no sense":       {text: "{" + alive("411", "5"), err: "the state of replication cannot be parsed"},
+		"no answer":      {rc: 124, err: "no answer within its time limit"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

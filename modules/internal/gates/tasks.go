@@ -1,15 +1,14 @@
 package gates
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 // Worker is a running task.
@@ -57,12 +56,10 @@ while read -r upid rest; do
 	d=${5%?}; grep -m 1 -o "to node .[A-Za-z0-9-]*" "/var/log/pve/tasks/${5#"$d"}/$upid"
 done <"$f" 2>/dev/null; exit 0'`
 
-// replicating shows the state of the replication jobs of the guests on a node, and which of the processes in it exist.
-const replicating = `sh -c 'f=/var/lib/pve-manager/pve-replication-state.json; [ -e "$f" ] || exit 0
-tr -d "\n" <"$f"; echo
-for p in $(grep -oE "\"pid\" *: *\"?[0-9]+" "$f" | grep -oE "[0-9]+$"); do [ -d "/proc/$p" ] && echo "$p"; done; exit 0'`
-
-var taskReads = []frame.Read{{Name: "workers", Seconds: readSeconds, Command: workers}, {Name: "replicating", Seconds: readSeconds, Command: replicating}}
+var taskReads = []frame.Read{
+	{Name: "workers", Seconds: readSeconds, Command: workers},
+	{Name: "replicating", Seconds: readSeconds, Command: storage.SyncingCommand},
+}
 
 // tasks takes what runs on the node, and what leads to it from elsewhere: migrations, and replication. A migration whose log does not say
 // yet where it leads may lead to it. Nodes that do not answer at all are for another gate.
@@ -95,25 +92,14 @@ func parseReplication(host string, a frame.Answer) ([]Worker, error) {
 	if why != "" {
 		return nil, fmt.Errorf("%s: whether replication runs cannot be read: %s", host, why)
 	}
-	state, alive, _ := strings.Cut(strings.TrimSpace(string(text)), "\n")
-	if strings.TrimSpace(alive) == "" {
-		return nil, nil // no process of it exists
-	}
-	var jobs map[string]map[string]struct {
-		PID json.RawMessage `json:"pid"`
-	}
-	if err := json.Unmarshal([]byte(state), &jobs); err != nil {
-		return nil, fmt.Errorf("%s: the state of replication cannot be parsed: %w", host, err)
+	jobs, err := storage.ParseSyncing(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", host, err)
 	}
 	var out []Worker
-	for id, targets := range jobs {
-		for target, job := range targets {
-			if slices.Contains(strings.Fields(alive), strings.Trim(string(job.PID), `"`)) {
-				out = append(out, Worker{Node: host, Type: "replication", ID: id, To: target[strings.LastIndex(target, "/")+1:]})
-			}
-		}
+	for _, j := range jobs {
+		out = append(out, Worker{Node: host, Type: "replication", ID: j.Guest, To: j.Target})
 	}
-	slices.SortFunc(out, func(a, b Worker) int { return strings.Compare(a.ID+a.To, b.ID+b.To) })
 	return out, nil
 }
 

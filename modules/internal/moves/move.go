@@ -51,7 +51,8 @@ type Move struct {
 	// Frozen is, after a live move, how long the machine stood still at its end, as the migration's log says; 0 if it does not.
 	Frozen time.Duration
 
-	running bool // when it set out
+	running   bool // when it set out
+	lockedOut bool // its task did not get the lock that replication takes too
 }
 
 // ErrStopped is the answer to Move.OnlyRunning.
@@ -95,6 +96,20 @@ func (m *Move) Refused() module.Refusals {
 
 // Run reads the guest again, moves it if nothing has come in its way, and follows it to where it truly is.
 func (m *Move) Run(ctx context.Context, t module.Target) error {
+	for try := 0; ; try++ {
+		if err := AwaitSync(ctx, t, m.Guest, m.Timeout); err != nil {
+			return err
+		}
+		err := m.attempt(ctx, t)
+		if try == syncRaces || !m.metSync(ctx, t, err) {
+			return err
+		}
+		t.Log(m.Guest.Node, "a replication of "+m.Guest.String()+" was in the way: trying again")
+	}
+}
+
+func (m *Move) attempt(ctx context.Context, t module.Target) error {
+	m.lockedOut = false
 	site, err := Again(ctx, t, m.Actor, m.Guest.Node, m.Target)
 	if err != nil {
 		return err
@@ -122,7 +137,7 @@ func (m *Move) Run(ctx context.Context, t module.Target) error {
 	o.Mine = UnderWay(ctx, t, []guest.Guest{g})[g.ID]
 	if m.Mine && !o.Mine && g.Lock == "migrate" { // the job may have ended between the two reads
 		m.Mine = false
-		return m.Run(ctx, t)
+		return m.attempt(ctx, t)
 	}
 	m.Guest, m.Move, m.Mine = g, guest.CanMove(site, g, m.Target, o), o.Mine
 	if refusals := m.Refused(); len(refusals) > 0 {
@@ -282,11 +297,14 @@ func (m *Move) byHand(ctx context.Context, t module.Target) error {
 	case err != nil:
 		failed = fmt.Errorf("%w\nA running migration is not cancelled. Look: %s; systemctl status 'pxrun-*' on %s", err, m.look(), m.Guest.Node)
 	case r.Exit != 0:
+		m.lockedOut = slices.ContainsFunc(lines.Text(), lockTimeout.MatchString)
 		failed = fmt.Errorf("%s: exit %d: %s", strings.Join(c.Argv[:2], " "), r.Exit, Because(lines.Text()))
 	}
 	m.Frozen = frozen(lines.Text())
 	return m.settle(ctx, t, failed)
 }
+
+var lockTimeout = lazy.Compile(`can't lock file '\S*/pve-migrate-\d+'`)
 
 // downtime is how QEMU's migration tells at its end for how long the machine stood still.
 var downtime = lazy.Compile(`downtime (\d+) ms`)

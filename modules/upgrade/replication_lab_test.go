@@ -1,0 +1,42 @@
+package upgrade
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pxrun/pxrun/lab"
+	labguest "github.com/pxrun/pxrun/lab/guest"
+	"github.com/stretchr/testify/require"
+)
+
+func TestReplicatedGuestsLeaveAndReturnDuringASync(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, func(s *lab.Spec) {
+			for i := range 3 {
+				s.Hosts[i].Pools = []string{"tank"}
+			}
+		})
+		tgt.Must("pve2", "pvesm add zfspool tank --pool tank --content images,rootdir")
+		disks := []labguest.Disk{{Storage: "tank", SizeGiB: 4}}
+		addGuest(t, tgt, "pve2", labguest.Spec{ID: 100, Running: true, MemoryMiB: 512, Disks: disks})
+		tgt.Must("pve2", "pvesr create-local-job 100-0 pve1 && pvesr run")
+		longSync := func(node string) {
+			id, err := tgt.Lab.AddFault(lab.Fault{Kind: "hang", Target: node, Value: "replication:sync"})
+			require.NoError(t, err)
+			tgt.Must(node, "pvesr schedule-now 100-0; until pvesr status | grep SYNCING; do sleep 5; done")
+			time.AfterFunc(3*time.Minute, func() { _ = tgt.Lab.ClearFault(id) })
+		}
+		for _, before := range []string{"true", "ha-manager add vm:100 && sleep 60"} {
+			tgt.Must("pve2", before)
+			longSync("pve2")
+			tgt.Converge(drainModule(), "policy = \"migrate_with_disks\"\nbring_home = \"moved\"\nignore = [\"tasks\"]")
+			require.Equal(t, []string{"pve1"}, tgt.Lab.Guests().Where(100), before)
+			longSync("pve1")
+			tgt.Converge(release(), "")
+			require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(100), before)
+			tgt.Must("pve2", "pvesr status | grep 'local/pve1 .* 0 OK'")
+		}
+	})
+}
