@@ -134,6 +134,7 @@ type filesystem struct {
 	created        time.Duration
 	extraRanks     int  // max_mds - 1
 	replay         bool // allow_standby_replay
+	hadStandby     bool // Ceph wants one only from then on
 }
 
 // setting is one entry of the configuration database.

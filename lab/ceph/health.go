@@ -279,7 +279,8 @@ func (c *Cluster) fsHealth() []check {
 		case !holder.on, c.mixedRanks(holder):
 			out = append(out, check{"FS_DEGRADED", warns, "1 filesystem is degraded", 1, []string{fmt.Sprintf("fs %s is degraded", f.name)}})
 		}
-		if !c.hasSpare() && holder != nil && holder.on {
+		f.hadStandby = f.hadStandby || len(c.mds) > 1
+		if f.hadStandby && !c.hasSpare() && holder != nil && holder.on {
 			out = append(out, check{"MDS_INSUFFICIENT_STANDBY", warns, "insufficient standby MDS daemons available", 1, []string{"have 0; want 1 more"}})
 		}
 	}

@@ -144,7 +144,7 @@ func (n *Node) fsCreate(ctx context.Context, p *machine.Proc, o pvetool.Options)
 			pgs        int
 		}{{"data", data, pgs}, {"metadata", metadata, max(8, (pgs+3)/4)}} {
 			fmt.Fprintf(out, "creating %s pool '%s'...\n", one.what, one.pool)
-			settings := poolSettings{"pg_num": fmt.Sprint(one.pgs), "application": "cephfs", "size": fmt.Sprint(3), "min_size": "2", "pg_autoscale_mode": "warn"}
+			settings := poolSettings{"pg_num": fmt.Sprint(one.pgs), "application": "cephfs", "pg_autoscale_mode": "warn"}
 			if err := n.makePool(ctx, out, k, one.pool, settings); err != nil {
 				return err
 			}

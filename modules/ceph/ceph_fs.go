@@ -109,7 +109,7 @@ func (w *world) createFS(gate, name string, s fsSettings) (module.Change, bool) 
 	if needed := len(w.will.filesystems) + 1; standby < needed {
 		w.refuse("", gate, fmt.Sprintf("%d metadata servers stand by", standby), "one for the file system, and preferably a standby", "ceph fs status", "put ceph_mds before this task, on two nodes")
 		return module.Change{}, false
-	} else if standby == needed {
+	} else if standby == needed && !w.single() {
 		w.warn("", "CephFS %s has one metadata server: while it restarts, the file system stops; make one on a second node", name)
 	}
 	for _, pool := range []string{name + "_data", name + "_metadata"} {

@@ -175,7 +175,7 @@ func (w *world) jobsOf(a replicationArgs, node string) []storage.Job {
 	switch {
 	case direct < 0 && node != string(a.Target):
 		return nil
-	case numbered >= 0:
+	case numbered >= 0 && (direct < 0 || a.Ensure != "absent"):
 		return own[numbered : numbered+1]
 	case direct >= 0:
 		return own[direct : direct+1]

@@ -62,7 +62,7 @@ func (w *writer) ceph() {
 	}
 	conf := w.Ceph.Conf
 	b := w.task("ceph_init", "ceph")
-	if hosts := w.cephHosts(); len(hosts) < len(w.Conf.Nodes) {
+	if hosts := w.cephHosts(); len(hosts) < len(w.nodeNames()) {
 		setList(b, "hosts", hosts)
 	}
 	set(b, "network", conf.PublicNetwork)
@@ -102,9 +102,16 @@ func (w *writer) ceph() {
 	}
 }
 
+func (w *writer) nodeNames() []string {
+	if w.Conf == nil {
+		return []string{w.First}
+	}
+	return w.Conf.Names()
+}
+
 // cephHosts are the nodes without those that are known to only compute.
 func (w *writer) cephHosts() []string {
-	return slices.DeleteFunc(w.Conf.Names(), func(name string) bool {
+	return slices.DeleteFunc(w.nodeNames(), func(name string) bool {
 		n := w.CephNodes[name]
 		return n != nil && !n.Binary
 	})
@@ -141,14 +148,14 @@ func (w *writer) pool(b *hclwrite.Body, p ceph.Pool) {
 // with lists the nodes that have a daemon of a kind.
 func (w *writer) with(kind string) []string {
 	var names []string
-	for _, n := range w.Conf.Nodes {
-		node := w.CephNodes[n.Name]
+	for _, name := range w.nodeNames() {
+		node := w.CephNodes[name]
 		if node == nil {
 			continue
 		}
 		for _, d := range node.Daemons {
-			if d.Kind == kind && !slices.Contains(names, n.Name) {
-				names = append(names, n.Name)
+			if d.Kind == kind && !slices.Contains(names, name) {
+				names = append(names, name)
 			}
 		}
 	}

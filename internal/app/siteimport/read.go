@@ -75,9 +75,6 @@ func Read(
 	if err := f.askCeph(ctx); err != nil {
 		return nil, nil, err
 	}
-	if f.Conf == nil && f.Ceph != nil {
-		f.Ceph, f.CephProblem = nil, "the node is in no cluster"
-	}
 	if f.Ceph != nil {
 		notes = append(notes, f.disks(ctx)...)
 	}

@@ -141,7 +141,7 @@ func (n *Node) lastOn(m *OSDMap, byID string) (OSD, bool) {
 func (n *Node) matchOSD(m *OSDMap, fsid string, d *Disk, id int) Match {
 	found := Match{Disk: d, OSD: id, Look: "ceph-volume lvm list; ceph osd tree"}
 	for _, v := range n.Volumes {
-		if v.OSD == id && v.FSID != "" && fsid != "" && v.FSID != fsid {
+		if v.OSD == id && v.liesOn(d) && v.FSID != "" && fsid != "" && v.FSID != fsid {
 			found.Found, found.Saw = Carries, fmt.Sprintf("osd.%d of another Ceph cluster (%s)", id, v.FSID)
 			return found
 		}

@@ -103,6 +103,8 @@ func TestMatchDisk(t *testing.T) {
 	unmounted.osds, unmounted.volumes = nil, `{"0":[{"devices":["/dev/sdb"],"lv_path":"/dev/ceph-v/osd-block-f","type":"block","tags":{"ceph.cluster_fsid":"6f1c"}}]}`
 	foreign := osdOn("0")
 	foreign.osds, foreign.volumes = nil, `{"0":[{"devices":["/dev/sdb"],"lv_path":"/dev/ceph-v/osd-block-f","type":"block","tags":{"ceph.cluster_fsid":"other"}}]}`
+	namesake := osdOn("0")
+	namesake.volumes = `{"0":[{"devices":["/dev/sdc"],"type":"block","tags":{"ceph.cluster_fsid":"other"}}]}`
 	unknown := osdOn("0")
 	unknown.osds = nil
 	tests := []struct {
@@ -117,6 +119,7 @@ func TestMatchDisk(t *testing.T) {
 		{"partition", testNode{disks: []string{with(blank("sdb", "A1"), `{"name":"sdb1","kname":"sdb1","path":"/dev/sdb1","type":"part","size":1000000}`)}, links: a1}, ceph.Carries, "partition sdb1 (1 MB)"},
 		{"lvm", testNode{disks: []string{with(blank("sdb", "A1"), volume("data-my--disk", "dm-5"))}, links: a1}, ceph.Carries, "logical volume data/my-disk"},
 		{"our OSD", osdOn("0"), ceph.HasOSD, ""},
+		{"our OSD beside a foreign one of its number", namesake, ceph.HasOSD, ""},
 		{"our OSD by its volume alone", unmounted, ceph.HasOSD, ""},
 		{"an OSD of another cluster", foreign, ceph.Carries, "osd.0 of another Ceph cluster (other)"},
 		{"an OSD's volume that nobody knows", unknown, ceph.Carries, "logical volume ceph-v/osd-block-f"},

@@ -48,12 +48,15 @@ func ParseVolumes(text []byte) ([]Volume, error) {
 	return out, nil
 }
 
+func (v Volume) liesOn(d *Disk) bool {
+	return slices.ContainsFunc(v.Paths, func(p string) bool { return d.holds(p) || d.holds(mapperPath(p)) })
+}
+
 // OSDsOn lists the ids of the OSDs that have a part on a disk, and for each the parts, in order.
 func (n *Node) OSDsOn(d *Disk) map[int][]string {
 	out := map[int][]string{}
 	for _, v := range n.Volumes {
-		on := slices.ContainsFunc(v.Paths, func(p string) bool { return d.holds(p) || d.holds(mapperPath(p)) })
-		if on && !slices.Contains(out[v.OSD], v.Part) {
+		if v.liesOn(d) && !slices.Contains(out[v.OSD], v.Part) {
 			out[v.OSD] = append(out[v.OSD], v.Part)
 		}
 	}
