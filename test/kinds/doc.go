@@ -23,6 +23,10 @@
 //	cleanup.sh   runs last on each node of a real cluster, also after a failure. Guests, volumes, /etc/pve and the kept
 //	             paths have been put back by then. The script fails if a node still differs from before.
 //
+// A script removes an assumption about the cluster if it can, and else names it. Some needs follow from its words: see
+// implied. It is also skipped if a guest ID, file, storage, bridge or account that it uses is taken. The storage local
+// holds ISO images, templates and backups.
+//
 // Comment lines of a step hold its expectations, as regular expressions:
 //
 //	# plan: RE            the plan shows it; without such a line the plan must be empty

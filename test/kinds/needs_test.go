@@ -49,6 +49,22 @@ func addStorage(f *lab.Formed, section string) {
 	}
 }
 
+const spareNICs = `for n in /sys/class/net/*; do
+	[ -e $n/device ] || [ "$(cat $n/iflink)" != "$(cat $n/ifindex)" ] || continue
+	[ -e $n/master ] || [ -n "$(ip -o addr show dev ${n##*/} scope global)" ] || echo ${n##*/}
+done`
+
+const guestContent = "images.*rootdir|rootdir.*images"
+
+// without is the need that no line of some files in /etc/pve matches a pattern.
+func without(pattern, files string) need {
+	return need{probe: fmt.Sprintf(`cd /etc/pve; [ -z "$(grep -sP '%s' %s)" ]`, pattern, files)}
+}
+
+func since(version string) need {
+	return need{probe: `dpkg --compare-versions "$(pveversion | cut -d/ -f2)" ge ` + version}
+}
+
 const spareLUN = "36001405a1b2c3d4e5f60718293a4b5c6"
 
 var needs = map[string]need{
@@ -58,10 +74,10 @@ var needs = map[string]need{
 		name:  "vmbr0",
 		probe: `ip -o route show default | sed -n 's/.* dev \(vmbr[0-9]*\) .*/\1/p'; ls /sys/class/net | grep -x 'vmbr[0-9]*'`,
 	},
-	"disk storage": {name: "local-lvm", probe: activeStorages(".", "images.*rootdir|rootdir.*images", 0)},
+	"disk storage": {name: "local-lvm", probe: activeStorages("dir|btrfs|lvmthin|zfspool", guestContent, 0)},
 	"thin pool":    {name: "local-lvm", probe: activeStorages("lvmthin", "images", 0)},
 	"shared storage": {
-		name: "shared-disks", probe: activeStorages(".", "images.*rootdir|rootdir.*images", 1),
+		name: "shared-disks", probe: activeStorages("dir|nfs|cifs|rbd", guestContent, 1),
 		fit: func(_ *lab.HostSpec, f *lab.Formed) {
 			addStorage(f, "dir: shared-disks\n\tpath /srv/shared-disks\n\tshared 1\n\tcontent images,rootdir\n")
 		},
@@ -85,12 +101,9 @@ var needs = map[string]need{
 		fit: func(h *lab.HostSpec, _ *lab.Formed) { h.Pools = append(h.Pools, "tank") },
 	},
 	"spare NIC": {
-		name: "nic1",
-		probe: `for n in /sys/class/net/*; do
-			[ -e $n/device ] || [ "$(cat $n/iflink)" != "$(cat $n/ifindex)" ] || continue
-			[ -e $n/master ] || [ -n "$(ip -o addr show dev ${n##*/} scope global)" ] || echo ${n##*/}
-		done`,
-		fit: func(h *lab.HostSpec, _ *lab.Formed) { h.NICs = append(h.NICs, hardware.NIC{Name: "nic1"}) },
+		name:  "nic1",
+		probe: spareNICs,
+		fit:   func(h *lab.HostSpec, _ *lab.Formed) { h.NICs = append(h.NICs, hardware.NIC{Name: "nic1"}) },
 	},
 	"containers": {
 		name: "tiny.tar.zst", probe: "ls -Sr /var/lib/vz/template/cache",
@@ -147,12 +160,74 @@ var needs = map[string]need{
 	"sudo":          {probe: `command -v visudo`},
 	"running VMs":   {probe: `[ -e /etc/pve/local/qemu-server/100.conf ] || exit 0; qm start 100; qm stop 100`},
 	"notifications": {probe: `pvesh get /cluster/notifications/targets --output-format json | grep -q mail-to-root`},
+
+	"Proxmox VE 8.4 or later": since("8.4"),
+	"Proxmox VE 9.1 or later": since("9.1"),
+	"shared directory":        {name: "shared-disks", probe: activeStorages("dir|nfs|cifs", guestContent, 1)},
+	"two CPUs":                {probe: `[ "$(nproc)" -ge 2 ]`},
+	"no SEV-SNP":              {probe: `! grep -s Y /sys/module/kvm_amd/parameters/sev_snp`},
+	"IPv6":                    {probe: `ip -6 addr show dev lo | grep ::1`},
+	"no IP forwarding":        {probe: `grep -x 0 /proc/sys/net/ipv4/ip_forward`},
+	"port 8099 free":          {probe: `[ -z "$(ss -Hltn sport = :8099)" ]`},
+	"port 4318 free":          {probe: `[ -z "$(ss -Hltn sport = :4318)" ]`},
+
+	"no staged network":         {probe: `[ ! -e /etc/network/interfaces.new ]`},
+	"interfaces.d in use":       {probe: `grep '^source.* /etc/network/interfaces.d' /etc/network/interfaces`},
+	"no HTTP proxy":             without("^http_proxy", "datacenter.cfg"),
+	"no custom certificate":     without(".", "local/pveproxy-ssl.pem"),
+	"no users, groups or pools": without("^(?!user:root@pam:).", "user.cfg"),
+	"no further realms":         without("^(ldap|ad|openid):", "domains.cfg"),
+	"no backup jobs":            without("^vzdump:", "jobs.cfg"),
+	"no firewall rules":         without(".", "firewall/cluster.fw local/host.fw"),
+	"no HA rules or groups":     without(".", "ha/rules.cfg ha/groups.cfg"),
+	"no mappings":               without(".", "mapping/*.cfg"),
+	"no metric servers":         without(".", "status.cfg"),
+	"no SDN zones":              without(".", "sdn/zones.cfg"),
+	"default notifications":     without(".", "notifications.cfg"),
+	"no [osd] in ceph.conf":     without(`^\[osd\]`, "ceph.conf"),
+
+	"a first node that is first by name": {
+		first: true, probe: `[ "nodes/$(ls /etc/pve/nodes | head -n 1)" = "$(readlink /etc/pve/local)" ]`,
+	},
+	"a manager on the first node, without alerts": {
+		first: true, probe: `ls -d /var/lib/ceph/mgr/ceph-*; ceph mgr module ls -f json | grep '"name":"alerts"'`,
+	},
+	"clean Ceph on three hosts": {
+		first: true,
+		probe: `[ "$(ceph osd tree up | grep -c ' host ')" -ge 3 ]; [ -z "$(ceph health detail | grep 'PG_\|_FLAGS')" ]`,
+	},
+	// Each node brings them up at the same time, and must hear another.
+	"spare NICs on one switch": {
+		name: "nic1",
+		probe: `for nic in $(` + spareNICs + `); do (
+			was=$(ip -o link show dev $nic up); ip link set $nic up; sleep 5
+			heard=$(ping -6 -w 5 ff02::1%$nic | grep -o 'from [^ ]*' | sort -u | wc -l)
+			[ -n "$was" ] || ip link set $nic down
+			[ "$heard" -lt 2 ] || echo $nic
+		) & done | sort`,
+	},
 }
 
 // implied are needs that a script has by using a name.
 var implied = map[string]string{
 	"pve2": "two nodes", "192.0.2.12": "two nodes", "pve3": "three nodes", "vmbr0": "bridge", "local-lvm": "disk storage",
 	"shared-disks": "shared storage",
+
+	`task "user`:          "no users, groups or pools",
+	`task "acl"`:          "no users, groups or pools",
+	`task "pool"`:         "no users, groups or pools",
+	`task "role"`:         "no users, groups or pools",
+	`task "realm"`:        "no further realms",
+	`task "backup_job"`:   "no backup jobs",
+	`task "firewall"`:     "no firewall rules",
+	`task "ha_`:           "no HA rules or groups",
+	`task "mapping_`:      "no mappings",
+	`task "notification_`: "default notifications",
+	`task "certificate"`:  "no custom certificate",
+	`task "network"`:      "no staged network",
+	`task "sdn_apply"`:    "no staged network",
+	"/cluster/sdn/":       "no SDN zones",
+	"/cluster/metrics/":   "no metric servers",
 }
 
 // newSiteFor builds a lab that has what a script needs.

@@ -38,6 +38,7 @@ type realCluster struct {
 	nodes  []realNode // the first is the one that was named
 	config string     // an ssh_config for the suite and for pxrun
 	found  map[string]finding
+	taken  []string // see taken in state.sh
 }
 
 type realNode struct{ name, address string }
@@ -131,7 +132,21 @@ func openCluster(t *testing.T, login string) *realCluster {
 	if guests := regexp.MustCompile(`"(\d+)":`).FindAllString(ask("cat /etc/pve/.vmlist"), 5); guests != nil {
 		t.Fatalf("the suite needs a cluster without guests, and %s has some: %s", c.name, strings.Trim(strings.Join(guests, " "), ":"))
 	}
+	taken, err := c.onAll(stateScript + "taken")
+	require.NoError(t, err)
+	c.taken = strings.FieldsFunc(strings.Join(taken, "\n"), func(r rune) bool { return r == '\n' })
 	return c
+}
+
+// inTheWay is the first thing of the cluster that has a name which a script uses; "" if there is none.
+func (c *realCluster) inTheWay(script []byte) string {
+	for _, line := range c.taken {
+		words, thing, _ := strings.Cut(line, "|")
+		if regexp.MustCompile(`[^\w.-]` + regexp.QuoteMeta(words) + `[^\w.-]`).Match(script) {
+			return thing
+		}
+	}
+	return ""
 }
 
 // lock keeps other runs of the suite away, as long as this process lives.
@@ -227,9 +242,13 @@ func (c *realCluster) newSite(t *testing.T, archive *txtar.Archive) *site {
 			skipWithout(name)
 		}
 	}
+	if thing := c.inTheWay(txtar.Format(archive)); thing != "" {
+		t.Skip("needs a cluster without " + thing)
+	}
 	require.NoError(t, c.restore(), "the clean-up after an earlier script")
 	t.Cleanup(func() { require.NoError(t, c.restore()) })
 	require.NoError(t, c.state("save"))
+	require.NoError(t, c.state("reset_local"))
 	require.NoError(t, c.state("add_guests", c.find("bridge").name))
 	s := &site{t: t, real: c, dir: t.TempDir(), home: t.TempDir(), names: map[string]string{}}
 	for _, name := range slices.Backward(wanted) { // what the script has named goes before what it implies
@@ -277,6 +296,15 @@ func TestOnlyAMarkedClusterIsUsed(t *testing.T) {
 	c, err := admit(members, "spare\n", "b.example.com")
 	require.NoError(t, err)
 	require.Equal(t, []realNode{{"b", "10.0.0.2"}, {"a", "10.0.0.1"}}, c.nodes)
+}
+
+func TestAScriptNeedsItsNamesFree(t *testing.T) {
+	c := realCluster{taken: []string{"201|a backup", "/srv/files|a folder"}}
+	for script, want := range map[string]string{
+		"id = 201\n": "a backup", `path = "/srv/files"`: "a folder", "id = 2010 # 192.0.2.201 /srv/files-2\n": "",
+	} {
+		require.Equal(t, want, c.inTheWay([]byte(script)), script)
+	}
 }
 
 func TestRealNamesReplaceWholeWordsOnce(t *testing.T) {

@@ -64,6 +64,20 @@ keep() {
 
 owe() { printf '%s\n' "$2" >$saved/cleanup.sh; }
 
+# taken lists what a script must not find: the words by which it would name the thing, "|", and the thing.
+taken() {
+	for id in $(pvesm status | awk 'NR > 1 { print $1 }'); do
+		[ "$id" = local ] || printf '%s|the storage %s\n' "\"storage\" \"$id\"" "$id" "no storage $id" "$id"
+		pvesm list "$id" 2>/dev/null | awk 'NR > 1 && $3 != "vztmpl" { print ($5 ? $5 : $1) "|" $1 }'
+	done
+	for path in /srv/* /var/lib/dumps /var/www/html; do [ ! -e "$path" ] || echo "$path|$path"; done
+	for path in /sys/class/net/vmbr[1-9]*; do echo "${path##*/}|the bridge ${path##*/}"; done
+	awk -F: '$3 >= 1000 && $3 < 60000 { print "\"account\" \"" $1 "\"|the account " $1 }' /etc/passwd
+}
+
+# Scripts find the storage local as the lab has it.
+reset_local() { ! leads "$1" || pvesm set local --content iso,vztmpl,backup --disable 0; }
+
 add_guests() {
 	leads "$1" || return 0
 	for id in 100 101; do
