@@ -19,7 +19,7 @@ func TestMigrationMeetsReplication(t *testing.T) {
 		})
 		c.Form()
 		c.Must("pve1", "pvesm add zfspool tank --pool tank && qm create 100 --scsi0 tank:1 && qm start 100")
-		hang, err := c.Lab.AddFault(lab.Fault{Kind: "hang", Target: "pve1", Value: "replication:sync"})
+		hang, err := c.Lab.AddFault(lab.Fault{Kind: "hang", Target: "pve1", Phase: "replication:sync"})
 		require.NoError(t, err)
 		const live = " --online --with-local-disks"
 		c.Must("pve1", "pvesr create-local-job 100-0 pve2; sleep 65; qm migrate 100 pve2"+live+" 2>&1 | grep pve-migrate-100")

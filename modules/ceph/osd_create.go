@@ -73,7 +73,7 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 		c.Before = map[string]any{"destroyed": strings.Join(contents(m), "; ")}
 	}
 	planned := making{disk: d, serial: m.Disk.Serial, size: m.Disk.Size, wipe: wipe, wait: upWait}
-	if partitions {
+	if partitions || len(w.local[d.host].OSDsOn(m.Disk)) > 0 {
 		planned.node, planned.partUUID = w.states[d.host].Hostname, m.Disk.PartUUID
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error { return planned.make(ctx, t) }
@@ -115,7 +115,7 @@ type making struct {
 	size   int64
 	wipe   bool
 	wait   time.Duration
-	// If any of its devices is a partition: the name of the node, and the PARTUUID of the device for its data.
+	// If it needs prepareScript: the name of the node, and the PARTUUID of the device for its data.
 	node, partUUID string
 }
 
@@ -175,7 +175,7 @@ func (m making) make(ctx context.Context, t module.Target) error {
 	argv := append([]string{m.Device, m.serial, strconv.FormatInt(m.size, 10), wipe, m.DBDevice, m.WALDevice}, m.options()...)
 	script := createScript
 	if m.node != "" {
-		script, argv = partitionScript+script, append([]string{m.node, m.partUUID}, argv...)
+		script, argv = prepareScript+script, append([]string{m.node, m.partUUID}, argv...)
 	}
 	failed := work(ctx, t, m.host, module.Job{
 		Name: "ceph-osd-" + path.Base(m.Device), Timeout: osdTimeout, Command: transport.Command{Script: script, Argv: argv, Mutates: true},

@@ -9,8 +9,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
 
-//go:embed osd_partition.sh
-var partitionScript string
+//go:embed osd_prepare.sh
+var prepareScript string
 
 const (
 	gib = 1 << 30

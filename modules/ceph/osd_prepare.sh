@@ -1,5 +1,5 @@
-# Prepares the partitions of an OSD. Parameters: the node, the planned PARTUUID, and those of the script that follows.
-# ceph-volume is never asked to destroy a partition: it would delete it from the table.
+# Prepares the devices of an OSD. Parameters: the node, the planned PARTUUID, and those of the script that follows.
+# ceph-volume would delete a partition from its table. For a foreign OSD, it would unmount our own of the same number.
 node=$1 planned=$2 name=$3 serial=$4 size=$5 wipe=$6
 shift 6
 clear_partition() {
@@ -7,27 +7,24 @@ clear_partition() {
 	udevadm settle --timeout=30 2>/dev/null
 }
 dev=$(readlink -f "$name")
-if [ "$(lsblk -dno TYPE "$dev")" = part ]; then
+kind=$(lsblk -dno TYPE "$dev")
+if [ "$kind" = part ]; then
 	now=$(lsblk -dbnro PARTUUID,SIZE "$dev")
-	[ "$now" = "$planned $size" ] || { echo "it is another partition: '$now', planned '$planned $size'" >&2; exit 70; }
-	if [ "$wipe" = yes ]; then
-		group=$(pvs --noheadings -o vg_name "$dev" 2>/dev/null | tr -d ' ')
-		if [ -n "$group" ] && [ "$(vgs --noheadings -o pv_count "$group" | tr -d ' ')" != 1 ]; then
-			echo "the volume group $group has other devices" >&2
-			exit 70
-		fi
-		case $group in
-		'') ;;
-		ceph-*) # ceph-volume closes what is encrypted
-			for volume in $(lvs --noheadings -o lv_name "$group"); do
-				ceph-volume lvm zap --destroy "/dev/$group/$volume" || exit 71
-			done
-			;;
-		*) vgremove -f "$group" || exit 71 ;;
-		esac
-		clear_partition "$dev"
+	serial=$(lsblk -dno SERIAL "$dev" | sed 's/^ *//; s/ *$//')
+else
+	now="$(lsblk -dno SERIAL "$dev" | sed 's/^ *//; s/ *$//') $(lsblk -dbnro SIZE "$dev")" planned=$serial
+fi
+[ "$now" = "$planned $size" ] || { echo "it is another device: '$now', planned '$planned $size'" >&2; exit 70; }
+if [ "$wipe" = yes ]; then
+	group=$(pvs --noheadings -o vg_name "$dev" 2>/dev/null | tr -d ' ')
+	if [ -n "$group" ] && [ "$(vgs --noheadings -o pv_count "$group" | tr -d ' ')" = 1 ]; then
+		for open in $(lsblk -nro TYPE,NAME "$dev" | sed -n 's/^crypt //p'); do cryptsetup close "$open"; done
+		vgremove -f "$group" || exit 71
 	fi
-	serial=$(lsblk -dno SERIAL "$dev" | sed 's/^ *//; s/ *$//') wipe=no
+	if [ "$kind" = part ]; then
+		clear_partition "$dev"
+		wipe=no
+	fi
 fi
 # A removed OSD leaves an empty partition of the type LVM, which Proxmox VE counts as used.
 for dev in "$name" "$1" "$2"; do

@@ -20,7 +20,7 @@ func TestLabOneNodeOnPartitions(t *testing.T) {
 			s.Hosts[0].Disks = []labdisk.Spec{
 				{ID: "nvme-N-part1", Content: "mounted"}, {ID: "nvme-N-part2"}, {ID: "nvme-N-part3"},
 				{ID: "nvme-N-part4", Size: 100 * gib}, {ID: "nvme-N-part5", Content: "lvm"},
-				{ID: "nvme-N-part6", Content: "osd"}, {ID: "ata-A-part1"}, {ID: "ata-GUEST-part1"},
+				{ID: "ata-OLD", Content: "osd"}, {ID: "ata-A-part1"}, {ID: "ata-GUEST-part1"},
 			}
 		})
 		db := `db_device = "` + part + `4"`
@@ -43,7 +43,7 @@ func TestLabOneNodeOnPartitions(t *testing.T) {
 
 		const neighbours = "lsblk -dno UUID,PARTUUID " + part + "1 " + part + "2"
 		before := tgt.Must("pve1", neighbours)
-		for _, used := range []string{part + "5", part + "6"} {
+		for _, used := range []string{part + "5", byID + "ata-OLD"} {
 			_, err := tgt.Plan(cephOSD(), one(used))
 			require.Error(t, err)
 			tgt.Converge(cephOSD(), one(used, printed.FindString(err.Error())))

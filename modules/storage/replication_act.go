@@ -26,8 +26,8 @@ func lookAtJobs(ctx context.Context, t module.Target, a replicationArgs, writer 
 	}
 	onTarget := func(j storage.Job) bool { return j.Guest == a.Guest && j.Source == string(a.Target) }
 	if slices.ContainsFunc(w.Jobs, onTarget) { // else they are not needed
-		for _, other := range depends.Declared[replicationArgs](t) {
-			w.replications = append(w.replications, other)
+		for _, other := range depends.Declared[*replicationArgs](t) {
+			w.replications = append(w.replications, *other)
 		}
 	}
 	return w, nil

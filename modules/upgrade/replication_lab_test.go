@@ -23,7 +23,7 @@ func TestReplicatedGuestsLeaveAndReturnDuringASync(t *testing.T) {
 		addGuest(t, tgt, "pve2", labguest.Spec{ID: 100, Running: true, MemoryMiB: 512, Disks: disks})
 		tgt.Must("pve2", "pvesr create-local-job 100-0 pve1 && pvesr run")
 		longSync := func(node string) {
-			id, err := tgt.Lab.AddFault(lab.Fault{Kind: "hang", Target: node, Value: "replication:sync"})
+			id, err := tgt.Lab.AddFault(lab.Fault{Kind: "hang", Target: node, Phase: "replication:sync"})
 			require.NoError(t, err)
 			tgt.Must(node, "pvesr schedule-now 100-0; until pvesr status | grep SYNCING; do sleep 5; done")
 			time.AfterFunc(3*time.Minute, func() { _ = tgt.Lab.ClearFault(id) })

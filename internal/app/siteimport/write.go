@@ -199,6 +199,7 @@ func (w *writer) inventory(l Login) {
 			set(node, "address", a.String())
 		}
 		l.writeKnownHosts(node, w.First)
+		w.osds(node, w.First)
 		return
 	}
 	for _, n := range w.Conf.Nodes {

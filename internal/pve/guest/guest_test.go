@@ -375,7 +375,7 @@ func TestCanMove(t *testing.T) {
 }
 
 func TestWhatAMoveCosts(t *testing.T) {
-	g := vm("scsi0: local-lvm:vm-100-disk-0,size=100G", "scsi1: ceph:vm-100-disk-1,size=500G")
+	g := vm("scsi0: tank:vm-100-disk-0,size=100G", "scsi1: ceph:vm-100-disk-1,size=500G")
 	m := CanMove(cluster(g), g, "pve2", Options{LocalDisks: true})
 	require.Equal(t, "live, 4 GiB of memory and 100 GiB of disks", m.String())
 	require.InDelta(t, (16*time.Minute + 16*time.Second).Seconds(), m.Duration(GigabitSpeed).Seconds(), 5)
