@@ -192,8 +192,10 @@ func Standalone(states []NodeState) bool {
 
 // Single reports whether the nodes of a site are one, in no cluster or in one of its own.
 func Single(states []NodeState) bool {
-	conf := NewestConf(states)
-	return Standalone(states) || (len(states) == 1 && conf != nil && len(conf.Nodes) == 1)
+	if len(states) != 1 || states[0].Err != nil || states[0].Unread["conf"] != "" {
+		return false
+	}
+	return states[0].Conf == nil || len(states[0].Conf.Nodes) == 1
 }
 
 func (r *Report) standalone(s NodeState) {

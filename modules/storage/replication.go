@@ -23,6 +23,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/precheck"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
@@ -277,18 +278,24 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 	if a.Ensure == "absent" {
 		return w.planNoReplication(t, a)
 	}
+	site := *w.Site
+	site.Jobs = slices.DeleteFunc(slices.Clone(w.Jobs), func(j storage.Job) bool {
+		return j.Guest == a.Guest && j.Target != string(a.Target) && plannedEarlier(t, module.Delete, j.ID)
+	})
+	w.Site = &site
 	if yes, err := held.Back(ctx, t, a.gate(), held.Recovered(a.Guest)); yes || err != nil {
 		return nil, err
 	}
 	exists := slices.ContainsFunc(w.Guests, func(g pve.Guest) bool { return g.ID == strconv.Itoa(a.Guest) })
-	forecast := w.earlier.Forecast(a.Guest, exists)
+	coming := w.earlier.Forecast(a.Guest, exists)
 	if refusal := w.earlier.Refuse(a.gate(), a.Guest); refusal != nil {
 		return nil, module.Refusals{refusal}
 	}
-	if forecast != "" && (!exists || module.SituationOf(t).Comparing) { // nothing is known of the guest
-		a.precheck(t, w.Actors[0], a.name(a.number(w.Jobs)), a.wanted(), nil)
+	if coming != "" && (!exists || module.SituationOf(t).Comparing) { // nothing is known of the guest
+		a.precheck(t, w.Actors[0], a.name(a.number(t, w.Jobs)), a.wanted(), nil)
 		return []module.Change{{
-			ID: "replication/" + a.name(a.number(w.Jobs)), Host: w.Actors[0], Action: module.Create, Summary: a.gate(), Predicted: forecast,
+			ID: "replication/" + a.name(a.number(t, w.Jobs)), Host: w.Actors[0], Action: module.Create,
+			Summary: a.gate(), Predicted: coming, Setting: true,
 			Apply: func(context.Context, module.Target) error { return fmt.Errorf("guest %d does not exist", a.Guest) },
 		}}, nil
 	}
@@ -301,9 +308,9 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 		if refusal := w.gates(a, d); refusal != nil {
 			return nil, module.Refusals{refusal}
 		}
-		id = a.name(a.number(w.Jobs))
+		id = a.name(a.number(t, w.Jobs))
 	}
-	change := module.Change{ID: "replication/" + id, Host: d.source, Predicted: cmp.Or(forecast, w.Coming)}
+	change := module.Change{ID: "replication/" + id, Host: d.source, Predicted: cmp.Or(coming, w.Coming)}
 	for _, r := range w.Drives {
 		if r.Guest == a.Guest && slices.Contains(w.coming, r.Storage()) {
 			change.Predicted = "storage " + r.Storage() + " is created by an earlier task"
@@ -317,6 +324,7 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 		}
 		a.precheck(t, w.Actors[0], id, a.wanted(), nil)
 		change.Action, change.After = module.Create, after
+		change.Setting = true // later items must see its number
 		change.Summary = fmt.Sprintf("replicate guest %d from %s to %s (job %s)", a.Guest, d.source, d.target, id)
 		change.Facts = []any{a.Guest}
 		change.Apply = func(ctx context.Context, t module.Target) error { return createReplication(ctx, t, a, id) }
@@ -347,11 +355,23 @@ func (a *replicationArgs) precheck(t module.Target, host, id string, set map[str
 	precheck.Ask(t, write)
 }
 
-func (a *replicationArgs) number(jobs []storage.Job) int {
+// number is that of a new job. Those that earlier tasks create are taken.
+func (a *replicationArgs) number(t module.Target, jobs []storage.Job) int {
 	if a.Number != nil {
 		return *a.Number
 	}
-	return storage.FreeNumber(jobs, a.Guest)
+	taken := slices.Clone(jobs)
+	for {
+		n := storage.FreeNumber(taken, a.Guest)
+		if !plannedEarlier(t, module.Create, a.name(n)) {
+			return n
+		}
+		taken = append(taken, storage.Job{ID: a.name(n)})
+	}
+}
+
+func plannedEarlier(t module.Target, action module.Action, job string) bool {
+	return forecast.Of(t).Some(func(c forecast.Change) bool { return c.Action == action && c.ID == "replication/"+job })
 }
 
 // warnReplication tells of a job that is as wanted and fails.

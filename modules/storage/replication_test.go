@@ -45,3 +45,15 @@ func TestWhichJobATaskMeans(t *testing.T) {
 	}.Run(t, replication(), "guest = 100", canned.Guest(100, "pve3"), canned.Says("what is in progress", ""),
 		canned.Read("replication", first+"\nlocal: 100-1\n\ttarget pve1\n\tsource pve3\n"))
 }
+
+func TestANewJobCountsWithEarlierTasks(t *testing.T) {
+	const other = `guest = 100; target = "pve2"`
+	removed := canned.All(canned.Read("replication", "local: 100-0\n\ttarget pve2\n"),
+		canned.Earlier(replication(), other+`; ensure = "absent"`))
+	canned.Table{
+		"created": {Given: canned.Earlier(replication(), other), Plans: "job 100-1"},
+		"removed": {Given: removed, Plans: "job 100-0"},
+	}.Run(t, replication(), `guest = 100; target = "pve3"`, canned.Guest(100, "pve1"),
+		canned.Read("drives", "/etc/pve/nodes/pve1/qemu-server/100.conf:scsi0: tank:vm-100-disk-0\n"),
+		canned.Read("storages", "zfspool: tank\n\tpool tank\n"), canned.Says("what is in progress", ""))
+}

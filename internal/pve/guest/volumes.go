@@ -148,7 +148,9 @@ func (d *decision) local(v Volume, from config.Section) {
 	if owner := ownerForm.FindStringSubmatch(v.Name()); owner != nil && owner[1] != strconv.Itoa(d.g.ID) {
 		d.no(ForeignVolume, fmt.Sprintf("%s belongs to guest %s", v.File, owner[1]), "volumes of its own", d.show(), "")
 	}
-	if !d.o.LocalDisks && !v.CloudInit && (live && !v.Unused && !v.Detached || d.g.ByHA()) {
+	mirrored := live && !v.Unused && !v.Detached
+	copiedByHA := d.g.ByHA() && !d.replicated(v)
+	if !d.o.LocalDisks && !v.CloudInit && (mirrored || copiedByHA) {
 		d.no(LocalDisk, fmt.Sprintf("%s (%s) is on the local storage %s", v.File, FormatBytes(v.Size), v.Storage),
 			"permission to copy it over the network", d.show(), "").Override = permit.Set("with_local_disks", true)
 	}

@@ -148,3 +148,11 @@ func TestWhatIsNotKnownBlocks(t *testing.T) {
 		"pve9: pve9 is not a node of the cluster", "the read of storages failed: no answer within its time limit", "the cluster is not quorate as pve1 sees it",
 	}, saw)
 }
+
+func TestCephStopsWithItsOnlyNode(t *testing.T) {
+	w, one := newWorld("pve1"), []string{"pve1"}
+	w.s.Ceph = &Ceph{Monitors: one, Quorum: one, OSDs: map[string][]int{"pve1": {0}}}
+	require.Empty(t, w.prove().Blocks)
+	w.s.Ceph.OSDs["other"] = []int{1}
+	require.NotEmpty(t, w.prove().Blocks)
+}

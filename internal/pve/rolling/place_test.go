@@ -224,6 +224,15 @@ func TestAReplicaNeedsNoFurtherSpace(t *testing.T) {
 	}
 }
 
+func TestHARestartsAContainerOnItsReplica(t *testing.T) {
+	w := newWorld("pve1", "pve2", "pve3")
+	w.guest(100, "pve1", gib, container, local, func(g *guest.Guest) {
+		g.Jobs = []guest.Job{{ID: "100-0", Target: "pve2"}, {ID: "100-1", Target: "pve3"}}
+	}).managed(100)
+	w.s.Policies.Containers = RestartContainer
+	require.Empty(t, w.prove().Blocks)
+}
+
 func TestReplicationTurnsRoundWithTheGuest(t *testing.T) {
 	w := newWorld("pve1", "pve2", "pve3")
 	w.guest(100, "pve1", 4*gib, func(g *guest.Guest) { g.Jobs = []guest.Job{{ID: "100-0", Target: "pve2"}} })

@@ -28,3 +28,25 @@ func TestCephTasksOfOtherNodes(t *testing.T) {
 		assert.Equal(t, !disturbs, Judge(r.f, Options{}).lasting(), task)
 	}
 }
+
+func TestCephStopsWithItsOnlyNode(t *testing.T) {
+	t.Parallel()
+	for name, row := range map[string]struct {
+		nodes  int
+		change func(*Facts)
+		open   bool
+	}{
+		"a cluster of one":          {1, func(*Facts) {}, true},
+		"no cluster":                {1, func(f *Facts) { f.States[0].Conf = nil }, true},
+		"a second node":             {2, func(*Facts) {}, false},
+		"one outside the inventory": {2, func(f *Facts) { f.States = f.States[:1] }, false},
+		"an OSD elsewhere":          {1, func(f *Facts) { f.Ceph.OSDs["pve1"] = []int{0} }, false},
+		"a monitor elsewhere":       {1, func(f *Facts) { f.Ceph.AskedMons = nil }, false},
+	} {
+		c := ParseCeph([]byte(cephSays(nil)), 0)
+		c.OSDs, c.AskedMons, c.OSDRefusal = map[string][]int{"pve1": {0, 1, 2}}, c.Mons, "EBUSY"
+		f := cluster(row.nodes, 0, func(f *Facts) { f.Node, f.Ceph = "pve1", &c })
+		row.change(&f)
+		assert.Equal(t, row.open, f.cephStop(Options{}).OK, name)
+	}
+}
