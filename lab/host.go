@@ -242,9 +242,6 @@ func (h *host) software(release cluster.Release) error {
 		if err != nil {
 			return err
 		}
-		if err := guests.Provide(h.spec.Files); err != nil {
-			return err
-		}
 		admin.Install(node, guests.HandleOnNode)
 		pvefirewall.Install(node)
 		sdn.Install(node, guests.HandleOnNode)
@@ -260,6 +257,9 @@ func (h *host) software(release cluster.Release) error {
 			Pools: h.spec.Pools, Groups: h.spec.Groups, Size: int64(h.spec.StorageGiB) << 30, Sizes: h.spec.Sizes,
 			Fault: h.fileFault, DiskPools: h.disks.Pools, DiskGroups: h.disks.ThinPools, OnNode: guests.HandleOnNode,
 		})
+		if err := guests.Provide(h.spec.Files); err != nil { // some may lie on a pool
+			return err
+		}
 	}
 	if err := l.storage.Serve(l.ctx, h.machine, h.spec.Exports); err != nil {
 		return err

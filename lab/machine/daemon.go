@@ -67,7 +67,7 @@ func (m *Machine) spawn(argv []string, work func(ctx context.Context)) (*Daemon,
 	}
 	m.wg.Add(1) // under the lock: Close waits after it has set closed
 	m.mu.Unlock()
-	ctx, p := m.start(context.Background(), argv, nil, 0)
+	ctx, p := m.start(context.Background(), argv, nil, 0, "/")
 	if !m.Up() { // the power went before the process was in the table that dies with it
 		p.cancel(SIGKILL)
 	}

@@ -175,7 +175,7 @@ func (m *Machine) runProcess(ctx context.Context, p Proc, program Program, start
 	if !m.Up() {
 		return 128 + int(SIGKILL)
 	}
-	pctx, entry := m.start(ctx, p.Argv, p.Env, p.UID)
+	pctx, entry := m.start(ctx, p.Argv, p.Env, p.UID, p.Dir)
 	if started != nil {
 		started(entry)
 	}

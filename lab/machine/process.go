@@ -18,6 +18,7 @@ type process struct {
 	uid       int
 	argv      []string
 	env       map[string]string // as it was started
+	dir       string            // likewise
 	started   time.Duration     // of uptime
 	cancel    context.CancelCauseFunc
 	session   *Session
@@ -46,14 +47,15 @@ type Process struct {
 	Started time.Duration
 	env     map[string]string
 	sid     int
+	dir     string
 }
 
 type pidKey struct{}
 
 // start enters a process. Its context ends when parent does, when it is killed, and with the power.
-func (m *Machine) start(parent context.Context, argv []string, env map[string]string, uid int) (context.Context, *process) {
+func (m *Machine) start(parent context.Context, argv []string, env map[string]string, uid int, dir string) (context.Context, *process) {
 	ctx, cancel := context.WithCancelCause(parent)
-	p := &process{uid: uid, argv: argv, env: maps.Clone(env), started: m.Uptime(), cancel: cancel, session: sessionOf(parent)}
+	p := &process{uid: uid, dir: dir, argv: argv, env: maps.Clone(env), started: m.Uptime(), cancel: cancel, session: sessionOf(parent)}
 	if up, ok := parent.Value(pidKey{}).(int); ok {
 		p.ppid = up
 	} else {
@@ -174,7 +176,7 @@ func (m *Machine) Process(pid int) (Process, bool) {
 }
 
 func (p *process) listed() Process {
-	return Process{PID: p.pid, PPID: p.ppid, UID: p.uid, Argv: p.argv, Started: p.started, env: p.env, sid: p.sid}
+	return Process{PID: p.pid, PPID: p.ppid, UID: p.uid, Argv: p.argv, Started: p.started, env: p.env, dir: p.dir, sid: p.sid}
 }
 
 // Command is the process's command line as ps shows it.

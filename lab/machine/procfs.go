@@ -170,7 +170,7 @@ func (p *procFS) process(path string) (proc Process, rest string, ok bool) {
 	return proc, rest, ok
 }
 
-var processFiles = []string{"cmdline", "comm", "environ", "maps", "stat", "status"}
+var processFiles = []string{"cmdline", "comm", "cwd", "environ", "maps", "stat", "status"}
 
 func (p *procFS) processFile(one Process, name string) ([]byte, bool) {
 	command := one.Argv[0][strings.LastIndexByte(one.Argv[0], '/')+1:]
@@ -218,6 +218,9 @@ func (p *procFS) Lstat(path string) (vfs.Info, error) {
 	}
 	if image := p.image(one); rest == "exe" && image != nil {
 		return vfs.Info{Name: name, Mode: fs.ModeSymlink | 0o777, ModTime: now, Target: image[0]}, nil
+	}
+	if rest == "cwd" {
+		return vfs.Info{Name: name, Mode: fs.ModeSymlink | 0o777, ModTime: now, Target: cmp.Or(one.dir, "/")}, nil
 	}
 	if rest == "environ" {
 		return vfs.Info{Name: name, Mode: 0o400, ModTime: now, UID: one.UID, GID: one.UID}, nil

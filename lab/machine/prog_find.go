@@ -46,6 +46,7 @@ type finder struct {
 	ctx      context.Context //nolint:containedctx // lives as long as the program
 	min, max int
 	depth    bool
+	xdev     bool
 	acts     bool
 	status   int
 	batch    []string
@@ -151,6 +152,7 @@ func (f *finder) primary(word string, args []string) (findTest, []string, error)
 		}, args, nil
 	case "-depth", "-xdev", "-mount", "-follow", "-noleaf":
 		f.depth = f.depth || word == "-depth"
+		f.xdev = f.xdev || word == "-xdev" || word == "-mount"
 		return nil, args, nil
 	case "-true":
 		return func(string, vfs.Info) bool { return true }, args, nil
@@ -285,7 +287,8 @@ func (f *finder) visit(path string, info vfs.Info, depth int, test findTest) {
 	if !f.depth {
 		act()
 	}
-	if info.Mode.IsDir() && (f.max < 0 || depth < f.max) {
+	otherDevice := f.xdev && depth > 0 && f.p.Machine.FS.Mounted(vfs.Clean(f.p.Dir, path)) != nil
+	if info.Mode.IsDir() && !otherDevice && (f.max < 0 || depth < f.max) {
 		list, err := f.p.view.ReadDir(path)
 		if err != nil {
 			f.status = f.p.Fail(1, "‘%s’: %s", path, Reason(err))

@@ -38,7 +38,7 @@ func (s *shell) startJob(st *syntax.Stmt) {
 		sub.files.set(0, textFile(""))
 	}
 	text := jobText(st)
-	ctx, entry := s.m.start(context.WithoutCancel(s.ctx), strings.Fields(text), s.proc.Env, s.proc.UID)
+	ctx, entry := s.m.start(context.WithoutCancel(s.ctx), strings.Fields(text), s.proc.Env, s.proc.UID, s.proc.Dir)
 	sub.ctx, sub.signals = ctx, newSignalBox()
 	sub.view.Ctx = ctx
 	sub.signals.share(sub.traps)

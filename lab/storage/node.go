@@ -120,12 +120,14 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	node.SetStorageRound(n.lastRound)
 	m.OnPower(func(up bool) {
 		if up {
+			n.withZFS((*zfsCall).boot)
 			n.mountListed()
 		} else {
 			n.unmountAll()
 		}
 	})
 	m.BeforeExec(n.mountPrograms)
+	n.importPools()
 	n.stat() // a node that has run for a while has told of its storages
 	n.every(statRound, "pvestatd.service", n.stat)
 	n.every(minute, "pvescheduler.service", n.schedule)

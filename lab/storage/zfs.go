@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -70,6 +71,7 @@ func (n *Node) zpool(_ context.Context, p *machine.Proc) int {
 		return p.Fail(2, "unrecognized command")
 	}
 	o, wanted := poolOptions(args[1:])
+	n.importPools()
 	pools := n.poolNames()
 	for _, name := range wanted {
 		if !slices.Contains(pools, name) {
@@ -90,7 +92,7 @@ func (n *Node) zpool(_ context.Context, p *machine.Proc) int {
 			if i > 0 {
 				p.Println("")
 			}
-			n.poolStatus(p, name)
+			n.poolStatus(p, name, o)
 		}
 		return 0
 	}
@@ -100,6 +102,7 @@ func (n *Node) zpool(_ context.Context, p *machine.Proc) int {
 // poolFlags are the options of zpool that change what it prints.
 type poolFlags struct {
 	plain, exact bool
+	resolved     bool
 	columns      []string
 }
 
@@ -112,6 +115,7 @@ func poolOptions(args []string) (o poolFlags, rest []string) {
 			continue
 		}
 		o.plain, o.exact = o.plain || strings.Contains(letters, "H"), o.exact || strings.Contains(letters, "p")
+		o.resolved = o.resolved || strings.Contains(letters, "L")
 		if strings.HasSuffix(letters, "o") && i+1 < len(args) {
 			i++
 			o.columns = strings.Split(args[i], ",")
@@ -158,7 +162,7 @@ func (n *Node) listPools(p *machine.Proc, o poolFlags, pools []string) int {
 		}
 		values := map[string]string{
 			"name": name, "size": amount(poolSize), "alloc": amount(used), "free": amount(poolSize - used), "ckpoint": "-", "expandsz": "-", "frag": "0" + percent,
-			"cap": strconv.FormatInt(used*100/poolSize, 10) + percent, "dedup": "1.00" + times, "health": health, "altroot": "-",
+			"cap": strconv.FormatInt(used*100/poolSize, 10) + percent, "dedup": "1.00" + times, "health": health, "altroot": "-", "readonly": "off",
 		}
 		var row []string
 		for _, c := range o.columns {
@@ -185,7 +189,7 @@ func (n *Node) listPools(p *machine.Proc, o poolFlags, pools []string) int {
 }
 
 // poolStatus is what zpool status prints of a pool. One that was not created on disks is a mirror of two.
-func (n *Node) poolStatus(p *machine.Proc, pool string) {
+func (n *Node) poolStatus(p *machine.Proc, pool string, o poolFlags) {
 	state, scan, why, errors := "ONLINE", "scrub repaired 0B in 00:10:12 with 0 errors on "+p.Machine.Now().Add(-72*time.Hour).Format(time.ANSIC), "", "No known data errors"
 	disks := [][4]string{{"ata-LAB-SSD_" + pool + "1-part3", "ONLINE", "0"}, {"ata-LAB-SSD_" + pool + "2-part3", "ONLINE", "0"}}
 	switch n.ails(pool) {
@@ -215,12 +219,15 @@ func (n *Node) poolStatus(p *machine.Proc, pool string) {
 	}
 	p.Printf("  scan: %s\nconfig:\n\n\t%-36s%-9s%5s %5s %5s\n", scan, "NAME", "STATE", "READ", "WRITE", "CKSUM")
 	row := func(name, state, sums, note string) {
-		p.Printf("\t%-36s%-9s%5s %5s %5s%s\n", name, state, "0", "0", sums, note)
+		p.Printf("\t%-35s %-9s%5s %5s %5s%s\n", name, state, "0", "0", sums, note)
 	}
 	state = strings.Replace(state, "SUSPENDED", "UNAVAIL", 1)
 	row(pool, state, "0", "")
 	if layout, ok := n.layouts()[pool]; ok {
 		for i, device := range layout {
+			if !o.resolved {
+				device = lastingName(p, device)
+			}
 			if i == len(layout)-1 { // the last disk has the trouble
 				row(device, disks[1][1], disks[1][2], "")
 			} else {
@@ -234,6 +241,18 @@ func (n *Node) poolStatus(p *machine.Proc, pool string) {
 		}
 	}
 	p.Printf("\nerrors: %s\n", errors)
+}
+
+// lastingName replaces the first partition of a disk by the name that Proxmox VE has given to zpool create.
+func lastingName(p *machine.Proc, row string) string {
+	indent, partition, _ := strings.Cut(row, "/dev/")
+	links, _ := p.View().ReadDir("/dev/disk/by-id") // without them the name stays
+	for _, link := range links {
+		if disk := path.Base(link.Target); partition == disk+"1" || partition == disk+"p1" {
+			return indent + link.Name
+		}
+	}
+	return row
 }
 
 // names are the pools and data sets with those above them.

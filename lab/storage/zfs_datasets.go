@@ -15,7 +15,6 @@ import (
 
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
-	"github.com/pxrun/pxrun/lab/vfs"
 )
 
 // zfsProperty has a default and a pattern of its values. Its traits are: inherited, once (only at creation), for file
@@ -49,7 +48,8 @@ var zfsProperties = map[string]zfsProperty{
 	"volsize": {"", someSize, "v"}, "volblocksize": {"16384", someSize, "ov"},
 	"casesensitivity": {"sensitive", "sensitive|insensitive|mixed", "of"}, "utf8only": {"off", onOff, "of"},
 	"normalization": {"none", "none|formK?[CD]", "of"}, "encryption": {"off", `on|off|aes-\d+-[cg]cm`, "oifv"},
-	"keyformat": {"none", "none|raw|hex|passphrase", "ofv"}, "keylocation": {"none", "prompt|(file|https?)://.+", "fv"},
+	"pbkdf2iters": {"0", `\d+`, "ofv"},
+	"keyformat":   {"none", "none|raw|hex|passphrase", "ofv"}, "keylocation": {"none", "prompt|(file|https?)://.+", "fv"},
 }
 
 // zfsSpellings are names and values that ZFS 2.3 shows in another way.
@@ -66,7 +66,7 @@ func assign(local map[string]string, word string, creating bool) error {
 	name, value, _ := strings.Cut(zfsSpellings.Replace(word), "=")
 	p, known := zfsProperties[name]
 	if name == "refreservation" && value == "auto" {
-		value = local["volsize"]
+		value = thickReservation(local["volsize"])
 	}
 	m := regexp.MustCompile("^(?:" + p.values + ")$").FindStringSubmatch(value)
 	switch {
@@ -97,6 +97,8 @@ func (all zfsSets) get(dataset, name string) (value, source string) {
 	switch {
 	case name == "name":
 		return dataset, "-"
+	case name == "type" && strings.Contains(dataset, "@"):
+		return "snapshot", "-"
 	case name == "type":
 		return map[bool]string{true: "filesystem", false: "volume"}[all[dataset]["volsize"] == ""], "-"
 	case native && !p.appliesTo(all[dataset]):
@@ -122,55 +124,53 @@ func (all zfsSets) get(dataset, name string) (value, source string) {
 	return cmp.Or(p.normal, "-"), map[bool]string{true: "default", false: "-"}[native]
 }
 
-// mountPoint is where a data set is mounted; "" if it is not.
-func (all zfsSets) mountPoint(dataset string) string {
-	point, _ := all.get(dataset, "mountpoint")
-	if can, _ := all.get(dataset, "canmount"); can != "on" || !path.IsAbs(point) {
-		return ""
-	}
-	return point
+func (all zfsSets) value(dataset, name string) string {
+	value, _ := all.get(dataset, name)
+	return value
 }
 
 // zfsCall is one run of zfs, on a copy of the data sets.
 type zfsCall struct {
 	*machine.Proc
+	node    *Node
 	all     zfsSets
 	options map[rune][]string
 	words   []string
 }
 
-// zfs is the program of that name. Encryption and shares are only properties.
+var zfsVerbs = map[string]func(*zfsCall) error{
+	"list": (*zfsCall).list, "get": (*zfsCall).getProperties, "set": (*zfsCall).set, "inherit": (*zfsCall).set,
+	"create": (*zfsCall).create, "destroy": (*zfsCall).destroy,
+	"mount": (*zfsCall).mountCommand, "unmount": (*zfsCall).unmountCommand, "umount": (*zfsCall).unmountCommand,
+	"load-key": (*zfsCall).loadKey, "unload-key": (*zfsCall).unloadKey,
+	"snapshot": (*zfsCall).snapshot, "clone": (*zfsCall).clone, "hold": (*zfsCall).hold, "release": (*zfsCall).hold,
+	"version": func(c *zfsCall) error { c.Println("zfs-2.3.4-pve1"); return nil },
+}
+
+// zfs is the program of that name. Shares are only properties, and volumes have no devices.
 func (n *Node) zfs(ctx context.Context, p *machine.Proc) int {
-	c, verb := zfsCall{Proc: p, all: zfsSets{}, options: map[rune][]string{}}, cmp.Or(p.Args()...)
-	do := map[string]func() error{
-		"list": func() error { return c.list(n) }, "get": c.getProperties, "create": c.create, "set": c.set, "inherit": c.set,
-		"destroy": c.destroy, "version": func() error { p.Println("zfs-2.3.4-pve1"); return nil },
-	}[verb]
+	verb := cmp.Or(p.Args()...)
+	do := zfsVerbs[verb]
 	if do == nil {
 		return machine.Omitted(ctx, p)
 	}
-	n.zfsRuns.Lock()
-	defer n.zfsRuns.Unlock()
-	before := zfsSets{}
-	for _, name := range n.names() {
-		n.w.mu.Lock()
-		before[name], c.all[name] = n.zfsSets[name], map[string]string{}
-		n.w.mu.Unlock()
-		maps.Copy(c.all[name], before[name])
+	var err error
+	n.withZFS(func(c *zfsCall) {
+		c.Proc = p
+		c.parse(p.Args()[1:], verb)
+		err = do(c)
+	})
+	switch {
+	case err == nil:
+		return 0
+	case verb == "set":
+		return pvetool.Die(p, 255, "%v", err)
 	}
-	c.parse(p.Args()[1:], verb)
-	err := do()
-	if err == nil && c.options['n'] == nil && !slices.Contains([]string{"list", "get", "version"}, verb) {
-		err = n.commit(before, c.all)
-	}
-	if err != nil {
-		return pvetool.Die(p, 1, "%v", err)
-	}
-	return 0
+	return pvetool.Die(p, 1, "%v", err)
 }
 
 func (c *zfsCall) parse(args []string, verb string) {
-	valued := map[string]string{"create": "oVb", "list": "otdsS", "get": "otds"}[verb]
+	valued := map[string]string{"create": "oVb", "list": "otdsS", "get": "otds", "load-key": "L"}[verb]
 	for i := 0; i < len(args); i++ {
 		letters, isOption := strings.CutPrefix(args[i], "-")
 		if !isOption {
@@ -189,31 +189,6 @@ func (c *zfsCall) parse(args []string, verb string) {
 	}
 }
 
-// commit stores the data sets, and moves their file systems to their mount points.
-func (n *Node) commit(before, after zfsSets) (err error) {
-	m := n.n.Machine()
-	for name := range before {
-		if was := before.mountPoint(name); n.zfsFiles[name] != nil && was != "" && (after[name] == nil || was != after.mountPoint(name)) {
-			err = errors.Join(err, m.FS.Unmount(was))
-		}
-		if after[name] == nil {
-			delete(n.zfsFiles, name)
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(after)) {
-		_, old := before[name]
-		if at := after.mountPoint(name); at != "" && (!old || at != before.mountPoint(name)) {
-			n.zfsFiles[name] = cmp.Or(n.zfsFiles[name], vfs.NewMem(m.Now))
-			err = errors.Join(err, m.FS.Mount(at, &mount{Mem: n.zfsFiles[name], source: name, kind: "zfs", total: poolSize}))
-		}
-	}
-	n.w.mu.Lock()
-	defer n.w.mu.Unlock()
-	n.zfsSets = after
-	n.pools = slices.DeleteFunc(slices.Clone(n.pools), func(name string) bool { return after[name] == nil })
-	return err
-}
-
 // chosen are the data sets that some words name, with -r also those below them. Without words they are all.
 func (c *zfsCall) chosen(words []string) ([]string, error) {
 	for _, name := range words {
@@ -228,14 +203,38 @@ func (c *zfsCall) chosen(words []string) ([]string, error) {
 	}), nil
 }
 
+// zfsStatistics are the properties that cannot be set.
+var zfsStatistics = strings.Fields("type mounted used available referenced usedbyrefreservation origin encryptionroot keystatus")
+
 func (c *zfsCall) property(dataset, name string) (value, source string) {
-	if value, ok := map[string]string{
-		"used": "10737418240", "refer": "98304", "avail": "955630223360", "available": "955630223360",
-		"mounted": map[bool]string{true: "no", false: "yes"}[c.all.mountPoint(dataset) == ""],
-	}[name]; ok {
-		return value, "-"
+	local, root := c.all[dataset], c.all.encryptionRoot(dataset)
+	switch name {
+	case "used":
+		value = fmt.Sprint(c.used(dataset))
+	case "refer", "referenced":
+		value = fmt.Sprint(c.referenced(dataset))
+	case "avail", "available":
+		value = fmt.Sprint(max(c.available(dataset), 0) + c.unusedRefreservation(dataset))
+	case "usedbyrefreservation":
+		value = fmt.Sprint(c.unusedRefreservation(dataset))
+	case "userrefs":
+		value = fmt.Sprint(len(c.all.holds(dataset)))
+	case "origin":
+		value = local[stateOrigin]
+	case "encryptionroot":
+		value = root
+	case "keystatus":
+		if root != "" {
+			value = map[bool]string{true: "unavailable", false: "available"}[c.all.locked(dataset)]
+		}
+	case "mounted":
+		if local["volsize"] == "" {
+			value = map[bool]string{true: "no", false: "yes"}[local[stateMountedAt] == ""]
+		}
+	default:
+		return c.all.get(dataset, name)
 	}
-	return c.all.get(dataset, name)
+	return cmp.Or(value, "-"), "-"
 }
 
 // row prints the columns that -o asks for.
@@ -247,18 +246,23 @@ func (c *zfsCall) row(usual string, cell func(column string) string) {
 	c.Println(strings.Join(columns, "\t"))
 }
 
-func (c *zfsCall) list(n *Node) error {
-	if cmp.Or(c.options['t']...) == "snapshot" {
+func (c *zfsCall) list() error {
+	n, kinds := c.node, cmp.Or(cmp.Or(c.options['t']...), "filesystem,volume")
+	if kinds == "snapshot" {
 		n.w.mu.Lock()
 		held := slices.Clone(n.held)
 		n.w.mu.Unlock()
 		for _, v := range slices.DeleteFunc(held, func(v *volume) bool { return v.snapshot == "" }) {
-			c.Println(v.snapshot)
+			if strings.HasPrefix(v.snapshot, cmp.Or(c.words...)) {
+				c.Println(v.snapshot)
+			}
 		}
-		return nil
 	}
 	names, err := c.chosen(c.words)
-	for _, name := range names {
+	for _, name := range append(names, c.all.snapshotsOf(names...)...) {
+		if kinds != "all" && !strings.Contains(kinds, c.all.value(name, "type")) {
+			continue
+		}
 		c.row("name,used,avail,refer,mountpoint", func(column string) string { value, _ := c.property(name, column); return value })
 	}
 	return err
@@ -272,10 +276,11 @@ func (c *zfsCall) getProperties() error {
 	for _, dataset := range names {
 		asked := strings.Split(c.words[0], ",")
 		if c.words[0] == "all" {
-			asked = slices.AppendSeq([]string{"type", "mounted"}, maps.Keys(zfsProperties))
+			asked = slices.AppendSeq(slices.Clone(zfsStatistics), maps.Keys(zfsProperties))
 			for _, local := range c.all {
 				asked = slices.AppendSeq(asked, maps.Keys(local))
 			}
+			asked = slices.DeleteFunc(asked, func(name string) bool { return strings.ContainsAny(name, "!@") })
 			asked = slices.Compact(slices.Sorted(slices.Values(asked)))
 		}
 		for _, name := range asked {
@@ -300,23 +305,64 @@ func (c *zfsCall) create() error {
 	for _, word := range words {
 		err = cmp.Or(err, assign(local, word, true))
 	}
-	switch parents := c.options['p'] != nil; {
+	if local["volsize"] != "" {
+		one := zfsSets{name: local}
+		block := max(one.number(name, "volblocksize"), 1)
+		local["volsize"] = fmt.Sprint((one.number(name, "volsize") + block - 1) / block * block)
+		if local["refreservation"] == "" && c.options['s'] == nil {
+			local["refreservation"] = thickReservation(local["volsize"])
+		}
+	}
+	switch {
 	case err != nil:
 	case c.all[poolOf(name)] == nil:
 		err = fmt.Errorf("no such pool '%s'", poolOf(name))
-	case c.options['n'] != nil || c.all[name] != nil && parents:
-	case c.all[name] != nil:
-		err = errors.New("dataset already exists")
-	case c.all[path.Dir(name)] == nil && !parents:
-		err = errors.New("parent does not exist")
-	default:
-		for at := name; c.all[at] == nil; at = path.Dir(at) {
-			c.all[at] = map[string]string{}
+	case c.options['n'] == nil:
+		err = c.add(name, local)
+	case c.options['P'] != nil:
+		c.Printf("create\t%s\n", name)
+		for _, property := range slices.Sorted(maps.Keys(local)) {
+			c.Printf("property\t%s\t%s\n", property, local[property])
 		}
-		c.all[name] = local
 	}
 	if err != nil {
 		return fmt.Errorf("cannot create '%s': %w", name, err)
+	}
+	return nil
+}
+
+// add makes a data set, and with -p its parents, which stay if it fails.
+func (c *zfsCall) add(name string, local map[string]string) error {
+	parent, parents := path.Dir(name), c.options['p'] != nil
+	if parents && parent != "." {
+		if err := c.add(parent, map[string]string{}); err != nil {
+			return err
+		}
+	}
+	switch inheritsKey := local["keyformat"] == "" && local["encryption"] != "off"; {
+	case c.all[name] != nil && parents:
+		return nil
+	case c.all[name] != nil:
+		return errors.New("dataset already exists")
+	case c.all[parent] == nil:
+		return errors.New("parent does not exist")
+	case c.all[parent]["volsize"] != "":
+		return errors.New("parent is not a filesystem")
+	case inheritsKey && c.all.locked(parent):
+		return errors.New("encryption root's key is not loaded or provided")
+	case inheritsKey && local["encryption"] != "" && c.all.encryptionRoot(parent) == "":
+		return errors.New("keyformat required for new encryption root")
+	}
+	if err := c.readKey(local["keylocation"]); err != nil {
+		return err
+	}
+	c.all[name] = local
+	if c.checkSizes(name, nil) != nil {
+		delete(c.all, name)
+		return errors.New("out of space")
+	}
+	if c.all.value(name, "canmount") == "on" && c.options['u'] == nil {
+		c.mountOrComplain(name)
 	}
 	return nil
 }
@@ -332,34 +378,35 @@ func (c *zfsCall) set() error {
 	}
 	names, err := c.chosen(c.words[first:])
 	for _, name := range names {
-		for _, word := range c.words[:first] {
-			if strings.Contains(word, "=") {
-				if err := assign(c.all[name], word, false); err != nil {
-					return fmt.Errorf("cannot set property for '%s': %w", name, err)
-				}
-			} else if !strings.Contains(word, ":") && !strings.HasPrefix(zfsProperties[word].traits, "i") {
-				return fmt.Errorf("'%s' property cannot be inherited", word)
-			}
-			delete(c.all[name], word)
-		}
+		err = errors.Join(err, c.change(name, c.words[:first]))
 	}
 	return err
 }
 
-func (c *zfsCall) destroy() error {
-	top := cmp.Or(c.words...)
-	names, err := c.chosen([]string{top})
-	for _, name := range names {
-		if strings.Contains(name, "/") {
-			delete(c.all, name)
+func (c *zfsCall) change(name string, words []string) error {
+	had, local := c.all[name], maps.Clone(c.all[name])
+	for _, word := range words {
+		if strings.Contains(word, "=") {
+			if err := assign(local, word, false); err != nil {
+				return fmt.Errorf("cannot set property for '%s': %w", name, err)
+			}
+		} else if !strings.Contains(word, ":") && !strings.HasPrefix(zfsProperties[word].traits, "i") {
+			return fmt.Errorf("'%s' property cannot be inherited", word)
 		}
+		delete(local, word)
 	}
-	for name := range c.all {
-		if name == top && c.options['r'] == nil {
-			return fmt.Errorf("cannot destroy '%s': operation does not apply to pools", top)
-		} else if strings.HasPrefix(name, top+"/") {
-			return fmt.Errorf("cannot destroy '%s': filesystem has children", top)
-		}
+	if had["volsize"] != "" && local["refreservation"] == thickReservation(had["volsize"]) {
+		local["refreservation"] = thickReservation(local["volsize"])
 	}
-	return err
+	c.all[name] = local
+	if err := c.checkSizes(name, had); err != nil {
+		c.all[name] = had
+		return fmt.Errorf("cannot set property for '%s': %w", name, err)
+	}
+	goesOff := local["canmount"] == "off" && had[stateMountedAt] != ""
+	if goesOff || local["mountpoint"] != had["mountpoint"] {
+		c.all[name] = had
+		return c.remounting(name, local)
+	}
+	return nil
 }

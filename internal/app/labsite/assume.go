@@ -443,6 +443,9 @@ func (a *assumer) size(node inventory.Host) {
 	const usualCPUs, usualMemory, usualStorage, reserved = 4, 16 << 10, 400, 4 << 10
 	cpus, memory, bytes, h := 0, 0, int64(0), machineOf(a.spec, node.Name)
 	for _, d := range a.tasks {
+		for _, property := range []string{"volsize", "reservation", "refreservation"} {
+			bytes += max(pveguest.ParseSize(d.get("properties."+property)), 0)
+		}
 		if d.module != "vm" && d.module != "container" {
 			continue
 		}
