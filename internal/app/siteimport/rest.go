@@ -49,11 +49,25 @@ var lineFiles = []struct{ path, known string }{
 	{"/etc/resolv.conf", `;|(nameserver|search|domain)\s`},
 	{"/etc/hosts", `127\.|::1\s|f[ef]0\d::|.*\sNODE\b`},
 	{"/etc/vzdump.conf", `$`},
+	{"/etc/fstab", `\S+\s+(/|/boot|/boot/efi|/proc|none|swap)\s`},
+	{"/etc/crypttab", `$`},
+	{"/etc/exports", `$`},
+	{"/etc/multipath.conf", `$`},
+	{"/etc/multipath/wwids", `$`},
 }
+
+// taskFor says what to write for the lines of a file.
+var taskFor = map[string]string{
+	"/etc/fstab":           " (see the module mount)",
+	"/etc/multipath/wwids": " (see the module multipath)",
+}
+
+// nodeFiles are whole files of a node that no task stands for.
+const nodeFiles = "/etc/systemd/system/*.mount /etc/systemd/system/*.automount /etc/multipath/conf.d/*.conf"
 
 // otherLines notes the lines of lineFiles that nothing stands for. It gives their numbers, since a line may hold a secret.
 func otherLines(ctx context.Context, n existing.Node, first bool) (notes []string) {
-	var reads []frame.Read
+	reads := []frame.Read{{Name: fileList, Seconds: 10, Command: frame.Grep("-l .", nodeFiles)}}
 	for _, f := range lineFiles {
 		if shared := strings.HasPrefix(f.path, "/etc/pve/"); first || !shared {
 			reads = append(reads, frame.Read{Name: f.path, Seconds: 10, Command: "cat " + f.path, Pmxcfs: shared})
@@ -72,8 +86,11 @@ func otherLines(ctx context.Context, n existing.Node, first bool) (notes []strin
 			}
 		}
 		if numbers != nil {
-			notes = append(notes, fmt.Sprintf("not imported from %s on %s: line %s", f.path, n.Name, some(numbers)))
+			notes = append(notes, fmt.Sprintf("not imported from %s on %s: line %s%s", f.path, n.Name, some(numbers), taskFor[f.path]))
 		}
+	}
+	for file := range strings.Lines(string(answers.Text(fileList))) {
+		notes = append(notes, fmt.Sprintf("not imported: %s on %s", strings.TrimSpace(file), n.Name))
 	}
 	return notes
 }
