@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -90,10 +89,10 @@ func TestATaskWithoutATypeNeedsItsStorage(t *testing.T) {
 }
 
 func TestADatasetNeedsItsPool(t *testing.T) {
-	for name, want := range map[string]string{"tank/new": "", "tnak/new": "there is no ZFS pool tnak"} {
-		step := reconcile.Step{Action: module.Create}
-		testkit.Refused(t, checkDataset(t.Context(), withDatasets(t), datasetArgs{Name: name}, step), want)
-	}
+	canned.Table{
+		"there":    {Args: dataset("tank/new", ""), Plans: "add"},
+		"misspelt": {Args: dataset("tnak/new", ""), Refused: "there is no ZFS pool tnak"},
+	}.Run(t, zfsDataset(), "", zfsNode())
 }
 
 func TestMultipathListsExactlyTheNodesLUNs(t *testing.T) {

@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
 //go:embed local_disk.md
@@ -156,6 +157,16 @@ func planLocalDisk(ctx context.Context, t module.Target, a localDiskArgs) ([]mod
 	if err != nil {
 		return nil, err
 	}
+	if a.Type == zfsPool && !v.exists {
+		err = checkPoolMount(ctx, t, a)
+	}
+	if r, refused := errors.AsType[*module.Refusal](err); refused {
+		r.Host = v.host
+		err = module.Refusals{r}
+	}
+	if err != nil {
+		return nil, err
+	}
 	for _, f := range v.findings {
 		finding.Report(t, f)
 	}
@@ -165,6 +176,35 @@ func planLocalDisk(ctx context.Context, t module.Target, a localDiskArgs) ([]mod
 		}
 	}
 	return v.changes(), nil
+}
+
+// checkPoolMount refuses a new ZFS pool whose mount point is taken. zpool create would notice only after the wipes.
+func checkPoolMount(ctx context.Context, t module.Target, a localDiskArgs) error {
+	s, err := reconcile.OpenOn(ctx, t, t.Host().Name, a.gate())
+	if err != nil {
+		return err
+	}
+	x, err := foresee(ctx, s, datasetArgs{Name: a.Pool}, module.Create, nil)
+	if err != nil {
+		return err
+	}
+	const want = "an empty mount point"
+	point := "/" + a.Pool
+	if saw := x.collision(a.Pool, point); saw != "" {
+		return x.unlessEarlier(0, s.Refuse(saw, want, "move that mount away, or use another name"))
+	}
+	if written := x.earlier.WrittenBelow(point); len(written) > 0 {
+		return s.Refuse("an earlier task writes "+written[0]+", which the pool would hide", want, "put this task first")
+	}
+	found, err := x.beneath(ctx, point)
+	removes := func(c forecast.Change) bool { return c.Action == module.Delete && under(c.Path().File, point) }
+	if err != nil || found == nothingThere || found == emptyFolder || x.earlier.Some(removes) {
+		return err
+	}
+	r := s.Refuse("the pool's mount point "+point+" exists and is not empty", want,
+		"move it away, or use another name; a storage in it needs the option is_mountpoint, or its folders come back")
+	r.Look = "find " + point
+	return x.unlessEarlier(0, r)
 }
 
 // lookAtPool reads the node and judges it. Refusals are its error.

@@ -3,6 +3,7 @@ package storage
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -69,6 +70,9 @@ func (v *verdict) changes() []module.Change {
 	}
 	for _, d := range v.disks {
 		c.Impact.Disks = append(c.Impact.Disks, "pool "+a.Pool+": "+path.Base(d.name))
+	}
+	if a.Type == zfsPool {
+		forecast.Add(&c, forecast.MountPoints{Mounted: []string{"/" + a.Pool}})
 	}
 	if v.unfinished {
 		c.Summary += " in its empty volume group"
@@ -142,13 +146,15 @@ func (v *verdict) work(ctx context.Context, t module.Target, job string, c trans
 	}
 	err = t.WaitFor(ctx, module.Condition{Name: goal, Timeout: settleTimeout, Check: func(ctx context.Context) error {
 		now, err := lookAtPool(ctx, t, v.args)
-		if err == nil && !done(now) {
-			err = fmt.Errorf("%s has had no effect (look: lsblk -f)", job)
+		// What a failed job leaves on the disks is for the next plan to judge: a wipe does not remove the cause.
+		_, refused := errors.AsType[module.Refusals](err)
+		if refused || (err == nil && !done(now)) {
+			err = errors.New("the disks do not show it (look: lsblk -f)")
 		}
 		return err
 	}})
 	if err != nil {
-		return fmt.Errorf("%w; the command printed: %s", err, said)
+		return fmt.Errorf("%s printed: %s\n%w", job, said, err)
 	}
 	return nil
 }

@@ -133,6 +133,8 @@ func TestLocalDiskRefusals(t *testing.T) {
 			poolTask("new", "", "small"):            "ata-small has 1.1 GB",
 			poolTask("new", "mirror", "A", "small"): "ata-A has 960.2 GB, and",
 			poolTask("tank", "single", "A"):         "a pool tank that is not imported",
+			poolTask("var", "single", "A"):          "/var exists and is not empty",
+			poolTask("etc", "single", "A"):          "would hide the mount /etc/pve",
 			poolTask("pve", "", "A"):                "a volume group pve exists on /dev/sda3",
 		} {
 			refuses(t, target, localDisk(), src, saw)

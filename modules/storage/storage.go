@@ -98,6 +98,9 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 	if refusals := append(w.checkVersions(a.ID, actor, diffs), w.checkChains(have, diffs)...); len(refusals) > 0 {
 		return nil, refusals
 	}
+	if err := w.checkPath(ctx, t, a, have, diffs); err != nil {
+		return nil, err
+	}
 	if !there {
 		if err := w.checkPool(ctx, t, a, actor); err != nil {
 			return nil, err

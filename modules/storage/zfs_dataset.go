@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -25,12 +27,20 @@ import (
 //go:embed zfs_dataset.md
 var datasetDoc string
 
+const (
+	zfsReadTimeout     = 2 * time.Minute
+	zfsWriteTimeout    = 10 * time.Minute
+	longestDatasetName = 255
+)
+
 type datasetArgs struct {
 	Name         string              `hcl:"name" pve:"name,key" doc:"The data set, with its pool." example:"\"tank/media\""`
 	Properties   map[string]zfsValue `hcl:"properties,optional" doc:"Properties as for zfs set. Others stay as they are. With volsize it is a volume." example:"{ quota = \"1T\" }"`
 	Inherit      []string            `hcl:"inherit,optional" doc:"Properties that must not be set on the data set itself."`
 	AllowDestroy []string            `hcl:"allow_destroy,optional" doc:"Data sets whose data and snapshots a removal may destroy: this one, and each below it."`
 	AllowInUse   []string            `hcl:"allow_in_use,optional" doc:"Users that do not keep it from being destroyed or moved, as the refusal names them." example:"[\"guest 100\"]"`
+	AllowHide    []string            `hcl:"allow_hide,optional" doc:"Directories whose files the change may cover or unmount."`
+	AllowExpose  []string            `hcl:"allow_expose,optional" doc:"Data sets that may inherit a share, or lack the encryption of their parent."`
 	object.Presence
 }
 
@@ -59,7 +69,7 @@ var (
 
 // Validate checks what needs no node.
 func (a *datasetArgs) Validate() error {
-	if !datasetName.MatchString(a.Name) {
+	if !datasetName.MatchString(a.Name) || len(a.Name) > longestDatasetName {
 		return schema.At("name", fmt.Errorf("%q is not a name such as tank/media", a.Name))
 	}
 	for name, value := range a.Properties {
@@ -88,9 +98,10 @@ func zfsDataset() module.Module {
 	spec := module.Spec{Summary: "Declare a ZFS data set or volume, with its properties", Doc: datasetDoc}
 	return reconcile.Define(spec, reconcile.Kind[datasetArgs]{
 		Collection: datasets, Lost: "its data", Foresee: afterParents, Check: checkDataset, Write: writeDataset, Import: importDatasets,
+		Review: reviewDataset,
 		Wants: func(a datasetArgs, o object.Object) []object.Object {
 			for name, value := range a.Properties {
-				o.Values[cmp.Or(zfsNames[name], name)] = string(value.Scalar)
+				o.Values[cmp.Or(zfsNames[name], name)] = value.of(name)
 			}
 			for _, name := range a.Inherit {
 				o.Values[cmp.Or(zfsNames[name], name)] = ""
@@ -117,7 +128,8 @@ func zfsDataset() module.Module {
 }
 
 func zfs(ctx context.Context, s *reconcile.Session, args ...string) ([][]string, error) {
-	out, err := s.Run(ctx, transport.Command{Script: `command -v zfs >/dev/null && [ -e /sys/module/zfs ] || exit 0; exec zfs "$@"`, Argv: args})
+	const script = `command -v zfs >/dev/null && [ -e /sys/module/zfs ] || exit 0; exec zfs "$@"`
+	out, err := s.Run(ctx, transport.Command{Script: script, Argv: args, Timeout: zfsReadTimeout})
 	var rows [][]string
 	for line := range strings.Lines(out) {
 		rows = append(rows, strings.Split(strings.TrimSuffix(line, "\n"), "\t"))
@@ -155,6 +167,55 @@ func readDataset(ctx context.Context, s *reconcile.Session, name string) (object
 	return have, err
 }
 
+// fieldsOf are the properties that a step sets. An empty one is inherited.
+func fieldsOf(step reconcile.Step) map[string]string {
+	if step.Action == module.Create {
+		return step.Want.Values
+	}
+	fields := map[string]string{}
+	for _, d := range step.Diffs {
+		fields[d.Name] = d.Want
+	}
+	size, block := zfsBytes(fields["volsize"]), zfsBytes(step.Have["volblocksize"])
+	if size > 0 && block > 0 && size%block != 0 { // zfs create rounds up, and zfs set refuses
+		fields["volsize"] = strconv.FormatInt(size-size%block+block, 10)
+	}
+	return fields
+}
+
+// inWriteOrder sorts properties so that those come first which may fail for lack of space, and those last which
+// mount or share. A data set is writable for as long as possible.
+func inWriteOrder(fields map[string]string) []string {
+	last := []string{"canmount", "mountpoint", "readonly", "sharenfs", "sharesmb", "zoned"}
+	rank := func(property string) int {
+		switch {
+		case property == "readonly" && fields[property] != "on":
+			return -3
+		case slices.Contains(spaceProperties, property):
+			return -2
+		}
+		return slices.Index(last, property)
+	}
+	return slices.SortedFunc(maps.Keys(fields), func(a, b string) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a, b)) })
+}
+
+func updateCommands(name string, fields map[string]string) (commands [][]string) {
+	afterSpace := false
+	for _, property := range inWriteOrder(fields) {
+		setting, isSpace := property+"="+fields[property], slices.Contains(spaceProperties, property)
+		switch last := len(commands) - 1; {
+		case fields[property] == "":
+			commands = append(commands, []string{"inherit", property, name})
+		case isSpace && afterSpace:
+			commands[last] = slices.Insert(commands[last], 1, setting)
+		default:
+			commands = append(commands, []string{"set", setting, name})
+		}
+		afterSpace = isSpace
+	}
+	return commands
+}
+
 func writeDataset(ctx context.Context, s *reconcile.Session, step reconcile.Step) error {
 	name := step.Want.Key
 	var commands [][]string
@@ -162,18 +223,12 @@ func writeDataset(ctx context.Context, s *reconcile.Session, step reconcile.Step
 	case module.Create:
 		commands = append(commands, append(createArgs(step.Want.Values), "-p", name))
 	case module.Delete:
-		commands = append(commands, []string{"destroy", "-r", name})
+		return destroyDataset(ctx, s, name)
 	default:
-		for _, d := range step.Diffs {
-			if d.Want == "" {
-				commands = append(commands, []string{"inherit", d.Name, name})
-			} else {
-				commands = append(commands, []string{"set", d.Name + "=" + d.Want, name})
-			}
-		}
+		commands = updateCommands(name, fieldsOf(step))
 	}
 	for _, args := range commands {
-		if _, err := s.Run(ctx, transport.Command{Argv: append([]string{"zfs"}, args...), Mutates: true, Timeout: 10 * time.Minute}); err != nil {
+		if _, err := s.Run(ctx, transport.Command{Argv: append([]string{"zfs"}, args...), Mutates: true, Timeout: zfsWriteTimeout}); err != nil {
 			return err
 		}
 	}
@@ -183,6 +238,9 @@ func writeDataset(ctx context.Context, s *reconcile.Session, step reconcile.Step
 func createArgs(values object.Values) []string {
 	args := []string{"create"}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if name == "refreservation" && values[name] == "auto" && values["volsize"] != "" {
+			continue // a new volume has that anyway, and zfs create does not know the word
+		}
 		if name == "volsize" {
 			args = append(args, "-V", values[name])
 		} else if values[name] != "" {
@@ -192,16 +250,20 @@ func createArgs(values object.Values) []string {
 	return args
 }
 
-// importDatasets declares what is set on each data set itself. It leaves out pools, and encrypted data sets.
+// importDatasets declares what is set on each data set itself, or was received with it. It leaves out pools, and
+// encrypted data sets with all below them: a child would bring its parent back in the clear.
 func importDatasets(_ *reconcile.Session, all object.Objects, usual []object.Declared) (tasks []object.Declared) {
 	for _, task := range usual {
 		have, properties := all[task.Name], map[string]cty.Value{}
-		if !strings.Contains(task.Name, "/") || notOurs.MatchString(task.Name) {
+		if isPool(task.Name) {
+			tasks = append(tasks, notePool(task.Name, have)...)
+		}
+		if isPool(task.Name) || notOurs.MatchString(task.Name) {
 			continue
 		}
 		for name, value := range have {
 			normal, fixed := zfsFixed[name]
-			if have[sourceOf(name)] == "local" && value != "" || fixed && value != normal {
+			if (isOwn(have, name) && value != "") || (fixed && value != normal) {
 				properties[name] = cty.StringVal(value)
 			}
 		}
@@ -209,10 +271,32 @@ func importDatasets(_ *reconcile.Session, all object.Objects, usual []object.Dec
 		if len(properties) > 0 {
 			task.Args = append(task.Args, object.Arg{Name: "properties", Value: cty.ObjectVal(properties)})
 		}
+		if origin := cmp.Or(have["origin"], "-"); origin != "-" {
+			task.Notes = []string{"not imported: that " + task.Name + " is a clone of " + origin}
+		}
+		for above := path.Dir(task.Name); above != "."; above = path.Dir(above) {
+			if zfsTree(all).encrypted(above) {
+				task.Args, task.Notes = nil, []string{"not imported: " + task.Name + ", below the encrypted data set " + above}
+			}
+		}
 		if cmp.Or(have["encryption"], "off") != "off" {
 			task.Args, task.Notes = nil, []string{"not imported: the encrypted data set " + task.Name}
 		}
 		tasks = append(tasks, task)
 	}
 	return tasks
+}
+
+// notePool names the properties that are set on a pool's own data set, which its children inherit.
+func notePool(pool string, have object.Values) []object.Declared {
+	var own []string
+	for _, property := range slices.Sorted(maps.Keys(have)) {
+		if isOwn(have, property) {
+			own = append(own, property)
+		}
+	}
+	if len(own) == 0 {
+		return nil
+	}
+	return []object.Declared{{Notes: []string{"not imported: the ZFS pool " + pool + " with its " + strings.Join(own, ", ")}}}
 }

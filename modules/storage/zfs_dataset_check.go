@@ -11,18 +11,13 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/finding"
-	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
-	"github.com/pxrun/pxrun/modules/internal/inuse"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
-
-// under reports whether a data set is top, or lies below it.
-func under(name, top string) bool { return strings.HasPrefix(name+"/", top+"/") }
 
 // plannedProperty is the value that an earlier task gives a property; "" if none does.
 func plannedProperty(s *reconcile.Session, dataset, name string) string {
@@ -77,10 +72,14 @@ func checkDataset(ctx context.Context, s *reconcile.Session, a datasetArgs, step
 	case step.Action == module.Delete && (!below || under(a.Name, "rpool/ROOT")):
 		return s.Refuse("it is a pool, or holds the system", "a data set that may be destroyed", "correct name")
 	case step.Action == module.Delete:
-		return checkDestroy(ctx, s, a, all)
+		return checkChange(ctx, s, a, step)
 	case all[pool] == nil:
 		coming := awaited(earlier, storageArgs{Type: zfsPool, Pool: pool})
-		if coming == "" && !earlier.Some(func(c forecast.Change) bool { _, other := forecast.Value[forecast.Disks](c); return other }) {
+		if coming != "" {
+			s.Forecast = coming
+			break
+		}
+		if !earlier.Some(func(c forecast.Change) bool { _, other := forecast.Value[forecast.Disks](c); return other }) {
 			coming = earlier.MayBring(forecast.Devices, "the pool "+pool)
 		}
 		if s.Forecast = cmp.Or(coming, earlier.MayBring(0, "the pool "+pool)); s.Forecast != "" {
@@ -91,159 +90,209 @@ func checkDataset(ctx context.Context, s *reconcile.Session, a datasetArgs, step
 		r.Look = "zpool list; zpool import"
 		return r
 	}
-	if err := checkProperties(ctx, s, pool, step); err != nil {
-		return err
-	}
-	return checkMountPoint(ctx, s, a, all, step)
+	return checkChange(ctx, s, a, step)
 }
 
-// checkProperties refuses what cannot be changed, and has ZFS judge the rest in the dry run of a creation.
-func checkProperties(ctx context.Context, s *reconcile.Session, pool string, step reconcile.Step) error {
-	values := maps.Clone(step.Want.Values)
-	for _, d := range step.Diffs {
-		_, fixed := zfsFixed[d.Name]
-		switch {
-		case fixed || d.Name == "volsize" && d.Have == "":
-			return s.Refuse(fmt.Sprintf("%s is %s, and cannot be changed after creation", d.Name, cmp.Or(d.Have, "not set")),
-				d.Name+" "+d.Want, "declare the present value, or copy the data to a new data set")
-		case d.Name == "volsize" && zfsBytes(d.Want) < zfsBytes(d.Have):
-			return s.Refuse("the volume has "+d.Have+" bytes, and would lose its end", "a volume that does not shrink", "correct volsize")
+// inTurn runs checks until one refuses.
+func inTurn(ctx context.Context, checks ...func(context.Context) error) error {
+	for _, check := range checks {
+		if err := check(ctx); err != nil {
+			return err
 		}
 	}
+	return nil
+}
+
+func checkChange(ctx context.Context, s *reconcile.Session, a datasetArgs, step reconcile.Step) error {
+	x, err := foresee(ctx, s, a, step.Action, fieldsOf(step))
+	if err != nil {
+		return err
+	}
+	if step.Action == module.Delete {
+		return inTurn(ctx, x.checkPool, x.checkUsers, x.checkLoss, x.checkBusy)
+	}
+	properties := func(ctx context.Context) error { return x.checkProperties(ctx, step) }
+	err = inTurn(ctx, x.checkPool, properties, x.checkParent, x.checkKey,
+		x.checkUsers, x.checkArrivals, x.checkVanishing, x.checkExposure, x.checkBusy)
+	if err == nil {
+		x.warnOfHeirs()
+	}
+	return err
+}
+
+// checkPool refuses a pool that is imported read-only, which shows in its own data set.
+func (x *transition) checkPool(ctx context.Context) error {
+	pool := poolOf(x.args.Name)
+	if x.now.sets[pool]["readonly"] != "on" {
+		return nil
+	}
+	readOnly, err := x.ask(ctx, `zpool list -H -o readonly "$1"`, pool)
+	if err != nil || readOnly != "on" {
+		return err
+	}
+	return x.unlessEarlier(0, x.Refuse("the pool is imported read-only", "a writable pool", "export it, and import it again"))
+}
+
+// dryRun returns the output of zfs, or its reason for a refusal.
+func dryRun(ctx context.Context, s *reconcile.Session, args ...string) (out, said string, err error) {
+	r, err := s.Conn.Run(ctx, transport.Command{Argv: append([]string{"zfs"}, args...), Timeout: zfsReadTimeout})
+	if err != nil || r.Exit == 0 {
+		return string(r.Stdout), "", err
+	}
+	line, _, _ := strings.Cut(strings.TrimSpace(string(r.Stderr)), "\n")
+	_, said, _ = strings.Cut(line, "': ")
+	return "", cmp.Or(said, line, fmt.Sprint("exit ", r.Exit)), nil
+}
+
+// checkFixed refuses what cannot be changed.
+func (x *transition) checkFixed(step reconcile.Step) error {
+	name := x.args.Name
+	isNewParent := x.before.sets[name][isPlanned] != "" && x.Planned(datasets, name) == nil
+	for _, property := range inWriteOrder(x.fields) {
+		have, want := step.Have[property], x.fields[property]
+		usual, fixed := zfsFixed[property]
+		fixed = fixed || (property == "volsize" && have == "")
+		switch {
+		case fixed && isNewParent && want != cmp.Or(x.before.sets[name][property], usual):
+			return x.Refuse("an earlier task creates it, and "+property+" cannot be changed after creation",
+				property+" "+want, "put this task before those of its children")
+		case step.Action != module.Update:
+		case fixed:
+			return x.Refuse(fmt.Sprintf("%s is %s, and cannot be changed after creation", property, cmp.Or(have, "not set")),
+				property+" "+want, "declare the present value, or copy the data to a new data set")
+		case property == "keylocation" && step.Have["encryptionroot"] != name:
+			return x.Refuse("it has no key of its own", "keylocation only where the encryption begins", "remove keylocation")
+		case property != "volsize":
+		case zfsBytes(want) < zfsBytes(have):
+			return x.Refuse("the volume has "+have+" bytes, and would lose its end", "a volume that does not shrink", "correct volsize")
+		case x.before.sets[name]["readonly"] == "on" && x.after.sets[name]["readonly"] == "on":
+			return x.Refuse("the volume is read-only, so its volsize cannot change", "a writable volume", "set readonly = false")
+		case want != step.Want.Values[property]:
+			x.Target.Warn(x.Node, "volsize of "+name+" is rounded up to a multiple of its block size: "+want)
+		}
+	}
+	return nil
+}
+
+var reservedInDryRun = lazy.Compile(`(?m)^property\trefreservation\t(\d+)$`)
+
+// checkProperties has ZFS judge them in the dry run of a creation, which also says how much a volume reserves.
+func (x *transition) checkProperties(ctx context.Context, step reconcile.Step) error {
+	if err := x.checkFixed(step); err != nil {
+		return err
+	}
+	name, values, after := x.args.Name, maps.Clone(step.Want.Values), x.after.sets
 	if step.Have["type"] == "volume" {
 		values["volsize"] = cmp.Or(values["volsize"], step.Have["volsize"])
+		values["volblocksize"] = step.Have["volblocksize"]
 	}
-	if len(values) == 0 {
-		return nil
-	}
-	r, err := s.Conn.Run(ctx, transport.Command{Argv: slices.Concat([]string{"zfs"}, createArgs(values), []string{"-n", pool + "/pxrun"})})
-	if err != nil || r.Exit == 0 {
-		return err
-	}
-	said, _, _ := strings.Cut(strings.TrimSpace(string(r.Stderr)), "\n")
-	_, said, _ = strings.Cut(said, "': ")
-	return s.Refuse("ZFS says: "+cmp.Or(said, string(r.Stderr)), "valid properties", "correct properties: man zfsprops lists them")
-}
-
-// holdsFiles reports whether a directory has more than empty directories.
-func holdsFiles(ctx context.Context, s *reconcile.Session, dir string) (bool, error) {
-	const script = `[ -d "$1" ] || exit 0; { find "$1" -xdev ! -type d || echo unreadable; } | head -n 1`
-	out, err := s.Run(ctx, transport.Command{Script: script, Argv: []string{dir}})
-	return out != "", err
-}
-
-// checkMountPoint refuses to hide files under a new mount, and to take a mount away from its users.
-func checkMountPoint(ctx context.Context, s *reconcile.Session, a datasetArgs, all object.Objects, step reconcile.Step) error {
-	want, was := step.Want.Values, step.Have["mountpoint"]
-	point := want["mountpoint"]
-	if step.Action == module.Update && !slices.ContainsFunc(step.Diffs, func(d object.Difference) bool { return d.Name == "mountpoint" }) {
-		return nil
-	}
-	for at := path.Dir(a.Name); point == "" && at != "."; at = path.Dir(at) {
-		if point = cmp.Or(plannedProperty(s, at, "mountpoint"), all[at]["mountpoint"]); point != "" {
-			point = path.Join(point, a.Name[len(at):])
-		}
-	}
-	if point == was {
-		return nil
-	}
-	if err := checkUsers(ctx, s, a, nil, was); err != nil {
-		return err
-	}
-	if !path.IsAbs(point) || want["volsize"] != "" || want["overlay"] == "on" || cmp.Or(want["canmount"], "on") != "on" ||
-		all[a.Name] != nil && step.Have == nil {
-		return nil
-	}
-	hides, err := holdsFiles(ctx, s, point)
-	if err != nil || !hides {
-		return err
-	}
-	r := s.Refuse(point+" has files, which the data set would hide", "an empty mount point", "move them away, or choose another mountpoint")
-	permit.Offer(r, permit.Map("properties", "overlay", "on"))
-	return r
-}
-
-// checkDestroy refuses unless the task names all that is lost.
-func checkDestroy(ctx context.Context, s *reconcile.Session, a datasetArgs, all object.Objects) error {
-	rows, err := zfs(ctx, s, "list", "-H", "-r", "-t", "filesystem,volume,snapshot", "-o", "name,mounted", a.Name)
-	if err != nil {
-		return err
-	}
-	var lost, points []string
-	for _, row := range rows {
-		name, _, snapshot := strings.Cut(row[0], "@")
-		if c := s.Planned(datasets, name); c != nil && c.Action == module.Delete {
-			continue
-		}
-		point, data := all[name]["mountpoint"], true
-		if !snapshot && name == a.Name && row[len(row)-1] == "yes" && path.IsAbs(point) {
-			if data, err = holdsFiles(ctx, s, point); err != nil {
-				return err
-			}
-		}
-		if points = append(points, point); data && !slices.Contains(lost, name) {
-			lost = append(lost, name)
-		}
-	}
-	text, err := s.Run(ctx, transport.Command{Script: `[ -e /etc/pve/storage.cfg ] || exit 0; timeout 10 cat /etc/pve/storage.cfg`})
-	if err != nil {
-		return err
-	}
-	storages, _ := config.ParseSections([]byte(text)) // Proxmox VE skips the same lines
-	if err := checkUsers(ctx, s, a, storages, slices.Compact(points)...); err != nil {
-		return err
-	}
-	if !slices.ContainsFunc(lost, func(name string) bool { return !slices.Contains(a.AllowDestroy, name) }) {
-		return nil
-	}
-	r := s.Refuse("that would destroy what is in "+strings.Join(lost, ", "), "no files, snapshots or children",
-		"move the data away first, and remove children in an earlier task")
-	r.Look = "zfs list -r -t all " + a.Name
-	permit.Offer(r, permit.List("allow_destroy", lost...))
-	return r
-}
-
-// checkUsers refuses if one of the storages has its volumes in the data set, or if something needs a mount point.
-func checkUsers(ctx context.Context, s *reconcile.Session, a datasetArgs, storages []config.Section, points ...string) error {
-	all, err := s.List(ctx, datasets)
-	if err != nil {
-		return err
-	}
-	users := map[string]string{}
-	for _, st := range storages {
-		pool, nodes := st.Values["pool"], config.SplitList(st.Values["nodes"])
-		if st.Type == zfsPool && (len(nodes) == 0 || slices.Contains(nodes, s.Node)) &&
-			(under(pool, a.Name) || pool == path.Dir(a.Name) && notOurs.MatchString(a.Name)) {
-			users["storage "+st.ID] = "storage " + st.ID + " has its volumes in " + pool
-		}
-	}
-	for _, point := range slices.DeleteFunc(points, func(point string) bool { return !path.IsAbs(point) }) {
-		host, err := inuse.Read(ctx, s.Target, s.Node, point)
+	if pool := poolOf(name); len(values) > 0 && x.now.sets[pool] != nil {
+		out, said, err := dryRun(ctx, x.Session, append(createArgs(values), "-nP", pool+"/pxrun")...)
 		if err != nil {
 			return err
 		}
-		for _, u := range host.OfMount(point) {
-			users[u.Name] = u.Saw
+		if said != "" {
+			return x.Refuse("ZFS says: "+said, "valid properties", "correct properties: man zfsprops lists them")
+		}
+		grows := after.bytes(name, "refreservation") > x.before.sets.bytes(name, "refreservation")
+		if exact := reservedInDryRun.FindStringSubmatch(out); exact != nil && grows {
+			after.resize(name, map[string]string{"refreservation": exact[1]})
 		}
 	}
-	for name, child := range all {
-		if under(name, a.Name) { // ZFS unmounts these itself
-			delete(users, "mount "+child["mountpoint"])
-		}
-	}
-	earlier := forecast.Of(s.Target)
-	maps.DeleteFunc(users, func(name, _ string) bool {
-		kind, id, _ := strings.Cut(name, " ")
-		if kind == "storage" && earlier.Storage(id) != "" || kind == "guest" && earlier.Changes("guest/"+id) {
-			s.Forecast = "an earlier task changes " + name
-			return true
-		}
-		return slices.Contains(a.AllowInUse, name)
-	})
-	if len(users) == 0 {
+	saw := lackOfSpace(x.before.sets, after, name)
+	if saw == "" {
 		return nil
 	}
-	r := s.Refuse(strings.Join(slices.Sorted(maps.Values(users)), "; "), "a data set that nothing uses", "end these uses with earlier tasks")
-	permit.Offer(r, permit.List("allow_in_use", slices.Sorted(maps.Keys(users))...))
-	return r
+	r := x.Refuse(saw, "sizes that fit", "correct the quota or reservation, or free space first")
+	if after.isVolume(name) {
+		r.Fix = `correct volsize, free space first, or make the volume sparse with refreservation = "none"`
+	}
+	r.Look = "zfs list -r -o space,quota,refquota " + poolOf(name)
+	return x.unlessEarlier(forecast.Moves|forecast.Guests, r)
+}
+
+// checkParent refuses what the dry run overlooks, since that does not open any data set.
+func (x *transition) checkParent(context.Context) error {
+	name, sets := x.args.Name, x.before.sets
+	nearest := sets.nearest(name)
+	ownKey := cmp.Or(x.fields["keyformat"], "none") != "none"
+	independent := nearest == path.Dir(name) && (ownKey || x.fields["encryption"] == "off")
+	needsKey := !independent && (nearest != name || x.fields["volsize"] != "")
+	switch encrypted := x.after.sets.encrypted(name); {
+	case needsKey && sets.locked(nearest):
+		r := x.Refuse(nearest+" is locked: its key is not loaded", "a loaded key", "run zfs load-key, and zfs mount -a")
+		r.Look = "zfs get encryptionroot,keystatus " + nearest
+		return x.unlessEarlier(forecast.Services, r)
+	case nearest == name:
+	case sets.isVolume(nearest):
+		return x.Refuse(nearest+" is a volume, which cannot have children", "a file system as its parent", "correct name")
+	case encrypted && !ownKey && !sets.encrypted(nearest):
+		return x.Refuse("it has no key, and inherits none", "a key for its encryption", "set keyformat and keylocation")
+	case ownKey && !encrypted:
+		return x.Refuse("it has a key, and no encryption", "both or neither", `set encryption = "on"`)
+	case !ownKey && cmp.Or(x.fields["keylocation"], "none") != "none":
+		return x.Refuse("it has a keylocation, and no keyformat", "both or neither", "set keyformat")
+	}
+	return nil
+}
+
+// inspectKey says what is wrong with the key file $1 of the format $2. The key stays on the node.
+const inspectKey = `# inspect a key file
+[ -e "$1" ] || { echo "does not exist"; exit; }
+[ -f "$1" ] || exit 0
+length=$(head -n 1 "$1" | tr -d '\n' | wc -c)
+case $2 in
+raw) [ "$(wc -c <"$1")" -eq 32 ] || echo "does not have 32 bytes" ;;
+hex) head -n 1 "$1" | grep -qxE '[0-9a-fA-F]{64}' || echo "does not have 64 hexadecimal digits" ;;
+*) [ "$length" -ge 8 ] && [ "$length" -le 512 ] || echo "does not have 8 to 512 characters" ;;
+esac`
+
+// checkKey refuses a key file with which a data set cannot be created, or not be opened after the next boot.
+func (x *transition) checkKey(ctx context.Context) error {
+	const want, fix = "a usable key", "correct keylocation, or write the key with an earlier task"
+	name, location := x.args.Name, x.fields["keylocation"]
+	file, isFile := strings.CutPrefix(location, "file://")
+	switch {
+	case !isFile:
+		return nil
+	case under(x.after.holder(file), name) && x.after.sets.place(x.after.holder(file)) != "/":
+		return x.Refuse("the key "+file+" would be locked in with the data", want, "keep the key elsewhere")
+	case slices.Contains(x.earlier.WrittenBelow("/"), path.Clean(file)), x.earlier.Awaits(forecast.Files):
+		return nil
+	}
+	var fault string
+	var err error
+	if x.now.sets.encrypted(name) && x.before.sets[name] != nil {
+		_, fault, err = dryRun(ctx, x.Session, "load-key", "-n", "-L", location, name)
+	} else {
+		fault, err = x.ask(ctx, inspectKey, file, x.fields["keyformat"])
+	}
+	if err != nil || fault == "" {
+		return err
+	}
+	if x.earlier.Some(func(c forecast.Change) bool { return c.MayMount(path.Dir(file)) }) {
+		x.Forecast = "an earlier task may mount the key " + file
+		return nil
+	}
+	return x.unlessEarlier(0, x.Refuse("the key file "+file+": "+fault, want, fix))
+}
+
+// reviewDataset lets a change say what it mounts, and which parents come with it.
+func reviewDataset(ctx context.Context, s *reconcile.Session, a datasetArgs, changes []module.Change) ([]module.Change, error) {
+	for i := range changes {
+		c := &changes[i]
+		fields, _ := forecast.Carried[forecast.Fields](*c)
+		x, err := foresee(ctx, s, a, c.Action, fields)
+		if err != nil {
+			return nil, err
+		}
+		if x.before.sets[poolOf(a.Name)] == nil { // nothing is known of a pool that a command brings
+			continue
+		}
+		forecast.Add(c, x.mountPoints())
+		if parents := x.newParents(); len(parents) > 0 {
+			c.Summary += ", and above it " + strings.Join(parents, ", ")
+		}
+	}
+	return changes, nil
 }

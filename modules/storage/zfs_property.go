@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math/big"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
@@ -13,11 +14,26 @@ import (
 )
 
 // zfsValue is the value of a property. A bool is on or off.
-type zfsValue struct{ config.Scalar }
+type zfsValue struct {
+	config.Scalar
+	isBool bool
+}
+
+// of is the text for a property. ZFS does not interpret user properties, and their readers look for true and false.
+func (z *zfsValue) of(property string) string {
+	if z.isBool && strings.Contains(property, ":") && !readsOnOff.MatchString(property) {
+		return strconv.FormatBool(z.Scalar == "on")
+	}
+	return string(z.Scalar)
+}
+
+// readsOnOff are the user properties of ZFS's own generator of mount units.
+var readsOnOff = lazy.Compile(`^org\.openzfs\.systemd:`)
 
 // FromCty implements the decoding of internal/base/schema.
 func (z *zfsValue) FromCty(v cty.Value) error {
-	if v.Type() == cty.Bool && !v.IsNull() {
+	z.isBool = v.Type() == cty.Bool && !v.IsNull()
+	if z.isBool {
 		v = cty.StringVal(map[bool]string{true: "on", false: "off"}[v.True()])
 	}
 	return z.Scalar.FromCty(v)
@@ -61,6 +77,11 @@ func zfsBytes(text string) int64 {
 // sourceOf is the field that says where a property's value comes from. xattrOn says what xattr=on means on the node.
 func sourceOf(property string) string { return property + " source" }
 
+// isOwn reports whether a property is set on the data set itself.
+func isOwn(have object.Values, property string) bool {
+	return slices.Contains([]string{"local", "received"}, have[sourceOf(property)])
+}
+
 const xattrOn = "xattr on"
 
 // zfsSame reports whether a data set has a property's value, be it inherited. An empty one must not be set locally.
@@ -75,7 +96,7 @@ func zfsSame(have object.Values, name, want string) bool {
 	case is == want:
 		return true
 	case want == "":
-		return !slices.Contains([]string{"local", "received"}, have[sourceOf(name)])
+		return !isOwn(have, name)
 	case name == "refreservation" && want == "auto":
 		return zfsBytes(is) >= zfsBytes(have["volsize"])
 	case name == "volsize": // it is rounded up to whole blocks

@@ -148,7 +148,7 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 	if err != nil {
 		return nil, err
 	}
-	mounting, err := needMount(t, "create the account "+a.Name, s.facts["unmounted"])
+	mounting, err := needMount(t, "create the account "+a.Name, a.newHome(s)+"/", s.facts["unmounted"])
 	if err != nil {
 		return nil, err
 	}
@@ -162,6 +162,14 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 	}
 	keys, err := a.planKeys(ctx, t, s)
 	return slices.Concat(groups, predict(user, cmp.Or(coming, mounting)), password, keys, sudo), err
+}
+
+// newHome is the directory that useradd makes; "" if the account exists.
+func (a accountArgs) newHome(s accountState) string {
+	if s.exists {
+		return ""
+	}
+	return "/home/" + a.Name
 }
 
 // planNeeds creates the missing groups, if it may. For what else is missing, coming is the reason for a forecast.
@@ -222,6 +230,7 @@ func (a accountArgs) planUser(host string, s accountState) []module.Change {
 	}
 	if c.Before, c.After = before, after; !s.exists {
 		c.Summary, c.Action, c.Before, c.Intent = "create the account "+a.Name, module.Create, nil, account(a.Name)
+		forecast.Add(&c, forecast.Home(a.newHome(s)))
 	}
 	c.Facts, c.Impact.Access = []any{a.Name}, []string{"*"}
 	c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, append(argv, a.Name)...) }

@@ -35,7 +35,7 @@ type edit struct {
 
 // plan returns the change, if the file needs one.
 func (e edit) plan(t module.Target, have textFile) ([]module.Change, error) {
-	coming, err := needMount(t, e.summary, have.unmounted)
+	coming, err := needMount(t, e.summary, e.path, have.unmounted)
 	if err != nil {
 		return nil, err
 	}

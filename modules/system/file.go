@@ -184,7 +184,7 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 func (a fileArgs) decide(ctx context.Context, t module.Target, have state, want content) (todo fileWork, coming string, err error) {
 	switch {
 	case a.State != "absent":
-		if coming, err = needMount(t, "change "+a.Path, have.unmounted); err != nil {
+		if coming, err = needMount(t, "change "+a.Path, a.Path, have.unmounted); err != nil {
 			return todo, "", err
 		}
 	case have.unmounted != "" && have.kind == "absent": // what lies on the disk beneath may be removed

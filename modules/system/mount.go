@@ -94,6 +94,9 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 	if forecast.Of(t).Changes(host + "/unmount " + a.Path) {
 		s.source, s.kind = "", ""
 	}
+	if !forecast.Of(t).Changes(host + "/mount " + a.Path) {
+		s.facts["holds"] = cmp.Or(s.facts["holds"], plannedBelow(t, a.Path))
+	}
 	if r := a.refuse(s); r != nil {
 		r.Host, r.Look = host, "findmnt"
 		if s.facts["dead"] != "" && a.Ensure != "absent" {
@@ -104,7 +107,7 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 	coming := ""
 	switch {
 	case a.Ensure != "absent":
-		coming, err = needMount(t, "mount "+a.Path, s.facts["unmounted"])
+		coming, err = needMount(t, "mount "+a.Path, a.Path, s.facts["unmounted"])
 	case s.source != "" || a.listed(s):
 		coming, err = taking{gate: "unmount " + a.Path, path: a.Path, users: (*inuse.Host).OfMount, allowed: a.AllowInUse}.check(ctx, t)
 	}
@@ -134,11 +137,13 @@ func (a mountArgs) changes(t module.Target, s mountState) ([]module.Change, erro
 	switch mounted := s.source != ""; {
 	case a.Ensure == "absent" && mounted:
 		c.ID, c.Summary, c.Risk, c.Before = host+"/unmount "+a.Path, "unmount "+a.Path, module.RiskDisruptive, s.source
+		c.Intent = forecast.MountPoints{Freed: []string{a.Path}}
 		c.Apply = func(ctx context.Context, t module.Target) error { return a.unmount(ctx, t, s.facts["dead"] != "") }
 	case a.Ensure != "absent" && !mounted && s.automatic && !edited:
 		return listed, nil // it is mounted at the next access
 	case a.Ensure != "absent" && !mounted:
 		c.ID, c.Summary, c.Action, c.Apply = host+"/mount "+a.Path, "mount "+a.Path, module.Create, a.mount
+		c.Intent = forecast.MountPoints{Mounted: []string{a.Path}}
 		c.After = map[string]any{"source": a.Source, "type": a.Type, "options": a.optionsNow()}
 	default:
 		if mounted && edited {

@@ -1,6 +1,8 @@
 package system
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -23,17 +25,25 @@ func cutNote(out, name string) (value, rest string) {
 	return value, rest
 }
 
-// needMount refuses to write below a mount point where nothing is mounted; "" is no such point. If an earlier task may
-// change that, it returns the reason for a forecast instead.
-func needMount(t module.Target, gate, point string) (coming string, err error) {
+// needMount refuses to write a file below a mount point where nothing is mounted. point is the one that the host has
+// now, if any. If an earlier task may change that, it returns the reason for a forecast instead.
+func needMount(t module.Target, gate, file, point string) (coming string, err error) {
+	earlier := forecast.Of(t)
+	point = cmp.Or(point, earlier.On(t.Host().Name).BareAbove(file))
 	if point == "" {
 		return "", nil
 	}
-	earlier := forecast.Of(t)
-	if earlier.May(forecast.Storages) || earlier.Awaits(forecast.Mounts|forecast.Opaque) || earlier.On(t.Host().Name).Some(changesMounts) {
+	mounts := func(c forecast.Change) bool {
+		if _, known := forecast.Value[forecast.MountPoints](c); known {
+			return c.MayMount(point)
+		}
+		return changesMounts(c)
+	}
+	if earlier.May(forecast.Storages) || earlier.Awaits(forecast.Mounts|forecast.Opaque) || earlier.On(t.Host().Name).Some(mounts) {
 		return "an earlier task may mount " + point, nil
 	}
-	fix := "mount it first; if nothing belongs there, remove it from /etc/fstab, the mount units and the storages"
+	fix := "mount it first; if nothing belongs there, remove it from /etc/fstab, the mount units and the storages. " +
+		"For a ZFS data set: zfs mount -l NAME, or zfs set canmount=off NAME"
 	if onPmxcfs(point) {
 		fix = "start pve-cluster.service"
 	}
@@ -41,6 +51,26 @@ func needMount(t module.Target, gate, point string) (coming string, err error) {
 		Host: t.Host().Name, Gate: gate, Saw: point + " is not mounted, so the write would go to the disk beneath it",
 		Want: "a mounted file system", Look: "findmnt " + point, Fix: fix,
 	}
+}
+
+// plannedBelow is something that earlier tasks write or mount in a directory; "" if there is nothing.
+func plannedBelow(t module.Target, dir string) string {
+	earlier := forecast.Of(t).On(t.Host().Name)
+	found := earlier.WrittenBelow(dir)
+	for _, points := range forecast.Each[forecast.MountPoints](earlier) {
+		if slices.Contains(points.Freed, dir) {
+			found = nil
+		}
+		for _, point := range slices.Concat(points.Mounted, points.Bare) {
+			if strings.HasPrefix(point+"/", dir+"/") {
+				found = append(found, point)
+			}
+		}
+	}
+	if len(found) == 0 {
+		return ""
+	}
+	return found[0] + ", which an earlier task makes"
 }
 
 // changesMounts reports whether a change may mount or unmount something, or alter what is declared to be mounted.

@@ -39,7 +39,9 @@ var parts = map[string]part{
 		pull:  "ip -n nas rule add ipproto tcp sport 2049 blackhole",
 		plug:  "ip -n nas rule del ipproto tcp sport 2049 blackhole",
 	},
-	"disk": {},
+	"disk": { // the last one of the pool tank
+		fault: func(string) lab.Fault { return lab.Fault{Kind: "zfs-pool", Target: "pve1", Value: "tank:degraded"} },
+	},
 	"cable": {
 		fault: func(nic string) lab.Fault { return lab.Fault{Kind: "bond-member", Target: "pve1", Value: nic} },
 	},
@@ -164,8 +166,21 @@ func (s *machineStory) section(name, text string) {
 		out := s.expect(code, append(words[1:], "-i", s.dir)...)
 		require.Empty(s.t, unmatched(lines[1:], out), out)
 	default:
-		s.story.section(name, text)
+		s.story.section(name, s.withWipeTokens(text))
 	}
+}
+
+// withWipeTokens replaces the word WIPE_TOKENS in a step by what its refusals offer, as a person would.
+func (s *machineStory) withWipeTokens(tasks string) string {
+	const word = "WIPE_TOKENS"
+	if !strings.Contains(tasks, word) {
+		return tasks
+	}
+	s.declare(strings.ReplaceAll(tasks, word, ""))
+	out := s.expect(6, "plan", "site", "-i", s.dir)
+	offered := regexp.MustCompile(`"/dev/\S+" = "\S+"`).FindAllString(strings.Join(strings.Fields(out), " "), -1)
+	require.NotEmpty(s.t, offered, out)
+	return strings.ReplaceAll(tasks, word, strings.Join(slices.Compact(slices.Sorted(slices.Values(offered))), ", "))
 }
 
 // awaitHealth asks several times: a kernel needs a while to miss a part.

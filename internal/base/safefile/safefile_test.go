@@ -118,3 +118,33 @@ func TestModes(t *testing.T) {
 	_, ok := ParseMode("10000")
 	require.False(t, ok)
 }
+
+func TestNothingIsWrittenBelowAnUnmountedDataSet(t *testing.T) {
+	const node = `top=$(readlink -f "$1") && cd "$top" && mkdir -p "a b/child" used && ln -s "a b" link && : >used/file || exit
+listed=$(printf '%s\t%s\t%s\t%s' $2 "$top/$3")
+has_zfs() { true; }
+data_sets() { [ "${listed#hangs}" = "$listed" ] && echo "$listed"; }
+mountpoint() { [ "$3" = "$top/a b/child" ]; }
+replace "$top/$4/new"`
+	for _, c := range []struct {
+		state, point, dir string
+		refused           bool
+	}{
+		{"no on unavailable", "a b", "a b", true},
+		{"no on -", "a b", "link", true},
+		{"no on -", "link", "link", true},
+		{"no on -", "used", "used", true},
+		{"no noauto -", "a b", "a b", true},
+		{"no noauto unavailable", "used", "used", true},
+		{"hangs on -", "a b", "used", true},
+		{"no noauto -", "used", "used", false},
+		{"no off -", "a b", "a b", false},
+		{"yes on -", "a b", "a b", false},
+		{"no on -", "a", "a b", false},
+		{"no on -", "a b", "a b/child", false},
+	} {
+		out, err := shell(t, node, "x", t.TempDir(), c.state, c.point, c.dir)
+		require.Equal(t, c.refused, err != nil, "%v: %s", c, out)
+		require.Equal(t, c.refused, strings.Contains(out, "is not mounted"), "%v: %s", c, out)
+	}
+}

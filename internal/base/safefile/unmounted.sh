@@ -3,6 +3,7 @@ unmounted() {
 	while [ "${at#/}" != "$at" ] && [ ! -L "$at" ]; do at=${at%/*}; done
 	case $1/ in *//* | */./* | */../*) at=/ ;; esac
 	[ -z "$at" ] || real=$(readlink -m -- "$1" 2>/dev/null || readlink -f -- "$1") || real=$1
+	! bare_data_set "$1" || return 0
 	set --
 	# A stock fstab and a path without links start no program.
 	[ ! -r /etc/fstab ] || while read -r from at _ || [ -n "$at" ]; do
@@ -55,4 +56,41 @@ storage_mounts() {
 	/^[a-z]+:/ { end(); split("", v); type = $1; id = $2; next }
 	{ v[$1] = $2 }
 	END { end() }' /etc/pve/storage.cfg
+}
+has_zfs() { [ -e /sys/module/zfs ]; }
+data_sets() (
+	PATH=$PATH:/usr/sbin:/sbin
+	has_zfs && command -v zfs >/dev/null || exit 0
+	set --
+	# A question to a suspended pool may never return.
+	for from in /proc/spl/kstat/zfs/*/state; do
+		[ -r "$from" ] && read -r key <"$from" && [ "$key" != SUSPENDED ] || continue
+		from=${from%/state}
+		set -- "$@" "${from##*/}"
+	done
+	[ $# -gt 0 ] || [ ! -d /proc/spl/kstat/zfs ] || exit 0
+	timeout -s KILL 30 zfs list -H -r -t filesystem -o mounted,canmount,keystatus,mountpoint "$@" 2>/dev/null </dev/null
+	[ $? -lt 124 ]
+)
+bare_data_set() {
+	has_zfs || return
+	case $real/ in /etc/ | /etc/pve/* | /run/* | /var/lib/pxrun/*) return 1 ;; esac
+	if ! from=$(data_sets); then
+		bare="$real (zfs list does not answer)"
+		case $real/ in /etc/* | /boot/* | /usr/*) return 1 ;; *) return 0 ;; esac
+	fi
+	case $from in *'no	'*) ;; *) return 1 ;; esac
+	bare=$(printf '%s\n' "$from" | while IFS='	' read -r mounted can key point; do
+		case $mounted:$can:$point in no:on:/?* | no:noauto:/?*) ;; *) continue ;; esac
+		case $real/$1/ in */"${point##*/}"/*) point=$(readlink -m -- "$point") ;; esac
+		case $real/ in "$point"/*) ;; *) continue ;; esac
+		at=$real
+		while [ ${#at} -ge ${#point} ] && ! mountpoint -q -- "$at"; do at=${at%/*}; done
+		[ ${#at} -lt ${#point} ] || continue
+		# A backup or a second system has the mount points of the original, and is not meant to be mounted.
+		[ "$can:$key" != noauto:- ] || [ -z "$(find "$point" -xdev ! -type d 2>/dev/null | head -n 1)" ] || continue
+		printf '%s\n' "$point"
+		break
+	done)
+	[ -n "$bare" ]
 }

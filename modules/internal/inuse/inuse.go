@@ -99,6 +99,12 @@ func (h *Host) OfMount(point string) []Use {
 	})
 }
 
+// OfDevice lists who names a link of udev, or that of one of its partitions.
+func (h *Host) OfDevice(link string) []Use {
+	isIt := func(step, link string) bool { return step == link || strings.HasPrefix(step, link+"-part") }
+	return h.find(func(u Use) bool { return u.target == "" || u.target == h.real(link) || h.passes(u, link, isIt) })
+}
+
 // OfDisk lists who needs a disk, or a partition or volume on it. It leaves out the mounts that the disk shows itself.
 func (h *Host) OfDisk(d *ceph.Disk) []Use {
 	names, groups := h.namesOf(d)

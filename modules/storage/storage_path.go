@@ -1,0 +1,101 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// inspectStoragePath prints a word and a path if something speaks against a storage in $1. $2 is "share" if Proxmox VE
+// mounts something there.
+var inspectStoragePath = "# inspect the path of a storage\n" + safefile.Unmounted + `if [ "$2" = share ]; then
+	! grep -qF " $1 " /proc/mounts || exit 0
+	if unmounted "${1%/*}"; then echo "bare $bare"; exit; fi
+	[ ! -d "$1" ] || find "$1/" -xdev ! -type d | sed 's/^/hides /; q'
+elif unmounted "$1"; then echo "bare $bare"
+else
+	data_sets | awk -F '\t' -v dir="$real/" '
+	$1 == "yes" && index(dir, $4 "/") == 1 && length($4) > length(at) { at = $4; late = $2 == "noauto" || $3 != "-" }
+	END { if (late) print "late " at }'
+fi`
+
+// checkPath refuses a storage that would hide files, or write beneath a mount point, now or after the next boot.
+func (w *world) checkPath(ctx context.Context, t module.Target, a storageArgs, have config.Section, diffs []storage.Difference) error {
+	options, activates := forecast.Fields{}, have.ID == ""
+	for _, d := range diffs {
+		options[d.Option] = d.Want
+		activates = activates || slices.Contains([]string{"nodes", "disable", "content", "is_mountpoint"}, d.Option)
+	}
+	then := config.Section{Type: a.Type, ID: a.ID, Values: options.Over(have.Values)}
+	dir, kind := then.Values["path"], "folder"
+	if own := storage.OwnMount(then); own != "" {
+		dir, kind = own, "share"
+	}
+	guard := strings.ToLower(then.Values["is_mountpoint"])
+	guarded := !slices.Contains([]string{"", "0", "no", "off", "false"}, guard)
+	if !activates || dir == "" || guarded || then.Values["disable"] == "1" || module.SituationOf(t).Comparing {
+		return nil
+	}
+	probe := transport.Command{Script: inspectStoragePath, Argv: []string{dir, kind}, Timeout: time.Minute}
+	for _, node := range storage.NodesOf(then, w.Nodes) {
+		if !slices.Contains(w.Actors, node) {
+			continue
+		}
+		r, err := members.Try(ctx, t, node, probe)
+		if err := cmp.Or(err, r.Err(probe)); err != nil {
+			return err
+		}
+		problem, at, _ := strings.Cut(strings.TrimSpace(string(r.Stdout)), " ")
+		earlier := forecast.Of(t).On(node)
+		if written := earlier.WrittenBelow(dir); kind == "share" && len(written) > 0 {
+			problem, at = "hides", written[0]
+		}
+		if bare := earlier.BareAbove(dir + "/"); bare != "" {
+			problem, at = "bare", bare
+		}
+		if late := earlier.LateAbove(dir + "/"); late != "" && kind == "folder" {
+			problem, at = "late", late
+		}
+		mayMount := forecast.Of(t).May(forecast.Storages) || earlier.Awaits(forecast.Mounts|forecast.Opaque) ||
+			earlier.Some(func(c forecast.Change) bool { return c.MayMount(at) })
+		switch {
+		case problem == "", problem == "late" && guard != "":
+		case problem == "bare" && mayMount:
+			w.forecast = "an earlier task may mount " + at
+		default:
+			refusal := refusePath(problem, at)
+			refusal.Host, refusal.Gate = node, gateOf(a.ID)
+			return refusal
+		}
+	}
+	return nil
+}
+
+func refusePath(problem, at string) *module.Refusal {
+	switch problem {
+	case "hides":
+		return &module.Refusal{
+			Saw: "the mount would hide " + at, Want: "an empty directory", Fix: "move the files away, or choose another path",
+		}
+	case "late":
+		return permit.With(&module.Refusal{
+			Saw:  "the data set at " + at + " is encrypted or mounted by hand, so after a boot Proxmox VE would write beneath it",
+			Want: "a storage that waits for its mount", Fix: "name the mount point in options",
+		}, permit.Map("options", "is_mountpoint", at))
+	}
+	return &module.Refusal{
+		Saw: at + " is not mounted, so Proxmox VE would write to the disk beneath it", Want: "a mounted file system",
+		Look: "findmnt " + at, Fix: "mount it first (a data set: zfs mount -l NAME), or leave this node out of nodes",
+	}
+}

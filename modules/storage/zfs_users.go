@@ -1,0 +1,174 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/inuse"
+)
+
+const volumeFolder = "/dev/zvol/"
+
+// losesDevice reports whether the device of a volume goes away. Each change of volmode makes it anew.
+func (x *transition) losesDevice(name string) bool {
+	remade := x.changes(name, "volmode") && x.before.sets[name]["volmode"] != "none"
+	return x.before.sets.isVolume(name) && (x.after.sets[name] == nil || remade)
+}
+
+func (x *transition) becomes(name, property, value string) bool {
+	return x.changes(name, property) && x.after.sets[name][property] == value
+}
+
+// withdrawn reports whether the users of a data set lose it, or can no longer write to it.
+func (x *transition) withdrawn(name string) bool {
+	return x.after.sets[name] == nil || x.leaves(name) || x.losesDevice(name) || x.becomes(name, "readonly", "on")
+}
+
+// storageUsers adds the storages that lose a guest's volume, or could not make a usable one any more.
+func (x *transition) storageUsers(ctx context.Context, names []string, users map[string]string) error {
+	text, err := x.ask(ctx, `[ -e /etc/pve/storage.cfg ] || exit 0; timeout 10 cat /etc/pve/storage.cfg`)
+	storages, _ := config.ParseSections([]byte(text + "\n")) // Proxmox VE skips the same lines
+	for _, st := range storages {
+		pool, nodes := st.Values["pool"], config.SplitList(st.Values["nodes"])
+		here := len(nodes) == 0 || slices.Contains(nodes, x.Node)
+		needs := func(name string) bool { return name == pool || (path.Dir(name) == pool && notOurs.MatchString(name)) }
+		if st.Type == zfsPool && here && slices.ContainsFunc(names, needs) {
+			users["storage "+st.ID] = "storage " + st.ID + " has its volumes in " + pool
+		}
+	}
+	return err
+}
+
+// pathUsers adds who needs the mount points and devices of some data sets.
+func (x *transition) pathUsers(ctx context.Context, names []string, users map[string]string) error {
+	sets := x.before.sets
+	host, err := inuse.Read(ctx, x.Target, x.Node, cmp.Or(sets.place(x.args.Name), volumeFolder+x.args.Name))
+	if err != nil {
+		return err
+	}
+	for _, name := range lists.Filter(names, x.withdrawn) {
+		var uses []inuse.Use
+		if sets.isVolume(name) {
+			uses = host.OfDevice(volumeFolder + name)
+		} else if point := sets.place(name); point != "" {
+			uses = host.OfMount(point)
+		}
+		for _, u := range uses {
+			if !x.keeps(name, u) {
+				users[u.Name] = u.Saw
+			}
+		}
+		for _, m := range x.before.others {
+			if m.source == name && !m.active {
+				users["mount "+m.point] = "/etc/fstab mounts " + name + " on " + m.point
+			}
+		}
+	}
+	return nil
+}
+
+// keeps reports whether a use below the mount point of a data set does not depend on that data set.
+func (x *transition) keeps(name string, u inuse.Use) bool {
+	if point, isMount := strings.CutPrefix(u.Name, "mount "); isMount {
+		return !slices.ContainsFunc(x.before.others, func(m otherMount) bool { return m.point == point })
+	}
+	return x.before.sets[name][isPlanned] != ""
+}
+
+// checkUsers refuses to take a data set away from a storage, a guest, an account or a mount.
+func (x *transition) checkUsers(ctx context.Context) error {
+	names := lists.Filter(x.before.sets.from(x.args.Name), func(name string) bool {
+		return x.withdrawn(name) || x.becomes(name, "volmode", "none")
+	})
+	if len(names) == 0 {
+		return nil
+	}
+	users := map[string]string{}
+	if err := cmp.Or(x.pathUsers(ctx, names, users), x.storageUsers(ctx, names, users)); err != nil {
+		return err
+	}
+	earlier := forecast.Of(x.Target)
+	maps.DeleteFunc(users, func(name, _ string) bool {
+		kind, id, _ := strings.Cut(name, " ")
+		changed := map[string]bool{
+			"storage": earlier.Storage(id) != "",
+			"guest":   earlier.Changes("guest/" + id),
+			"account": earlier.Changes(x.Node + "/account"),
+		}[kind]
+		if changed {
+			x.Forecast = "an earlier task may change " + name
+		}
+		return changed || slices.Contains(x.args.AllowInUse, name)
+	})
+	if len(users) == 0 {
+		return nil
+	}
+	saw := strings.Join(slices.Sorted(maps.Values(users)), "; ")
+	r := x.Refuse(saw, "a data set that nothing uses", "end these uses with earlier tasks")
+	return permit.With(r, permit.List("allow_in_use", slices.Concat(x.args.AllowInUse, slices.Sorted(maps.Keys(users)))...))
+}
+
+// busyFunctions defines `holders PATH`, which prints who keeps a mount point or a device open, and `elsewhere NAME
+// POINT`, which prints the mounts of a data set that an unmount of POINT leaves.
+//
+//go:embed zfs_busy.sh
+var busyFunctions string
+
+// mountInTheWay is a mount below a data set that ZFS does not unmount with it; "" if there is none.
+func (x *transition) mountInTheWay(name string) string {
+	point := x.before.sets[name][mountedAt]
+	for _, other := range x.before.sets.names() {
+		if at := x.before.sets[other][mountedAt]; at != "" && under(at, point) && !slices.Contains(x.unmounted, other) {
+			return at
+		}
+	}
+	return lists.First(x.before.others, func(m otherMount) bool { return m.active && under(m.point, point) }).point
+}
+
+// checkBusy refuses what the kernel would. No permission helps against that.
+func (x *transition) checkBusy(ctx context.Context) error {
+	const want = "a data set that is not busy"
+	var calls []string // each is a function and two arguments
+	for _, name := range x.before.sets.from(x.args.Name) {
+		at := x.now.sets[name][mountedAt]
+		if slices.Contains(x.unmounted, name) {
+			if inner := x.mountInTheWay(name); inner != "" {
+				saw := fmt.Sprintf("%s is busy: %s is mounted in it", name, inner)
+				return x.unlessEarlier(0, x.Refuse(saw, want, "unmount that first"))
+			}
+			calls = append(calls, "holders", at, "")
+		}
+		switch {
+		case x.losesDevice(name):
+			calls = append(calls, "holders", volumeFolder+name, "")
+		case x.after.sets[name] == nil:
+			calls = append(calls, "elsewhere", name, at)
+		case x.becomes(name, "readonly", "on"):
+			calls = append(calls, "holders", at, "writers")
+		}
+	}
+	if len(calls) == 0 {
+		return nil
+	}
+	const each = `while [ $# -gt 0 ]; do [ -z "$2" ] || "$1" "$2" "$3"; shift 3; done`
+	out, err := x.ask(ctx, "# find who keeps data sets busy\n"+busyFunctions+each, calls...)
+	if err != nil || out == "" {
+		return err
+	}
+	r := x.Refuse("it is busy: "+strings.ReplaceAll(out, "\n", "; "), want, "end these uses first")
+	if forecast.Of(x.Target).May(forecast.Guests|forecast.Moves) || len(x.before.others) < len(x.now.others) {
+		x.Forecast = "an earlier task may end what keeps it busy"
+		return nil
+	}
+	return x.unlessEarlier(forecast.Services|forecast.Drains|forecast.Reboots, r)
+}
