@@ -227,7 +227,8 @@ func (x *transition) checkParent(context.Context) error {
 	case sets.isVolume(nearest):
 		return x.Refuse(nearest+" is a volume, which cannot have children", "a file system as its parent", "correct name")
 	case encrypted && !ownKey && !sets.encrypted(nearest):
-		return x.Refuse("it has no key, and inherits none", "a key for its encryption", "set keyformat and keylocation")
+		r := x.Refuse("it has no key, and inherits none", "a key for its encryption", "set keyformat and keylocation")
+		return x.unlessEarlier(0, r)
 	case ownKey && !encrypted:
 		return x.Refuse("it has a key, and no encryption", "both or neither", `set encryption = "on"`)
 	case !ownKey && cmp.Or(x.fields["keylocation"], "none") != "none":

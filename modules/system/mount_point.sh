@@ -16,7 +16,9 @@ echo "real $(readlink -m -- "$1")"
 note "${1%/*}"
 if [ -z "$kind" ]; then
 	real=$1
-	if bare_data_set "$1"; then echo "unmounted $bare"; fi
+	if bare_data_set "$1" && [ "$(zfs get -H -o value mountpoint "$2" 2>/dev/null)" != "$1" ]; then
+		echo "unmounted $bare"
+	fi
 	if [ -d "$1" ]; then echo "holds $(ls -A "$1" | head -n 1)"; elif [ -e "$1" ]; then echo "holds $1"; fi
 elif [ "$3" = absent ]; then
 	echo "users $(timeout -k 1 5 fuser -m "$1" 2>/dev/null)"

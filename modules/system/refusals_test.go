@@ -67,7 +67,7 @@ func TestWhereNothingIsMounted(t *testing.T) {
 
 func TestNothingIsWrittenBeneathAMissingMount(t *testing.T) {
 	for point, want := range map[string]string{"": "", "/srv": "/srv is not mounted", "/etc/pve": "start pve-cluster"} {
-		_, err := needMount(testkit.NewTarget(t, "pve1", nil), "write", point)
+		_, err := needMount(testkit.NewTarget(t, "pve1", nil), "write", point+"/file", point)
 		testkit.Refused(t, err, want)
 	}
 }

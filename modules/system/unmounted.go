@@ -43,7 +43,7 @@ func needMount(t module.Target, gate, file, point string) (coming string, err er
 		return "an earlier task may mount " + point, nil
 	}
 	fix := "mount it first; if nothing belongs there, remove it from /etc/fstab, the mount units and the storages. " +
-		"For a ZFS data set: zfs mount -l NAME, or zfs set canmount=off NAME"
+		"For a ZFS data set: zfs mount -l NAME, or zfs set canmount=off NAME. For a pool: zpool import NAME"
 	if onPmxcfs(point) {
 		fix = "start pve-cluster.service"
 	}

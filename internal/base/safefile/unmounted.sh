@@ -72,9 +72,19 @@ data_sets() (
 	timeout -s KILL 30 zfs list -H -r -t filesystem -o mounted,canmount,keystatus,mountpoint "$@" 2>/dev/null </dev/null
 	[ $? -lt 124 ]
 )
+no_files() { [ -z "$(find "$1" -xdev ! -type d 2>/dev/null | head -n 1)" ]; }
+# Of a pool that is not imported only the name is known, which is its usual mount point.
+bare_pool() {
+	bare=${real#/}
+	bare=/${bare%%/*}
+	[ -b "/dev/disk/by-label$bare" ] && [ ! -d "/proc/spl/kstat/zfs$bare" ] || return
+	case $(lsblk -dnro KNAME,FSTYPE "/dev/disk/by-label$bare") in zd*) return 1 ;; *zfs_member) ;; *) return 1 ;; esac
+	! grep -q " ${bare}[ /]" /proc/mounts && no_files "$bare"
+}
 bare_data_set() {
 	has_zfs || return
 	case $real/ in /etc/ | /etc/pve/* | /run/* | /var/lib/pxrun/*) return 1 ;; esac
+	! bare_pool || return 0
 	if ! from=$(data_sets); then
 		bare="$real (zfs list does not answer)"
 		case $real/ in /etc/* | /boot/* | /usr/*) return 1 ;; *) return 0 ;; esac
@@ -88,7 +98,7 @@ bare_data_set() {
 		while [ ${#at} -ge ${#point} ] && ! mountpoint -q -- "$at"; do at=${at%/*}; done
 		[ ${#at} -lt ${#point} ] || continue
 		# A backup or a second system has the mount points of the original, and is not meant to be mounted.
-		[ "$can:$key" != noauto:- ] || [ -z "$(find "$point" -xdev ! -type d 2>/dev/null | head -n 1)" ] || continue
+		[ "$can:$key" != noauto:- ] || no_files "$point" || continue
 		printf '%s\n' "$point"
 		break
 	done)
