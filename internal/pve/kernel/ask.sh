@@ -2,6 +2,7 @@
 show() { echo "file @$1"; sed 's/^/|/'; echo; }
 # grub-fstest reads an EFI system partition without mounting it, and so without writing to it.
 on_esp() { grub-fstest "/dev/disk/by-uuid/$u" "$@" 2>/dev/null; echo; }
+variable() { cat "/sys/firmware/efi/efivars/LoaderEntry$1"-* 2>/dev/null | tr -cd 'A-Za-z0-9.*@_+-'; }
 if [ ! -s /etc/kernel/proxmox-boot-uuids ]; then
 	cat /boot/grub/grub.cfg /boot/grub/grubenv 2>/dev/null | show "loader /boot/grub/grub.cfg"
 fi
@@ -12,7 +13,9 @@ for u in $(cat /etc/kernel/proxmox-boot-uuids 2>/dev/null); do
 		on_esp cat /grub/grubenv
 	else
 		on_esp cat /loader/loader.conf
-		echo "firmware $(cat /sys/firmware/efi/efivars/LoaderEntryDefault-* 2>/dev/null | tr -cd 'A-Za-z0-9.*@_+-')"
+		echo "firmware $(variable Default)"
+		echo "oneshot $(variable OneShot)"
+		echo "saved $(variable LastBooted)"
 		for e in $(on_esp ls /loader/entries/); do echo "entry $e"; on_esp cat "/loader/entries/$e"; done
 	fi | show "loader the EFI system partition $u"
 done

@@ -63,6 +63,14 @@ func TestPlanAsksWhatTheNextBootWillDo(t *testing.T) {
 		"the firmware chooses": {
 			bySystemd + "pin 6.9-pve", files{menu: systemdMenu("proxmox-6.9-pve.conf", "proxmox-6.10-pve.conf", "")}, old, "", "in the firmware",
 		},
+		"the firmware chooses once": {
+			bySystemd + "pin 6.9-pve", files{menu: systemdMenu("proxmox-6.9-pve.conf", "\noneshot proxmox-6.10-pve.conf", "")},
+			old, "", "takes once",
+		},
+		"the firmware repeats the pinned kernel": {
+			bySystemd + "pin 6.9-pve", files{menu: systemdMenu("proxmox-6.9-pve.conf", "@saved\nsaved proxmox-6.9-pve.conf", "")},
+			old, "", "",
+		},
 		"systemd-boot has it":     {bySystemd, files{cmdlineFile: "root=a", menu: systemdMenu("proxmox-*", "", "")}, one(Argument, "a", ""), "", ""},
 		"systemd-boot is stale":   {bySystemd, files{cmdlineFile: "root=a", menu: systemdMenu("proxmox-*", "", "a")}, one(Argument, "a", ""), refresh, ""},
 		"a package's blacklist":   {byGrub + loaded, files{"/etc/modules": "softdog", asked: "blacklist softdog", vendor: "blacklist softdog"}, load, "", "z.conf"},
@@ -124,4 +132,9 @@ func TestNoESPToWriteToIsRefused(t *testing.T) {
 	_, refusal := stateOf(t, bySystemd+"lost 1234-ABCD", nil).Plan(one(Pin, "", "6.9-pve"))
 	require.NotNil(t, refusal)
 	require.Contains(t, refusal.Saw, "1234-ABCD")
+}
+
+func TestTheMenuIsOnTheDiskBeforeTheNoteSaysSo(t *testing.T) {
+	p := Plan{Edits: []Edit{{Path: noteFile}}, Updates: []string{"update-grub"}}
+	require.Contains(t, p.Script(), "update-grub\nsync -f /boot /etc\nput "+noteFile)
 }

@@ -110,7 +110,7 @@ func grubEntries(text string) (entries []entry) {
 	return entries
 }
 
-// systemdStart reads loader.conf, the default entry that the firmware keeps, and the entries.
+// systemdStart reads loader.conf, the choices that the firmware keeps, and the entries.
 func systemdStart(text string) start {
 	st, chosen, entries := start{values: Values{}}, "*", []entry{{}}
 	for line := range strings.Lines(text) {
@@ -120,6 +120,10 @@ func systemdStart(text string) start {
 			chosen = value
 		case key == "firmware" && value != "":
 			chosen, st.chooser = value, "the default entry that systemd-boot keeps in the firmware"
+		case key == "oneshot" && value != "":
+			chosen, st.chooser = value, "the entry that systemd-boot takes once (bootctl set-oneshot)"
+		case key == "saved" && chosen == "@saved":
+			chosen = value
 		case key == "entry":
 			entries = append(entries, entry{names: [][]string{{value}}})
 		case key == "linux":

@@ -212,6 +212,9 @@ put() { mounted "${1%/*}"; mkdir -p "${1%/*}"; rewrite "$1" printf %s "$2"; }
 (umask 077; mkdir -p /var/lib/pxrun)
 umask 022`)
 
+// flush is for a power cut: update-grub leaves the menu in memory or in the journal, which GRUB does not read.
+const flush = "sync -f /boot /etc"
+
 // Script carries the plan out. The note loses its steps only after they have succeeded.
 func (p Plan) Script() string {
 	lines := []string{scriptHead}
@@ -223,5 +226,5 @@ func (p Plan) Script() string {
 	}
 	done := note{boots: parseNote(p.Edits[0].New).boots}
 	finish := shellescape.QuoteCommand([]string{"put", noteFile, done.String()})
-	return strings.Join(slices.Concat(lines, p.commands, p.Updates, []string{finish}, p.loads), "\n") + "\n"
+	return strings.Join(slices.Concat(lines, p.commands, p.Updates, []string{flush, finish}, p.loads), "\n") + "\n"
 }
