@@ -36,4 +36,6 @@
 //	# import: RE          the import has it
 //	# api: PATH RE        pvesh get PATH has it in its JSON, after the step and after a foreign.sh was corrected
 //	# api-lacks: PATH RE  it does not
+//
+// The scripts in testdata/machine run on the lab and on a real kernel. docs/internals/machine.md has their further sections.
 package kinds

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"time"
@@ -51,6 +52,9 @@ func missing(ctx context.Context) error {
 	var problems []error
 	if os.Geteuid() != 0 {
 		problems = append(problems, errors.New("these tests make namespaces and mounts: run them as root"))
+	}
+	if runtime.GOARCH != "amd64" {
+		problems = append(problems, errors.New("the image can be built only on amd64"))
 	}
 	if _, err := os.Stat("/dev/net/tun"); err != nil {
 		problems = append(problems, fmt.Errorf("the machine's network needs the kernel module tun: %w", err))
