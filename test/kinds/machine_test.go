@@ -189,7 +189,8 @@ func (s *machineStory) awaitHealth(patterns []string) {
 	for range 8 {
 		_, out = s.run("status", "--timeout", "3m", "-i", s.dir)
 		// A node that was not read lacks every finding.
-		if strings.Contains(out, "standalone") && len(unmatched(patterns, out)) == 0 {
+		read := strings.Contains(out, "standalone") || strings.Contains(out, " fresh ")
+		if read && len(unmatched(patterns, out)) == 0 {
 			return
 		}
 		<-time.After(5 * time.Second)
