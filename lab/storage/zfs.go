@@ -162,7 +162,8 @@ func (n *Node) listPools(p *machine.Proc, o poolFlags, pools []string) int {
 		}
 		values := map[string]string{
 			"name": name, "size": amount(poolSize), "alloc": amount(used), "free": amount(poolSize - used), "ckpoint": "-", "expandsz": "-", "frag": "0" + percent,
-			"cap": strconv.FormatInt(used*100/poolSize, 10) + percent, "dedup": "1.00" + times, "health": health, "altroot": "-", "readonly": "off",
+			"cap": strconv.FormatInt(used*100/poolSize, 10) + percent, "dedup": "1.00" + times, "health": health,
+			"altroot": "-", "readonly": "off",
 		}
 		var row []string
 		for _, c := range o.columns {

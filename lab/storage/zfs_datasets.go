@@ -204,7 +204,8 @@ func (c *zfsCall) chosen(words []string) ([]string, error) {
 }
 
 // zfsStatistics are the properties that cannot be set.
-var zfsStatistics = strings.Fields("type mounted used available referenced usedbyrefreservation origin encryptionroot keystatus")
+var zfsStatistics = strings.Fields(
+	"type mounted used available referenced usedbyrefreservation origin encryptionroot keystatus")
 
 func (c *zfsCall) property(dataset, name string) (value, source string) {
 	local, root := c.all[dataset], c.all.encryptionRoot(dataset)
@@ -362,7 +363,9 @@ func (c *zfsCall) add(name string, local map[string]string) error {
 		return errors.New("out of space")
 	}
 	if c.all.value(name, "canmount") == "on" && c.options['u'] == nil {
-		c.mountOrComplain(name)
+		if err := c.mount(name); err != nil {
+			return fmt.Errorf("%w\nfilesystem successfully created, but not mounted", err)
+		}
 	}
 	return nil
 }

@@ -71,7 +71,8 @@ func (c *zfsCall) checkSizes(name string, had map[string]string) error {
 	switch block := c.all.number(name, "volblocksize"); {
 	case changed("volsize") && c.all.number(name, "volsize")%max(block, 1) != 0:
 		return fmt.Errorf("'volsize' must be a multiple of volume block size (%dK)", block>>10)
-	case changed("quota") && quota < max(c.used(name), c.all.number(name, "reservation")), changed("refquota") && overRefquota:
+	case changed("quota") && quota < max(c.used(name), c.all.number(name, "reservation")),
+		changed("refquota") && overRefquota:
 		return errors.New("size is less than current used or reserved space")
 	case (changed("reservation") || changed("refreservation")) && (c.available(name) < 0 || overRefquota):
 		return errors.New("size is greater than available space")

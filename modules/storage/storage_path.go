@@ -31,7 +31,9 @@ else
 fi`
 
 // checkPath refuses a storage that would hide files, or write beneath a mount point, now or after the next boot.
-func (w *world) checkPath(ctx context.Context, t module.Target, a storageArgs, have config.Section, diffs []storage.Difference) error {
+func (w *world) checkPath(
+	ctx context.Context, t module.Target, a storageArgs, have config.Section, diffs []storage.Difference,
+) error {
 	options, activates := forecast.Fields{}, have.ID == ""
 	for _, d := range diffs {
 		options[d.Option] = d.Want
@@ -90,7 +92,7 @@ func refusePath(problem, at string) *module.Refusal {
 		}
 	case "late":
 		return permit.With(&module.Refusal{
-			Saw:  "the data set at " + at + " is encrypted or mounted by hand, so after a boot Proxmox VE would write beneath it",
+			Saw:  at + " is encrypted or mounted by hand, so after a boot Proxmox VE would write beneath it",
 			Want: "a storage that waits for its mount", Fix: "name the mount point in options",
 		}, permit.Map("options", "is_mountpoint", at))
 	}

@@ -196,7 +196,9 @@ func inWriteOrder(fields map[string]string) []string {
 		}
 		return slices.Index(last, property)
 	}
-	return slices.SortedFunc(maps.Keys(fields), func(a, b string) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a, b)) })
+	return slices.SortedFunc(maps.Keys(fields), func(a, b string) int {
+		return cmp.Or(rank(a)-rank(b), cmp.Compare(a, b))
+	})
 }
 
 func updateCommands(name string, fields map[string]string) (commands [][]string) {
@@ -228,7 +230,8 @@ func writeDataset(ctx context.Context, s *reconcile.Session, step reconcile.Step
 		commands = updateCommands(name, fieldsOf(step))
 	}
 	for _, args := range commands {
-		if _, err := s.Run(ctx, transport.Command{Argv: append([]string{"zfs"}, args...), Mutates: true, Timeout: zfsWriteTimeout}); err != nil {
+		c := transport.Command{Argv: append([]string{"zfs"}, args...), Mutates: true, Timeout: zfsWriteTimeout}
+		if _, err := s.Run(ctx, c); err != nil {
 			return err
 		}
 	}
@@ -298,5 +301,6 @@ func notePool(pool string, have object.Values) []object.Declared {
 	if len(own) == 0 {
 		return nil
 	}
-	return []object.Declared{{Notes: []string{"not imported: the ZFS pool " + pool + " with its " + strings.Join(own, ", ")}}}
+	note := "not imported: the ZFS pool " + pool + " with its " + strings.Join(own, ", ")
+	return []object.Declared{{Notes: []string{note}}}
 }

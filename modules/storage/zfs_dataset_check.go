@@ -130,7 +130,8 @@ func (x *transition) checkPool(ctx context.Context) error {
 	if err != nil || readOnly != "on" {
 		return err
 	}
-	return x.unlessEarlier(0, x.Refuse("the pool is imported read-only", "a writable pool", "export it, and import it again"))
+	r := x.Refuse("the pool is imported read-only", "a writable pool", "export it, and import it again")
+	return x.unlessEarlier(0, r)
 }
 
 // dryRun returns the output of zfs, or its reason for a refusal.
@@ -164,7 +165,8 @@ func (x *transition) checkFixed(step reconcile.Step) error {
 			return x.Refuse("it has no key of its own", "keylocation only where the encryption begins", "remove keylocation")
 		case property != "volsize":
 		case zfsBytes(want) < zfsBytes(have):
-			return x.Refuse("the volume has "+have+" bytes, and would lose its end", "a volume that does not shrink", "correct volsize")
+			return x.Refuse("the volume has "+have+" bytes, and would lose its end",
+				"a volume that does not shrink", "correct volsize")
 		case x.before.sets[name]["readonly"] == "on" && x.after.sets[name]["readonly"] == "on":
 			return x.Refuse("the volume is read-only, so its volsize cannot change", "a writable volume", "set readonly = false")
 		case want != step.Want.Values[property]:
@@ -279,7 +281,9 @@ func (x *transition) checkKey(ctx context.Context) error {
 }
 
 // reviewDataset lets a change say what it mounts, and which parents come with it.
-func reviewDataset(ctx context.Context, s *reconcile.Session, a datasetArgs, changes []module.Change) ([]module.Change, error) {
+func reviewDataset(
+	ctx context.Context, s *reconcile.Session, a datasetArgs, changes []module.Change,
+) ([]module.Change, error) {
 	for i := range changes {
 		c := &changes[i]
 		fields, _ := forecast.Carried[forecast.Fields](*c)

@@ -323,6 +323,11 @@ func TestNoDatasetHidesFiles(t *testing.T) {
 			Given:   on("declared /dev/sdx /srv"),
 			Refused: `/srv is not mounted`,
 		},
+		"in a read-only parent": {
+			Args:    dataset("tank/a/b", ""),
+			Given:   on("tank/a readonly=on", holding("/tank/a/b", nothingThere)),
+			Refused: `tank/a is read-only`,
+		},
 		"below an unmounted parent": {
 			Args: dataset("tank/a/b", ""), Given: on("tank/a mounted=no"), Refused: `tank/a is not mounted`,
 		},

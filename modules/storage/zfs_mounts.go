@@ -154,7 +154,7 @@ func (l layout) covered(name string) bool {
 	return slices.ContainsFunc(l.others, func(m otherMount) bool { return m.active && m.point == at })
 }
 
-// beneath is what a new mount would cover. The directory may lie on a data set that is elsewhere now, or is yet to come.
+// beneath is what a new mount would cover. The directory may lie on a data set that is elsewhere now, or is planned.
 func (x *transition) beneath(ctx context.Context, point string) (content, error) {
 	holder, dir := x.after.holder(path.Dir(point)), point
 	if holder != "" {
@@ -238,7 +238,9 @@ func (x *transition) checkArrival(ctx context.Context, name, point string) error
 	if err != nil {
 		return err
 	}
-	written := lists.Filter(x.earlier.WrittenBelow(point), func(file string) bool { return !x.leaves(x.before.holder(file)) })
+	written := lists.Filter(x.earlier.WrittenBelow(point), func(file string) bool {
+		return !x.leaves(x.before.holder(file))
+	})
 	who := "the data set " + name
 	if own {
 		who, permission = "the data set", permit.Map("properties", "overlay", "on")
@@ -258,11 +260,8 @@ func (x *transition) checkArrival(ctx context.Context, name, point string) error
 		return x.Refuse(point+" is not empty, and "+name+" has overlay=off, so ZFS would not mount it", want,
 			"empty the directory, or choose another mountpoint")
 	case found == nothingThere && sets[holder]["readonly"] == "on":
-		saw := fmt.Sprintf("%s is read-only, so ZFS cannot create %s, and %s is not mounted", holder, point, name)
-		if !own || x.before.sets[name] != nil {
-			return x.Refuse(saw, want, "choose another mountpoint, or switch readonly off for this change")
-		}
-		x.Target.Warn(x.Node, saw) // as is usual in a tree of received copies
+		return x.Refuse(fmt.Sprintf("%s is read-only, so ZFS cannot create %s for %s", holder, point, name), want,
+			`choose another mountpoint, set canmount = "noauto", or make the parent read-only afterwards`)
 	}
 	return nil
 }

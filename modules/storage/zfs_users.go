@@ -115,7 +115,8 @@ func (x *transition) checkUsers(ctx context.Context) error {
 	}
 	saw := strings.Join(slices.Sorted(maps.Values(users)), "; ")
 	r := x.Refuse(saw, "a data set that nothing uses", "end these uses with earlier tasks")
-	return permit.With(r, permit.List("allow_in_use", slices.Concat(x.args.AllowInUse, slices.Sorted(maps.Keys(users)))...))
+	allowed := slices.Concat(x.args.AllowInUse, slices.Sorted(maps.Keys(users)))
+	return permit.With(r, permit.List("allow_in_use", allowed...))
 }
 
 // busyFunctions defines `holders PATH`, which prints who keeps a mount point or a device open, and `elsewhere NAME

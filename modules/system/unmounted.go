@@ -39,7 +39,8 @@ func needMount(t module.Target, gate, file, point string) (coming string, err er
 		}
 		return changesMounts(c)
 	}
-	if earlier.May(forecast.Storages) || earlier.Awaits(forecast.Mounts|forecast.Opaque) || earlier.On(t.Host().Name).Some(mounts) {
+	unforeseen := earlier.May(forecast.Storages) || earlier.Awaits(forecast.Mounts|forecast.Opaque)
+	if unforeseen || earlier.On(t.Host().Name).Some(mounts) {
 		return "an earlier task may mount " + point, nil
 	}
 	fix := "mount it first; if nothing belongs there, remove it from /etc/fstab, the mount units and the storages. " +

@@ -86,7 +86,8 @@ func otherLines(ctx context.Context, n existing.Node, first bool) (notes []strin
 			}
 		}
 		if numbers != nil {
-			notes = append(notes, fmt.Sprintf("not imported from %s on %s: line %s%s", f.path, n.Name, some(numbers), taskFor[f.path]))
+			note := fmt.Sprintf("not imported from %s on %s: line %s", f.path, n.Name, some(numbers))
+			notes = append(notes, note+taskFor[f.path])
 		}
 	}
 	for file := range strings.Lines(string(answers.Text(fileList))) {
