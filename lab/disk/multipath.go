@@ -101,12 +101,17 @@ func (d *Disks) reconfigure() {
 	}
 }
 
+// hasDriver reports whether dm_multipath is loaded. The lab keeps it only while the unit runs that loads it.
+func (d *Disks) hasDriver() bool { return d.m.UnitActive("multipathd") }
+
 func (d *Disks) multipath(_ context.Context, p *machine.Proc) int {
 	switch args := p.Args(); {
 	case slices.Equal(args, []string{"-t"}):
 		return d.configured().print(p)
 	case len(args) != 2 || args[0] != "-a":
 		return p.Fail(1, "only -t and -a are simulated")
+	case !d.hasDriver():
+		return p.Fail(1, "DM multipath kernel driver not loaded")
 	case d.configured().excludes(args[1]):
 		return 1
 	}

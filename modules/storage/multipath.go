@@ -145,10 +145,12 @@ func writeMultipath(host, have, want string) module.Change {
 	return c
 }
 
-// activateScript takes the WWIDs. By default multipathd maps only those that multipath -a has recorded.
+// activateScript takes the WWIDs. By default multipathd maps only those that multipath -a has recorded. That needs
+// the kernel's driver, which the unit loads.
 var activateScript = "# map the LUNs\n" + shares.PastDead + `
+past_dead_shares systemctl enable --now multipathd.service || exit
 for wwid in "$@"; do multipath -a "$wwid" >&2 || { echo "multipath -a $wwid failed" >&2; exit 1; }; done
-past_dead_shares systemctl enable --now multipathd.service && multipathd reconfigure >&2`
+multipathd reconfigure >&2`
 
 func activateMultipath(ctx context.Context, t module.Target, a multipathArgs) error {
 	c := transport.Command{Script: activateScript, Argv: a.WWIDs, Timeout: actTimeout}
