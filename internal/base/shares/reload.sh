@@ -10,7 +10,7 @@ wrap_generator() (
 	umask 022
 	wrapper=/var/lib/pxrun/fstab-generator
 	link=/run/systemd/system-generators/systemd-fstab-generator
-	[ -x "/lib${link#/run}" ] && [ ! -e /sys/fs/selinux/enforce ] || exit
+	[ -x "/lib${link#/run}" ] && ! grep -qs 1 /sys/fs/selinux/enforce || exit
 	for own in "$link" "/etc${link#/run}" "/usr/local/lib${link#/run}"; do
 		[ ! -e "$own" ] || [ "$own" -ef "$wrapper" ] || exit
 	done

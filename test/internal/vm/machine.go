@@ -153,7 +153,7 @@ func (m *Machine) Copy(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	cmd := m.shell(ctx, "tar -xm --no-overwrite-dir --keep-directory-symlink -C /; sync")
+	cmd := m.shell(ctx, "tar -xm --no-overwrite-dir --keep-directory-symlink -C /; sync -f /")
 	cmd.Stdin = strings.NewReader(archive)
 	_, err = output(cmd)
 	return err
