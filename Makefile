@@ -169,7 +169,7 @@ e2e: ## tests against real sshd and Debian in network namespaces; needs root
 	$(PLAIN) $(GO) $(TEST) -count=1 -parallel 4 -timeout 1h -tags e2e ./test/e2e/...
 
 e2e-vm: ## tests against a real kernel, ZFS and boot loaders in an emulated machine; needs root; takes ONLY=REGEX
-	$(PLAIN) $(GO) -C test/kinds $(TEST) -count=1 -v -timeout 3h -tags e2e -run '^TestOnARealKernel$$/$(ONLY)'
+	$(PLAIN) $(GO) -C test/kinds $(TEST) -count=1 -v -timeout 3h -tags e2e -run '^TestOnARealKernel$$/$(ONLY)' -args $(ARGS)
 
 accept: ## run the acceptance scripts on the lab, or with NODE=root@ADDRESS on a disposable cluster; takes ONLY=REGEX
 	$(PLAIN) $(GO) -C test/kinds $(TEST) -count=1 -v -parallel 8 -timeout 12h -run '^TestKinds$$/$(ONLY)' -args -node='$(NODE)'
