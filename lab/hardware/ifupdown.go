@@ -315,6 +315,13 @@ func (s *Startup) bridge(_ context.Context, p *machine.Proc) int {
 		s.printLearned(p)
 		return 0
 	}
+	for _, one := range s.wiring().config {
+		for _, tag := range s.wiring().ownTags(one) {
+			if strings.Join(p.Args(), " ") == fmt.Sprintf("vlan add dev %s vid %d self", one.name, tag) {
+				return 0 // the reload has added it
+			}
+		}
+	}
 	if strings.Join(p.Args(), " ") != "-j -compressvlans vlan show" {
 		return p.Fail(1, "not simulated: anything but fdb show and -j -compressvlans vlan show")
 	}
@@ -322,10 +329,13 @@ func (s *Startup) bridge(_ context.Context, p *machine.Proc) int {
 	ports, running := []object{}, s.wiring()
 	for _, port := range running.config {
 		master := running.master(port.name)
-		if master.kind != kindBridge {
+		if master.kind != kindBridge && port.kind != kindBridge {
 			continue
 		}
 		vlans := []object{{"vlan": 1, "flags": []string{"PVID", "Egress Untagged"}}}
+		for _, tag := range running.ownTags(port) {
+			vlans = append(vlans, object{"vlan": tag})
+		}
 		for tag := 2; master.aware && tag <= 4094; tag++ {
 			switch {
 			case !master.passes(tag):
@@ -338,6 +348,16 @@ func (s *Startup) bridge(_ context.Context, p *machine.Proc) int {
 		ports = append(ports, object{"ifname": port.name, "vlans": vlans})
 	}
 	return exit(p, json.NewEncoder(p.Stdout).Encode(ports))
+}
+
+// ownTags are those that a VLAN-aware bridge passes to the node.
+func (w wiring) ownTags(bridge stanza) (tags []int) {
+	for _, one := range w.config {
+		if bridge.aware && one.tag != 0 && slices.Contains(one.lower, bridge.name) {
+			tags = append(tags, one.tag)
+		}
+	}
+	return tags
 }
 
 // runsAs reports whether an interface is that of the stanza, with its addresses.

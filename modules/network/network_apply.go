@@ -31,8 +31,10 @@ func (w *rewiring) apply(ctx context.Context, t module.Target) error {
 	var joined []string
 	change := trial.Trial{
 		Name: "network", Nodes: []string{w.host}, Within: w.args.Within,
-		Snapshot: w.snapshot(), Activate: "ifreload -a\nsh snapshot announce", Restore: "sh snapshot restore",
-		Files: []trial.File{{Path: interfaces.Path, Old: []byte(w.file.String()), New: []byte(w.merged.String())}},
+		Snapshot: w.snapshot(),
+		Activate: "ifreload -a" + tagBridges(w.New) + "\nsh snapshot announce",
+		Restore:  "rc=0\nsh snapshot restore || rc=$?" + tagBridges(w.Old),
+		Files:    []trial.File{{Path: interfaces.Path, Old: []byte(w.file.String()), New: []byte(w.merged.String())}},
 		Prove: func(ctx context.Context, fresh map[string]transport.Conn) error {
 			conn := fresh[w.host]
 			// Large packets come first: where they are dropped, corosync and Ceph may hang, and would hide the cause.
@@ -57,8 +59,9 @@ func (w *rewiring) apply(ctx context.Context, t module.Target) error {
 	}
 	if w.restartsPmxcfs() {
 		change.Activate += "\nsystemctl restart pve-cluster"
-		change.Restore = "rc=0\nsh snapshot restore || rc=$?\nsystemctl restart pve-cluster\nexit $rc"
+		change.Restore += "\nsystemctl restart pve-cluster"
 	}
+	change.Restore += "\nexit $rc"
 	if w.moves {
 		change.Address = map[string]string{w.host: t.Host().Address}
 	}
@@ -73,6 +76,14 @@ func (w *rewiring) apply(ctx context.Context, t module.Target) error {
 		t.Warn(w.host, text)
 	}
 	return nil
+}
+
+// tagBridges are the lines that complete a reload. The proof names what they have not achieved.
+func tagBridges(c interfaces.Config) (lines string) {
+	for _, command := range c.TagBridges() {
+		lines += "\n" + command + " || true"
+	}
+	return lines
 }
 
 //go:embed kernel.sh

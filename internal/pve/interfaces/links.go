@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -25,7 +26,7 @@ type Link struct {
 		Data Details `json:"info_data"`
 	} `json:"linkinfo"`
 	Addrs []Address `json:"addr_info"`
-	// VLANs are those that it carries as the port of a bridge.
+	// VLANs are those that it carries as the port of a bridge, or that a bridge passes to the node.
 	VLANs []VLANRange `json:"vlans"`
 }
 
@@ -139,10 +140,35 @@ func (i Interface) differences(c Config, links Links) (texts []string) {
 		texts = append(texts, fmt.Sprintf("is the VLAN %d on %s instead of %d on %s (remove it first, or use a new name)",
 			int(tag), l.Parent, i.Tag, i.Parent))
 	}
+	if i.cutOffByBridge(l, links) {
+		texts = append(texts, fmt.Sprintf("gets no traffic from %s (run `%s`)", i.Parent, i.tagBridge()))
+	}
 	if on := l.Info.Data.Filtering; on != nil && *on == 0 && i.Options["bridge-vlan-aware"] == "yes" {
 		texts = append(texts, "is not VLAN-aware")
 	}
 	return append(texts, i.bondDifferences(l, links)...)
+}
+
+// cutOffByBridge reports whether a VLAN runs on a VLAN-aware bridge that does not pass its tag to the node.
+func (i Interface) cutOffByBridge(l Link, links Links) bool {
+	bridge, _ := links.Get(i.Parent)
+	runs := l.Info.Data.ID == float64(i.Tag) && l.Parent == bridge.Name
+	return runs && bridge.filters() && rangeOf(bridge.VLANs, i.Tag) < 0
+}
+
+func (i Interface) tagBridge() string {
+	return fmt.Sprintf("bridge vlan add dev %s vid %d self", shellescape.Quote(i.Parent), i.Tag)
+}
+
+// TagBridges are the commands with which VLAN-aware bridges pass the node's own VLANs to it. ifupdown2 does the same,
+// but can miss a bridge that has become VLAN-aware in the same reload.
+func (c Config) TagBridges() (commands []string) {
+	for _, i := range c.up() {
+		if i.Tag != 0 && c.describe(i.Parent).Options["bridge-vlan-aware"] == "yes" {
+			commands = append(commands, i.tagBridge())
+		}
+	}
+	return commands
 }
 
 func (l Link) filters() bool { return l.Info.Data.Filtering != nil && *l.Info.Data.Filtering != 0 }

@@ -18,6 +18,7 @@ func TestDeclaredValuesAreComparedWithTheKernel(t *testing.T) {
 {"ifname":"vlan20","link":"vmbr1","linkinfo":{"info_kind":"vlan","info_data":{"protocol":"802.1Q","id":20}}},
 {"ifname":"tap100i0","master":"vmbr1"}]
 [{"ifname":"bond0","vlans":[{"vlan":%d,"flags":["PVID","Egress Untagged"]},{"vlan":10},{"vlan":20,"vlanEnd":30,"flags":[]}]},
+{"ifname":"vmbr1","vlans":[{"vlan":20}]},
 {"ifname":"tap100i0","vlans":[{"vlan":77,"flags":["PVID","Egress Untagged"]}]}]`
 		backup, lacp = "bond-mode active-backup\nbond-primary enp2s0", "bond-mode 802.3ad\nbond-xmit-hash-policy "
 		all          = "10 20-30"
@@ -56,4 +57,25 @@ func TestDeclaredValuesAreComparedWithTheKernel(t *testing.T) {
 	}
 	_, err := ParseLinks([]byte("[]"))
 	require.ErrorContains(t, err, "bridge -j vlan")
+}
+
+func TestAVLANNeedsItsTagOnTheBridgeItself(t *testing.T) {
+	const kernel = `[{"ifname":"vmbr1","linkinfo":{"info_kind":"bridge","info_data":{"vlan_filtering":%d}}},
+{"ifname":"vmbr1.20","link":"vmbr1","linkinfo":{"info_kind":"vlan","info_data":{"id":20}}}]
+[{"ifname":"vmbr1","vlans":[{"vlan":%d}]}]`
+	for _, c := range []struct {
+		aware                       string
+		filtering, tag, differences int
+		commands                    []string
+	}{
+		{"yes", 1, 20, 0, []string{"bridge vlan add dev vmbr1 vid 20 self"}},
+		{"yes", 1, 1, 1, []string{"bridge vlan add dev vmbr1 vid 20 self"}},
+		{"no", 0, 1, 0, nil},
+	} {
+		config := Read(parse(t, "auto vmbr1.20\niface vmbr1.20\niface vmbr1\nbridge-ports none\nbridge-vlan-aware "+c.aware))
+		links, err := ParseLinks(fmt.Appendf(nil, kernel, c.filtering, c.tag))
+		require.NoError(t, err)
+		require.Len(t, config.Differences(links), c.differences, "%+v", c)
+		require.Equal(t, c.commands, config.TagBridges())
+	}
 }
