@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/canned"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/disk"
@@ -198,6 +199,19 @@ func TestADiskThatTheBootNeedsIsNotWiped(t *testing.T) {
 		}
 		require.Len(t, target.Converge(m, permitted), 2)
 	})
+}
+
+func TestAFailedCreationNamesItsCauseAndOffersNoWipe(t *testing.T) {
+	const name = "/dev/disk/by-id/ata-A"
+	sdb := func(fs string) canned.Fact {
+		const row = `{"blockdevices": [{"name": "sdb", "path": "/dev/sdb", "type": "disk", "size": 9000000000, "fstype": %q}]}`
+		return canned.Read("disks", fmt.Sprintf(row, fs))
+	}
+	canned.Table{"it leaves something on the disk": {
+		Given: canned.All(canned.Says("create a pool", "cannot label 'sdb'"), canned.After("create a pool", sdb("ext4"))),
+		Fails: `^pool-new printed: cannot label 'sdb'\n[^=]*$`,
+	}}.Run(t, localDisk(), poolTask("new", "single", "A"),
+		zfsNode(), sdb(""), canned.Read("links", name+" /dev/sdb\n"), canned.Read("devices", "{}"))
 }
 
 func TestAThinPoolIsFinishedInItsEmptyGroup(t *testing.T) {

@@ -73,6 +73,8 @@ func (w *world) checkPath(
 			earlier.Some(func(c forecast.Change) bool { return c.MayMount(at) })
 		switch {
 		case problem == "", problem == "late" && guard != "":
+		case problem == "late" && have.ID != "" && have.Values["is_mountpoint"] == "": // the change makes it no worse
+			t.Warn(node, refusePath(problem, at).Saw+": give "+gateOf(a.ID)+" the option is_mountpoint")
 		case problem == "bare" && mayMount:
 			w.forecast = "an earlier task may mount " + at
 		default:
