@@ -22,7 +22,8 @@ func TestMigrationMeetsReplication(t *testing.T) {
 		hang, err := c.Lab.AddFault(lab.Fault{Kind: "hang", Target: "pve1", Phase: "replication:sync"})
 		require.NoError(t, err)
 		const live = " --online --with-local-disks"
-		c.Must("pve1", "pvesr create-local-job 100-0 pve2; sleep 65; qm migrate 100 pve2"+live+" 2>&1 | grep pve-migrate-100")
+		c.Must("pve1", "pvesr create-local-job 100-0 pve2; sleep 65")
+		c.Must("pve1", "qm migrate 100 pve2"+live+" 2>&1 | grep pve-migrate-100")
 		require.NoError(t, c.Lab.ClearFault(hang))
 		for _, step := range [][2]string{
 			{"pve1", "qm migrate 100 pve2" + live},

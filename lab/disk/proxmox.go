@@ -98,7 +98,8 @@ func (d *Disks) Wipe(name string) error {
 	})
 }
 
-// Clear takes everything off a device, in use or not. A partition leaves its table, as after ceph-volume's zap --destroy.
+// Clear takes everything off a device, in use or not. A partition leaves its table, as after
+// ceph-volume's zap --destroy.
 func (d *Disks) Clear(name string) {
 	d.mu.Lock()
 	b, on := d.find(name)

@@ -110,8 +110,8 @@ func guest(v *vfs.View, id int) (guestConfig, bool) {
 	return lists.Find(guests(v, id), func(g guestConfig) bool { return g.id == id })
 }
 
-// replicatedDrives lists the drives that are not left out of replication: unused and pending ones and those of snapshots
-// too.
+// replicatedDrives lists the drives that are not left out of replication: unused and pending ones and those of
+// snapshots too.
 func (g guestConfig) replicatedDrives() (drives []string) {
 	sections := []map[string]string{g.config.Values, g.config.Pending}
 	for _, values := range slices.AppendSeq(sections, maps.Values(g.config.Snapshots)) {

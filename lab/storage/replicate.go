@@ -149,7 +149,8 @@ func (n *Node) replicateDue(ctx context.Context) {
 func (n *Node) purgeStates(kept []status) {
 	for id, targets := range n.readStates() {
 		for target := range targets {
-			if !slices.ContainsFunc(kept, func(s status) bool { return strconv.Itoa(s.guest) == id && s.unique() == target }) {
+			its := func(s status) bool { return strconv.Itoa(s.guest) == id && s.unique() == target }
+			if !slices.ContainsFunc(kept, its) {
 				n.dropState(id, target)
 			}
 		}
@@ -323,6 +324,9 @@ func (n *Node) sync(v *vfs.View, j job, begin int64) error {
 	if err != nil {
 		return err
 	}
+	if len(disks) == 0 {
+		return fmt.Errorf("command 'pvesr prepare-local-job %s' failed: exit code 255", j.id)
+	}
 	target.dropReplicas(g.id, disks)
 	for _, d := range disks {
 		s, err := c.enabled(d.storage, j.target())
@@ -336,10 +340,12 @@ func (n *Node) sync(v *vfs.View, j job, begin int64) error {
 		}
 		snapshot := fmt.Sprintf("%s/%s@__replicate_%s_%d__", s.Values["pool"], d.name, j.id, begin)
 		sent := volume{
-			storage: d.storage, name: d.name, vmid: g.id, size: d.size, sparse: s.Values["sparse"] == "1", snapshot: snapshot,
+			storage: d.storage, name: d.name, vmid: g.id, size: d.size,
+			sparse: s.Values["sparse"] == "1", snapshot: snapshot,
 		}
 		if !n.send(sent, target) {
-			return fmt.Errorf("No common base snapshot on volume(s) %s:%s", d.storage, d.name) //nolint:staticcheck // Proxmox's words
+			//nolint:staticcheck,revive // Proxmox's words
+			return fmt.Errorf("No common base snapshot on volume(s) %s:%s", d.storage, d.name)
 		}
 	}
 	return nil

@@ -178,7 +178,8 @@ func (m making) make(ctx context.Context, t module.Target) error {
 		script, argv = prepareScript+script, append([]string{m.node, m.partUUID}, argv...)
 	}
 	failed := work(ctx, t, m.host, module.Job{
-		Name: "ceph-osd-" + path.Base(m.Device), Timeout: osdTimeout, Command: transport.Command{Script: script, Argv: argv, Mutates: true},
+		Name: "ceph-osd-" + path.Base(m.Device), Timeout: osdTimeout,
+		Command: transport.Command{Script: script, Argv: argv, Mutates: true},
 	})
 	if failed == nil {
 		return m.await(ctx, t)

@@ -116,7 +116,9 @@ func TestDisks(t *testing.T) {
 }
 
 func TestDisksAreNamedTheLastingWay(t *testing.T) {
-	for _, device := range []string{"/dev/md0", "/dev/disk/by-path/pci-1", "sdb", "/dev/disk/by-id/", "/dev/disk/by-id/../sdb"} {
+	for _, device := range []string{
+		"/dev/md0", "/dev/disk/by-path/pci-1", "sdb", "/dev/disk/by-id/", "/dev/disk/by-id/../sdb",
+	} {
 		_, problems := testkit.TryArgs(t, cephOSD(), one(device))
 		require.Contains(t, strings.Join(problems, "\n"), "is not a path in /dev/disk/by-id/", device)
 	}

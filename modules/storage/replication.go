@@ -140,10 +140,12 @@ func (w *world) decide(a replicationArgs) (decision, *module.Refusal) {
 	matching := slices.IndexFunc(jobs, func(j storage.Job) bool { return j.Removing == "" && len(a.compare(j)) == 0 })
 	switch {
 	case d.source == d.target && added:
-		return refuse(fmt.Sprintf("an earlier task creates guest %d on %s itself", a.Guest, a.Target), "a target that the guest is not on", "",
+		return refuse(fmt.Sprintf("an earlier task creates guest %d on %s itself", a.Guest, a.Target),
+			"a target that the guest is not on", "",
 			"give the guest's task another node, or name another target")
 	case d.source == d.target && len(jobs) == 0:
-		return refuse(fmt.Sprintf("guest %d lives on %s itself", a.Guest, a.Target), "a target that the guest is not on", "cat /etc/pve/.vmlist",
+		return refuse(fmt.Sprintf("guest %d lives on %s itself", a.Guest, a.Target),
+			"a target that the guest is not on", "cat /etc/pve/.vmlist",
 			"name the node that the copy is to be on, or migrate the guest away first")
 	case len(jobs) > 1 && matching < 0:
 		return decision{}, a.ambiguous(jobs)
@@ -245,9 +247,11 @@ func (w *world) gates(a replicationArgs, d decision) *module.Refusal {
 	ids, why := storage.Replicatable(a.Guest, slices.Concat(w.Drives, w.Paths), storages)
 	if why != "" {
 		return &module.Refusal{
-			Gate: a.gate(), Saw: fmt.Sprintf("guest %d cannot be replicated: %s", a.Guest, why), Want: "every local disk on ZFS (zfspool), or marked replicate=0",
-			Look: fmt.Sprintf("grep -E '^(scsi|virtio|sata|ide|efidisk|tpmstate|rootfs|mp|unused)[0-9]*:' /etc/pve/nodes/%s/*/%d.conf", d.source, a.Guest),
-			Fix:  "move its disks to a storage of type zfspool, or set replicate=0 on them; remove unused ones",
+			Gate: a.gate(), Saw: fmt.Sprintf("guest %d cannot be replicated: %s", a.Guest, why),
+			Want: "every local disk on ZFS (zfspool), or marked replicate=0",
+			Look: fmt.Sprintf("grep -E '^(scsi|virtio|sata|ide|efidisk|tpmstate|rootfs|mp|unused)[0-9]*:' "+
+				"/etc/pve/nodes/%s/*/%d.conf", d.source, a.Guest),
+			Fix: "move its disks to a storage of type zfspool, or set replicate=0 on them; remove unused ones",
 		}
 	}
 	for _, id := range ids {

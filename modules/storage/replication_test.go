@@ -35,7 +35,7 @@ func TestWhichJobATaskMeans(t *testing.T) {
 		"the one that is left":  {Args: change + `"pve3"`, Given: other, Plans: "job 100-1"},
 		"targets passed around": {Args: change + `"pve2"; number = 1`, Plans: "job 100-1"},
 		"number taken":          {Args: change + `"pve1"; number = 0`, Given: one, Refused: "has another target"},
-		"stolen":                {Args: change + `"pve1"`, Given: stolen, Plans: "change comment of replication job 100-0"},
+		"stolen":                {Args: change + `"pve1"`, Given: stolen, Plans: "of replication job 100-0"},
 		"remove either":         {Args: remove + `"pve3"`, Refused: "set number"},
 		"remove what is left":   {Args: remove + `"pve3"`, Given: other, Plans: "job 100-1 and the copy"},
 		"remove no more":        {Args: remove + `"pve3"`, Given: canned.All(one, other), Plans: canned.Nothing},

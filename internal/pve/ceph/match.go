@@ -88,11 +88,12 @@ func (n *Node) unreadDisks() string {
 // missing says what the node has in place of a disk that is not there.
 func (n *Node) missing(m *OSDMap, byID string) Match {
 	if device, ok := n.Links[byID]; ok {
-		return Match{Found: Missing, Saw: fmt.Sprintf("%s is %s, which is neither a disk nor a partition", byID, device), Look: "lsblk"}
+		saw := fmt.Sprintf("%s is %s, which is neither a disk nor a partition", byID, device)
+		return Match{Found: Missing, Saw: saw, Look: "lsblk"}
 	}
 	disk, number, _ := strings.Cut(byID, "-part")
 	if d, ok := n.Disk(disk); ok {
-		return Match{Found: NoPartition, Saw: fmt.Sprintf("%s has no partition %s", disk, number), Look: "lsblk " + d.Path}
+		return Match{Found: NoPartition, Saw: disk + " has no partition " + number, Look: "lsblk " + d.Path}
 	}
 	saw := fmt.Sprintf("the node has no %s", byID)
 	if o, ok := n.lastOn(m, disk); ok {

@@ -63,8 +63,8 @@ func (n *Node) OSDsOn(d *Disk) map[int][]string {
 	return out
 }
 
-// DiskOf returns the disk or partition that was given for a part of an OSD. A partition without LVM was cut from its disk by
-// the tool that made the OSD.
+// DiskOf returns the disk or partition that was given for a part of an OSD. A partition without LVM was cut from
+// its disk by the tool that made the OSD.
 func (n *Node) DiskOf(osd int, part string) (*Disk, bool) {
 	for i := range n.Disks {
 		for _, p := range n.Disks[i].Partitions() {

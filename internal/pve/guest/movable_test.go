@@ -46,7 +46,7 @@ func TestVolumesAndDevicesAreJudgedAsProxmoxDoes(t *testing.T) {
 		"local memory of a snapshot":  {vm("[a]", "vmstate: local-lvm:vm-100-state-a"), "", nil},
 		"snapshot inside qcow2":       {qcow, "dir: san", nil},
 		"snapshot as a volume chain":  {qcow, "dir: san\n\tsnapshot-as-volume-chain 1", []Code{HasSnapshot}},
-		"snapshot not replicated":     {unreplicated, "", []Code{HasSnapshot}},
+		"snapshot not replicated":     {unreplicated, "", []Code{HasSnapshot, JobFails}},
 		"another job is removed":      {replicated("", Job{Target: "pve3", Removing: "full"}), "", nil},
 		"its job meets LVM":           {replicated("unused0: local-lvm:vm-100-disk-1"), "", []Code{JobFails}},
 		"its job meets a device":      {replicated("scsi1: /dev/lun,shared=1"), "", []Code{JobFails}},

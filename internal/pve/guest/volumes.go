@@ -195,6 +195,11 @@ func (d *decision) replication() {
 
 // syncs looks at the job that the migration runs first, even if it is disabled (reference §10).
 func (d *decision) syncs(j Job) {
+	if j.Removing == "" && !slices.ContainsFunc(d.g.Volumes, d.replicated) {
+		d.no(JobFails, "its migration runs replication job "+j.ID+", which fails without a volume on ZFS",
+			"a job with volumes, or none", d.show(), "pvesr delete "+j.ID)
+		return
+	}
 	for _, v := range d.g.Volumes {
 		s, known := d.section(v.Storage)
 		onZFS := s.Type == "zfspool"

@@ -188,7 +188,8 @@ func (r *Report) replication(n Node) {
 			if state := guests[guest][target]; state.FailCount > 0 {
 				r.add(pve.Finding{
 					Severity: pve.Warning, Node: n.Host, Check: "replication", Subject: guest + "/" + target,
-					Saw:    fmt.Sprintf("replication of guest %s to %s has failed %d times: %s", guest, target, state.FailCount, state.Error),
+					Saw: fmt.Sprintf("replication of guest %s to %s has failed %d times: %s",
+						guest, target, state.FailCount, state.Error),
 					Look:   "pvesr status",
 					Remedy: "fix the cause; an enabled job is retried within 30 minutes, or by pvesr schedule-now",
 				})

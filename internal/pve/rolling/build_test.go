@@ -84,6 +84,14 @@ func local(g *guest.Guest) {
 	g.Volumes = []guest.Volume{{Key: "scsi0", File: fmt.Sprintf("local-zfs:vm-%d-disk-0", g.ID), Storage: "local-zfs", Size: 100 * gib, Format: "raw", Replicate: true}}
 }
 
+// replicatedTo adds a job, and a volume for it that moves under any policy.
+func replicatedTo(node string) func(*guest.Guest) {
+	return func(g *guest.Guest) {
+		g.Jobs = []guest.Job{{ID: fmt.Sprintf("%d-0", g.ID), Target: node}}
+		g.Volumes = append(g.Volumes, guest.Volume{Key: "unused0", Storage: "local-zfs", Unused: true, Replicate: true})
+	}
+}
+
 // managed puts the guest under HA.
 func (w *world) managed(id int, change ...func(*ha.Resource)) *world {
 	return w.manageAll(map[int]bool{id: true}, change...)

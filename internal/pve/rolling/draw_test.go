@@ -122,7 +122,7 @@ func drawGuest(t *rapid.T, w *world, id int, node string, names []string) {
 		change = append(change, template)
 	case 6:
 		change = append(change, func(g *guest.Guest) {
-			g.Jobs = []guest.Job{{ID: fmt.Sprintf("%d-0", id), Target: rapid.SampledFrom(names).Draw(t, "replicated to")}}
+			replicatedTo(rapid.SampledFrom(names).Draw(t, "replicated to"))(g)
 		})
 	case 7:
 		change = append(change, func(g *guest.Guest) { g.CPU = "host" })

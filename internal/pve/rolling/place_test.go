@@ -26,7 +26,7 @@ func TestTargetsAreNodesThatCanTakeTheGuest(t *testing.T) {
 			"pve2: runs an older version than pve1: QEMU 9.2.0-7 and 10.0.2-4, pve-manager 9.0.11 and 9.0.11"},
 		"newer":       {nil, func(w *world) { w.s.Site.Nodes["pve2"].QEMU = "10.1.2-1" }, "pve2", ""},
 		"no storage":  {nil, func(w *world) { w.s.Site.Storages[0].Values["nodes"] = "pve1,pve3" }, "pve3", "pve2: storage san of san:100/vm-100-disk-0.raw is not available on pve2"},
-		"replicated":  {func(g *guest.Guest) { g.Jobs = []guest.Job{{ID: "100-0", Target: "pve3"}} }, func(*world) {}, "pve3", ""},
+		"replicated":  {replicatedTo("pve3"), func(*world) {}, "pve3", ""},
 		"other maker": {func(g *guest.Guest) { g.CPU = "host" }, func(w *world) { w.s.Site.Nodes["pve2"].Model = "Epyc" }, "pve3", `its processor is the node's own (cpu: host), and pve2 has "Epyc" where pve1 has "Xeon"`},
 		"Proxmox VE refuses": {nil, func(w *world) {
 			w.s.Preconditions = map[int]guest.Preconditions{100: {Not: map[string][]guest.Obstacle{
@@ -235,7 +235,7 @@ func TestHARestartsAContainerOnItsReplica(t *testing.T) {
 
 func TestReplicationTurnsRoundWithTheGuest(t *testing.T) {
 	w := newWorld("pve1", "pve2", "pve3")
-	w.guest(100, "pve1", 4*gib, func(g *guest.Guest) { g.Jobs = []guest.Job{{ID: "100-0", Target: "pve2"}} })
+	w.guest(100, "pve1", 4*gib, replicatedTo("pve2"))
 	w.guest(101, "pve3", 8*gib)
 	w.node("pve1").Canary = true
 	p := w.prove()

@@ -18,7 +18,8 @@ done 2>/dev/null; exit 0'`
 // Syncing is a job that runs. It holds the lock that a migration of its guest needs (reference §10).
 type Syncing struct{ Guest, Target string }
 
-// ParseSyncing reads the output of SyncingCommand. A job that was cut off keeps its pid, which another process may have.
+// ParseSyncing reads the output of SyncingCommand. A job that was cut off keeps its pid, which another process
+// may have.
 func ParseSyncing(text []byte) ([]Syncing, error) {
 	state, alive, _ := strings.Cut(strings.TrimSpace(string(text)), "\n")
 	const startField = 20

@@ -17,8 +17,8 @@ import (
 // syncRaces is how often a move is repeated because a replication job has begun just before it.
 const syncRaces = 2
 
-// Syncing reports whether a replication job of a guest runs. A migration waits only ten seconds for it (reference §10).
-// If that cannot be read, the lock of Proxmox VE still keeps the two apart.
+// Syncing reports whether a replication job of a guest runs. A migration waits only ten seconds for it
+// (reference §10). If that cannot be read, the lock of Proxmox VE still keeps the two apart.
 func Syncing(ctx context.Context, t module.Target, g guest.Guest) bool {
 	if len(g.Jobs) == 0 || g.Lock == "migrate" { // a migration runs the job itself
 		return false
