@@ -202,7 +202,7 @@ func checkPoolMount(ctx context.Context, t module.Target, a localDiskArgs) error
 		return err
 	}
 	r := s.Refuse("the pool's mount point "+point+" exists and is not empty", want,
-		"move it away, or use another name; a storage in it needs the option is_mountpoint, or its folders come back")
+		"move it away, or use another name; disable a storage in it meanwhile, or its folders come back")
 	r.Look = "find " + point
 	return x.unlessEarlier(0, r)
 }

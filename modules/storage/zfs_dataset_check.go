@@ -168,7 +168,8 @@ func (x *transition) checkFixed(step reconcile.Step) error {
 			return x.Refuse("the volume has "+have+" bytes, and would lose its end",
 				"a volume that does not shrink", "correct volsize")
 		case x.before.sets[name]["readonly"] == "on" && x.after.sets[name]["readonly"] == "on":
-			return x.Refuse("the volume is read-only, so its volsize cannot change", "a writable volume", "set readonly = false")
+			return x.Refuse("the volume is read-only, so its volsize cannot change", "a writable volume",
+				"switch readonly off in properties")
 		case want != step.Want.Values[property]:
 			x.Target.Warn(x.Node, "volsize of "+name+" is rounded up to a multiple of its block size: "+want)
 		}
@@ -207,7 +208,7 @@ func (x *transition) checkProperties(ctx context.Context, step reconcile.Step) e
 	}
 	r := x.Refuse(saw, "sizes that fit", "correct the quota or reservation, or free space first")
 	if after.isVolume(name) {
-		r.Fix = `correct volsize, free space first, or make the volume sparse with refreservation = "none"`
+		r.Fix = `correct volsize, free space first, or make the volume sparse with a refreservation of "none"`
 	}
 	r.Look = "zfs list -r -o space,quota,refquota " + poolOf(name)
 	return x.unlessEarlier(forecast.Moves|forecast.Guests, r)
@@ -232,7 +233,7 @@ func (x *transition) checkParent(context.Context) error {
 		r := x.Refuse("it has no key, and inherits none", "a key for its encryption", "set keyformat and keylocation")
 		return x.unlessEarlier(0, r)
 	case ownKey && !encrypted:
-		return x.Refuse("it has a key, and no encryption", "both or neither", `set encryption = "on"`)
+		return x.Refuse("it has a key, and no encryption", "both or neither", "switch encryption on in properties")
 	case !ownKey && cmp.Or(x.fields["keylocation"], "none") != "none":
 		return x.Refuse("it has a keylocation, and no keyformat", "both or neither", "set keyformat")
 	}

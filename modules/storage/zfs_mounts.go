@@ -261,7 +261,7 @@ func (x *transition) checkArrival(ctx context.Context, name, point string) error
 			"empty the directory, or choose another mountpoint")
 	case found == nothingThere && sets[holder]["readonly"] == "on":
 		return x.Refuse(fmt.Sprintf("%s is read-only, so ZFS cannot create %s for %s", holder, point, name), want,
-			`choose another mountpoint, set canmount = "noauto", or make the parent read-only afterwards`)
+			`choose another mountpoint, give it a canmount of "noauto", or make the parent read-only afterwards`)
 	}
 	return nil
 }
