@@ -14,7 +14,7 @@ const IsShare = `is_share() {
 }
 `
 
-// generator runs systemd-fstab-generator as a boot does: with no share mounted. Only its own mount namespace loses them.
+// generator runs systemd-fstab-generator as a boot does: with no share mounted. Only its own namespace loses them.
 const generator = `#!/bin/sh
 # Written by pxrun, so that a reload of systemd does not wait for a dead share.
 PATH=/usr/sbin:/usr/bin:/sbin:/bin
@@ -32,7 +32,7 @@ exec "$@"' sh "$real" "$@"
 //go:embed reload.sh
 var reload string
 
-// PastDead defines `past_dead_shares COMMAND…`, for commands that may make systemd reload. systemd's generator looks at
+// PastDead defines `past_dead_shares COMMAND…`, for commands that may make systemd reload. Its generator looks at
 // each mount point of /etc/fstab, and a dead one blocks systemd for 90 s. If there is one, the generator is wrapped
 // until the last such command has ended (ADR 108). A generator that the admin has replaced or masked is left alone.
 var PastDead = IsShare + "generator_text() { printf %s " + shellescape.Quote(generator) + "; }\n" + reload

@@ -52,6 +52,7 @@ func TestTheStatusOfAStorageAsksNoOther(t *testing.T) {
 	require.False(t, serversReported(text+"cifs: old\n", "pve1"))
 
 	const status = "/nodes/pve1/storage/local/status"
-	require.Equal(t, OneStorage("local", "pvesh", "get", status, "--output-format", "json"), Pvesh(Get(status, nil).Command()).Argv)
+	alone := OneStorage("local", "pvesh", "get", status, "--output-format", "json")
+	require.Equal(t, alone, Pvesh(Get(status, nil).Command()).Argv)
 	require.Equal(t, "pvesh", Pvesh(Get("/nodes/pve1/storage/local/content", nil).Command()).Argv[0])
 }

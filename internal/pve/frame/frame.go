@@ -113,7 +113,7 @@ r() { printf '@@%s %s\n' "$N" "$1"; shift; "$@" 2>&1 </dev/null; printf '\n@@%s 
 // frameHead starts a snapshot script: it defines c NAME SECONDS COMMAND…, which makes one read, and p SECONDS NAMES SCRIPT
 // ARGUMENT…, which makes a group of reads of pmxcfs. When that does not answer once, it is not asked again: each access would hang.
 //
-// A read has nothing to clean up. After SIGTERM timeout would end with its child, and leave a grandchild that catches it.
+// A read has nothing to clean up. After SIGTERM timeout would leave a grandchild that catches it.
 const frameHead = `# read the state of the node
 N=$(cat /proc/sys/kernel/random/uuid 2>/dev/null)
 [ -n "$N" ] || N=$$-$(date +%s%N)

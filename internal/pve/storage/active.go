@@ -18,7 +18,8 @@ var ErrHangs = errors.New("it does not respond")
 // activeCommand asks for the state of one storage, and of no other.
 func activeCommand(id string) transport.Command {
 	// A pvesm that something else has killed must not pass for one that hangs.
-	const script = "# pvesm status\n" + `timeout -s KILL 25 sh -c '"$@" || exit 255' sh "$@" || exit $(($? == 137 ? 124 : 255))`
+	const script = "# pvesm status\n" +
+		`timeout -s KILL 25 sh -c '"$@" || exit 255' sh "$@" || exit $(($? == 137 ? 124 : 255))`
 	ask := api.OneStorage(id, "pvesm", "status", "--storage", id)
 	return transport.Command{Script: script, Argv: ask, Timeout: 30 * time.Second, Own: true}
 }

@@ -62,5 +62,6 @@ func InGroup(group string) string {
 // InSession is a shell command that succeeds if a session has a package manager. apt counts, since its dpkg has a
 // session of its own.
 func InSession(session string) string {
-	return `grep -sqE "^[0-9]+ \((` + strings.Join(managers, "|") + `)\) [^Z] [0-9]+ [0-9]+ ` + session + ` " /proc/[0-9]*/stat`
+	names := strings.Join(managers, "|")
+	return `grep -sqE "^[0-9]+ \((` + names + `)\) [^Z] [0-9]+ [0-9]+ ` + session + ` " /proc/[0-9]*/stat`
 }
