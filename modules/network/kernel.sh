@@ -208,10 +208,11 @@ reload() {
 restore() {
 	rm -f reloaded
 	{ reload; echo $? >reloaded; } &
+	reloading=$!
 	waited=0
 	until [ -s reloaded ] || [ $((waited += 1)) -gt 60 ]; do sleep 0.1; done
 	[ -s reloaded ] || { mend; announce; }
-	until [ -s reloaded ]; do sleep 0.1; done
+	wait $reloading
 	mend
 	renew
 	announce
