@@ -37,7 +37,7 @@ type poolSettings struct {
 	TargetRatio   *float64      `hcl:"target_size_ratio,optional" min:"0" doc:"What part of the cluster the pool is going to use, relative to other pools, for autoscale."`
 	CrushRule     string        `hcl:"crush_rule,optional" doc:"The CRUSH rule that places the copies. One that does not exist is made when device_class or failure_domain say how." example:"\"fast\""`
 	DeviceClass   string        `hcl:"device_class,optional" doc:"For a new CRUSH rule: the class of the OSDs that it takes." example:"\"nvme\""`
-	FailureDomain string        `hcl:"failure_domain,optional" doc:"For a new CRUSH rule: the failure domain (default: host)." example:"\"host\""`
+	FailureDomain string        `hcl:"failure_domain,optional" doc:"For a new CRUSH rule: the failure domain (default: host; osd on a single node)." example:"\"host\""`
 	PerDomain     *int          `hcl:"copies_per_domain,optional" min:"2" max:"4" doc:"How many copies each failure_domain above hosts gets in a new CRUSH rule, each on another host. With 2, each of two sites has two of four copies." example:"2"`
 	Application   string        `hcl:"application,optional" oneof:"rbd cephfs rgw" doc:"What uses the pool (new pools: rbd)."`
 	Storage       bool          `hcl:"storage,optional" doc:"Whether Proxmox VE should have a storage of the pool's name on it, for disks of guests."`
@@ -49,7 +49,7 @@ type erasureBlock struct {
 	K             int    `hcl:"k" min:"2" max:"20" doc:"Number of data chunks."`
 	M             int    `hcl:"m" min:"1" max:"10" doc:"Number of parity chunks, which is the number of failures tolerated."`
 	DeviceClass   string `hcl:"device_class,optional" doc:"The class of the OSDs that are used."`
-	FailureDomain string `hcl:"failure_domain,optional" doc:"The failure domain (default: host)."`
+	FailureDomain string `hcl:"failure_domain,optional" doc:"The failure domain (default: host; osd on a single node)."`
 }
 
 type poolArgs struct {
@@ -174,6 +174,11 @@ func (w *world) pool(name string, s poolSettings) []module.Change {
 	gate := "create pool " + name
 	if !w.answers(gate) {
 		return nil
+	}
+	if s.Erasure != nil && w.usualDomain() == "osd" {
+		code := *s.Erasure
+		code.FailureDomain = cmp.Or(code.FailureDomain, "osd")
+		s.Erasure = &code
 	}
 	if !w.hasPlaces(gate, name, s) {
 		return nil
@@ -309,7 +314,7 @@ func (w *world) hasPlaces(gate, name string, s poolSettings) bool {
 	}
 	var rules []ceph.Rule
 	if _, there := w.Rule(s.CrushRule); !there && s.describes() {
-		rules = append(rules, s.ruleWanted())
+		rules = append(rules, s.ruleWanted(w.usualDomain()))
 	}
 	if _, there := w.Map.Pool(name + "-data"); s.Erasure != nil && !there {
 		e := s.Erasure

@@ -26,8 +26,8 @@ func checkCrushName(name string) error {
 }
 
 // ruleWanted is the CRUSH rule that the settings describe.
-func (s poolSettings) ruleWanted() ceph.Rule {
-	r := ceph.Rule{Name: s.CrushRule, Root: "default", Class: s.DeviceClass, Domain: cmp.Or(s.FailureDomain, "host")}
+func (s poolSettings) ruleWanted(usualDomain string) ceph.Rule {
+	r := ceph.Rule{Name: s.CrushRule, Root: "default", Class: s.DeviceClass, Domain: cmp.Or(s.FailureDomain, usualDomain)}
 	if s.PerDomain != nil {
 		r.Per = *s.PerDomain
 	}
@@ -45,7 +45,7 @@ func (w *world) rule(gate string, s poolSettings) []module.Change {
 	if s.CrushRule == "" || w.will.rules[s.CrushRule] {
 		return nil
 	}
-	want := s.ruleWanted()
+	want := s.ruleWanted(w.usualDomain())
 	if r, ok := w.Rule(s.CrushRule); ok {
 		if s.DeviceClass != "" && r.Class != want.Class || s.FailureDomain != "" && (r.Domain != want.Domain || r.Per != want.Per) {
 			w.refuse("", gate, fmt.Sprintf("CRUSH rule %s takes class %q over %s", r.Name, r.Class, r.Over()), fmt.Sprintf("class %q over %s", want.Class, want.Over()), "ceph osd crush rule dump "+r.Name,

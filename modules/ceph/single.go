@@ -22,13 +22,23 @@ func (w *world) single() bool {
 	return len(w.nodes) == 1 && pve.Single([]pve.NodeState{w.states[w.nodes[0]]})
 }
 
+// usualDomain is the failure domain of a new rule or code that names none. On a single node it follows the default rule.
+func (w *world) usualDomain() string {
+	rule, exists := w.Rule(defaultRule)
+	overOSDs := !exists || rule.Domain == "osd"
+	if w.single() && overOSDs {
+		return "osd"
+	}
+	return "host"
+}
+
 // overOSDs lets the first monitor of a single node spread copies over OSDs: over hosts, no pool would become clean.
 func (w *world) overOSDs(first module.Change) module.Change {
 	if !w.single() || w.countMons() > 0 || confOf(w).LeafType != "" {
 		return first
 	}
-	w.warn(first.Host, "one node: pools keep their copies on different OSDs, not hosts. If more nodes are to follow, "+
-		"list them in the inventory first")
+	w.warn(first.Host, "one node: pools keep their copies on different OSDs, not hosts; OSDs on partitions of one disk "+
+		"fail together. If more nodes are to follow, list them in the inventory first")
 	create := first.Apply
 	first.Apply = func(ctx context.Context, t module.Target) error {
 		if err := writeLeafType(ctx, t, first.Host); err != nil {
@@ -74,7 +84,7 @@ func (w *world) ruleOf(name string, s poolSettings) (rule ceph.Rule, exists bool
 	if named == defaultRule && w.single() {
 		return ceph.Rule{Name: defaultRule, Domain: "osd"}, false
 	}
-	return s.ruleWanted(), false
+	return s.ruleWanted(w.usualDomain()), false
 }
 
 // outgrown reports the pools that still have the rule of a single node, although more hosts have OSDs.

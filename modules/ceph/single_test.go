@@ -50,6 +50,10 @@ func TestLabOneNodeOnPartitions(t *testing.T) {
 		}
 		require.Equal(t, before, tgt.Must("pve1", neighbours))
 
+		tgt.Converge(cephPool(), "name = \"fast\"\ncrush_rule = \"nv\"\ndevice_class = \"ssd\"")
+		require.Regexp(t, `"type":\s*"osd"`, tgt.Must("pve1", "ceph osd crush rule dump nv"))
+		tgt.Must("pve1", "pveceph pool destroy fast")
+
 		tgt.Converge(cephOSD(), "ensure = \"absent\"\nids = [0]\ncleanup = true")
 		tgt.Converge(cephOSD(), one(part+"2", db))
 	})
