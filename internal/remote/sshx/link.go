@@ -316,6 +316,9 @@ func (l *link) noShell(said string, lost *lostShellError) error {
 // The steps of ending a session, each waited for this long.
 const endStep = time.Second
 
+// sweepWithin is wide: commands time out on busy hosts, and the server has just answered.
+const sweepWithin = 30 * time.Second
+
 // endSession stops what runs in a session: politely, by force, by force from a second session where sshd will not
 // signal (a shell under sudo belongs to root), and at last by closing the channel.
 //
@@ -329,8 +332,8 @@ func (l *link) endSession(spare func() error, channel ssh.Channel, ended <-chan 
 		func() { signal("TERM") },
 		func() { signal("KILL") },
 		func() {
-			l.kill(pid, killGroup(spare != nil)+sweepSession, endStep)
-			sweep = false
+			swept := l.kill(pid, killGroup(spare != nil)+sweepSession, endStep)
+			sweep = sweep && !swept
 		},
 		func() { _ = channel.Close() },
 	}
@@ -350,7 +353,7 @@ func (l *link) endSession(spare func() error, channel ssh.Channel, ended <-chan 
 		case <-ended:
 			limit.Stop()
 			if sweep {
-				l.kill(pid, sweepSession, 3*endStep)
+				l.kill(pid, sweepSession, sweepWithin)
 			}
 			return nil
 		case <-l.dead:
@@ -429,20 +432,22 @@ func mayLeaveLocks(c transport.Command, cause error) bool {
 }
 
 // kill runs a script in a session of its own, with the ID of a remote process in $g and $s.
-func (l *link) kill(pid int, script string, limit time.Duration) {
+func (l *link) kill(pid int, script string, limit time.Duration) (finished bool) {
 	if pid == 0 {
-		return
+		return false
 	}
 	script = fmt.Sprintf("g=%d s=%[1]d;", pid) + script
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	killer, err := l.startSolo(ctx, transport.Command{Script: script}, streams{})
 	if err != nil {
-		return // it shows as a session that does not end; the caller closes it then
+		return false // it shows as a session that does not end; the caller closes it then
 	}
 	select {
 	case <-killer.ended:
+		return true
 	case <-ctx.Done():
 		_ = killer.channel.Close()
+		return false
 	}
 }
