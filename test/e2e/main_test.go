@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
-	"github.com/pxrun/pxrun/test/internal/debian"
+	system "github.com/pxrun/pxrun/test/internal/debian"
 )
 
 // land is where the hosts of all tests live.
@@ -35,7 +35,7 @@ func run(m *testing.M) (status int, err error) {
 	if os.Geteuid() != 0 {
 		return 0, fmt.Errorf("these tests make namespaces and mounts: run them as root")
 	}
-	if err := debian.Require(context.Background(), packageNames()); err != nil {
+	if err := system.Require(context.Background(), packageNames()); err != nil {
 		return 0, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/pxrun/pxrun/test/internal/debian"
+	system "github.com/pxrun/pxrun/test/internal/debian"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -33,7 +33,7 @@ type eight struct {
 
 func newEight(t *testing.T) eight {
 	t.Helper()
-	mirror, err := debian.Mirror(t.Context())
+	mirror, err := system.Mirror(t.Context())
 	require.NoError(t, err)
 	old, next := fetchArchive(t, mirror, "bookworm"), fetchArchive(t, mirror, "trixie")
 	asked := slices.Concat(installerPackages, old.withPriority("required", "important", "standard"))
