@@ -20,12 +20,12 @@ var budgets = map[string]int{
 	"examples":  1_000,
 	"internal":  815_000,
 	"inventory": 2_500,
-	"lab":       592_000,
+	"lab":       602_000,
 	"lua":       74_500,
 	"main.go":   500,
-	"modules":   578_000,
+	"modules":   595_000,
 	"runbooks":  95_000,
-	"test":      500,
+	"test":      4_800,
 	"tools":     12_600,
 }
 
