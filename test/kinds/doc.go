@@ -1,5 +1,5 @@
 // Package kinds is the acceptance suite. It runs every kind of object through the command line and the real engine:
-// on a lab in simulated time, or with -node on a real test cluster (docs/proved.md). Each module that lists its objects
+// on a lab in simulated time, or with -node on a real test cluster (docs/internals/trials.md). Each module that lists its objects
 // must have a script testdata/MODULE.txtar; further scripts are named MODULE-WORDS.txtar.
 //
 // A script uses the lab's names, and the suite puts in those of a real cluster: the nodes pve1 to pve3 with the addresses
