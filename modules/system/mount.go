@@ -107,7 +107,7 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 	coming := ""
 	switch {
 	case a.Ensure != "absent":
-		coming, err = needMount(t, "mount "+a.Path, a.Path, s.facts["unmounted"])
+		coming, err = a.needMounts(t, s)
 	case s.source != "" || a.listed(s):
 		coming, err = taking{gate: "unmount " + a.Path, path: a.Path, users: (*inuse.Host).OfMount, allowed: a.AllowInUse}.check(ctx, t)
 	}

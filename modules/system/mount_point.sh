@@ -20,6 +20,11 @@ if [ -z "$kind" ]; then
 		echo "unmounted $bare"
 	fi
 	if [ -d "$1" ]; then echo "holds $(ls -A "$1" | head -n 1)"; elif [ -e "$1" ]; then echo "holds $1"; fi
+	own=$1
+	shift 3
+	for needed; do
+		if unmounted "$needed" && [ "$bare" != "$own" ]; then echo "lacks $bare"; fi
+	done
 elif [ "$3" = absent ]; then
 	echo "users $(timeout -k 1 5 fuser -m "$1" 2>/dev/null)"
 else

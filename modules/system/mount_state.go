@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -26,6 +27,7 @@ type mountState struct {
 }
 
 // readMountPoint prints facts about the path $1 and the source $2. With $3 = absent it asks who uses the mount.
+// Further arguments are the origins.
 var readMountPoint = "# inspect a mount point\n" + noteUnmounted + mountPointScript
 
 //go:embed mount_point.sh
@@ -40,8 +42,40 @@ elif [ -d /etc/pve ] && ! mountpoint -q /etc/pve; then echo "/etc/pve is not mou
 func (a mountArgs) reads() []transport.Command {
 	return []transport.Command{
 		textProbe(fstab), {Argv: []string{"cat", "/proc/mounts"}}, {Script: readStorages, Timeout: probeLimit},
-		{Script: readMountPoint, Argv: []string{a.Path, a.Source, a.Ensure}, Timeout: probeLimit},
+		{Script: readMountPoint, Argv: append([]string{a.Path, a.Source, a.Ensure}, a.origins()...), Timeout: probeLimit},
 	}
+}
+
+// origins are the directories and files whose content the mount shows.
+func (a mountArgs) origins() []string {
+	if a.Ensure == "absent" || networkType.MatchString(a.Type) {
+		return nil
+	}
+	paths := []string{a.Source}
+	for _, option := range a.Options {
+		if name, value, _ := strings.Cut(option, "="); name == "lowerdir" || name == "upperdir" {
+			paths = append(paths, strings.Split(value, ":")...)
+		}
+	}
+	return slices.DeleteFunc(paths, func(p string) bool {
+		return !strings.HasPrefix(p, "/") || strings.HasPrefix(p, "/dev/")
+	})
+}
+
+// needMounts refuses a mount whose path or origin lies below a mount point where nothing is mounted.
+func (a mountArgs) needMounts(t module.Target, s mountState) (coming string, err error) {
+	coming, err = needMount(t, "mount "+a.Path, a.Path, s.facts["unmounted"])
+	if err != nil || s.source != "" {
+		return coming, err
+	}
+	for _, origin := range a.origins() {
+		awaited, err := needMount(t, "mount "+a.Path, origin+"/", s.facts["lacks"])
+		if err != nil {
+			return "", err
+		}
+		coming = cmp.Or(coming, awaited)
+	}
+	return coming, nil
 }
 
 func readMount(ctx context.Context, t module.Target, a mountArgs) (mountState, error) {

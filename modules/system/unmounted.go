@@ -44,7 +44,8 @@ func needMount(t module.Target, gate, file, point string) (coming string, err er
 		return "an earlier task may mount " + point, nil
 	}
 	fix := "mount it first; if nothing belongs there, remove it from /etc/fstab, the mount units and the storages. " +
-		"For a ZFS data set: zfs mount -l NAME, or zfs set canmount=off NAME. For a pool: zpool import NAME"
+		"For a ZFS data set: zfs mount -l NAME, or zfs set canmount=off NAME. For a pool: zpool import NAME. " +
+		"A bind mount of it must then be made again, with rbind if it shows a directory above"
 	if onPmxcfs(point) {
 		fix = "start pve-cluster.service"
 	}

@@ -12,8 +12,8 @@ import (
 // Unmounted defines the shell function `unmounted DIR`. It succeeds if DIR is at or below a mount point where nothing is
 // mounted, and $bare is then that mount point. Mount points are /etc/pve, and those of /etc/fstab, mount units,
 // storages and ZFS data sets. $real is DIR with links resolved. The function also sets at, from, key and node.
-// With $real set, `bare_data_set DIR` asks about data sets alone.
-// `data_sets` prints mounted, canmount, keystatus and mountpoint.
+// It sees through bind mounts. With $real set, `bare_data_set DIR` asks about data sets alone.
+// `data_sets` prints mounted, canmount, keystatus and mountpoint, and `key_locations SECONDS` name and keylocation.
 //
 //go:embed unmounted.sh
 var Unmounted string

@@ -148,3 +148,30 @@ replace "$top/$4/new"`
 		require.Equal(t, c.refused, strings.Contains(out, "is not mounted"), "%v: %s", c, out)
 	}
 }
+
+func TestNothingIsWrittenThroughABindOfAnUnmountedDataSet(t *testing.T) {
+	const node = `top=$(readlink -f "$1") && cd "$top" && mkdir -p bind/safe || exit
+mountinfo=$top/table state=$4
+echo "1 0 0:1 / $top/tank rw - zfs tank rw" >table
+[ $state = no ] || echo "2 1 0:2 / $top/tank/safe rw - zfs tank/safe rw" >>table
+echo "3 0 ${2% *} $top/bind rw shared:1 - zfs ${2##* } rw" >>table
+has_zfs() { true; }
+data_sets() { printf '%s\ton\t-\t%s\n' $state "$top/tank/safe"; }
+replace "$top/$3/new" && test -f "$3/new"`
+	for _, c := range []struct {
+		bound, dir, mounted string
+		refused             bool
+	}{
+		{"0:1 /safe tank", "bind", "no", true},
+		{"0:1 / tank", "bind/safe", "no", true},
+		{"0:1 /safe/inner tank", "bind", "yes", true},
+		{"0:1 / tank", "bind", "no", false},
+		{"0:1 /safer tank", "bind", "no", false},
+		{"0:2 /inner tank/safe", "bind", "yes", false},
+		{"0:3 /safe other", "bind", "no", false},
+	} {
+		out, err := shell(t, node, "x", t.TempDir(), c.bound, c.dir, c.mounted)
+		require.Equal(t, c.refused, err != nil, "%v: %s", c, out)
+		require.Equal(t, c.refused, strings.Contains(out, "is not mounted"), "%v: %s", c, out)
+	}
+}

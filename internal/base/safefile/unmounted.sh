@@ -1,4 +1,35 @@
-unmounted() {
+mountinfo=/proc/self/mountinfo
+unmounted() { bare_path "$1" || bare_origin; }
+# A bind mount shows the disk beneath a mount point, and may go on doing so when that is mounted.
+bare_origin() {
+	case $real/ in /etc/* | /boot/* | /run/* | /usr/* | /var/lib/pxrun/*) return 1 ;; esac
+	from=$(origin 2>/dev/null) || return
+	case $from in
+	covered*) bare=${from#covered } ;;
+	/*) bare=$(bare_path "$from" && printf '%s\n' "$bare") ;;
+	*) return 1 ;;
+	esac
+}
+origin() {
+	awk -v dir="$real" '
+	function plain(name) { gsub(/\\040/, " ", name); return (name == "/" ? "" : name) }
+	function within(name, top) { return (index(name "/", top "/") == 1) }
+	function holder(name, i, found) {
+		for (i = 1; i <= NR; i++) if (within(name, point[i]) && length(point[i]) >= length(point[found])) found = i
+		return found
+	}
+	{ disk[NR] = $3 " " $(NF - 1); root[NR] = plain($4); point[NR] = plain($5); kind[NR] = $(NF - 2) }
+	END {
+		bind = holder(dir)
+		for (first = 1; first < bind; first++) if (disk[first] == disk[bind] && within(root[bind], root[first])) break
+		if (first >= bind) exit
+		dir = point[first] substr(root[bind], length(root[first]) + 1) substr(dir, length(point[bind]) + 1)
+		cover = holder(dir)
+		if (disk[cover] == disk[bind]) print dir
+		else if (kind[cover] == "zfs") print "covered " point[cover] " (as the bind mount " point[bind] " shows it)"
+	}' "$mountinfo"
+}
+bare_path() {
 	real=$1 at=$1
 	while [ "${at#/}" != "$at" ] && [ ! -L "$at" ]; do at=${at%/*}; done
 	case $1/ in *//* | */./* | */../*) at=/ ;; esac
@@ -58,7 +89,10 @@ storage_mounts() {
 	END { end() }' /etc/pve/storage.cfg
 }
 has_zfs() { [ -e /sys/module/zfs ]; }
-data_sets() (
+data_sets() { list_zfs 30 filesystem mounted,canmount,keystatus,mountpoint; }
+key_locations() { list_zfs "$1" filesystem,volume name,keylocation; }
+list_zfs() (
+	seconds=$1 types=$2 columns=$3
 	PATH=$PATH:/usr/sbin:/sbin
 	has_zfs && command -v zfs >/dev/null || exit 0
 	set --
@@ -69,7 +103,7 @@ data_sets() (
 		set -- "$@" "${from##*/}"
 	done
 	[ $# -gt 0 ] || [ ! -d /proc/spl/kstat/zfs ] || exit 0
-	timeout -s KILL 30 zfs list -H -r -t filesystem -o mounted,canmount,keystatus,mountpoint "$@" 2>/dev/null </dev/null
+	timeout -s KILL "$seconds" zfs list -H -r -t "$types" -o "$columns" "$@" 2>/dev/null </dev/null
 	[ $? -lt 124 ]
 )
 no_files() { [ -z "$(find "$1" -xdev ! -type d 2>/dev/null | head -n 1)" ]; }
