@@ -21,11 +21,12 @@ type textFile struct {
 	text   string
 	// unmounted is a mount point above it where nothing is mounted.
 	unmounted string
+	mayBeKey  bool // see noteKeys
 }
 
 var readTextFile = "# read a text file\n" + noteUnmounted + `p=$(readlink -m -- "$1") || exit
 note "${p%/*}"
-printf '%s\n' "$p"
+` + noteKeys + `printf '%s\n' "$p"
 if [ -f "$p" ]; then stat -c %h "$p" && head -c ` + fmt.Sprint(compareLimit+1) + ` "$p"
 elif [ -e "$p" ]; then echo "it is not a regular file" >&2; exit 1
 else echo 0; fi
@@ -49,6 +50,7 @@ func readText(ctx context.Context, t module.Target, path string, c transport.Com
 // parseText reads what readTextFile prints: the real path, the number of hard links, and the content.
 func parseText(path string, r transport.Result) (textFile, error) {
 	point, out := cutNote(string(r.Stdout), "unmounted")
+	keys, out := cutNote(out, "keys")
 	parts := strings.SplitN(out, "\n", 3)
 	switch {
 	case r.Exit != 0 || len(parts) != 3:
@@ -58,7 +60,7 @@ func parseText(path string, r transport.Result) (textFile, error) {
 	case parts[1] != "0" && parts[1] != "1":
 		return textFile{}, fmt.Errorf("%s has %s hard links, which an edit would separate: make the others symbolic links", path, parts[1])
 	}
-	return textFile{path: parts[0], exists: parts[1] == "1", text: parts[2], unmounted: point}, nil
+	return textFile{path: parts[0], exists: parts[1] == "1", text: parts[2], unmounted: point, mayBeKey: keys != ""}, nil
 }
 
 // afterPlanned is the file as the earlier tasks of the plan will leave it, and their edits of it.

@@ -190,7 +190,9 @@ func (a fileArgs) decide(ctx context.Context, t module.Target, have state, want 
 	case have.unmounted != "" && have.kind == "absent": // what lies on the disk beneath may be removed
 		t.Warn(t.Host().Name, fmt.Sprintf("%s is not mounted, so %s may still exist", have.unmounted, a.Path))
 	}
-	if todo, err = compareFile(have, a, want); err != nil || !todo.takes(have) {
+	todo, err = compareFile(have, a, want)
+	rewritesKey := todo.content && have.mayBeKey
+	if err != nil || (!todo.takes(have) && !rewritesKey) {
 		return todo, coming, err
 	}
 	k := taking{gate: "remove " + a.Path, path: path.Clean(a.Path), users: (*inuse.Host).OfFile, allowed: a.AllowInUse}
@@ -201,6 +203,9 @@ func (a fileArgs) decide(ctx context.Context, t module.Target, have state, want 
 		k.users = func(h *inuse.Host, name string) []inuse.Use {
 			return slices.DeleteFunc(h.OfFile(name), func(u inuse.Use) bool { return u.Kind == "account" })
 		}
+	}
+	if !todo.takes(have) {
+		k = rewriting(k.path, a.AllowInUse)
 	}
 	ending, err := k.check(ctx, t)
 	return todo, cmp.Or(coming, ending), err

@@ -24,7 +24,7 @@ type fileWork struct {
 func (w fileWork) nothing() bool { return w == (fileWork{}) }
 
 // takes reports whether the work takes away what others may use. New content does if the old one is large enough to be
-// a disk image or swap. A key or a credentials file is there to be changed.
+// a disk image or swap. A credentials file is there to be changed.
 func (w fileWork) takes(have state) bool {
 	const smallestImage = 1 << 20
 	return have.kind != "absent" && (w.replace || w.content && have.size >= smallestImage)

@@ -29,6 +29,7 @@ type state struct {
 	unmounted    string // a mount point above it where nothing is mounted
 	noFolder     bool   // the directory above it cannot be entered
 	hasCopy      bool   // a backup lies beside it
+	mayBeKey     bool   // see noteKeys
 }
 
 // readFileState tells everything about one path in one read. Scripts of several lines begin with a comment, since their
@@ -38,7 +39,7 @@ var readFileState = "# read the state of a path\n" + noteUnmounted + `p=${1%/} L
 note "${p%/*}"
 if cd -P -- "${p%/*}/" 2>/dev/null; then printf 'in %s\n' "$PWD"; fi
 if [ -f "$p.pxrun~" ]; then echo copy beside; fi
-p=$1
+` + noteKeys + `p=$1
 if [ -L "$p" ]; then echo link; stat -c '%a %U %G %u %g %s' "$p"; readlink "$p"
 elif [ -d "$p" ]; then echo directory; stat -c '%a %U %G %u %g %s' "$p"; ls -A "$p" | head -n 1
 elif [ -f "$p" ]; then echo file; stat -c '%a %U %G %u %g %s' "$p"; if [ "$2" = yes ]; then exec sha256sum <"$p"; fi
@@ -67,11 +68,13 @@ func readState(ctx context.Context, t module.Target, c transport.Command) (state
 	point, out := cutNote(string(r.Stdout), "unmounted")
 	dir, out := cutNote(out, "in")
 	copied, out := cutNote(out, "copy")
+	keys, out := cutNote(out, "keys")
 	s, err := parseState(out, c.Argv[1] == "yes")
 	if err != nil {
 		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
 	}
 	s.unmounted, s.hasCopy, s.noFolder = point, copied != "", dir == ""
+	s.mayBeKey = keys != ""
 	s.path = path.Join(cmp.Or(dir, path.Dir(path.Clean(c.Argv[0]))), path.Base(c.Argv[0]))
 	return s, nil
 }

@@ -3,12 +3,25 @@ package system
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
 )
+
+// noteKeys follows noteUnmounted. It prints the note "keys" if the file $p is small enough for a key, and some data set
+// may have its key in a file. Only then is it worth asking who uses the content.
+const noteKeys = `if has_zfs && [ -f "$p" ] && [ "$(stat -c %s "$p")" -le 4096 ]; then
+	case $(key_locations 3 || echo file://) in *file://*) echo keys yes ;; esac
+fi
+`
+
+// rewriting is a change of the content of a file that may be a key.
+func rewriting(file string, allowed []string) taking {
+	return taking{gate: "change " + file, path: file, users: (*inuse.Host).OfKey, allowed: allowed}
+}
 
 // taking is a change that takes a path away from whoever uses it.
 type taking struct {
@@ -60,6 +73,8 @@ func mayEnd(p forecast.Change, host string, u inuse.Use) bool {
 		return p.Host == host && p.Action == module.Delete && u.Name == "account "+string(name)
 	case p.Does(forecast.Opaque):
 		return p.Host == host
+	case u.Kind == "export":
+		return p.Host == host && strings.HasPrefix(p.Path().File, "/etc/exports")
 	}
 	return p.Host == host && changesMounts(p) && !slices.Contains([]string{"storage", "guest", "account"}, u.Kind)
 }

@@ -32,7 +32,8 @@ type lineArgs struct {
 	Create    bool        `hcl:"create,optional" doc:"Create the file if it is missing." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
 
-	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task may take away: pxrun's own, those between the nodes, or only their use for live migration."`
+	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task may take away: pxrun's own, those between the nodes, or only their use for live migration."`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Data sets whose key file the task may change, as the refusal names them." example:"[\"key tank/safe\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -100,6 +101,11 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 		return nil, err
 	}
 	changes, err := e.plan(t, have)
+	if len(changes) > 0 && have.mayBeKey {
+		var ending string
+		ending, err = rewriting(have.path, a.AllowInUse).check(ctx, t)
+		coming = cmp.Or(coming, ending)
+	}
 	if err == nil && len(changes) > 0 {
 		changes[0].Impact.Warnings = warnings
 		err = withholdLines(ctx, t, &changes[0], have.path, a.Line.Reveal())

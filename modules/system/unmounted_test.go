@@ -1,10 +1,12 @@
 package system
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/canned"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
@@ -45,4 +47,34 @@ func TestAMountKnowsWhatEarlierTasksPutThere(t *testing.T) {
 	} {
 		require.Equal(t, c.hidden, plannedBelow(afterIntent(t, c.earlier), "/home/a") != "", "%v", c.earlier)
 	}
+}
+
+func TestAMountNeedsItsOrigin(t *testing.T) {
+	canned.Table{
+		"a bind":    {Args: `source = "/safe/a"; type = "none"; options = ["bind"]`, Refused: "/safe is not mounted"},
+		"an image":  {Args: `source = "/safe/a"; type = "ext4"`, Refused: "/safe is not mounted"},
+		"a layer":   {Args: `source = "x"; type = "overlay"; options = ["upperdir=/safe/a"]`, Refused: "/safe is not"},
+		"elsewhere": {Args: `source = "/srv/a"; type = "ext4"`, Plans: "mount /mnt/x"},
+	}.Run(t, newMount(), `path = "/mnt/x"`, canned.Says(canned.Anything, ""),
+		canned.Says("read a text file", "/etc/fstab\n1\n"), canned.Says("inspect a mount point", "real /mnt/x\n"),
+		canned.Says("present /safe/a$", "real /mnt/x\nlacks /safe\n"))
+}
+
+func TestTheKeyOfADataSetStays(t *testing.T) {
+	const refusal, allowed = "is the key of the data set tank/a", `; allow_in_use = ["key tank/a"]`
+	node := canned.All(canned.Says(canned.Anything, ""), canned.Read("keys", "tank/a\tfile:///srv/key\n"),
+		canned.Says("state of a path", "in /srv\nkeys yes\nfile\n600 root root 0 0 4\n"+strings.Repeat("0", 64)),
+		canned.Says("read a text file", "keys yes\n/srv/key\n1\nold\n"))
+	canned.Table{
+		"removed":     {Args: `state = "absent"`, Refused: refusal},
+		"overwritten": {Args: `content = "new"`, Refused: refusal},
+		"allowed":     {Args: `content = "new"` + allowed, Plans: "content"},
+		"its mode":    {Args: `mode = "0400"`, Plans: "mode"},
+		"no key":      {Args: `content = "new"`, Given: canned.Read("keys", "tank/a\tfile:///k\n"), Plans: "content"},
+	}.Run(t, newFile(), `path = "/srv/key"`, node)
+	canned.Table{
+		"edited":          {Args: `line = "new"`, Refused: refusal},
+		"an allowed edit": {Args: `line = "new"` + allowed, Plans: "set a line"},
+		"as it is":        {Args: `line = "old"`, Plans: canned.Nothing},
+	}.Run(t, newLine(), `path = "/srv/key"`, node)
 }

@@ -1,5 +1,5 @@
-// Package inuse says who needs a path or a disk of a host: mounts, swap, loop and crypt devices, storages, guests and
-// accounts. It follows symbolic links and bind mounts, and knows a device by all its names.
+// Package inuse says who needs a path or a disk of a host: mounts, swap, loop and crypt devices, storages, guests,
+// accounts, NFS exports and ZFS keys. It follows symbolic links and bind mounts, and knows a device by all its names.
 package inuse
 
 import (
@@ -12,7 +12,8 @@ import (
 
 // Use is one reference to a path or device.
 type Use struct {
-	// Kind is mount, swap, loop, crypt, storage, guest or account. It is "unknown" for storages and guests that cannot be read.
+	// Kind is mount, swap, loop, crypt, key, export, storage, guest or account.
+	// It is "unknown" for storages and guests that cannot be read.
 	Kind string
 	// Name is that of the user, such as "storage local". Saw tells the use in a sentence.
 	Name, Saw string
@@ -27,6 +28,8 @@ var endings = map[string]string{
 	"swap":    "run swapoff %s, and remove its entry from /etc/fstab or its swap unit",
 	"loop":    "run losetup -d /dev/%s",
 	"crypt":   "close %s with cryptsetup, and remove its entry from /etc/crypttab",
+	"key":     "give the data set another key file with zfs change-key or zfs set keylocation",
+	"export":  "take %s out of /etc/exports or /etc/exports.d, and run exportfs -r",
 	"storage": "remove the storage %s, or take this node out of its nodes",
 	"guest":   "take the path out of the configuration of guest %s and of its snapshots",
 	"account": "remove the account %s, or give it another home directory with usermod -d",
@@ -76,6 +79,11 @@ func (h *Host) OfFile(name string) []Use {
 		}
 		return h.passes(u, at, h.inside) || u.reach == files && h.inside(at, h.real(u.target))
 	})
+}
+
+// OfKey lists the data sets that the content of a file opens.
+func (h *Host) OfKey(name string) []Use {
+	return slices.DeleteFunc(h.OfFile(name), func(u Use) bool { return u.Kind != "key" })
 }
 
 // OfTree lists who needs a directory or anything in it.

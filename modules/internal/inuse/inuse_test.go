@@ -38,7 +38,9 @@ var node = map[string]string{
 /etc/pve/local/lxc/101.conf:lxc.mount.entry = /srv/raw srv none bind 0 0
 /etc/pve/local/qemu-server/102.conf:scsi1: file=/dev/disk/by-id/ata-G,size=1T
 `,
-	"groups": "  /dev/sdk|my-vg\n  /dev/sdl|guests\n  /dev/sdm|my\n",
+	"keys":    "tank\tnone\ntank/a\tfile:///mnt/stick/a key\ntank/b\tprompt\n",
+	"exports": "/etc/exports:\"/nfs/a b\" *(ro)\n/etc/exports.d/zfs.exports:/mnt/free *(rw)\n",
+	"groups":  "  /dev/sdk|my-vg\n  /dev/sdl|guests\n  /dev/sdm|my\n",
 	"devices": `{"blockdevices": [{"path": "/dev/sdb1", "uuid": "both"}, {"path": "/dev/sdc", "uuid": "both"},
 {"path": "/dev/sdd", "label": "old data"}, {"path": "/dev/sdf1", "partuuid": "ab-01"}, {"path": "/dev/sdi", "uuid": "luks-1"},
 {"path": "/dev/sdj", "uuid": "unit-1"}, {"path": "/dev/sdz", "label": null}]}`,
@@ -93,6 +95,7 @@ func TestWhoUsesAFile(t *testing.T) {
 		"/var/swap":                  "swap /var/swap",
 		"/srv/a disk.img":            "loop loop3",
 		"/root/key":                  "crypt safe",
+		"/mnt/stick/a key":           "key tank/a",
 		"/root/smb":                  "mount /mnt/win",
 		"/mnt/unit":                  "mount /mnt/unit",
 		"/opt/l":                     "storage linked",
@@ -116,6 +119,8 @@ func TestWhoUsesAMount(t *testing.T) {
 		"/mnt/backup":          "storage local",
 		"/var/lib/vz/images/7": "storage local",
 		"/mnt/between":         "storage linked",
+		"/mnt/stick":           "key tank/a",
+		"/nfs":                 "export /nfs/a b",
 		"/mnt/e":               "mount /mnt/a",
 		"/srv/media/films":     "guest 100",
 		"/jail/home":           "mount /jail/home/bob/my share",
@@ -149,6 +154,7 @@ func TestWhatCannotBeReadCountsAsAUse(t *testing.T) {
 	require.Equal(t, "unknown", names(h.OfMount("/mnt/free")))
 	require.Equal(t, "unknown", names(h.OfDisk(&ceph.Disk{Path: "/dev/sdz"})))
 	require.Empty(t, h.OfFile("/etc/pve/stray"))
+	require.Equal(t, "key unknown", names(parsed(t, "keys").OfKey("/srv/x")))
 	_, err := parse(frame.Of(nil))
 	require.ErrorContains(t, err, "reading mounts failed")
 }

@@ -118,6 +118,27 @@ func (h *Host) addUnits(text string) {
 	}
 }
 
+// addKeys reads the names and key locations of data sets.
+func (h *Host) addKeys(text string) {
+	for line := range strings.SplitSeq(text, "\n") {
+		if name, file, ok := strings.Cut(line, "\tfile://"); ok {
+			h.add("key", name, file, folder, "%s is the key of the data set "+name)
+		}
+	}
+}
+
+var exportLine = lazy.Compile(`(?m)^([^:\n]+):\s*(?:"([^"]+)"|(\S+))`)
+
+// addExports reads the entries of NFS exports, each behind the name of its file. ZFS moves its own with their data sets.
+func (h *Host) addExports(text string) {
+	for _, m := range exportLine.FindAllStringSubmatch(text, -1) {
+		file, dir := m[1], path.Clean(unescape.Replace(m[2]+m[3]))
+		if path.Base(file) != "zfs.exports" {
+			h.add("export", dir, dir, folder, file+" exports %s")
+		}
+	}
+}
+
 func (h *Host) addAccounts(text string) {
 	for line := range strings.Lines(text) {
 		if f := strings.Split(line, ":"); len(f) == 7 {

@@ -12,8 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -40,6 +42,8 @@ func pathReads() []frame.Read {
 			`elif { [ -d /etc/pve ] || [ -d /var/lib/pve-cluster ]; } && ! mountpoint -q /etc/pve; then ` +
 			`echo "/etc/pve is not mounted"; exit 1; fi'`},
 		guests,
+		grepAll("exports", `^\s*[^#]?/`, "/etc/exports /etc/exports.d/*.exports"),
+		{Name: "keys", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(safefile.Unmounted+"key_locations 15")},
 	}
 }
 
@@ -84,6 +88,12 @@ func parse(a frame.Answers) (*Host, error) {
 	h.addTables(string(a.Text("tables")))
 	h.addUnits(string(a.Text("units")))
 	h.addAccounts(string(a.Text("accounts")))
+	h.addExports(string(a.Text("exports")))
+	h.addKeys(string(a.Text("keys")))
+	if a.Get("keys").RC != 0 {
+		const saw = "it may hold the key of a data set, since zfs list does not answer"
+		h.uses = append(h.uses, Use{Kind: "key", Name: "key unknown", Saw: saw})
+	}
 	h.addGuests(string(a.Text("guests")))
 	if text := a.Text("storages"); len(text) > 0 || h.mountOf("/etc/pve").point == "/etc/pve" {
 		node, _, _ := strings.Cut(strings.TrimSpace(string(a.Text("node"))), ".")
