@@ -20,6 +20,10 @@ holders() {
 		echo "process $id ($(cat "/proc/$id/comm" 2>/dev/null)) uses $1"
 	done | head -n 5
 }
+volume_holders() {
+	holders "$1"
+	for device in "$1"@*; do [ ! -e "$device" ] || holders "$device"; done
+}
 elsewhere() {
 	own=$(cut -d ' ' -f 1 /proc/self/mountinfo | tr '\n' ' ')
 	grep -sHF ' - zfs ' /proc/[0-9]*/mountinfo | awk -v name="$1" -v at="$2" -v own=" $own" '

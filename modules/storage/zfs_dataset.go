@@ -15,6 +15,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -40,7 +41,7 @@ type datasetArgs struct {
 	AllowDestroy []string            `hcl:"allow_destroy,optional" doc:"Data sets whose data and snapshots a removal may destroy: this one, and each below it."`
 	AllowInUse   []string            `hcl:"allow_in_use,optional" doc:"Users that do not keep it from being destroyed or moved, as the refusal names them." example:"[\"guest 100\"]"`
 	AllowHide    []string            `hcl:"allow_hide,optional" doc:"Directories whose files the change may cover or unmount."`
-	AllowExpose  []string            `hcl:"allow_expose,optional" doc:"Data sets that may inherit a share, or lack the encryption of their parent."`
+	AllowExpose  []string            `hcl:"allow_expose,optional" doc:"Data sets that may inherit a share, lose ACLs or extended attributes, or lack the encryption of their parent."`
 	object.Presence
 }
 
@@ -220,15 +221,70 @@ func updateCommands(name string, fields map[string]string) (commands [][]string)
 
 func writeDataset(ctx context.Context, s *reconcile.Session, step reconcile.Step) error {
 	name := step.Want.Key
-	var commands [][]string
 	switch step.Action {
 	case module.Create:
-		commands = append(commands, append(createArgs(step.Want.Values), "-p", name))
+		return runZFS(ctx, s, append(createArgs(step.Want.Values), "-p", name))
 	case module.Delete:
 		return destroyDataset(ctx, s, name)
 	default:
-		commands = updateCommands(name, fieldsOf(step))
+		return updateDataset(ctx, s, step)
 	}
+}
+
+// mountAgain takes pairs of a data set and its mount point.
+const mountAgain = `# mount data sets again
+while [ $# -gt 0 ]; do
+	[ "$(zfs get -H -o value mounted "$1")" = yes ] || zfs mount "$1" || mount -t zfs "$1" "$2" || exit
+	shift 2
+done`
+
+// updateDataset takes a move back that leaves a data set unmounted. zfs set reports success for that.
+func updateDataset(ctx context.Context, s *reconcile.Session, step reconcile.Step) error {
+	name, fields := step.Want.Key, fieldsOf(step)
+	before, err := readLayout(ctx, s)
+	if err != nil {
+		return module.Untouched(err)
+	}
+	expected := before.sets.clone()
+	moved := expected.apply(name, module.Update, fields)
+	failure := runZFS(ctx, s, updateCommands(name, fields)...)
+	if len(moved) == 0 {
+		return failure
+	}
+	after, err := readLayout(ctx, s)
+	lost := lists.First(moved, func(one string) bool {
+		return expected[one][mountedAt] != "" && after.sets[one][mountedAt] == ""
+	})
+	if err != nil || lost == "" {
+		return cmp.Or(failure, err)
+	}
+	saw := fmt.Sprintf("ZFS could not mount %s on %s", lost, expected[lost][mountedAt])
+	if err := moveBack(ctx, s, step, before.sets, moved); err != nil {
+		return errors.Join(failure, fmt.Errorf("%s, nor put it back (look: zfs mount %s): %w", saw, lost, err))
+	}
+	return errors.Join(failure, fmt.Errorf("%s, so it is back on %s", saw, before.sets[lost][mountedAt]))
+}
+
+func moveBack(ctx context.Context, s *reconcile.Session, step reconcile.Step, before zfsTree, moved []string) error {
+	old := map[string]string{}
+	for property := range fieldsOf(step) {
+		switch _, inherited := accessDefaults[property]; {
+		case inherited && !isOwn(step.Have, property):
+			old[property] = ""
+		case inherited, property == "canmount":
+			old[property] = step.Have[property]
+		}
+	}
+	failure := runZFS(ctx, s, updateCommands(step.Want.Key, old)...)
+	c := transport.Command{Script: mountAgain, Mutates: true, Timeout: zfsWriteTimeout}
+	for _, name := range moved {
+		c.Argv = append(c.Argv, name, before[name][mountedAt])
+	}
+	_, err := s.Run(ctx, c)
+	return errors.Join(failure, err)
+}
+
+func runZFS(ctx context.Context, s *reconcile.Session, commands ...[]string) error {
 	for _, args := range commands {
 		c := transport.Command{Argv: append([]string{"zfs"}, args...), Mutates: true, Timeout: zfsWriteTimeout}
 		if _, err := s.Run(ctx, c); err != nil {

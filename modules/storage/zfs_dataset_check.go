@@ -163,6 +163,10 @@ func (x *transition) checkFixed(step reconcile.Step) error {
 				property+" "+want, "declare the present value, or copy the data to a new data set")
 		case property == "keylocation" && step.Have["encryptionroot"] != name:
 			return x.Refuse("it has no key of its own", "keylocation only where the encryption begins", "remove keylocation")
+		case property == "keylocation" && want == "none":
+			return x.Refuse("it has a key of its own", "a keylocation", `name a file, or write "prompt"`)
+		case property == "version" && want != "current" && zfsBytes(want) < zfsBytes(have):
+			return x.Refuse("it has version "+have+", and cannot go back", "version "+want, "remove version")
 		case property != "volsize":
 		case zfsBytes(want) < zfsBytes(have):
 			return x.Refuse("the volume has "+have+" bytes, and would lose its end",

@@ -87,11 +87,23 @@ const (
 var (
 	guestStorage = canned.Says("cat /etc/pve/storage.cfg", "zfspool: guests\n\tpool tank/vm\n")
 	homeOfWeb    = canned.Read("accounts", "web:x:1:1::/tank/a/b:/bin/sh")
+	keyOfSafe    = canned.Read("keys", "tank/safe\tfile:///tank/a/key\n")
+	anExport     = canned.Read("exports", "/etc/exports:/tank/a *(rw)\n")
 	aProcess     = canned.Says("keeps data sets busy", "process 7 (sh) uses it")
 )
 
 func TestWhichDatasetsAreNotDestroyed(t *testing.T) {
 	canned.Table{
+		"a mounted snapshot": {
+			Args:    removal("tank/a", "tank/a"),
+			Given:   on("tank/a; active tank/a@s /mnt/s"),
+			Refused: `tank/a@s is busy`,
+		},
+		"keys that are put away": {
+			Args:    removal("tank/a", "tank/a"),
+			Given:   on("tank/a canmount=noauto mounted=no; "+aSafe, keyOfSafe),
+			Refused: `key of the data set tank/safe`,
+		},
 		"a pool": {
 			Args: removal("tank", "tank"), Given: on("tank/a"), Refused: `it is a pool`,
 		},
@@ -152,6 +164,16 @@ func TestWhichDatasetsAreNotDestroyed(t *testing.T) {
 
 func TestWhichPropertiesOfADatasetAreRefused(t *testing.T) {
 	canned.Table{
+		"no key location": {
+			Args:    dataset("tank/safe", `keylocation = "none"`),
+			Given:   on(aSafe),
+			Refused: `a key of its own`,
+		},
+		"an older version": {
+			Args:    dataset("tank/a", "version = 3"),
+			Given:   on("tank/a version=5"),
+			Refused: `cannot go back`,
+		},
 		"a volume grows by blocks": {
 			Args:  dataset("tank/v", `volsize = "0.02G"`),
 			Given: on(aVolume),
@@ -341,6 +363,47 @@ func TestNoDatasetHidesFiles(t *testing.T) {
 
 func TestNoDatasetIsTakenAway(t *testing.T) {
 	canned.Table{
+		"a key": {
+			Args:    dataset("tank/a", `mountpoint = "/srv"`),
+			Given:   on("tank/a; "+aSafe, keyOfSafe),
+			Refused: `key of the data set tank/safe`,
+		},
+		"still readable": {
+			Args:  dataset("tank/a", "readonly = true"),
+			Given: on("tank/a; "+aSafe, keyOfSafe, anExport),
+			Plans: "readonly",
+		},
+		"an export": {
+			Args:    dataset("tank/a", `mountpoint = "/srv"`),
+			Given:   on("tank/a", anExport),
+			Refused: `exports /tank/a`,
+		},
+		"an export that may end": {
+			Args:  dataset("tank/a", `mountpoint = "/srv"`),
+			Given: on("tank/a", anExport, earlierFile("/etc/exports")),
+			Plans: "mountpoint",
+		},
+		"an entry of fstab": {
+			Args:    dataset("tank/a", `mountpoint = "/srv"`),
+			Given:   on("tank/a mountpoint=legacy mounted=no; declared tank/a /mnt/a"),
+			Refused: `fstab mounts tank/a`,
+		},
+		"an unmounted copy": {
+			Args:  dataset("tank/copy", `mountpoint = "none", readonly = true`),
+			Given: on("tank/a; tank/copy mountpoint=/tank/a mounted=no", homeOfWeb),
+			Plans: "mountpoint",
+		},
+		"nowhere to go": {
+			Args:    dataset("tank/a", `mountpoint = "/srv"`),
+			Given:   on("tank/a", holding("/srv", cannotBeMade)),
+			Refused: `cannot create /srv`,
+		},
+		"lost on the way": {
+			Args:  dataset("tank/a", `mountpoint = "/srv"`),
+			Given: on("tank/a", canned.After("set mountpoint", on("tank/a mountpoint=/srv mounted=no"))),
+			Fails: `back on /tank/a`,
+			Does:  `inherit mountpoint tank/a.*mount data sets again`,
+		},
 		"off": {
 			Args:    dataset("tank/a", "canmount = false"),
 			Given:   on("tank/a", holding("/tank/a", someFiles)),
@@ -405,6 +468,31 @@ func TestNoDatasetIsTakenAway(t *testing.T) {
 
 func TestNoDatasetIsExposed(t *testing.T) {
 	canned.Table{
+		"no ACLs": {
+			Args:    dataset("tank/a", `acltype = "noacl"`),
+			Given:   on("tank/a acltype=posix", holding("/tank/a", someFiles)),
+			Refused: `ACLs of its files`,
+		},
+		"no ACLs and no files": {
+			Args:  dataset("tank/a", "acltype = false"),
+			Given: on("tank/a acltype=posix"),
+			Plans: "acltype",
+		},
+		"a child's attributes": {
+			Args:    dataset("tank", "xattr = false"),
+			Given:   on("tank/a", holding("/tank/a", someFiles)),
+			Refused: `tank/a would get xattr=off`,
+		},
+		"a wider share": {
+			Args:    dataset("tank/a", "") + `; inherit = ["sharenfs"]`,
+			Given:   on("tank sharenfs=rw mounted=no; tank/a sharenfs=ro", holding("/tank/a", someFiles)),
+			Refused: `inherit sharenfs=rw`,
+		},
+		"a share that ends": {
+			Args:  dataset("tank/a", "") + `; inherit = ["sharenfs"]`,
+			Given: on("tank/a sharenfs=ro", holding("/tank/a", someFiles)),
+			Plans: "sharenfs",
+		},
 		"in the clear": {
 			Args: dataset("tank/safe/a", "encryption = false"), Given: on(aSafe), Refused: `no encryption`,
 		},

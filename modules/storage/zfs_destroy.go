@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	_ "embed"
+	"errors"
 	"slices"
 	"strings"
 
@@ -113,7 +114,7 @@ func destroyDataset(ctx context.Context, s *reconcile.Session, name string) erro
 	}
 	r, err := s.Conn.Run(ctx, c)
 	if err == nil && r.Exit == nothingDestroyed {
-		return module.Untouched(r.Err(c))
+		return module.Untouched(errors.New(strings.TrimSpace(string(r.Stderr))))
 	}
 	return cmp.Or(err, r.Err(c))
 }

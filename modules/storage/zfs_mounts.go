@@ -108,6 +108,7 @@ type content string
 
 const (
 	nothingThere content = "missing"
+	cannotBeMade content = "sealed"
 	emptyFolder  content = "empty"
 	onlyFolders  content = "folders"
 	someFiles    content = "files"
@@ -116,7 +117,10 @@ const (
 
 // inspectFolder prints the content of $1. What cannot be read counts as files.
 const inspectFolder = `# look into a directory
-if [ ! -e "$1" ] && [ ! -L "$1" ]; then echo missing
+if [ ! -e "$1" ] && [ ! -L "$1" ]; then
+	above=${1%/*}
+	while [ -n "$above" ] && [ ! -e "$above" ]; do above=${above%/*}; done
+	if [ -d "$above/" ] && [ -w "$above/" ]; then echo missing; else echo sealed; fi
 elif [ ! -d "$1" ]; then echo other
 elif [ -n "$({ find "$1/" -xdev ! -type d || echo unreadable; } | head -n 1)" ]; then echo files
 elif [ -n "$(ls -A "$1/")" ]; then echo folders
@@ -145,7 +149,11 @@ func (x *transition) holdsData(ctx context.Context, name string) (bool, error) {
 
 // covered reports whether a data set shares its mount point with another mount.
 func (l layout) covered(name string) bool {
-	at := l.sets[name][mountedAt]
+	return l.taken(l.sets[name][mountedAt], name)
+}
+
+// taken reports whether anything but one data set is mounted at a point.
+func (l layout) taken(at, name string) bool {
 	for other, set := range l.sets {
 		if other != name && set[mountedAt] == at {
 			return true
@@ -171,6 +179,11 @@ func (x *transition) beneath(ctx context.Context, point string) (content, error)
 		return emptyFolder, nil
 	}
 	found, err := x.ask(ctx, inspectFolder, dir)
+	coming := func(m otherMount) bool { return under(dir, m.point) && !slices.Contains(x.now.others, m) }
+	foreseen := x.now.sets[holder]["readonly"] == "on" || slices.ContainsFunc(x.before.others, coming)
+	if content(found) == cannotBeMade && foreseen { // the layout tells whether it is writable by then
+		return nothingThere, err
+	}
 	return content(found), err
 }
 
@@ -250,6 +263,10 @@ func (x *transition) checkArrival(ctx context.Context, name, point string) error
 	switch {
 	case found == noFolder:
 		return x.Refuse(point+" is not a directory", want, "move it away, or choose another mountpoint")
+	case found == cannotBeMade:
+		r := x.Refuse("ZFS cannot create "+point+": what lies above it is read-only, immutable or no directory", want,
+			"create the directory first, or choose another mountpoint")
+		return x.unlessEarlier(0, r)
 	case found == someFiles && !allowed:
 		r := x.Refuse(point+" has files, which "+who+" would hide", want, "move them away, or choose another mountpoint")
 		return permit.With(r, permission)
@@ -317,8 +334,22 @@ func (x *transition) checkVanishing(ctx context.Context) error {
 	return permit.With(r, x.allowHide(points...))
 }
 
-// closedBy are the values with which a property keeps data from others.
-var closedBy = []struct{ property, value string }{{"sharenfs", "off"}, {"sharesmb", "off"}, {"snapdir", "disabled"}}
+// opening says what a new value of a property does to the files of a data set; "" if it is harmless or asked for.
+func (x *transition) opening(name, property string) string {
+	was, is := x.before.sets[name][property], x.after.sets[name][property]
+	spelledOut := name == x.args.Name && x.fields[property] != ""
+	switch {
+	case !x.changes(name, property):
+	case property == "acltype" && was == "posix":
+		return fmt.Sprintf("%s would get acltype=%s, so the ACLs of its files no longer hold", name, is)
+	case property == "xattr" && is == "off":
+		return name + " would get xattr=off, which hides the extended attributes of its files"
+	case spelledOut, x.after.sets.place(name) == "":
+	case strings.HasPrefix(property, "share") && is != "off", property == "snapdir" && was == "disabled":
+		return fmt.Sprintf("%s would inherit %s=%s, which exposes its files", name, property, is)
+	}
+	return ""
+}
 
 // exposure says how a change lays a data set open that its task does not spell out; "" if it does not.
 func (x *transition) exposure(ctx context.Context, name string) (string, error) {
@@ -331,14 +362,13 @@ func (x *transition) exposure(ctx context.Context, name string) (string, error) 
 		}
 		return "", nil
 	}
-	for _, closed := range closedBy {
-		property := closed.property
-		spelledOut := name == x.args.Name && x.fields[property] != ""
-		if spelledOut || !x.changes(name, property) || was[name][property] != closed.value || is.place(name) == "" {
+	for _, property := range inWriteOrder(accessDefaults) {
+		saw := x.opening(name, property)
+		if saw == "" {
 			continue
 		}
 		if data, err := x.holdsData(ctx, name); data || err != nil {
-			return fmt.Sprintf("%s would inherit %s=%s, which exposes its files", name, property, is[name][property]), err
+			return saw, err
 		}
 	}
 	return "", nil

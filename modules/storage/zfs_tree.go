@@ -30,11 +30,12 @@ const (
 var accessDefaults = map[string]string{
 	"mountpoint": "", "overlay": "on", "readonly": "off", "zoned": "off", "volmode": "default",
 	"sharenfs": "off", "sharesmb": "off", "snapdir": "hidden", "snapdev": "hidden",
+	"acltype": "off", "xattr": "on",
 }
 
 const treeProperties = "type,mounted,canmount,origin,encryption,keystatus,volsize,used,available,referenced," +
 	"usedbyrefreservation,quota,refquota,reservation,refreservation," +
-	"mountpoint,overlay,readonly,zoned,volmode,sharenfs,sharesmb,snapdir,snapdev"
+	"mountpoint,overlay,readonly,zoned,volmode,sharenfs,sharesmb,snapdir,snapdev,acltype,xattr"
 
 // otherMount is a mount that ZFS does not manage. One that is not active is declared for the boot.
 type otherMount struct {
@@ -264,7 +265,7 @@ func (t zfsTree) assign(name, property, value string) {
 			value = path.Join("/", value, path.Base(name))
 		}
 	}
-	t[name][property], t[name][sourceOf(property)] = value, source
+	t[name][property], t[name][sourceOf(property)] = cmp.Or(zfsSynonyms[property+"="+value], value), source
 }
 
 // heirs are a data set and those that inherit a property through it.

@@ -56,20 +56,14 @@ func (x *transition) pathUsers(ctx context.Context, names []string, users map[st
 	if err != nil {
 		return err
 	}
-	for _, name := range lists.Filter(names, x.withdrawn) {
-		var uses []inuse.Use
-		if sets.isVolume(name) {
-			uses = host.OfDevice(volumeFolder + name)
-		} else if point := sets.place(name); point != "" {
-			uses = host.OfMount(point)
-		}
-		for _, u := range uses {
+	for _, name := range names {
+		for _, u := range x.lostUses(host, name) {
 			if !x.keeps(name, u) {
 				users[u.Name] = u.Saw
 			}
 		}
 		for _, m := range x.before.others {
-			if m.source == name && !m.active {
+			if m.source == name && !m.active && (x.withdrawn(name) || x.endsLegacy(name)) {
 				users["mount "+m.point] = "/etc/fstab mounts " + name + " on " + m.point
 			}
 		}
@@ -77,18 +71,53 @@ func (x *transition) pathUsers(ctx context.Context, names []string, users map[st
 	return nil
 }
 
+// endsLegacy reports whether /etc/fstab can no longer mount a data set.
+func (x *transition) endsLegacy(name string) bool {
+	return x.changes(name, "mountpoint") && x.before.sets[name]["mountpoint"] == "legacy"
+}
+
+// lostUses are those of the device or mount point of a data set that is withdrawn.
+func (x *transition) lostUses(host *inuse.Host, name string) []inuse.Use {
+	sets := x.before.sets
+	point := cmp.Or(sets.place(name), sets.mountPoint(name))
+	isCopy := sets[name][mountedAt] == "" && x.before.taken(point, name)
+	switch {
+	case !x.withdrawn(name):
+		return nil
+	case sets.isVolume(name):
+		return host.OfDevice(volumeFolder + name)
+	case point == "", isCopy:
+		return nil
+	case sets.place(name) == "": // one with keys is often mounted only to load them
+		return lists.Filter(host.OfMount(point), func(u inuse.Use) bool { return u.Kind == "key" })
+	}
+	return host.OfMount(point)
+}
+
 // keeps reports whether a use below the mount point of a data set does not depend on that data set.
 func (x *transition) keeps(name string, u inuse.Use) bool {
 	if point, isMount := strings.CutPrefix(u.Name, "mount "); isMount {
 		return !slices.ContainsFunc(x.before.others, func(m otherMount) bool { return m.point == point })
 	}
+	readable := x.after.sets[name] != nil && !x.leaves(name) && !x.losesDevice(name)
+	if readable && (u.Kind == "key" || u.Kind == "export") {
+		return true
+	}
+	if opened, isKey := strings.CutPrefix(u.Name, "key "); isKey {
+		gone := x.now.sets[opened] != nil && x.after.sets[opened] == nil
+		if gone || plannedProperty(x.Session, opened, "keylocation") != "" {
+			return true
+		}
+	}
 	return x.before.sets[name][isPlanned] != ""
 }
 
-// checkUsers refuses to take a data set away from a storage, a guest, an account or a mount.
+func editsExports(c forecast.Change) bool { return strings.HasPrefix(c.Path().File, "/etc/exports") }
+
+// checkUsers refuses to take a data set away from its users.
 func (x *transition) checkUsers(ctx context.Context) error {
 	names := lists.Filter(x.before.sets.from(x.args.Name), func(name string) bool {
-		return x.withdrawn(name) || x.becomes(name, "volmode", "none")
+		return x.withdrawn(name) || x.endsLegacy(name) || x.becomes(name, "volmode", "none")
 	})
 	if len(names) == 0 {
 		return nil
@@ -104,6 +133,8 @@ func (x *transition) checkUsers(ctx context.Context) error {
 			"storage": earlier.Storage(id) != "",
 			"guest":   earlier.Changes("guest/" + id),
 			"account": earlier.Changes(x.Node + "/account"),
+			"export":  x.earlier.May(forecast.Opaque) || x.earlier.Some(editsExports),
+			"key":     x.earlier.May(forecast.Opaque),
 		}[kind]
 		if changed {
 			x.Forecast = "an earlier task may change " + name
@@ -121,6 +152,7 @@ func (x *transition) checkUsers(ctx context.Context) error {
 
 // busyFunctions defines `holders PATH`, which prints who keeps a mount point or a device open, and `elsewhere NAME
 // POINT`, which prints the mounts of a data set that an unmount of POINT leaves.
+// `volume_holders DEVICE` asks about the devices of snapshots too.
 //
 //go:embed zfs_busy.sh
 var busyFunctions string
@@ -149,9 +181,15 @@ func (x *transition) checkBusy(ctx context.Context) error {
 			}
 			calls = append(calls, "holders", at, "")
 		}
+		snapshot := lists.First(x.before.others, func(m otherMount) bool {
+			return m.active && strings.HasPrefix(m.source, name+"@")
+		})
 		switch {
+		case x.after.sets[name] == nil && snapshot.active:
+			saw := fmt.Sprintf("%s is busy: it is mounted on %s", snapshot.source, snapshot.point)
+			return x.unlessEarlier(0, x.Refuse(saw, want, "unmount that first"))
 		case x.losesDevice(name):
-			calls = append(calls, "holders", volumeFolder+name, "")
+			calls = append(calls, "volume_holders", volumeFolder+name, "")
 		case x.after.sets[name] == nil:
 			calls = append(calls, "elsewhere", name, at)
 		case x.becomes(name, "readonly", "on"):
