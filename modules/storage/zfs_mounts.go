@@ -90,7 +90,25 @@ func (x *transition) mountPoints() (points forecast.MountPoints) {
 			points.Bare = append(points.Bare, point)
 		}
 	}
+	points.ReadOnly, points.Writable = x.after.byAccess()
 	return points
+}
+
+// byAccess tells the mount points of read-only data sets from all others.
+func (l layout) byAccess() (readOnly, writable []string) {
+	for _, name := range l.sets.names() {
+		switch at := l.sets[name][mountedAt]; {
+		case at == "":
+		case l.sets[name]["readonly"] == "on":
+			readOnly = append(readOnly, at)
+		default:
+			writable = append(writable, at)
+		}
+	}
+	for _, m := range l.others {
+		writable = append(writable, m.point)
+	}
+	return readOnly, writable
 }
 
 // unlessEarlier returns a refusal, unless an earlier command or a task with one of the effects may remove its cause.

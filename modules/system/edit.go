@@ -44,6 +44,9 @@ func (e edit) plan(t module.Target, have textFile) ([]module.Change, error) {
 	if err != nil || text == have.text {
 		return nil, err
 	}
+	if err := needWritable(t, e.summary, have.path); err != nil {
+		return nil, err
+	}
 	host := t.Host().Name
 	e.secret = e.secret || slices.ContainsFunc(earlier, func(other edit) bool { return other.secret })
 	for _, other := range earlier {

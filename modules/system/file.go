@@ -157,6 +157,9 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if err != nil || todo.nothing() {
 		return moved, err
 	}
+	if err := needWritable(t, todo.summary(a), have.path); err != nil && appears == "" {
+		return nil, err
+	}
 	if want.secret && a.Mode == 0 && !todo.replace && have.mode&0o004 != 0 {
 		t.Warn(t.Host().Name, fmt.Sprintf("%s gets a secret and has mode %s, so every user of the host can read it. Set mode = \"0600\", or mode = %[2]q to accept that",
 			a.Path, safefile.FormatMode(have.mode)))

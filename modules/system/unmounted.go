@@ -55,6 +55,19 @@ func needMount(t module.Target, gate, file, point string) (coming string, err er
 	}
 }
 
+// needWritable refuses to change a file on a data set that earlier tasks leave read-only.
+func needWritable(t module.Target, gate, file string) error {
+	earlier := forecast.Of(t).On(t.Host().Name)
+	point := earlier.ReadOnlyAbove(file)
+	if point == "" || earlier.May(forecast.Opaque) || module.SituationOf(t).Comparing {
+		return nil
+	}
+	return &module.Refusal{
+		Host: t.Host().Name, Gate: gate, Saw: point + " is read-only after the earlier tasks",
+		Want: "a writable file system", Fix: "keep readonly off until this task has run",
+	}
+}
+
 // plannedBelow is something that earlier tasks write or mount in a directory; "" if there is nothing.
 func plannedBelow(t module.Target, dir string) string {
 	earlier := forecast.Of(t).On(t.Host().Name)

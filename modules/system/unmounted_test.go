@@ -78,3 +78,10 @@ func TestTheKeyOfADataSetStays(t *testing.T) {
 		"as it is":        {Args: `line = "old"`, Plans: canned.Nothing},
 	}.Run(t, newLine(), `path = "/srv/key"`, node)
 }
+
+func TestAWriteKnowsWhatEarlierTasksMakeReadOnly(t *testing.T) {
+	after := afterIntent(t, forecast.MountPoints{ReadOnly: []string{"/srv"}, Writable: []string{"/", "/srv/a"}})
+	for file, want := range map[string]string{"/srv/file": "/srv is read-only", "/srv/a/file": "", "/srv2/file": ""} {
+		testkit.Refused(t, needWritable(after, "write", file), want)
+	}
+}

@@ -13,6 +13,9 @@ type MountPoints struct {
 	Mounted, Freed, Bare []string
 	// Late are those of Mounted that are bare after a boot, until a key is loaded.
 	Late []string
+	// ReadOnly are all that are known to be read-only afterwards, and Writable the host's other mounts.
+	// A change tells both or neither.
+	ReadOnly, Writable []string
 }
 
 // Home is a home directory that a change creates and fills.
@@ -48,6 +51,26 @@ func (e Earlier) BareAbove(file string) (bare string) {
 		}
 	}
 	return bare
+}
+
+// ReadOnlyAbove is the mount that a file lies on, if the changes are known to leave that read-only.
+func (e Earlier) ReadOnlyAbove(file string) (found string) {
+	deeper := func(point string) bool { return below(file+"/", point) && len(point) >= len(found) }
+	for _, points := range Each[MountPoints](e) {
+		told := len(points.ReadOnly)+len(points.Writable) > 0
+		if told || slices.Contains(points.Freed, found) || slices.ContainsFunc(points.Mounted, deeper) {
+			found = ""
+		}
+		for _, point := range points.ReadOnly {
+			if deeper(point) {
+				found = point
+			}
+		}
+		if slices.ContainsFunc(points.Writable, deeper) {
+			found = ""
+		}
+	}
+	return found
 }
 
 // LateAbove is the new mount that a file lies on, if that is among the Late ones.
