@@ -59,11 +59,8 @@ func checkDataset(ctx context.Context, s *reconcile.Session, a datasetArgs, step
 			s.Forecast = cmp.Or(s.Forecast, "an earlier task changes data set "+other.Key)
 		}
 	}
-	if have := step.Have; !step.Want.Absent && have["mounted"] == "no" && have["canmount"] == "on" && path.IsAbs(have["mountpoint"]) {
-		finding.Report(s.Target, finding.Finding{
-			Subject: "data set " + a.Name, Host: s.Node, State: finding.Stopped,
-			Text: "data set " + a.Name + " is not mounted", Fix: "zfs mount -l " + a.Name + " mounts it, or says why not",
-		})
+	if err := reportUnmounted(ctx, s, step); err != nil {
+		return err
 	}
 	pool, _, below := strings.Cut(a.Name, "/")
 	switch {
@@ -91,6 +88,30 @@ func checkDataset(ctx context.Context, s *reconcile.Session, a datasetArgs, step
 		return r
 	}
 	return checkChange(ctx, s, a, step)
+}
+
+// reportUnmounted makes a finding of a data set that should be mounted and is not.
+func reportUnmounted(ctx context.Context, s *reconcile.Session, step reconcile.Step) error {
+	name, point := step.Want.Key, step.Have["mountpoint"]
+	if step.Want.Absent || step.Have["mounted"] != "no" || step.Have["canmount"] != "on" || !path.IsAbs(point) {
+		return nil
+	}
+	now, err := readLayout(ctx, s)
+	if err != nil {
+		return err
+	}
+	finding.Report(s.Target, finding.Finding{
+		Subject: "data set " + name, Host: s.Node, State: finding.Stopped,
+		Text: "data set " + name + " is not mounted", Fix: now.mountAdvice(name),
+	})
+	return nil
+}
+
+func (l layout) mountAdvice(name string) string {
+	if point := l.sets.mountPoint(name); point != "" && l.taken(point, name) {
+		return "it would hide what is mounted on " + point + `: give it another mountpoint, or "none"`
+	}
+	return "zfs mount -l " + name + " mounts it, or says why not"
 }
 
 // inTurn runs checks until one refuses.

@@ -363,6 +363,11 @@ func TestNoDatasetHidesFiles(t *testing.T) {
 
 func TestNoDatasetIsTakenAway(t *testing.T) {
 	canned.Table{
+		"a copy's parent": {
+			Args:  dataset("tank/bak", "readonly = true"),
+			Given: on("tank/a; tank/bak; tank/bak/a mountpoint=/tank/a mounted=no", homeOfWeb),
+			Plans: "readonly",
+		},
 		"a key": {
 			Args:    dataset("tank/a", `mountpoint = "/srv"`),
 			Given:   on("tank/a; "+aSafe, keyOfSafe),
@@ -468,6 +473,21 @@ func TestNoDatasetIsTakenAway(t *testing.T) {
 
 func TestNoDatasetIsExposed(t *testing.T) {
 	canned.Table{
+		"moved into a share": {
+			Args:    dataset("tank/a", `mountpoint = "/tank/b/a"`),
+			Given:   on("tank/a; tank/b sharenfs=on", holding("/tank/a", someFiles)),
+			Refused: `crossmnt`,
+		},
+		"a share that ends at mounts": {
+			Args:  dataset("tank/a", `mountpoint = "/tank/b/a"`),
+			Given: on("tank/a; tank/b sharenfs=rw", holding("/tank/a", someFiles)),
+			Plans: "mountpoint",
+		},
+		"a share above it": {
+			Args:    dataset("tank", "sharenfs = true"),
+			Given:   on("tank/a sharenfs=off", holding("/tank/a", someFiles)),
+			Refused: `crossmnt`,
+		},
 		"no ACLs": {
 			Args:    dataset("tank/a", `acltype = "noacl"`),
 			Given:   on("tank/a acltype=posix", holding("/tank/a", someFiles)),
@@ -571,4 +591,10 @@ func TestAnImportKeepsOrNamesEachProperty(t *testing.T) {
 	require.Equal(t, []string{"not imported: the ZFS pool tank with its atime"}, tasks[0].Notes)
 	require.Equal(t, "1024", tasks[1].Args[1].Value.GetAttr("quota").AsString())
 	require.Empty(t, tasks[3].Args, "it would bring its parent back in the clear")
+}
+
+func TestNobodyIsToldToMountACopyOverItsOriginal(t *testing.T) {
+	l := layout{sets: zfsTree{"a": {mountedAt: "/a"}, "copy": {"mountpoint": "/a"}, "b": {"mountpoint": "/b"}}}
+	require.NotContains(t, l.mountAdvice("copy"), "zfs mount")
+	require.Contains(t, l.mountAdvice("b"), "zfs mount")
 }

@@ -380,21 +380,42 @@ func (x *transition) exposure(ctx context.Context, name string) (string, error) 
 		}
 		return "", nil
 	}
+	saw := ""
 	for _, property := range inWriteOrder(accessDefaults) {
-		saw := x.opening(name, property)
-		if saw == "" {
-			continue
-		}
-		if data, err := x.holdsData(ctx, name); data || err != nil {
-			return saw, err
+		saw = cmp.Or(saw, x.opening(name, property))
+	}
+	outer := is.crossingShare(name)
+	wasShared := was[name]["sharenfs"] != "off" || was.crossingShare(name) == outer
+	if outer != "" && is[name]["sharenfs"] == "off" && !wasShared {
+		saw = fmt.Sprintf(`the NFS share of %s would reach %s through crossmnt, which "on" includes`, outer, name)
+	}
+	if saw == "" {
+		return "", nil
+	}
+	if data, err := x.holdsData(ctx, name); !data || err != nil {
+		return "", err
+	}
+	return saw, nil
+}
+
+// crossingShare is a data set above the place of another, whose NFS clients reach all mounts below it; "" for none.
+func (t zfsTree) crossingShare(name string) (found string) {
+	for outer, set := range t {
+		crosses := set["sharenfs"] == "on" || strings.Contains(set["sharenfs"], "crossmnt")
+		if crosses && outer != name && t.place(name) != "" && under(t.place(name), t.place(outer)) {
+			found = min(cmp.Or(found, outer), outer)
 		}
 	}
-	return "", nil
+	return found
 }
 
 func (x *transition) checkExposure(ctx context.Context) error {
 	var names, seen []string
-	for _, name := range append(x.newParents(), x.after.sets.from(x.args.Name)...) {
+	concerned := func(name string) bool {
+		mountedInside := under(x.after.sets.place(name), x.after.sets.place(x.args.Name))
+		return under(name, x.args.Name) || x.before.sets[name] == nil || mountedInside
+	}
+	for _, name := range lists.Filter(x.after.sets.names(), concerned) {
 		saw, err := x.exposure(ctx, name)
 		if err != nil {
 			return err
