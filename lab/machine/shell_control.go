@@ -6,7 +6,6 @@ import (
 
 func (s *shell) condition(stmts []*syntax.Stmt) bool {
 	s.lenient++
-	s.status = 0
 	s.runList(stmts)
 	s.lenient--
 	return s.status == 0
@@ -18,7 +17,6 @@ func (s *shell) ifClause(c *syntax.IfClause) {
 			if s.unwinding() {
 				return
 			}
-			s.status = 0
 			s.runList(c.Then)
 			return
 		}
@@ -83,7 +81,9 @@ func (s *shell) forLoop(c *syntax.ForClause) {
 	}
 	s.loops++
 	defer func() { s.loops-- }()
-	s.status = 0
+	if len(items) == 0 {
+		s.status = 0
+	}
 	for _, item := range items {
 		if !s.assign(loop.Name.Value, item) {
 			s.readOnly(loop.Name.Value)
@@ -105,7 +105,6 @@ func (s *shell) caseClause(c *syntax.CaseClause) {
 	if !ok {
 		return
 	}
-	s.status = 0
 	for _, item := range c.Items {
 		for _, p := range item.Patterns {
 			pat, ok := s.pattern(p)
@@ -113,9 +112,13 @@ func (s *shell) caseClause(c *syntax.CaseClause) {
 				return
 			}
 			if s.m.scripts.matches(pat, word) {
+				if len(item.Stmts) == 0 {
+					s.status = 0
+				}
 				s.runList(item.Stmts)
 				return
 			}
 		}
 	}
+	s.status = 0
 }
