@@ -24,6 +24,8 @@ func TestDeadSharesDelayNoOtherTask(t *testing.T) {
 			const share = "type = \"nfs\"\nsource = \"192.0.2.9:/%s\"\npath = \"/mnt/%s\""
 			target.Converge(get(t, "mount"), fmt.Sprintf(share, path.Base(name), name))
 		}
+		target.Must("pve1", `mkdir -p /srv /mnt/b/dump && ln -s ../mnt/b/dump /srv/dump &&
+			printf '\ndir: dump\n\tpath /srv/dump/x\n\tdisable\n' >>/etc/pve/storage.cfg`)
 		target.Fault(lab.Fault{Kind: "power-off", Target: "nas"})
 		const moment = 4 * time.Second // of simulated time
 		for _, c := range []struct {
@@ -41,6 +43,13 @@ func TestDeadSharesDelayNoOtherTask(t *testing.T) {
 			began := time.Now()
 			require.NotEmpty(t, target.Converge(get(t, c.module), c.args))
 			require.Less(t, time.Since(began), c.within, c.args)
+		}
+		for module, args := range map[string]string{
+			"file": "path = \"/mnt/b/c/note\"\ncontent = \"x\"",
+			"line": "path = \"/srv/dump/note\"\nline = \"y\"",
+		} {
+			_, err := target.Plan(get(t, module), args)
+			require.ErrorContains(t, err, "the share at /mnt/b does not respond")
 		}
 		target.Must("pve1", `grep -q " /mnt/b/c nfs4" /proc/mounts && test -z "$(ls /run/systemd/system-generators)"`)
 	})

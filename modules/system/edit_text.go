@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/base/textdiff"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -24,7 +25,8 @@ type textFile struct {
 	mayBeKey  bool // see noteKeys
 }
 
-var readTextFile = "# read a text file\n" + noteUnmounted + `p=$(readlink -m -- "$1") || exit
+var readTextFile = "# read a text file\n" + noteUnmounted + shares.Need + `need_shares "$1"
+p=$(readlink -m -- "$1") || exit
 note "${p%/*}"
 ` + noteKeys + `printf '%s\n' "$p"
 if [ -f "$p" ]; then stat -c %h "$p" && head -c ` + fmt.Sprint(compareLimit+1) + ` "$p"

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -35,7 +36,8 @@ type state struct {
 // readFileState tells everything about one path in one read. Scripts of several lines begin with a comment, since their
 // first line is what traces show. Its arguments: the path, and whether the digest is wanted. Every task on a file sends it,
 // so it spares its programs the loading of a locale, and the last one a fork.
-var readFileState = "# read the state of a path\n" + noteUnmounted + `p=${1%/} LC_ALL=C
+var readFileState = "# read the state of a path\n" + noteUnmounted + shares.Need + `p=${1%/} LC_ALL=C
+need_shares "${p%/*}/"
 note "${p%/*}"
 if cd -P -- "${p%/*}/" 2>/dev/null; then printf 'in %s\n' "$PWD"; fi
 if [ -f "$p.pxrun~" ]; then echo copy beside; fi

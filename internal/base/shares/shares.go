@@ -8,9 +8,12 @@ import (
 	"al.essio.dev/pkg/shellescape"
 )
 
+// kinds are the types of shares, as alternatives for both case and sed.
+const kinds = "nfs|nfs4|cifs|smb3|ceph|fuse.ceph|fuse.ceph-fuse|fuse.glusterfs|fuse.sshfs|ocfs2|gfs2"
+
 // IsShare defines `is_share TYPE`, for a type of /proc/mounts.
 const IsShare = `is_share() {
-	case $1 in nfs|nfs4|cifs|smb3|ceph|fuse.ceph*|fuse.glusterfs|fuse.sshfs|ocfs2|gfs2) ;; *) return 1 ;; esac
+	case $1 in ` + kinds + `) ;; *) return 1 ;; esac
 }
 `
 

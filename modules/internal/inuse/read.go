@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -121,39 +122,34 @@ func parse(a frame.Answers) (*Host, error) {
 // mayHang has the file systems that wait for a server, or mount one when they are looked at.
 var mayHang = lazy.Compile(`^(nfs|cifs|smb3|ceph|glusterfs|autofs|9p|fuse$|fuse\.)`)
 
-// linksScript prints the location and the text of each link among its arguments, and of each link that those lead over.
-// Those may end at the mount point of a dead share, where test would hang and readlink does not.
-const linksScript = `# read links
-seen=
-while [ $# -gt 0 ]; do
-	link=$1 && shift
-	[ -L "$link" ] || continue
-	cd -P -- "${link%/*}/" || exit
-	link=${PWD%/}/${link##*/}
-	case $seen in *"<$link>"*) continue ;; esac
-	seen="$seen<$link>" to=$(readlink -- "$link") || exit
-	printf '%s\n' "$link" "$to"
-	case $to in /*) ;; *) to=$PWD/$to ;; esac
-	while [ -n "$to" ]; do
-		case $to in */) ;; *) ! readlink -- "$to" >/dev/null || set -- "$@" "$to" ;; esac
-		to=${to%/*}
-	done
-done`
+// linksScript prints the location and the text of each link on the way to some paths. It takes the mount points of
+// shares, the folder in question, and the paths. It enters only the shares on the way to that folder.
+const linksScript = "# read links\n" + shares.Walk + `show() { printf '%s\n' "$1" "$2"; }
+stops=$1
+while walk "$2" :; do enter; done
+shift 2
+for name; do walk "$name" show; done
+exit 0`
 
 // resolve reads the links on the way to each path. It stays out of shares, unless the path in question is on them.
 func (h *Host) resolve(ctx context.Context, conn transport.Conn, name string) error {
-	steps, own := map[string]bool{}, h.mountOf(path.Dir(name))
-	for _, u := range append([]Use{{target: name}}, h.uses...) {
-		for step := u.target; path.IsAbs(step) && step != "/"; step = path.Dir(step) {
-			if m := h.mountOf(step); m.point != step && (m == own || !mayHang.MatchString(m.kind)) {
-				steps[step] = true
-			}
+	var stops strings.Builder
+	for _, m := range h.mounts {
+		if mayHang.MatchString(m.kind) {
+			stops.WriteString("<" + m.point + ">")
 		}
 	}
-	c := transport.Command{Script: linksScript, Argv: slices.Sorted(maps.Keys(steps)), Timeout: readSeconds * time.Second}
+	paths := map[string]bool{name: true}
+	for _, u := range h.uses {
+		if path.IsAbs(u.target) {
+			paths[u.target] = true
+		}
+	}
+	argv := append([]string{stops.String(), path.Dir(name)}, slices.Sorted(maps.Keys(paths))...)
+	c := transport.Command{Script: linksScript, Argv: argv, Timeout: readSeconds * time.Second}
 	r, err := conn.Run(ctx, c)
 	if err != nil {
-		return fmt.Errorf("%w; a link may lead to a share that does not answer (look: findmnt)", err)
+		return fmt.Errorf("%w; it may be on a share that does not answer (look: findmnt)", err)
 	}
 	lines := strings.Split(string(r.Stdout), "\n")
 	if r.Exit != 0 || len(lines)%2 == 0 {
