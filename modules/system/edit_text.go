@@ -51,6 +51,9 @@ func readText(ctx context.Context, t module.Target, path string, c transport.Com
 
 // parseText reads what readTextFile prints: the real path, the number of hard links, and the content.
 func parseText(path string, r transport.Result) (textFile, error) {
+	if err := needShares(path, r.Stdout); err != nil {
+		return textFile{}, err
+	}
 	point, out := cutNote(string(r.Stdout), "unmounted")
 	keys, out := cutNote(out, "keys")
 	parts := strings.SplitN(out, "\n", 3)

@@ -67,6 +67,9 @@ func readState(ctx context.Context, t module.Target, c transport.Command) (state
 	if err != nil {
 		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
 	}
+	if err := needShares(c.Argv[0], r.Stdout); err != nil {
+		return state{}, err
+	}
 	point, out := cutNote(string(r.Stdout), "unmounted")
 	dir, out := cutNote(out, "in")
 	copied, out := cutNote(out, "copy")

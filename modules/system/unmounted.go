@@ -25,6 +25,18 @@ func cutNote(out, name string) (value, rest string) {
 	return value, rest
 }
 
+// needShares refuses a file whose read has ended at a dead share.
+func needShares(file string, out []byte) error {
+	point, _ := cutNote(string(out), "dead")
+	if point == "" {
+		return nil
+	}
+	return &module.Refusal{
+		Gate: "read " + file, Saw: "the share at " + point + " does not respond", Want: "file systems that answer",
+		Look: "findmnt", Fix: "bring its server back",
+	}
+}
+
 // needMount refuses to write a file below a mount point where nothing is mounted. point is the one that the host has
 // now, if any. If an earlier task may change that, it returns the reason for a forecast instead.
 func needMount(t module.Target, gate, file, point string) (coming string, err error) {

@@ -23,16 +23,16 @@ walk() {
 enter() { entered="$entered<$at>"; }
 `
 
-// Need defines `need_shares PATH`, which ends the script with a message if a share on the way to the path is dead.
-// The system's own folders start no program.
+// Need defines `need_shares PATH`. If a share on the way to the path is dead, it prints "dead POINT" and ends the
+// script. The system's own folders start no program.
 const Need = Walk + `need_shares() {
 	case $1 in /etc/* | /boot/* | /run/* | /usr/*) return ;; esac
 	stops=$(sed -nE 's/\\040/\t/g; s/^[^ ]+ ([^ ]+) (` + kinds + `) .*/<\1>/; s/\t/ /g; /^</p' /proc/mounts 2>/dev/null)
 	while [ -n "$stops" ] && walk "$1" :; do
 		{ timeout -s KILL 10 stat -f -- "$at"; } >/dev/null 2>&1 </dev/null
 		if [ $? = 137 ]; then
-			echo "the share at $at does not respond within 10 s: bring its server back" >&2
-			exit 1
+			printf 'dead %s\n' "$at"
+			exit 0
 		fi
 		enter
 	done
