@@ -180,7 +180,7 @@ func (c *fakeConn) Run(_ context.Context, cmd transport.Command) (transport.Resu
 		return reply(c.n.local())
 	case strings.Contains(cmd.Script, "/proc/self/mountinfo"): // nobody needs a disk
 		return reply(frames("mounts", "", 0, "node", c.n.name, 0, "accounts", "", 0, "tables", "", 0, "units", "", 0,
-			"storages", "", 0, "guests", "", 0, "devices", "{}", 0, "groups", "", 0))
+			"storages", "", 0, "guests", "", 0, "devices", "{}", 0, "groups", "", 0, "keys", "", 0))
 	case strings.HasPrefix(cmd.Script, "# read links"):
 		return reply("")
 	case strings.Contains(cmd.Script, "@@%s begin"):
