@@ -324,7 +324,10 @@ const sweepWithin = 30 * time.Second
 //
 // A command may begin to install packages at any moment. So it asks spare, which may be nil, before each step, and gives up
 // with its error. With sweep it also ends what has outlived the signals: sshd sends them to one process group only.
-func (l *link) endSession(spare func() error, channel ssh.Channel, ended <-chan struct{}, pid int, sweep bool) error {
+// pid is asked as late as possible: a command's output can arrive before both streams have told it.
+func (l *link) endSession(
+	spare func() error, channel ssh.Channel, ended <-chan struct{}, pid func() int, sweep bool,
+) error {
 	signal := func(name string) {
 		_, _ = channel.SendRequest("signal", false, ssh.Marshal(struct{ Name string }{name}))
 	}
@@ -332,7 +335,7 @@ func (l *link) endSession(spare func() error, channel ssh.Channel, ended <-chan 
 		func() { signal("TERM") },
 		func() { signal("KILL") },
 		func() {
-			swept := l.kill(pid, killGroup(spare != nil)+sweepSession, endStep)
+			swept := l.kill(pid(), killGroup(spare != nil)+sweepSession, endStep)
 			sweep = sweep && !swept
 		},
 		func() { _ = channel.Close() },
@@ -353,7 +356,7 @@ func (l *link) endSession(spare func() error, channel ssh.Channel, ended <-chan 
 		case <-ended:
 			limit.Stop()
 			if sweep {
-				l.kill(pid, sweepSession, sweepWithin)
+				l.kill(pid(), sweepSession, sweepWithin)
 			}
 			return nil
 		case <-l.dead:

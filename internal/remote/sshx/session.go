@@ -269,13 +269,15 @@ func (s *solo) wait(ctx, call context.Context, c transport.Command) (transport.R
 	case <-limited.Done():
 	}
 	cause := s.link.killed(ctx, c)
-	pid := 0
-	if s.start.finished() {
-		pid = s.start.status[transport.Stdout]
+	pid := func() int {
+		if !s.start.finished() {
+			return 0
+		}
+		return s.start.status[transport.Stdout]
 	}
 	var spare func() error
 	if c.Sheltered {
-		spare = func() error { return s.link.spare(ctx, c, pid) }
+		spare = func() error { return s.link.spare(ctx, c, pid()) }
 	}
 	if left := s.link.endSession(spare, s.channel, s.ended, pid, mayLeaveLocks(c, cause)); left != nil {
 		_ = s.channel.Close()

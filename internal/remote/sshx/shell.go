@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
@@ -34,6 +35,8 @@ type shell struct {
 	garbled error
 	// sheltered says that it has run a sheltered command, which may have left an installation in the background.
 	sheltered bool
+	// changing says that its latest commands may change the host.
+	changing atomic.Bool
 
 	mu        sync.Mutex
 	abandoned bool
@@ -239,6 +242,7 @@ func (s *shell) alive() bool {
 // an error the shell must not be used again. first is ctx with the limit of the first command; that of each later one begins
 // when the one before it has ended.
 func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([]transport.Result, error) {
+	s.changing.Store(slices.ContainsFunc(commands, func(c transport.Command) bool { return c.Mutates }))
 	if err := cmp.Or(s.awaitOpen(first), first.Err()); err != nil {
 		return nil, err
 	}
@@ -308,7 +312,7 @@ func (s *shell) awaitStart(ctx context.Context, began <-chan struct{}) error {
 		case <-began:
 		case <-s.dead:
 		case <-ctx.Done():
-			s.stop()
+			_ = s.stopUnless(nil, s.changing.Load()) // commands are sent before the shell is ready, and may be running
 			return ctx.Err()
 		case <-limit.C:
 			s.stop()
@@ -397,7 +401,7 @@ func (s *shell) stopUnless(spare func() error, sweep bool) error {
 	if channel == nil {
 		return nil
 	}
-	return s.link.endSession(spare, channel, s.dead, s.pid(), sweep)
+	return s.link.endSession(spare, channel, s.dead, s.pid, sweep)
 }
 
 // pid is the remote process id, 0 while it is not known.
