@@ -2,7 +2,6 @@ package sshx
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -50,10 +49,4 @@ func (c *conn) unsent(ctx context.Context, command transport.Command, phase stri
 	}
 	cause := fmt.Errorf("%w (%s)", errSlow, humanize.Span(timeoutOf(command)))
 	return &transport.UnreachableError{Host: hostName(c.host), Phase: phase, Cause: cause, Hint: hint}
-}
-
-// isLimit reports whether a wait ended by a deadline.
-func isLimit(err error) bool {
-	_, explained := errors.AsType[*transport.UnreachableError](err)
-	return !explained && errors.Is(err, context.DeadlineExceeded)
 }

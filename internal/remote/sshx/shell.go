@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
@@ -35,8 +34,6 @@ type shell struct {
 	garbled error
 	// sheltered says that it has run a sheltered command, which may have left an installation in the background.
 	sheltered bool
-	// changing says that its latest commands may change the host.
-	changing atomic.Bool
 
 	mu        sync.Mutex
 	abandoned bool
@@ -242,7 +239,6 @@ func (s *shell) alive() bool {
 // an error the shell must not be used again. first is ctx with the limit of the first command; that of each later one begins
 // when the one before it has ended.
 func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([]transport.Result, error) {
-	s.changing.Store(slices.ContainsFunc(commands, func(c transport.Command) bool { return c.Mutates }))
 	if err := cmp.Or(s.awaitOpen(first), first.Err()); err != nil {
 		return nil, err
 	}
@@ -267,10 +263,7 @@ func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([
 	case <-s.dead: // it shows where the answers are awaited
 	case <-first.Done():
 	}
-	if err := s.awaitReady(first); err != nil {
-		if len(commands) > 0 && isLimit(err) { // it was sent, and may have begun
-			err = s.link.killed(ctx, commands[0])
-		}
+	if err := s.awaitReady(ctx, first, commands); err != nil {
 		return nil, err
 	}
 	if bytes.Contains(s.ready.result().Stdout, []byte(replacedWord+"\n")) {
@@ -294,12 +287,29 @@ func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([
 }
 
 // awaitOpen waits until commands can be written.
-func (s *shell) awaitOpen(ctx context.Context) error { return s.awaitStart(ctx, s.opened) }
+func (s *shell) awaitOpen(ctx context.Context) error {
+	return s.awaitStart(ctx, s.opened, func() error {
+		s.stop()
+		return ctx.Err()
+	})
+}
 
-// awaitReady waits until the login shell has given way to ours.
-func (s *shell) awaitReady(ctx context.Context) error { return s.awaitStart(ctx, s.ready.done) }
+// awaitReady waits until the login shell has given way to ours. The commands that were sent may be running before that
+// is known here.
+func (s *shell) awaitReady(ctx, limited context.Context, sent []transport.Command) error {
+	return s.awaitStart(limited, s.ready.done, func() error {
+		if len(sent) == 0 {
+			s.stop()
+			return limited.Err()
+		}
+		first := sent[0]
+		first.Mutates = mutates(sent)
+		return s.giveUp(ctx, first)
+	})
+}
 
-func (s *shell) awaitStart(ctx context.Context, began <-chan struct{}) error {
+// awaitStart returns the error of abort if ctx ends first.
+func (s *shell) awaitStart(ctx context.Context, began <-chan struct{}, abort func() error) error {
 	select {
 	case <-began:
 		if s.err == nil {
@@ -312,8 +322,7 @@ func (s *shell) awaitStart(ctx context.Context, began <-chan struct{}) error {
 		case <-began:
 		case <-s.dead:
 		case <-ctx.Done():
-			_ = s.stopUnless(nil, s.changing.Load()) // commands are sent before the shell is ready, and may be running
-			return ctx.Err()
+			return abort()
 		case <-limit.C:
 			s.stop()
 			return s.link.unreachable("shell", fmt.Errorf("the login shell did not start /bin/sh within %s%s", humanize.Span(s.link.timeout), s.said()),
@@ -372,12 +381,17 @@ func (s *shell) await(ctx, limited context.Context, c *call, command transport.C
 		return transport.Result{}, &lostShellError{sent: true, cause: s.link.whyDead("the remote shell ended")}
 	case <-limited.Done():
 	}
+	return transport.Result{}, s.giveUp(ctx, command)
+}
+
+// giveUp ends a command that was cancelled or has reached its limit, unless it is installing packages.
+func (s *shell) giveUp(ctx context.Context, command transport.Command) error {
 	cause := s.link.killed(ctx, command)
 	var spare func() error
 	if s.sheltered {
 		spare = func() error { return s.link.spare(ctx, command, s.pid()) }
 	}
-	return transport.Result{}, cmp.Or(s.stopUnless(spare, mayLeaveLocks(command, cause)), cause)
+	return cmp.Or(s.stopUnless(spare, mayLeaveLocks(command, cause)), cause)
 }
 
 // lostShellError is a shell or session that ended before its commands. If nothing was sent, nothing can have run.

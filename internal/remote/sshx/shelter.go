@@ -45,16 +45,17 @@ func shelteredSession(command string) string {
 // spare is asked before each attempt to kill the session of a shell. It returns nil if that may be done, and otherwise the error of the
 // command that is left running.
 func (l *link) spare(ctx context.Context, c transport.Command, shell int) error {
-	if shell == 0 { // it has not begun
-		return nil
-	}
 	table, err := l.processes(ctx)
-	installer, found := table.StartedBy(shell)
+	installer, found := table.Sheltered() // until the shell has told its ID, any may be its own
+	begun := shell != 0
+	if begun {
+		installer, found = table.StartedBy(shell)
+	}
 	var reason string
 	switch {
 	case found:
 		reason = fmt.Sprintf("the package installation goes on (%s), so the command was left running", installer)
-	case err != nil && c.Sheltered:
+	case err != nil && c.Sheltered && begun:
 		reason = fmt.Sprintf("the command was left running, since it may be installing packages (%v)", err)
 	default:
 		return nil

@@ -1,6 +1,10 @@
 package sshx
 
 import (
+	"context"
+	"os"
+	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -30,4 +34,27 @@ func TestAShelteredCommandDoesNotWaitForItsDaemon(t *testing.T) {
 	killed, err := c.Run(t.Context(), transport.Command{Argv: []string{"kill", started.Out()}, Mutates: true})
 	require.NoError(t, err)
 	require.Zero(t, killed.Exit, "it was still running")
+}
+
+func TestAnInstallationIsSparedBeforeItsShellIsKnownToBeReady(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("processes are read from /proc")
+	}
+	dir := t.TempDir()
+	installer, mute := filepath.Join(dir, "xbps-install"), filepath.Join(dir, "mute")
+	require.NoError(t, os.WriteFile(installer, []byte("#!/bin/sh\necho $$; sleep 600; :\n"), 0o700))
+	s := newServer(t)
+	s.login = "! rm " + mute + " 2>/dev/null || exec 2>/dev/null; " // then half of the shell's first word is lost
+	l := connect(t, s.serve()).standing()
+	_, err := l.runInShell(t.Context(), t.Context(), []transport.Command{{Script: ": >" + mute}})
+	require.NoError(t, err)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	command := transport.Command{Argv: []string{installer}, Mutates: true, Sheltered: true}
+	command.Output = func(transport.Stream, string) { cancel() }
+	starting := newShell(l)
+	defer starting.hangUp()
+	_, err = starting.run(ctx, ctx, []transport.Command{command})
+	require.ErrorContains(t, err, "the package installation goes on (xbps-install")
 }
