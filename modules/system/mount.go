@@ -49,7 +49,6 @@ func (mountArgs) Traits() traits.Traits {
 
 var (
 	systemMount = lazy.Compile(`^/((boot|etc|proc|sys|var/lib/(pve-cluster|ceph))(/.*)?|dev|run|root|usr|var|var/lib)$`)
-	networkType = lazy.Compile(`^(nfs4?|cifs|smb3|ceph|glusterfs|davfs|ocfs2|gfs2|fuse\.(sshfs|ceph|glusterfs|s3fs|rclone))$`)
 	mountType   = lazy.Compile(`^[a-z0-9][a-z0-9._-]*$`)
 	mountOption = lazy.Compile(`^[^\s,]+$`)
 	mountSource = lazy.Compile(`^[^\s#"-][^\r\n"]*$`)
@@ -247,7 +246,7 @@ var (
 // entry is the first four fields of the line in /etc/fstab.
 func (a mountArgs) entry() []string {
 	options := lists.AppendNew(slices.Clone(a.Options), "nofail")
-	if networkType.MatchString(a.Type) && !slices.Contains(options, "_netdev") {
+	if a.needsNetwork() && !slices.Contains(options, "_netdev") {
 		options = append(options, "_netdev")
 	}
 	return []string{escapeField.Replace(a.Source), escapeField.Replace(a.Path), a.Type, strings.Join(options, ",")}
@@ -275,3 +274,6 @@ func (a mountArgs) editTable(lines []string) ([]string, error) {
 	}
 	return keepLine(lines, a.lists, line), nil
 }
+
+// needsNetwork leaves out 9p, which a VM gets from its host.
+func (a mountArgs) needsNetwork() bool { return shares.Is(a.Type) && a.Type != "9p" }

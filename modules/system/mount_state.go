@@ -48,7 +48,7 @@ func (a mountArgs) reads() []transport.Command {
 
 // origins are the directories and files whose content the mount shows.
 func (a mountArgs) origins() []string {
-	if a.Ensure == "absent" || networkType.MatchString(a.Type) {
+	if a.Ensure == "absent" || a.needsNetwork() {
 		return nil
 	}
 	paths := []string{a.Source}

@@ -7,6 +7,8 @@ import (
 	_ "embed"
 	"io/fs"
 	"strconv"
+
+	"github.com/pxrun/pxrun/internal/base/shares"
 )
 
 // Unmounted defines the shell function `unmounted DIR`. It succeeds if DIR is at or below a mount point where nothing is
@@ -14,9 +16,10 @@ import (
 // storages and ZFS data sets. $real is DIR with links resolved. The function also sets at, from, key and node.
 // It sees through bind mounts. With $real set, `bare_data_set DIR` asks about data sets alone.
 // `data_sets` prints mounted, canmount, keystatus and mountpoint, and `key_locations SECONDS` name and keylocation.
-//
+var Unmounted = shares.IsShare + unmounted
+
 //go:embed unmounted.sh
-var Unmounted string
+var unmounted string
 
 //go:embed replace.sh
 var replacing string

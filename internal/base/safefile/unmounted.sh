@@ -57,7 +57,7 @@ bare_path() {
 	for at in /etc/pve "$@"; do ! bare_above "$at" || return 0; done
 	# Another share may be dead, so no link is looked for below it.
 	[ $# -eq 0 ] || [ ! -r /proc/mounts ] || while read -r _ from key _; do
-		case $key in nfs* | cifs | smb3 | ceph | fuse.*) ;; *) continue ;; esac
+		case $key in fuse.*) ;; *) is_share "$key" || continue ;; esac
 		case $real/ in "$from"/*) continue ;; esac
 		for at; do
 			shift

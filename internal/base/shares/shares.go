@@ -3,13 +3,18 @@ package shares
 
 import (
 	_ "embed"
+	"slices"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
 )
 
 // kinds are the types of shares, as alternatives for both case and sed.
-const kinds = "nfs|nfs4|cifs|smb3|ceph|fuse.ceph|fuse.ceph-fuse|fuse.glusterfs|fuse.sshfs|ocfs2|gfs2"
+const kinds = "nfs|nfs4|cifs|smb3|ceph|glusterfs|davfs|9p|ocfs2|gfs2|" +
+	"fuse.ceph|fuse.ceph-fuse|fuse.glusterfs|fuse.sshfs|fuse.s3fs|fuse.rclone"
+
+// Is reports whether a type of file system has a server.
+func Is(kind string) bool { return slices.Contains(strings.Split(kinds, "|"), kind) }
 
 // IsShare defines `is_share TYPE`, for a type of /proc/mounts.
 const IsShare = `is_share() {

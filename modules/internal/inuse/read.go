@@ -14,7 +14,6 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -119,8 +118,11 @@ func parse(a frame.Answers) (*Host, error) {
 	return h, err
 }
 
-// mayHang has the file systems that wait for a server, or mount one when they are looked at.
-var mayHang = lazy.Compile(`^(nfs|cifs|smb3|ceph|glusterfs|autofs|9p|fuse$|fuse\.)`)
+// mayHang reports whether a file system waits for a server or a daemon, or mounts one when it is looked at.
+func mayHang(kind string) bool {
+	driver, _, _ := strings.Cut(kind, ".")
+	return shares.Is(kind) || driver == "fuse" || driver == "autofs"
+}
 
 // linksScript prints the location and the text of each link on the way to some paths. It takes the mount points of
 // shares, the folder in question, and the paths. It enters only the shares on the way to that folder.
@@ -135,7 +137,7 @@ exit 0`
 func (h *Host) resolve(ctx context.Context, conn transport.Conn, name string) error {
 	var stops strings.Builder
 	for _, m := range h.mounts {
-		if mayHang.MatchString(m.kind) {
+		if mayHang(m.kind) {
 			stops.WriteString("<" + m.point + ">")
 		}
 	}
