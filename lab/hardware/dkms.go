@@ -43,7 +43,7 @@ func (s *Startup) InstallDriver(ctx context.Context, name string, follows bool) 
 	meta := machine.Package{Name: metaHeaders, Version: "1.1.0", Repo: "pve", Origin: "Proxmox:stable"}
 	s.m.Offer(meta)
 	for _, p := range s.m.Published() {
-		if kernel, ok := strings.CutSuffix(strings.TrimPrefix(p.Name, "proxmox-kernel-"), "-pve-signed"); ok {
+		if kernel, ok := strings.CutSuffix(strings.TrimPrefix(p.Name, "proxmox-kernel-"), "-pve-signed"); ok && kernel+"-pve" != s.m.Kernel() {
 			h := headers(kernel+"-pve", p.Suite)
 			s.m.Publish(h, machine.Package{Name: metaHeaders, Version: h.Version, Repo: h.Repo, Suite: h.Suite, Origin: h.Origin, Depends: []string{h.Name}})
 		}

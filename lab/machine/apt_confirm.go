@@ -76,3 +76,24 @@ func (a *apt) confirmed(c *change, verb string) bool {
 	a.p.Println("Abort.")
 	return false
 }
+
+func (x pkgChange) goesBack() bool {
+	return x.upgrade && CompareVersions(x.to.Version, x.from.Version) < 0
+}
+
+// unattended is why -y alone does not permit a change, not even in a simulation; "" if it does.
+func (a *apt) unattended(c *change) string {
+	s := &a.p.Machine.packages
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	changesHeld := slices.ContainsFunc(c.install, func(x pkgChange) bool { return s.held[x.to.Name] }) ||
+		slices.ContainsFunc(c.remove, func(p Package) bool { return s.held[p.Name] })
+	switch {
+	case !a.yes:
+	case !a.mayGoBack && slices.ContainsFunc(c.install, pkgChange.goesBack):
+		return "Packages were downgraded and -y was used without --allow-downgrades."
+	case !a.mayUnhold && changesHeld:
+		return "Held packages were changed and -y was used without --allow-change-held-packages."
+	}
+	return ""
+}

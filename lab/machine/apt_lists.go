@@ -134,21 +134,30 @@ func (m *Machine) readIndex(d aptDirs) *index {
 	return x
 }
 
-// candidate returns the newest of the versions with the highest priority, unless the installed one has a higher priority.
+// candidate returns the version that apt would choose, if a list has it.
 func (x *index) candidate(name string) (Package, bool) {
+	best := x.choice(name)
+	return best, best.from != source{}
+}
+
+// choice is the newest of the versions with the highest priority, the installed one among them. A negative priority
+// rules a version out, and an older one needs 1000.
+func (x *index) choice(name string) (best Package) {
 	list := x.versions[name]
-	if len(list) == 0 {
-		return Package{}, false
+	have, installed := x.m.Installed(name)
+	if installed && !slices.ContainsFunc(list, func(p Package) bool { return p.Version == have.Version }) {
+		list = append(slices.Clip(list), Package{Name: name, Version: have.Version})
 	}
-	best := slices.MaxFunc(list, func(a, b Package) int {
-		return cmp.Or(cmp.Compare(x.priority(a), x.priority(b)), CompareVersions(a.Version, b.Version))
-	})
-	least := 1
-	if have, ok := x.m.Installed(name); ok {
-		least = x.priority(Package{Name: name, Version: have.Version})
+	highest := 0
+	for _, p := range list {
+		priority := x.priority(p)
+		older := installed && CompareVersions(p.Version, have.Version) < 0
+		if priority <= 0 || (older && priority < 1000) {
+			continue
+		}
+		if cmp.Or(priority-highest, CompareVersions(p.Version, best.Version)) > 0 {
+			best, highest = p, priority
+		}
 	}
-	if x.priority(best) < least {
-		return Package{}, false
-	}
-	return best, true
+	return best
 }

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 )
@@ -9,8 +10,11 @@ import (
 func (a *apt) planInstall(c *change, names []string) int {
 	p := a.p
 	for _, word := range names {
-		name, _, _ := strings.Cut(word, "=")
+		name, version, pinned := strings.Cut(word, "=")
 		name, _, _ = strings.Cut(name, ":")
+		if pinned { // it becomes the candidate, also for what depends on it
+			a.index.pins = slices.Insert(a.index.pins, 0, pin{[]string{name}, "version", version, math.MaxInt16})
+		}
 		c.manual = append(c.manual, name)
 	}
 	for _, word := range names {
@@ -25,14 +29,16 @@ func (a *apt) planInstall(c *change, names []string) int {
 		target, ok := a.offered(name, version)
 		have, installed := p.Machine.Installed(name)
 		switch {
-		case !ok && pinned:
+		case !ok && pinned && have.Version != version:
 			return a.fail(fmt.Sprintf("Version '%s' for '%s' was not found", version, name))
+		case !ok && !installed && len(a.index.versions[name]) > 0:
+			return a.fail(fmt.Sprintf("Package '%s' has no installation candidate", name))
 		case !ok && !installed:
 			return a.fail("Unable to locate package " + name)
-		case installed && a.reinstall && (!ok || CompareVersions(have.Version, target.Version) >= 0):
+		case installed && a.reinstall && (!ok || have.Version == target.Version):
 			target = have
 			target.from = source{"http://deb.debian.org/debian", p.Machine.Debian(), "main"}
-		case installed && (!ok || CompareVersions(have.Version, target.Version) >= 0 && !pinned || have.Version == target.Version):
+		case installed && (!ok || have.Version == target.Version):
 			p.Printf("%s is already the newest version (%s).\n", name, have.Version)
 			continue
 		case a.upgrade && !installed:
@@ -72,7 +78,7 @@ func (a *apt) add(c *change, target Package) int {
 			continue
 		}
 		dep, ok := a.index.candidate(name)
-		if !ok {
+		if !ok || !dep.is(need) {
 			fmt.Fprintf(a.p.Stdout, "Some packages could not be installed. This may mean that you have\nrequested an impossible situation or if you are using the unstable\ndistribution that some required packages have not yet been created\nor been moved out of Incoming.\nThe following information may help to resolve the situation:\n\nThe following packages have unmet dependencies:\n %s : Depends: %s but it is not installable\n", target.Name, name)
 			return a.fail("Unable to correct problems, you have held broken packages.")
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// planUpgrade takes every newer version whose dependencies can be had, unless that would remove a package on hold.
+// planUpgrade takes every candidate whose dependencies can be had, unless that would remove a package on hold.
 func (a *apt) planUpgrade(c *change, full bool) int {
 	a.say("Calculating upgrade...")
 	m := a.p.Machine
@@ -17,7 +17,7 @@ func (a *apt) planUpgrade(c *change, full bool) int {
 		*c = change{repair: c.repair}
 		for _, name := range a.have.names() {
 			target, ok := a.index.candidate(name)
-			if !ok || CompareVersions(target.Version, a.have[name].Version) <= 0 {
+			if !ok || target.Version == a.have[name].Version {
 				continue
 			}
 			if !a.installable(target, frozen, full, map[string]bool{}) {

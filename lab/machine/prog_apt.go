@@ -31,6 +31,8 @@ type apt struct {
 
 	fix       bool // repair unmet dependencies
 	reinstall bool
+	mayGoBack bool
+	mayUnhold bool
 	noRemove  bool
 	strict    bool // any list that cannot be fetched is an error
 	keepLists bool
@@ -65,6 +67,7 @@ func runAptGet(ctx context.Context, p *Proc) int {
 		p: p, ctx: ctx, simulate: opts.has("s"), quiet: opts.has("q"), purge: opts.has("purge"), upgrade: opts.has("only-upgrade"),
 		silent: len(opts.all("q")) > 1, uris: opts.has("print-uris"), fetch: opts.has("d"),
 		fix: opts.has("f"), noRemove: opts.has("no-remove"), strict: opts.last("error-on") == "any",
+		mayGoBack: opts.has("allow-downgrades", "force-yes"), mayUnhold: opts.has("allow-change-held-packages", "force-yes"),
 	}
 	a.options(opts.all("o"))
 	a.yes = a.yes || opts.has("y", "force-yes") || len(opts.all("q")) > 1
@@ -161,6 +164,10 @@ func (a *apt) change(plan func(*change) int) int {
 	if code := plan(c); code != 0 {
 		return code
 	}
+	if refusal := a.unattended(c); refusal != "" {
+		a.announce(c)
+		return a.fail(refusal)
+	}
 	if a.uris {
 		for _, x := range a.missing(c) {
 			p.Printf("'%s' %s %d SHA256:%064x\n", a.uri(x.to), archiveName(x.to), x.to.size(), len(x.to.Name)+len(x.to.Version))
@@ -202,11 +209,15 @@ func (a *apt) announce(c *change) {
 	if a.silent {
 		return
 	}
-	var upgraded, added, removed []string
+	var upgraded, downgraded, added, removed []string
 	size := int64(0)
 	extra := []string{}
 	for _, x := range c.install {
 		size += x.to.size()
+		if x.goesBack() {
+			downgraded = append(downgraded, x.to.Name)
+			continue
+		}
 		if x.upgrade {
 			upgraded = append(upgraded, x.to.Name)
 			continue
@@ -232,13 +243,18 @@ func (a *apt) announce(c *change) {
 	}{
 		{"The following additional packages will be installed:", extra}, {"The following packages will be REMOVED:", removed}, {"The following NEW packages will be installed:", added},
 		{"The following packages have been kept back:", c.kept}, {"The following packages will be upgraded:", upgraded},
+		{"The following packages will be DOWNGRADED:", downgraded},
 	} {
 		if len(block.names) > 0 {
 			slices.Sort(block.names)
 			a.p.Printf("%s\n  %s\n", block.title, strings.Join(block.names, " "))
 		}
 	}
-	a.p.Printf("%d upgraded, %d newly installed, %d to remove and %d not upgraded.\n", len(upgraded), len(added), len(removed), len(c.kept))
+	a.p.Printf("%d upgraded, %d newly installed, ", len(upgraded), len(added))
+	if len(downgraded) > 0 {
+		a.p.Printf("%d downgraded, ", len(downgraded))
+	}
+	a.p.Printf("%d to remove and %d not upgraded.\n", len(removed), len(c.kept))
 	if n := len(a.p.Machine.unreadyPackages()); n > 0 {
 		a.p.Printf("%d not fully installed or removed.\n", n)
 	}

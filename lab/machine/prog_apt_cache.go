@@ -56,10 +56,7 @@ func (a *apt) versionTable(name string) (list []Package, best string) {
 		list = append(list, have)
 	}
 	slices.SortFunc(list, func(x, y Package) int { return CompareVersions(y.Version, x.Version) })
-	if c, ok := a.index.candidate(name); ok && (!installed || CompareVersions(c.Version, have.Version) > 0) {
-		return list, c.Version
-	}
-	return list, have.Version
+	return list, a.index.choice(name).Version
 }
 
 // showRecords is apt-cache show. It fails only if it finds nothing at all.

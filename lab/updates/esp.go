@@ -32,8 +32,16 @@ func (n *Node) FillESP() (undo func() error, err error) {
 	if _, err := n.FillBoot(math.MaxInt64); err != nil { // kernels have their real sizes only on such a /boot
 		return nil, err
 	}
-	n.espFull.Store(true)
-	return func() error { n.espFull.Store(false); return nil }, nil
+	n.espOther.Add(n.espFree() - 20<<20)
+	return func() error { n.espOther.Store(0); return nil }, nil
+}
+
+// espKernels is how many kernels are on each partition: older ones are not kept there.
+func (n *Node) espKernels() int64 { return int64(min(len(n.kernels()), 4)) }
+
+// espFree is negative if the kernels do not fit.
+func (n *Node) espFree() int64 {
+	return espClusters*espClusterSize - n.espOther.Load() - n.espKernels()*(imageSize+initramfsSize)
 }
 
 // syncESPs is the kernel hook zz-proxmox-boot.
@@ -43,7 +51,7 @@ func (n *Node) syncESPs(kernel string, say func(format string, args ...any)) err
 	}
 	for _, uuid := range n.esps() {
 		say("Copying and configuring kernels on /dev/disk/by-uuid/%s", uuid)
-		if n.espFull.Load() {
+		if n.espFree() < 0 {
 			say("cp: error writing '/var/tmp/espmounts/%s/initrd.img-%s': No space left on device", uuid, kernel)
 			return machine.ErrScript
 		}
@@ -61,11 +69,7 @@ func (n *Node) fsckFAT(_ context.Context, p *machine.Proc) int {
 	if !slices.Contains(n.esps(), strings.TrimPrefix(args[2], "/dev/disk/by-uuid/")) {
 		return pvetool.Die(p, 6, "open: No such file or directory")
 	}
-	kernels := min(len(n.kernels()), 4) // older ones are not kept there
-	used := kernels * (imageSize + initramfsSize) / espClusterSize
-	if n.espFull.Load() {
-		used = espClusters - 20<<20/espClusterSize
-	}
+	kernels, used := n.espKernels(), espClusters-max(n.espFree(), 0)/espClusterSize
 	p.Printf("%10d bytes per cluster\n%s: %d files, %d/%d clusters\n", espClusterSize, args[2], 2*kernels, used, espClusters)
 	return 0
 }

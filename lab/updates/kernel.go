@@ -126,8 +126,18 @@ func (n *Node) addKernel(ctx context.Context, kernel string) error {
 	return nil
 }
 
-func (n *Node) removeKernel(kernel string) error {
-	return errors.Join(n.Machine.FS.Remove("/boot/vmlinuz-"+kernel), n.Machine.FS.Remove("/boot/initrd.img-"+kernel))
+// removeKernel takes the files away, and runs the hooks of the boot loader.
+func (n *Node) removeKernel(ctx context.Context, kernel string) error {
+	m, out := n.Machine, machine.ScriptOutput(ctx)
+	if err := errors.Join(m.FS.RemoveAll("/boot/vmlinuz-"+kernel), m.FS.RemoveAll("/boot/initrd.img-"+kernel)); err != nil {
+		return err
+	}
+	for _, hook := range [][]string{{"/usr/sbin/proxmox-boot-tool", "refresh"}, {"/usr/sbin/update-grub"}} {
+		if m.Exec(ctx, machine.Proc{Argv: hook, Dir: "/", Stdout: out, Stderr: out}) != 0 {
+			return machine.ErrScript
+		}
+	}
+	return nil
 }
 
 // kernels are those in /boot, oldest first.

@@ -32,8 +32,9 @@ type Node struct {
 	Options
 	chronyDown atomic.Bool // until the next boot
 
-	boot    *partition // nil while /boot is a folder of the root file system
-	espFull atomic.Bool
+	boot *partition // nil while /boot is a folder of the root file system
+	// espOther is what other files than kernels take on each EFI system partition, in bytes.
+	espOther atomic.Int64
 }
 
 // Install prepares a host: the package of its kernel, the files in /boot.
@@ -97,11 +98,16 @@ func Install(ctx context.Context, o Options) (*Node, error) {
 // base makes the installed packages what a node has from its installation.
 func (n *Node) base(ctx context.Context) error {
 	m := n.Machine
-	if err := m.Install(ctx, machine.Package{
+	image := machine.Package{
 		Name: "proxmox-kernel-" + n.Kernel + "-signed", Version: strings.TrimSuffix(n.Kernel, "-pve"),
 		Section: "kernel", Origin: "Proxmox",
-	}); err != nil {
+		OnRemove: func(ctx context.Context, _ *machine.Machine) error { return n.removeKernel(ctx, n.Kernel) },
+	}
+	if err := m.Install(ctx, image); err != nil {
 		return err
+	}
+	if meta, ok := m.Installed(n.Node.Release().KernelPackage().Name); ok && meta.Version == image.Version {
+		m.Record(meta.Name, func(p *machine.Package) { p.Depends = []string{image.Name} })
 	}
 	for name, files := range conffiles {
 		p, ok := m.Installed(name)
@@ -201,6 +207,9 @@ func (n *Node) publish(name, version, suite string) {
 		}
 		return
 	}
+	if suite == "" {
+		n.keepInstalled(name)
+	}
 	p := n.update(name, version, suite)
 	if image, ok := imageOf(name, version); ok {
 		p.Depends = []string{image}
@@ -210,6 +219,22 @@ func (n *Node) publish(name, version, suite string) {
 		m.Unpublish(func(o machine.Package) bool { return o.Name == name && o.Repo == p.Repo && o.Suite == suite })
 	}
 	m.Publish(p)
+}
+
+// keepInstalled lists the version that a node was installed with beside its first update, as Proxmox's repositories do.
+func (n *Node) keepInstalled(name string) {
+	m := n.Machine
+	have, installed := m.Installed(name)
+	listed := func(p machine.Package) bool { return p.Name == name && p.Version == have.Version }
+	if !installed || !proxmox(name) || slices.ContainsFunc(m.Published(), listed) {
+		return
+	}
+	first := n.update(name, have.Version, m.Debian())
+	first.Depends, first.Conflicts, first.Conffiles = have.Depends, have.Conflicts, have.Conffiles
+	m.Publish(first)
+	if image, ok := imageOf(name, have.Version); ok {
+		n.keepInstalled(image)
+	}
 }
 
 func cephRelease(version string) string {
@@ -253,7 +278,7 @@ func (n *Node) update(name, version, suite string) machine.Package {
 	if kernel, ok := kernelOf(name); ok {
 		p.Size, p.Takes = 110<<20, 8*time.Second
 		p.OnInstall = func(ctx context.Context, _ *machine.Machine) error { return n.addKernel(ctx, kernel) }
-		p.OnRemove = func(context.Context, *machine.Machine) error { return n.removeKernel(kernel) }
+		p.OnRemove = func(ctx context.Context, _ *machine.Machine) error { return n.removeKernel(ctx, kernel) }
 	}
 	return p
 }
