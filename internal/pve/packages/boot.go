@@ -21,6 +21,9 @@ type Boot struct {
 	Initramfs []string
 	// OneShotPin and Pin are kernels that proxmox-boot-tool was told to take: for the next start only, and for all. "" if none.
 	OneShotPin, Pin string
+	// Rejected are the versions that the cluster has taken back. Stay says whether Pin is there because of them.
+	Rejected Rejections
+	Stay     Stay
 	// BootID is that of the running system.
 	BootID string
 	// Settings are the boot arguments and settings of modules that pxrun has changed, and that are not in effect.
@@ -58,7 +61,9 @@ var bootPackages = []string{"intel-microcode", "amd64-microcode"}
 var staleDaemons = []string{"corosync", "pmxcfs"}
 
 // BootReads are the reads that ParseBoot needs.
-func BootReads() []frame.Read {
+func BootReads() []frame.Read { return append(kernelReads(), rejectionReads...) }
+
+func kernelReads() []frame.Read {
 	info := make([]string, len(bootPackages))
 	for i, p := range bootPackages {
 		info[i] = "/var/lib/dpkg/info/" + p + ".list"
@@ -92,7 +97,7 @@ func ReadBoot(result transport.Result) (Boot, error) {
 // ParseBoot takes what BootReads brought. What could not be read is an error: it must not pass for "no restart needed".
 func ParseBoot(frames frame.Answers) (Boot, error) {
 	b := Boot{}
-	for _, r := range BootReads() {
+	for _, r := range kernelReads() {
 		a := frames.Get(r.Name)
 		if r.Name == "boot_needrestart" {
 			continue // an extra
@@ -124,6 +129,11 @@ func ParseBoot(frames frame.Answers) (Boot, error) {
 	if a := frames.Get("boot_needrestart"); a.RC == 0 {
 		b.Needrestart = ParseNeedrestart(string(a.Text))
 	}
+	rejected, err := parseRejected(frames)
+	if err != nil {
+		return b, err
+	}
+	b.Rejected, b.Stay = rejected, parseStay(frames.Text("boot_stay"))
 	settings, err := kernel.Parse(frames.Get(kernel.NotedRead().Name))
 	b.Settings, b.SettingsUnfinished = settings.Differences(), settings.Unfinished()
 	return b, err

@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -211,7 +212,16 @@ func compare(a, b string) int {
 	if c := pve.CompareVersions(epoch(a), epoch(b)); c != 0 {
 		return c
 	}
-	return pve.CompareVersions(withoutEpoch(a), withoutEpoch(b))
+	upstreamA, revisionA := cutRevision(withoutEpoch(a))
+	upstreamB, revisionB := cutRevision(withoutEpoch(b))
+	return cmp.Or(pve.CompareVersions(upstreamA, upstreamB), pve.CompareVersions(revisionA, revisionB))
+}
+
+func cutRevision(version string) (upstream, revision string) {
+	if i := strings.LastIndexByte(version, '-'); i >= 0 {
+		return version[:i], version[i+1:]
+	}
+	return version, ""
 }
 
 func (s State) removals(l Limits) Objections {

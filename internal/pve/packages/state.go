@@ -126,6 +126,7 @@ func Reads() []frame.Read {
 		{Name: "nics", Seconds: 10, Command: nicsRead},
 		{Name: "summary", Seconds: 5, Command: "cat " + SummaryFile},
 		{Name: "stock", Seconds: 5, Command: "cat " + StockFile},
+		{Name: "rejected_pins", Seconds: 5, Command: "cat " + RejectedPins},
 		{Name: "jobs", Seconds: 10, Command: detach.ListCommand("")},
 	}, BootReads()...)
 }
@@ -156,6 +157,8 @@ func Parse(frames frame.Answers) (State, error) {
 		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps",
 			"kernel_sizes", "summary", "stock", "built_from":
 			continue // judged below, or an extra
+		case "boot_stay", "rejected", "rejected_shared", "rejected_pins":
+			continue // most nodes lack them
 		}
 		if a.RC != 0 {
 			return s, fmt.Errorf("inspect the packages: reading %q failed: %s", r.Name, complaint(string(a.Text)))

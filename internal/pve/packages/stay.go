@@ -1,0 +1,95 @@
+package packages
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve/frame"
+)
+
+// StayFile is the note of pxrun's lasting kernel pin, which keeps a node off a rejected kernel.
+const StayFile = "/var/lib/pxrun/kernel-stay"
+
+// Stay is that note.
+type Stay struct {
+	// Kernels are those on which a pin is pxrun's: the wanted one, and the former one while it is being moved.
+	Kernels []string
+	// Before is the admin's pin on a rejected kernel. It returns when that kernel is allowed.
+	Before string
+	// Done says that the boot loader has the pin.
+	Done bool
+}
+
+func parseStay(text []byte) (s Stay) {
+	for line := range strings.Lines(string(text)) {
+		switch key, value, _ := strings.Cut(strings.TrimSpace(line), " "); key {
+		case "kernels":
+			s.Kernels = strings.Fields(value)
+		case "before":
+			s.Before = value
+		case "done":
+			s.Done = true
+		}
+	}
+	return s
+}
+
+// rejectionReads are of files that most nodes lack.
+var rejectionReads = []frame.Read{
+	{Name: "boot_stay", Seconds: 5, Command: "cat " + StayFile},
+	{Name: "rejected", Seconds: 5, Command: "cat " + RejectedFile},
+	{Name: "rejected_shared", Seconds: 5, Command: "cat " + RejectedShared, Pmxcfs: true},
+}
+
+// parseRejected unites the node's two copies. While pmxcfs is down or hangs, its own has to do.
+func parseRejected(frames frame.Answers) (all Rejections, _ error) {
+	if _, why := frames.Get("rejected").Found(); why != "" && frames.Has("rejected") {
+		return nil, fmt.Errorf("read %s: %s", RejectedFile, why)
+	}
+	for _, file := range []struct{ read, path string }{{"rejected", RejectedFile}, {"rejected_shared", RejectedShared}} {
+		one, err := ParseRejections(frames.Text(file.read))
+		if err != nil {
+			return nil, fmt.Errorf("%s is damaged: %w; delete it, the other copies take its place", file.path, err)
+		}
+		all = all.Merge(one)
+	}
+	return all, nil
+}
+
+// Stays reports whether Pin is pxrun's lasting pin.
+func (b Boot) Stays() bool { return slices.Contains(b.Stay.Kernels, b.Pin) }
+
+// Settled is the state once the lasting pin agrees with the rejections. A node is kept off a rejected kernel that it
+// would boot, on the newest other one. One that runs it already is left there until it is rolled back.
+func (b Boot) Settled() Boot {
+	if b.Pin != "" && !b.Stays() {
+		b.Stay = Stay{}
+		return b
+	}
+	current, before := b.Running, b.Stay.Before
+	if len(b.Stay.Kernels) > 0 {
+		current = b.Stay.Kernels[0]
+	}
+	b.Pin, b.Stay = "", Stay{}
+	if slices.Contains(b.Kernels, before) && !b.Rejected.HasKernel(before) {
+		b.Pin = before
+		return b
+	}
+	for i, kernel := range slices.Backward(b.Kernels) {
+		switch {
+		case b.Rejected.HasKernel(kernel) && kernel != current:
+		case i == len(b.Kernels)-1:
+			return b
+		case slices.Contains(b.Initramfs, kernel):
+			b.Pin, b.Stay = kernel, Stay{Kernels: []string{kernel}, Before: before, Done: true}
+			return b
+		}
+	}
+	return b
+}
+
+// SamePin reports whether two states agree in the pin and its note.
+func (b Boot) SamePin(other Boot) bool {
+	return b.Pin == other.Pin && b.Stay.Done == other.Stay.Done && slices.Equal(b.Stay.Kernels, other.Stay.Kernels)
+}

@@ -1,0 +1,122 @@
+// Package rejections writes the record of rejected versions to the nodes of a cluster, with what follows from it on
+// each: apt's pins, and the lasting kernel pin. What they should be is decided in package packages.
+package rejections
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// Node is what one node has.
+type Node struct {
+	Boot     packages.Boot
+	Versions map[string]string
+
+	conn  transport.Conn
+	files frame.Answers
+}
+
+// Read reads a node without starting apt.
+func Read(ctx context.Context, conn transport.Conn) (*Node, error) {
+	reads := lists.Filter(packages.BootReads(), func(r frame.Read) bool { return r.Name != "boot_needrestart" })
+	script := frame.Script(append(reads, packages.Select("installed", "rejected_pins")...)...)
+	files, err := frame.Ask(ctx, conn, transport.Command{Script: script, Timeout: 2 * time.Minute})
+	if err != nil {
+		return nil, fmt.Errorf("read the rejected versions: %w", err)
+	}
+	boot, err := packages.ParseBoot(files)
+	if err != nil {
+		return nil, err
+	}
+	return &Node{Boot: boot, Versions: pve.ParsePresentPackages(files.Text("installed")), conn: conn, files: files}, nil
+}
+
+// Keep merges a record into the node's own copy, and tells apt.
+func (n *Node) Keep(ctx context.Context, record packages.Rejections) error {
+	n.Boot.Rejected = n.Boot.Rejected.Merge(record)
+	if err := n.write(ctx, "rejected", packages.RejectedFile, n.Boot.Rejected.Text()); err != nil {
+		return err
+	}
+	return n.write(ctx, "rejected_pins", packages.RejectedPins, n.Boot.Rejected.Preferences(n.Versions))
+}
+
+// Share writes the node's record to pmxcfs, if it has one.
+func (n *Node) Share(ctx context.Context) error {
+	if n.Versions["pve-cluster"] == "" {
+		return nil
+	}
+	return n.write(ctx, "rejected_shared", packages.RejectedShared, n.Boot.Rejected.Text())
+}
+
+// writeScript replaces a file. apt passes over names that end in .bak, and pmxcfs needs no sync.
+const writeScript = `# write the rejected versions
+set -e
+umask 022
+new=$1.$(hostname).$$.bak
+case $1 in
+/etc/pve/*) cat >"$new"; mv "$new" "$1" ;;
+*) mkdir -p "${1%/*}"; cat >"$new"; sync "$new"; mv "$new" "$1"; sync "${1%/*}" ;;
+esac`
+
+func (n *Node) write(ctx context.Context, read, path, text string) error {
+	if strings.TrimSpace(string(n.files.Text(read))) == strings.TrimSpace(text) {
+		return nil
+	}
+	c := transport.Command{Script: writeScript, Argv: []string{path}, Stdin: []byte(text), Timeout: 30 * time.Second}
+	if text == "" {
+		c.Script, c.Stdin = `rm -f "$1"`, nil
+	}
+	return n.do(ctx, "write "+path, c)
+}
+
+// pinScript makes $1 the pin, or none. The note is written first and marked as done last, so that the next look sees
+// a cut. unpin also takes a pin for one boot away, so $5 is set again.
+const pinScript = `# set or end the lasting kernel pin
+set -e
+pin=$1 kernels=$2 before=$3 stays=$4 once=$5 f=` + packages.StayFile + `
+note() { printf 'kernels %s\nbefore %s\n%s\n' "$1" "$before" "$2" >"$f.new"; sync "$f.new"; mv "$f.new" "$f"; }
+mkdir -p "${f%/*}"
+note "$kernels" begun
+sync "${f%/*}"
+if [ -n "$pin" ]; then proxmox-boot-tool kernel pin "$pin"; else proxmox-boot-tool kernel unpin; fi
+if [ -n "$once" ]; then
+	proxmox-boot-tool kernel pin "$once" --next-boot
+elif [ -s /etc/kernel/next-boot-pin ]; then
+	proxmox-boot-tool kernel unpin --next-boot
+fi
+proxmox-boot-tool refresh
+[ "$(head -n 1 /etc/kernel/proxmox-boot-pin 2>/dev/null)" = "$pin" ]
+sync -f /etc/kernel /boot
+if [ "$stays" = true ]; then note "$pin" done; else rm -f "$f"; fi`
+
+// Pin gives the node the kernel pin of a wanted state.
+func (n *Node) Pin(ctx context.Context, want packages.Boot) error {
+	if n.Boot.SamePin(want) && n.Boot.OneShotPin == want.OneShotPin {
+		return nil
+	}
+	ours := lists.AppendNew(slices.Clone(want.Stay.Kernels), n.Boot.Stay.Kernels...)
+	before := cmp.Or(want.Stay.Before, n.Boot.Stay.Before)
+	return n.do(ctx, "change the kernel pin", transport.Command{
+		Script: pinScript, Timeout: 5 * time.Minute,
+		Argv: []string{want.Pin, strings.Join(ours, " "), before, fmt.Sprint(want.Stays()), want.OneShotPin},
+	})
+}
+
+func (n *Node) do(ctx context.Context, what string, c transport.Command) error {
+	c.Mutates = true
+	r, err := n.conn.Run(ctx, c)
+	if err := cmp.Or(err, r.Err(c)); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}
