@@ -134,6 +134,7 @@ func ParseBoot(frames frame.Answers) (Boot, error) {
 		return b, err
 	}
 	b.Rejected, b.Stay = rejected, parseStay(frames.Text("boot_stay"))
+	b.Stay.Trial = len(frames.Text("boot_trial")) > 0
 	settings, err := kernel.Parse(frames.Get(kernel.NotedRead().Name))
 	b.Settings, b.SettingsUnfinished = settings.Differences(), settings.Unfinished()
 	return b, err

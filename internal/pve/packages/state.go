@@ -157,7 +157,7 @@ func Parse(frames frame.Answers) (State, error) {
 		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps",
 			"kernel_sizes", "summary", "stock", "built_from":
 			continue // judged below, or an extra
-		case "boot_stay", "rejected", "rejected_shared", "rejected_pins":
+		case "boot_stay", "boot_trial", "rejected", "rejected_shared", "rejected_pins":
 			continue // most nodes lack them
 		}
 		if a.RC != 0 {

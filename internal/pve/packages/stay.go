@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/kernel"
 )
 
 // StayFile is the note of pxrun's lasting kernel pin, which keeps a node off a rejected kernel.
@@ -19,6 +20,8 @@ type Stay struct {
 	Before string
 	// Done says that the boot loader has the pin.
 	Done bool
+	// Trial says that a reboot with a fallback kernel has the pins for now.
+	Trial bool
 }
 
 func parseStay(text []byte) (s Stay) {
@@ -38,6 +41,7 @@ func parseStay(text []byte) (s Stay) {
 // rejectionReads are of files that most nodes lack.
 var rejectionReads = []frame.Read{
 	{Name: "boot_stay", Seconds: 5, Command: "cat " + StayFile},
+	{Name: "boot_trial", Seconds: 5, Command: "ls " + kernel.FallbackNote},
 	{Name: "rejected", Seconds: 5, Command: "cat " + RejectedFile},
 	{Name: "rejected_shared", Seconds: 5, Command: "cat " + RejectedShared, Pmxcfs: true},
 }
@@ -63,6 +67,9 @@ func (b Boot) Stays() bool { return slices.Contains(b.Stay.Kernels, b.Pin) }
 // Settled is the state once the lasting pin agrees with the rejections. A node is kept off a rejected kernel that it
 // would boot, on the newest other one. One that runs it already is left there until it is rolled back.
 func (b Boot) Settled() Boot {
+	if b.Stay.Trial {
+		return b
+	}
 	if b.Pin != "" && !b.Stays() {
 		b.Stay = Stay{}
 		return b

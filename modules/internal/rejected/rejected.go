@@ -78,7 +78,7 @@ func stayingOn(b packages.Boot, good string) packages.Boot {
 		}
 		b.Stay.Before = b.Pin
 	}
-	b.Pin, b.Stay.Kernels = good, []string{good}
+	b.Pin, b.Stay = good, packages.Stay{Kernels: []string{good}, Before: b.Stay.Before}
 	return b.Settled()
 }
 
