@@ -55,6 +55,7 @@ func (e *Engine) course(ctx context.Context, b *book, t *target, a asked, result
 		}
 		roll.Hosts = append(roll.Hosts, h)
 	}
+	b.rolls.Store(a.block, roll)
 	t.n, t.hosts = n, b.inventory(a.hosts)
 	var course module.Course
 	err := guard(n.spec.Name, func() (err error) {
@@ -67,6 +68,13 @@ func (e *Engine) course(ctx context.Context, b *book, t *target, a asked, result
 	_ = n.advise(course.Refusals) // in place
 	n.adviseTables(course.Showing)
 	return &course, nil
+}
+
+// LastRoll serves watch.RollOf.
+func (t *target) LastRoll() module.Roll {
+	value, _ := t.b.rolls.Load(t.n.block)
+	roll, _ := value.(module.Roll)
+	return roll
 }
 
 // rolling plans a block: first what it is about, then what makes way for that and clears up behind it.

@@ -167,7 +167,11 @@ func (h *Host) apiList(r pvetool.Request, k *kind) any {
 	out := []pvetool.Object{}
 	for _, id := range a.ids(k, h.name) {
 		if conf, err := a.load(k, id); err == nil {
-			out = append(out, h.summary(k, id, conf))
+			o := h.summary(k, id, conf)
+			if !r.Options.Is("full") {
+				delete(o, "running-machine")
+			}
+			out = append(out, o)
 		}
 	}
 	return out

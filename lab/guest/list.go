@@ -80,7 +80,7 @@ func (h *Host) summary(k *kind, id int, conf *Config) pvetool.Object {
 		o["pid"] = i.daemon.PID()
 		o["cpu"], o["mem"] = 0.01, k.memoryOf(conf)/2
 		if k == vm {
-			o["qmpstatus"] = h.statusOf(i)
+			o["qmpstatus"], o["running-machine"] = h.statusOf(i), i.machine.String()
 		}
 	} else if k == vm {
 		o["qmpstatus"] = "stopped"

@@ -134,7 +134,7 @@ func (m *migration) startIncoming(ctx context.Context, source *instance) error {
 		return errors.New("VM is not running")
 	}
 	m.log("starting VM %d on remote node '%s'", m.id, m.target)
-	argv := []string{"qm", "start", fmt.Sprint(m.id), "--skiplock", "1", "--migratedfrom", m.name, "--stateuri", "unix", "--machine", source.qemu, "--forcecpu", "'" + source.model + "'"}
+	argv := []string{"qm", "start", fmt.Sprint(m.id), "--skiplock", "1", "--migratedfrom", m.name, "--stateuri", "unix", "--machine", source.machine.String(), "--forcecpu", "'" + source.model + "'"}
 	if len(m.storageMap) > 0 {
 		argv = append(argv, "--targetstorage", "'"+m.storageMap.String()+"'")
 	}

@@ -22,10 +22,11 @@ type instance struct {
 	id     int
 	conf   *Config // as it runs; its pending changes are not applied
 	daemon *machine.Daemon
-	// qemu is the version of QEMU that the machine was made for at its start, and model the processor that it was started
+	// machine is the type that the VM got at its start, and model the processor that it was started
 	// on: both travel with a live migration.
-	qemu, model string
-	started     time.Duration // on the lab's clock
+	machine machineType
+	model   string
+	started time.Duration // on the lab's clock
 	// incoming machines wait for a migration; paused ones have it and do not run.
 	incoming, paused bool
 	// halted is the state of a QEMU that does not run its guest for another reason: io-error, internal-error, prelaunch.
@@ -305,10 +306,7 @@ func (a *actor) launch(ctx context.Context, k *kind, id int, o startOptions, say
 	if err := a.provides(k, id, c, o.incoming != ""); err != nil {
 		return err
 	}
-	i := &instance{k: k, id: id, conf: c, qemu: o.qemu, model: o.model, incoming: o.incoming != ""}
-	if i.qemu == "" {
-		i.qemu, i.model = a.qemuVersion(), a.cpuModel()
-	}
+	i := &instance{k: k, id: id, conf: c, machine: a.machineOf(c, o.qemu), model: cmp.Or(o.model, a.cpuModel()), incoming: o.incoming != ""}
 	if err := a.spawn(ctx, i, say); err != nil {
 		if !killed(ctx, err) {
 			a.logFailedStart(i)
@@ -413,8 +411,8 @@ func (a *actor) fits(i *instance, say func(string)) error {
 	if i.k == ct {
 		failed = fmt.Errorf("startup for container '%d' failed", i.id)
 	}
-	if i.k == vm && older(a.qemuVersion(), i.qemu) {
-		return fmt.Errorf("Installed QEMU version '%s' is too old to run machine type 'pc-i440fx-%s+pve0', please upgrade node '%s'", a.qemuVersion(), i.qemu, a.name) //nolint:staticcheck // Proxmox's words
+	if err := a.canRun(i.machine); err != nil {
+		return err
 	}
 	if why := a.unsupported(i); why != "" {
 		say(why)

@@ -224,6 +224,8 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	for _, name := range later {
 		s.Nodes = append(s.Nodes, rolling.Node{Name: name}) // so that room is left for what must leave them
 	}
+	w.addDowngrades(t, s.Nodes)
+	w.readMachines(ctx, t, s.Nodes)
 	plans := rolling.Targets(s, node, away)
 	if refusals := refusalsOf(rolling.BlocksOf(plans)); len(refusals) > 0 {
 		return nil, false, refusals

@@ -175,6 +175,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 	}
 	w.keepVersions(s.Nodes)
 	alike(s.Nodes)
+	w.readMachines(ctx, t, s.Nodes)
 	w.addEarlierDrains(&s, asked)
 	if r.Planning {
 		s.Preconditions = w.consult(ctx, t, left) // later each node is asked when it is drained
@@ -187,6 +188,7 @@ func (w *world) keepVersions(nodes []rolling.Node) {
 	for i, n := range nodes {
 		if now, work := w.Nodes[n.Name], &nodes[i].Work; now != nil && work.Packages > 0 && !work.Unsure {
 			work.QEMU, work.Manager = cmp.Or(work.QEMU, now.QEMU), cmp.Or(work.Manager, now.Manager)
+			work.Server = cmp.Or(work.Server, now.Server)
 		}
 	}
 }
@@ -238,6 +240,7 @@ func workOf(h module.RollHost) rolling.Work {
 		case c.Does(forecast.Upgrades):
 			versions, _ := forecast.Value[forecast.Packages](c)
 			w.QEMU, w.Manager = cmp.Or(versions["pve-qemu-kvm"], w.QEMU), cmp.Or(versions["pve-manager"], w.Manager)
+			w.Server = cmp.Or(versions["qemu-server"], w.Server)
 			w.Packages = max(w.Packages+len(versions), 1)
 			w.Unsure = w.Unsure || c.Predicted != "" && c.Predicted != afterDownload
 		case c.Does(forecast.HandsOver | forecast.Replaces):

@@ -1,8 +1,16 @@
 package upgrade
 
-import _ "embed"
+import (
+	"context"
+	_ "embed"
 
-// olderScript defines older, the gate guest.OlderTarget for an undo, which may run long after its plan. It prints in what a node ($1) is
+	"github.com/pxrun/pxrun/engine/module"
+	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+)
+
+// olderScript defines older, for an undo, which moves no VM to an older node: nothing depends on that move. It prints in what a node ($1) is
 // older than another ($2), or nothing. It also defines on, which reaches other nodes as a migration does
 // (pve-cluster 9, SSHInfo.pm, ssh_info_to_ssh_opts).
 //
@@ -23,4 +31,31 @@ func (e emptying) stranded(run string) []ledgerGuest {
 		}
 	}
 	return out
+}
+
+// addDowngrades gives the nodes of a block the versions that they go back to, as the block's proof had them.
+func (w *world) addDowngrades(t module.Target, nodes []rolling.Node) {
+	roll := blockwatch.RollOf(t)
+	for i, n := range nodes {
+		h, _ := roll.Find(n.Name)
+		planned := []rolling.Node{{Name: n.Name, Work: workOf(h)}}
+		w.keepVersions(planned)
+		later := planned[0].Work.Versions()
+		if now := w.Nodes[n.Name]; now != nil && later.Behind(now.Versions()) {
+			work := &nodes[i].Work
+			work.QEMU, work.Server, work.Manager = later.QEMU, later.Server, later.Manager
+		}
+	}
+}
+
+// readMachines reads the machine types on the nodes that are to be drained, if their VMs may meet older versions.
+func (w *world) readMachines(ctx context.Context, t module.Target, nodes []rolling.Node) {
+	var names []string
+	var coming []guest.Versions
+	for _, n := range nodes {
+		if n.Idle == "" {
+			names, coming = append(names, n.Name), append(coming, n.Work.Versions())
+		}
+	}
+	w.ReadMachines(ctx, t.Conn, names, coming...)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -102,6 +103,10 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 				f.going[d.SID] = f.stoppedAt(ctx, t, d.SID) > 0
 			}
 		}
+	}
+	if l.Home != "" && l.Home != string(rolling.ReturnNever) {
+		ahead := func(name string) bool { return w.Nodes[node].Versions().Behind(w.Nodes[name].Versions()) }
+		w.ReadMachines(ctx, t.Conn, lists.Filter(slices.Sorted(maps.Keys(w.Nodes)), ahead))
 	}
 	return append(w.endHold(node), f.changes()...), nil
 }

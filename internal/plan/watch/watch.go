@@ -39,3 +39,11 @@ const (
 	// Failed says that a host has failed or was refused. It may be in any state.
 	Failed
 )
+
+// RollOf is what the Roller of the task's block was last asked in this run; the zero value if nothing.
+func RollOf(t module.Target) module.Roll {
+	if keeper, ok := t.(interface{ LastRoll() module.Roll }); ok {
+		return keeper.LastRoll()
+	}
+	return module.Roll{}
+}

@@ -22,10 +22,10 @@ type Index struct {
 type known struct{ running, sure bool }
 
 type indexedNode struct {
-	online        bool
-	released      bool // from maintenance, since
-	committed     int64
-	qemu, manager string
+	online    bool
+	released  bool // from maintenance, since
+	committed int64
+	versions  Versions
 }
 
 type indexedStorage struct {
@@ -48,7 +48,7 @@ func (s *Site) Index() *Index {
 	for _, name := range s.Names() {
 		n := &indexedNode{online: online[name] || s.standalone(name)}
 		if asked := s.Nodes[name]; asked != nil {
-			n.qemu, n.manager = asked.QEMU, asked.Manager
+			n.versions = asked.Versions()
 		}
 		x.nodes[name] = n
 	}
@@ -93,18 +93,18 @@ func (x *Index) committed(node string) int64 {
 	return 0
 }
 
-// Versions are those of a node's packages pve-qemu-kvm and pve-manager.
-func (x *Index) Versions(node string) (qemu, manager string) {
+// Versions are those that a node would have by then.
+func (x *Index) Versions(node string) Versions {
 	if n := x.nodes[node]; n != nil {
-		return n.qemu, n.manager
+		return n.versions
 	}
-	return "", ""
+	return Versions{}
 }
 
 // SetVersions says what a node would have by then.
-func (x *Index) SetVersions(node, qemu, manager string) {
+func (x *Index) SetVersions(node string, v Versions) {
 	if n := x.nodes[node]; n != nil {
-		n.qemu, n.manager = qemu, manager
+		n.versions = v
 	}
 }
 
@@ -168,11 +168,11 @@ func (d *decision) released(node string) bool {
 	return d.x != nil && d.x.nodes[node] != nil && d.x.nodes[node].released
 }
 
-func (d *decision) versions(name string, n *Node) (qemu, manager string) {
+func (d *decision) versions(name string, n *Node) Versions {
 	if d.x != nil {
 		return d.x.Versions(name)
 	}
-	return n.QEMU, n.Manager
+	return n.Versions()
 }
 
 func (d *decision) section(name string) (config.Section, bool) {

@@ -13,7 +13,7 @@ func TestAnIndexKnowsWhatWouldBeOtherwiseByThen(t *testing.T) {
 	s.HA.Manager.Maintenance = []string{"pve2"}
 	x := s.Index()
 	require.True(t, x.CanMove(g, "pve2", Options{}).Has(OlderTarget))
-	x.SetVersions("pve2", "10.1.2-4", "9.1.8")
+	x.SetVersions("pve2", Versions{QEMU: "10.1.2-4", Manager: "9.1.8"})
 	require.False(t, x.CanMove(g, "pve2", Options{}).Has(OlderTarget))
 	require.True(t, x.CanMove(g, "pve2", Options{}).Has(NoTarget))
 	x.Release("pve2")

@@ -188,6 +188,7 @@ type Node struct {
 	MTUs          map[string]int // by interface
 	Interfaces    []string
 	QEMU, Manager string // versions of the packages pve-qemu-kvm and pve-manager
+	Server        string // of qemu-server
 	HAManager     string // and of pve-ha-manager
 	// StockSSHD says that its sshd is known to have no limits on forwarding.
 	StockSSHD bool
@@ -206,6 +207,8 @@ type Site struct {
 	Storages []config.Section
 	Members  *pve.Members
 	HA       *ha.State
+	// Machines are the machine types that VMs run with, as far as ReadMachines has asked.
+	Machines map[int]string
 	// MigrationNetwork and MigrationType are of datacenter.cfg; "" is the nodes' own network and secure.
 	MigrationNetwork, MigrationType string
 	MaxWorkers                      int

@@ -33,7 +33,7 @@ var nodeReads = []frame.Read{
 	{Name: "interfaces", Seconds: readSeconds, Command: "cat /proc/net/dev"},
 	{Name: "speeds", Seconds: readSeconds, Command: `sh -c 'for f in /sys/class/net/*/speed; do s=; read -r s <"$f"; f=${f%/speed}; echo "${f##*/} $s"; done 2>/dev/null; :'`},
 	{Name: "addresses", Seconds: readSeconds, Command: "ip -j addr"},
-	{Name: "versions", Seconds: readSeconds, Command: `dpkg-query -W -f '${Package} ${Version}\n' pve-qemu-kvm pve-manager pve-ha-manager`},
+	{Name: "versions", Seconds: readSeconds, Command: `dpkg-query -W -f '${Package} ${Version}\n' pve-qemu-kvm pve-manager pve-ha-manager qemu-server`},
 	sshd.LimitsRead,
 }
 
@@ -144,6 +144,8 @@ func ParseNode(name string, answers frame.Answers) *Node {
 		switch key {
 		case "pve-qemu-kvm":
 			n.QEMU = value
+		case "qemu-server":
+			n.Server = value
 		case "pve-manager":
 			n.Manager = value
 		case "pve-ha-manager":

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
@@ -241,11 +240,9 @@ func (d *decision) hardware() {
 	if d.g.Kind != VM || from == nil || from.Err != nil {
 		return
 	}
-	qemu, manager := d.versions(d.to, to)
-	fromQEMU, fromManager := d.versions(d.g.Node, from)
-	if pve.CompareVersions(qemu, fromQEMU) < 0 || pve.CompareVersions(manager, fromManager) < 0 {
-		d.no(OlderTarget, fmt.Sprintf("%s runs an older version than %s: QEMU %s and %s, pve-manager %s and %s", d.to, d.g.Node, qemu, fromQEMU, manager, fromManager),
-			"the same or a newer version", "pveversion -v", "upgrade "+d.to+" first, or stop the machine: live migrations go to newer versions only")
+	if why := d.s.TooOld(d.g, d.versions(d.g.Node, from), d.versions(d.to, to)); why != "" {
+		r := Older(d.g, fmt.Sprintf("%s runs an older version than %s: %s", d.to, d.g.Node, why))
+		d.no(r.Code, r.Saw, r.Want, r.Look, r.Fix)
 	}
 	if why := d.processor(from, to); why != "" {
 		d.no(CPUDiffers, why, "processors that can run it", d.show()+"; lscpu", "name another target, or give it a portable cpu type and restart it")

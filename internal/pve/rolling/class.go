@@ -127,6 +127,9 @@ func (m *sim) ask(r *resident, to int, o guest.Options) guest.Move {
 	if said, asked := m.s.Preconditions[r.ID]; asked && !(said.Refused != "" && r.Lock != "") {
 		move.Add(said, o)
 	}
+	if why := m.goesBackTooFar(r, to); why != "" && !move.Has(guest.OlderTarget) {
+		move.Reasons, move.Way = append(move.Reasons, guest.Older(g, why)), guest.Nowhere
+	}
 	if move.Has(guest.CPUDiffers) {
 		m.refused[m.pair(r, to)] = true
 	}

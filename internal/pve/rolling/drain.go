@@ -151,7 +151,7 @@ func (l *leaving) block(b Block) {
 
 // stop has a guest shut down and started again on the same node.
 func (m *sim) stop(l *leaving, why string) {
-	if m.keep(l, Shutdown) {
+	if m.blockPinned(l) || m.keep(l, Shutdown) {
 		return
 	}
 	r := &m.guests[l.i]
@@ -187,6 +187,9 @@ func (l *leaving) noteSuspension() {
 }
 
 func (m *sim) leave(l *leaving, why string) {
+	if m.blockPinned(l) {
+		return
+	}
 	l.plan.Fate, l.plan.Policy, l.plan.Why = Stays, Leave, why
 	l.noteSuspension()
 	if node := m.places[m.guests[l.i].at].node; node == nil || node.Work.Reboot != No {
@@ -227,6 +230,7 @@ func (m *sim) fall(l *leaving, blocks []Block) {
 	// The same holds for a guest that may well be able to move.
 	short = short || !slices.ContainsFunc(blocks, func(b Block) bool { return b.Code != guest.UnknownOption })
 	switch {
+	case !short && m.blockPinned(l):
 	case l.otherwise == Shutdown && !short:
 		m.stop(l, "it cannot move: "+blocks[0].Saw)
 	case l.otherwise == Leave && !short:
@@ -236,7 +240,7 @@ func (m *sim) fall(l *leaving, blocks []Block) {
 		for _, b := range blocks {
 			if b.Code == guest.OlderTarget && m.places[m.guests[l.i].at].drained {
 				// No other node can be upgraded first while this one is out.
-				b.Fix = "stop the machine until " + l.plan.From + " is finished: live migrations go to newer versions only"
+				b.Fix = "stop the machine until " + l.plan.From + " is finished"
 				b.offerOnlyShutdown()
 			}
 			l.block(m.guests[l.i].withWayOn(b, blocks))
@@ -289,6 +293,10 @@ func (m *sim) byManager(all []leaving) {
 		p := &m.places[to]
 		if p.unfit != "" {
 			m.fall(l, []Block{{Gate: HAGate, Saw: "the HA manager would put it on " + p.name + ", and " + p.unfit, Want: "a node whose state is known", Look: "ha-manager status"}})
+			continue
+		}
+		if why := m.goesBackTooFar(r, r.at); why != "" && m.ha.failback[r.SID()] {
+			m.fall(l, []Block{blockOf(guest.Older(r.Guest, "the HA manager would migrate it back, and "+why))})
 			continue
 		}
 		move := m.ask(r, to, l.policy.Options())

@@ -164,7 +164,7 @@ func (m *sim) room(v *mover, to int, b *board) bool {
 }
 
 // pick chooses a node: for a machine one with processors of the same maker if there is any, since not every machine runs on after another move;
-// then one that is through, so that the guest need not move again; then the one that it favors.
+// then one that is not older; then one that is through, so that the guest need not move again; then the one that it favors.
 func (m *sim) pick(v *mover, b *board, how manner) int {
 	for v.stuck == nil {
 		best, choices, rank, score := -1, 0, 0, 0.0
@@ -184,8 +184,11 @@ func (m *sim) pick(v *mover, b *board, how manner) int {
 			if b.back[to] {
 				r += 2
 			}
-			if v.r.Kind == guest.VM && m.makers[to] == m.makers[v.r.at] {
+			if !m.needlesslyOlder(v.r, to) {
 				r += 4
+			}
+			if v.r.Kind == guest.VM && m.makers[to] == m.makers[v.r.at] {
+				r += 8
 			}
 			if best < 0 || r > rank || r == rank && s > score {
 				best, rank, score = to, r, s

@@ -265,12 +265,12 @@ func (m *sim) finish(at int) {
 	// What a node will have is newer than all that is there, unless it was said what it will be.
 	qemu, manager := p.node.Work.QEMU, p.node.Work.Manager
 	if qemu == "" {
-		qemu = m.newest.qemu + "+"
+		qemu = m.newest.qemu + guest.Newer
 	}
 	if manager == "" {
-		manager = m.newest.manager + "+"
+		manager = m.newest.manager + guest.Newer
 	}
-	m.x.SetVersions(p.name, qemu, manager)
+	m.x.SetVersions(p.name, guest.Versions{QEMU: qemu, Server: p.node.Work.Server, Manager: manager})
 }
 
 // hardware numbers the nodes so that those of one number can run the same.
@@ -308,7 +308,8 @@ func (m *sim) versions() {
 	waiting := map[version]bool{} // of nodes that will be upgraded
 	for i := range m.places {
 		p := &m.places[i]
-		of[i].qemu, of[i].manager = m.x.Versions(p.name)
+		has := m.x.Versions(p.name)
+		of[i] = version{has.QEMU, has.Manager}
 		if p.node != nil && !p.back && p.unfit == "" && p.node.Work.Packages > 0 {
 			waiting[of[i]] = true
 		}

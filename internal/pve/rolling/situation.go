@@ -97,6 +97,8 @@ type Work struct {
 	// QEMU and Manager are the versions of pve-qemu-kvm and pve-manager afterwards; "" is not known, and then counts as newer
 	// than all that is known of any node if Packages is not 0.
 	QEMU, Manager string
+	// Server is that of qemu-server; "" if it is not known.
+	Server string
 }
 
 // Need says whether something has to be.

@@ -115,6 +115,7 @@ func (e Edit) read(ctx context.Context, t module.Target, host string, manager *r
 	site, err := Again(ctx, t, host, e.Nodes...)
 	if err == nil && site.Nodes[host] != nil {
 		manager.Version = site.Nodes[host].HAManager
+		site.ReadMachines(ctx, t.Conn, e.Nodes)
 	}
 	return site, err
 }

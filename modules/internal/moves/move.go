@@ -139,6 +139,7 @@ func (m *Move) attempt(ctx context.Context, t module.Target) error {
 		m.Mine = false
 		return m.attempt(ctx, t)
 	}
+	site.ReadMachines(ctx, t.Conn, []string{g.Node})
 	m.Guest, m.Move, m.Mine = g, guest.CanMove(site, g, m.Target, o), o.Mine
 	if refusals := m.Refused(); len(refusals) > 0 {
 		for _, r := range refusals { // the reasons name arguments of migrate, which a drain lacks
