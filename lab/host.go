@@ -3,6 +3,7 @@ package lab
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -362,6 +363,11 @@ func (h *host) kernels() error {
 			}
 		}
 		p := machine.Package{Name: "proxmox-kernel-" + k + "-signed", Version: strings.TrimSuffix(k, "-pve"), Section: "kernel", Origin: "Proxmox"}
+		p.OnRemove = func(ctx context.Context, m *machine.Machine) error {
+			err := errors.Join(fs.RemoveAll("/boot/vmlinuz-"+k), fs.RemoveAll("/boot/initrd.img-"+k))
+			m.Exec(ctx, machine.Proc{Argv: []string{"/usr/sbin/update-grub"}, Dir: "/"})
+			return err
+		}
 		if err := h.machine.Install(h.lab.ctx, p); err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -106,6 +107,10 @@ func (a healthArgs) preview(ctx context.Context, t module.Target) error {
 	var lasting module.Refusals
 	all, _ := a.gate(r)
 	for _, f := range all {
+		_, freed := forecast.Last[packages.OldKernels](forecast.Of(t).On(f.Node))
+		if freed && f.Check == "disk" && f.Subject == "/boot" {
+			continue
+		}
 		one := refusalOfFinding(f)
 		switch f.Check {
 		case "certificate", "disk", "storage":

@@ -38,6 +38,8 @@ type preflightArgs struct {
 	Full          int           `hcl:"full,optional" default:"95" min:"1" max:"100" doc:"Usage in percent at which a storage or ZFS pool counts as full, for a running cluster."`
 	Backups       time.Duration `hcl:"backups_within,optional" default:"0s" min:"0s" doc:"Maximum age of a guest's newest backup, for a running cluster; 0 disables the check." example:"\"26h\""`
 	MaxTimeOffset time.Duration `hcl:"max_time_offset,optional" default:"1s" min:"0s" doc:"How far the clocks of two nodes may be apart."`
+
+	OldKernels bool `hcl:"remove_old_kernels,optional" doc:"Leave the space at /boot to a later upgrade, which removes old kernels and then checks it."`
 }
 
 // Traits implements traits.Declarer.

@@ -92,7 +92,7 @@ func (n readyNode) judge(args preflightArgs) []problem {
 	if n.err != nil {
 		return []problem{{check: checkRead, host: n.host, saw: "its free space cannot be read: " + n.err.Error(), want: "an answer", look: "pvesm status; df -h"}}
 	}
-	return slices.Concat(n.storages(args.Full), n.room(), n.findings(), n.fullPools(args.Full), n.majorUpgrade(args.Mixed))
+	return slices.Concat(n.storages(args.Full), n.room(args.OldKernels), n.findings(), n.fullPools(args.Full), n.majorUpgrade(args.Mixed))
 }
 
 // majorUpgrade keeps other runbooks from a node that is on its way to Proxmox VE 9: they would restart it without boot_ready. The
@@ -136,18 +136,25 @@ func (n readyNode) storages(full int) []problem {
 }
 
 // room wants some at / and /boot. A folder without a file system of its own is that above it.
-func (n readyNode) room() (found []problem) {
+func (n readyNode) room(removesKernels bool) (found []problem) {
 	all, err := health.LocalOf(n.host, n.answers).FileSystems()
 	if err != nil {
 		return []problem{{check: checkSpace, host: n.host, saw: "df: " + err.Error(), want: "an answer", look: "df -h"}}
 	}
 	needs := map[string]int64{"/": rootRoom, "/boot": bootRoom}
+	if removesKernels {
+		delete(needs, "/boot")
+	}
 	for _, fs := range all {
+		cure := "remove old kernels (apt-get autoremove), packages (apt-get clean) and logs"
+		if fs.Mount == "/boot" {
+			cure = "remove old kernels: pxrun apply rolling_upgrade --arg remove_old_kernels=true"
+		}
 		if fs.Free < needs[fs.Mount] {
 			found = append(found, problem{
 				check: checkSpace, host: n.host, saw: fmt.Sprintf("%d MiB are free at %s", fs.Free>>20, fs.Mount),
 				want: fmt.Sprintf("%d MiB at least", needs[fs.Mount]>>20), look: "df -h " + fs.Mount,
-				cure: "remove old kernels (apt-get autoremove), packages (apt-get clean) and logs",
+				cure: cure,
 			})
 		}
 	}

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -26,6 +27,9 @@ type packageArgs struct {
 	State       string   `hcl:"state,optional" doc:"Present installs what is missing, latest also brings the newest version that the lists know, absent removes." default:"present" oneof:"present latest absent"`
 	Purge       bool     `hcl:"purge,optional" doc:"With absent, delete the configuration too, also of packages that were removed before." default:"false"`
 	UpdateCache bool     `hcl:"update_cache,optional" doc:"Refresh the package lists first, when something may have to be installed and they are older than an hour or than the repositories in /etc/apt." default:"true"`
+
+	Version  string            `hcl:"version,optional" doc:"The exact version of the packages, which may be older than the installed one." example:"\"4.6.1-3\""`
+	Versions map[string]string `hcl:"versions,optional" doc:"Exact versions by name, for packages that must change together." example:"{ chrony = \"4.6.1-3\" }"`
 
 	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
 }
@@ -58,7 +62,29 @@ func (a packageArgs) Validate() error {
 	if a.Purge && a.State != apt.Absent {
 		errs = append(errs, schema.At("purge", errors.New(`it belongs to state = "absent"`)))
 	}
+	if a.Version != "" {
+		errs = append(errs, a.checkVersion("version", a.Version))
+	}
+	for _, name := range slices.Sorted(maps.Keys(a.Versions)) {
+		errs = append(errs, a.checkVersion("versions", a.Versions[name]))
+		if !slices.Contains(a.Names, name) {
+			errs = append(errs, schema.At("versions", fmt.Errorf("%q is not in names", name)))
+		}
+	}
 	return errors.Join(errs...)
+}
+
+// packageVersion ends in neither + nor -, which apt would take for an order.
+var packageVersion = lazy.Compile(`^([0-9]+:)?[0-9]([A-Za-z0-9.+~-]*[A-Za-z0-9~])?$`)
+
+func (a packageArgs) checkVersion(field, version string) error {
+	switch {
+	case a.State != apt.Present:
+		return schema.At(field, errors.New(`it belongs to state = "present"`))
+	case !packageVersion.MatchString(version):
+		return schema.At(field, fmt.Errorf("invalid version %q: write it in full, as apt-cache policy shows it", version))
+	}
+	return nil
 }
 
 func newPackage() module.Module {
@@ -73,10 +99,14 @@ func newPackage() module.Module {
 }
 
 func planPackage(ctx context.Context, t module.Target, a packageArgs) ([]module.Change, error) {
-	for _, name := range a.Names {
-		claim.OnHost(t, "package "+name).Ensure(a.State)
-	}
 	r := a.request()
+	for _, name := range a.Names {
+		claimed := claim.OnHost(t, "package "+name)
+		claimed.Ensure(a.State)
+		if a.State == apt.Latest || r.Versions[name] != "" {
+			claimed.Set("version", cmp.Or(r.Versions[name], apt.Latest))
+		}
+	}
 	r.Judge = func(ctx context.Context, t module.Target, gate string, e apt.Effects) error {
 		return login.Packages(ctx, t, a.AllowLost, gate, e.Removes, slices.Collect(maps.Keys(e.Installs)))
 	}
@@ -88,7 +118,13 @@ func planPackage(ctx context.Context, t module.Target, a packageArgs) ([]module.
 }
 
 func (a packageArgs) request() apt.Request {
-	return apt.Request{Names: a.Names, State: a.State, UpdateCache: a.UpdateCache, Purge: a.Purge}
+	versions := map[string]string{}
+	for _, name := range a.Names {
+		if version := cmp.Or(a.Versions[name], a.Version); version != "" {
+			versions[name] = version
+		}
+	}
+	return apt.Request{Names: a.Names, Versions: versions, State: a.State, UpdateCache: a.UpdateCache, Purge: a.Purge}
 }
 
 type packageResult struct {

@@ -37,12 +37,17 @@ func readPackages(ctx context.Context, t module.Target) (packages.State, error) 
 }
 
 func readPackagesOf(ctx context.Context, t module.Target, host string) (packages.State, error) {
+	s, err := readUnbound(ctx, t, host)
+	return minorUpgrade.Bind(t, host, s), err
+}
+
+func readUnbound(ctx context.Context, t module.Target, host string) (packages.State, error) {
 	r, err := members.Try(ctx, t, host, packages.Probe())
 	if err != nil {
 		return packages.State{}, err
 	}
 	s, err := packages.Read(r)
-	return minorUpgrade.Bind(t, host, s), err
+	return afterHousekeeping(t, host, s), err
 }
 
 // refused turns objections into refusals.

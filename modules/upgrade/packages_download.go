@@ -24,6 +24,9 @@ type downloadArgs struct {
 	Other       []string      `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one is no longer available." example:"[\"libc6\"]"`
 	Hold        []string      `hcl:"hold,optional" doc:"As in the module upgrade. In a schedule with after, their tested versions are not asked for."`
 	MinFreeRoot int           `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must stay free on / after the download."`
+
+	Rejected   []string `hcl:"allow_rejected,optional" doc:"As in the module upgrade."`
+	OldKernels bool     `hcl:"remove_old_kernels,optional" doc:"As in the module upgrade."`
 }
 
 // Traits implements traits.Declarer.
@@ -65,11 +68,12 @@ func (a downloadArgs) limits() packages.Limits {
 }
 
 func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]module.Change, error) {
+	first := housekeeping{allow: args.Rejected, removeKernels: args.OldKernels}
+	return first.before(ctx, t, func(s packages.State) ([]module.Change, error) { return planDownloadOf(ctx, t, args, s) })
+}
+
+func planDownloadOf(ctx context.Context, t module.Target, args downloadArgs, s packages.State) ([]module.Change, error) {
 	host := t.Host().Name
-	s, err := readPackages(ctx, t)
-	if err != nil {
-		return nil, err
-	}
 	if !module.Performing(t) {
 		apt.WarnOfUnlike(t, host, s)
 	}
@@ -90,6 +94,8 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 		if rs := unsubscribed(host, gate, s, args.limits()); len(rs) > 0 {
 			return nil, rs
 		}
+	case awaitsRejections(s):
+		c.Summary, c.Predicted = "download updates", rejectionsFirst
 	case s.Estimated(): // described below
 	case len(anotherRelease(s)) > 0:
 		return nil, refused(host, gate, anotherRelease(s))
@@ -126,7 +132,7 @@ func anotherRelease(s packages.State) packages.Objections {
 
 // download fetches the lists when they are old, and then what an upgrade needs. Nothing is installed.
 func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate string) error {
-	s, err := readPackagesOf(ctx, t, host)
+	s, err := readRefreshed(ctx, t, host)
 	if err != nil {
 		return err
 	}
@@ -134,7 +140,7 @@ func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate 
 		if err := refreshLists(ctx, t, host, gate); err != nil {
 			return err
 		}
-		if s, err = readPackagesOf(ctx, t, host); err != nil {
+		if s, err = readRefreshed(ctx, t, host); err != nil {
 			return err
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/rejected"
 	"github.com/sourcegraph/conc"
 )
 
@@ -164,13 +165,24 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 	if err != nil {
 		return nil, err
 	}
+	var settle []module.Change
+	s.Boot, settle = rejected.BeforeReboot(t, host, s.Boot)
+	changes, err := r.planSettled(ctx, t, args, s)
+	if err != nil {
+		return nil, err
+	}
+	return append(settle, changes...), nil
+}
+
+func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootArgs, s start) ([]module.Change, error) {
+	host := t.Host().Name
 	t.Record(host, module.RebootCheck{Reasons: packages.Texts(s.Reasons())})
 	next, err := decideReboot(ctx, t, s, args)
 	if err != nil || !next.restart && !next.unpin {
 		return nil, withHost(host, err)
 	}
 	if next.restart {
-		refusals := alone(t, host)
+		refusals := append(alone(t, host), rejected.RefuseBoot(host, s.Boot)...)
 		if own := r.refuseOwn(ctx, t, host, s); own != nil {
 			if args.Mode != rebootMajor {
 				permit.Offer(own, permit.Set("mode", "never").Then(", which restarts no node"))

@@ -33,6 +33,9 @@ type upgradeArgs struct {
 	MinFreeBoot int                `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"How many MiB have to be free at /boot. A new kernel also needs a tenth more than the largest present one takes, there and on each EFI system partition of proxmox-boot-tool; a value below the default caps that."`
 	Tolerate    inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
 	Ignore      []string           `hcl:"ignore,optional" doc:"Gates to ignore: others (no other node down or in maintenance), quorum (the cluster keeps its quorum while corosync restarts on this node)." example:"[\"quorum\"]"`
+
+	Rejected   []string `hcl:"allow_rejected,optional" doc:"Versions that were taken back and may return: a package, package=version, kernel, the run that took them back, or all." example:"[\"pve-qemu-kvm\"]"`
+	OldKernels bool     `hcl:"remove_old_kernels,optional" doc:"First purge the kernels that are neither running, pinned, the newest, nor the way back from an upgrade."`
 }
 
 // Traits implements traits.Declarer.
@@ -87,7 +90,10 @@ func upgradePackages() module.Module {
 }
 
 func (a upgradeArgs) limits() packages.Limits {
-	return packages.Limits{Repositories: a.Repos, Removals: a.Removals, Holds: a.Hold, FreeRoot: int64(a.MinFreeRoot) * mib, FreeBoot: int64(a.MinFreeBoot) * mib}
+	return packages.Limits{
+		Repositories: a.Repos, Removals: a.Removals, Holds: a.Hold, RemovesKernels: a.OldKernels,
+		FreeRoot: int64(a.MinFreeRoot) * mib, FreeBoot: int64(a.MinFreeBoot) * mib,
+	}
 }
 
 // The names of the jobs on a node, by which a later run finds them again. Job is that of the upgrade itself, and of its change.
@@ -97,11 +103,12 @@ const (
 )
 
 func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs) ([]module.Change, error) {
+	first := housekeeping{allow: args.Rejected, removeKernels: args.OldKernels}
+	return first.before(ctx, t, func(s packages.State) ([]module.Change, error) { return planUpgradeOf(ctx, t, args, s) })
+}
+
+func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s packages.State) ([]module.Change, error) {
 	host := t.Host().Name
-	s, err := readPackages(ctx, t)
-	if err != nil {
-		return nil, err
-	}
 	if job, ok := s.Running(Job); ok {
 		c := upgradeChange(t, args, s)
 		c.Summary, c.Predicted = fmt.Sprintf("wait for the upgrade started by run %s", job.Run), "it is still running"
@@ -208,13 +215,15 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 		return c
 	}
 	switch {
+	case awaitsRejections(s):
+		c.Predicted = rejectionsFirst
 	case planned(t, forecast.Sources) || refreshPlanned(t, host):
 		c.Predicted = "the package lists are refreshed first, so the versions may differ"
 	case s.ListAge > args.MaxAge:
 		c.Predicted = "the package lists are " + old(s.ListAge)
 	case len(s.Unfinished) > 0 || s.Interrupted:
 		c.Predicted = "dpkg was interrupted: the remaining work is known after the repair"
-	case planned(t, forecast.Downloads):
+	case downloadPlanned(t):
 		c.Predicted = afterDownload
 	}
 	if c.Predicted != "" && s.Upgrade.Nothing() {

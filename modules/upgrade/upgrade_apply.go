@@ -105,7 +105,10 @@ func runUpgradeJob(ctx context.Context, t module.Target, s packages.State, c tra
 	if err != nil {
 		return err
 	}
-	return errors.Join(finish(ctx, t, s, r), backAgain(ctx, t, writable))
+	if err := errors.Join(finish(ctx, t, s, r), backAgain(ctx, t, writable)); err != nil {
+		return err
+	}
+	return settleAfter(ctx, t, s)
 }
 
 const pmxcfsMode = "stat -c %a /etc/pve/local 2>/dev/null; true"
@@ -187,7 +190,7 @@ func (a upgradeArgs) stock(ctx context.Context, t module.Target, host string, s 
 			return s, err
 		}
 		var err error
-		if s, err = readPackagesOf(ctx, t, host); err != nil {
+		if s, err = readRefreshed(ctx, t, host); err != nil {
 			return s, err
 		}
 	}
@@ -219,6 +222,9 @@ func (a upgradeArgs) stockLater(ctx context.Context, t module.Target) error {
 		s, err := readPackagesOf(ctx, t, *host)
 		if _, running := s.Running(Job); err != nil || running || s.Interrupted || len(s.Unfinished) > 0 {
 			return none, nil //nolint:nilerr // its own turn reports that
+		}
+		if keepsHouse := len(a.Rejected) > 0 || (a.OldKernels && len(s.OldKernels()) > 0); keepsHouse || s.Misinformed() {
+			return none, nil // what it can install is known after its housekeeping
 		}
 		_, err = a.stock(ctx, t, *host, s)
 		return none, err

@@ -35,6 +35,7 @@ type upgradeCheckArgs struct {
 	Repos       []string `hcl:"allow_repositories,optional" doc:"As in the module upgrade."`
 	MinFreeRoot int      `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"As in the module upgrade."`
 	MinFreeBoot int      `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"As in the module upgrade."`
+	OldKernels  bool     `hcl:"remove_old_kernels,optional" doc:"As in the module upgrade."`
 	Final       bool     `hcl:"final,optional" doc:"Only compare the installed versions, after the upgrade, and warn of differences."`
 }
 
@@ -44,7 +45,10 @@ func (upgradeCheckArgs) Traits() traits.Traits {
 }
 
 func (a upgradeCheckArgs) limits() packages.Limits {
-	return upgradeArgs{Hold: a.Hold, Removals: a.Removals, Repos: a.Repos, MinFreeRoot: a.MinFreeRoot, MinFreeBoot: a.MinFreeBoot}.limits()
+	return upgradeArgs{
+		Hold: a.Hold, Removals: a.Removals, Repos: a.Repos, OldKernels: a.OldKernels,
+		MinFreeRoot: a.MinFreeRoot, MinFreeBoot: a.MinFreeBoot,
+	}.limits()
 }
 
 func upgradeCheck() module.Module {
@@ -86,7 +90,7 @@ func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, er
 		if n.State, err = packages.Read(r[0]); err != nil {
 			return n, fmt.Errorf("%s: %w", h.Name, err)
 		}
-		n.State = minorUpgrade.Bind(t, h.Name, n.State)
+		n.State = minorUpgrade.Bind(t, h.Name, afterHousekeeping(t, h.Name, n.State))
 		preview, _ := frame.Split(r[1]) // it only adds a warning
 		if known := gates.ParseBaseline(preview).Problems(); len(known) > 0 && !module.Performing(t) {
 			t.Warn(h.Name, strings.Join(known, "; ")+": a problem that exists before the drain does not keep the node out of service afterwards")

@@ -22,9 +22,12 @@ func (a upgradeCheckArgs) compareInstalled(ctx context.Context, t module.Target)
 		if err != nil {
 			t.Warn(h.Name, "its package versions were not compared: "+err.Error())
 		}
-		return packages.Node{Name: h.Name, State: packages.State{Versions: s.Versions, Held: s.Held}}
+		return packages.Node{Name: h.Name, State: packages.State{Versions: s.Versions, Held: s.Held, Boot: s.Boot}}
 	})
 	differ := packages.Differences(nodes, nil)
+	maps.DeleteFunc(differ, func(name, _ string) bool { // no upgrade evens that out, and status shows it
+		return slices.ContainsFunc(nodes, func(n packages.Node) bool { return n.Boot.Rejected.Has(name, n.Versions[name]) })
+	})
 	t.Record("", module.VersionCheck{Final: true, Differ: differ})
 	exempt := slices.Concat(a.Different, a.Hold)
 	for _, n := range nodes {

@@ -98,6 +98,18 @@ runbook "rolling_upgrade" {
     description = "Packages that may get another version if the planned one is no longer available"
     group       = "Packages"
   }
+  argument "allow_rejected" {
+    type        = list(string)
+    default     = []
+    description = "Versions that were taken back and may return: a package, package=version, kernel, a run, or all"
+    group       = "Packages"
+  }
+  argument "remove_old_kernels" {
+    type        = bool
+    default     = false
+    description = "First remove the kernels that are neither running, pinned, the newest, nor the way back"
+    group       = "Packages"
+  }
   argument "min_free_root" {
     type        = number
     default     = 2048
@@ -337,6 +349,8 @@ runbook "rolling_upgrade" {
     ignore         = arg.ignore_preflight
     backups_within = arg.backups_within
     max_nodes      = arg.max_nodes
+
+    remove_old_kernels = arg.remove_old_kernels
   }
 
   task "packages_download" "fetch" {
@@ -345,6 +359,8 @@ runbook "rolling_upgrade" {
     hold               = arg.hold
 
     allow_other_versions = arg.allow_other_versions
+    allow_rejected       = arg.allow_rejected
+    remove_old_kernels   = arg.remove_old_kernels
   }
 
   task "upgrade_check" "versions" {
@@ -354,6 +370,7 @@ runbook "rolling_upgrade" {
     allow_different    = arg.allow_different
     min_free_root      = arg.min_free_root
     min_free_boot      = arg.min_free_boot
+    remove_old_kernels = arg.remove_old_kernels
   }
 
   rolling "nodes" {
@@ -409,6 +426,7 @@ runbook "rolling_upgrade" {
       min_free_boot      = arg.min_free_boot
 
       allow_other_versions = arg.allow_other_versions
+      remove_old_kernels   = arg.remove_old_kernels
 
       # The lists were fetched before the first node.
       max_age = "168h"
@@ -452,6 +470,7 @@ runbook "rolling_upgrade" {
     allow_different    = arg.allow_different
     min_free_root      = arg.min_free_root
     min_free_boot      = arg.min_free_boot
+    remove_old_kernels = arg.remove_old_kernels
   }
 
   task "health" "after" {

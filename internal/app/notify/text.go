@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/prose"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
 // Services limit the size of a message, so lists and errors are shortened.
@@ -213,6 +214,11 @@ func (t *tracker) chores(b event.RunDone) []chore {
 	versions := t.leftOut()
 	if len(versions) == 0 {
 		versions = t.diverged()
+	}
+	for _, f := range b.Summary.Findings {
+		if f.Subject == packages.HeldBackSubject {
+			versions = append(versions, chore{"updates are kept back", f.Statement()})
+		}
 	}
 	return slices.Concat(reboots, versions, files)
 }

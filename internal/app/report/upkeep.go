@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
@@ -24,6 +26,9 @@ func upkeepHead(r health.Report) []string {
 	var due []string
 	pinned := map[string][]string{}
 	for _, n := range u.Nodes {
+		if n.PinEnds {
+			n.Pin += " until a good kernel comes"
+		}
 		if n.Pin != "" {
 			pinned[n.Pin] = append(pinned[n.Pin], n.Node)
 		}
@@ -39,6 +44,7 @@ func upkeepHead(r health.Report) []string {
 	for _, kernel := range slices.Sorted(maps.Keys(pinned)) {
 		lines = append(lines, "Pinned kernel: "+Clean(kernel)+" ("+hostList(pinned[kernel], 5)+")")
 	}
+	lines = append(lines, rejectedLines(u.Rejected)...)
 	if b := u.Backups; b.Error != "" {
 		lines = append(lines, "Backups: unknown, "+Clean(b.Error))
 	} else if r.Guests.Total > 0 {
@@ -57,6 +63,30 @@ func upkeepHead(r health.Report) []string {
 		lines = append(lines, "Recovery: "+recoveryLine(u.Recovery))
 	}
 	return append(lines, "Certificates: "+firstEnd(u, "certificate"), "Subscriptions: "+firstEnd(u, "subscription"))
+}
+
+// rejectedLines has a line for each run that has taken versions back.
+func rejectedLines(all []health.Rejected) (lines []string) {
+	versions, nodes := map[string][]string{}, map[string][]string{}
+	for _, r := range all {
+		by := "taken back"
+		if r.Cluster != "" {
+			by += " on " + r.Cluster
+		}
+		if r.Run != "" {
+			by += " by run " + r.Run
+		}
+		versions[by] = append(versions[by], r.Package+"="+r.Version)
+		nodes[by] = lists.AppendNew(nodes[by], r.InstalledOn...)
+	}
+	for _, by := range slices.Sorted(maps.Keys(versions)) {
+		line := "Rejected: " + humanize.Few(versions[by], 20) + "; " + by
+		if len(nodes[by]) > 0 {
+			line += "; still in use on " + hostList(nodes[by], 5)
+		}
+		lines = append(lines, Clean(line+"; left out until newer, or named in allow_rejected"))
+	}
+	return lines
 }
 
 func recoveryLine(r health.Recovery) string {

@@ -129,7 +129,13 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 	r.Superseded = func(ctx context.Context) bool {
 		return locked != nil || errors.Is(w.holding(ctx, func(*schedule.Entry, time.Time) {}), errClaimLost)
 	}
+	if err := w.inheritAfter(ctx); err != nil {
+		return o, "", err
+	}
 	if claim.Run != "" {
+		if err := w.inheritInWaves(ctx); err != nil {
+			return o, "", err
+		}
 		if claim.StartedBy == "" { // only a person changes the arguments that the run began with
 			r.Arguments, r.SpareArguments = nil, r.Arguments
 		}
@@ -154,6 +160,9 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 		}
 	}
 	if err := w.prepare(ctx, claim); err != nil {
+		return o, "", err
+	}
+	if err := w.inheritInWaves(ctx); err != nil {
 		return o, "", err
 	}
 	if w.passed != nil {

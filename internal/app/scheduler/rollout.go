@@ -205,7 +205,7 @@ func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, e
 		return look{m.Against(me), err}
 	})
 	var found []incident.Incident
-	var unread []error
+	unread := []error{w.inherit(ctx, ahead(r, me)...)} // the nodes to come leave out what was taken back meanwhile
 	for i, l := range looks {
 		found = append(found, l.found...)
 		if l.err != nil {

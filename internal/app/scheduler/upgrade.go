@@ -97,6 +97,7 @@ func (u *Upgrade) Plan(ctx context.Context, signals *controller.Interrupts) ([]*
 // plan with keep lets the clusters remember their incidents, and which are accepted.
 func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, keep bool) error {
 	r, leaders := u.survey(ctx, keep)
+	u.inherit(ctx, r, keep)
 	leads := slices.ContainsFunc(r, func(m schedule.Member) bool { return r.First(m) && !u.lacks(m.Cluster) })
 	if leads && r.Over(u.chosen) {
 		for _, m := range r {

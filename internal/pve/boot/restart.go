@@ -71,7 +71,7 @@ func (s State) bootsAnyway(finding string) bool {
 // foresee finds, under the same names, what the proofs would find only after the installation.
 func (s State) foresee(ahead Ahead) (f findings) {
 	headers := slices.ContainsFunc(slices.Collect(maps.Keys(s.installed)), headersPackage.MatchString)
-	if ahead.Kernel && !headers && s.Pin+s.OneShotPin == "" {
+	if ahead.Kernel && !headers && !s.Fixed() {
 		for _, d := range s.drivers {
 			f.repair("dkms:"+d.name+":missing", "nothing installs the new kernel's headers, so it would lack the DKMS module "+d.name,
 				install("proxmox-default-headers"))

@@ -81,7 +81,7 @@ dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`),
 // Probe is the command whose output Read takes.
 var Probe = transport.Command{Timeout: 8 * time.Minute, Script: frame.Script(slices.Concat(
 	required, []frame.Read{cephRead}, packages.ESPReads(),
-	slices.DeleteFunc(packages.BootReads(), func(r frame.Read) bool { return r.Name == "boot_needrestart" }),
+	packages.QuickBootReads(),
 )...)}
 
 // Ask runs Probe and reads its output.

@@ -31,10 +31,11 @@ func (s State) surveyKernel() (f findings) {
 		if e.Free >= 0 && e.Free < need {
 			f.add(major.Blocker, "esp:space:"+e.UUID,
 				fmt.Sprintf("the EFI system partition %s has %s free, and the new kernel needs about %s", e.UUID, packages.Bytes(e.Free), packages.Bytes(need)),
-				"purge an old kernel and run proxmox-boot-tool refresh")
+				"pxrun apply rolling_upgrade --arg remove_old_kernels=true")
 		}
 	}
-	if pin := cmp.Or(s.OneShotPin, s.Pin); pin != "" {
+	if s.Fixed() {
+		pin := cmp.Or(s.OneShotPin, s.Pin)
 		f.add(major.Blocker, "kernel:pin", "kernel "+pin+" is pinned, so the node would not boot the kernel of the new release",
 			"if the reason for the pin is gone: proxmox-boot-tool kernel unpin && proxmox-boot-tool refresh")
 	}

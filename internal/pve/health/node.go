@@ -56,11 +56,15 @@ func (r *Report) fileSystems(n Node, l *Load) {
 		if severity == "" && fs.Mount == "/boot" && fs.Free < bootNeeds {
 			severity = pve.Warning
 		}
+		remedy := "remove old backups, images or kernels, or make it larger"
+		if fs.Mount == "/boot" {
+			remedy = "make it larger, or remove old kernels: " + oldKernelsRemedy
+		}
 		if severity != "" {
 			r.add(pve.Finding{
 				Severity: severity, Node: n.Host, Check: "disk", Subject: fs.Mount,
 				Saw:  fmt.Sprintf("%s is %d %% full, %s free", fs.Mount, use.Percent(), size(fs.Free)),
-				Look: "df -h " + fs.Mount, Remedy: "remove old backups, images or kernels, or make it larger",
+				Look: "df -h " + fs.Mount, Remedy: remedy,
 			})
 		}
 	}

@@ -28,7 +28,7 @@ type Updates struct {
 	Incomplete string `json:"incomplete,omitempty"`
 }
 
-func (u *Upkeep) updates(n Node, cache UpdateCache) *Updates {
+func (u *Upkeep) updates(n Node, cache UpdateCache, rejected packages.Rejections) *Updates {
 	const look = "apt list --upgradable"
 	var found packages.Upgradable
 	var lists packages.Lists
@@ -41,6 +41,7 @@ func (u *Upkeep) updates(n Node, cache UpdateCache) *Updates {
 		return nil
 	}
 	cache[n.Host] = found
+	found = found.Without(rejected)
 	up := &Updates{Packages: append([]string{}, found.Names...), Fetched: lists.Fetched}
 	if !lists.Fetched.IsZero() {
 		up.Age = n.Time.Sub(lists.Fetched).Truncate(time.Second)

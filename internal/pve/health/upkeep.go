@@ -25,6 +25,7 @@ type Upkeep struct {
 	// Expiries are the certificates and subscriptions; a node without a subscription has no entry for it.
 	Expiries []Expiry      `json:"expiries,omitempty"`
 	Findings []pve.Finding `json:"findings,omitempty"`
+	Rejected []Rejected    `json:"rejected,omitempty"`
 }
 
 // NodeUpkeep is what is due on a node. nil is unknown.
@@ -34,6 +35,8 @@ type NodeUpkeep struct {
 	Reboot  *Reboot  `json:"reboot"`
 	// Pin is the kernel that every boot uses; "" if none is pinned.
 	Pin string `json:"pin,omitempty"`
+	// PinEnds says that the pin is pxrun's, which the next kernel that is not rejected ends.
+	PinEnds bool `json:"pin_ends,omitempty"`
 }
 
 // Reboot is the decision that an upgrade would make, without needrestart.
@@ -45,7 +48,7 @@ type Reboot struct {
 // ReadWithUpkeep is Read with the upkeep in the same round trip. It brings the cache and the lists, which must not be
 // nil, up to date.
 func ReadWithUpkeep(ctx context.Context, hosts []string, connect Connector, cache UpdateCache, lists *BackupLists) (Snapshot, *Upkeep) {
-	kernels := slices.DeleteFunc(packages.BootReads(), func(r frame.Read) bool { return r.Name == "boot_needrestart" }) // Perl
+	kernels := slices.Concat(packages.QuickBootReads(), packages.ESPReads(), []frame.Read{versionsRead})
 	if time.Now().After(lists.until) {
 		lists.byID = nil
 	}
@@ -79,7 +82,12 @@ func judgeUpkeep(s Snapshot, cache UpdateCache, lists *BackupLists) *Upkeep {
 	for _, n := range s.Nodes {
 		u.subscription(n) // the updates depend on it
 		kernels, err := packages.ParseBoot(n.answers)
-		u.Nodes = append(u.Nodes, NodeUpkeep{Node: n.Host, Updates: u.updates(n, cache), Reboot: u.reboot(n, kernels, err), Pin: kernels.Pin})
+		u.Nodes = append(u.Nodes, NodeUpkeep{
+			Node: n.Host, Updates: u.updates(n, cache, kernels.Rejected), Reboot: u.reboot(n, kernels, err),
+			Pin: kernels.Pin, PinEnds: kernels.Stays(),
+		})
+		u.rejected(n, kernels)
+		u.esps(n)
 		u.certificates(n)
 	}
 	if s.shared >= 0 {

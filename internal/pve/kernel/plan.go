@@ -68,6 +68,9 @@ func (w Want) resolve(have Values) Values {
 func (s State) Plan(w Want) (Plan, *Refusal) {
 	have := s.configured()
 	want := w.resolve(have)
+	if pin := (Setting{Kind: Pin}); want[pin] == "" && s.stays() {
+		delete(want, pin)
+	}
 	if r := s.readable(want); r != nil {
 		return Plan{}, r
 	}

@@ -210,6 +210,7 @@ func (s State) Own() (own Values, left []string) {
 	for _, k := range have.Sorted() {
 		switch _, differs := s.running(k, have[k]); {
 		case have[k] == "", k.Kind == replaced, k.Kind == Argument && (have[k] == "quiet" || slices.Contains(protected, k.Name)):
+		case k.Kind == Pin && s.stays():
 		case differs, k.Check(have[k]) != nil, k.Kind == Pin && s.has("once"), k.Kind == Load && have[Setting{Blacklist, k.Name}] != "":
 			left = append(left, k.String())
 		default:
@@ -218,3 +219,6 @@ func (s State) Own() (own Values, left []string) {
 	}
 	return own, left
 }
+
+// stays reports whether the pin is pxrun's lasting one, which is no part of the node's configuration.
+func (s State) stays() bool { return s.has("stay") && s.fact("stay") == s.fact("pin") }

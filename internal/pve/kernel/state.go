@@ -19,6 +19,8 @@ import (
 const (
 	// FallbackNote exists while a reboot with a fallback kernel holds the pins.
 	FallbackNote = "/var/lib/pxrun/kernel-pin"
+	// StayNote exists while pxrun's lasting pin keeps a node off a rejected kernel.
+	StayNote = "/var/lib/pxrun/kernel-stay"
 
 	grubFile    = "/etc/default/grub"
 	cmdlineFile = "/etc/kernel/cmdline"
@@ -28,7 +30,7 @@ const (
 
 // script takes the names of further modules to look at. It evaluates GRUB's files as update-grub does. modules.conf is a
 // link to /etc/modules. The echo of dash would garble the backslashes in systemd-boot's command line.
-var script = shellfile.Fill(stateFile, "FallbackNote", FallbackNote, "noteFile", noteFile) + "\n"
+var script = shellfile.Fill(stateFile, "FallbackNote", FallbackNote, "StayNote", StayNote, "noteFile", noteFile) + "\n"
 
 //go:embed state.sh
 var stateFile string

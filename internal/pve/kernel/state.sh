@@ -4,6 +4,7 @@ grep '^MemTotal:' /proc/meminfo
 if [ -s /etc/kernel/proxmox-boot-uuids ]; then echo esp; fi
 if [ -f /boot/grub/grub.cfg ]; then echo menu; fi
 if [ -e @FallbackNote@ ] || [ -s /etc/kernel/next-boot-pin ]; then echo once; fi
+if [ -e @StayNote@ ]; then sed -n 's/^kernels /stay /p' @StayNote@; fi
 if [ -s /etc/kernel/proxmox-boot-pin ]; then echo "pin $(head -n 1 /etc/kernel/proxmox-boot-pin)"; fi
 for f in /boot/vmlinuz-*; do if [ -s "/boot/initrd.img-${f#*-}" ]; then echo "kernel ${f#*-}"; fi; done
 echo "running $(uname -r)"

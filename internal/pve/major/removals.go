@@ -64,7 +64,7 @@ func SortRemovals(s packages.State, r Relations) Removals {
 	var out Removals
 	for _, c := range s.Upgrade.Removes {
 		switch {
-		case isVital(c.Name), s.Boot.Running != "" && strings.Contains(c.Name, "-kernel-"+s.Boot.Running):
+		case isVital(c.Name), s.Boot.NeedsPackage(c.Name) != "":
 			out.Vital = append(out.Vital, c.Name)
 		case slices.Contains(replaced, c.Name), slices.Contains(arriving, lineage(c.Name)):
 			out.Replaced = append(out.Replaced, c.Name)

@@ -24,6 +24,8 @@ type Boot struct {
 	// Rejected are the versions that the cluster has taken back. Stay says whether Pin is there because of them.
 	Rejected Rejections
 	Stay     Stay
+	// WayBack are the kernels that a rollback would boot, Selected those of proxmox-boot-tool kernel add.
+	WayBack, Selected []string
 	// BootID is that of the running system.
 	BootID string
 	// Settings are the boot arguments and settings of modules that pxrun has changed, and that are not in effect.
@@ -62,6 +64,11 @@ var staleDaemons = []string{"corosync", "pmxcfs"}
 
 // BootReads are the reads that ParseBoot needs.
 func BootReads() []frame.Read { return append(kernelReads(), rejectionReads...) }
+
+// QuickBootReads are BootReads without needrestart, which takes seconds.
+func QuickBootReads() []frame.Read {
+	return slices.DeleteFunc(BootReads(), func(r frame.Read) bool { return r.Name == "boot_needrestart" })
+}
 
 func kernelReads() []frame.Read {
 	info := make([]string, len(bootPackages))
@@ -133,8 +140,11 @@ func ParseBoot(frames frame.Answers) (Boot, error) {
 	if err != nil {
 		return b, err
 	}
-	b.Rejected, b.Stay = rejected, parseStay(frames.Text("boot_stay"))
-	b.Stay.Trial = len(frames.Text("boot_trial")) > 0
+	b.Rejected = rejected
+	if a := frames.Get("boot_notes"); a.RC != 0 && frames.Has("boot_notes") {
+		return b, fmt.Errorf("read which kernels must stay: %s", lastLine(string(a.Text)))
+	}
+	b.parseNotes(frames.Text("boot_notes"))
 	settings, err := kernel.Parse(frames.Get(kernel.NotedRead().Name))
 	b.Settings, b.SettingsUnfinished = settings.Differences(), settings.Unfinished()
 	return b, err

@@ -46,6 +46,9 @@ func (n Node) Ahead(other Node) bool {
 		return false
 	}
 	for name, version := range other.Versions {
+		if other.Boot.Rejected.Has(name, n.Versions[name]) {
+			continue
+		}
 		if own := n.Versions[name]; own != "" && own != version && isCore(name) && !slices.Contains(other.Held, name) && compare(own, version) > 0 {
 			return true
 		}
@@ -59,7 +62,7 @@ func isCore(name string) bool {
 }
 
 // Lags compares what the nodes would run after an upgrade with their present lists. Exempt and held packages are left out, and so
-// is other software that differs with no upgrade pending: it may have been installed by hand.
+// is other software that differs with no upgrade pending: it may have been installed by hand. A rejected version is no measure.
 func Lags(nodes []Node, exempt []string) []Lag {
 	type lead struct {
 		node    *Node
@@ -71,6 +74,7 @@ func Lags(nodes []Node, exempt []string) []Lag {
 		for name := range n.Versions {
 			version, pending := n.target(name)
 			switch l, ok := leads[name]; {
+			case n.Boot.Rejected.Has(name, version):
 			case !ok || version != l.version && compare(version, l.version) > 0:
 				leads[name] = lead{&nodes[i], version, pending}
 			case version == l.version:
@@ -87,6 +91,10 @@ func Lags(nodes []Node, exempt []string) []Lag {
 			l := leads[name]
 			version, _ := n.target(name)
 			if version == l.version || slices.Contains(exempt, name) || slices.Contains(n.Held, name) {
+				continue
+			}
+			mayNeedRejected := slices.Contains(n.Upgrade.KeptBack, name) && len(n.LeftOut()) > 0
+			if mayNeedRejected || n.Boot.Rejected.Has(name, version) || n.Boot.Rejected.Has(name, l.version) {
 				continue
 			}
 			if isCore(name) || l.pending {

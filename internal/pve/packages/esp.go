@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
@@ -83,12 +82,10 @@ func (s State) espSpace(l Limits) Objections {
 	need := s.kernelSpace(l)
 	for _, e := range s.ESPs {
 		if e.Free >= 0 && e.Free < need {
-			out = append(out, Objection{
+			out = append(out, s.makeRoom(Objection{
 				About: "space", Saw: fmt.Sprintf("%s free on the EFI system partition %s", Bytes(e.Free), e.UUID), Want: Bytes(need) + " for the new kernel and its initramfs",
-				Look:     "proxmox-boot-tool status; proxmox-boot-tool kernel list",
-				Fix:      "purge an old kernel and run proxmox-boot-tool refresh",
-				Override: permit.Set("min_free_boot", bootLimitFor(e.Free)),
-			})
+				Look: "proxmox-boot-tool status; proxmox-boot-tool kernel list",
+			}, l, e.Free))
 		}
 	}
 	return out

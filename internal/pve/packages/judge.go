@@ -21,6 +21,8 @@ type Limits struct {
 	Repositories []string
 	// FreeRoot and FreeBoot are the bytes that have to be free at / and at /boot.
 	FreeRoot, FreeBoot int64
+	// RemovesKernels says that old kernels are removed first.
+	RemovesKernels bool
 }
 
 // Objection is why an upgrade must not begin.
@@ -194,6 +196,12 @@ func (s State) jumps() Objections {
 	return out
 }
 
+// LeavesRelease reports whether a change of version takes Proxmox VE or Ceph to another major release.
+func LeavesRelease(name, from, to string) bool {
+	marksRelease := name == "pve-manager" || name == "proxmox-ve" || strings.HasPrefix(name, "ceph-")
+	return marksRelease && from != "" && to != "" && pve.Major(withoutEpoch(from)) != pve.Major(withoutEpoch(to))
+}
+
 func withoutEpoch(version string) string {
 	if _, rest, ok := strings.Cut(version, ":"); ok {
 		return rest
@@ -225,16 +233,18 @@ func cutRevision(version string) (upstream, revision string) {
 }
 
 func (s State) removals(l Limits) Objections {
-	var vital, others []string
+	var vital, kernels, others []string
 	for _, c := range s.Upgrade.Removes {
 		switch {
+		case s.Boot.NeedsPackage(c.Name) != "":
+			kernels = append(kernels, c.Name)
 		case slices.Contains(nodePackages, c.Name) && s.IsNode(), s.Boot.Running != "" && strings.Contains(c.Name, s.Boot.Running):
 			vital = append(vital, c.Name)
 		case !slices.Contains(l.Removals, c.Name):
 			others = append(others, c.Name)
 		}
 	}
-	var out Objections
+	out := s.Boot.KernelRemovals(kernels)
 	if len(vital) > 0 {
 		out = append(out, Objection{
 			About: "removals", Saw: "apt would remove " + strings.Join(vital, ", "), Want: "no Proxmox VE package removed", Look: simulate,
@@ -286,11 +296,9 @@ func (s State) space(l Limits) Objections {
 		})
 	}
 	if need := max(l.FreeBoot, s.kernelSpace(l)); boot.Mount != "" && boot.Free < need {
-		out = append(out, Objection{
+		out = append(out, s.makeRoom(Objection{
 			About: "space", Saw: fmt.Sprintf("%s free at /boot", Bytes(boot.Free)), Want: Bytes(need) + " for a kernel and its initramfs", Look: "df -h /boot; ls /boot",
-			Fix:      "remove a kernel that is neither running nor the newest (apt-get purge its package)",
-			Override: permit.Set("min_free_boot", bootLimitFor(boot.Free)),
-		})
+		}, l, boot.Free))
 	}
 	return out
 }

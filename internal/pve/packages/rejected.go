@@ -16,7 +16,7 @@ import (
 const (
 	RejectedFile   = "/var/lib/pxrun/rejected"
 	RejectedShared = "/etc/pve/priv/pxrun-rejected"
-	RejectedPins   = "/etc/apt/preferences.d/pxrun-rejected"
+	RejectedPins   = "/etc/apt/preferences.d/00-pxrun-rejected"
 )
 
 // mostRejections keeps the record well below the size of a file in pmxcfs. The oldest ones go first.
@@ -121,7 +121,7 @@ func (rs Rejections) Merge(other Rejections) Rejections {
 		if order := cmp.Or(byVersion(a, b), b.Serial-a.Serial); order != 0 {
 			return order
 		}
-		return strings.Compare(fmt.Sprint(a.Allowed, a.Good, a.Run), fmt.Sprint(b.Allowed, b.Good, b.Run))
+		return cmp.Or(len(b.Between)-len(a.Between), strings.Compare(Rejections{b}.Text(), Rejections{a}.Text()))
 	})
 	all = slices.CompactFunc(all, func(a, b Rejection) bool { return byVersion(a, b) == 0 })
 	if len(all) > mostRejections {
@@ -196,6 +196,11 @@ func (rs Rejections) Allow(words []string) Rejections {
 	}))
 }
 
+// HowToAllow is the command that lifts the rejections which the words name.
+func HowToAllow(words ...string) string {
+	return `pxrun apply rolling_upgrade --arg 'allow_rejected=["` + strings.Join(words, `","`) + `"]'`
+}
+
 // Find is the rejection that holds for a version of a package.
 func (rs Rejections) Find(name, version string) (Rejection, bool) {
 	if len(rs) == 0 {
@@ -227,10 +232,14 @@ func (rs Rejections) Open(installed map[string]string) Rejections {
 // Preferences is the content of RejectedPins on a host with these versions; "" if it needs none.
 func (rs Rejections) Preferences(installed map[string]string) string {
 	var b strings.Builder
-	forbid := func(names, version string) {
-		fmt.Fprintf(&b, "\nPackage: %s\nPin: version %s\nPin-Priority: -1\n", names, version)
-	}
 	for _, r := range rs.Open(installed) {
+		forbid := func(names, version string) {
+			priority := -1
+			if version == installed[r.Package] { // apt-get install fails for a package without any candidate
+				priority = 1
+			}
+			fmt.Fprintf(&b, "\nPackage: %s\nPin: version %s\nPin-Priority: %d\n", names, version, priority)
+		}
 		for _, version := range append([]string{r.Version}, r.Between...) {
 			switch {
 			case !rs.Has(r.Package, version):

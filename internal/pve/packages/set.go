@@ -27,18 +27,21 @@ type Terms struct {
 // Under returns the state as a run with these terms sees it: Upgrade is what is left of the pinned set, or an estimate of the
 // upgrade to the tested versions. Offer keeps what apt would do.
 func (s State) Under(t Terms) State {
+	offered := len(s.Upgrade.Installs)
+	s.Upgrade = s.Boot.Rejected.leaveOut(s.Upgrade)
 	s.Terms, s.Offer = t, s.Upgrade
 	switch {
 	case t.Pinned:
-		s.Upgrade, s.Unknown, s.ListAge, s.Policies = s.remaining(), "", 0, nil
+		s.Upgrade, s.Unknown, s.ListAge, s.Policies = s.Boot.Rejected.leaveOut(s.remaining()), "", 0, nil
 	case t.Tested != nil:
 		s.Terms.Tested = s.fitted(*t.Tested)
+		s.untest(s.Terms.Tested)
 		if len(s.NotOffered()) > 0 {
 			s.ListAge = neverFetched
 		}
 		s.admitOlder(s.Terms.Tested)
 		s.Upgrade, s.Policies = s.estimate(), nil
-	default:
+	case len(s.Upgrade.Installs) == offered:
 		return s
 	}
 	s.Missing = slices.DeleteFunc(slices.Clone(s.Missing), func(a Archive) bool {
@@ -214,7 +217,7 @@ func (s State) Deviations(pins Pins, sim Simulation) []Deviation {
 
 // bootedAfter is the kernel that an upgrade brings and that the host would boot next, with its package; "" if there is none.
 func (s State) bootedAfter(sim Simulation) (name, kernel string) {
-	if s.Boot.Pin != "" {
+	if s.Boot.Pin != "" && !s.Boot.Stays() {
 		return "", ""
 	}
 	newest := s.Boot.Next()

@@ -65,6 +65,9 @@ type State struct {
 	// Summary is the content of SummaryFile; empty without one.
 	Summary []byte
 	Boot    Boot
+
+	// preferences is the content of RejectedPins.
+	preferences string
 }
 
 // Space is the room on a file system.
@@ -157,7 +160,7 @@ func Parse(frames frame.Answers) (State, error) {
 		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps",
 			"kernel_sizes", "summary", "stock", "built_from":
 			continue // judged below, or an extra
-		case "boot_stay", "boot_trial", "rejected", "rejected_shared", "rejected_pins":
+		case "boot_notes", "rejected", "rejected_shared", "rejected_pins":
 			continue // most nodes lack them
 		}
 		if a.RC != 0 {
@@ -185,6 +188,8 @@ func Parse(frames frame.Answers) (State, error) {
 		s.ListAge = neverFetched
 	}
 	s.simulation(frames.Get("simulation"))
+	s.Boot.Rejected = s.Boot.Rejected.Listing(s.Upgrade.Installs)
+	s.preferences = strings.TrimSpace(string(frames.Text("rejected_pins")))
 	s.Loose = nicsOf(text("nics"))
 	if frames.Get("uris").RC == 0 {
 		s.Missing = ParseURIs(text("uris"))

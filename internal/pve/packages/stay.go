@@ -10,7 +10,7 @@ import (
 )
 
 // StayFile is the note of pxrun's lasting kernel pin, which keeps a node off a rejected kernel.
-const StayFile = "/var/lib/pxrun/kernel-stay"
+const StayFile = kernel.StayNote
 
 // Stay is that note.
 type Stay struct {
@@ -24,24 +24,39 @@ type Stay struct {
 	Trial bool
 }
 
-func parseStay(text []byte) (s Stay) {
+const (
+	selectedFile = "/etc/kernel/proxmox-boot-manual-kernels"
+	// beginnings have a line "TIME KERNEL RUN" for each upgrade that can be taken back: see package wayback.
+	beginnings = "/var/lib/pxrun/wayback/*/begun"
+	noteFiles  = StayFile + " " + kernel.FallbackNote + " " + selectedFile + " " + beginnings
+)
+
+// parseNotes reads lines "FILE:TEXT" of the noteFiles.
+func (b *Boot) parseNotes(text []byte) {
 	for line := range strings.Lines(string(text)) {
-		switch key, value, _ := strings.Cut(strings.TrimSpace(line), " "); key {
-		case "kernels":
-			s.Kernels = strings.Fields(value)
-		case "before":
-			s.Before = value
-		case "done":
-			s.Done = true
+		file, rest, _ := strings.Cut(line, ":")
+		switch f := strings.Fields(rest); {
+		case len(f) == 0:
+		case file == kernel.FallbackNote:
+			b.Stay.Trial = true
+		case file == selectedFile:
+			b.Selected = append(b.Selected, f...)
+		case f[0] == "done":
+			b.Stay.Done = true
+		case len(f) == 1:
+		case file != StayFile:
+			b.WayBack = append(b.WayBack, f[1])
+		case f[0] == "kernels":
+			b.Stay.Kernels = f[1:]
+		case f[0] == "before":
+			b.Stay.Before = f[1]
 		}
 	}
-	return s
 }
 
 // rejectionReads are of files that most nodes lack.
 var rejectionReads = []frame.Read{
-	{Name: "boot_stay", Seconds: 5, Command: "cat " + StayFile},
-	{Name: "boot_trial", Seconds: 5, Command: "ls " + kernel.FallbackNote},
+	{Name: "boot_notes", Seconds: 5, Command: frame.Grep(`""`, noteFiles)},
 	{Name: "rejected", Seconds: 5, Command: "cat " + RejectedFile},
 	{Name: "rejected_shared", Seconds: 5, Command: "cat " + RejectedShared, Pmxcfs: true},
 }
@@ -75,7 +90,8 @@ func (b Boot) Settled() Boot {
 		return b
 	}
 	current, before := b.Running, b.Stay.Before
-	if len(b.Stay.Kernels) > 0 {
+	noted := len(b.Stay.Kernels) > 0
+	if noted {
 		current = b.Stay.Kernels[0]
 	}
 	b.Pin, b.Stay = "", Stay{}
@@ -86,7 +102,7 @@ func (b Boot) Settled() Boot {
 	for i, kernel := range slices.Backward(b.Kernels) {
 		switch {
 		case b.Rejected.HasKernel(kernel) && kernel != current:
-		case i == len(b.Kernels)-1:
+		case i == len(b.Kernels)-1 && (!noted || slices.Contains(b.Initramfs, kernel)):
 			return b
 		case slices.Contains(b.Initramfs, kernel):
 			b.Pin, b.Stay = kernel, Stay{Kernels: []string{kernel}, Before: before, Done: true}
@@ -95,6 +111,9 @@ func (b Boot) Settled() Boot {
 	}
 	return b
 }
+
+// Fixed reports whether a pin keeps a new kernel from being booted. pxrun's own ends when one comes.
+func (b Boot) Fixed() bool { return b.OneShotPin != "" || (b.Pin != "" && !b.Stays()) }
 
 // SamePin reports whether two states agree in the pin and its note.
 func (b Boot) SamePin(other Boot) bool {

@@ -2,6 +2,7 @@ package packages
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +18,8 @@ type Upgradable struct {
 	Names       []string `json:"names"`
 	// Security are those whose new version is in a security suite.
 	Security []string `json:"security"`
+	// Versions are the newer ones. A list that an older pxrun has cached lacks them.
+	Versions map[string]string `json:"versions,omitempty"`
 }
 
 // Lists describes a node's package lists.
@@ -63,13 +66,14 @@ func ParseUpgradable(text string, known Upgradable, now time.Time) (Upgradable, 
 	if parts[1] != "" && parts[1] == known.Fingerprint {
 		return known, lists, nil
 	}
-	u := Upgradable{Fingerprint: parts[1]}
+	u := Upgradable{Fingerprint: parts[1], Versions: map[string]string{}}
 	for line := range strings.Lines(parts[3]) {
-		word, _, _ := strings.Cut(line, " ")
+		word, rest, _ := strings.Cut(line, " ")
 		name, suites, isPackage := strings.Cut(word, "/")
 		switch {
 		case isPackage:
 			u.Names = append(u.Names, name)
+			u.Versions[name], _, _ = strings.Cut(rest, " ")
 			if strings.Contains(suites+",", "-security,") {
 				u.Security = append(u.Security, name)
 			}
@@ -78,4 +82,12 @@ func ParseUpgradable(text string, known Upgradable, now time.Time) (Upgradable, 
 		}
 	}
 	return u, lists, nil
+}
+
+// Without leaves out the rejected versions, of which apt may not know yet.
+func (u Upgradable) Without(rs Rejections) Upgradable {
+	rejected := func(name string) bool { return rs.Has(name, u.Versions[name]) }
+	u.Names = slices.DeleteFunc(slices.Clone(u.Names), rejected)
+	u.Security = slices.DeleteFunc(slices.Clone(u.Security), rejected)
+	return u
 }

@@ -28,7 +28,7 @@ type Node struct {
 
 // Read reads a node without starting apt.
 func Read(ctx context.Context, conn transport.Conn) (*Node, error) {
-	reads := lists.Filter(packages.BootReads(), func(r frame.Read) bool { return r.Name != "boot_needrestart" })
+	reads := packages.QuickBootReads()
 	script := frame.Script(append(reads, packages.Select("installed", "rejected_pins")...)...)
 	files, err := frame.Ask(ctx, conn, transport.Command{Script: script, Timeout: 2 * time.Minute})
 	if err != nil {

@@ -21,13 +21,16 @@ type Effects struct {
 
 // simulate asks apt what it would do. It takes no lock and changes nothing.
 func simulate(ctx context.Context, t module.Target, host string, w work) (Effects, error) {
-	c := Get(append(packages.Simulate(w.verb), w.names...)...)
+	c := Get(append(packages.Simulate(w.verb), w.words()...)...)
 	c.Timeout = simulateLimit
 	r, err := members.Try(ctx, t, host, c)
 	if err != nil {
 		return Effects{}, err
 	}
 	if err := Error(r, c); err != nil {
+		if len(w.versions) > 0 {
+			err = fmt.Errorf("%w; see which versions there are: apt-cache madison %s", err, strings.Join(w.names, " "))
+		}
 		return Effects{}, err
 	}
 	return ParseSimulation(string(r.Stdout)), checkNames(w.unknown, string(r.Stdout))

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
@@ -21,6 +22,8 @@ const (
 type Request struct {
 	Names []string // Debian packages, without version or architecture
 	State string   // Present, Latest or Absent
+	// Versions are the exact ones that some of the packages are to have, with Present.
+	Versions map[string]string
 	// UpdateCache refreshes the lists first when something may have to be installed and they are old.
 	UpdateCache bool
 	// Purge, with Absent, deletes the configuration too, also of packages that were removed before.
@@ -31,7 +34,10 @@ type Request struct {
 
 // refuse says no to effects that take the node apart, or that Judge does not accept.
 func (r Request) refuse(ctx context.Context, t module.Target, host, gate string, e Effects) error {
-	if err := e.Refuse(host, gate); err != nil || r.Judge == nil {
+	if err := e.Refuse(host, gate); err != nil {
+		return err
+	}
+	if err := r.guard(ctx, t, host, gate, e); err != nil || r.Judge == nil {
 		return err
 	}
 	return r.Judge(ctx, t, gate, e)
@@ -70,14 +76,14 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	}
 	c := module.Change{
 		ID: host + "/" + todo.verb, Host: host, Summary: todo.summary(r), Action: todo.action(r),
-		Facts:  []any{todo.names, todo.refresh, r.State == Latest},
+		Facts:  []any{todo.words(), todo.refresh, r.State == Latest},
 		Before: have.versionsOf(todo.names, r.State == Absent), After: todo.wanted, Varies: true, Predicted: coming,
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, host, r) },
 	}
 	if r.State != Absent {
 		names := forecast.Packages{}
 		for _, name := range todo.names {
-			names[name] = have.Candidate[name]
+			names[name] = cmp.Or(r.Versions[name], have.Candidate[name])
 		}
 		c.Intent = names
 		forecast.Add(&c, forecast.Installs)
@@ -110,12 +116,20 @@ type work struct {
 	unknown []string // those of the names that dpkg does not have
 	refresh bool
 	wanted  map[string]any
+	// versions are the exact ones that are asked for. replaces says that one takes the place of another.
+	versions map[string]string
+	replaces bool
+}
+
+// words name the packages to apt.
+func (w work) words() []string {
+	return lists.Map(w.names, func(name string) string { return strings.TrimSuffix(name+"="+w.versions[name], "=") })
 }
 
 // decide compares. With state latest and old lists it can't know what the newest version is: refreshing is part of the
 // work then.
 func decide(have State, r Request) work {
-	w := work{verb: "install", wanted: map[string]any{}}
+	w := work{verb: "install", wanted: map[string]any{}, versions: r.Versions}
 	if r.Purge {
 		w.verb = "purge"
 	} else if r.State == Absent {
@@ -130,10 +144,12 @@ func decide(have State, r Request) work {
 		case r.State == Absent:
 			continue
 		case !installed:
-			w.wanted[name] = orNewest(have.Candidate[name])
+			w.wanted[name] = orNewest(cmp.Or(r.Versions[name], have.Candidate[name]))
 			if have.Unfinished[name] == "" {
 				w.unknown = append(w.unknown, name)
 			}
+		case r.Versions[name] != "" && r.Versions[name] != version:
+			w.wanted[name], w.replaces = r.Versions[name], true
 		case r.State == Latest && stale:
 			w.wanted[name] = "the newest"
 		case r.State == Latest && have.Candidate[name] != "" && have.Candidate[name] != version:
@@ -150,10 +166,10 @@ func decide(have State, r Request) work {
 func orNewest(version string) string { return cmp.Or(version, "the newest") }
 
 func (w work) action(r Request) module.Action {
-	switch r.State {
-	case Absent:
+	switch {
+	case r.State == Absent:
 		return module.Delete
-	case Latest:
+	case r.State == Latest, w.replaces:
 		return module.Update
 	}
 	return module.Create
@@ -164,7 +180,7 @@ func (w work) summary(r Request) string {
 	if r.State == Latest {
 		verb = "upgrade to the latest version:"
 	}
-	text := verb + " " + strings.Join(w.names, ", ")
+	text := verb + " " + strings.Join(w.words(), ", ")
 	if w.refresh {
 		text = "refresh the package lists, " + text
 	}
@@ -186,7 +202,13 @@ func (w work) apply(ctx context.Context, t module.Target, host string, r Request
 	if err := r.refuse(ctx, t, host, w.verb+" "+strings.Join(w.names, ", "), effects); err != nil {
 		return err
 	}
-	c := Get(append([]string{"-y", "-q", "-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold", "-o", lockTimeout, w.verb}, w.names...)...)
+	options := []string{
+		"-y", "-q", "-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold", "-o", lockTimeout,
+	}
+	if len(w.versions) > 0 {
+		options = append(options, "--allow-downgrades")
+	}
+	c := Get(slices.Concat(options, []string{w.verb}, w.words())...)
 	_, err = Job(ctx, t, host, "package-"+fingerprint(c), c)
 	return err
 }

@@ -84,15 +84,16 @@ func stayingOn(b packages.Boot, good string) packages.Boot {
 
 // Settle makes apt's pins and the kernel pin of a host agree with the record.
 func Settle(ctx context.Context, t module.Target, host string) error {
-	return allow(ctx, t, host, nil)
+	return Spread(ctx, t, host, nil)
 }
 
-func allow(ctx context.Context, t module.Target, host string, words []string) error {
+// Spread is Settle with news for the record.
+func Spread(ctx context.Context, t module.Target, host string, record packages.Rejections) error {
 	n, err := read(ctx, t, host)
 	if err != nil {
 		return err
 	}
-	if err := n.Keep(ctx, n.Boot.Rejected.Allow(words)); err != nil {
+	if err := n.Keep(ctx, record); err != nil {
 		return err
 	}
 	if err := n.Share(ctx); err != nil {

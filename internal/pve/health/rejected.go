@@ -1,0 +1,69 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+)
+
+// Rejected is a version that was taken back, and that upgrades leave out.
+type Rejected struct {
+	Package string `json:"package"`
+	Version string `json:"version"`
+	// Run took it back, on Cluster if that is another one.
+	Run     string `json:"run,omitempty"`
+	Cluster string `json:"cluster,omitempty"`
+	// InstalledOn are the nodes that still have it; for a kernel, those that run it.
+	InstalledOn []string `json:"installed_on,omitempty"`
+}
+
+// versionsRead asks dpkg only where something has been rejected.
+var versionsRead = frame.Read{Name: "u_versions", Seconds: 10, Pmxcfs: true, Command: `sh -c '[ -e ` + packages.RejectedFile +
+	` ] || [ -e ` + packages.RejectedShared + ` ] || exit 0; ` +
+	`dpkg-query -W -f "\${Package} \${Version} \${db:Status-Status}\n"'`}
+
+// rejected adds what is rejected for a node, and warns of a kernel pin that is missing or has done its work.
+func (u *Upkeep) rejected(n Node, b packages.Boot) {
+	versions := pve.ParsePresentPackages(n.answers.Text(versionsRead.Name))
+	for _, r := range b.Rejected.Open(versions) {
+		have := versions[r.Package]
+		if r.IsKernel() {
+			have = packages.RejectKernel("", b.Running).Version
+		}
+		if have == "" || !packages.AtLeast(r.Version, have) {
+			continue
+		}
+		i := slices.IndexFunc(u.Rejected, func(o Rejected) bool { return o.Package == r.Package && o.Version == r.Version })
+		if i < 0 {
+			i = len(u.Rejected)
+			u.Rejected = append(u.Rejected, Rejected{Package: r.Package, Version: r.Version, Run: r.Run, Cluster: r.Cluster})
+		}
+		if have == r.Version {
+			u.Rejected[i].InstalledOn = append(u.Rejected[i].InstalledOn, n.Host)
+		}
+	}
+	const look = "proxmox-boot-tool kernel list"
+	switch next := b.Next(); {
+	case next != b.Running && b.Rejected.HasKernel(next):
+		u.warn(n.Host, "rejected", "the next boot uses the rejected kernel "+next, look, upgradeRemedy)
+	case b.Stays() && b.Settled().Pin != b.Pin:
+		u.warn(n.Host, "rejected", "pxrun's pin on kernel "+b.Pin+" is no longer needed", look, upgradeRemedy)
+	}
+}
+
+// oldKernelsRemedy makes room for kernels.
+const oldKernelsRemedy = upgradeRemedy + " --arg remove_old_kernels=true"
+
+// esps warns of EFI system partitions that the next kernel would not fit on. They are not mounted, so df misses them.
+func (u *Upkeep) esps(n Node) {
+	all, kernel := packages.ParseESPSpace(n.answers)
+	for _, e := range all {
+		if e.Free >= 0 && e.Free < kernel+kernel/10 {
+			saw := fmt.Sprintf("the EFI system partition %s is too full for another kernel: %s free", e.UUID, size(e.Free))
+			u.warn(n.Host, "esp", saw, "proxmox-boot-tool status", oldKernelsRemedy)
+		}
+	}
+}

@@ -1,0 +1,129 @@
+package packages
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+)
+
+// Needs says why a kernel must stay, as the rest of a sentence about it; "" if it may go.
+func (b Boot) Needs(kernel string) string {
+	switch {
+	case kernel == b.Running:
+		return "is running"
+	case !slices.Contains(b.Kernels, kernel):
+	case kernel == b.Pin || kernel == b.OneShotPin || kernel == b.Stay.Before:
+		return "is pinned"
+	case slices.Contains(b.WayBack, kernel):
+		return "is the way back from the last upgrade"
+	}
+	return ""
+}
+
+// NeedsPackage is Needs for the kernel in a package.
+func (b Boot) NeedsPackage(name string) string {
+	name, _, _ = strings.Cut(name, ":")
+	if kernel, ok := KernelOf(name); ok {
+		return b.Needs(kernel)
+	}
+	return ""
+}
+
+// KernelRemovals objects to the removal of packages with kernels that must stay. Nothing overrides that.
+func (b Boot) KernelRemovals(names []string) (out Objections) {
+	for _, name := range names {
+		if why := b.NeedsPackage(name); why != "" {
+			out = append(out, Objection{
+				About: "removals",
+				Saw:   "apt would remove " + name + ", and that kernel " + why,
+				Want:  "no kernel removed that runs, is pinned or is the way back",
+				Look:  "uname -r; proxmox-boot-tool kernel list",
+				Fix: "leave out or hold the package that takes it away; " +
+					"once a kernel is no longer needed, an upgrade removes it with remove_old_kernels = true",
+			})
+		}
+	}
+	return out
+}
+
+// OldKernels are kernels that may go, each with its packages: image and headers, and those of a series that has ended.
+type OldKernels map[string][]string
+
+// Names are the kernels, oldest first.
+func (o OldKernels) Names() []string { return slices.SortedFunc(maps.Keys(o), compare) }
+
+// Packages are those of all kernels.
+func (o OldKernels) Packages() []string {
+	return slices.Concat(lists.Map(o.Names(), func(kernel string) []string { return o[kernel] })...)
+}
+
+// OldKernels spares the needed kernels, the newest one that is not rejected, and what the admin holds or has selected.
+// It also spares one that a meta package points to while that may still bring updates.
+func (s State) OldKernels() OldKernels {
+	b := s.Boot
+	good := lists.Filter(b.Kernels, func(kernel string) bool { return !b.Rejected.HasKernel(kernel) })
+	old := OldKernels{}
+	for _, kernel := range b.Kernels {
+		newest := len(good) > 0 && kernel == good[len(good)-1]
+		if newest || b.Stay.Trial || b.Needs(kernel) != "" || slices.Contains(b.Selected, kernel) {
+			continue
+		}
+		own := RejectKernel("", kernel)
+		parts := lists.Filter(slices.Sorted(maps.Keys(s.Versions)), func(name string) bool {
+			return Reject(name, "", s.Versions[name]).String() == own.String()
+		})
+		seriesLives := AtLeast(own.Package, RejectKernel("", b.Running).Package)
+		spared := slices.ContainsFunc(parts, func(name string) bool {
+			isMeta := !strings.Contains(name, kernel)
+			return slices.Contains(s.Held, name) || b.NeedsPackage(name) != "" || (isMeta && seriesLives)
+		})
+		if len(parts) > 0 && !spared {
+			old[kernel] = parts
+		}
+	}
+	return old
+}
+
+// Without is the state that is expected after the removal of some kernels. The space is measured again afterwards.
+func (s State) Without(old OldKernels) State {
+	if len(old) == 0 {
+		return s
+	}
+	s.Boot.Kernels = lists.Filter(s.Boot.Kernels, func(kernel string) bool { return old[kernel] == nil })
+	s.Boot = s.Boot.Settled()
+	freed := int64(len(old)) * s.KernelSize
+	s.Free = maps.Clone(s.Free)
+	for path, space := range s.Free {
+		if space.Mount == s.Free["/boot"].Mount {
+			s.Free[path] = Space{Mount: space.Mount, Free: space.Free + freed}
+		}
+	}
+	s.ESPs = lists.Map(s.ESPs, func(e ESP) ESP {
+		if e.Free >= 0 {
+			e.Free += freed
+		}
+		return e
+	})
+	return s
+}
+
+// makeRoom adds the ways on to an objection against a full /boot or EFI system partition.
+func (s State) makeRoom(o Objection, l Limits, free int64) Objection {
+	o.Override = permit.Set("min_free_boot", bootLimitFor(free))
+	old := s.OldKernels().Names()
+	if len(old) > 0 && !l.RemovesKernels {
+		o.Fix = "let the upgrade remove the old kernels: " + strings.Join(old, ", ")
+		o.Override = permit.Join(", or ", permit.Set("remove_old_kernels", true), o.Override)
+		return o
+	}
+	o.Fix = "free up space there by hand, since no further kernel goes with remove_old_kernels = true"
+	for _, kernel := range s.Boot.Kernels {
+		if why := s.Boot.Needs(kernel); why != "" {
+			o.Fix += "; " + kernel + " " + why
+		}
+	}
+	return o
+}

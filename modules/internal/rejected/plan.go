@@ -1,0 +1,103 @@
+package rejected
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+)
+
+// Settles is the forecast of a change that settles its host, after it has allowed what the words name.
+type Settles struct{ Allow []string }
+
+// Allowed returns what earlier tasks of the plan allow on a host, and whether any of them settles it.
+func Allowed(t module.Target, host string) (words []string, settles bool) {
+	for _, s := range forecast.Each[Settles](forecast.Of(t).On(host)) {
+		words, settles = append(words, s.Allow...), true
+	}
+	return words, settles
+}
+
+// Plan is the change that allows what the words name and settles a host, or none. misinformed says that apt's pins
+// are out of date.
+func Plan(host string, b packages.Boot, misinformed bool, words []string) []module.Change {
+	lifted := lists.Map(b.Rejected.Named(words), packages.Rejection.String)
+	next := packages.State{Boot: b}.Allowing(words).Boot
+	var parts []string
+	if len(lifted) > 0 {
+		parts = append(parts, "allow the rejected "+humanize.Few(lifted, 5))
+	} else if misinformed {
+		parts = append(parts, "tell apt which versions are rejected")
+	}
+	switch {
+	case b.SamePin(next):
+	case next.Stays():
+		parts = append(parts, "pin kernel "+next.Pin+", since the newer one is rejected")
+	default:
+		parts = append(parts, "end pxrun's kernel pin: the next boot uses "+next.Next())
+	}
+	if len(parts) == 0 {
+		return nil
+	}
+	return []module.Change{{
+		ID: host + "/rejected", Host: host, Action: module.Update, Summary: strings.Join(parts, "; "),
+		Facts:     []any{lifted, []string{next.Pin}},
+		Implied:   len(lifted) == 0,
+		CacheOnly: len(lifted) == 0 && b.SamePin(next),
+		Intent:    Settles{Allow: words},
+		Apply: func(ctx context.Context, t module.Target) error {
+			return module.Untouched(Spread(ctx, t, host, b.Rejected.Allow(words)))
+		},
+	}}
+}
+
+// BeforeReboot returns a host's kernels as its reboot will find them, and the change that is still needed for that.
+func BeforeReboot(t module.Target, host string, b packages.Boot) (packages.Boot, []module.Change) {
+	if words, settles := Allowed(t, host); settles {
+		return packages.State{Boot: b}.Allowing(words).Boot, nil
+	}
+	return b.Settled(), Plan(host, b, false, nil)
+}
+
+// RefuseBoot refuses a reboot into a rejected kernel that the admin has pinned. pxrun does not move that pin.
+func RefuseBoot(host string, b packages.Boot) module.Refusals {
+	next := b.Next()
+	byAdmin := next == b.OneShotPin || (next == b.Pin && !b.Stays())
+	if !byAdmin || b.Stay.Trial || next == b.Running || !b.Rejected.HasKernel(next) {
+		return nil
+	}
+	return module.Refusals{{
+		Host: host, Gate: "restart " + host,
+		Saw:  "the next boot is pinned to kernel " + next + ", which is rejected",
+		Want: "a kernel that was not taken back",
+		Look: "proxmox-boot-tool kernel list",
+		Fix:  "remove the pin with proxmox-boot-tool kernel unpin, or allow the kernel: " + packages.HowToAllow("kernel"),
+	}}
+}
+
+// Report says what an upgrade leaves out, and which of the words that are to allow something never meant anything.
+func Report(ctx context.Context, t module.Target, host string, s packages.State, words []string) error {
+	everRejected := packages.Rejections(lists.Map(s.Boot.Rejected, func(r packages.Rejection) packages.Rejection {
+		r.Allowed = false
+		return r
+	}))
+	for _, word := range words {
+		if len(everRejected.Named([]string{word})) == 0 {
+			t.Warn("", "allow_rejected: no rejected version matches "+word+"; pxrun status lists them")
+		}
+	}
+	if left := s.LeftOut(); len(left) > 0 {
+		t.Warn("", "rejected, and left out until a newer version appears or allow_rejected names them: "+
+			humanize.Few(lists.Map(left, packages.Rejection.String), 10))
+	}
+	kept := lists.Filter(s.Upgrade.KeptBack, func(name string) bool { return !slices.Contains(s.Held, name) })
+	if len(kept) == 0 || len(s.Boot.Rejected.Open(s.Versions)) == 0 {
+		return nil
+	}
+	return reportNeeded(ctx, t, host, s, kept)
+}

@@ -1,0 +1,128 @@
+package upgrade
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/rejected"
+)
+
+// housekeeping is what the first of packages_download and upgrade does on a host before its own work.
+type housekeeping struct {
+	allow         []string
+	removeKernels bool
+}
+
+// before plans the housekeeping, and then the task's own changes on the state that it leaves.
+func (h housekeeping) before(
+	ctx context.Context, t module.Target, own func(packages.State) ([]module.Change, error),
+) ([]module.Change, error) {
+	host := t.Host().Name
+	s, err := readUnbound(ctx, t, host)
+	if err != nil {
+		return nil, err
+	}
+	if _, running := s.Running(Job); running {
+		return own(minorUpgrade.Bind(t, host, s))
+	}
+	_, settled := rejected.Allowed(t, host)
+	changes := rejected.Plan(host, s.Boot, s.Misinformed() && !settled, h.allow)
+	s = s.Allowing(h.allow)
+	if h.removeKernels && !s.Interrupted && len(s.Unfinished) == 0 {
+		if old := apt.Removable(ctx, t, host, approvedKernels(t, s.OldKernels())); len(old) > 0 {
+			changes, s = append(changes, removeKernels(host, s, old)), s.Without(old)
+		}
+	}
+	s = minorUpgrade.Bind(t, host, s)
+	if err := rejected.Report(ctx, t, host, s, h.allow); err != nil {
+		return nil, err
+	}
+	more, err := own(s)
+	if err != nil {
+		return nil, err
+	}
+	return append(changes, more...), nil
+}
+
+// afterHousekeeping is the state of a host after the housekeeping of the plan's earlier tasks.
+func afterHousekeeping(t module.Target, host string, s packages.State) packages.State {
+	if words, settles := rejected.Allowed(t, host); settles {
+		s = s.Allowing(words)
+	}
+	for _, old := range forecast.Each[packages.OldKernels](forecast.Of(t).On(host)) {
+		s = s.Without(old)
+	}
+	return s
+}
+
+// downloadPlanned reports whether an earlier task fetches something for the task's host.
+func downloadPlanned(t module.Target) bool {
+	return forecast.Of(t).On(t.Host().Name).Some(func(c forecast.Change) bool {
+		_, settles := forecast.Value[rejected.Settles](c)
+		_, removes := forecast.Value[packages.OldKernels](c)
+		return c.Does(forecast.Downloads) && !settles && !removes
+	})
+}
+
+// rejectionsFirst marks an upgrade that apt has worked out with outdated pins.
+const rejectionsFirst = "apt learns first which versions are rejected, so the versions may differ"
+
+func awaitsRejections(s packages.State) bool { return s.Misinformed() && !s.Terms.Pinned }
+
+// readRefreshed reads a host after a refresh. New lists may have further versions that a rejection covers.
+func readRefreshed(ctx context.Context, t module.Target, host string) (packages.State, error) {
+	const rounds = 20 // apt shows one of them at a time
+	s, err := readPackagesOf(ctx, t, host)
+	for round := 0; err == nil && s.Misinformed() && round < rounds; round++ {
+		if err := rejected.Spread(ctx, t, host, s.Boot.Rejected); err != nil {
+			return s, err
+		}
+		s, err = readPackagesOf(ctx, t, host)
+	}
+	return s, err
+}
+
+// approvedKernels leaves a kernel that has become old during the run to the next one: no plan has shown its removal.
+func approvedKernels(t module.Target, old packages.OldKernels) packages.OldKernels {
+	if !module.Performing(t) {
+		return old
+	}
+	maps.DeleteFunc(old, func(kernel string, _ []string) bool {
+		return !slices.ContainsFunc(module.SituationOf(t).Approved, func(c module.Change) bool {
+			shown, _ := forecast.Carried[packages.OldKernels](c)
+			return c.Host == t.Host().Name && shown[kernel] != nil
+		})
+	})
+	return old
+}
+
+func removeKernels(host string, s packages.State, old packages.OldKernels) module.Change {
+	before := map[string]any{}
+	for _, name := range old.Packages() {
+		before[name] = s.Versions[name]
+	}
+	return module.Change{
+		ID: host + "/kernels", Host: host, Action: module.Delete, Before: before, Intent: old,
+		Summary: "remove old kernels: " + strings.Join(old.Names(), ", "),
+		Apply: func(ctx context.Context, t module.Target) error {
+			if err := apt.PurgeKernels(ctx, t, host, old); err != nil {
+				return err
+			}
+			return settleAfter(ctx, t, s)
+		},
+	}
+}
+
+// settleAfter ends the pins that a change of packages has made needless. before is the state that it began with.
+func settleAfter(ctx context.Context, t module.Target, before packages.State) error {
+	if len(before.Boot.Rejected) == 0 {
+		return nil
+	}
+	return rejected.Settle(ctx, t, t.Host().Name)
+}
