@@ -74,6 +74,22 @@ type Node struct {
 	Votes int
 	OSDs  []OSD
 	Lab   Lab
+	// BMC is the node's management controller; nil if the site declares none.
+	BMC *BMC `json:",omitempty"`
+}
+
+// BMC is a management controller that speaks IPMI.
+type BMC struct {
+	Address netip.Addr
+	User    string
+	// Password is empty if its secret could not be read.
+	Password secret.String
+	// Interface is lanplus or lan.
+	Interface string
+	// Via is the host that runs ipmitool; "" for another node of the cluster.
+	Via string
+	// PowerCycle allows one power cycle of a node whose new kernel hangs.
+	PowerCycle bool
 }
 
 // Lab describes the machine that stands for a node in a lab. What is zero follows from the site's tasks.

@@ -24,6 +24,12 @@ func (h *host) boot(ctx context.Context) (machine.Boot, error) {
 	if way.Stuck {
 		return way, nil
 	}
+	flaw := h.flawOf(way.Kernel)
+	if flaw == kernelPanic || flaw == kernelNoRoot {
+		h.resetAfterPanic(ctx, flaw)
+		return machine.Boot{Stuck: true}, nil
+	}
+	h.driveInterfaces(flaw != kernelNoNetwork)
 	return way, h.lab.interrupt(ctx, h.spec.Name, "boot:start")
 }
 
@@ -31,6 +37,7 @@ func (h *host) boot(ctx context.Context) (machine.Boot, error) {
 func bootFaults(add addKind) {
 	add("old-kernel", "the boot loader was not updated: the node boots its previous kernel", "", true, oldKernel)
 	add("kernel-hang", "a kernel hangs at boot until a power cycle, which boots the boot loader's next choice", "kernel, with :late to hang after the first units (default: any but the running one)", true, hangKernel)
+	kernelFaults(add)
 	add("unit-fails", "a systemd unit fails to start", "unit", true, failUnit)
 	add("nic-renamed", "a NIC is renamed: it is down and has no address", "name or address, and new name: vmbr1=enp5s0 (default: the last NIC)", true, renameNIC)
 	for _, flaw := range hardware.Flaws {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/pxrun/pxrun/lab/admin"
 	"github.com/pxrun/pxrun/lab/bmc"
@@ -45,6 +46,9 @@ type host struct {
 	server  *sshd.Server
 	// codename is Debian's, "" being the newest.
 	codename string
+
+	flaw     atomic.Pointer[kernelFlaw]
+	undriven atomic.Pointer[[]string] // the interfaces that are down because of it
 
 	wanting     sync.Mutex
 	wanted      Wanted

@@ -192,7 +192,7 @@ func (l *Lab) reach(networkName, addr string) (*host, error) {
 	switch {
 	case h == nil:
 		return nil, fail(fmt.Errorf("lookup %s: no such host in the lab", name))
-	case !h.machine.Up() || h.isolated(name) || h.absent():
+	case !h.machine.Up() || h.isolated(name) || h.absent() || h.undriven.Load() != nil:
 		return nil, fail(os.NewSyscallError("connect", syscall.EHOSTUNREACH))
 	}
 	if err := h.screen(name); err != nil {

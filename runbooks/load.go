@@ -191,6 +191,7 @@ func (l *loader) load() {
 	l.loadRunbooks()
 	l.loadSchedules()
 	l.loadNotifies()
+	l.loadBMCs()
 	if l.opts.CheckUnused {
 		l.checkUnused()
 	}

@@ -22,7 +22,7 @@ var (
 	}
 	nodeSchema = &hcl.BodySchema{
 		Attributes: append([]hcl.AttributeSchema{{Name: "links"}, {Name: "id"}, {Name: "votes"}, {Name: "osds"}, {Name: "lab"}, {Name: "previous_address"}}, hostSchema.Attributes...),
-		Blocks:     hostSchema.Blocks,
+		Blocks:     []hcl.BlockHeaderSchema{sshBlock, {Type: "bmc"}},
 	}
 	groupSchema = &hcl.BodySchema{
 		Attributes: []hcl.AttributeSchema{{Name: "hosts"}, {Name: "vars"}, {Name: "guests"}, {Name: "cluster"}},

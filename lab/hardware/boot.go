@@ -14,11 +14,15 @@ import (
 
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
+	"github.com/pxrun/pxrun/lab/vfs"
 )
 
 // Loader is the boot loader of a Proxmox node with proxmox-boot-tool, which configures it.
 type Loader struct {
 	m *machine.Machine
+	// partition is the EFI system partition, and disk reads it as the firmware does.
+	partition *fat
+	disk      *vfs.Tree
 
 	mu sync.Mutex
 	// pinned is the kernel that the loader's own configuration on the ESPs names, as of the last refresh.
@@ -31,6 +35,8 @@ type Loader struct {
 	late  bool
 	// arguments are those in the menu, as of the last update-grub or refresh. settings are the lines before its entries.
 	arguments, settings string
+	// custom is the command line of the last boot, if that came from custom.cfg.
+	custom string
 }
 
 // Files of proxmox-boot-tool.
@@ -44,7 +50,8 @@ const (
 // InstallLoader gives a node its boot loader: GRUB on the root file system, or with esp on an EFI system partition, where
 // nothing counts before a refresh.
 func InstallLoader(m *machine.Machine, esp bool) (*Loader, error) {
-	l := &Loader{m: m, arguments: defaultArguments}
+	l := &Loader{m: m, arguments: defaultArguments, partition: &fat{vfs.NewMem(m.Now)}}
+	l.disk = vfs.NewTree(l.partition)
 	err := m.FS.MkdirAll("/etc/kernel", 0o755)
 	if esp {
 		err = errors.Join(err, m.FS.WriteFile(espList, []byte("3C2A-91F4\n"), 0o644))
@@ -62,8 +69,12 @@ func InstallLoader(m *machine.Machine, esp bool) (*Loader, error) {
 
 // Boot decides how the node comes up.
 func (l *Loader) Boot() machine.Boot {
-	kernel := l.next()
+	kernel, custom := l.customChoice()
+	if custom == "" {
+		kernel = l.next()
+	}
 	l.mu.Lock()
+	l.custom = custom
 	hangs := l.hang == kernel || l.hang == "*" && kernel != l.sound
 	late := l.late
 	l.mu.Unlock()

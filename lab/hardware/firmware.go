@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -35,6 +36,18 @@ type fat struct{ *vfs.Mem }
 // MountInfo says what it is in lists of mounts.
 func (*fat) MountInfo() (source, kind, options string) { return "/dev/sda2", "vfat", "rw,relatime" }
 
+// UUID is that of its file system.
+func (*fat) UUID() string { return path.Base(espDevice) }
+
+// mountESPAt mounts the partition with the menu that proxmox-boot-tool keeps there.
+func (s *Startup) mountESPAt(dir string) (err error) {
+	if s.loader.esp() {
+		menu := []byte(s.loader.espMenu())
+		err = errors.Join(s.disk.MkdirAll("/grub", 0o755), s.disk.WriteFile("/grub/grub.cfg", menu, 0o644))
+	}
+	return errors.Join(err, s.m.FS.Mount(dir, s.esp))
+}
+
 func (s *Startup) mounted() bool { return s.m.FS.Mounted(espMount) != nil }
 
 func (s *Startup) mountESP() error {
@@ -53,6 +66,11 @@ func (s *Startup) setEntry(entry int) {
 // startLoader assumes the worst of a GRUB that is older than its package. A real one fails if its modules were replaced, or if
 // it meets LVM metadata that it cannot read.
 func (s *Startup) startLoader() error {
+	for _, dir := range s.m.FS.Mounts() {
+		if dir != espMount && s.m.FS.Mounted(dir) == s.esp {
+			_ = s.m.FS.Unmount(dir) // the power was cut while it was mounted
+		}
+	}
 	if s.loader.esp() || !s.loader.exists(efiDir) {
 		return nil
 	}
@@ -95,6 +113,8 @@ func (s *Startup) efibootmgr(_ context.Context, p *machine.Proc) int {
 
 func (s *Startup) mount(ctx context.Context, p *machine.Proc) int {
 	switch {
+	case p.UID == 0 && len(p.Args()) == 4 && slices.Equal(p.Args()[:3], []string{"-t", "vfat", espDevice}):
+		return exit(p, s.mountESPAt(p.Args()[3]))
 	case p.UID != 0 || !slices.Equal(p.Args(), []string{espMount}):
 		return machine.Mount(ctx, p)
 	case !strings.Contains(s.read("/etc/fstab"), espMount):
@@ -106,8 +126,8 @@ func (s *Startup) mount(ctx context.Context, p *machine.Proc) int {
 }
 
 func (s *Startup) umount(ctx context.Context, p *machine.Proc) int {
-	if p.UID != 0 || !slices.Equal(p.Args(), []string{espMount}) {
+	if p.UID != 0 || len(p.Args()) != 1 || s.m.FS.Mounted(p.Args()[0]) != s.esp {
 		return machine.Umount(ctx, p)
 	}
-	return exit(p, s.m.FS.Unmount(espMount))
+	return exit(p, s.m.FS.Unmount(p.Args()[0]))
 }

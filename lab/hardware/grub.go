@@ -116,7 +116,7 @@ func (l *Loader) menu(pinned string) string {
 		}
 		b.WriteString("}\n")
 	}
-	return b.String()
+	return b.String() + "### BEGIN /etc/grub.d/41_custom ###\nsource $prefix/custom.cfg\n"
 }
 
 func (l *Loader) writeMenu() error {
@@ -128,11 +128,15 @@ func (l *Loader) readESP(_ context.Context, p *machine.Proc) int {
 	if args := p.Args(); len(args) != 3 || args[1] != "cat" || args[2] != "/grub/grub.cfg" {
 		return p.Fail(1, "not simulated: anything but DEVICE cat /grub/grub.cfg")
 	}
+	p.Printf("%s", l.espMenu())
+	return 0
+}
+
+func (l *Loader) espMenu() string {
 	l.mu.Lock()
 	pinned := l.pinned
 	l.mu.Unlock()
-	p.Printf("%s", l.menu(pinned))
-	return 0
+	return l.menu(pinned)
 }
 
 func (s *Startup) updateGrub(ctx context.Context, p *machine.Proc) int {

@@ -1,8 +1,10 @@
 package hardware
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"regexp"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/machine"
@@ -52,10 +54,20 @@ func (l *Loader) commandLine(kernel string) string {
 	return strings.TrimSpace("/boot/vmlinuz-" + kernel + " root=/dev/mapper/pve-root ro " + l.arguments)
 }
 
+var panicSetting = regexp.MustCompile(`(?m)(?: |^kernel\.)panic *= *(-?\d+)`)
+
 // startKernel starts with the arguments of the menu, and the modules of the initramfs and of the lists.
 func (s *Startup) startKernel(kernel string) error {
-	line := []byte("BOOT_IMAGE=" + s.loader.commandLine(kernel) + "\n")
-	s.m.ProcFile("/cmdline", func() []byte { return line })
+	s.loader.mu.Lock()
+	custom := s.loader.custom
+	s.loader.mu.Unlock()
+	line := "BOOT_IMAGE=" + cmp.Or(custom, s.loader.commandLine(kernel)) + "\n"
+	s.m.ProcFile("/cmdline", func() []byte { return []byte(line) })
+	afterPanic := "0"
+	for _, m := range panicSetting.FindAllStringSubmatch(line+s.readAll("sysctl.d"), -1) {
+		afterPanic = m[1]
+	}
+	s.m.ProcFile("/sys/kernel/panic", func() []byte { return []byte(afterPanic + "\n") })
 	return s.startModules()
 }
 

@@ -47,8 +47,8 @@ type Startup struct {
 
 // InstallStartup makes a node boot by UEFI: through proxmox-boot-tool if the loader uses that, else by GRUB from /boot/efi.
 func InstallStartup(ctx context.Context, m *machine.Machine, l *Loader) (*Startup, error) {
-	s := &Startup{m: m, loader: l, esp: &fat{vfs.NewMem(m.Now)}}
-	s.disk, s.around.Bonds = vfs.NewTree(s.esp), &Bonds{m: m}
+	s := &Startup{m: m, loader: l, esp: l.partition}
+	s.disk, s.around.Bonds = l.disk, &Bonds{m: m}
 	s.adopt()
 	for name, program := range map[string]machine.Program{
 		"/usr/sbin/grub-install": s.grubInstall, "/usr/sbin/update-grub": s.updateGrub, "/usr/sbin/update-initramfs": s.updateInitramfs,

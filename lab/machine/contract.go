@@ -69,6 +69,8 @@ type Unit struct {
 	RestartAfter time.Duration
 	// OnCrash is called in place of OnStop when CrashUnit ends the daemon.
 	OnCrash func(by Signal)
+	// before names the units that a boot starts only after this one.
+	before string
 }
 
 // Interface is a network interface with its addresses and MTU.

@@ -242,6 +242,10 @@ func runFindmnt(_ context.Context, p *Proc) int {
 	for _, at := range mounts {
 		var row []string
 		for _, c := range columns {
+			if fs, ok := p.Machine.FS.Mounted(at).(interface{ UUID() string }); ok && c == "UUID" {
+				row = append(row, fs.UUID())
+				continue
+			}
 			row = append(row, map[string]string{"TARGET": at, "SOURCE": p.Machine.mountSource(at), "FSTYPE": p.Machine.mounted(at).kind, "OPTIONS": "rw,relatime"}[c])
 		}
 		p.Println(strings.Join(row, " "))

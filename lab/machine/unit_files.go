@@ -86,7 +86,9 @@ func (m *Machine) unitFromFile(name, content string) Unit {
 	if reload := settings["ExecReload"]; reload != "" {
 		u.OnReload = func(context.Context) error { m.NotTried("the reload of " + name); return nil }
 	}
-	u.Enabled = slices.ContainsFunc([]string{"multi-user.target.wants", "timers.target.wants"}, func(dir string) bool {
+	u.before = settings["Before"]
+	wants := []string{"sysinit.target.wants", "multi-user.target.wants", "timers.target.wants"}
+	u.Enabled = slices.ContainsFunc(wants, func(dir string) bool {
 		_, err := m.FS.Lstat("/etc/systemd/system/" + dir + "/" + name)
 		return err == nil
 	})

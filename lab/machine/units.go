@@ -412,6 +412,11 @@ func (u *units) enabled() []string {
 	for _, one := range u.list {
 		if one.Enabled || one.Static && one.Oneshot {
 			names = append(names, one.Name)
+			for later := range strings.FieldsSeq(one.before) {
+				if i := slices.Index(names, later); i >= 0 {
+					names = append(slices.Delete(names, i, i+1), later)
+				}
+			}
 		}
 	}
 	return names

@@ -33,7 +33,7 @@ type rebootArgs struct {
 	Mode     string         `hcl:"mode,optional" default:"auto" oneof:"auto always never major_upgrade" doc:"When to restart: auto, when there is a reason such as a newer kernel; always; never; major_upgrade, exactly when Proxmox VE 9 is installed and not yet booted."`
 	Return   time.Duration  `hcl:"return_within,optional" default:"30m" min:"10s" doc:"How long the node may take to respond again after the reboot command. Servers may need 15 minutes for their self-test."`
 	Guests   []string       `hcl:"guests,optional" doc:"Guests that may still run on the node; they are shut down with it, and start again if they are set to. Any other running guest is a refusal." example:"[\"ct:200\"]"`
-	Fallback bool           `hcl:"fallback_kernel,optional" default:"false" doc:"Boot the new kernel once, and keep the running kernel as the default until the new one is up."`
+	Fallback bool           `hcl:"fallback_kernel,optional" default:"false" doc:"Try the new kernel once. If it fails, the node returns to the running kernel by itself."`
 	Wait     time.Duration  `hcl:"wait,optional" default:"5m" doc:"How long to retry gates that fail for a transient reason, such as a running backup, before the restart is refused."`
 	Tolerate inventory.Refs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
 	Accept   []string       `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
@@ -200,6 +200,12 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 		}
 	}
 	next.own = r.isOwn(s)
+	mayArm := args.Fallback && next.predicted != "" && next.predicted != comingSettings
+	if next.restart && (next.unpin || mayArm) {
+		if next.cycle, err = planFallback(ctx, t, host); err != nil {
+			return nil, err
+		}
+	}
 	changes := changesOf(host, s, args, next)
 	if !next.restart {
 		return changes, nil
@@ -269,24 +275,25 @@ type decision struct {
 	reasons             []string
 	predicted           string
 	own                 bool // pxrun runs on the node
+	cycle               bool // a hang may end in a power cycle
 }
 
 // decide looks at the reasons, and at what earlier attempts have left.
 func decide(s start, args rebootArgs, run, coming string) (decision, error) {
-	if args.Mode == packages.RebootNever {
-		return decision{unpin: s.pinned != nil && s.Running == s.pinned.New}, nil
-	}
-	if p := s.pinned; p != nil {
-		switch {
-		case s.Running == p.New:
-			return decision{unpin: true}, nil
-		case s.BootID == p.BootID:
-			return decision{restart: true, unpin: true, reasons: []string{"kernel " + p.New + " is pinned for the next start"}}, nil
-		}
+	p := s.pinned
+	switch {
+	case p != nil && (s.Running == p.New || s.fellBack()):
+		return decision{unpin: true}, nil
+	case args.Mode == packages.RebootNever:
+		return decision{}, nil
+	case p != nil && s.passedOver():
 		return decision{}, &module.Refusal{
-			Saw: fmt.Sprintf("it came back on kernel %s instead of %s, which was to be started with this one as its fallback", s.Running, p.New), Want: "kernel " + p.New,
-			Look: "journalctl -b -1 -e; proxmox-boot-tool kernel list", Fix: "find out why it did not boot; then remove the pin with pxrun release, so that the next boot uses the newest kernel",
+			Saw:  fmt.Sprintf("it came back on kernel %s instead of %s", s.Running, p.New),
+			Want: "kernel " + p.New, Look: "proxmox-boot-tool status", Fix: untriedHelp,
 		}
+	case p != nil:
+		reasons := []string{"kernel " + p.New + " is pinned for the next start"}
+		return decision{pin: p.Untried, restart: true, unpin: true, reasons: reasons}, nil
 	}
 	if args.Decided[missedSettings] != "" {
 		s.Settings = slices.DeleteFunc(slices.Clone(s.Settings), missed)
@@ -324,14 +331,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 		next = s.pinned.New
 	}
 	if d.pin {
-		changes = append(changes, module.Change{
-			ID: host + "/pin", Host: host, Action: module.Update, Summary: fmt.Sprintf("pin kernel %s for the next boot of %s, and %s for later boots", next, host, s.Running),
-			Facts: []any{fmt.Sprint(next), fmt.Sprint(s.Running)},
-			Undo:  unpinUndo(host), Prepares: true,
-			Apply: func(ctx context.Context, t module.Target) error {
-				return pinKernels(ctx, t, host, s.BootID, s.Running, next)
-			},
-		})
+		changes = append(changes, armChange(host, s, next, args))
 	}
 	if d.restart {
 		c := module.Change{
@@ -339,7 +339,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 			Summary: "reboot " + host + ": " + strings.Join(d.reasons, "; "),
 			Facts:   []any{len(d.reasons), map[string]any{"running": s.Running, "next": next}},
 			Before:  map[string]any{"kernel": s.Running}, After: map[string]any{"kernel": next},
-			Apply: func(ctx context.Context, t module.Target) error { return restart(ctx, t, host, args, d.own) },
+			Apply: func(ctx context.Context, t module.Target) error { return restart(ctx, t, host, args, d) },
 		}
 		if d.predicted != "" {
 			c.Summary, c.Before, c.After = "reboot "+host+" if the installed packages require it", nil, nil
@@ -350,14 +350,14 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 				c.Summary = "reboot " + host + ": " + strings.Join(d.reasons, "; ")
 			}
 		}
+		if d.cycle {
+			c.Summary += "; if a new kernel hangs, cycle the power once"
+			c.Facts = append(c.Facts, map[string]any{"power_cycle": true})
+		}
 		changes = append(changes, c)
 	}
 	if d.unpin {
-		changes = append(changes, module.Change{
-			ID: host + "/unpin", Host: host, Action: module.Update, Summary: "remove the kernel pins on " + host, Predicted: d.predicted,
-			Undoes: []string{host + "/pin"},
-			Apply:  func(ctx context.Context, t module.Target) error { return unpinKernels(ctx, t, host) },
-		})
+		changes = append(changes, endChange(host, s, args, d))
 	}
 	return changes
 }

@@ -22,13 +22,17 @@ import (
 )
 
 // restart restarts a node once: everything that speaks against it is read anew, right before.
-func restart(ctx context.Context, t module.Target, host string, args rebootArgs, own bool) error {
+func restart(ctx context.Context, t module.Target, host string, args rebootArgs, d decision) error {
 	s, err := readStart(ctx, t, host, boot.Probe)
 	if err != nil {
 		return module.Untouched(err)
 	}
 	if s.sent != nil && t.Run() != "" && s.sent.Run == t.Run() && s.sent.BootID != s.BootID && !s.newKernelSince() && !s.newSettingsSince() {
 		return cameBack(t, host, s.sent.Kernel, s.sent.Expect, s.Running) // between the plan and now
+	}
+	var breaker *powerSwitch
+	if d.cycle && s.pinned != nil && s.pinned.Counted {
+		breaker = provedSwitch(ctx, t, host)
 	}
 	o := gateOptionsOf(ctx, t, host, args)
 	o.Settle = args.Wait
@@ -52,23 +56,32 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	if s.Doubt() != "" { // and decided: the boot loader chooses
 		expect = ""
 	}
-	if run, ok := t.(module.Restartable); ok && own {
+	if run, ok := t.(module.Restartable); ok && d.own {
 		return run.Restart(ctx, host, func() error { return send(ctx, t, host, s, expect, o.Stay, handOverDelay) })
 	}
 	if err := send(ctx, t, host, s, expect, o.Stay, replyDelay); err != nil {
 		return err
 	}
 	t.Log(host, "restarting")
-	took, err := waitForStart(ctx, t, host, s.BootID, args.Return)
+	took, err := waitForStart(ctx, t, host, s.BootID, args.Return, breaker)
 	if err != nil {
 		return err
 	}
 	now, err := readStart(ctx, t, host)
+	if s.pinned != nil {
+		now, err = awaitVerdict(ctx, t, host, args)
+	}
 	if err != nil {
 		return err
 	}
 	t.Record(host, module.Phase{Name: "reboot", Took: took})
 	recordDowntime(ctx, t, host, stopping, took)
+	if now.fellBack() {
+		return endAttempt(ctx, t, host, now)
+	}
+	if now.passedOver() && now.Running != expect {
+		return fmt.Errorf("%s came back on kernel %s instead of %s: %s", host, now.Running, expect, untriedHelp)
+	}
 	return cameBack(t, host, s.Running, expect, now.Running)
 }
 
@@ -130,7 +143,10 @@ type watch struct {
 }
 
 // waitForStart waits until the node answers with another boot id. It gives the time since the command, by the node's own clock.
-func waitForStart(ctx context.Context, t module.Target, host, before string, limit time.Duration) (time.Duration, error) {
+// With a breaker, a node that stays away gets one power cycle, and the same time again.
+func waitForStart(
+	ctx context.Context, t module.Target, host, before string, limit time.Duration, breaker *powerSwitch,
+) (time.Duration, error) {
 	var w watch
 	var took time.Duration
 	err := t.WaitFor(ctx, module.Condition{
@@ -155,10 +171,17 @@ func waitForStart(ctx context.Context, t module.Target, host, before string, lim
 	if _, late := errors.AsType[notYetError](err); err != nil && (!late || ctx.Err() != nil) {
 		return 0, fmt.Errorf("%s restarts, and was not waited for: %w", host, err)
 	}
-	if err != nil {
+	if err == nil {
+		return took, nil
+	}
+	if breaker == nil || !w.down {
 		return 0, lostNode(ctx, t, host, w, limit)
 	}
-	return took, nil
+	if err := breaker.cycle(ctx, t); err != nil {
+		return 0, fmt.Errorf("%w\n  saw: no power cycle: %w", lostNode(ctx, t, host, w, limit), err)
+	}
+	t.Warn(host, "no sign of life for "+humanize.Span(limit)+": its power was cycled at "+breaker.controller.Address)
+	return waitForStart(ctx, t, host, before, limit, nil)
 }
 
 // countWithout records the votes that are there while a node is away, as another one counts them, and reports whether nothing more is to
@@ -235,7 +258,8 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 	seen, online := seenByOthers(ctx, t, host)
 	what := "has not come back"
 	look := "its console, or its management controller (fence_device reports the power state)"
-	next := "switch the power off and on if it hangs; in the boot menu, choose the kernel that ran before if the new one does not come up"
+	next := "switch the power off and on if it hangs; unless fallback_kernel does so, choose the kernel that ran " +
+		"before in the boot menu"
 	if online {
 		what = "is back in the cluster, but pxrun has not reached it"
 		look = "from another node, ssh to its address in /etc/pve/corosync.conf, or use its console: " +

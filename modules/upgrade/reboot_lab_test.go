@@ -4,8 +4,10 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/fallback"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
@@ -227,64 +229,18 @@ func TestRebootDoesNotTryTheSameKernelAgainAndAgain(t *testing.T) {
 
 func TestRebootWithAKernelToFallBackTo(t *testing.T) {
 	t.Parallel()
-	const hcl = "fallback_kernel = true\nreturn_within = \"5m\""
-	for _, esp := range []bool{false, true} {
-		for name, test := range map[string]struct {
-			fault *lab.Fault
-			back  bool // on the old kernel after its power was switched off and on
-		}{
-			"it comes":          {},
-			"it hangs late":     {fault: &lab.Fault{Kind: "kernel-hang", Value: ":late"}, back: true},
-			"it hangs at once":  {fault: &lab.Fault{Kind: "kernel-hang"}},
-			"without a network": {fault: &lab.Fault{Kind: "power-off", Phase: "boot:start"}},
-		} {
-			if esp && test.fault != nil && !test.back {
-				continue
-			}
-			t.Run(name+map[bool]string{true: " with an ESP"}[esp], func(t *testing.T) {
-				t.Parallel()
-				synctest.Test(t, func(t *testing.T) {
-					tgt := rebootLab(t, func(s *lab.Spec) { s.Hosts[1].ESP = esp })
-					tgt.Must("pve2", addKernel(laterKernel))
-					changes, err := tgt.Plan(reboot(nobody), hcl)
-					require.NoError(t, err)
-					require.Equal(t, []string{"pve2/pin", "pve2/reboot", "pve2/unpin"}, ids(changes))
-					require.NotNil(t, changes[0].Undo)
-					require.Equal(t, []string{"pve2/pin"}, changes[2].Undoes)
-					if test.fault == nil {
-						require.NoError(t, tgt.Apply(changes))
-						require.Equal(t, laterKernel+"\n", tgt.Must("pve2", "uname -r; cat /etc/kernel/*-pin "+pinsFile+" 2>/dev/null; true"))
-						require.Empty(t, summaries(t, tgt, hcl))
-						return
-					}
-					test.fault.Target = "pve2"
-					tgt.Fault(*test.fault)
-					require.ErrorContains(t, tgt.Apply(changes), "pve2 has not come back within 5m")
-					m := tgt.Lab.Machine("pve2")
-					m.PowerOff()
-					m.PowerOn()
-					if !test.back {
-						require.NoError(t, tgt.Lab.ClearFault(0))
-						m.PowerOff()
-						m.PowerOn()
-						tgt.Eventually("pve2", "uname -r | grep -q "+laterKernel)
-						require.Equal(t, []string{"remove the kernel pins on pve2"}, summaries(t, tgt, hcl))
-						return
-					}
-					tgt.Eventually("pve2", "uname -r | grep -q 6.17.2-1-pve")
-					tgt.RunID = "run2"
-					_, err = tgt.Plan(reboot(nobody), hcl)
-					require.ErrorContains(t, err, "it came back on kernel 6.17.2-1-pve instead of "+laterKernel)
-					// The undo that another run finds in the journal takes the pins back, twice if need be.
-					for range 2 {
-						tgt.Must("pve2", changes[0].Undo.Command.Script)
-					}
-					require.Equal(t, "6.17.2-1-pve\n", tgt.Must("pve2", "uname -r; cat /etc/kernel/*-pin "+pinsFile+" 2>/dev/null; true"))
-					require.Len(t, summaries(t, tgt, ""), 1)
-				})
-			})
-		}
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const left = "uname -r; cat /proc/sys/kernel/panic /etc/kernel/*-pin /var/lib/pxrun/kernel-* 2>/dev/null; true"
+		tgt := rebootLab(t, func(s *lab.Spec) { s.Hosts[1].ESP = true })
+		tgt.Must("pve2", addKernel(laterKernel))
+		require.Len(t, tgt.Converge(reboot(nobody), "fallback_kernel = true"), 3)
+		require.Equal(t, laterKernel+"\n0\n", tgt.Must("pve2", left))
+
+		// What release 71955214 leaves after a fallback.
+		tgt.Must("pve2", addKernel("8.0.1-1-pve")+"; proxmox-boot-tool kernel pin "+laterKernel+
+			`; printf 'boot_id b1\nold `+laterKernel+`\nnew 8.0.1-1-pve\nbefore \n' >`+pinsFile)
+		require.Contains(t, tgt.Converge(reboot(nobody), "")[0], "reject kernel 8.0.1-1-pve")
+	})
 }
 
 // What a person has pinned is put back, and what a person has pinned meanwhile is left alone.
@@ -300,9 +256,10 @@ func TestPinsOfPeopleAreKept(t *testing.T) {
 		}, tgt.Converge(reboot(nobody), "fallback_kernel = true"))
 		require.Equal(t, laterKernel+"\n", tgt.Must("pve2", "cat /etc/kernel/proxmox-boot-pin"))
 
-		require.NoError(t, pinKernels(t.Context(), tgt, "pve2", tgt.Lab.Machine("pve2").BootID(), laterKernel, "8.0.1-1-pve"))
+		arm := fallback.Arm(tgt.Lab.Machine("pve2").BootID(), laterKernel, "8.0.1-1-pve", time.Minute)
+		require.NoError(t, runOn(t.Context(), tgt, "pve2", "arm", arm))
 		tgt.Must("pve2", "proxmox-boot-tool kernel pin 6.17.2-1-pve")
-		require.NoError(t, unpinKernels(t.Context(), tgt, "pve2"))
+		require.NoError(t, runOn(t.Context(), tgt, "pve2", "end", fallback.End("")))
 		require.Equal(t, "6.17.2-1-pve\n", tgt.Must("pve2", "cat /etc/kernel/proxmox-boot-pin"))
 	})
 }

@@ -46,6 +46,14 @@ func decideMajor(s start, stage major.Stage, args rebootArgs, run string, ahead 
 	}
 	args.Mode = packages.RebootAuto
 	d, err := decide(s, args, run, "")
+	if err == nil && s.Stays() && s.Next() == s.Running && s.pinned == nil {
+		return decision{}, &module.Refusal{
+			Saw:  "it stays on " + s.Running + ", because its kernel of Proxmox VE 9 has failed and is rejected",
+			Want: "a kernel of Proxmox VE 9", Look: "pxrun status; apt list 'proxmox-kernel-*'",
+			Fix: "install another kernel and pin it with proxmox-boot-tool kernel pin, or pin the rejected one " +
+				"once the cause is fixed; then pxrun resume",
+		}
+	}
 	if err == nil && s.pinned == nil && (!d.restart || s.Next() == s.Running) {
 		return decision{}, &module.Refusal{
 			Saw: "the next boot would use " + s.Running + " again, a kernel of Proxmox VE 8", Want: "a kernel of Proxmox VE 9",

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/fallback"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -33,6 +34,8 @@ type pinNote struct {
 	BootID   string // of the system that ran then
 	Old, New string
 	Before   string // what was pinned for all starts before; "" for nothing
+	// Counted says that the boot loader counts the attempt. Untried says that it was never granted, or not made.
+	Counted, Untried bool
 }
 
 // Notes are lines "key value", so that a shell can read them too.
@@ -69,6 +72,7 @@ func parseNotes(text string) (*sentNote, *pinNote) {
 	}
 	if n := notes[pinsFile]; n["boot_id"] != "" && n["new"] != "" {
 		pins = &pinNote{BootID: n["boot_id"], Old: n["old"], New: n["new"], Before: n["before"]}
+		pins.Counted, pins.Untried = fallback.Counts(n["way"]), n["tried"] == "no"
 	}
 	return sent, pins
 }
@@ -101,57 +105,6 @@ func kernelOf(f gates.Facts, run string) (v gates.Verdict, known bool) {
 		v.OK, v.Fix = false, bootLoaderHelp
 	}
 	return v, true
-}
-
-// pinScript pins $2, the kernel that runs, for all starts and $3 for the next one. The running kernel comes first: should this be cut
-// off in between, the next start takes the kernel that is known to work. Nothing counts on an EFI system partition before a refresh.
-// What a person has pinned for all starts is noted, to be put back.
-const pinScript = `set -e
-d=` + notesDir + ` f=` + pinsFile + `
-[ "$(cat /proc/sys/kernel/random/boot_id)" = "$1" ] || { echo "the node has been restarted meanwhile" >&2; exit 1; }
-command -v proxmox-boot-tool >/dev/null || { echo "proxmox-boot-tool is not there: no fallback kernel can be pinned" >&2; exit 1; }
-for k in "$2" "$3"; do [ -e "/boot/vmlinuz-$k" ] || { echo "kernel $k is not in /boot" >&2; exit 1; }; done
-before=
-[ ! -s /etc/kernel/proxmox-boot-pin ] || before=$(head -n 1 /etc/kernel/proxmox-boot-pin)
-umask 077
-mkdir -p "$d"
-printf 'boot_id %s\nold %s\nnew %s\nbefore %s\n' "$1" "$2" "$3" "$before" >"$f.new"
-sync -f "$f.new" / /usr /boot
-mv "$f.new" "$f"
-sync "$d"
-proxmox-boot-tool kernel pin "$2"
-proxmox-boot-tool kernel pin "$3" --next-boot
-proxmox-boot-tool refresh
-[ "$(head -n 1 /etc/kernel/proxmox-boot-pin)" = "$2" ] && [ "$(head -n 1 /etc/kernel/next-boot-pin)" = "$3" ]`
-
-// unpinScript takes the pins back, if they still are those that pxrun has set.
-const unpinScript = `f=` + pinsFile + `
-[ -e "$f" ] || exit 0
-get() { sed -n "s/^$1 //p" "$f"; }
-old=$(get old) before=$(get before)
-if [ "$(head -n 1 /etc/kernel/proxmox-boot-pin 2>/dev/null)" = "$old" ]; then
-	proxmox-boot-tool kernel unpin || exit 1
-	if [ -n "$before" ] && [ -e "/boot/vmlinuz-$before" ]; then proxmox-boot-tool kernel pin "$before" || exit 1; fi
-	proxmox-boot-tool refresh || exit 1
-fi
-rm -f "$f"`
-
-// bootToolTimeout bounds commands that copy kernels to ESPs or run update-grub.
-const bootToolTimeout = 5 * time.Minute
-
-func unpinUndo(host string) *module.Undo {
-	return &module.Undo{
-		Host: host, Summary: "remove the kernel pins on " + host + ": the next boot uses the newest kernel", State: "a kernel is pinned on " + host, Minor: true,
-		Command: transport.Command{Script: unpinScript, Mutates: true, Timeout: bootToolTimeout},
-	}
-}
-
-func pinKernels(ctx context.Context, t module.Target, host, bootID, old, next string) error {
-	return runOn(ctx, t, host, "pin kernels", transport.Command{Script: pinScript, Argv: []string{bootID, old, next}, Mutates: true, Timeout: bootToolTimeout})
-}
-
-func unpinKernels(ctx context.Context, t module.Target, host string) error {
-	return runOn(ctx, t, host, "remove the kernel pins", transport.Command{Script: unpinScript, Mutates: true, Timeout: bootToolTimeout})
 }
 
 // runOn runs a command on a host and tells what it printed last if it fails.

@@ -133,7 +133,7 @@ runbook "rolling_upgrade" {
   argument "fallback_kernel" {
     type        = bool
     default     = false
-    description = "Boot the new kernel once, and keep the running one as the default until that succeeds"
+    description = "Try a new kernel once; if it fails, the node returns to the old one by itself"
     group       = "Packages"
   }
 

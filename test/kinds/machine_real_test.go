@@ -31,12 +31,19 @@ func TestOnARealKernel(t *testing.T) {
 		t.Fatal(err)
 	}
 	eachMachineScript(t, func(t *testing.T, archive *txtar.Archive) {
-		m := machineFor(t, image)
-		require.NoError(t, m.Copy(t.Context(), "testdata/machine/root"))
-		s := &site{t: t, emulated: m, dir: t.TempDir(), home: t.TempDir()}
-		require.NoError(t, os.Symlink(filepath.Join(m.Dir, "key"), s.key()))
-		require.NoError(t, os.Symlink(m.Dir, filepath.Join(s.home, ".ssh")))
-		s.inventory = fmt.Sprintf(`cluster "lab" {
+		c := newRealChassis(t, image)
+		tellBeside(c, c.site, "real/", sectionsFrom(t, archive.Files))
+	})
+	eachFallback(t, image)
+}
+
+func newRealChassis(t *testing.T, image vm.Image) realChassis {
+	m := machineFor(t, image)
+	require.NoError(t, m.Copy(t.Context(), "testdata/machine/root"))
+	s := &site{t: t, emulated: m, dir: t.TempDir(), home: t.TempDir()}
+	require.NoError(t, os.Symlink(filepath.Join(m.Dir, "key"), s.key()))
+	require.NoError(t, os.Symlink(m.Dir, filepath.Join(s.home, ".ssh")))
+	s.inventory = fmt.Sprintf(`cluster "lab" {
   ssh {
     user          = "root"
     identity_file = %q
@@ -44,8 +51,7 @@ func TestOnARealKernel(t *testing.T) {
   node "pve1" { address = "192.0.2.11" }
 }
 `, s.key())
-		tellBeside(realChassis{s, m}, s, "real/", sectionsFrom(t, archive.Files))
-	})
+	return realChassis{s, m}
 }
 
 func machineFor(t *testing.T, image vm.Image) *vm.Machine {

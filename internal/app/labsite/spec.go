@@ -82,6 +82,9 @@ const controllerVar = "bmc"
 
 // labController gives a host whose management controller the inventory knows one that lets anybody in.
 func labController(h inventory.Host) *bmc.Spec {
+	if h.Node.BMC != nil {
+		return &bmc.Spec{Address: h.Node.BMC.Address.String()}
+	}
 	if a, ok := addressVar(h, controllerVar); ok {
 		return &bmc.Spec{Address: a}
 	}

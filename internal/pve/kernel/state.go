@@ -21,6 +21,8 @@ const (
 	FallbackNote = "/var/lib/pxrun/kernel-pin"
 	// StayNote exists while pxrun's lasting pin keeps a node off a rejected kernel.
 	StayNote = "/var/lib/pxrun/kernel-stay"
+	// AttemptMark begins the arguments that only the one attempt of such a reboot has. They are no settings.
+	AttemptMark = "pxrun.attempt"
 
 	grubFile    = "/etc/default/grub"
 	cmdlineFile = "/etc/kernel/cmdline"
@@ -83,6 +85,9 @@ func Parse(a frame.Answer) (State, error) {
 			s.parameters[strings.Replace(name, "/parameters/", ".", 1)] = value
 		case key == "file":
 			s.files = append(s.files, File{Path: value})
+		case key == "cmdline":
+			configured, _, _ := strings.Cut(value, " "+AttemptMark)
+			s.facts[key] = append(s.facts[key], strings.TrimSpace(configured))
 		case key == "builtin":
 			s.facts[key] = append(s.facts[key], Canonical(strings.TrimSuffix(value, ".ko")))
 		default:

@@ -62,6 +62,10 @@ var bootPackages = []string{"intel-microcode", "amd64-microcode"}
 // staleDaemons are the daemons whose libraries matter to a cluster node: on the others a restart of the service is enough.
 var staleDaemons = []string{"corosync", "pmxcfs"}
 
+// armedKernel prints the attempt that a fallback kernel has granted in this boot, as the pin for one boot that it is.
+const armedKernel = `f=` + kernel.FallbackNote + `; [ -e $f ] && grep -qx "tried maybe" $f && ` +
+	`grep -qx "boot_id $(cat /proc/sys/kernel/random/boot_id)" $f && sed -n "s/^new /next-boot-pin /p" $f`
+
 // BootReads are the reads that ParseBoot needs.
 func BootReads() []frame.Read { return append(kernelReads(), rejectionReads...) }
 
@@ -77,7 +81,8 @@ func kernelReads() []frame.Read {
 	}
 	return []frame.Read{
 		{Name: "boot_kernel", Seconds: 5, Command: `sh -c 'uname -r; cat /proc/sys/kernel/random/boot_id'`},
-		{Name: "boot_pins", Seconds: 5, Command: `sh -c 'for p in next-boot-pin proxmox-boot-pin; do if [ -s /etc/kernel/$p ]; then echo "$p $(head -n 1 /etc/kernel/$p)"; fi; done; true'`},
+		{Name: "boot_pins", Seconds: 5, Command: `sh -c 'for p in next-boot-pin proxmox-boot-pin; do if [ -s /etc/kernel/$p ]; then echo "$p $(head -n 1 /etc/kernel/$p)"; fi; done; ` +
+			armedKernel + `; true'`},
 		{Name: "boot_files", Seconds: 5, Command: `sh -c 'ls /boot/vmlinuz-* /boot/initrd.img-* 2>/dev/null; true'`},
 		{Name: "boot_since", Seconds: 5, Command: `sh -c 'grep ^btime /proc/stat; stat -c "%Y %n" ` + strings.Join(info, " ") + ` 2>/dev/null; true'`},
 		{Name: "boot_maps", Seconds: 10, Command: `sh -c 'for n in ` + strings.Join(staleDaemons, " ") + `; do for p in $(pidof $n); do sed -n "s|^.* \(/.*\.so[^ ]*\) (deleted)$|$n \1|p" /proc/$p/maps 2>/dev/null; done; done; true'`},

@@ -33,6 +33,19 @@ type Image string
 
 // Build returns the image from the user's cache folder, after building the stages that are not there.
 func Build(ctx context.Context, log func(string, ...any)) (Image, error) {
+	booted, err := fromRoot(ctx, log, func(c *cache, root string) string {
+		return c.booted(ctx, c.script(ctx, "disk", root))
+	})
+	return Image(booted), err
+}
+
+// SecondKernel returns a folder for Machine.Copy, which image/second.sh describes.
+func SecondKernel(ctx context.Context, log func(string, ...any)) (string, error) {
+	dir, err := fromRoot(ctx, log, func(c *cache, root string) string { return c.script(ctx, "second", root) })
+	return filepath.Join(dir, "files"), err
+}
+
+func fromRoot(ctx context.Context, log func(string, ...any), build func(*cache, string) string) (string, error) {
 	if err := missing(ctx); err != nil {
 		return "", err
 	}
@@ -43,8 +56,8 @@ func Build(ctx context.Context, log func(string, ...any)) (Image, error) {
 	c := cache{dir: filepath.Join(home, "pxrun", "e2e-vm"), log: log}
 	kernel := c.script(ctx, "kernel")
 	root := c.script(ctx, "root", kernel, c.script(ctx, "packages"))
-	booted := c.booted(ctx, c.script(ctx, "disk", root))
-	return Image(booted), c.err
+	dir := build(&c, root)
+	return dir, c.err
 }
 
 // missing names all that this computer lacks.

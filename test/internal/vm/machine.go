@@ -199,6 +199,22 @@ func (m *Machine) AwaitBoot(ctx context.Context, oldID string) error {
 	})
 }
 
+// Console is what all boots have printed.
+func (m *Machine) Console() string {
+	text, _ := os.ReadFile(filepath.Join(m.Dir, "console")) // QEMU may not have made it yet
+	return string(text)
+}
+
+// AwaitConsole waits until the console shows a text after its first bytes.
+func (m *Machine) AwaitConsole(ctx context.Context, after int, text string) error {
+	return m.await(ctx, "its console shows "+text, func() error {
+		if !strings.Contains(m.Console()[after:], text) {
+			return errors.New("it does not")
+		}
+		return nil
+	})
+}
+
 func (m *Machine) await(ctx context.Context, what string, check func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -1,0 +1,145 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/fallback"
+	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/rejected"
+)
+
+// patience is how long a new kernel has to bring up the network. Two self-tests must fit into return_within as well.
+func (a *rebootArgs) patience() time.Duration { return max(a.Return/4, 2*time.Minute) }
+
+// fellBack reports whether the node has tried the new kernel and runs another.
+func (s start) fellBack() bool {
+	p := s.pinned
+	return p != nil && !p.Untried && s.BootID != p.BootID && s.Running != p.New
+}
+
+// passedOver reports whether the node was restarted for the attempt, and its boot loader has not made it.
+func (s start) passedOver() bool {
+	p := s.pinned
+	return p != nil && p.Untried && s.BootID != p.BootID && s.sent != nil && s.sent.BootID == p.BootID
+}
+
+// planFallback warns of what the fallback cannot do on a host, and reports whether a hang may end in a power cycle.
+func planFallback(ctx context.Context, t module.Target, host string) (mayCycle bool, _ error) {
+	r, err := members.Try(ctx, t, host, fallback.Survey())
+	if err != nil {
+		return false, fmt.Errorf("%s: inspect its boot loader: %w", host, err)
+	}
+	if limit := fallback.Limit(r.Out()); limit != "" {
+		t.Warn(host, "fallback_kernel is limited: "+limit)
+		return false, nil
+	}
+	if !module.Performing(t) {
+		provedSwitch(ctx, t, host) // for its warning: the proof that counts is the one right before the reboot
+	}
+	return allowedBMC(t, host) != nil, nil
+}
+
+func armChange(host string, s start, next string, args rebootArgs) module.Change {
+	return module.Change{
+		ID: host + "/pin", Host: host, Action: module.Update, Prepares: true,
+		Summary: fmt.Sprintf("pin kernel %s for the next boot of %s, and %s for later boots", next, host, s.Running),
+		Facts:   []any{next, s.Running},
+		Undo: &module.Undo{
+			Host: host, State: "a kernel is pinned on " + host, Minor: true,
+			Summary: "remove the kernel pins on " + host + ", unless the new kernel has failed",
+			Command: fallback.Undo(rejected.KernelScript(s.Boot, s.Running, next)),
+		},
+		Apply: func(ctx context.Context, t module.Target) error {
+			return runOn(ctx, t, host, "pin kernels", fallback.Arm(s.BootID, s.Running, next, args.patience()))
+		},
+	}
+}
+
+func endChange(host string, planned start, args rebootArgs, d decision) module.Change {
+	c := module.Change{
+		ID: host + "/unpin", Host: host, Action: module.Update, Predicted: d.predicted,
+		Summary: "remove the kernel pins on " + host,
+		Undoes:  []string{host + "/pin"},
+	}
+	if p := planned.pinned; planned.fellBack() {
+		c.Summary = fmt.Sprintf("reject kernel %s, which has failed on %s, and stay on %s", p.New, host, p.Old)
+		c.Facts = []any{p.New, p.Old}
+	}
+	c.Apply = func(ctx context.Context, t module.Target) error {
+		s, err := awaitVerdict(ctx, t, host, args)
+		if err != nil {
+			return err
+		}
+		err = endAttempt(ctx, t, host, s)
+		// A run on the node itself resumes with nobody reading its plan, so it must fail to be noticed.
+		if failed, ok := errors.AsType[fellBackError](err); ok && planned.fellBack() && !d.own {
+			t.Warn(host, failed.what()+". To take the rest of the upgrade back: pxrun apply rollback")
+			return nil
+		}
+		return err
+	}
+	return c
+}
+
+// awaitVerdict reads a node once it has judged its new kernel. One that answers SSH may still lack its cluster network,
+// and then restarts once more.
+func awaitVerdict(ctx context.Context, t module.Target, host string, args rebootArgs) (start, error) {
+	err := t.WaitFor(ctx, module.Condition{
+		Name: host + " has checked its network", Timeout: args.patience() + args.Return, Every: time.Second,
+		Check: func(ctx context.Context) error {
+			r, err := members.Try(ctx, t, host, fallback.Judged())
+			if err == nil && r.Exit != 0 {
+				return errors.New("pxrun-fallback.service has not finished; pxrun release ends it")
+			}
+			return err
+		},
+	})
+	if err != nil {
+		return start{}, err
+	}
+	return readStart(ctx, t, host)
+}
+
+// endAttempt takes the fallback off a node. It returns a fellBackError if the new kernel has failed.
+func endAttempt(ctx context.Context, t module.Target, host string, s start) error {
+	const what = "remove the kernel pins"
+	if !s.fellBack() {
+		return runOn(ctx, t, host, what, fallback.End(""))
+	}
+	// The other nodes learn of it first: after a cut, the note brings pxrun back here.
+	good, bad := s.pinned.Old, s.pinned.New
+	if err := rejected.Kernel(ctx, t, host, good, bad); err != nil {
+		return err
+	}
+	s, err := readStart(ctx, t, host)
+	if err != nil {
+		return err
+	}
+	if err := runOn(ctx, t, host, what, fallback.End(rejected.KernelScript(s.Boot, good, bad))); err != nil {
+		return err
+	}
+	return fellBackError{host: host, good: s.Running, bad: bad}
+}
+
+// fellBackError says that a node is safe on its old kernel.
+type fellBackError struct{ host, good, bad string }
+
+func (e fellBackError) what() string {
+	return fmt.Sprintf("kernel %s has failed on %s, which is back on %s. The cluster rejects that kernel until a "+
+		"newer one comes", e.bad, e.host, e.good)
+}
+
+func (e fellBackError) Error() string {
+	return e.what() +
+		"\n  look: journalctl --list-boots; journalctl -b -1 -e. An early failure shows only on the console" +
+		"\n  next: pxrun apply rollback takes the upgrade back; pxrun resume continues without that kernel; " +
+		"pxrun release returns the node to service as it is"
+}
+
+// untriedHelp is what to do about a boot loader that has passed over the attempt.
+const untriedHelp = "the boot loader did not try the new kernel; it may be unable to write to the EFI system " +
+	"partition. Run pxrun release, then start again without fallback_kernel"
