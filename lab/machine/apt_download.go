@@ -28,7 +28,7 @@ func archiveName(p Package) string {
 func (a *apt) missing(c *change) []pkgChange {
 	return slices.DeleteFunc(slices.Clone(c.install), func(x pkgChange) bool {
 		_, err := a.p.Machine.FS.Stat(a.dirs.archives() + archiveName(x.to))
-		return err == nil
+		return err == nil || x.to.isLocal()
 	})
 }
 
@@ -89,7 +89,7 @@ func (a *apt) download(c *change, f AptFaults) int {
 		if err := m.atPhase(a.ctx, "apt:download", x.to.Name); err != nil {
 			return a.stopped(err)
 		}
-		if err := p.view.WriteFile(a.dirs.archives()+archiveName(x.to), []byte("!<arch>\n"+x.to.Name+" "+x.to.Version+"\n"), 0o644); err != nil {
+		if err := p.view.WriteFile(a.dirs.archives()+archiveName(x.to), []byte(archiveMagic+x.to.Name+" "+x.to.Version+"\n"), 0o644); err != nil {
 			return p.quit(aptError, "E: Failed to fetch %s  Error writing to file - write (%d: %s)\nE: Unable to fetch some archives, maybe run apt-get update or try with --fix-missing?", a.uri(x.to), 28, Reason(err))
 		}
 	}

@@ -9,6 +9,9 @@ import (
 
 func (a *apt) planInstall(c *change, names []string) int {
 	p := a.p
+	if code := a.addArchives(names); code != 0 {
+		return code
+	}
 	for _, word := range names {
 		name, version, pinned := strings.Cut(word, "=")
 		name, _, _ = strings.Cut(name, ":")
@@ -19,7 +22,7 @@ func (a *apt) planInstall(c *change, names []string) int {
 	}
 	for _, word := range names {
 		if strings.HasSuffix(word, "-") && len(word) > 1 {
-			if pkg, ok := p.Machine.Installed(strings.TrimSuffix(word, "-")); ok {
+			if pkg, ok := p.Machine.Installed(withoutArch(strings.TrimSuffix(word, "-"))); ok {
 				c.remove = append(c.remove, pkg)
 				continue
 			}

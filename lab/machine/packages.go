@@ -52,7 +52,8 @@ type Package struct {
 	// Takes is how long it takes to set up. 0 is a second.
 	Takes time.Duration
 
-	from source // where an index found it
+	from     source   // where an index found it
+	excluded []string // paths that dpkg does not unpack
 }
 
 // Library is a shared library with the commands of the daemons that use it; none means all.
@@ -97,6 +98,7 @@ type packages struct {
 	unready   map[string]string        // of installed packages that are not set up: unpacked or half-configured
 	unpacked  map[string]time.Duration // when a package was last unpacked over another
 	holder    *Proc                    // of dpkg's lock
+	built     sync.Map                 // packages that dpkg-deb has packed, by "NAME VERSION"
 	faults    AptFaults
 	phase     func(ctx context.Context, phase string) error
 }

@@ -3,6 +3,8 @@ package machine
 import (
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/internal/tty"
@@ -29,6 +31,13 @@ func (m *Machine) placeConffile(p *Proc, pkg Package, path string, force conffil
 	record := "/var/lib/dpkg/info/" + pkg.Name + ".conffile" + strings.ReplaceAll(path, "/", "-") // what the last version shipped
 	before, err := m.FS.ReadFile(record)
 	known := err == nil
+	if slices.Contains(pkg.excluded, path) { // dpkg keeps the sum that it had
+		m.Record(pkg.Name, func(now *Package) {
+			now.Conffiles = maps.Clone(now.Conffiles)
+			now.Conffiles[path] = string(before)
+		})
+		return nil
+	}
 	have, err := m.FS.ReadFile(path)
 	there := err == nil
 	install := func(to string) error {

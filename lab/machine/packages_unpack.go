@@ -169,6 +169,7 @@ func (m *Machine) setUp(ctx context.Context, p *Proc, name string, force conffil
 			return err
 		}
 	}
+	pkg, _ = m.Installed(name)
 	m.setUnready(name, "half-configured")
 	m.packageLog("status half-configured " + name + ":" + pkg.arch() + " " + pkg.Version)
 	if pkg.Question != "" && p.Env["DEBIAN_FRONTEND"] != "noninteractive" {

@@ -93,6 +93,7 @@ func runAptGet(ctx context.Context, p *Proc) int {
 	case "update":
 		return a.update()
 	case "install", "reinstall":
+		a.fix = a.fix || slices.ContainsFunc(names, func(word string) bool { return strings.HasSuffix(word, ".deb") })
 		return a.change(func(c *change) int { return a.planInstall(c, names) })
 	case "remove", "purge":
 		a.purge = a.purge || verb == "purge"

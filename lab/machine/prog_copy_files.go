@@ -90,7 +90,7 @@ type copyOptions struct {
 func runCp(_ context.Context, p *Proc) int {
 	opts, paths, ok := p.getopt("arRpdfnTt:uviLPH", "archive=a", "recursive=r",
 		"preserve", "preserve=", "force=f", "no-clobber=n", "no-target-directory=T",
-		"target-directory=t", "update=u", "reflink=", "remove-destination", "no-dereference=P", "dereference=L", "attributes-only")
+		"target-directory=t", "update=u", "reflink=", "remove-destination", "no-dereference=P", "dereference=L", "attributes-only", "parents")
 	if !ok {
 		return 1
 	}
@@ -105,6 +105,10 @@ func runCp(_ context.Context, p *Proc) int {
 		to := target
 		if !opts.has("T") {
 			to = inFolder(p.view, source, target)
+		}
+		if opts.has("parents") {
+			to = target + "/" + source
+			_ = p.view.MkdirAll(strings.TrimSuffix(to, lastName(to)), 0o755) // the copy reports it
 		}
 		info, err := p.view.Stat(source)
 		if o.links {

@@ -3,6 +3,7 @@ package machine
 import (
 	"cmp"
 	"context"
+	"crypto/md5" //nolint:gosec // as dpkg
 	"fmt"
 	"io"
 	"maps"
@@ -17,7 +18,7 @@ func packagePrograms() map[string]Program {
 	return map[string]Program{
 		"/usr/lib/apt/apt-helper": runAptHelper, "gpg": runGPG,
 		"dpkg-query": runDpkgQuery, "dpkg": runDpkg, "apt-get": runAptGet, "apt": runAptGet, "apt-cache": runAptCache, "apt-mark": runAptMark, "apt-config": runAptConfig,
-		"dpkg-reconfigure": Omitted, "debconf-set-selections": Omitted,
+		"dpkg-deb": runDpkgDeb, "dpkg-reconfigure": Omitted, "debconf-set-selections": Omitted,
 	}
 }
 
@@ -106,6 +107,12 @@ func (k known) field(name string) string {
 		return strings.Join(k.Replaces, ", ")
 	case "Provides":
 		return strings.Join(k.Provides, ", ")
+	case "Conffiles":
+		var lines []string
+		for _, path := range slices.Sorted(maps.Keys(k.Conffiles)) {
+			lines = append(lines, fmt.Sprintf(" %s %x", path, md5.Sum([]byte(k.Conffiles[path])))) //nolint:gosec // as dpkg
+		}
+		return strings.Join(lines, "\n")
 	case "Section":
 		return k.Section
 	case "Installed-Size":
@@ -139,7 +146,7 @@ func (k known) format(spec string) string {
 }
 
 func runDpkgQuery(_ context.Context, p *Proc) int {
-	opts, rest, ok := p.getopt("WlsLSf:", "show=W", "list=l", "status=s", "listfiles=L", "search=S", "showformat=f", "no-pager")
+	opts, rest, ok := p.getopt("WlsLSf:", "show=W", "list=l", "status=s", "listfiles=L", "search=S", "showformat=f", "no-pager", "control-path")
 	if !ok {
 		return 2
 	}
@@ -152,6 +159,8 @@ func runDpkgQuery(_ context.Context, p *Proc) int {
 		return p.dpkgFiles(rest)
 	case opts.has("S"):
 		return p.dpkgSearch(rest)
+	case opts.has("control-path") && len(rest) > 0:
+		return p.dpkgSelect(rest[:1], func(known) {}) // the scripts are no files
 	case opts.has("W"):
 		spec := `${binary:Package}\t${Version}\n`
 		if opts.has("f") {
@@ -197,7 +206,7 @@ func (p *Proc) dpkgSelect(names []string, show func(known)) int {
 func (p *Proc) dpkgStatus(names []string) int {
 	status := 0
 	for _, name := range names {
-		k, ok := lists.Find(p.Machine.database(), func(k known) bool { return k.Name == name })
+		k, ok := lists.Find(p.Machine.database(), func(k known) bool { return k.Name == withoutArch(name) })
 		if !ok {
 			status = p.quit(1, "dpkg-query: package '%s' is not installed and no information is available\nUse dpkg --info (= dpkg-deb --info) to examine archive files.", name)
 			continue
@@ -218,12 +227,15 @@ func (p *Proc) dpkgList(names []string) int {
 
 func (p *Proc) dpkgFiles(names []string) int {
 	for _, name := range names {
-		pkg, ok := p.Machine.Installed(name)
+		pkg, ok := p.Machine.Installed(withoutArch(name))
 		if !ok {
 			return p.quit(1, "dpkg-query: package '%s' is not installed", name)
 		}
 		p.Println("/.")
 		for _, path := range slices.Sorted(maps.Keys(pkg.Files)) {
+			p.Println(path)
+		}
+		for _, path := range slices.Sorted(maps.Keys(pkg.Conffiles)) {
 			p.Println(path)
 		}
 		for _, program := range slices.Sorted(maps.Keys(pkg.Programs)) {
@@ -238,7 +250,7 @@ func (p *Proc) dpkgSearch(paths []string) int {
 	for _, path := range paths {
 		found := false
 		for _, pkg := range p.Machine.InstalledPackages() {
-			if _, ok := pkg.Files[path]; ok || pkg.Programs[lastName(path)] != nil {
+			if _, ok := pkg.Files[path]; ok || pkg.Conffiles[path] != "" || pkg.Programs[lastName(path)] != nil {
 				p.Printf("%s: %s\n", pkg.Name, path)
 				found = true
 			}
@@ -251,7 +263,8 @@ func (p *Proc) dpkgSearch(paths []string) int {
 }
 
 func runDpkg(ctx context.Context, p *Proc) int {
-	opts, rest, ok := p.getopt("slLSiCPraV", "status=s", "list=l", "listfiles=L", "search=S", "audit=C", "print-architecture", "configure", "pending=a", "get-selections", "compare-versions", "install=i", "remove=r", "purge=P", "force-confold", "force-confdef", "force-confnew", "print-foreign-architectures", "verify=V", "version", "add-architecture=")
+	opts, rest, ok := p.getopt("slLSiCPraV", "status=s", "list=l", "listfiles=L", "search=S", "audit=C", "print-architecture", "configure", "pending=a", "get-selections", "compare-versions", "install=i", "remove=r", "purge=P", "force-confold", "force-confdef", "force-confnew", "print-foreign-architectures", "verify=V", "version", "add-architecture=",
+		"unpack", "set-selections", "path-exclude=", "force-depends", "force-breaks", "force-conflicts", "force-remove-reinstreq")
 	if !ok {
 		args := p.Args()
 		if len(args) == 2 && args[0] == "--configure" && args[1] == "-a" {
@@ -277,6 +290,10 @@ func runDpkg(ctx context.Context, p *Proc) int {
 		return p.dpkgAudit()
 	case opts.has("configure"):
 		return p.dpkgConfigure(ctx)
+	case opts.has("unpack"):
+		return p.dpkgUnpack(rest)
+	case opts.has("set-selections"):
+		return p.dpkgSetSelections()
 	case opts.has("get-selections"):
 		for _, k := range p.Machine.database() {
 			p.Printf("%-48s%s\n", k.Name, k.want)
@@ -287,7 +304,7 @@ func runDpkg(ctx context.Context, p *Proc) int {
 		p.Println("Debian 'dpkg' package management program version 1.22.21 (amd64).")
 	case opts.has("P", "r"):
 		for _, name := range rest {
-			if err := p.Machine.Remove(ctx, name, opts.has("P")); err != nil {
+			if err := p.Machine.Remove(ctx, withoutArch(name), opts.has("P")); err != nil {
 				return p.quit(1, "dpkg: error processing package %s (--remove):\n %v", name, err)
 			}
 		}
@@ -317,4 +334,9 @@ func (p *Proc) dpkgCompare(args []string) int {
 		return boolStatus(c > 0)
 	}
 	return p.quit(2, "dpkg: error: --compare-versions bad relation")
+}
+
+func withoutArch(name string) string {
+	name, _, _ = strings.Cut(name, ":")
+	return name
 }

@@ -73,7 +73,11 @@ func sumProgram(newHash func() hash.Hash) Program {
 
 func (p *Proc) checkSums(newHash func() hash.Hash, paths []string, opts flags) int {
 	bad, unreadable := 0, 0
-	p.inputs(paths, func(_ string, c []byte) {
+	read := p.inputs(paths, func(name string, c []byte) {
+		if !strings.Contains(string(c), " ") {
+			p.Errorf("%s: no properly formatted checksum lines found", name)
+			unreadable++
+		}
 		for _, line := range lines(c) {
 			want, path, ok := strings.Cut(line, " ")
 			if !ok {
@@ -108,7 +112,7 @@ func (p *Proc) checkSums(newHash func() hash.Hash, paths []string, opts flags) i
 	if bad > 0 && !opts.has("status") {
 		p.Errorf("WARNING: %d computed checksum%s did NOT match", bad, map[bool]string{true: "", false: "s"}[bad == 1])
 	}
-	return boolStatus(bad+unreadable == 0)
+	return boolStatus(read && bad+unreadable == 0)
 }
 
 // runHexdump is od -An -tx1 and xxd -p, the forms that scripts use to read random bytes.

@@ -11,7 +11,7 @@ var unsimulated = map[string]string{
 	"cat":         "b s v t",
 	"cmp":         "l",
 	"column":      "o",
-	"cp":          "t i",
+	"cp":          "i",
 	"date":        "f",
 	"df":          "i t x",
 	"diff":        "r w b B",

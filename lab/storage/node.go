@@ -66,6 +66,7 @@ type Node struct {
 	seenTime time.Time
 	runs     map[string]run    // replication and backup jobs by id
 	ailing   map[string]string // what is wrong with which ZFS pool
+	upgraded map[string]string // by pool: the version of ZFS whose features it has
 	zfsSets  zfsSets           // those that zfs has made or changed
 
 	zfsRuns  sync.Mutex

@@ -62,8 +62,11 @@ func (n *Node) poolNames() []string {
 // zpool is the program of that name, as far as it lists and tells how pools are.
 func (n *Node) zpool(_ context.Context, p *machine.Proc) int {
 	args := p.Args()
-	const others = "add attach checkpoint clear create destroy detach events export get history import initialize iostat " +
-		"labelclear offline online reguid remove reopen replace resilver scrub set split sync trim upgrade version wait"
+	if len(args) > 0 && (args[0] == "get" || args[0] == "upgrade") {
+		return n.zpoolFeatures(p)
+	}
+	const others = "add attach checkpoint clear create destroy detach events export history import initialize iostat " +
+		"labelclear offline online reguid remove reopen replace resilver scrub set split sync trim version wait"
 	if len(args) > 0 && slices.Contains(strings.Fields(others), args[0]) {
 		return p.Fail(2, "%s is not simulated", args[0])
 	}

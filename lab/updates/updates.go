@@ -330,6 +330,15 @@ func (n *Node) Set(ctx context.Context, name, version string) error {
 	if err := n.Machine.Install(ctx, p); err != nil {
 		return err
 	}
+	n.Machine.Record(name, func(p *machine.Package) { // for any version that is installed from a file
+		p.OnInstall = func(ctx context.Context, m *machine.Machine) error {
+			now, _ := m.Installed(name)
+			return n.update(name, now.Version, "").OnInstall(ctx, m)
+		}
+		if p.OnRemove == nil {
+			p.OnRemove = n.update(name, version, "").OnRemove
+		}
+	})
 	n.advance(name, version)
 	return nil
 }
