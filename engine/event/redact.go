@@ -233,6 +233,7 @@ func redactChange(c module.Change, redact func(string) string) module.Change {
 	for i, m := range c.Impact.Migrations {
 		c.Impact.Migrations[i] = *redactMove(&m, redact)
 	}
+	c.Impact.WayBack = redact(c.Impact.WayBack)
 	c.Impact.Excludes, c.Impact.Permanent = redactAll(c.Impact.Excludes, redact), redact(c.Impact.Permanent)
 	c.Before, c.After = redactValue(c.Before, redact), redactValue(c.After, redact)
 	c.Intent = redactValue(c.Intent, redact)

@@ -28,8 +28,10 @@ type Impact struct {
 	// with their Effects: "the HA daemons restart".
 	Packages []Version
 	Effects  []string
-	// Permanent names what stays although the change is neither Final nor destructive: "package upgrades".
+	// Permanent names what stays although the change is neither Final nor destructive: "larger disks".
 	Permanent string
+	// WayBack says how the rest of the change can be taken back.
+	WayBack string
 	// Opaque says that the change runs the user's commands, so that nothing is known of its impact.
 	Opaque bool
 	// Routine marks bookkeeping, and moves that are reported as Moved. Only -v and the journal show it during a run.

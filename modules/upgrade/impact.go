@@ -12,9 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// noDowngrade is what remains of an upgrade whatever is reverted.
-const noDowngrade = "package upgrades"
-
 // packageVersions lists what apt would install and remove.
 func packageVersions(s packages.Simulation) []module.Version {
 	var list []module.Version

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/wayback"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -114,12 +115,23 @@ func refreshLists(ctx context.Context, t module.Target, host, gate string) error
 	}
 }
 
-// minorStock is the stock of the module upgrade. judge objects to what apt has worked out.
-func minorStock(t module.Target, host, gate string, hold, allow []string, judge func(packages.State) packages.Objections) apt.Stock {
+// minorStock is the stock of the module upgrade. judge objects to what apt has worked out; then the way back is secured.
+func minorStock(
+	t module.Target, host, gate string, hold, allow []string,
+	l packages.Limits, judge func(packages.State) packages.Objections,
+) apt.Stock {
 	return apt.Stock{
 		Installer: minorUpgrade, Gate: gate, Job: "packages-download", Hold: hold, Allow: allow,
 		Refresh: func(ctx context.Context) error { return refreshLists(ctx, t, host, gate) },
-		Judge:   func(_ context.Context, s packages.State) error { return asError(refused(host, gate, judge(s))) },
+		Judge: func(ctx context.Context, s packages.State) error {
+			if rs := refused(host, gate, judge(s)); len(rs) > 0 {
+				return rs
+			}
+			if wayback.Secured(s) && !s.LacksSpace(l) {
+				return nil
+			}
+			return secureWayBack(ctx, t, host, s, l)
+		},
 	}
 }
 

@@ -64,7 +64,7 @@ func packagesDownload() module.Module {
 }
 
 func (a downloadArgs) limits() packages.Limits {
-	return packages.Limits{Repositories: a.Repos, FreeRoot: int64(a.MinFreeRoot) * mib}
+	return packages.Limits{Reclaim: true, Repositories: a.Repos, FreeRoot: int64(a.MinFreeRoot) * mib}
 }
 
 func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]module.Change, error) {
@@ -167,9 +167,9 @@ func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate 
 		if !open {
 			minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
 		}
-		return nil
+		return secureWayBack(ctx, t, host, s, a.limits()) // what an earlier night has noted may be out of date
 	}
-	stock := minorStock(t, host, gate, a.Hold, a.Other, judge)
+	stock := minorStock(t, host, gate, a.Hold, a.Other, a.limits(), judge)
 	stock.Open = open
 	_, err = stock.Fill(ctx, t, host, s)
 	return err

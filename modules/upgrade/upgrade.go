@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/wayback"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -83,16 +84,21 @@ func upgradePackages() module.Module {
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
 	}, module.Funcs[upgradeArgs, upgradeOut]{
-		Probes: func(t module.Target, _ upgradeArgs) []module.Probe { return packageProbes(t) },
-		Plan:   planUpgrade,
-		Read:   readUpgrade,
+		Probes: func(t module.Target, _ upgradeArgs) []module.Probe {
+			if module.Performing(t) {
+				return packageProbes(t)
+			}
+			return append(packageProbes(t), module.Probe{Host: t.Host().Name, Command: wayback.Probe()})
+		},
+		Plan: planUpgrade,
+		Read: readUpgrade,
 	})
 }
 
 func (a upgradeArgs) limits() packages.Limits {
 	return packages.Limits{
 		Repositories: a.Repos, Removals: a.Removals, Holds: a.Hold, RemovesKernels: a.OldKernels,
-		FreeRoot: int64(a.MinFreeRoot) * mib, FreeBoot: int64(a.MinFreeBoot) * mib,
+		Reclaim: true, FreeRoot: int64(a.MinFreeRoot) * mib, FreeBoot: int64(a.MinFreeBoot) * mib,
 	}
 }
 
@@ -126,6 +132,7 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 	changes = append(changes, hold...)
 	c := upgradeChange(t, args, s)
 	if c.Predicted != "" || !s.Upgrade.Nothing() {
+		describeWayBack(ctx, t, s, args.limits(), &c.Impact)
 		changes = append(changes, c)
 	}
 	if overtaken := s.Overtaken(); len(overtaken) > 0 {
@@ -203,7 +210,7 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 	}
 	c.Before, c.After, c.Varies, c.Intent = before, after, true, arriving(s.Upgrade)
 	c.Prose = []string{"effects", "restart"}
-	c.Impact = module.Impact{Packages: packageVersions(s.Upgrade), Effects: effects, Permanent: noDowngrade}
+	c.Impact = module.Impact{Packages: packageVersions(s.Upgrade), Effects: effects}
 	c.Summary = "upgrade packages: " + s.Upgrade.Count()
 	if m, ok := s.Upgrade.Find("pve-manager"); ok {
 		c.Summary += fmt.Sprintf(", pve-manager %s to %s", m.From, m.To)

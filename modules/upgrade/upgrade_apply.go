@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/wayback"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -30,26 +31,43 @@ const (
 	jobLimit = 4 * time.Hour
 )
 
-// upgradeCommand has apt do its work with its output kept on the node. Standard input is empty: whoever asks gets no answer, and apt is told
-// to ask nothing. The job itself brings a QDevice's vote back: if pxrun is gone by then, no later run would get past the gate of votes.
+// upgradeCommand is the job of an upgrade. apt is told to ask nothing.
 func upgradeCommand(options ...string) transport.Command {
-	return transport.Command{Env: apt.Get().Env, Script: `# upgrade all packages
+	return transport.Command{Env: apt.Get().Env, Script: loggedScript("upgrade all packages", distUpgrade(options), apt.DropStock)}
+}
+
+// recordedUpgradeCommand is upgradeCommand from the stock, for a run whose upgrade can be taken back.
+func recordedUpgradeCommand(run string) transport.Command {
+	command := wayback.Begin(run) + "\n" + distUpgrade(apt.FromStock)
+	script := loggedScript("upgrade all packages", command, apt.DropStock+"; "+wayback.End)
+	return transport.Command{Env: apt.Get().Env, Script: script}
+}
+
+func distUpgrade(options []string) string {
+	return "apt-get -y -q -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold -o " +
+		strings.Join(slices.Concat([]string{lock}, options), " ") + " dist-upgrade"
+}
+
+// loggedScript has apt do its work with its output kept on the node. Standard input is empty: whoever asks gets no answer.
+// The job itself brings a QDevice's vote back: if pxrun is gone by then, no later run would get past the gate of votes.
+func loggedScript(title, command, onSuccess string) string {
+	return `# ` + title + `
 log=` + logDir + `/upgrade-$(date -u +%Y%m%dT%H%M%SZ).log
 { mkdir -p ` + logDir + ` && : >"$log"; } 2>/dev/null || log=/dev/null
 mkdir -p /run/pxrun && rc=$(mktemp /run/pxrun/rc.XXXXXX) || exit 1
 began=$(date +%s)
 {
-	apt-get -y -q -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold -o ` + strings.Join(slices.Concat([]string{lock}, options), " ") + ` dist-upgrade </dev/null
+	` + command + ` </dev/null
 	echo $? >"$rc"
 } 2>&1 | tee -a "$log"
 ` + restoreVoteScript + `
 read -r code <"$rc"
 rm -f "$rc"
-if [ "$code" = 0 ]; then ` + apt.DropStock + `; fi
+if [ "$code" = 0 ]; then ` + onSuccess + `; fi
 ls -t ` + logDir + `/upgrade-*.log 2>/dev/null | tail -n +21 | while read -r f; do rm -f "$f"; done
 echo "pxrun: took $(($(date +%s) - began)) seconds, output kept in $log"
 exit "${code:-1}"
-`}
+`
 }
 
 // upgrade reads everything again, refuses what must not be, and has the packages upgraded by a job that outlives the connection.
@@ -73,7 +91,7 @@ func (a upgradeArgs) upgrade(ctx context.Context, t module.Target) error {
 			t.Log(host, touch.Text)
 		}
 	}
-	if err := runUpgradeJob(ctx, t, s, upgradeCommand(apt.FromStock...)); err != nil {
+	if err := runUpgradeJob(ctx, t, s, recordedUpgradeCommand(t.Run())); err != nil {
 		return err
 	}
 	if _, upgraded := s.Upgrade.Find(qdevice); upgraded || running { // a running job may be past that package
@@ -84,11 +102,23 @@ func (a upgradeArgs) upgrade(ctx context.Context, t module.Target) error {
 
 // runUpgradeJob starts the job or follows the running one, and proves that it has done what s simulates.
 func runUpgradeJob(ctx context.Context, t module.Target, s packages.State, c transport.Command) error {
-	host := t.Host().Name
 	writable, err := beforeInstall(ctx, t, s)
 	if err != nil {
 		return err
 	}
+	r, err := followJob(ctx, t, c)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(finish(ctx, t, s, r), backAgain(ctx, t, writable)); err != nil {
+		return err
+	}
+	return settleAfter(ctx, t, s)
+}
+
+// followJob starts the job that installs packages, or follows the running one.
+func followJob(ctx context.Context, t module.Target, c transport.Command) (transport.Result, error) {
+	host := t.Host().Name
 	limit := jobLimit
 	if _, bounded := ctx.Deadline(); bounded {
 		limit = 24 * time.Hour // as long as the task
@@ -98,17 +128,11 @@ func runUpgradeJob(ctx context.Context, t module.Target, s packages.State, c tra
 		others = t.Cluster().Nodes
 	}
 	var r transport.Result
-	err = members.WhileSeen(ctx, t, others, host, func(ctx context.Context) (err error) {
+	err := members.WhileSeen(ctx, t, others, host, func(ctx context.Context) (err error) {
 		r, err = t.Detach(ctx, host, module.Job{Name: Job, ByName: true, Command: c, Timeout: limit})
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(finish(ctx, t, s, r), backAgain(ctx, t, writable)); err != nil {
-		return err
-	}
-	return settleAfter(ctx, t, s)
+	return r, err
 }
 
 const pmxcfsMode = "stat -c %a /etc/pve/local 2>/dev/null; true"
@@ -204,7 +228,7 @@ func (a upgradeArgs) stock(ctx context.Context, t module.Target, host string, s 
 	if rs := refused(host, gate, judge(s)); len(rs) > 0 {
 		return s, rs
 	}
-	return minorStock(t, host, gate, a.Hold, a.Other, judge).Fill(ctx, t, host, s)
+	return minorStock(t, host, gate, a.Hold, a.Other, a.limits(), judge).Fill(ctx, t, host, s)
 }
 
 // stockLater lets the first host of a rolling block do for the others what packages_download has not done: all get their sets

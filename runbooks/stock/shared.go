@@ -55,3 +55,21 @@ func withSteps(text []byte) []byte {
 		return steps
 	})
 }
+
+// taskLine is a line such as `task_of "rolling_upgrade" "drain" {}`. Source replaces it with the first task of that module in
+// the named runbook.
+var taskLine = lazy.Compile(`(?m)^( +)task_of "(\w+)" "(\w+)" \{\}\n`)
+
+func withTasks(text []byte) []byte {
+	return taskLine.ReplaceAllFunc(text, func(line []byte) []byte {
+		labels := taskLine.FindStringSubmatch(string(line))
+		origin, _ := files.ReadFile(labels[2] + ".hcl") // then the task is not found
+		begin, end := labels[1]+`task "`+labels[3]+`" `, "\n"+labels[1]+"}\n"
+		_, rest, _ := bytes.Cut(origin, []byte("\n"+begin))
+		body, _, found := bytes.Cut(rest, []byte(end))
+		if !found {
+			return line
+		}
+		return []byte(begin + string(body) + end)
+	})
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/wayback"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	labceph "github.com/pxrun/pxrun/lab/ceph"
@@ -193,6 +194,11 @@ func (c *copied) packages(h *lab.HostSpec, n snapshot.Node) {
 		if !strings.HasPrefix(name, "ceph") {
 			h.Versions[name] = version
 		}
+	}
+	for _, r := range n.WayBack {
+		files := r.Files(func(e wayback.Entry) string { return "!<arch>\n" + e.Name + " " + e.Old.Version + "\n" })
+		maps.Copy(files, h.Files)
+		h.Files = files
 	}
 	if n.Unknown != "" {
 		c.note("%s: apt cannot list its updates (%s), so the rehearsal has none there", n.Name, n.Unknown)

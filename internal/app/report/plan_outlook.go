@@ -42,6 +42,7 @@ type outlook struct {
 	deferred        []string            // tasks
 	forecast        bool                // some changes are planned anew in the run
 	final           []PlanItem
+	wayBack         []string
 	worthAttention  bool
 	hosts           func(hosts []string, most int) string
 }
@@ -155,6 +156,9 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 		o.forecast = o.forecast || c.Predicted != ""
 		if c.Action == module.Reboot {
 			o.reboots, o.rebootsVary = o.reboots+1, o.rebootsVary || c.Predicted != ""
+		}
+		if c.Impact.WayBack != "" {
+			o.wayBack = appendNew(o.wayBack, c.Impact.WayBack)
 		}
 		if c.Impact.Opaque {
 			o.opaque = appendNew(o.opaque, name)
@@ -356,6 +360,7 @@ func (o outlook) rows(most int, arrow string, line func(label string, r role, te
 	}
 	row("How long", plain, o.duration())
 	row("What stops", stops, o.stopping(most)...)
+	row("Way back", plain, o.wayBack...)
 	row("Cannot be undone", final, o.irreversible()...)
 	row("Not known", caution, o.unknown()...)
 }

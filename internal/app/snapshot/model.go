@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/wayback"
 )
 
 // Format is the version of the file. A later one may add fields, which earlier readers pass over; it is raised when a field
@@ -75,6 +76,8 @@ type Node struct {
 	Updates []Update `json:"updates,omitempty"`
 	Lists   int64    `json:"lists_age,omitempty"`
 	Unknown string   `json:"updates_unknown,omitempty"`
+	// WayBack are the upgrades that can be taken back.
+	WayBack []wayback.Record `json:"way_back,omitempty"`
 	// Sources are the files that apt reads, without credentials. Subscribed says that there is a subscription.
 	Sources    map[string]string `json:"sources,omitempty"`
 	Subscribed bool              `json:"subscribed,omitempty"`

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/pve/wayback"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -50,7 +51,7 @@ func readNode(ctx context.Context, name, address string, conn transport.Conn, su
 	if r, err := conn.Run(ctx, efiCommand); err == nil {
 		n.EFI = strings.TrimSpace(r.Out()) == "efi"
 	}
-	commands := []transport.Command{packages.Probe()}
+	commands := []transport.Command{packages.Probe(), wayback.Probe()}
 	if len(surveys) > 0 && pve.Major(n.Version) == 8 {
 		commands = append(commands, UpgradeCommands(surveys)...)
 	}
@@ -58,8 +59,8 @@ func readNode(ctx context.Context, name, address string, conn transport.Conn, su
 	if err != nil {
 		return n, running, disks, append(notes, fmt.Sprintf("the packages of %s could not be read: %v", name, err))
 	}
-	if len(results) > 1 {
-		n.Upgrade = ParseUpgrade(surveys, results[1:])
+	if len(results) > 2 {
+		n.Upgrade = ParseUpgrade(surveys, results[2:])
 		for _, subject := range n.Upgrade.Unread {
 			notes = append(notes, fmt.Sprintf("%s: the %s could not be examined (see why: pxrun plan major_upgrade)", name, subject))
 		}
@@ -69,6 +70,13 @@ func readNode(ctx context.Context, name, address string, conn transport.Conn, su
 		notes = append(notes, fmt.Sprintf("the packages of %s could not be read: %v", name, err))
 	}
 	n.packages(p)
+	kept, err := wayback.Read(results[1])
+	if err != nil {
+		notes = append(notes, fmt.Sprintf("%s: %v", name, err))
+	}
+	records, versions := kept.Outline()
+	n.WayBack = records
+	maps.Copy(n.Packages, versions)
 	return n, running, disks, notes
 }
 

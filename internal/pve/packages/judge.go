@@ -23,6 +23,8 @@ type Limits struct {
 	FreeRoot, FreeBoot int64
 	// RemovesKernels says that old kernels are removed first.
 	RemovesKernels bool
+	// Reclaim counts the archives of the way back as free: the upgrade deletes them if it must.
+	Reclaim bool
 }
 
 // Objection is why an upgrade must not begin.
@@ -280,6 +282,9 @@ func (s State) holds(l Limits) Objections {
 // space compares the room with what is wanted. Archives that have to be fetched come on top.
 func (s State) space(l Limits) Objections {
 	var out Objections
+	if l.Reclaim {
+		s.Free = s.reclaimed()
+	}
 	root, boot := s.Free["/"], s.Free["/boot"]
 	need := l.FreeRoot
 	if s.Free[archives].Mount == root.Mount {

@@ -65,6 +65,7 @@ type State struct {
 	// Summary is the content of SummaryFile; empty without one.
 	Summary []byte
 	Boot    Boot
+	WayBack WayBack
 
 	// preferences is the content of RejectedPins.
 	preferences string
@@ -114,6 +115,7 @@ func Reads() []frame.Read {
 		pve.OriginsRead,
 		espRead,
 		kernelSizeRead,
+		wayBackRead,
 		// pve-manager 9.2.11, PVE/API2/Subscription.pm, writes both; apt only needs the second.
 		{Name: "subscription", Seconds: 5, Command: `sh -c 'if [ -s /etc/subscription ] || cat /etc/apt/auth.conf /etc/apt/auth.conf.d/*.conf 2>/dev/null | grep -q enterprise.proxmox.com; then echo yes; fi'`},
 		{Name: "age", Seconds: 10, Command: `sh -c '` + listAge + `'`},
@@ -158,7 +160,7 @@ func Parse(frames frame.Answers) (State, error) {
 		a := frames.Get(r.Name)
 		switch r.Name {
 		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps",
-			"kernel_sizes", "summary", "stock", "built_from":
+			"kernel_sizes", "summary", "stock", "built_from", "wayback":
 			continue // judged below, or an extra
 		case "boot_notes", "rejected", "rejected_shared", "rejected_pins":
 			continue // most nodes lack them
@@ -216,6 +218,7 @@ func Parse(frames frame.Answers) (State, error) {
 	s.Summary = frames.Text("summary")
 	stock := frames.Text("stock")
 	s.Stock = strings.TrimSpace(string(stock))
+	s.WayBack = parseWayBack(text("wayback"))
 	s.Jobs = detach.ParseList(text("jobs"))
 	return s, nil
 }

@@ -1,0 +1,158 @@
+package upgrade
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+)
+
+//go:embed downgrade.md
+var downgradeDoc string
+
+type downgradeArgs struct {
+	Run         string             `hcl:"run,optional" doc:"The run whose upgrade is taken back, with any later ones. The default is the cluster's last upgrade."`
+	KernelOnly  bool               `hcl:"kernel_only,optional" doc:"Take back only the kernel."`
+	Packages    []string           `hcl:"packages,optional" doc:"Take back only these packages, and what must go with them." example:"[\"pve-qemu-kvm\"]"`
+	UnreadPools bool               `hcl:"allow_unread_pools,optional" doc:"Take back ZFS or the kernel although the features of the ZFS pools cannot be read."`
+	Tolerate    inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
+	Ignore      []string           `hcl:"ignore,optional" doc:"As in the module upgrade." example:"[\"quorum\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (*downgradeArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Nodes, Effects: forecast.Installs | forecast.Upgrades}
+}
+
+// Validate checks names.
+func (a *downgradeArgs) Validate() error {
+	errs := []error{a.gates().Validate()}
+	for i, word := range a.Packages {
+		if name, _, _ := strings.Cut(word, ":"); !debianName.MatchString(name) {
+			err := fmt.Errorf("%q is not a valid Debian package name", word)
+			errs = append(errs, schema.At(fmt.Sprintf("packages[%d]", i), err))
+		}
+	}
+	if a.KernelOnly && len(a.Packages) > 0 {
+		err := errors.New("cannot be combined with packages: name the kernel's package there instead")
+		errs = append(errs, schema.At("kernel_only", err))
+	}
+	return errors.Join(errs...)
+}
+
+// gates is an upgrade with the same gates.
+func (a downgradeArgs) gates() *upgradeArgs {
+	return &upgradeArgs{Tolerate: a.Tolerate, Ignore: a.Ignore}
+}
+
+func downgrade() module.Module {
+	return module.Define(module.Spec{
+		Name: "downgrade", Summary: "Take an upgrade of a host back, without a repository", Doc: downgradeDoc,
+		Risk:          module.RiskDisruptive,
+		ExplicitFacts: true,
+		Purpose:       module.Procedure,
+	}, module.Funcs[downgradeArgs, struct{}]{
+		Probes: func(t module.Target, _ downgradeArgs) []module.Probe {
+			return append(packageProbes(t), module.Probe{Host: t.Host().Name, Command: wayback.FullProbe()})
+		},
+		Plan: planDowngrade,
+	})
+}
+
+// takenBack is the intent of a downgrade: what was asked for.
+type takenBack string
+
+func (a downgradeArgs) intent() takenBack {
+	return takenBack(fmt.Sprint(a.Run, a.KernelOnly, a.Packages))
+}
+
+func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]module.Change, error) {
+	host := t.Host().Name
+	b, err := a.read(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	earlier, _ := forecast.Last[takenBack](forecast.Of(t).On(host))
+	job, running := b.state.Running(Job)
+	idle := b.Nothing() && len(b.Objections) == 0 && !running
+	if idle || earlier == a.intent() {
+		return a.afterReboot(t, b), nil
+	}
+	if !running {
+		if err := b.check(ctx, t); err != nil {
+			return nil, err
+		}
+	}
+	if rs := together(t, host); len(rs) > 0 {
+		return nil, rs
+	}
+	c := a.change(host, b.Packages)
+	b.describe(&c)
+	if running {
+		c.Predicted = "the installation started by run " + job.Run + " is still running"
+	}
+	return []module.Change{c}, nil
+}
+
+// afterReboot foresees the removal of the kernel that still runs.
+func (a downgradeArgs) afterReboot(t module.Target, b rollback) []module.Change {
+	if len(b.Later) == 0 || !planned(t, forecast.Reboots) {
+		return nil
+	}
+	c := a.change(t.Host().Name, packages.Simulation{Removes: b.Later})
+	c.Summary = "remove kernel " + b.state.Boot.Running
+	c.Predicted = "it is removed once it no longer runs"
+	return []module.Change{c}
+}
+
+func (a downgradeArgs) change(host string, back packages.Simulation) module.Change {
+	before, after := versions(back)
+	return module.Change{
+		ID: host + "/" + Job, Host: host, Action: module.Update, Risk: module.RiskDisruptive,
+		Before: before, After: after, Varies: true,
+		Intent: forecast.Several{arriving(back), a.intent()},
+		Impact: module.Impact{Packages: packageVersions(back)},
+		Apply:  a.apply,
+	}
+}
+
+func (b rollback) describe(c *module.Change) {
+	var parts []string
+	if n := len(b.Packages.Installs); n > 0 {
+		parts = append(parts, "restore "+packages.Count(n))
+	}
+	if n := len(b.Packages.Removes); n > 0 {
+		parts = append(parts, "remove "+packages.Count(n))
+	}
+	if m, ok := b.Packages.Find("pve-manager"); ok && m.From != m.To {
+		parts = append(parts, fmt.Sprintf("pve-manager %s to %s", m.From, m.To))
+	}
+	if b.Kernel != "" {
+		parts = append(parts, "boot kernel "+b.Kernel)
+	}
+	c.Summary = "take back the upgrade"
+	if runs := slices.DeleteFunc(b.Runs(), func(run string) bool { return run == "" }); len(runs) > 0 {
+		c.Summary += " of run " + strings.Join(runs, " and of the later run ")
+	}
+	if len(parts) > 0 {
+		c.Summary += ": " + strings.Join(parts, ", ")
+	}
+	c.Facts = []any{b.Runs(), map[string]any{"kernel": b.Kernel}}
+	for _, touch := range b.Packages.Touches() {
+		if touch.Disruptive {
+			c.Impact.Effects = append(c.Impact.Effects, touch.Text)
+		}
+	}
+	c.Impact.Warnings = lists.Map(b.Stay.Texts(), func(text string) string { return "not taken back: " + text })
+}

@@ -1,0 +1,121 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/rejected"
+)
+
+// apply rejects the new versions, has a job install the old ones, and sees to the kernel of the next boot.
+func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
+	host := t.Host().Name
+	b, err := a.prepare(ctx, t)
+	if err != nil {
+		return err
+	}
+	writable, err := pmxcfsWritable(ctx, t)
+	if err != nil {
+		return module.Untouched(err)
+	}
+	if !b.Nothing() {
+		if err := rejected.Record(ctx, t, host, b.Rejected()); err != nil {
+			return module.Untouched(err)
+		}
+		if b, err = b.install(ctx, t); err != nil {
+			return err
+		}
+	}
+	if err := backAgain(ctx, t, writable); err != nil {
+		return err
+	}
+	if b.Kernel != "" {
+		return rejected.StayOn(ctx, t, host, b.Kernel, b.BadKernel)
+	}
+	return rejected.Settle(ctx, t, host)
+}
+
+// prepare waits for an installation that is still running, and reads the gates.
+func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, error) {
+	b, err := a.read(ctx, t)
+	if err != nil {
+		return b, module.Untouched(err)
+	}
+	if _, running := b.state.Running(Job); running {
+		if _, err := followJob(ctx, t, transport.Command{Argv: []string{"true"}}); err != nil {
+			return b, err
+		}
+		if b, err = a.read(ctx, t); err != nil {
+			return b, err
+		}
+		if err := b.check(ctx, t); err != nil {
+			return b, err
+		}
+	}
+	if len(b.Packages.Installs) == 0 { // nothing restarts
+		return b, nil
+	}
+	s := b.state
+	s.Upgrade = b.Packages
+	if rs := a.gates().clusterGates(ctx, t, rollbackGate, s); len(rs) > 0 {
+		return b, module.Untouched(whileDrained(rs))
+	}
+	return b, nil
+}
+
+// install runs the job and proves it. It returns what is left to do.
+func (b rollback) install(ctx context.Context, t module.Target) (rollback, error) {
+	host := t.Host().Name
+	c := b.Restore()
+	c.Script = loggedScript("take an upgrade back", "(\n"+c.Script+")", "true")
+	maps.Copy(c.Env, apt.Get().Env)
+	r, err := followJob(ctx, t, c)
+	if err != nil {
+		return b, err
+	}
+	after := b
+	if after.state, err = readPackages(ctx, t); err != nil {
+		return b, err
+	}
+	if after.kept, err = readWayBack(ctx, t, host, wayback.FullProbe()); err != nil {
+		return b, err
+	}
+	after.Plan = after.kept.Plan(after.state, b.records, b.request)
+	missing := b.report(t, after, r)
+	err = apt.Error(r, apt.Get("install"))
+	if err == nil && len(missing) > 0 {
+		err = fmt.Errorf("apt-get succeeded, but these are not as before the upgrade: %s", strings.Join(missing, ", "))
+	}
+	if err != nil {
+		return b, fmt.Errorf("%w\n  look: dpkg --audit; the output is in %s\n  next: fix the cause and run this again",
+			err, logDir)
+	}
+	return after, nil
+}
+
+// report records what the job has done, and returns the packages that it has not finished.
+func (b rollback) report(t module.Target, after rollback, r transport.Result) (missing []string) {
+	host := t.Host().Name
+	for _, c := range slices.Concat(b.Packages.Installs, b.Packages.Removes) {
+		if after.kept.Reached(c) {
+			t.Record(host, module.Version{Package: c.Name, Before: c.From, After: c.To})
+		} else {
+			missing = append(missing, c.Name)
+		}
+	}
+	for _, script := range wayback.SetAside(r.Out()) {
+		t.Warn(host, "skipped "+script+" of the new version, because it fails")
+	}
+	reportKept(t, b.state, after.state, r)
+	if took, ok := duration(r.Out()); ok {
+		t.Record(host, module.Phase{Name: "upgrade", Took: took})
+	}
+	return missing
+}

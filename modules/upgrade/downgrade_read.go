@@ -1,0 +1,121 @@
+package upgrade
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/modules/internal/apt"
+	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/sourcegraph/conc/iter"
+)
+
+const rollbackGate = "take back the upgrade"
+
+// rollback is the plan of one host, with what it was made from.
+type rollback struct {
+	wayback.Plan
+	state   packages.State
+	kept    wayback.Host
+	records []wayback.Record
+	request wayback.Request
+}
+
+func (a downgradeArgs) read(ctx context.Context, t module.Target) (b rollback, err error) {
+	if b.state, err = readPackages(ctx, t); err != nil {
+		return b, err
+	}
+	if b.kept, err = readWayBack(ctx, t, t.Host().Name, wayback.FullProbe()); err != nil {
+		return b, err
+	}
+	if b.records, err = a.find(ctx, t, b.kept); err != nil {
+		return b, err
+	}
+	b.request = wayback.Request{KernelOnly: a.KernelOnly, Packages: a.Packages, UnreadPools: a.UnreadPools}
+	b.Plan = b.kept.Plan(b.state, b.records, b.request)
+	return b, nil
+}
+
+// find returns the upgrades of the host that are to be taken back.
+func (a downgradeArgs) find(ctx context.Context, t module.Target, own wayback.Host) ([]wayback.Record, error) {
+	cluster := []wayback.Host{own}
+	named := a.Run != "" && len(a.objections(cluster)) == 0
+	if !named {
+		var err error
+		if cluster, err = a.readCluster(ctx, t, own); err != nil {
+			return nil, err
+		}
+	}
+	if rs := refused(t.Host().Name, rollbackGate, a.objections(cluster)); len(rs) > 0 {
+		return nil, rs
+	}
+	return own.Find(cluster, a.Run), nil
+}
+
+func (a downgradeArgs) objections(cluster []wayback.Host) packages.Objections {
+	return wayback.Unknown(cluster, a.Run, a.Packages)
+}
+
+// readCluster leaves out a node that does not answer only if it may be away, or if the run is named.
+func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own wayback.Host) ([]wayback.Host, error) {
+	host := t.Host().Name
+	if t.Cluster() == nil || !slices.Contains(t.Cluster().Nodes, host) {
+		return []wayback.Host{own}, nil
+	}
+	away := slices.Concat([]string(a.Tolerate), t.Block().Out())
+	read := func(node *string) (wayback.Host, error) {
+		if *node == host {
+			return own, nil
+		}
+		h, err := readWayBack(ctx, t, *node, wayback.Probe())
+		if err == nil || a.Run != "" || slices.Contains(away, *node) {
+			return h, nil
+		}
+		return h, permit.With(&module.Refusal{
+			Host: host, Gate: rollbackGate, Saw: fmt.Sprintf("the upgrades of %s cannot be read: %v", *node, err),
+			Want: "to know the cluster's last upgrade", Look: "pxrun runs", Fix: "name the upgrade with the argument run",
+		}, permit.List("tolerate", lists.AppendNew(slices.Clone(a.Tolerate), *node)...))
+	}
+	return iter.Mapper[string, wayback.Host]{MaxGoroutines: 64}.MapErr(t.Cluster().Nodes, read)
+}
+
+// check refuses what the plan objects to, damaged archives, and what apt would not do as planned.
+func (b rollback) check(ctx context.Context, t module.Target) error {
+	host := t.Host().Name
+	r, err := members.Exec(ctx, t, host, b.Verify())
+	if err != nil {
+		return err
+	}
+	b.request.Damaged = strings.Fields(r.Out())
+	if rs := refused(host, rollbackGate, b.kept.Plan(b.state, b.records, b.request).Objections); len(rs) > 0 {
+		return rs
+	}
+	args, possible := b.Simulate()
+	if !possible {
+		return nil
+	}
+	c := apt.Get(args...)
+	c.Timeout = 5 * time.Minute
+	if r, err = members.Try(ctx, t, host, c); err != nil {
+		return err
+	}
+	sim, err := packages.ParseSimulation(r.Out())
+	if extra := b.Unplanned(sim); len(extra) > 0 {
+		err = fmt.Errorf("apt would also remove %s", strings.Join(extra, ", "))
+	}
+	if err := cmp.Or(apt.Error(r, c), err); err != nil {
+		return module.Refusals{{
+			Host: host, Gate: rollbackGate, Saw: err.Error(), Want: "old versions that fit the other packages",
+			Look: "apt-get check", Fix: "remove the package that is in the way, or limit the rollback with packages",
+		}}
+	}
+	return nil
+}

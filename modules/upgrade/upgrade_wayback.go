@@ -1,0 +1,91 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+const repackLimit = 30 * time.Minute
+
+func readWayBack(ctx context.Context, t module.Target, host string, probe transport.Command) (wayback.Host, error) {
+	r, err := members.Try(ctx, t, host, probe)
+	if err != nil {
+		return wayback.Host{}, err
+	}
+	return wayback.Read(r)
+}
+
+// secureWayBack keeps what takes the upgrade of a state back. A failure is only a warning, unless the upgrade needs the
+// space of earlier archives.
+func secureWayBack(ctx context.Context, t module.Target, host string, s packages.State, l packages.Limits) error {
+	if s.Upgrade.Nothing() {
+		return nil
+	}
+	err := keepOldVersions(ctx, t, host, s, l)
+	if err == nil || ctx.Err() != nil || s.LacksSpace(l) {
+		return err
+	}
+	t.Warn(host, "this upgrade may have no way back: "+err.Error())
+	return nil
+}
+
+func keepOldVersions(ctx context.Context, t module.Target, host string, s packages.State, l packages.Limits) error {
+	h, err := readWayBack(ctx, t, host, wayback.FullProbe())
+	if err != nil {
+		return err
+	}
+	k := h.Secure(s, s.Needs(l))
+	if err := members.Do(ctx, t, host, k.Prepare()); err != nil {
+		return fmt.Errorf("write to %s: %w", wayback.Dir, err)
+	}
+	if len(k.Evicted) > 0 {
+		t.Warn(host, "to free space, the old versions from before run "+strings.Join(k.Evicted, ", ")+" were deleted")
+	}
+	c, needed := k.Repack()
+	if !needed {
+		return nil
+	}
+	r, err := t.Detach(ctx, host, module.Job{Name: "way-back", Command: c, Timeout: repackLimit})
+	if err != nil {
+		return err
+	}
+	for _, text := range wayback.Failures(r.Out()).Texts() {
+		t.Warn(host, "no way back for "+text)
+	}
+	return r.Err(c)
+}
+
+// describeWayBack lets the plan of an upgrade say what can be taken back.
+func describeWayBack(ctx context.Context, t module.Target, s packages.State, l packages.Limits, impact *module.Impact) {
+	if module.Performing(t) {
+		return
+	}
+	h, err := readWayBack(ctx, t, t.Host().Name, wayback.Probe())
+	if err != nil {
+		impact.Permanent = "package upgrades (" + err.Error() + ")"
+		return
+	}
+	k := h.Secure(s, s.Needs(l))
+	lost := k.Lost.Texts()
+	if len(lost) > 0 {
+		impact.Permanent = "the upgrade of " + strings.Join(lost, ", ")
+	}
+	if s.Upgrade.Nothing() { // the packages are not known yet
+		impact.Permanent = k.Caveat
+	}
+	if !k.Any() {
+		return
+	}
+	impact.WayBack = "the old versions are kept on each node: pxrun apply rollback"
+	if t.Cluster() == nil {
+		impact.WayBack = "the old versions are kept for the module downgrade"
+	}
+}

@@ -1,0 +1,114 @@
+# Takes an upgrade back, one node at a time. It is the rolling upgrade with the versions that each node has kept.
+
+runbook "rollback" {
+  description = "Take the last upgrade back one node at a time: drain, downgrade, reboot, verify, release"
+
+  # What is taken back.
+  argument "run" {
+    type        = string
+    default     = ""
+    description = "The run whose upgrade is taken back, with any later ones; by default the last upgrade"
+  }
+  argument "kernel_only" {
+    type        = bool
+    default     = false
+    description = "Take back only the kernel"
+  }
+  argument "packages" {
+    type        = list(string)
+    default     = []
+    description = "Take back only these packages, and what must go with them"
+  }
+  argument "allow_unread_pools" {
+    type        = bool
+    default     = false
+    description = "Take back ZFS or the kernel although the features of the ZFS pools cannot be read"
+    group       = "Overrides"
+  }
+  arguments "rolling_upgrade" "reboot" {}
+
+  # Which guests may stop, and how.
+  arguments "rolling_upgrade" "policy containers tagged guests bring_home reserve overcommit ignore_options parallel on_stall" {}
+
+  # Order and pace.
+  arguments "rolling_upgrade" "max_unavailable max_unavailable_per max_failed canary canary_nodes allow_own soak" {}
+  arguments "rolling_upgrade" "pause pause_timeout window stop_after on_node_failure" {}
+
+  # Overrides, by exact name.
+  arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore decided ignore_preflight max_nodes backups_within" {}
+  arguments "rolling_upgrade" "ignore_checks allow_failed ignore_findings may_stop accept_incidents" {}
+
+  # Time limits for each phase of a node.
+  arguments "rolling_upgrade" "drain_within move_within unlocked_within upgrade_within return_within healthy_within stalled_within release_within" {}
+
+  task "preflight" "cluster" {
+    for            = "running"
+    ignore         = arg.ignore_preflight
+    backups_within = arg.backups_within
+    max_nodes      = arg.max_nodes
+  }
+
+  rolling "nodes" {
+    over            = cluster.nodes
+    max_unavailable = arg.max_unavailable
+    canary          = arg.canary
+    max_failed      = arg.max_failed
+    soak            = arg.soak
+
+    max_unavailable_per = arg.max_unavailable_per
+
+    pause           = arg.pause
+    pause_timeout   = arg.pause_timeout
+    window          = arg.window
+    stop_after      = arg.stop_after
+    on_node_failure = arg.on_node_failure
+
+    task_of "rolling_upgrade" "drain" {}
+
+    task "downgrade" "packages" {
+      run         = arg.run
+      kernel_only = arg.kernel_only
+      packages    = arg.packages
+      timeout     = arg.upgrade_within
+      tolerate    = arg.tolerate
+      ignore      = [for gate in arg.ignore : gate if gate == "others"]
+
+      allow_unread_pools = arg.allow_unread_pools
+    }
+
+    task "reboot" "restart" {
+      mode          = arg.reboot
+      return_within = arg.return_within
+      ceph_accept   = arg.ceph_accept
+      tolerate      = arg.tolerate
+      ignore        = arg.ignore
+      decided       = arg.decided
+    }
+
+    task_of "rolling_upgrade" "node_healthy" {}
+
+    # The new kernel can be removed now that it no longer runs.
+    task "downgrade" "kernel" {
+      run         = arg.run
+      kernel_only = arg.kernel_only
+      packages    = arg.packages
+      timeout     = arg.upgrade_within
+      tolerate    = arg.tolerate
+      ignore      = [for gate in arg.ignore : gate if gate == "others"]
+
+      allow_unread_pools = arg.allow_unread_pools
+    }
+
+    task_of "rolling_upgrade" "release" {}
+  }
+
+  task_of "rolling_upgrade" "guests_running" {}
+
+  task "health" "after" {
+    within   = "5m"
+    ignore   = arg.ignore_findings
+    tolerate = arg.tolerate
+
+    ask_before = true
+  }
+}
