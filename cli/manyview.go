@@ -70,6 +70,9 @@ func (v *clusterView) Report(run *journal.Run) event.Sink {
 	a := v.all.app
 	o := report.Options{Look: a.look(), Level: a.level(), Now: a.Now, Flags: a.stateFlag()}
 	if run != nil {
+		o.Site = controller.SiteFlags(run.Meta())
+	}
+	if run != nil {
 		o.Logs, o.Started = func(string) string { return run.Dir() }, run.History().Started
 		if run.Meta().Command != "rehearse" {
 			v.all.mu.Lock()

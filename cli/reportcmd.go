@@ -145,6 +145,7 @@ func (a *app) page(word string) (*report.Page, error) {
 	return report.NewPage(report.PageOf{
 		Run: record.ID, Command: record.Command, Runbook: record.Runbook, Cluster: record.Cluster, By: record.By(), Version: record.Version, Lab: record.Lab,
 		Running: record.State == journal.Running, Damaged: record.Damaged, Released: released, Location: time.Local, Flags: a.stateFlag(),
+		Site:          controller.SiteFlags(record.Meta),
 		OutputRemoved: record.OutputRemoved,
 	}, record.Events), nil
 }

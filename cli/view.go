@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/output"
 	"github.com/pxrun/pxrun/internal/app/report"
@@ -30,6 +31,7 @@ func (v *view) Report(run *journal.Run) (sink event.Sink) {
 	switch {
 	case run != nil:
 		o.Logs, o.Started = func(string) string { return run.Dir() }, run.History().Started
+		o.Site = controller.SiteFlags(run.Meta())
 		if run.Meta().Command != "rehearse" { // it changes nothing real, and its folder is temporary
 			v.surviveLostOutput(run)
 		}

@@ -30,11 +30,19 @@ func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary
 	r := e.newRun(b, newStopper(), e.newState())
 	r.plan, r.approved = p, approve(p)
 	err := p.Blocked()
+	if blocked, ok := errors.AsType[*BlockedError](err); ok && r.blamePlan(ctx, p) {
+		r.fail(blocked.Status, reason(err)) // no step of that plan begins
+		err = nil
+	}
 	if err == nil {
 		err = r.perform(ctx, p)
 	}
+	if b.rb.rescue {
+		r.endRollback(ctx, err)
+	}
 	s := r.summary(p, err)
 	status, err := r.verdict(ctx, s, err)
+	status, err = r.concludeRollback(&s, status, err)
 	told := e.end(ctx, event.RunDone{Status: status, Summary: s, Reason: endReason(err), Duration: e.cfg.Clock.Now().Sub(start)})
 	return s, errors.Join(err, told)
 }
@@ -87,6 +95,9 @@ type run struct {
 	hooked  map[event.Owed]bool // the tasks of hooks that are through
 
 	watches sync.Map // *blockWatch by *Rolling
+	// back is the run of its rollback, or nil. In that one, tookBack says that its block is through.
+	back     *run
+	tookBack bool
 
 	// unlock gives the lease back for a while; retake is nil if it must be kept.
 	unlock func() (retake func() error)
@@ -176,6 +187,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	r.reportEarlyEnd(work)
 	r.reviewFindings(work)
 	r.clearDebts(work)
+	r.rollBack(work)
 	return r.blocked()
 }
 

@@ -15,6 +15,7 @@ import (
 type book struct {
 	// unfinished has the watch of each block whose plan has met an unfinished update: *blockWatch by *Rolling.
 	unfinished sync.Map
+	watched    sync.Map // the *blockWatch that the plan has asked, by *Rolling
 	rolls      sync.Map // the latest module.Roll by *Rolling
 
 	rb     *Runbook

@@ -105,6 +105,7 @@ func (p *planner) rolling(ctx context.Context, block *Rolling, planned []module.
 	if block.Pause == BeforeHost || block.Pause == AfterFirst && len(bp.Order) > 1 {
 		bp.Impact.Excludes = append(bp.Impact.Excludes, "the wait for approval")
 	}
+	p.announceRollback(block, &bp)
 	p.plan.Blocks = append(p.plan.Blocks, bp)
 	return planned
 }

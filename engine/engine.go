@@ -1,12 +1,14 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -19,9 +21,10 @@ type Engine struct {
 	forks chan struct{} // one token for each host that is worked on
 	saved approved      // of Config.Saved
 
-	censuses censusLog
-	packages packageTerms
-	outside  outsideLog
+	censuses  censusLog
+	rollbacks rollbackLog
+	packages  packageTerms
+	outside   outsideLog
 
 	asking chan struct{} // one question at a time: see attend
 
@@ -50,7 +53,7 @@ func New(cfg Config) *Engine {
 		e.saved = approve(cfg.Saved)
 	}
 	if cfg.Past != nil {
-		e.terms = cfg.Past.Terms.Clone()
+		e.terms, e.rollbacks.history = cfg.Past.Terms.Clone(), cfg.Past.Rollback
 		e.questions.Store(int32(e.terms.Questions)) //nolint:gosec // one for each host at most
 	}
 	e.links = &links{e: e, byHost: map[string]*link{}, dials: make(chan struct{}, cfg.Dials)}
@@ -97,7 +100,8 @@ func (e *Engine) open(ctx context.Context, rb *Runbook) (*book, diag.List) {
 	if e.book != nil {
 		return e.book, nil
 	}
-	b, problems := e.readBook(rb)
+	e.rollbacks.upgrade = rb
+	b, problems := e.readBook(cmp.Or(e.rollingBack(), rb))
 	if problems.HasErrors() {
 		return nil, problems
 	}
@@ -110,6 +114,12 @@ func (e *Engine) open(ctx context.Context, rb *Runbook) (*book, diag.List) {
 		}
 		e.tell(ctx, "", "", started)
 		e.bindPackages(ctx)
+		if last := e.rollbacks.read().Last; b.rb.rescue {
+			last.State, last.Problem = takeback.Started, ""
+			e.tellRollback(ctx, last)
+		} else if last.State != "" { // the upgrade goes on
+			e.tellRollback(ctx, takeback.Report{})
+		}
 	}
 	return b, problems
 }

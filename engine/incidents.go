@@ -65,6 +65,7 @@ func (p *planner) watchedCourse(ctx context.Context, block *Rolling, bp *BlockPl
 		err = w.ask(ctx, &target{e: p.e, b: p.b}, func(t module.Target) error { return w.Plan(ctx, t) })
 	})
 	both.Wait()
+	p.b.watched.Store(block, w)
 	if w.Unfinished() {
 		p.b.unfinished.Store(block, p.e.watchOf(p.b, block, hosts, p.results.view()))
 	}

@@ -16,6 +16,8 @@ import (
 type watcher struct {
 	from, looks int
 	finish      []string
+	suspects    map[string]string
+	remaining   error
 }
 
 func (w *watcher) look() error {
@@ -33,6 +35,8 @@ type watchedRoller struct {
 
 func (r watchedRoller) Watch(module.Target, []any) watch.Watch { return r.watcher }
 
+func (w *watcher) Suspects() map[string]string                            { return w.suspects }
+func (w *watcher) Remaining(context.Context, module.Target) error         { return w.remaining }
 func (w *watcher) Unfinished() bool                                       { return true }
 func (w *watcher) Plan(context.Context, module.Target) error              { return w.look() }
 func (w *watcher) End(context.Context, module.Target, watch.Ending) error { return w.look() }

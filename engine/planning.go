@@ -36,7 +36,7 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	p.crew = newCrew()
 	defer p.crew.dismiss()
 	e.reach(ctx, b)
-	p.steps(ctx, rb.Steps, nil, nil)
+	p.steps(ctx, b.rb.Steps, nil, nil)
 	p.checkLate(ctx)
 	p.nameTwins(ctx)
 	p.plan.Findings, p.plan.Partial = b.listFindings(), b.partial(p.plan.changing())

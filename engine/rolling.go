@@ -33,7 +33,8 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	}
 	roll.terms = termsOf(r.e.earlierTerms(), b.Name, concerned, r.e.cfg.FinishBegun)
 	roll.watch = r.e.watchOf(r.b, b, order, r.results.view())
-	r.watches.Store(b, roll.watch)
+	watch := roll.watch
+	r.watches.Store(b, watch)
 	roll.through(ctx)
 	roll.endWatch(ctx)
 	for _, rec := range r.recordsOf(b) {
@@ -42,6 +43,9 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 		}
 	}
 	w := roll.w
+	if r.b.rb.rescue {
+		r.tookBack = len(w.done) == len(order)
+	}
 	if w.reason == "" {
 		return true
 	}
@@ -66,6 +70,7 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	if w.refused {
 		r.e.tell(ctx, "", "", event.Warning{Text: w.reason})
 	}
+	r.blame(ctx, b, watch, w.out(), w.reason)
 	r.fail(status, fmt.Sprintf("rolling %q ended early: %s", b.Name, w.reason))
 	return false
 }
@@ -209,12 +214,14 @@ func (g *rolling) stepsFor(host string) []Step {
 // turn takes a host through the steps, lets it soak, and does what is between hosts. trial is to prove the host.
 func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial module.Trial) turn {
 	r, start := g.r, g.r.e.cfg.Clock.Now()
+	orphans := r.e.orphans(r.b, g.b, host, r.inPlace())
 	ok := r.steps(ctx, steps, []string{host})
 	if _, out := r.droppedAt(host); out || r.cutShort(g.b, host) {
 		ok = false
 	}
 	if ok {
 		r.settleTurn(ctx, g.b, host, endedWell) // before the soak, which must see the host as it will stay
+		r.payOrphans(ctx, orphans)
 	}
 	unfinished := false
 	if ok && len(r.blockOf(g.b, host).Later) > 0 {
@@ -328,6 +335,9 @@ func (g *rolling) skipIdle(ctx context.Context) bool {
 			}
 			g.r.skipped(g.b, host, func(*node) bool { return true })
 			g.r.settleTurn(ctx, g.b, host, endedWell)
+			if g.r.b.rb.rescue {
+				g.r.payOrphans(ctx, g.r.e.orphans(g.r.b, g.b, host, g.r.inPlace()))
+			}
 			if err := g.r.blocked(); err != nil {
 				g.w.halt(err.Error())
 			}

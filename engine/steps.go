@@ -18,7 +18,8 @@ type Runbook struct {
 	Steps   []Step
 	Range   diag.Range
 
-	only *selection // nil for all of it
+	only   *selection // nil for all of it
+	rescue bool       // its steps are the Rollback of a block
 }
 
 // Step is one thing to do in a runbook: a *Task, a *Parallel or a *Rolling.
@@ -61,6 +62,10 @@ type Rolling struct {
 	// through by then is not begun.
 	StopAfter     time.Duration
 	OnHostFailure OnHostFailure
+	// Rollback are done on the hosts that fail or have an incident after their installation. The run then ends as failed.
+	Rollback []Step
+	// RollbackFlags follow the command with which a person does that. Each begins with a space.
+	RollbackFlags string
 }
 
 // Pause says before which hosts of a rolling block somebody must approve.

@@ -165,6 +165,7 @@ func (t *target) Warn(host, text string) {
 
 func (t *target) Record(host string, r module.Record) {
 	t.e.censuses.add(r)
+	t.e.rollbacks.add(host, r)
 	if reading, ok := r.(module.Reading); ok && t.gates != nil && (reading.Took > 0 || reading.Gate == "") {
 		t.gates.add(GatePlan{Reading: reading})
 	}

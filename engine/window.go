@@ -34,6 +34,9 @@ func newWindow(order []string, b *Rolling) *window {
 	if b.OnHostFailure == SkipHost {
 		w.tolerant, w.maxFailed = true, len(order)
 	}
+	if len(b.Rollback) > 0 {
+		w.maxFailed = 0
+	}
 	if w.canaries == 0 && w.max > 1 {
 		w.canaries = 1
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -80,6 +81,7 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	maps.Copy(made, passed)
 	bu.between(r, between, inner.with(made))
 	r.Between = append(r.Between, released...)
+	bu.wayBack(r, b, content)
 	return r, made
 }
 
@@ -92,7 +94,7 @@ func (bu *builder) control(a attributes, r *engine.Rolling) {
 	r.Pause = engine.Pause(pause)
 	a.duration("pause_timeout", &r.PauseLimit)
 	a.duration("stop_after", &r.StopAfter)
-	a.oneOf("on_node_failure", &failure, string(engine.StopBlock), string(engine.SkipHost))
+	a.oneOf("on_node_failure", &failure, string(engine.StopBlock), string(engine.SkipHost), takeback.Runbook)
 	r.OnHostFailure = engine.OnHostFailure(failure)
 	if v, at, ok := a.value("window"); ok {
 		hours, diags := hoursOf(v, at)

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // Event is one thing that happened. Its JSON form is the stable output of --json: see docs/events.md.
@@ -329,6 +330,8 @@ type Summary struct {
 	Refused module.Refusals `json:"refused,omitempty"`
 	// Incomplete are the places from which a script may go another way than its plan. Only plans have them.
 	Incomplete []preview.Gap `json:"incomplete,omitempty"`
+	// Rollback is nil unless the run has failed after an upgrade that can be taken back, or has tried that itself.
+	Rollback *takeback.Report `json:"rollback,omitempty"`
 	// Partial is nil unless --only chose a part of the runbook.
 	Partial *Partial `json:"partial,omitempty"`
 }

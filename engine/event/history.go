@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // Pending is a temporary change that was registered and is not known to be taken back.
@@ -90,6 +91,7 @@ type History struct {
 	Censuses []module.Census // which guests ran where, oldest first
 	Packages Packages        // the versions that bind the run
 	Terms    Terms
+	Rollback takeback.History
 	// Addresses are those to which changes may have moved hosts, by host name.
 	Addresses map[string]string
 	// KeyLogins are the hosts whose latest login needed only a key.
@@ -150,6 +152,7 @@ func (f *Folding) Add(e Event) {
 	h.Run, h.Last = cmp.Or(e.Run, h.Run), e.Time
 	h.Step = cmp.Or(e.Step, h.Step)
 	h.Terms.Add(e)
+	h.Rollback = h.Rollback.With(e.Host, e.Body)
 	switch b := e.Body.(type) {
 	case RunStarted:
 		if h.Started.IsZero() {

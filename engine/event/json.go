@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // kinds are all bodies, in the order in which docs/events.md tells them.
@@ -20,7 +21,7 @@ var kinds = []Body{
 	BlockPlanned{}, NodeStarted{}, NodeDone{}, Paused{}, Continued{}, Rejected{}, Inherited{},
 	StageStarted{}, StageDone{},
 	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{}, module.NodeDown{},
-	module.PackageSet{}, module.TestedPackages{}, module.VersionCheck{},
+	module.PackageSet{}, module.TestedPackages{}, module.VersionCheck{}, takeback.Installing{}, takeback.Report{},
 	Interrupted{}, HandedOver{}, RunDone{},
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -103,6 +104,8 @@ func redactBody(body Body, redact func(string) string) Body {
 		}
 		b.Differ = differ
 		return b
+	case takeback.Report:
+		return redactRollback(b, redact)
 	case RunDone:
 		b.Summary, b.Reason = b.Summary.redacted(redact), redact(b.Reason)
 		return b
@@ -137,6 +140,9 @@ func (s Summary) redacted(redact func(string) string) Summary {
 	for i, r := range s.Refused {
 		s.Refused[i] = redactRefusal(*r, redact)
 	}
+	if s.Rollback != nil {
+		s.Rollback = new(redactRollback(*s.Rollback, redact))
+	}
 	if p := s.Partial; p != nil {
 		s.Partial = &Partial{redactAll(p.Only, redact), redactAll(p.Added, redact), p.LeftOut, redactAll(p.Owed, redact)}
 	}
@@ -150,6 +156,12 @@ func (s Summary) redacted(redact func(string) string) Summary {
 		s.Left[i] = redactUndo(s.Left[i], redact)
 	}
 	return s
+}
+
+func redactRollback(r takeback.Report, redact func(string) string) takeback.Report {
+	r.Cause, r.Problem, r.Flags = redact(r.Cause), redact(r.Problem), redact(r.Flags)
+	r.Override = redact(r.Override)
+	return r
 }
 
 func redactRefusal(r module.Refusal, redact func(string) string) *module.Refusal {

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -94,7 +95,7 @@ func healthLater() module.Change {
 
 // preview asks, with ask_before, what will be asked after the earlier tasks.
 func (a healthArgs) preview(ctx context.Context, t module.Target) error {
-	if !a.AskBefore {
+	if !a.AskBefore || takeback.In(t) {
 		return nil
 	}
 	r, err := judgeHealth(ctx, t)

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -167,6 +168,11 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 			return err
 		}
 		found = append(found, network...)
+	}
+	if takeback.In(t) { // the update may be the cause, and the gates protect the other nodes
+		for i, p := range found {
+			found[i].warn = p.warn || !slices.Contains([]string{checkRoot, checkCount, checkMajor, checkBackups}, p.check)
+		}
 	}
 	if args.For == "running" && !slices.ContainsFunc(found, func(p problem) bool { return p.check == checkMajor }) { // its advice is better
 		if refusals := installing(ctx, t, found); len(refusals) > 0 {

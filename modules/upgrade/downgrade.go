@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/wayback"
@@ -79,6 +80,9 @@ func (a downgradeArgs) intent() takenBack {
 
 func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]module.Change, error) {
 	host := t.Host().Name
+	if takeback.OfOwnRun(t) { // if its installation has changed nothing, the last upgrade is a good one
+		a.Run = t.Run()
+	}
 	b, err := a.read(ctx, t)
 	if err != nil {
 		return nil, err
@@ -123,6 +127,7 @@ func (a downgradeArgs) change(host string, back packages.Simulation) module.Chan
 		Before: before, After: after, Varies: true,
 		Intent: forecast.Several{arriving(back), a.intent()},
 		Impact: module.Impact{Packages: packageVersions(back)},
+		Undoes: []string{host + "/pin"},
 		Apply:  a.apply,
 	}
 }

@@ -21,7 +21,10 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return err
 	}
-	writable, err := pmxcfsWritable(ctx, t)
+	if err := dropAttempt(ctx, t, host); err != nil {
+		return err
+	}
+	writable, err := beforeInstall(ctx, t, b.state)
 	if err != nil {
 		return module.Untouched(err)
 	}
@@ -33,6 +36,7 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 			return err
 		}
 	}
+	startDaemons(ctx, t, host)
 	if err := backAgain(ctx, t, writable); err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -183,7 +184,11 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	}
 	w, err := lookWithLedgers(ctx, t, node, away)
 	if err != nil {
-		return nil, false, err
+		changes, err = blindDrain(ctx, t, args, err)
+		return changes, false, err
+	}
+	if takeback.In(t) {
+		w.assumeMended([]string{node})
 	}
 	if held := w.refuseAnyHeld(t.Run(), module.Roll{}); b == nil && len(held) > 0 { // in a block, roll has checked it
 		return nil, false, held

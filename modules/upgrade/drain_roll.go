@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
@@ -22,8 +23,9 @@ const drainRetry = 30 * time.Second
 func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (module.Course, error) {
 	w, err := lookWithLedgers(ctx, t, "", slices.Concat(r.Away, r.Failed))
 	if err != nil {
-		return module.Course{}, err
+		return blindCourse(ctx, t, r, err)
 	}
+	w.assumeMended(toMend(t, r))
 	if held := w.refuseAnyHeld(t.Run(), r); len(held) > 0 {
 		return module.Course{Refusals: held, Why: held.Error()}, nil
 	}
@@ -40,7 +42,9 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if err != nil {
 		return module.Course{}, err
 	}
-	if s.Soak, err = w.soak(ctx, t, r, s.Nodes); err != nil {
+	if takeback.In(t) { // the old versions need no trial
+		w.mendFirst(&s, toMend(t, r))
+	} else if s.Soak, err = w.soak(ctx, t, r, s.Nodes); err != nil {
 		return module.Course{}, err
 	}
 	p := rolling.Prove(s)

@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
@@ -32,6 +34,10 @@ func inBlock(ctx context.Context, t module.Target, node string, o gateOptions) g
 		o.InBlock = true
 		if o.Away == nil {
 			o.Away = b.Out() // one that failed may go down at any time, or be down
+		}
+		o.Mending = takeback.In(t)
+		if o.Mending { // the upgrade may have left several nodes out of service
+			o.Away = lists.AppendNew(slices.Clone(o.Away), drainedAmong(ctx, t, b.Later)...)
 		}
 		if o.Ours == nil {
 			o.Ours = leftOut(ctx, t, slices.Concat([]string{node}, o.Away, b.Done))

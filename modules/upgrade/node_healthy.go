@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -151,6 +152,9 @@ func waitHealthy(ctx context.Context, t module.Target, host string, args nodeHea
 	began, err := clockOf(ctx, t, host)
 	if err != nil {
 		began = 0 // the phase is not measured
+	}
+	if takeback.In(t) { // the downgrade may have been cut off before it did
+		startDaemons(ctx, t, host)
 	}
 	w := waiting{t: t, host: host, args: args}
 	err = w.within(ctx, args.Within, func(v gates.Verdict) bool { return v.Gate != gates.WellPGs })

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
@@ -164,6 +165,9 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 	s, err := readStart(ctx, t, host)
 	if err != nil {
 		return nil, err
+	}
+	if takeback.In(t) && forecast.Of(t).On(host).Will(forecast.Upgrades) { // the downgrade drops the upgrade's notes
+		s.sent, s.pinned = nil, nil
 	}
 	var settle []module.Change
 	s.Boot, settle = rejected.BeforeReboot(t, host, s.Boot)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -59,8 +60,10 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 	}
 	b := t.Block()
 	drained := forecast.Of(t).On(node).Will(forecast.Drains)
+	planning := b != nil && b.Planning
+	mendedFirst := planning && drained && takeback.In(t)
 	switch {
-	case l == nil && (b != nil && b.Planning || drained):
+	case mendedFirst, l == nil && (planning || drained):
 		return []module.Change{{
 			ID: node + "/release", Host: node, Action: module.Update, Summary: "return " + node + " to service, and start the guests that were stopped for it",
 			Predicted: "what to revert is known after the drain",

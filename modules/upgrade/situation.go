@@ -23,6 +23,8 @@ import (
 type world struct {
 	*guest.Site
 	states []pve.NodeState
+	// answers are those of all nodes, also of those that the cluster does not see.
+	answers map[string]*guest.Node
 	// actor is the node on which commands for the cluster are run and files of /etc/pve are read.
 	actor string
 	ceph  *ceph.Cluster // nil without Ceph
@@ -100,6 +102,7 @@ func likely(asked []string, avoid string) string {
 
 // takeNodes takes what nodes told of themselves, but for those that the cluster does not see.
 func (w *world) takeNodes(nodes map[string]*guest.Node) {
+	w.answers = nodes
 	for name, n := range nodes {
 		if w.Online(name) {
 			w.Nodes[name] = n

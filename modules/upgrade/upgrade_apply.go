@@ -91,6 +91,7 @@ func (a upgradeArgs) upgrade(ctx context.Context, t module.Target) error {
 			t.Log(host, touch.Text)
 		}
 	}
+	recordInstalling(ctx, t, host)
 	if err := runUpgradeJob(ctx, t, s, recordedUpgradeCommand(t.Run())); err != nil {
 		return err
 	}

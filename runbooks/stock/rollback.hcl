@@ -32,7 +32,8 @@ runbook "rollback" {
 
   # Order and pace.
   arguments "rolling_upgrade" "max_unavailable max_unavailable_per max_failed canary canary_nodes allow_own soak" {}
-  arguments "rolling_upgrade" "pause pause_timeout window stop_after on_node_failure" {}
+  arguments "rolling_upgrade" "pause pause_timeout window stop_after" {}
+  arguments "rolling_reboot" "on_node_failure" {}
 
   # Overrides, by exact name.
   arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore decided ignore_preflight max_nodes backups_within" {}

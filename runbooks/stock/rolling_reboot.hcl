@@ -16,7 +16,14 @@ runbook "rolling_reboot" {
 
   # Order and pace.
   arguments "rolling_upgrade" "max_unavailable max_unavailable_per max_failed canary canary_nodes allow_own soak" {}
-  arguments "rolling_upgrade" "pause pause_timeout window stop_after on_node_failure" {}
+  arguments "rolling_upgrade" "pause pause_timeout window stop_after" {}
+  argument "on_node_failure" {
+    type        = string
+    default     = "stop"
+    description = "What to do when a node fails: stop or skip"
+    choices     = ["stop", "skip"]
+    group       = "Order and pace"
+  }
 
   # Overrides, by exact name.
   arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore decided ignore_preflight max_nodes backups_within" {}

@@ -208,8 +208,8 @@ runbook "rolling_upgrade" {
   argument "on_node_failure" {
     type        = string
     default     = "stop"
-    description = "What to do when a node fails: stop or skip"
-    choices     = ["stop", "skip"]
+    description = "What to do when a node fails: stop, skip, or rollback, which takes its update back and stops"
+    choices     = ["stop", "skip", "rollback"]
     group       = "Order and pace"
   }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -21,6 +22,7 @@ type relay struct {
 	c        *Controller
 	net      Network
 	accept   []string
+	flags    string // that find the site
 	names    []string
 	clusters map[string]soak.Cluster
 
@@ -57,7 +59,7 @@ func (c *Controller) newRelay(ctx context.Context, parts []*Part) (*relay, error
 	if err != nil {
 		return nil, err
 	}
-	y := &relay{c: c, net: net, accept: accept, clusters: map[string]soak.Cluster{}}
+	y := &relay{c: c, net: net, accept: accept, flags: c.Hint(r), clusters: map[string]soak.Cluster{}}
 	for _, p := range parts {
 		name := p.Request.Cluster
 		y.names = append(y.names, name)
@@ -107,8 +109,12 @@ func (y *relay) against(ctx context.Context, name, next string) []string {
 			"To go on without it, repeat this command with: --cluster '!" + name + "'",
 		}
 	case len(open) > 0:
-		return slices.Concat([]string{schedule.IncidentsOf(name, open).Reason}, soak.Details(open),
+		lines := slices.Concat([]string{schedule.IncidentsOf(name, open).Reason}, soak.Details(open),
 			[]string{"If the update is not the cause, repeat this command with: " + soak.Flag(open, y.accept)})
+		if incident.WayBack(open) {
+			lines = append(lines, "If it is, take it back: "+takeback.Command("")+" --cluster "+name+y.flags)
+		}
+		return lines
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/sourcegraph/conc/iter"
@@ -60,6 +61,12 @@ func (c *Controller) Hint(r Request) string {
 		flags.WriteString(" --lab")
 	}
 	return flags.String() + c.Flags
+}
+
+// SiteFlags make a suggested command find the site of a recorded run. They start with a space.
+func SiteFlags(m journal.Meta) string {
+	files := lists.Map(m.VarFiles, func(file string) string { return " --var-file " + shellescape.Quote(file) })
+	return new(Controller).Hint(Request{Files: m.Files, Lab: m.Lab}) + strings.Join(files, "")
 }
 
 func (c *Controller) sender() notify.Sender {

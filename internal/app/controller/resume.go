@@ -40,7 +40,7 @@ var errOutdated = Fail(engine.ExitRefused, errors.New("another controller has re
 // Incomplete reports whether a run was approved, and stopped before it had done everything.
 func Incomplete(run journal.Info, hasPlan bool) bool {
 	switch {
-	case run.State == journal.Running:
+	case run.State == journal.Running, rolledBack(run):
 		return false
 	case run.Ended == nil:
 		return hasPlan || run.Holder != "" // nodes have only approved runs
@@ -48,11 +48,16 @@ func Incomplete(run journal.Info, hasPlan bool) bool {
 	return !wentWell(run.Ended.Status) && (run.Ended.Began || run.Waited)
 }
 
+func rolledBack(run journal.Info) bool { return run.Ended != nil && run.Ended.RolledBack }
+
 // resumable refuses runs that cannot be resumed as r asks.
 func (c *Controller) resumable(run journal.Info, r Request) error {
 	switch {
 	case run.State == journal.Running && run.Remote == nil:
 		return RecordError(&journal.BusyError{ID: run.ID})
+	case rolledBack(run):
+		return Invalid("run %s has rolled its update back, so there is nothing to resume.\n"+
+			"A new run leaves those versions out: pxrun apply %s", run.ID, run.Runbook)
 	case run.Command == "release":
 		return Invalid("run %s was a release and cannot be resumed. To list what is still in place: pxrun release", run.ID)
 	case run.Command == "rehearse":

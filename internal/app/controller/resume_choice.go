@@ -103,7 +103,7 @@ func unfinished(runs []journal.Info) []journal.Info {
 	for _, r := range runs {
 		same := func(other journal.Info) bool { return sameInvocation(r.Meta, other.Meta) }
 		switch i := slices.IndexFunc(open, same); {
-		case r.State == journal.Running || givenUp(r):
+		case r.State == journal.Running || givenUp(r) || rolledBack(r):
 		case r.Ended != nil && wentWell(r.Ended.Status):
 			succeeded = append(succeeded, r)
 		case slices.ContainsFunc(succeeded, same):
@@ -157,6 +157,8 @@ func nothingToResume(runs []journal.Info) error {
 		}
 	}
 	switch {
+	case n == 0 && slices.ContainsFunc(runs, rolledBack):
+		return Invalid("there is no run to resume; every run has succeeded, or has rolled its update back.\nSee: pxrun runs")
 	case n == 0:
 		return Invalid("there is no run to resume; every run has succeeded.\nSee: pxrun runs")
 	case n > most:

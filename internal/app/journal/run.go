@@ -291,7 +291,8 @@ func (r *Run) Close() error {
 func endOf(h event.History) *Ended {
 	return &Ended{
 		At: h.Last, Status: h.Status, Changes: h.Changes, Began: h.Began, Hosts: len(h.Hosts), Duration: h.Duration,
-		Elapsed: h.Elapsed, Pending: h.Pending, Undone: h.Undone, Hooks: h.Hooks,
+		RolledBack: h.Rollback.Last.State.Over(),
+		Elapsed:    h.Elapsed, Pending: h.Pending, Undone: h.Undone, Hooks: h.Hooks,
 	}
 }
 

@@ -105,6 +105,8 @@ type Ended struct {
 	Pending  []event.Pending   `json:"pending,omitempty"`
 	Undone   []event.Undone    `json:"undone,omitempty"`
 	Hooks    []event.HookState `json:"hooks,omitempty"`
+	// RolledBack says that the run has taken its failed nodes back, which leaves nothing to resume.
+	RolledBack bool `json:"rolled_back,omitempty"`
 	// Exit is the exit code of the process; 0 also if that is not known.
 	Exit int `json:"exit,omitempty"`
 }

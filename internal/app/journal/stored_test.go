@@ -14,7 +14,7 @@ const storedID = "01JD8X3V5E7QK2M9T4B6N0PRWZ"
 
 // The files are named after the release that stores events so. They are never rewritten.
 func TestStoredEvents(t *testing.T) {
-	for _, release := range []string{"c28e260", "60c9fba9"} {
+	for _, release := range []string{"c28e260", "60c9fba9", "rollback"} {
 		text, err := os.ReadFile("testdata/stored/" + release + ".jsonl")
 		require.NoError(t, err)
 		s := &Store{Dir: storedkit.Folder(t, storedkit.Files{
@@ -43,6 +43,8 @@ func TestStoredRuns(t *testing.T) {
 			"pending":[{"run":"01RUN","step":"site/t","id":"pve1/m","since":"2026-11-22T01:02:03Z",
 			"undo":{"host":"pve1","summary":"leave maintenance","argv":["true"]}}],
 			"undone":[{"Run":"01OLD","Host":"pve1","ID":"pve1/m"}]}}`,
+		"rollback": `{"id":"01JD8X3V5E7QK2M9T4B6N0PRWZ","created":"2026-11-22T01:02:03Z","command":"apply",
+			"ended":{"at":"2026-11-22T01:02:03Z","status":"failed","changes":1,"hosts":1,"duration_ns":5,"rolled_back":true}}`,
 		"42e63911": `{"id":"01JD8X3V5E7QK2M9T4B6N0PRWZ","created":"2026-11-22T01:02:03Z","command":"apply",
 			"only":["site/t"],"urgent":true,"sources":{"site.hcl":"0a1b"},"blocks":{"nodes":"upgrade_cluster"},
 			"handed_over":{"at":"2026-11-22T01:02:03Z","begin_by":"2026-11-22T05:00:00Z","unit":true},

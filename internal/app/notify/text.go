@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/prose"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
@@ -86,6 +87,9 @@ func (t *tracker) ended(b event.RunDone) Message {
 	var what string
 	var lines []string
 	switch {
+	case b.Summary.Rollback.Outcome() != "":
+		what, lines = t.rolledBack(b)
+		return t.message("", what, slices.Concat(lines, capped(left))...)
 	case !succeeded(b.Status):
 		what, lines = t.stopped(b)
 	case len(left) > 0:
@@ -147,10 +151,38 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 	}
 	action, command := t.next(b)
 	lines = append([]string{first + ". " + strings.ToUpper(action[:1]) + action[1:] + ": " + command}, capped(causes)...)
+	lines = append(lines, t.ways(b)[1:]...) // the first is to resume
 	if len(b.Summary.Left) > 0 && t.resumable() {
 		lines = append(lines, "To revert the temporary changes instead: pxrun release "+t.id+t.SharedFlags)
 	}
 	return what + "; " + action, lines
+}
+
+// rolledBack explains a run that has tried to take failed nodes back.
+func (t *tracker) rolledBack(b event.RunDone) (what string, lines []string) {
+	back := b.Summary.Rollback
+	outcome := back.Outcome()
+	if len(t.down) > 0 && !back.State.Over() {
+		outcome += "; node down: " + humanize.Few(t.down, 3)
+	} else if situation := state(b.Summary.Left); situation != "" {
+		outcome += "; " + situation
+	}
+	lines = []string{"The upgrade failed; " + outcome + ".", "Cause: " + gist(back.Cause)}
+	if back.Problem != "" {
+		lines = append(lines, "Still wrong: "+gist(back.Problem))
+	}
+	if back.Override != "" {
+		lines = append(lines, "Override: "+back.Override)
+	}
+	if back.State.Over() {
+		lines = append(lines, "Back in service: "+humanize.Few(back.Hosts, maxItems)+". Later upgrades leave those versions out.")
+	}
+	return "failed: " + outcome, append(lines, t.ways(b)...)
+}
+
+func (t *tracker) ways(b event.RunDone) []string {
+	all := b.Summary.Rollback.Ways(t.id, t.SharedFlags, takeback.Way{Command: "pxrun resume " + t.id + t.SharedFlags})
+	return lists.Map(all, func(w takeback.Way) string { return w.Lead + " " + w.Command })
 }
 
 func (t *tracker) resumable() bool { return t.Command != "release" && t.Command != "repl" }

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc"
 )
@@ -183,12 +184,12 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 		m.soon()
 		m.barrier = m.due
 		return m.start()
-	case event.StageDone: // a successor must not repeat it
+	case event.StageDone, takeback.Report: // a successor must not repeat it
 		m.soon()
 		if m.started() {
 			m.barrier = m.due
 		}
-	case module.PackageSet, module.VersionCheck:
+	case module.PackageSet, module.VersionCheck, takeback.Installing:
 		m.soon()
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // turn tells of hosts whose turn in a rolling block begins and ends, and of guests on their way.
@@ -56,6 +57,14 @@ func (t transcript) turn(e event.Event) []string {
 			return t.remark(e, dim, "continuing")
 		}
 		return t.remark(e, dim, "approved by "+b.By)
+	case takeback.Report:
+		if b.State == takeback.Started {
+			cause, _, _ := strings.Cut(b.Cause, "\n")
+			return t.remark(e, caution, "Rolling "+strings.Join(b.Hosts, ", ")+" back, because of: "+cause)
+		}
+		if b.Problem != "" {
+			return t.remark(e, caution, b.Outcome()+": "+b.Problem)
+		}
 	case event.Rejected:
 		return t.remark(e, caution, "rejected by "+b.By)
 	case event.Inherited:

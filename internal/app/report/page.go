@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // PageOf is what is known of a run beside its events.
@@ -23,8 +24,8 @@ type PageOf struct {
 	Released []event.Undone
 	// Location is where times are shown in; nil means UTC.
 	Location *time.Location
-	// Flags follow the commands that the report suggests.
-	Flags string
+	// Flags follow the commands that the report suggests. Site precedes them where one names no run.
+	Flags, Site string
 }
 
 // Page is the report of one run: everything that its events tell, in the order in which people ask. Its JSON form is what
@@ -68,14 +69,15 @@ type Page struct {
 	Versions      []PageVersion `json:"versions,omitempty"`
 	Kept          []PageKept    `json:"kept_files,omitempty"`
 
-	changed  map[string]bool // hosts on which something was changed
-	location *time.Location
-	touched  bool // a change has failed after it may have changed something
-	raw      rawChanges
-	elapsed  time.Duration // 0 while the run has no end
-	flags    string
-	refused  module.Refusals // those that ended the last attempt
-	hurried  bool            // see event.RunStarted.Urgent
+	changed     map[string]bool // hosts on which something was changed
+	location    *time.Location
+	touched     bool // a change has failed after it may have changed something
+	raw         rawChanges
+	elapsed     time.Duration // 0 while the run has no end
+	flags, site string
+	refused     module.Refusals // those that ended the last attempt
+	rollback    *takeback.Report
+	hurried     bool // see event.RunStarted.Urgent
 }
 
 type (

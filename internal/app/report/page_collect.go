@@ -44,7 +44,7 @@ type pageChange struct {
 
 func newPageMaker(of PageOf) *pageMaker {
 	return &pageMaker{
-		p:     &Page{Type: "report", Run: of.Run, Command: of.Command, Runbook: of.Runbook, Cluster: of.Cluster, By: of.By, Version: of.Version, Lab: of.Lab, Running: of.Running, Damaged: of.Damaged, OutputRemoved: of.OutputRemoved, changed: map[string]bool{}, location: of.Location, flags: of.Flags},
+		p:     &Page{Type: "report", Run: of.Run, Command: of.Command, Runbook: of.Runbook, Cluster: of.Cluster, By: of.By, Version: of.Version, Lab: of.Lab, Running: of.Running, Damaged: of.Damaged, OutputRemoved: of.OutputRemoved, changed: map[string]bool{}, location: of.Location, flags: of.Flags, site: of.Site},
 		where: newWhereabouts(),
 		of:    of, cells: map[[2]string]int{}, modules: map[string]string{}, index: map[string]int{}, open: map[[2]string]time.Time{}, guests: map[string]int{},
 		gates: map[gateKey]int{}, broken: map[[2]string]event.Event{}, pkgs: map[[2]string]int{}, kept: map[[2]string]int{}, seen: map[string]int{},
@@ -88,6 +88,7 @@ func (m *pageMaker) add(e event.Event) {
 	case event.RunDone:
 		now.Status, m.p.Status, m.summary = b.Status, b.Status, b.Summary
 		m.p.elapsed, m.p.refused = m.story.History().Elapsed, b.Summary.Refused
+		m.p.rollback = b.Summary.Rollback
 		m.settle(e.Time, false)
 		for _, left := range b.Summary.LeftOut {
 			e.Step = left.Step

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // pageSection is a chapter of a page, the same in HTML and in Markdown.
@@ -17,6 +18,7 @@ type pageSection struct {
 	Tables    []pageTable
 	Commands  []string // to be typed
 	Notes     []string
+	always    bool // it is shown without a table too
 }
 
 // pageTable is a table whose first column names the rows. Long ones are folded up behind their title.
@@ -159,7 +161,7 @@ func pageFilled(all ...pageSection) []pageSection {
 		for i := range s.Tables {
 			s.Tables[i] = s.Tables[i].trimmed()
 		}
-		if len(s.Tables) > 0 {
+		if len(s.Tables) > 0 || s.always {
 			filled = append(filled, s)
 		}
 	}
@@ -192,6 +194,15 @@ func (p *Page) errorsSection() pageSection {
 	case p.Running || p.Run == "" || p.well() || p.Command == rehearsal:
 	case p.hurried:
 		s.Notes, s.Commands = []string{afterUrgent}, []string{startCluster + p.flags}
+	case p.rollback != nil:
+		s.always = true // an incident is the error of no task
+		if outcome := p.rollback.Outcome(); outcome != "" {
+			s.Notes = []string{strings.TrimSpace("The upgrade failed; " + outcome + ". " + p.rollback.Problem)}
+		}
+		resume := takeback.Way{Lead: "Fix the cause, then continue the run:", Command: "pxrun resume " + p.Run + p.flags}
+		for _, way := range p.rollback.Ways(p.Run, p.site+p.flags, resume) {
+			s.Commands = append(s.Commands, "# "+way.Lead, way.Command)
+		}
 	case len(p.Errors)+len(p.Unknown) > 0:
 		s.Notes, s.Commands = []string{"Fix the cause, then continue the run:"}, []string{"pxrun resume " + p.Run + p.flags}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // tableHosts is how many hosts without trouble the summary lists one by one.
@@ -311,7 +312,16 @@ func (t transcript) next(b event.RunDone) []string {
 	case b.Status == event.Cancelled, b.Status == event.Deferred:
 		lead = "To continue:"
 	}
-	lines := append([]string{""}, t.suggest(lead, command)...)
+	lines, back := []string{""}, b.Summary.Rollback
+	if outcome := back.Outcome(); outcome != "" {
+		lines = append(lines, wrap("The upgrade failed; "+outcome+".", t.Width)...)
+	}
+	if t.start.Command == rehearsal {
+		back = nil
+	}
+	for _, way := range back.Ways(t.run, t.Site+t.Flags, takeback.Way{Lead: lead, Command: command}) {
+		lines = append(lines, t.suggest(way.Lead, way.Command)...)
+	}
 	if t.Logs != nil {
 		lines = append(lines, "Logs: "+t.Logs(t.run))
 	}

@@ -31,6 +31,8 @@ type Options struct {
 	Logs func(run string) string
 	// Flags follow the commands that a summary suggests, such as " --state-dir /srv/pxrun".
 	Flags string
+	// Site precedes them in a command that needs the site.
+	Site string
 	// Replay is set for a recorded run: no plan or error is shown beside its events, so the summary gives the reason.
 	Replay bool
 	// Started is when a resumed run first began, if the events of its earlier attempts are not shown.

@@ -12,15 +12,21 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
 // Advice has the details of a hold and the ways on, one on a line. The terminal, the notification and the page show it.
 func (s *Scheduler) Advice(r schedule.Rollout, h schedule.Hold) []string {
 	switch h.Cause {
 	case schedule.HasIncidents:
-		return append(soak.Details(h.Incidents),
+		lines := append(soak.Details(h.Incidents),
 			"If the update is not the cause: "+s.again(h)+" "+soak.Flag(h.Incidents, s.accepted(h.Of)),
 			"If it is, install the fixed version there before you accept it: "+s.apply(h.By, h.By.Cluster))
+		if incident.WayBack(h.Incidents) {
+			lines = append(lines, "Or take it back: "+s.rollback(h.By))
+		}
+		return lines
 	case schedule.Unreadable:
 		silent := lists.First(r, func(m schedule.Member) bool { return m.Cluster == h.By.Cluster })
 		return []string{silent.Unread, "To see what to fix: " + s.command("status --cluster", h.By.Cluster), s.around(r, h)}
@@ -79,6 +85,18 @@ func (s *Scheduler) apply(sch schedule.Schedule, clusters ...string) string {
 			a = name + "=..."
 		}
 		words = append(words, "--arg", shellescape.Quote(a))
+	}
+	return s.withVariables(words...)
+}
+
+// rollback is the command that takes a schedule's last upgrade back, under its policies.
+func (s *Scheduler) rollback(sch schedule.Schedule) string {
+	words := []string{"apply", takeback.Runbook, "--cluster", shellescape.Quote(sch.Cluster)}
+	for _, a := range s.Request(sch).Arguments {
+		name, _, _ := strings.Cut(a, "=")
+		if sch.Runbook == takeback.Upgrade && takeback.Advised(name) {
+			words = append(words, "--arg", shellescape.Quote(a))
+		}
 	}
 	return s.withVariables(words...)
 }

@@ -26,6 +26,10 @@ type Watch interface {
 	BeforeChange(ctx context.Context, t module.Target, host string) error
 	// End is called after the last turn, unless the run was interrupted.
 	End(ctx context.Context, t module.Target, how Ending) error
+	// Suspects has the first open incident of each node, as of the last call.
+	Suspects() map[string]string
+	// Remaining refuses the incidents that the cluster has on record, after End.
+	Remaining(ctx context.Context, t module.Target) error
 }
 
 // Ending is how a block has ended.

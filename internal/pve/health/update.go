@@ -18,16 +18,21 @@ var updateRead = script("h_update", `[ ! -e `+UpdateFile+` ] || cat `+UpdateFile
 func (r *Report) openIncidents(source Node) {
 	var update struct {
 		Open []struct {
-			Name string `json:"name"`
-			What string `json:"what"`
+			Name    string `json:"name"`
+			What    string `json:"what"`
+			WayBack bool   `json:"way_back"`
 		} `json:"open"`
 	}
 	_ = json.Unmarshal(source.answers.Text(updateRead.Name), &update) // the upgrade reports a damaged record
 	for _, i := range update.Open {
+		remedy := "find its cause; the plan of the upgrade says how to accept it"
+		if i.WayBack {
+			remedy += ". To take the update back: pxrun apply rollback"
+		}
 		r.add(pve.Finding{
 			Severity: pve.Warning, Check: "incidents", Subject: i.Name,
 			Saw:  fmt.Sprintf("the incident %s stops the update: %s", i.Name, i.What),
-			Look: "cat " + UpdateFile, Remedy: "find its cause; the plan of the upgrade says how to accept it",
+			Look: "cat " + UpdateFile, Remedy: remedy,
 		})
 	}
 }

@@ -155,11 +155,16 @@ func (s search) complete(i Incident) Incident {
 		}
 	}
 	if n, found := s.node(i.Node); found {
-		since := s.mark.Nodes[n.host].At
-		if !s.run.Upgrading {
-			since = n.lastUpdateBefore(since)
-		}
-		i.Packages = n.packagesBetween(since, i.At)
+		i.Packages = n.packagesBetween(s.updateBegan(n), i.At)
 	}
+	i.WayBack = i.Kind != Unread && slices.ContainsFunc(s.nodes, func(n node) bool { return n.canGoBack(s.updateBegan(n)) })
 	return i
+}
+
+func (s search) updateBegan(n node) time.Time {
+	since := s.mark.Nodes[n.host].At
+	if s.run.Upgrading {
+		return since
+	}
+	return n.lastUpdateBefore(since)
 }

@@ -47,6 +47,8 @@ type Incident struct {
 	Look string `json:"look,omitempty"`
 	// Packages are those that the node got, as "NAME VERSION", the likeliest causes first.
 	Packages []string `json:"packages,omitempty"`
+	// WayBack says that a rollback could take the update back.
+	WayBack bool `json:"way_back,omitempty"`
 
 	subject string
 	// trouble is what a mark remembers of it if it was there before.
@@ -90,6 +92,11 @@ func plain(r rune) rune {
 		return r
 	}
 	return '-'
+}
+
+// WayBack reports whether a rollback could take the update back that some incidents have followed.
+func WayBack(all []Incident) bool {
+	return slices.ContainsFunc(all, func(i Incident) bool { return i.WayBack })
 }
 
 // Open leaves out the incidents that are accepted.

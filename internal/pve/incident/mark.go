@@ -31,9 +31,7 @@ func (m Mark) IsZero() bool { return len(m.Nodes) == 0 }
 func (r Reading) Mark() Mark {
 	m := Mark{}.Follow(r)
 	s := search{mark: m, Reading: r}
-	var events []Incident
 	for _, n := range r.nodes {
-		events = slices.Concat(events, s.crashes(n), n.faults())
 		for _, job := range n.replication {
 			m.Known = append(m.Known, job.trouble())
 		}
@@ -41,8 +39,17 @@ func (r Reading) Mark() Mark {
 	for _, i := range slices.Concat(s.pausedGuests(), s.findings()) {
 		m.Known = append(m.Known, i.trouble)
 	}
-	m.Known = sorted(slices.Concat(m.Known, chronic(events), r.failingStarts(), r.failingBackups()))
+	m.Known = sorted(slices.Concat(m.Known, chronic(r.Recent()), r.failingStarts(), r.failingBackups()))
 	return m
+}
+
+// Recent are the crashes and faults in a reading's traces, whenever they were.
+func (r Reading) Recent() (events []Incident) {
+	s := search{mark: Mark{}.Follow(r), Reading: r}
+	for _, n := range r.nodes {
+		events = slices.Concat(events, s.crashes(n), n.faults())
+	}
+	return events
 }
 
 // Follow adds the nodes that answer for the first time, and notes whose agent answers now. It keeps the mark's times.

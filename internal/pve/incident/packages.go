@@ -3,10 +3,12 @@ package incident
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
 // installation is a package that dpkg has unpacked.
@@ -110,4 +112,37 @@ func Got(node string, packages []string) string {
 	}
 	return fmt.Sprintf("%s got %s and %d more (see /var/log/dpkg.log)",
 		node, strings.Join(packages[:named], ", "), len(packages)-named)
+}
+
+// Precedes reports whether an incident came before its node had finished what it has installed and rebooted since a mark.
+func (r Reading) Precedes(since Mark, i Incident) bool {
+	n, _ := search{Reading: r}.node(i.Node)
+	began := since.Nodes[n.host].At
+	if _, updated := n.updatedAt(began); !updated {
+		return true
+	}
+	last := n.restart.At
+	for _, one := range n.installedSince(began) {
+		if one.at.After(last) {
+			last = one.at
+		}
+	}
+	if i.Kind == Daemon || i.Kind == Kernel || i.Kind == NIC { // they run until dpkg or the shutdown gets to them
+		last = last.Add(time.Minute)
+	}
+	return !i.At.After(last) || (i.Seen && r.Report.OutOfService[n.host])
+}
+
+const waysBackScript = `for dir in ` + packages.WayBackDir + `/*; do
+	set -- "$dir"/*.deb
+	if [ -e "$1" ] && [ ! -e "$dir/back" ]; then cut -d " " -f 1 "$dir/begun"; fi
+done 2>/dev/null; true`
+
+// canGoBack reports whether the node has kept old versions for what it has installed since a time.
+func (n node) canGoBack(since time.Time) bool {
+	const aptStart = 30 * time.Minute // at most this long before dpkg's first line
+	return len(n.installedSince(since)) > 0 && slices.ContainsFunc(n.waysBack, func(word string) bool {
+		at, err := strconv.ParseInt(word, 10, 64)
+		return err == nil && at >= since.Add(-aptStart).Unix()
+	})
 }

@@ -40,6 +40,7 @@ type node struct {
 	journal     []entry
 	tasks       []task
 	installed   []installation
+	waysBack    []string // when upgrades began that can be taken back, in seconds
 	replication []replica
 	// running and agents have guests as "vm100". backupErrors has the error of each guest's last backup here.
 	running, agents []string
@@ -84,6 +85,7 @@ func reads(mark time.Time) []frame.Read {
 	return append(journalReads(from),
 		shell("i_tasks", tasksScript(tasksFrom)),
 		shell("i_packages", packagesScript(early)),
+		shell("i_wayback", waysBackScript),
 		shell("i_running", guest.RunningFunc+"running_guests"),
 		shell("i_agents", pingAgents),
 		shell("i_backups", backupErrorsScript),
@@ -117,6 +119,7 @@ func nodeOf(state pve.NodeState, answers frame.Answers) node {
 	n.readJournal(answers)
 	n.tasks = parseTasks(text("i_tasks", "the task log"))
 	n.installed = parseInstallations(text("i_packages", "dpkg's log"))
+	n.waysBack = strings.Fields(string(answers.Text("i_wayback")))
 	n.running = strings.Fields(strings.ReplaceAll(text("i_running", "the running guests"), ":", ""))
 	n.agents = strings.Fields(text("i_agents", "the guest agents"))
 	n.backupErrors = parseBackupErrors(text("i_backups", "the logs of backups"))

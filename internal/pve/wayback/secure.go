@@ -41,6 +41,9 @@ func Begin(run string) string {
 // End is the command for an upgrade that has succeeded. Until then a further attempt belongs to the same record.
 const End = "rm -f " + currentFile
 
+// HasArchives is a script that succeeds if old versions are kept for the coming upgrade.
+const HasArchives = `read -r record _ <` + currentFile + ` && set -- ` + Dir + `/"$record"/*.deb && [ -e "$1" ]`
+
 func changeWords(s packages.State) []string {
 	return lists.Map(slices.Concat(s.Upgrade.Installs, s.Upgrade.Removes), func(c packages.Change) string {
 		return c.Name + "=" + c.From + "=" + c.To

@@ -59,6 +59,9 @@ func (f Facts) ceph(o Options) []Verdict {
 // excused reports whether all daemons that are away are of nodes under way.
 func (f Facts) excused(o Options) bool {
 	c, away := f.Ceph, f.namesIn(o.Away)
+	if o.Mending && f.lacksOwnDaemon() {
+		away = append(away, f.own())
+	}
 	for _, osd := range c.Map.OSDs {
 		if osd.Up || !osd.In {
 			continue
@@ -73,6 +76,13 @@ func (f Facts) excused(o Options) bool {
 		}
 	}
 	return len(away) > 0
+}
+
+func (f Facts) lacksOwnDaemon() bool {
+	c := f.Ceph
+	monitor := slices.Contains(c.Mons, f.own()) && !c.Status.InQuorum(f.own())
+	down := func(o ceph.OSD) bool { return o.In && !o.Up && slices.Contains(c.OSDs[f.own()], o.ID) }
+	return monitor || slices.ContainsFunc(c.Map.OSDs, down)
 }
 
 func (f Facts) cephHealth(o Options) Verdict {

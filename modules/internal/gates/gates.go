@@ -46,6 +46,8 @@ type Options struct {
 	Away []string
 	// InBlock says that the node is part of a rolling block: others may begin while its gates are read.
 	InBlock bool
+	// Mending says that the node is rolled back: its own daemons may be down already.
+	Mending bool
 	// Ours are nodes that an earlier process of the same run has left in maintenance: nobody else works on them.
 	Ours []string
 	// Tolerate are nodes that may be down or in maintenance although this run has nothing to do with it.
@@ -158,6 +160,8 @@ func Judge(f Facts, o Options) Judgement {
 	}
 	if f.clustered() && f.conf() == nil {
 		add(closed(Quorum, "no node of the cluster could report its configuration", "quorum without the node", quorumLook, "bring the nodes back first"))
+	} else if f.clustered() && o.Mending && f.lostToItsPeer() {
+		add(open(Quorum, "its only peer has lost quorum without it already", "no loss of votes"))
 	} else if f.clustered() {
 		v, votes := f.quorum(o)
 		j.Votes = votes

@@ -337,8 +337,13 @@ func TestGatesOfCeph(t *testing.T) {
 		"no manager": {out: cephSays(func(p map[string]string) {
 			p["status"] = strings.Replace(p["status"], `"available":true`, `"available":false`, 1)
 		}), want: map[string]string{Ceph: "no manager is active"}},
-		"a monitor is out":   {out: cephSays(func(p map[string]string) { p["status"] = strings.Replace(p["status"], `"pve2","pve3"]`, `"pve2"]`, 1) }), want: map[string]string{Ceph: "monitor pve3 is not in quorum"}},
-		"a node is down":     {out: cephSays(down), want: map[string]string{Ceph: "OSD_DOWN"}},
+		"a monitor is out":             {out: cephSays(func(p map[string]string) { p["status"] = strings.Replace(p["status"], `"pve2","pve3"]`, `"pve2"]`, 1) }), want: map[string]string{Ceph: "monitor pve3 is not in quorum"}},
+		"a node is down":               {out: cephSays(down), want: map[string]string{Ceph: "OSD_DOWN"}},
+		"while another is rolled back": {out: cephSays(down), o: Options{Mending: true}, want: map[string]string{Ceph: "OSD_DOWN"}},
+		"the OSD of the one that is rolled back": {out: cephSays(func(p map[string]string) {
+			p["dump"] = strings.Replace(p["dump"], `{"osd":1,"up":1,`, `{"osd":1,"up":0,`, 1)
+			check("OSD_DOWN", "1 osds down")(p)
+		}), o: Options{Mending: true}},
 		"which is under way": {out: cephSays(down), o: Options{Away: []string{"pve3"}}},
 		"which is under way, in a bucket of another name": {out: cephSays(func(p map[string]string) {
 			down(p)

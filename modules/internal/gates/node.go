@@ -54,7 +54,7 @@ func (f Facts) guests(o Options) Verdict {
 		v.recheck = true
 		return lasting(v)
 	}
-	if coming := f.coming(); o.Coming && coming != "" {
+	if coming := f.coming(o); o.Coming && coming != "" {
 		return closed(Guests, coming, want, "ha-manager status", "wait until they are gone again, or put the node into maintenance again")
 	}
 	saw := "none runs on it"
@@ -85,7 +85,7 @@ func (f Facts) leaving(here []string) bool {
 
 // coming tells of guests that the HA manager is about to bring to the node: "" if there are none. An upgrade restarts the node's
 // HA agent, and for that moment maintenance is not in effect: the manager takes the node for back, and returns its guests.
-func (f Facts) coming() string {
+func (f Facts) coming(o Options) string {
 	if f.HA == nil || f.HA.Manager == nil {
 		return ""
 	}
@@ -100,6 +100,7 @@ func (f Facts) coming() string {
 	case len(coming) > 0:
 		return "the HA manager moves " + strings.Join(coming, ", ") + " to it"
 	case len(m.Services) == 0 || !slices.Contains(m.Maintenance, f.Node):
+	case o.Mending && slices.Contains([]string{"unknown", "gone"}, m.Nodes[f.Node]): // it gets nothing
 	case m.Nodes[f.Node] != "maintenance":
 		return "its maintenance is not in effect: the HA manager reports it as " + m.Nodes[f.Node] + ", and may bring guests back"
 	case agent != "maintenance":

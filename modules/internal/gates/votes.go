@@ -178,6 +178,18 @@ func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
 	return v, votes
 }
 
+// lostToItsPeer reports whether the node is one of two, and the other is alone and without quorum. Only mending the node
+// brings that back.
+func (f Facts) lostToItsPeer() bool {
+	peers := f.witnesses(Options{})
+	if len(f.conf().Nodes) != 2 || len(peers) != 1 {
+		return false
+	}
+	q := peers[0].Quorum
+	ownQuorate := slices.ContainsFunc(f.States, func(s pve.NodeState) bool { return s.Writable })
+	return q != nil && !q.Quorate && len(q.Members) == 1 && !ownQuorate
+}
+
 // VotesOf are the votes as a node counts them.
 func VotesOf(q *pve.QuorumStatus) *module.Votes {
 	votes := &module.Votes{Present: q.Total, Needed: q.Quorum, Expected: q.Expected}

@@ -29,6 +29,8 @@ type record struct {
 	// Open outlasts the traces, and states that have healed. Accepted has whole names.
 	Open     []incident.Incident `json:"open,omitempty"`
 	Accepted []string            `json:"accepted,omitempty"`
+	// Update is set while a rollback is under way. The rest is then about that rollback.
+	Update *update `json:"update,omitempty"`
 }
 
 // judge adds what was found to a record, and takes out what is accepted. Doubts are states that may pass; they become

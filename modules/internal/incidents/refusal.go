@@ -16,6 +16,13 @@ import (
 
 const gate = "an incident stops the update"
 
+const (
+	fixForward = "find out whether the update is the cause. If so, wait for a fixed version and apply anew: " +
+		"a resume keeps the old one"
+	fixBack     = "find out whether the update is the cause. If so, take it back: "
+	fixRollback = "find its cause: the update that is taken back does not explain it"
+)
+
 // CheckNames validates the argument accept_incidents.
 func CheckNames(accept []string) error {
 	var errs []error
@@ -28,7 +35,7 @@ func CheckNames(accept []string) error {
 }
 
 // refusal is one for all incidents, so that one override accepts them. updated has the packages by node.
-func refusal(open []incident.Incident, updated map[string][]string, accepted []string) error {
+func refusal(open []incident.Incident, updated map[string][]string, accepted []string, fix string) error {
 	if len(open) == 0 {
 		return nil
 	}
@@ -48,7 +55,7 @@ func refusal(open []incident.Incident, updated map[string][]string, accepted []s
 		Saw:  strings.Join(append(slices.Compact(lists.Map(open, incident.Incident.Event)), whoGotWhat(got)...), "\n"),
 		Want: "no incident since the update began",
 		Look: strings.Join(looks, "\n"),
-		Fix:  "find out whether the update is the cause. If so, wait for a fixed version and apply anew: a resume keeps the old one",
+		Fix:  fix,
 	}, override(slices.Concat(accepted, names(open))))}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/incident"
@@ -72,7 +73,7 @@ func (w *Watch) Plan(ctx context.Context, t module.Target) error {
 	w.judge(t, false)
 	open := slices.Concat(w.record.Open, w.doubts)
 	if len(w.record.Open) > 0 && len(w.halfDone(t)) == 0 {
-		return w.refuse(open)
+		return w.refuse(t, open)
 	}
 	for _, i := range w.record.Open {
 		t.Warn("", "no further node gets the update unless the incident "+i.Name+" is accepted: "+i.String())
@@ -99,6 +100,9 @@ func (w *Watch) BeforeTurn(ctx context.Context, t module.Target) ([]string, erro
 func (w *Watch) BeforeChange(ctx context.Context, t module.Target, host string) error {
 	defer w.lock()()
 	if t.Block() != nil && slices.Contains(w.finish, host) {
+		if !w.stored {
+			_ = w.store(ctx, t) // a rollback mends a node also without quorum
+		}
 		return nil
 	}
 	w.lookElsewhere(ctx, t)
@@ -127,7 +131,10 @@ func (w *Watch) End(ctx context.Context, t module.Target, how watch.Ending) erro
 	} else {
 		err = w.settle(ctx, t)
 	}
-	if err != nil || !w.stored || !w.over(t, how) {
+	if err == nil && w.record.Update != nil && how == watch.Complete {
+		return w.endRollback(ctx, t)
+	}
+	if err != nil || !w.stored || w.record.Update != nil || !w.over(t, how) {
 		return err
 	}
 	return remove(ctx, t)
@@ -147,15 +154,23 @@ func (w *Watch) over(t module.Target, how watch.Ending) bool {
 
 // begin makes the first reading: against the mark of an unfinished update, or for a new mark.
 func (w *Watch) begin(ctx context.Context, t module.Target, earlier *record) {
+	rollingBack := earlier != nil && earlier.Update != nil
+	if takeback.In(t) && !rollingBack {
+		w.beginRollback(ctx, t, earlier)
+		return
+	}
+	if rollingBack && !takeback.In(t) { // an unfinished rollback has settled nothing
+		earlier.Open, earlier.Update = slices.Concat(earlier.Update.Open, earlier.Open), nil
+	}
 	w.record, w.stored = earlier, earlier != nil
 	if earlier != nil {
 		w.read(ctx, t, earlier.Mark)
 		updated := w.reading.Updated(earlier.Mark)
 		w.finish = lists.Filter(w.halfDone(t), func(node string) bool {
 			_, has := updated[node]
-			return has
+			return has || (earlier.Update != nil && slices.Contains(earlier.Update.Out, node))
 		})
-		if len(earlier.Open) > 0 || earlier.Mark.Age(w.reading) < abandonedAfter {
+		if len(earlier.Open) > 0 || earlier.Update != nil || earlier.Mark.Age(w.reading) < abandonedAfter {
 			return
 		}
 	}
@@ -172,7 +187,7 @@ func (w *Watch) look(ctx context.Context, t module.Target) error {
 		w.read(ctx, t, w.record.Mark)
 	} else {
 		earlier, err := load(ctx, t)
-		if err != nil {
+		if err != nil && !takeback.In(t) { // the update may have cost the quorum
 			return err
 		}
 		w.begin(ctx, t, earlier)
@@ -198,6 +213,9 @@ func (w *Watch) halfDone(t module.Target) []string {
 
 // lookElsewhere asks the other clusters of a round. A silent one does not stop a run: no cluster needs another.
 func (w *Watch) lookElsewhere(ctx context.Context, t module.Target) {
+	if takeback.In(t) {
+		return
+	}
 	found, err := incident.Elsewhere(ctx)
 	if err != nil {
 		t.Warn("", "an incident on another cluster would not be seen: "+err.Error())
@@ -208,7 +226,7 @@ func (w *Watch) lookElsewhere(ctx context.Context, t module.Target) {
 // judge brings the record up to the last reading.
 func (w *Watch) judge(t module.Target, lasted bool) {
 	found := incident.Find(w.record.Mark, w.reading, incident.Run{Upgrading: true, Out: w.out(t)})
-	found = append(found, w.elsewhere...)
+	found = append(w.withoutUpdates(found), w.elsewhere...)
 	next, doubts := w.record.judge(found, w.accept, lasted)
 	for _, name := range next.Accepted[len(w.record.Accepted):] {
 		i := lists.First(slices.Concat(w.record.Open, found), func(i incident.Incident) bool { return i.Name == name })
@@ -253,7 +271,7 @@ func (w *Watch) conclude(ctx context.Context, t module.Target, doubts []incident
 	if binds && w.outdated {
 		unsaved = w.store(ctx, t)
 	}
-	return errors.Join(w.refuse(slices.Concat(w.record.Open, doubts)), unsaved)
+	return errors.Join(w.refuse(t, slices.Concat(w.record.Open, doubts)), unsaved)
 }
 
 func (w *Watch) store(ctx context.Context, t module.Target) error {
@@ -264,6 +282,15 @@ func (w *Watch) store(ctx context.Context, t module.Target) error {
 	return nil
 }
 
-func (w *Watch) refuse(open []incident.Incident) error {
-	return refusal(open, w.reading.Updated(w.record.Mark), w.accept)
+func (w *Watch) refuse(t module.Target, open []incident.Incident) error {
+	fix := fixForward
+	switch {
+	case takeback.In(t):
+		fix = fixRollback
+	case incident.WayBack(open) && len(t.Site().Clusters) > 1:
+		fix = fixBack + takeback.Command("") + " --cluster " + t.Cluster().Name
+	case incident.WayBack(open):
+		fix = fixBack + takeback.Command("")
+	}
+	return refusal(open, w.reading.Updated(w.record.Mark), w.accept, fix)
 }

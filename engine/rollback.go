@@ -1,0 +1,298 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// rollbackNote is in the plan of a block that takes failed hosts back.
+const rollbackNote = "If a node fails or has an incident after its installation, it is rolled back without a further " +
+	"approval, also after the window. That may drain and reboot it again, under the same policies: a VM that has " +
+	"started on a newer QEMU needs shutdown."
+
+// rollbackLog is what the run has installed and taken back, in all its processes.
+type rollbackLog struct {
+	mu      sync.Mutex
+	history takeback.History
+	// upgrade is the run's own runbook.
+	upgrade *Runbook
+}
+
+func (l *rollbackLog) add(host string, body any) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.history = l.history.With(host, body)
+}
+
+func (l *rollbackLog) read() takeback.History {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.history
+}
+
+func (e *Engine) tellRollback(ctx context.Context, report takeback.Report) {
+	e.rollbacks.add("", report)
+	e.tell(ctx, "", "", report)
+}
+
+// rollingBack turns the engine to the rollback that the run has begun, and returns its runbook; nil if there is none.
+func (e *Engine) rollingBack() *Runbook {
+	last, rb := e.rollbacks.read().Last, e.rollbacks.upgrade
+	block, found := lists.Find(RollingBlocks(rb.Steps), func(b *Rolling) bool { return b.Name == last.Block })
+	if !last.State.Binds() || !found || len(block.Rollback) == 0 {
+		return nil
+	}
+	e.cfg.Limit, e.cfg.Tags, e.cfg.SkipTags, e.saved = last.Hosts, nil, nil, nil
+	e.cfg.BeginBy = time.Time{}
+	return &Runbook{Name: rb.Name, Cluster: rb.Cluster, Site: rb.Site, Range: rb.Range, Steps: block.Rollback, rescue: true}
+}
+
+// blame decides on a rollback: of the hosts that have failed or had an incident, and that this run has upgraded.
+func (r *run) blame(ctx context.Context, block *Rolling, w *blockWatch, failed []string, reason string) bool {
+	if len(block.Rollback) == 0 || r.stopped() != nil || ctx.Err() != nil {
+		return false
+	}
+	incidents := map[string]string{}
+	if w != nil {
+		incidents = w.Suspects()
+	}
+	report, installs := takeback.Report{State: takeback.Started, Block: block.Name}, r.e.rollbacks.read().Installs
+	for _, host := range r.b.hosts {
+		_, upgraded := installs[host]
+		if upgraded && (slices.Contains(failed, host) || incidents[host] != "") {
+			report.Hosts = append(report.Hosts, host)
+			report.Cause = cmp.Or(report.Cause, r.failureOn(host), incidents[host], reason)
+		}
+	}
+	if len(report.Hosts) > 0 {
+		r.e.tellRollback(ctx, report)
+	}
+	return len(report.Hosts) > 0
+}
+
+// blamePlan is blame for a takeover whose plan is blocked: the update has gone wrong while no process was watching.
+func (r *run) blamePlan(ctx context.Context, p *Plan) bool {
+	return r.e.cfg.FinishBegun && slices.ContainsFunc(RollingBlocks(r.b.rb.Steps), func(block *Rolling) bool {
+		failed := lists.Filter(r.b.hosts, func(host string) bool {
+			terms := r.e.earlierTerms().Of(block.Name, host)
+			refused := slices.ContainsFunc(p.Tasks, func(t TaskPlan) bool { return t.Block != "" && failedPlan(t, host) != nil })
+			return terms.Attempt.Failed || (terms.Open && refused)
+		})
+		value, _ := r.b.watched.Load(block)
+		w, _ := value.(*blockWatch)
+		return r.blame(ctx, block, w, failed, endReason(p.Blocked()))
+	})
+}
+
+// failureOn is the first error of a task on a host; "" if there is none.
+func (r *run) failureOn(host string) string {
+	for _, rec := range r.records {
+		rec.mu.Lock()
+		o := rec.outcomes[host]
+		rec.mu.Unlock()
+		if o != nil && o.err != nil && isFailure(o.status) {
+			return fmt.Sprintf("%s on %s: %s", rec.n.task.Path, host, strings.TrimPrefix(transport.Explain(o.err), host+": "))
+		}
+	}
+	return ""
+}
+
+// rollBack plans and performs the rollback that blame has decided on, under the run's lease. The run's plan has
+// announced it, so nobody is asked.
+func (r *run) rollBack(ctx context.Context) {
+	if r.b.rb.rescue || r.stopped() != nil {
+		return
+	}
+	rb := r.e.rollingBack()
+	if rb == nil {
+		return
+	}
+	back, err := r.planRollback(ctx, rb)
+	if err != nil {
+		if report := r.e.rollbacks.read().Last; r.goOn(ctx) == nil {
+			report.State, report.Problem = takeback.Refused, endReason(err)
+			report.Override = back.firstOverride()
+			r.e.tellRollback(ctx, report)
+		}
+		return
+	}
+	r.back = back
+	r.e.approvePackages(ctx, back.b)
+	back.steps(ctx, rb.Steps, nil)
+	back.settleBook(ctx)
+	back.endRollback(ctx, back.blocked())
+}
+
+// firstOverride is one that the run's plan offers; "" if there is none. r may be nil.
+func (r *run) firstOverride() string {
+	if r == nil {
+		return ""
+	}
+	return cmp.Or(lists.Map(r.summary(r.plan, nil).Refused, func(one *module.Refusal) string { return one.Override })...)
+}
+
+func (r *run) planRollback(ctx context.Context, rb *Runbook) (*run, error) {
+	e, history := r.e, r.e.rollbacks.read()
+	if host, found := lists.Find(history.Last.Hosts, func(h string) bool { return !history.Installs[h].WayBack }); found {
+		return nil, errors.New("nothing that " + host + " has installed can be taken back")
+	}
+	b, problems := e.readBook(rb)
+	if problems.HasErrors() {
+		return nil, problems
+	}
+	e.links.anew()
+	e.reach(ctx, b)
+	p := &planner{e: e, b: b, told: causes{}, crew: r.crew, quiet: true}
+	p.plan = &Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: rb.Name, Cluster: r.plan.Cluster}
+	p.steps(ctx, rb.Steps, nil, nil)
+	if p.problems.HasErrors() {
+		return nil, p.problems
+	}
+	if e.cfg.Review != nil && r.goOn(ctx) == nil && p.plan.Blocked() == nil {
+		_, _ = e.cfg.Review(p.plan) // a terminal that is gone must not keep a node out of service
+	}
+	back := e.newRun(b, r.stopper, r.state)
+	back.plan, back.approved, back.crew, back.lease = p.plan, approve(p.plan), r.crew, r.lease
+	return back, cmp.Or(r.goOn(ctx), p.plan.Blocked())
+}
+
+// endRollback records how the run's own rollback has ended. failure is why its steps are not all done.
+func (r *run) endRollback(ctx context.Context, failure error) {
+	if r.stopped() != nil || ctx.Err() != nil {
+		return
+	}
+	report := r.e.rollbacks.read().Last
+	report.State, report.Problem = takeback.Whole, ""
+	if failure == nil {
+		failure = r.notWhole(ctx)
+	} else if !r.tookBack {
+		report.State = takeback.Failed
+	}
+	if failure != nil {
+		report.Problem = cmp.Or(append(lists.Map(r.b.hosts, r.failureOn), endReason(failure))...)
+		if report.State == takeback.Whole {
+			report.State = takeback.Done
+		}
+	}
+	r.e.tellRollback(ctx, report)
+}
+
+// notWhole is what the checks of a rollback do not see.
+func (r *run) notWhole(ctx context.Context) error {
+	if p, found := lists.Find(r.inPlace(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID }); found {
+		return errors.New("left in place: " + p.Left().Describe())
+	}
+	for _, block := range RollingBlocks(r.b.rb.Steps) {
+		if w := r.e.watchOf(r.b, block, r.b.hosts, nil); w != nil {
+			r.e.links.forget(everyHost)
+			return w.ask(ctx, &target{e: r.e, b: r.b}, func(t module.Target) error { return w.Remaining(ctx, t) })
+		}
+	}
+	return nil
+}
+
+// concludeRollback adds the way back to the end of a run, and makes one fail that has tried it.
+func (r *run) concludeRollback(s *event.Summary, status event.Status, err error) (event.Status, error) {
+	history := r.e.rollbacks.read()
+	report := history.Last
+	if r.back != nil {
+		own := r.back.summary(r.back.plan, r.back.blocked())
+		s.Steps, s.Refused = append(s.Steps, own.Steps...), append(s.Refused, own.Refused...)
+	}
+	if report.State != "" && status != event.Cancelled {
+		if _, lost := errors.AsType[*LostLeaseError](err); !lost {
+			err = &RunError{Status: event.Failed, Reason: report.Outcome() + ": " + report.Cause}
+		}
+		status = event.Failed
+	}
+	report.Ahead, report.Flags = history.Ahead(), r.e.rollbackFlags()
+	if report.State != "" || (isFailure(status) && len(report.Ahead) > 0) {
+		s.Rollback = &report
+	}
+	return status, err
+}
+
+func (e *Engine) rollbackFlags() (flags string) {
+	rb := e.rollbacks.upgrade
+	if rb.Cluster != nil && len(rb.Site.Clusters) > 1 {
+		flags = " --cluster " + rb.Cluster.Name
+	}
+	return flags + cmp.Or(lists.Map(RollingBlocks(rb.Steps), func(b *Rolling) string { return b.RollbackFlags })...)
+}
+
+// RollsBack serves takeback.In.
+func (t *target) RollsBack() bool {
+	if t.n.block != nil {
+		return t.b.rollsBack(t.n.block)
+	}
+	own := t.n.task.Procedure
+	return own != "" && slices.ContainsFunc(t.b.nodes, func(n *node) bool { return n.downgrades() && n.task.Procedure == own })
+}
+
+// RollsItselfBack serves takeback.OfOwnRun.
+func (t *target) RollsItselfBack() bool { return t.b.rb.rescue }
+
+func (b *book) rollsBack(block *Rolling) bool {
+	return slices.ContainsFunc(b.nodes, func(n *node) bool { return n.block == block && n.downgrades() })
+}
+
+func (n *node) downgrades() bool {
+	return n.spec.Name == takeback.Module && n.spec.Purpose == module.Procedure && n.left == ""
+}
+
+// orphans are the undos that hooks of a failed turn have left on a host, if the block rolls it back. Their own turn
+// will never end, so they are paid when the host is back in service.
+func (e *Engine) orphans(b *book, block *Rolling, host string, all []pendingUndo) []pendingUndo {
+	if !b.rollsBack(block) {
+		return nil
+	}
+	return lists.Filter(all, func(p pendingUndo) bool {
+		o := p.Undo.Origin
+		if o == nil || o.Host != host || o.Task == "" || b.originOf(p.Pending) != nil {
+			return false
+		}
+		own := b.rb.rescue && p.Run == e.cfg.RunID
+		return own || slices.ContainsFunc(all, func(q pendingUndo) bool { return about(q.Pending) == p.Run+" "+host })
+	})
+}
+
+func (r *run) payOrphans(ctx context.Context, orphans []pendingUndo) {
+	for _, p := range slices.Backward(orphans) {
+		if r.mayRevert() {
+			r.payUndo(ctx, p)
+		}
+	}
+}
+
+// announceRollback adds to the plan of a block what its tasks do not show.
+func (p *planner) announceRollback(block *Rolling, bp *BlockPlan) {
+	var notes []string
+	if len(block.Rollback) > 0 && len(bp.Order) > 0 {
+		notes = append(notes, rollbackNote)
+	}
+	for _, host := range bp.Order {
+		for _, left := range p.e.orphans(p.b, block, host, p.e.inherited()) {
+			notes = append(notes, fmt.Sprintf("When %s is back, for run %s: %s.", host, left.Run, left.Undo.Summary))
+		}
+	}
+	bp.Impact.Warnings = slices.Concat(bp.Impact.Warnings, notes)
+	if bp.Showing != nil && len(notes) > 0 {
+		bp.Showing.Notes = slices.Concat(bp.Showing.Notes, notes)
+	}
+	if len(block.Rollback) > 0 && p.b.scripted {
+		bp.Error = `on_node_failure = "rollback" ends the run, which a script does itself: ` +
+			`catch the failure with pcall, and call task("rollback")`
+	}
+}

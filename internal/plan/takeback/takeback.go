@@ -1,0 +1,125 @@
+// Package takeback is what the engine, modules and reports share about taking an upgrade back (ADR 111).
+package takeback
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+const (
+	// Runbook is the built-in runbook, and the value of on_node_failure that runs it.
+	Runbook = "rollback"
+	// Upgrade is the built-in runbook that has that value.
+	Upgrade = "rolling_upgrade"
+	// Module installs the older versions.
+	Module = "downgrade"
+)
+
+// In reports whether a task is part of a rollback. What is wrong with a node may then be the reason for the run.
+func In(t module.Target) bool {
+	part, ok := t.(interface{ RollsBack() bool })
+	return ok && part.RollsBack()
+}
+
+// OfOwnRun reports whether a task is part of the rollback by which a run takes its own upgrade back.
+func OfOwnRun(t module.Target) bool {
+	part, ok := t.(interface{ RollsItselfBack() bool })
+	return ok && part.RollsItselfBack()
+}
+
+// Command takes the upgrade of a run back; the last one for "".
+func Command(run string) string {
+	if run == "" {
+		return "pxrun apply " + Runbook
+	}
+	return Command("") + " --arg run=" + run
+}
+
+// Advised reports whether an argument of the upgrade belongs to that command: its plan may be refused without it.
+func Advised(argument string) bool {
+	return slices.Contains(strings.Fields(`policy containers tagged guests bring_home reserve overcommit ignore_options on_stall
+		allow_own ceph_accept tolerate allow_quorum_loss ignore decided max_nodes ignore_checks allow_failed ignore_findings
+		ignore_preflight may_stop`), argument)
+}
+
+// Installing is recorded when a host begins to install an upgrade.
+type Installing struct {
+	// WayBack says that a rollback has something to take back.
+	WayBack bool `json:"way_back"`
+}
+
+// Kind names the record.
+func (Installing) Kind() string { return "installing" }
+
+// State is how far a run has got with its own rollback.
+type State string
+
+const (
+	// Started is under way, or was cut off.
+	Started State = "started"
+	// Refused has changed nothing.
+	Refused State = "refused"
+	// Failed has stopped before its nodes were back in service.
+	Failed State = "failed"
+	// Done has its nodes back in service, and something else is wrong.
+	Done State = "done"
+	// Whole has also passed all checks of the cluster.
+	Whole State = "whole"
+)
+
+// Binds reports whether a resume goes on with the rollback, and not with the upgrade.
+func (s State) Binds() bool { return s != "" && s != Refused }
+
+// Over reports whether the nodes were taken back.
+func (s State) Over() bool { return s == Done || s == Whole }
+
+// Report is an event of a run that takes failed nodes back by itself. The summary of a failed upgrade has the last one.
+type Report struct {
+	// State is "" if the run has not tried.
+	State State    `json:"state,omitempty"`
+	Block string   `json:"block,omitempty"`
+	Hosts []string `json:"hosts,omitempty"`
+	// Cause is what has gone wrong with the upgrade, and Problem what has with the rollback.
+	Cause   string `json:"cause,omitempty"`
+	Problem string `json:"problem,omitempty"`
+	// Override is that of its refusal.
+	Override string `json:"override,omitempty"`
+	// Ahead are the hosts that have the run's upgrade, and a way back.
+	Ahead []string `json:"ahead,omitempty"`
+	// Flags are what Command needs to find the cluster, and to treat its guests as the run did. Each begins with a space.
+	Flags string `json:"flags,omitempty"`
+}
+
+// Kind names the event.
+func (Report) Kind() string { return "rollback" }
+
+// History is folded from the events of a run.
+type History struct {
+	Installs map[string]Installing // by host
+	Last     Report
+}
+
+// With is the history after an event.
+func (h History) With(host string, body any) History {
+	switch b := body.(type) {
+	case Installing:
+		all := map[string]Installing{}
+		maps.Copy(all, h.Installs)
+		all[host] = Installing{WayBack: b.WayBack || all[host].WayBack}
+		h.Installs = all
+	case Report:
+		h.Last = b
+	}
+	return h
+}
+
+// Ahead is Report.Ahead.
+func (h History) Ahead() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(h.Installs)), func(host string) bool {
+		back := h.Last.State.Over() && slices.Contains(h.Last.Hosts, host)
+		return back || !h.Installs[host].WayBack
+	})
+}

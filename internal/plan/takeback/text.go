@@ -1,0 +1,49 @@
+package takeback
+
+import "strings"
+
+// Outcome says what has become of the run's own rollback; "" if there was none. r may be nil.
+func (r *Report) Outcome() string {
+	if r == nil {
+		return ""
+	}
+	hosts := strings.Join(r.Hosts, ", ")
+	return map[State]string{
+		Started: "the rollback of " + hosts + " was interrupted",
+		Refused: "the rollback of " + hosts + " was refused",
+		Failed:  "the rollback of " + hosts + " failed",
+		Done:    "the update was rolled back on " + hosts + ", but the cluster needs attention",
+		Whole:   "the update was rolled back on " + hosts + ", and the cluster is whole",
+	}[r.State]
+}
+
+// Way is a command, with the words that lead to it.
+type Way struct{ Lead, Command string }
+
+// Ways are the ways on after a run that has failed. resume is the usual one, and flags find the site. r may be nil.
+func (r *Report) Ways(run, flags string, resume Way) []Way {
+	if r == nil {
+		return []Way{resume}
+	}
+	var ways []Way
+	ahead := strings.Join(r.Ahead, ", ")
+	lead := "If the update is the cause, take it back on " + ahead + ":"
+	switch r.State {
+	case Started, Failed:
+		return []Way{{"To finish the rollback, fix what stopped it, then run:", resume.Command}}
+	case Done:
+		ways = []Way{{"To see what is left:", "pxrun status" + flags}}
+		fallthrough
+	case Whole:
+		lead = "The update stays on " + ahead + ". To take it back there too:"
+	case Refused:
+		lead = "To take it back on " + ahead + ", fix what the refusal names, then run:"
+		ways = []Way{{"To go on with the upgrade, fix its cause, then run:", resume.Command}}
+	default:
+		ways = []Way{resume}
+	}
+	if ahead != "" {
+		ways = append(ways, Way{lead, Command(run) + r.Flags + flags})
+	}
+	return ways
+}

@@ -1,0 +1,112 @@
+package incidents
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+)
+
+// update is what the record of a rollback keeps of the update that it takes back.
+type update struct {
+	// Ahead are the nodes that may have the update, and Out those that it has left out of service.
+	Ahead []string `json:"ahead,omitempty"`
+	Out   []string `json:"out,omitempty"`
+	// Open are its incidents, which do not stop the rollback. Kinds are the symptoms that it has shown.
+	Open  []incident.Incident `json:"open,omitempty"`
+	Kinds []incident.Kind     `json:"kinds,omitempty"`
+}
+
+// explains reports whether an incident is one more of the update's, if its node still had the update then.
+func (u update) explains(i incident.Incident) bool {
+	if i.Kind == incident.Unread || !slices.Contains(u.Ahead, i.Node) {
+		return false
+	}
+	return slices.Contains(u.Out, i.Node) || slices.Contains(u.Kinds, i.Kind)
+}
+
+// remaining are the incidents that still bind when some nodes are back.
+func (u update) remaining(back func(node string) bool) []incident.Incident {
+	if len(lists.Filter(u.Ahead, back)) == len(u.Ahead) {
+		return nil
+	}
+	return lists.Filter(u.Open, func(i incident.Incident) bool { return !back(i.Node) })
+}
+
+// beginRollback gives a rollback a mark of its own. What has happened until now is the update's.
+func (w *Watch) beginRollback(ctx context.Context, t module.Target, earlier *record) {
+	u := &update{Ahead: t.Cluster().Nodes}
+	if earlier != nil {
+		w.read(ctx, t, earlier.Mark)
+		judged, _ := earlier.judge(incident.Find(earlier.Mark, w.reading, incident.Run{Upgrading: true}), nil, false)
+		u.Open, u.Ahead = judged.Open, slices.Sorted(maps.Keys(w.reading.Updated(earlier.Mark)))
+		for _, i := range u.Open {
+			if len(i.Packages) > 0 {
+				u.Ahead = lists.AppendNew(u.Ahead, i.Node)
+			}
+		}
+	}
+	w.read(ctx, t, incident.Mark{})
+	u.Out = lists.Filter(t.Cluster().Nodes, func(node string) bool { return w.reading.Report.OutOfService[node] })
+	for _, i := range slices.Concat(u.Open, w.reading.Recent()) {
+		u.Kinds = lists.AppendNew(u.Kinds, i.Kind)
+	}
+	w.record = &record{Format: format, Run: t.Run(), Mark: w.reading.Mark(), Update: u}
+	w.stored, w.outdated, w.finish = false, true, u.Out
+}
+
+// withoutUpdates moves the incidents that the update explains to its list, and returns the others.
+func (w *Watch) withoutUpdates(found []incident.Incident) []incident.Incident {
+	u := w.record.Update
+	return slices.DeleteFunc(found, func(i incident.Incident) bool {
+		old := u != nil && u.explains(i) && w.reading.Precedes(w.record.Mark, i)
+		if old && !i.MayPass() && !slices.ContainsFunc(u.Open, i.Repeats) {
+			u.Open = append(u.Open, i)
+		}
+		return old
+	})
+}
+
+// endRollback lets the incidents go that the rollback has settled. Those of nodes that keep the update stay.
+func (w *Watch) endRollback(ctx context.Context, t module.Target) error {
+	changed := w.reading.Updated(w.record.Mark)
+	if len(changed) == 0 && !w.stored {
+		return nil
+	}
+	left := w.record.Update.remaining(func(node string) bool {
+		_, back := changed[node]
+		return back
+	})
+	if len(left) == 0 {
+		return remove(ctx, t)
+	}
+	for _, i := range left {
+		t.Warn("", "the incident "+i.Name+" stays open, since not all nodes went back: "+i.Event())
+	}
+	w.record = &record{Format: format, Run: t.Run(), Mark: w.reading.Mark(), Open: left}
+	return w.store(ctx, t)
+}
+
+// Suspects implements watch.Watch.
+func (w *Watch) Suspects() map[string]string {
+	defer w.lock()()
+	first := map[string]string{}
+	if w.record != nil {
+		for _, i := range slices.Backward(w.record.Open) {
+			first[i.Node] = i.Event()
+		}
+	}
+	return first
+}
+
+// Remaining implements watch.Watch.
+func (w *Watch) Remaining(ctx context.Context, t module.Target) error {
+	r, err := load(ctx, t)
+	if r == nil {
+		return err
+	}
+	return refusal(r.Open, nil, w.accept, fixRollback)
+}

@@ -1,0 +1,53 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// recordInstalling tells the run that a node gets its upgrade now, and whether its messages may advise a rollback.
+func recordInstalling(ctx context.Context, t module.Target, host string) {
+	r, err := members.Try(ctx, t, host, transport.Command{Script: wayback.HasArchives, Timeout: askTimeout})
+	t.Record(host, takeback.Installing{WayBack: err == nil && r.Exit == 0 && t.Cluster() != nil})
+}
+
+// startDaemonsScript starts the daemons of Proxmox VE that are enabled and down, and those of Ceph that have failed.
+var startDaemonsScript = `ceph=$(` + health.FailedUnitsCommand + ` | grep -oE '^ceph-(mon|mgr|mds|osd)@[^ ]+')
+for unit in ` + strings.Join(pve.Services, " ") + ` qmeventd spiceproxy pve-firewall $ceph; do
+	systemctl is-active -q "$unit" && continue
+	systemctl is-enabled -q "$unit" || continue
+	[ "$unit" != corosync ] || [ -e /etc/corosync/corosync.conf ] || continue
+	systemctl reset-failed "$unit"
+	timeout 90 systemctl start "$unit" && echo "$unit"
+done 2>/dev/null; true`
+
+// startDaemons follows a downgrade, whose packages restart only the daemons that run. node_healthy reports what stays down.
+func startDaemons(ctx context.Context, t module.Target, host string) {
+	r, _ := members.Try(ctx, t, host, transport.Command{Script: startDaemonsScript, Mutates: true, Timeout: 10 * time.Minute})
+	if started := strings.Fields(r.Out()); len(started) > 0 {
+		t.Warn(host, "started the daemons that were down: "+strings.Join(started, ", "))
+	}
+}
+
+// dropAttempt ends the attempt of a new kernel that the upgrade has left open.
+func dropAttempt(ctx context.Context, t module.Target, host string) error {
+	s, err := readStart(ctx, t, host)
+	if err != nil || s.pinned == nil {
+		return err
+	}
+	err = endAttempt(ctx, t, host, s)
+	if _, known := errors.AsType[fellBackError](err); known {
+		return nil
+	}
+	return err
+}

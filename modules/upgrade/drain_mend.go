@@ -1,0 +1,94 @@
+package upgrade
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+)
+
+// assumeMended takes drained nodes that have dropped out of the cluster for members, since a rollback is about to mend
+// them. That only serves the proof: the gates read the cluster as it is.
+func (w *world) assumeMended(nodes []string) {
+	for i, member := range w.Members.Nodes {
+		n := w.answers[member.Name]
+		if n != nil && n.Err == nil && w.ledgers[member.Name] != nil && slices.Contains(nodes, member.Name) {
+			w.Members.Nodes[i].Online, w.Nodes[member.Name] = true, n
+		}
+	}
+}
+
+// toMend are the nodes that a rollback is yet to begin; none in any other block.
+func toMend(t module.Target, r module.Roll) (nodes []string) {
+	for _, h := range r.Hosts {
+		if takeback.In(t) && h.Idle == "" && !slices.Contains(slices.Concat(r.Away, r.Done, r.Failed), h.Name) {
+			nodes = append(nodes, h.Name)
+		}
+	}
+	return nodes
+}
+
+// lacksCeph reports whether an OSD or the monitor of a node is down.
+func (w *world) lacksCeph(node string) bool {
+	if w.ceph == nil {
+		return false
+	}
+	monitor := slices.Contains(w.monitors(), node) && !w.ceph.Status.InQuorum(node)
+	return monitor || slices.ContainsFunc(w.ceph.Map.OSDs, func(o ceph.OSD) bool { return nodeOf(o) == node && o.In && !o.Up })
+}
+
+// mendFirst lets the nodes go first whose Ceph daemons are down. Until they are back, Ceph can spare no other, so it is
+// left to the gates of each drain.
+func (w *world) mendFirst(s *rolling.Situation, nodes []string) {
+	broken := lists.Filter(nodes, w.lacksCeph)
+	if len(broken) == 0 {
+		return
+	}
+	s.Ceph, s.Max = nil, rolling.Limit{Count: 1}
+	for i, n := range s.Nodes {
+		s.Nodes[i].Canary = slices.Contains(broken, n.Name)
+	}
+}
+
+// drainedAmong are the nodes that have a ledger.
+func drainedAmong(ctx context.Context, t module.Target, nodes []string) []string {
+	return lists.Filter(nodes, func(node string) bool {
+		l, err := readLedger(ctx, t, node)
+		return err == nil && l != nil
+	})
+}
+
+// blindCourse is for a rollback where no node can tell the state of the guests, as on a single node whose pmxcfs is dead.
+// A node that is drained already needs none of that. Otherwise the course fails with unread.
+func blindCourse(ctx context.Context, t module.Target, r module.Roll, unread error) (module.Course, error) {
+	left := toMend(t, r)
+	drained := drainedAmong(ctx, t, left)
+	if len(drained) == 0 || len(r.Away) > 0 {
+		return module.Course{}, unread
+	}
+	c := module.Course{Order: lists.AppendNew(slices.Clone(drained), left...), Next: drained[:1]}
+	c.Impact.Warnings = []string{"No node has quorum and /etc/pve. What happens to guests is decided by the policies when " +
+		drained[0] + " is back."}
+	return c, nil
+}
+
+// blindDrain is the drain of that course. It only takes the ledger over.
+func blindDrain(ctx context.Context, t module.Target, args drainArgs, unread error) ([]module.Change, error) {
+	if !takeback.In(t) {
+		return nil, unread
+	}
+	l, err := readLedger(ctx, t, t.Host().Name)
+	if err != nil || l == nil {
+		return nil, unread
+	}
+	if l.Run == t.Run() {
+		return nil, nil
+	}
+	l.takeOver(t.Run())
+	l.QuorumLoss = args.QuorumLoss
+	return []module.Change{emptying{node: l.Node}.note(*l)}, nil
+}

@@ -1,0 +1,74 @@
+package runbooks
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/convert"
+	ctyjson "github.com/zclconf/go-cty/cty/json"
+)
+
+// ofUpgradeOnly are the arguments that a rollback does not take over from the upgrade: nothing holds it up.
+var ofUpgradeOnly = strings.Fields(`on_node_failure max_failed max_unavailable max_unavailable_per canary canary_nodes soak
+	pause pause_timeout window stop_after backups_within fallback_kernel`)
+
+// wayBack gives the block of the rolling upgrade its rollback: the built-in runbook, with the arguments of the same names.
+func (bu *builder) wayBack(r *engine.Rolling, b *hcl.Block, content *hcl.BodyContent) {
+	wanted := r.OnHostFailure == takeback.Runbook
+	if bu.hooksOf != takeback.Upgrade || !bu.l.isBuiltIn(b.DefRange.Filename) {
+		if wanted {
+			bu.l.report(diag.Error("No way back", `Only the built-in "rolling_upgrade" rolls a failed node back. `+
+				`Use that runbook as a task, with hooks for your own steps; or choose stop or skip.`,
+				content.Attributes["on_node_failure"].Expr.Range()))
+		}
+		return
+	}
+	given := bu.givenForRollback()
+	attributes := hclsyntax.Attributes{}
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		value := &hclsyntax.LiteralValueExpr{Val: given[name], SrcRange: b.DefRange}
+		attributes[name] = &hclsyntax.Attribute{Name: name, Expr: value, SrcRange: b.DefRange, NameRange: b.DefRange}
+		// A value that is secret or unknown has no JSON.
+		if text, err := (ctyjson.SimpleJSONValue{Value: given[name]}).MarshalJSON(); err == nil && takeback.Advised(name) {
+			r.RollbackFlags += " --arg " + name + "=" + flagValue(string(text))
+		}
+	}
+	if !wanted {
+		return
+	}
+	called, _ := bu.l.stockRunbook(takeback.Runbook)
+	caller := *bu
+	caller.info = &RunbookInfo{} // its tasks cannot be selected
+	caller.calls = nil           // its overrides are flags of the advised command
+	r.Rollback, _ = caller.expand(called, &hcl.Block{
+		Type: "task", Labels: []string{takeback.Runbook, takeback.Runbook}, Body: &hclsyntax.Body{Attributes: attributes},
+		DefRange: b.DefRange, LabelRanges: []hcl.Range{b.DefRange, b.DefRange},
+	}, position{})
+	bu.checks = caller.checks
+}
+
+var rollbackArguments = sync.OnceValue(func() []Argument { return BuiltInArguments(takeback.Runbook) })
+
+// givenForRollback are the upgrade's arguments that differ from the rollback's defaults.
+func (bu *builder) givenForRollback() map[string]cty.Value {
+	given, values := map[string]cty.Value{}, bu.env.base.Variables["arg"]
+	for _, a := range rollbackArguments() {
+		if !slices.Contains(bu.args, a.Name) || slices.Contains(ofUpgradeOnly, a.Name) {
+			continue
+		}
+		v := values.GetAttr(a.Name)
+		usual, err := convert.Convert(a.Default, v.Type())
+		if err != nil || !v.RawEquals(usual) {
+			given[a.Name] = v
+		}
+	}
+	return given
+}

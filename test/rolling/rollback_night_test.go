@@ -1,0 +1,109 @@
+package rolling_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pxrun/pxrun/lab"
+	"github.com/stretchr/testify/require"
+)
+
+const pager = `
+secret "pager" { env = "PAGER_URL" }
+notify "pager" { url = secret.pager }
+`
+
+// badNight is an update that fails on pve1.
+type badNight struct {
+	shape  shape
+	faults []lab.Fault
+}
+
+// onBadNights plays each on a lab, and wants the cluster as it was afterwards. With -short it plays only one.
+func onBadNights(t *testing.T, short string, play func(t *testing.T, w *world)) {
+	t.Helper()
+	crash := func(unit string) []lab.Fault {
+		return []lab.Fault{{Kind: "daemon-crash", Value: unit, Package: "pve-manager", Phase: "boot:done", After: 5 * time.Second}}
+	}
+	hook := func(run string) func(*shape) {
+		return func(s *shape) {
+			s.more = `hook "rolling_upgrade" "before_drain" {
+  task "command" "mute" { run = "touch /root/muted" }
+}
+hook "rolling_upgrade" "after_reboot" {
+  task "command" "try" { run = "` + run + `" }
+}
+hook "rolling_upgrade" "after_release" {
+  task "command" "unmute" { run = "rm /root/muted" }
+}`
+		}
+	}
+	all := func(s *shape) { s.current = 0 }
+	lone := func(s *shape) { s.nodes, s.current, s.lone, s.guests = 1, 0, true, s.guests[:1] }
+	vmCrash := lab.Fault{Kind: "guest-crash", Package: "pve-qemu-kvm", Phase: "guest:arrived:vm", After: 20 * time.Second}
+	for name, night := range map[string]badNight{
+		"installation": {three(all, with(`guests={100="shutdown"}`)), []lab.Fault{{Kind: "die", Phase: "apt:extract", Target: "pve1"}}},
+		"fallback":     {three(all, with("fallback_kernel=true")), []lab.Fault{{Kind: "kernel-panic", Target: "pve1"}}},
+		"apt":          {three(all), []lab.Fault{{Kind: "fail", Phase: "apt:setup:pve-manager", Target: "pve1"}}},
+		"hook":         {three(all, hook("false")), nil},
+		"corosync":     {three(all, withCeph), crash("corosync")},
+		"pmxcfs":       {three(all, withCeph, hook("sleep 60; systemctl stop pve-cluster ceph-osd@0; false")), nil},
+		"lone":         {three(lone, with("policy=shutdown"), hook("sleep 60; systemctl stop pve-cluster; false")), nil},
+		"incident":     {three(all, with("soak=2m", "policy=shutdown")), []lab.Fault{vmCrash}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if raceDetector() || (testing.Short() && name != short) {
+				t.Skip("make soak has it")
+			}
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, night.shape, 1)
+				w.watch.end() // other tests watch the cluster
+				const state = "uname -r; dpkg-query -W; ls /root/muted /var/lib/pxrun/rolling.json /etc/pve/priv/pxrun-update.json 2>&1; :"
+				before := w.must("pve1", state)
+				for _, f := range night.faults {
+					(&mix{t: t, w: w, ctx: t.Context()}).fault(f)
+				}
+				play(t, w)
+				require.Equal(t, before, w.must("pve1", state))
+				for _, g := range night.shape.guests {
+					require.Len(t, w.lab.Guests().Where(g.ID), 1, "guest %d", g.ID)
+				}
+				code, out := w.controller().run("status", "-i", w.path("site.hcl"))
+				require.Equal(t, done, code, out)
+			})
+		})
+	}
+}
+
+func TestScenarioANightRollsItsFailedNodeBack(t *testing.T) {
+	onBadNights(t, "incident", func(t *testing.T, w *world) {
+		w.write("pager.hcl", pager)
+		c := w.controller()
+		code, sent := c.notified(append(upgradeWords(w), "--auto-approve", "--arg", "on_node_failure=rollback",
+			"-i", w.path("site.hcl"), "-i", w.path("pager.hcl"))...)
+		require.Equal(t, partly, code)
+		require.Len(t, sent["to://pager"], 1)
+		require.Regexp(t, `failed: the update was rolled back on pve1, and the cluster is whole\n.*\nCause: .*pve1`, sent["to://pager"][0])
+		require.Empty(t, c.pending())
+		code, out := c.run("resume", "--auto-approve")
+		require.Equal(t, nothingToGo, code, out)
+	})
+}
+
+func TestScenarioAColleagueTypesTheAdvisedRollback(t *testing.T) {
+	onBadNights(t, "pmxcfs", func(t *testing.T, w *world) {
+		c := w.controller()
+		code, out := c.upgrade()
+		require.Equal(t, partly, code, out)
+		t.Log(out)
+		command, _, _ := strings.Cut(out[strings.LastIndex(out, "apply rollback"):], " --state-dir")
+		words := strings.Fields(strings.NewReplacer("'", "", "\\\n", "").Replace(command))
+		code, out = w.controller().run(append(words, "--auto-approve", "-i", w.path("site.hcl"))...)
+		t.Log(out)
+		require.Equal(t, done, code)
+		_, out = c.run("resume", "--auto-approve") // it must not bring the update again
+		t.Log(out)
+	})
+}
