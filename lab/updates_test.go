@@ -100,6 +100,12 @@ func TestFaultsOfAnUpgrade(t *testing.T) {
 			lab.Fault{Kind: "conffile"}, interactive + "; echo rc=$?; dpkg --audit; ls /etc/vzdump.conf*",
 			[]string{"*** vzdump.conf (Y/I/N/O/D/Z) [default=N] ? ", "dpkg: error processing package pve-manager (--configure):\n end of file on stdin at conffile prompt\n", "rc=100", "have been unpacked but not yet configured", "/etc/vzdump.conf.dpkg-new"}, 0,
 		},
+		"Proxmox keeps the first version, to which a pin of 1000 leads back": {
+			lab.Fault{Kind: "conffile"},
+			upgradeAll + `; pin() { printf 'Package: pve-docs\nPin: version %s\nPin-Priority: %s\n' "$@" >/etc/apt/preferences; }
+				pin '*' -1; apt-cache policy pve-docs; pin 9.1.1 1000; apt-get -y dist-upgrade`,
+			[]string{"Candidate: (none)", "0 newly installed, 1 downgraded, 0 to", "without --allow-downgrades"}, 100,
+		},
 		"the changed configuration file is kept": {
 			lab.Fault{Kind: "conffile"}, upgradeAll + " && cat /etc/vzdump.conf && ls /etc/vzdump.conf*",
 			[]string{"Configuration file '/etc/vzdump.conf'\n ==> Modified", "Keeping old config file as default", "bwlimit: 50000", "/etc/vzdump.conf.dpkg-dist"}, 0,

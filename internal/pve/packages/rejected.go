@@ -173,7 +173,7 @@ func (rs Rejections) Inherit(cluster string, theirs Rejections) Rejections {
 	return rs.put(news)
 }
 
-// Named are the rejections that some words mean: all, kernel, a run, a package, or a package=version.
+// Named are the rejections that some words mean: all, kernel, one kernel, a run, a package, or a package=version.
 func (rs Rejections) Named(words []string) Rejections {
 	return lists.Filter(rs, func(r Rejection) bool {
 		return !r.Allowed && slices.ContainsFunc(words, func(word string) bool {
@@ -182,6 +182,9 @@ func (rs Rejections) Named(words []string) Rejections {
 				version = kernel
 			}
 			meant := Reject(name, "", cmp.Or(version, r.Version))
+			if kernel := RejectKernel("", word); kernel.IsKernel() {
+				meant = kernel
+			}
 			ofRun := word != "" && word == r.Run
 			return word == "all" || ofRun || (word == "kernel" && r.IsKernel()) || meant.String() == r.String()
 		})
