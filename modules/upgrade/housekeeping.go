@@ -34,7 +34,8 @@ func (h housekeeping) before(
 	_, settled := rejected.Allowed(t, host)
 	changes := rejected.Plan(host, s.Boot, s.Misinformed() && !settled, h.allow)
 	s = s.Allowing(h.allow)
-	if h.removeKernels && !s.Interrupted && len(s.Unfinished) == 0 {
+	begun := s.Interrupted || len(s.Unfinished) > 0 || len(summaryOfRun(t, s).Packages) > 0
+	if h.removeKernels && !begun {
 		if old := apt.Removable(ctx, t, host, approvedKernels(t, s.OldKernels())); len(old) > 0 {
 			changes, s = append(changes, removeKernels(host, s, old)), s.Without(old)
 		}
@@ -90,11 +91,12 @@ func readRefreshed(ctx context.Context, t module.Target, host string) (packages.
 
 // approvedKernels leaves a kernel that has become old during the run to the next one: no plan has shown its removal.
 func approvedKernels(t module.Target, old packages.OldKernels) packages.OldKernels {
-	if !module.Performing(t) {
+	approved := module.SituationOf(t).Approved
+	if !module.Performing(t) || len(approved) == 0 {
 		return old
 	}
 	maps.DeleteFunc(old, func(kernel string, _ []string) bool {
-		return !slices.ContainsFunc(module.SituationOf(t).Approved, func(c module.Change) bool {
+		return !slices.ContainsFunc(approved, func(c module.Change) bool {
 			shown, _ := forecast.Carried[packages.OldKernels](c)
 			return c.Host == t.Host().Name && shown[kernel] != nil
 		})

@@ -45,9 +45,8 @@ func TestScenarioRejectedUntilNewerOrAllowed(t *testing.T) {
 		require.Contains(t, fmt.Sprint(upkeep().Findings), "too full for another kernel")
 		_, err := tgt.Plan(upgradePackages(), "")
 		require.ErrorContains(t, err, "remove_old_kernels = true")
-		changes, err := tgt.Plan(upgradePackages(), "remove_old_kernels = true\nallow_rejected = [\"pve-docs=9.9.2\"]")
-		require.NoError(t, err)
-		require.NoError(t, tgt.Apply(changes))
+		tgt.RunID = "run2"
+		tgt.Converge(upgradePackages(), "remove_old_kernels = true\nallow_rejected = [\"pve-docs=9.9.2\"]")
 		require.Equal(t, "5", outputs(t, tgt).Upgraded["sed"])
 		require.Equal(t, "6.17.5-1-pve", outputs(t, tgt).NextKernel)
 		require.NotRegexp(t, `6\.14|-pin|pxrun`, tgt.Must("pve1", "ls /boot /etc/kernel /etc/apt/preferences.d"))

@@ -487,11 +487,14 @@ func keepSummary(ctx context.Context, t module.Target, earlier, done summary) er
 // readOutcome reads the host's packages, and what this run has done to them: nothing when another run was the last.
 func readOutcome(ctx context.Context, t module.Target) (packages.State, summary, error) {
 	s, err := readPackages(ctx, t)
-	var done summary
+	return s, summaryOfRun(t, s), err
+}
+
+func summaryOfRun(t module.Target, s packages.State) (done summary) {
 	if json.Unmarshal(s.Summary, &done) != nil || done.Run != t.Run() || done.Run == "" {
 		done = summary{} // none, or cut off by a full disk
 	}
-	return s, done, err
+	return done
 }
 
 // The waits for a dpkg that is busy: dpkg itself does not wait for its lock.

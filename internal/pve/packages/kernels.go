@@ -18,7 +18,7 @@ func (b Boot) Needs(kernel string) string {
 	case kernel == b.Pin || kernel == b.OneShotPin || kernel == b.Stay.Before:
 		return "is pinned"
 	case slices.Contains(b.WayBack, kernel):
-		return "is the way back from the last upgrade"
+		return "is the way back from an upgrade"
 	}
 	return ""
 }
@@ -119,11 +119,12 @@ func (s State) makeRoom(o Objection, l Limits, free int64) Objection {
 		o.Override = permit.Join(", or ", permit.Set("remove_old_kernels", true), o.Override)
 		return o
 	}
-	o.Fix = "free up space there by hand, since no further kernel goes with remove_old_kernels = true"
+	o.Fix = "free up space there by hand: "
 	for _, kernel := range s.Boot.Kernels {
 		if why := s.Boot.Needs(kernel); why != "" {
-			o.Fix += "; " + kernel + " " + why
+			o.Fix += kernel + " " + why + ", "
 		}
 	}
+	o.Fix += "and no further kernel goes with remove_old_kernels = true"
 	return o
 }
