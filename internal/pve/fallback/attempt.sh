@@ -63,7 +63,7 @@ arm() {
 	commit $self
 	: >$judged
 	put $note "boot_id $boot" "old $old" "new $new" "before $before" "tried no" "way $way" "partitions $uuids" \
-		"patience $patience" "panic $(cat /proc/sys/kernel/panic)" "cards $(cards)" \
+		"patience $patience" "panic $(cat /proc/sys/kernel/panic)" "cards $(cards)" "uplinks $(uplinks)" \
 		"peers $(answering $(peers))" "gateways $(answering $(gateways))"
 	if [ "$way" = pin ] || ! on_partitions lists_both; then
 		set_pin "$old"
@@ -107,11 +107,9 @@ disarm() {
 # $1 defines the functions that write the records. $2 is set if nobody else tells the cluster.
 reject() {
 	eval "$1"
-	deadline=$(($(seconds_up) + 60))
+	allow 60
 	until [ -z "$2" ] || ! is_clustered || share_rejection; do
-		[ "$(seconds_up)" -lt $deadline ] ||
-			die "the cluster cannot record that kernel $new has failed: try again when the node has quorum"
-		sleep 2
+		pause || die "the cluster cannot record that kernel $new has failed: try again when the node has quorum"
 	done
 	reject_kernel
 	stay_on_kernel "$before"

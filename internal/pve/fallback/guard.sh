@@ -31,7 +31,18 @@ cards() {
 	done
 }
 
+is_up() { ip -o link show dev "$1" 2>/dev/null | grep -q LOWER_UP; }
+
+uplinks() {
+	for link in $(ip route | sed -n 's/^default .*dev \([^ ]*\).*/\1/p'); do
+		if is_up "$link"; then printf '%s ' "$link"; fi
+	done
+}
+
 has_cards() {
+	for link in $(get uplinks); do
+		is_up "$link" || return
+	done
 	for card in $(get cards); do
 		grep -qsx up "/sys/class/net/$card/operstate" || return
 	done
@@ -77,6 +88,8 @@ verdict() {
 }
 
 seconds_up() { cut -d . -f 1 /proc/uptime; }
+allow() { deadline=$(($(seconds_up) + $1)) pauses=$(($1 / 2)); }
+pause() { [ "$(seconds_up)" -lt "$deadline" ] && [ "$pauses" -gt 0 ] && pauses=$((pauses - 1)) && sleep 2; }
 is_marked() { grep -q ' @mark@ ' /proc/cmdline; }
 reboot_now() { exec systemctl --no-block reboot; }
 
@@ -94,15 +107,15 @@ on_trial() {
 
 # Succeeds if the node must leave the new kernel.
 fails_trial() {
-	while found=$(verdict); [ "$found" != well ] && [ "$(seconds_up)" -lt "$deadline" ]; do
-		sleep 2
+	while found=$(verdict); [ "$found" != well ]; do
+		pause || break
 	done
 	[ "$found" = bad ] && is_empty
 }
 
 guard() {
 	set +e
-	deadline=$(($(seconds_up) + $(get patience)))
+	allow "$(get patience)"
 	if on_trial && fails_trial; then
 		echo "kernel $new has not brought up the system and its network: returning to $old"
 		if [ "$way" = pin ]; then
@@ -114,7 +127,7 @@ guard() {
 			reboot_now
 		fi
 	fi
-	until has_booted || [ "$(seconds_up)" -ge "$deadline" ]; do sleep 2; done
+	until has_booted; do pause || break; done
 	timeout 60 sh $self count
 	[ -e "$unit" ] || exit 0
 	rest_later
