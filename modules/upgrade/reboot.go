@@ -287,7 +287,7 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 	p := s.pinned
 	switch {
 	case p != nil && (s.Running == p.New || s.fellBack()):
-		return decision{unpin: true}, nil
+		return decision{unpin: true, restart: coming != "" && args.Mode != packages.RebootNever, predicted: coming}, nil
 	case args.Mode == packages.RebootNever:
 		return decision{}, nil
 	case p != nil && s.passedOver():

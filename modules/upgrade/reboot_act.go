@@ -77,7 +77,7 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	t.Record(host, module.Phase{Name: "reboot", Took: took})
 	recordDowntime(ctx, t, host, stopping, took)
 	if now.fellBack() {
-		return endAttempt(ctx, t, host, now)
+		return nil // the next change rejects the kernel, and fails
 	}
 	if now.passedOver() && now.Running != expect {
 		return fmt.Errorf("%s came back on kernel %s instead of %s: %s", host, now.Running, expect, untriedHelp)

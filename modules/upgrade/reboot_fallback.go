@@ -62,8 +62,10 @@ func armChange(host string, s start, next string, args rebootArgs) module.Change
 func endChange(host string, planned start, args rebootArgs, d decision) module.Change {
 	c := module.Change{
 		ID: host + "/unpin", Host: host, Action: module.Update, Predicted: d.predicted,
-		Summary: "remove the kernel pins on " + host,
+		Summary: "check the kernel, and remove the kernel pins on " + host,
 		Undoes:  []string{host + "/pin"},
+		// An attempt of an earlier run hides the reasons for this run's reboot.
+		Invalidates: func() bool { return !d.restart },
 	}
 	if p := planned.pinned; planned.fellBack() {
 		c.Summary = fmt.Sprintf("reject kernel %s, which has failed on %s, and stay on %s", p.New, host, p.Old)
@@ -122,7 +124,10 @@ func endAttempt(ctx context.Context, t module.Target, host string, s start) erro
 	if err := runOn(ctx, t, host, what, fallback.End(rejected.KernelScript(s.Boot, good, bad))); err != nil {
 		return err
 	}
-	return fellBackError{host: host, good: s.Running, bad: bad}
+	if err := rejected.Settle(ctx, t, host); err != nil {
+		return err
+	}
+	return &module.RevertedError{Cause: fellBackError{host: host, good: s.Running, bad: bad}}
 }
 
 // fellBackError says that a node is safe on its old kernel.

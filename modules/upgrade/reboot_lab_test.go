@@ -252,7 +252,7 @@ func TestPinsOfPeopleAreKept(t *testing.T) {
 		require.Equal(t, []string{
 			"pin kernel " + laterKernel + " for the next boot of pve2, and 6.17.2-1-pve for later boots",
 			"reboot pve2: kernel 6.17.2-1-pve → " + laterKernel + ", to which it is pinned",
-			"remove the kernel pins on pve2",
+			"check the kernel, and remove the kernel pins on pve2",
 		}, tgt.Converge(reboot(nobody), "fallback_kernel = true"))
 		require.Equal(t, laterKernel+"\n", tgt.Must("pve2", "cat /etc/kernel/proxmox-boot-pin"))
 

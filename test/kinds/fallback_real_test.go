@@ -60,9 +60,13 @@ func eachFallback(t *testing.T, image vm.Image) {
 			if *heldMachine == "" {
 				f.install(loader.install)
 			}
-			f.declare("task \"reboot\" \"r\" {\nfallback_kernel = true\nreturn_within = \"12m\"\n}")
 			for boot := range strings.SplitSeq(loader.boots, ",") {
 				t.Log(time.Now().Format(time.TimeOnly), boot)
+				within := "30m"
+				if boot == "no-network" || boot == "emergency" { // these wait for a quarter of it
+					within = "12m"
+				}
+				f.declare("task \"reboot\" \"r\" {\nfallback_kernel = true\nreturn_within = \"" + within + "\"\n}")
 				switch boot {
 				case "cut":
 					f.cutWhileArming()

@@ -48,7 +48,7 @@ has_cards() {
 	done
 }
 
-has_booted() { systemctl is-active --quiet ssh.service || systemctl is-active --quiet ssh.socket; }
+has_booted() { systemctl is-active --quiet ssh.service ssh.socket; }
 is_clustered() { [ -e /etc/corosync/corosync.conf ]; }
 quorum() { timeout 10 corosync-quorumtool -s -i 2>/dev/null; }
 votes() { echo "$status" | awk -F ': *' -v key="$1" '$1 == key { split($2, word, " "); print word[1] }'; }
@@ -61,16 +61,19 @@ can_be_spared() {
 
 # Prints well, bad, or unclear for trouble that the old kernel would not cure.
 verdict() {
-	status=
-	if is_clustered; then status=$(quorum); fi
-	if [ "$(votes Quorate)" = Yes ]; then
+	status= single=true
+	if is_clustered; then
+		status=$(quorum)
+		[ "$(votes 'Expected votes')" = 1 ] || single=false
+	fi
+	if ! $single && [ "$(votes Quorate)" = Yes ]; then
 		# All nodes vote and none answers at its address: the management network is gone.
 		if [ -z "$(get peers)" ] || any_answers peers || any_answers gateways; then echo well
 		elif can_be_spared; then echo bad
 		else echo well; fi
 	elif ! has_booted; then
 		echo bad
-	elif ! is_clustered; then
+	elif $single; then
 		if any_answers gateways; then echo well
 		elif [ -z "$(get gateways)" ] && has_cards; then echo well
 		else echo bad; fi

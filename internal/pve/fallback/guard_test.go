@@ -62,6 +62,7 @@ func TestGuard(t *testing.T) {
 		"pxrun has ended the attempt": {"unit=", false},
 		"not counted":                 {"way=pin marked=false", true},
 		"not counted, no new default": {"way=pin writes=false", false},
+		"a cluster of one":            {"quorate=Yes expected=1 needed=1 peers=", true},
 		"single and well":             {single + "reached=gateway", false},
 		"single without a network":    {single, true},
 		"single without a gateway":    {single + "gateways=", false},

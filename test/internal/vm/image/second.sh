@@ -37,7 +37,7 @@ flaw() {
 }
 flaw none :
 flaw panic 'echo c >/proc/sysrq-trigger'
-flaw no-root "rm $modules/kernel/drivers/block/virtio_blk.ko"
+flaw no-root ": >$modules/kernel/drivers/block/virtio_blk.ko"
 flaw hang 'echo the kernel hangs; halt'
 INSIDE
 umount root/proc
