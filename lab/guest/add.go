@@ -58,7 +58,7 @@ func (a *actor) add(ctx context.Context, s Spec, storages map[string]*storage) e
 	}
 	h.w.mu.Unlock()
 	if s.Running {
-		i := &instance{k: k, id: s.ID, conf: conf, machine: h.machineOf(conf, ""), model: h.cpuModel()}
+		i := &instance{k: k, id: s.ID, conf: conf, machine: h.machineOf(conf, s.Options["runningmachine"]), model: h.cpuModel()}
 		if s.Agent {
 			i.booted = -bootTime
 		}

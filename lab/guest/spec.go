@@ -30,7 +30,7 @@ type Spec struct {
 	// Options are further lines of the config: "hostpci0": "0000:01:00", "net0": "virtio,bridge=vmbr1", "cpu": "host".
 	Options map[string]string `json:"options,omitempty"`
 	// Config is the whole config of a guest that was seen somewhere: then what stands above about the config is not looked at,
-	// and a guest that runs is taken to fit on its node.
+	// and a guest that runs is taken to fit on its node. The option runningmachine is the type that it was started with.
 	Config string `json:"config,omitempty"`
 	// Dirty machines write memory faster than any network moves it: a live migration never ends.
 	Dirty bool `json:"dirty,omitempty"`

@@ -109,6 +109,9 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 	return []module.Change{c}, nil
 }
 
+// onceRebooted marks a removal that rests on a reboot although its packages are known.
+const onceRebooted = "it is removed once it no longer runs"
+
 // afterReboot foresees the removal of the kernel that still runs.
 func (a downgradeArgs) afterReboot(t module.Target, b rollback) []module.Change {
 	if len(b.Later) == 0 || !planned(t, forecast.Reboots) {
@@ -116,7 +119,7 @@ func (a downgradeArgs) afterReboot(t module.Target, b rollback) []module.Change 
 	}
 	c := a.change(t.Host().Name, packages.Simulation{Removes: b.Later})
 	c.Summary = "remove kernel " + b.state.Boot.Running
-	c.Predicted = "it is removed once it no longer runs"
+	c.Predicted = onceRebooted
 	return []module.Change{c}
 }
 

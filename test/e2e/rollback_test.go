@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// debs has shell functions that make packages: pkg NAME VERSION [FIELD…] begins one, and publish replaces the repository.
-const debs = `set -e
+// packageShell has shell functions that make packages: pkg NAME VERSION [FIELD…] begins one, and publish replaces the repository.
+const packageShell = `set -e
 rm -rf /tmp/debs
 pkg() {
 	d=/tmp/debs/$1${arch:-} v=$2
@@ -63,7 +63,7 @@ func TestRollbackWithoutARepository(t *testing.T) {
 		return h.sh(`dpkg-query -W -f '${db:Status-Abbrev} ${binary:Package} ${Version}\n' 'e2e-*' | grep -v '^.[nc]'
 apt-mark showauto | grep e2e; stat -c '%N %a %U' /lib /lib/e2e/*; grep -r --exclude='*.dpkg-*' . /etc/e2e /lib/e2e | sort`)
 	}
-	h.sh(debs + `tool 1:1 'Depends: e2e-lib (= 1:1)'; put /lib/e2e/moved; conf /etc/e2e/dropped
+	h.sh(packageShell + `tool 1:1 'Depends: e2e-lib (= 1:1)'; put /lib/e2e/moved; conf /etc/e2e/dropped
 pkg e2e-old 1; put /lib/e2e/old; mkdir -m 750 $d/lib/e2e/empty
 pkg e2e-xtra 1
 publish
@@ -81,7 +81,7 @@ echo mine | tee /lib/e2e/diverted /etc/e2e/edited /etc/e2e/dropped; rm /etc/e2e/
 	}
 
 	// The update cannot be set up, and dpkg cannot remove it either.
-	h.sh(debs + `tool 1:2 'Depends: e2e-lib (= 1:2), e2e-new' 'Conflicts: e2e-old'
+	h.sh(packageShell + `tool 1:2 'Depends: e2e-lib (= 1:2), e2e-new' 'Conflicts: e2e-old'
 echo 'remove-on-upgrade /etc/e2e/dropped' >>$d/DEBIAN/conffiles
 script postinst 'exit 1'; script prerm 'exit 1'
 pkg e2e-new 1; put /lib/e2e/new
@@ -93,13 +93,13 @@ publish`)
 
 	// dpkg dies while it unpacks a new package, and then an old one.
 	for _, update := range []string{`tool 1:3 'Depends: e2e-new'; pkg e2e-new 3`, `tool 1:4`} {
-		h.sh(debs + update + `; script preinst 'kill -9 $PPID'; publish`)
+		h.sh(packageShell + update + `; script preinst 'kill -9 $PPID'; publish`)
 		a.pxrun("apply", "up", "--auto-approve").says("left behind")
 		goBack()
 	}
 
 	// The next upgrade still knows the admin's edits.
-	h.sh(debs + "tool 1:5; publish")
+	h.sh(packageShell + "tool 1:5; publish")
 	a.pxrun("apply", "up", "--auto-approve").exits(0)
 	require.Equal(t, "1:5\nmine\n", h.sh("cd /etc/e2e; test ! -e deleted && cat plain edited"))
 	require.Equal(t, "2\n3\n4\n", h.sh("ls /var/lib/pxrun/wayback"))

@@ -67,6 +67,9 @@ func copyOf(s *snapshot.Snapshot, site *inventory.Site, speed float64, seed uint
 	c.storages(s)
 	for _, g := range s.Guests {
 		one := guest.Spec{ID: g.ID, Running: g.Running, Config: g.Config}
+		if n, _ := s.Node(g.Node); n.Machines[g.ID] != "" {
+			one.Options = map[string]string{"runningmachine": n.Machines[g.ID]}
+		}
 		if g.Kind == "ct" {
 			one.Type = "lxc"
 		}

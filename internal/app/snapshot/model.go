@@ -78,6 +78,8 @@ type Node struct {
 	Unknown string   `json:"updates_unknown,omitempty"`
 	// WayBack are the upgrades that can be taken back.
 	WayBack []wayback.Record `json:"way_back,omitempty"`
+	// Machines are the types that VMs run with. They are read if there is a WayBack, which may lead to an older QEMU.
+	Machines map[int]string `json:"machines,omitempty"`
 	// Sources are the files that apt reads, without credentials. Subscribed says that there is a subscription.
 	Sources    map[string]string `json:"sources,omitempty"`
 	Subscribed bool              `json:"subscribed,omitempty"`

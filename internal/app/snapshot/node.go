@@ -76,6 +76,9 @@ func readNode(ctx context.Context, name, address string, conn transport.Conn, su
 	}
 	records, versions := kept.Outline()
 	n.WayBack = records
+	if len(records) > 0 && len(running) > 0 {
+		n.Machines = guest.MachinesOn(ctx, conn, name)
+	}
 	maps.Copy(n.Packages, versions)
 	return n, running, disks, notes
 }

@@ -114,18 +114,23 @@ func (s *Site) ReadMachines(
 		return slices.ContainsFunc(all, func(v Versions) bool { return v.Behind(n.Versions()) })
 	})
 	s.Machines = map[int]string{}
-	for _, text := range wait.All(ahead, 64, func(node string) []byte {
+	for _, machines := range wait.All(ahead, 64, func(node string) map[int]string {
 		conn, err := connect(ctx, node)
 		if err != nil {
 			return nil
 		}
-		call := api.Get(api.Join("/nodes", node, "qemu"), url.Values{"full": {"1"}})
-		call.Timeout = checkTimeout
-		r, _ := conn.Run(ctx, call.Command()) // a failure prints no list
-		return r.Stdout
+		return MachinesOn(ctx, conn, node)
 	}) {
-		maps.Copy(s.Machines, parseMachines(text))
+		maps.Copy(s.Machines, machines)
 	}
+}
+
+// MachinesOn reads the machine types that a node's VMs run with; nil if it does not answer.
+func MachinesOn(ctx context.Context, conn transport.Conn, node string) map[int]string {
+	call := api.Get(api.Join("/nodes", node, "qemu"), url.Values{"full": {"1"}})
+	call.Timeout = checkTimeout
+	r, _ := conn.Run(ctx, call.Command()) // a failure prints no list
+	return parseMachines(r.Stdout)
 }
 
 func parseMachines(text []byte) map[int]string {

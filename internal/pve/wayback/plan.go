@@ -46,6 +46,8 @@ type Plan struct {
 	host    Host
 	records []Record
 	steps   []step
+	// unreached are the packages that are as they were, if the whole upgrade goes back.
+	unreached []step
 }
 
 // Nothing reports whether there is nothing to do now.
@@ -98,7 +100,10 @@ func (h Host) Plan(s packages.State, records []Record, r Request) Plan {
 		return p
 	}
 	w := &planner{Host: h, Request: r, state: s, first: records[0], obstacles: map[string]obstacle{}}
-	w.merge(records)
+	unchanged := w.merge(records)
+	if w.whole() {
+		p.unreached = lists.Filter(unchanged, func(s step) bool { return !h.installed[s.Name].held && !h.isCeph(s.Entry) })
+	}
 	possible := w.possible()
 	asked := w.asked()
 	going := w.closure(asked, possible)
@@ -141,8 +146,8 @@ func unusable(s packages.State, records []Record) packages.Objections {
 	return nil
 }
 
-// merge takes each package's oldest version.
-func (w *planner) merge(records []Record) {
+// merge takes each package's oldest version, and returns those that have it.
+func (w *planner) merge(records []Record) (unchanged []step) {
 	w.steps = map[string]step{}
 	for _, r := range records {
 		w.resumed = append(w.resumed, r.unfinished...)
@@ -162,9 +167,13 @@ func (w *planner) merge(records []Record) {
 			w.brought = newest(w.brought, kernel)
 		}
 	}
-	maps.DeleteFunc(w.steps, func(name string, s step) bool {
-		return !w.differs(s.Entry) && !slices.Contains(w.resumed, name)
-	})
+	for _, name := range slices.Sorted(maps.Keys(w.steps)) {
+		if s := w.steps[name]; !w.differs(s.Entry) && !slices.Contains(w.resumed, name) {
+			unchanged = append(unchanged, s)
+			delete(w.steps, name)
+		}
+	}
+	return unchanged
 }
 
 func (w *planner) whole() bool { return !w.KernelOnly && len(w.Packages) == 0 }
@@ -232,6 +241,8 @@ func (w *planner) againstKernel() obstacle {
 		}
 	case boot.Running == old:
 		return obstacle{}
+	case !w.state.IsNode():
+		return obstacle{why: "boot kernel " + old + " first: pxrun chooses the kernel only on Proxmox VE"}
 	}
 	return w.againstZFS("kernel "+old, w.first.ModuleFeatures)
 }

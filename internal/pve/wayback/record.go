@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -108,21 +107,6 @@ type Host struct {
 
 const packageFormat = `${Package}\t${Architecture}\t${Version}\t${Status}\t${source:Package}\t${Installed-Size}\t` +
 	`${Pre-Depends}, ${Depends}\t${Conflicts}, ${Breaks}\t${Provides}\n`
-
-// KernelsRead is the read that ParseKernels takes.
-var KernelsRead = frame.Read{
-	Name: "wayback_kernels", Seconds: 5, Command: `sh -c 'cat ` + Dir + `/*/begun 2>/dev/null; true'`,
-}
-
-// ParseKernels returns the kernels that a rollback may boot.
-func ParseKernels(text []byte) (kernels []string) {
-	for line := range strings.Lines(string(text)) {
-		if start, ok := parseStart(line); ok {
-			kernels = lists.AppendNew(kernels, start.Kernel)
-		}
-	}
-	return kernels
-}
 
 func parseStart(line string) (Start, bool) {
 	f := strings.Fields(line)

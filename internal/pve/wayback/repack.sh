@@ -73,7 +73,7 @@ repack() {
 	copy_files
 	copy_control
 	note_conffiles >"$dir/$file.local"
-	TMPDIR=$work nice dpkg-deb --nocheck -Zgzip -z1 -b "$root" "$work/$file" >/dev/null
+	TMPDIR=$work dpkg-deb --nocheck -Zgzip -z1 -b "$root" "$work/$file" >/dev/null
 	if [ "$(dpkg-query -W -f '${Version}' "$name")" != "$version" ]; then
 		echo "another version was installed meanwhile"
 		exit 1

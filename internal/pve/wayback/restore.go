@@ -23,10 +23,11 @@ func (p Plan) Runs() (runs []string) {
 	return runs
 }
 
-// Rejected are the changes from the bad versions to the old ones. dpkg lists a half unpacked version as the old one.
+// Rejected are the changes from the bad versions to the old ones. They include what a failed upgrade did not
+// reach: the next one would otherwise install that half alone.
 func (p Plan) Rejected() []packages.Change {
 	all := slices.Clone(p.Later)
-	for _, s := range p.steps {
+	for _, s := range slices.Concat(p.steps, p.unreached) {
 		bad := p.host.installed[s.Name].Version
 		if bad == s.Old.Version {
 			bad = s.To
