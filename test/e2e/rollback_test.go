@@ -36,7 +36,7 @@ publish() {
 	for d in /tmp/debs/*; do dpkg-deb -Znone -b $d . >/dev/null; done
 	apt-ftparchive packages . >Packages
 	apt-ftparchive release . >Release
-	touch -d '1 day ago' /var/lib/apt/lists
+	apt-get -qq update
 }
 `
 
