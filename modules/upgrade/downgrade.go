@@ -162,5 +162,8 @@ func (b rollback) describe(c *module.Change) {
 			c.Impact.Effects = append(c.Impact.Effects, touch.Text)
 		}
 	}
+	if _, found := b.Packages.Find("pve-qemu-kvm"); found {
+		c.Impact.Effects = append(c.Impact.Effects, "running VMs keep the newer QEMU until they are migrated or restarted")
+	}
 	c.Impact.Warnings = lists.Map(b.Stay.Texts(), func(text string) string { return "not taken back: " + text })
 }

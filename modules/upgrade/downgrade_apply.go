@@ -3,7 +3,6 @@ package upgrade
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -79,7 +78,7 @@ func (b rollback) install(ctx context.Context, t module.Target) (rollback, error
 	host := t.Host().Name
 	c := b.Restore()
 	c.Script = loggedScript("take an upgrade back", "(\n"+c.Script+")", "true")
-	maps.Copy(c.Env, apt.Get().Env)
+	c.Env = apt.Get().Env
 	r, err := followJob(ctx, t, c)
 	if err != nil {
 		return b, err

@@ -32,13 +32,22 @@ func TestScenarioAHalfInstalledNodeGoesBack(t *testing.T) {
 	})
 }
 
-func TestScenarioAnUpgradeNeedsNoWayBack(t *testing.T) {
+func TestScenarioUpgradesWithoutAWayBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		tgt := upgradeLab(t, "9.1.8", func(h *lab.HostSpec) { h.Updates = []string{"libc"} })
+		tgt := upgradeLab(t, "9.1.8", func(h *lab.HostSpec) { h.Updates, h.Pools = []string{"libc"}, []string{"tank"} })
 		tgt.Must("pve1", "mkdir -p /var/lib/pxrun; touch /var/lib/pxrun/wayback")
 		tgt.Converge(upgradePackages(), "")
 		_, err := tgt.Plan(downgrade(), "")
 		require.ErrorContains(t, err, "install the old versions with the module package")
+
+		tgt.Must("pve1", "rm /var/lib/pxrun/wayback")
+		require.NoError(t, tgt.Lab.AddUpdates([]string{"pve1"}, "zfsutils-linux=2.4.2-pve1"))
+		tgt.Converge(upgradePackages(), "")
+		_, err = tgt.Plan(downgrade(), "")
+		require.NoError(t, err)
+		tgt.Must("pve1", "zpool upgrade tank")
+		_, err = tgt.Plan(downgrade(), "")
+		require.ErrorContains(t, err, "pool tank has the feature physical_rewrite")
 	})
 }

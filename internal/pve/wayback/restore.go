@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -89,8 +90,8 @@ func (p Plan) Unplanned(sim packages.Simulation) (names []string) {
 
 // Restore is the command of the rollback. Until it has ended, its packages stay in every later plan.
 func (p Plan) Restore() transport.Command {
-	env := map[string]string{"RECORD": p.records[len(p.records)-1].Path()}
-	add := func(list, word string) { env[list] = strings.TrimSpace(env[list] + " " + word) }
+	words := map[string]string{"RECORD": p.records[len(p.records)-1].Path()}
+	add := func(list, word string) { words[list] = strings.TrimSpace(words[list] + " " + word) }
 	for _, r := range p.records {
 		add("RECORDS", r.Path())
 	}
@@ -115,7 +116,12 @@ func (p Plan) Restore() transport.Command {
 			add("MANUAL", s.Name)
 		}
 	}
-	return transport.Command{Script: restoreScript, Argv: append([]string{"-q"}, p.install()...), Env: env, Mutates: true}
+	var assignments strings.Builder // not in the environment, which the scripts of packages inherit
+	for _, name := range []string{"RECORD", "RECORDS", "ALL", "INSTALL", "REMOVE", "PURGE", "BAD", "AUTO", "MANUAL"} {
+		assignments.WriteString(name + "=" + shellescape.Quote(words[name]) + "\n")
+	}
+	script := assignments.String() + restoreScript
+	return transport.Command{Script: script, Argv: append([]string{"-q"}, p.install()...), Mutates: true}
 }
 
 // SetAside takes the output of Restore, and returns the scripts of new versions that failed and were passed over.
