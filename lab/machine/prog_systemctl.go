@@ -210,6 +210,7 @@ func properties(u UnitState) [][2]string {
 	reload := map[bool]string{true: "yes", false: "no"}[u.OnReload != nil]
 	return [][2]string{
 		{"Type", kind}, {"Restart", "no"}, {"MainPID", strconv.Itoa(u.MainPID)}, {"Result", u.Result}, {"NRestarts", strconv.Itoa(u.Restarts)},
+		{"ReloadResult", map[bool]string{true: "exit-code", false: "success"}[u.reloadFailed]},
 		{"ExecMainPID", strconv.Itoa(u.MainPID)}, {"ExecMainCode", strconv.Itoa(u.ExitCode)}, {"ExecMainStatus", strconv.Itoa(u.ExitStatus)},
 		{"Id", u.Name}, {"Names", u.Name}, {"Description", descriptionOf(u)}, {"LoadState", u.Load}, {"ActiveState", u.Active}, {"FreezerState", "running"}, {"SubState", u.Sub},
 		{"FragmentPath", fragment}, {"UnitFileState", fileState(u)}, {"StateChangeTimestamp", enter}, {"ActiveEnterTimestamp", active}, {"InactiveEnterTimestamp", ""},

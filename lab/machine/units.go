@@ -27,6 +27,8 @@ type UnitState struct {
 	// Began is the uptime at which its process began.
 	Began     time.Duration
 	Transient bool
+	// reloadFailed lasts until the next reload or start.
+	reloadFailed bool
 }
 
 // unitGroups is where systemd puts the control groups of services.
@@ -249,6 +251,7 @@ func (m *Machine) startLocked(ctx context.Context, u *unit) error {
 	}
 	m.setState(u, func(s *UnitState) {
 		s.Active, s.Sub, s.Result = "active", "running", "success"
+		s.reloadFailed = false
 		switch {
 		case u.Oneshot:
 			s.Sub = "exited"
@@ -401,7 +404,11 @@ func (m *Machine) ReloadUnit(ctx context.Context, name string) error {
 	if hook == nil {
 		return nil
 	}
-	return hook(ctx)
+	err := hook(ctx)
+	m.units.mu.Lock()
+	defer m.units.mu.Unlock()
+	u.reloadFailed = err != nil
+	return err
 }
 
 // enabled names the units that start at boot.

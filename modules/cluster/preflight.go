@@ -30,7 +30,7 @@ var preflightDoc string
 
 type preflightArgs struct {
 	For           string        `hcl:"for,optional" default:"forming" oneof:"forming running" doc:"What the nodes are checked for: forming or growing a cluster, or working on one that runs."`
-	Ignore        []string      `hcl:"ignore,optional" doc:"Names of checks that only warn: read, count, root, release, hostname, unique, links, mtu, rtt, ports, time, pmxcfs, half_done, guests, cluster, storages, space, zfs, raid, multipath, bonds, shares, sshd, major_upgrade or backups." example:"[\"rtt\"]"`
+	Ignore        []string      `hcl:"ignore,optional" doc:"Names of checks that only warn: read, count, root, release, hostname, unique, links, mtu, rtt, ports, time, pmxcfs, half_done, guests, cluster, storages, space, zfs, raid, multipath, bonds, shares, sshd, reloads, major_upgrade or backups." example:"[\"rtt\"]"`
 	Mixed         bool          `hcl:"allow_mixed,optional" default:"false" doc:"Accept Proxmox VE 8 and 9 side by side in a running cluster, as during a major upgrade."`
 	MaxNodes      int           `hcl:"max_nodes,optional" default:"32" min:"1" doc:"How many nodes a cluster may have."`
 	MinLinks      int           `hcl:"min_links,optional" default:"1" min:"1" max:"8" doc:"How many corosync links each node must have."`

@@ -34,7 +34,7 @@ type nodeHealthyArgs struct {
 	Failed     []string           `hcl:"allow_failed,optional" doc:"Units that may have failed, with * for any part of a name." example:"[\"zfs-import@*.service\"]"`
 	Inactive   bool               `hcl:"allow_inactive_storages,optional" default:"false" doc:"Accept inactive storages that were already inactive before the drain."`
 	UpgradedTo *int               `hcl:"upgraded_to,optional" min:"9" max:"9" doc:"The release that the node must run after a major upgrade. Adds the checks release, lxcfs and pve8to9." example:"9"`
-	Ignore     []string           `hcl:"ignore,optional" doc:"Checks to ignore: kernel, pmxcfs, membership, links, services, lrm, network, storages, clock, units, packages, ceph, osds, pgs, zfs, raid, multipath, bonds, shares, sshd, release, lxcfs, pve8to9." example:"[\"storages\"]"`
+	Ignore     []string           `hcl:"ignore,optional" doc:"Checks to ignore: kernel, pmxcfs, membership, links, services, lrm, network, storages, clock, units, packages, ceph, osds, pgs, zfs, raid, multipath, bonds, shares, sshd, reloads, release, lxcfs, pve8to9." example:"[\"storages\"]"`
 }
 
 // Traits implements traits.Declarer.

@@ -22,6 +22,7 @@ const (
 	CheckBonds     = "bonds"
 	CheckShares    = "shares"
 	CheckSSHD      = "sshd"
+	CheckReloads   = "reloads"
 )
 
 // localCheck is one of them. judge gets the answer to read; its findings need neither Node nor Check, and are warnings
@@ -48,6 +49,7 @@ var localChecks = []localCheck{
 	{CheckBonds, "cat /proc/net/bonding/*", bondsRead, Local.bonds, anyNode},
 	{CheckShares, "cat /proc/mounts", sharesRead, Local.shares, anyNode},
 	{CheckSSHD, "sshd -T", sshd.MigrationRead(), Local.migration, anyNode},
+	{CheckReloads, "systemctl status", reloadsRead, Local.reloads, ownNode},
 }
 
 // LocalChecks are the names of the checks of Local.Findings.

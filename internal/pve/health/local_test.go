@@ -31,6 +31,7 @@ func TestOnlyAFurtherLossIsNew(t *testing.T) {
 		array    = " : active raid1 sda1[0]\n      1046528 blocks super 1.2 "
 		bond     = "iface bond0 inet manual\n\tbond-slaves a b\n@ /proc/net/bonding/bond0\n\tAggregator ID: 1\n" +
 			"Slave Interface: a\nMII Status: up\nAggregator ID: 1\n"
+		daemon = "\nId=pvestatd.service\nActiveState=active\n\nReloadResult=success\nId=pveproxy.service\nActiveState=active\n"
 		second = "Slave Interface: b\nMII Status: "
 	)
 	degraded := zpool("DEGRADED", "sda ONLINE", "sdb ONLINE", "sdc REMOVED")
@@ -54,6 +55,9 @@ func TestOnlyAFurtherLossIsNew(t *testing.T) {
 		"Open vSwitch":     {"h_bonds", "", "---- bond0 ----\nmember a: enabled\nmember b: disabled\n", "b is down"},
 		"a share":          {"h_shares", "137 /a\n", "137 /a\nKilled\n137 /b c\n0 /d\n", "/b c does not respond"},
 		"a stale share":    {"h_shares", "", "stat: cannot read '/a': Stale file handle\n1 /a\n", "Stale file handle"},
+		"a failed reload":  {"h_reloads", "", "ReloadResult=exit-code" + daemon, "pvestatd has failed to reload"},
+		"an old failure":   {"h_reloads", "ReloadResult=timeout" + daemon, "ReloadResult=timeout" + daemon, ""},
+		"a good reload":    {"h_reloads", "", "ReloadResult=success" + daemon, ""},
 		"a private share":  {"h_shares", "", "stat: cannot read '/a': Permission denied\n1 /a\n", ""},
 	} {
 		stopping, _ := local(c.read, c.now).Since(local(c.read, c.before))

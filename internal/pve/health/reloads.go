@@ -1,0 +1,34 @@
+package health
+
+import (
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve"
+)
+
+// reloadsRead asks about the daemons that packages reload. systemd keeps the result until the next reload or start.
+var reloadsRead = read("h_reloads", "systemctl show -p Id,ActiveState,ReloadResult "+
+	"pvedaemon pveproxy pvestatd pvescheduler spiceproxy pve-firewall")
+
+// reloads finds daemons that look well only because their old process has survived a failed reload.
+func (Local) reloads(text string) (found []pve.Finding) {
+	for block := range strings.SplitSeq(text, "\n\n") {
+		unit := map[string]string{}
+		for line := range strings.Lines(block) {
+			key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+			unit[key] = value
+		}
+		result := unit["ReloadResult"]
+		if unit["ActiveState"] != "active" || result == "" || result == "success" {
+			continue
+		}
+		name := strings.TrimSuffix(unit["Id"], ".service")
+		found = append(found, pve.Finding{
+			Subject: name,
+			Saw:     name + " has failed to reload (" + result + "): it runs its old code, and may not start again",
+			Look:    "journalctl -n 30 -u " + name,
+			Remedy:  "remove the cause, then: systemctl reload " + name,
+		})
+	}
+	return found
+}
