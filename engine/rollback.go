@@ -175,9 +175,10 @@ func (r *run) endRollback(ctx context.Context, failure error) {
 	}
 	report := r.e.rollbacks.read().Last
 	report.State, report.Problem = takeback.Whole, ""
+	hasWork := func(b BlockPlan) bool { return len(b.Idle) < len(report.Hosts) }
 	if failure == nil {
 		failure = r.notWhole(ctx)
-	} else if !r.tookBack {
+	} else if !r.tookBack && slices.ContainsFunc(r.plan.Blocks, hasWork) {
 		report.State = takeback.Failed
 	}
 	if failure != nil {

@@ -3,13 +3,16 @@ package upgrade
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/pve/wayback"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -22,7 +25,8 @@ func recordInstalling(ctx context.Context, t module.Target, host string) {
 }
 
 // startDaemonsScript starts the daemons of Proxmox VE that are enabled and down, and those of Ceph that have failed.
-var startDaemonsScript = `ceph=$(` + health.FailedUnitsCommand + ` | grep -oE '^ceph-(mon|mgr|mds|osd)@[^ ]+')
+var startDaemonsScript = `case $(systemctl is-system-running) in initializing | starting) exit 0 ;; esac
+ceph=$(` + health.FailedUnitsCommand + ` | grep -oE '^ceph-(mon|mgr|mds|osd)@[^ ]+')
 for unit in ` + strings.Join(pve.Services, " ") + ` qmeventd spiceproxy pve-firewall $ceph; do
 	systemctl is-active -q "$unit" && continue
 	systemctl is-enabled -q "$unit" || continue
@@ -36,6 +40,7 @@ func startDaemons(ctx context.Context, t module.Target, host string) {
 	r, _ := members.Try(ctx, t, host, transport.Command{Script: startDaemonsScript, Mutates: true, Timeout: 10 * time.Minute})
 	if started := strings.Fields(r.Out()); len(started) > 0 {
 		t.Warn(host, "started the daemons that were down: "+strings.Join(started, ", "))
+		_ = backAgain(ctx, t, slices.Contains(started, "corosync") || slices.Contains(started, "pve-cluster"))
 	}
 }
 
@@ -50,4 +55,10 @@ func dropAttempt(ctx context.Context, t module.Target, host string) error {
 		return nil
 	}
 	return err
+}
+
+// crashed reports whether a guest has died on its node since a time, in seconds.
+func crashed(ctx context.Context, t module.Target, g guest.Guest, since int64) bool {
+	r := incident.Look(ctx, []string{g.Node}, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Mark{})
+	return r.Crashed(strings.ReplaceAll(g.SID(), ":", ""), time.Unix(since, 0))
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -58,6 +59,12 @@ func guestsRunning() module.Module {
 			changes := args.changes(t, c.lost)
 			if len(changes) == 0 && module.Performing(t) {
 				c.report(t)
+			}
+			if len(changes) == 0 && len(c.lost) > 0 && takeback.OfOwnRun(t) { // the cluster is not whole
+				if !module.Performing(t) {
+					return []module.Change{guestsLater()}, nil
+				}
+				return nil, errors.New(c.lost[0].saw + ", and ran before")
 			}
 			return changes, nil
 		},
@@ -138,6 +145,8 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 			lost.cause = "the run had stopped or moved it"
 		case h != nil && h.lostWithNode && h.node == g.Node && t.Selected(g.Node):
 			lost.cause = "went down with its node"
+		case h != nil && takeback.OfOwnRun(t) && t.Selected(g.Node) && crashed(ctx, t, g, h.since):
+			lost.cause = "crashed under the update"
 		}
 		c.lost = append(c.lost, lost)
 	}

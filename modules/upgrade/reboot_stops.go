@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -34,6 +35,9 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 		return nil, err
 	}
 	w, err := look(ctx, t, node, b.Out())
+	if err != nil && takeback.In(t) { // the reboot may bring the quorum back, and its gates refuse a running guest
+		return nil, nil
+	}
 	if err != nil {
 		return nil, err
 	}

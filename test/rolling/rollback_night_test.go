@@ -43,6 +43,9 @@ hook "rolling_upgrade" "after_release" {
 	all := func(s *shape) { s.current = 0 }
 	lone := func(s *shape) { s.nodes, s.current, s.lone, s.guests = 1, 0, true, s.guests[:1] }
 	vmCrash := lab.Fault{Kind: "guest-crash", Package: "pve-qemu-kvm", Phase: "guest:arrived:vm", After: 20 * time.Second}
+	pair := func(s *shape) { s.nodes = 2 }
+	lateCrash := vmCrash // after the release, which would start it again
+	lateCrash.After = 150 * time.Second
 	for name, night := range map[string]badNight{
 		"installation": {three(all, with(`guests={100="shutdown"}`)), []lab.Fault{{Kind: "die", Phase: "apt:extract", Target: "pve1"}}},
 		"fallback":     {three(all, with("fallback_kernel=true")), []lab.Fault{{Kind: "kernel-panic", Target: "pve1"}}},
@@ -51,6 +54,8 @@ hook "rolling_upgrade" "after_release" {
 		"corosync":     {three(all, withCeph), crash("corosync")},
 		"pmxcfs":       {three(all, withCeph, hook("sleep 60; systemctl stop pve-cluster ceph-osd@0; false")), nil},
 		"lone":         {three(lone, with("policy=shutdown"), hook("sleep 60; systemctl stop pve-cluster; false")), nil},
+		"pair":         {three(all, noHA, pair, with("allow_quorum_loss=true"), hook("sleep 60; systemctl stop corosync; false")), nil},
+		"crashed":      {three(all, with("soak=5m")), []lab.Fault{lateCrash}},
 		"incident":     {three(all, with("soak=2m", "policy=shutdown")), []lab.Fault{vmCrash}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -61,6 +66,7 @@ hook "rolling_upgrade" "after_release" {
 				w := newWorld(t, night.shape, 1)
 				w.watch.end() // other tests watch the cluster
 				const state = "uname -r; dpkg-query -W; ls /root/muted /var/lib/pxrun/rolling.json /etc/pve/priv/pxrun-update.json 2>&1; :"
+				w.must("pve1", "cd /root/.ssh; cat authorized_keys >authorized_keys2") // for a login without pmxcfs
 				before := w.must("pve1", state)
 				for _, f := range night.faults {
 					(&mix{t: t, w: w, ctx: t.Context()}).fault(f)
@@ -78,7 +84,7 @@ hook "rolling_upgrade" "after_release" {
 }
 
 func TestScenarioANightRollsItsFailedNodeBack(t *testing.T) {
-	onBadNights(t, "incident", func(t *testing.T, w *world) {
+	onBadNights(t, "crashed", func(t *testing.T, w *world) {
 		w.write("pager.hcl", pager)
 		c := w.controller()
 		code, sent := c.notified(append(upgradeWords(w), "--auto-approve", "--arg", "on_node_failure=rollback",
@@ -105,5 +111,8 @@ func TestScenarioAColleagueTypesTheAdvisedRollback(t *testing.T) {
 		require.Equal(t, done, code)
 		_, out = c.run("resume", "--auto-approve") // it must not bring the update again
 		t.Log(out)
+		if strings.HasSuffix(t.Name(), "/crashed") { // this rollback has never seen it run
+			w.on("pve1", "qm start 100")
+		}
 	})
 }

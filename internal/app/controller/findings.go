@@ -34,7 +34,8 @@ func (c *Controller) lastLooks(site *inventory.Site, cluster *inventory.Cluster,
 
 // whole reports whether the session is for all tasks and hosts of its runbook.
 func (s *session) whole() bool {
-	return len(s.req.Limit)+len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
+	rollsBack := s.past != nil && s.past.Rollback.Last.State.Binds()
+	return !rollsBack && len(s.req.Limit)+len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
 }
 
 // remember keeps the findings of a plan, or those at the end of its run, if the whole runbook was looked at.

@@ -51,7 +51,11 @@ func (s *session) requestOf(ctx context.Context, run string) (Request, error) {
 	if err != nil {
 		return Request{}, RecordError(err)
 	}
-	r, err := s.c.complete(ctx, s.req, info.Meta)
+	asked := s.req
+	if s.run != nil && s.run.Meta().Command == "apply" && s.run.Meta().Runbook != info.Runbook { // a rollback has its own
+		asked.Arguments, asked.SpareArguments = nil, s.req.Arguments
+	}
+	r, err := s.c.complete(ctx, asked, info.Meta)
 	if err != nil {
 		return Request{}, err
 	}

@@ -175,7 +175,8 @@ func (t *tracker) rolledBack(b event.RunDone) (what string, lines []string) {
 		lines = append(lines, "Override: "+back.Override)
 	}
 	if back.State.Over() {
-		lines = append(lines, "Back in service: "+humanize.Few(back.Hosts, maxItems)+". Later upgrades leave those versions out.")
+		lines = append(lines, "Back in service: "+humanize.Few(back.Hosts, maxItems)+".",
+			"Later upgrades leave out the versions that were taken back.")
 	}
 	return "failed: " + outcome, append(lines, t.ways(b)...)
 }

@@ -52,6 +52,13 @@ func (r Reading) Recent() (events []Incident) {
 	return events
 }
 
+// Crashed reports whether a guest, such as "vm100", has crashed since a time.
+func (r Reading) Crashed(guest string, since time.Time) bool {
+	return slices.ContainsFunc(r.Recent(), func(i Incident) bool {
+		return i.Kind == Crash && i.subject == guest && !i.At.Before(since)
+	})
+}
+
 // Follow adds the nodes that answer for the first time, and notes whose agent answers now. It keeps the mark's times.
 func (m Mark) Follow(r Reading) Mark {
 	nodes := map[string]NodeMark{}

@@ -302,7 +302,8 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 	// Without PAM, sshd offers keyboard-interactive and answers it with a failure (51) that x/crypto does not expect.
 	case phase == phaseAuthenticate && (strings.Contains(text, "unable to authenticate") || strings.Contains(text, "unexpected message type 51")):
 		return h.unreachable(phase, fmt.Errorf("login as %s refused; offered: %s", h.ep.user, try.tried()),
-			fmt.Sprintf("check whether `ssh -p %d %s@%s` works, and that the key is in the user's authorized_keys", h.ep.port, h.ep.user, h.ep.address))
+			fmt.Sprintf("check whether `ssh -p %d %s@%s` works, and that the key is in the user's authorized_keys", h.ep.port, h.ep.user, h.ep.address)+
+				". On a node, root's is gone while pve-cluster is down: set password in the host's ssh block")
 	case phase == phaseAuthenticate && strings.Contains(strings.ToLower(text), "too many authentication failures"):
 		return h.unreachable(phase, fmt.Errorf("login as %s refused: too many authentication failures (MaxAuthTries) with %d keys to offer", h.ep.user, len(try.offers)),
 			"name the right key with identity_file in the site or IdentityFile in ssh_config; for a key in the agent, name its .pub file")
