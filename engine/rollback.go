@@ -102,9 +102,14 @@ func (r *run) failureOn(host string) string {
 		rec.mu.Lock()
 		o := rec.outcomes[host]
 		rec.mu.Unlock()
-		if o != nil && o.err != nil && isFailure(o.status) {
-			return fmt.Sprintf("%s on %s: %s", rec.n.task.Path, host, strings.TrimPrefix(transport.Explain(o.err), host+": "))
+		if o == nil || o.err == nil || !isFailure(o.status) {
+			continue
 		}
+		text := transport.Explain(o.err)
+		if refused := refusals(o.err); len(refused) > 0 { // what a wait saw at its end, not at its start
+			text = refused.Error()
+		}
+		return fmt.Sprintf("%s on %s: %s", rec.n.task.Path, host, strings.TrimPrefix(text, host+": "))
 	}
 	return ""
 }

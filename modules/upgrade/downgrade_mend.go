@@ -25,7 +25,9 @@ func recordInstalling(ctx context.Context, t module.Target, host string) {
 }
 
 // startDaemonsScript starts the daemons of Proxmox VE that are enabled and down, and those of Ceph that have failed.
+// It leaves a booting node alone.
 var startDaemonsScript = `case $(systemctl is-system-running) in initializing | starting) exit 0 ;; esac
+[ "$(cut -d . -f 1 /proc/uptime)" -ge 60 ] || exit 0
 ceph=$(` + health.FailedUnitsCommand + ` | grep -oE '^ceph-(mon|mgr|mds|osd)@[^ ]+')
 for unit in ` + strings.Join(pve.Services, " ") + ` qmeventd spiceproxy pve-firewall $ceph; do
 	systemctl is-active -q "$unit" && continue
