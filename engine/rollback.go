@@ -56,7 +56,9 @@ func (e *Engine) rollingBack() *Runbook {
 	}
 	e.cfg.Limit, e.cfg.Tags, e.cfg.SkipTags, e.saved = last.Hosts, nil, nil, nil
 	e.cfg.BeginBy = time.Time{}
-	return &Runbook{Name: rb.Name, Cluster: rb.Cluster, Site: rb.Site, Range: rb.Range, Steps: block.Rollback, rescue: true}
+	return &Runbook{
+		Name: rb.Name, Cluster: rb.Cluster, Site: rb.Site, Range: rb.Range, Steps: block.Rollback, rescue: true,
+	}
 }
 
 // blame decides on a rollback: of the hosts that have failed or had an incident, and that this run has upgraded.
@@ -244,7 +246,9 @@ func (t *target) RollsBack() bool {
 		return t.b.rollsBack(t.n.block)
 	}
 	own := t.n.task.Procedure
-	return own != "" && slices.ContainsFunc(t.b.nodes, func(n *node) bool { return n.downgrades() && n.task.Procedure == own })
+	return own != "" && slices.ContainsFunc(t.b.nodes, func(n *node) bool {
+		return n.downgrades() && n.task.Procedure == own
+	})
 }
 
 // RollsItselfBack serves takeback.OfOwnRun.

@@ -17,10 +17,10 @@ import (
 )
 
 // ofUpgradeOnly are the arguments that a rollback does not take over from the upgrade: nothing holds it up.
-var ofUpgradeOnly = strings.Fields(`on_node_failure max_failed max_unavailable max_unavailable_per canary canary_nodes soak
-	pause pause_timeout window stop_after backups_within fallback_kernel`)
+var ofUpgradeOnly = strings.Fields(`on_node_failure max_failed max_unavailable max_unavailable_per canary
+	canary_nodes soak pause pause_timeout window stop_after backups_within fallback_kernel`)
 
-// wayBack gives the block of the rolling upgrade its rollback: the built-in runbook, with the arguments of the same names.
+// wayBack gives the block of the rolling upgrade its rollback: the built-in runbook, with the same arguments.
 func (bu *builder) wayBack(r *engine.Rolling, b *hcl.Block, content *hcl.BodyContent) {
 	wanted := r.OnHostFailure == takeback.Runbook
 	if bu.hooksOf != takeback.Upgrade || !bu.l.isBuiltIn(b.DefRange.Filename) {

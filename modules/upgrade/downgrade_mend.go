@@ -37,9 +37,11 @@ for unit in ` + strings.Join(pve.Services, " ") + ` qmeventd spiceproxy pve-fire
 	timeout 90 systemctl start "$unit" && echo "$unit"
 done 2>/dev/null; true`
 
-// startDaemons follows a downgrade, whose packages restart only the daemons that run. node_healthy reports what stays down.
+// startDaemons follows a downgrade, whose packages restart only the daemons that run.
+// node_healthy reports what stays down.
 func startDaemons(ctx context.Context, t module.Target, host string) {
-	r, _ := members.Try(ctx, t, host, transport.Command{Script: startDaemonsScript, Mutates: true, Timeout: 10 * time.Minute})
+	start := transport.Command{Script: startDaemonsScript, Mutates: true, Timeout: 10 * time.Minute}
+	r, _ := members.Try(ctx, t, host, start)
 	if started := strings.Fields(r.Out()); len(started) > 0 {
 		t.Warn(host, "started the daemons that were down: "+strings.Join(started, ", "))
 		_ = backAgain(ctx, t, slices.Contains(started, "corosync") || slices.Contains(started, "pve-cluster"))

@@ -38,7 +38,9 @@ func (w *world) lacksCeph(node string) bool {
 		return false
 	}
 	monitor := slices.Contains(w.monitors(), node) && !w.ceph.Status.InQuorum(node)
-	return monitor || slices.ContainsFunc(w.ceph.Map.OSDs, func(o ceph.OSD) bool { return nodeOf(o) == node && o.In && !o.Up })
+	return monitor || slices.ContainsFunc(w.ceph.Map.OSDs, func(o ceph.OSD) bool {
+		return nodeOf(o) == node && o.In && !o.Up
+	})
 }
 
 // mendFirst lets the nodes go first whose Ceph daemons are down. Until they are back, Ceph can spare no other, so it is
@@ -62,7 +64,7 @@ func drainedAmong(ctx context.Context, t module.Target, nodes []string) []string
 	})
 }
 
-// blindCourse is for a rollback where no node can tell the state of the guests, as on a single node whose pmxcfs is dead.
+// blindCourse is for a rollback where no node can tell the state of the guests, as on a single node without pmxcfs.
 // A node that is drained already needs none of that. Otherwise the course fails with unread.
 func blindCourse(ctx context.Context, t module.Target, r module.Roll, unread error) (module.Course, error) {
 	left := toMend(t, r)
@@ -71,7 +73,7 @@ func blindCourse(ctx context.Context, t module.Target, r module.Roll, unread err
 		return module.Course{}, unread
 	}
 	c := module.Course{Order: lists.AppendNew(slices.Clone(drained), left...), Next: drained[:1]}
-	c.Impact.Warnings = []string{"No node has quorum and /etc/pve. What happens to guests is decided by the policies when " +
+	c.Impact.Warnings = []string{"No node has quorum and /etc/pve. The policies decide on the guests when " +
 		drained[0] + " is back."}
 	return c, nil
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// olderScript defines older, for an undo, which moves no VM to an older node: nothing depends on that move. It prints in what a node ($1) is
+// olderScript defines older, for an undo, which moves no VM to an older node: nothing depends on that move.
+// It prints in what a node ($1) is
 // older than another ($2), or nothing. It also defines on, which reaches other nodes as a migration does
 // (pve-cluster 9, SSHInfo.pm, ssh_info_to_ssh_opts).
 //

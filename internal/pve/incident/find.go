@@ -157,7 +157,9 @@ func (s search) complete(i Incident) Incident {
 	if n, found := s.node(i.Node); found {
 		i.Packages = n.packagesBetween(s.updateBegan(n), i.At)
 	}
-	i.WayBack = i.Kind != Unread && slices.ContainsFunc(s.nodes, func(n node) bool { return n.canGoBack(s.updateBegan(n)) })
+	i.WayBack = i.Kind != Unread && slices.ContainsFunc(s.nodes, func(n node) bool {
+		return n.canGoBack(s.updateBegan(n))
+	})
 	return i
 }
 

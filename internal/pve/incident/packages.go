@@ -114,7 +114,7 @@ func Got(node string, packages []string) string {
 		node, strings.Join(packages[:named], ", "), len(packages)-named)
 }
 
-// Precedes reports whether an incident came before its node had finished what it has installed and rebooted since a mark.
+// Precedes reports whether an incident came before its node had finished its installations and reboots since a mark.
 func (r Reading) Precedes(since Mark, i Incident) bool {
 	n, _ := search{Reading: r}.node(i.Node)
 	began := since.Nodes[n.host].At

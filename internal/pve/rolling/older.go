@@ -24,8 +24,8 @@ func (m *sim) goesBackTooFar(r *resident, to int) string {
 	return ""
 }
 
-// needlesslyOlder reports whether a node is behind a VM's own, other than by this run. Proxmox does not guarantee such a
-// migration, so it is the last choice.
+// needlesslyOlder reports whether a node is behind a VM's own, other than by this run. Proxmox does not guarantee
+// such a migration, so it is the last choice.
 func (m *sim) needlesslyOlder(r *resident, to int) bool {
 	p := &m.places[to]
 	possible := len(m.s.Site.Machines) > 0 && r.Kind == guest.VM
