@@ -12,7 +12,7 @@ func TestWhatIsNotSimulatedFails(t *testing.T) {
 	m := machine.New(machine.Options{Name: "pve1"})
 	defer m.Close()
 	for _, command := range []string{
-		"sort -z", "sed -nz p", "grep -z -- a", "grep -r --include='*.conf' a .", "cp -t a b", "pkill -n sleep", "od -tu4", "df -i",
+		"sort -z", "sed -nz p", "grep -z -- a", "grep -r --include='*.conf' a .", "cp -i a b", "pkill -n sleep", "od -tu4", "df -i",
 		`ip ""`, "ip route add default via 192.0.2.1", "ip rule add from all", "ip addr flush dev lo",
 	} {
 		got := simulated(t, m, "PATH=$PATH:/usr/sbin; "+command+" </dev/null")

@@ -296,7 +296,7 @@ func (s State) space(l Limits) Objections {
 	}
 	if root.Free < need {
 		out = append(out, Objection{
-			About: "space", Saw: fmt.Sprintf("%s free at /", Bytes(root.Free)), Want: Bytes(need), Look: "df -h /", Fix: "free up space (apt-get clean, old logs)",
+			About: "space", Saw: fmt.Sprintf("%s free at /", Bytes(root.Free)), Want: Bytes(need), Look: "df -h /", Fix: s.spaceAdvice(l),
 			Override: permit.Set("min_free_root", limitFor(root.Free-(need-l.FreeRoot))),
 		})
 	}

@@ -68,3 +68,13 @@ func (s State) LacksSpace(l Limits) bool {
 	l.Reclaim = false
 	return len(s.space(l)) > 0
 }
+
+// spaceAdvice names the way back to an upgrade that does not take its space by itself.
+func (s State) spaceAdvice(l Limits) string {
+	const advice = "free up space (apt-get clean, old logs)"
+	kept := s.WayBack.Archives
+	if l.Reclaim || kept.Free == 0 || kept.Mount != s.Free["/"].Mount {
+		return advice
+	}
+	return advice + "; rm -r " + WayBackDir + " frees " + Bytes(kept.Free) + ", and gives up rollbacks"
+}
