@@ -67,7 +67,7 @@ func TestOnlyAFurtherLossIsNew(t *testing.T) {
 		}
 		require.Len(t, stopping, 1, name)
 		require.Contains(t, stopping[0].Saw, c.want, name)
-		require.Equal(t, c.read != "h_shares", stopping[0].Degraded, name)
+		require.Equal(t, c.read != "h_shares" && c.read != "h_reloads", stopping[0].Degraded, name)
 	}
 }
 
