@@ -44,8 +44,9 @@ func (m *Machine) readPins(d aptDirs) []pin {
 }
 
 func (n pin) applies(p Package) bool {
+	named := func(name string) bool { return matches(strings.TrimSuffix(name, ":any"), p.Name) }
 	switch {
-	case !slices.ContainsFunc(n.names, func(name string) bool { return matches(name, p.Name) }):
+	case !slices.ContainsFunc(n.names, named):
 		return false
 	case n.kind == "version":
 		return matches(n.what, p.Version)

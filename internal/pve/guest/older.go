@@ -106,12 +106,14 @@ func (s *Site) ReadMachines(
 	ctx context.Context, connect func(context.Context, string) (transport.Conn, error), nodes []string, coming ...Versions,
 ) {
 	all := slices.Concat(coming, lists.Map(slices.Collect(maps.Values(s.Nodes)), (*Node).Versions))
+	// A node that stays behind, as after a rollback of it alone, gets its own VMs back from newer ones.
+	staysBehind := slices.ContainsFunc(coming, func(v Versions) bool { return slices.ContainsFunc(all, v.Behind) })
 	ahead := lists.Filter(lists.AppendNew([]string(nil), nodes...), func(name string) bool {
 		n := s.Nodes[name]
 		if n == nil || !slices.Contains(slices.Collect(maps.Values(n.Running)), VM) {
 			return false
 		}
-		return slices.ContainsFunc(all, func(v Versions) bool { return v.Behind(n.Versions()) })
+		return staysBehind || slices.ContainsFunc(all, func(v Versions) bool { return v.Behind(n.Versions()) })
 	})
 	s.Machines = map[int]string{}
 	for _, machines := range wait.All(ahead, 64, func(node string) map[int]string {

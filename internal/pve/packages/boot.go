@@ -24,8 +24,10 @@ type Boot struct {
 	// Rejected are the versions that the cluster has taken back. Stay says whether Pin is there because of them.
 	Rejected Rejections
 	Stay     Stay
-	// WayBack are the kernels that a rollback would boot, Selected those of proxmox-boot-tool kernel add.
-	WayBack, Selected []string
+	// WayBack is the kernel from before the last upgrade that changed it. Those of all records would not fit in a /boot.
+	WayBack string
+	// Selected are the kernels of proxmox-boot-tool kernel add.
+	Selected []string
 	// BootID is that of the running system.
 	BootID string
 	// Settings are the boot arguments and settings of modules that pxrun has changed, and that are not in effect.

@@ -17,7 +17,7 @@ func (b Boot) Needs(kernel string) string {
 	case !slices.Contains(b.Kernels, kernel):
 	case kernel == b.Pin || kernel == b.OneShotPin || kernel == b.Stay.Before:
 		return "is pinned"
-	case slices.Contains(b.WayBack, kernel):
+	case kernel == b.WayBack:
 		return "is the way back from an upgrade"
 	}
 	return ""

@@ -252,7 +252,7 @@ func (rs Rejections) Preferences(installed map[string]string) string {
 				forbid(names, version)
 				forbid(names, version+"~bpo*")
 			default:
-				forbid(r.Package, version)
+				forbid(r.Package+":any", version) // of all architectures
 			}
 		}
 	}

@@ -40,10 +40,12 @@ func TestStoredRejections(t *testing.T) {
 		assert.Equal(t, want, all.Text())
 		assert.Equal(t, want == "", err != nil, text)
 	}
-	var b Boot
+	b := Boot{Running: "e"}
 	b.parseNotes([]byte("/var/lib/pxrun/kernel-stay:kernels a b\n/var/lib/pxrun/kernel-stay:before c\n" +
-		"/var/lib/pxrun/kernel-stay:done\n/var/lib/pxrun/wayback/1/begun:1800000000 d r1\n"))
-	assert.Equal(t, Boot{Stay: Stay{Kernels: []string{"a", "b"}, Before: "c", Done: true}, WayBack: []string{"d"}}, b)
+		"/var/lib/pxrun/kernel-stay:done\n/var/lib/pxrun/wayback/10/begun:1800000010 d r2\n" +
+		"/var/lib/pxrun/wayback/11/begun:1800000011 e r3\n/var/lib/pxrun/wayback/9/begun:1800000009 c r1\n"))
+	assert.Equal(t, Stay{Kernels: []string{"a", "b"}, Before: "c", Done: true}, b.Stay)
+	assert.Equal(t, "d", b.WayBack)
 }
 
 func TestWhatIsRejectedAndAllowed(t *testing.T) {
@@ -178,13 +180,13 @@ func TestWhichKernelsStay(t *testing.T) {
 	for name, c := range map[string]struct {
 		state   State
 		meta    string
-		removed     []string
+		removed []string
 		refused bool
 	}{
 		"plain":               {State{}, "6.17.4-1", old, false},
 		"pinned":              {State{Boot: Boot{Pin: oldKernel}}, "6.17.4-1", nil, true},
 		"pinned once":         {State{Boot: Boot{OneShotPin: oldKernel}}, "6.17.4-1", nil, true},
-		"the way back":        {State{Boot: Boot{WayBack: old}}, "6.17.4-1", nil, true},
+		"the way back":        {State{Boot: Boot{WayBack: oldKernel}}, "6.17.4-1", nil, true},
 		"selected":            {State{Boot: Boot{Selected: old}}, "6.17.4-1", nil, false},
 		"held":                {State{Held: []string{image(oldKernel)}}, "6.17.4-1", nil, false},
 		"the newest":          {State{}, "6.17.2-1", old, false},

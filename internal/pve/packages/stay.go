@@ -33,6 +33,7 @@ const (
 
 // parseNotes reads lines "FILE:TEXT" of the noteFiles.
 func (b *Boot) parseNotes(text []byte) {
+	var latest int64
 	for line := range strings.Lines(string(text)) {
 		file, rest, _ := strings.Cut(line, ":")
 		switch f := strings.Fields(rest); {
@@ -45,7 +46,9 @@ func (b *Boot) parseNotes(text []byte) {
 			b.Stay.Done = true
 		case len(f) == 1:
 		case file != StayFile:
-			b.WayBack = append(b.WayBack, f[1])
+			if began := number(f[0]); f[1] != b.Running && began >= latest {
+				b.WayBack, latest = f[1], began
+			}
 		case f[0] == "kernels":
 			b.Stay.Kernels = f[1:]
 		case f[0] == "before":

@@ -10,7 +10,7 @@ import (
 
 func TestWhatAPackageTaskMayNotDo(t *testing.T) {
 	boot := packages.Boot{
-		Running: "6.8.4-1-pve", Pin: "6.8.3-1-pve", WayBack: []string{"6.8.2-1-pve"},
+		Running: "6.8.4-1-pve", Pin: "6.8.3-1-pve", WayBack: "6.8.2-1-pve",
 		Kernels:  []string{"6.8.1-1-pve", "6.8.2-1-pve", "6.8.3-1-pve", "6.8.4-1-pve"},
 		Rejected: packages.Rejections{packages.Reject("lib", "1", "2")},
 	}

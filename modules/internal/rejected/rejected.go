@@ -28,7 +28,8 @@ func Record(ctx context.Context, t module.Target, host string, back []packages.C
 // need it. Kernels count all the same.
 func takenBack(back []packages.Change, kernels []string) (all packages.Rejections) {
 	for _, c := range back {
-		r := packages.Reject(c.Name, c.To, c.From)
+		name, _, _ := strings.Cut(c.Name, ":")
+		r := packages.Reject(name, c.To, c.From)
 		if r.IsKernel() && c.To == "" {
 			for _, kernel := range kernels {
 				if older := packages.RejectKernel("", kernel).Version; !packages.AtLeast(older, r.Version) {
