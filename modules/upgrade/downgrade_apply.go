@@ -23,7 +23,7 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 	if err := dropAttempt(ctx, t, host); err != nil {
 		return err
 	}
-	writable, err := beforeInstall(ctx, t, b.state)
+	writable, err := b.begin(ctx, t)
 	if err != nil {
 		return module.Untouched(err)
 	}
@@ -43,6 +43,16 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 		return rejected.StayOn(ctx, t, host, b.Kernel, b.BadKernel)
 	}
 	return rejected.Settle(ctx, t, host)
+}
+
+// begin is beforeInstall, except for the removal of a kernel after the reboot. The note of that reboot must stay, or it
+// counts as an incident.
+func (b rollback) begin(ctx context.Context, t module.Target) (writable bool, _ error) {
+	booted := b.Kernel == "" || b.Kernel == b.state.Boot.Running
+	if booted && len(b.Packages.Installs) == 0 {
+		return pmxcfsWritable(ctx, t)
+	}
+	return beforeInstall(ctx, t, b.state)
 }
 
 // prepare waits for an installation that is still running, and reads the gates.
