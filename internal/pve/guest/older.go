@@ -60,7 +60,11 @@ func (s *Site) TooOld(g Guest, from, to Versions) string {
 		return ""
 	}
 	if !known || to.release() != from.release() {
-		return fmt.Sprintf("QEMU %s and %s, pve-manager %s and %s", to.QEMU, from.QEMU, to.Manager, from.Manager)
+		why := fmt.Sprintf("QEMU %s and %s, pve-manager %s and %s", to.QEMU, from.QEMU, to.Manager, from.Manager)
+		if _, asked := s.Machines[g.ID]; asked && machine == "" {
+			why += ", and the VM does not tell its machine type"
+		}
+		return why
 	}
 	sent := len(g.Bridges) > 0 && pve.CompareVersions(from.Server, sendsMTU) >= 0
 	if sent && before(to.Server, sendsMTU) {
