@@ -34,7 +34,7 @@ for unit in ` + strings.Join(pve.Services, " ") + ` qmeventd spiceproxy pve-fire
 	systemctl is-enabled -q "$unit" || continue
 	[ "$unit" != corosync ] || [ -e /etc/corosync/corosync.conf ] || continue
 	systemctl reset-failed "$unit"
-	timeout 90 systemctl start "$unit" && echo "$unit"
+	timeout -k 5 90 systemctl start "$unit" && echo "$unit"
 done 2>/dev/null; true`
 
 // startDaemons follows a downgrade, whose packages restart only the daemons that run.
