@@ -207,6 +207,7 @@ func (c adviceCheck) attributes(m module.Module, a adviceText) {
 		switch {
 		case name == "" || slices.Contains(commonAttributes, name):
 		case strings.Contains(a.text, "the argument "+name+" = "): // of a runbook; arguments checks it
+		case strings.Contains(a.text, "pxrun apply rolling_upgrade --arg "+name+"="): // as above
 		case name == "plain_names" && strings.Contains(a.text, "the runbook that uses"):
 		case i < 0 && !slices.Contains(foreignWords, name) && (found[4] == "" || !c.isModuleOrRunbook(name)):
 			c.lacks(m.Spec().Name, name, a)

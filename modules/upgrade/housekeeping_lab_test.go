@@ -44,7 +44,7 @@ func TestScenarioRejectedUntilNewerOrAllowed(t *testing.T) {
 		tgt.Fault(lab.Fault{Kind: "esp-full", Target: "pve1"})
 		require.Contains(t, fmt.Sprint(upkeep().Findings), "too full for another kernel")
 		_, err := tgt.Plan(upgradePackages(), "")
-		require.ErrorContains(t, err, "remove_old_kernels = true")
+		require.ErrorContains(t, err, "(6.14.8-2-pve): "+packages.HowToRemoveKernels)
 		tgt.RunID = "run2"
 		tgt.Converge(upgradePackages(), "remove_old_kernels = true\nallow_rejected = [\"pve-docs=9.9.2\"]")
 		require.Equal(t, "5", outputs(t, tgt).Upgraded["sed"])

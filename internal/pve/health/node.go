@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
 // Limits of a node's own checks (reference §12.3).
@@ -58,7 +59,7 @@ func (r *Report) fileSystems(n Node, l *Load) {
 		}
 		remedy := "remove old backups, images or kernels, or make it larger"
 		if fs.Mount == "/boot" {
-			remedy = "make it larger, or remove old kernels: " + oldKernelsRemedy
+			remedy = "make it larger, or remove old kernels: " + packages.HowToRemoveKernels
 		}
 		if severity != "" {
 			r.add(pve.Finding{

@@ -54,16 +54,13 @@ func (u *Upkeep) rejected(n Node, b packages.Boot) {
 	}
 }
 
-// oldKernelsRemedy makes room for kernels.
-const oldKernelsRemedy = upgradeRemedy + " --arg remove_old_kernels=true"
-
 // esps warns of EFI system partitions that the next kernel would not fit on. They are not mounted, so df misses them.
 func (u *Upkeep) esps(n Node) {
 	all, kernel := packages.ParseESPSpace(n.answers)
 	for _, e := range all {
 		if e.Free >= 0 && e.Free < kernel+kernel/10 {
 			saw := fmt.Sprintf("the EFI system partition %s is too full for another kernel: %s free", e.UUID, size(e.Free))
-			u.warn(n.Host, "esp", saw, "proxmox-boot-tool status", oldKernelsRemedy)
+			u.warn(n.Host, "esp", saw, "proxmox-boot-tool status", packages.HowToRemoveKernels)
 		}
 	}
 }

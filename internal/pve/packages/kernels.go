@@ -9,6 +9,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
+// HowToRemoveKernels is a whole command, since tasks that lack the argument advise it too.
+const HowToRemoveKernels = "pxrun apply rolling_upgrade --arg remove_old_kernels=true"
+
 // Needs says why a kernel must stay, as the rest of a sentence about it; "" if it may go.
 func (b Boot) Needs(kernel string) string {
 	switch {
@@ -42,7 +45,7 @@ func (b Boot) KernelRemovals(names []string) (out Objections) {
 				Want:  "no kernel removed that runs, is pinned or is the way back",
 				Look:  "uname -r; proxmox-boot-tool kernel list",
 				Fix: "leave out or hold the package that takes it away; " +
-					"once a kernel is no longer needed, an upgrade removes it with remove_old_kernels = true",
+					"once a kernel is no longer needed, it goes with: " + HowToRemoveKernels,
 			})
 		}
 	}
@@ -115,8 +118,7 @@ func (s State) makeRoom(o Objection, l Limits, free int64) Objection {
 	o.Override = permit.Set("min_free_boot", bootLimitFor(free))
 	old := s.OldKernels().Names()
 	if len(old) > 0 && !l.RemovesKernels {
-		o.Fix = "let the upgrade remove the old kernels: " + strings.Join(old, ", ")
-		o.Override = permit.Join(", or ", permit.Set("remove_old_kernels", true), o.Override)
+		o.Fix = "remove the old kernels (" + strings.Join(old, ", ") + "): " + HowToRemoveKernels
 		return o
 	}
 	o.Fix = "free up space there by hand: "
@@ -125,6 +127,6 @@ func (s State) makeRoom(o Objection, l Limits, free int64) Objection {
 			o.Fix += kernel + " " + why + ", "
 		}
 	}
-	o.Fix += "and no further kernel goes with remove_old_kernels = true"
+	o.Fix += "and no further kernel goes with " + HowToRemoveKernels
 	return o
 }
