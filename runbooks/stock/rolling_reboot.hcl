@@ -32,5 +32,12 @@ runbook "rolling_reboot" {
   # Time limits for each phase of a node.
   arguments "rolling_upgrade" "drain_within move_within unlocked_within return_within healthy_within stalled_within release_within" {}
 
-  steps_without "rolling_upgrade" "packages_download upgrade_check upgrade" {}
+  task "preflight" "cluster" {
+    for            = "running"
+    ignore         = arg.ignore_preflight
+    backups_within = arg.backups_within
+    max_nodes      = arg.max_nodes
+  }
+
+  steps_without "rolling_upgrade" "preflight packages_download upgrade_check upgrade" {}
 }

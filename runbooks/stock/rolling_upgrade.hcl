@@ -426,6 +426,7 @@ runbook "rolling_upgrade" {
       min_free_boot      = arg.min_free_boot
 
       allow_other_versions = arg.allow_other_versions
+      allow_rejected       = arg.allow_rejected
       remove_old_kernels   = arg.remove_old_kernels
 
       # The lists were fetched before the first node.
