@@ -65,6 +65,7 @@ var neverShown = map[string]string{
 	"major_download":        "hold",
 	"major_install":         "hold ceph_accept allow_quorum_loss",
 	"upgrade":               "ceph_accept allow_quorum_loss",
+	"downgrade":             "ceph_accept allow_quorum_loss",
 	"upgrade_check":         "allow_other_versions",
 	// Only for a configured QDevice, and for a resource without a state.
 	"node_join": "ensure", "node_remove": "ensure", "ha_group": "state restart overcommit " + ofMigrations,
@@ -86,11 +87,13 @@ var neverShown = map[string]string{
 	"maintenance/handover":   `guests=["X"]`,
 	"rolling_upgrade/reboot": "guests",
 	"rolling_reboot/reboot":  "guests",
+	"rollback/reboot":        "guests fallback_kernel",
 	"major_upgrade/reboot":   "guests mode",
 	// Here and above, allow_quorum_loss is the drain's. The gate only reports that it was used.
 	"reboot": "allow_quorum_loss",
 	// Not for a drained node.
 	"rolling_upgrade/upgrade": `ignore=["quorum"]`, "major_upgrade/major_install": `ignore=["quorum"]`,
+	"rollback/downgrade": `ignore=["quorum"]`,
 }
 
 func TestAdviceCanBeFollowed(t *testing.T) {

@@ -112,7 +112,7 @@ func (y *relay) against(ctx context.Context, name, next string) []string {
 		lines := slices.Concat([]string{schedule.IncidentsOf(name, open).Reason}, soak.Details(open),
 			[]string{"If the update is not the cause, repeat this command with: " + soak.Flag(open, y.accept)})
 		if incident.WayBack(open) {
-			lines = append(lines, "If it is, take it back: "+takeback.Command("")+" --cluster "+name+y.flags)
+			lines = append(lines, "If it is, take it back: "+takeback.Command+" --cluster "+name+y.flags)
 		}
 		return lines
 	}

@@ -30,13 +30,8 @@ func OfOwnRun(t module.Target) bool {
 	return ok && part.RollsItselfBack()
 }
 
-// Command takes the upgrade of a run back; the last one for "".
-func Command(run string) string {
-	if run == "" {
-		return "pxrun apply " + Runbook
-	}
-	return Command("") + " --arg run=" + run
-}
+// Command takes the last upgrade back.
+const Command = "pxrun apply " + Runbook
 
 // Advised reports whether an argument of the upgrade belongs to that command: its plan may be refused without it.
 func Advised(argument string) bool {

@@ -32,7 +32,7 @@ func (r *Report) Ways(run, flags string, resume Way) []Way {
 	case Started, Failed:
 		return []Way{{"To finish the rollback, fix what stopped it, then run:", resume.Command}}
 	case Done:
-		ways = []Way{{"To see what is left:", "pxrun status" + flags}}
+		ways = []Way{{"To see what is left:", strings.TrimSpace("pxrun status " + strings.TrimSpace(flags))}}
 		fallthrough
 	case Whole:
 		lead = "The update stays on " + ahead + ". To take it back there too:"
@@ -43,7 +43,7 @@ func (r *Report) Ways(run, flags string, resume Way) []Way {
 		ways = []Way{resume}
 	}
 	if ahead != "" {
-		ways = append(ways, Way{lead, Command(run) + r.Flags + flags})
+		ways = append(ways, Way{lead, Command + " --arg run=" + run + r.Flags + flags})
 	}
 	return ways
 }

@@ -126,12 +126,12 @@ guard() {
 		elif [ -e "$unit" ]; then
 			# The attempt is spent even if nothing can be written, as in emergency mode.
 			add left yes
-			timeout 30 sh $self count
+			timeout -s KILL 30 sh $self count
 			reboot_now
 		fi
 	fi
 	until has_booted; do pause || break; done
-	timeout 60 sh $self count
+	timeout -s KILL 60 sh $self count
 	[ -e "$unit" ] || exit 0
 	rest_later
 	: >$judged

@@ -288,9 +288,9 @@ func (w *Watch) refuse(t module.Target, open []incident.Incident) error {
 	case takeback.In(t):
 		fix = fixRollback
 	case incident.WayBack(open) && len(t.Site().Clusters) > 1:
-		fix = fixBack + takeback.Command("") + " --cluster " + t.Cluster().Name
+		fix = fixBack + takeback.Command + " --cluster " + t.Cluster().Name
 	case incident.WayBack(open):
-		fix = fixBack + takeback.Command("")
+		fix = fixBack + takeback.Command
 	}
 	return refusal(open, w.reading.Updated(w.record.Mark), w.accept, fix)
 }
