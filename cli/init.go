@@ -153,7 +153,7 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 		return site, invalid("--guests needs a node to read: pxrun init root@NODE --guests")
 	} else if o.host == "" {
 		return newSite{
-			files: scaffold.Files{scaffold.SiteFile: scaffold.Blank},
+			files: scaffold.Files{scaffold.SiteFile: scaffold.Blank + scaffold.Defaults},
 			lead:  "Put your nodes' names and addresses into it, then run pxrun status. To try it on simulated nodes first:",
 			next:  []string{"pxrun plan --lab"},
 		}, nil
@@ -170,6 +170,9 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 		site.lead, site.next = "It has "+report.Count(found.Hosts, "host")+". Check it:", []string{"pxrun inventory"}
 	}
 	site.files, err = o.files(a, found, scaffold.SiteFile, true)
+	if err == nil && !o.ansible {
+		site.files[scaffold.SiteFile] += scaffold.Defaults
+	}
 	return site, err
 }
 

@@ -85,6 +85,7 @@ func (p *planner) rolling(ctx context.Context, block *Rolling, planned []module.
 	hosts, err := p.over(block)
 	works := p.works(block, hosts)
 	p.idle = idleOf(works)
+	p.b.showWork(block, hosts, works)
 	first := p.b.opening(block)
 	planned = append(planned, p.steps(ctx, all, before, func(n *node) bool { return n.index < first })[len(before):]...)
 	planned = p.steps(ctx, all, planned, func(n *node) bool { return n.yields() && n.index >= first })

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
 var _ module.PackageKeeper = (*target)(nil)
@@ -17,11 +18,13 @@ var _ module.PackageKeeper = (*target)(nil)
 type packageTerms struct {
 	mu sync.Mutex
 	event.Packages
+	inPlace []expect.InPlace
 }
 
 // proposedPackages are the sets that a plan shows. The lock of packageTerms guards them.
 type proposedPackages struct {
 	sets     map[event.TaskHost][]module.Version
+	inPlace  []expect.InPlace
 	approved bool
 }
 
@@ -31,6 +34,7 @@ func (e *Engine) bindPackages(ctx context.Context) {
 	defer e.packages.mu.Unlock()
 	if e.cfg.Past != nil {
 		e.packages.Packages = e.cfg.Past.Packages
+		e.packages.inPlace = slices.Clone(e.cfg.Past.InPlace)
 	}
 	if e.cfg.Tested != nil && e.packages.Tested == nil {
 		e.packages.Tested = e.cfg.Tested
@@ -43,6 +47,7 @@ func (e *Engine) approvePackages(ctx context.Context, b *book) {
 	e.packages.mu.Lock()
 	defer e.packages.mu.Unlock()
 	e.pin(ctx, b.proposed.sets)
+	e.keepInPlace(ctx, b.proposed.inPlace...)
 	b.proposed = proposedPackages{approved: true}
 }
 

@@ -175,7 +175,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		l: l, name: bu.name + "/" + label, prefix: bu.prefix + label + ".", content: bu.content, cluster: bu.cluster, hosts: bu.hosts,
 		hooksOf: called.Labels[0], calls: append(slices.Clone(bu.calls), called.Labels[0]),
 		defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, blockNames: bu.blockNames, info: &RunbookInfo{},
-		own: bu.own, procedure: bu.procedure, namesakes: namesakes{},
+		own: bu.own, procedure: bu.procedure, namesakes: namesakes{}, noDefaults: bu.noDefaults,
 		many: lists.AppendNew(slices.Clone(bu.many), l.manyOf(called)...),
 	}
 	if bu.procedure == "" && l.isBuiltIn(called.DefRange.Filename) {
@@ -243,6 +243,9 @@ func (bu *builder) givenTo(b *hcl.Block, declared []*Variable) (values map[strin
 
 // bind makes arg.<name> known to the runbook's expressions.
 func (bu *builder) bind(declared []*Variable, values map[string]given, at hcl.Range, runbook string) {
+	if !bu.noDefaults {
+		values = bu.l.defaults.under(values, runbook)
+	}
 	bu.args = namesOf(declared)
 	for _, v := range declared {
 		if v.nodes {

@@ -20,6 +20,7 @@ var topLevel = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 	{Type: "secret", LabelNames: []string{"name"}},
 	{Type: "runbook", LabelNames: []string{"name"}},
 	{Type: "hook", LabelNames: []string{"runbook", "point"}},
+	{Type: "defaults", LabelNames: []string{"runbook"}},
 	{Type: "gate", LabelNames: []string{"name"}},
 	{Type: "module", LabelNames: []string{"name"}},
 	{Type: "schedule", LabelNames: []string{"name"}},
@@ -32,7 +33,7 @@ var topLevel = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 // declarations are the top-level blocks by kind and name, not evaluated yet.
 type declarations struct {
 	variables, secrets, clusters, groups, runbooks, modules, schedules, notifies, gates named
-	waves                                                                               named
+	waves, defaults                                                                     named
 	locals                                                                              map[string]*hcl.Attribute
 	localNames                                                                          []string
 	ssh                                                                                 []*hcl.Block
@@ -90,7 +91,7 @@ func (d *declarations) add(b *hcl.Block) diag.List {
 	kinds := map[string]*named{
 		"variable": &d.variables, "secret": &d.secrets, "cluster": &d.clusters, "group": &d.groups,
 		"runbook": &d.runbooks, "module": &d.modules, "schedule": &d.schedules, "notify": &d.notifies, "gate": &d.gates,
-		"wave": &d.waves,
+		"wave": &d.waves, "defaults": &d.defaults,
 	}
 	switch b.Type {
 	case "locals":

@@ -38,11 +38,12 @@ type Document struct {
 	ModuleDecls []ModuleDecl
 	Modules     module.Registry
 
-	built   []*engine.Runbook
-	further map[string][]*engine.Runbook // see Builds
-	reads   map[string][32]byte
-	inputs  map[string][32]byte // see Inputs
-	base    string              // the folder that relative paths start at
+	built    []*engine.Runbook
+	further  map[string][]*engine.Runbook // see Builds
+	reads    map[string][32]byte
+	inputs   map[string][32]byte // see Inputs
+	base     string              // the folder that relative paths start at
+	defaults siteDefaults
 	// secretText are the secrets that were read, by name.
 	secretText map[string]secret.String
 	late       func(ctx context.Context, name string) (secret.String, error) // reads one that the files declare
@@ -79,7 +80,8 @@ func (l *loader) document() *Document {
 	return &Document{
 		Site: l.site, Files: l.src.files, Names: l.src.names(), Variables: l.variables, Secrets: l.hidden.list(),
 		Runbooks: l.infos, Schedules: l.schedules, Notifies: l.notifies, ModuleDecls: l.modules, Modules: l.tasks, built: l.runbooks,
-		reads: l.around.seen.snapshot(), inputs: l.around.inputs.snapshot(), secretText: l.secretText, base: l.src.base, late: l.secretByName(),
+		defaults: l.defaults,
+		reads:    l.around.seen.snapshot(), inputs: l.around.inputs.snapshot(), secretText: l.secretText, base: l.src.base, late: l.secretByName(),
 		Waves: l.waves, further: l.further, guard: l.guard, seen: l.around.seen,
 	}
 }

@@ -78,8 +78,8 @@ func hostsOfSteps(steps []engine.Step) (hosts []string) {
 	return hosts
 }
 
-// parts are the top-level blocks and the local values of the files, by the names that refer to them. The hooks of a runbook
-// count as the runbook.
+// parts are the top-level blocks and the local values of the files, by the names that refer to them. The hooks and defaults of a
+// runbook count as the runbook.
 func (d *Document) parts() map[string][]hclsyntax.Node {
 	parts := map[string][]hclsyntax.Node{}
 	for _, file := range d.Names {
@@ -94,7 +94,7 @@ func (d *Document) parts() map[string][]hclsyntax.Node {
 					parts["local."+name] = []hclsyntax.Node{a}
 				}
 			case len(b.Labels) == 0:
-			case b.Type == "hook":
+			case b.Type == "hook", b.Type == "defaults":
 				parts["runbook."+b.Labels[0]] = append(parts["runbook."+b.Labels[0]], b)
 			default:
 				parts[b.Type+"."+b.Labels[0]] = append(parts[b.Type+"."+b.Labels[0]], b)

@@ -135,6 +135,7 @@ var languageDocs = map[string]string{
 	"rolling.stop_after":          "Time limit of the run. A host starts only if it is expected to finish within it.",
 	"rolling.on_node_failure":     "stop, or skip: continue with the other hosts if the gates pass.",
 	"between":                     "Steps after each host while others are left.",
+	"defaults":                    "The site's defaults for the arguments of a built-in runbook.",
 	"hook":                        "Steps at a point of a runbook: before_ or after_ a task of a rolling block, or between_nodes.",
 
 	"module":            "A module of the site, written in Lua.",

@@ -76,6 +76,7 @@ type loader struct {
 	secretBy    map[string]*secretDecl
 	optional    bool // secrets that are asked for now need not be there
 	hidden      *hiddenTexts
+	defaults    siteDefaults
 	secretText  map[string]secret.String // those that were read, by name
 	evaluation  evaluator
 	functionsIn map[string]map[string]function.Function
@@ -185,6 +186,7 @@ func (l *loader) load() {
 	l.loadSite()
 	l.src.budget.StopCounting()
 	l.declareModules()
+	l.loadDefaults()
 	l.checkHooks()
 	l.checkGates()
 	l.loadWaves()

@@ -48,6 +48,7 @@ func (bu *builder) wayBack(r *engine.Rolling, b *hcl.Block, content *hcl.BodyCon
 	caller := *bu
 	caller.info = &RunbookInfo{} // its tasks cannot be selected
 	caller.calls = nil           // its overrides are flags of the advised command
+	caller.noDefaults = true     // it has the upgrade's arguments
 	r.Rollback, _ = caller.expand(called, &hcl.Block{
 		Type: "task", Labels: []string{takeback.Runbook, takeback.Runbook}, Body: &hclsyntax.Body{Attributes: attributes},
 		DefRange: b.DefRange, LabelRanges: []hcl.Range{b.DefRange, b.DefRange},

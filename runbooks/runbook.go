@@ -42,6 +42,8 @@ type builder struct {
 	content      *hcl.BodyContent
 	// own is the cluster that the runbook names, or else the nearest of its callers.
 	own ownCluster
+	// noDefaults leaves the site's defaults blocks out.
+	noDefaults bool
 	// many are all clusters of the runbook or of its caller, if cluster is one of several.
 	many []string
 	// hosts is the runbook's own hosts attribute; nil without one.

@@ -5,7 +5,7 @@ import "slices"
 // checkUnused builds the built-in runbooks that the files' hooks and gates extend, only for their problems. With several
 // clusters it takes the first.
 func (l *loader) checkUnused() {
-	var names []string
+	names := slices.Clone(l.decls.defaults.order)
 	for _, b := range l.decls.hooks {
 		names = append(names, b.Labels[0])
 	}

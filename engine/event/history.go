@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
@@ -92,6 +93,7 @@ type History struct {
 	Packages Packages        // the versions that bind the run
 	Terms    Terms
 	Rollback takeback.History
+	InPlace  []expect.InPlace // the nodes that the run must not drain
 	// Addresses are those to which changes may have moved hosts, by host name.
 	Addresses map[string]string
 	// KeyLogins are the hosts whose latest login needed only a key.
@@ -154,6 +156,8 @@ func (f *Folding) Add(e Event) {
 	h.Terms.Add(e)
 	h.Rollback = h.Rollback.With(e.Host, e.Body)
 	switch b := e.Body.(type) {
+	case expect.InPlace:
+		h.InPlace = append(h.InPlace, b)
 	case RunStarted:
 		if h.Started.IsZero() {
 			h.Started = e.Time

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
@@ -22,6 +23,7 @@ var kinds = []Body{
 	StageStarted{}, StageDone{},
 	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{}, module.NodeDown{},
 	module.PackageSet{}, module.TestedPackages{}, module.VersionCheck{}, takeback.Installing{}, takeback.Report{},
+	expect.InPlace{},
 	Interrupted{}, HandedOver{}, RunDone{},
 }
 

@@ -48,3 +48,8 @@ variable "soak" {
   default     = "36h"
   description = "How long a wave must run well before the next begins."
 }
+
+# Guests move only when an update needs that.
+defaults "rolling_upgrade" {
+  drain = "auto"
+}

@@ -63,3 +63,8 @@ schedule "drift" {
 
 # What pxrun reports: drift, and runs that need a person.
 notify "me" { url = secret.mail_url }
+
+# Guests move only when an update needs that.
+defaults "rolling_upgrade" {
+  drain = "auto"
+}

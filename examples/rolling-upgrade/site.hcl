@@ -111,3 +111,8 @@ runbook "form" {
     state     = "started"
   }
 }
+
+# Guests move only when an update needs that.
+defaults "rolling_upgrade" {
+  drain = "auto"
+}

@@ -34,3 +34,8 @@ hook "rolling_upgrade" "before_drain" {
     within = "10m"
   }
 }
+
+# Guests move only when an update needs that.
+defaults "rolling_upgrade" {
+  drain = "auto"
+}

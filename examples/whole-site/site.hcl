@@ -41,3 +41,8 @@ schedule "drift" {
   cron       = "23:00"
   timezone   = local.timezone
 }
+
+# Guests move only when an update needs that.
+defaults "rolling_upgrade" {
+  drain = "auto"
+}

@@ -103,6 +103,9 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 	}
 	c := a.change(host, b.Packages)
 	b.describe(&c)
+	demand := b.demand(ctx, t)
+	demand.Unsure = running
+	forecast.Add(&c, demand)
 	if running {
 		c.Predicted = "the installation started by run " + job.Run + " is still running"
 	}
@@ -120,6 +123,7 @@ func (a downgradeArgs) afterReboot(t module.Target, b rollback) []module.Change 
 	c := a.change(t.Host().Name, packages.Simulation{Removes: b.Later})
 	c.Summary = "remove kernel " + b.state.Boot.Running
 	c.Predicted = onceRebooted
+	forecast.Add(&c, packages.Demand{})
 	return []module.Change{c}
 }
 

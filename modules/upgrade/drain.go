@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
@@ -29,6 +30,8 @@ import (
 var drainDoc string
 
 type drainArgs struct {
+	Mode string `hcl:"mode,optional" default:"always" oneof:"always auto" doc:"With auto, a node of a rolling block keeps its guests unless its update needs a drain."`
+
 	Policy        string            `hcl:"policy,optional" default:"block" oneof:"migrate_with_disks shutdown leave block" doc:"Policy for VMs that cannot migrate live: copy their disks, shut them down temporarily, leave them running until the node goes down, or refuse."`
 	Containers    string            `hcl:"containers,optional" default:"block" oneof:"restart_container shutdown leave block" doc:"Policy for containers, which never migrate live."`
 	Tags          map[string]string `hcl:"tagged,optional" doc:"Policy by guest tag, also for guests that could migrate live: migrate, migrate_with_disks, shutdown, restart_container, leave or block." example:"{ \"k8s\" = \"shutdown\" }"`
@@ -160,12 +163,7 @@ func (d drainer) plan(ctx context.Context, t module.Target, args drainArgs) ([]m
 	node := t.Host().Name
 	b := t.Block()
 	if b != nil && b.Planning {
-		// Where its guests are when its turn comes nobody knows; the course of the block says where they would go now.
-		return []module.Change{{
-			ID: node + "/drain", Host: node, Action: module.Run, Summary: "drain the running guests from " + node,
-			Predicted: "targets are recalculated when the node is drained",
-			Apply:     func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
-		}}, nil
+		return args.predict(ctx, t)
 	}
 	changes, waited, err := d.decide(ctx, t, args)
 	if waited && err == nil && len(changes) > 0 {
@@ -216,6 +214,9 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if refusals := e.taken(); len(refusals) > 0 {
 		return nil, false, refusals
 	}
+	if args.ownWork(t, old).InPlace {
+		return e.inPlace(ctx, t)
+	}
 	s := d.situation(w, args, node, away)
 	s.Done, s.Failed, s.Suspended = done, failed, old.suspendedIDs(w.Site)
 	s.Preconditions = w.consult(ctx, t, []string{node})
@@ -227,7 +228,9 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		s.Favor, e.inTrial = b.Favor, b.InTrial
 	}
 	for _, name := range later {
-		s.Nodes = append(s.Nodes, rolling.Node{Name: name}) // so that room is left for what must leave them
+		h, _ := blockwatch.RollOf(t).Find(name)
+		work := rolling.Work{InPlace: args.work(t, h, w.ledgers[name]).InPlace}
+		s.Nodes = append(s.Nodes, rolling.Node{Name: name, Work: work}) // so that room is left for what must leave them
 	}
 	w.addDowngrades(t, s.Nodes)
 	w.readMachines(ctx, t, s.Nodes)

@@ -48,7 +48,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 			l.Guests = slices.DeleteFunc(slices.Clone(l.Guests), func(g ledgerGuest) bool { return g.goesDown() })
 		}
 		l.takeOver(t.Run())
-		l.Home = e.args.BringHome
+		l.Home, l.InPlace = e.args.BringHome, false
 	}
 	ignored := map[string]string{}
 	maps.Copy(ignored, l.Ignored)
@@ -116,6 +116,9 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 		acts = append(acts, e.goDown(&l, stopping)...)
 	}
 	ours := e.old == nil || (t.Run() == "" || e.old.Run == t.Run()) && e.old.QuorumLoss == l.QuorumLoss
+	if e.old != nil && e.old.InPlace {
+		ours = false
+	}
 	// In a rolling block an empty node gets a ledger too: its gates are read and its baseline is recorded before the work begins.
 	if len(acts) == 0 && ours && (e.old != nil && e.noted(decided) || len(decided) == 0 && t.Block() == nil) {
 		return nil

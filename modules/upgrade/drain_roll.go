@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -49,6 +50,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	}
 	p := rolling.Prove(s)
 	p.ReleaseOnly = clean
+	deferBlocks(&p, s.Nodes)
 	c := module.Course{Order: p.Order, Next: p.Next, Why: p.Why, Takes: map[string]time.Duration{}, Showing: showingOf(p)}
 	c.Rounds, c.Impact = len(p.Rounds), impactOf(p, s.Nodes)
 	c.Trials, c.Favor = w.trialsOf(p), p.Favor
@@ -69,15 +71,21 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		return c, nil
 	}
 	blocks := p.Blocks
-	if !r.Planning {
+	auto := blockArgsOf(r.Hosts).fallback.Mode == drainAuto
+	if r.Planning && !auto {
+		c.Showing.Lead = append(c.Showing.Lead, w.savings(s, r, p)...)
+	}
+	provesAll := r.Planning || (auto && len(r.Away)+len(r.Failed) == 0 && !w.begun(t.Run()))
+	if !provesAll {
 		blocks = standing(p, len(r.Away) > 0)
 	}
 	c.Refusals = refusalsOf(blocks)
-	if r.Planning {
+	if provesAll {
 		taken, err := foreign(ctx, t, w, r)
 		if err != nil {
 			return module.Course{}, err
 		}
+		p = certainPart(p, s.Nodes)
 		closed, err := w.tryRoutes(ctx, t, blockArgsOf(r.Hosts).routes(p))
 		if err != nil {
 			return module.Course{}, err
@@ -171,7 +179,12 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 		if slices.Contains(r.Done, h.Name) {
 			continue
 		}
-		n := rolling.Node{Name: h.Name, Work: workOf(h), Idle: h.Idle, Canary: slices.Contains(args.of(h.Name).Canary, h.Name)}
+		n := rolling.Node{Name: h.Name, Idle: h.Idle, Canary: slices.Contains(args.of(h.Name).Canary, h.Name)}
+		n.Work = args.of(h.Name).work(t, h, w.ledgers[h.Name])
+		n.Work.Ceph = n.Work.Ceph && w.ceph != nil
+		if n.Work.InPlace {
+			left = slices.DeleteFunc(left, func(name string) bool { return name == h.Name })
+		}
 		if host, ok := t.Site().Host(h.Name); ok {
 			n.Site = siteOf(host)
 		}
@@ -181,7 +194,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 	alike(s.Nodes)
 	w.readMachines(ctx, t, s.Nodes)
 	w.addEarlierDrains(&s, asked)
-	if r.Planning {
+	if r.Planning || (args.fallback.Mode == drainAuto && !w.begun(t.Run())) {
 		s.Preconditions = w.consult(ctx, t, left) // later each node is asked when it is drained
 	}
 	return s, nil
@@ -231,7 +244,7 @@ func siteOf(h inventory.Host) string {
 
 // workOf is what the other tasks of the block would do on a node.
 func workOf(h module.RollHost) rolling.Work {
-	w := rolling.Work{Reboot: rolling.No}
+	w := rolling.Work{Reboot: rolling.No, Ceph: sumOfDemands(forecast.Work(h)).Ceph}
 	if h.Unknown != "" {
 		w.Reboot, w.Unsure = rolling.Perhaps, !h.CleanUp
 		w.Why, _, _ = strings.Cut(h.Unknown, "\n") // it goes into a table
@@ -249,10 +262,13 @@ func workOf(h module.RollHost) rolling.Work {
 			w.Unsure = w.Unsure || !slices.Contains([]string{"", afterDownload, onceRebooted}, c.Predicted)
 		case c.Does(forecast.HandsOver | forecast.Replaces):
 			w.Reboot, w.Manual = rolling.Yes, true
-		case c.Action == module.Reboot && c.Predicted != "":
-			w.Reboot = rolling.Perhaps // when it is known is said once, below the tables
 		case c.Action == module.Reboot:
-			w.Reboot, w.Why = rolling.Yes, c.String()
+			reboot, _ := forecast.Value[expect.Reboot](c)
+			if c.Predicted == "" || reboot.Likelihood == expect.Certain {
+				w.Reboot, w.Why = rolling.Yes, cmp.Or(reboot.Why, c.String())
+			} else if reboot.Likelihood == expect.Possible && w.Reboot == rolling.No {
+				w.Reboot, w.Why = rolling.Perhaps, reboot.Why
+			}
 		}
 	}
 	return withMajorUpgrade(w, h)

@@ -53,6 +53,7 @@ func (w *world) turnsOf(t module.Target, r module.Roll, left []rolling.Node) (al
 	for _, node := range slices.Sorted(maps.Keys(w.latest)) {
 		l := w.latest[node]
 		switch h, inBlock := r.Find(node); {
+		case l.InPlace: // the first node that is drained is still to be proved
 		case slices.Contains(r.Done, node), r.Planning && h.Idle != "":
 			all.finished = append(all.finished, l)
 		case inBlock:

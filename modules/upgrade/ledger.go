@@ -43,6 +43,8 @@ type ledger struct {
 	Elsewhere []string `json:"elsewhere,omitempty"`
 	// QuorumLoss is the drain's allow_quorum_loss, for the later tasks of the same run.
 	QuorumLoss bool `json:"quorum_loss,omitempty"`
+	// InPlace says that the node is not drained: it is upgraded beside its guests.
+	InPlace bool `json:"in_place,omitempty"`
 	// Deferred is set if the drain has left the shutdown of guests to the reboot.
 	Deferred *deferral `json:"deferred,omitempty"`
 }
@@ -51,7 +53,7 @@ type ledger struct {
 type ledgerGuest struct {
 	SID   string `json:"sid"` // vm:100
 	Guest string `json:"guest"`
-	// Fate is moved, ha (moved by the HA manager), stopped or left.
+	// Fate is moved, ha (moved by the HA manager), stopped, left, or kept (on a node that is not drained).
 	Fate string `json:"fate"`
 	To   string `json:"to,omitempty"`
 	// State is what the HA manager was told to hold the guest in; "" for a guest that is not under HA.
@@ -61,7 +63,9 @@ type ledgerGuest struct {
 }
 
 // mayRun reports whether the guest may run on the node while packages are installed.
-func (g ledgerGuest) mayRun() bool { return g.Fate == fateLeft || g.AtReboot != "" }
+func (g ledgerGuest) mayRun() bool {
+	return g.Fate == fateLeft || g.Fate == fateKept || g.AtReboot != ""
+}
 
 // goesDown reports whether the guest may go down with the node.
 func (g ledgerGuest) goesDown() bool { return g.Fate == fateLeft && g.AtReboot == "" }
@@ -72,6 +76,7 @@ const (
 	fateHA      = "ha"
 	fateStopped = "stopped"
 	fateLeft    = "left"
+	fateKept    = "kept"
 )
 
 const ledgerFile = health.OutOfService

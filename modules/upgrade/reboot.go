@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -39,6 +40,8 @@ type rebootArgs struct {
 	Tolerate inventory.Refs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
 	Accept   []string       `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
 	Ignore   []string       `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags." example:"[\"ha\"]"`
+
+	OnlyPlanned bool `hcl:"only_planned,optional" doc:"Plan no reboot if the packages are known to need none, and only report one that the plan did not show."`
 
 	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
@@ -185,6 +188,11 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 	if err != nil || !next.restart && !next.unpin {
 		return nil, withHost(host, err)
 	}
+	next.expected = foresee(s.Boot, args.Mode, forecast.Of(t).On(host))
+	if next.restart && next.withheld(t, args) {
+		next.warnOfWithheld(t)
+		return nil, nil
+	}
 	if next.restart {
 		refusals := append(alone(t, host), rejected.RefuseBoot(host, s.Boot)...)
 		if own := r.refuseOwn(ctx, t, host, s); own != nil {
@@ -278,6 +286,7 @@ type decision struct {
 	restart, pin, unpin bool
 	reasons             []string
 	predicted           string
+	expected            expect.Reboot
 	own                 bool // pxrun runs on the node
 	cycle               bool // a hang may end in a power cycle
 }
@@ -354,8 +363,16 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 				c.Summary = "reboot " + host + ": " + strings.Join(d.reasons, "; ")
 			}
 		}
+		c.Shown, c.Intent = d.shown(host), d.expected
+		if d.predicted == "" {
+			c.Intent = expect.Reboot{Likelihood: expect.Certain, Why: d.expected.Why}
+		}
 		if d.cycle {
-			c.Summary += "; if a new kernel hangs, cycle the power once"
+			const cycle = "; if a new kernel hangs, cycle the power once"
+			c.Summary += cycle
+			if c.Shown != "" {
+				c.Shown += cycle
+			}
 			c.Facts = append(c.Facts, map[string]any{"power_cycle": true})
 		}
 		changes = append(changes, c)

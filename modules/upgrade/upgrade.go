@@ -132,6 +132,7 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 	changes = append(changes, hold...)
 	c := upgradeChange(t, args, s)
 	if c.Predicted != "" || !s.Upgrade.Nothing() {
+		forecast.Add(&c, args.demand(ctx, t, s, c.Predicted == "" || c.Predicted == afterDownload))
 		describeWayBack(ctx, t, s, args.limits(), &c.Impact)
 		changes = append(changes, c)
 	}

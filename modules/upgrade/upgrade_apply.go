@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/wayback"
@@ -197,6 +198,11 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, gate string, 
 			return s, err
 		}
 	}
+	if expect.KeptInPlace(t, host) {
+		if rs := refuseUndrained(host, gate, s.Demand(s.Upgrade)); len(rs) > 0 {
+			return s, rs
+		}
+	}
 	if rs := a.clusterGates(ctx, t, gate, s); len(rs) > 0 {
 		return s, whileDrained(rs)
 	}
@@ -280,7 +286,8 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 		if err != nil {
 			return module.Refusals{{Host: host, Gate: gate, Saw: "the drain's record cannot be read: " + err.Error(), Want: "to know which guests may run on the node", Look: "cat " + ledgerFile}}
 		}
-		if drained != nil && drained.Run == t.Run() {
+		o.StaysUp = drained != nil && drained.InPlace && drained.Run == t.Run()
+		if drained != nil && drained.Run == t.Run() && !drained.InPlace {
 			o.Empty, o.Stay, o.QuorumLoss = true, drained.staying(), drained.QuorumLoss
 			want = append(want, gates.Guests)
 		}

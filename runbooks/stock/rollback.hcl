@@ -25,7 +25,7 @@ runbook "rollback" {
     description = "Take back ZFS or the kernel although the features of the ZFS pools cannot be read"
     group       = "Overrides"
   }
-  arguments "rolling_upgrade" "reboot" {}
+  arguments "rolling_upgrade" "drain reboot" {}
 
   # Which guests may stop, and how.
   arguments "rolling_upgrade" "policy containers tagged guests bring_home reserve overcommit ignore_options parallel on_stall" {}
@@ -79,6 +79,7 @@ runbook "rollback" {
 
     task "reboot" "restart" {
       mode          = arg.reboot
+      only_planned  = arg.drain == "auto"
       return_within = arg.return_within
       ceph_accept   = arg.ceph_accept
       tolerate      = arg.tolerate

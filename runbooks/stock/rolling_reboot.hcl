@@ -9,7 +9,7 @@ runbook "rolling_reboot" {
     description = "Which nodes to reboot: auto for those that need it, or always"
     choices     = ["auto", "always", "never", "major_upgrade"]
   }
-  arguments "rolling_upgrade" "fallback_kernel" {}
+  arguments "rolling_upgrade" "fallback_kernel drain" {}
 
   # Which guests may stop, and how.
   arguments "rolling_upgrade" "policy containers tagged guests bring_home reserve overcommit ignore_options parallel on_stall" {}

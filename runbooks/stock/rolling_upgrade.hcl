@@ -4,6 +4,13 @@
 runbook "rolling_upgrade" {
   description = "Upgrade the nodes of a cluster one at a time: drain, upgrade, reboot, verify, release"
 
+  argument "drain" {
+    type        = string
+    default     = "always"
+    description = "Which nodes to drain: always, or auto for those whose update needs it"
+    choices     = ["always", "auto"]
+  }
+
   # Which guests may stop, and how.
   argument "policy" {
     type        = string
@@ -389,6 +396,7 @@ runbook "rolling_upgrade" {
     on_node_failure = arg.on_node_failure
 
     task "drain" "evacuate" {
+      mode              = arg.drain
       ignore_options    = arg.ignore_options
       allow_quorum_loss = arg.allow_quorum_loss
       accept_incidents  = arg.accept_incidents
@@ -435,6 +443,7 @@ runbook "rolling_upgrade" {
 
     task "reboot" "restart" {
       mode            = arg.reboot
+      only_planned    = arg.drain == "auto"
       fallback_kernel = arg.fallback_kernel
       return_within   = arg.return_within
       ceph_accept     = arg.ceph_accept

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc"
@@ -189,7 +190,7 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 		if m.started() {
 			m.barrier = m.due
 		}
-	case module.PackageSet, module.VersionCheck, takeback.Installing:
+	case module.PackageSet, module.VersionCheck, takeback.Installing, expect.InPlace:
 		m.soon()
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
 // shortStops is how many guests that stop are named without -v.
@@ -154,8 +155,9 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 			o.off = withItem(o.off, PlanItem{Text: c.Impact.Off}, where)
 		}
 		o.forecast = o.forecast || c.Predicted != ""
-		if c.Action == module.Reboot {
-			o.reboots, o.rebootsVary = o.reboots+1, o.rebootsVary || c.Predicted != ""
+		if reboot, _ := c.Intent.(expect.Reboot); c.Action == module.Reboot && reboot.Likelihood != expect.Unexpected {
+			unsure := c.Predicted != "" && reboot.Likelihood == expect.Possible
+			o.reboots, o.rebootsVary = o.reboots+1, o.rebootsVary || unsure
 		}
 		if c.Impact.WayBack != "" {
 			o.wayBack = appendNew(o.wayBack, c.Impact.WayBack)

@@ -36,7 +36,7 @@ const Command = "pxrun apply " + Runbook
 // Advised reports whether an argument of the upgrade belongs to that command: its plan may be refused without it.
 func Advised(argument string) bool {
 	return slices.Contains(strings.Fields(`policy containers tagged guests bring_home reserve overcommit
-		ignore_options on_stall
+		ignore_options on_stall drain
 		allow_own ceph_accept tolerate allow_quorum_loss ignore decided max_nodes ignore_checks allow_failed ignore_findings
 		ignore_preflight may_stop`), argument)
 }

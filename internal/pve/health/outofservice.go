@@ -28,9 +28,10 @@ func (r *Report) outOfService(n Node, work atWork) {
 		f.Remedy = "pxrun resume: it is half upgraded"
 	}
 	var written struct {
-		Run    string     `json:"run"`
-		Since  int64      `json:"since"`
-		Guests []struct{} `json:"guests"`
+		Run     string     `json:"run"`
+		Since   int64      `json:"since"`
+		Guests  []struct{} `json:"guests"`
+		InPlace bool       `json:"in_place"`
 	}
 	if err := json.Unmarshal([]byte(text), &written); err != nil {
 		f.Saw = "a run has taken it out of service, and its record cannot be parsed: " + err.Error()
@@ -44,6 +45,10 @@ func (r *Report) outOfService(n Node, work atWork) {
 		f.Saw = fmt.Sprintf("run %s has had it out of service since %s and is still running; guests that ran on it: %d",
 			written.Run, time.Unix(written.Since, 0).Format("2006-01-02 15:04 MST"), len(written.Guests))
 		f.Remedy = "wait: the run returns it to service"
+	}
+	if written.InPlace {
+		f.Saw = fmt.Sprintf("run %s began to upgrade it beside its guests at %s and has not finished",
+			written.Run, time.Unix(written.Since, 0).Format("2006-01-02 15:04 MST"))
 	}
 	if n.HandedOverBy != "" {
 		next := "resume"

@@ -63,9 +63,10 @@ type State struct {
 	// Jobs are commands of pxrun on the host that have not been waited for.
 	Jobs []detach.Left
 	// Summary is the content of SummaryFile; empty without one.
-	Summary []byte
-	Boot    Boot
-	WayBack WayBack
+	Summary  []byte
+	Boot     Boot
+	WayBack  WayBack
+	Exposure Exposure
 
 	// preferences is the content of RejectedPins.
 	preferences string
@@ -116,6 +117,7 @@ func Reads() []frame.Read {
 		espRead,
 		kernelSizeRead,
 		wayBackRead,
+		exposureRead,
 		// pve-manager 9.2.11, PVE/API2/Subscription.pm, writes both; apt only needs the second.
 		{Name: "subscription", Seconds: 5, Command: `sh -c 'if [ -s /etc/subscription ] || cat /etc/apt/auth.conf /etc/apt/auth.conf.d/*.conf 2>/dev/null | grep -q enterprise.proxmox.com; then echo yes; fi'`},
 		{Name: "age", Seconds: 10, Command: `sh -c '` + listAge + `'`},
@@ -160,7 +162,7 @@ func Parse(frames frame.Answers) (State, error) {
 		a := frames.Get(r.Name)
 		switch r.Name {
 		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps",
-			"kernel_sizes", "summary", "stock", "built_from", "wayback":
+			"kernel_sizes", "summary", "stock", "built_from", "wayback", "exposure":
 			continue // judged below, or an extra
 		case "boot_notes", "rejected", "rejected_shared", "rejected_pins":
 			continue // most nodes lack them
@@ -219,6 +221,7 @@ func Parse(frames frame.Answers) (State, error) {
 	stock := frames.Text("stock")
 	s.Stock = strings.TrimSpace(string(stock))
 	s.WayBack = parseWayBack(text("wayback"))
+	s.Exposure = parseExposure(frames.Get("exposure"))
 	s.Jobs = detach.ParseList(text("jobs"))
 	return s, nil
 }

@@ -1,7 +1,10 @@
 package packages
 
 import (
+	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Touch is something of a node that an upgrade disturbs or leaves half done.
@@ -13,31 +16,107 @@ type Touch struct {
 	Disruptive bool `json:"disruptive,omitempty"`
 }
 
-// touches are what packages disturb, by prefixes of their names (reference §7.3).
-var touches = []struct {
-	names []string
-	Touch
-}{
-	{[]string{"corosync=", "libcorosync", "libknet", "libqb", "libquorum", "libvotequorum", "libcpg", "libcmap", "libcfg"}, Touch{"corosync", "corosync restarts: the node leaves the cluster for some seconds", true}},
-	{[]string{"pve-cluster=", "libpve-cluster-perl="}, Touch{"pmxcfs", "pve-cluster restarts: /etc/pve is unavailable for a few seconds", true}},
-	{[]string{"pve-ha-manager="}, Touch{"ha", "the HA daemons restart: HA services are frozen meanwhile", true}},
-	{[]string{"ifupdown2=", "openvswitch-switch=", "frr="}, Touch{"network", "the network may be reconfigured", true}},
-	{[]string{"libc6=", "libc-bin=", "systemd="}, Touch{"libc", "daemons use the old libraries until they are restarted", true}},
-	{[]string{"pve-qemu-kvm=", "qemu-server="}, Touch{"qemu", "running virtual machines keep the old QEMU until they are migrated or restarted", false}},
-	{[]string{"ceph-mon=", "ceph-osd=", "ceph-mgr=", "ceph-mds=", "ceph-base="}, Touch{"ceph", "running Ceph daemons keep the old version until they are restarted", false}},
-	{[]string{"proxmox-kernel-", "pve-kernel-", "linux-image-"}, Touch{"kernel", "a new kernel takes effect at the next boot", false}},
-	{[]string{"intel-microcode=", "amd64-microcode="}, Touch{"microcode", "new microcode takes effect at the next start", false}},
+// need is the least that installs a package safely, and puts it into effect.
+type need int
+
+const (
+	needsNothing need = iota
+	needsCephRestart
+	needsDrainWithHA
+	needsDrain
+	needsRebootIfNewest
+	needsReboot
+)
+
+// rule is a row of the table.
+type rule struct {
+	names []string // see Change.is
+	need  need
+	why   string // of a drain or reboot, in the plan
+	// loadedBy are those of staleDaemons that always map the package. Exposure has the node's full list.
+	loadedBy []string
+	touch    Touch
 }
 
+var (
+	touchCorosync = Touch{"corosync", "corosync restarts: the node leaves the cluster for some seconds", true}
+	touchPmxcfs   = Touch{"pmxcfs", "pve-cluster restarts: /etc/pve is unavailable for a few seconds", true}
+	touchNetwork  = Touch{"network", "the network may be reconfigured", true}
+	touchLibc     = Touch{"libc", "daemons use the old libraries until they are restarted", true}
+)
+
+// rules is the one table of what packages do to a node. The first row that matches counts. Other packages of Debian and
+// Proxmox need nothing. docs/drain-auto.md has the rows with their sources.
+var rules = []rule{
+	// Its postinst restarts it. If it does not return, the node is cut off with its guests, and HA fences it.
+	{names: []string{"corosync="}, need: needsDrain, why: "corosync restarts", touch: touchCorosync},
+	// Libraries restart nothing, so the daemons keep the old ones.
+	{names: []string{"libcorosync-common", "libqb1"}, loadedBy: staleDaemons, touch: touchCorosync},
+	{names: []string{"libknet1"}, loadedBy: []string{"corosync"}, touch: touchCorosync},
+	{names: []string{"libquorum5", "libcpg4", "libcmap4"}, loadedBy: []string{"pmxcfs"}, touch: touchCorosync},
+	{
+		names: []string{"libcorosync", "libknet", "libqb", "libquorum", "libvotequorum", "libcpg", "libcmap", "libcfg"},
+		touch: touchCorosync,
+	},
+	// pmxcfs restarts. Running guests do not need it, but an LRM that cannot renew its lock lets the watchdog expire.
+	{names: []string{"pve-cluster="}, need: needsDrainWithHA, why: "pmxcfs restarts under HA", touch: touchPmxcfs},
+	{names: []string{"libpve-cluster-perl="}, touch: touchPmxcfs},
+	// LRM and CRM restart, as they do for every package that triggers pve-api-updates. watchdog-mux does not.
+	{
+		names: []string{"pve-ha-manager="},
+		touch: Touch{"ha", "the HA daemons restart: HA services are frozen meanwhile", true},
+	},
+	// Its postinst edits /etc/network/interfaces, and Proxmox's can reload the network.
+	{names: []string{"ifupdown2="}, need: needsDrain, why: "ifupdown2 may reload the network", touch: touchNetwork},
+	// Its scripts stop ovs-vswitchd, which switches the guests' traffic.
+	{names: []string{"openvswitch-switch="}, need: needsDrain, why: "Open vSwitch restarts", touch: touchNetwork},
+	// Its prerm stops it, with the routes of EVPN zones and meshes.
+	{names: []string{"frr="}, need: needsDrain, why: "FRR restarts", touch: touchNetwork},
+	// Their postinsts restart the daemons that keep the paths to the guests' disks.
+	{names: []string{"open-iscsi="}, need: needsDrain, why: "iscsid restarts"},
+	{names: []string{"multipath-tools="}, need: needsDrain, why: "multipathd restarts"},
+	// Its postinst only has it reload its library, so the mounts in containers stay.
+	{names: []string{"lxcfs="}},
+	// Pools stay imported. The module comes with the kernel.
+	{names: []string{"zfsutils-linux=", "zfs-zed=", "zfs-initramfs=", "libzfs", "libzpool"}},
+	{names: []string{"libc6="}, loadedBy: staleDaemons, touch: touchLibc},
+	// systemd executes itself anew, and its units run on.
+	{names: []string{"libc-bin=", "systemd="}, touch: touchLibc},
+	{
+		names: []string{"pve-qemu-kvm=", "qemu-server="},
+		touch: Touch{"qemu", "running virtual machines keep the old QEMU until they are migrated or restarted", false},
+	},
+	{
+		names: []string{"ceph-mon=", "ceph-osd=", "ceph-mgr=", "ceph-mds=", "ceph-base="}, need: needsCephRestart,
+		touch: Touch{"ceph", "running Ceph daemons keep the old version until they are restarted", false},
+	},
+	{names: []string{"proxmox-kernel-helper=", "pve-kernel-helper="}},
+	{
+		names: kernelNames, need: needsRebootIfNewest,
+		touch: Touch{"kernel", "a new kernel takes effect at the next boot", false},
+	},
+	{
+		names: []string{"intel-microcode=", "amd64-microcode="}, need: needsReboot, why: "microcode",
+		touch: Touch{"microcode", "new microcode takes effect at the next start", false},
+	},
+}
+
+var kernelNames = []string{"proxmox-kernel-", "pve-kernel-", "linux-image-"}
+
+// withoutServices can be removed beside guests. The prerm of any other package may stop something that they need.
+var withoutServices = append([]string{"lib", "python3-", "fonts-", "proxmox-headers-"}, kernelNames...)
+
+// packageOfDaemon has the packages whose upgrade restarts staleDaemons.
+var packageOfDaemon = map[string]string{"corosync": "corosync", "pmxcfs": "pve-cluster"}
+
+func ruleOf(c Change) rule { return lists.First(rules, func(r rule) bool { return c.is(r.names) }) }
+
 // Touches are what this upgrade disturbs, each once.
-func (s Simulation) Touches() []Touch {
-	var out []Touch
-	for _, t := range touches {
-		for _, c := range s.Installs {
-			if c.is(t.names) && !strings.Contains(c.Name, "kernel-helper") {
-				out = append(out, t.Touch)
-				break
-			}
+func (s Simulation) Touches() (out []Touch) {
+	touched := lists.Map(s.Installs, func(c Change) Touch { return ruleOf(c).touch })
+	for _, r := range rules {
+		if r.touch.Code != "" && slices.Contains(touched, r.touch) {
+			out = lists.AppendNew(out, r.touch)
 		}
 	}
 	return out
@@ -80,7 +159,7 @@ func (s State) Expect() []Reason {
 // bringsKernel reports whether a kernel image comes that is not there yet, rather than a package that only points to one.
 func (s State) bringsKernel() bool {
 	for _, c := range s.Upgrade.Installs {
-		if c.From == "" && c.is([]string{"proxmox-kernel-", "pve-kernel-", "linux-image-"}) && !strings.Contains(c.Name, "helper") {
+		if c.From == "" && ruleOf(c).need == needsRebootIfNewest {
 			return true
 		}
 	}

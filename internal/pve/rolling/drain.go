@@ -36,6 +36,7 @@ type earlier struct {
 // drain decides what happens to every guest of some nodes that are emptied at the same time, and moves those that move. The
 // nodes must be out.
 func (m *sim) drain(nodes []int) []leaving {
+	nodes = m.emptied(nodes)
 	if len(m.s.Settings) == 0 {
 		return m.drainAlike(nodes)
 	}

@@ -63,7 +63,10 @@ func (m *sim) mayChange(p *Proof) []string {
 	some := func(f func(Plan) bool) bool {
 		return slices.ContainsFunc(steps, func(s Step) bool { return slices.ContainsFunc(s.Guests, f) })
 	}
-	note(!m.single(), "Guests that are started, stopped, moved or given more memory in the meantime change the placement; "+
+	note(slices.ContainsFunc(m.s.Nodes, func(n Node) bool { return n.Work.MayStay }),
+		"Whether a node is drained is decided after the download. This plan shows, and approves, the drains.")
+	drains := slices.ContainsFunc(steps, func(s Step) bool { return !s.InPlace })
+	note(drains && !m.single(), "Guests that are started, stopped, moved or given more memory in the meantime change the placement; "+
 		"it is recalculated before each node.")
 	note(some(func(g Plan) bool { return g.ByHA && g.Fate == Moves }),
 		"The HA manager decides where HA guests go; the plan predicts this from its rules.")
@@ -79,7 +82,7 @@ func (m *sim) mayChange(p *Proof) []string {
 		"Whether a node restarts is known when its packages are installed.")
 	note(slices.ContainsFunc(m.s.Nodes, func(n Node) bool { return n.Work.Manual }),
 		"Times and downtimes include one reboot, but not the manual work.")
-	note(m.s.Ceph != nil,
+	note(drains && m.s.Ceph != nil,
 		"Ceph is asked again just before each node stops: this answer reflects the current state, with all nodes up.")
 	return out
 }

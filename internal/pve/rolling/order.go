@@ -66,6 +66,9 @@ func (m *sim) next(left []int) (at int, why string) {
 // before reports whether a should go before b: the one whose guests have to move again the least.
 func (m *sim) before(a, b *place, through int64) bool {
 	turnA, turnB := m.turn(a), m.turn(b)
+	if turnA.free() && turnB.free() && a.inPlace() != b.inPlace() {
+		return a.inPlace() // guests of the others can then stay on it
+	}
 	if turnA.free() && turnB.free() && a.ahead != b.ahead {
 		return a.ahead < b.ahead
 	}
@@ -92,6 +95,9 @@ func (m *sim) because(p *place, through int64) string {
 	}
 	switch turn {
 	case begun:
+		if p.inPlace() {
+			return "its turn has begun already"
+		}
 		if !p.maintained {
 			return "it is drained already"
 		}
@@ -106,6 +112,8 @@ func (m *sim) because(p *place, through int64) string {
 		return "last: pxrun runs on it"
 	}
 	switch {
+	case p.inPlace():
+		return "it keeps its guests"
 	case len(p.here) == 0:
 		return "no guest is on it"
 	case m.spill(p, through) == 0 && through > 0:

@@ -88,6 +88,8 @@ type Step struct {
 	MoveOuts int     `json:"moves_out"`
 	Stops    int     `json:"stops"`
 	Blocked  int     `json:"blocked"`
+	// InPlace says that the node is not drained.
+	InPlace bool `json:"in_place,omitempty"`
 }
 
 // Phase is a part of a step and about how long it takes.

@@ -143,6 +143,10 @@ func (m *sim) beside(p *Proof, left []int) []int {
 		p.Why = fmt.Sprintf("no more than %d may be away at once", m.limit(m.places[left[0]].node))
 	default:
 		at, _ := m.next(room)
+		if m.places[at].inPlace() || m.awayInPlace() {
+			p.Why = inPlaceAlone
+			break
+		}
 		if b := m.wrong([]int{at}); b != nil {
 			p.Why = b.Saw
 			break

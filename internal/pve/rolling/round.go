@@ -118,6 +118,10 @@ func (m *sim) gather(left []int, alone bool) set {
 	first, because := m.next(left)
 	s := set{nodes: []int{first}, because: because}
 	p := &m.places[first]
+	if p.inPlace() {
+		s.why = inPlaceAlone
+		return s
+	}
 	if alone {
 		s.why = "the first nodes go one at a time"
 		return s
@@ -129,7 +133,7 @@ func (m *sim) gather(left []int, alone bool) set {
 	through := m.through()
 	others := slices.DeleteFunc(slices.Clone(left), func(at int) bool {
 		o := &m.places[at]
-		return at == first || m.turn(o) != m.turn(p) || o.ahead != p.ahead
+		return at == first || o.inPlace() || m.turn(o) != m.turn(p) || o.ahead != p.ahead
 	})
 	slices.SortFunc(others, func(a, b int) int {
 		if m.before(&m.places[a], &m.places[b], through) {
@@ -178,15 +182,19 @@ func (m *sim) waiting(left []int) (sum int64) {
 
 // round goes through with a set: what is left while it is out, what is done on each node, and who comes home.
 func (m *sim) round(s set) (Round, []Block) {
-	r := Round{Why: s.why, Votes: m.votes(s.nodes)}
+	down := m.emptied(s.nodes)
+	r := Round{Why: s.why, Votes: m.votes(down)}
 	var blocks []Block
 	if b := m.lacksNumber(m.places[s.nodes[0]].node); b != nil {
 		blocks = append(blocks, *b)
 	}
-	if b := m.lacksVotes(s.nodes); b != nil {
+	if b := m.lacksVotes(down); b != nil {
 		blocks = append(blocks, *b)
 	}
-	said, b := m.lacksCeph(s.nodes)
+	said, b := m.lacksCeph(down)
+	if len(down) == 0 {
+		said, b = "", nil
+	}
 	if r.Ceph = said; b != nil {
 		blocks = append(blocks, *b)
 		r.Ceph = b.Saw
@@ -224,6 +232,7 @@ func (m *sim) round(s set) (Round, []Block) {
 func (m *sim) step(at int, s set) Step {
 	p := &m.places[at]
 	step := Step{Node: p.name, Why: s.because, Work: p.node.Work.String(), Reboot: p.node.Work.Reboot}
+	step.InPlace = p.inPlace()
 	if m.single() {
 		step.Why = "it is the only node"
 	}
@@ -241,7 +250,7 @@ func (m *sim) step(at int, s set) Step {
 	return step
 }
 
-// String says what is done: 12 packages, a reboot (the kernel changes).
+// String says what is done: "12 packages, reboot: kernel 6.17.4-1-pve".
 func (w Work) String() string {
 	var parts []string
 	switch {
@@ -252,15 +261,29 @@ func (w Work) String() string {
 	}
 	why := ""
 	if w.Why != "" {
-		why = " (" + w.Why + ")"
+		why = ": " + w.Why
 	}
 	if w.Manual {
 		return strings.Join(append(parts, "manual work"), ", ")
 	}
-	switch w.Reboot {
-	case Yes:
-		parts = append(parts, "a reboot"+why)
-	case No:
+	if w.Ceph && w.Reboot != Yes {
+		parts = append(parts, "restart Ceph's daemons")
+	}
+	if w.Drain != "" {
+		parts = append(parts, "drain: "+w.Drain)
+	}
+	switch {
+	case w.InPlace:
+		parts = append(parts, "nothing moves")
+	case w.MayStay && w.Reboot == No:
+		parts = append(parts, "perhaps a drain")
+	case w.MayStay:
+		parts = append(parts, "perhaps a drain and a reboot")
+	case w.Reboot == Yes:
+		parts = append(parts, "reboot"+why)
+	case w.Reboot == No && w.Packages > 0:
+		parts = append(parts, "no reboot")
+	case w.Reboot == No:
 	default:
 		parts = append(parts, "perhaps a reboot"+why)
 	}

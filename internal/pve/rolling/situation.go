@@ -94,6 +94,12 @@ type Work struct {
 	Manual bool
 	// Why is the reason for the reboot.
 	Why string
+	// InPlace says that the node keeps its guests. MayStay says that this is decided when its packages are known.
+	InPlace, MayStay bool
+	// Drain is why guests leave although the node may not reboot; "" if nobody has asked.
+	Drain string
+	// Ceph says that its daemons there get a new version.
+	Ceph bool
 	// QEMU and Manager are the versions of pve-qemu-kvm and pve-manager afterwards; "" is not known, and then counts as newer
 	// than all that is known of any node if Packages is not 0.
 	QEMU, Manager string

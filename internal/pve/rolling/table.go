@@ -63,6 +63,9 @@ func (p Proof) Summary() []string {
 	for _, t := range p.Trials {
 		out = append(out, t.summary()...)
 	}
+	if slices.ContainsFunc(p.Steps(), func(s Step) bool { return s.InPlace }) {
+		out = append(out, "A node that is not drained soaks with its own guests; no start or migration is tried on it.")
+	}
 	if p.Again > 0 {
 		out = append(out, count(p.Again, "extra migration")+": a guest migrates twice if no finished node has capacity for it yet.")
 	}

@@ -79,6 +79,9 @@ func (m *sim) stepTimes(s *Step, inbound map[string]int64) {
 	if m.s.Ceph != nil && len(m.s.Ceph.OSDs[s.Node]) > 0 {
 		verify += cmp.Or(t.SettleSeconds, usualSettle)
 	}
+	if s.InPlace {
+		verify = 0 // nothing has to come back
+	}
 	release := releaseSeconds + m.makespan(s.Home, nil)
 	stages, delays := m.startupOf(s.Guests)
 	if stopped {

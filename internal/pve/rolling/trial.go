@@ -67,7 +67,7 @@ func Oldest(all []Witness) (oldest []Witness) {
 
 // trials finds what the first nodes of a proof run before the nodes after them are worked on.
 func (s *Situation) trials(p *Proof) (all []Trial) {
-	steps := p.Steps()
+	steps := lists.Filter(p.Steps(), func(step Step) bool { return !step.InPlace }) // those soak with their own guests
 	if s.Soak.First != "" && len(steps) > 0 {
 		all = append(all, s.trial(s.Soak.First, s.Soak.Ran, steps[0], steps))
 	}

@@ -67,6 +67,8 @@ type Options struct {
 	Ignore []string
 	// QuorumLoss lets one of two nodes without a QDevice go down, unless HA could fence the other.
 	QuorumLoss bool
+	// StaysUp says that the node keeps its vote and its Ceph daemons, so nobody has to spare them.
+	StaysUp bool
 	// NoCeph says that Ceph is not asked, and not judged: what is done lets its daemons be.
 	NoCeph bool
 	// Settle is for how long gates that are closed are read again, as long as all of them may open by themselves.
@@ -153,6 +155,9 @@ func Look(ctx context.Context, t module.Target, node string, o Options) Judgemen
 func Judge(f Facts, o Options) Judgement {
 	j := Judgement{Node: f.Node}
 	add := func(v Verdict) {
+		if o.StaysUp && v.Gate == CephStop {
+			return
+		}
 		if !v.OK && v.Reading.Override == "" && slices.Contains(o.Ignore, v.Gate) && slices.Contains(Ignorable, v.Gate) {
 			v.Reading.Override, v.Lasting = fmt.Sprintf("ignore = [%q]", v.Gate), false
 		}
@@ -163,9 +168,11 @@ func Judge(f Facts, o Options) Judgement {
 	} else if f.clustered() && o.Mending && f.lostToItsPeer() {
 		add(open(Quorum, "its only peer has lost quorum without it already", "no loss of votes"))
 	} else if f.clustered() {
-		v, votes := f.quorum(o)
-		j.Votes = votes
-		add(v)
+		if !o.StaysUp {
+			v, votes := f.quorum(o)
+			j.Votes = votes
+			add(v)
+		}
 		add(f.others(o))
 		add(f.links(o))
 		add(f.clocks(o))

@@ -1,0 +1,56 @@
+package engine
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/expect"
+)
+
+var _ expect.Keeper = (*target)(nil)
+
+func (t *target) inPlace(node string) expect.InPlace {
+	if roller, _ := t.b.roller(t.n.block); roller != nil {
+		return expect.InPlace{Task: roller.task.Path, Node: node}
+	}
+	return expect.InPlace{}
+}
+
+// KeepInPlace implements expect.Keeper.
+func (t *target) KeepInPlace(node string) {
+	t.e.packages.mu.Lock()
+	defer t.e.packages.mu.Unlock()
+	if t.b.proposed.approved {
+		t.e.keepInPlace(context.Background(), t.inPlace(node))
+		return
+	}
+	t.b.proposed.inPlace = append(t.b.proposed.inPlace, t.inPlace(node))
+}
+
+// KeptInPlace implements expect.Keeper.
+func (t *target) KeptInPlace(node string) bool {
+	t.e.packages.mu.Lock()
+	defer t.e.packages.mu.Unlock()
+	return slices.Contains(t.e.packages.inPlace, t.inPlace(node))
+}
+
+// keepInPlace needs the lock of the packages.
+func (e *Engine) keepInPlace(ctx context.Context, records ...expect.InPlace) {
+	for _, record := range records {
+		if !slices.Contains(e.packages.inPlace, record) {
+			e.packages.inPlace = append(e.packages.inPlace, record)
+			e.tell(ctx, "", "", record)
+		}
+	}
+}
+
+// showWork lets the tasks that serve a block see its work, before its Roller is asked.
+func (b *book) showWork(block *Rolling, hosts []string, works map[string]*hostWork) {
+	roll := module.Roll{Block: block.Name, Planning: true}
+	for _, host := range hosts {
+		w := works[host]
+		roll.Hosts = append(roll.Hosts, module.RollHost{Name: host, Work: w.changes, Unknown: w.unknown, Idle: w.idle})
+	}
+	b.rolls.Store(block, roll)
+}

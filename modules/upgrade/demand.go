@@ -1,0 +1,82 @@
+package upgrade
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// demandOf is what an installation asks of the task's host. Origins are read only where a drain may depend on them.
+func demandOf(ctx context.Context, t module.Target, s packages.State, sim packages.Simulation) packages.Demand {
+	d, host := s.Demand(sim), t.Host().Name
+	if b := t.Block(); b == nil || !b.Planning || expect.KeptInPlace(t, host) {
+		return d
+	}
+	untraced := s.Untraced(sim)
+	if len(untraced) == 0 {
+		return d
+	}
+	names := lists.Map(untraced, func(c packages.Change) string { return c.Name })
+	policy := transport.Command{Argv: append([]string{"apt-cache", "policy"}, names...), Timeout: time.Minute}
+	r, _ := members.Try(ctx, t, host, policy) // without an answer, no origin is known
+	d.Foreign = s.Foreign(untraced, r.Out())
+	return d
+}
+
+// demand is that of an upgrade. known says that its versions are final.
+func (a upgradeArgs) demand(ctx context.Context, t module.Target, s packages.State, known bool) packages.Demand {
+	sim := s.Upgrade
+	sim.Installs = lists.Filter(sim.Installs, func(c packages.Change) bool { return !slices.Contains(a.Hold, c.Name) })
+	d := demandOf(ctx, t, s, sim)
+	d.Unsure = !known
+	// Newer lists only add to an upgrade. A hold, other sources or staging's versions may also take from it.
+	mayShrink := len(sim.Installs) < len(s.Upgrade.Installs) || s.Estimated() || planned(t, forecast.Sources)
+	if mayShrink {
+		d.Reboot, d.MayReboot = nil, slices.Concat(d.Reboot, d.MayReboot)
+	}
+	return d
+}
+
+// demand is that of a rollback. What it removes came with the upgrade, so no older guest depends on it.
+func (b rollback) demand(ctx context.Context, t module.Target) packages.Demand {
+	d := demandOf(ctx, t, b.state, packages.Simulation{Installs: b.Packages.Installs})
+	if b.Kernel != "" {
+		d.Ends = append(d.Ends, "kernel")
+	}
+	if slices.ContainsFunc(b.Packages.Removes, func(c packages.Change) bool { return kernelPackage.MatchString(c.Name) }) {
+		d.MayEnd = append(d.MayEnd, "kernel")
+	}
+	if b.Kernel != "" && b.Kernel != b.state.Boot.Running {
+		d.Reboot = lists.AppendNew([]string{"kernel " + b.Kernel}, d.Reboot...)
+	}
+	if len(b.Later) > 0 {
+		d.MayReboot = append(d.MayReboot, "the running kernel is removed")
+	}
+	return d
+}
+
+// sumOfDemands adds up what some changes ask of a node. It is unsure if an installation does not say.
+func sumOfDemands(changes forecast.Earlier) (sum packages.Demand) {
+	sum.Unsure = changes.Awaits(forecast.Upgrades)
+	for c := range changes.All() {
+		d, says := forecast.Value[packages.Demand](c)
+		installs := c.Does(forecast.Upgrades) && c.ID == c.Host+"/"+Job
+		sum.Unsure = sum.Unsure || d.Unsure || (installs && !says)
+		sum.Ceph = sum.Ceph || d.Ceph
+		sum.Reboot = lists.AppendNew(sum.Reboot, d.Reboot...)
+		sum.MayReboot = lists.AppendNew(sum.MayReboot, d.MayReboot...)
+		sum.Drain = lists.AppendNew(sum.Drain, d.Drain...)
+		sum.Foreign = lists.AppendNew(sum.Foreign, d.Foreign...)
+		sum.Ends = append(sum.Ends, d.Ends...)
+		sum.MayEnd = append(sum.MayEnd, d.MayEnd...)
+	}
+	return sum
+}

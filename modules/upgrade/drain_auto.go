@@ -1,0 +1,219 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/expect"
+	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+)
+
+// drainAuto is the mode that drains a node only if its work needs that.
+const drainAuto = "auto"
+
+// leastFor is the work of a node under drainAuto. open is its ledger, if it has one. kept says that the run is bound
+// to leave its guests in place.
+func leastFor(h module.RollHost, open *ledger, kept bool) rolling.Work {
+	w, changes := workOf(h), forecast.Work(h)
+	d := sumOfDemands(changes)
+	other := changes.Some(func(c forecast.Change) bool {
+		_, says := forecast.Value[packages.Demand](c)
+		return !says && !c.Does(forecast.Upgrades|forecast.Reboots|forecast.Downloads)
+	})
+	switch {
+	case h.Idle != "":
+	case open != nil && !open.InPlace:
+		w.Drain = "it is drained already"
+	case kept:
+		w.InPlace, w.Reboot, w.Why = true, rolling.No, ""
+	case w.Reboot == rolling.Yes:
+	case len(d.Drain) > 0:
+		w.Drain = humanize.Few(d.Drain, 2)
+	case len(d.Foreign) > 0:
+		w.Drain, w.Why = "unknown origin of "+humanize.Few(d.Foreign, 2), ""
+	case other || len(h.Work) == 0 || h.Unknown != "":
+		w.Drain = "work of unknown effect"
+	case d.Unsure:
+		w.MayStay = true
+	case w.Reboot == rolling.No:
+		w.InPlace = true
+	}
+	return w
+}
+
+// work is what is done on a node under these arguments.
+func (a drainArgs) work(t module.Target, h module.RollHost, open *ledger) rolling.Work {
+	if a.Mode != drainAuto {
+		return workOf(h)
+	}
+	w := leastFor(h, open, expect.KeptInPlace(t, h.Name))
+	w.MayStay = w.MayStay && !module.Performing(t) // what is still unknown then is drained
+	return w
+}
+
+// ownWork is work for the task's node. Outside of a rolling block nothing is known of it.
+func (a drainArgs) ownWork(t module.Target, open *ledger) rolling.Work {
+	h, found := blockwatch.RollOf(t).Find(t.Host().Name)
+	if !found {
+		return rolling.Work{}
+	}
+	return a.work(t, h, open)
+}
+
+// predict is the drain in the plan of a block. The block's course says where the guests would go now.
+func (a drainArgs) predict(ctx context.Context, t module.Target) ([]module.Change, error) {
+	node := t.Host().Name
+	c := module.Change{
+		ID: node + "/drain", Host: node, Action: module.Run, Summary: "drain the running guests from " + node,
+		Predicted: "targets are recalculated when the node is drained",
+		Apply: func(context.Context, module.Target) error {
+			return errors.New("a predicted change cannot be applied")
+		},
+	}
+	work := a.ownWork(t, nil)
+	if work.InPlace {
+		open, err := readLedger(ctx, t, node)
+		if err != nil {
+			return nil, err
+		}
+		work = a.ownWork(t, open)
+	}
+	switch {
+	case work.InPlace:
+		expect.KeepInPlace(t, node)
+		c.ID, c.Summary = node+"/in-place", "record the guests and the health of "+node+"; nothing moves"
+		c.Predicted = "they are read in its turn"
+	case work.MayStay:
+		c.Summary += " if its update needs that"
+	}
+	return []module.Change{c}, nil
+}
+
+// inPlace begins the turn of a node that keeps its guests: it passes the gates, and writes the ledger and the baseline.
+func (e emptying) inPlace(ctx context.Context, t module.Target) (_ []module.Change, waited bool, _ error) {
+	expect.KeepInPlace(t, e.node)
+	if e.old != nil && e.old.Run == t.Run() {
+		return nil, false, nil
+	}
+	refusals, waited, err := mayGoDown(ctx, t, e.node, gateOptions{
+		Gate: "upgrade " + e.node + " beside its guests", StaysUp: true, Settle: e.gateWait(true),
+		Tolerate: e.args.Tolerate, CephAccept: e.args.Accept, Ignore: e.args.Ignore,
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	if len(refusals) > 0 {
+		return nil, waited, refusals
+	}
+	l := ledger{Run: t.Run(), Node: e.node, Since: e.w.Now.Unix(), InPlace: true}
+	if e.old != nil {
+		l = *e.old
+		l.takeOver(t.Run())
+	}
+	l.Elsewhere = e.elsewhere()
+	var staying []ledgerGuest
+	for _, g := range e.w.Guests {
+		if runs, known := e.w.Runs(g); g.Node == e.node && known && runs {
+			staying = append(staying, ledgerGuest{SID: g.SID(), Guest: g.String(), Fate: fateKept})
+		}
+	}
+	c := e.note(l.with(staying))
+	c.Summary, c.Impact.Routine = "leave the guests of "+e.node+" running: its update needs no drain", false
+	c.Undo.Summary, c.Undo.State = "delete the upgrade record of "+e.node, e.node+" has a record of an unfinished upgrade"
+	return []module.Change{c}, waited, nil
+}
+
+// refuseUndrained stops an installation that has come to need a drain after the node was approved without one.
+func refuseUndrained(host, gate string, d packages.Demand) module.Refusals {
+	if len(d.Drain) == 0 {
+		return nil
+	}
+	return module.Refusals{{
+		Host: host, Gate: gate, Want: "an approved drain", Look: "apt-get -s dist-upgrade",
+		Saw: "the plan showed no drain, and its packages need one now: " + strings.Join(d.Drain, ", "),
+		Fix: "apply the runbook again instead of resuming: the new plan shows the drain",
+	}}
+}
+
+// deferBlocks turns into warnings what stands only against a drain that may not be needed. The run proves all nodes
+// again when their packages are known, before it changes the first.
+func deferBlocks(p *rolling.Proof, nodes []rolling.Node) {
+	var warnings []string
+	p.Blocks = slices.DeleteFunc(p.Blocks, func(b rolling.Block) bool {
+		if !mayStay(nodes, b.Node) || b.Gate == rolling.AwayGate || b.Gate == rolling.UnknownGate {
+			return false
+		}
+		what := "cannot be drained: " + b.Saw
+		if b.Guest != "" {
+			what = "cannot be drained of " + b.Guest
+		}
+		warnings = lists.AppendNew(warnings, b.Node+" "+what)
+		return true
+	})
+	if len(warnings) > 0 {
+		p.Warnings = append(p.Warnings, "if the update needs a drain, the run stops before the first node: "+
+			humanize.Few(warnings, 3)+`. A plan with drain = "always" shows the remedies`)
+	}
+}
+
+func mayStay(nodes []rolling.Node, name string) bool {
+	return slices.ContainsFunc(nodes, func(n rolling.Node) bool { return n.Name == name && n.Work.MayStay })
+}
+
+// certainPart is a proof without the rounds whose drains may not be needed.
+func certainPart(p rolling.Proof, nodes []rolling.Node) rolling.Proof {
+	p.Rounds = lists.Filter(p.Rounds, func(r rolling.Round) bool {
+		return slices.ContainsFunc(r.Nodes, func(name string) bool { return !mayStay(nodes, name) })
+	})
+	return p
+}
+
+// begun reports whether a run has had a node's turn.
+func (w *world) begun(run string) bool {
+	for _, l := range w.latest {
+		if l.Run == run {
+			return true
+		}
+	}
+	return false
+}
+
+// savings is the line that says what drainAuto would spare a run; none if nothing.
+func (w *world) savings(s rolling.Situation, r module.Roll, usual rolling.Proof) []string {
+	s.Nodes = slices.Clone(s.Nodes)
+	spared, verb := 0, "would save"
+	for i, n := range s.Nodes {
+		h, _ := r.Find(n.Name)
+		least := leastFor(h, w.ledgers[n.Name], false)
+		if least.MayStay {
+			verb = "may save"
+		}
+		if least.InPlace || least.MayStay {
+			s.Nodes[i].Work.InPlace, s.Nodes[i].Work.Reboot = true, rolling.No
+			spared++
+		}
+	}
+	if spared == 0 {
+		return nil
+	}
+	least := rolling.Prove(s)
+	parts := []string{humanize.Count(spared, "drain")}
+	add := func(n int, what string) {
+		if n > 0 {
+			parts = append(parts, humanize.Count(n, what))
+		}
+	}
+	add(usual.Moves-least.Moves, "migration")
+	add(usual.Stops-least.Stops, "guest shutdown")
+	add(len(usual.Blocks)-len(least.Blocks), "problem")
+	return []string{fmt.Sprintf(`drain = "auto" %s %s.`, verb, strings.Join(parts, ", "))}
+}

@@ -1,0 +1,79 @@
+package upgrade
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/pve/kernel"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+)
+
+// foresee says whether a node will need a reboot once the earlier changes are made.
+func foresee(b packages.Boot, mode string, earlier forecast.Earlier) expect.Reboot {
+	d := sumOfDemands(earlier)
+	certain, possible := d.Reboot, slices.Concat(d.MayReboot, d.Foreign)
+	if _, due := forecast.Last[kernel.NeedsReboot](earlier); due {
+		certain = append(certain, "kernel settings")
+	}
+	brief := map[string]string{
+		"kernel": "kernel " + b.Next(), "settings": "kernel settings",
+		"microcode": "microcode", "libraries": "replaced libraries",
+	}
+	for _, r := range b.Reasons() {
+		switch {
+		case len(d.Reboot) > 0, slices.Contains(d.Ends, r.Code):
+		case slices.Contains(d.MayEnd, r.Code):
+			possible = lists.AppendNew(possible, brief[r.Code])
+		default:
+			certain = lists.AppendNew(certain, brief[r.Code])
+		}
+	}
+	switch {
+	case mode == rebootMajor:
+		return expect.Reboot{Likelihood: expect.Certain, Why: "into Proxmox VE 9"}
+	case len(certain) > 0:
+		return expect.Reboot{Likelihood: expect.Certain, Why: certain[0]}
+	case mode == packages.RebootAlways:
+		return expect.Reboot{Likelihood: expect.Certain, Why: "as requested"}
+	case d.Unsure || len(possible) > 0:
+		return expect.Reboot{Why: humanize.Few(possible, 2)}
+	}
+	return expect.Reboot{Likelihood: expect.Unexpected}
+}
+
+// withheld reports whether the reboot is left out because no approved plan shows it.
+func (d decision) withheld(t module.Target, args rebootArgs) bool {
+	switch {
+	case expect.KeptInPlace(t, t.Host().Name):
+		return true
+	case !args.OnlyPlanned:
+		return false
+	case module.Performing(t):
+		reboots := func(c module.Change) bool { return c.Action == module.Reboot }
+		return !slices.ContainsFunc(module.SituationOf(t).Approved, reboots)
+	}
+	return d.predicted != "" && !d.unpin && d.expected.Likelihood == expect.Unexpected
+}
+
+func (d decision) warnOfWithheld(t module.Target) {
+	if d.predicted == "" {
+		t.Warn(t.Host().Name, "a reboot is due that the plan did not show, and is left out: "+
+			strings.Join(d.reasons, "; ")+". To make it: pxrun apply rolling_reboot")
+	}
+}
+
+// shown words a predicted reboot by what is known of it. Its summary stays, since old saved plans compare that.
+func (d decision) shown(host string) string {
+	switch {
+	case d.predicted == "" || d.expected.Likelihood == expect.Possible:
+		return ""
+	case d.expected.Likelihood == expect.Certain:
+		return "reboot " + host + ": " + d.expected.Why
+	}
+	return "no reboot is expected; reboot " + host + " only if one turns out to be due"
+}

@@ -1,0 +1,72 @@
+package runbooks
+
+import (
+	"fmt"
+	"maps"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/internal/base/diag"
+)
+
+// siteDefaults are the values of the defaults blocks, by runbook and argument.
+type siteDefaults map[string]map[string]given
+
+// loadDefaults evaluates the defaults blocks. They are the same for all clusters.
+func (l *loader) loadDefaults() {
+	l.defaults = siteDefaults{}
+	for _, name := range l.decls.defaults.order {
+		b, _ := l.decls.defaults.get(name)
+		if _, own := l.decls.runbooks.get(name); own {
+			detail := fmt.Sprintf("The site declares the runbook %q itself. Set default in its argument blocks.", name)
+			l.report(diag.Warning("Defaults without effect", detail, b.LabelRanges[0]))
+			continue
+		}
+		builtIn, found := l.stockRunbook(name)
+		if !found {
+			detail := fmt.Sprintf("There is no built-in runbook %q.%s", name, suggestion(name, stockNames()))
+			l.report(diag.Error(diag.Unknown("runbook"), detail, b.LabelRanges[0]))
+			continue
+		}
+		l.defaults[name] = l.defaultsIn(b, builtIn)
+	}
+}
+
+func (l *loader) defaultsIn(b, runbook *hcl.Block) map[string]given {
+	declared, _ := contentOf(runbook, runbookSchema)
+	schema := &hcl.BodySchema{}
+	for _, argument := range declared.Blocks.OfType("argument") {
+		schema.Attributes = append(schema.Attributes, hcl.AttributeSchema{Name: argument.Labels[0]})
+	}
+	content, diags := b.Body.Content(schema)
+	what := fmt.Sprintf("The runbook %q", b.Labels[0])
+	l.report(bodyPlace{what: what, body: b.Body, schema: schema, at: b.DefRange}.explain(diags))
+	values := map[string]given{}
+	for name, attr := range content.Attributes {
+		if v, at, ok := l.attributes(content, scope{}).value(name); ok {
+			values[name] = given{value: v, from: "the defaults block", at: at, wider: refersToObject(attr.Expr)}
+		}
+	}
+	return values
+}
+
+// under adds the defaults of a runbook to the arguments that are given.
+func (d siteDefaults) under(values map[string]given, runbook string) map[string]given {
+	all := map[string]given{}
+	maps.Copy(all, d[runbook])
+	maps.Copy(all, values)
+	return all
+}
+
+// ArgumentsWithDefaults is BuiltInArguments with the values of the site's defaults block; nil without such a block.
+func (d *Document) ArgumentsWithDefaults(runbook string) []Argument {
+	if d == nil || len(d.defaults[runbook]) == 0 {
+		return nil
+	}
+	arguments := BuiltInArguments(runbook)
+	for i, a := range arguments {
+		if g, set := d.defaults[runbook][a.Name]; set {
+			arguments[i].Default = g.value
+		}
+	}
+	return arguments
+}
