@@ -27,7 +27,7 @@ func runRunbooksArgs(ctx context.Context, a *app, o siteOptions, name string) er
 		return invalid("%q is not a runbook.%s\nSee: pxrun runbooks", name, diag.DidYouMean(name, names))
 	}
 	book, arguments := all[i], []fleet.Argument{}
-	if book.BuiltIn {
+	if book.BuiltIn && book.arguments == nil {
 		book.arguments = runbooks.BuiltInArguments(name)
 	}
 	for _, declared := range book.arguments {

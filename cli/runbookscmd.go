@@ -73,6 +73,7 @@ type stockObject struct {
 // current folder may be wrong or lack variables: their runbooks are listed as far as they are known.
 func (a *app) listedRunbooks(ctx context.Context, o siteOptions) ([]stockObject, error) {
 	var all []stockObject
+	var site *runbooks.Document
 	named := len(a.global.inventory) > 0
 	if own, _ := runbooks.Peek(o.files(a)); named || len(own) > 0 {
 		doc, problems, err := a.read(ctx, o, false)
@@ -82,6 +83,7 @@ func (a *app) listedRunbooks(ctx context.Context, o siteOptions) ([]stockObject,
 		if err != nil {
 			return nil, err
 		}
+		site = doc
 		loaded := map[string]runbooks.RunbookInfo{}
 		for _, r := range cmp.Or(doc, &runbooks.Document{}).Runbooks {
 			if loaded[r.Name] = r; !r.BuiltIn && !slices.Contains(own, r.Name) {
@@ -97,7 +99,10 @@ func (a *app) listedRunbooks(ctx context.Context, o siteOptions) ([]stockObject,
 	}
 	for _, name := range stock.Names() {
 		if !slices.ContainsFunc(all, func(r stockObject) bool { return r.Name == name }) {
-			all = append(all, stockObject{Type: "runbook", Name: name, Description: stock.Description(name), BuiltIn: true})
+			all = append(all, stockObject{
+				Type: "runbook", Name: name, Description: stock.Description(name), BuiltIn: true,
+				arguments: site.ArgumentsWithDefaults(name),
+			})
 		}
 	}
 	return all, nil

@@ -160,7 +160,6 @@ func (d drainer) situation(w *world, args drainArgs, node string, away []string)
 }
 
 func (d drainer) plan(ctx context.Context, t module.Target, args drainArgs) ([]module.Change, error) {
-	node := t.Host().Name
 	b := t.Block()
 	if b != nil && b.Planning {
 		return args.predict(ctx, t)

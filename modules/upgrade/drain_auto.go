@@ -69,6 +69,8 @@ func (a drainArgs) ownWork(t module.Target, open *ledger) rolling.Work {
 	return a.work(t, h, open)
 }
 
+func inPlaceID(node string) string { return node + "/in-place" }
+
 // predict is the drain in the plan of a block. The block's course says where the guests would go now.
 func (a drainArgs) predict(ctx context.Context, t module.Target) ([]module.Change, error) {
 	node := t.Host().Name
@@ -90,7 +92,7 @@ func (a drainArgs) predict(ctx context.Context, t module.Target) ([]module.Chang
 	switch {
 	case work.InPlace:
 		expect.KeepInPlace(t, node)
-		c.ID, c.Summary = node+"/in-place", "record the guests and the health of "+node+"; nothing moves"
+		c.ID, c.Summary = inPlaceID(node), "record the guests and the health of "+node+"; nothing moves"
 		c.Predicted = "they are read in its turn"
 	case work.MayStay:
 		c.Summary += " if its update needs that"

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -75,6 +76,9 @@ func nodeHealthy() module.Module {
 	}, module.Funcs[nodeHealthyArgs, nodeHealthyOut]{
 		Plan: planHealthy,
 		Read: func(ctx context.Context, t module.Target, args nodeHealthyArgs) (nodeHealthyOut, error) {
+			if module.Performing(t) && expect.KeptInPlace(t, t.Host().Name) { // it has just passed, and nothing is booting
+				return nodeHealthyOut{Healthy: true, Problems: []string{}}, nil
+			}
 			_, bad, _ := examine(ctx, t, t.Host().Name, args)
 			return nodeHealthyOut{Healthy: len(bad) == 0, Problems: append([]string{}, texts(bad)...)}, nil
 		},

@@ -62,10 +62,14 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 	drained := forecast.Of(t).On(node).Will(forecast.Drains)
 	planning := b != nil && b.Planning
 	mendedFirst := planning && drained && takeback.In(t)
+	summary := "return " + node + " to service, and start the guests that were stopped for it"
+	if forecast.Of(t).Changes(inPlaceID(node)) {
+		summary = "check that the guests of " + node + " still run"
+	}
 	switch {
 	case mendedFirst, l == nil && (planning || drained):
 		return []module.Change{{
-			ID: node + "/release", Host: node, Action: module.Update, Summary: "return " + node + " to service, and start the guests that were stopped for it",
+			ID: node + "/release", Host: node, Action: module.Update, Summary: summary,
 			Predicted: "what to revert is known after the drain",
 			Apply:     func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
 		}}, nil

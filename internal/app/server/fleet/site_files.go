@@ -89,7 +89,7 @@ func (f *Fleet) loadSite(ctx context.Context, found controller.Site, stamp strin
 	}
 	for _, name := range stock.Names() {
 		if len(s.clusters) > 0 && !slices.ContainsFunc(s.info.Runbooks, func(r Runbook) bool { return r.Name == name }) {
-			s.info.Runbooks = append(s.info.Runbooks, f.builtIn(name))
+			s.info.Runbooks = append(s.info.Runbooks, f.builtIn(doc, name))
 		}
 	}
 	return s
@@ -121,8 +121,13 @@ var errNotRead = errors.New("not read yet")
 // builtIns maps the names of built-in runbooks to their Runbook.
 var builtIns sync.Map
 
-// builtIn describes a built-in runbook, which is the same for all sites.
-func (f *Fleet) builtIn(name string) Runbook {
+// builtIn describes a built-in runbook, which is the same for all sites without defaults for it.
+func (f *Fleet) builtIn(doc *runbooks.Document, name string) Runbook {
+	if own := doc.ArgumentsWithDefaults(name); own != nil {
+		return f.runbookOf(runbooks.RunbookInfo{
+			Name: name, Description: stock.Description(name), Arguments: own, BuiltIn: true,
+		})
+	}
 	cached, _ := builtIns.Load(name)
 	book, ok := cached.(Runbook)
 	if !ok {
