@@ -95,6 +95,7 @@ type run struct {
 	hooked  map[event.Owed]bool // the tasks of hooks that are through
 
 	watches sync.Map // *blockWatch by *Rolling
+	passed  sync.Map // by *Rolling: when the work of a block that is over began
 	// back is the run of its rollback, or nil. In that one, tookBack says that its block is through.
 	back     *run
 	tookBack bool

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/inventory"
 )
 
@@ -109,7 +110,7 @@ func (t *target) collect(asked *call, look func() error) error {
 	if all == nil || t.key.step == "" {
 		return look()
 	}
-	t.found, t.collects = nil, t.n.spec.Purpose == module.State
+	t.found, t.collects = nil, t.n.spec.Purpose == module.State || traits.Of(t.n.task.Module).Finds
 	err := look()
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -36,6 +36,7 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	watch := roll.watch
 	r.watches.Store(b, watch)
 	roll.through(ctx)
+	r.passed.Store(b, roll.began)
 	roll.endWatch(ctx)
 	for _, rec := range r.recordsOf(b) {
 		if rec.begun {

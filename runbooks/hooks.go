@@ -104,7 +104,7 @@ func (bu *builder) hooksDone() {
 }
 
 // drainingRunbooks take nodes out of service as the rolling upgrade does.
-var drainingRunbooks = []string{"major_upgrade", "maintenance", "rolling_reboot", "rollback"}
+var drainingRunbooks = []string{"major_upgrade", "maintenance", "rolling_reboot", "rolling_restart", "rollback"}
 
 // warnOfSkippedHooks tells a site that guards its rolling upgrades with hooks that another such runbook has none.
 func (bu *builder) warnOfSkippedHooks() {

@@ -246,15 +246,13 @@ func (m *Machine) unreadyPackages() []string {
 
 // replacedLibraries are the libraries that a process still uses although a newer version lies in their place.
 func (m *Machine) replacedLibraries(one Process) []string {
+	loaded := m.loadedAt(one)
 	m.packages.mu.Lock()
 	defer m.packages.mu.Unlock()
-	m.mu.Lock()
-	booted := m.bootedAt
-	m.mu.Unlock()
 	command := lastName(one.Argv[0])
 	var out []string
 	for name, at := range m.packages.unpacked {
-		if at <= booted+one.Started {
+		if at <= loaded {
 			continue
 		}
 		for _, l := range m.packages.installed[name].Libraries {
@@ -267,10 +265,10 @@ func (m *Machine) replacedLibraries(one Process) []string {
 	return out
 }
 
-// processMaps is /proc/PID/maps, as far as libraries are concerned.
+// processMaps is /proc/PID/maps, as far as code is concerned.
 func (m *Machine) processMaps(one Process) []byte {
 	var b strings.Builder
-	fmt.Fprintf(&b, "55d0c0a00000-55d0c0a20000 r-xp 00000000 fd:01 131 %s\n", one.Argv[0])
+	fmt.Fprintf(&b, "55d0c0a00000-55d0c0a20000 r-xp 00000000 fd:01 131 %s\n", m.mappedProgram(one))
 	if lastName(one.Argv[0]) == "lxcfs" {
 		fuse := map[string]string{"bookworm": "3.14.0", "trixie": "3.17.2"}[m.BootedDebian()]
 		fmt.Fprintf(&b, "7f2f00000000-7f2f00008000 r-xp 00000000 fd:01 1999 /usr/lib/x86_64-linux-gnu/libfuse3.so.%s\n", fuse)

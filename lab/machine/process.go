@@ -48,6 +48,7 @@ type Process struct {
 	env     map[string]string
 	sid     int
 	dir     string
+	unit    string // of which it is the main process
 }
 
 type pidKey struct{}

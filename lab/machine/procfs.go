@@ -24,6 +24,8 @@ type procFS struct {
 	dirs  map[string]bool
 
 	images func(Process) []string
+	// executed has, by PID, when a process last replaced its image.
+	executed sync.Map
 }
 
 func newProcFS(m *Machine) *procFS {
@@ -170,11 +172,13 @@ func (p *procFS) process(path string) (proc Process, rest string, ok bool) {
 	return proc, rest, ok
 }
 
-var processFiles = []string{"cmdline", "comm", "cwd", "environ", "maps", "stat", "status"}
+var processFiles = []string{"cgroup", "cmdline", "comm", "cwd", "environ", "maps", "stat", "status"}
 
 func (p *procFS) processFile(one Process, name string) ([]byte, bool) {
 	command := one.Argv[0][strings.LastIndexByte(one.Argv[0], '/')+1:]
 	switch name {
+	case "cgroup":
+		return []byte("0::" + groupOf(one) + "\n"), true
 	case "cmdline":
 		return []byte(strings.Join(one.Argv, "\x00") + "\x00"), true
 	case "comm":

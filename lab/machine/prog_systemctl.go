@@ -65,7 +65,10 @@ func runSystemctl(ctx context.Context, p *Proc) int {
 		return 0
 	case "list-unit-files":
 		return s.listFiles(names)
-	case "list-timers", "list-jobs", "list-sockets", "daemon-reexec", "set-property", "set-environment", "import-environment":
+	case "list-timers", "list-jobs", "list-sockets", "set-property", "set-environment", "import-environment":
+		return 0
+	case "daemon-reexec":
+		s.p.Machine.reexecute(1)
 		return 0
 	case "daemon-reload":
 		return s.reload()

@@ -402,9 +402,13 @@ func (m *Machine) ReloadUnit(ctx context.Context, name string) error {
 	defer u.job.Unlock()
 	hook := m.hook(u, func(u Unit) func(context.Context) error { return u.OnReload })
 	if hook == nil {
+		m.reloaded(name)
 		return nil
 	}
 	err := hook(ctx)
+	if err == nil {
+		m.reloaded(name)
+	}
 	m.units.mu.Lock()
 	defer m.units.mu.Unlock()
 	u.reloadFailed = err != nil
@@ -469,7 +473,7 @@ func (m *Machine) daemonProcesses() []Process {
 		if len(argv) == 0 {
 			argv = []string{"/usr/sbin/" + strings.TrimSuffix(u.Name, ".service")}
 		}
-		list = append(list, Process{PID: u.MainPID, PPID: 1, Argv: argv, Started: u.Began})
+		list = append(list, Process{PID: u.MainPID, PPID: 1, Argv: argv, Started: u.Began, unit: u.Name})
 	}
 	return list
 }

@@ -25,5 +25,6 @@ func All() []module.Module {
 		cephUpgradePackages(),
 		cephUpgradeDaemons(),
 		cephUpgradeFinish(),
+		cephRestart(),
 	}
 }

@@ -48,7 +48,7 @@ func cephUpgradeDaemons() module.Module {
 func (u *upgrade) batches() [][]ceph.Process {
 	var out [][]ceph.Process
 	osdsOf := map[string]int{}
-	for _, p := range u.running.Outdated(u.step.To) {
+	for _, p := range u.outdated {
 		if host := u.hostOf[p.String()]; p.Kind == "osd" {
 			if i, ok := osdsOf[host]; ok {
 				out[i] = append(out[i], p)
@@ -61,7 +61,8 @@ func (u *upgrade) batches() [][]ceph.Process {
 	return out
 }
 
-func (u *upgrade) restarts(start time.Duration) []module.Change {
+// inOrder are the restarts between the settings that they need.
+func (u *upgrade) inOrder(start time.Duration) []module.Change {
 	var core, mds []module.Change
 	for _, batch := range u.batches() {
 		if batch[0].Kind == "mds" {
@@ -70,14 +71,22 @@ func (u *upgrade) restarts(start time.Duration) []module.Change {
 			core = append(core, u.restart(batch, start))
 		}
 	}
-	changes := slices.Concat(u.underNoout(core), u.onOneRank(mds))
-	if len(core)+len(mds) == 0 {
-		return changes
-	}
-	u.refuseLasting()
+	return slices.Concat(u.underNoout(core), u.onOneRank(mds))
+}
+
+func (u *upgrade) warnIfSingle() {
 	if u.single() {
 		u.warn("", "one node: guests on Ceph cannot read or write while its daemons restart")
 	}
+}
+
+func (u *upgrade) restarts(start time.Duration) []module.Change {
+	changes := u.inOrder(start)
+	if len(u.outdated) == 0 {
+		return changes
+	}
+	u.refuseLasting()
+	u.warnIfSingle()
 	if why := u.args.unhealthy(u.running.Status); why != "" {
 		u.warn("", "no daemon restarts until Ceph is healthy: %s", why)
 	}
@@ -146,6 +155,9 @@ func (u *upgrade) awaitTurn(ctx context.Context, t module.Target, batch []ceph.P
 		due = slices.DeleteFunc(slices.Clone(batch), func(p ceph.Process) bool { return r.Runs(p, u.step.To) })
 		return nil
 	})
+	if err == nil && u.replaced != nil {
+		due, err = u.replaced(ctx, t, batch)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -178,6 +190,14 @@ func (u *upgrade) restartNow(ctx context.Context, t module.Target, host string, 
 	// A standby that dies right after joining raises no health check.
 	if err := u.until(ctx, t, batch[0].Kind, name, start, back); err != nil {
 		return err
+	}
+	// Within one release, what Ceph remembers of the old process looks like the new one.
+	alive := transport.Command{
+		Script: `for unit in "$@"; do systemctl is-active "$unit" || exit; done`, Argv: units, Timeout: quickTimeout,
+	}
+	if _, err := members.Exec(ctx, t, host, alive); err != nil {
+		return fmt.Errorf("%s: %s after the restart: %s (look: journalctl -u %s)",
+			host, listed(batch), said(err), strings.Join(units, " -u "))
 	}
 	return u.awaitHealthy(ctx, t)
 }

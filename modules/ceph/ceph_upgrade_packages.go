@@ -3,7 +3,6 @@ package ceph
 import (
 	"context"
 	_ "embed"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -120,26 +119,6 @@ func (in installer) changes(ctx context.Context, t module.Target) []module.Chang
 		in.refuseUnready(ctx, t)
 	}
 	return append(downloads, installs...)
-}
-
-// refuseUnready asks what the restarts will ask, while there is still a way back.
-func (in installer) refuseUnready(ctx context.Context, t module.Target) {
-	in.refuseLasting()
-	if why := in.args.unhealthy(in.running.Status); why != "" {
-		in.refuse("", in.gate, why, "Ceph healthy except for harmless warnings, every placement group active and clean", healthLook, "resolve it, or name a harmless check in ceph_accept")
-		return
-	}
-	for _, batch := range in.batches() {
-		switch err := in.okToStop(ctx, t, batch); {
-		case errors.Is(err, errNeeded):
-			in.refuse("", in.gate, err.Error(), "a Ceph that keeps serving while the daemons of one node restart", "ceph mon stat; ceph osd pool ls detail",
-				"use three monitors, and pools of size 3 and min_size 2 over three hosts")
-			return
-		case err != nil:
-			in.fail(err)
-			return
-		}
-	}
 }
 
 func (in installer) objections(host string, s packages.State, about ...string) module.Refusals {

@@ -54,6 +54,10 @@ type upgrade struct {
 	running *ceph.Running
 	hostOf  map[string]string // by daemon: "osd.3"
 	watch   *incidents.Watch
+	// outdated are the daemons to restart, in their order.
+	outdated []ceph.Process
+	// replaced, if set, tells which daemons of a batch are still outdated. Otherwise their release does.
+	replaced func(context.Context, module.Target, []ceph.Process) ([]ceph.Process, error)
 }
 
 // planUpgrade reads the cluster, refuses one that cannot take the step, and lets plan decide.
@@ -75,6 +79,7 @@ func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs, plan fu
 		return nil, err
 	}
 	u.object("", step.JudgeCluster(u.running))
+	u.outdated = u.running.Outdated(step.To)
 	u.locate()
 	if len(w.refusals) > 0 {
 		return w.done(t, nil)
@@ -122,7 +127,7 @@ func (u *upgrade) locate() {
 			}
 		}
 	}
-	for _, p := range u.running.Outdated(u.step.To) {
+	for _, p := range u.outdated {
 		if u.hostOf[p.String()] == "" {
 			u.refuse("", u.gate, p.String()+" is on none of the cluster's nodes", "daemons that pxrun can restart", "ceph "+p.Kind+" metadata "+p.ID,
 				"add its node to the inventory, or upgrade it by hand")
@@ -142,6 +147,9 @@ func (u *upgrade) refusal(host string, o ceph.Obstacle) *module.Refusal {
 
 // noWayBack is the Final of every change that may start a daemon on the new release.
 func (u *upgrade) noWayBack() string {
+	if u.step.From == u.step.To {
+		return ""
+	}
 	return fmt.Sprintf("a Ceph daemon that has started on %s cannot go back to %s", u.step.To, u.step.From)
 }
 
@@ -247,6 +255,28 @@ func (u *upgrade) refuseLasting() {
 		slices.Sort(failed)
 		for _, unit := range failed {
 			u.refuse(host, u.gate, unit+" has failed", "no failed daemon", "journalctl -u "+unit, "fix the cause, then: systemctl reset-failed "+unit+"; systemctl start "+unit)
+		}
+	}
+}
+
+// refuseUnready asks what the restarts will ask, while there is still a way back.
+func (u *upgrade) refuseUnready(ctx context.Context, t module.Target) {
+	u.refuseLasting()
+	if why := u.args.unhealthy(u.running.Status); why != "" {
+		u.refuse("", u.gate, why, "Ceph healthy except for harmless warnings, every placement group active and clean",
+			healthLook, "resolve it, or name a harmless check in ceph_accept")
+		return
+	}
+	for _, batch := range u.batches() {
+		switch err := u.okToStop(ctx, t, batch); {
+		case errors.Is(err, errNeeded):
+			u.refuse("", u.gate, err.Error(), "a Ceph that keeps serving while the daemons of one node restart",
+				"ceph mon stat; ceph osd pool ls detail",
+				"use three monitors, and pools of size 3 and min_size 2 over three hosts")
+			return
+		case err != nil:
+			u.fail(err)
+			return
 		}
 	}
 }

@@ -17,5 +17,6 @@ func AllOn(read func(name string) ([]byte, error)) []module.Module {
 		drain(ownBootID(read), ownMachine(read)), handover(), nodeHealthy(), packagesDownload(), release(), guestsRunning(),
 		upgradeCheck(), upgradePackages(), majorDownload(), majorInstall(), reboot(ownBootID(read)),
 		powerOff(ownBootID(read), ownMachine(read)), powerOn(), powerRestore(), downgrade(),
+		oldCode(), oldCodeRestart(),
 	}
 }

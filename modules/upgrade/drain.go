@@ -60,6 +60,8 @@ type drainArgs struct {
 	Accept   []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
 	Ignore   []string           `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network, cannot_start." example:"[\"ha\"]"`
 
+	OnlyOld bool `hcl:"only_old_code,optional" doc:"Only VMs that run old code have to leave. For a block that does not reboot."`
+
 	Incidents []string `hcl:"accept_incidents,optional" doc:"Incidents, by name, that do not stop the update." example:"[\"crash:pve1:vm104\"]"`
 }
 
@@ -231,6 +233,9 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		work := rolling.Work{InPlace: args.work(t, h, w.ledgers[name]).InPlace}
 		s.Nodes = append(s.Nodes, rolling.Node{Name: name, Work: work}) // so that room is left for what must leave them
 	}
+	if s.Only, err = args.concerned(ctx, t, append([]string{node}, later...)...); err != nil {
+		return nil, false, err
+	}
 	w.addDowngrades(t, s.Nodes)
 	w.readMachines(ctx, t, s.Nodes)
 	plans := rolling.Targets(s, node, away)
@@ -300,7 +305,7 @@ var gateTitles = map[rolling.Gate]string{
 // refusalsOf makes refusals of what stands against a node, or against all.
 func refusalsOf(blocks []rolling.Block) module.Refusals {
 	var out module.Refusals
-	for _, b := range blocks {
+	for _, b := range rolling.ByGuest(blocks) {
 		saw := b.Saw
 		if b.Guest != "" {
 			saw = b.Guest + ": " + saw

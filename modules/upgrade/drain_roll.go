@@ -48,6 +48,9 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	} else if s.Soak, err = w.soak(ctx, t, r, s.Nodes); err != nil {
 		return module.Course{}, err
 	}
+	if s.Only != nil { // a trial would move guests that need not move
+		s.Soak = nil
+	}
 	p := rolling.Prove(s)
 	p.ReleaseOnly = clean
 	deferBlocks(&p, s.Nodes)
@@ -197,7 +200,9 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 	if r.Planning || (args.fallback.Mode == drainAuto && !w.begun(t.Run())) {
 		s.Preconditions = w.consult(ctx, t, left) // later each node is asked when it is drained
 	}
-	return s, nil
+	var err error
+	s.Only, err = args.fallback.concerned(ctx, t, asked...)
+	return s, err
 }
 
 // keepVersions fills in the present versions where it is known that the upgrade does not change them.

@@ -106,6 +106,8 @@ runbook "rollback" {
 
   task_of "rolling_upgrade" "guests_running" {}
 
+  task "old_code" "old_code" {}
+
   task "health" "after" {
     within   = "5m"
     ignore   = arg.ignore_findings

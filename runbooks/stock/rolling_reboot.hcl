@@ -39,5 +39,5 @@ runbook "rolling_reboot" {
     max_nodes      = arg.max_nodes
   }
 
-  steps_without "rolling_upgrade" "preflight packages_download upgrade_check upgrade" {}
+  steps_without "rolling_upgrade" "preflight packages_download upgrade_check upgrade ceph_restart" {}
 }

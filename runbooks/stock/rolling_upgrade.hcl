@@ -143,6 +143,12 @@ runbook "rolling_upgrade" {
     description = "Try a new kernel once; if it fails, the node returns to the old one by itself"
     group       = "Packages"
   }
+  argument "restart_ceph" {
+    type        = bool
+    default     = true
+    description = "After the last node, restart the Ceph daemons that still run a replaced version"
+    group       = "Packages"
+  }
 
   # Order and pace.
   argument "max_unavailable" {
@@ -468,6 +474,15 @@ runbook "rolling_upgrade" {
     }
   }
 
+  task "ceph_restart" "ceph" {
+    when             = arg.restart_ceph
+    optional         = true
+    ceph_accept      = concat(arg.ceph_accept, contains(arg.ignore, "ceph_flags") ? ["OSDMAP_FLAGS", "OSD_FLAGS"] : [])
+    healthy_within   = arg.healthy_within
+    tolerate         = arg.tolerate
+    accept_incidents = arg.accept_incidents
+  }
+
   task "guests_running" "guests" {
     may_stop = arg.may_stop
   }
@@ -482,6 +497,8 @@ runbook "rolling_upgrade" {
     min_free_boot      = arg.min_free_boot
     remove_old_kernels = arg.remove_old_kernels
   }
+
+  task "old_code" "old_code" {}
 
   task "health" "after" {
     within   = "5m"

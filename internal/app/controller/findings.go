@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/drift"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/inventory"
@@ -45,7 +46,7 @@ func (s *session) remember(plan *engine.Plan, found []finding.Finding) {
 	}
 	var r drift.Report
 	seen := *plan
-	seen.Findings = found
+	seen.Findings = lists.Filter(found, func(f finding.Finding) bool { return f.State != finding.Outdated })
 	r.Compare(drift.Planned{Runbook: s.book, Plan: &seen}, s.c.Secrets.Redact)
 	looks, save := s.c.lastLooks(s.doc.Site, s.book.Cluster, s.req.Lab)
 	looks[s.book.Name] = lastLook{s.c.Now(), r.FindingsAfter(looks[s.book.Name].Findings)}

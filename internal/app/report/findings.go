@@ -1,6 +1,8 @@
 package report
 
 import (
+	"slices"
+
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -11,7 +13,11 @@ func (l Look) notInEffect(all []finding.Finding, remark string) []string {
 	if len(all) == 0 {
 		return nil
 	}
-	lines := []string{"", l.paint(strong, "Declared and not in effect") + l.paint(dim, remark) + ":"}
+	title := "Declared and not in effect"
+	if !slices.ContainsFunc(all, func(f finding.Finding) bool { return f.State != finding.Outdated }) {
+		title = "Installed and not in effect"
+	}
+	lines := []string{"", l.paint(strong, title) + l.paint(dim, remark) + ":"}
 	for _, f := range all {
 		mark := l.paint(caution, "!")
 		if f.Severity == finding.Critical {

@@ -20,6 +20,8 @@ const (
 	Unreachable State = "unreachable"
 	Overruled   State = "overruled"
 	Failing     State = "failing"
+	// Outdated is old code. pxrun status reads that anew, so it is not remembered.
+	Outdated State = "outdated"
 )
 
 // Severity has the words of the checks of pxrun status.

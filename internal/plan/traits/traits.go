@@ -22,6 +22,8 @@ type Traits struct {
 	CarriesAll bool
 	// Guards says that its tasks stop a run before later ones do harm, so --only keeps them.
 	Guards bool
+	// Finds says that its findings are listed, although it declares no state.
+	Finds bool
 
 	// Part is when a recovery applies its tasks. A task that has the argument GuestArgument is in BeforeStart.
 	Part          Part

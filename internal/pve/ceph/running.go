@@ -218,9 +218,14 @@ func (r *Running) Runs(daemon Process, release string) bool {
 	})
 }
 
-// Outdated are the daemons that last started with another release, in the order of their restart. The active manager and
-// metadata servers are the last of their kind, so that each fails over once, to a daemon that has started on the new release.
+// Outdated are the daemons that last started with another release, in the order of their restart.
 func (r *Running) Outdated(release string) []Process {
+	return slices.DeleteFunc(r.InOrder(), func(p Process) bool { return ReleaseOf(p.Version) == release })
+}
+
+// InOrder are all daemons in the order of a restart. The active manager and metadata servers are the last of their
+// kind, so that each fails over once, to a daemon that has restarted.
+func (r *Running) InOrder() []Process {
 	place := func(p Process) int {
 		n := 2 * slices.Index(RestartOrder, p.Kind)
 		if p.Kind == "mgr" && p.ID == r.ActiveManager ||
@@ -229,7 +234,5 @@ func (r *Running) Outdated(release string) []Process {
 		}
 		return n
 	}
-	old := slices.DeleteFunc(slices.Clone(r.Processes), func(p Process) bool { return ReleaseOf(p.Version) == release })
-	slices.SortStableFunc(old, func(a, b Process) int { return place(a) - place(b) })
-	return old
+	return slices.SortedStableFunc(slices.Values(r.Processes), func(a, b Process) int { return place(a) - place(b) })
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/oldcode"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
@@ -104,7 +105,7 @@ func (r *Report) kernel(n Node, l *Load) {
 		return
 	}
 	l.PendingKernel = next
-	remedy := "migrate its guests away, then reboot it"
+	remedy := oldcode.KernelCommand
 	if half := n.unfinished(); half.String() != "" {
 		remedy = half.Remedy()
 	}

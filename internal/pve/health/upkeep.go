@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/major"
+	"github.com/pxrun/pxrun/internal/pve/oldcode"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -33,6 +34,7 @@ type NodeUpkeep struct {
 	Node    string   `json:"node"`
 	Updates *Updates `json:"updates"`
 	Reboot  *Reboot  `json:"reboot"`
+	OldCode *OldCode `json:"old_code,omitempty"`
 	// Pin is the kernel that every boot uses; "" if none is pinned.
 	Pin string `json:"pin,omitempty"`
 	// PinEnds says that the pin is pxrun's, which the next kernel that is not rejected ends.
@@ -55,7 +57,7 @@ func ReadWithUpkeep(ctx context.Context, hosts []string, connect Connector, cach
 	s := readAll(ctx, hosts, connect, func(host string, shared bool) transport.Command {
 		reads := slices.Concat(kernels, boot.PendingReads(), []frame.Read{
 			packages.UpgradableRead("u_updates", cache[host]), major.UnfinishedRead, subscriptionRead, proxyCertRead,
-			backupLogsRead, backupTasksRead,
+			backupLogsRead, backupTasksRead, oldcode.Read,
 		})
 		if shared {
 			reads = slices.Concat(reads, backupJobReads, []frame.Read{rootCertRead}, recoveryReads)
@@ -96,6 +98,7 @@ func judgeUpkeep(s Snapshot, cache UpdateCache, lists *BackupLists) *Upkeep {
 	if half := s.cephUpgrade(); half.To != "" {
 		u.warn("", "ceph_upgrade", half.String(), "ceph versions", half.Remedy())
 	}
+	u.oldCode(s)
 	u.backups(s)
 	u.warnOfLosses(u.recovery(s, lists))
 	return u
@@ -130,7 +133,7 @@ func (u *Upkeep) reboot(n Node, kernels packages.Boot, err error) *Reboot {
 	} else if slices.ContainsFunc(reasons, func(r packages.Reason) bool { return r.Code == "settings" }) {
 		u.warn(n.Host, "reboot", "a reboot is due: "+strings.Join(packages.Texts(reasons), "; "), "", "pxrun apply rolling_reboot")
 	} else if due && reasons[0].Code != "kernel" { // a kernel is a finding of health already
-		u.warn(n.Host, "reboot", "a reboot is due: "+strings.Join(packages.Texts(reasons), "; "), "", upgradeRemedy)
+		u.warn(n.Host, "reboot", "a reboot is due: "+strings.Join(packages.Texts(reasons), "; "), "", oldcode.KernelCommand)
 	}
 	return &Reboot{Due: due, Reasons: reasons}
 }

@@ -21,6 +21,9 @@ func (l *leaving) advise(b *Block) {
 	} else {
 		b.Override = permit.Join(", or ", b.Override, move, stay)
 	}
+	if !l.permanent {
+		b.stay = stay
+	}
 	b.moveBy, b.stayBy = "", ""
 }
 

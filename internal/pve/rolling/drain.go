@@ -100,6 +100,8 @@ func (m *sim) sort(i int) leaving {
 		p.Notes = append(p.Notes, "the HA manager is busy with it ("+r.Managed.Service.State+"): the run will wait until that ends")
 	}
 	switch suspended := slices.Contains(m.s.Suspended, r.ID); {
+	case m.s.Only != nil && (!m.s.Only[r.ID] || r.moved):
+		m.leave(&l, "it runs no old QEMU")
 	case r.named && r.policy == Refuse:
 		l.fixed = true
 		l.block(Block{

@@ -185,6 +185,8 @@ type Block struct {
 
 	// moveBy and stayBy are the policies for its guest that lift it, until leaving.block adds them to Override.
 	moveBy, stayBy Policy
+	// stay is the part of Override that keeps the guest on its node.
+	stay permit.Permission
 }
 
 func (b Block) String() string {

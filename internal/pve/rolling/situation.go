@@ -57,6 +57,8 @@ type Situation struct {
 	Overcommit bool
 	// DeferStops says that guests that cannot move keep running until their node restarts, if it does.
 	DeferStops bool
+	// Only, unless it is nil, has the guests that must move once or restart. No node goes down, so the others may stay.
+	Only map[int]bool
 	// QuorumLoss lets one of two nodes without a QDevice go.
 	QuorumLoss bool
 	// Soak has the first node proved with guests; nil does not.

@@ -69,7 +69,7 @@ func (p Proof) Summary() []string {
 	if p.Again > 0 {
 		out = append(out, count(p.Again, "extra migration")+": a guest migrates twice if no finished node has capacity for it yet.")
 	}
-	if n := len(p.Blocks); n == 1 {
+	if n := len(ByGuest(p.Blocks)); n == 1 {
 		out = append(out, "1 problem blocks the run.")
 	} else if n > 1 {
 		out = append(out, fmt.Sprintf("%d problems block the run.", n))

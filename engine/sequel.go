@@ -1,0 +1,51 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/plan/watch"
+)
+
+var _ watch.Sequel = (*target)(nil)
+
+// OutOfTime implements watch.Sequel.
+func (t *target) OutOfTime() string {
+	if t.run == nil {
+		return ""
+	}
+	now := t.e.cfg.Clock.Now()
+	if end := t.e.cfg.BeginBy; !end.IsZero() && !now.Before(end) {
+		return "the schedule's window has ended"
+	}
+	for _, block := range RollingBlocks(t.b.rb.Steps) {
+		value, _ := t.run.passed.Load(block)
+		began, passed := value.(time.Time)
+		if why := block.outOfTime(began, now); passed && why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+func (b *Rolling) outOfTime(began, now time.Time) string {
+	if b.Hours != nil {
+		if open, _ := b.Hours.At(now); !open {
+			return "the window is closed"
+		}
+	}
+	if b.StopAfter > 0 && now.After(began.Add(b.StopAfter)) {
+		return "stop_after has passed"
+	}
+	return ""
+}
+
+// Unapproved implements watch.Sequel.
+func (t *target) Unapproved() bool {
+	if t.run != nil {
+		h := t.run.approved[t.key]
+		return h != nil && h.Deferred == "" && len(h.Changes) == 0
+	}
+	saved := t.e.cfg.Saved
+	return saved != nil && !slices.ContainsFunc(saved.Tasks, func(p TaskPlan) bool { return p.Step == t.n.task.Path })
+}

@@ -1,0 +1,116 @@
+package oldcode
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+)
+
+// Cure is the least that ends a process's old code. All but Reboot are values of rolling_restart's argument "only".
+type Cure string
+
+// The cures.
+const (
+	Ceph     Cure = "ceph"     // a restart in Ceph's order
+	Services Cure = "services" // a restart beside the guests
+	VMs      Cure = "vms"      // a migration, or a shutdown and a start
+	Reboot   Cure = "reboot"
+)
+
+// Command is what an admin types.
+func (c Cure) Command(nodes ...string) string {
+	if c == Reboot {
+		return "pxrun apply rolling_reboot --arg reboot=always --limit " + strings.Join(nodes, ",")
+	}
+	return "pxrun apply rolling_restart --arg only=" + string(c)
+}
+
+var (
+	cephDaemons = strings.Fields("ceph-mon ceph-mgr ceph-osd ceph-mds")
+	// reloaded execute themselves anew on a reload, and keep their consoles and tasks.
+	reloaded = strings.Fields("pvedaemon pveproxy spiceproxy pvestatd pvescheduler pve-firewall")
+	// restarted hold nothing that a guest, the quorum or the watchdog needs. That is not so for corosync, pve-cluster,
+	// the HA daemons, watchdog-mux, lxcfs, qmeventd, dbus, and whatever serves a network or a storage.
+	restarted = strings.Fields(`ceph-crash ceph-exporter ceph-radosgw ceph-rbd-mirror chrony cron ksmtuned postfix
+		pvefw-logger rrdcached rsyslog smartmontools ssh systemd-journald systemd-logind systemd-timesyncd systemd-udevd
+		zfs-zed`)
+)
+
+func (p Process) template() string {
+	name, _, _ := strings.Cut(p.Service, "@")
+	return name
+}
+
+// Cure is Reboot for a service that is not known to bear a restart.
+func (p Process) Cure() Cure {
+	switch {
+	case p.VM != 0:
+		return VMs
+	case slices.Contains(cephDaemons, p.template()):
+		return Ceph
+	case p.Restart() != nil:
+		return Services
+	}
+	return Reboot
+}
+
+// Restart is the command for a process whose cure is Services, and nil for any other.
+func (p Process) Restart() []string {
+	switch {
+	case p.Service == Manager:
+		return []string{"systemctl", "daemon-reexec"}
+	case slices.Contains(reloaded, p.Service):
+		return []string{"systemctl", "try-reload-or-restart", p.Service + ".service"}
+	case slices.Contains(restarted, p.template()):
+		return []string{"systemctl", "try-restart", p.Service + ".service"}
+	}
+	return nil
+}
+
+// Check is the name of the findings.
+const Check = "old_code"
+
+// KernelCommand ends an old kernel.
+const KernelCommand = "pxrun apply rolling_reboot"
+
+// Look shows old code on a node.
+const Look = `grep -s ' r-xp .* /usr/.*(deleted)' /proc/[0-9]*/maps`
+
+var kinds = []struct {
+	cure    Cure
+	program bool
+	text    string
+}{
+	{Ceph, true, "Ceph daemons still run a replaced version"},
+	{VMs, true, "VMs still run an older QEMU build"},
+	{Services, true, "services still run a replaced program"},
+	{Reboot, true, "services run a replaced program until a reboot"},
+	{Ceph, false, "Ceph daemons still use replaced libraries"},
+	{VMs, false, "VMs still use replaced libraries"},
+	{Services, false, "services still use replaced libraries"},
+	{Reboot, false, "services use replaced libraries until a reboot"},
+}
+
+// Findings has one for each node, cure and kind of file. Libraries alone are no warning. The Subject is the cure.
+func Findings(byNode map[string]Processes) (all []pve.Finding) {
+	for _, kind := range kinds {
+		of := func(node string) Processes {
+			return lists.Filter(byNode[node].EndedBy(kind.cure), func(p Process) bool { return p.Program == kind.program })
+		}
+		severity := pve.Info
+		if kind.program {
+			severity = pve.Warning
+		}
+		nodes := lists.Filter(slices.Sorted(maps.Keys(byNode)), func(node string) bool { return len(of(node)) > 0 })
+		for _, node := range nodes {
+			all = append(all, pve.Finding{
+				Severity: severity, Node: node, Check: Check, Subject: string(kind.cure),
+				Saw: kind.text + ": " + strings.Join(of(node).Names(), ", "), Remedy: kind.cure.Command(nodes...),
+			})
+		}
+	}
+	return all
+}

@@ -1,0 +1,177 @@
+package ceph
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/oldcode"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/incidents"
+)
+
+//go:embed ceph_restart.md
+var restartDoc string
+
+type restartArgs struct {
+	Libraries bool `hcl:"libraries,optional" doc:"Also restart daemons of which only a library was replaced."`
+	Optional  bool `hcl:"optional,optional" doc:"What keeps the restarts from beginning is a finding, and not a refusal."`
+
+	Accept    []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
+	Within    time.Duration      `hcl:"healthy_within,optional" default:"1h" doc:"How long each wait for a healthy Ceph may take; at least a minute is allowed."`
+	Start     time.Duration      `hcl:"start_within,optional" default:"20m" min:"1m" doc:"How long a restarted daemon may take to join the cluster."`
+	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Nodes that may be down, if Ceph is healthy without them." example:"[cluster.lab.pve5]"`
+	Incidents []string           `hcl:"accept_incidents,optional" doc:"Incidents, by name, that do not stop the restarts." example:"[\"daemon:pve1:ceph-osd-3\"]"`
+}
+
+// Traits implements traits.Declarer.
+func (*restartArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Effects: forecast.Services, Finds: true}
+}
+
+// Validate checks the names of incidents.
+func (a *restartArgs) Validate() error { return incidents.CheckNames(a.Incidents) }
+
+const restartGate = "restart Ceph's daemons"
+
+func cephRestart() module.Module {
+	return module.Define(module.Spec{
+		Name: "ceph_restart", Summary: "Restart the Ceph daemons that run replaced code, in order", Doc: restartDoc,
+		Scope: module.PerCluster, Risk: module.RiskDisruptive,
+		ExplicitFacts: true,
+		Purpose:       module.Procedure,
+	}, module.Funcs[restartArgs, struct{}]{
+		Probes: func(t module.Target, _ restartArgs) (list []module.Probe) {
+			for _, h := range t.Hosts() {
+				list = append(list, module.Probe{Host: h.Name, Command: glanceProbe})
+			}
+			return list
+		},
+		Plan: planRestart,
+	})
+}
+
+// glanceProbe is all that a cluster without anything to restart is asked. It ends at once on a node without daemons.
+var glanceProbe = transport.Command{Timeout: time.Minute, Script: frame.Script(
+	frame.Read{Name: "ceph_notes", Seconds: 20, Command: "sh -c " + shellescape.Quote(ceph.IfDaemons+ceph.AskFunctions+
+		`echo daemons; [ ! -d "$1" ] || q config-key dump `+ceph.NotePrefix)},
+	frame.Read{
+		Name: oldcode.Read.Name, Seconds: oldcode.Read.Seconds,
+		Command: "sh -c " + shellescape.Quote(ceph.IfDaemons+oldcode.Read.Command),
+	},
+)}
+
+// glance is what a node says, and what earlier tasks will do to it.
+type glance struct {
+	host string
+	err  error
+	// old are the units to restart. noted says that an earlier run has left a setting to restore.
+	old   []string
+	noted bool
+	// coming is the version of Ceph that the node is going to get. unsure says that it may get one.
+	coming string
+	unsure bool
+}
+
+func (g glance) hasWork() bool { return len(g.old) > 0 || g.noted || g.coming != "" }
+
+func (a restartArgs) glance(ctx context.Context, t module.Target, host string) glance {
+	conn, err := t.Conn(ctx, host)
+	if err != nil {
+		return glance{host: host, err: err}
+	}
+	answers, err := frame.Ask(ctx, conn, glanceProbe)
+	if err != nil {
+		return glance{host: host, err: err}
+	}
+	notes := string(answers.Get("ceph_notes").Text)
+	old, err := oldcode.Of(answers)
+	g := glance{host: host, err: err, noted: strings.Contains(notes, `"`+ceph.NotePrefix)}
+	for _, p := range old.EndedBy(oldcode.Ceph) {
+		if p.Program || a.Libraries {
+			g.old = append(g.old, p.Service)
+		}
+	}
+	if strings.HasPrefix(notes, "daemons") {
+		g.foresee(forecast.Of(t).On(host))
+	}
+	return g
+}
+
+func (g *glance) foresee(earlier forecast.Earlier) {
+	g.unsure = earlier.Awaits(forecast.Installs)
+	for c, versions := range forecast.Each[forecast.Packages](earlier) {
+		_, estimated := forecast.Value[forecast.Estimate](c)
+		g.unsure = g.unsure || estimated
+		for _, kind := range ceph.RestartOrder {
+			g.coming = cmp.Or(g.coming, versions["ceph-"+kind])
+		}
+	}
+}
+
+func planRestart(ctx context.Context, t module.Target, a restartArgs) ([]module.Change, error) {
+	if t.Cluster() == nil {
+		return nil, errNoCluster
+	}
+	seen := wait.All(t.Cluster().Nodes, 64, func(host string) glance { return a.glance(ctx, t, host) })
+	seen = slices.DeleteFunc(seen, func(g glance) bool { return g.err != nil && slices.Contains(a.Tolerate, g.host) })
+	unread := !a.Optional && slices.ContainsFunc(seen, func(g glance) bool { return g.err != nil })
+	if !unread && !slices.ContainsFunc(seen, glance.hasWork) {
+		if slices.ContainsFunc(seen, func(g glance) bool { return g.unsure }) {
+			return possibleRestarts(t, "only if the update replaces them"), nil
+		}
+		return nil, nil
+	}
+	p := &pointUpdate{restartArgs: a, seen: seen}
+	changes, err := p.plan(ctx, t)
+	if err == nil || !a.Optional || p.begun || ctx.Err() != nil {
+		return changes, err
+	}
+	reportObstacle(t, err)
+	if ahead(t) && !p.partial {
+		return possibleRestarts(t, "only if Ceph allows it by then"), nil
+	}
+	return nil, nil
+}
+
+// ahead reports whether earlier tasks of the plan are going to change the nodes.
+func ahead(t module.Target) bool {
+	return forecast.Of(t).Some(func(c forecast.Change) bool { return !c.CacheOnly && !c.Imperative })
+}
+
+// possibleRestarts stands for restarts that cannot be listed yet.
+func possibleRestarts(t module.Target, condition string) []module.Change {
+	if watch.HeldBack(t) != "" {
+		return nil
+	}
+	return []module.Change{{
+		ID: "ceph-restart", Action: module.Update, Risk: module.RiskDisruptive, Summary: restartGate, Predicted: condition,
+		Apply: func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
+	}}
+}
+
+func reportObstacle(t module.Target, err error) {
+	why, fix := err.Error(), ""
+	if refusals, ok := errors.AsType[module.Refusals](err); ok {
+		why, fix = refusals[0].Saw, refusals[0].Fix
+	}
+	finding.Report(t, finding.Finding{
+		Subject: "Ceph's daemons", State: finding.Outdated,
+		Text: fmt.Sprintf("Ceph's daemons are not restarted: %s", why), Fix: cmp.Or(fix, oldcode.Ceph.Command()),
+	})
+}

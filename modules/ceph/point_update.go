@@ -1,0 +1,216 @@
+package ceph
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/oldcode"
+	"github.com/pxrun/pxrun/modules/internal/incidents"
+)
+
+// settleWithin is how long a run waits for a healthy Ceph before it gives the restarts up.
+const settleWithin = 5 * time.Minute
+
+// pointUpdate is an upgrade within one release. The processes say which daemons are outdated: the version that Ceph
+// reports need not change with a build.
+type pointUpdate struct {
+	*upgrade
+	restartArgs
+	seen []glance
+	// begun says that an earlier run has left settings, so that an obstacle is a failure.
+	begun bool
+	// partial says that the run leaves out a node that has to take part.
+	partial bool
+}
+
+func (p *pointUpdate) of(host string) glance {
+	return lists.First(p.seen, func(g glance) bool { return g.host == host })
+}
+
+func (p *pointUpdate) plan(ctx context.Context, t module.Target) ([]module.Change, error) {
+	if err := p.survey(ctx, t); err != nil {
+		return nil, err
+	}
+	p.begun = len(p.running.Notes) > 0
+	if why := watch.HeldBack(t); why != "" && len(p.outdated) > 0 {
+		reportObstacle(t, errors.New(why))
+		p.outdated = nil // settings are still restored
+	}
+	changes := p.inOrder(p.Start)
+	if len(changes) == 0 {
+		return p.done(t, nil)
+	}
+	if ahead(t) {
+		p.coming = "after the last node, unless a reboot has restarted it"
+	} else if len(p.outdated) > 0 {
+		p.judgeNow(ctx, t)
+	}
+	p.warnOfCosts()
+	p.guard(t, changes)
+	return p.doneIfOpen(ctx, t, changes, nil)
+}
+
+// survey reads the cluster, and refuses one whose daemons cannot all end up on one version.
+func (p *pointUpdate) survey(ctx context.Context, t module.Target) error {
+	for _, g := range p.seen {
+		if g.err != nil {
+			return fmt.Errorf("%s: look for old code: %w", g.host, g.err)
+		}
+	}
+	w, err := look(ctx, t)
+	if err != nil {
+		return err
+	}
+	w.coming = ""
+	p.upgrade = &upgrade{
+		world: w, gate: restartGate, admin: w.actor(), hostOf: map[string]string{},
+		args:  upgradeArgs{Accept: p.Accept, Within: max(p.Within, time.Minute)},
+		watch: incidents.New(p.Incidents, p.Tolerate), replaced: p.stillOld,
+	}
+	if !w.answers(restartGate) {
+		return w.refusals
+	}
+	if p.running, err = p.read(ctx, t); err != nil {
+		return err
+	}
+	p.locate()
+	var all []hosted
+	for _, daemon := range p.running.InOrder() {
+		host := p.hostOf[daemon.String()]
+		if host == "" { // not on a node of this cluster
+			continue
+		}
+		g := p.of(host)
+		d := hosted{
+			Process: daemon, host: host, selected: t.Selected(host),
+			installed: cmp.Or(g.coming, p.local[host].Packages["ceph-"+daemon.Kind]),
+			old:       g.coming != "" || slices.Contains(g.old, daemon.Unit()),
+		}
+		if d.old {
+			p.outdated = append(p.outdated, daemon)
+		}
+		all = append(all, d)
+		p.partial = p.partial || !d.selected
+	}
+	p.step = ceph.Step{From: p.running.MonRelease, To: p.running.MonRelease}
+	if o := judgePoint(all, p.step.To, p.Optional); o != nil {
+		return module.Refusals{p.refusal("", *o)}
+	}
+	return nil
+}
+
+// hosted is a daemon with the version that it would start with.
+type hosted struct {
+	ceph.Process
+	host, installed string
+	old, selected   bool
+}
+
+// judgePoint says why no daemon may restart. unasked says that the restarts only follow other work.
+func judgePoint(all []hosted, release string, unasked bool) *ceph.Obstacle {
+	const look = "ceph versions; dpkg -l 'ceph*'"
+	for _, d := range all {
+		next := ceph.ReleaseOf(d.installed)
+		switch {
+		case d.installed == "":
+			return &ceph.Obstacle{
+				Saw: fmt.Sprintf("ceph-%s is not completely installed on %s", d.Kind, d.host), Want: "a finished installation",
+				Look: look, Fix: "pxrun apply rolling_upgrade",
+			}
+		case next != release || ceph.ReleaseOf(d.Version) != release:
+			return &ceph.Obstacle{
+				Saw:  fmt.Sprintf("Ceph is between releases: %s runs %s, and %s has %s", d, d.Version, d.host, d.installed),
+				Want: "one release", Look: look, Fix: "pxrun apply ceph_upgrade --arg to=" + max(next, release),
+			}
+		case d.installed != all[0].installed:
+			return &ceph.Obstacle{
+				Saw:  fmt.Sprintf("%s has Ceph %s, and %s has %s", all[0].host, all[0].installed, d.host, d.installed),
+				Want: "one version on all nodes with daemons", Look: look,
+				Fix: "upgrade all nodes, without a hold on Ceph: pxrun apply rolling_upgrade",
+			}
+		case d.old && !d.selected:
+			return &ceph.Obstacle{
+				Saw: d.host + " is not part of this run", Want: "all nodes with outdated daemons: they restart in one order",
+				Look: look, Fix: "without --limit: " + oldcode.Ceph.Command(),
+			}
+		case unasked && pve.CompareVersions(d.installed, d.Version) < 0:
+			return &ceph.Obstacle{
+				Saw: fmt.Sprintf("%s would go back from %s to %s", d, d.Version, d.installed), Want: "a newer version",
+				Look: look, Fix: "if that is intended: " + oldcode.Ceph.Command(),
+			}
+		}
+	}
+	return nil
+}
+
+// judgeNow asks the gates before the first restart. Once restarts have begun, each waits for its own.
+func (p *pointUpdate) judgeNow(ctx context.Context, t module.Target) {
+	if p.begun {
+		p.refuseLasting()
+	} else {
+		p.settle(ctx, t)
+		p.refuseUnready(ctx, t)
+	}
+	if err := incidents.New(p.Incidents, p.Tolerate).Plan(ctx, t); err != nil {
+		p.fail(err)
+	}
+}
+
+// settle gives Ceph time to get over the last node.
+func (p *pointUpdate) settle(ctx context.Context, t module.Target) {
+	if !module.Performing(t) || p.args.unhealthy(p.running.Status) == "" {
+		return
+	}
+	brief := *p.upgrade
+	brief.args.Within = min(p.args.Within, settleWithin)
+	if brief.awaitHealthy(ctx, t) != nil {
+		return
+	}
+	if now, err := status(ctx, t, p.admin); err == nil {
+		p.running.Status = now
+	}
+}
+
+func (p *pointUpdate) warnOfCosts() {
+	if len(p.outdated) == 0 {
+		return
+	}
+	p.warnIfSingle()
+	first := p.outdated[0]
+	host := p.hostOf[first.String()]
+	next := cmp.Or(p.of(host).coming, p.local[host].Packages["ceph-"+first.Kind])
+	if ceph.HasNewCipher(next) && !ceph.HasNewCipher(first.Version) {
+		p.warn("", "Ceph %s reports the present keys as insecure, which is HEALTH_ERR until they are rotated: "+
+			"pxrun apply ceph_upgrade --arg to=%s --arg rotate_ceph_keys=true", next, p.step.To)
+	}
+}
+
+// guard has the rest planned again when the time is up, and looks for incidents after the last change.
+func (p *pointUpdate) guard(t module.Target, changes []module.Change) {
+	last := len(changes) - 1
+	for i := range changes[:last] {
+		changes[i].Invalidates = func() bool { return len(p.outdated) > 0 && watch.HeldBack(t) != "" }
+	}
+	apply := changes[last].Apply
+	changes[last].Apply = func(ctx context.Context, t module.Target) error {
+		if err := apply(ctx, t); err != nil {
+			return err
+		}
+		return p.watch.End(ctx, t, watch.Postponed) // the record of an unfinished update of the nodes stays
+	}
+}
+
+// stillOld are those of one node's daemons that nobody has restarted since the plan.
+func (p *pointUpdate) stillOld(ctx context.Context, t module.Target, batch []ceph.Process) ([]ceph.Process, error) {
+	old, err := oldcode.Ask(ctx, p.hostOf[batch[0].String()], t.Conn)
+	return lists.Filter(batch, func(d ceph.Process) bool { return slices.Contains(old.Names(), d.Unit()) }), err
+}

@@ -1,0 +1,121 @@
+package upgrade
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve/oldcode"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+//go:embed old_code_restart.md
+var oldCodeRestartDoc string
+
+type oldCodeRestartArgs struct {
+	Of string `hcl:"of" oneof:"services vms" doc:"What to restart." example:"\"services\""`
+}
+
+// Traits implements traits.Declarer.
+func (oldCodeRestartArgs) Traits() traits.Traits {
+	return traits.Traits{Topic: traits.Steps, Effects: forecast.Services}
+}
+
+func oldCodeRestart() module.Module {
+	return module.Define(module.Spec{
+		Name: "old_code_restart", Summary: "Restart the services or VMs that run replaced code", Doc: oldCodeRestartDoc,
+		Risk: module.RiskDisruptive, InTurn: true,
+		ExplicitFacts: true,
+		Purpose:       module.Procedure,
+	}, module.Funcs[oldCodeRestartArgs, struct{}]{
+		Probes: func(t module.Target, _ oldCodeRestartArgs) []module.Probe {
+			return []module.Probe{{Host: t.Host().Name, Command: oldcode.Probe}}
+		},
+		Plan: planOldCodeRestart,
+	})
+}
+
+func planOldCodeRestart(ctx context.Context, t module.Target, a oldCodeRestartArgs) ([]module.Change, error) {
+	host, cure := t.Host().Name, oldcode.Cure(a.Of)
+	old, err := oldcode.Ask(ctx, host, t.Conn)
+	old = old.EndedBy(cure)
+	switch {
+	case err != nil || len(old) == 0:
+		return nil, err
+	case cure == oldcode.Services:
+		return lists.Map(old, func(p oldcode.Process) module.Change { return restartService(host, p) }), nil
+	case t.Block() == nil:
+		return nil, errors.New(`of = "vms" needs a rolling block with a drain: use the runbook rolling_restart`)
+	case module.Performing(t): // the drain's policies have left them, and old_code reports that
+		return nil, nil
+	}
+	return []module.Change{{
+		ID: host + "/old-vms", Host: host, Action: module.Run, Imperative: true, Facts: []any{old.Names()},
+		Summary: "bring VMs onto the installed QEMU: " + strings.Join(old.Names(), ", "),
+		Apply:   func(context.Context, module.Target) error { return nil },
+	}}, nil
+}
+
+const serviceWithin = 3 * time.Minute
+
+func restartService(host string, p oldcode.Process) module.Change {
+	restart := transport.Command{Argv: p.Restart(), Mutates: true, Timeout: serviceWithin}
+	if p.Service == "ssh" { // one that cannot start again would lock everybody out
+		restart.Script = `sshd -t && "$@"`
+	}
+	return module.Change{
+		ID: host + "/restart/" + p.Service, Host: host, Action: module.Update, Summary: "restart " + p.Service,
+		Risk: module.RiskDisruptive,
+		Apply: func(ctx context.Context, t module.Target) error {
+			if err := members.Do(ctx, t, host, restart); err != nil {
+				return err
+			}
+			return t.WaitFor(ctx, module.Condition{
+				Name: p.Service + " runs the installed code", Timeout: serviceWithin, Every: time.Second,
+				Check: func(ctx context.Context) error { return runsNewCode(ctx, t, host, p.Service) },
+			})
+		},
+	}
+}
+
+func runsNewCode(ctx context.Context, t module.Target, host, service string) error {
+	old, err := oldcode.Ask(ctx, host, t.Conn)
+	if slices.Contains(old.Names(), service) {
+		return fmt.Errorf("it still runs old code (look: journalctl -u %s)", service)
+	}
+	if err != nil || service == oldcode.Manager {
+		return err
+	}
+	active := transport.Command{Argv: []string{"systemctl", "is-active", service + ".service"}, Timeout: time.Minute}
+	return members.Do(ctx, t, host, active)
+}
+
+// concerned are the guests that have to leave some nodes; nil stands for all.
+func (a drainArgs) concerned(ctx context.Context, t module.Target, nodes ...string) (map[int]bool, error) {
+	if !a.OnlyOld {
+		return nil, nil
+	}
+	ids := map[int]bool{}
+	for _, n := range wait.All(nodes, 64, func(node string) (n nodeCode) {
+		n.old, n.err = oldcode.Ask(ctx, node, t.Conn)
+		return n
+	}) {
+		if n.err != nil {
+			return nil, n.err
+		}
+		for _, p := range n.old.EndedBy(oldcode.VMs) {
+			ids[p.VM] = true
+		}
+	}
+	return ids, nil
+}

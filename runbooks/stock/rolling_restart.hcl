@@ -1,0 +1,83 @@
+# Puts what is installed into effect without a reboot. It touches only what still runs old code.
+
+runbook "rolling_restart" {
+  description = "Restart the Ceph daemons and services that run old code, and migrate the VMs that do"
+
+  argument "only" {
+    type        = string
+    default     = "all"
+    description = "What to restart: all, ceph, services or vms"
+    choices     = ["all", "ceph", "services", "vms"]
+  }
+
+  # Which VMs may stop, and how.
+  arguments "rolling_upgrade" "policy tagged guests bring_home reserve overcommit ignore_options parallel on_stall" {}
+
+  # Order and pace.
+  arguments "rolling_upgrade" "canary_nodes soak pause pause_timeout" {}
+
+  # Overrides, by exact name.
+  arguments "rolling_upgrade" "ceph_accept tolerate ignore may_stop accept_incidents" {}
+
+  # Time limits.
+  arguments "rolling_upgrade" "drain_within move_within unlocked_within healthy_within release_within" {}
+
+  task "ceph_restart" "ceph" {
+    when             = contains(["all", "ceph"], arg.only)
+    libraries        = true
+    ceph_accept      = arg.ceph_accept
+    healthy_within   = arg.healthy_within
+    tolerate         = arg.tolerate
+    accept_incidents = arg.accept_incidents
+  }
+
+  task "old_code_restart" "services" {
+    when = contains(["all", "services"], arg.only)
+    of   = "services"
+  }
+
+  rolling "nodes" {
+    over          = cluster.nodes
+    soak          = arg.soak
+    pause         = arg.pause
+    pause_timeout = arg.pause_timeout
+
+    task "drain" "evacuate" {
+      only_old_code    = true
+      ignore_options   = arg.ignore_options
+      accept_incidents = arg.accept_incidents
+
+      # No node goes down.
+      allow_quorum_loss = true
+      allow_own         = true
+
+      policy      = arg.policy
+      tagged      = arg.tagged
+      guests      = try({ for id in arg.guests : regex("^(?:vm|ct):([0-9]+)$", id)[0] => "leave" }, arg.guests)
+      bring_home  = arg.bring_home
+      reserve     = arg.reserve
+      overcommit  = arg.overcommit
+      parallel    = arg.parallel
+      canary      = arg.canary_nodes
+      timeout     = arg.drain_within
+      ceph_accept = arg.ceph_accept
+      tolerate    = arg.tolerate
+      ignore      = arg.ignore
+
+      on_stall     = arg.on_stall
+      move_timeout = arg.move_within
+      lock_timeout = arg.unlocked_within
+    }
+
+    task "old_code_restart" "vms" {
+      when = contains(["all", "vms"], arg.only)
+      of   = "vms"
+    }
+
+    task_of "rolling_upgrade" "release" {}
+  }
+
+  task_of "rolling_upgrade" "guests_running" {}
+
+  task "old_code" "old_code" {}
+}

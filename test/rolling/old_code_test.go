@@ -1,0 +1,88 @@
+package rolling_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/stretchr/testify/require"
+)
+
+// onSite runs a command on the site, which must succeed.
+func (w *world) onSite(c *controller, command string) string {
+	w.t.Helper()
+	code, out := c.run(append(strings.Fields(command), "-i", w.path("site.hcl"))...)
+	w.t.Log(out)
+	require.Equal(w.t, done, code)
+	return out
+}
+
+// endFinding types the command that status gives for a finding, which must be gone afterwards.
+func (w *world) endFinding(c *controller, finding, more string) string {
+	w.t.Helper()
+	advice := regexp.MustCompile(finding + `.*\n +fix: +pxrun (.*)`).FindStringSubmatch(w.onSite(c, "status"))
+	require.NotNil(w.t, advice, finding)
+	out := w.onSite(c, advice[1]+" --auto-approve --arg soak=0s "+more)
+	require.NotRegexp(w.t, finding, w.onSite(c, "status"))
+	return out
+}
+
+func TestScenarioOldCodeEnds(t *testing.T) {
+	t.Parallel()
+	const byHand = "apt-get update && apt-get -y dist-upgrade"
+	t.Run("Ceph", func(t *testing.T) {
+		onSmallSite(t, shape{nodes: 3, current: 3, pve: nine, ceph: true, out: 1}, func(w *world, c *controller) {
+			t := w.t
+			w.publishAll("ceph")
+			out := w.onSite(c, "apply rolling_upgrade --auto-approve --arg soak=0s --limit pve1")
+			require.Contains(t, out, "Ceph's daemons are not restarted")
+			out = w.onSite(c, "apply rolling_upgrade --auto-approve --arg soak=0s")
+			require.Regexp(t, `(?s)restart mon.*\nApply .*mon.pve1.*mon.pve2.*mon.pve3.*mgr.*osd.0.*osd.2`, out)
+			require.NotContains(t, w.must("pve1", "ceph versions"), "19.2.3")
+
+			w.publishAll("ceph=19.2.4-pve2") // Ceph reports the same version
+			for _, node := range w.shape.names() {
+				w.must(node, byHand)
+			}
+			c, _, _ = c.runFor(30*time.Second, []string{"apply", "rolling_upgrade", "--auto-approve", "-i", w.path("site.hcl")})
+			require.Contains(t, w.must("pve1", "ceph osd dump"), "noout")
+			require.NotContains(t, w.onSite(c, "apply rolling_upgrade --auto-approve --arg stop_after=20s"), "restart mon.pve1")
+			require.NotRegexp(t, "noout|pxrun", w.must("pve1", "ceph osd dump; ceph config-key dump"))
+			w.endFinding(c, "Ceph daemons still run", "")
+		})
+	})
+	t.Run("VMs and services", func(t *testing.T) {
+		s := shape{nodes: 3, current: 3, pve: nine, out: 1}
+		for id, kind := range map[int]string{100: "", 101: "", 102: "", 103: "lxc"} {
+			g := guest.Spec{ID: id, Type: kind, Running: true, Disks: []guest.Disk{{Storage: "san", SizeGiB: 1}}}
+			s.guests = append(s.guests, placed{node: "pve1", Spec: g, ha: id == 101})
+		}
+		onSmallSite(t, s, func(w *world, c *controller) {
+			w.publishAll("pve-qemu-kvm=11.0.0-5", "libc")
+			for _, node := range w.shape.names() {
+				w.must(node, byHand)
+			}
+			w.must("pve1", "qm reboot 102")
+			out := w.endFinding(c, "older QEMU build", "")
+			require.NotRegexp(w.t, `(vm 102|ct 103).*→|▸ pve[23]`, out)
+			w.endFinding(c, "services still use", "")
+			w.endFinding(c, "until a reboot", "--arg containers=shutdown")
+		})
+	})
+	t.Run("a single node", func(t *testing.T) {
+		onSmallSite(t, smallSite(1), func(w *world, c *controller) {
+			out := w.onSite(c, "apply rolling_upgrade --auto-approve --arg reboot=never")
+			require.Regexp(w.t, `(?s)not in effect.*reboot is due: kernel.*older QEMU build: 100, 101, 103`, out)
+			w.endFinding(c, "older QEMU build", "--arg policy=shutdown")
+			require.NotContains(w.t, w.powerTasks(), "102")
+			w.requireAsBefore()
+		})
+	})
+}
+
+func (w *world) publishAll(updates ...string) {
+	w.t.Helper()
+	require.NoError(w.t, w.lab.AddUpdates(nil, updates...))
+}
