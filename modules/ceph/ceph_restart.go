@@ -13,12 +13,14 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -86,9 +88,13 @@ type glance struct {
 	// coming is the version of Ceph that the node is going to get. unsure says that it may get one.
 	coming string
 	unsure bool
+	// reboots says that all its daemons restart anyway.
+	reboots bool
 }
 
-func (g glance) hasWork() bool { return len(g.old) > 0 || g.noted || g.coming != "" }
+func (g glance) hasWork() bool { return len(g.old) > 0 || g.noted || g.willBeOld() }
+
+func (g glance) willBeOld() bool { return g.coming != "" && !g.reboots }
 
 func (a restartArgs) glance(ctx context.Context, t module.Target, host string) glance {
 	conn, err := t.Conn(ctx, host)
@@ -116,10 +122,15 @@ func (a restartArgs) glance(ctx context.Context, t module.Target, host string) g
 func (g *glance) foresee(earlier forecast.Earlier) {
 	g.unsure = earlier.Awaits(forecast.Installs)
 	for c, versions := range forecast.Each[forecast.Packages](earlier) {
-		_, estimated := forecast.Value[forecast.Estimate](c)
-		g.unsure = g.unsure || estimated
+		demand, known := forecast.Value[packages.Demand](c)
+		g.unsure = g.unsure || demand.Unsure || (!known && c.Does(forecast.Upgrades))
 		for _, kind := range ceph.RestartOrder {
 			g.coming = cmp.Or(g.coming, versions["ceph-"+kind])
+		}
+	}
+	for c, reboot := range forecast.Each[expect.Reboot](earlier) {
+		if c.Predicted == "" || reboot.Likelihood == expect.Certain {
+			g.reboots, g.old, g.unsure = true, nil, false
 		}
 	}
 }
@@ -131,9 +142,10 @@ func planRestart(ctx context.Context, t module.Target, a restartArgs) ([]module.
 	seen := wait.All(t.Cluster().Nodes, 64, func(host string) glance { return a.glance(ctx, t, host) })
 	seen = slices.DeleteFunc(seen, func(g glance) bool { return g.err != nil && slices.Contains(a.Tolerate, g.host) })
 	unread := !a.Optional && slices.ContainsFunc(seen, func(g glance) bool { return g.err != nil })
+	unsure := slices.ContainsFunc(seen, func(g glance) bool { return g.unsure })
 	if !unread && !slices.ContainsFunc(seen, glance.hasWork) {
-		if slices.ContainsFunc(seen, func(g glance) bool { return g.unsure }) {
-			return possibleRestarts(t, "only if the update replaces them"), nil
+		if unsure {
+			return possibleRestarts(t, "if the update replaces them"), nil
 		}
 		return nil, nil
 	}
@@ -142,10 +154,10 @@ func planRestart(ctx context.Context, t module.Target, a restartArgs) ([]module.
 	if err == nil || !a.Optional || p.begun || ctx.Err() != nil {
 		return changes, err
 	}
-	reportObstacle(t, err)
 	if ahead(t) && !p.partial {
-		return possibleRestarts(t, "only if Ceph allows it by then"), nil
+		return possibleRestarts(t, "if all nodes have one version by then, and Ceph allows it"), nil
 	}
+	reportObstacle(t, err)
 	return nil, nil
 }
 
@@ -160,7 +172,8 @@ func possibleRestarts(t module.Target, condition string) []module.Change {
 		return nil
 	}
 	return []module.Change{{
-		ID: "ceph-restart", Action: module.Update, Risk: module.RiskDisruptive, Summary: restartGate, Predicted: condition,
+		ID: "ceph-restart", Action: module.Update, Risk: module.RiskDisruptive,
+		Summary: restartGate + " " + condition, Predicted: "known after the last node",
 		Apply: func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
 	}}
 }

@@ -20,6 +20,9 @@ import (
 // settleWithin is how long a run waits for a healthy Ceph before it gives the restarts up.
 const settleWithin = 5 * time.Minute
 
+// stepTakes is about how long a restart takes, with the waits for Ceph.
+const stepTakes = 30 * time.Second
+
 // pointUpdate is an upgrade within one release. The processes say which daemons are outdated: the version that Ceph
 // reports need not change with a build.
 type pointUpdate struct {
@@ -55,6 +58,9 @@ func (p *pointUpdate) plan(ctx context.Context, t module.Target) ([]module.Chang
 		p.judgeNow(ctx, t)
 	}
 	p.warnOfCosts()
+	for i := range changes {
+		changes[i].Impact.Takes = stepTakes
+	}
 	p.guard(t, changes)
 	return p.doneIfOpen(ctx, t, changes, nil)
 }
@@ -93,7 +99,7 @@ func (p *pointUpdate) survey(ctx context.Context, t module.Target) error {
 		d := hosted{
 			Process: daemon, host: host, selected: t.Selected(host),
 			installed: cmp.Or(g.coming, p.local[host].Packages["ceph-"+daemon.Kind]),
-			old:       g.coming != "" || slices.Contains(g.old, daemon.Unit()),
+			old:       g.willBeOld() || slices.Contains(g.old, daemon.Unit()),
 		}
 		if d.old {
 			p.outdated = append(p.outdated, daemon)
@@ -102,7 +108,7 @@ func (p *pointUpdate) survey(ctx context.Context, t module.Target) error {
 		p.partial = p.partial || !d.selected
 	}
 	p.step = ceph.Step{From: p.running.MonRelease, To: p.running.MonRelease}
-	if o := judgePoint(all, p.step.To, p.Optional); o != nil {
+	if o := judgePoint(all, p.step.To, p.Optional); o != nil && len(p.outdated) > 0 {
 		return module.Refusals{p.refusal("", *o)}
 	}
 	return nil

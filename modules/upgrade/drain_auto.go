@@ -216,6 +216,6 @@ func (w *world) savings(s rolling.Situation, r module.Roll, usual rolling.Proof)
 	}
 	add(usual.Moves-least.Moves, "migration")
 	add(usual.Stops-least.Stops, "guest shutdown")
-	add(len(usual.Blocks)-len(least.Blocks), "problem")
+	add(len(rolling.ByGuest(usual.Blocks))-len(rolling.ByGuest(least.Blocks)), "problem")
 	return []string{fmt.Sprintf(`drain = "auto" %s %s.`, verb, strings.Join(parts, ", "))}
 }

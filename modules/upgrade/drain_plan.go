@@ -149,7 +149,7 @@ func (e emptying) noted(decided []ledgerGuest) bool {
 func (e emptying) note(l ledger) module.Change {
 	var left []string
 	for _, g := range l.Guests {
-		if g.goesDown() {
+		if g.goesDown() && !e.args.OnlyOld {
 			left = append(left, g.Guest)
 		}
 	}

@@ -75,7 +75,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	}
 	blocks := p.Blocks
 	auto := blockArgsOf(r.Hosts).fallback.Mode == drainAuto
-	if r.Planning && !auto {
+	if r.Planning && !auto && s.Only == nil {
 		c.Showing.Lead = append(c.Showing.Lead, w.savings(s, r, p)...)
 	}
 	provesAll := r.Planning || (auto && len(r.Away)+len(r.Failed) == 0 && !w.begun(t.Run()))
@@ -184,6 +184,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 		}
 		n := rolling.Node{Name: h.Name, Idle: h.Idle, Canary: slices.Contains(args.of(h.Name).Canary, h.Name)}
 		n.Work = args.of(h.Name).work(t, h, w.ledgers[h.Name])
+		n.Work.OldVMs = args.of(h.Name).OnlyOld
 		n.Work.Ceph = n.Work.Ceph && w.ceph != nil
 		if n.Work.InPlace {
 			left = slices.DeleteFunc(left, func(name string) bool { return name == h.Name })

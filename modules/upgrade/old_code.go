@@ -33,6 +33,9 @@ func oldCode() module.Module {
 		Purpose:       module.Check,
 	}, module.Funcs[oldCodeArgs, struct{}]{
 		Plan: func(ctx context.Context, t module.Target, _ oldCodeArgs) ([]module.Change, error) {
+			if t.Cluster() == nil {
+				return nil, errNoCluster
+			}
 			if !forecast.Of(t).Any() && !module.SituationOf(t).Comparing {
 				reportOldCode(ctx, t)
 			}
@@ -69,6 +72,7 @@ func reportOldCode(ctx context.Context, t module.Target) {
 		finding.Report(t, finding.Finding{Subject: subject, Host: host, State: finding.Outdated, Text: text, Fix: fix})
 	}
 	hosts := lists.Map(t.Hosts(), func(h inventory.Host) string { return h.Name })
+	siteNodes := len(t.Cluster().Nodes)
 	byNode := map[string]oldcode.Processes{}
 	for i, n := range wait.All(hosts, 64, func(host string) nodeCode { return readCode(ctx, t, host) }) {
 		byNode[hosts[i]] = n.old
@@ -78,11 +82,11 @@ func reportOldCode(ctx context.Context, t module.Target) {
 		}
 		for _, r := range n.boot.Reasons() {
 			if r.Code == "kernel" || r.Code == "microcode" {
-				report(hosts[i], r.Code, "a reboot is due: "+r.Text, oldcode.KernelCommand)
+				report(hosts[i], r.Code, "a reboot is due: "+r.Text, oldcode.KernelCommand(siteNodes))
 			}
 		}
 	}
-	for _, f := range oldcode.Findings(byNode) {
+	for _, f := range oldcode.Findings(byNode, siteNodes) {
 		report(f.Node, f.Subject, f.Saw, f.Remedy)
 	}
 }

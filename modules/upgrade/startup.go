@@ -42,7 +42,7 @@ func (e emptying) goDown(l *ledger, guests []guest.Guest) []module.Change {
 		}
 		out = append(out, c)
 	}
-	if e.deferring {
+	if e.deferring || e.args.OnlyOld {
 		return out
 	}
 	return append(out, e.suspendOnboot(l)...)

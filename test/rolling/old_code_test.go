@@ -38,8 +38,8 @@ func TestScenarioOldCodeEnds(t *testing.T) {
 			w.publishAll("ceph")
 			out := w.onSite(c, "apply rolling_upgrade --auto-approve --arg soak=0s --limit pve1")
 			require.Contains(t, out, "Ceph's daemons are not restarted")
-			out = w.onSite(c, "apply rolling_upgrade --auto-approve --arg soak=0s")
-			require.Regexp(t, `(?s)restart mon.*\nApply .*mon.pve1.*mon.pve2.*mon.pve3.*mgr.*osd.0.*osd.2`, out)
+			out = w.onSite(c, "apply rolling_upgrade --auto-approve --arg soak=0s --arg drain=auto")
+			require.Regexp(t, `(?s)restart Ceph.*\nApply .*mon.pve1.*mon.pve2.*mon.pve3.*mgr.*osd.0.*osd.2`, out)
 			require.NotContains(t, w.must("pve1", "ceph versions"), "19.2.3")
 
 			w.publishAll("ceph=19.2.4-pve2") // Ceph reports the same version
@@ -75,7 +75,7 @@ func TestScenarioOldCodeEnds(t *testing.T) {
 		onSmallSite(t, smallSite(1), func(w *world, c *controller) {
 			out := w.onSite(c, "apply rolling_upgrade --auto-approve --arg reboot=never")
 			require.Regexp(w.t, `(?s)not in effect.*reboot is due: kernel.*older QEMU build: 100, 101, 103`, out)
-			w.endFinding(c, "older QEMU build", "--arg policy=shutdown")
+			w.endFinding(c, "older QEMU build", "")
 			require.NotContains(w.t, w.powerTasks(), "102")
 			w.requireAsBefore()
 		})

@@ -105,7 +105,7 @@ func (r *Report) kernel(n Node, l *Load) {
 		return
 	}
 	l.PendingKernel = next
-	remedy := oldcode.KernelCommand
+	remedy := oldcode.KernelCommand(n.siteNodes())
 	if half := n.unfinished(); half.String() != "" {
 		remedy = half.Remedy()
 	}

@@ -41,7 +41,7 @@ func TestWhatEndsOldCode(t *testing.T) {
 
 func TestARebootIsAdvisedForAllNodesThatNeedIt(t *testing.T) {
 	old := Processes{{Service: "lxcfs", Program: true}}
-	found := Findings(map[string]Processes{"a": old, "b": nil, "c": old})
+	found := Findings(map[string]Processes{"a": old, "b": nil, "c": old}, 3)
 	require.Len(t, found, 2)
 	require.Equal(t, "pxrun apply rolling_reboot --arg reboot=always --limit a,c", found[0].Remedy)
 }

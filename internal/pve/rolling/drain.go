@@ -100,7 +100,7 @@ func (m *sim) sort(i int) leaving {
 		p.Notes = append(p.Notes, "the HA manager is busy with it ("+r.Managed.Service.State+"): the run will wait until that ends")
 	}
 	switch suspended := slices.Contains(m.s.Suspended, r.ID); {
-	case m.s.Only != nil && (!m.s.Only[r.ID] || r.moved):
+	case m.spared(r):
 		m.leave(&l, "it runs no old QEMU")
 	case r.named && r.policy == Refuse:
 		l.fixed = true
@@ -135,6 +135,9 @@ func (m *sim) sort(i int) leaving {
 	}
 	return l
 }
+
+// spared reports whether Situation.Only lets a guest stay.
+func (m *sim) spared(r *resident) bool { return m.s.Only != nil && (!m.s.Only[r.ID] || r.moved) }
 
 // read reports whether a node itself told which guests run on it. What the cluster has heard may be old.
 func (m *sim) read(at int) bool {

@@ -287,6 +287,9 @@ func (w Work) String() string {
 	default:
 		parts = append(parts, "perhaps a reboot"+why)
 	}
+	if w.OldVMs {
+		parts = append(parts, "VMs get the installed QEMU")
+	}
 	if len(parts) == 0 {
 		return "nothing"
 	}

@@ -107,6 +107,8 @@ type Work struct {
 	QEMU, Manager string
 	// Server is that of qemu-server; "" if it is not known.
 	Server string
+	// OldVMs says that the turn only serves to give VMs the installed QEMU.
+	OldVMs bool `json:"old_vms,omitempty"`
 }
 
 // Need says whether something has to be.

@@ -39,7 +39,7 @@ func (m *sim) permission(at int) permit.Permission {
 	var parts []permit.Permission
 	for _, i := range m.places[at].here {
 		switch r := &m.guests[i]; {
-		case !r.running || r.policy == Shutdown || r.policy == Leave:
+		case !r.running || m.spared(r) || r.policy == Shutdown || r.policy == Leave:
 		case r.named:
 			named = append(named, r.ID)
 		case r.Kind == guest.CT:
