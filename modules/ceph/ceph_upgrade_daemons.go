@@ -31,7 +31,8 @@ func (upgradeDaemonsArgs) Traits() traits.Traits {
 }
 
 // statsDelay covers two periods of the OSDs' reports. Until then the manager may show placement groups as they were before a restart.
-const statsDelay = 10 * time.Second
+// It is in seconds of the node's clock, which times those reports.
+const statsDelay = "10"
 
 func cephUpgradeDaemons() module.Module {
 	return module.Define(module.Spec{
@@ -184,8 +185,9 @@ func (u *upgrade) restartNow(ctx context.Context, t module.Target, host string, 
 	if err := u.until(ctx, t, batch[0].Kind, name, start, back); err != nil {
 		return err
 	}
-	if err := t.Sleep(ctx, statsDelay); err != nil {
-		return err
+	pause := transport.Command{Argv: []string{"sleep", statsDelay}, Timeout: quickTimeout}
+	if _, err := members.Exec(ctx, t, host, pause); err != nil {
+		return fmt.Errorf("%s: wait for the reports of %s: %w", host, listed(batch), err)
 	}
 	// A standby that dies right after joining raises no health check.
 	if err := u.until(ctx, t, batch[0].Kind, name, start, back); err != nil {
