@@ -13,6 +13,8 @@ func TestStoredLedgers(t *testing.T) {
 			"noout_hosts":["pve1"],"noout_from":"pve2","elsewhere":["vm:102"],
 			"guests":[{"sid":"vm:100","guest":"vm 100","fate":"moved","to":"pve2"},
 			{"sid":"vm:101","guest":"vm 101","fate":"stopped","state":"started"}]}`,
+		"in place": `{"run":"01RUN","node":"pve1","since":1795309323,"home":"","in_place":true,
+			"guests":[{"sid":"vm:100","guest":"vm 100","fate":"kept"}]}`,
 		"42e63911": `{"run":"01RUN","node":"pve1","since":1795309323,"home":"never","runs":["01OLD","01RUN"],
 			"guests":[{"sid":"vm:100","guest":"vm 100","fate":"left","at_reboot":"shutdown"}],
 			"ignored":{"vm:101":"started"},"onboot_off":["vm:100"],

@@ -4,7 +4,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -23,10 +22,9 @@ func TestScenarioUpdatesBesideTheGuests(t *testing.T) {
 		says := func(want int, texts ...string) func(int, string) {
 			return func(code int, out string) {
 				t.Helper()
-				t.Log(out)
-				assert.Equal(t, want, code)
+				require.Equal(t, want, code, out)
 				for _, text := range texts {
-					assert.Contains(t, out, text)
+					require.Contains(t, out, text)
 				}
 			}
 		}
@@ -60,10 +58,9 @@ func TestScenarioUpdatesBesideTheGuests(t *testing.T) {
 		w.must("pve1", "rm /var/lib/dpkg/info/amd64-microcode.list")
 		publish("libc6=2.41-99")
 		code, out := c.upgrade()
-		t.Log(code, out)
 		require.NotEqual(t, done, code, out)
 		require.NotContains(t, w.must("pve3", "dpkg-query -W libc6"), "-99")
 		require.Equal(t, before, w.must("pve1", state))
-		says(done, "reboot: libc6", "; 3 reboots")(c.upgrade("--arg", "containers=restart_container"))
+		says(done, "reboot: libc6", "; 3 reboots")(c.runbook("plan", "--arg", "containers=restart_container"))
 	})
 }

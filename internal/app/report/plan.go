@@ -420,7 +420,9 @@ func planCounts(p *engine.Plan) string {
 			unknown++
 		}
 		for c := range eachChange(t) {
-			counts[cmp.Or(c.Action, module.Update)]++ // as symbol has it
+			if !unexpected(c) {
+				counts[cmp.Or(c.Action, module.Update)]++ // as symbol has it
+			}
 		}
 	}
 	var parts []string

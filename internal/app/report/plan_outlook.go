@@ -137,6 +137,9 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 	takes := map[string]time.Duration{}
 	var longest, sum time.Duration
 	for c := range eachChange(t) {
+		if unexpected(c) {
+			continue
+		}
 		o.add(c.Impact)
 		if !timed { // or else the course has them
 			o.move(c.Impact.Migrations)
@@ -155,7 +158,8 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 			o.off = withItem(o.off, PlanItem{Text: c.Impact.Off}, where)
 		}
 		o.forecast = o.forecast || c.Predicted != ""
-		if reboot, _ := c.Intent.(expect.Reboot); c.Action == module.Reboot && reboot.Likelihood != expect.Unexpected {
+		if c.Action == module.Reboot {
+			reboot, _ := c.Intent.(expect.Reboot)
 			unsure := c.Predicted != "" && reboot.Likelihood == expect.Possible
 			o.reboots, o.rebootsVary = o.reboots+1, o.rebootsVary || unsure
 		}
@@ -405,4 +409,10 @@ func roughly(d time.Duration) string {
 	}
 	d = d.Round(10 * time.Minute)
 	return strings.TrimSuffix(fmt.Sprintf("%d h %d min", int(d.Hours()), int(d.Minutes())%60), " 0 min")
+}
+
+// unexpected reports whether a change is a reboot that the plan only allows for.
+func unexpected(c module.Change) bool {
+	reboot, _ := c.Intent.(expect.Reboot)
+	return reboot.Likelihood == expect.Unexpected
 }

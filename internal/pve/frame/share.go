@@ -21,6 +21,11 @@ func Without(script string, r Read) (rest string, had bool) {
 	return before + "\n" + after, true
 }
 
+// Unless makes a script skip a read when a shell condition holds.
+func Unless(script string, r Read, condition string) string {
+	return strings.Replace(script, "\n"+r.line(), "\n"+condition+" || "+r.line(), 1)
+}
+
 // With adds answers to the output of a script, as if it had made those reads.
 func With(r transport.Result, answers map[string]Answer) transport.Result {
 	marker, body, err := frameStart(r.Stdout)

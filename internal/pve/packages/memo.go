@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -34,7 +35,7 @@ type Solutions map[string]solution
 
 type memoKey struct{}
 
-// In returns the context of the plan. Under any other, connections ask apt.
+// In returns the context of the plan. Under any other, each host asks its own apt.
 func (m *Memo) In(ctx context.Context) context.Context {
 	m.first, m.used = map[string]*sync.Once{}, Solutions{}
 	return context.WithValue(ctx, memoKey{}, m)
@@ -124,18 +125,21 @@ func (m *Memo) keepSettled(host string, results []transport.Result) {
 }
 
 // Memoize makes a connection answer Probe with the help of the context's Memo. In doubt it runs Probe as it is.
-func Memoize(host string, next transport.Conn) transport.Conn { return memoized{next, host} }
+func Memoize(host string, next transport.Conn) transport.Conn {
+	return memoized{next, host, new(atomic.Pointer[recent])}
+}
 
 type memoized struct {
 	transport.Conn
 	host string
+	last *atomic.Pointer[recent]
 }
 
 func isProbe(c transport.Command) bool { return c.Script == probeScript() }
 
 // Run runs one command.
 func (c memoized) Run(ctx context.Context, cmd transport.Command) (transport.Result, error) {
-	if ctx.Value(memoKey{}) == nil || !isProbe(cmd) {
+	if !isProbe(cmd) {
 		return c.Conn.Run(ctx, cmd)
 	}
 	results, err := c.Batch(ctx, []transport.Command{cmd})
@@ -149,7 +153,10 @@ func (c memoized) Run(ctx context.Context, cmd transport.Command) (transport.Res
 func (c memoized) Batch(ctx context.Context, cs []transport.Command) ([]transport.Result, error) {
 	m, planning := ctx.Value(memoKey{}).(*Memo)
 	at := slices.IndexFunc(cs, isProbe)
-	if !planning || at < 0 || slices.ContainsFunc(cs, func(c transport.Command) bool { return c.Mutates }) {
+	if !planning && at >= 0 {
+		return c.batchInRun(ctx, cs, at)
+	}
+	if at < 0 || slices.ContainsFunc(cs, func(c transport.Command) bool { return c.Mutates }) {
 		return c.Conn.Batch(ctx, cs)
 	}
 	r, err := c.Conn.Run(ctx, inputsCommand)
@@ -165,7 +172,7 @@ func (c memoized) Batch(ctx context.Context, cs []transport.Command) ([]transpor
 	var solving sync.WaitGroup
 	solving.Go(func() { s, unsolved = m.solution(ctx, c.Conn, inputs) })
 	others := slices.Clone(cs)
-	for _, r := range append(solutionReads(), Select("uris")...) {
+	for _, r := range aptReads() {
 		others[at].Script, _ = frame.Without(others[at].Script, r)
 	}
 	m.offerSettled(c.host, others)
@@ -181,6 +188,19 @@ func (c memoized) Batch(ctx context.Context, cs []transport.Command) ([]transpor
 		if results[at] = whole; err != nil {
 			return results[:at], err
 		}
+	}
+	return results, err
+}
+
+// batchInRun spares the probe at an index what the host has answered to the last one.
+func (c memoized) batchInRun(ctx context.Context, cs []transport.Command, at int) ([]transport.Result, error) {
+	last := cmp.Or(c.last.Load(), &recent{})
+	cs = slices.Clone(cs)
+	cs[at] = last.guard(cs[at])
+	results, err := c.Conn.Batch(ctx, cs)
+	if len(results) > at {
+		results[at], last = last.complete(results[at])
+		c.last.Store(last)
 	}
 	return results, err
 }

@@ -92,7 +92,7 @@ func TestNodesWithNothingToDoAreSkippedAndTakeGuests(t *testing.T) {
 	require.Equal(t, []Skipped{{"pve2", "nothing to upgrade, no reboot needed"}}, p.Skipped)
 	require.Equal(t, []string{"pve3", "pve1"}, p.Order)
 	s, _ := p.Step("pve3")
-	require.Equal(t, "a reboot (the kernel 6.14 is installed and 6.8 runs)", s.Work)
+	require.Equal(t, "reboot: the kernel 6.14 is installed and 6.8 runs", s.Work)
 	require.Equal(t, [][]string{{"pve2", "nothing to upgrade, no reboot needed"}}, p.Idle().Rows)
 }
 

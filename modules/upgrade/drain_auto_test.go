@@ -1,0 +1,66 @@
+package upgrade
+
+import (
+	"testing"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/stretchr/testify/require"
+)
+
+func TestTheLeastForANode(t *testing.T) {
+	x := []string{"x"}
+	for want, tt := range map[string]struct {
+		demand       packages.Demand
+		mode, next   string
+		open         *ledger
+		kept, script bool
+	}{
+		"nothing moves":                                {next: "2", kept: true},
+		"restart Ceph's daemons, nothing moves":        {demand: packages.Demand{Ceph: true}},
+		"reboot: x":                                    {demand: packages.Demand{Reboot: x, Unsure: true}},
+		"reboot: kernel 2":                             {next: "2"},
+		"reboot: as requested":                         {mode: packages.RebootAlways},
+		"drain: x, no reboot":                          {demand: packages.Demand{Drain: x}},
+		"drain: unknown origin of x, perhaps a reboot": {demand: packages.Demand{Foreign: x}},
+		"drain: it is drained already, no reboot":      {open: &ledger{}},
+		"drain: work of unknown effect, no reboot":     {script: true},
+		"perhaps a drain and a reboot":                 {demand: packages.Demand{Unsure: true}},
+	} {
+		install := module.Change{ID: "pve1/" + Job, Host: "pve1", Intent: tt.demand}
+		h := module.RollHost{Work: []module.Planned{traits.Planned("", forecast.Upgrades, install)}}
+		expected := foresee(packages.Boot{Running: "1", Pin: tt.next}, tt.mode, forecast.Work(h))
+		restart := module.Change{Action: module.Reboot, Predicted: "later", Intent: expected}
+		h.Work = append(h.Work, traits.Planned("", forecast.Reboots, restart))
+		if tt.script {
+			h.Work = append(h.Work, traits.Planned("", forecast.Opaque, module.Change{}))
+		}
+		require.Equal(t, "1 package, "+want, leastFor(h, tt.open, tt.kept).String())
+	}
+}
+
+// approvedTurn is a node's turn under an approved plan.
+type approvedTurn struct {
+	module.Target
+	kept  bool
+	shown module.Action
+}
+
+func (approvedTurn) Host() inventory.Host      { return inventory.Host{Name: "pve1"} }
+func (approvedTurn) Performing() bool          { return true }
+func (approvedTurn) KeepInPlace(string)        {}
+func (a approvedTurn) KeptInPlace(string) bool { return a.kept }
+func (a approvedTurn) Situation() module.Situation {
+	return module.Situation{Approved: []module.Change{{Action: a.shown}}}
+}
+
+func TestAnUnshownRebootIsWithheld(t *testing.T) {
+	due, auto := decision{restart: true}, rebootArgs{OnlyPlanned: true}
+	require.True(t, due.withheld(approvedTurn{kept: true, shown: module.Reboot}, rebootArgs{}))
+	require.True(t, due.withheld(approvedTurn{}, auto))
+	require.False(t, due.withheld(approvedTurn{shown: module.Reboot}, auto))
+	require.False(t, due.withheld(approvedTurn{}, rebootArgs{}))
+}
