@@ -28,6 +28,8 @@ type rollbackLog struct {
 	history takeback.History
 	// upgrade is the run's own runbook.
 	upgrade *Runbook
+	// limit is that of the upgrade, once the rollback has replaced it.
+	limit *[]string
 }
 
 func (l *rollbackLog) add(host string, body any) {
@@ -54,6 +56,7 @@ func (e *Engine) rollingBack() *Runbook {
 	if !last.State.Binds() || !found || len(block.Rollback) == 0 {
 		return nil
 	}
+	e.rollbacks.limit = cmp.Or(e.rollbacks.limit, new(e.cfg.Limit))
 	e.cfg.Limit, e.cfg.Tags, e.cfg.SkipTags, e.saved = last.Hosts, nil, nil, nil
 	e.cfg.BeginBy = time.Time{}
 	return &Runbook{
@@ -253,6 +256,12 @@ func (t *target) RollsBack() bool {
 
 // RollsItselfBack serves takeback.OfOwnRun.
 func (t *target) RollsItselfBack() bool { return t.b.rb.rescue }
+
+// InRun serves takeback.MayTell.
+func (t *target) InRun(host string) bool {
+	limit := *cmp.Or(t.e.rollbacks.limit, &t.e.cfg.Limit)
+	return len(limit) == 0 || slices.Contains(limit, host)
+}
 
 func (b *book) rollsBack(block *Rolling) bool {
 	return slices.ContainsFunc(b.nodes, func(n *node) bool { return n.block == block && n.downgrades() })

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -82,7 +83,8 @@ func TestWhatARunRollsBack(t *testing.T) {
 				}))
 				var back []string
 				b.Rollback = []engine.Step{block("back", &watcher{from: 99, remaining: c.remaining},
-					doing(c.refused, func(_ module.Target, host string) error {
+					doing(c.refused, func(target module.Target, host string) error {
+						assert.True(t, takeback.MayTell(target, "h00") && takeback.MayTell(target, "h01"))
 						back = append(back, host)
 						return c.failure
 					}))}

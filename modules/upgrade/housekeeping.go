@@ -74,7 +74,7 @@ func downloadPlanned(t module.Target) bool {
 // rejectionsFirst marks an upgrade that apt has worked out with outdated pins.
 const rejectionsFirst = "apt learns first which versions are rejected, so the versions may differ"
 
-func awaitsRejections(s packages.State) bool { return s.Misinformed() && !s.Terms.Pinned }
+func awaitsRejections(s packages.State) bool { return s.MayOfferOthers() && !s.Terms.Pinned }
 
 // readRefreshed reads a host after a refresh. New lists may have further versions that a rejection covers.
 func readRefreshed(ctx context.Context, t module.Target, host string) (packages.State, error) {

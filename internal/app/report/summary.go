@@ -131,7 +131,7 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 	default:
 		changed = "nothing was changed"
 	}
-	if t.broken > 0 {
+	if t.broken > 0 && !b.Summary.Rollback.LeftWhole() {
 		was := " was"
 		if t.broken > 1 {
 			was = " were"
@@ -220,6 +220,9 @@ func (t transcript) row(h hostTally, columns []event.Status, width int) string {
 
 // notDone lists what was planned and did not happen. Hosts share a line where it is alike.
 func (t transcript) notDone(s event.Summary) []string {
+	if s.Rollback.LeftWhole() { // the rest of the upgrade is not owed
+		return nil
+	}
 	var lines, bare []string // bare are those that name no change
 	for _, step := range s.Steps {
 		name := stepName(step.Step, t.start.Runbook)

@@ -30,6 +30,15 @@ func OfOwnRun(t module.Target) bool {
 	return ok && part.RollsItselfBack()
 }
 
+// MayTell reports whether a host may be told what is rejected. A run's own rollback selects only the failed hosts, but
+// may tell all that the run is for.
+func MayTell(t module.Target, host string) bool {
+	if part, ok := t.(interface{ InRun(host string) bool }); ok {
+		return part.InRun(host)
+	}
+	return t.Selected(host)
+}
+
 // Command takes the last upgrade back.
 const Command = "pxrun apply " + Runbook
 

@@ -17,6 +17,9 @@ func (r *Report) Outcome() string {
 	}[r.State]
 }
 
+// LeftWhole reports whether the run's own rollback has left the cluster whole. r may be nil.
+func (r *Report) LeftWhole() bool { return r != nil && r.State == Whole }
+
 // Way is a command, with the words that lead to it.
 type Way struct{ Lead, Command string }
 

@@ -61,6 +61,23 @@ func (s State) Misinformed() bool {
 	return s.preferences != strings.TrimSpace(s.Boot.Rejected.Preferences(s.Versions))
 }
 
+// MayOfferOthers reports whether apt may offer another upgrade once it has the right pins. If it offers only rejected
+// versions, further pins leave nothing, unless the host is older than what was taken back to.
+func (s State) MayOfferOthers() bool {
+	if !s.Misinformed() {
+		return false
+	}
+	wanted := s.Boot.Rejected.Preferences(s.Versions)
+	lifts := slices.ContainsFunc(strings.Split(s.preferences, "\n\n"), func(pin string) bool {
+		return !strings.Contains(wanted, pin)
+	})
+	behind := slices.ContainsFunc(s.Boot.Rejected.Open(s.Versions), func(r Rejection) bool {
+		have := s.Versions[r.Package]
+		return have != "" && !AtLeast(have, r.Good)
+	})
+	return lifts || behind || !s.Upgrade.Nothing()
+}
+
 // Allowing is the state that is expected once some rejections are lifted and the host is settled.
 func (s State) Allowing(words []string) State {
 	lifted := s.Boot.Rejected.Named(words)
