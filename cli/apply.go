@@ -52,6 +52,7 @@ planned is left out, and later waves do not start.
 		},
 	}
 	o.flags(cmd.Flags())
+	o.changelogsFlag(cmd.Flags())
 	cmd.Flags().BoolVar(&o.AutoApprove, "auto-approve", false, "apply without asking")
 	detach.flags(cmd.Flags())
 	return cmd

@@ -48,6 +48,7 @@ Changes that several clusters share are shown once.
 	}
 	f := cmd.Flags()
 	o.flags(f)
+	o.changelogsFlag(f)
 	f.StringVarP(&o.out, "out", "o", "", "save the plan to this `FILE`, for apply")
 	f.BoolVar(&o.detailed, "detailed-exitcode", false, "exit 2 when there is something to do")
 	return cmd

@@ -22,6 +22,7 @@ type view struct {
 	*app
 	terminal *report.Terminal // nil when the report is no live one
 	queue    event.Flusher    // nil unless lines wait for their reader
+	events   event.Flusher    // the queue of --json; may be nil
 	mu       sync.Mutex       // one line at a time
 	told     []string         // the problems that a clusterView has shown
 }
@@ -39,6 +40,7 @@ func (v *view) Report(run *journal.Run) (sink event.Sink) {
 		return report.NewPlain(v.Out, report.Options{Look: v.look(), Level: v.level(), Now: v.Now})
 	}
 	sink, v.terminal = v.sink(o)
+	v.events, _ = sink.(event.Flusher)
 	v.console.live.Store(v.terminal)
 	// A pager or a stalled pipe must not hold up a run. The live view and JSON have queues of their own.
 	if run != nil && v.SurviveBrokenPipe != nil && v.terminal == nil && !v.global.json && !v.still && v.practice == nil {

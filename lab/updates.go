@@ -99,7 +99,9 @@ func (h *host) installUpdates(ctx context.Context, kernel string) error {
 
 // aptPhases are the points of apt and dpkg at which a fault can strike. Those with packages are also reached as
 // "apt:setup:pve-manager", for the one package.
-var aptPhases = []string{"apt:update", "apt:download", "apt:unpack", "apt:extract", "apt:setup", "apt:installed", "apt:end"}
+var aptPhases = []string{
+	"apt:update", "apt:download", "apt:unpack", "apt:extract", "apt:setup", "apt:installed", "apt:end", "apt:changelog",
+}
 
 func updateFaults(add addKind) {
 	add("conffile", "an update conflicts with a modified configuration file", "file (default: /etc/vzdump.conf)", true, changeConffile)

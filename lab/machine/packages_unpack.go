@@ -15,7 +15,7 @@ import (
 )
 
 // SetPhases lets f hear of the points that apt and dpkg reach: apt:update, apt:download, apt:unpack, apt:extract,
-// apt:setup, apt:installed, each also with ":package" where there is one, and apt:end.
+// apt:setup, apt:installed, apt:changelog, each also with ":package" where there is one, and apt:end.
 // An error makes the program fail there; one that wraps ErrKilled ends it.
 func (m *Machine) SetPhases(f func(ctx context.Context, phase string) error) {
 	m.packages.mu.Lock()

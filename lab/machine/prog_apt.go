@@ -83,7 +83,7 @@ func runAptGet(ctx context.Context, p *Proc) int {
 		return a.list(names)
 	}
 	a.verb, a.reinstall = verb, verb == "reinstall" || opts.has("reinstall")
-	if !a.simulate && !a.uris && p.UID != 0 && verb != "download" && verb != "check" {
+	if !a.simulate && !a.uris && p.UID != 0 && !slices.Contains([]string{"download", "check", "changelog"}, verb) {
 		return p.quit(aptError, "E: Could not open lock file /var/lib/dpkg/lock-frontend - open (13: Permission denied)\nE: Unable to acquire the dpkg frontend lock (/var/lib/dpkg/lock-frontend), are you root?")
 	}
 	if verb != "clean" && !p.sourcesReadable(a.dirs) {
@@ -105,6 +105,8 @@ func runAptGet(ctx context.Context, p *Proc) int {
 	case "check":
 		a.have = p.Machine.selection()
 		return a.checkDependencies(&change{})
+	case "changelog":
+		return a.changelog(names)
 	case "clean":
 		a.clean()
 		return 0

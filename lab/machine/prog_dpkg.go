@@ -63,6 +63,9 @@ func (k known) abbreviation() string {
 
 // sourceOf names the source package of a binary package that has another name; else "".
 func sourceOf(name string) string {
+	if source := kernelSource(name); source != "" {
+		return source
+	}
 	if strings.HasPrefix(name, "ceph-") {
 		return "ceph"
 	}

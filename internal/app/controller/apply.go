@@ -76,6 +76,10 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 			return Fail(engine.ExitRefused, err)
 		}
 	}
+	if err := s.changelogs(ctx, plan); err != nil {
+		s.engine.Abandon(ctx, "it was stopped before the approval")
+		return err
+	}
 	if err := s.agree(ctx, plan); err != nil {
 		s.engine.Abandon(ctx, "the plan was not approved")
 		return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/drift"
+	"github.com/pxrun/pxrun/internal/pve/changelog"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/sourcegraph/conc/pool"
 )
@@ -144,11 +145,15 @@ func (c *Controller) ReadMany(ctx context.Context, parts []*Part, read func(one 
 // PlanMany plans the clusters at once, and shows one plan. What stands against a single cluster is in its part, and is no error.
 func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Interrupts) error {
 	signals.SetWorking(false) // plans change nothing, so an interrupt simply ends ctx
+	changelogs := changelog.NewReader(changelogPatience)
 	err := c.ReadMany(ctx, parts, func(one *Controller, p *Part) (err error) {
 		p.Request.amongOthers = true
 		p.Plan, err = one.planAndSave(ctx, p.Request, NewInterrupts(), func(s *session, plan *engine.Plan) (err error) {
 			if s.book.Cluster != nil {
 				p.Nodes = s.book.Cluster.Nodes
+			}
+			if p.Request.Changelogs {
+				changelogs.Read(ctx, UpdatesOf(plan), s.net.Conn)
 			}
 			p.saved, err = s.inMemory(plan)
 			return err
@@ -167,9 +172,12 @@ func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Inter
 		}
 	}
 	if v, ok := c.View.(ManyView); ok {
-		return v.Plans(parts)
+		err = v.Plans(parts)
 	}
-	return nil
+	if err == nil && slices.ContainsFunc(parts, func(p *Part) bool { return p.Request.Changelogs }) {
+		return c.showChangelogs(changelogs)
+	}
+	return err
 }
 
 // AgreeMany asks once whether the plan of PlanMany is to be applied. Each part's Request is then ready for Apply, which asks no

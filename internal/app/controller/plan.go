@@ -56,10 +56,13 @@ func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interr
 	if err != nil {
 		return nil, err
 	}
-	if err := s.showWithWay(plan); err != nil || save == nil {
+	if err := s.showWithWay(plan); err != nil {
 		return plan, err
 	}
-	return plan, save(s, plan)
+	if save != nil {
+		err = save(s, plan)
+	}
+	return plan, cmp.Or(err, s.changelogs(ctx, plan))
 }
 
 // plan makes the plan and tells problems of the runbook's expressions.

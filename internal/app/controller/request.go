@@ -43,6 +43,8 @@ type Request struct {
 	Only        []string
 	Parallelism int
 	AutoApprove bool
+	// Changelogs shows those of the package updates after the plan.
+	Changelogs bool `json:",omitempty"`
 	// Saved is the plan to apply exactly; nil for whatever the plan is now.
 	Saved  *SavedPlan
 	Script Script

@@ -86,6 +86,11 @@ func TestEveryOperationAnswersAsTheSchemaSays(t *testing.T) {
 		assert.Contains(t, c.get("/sites/north/clusters/prod")["comparison"], "drift")
 		planAndApply(t, c)
 		operateRun(t, c)
+		for _, subject := range []string{"/plans/" + c.Fleet.Plans()[0].ID, "/runs/" + c.Finished(event.OK)} {
+			c.call("POST "+subject+"/changelogs", "", 202)
+			<-time.After(time.Second)
+			assert.Contains(t, c.get(subject+"/changelogs"), "report")
+		}
 		operateSchedule(t, c)
 		require.NoError(t, c.audit.Record(access.Entry{Act: "run.cancel", Outcome: access.Done, Person: access.Person{Name: "ada", Role: access.Operate}}))
 		assert.Len(t, c.get("/audit")["entries"], 1)

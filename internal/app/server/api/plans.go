@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -20,6 +21,12 @@ func (h handlers) planOperations() []operation {
 			func(*http.Request, none) (planList, error) { return planList{h.Fleet.Plans()}, nil }),
 		typed(post("/plans", "createPlan", "plan.create", "Start to plan a runbook or a schedule. Arguments are NAME=VALUE, and need the role administer.").async(), h.createPlan),
 		typed(get("/plans/{plan}", "getPlan", "A plan with its changes and its evacuation."), h.readPlan),
+		typed(post("/plans/{plan}/changelogs", "readPlanChangelogs", "plan.changelogs",
+			"Start to read the changelogs of a plan's package updates.").async(), h.readChangelogs),
+		typed(get("/plans/{plan}/changelogs", "getPlanChangelogs", "The changelogs read for a plan."), h.changelogs),
+		typed(post("/runs/{run}/changelogs", "readRunChangelogs", "run.changelogs",
+			"Start to read the changelogs of a run's package updates.").async(), h.readChangelogs),
+		typed(get("/runs/{run}/changelogs", "getRunChangelogs", "The changelogs read for a run."), h.changelogs),
 		typed(post("/plans/{plan}/apply", "applyPlan", "plan.apply", "Apply a plan that is ready, once.").needs(access.Administer).async(),
 			func(r *http.Request, _ none) (fleet.Plan, error) {
 				plan, err := h.Fleet.Apply(caller(r), r.PathValue("plan"))
@@ -38,6 +45,14 @@ func (h handlers) createPlan(r *http.Request, in fleet.PlanRequest) (fleet.Plan,
 	plan, err := h.Fleet.StartPlan(caller(r), in)
 	notePlan(r.Context(), plan)
 	return plan, err
+}
+
+func (h handlers) readChangelogs(r *http.Request, _ none) (fleet.Changelogs, error) {
+	return h.Fleet.ReadChangelogs(cmp.Or(r.PathValue("plan"), r.PathValue("run")))
+}
+
+func (h handlers) changelogs(r *http.Request, _ none) (fleet.Changelogs, error) {
+	return h.Fleet.Changelogs(cmp.Or(r.PathValue("plan"), r.PathValue("run")))
 }
 
 func notePlan(ctx context.Context, p fleet.Plan) {

@@ -43,12 +43,13 @@ type Fleet struct {
 	closing sync.Mutex // keeps goroutines from starting while Close waits
 	work    sync.WaitGroup
 
-	sites     siteList
-	index     index
-	followers followers
-	plans     planList
-	starts    startList
-	answering sync.Mutex
+	sites      siteList
+	index      index
+	followers  followers
+	plans      planList
+	changelogs changelogList
+	starts     startList
+	answering  sync.Mutex
 }
 
 // Open reads the files and the state folder, and starts to read the clusters. ctx bounds only that; the caller must call Close.

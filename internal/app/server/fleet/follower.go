@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/report"
@@ -44,13 +45,14 @@ type follower struct {
 	stop        context.CancelFunc
 	stopped     <-chan struct{}
 
-	mu       sync.Mutex
-	info     journal.Info
-	revision journal.Revision
-	next     int64
-	live     *report.Live
-	reason   string
-	damaged  int
+	mu          sync.Mutex
+	info        journal.Info
+	revision    journal.Revision
+	next        int64
+	live        *report.Live
+	hasPackages bool
+	reason      string
+	damaged     int
 	// latest has all events. They are only appended to, so subscribers share them without a lock.
 	latest Update
 
@@ -140,6 +142,8 @@ func (w *follower) readJournal() (grown bool, err error) {
 		switch b := e.Body.(type) {
 		case event.RunStarted:
 			w.reason = ""
+		case module.PackageSet:
+			w.hasPackages = true
 		case event.RunDone:
 			w.reason = b.Reason
 		}
@@ -153,6 +157,7 @@ func (w *follower) detail(run Run) RunDetail {
 		Run: run, Arguments: redacted(w.f, w.info.Arguments), Live: w.live.State(), Reason: w.reason, HasPlan: noPlan == nil, OutputRemoved: w.info.OutputRemoved,
 		CanCancel: run.State == journal.Running && w.info.Detached && w.info.Remote == nil,
 	}
+	d.HasPackages = w.hasPackages
 	// Resuming asks nobody, so it must not be a way to apply what was never approved. A script is approved task by task.
 	d.CanResume = run.Site != "" && run.Command == "apply" && !w.info.Urgent &&
 		controller.Incomplete(w.info, d.HasPlan) && !w.f.store.Archived(w.id)

@@ -165,6 +165,7 @@ func (f *Fleet) makePlan(c *controller.Controller, p *heldPlan, r controller.Req
 		}
 		p.Plan.Plan, p.Runbook, p.Cluster = r.Saved.Redacted(), plan.Runbook, plan.Cluster
 		p.Outlook = redacted(f, report.NewPlanOutlook(plan))
+		p.Updates = controller.UpdatesOf(plan)
 		p.Warnings = append(p.Warnings, p.Outlook.Warnings...)
 		p.Arguments = redacted(f, shownArguments(r.Arguments, r.Saved.Args))
 	})

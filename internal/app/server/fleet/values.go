@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/pve/changelog"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
 
@@ -182,6 +183,7 @@ type RunDetail struct {
 	// Reason is why it did not do everything.
 	Reason        string `json:"reason,omitempty"`
 	HasPlan       bool   `json:"has_plan"`
+	HasPackages   bool   `json:"-"`
 	CanCancel     bool   `json:"can_cancel"`
 	CanResume     bool   `json:"can_resume"`
 	OutputRemoved bool   `json:"output_removed,omitempty"`
@@ -258,6 +260,8 @@ type Plan struct {
 	Plan *engine.Plan `json:"plan,omitempty"`
 	// Outlook is what Plan, which is in its saved form, lacks.
 	Outlook report.PlanOutlook `json:"-"`
+	// Updates are the package versions that it shows.
+	Updates changelog.Updates `json:"-"`
 	// Values are those of its arguments that are not sensitive, by name.
 	Values map[string]string `json:"-"`
 	// Run is the run that applies it.

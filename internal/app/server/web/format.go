@@ -19,7 +19,7 @@ func templateFuncs(a assets) template.FuncMap {
 	return template.FuncMap{
 		"asset": a.url, "path": pathOf, "tone": tone, "diffTone": diffTone, "size": size, "join": strings.Join,
 		"count": report.Count, "duration": report.Duration, "clean": report.Clean, "quote": drift.Quote,
-		"clusterPage": report.NewClusterPage, "planPage": report.NewPlanPage,
+		"clusterPage": report.NewClusterPage, "planPage": report.NewPlanPage, "changelogPage": report.NewChangelogPage,
 		"blank":    blank.FindString,
 		"relative": func(t time.Time) string { return relative(time.Until(t)) },
 		"date":     func(t time.Time) string { return date(t.Local(), time.Now()) },

@@ -1,0 +1,64 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/pve/changelog"
+)
+
+// How long a changelog is waited for: by a command, and where nothing else waits.
+const (
+	changelogPatience  = 4 * time.Second
+	backgroundPatience = 15 * time.Second
+)
+
+// ChangelogView is a View that can show changelogs.
+type ChangelogView interface {
+	Changelogs(r changelog.Report) error
+}
+
+// UpdatesOf needs the plan as it was made: a saved one lacks the versions.
+func UpdatesOf(plan *engine.Plan) changelog.Updates {
+	updates := changelog.Updates{}
+	for _, t := range plan.Tasks {
+		for _, h := range t.Hosts {
+			for _, c := range h.Changes {
+				updates.Add(cmp.Or(c.Host, h.Host), c.Impact.Packages)
+			}
+		}
+	}
+	return updates
+}
+
+// Changelogs asks the hosts of a site what some updates change.
+func (c *Controller) Changelogs(ctx context.Context, r Request, updates changelog.Updates) (changelog.Report, error) {
+	reader := changelog.NewReader(backgroundPatience)
+	err := c.visit(ctx, r, func(s *session) error {
+		reader.Read(ctx, updates, s.net.Conn)
+		return nil
+	})
+	return reader.Report(c.Secrets.Redact), err
+}
+
+// changelogs follow the plan, if they were asked for. Those of several clusters are left to PlanMany.
+func (s *session) changelogs(ctx context.Context, plan *engine.Plan) error {
+	if !s.req.Changelogs || s.req.amongOthers {
+		return nil
+	}
+	reader := changelog.NewReader(changelogPatience)
+	reader.Read(ctx, UpdatesOf(plan), s.net.Conn)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return s.c.showChangelogs(reader)
+}
+
+func (c *Controller) showChangelogs(reader *changelog.Reader) error {
+	if v, ok := c.View.(ChangelogView); ok {
+		return v.Changelogs(reader.Report(c.Secrets.Redact))
+	}
+	return nil
+}
