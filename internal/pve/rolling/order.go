@@ -58,7 +58,7 @@ func (m *sim) next(left []int) (at int, why string) {
 		return -1, ""
 	}
 	if leader := m.leader(left, at); leader != at {
-		return leader, "so that the first node is proved with guests"
+		return leader, m.s.leadWhy
 	}
 	return at, m.because(&m.places[at], through)
 }

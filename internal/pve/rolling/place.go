@@ -61,7 +61,10 @@ func (m *sim) byUs(all []leaving) {
 	slices.SortFunc(movers, func(a, b *mover) int { return cmp.Or(cmp.Compare(b.r.Memory, a.r.Memory), cmp.Compare(a.i, b.i)) })
 	m.favorites(movers)
 	packing := func(list []*mover) int64 { return m.attempt(list, fitting) }
-	tries := []func([]*mover) int64{packing, m.attemptNarrow, m.search}
+	tries := []func([]*mover) int64{packing, m.attemptNarrow}
+	if !m.s.hasty {
+		tries = append(tries, m.search)
+	}
 	if !m.s.Pack {
 		tries = slices.Insert(tries, 0, func(list []*mover) int64 { return m.attempt(list, spread) })
 	}
@@ -69,6 +72,9 @@ func (m *sim) byUs(all []leaving) {
 		if m.better(movers, try) {
 			break
 		}
+	}
+	if m.s.thrifty {
+		m.fewerTwice(movers)
 	}
 	m.settleMovers(movers)
 }
@@ -163,8 +169,20 @@ func (m *sim) room(v *mover, to int, b *board) bool {
 	return !refused
 }
 
-// pick chooses a node: for a machine one with processors of the same maker if there is any, since not every machine runs on after another move;
-// then one that is not older; then one that is through, so that the guest need not move again; then the one that it favors.
+// safety rates a target: first by processors of the same maker, since not every VM runs on after another move; then by
+// versions that are not older.
+func (m *sim) safety(r *resident, to int) (points int) {
+	if r.Kind == guest.VM && m.makers[to] == m.makers[r.at] {
+		points += 2
+	}
+	if !m.needlesslyOlder(r, to) {
+		points++
+	}
+	return points
+}
+
+// pick chooses a node: the safest; then one that is through, so that the guest need not move again; then the one that
+// it favors; then one that is not spared.
 func (m *sim) pick(v *mover, b *board, how manner) int {
 	for v.stuck == nil {
 		best, choices, rank, score := -1, 0, 0, 0.0
@@ -177,18 +195,15 @@ func (m *sim) pick(v *mover, b *board, how manner) int {
 			if how == fitting {
 				s = -float64(b.free[to])
 			}
-			r := 0
-			if v.favors != "" && v.favors == m.places[to].name {
-				r = 1
-			}
+			r := 8 * m.safety(v.r, to)
 			if b.back[to] {
-				r += 2
-			}
-			if !m.needlesslyOlder(v.r, to) {
 				r += 4
 			}
-			if v.r.Kind == guest.VM && m.makers[to] == m.makers[v.r.at] {
-				r += 8
+			if v.favors != "" && v.favors == m.places[to].name {
+				r += 2
+			}
+			if !m.spared(to) {
+				r++
 			}
 			if best < 0 || r > rank || r == rank && s > score {
 				best, rank, score = to, r, s
@@ -262,6 +277,8 @@ func (m *sim) reason(v *mover) string {
 		return "it needs no changes; " + left
 	case p.back && len(m.s.Nodes) > 1:
 		return "it is not part of the run; " + left
+	case m.s.thrifty:
+		return "so that fewer guests migrate twice; " + left
 	}
 	from := m.makers[v.r.at]
 	if v.r.Kind == guest.VM && from == m.makers[v.choice] && slices.ContainsFunc(m.makers, func(maker int) bool { return maker != from }) {

@@ -23,6 +23,8 @@ type Proof struct {
 	// Trials prove the first node with guests. Favor is set if that needs other targets than the usual ones.
 	Trials []Trial           `json:"trials,omitempty"`
 	Favor  map[string]string `json:"-"`
+	// thrifty is that of the Situation.
+	thrifty bool
 	// Blocks stand against the run. Nothing does if there are none.
 	Blocks   []Block  `json:"blocks,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`

@@ -6,22 +6,31 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Prove simulates the whole run.
 func Prove(s Situation) Proof {
-	p := spreadOrPack(s)
-	if s.Soak == nil || len(s.Away) > 0 {
-		return p
+	usual := bestPlaced(s)
+	if len(s.Away) > 0 {
+		return usual
 	}
-	return arrange(s, p)
+	p, other := economize(s, usual)
+	p = arrange(s, p)
+	if other && usual.Holds() && p.gaps() > 0 && s.Soak.First != "" { // the plan may have promised a better trial
+		if promised := arrange(s, usual); promised.gaps() < p.gaps() {
+			return promised
+		}
+	}
+	return p
 }
 
 // spreadOrPack spreads guests over the nodes; if one finds no room then, in any step, they are packed from the
 // beginning, so that what is left for big guests stays in one piece.
 func spreadOrPack(s Situation) Proof {
 	p := prove(&s)
-	if s.Pack || !slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.Gate == MemoryGate }) {
+	if s.Pack || !p.lacksMemory() {
 		return *p
 	}
 	s.Pack = true
@@ -33,7 +42,7 @@ func spreadOrPack(s Situation) Proof {
 
 func prove(s *Situation) *Proof {
 	m := newSim(s)
-	p := &Proof{Next: []string{}, Order: []string{}, Rounds: []Round{}, Packed: s.Pack}
+	p := &Proof{Next: []string{}, Order: []string{}, Rounds: []Round{}, Packed: s.Pack, thrifty: s.thrifty}
 	left := m.begin(p)
 	p.Blocks = append(p.Blocks, m.atLarge()...)
 	number := 0
@@ -60,12 +69,14 @@ func prove(s *Situation) *Proof {
 }
 
 // Targets is what happens to the guests of one node when it is emptied now, beside nodes that are away: the part of a proof that
-// is decided again just before it is done. If the situation names nodes that go later, guests are packed when those would find
-// no room otherwise, as in the proof.
+// is decided again just before it is done. If the situation names nodes that go later, in their order, guests are
+// placed with regard to those, as in the proof.
 func Targets(s Situation, node string, away []string) []Plan {
 	s.Away = slices.Concat(s.Away, away)
 	if !s.Pack && len(s.Nodes) > 1 {
-		s.Pack = Prove(s).Packed
+		s.lead = lists.AppendNew([]string{node}, s.names()...)
+		p := bestPlaced(s)
+		s.Pack, s.thrifty = p.Packed, p.thrifty
 	}
 	m := newSim(&s)
 	at, ok := m.at[node]

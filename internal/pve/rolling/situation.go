@@ -65,8 +65,13 @@ type Situation struct {
 	Soak *Soak
 	// Favor maps a node to the one that gets a VM and a container of it if it can, as in Proof.Favor.
 	Favor map[string]string
-	// lead are the nodes that go first where the order is free.
-	lead []string
+	// lead are the nodes that go first where the order is free, and leadWhy the reason.
+	lead    []string
+	leadWhy string
+	// thrifty chooses targets by how few guests migrate twice, rather than by the memory that is left.
+	thrifty bool
+	// hasty does without the costly search for room: the simulation is one of several tries.
+	hasty bool
 }
 
 // Node is a node that the run goes over.

@@ -160,14 +160,18 @@ func (p *Proof) gaps() (weight int) {
 // arrange looks for a beginning of the run that proves the first node with more kinds of guests than the usual one, and
 // that has no more migrations, shutdowns or blocks.
 func arrange(s Situation, usual Proof) Proof {
+	if s.Soak == nil {
+		return usual
+	}
 	usual.Trials = s.trials(&usual)
 	if usual.gaps() == 0 {
 		return usual
 	}
 	best := usual
+	s.leadWhy = "so that the first node is proved with guests"
 	for _, lead := range s.leads(usual) {
 		s.lead, s.Favor = lead, s.Soak.favor(lead)
-		p := spreadOrPack(s)
+		p := bestPlaced(s)
 		p.Trials, p.Favor = s.trials(&p), s.Favor
 		followed := slices.Equal(p.Order[:len(lead)], lead)
 		free := p.Moves <= usual.Moves && p.Stops <= usual.Stops && len(p.Blocks) <= len(usual.Blocks)
