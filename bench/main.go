@@ -93,7 +93,8 @@ func compare(ctx context.Context, args []string) error {
 	flags.BoolVar(&o.best, "best", false, "judge by the best round instead of the median: for a machine that has other work")
 	flags.BoolVar(&o.peers, "peers", true, "measure pvesh too, and Ansible if it is installed")
 	flags.DurationVar(&o.rtt, "rtt", 10*time.Millisecond, "round trip of the row at a distance")
-	flags.StringVar(&o.only, "only", "", "only rows whose name contains this; or the table "+waitsRow+", "+fleetRow+" or "+headlineRow)
+	flags.StringVar(&o.only, "only", "", "only rows whose name contains this; or the table "+
+		waitsRow+", "+clustersRow+", "+fleetRow+" or "+headlineRow)
 	flags.StringVar(&o.node, "node", "", "root@ADDRESS of a test cluster, in which "+waitsRow+" creates users and VMs")
 	if err := flags.Parse(args); err != nil {
 		return err
@@ -126,6 +127,8 @@ func measureAll(ctx context.Context, o options, dir string, r *report) error {
 		return r.headline(ctx, dir)
 	case waitsRow:
 		return r.waits(ctx, dir)
+	case clustersRow:
+		return r.clusters(ctx, dir)
 	case fleetRow:
 		return r.fleet(ctx, dir)
 	}

@@ -1,13 +1,16 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/pxrun/pxrun/internal/app/labsite"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -74,6 +77,28 @@ func answeringLab(ctx context.Context, dir string) (lab.Access, error) {
 func (a *app) labRuns(ctx context.Context, doc *runbooks.Document) bool {
 	_, err := a.runningLab(ctx, doc)
 	return err == nil
+}
+
+// foundLab is the running lab, as it was last found for an inventory.
+type foundLab struct {
+	mu     sync.Mutex
+	site   *inventory.Site
+	access *labsite.Access
+}
+
+// labOnce is labFor, without another search for clusters that share their inventory.
+func (a *app) labOnce(ctx context.Context, doc *runbooks.Document, o networkOptions) (*labsite.Access, func(), error) {
+	found := cmp.Or(o.running, &foundLab{})
+	found.mu.Lock()
+	defer found.mu.Unlock()
+	if found.site == doc.Site {
+		return found.access, nil, nil
+	}
+	access, stop, err := a.labFor(ctx, doc, o.release, o.speed)
+	if err == nil && stop == nil {
+		found.site, found.access = doc.Site, access
+	}
+	return access, stop, err
 }
 
 // labFor finds the running lab of a site, or makes one in this process that stop takes down.

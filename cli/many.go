@@ -52,6 +52,7 @@ func (a *app) readSecretsOnce() { a.loads = &controller.Loads{Time: a.Now()} }
 // oneLab starts the temporary lab that all clusters of a command share, if it needs one. r is the request of any of them.
 func (a *app) oneLab(ctx context.Context, o *networkOptions, r controller.Request) (stop func(), err error) {
 	if _, none := a.labIn(ctx, r.Paths()[0]); !o.lab || none == nil {
+		o.running = &foundLab{}
 		return func() {}, nil
 	}
 	if r.SecretsOf = []string{r.Runbook}; !runbooks.IsBuiltIn(r.Runbook) {

@@ -36,6 +36,8 @@ type networkOptions struct {
 	// rehearsal is a lab that is there already, clock its time.
 	rehearsal *labsite.Access
 	clock     engine.Clock
+	// running finds the running lab once for all clusters of a command; it may be nil.
+	running *foundLab
 	// reinstall does in a rehearsal what a person does while a run waits for a new machine.
 	reinstall func(host string) error
 }
@@ -74,7 +76,7 @@ func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOpti
 			note(text)
 		}
 	}
-	cfg := sshx.Config{Site: doc.Site, Note: note, Trace: a.traceDial}
+	cfg := sshx.Config{Site: doc.Site, Note: note, Trace: a.traceDial, Known: &a.knownHosts}
 	if a.InTerminal {
 		cfg.Logins = &a.logins
 		cfg.Prompt = func(ctx context.Context, question string) (secret.String, error) {
@@ -85,7 +87,7 @@ func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOpti
 	if o.lab || a.practice != nil {
 		access, stop, err := o.rehearsal, func() {}, error(nil)
 		if access == nil {
-			access, stop, err = a.labFor(ctx, doc, o.release, o.speed)
+			access, stop, err = a.labOnce(ctx, doc, o)
 		}
 		if err != nil {
 			return nil, err

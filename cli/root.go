@@ -26,17 +26,18 @@ import (
 // app is what all commands share: the streams, the global flags, and the redactor of the secrets met so far.
 type app struct {
 	Streams
-	global  globals
-	secrets secret.Redactor
-	logger  *slog.Logger
-	logFile io.Closer
-	command string           // as it is written: "lab up"
-	still   bool             // the report has no live part: the terminal is a prompt's
-	typed   <-chan typedLine // a read of the terminal that is under way; those who ask take turns
-	console console
-	logins  sshx.Logins       // of all networks, if a person can be asked
-	helpErr error             // why no help was shown: cobra takes no error from there
-	loads   *controller.Loads // see readSecretsOnce
+	global     globals
+	secrets    secret.Redactor
+	logger     *slog.Logger
+	logFile    io.Closer
+	command    string           // as it is written: "lab up"
+	still      bool             // the report has no live part: the terminal is a prompt's
+	typed      <-chan typedLine // a read of the terminal that is under way; those who ask take turns
+	console    console
+	logins     sshx.Logins // of all networks, if a person can be asked
+	helpErr    error       // why no help was shown: cobra takes no error from there
+	knownHosts sshx.KnownFiles
+	loads      *controller.Loads // see readSecretsOnce
 	// practice is the lab that the command is kept to; nil for those that people start.
 	practice *testbench.Sandbox
 	// hiddenPlan writes the plan that -q has left out, since nobody may be asked about it unseen.

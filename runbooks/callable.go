@@ -152,7 +152,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	l, label := bu.l, b.Labels[1]
 	wrong := map[string]taskInfo{label: {any: true}}
 	switch {
-	case l.taskCount > maxExpandedTasks, l.src.budget.Stopped() != nil:
+	case l.taskCount > maxExpandedTasks, l.stopped():
 		return nil, wrong
 	case p.rolling != nil || p.parallel:
 		l.report(diag.Error("Runbook inside a block", fmt.Sprintf("%q is a runbook with steps of its own: it cannot be used inside a parallel or rolling block.", b.Labels[0]), b.LabelRanges[0]))
@@ -196,10 +196,9 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		return nil, wrong
 	}
 	inner.collectTasks(content.Blocks)
-	if l.usedOnce[called] { // the size of the files bounds the first use
-		l.taskCount += len(inner.all)
-	}
-	if l.usedOnce[called] = true; l.taskCount > maxExpandedTasks {
+	l.taskCount += l.usedOnce[called] // the size of the files bounds the first use
+	l.usedOnce[called] = len(inner.all)
+	if l.taskCount > maxExpandedTasks {
 		l.report(diag.Error("Too many tasks", fmt.Sprintf("Runbooks that are used as tasks add more than %d tasks to the site. Use for_each to repeat a task.", maxExpandedTasks), b.DefRange))
 		return nil, wrong
 	}

@@ -1,14 +1,17 @@
 package runbooks
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"hash"
 	"io"
 	"maps"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/zclconf/go-cty/cty"
@@ -20,34 +23,49 @@ import (
 // to try out secrets; it belongs to the user's state folder and not into the plan. Without a key the values of secrets
 // and sensitive variables are left out.
 func (d *Document) Digest(key []byte) string {
-	h := hmac.New(sha256.New, key)
-	part := func(kind, name string, value []byte) {
-		fmt.Fprintf(h, "%s %d %d\n", kind, len(name), len(value))
-		_, _ = io.WriteString(h, name)
-		_, _ = h.Write(value)
-	}
-	site := d.folder()
-	for _, name := range d.Names {
-		part("file", relative(site, d.locate(name)), d.Files[name].Bytes)
-	}
+	h, site := d.hashOfTexts(key), d.folder()
 	reads := map[string][]byte{}
 	for path, sum := range d.reads {
 		reads[relative(site, d.locate(path))] = sum[:]
 	}
 	for _, name := range slices.Sorted(maps.Keys(reads)) {
-		part("read", name, reads[name])
+		hashPart(h, "read", name, reads[name])
 	}
 	for _, v := range d.Variables {
 		if len(key) > 0 || !secret.Is(v.Value) {
-			part("var", v.Name, canonical(v.Value))
+			hashPart(h, "var", v.Name, canonical(v.Value))
 		}
 	}
 	if len(key) > 0 {
 		for _, name := range slices.Sorted(maps.Keys(d.secretText)) {
-			part("secret", name, []byte(d.secretText[name].Reveal()))
+			hashPart(h, "secret", name, []byte(d.secretText[name].Reveal()))
 		}
 	}
 	return hex.EncodeToString(h.Sum(nil))
+}
+
+func hashPart(h hash.Hash, kind, name string, value []byte) {
+	fmt.Fprintf(h, "%s %d %d\n", kind, len(name), len(value))
+	_, _ = io.WriteString(h, name)
+	_, _ = h.Write(value)
+}
+
+// hashOfTexts begins a digest with the files. The documents of Shared hash them once for each key.
+func (d *Document) hashOfTexts(key []byte) hash.Hash {
+	begin := func() hash.Hash {
+		h, site := hmac.New(sha256.New, key), d.folder()
+		for _, name := range d.Names {
+			hashPart(h, "file", relative(site, d.locate(name)), d.Files[name].Bytes)
+		}
+		return h
+	}
+	once, _ := cmp.Or(d.texts, &sync.Map{}).LoadOrStore(string(key), sync.OnceValue(begin))
+	if begun, ok := once.(func() hash.Hash)().(hash.Cloner); ok {
+		if own, err := begun.Clone(); err == nil {
+			return own
+		}
+	}
+	return begin()
 }
 
 // folder is that of the first file, as an absolute path.

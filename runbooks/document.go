@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
@@ -49,6 +51,7 @@ type Document struct {
 	late       func(ctx context.Context, name string) (secret.String, error) // reads one that the files declare
 	guard      func(t *engine.Task, cluster string) diag.List
 	seen       *filesSeen
+	texts      *sync.Map // see hashOfTexts
 }
 
 // RunbookInfo describes a runbook for lists.
@@ -82,7 +85,7 @@ func (l *loader) document() *Document {
 		Runbooks: l.infos, Schedules: l.schedules, Notifies: l.notifies, ModuleDecls: l.modules, Modules: l.tasks, built: l.runbooks,
 		defaults: l.defaults,
 		reads:    l.around.seen.snapshot(), inputs: l.around.inputs.snapshot(), secretText: l.secretText, base: l.src.base, late: l.secretByName(),
-		Waves: l.waves, further: l.further, guard: l.guard, seen: l.around.seen,
+		Waves: l.waves, further: l.further, guard: l.guard, seen: l.around.seen, texts: l.texts,
 	}
 }
 
@@ -138,9 +141,12 @@ func (d *Document) Runbook(name string) (*engine.Runbook, diag.List) {
 		return nil, diag.Error(diag.Unknown("runbook"), fmt.Sprintf("There is no runbook %q.%s", name,
 			suggestion(name, append(d.RunbookNames(), stockNames()...))), diag.Range{})
 	}
-	for _, a := range d.Runbooks[i].Arguments {
-		if a.Default == cty.NilVal && !d.Runbooks[i].known {
-			return nil, diag.Error("Missing argument", fmt.Sprintf("The runbook %q needs the argument %q: %s. Name the runbook and give it with --arg %s=…", name, a.Name, a.Description, a.Name), d.Runbooks[i].Range)
+	info := lists.First(d.Runbooks, func(r RunbookInfo) bool { return r.Name == name })
+	for _, a := range info.Arguments {
+		if a.Default == cty.NilVal && !info.known {
+			return nil, diag.Error("Missing argument", fmt.Sprintf(
+				"The runbook %q needs the argument %q: %s. Name the runbook and give it with --arg %s=…",
+				name, a.Name, a.Description, a.Name), info.Range)
 		}
 	}
 	return d.built[i], nil

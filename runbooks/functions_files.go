@@ -52,6 +52,17 @@ func (s *filesSeen) add(path string, text []byte) {
 	}
 }
 
+// addAll takes in a record that nobody adds to meanwhile.
+func (s *filesSeen) addAll(other *filesSeen) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.sums == nil {
+		s.sums = map[string][sha256.Size]byte{}
+	}
+	maps.Copy(s.sums, other.sums)
+	s.withVariables = lists.AppendNew(s.withVariables, other.withVariables...)
+}
+
 func (s *filesSeen) readsVariables(path string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

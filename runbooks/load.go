@@ -25,8 +25,11 @@ import (
 func Load(ctx context.Context, paths []string, o Options) (*Document, diag.List) {
 	l := newLoader(ctx, o, readSources(ctx, paths, o.BaseDir, o.Unsaved))
 	defer l.src.budget.Loaded()
-	l.report(l.src.diags)
-	l.load()
+	l.load(func() {
+		for _, name := range l.wanted() {
+			l.buildRunbook(name)
+		}
+	})
 	if why := l.src.budget.Stopped(); why != nil { // other problems may only follow from it
 		l.diags = slices.Concat(l.src.diags, why)
 	}
@@ -85,11 +88,13 @@ type loader struct {
 
 	argumentsOf map[*engine.Task]*arguments
 
-	bareSite  *inventory.Site // see namesOnly
-	selves    *sync.Map       // see environment.objects
-	taskCount int             // see maxExpandedTasks
-	usedOnce  map[*hcl.Block]bool
-	many      map[*hcl.Block][]string // see manyOf
+	bareSite  *inventory.Site            // see namesOnly
+	selves    *sync.Map                  // see environment.objects
+	texts     *sync.Map                  // see Document.hashOfTexts
+	taskCount int                        // see maxExpandedTasks
+	usedOnce  map[*hcl.Block]int         // with the number of their tasks
+	many      map[*hcl.Block][]string    // see manyOf
+	seenFrom  map[*clusterDecl]cty.Value // see clustersSeenFrom
 	scripts   map[*hcl.Block]scriptFile
 	afterLoad *sync.Mutex // held by whoever asks the loader again
 
@@ -117,7 +122,8 @@ func newLoader(ctx context.Context, o Options, src *sources) *loader {
 		scripts:     map[*hcl.Block]scriptFile{},
 		afterLoad:   &sync.Mutex{},
 		further:     map[string][]*engine.Runbook{},
-		usedOnce:    map[*hcl.Block]bool{},
+		usedOnce:    map[*hcl.Block]int{},
+		seenFrom:    map[*clusterDecl]cty.Value{},
 		argumentsOf: map[*engine.Task]*arguments{},
 		secretBy:    map[string]*secretDecl{},
 		secretText:  map[string]secret.String{},
@@ -125,6 +131,7 @@ func newLoader(ctx context.Context, o Options, src *sources) *loader {
 		functionsIn: map[string]map[string]function.Function{},
 		clusterSSH:  map[string]inventory.SSH{},
 		stock:       map[string]*hcl.Block{},
+		texts:       &sync.Map{},
 		selves:      &sync.Map{},
 	}
 	l.around.budget = src.budget
@@ -133,6 +140,9 @@ func newLoader(ctx context.Context, o Options, src *sources) *loader {
 	}
 	return l
 }
+
+// stopped reports whether no more is to be built. Shared builds runbooks when the budget itself stops nothing any more.
+func (l *loader) stopped() bool { return l.src.budget.Exceeded() || l.src.budget.Stopped() != nil }
 
 // report takes problems in. HCL's own carry the values that the expression saw, for a printer that shows them; these
 // may be secret.
@@ -165,7 +175,8 @@ func interpolationHint(detail string) string {
 
 // load goes from names to values to steps. Each stage goes on with what the one before could make sense of, so that
 // all problems are found at once.
-func (l *loader) load() {
+func (l *loader) load(buildRunbooks func()) {
+	l.report(l.src.diags)
 	var diags diag.List
 	l.decls, diags = declare(l.src.bodies())
 	l.report(diags)
@@ -190,7 +201,8 @@ func (l *loader) load() {
 	l.checkHooks()
 	l.checkGates()
 	l.loadWaves()
-	l.loadRunbooks()
+	l.prepareRunbooks()
+	buildRunbooks()
 	l.loadSchedules()
 	l.loadNotifies()
 	l.loadBMCs()

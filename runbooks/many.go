@@ -33,13 +33,17 @@ func (s *skeleton) isOwn(name string) bool {
 
 // clustersSeenFrom is the object cluster for a runbook or schedule that works on c.
 func (l *loader) clustersSeenFrom(c *clusterDecl) cty.Value {
+	if seen, known := l.seenFrom[c]; known {
+		return seen
+	}
 	clusters := l.values["cluster"].AsValueMap()
 	own := clusters[c.name]
 	clusters["nodes"], clusters["name"] = own.GetAttr("nodes"), own.GetAttr("name")
 	if l.skeleton.hasVars(c) && l.skeleton.isOwn("vars") {
 		clusters["vars"] = own.GetAttr("vars")
 	}
-	return cty.ObjectVal(clusters)
+	l.seenFrom[c] = cty.ObjectVal(clusters)
+	return l.seenFrom[c]
 }
 
 // selectClusters reads an attribute clusters: a cluster, a pattern, or a list of these. Each comes once, in the

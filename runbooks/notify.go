@@ -23,8 +23,7 @@ type Notify struct {
 var notifySchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "url", Required: true}, {Name: "on"}}}
 
 func (l *loader) loadNotifies() {
-	// Who runs no runbook may do without: somebody who looks after a cluster in need does not have every secret at hand.
-	l.optional = l.opts.OptionalNotify || l.opts.SecretsOf != nil && len(l.opts.SecretsOf) == 0
+	l.optional = l.opts.notifyIsOptional()
 	defer func() { l.optional = false }()
 	for _, name := range l.decls.notifies.order {
 		b := l.decls.notifies.byName[name]

@@ -3,6 +3,7 @@ package runbooks
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -67,6 +68,15 @@ type Options struct {
 	Unsaved map[string][]byte
 	// Home is the home directory for paths that start with ~. "" leaves them as they are.
 	Home string
+}
+
+func (o Options) needsSecretsOf(runbook string) bool {
+	return o.SecretsOf == nil || slices.Contains(o.SecretsOf, runbook)
+}
+
+// notifyIsOptional also holds if no runbook is run: who looks after a cluster in need may not have every secret.
+func (o Options) notifyIsOptional() bool {
+	return o.OptionalNotify || (o.SecretsOf != nil && len(o.SecretsOf) == 0)
 }
 
 // Assignment is a value given by name: --var name=value.

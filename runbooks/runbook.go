@@ -3,6 +3,7 @@ package runbooks
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
@@ -79,12 +80,12 @@ type builder struct {
 	plainNames   *bool
 }
 
-func (l *loader) loadRunbooks() {
-	needed := func(name string) bool { return l.opts.SecretsOf == nil || slices.Contains(l.opts.SecretsOf, name) }
+// prepareRunbooks reads their secrets and scripts.
+func (l *loader) prepareRunbooks() {
 	for _, optional := range []bool{false, true} {
 		l.optional = optional
 		for _, name := range l.decls.runbooks.order {
-			if needed(name) != optional {
+			if l.opts.needsSecretsOf(name) != optional {
 				l.askForSecrets(l.decls.runbooks.byName[name].Body)
 			}
 		}
@@ -101,28 +102,38 @@ func (l *loader) loadRunbooks() {
 	for _, name := range l.decls.runbooks.order {
 		l.scriptOf(l.decls.runbooks.byName[name]) // its problems concern no cluster in particular
 	}
-	for _, name := range l.wanted() {
-		if b, ok := l.callable(name); ok && l.manyOf(b) != nil {
-			l.loadForEach(b, l.manyOf(b))
-		} else if ok {
-			l.loadRunbook(b, nil)
-		}
+}
+
+func (l *loader) buildRunbook(name string) {
+	if b, ok := l.callable(name); ok && l.manyOf(b) != nil {
+		l.loadForEach(b, l.manyOf(b))
+	} else if ok {
+		l.loadRunbook(b, nil)
 	}
 }
 
 // askForSecrets reads the secrets that the expressions of a block use.
 func (l *loader) askForSecrets(body hcl.Body) {
-	for _, t := range bodyVariables(body) {
-		if t.RootName() != "secret" {
-			continue
-		}
-		names := l.decls.secrets.order
-		if name, ok := step(t, 1); ok {
-			names = []string{name}
-		}
-		for _, name := range names {
-			if _, exists := l.secretBy[name]; exists {
-				l.get(ref{"secret", name}, t.SourceRange())
+	for name, at := range l.secretsIn(body) {
+		l.get(ref{"secret", name}, at)
+	}
+}
+
+// secretsIn yields the secrets that the expressions of a block use, and where.
+func (l *loader) secretsIn(body hcl.Body) iter.Seq2[string, hcl.Range] {
+	return func(yield func(string, hcl.Range) bool) {
+		for _, t := range bodyVariables(body) {
+			if t.RootName() != "secret" {
+				continue
+			}
+			names := l.decls.secrets.order
+			if name, ok := step(t, 1); ok {
+				names = []string{name}
+			}
+			for _, name := range names {
+				if _, exists := l.secretBy[name]; exists && !yield(name, t.SourceRange()) {
+					return
+				}
 			}
 		}
 	}
@@ -191,7 +202,7 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	rb.Steps, _ = bu.steps(content.Blocks, position{})
 	bu.hooksDone()
 	for _, check := range bu.checks {
-		if l.src.budget.Stopped() == nil {
+		if !l.stopped() {
 			check()
 		}
 	}

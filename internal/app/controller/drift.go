@@ -177,6 +177,11 @@ func checkTagsOf(doc *runbooks.Document, names, tags []string) error {
 // compare plans the runbooks of SecretsOf, one after the other. It returns all of the site but their parts.
 func (s *session) compare(ctx context.Context, report *drift.Report) (all []drift.Planned, err error) {
 	for _, info := range s.doc.Runbooks {
+		// Only findUndeclared asks for runbooks that are not planned, and only for those that may concern its cluster.
+		elsewhere := s.req.apart && info.Cluster != "" && info.Cluster != s.req.Cluster
+		if elsewhere && !slices.Contains(s.req.SecretsOf, info.Name) {
+			continue
+		}
 		if isPart(s.doc, info) && info.Name != s.req.Runbook {
 			continue
 		}

@@ -64,7 +64,7 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 		}
 		opts.Arguments = append(opts.Arguments, v)
 	}
-	doc, problems := runbooks.Load(ctx, r.Paths(), opts)
+	doc, problems := c.readFiles(ctx, r.Paths(), opts)
 	if ctx.Err() != nil && problems.HasErrors() { // they may only follow from the interrupt
 		return nil, nil, context.Cause(ctx)
 	}
@@ -72,6 +72,13 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 		c.Secrets.Public(publicNames(doc)...)
 	}
 	return doc, problems, nil
+}
+
+func (c *Controller) readFiles(ctx context.Context, paths []string, o runbooks.Options) (*runbooks.Document, diag.List) {
+	if c.shared != nil {
+		return c.shared(paths, o)
+	}
+	return runbooks.Load(ctx, paths, o)
 }
 
 // prepare loads the site and finds the runbook.

@@ -127,9 +127,11 @@ func Worst(parts []*Part) int {
 func (c *Controller) ReadMany(ctx context.Context, parts []*Part, read func(one *Controller, p *Part) error) error {
 	c.ReadSecretsOnce()
 	parts = slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return p.Skip })
+	all := *c
+	all.shared = runbooks.Shared(ctx)
 	var reading sync.WaitGroup
 	for _, p := range parts {
-		reading.Go(func() { p.Err = read(c.For(p.Request.Cluster), p) })
+		reading.Go(func() { p.Err = read(all.For(p.Request.Cluster), p) })
 	}
 	reading.Wait()
 	if ctx.Err() != nil {

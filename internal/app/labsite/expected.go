@@ -8,7 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
@@ -66,7 +69,7 @@ func (d declared) keys(argument string) (keys []string) {
 // Expect tells the lab the site that is about to run. loose says that a script adds commands of its own.
 // With a cluster, the nodes of the others keep what they expect: they may have runs too.
 func (l *Access) Expect(ctx context.Context, doc *runbooks.Document, cluster string, loose bool) error {
-	e := expected(doc)
+	e := expected(concerning(doc, cluster))
 	for _, c := range doc.Site.Clusters {
 		if cluster != "" && c.Name != cluster {
 			e.Others = append(e.Others, c.Nodes...)
@@ -76,6 +79,32 @@ func (l *Access) Expect(ctx context.Context, doc *runbooks.Document, cluster str
 	answer, err := l.lab.Ask(ctx, lab.Request{Op: "expect", Expected: e})
 	l.mark, l.expected = answer.Mark, e
 	return err
+}
+
+// concerning leaves out the runbooks that keep to other clusters.
+func concerning(doc *runbooks.Document, cluster string) *runbooks.Document {
+	if cluster == "" {
+		return doc
+	}
+	common := func(name string) bool { h, _ := doc.Site.Host(name); return h.Cluster == "" }
+	hasCommon := slices.ContainsFunc(doc.Site.Hosts, func(h inventory.Host) bool { return h.Cluster == "" })
+	onCommon := func(t *engine.Task) bool {
+		if t.Hosts == nil {
+			return false
+		}
+		hosts, _, _ := t.Hosts(engine.Scope{}) // what is not known counts as the cluster
+		return slices.ContainsFunc(hosts, common)
+	}
+	part := *doc
+	part.Runbooks = lists.Filter(doc.Runbooks, func(info runbooks.RunbookInfo) bool {
+		own := info.Cluster == "" || info.Cluster == cluster || slices.Contains(info.Clusters, cluster)
+		if own || !hasCommon {
+			return own
+		}
+		book, _ := doc.Runbook(info.Name)
+		return book != nil && slices.ContainsFunc(book.Tasks(), onCommon)
+	})
+	return &part
 }
 
 // NotTried says what the lab has not tried since Expect, or since the last call.

@@ -59,6 +59,9 @@ func (b *Budget) Stopped() diag.List {
 	return nil
 }
 
+// Exceeded reports whether any evaluation has exceeded a limit, also after Loaded.
+func (b *Budget) Exceeded() bool { return b.stop.Load() != nil }
+
 // Loaded makes later evaluations independent of each other: a task that exceeds a limit fails alone.
 func (b *Budget) Loaded() { b.loaded.Store(true) }
 

@@ -49,6 +49,8 @@ type Config struct {
 	Prompt func(ctx context.Context, prompt string) (secret.String, error)
 	// Logins is shared by the dialers that ask the same person; may be nil.
 	Logins *Logins
+	// Known is shared by the dialers of one process; may be nil.
+	Known *KnownFiles
 	// Note receives, once each, things that the user should know: an ssh_config line without effect, a new host key.
 	Note func(text string)
 	// Trace receives the steps of connecting, and every exchange with a connected host, with the time they took.
@@ -71,7 +73,7 @@ type Dialer struct {
 	client   *clientConfig
 	agents   agents
 	logins   *Logins
-	known    knownFiles
+	known    *KnownFiles
 	refusals refusals
 	sudo     sudoGates
 	places   chan struct{}
@@ -103,7 +105,7 @@ func New(cfg Config) *Dialer {
 	}
 	d := &Dialer{
 		cfg: cfg, logins: cmp.Or(cfg.Logins, &Logins{}), agents: agents{patience: agentPatience}, bastions: map[string]*bastion{},
-		conns: map[*conn]bool{}, moved: map[string]string{},
+		conns: map[*conn]bool{}, moved: map[string]string{}, known: cmp.Or(cfg.Known, &KnownFiles{}),
 		places: make(chan struct{}, cfg.Parallel), proxies: make(chan struct{}, min(cfg.Parallel, proxyLogins)),
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())

@@ -205,8 +205,8 @@ func algorithmsOf(kind string) []string {
 	return []string{kind}
 }
 
-// knownFiles reads known_hosts files once for all hosts, and again when they change: a server outlives a node's key.
-type knownFiles struct {
+// KnownFiles reads known_hosts files once for all hosts, and again when they change: a server outlives a node's key.
+type KnownFiles struct {
 	mu    sync.Mutex
 	files map[string]knownFile
 }
@@ -228,7 +228,7 @@ func stampOf(path string) fileStamp {
 }
 
 // lines returns the lines of several files, one after the other. A file that is not there has none.
-func (f *knownFiles) lines(paths []string) ([]hostLine, error) {
+func (f *KnownFiles) lines(paths []string) ([]hostLine, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var all []hostLine
@@ -256,7 +256,7 @@ func (f *knownFiles) lines(paths []string) ([]hostLine, error) {
 }
 
 // forget makes the next reading of a file real.
-func (f *knownFiles) forget(path string) {
+func (f *KnownFiles) forget(path string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.files, path)

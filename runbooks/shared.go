@@ -1,0 +1,178 @@
+package runbooks
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/zclconf/go-cty/cty/function"
+)
+
+// Shared returns a Load for the clusters of one site. It reads the files and the inventory once, and builds a runbook
+// once for each cluster that it works on, so it misses later edits. Its documents have the digests of Load's, and have
+// parts in common: nothing in them may be changed. It is safe for concurrent use.
+//
+// The options that describe the process, such as Modules, Environ and Now, must be the same in all calls.
+func Shared(ctx context.Context) func(paths []string, o Options) (*Document, diag.List) {
+	s := &shared{sites: map[string][]*sharedSite{}}
+	return func(paths []string, o Options) (*Document, diag.List) {
+		if o.Cluster != "" && !o.CheckUnused && len(o.Unsaved) == 0 {
+			if doc, problems := s.load(ctx, paths, o); doc != nil {
+				return doc, problems
+			}
+		}
+		return Load(ctx, paths, o)
+	}
+}
+
+type shared struct {
+	mu    sync.Mutex
+	sites map[string][]*sharedSite // by the options that shape them
+}
+
+// load gives no document where a limit is exceeded: only a load of its own tells whether that concerns a cluster.
+func (s *shared) load(ctx context.Context, paths []string, o Options) (*Document, diag.List) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	key := fmt.Sprintf("%q %q %q %q", o.BaseDir, paths, o.Vars, o.VarFiles) +
+		fmt.Sprint(o.ResolveSecrets, o.notifyIsOptional(), o.WithoutGates, o.CommandLine)
+	for _, site := range s.sites[key] {
+		if slices.Equal(site.lacking(o), site.lacking(site.base.opts)) {
+			return site.document(o)
+		}
+	}
+	l := newLoader(ctx, o, readSources(ctx, paths, o.BaseDir, nil))
+	defer l.src.budget.Loaded()
+	site := newSharedSite(l)
+	s.sites[key] = append(s.sites[key], site)
+	return site.document(o)
+}
+
+// sharedSite is a site that is loaded but for its runbooks.
+type sharedSite struct {
+	base *loader
+	// unread are the secrets that were not read, by the runbooks that use them.
+	unread map[string][]string
+	builds map[buildKey]*build
+}
+
+type buildKey struct{ runbook, cluster string }
+
+// build is one runbook, with a loader that has only what building it has added.
+type build struct {
+	*loader
+	// Plans add to the loader's own records.
+	read, given filesSeen
+}
+
+func newSharedSite(l *loader) *sharedSite {
+	s := &sharedSite{base: l, unread: map[string][]string{}, builds: map[buildKey]*build{}}
+	l.load(func() {
+		for _, name := range l.decls.runbooks.order {
+			l.manyOf(l.decls.runbooks.byName[name])
+		}
+	})
+	for name, b := range l.decls.runbooks.byName {
+		for used := range l.secretsIn(b.Body) {
+			if _, read := l.secretText[used]; !read {
+				s.unread[name] = append(s.unread[name], used)
+			}
+		}
+	}
+	l.callable(l.opts.Runbook) // so that a built-in one is parsed once
+	return s
+}
+
+// lacking are the secrets that a load needs and that were not read.
+func (s *sharedSite) lacking(o Options) (names []string) {
+	for runbook, unread := range s.unread {
+		if o.needsSecretsOf(runbook) {
+			names = append(names, unread...)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// document joins the site and the builds that the options ask for.
+func (s *sharedSite) document(o Options) (*Document, diag.List) {
+	s.base.afterLoad.Lock()
+	defer s.base.afterLoad.Unlock()
+	l := s.base.branch(o)
+	l.takeIn(s.base.diags, s.base.around.seen, s.base.around.inputs)
+	l.secretText = maps.Clone(l.secretText)
+	wanted := l.wanted()
+	l.infos = slices.Grow(l.infos, len(wanted))
+	for _, name := range wanted {
+		if name == o.Runbook { // it has the arguments
+			l.buildRunbook(name)
+		} else {
+			l.join(s.build(name, o))
+		}
+	}
+	if l.taskCount > maxExpandedTasks || l.stopped() {
+		return nil, nil
+	}
+	return l.document(), shown(diag.Sort(l.believable()))
+}
+
+// build is a runbook of the files other than the one that is run.
+func (s *sharedSite) build(name string, o Options) *build {
+	key := buildKey{runbook: name}
+	if many := s.base.manyOf(s.base.decls.runbooks.byName[name]); many != nil {
+		key.cluster = o.Cluster
+		if s.base.skeleton.clusterBy[o.Cluster] != nil && !slices.Contains(many, o.Cluster) {
+			key.cluster = many[0]
+		}
+	}
+	if s.builds[key] == nil {
+		b := &build{loader: s.base.branch(o)}
+		b.buildRunbook(name)
+		b.read.addAll(b.around.seen)
+		b.given.addAll(b.around.inputs)
+		s.builds[key] = b
+	}
+	return s.builds[key]
+}
+
+// branch is a loader for runbooks on the site of l, which has none. afterLoad guards the caches that they share.
+func (l *loader) branch(o Options) *loader {
+	b := *l
+	b.opts, b.diags = o, nil
+	b.src = new(*l.src)
+	b.src.files, b.stock = maps.Clone(l.src.files), maps.Clone(l.stock)
+	b.around.seen, b.around.inputs = &filesSeen{}, &filesSeen{}
+	b.functionsIn = map[string]map[string]function.Function{}
+	b.further = map[string][]*engine.Runbook{}
+	b.usedOnce = map[*hcl.Block]int{}
+	b.argumentsOf = map[*engine.Task]*arguments{}
+	return &b
+}
+
+// join does to a loader what building the runbook would.
+func (l *loader) join(b *build) {
+	l.takeIn(b.diags, &b.read, &b.given)
+	l.runbooks, l.infos = append(l.runbooks, b.runbooks...), append(l.infos, b.infos...)
+	maps.Copy(l.further, b.further)
+	for _, block := range b.stock {
+		l.src.files[block.DefRange.Filename] = b.src.files[block.DefRange.Filename]
+	}
+	l.taskCount += b.taskCount
+	for used, tasks := range b.usedOnce {
+		l.taskCount += l.usedOnce[used]
+		l.usedOnce[used] = tasks
+	}
+}
+
+func (l *loader) takeIn(problems diag.List, read, given *filesSeen) {
+	for _, d := range problems {
+		l.diags = append(l.diags, new(*d))
+	}
+	l.around.seen.addAll(read)
+	l.around.inputs.addAll(given)
+}
