@@ -26,11 +26,17 @@ runbook "all" {
 }
 runbook "some" {
   clusters = "prod-*"
-  task "command" "a" { run = "echo ${cluster.vars.word} ${secret.there}" }
+  task "command" "a" {
+    run   = "echo ${cluster.vars.word}"
+    stdin = secret.there
+  }
 }
 runbook "own" {
   cluster = cluster.prod-a
-  task "command" "a" { run = "echo ${secret.absent} ${file("own.txt")}" }
+  task "command" "a" {
+    run   = "echo ${file("own.txt")}"
+    stdin = secret.absent
+  }
   task "rolling_upgrade" "b" {}
 }
 `

@@ -64,7 +64,7 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 		}
 		opts.Arguments = append(opts.Arguments, v)
 	}
-	doc, problems := c.readFiles(ctx, r.Paths(), opts)
+	doc, problems := c.fromFiles(ctx, r.Paths(), opts)
 	if ctx.Err() != nil && problems.HasErrors() { // they may only follow from the interrupt
 		return nil, nil, context.Cause(ctx)
 	}
@@ -74,7 +74,9 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 	return doc, problems, nil
 }
 
-func (c *Controller) readFiles(ctx context.Context, paths []string, o runbooks.Options) (*runbooks.Document, diag.List) {
+func (c *Controller) fromFiles(
+	ctx context.Context, paths []string, o runbooks.Options,
+) (*runbooks.Document, diag.List) {
 	if c.shared != nil {
 		return c.shared(paths, o)
 	}

@@ -16,14 +16,7 @@ func Prove(s Situation) Proof {
 	if len(s.Away) > 0 {
 		return usual
 	}
-	p, other := economize(s, usual)
-	p = arrange(s, p)
-	if other && usual.Holds() && p.gaps() > 0 && s.Soak.First != "" { // the plan may have promised a better trial
-		if promised := arrange(s, usual); promised.gaps() < p.gaps() {
-			return promised
-		}
-	}
-	return p
+	return arrange(s, economize(s, usual))
 }
 
 // spreadOrPack spreads guests over the nodes; if one finds no room then, in any step, they are packed from the
@@ -75,7 +68,12 @@ func Targets(s Situation, node string, away []string) []Plan {
 	s.Away = slices.Concat(s.Away, away)
 	if !s.Pack && len(s.Nodes) > 1 {
 		s.lead = lists.AppendNew([]string{node}, s.names()...)
-		p := bestPlaced(s)
+		ahead := s
+		ahead.Nodes = lists.Map(s.Nodes, func(n Node) Node {
+			n.Work.Unsure = true // it may be upgraded, and then takes guests back from finished nodes
+			return n
+		})
+		p := bestPlaced(ahead)
 		s.Pack, s.thrifty = p.Packed, p.thrifty
 	}
 	m := newSim(&s)

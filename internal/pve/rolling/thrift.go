@@ -36,10 +36,12 @@ func (s *Situation) further(p *Proof) float64 {
 	return float64(further) / float64(max(all, 1))
 }
 
-// beats reports whether a proof holds where the other does not, or with fewer migrations, and costs nothing else.
+// beats reports whether a proof has the memory that the other lacks, or fewer migrations, and costs nothing else.
+// Both may have blocks: Targets knows too little of later nodes.
 func (p *Proof) beats(other *Proof) bool {
-	better := p.Moves < other.Moves || !other.Holds()
-	return p.Holds() && better && p.Stops <= other.Stops && len(p.Rounds) <= len(other.Rounds)
+	better := p.Moves < other.Moves || other.lacksMemory()
+	noCost := len(p.Blocks) <= len(other.Blocks) && p.Stops <= other.Stops && len(p.Rounds) <= len(other.Rounds)
+	return better && noCost && !p.lacksMemory()
 }
 
 // bestPlaced is the proof with the usual targets, unless thrifty ones do better.
@@ -61,7 +63,7 @@ func (p *Proof) lacksMemory() bool {
 
 // economize looks for an order that leaves more room on finished nodes than the usual one. Once a run has begun, it
 // tries only that of the plan.
-func economize(s Situation, usual Proof) (best Proof, found bool) {
+func economize(s Situation, usual Proof) (best Proof) {
 	var leads [][]string
 	switch further := s.further(&usual); {
 	case len(s.Done) > 0 && (further > 0 || usual.lacksMemory()):
@@ -72,13 +74,13 @@ func economize(s Situation, usual Proof) (best Proof, found bool) {
 	best, s.leadWhy = usual, "so that fewer guests migrate twice"
 	for _, s.lead = range leads {
 		if p := bestPlaced(s); p.beats(&best) {
-			best, found = p, true
+			best = p
 		}
 		if best.Holds() && s.further(&best) == 0 {
 			break
 		}
 	}
-	return best, found
+	return best
 }
 
 func (s *Situation) names() []string {
