@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/power"
+	"github.com/pxrun/pxrun/internal/pve/powercycle"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -30,7 +31,7 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	if s.sent != nil && t.Run() != "" && s.sent.Run == t.Run() && s.sent.BootID != s.BootID && !s.newKernelSince() && !s.newSettingsSince() {
 		return cameBack(t, host, s.sent.Kernel, s.sent.Expect, s.Running) // between the plan and now
 	}
-	var breaker *powerSwitch
+	var breaker *powercycle.Switch
 	if d.cycle && s.pinned != nil && s.pinned.Counted {
 		breaker = provedSwitch(ctx, t, host)
 	}
@@ -62,6 +63,7 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	if err := send(ctx, t, host, s, expect, o.Stay, replyDelay); err != nil {
 		return err
 	}
+	grantCycle(ctx, t, breaker, args.Return)
 	t.Log(host, "restarting")
 	took, err := waitForStart(ctx, t, host, s.BootID, args.Return, breaker)
 	if err != nil {
@@ -145,7 +147,7 @@ type watch struct {
 // waitForStart waits until the node answers with another boot id. It gives the time since the command, by the node's own clock.
 // With a breaker, a node that stays away gets one power cycle, and the same time again.
 func waitForStart(
-	ctx context.Context, t module.Target, host, before string, limit time.Duration, breaker *powerSwitch,
+	ctx context.Context, t module.Target, host, before string, limit time.Duration, breaker *powercycle.Switch,
 ) (time.Duration, error) {
 	var w watch
 	var took time.Duration
@@ -171,16 +173,19 @@ func waitForStart(
 	if _, late := errors.AsType[notYetError](err); err != nil && (!late || ctx.Err() != nil) {
 		return 0, fmt.Errorf("%s restarts, and was not waited for: %w", host, err)
 	}
+	if breaker != nil {
+		defer func() { _ = breaker.Revoke(ctx, t) }() // a cycle has used the grant up
+	}
 	if err == nil {
 		return took, nil
 	}
 	if breaker == nil || !w.down {
 		return 0, lostNode(ctx, t, host, w, limit)
 	}
-	if err := breaker.cycle(ctx, t); err != nil {
+	if err := breaker.Cycle(ctx, t); err != nil {
 		return 0, fmt.Errorf("%w\n  saw: no power cycle: %w", lostNode(ctx, t, host, w, limit), err)
 	}
-	t.Warn(host, "no sign of life for "+humanize.Span(limit)+": its power was cycled at "+breaker.controller.Address)
+	t.Warn(host, "no sign of life for "+humanize.Span(limit)+": its power was cycled at "+breaker.Address())
 	return waitForStart(ctx, t, host, before, limit, nil)
 }
 
@@ -255,7 +260,7 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 		return errors.New(b.String())
 	}
 	t.Record(host, module.NodeDown{Saw: w.last})
-	seen, online := seenByOthers(ctx, t, host)
+	seen, online := powercycle.SeenByOthers(ctx, t, host)
 	what := "has not come back"
 	look := "its console, or its management controller (fence_device reports the power state)"
 	next := "switch the power off and on if it hangs; unless fallback_kernel does so, choose the kernel that ran " +

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/fallback"
+	"github.com/pxrun/pxrun/internal/pve/powercycle"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
@@ -40,7 +41,32 @@ func planFallback(ctx context.Context, t module.Target, host string) (mayCycle b
 	if !module.Performing(t) {
 		provedSwitch(ctx, t, host) // for its warning: the proof that counts is the one right before the reboot
 	}
-	return allowedBMC(t, host) != nil, nil
+	return powercycle.Allowed(t, host) != nil, nil
+}
+
+const cycleYourself = "if the new kernel hangs, you must cycle the power yourself: "
+
+// provedSwitch returns nil if the power must not be cycled, with a warning if the site expects otherwise.
+func provedSwitch(ctx context.Context, t module.Target, host string) *powercycle.Switch {
+	bmc := powercycle.Allowed(t, host)
+	if bmc == nil {
+		return nil
+	}
+	p, err := powercycle.Prove(ctx, t, host, bmc)
+	if err != nil {
+		t.Warn(host, cycleYourself+err.Error())
+	}
+	return p
+}
+
+// grantCycle allows the one power cycle, also to a process that resumes the run.
+func grantCycle(ctx context.Context, t module.Target, p *powercycle.Switch, after time.Duration) {
+	if p == nil {
+		return
+	}
+	if err := p.Grant(ctx, t, t.Run(), after); err != nil {
+		t.Warn(t.Host().Name, cycleYourself+err.Error())
+	}
 }
 
 func armChange(host string, s start, next string, args rebootArgs) module.Change {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/bmc"
@@ -39,16 +38,6 @@ func TestAnOpenAttemptIsContinued(t *testing.T) {
 		require.Equal(t, test.want, ids(changesOf("n", s, rebootArgs{}, d)), name)
 		require.Equal(t, test.fellBack, s.fellBack(), name)
 	}
-}
-
-func TestOnlyADeadNodeLosesItsPower(t *testing.T) {
-	silent, member := []reach.Result{{}}, lifeSigns{clustered: true, asked: true}
-	require.NoError(t, member.dead(silent))
-	require.NoError(t, lifeSigns{}.dead(silent))
-	require.Error(t, member.dead([]reach.Result{{}, {Answer: "ping"}}))
-	require.Error(t, lifeSigns{clustered: true, asked: true, online: true}.dead(silent))
-	require.Error(t, lifeSigns{clustered: true}.dead(silent))
-	require.Error(t, lifeSigns{}.dead(nil))
 }
 
 func TestScenarioFallbackKernel(t *testing.T) {
@@ -88,6 +77,7 @@ func TestScenarioFallbackKernel(t *testing.T) {
 				require.NoError(t, err)
 				err = tgt.Apply(changes)
 				require.Contains(t, strings.Join(tgt.Warnings(), "\n"), test.warning)
+				require.NotContains(t, tgt.Must("pve1", "ls /run"), "pxrun-cycle")
 				if test.byHand {
 					require.ErrorContains(t, err, "has not come back")
 					tgt.Lab.Machine("pve2").PowerOff()

@@ -152,7 +152,12 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	if err := s.noteResumption(run); err != nil {
 		return err
 	}
-	if err := s.awaitNodes(ctx, []string{id}, goesOn(record.History), restartWithin); err != nil {
+	cut := goesOn(record.History)
+	cycled, err := s.cycleHung(ctx, id, cut)
+	if err != nil {
+		return err
+	}
+	if err := s.awaitNodes(ctx, []string{id}, cut, restartWithin); err != nil {
 		return err
 	}
 	if err := s.awaitNodes(ctx, []string{id}, record.History.Rebooted, rejoinWithin); err != nil {
@@ -168,6 +173,9 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 		return err
 	}
 	owned = false
+	for _, text := range cycled {
+		s.note(text)
+	}
 	if run.Meta().Extra[extraDigest] != s.scriptDigest {
 		s.note(s.book.Name + " has changed since the run began; completed steps keep their results")
 	}

@@ -1,4 +1,4 @@
-package upgrade
+package powercycle
 
 import (
 	"context"
@@ -7,18 +7,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
-	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 const sshPort = 22
 
-// seenByOthers asks the first other node that answers. online says that the cluster sees the host.
-func seenByOthers(ctx context.Context, t module.Target, host string) (seen []string, online bool) {
+// SeenByOthers asks the first other node that answers. online says that the cluster sees the host.
+func SeenByOthers(ctx context.Context, t Hosts, host string) (seen []string, online bool) {
 	h, ok := t.Site().Host(host)
 	c, clustered := t.Site().Cluster(h.Cluster)
 	if !ok || !clustered {
@@ -28,7 +26,7 @@ func seenByOthers(ctx context.Context, t module.Target, host string) (seen []str
 		if other == host {
 			continue
 		}
-		r, err := members.Try(ctx, t, other, transport.Command{Argv: []string{"cat", "/etc/pve/.members"}, Timeout: 20 * time.Second})
+		r, err := try(ctx, t, other, transport.Command{Argv: []string{"cat", "/etc/pve/.members"}, Timeout: 20 * time.Second})
 		if err != nil {
 			continue
 		}

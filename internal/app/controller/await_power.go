@@ -1,0 +1,74 @@
+package controller
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/powercycle"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// lookWithin is the least time in which a node can show that it is back.
+const lookWithin = 20 * time.Second
+
+// cycleHung makes the power cycle that a run had not made yet when it was cut off during a reboot. The waits for such a
+// node begin anew. It returns what it has done, for the journal.
+func (s *session) cycleHung(ctx context.Context, run string, cut []event.Unfinished) (done []string, _ error) {
+	hosts := &dialer{s: s}
+	defer hosts.close()
+	for i, u := range cut {
+		h, known := s.doc.Site.Host(u.Change.Host)
+		if !known || u.Change.Action != module.Reboot {
+			continue
+		}
+		power, due := powercycle.Granted(ctx, hosts, run, h.Name)
+		if power == nil {
+			continue
+		}
+		if err := s.awaitNode(ctx, h, max(due, lookWithin), "was being restarted", u.Since, s.notBack); err != nil {
+			return done, err
+		}
+		if _, err := hosts.Conn(ctx, h.Name); err == nil {
+			_ = power.Revoke(ctx, hosts) // it expires in any case
+			continue
+		}
+		if err := power.Cycle(ctx, hosts); err != nil {
+			s.note(h.Name + ": no power cycle: " + err.Error())
+			continue
+		}
+		s.c.View.Info("Cycling the power of " + h.Name + ".")
+		done = append(done, h.Name+": no sign of life since its reboot: its power was cycled at "+power.Address())
+		cut[i].Since = s.c.Now()
+	}
+	return done, nil
+}
+
+// dialer is powercycle.Hosts before the engine has its connections.
+type dialer struct {
+	s    *session
+	mu   sync.Mutex
+	open []transport.Conn
+}
+
+func (d *dialer) Site() *inventory.Site { return d.s.doc.Site }
+
+func (d *dialer) Conn(ctx context.Context, host string) (transport.Conn, error) {
+	h, _ := d.Site().Host(host)
+	conn, err := d.s.net.Open(ctx, h)
+	if err == nil {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.open = append(d.open, conn)
+	}
+	return conn, err
+}
+
+func (d *dialer) close() {
+	for _, conn := range d.open {
+		_ = conn.Close() // every command has answered
+	}
+}
