@@ -48,3 +48,22 @@ runbook "site" {
 	}
 	require.Equal(t, []string{"own.inner", "stock.cluster"}, names)
 }
+
+func TestAnUpgradeWarnsOfAHiddenRollback(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "site.hcl"), []byte(`
+cluster "lab" {
+  node "pve1" { address = "198.51.100.21" }
+}
+runbook "rollback" { cluster = cluster.lab }
+runbook "site" {
+  cluster = cluster.lab
+  task "rolling_upgrade" "all" {}
+}`), 0o600))
+	_, problems := Load(t.Context(), []string{dir}, Options{Modules: module.NewRegistry()})
+	var summaries []string
+	for _, p := range problems {
+		summaries = append(summaries, p.Summary)
+	}
+	require.Contains(t, summaries, "The built-in rollback is hidden")
+}

@@ -31,6 +31,10 @@ func (bu *builder) wayBack(r *engine.Rolling, b *hcl.Block, content *hcl.BodyCon
 		}
 		return
 	}
+	if own, hides := bu.l.decls.runbooks.get(takeback.Runbook); hides {
+		bu.l.report(diag.Warning("The built-in rollback is hidden", `Where an upgrade advises "`+takeback.Command+
+			`", that command would run this runbook. Rename it before you take an upgrade back.`, own.LabelRanges[0]))
+	}
 	given := bu.givenForRollback()
 	attributes := hclsyntax.Attributes{}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
