@@ -3,11 +3,13 @@ package upgrade
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -65,4 +67,22 @@ func dropAttempt(ctx context.Context, t module.Target, host string) error {
 func crashed(ctx context.Context, t module.Target, g guest.Guest, since int64) bool {
 	r := incident.Look(ctx, []string{g.Node}, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Mark{})
 	return r.Crashed(strings.ReplaceAll(g.SID(), ":", ""), time.Unix(since, 0))
+}
+
+// warnOfCrashed names the guests that were down when a rollback began, and have crashed. They may be its reason.
+func warnOfCrashed(ctx context.Context, t module.Target, guests []guest.Guest) {
+	if !takeback.In(t) || takeback.OfOwnRun(t) { // that one starts them
+		return
+	}
+	var nodes []string
+	for _, g := range guests {
+		nodes = lists.AppendNew(nodes, g.Node)
+	}
+	r := incident.Look(ctx, nodes, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Mark{})
+	down := r.StillDown()
+	for _, g := range guests {
+		if slices.Contains(down, strings.ReplaceAll(g.SID(), ":", "")) {
+			t.Warn(g.Node, fmt.Sprintf("%s has crashed, and does not run. To start it: %s start %d", g, g.Kind.Tool(), g.ID))
+		}
+	}
 }

@@ -188,6 +188,9 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	}
 	if takeback.In(t) {
 		w.assumeMended([]string{node})
+		if starts := w.startAgents(ctx, t, append([]string{node}, later...)); len(starts) > 0 {
+			return starts, false, nil
+		}
 	}
 	if held := w.refuseAnyHeld(t.Run(), module.Roll{}); b == nil && len(held) > 0 { // in a block, roll has checked it
 		return nil, false, held

@@ -2,13 +2,18 @@ package upgrade
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // assumeMended takes drained nodes that have dropped out of the cluster for members, since a rollback is about to mend
@@ -20,6 +25,61 @@ func (w *world) assumeMended(nodes []string) {
 			w.Members.Nodes[i].Online, w.Nodes[member.Name] = true, n
 		}
 	}
+}
+
+// droppedOut refuses nodes that answer, but have left the cluster while they were in service.
+func (w *world) droppedOut(nodes []string) (out module.Refusals) {
+	for _, member := range w.Members.Nodes {
+		n := w.answers[member.Name]
+		answers := n != nil && n.Err == nil
+		if answers && !member.Online && slices.Contains(nodes, member.Name) {
+			out = append(out, &module.Refusal{
+				Host: member.Name, Gate: "drain " + member.Name,
+				Saw: "it answers, but is out of the cluster, so its guests cannot leave", Want: "a member of the cluster",
+				Look: "systemctl status corosync pve-cluster",
+				Fix:  "on it: systemctl start pve-cluster corosync. " + inPlace(member.Name),
+			})
+		}
+	}
+	return out
+}
+
+// inPlace is the way back for a node that cannot be drained.
+func inPlace(node string) string {
+	return "If the update prevents that, first take it back in place, by a runbook with: " +
+		`task "downgrade" "now" { hosts = ["` + node + `"] }`
+}
+
+// startAgents starts the HA agents that are down on nodes in service. Without its agent, a node does not enter
+// maintenance, and freezes the HA guests that it gets.
+func (w *world) startAgents(ctx context.Context, t module.Target, nodes []string) (changes []module.Change) {
+	if !slices.ContainsFunc(w.Guests, guest.Guest.ByHA) {
+		return nil
+	}
+	ask := transport.Command{Argv: []string{"systemctl", "is-active", "pve-ha-lrm"}, Timeout: askTimeout}
+	start := transport.Command{Argv: []string{"systemctl", "start", "pve-ha-lrm"}, Mutates: true, Timeout: 2 * time.Minute}
+	for _, node := range nodes {
+		if w.ledgers[node] != nil || !w.Members.Online(node) {
+			continue
+		}
+		if r, _ := members.Try(ctx, t, node, ask); !slices.Contains([]string{"inactive", "failed"}, r.Out()) {
+			continue
+		}
+		changes = append(changes, module.Change{
+			ID: node + "/agent", Host: t.Host().Name, Action: module.Run, Summary: "start the HA agent of " + node,
+			Implied: true,
+			Apply: func(ctx context.Context, t module.Target) error {
+				if err := runOn(ctx, t, node, "start pve-ha-lrm", start); err != nil {
+					return fmt.Errorf("%w\n  next: start it yourself. %s", err, inPlace(node))
+				}
+				return nil
+			},
+		})
+	}
+	if len(changes) > 0 {
+		changes[len(changes)-1].Invalidates = func() bool { return true }
+	}
+	return changes
 }
 
 // toMend are the nodes that a rollback is yet to begin; none in any other block.

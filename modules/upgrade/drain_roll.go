@@ -27,6 +27,9 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		return blindCourse(ctx, t, r, err)
 	}
 	w.assumeMended(toMend(t, r))
+	if out := w.droppedOut(toMend(t, r)); r.Planning && len(out) > 0 {
+		return module.Course{Refusals: out, Why: out.Error()}, nil
+	}
 	if held := w.refuseAnyHeld(t.Run(), r); len(held) > 0 {
 		return module.Course{Refusals: held, Why: held.Error()}, nil
 	}

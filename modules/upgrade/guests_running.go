@@ -59,6 +59,7 @@ func guestsRunning() module.Module {
 			changes := args.changes(t, c.lost)
 			if len(changes) == 0 && module.Performing(t) {
 				c.report(t)
+				warnOfCrashed(ctx, t, c.guests)
 			}
 			if len(changes) == 0 && len(c.lost) > 0 && takeback.OfOwnRun(t) { // the cluster is not whole
 				if !module.Performing(t) {

@@ -105,6 +105,13 @@ func TestEndsOfGuests(t *testing.T) {
 	})
 }
 
+func TestOnlyACrashedGuestThatRunsNowhereIsStillDown(t *testing.T) {
+	w := newWorld()
+	w.pve1.cleanup(100, 101)
+	w.pve1.cleanup(200, 103)
+	require.Equal(t, []string{"vm103"}, w.read(3600).StillDown())
+}
+
 func TestQuietEndsOfContainers(t *testing.T) {
 	const crash = "crash:pve1:ct200"
 	tell(t, []story{

@@ -59,6 +59,17 @@ func (r Reading) Crashed(guest string, since time.Time) bool {
 	})
 }
 
+// StillDown are the guests that have crashed recently, and run on none of the nodes.
+func (r Reading) StillDown() (guests []string) {
+	for _, i := range r.Recent() {
+		runs := slices.ContainsFunc(r.nodes, func(n node) bool { return slices.Contains(n.running, i.subject) })
+		if i.Kind == Crash && !runs {
+			guests = append(guests, i.subject)
+		}
+	}
+	return guests
+}
+
 // Follow adds the nodes that answer for the first time, and notes whose agent answers now. It keeps the mark's times.
 func (m Mark) Follow(r Reading) Mark {
 	nodes := map[string]NodeMark{}

@@ -209,6 +209,14 @@ func TestGates(t *testing.T) {
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now}
 			f.Clocks = map[string]time.Time{"pve1": f.HA.Now.Add(-10 * time.Minute)}
 		}), Options{}, map[string]string{HA: "the HA master pve1 has last written 10m in the future of its node's clock"}},
+		"a guest in error during a rollback": {cluster(3, 0, func(f *Facts) {
+			services := map[string]ha.Service{"vm:100": {Node: "pve3", State: "error"}}
+			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now, Services: services}
+		}), Options{Mending: true}, nil},
+		"a guest in recovery during a rollback": {cluster(3, 0, func(f *Facts) {
+			services := map[string]ha.Service{"vm:100": {Node: "pve3", State: "recovery"}}
+			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now, Services: services}
+		}), Options{Mending: true}, map[string]string{HA: "vm:100 is in state recovery"}},
 		"a dead HA agent with guests": {cluster(3, 0, func(f *Facts) {
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now, Services: map[string]ha.Service{"vm:100": {Node: "pve3", State: "started"}}}
 			f.HA.LRMs["pve3"] = ha.LRM{State: "active", Mode: "active", Time: f.HA.Now.Add(-2 * time.Second)}

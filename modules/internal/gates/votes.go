@@ -381,7 +381,9 @@ func (f Facts) ha(o Options) Verdict {
 			}
 		}
 		for _, sid := range slices.Sorted(maps.Keys(m.Services)) {
-			if s := m.Services[sid]; s.Troubled() {
+			s := m.Services[sid]
+			victim := o.Mending && s.State == "error" // it may be unable to start until the update is gone
+			if s.Troubled() && !victim {
 				bad = append(bad, fmt.Sprintf("%s is in state %s on %s", sid, s.State, s.Node))
 			}
 		}
