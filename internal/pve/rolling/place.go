@@ -182,7 +182,7 @@ func (m *sim) safety(r *resident, to int) (points int) {
 }
 
 // pick chooses a node: the safest; then one that is through, so that the guest need not move again; then the one that
-// it favors; then one that is not spared.
+// it favors; then one that is not avoided.
 func (m *sim) pick(v *mover, b *board, how manner) int {
 	for v.stuck == nil {
 		best, choices, rank, score := -1, 0, 0, 0.0
@@ -202,7 +202,7 @@ func (m *sim) pick(v *mover, b *board, how manner) int {
 			if v.favors != "" && v.favors == m.places[to].name {
 				r += 2
 			}
-			if !m.spared(to) {
+			if !m.avoided(to) {
 				r++
 			}
 			if best < 0 || r > rank || r == rank && s > score {

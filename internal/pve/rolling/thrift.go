@@ -120,8 +120,8 @@ func roomiest(nodes []*place, cost func(*place) int64) (chosen []*place) {
 	return chosen
 }
 
-// spared reports whether guests keep off a node: it goes second, when little room is finished.
-func (m *sim) spared(at int) bool {
+// avoided reports whether guests keep off a node: it goes second, when little room is finished.
+func (m *sim) avoided(at int) bool {
 	opening := m.s.thrifty && len(m.s.lead) > 1 && len(m.s.Done) == 0
 	return opening && m.places[at].name == m.s.lead[1] && !m.places[at].back
 }
