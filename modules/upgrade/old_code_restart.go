@@ -69,10 +69,7 @@ func planOldCodeRestart(ctx context.Context, t module.Target, a oldCodeRestartAr
 const serviceWithin = 3 * time.Minute
 
 func restartService(host string, p oldcode.Process) module.Change {
-	restart := transport.Command{Argv: p.Restart(), Mutates: true, Timeout: serviceWithin}
-	if p.Service == "ssh" { // one that cannot start again would lock everybody out
-		restart.Script = `sshd -t && "$@"`
-	}
+	restart := transport.Command{Script: p.Restart(), Mutates: true, Timeout: serviceWithin}
 	return module.Change{
 		ID: host + "/restart/" + p.Service, Host: host, Action: module.Update, Summary: "restart " + p.Service,
 		Risk: module.RiskDisruptive,

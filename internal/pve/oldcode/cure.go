@@ -5,7 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -46,7 +48,7 @@ var (
 	// restarted hold nothing that a guest, the quorum or the watchdog needs. That is not so for corosync, pve-cluster,
 	// the HA daemons, watchdog-mux, lxcfs, qmeventd, dbus, and whatever serves a network or a storage.
 	restarted = strings.Fields(`ceph-crash ceph-exporter ceph-radosgw ceph-rbd-mirror chrony cron ksmtuned postfix
-		pvefw-logger rrdcached rsyslog smartmontools ssh systemd-journald systemd-logind systemd-timesyncd systemd-udevd
+		pvefw-logger rrdcached rsyslog smartmontools systemd-journald systemd-logind systemd-timesyncd systemd-udevd
 		zfs-zed`)
 )
 
@@ -62,23 +64,26 @@ func (p Process) Cure() Cure {
 		return VMs
 	case slices.Contains(cephDaemons, p.template()):
 		return Ceph
-	case p.Restart() != nil:
+	case p.Restart() != "":
 		return Services
 	}
 	return Reboot
 }
 
-// Restart is the command for a process whose cure is Services, and nil for any other.
-func (p Process) Restart() []string {
+// Restart is the script for a process whose cure is Services, and "" for any other.
+func (p Process) Restart() string {
+	unit := shellescape.Quote(p.Service + ".service")
 	switch {
 	case p.Service == Manager:
-		return []string{"systemctl", "daemon-reexec"}
+		return shares.Systemctl("daemon-reexec")
+	case p.Service == "ssh": // one that cannot start again would lock everybody out
+		return "sshd -t && systemctl try-restart " + unit
 	case slices.Contains(reloaded, p.Service):
-		return []string{"systemctl", "try-reload-or-restart", p.Service + ".service"}
+		return "systemctl try-reload-or-restart " + unit
 	case slices.Contains(restarted, p.template()):
-		return []string{"systemctl", "try-restart", p.Service + ".service"}
+		return "systemctl try-restart " + unit
 	}
-	return nil
+	return ""
 }
 
 // Check is the name of the findings.
