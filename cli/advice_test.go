@@ -91,6 +91,8 @@ var neverShown = map[string]string{
 	"major_upgrade/reboot":   "guests mode",
 	// Here and above, allow_quorum_loss is the drain's. The gate only reports that it was used.
 	"reboot": "allow_quorum_loss",
+	// Its containers never move, and it sets allow_quorum_loss itself.
+	"rolling_restart/drain": "containers allow_quorum_loss",
 	// Not for a drained node.
 	"rolling_upgrade/upgrade": `ignore=["quorum"]`, "major_upgrade/major_install": `ignore=["quorum"]`,
 	"rollback/downgrade": `ignore=["quorum"]`,
