@@ -17,7 +17,7 @@ import (
 var identifiers = strings.Fields(`ID Host Hosts Node Order About Of Block Step Stage Module Runbook Cluster Address Status Stream Action Risk Hook
 	Outside Entry.Kind Origin.Kind Origin.Key Origin.Task Origin.Item Origin.Steps
 	Group Undoes By RejectedBy Releases Who Guest From To Way Why How BootID RunStarted.Command Phase.Name Version.Package Version.Before Version.After
-	PackageSet.Task TestedPackages.Kernels TestedPackages.Repositories HandedOver.Restart Finding.State Finding.Severity Finding.Task
+	PackageSet.Task InPlace.Task TestedPackages.Kernels TestedPackages.Repositories HandedOver.Restart Finding.State Finding.Severity Finding.Task
 	Report.State Report.Ahead`)
 
 // eachString visits every text of a value, and creates what is empty on the way.

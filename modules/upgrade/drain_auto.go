@@ -40,7 +40,7 @@ func leastFor(h module.RollHost, open *ledger, kept bool) rolling.Work {
 		w.Drain = humanize.Few(d.Drain, 2)
 	case len(d.Foreign) > 0:
 		w.Drain, w.Why = "unknown origin of "+humanize.Few(d.Foreign, 2), ""
-	case other || len(h.Work) == 0 || h.Unknown != "":
+	case other || !changes.Any() || h.Unknown != "":
 		w.Drain = "work of unknown effect"
 	case d.Unsure:
 		w.MayStay = true

@@ -33,11 +33,11 @@ type Exposure struct {
 	HA bool
 }
 
-// exposureRead looks libraries up without /usr, which dpkg's lists of Debian 12 often lack.
+// exposureRead looks libraries up with and without /usr, which dpkg's lists of Debian 12 often lack.
 var exposureRead = frame.Read{Name: "exposure", Seconds: 10, Command: `sh -c 'for n in ` +
 	strings.Join(staleDaemons, " ") + `; do for p in $(pidof $n); do
 l=$(sed -n "s|^.* /usr\(/.*\.so[^ ]*\)$|\1|p" /proc/$p/maps | sort -u)
-echo "$n" $([ -z "$l" ] || grep -slF -e "$l" /var/lib/dpkg/info/*lib*.list)
+echo "$n" $([ -z "$l" ] || grep -slxF -e "$l" -e "$(echo "$l" | sed s,^,/usr,)" /var/lib/dpkg/info/*lib*.list)
 done; done
 grep -qsE "^(vm|ct):" /etc/pve/ha/resources.cfg || [ ! -e /etc/pve/local ] || echo no-ha'`}
 

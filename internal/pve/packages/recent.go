@@ -27,7 +27,7 @@ var guardedScript = sync.OnceValue(func() string {
 	}
 	return title + `
 unchanged=
-if inputs=$(timeout 60 sh -c ` + shellescape.Quote(inputsScript) + ` 2>/dev/null); then
+if inputs=$(timeout -s KILL 60 sh -c ` + shellescape.Quote(inputsScript) + ` 2>/dev/null); then
 	inputs=$(echo "$inputs" | sha256sum)
 	echo "inputs ${inputs%% *}" >&2
 	[ "$inputs" != "$1  -" ] || unchanged=yes
