@@ -19,7 +19,7 @@ var clustersCommands = []string{"plan baseline", "plan rolling_upgrade", "drift"
 func clustersSite(clusters int) string {
 	var b strings.Builder
 	for c := range clusters {
-		fmt.Fprintf(&b, "cluster \"c%d\" {\n", c)
+		fmt.Fprintf(&b, "cluster \"c%d\" {\n  vars = { first = %[1]d }\n", c)
 		for n := range 3 {
 			fmt.Fprintf(&b, "  node \"c%d-%d\" { address = \"10.77.%[1]d.1%[2]d\" }\n", c, n)
 		}
