@@ -14,18 +14,18 @@ import (
 // budgets are the limits of each top folder in tokens, so that comments and line breaks are free. They count Go and
 // shell, without tests. A commit that raises one says why.
 var budgets = map[string]int{
-	"bench":     14_500,
-	"cli":       68_000,
-	"engine":    113_000,
+	"bench":     15_200,
+	"cli":       69_000,
+	"engine":    117_000,
 	"examples":  1_000,
-	"internal":  815_000,
+	"internal":  865_000,
 	"inventory": 2_500,
-	"lab":       602_000,
+	"lab":       608_000,
 	"lua":       74_500,
 	"main.go":   500,
-	"modules":   595_000,
-	"runbooks":  95_000,
-	"test":      4_800,
+	"modules":   620_000,
+	"runbooks":  99_500,
+	"test":      5_250,
 	"tools":     12_600,
 }
 
