@@ -295,7 +295,7 @@ func (o outlook) stopping(most int) []string {
 }
 
 func (o outlook) irreversible() []string {
-	if len(o.final) == 0 {
+	if len(o.final)+len(o.wayBack) == 0 {
 		return []string{"nothing that pxrun knows of"}
 	}
 	lines := make([]string, len(o.final))
