@@ -101,7 +101,7 @@ var kinds = []struct {
 	text    string
 }{
 	{Ceph, true, "Ceph daemons still run a replaced version"},
-	{VMs, true, "VMs still run an older QEMU build"},
+	{VMs, true, "VMs still run a replaced QEMU build"},
 	{Services, true, "services still run a replaced program"},
 	{Reboot, true, "services run a replaced program until a reboot"},
 	{Ceph, false, "Ceph daemons still use replaced libraries"},

@@ -46,6 +46,17 @@ func TestARebootIsAdvisedForAllNodesThatNeedIt(t *testing.T) {
 	require.Equal(t, "pxrun apply rolling_reboot --arg reboot=always --limit a,c", found[0].Remedy)
 }
 
+// The file may also have been replaced by the same version, or by an older one.
+func TestAFindingClaimsNoOrderOfVersions(t *testing.T) {
+	for want, p := range map[string]Process{
+		"VMs still run a replaced QEMU build: 100":              {VM: 100, Program: true},
+		"VMs still use replaced libraries: 100":                 {VM: 100},
+		"Ceph daemons still run a replaced version: ceph-osd@3": {Service: "ceph-osd@3", Program: true},
+	} {
+		require.Equal(t, want, Findings(map[string]Processes{"a": {p}}, 3)[0].Saw)
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add(answer("/qemu.slice/100.scope", "/usr/bin/kvm"))
 	f.Fuzz(func(t *testing.T, text string) {
