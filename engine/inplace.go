@@ -35,6 +35,20 @@ func (t *target) KeptInPlace(node string) bool {
 	return slices.Contains(t.e.packages.inPlace, t.inPlace(node))
 }
 
+// RunsLater serves expect.RunsLater. A condition that is not known yet may hold.
+func (t *target) RunsLater(name, host string) bool {
+	return slices.ContainsFunc(t.b.nodes, func(n *node) bool {
+		if n.index <= t.n.index || n.spec.Name != name || n.left != "" {
+			return false
+		}
+		if n.task.When == nil {
+			return true
+		}
+		holds, unknown, problems := n.task.When(t.e.scope(t.b, n, t.b.host(host), nil, t.results))
+		return holds || unknown != nil || problems.HasErrors()
+	})
+}
+
 // keepInPlace needs the lock of the packages.
 func (e *Engine) keepInPlace(ctx context.Context, records ...expect.InPlace) {
 	for _, record := range records {

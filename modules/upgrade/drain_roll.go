@@ -188,7 +188,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 		n := rolling.Node{Name: h.Name, Idle: h.Idle, Canary: slices.Contains(args.of(h.Name).Canary, h.Name)}
 		n.Work = args.of(h.Name).work(t, h, w.ledgers[h.Name])
 		n.Work.OldVMs = args.of(h.Name).OnlyOld
-		n.Work.Ceph = n.Work.Ceph && w.ceph != nil
+		n.Work.Ceph = n.Work.Ceph && w.ceph != nil && expect.RunsLater(t, "ceph_restart", h.Name)
 		if n.Work.InPlace {
 			left = slices.DeleteFunc(left, func(name string) bool { return name == h.Name })
 		}

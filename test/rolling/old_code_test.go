@@ -38,6 +38,10 @@ func TestScenarioOldCodeEnds(t *testing.T) {
 			w.publishAll("ceph")
 			out := w.onSite(c, "apply rolling_upgrade --auto-approve --arg soak=0s --limit pve1")
 			require.Contains(t, out, "Ceph's daemons are not restarted")
+			const row = "packages, restart Ceph's daemons"
+			w.must("pve2", "apt-get update")
+			require.Contains(t, w.onSite(c, "plan rolling_upgrade"), row)
+			require.NotContains(t, w.onSite(c, "plan rolling_upgrade --arg restart_ceph=false"), row)
 			out = w.onSite(c, "apply rolling_upgrade --auto-approve --arg soak=0s --arg drain=auto")
 			require.Regexp(t, `(?s)restart Ceph.*\nApply .*mon.pve1.*mon.pve2.*mon.pve3.*mgr.*osd.0.*osd.2`, out)
 			require.NotContains(t, w.must("pve1", "ceph versions"), "19.2.3")
@@ -65,7 +69,7 @@ func TestScenarioOldCodeEnds(t *testing.T) {
 				w.must(node, byHand)
 			}
 			w.must("pve1", "qm reboot 102")
-			out := w.endFinding(c, "older QEMU build", "")
+			out := w.endFinding(c, "replaced QEMU build", "")
 			require.NotRegexp(w.t, `(vm 102|ct 103).*→|▸ pve[23]`, out)
 			w.endFinding(c, "services still use", "")
 			w.endFinding(c, "until a reboot", "--arg containers=shutdown")
@@ -74,8 +78,8 @@ func TestScenarioOldCodeEnds(t *testing.T) {
 	t.Run("a single node", func(t *testing.T) {
 		onSmallSite(t, smallSite(1), func(w *world, c *controller) {
 			out := w.onSite(c, "apply rolling_upgrade --auto-approve --arg reboot=never")
-			require.Regexp(w.t, `(?s)not in effect.*reboot is due: kernel.*older QEMU build: 100, 101, 103`, out)
-			w.endFinding(c, "older QEMU build", "")
+			require.Regexp(w.t, `(?s)not in effect.*reboot is due: kernel.*replaced QEMU build: 100, 101, 103`, out)
+			w.endFinding(c, "replaced QEMU build", "")
 			require.NotContains(w.t, w.powerTasks(), "102")
 			w.requireAsBefore()
 		})

@@ -48,3 +48,9 @@ func KeptInPlace(t module.Target, node string) bool {
 	k, ok := t.(Keeper)
 	return ok && k.KeptInPlace(node)
 }
+
+// RunsLater reports whether a later task with a module may run, as far as the selection and its condition tell.
+func RunsLater(t module.Target, name, node string) bool {
+	ahead, ok := t.(interface{ RunsLater(name, node string) bool })
+	return ok && ahead.RunsLater(name, node)
+}
