@@ -31,7 +31,15 @@ func demandOf(ctx context.Context, t module.Target, s packages.State, sim packag
 	return d
 }
 
-// demand is that of an upgrade. known says that its versions are final.
+// bounded reports whether an upgrade installs nothing but what its change shows.
+func bounded(c module.Change, s packages.State) bool {
+	if c.Predicted == rejectionsFirst {
+		return !s.MayOfferMore()
+	}
+	return c.Predicted == "" || c.Predicted == afterDownload
+}
+
+// demand is that of an upgrade. known says that no package is added to it.
 func (a upgradeArgs) demand(ctx context.Context, t module.Target, s packages.State, known bool) packages.Demand {
 	sim := s.Upgrade
 	sim.Installs = lists.Filter(sim.Installs, func(c packages.Change) bool { return !slices.Contains(a.Hold, c.Name) })

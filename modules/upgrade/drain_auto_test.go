@@ -64,3 +64,23 @@ func TestAnUnshownRebootIsWithheld(t *testing.T) {
 	require.False(t, due.withheld(approvedTurn{shown: module.Reboot}, auto))
 	require.False(t, due.withheld(approvedTurn{}, rebootArgs{}))
 }
+
+func TestNewPinsAreNoNewLists(t *testing.T) {
+	for name, tt := range map[string]struct {
+		predicted, have    string
+		refreshes, bounded bool
+	}{
+		"exact":              {have: "2", bounded: true},
+		"pins keep back":     {predicted: rejectionsFirst, have: "2", bounded: true},
+		"pins may show more": {predicted: rejectionsFirst, have: "1"},
+		"old lists":          {predicted: "the lists are old", have: "2", refreshes: true},
+	} {
+		c := module.Change{Host: "pve1", Predicted: tt.predicted}
+		h := module.RollHost{Work: []module.Planned{traits.Planned("", forecast.Downloads, c)}}
+		require.Equal(t, tt.refreshes, forecast.Work(h).Some(refreshes), name)
+
+		s := packages.State{Versions: map[string]string{"pve-docs": tt.have}}
+		s.Boot.Rejected = packages.Rejections{packages.Reject("pve-docs", "2", "3")}
+		require.Equal(t, tt.bounded, bounded(c, s), name)
+	}
+}

@@ -132,7 +132,7 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 	changes = append(changes, hold...)
 	c := upgradeChange(t, args, s)
 	if c.Predicted != "" || !s.Upgrade.Nothing() {
-		forecast.Add(&c, args.demand(ctx, t, s, c.Predicted == "" || c.Predicted == afterDownload))
+		forecast.Add(&c, args.demand(ctx, t, s, bounded(c, s)))
 		describeWayBack(ctx, t, s, args.limits(), &c.Impact)
 		changes = append(changes, c)
 	}
@@ -223,14 +223,14 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 		return c
 	}
 	switch {
-	case awaitsRejections(s):
-		c.Predicted = rejectionsFirst
 	case planned(t, forecast.Sources) || refreshPlanned(t, host):
 		c.Predicted = "the package lists are refreshed first, so the versions may differ"
 	case s.ListAge > args.MaxAge:
 		c.Predicted = "the package lists are " + old(s.ListAge)
 	case len(s.Unfinished) > 0 || s.Interrupted:
 		c.Predicted = "dpkg was interrupted: the remaining work is known after the repair"
+	case awaitsRejections(s):
+		c.Predicted = rejectionsFirst
 	case downloadPlanned(t):
 		c.Predicted = afterDownload
 	}

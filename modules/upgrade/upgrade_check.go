@@ -134,11 +134,18 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 		}
 		return append(changes, last), nil
 	}
-	for _, host := range outdated {
-		changes = append(changes, refresh(host))
+	for _, n := range nodes {
+		behindByPins := pinsPlanned(t, n.Name) && n.MayOfferMore()
+		if slices.Contains(outdated, n.Name) && !behindByPins {
+			changes = append(changes, refresh(n.Name))
+		}
 	}
 	if len(changes) > 0 {
 		return append(changes, last), nil
+	}
+	if slices.ContainsFunc(nodes, func(n packages.Node) bool { return pinsPlanned(t, n.Name) }) {
+		last.Predicted = rejectionsFirst
+		return []module.Change{last}, nil
 	}
 	if err := a.judge(t, nodes); err != nil || !module.Performing(t) {
 		return nil, err
@@ -158,9 +165,19 @@ const upgradedAlready = "it is upgraded already: only if the other nodes find st
 
 // refreshPlanned reports whether an earlier task of the plan is expected to fetch the package lists of a host.
 func refreshPlanned(t module.Target, host string) bool {
-	return forecast.Of(t).On(host).Some(func(p forecast.Change) bool {
-		return p.Does(forecast.Downloads) && p.Predicted != "" || p.Does(forecast.Compares) && p.ID == host+"/lists" && p.Predicted != upgradedAlready
-	})
+	return forecast.Of(t).On(host).Some(refreshes)
+}
+
+// refreshes reports whether a change is expected to fetch package lists. New pins need none.
+func refreshes(c forecast.Change) bool {
+	fetches := c.Does(forecast.Downloads) && c.Predicted != "" && c.Predicted != rejectionsFirst
+	catchesUp := c.Does(forecast.Compares) && c.ID == c.Host+"/lists" && c.Predicted != upgradedAlready
+	return fetches || catchesUp
+}
+
+// pinsPlanned reports whether the download on a host waits for apt to learn the rejected versions.
+func pinsPlanned(t module.Target, host string) bool {
+	return forecast.Of(t).On(host).Some(func(c forecast.Change) bool { return c.Predicted == rejectionsFirst })
 }
 
 // lags leaves out nodes on which apt cannot say what it would install.

@@ -64,6 +64,11 @@ func (s State) Misinformed() bool {
 // MayOfferOthers reports whether apt may offer another upgrade once it has the right pins. If it offers only rejected
 // versions, further pins leave nothing, unless the host is older than what was taken back to.
 func (s State) MayOfferOthers() bool {
+	return s.MayOfferMore() || (s.Misinformed() && !s.Upgrade.Nothing())
+}
+
+// MayOfferMore reports whether the right pins may add to the upgrade. Otherwise they can only keep packages back.
+func (s State) MayOfferMore() bool {
 	if !s.Misinformed() {
 		return false
 	}
@@ -75,7 +80,7 @@ func (s State) MayOfferOthers() bool {
 		have := s.Versions[r.Package]
 		return have != "" && !AtLeast(have, r.Good)
 	})
-	return lifts || behind || !s.Upgrade.Nothing()
+	return lifts || behind
 }
 
 // Allowing is the state that is expected once some rejections are lifted and the host is settled.

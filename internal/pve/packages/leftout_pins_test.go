@@ -26,5 +26,6 @@ func TestWhenOutdatedPinsHideTheUpgrade(t *testing.T) {
 		s.Boot.Rejected, s.Upgrade.Installs = c.record, c.others
 		s.preferences = strings.TrimSpace(c.told.Preferences(s.Versions))
 		require.Equal(t, c.hidden, s.MayOfferOthers(), name)
+		require.Equal(t, c.hidden && c.others == nil, s.MayOfferMore(), name)
 	}
 }
