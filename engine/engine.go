@@ -114,7 +114,8 @@ func (e *Engine) open(ctx context.Context, rb *Runbook) (*book, diag.List) {
 		}
 		e.tell(ctx, "", "", started)
 		e.bindPackages(ctx)
-		if last := e.rollbacks.read().Last; b.rb.rescue {
+		last := e.rollbacks.read().Last
+		if b.rb.rescue {
 			last.State, last.Problem = takeback.Started, ""
 			e.tellRollback(ctx, last)
 		} else if last.State != "" { // the upgrade goes on

@@ -131,7 +131,8 @@ func (r *run) rollBack(ctx context.Context) {
 	}
 	back, err := r.planRollback(ctx, rb)
 	if err != nil {
-		if report := r.e.rollbacks.read().Last; r.goOn(ctx) == nil {
+		report := r.e.rollbacks.read().Last
+		if r.goOn(ctx) == nil {
 			report.State, report.Problem = takeback.Refused, endReason(err)
 			report.Override = back.firstOverride()
 			r.e.tellRollback(ctx, report)

@@ -51,7 +51,8 @@ func told(doc *runbooks.Document, problems diag.List) []any {
 	for _, rb := range doc.Builds() {
 		all = append(all, rb.Name, rb.Cluster.Name, doc.Sources(rb, "salt"), len(rb.Tasks()))
 		host, _ := doc.Site.Host(rb.Cluster.Nodes[0])
-		if task := rb.Tasks()[0]; rb.Name == "all" {
+		task := rb.Tasks()[0]
+		if rb.Name == "all" {
 			args, _, _ := task.Args(engine.Scope{Host: &host})
 			all = append(all, encoded(task.Module, args))
 		}

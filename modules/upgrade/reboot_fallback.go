@@ -93,7 +93,8 @@ func endChange(host string, planned start, args rebootArgs, d decision) module.C
 		// An attempt of an earlier run hides the reasons for this run's reboot.
 		Invalidates: func() bool { return !d.restart },
 	}
-	if p := planned.pinned; planned.fellBack() {
+	p := planned.pinned
+	if planned.fellBack() {
 		c.Summary = fmt.Sprintf("reject kernel %s, which has failed on %s, and stay on %s", p.New, host, p.Old)
 		c.Facts = []any{p.New, p.Old}
 	}

@@ -38,7 +38,8 @@ func (r Record) Files(archive func(Entry) string) map[string]string {
 		files[dir+"back"] = ""
 	}
 	for _, e := range r.Entries {
-		if file := dir + e.File(); slices.Contains(r.Archives, e.File()) {
+		file := dir + e.File()
+		if slices.Contains(r.Archives, e.File()) {
 			files[file], files[file+".local"] = archive(e), ""
 			files[file+".sum"] = fmt.Sprintf("%x  %s\n", sha256.Sum256([]byte(files[file])), file)
 		}
