@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // siteDefaults are the values of the defaults blocks, by runbook and argument.
@@ -28,6 +29,13 @@ func (l *loader) loadDefaults() {
 			continue
 		}
 		l.defaults[name] = l.defaultsIn(b, builtIn)
+	}
+	// Without the upgrade's policies and overrides, the command that messages advise would be refused.
+	inherited := l.defaults.under(nil, takeback.Upgrade)
+	maps.DeleteFunc(inherited, func(name string, _ given) bool { return !takeback.Advised(name) })
+	maps.Copy(inherited, l.defaults[takeback.Runbook])
+	if _, own := l.decls.runbooks.get(takeback.Runbook); !own {
+		l.defaults[takeback.Runbook] = inherited
 	}
 }
 

@@ -26,10 +26,6 @@ const Defaults = `
 defaults "rolling_upgrade" {
   drain = "auto"
 }
-
-defaults "rollback" {
-  drain = "auto"
-}
 `
 
 // SiteFile is the name of a site that is one file.
