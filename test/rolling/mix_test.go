@@ -150,15 +150,6 @@ func (m *mix) followAdvice(out string) (did []string) {
 		m.w.on(lock[1], lock[2])
 		did = append(did, lock[2])
 	}
-	// A power cut during the one boot of a new kernel looks like a kernel that does not boot.
-	powerCut := slices.ContainsFunc(m.what, func(t trouble) bool { return t.name == "a node loses its power" })
-	if powerCut && strings.Contains(out, "then remove the pin with pxrun release") {
-		code, out := m.next.run("release", "--all", "-i", m.w.path("site.hcl"))
-		m.keep("released", code, out)
-		code, out = m.next.upgrade("--arg", `accept_incidents=["boot:*"]`)
-		m.keep("started again", code, out)
-		did = append(did, "pxrun release")
-	}
 	var policies []string
 	for _, vm := range onNewerOut.FindAllStringSubmatch(out, -1) {
 		id, _ := strconv.Atoi(vm[1])

@@ -67,9 +67,9 @@ func TestScenarioMixesThatOnceFailed(t *testing.T) {
 	mixes(t, 705978311, 1) // one clock jumps twice, and both faults are cleared
 	mixes(t, 690202831, 1) // a guest's lock is cleared while pmxcfs hangs
 	mixes(t, 20247963, 1)  // the HA agent of a half upgraded node is down
+	mixes(t, 451043188, 1) // the power fails during the one boot of a new kernel
 	for seed, advice := range map[uint64]string{
-		451043188: "pxrun release",                // the power fails during the one boot of a new kernel
-		20248247:  "qm unlock 103; qm resume 103", // pmxcfs hangs at the switch-over, and the VM stays locked and paused
+		20248247: "qm unlock 103; qm resume 103", // pmxcfs hangs at the switch-over, and the VM stays locked and paused
 	} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
