@@ -60,7 +60,7 @@ func (h *Host) machineOf(c *Config, forced string) machineType {
 
 // canRun fails for a type that the node's QEMU or qemu-server lacks.
 func (h *Host) canRun(m machineType) error {
-	lacking := ""
+	var lacking string
 	switch highest := h.highestRevision(m.version); {
 	case older(h.qemuVersion(), m.version):
 		lacking = fmt.Sprintf("Installed QEMU version '%s'", h.qemuVersion())

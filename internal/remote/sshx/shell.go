@@ -270,12 +270,12 @@ func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([
 		s.link.replaced.Store(true)
 	}
 	results := make([]transport.Result, 0, len(commands))
-	for i, c := range calls {
+	for i, command := range commands {
 		limited, cancel := first, func() {}
 		if i > 0 {
-			limited, cancel = limit(ctx, commands[i])
+			limited, cancel = limit(ctx, command)
 		}
-		r, err := s.await(ctx, limited, c, commands[i])
+		r, err := s.await(ctx, limited, calls[i], command)
 		cancel()
 		if err != nil {
 			return results, err
