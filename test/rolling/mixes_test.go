@@ -123,6 +123,8 @@ func TestScenarioAVMOnAHalfUpgradedNodeHasAWayOn(t *testing.T) {
 	e := upgradeWith(t, three(two, noHA), 1, mended(broken, func(m *mix) {
 		m.w.must("pve1", "systemctl reset-failed pve-ha-lrm; systemctl start pve-ha-lrm")
 		m.w.must("pve2", "qm migrate 100 pve1 --online")
+		m.w.watch.allowStop(100)
+		m.w.must("pve1", "qm stop 100 && qm start 100") // it gets the newer machine type
 	}))
 	require.Equal(t, []string{`guests={"100"="shutdown"}`}, e.advice)
 }
