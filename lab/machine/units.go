@@ -424,7 +424,8 @@ func (u *units) enabled() []string {
 		if one.Enabled || one.Static && one.Oneshot {
 			names = append(names, one.Name)
 			for later := range strings.FieldsSeq(one.before) {
-				if i := slices.Index(names, later); i >= 0 {
+				// The lab raises the network before any unit, so its unit must not say otherwise.
+				if i := slices.Index(names, later); i >= 0 && later != "networking.service" {
 					names = append(slices.Delete(names, i, i+1), later)
 				}
 			}
