@@ -16,7 +16,9 @@ func TestATimeLimitOfTheGuardLeavesNoLock(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("needs timeout and flock")
 	}
-	const stubborn = `flock lock sh -c "trap '' TERM; kill -ALRM $PPID; exec sleep 120" >/dev/null & wait`
+	// Until timeout sleeps it may not know its child, and would only exit.
+	const stubborn = `until grep -q ') S ' /proc/$PPID/stat; do :; done
+		flock lock sh -c "trap '' TERM; kill -ALRM $PPID; exec sleep 120" >/dev/null & wait`
 	for _, call := range []string{"rescue", "hook 60 restore", "differences", "bounded 60 stubborn"} {
 		dir := t.TempDir()
 		for name, text := range map[string]string{
