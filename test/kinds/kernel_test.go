@@ -31,7 +31,7 @@ func TestKernelSettingsReachTheRunningKernel(t *testing.T) {
 }
 `, s.lab.Machine("pve1").Kernel())
 		s.declare(task + `task "rolling_reboot" "nodes" {}`)
-		require.Contains(t, pxrun(0, "plan", "site", "-v"), "for its new kernel settings")
+		require.Contains(t, pxrun(0, "plan", "site", "-v"), "reboot: kernel settings")
 
 		// The task stops between the files and the initramfs.
 		s.declare(task)
