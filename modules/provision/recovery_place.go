@@ -1,0 +1,97 @@
+package provision
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/held"
+)
+
+// redirectAdvice tells how an argument of a recovery replaces a storage or a bridge; "" outside a recovery.
+func (p *planning) redirectAdvice(argument, missing string) string {
+	if p.restore == nil || !p.restore.recovery {
+		return ""
+	}
+	return fmt.Sprintf("declare it in the site, or lead it to another one: %s = { %q = \"OTHER\" }", argument, missing)
+}
+
+func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Recovery) (
+	changes []module.Change, originals []original, refusals module.Refusals,
+) {
+	var newest time.Time
+	for _, backups := range c.byGuest {
+		newest = slices.MaxFunc([]time.Time{newest, storage.Newest(backups)[backups[0].Guest].Time}, time.Time.Compare)
+	}
+	for _, one := range chosen {
+		last := storage.Newest(c.byGuest[one.ID])[one.ID]
+		awaited := record != nil && slices.Contains(record.Guests, one.ID)
+		backedUpSince := awaited && last.Time.Unix() > record.Newest
+		if backedUpSince && !slices.Contains(r.recoveryArgs.Guests, one.ID) {
+			refusal := one.refuse("it has got a backup since the recovery began: "+last.Volume, "an original that is off", "switch it off")
+			permit.Offer(refusal, permit.List("guests", one.ID).Then(", once you know who made that backup"))
+			refusals = append(refusals, refusal)
+			continue
+		}
+		if one.archived.Template {
+			one.Template = new(true)
+		}
+		restored, err := one.foreseeRestore(c, one.backup, one.begun)
+		if err != nil {
+			refusals = append(refusals, r.refusalsOf(one, err)...)
+			continue
+		}
+		why := r.staysStopped(one, restored, newest.Sub(last.Time))
+		change := one.restoreChange(restored, why == "", one.begun)
+		if shown, ok := change.After.(map[string]string); ok && why != "" {
+			shown["stays stopped"] = string(why)
+		}
+		if why == "" {
+			r.earlier.placed[restored.guest.Node] += restored.guest.Memory
+		}
+		change.Predicted = cmp.Or(r.coming, one.forecast)
+		if !one.begun {
+			originals = append(originals, restored.original)
+		}
+		changes = append(changes, change)
+	}
+	return changes, originals, refusals
+}
+
+// spread turns the times of single restores into each node's share of the whole, and tells how much room stays.
+func (r *recovery) spread(changes []module.Change) {
+	busy, byNode := map[string]time.Duration{}, map[string]time.Duration{}
+	var whole time.Duration
+	for _, c := range changes {
+		byNode[c.Host] += c.Impact.Takes
+		for slot, limit := range c.Slots {
+			busy[slot] += c.Impact.Takes / time.Duration(limit)
+			whole = max(whole, busy[slot], c.Impact.Takes)
+		}
+	}
+	longest := slices.Max(slices.Collect(maps.Values(byNode)))
+	for i := range changes {
+		changes[i].Impact.Takes = time.Duration(float64(changes[i].Impact.Takes) * float64(whole) / float64(longest))
+	}
+	if module.Performing(r.t) {
+		return
+	}
+	for _, place := range slices.Sorted(maps.Keys(r.earlier.restores)) {
+		name, node, _ := strings.Cut(place, "@")
+		s, _, _ := r.storage(name)
+		node = cmp.Or(node, storage.NodesOf(s, r.nodes)[0])
+		host := &nodeHost{planning: r.planning, node: r.capacityOf(r.nodes).nodes[node]}
+		if free, known := host.free(name); known {
+			r.remark("the disks take up to %s of the %s free on %s", guest.FormatBytes(r.earlier.restores[place]), guest.FormatBytes(free), place)
+		}
+	}
+	r.remark("the restores take about %s, if each reads %s a second", humanize.Duration(whole), guest.FormatBytes(restoreRate))
+}
