@@ -1,6 +1,8 @@
 package runbooks
 
 import (
+	"cmp"
+	"path"
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
@@ -11,10 +13,12 @@ import (
 // partNames are the names of the parts, from traits.BeforeRestore on.
 var partNames = []string{"frame", "guests", "rest"}
 
-// inParts sorts the steps of a site into the parts of a recovery (ADR 92). Within a part they keep their order.
+// inParts sorts the steps of a site into the parts of a recovery (ADR 92). Within a part they keep their order,
+// but for the network.
 func (l *loader) inParts(steps []engine.Step) map[traits.Part][]engine.Step {
 	parts, fixed := make([]traits.Part, len(steps)), make([]bool, len(steps))
 	uses, stepOf, usual := make([][]int, len(steps)), map[string]int{}, traits.BeforeRestore
+	pools := map[string]int{}
 	for i, step := range steps {
 		parts[i], fixed[i] = traits.BeforeRestore, true
 		for _, t := range tasksIn(step) {
@@ -25,6 +29,12 @@ func (l *loader) inParts(steps []engine.Step) map[traits.Part][]engine.Step {
 				usual = traits.AfterStart // a command after a guest may need it
 			}
 			parts[i], fixed[i], stepOf[t.Path] = max(parts[i], part), fixed[i] && sure, i
+			if pool := poolOf(t); pool != "" {
+				pools[pool] = i
+				if parent, nested := pools[path.Dir(pool)]; nested { // that may have to wait for its guests
+					uses[i] = append(uses[i], parent)
+				}
+			}
 			if t.Refers == nil {
 				continue
 			}
@@ -40,14 +50,72 @@ func (l *loader) inParts(steps []engine.Step) map[traits.Part][]engine.Step {
 			}
 		}
 	}
+	postpone(steps, parts, uses)
 	sorted := map[traits.Part][]engine.Step{}
-	for i, step := range steps {
+	for _, i := range networkFirst(steps, uses) {
 		for _, used := range uses[i] {
 			parts[i] = max(parts[i], parts[used])
 		}
-		sorted[parts[i]] = append(sorted[parts[i]], step)
+		sorted[parts[i]] = append(sorted[parts[i]], steps[i])
 	}
 	return sorted
+}
+
+// poolOf is the resource pool that a task declares, if that is known without a run.
+func poolOf(t *engine.Task) (pool string) {
+	if traits.Of(t.Module).Makes.Thing != traits.Pool || t.Items != nil || t.KnownArgs == nil {
+		return ""
+	}
+	if args, ok := t.KnownArgs(engine.Scope{}).(interface{ Members(string) (string, []int) }); ok {
+		pool, _ = args.Members(cmp.Or(t.Label, t.Name))
+	}
+	return pool
+}
+
+// postpone moves the Late steps after the start, back to the last one that an earlier part may need. They may need
+// guests themselves, such as a directory or a metric server.
+func postpone(steps []engine.Step, parts []traits.Part, uses [][]int) {
+	needed := map[int]bool{}
+	for i, step := range slices.Backward(steps) {
+		late := !hasTrait(step, func(t traits.Traits) bool { return t.Part != traits.Late })
+		needsAny := hasTrait(step, func(t traits.Traits) bool { return t.NeedsAny || t.Effects&traits.Opaque != 0 })
+		switch {
+		case parts[i] == traits.AfterStart:
+		case needsAny, late && needed[i]:
+			return
+		case late:
+			parts[i] = traits.AfterStart
+		default:
+			for _, used := range uses[i] {
+				needed[used] = true
+			}
+		}
+	}
+}
+
+// networkFirst orders the indexes of steps so that the network comes before whatever needs it. The site of a running
+// cluster may have it anywhere. A step never passes one that it refers to, nor another one of the network.
+func networkFirst(steps []engine.Step, uses [][]int) []int {
+	var front, back []int
+	stuck := false
+	for i, step := range steps {
+		makes := !hasTrait(step, func(t traits.Traits) bool { return !t.MakesNetwork })
+		needs := hasTrait(step, func(t traits.Traits) bool { return t.NeedsNetwork })
+		if makes && slices.ContainsFunc(uses[i], func(used int) bool { return slices.Contains(back, used) }) {
+			stuck = true
+		}
+		switch {
+		case makes && !stuck, len(back) == 0 && !needs:
+			front = append(front, i)
+		default:
+			back = append(back, i)
+		}
+	}
+	return append(front, back...)
+}
+
+func hasTrait(step engine.Step, is func(traits.Traits) bool) bool {
+	return slices.ContainsFunc(tasksIn(step), func(t *engine.Task) bool { return is(traits.Of(t.Module)) })
 }
 
 func (l *loader) partOf(t *engine.Task) (part traits.Part, fixed bool) {
@@ -63,7 +131,7 @@ func (l *loader) partOf(t *engine.Task) (part traits.Part, fixed bool) {
 	if declared.GuestArgument != "" && l.argumentsOf[t].has(declared.GuestArgument) {
 		return traits.BeforeStart, true
 	}
-	return declared.Part, declared.Part != traits.ByPlace
+	return declared.Part, declared.Part != traits.ByPlace && declared.Part != traits.Late
 }
 
 func tasksIn(steps ...engine.Step) (all []*engine.Task) {

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -124,6 +125,10 @@ func needsGuest(ctx context.Context, s *reconcile.Session, id string) error {
 	}
 	if by, err := held.By(ctx, s.Target, held.Recovered(number)); by != "" || err != nil { // it may come back later
 		return err
+	}
+	if depends.InRecovery(s.Target) { // the task's other guests must not suffer
+		s.Target.Warn("", "guest "+id+" has not come back: create it again, or take it out of the site")
+		return nil
 	}
 	return s.Refuse("there is no guest "+id, "an existing guest", "create the guest first, or correct its ID")
 }

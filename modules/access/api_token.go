@@ -39,6 +39,7 @@ func (*tokenArgs) Traits() traits.Traits {
 		Topic:         traits.Access,
 		Rank:          5,
 		Makes:         traits.Ref{Thing: "token", In: "label|id"},
+		Part:          traits.Late,
 		Import:        traits.Import{Runbook: "access"},
 		NotInSnapshot: true,
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
@@ -100,6 +101,9 @@ func refuseExpired(s *reconcile.Session, step reconcile.Step) error {
 		})
 	}
 	if step.Action != module.Create || validUntil(step.Want.Values) >= now {
+		return nil
+	}
+	if depends.InRecovery(s.Target) { // it comes back as it was
 		return nil
 	}
 	return s.Refuse("it would be created with the past expiry "+step.Want.Values["expire"], "an expiry in the future",

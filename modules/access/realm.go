@@ -62,6 +62,7 @@ func (*realmArgs) Traits() traits.Traits {
 		Topic:         traits.Access,
 		Rank:          6,
 		Makes:         traits.Ref{Thing: "realm", In: "label|id"},
+		Part:          traits.Late,
 		Import:        traits.Import{Runbook: "access", Files: []string{"domains.cfg"}},
 		NotInSnapshot: true,
 	}

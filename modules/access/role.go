@@ -32,6 +32,7 @@ func (*roleArgs) Traits() traits.Traits {
 		Topic:         traits.Access,
 		Rank:          3,
 		Makes:         traits.Ref{Thing: "role", In: "label|id"},
+		Part:          traits.Late,
 		Import:        traits.Import{Runbook: "access"},
 		NotInSnapshot: true,
 	}

@@ -46,6 +46,7 @@ func (*userArgs) Traits() traits.Traits {
 		Topic:         traits.Access,
 		Rank:          1,
 		Makes:         traits.Ref{Thing: "user", In: "label|id"},
+		Part:          traits.Late,
 		Import:        traits.Import{Runbook: "access"},
 		NotInSnapshot: true,
 	}

@@ -27,6 +27,7 @@ func (*userGroupArgs) Traits() traits.Traits {
 		Topic:         traits.Access,
 		Rank:          2,
 		Makes:         traits.Ref{Thing: "group", In: "label|id"},
+		Part:          traits.Late,
 		Import:        traits.Import{Runbook: "access"},
 		NotInSnapshot: true,
 	}

@@ -59,6 +59,7 @@ func (*args) Traits() traits.Traits {
 			{Thing: traits.DirMapping, In: "path", Form: "^/cluster/mapping/dir/(.+)"},
 		},
 		Part:          traits.BeforeRestore,
+		NeedsAny:      true,
 		NotInSnapshot: true,
 	}
 }

@@ -49,13 +49,14 @@ type initArgs struct {
 // Traits implements traits.Declarer.
 func (*initArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Ceph,
-		Rank:    1,
-		Effects: forecast.Ceph | forecast.Installs,
-		Makes:   traits.Ref{Thing: traits.Storage, In: `label|.*\.name`},
-		RestsOn: []string{"network", "node_join"},
-		Part:    traits.BeforeRestore,
-		Import:  traits.Import{Runbook: "site"},
+		Topic:        traits.Ceph,
+		Rank:         1,
+		Effects:      forecast.Ceph | forecast.Installs,
+		Makes:        traits.Ref{Thing: traits.Storage, In: `label|.*\.name`},
+		RestsOn:      []string{"network", "node_join"},
+		Part:         traits.BeforeRestore,
+		NeedsNetwork: true,
+		Import:       traits.Import{Runbook: "site"},
 	}
 }
 

@@ -41,6 +41,7 @@ func (*acmeArgs) Traits() traits.Traits {
 	return traits.Traits{
 		Topic:         traits.Access,
 		Rank:          7,
+		Part:          traits.Late,
 		Import:        traits.Import{Runbook: "security"},
 		NotInSnapshot: true,
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -39,6 +40,7 @@ func (*certificateArgs) Traits() traits.Traits {
 	return traits.Traits{
 		Topic:         traits.Access,
 		Rank:          8,
+		Part:          traits.Late,
 		Import:        traits.Import{Runbook: "security"},
 		NotInSnapshot: true,
 	}
@@ -114,6 +116,8 @@ func planCertificate(ctx context.Context, t module.Target, a certificateArgs) ([
 		case slices.Contains(a.Allow, f.allow):
 		case done: // a refusal would prevent nothing, and stop the site's other tasks
 			finding.Report(t, finding.Finding{Subject: "the certificate", Host: n.name, State: finding.Failing, Text: f.saw})
+		case depends.InRecovery(t): // it comes back as it was
+			t.Warn(n.name, f.saw)
 		default:
 			refusals = append(refusals, n.refuse(f))
 		}

@@ -38,12 +38,13 @@ type nodeJoinArgs struct {
 // Traits implements traits.Declarer.
 func (*nodeJoinArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Cluster,
-		Rank:    2,
-		Effects: forecast.Joins,
-		Makes:   traits.Ref{Thing: traits.Members},
-		Part:    traits.BeforeRestore,
-		Import:  traits.Import{Runbook: "site"},
+		Topic:        traits.Cluster,
+		Rank:         2,
+		Effects:      forecast.Joins,
+		Makes:        traits.Ref{Thing: traits.Members},
+		Part:         traits.BeforeRestore,
+		NeedsNetwork: true,
+		Import:       traits.Import{Runbook: "site"},
 	}
 }
 

@@ -46,10 +46,11 @@ type preflightArgs struct {
 // Traits implements traits.Declarer.
 func (*preflightArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:  traits.Checks,
-		Rank:   2,
-		Guards: true,
-		Import: traits.Import{Runbook: "site"},
+		Topic:        traits.Checks,
+		Rank:         2,
+		Guards:       true,
+		NeedsNetwork: true,
+		Import:       traits.Import{Runbook: "site"},
 	}
 }
 
@@ -110,7 +111,7 @@ func preflight(now func() time.Time) module.Module {
 	}, module.Funcs[preflightArgs, preflightOut]{
 		Probes: preflightProbes,
 		Plan: func(ctx context.Context, t module.Target, args preflightArgs) ([]module.Change, error) {
-			return nil, planPreflight(ctx, t, args, now)
+			return nil, planPreflight(ctx, t, args.inRecovery(t), now)
 		},
 		Read: readPreflight,
 	})

@@ -136,7 +136,7 @@ func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error)
 		return nil, err
 	}
 	if _, node := w.guestConfig(); a.Guest != 0 && node == "" {
-		if lost, err := held.StillLost(ctx, t, w.gate, a.Guest); lost || err != nil {
+		if lost, err := held.NotBack(ctx, t, w.gate, a.Guest); lost || err != nil {
 			return nil, err
 		}
 	}

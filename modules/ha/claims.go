@@ -67,7 +67,7 @@ func (w *world) notLost(
 	for _, sid := range sids {
 		lost := false
 		if _, there := w.Guest(sid); !there {
-			lost, err = held.StillLost(ctx, t, change+" of "+sid, guestID(sid))
+			lost, err = held.NotBack(ctx, t, change+" of "+sid, guestID(sid))
 		}
 		if _, managed := w.Resource(sid); err == nil && !lost && starts && !managed {
 			lost, err = held.LeftStopped(ctx, t, change+" of "+sid, guestID(sid), func() bool {

@@ -37,6 +37,7 @@ func (*haGroupArgs) Traits() traits.Traits {
 		Topic:  traits.Availability,
 		Rank:   3,
 		Makes:  traits.Ref{Thing: "group", In: "label|name"},
+		Part:   traits.AfterStart,
 		Import: traits.Import{Runbook: "availability"},
 	}
 }

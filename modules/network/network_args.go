@@ -37,6 +37,7 @@ func (*networkArgs) Traits() traits.Traits {
 		Makes:         traits.Ref{In: `.*\.(name|address)`},
 		AlsoMakes:     []traits.Ref{{Thing: traits.Bridge, In: `bridge\.name`}},
 		Part:          traits.BeforeRestore,
+		MakesNetwork:  true,
 		Import:        traits.Import{Runbook: "networks"},
 		NotInSnapshot: true,
 	}

@@ -49,6 +49,7 @@ func (*kernelArgs) Traits() traits.Traits {
 		Topic:   traits.Nodes,
 		Rank:    3,
 		Effects: forecast.Devices,
+		Part:    traits.BeforeRestore,
 		Import:  traits.Import{Runbook: "nodes"},
 	}
 }

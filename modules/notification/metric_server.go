@@ -44,6 +44,7 @@ func (*metricArgs) Traits() traits.Traits {
 	return traits.Traits{
 		Topic:  traits.Notifications,
 		Rank:   3,
+		Part:   traits.Late,
 		Import: traits.Import{Runbook: "notifications", Files: []string{"status.cfg"}},
 	}
 }

@@ -40,6 +40,7 @@ func (*matcherArgs) Traits() traits.Traits {
 	return traits.Traits{
 		Topic:         traits.Notifications,
 		Rank:          2,
+		Part:          traits.Late,
 		Import:        traits.Import{Runbook: "notifications", Files: []string{"notifications.cfg"}},
 		NotInSnapshot: true,
 	}

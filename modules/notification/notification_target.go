@@ -52,6 +52,7 @@ func (*targetArgs) Traits() traits.Traits {
 		Topic:         traits.Notifications,
 		Rank:          1,
 		Makes:         traits.Ref{Thing: "target", In: "label|name"},
+		Part:          traits.Late,
 		Import:        traits.Import{Runbook: "notifications", Files: []string{"notifications.cfg"}},
 		NotInSnapshot: true,
 	}

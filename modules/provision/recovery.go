@@ -68,6 +68,9 @@ func (a *recoveryArgs) Validate() error {
 	return errors.Join(errs...)
 }
 
+// Recovers implements depends.Recoverer. The steps of a drill do not.
+func (a *recoveryArgs) Recovers() bool { return a.Step == "restore" || a.Step == "complete" }
+
 // AsksGates makes the site's gate blocks known to the task.
 func (*recoveryArgs) AsksGates() {}
 

@@ -7,7 +7,7 @@ import "github.com/pxrun/pxrun/engine/module"
 // All returns the modules of this family.
 func All() []module.Module {
 	return []module.Module{
-		localDisk(),
+		localDiskModule{localDisk()},
 		multipath(),
 		zfsDataset(),
 		storageModule(),

@@ -60,13 +60,14 @@ type storageArgs struct {
 // Traits implements traits.Declarer.
 func (*storageArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Storages,
-		Rank:    1,
-		Effects: forecast.Storages,
-		Makes:   traits.Ref{Thing: traits.Storage, In: "label|id"},
-		Needs:   []traits.Ref{{Thing: traits.Storage, In: `changed\.storage`}}, // the ID of a task without a type
-		Part:    traits.BeforeRestore,
-		Import:  traits.Import{Runbook: "storages"},
+		Topic:        traits.Storages,
+		Rank:         1,
+		Effects:      forecast.Storages,
+		Makes:        traits.Ref{Thing: traits.Storage, In: "label|id"},
+		Needs:        []traits.Ref{{Thing: traits.Storage, In: `changed\.storage`}}, // the ID of a task without a type
+		Part:         traits.BeforeRestore,
+		NeedsNetwork: true,
+		Import:       traits.Import{Runbook: "storages"},
 	}
 }
 

@@ -47,7 +47,8 @@ func (*localDiskArgs) Traits() traits.Traits {
 			{Thing: traits.Tree, In: "label|pool"},
 			{Thing: traits.DiskPool, In: "label|pool"},
 		},
-		Part: traits.BeforeRestore,
+		Part:   traits.BeforeRestore,
+		Import: traits.Import{Runbook: "storages", First: true},
 	}
 }
 

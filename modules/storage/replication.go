@@ -295,6 +295,11 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 	if refusal := w.earlier.Refuse(a.gate(), a.Guest); refusal != nil {
 		return nil, module.Refusals{refusal}
 	}
+	if !exists {
+		if yes, err := held.NotBack(ctx, t, a.gate(), a.Guest); yes || err != nil {
+			return nil, err
+		}
+	}
 	if coming != "" && (!exists || module.SituationOf(t).Comparing) { // nothing is known of the guest
 		a.precheck(t, w.Actors[0], a.name(a.number(t, w.Jobs)), a.wanted(), nil)
 		return []module.Change{{

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -33,6 +34,9 @@ func (w *writer) osds(node *hclwrite.Body, name string) {
 					one[key] = cty.StringVal(names[0])
 				}
 			}
+		}
+		if class := w.chosenClass(id); class != "" {
+			one["class"] = cty.StringVal(class)
 		}
 		list = append(list, cty.ObjectVal(one))
 	}
@@ -85,6 +89,7 @@ func (w *writer) ceph() {
 	if mds := w.with("mds"); len(mds) > 0 {
 		setList(b, "mds", mds)
 	}
+	w.locations(b)
 	var internal []string
 	for _, fs := range w.Ceph.Filesystems {
 		internal = append(internal, fs.Pools()...)
@@ -131,7 +136,7 @@ func (w *writer) pool(b *hclwrite.Body, p ceph.Pool) {
 	}
 	for _, r := range w.Ceph.Rules {
 		if r.ID == p.Rule && r.Name != "replicated_rule" {
-			set(block, "crush_rule", r.Name)
+			writeRule(block, r)
 		}
 	}
 	if len(p.Applications) == 1 {
@@ -172,4 +177,46 @@ func (w *writer) repository() string {
 		found = n.Repository
 	}
 	return found
+}
+
+// writeRule names a pool's rule, and says how a new cluster makes it if a task can.
+func writeRule(pool *hclwrite.Body, r ceph.Rule) {
+	set(pool, "crush_rule", r.Name)
+	if r.Root != "default" || r.Domain == "" {
+		return
+	}
+	set(pool, "failure_domain", r.Domain)
+	if r.Class != "" {
+		set(pool, "device_class", r.Class)
+	}
+	if r.Per > 1 {
+		setInt(pool, "copies_per_domain", r.Per)
+	}
+}
+
+// chosenClass is the device class of an OSD, if any rule chooses by class.
+func (w *writer) chosenClass(id int) string {
+	if !slices.ContainsFunc(w.Ceph.Rules, func(r ceph.Rule) bool { return r.Class != "" }) {
+		return ""
+	}
+	return lists.First(w.Ceph.Map.OSDs, func(o ceph.OSD) bool { return o.ID == id }).Class
+}
+
+// locations writes the buckets of the hosts, for the first pool that spreads its copies over such buckets.
+func (w *writer) locations(b *hclwrite.Body) {
+	for _, p := range w.Ceph.Map.Pools {
+		kind := w.Ceph.RuleOf(p).Domain
+		buckets := map[string]cty.Value{}
+		for _, o := range w.Ceph.Map.OSDs {
+			if kind != "host" && o.Above[kind] != "" {
+				buckets[o.Host] = cty.StringVal(o.Above[kind])
+			}
+		}
+		if len(buckets) > 0 {
+			crush := b.AppendNewBlock("crush", nil).Body()
+			set(crush, "kind", kind)
+			crush.SetAttributeValue("locations", cty.ObjectVal(buckets))
+			return
+		}
+	}
 }

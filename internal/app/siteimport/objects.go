@@ -28,6 +28,8 @@ func makesGuests(module string) bool { return module == "vm" || module == "conta
 // foundation reports whether storages or guests rest on the objects of a module, so that these come before them.
 func (f *Found) foundation(module string) bool { return f.traits[module].Import.First }
 
+func (f *Found) makesNetwork(module string) bool { return f.traits[module].MakesNetwork }
+
 // Modules are those whose objects an import writes. Guests are written on request.
 func Modules(all []module.Module, guests bool) []module.Module {
 	return slices.DeleteFunc(slices.Clone(all), func(m module.Module) bool { return !guests && makesGuests(m.Spec().Name) })
@@ -36,7 +38,9 @@ func Modules(all []module.Module, guests bool) []module.Module {
 // objects writes the guests that the modules have listed, or the other objects. Guests come first, since HA, jobs, pools
 // and ACLs refer to them. So a guest's task does not name its pool: the pool's task has its members.
 func (w *writer) objects(guests bool) {
-	w.writeObjects(guests, func(module string) bool { return makesGuests(module) == guests && !w.foundation(module) })
+	w.writeObjects(guests, func(module string) bool {
+		return makesGuests(module) == guests && !w.foundation(module) && !w.makesNetwork(module)
+	})
 }
 
 func (w *writer) writeObjects(guests bool, chosen func(module string) bool) {

@@ -145,7 +145,7 @@ func (w *writer) rest() {
 		w.note("not imported: the guests' data, nodes, power states and UUIDs, and the storages of their cloud-init drives")
 	}
 	if w.Ceph != nil {
-		w.note("not imported: Ceph's CRUSH rules, users and further options")
+		w.note("not imported: Ceph's users and further options, and CRUSH rules that no pool uses")
 	}
 	w.note("not imported: further settings of the nodes, such as packages and files, and tuning in corosync.conf")
 }

@@ -255,14 +255,16 @@ func (w *writer) arbiter() {
 	set(host, "address", w.Conf.Device.Host)
 }
 
-// forming writes what made the cluster.
+// forming writes what made the cluster, beginning with the network that its links are on.
 func (w *writer) forming() {
 	if w.Conf == nil {
 		w.note("the node is in no cluster: there is an inventory and a runbook that checks it")
 		set(w.task("preflight", "ready"), "for", "forming")
+		w.writeObjects(false, w.makesNetwork)
 		return
 	}
 	set(w.task("preflight", "ready"), "for", "running")
+	w.writeObjects(false, w.makesNetwork)
 	set(w.task("cluster_create", "form"), "name", w.Conf.ClusterName)
 	w.task("node_join", "members").SetAttributeTraversal("nodes", traversal("cluster", w.cluster, "nodes"))
 	if w.Conf.Device != nil {

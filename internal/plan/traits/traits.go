@@ -28,6 +28,10 @@ type Traits struct {
 	// Part is when a recovery applies its tasks. A task that has the argument GuestArgument is in BeforeStart.
 	Part          Part
 	GuestArgument string
+	// MakesNetwork says that a recovery applies its tasks before the first one that NeedsNetwork.
+	MakesNetwork, NeedsNetwork bool
+	// NeedsAny says that a task may need any earlier object, as an Opaque one may.
+	NeedsAny bool
 
 	Import Import
 	// NotInSnapshot says that a snapshot lacks its objects, so a rehearsal may refuse its tasks wrongly.
@@ -77,6 +81,7 @@ const (
 	BeforeRestore             // before the guests are restored
 	BeforeStart               // before they start
 	AfterStart                // when they run
+	Late                      // AfterStart, unless a later task that comes before the start may need it
 )
 
 // Topic is a heading in lists of modules.
