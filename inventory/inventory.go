@@ -76,6 +76,8 @@ type Node struct {
 	Lab   Lab
 	// BMC is the node's management controller; nil if the site declares none.
 	BMC *BMC `json:",omitempty"`
+	// Guests are the IDs of the guests that a recovery brings back to the node.
+	Guests []int `json:",omitempty"`
 }
 
 // BMC is a management controller that speaks IPMI.

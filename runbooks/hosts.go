@@ -40,6 +40,7 @@ func (l *loader) evalHost(h *hostDecl) cty.Value {
 		a.whole("id", 1, math.MaxInt32, &host.Node.ID)
 		host.Node.Links, h.linkRanges = l.evalLinks(h)
 		host.Node.OSDs = l.evalOSDs(h)
+		host.Node.Guests = l.evalNodeGuests(h)
 		host.Node.Lab = l.evalLab(a)
 	}
 	h.host = host
@@ -53,6 +54,25 @@ func elementRange(expr hcl.Expression, i int) hcl.Range {
 		return list[i].Range()
 	}
 	return expr.Range()
+}
+
+func (l *loader) evalNodeGuests(h *hostDecl) (ids []int) {
+	v, at, ok := l.attributes(h.content, scope{}).value("guests")
+	if !ok {
+		return nil
+	}
+	plain, _ := v.UnmarkDeep()
+	if t := plain.Type(); !t.IsTupleType() && !t.IsListType() && !t.IsSetType() {
+		l.report(wrongType("guests", "a list of IDs such as [100, 101]", v, at))
+		return nil
+	}
+	expr := h.content.Attributes["guests"].Expr
+	for i, item := range plain.AsValueSlice() {
+		id, diags := wholeNumber("A guest's ID", item, 100, 999_999_999, elementRange(expr, i))
+		l.report(diags)
+		ids = append(ids, id)
+	}
+	return ids
 }
 
 func (l *loader) evalLinks(h *hostDecl) ([]inventory.Link, []hcl.Range) {

@@ -21,8 +21,11 @@ var (
 		Blocks:     []hcl.BlockHeaderSchema{sshBlock},
 	}
 	nodeSchema = &hcl.BodySchema{
-		Attributes: append([]hcl.AttributeSchema{{Name: "links"}, {Name: "id"}, {Name: "votes"}, {Name: "osds"}, {Name: "lab"}, {Name: "previous_address"}}, hostSchema.Attributes...),
-		Blocks:     []hcl.BlockHeaderSchema{sshBlock, {Type: "bmc"}},
+		Attributes: append([]hcl.AttributeSchema{
+			{Name: "links"}, {Name: "id"}, {Name: "votes"}, {Name: "osds"}, {Name: "lab"}, {Name: "previous_address"},
+			{Name: "guests"},
+		}, hostSchema.Attributes...),
+		Blocks: []hcl.BlockHeaderSchema{sshBlock, {Type: "bmc"}},
 	}
 	groupSchema = &hcl.BodySchema{
 		Attributes: []hcl.AttributeSchema{{Name: "hosts"}, {Name: "vars"}, {Name: "guests"}, {Name: "cluster"}},

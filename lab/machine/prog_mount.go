@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/lab/internal/mountns"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
@@ -86,7 +87,7 @@ func runUnshare(ctx context.Context, p *Proc) int {
 	if len(args) <= len(private) || !slices.Equal(args[:len(private)], private) {
 		return Omitted(ctx, p)
 	}
-	return p.Run(context.WithValue(ctx, detachedKey{}, &sync.Map{}), args[len(private):]...)
+	return p.Run(context.WithValue(mountns.Enter(ctx), detachedKey{}, &sync.Map{}), args[len(private):]...)
 }
 
 func (m *Machine) isShare(at string) bool {

@@ -29,6 +29,8 @@ type Backup struct {
 	Unfinished bool
 	// Folder replaces "dump" for PutBackup, as content-dirs does.
 	Folder string
+
+	client string // the node that made it
 }
 
 // archiveHead begins a backup file of the lab. A Backup follows in JSON.

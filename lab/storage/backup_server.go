@@ -86,10 +86,17 @@ func fingerprint(of string) string {
 // repository is [[USER@REALM[!TOKEN]@]HOST:][PORT:]STORE. An IPv6 address is in brackets.
 var repository = regexp.MustCompile(`^(?:(?:([^\s:/]+@[\w.-]+(?:![\w.-]+)?)@)?([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\]):)?(?:\d{1,5}:)?(\w[\w.-]*)$`)
 
-// backupClient is proxmox-backup-client, of which only the list of snapshots in JSON is simulated.
+// backupClient is proxmox-backup-client, of which only the list of snapshots in JSON and manifests are simulated.
 func (n *Node) backupClient(ctx context.Context, p *machine.Proc) int {
-	o, perr := pvetool.Parse(p.Args(), map[string]pvetool.Option{"repository": {}, "ns": {}, "output-format": {}})
-	if perr != nil || !slices.Equal(o.Positional, []string{"snapshot", "list"}) || o.Values["output-format"] != "json" {
+	options := map[string]pvetool.Option{"repository": {}, "ns": {}, "output-format": {}, "keyfd": {}}
+	o, perr := pvetool.Parse(p.Args(), options)
+	if perr != nil {
+		return machine.Omitted(ctx, p)
+	}
+	words := o.Positional
+	lists := slices.Equal(words, []string{"snapshot", "list"}) && o.Values["output-format"] == "json"
+	manifest := len(words) == 4 && slices.Equal(words, []string{"restore", words[1], "index.json", "-"})
+	if !lists && !manifest {
 		return machine.Omitted(ctx, p)
 	}
 	at := repository.FindStringSubmatch(o.Values["repository"])
@@ -108,6 +115,8 @@ func (n *Node) backupClient(ctx context.Context, p *machine.Proc) int {
 		return pvetool.Die(p, pvetool.ExitDie, "Error: no such datastore '%s'", at[3])
 	case !e.admits(cmp.Or(at[1], "root@pam"), password):
 		return pvetool.Die(p, pvetool.ExitDie, "Error: permission check failed.")
+	case manifest:
+		return printManifest(p, n.w.inNamespace(e, o.Values["ns"]), words[1], o.Values["keyfd"] == "0")
 	}
 	list := []pvetool.Object{}
 	for _, b := range n.w.inNamespace(e, o.Values["ns"]) {

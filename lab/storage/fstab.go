@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/lab/internal/mountns"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/spf13/pflag"
 )
@@ -34,11 +35,17 @@ func (n *Node) mountPrograms(ctx context.Context, p *machine.Proc) (code int, ha
 	kind, options := f.StringP("types", "t", "", ""), f.StringP("options", "o", "rw", "")
 	lazy, force := f.BoolP("lazy", "l", false, ""), f.BoolP("force", "f", false, "")
 	verbatim, internal := f.BoolP("no-canonicalize", "c", false, ""), f.BoolP("internal-only", "i", false, "")
+	if name == "mount" {
+		f.BoolP("no-mtab", "n", false, "")
+	}
 	if f.Parse(p.Args()) != nil {
 		return 0, false
 	}
 	if name == "umount" {
 		return n.umount(p, f.Arg(0), *lazy || *force || (*verbatim && *internal))
+	}
+	if private := mountns.Of(ctx); private != nil && f.NArg() == 2 {
+		return n.mountPrivately(p, private, *kind, f.Arg(0), f.Arg(1), *options), true
 	}
 	e := n.nfsExport(*kind, f.Arg(0))
 	if e == nil {

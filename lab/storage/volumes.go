@@ -112,8 +112,9 @@ func (n *Node) itemsOf(v *vfs.View, s pvetool.Section, content string) ([]item, 
 	return out, nil
 }
 
-// backupName is how vzdump calls its files: type, guest, time and format.
-var backupName = regexp.MustCompile(`^vzdump-(qemu|lxc)-(\d+)-(\d{4}_\d\d_\d\d-\d\d_\d\d_\d\d)\.(vma|tar)(\.(?:gz|lzo|zst))?$`)
+// backupName has type, guest and time of a file of vzdump. A renamed one has no time, and is dated by its inode.
+var backupName = regexp.MustCompile(
+	`^vzdump-(qemu|lxc)-(\d+)-(?:(\d{4}_\d\d_\d\d-\d\d_\d\d_\d\d)|.+)\.(vma|tar)(\.(?:gz|lzo|zst))?$`)
 
 const backupTime = "2006_01_02-15_04_05"
 

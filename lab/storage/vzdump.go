@@ -172,6 +172,7 @@ func (n *Node) backUpOne(ctx context.Context, v *vfs.View, s pvetool.Section, g 
 			return err
 		}
 		e := n.w.find("pbs", s.Values["server"], s.Values["datastore"])
+		b.client = g.node
 		b.Size, b.Notes, b.Namespace, b.Fingerprint = 1<<30, notes, s.Values["namespace"], keyOf(v, s.ID)
 		n.w.mu.Lock()
 		defer n.w.mu.Unlock()

@@ -3,8 +3,11 @@ package vfs
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"strings"
 	"syscall"
+
+	"github.com/pxrun/pxrun/lab/internal/mountns"
 )
 
 // place is where a path leads: the file system, the path within it, and what is there.
@@ -32,7 +35,7 @@ func (v *View) resolve(path string, follow bool) (place, error) {
 	if len(path) >= maxPath {
 		return place{}, syscall.ENAMETOOLONG
 	}
-	mounts := v.tree.snapshot()
+	mounts := v.visibleMounts()
 	if !strings.HasPrefix(path, "/") {
 		path = v.dir() + "/" + path
 	}
@@ -168,4 +171,17 @@ func Errno(err error) syscall.Errno {
 	default:
 		return syscall.EIO
 	}
+}
+
+// visibleMounts are the tree's, and those of the viewer's mount namespace.
+func (v *View) visibleMounts() map[string]FS {
+	mounts := v.tree.snapshot()
+	if private := mountns.Of(v.Ctx); private != nil {
+		mounts = maps.Clone(mounts)
+		for at, f := range private.Range {
+			path, _ := at.(string)
+			mounts[path], _ = f.(FS)
+		}
+	}
+	return mounts
 }

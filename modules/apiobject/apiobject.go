@@ -21,6 +21,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -111,6 +112,11 @@ func apiObject() module.Module {
 			}
 			module.Note(t, declared+a.Path)
 			changes, err := reconcile.NewPlanner(kindOf(a)).Plan(ctx, s, a)
+			if len(changes) > 0 && a.Ensure != "absent" && strings.HasPrefix(a.Path, "/cluster/backup/") {
+				if yes, err := held.Back(ctx, t, "backup job "+a.Path, held.BackupJob("", nil)...); yes || err != nil {
+					return nil, err
+				}
+			}
 			if err == nil && len(changes) > 0 && flows.APIPath.MatchString(a.Path) {
 				err = proveFlows(ctx, t, a, changes[0])
 			}

@@ -100,9 +100,13 @@ func (c *catalog) config(ctx context.Context, t module.Target, gate string, b st
 		call.Timeout, call.SecretAnswer = api.ProxyPatience+2*time.Minute, true
 		err = api.Do(ctx, conn, call, &text)
 		if _, refused := errors.AsType[*api.Error](err); refused {
+			fix := "use another backup"
+			if api.Says(err, "no permissions on", "owner check failed", "permission check failed") {
+				fix = "on the Backup Server, give the storage's user and token the role DatastoreReader"
+			}
 			return "", &module.Refusal{
 				Gate: gate, Saw: fmt.Sprintf("the configuration in %s cannot be read: %v", b.Volume, err), Want: "a readable backup",
-				Look: "pvesm extractconfig " + b.Volume, Fix: "use another backup",
+				Look: "pvesm extractconfig " + b.Volume, Fix: fix,
 			}
 		}
 		return text, err

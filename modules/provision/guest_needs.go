@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -37,6 +38,9 @@ type needs struct {
 	fits map[string]guest.Fit
 	// brief has a refusal name no nodes if all lack the same.
 	brief bool
+	// rules and load are those of a recovery's layout.
+	rules []ha.Rule
+	load  map[string]int64
 }
 
 // guestOf is the guest that parameters of the API describe.

@@ -77,7 +77,7 @@ func (p *planning) capacityOf(nodes []string) *capacity {
 
 // best is the node that HA prefers, and then the one with most free memory, of those that meet the needs.
 func (p *planning) best(nodes []string, n needs) (string, error) {
-	c, ranks := p.capacityOf(nodes), p.haRanks()
+	c, ranks := p.capacityOf(nodes), p.haRanks(n.rules)
 	judge := func(name *string) lack { return p.unfit(c.nodes[*name], n, ranks, len(nodes) > 1) }
 	lacks := iter.Mapper[string, lack]{MaxGoroutines: 8}.Map(nodes, judge)                   // the first guest lists the storages
 	free := func(node string) int64 { return (c.free[node] - p.earlier.placed[node]) >> 28 } // not by every page
@@ -89,6 +89,7 @@ func (p *planning) best(nodes []string, n needs) (string, error) {
 		if best < 0 || cmp.Or(
 			cmp.Compare(ranks[node], ranks[nodes[best]]),
 			cmp.Compare(min(len(lacks[best].coming), 1), min(len(lacks[i].coming), 1)),
+			n.lighter(c.nodes[node], c.nodes[nodes[best]]),
 			cmp.Compare(free(node), free(nodes[best])),
 			cmp.Compare(c.promised[nodes[best]], c.promised[node]),
 		) > 0 {
@@ -161,7 +162,7 @@ func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosi
 }
 
 // haRanks are the nodes' priorities for the guest, by its HA group or rules. Below 0 it must not run there.
-func (p *planning) haRanks() map[string]int {
+func (p *planning) haRanks(coming []ha.Rule) map[string]int {
 	sid, ranks := guest.Guest{Kind: p.kind, ID: p.ID}.SID(), map[string]int{}
 	prefer := func(nodes ha.Nodes, strict bool) {
 		for _, node := range p.nodes {
@@ -177,7 +178,7 @@ func (p *planning) haRanks() map[string]int {
 			prefer(group.Nodes, group.Restricted)
 		}
 	}
-	for _, rule := range p.HA.Rules {
+	for _, rule := range slices.Concat(p.HA.Rules, coming) {
 		switch {
 		case rule.Disabled || !slices.Contains(rule.Resources, sid):
 		case rule.Type == ha.NodeAffinity:
@@ -208,6 +209,8 @@ func (p *planning) nodesOf(sids []string) ha.Nodes {
 			nodes[g.Node] = 0
 		} else if g, ok := p.Guest(id); ok {
 			nodes[g.Node] = 0
+		} else if b, ok := p.earlier.blueprints[id]; ok && id != p.ID { // the same task restores it
+			nodes[b.Node] = 0
 		}
 	}
 	return nodes

@@ -34,6 +34,8 @@ type restoring struct {
 	perNode, perStorage int
 	// recovery says that a recovery finishes the guest, and not its own task.
 	recovery bool
+	// layout is set while a recovery places its guests.
+	layout *layout
 }
 
 // restoreRate is the rate of one restore that estimates assume, in bytes a second.
@@ -159,13 +161,16 @@ func (p *planning) foreseeRestore(c *catalog, b storage.Backup, begun bool) (*re
 	if err != nil {
 		return nil, err
 	}
-	r := &restoration{Restoration: guestconf.Restore(p.kind, p.ID, text, p.want, p.restore.Redirect), backup: b}
+	r := &restoration{Restoration: guestconf.Restore(p.kind, p.ID, text, p.want, p.redirect()), backup: b}
 	p.asRestored()
 	if err := p.judgeRestore(r); err != nil {
 		return nil, err
 	}
 	node, err := p.placeRestore(r, c.nodes[b.Volume], begun)
 	if err != nil {
+		return nil, err
+	}
+	if err := p.settlePassed(r, node); err != nil {
 		return nil, err
 	}
 	for _, v := range r.Config.Guest(p.ID, node).Volumes {
@@ -199,17 +204,22 @@ func (p *planning) judgeRestore(r *restoration) error {
 	if res, managed := p.HA.Resource(guest.Guest{Kind: p.kind, ID: p.ID}.SID()); managed && res.State != "ignored" {
 		return p.refuse("HA still has the resource "+res.SID, "nothing that starts the guest before it is whole", "ha-manager remove "+res.SID)
 	}
+	want := p.want
+	for _, disk := range r.Passed {
+		if disk.Declared { // settlePassed judges it, once the node is known
+			want, _ = want.Without(disk.Slot)
+		}
+	}
 	var refusals module.Refusals
-	if r.edit, refusals = guestconf.Compare(r.Config, p.want, guestconf.Env{ID: p.ID, TagStyle: p.TagStyle}); len(refusals) > 0 {
+	if r.edit, refusals = guestconf.Compare(r.Config, want, guestconf.Env{ID: p.ID, TagStyle: p.TagStyle}); len(refusals) > 0 {
 		return refusals
 	}
 	r.after = r.Config.After(r.edit, p.ID)
 	return nil
 }
 
-// placeRestore chooses the node among those that can read the backup. A recovery goes on with a guest that lacks only
-// something for its start, such as a device.
-func (p *planning) placeRestore(r *restoration, readers []string, begun bool) (string, error) {
+// placeRestore chooses the node among those that can read the backup.
+func (p *planning) placeRestore(r *restoration, readers []string, begun bool) (node string, err error) {
 	n := needsOf(p.kind, withRaw(parameters(r.after.Next), r.after))
 	n.files = slices.DeleteFunc(n.files, func(file string) bool { return strings.Contains(file, ":iso/") })
 	n.storages, n.readers = append(n.storages, slices.Sorted(maps.Keys(r.Sizes))...), readers
@@ -217,12 +227,9 @@ func (p *planning) placeRestore(r *restoration, readers []string, begun bool) (s
 	if !begun && !p.restore.overcommit {
 		n.sizes = r.Sizes
 	}
-	n.brief = p.restore.recovery
-	node, err := p.place(n, "")
-	if refusal, ok := err.(*module.Refusal); ok && p.restore.recovery { //nolint:errorlint // place does not wrap it
-		r.stuck = refusal.Saw
-		n.brief = false
-		n.proposal, n.files, n.guest = nil, nil, guest.Guest{Bridges: n.guest.Bridges}
+	if p.restore.layout != nil {
+		node, err = p.placeRecovered(r, n)
+	} else {
 		node, err = p.place(n, "")
 	}
 	if err != nil {
@@ -267,6 +274,12 @@ func (p *planning) warnOfRestore(r *restoration, c *catalog) {
 	}
 	warn := func(format string, args ...any) {
 		p.t.Warn(r.guest.Node, r.guest.String()+fmt.Sprintf(format, args...))
+	}
+	for _, b := range c.byGuest[p.ID] {
+		if b.Undated && !b.Time.Before(r.backup.Time) {
+			warn(" has the renamed backup %s, whose age is not known: its file was last changed at %s",
+				b.Volume, moment(b.Time))
+		}
 	}
 	if len(r.Outside) > 0 {
 		warn(" comes back without the data of %s, which its backup does not hold", strings.Join(r.Outside, ", "))

@@ -31,6 +31,7 @@ func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Reco
 	for _, backups := range c.byGuest {
 		newest = slices.MaxFunc([]time.Time{newest, storage.Newest(backups)[backups[0].Guest].Time}, time.Time.Compare)
 	}
+	placed := r.placeAll(c, chosen)
 	for _, one := range chosen {
 		last := storage.Newest(c.byGuest[one.ID])[one.ID]
 		awaited := record != nil && slices.Contains(record.Guests, one.ID)
@@ -41,10 +42,7 @@ func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Reco
 			refusals = append(refusals, refusal)
 			continue
 		}
-		if one.archived.Template {
-			one.Template = new(true)
-		}
-		restored, err := one.foreseeRestore(c, one.backup, one.begun)
+		restored, err := placed[one.ID].restored, placed[one.ID].err
 		if err != nil {
 			refusals = append(refusals, r.refusalsOf(one, err)...)
 			continue
@@ -87,7 +85,11 @@ func (r *recovery) spread(changes []module.Change) {
 	for _, place := range slices.Sorted(maps.Keys(r.earlier.restores)) {
 		name, node, _ := strings.Cut(place, "@")
 		s, _, _ := r.storage(name)
-		node = cmp.Or(node, storage.NodesOf(s, r.nodes)[0])
+		having := storage.NodesOf(s, r.nodes)
+		if len(having) == 0 { // an earlier task may give it some
+			continue
+		}
+		node = cmp.Or(node, having[0])
 		host := &nodeHost{planning: r.planning, node: r.capacityOf(r.nodes).nodes[node]}
 		if free, known := host.free(name); known {
 			r.remark("the disks take up to %s of the %s free on %s", guest.FormatBytes(r.earlier.restores[place]), guest.FormatBytes(free), place)

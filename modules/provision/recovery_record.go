@@ -117,7 +117,7 @@ func (r *recovery) guards(storages, ids []string) (all []guard, err error) {
 	}
 	recovered := func(id string) bool { return slices.Contains(ids, id) }
 	for _, s := range r.guests.Storages {
-		if keep := s.Values["prune-backups"]; keep != "" && slices.Contains(storages, s.ID) {
+		if keep := s.Values["prune-backups"]; slices.Contains(storages, s.ID) { // without any, vzdump.conf decides
 			set(api.Join("/storage", s.ID), "prune-backups", keep, "keep-all=1")
 		}
 	}
@@ -127,12 +127,12 @@ func (r *recovery) guards(storages, ids []string) (all []guard, err error) {
 		others := slices.DeleteFunc(config.SplitList(named), recovered)
 		inPool := func(id string) bool { n, _ := strconv.Atoi(id); return r.pools[n] == string(job["pool"]) }
 		switch {
-		case !slices.Contains(storages, cmp.Or(string(job["storage"]), "local")), job["enabled"] == "0":
+		case job["enabled"] == "0": // its storage says nothing: two of them may lead to one datastore
 		case job["pool"] != "" && slices.ContainsFunc(ids, inPool), named != "" && len(others) == 0:
 			set(path, "enabled", "1", "0")
 		case named != "" && len(others) < len(config.SplitList(named)):
 			set(path, "vmid", named, strings.Join(others, ","))
-		case job["all"] == "1":
+		case job["all"] == "1", left != "" && named == "" && job["pool"] == "":
 			more := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return slices.Contains(config.SplitList(left), id) })
 			set(path, "exclude", left, strings.Trim(left+","+strings.Join(more, ","), ","))
 		}
@@ -152,7 +152,11 @@ func (r *recovery) guards(storages, ids []string) (all []guard, err error) {
 // put makes a setting. An empty value removes the option.
 func put(ctx context.Context, t module.Target, node string, s held.Setting) error {
 	if id, ok := strings.CutPrefix(s.Path, "/storage/"); ok {
-		_, err := members.Run(ctx, t, node, "pvesm set", transport.Command{Argv: []string{"pvesm", "set", id, "--" + s.Option, s.Value}})
+		argv := []string{"pvesm", "set", id, "--" + s.Option, s.Value}
+		if s.Value == "" {
+			argv = []string{"pvesm", "set", id, "--delete", s.Option}
+		}
+		_, err := members.Run(ctx, t, node, "pvesm set", transport.Command{Argv: argv})
 		return err
 	}
 	params := url.Values{s.Option: {s.Value}}

@@ -17,8 +17,7 @@ func (r *recovery) planRestores() ([]module.Change, error) {
 		return nil, err
 	}
 	if len(c.byGuest) == 0 {
-		return nil, r.refuse("no storage has a backup of any guest", "the storage with the backups",
-			"declare that storage in the site, with the old datastore and namespace, or export and path")
+		return nil, r.noBackups()
 	}
 	notes, err := readNotes(r.ctx, r.t, r.guests.From, "*")
 	if err != nil {

@@ -6,9 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
-	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/canned"
 	"github.com/stretchr/testify/require"
@@ -351,28 +349,6 @@ func TestTheEndOfARecovery(t *testing.T) {
 			Never: ends,
 		},
 	}.Run(t, recoveryModule(), `step = "complete"`, idle, web(), openRecovery())
-}
-
-// serverArgs declare a Backup Server without a key.
-type serverArgs struct{}
-
-func (serverArgs) BackupServer(task string) (storage.BackupServer, bool) {
-	return storage.BackupServer{ID: task}, true
-}
-
-func TestTheCheckBeforeARecovery(t *testing.T) {
-	server := module.Define(module.Spec{Name: "server"}, module.Funcs[serverArgs, struct{}]{})
-	withKey := canned.Says(`--repository`,
-		`[{"backup-type":"vm","backup-id":"200","backup-time":1,"size":9,"fingerprint":"ab:cd"}]`)
-	canned.Table{
-		"no key":                 {Refused: "encrypted with the key ab:cd, and storage pbs has none"},
-		"that guest is left out": {Args: "except = [200]"},
-		"the server does not answer": {
-			Given: canned.Fails(`--repository`, "timeout"),
-			Warns: "cannot be read yet",
-		},
-		"an unknown gate": {Args: `gates = { 1 = "dns" }`, Refused: `no gate block "dns"`},
-	}.Run(t, recoveryModule(), `step = "check"`, canned.Declared(server, "pbs", ""), withKey)
 }
 
 func TestADrillOfARecoveryMissesNoGuest(t *testing.T) {

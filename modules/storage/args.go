@@ -256,8 +256,14 @@ func (a *storageArgs) Backend() (storage.Backend, bool) {
 	return b, true
 }
 
-// BackupServer is the storage of the task, if that is a Backup Server.
-func (a *storageArgs) BackupServer(task string) (storage.BackupServer, bool) {
-	s := storage.BackupServer{ID: cmp.Or(a.ID, task), Options: a.wanted(), Password: a.Password, Key: a.EncryptionKey}
-	return s, a.Type == "pbs" && a.Ensure != "absent"
+// BackupSource is the storage of the task, for a recovery that has no cluster yet.
+func (a *storageArgs) BackupSource(task string) (storage.Source, bool) {
+	s := storage.Source{
+		Section:  config.Section{ID: cmp.Or(a.ID, task), Type: a.Type, Values: a.wanted()},
+		Password: a.Password, Key: a.EncryptionKey,
+	}
+	if a.Type == "cephfs" {
+		s.Password = a.Keyring
+	}
+	return s, a.Ensure != "absent"
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -43,6 +44,14 @@ type replicationArgs struct {
 	Remove   []string          `hcl:"remove,optional" oneof:"schedule rate comment disable" doc:"Options that must not be set." example:"[\"rate\"]"`
 	Ensure   string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job should exist. Removing it deletes the replica, which needs both nodes online."`
 	Within   time.Duration     `hcl:"within,optional" default:"30m" min:"1m" doc:"How long the first copy may take, and the removal."`
+}
+
+// Placement asks a recovery to keep the guest off the node that is to get its copy.
+func (a *replicationArgs) Placement(string) (ha.Rule, bool) {
+	return ha.Rule{
+		Type: ha.NodeAffinity, Affinity: ha.Negative, Nodes: ha.Nodes{string(a.Target): 0},
+		Resources: []string{fmt.Sprint("ct:", a.Guest), fmt.Sprint("vm:", a.Guest)},
+	}, a.Ensure != "absent"
 }
 
 // Traits implements traits.Declarer.

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
@@ -34,7 +35,7 @@ func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, 
 	}
 	var nodes []string
 	for _, node := range storage.NodesOf(have, w.Nodes) {
-		if w.View.Online(node) && slices.Contains(among, node) {
+		if w.View.Online(node) && w.joined(node) && slices.Contains(among, node) {
 			nodes = append(nodes, node)
 		}
 	}
@@ -54,6 +55,13 @@ func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, 
 			})
 		}
 	}
+}
+
+// joined is false for a node that has yet to join the node that was read, and so tells it nothing.
+func (w *world) joined(node string) bool {
+	return node == w.From || slices.ContainsFunc(w.States, func(s pve.NodeState) bool {
+		return s.Host == node && s.ClusterName() == w.Cluster
+	})
 }
 
 // warnUnscheduled tells of those of some nodes that start no jobs.

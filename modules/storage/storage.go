@@ -5,6 +5,7 @@ import (
 	"context"
 	_ "embed"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -87,11 +88,15 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 	}
 	w.forecast = cmp.Or(w.Coming, awaited(forecast.Of(t), a))
 	actor := w.Actor(a.Nodes)
-	if there && have.Values["prune-backups"] == "keep-all=1" && a.PruneBackups != "" && a.PruneBackups != "keep-all=1" {
+	const prune, keepAll = "prune-backups", "keep-all=1"
+	prunes := cmp.Or(a.wanted()[prune], keepAll) != keepAll || slices.Contains(a.Remove, prune)
+	if have.Values[prune] == keepAll && prunes {
 		if yes, err := held.Back(ctx, t, "the pruning of storage "+a.ID, held.Backups(a.ID)); err != nil {
 			return nil, err
 		} else if yes {
-			a.PruneBackups = ""
+			a.PruneBackups, a.Options = "", maps.Clone(a.Options)
+			delete(a.Options, prune)
+			a.Remove = slices.DeleteFunc(slices.Clone(a.Remove), func(option string) bool { return option == prune })
 		}
 	}
 	diffs := storage.Compare(have, a.wanted(), a.Remove)

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
@@ -34,6 +35,12 @@ type mountArgs struct {
 	Ensure  string   `hcl:"ensure,optional" doc:"Whether it is mounted and listed in /etc/fstab." default:"present" oneof:"present absent"`
 
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the path that do not keep it from being unmounted, as the refusal names them." example:"[\"account www-data\"]"`
+}
+
+// Share tells a recovery of a file system on the network, which may hold backups.
+func (a mountArgs) Share() (storage.Share, bool) {
+	share := storage.Share{Type: a.Type, Source: a.Source, Options: strings.Join(a.Options, ","), Path: path.Clean(a.Path)}
+	return share, a.Ensure != "absent" && slices.Contains([]string{"nfs", "nfs4", "cifs", "smb3", "ceph"}, a.Type)
 }
 
 // Traits implements traits.Declarer.

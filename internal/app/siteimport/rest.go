@@ -142,7 +142,7 @@ func (w *writer) rest() {
 	if n := len(w.Storage.Guests); n > 0 && !asked {
 		w.note("not imported: guests (%d); --guests writes them", n)
 	} else if n > 0 {
-		w.note("not imported: the guests' data, nodes, power states and UUIDs, and the storages of their cloud-init drives")
+		w.note("not imported: the guests' data, power states and UUIDs, and the storages of their cloud-init drives")
 	}
 	if w.Ceph != nil {
 		w.note("not imported: Ceph's users and further options, and CRUSH rules that no pool uses")

@@ -211,6 +211,7 @@ func (w *writer) inventory(l Login) {
 		if n.Votes != 1 {
 			setInt(node, "votes", n.Votes)
 		}
+		w.guestsOf(node, n.Name)
 		l.writeKnownHosts(node, n.Name)
 		w.osds(node, n.Name)
 	}

@@ -20,13 +20,19 @@ type Restoration struct {
 	Sizes map[string]int64
 	// Outside are the slots whose data the backup does not hold.
 	Outside []string
+	Passed  []Passed
 	// Params are parameters of the restore. Then are options that it cannot set, and Moves the storages of the slots
 	// that it cannot put there itself.
 	Params, Then, Moves map[string]string
 }
 
 // Redirect leads storages and bridges to others. The key "*" stands for all that have no key.
-type Redirect struct{ Storages, Bridges map[string]string }
+type Redirect struct {
+	Storages, Bridges map[string]string
+	// LUNs are the storages that cannot make a volume. Spare takes the disks of a guest that has no other storage.
+	LUNs  []string
+	Spare string
+}
 
 func redirect(to map[string]string, name string) string { return cmp.Or(to[name], to["*"], name) }
 
@@ -82,6 +88,7 @@ func Restore(kind guest.Kind, id int, text string, want Want, to Redirect) Resto
 			}
 		}
 	}
+	r.housePassed(volumes, want, to)
 	r.distribute(id, want, volumes)
 	return r
 }
@@ -116,7 +123,8 @@ func (r *Restoration) distribute(id int, want Want, volumes []newVolumeOf) {
 			r.Sizes[largest.to] += v.size
 		}
 		r.Sizes[v.to] += v.size
-		if want.wishes[v.slot].volume != p[f.bare] {
+		passed := slices.ContainsFunc(r.Passed, func(disk Passed) bool { return disk.Slot == v.slot })
+		if passed || want.wishes[v.slot].volume != p[f.bare] {
 			rename(p, f.bare, v.to, id, v.slot)
 		}
 		c.Next[v.slot] = f.print(p)

@@ -182,7 +182,10 @@ func (u *Upkeep) openRecovery(n Node) {
 	if text == nil {
 		return
 	}
-	var record struct{ Since int64 }
+	var record struct {
+		Since  int64
+		Guests []int
+	}
 	u.Recovery.Open = true
 	saw := "a recovery is open"
 	if json.Unmarshal(text, &record) == nil && record.Since > 0 {
@@ -190,4 +193,11 @@ func (u *Upkeep) openRecovery(n Node) {
 		saw += " since " + u.Recovery.OpenSince.Format("2006-01-02 15:04 MST")
 	}
 	u.warn("", "recovery", saw+": its guests get no backups", "cat "+RecoveryFile, "end it with pxrun apply recover_complete")
+	jobs, _ := backupJobs(n) // the check of backups reports an error
+	for _, job := range jobs {
+		if slices.ContainsFunc(job.guests, func(id int) bool { return slices.Contains(record.Guests, id) }) {
+			u.warn("", "recovery", "backup job "+job.id+" covers guests of the open recovery, and may prune their old backups",
+				"cat /etc/pve/jobs.cfg", "disable it, or run pxrun apply recover again")
+		}
+	}
 }

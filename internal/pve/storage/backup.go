@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -30,13 +31,20 @@ type Backup struct {
 	Verified, Damaged bool
 	// Key is the fingerprint of the key of an encrypted backup, or AnyKey.
 	Key string
+	// Notes is the first line of its notes.
+	Notes string
+	// Undated is an archive whose name has no time. Time is when its file was changed, so it may be much older.
+	Undated bool
 }
 
 // AnyKey stands for a key whose fingerprint is not known, as in storage.cfg.
 const AnyKey = "1"
 
 // ListTimeout bounds the list of a storage's backups, which may have to be mounted first, or hang.
-const ListTimeout = api.ProxyPatience + 90*time.Second
+const ListTimeout = api.ProxyPatience + listPatience
+
+// listPatience outlasts the two minutes that Proxmox VE gives a Backup Server for its list.
+const listPatience = 135 * time.Second
 
 // ReadBackups lists the backups on a storage. The node must be the one that conn leads to.
 func ReadBackups(ctx context.Context, conn transport.Conn, node, id string) ([]Backup, error) {
@@ -54,12 +62,13 @@ func ReadBackups(ctx context.Context, conn transport.Conn, node, id string) ([]B
 func ParseBackups(text []byte) ([]Backup, error) {
 	var raw []struct {
 		Volid  string          `json:"volid"`
-		CTime  float64         `json:"ctime"`
-		Size   float64         `json:"size"`
+		CTime  json.RawMessage `json:"ctime"`
+		Size   json.RawMessage `json:"size"`
 		Format string          `json:"format"`
 		VMID   json.RawMessage `json:"vmid"`
 
 		Subtype      string
+		Notes        any // Perl may give a number
 		Encrypted    json.RawMessage
 		Verification verification
 	}
@@ -68,28 +77,46 @@ func ParseBackups(text []byte) ([]Backup, error) {
 	}
 	var out []Backup
 	for _, b := range raw {
-		id, err := strconv.Atoi(strings.Trim(string(b.VMID), `"`))
-		unfinished := b.Size == 1 && strings.HasPrefix(b.Format, "pbs-")
-		if err != nil || b.CTime <= 0 || unfinished {
+		id, made, size := int(wholeOf(b.VMID)), wholeOf(b.CTime), wholeOf(b.Size)
+		unfinished := size == 1 && strings.HasPrefix(b.Format, "pbs-")
+		misnamed := b.Subtype == "unknown" // Proxmox VE cannot restore it
+		if !isGuestID(id) || made == 0 || unfinished || misnamed {
 			continue
 		}
-		kind := "vm"
-		if b.Subtype == "lxc" || b.Format == "pbs-ct" || strings.Contains(b.Volid, "/vzdump-lxc-") {
+		name, _ := nameOfArchive(b.Volid)
+		kind := cmp.Or(name.kind(), "vm")
+		if b.Subtype == "lxc" || b.Format == "pbs-ct" {
 			kind = "ct"
 		}
+		notes, _ := b.Notes.(string)
 		out = append(out, b.Verification.of(Backup{
-			Guest: id, Volume: b.Volid, Time: time.Unix(int64(b.CTime), 0), Size: int64(b.Size), Kind: kind,
-			Key: strings.Trim(string(b.Encrypted), `"`),
+			Guest: id, Volume: b.Volid, Time: time.Unix(made, 0), Size: size, Kind: kind,
+			Key: strings.Trim(string(b.Encrypted), `"`), Notes: notes,
 		}))
 	}
+	redate(out)
 	return out, nil
+}
+
+// isGuestID is false for the other numbers under which a Backup Server may keep backups.
+func isGuestID(id int) bool { return id >= 100 && id <= 999_999_999 }
+
+// newerFirst orders backups. One whose age is not known counts as older than all others.
+func newerFirst(a, b Backup) int {
+	switch {
+	case a.Undated == b.Undated:
+		return b.Time.Compare(a.Time)
+	case a.Undated:
+		return 1
+	}
+	return -1
 }
 
 // Newest is the newest backup of each guest.
 func Newest(all []Backup) map[int]Backup {
 	out := map[int]Backup{}
 	for _, b := range all {
-		if old, there := out[b.Guest]; !there || b.Time.After(old.Time) {
+		if old, there := out[b.Guest]; !there || newerFirst(b, old) < 0 {
 			out[b.Guest] = b
 		}
 	}

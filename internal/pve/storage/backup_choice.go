@@ -27,7 +27,7 @@ func Choose(backups []Backup, before time.Time, newest bool) (Backup, bool) {
 	if len(usable) == 0 {
 		return Backup{}, false
 	}
-	slices.SortStableFunc(usable, func(a, b Backup) int { return b.Time.Compare(a.Time) })
+	slices.SortStableFunc(usable, newerFirst)
 	for _, b := range usable {
 		if b.Verified && !newest && b.Kind == usable[0].Kind && usable[0].Time.Sub(b.Time) <= VerifiedLead {
 			return b, true

@@ -10,60 +10,56 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// BackupServer is a storage of the type pbs as a task declares it.
-type BackupServer struct {
-	ID            string
-	Options       map[string]string
-	Password, Key secret.String
-}
-
 // Fingerprint is that of the storage's key, as Backup.OpensWith takes it.
-func (s BackupServer) Fingerprint() string {
+func (s Source) Fingerprint() string {
 	if s.Key.Reveal() == "" {
-		return ""
+		return s.Values["encryption-key"]
 	}
 	var key struct{ Fingerprint string }
 	_ = json.Unmarshal([]byte(s.Key.Reveal()), &key) // the storage's task reports a key that is none
 	return cmp.Or(key.Fingerprint, AnyKey)
 }
 
-// listSnapshots prints nothing if the node has the storage $1 already.
-const listSnapshots = `if grep -qsxF "pbs: $1" /etc/pve/storage.cfg; then exit 0; fi
-IFS= read -r PBS_PASSWORD && read -r PBS_FINGERPRINT && export PBS_PASSWORD || exit
+// askServer leaves the client no place for its caches of tickets and repositories.
+const askServer = `IFS= read -r PBS_PASSWORD && read -r PBS_FINGERPRINT && export PBS_PASSWORD || exit
 [ -z "$PBS_FINGERPRINT" ] || export PBS_FINGERPRINT
-shift
-proxmox-backup-client snapshot list --output-format json "$@"`
+unset XDG_RUNTIME_DIR
+XDG_CACHE_HOME=/dev/null proxmox-backup-client "$@"`
 
-// Ask lists the backups of a server that is no storage of the node yet, and changes nothing. attached says that it is one.
-func (s BackupServer) Ask(ctx context.Context, conn transport.Conn) (all []Backup, attached bool, err error) {
-	host := s.Options["server"]
-	if strings.Contains(host, ":") {
-		host = "[" + host + "]"
+func (s Source) client(args ...string) transport.Command {
+	v := s.Values
+	repository := fmt.Sprintf("%s@%s:%s:%s",
+		ServerUser(s.Section), bracketed(v["server"]), cmp.Or(v["port"], "8007"), v["datastore"])
+	args = append(args, "--repository", repository)
+	if v["namespace"] != "" {
+		args = append(args, "--ns", v["namespace"])
 	}
-	repository := fmt.Sprintf("%s@%s:%s:%s", cmp.Or(s.Options["username"], "root@pam"), host, cmp.Or(s.Options["port"], "8007"),
-		s.Options["datastore"])
-	c := transport.Command{
-		Script: listSnapshots, Argv: []string{s.ID, "--repository", repository}, Timeout: time.Minute,
-		Stdin: []byte(strings.TrimRight(s.Password.Reveal(), "\r\n") + "\n" + s.Options["fingerprint"] + "\n"),
+	return transport.Command{
+		Script: askServer, Argv: args, Timeout: listPatience, Keep: longestList,
+		Stdin: []byte(s.passwordLine() + v["fingerprint"] + "\n"),
 	}
-	if ns := s.Options["namespace"]; ns != "" {
-		c.Argv = append(c.Argv, "--ns", ns)
+}
+
+func (s Source) listSnapshots(ctx context.Context, conn transport.Conn) ([]Backup, error) {
+	out, err := outputOf(ctx, conn, s.client("snapshot", "list", "--output-format", "json"))
+	if err != nil {
+		return nil, fmt.Errorf("proxmox-backup-client: %w", err)
 	}
-	r, err := conn.Run(ctx, c)
-	switch {
-	case err != nil:
-		return nil, false, err
-	case r.Exit != 0:
-		return nil, false, fmt.Errorf("proxmox-backup-client: %s", strings.Join(strings.Fields(string(r.Stderr)), " "))
-	case len(r.Stdout) == 0:
-		return nil, true, nil
+	return s.parseSnapshots(out)
+}
+
+// Open reads the manifest of a backup on a Backup Server. That takes the key itself, and more rights than a list.
+func (s Source) Open(ctx context.Context, conn transport.Conn, b Backup) error {
+	c := s.client("restore", strings.TrimPrefix(b.Volume, s.ID+":backup/"), "index.json", "-")
+	if b.Key != "" {
+		c.Argv = append(c.Argv, "--keyfd", "0")
+		c.Stdin = append(c.Stdin, s.Key.Reveal()...)
 	}
-	all, err = s.parseSnapshots(r.Stdout)
-	return all, false, err
+	_, err := outputOf(ctx, conn, c)
+	return err
 }
 
 type snapshotFile struct {
@@ -71,13 +67,14 @@ type snapshotFile struct {
 }
 
 // parseSnapshots gives what ParseBackups would once the server is a storage. An unfinished backup has no size.
-func (s BackupServer) parseSnapshots(text []byte) (all []Backup, err error) {
+func (s Source) parseSnapshots(text []byte) (all []Backup, err error) {
 	var listed []struct {
 		Kind         string `json:"backup-type"`
 		ID           string `json:"backup-id"`
 		Time         int64  `json:"backup-time"`
 		Size         int64
 		Fingerprint  string
+		Comment      string
 		Files        []snapshotFile
 		Verification verification
 	}
@@ -87,13 +84,14 @@ func (s BackupServer) parseSnapshots(text []byte) (all []Backup, err error) {
 	for _, one := range listed {
 		id, err := strconv.Atoi(one.ID)
 		ofGuest := one.Kind == "vm" || one.Kind == "ct"
-		if err != nil || one.Size == 0 || !ofGuest {
+		if err != nil || !isGuestID(id) || one.Size <= 0 || !ofGuest {
 			continue
 		}
 		b := Backup{Guest: id, Kind: one.Kind, Time: time.Unix(one.Time, 0), Size: one.Size, Key: one.Fingerprint}
 		if b.Key == "" && slices.Contains(one.Files, snapshotFile{"encrypt"}) {
 			b.Key = AnyKey
 		}
+		b.Notes = one.Comment
 		b.Volume = fmt.Sprintf("%s:backup/%s/%d/%s", s.ID, b.Kind, id, b.Time.UTC().Format(time.RFC3339))
 		all = append(all, one.Verification.of(b))
 	}

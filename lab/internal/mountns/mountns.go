@@ -1,0 +1,21 @@
+// Package mountns keeps the mounts that only a process and its children see.
+package mountns
+
+import (
+	"context"
+	"sync"
+)
+
+type key struct{}
+
+// Enter begins a namespace.
+func Enter(ctx context.Context) context.Context { return context.WithValue(ctx, key{}, &sync.Map{}) }
+
+// Of are the file systems that were mounted in a process's namespace, by path; nil outside one.
+func Of(ctx context.Context) *sync.Map {
+	if ctx == nil {
+		return nil
+	}
+	mounts, _ := ctx.Value(key{}).(*sync.Map)
+	return mounts
+}
