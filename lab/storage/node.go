@@ -129,6 +129,7 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	})
 	m.BeforeExec(n.mountPrograms)
 	m.BeforeExec(n.downloadLog)
+	m.FS.OnMutation(n.leaveVolumes)
 	n.importPools()
 	n.stat() // a node that has run for a while has told of its storages
 	n.every(statRound, "pvestatd.service", n.stat)
