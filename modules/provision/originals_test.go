@@ -93,9 +93,9 @@ func TestNoCopyStartsBesideItsOriginal(t *testing.T) {
 }
 
 func TestNoRecoveryBeginsBesideTheOldCluster(t *testing.T) {
-	for _, step := range []string{"check", "restore"} {
+	for step, warns := range map[string]string{"check": "^[^\n]*prunes by itself[^\n]*$", "restore": canned.Nothing} {
 		canned.Table{
-			"silence": {Warns: canned.Nothing},
+			"silence": {Warns: warns},
 			"an old node answers": {
 				Given:   canned.Alive("192.0.2.2"),
 				Refused: "the old cluster.*192.0.2.2 answers",

@@ -15,10 +15,10 @@ func homeOf(n int, ids ...int) canned.Fact {
 }
 
 type ruleArgs struct {
-	Type      string         `hcl:"type,optional"`
-	Affinity  string         `hcl:"affinity,optional"`
-	Resources []string       `hcl:"resources,optional"`
-	Nodes     map[string]int `hcl:"nodes,optional"`
+	Type      string         `hcl:"type,optional" doc:"As in ha_rule."`
+	Affinity  string         `hcl:"affinity,optional" doc:"As in ha_rule."`
+	Resources []string       `hcl:"resources,optional" doc:"As in ha_rule."`
+	Nodes     map[string]int `hcl:"nodes,optional" doc:"As in ha_rule."`
 }
 
 func (a ruleArgs) Placement(string) (ha.Rule, bool) {
