@@ -141,7 +141,10 @@ func (r *recovery) listEarly(s *earlySource, nodes []string) {
 		if s.attached && errors.Is(err, storage.ErrNoFolder) {
 			return nil, nil
 		}
-		return found, err
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", *node, err)
+		}
+		return found, nil
 	}
 	if s.IsFolder() && s.On.Type == "" {
 		found, err := iter.Mapper[string, []storage.Backup]{MaxGoroutines: readers}.MapErr(nodes, list)
@@ -203,7 +206,11 @@ func (r *recovery) warnOfSource(s earlySource, open []storage.Backup, without bo
 	switch {
 	case s.err != nil:
 		why, _, _ := strings.Cut(s.err.Error(), "\n")
-		warn("the backups on %s cannot be read yet, so only the second plan shows and checks them: %s", s.ID, why)
+		which := "the"
+		if len(s.backups) > 0 {
+			which = "some"
+		}
+		warn("%s backups on %s cannot be read yet, so only the second plan shows and checks them: %s", which, s.ID, why)
 	case s.Type == "pbs" && (len(s.backups) == 0 || without):
 		warn("if backups are missing on %s: %s", s.ID, accessAdvice(s.Section))
 	}

@@ -30,7 +30,7 @@ func TestScenarioTheFirstPlanOfARecoveryReadsEveryStorage(t *testing.T) {
 			{"nas", "share", "type = \"cifs\"\nserver = \"192.0.2.23\"\nshare = \"share\"\n" +
 				"username = \"ann\"\npassword = secret.pbs"},
 			{"nas", "/mounted", "type = \"dir\"\npath = \"/srv/share\""},
-			{"pve2", "/srv/usb", "type = \"dir\"\npath = \"/srv/usb\""},
+			{"pve2", "/srv/usb", "type = \"dir\"\npath = \"/srv/usb\"\nnodes = [\"pve2\"]"},
 		} {
 			tasks += fmt.Sprintf("task \"storage\" \"s%d\" {\ncontent = [\"backup\"]\n%s\n}\n", i, at.task)
 			require.NoError(t, s.lab.Storage().PutBackup(at.host, at.place, storage.Backup{
