@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/sourcegraph/conc"
 )
 
@@ -68,6 +69,9 @@ func (r *run) verdict(ctx context.Context, s event.Summary, err error) (event.St
 	if err != nil {
 		return worse(status, statusOf(err)), err
 	}
+	if ended := r.incomplete(); ended != nil {
+		return worse(status, ended.Status), ended
+	}
 	if severity[status] > severity[event.Deferred] {
 		err = &RunError{Status: status, Reason: "the run did not do everything: see the summary"}
 	}
@@ -99,6 +103,7 @@ type run struct {
 	// back is the run of its rollback, or nil. In that one, tookBack says that its block is through.
 	back     *run
 	tookBack bool
+	recovery *salvage.Report
 
 	// unlock gives the lease back for a while; retake is nil if it must be kept.
 	unlock func() (retake func() error)
@@ -154,6 +159,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	if p.Empty() && len(r.scriptUndos()) == 0 {
 		r.nothing(ctx, p)
 		r.clearDebts(work)
+		r.recovery = r.closeRecovery(work)
 		if err := r.endUnfinished(ctx, work); err != nil {
 			return err
 		}
@@ -189,6 +195,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	r.reviewFindings(work)
 	r.clearDebts(work)
 	r.rollBack(work)
+	r.recovery = r.closeRecovery(work)
 	return r.blocked()
 }
 
@@ -306,6 +313,9 @@ func (r *run) step(ctx context.Context, s Step, only []string) bool {
 	case *Rolling:
 		if r.b.passesOver(s) {
 			return r.steps(ctx, slices.Concat(s.Steps, s.Between), only)
+		}
+		if r.b.keepsGoingPast(s) {
+			return r.rollOrPass(ctx, s, only)
 		}
 		return r.rolling(ctx, s, only)
 	case *Checkpoint:

@@ -44,6 +44,9 @@ func (n *node) plan(ctx context.Context, t *target, asked *call) ([]module.Chang
 	if t.madeBefore = t.madeBeforeRestart(changes); t.madeBefore {
 		return nil, nil
 	}
+	if err := t.b.unguarded(n, changes); err != nil {
+		return nil, err
+	}
 	return changes, nil
 }
 

@@ -180,6 +180,9 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	} else {
 		r.owe(n, c, true)
 		r.hangUp(c)
+		if c.Action == module.Create && act.asked != nil {
+			r.b.ledger.Creates(act.asked.args)
+		}
 	}
 	r.e.tell(ctx, n.task.Path, c.Host, done)
 	if err == nil && c.Hook == module.After {

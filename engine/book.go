@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/inventory"
 )
 
@@ -29,7 +30,8 @@ type book struct {
 
 	proposed proposedPackages
 	debts    *debts
-	findings *findings // nil in a Series
+	findings *findings       // nil in a Series
+	ledger   *salvage.Ledger // nil unless a task keeps going
 }
 
 // node is one task of the runbook.
@@ -74,6 +76,7 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 	}
 	b.flatten(rb.Steps, nil)
 	b.follow()
+	b.openLedger()
 	seen := map[string]bool{}
 	var problems diag.List
 	for _, n := range b.nodes {
@@ -207,7 +210,7 @@ func (e *Engine) hostsOf(b *book, n *node, s Scope) ([]string, *Unknown, diag.Li
 			problems = append(problems, diag.Error("Unknown host", fmt.Sprintf("Task %q is to run on %q, which is not a host of this site.", n.task.Path, name), n.task.Range)...)
 			continue
 		}
-		if !slices.Contains(hosts, name) && e.limitAllows(name) {
+		if !slices.Contains(hosts, name) && e.limitAllows(name) && !b.ledger.Without(name) {
 			hosts = append(hosts, name)
 		}
 	}

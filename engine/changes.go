@@ -15,9 +15,11 @@ func (r *run) changes(ctx context.Context, n *node, c *call, act *target, change
 	if n.spec.Scope == module.PerCluster && len(changes) > 0 {
 		defer r.e.links.forgetReads(everyHost) // what one host reads may come from another, also when a change has failed
 	}
+	var failed []error // of independent changes
+	var unmade []made
 	for from := 0; from < len(changes); {
 		to := from + together(changes[from:])
-		o.notDone = promises(changes[from:])
+		o.notDone = slices.Concat(unmade, promises(changes[from:]))
 		if err := r.goOn(ctx); err != nil {
 			return err
 		}
@@ -26,8 +28,13 @@ func (r *run) changes(ctx context.Context, n *node, c *call, act *target, change
 		}
 		done, left, err := r.atOnce(ctx, n, act, changes[from:to])
 		o.done = append(o.done, done...)
+		unmade = append(unmade, left...)
+		if partial, ok := errors.AsType[partialError](err); ok {
+			failed, from = append(failed, partial.error), to
+			continue
+		}
 		if err != nil {
-			o.notDone = append(left, promises(changes[to:])...)
+			o.notDone = append(unmade, promises(changes[to:])...)
 			return err
 		}
 		if last := changes[to-1]; last.Invalidates != nil && last.Invalidates() {
@@ -36,7 +43,10 @@ func (r *run) changes(ctx context.Context, n *node, c *call, act *target, change
 		}
 		from = to
 	}
-	o.notDone = nil
+	o.notDone = unmade
+	if len(failed) > 0 {
+		return partialError{errors.Join(failed...)}
+	}
 	return nil
 }
 
@@ -65,15 +75,17 @@ func together(changes []module.Change) int {
 }
 
 // atOnce makes changes of one group beside each other, as far as their slots allow: those of a host one after the other where
-// they say nothing else. After a failure none is begun any more. left are the changes that were not made, in their order.
+// they say nothing else. After a failure none is begun any more, unless that change is independent.
+// left are the changes that were not made, in their order.
 func (r *run) atOnce(ctx context.Context, n *node, act *target, changes []module.Change) (done, left []made, err error) {
-	if len(changes) == 1 {
+	if len(changes) == 1 && !changes[0].Independent {
 		if err := r.change(ctx, n, act, changes[0]); err != nil {
 			return nil, promises(changes), err
 		}
 		return []made{{changes[0].Host, changes[0].Summary}}, nil, nil
 	}
 	var failed []error
+	halted := false
 	w := newSlotPlan(changes)
 	isDone := make([]bool, len(changes))
 	end := func(i int, err error) {
@@ -81,13 +93,14 @@ func (r *run) atOnce(ctx context.Context, n *node, act *target, changes []module
 		isDone[i] = err == nil
 		if err != nil {
 			failed = append(failed, err)
+			halted = halted || !failsAlone(changes[i], err)
 		}
 	}
 	// begin is the next change that may be made now, and -1 if there is none.
 	first := true
 	begin := func() int {
 		i := -1
-		if len(failed) == 0 {
+		if !halted {
 			i = w.enter()
 		}
 		if i < 0 || first {
@@ -95,6 +108,7 @@ func (r *run) atOnce(ctx context.Context, n *node, act *target, changes []module
 		}
 		if err := r.goOn(ctx); err != nil {
 			end(i, err)
+			halted = true
 			return -1
 		}
 		return i
@@ -136,6 +150,9 @@ func (r *run) atOnce(ctx context.Context, n *node, act *target, changes []module
 		} else {
 			left = append(left, promises(changes[i:i+1])...)
 		}
+	}
+	if len(failed) > 0 && !halted {
+		return done, left, partialError{errors.Join(failed...)}
 	}
 	if len(failed) == 1 {
 		return done, left, failed[0]

@@ -27,7 +27,7 @@ const SecondPlan = "gets a plan and an approval of its own when the tasks before
 // checkpoint reports whether the plan ends at c, and then lists the rest as deferred. Without a person, nobody would see
 // them in this plan either.
 func (p *planner) checkpoint(c *Checkpoint, rest []Step) bool {
-	if p.e.cfg.Compare || p.plan.Empty() && !p.e.cfg.FinishBegun {
+	if p.e.cfg.Compare || (p.idleSoFar() && !p.e.cfg.FinishBegun) {
 		return false
 	}
 	later := &book{byTask: map[*Task]*node{}}
@@ -69,6 +69,7 @@ func (r *run) secondPlan(ctx context.Context, c *Checkpoint) error {
 	}
 	e.links.anew()
 	e.reach(ctx, r.b)
+	e.leaveOutSilent(ctx, r.b)
 	if err := r.unlock()(); err != nil { // hosts that answer again join the lease
 		return err
 	}
@@ -78,6 +79,7 @@ func (r *run) secondPlan(ctx context.Context, c *Checkpoint) error {
 	p.steps(ctx, steps[slices.Index(steps, Step(c))+1:], nil, nil)
 	p.checkLate(ctx)
 	p.nameTwins(ctx)
+	p.closeSetbacks()
 	if p.problems.HasErrors() {
 		return p.problems
 	}

@@ -51,6 +51,8 @@ func knownArguments(t *Task, s Scope) any {
 	}
 	args, unknown, problems := t.Args(s)
 	switch {
+	case problems.HasErrors() && t.OnFailure == KeepGoing && t.KnownArgs != nil: // the run goes on, and must know of it
+		return t.KnownArgs(s)
 	case problems.HasErrors():
 		return nil
 	case unknown != nil && t.KnownArgs != nil:

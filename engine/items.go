@@ -29,9 +29,9 @@ func (r *run) items(ctx context.Context, n *node, subject string, on []inventory
 	parts := make([]*outcome, len(items))
 	do := func(i int) bool {
 		o := &outcome{status: event.Skipped}
-		o.err = r.item(ctx, n, subject, on, items[i], o)
+		o.err = r.tryItem(n, subject, items[i], func() error { return r.item(ctx, n, subject, on, items[i], o) })
 		parts[i] = o
-		return o.err == nil
+		return o.err == nil || n.goesOnAfter(o.err)
 	}
 	if n.itemsAtOnce() {
 		r.besideEachOther(ctx, n, subject, items, do)
@@ -114,9 +114,10 @@ func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome
 		}
 		o.status, results[i] = worse(o.status, part.status), part.result
 		o.done, o.notDone = append(o.done, part.done...), append(o.notDone, part.notDone...)
+		severalMayFail := n.itemsAtOnce() || (n.keepsGoing() && items[i] != nil)
 		switch {
 		case part.err == nil:
-		case n.itemsAtOnce() && isFailure(statusOf(part.err)):
+		case severalMayFail && isFailure(statusOf(part.err)):
 			failures = append(failures, fmt.Errorf("%s: %w", items[i].Key, part.err))
 		default:
 			o.err = part.err

@@ -66,6 +66,7 @@ func (b *book) dispensable(away *transport.UnreachableError) bool {
 	return slices.Contains(b.hosts, host) && !slices.ContainsFunc(b.nodes, func(n *node) bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		return n.left == "" && n.task.OnFailure != Continue && (slices.Contains(n.hosts, host) || n.task.DelegateTo == host)
+		stops := n.task.OnFailure != Continue && !n.keepsGoing()
+		return n.left == "" && stops && (slices.Contains(n.hosts, host) || n.task.DelegateTo == host)
 	})
 }

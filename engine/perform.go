@@ -29,6 +29,9 @@ func (r *run) task(ctx context.Context, n *node, only []string) bool {
 	switch {
 	case err != nil:
 		rec.because(err.Error())
+		if n.keepsGoing() {
+			r.b.setBack(n, Scope{}, event.Failed, gist(nil, err.Error()))
+		}
 		ended = r.everywhere(hosts, &outcome{status: event.Failed, err: err})
 		if len(hosts) == 0 {
 			r.e.tell(ctx, n.task.Path, "", event.HostDone{Status: event.Failed, Error: err.Error()})
@@ -140,7 +143,7 @@ func (r *run) inTurn(ctx context.Context, n *node, hosts []string, items []*Item
 		case ended[h] != nil:
 		case failed == "":
 			ended[h] = r.perHost(ctx, n, h, items)
-			if isFailure(ended[h].status) {
+			if isFailure(ended[h].status) && !n.goesOnAfter(ended[h].err) {
 				failed = h
 			}
 			if len(ended[h].done) > 0 {
@@ -265,8 +268,10 @@ func (r *run) conclude(ctx context.Context, n *node, ended map[string]*outcome, 
 			}
 			r.e.tell(ctx, n.task.Path, host, done)
 		}
-		if isFailure(o.status) {
+		if isFailure(o.status) && (inBlock || !isPartial(o.err)) {
 			failed = append(failed, host)
+		}
+		if isFailure(o.status) && !r.staysIn(n, host, o) {
 			r.drop(host, n.task.Path)
 		}
 	}
@@ -280,7 +285,7 @@ func (r *run) conclude(ctx context.Context, n *node, ended map[string]*outcome, 
 	if inBlock {
 		return false // the block decides
 	}
-	if n.task.OnFailure == Continue {
+	if n.task.OnFailure == Continue || n.keepsGoing() {
 		return true
 	}
 	slices.Sort(failed)

@@ -34,6 +34,8 @@ type Plan struct {
 	Incomplete []preview.Gap `json:"incomplete,omitempty"`
 	// ErrorsCaught marks the plan of a script that continues after the tasks that cannot be planned.
 	ErrorsCaught bool `json:"-"`
+	// Setbacks counts the tasks, guests, nodes and storages without which a run would go on: see KeepGoing.
+	Setbacks int `json:"-"`
 
 	// The digests of a plan that was loaded; its texts may have been redacted since. Older files have no factsDigest.
 	digest, factsDigest string
@@ -79,6 +81,8 @@ type BlockPlan struct {
 	// Error says why the block must not be begun.
 	Error   string          `json:"error,omitempty"`
 	Refused module.Refusals `json:"refused,omitempty"`
+	// leftOut says that the run goes on without the block, so that Error does not block the plan.
+	leftOut bool
 }
 
 // HostPlan is one task for one host. For a module of cluster scope there is one, and its changes name their hosts.
@@ -165,7 +169,7 @@ func (p *Plan) Blocked() error {
 		}
 	}
 	for _, block := range p.Blocks {
-		if block.Error != "" {
+		if block.Error != "" && !block.leftOut {
 			b.Status = worse(b.Status, block.status())
 			b.Failures = append(b.Failures, fmt.Sprintf("rolling %q: %s", block.Name, block.Error))
 		}

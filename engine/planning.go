@@ -36,9 +36,11 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	p.crew = newCrew()
 	defer p.crew.dismiss()
 	e.reach(ctx, b)
+	e.leaveOutSilent(ctx, b)
 	p.steps(ctx, b.rb.Steps, nil, nil)
 	p.checkLate(ctx)
 	p.nameTwins(ctx)
+	p.closeSetbacks()
 	p.plan.Findings, p.plan.Partial = b.listFindings(), b.partial(p.plan.changing())
 	problems = diag.Sort(append(problems, p.problems...))
 	if ctx.Err() != nil {
@@ -148,6 +150,7 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 		p.deferred = p.deferred.with(n.task.hookModule()) // what it does is not known
 	}
 	p.trace(n, tp.Hosts)
+	p.noteSetbacks(n, &tp)
 	planned = p.report(ctx, n, tp, start)
 	for i := range tp.Hosts {
 		tp.Hosts[i].hide(n, p.e.cfg.Secrets)
@@ -329,6 +332,10 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 	if n.block != nil {
 		t.block = &module.Block{Name: n.block.Name, Planning: true}
 	}
+	if err := p.b.barred(n, p.e.scope(p.b, n, self, item, t.results)); err != nil {
+		setFailure(&hp, err)
+		return hp, nil
+	}
 	if n.needsHost() {
 		if _, err := t.link(ctx, on[0].Name); err != nil {
 			if hp.Deferred = p.awaited(on[0], planned, err); hp.Deferred == "" {
@@ -340,7 +347,9 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 	c := n.callOf(p.e.scope(p.b, n, self, item, p.results.view()))
 	switch {
 	case c.problems.HasErrors():
-		p.collect(c.problems)
+		if !n.keepsGoing() {
+			p.collect(c.problems)
+		}
 		hp.Error = c.problems.Error()
 		return hp, nil
 	case c.unknown != "":

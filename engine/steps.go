@@ -17,6 +17,8 @@ type Runbook struct {
 	Site    *inventory.Site
 	Steps   []Step
 	Range   diag.Range
+	// Given are the arguments of the command line that may be shown, as NAME=VALUE. Advice repeats them.
+	Given []string
 
 	only   *selection // nil for all of it
 	rescue bool       // its steps are the Rollback of a block
@@ -177,6 +179,8 @@ type OnFailure string
 const (
 	Stop     OnFailure = "stop"
 	Continue OnFailure = "continue"
+	// KeepGoing tries the task's other items, and keeps the host in the run. The run ends as failed.
+	KeepGoing OnFailure = "keep_going"
 )
 
 // Item is one element of for_each.

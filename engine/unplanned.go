@@ -34,10 +34,12 @@ func (p *planner) trace(n *node, hosts []HostPlan) {
 			}
 		}
 	}
-	p.told.follow(n.task.Path, hosts)
+	if !n.keepsGoing() {
+		p.told.follow(n.task.Path, hosts)
+	}
 	for i := range hosts {
 		// A run goes on without a task that may fail, so what later tasks lack is then their own problem.
-		if h := &hosts[i]; h.args != nil && n.task.OnFailure != Continue {
+		if h := &hosts[i]; h.args != nil && n.task.OnFailure != Continue && !n.keepsGoing() {
 			p.failed = append(p.failed, unplanned{tasks[i], cmp.Or(h.Follows, n.task.Path)})
 		}
 		hosts[i].args = nil // they may hold secrets

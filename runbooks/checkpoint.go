@@ -14,6 +14,7 @@ import (
 
 // applyRunbook is the task that applies a runbook of the site, chosen by its attribute name, after an engine.Checkpoint.
 // With the attribute part it applies one of partNames, and the checkpoint follows the first.
+// Its tasks then keep going, as they do with on_failure.
 const applyRunbook = "apply_runbook"
 
 // applies reports whether a block is that task. A site's own module or runbook of the same name comes first in its files.
@@ -23,9 +24,12 @@ func (bu *builder) applies(b *hcl.Block) bool {
 
 func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]taskInfo) {
 	l := bu.l
-	content, diags := contentOf(b, &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "name", Required: true}, {Name: "part"}}})
+	content, diags := contentOf(b, &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
+		{Name: "name", Required: true}, {Name: "part"}, {Name: "on_failure"},
+	}})
 	l.report(diags)
-	var name, part string
+	var name, part, onFailure string
+	bu.attributes(content).oneOf("on_failure", &onFailure, string(engine.KeepGoing))
 	bu.attributes(content).text("name", &name)
 	bu.attributes(content).text("part", &part)
 	switch i := slices.Index(partNames, part); {
@@ -52,6 +56,9 @@ func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]
 	call := &hcl.Block{Type: b.Type, Labels: []string{name, b.Labels[1]}, Body: hcl.EmptyBody(), DefRange: b.DefRange, LabelRanges: b.LabelRanges}
 	steps, made := caller.expand(called, call, p)
 	bu.checks = caller.checks
+	if part != "" || onFailure != "" {
+		l.keepGoing(steps)
+	}
 	if part != "" {
 		bu.parts = l.inParts(steps)
 		return append(bu.parts[traits.BeforeRestore], &engine.Checkpoint{Name: "the recovery of the guests"}), made

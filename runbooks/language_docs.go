@@ -99,7 +99,7 @@ var languageDocs = map[string]string{
 	"task.for_each":    "A list or map: the task runs once for each each.key, each.value.",
 	"task.timeout":     "How long it may take on one host.",
 	"task.tags":        "Words for --tags and --skip-tags.",
-	"task.on_failure":  "stop: the run ends before the next task. continue: it continues without the hosts that failed.",
+	"task.on_failure":  "stop: the run ends before the next task. continue: it continues without the hosts that failed. keep_going: it continues with them.",
 	"task.sensitive":   "Whether output and differences are hidden.",
 	"task.delegate_to": "Another host that acts instead.",
 	"task.run_once":    "Whether the task runs on one host on behalf of all.",
@@ -183,6 +183,6 @@ var languageDocs = map[string]string{
 var languageWords = map[string][]string{
 	"schedule.action": {"apply", "drift"},
 	"schedule.missed": {"skip", "run"},
-	"ssh.host_keys":   {"strict", "accept_new"}, "task.on_failure": {"stop", "continue"}, "rolling.max_unavailable_per": {"cluster", "site"},
+	"ssh.host_keys":   {"strict", "accept_new"}, "task.on_failure": {"stop", "continue", "keep_going"}, "rolling.max_unavailable_per": {"cluster", "site"},
 	"rolling.pause": {"never", "before_node", "after_first"}, "rolling.on_node_failure": {"stop", "skip"},
 }

@@ -77,7 +77,8 @@ type loader struct {
 	variables   []*Variable
 	variableBy  map[string]*Variable
 	secretBy    map[string]*secretDecl
-	optional    bool // secrets that are asked for now need not be there
+	optional    bool                 // secrets that are asked for now need not be there
+	unread      map[string]diag.List // why such secrets were not read, by name
 	hidden      *hiddenTexts
 	defaults    siteDefaults
 	secretText  map[string]secret.String // those that were read, by name

@@ -190,6 +190,7 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	at := hcl.Range{}
 	if l.opts.Runbook == rb.Name {
 		at = b.DefRange
+		rb.Given = l.givenArguments(declared)
 	}
 	first := len(l.diags)
 	values := l.directArguments(declared, rb.Name, b.DefRange)

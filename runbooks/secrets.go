@@ -131,19 +131,19 @@ func (l *loader) secretValue(s *secretDecl) cty.Value {
 		identity = file
 	}
 	raw, err := l.opts.Kept.read(l.ctx, r, source, words, identity)
-	if err != nil && l.optional {
-		return unknown
-	}
+	excused := err != nil && l.optional
 	if err == nil {
 		raw, err = input.Content(raw)
 	}
 	if err != nil {
-		l.report(diag.Error("Secret not read", fmt.Sprintf("The secret %q cannot be read: %v.", s.name, err), s.at))
+		why := fmt.Sprintf("The secret %q cannot be read: %v.", s.name, err)
+		l.notRead(s.name, diag.Error("Secret not read", why, s.at), excused)
 		return unknown
 	}
 	text := strings.TrimSuffix(strings.TrimSuffix(string(raw), "\n"), "\r")
 	if text == "" {
-		l.report(diag.Error("Secret is empty", fmt.Sprintf("The secret %q was read, but there is nothing in it.", s.name), s.at))
+		why := fmt.Sprintf("The secret %q was read, but there is nothing in it.", s.name)
+		l.notRead(s.name, diag.Error("Secret is empty", why, s.at), false)
 		return unknown
 	}
 	if core := strings.TrimSpace(text); core != text && !strings.Contains(core, "\n") {

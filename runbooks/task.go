@@ -124,7 +124,7 @@ func (bu *builder) constants(t *engine.Task, content *hcl.BodyContent) {
 	a.flag("sensitive", &t.Sensitive)
 	a.flag("run_once", &t.RunOnce)
 	var onFailure string
-	a.oneOf("on_failure", &onFailure, string(engine.Stop), string(engine.Continue))
+	a.oneOf("on_failure", &onFailure, string(engine.Stop), string(engine.Continue), string(engine.KeepGoing))
 	if onFailure != "" {
 		t.OnFailure = engine.OnFailure(onFailure)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
@@ -332,6 +333,8 @@ type Summary struct {
 	Incomplete []preview.Gap `json:"incomplete,omitempty"`
 	// Rollback is nil unless the run has failed after an upgrade that can be taken back, or has tried that itself.
 	Rollback *takeback.Report `json:"rollback,omitempty"`
+	// Recovery is nil unless the run is a recovery.
+	Recovery *salvage.Report `json:"recovery,omitempty"`
 	// Partial is nil unless --only chose a part of the runbook.
 	Partial *Partial `json:"partial,omitempty"`
 }

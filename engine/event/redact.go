@@ -143,6 +143,9 @@ func (s Summary) redacted(redact func(string) string) Summary {
 	if s.Rollback != nil {
 		s.Rollback = new(redactRollback(*s.Rollback, redact))
 	}
+	if s.Recovery != nil {
+		s.Recovery = new(s.Recovery.Map(redact))
+	}
 	if p := s.Partial; p != nil {
 		s.Partial = &Partial{redactAll(p.Only, redact), redactAll(p.Added, redact), p.LeftOut, redactAll(p.Owed, redact)}
 	}

@@ -104,8 +104,8 @@ func (c *call) unpack(ctx context.Context, e *editor, given map[string]string) e
 	conf := ParseConfig(u.backup.Config)
 	conf.Description = slices.DeleteFunc(conf.Description, func(line string) bool { return strings.HasPrefix(line, "qmdump#") })
 	if c.k == vm {
-		stub := map[bool]string{true: "memory: 128\nlock: create", false: "memory: 128"}[u.onServer]
-		if err := cmp.Or(u.firewall(), c.store(vm, c.id, ParseConfig(stub))); err != nil {
+		stub := map[bool]string{true: "memory: 128\nlock: create", false: "memory: 128\n"}[u.onServer]
+		if err := cmp.Or(u.firewall(), c.storeText(vm, c.id, stub)); err != nil {
 			return err
 		}
 	}

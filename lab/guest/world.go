@@ -207,10 +207,12 @@ func (a *actor) load(k *kind, id int) (*Config, error) {
 }
 
 // store writes a guest's config as Proxmox does: beside it, then renamed.
-func (a *actor) store(k *kind, id int, c *Config) error {
+func (a *actor) store(k *kind, id int, c *Config) error { return a.storeText(k, id, c.String()) }
+
+func (a *actor) storeText(k *kind, id int, text string) error {
 	name := configPath(k, a.name, id)
 	temp := fmt.Sprintf("%s.tmp.%d", name, a.proc.PID())
-	err := a.view.WriteFile(temp, []byte(c.String()), 0o640)
+	err := a.view.WriteFile(temp, []byte(text), 0o640)
 	if err == nil {
 		err = a.view.Rename(temp, name)
 	}

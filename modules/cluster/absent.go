@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -35,10 +36,24 @@ func (a attendance) formed(cluster string) bool {
 		!slices.ContainsFunc(members, func(s pve.NodeState) bool { return !s.Writable })
 }
 
+// spared reports whether a recovery forms the cluster without the absent nodes. None may be a member yet, and they must
+// be too few to have formed a cluster of their own: at a tie, the first node of the inventory decides.
+func (a attendance) spared(t module.Target) bool {
+	conf := pve.NewestConf(pve.MembersOf(a.present, t.Cluster().Name))
+	for _, node := range a.absent {
+		if _, member := conf.Node(node); member || !salvage.Of(t).Without(node) {
+			return false
+		}
+	}
+	winsTie := len(a.present) == len(a.absent) && !slices.Contains(a.absent, t.Cluster().Nodes[0])
+	return len(a.present) > len(a.absent) || winsTie
+}
+
 // excuse is nil if a task that changes nothing can do without the absent nodes: --limit leaves them out, and the others
 // are a quorate cluster.
 func (a attendance) excuse(t module.Target, cluster string) error {
 	switch {
+	case a.spared(t):
 	case a.err != nil && !a.formed(cluster):
 		return depends.OnAll(a.err)
 	case slices.ContainsFunc(a.absent, t.Selected):

@@ -114,6 +114,9 @@ func planCreate(ctx context.Context, t module.Target, args clusterCreateArgs) ([
 		return nil, err
 	}
 	a := attend(readNodes(ctx, t, t.Cluster().Nodes))
+	if a.spared(t) {
+		return createChanges(t, args, name, a)
+	}
 	return a.plan(t, name, func() ([]module.Change, error) { return createChanges(t, args, name, a) })
 }
 

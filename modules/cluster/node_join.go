@@ -107,6 +107,9 @@ func planJoin(ctx context.Context, t module.Target, args nodeJoinArgs) ([]module
 	}
 	a := attend(j.states)
 	j.states = a.present
+	if a.spared(t) {
+		return j.changes(ctx, t)
+	}
 	return a.plan(t, j.cluster, func() ([]module.Change, error) { return j.changes(ctx, t) })
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -144,7 +145,9 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	site := siteView{cluster: t.Cluster().Name, wanted: pve.WantedCluster(t.Cluster(), t.Site()), states: a.present, absent: a.absent}
 	site.wanted.Nodes = slices.DeleteFunc(site.wanted.Nodes, func(n pve.WantedNode) bool { return slices.Contains(a.absent, n.Name) })
 	for _, name := range a.absent {
-		t.Warn(name, "not checked: it does not answer, and --limit leaves it out")
+		if !salvage.Of(t).Without(name) { // a recovery has said so
+			t.Warn(name, "not checked: it does not answer, and --limit leaves it out")
+		}
 	}
 	site.joining = forecast.Of(t).Will(forecast.Joins)
 	for _, name := range names {

@@ -47,6 +47,9 @@ func (*args) Traits() traits.Traits {
 	}
 }
 
+// Protects tells a recovery whom the task protects: one guest, or with 0 all that have a firewall.
+func (a *args) Protects() (guest int, protects bool) { return a.Guest, a.Enabled && a.Node == "" }
+
 type aliasBlock struct {
 	Name    string `hcl:"name,label" doc:"The name of the alias."`
 	CIDR    string `hcl:"cidr" doc:"The address or network." example:"\"198.51.100.0/24\""`

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -102,6 +103,9 @@ func (k kind) resolve(ctx context.Context, s *reconcile.Session, entries []entry
 		node, was := e["node"], storedAt(stored, e)
 		if !slices.Contains(t.Cluster().Nodes, node) {
 			return s.Refuse(node+" is not a node of the cluster."+diag.DidYouMean(node, t.Cluster().Nodes), "a node", "correct node")
+		}
+		if len(was) == 0 && len(entries) > 1 && salvage.Of(t).Without(node) { // a later run adds it
+			continue
 		}
 		found, err := k.look(ctx, t, e)
 		whole, saw, fix := complete(e, was, found)

@@ -28,6 +28,17 @@ type networkArgs struct {
 	Allow   []string      `hcl:"allow,optional" doc:"Findings that only warn, by the names that their refusals give." example:"[\"gateway:198.51.100.1\"]"`
 }
 
+// BridgePorts tells a recovery the declared ports of each bridge.
+func (a *networkArgs) BridgePorts() map[string][]string {
+	ports := map[string][]string{}
+	for _, b := range a.Bridges {
+		if b.Ports != nil {
+			ports[b.Name] = *b.Ports
+		}
+	}
+	return ports
+}
+
 // Traits implements traits.Declarer.
 func (*networkArgs) Traits() traits.Traits {
 	return traits.Traits{

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -154,7 +155,8 @@ func (w *rewiring) claim(a netip.Addr) string {
 
 func (w *rewiring) judgeGained(peers []pve.NodeState) {
 	for _, peer := range peers {
-		if peer.Err != nil || peer.Unread["addr"] != "" {
+		unread := peer.Err != nil || peer.Unread["addr"] != ""
+		if unread && !salvage.Of(w.t).Without(peer.Host) {
 			w.refuse(interfaces.Problem{
 				Saw: "the addresses of " + peer.Host + " cannot be read", Want: "no address on two nodes",
 				Fix: "make " + peer.Host + " answer", Allow: "unread:" + peer.Host,

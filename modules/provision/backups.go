@@ -100,7 +100,7 @@ func (c *catalog) config(ctx context.Context, t module.Target, gate string, b st
 		call.Timeout, call.SecretAnswer = api.ProxyPatience+2*time.Minute, true
 		err = api.Do(ctx, conn, call, &text)
 		if _, refused := errors.AsType[*api.Error](err); refused {
-			fix := "use another backup"
+			fix := "repair it, or use another backup"
 			if api.Says(err, "no permissions on", "owner check failed", "permission check failed") {
 				fix = "on the Backup Server, give the storage's user and token the role DatastoreReader"
 			}

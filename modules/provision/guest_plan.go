@@ -156,6 +156,8 @@ func (p *planning) planMissing(begun *restoreNote) ([]module.Change, error) {
 		return nil, err
 	}
 	switch {
+	case p.awaitsBackup():
+		return nil, nil
 	case p.comparing, p.restore == nil && begun == nil:
 		return p.planCreation(false)
 	case p.restore == nil:

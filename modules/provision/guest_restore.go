@@ -66,7 +66,7 @@ func (p *planning) catalog(r *restoring) (*catalog, error) {
 	if len(unseen) > 0 {
 		p.warnOnce("not searched for backups, since the run cannot use their nodes: " + strings.Join(unseen, ", "))
 	}
-	c, err := readCatalog(p.ctx, p.t, sources)
+	c, err := readCatalog(p.ctx, p.t, p.answering(sources))
 	if err != nil {
 		return nil, p.refuse(err.Error(), "the lists of all backups", "repair the storage, or name only another one")
 	}
@@ -331,7 +331,9 @@ func (p *planning) restoreChange(r *restoration, starts, begun bool) module.Chan
 	if p.restore.recovery {
 		forecast.Add(&c, blueprint{r.Config.Guest(p.ID, g.Node), r.Config})
 	}
-	p.precheck(g, guestconf.Edit{}, call)
+	if !p.restore.recovery { // its refusal would be that of all guests
+		p.precheck(g, guestconf.Edit{}, call)
+	}
 	return c
 }
 

@@ -112,8 +112,8 @@ func writeShared(ctx context.Context, t module.Target, node, path string, value 
 	return err
 }
 
-// stubForm matches the config of a restore that runs or has failed.
-var stubForm = lazy.Compile(`^(\s|memory: 128\n|lock: create\n)*$`)
+// stubForm matches the config of a restore that runs or has failed. From a Backup Server it has no final newline.
+var stubForm = lazy.Compile(`^(\s|(memory: 128|lock: create)(\n|$))*$`)
 
 // halfRestored reports whether a guest is one that a restore may be making.
 func halfRestored(g guest.Guest, text string) bool {

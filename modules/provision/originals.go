@@ -17,15 +17,16 @@ import (
 
 // original is a guest or a node of the past, which must be off before a copy of it runs.
 type original struct {
-	name string
-	from string // the node that listens for it
-	ips  []netip.Addr
-	macs []string
+	name  string
+	guest int    // 0 for a node
+	from  string // the node that listens for it
+	ips   []netip.Addr
+	macs  []string
 }
 
 // originalOf has the addresses in some configs of a guest, and that of its host in the inventory.
 func originalOf(t module.Target, g guest.Guest, configs ...guestconf.Config) original {
-	o := original{name: g.String(), from: g.Node}
+	o := original{name: g.String(), guest: g.ID, from: g.Node}
 	for _, c := range configs {
 		ips, macs := c.Addresses()
 		o.ips, o.macs = append(o.ips, ips...), append(o.macs, macs...)

@@ -87,6 +87,8 @@ type recovery struct {
 	// declared are the guests of the runbook's tasks, pools the pool of each guest that has one.
 	declared map[int]*lifecycle
 	pools    map[int]string
+	// refused has the guest of each refusal that concerns only one.
+	refused map[*module.Refusal]*candidate
 }
 
 func recoveryModule() module.Module {
@@ -126,7 +128,7 @@ func newRecovery(ctx context.Context, t module.Target, a recoveryArgs) *recovery
 	before, _ := parseMoment(a.Before) // Validate has read it
 	r := &recovery{
 		recoveryArgs: a, planning: &planning{lifecycle: &lifecycle{}, ctx: ctx, t: t, gate: "recover the guests"},
-		declared: map[int]*lifecycle{}, pools: map[int]string{},
+		declared: map[int]*lifecycle{}, pools: map[int]string{}, refused: map[*module.Refusal]*candidate{},
 		how: &restoring{
 			from: a.From, before: before, newest: a.Newest, Redirect: guestconf.Redirect{Storages: a.Storages, Bridges: a.Bridges},
 			reused: a.Reused, overcommit: a.Overcommit, perNode: a.PerNode, perStorage: a.PerStorage, recovery: true,

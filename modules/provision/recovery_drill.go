@@ -61,7 +61,7 @@ func (a recoveryArgs) planReport() []module.Change {
 					len(ids), len(ids)+len(a.Missing), span(took), span(a.Lost[oldest]), oldest))
 			}
 			if len(a.Missing) > 0 {
-				return module.Untouched(fmt.Errorf("not recovered: %s. They have no backup, failed, or come after one that failed",
+				return module.Untouched(fmt.Errorf("not recovered: %s. They have no backup, or their drill has failed",
 					strings.Trim(fmt.Sprint(a.Missing), "[]")))
 			}
 			return nil

@@ -39,7 +39,7 @@ func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Reco
 		if backedUpSince && !slices.Contains(r.recoveryArgs.Guests, one.ID) {
 			refusal := one.refuse("it has got a backup since the recovery began: "+last.Volume, "an original that is off", "switch it off")
 			permit.Offer(refusal, permit.List("guests", one.ID).Then(", once you know who made that backup"))
-			refusals = append(refusals, refusal)
+			refusals = append(refusals, r.refusalsOf(one, refusal)...)
 			continue
 		}
 		restored, err := placed[one.ID].restored, placed[one.ID].err

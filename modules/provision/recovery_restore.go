@@ -1,7 +1,6 @@
 package provision
 
 import (
-	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -39,22 +38,26 @@ func (r *recovery) planRestores() ([]module.Change, error) {
 		whole := there && !unfinished
 		return whole || r.of(id).Ensure == "absent"
 	})
-	chosen, refusals := r.candidates(c, lost, notes)
+	chosen, refusals := r.candidates(c, slices.DeleteFunc(slices.Clone(lost), r.notRestored), notes)
 	changes, originals, more := r.restoreAll(c, chosen, record)
-	if refusals = slices.Concat(refusals, more, r.unmatched(c, lost, chosen, record)); len(refusals) > 0 {
-		return nil, refusals
-	}
-	if len(changes) == 0 {
-		return nil, nil
-	}
-	if err := cmp.Or(r.oldClusterOff(r.guests.From), stillAlive(r.ctx, r.t, originals, r.Reused)); err != nil {
+	changes, living, err := r.withoutLiving(chosen, changes, originals)
+	if err != nil {
 		return nil, err
 	}
+	refusals = slices.Concat(refusals, more, living, r.unmatched(c, lost, chosen, record))
+	if err := r.goOnWithout(c, refusals, len(changes) > 0 || record != nil); err != nil || len(changes) == 0 {
+		return nil, err
+	}
+	if err := r.oldClusterOff(r.guests.From); err != nil {
+		return nil, err
+	}
+	r.restoreAlone(c, chosen, changes)
 	r.spread(changes)
 	opening, err := r.planOpening(record, c, lost, chosen)
 	return append(opening, changes...), err
 }
 
+// refusalsOf makes an error the refusals of one guest.
 func (r *recovery) refusalsOf(c *candidate, err error) module.Refusals {
 	all, several := errors.AsType[module.Refusals](err)
 	if one, ok := errors.AsType[*module.Refusal](err); ok && !several {
@@ -63,7 +66,7 @@ func (r *recovery) refusalsOf(c *candidate, err error) module.Refusals {
 		all = module.Refusals{c.refuse(err.Error(), "a backup that can be judged", "run it again")}
 	}
 	for _, refusal := range all {
-		_ = r.skippable(refusal, c.ID) // it returns its argument
+		r.refused[refusal] = c
 	}
 	return all
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -53,6 +54,9 @@ func (r *recovery) planStarts() (changes []module.Change, err error) {
 			starts[id] = mark.start && r.Start != "none" && !slices.Contains(r.StayStopped, id)
 			if edited, ok := r.earlier.blueprints[id]; ok {
 				b = edited
+			}
+			if r.isAside(id) || (starts[id] && r.heldBySetback(b)) {
+				continue
 			}
 			waiting = append(waiting, b.Guest)
 		}
@@ -140,5 +144,6 @@ func (r *recovery) releasing(g guest.Guest, starts bool) module.Change {
 		c.ID, c.Summary = guestID(g.ID)+"/start", "start "+g.String()
 		c.Intent = forecast.Power{Guest: g.ID, Status: stateRunning}
 	}
+	r.alone(&c, g, "its start", permit.Permission{})
 	return c
 }

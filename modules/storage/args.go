@@ -267,3 +267,8 @@ func (a *storageArgs) BackupSource(task string) (storage.Source, bool) {
 	}
 	return s, a.Ensure != "absent"
 }
+
+// MayHoldBackups tells a recovery that guests may have backups on the storage.
+func (a *storageArgs) MayHoldBackups() bool {
+	return a.Ensure != "absent" && (a.Type == "pbs" || slices.Contains(a.Content, "backup"))
+}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -82,6 +83,10 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 	w.claim(t, a)
 	if a.Ensure == "absent" {
 		return w.planRemoval(a, have, there)
+	}
+	unjoined := func(node string) bool { return salvage.Of(t).Without(node) && !slices.Contains(w.Nodes, node) }
+	if joined := slices.DeleteFunc(slices.Clone(a.Nodes), unjoined); len(joined) > 0 { // a later run adds the others
+		a.Nodes = joined
 	}
 	if refusal := w.checkNodes(a); refusal != nil {
 		return nil, module.Refusals{refusal}

@@ -170,6 +170,7 @@ runbook "recover" {
     stay_stopped     = arg.stay_stopped
     gates            = arg.gates
     reused_addresses = arg.reused_addresses
+    on_failure       = "keep_going"
   }
 
   task "apply_runbook" "rest" {

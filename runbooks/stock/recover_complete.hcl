@@ -10,6 +10,7 @@ runbook "recover_complete" {
   }
 
   task "apply_runbook" "site" {
-    name = arg.runbook
+    name       = arg.runbook
+    on_failure = "keep_going" # no other task keeps the backup jobs away
   }
 }

@@ -26,7 +26,7 @@ runbook "recover_drill" {
     guest      = tonumber(each.key)
     backup     = each.value
     storage    = arg.storage
-    on_failure = "continue" # the report fails for it
+    on_failure = "keep_going" # the report fails for it
   }
 
   task "recovery" "report" {

@@ -151,6 +151,9 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 	}
 	action, command := t.next(b)
 	lines = append([]string{first + ". " + strings.ToUpper(action[:1]) + action[1:] + ": " + command}, capped(causes)...)
+	if r := b.Summary.Recovery; r != nil && len(r.Guests) > 0 {
+		lines = append(lines, "Guests: "+strings.Join(r.Counts(), ", ")+".")
+	}
 	lines = append(lines, t.ways(b)[1:]...) // the first is to resume
 	if len(b.Summary.Left) > 0 && t.resumable() {
 		lines = append(lines, "To revert the temporary changes instead: pxrun release "+t.id+t.SharedFlags)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
@@ -77,6 +78,7 @@ type Page struct {
 	flags, site string
 	refused     module.Refusals // those that ended the last attempt
 	rollback    *takeback.Report
+	recovery    *salvage.Report
 	hurried     bool // see event.RunStarted.Urgent
 }
 

@@ -89,6 +89,7 @@ func (m *pageMaker) add(e event.Event) {
 		now.Status, m.p.Status, m.summary = b.Status, b.Status, b.Summary
 		m.p.elapsed, m.p.refused = m.story.History().Elapsed, b.Summary.Refused
 		m.p.rollback = b.Summary.Rollback
+		m.p.recovery = b.Summary.Recovery
 		m.settle(e.Time, false)
 		for _, left := range b.Summary.LeftOut {
 			e.Step = left.Step

@@ -134,9 +134,9 @@ func (p *Page) lowest() PageVotes {
 // urgent are the chapters that stand above the picture, sections those below it. Chapters without content are left out.
 func (p *Page) urgent() []pageSection {
 	if p.well() {
-		return pageFilled(p.leftSection(), p.downSection())
+		return pageFilled(p.recoverySection(), p.leftSection(), p.downSection())
 	}
-	return pageFilled(p.errorsSection(), p.leftSection(), p.downSection())
+	return pageFilled(p.recoverySection(), p.errorsSection(), p.leftSection(), p.downSection())
 }
 
 // well reports whether the run ended well, so that errors on the way are history.

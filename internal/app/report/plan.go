@@ -384,13 +384,15 @@ func (v *planView) total() {
 	} else if v.plan.Blocked() != nil {
 		v.line("%s Fix the problems above and plan again. Nothing was changed.", v.paint(bad, "This cannot be applied."))
 		return
+	} else if v.plan.Setbacks > 0 {
+		v.line("%s A run does the rest, and ends as failed.", v.paint(bad, "Not everything can be done."))
 	} else if v.plan.Script && len(problemsOf(v.plan, false)) > 0 {
 		v.line("%s If the run meets it too, it fails there.", v.paint(bad, "The plan ends at this problem."))
 	}
 	if text == "" {
 		if v.plan.Empty() && v.plan.Script {
 			v.line("%s The script finds nothing to change.", v.paint(strong, "No changes."))
-		} else if v.plan.Empty() {
+		} else if v.plan.Empty() && v.plan.Setbacks == 0 {
 			v.line("%s %s", v.paint(strong, "No changes."), unchanged(v.plan.Findings, v.plan.Partial))
 		}
 		return

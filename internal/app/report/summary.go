@@ -76,7 +76,8 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 		return slices.Concat(t.hang("", t.verdict(b, tallies)), wrap(Clean(b.Reason), t.Width), t.left(b.Summary), t.next(b))
 	}
 	if !t.acted && (b.Status == event.OK || b.Status == event.Changed) {
-		return slices.Concat(t.hang(t.verdict(b, tallies)), t.partial(b.Summary.Partial), t.notInEffect(b.Summary.Findings, ""))
+		return slices.Concat(t.hang(t.verdict(b, tallies)), t.partial(b.Summary.Partial), t.notInEffect(b.Summary.Findings, ""),
+			t.recovery(b.Summary.Recovery))
 	}
 	lines := t.hang("", t.verdict(b, tallies))
 	if why := recordedReason(b); t.Replay && why != "" {
@@ -90,6 +91,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	lines = append(lines, t.hang(t.notDone(b.Summary)...)...)
 	lines = append(lines, t.notInEffect(b.Summary.Findings, "")...)
 	lines = append(lines, t.left(b.Summary)...)
+	lines = append(lines, t.recovery(b.Summary.Recovery)...)
 	return append(lines, t.next(b)...)
 }
 

@@ -107,6 +107,12 @@ func (p Permission) Settings() (all []Setting) {
 	return all
 }
 
+// Remark is the words after the last setting.
+func (p Permission) Remark() string {
+	last, _ := p.last.(link)
+	return strings.TrimLeft(p.text[last.setting.To:], ",:; ")
+}
+
 // IsZero reports whether there is no permission.
 func (p Permission) IsZero() bool { return p.text == "" }
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/inventory"
@@ -24,6 +25,7 @@ type Target struct {
 	gates     map[string]error
 	key       transport.HostKey
 	confirms  bool
+	ledger    *salvage.Ledger
 }
 
 func newTarget(c *Cluster) *Target {

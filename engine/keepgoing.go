@@ -1,0 +1,263 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/zclconf/go-cty/cty"
+)
+
+func (n *node) keepsGoing() bool { return n.task.OnFailure == KeepGoing }
+
+// openLedger gives an empty ledger to a book with tasks that keep going.
+func (b *book) openLedger() {
+	if slices.ContainsFunc(b.nodes, (*node).keepsGoing) {
+		b.ledger = &salvage.Ledger{}
+	}
+}
+
+// Ledger implements salvage.Keeper.
+func (t *target) Ledger() *salvage.Ledger { return t.b.ledger }
+
+// partialError is the failure of independent changes, after all others of the task were made.
+type partialError struct{ error }
+
+func (e partialError) Unwrap() error { return e.error }
+
+func isPartial(err error) bool { return errors.As(err, new(partialError)) }
+
+// failsAlone reports whether the other changes of a task go on after the error of one.
+func failsAlone(c module.Change, err error) bool { return c.Independent && isFailure(statusOf(err)) }
+
+// argumentsOf are those of a task as far as they are known, also as a value.
+func (n *node) argumentsOf(s Scope) (args any, value cty.Value) {
+	_ = guard(n.spec.Name, func() error { // after a panic they are not known
+		if args = knownArguments(n.task, s); args != nil {
+			value = n.task.Module.Args().Encode(args)
+		}
+		return nil
+	})
+	return args, value
+}
+
+// setBack notes that a task which keeps going has failed for the host and item of a scope.
+func (b *book) setBack(n *node, s Scope, status event.Status, why string) {
+	args, value := n.argumentsOf(s)
+	label := cmp.Or(n.task.Label, n.task.Name)
+	setback := salvage.Setback{
+		Subject: "task " + strings.TrimPrefix(n.task.Path, b.rb.Name+"/"),
+		Why:     why,
+		Failed:  status != event.Refused,
+		Task:    n.task.Path,
+		Args:    args,
+		Makes:   depends.Describe(n.task.Module, label, value, nil).Makes,
+		Paths:   depends.Paths(n.task.Module, label, value),
+		Guards:  traits.Of(n.task.Module).Guards,
+		After:   b.lacking(n, s),
+	}
+	if s.Item != nil {
+		setback.Item = s.Item.Key
+		setback.Subject += "[" + s.Item.Key + "]"
+	}
+	if s.Host != nil && !n.whole() && !n.once() {
+		setback.Host = s.Host.Name
+	}
+	b.ledger.Add(setback)
+}
+
+// lacking is the setback of something that a task builds on: a task that it refers to or that makes one of its paths,
+// or the guest that it works in. It is nil if there is none.
+func (b *book) lacking(n *node, s Scope) *salvage.Setback {
+	if !n.keepsGoing() || s.Host == nil {
+		return nil
+	}
+	if g := s.Host.Guest; g != nil && b.ledger.Guest(g.ID) != nil {
+		return b.ledger.Guest(g.ID)
+	}
+	return b.ledger.Find(func(failed salvage.Setback) bool {
+		earlier := b.byPath(failed.Task)
+		elsewhere := failed.Host != "" && failed.Host != s.Host.Name && !n.whole()
+		if earlier == nil || earlier.index >= n.index || elsewhere {
+			return false
+		}
+		refers := slices.ContainsFunc(n.task.refers(s.Item), func(r Ref) bool {
+			return r.Path == failed.Task && (r.Key == "" || r.Key == failed.Item)
+		})
+		if refers || len(failed.Paths) == 0 {
+			return refers
+		}
+		_, value := n.argumentsOf(s)
+		return depends.NamesPath(value, failed.Paths)
+	})
+}
+
+// barred is why a task is not tried, or nil.
+func (b *book) barred(n *node, s Scope) error {
+	if lacks := b.lacking(n, s); lacks != nil {
+		return fmt.Errorf("it depends on %s, which is left out", lacks.Subject)
+	}
+	return nil
+}
+
+// unguarded refuses what may destroy data, once a check has failed that would have ended any other run.
+func (b *book) unguarded(n *node, changes []module.Change) error {
+	check := b.ledger.Find(func(s salvage.Setback) bool { return s.Guards && b.byPath(s.Task).index < n.index })
+	if check == nil || !n.keepsGoing() {
+		return nil
+	}
+	for _, c := range changes {
+		if c.Risk == module.RiskDestructive || c.Impact.Opaque {
+			return &module.Refusal{
+				Gate: "task " + path.Base(n.task.Path),
+				Saw:  "it may destroy data, and " + check.Subject + " has not passed",
+				Want: "that the checks before it pass",
+				Fix:  "remove the cause that the check names",
+			}
+		}
+	}
+	return nil
+}
+
+// noteSetbacks notes what cannot be planned of a task that keeps going. That does not block the plan.
+func (p *planner) noteSetbacks(n *node, tp *TaskPlan) {
+	if !n.keepsGoing() {
+		return
+	}
+	results := p.results.view()
+	for _, h := range tp.Hosts {
+		if h.Error == "" {
+			continue
+		}
+		tp.Continue = true
+		scope := p.e.scope(p.b, n, p.b.host(h.Host), nil, results)
+		items, _, _ := n.itemsOf(Scope{Results: results})
+		if i := slices.IndexFunc(items, func(item *Item) bool { return item != nil && item.Key == h.Item }); i >= 0 {
+			scope.Item = items[i]
+		}
+		p.b.setBack(n, scope, h.status(), gist(h.Refused, h.Error))
+	}
+}
+
+// closeSetbacks adds the setbacks that only the whole plan shows.
+func (p *planner) closeSetbacks() {
+	if p.b.ledger == nil {
+		return
+	}
+	for i := range p.plan.Tasks {
+		p.noteSetbacks(p.b.byPath(p.plan.Tasks[i].Step), &p.plan.Tasks[i])
+	}
+	for i, block := range p.plan.Blocks {
+		first := slices.IndexFunc(p.b.nodes, func(n *node) bool { return n.block != nil && n.block.Name == block.Name })
+		if block.Error != "" && first >= 0 && p.b.keepsGoingPast(p.b.nodes[first].block) {
+			p.plan.Blocks[i].leftOut = true
+			p.b.setBack(p.b.nodes[first], Scope{}, block.status(), gist(block.Refused, block.Error))
+		}
+	}
+	p.plan.Setbacks = len(p.b.ledger.All())
+}
+
+// gist is a problem in one line.
+func gist(refused module.Refusals, text string) string {
+	if len(refused) > 0 {
+		text = cmp.Or(refused[0].Saw, text)
+	}
+	first, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
+	return first
+}
+
+// idleSoFar reports whether the plan is empty but for the tasks that it leaves out.
+func (p *planner) idleSoFar() bool {
+	rest := Plan{Blocks: p.plan.Blocks}
+	for _, tp := range p.plan.Tasks {
+		if tp.Continue && p.b.byPath(tp.Step).keepsGoing() {
+			tp.Hosts = slices.DeleteFunc(slices.Clone(tp.Hosts), func(h HostPlan) bool { return h.Error != "" })
+		}
+		rest.Tasks = append(rest.Tasks, tp)
+	}
+	return rest.Empty()
+}
+
+// tryItem is item, which for a task that keeps going leaves out what its plan has, and notes a failure.
+func (r *run) tryItem(n *node, subject string, item *Item, do func() error) error {
+	if !n.keepsGoing() {
+		return do()
+	}
+	if planned := r.approved.of(n.task.Path, subject, cmp.Or(item, &Item{}).Key); planned != nil && planned.Error != "" {
+		if len(planned.Refused) > 0 {
+			return planned.Refused
+		}
+		return errors.New(planned.Error)
+	}
+	scope := r.e.scope(r.b, n, r.b.host(subject), item, r.results.view())
+	err := r.b.barred(n, scope)
+	if err == nil {
+		err = do()
+	}
+	if isFailure(statusOf(err)) && !isPartial(err) {
+		r.b.setBack(n, scope, statusOf(err), gist(refusals(err), transport.Explain(err)))
+	}
+	return err
+}
+
+// goesOnAfter reports whether a task's other items and hosts are tried after an error.
+func (n *node) goesOnAfter(err error) bool {
+	return n.keepsGoing() && n.block == nil && isFailure(statusOf(err))
+}
+
+// staysIn reports whether a host that has failed takes part in later tasks. A silent one that is no node does not:
+// each task would wait for it.
+func (r *run) staysIn(n *node, host string, o *outcome) bool {
+	silent := o.status == event.Unreachable && !n.whole() && r.b.host(host).Node == nil
+	return isPartial(o.err) || (n.keepsGoing() && !silent)
+}
+
+func (b *book) keepsGoingPast(block *Rolling) bool {
+	stops := func(n *node) bool { return !n.keepsGoing() }
+	return b.ledger != nil && !slices.ContainsFunc(b.under(&Parallel{Steps: block.Steps}), stops)
+}
+
+// rollOrPass does a block whose tasks all keep going. It still ends at a failure, but the run does not.
+func (r *run) rollOrPass(ctx context.Context, block *Rolling, only []string) bool {
+	ofBlock := func(s salvage.Setback) bool { return s.Task != "" && r.b.byPath(s.Task).block == block }
+	if r.b.ledger.Find(ofBlock) != nil || r.rolling(ctx, block, only) {
+		return true
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.failure == nil || r.failure.postponed {
+		return false
+	}
+	r.b.ledger.Add(salvage.Setback{Subject: "rolling " + block.Name, Why: gist(nil, r.failure.Reason), Failed: true})
+	r.failure = nil
+	return true
+}
+
+// incomplete is the end of a run that has gone on without something; nil if it has not.
+func (r *run) incomplete() *RunError {
+	all := r.b.ledger.All()
+	if len(all) == 0 {
+		return nil
+	}
+	status := event.Refused
+	if r.b.findings.changes.Load() > 0 || slices.ContainsFunc(all, func(s salvage.Setback) bool { return s.Failed }) {
+		status = event.Failed
+	}
+	var subjects []string
+	for _, setback := range all {
+		subjects = lists.AppendNew(subjects, setback.Subject)
+	}
+	return &RunError{Status: status, Reason: "the run went on without " + humanize.Few(subjects, 5)}
+}

@@ -1,0 +1,166 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// closers are the tasks that may have the table of a recovery.
+func (b *book) closers() []*node {
+	if b.ledger == nil || b.rb.Cluster == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(b.nodes), func(n *node) bool {
+		_, closes := n.task.Module.NewArgs().(salvage.Closer)
+		return !closes || n.left != ""
+	})
+}
+
+// leaveOutSilent takes the nodes that do not answer out of a recovery, as --limit would. They stay out if they come
+// back, since they have missed tasks. A drill changes no node, and has no checkpoint.
+func (e *Engine) leaveOutSilent(ctx context.Context, b *book) {
+	inParts := slices.ContainsFunc(b.rb.Steps, func(s Step) bool { _, is := s.(*Checkpoint); return is })
+	if !inParts || len(b.closers()) == 0 {
+		return
+	}
+	chosen := lists.Filter(b.rb.Cluster.Nodes, e.limitAllows)
+	silent := lists.Filter(chosen, e.links.failed)
+	if len(silent) == len(chosen) {
+		return
+	}
+	for _, node := range silent {
+		_, err := e.links.get(ctx, b.rb.Site, node)
+		away, ok := errors.AsType[*transport.UnreachableError](err)
+		if !ok || b.ledger.Without(node) {
+			continue
+		}
+		e.links.exclude(away)
+		why := strings.TrimPrefix(transport.Explain(err), node+": ")
+		b.ledger.Add(salvage.Setback{Subject: "node " + node, Node: node, Why: gist(nil, why), Failed: true})
+		e.tell(ctx, "", node, event.Warning{Text: "the recovery goes on without this node: " + why})
+	}
+	for _, n := range b.nodes {
+		n.mu.Lock()
+		n.hosts = slices.DeleteFunc(slices.Clone(n.hosts), b.ledger.Without)
+		n.mu.Unlock()
+	}
+}
+
+// closeRecovery reads the table of a recovery; nil if the run is none, or was stopped.
+func (r *run) closeRecovery(ctx context.Context) *salvage.Report {
+	closers := r.b.closers()
+	if len(closers) == 0 || r.goOn(ctx) != nil {
+		return nil
+	}
+	ctx, done := r.stopper.waiting(ctx)
+	defer done()
+	ctx, cancel := context.WithTimeout(ctx, crossOffWithin)
+	defer cancel()
+	r.e.links.forget(everyHost)
+	for _, n := range closers {
+		look := &target{e: r.e, b: r.b, n: n, hosts: r.b.inventory(r.b.rb.Cluster.Nodes), run: r}
+		args, _ := n.argumentsOf(r.e.scope(r.b, n, &look.hosts[0], nil, r.results.view()))
+		closer, known := args.(salvage.Closer)
+		if !known {
+			continue
+		}
+		var report *salvage.Report
+		if err := guard(n.spec.Name, func() error { report = closer.Close(ctx, look); return nil }); err != nil {
+			report = &salvage.Report{Unread: err.Error()}
+		}
+		if report != nil {
+			r.b.complete(n, report)
+			return report
+		}
+	}
+	return nil
+}
+
+// complete adds to a report the commands of pxrun, and the setbacks that are no guest's.
+func (b *book) complete(n *node, report *salvage.Report) {
+	for i, g := range report.Guests {
+		if g.Refusal != nil {
+			report.Guests[i].Next = b.waysOn(n, g.Refusal)
+		}
+	}
+	for i, way := range report.ByHand {
+		if way.Node == "" && way.Command != "" {
+			site := lists.Filter(b.rb.Given, func(given string) bool { return argumentName(given) == "runbook" })
+			report.ByHand[i].Command += b.flags(site)
+		}
+	}
+	for _, s := range b.ledger.All() {
+		if s.Refusal != nil {
+			continue
+		}
+		i := slices.IndexFunc(report.LeftOut, func(p salvage.Problem) bool { return p.Subject == s.Subject && p.Why == s.Why })
+		if i < 0 {
+			i = len(report.LeftOut)
+			report.LeftOut = append(report.LeftOut, salvage.Problem{Subject: s.Subject, Why: s.Why})
+		}
+		if s.Host != "" {
+			report.LeftOut[i].Hosts = append(report.LeftOut[i].Hosts, s.Host)
+			slices.Sort(report.LeftOut[i].Hosts)
+		}
+		report.Again = salvage.Way{Text: "fix the cause or the site, then run", Command: b.again()}
+	}
+}
+
+// waysOn are the fix and the override of a refusal as commands.
+func (b *book) waysOn(n *node, refusal *module.Refusal) (ways []salvage.Way) {
+	choices := []module.Choice{{Text: refusal.Fix}}
+	if n.task.Choices != nil {
+		choices = n.task.Choices(refusal)
+	}
+	var settings []string
+	for _, c := range choices {
+		if c.Arguments == "" {
+			settings = nil
+			ways = append(ways, salvage.Way{Text: c.Text})
+		} else {
+			settings = append(settings, c.Arguments)
+		}
+		way := &ways[len(ways)-1]
+		way.Command = b.again(settings...)
+		if p, _ := permit.Of(refusal); c.Override && c.Arguments != "" {
+			way.Text = cmp.Or(p.Remark(), way.Text)
+		}
+	}
+	return ways
+}
+
+// again is the command of this run, with some arguments in place of its own.
+func (b *book) again(settings ...string) string {
+	kept := lists.Filter(b.rb.Given, func(given string) bool {
+		return !slices.Contains(lists.Map(settings, argumentName), argumentName(given))
+	})
+	return "pxrun apply " + b.rb.Name + b.flags(slices.Concat(kept, settings))
+}
+
+func (b *book) flags(arguments []string) string {
+	var flags strings.Builder
+	if len(b.rb.Site.Clusters) > 1 {
+		flags.WriteString(" --cluster " + b.rb.Cluster.Name)
+	}
+	for _, argument := range arguments {
+		name, value, _ := strings.Cut(argument, "=")
+		flags.WriteString(" --arg " + name + "=" + shellescape.Quote(value))
+	}
+	return flags.String()
+}
+
+func argumentName(setting string) string {
+	name, _, _ := strings.Cut(setting, "=")
+	return name
+}

@@ -1,0 +1,39 @@
+package depends
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// Paths are the files and folders that a task makes, such as a mount point.
+func Paths(m module.Module, label string, args cty.Value) (paths []string) {
+	own := traits.Of(m)
+	for _, made := range append([]traits.Ref{own.Makes}, own.AlsoMakes...) {
+		if made.Thing != traits.Path && made.Thing != traits.Tree {
+			continue
+		}
+		names := values(args, made.Reads)
+		if len(names) == 0 && made.Reads(traits.Label) {
+			names = []string{label}
+		}
+		for _, name := range names {
+			paths = append(paths, path.Join("/", name))
+		}
+	}
+	return paths
+}
+
+// Within reports whether a file is one of some paths, or lies below one.
+func Within(file string, paths []string) bool {
+	return slices.ContainsFunc(paths, func(p string) bool { return strings.HasPrefix(file+"/", p+"/") })
+}
+
+// NamesPath reports whether an argument is within some paths.
+func NamesPath(args cty.Value, paths []string) bool {
+	return slices.ContainsFunc(values(args, nil), func(value string) bool { return Within(value, paths) })
+}

@@ -1,0 +1,122 @@
+package salvage
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// Report is the table with which a recovery ends. Journals store it.
+type Report struct {
+	Guests []Guest `json:"guests,omitempty"`
+	// Unread is why the guests could not be read.
+	Unread string `json:"unread,omitempty"`
+	// LeftOut are the tasks, nodes and storages without which the run went on. Again tries them anew.
+	LeftOut []Problem `json:"left_out,omitempty"`
+	Again   Way       `json:"again,omitzero"`
+	// ByHand is what only a person can do.
+	ByHand []Way `json:"by_hand,omitempty"`
+}
+
+// State is what has become of a guest.
+type State string
+
+// The states.
+const (
+	Running State = "running"
+	Stopped State = "stopped"
+	Missing State = "missing"
+	Unknown State = "unknown" // its node does not answer
+)
+
+// States are in the order of the table.
+var States = []State{Running, Stopped, Unknown, Missing}
+
+// Guest is a row of the table.
+type Guest struct {
+	ID int `json:"id"`
+	// Name is how messages call it: "vm 210 (db)".
+	Name  string `json:"name"`
+	State State  `json:"state"`
+	Node  string `json:"node,omitempty"`
+	Why   string `json:"why,omitempty"`
+	Next  []Way  `json:"next,omitempty"`
+	// Refusal has a fix and an override, of which the engine makes Next.
+	Refusal *module.Refusal `json:"-"`
+}
+
+// Problem is a setback that is no guest's.
+type Problem struct {
+	Subject string   `json:"subject"`
+	Hosts   []string `json:"hosts,omitempty"`
+	Why     string   `json:"why"`
+}
+
+// Way is something to do, most often with a command.
+type Way struct {
+	Text    string `json:"text"`
+	Command string `json:"command,omitempty"`
+	// Node is where the command is typed; "" for a command of pxrun.
+	Node string `json:"node,omitempty"`
+}
+
+// Typed is the command. flags find the site.
+func (w Way) Typed(flags string) string {
+	if w.Node != "" || w.Command == "" {
+		return w.Command
+	}
+	return w.Command + flags
+}
+
+// Lead is the text before the command.
+func (w Way) Lead() string {
+	switch {
+	case w.Command == "":
+		return w.Text
+	case w.Node != "":
+		return w.Text + ", on " + w.Node + ":"
+	}
+	return w.Text + ":"
+}
+
+// Chore is what a person must do for an object, on any node.
+type Chore struct {
+	Object, Text, Command string
+	// Done, if set, is a read that succeeds once it is done.
+	Done []string
+}
+
+// Counts says how many guests are in each state: "5 running", "1 missing".
+func (r *Report) Counts() (counts []string) {
+	n := map[State]int{}
+	for _, g := range r.Guests {
+		n[g.State]++
+	}
+	for _, state := range States {
+		if n[state] > 0 {
+			counts = append(counts, fmt.Sprint(n[state], " ", state))
+		}
+	}
+	return counts
+}
+
+// Map returns the report with its free texts passed through a function, such as a redactor.
+func (r Report) Map(text func(string) string) Report {
+	way := func(w Way) Way { return Way{text(w.Text), text(w.Command), w.Node} }
+	ways := func(all []Way) (mapped []Way) {
+		for _, w := range all {
+			mapped = append(mapped, way(w))
+		}
+		return mapped
+	}
+	r.Guests, r.LeftOut = slices.Clone(r.Guests), slices.Clone(r.LeftOut)
+	for i, g := range r.Guests {
+		r.Guests[i] = Guest{ID: g.ID, Name: text(g.Name), State: g.State, Node: g.Node, Why: text(g.Why), Next: ways(g.Next)}
+	}
+	for i, p := range r.LeftOut {
+		r.LeftOut[i] = Problem{text(p.Subject), p.Hosts, text(p.Why)}
+	}
+	r.Unread, r.Again, r.ByHand = text(r.Unread), way(r.Again), ways(r.ByHand)
+	return r
+}

@@ -1,0 +1,16 @@
+package canned
+
+import "github.com/pxrun/pxrun/internal/plan/salvage"
+
+// KeepsGoing says that the run goes on after failures, and has met these so far.
+func KeepsGoing(setbacks ...salvage.Setback) Fact {
+	return func(c *Cluster) {
+		c.Target.ledger = &salvage.Ledger{}
+		for _, s := range setbacks {
+			c.Target.ledger.Add(s)
+		}
+	}
+}
+
+// Ledger implements salvage.Keeper.
+func (t *Target) Ledger() *salvage.Ledger { return t.ledger }

@@ -1,0 +1,60 @@
+package access
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
+)
+
+// Chore implements salvage.Incomplete. No backup holds a password, or an account of a node.
+func (a *userArgs) Chore() salvage.Chore {
+	realm := realmOf(a.ID)
+	name := strings.TrimSuffix(a.ID, "@"+realm)
+	switch {
+	case a.Ensure == "absent", a.ID == root:
+	case realm == "pve" && a.Password.Empty():
+		return salvage.Chore{
+			Object:  a.ID,
+			Text:    "user " + a.ID + " has no password. Set one",
+			Command: shellescape.QuoteCommand([]string{"pveum", "passwd", a.ID}),
+			Done:    []string{"grep", "-qE", "^" + regexp.QuoteMeta(name) + ":", "/etc/pve/priv/shadow.cfg"},
+		}
+	case realm == "pam":
+		return salvage.Chore{
+			Object:  a.ID,
+			Text:    "user " + a.ID + " needs a Linux account with a password on each node where it logs in. Add one",
+			Command: shellescape.QuoteCommand([]string{"adduser", name}),
+			Done:    []string{"getent", "passwd", name},
+		}
+	}
+	return salvage.Chore{}
+}
+
+// Chore implements salvage.Incomplete.
+func (a *tokenArgs) Chore() salvage.Chore {
+	if a.Ensure == "absent" {
+		return salvage.Chore{}
+	}
+	return salvage.Chore{
+		Object:  a.ID,
+		Text:    "API token " + a.ID + " has a new secret, which its clients need. Read it",
+		Command: shellescape.QuoteCommand([]string{"grep", "-F", a.ID + " ", tokenFile}),
+	}
+}
+
+// Chore implements salvage.Incomplete.
+func (a *realmArgs) Chore() (chore salvage.Chore) {
+	const lacks = "the realm for %s lacks %s. Give it to the realm's task as %s"
+	binds := a.BindDN != nil && *a.BindDN != ""
+	switch {
+	case a.Ensure == "absent":
+	case binds && a.Password.Empty():
+		chore.Text = fmt.Sprintf(lacks, a.Server, "the password of "+*a.BindDN, "password")
+	case a.Issuer != "" && a.ClientKey.Empty():
+		chore.Text = fmt.Sprintf(lacks, a.Issuer, "its client's secret, if that has one", "client_key")
+	}
+	return chore
+}

@@ -1,0 +1,193 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/sourcegraph/conc/iter"
+)
+
+// tryAgain is the fix of a problem that only its own words explain.
+const tryAgain = "fix the cause, then run it again"
+
+// setAside lets the run go on without a guest. It reports false in a run that stops at a failure.
+func (p *planning) setAside(g guest.Guest, why *module.Refusal) bool {
+	ledger := salvage.Of(p.t)
+	if ledger != nil && ledger.Guest(g.ID) == nil {
+		ledger.Add(salvage.Setback{Subject: g.String(), Why: why.Saw, Guest: g.ID, Refusal: why})
+		p.t.Warn("", strings.TrimSuffix(fmt.Sprintf("%s is left out: %s; %s", g, why.Saw, why.Fix), "; "))
+	}
+	return ledger != nil
+}
+
+// isAside reports whether the run goes on without a guest.
+func (p *planning) isAside(id int) bool { return salvage.Of(p.t).Guest(id) != nil }
+
+// notRestored reports whether the run leaves a guest's restore out. The plan may have set only its start aside.
+func (r *recovery) notRestored(id int) bool { return r.isAside(id) && r.of(id).approved() == nil }
+
+// alone lets the run go on if a guest's change fails. other is a way on, besides trying again.
+func (r *recovery) alone(c *module.Change, g guest.Guest, what string, other permit.Permission) {
+	ledger, apply := salvage.Of(r.t), c.Apply
+	if ledger == nil {
+		return
+	}
+	c.Independent = true
+	c.Apply = func(ctx context.Context, t module.Target) error {
+		err := apply(ctx, t)
+		if err == nil {
+			return nil
+		}
+		why, refused := errors.AsType[*module.Refusal](err)
+		if !refused {
+			saw := what + " failed: " + strings.Join(strings.Fields(err.Error()), " ")
+			why = permit.With(&module.Refusal{Saw: saw, Fix: tryAgain}, other)
+		}
+		ledger.Add(salvage.Setback{Subject: g.String(), Why: why.Saw, Failed: true, Guest: g.ID, Refusal: why})
+		return err
+	}
+}
+
+// asGuest is the guest as far as it is known.
+func (c *candidate) asGuest() guest.Guest {
+	return guest.Guest{ID: c.ID, Kind: cmp.Or(c.kind, "guest"), Name: cmp.Or(c.name, c.archived.Name)}
+}
+
+// older is the argument that takes the guest's next older backup, if it has one that its storage's key opens.
+func (c *candidate) older(all *catalog) (none permit.Permission) {
+	b, found := c.olderBackup(all, c.backup)
+	if source, _, _ := c.storage(storageOf(b)); !found || !b.OpensWith(source.Values["encryption-key"]) {
+		return none
+	}
+	return permit.Map("backups", strconv.Itoa(c.ID), b.Volume).Then(", to take its older backup of " + moment(b.Time))
+}
+
+// withoutLiving takes out the restores of the guests whose originals give a sign of life, and refuses those.
+func (r *recovery) withoutLiving(chosen []*candidate, changes []module.Change, originals []original) (
+	rest []module.Change, refusals module.Refusals, err error,
+) {
+	err = stillAlive(r.ctx, r.t, originals, r.Reused)
+	if err == nil || salvage.Of(r.t) == nil {
+		return changes, nil, err
+	}
+	each := iter.Mapper[original, error]{MaxGoroutines: readers}.Map(originals, func(o *original) error {
+		return stillAlive(r.ctx, r.t, []original{*o}, r.Reused)
+	})
+	for _, one := range chosen {
+		if i := slices.IndexFunc(originals, func(o original) bool { return o.guest == one.ID }); i >= 0 && each[i] != nil {
+			refusals = append(refusals, r.refusalsOf(one, each[i])...)
+			changes = slices.DeleteFunc(changes, func(c module.Change) bool { return c.ID == guestID(one.ID) })
+		}
+	}
+	if len(refusals) == 0 { // it is not known whose sign that was
+		return nil, nil, err
+	}
+	return changes, refusals, nil
+}
+
+// goOnWithout sets the guests of some refusals aside. It returns the refusals instead if one concerns all guests, or if
+// there is nothing to go on with.
+func (r *recovery) goOnWithout(c *catalog, refusals module.Refusals, worthwhile bool) error {
+	for _, refusal := range refusals {
+		one := r.refused[refusal]
+		if one == nil || refusal.Override != "" {
+			continue
+		}
+		if one.err != nil { // its backup cannot be read
+			permit.Offer(refusal, one.older(c))
+		}
+		_ = r.skippable(refusal, one.ID) // it returns its argument
+	}
+	ofAll := slices.ContainsFunc(refusals, func(refusal *module.Refusal) bool { return r.refused[refusal] == nil })
+	stops := ofAll || !worthwhile || salvage.Of(r.t) == nil
+	if stops && len(refusals) > 0 {
+		return refusals
+	}
+	for _, refusal := range refusals {
+		r.setAside(r.refused[refusal].asGuest(), refusal)
+	}
+	return nil
+}
+
+// restoreAlone makes the restores independent of each other, and notes for the table why guests stay stopped.
+func (r *recovery) restoreAlone(c *catalog, chosen []*candidate, changes []module.Change) {
+	for _, one := range chosen {
+		if i := slices.IndexFunc(changes, func(c module.Change) bool { return c.ID == guestID(one.ID) }); i >= 0 {
+			r.alone(&changes[i], one.asGuest(), "its restore", one.older(c))
+			salvage.Of(r.t).Remark(one.ID, string(plannedRestoreOf(&changes[i]).StaysStopped))
+		}
+	}
+}
+
+// answering are the sources whose backups can be listed, if the run can go on without the others.
+func (p *planning) answering(sources []backupSource) (alive []backupSource) {
+	ledger := salvage.Of(p.t)
+	if ledger == nil {
+		return sources
+	}
+	sources = slices.DeleteFunc(sources, func(source backupSource) bool {
+		return ledger.Find(func(s salvage.Setback) bool { return s.Storage == source.storage && s.Host == source.nodes[0] }) != nil
+	})
+	var found atomic.Int64
+	errs := iter.Mapper[backupSource, error]{MaxGoroutines: readers}.Map(sources, func(s *backupSource) error {
+		list, err := s.list(p.ctx, p.t)
+		found.Add(int64(len(list)))
+		return err
+	})
+	if found.Load() == 0 {
+		return sources
+	}
+	for i, s := range sources {
+		if errs[i] == nil {
+			alive = append(alive, s)
+			continue
+		}
+		why := errs[i].Error()
+		ledger.Add(salvage.Setback{Subject: "storage " + s.storage, Storage: s.storage, Host: s.nodes[0], Why: why, Failed: true})
+		p.t.Warn("", why+". The guests come from the other storages, whose backups may be older")
+	}
+	return alive
+}
+
+// backupStorageTask is the arguments of a task that declares a storage.
+type backupStorageTask interface{ MayHoldBackups() bool }
+
+// hidesBackups reports whether a guest may have backups that the run cannot see because of a setback.
+func hidesBackups(s salvage.Setback) bool {
+	task, is := s.Args.(backupStorageTask)
+	return s.Storage != "" || (is && task.MayHoldBackups())
+}
+
+// awaitsBackup reports whether a missing guest is left out, since a blank one might take the place of its backup.
+func (p *planning) awaitsBackup() bool {
+	ledger := salvage.Of(p.t)
+	if unseen := ledger.Find(hidesBackups); unseen != nil {
+		p.setAside(guest.Guest{ID: p.ID, Kind: p.kind, Name: p.name}, p.refuse(
+			"no backup was found, but "+unseen.Subject+" is left out", "a look at all backups",
+			"repair that storage, or remove it from the site and the cluster"))
+	}
+	if p.isAside(p.ID) {
+		return true
+	}
+	if p.restore == nil {
+		ledger.Remark(p.ID, "it has no backup, so the site creates it anew, without its data")
+	}
+	return false
+}
+
+// olderBackup is the next older backup of the guest.
+func (p *planning) olderBackup(c *catalog, b storage.Backup) (storage.Backup, bool) {
+	return storage.Choose(c.byGuest[p.ID], b.Time.Add(-time.Second), true)
+}

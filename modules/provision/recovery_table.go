@@ -1,0 +1,152 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// Close implements salvage.Closer. The table is read from the cluster, so it also has what earlier runs have done.
+func (a *recoveryArgs) Close(ctx context.Context, t module.Target) *salvage.Report {
+	if a.Step != "restore" {
+		return nil
+	}
+	report, err := onCluster(ctx, t, *a, (*recovery).table)
+	if err != nil {
+		first, _, _ := strings.Cut(err.Error(), "\n  wanted:")
+		return &salvage.Report{Unread: strings.Join(strings.Fields(first), " ")}
+	}
+	return report
+}
+
+func (r *recovery) table() (*salvage.Report, error) {
+	record, err := r.readRecord()
+	if err != nil {
+		return nil, err
+	}
+	ledger, report := salvage.Of(r.t), &salvage.Report{}
+	var ids []int
+	if record != nil {
+		ids = slices.Clone(record.Guests)
+	}
+	for _, s := range ledger.All() {
+		if s.Refusal != nil {
+			ids = append(ids, s.Guest)
+		}
+	}
+	for id, l := range r.declared {
+		_, there := r.Guest(id)
+		if l.Ensure != "absent" && (!there || ledger.RemarkOn(id) != "") {
+			ids = append(ids, id)
+		}
+	}
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		report.Guests = append(report.Guests, r.row(id))
+	}
+	slices.SortStableFunc(report.Guests, func(a, b salvage.Guest) int {
+		return slices.Index(salvage.States, a.State) - slices.Index(salvage.States, b.State)
+	})
+	survivors := slices.ContainsFunc(r.guests.Guests, func(g guest.Guest) bool { return !slices.Contains(ids, g.ID) })
+	report.ByHand = r.chores(record != nil && !survivors)
+	if record != nil {
+		report.ByHand = append(report.ByHand, salvage.Way{
+			Text:    "check the guests. They get no backups until you run",
+			Command: "pxrun apply recover_complete",
+		})
+	}
+	return report, nil
+}
+
+func (r *recovery) row(id int) salvage.Guest {
+	ledger := salvage.Of(r.t)
+	row := salvage.Guest{ID: id, Name: fmt.Sprint("guest ", id), State: salvage.Missing, Why: ledger.RemarkOn(id)}
+	if l := r.declared[id]; l != nil {
+		row.Name = l.String()
+	}
+	if s := ledger.Guest(id); s != nil {
+		row.Name, row.Why, row.Refusal = s.Subject, s.Why, new(*s.Refusal)
+		row.Refusal.Fix = cmp.Or(row.Refusal.Fix, tryAgain)
+	}
+	g, there := r.Guest(id)
+	if !there || stubForm.MatchString(r.texts[id]) {
+		if row.Refusal == nil {
+			row.Refusal = r.whyMissing(id)
+			row.Why = row.Refusal.Saw
+		}
+		return row
+	}
+	node, now := r.nodeOf(g)
+	row.Name, row.Node, row.State = g.String(), g.Node, salvage.Stopped
+	if now.Running() {
+		row.State = salvage.Running
+	}
+	switch {
+	case node.Err != nil:
+		row.State, row.Why = salvage.Unknown, "its node does not answer"
+		row.Refusal = &module.Refusal{Fix: "bring " + g.Node + " back, then run it again"}
+	case row.Refusal != nil:
+	case g.Unfinished:
+		row.Why, row.Refusal = "the starts ended before its turn", &module.Refusal{Fix: tryAgain}
+	case g.Template:
+		row.Why = string(stopTemplate)
+	case !now.Running():
+		start := salvage.Way{Text: "if it is meant to run", Command: fmt.Sprint(g.Kind.Tool(), " start ", id), Node: g.Node}
+		p := r.of(id)
+		p.kind = g.Kind
+		if refusal, stuck := errors.AsType[*module.Refusal](p.admitStart(g)); stuck {
+			row.Why = refusal.Saw
+			start.Text = "provide that, or take it out of the guest's config. Then"
+		}
+		row.Next = []salvage.Way{start}
+	}
+	return row
+}
+
+// whyMissing explains a guest that is missing although no restore of this run has failed for it.
+func (r *recovery) whyMissing(id int) *module.Refusal {
+	if !r.chosen(id, r.pools[id], func() []string { return nil }) {
+		return &module.Refusal{Saw: "it is not chosen", Fix: "choose it"}
+	}
+	return &module.Refusal{Saw: cmp.Or(salvage.Of(r.t).RemarkOn(id), "it was not restored"), Fix: tryAgain}
+}
+
+// chores are what the objects lack that this run has created, or all of the site if the whole cluster was rebuilt.
+func (r *recovery) chores(rebuilt bool) (ways []salvage.Way) {
+	ledger, node := salvage.Of(r.t), r.guests.From
+	objects := ledger.Created()
+	if rebuilt {
+		for _, object := range depends.Declared[salvage.Incomplete](r.t) {
+			objects = append(objects, object)
+		}
+	}
+	for _, object := range objects {
+		chore := object.Chore()
+		leftOut := ledger.Find(func(s salvage.Setback) bool { return slices.Contains(s.Makes, chore.Object) }) != nil
+		if chore.Text == "" || leftOut {
+			continue
+		}
+		if chore.Done != nil {
+			if _, err := runOn(r.ctx, r.t, node, transport.Command{Argv: chore.Done, Timeout: questionWait}); err == nil {
+				continue
+			}
+		}
+		ways = lists.AppendNew(ways, salvage.Way{Text: chore.Text, Command: chore.Command, Node: node})
+	}
+	if rebuilt {
+		ways = append(ways, salvage.Way{
+			Text: "new nodes know no second factors, and have new certificates and host keys. " +
+				"Register the factors again, and update clients that pin a fingerprint",
+		})
+	}
+	return ways
+}
