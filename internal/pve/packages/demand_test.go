@@ -36,6 +36,11 @@ func TestDemand(t *testing.T) {
 		"switch":        {sim: up("openvswitch-switch"), want: Demand{Drain: one("Open vSwitch restarts")}},
 		"pmxcfs":        {sim: up("pve-cluster"), want: Demand{Drain: one("pmxcfs restarts under HA"), MayEnd: renews}},
 		"pmxcfs, no HA": {sim: up("pve-cluster"), more: "no-ha", want: Demand{MayEnd: renews}},
+		"ifupdown2":     {sim: up("ifupdown2")},
+		"ifupdown2 is new": {
+			sim:  Simulation{Installs: []Change{{Name: "ifupdown2", To: "1"}}},
+			want: Demand{Drain: one("ifupdown2 reloads the network")},
+		},
 		"corosync": {
 			sim:  up("corosync", "libknet1t64"),
 			want: Demand{Drain: one("corosync restarts"), MayReboot: one("libknet1t64"), MayEnd: renews},

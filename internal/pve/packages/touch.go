@@ -33,6 +33,8 @@ type rule struct {
 	names []string // see Change.is
 	need  need
 	why   string // of a drain or reboot, in the plan
+	// onlyNew limits the row to a package that is not installed yet.
+	onlyNew bool
 	// loadedBy are those of staleDaemons that always map the package. Exposure has the node's full list.
 	loadedBy []string
 	touch    Touch
@@ -66,8 +68,11 @@ var rules = []rule{
 		names: []string{"pve-ha-manager="},
 		touch: Touch{"ha", "the HA daemons restart: HA services are frozen meanwhile", true},
 	},
-	// Its postinst edits /etc/network/interfaces, and Proxmox's can reload the network.
-	{names: []string{"ifupdown2="}, need: needsDrain, why: "ifupdown2 may reload the network", touch: touchNetwork},
+	// Proxmox's postinst runs ifreload at the first installation. An upgrade leaves networking.service alone.
+	{
+		names: []string{"ifupdown2="}, onlyNew: true, need: needsDrain, why: "ifupdown2 reloads the network",
+		touch: touchNetwork,
+	},
 	// Its scripts stop ovs-vswitchd, which switches the guests' traffic.
 	{names: []string{"openvswitch-switch="}, need: needsDrain, why: "Open vSwitch restarts", touch: touchNetwork},
 	// Its prerm stops it, with the routes of EVPN zones and meshes.
@@ -77,7 +82,7 @@ var rules = []rule{
 	{names: []string{"multipath-tools="}, need: needsDrain, why: "multipathd restarts"},
 	// Its postinst only has it reload its library, so the mounts in containers stay.
 	{names: []string{"lxcfs="}},
-	// Pools stay imported. The module comes with the kernel.
+	// Only zfs-zed restarts, and pools stay imported. The module comes with the kernel.
 	{names: []string{"zfsutils-linux=", "zfs-zed=", "zfs-initramfs=", "libzfs", "libzpool"}},
 	{names: []string{"libc6="}, loadedBy: staleDaemons, touch: touchLibc},
 	// systemd executes itself anew, and its units run on.
@@ -109,7 +114,9 @@ var withoutServices = append([]string{"lib", "python3-", "fonts-", "proxmox-head
 // packageOfDaemon has the packages whose upgrade restarts staleDaemons.
 var packageOfDaemon = map[string]string{"corosync": "corosync", "pmxcfs": "pve-cluster"}
 
-func ruleOf(c Change) rule { return lists.First(rules, func(r rule) bool { return c.is(r.names) }) }
+func ruleOf(c Change) rule {
+	return lists.First(rules, func(r rule) bool { return c.is(r.names) && (c.From == "" || !r.onlyNew) })
+}
 
 // Touches are what this upgrade disturbs, each once.
 func (s Simulation) Touches() (out []Touch) {
