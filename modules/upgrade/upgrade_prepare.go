@@ -1,0 +1,158 @@
+package upgrade
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/sourcegraph/conc"
+	"github.com/sourcegraph/conc/iter"
+)
+
+// prepare puts the set of the host in stock, and reads the gates right before the upgrade.
+func (a upgradeArgs) prepare(ctx context.Context, t module.Target, gate string, s packages.State) (packages.State, error) {
+	host := t.Host().Name
+	if rs := together(t, host); len(rs) > 0 {
+		return s, rs
+	}
+	downloaded := s.Stocked()
+	s, err := a.stock(ctx, t, host, s)
+	if err != nil || s.Upgrade.Nothing() {
+		return s, err
+	}
+	if !downloaded {
+		if err := a.stockLater(ctx, t); err != nil {
+			return s, err
+		}
+	}
+	if expect.KeptInPlace(t, host) {
+		if rs := refuseUndrained(host, gate, s.Demand(s.Upgrade)); len(rs) > 0 {
+			return s, rs
+		}
+	}
+	if rs := a.clusterGates(ctx, t, gate, s); len(rs) > 0 {
+		return s, whileDrained(rs)
+	}
+	return s, nil
+}
+
+// stock fetches lists that are old, unless the host has its set already, and has apt work out what the set needs.
+func (a upgradeArgs) stock(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
+	gate := "upgrade " + host
+	judge := func(s packages.State) packages.Objections { return s.Objections(a.limits()) }
+	if s.ListAge > a.MaxAge {
+		if rs := refused(host, gate, judge(s).Only("sources")); len(rs) > 0 {
+			return s, rs
+		}
+		if err := refreshLists(ctx, t, host, gate); err != nil {
+			return s, err
+		}
+		var err error
+		if s, err = readRefreshed(ctx, t, host); err != nil {
+			return s, err
+		}
+	}
+	if !s.Terms.Pinned && s.Terms.Tested == nil {
+		s = minorUpgrade.Follow(t, host, s)
+	}
+	if s.Upgrade.Nothing() && s.Unknown == "" {
+		minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
+		return s, nil
+	}
+	if rs := refused(host, gate, judge(s)); len(rs) > 0 {
+		return s, rs
+	}
+	return minorStock(t, host, gate, a.Hold, a.Other, a.limits(), judge).Fill(ctx, t, host, s)
+}
+
+// stockLater lets the first host of a rolling block do for the others what packages_download has not done: all get their sets
+// before any is changed. A host that cannot be read now is left to its own turn.
+func (a upgradeArgs) stockLater(ctx context.Context, t module.Target) error {
+	b := t.Block()
+	if b == nil || len(b.Done)+len(b.Away) > 0 {
+		return nil
+	}
+	hosts := module.TaskHosts(t)
+	_, err := iter.Mapper[string, struct{}]{MaxGoroutines: 64}.MapErr(b.Later, func(host *string) (none struct{}, _ error) {
+		if !slices.Contains(hosts, *host) {
+			return none, nil
+		}
+		s, err := readPackagesOf(ctx, t, *host)
+		if _, running := s.Running(Job); err != nil || running || s.Interrupted || len(s.Unfinished) > 0 {
+			return none, nil //nolint:nilerr // its own turn reports that
+		}
+		if keepsHouse := len(a.Rejected) > 0 || (a.OldKernels && len(s.OldKernels()) > 0); keepsHouse || s.Misinformed() {
+			return none, nil // what it can install is known after its housekeeping
+		}
+		_, err = a.stock(ctx, t, *host, s)
+		return none, err
+	})
+	return err
+}
+
+// clusterGates are those of the cluster: nobody else is away, the quorum bears that corosync restarts here, and a node that a
+// rolling run has drained is empty still.
+func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate string, s packages.State) module.Refusals {
+	host := t.Host().Name
+	if !s.IsNode() {
+		return nil
+	}
+	want := []string{gates.Others}
+	for _, touch := range s.Upgrade.Touches() {
+		if touch.Code == "corosync" || touch.Code == "libc" {
+			want = append(want, gates.Quorum)
+			break
+		}
+	}
+	o := gateOptions{Gate: gate, Tolerate: a.Tolerate, Ignore: a.Ignore, NoCeph: true}
+	if t.Block() != nil {
+		var others conc.WaitGroup
+		others.Go(func() { o = inBlock(ctx, t, host, o) })
+		drained, err := readLedger(ctx, t, host)
+		others.Wait()
+		if err != nil {
+			return module.Refusals{{Host: host, Gate: gate, Saw: "the drain's record cannot be read: " + err.Error(), Want: "to know which guests may run on the node", Look: "cat " + ledgerFile}}
+		}
+		o.StaysUp = drained != nil && drained.InPlace && drained.Run == t.Run()
+		if drained != nil && drained.Run == t.Run() && !drained.InPlace {
+			o.Empty, o.Stay, o.QuorumLoss = true, drained.staying(), drained.QuorumLoss
+			want = append(want, gates.Guests)
+		}
+	}
+	j := gates.Look(ctx, t, host, o)
+	var mine []gates.Verdict
+	for _, v := range j.Verdicts {
+		if !slices.Contains(want, v.Gate) {
+			continue
+		}
+		if v.Gate == gates.Quorum && !v.OK && slices.Contains(a.Ignore, v.Gate) {
+			v.Reading.Override = `ignore = ["quorum"]`
+		}
+		// For a drained node that is no way on: drain and reboot have the same gate, without an override.
+		if v.Gate == gates.Quorum && !v.OK && v.Reading.Override == "" && !o.Empty {
+			v.Override = permit.List("ignore", "quorum").Then(": corosync stops on this node for only a few seconds")
+		}
+		t.Record(host, v.Reading)
+		mine = append(mine, v)
+	}
+	if j.Votes != nil {
+		t.Record(host, *j.Votes)
+	}
+	j.Verdicts = mine
+	return j.Refusals(gate)
+}
+
+// staying are the guests that drain was told to leave on the node.
+func (l *ledger) staying() []string {
+	var out []string
+	for _, g := range l.Guests {
+		if g.mayRun() {
+			out = append(out, g.SID)
+		}
+	}
+	return out
+}

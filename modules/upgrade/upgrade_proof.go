@@ -1,0 +1,197 @@
+package upgrade
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/apt"
+)
+
+// summary is what an upgrade has done, kept on the node.
+type summary struct {
+	Run      string            `json:"run"`
+	Packages []packages.Change `json:"packages"`
+	Kept     []string          `json:"kept,omitempty"`
+}
+
+// finish proves what the job has done, records it, and turns what apt complained of into the error.
+func finish(ctx context.Context, t module.Target, before packages.State, r transport.Result) error {
+	host := t.Host().Name
+	after, earlier, err := readOutcome(ctx, t)
+	if err != nil {
+		return err
+	}
+	done := summary{Run: t.Run()}
+	var missing []string
+	for _, c := range slices.Concat(before.Upgrade.Installs, before.Upgrade.Removes) {
+		switch version := after.Configured[c.Name]; {
+		case version == c.To:
+			t.Record(host, module.Version{Package: c.Name, Before: c.From, After: c.To})
+			if c.To != "" {
+				done.Packages = append(done.Packages, c)
+			}
+		default:
+			missing = append(missing, fmt.Sprintf("%s is %s and should be %s", c.Name, orAbsent(version), orAbsent(c.To)))
+		}
+	}
+	done.Kept = reportKept(t, before, after, r)
+	if took, ok := duration(string(r.Stdout)); ok {
+		t.Record(host, module.Phase{Name: "upgrade", Took: took})
+	}
+	if err := keepSummary(ctx, t, earlier, done); err != nil {
+		return err
+	}
+	err = proved(r, after, missing)
+	if r.Exit != 0 && len(done.Packages) == 0 && len(after.Versions) == len(before.Versions) && len(after.Unfinished) == 0 && !after.Interrupted {
+		return module.Untouched(err) // it did not get dpkg's lock, say
+	}
+	return err
+}
+
+// proved is nil when all of an upgrade can be seen to be there.
+func proved(r transport.Result, after packages.State, missing []string) error {
+	if r.Exit != 0 {
+		err := apt.Error(r, transport.Command{Argv: []string{"apt-get", "dist-upgrade"}})
+		return fmt.Errorf("%w%s", err, nextStep(after, string(r.Stdout)))
+	}
+	var failed []error
+	if len(after.Unfinished) > 0 {
+		failed = append(failed, fmt.Errorf("apt-get succeeded, but dpkg has not finished with %s%s", names(after.Unfinished), nextStep(after, "")))
+	}
+	if len(missing) > 0 {
+		failed = append(failed, fmt.Errorf("apt-get succeeded, but not every package has its new version: %s", strings.Join(missing, "; ")))
+	}
+	if doubt := after.Boot.Doubt(); doubt != "" && after.IsNode() {
+		failed = append(failed, fmt.Errorf("the node would not boot again: %s; look with ls /boot; proxmox-boot-tool kernel list", doubt))
+	}
+	return errors.Join(failed...)
+}
+
+func names(list []packages.Broken) string {
+	const most = 20 // an interrupted major upgrade leaves hundreds
+	var out []string
+	for _, b := range list[:min(len(list), most)] {
+		out = append(out, b.Name+" ("+b.State+")")
+	}
+	if len(list) > most {
+		out = append(out, fmt.Sprintf("and %d more", len(list)-most))
+	}
+	return strings.Join(out, ", ")
+}
+
+// nextStep says what an upgrade that failed has left, and what to do.
+func nextStep(after packages.State, out string) string {
+	var b strings.Builder
+	for line := range strings.Lines(out) {
+		if strings.Contains(line, "No space left on device") {
+			fmt.Fprintf(&b, "\n  saw: %s\n  look: df -h / /boot; free up space, then run again", strings.TrimSpace(line))
+			break
+		}
+	}
+	switch {
+	case len(after.Unfinished) > 0 || after.Interrupted:
+		fmt.Fprintf(&b, "\n  left behind: packages that dpkg has not finished with: %s\n  look: dpkg --audit; the output is in %s\n  next: fix the cause and run this again: it begins with dpkg --configure -a", names(after.Unfinished), logDir)
+	default:
+		b.WriteString("\n  no package is left half installed; the output is in " + logDir)
+	}
+	return b.String()
+}
+
+func orAbsent(version string) string { return cmp.Or(version, "not installed") }
+
+// kept are the configuration files that were kept although their package brought others: those that dpkg told of, and those whose
+// new version lies beside them since.
+func kept(before, after packages.State, out string) []string {
+	var list []string
+	for line := range strings.Lines(out) {
+		if path, ok := strings.CutPrefix(strings.TrimSpace(line), "Configuration file '"); ok {
+			path, _, _ = strings.Cut(path, "'")
+			list = append(list, path)
+		}
+	}
+	for _, path := range after.Offered {
+		if !slices.Contains(before.Offered, path) {
+			list = append(list, path[:strings.LastIndexByte(path, '.')])
+		}
+	}
+	slices.Sort(list)
+	return slices.DeleteFunc(slices.Compact(list), func(path string) bool { return offered(after, path) == "" })
+}
+
+// reportKept records and returns the files that a run of dpkg has kept.
+func reportKept(t module.Target, before, after packages.State, r transport.Result) []string {
+	host, paths := t.Host().Name, kept(before, after, string(r.Stdout)+"\n"+string(r.Stderr))
+	for _, path := range paths {
+		t.Record(host, module.KeptFile{Path: path, New: offered(after, path)})
+		t.Warn(host, fmt.Sprintf("%s was changed on this node and is kept; the version of the package is %s: compare them", path, offered(after, path)))
+	}
+	return paths
+}
+
+// offered is where the new version of a kept file lies. A .dpkg-new says nothing: every configuration file of an unpacked package has one.
+func offered(after packages.State, path string) string {
+	for _, suffix := range []string{".dpkg-dist", ".ucf-dist"} {
+		if slices.Contains(after.Offered, path+suffix) {
+			return path + suffix
+		}
+	}
+	return ""
+}
+
+// duration is how long the job says that it took.
+func duration(out string) (time.Duration, bool) {
+	_, rest, ok := strings.Cut(out, "pxrun: took ")
+	word, _, found := strings.Cut(rest, " ")
+	n, err := strconv.Atoi(word)
+	return time.Duration(n) * time.Second, ok && found && err == nil && n >= 0
+}
+
+// keepSummary leaves on the node what this run has done, also before it was resumed, for the outputs of the task.
+func keepSummary(ctx context.Context, t module.Target, earlier, done summary) error {
+	for _, c := range earlier.Packages {
+		if !slices.ContainsFunc(done.Packages, func(d packages.Change) bool { return d.Name == c.Name }) {
+			done.Packages = append(done.Packages, c)
+		}
+	}
+	for _, path := range earlier.Kept {
+		if !slices.Contains(done.Kept, path) {
+			done.Kept = append(done.Kept, path)
+		}
+	}
+	text, err := json.Marshal(done)
+	if err != nil {
+		return err
+	}
+	conn, err := t.Conn(ctx, t.Host().Name)
+	if err != nil {
+		return err
+	}
+	if err := conn.Put(ctx, transport.File{Path: summaryFile, Content: bytes.NewReader(text), Mode: 0o644}); err != nil {
+		t.Warn(t.Host().Name, "what was upgraded could not be written to "+summaryFile+": "+err.Error())
+	}
+	return nil
+}
+
+// readOutcome reads the host's packages, and what this run has done to them: nothing when another run was the last.
+func readOutcome(ctx context.Context, t module.Target) (packages.State, summary, error) {
+	s, err := readPackages(ctx, t)
+	return s, summaryOfRun(t, s), err
+}
+
+func summaryOfRun(t module.Target, s packages.State) (done summary) {
+	if json.Unmarshal(s.Summary, &done) != nil || done.Run != t.Run() || done.Run == "" {
+		done = summary{} // none, or cut off by a full disk
+	}
+	return done
+}
