@@ -129,6 +129,10 @@ func (b *book) waysOn(n *node, refusal *module.Refusal) (ways []salvage.Way) {
 			settings = nil
 			ways = append(ways, salvage.Way{Text: c.Text})
 		} else {
+			if slices.Contains(lists.Map(settings, argumentName), argumentName(c.Arguments)) { // another value is another way
+				settings = nil
+				ways = append(ways, ways[len(ways)-1])
+			}
 			settings = append(settings, c.Arguments)
 		}
 		way := &ways[len(ways)-1]

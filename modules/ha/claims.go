@@ -50,6 +50,9 @@ func (w *world) heldStates(ctx context.Context, t module.Target, args haResource
 		things := []held.Thing{held.HAState(sid)}
 		if g, there := w.Guest(sid); there && args.State == "started" {
 			things = append(things, held.Node(g.Node))
+			if _, managed := w.Resource(sid); managed { // notLost sees to new resources
+				things = append(things, held.Recovered(guestID(sid)))
+			}
 		}
 		var err error
 		if all[sid], err = held.Back(ctx, t, "the HA state of "+sid, things...); err != nil {

@@ -72,7 +72,11 @@ func (p *planning) leaveHeld(g guest.Guest) error {
 	l := *p.lifecycle
 	p.lifecycle = &l
 	if _, d := p.nodeOf(g); l.State == stateRunning && !d.Running() {
-		if yes, err := held.Back(p.ctx, p.t, "the start of "+g.String(), held.Node(g.Node)); err != nil {
+		things := []held.Thing{held.Node(g.Node)}
+		if _, restoring := p.earlier.restored[g.ID]; !restoring && !g.Unfinished { // a recovery may have left it stopped
+			things = append(things, held.Recovered(g.ID))
+		}
+		if yes, err := held.Back(p.ctx, p.t, "the start of "+g.String(), things...); err != nil {
 			return err
 		} else if yes {
 			l.State = ""

@@ -130,6 +130,7 @@ func (p *planning) planReturn(begun *restoreNote) ([]module.Change, error) {
 	}
 	if begun == nil {
 		err = stillAlive(p.ctx, p.t, []original{r.original}, p.restore.reused)
+		err = cmp.Or(err, p.runsElsewhere(r.Config.Identity(p.ID)))
 	}
 	if err != nil {
 		return nil, err

@@ -22,7 +22,7 @@ import (
 var recoveryDoc string
 
 type recoveryArgs struct {
-	Step string `hcl:"step" oneof:"check restore start complete choose report" doc:"Which step it is." example:"\"restore\""`
+	Step string `hcl:"step" oneof:"check terms restore start complete choose report" doc:"Which step it is." example:"\"restore\""`
 
 	From   []string `hcl:"from,optional" doc:"The storages with the backups (default: all that take backups)."`
 	Before string   `hcl:"restore_before,optional" doc:"Take no backup from after this time, as in vm."`
@@ -31,6 +31,10 @@ type recoveryArgs struct {
 	Tags   []string `hcl:"guest_tags,optional" doc:"Choose the guests with one of these tags."`
 	Pools  []string `hcl:"pools,optional" doc:"Choose the guests of these pools."`
 	Except []int    `hcl:"except,optional" each_min:"100" doc:"Guests that are left out."`
+
+	Backups map[string]string `hcl:"backups,optional" doc:"For a guest's ID, the volume ID of the backup to take."`
+	Forget  []string          `hcl:"forget,optional" doc:"Arguments of recover whose values from earlier runs no longer hold."`
+	Unasked []string          `hcl:"unasked_clusters,optional" doc:"Other clusters of the site that are not asked for originals."`
 
 	Storages   map[string]string `hcl:"storages,optional" doc:"The new storage for each old one; * stands for all others."`
 	Bridges    map[string]string `hcl:"bridges,optional" doc:"The new bridge for each old one; * stands for all others."`
@@ -59,7 +63,7 @@ func (*recoveryArgs) Traits() traits.Traits {
 // Validate checks what needs no cluster.
 func (a *recoveryArgs) Validate() error {
 	_, err := parseMoment(a.Before)
-	errs := []error{schema.At("restore_before", err)}
+	errs := append(a.validateTerms(), schema.At("restore_before", err))
 	for order := range a.Gates {
 		if strings.Trim(order, "0123456789") != "" {
 			errs = append(errs, schema.At("gates", fmt.Errorf("%q is not a startup order: write a number, as in { 1 = \"dns\" }", order)))
@@ -87,6 +91,10 @@ type recovery struct {
 	// declared are the guests of the runbook's tasks, pools the pool of each guest that has one.
 	declared map[int]*lifecycle
 	pools    map[int]string
+	// terms are those in force, and kept those of earlier runs. inherits says that the arguments lack some.
+	terms    terms
+	kept     keptTerms
+	inherits bool
 	// refused has the guest of each refusal that concerns only one.
 	refused map[*module.Refusal]*candidate
 }
@@ -100,6 +108,8 @@ func recoveryModule() module.Module {
 			switch a.Step {
 			case "check":
 				return nil, newRecovery(ctx, t, a).check()
+			case "terms":
+				return newRecovery(ctx, t, a).planEarlyTerms()
 			case "report":
 				return a.planReport(), nil
 			case "choose":
@@ -161,6 +171,11 @@ func onCluster[T any](ctx context.Context, t module.Target, a recoveryArgs, step
 			if r.pools[id] == "" {
 				r.pools[id] = pool
 			}
+		}
+	}
+	if a.Step != "choose" { // a drill is no part of a recovery
+		if err := r.adoptTerms(); err != nil {
+			return none, err
 		}
 	}
 	r.earlier = e

@@ -9,13 +9,11 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/guest"
-	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/sourcegraph/conc/iter"
 )
 
@@ -66,9 +64,9 @@ func (c *candidate) asGuest() guest.Guest {
 }
 
 // older is the argument that takes the guest's next older backup, if it has one that its storage's key opens.
-func (c *candidate) older(all *catalog) (none permit.Permission) {
-	b, found := c.olderBackup(all, c.backup)
-	if source, _, _ := c.storage(storageOf(b)); !found || !b.OpensWith(source.Values["encryption-key"]) {
+func (c *candidate) older() (none permit.Permission) {
+	b := c.fallback
+	if source, _, _ := c.storage(storageOf(b)); b.Volume == "" || !b.OpensWith(source.Values["encryption-key"]) {
 		return none
 	}
 	return permit.Map("backups", strconv.Itoa(c.ID), b.Volume).Then(", to take its older backup of " + moment(b.Time))
@@ -99,14 +97,14 @@ func (r *recovery) withoutLiving(chosen []*candidate, changes []module.Change, o
 
 // goOnWithout sets the guests of some refusals aside. It returns the refusals instead if one concerns all guests, or if
 // there is nothing to go on with.
-func (r *recovery) goOnWithout(c *catalog, refusals module.Refusals, worthwhile bool) error {
+func (r *recovery) goOnWithout(refusals module.Refusals, worthwhile bool) error {
 	for _, refusal := range refusals {
 		one := r.refused[refusal]
 		if one == nil || refusal.Override != "" {
 			continue
 		}
 		if one.err != nil { // its backup cannot be read
-			permit.Offer(refusal, one.older(c))
+			permit.Offer(refusal, one.older())
 		}
 		_ = r.skippable(refusal, one.ID) // it returns its argument
 	}
@@ -122,10 +120,10 @@ func (r *recovery) goOnWithout(c *catalog, refusals module.Refusals, worthwhile 
 }
 
 // restoreAlone makes the restores independent of each other, and notes for the table why guests stay stopped.
-func (r *recovery) restoreAlone(c *catalog, chosen []*candidate, changes []module.Change) {
+func (r *recovery) restoreAlone(chosen []*candidate, changes []module.Change) {
 	for _, one := range chosen {
 		if i := slices.IndexFunc(changes, func(c module.Change) bool { return c.ID == guestID(one.ID) }); i >= 0 {
-			r.alone(&changes[i], one.asGuest(), "its restore", one.older(c))
+			r.alone(&changes[i], one.asGuest(), "its restore", one.older())
 			salvage.Of(r.t).Remark(one.ID, string(plannedRestoreOf(&changes[i]).StaysStopped))
 		}
 	}
@@ -185,9 +183,4 @@ func (p *planning) awaitsBackup() bool {
 		ledger.Remark(p.ID, "it has no backup, so the site creates it anew, without its data")
 	}
 	return false
-}
-
-// olderBackup is the next older backup of the guest.
-func (p *planning) olderBackup(c *catalog, b storage.Backup) (storage.Backup, bool) {
-	return storage.Choose(c.byGuest[p.ID], b.Time.Add(-time.Second), true)
 }

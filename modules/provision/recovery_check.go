@@ -10,6 +10,9 @@ import (
 
 // check does what needs no cluster: it listens for the old nodes, and looks at the backups.
 func (r *recovery) check() error {
+	if err := r.adoptTerms(); err != nil {
+		return err
+	}
 	if err := cmp.Or(r.knowsGates(), r.oldClusterOff(r.t.Host().Name)); err != nil || module.Performing(r.t) {
 		return err
 	}

@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
-	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/sourcegraph/conc/iter"
@@ -25,45 +26,186 @@ type candidate struct {
 	// archived is the guest in the backup; err is why that could not be read.
 	archived guest.Guest
 	err      error
+	// fallback is its next older backup, if it has one.
+	fallback storage.Backup
+	// own are the backups under its ID, from its own newest one back.
+	own []storage.Backup
+	// foreign says that it is another cluster's guest. passedOver tells of the other guests under its ID.
+	foreign    bool
+	passedOver []string
 }
 
 // abandonedAfter is how much older than the newest of all backups that of a guest may be, for it to count as in use.
-const abandonedAfter = 35 * 24 * time.Hour
+// After overdueAfter it is enough that it has missed three of its usual backups.
+const (
+	abandonedAfter = 35 * 24 * time.Hour
+	overdueAfter   = 7 * 24 * time.Hour
+)
 
-// candidates are the lost guests that are chosen, and those whose restore has begun.
+// candidates are the lost guests that are chosen, and those whose restore has begun. It takes the backups that it
+// finds to be of other guests out of the catalog.
 func (r *recovery) candidates(c *catalog, lost []int, notes map[int]*restoreNote) (chosen []*candidate, refusals module.Refusals) {
+	if len(lost) == 0 {
+		return nil, nil
+	}
+	others := askNeighbours(r.ctx, r.t, r.Unasked)
+	for _, n := range others.silent() {
+		r.warnOnce(fmt.Sprintf("cluster %s cannot be asked for originals: %v", n.name, n.err))
+	}
 	all := iter.Mapper[int, *candidate]{MaxGoroutines: readers}.Map(lost, func(id *int) *candidate {
 		one := &candidate{planning: r.of(*id), begun: notes[*id] != nil}
-		var found bool
-		one.backup, found = one.choose(c, notes[*id])
-		mayBeChosen := one.begun || r.chosen(*id, r.pools[*id], func() []string { return r.Tags })
-		if !found || !mayBeChosen {
-			return nil
+		if one.begun || r.chosen(*id, r.pools[*id], func() []string { return r.Tags }) {
+			one.err = r.examine(c, one, notes[*id], others)
 		}
-		one.kind = guest.Kind(one.backup.Kind)
-		one.gate = one.lifecycle.String()
-		source, _, _ := r.storage(storageOf(one.backup))
-		if refusal := withoutKey(one.backup, source.Values["encryption-key"]); refusal != nil {
-			one.err = refusal
-			return one
-		}
-		var text string
-		text, one.err = c.config(r.ctx, r.t, one.gate, one.backup)
-		archived, _ := guestconf.Archived(one.kind, text)
-		one.archived = archived.Guest(*id, "")
 		return one
 	})
 	for _, one := range all {
+		for _, text := range one.passedOver {
+			r.warnOnce(text)
+		}
 		switch {
-		case one == nil:
+		case one.foreign:
+			delete(c.byGuest, one.ID)
 		case one.err != nil:
 			refusals = append(refusals, r.refusalsOf(one, one.err)...)
+		case one.backup.Volume == "":
 		case one.begun || r.chosen(one.ID, r.pools[one.ID], one.tags):
+			c.byGuest[one.ID] = one.own
 			chosen = append(chosen, one)
 		}
 	}
 	slices.SortFunc(chosen, func(a, b *candidate) int { return guest.StartOrder(a.archived, b.archived) })
 	return chosen, refusals
+}
+
+// examine gives a candidate its backup, if it has one.
+func (r *recovery) examine(c *catalog, one *candidate, begun *restoreNote, others neighbours) (err error) {
+	if one.kind == "" {
+		one.gate = fmt.Sprint("guest ", one.ID)
+	}
+	one.backup, err = r.backupOf(c, one, begun, others)
+	if err != nil || one.backup.Volume == "" {
+		return err
+	}
+	one.kind = guest.Kind(one.backup.Kind)
+	one.gate = one.lifecycle.String()
+	one.fallback, _ = one.olderBackup(c, one.backup)
+	conf, err := one.archivedConfig(c, one.backup)
+	if err != nil {
+		return err
+	}
+	one.archived = conf.Guest(one.ID, "")
+	one.own = newestFirst(c.byGuest[one.ID])
+	for reads := 0; reads < sampleMost && one.isOther(c, one.own[0], conf.Identity(one.ID)); reads++ {
+		one.own = one.own[1:] // it ends at the chosen backup
+	}
+	return nil
+}
+
+// backupOf is zero if the guest has none. That of an unfinished restore or of the approved plan stays, if it fits the terms.
+func (r *recovery) backupOf(c *catalog, one *candidate, begun *restoreNote, others neighbours) (none storage.Backup, err error) {
+	usable, named := one.usable(c), r.namedBackup(one.ID)
+	kept := plannedRestoreOf(one.approved()).Backup
+	if begun != nil && kept == "" {
+		kept = begun.Backup
+	}
+	if b, found := lists.Find(usable, func(b storage.Backup) bool { return b.Volume == cmp.Or(named, kept) }); found {
+		return b, nil
+	}
+	if named != "" {
+		return none, one.refuseNamed(c, named)
+	}
+	all := one.lineages(c, others)
+	own := claimants(all, r.vouched(one.ID))
+	switch {
+	case len(all) == 0: // none can be read
+		b, _ := one.choose(c, nil)
+		return b, nil
+	case len(own) > 1:
+		which := strings.Join(lists.Map(own, lineage.String), "; ")
+		return none, one.askWhich(fmt.Sprintf("different guests have backups under the ID %d: %s", one.ID, which), own)
+	case len(own) == 0:
+		return none, r.leaveToNeighbour(one, all[0])
+	}
+	for _, l := range all {
+		if l.newest.Volume != own[0].newest.Volume {
+			one.passedOver = append(one.passedOver, fmt.Sprintf("another guest has had the ID of %s, and is left out: %s", own[0].Identity, l))
+		}
+	}
+	among := lists.Filter(usable, func(b storage.Backup) bool { return b.Kind == own[0].newest.Kind })
+	b, _ := one.chooseOf(c, own[0].Identity, among, r.Newest)
+	return b, nil
+}
+
+// leaveToNeighbour passes over another cluster's guest, or refuses it if it is wanted here.
+func (r *recovery) leaveToNeighbour(one *candidate, l lineage) error {
+	saw := fmt.Sprintf("the backups under the ID %d are of %s", one.ID, l.twin)
+	if r.wanted(one.ID) || one.begun {
+		refusal := one.askWhich(saw, []lineage{l})
+		refusal.Fix = "leave it out, and remove its task; or shut the original down and turn its onboot off"
+		return refusal
+	}
+	one.foreign = true
+	one.passedOver = []string{saw + ", and are left out"}
+	return nil
+}
+
+// refuseNamed says why the backup that a person has named cannot be taken.
+func (p *planning) refuseNamed(c *catalog, volume string) *module.Refusal {
+	saw := volume + " is damaged, empty, or of another kind of guest"
+	switch b, found := lists.Find(c.byGuest[p.ID], func(b storage.Backup) bool { return b.Volume == volume }); {
+	case !found:
+		saw = fmt.Sprintf("%s is not among the backups of guest %d", volume, p.ID)
+	case p.restore.tooLate(b.Time):
+		saw = fmt.Sprintf("%s is of %s, which is after %s", volume, moment(b.Time), moment(p.restore.before))
+	}
+	refusal := p.refuse(saw, "a whole backup that fits the terms", "name another one, or give none and "+forgetArgument("backups"))
+	refusal.Look = fmt.Sprintf("pvesm list %s --vmid %d", storageOf(storage.Backup{Volume: volume}), p.ID)
+	return refusal
+}
+
+// retired are the chosen guests whose backups had ended by the point in time, while those of others went on.
+func (r *recovery) retired(c *catalog, chosen []*candidate, record *held.Recovery) map[int]bool {
+	times := func(backups []storage.Backup) (all []int64) {
+		for _, b := range newestFirst(backups) {
+			if !r.how.tooLate(b.Time) && !b.Undated {
+				all = append(all, b.Time.Unix())
+			}
+		}
+		return slices.Compact(all)
+	}
+	// The others may be of another cluster, whose backups have gone on since this one was lost.
+	var newestOfAll, newestOwn int64
+	for id, backups := range c.byGuest {
+		last := cmp.Or(times(backups)...)
+		newestOfAll = max(newestOfAll, last)
+		recovered := record != nil && record.Sources[id].Backup != ""
+		if recovered || slices.ContainsFunc(chosen, func(one *candidate) bool { return one.ID == id }) {
+			newestOwn = max(newestOwn, last)
+		}
+	}
+	all := map[int]bool{}
+	for _, one := range chosen {
+		own := times(one.own)
+		if len(own) == 0 { // a renamed archive is at least that old
+			own = []int64{one.backup.Time.Unix()}
+		}
+		asked := r.Start == "all" || r.wanted(one.ID)
+		all[one.ID] = !asked && ended(own, newestOwn, newestOfAll)
+	}
+	return all
+}
+
+// ended judges the times of a guest's backups, the newest first, in seconds.
+func ended(times []int64, newestOwn, newestOfAll int64) bool {
+	if newestOfAll-times[0] > int64(abandonedAfter.Seconds()) {
+		return true
+	}
+	if len(times) < 3 {
+		return false
+	}
+	usual := max(times[0]-times[1], times[1]-times[2])
+	return newestOwn-times[0] > max(3*usual, int64(overdueAfter.Seconds()))
 }
 
 // tags are those in the backup and those that the guest's task declares.
@@ -73,8 +215,12 @@ func (c *candidate) tags() []string {
 }
 
 // staysStopped says why a restored guest is not started; "" if it is. A backup does not tell whether its guest ran.
-func (r *recovery) staysStopped(c *candidate, restored *restoration, behind time.Duration) stopCause {
+func (r *recovery) staysStopped(c *candidate, restored *restoration, retired bool) stopCause {
 	g := restored.guest
+	if retired && !g.Template && config.Bool(restored.after.Next["onboot"]) {
+		restored.after.Next["onboot"] = "0"
+		c.warnOnce(fmt.Sprintf("%s may have been removed on purpose, so it comes back with onboot off", g))
+	}
 	switch {
 	case g.Template:
 		return stopTemplate
@@ -85,8 +231,8 @@ func (r *recovery) staysStopped(c *candidate, restored *restoration, behind time
 		return stopStuck
 	case plannedRestoreOf(c.approved()).StaysStopped == stopStuck:
 		return stopStuck // a run keeps to the approved node, and does not ask again who has the device
-	case r.Start == "all", r.declared[g.ID] != nil, slices.Contains(r.recoveryArgs.Guests, g.ID):
-	case behind > abandonedAfter:
+	case r.Start == "all", r.wanted(g.ID):
+	case retired:
 		return stopAbandoned
 	case !config.Bool(restored.after.Next["onboot"]) && !g.Startup.Ordered:
 		return stopUnused
@@ -130,8 +276,29 @@ func (r *recovery) unmatched(c *catalog, lost []int, chosen []*candidate, record
 			r.t.Warn("", r.how.lacks(c, p.lifecycle)+", and does not come back")
 		}
 	}
+	r.nameLeftOut(c, lost, chosen)
 	if len(chosen) == 0 && record == nil && len(r.Tags)+len(r.recoveryArgs.Pools) > 0 {
 		r.t.Warn("", "no lost guest has one of the tags, or is in one of the pools")
 	}
 	return refusals
+}
+
+// nameLeftOut warns of named backups without a guest, and of the lost guests that a kept choice leaves out.
+func (r *recovery) nameLeftOut(c *catalog, lost []int, chosen []*candidate) {
+	for _, key := range slices.Sorted(maps.Keys(r.Backups)) {
+		if id, _ := strconv.Atoi(key); len(c.byGuest[id]) == 0 {
+			r.warnOnce(fmt.Sprintf("%s is named for guest %d, which has no backup", r.Backups[key], id))
+		}
+	}
+	left := lists.Filter(lost, func(id int) bool {
+		taken := slices.ContainsFunc(chosen, func(one *candidate) bool { return one.ID == id })
+		return !taken && !r.chosen(id, r.pools[id], func() []string { return nil })
+	})
+	if !r.inherits || len(left) == 0 {
+		return
+	}
+	set := r.terms.fields()
+	choice := lists.Filter([]string{"guests", "tags", "pools", "except"}, func(name string) bool { return set[name] != nil })
+	r.warnOnce(fmt.Sprintf("the choice of guests leaves out %s. To recover all, give %s",
+		strings.Join(lists.Map(left, strconv.Itoa), ", "), forgetArgument(choice...)))
 }

@@ -27,15 +27,12 @@ func (p *planning) redirectAdvice(argument, missing string) string {
 func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Recovery) (
 	changes []module.Change, originals []original, refusals module.Refusals,
 ) {
-	var newest time.Time
-	for _, backups := range c.byGuest {
-		newest = slices.MaxFunc([]time.Time{newest, storage.Newest(backups)[backups[0].Guest].Time}, time.Time.Compare)
-	}
+	retired := r.retired(c, chosen, record)
 	placed := r.placeAll(c, chosen)
 	for _, one := range chosen {
-		last := storage.Newest(c.byGuest[one.ID])[one.ID]
+		last := one.own[0]
 		awaited := record != nil && slices.Contains(record.Guests, one.ID)
-		backedUpSince := awaited && last.Time.Unix() > record.Newest
+		backedUpSince := awaited && !last.Undated && last.Time.Unix() > record.Newest
 		if backedUpSince && !slices.Contains(r.recoveryArgs.Guests, one.ID) {
 			refusal := one.refuse("it has got a backup since the recovery began: "+last.Volume, "an original that is off", "switch it off")
 			permit.Offer(refusal, permit.List("guests", one.ID).Then(", once you know who made that backup"))
@@ -47,7 +44,7 @@ func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Reco
 			refusals = append(refusals, r.refusalsOf(one, err)...)
 			continue
 		}
-		why := r.staysStopped(one, restored, newest.Sub(last.Time))
+		why := r.staysStopped(one, restored, retired[one.ID])
 		change := one.restoreChange(restored, why == "", one.begun)
 		if shown, ok := change.After.(map[string]string); ok && why != "" {
 			shown["stays stopped"] = string(why)

@@ -185,6 +185,9 @@ func (r *recovery) earlyChoice(sources []earlySource, now *guests) (taken []stor
 		if there || p.Ensure == "absent" || !chosen {
 			continue
 		}
+		if named := r.namedBackup(id); named != "" {
+			c.byGuest[id] = lists.Filter(c.byGuest[id], func(b storage.Backup) bool { return b.Volume == named })
+		}
 		ofKind := func(b storage.Backup) bool { return p.kind == "" || b.Kind == string(p.kind) }
 		b, found := storage.Choose(lists.Filter(c.byGuest[id], ofKind), p.restore.before, r.Newest)
 		p.kind = cmp.Or(p.kind, guest.Kind(b.Kind), "guest")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -43,12 +44,22 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 	more := slices.DeleteFunc(slices.Clone(lost), func(id int) bool { return slices.Contains(record.Guests, id) })
 	for _, id := range more {
 		for _, b := range c.byGuest[id] {
-			record.Storages, record.Newest = lists.AppendNew(record.Storages, storageOf(b)), max(record.Newest, b.Time.Unix())
+			record.Storages = lists.AppendNew(record.Storages, storageOf(b))
+			if !b.Undated {
+				record.Newest = max(record.Newest, b.Time.Unix())
+			}
 		}
 	}
 	record.Guests = slices.Concat(record.Guests, more)
+	known := record.Sources
+	record.Sources = map[int]held.Source{}
+	maps.Copy(record.Sources, known)
+	for _, one := range chosen {
+		record.Sources[one.ID] = held.Source{Backup: one.backup.Volume, Time: one.backup.Time.Unix()}
+	}
+	newSources := !maps.Equal(known, record.Sources) && !r.unapproved(held.RecoveryChange)
 	edits, err := r.guards(record.Storages, ids)
-	if err != nil || len(edits)+len(more) == 0 {
+	if err != nil || (len(edits)+len(more) == 0 && !newSources) {
 		return nil, err
 	}
 	shown := map[string]string{}
@@ -200,8 +211,11 @@ var removedSince = lazy.Compile(`(?i)no such|does not exist|not found`)
 // planCompletion ends the recovery, and takes its settings back.
 func (r *recovery) planCompletion() ([]module.Change, error) {
 	record, err := r.readRecord()
-	if record == nil {
+	if err != nil {
 		return nil, err
+	}
+	if record == nil {
+		return r.planForgetting(), nil
 	}
 	var refusals module.Refusals
 	var abandoned []string
@@ -241,7 +255,10 @@ func (r *recovery) planCompletion() ([]module.Change, error) {
 					return err
 				}
 			}
-			return writeShared(ctx, t, node, held.RecoveryFile, nil)
+			if err := writeShared(ctx, t, node, held.RecoveryFile, nil); err != nil {
+				return err
+			}
+			return writeShared(ctx, t, node, termsFile, nil)
 		},
 	}}, nil
 }

@@ -39,22 +39,27 @@ func (r *recovery) planRestores() ([]module.Change, error) {
 		return whole || r.of(id).Ensure == "absent"
 	})
 	chosen, refusals := r.candidates(c, slices.DeleteFunc(slices.Clone(lost), r.notRestored), notes)
+	lost = slices.DeleteFunc(lost, func(id int) bool { return c.byGuest[id] == nil }) // of other clusters
 	changes, originals, more := r.restoreAll(c, chosen, record)
 	changes, living, err := r.withoutLiving(chosen, changes, originals)
 	if err != nil {
 		return nil, err
 	}
 	refusals = slices.Concat(refusals, more, living, r.unmatched(c, lost, chosen, record))
-	if err := r.goOnWithout(c, refusals, len(changes) > 0 || record != nil); err != nil || len(changes) == 0 {
+	if err := r.goOnWithout(refusals, len(changes) > 0 || record != nil); err != nil {
 		return nil, err
+	}
+	amendments, err := r.planAmendments(c, record, len(changes) > 0)
+	if err != nil || len(changes) == 0 {
+		return amendments, err
 	}
 	if err := r.oldClusterOff(r.guests.From); err != nil {
 		return nil, err
 	}
-	r.restoreAlone(c, chosen, changes)
+	r.restoreAlone(chosen, changes)
 	r.spread(changes)
 	opening, err := r.planOpening(record, c, lost, chosen)
-	return append(opening, changes...), err
+	return slices.Concat(amendments, opening, changes), err
 }
 
 // refusalsOf makes an error the refusals of one guest.

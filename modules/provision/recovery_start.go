@@ -47,10 +47,14 @@ func (r *recovery) planStarts() (changes []module.Change, err error) {
 		}
 	}
 	maps.Copy(all, r.earlier.restored)
+	withheld, err := r.withheld(all)
+	if err != nil {
+		return nil, err
+	}
 	var waiting []guest.Guest
 	starts := map[int]bool{}
 	for id, b := range all {
-		if mark, _ := restoreMarkOf(b.config, id); mark.recovery {
+		if mark, _ := restoreMarkOf(b.config, id); mark.recovery && !withheld[id] {
 			starts[id] = mark.start && r.Start != "none" && !slices.Contains(r.StayStopped, id)
 			if edited, ok := r.earlier.blueprints[id]; ok {
 				b = edited

@@ -87,3 +87,27 @@ func TestStoredRecovery(t *testing.T) {
 	require.True(t, restored)
 	require.Equal(t, restoreMark{backup: backup, recovery: true, start: true, onboot: true, protection: true}, mark)
 }
+
+func TestStoredTermsOfARecovery(t *testing.T) {
+	const (
+		record = `{"format":1,"since":3,"newest":2,"storages":["pbs"],"guests":[100],
+			"sources":{"100":{"backup":"pbs:backup/vm/100/x","time":1}}}`
+		all = `{"format":1,"serial":2,"terms":{"before":"2026-03-01","from":["pbs"],"newest":true,
+			"backups":{"100":"pbs:backup/vm/100/x"},"guests":[100],"tags":["db"],"pools":["shop"],"except":[101],
+			"storages":{"a":"b"},"bridges":{"*":"vmbr0"},"start":"none","stay_stopped":[102],
+			"old_nodes":["192.0.2.1"],"reused_addresses":["192.0.2.2"]}}`
+	)
+	target := storedkit.NewHost(t, storedkit.Files{
+		"/etc/pve/priv/pxrun-recovery.json":          record,
+		"/etc/pve/priv/pxrun-terms-of-recovery.json": all,
+	}).Target()
+	records, err := readShared[held.Recovery](t.Context(), target, "pve1", held.RecoveryFile)
+	require.NoError(t, err)
+	storedkit.Kept(t, "["+record+"]", records)
+
+	kept, err := readTerms(t.Context(), target, []string{"pve1"})
+	require.NoError(t, err)
+	storedkit.Kept(t, all, kept)
+	require.Len(t, termNames, len(kept.Terms.fields()))
+	require.Zero(t, kept.Terms.without(termNames...))
+}

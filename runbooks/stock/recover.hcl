@@ -24,6 +24,16 @@ runbook "recover" {
     default     = false
     description = "Take the newest backup, even if an older one is verified"
   }
+  argument "backups" {
+    type        = map(string)
+    default     = {}
+    description = "For a guest's ID, the volume ID of the backup to take"
+  }
+  argument "forget" {
+    type        = list(string)
+    default     = []
+    description = "Arguments whose values from earlier runs of this recovery no longer hold"
+  }
   argument "old_nodes" {
     type        = list(string)
     default     = []
@@ -112,6 +122,12 @@ runbook "recover" {
     description = "IP and MAC addresses of originals that other machines have now"
     group       = "Overrides"
   }
+  argument "unasked_clusters" {
+    type        = list(string)
+    default     = []
+    description = "Other clusters of the site that are not asked for originals"
+    group       = "Overrides"
+  }
   argument "overcommit" {
     type        = bool
     default     = false
@@ -124,11 +140,32 @@ runbook "recover" {
     from             = arg.from
     restore_before   = arg.before
     newest           = arg.newest
+    backups          = arg.backups
+    forget           = arg.forget
     guests           = arg.guests
     guest_tags       = arg.tags
     pools            = arg.pools
     except           = arg.except
     gates            = arg.gates
+    old_nodes        = arg.old_nodes
+    reused_addresses = arg.reused_addresses
+  }
+
+  task "recovery" "terms" {
+    step             = "terms"
+    from             = arg.from
+    restore_before   = arg.before
+    newest           = arg.newest
+    backups          = arg.backups
+    forget           = arg.forget
+    guests           = arg.guests
+    guest_tags       = arg.tags
+    pools            = arg.pools
+    except           = arg.except
+    storages         = arg.storages
+    bridges          = arg.bridges
+    start            = arg.start
+    stay_stopped     = arg.stay_stopped
     old_nodes        = arg.old_nodes
     reused_addresses = arg.reused_addresses
   }
@@ -143,6 +180,8 @@ runbook "recover" {
     from             = arg.from
     restore_before   = arg.before
     newest           = arg.newest
+    backups          = arg.backups
+    forget           = arg.forget
     guests           = arg.guests
     guest_tags       = arg.tags
     pools            = arg.pools
@@ -156,6 +195,7 @@ runbook "recover" {
     stay_stopped     = arg.stay_stopped
     old_nodes        = arg.old_nodes
     old_is_off       = arg.old_is_off
+    unasked_clusters = arg.unasked_clusters
     reused_addresses = arg.reused_addresses
   }
 
@@ -169,6 +209,7 @@ runbook "recover" {
     start            = arg.start
     stay_stopped     = arg.stay_stopped
     gates            = arg.gates
+    unasked_clusters = arg.unasked_clusters
     reused_addresses = arg.reused_addresses
     on_failure       = "keep_going"
   }

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/inventory"
 )
 
 // Fact is something that holds of a cluster. A later one overrules an earlier one.
@@ -137,4 +138,14 @@ func Confirms(c *Cluster) { c.Target.confirms = true }
 // Gate is a gate block of the site, with its verdict.
 func Gate(name string, verdict error) Fact {
 	return func(c *Cluster) { c.Target.gates[name] = verdict }
+}
+
+// Neighbour is another cluster of the site, with the one node pve9. With Silent("pve9") it does not answer.
+func Neighbour(name string, facts ...Fact) Fact {
+	return func(c *Cluster) {
+		const node = "pve9"
+		site := c.Target.Whole
+		site.Clusters = append(site.Clusters, &inventory.Cluster{Name: name, Nodes: []string{node}})
+		c.Target.Conns[node] = conn{New(c.tb, Members(node), All(facts...)), node}
+	}
 }

@@ -29,6 +29,14 @@ type Recovery struct {
 	Guests   []int    `json:"guests"`
 	// Back are the settings that its end makes.
 	Back []Setting `json:"back,omitempty"`
+	// Sources are the backups that guests are restored from.
+	Sources map[int]Source `json:"sources,omitempty"`
+}
+
+// Source is a backup, with its time in seconds since 1970.
+type Source struct {
+	Backup string `json:"backup"`
+	Time   int64  `json:"time"`
 }
 
 // Setting is an option of an object of the API.

@@ -1,0 +1,298 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/held"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// withholding is why a restored guest must not start, and how to go on. Such a guest keeps its mark, so that neither a
+// boot, nor its task, nor HA starts it.
+type withholding struct {
+	why, fix string
+	other    permit.Permission
+}
+
+// withhold tells of a guest that does not start.
+func (r *recovery) withhold(g guest.Guest, w withholding) {
+	if !r.setAside(g, permit.With(r.refuse(w.why, "a guest that belongs here", w.fix), w.other)) {
+		r.warnOnce(fmt.Sprintf("%s is left out: %s; %s", g, w.why, w.fix))
+	}
+}
+
+// arrival is a restored guest that is not finished.
+type arrival struct {
+	blueprint
+	mark   restoreMark
+	source held.Source
+	starts bool
+}
+
+// withheld judges the guests with the mark of a recovery, and warns of those that must not start.
+func (r *recovery) withheld(marked map[int]blueprint) (map[int]bool, error) {
+	arrivals, err := r.arrivals(marked)
+	if err != nil || len(arrivals) == 0 {
+		return nil, err
+	}
+	others := askNeighbours(r.ctx, r.t, r.Unasked)
+	users := r.addressesInUse()
+	all := map[int]bool{}
+	for _, a := range arrivals {
+		w := cmp.Or(r.misfit(a.Guest, a.source), r.unchosen(a.Guest))
+		mayRun := (a.starts || a.mark.onboot) && !a.Template
+		if mayRun {
+			w = cmp.Or(w, r.foreign(a, others), addressTaken(a, users))
+		}
+		switch {
+		case w.why != "":
+			all[a.ID] = true
+			r.withhold(a.Guest, w)
+		case mayRun:
+			for _, e := range a.config.Endpoints() {
+				users[e] = a.Guest
+			}
+		}
+	}
+	return all, nil
+}
+
+// arrivals are in the order of their right to an address.
+func (r *recovery) arrivals(marked map[int]blueprint) (all []arrival, err error) {
+	record, planned := forecast.Last[held.Recovery](forecast.About(r.t, held.RecoveryChange))
+	if !planned {
+		stored, err := r.readRecord()
+		if err != nil {
+			return nil, err
+		}
+		record = *cmp.Or(stored, &record)
+	}
+	for id, b := range marked {
+		mark, _ := restoreMarkOf(b.config, id)
+		if !mark.recovery {
+			continue
+		}
+		if edited, ok := r.earlier.blueprints[id]; ok {
+			b = edited
+		}
+		starts := mark.start && r.Start != "none" && !slices.Contains(r.StayStopped, id)
+		all = append(all, arrival{b, mark, r.sourceOf(id, mark.backup, record), starts})
+	}
+	slices.SortFunc(all, func(a, b arrival) int {
+		return cmp.Or(
+			trueFirst(a.starts, b.starts),
+			trueFirst(r.wanted(a.ID), r.wanted(b.ID)),
+			trueFirst(r.vouched(a.ID), r.vouched(b.ID)),
+			cmp.Compare(b.source.Time, a.source.Time),
+			a.ID-b.ID,
+		)
+	})
+	return all, nil
+}
+
+// sourceOf dates a backup. The time is 0 if it is not known.
+func (r *recovery) sourceOf(id int, volume string, record held.Recovery) held.Source {
+	if known := record.Sources[id]; known.Backup == volume {
+		return known
+	}
+	source := held.Source{Backup: volume}
+	if c, err := r.catalog(r.how); err == nil {
+		if b, found := lists.Find(c.byGuest[id], func(b storage.Backup) bool { return b.Volume == volume }); found {
+			source.Time = b.Time.Unix()
+		}
+	}
+	return source
+}
+
+// misfit judges the backup that a guest came from by the terms.
+func (r *recovery) misfit(g guest.Guest, from held.Source) withholding {
+	how, at := r.of(g.ID).restore, time.Unix(from.Time, 0)
+	var why string
+	keep := permit.Map("backups", strconv.Itoa(g.ID), from.Backup)
+	switch named := r.namedBackup(g.ID); {
+	case how.tooLate(at):
+		why = fmt.Sprintf("it comes from a backup of %s, which is after %s", moment(at), moment(how.before))
+		keep = permit.Set("restore_before", moment(at))
+	case named == from.Backup:
+		return withholding{}
+	case named != "":
+		why = fmt.Sprintf("it comes from %s, and not from %s", from.Backup, named)
+	case from.Time == 0 && !how.before.IsZero():
+		why = fmt.Sprintf("it comes from %s, which may be from after %s", from.Backup, moment(how.before))
+	default:
+		return withholding{}
+	}
+	return withholding{why, destroyAdvice(g) + ", then run it again", keep.Then(", if that backup is sound")}
+}
+
+func destroyAdvice(g guest.Guest) string {
+	line := fmt.Sprintf("%[1]s stop %[2]d; %[1]s set %[2]d --protection 0; %[1]s destroy %[2]d", g.Kind.Tool(), g.ID)
+	if g.Managed.State != "" {
+		line = "ha-manager remove " + g.SID() + "; " + line
+	}
+	return fmt.Sprintf("destroy it on %s (%s)", g.Node, line)
+}
+
+func (r *recovery) stillChosen(g guest.Guest) bool {
+	return r.chosen(g.ID, r.pools[g.ID], (&candidate{planning: r.of(g.ID), archived: g}).tags)
+}
+
+func (r *recovery) unchosen(g guest.Guest) withholding {
+	if r.stillChosen(g) {
+		return withholding{}
+	}
+	again := permit.List("guests", g.ID)
+	if slices.Contains(r.Except, g.ID) {
+		again = permit.Join(" and ", again, permit.List[int]("except"))
+	}
+	return withholding{"it is no longer chosen", destroyAdvice(g), again.Then(", to choose it again")}
+}
+
+// foreign withholds a guest that another cluster has, or may have.
+func (r *recovery) foreign(a arrival, others neighbours) withholding {
+	if t, _ := others.twinOf(a.config.Identity(a.ID)); t.active {
+		return withholding{
+			why: "it is a copy of " + t.String(),
+			fix: destroyAdvice(a.Guest) + "; or shut the original down and turn its onboot off",
+		}
+	}
+	silent := others.silent()
+	if len(silent) == 0 || r.vouched(a.ID) {
+		return withholding{}
+	}
+	names := slices.Concat(r.Unasked, lists.Map(silent, func(n neighbour) string { return n.name }))
+	return withholding{
+		fmt.Sprintf("the site does not name it, and cluster %s cannot tell whether it has the original", silent[0].name),
+		"run it again when that cluster is back",
+		permit.List("unasked_clusters", names...).Then(", if no guest that is restored here belongs there"),
+	}
+}
+
+// addressesInUse are those of the cluster's guests that run, or start by themselves.
+func (r *recovery) addressesInUse() map[guestconf.Endpoint]guest.Guest {
+	users := map[guestconf.Endpoint]guest.Guest{}
+	running := r.capacityOf(r.nodes).running
+	for _, g := range r.guests.Guests {
+		active := running[g.ID] || startsByItself(g)
+		if !active || g.Template {
+			continue
+		}
+		for _, e := range guestconf.Parse(g.Kind, r.texts[g.ID]).Endpoints() {
+			users[e] = g
+		}
+	}
+	return users
+}
+
+func addressTaken(a arrival, users map[guestconf.Endpoint]guest.Guest) withholding {
+	for _, e := range a.config.Endpoints() {
+		if user, taken := users[e]; taken && user.ID != a.ID {
+			return withholding{
+				why: fmt.Sprintf("%s has its address %s", user, e.Address),
+				fix: "give one of them another address, or disconnect it; or " + destroyAdvice(a.Guest),
+			}
+		}
+	}
+	return withholding{}
+}
+
+// planAmendments keeps the terms, and holds them against the guests that exist. restores says that some are lost.
+func (r *recovery) planAmendments(c *catalog, record *held.Recovery, restores bool) (changes []module.Change, err error) {
+	r.showTerms()
+	if err := r.nameUntouched(c, record, restores); err != nil {
+		return nil, err
+	}
+	underWay := restores || record != nil || r.kept.Serial > 0
+	if underWay && !r.unapproved(termsChange) {
+		changes = r.planTerms()
+	}
+	if record == nil {
+		return changes, nil
+	}
+	for _, id := range slices.Sorted(maps.Keys(record.Sources)) {
+		g, there := r.Guest(id)
+		if !there || g.Unfinished || creationLock(g) {
+			continue
+		}
+		if w := r.misfit(g, record.Sources[id]); w.why != "" {
+			changes = append(changes, r.recalling(g, record.Sources[id], w))
+		} else if !r.terms.equal(r.kept.Terms) && !r.stillChosen(g) {
+			r.warnOnce(g.String() + " is no longer chosen. It is recovered already, and stays as it is")
+		}
+	}
+	return changes, nil
+}
+
+// nameUntouched tells which chosen guests the point in time does not reach. It refuses a run that reaches none.
+func (r *recovery) nameUntouched(c *catalog, record *held.Recovery, restores bool) error {
+	untouched := lists.Filter(r.guests.Guests, func(g guest.Guest) bool {
+		recovered := record != nil && record.Sources[g.ID].Backup != ""
+		meant := !r.how.before.IsZero() || r.namedBackup(g.ID) != ""
+		return meant && !recovered && !g.Unfinished && len(c.byGuest[g.ID]) > 0 && r.stillChosen(g)
+	})
+	if len(untouched) == 0 || module.Performing(r.t) {
+		return nil
+	}
+	saw := "these guests exist, and do not go back to an earlier backup: " +
+		strings.Join(lists.Map(untouched, guest.Guest.String), ", ")
+	const fix = "destroy those that are to go back, and recover again"
+	if record == nil && !restores {
+		return r.refuse(saw, "a lost guest: one that exists is never overwritten", fix)
+	}
+	r.warnOnce(saw + ". Next: " + fix)
+	return nil
+}
+
+// recalling gives a finished guest its mark again. Whether to stop one that runs is for a person to decide.
+func (r *recovery) recalling(g guest.Guest, from held.Source, w withholding) module.Change {
+	if _, d := r.nodeOf(g); d.Running() {
+		w.why += ", and it still runs"
+	}
+	r.withhold(g, w)
+	summary := fmt.Sprintf("keep %s from starting, also at a boot", g)
+	underHA := g.Managed.State == "started"
+	if underHA {
+		summary += ", and set its HA state to ignored"
+	}
+	return module.Change{
+		ID: guestID(g.ID) + "/withhold", Host: g.Node, Action: module.Run, Facts: []any{g.String(), underHA},
+		Summary: summary,
+		Apply: r.of(g.ID).withGuest(func(ctx context.Context, t module.Target, now observed) error {
+			if underHA {
+				ignore := transport.Command{Argv: []string{"ha-manager", "set", g.SID(), "--state", "ignored"}}
+				if _, err := members.Run(ctx, t, now.Node, "ha-manager set", ignore); err != nil {
+					return err
+				}
+			}
+			mark := restoreMark{backup: from.Backup, recovery: true, start: now.Running(), onboot: now.OnBoot}
+			description, _ := cutMark(now.config(), g.ID)
+			params := url.Values{"onboot": {"0"}, "description": {withMark(description, g.ID) + mark.String()}}
+			return members.Call(ctx, t, now.Node, guestCall(http.MethodPut, now.Guest, params, "config"), nil)
+		}),
+	}
+}
+
+// namedBackup is the volume that a person has named for a guest; "" if there is none.
+func (a recoveryArgs) namedBackup(id int) string { return a.Backups[strconv.Itoa(id)] }
+
+// wanted reports whether a guest has a task, or a person has chosen it by its ID.
+func (r *recovery) wanted(id int) bool {
+	return r.declared[id] != nil || slices.Contains(r.recoveryArgs.Guests, id)
+}
