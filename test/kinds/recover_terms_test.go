@@ -16,7 +16,7 @@ func TestNothingStartsAGuestFromAfterTheAttack(t *testing.T) {
 		s.do(0, "apply recover", "old_is_off=true")
 		s.shell("ha-manager set vm:210 --state stopped; sleep 60")
 
-		out := s.do(engine.ExitPartial, "apply recover", "before=1999-12-31 12:00")
+		out := s.do(engine.ExitPartly, "apply recover", "before=1999-12-31 12:00")
 		require.Contains(t, out, "which is after 1999-12-31 12:00")
 		require.Contains(t, s.guestFile(210), "onboot: 0")
 		s.do(0, "apply site")

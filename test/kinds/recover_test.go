@@ -219,7 +219,7 @@ func TestARecoveryTakesChosenGuestsAndLeadsThemElsewhere(t *testing.T) {
 		require.Contains(t, s.do(engine.ExitRefused, "apply recover_complete"), "vm 210 (db), which is still lost")
 
 		s.backUp(storage.Backup{Kind: "vm", ID: 210, Config: databaseConfig}, 1)
-		require.Contains(t, s.do(engine.ExitPartial, "apply recover", `pools=["production"]`), "has got a backup since the recovery began")
+		require.Contains(t, s.do(engine.ExitPartly, "apply recover", `pools=["production"]`), "has got a backup since the recovery began")
 		s.do(0, "apply recover", "guests=[210]")
 		require.Contains(t, s.running(), "210")
 	})
