@@ -239,6 +239,21 @@ func TestARecoveryGuardsTheBackupsFirst(t *testing.T) {
 			Given: canned.All(nightly(`"pool":"shop"`), declaredWeb(`pool = "shop"`)),
 			Does:  `nightly.*--enabled.0`,
 		},
+		"a job to another storage": {Given: nightly(`"vmid":200,"storage":"alias"`), Does: `nightly.*--enabled.0`},
+		"a job that only excludes": {Given: nightly(`"exclude":"101"`), Does: `--exclude.101,200\s`},
+		"a job that was added since": {
+			Given: canned.All(web(), openRecovery(), nightly(`"all":1`)),
+			Does:  `nightly.*--exclude.200\s`,
+		},
+		"the ID of a guest that is left out": {
+			Args:  "except = [201]",
+			Given: canned.All(stored("pbs", backupEntry(200, 1), backupEntry(201, 1)), nightly(`"all":1`)),
+			Does:  `--exclude.200,201\s`,
+		},
+		"the pruning of vzdump.conf": {
+			Given: canned.Read("storages", strings.Replace(storageConfig, "\tprune-backups keep-last=1\n", "", 1)),
+			Does:  "pvesm set pbs --prune-backups keep-all=1",
+		},
 		"no job for others": {Given: nightly(`"vmid":100`), Never: "nightly"},
 		"no disabled job":   {Given: nightly(`"vmid":200,"enabled":0`), Never: "nightly"},
 		"replication": {

@@ -4,7 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/stretchr/testify/require"
 )
 
@@ -28,5 +30,14 @@ func TestWhatANodeHasNotToldOfAStorage(t *testing.T) {
 			w := &world{Site: &storage.Site{Now: now, Changed: now.Add(-tt.changed), Rows: map[string]map[string]storage.Row{"pve1": tt.rows}}}
 			require.Equal(t, tt.want, w.silent("pve1", "nas"))
 		})
+	}
+}
+
+func TestANodeThatHasYetToJoinIsNotSilent(t *testing.T) {
+	w := &world{Site: &storage.Site{From: "pve1"}, View: &members.View{Cluster: "office", States: []pve.NodeState{
+		{Host: "pve1"}, {Host: "pve2", Conf: &pve.CorosyncConf{ClusterName: "office"}}, {Host: "pve3"},
+	}}}
+	for node, want := range map[string]bool{"pve1": true, "pve2": true, "pve3": false} {
+		require.Equal(t, want, w.joined(node), node)
 	}
 }

@@ -89,12 +89,14 @@ func TestAGuestThatLeftADeadNodeWithoutItsDiskIsNamed(t *testing.T) {
 	copiesSite(t, func(s *site, replace func(int, ...string) string) {
 		s.shellOn("pve2", claimedVM(300))
 		s.shell(claimedVM(301))
+		s.shellOn("pve2", "echo 'scsi0: local-lvm:vm-302-disk-0,size=1G' >/etc/pve/qemu-server/302.conf")
 		s.strike("power-off", "pve2")
-		s.shell("mv /etc/pve/nodes/pve2/qemu-server/300.conf /etc/pve/qemu-server; sleep 60")
+		s.shell("mv /etc/pve/nodes/pve2/qemu-server/30[02].conf /etc/pve/qemu-server; sleep 60")
 		replacing := replace(0)
 		s.declare(fmt.Sprintf(removePve2, ""))
 		for _, out := range []string{replacing, s.expect(0, "plan", s.dir)} {
 			require.Contains(t, out, "the only copy of claimed:300/")
+			require.Contains(t, out, "the only copy of local-lvm:vm-302-disk-0")
 			require.Contains(t, out, "its storages cannot be read")
 			require.NotContains(t, out, "claimed:301/")
 		}

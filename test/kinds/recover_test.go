@@ -188,7 +188,7 @@ func TestARecoveryRefusesBeforeItChangesAnything(t *testing.T) {
 			require.Empty(t, s.guestFile(210)+s.guestFile(300)+s.shell("ls /etc/pve/priv | grep pxrun-re || true"))
 		}
 		s.backUp(storage.Backup{Kind: "vm", ID: 210, Config: databaseConfig, Fingerprint: "ab:cd"}, 2)
-		refused("encrypted with the key ab:cd, and storage pbs has none")
+		refused("encrypted with the key ab:cd, and storage pbs has none", "guests=[210]")
 		s.shell("! grep pbs /etc/pve/storage.cfg")
 
 		s.declare(strings.Replace(attachServer, "KEY", "encryption_key = secret.key", 1))

@@ -81,6 +81,7 @@ func TestWhetherAGuestCouldBeRecovered(t *testing.T) {
 		"on a lost node":    {said{"h_storage": pbs + "\tnodes pve9\n"}, unknown, "no node that has it answers"},
 		"a second storage":  {said{"h_storage": pbs + "\nnfs: nas\n\tcontent backup\n"}, 26, "^cannot list the backups on nas"},
 		"an open recovery":  {said{"u_recovery": `{"since":86400}`}, 26, "^a recovery is open since 1970-01-02 00:00 UTC: its guests get no backups$"},
+		"a job during it":   {said{"u_recovery": `{"guests":[100]}`}, 26, "may prune their old backups$"},
 		"an empty record":   {said{"u_recovery": ""}, 26, "^a recovery is open: "},
 		"disks left out": {said{"u_guest_lines": conf + strings.Join([]string{
 			"scsi0: a:b,backup=1", "scsi1: a:c,backup=no", "ide2: none,media=cdrom,backup=0", "mp0: a:d,mp=/d", "mp1: a:e,backup=1,mp=/e",
