@@ -29,7 +29,7 @@ var oddConfigs = []string{
 	inBackup("efidisk0: /dev/zvol/tank/efi,efitype=4m") + inBackup("tpmstate0: thin:vm-200-disk-2") + "bios: ovmf",
 	inBackup("ide0: thin:base-200-disk-0,size=0T") + "template: 1",
 	"scsi1: /dev/sdb,backup=no\nscsi2: gone:vm-200-disk-1,backup=off\nscsi3: none\nunused0: gone:vm-200-disk-9",
-	"ide0: cdrom,media=cdrom\nide1: /dev/sr0,media=cdrom\nide3: none,media=cdrom\ncdrom: local:iso/a.iso",
+	"ide0: cdrom,media=cdrom\nide1: /dev/sr0,media=cdrom\nide3: none,media=cdrom\ncdrom: local:iso/a.iso,media=cdrom",
 	"ide2: gone:iso/a b.iso,media=cdrom,size=600M",
 	"vmstate: thin:vm-200-state-suspend\nrunningmachine: pc-q35-9.0+pve0\nrunningcpu: kvm64,enforce\nlock: suspended",
 	"usb0: spice\nusb1: 1-2.3\nusb2: host=0x10c4:0xEA60\nusb13: mapping=stick\nserial0: /dev/ttyS0\nparallel0: /dev/parport0",

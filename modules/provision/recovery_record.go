@@ -3,6 +3,7 @@ package provision
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -40,7 +41,6 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 	if was != nil {
 		record = *was
 	}
-	ids := lists.Map(chosen, func(one *candidate) string { return strconv.Itoa(one.ID) })
 	more := slices.DeleteFunc(slices.Clone(lost), func(id int) bool { return slices.Contains(record.Guests, id) })
 	for _, id := range more {
 		for _, b := range c.byGuest[id] {
@@ -58,7 +58,11 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 		record.Sources[one.ID] = held.Source{Backup: one.backup.Volume, Time: one.backup.Time.Unix()}
 	}
 	newSources := !maps.Equal(known, record.Sources) && !r.unapproved(held.RecoveryChange)
-	edits, err := r.guards(record.Storages, ids)
+	edits, err := r.guards(record.Storages, lists.Map(record.Guests, strconv.Itoa)) // a new guest may take a lost ID
+	if r.approvedOther(edits) {                                                     // an older version has saved the plan, and guarded less
+		edits, err = r.guards(record.Storages, lists.Map(chosen, func(one *candidate) string { return strconv.Itoa(one.ID) }))
+		edits = slices.DeleteFunc(edits, func(e guard) bool { return e.precaution && r.approvedOther([]guard{e}) })
+	}
 	if err != nil || (len(edits)+len(more) == 0 && !newSources) {
 		return nil, err
 	}
@@ -94,6 +98,14 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 	return []module.Change{change}, nil
 }
 
+// guardAgain reaches the jobs that were added since a recovery began, when it has nothing left to restore.
+func (r *recovery) guardAgain(record *held.Recovery, c *catalog) ([]module.Change, error) {
+	if record == nil {
+		return nil, nil
+	}
+	return r.planOpening(record, c, nil, nil)
+}
+
 const originalsOff = "Are the old cluster and the originals of these guests off, and will they stay off? " +
 	"They do not answer, but a machine that is cut off looks the same."
 
@@ -108,6 +120,19 @@ func confirm(ctx context.Context, t module.Target, host, question string) error 
 type guard struct {
 	held.Setting
 	was string
+	// precaution is a guard against an indirect way to the backups. Older versions have none of these in their plans.
+	precaution bool
+}
+
+// approvedOther reports whether the task has an approved plan, and that lacks one of the guards.
+func (r *recovery) approvedOther(edits []guard) bool {
+	approved := module.SituationOf(r.t).Approved
+	opening := lists.First(approved, func(c module.Change) bool { return c.ID == held.RecoveryChange })
+	var shown map[string]string
+	stored, _ := json.Marshal(opening.After) // it is a map of strings, of one type or another
+	_ = json.Unmarshal(stored, &shown)       // anything else shows no guard
+	missing := func(e guard) bool { return shown[e.Path+" "+e.Option] != e.Value }
+	return len(approved) > 0 && slices.ContainsFunc(edits, missing)
 }
 
 // plain is a string or a number of the API, as text.
@@ -121,15 +146,16 @@ func (p *plain) UnmarshalJSON(text []byte) error {
 
 // guards are the settings that are still needed, for the storages with the backups and the guests that come back.
 func (r *recovery) guards(storages, ids []string) (all []guard, err error) {
-	set := func(path, option, was, value string) {
+	set := func(path, option, was, value string, precaution bool) {
 		if was != value {
-			all = append(all, guard{held.Setting{Path: path, Option: option, Value: value}, was})
+			all = append(all, guard{held.Setting{Path: path, Option: option, Value: value}, was, precaution})
 		}
 	}
 	recovered := func(id string) bool { return slices.Contains(ids, id) }
 	for _, s := range r.guests.Storages {
-		if keep := s.Values["prune-backups"]; slices.Contains(storages, s.ID) { // without any, vzdump.conf decides
-			set(api.Join("/storage", s.ID), "prune-backups", keep, "keep-all=1")
+		if slices.Contains(storages, s.ID) {
+			keep := s.Values["prune-backups"] // without any, vzdump.conf decides
+			set(api.Join("/storage", s.ID), "prune-backups", keep, "keep-all=1", keep == "")
 		}
 	}
 	jobs, err := fetchList[map[string]plain](r.ctx, r.t, []string{r.guests.From}, api.Get("/cluster/backup", nil))
@@ -137,15 +163,16 @@ func (r *recovery) guards(storages, ids []string) (all []guard, err error) {
 		path, named, left := api.Join("/cluster/backup", string(job["id"])), string(job["vmid"]), string(job["exclude"])
 		others := slices.DeleteFunc(config.SplitList(named), recovered)
 		inPool := func(id string) bool { n, _ := strconv.Atoi(id); return r.pools[n] == string(job["pool"]) }
+		elsewhere := !slices.Contains(storages, cmp.Or(string(job["storage"]), "local")) // it may be the same datastore
 		switch {
-		case job["enabled"] == "0": // its storage says nothing: two of them may lead to one datastore
+		case job["enabled"] == "0":
 		case job["pool"] != "" && slices.ContainsFunc(ids, inPool), named != "" && len(others) == 0:
-			set(path, "enabled", "1", "0")
+			set(path, "enabled", "1", "0", elsewhere)
 		case named != "" && len(others) < len(config.SplitList(named)):
-			set(path, "vmid", named, strings.Join(others, ","))
+			set(path, "vmid", named, strings.Join(others, ","), elsewhere)
 		case job["all"] == "1", left != "" && named == "" && job["pool"] == "":
 			more := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return slices.Contains(config.SplitList(left), id) })
-			set(path, "exclude", left, strings.Trim(left+","+strings.Join(more, ","), ","))
+			set(path, "exclude", left, strings.Trim(left+","+strings.Join(more, ","), ","), elsewhere || job["all"] != "1")
 		}
 	}
 	if err != nil {
@@ -154,7 +181,7 @@ func (r *recovery) guards(storages, ids []string) (all []guard, err error) {
 	jobs, err = fetchList[map[string]plain](r.ctx, r.t, []string{r.guests.From}, api.Get("/cluster/replication", nil))
 	for _, job := range jobs { // a replica may be newer than the backup
 		if recovered(string(job["guest"])) && job["disable"] != "1" {
-			set(api.Join("/cluster/replication", string(job["id"])), "disable", "", "1")
+			set(api.Join("/cluster/replication", string(job["id"])), "disable", "", "1", false)
 		}
 	}
 	return all, err

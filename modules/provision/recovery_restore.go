@@ -50,8 +50,12 @@ func (r *recovery) planRestores() ([]module.Change, error) {
 		return nil, err
 	}
 	amendments, err := r.planAmendments(c, record, len(changes) > 0)
-	if err != nil || len(changes) == 0 {
-		return amendments, err
+	if err != nil {
+		return nil, err
+	}
+	if len(changes) == 0 {
+		guards, err := r.guardAgain(record, c)
+		return slices.Concat(amendments, guards), err
 	}
 	if err := r.oldClusterOff(r.guests.From); err != nil {
 		return nil, err

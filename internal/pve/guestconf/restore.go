@@ -56,10 +56,6 @@ func Archived(kind guest.Kind, text string) (c Config, slots []string) {
 	}
 	values := Parse(kind, kept.String()).Current
 	maps.DeleteFunc(values, func(key, _ string) bool { return family(key) == "unused" || key == "lock" || key == "parent" })
-	if image := values["cdrom"]; image != "" { // an alias, in a config that a person has written
-		values["ide2"] = strings.Replace(image, ",media=cdrom", "", 1) + ",media=cdrom"
-		delete(values, "cdrom")
-	}
 	return Config{Kind: kind, File: guest.File{Current: values, Next: values}}, slots
 }
 

@@ -99,7 +99,7 @@ func parseLists(answers frame.Answers) map[string]backupList {
 		var list backupList
 		switch {
 		case status != "0":
-			list.err = storage.ErrHangs
+			list.err = errors.New("no list came within 8 s; the storage may hang, or it or the node may be slow")
 		case strings.HasPrefix(last, "["):
 			list.backups, list.err = storage.ParseBackups([]byte(last))
 		default:

@@ -142,7 +142,7 @@ pvesm set nas-a --nodes pve1; echo 'mp0: /srv,mp=/srv' >>/etc/pve/lxc/101.conf`)
 		u, _, took := read()
 		require.Equal(t, []string{"100", "102"}, u.Recovery.Unknown, sawAll(u))
 		require.Equal(t, 1, u.Recovery.Recoverable)
-		require.Contains(t, sawAll(u), "on nas-b: it does not respond")
+		require.Contains(t, sawAll(u), "on nas-b: no list came within 8 s")
 		require.Less(t, took, 10*time.Second, "simulated time: both are waited for at once, beside the other reads")
 	})
 }
