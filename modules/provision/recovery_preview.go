@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc/iter"
 )
@@ -70,13 +71,22 @@ func (r *recovery) preview() error {
 		}
 		r.warnOfSource(s, open, without)
 	}
-	if len(locked) > 0 && len(locked) == len(taken) && len(now.Guests) == 0 {
+	if len(locked) > 0 && len(locked) == len(taken) && !r.openOn(now) {
 		return locked
 	}
 	for _, refusal := range locked {
 		r.t.Warn("", refusal.Saw+": "+refusal.Fix)
 	}
 	return nil
+}
+
+// openOn reports whether a recovery may be open, and so have other work left.
+func (r *recovery) openOn(now *guests) bool {
+	if len(now.Guests) == 0 {
+		return false
+	}
+	records, err := readShared[held.Recovery](r.ctx, r.t, now.From, held.RecoveryFile)
+	return err != nil || len(records) > 0
 }
 
 // earlySources are the storages for backups that the cluster has once the site is applied.

@@ -28,12 +28,13 @@ func TestTheCheckBeforeARecovery(t *testing.T) {
 	server := module.Define(module.Spec{Name: "server"}, module.Funcs[serverArgs, struct{}]{})
 	lists := func(snapshots string) canned.Fact { return canned.Says(`snapshot list`, "["+snapshots+"]") }
 	canned.Table{
-		"no key":                   {Refused: noKey},
-		"that guest is left out":   {Args: "except = [200]"},
-		"that guest exists":        {Given: web()},
-		"another one needs no key": {Given: lists(locked + "," + open), Warns: noKey},
-		"another one is back":      {Given: canned.Guest(201, "pve1", "name: db"), Warns: noKey},
-		"the server prunes":        {Given: lists(open), Warns: "disable its prune jobs for datastore office"},
+		"no key":                          {Refused: noKey},
+		"that guest is left out":          {Args: "except = [200]"},
+		"that guest exists":               {Given: web()},
+		"another one needs no key":        {Given: lists(locked + "," + open), Warns: noKey},
+		"another one is back":             {Given: canned.All(canned.Guest(201, "pve1", "name: db"), openRecovery()), Warns: noKey},
+		"another one has never been lost": {Given: canned.Guest(201, "pve1", "name: db"), Refused: noKey},
+		"the server prunes":               {Given: lists(open), Warns: "disable its prune jobs for datastore office"},
 		"a new token": {
 			Given: lists(""),
 			Warns: "give pve@pbs!new and pve@pbs the role DatastoreReader on /datastore/office/a",

@@ -234,7 +234,7 @@ func TestOneLostGuestComesBackWhileTheOthersKeepTheirBackups(t *testing.T) {
 		jobs := s.shell("cat /etc/pve/jobs.cfg")
 		s.do(0, "apply recover", "guests=[210]", "old_is_off=true")
 		require.Empty(t, s.guestFile(300))
-		s.shell("grep -q 'exclude 101,210$' /etc/pve/jobs.cfg; grep -q 'vmid 100$' /etc/pve/jobs.cfg")
+		s.shell("grep -q 'exclude 101,210,300$' /etc/pve/jobs.cfg; grep -q 'vmid 100$' /etc/pve/jobs.cfg")
 		s.do(0, "apply recover_complete")
 		require.Equal(t, jobs, s.shell("cat /etc/pve/jobs.cfg"))
 	})
