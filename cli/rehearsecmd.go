@@ -250,6 +250,10 @@ func (a *app) rehearse(ctx context.Context, o rehearseOptions, r rehearsal) (id 
 	c := a.controller(o.run.network)
 	c.View = cmp.Or(o.view, c.View)
 	id, failed := c.Apply(ctx, o.run.request(a), o.signals)
+	ended := slices.Contains([]int{exitOK, exitFailed, exitPartly}, controller.ExitCode(failed))
+	if lost && ended && len(o.run.Only) == 0 {
+		failed = errors.Join(failed, a.listLosses(ctx, o, s, doc))
+	}
 	return id, errors.Join(failed, a.spared(made.Faults(), asked), a.closeRehearsal(id, o.report), a.otherWays(doc, o, failed))
 }
 

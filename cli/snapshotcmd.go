@@ -32,6 +32,8 @@ type sourceOptions struct {
 	minor bool
 	// backups reads the backups too, which is slow.
 	backups bool
+	// census reads what a recovery may lose. backups implies it.
+	census bool
 }
 
 func (o *sourceOptions) flags(f *pflag.FlagSet) {
@@ -210,6 +212,9 @@ func (a *app) readFrom(ctx context.Context, net *network, h, like inventory.Host
 	s, err := snapshot.Read(ctx, h.Name, conn, connect, surveys...)
 	if err == nil && o.backups {
 		err = s.ReadBackups(ctx, conn, connect)
+	}
+	if err == nil && (o.backups || o.census) {
+		err = s.ReadCensus(ctx, conn, connect)
 	}
 	if err != nil {
 		return nil, err

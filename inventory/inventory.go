@@ -78,6 +78,8 @@ type Node struct {
 	BMC *BMC `json:",omitempty"`
 	// Guests are the IDs of the guests that a recovery brings back to the node.
 	Guests []int `json:",omitempty"`
+	// Running are those of them that usually run; nil if the site does not say.
+	Running []int `json:",omitzero"`
 }
 
 // BMC is a management controller that speaks IPMI.

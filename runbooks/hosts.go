@@ -40,7 +40,8 @@ func (l *loader) evalHost(h *hostDecl) cty.Value {
 		a.whole("id", 1, math.MaxInt32, &host.Node.ID)
 		host.Node.Links, h.linkRanges = l.evalLinks(h)
 		host.Node.OSDs = l.evalOSDs(h)
-		host.Node.Guests = l.evalNodeGuests(h)
+		host.Node.Guests = l.evalNodeGuests(h, "guests")
+		host.Node.Running = l.evalNodeGuests(h, "running")
 		host.Node.Lab = l.evalLab(a)
 	}
 	h.host = host
@@ -56,17 +57,18 @@ func elementRange(expr hcl.Expression, i int) hcl.Range {
 	return expr.Range()
 }
 
-func (l *loader) evalNodeGuests(h *hostDecl) (ids []int) {
-	v, at, ok := l.attributes(h.content, scope{}).value("guests")
+func (l *loader) evalNodeGuests(h *hostDecl, name string) []int {
+	v, at, ok := l.attributes(h.content, scope{}).value(name)
 	if !ok {
 		return nil
 	}
 	plain, _ := v.UnmarkDeep()
 	if t := plain.Type(); !t.IsTupleType() && !t.IsListType() && !t.IsSetType() {
-		l.report(wrongType("guests", "a list of IDs such as [100, 101]", v, at))
+		l.report(wrongType(name, "a list of IDs such as [100, 101]", v, at))
 		return nil
 	}
-	expr := h.content.Attributes["guests"].Expr
+	expr := h.content.Attributes[name].Expr
+	ids := []int{}
 	for i, item := range plain.AsValueSlice() {
 		id, diags := wholeNumber("A guest's ID", item, 100, 999_999_999, elementRange(expr, i))
 		l.report(diags)

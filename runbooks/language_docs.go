@@ -16,6 +16,7 @@ var languageDocs = map[string]string{
 	"node.host_key":         "The SSH host key that the node must present.",
 	"node.links":            "The node's addresses for corosync, link 0 first; an object { address, priority } sets a priority.",
 	"node.guests":           "The IDs of the guests that a recovery brings back to the node.",
+	"node.running":          "Those of its guests that a recovery starts, besides the ones that start at boot.",
 	"node.id":               "The node's number in corosync.",
 	"node.previous_address": "Where the node answers until a task network has moved it to its address.",
 	"node.votes":            "How many votes the node has. A node cannot join with 0: Proxmox VE would give it one.",

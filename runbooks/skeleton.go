@@ -23,7 +23,7 @@ var (
 	nodeSchema = &hcl.BodySchema{
 		Attributes: append([]hcl.AttributeSchema{
 			{Name: "links"}, {Name: "id"}, {Name: "votes"}, {Name: "osds"}, {Name: "lab"}, {Name: "previous_address"},
-			{Name: "guests"},
+			{Name: "guests"}, {Name: "running"},
 		}, hostSchema.Attributes...),
 		Blocks: []hcl.BlockHeaderSchema{sshBlock, {Type: "bmc"}},
 	}

@@ -38,15 +38,17 @@ run $plain GOOS=darwin GOARCH=arm64 "$go" build -o /dev/null .
 
 first=$((RANDOM * 32768 + RANDOM + 1000))
 if [[ -n $total ]]; then
-  run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioMixes -first $first -for $((total / 6))s
-  run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioBadUpdates -first $first -for $((total / 6))s
-  run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioCutAnywhere -seed $first -for $((total / 6))s
-  run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -for $((total / 6))s
+  run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioMixes -first $first -for $((total / 7))s
+  run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioBadUpdates -first $first -for $((total / 7))s
+  run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioCutAnywhere -seed $first -for $((total / 7))s
+  run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -for $((total / 7))s
+  run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestScenarioRoundTrip -seed $first -for $((total / 10))s
 else
   run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioMixes -first $first -mixes 3000
   run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioBadUpdates -first $first -mixes 2000
   run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioCutAnywhere -seed $first
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -draws 1000
+  run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestScenarioRoundTrip -seed $first -trips 100
 fi
 # Five programs for each second take a few percent of the time.
 run $plain "$go" test -vet=off -timeout 0 ./lua -run TestGeneratedPrograms -seed $first -programs $((${total:-20000} * 5))
@@ -63,7 +65,7 @@ tests() {
   for name in $(env $plain "$go" test -vet=off -list . "$1" | grep -E '^(Test|Fuzz|Example)'); do
     if [[ -v scripts[$name] ]]; then
       for script in "$1/${scripts[$name]}"/*.txtar; do echo "^$name\$/^$(basename "$script" .txtar)\$"; done
-    elif [[ ! $name =~ ^TestScenario(Mixes|BadUpdates|CutAnywhere)$ ]]; then # they have had their time
+    elif [[ ! $name =~ ^TestScenario(Mixes|BadUpdates|CutAnywhere|RoundTrip)$ ]]; then # they have had their time
       echo "^$name\$"
     fi
   done

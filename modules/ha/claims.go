@@ -2,6 +2,7 @@ package ha
 
 import (
 	"context"
+	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/claim"
@@ -87,4 +88,19 @@ func (w *world) notLost(
 		}
 	}
 	return others, nil
+}
+
+// membersBack takes the guests that are not back out of a rule or group. It reports whether the task can go on: enough
+// members must be left, and the existing rule or group must not lose one.
+func (w *world) membersBack(
+	ctx context.Context, t module.Target, name string, sids *[]string, fewest int,
+) (bool, error) {
+	there, err := w.notLost(ctx, t, "the HA rule "+name, *sids, true)
+	if err != nil || len(there) == len(*sids) {
+		return err == nil, err
+	}
+	*sids = there
+	rule, _ := w.groupRule(name)
+	leaves := func(sid string) bool { return !slices.Contains(there, sid) }
+	return len(there) >= fewest && !slices.ContainsFunc(slices.Concat(rule.Resources, w.inGroup(name)), leaves), nil
 }

@@ -117,6 +117,9 @@ func planGroup(ctx context.Context, t module.Target, args haGroupArgs) ([]module
 	if err != nil {
 		return nil, err
 	}
+	if enough, err := w.membersBack(ctx, t, args.Name, &args.Resources, 1); !enough {
+		return nil, err
+	}
 	w.ask(ctx, t, args.Resources, "keep")
 	steps, warnings, refusals := w.group(args)
 	if len(steps)+len(refusals) > 0 {

@@ -98,7 +98,11 @@ func haRule() module.Module {
 			if err != nil {
 				return nil, err
 			}
-			if there, err := w.notLost(ctx, t, "the HA rule "+args.Name, args.Resources, true); len(there) < len(args.Resources) {
+			fewest := 2
+			if args.Type == ha.NodeAffinity {
+				fewest = 1
+			}
+			if enough, err := w.membersBack(ctx, t, args.Name, &args.Resources, fewest); !enough {
 				return nil, err
 			}
 			steps, refusal := w.rule(args, w.unmanaged(args.Resources))

@@ -306,6 +306,7 @@ func (p *planning) restoreChange(r *restoration, starts, begun bool) module.Chan
 	maps.Copy(r.Config.Next, heldBack)
 	call := r.call(heldBack)
 	note := restoreNote{Guest: p.ID, Node: g.Node, Backup: b.Volume, Then: r.Then, Moves: r.Moves}
+	note.staleDrives = p.staleDrives(r)
 
 	summary := fmt.Sprintf("restore %s on %s from its backup of %s (%s)",
 		g, g.Node, moment(b.Time), guest.FormatBytes(b.Size))

@@ -67,6 +67,8 @@ type restoreNote struct {
 	// Then and Moves are those of guestconf.Restoration.
 	Then  map[string]string `json:"then,omitempty"`
 	Moves map[string]string `json:"moves,omitempty"`
+
+	staleDrives []string
 }
 
 func notePath(id string) string { return "/etc/pve/priv/pxrun-restore-" + id + ".json" }
@@ -134,6 +136,9 @@ func (l *lifecycle) comeBack(ctx context.Context, t module.Target, note restoreN
 		} else if made {
 			return l.makeWhole(ctx, t, begun)
 		}
+	}
+	if err := note.freeStaleDrives(ctx, t); err != nil {
+		return err
 	}
 	if err := writeShared(ctx, t, note.Node, notePath(id), note); err != nil {
 		return err

@@ -226,6 +226,8 @@ func (r *recovery) staysStopped(c *candidate, restored *restoration, retired boo
 		return stopTemplate
 	case r.Start == "none", slices.Contains(r.StayStopped, g.ID), c.State == stateStopped:
 		return stopAsked
+	case r.idle(c, restored):
+		return stopIdle
 	case restored.stuck != "":
 		c.warnOnce(fmt.Sprintf("%s is restored, but cannot start: %s", g, restored.stuck))
 		return stopStuck
@@ -234,6 +236,7 @@ func (r *recovery) staysStopped(c *candidate, restored *restoration, retired boo
 	case r.Start == "all", r.wanted(g.ID):
 	case retired:
 		return stopAbandoned
+	case r.usualState(g.ID) == stateRunning:
 	case !config.Bool(restored.after.Next["onboot"]) && !g.Startup.Ordered:
 		return stopUnused
 	}

@@ -148,6 +148,7 @@ func (c *copied) addBackups(s *snapshot.Snapshot, doc *runbooks.Document) {
 			c.backups = append(c.backups, placed{server, place, labstorage.Backup{
 				Kind: b.Kind, ID: b.Guest, Time: b.Time, Size: b.Size, Config: text, Verification: b.Verification, Fingerprint: b.Key,
 				Namespace: one.Value("namespace"), Folder: config.ParseProperties(one.Value("content-dirs"), "")["backup"],
+				Notes: b.Node,
 			}})
 			c.keepFiles(sections, text)
 			bytes[b.Guest] = 0

@@ -6,22 +6,42 @@ import (
 
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/zclconf/go-cty/cty"
 )
 
-// guestsOf writes which guests a node has, for a recovery: most backups do not tell.
+// statusFile has what the nodes last reported of their guests.
+const statusFile = ".rrd"
+
+// guestsOf writes which guests a node has and which of them run, for a recovery: most backups do not tell.
 func (w *writer) guestsOf(node *hclwrite.Body, name string) {
 	if w.Storage == nil {
 		return
 	}
-	var ids []int64
+	var ids, running []int64
+	rows, reported := pve.RRDGuests.Rows(string(w.Rest.Text(statusFile))), true
 	for _, g := range w.Storage.Guests {
-		if id, err := strconv.ParseInt(g.ID, 10, 64); err == nil && g.Node == name {
-			ids = append(ids, id)
+		id, err := strconv.ParseInt(g.ID, 10, 64)
+		if err != nil || g.Node != name {
+			continue
+		}
+		ids = append(ids, id)
+		if row := rows[g.ID]; len(row) < 3 {
+			reported = false
+		} else if row[2] != "stopped" {
+			running = append(running, id)
 		}
 	}
-	if len(ids) > 0 {
-		slices.Sort(ids)
-		node.SetAttributeValue("guests", cty.TupleVal(lists.Map(ids, cty.NumberIntVal)))
+	if len(ids) == 0 {
+		return
 	}
+	setIDs(node, "guests", ids)
+	if reported {
+		setIDs(node, "running", running)
+	}
+}
+
+func setIDs(b *hclwrite.Body, name string, ids []int64) {
+	slices.Sort(ids)
+	b.SetAttributeValue(name, cty.TupleVal(lists.Map(ids, cty.NumberIntVal)))
 }

@@ -112,7 +112,7 @@ const fileList = "files"
 func readRest(ctx context.Context, conn transport.Conn) (frame.Answers, error) {
 	const list = `sh -c 'grep -lE "^[^#]" /etc/pve/* /etc/pve/*/* /etc/pve/nodes/*/* /etc/pve/priv/*/* 2>/dev/null; :'`
 	reads := []frame.Read{{Name: fileList, Seconds: frame.GuestSeconds, Command: list, Pmxcfs: true}}
-	for _, name := range append(slices.Sorted(maps.Keys(sectionKeys)), "vzdump.cron") {
+	for _, name := range append(slices.Sorted(maps.Keys(sectionKeys)), "vzdump.cron", statusFile) {
 		reads = append(reads, frame.Read{Name: name, Seconds: 10, Command: "cat /etc/pve/" + name, Pmxcfs: true})
 	}
 	const limit = (30 + frame.GuestSeconds) * time.Second
@@ -142,7 +142,7 @@ func (w *writer) rest() {
 	if n := len(w.Storage.Guests); n > 0 && !asked {
 		w.note("not imported: guests (%d); --guests writes them", n)
 	} else if n > 0 {
-		w.note("not imported: the guests' data, power states and UUIDs, and the storages of their cloud-init drives")
+		w.note("not imported: the guests' data and UUIDs, and the storages of their cloud-init drives")
 	}
 	if w.Ceph != nil {
 		w.note("not imported: Ceph's users and further options, and CRUSH rules that no pool uses")

@@ -198,6 +198,7 @@ func (w *writer) inventory(l Login) {
 		} else if a, ok := w.Nodes[0].HostnameAddr(); ok {
 			set(node, "address", a.String())
 		}
+		w.guestsOf(node, w.First)
 		l.writeKnownHosts(node, w.First)
 		w.osds(node, w.First)
 		return

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/pool"
@@ -36,6 +38,10 @@ type Backup struct {
 	Verification string    `json:"verification,omitempty"`
 	Key          string    `json:"key,omitempty"`
 	Config       string    `json:"config,omitempty"`
+	// Node is the one that its notes name.
+	Node string `json:"node,omitempty"`
+	// Settings are those of the whole config, as a census has them.
+	Settings Fields `json:"settings,omitempty"`
 }
 
 const (
@@ -87,6 +93,7 @@ func (s *Snapshot) backupsOn(ctx context.Context, conn transport.Conn, connect C
 		return out, err
 	}
 	kept := fewBackups(all)
+	nodes := lists.Map(s.Nodes, func(n Node) string { return n.Name })
 	out.List = make([]Backup, len(kept))
 	work := pool.New().WithErrors().WithFirstError().WithMaxGoroutines(extractions)
 	for i, b := range kept {
@@ -98,6 +105,8 @@ func (s *Snapshot) backupsOn(ctx context.Context, conn transport.Conn, connect C
 			out.List[i] = Backup{
 				Guest: b.Guest, Kind: b.Kind, Time: b.Time.UTC(), Size: b.Size, Key: b.Key, Config: keepBackupConfig(b.Kind, text),
 				Verification: cmp.Or(map[bool]string{true: "ok"}[b.Verified], map[bool]string{true: "failed"}[b.Damaged]),
+				Settings:     settingsOf(b.Kind, text),
+				Node:         storage.NodeInNotes(b.Notes, guestconf.Parse(guest.Kind(b.Kind), text).Name(), nodes),
 			}
 			return err
 		})

@@ -43,6 +43,8 @@ type Snapshot struct {
 	Ceph   *Ceph   `json:"ceph,omitempty"`
 	// Backups are by storage. They are nil unless ReadBackups has run.
 	Backups map[string]Backups `json:"backups,omitzero"`
+	// Census is nil unless ReadCensus has succeeded.
+	Census Census `json:"census,omitempty"`
 }
 
 // Node is a member of the cluster. Of one that was away only the name and the address are known.

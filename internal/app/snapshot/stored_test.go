@@ -33,6 +33,10 @@ func TestStoredSnapshots(t *testing.T) {
 			"nodes":[{"name":"pve1","address":"192.0.2.11","online":true}],
 			"backups":{"nas":{"unread":"no route"},"pbs":{"key":"0a:1b","list":[{"guest":100,"kind":"vm",
 			"time":"2026-11-21T01:00:00Z","size":512,"verification":"ok","key":"0a:1b","config":"memory: 512\n"}]}}}`,
+		"with a census": `{"pxrun_snapshot":1,"taken":"2026-11-22T01:02:03Z","from":"pve1","files":{},
+			"nodes":[{"name":"pve1","address":"192.0.2.11","online":true}],"census":{"vm 100":{"memory":"0a1b"}},
+			"backups":{"pbs":{"list":[{"guest":100,"kind":"vm","time":"2026-11-21T01:00:00Z","size":512,"node":"pve1",
+			"settings":{"memory":"0a1b"}}]}}}`,
 	} {
 		s, err := Parse([]byte(text))
 		require.NoError(t, err, release)

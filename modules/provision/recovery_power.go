@@ -1,0 +1,52 @@
+package provision
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/pve/config"
+)
+
+const stopIdle stopCause = "it neither starts at boot, nor is among running of its node"
+
+// usualState is whether a guest runs according to the node blocks; "" if they do not say.
+func (r *recovery) usualState(id int) (state string) {
+	for _, name := range r.t.Cluster().Nodes {
+		switch host, _ := r.t.Site().Host(name); {
+		case host.Node == nil || host.Node.Running == nil:
+		case slices.Contains(host.Node.Running, id):
+			return stateRunning
+		case slices.Contains(host.Node.Guests, id):
+			state = stateStopped
+		}
+	}
+	return state
+}
+
+// idle reports whether a guest is usually stopped, and nothing asks for its start. Having a task is not enough then: an
+// import writes one for every guest.
+func (r *recovery) idle(c *candidate, restored *restoration) bool {
+	asked := r.Start == "all" || c.State == stateRunning || slices.Contains(r.recoveryArgs.Guests, c.ID)
+	return !asked && r.usualState(c.ID) == stateStopped && !config.Bool(restored.after.Next["onboot"])
+}
+
+// unlessCompleting turns the refusal to create a guest into a finding while a recovery is completed. A guest without a
+// backup must not keep the others from their backup jobs.
+func (p *planning) unlessCompleting(changes []module.Change, err error) ([]module.Change, error) {
+	refusal, refused := errors.AsType[*module.Refusal](err)
+	if !refused {
+		return changes, err
+	}
+	for _, step := range depends.Declared[*recoveryArgs](p.t) {
+		if step.Step == "complete" {
+			finding.Report(p.t, finding.Finding{
+				Subject: p.gate, State: finding.Pending, Text: p.gate + " is left out: " + refusal.Saw, Fix: refusal.Fix,
+			})
+			return nil, nil
+		}
+	}
+	return nil, err
+}
