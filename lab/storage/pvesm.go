@@ -155,6 +155,21 @@ func (n *Node) keep(p *machine.Proc, kindName, id string, values, secrets map[st
 	return nil
 }
 
+// withAdminKey gives a new Ceph storage without a key that of the cluster's own Ceph, as ceph_create_keyfile does.
+func withAdminKey(p *machine.Proc, kindName string, secrets map[string]string) map[string]string {
+	text, err := p.View().ReadFile("/etc/pve/priv/ceph.client.admin.keyring")
+	switch {
+	case err != nil, len(secrets) > 0:
+	case kindName == "rbd":
+		return map[string]string{"keyring": string(text)}
+	case kindName == "cephfs":
+		_, key, _ := strings.Cut(string(text), "key = ")
+		key, _, _ = strings.Cut(key, "\n")
+		return map[string]string{"keyring": key + "\n"}
+	}
+	return secrets
+}
+
 func keyringFile(kindName, id string) string {
 	if kindName == "cephfs" {
 		return "/etc/pve/priv/ceph/" + id + ".secret"
@@ -218,7 +233,7 @@ func (n *Node) add(ctx context.Context, p *machine.Proc, o pvetool.Options) erro
 		if _, there := c.find(id); there {
 			return fmt.Errorf("storage ID '%s' already defined", id)
 		}
-		if err := n.keep(p, kindName, id, values, secrets); err != nil {
+		if err := n.keep(p, kindName, id, values, withAdminKey(p, kindName, secrets)); err != nil {
 			return err
 		}
 		c.entries = append(c.entries, pvetool.Section{Type: kindName, ID: id, Values: values})

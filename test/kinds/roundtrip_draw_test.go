@@ -139,10 +139,12 @@ func (c *clicker) addStorages() {
 	c.on("pve1", `pvesm add nfs nas --server 192.0.2.22 --export /srv/nas --content images,rootdir,vztmpl,iso
 		pvesm add pbs pbs --server 192.0.2.22 --datastore office --username office@pbs --password s3cret-of-pbs`)
 	c.perhaps("pvesm set pbs --prune-backups keep-daily=7,keep-weekly=4")
+	c.perhaps("pvesm set pbs --encryption-key autogen")
 	c.perhaps("pvesm set local --content iso,vztmpl,snippets")
 	c.perhaps("pvesm add nfs oldnas --server 192.0.2.99 --export /gone --content backup --disable 1")
-	c.perhaps("mkdir -p /var/lib/vz/template/iso; echo >/var/lib/vz/template/iso/old.iso",
-		"storage local on pve1: old.iso")
+	c.perhaps("mkdir -p /var/lib/vz/template/iso; echo >/var/lib/vz/template/iso/old.iso\n"+
+		"qm create 903 --name setup --memory 64 --ide2 local:iso/old.iso,media=cdrom; vzdump 903 --storage pbs",
+		"storage local on pve1: old.iso", "vm 903: ide2")
 	for _, pool := range [][3]string{
 		{"tank", "zfs --raidlevel mirror --devices /dev/sdc,/dev/sdd", "zfspool tank --pool tank --sparse 1"},
 		{"thin", "lvmthin --device /dev/sde", "lvmthin thin --vgname thin --thinpool thin"},
@@ -154,6 +156,11 @@ func (c *clicker) addStorages() {
 			c.on("pve1", "pvesm add %s --content images,rootdir", pool[2])
 			c.storages = append(c.storages, pool[0])
 		}
+	}
+	if slices.Contains(c.storages, "tank") {
+		c.perhaps(`zfs create -o compression=zstd tank/files
+			pvesm add dir files --path /tank/files --is_mountpoint 1 --nodes pve1 --content iso`)
+		c.perhaps("zfs create tank/slow; pvesm add zfspool slow --pool tank/slow --nodes pve1")
 	}
 }
 
@@ -168,9 +175,11 @@ func (c *clicker) addCeph() {
 	for _, node := range c.nodes {
 		c.on(node, "pveceph mon create; sleep 10; pveceph osd create /dev/sdb --crush-device-class %s; sleep 10", class)
 	}
-	c.on("pve1", "pveceph pool create vm --add_storages 1")
+	c.on("pve1", "pveceph pool create vm --pg_num 32 --add_storages 1")
+	c.perhaps("pveceph pool create cold --pg_num 16 --erasure-coding k=2,m=1; ceph osd pool ls | grep cold-data")
 	c.perhaps("ceph osd crush rule create-replicated fast default host " + class + "; pveceph pool set vm --crush_rule fast")
-	c.perhaps("pveceph mds create; sleep 10; pveceph fs create --add-storage 1", "CephFS cephfs: its files")
+	c.perhaps("pveceph mds create; sleep 10; pveceph fs create --pg_num 32 --add-storage 1; ceph fs ls | grep cephfs",
+		"CephFS cephfs: its files")
 	c.storages = append(c.storages, "vm")
 }
 
@@ -272,9 +281,12 @@ func (c *clicker) backUpAndGoOn() {
 	if c.maybe() {
 		c.on("pve1", `qm create 900 --name golden --memory 256 --scsi0 local-lvm:1; qm template 900
 			vzdump 900 --storage pbs`)
+		c.perhaps("qm clone 900 902 --name linked; vzdump 902 --storage pbs", "vm 902: scsi0")
 	}
 	c.perhaps("qm create 901 --name cloud --memory 256 --ide2 nas:cloudinit --scsi0 nas:1; vzdump 901 --storage pbs",
 		"vm 901: old disks")
+	c.perhaps(`qm create 904 --name router --memory 64 --hostpci0 0000:00:00.0 --serial0 socket --tpmstate0 local-lvm:1
+		vzdump 904 --storage pbs`)
 	for _, g := range c.guests {
 		if slices.Contains([]string{"local-lvm", "thin", "vm"}, g.storage) && c.maybe() {
 			c.on(g.node, "%s snapshot %d before", g.tool(), g.id)
@@ -300,5 +312,6 @@ func (c *clicker) addHA() {
 	}
 	if len(managed) > 1 {
 		c.perhaps("ha-manager rules add node-affinity home --nodes pve1,pve2,pve3 --resources " + strings.Join(managed, ","))
+		c.perhaps("ha-manager set " + managed[0] + " --state " + c.pick([]string{"stopped", "ignored", "disabled"}))
 	}
 }

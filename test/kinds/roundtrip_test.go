@@ -77,7 +77,7 @@ func (c *clicker) mayLose(what string) bool {
 	return slices.Contains(c.mayDiffer, what) || slices.Contains(c.mayDiffer, thing)
 }
 
-// importSite adds nothing but the Backup Server's password.
+// importSite adds nothing but the Backup Server's password and key.
 func (c *clicker) importSite(withGuests bool) {
 	require.NoError(c.t, os.WriteFile(c.key(), c.lab.ClientKey(), 0o600))
 	c.trust(c.machines()...)
@@ -87,6 +87,10 @@ func (c *clicker) importSite(withGuests bool) {
 	require.NoError(c.t, err)
 	const task = `task "storage" "pbs" {`
 	site := strings.Replace(string(text), task, task+"\npassword = secret.pbs", 1)
+	if key := c.shell("cat /etc/pve/priv/storage/pbs.enc 2>/dev/null || true"); key != "" {
+		c.env = append(c.env, "KEY="+strings.TrimSpace(key))
+		site = strings.Replace(site, task, task+"\nencryption_key = secret.key", 1) + `secret "key" { env = "KEY" }` + "\n"
+	}
 	c.write("site.hcl", site+`secret "pbs" { env = "PBS" }`+"\n")
 	c.history.WriteString(site)
 }

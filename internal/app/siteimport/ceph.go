@@ -2,6 +2,7 @@ package siteimport
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2/hclwrite"
@@ -123,8 +124,12 @@ func (w *writer) cephHosts() []string {
 }
 
 func (w *writer) pool(b *hclwrite.Body, p ceph.Pool) {
-	if p.Erasure || strings.HasSuffix(p.Name, "-metadata") {
-		w.note("pool %s belongs to an erasure coded pair: it is left alone", p.Name)
+	name, isMetadata := strings.CutSuffix(p.Name, "-metadata")
+	if data, _ := w.Ceph.Map.Pool(name + "-data"); isMetadata && data.Erasure {
+		return // it is written with that
+	}
+	if p.Erasure {
+		w.erasurePool(b, p)
 		return
 	}
 	block := b.AppendNewBlock("pool", []string{p.Name}).Body()
@@ -218,5 +223,36 @@ func (w *writer) locations(b *hclwrite.Body) {
 			crush.SetAttributeValue("locations", cty.ObjectVal(buckets))
 			return
 		}
+	}
+}
+
+// erasurePool writes a pair of pools as pveceph makes it.
+func (w *writer) erasurePool(b *hclwrite.Body, data ceph.Pool) {
+	name, isData := strings.CutSuffix(data.Name, "-data")
+	metadata, paired := w.Ceph.Map.Pool(name + "-metadata")
+	profile := w.Ceph.Map.Profiles[data.Profile]
+	k, _ := strconv.Atoi(profile["k"]) // 0 if it is not known
+	m, _ := strconv.Atoi(profile["m"])
+	if !isData || !paired || k*m == 0 {
+		w.note("pool %s is erasure coded, but not as pveceph does that: it is left alone", data.Name)
+		return
+	}
+	block := b.AppendNewBlock("pool", []string{name}).Body()
+	setInt(block, "size", metadata.Size)
+	setInt(block, "min_size", metadata.MinSize)
+	if data.Autoscale == metadata.Autoscale {
+		set(block, "autoscale", data.Autoscale)
+	}
+	if data.Autoscale != "on" {
+		setInt(block, "pg_num", data.PGs)
+	}
+	code := block.AppendNewBlock("erasure_coding", nil).Body()
+	setInt(code, "k", k)
+	setInt(code, "m", m)
+	if class := profile["crush-device-class"]; class != "" {
+		set(code, "device_class", class)
+	}
+	if domain := profile["crush-failure-domain"]; domain != "" {
+		set(code, "failure_domain", domain)
 	}
 }
