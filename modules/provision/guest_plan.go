@@ -140,6 +140,7 @@ func (p *planning) decide() ([]module.Change, error) {
 	if mark.recovery {
 		p.leaveToRecovery(g)
 	}
+	p.leaveEjected(g, have)
 	changes, err := p.planUpdate(g, have, marked && !mark.recovery)
 	if err == nil && marked && !restored {
 		err = p.checkWhole(g, have)

@@ -101,6 +101,7 @@ func (c *clicker) view() proxmoxView {
 		for _, p := range get[[]entry](c.site, "pve1", "/nodes/pve1/ceph/pool") {
 			v[fmt.Sprint("Ceph pool ", p["pool_name"])] = entry{
 				"size": p["size"], "min_size": p["min_size"], "crush_rule": p["crush_rule_name"],
+				"pg_autoscale_mode": p["pg_autoscale_mode"],
 			}
 		}
 	}

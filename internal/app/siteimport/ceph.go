@@ -102,6 +102,7 @@ func (w *writer) ceph() {
 	}
 	for _, fs := range w.Ceph.Filesystems {
 		block := b.AppendNewBlock("fs", []string{fs.Name}).Body()
+		w.fsScaling(block, fs)
 		if s, ok := w.Ceph.Storage(fs.Name); ok && s.Type == "cephfs" {
 			setBool(block, "storage", true)
 		}
@@ -254,5 +255,15 @@ func (w *writer) erasurePool(b *hclwrite.Body, data ceph.Pool) {
 	}
 	if domain := profile["crush-failure-domain"]; domain != "" {
 		set(code, "failure_domain", domain)
+	}
+}
+
+// fsScaling writes how the pools of a file system scale, if they agree and a new one would differ.
+func (w *writer) fsScaling(block *hclwrite.Body, fs ceph.Filesystem) {
+	metadata, _ := w.Ceph.Map.Pool(fs.Metadata)
+	data, found := w.Ceph.Map.Pool(fs.Name + "_data")
+	if found && data.Autoscale == metadata.Autoscale && data.Autoscale != "on" {
+		set(block, "autoscale", data.Autoscale)
+		setInt(block, "pg_num", data.PGs)
 	}
 }

@@ -96,6 +96,9 @@ func (c Census) readShared(ctx context.Context, conn transport.Conn) error {
 	for name := range sectionFiles {
 		c.addSections(name, text[name])
 	}
+	for _, s := range storage.ParseStorages([]byte(text["storage.cfg"])) { // each type has its default
+		c.thing("storage "+s.ID).set("content", strings.Join(storage.Content(s), ","))
+	}
 	c.addUsers(text["user.cfg"])
 	c.addLogins("its password", text["passwords"], "@pve")
 	c.addLogins("its second factors", text["factors"], "")

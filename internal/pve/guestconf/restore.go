@@ -159,3 +159,18 @@ func (c Config) Addresses() (ips []netip.Addr, macs []string) {
 	}
 	return ips, macs
 }
+
+// ISOs are the images that a task puts into CD-ROM drives which are empty, by slot.
+func (w Want) ISOs(have Config) map[string]string {
+	images := map[string]string{}
+	for slot, wish := range w.wishes {
+		if !wish.cdrom {
+			continue
+		}
+		f := formatOf(w.Kind, slot)
+		if image := wish.props[f.bare]; strings.Contains(image, ":iso/") && f.parse(have.Next[slot])[f.bare] == "none" {
+			images[slot] = image
+		}
+	}
+	return images
+}

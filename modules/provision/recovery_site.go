@@ -2,12 +2,16 @@ package provision
 
 import (
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
 )
 
 const stopIdle stopCause = "it neither starts at boot, nor is among running of its node"
@@ -49,4 +53,15 @@ func (p *planning) unlessCompleting(changes []module.Change, err error) ([]modul
 		}
 	}
 	return nil, err
+}
+
+// leaveEjected keeps a recovery from inserting ISO images that were lost with their nodes.
+func (p *planning) leaveEjected(g guest.Guest, have guestconf.Config) {
+	images := p.want.ISOs(have)
+	for _, slot := range slices.Sorted(maps.Keys(images)) {
+		if depends.InRecovery(p.t) && p.lacksFile(g.Node, images[slot]).saw != "" {
+			p.want, _ = p.want.Without(slot)
+			p.warnOnce(fmt.Sprintf("%s of %s stays empty: upload %s, or take it out of the task", slot, g, images[slot]))
+		}
+	}
 }
