@@ -99,8 +99,11 @@ func TestWhoseBackupItIs(t *testing.T) {
 	}.Run(t, recoveryModule(), `step = "restore"`, idle, backedUp)
 
 	canned.Table{
-		"restore_from, and it runs elsewhere": {Given: atBranch(canned.Running, webNetwork), Refused: "branch, which runs"},
-		"restore_from, and it is off":         {Given: atBranch(canned.Stopped, webNetwork), Plans: "restore vm 200"},
+		"restore_from, and it runs elsewhere": {
+			Given:   atBranch(canned.Running, webNetwork),
+			Refused: "branch, which runs",
+		},
+		"restore_from, and it is off": {Given: atBranch(canned.Stopped, webNetwork), Plans: "restore vm 200"},
 	}.Run(t, vmModule(), restoreWeb, idle, backedUp)
 }
 
@@ -149,12 +152,18 @@ func TestWhichGuestsAreWithheld(t *testing.T) {
 		"the other cluster is lost too": stays(canned.Neighbour("branch"), "branch cannot tell"),
 		"not if it has a task":          {Given: canned.All(silentBranch, declaredWeb("")), Plans: starts},
 		"not if a person says so":       {Args: `unasked_clusters = ["branch"]`, Given: silentBranch, Plans: starts},
-		"a guest has its address":       stays(canned.Guest(300, "pve2", webNetwork, "onboot: 1"), "vm 300 has its address"),
+		"a guest has its address":       stays(canned.Guest(300, "pve2", webNetwork, "onboot: 1"), "300 has its"),
 		"not if that one never starts":  {Given: canned.Guest(300, "pve2", webNetwork), Plans: starts},
 		"two come back with one address": {
 			Given: rival(strangerNetwork),
 			Plans: `^start vm 200[^\n]*$`,
 			Warns: "vm 300.*has its address 192.0.2.200",
+		},
+		"one of them is left stopped": {
+			Args:  "stay_stopped = [300]",
+			Given: canned.All(rival(strangerNetwork), startsWhenAsked),
+			Does:  "300/config",
+			Never: "onboot",
 		},
 		"not in two networks": {Given: rival(strangerNetwork + ",tag=7"), Plans: starts + ".*start vm 300"},
 	}.Run(t, recoveryModule(), `step = "start"`, idle, backedUp, restored("recovery start"))
@@ -189,11 +198,18 @@ func TestARecoveryKeepsItsTerms(t *testing.T) {
 			Warns: "which is after 2026-02-25",
 			Does:  `200/config.*\(onboot recovery\).*--onboot.0`,
 		},
-		"nor does HA start it":                {Args: before, Given: canned.All(finished, underHA), Does: "vm:200 --state ignored"},
+		"nor does HA start it": {
+			Args:  before,
+			Given: canned.All(finished, underHA),
+			Does:  "vm:200 --state ignored",
+		},
 		"a living cluster":                    {Args: before, Given: web(), Refused: `do not go back.*vm 200 \(web\)`},
 		"a plan from before there were terms": {Args: before, Given: approvedRestore("", ""), Never: "pxrun-terms"},
-		"those of a newer pxrun":              {Given: canned.Says(`pxrun-terms`, `{"format":2,"serial":1}`), Broken: "has format 2"},
-		"they cannot be read":                 {Given: canned.Fails(`pxrun-terms`, "I/O error"), Broken: "I/O error"},
+		"those of a newer pxrun": {
+			Given:  canned.Says(`pxrun-terms`, `{"format":2,"serial":1}`),
+			Broken: "has format 2",
+		},
+		"they cannot be read": {Given: canned.Fails(`pxrun-terms`, "I/O error"), Broken: "I/O error"},
 	}.Run(t, recoveryModule(), `step = "restore"; old_is_off = true`, idle, backedUp,
 		stored("pbs", backupsOfDays(1, 5)...), canned.After(creation, web()))
 

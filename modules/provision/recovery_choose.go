@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -66,6 +67,7 @@ func (r *recovery) candidates(c *catalog, lost []int, notes map[int]*restoreNote
 		switch {
 		case one.foreign:
 			delete(c.byGuest, one.ID)
+			salvage.Of(r.t).Remark(one.ID, one.passedOver[0])
 		case one.err != nil:
 			refusals = append(refusals, r.refusalsOf(one, one.err)...)
 		case one.backup.Volume == "":
@@ -102,8 +104,11 @@ func (r *recovery) examine(c *catalog, one *candidate, begun *restoreNote, other
 	return nil
 }
 
-// backupOf is zero if the guest has none. That of an unfinished restore or of the approved plan stays, if it fits the terms.
-func (r *recovery) backupOf(c *catalog, one *candidate, begun *restoreNote, others neighbours) (none storage.Backup, err error) {
+// backupOf is zero if the guest has none. That of an unfinished restore or of the approved plan stays, if it
+// fits the terms.
+func (r *recovery) backupOf(c *catalog, one *candidate, begun *restoreNote, others neighbours) (
+	none storage.Backup, err error,
+) {
 	usable, named := one.usable(c), r.namedBackup(one.ID)
 	kept := plannedRestoreOf(one.approved()).Backup
 	if begun != nil && kept == "" {
@@ -129,7 +134,8 @@ func (r *recovery) backupOf(c *catalog, one *candidate, begun *restoreNote, othe
 	}
 	for _, l := range all {
 		if l.newest.Volume != own[0].newest.Volume {
-			one.passedOver = append(one.passedOver, fmt.Sprintf("another guest has had the ID of %s, and is left out: %s", own[0].Identity, l))
+			one.passedOver = append(one.passedOver,
+				fmt.Sprintf("another guest has had the ID of %s, and is left out: %s", own[0].Identity, l))
 		}
 	}
 	among := lists.Filter(usable, func(b storage.Backup) bool { return b.Kind == own[0].newest.Kind })
@@ -159,7 +165,8 @@ func (p *planning) refuseNamed(c *catalog, volume string) *module.Refusal {
 	case p.restore.tooLate(b.Time):
 		saw = fmt.Sprintf("%s is of %s, which is after %s", volume, moment(b.Time), moment(p.restore.before))
 	}
-	refusal := p.refuse(saw, "a whole backup that fits the terms", "name another one, or give none and "+forgetArgument("backups"))
+	refusal := p.refuse(saw, "a whole backup that fits the terms",
+		"name another one, or give none and "+forgetArgument("backups"))
 	refusal.Look = fmt.Sprintf("pvesm list %s --vmid %d", storageOf(storage.Backup{Volume: volume}), p.ID)
 	return refusal
 }
@@ -301,7 +308,9 @@ func (r *recovery) nameLeftOut(c *catalog, lost []int, chosen []*candidate) {
 		return
 	}
 	set := r.terms.fields()
-	choice := lists.Filter([]string{"guests", "tags", "pools", "except"}, func(name string) bool { return set[name] != nil })
+	choice := lists.Filter([]string{"guests", "tags", "pools", "except"}, func(name string) bool {
+		return set[name] != nil
+	})
 	r.warnOnce(fmt.Sprintf("the choice of guests leaves out %s. To recover all, give %s",
 		strings.Join(lists.Map(left, strconv.Itoa), ", "), forgetArgument(choice...)))
 }

@@ -2,7 +2,6 @@ package provision
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,7 +27,11 @@ type lineage struct {
 }
 
 func (l lineage) String() string {
-	return fmt.Sprintf("%s in %s, of %s", l.Identity, l.newest.Volume, moment(l.newest.Time))
+	who := l.Identity.String()
+	if sign := cmp.Or(cmp.Or(l.MACs...), l.UUID); sign != "" {
+		who += " with " + sign
+	}
+	return who + " in " + l.newest.Volume
 }
 
 // Reading a backup's config takes a second or two. These bound the reads for one ID on one storage.
@@ -158,7 +161,9 @@ func claimants(all []lineage, vouched bool) []lineage {
 }
 
 // chooseOf chooses among the backups of one guest, and passes over those that turn out to be of another.
-func (p *planning) chooseOf(c *catalog, who guestconf.Identity, among []storage.Backup, newest bool) (storage.Backup, bool) {
+func (p *planning) chooseOf(c *catalog, who guestconf.Identity, among []storage.Backup, newest bool) (
+	storage.Backup, bool,
+) {
 	for {
 		b, found := storage.Choose(among, p.restore.before, newest)
 		if !found || !p.isOther(c, b, who) {
@@ -180,7 +185,8 @@ func (p *planning) olderBackup(c *catalog, b storage.Backup) (storage.Backup, bo
 
 // askWhich refuses to guess which backup is of this cluster's guest.
 func (p *planning) askWhich(saw string, among []lineage) *module.Refusal {
-	refusal := p.refuse(saw, "a backup that is known to be of this cluster's guest", "name the right backup")
+	refusal := p.refuse(saw, "a backup that is known to be of this cluster's guest",
+		"name the right backup, or give the right guest a task")
 	refusal.Look = "pvesm extractconfig " + among[0].newest.Volume
 	each := lists.Map(among, func(l lineage) permit.Permission {
 		return permit.Map("backups", strconv.Itoa(p.ID), l.newest.Volume)

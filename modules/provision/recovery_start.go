@@ -54,7 +54,7 @@ func (r *recovery) planStarts() (changes []module.Change, err error) {
 	var waiting []guest.Guest
 	starts := map[int]bool{}
 	for id, b := range all {
-		if mark, _ := restoreMarkOf(b.config, id); mark.recovery && !withheld[id] {
+		if mark, _ := restoreMarkOf(b.config, id); mark.recovery && withheld[id] != keepsMark {
 			starts[id] = mark.start && r.Start != "none" && !slices.Contains(r.StayStopped, id)
 			if edited, ok := r.earlier.blueprints[id]; ok {
 				b = edited
@@ -75,7 +75,7 @@ func (r *recovery) planStarts() (changes []module.Change, err error) {
 		if starts[g.ID] {
 			delay = max(delay, g.Startup.Up)
 		}
-		changes = append(changes, r.releasing(g, starts[g.ID]))
+		changes = append(changes, r.releasing(g, starts[g.ID], withheld[g.ID]))
 	}
 	for i := range changes {
 		if forecast.Of(r.t).Will(forecast.Guests) {
@@ -121,7 +121,7 @@ func (r *recovery) planWaits(from, to int, delay time.Duration) (changes []modul
 	return changes
 }
 
-func (r *recovery) releasing(g guest.Guest, starts bool) module.Change {
+func (r *recovery) releasing(g guest.Guest, starts bool, restrained restraint) module.Change {
 	l, reused := r.of(g.ID).lifecycle, r.Reused
 	c := module.Change{
 		ID: guestID(g.ID) + "/finish", Host: g.Node, Action: module.Run, Summary: fmt.Sprintf("finish %s, which stays stopped", g),
@@ -141,7 +141,11 @@ func (r *recovery) releasing(g guest.Guest, starts bool) module.Change {
 				return err
 			}
 			description, _ := cutMark(now.config(), l.ID)
-			return members.Call(ctx, t, now.Node, guestCall(http.MethodPut, now.Guest, lastEdit(now, description), "config"), nil)
+			last := lastEdit(now, description)
+			if restrained == losesOnboot {
+				last.Del("onboot")
+			}
+			return members.Call(ctx, t, now.Node, guestCall(http.MethodPut, now.Guest, last, "config"), nil)
 		}),
 	}
 	if starts {

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -115,7 +116,7 @@ func (r *recovery) row(id int) salvage.Guest {
 // whyMissing explains a guest that is missing although no restore of this run has failed for it.
 func (r *recovery) whyMissing(id int) *module.Refusal {
 	if !r.chosen(id, r.pools[id], func() []string { return nil }) {
-		return &module.Refusal{Saw: "it is not chosen", Fix: "choose it"}
+		return permit.With(&module.Refusal{Saw: "it is not chosen"}, r.choosing(id))
 	}
 	return &module.Refusal{Saw: cmp.Or(salvage.Of(r.t).RemarkOn(id), "it was not restored"), Fix: tryAgain}
 }

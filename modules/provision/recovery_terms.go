@@ -71,7 +71,7 @@ func (a *recoveryArgs) validateTerms() (errs []error) {
 	for _, key := range slices.Sorted(maps.Keys(a.Backups)) {
 		id, _ := strconv.Atoi(key)
 		if strconv.Itoa(id) != key || !strings.Contains(a.Backups[key], ":") {
-			err := fmt.Errorf(`invalid entry %q: write a guest's ID and a volume ID, as in { 110 = "pbs:backup/…" }`, key)
+			err := fmt.Errorf(`invalid entry %q: write a guest and its backup, as in { 110 = "pbs:backup/…" }`, key)
 			errs = append(errs, schema.At("backups", err))
 		}
 	}

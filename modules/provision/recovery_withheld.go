@@ -38,6 +38,14 @@ func (r *recovery) withhold(g guest.Guest, w withholding) {
 	}
 }
 
+// restraint is what keeps a guest from running. The zero value is nothing.
+type restraint int
+
+const (
+	keepsMark restraint = iota + 1
+	losesOnboot
+)
+
 // arrival is a restored guest that is not finished.
 type arrival struct {
 	blueprint
@@ -47,24 +55,32 @@ type arrival struct {
 }
 
 // withheld judges the guests with the mark of a recovery, and warns of those that must not start.
-func (r *recovery) withheld(marked map[int]blueprint) (map[int]bool, error) {
+func (r *recovery) withheld(marked map[int]blueprint) (map[int]restraint, error) {
 	arrivals, err := r.arrivals(marked)
 	if err != nil || len(arrivals) == 0 {
 		return nil, err
 	}
 	others := askNeighbours(r.ctx, r.t, r.Unasked)
 	users := r.addressesInUse()
-	all := map[int]bool{}
+	all := map[int]restraint{}
 	for _, a := range arrivals {
 		w := cmp.Or(r.misfit(a.Guest, a.source), r.unchosen(a.Guest))
 		mayRun := (a.starts || a.mark.onboot) && !a.Template
+		var clash withholding
 		if mayRun {
-			w = cmp.Or(w, r.foreign(a, others), addressTaken(a, users))
+			w = cmp.Or(w, r.foreign(a, others))
+			clash = r.addressTaken(a, users)
+		}
+		if a.starts || r.declared[a.ID] != nil { // its task may turn onboot on again
+			w = cmp.Or(w, clash)
 		}
 		switch {
 		case w.why != "":
-			all[a.ID] = true
+			all[a.ID] = keepsMark
 			r.withhold(a.Guest, w)
+		case clash.why != "":
+			all[a.ID] = losesOnboot
+			r.warnOnce(fmt.Sprintf("%s comes back with onboot off: %s", a.Guest, clash.why))
 		case mayRun:
 			for _, e := range a.config.Endpoints() {
 				users[e] = a.Guest
@@ -158,11 +174,16 @@ func (r *recovery) unchosen(g guest.Guest) withholding {
 	if r.stillChosen(g) {
 		return withholding{}
 	}
-	again := permit.List("guests", g.ID)
-	if slices.Contains(r.Except, g.ID) {
-		again = permit.Join(" and ", again, permit.List[int]("except"))
+	return withholding{"it is no longer chosen", destroyAdvice(g), r.choosing(g.ID)}
+}
+
+// choosing are the arguments that choose a guest.
+func (r *recovery) choosing(id int) permit.Permission {
+	p := permit.List("guests", lists.AppendNew(slices.Clone(r.recoveryArgs.Guests), id)...)
+	if slices.Contains(r.Except, id) {
+		p = permit.Join(" and ", p, permit.List[int]("except")) // the others are kept
 	}
-	return withholding{"it is no longer chosen", destroyAdvice(g), again.Then(", to choose it again")}
+	return p.Then(", to choose it")
 }
 
 // foreign withholds a guest that another cluster has, or may have.
@@ -201,20 +222,24 @@ func (r *recovery) addressesInUse() map[guestconf.Endpoint]guest.Guest {
 	return users
 }
 
-func addressTaken(a arrival, users map[guestconf.Endpoint]guest.Guest) withholding {
+func (r *recovery) addressTaken(a arrival, users map[guestconf.Endpoint]guest.Guest) (w withholding) {
 	for _, e := range a.config.Endpoints() {
 		if user, taken := users[e]; taken && user.ID != a.ID {
-			return withholding{
-				why: fmt.Sprintf("%s has its address %s", user, e.Address),
-				fix: "give one of them another address, or disconnect it; or " + destroyAdvice(a.Guest),
+			w.why = fmt.Sprintf("%s has its address %s", user, e.Address)
+			w.fix = "give one of them another address, or disconnect it"
+			if r.declared[a.ID] == nil {
+				w.other = permit.List("stay_stopped", a.ID).Then(", to leave it stopped, also at a boot")
 			}
+			break
 		}
 	}
-	return withholding{}
+	return w
 }
 
 // planAmendments keeps the terms, and holds them against the guests that exist. restores says that some are lost.
-func (r *recovery) planAmendments(c *catalog, record *held.Recovery, restores bool) (changes []module.Change, err error) {
+func (r *recovery) planAmendments(c *catalog, record *held.Recovery, restores bool) (
+	changes []module.Change, err error,
+) {
 	r.showTerms()
 	if err := r.nameUntouched(c, record, restores); err != nil {
 		return nil, err
