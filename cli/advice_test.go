@@ -42,6 +42,9 @@ var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts i
 // ofMigrations is advice that is replaced where the HA manager would make the move.
 const ofMigrations = "ignore_options target_storage with_local_disks"
 
+// ofWithheld is advice about a guest that a recovery does not start.
+const ofWithheld = "backups restore_before unasked_clusters stay_stopped"
+
 // neverShown are attributes that a module, or its task in a built-in runbook, lacks although shared code advises them.
 // The test knows which functions a module calls, not which of their branches it takes.
 var neverShown = map[string]string{
@@ -74,10 +77,11 @@ var neverShown = map[string]string{
 	"move_disk": "overcommit",
 	// The refusal names the guest whose own task has these.
 	"recovery": "allow boot_order cloud_init ensure full mac protection rename_from size storage unprivileged",
-	// Only the step restore gives this advice, and IDs are numbers.
-	"recover/recovery":          `overcommit except guests except=["X"] guests=["X"]`,
-	"recover_complete/recovery": "overcommit reused_addresses except guests",
-	"recover_drill/recovery":    `overcommit reused_addresses except guests except=["X"] guests=["X"]`,
+	// Only the steps restore and start give this advice, and IDs are numbers.
+	"recover/recovery": `overcommit except guests except=["X"] guests=["X"] ` +
+		`unasked_clusters stay_stopped stay_stopped=["X"]`,
+	"recover_complete/recovery": "overcommit reused_addresses except guests " + ofWithheld,
+	"recover_drill/recovery":    `overcommit reused_addresses except guests except=["X"] guests=["X"] ` + ofWithheld,
 	// It is an attribute of the node, as the advice says.
 	"network": "previous_address",
 	// Their objects are never removed, and have no fixed field.

@@ -87,11 +87,11 @@ func haResource() module.Module {
 			}
 			back := w.handBack(ctx, t, args)
 			w.ask(ctx, t, args.Resources, args.State)
-			halfMade, err := w.refuseHalfMade(ctx, t, args)
-			if err != nil {
+			if w.held, err = w.heldStates(ctx, t, args); err != nil {
 				return nil, err
 			}
-			if w.held, err = w.heldStates(ctx, t, args); err != nil {
+			halfMade, err := w.refuseHalfMade(ctx, t, args)
+			if err != nil {
 				return nil, err
 			}
 			w.findUnprotected(t, args)

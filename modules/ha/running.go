@@ -40,7 +40,10 @@ func (w *world) refuseHalfMade(ctx context.Context, t module.Target, args haReso
 	var ids []int
 	earlier := forecast.Of(t)
 	for _, sid := range args.Resources {
-		r, _ := w.Resource(sid)
+		r, managed := w.Resource(sid)
+		if managed && w.held[sid] { // its state stays
+			continue
+		}
 		finish := fmt.Sprintf("guest/%d/finish", guestID(sid))
 		if g, there := w.Guest(sid); there && g.Running != "running" && r.State != "started" && !earlier.Changes(finish) {
 			ids = append(ids, guestID(sid))

@@ -166,7 +166,7 @@ func (p *planning) refuseNamed(c *catalog, volume string) *module.Refusal {
 		saw = fmt.Sprintf("%s is of %s, which is after %s", volume, moment(b.Time), moment(p.restore.before))
 	}
 	refusal := p.refuse(saw, "a whole backup that fits the terms",
-		"name another one, or give none and "+forgetArgument("backups"))
+		"name another one; or name none, and have the recovery forget the named backups")
 	refusal.Look = fmt.Sprintf("pvesm list %s --vmid %d", storageOf(storage.Backup{Volume: volume}), p.ID)
 	return refusal
 }

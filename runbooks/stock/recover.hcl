@@ -206,6 +206,8 @@ runbook "recover" {
 
   task "recovery" "start" {
     step             = "start"
+    restore_before   = arg.before
+    backups          = arg.backups
     start            = arg.start
     stay_stopped     = arg.stay_stopped
     gates            = arg.gates
