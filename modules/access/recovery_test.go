@@ -15,6 +15,7 @@ func TestARecoveryBringsBackWhatHasExpired(t *testing.T) {
 }
 
 func TestOnlyARecoveryToleratesAGuestThatIsGone(t *testing.T) {
-	require.ErrorContains(t, needsGuest(t.Context(), populated(t), "999"), "no guest 999")
-	require.NoError(t, needsGuest(t.Context(), populated(t, canned.InRecovery), "999"))
+	noRecord := canned.Says("read what is in progress", "")
+	require.ErrorContains(t, needsGuest(t.Context(), populated(t, noRecord), "999"), "no guest 999")
+	require.NoError(t, needsGuest(t.Context(), populated(t, noRecord, canned.InRecovery), "999"))
 }

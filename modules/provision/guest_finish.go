@@ -39,15 +39,20 @@ func isNew(c guestconf.Config, id int) bool {
 
 // lastEdit takes the mark out of a guest's description, and gives a restored guest the options that were held back.
 func lastEdit(now observed, description string) url.Values {
-	last := url.Values{"delete": {"description"}}
+	last, gone := url.Values{}, []string{"description"}
 	if description != "" {
-		last = url.Values{"description": {description}}
+		last, gone = url.Values{"description": {description}}, nil
 	}
-	mark, _ := restoreMarkOf(now.config(), now.ID)
-	for option, set := range map[string]bool{"onboot": mark.onboot, "protection": mark.protection} {
-		if set {
+	mark, restored := restoreMarkOf(now.config(), now.ID)
+	for _, option := range []string{"onboot", "protection"} {
+		if *mark.words()[option] {
 			last.Set(option, "1")
+		} else if restored && now.config().Next[option] == "0" { // the restore has set it
+			gone = append(gone, option)
 		}
+	}
+	if gone != nil {
+		last.Set("delete", strings.Join(gone, ","))
 	}
 	return last
 }

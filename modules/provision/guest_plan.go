@@ -160,7 +160,8 @@ func (p *planning) planMissing(begun *restoreNote) ([]module.Change, error) {
 	case p.awaitsBackup():
 		return nil, nil
 	case p.comparing, p.restore == nil && begun == nil:
-		return p.unlessCompleting(p.planCreation(false))
+		p.createAtHome()
+		return p.planCreation(false)
 	case p.restore == nil:
 		return nil, p.refuse("its restore from "+begun.Backup+" is not finished", "a whole guest", "set restore_from again, to finish it")
 	}

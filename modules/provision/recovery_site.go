@@ -1,17 +1,15 @@
 package provision
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/depends"
-	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/inventory"
 )
 
 const stopIdle stopCause = "it neither starts at boot, nor is among running of its node"
@@ -37,22 +35,18 @@ func (r *recovery) idle(c *candidate, restored *restoration) bool {
 	return !asked && r.usualState(c.ID) == stateStopped && !config.Bool(restored.after.Next["onboot"])
 }
 
-// unlessCompleting turns the refusal to create a guest into a finding while a recovery is completed. A guest without a
-// backup must not keep the others from their backup jobs.
-func (p *planning) unlessCompleting(changes []module.Change, err error) ([]module.Change, error) {
-	refusal, refused := errors.AsType[*module.Refusal](err)
-	if !refused {
-		return changes, err
-	}
-	for _, step := range depends.Declared[*recoveryArgs](p.t) {
-		if step.Step == "complete" {
-			finding.Report(p.t, finding.Finding{
-				Subject: p.gate, State: finding.Pending, Text: p.gate + " is left out: " + refusal.Saw, Fix: refusal.Fix,
-			})
-			return nil, nil
+// createAtHome lets a recovery create a guest without a backup on the node whose block lists it: its devices are
+// there, and its replication starts there.
+func (p *planning) createAtHome() {
+	for _, name := range p.nodes {
+		host, _ := p.t.Site().Host(name)
+		listed := host.Node != nil && slices.Contains(host.Node.Guests, p.ID)
+		free := p.Node == "" && p.Clone == 0
+		if listed && free && !p.offline(name) && p.t.Selected(name) && depends.InRecovery(p.t) {
+			l := *p.lifecycle
+			l.Node, p.lifecycle = inventory.NodeRef(name), &l
 		}
 	}
-	return nil, err
 }
 
 // leaveEjected keeps a recovery from inserting ISO images that were lost with their nodes.

@@ -50,11 +50,8 @@ func roundTrip(t *testing.T, seed uint64) {
 		c.importSite(seed%2 == 0)
 		c.expect(0, "snapshot", "--backups", "-i", c.dir, "-o", snapshot)
 		c.loseNodes()
-		code, out := c.run(c.recoveryLine("apply recover", "old_is_off=true")...)
-		c.history.WriteString(out)
-		unsaved := slices.ContainsFunc(c.guests, func(g clickedGuest) bool { return !g.saved })
-		require.True(t, code == 0 || unsaved, "the recovery has failed")
-		c.do(0, "apply recover_complete")
+		c.applyOrMiss("recover", "old_is_off=true")
+		c.applyOrMiss("recover_complete")
 		differences = before.differences(c.view())
 	})
 	c.t = t
@@ -70,6 +67,17 @@ func roundTrip(t *testing.T, seed uint64) {
 		unseen := strings.Contains(what, " data") || strings.HasSuffix(what, "its files")
 		assert.True(t, differences[what] != "" || (unseen && c.mayLose(what)), "the rehearsal wrongly lists %s", what)
 	}
+}
+
+// applyOrMiss lets a run fail only if a guest has no backup.
+func (c *clicker) applyOrMiss(runbook string, arguments ...string) {
+	code, out := c.run(c.recoveryLine("apply "+runbook, arguments...)...)
+	c.history.WriteString(out)
+	require.True(c.t, code == 0 || c.lacksBackup(), "%s has failed", runbook)
+}
+
+func (c *clicker) lacksBackup() bool {
+	return slices.ContainsFunc(c.guests, func(g clickedGuest) bool { return !g.saved })
 }
 
 func (c *clicker) mayLose(what string) bool {
@@ -119,7 +127,7 @@ func (c *clicker) rehearsedLosses(snapshot string) (listed []string) {
 		}
 	}
 	require.NoError(c.t, json.NewDecoder(strings.NewReader("{"+line)).Decode(&list))
-	require.Empty(c.t, list.Incomplete, out)
+	require.True(c.t, list.Incomplete == "" || c.lacksBackup(), out)
 	for _, l := range list.Losses {
 		if l.Missing || l.New {
 			listed = append(listed, l.Thing)

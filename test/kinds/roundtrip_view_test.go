@@ -45,7 +45,7 @@ var (
 	renewed = regexp.MustCompile(`-disk-\d+`)
 	// meaningless are fields that are no setting, or have their default.
 	meaningless = regexp.MustCompile(`^((digest|next-run|vmgenid|parent|order)=|` +
-		`(enabled=1|max_restart=1|max_relocate=1|failback=1|state=started|(strict|krbd|onboot|protection)=0|[\w-]+=)$)`)
+		`(enabled=1|max_restart=1|max_relocate=1|failback=1|state=started|(strict|krbd)=0|[\w-]+=)$)`)
 )
 
 func get[T any](s *site, node, path string) (answer T) {

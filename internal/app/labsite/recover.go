@@ -127,29 +127,41 @@ func (c *copied) addBackups(s *snapshot.Snapshot, doc *runbooks.Document) {
 	if s.Backups == nil {
 		return
 	}
-	c.note("the firewall rules in backups, and all backups but each guest's newest %d on NFS, SMB and Backup Servers",
+	c.note("the firewall rules in backups, and all backups but each guest's newest %d on shared storages",
 		snapshot.KeptBackups)
 	sections, _ := config.ParseSections([]byte(s.Files["storage.cfg"])) // the snapshot has written it
 	snippets, bytes := snippetNames(doc), map[int]int64{}
 	for _, one := range sections {
 		server, place := placeOf(one)
 		stored, read := s.Backups[one.ID]
+		holders := []string{server}
+		if stored.Unread != "" {
+			c.note("some backups on %s: %s", one.ID, stored.Unread)
+		}
 		switch h := c.at(server); {
-		case !read || h == nil:
+		case !read:
+			continue
+		case one.Type == "dir":
+			holders, place = nil, one.Value("path")
+			c.onNodes(one.Value("nodes"), func(h *lab.HostSpec) { holders = append(holders, h.Name) })
+			c.note("the mount below storage %s: each node has its backups in a plain folder", one.ID)
+		case server == "" || h == nil:
+			c.note("the backups on %s: its server cannot be simulated", one.ID)
 			continue
 		case h.PVE != "" && c.formed.Files == nil:
 			c.note("the backups on %s: they are lost with %s", one.ID, h.Name)
 			continue
-		case stored.Unread != "":
-			c.note("some backups on %s: %s", one.ID, stored.Unread)
 		}
 		for _, b := range stored.List {
 			text := snippets.Replace(b.Config)
-			c.backups = append(c.backups, placed{server, place, labstorage.Backup{
+			backup := labstorage.Backup{
 				Kind: b.Kind, ID: b.Guest, Time: b.Time, Size: b.Size, Config: text, Verification: b.Verification, Fingerprint: b.Key,
 				Namespace: one.Value("namespace"), Folder: config.ParseProperties(one.Value("content-dirs"), "")["backup"],
 				Notes: b.Node,
-			}})
+			}
+			for _, holder := range holders {
+				c.backups = append(c.backups, placed{holder, place, backup})
+			}
 			c.keepFiles(sections, text)
 			bytes[b.Guest] = 0
 			for _, m := range diskSize.FindAllStringSubmatch(text, -1) {

@@ -50,13 +50,13 @@ const (
 	extractions = 4 // at once: each starts a program on the node
 )
 
-// ReadBackups adds the backups on servers outside the cluster. That takes a call for each backup. conn leads to From.
+// ReadBackups adds the backups on servers and in shared folders. That takes a call for each backup. conn leads to From.
 func (s *Snapshot) ReadBackups(ctx context.Context, conn transport.Conn, connect Connect) error {
 	s.Backups = map[string]Backups{}
 	sections, _ := config.ParseSections([]byte(s.Files["storage.cfg"])) // this package has written it
-	for _, one := range sections {
-		takesBackups := one.Type == "pbs" || slices.Contains(one.List("content"), "backup")
-		if one.Value("server") == "" || one.Is("disable") || !takesBackups {
+	elsewhere := func(string) bool { return false }                     // a drill can use the cluster's own servers
+	for _, one := range storage.Outliving(sections, elsewhere) {
+		if one.Is("disable") {
 			continue
 		}
 		b, err := s.backupsOn(ctx, conn, connect, one)

@@ -42,7 +42,7 @@ func TestWhatARestoredGuestLacks(t *testing.T) {
 	const saved = "#A note\nmemory: 64\nscsi0: lvm:vm-100-disk-3,size=1G\nciuser: ann\n"
 	reduced := keepBackupConfig("vm", saved)
 	backups := map[string]Backups{"pbs": {List: []Backup{
-		{Guest: 100, Kind: "vm", Time: time.Unix(1e9, 0), Config: reduced, Settings: settingsOf("vm", saved)},
+		{Guest: 100, Kind: "vm", Time: time.Unix(1e9, 0), Size: 512, Config: reduced, Settings: settingsOf("vm", saved)},
 	}}}
 	of := func(text string) *Snapshot {
 		s := &Snapshot{Census: Census{}, Guests: []Guest{{ID: 100, Kind: "vm"}}, Backups: backups}

@@ -61,16 +61,7 @@ func (s Snapshot) outliving() []config.Section {
 		return own[server] || own[name] || err == nil && address.IsLoopback() ||
 			err == nil && slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.HasAddress(address) })
 	}
-	inside := func(st config.Section) bool {
-		return storage.NodeLocal(st) || st.ID == "local" || st.Type == "cephfs" && st.Values["monhost"] == "" ||
-			slices.ContainsFunc(slices.Concat(st.List("server"), st.List("monhost")), ours)
-	}
-	return slices.DeleteFunc(slices.Clone(all), func(st config.Section) bool {
-		return storage.Rejects(st, "backup") || inside(st) || slices.ContainsFunc(all, func(under config.Section) bool {
-			mount := storage.OwnMount(under)
-			return mount != "" && strings.HasPrefix(st.Values["path"]+"/", mount+"/") && inside(under)
-		})
-	})
+	return storage.Outliving(all, ours)
 }
 
 // ownHosts are the names of the nodes, their links, and the addresses that the configs of guests give.
