@@ -15,8 +15,8 @@ import (
 
 var cloudInitVolume = lazy.Compile(`[:/]vm-\d+-cloudinit(\.\w+)?$`)
 
-// staleDrives are the cloud-init drives that a lost VM has left where it gets its new one. A restore gives that the same
-// name, and fails if it is taken (qemu-server 9.2.6, QemuServer.pm, restore_allocate_devices).
+// staleDrives are the cloud-init drives that a lost VM has left where it gets its new one. A restore gives that
+// the same name, and fails if it is taken (qemu-server 9.2.6, QemuServer.pm, restore_allocate_devices).
 func (p *planning) staleDrives(r *restoration) (volumes []string) {
 	i := slices.IndexFunc(r.guest.Volumes, func(v guest.Volume) bool { return v.CloudInit })
 	if i < 0 || !p.restore.recovery {

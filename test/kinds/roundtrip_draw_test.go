@@ -177,7 +177,8 @@ func (c *clicker) addCeph() {
 	}
 	c.on("pve1", "pveceph pool create vm --pg_num 32 --add_storages 1")
 	c.perhaps("pveceph pool create cold --pg_num 16 --erasure-coding k=2,m=1; ceph osd pool ls | grep cold-data")
-	c.perhaps("ceph osd crush rule create-replicated fast default host " + class + "; pveceph pool set vm --crush_rule fast")
+	c.perhaps("ceph osd crush rule create-replicated fast default host " + class +
+		"; pveceph pool set vm --crush_rule fast")
 	c.perhaps("pveceph mds create; sleep 10; pveceph fs create --pg_num 32 --add-storage 1; ceph fs ls | grep cephfs",
 		"CephFS cephfs: its files")
 	c.storages = append(c.storages, "vm")
@@ -251,7 +252,8 @@ func (c *clicker) addGuest(id int) {
 		c.on(g.node, "%s set %d --onboot 1; %[1]s start %[2]d", g.tool(), id)
 	}
 	c.perhaps(fmt.Sprintf("pveum acl modify /vms/%d --users ann@pve --roles PVEVMUser", id))
-	c.perhaps(fmt.Sprintf(`mkdir -p /etc/pve/firewall; printf '[RULES]\n\nIN SSH(ACCEPT)\n\n' >/etc/pve/firewall/%d.fw`, id))
+	c.perhaps(fmt.Sprintf(`mkdir -p /etc/pve/firewall
+		printf '[RULES]\n\nIN SSH(ACCEPT)\n\n' >/etc/pve/firewall/%d.fw`, id))
 	if !g.saved {
 		c.mayDiffer = append(c.mayDiffer, g.String(), fmt.Sprint("HA resource ", id), fmt.Sprint("replication ", id, "-0"),
 			"HA rule home: resources")
