@@ -29,7 +29,7 @@ func haLab(t *testing.T) *lab.Lab {
 		require.Contains(t, out, "successfully added", errs)
 	}
 	eventually(t, l, "pve1 sees all", func() bool { v, _ := l.Node("pve1"); return len(v.Members) == 3 && v.Writable })
-	require.NoError(t, l.AddGuest(t.Context(), "pve1", guest.Spec{ID: 100, Name: "web", Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 1}}}))
+	require.NoError(t, l.AddGuest(t.Context(), "pve1", guest.Spec{ID: 100, Name: "web"}))
 	_, errs, code := sh(t, l, "pve1", "ha-manager add vm:100")
 	require.Zero(t, code, errs)
 	eventually(t, l, "the machine runs", haLine(t, l, "pve1", "service vm:100 (pve1, started)"))
