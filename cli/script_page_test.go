@@ -1,8 +1,10 @@
 package cli_test
 
 import (
+	"cmp"
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -11,68 +13,147 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/stretchr/testify/require"
+	"mvdan.cc/sh/v3/shell"
 )
 
-// typedEnv counts the commands of its page that a script has typed.
+// typedEnv counts the steps of its page that a script has taken.
 const typedEnv = "PAGE_TYPED"
 
-// typePage is the command "page [-spans] [-until TEXT] FILE". It types the commands of a page in their order, in the
-// current folder: from where it last stopped, to the end or through the next command that contains TEXT. Their output
+// localCommands reach no host.
+var localCommands = []string{"--help", "approve", "demo", "fmt", "lab", "modules", "runbooks", "runs", "validate"}
+
+// pageStep is a command of a page, or a diff block.
+type pageStep struct {
+	text   string
+	isEdit bool
+	status string // with which the page says that the command exits; "" is 0
+}
+
+// typePage is the command "page [-lab] [-spans] [-until TEXT] FILE". It takes the steps of a page in their order, in the
+// current folder: from where it last stopped, to the end or through the next step that contains TEXT. Their output
 // is its own. A command that it cannot run fails the script, unless the script's file "untyped" has a line
 // "COMMAND # REASON" for it.
 func typePage(ts *testscript.TestScript, neg bool, args []string) {
 	flags := flag.NewFlagSet("page", flag.ContinueOnError)
-	spans, until := flags.Bool("spans", false, "also commands in sentences and tables"), flags.String("until", "", "")
+	onLab := flags.Bool("lab", false, "add --lab to what would reach hosts")
+	spans := flags.Bool("spans", false, "also commands in sentences and tables")
+	until := flags.String("until", "", "")
 	if flags.Parse(args) != nil || flags.NArg() != 1 || neg {
-		ts.Fatalf("usage: page [-spans] [-until TEXT] FILE")
+		ts.Fatalf("usage: page [-lab] [-spans] [-until TEXT] FILE")
 	}
 	root := filepath.Dir(ts.Getenv("EXAMPLES"))
-	commands := commandsOf(ts.ReadFile(filepath.Join(root, flags.Arg(0))), *spans)
-	untyped := untypedOf(ts, commands)
+	steps := stepsOf(ts.ReadFile(filepath.Join(root, flags.Arg(0))), *spans)
+	untyped := untypedOf(ts, textsOf(steps))
 	from, _ := strconv.Atoi(ts.Getenv(typedEnv))
-	count := len(commands) - from
+	count := len(steps) - from
 	if *until != "" {
-		count = 1 + slices.IndexFunc(commands[from:], func(c string) bool { return strings.Contains(c, *until) })
+		count = 1 + slices.IndexFunc(steps[from:], func(s pageStep) bool { return strings.Contains(s.text, *until) })
 		if count == 0 {
-			ts.Fatalf("no further command of the page contains %q", *until)
+			ts.Fatalf("no further step of the page contains %q", *until)
 		}
 	}
 	var output strings.Builder
-	for _, command := range commands[from : from+count] {
-		ts.Logf("$ %s", command)
-		if slices.Contains(untyped, command) {
-			checkExists(ts, root, command)
-			continue
+	for _, step := range steps[from : from+count] {
+		ts.Logf("$ %s", step.text)
+		switch {
+		case step.isEdit:
+			ts.Check(editSite(ts.MkAbs("."), step.text))
+		case slices.Contains(untyped, step.text):
+			checkExists(ts, root, step.text)
+		default:
+			command, file, redirected := strings.Cut(recipe(ts, root, step.text), " > ")
+			words, err := offline(command, *onLab)
+			ts.Check(err)
+			exitCode(ts, false, append([]string{cmp.Or(step.status, "0"), "pxrun"}, words...))
+			output.WriteString(ts.ReadFile("stdout"))
+			if redirected {
+				ts.Check(os.WriteFile(ts.MkAbs(file), []byte(ts.ReadFile("stdout")), 0o600))
+			}
 		}
-		words, err := offline(recipe(ts, root, command))
-		ts.Check(err)
-		ts.Check(ts.Exec("pxrun", words...))
-		output.WriteString(ts.ReadFile("stdout"))
 	}
 	ts.Setenv(typedEnv, strconv.Itoa(from+count))
 	_, err := ts.Stdout().Write([]byte(output.String()))
 	ts.Check(err)
 }
 
-// commandsOf lists the lines of a page's sh blocks, and with spans its inline code that calls pxrun or make.
-func commandsOf(page string, spans bool) (commands []string) {
-	for _, m := range regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```|`([^`]+)`").FindAllStringSubmatch(page, -1) {
+// stepsOf lists a page's diff blocks, the lines of its sh blocks, and with spans its inline code that calls pxrun or make.
+func stepsOf(page string, spans bool) (steps []pageStep) {
+	code := regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)^ *```|`([^`]+)`")
+	exits := regexp.MustCompile(`exits with (\d+)`)
+	for _, m := range code.FindAllStringSubmatch(page, -1) {
+		indent, language, block, span := m[1], m[2], m[3], m[4]
 		lines := ""
 		switch {
-		case m[1] == "sh":
-			lines = m[2]
-		case spans && regexp.MustCompile(`^(\./)?(pxrun|make)\s`).MatchString(m[3]):
-			lines = strings.ReplaceAll(m[3], "\n", " ")
+		case language == "diff":
+			steps = append(steps, pageStep{text: strings.ReplaceAll("\n"+block, "\n"+indent, "\n")[1:], isEdit: true})
+		case language == "sh":
+			lines = block
+		case spans && regexp.MustCompile(`^(\./)?(pxrun|make)\s`).MatchString(span):
+			lines = strings.ReplaceAll(span, "\n", " ")
 		}
 		for line := range strings.Lines(lines) {
-			if command, _, _ := strings.Cut(line, "#"); strings.TrimSpace(command) != "" {
-				commands = append(commands, strings.TrimSpace(command))
+			command, comment, _ := strings.Cut(line, "#")
+			step := pageStep{text: strings.TrimSpace(command)}
+			if said := exits.FindStringSubmatch(comment); said != nil {
+				step.status = said[1]
+			}
+			if step.text != "" {
+				steps = append(steps, step)
 			}
 		}
 	}
-	return commands
+	return steps
+}
+
+func textsOf(steps []pageStep) []string {
+	return lists.Map(steps, func(s pageStep) string { return s.text })
+}
+
+// editSite makes the edits of a diff block. Each hunk must fit one place in the HCL files of the folder.
+func editSite(folder, diff string) error {
+	files, err := filepath.Glob(filepath.Join(folder, "*.hcl"))
+	if err != nil {
+		return err
+	}
+	for _, hunk := range regexp.MustCompile(`(?m)^@@.*\n`).Split(diff, -1) {
+		if hunk == "" {
+			continue
+		}
+		before, after := sidesOf(hunk)
+		places := 0
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				return err
+			}
+			places += len(before.FindAll(text, -1))
+			if err := os.WriteFile(file, before.ReplaceAllLiteral(text, []byte(after)), 0o600); err != nil {
+				return err
+			}
+		}
+		if places != 1 {
+			return fmt.Errorf("this edit fits %d places of the site:\n%s", places, hunk)
+		}
+	}
+	return nil
+}
+
+// sidesOf gives the lines that a hunk replaces, however they are spaced, and their replacement.
+func sidesOf(hunk string) (before *regexp.Regexp, after string) {
+	pattern := "(?m)^"
+	for line := range strings.Lines(hunk) {
+		text := cmp.Or(line[1:], "\n")
+		if line[0] != '+' {
+			pattern += " *" + strings.Join(strings.Fields(regexp.QuoteMeta(text)), " +") + "\n"
+		}
+		if line[0] != '-' {
+			after += text
+		}
+	}
+	return regexp.MustCompile(pattern), after
 }
 
 // untypedOf reads the script's exceptions. Each must have a reason, and be on the page.
@@ -117,13 +198,21 @@ func recipe(ts *testscript.TestScript, root, command string) string {
 
 // offline gives the arguments of a command of pxrun that reaches no real host, with the flags that stand in for a
 // person at the terminal.
-func offline(command string) ([]string, error) {
-	words := strings.Fields(command)
-	if len(words) < 2 || words[0] != "pxrun" || strings.ContainsAny(command, "\n|&;<>$'\"") {
+func offline(command string, onLab bool) ([]string, error) {
+	unquoted := regexp.MustCompile(`'[^']*'`).ReplaceAllString(command, "")
+	words, err := shell.Fields(command, func(string) string { return "" })
+	if err != nil || len(words) < 2 || words[0] != "pxrun" || strings.ContainsAny(unquoted, "\n|&;<>$") {
 		return nil, errors.New("not a plain command of pxrun; list it in the file untyped: " + command)
 	}
-	local := slices.Contains([]string{"--help", "approve", "demo", "lab", "modules", "runbooks", "runs", "validate"}, words[1])
-	if !local && !slices.Contains(words, "--example") && !slices.Contains(words, "--lab") {
+	own := words
+	if end := slices.Index(words, "--"); end >= 0 {
+		own = words[:end]
+	}
+	switch {
+	case slices.Contains(localCommands, words[1]), slices.Contains(own, "--example"), slices.Contains(own, "--lab"):
+	case onLab:
+		words = slices.Insert(words, len(own), "--lab")
+	default:
 		return nil, errors.New("would connect to real hosts; add --lab, or list it in the file untyped: " + command)
 	}
 	person := map[string][]string{
@@ -135,11 +224,35 @@ func offline(command string) ([]string, error) {
 func TestNoCommandOfAPageIsPassedOver(t *testing.T) {
 	const page = "`make demo`, `soak`\n```sh\ncd site # a folder\n\npxrun status\n```\n" +
 		"```hcl\nrun = \"`make no`\"\n```\n| `pxrun plan\n--lab` | `pxrun runs | head` |\n"
-	require.Equal(t, []string{"cd site", "pxrun status"}, commandsOf(page, false))
-	all := commandsOf(page, true)
+	require.Equal(t, []string{"cd site", "pxrun status"}, textsOf(stepsOf(page, false)))
+	all := textsOf(stepsOf(page, true))
 	require.Equal(t, []string{"make demo", "cd site", "pxrun status", "pxrun plan --lab", "pxrun runs | head"}, all)
 	for _, command := range all {
-		_, err := offline(command)
+		_, err := offline(command, false)
 		require.Equal(t, command == "pxrun plan --lab", err == nil, command)
 	}
+}
+
+func TestTheStepsOfAHowTo(t *testing.T) {
+	const page = "1. Edit.\n   ```diff\n    a {\n   -  id = 1\n   +  id = 2\n   ```\n" +
+		"```sh\npxrun exec -- 'id | wc' --lab # exits with 2\n```\n"
+	steps := stepsOf(page, false)
+	require.Len(t, steps, 2)
+
+	folder := t.TempDir()
+	file := filepath.Join(folder, "site.hcl")
+	require.NoError(t, os.WriteFile(file, []byte("a {\n  id   = 1\n}\nb {\n  id = 1\n}\n"), 0o600))
+	require.NoError(t, editSite(folder, steps[0].text))
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.Equal(t, "a {\n  id = 2\n}\nb {\n  id = 1\n}\n", string(text))
+	require.ErrorContains(t, editSite(folder, steps[0].text), "fits 0 places")
+	require.ErrorContains(t, editSite(folder, "-}\n"), "fits 2 places")
+
+	require.Equal(t, "2", steps[1].status)
+	words, err := offline(steps[1].text, true)
+	require.NoError(t, err)
+	require.Equal(t, []string{"exec", "--lab", "--", "id | wc", "--lab"}, words)
+	_, err = offline(steps[1].text, false)
+	require.ErrorContains(t, err, "would connect to real hosts")
 }
