@@ -45,7 +45,7 @@ func typePage(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: page [-lab] [-spans] [-until TEXT] FILE")
 	}
 	root := filepath.Dir(ts.Getenv("EXAMPLES"))
-	steps := stepsOf(ts.ReadFile(filepath.Join(root, flags.Arg(0))), *spans)
+	steps := pageSteps(ts.ReadFile(filepath.Join(root, flags.Arg(0))), *spans)
 	untyped := untypedOf(ts, textsOf(steps))
 	from, _ := strconv.Atoi(ts.Getenv(typedEnv))
 	count := len(steps) - from
@@ -79,8 +79,8 @@ func typePage(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 }
 
-// stepsOf lists a page's diff blocks, the lines of its sh blocks, and with spans its inline code that calls pxrun or make.
-func stepsOf(page string, spans bool) (steps []pageStep) {
+// pageSteps lists a page's diff blocks, the lines of its sh blocks, and with spans its inline code that calls pxrun or make.
+func pageSteps(page string, spans bool) (steps []pageStep) {
 	code := regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)^ *```|`([^`]+)`")
 	exits := regexp.MustCompile(`exits with (\d+)`)
 	for _, m := range code.FindAllStringSubmatch(page, -1) {
@@ -224,8 +224,8 @@ func offline(command string, onLab bool) ([]string, error) {
 func TestNoCommandOfAPageIsPassedOver(t *testing.T) {
 	const page = "`make demo`, `soak`\n```sh\ncd site # a folder\n\npxrun status\n```\n" +
 		"```hcl\nrun = \"`make no`\"\n```\n| `pxrun plan\n--lab` | `pxrun runs | head` |\n"
-	require.Equal(t, []string{"cd site", "pxrun status"}, textsOf(stepsOf(page, false)))
-	all := textsOf(stepsOf(page, true))
+	require.Equal(t, []string{"cd site", "pxrun status"}, textsOf(pageSteps(page, false)))
+	all := textsOf(pageSteps(page, true))
 	require.Equal(t, []string{"make demo", "cd site", "pxrun status", "pxrun plan --lab", "pxrun runs | head"}, all)
 	for _, command := range all {
 		_, err := offline(command, false)
@@ -236,7 +236,7 @@ func TestNoCommandOfAPageIsPassedOver(t *testing.T) {
 func TestTheStepsOfAHowTo(t *testing.T) {
 	const page = "1. Edit.\n   ```diff\n    a {\n   -  id = 1\n   +  id = 2\n   ```\n" +
 		"```sh\npxrun exec -- 'id | wc' --lab # exits with 2\n```\n"
-	steps := stepsOf(page, false)
+	steps := pageSteps(page, false)
 	require.Len(t, steps, 2)
 
 	folder := t.TempDir()
