@@ -45,6 +45,9 @@ func (e *Engine) leaveOutSilent(ctx context.Context, b *book) {
 		if !ok || b.ledger.Without(node) {
 			continue
 		}
+		if away.Phase == "host key" || away.Phase == "authenticate" { // it runs, and may be the old node
+			continue
+		}
 		e.links.exclude(away)
 		why := strings.TrimPrefix(transport.Explain(err), node+": ")
 		b.ledger.Add(salvage.Setback{Subject: "node " + node, Node: node, Why: gist(nil, why), Failed: true})

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -87,6 +88,9 @@ func (w *world) noRemains(gate string) bool {
 	var saw []string
 	where := ""
 	for _, host := range w.nodes {
+		if _, member := pve.NewestConf(w.members).Node(host); !member && w.ledger.Without(host) {
+			continue // a recovery goes on without it
+		}
 		n := w.local[host]
 		why := ""
 		if n.Err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/inventory"
@@ -47,6 +48,7 @@ type world struct {
 	findings []finding.Finding
 	refusals module.Refusals
 	errs     []error
+	ledger   *salvage.Ledger
 }
 
 type warning struct{ host, text string }
@@ -77,6 +79,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 		Cluster: &ceph.Cluster{}, earlier: forecast.Of(t), will: planned(forecast.Of(t)),
 		uses: map[string]func() (*inuse.Host, error){}, promised: map[*ceph.Disk]int64{},
 	}
+	w.ledger = salvage.Of(t)
 	states := members.ForeseeNetwork(t, pve.ReadCluster(ctx, w.nodes, pve.Options{}, t.Conn))
 	for _, s := range states {
 		w.states[s.Host] = s

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -24,10 +25,16 @@ const tryAgain = "fix the cause, then run it again"
 func (p *planning) setAside(g guest.Guest, why *module.Refusal) bool {
 	ledger := salvage.Of(p.t)
 	if ledger != nil && ledger.Guest(g.ID) == nil {
-		ledger.Add(salvage.Setback{Subject: g.String(), Why: why.Saw, Guest: g.ID, Refusal: why})
+		p.noteAside(g, why)
 		p.t.Warn("", strings.TrimSuffix(fmt.Sprintf("%s is left out: %s; %s", g, why.Saw, why.Fix), "; "))
 	}
 	return ledger != nil
+}
+
+func (p *planning) noteAside(g guest.Guest, why *module.Refusal) {
+	if ledger := salvage.Of(p.t); ledger != nil {
+		ledger.Add(salvage.Setback{Subject: g.String(), Why: why.Saw, Guest: g.ID, Refusal: new(*why)})
+	}
 }
 
 // isAside reports whether the run goes on without a guest.
@@ -111,6 +118,11 @@ func (r *recovery) goOnWithout(refusals module.Refusals, worthwhile bool) error 
 	ofAll := slices.ContainsFunc(refusals, func(refusal *module.Refusal) bool { return r.refused[refusal] == nil })
 	stops := ofAll || !worthwhile || salvage.Of(r.t) == nil
 	if stops && len(refusals) > 0 {
+		for _, refusal := range refusals { // for the table; the plan shows them by itself
+			if one := r.refused[refusal]; one != nil {
+				r.noteAside(one.asGuest(), refusal)
+			}
+		}
 		return refusals
 	}
 	for _, refusal := range refusals {
@@ -171,6 +183,9 @@ func hidesBackups(s salvage.Setback) bool {
 // awaitsBackup reports whether a missing guest is left out, since a blank one might take the place of its backup.
 func (p *planning) awaitsBackup() bool {
 	ledger := salvage.Of(p.t)
+	if ledger == nil || !depends.InRecovery(p.t) {
+		return false
+	}
 	if unseen := ledger.Find(hidesBackups); unseen != nil {
 		p.setAside(guest.Guest{ID: p.ID, Kind: p.kind, Name: p.name}, p.refuse(
 			"no backup was found, but "+unseen.Subject+" is left out", "a look at all backups",

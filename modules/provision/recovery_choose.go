@@ -284,6 +284,7 @@ func (r *recovery) unmatched(c *catalog, lost []int, chosen []*candidate, record
 			r.t.Warn("", r.how.lacks(c, p.lifecycle)+": the site creates it again, without its data")
 		case r.chosen(id, r.pools[id], func() []string { return r.Tags }):
 			r.t.Warn("", r.how.lacks(c, p.lifecycle)+", and does not come back")
+			salvage.Of(r.t).Remark(id, r.how.lacks(c, p.lifecycle))
 		}
 	}
 	r.nameLeftOut(c, lost, chosen)

@@ -44,8 +44,10 @@ func (d dependant) lacks(s salvage.Setback) string {
 		if id == 0 && s.After != nil { // it takes the ID from the guest's task
 			id = declaredID(*s.After)
 		}
-		ofCluster := id == 0 && protects && d.filtered()
-		if ofCluster || (id == d.ID && protects) {
+		ofCluster := id == 0 && d.filtered()
+		// If the task is sound and only follows another, the rules in the guest's backup will do.
+		own := id == d.ID && (s.After == nil || !d.filtered())
+		if protects && (ofCluster || own) {
 			return "its firewall"
 		}
 	case networkTask:

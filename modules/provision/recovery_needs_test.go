@@ -34,18 +34,19 @@ func TestWhichSetbacksHoldAGuestBack(t *testing.T) {
 		filtered bool
 		holds    bool
 	}{
-		"any task":                       {},
-		"its firewall":                   {setback: salvage.Setback{Args: firewallOf(200)}, holds: true},
-		"its firewall, after its task":   {setback: salvage.Setback{Args: firewallOf(0), After: new(own(""))}, holds: true},
-		"the firewall of another":        {setback: salvage.Setback{Args: firewallOf(201)}, filtered: true},
-		"the cluster's firewall":         {setback: salvage.Setback{Args: firewallOf(0)}, filtered: true, holds: true},
-		"that, without rules of its own": {setback: salvage.Setback{Args: firewallOf(0)}},
-		"its bridge":                     {setback: salvage.Setback{Args: bonded, Host: "pve1"}, holds: true},
-		"that bridge on another node":    {setback: salvage.Setback{Args: bonded, Host: "pve2"}},
-		"another bridge":                 {setback: salvage.Setback{Args: bridgePorts{"vmbr0": {"nic0"}, "vmbr1": {"nic1"}}}},
-		"the mount below its folder":     {setback: salvage.Setback{Paths: []string{"/srv/data"}}, holds: true},
-		"its task":                       {setback: own("memory = 64")},
-		"its task, with another network": {setback: own(`nic "net0" { bridge = "vmbr1" }`), holds: true},
+		"any task":                           {},
+		"its firewall":                       {setback: salvage.Setback{Args: firewallOf(200)}, holds: true},
+		"its firewall, after its task":       {setback: salvage.Setback{Args: firewallOf(0), After: new(own(""))}, holds: true},
+		"that, with the rules of its backup": {setback: salvage.Setback{Args: firewallOf(0), After: new(own(""))}, filtered: true},
+		"the firewall of another":            {setback: salvage.Setback{Args: firewallOf(201)}, filtered: true},
+		"the cluster's firewall":             {setback: salvage.Setback{Args: firewallOf(0)}, filtered: true, holds: true},
+		"that, without rules of its own":     {setback: salvage.Setback{Args: firewallOf(0)}},
+		"its bridge":                         {setback: salvage.Setback{Args: bonded, Host: "pve1"}, holds: true},
+		"that bridge on another node":        {setback: salvage.Setback{Args: bonded, Host: "pve2"}},
+		"another bridge":                     {setback: salvage.Setback{Args: bridgePorts{"vmbr0": {"nic0"}, "vmbr1": {"nic1"}}}},
+		"the mount below its folder":         {setback: salvage.Setback{Paths: []string{"/srv/data"}}, holds: true},
+		"its task":                           {setback: own("memory = 64")},
+		"its task, with another network":     {setback: own(`nic "net0" { bridge = "vmbr1" }`), holds: true},
 	} {
 		d := dependant{
 			blueprint: blueprint{config.Guest(200, "pve1"), config},
@@ -82,7 +83,7 @@ func TestNothingBlankTakesThePlaceOfABackupThatIsOutOfSight(t *testing.T) {
 		"a storage without a list": {Given: canned.KeepsGoing(salvage.Setback{Storage: "nas"}), Plans: canned.Nothing},
 		"one that is not attached": {Given: canned.KeepsGoing(salvage.Setback{Args: backupStore(true)}), Plans: canned.Nothing},
 		"one without backups":      {Given: canned.KeepsGoing(salvage.Setback{Args: backupStore(false)}), Plans: "create"},
-	}.Run(t, vmModule(), `id = 200; name = "web"`, idle)
+	}.Run(t, vmModule(), `id = 200; name = "web"`, idle, canned.Declared(recoveryModule(), "restore", `step = "restore"`))
 }
 
 func TestTheStubsOfARestore(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -108,6 +109,10 @@ func (r *recovery) row(id int) salvage.Guest {
 			row.Why = refusal.Saw
 			start.Text = "provide that, or take it out of the guest's config. Then"
 		}
+		stopped := arrival{blueprint: blueprint{g, guestconf.Parse(g.Kind, r.texts[id])}}
+		if w := addressTaken(stopped, r.addressesInUse()); w.why != "" {
+			start.Text = w.why + ". If it is meant to run, give it another one. Then"
+		}
 		row.Next = []salvage.Way{start}
 	}
 	return row
@@ -116,9 +121,21 @@ func (r *recovery) row(id int) salvage.Guest {
 // whyMissing explains a guest that is missing although no restore of this run has failed for it.
 func (r *recovery) whyMissing(id int) *module.Refusal {
 	if !r.chosen(id, r.pools[id], func() []string { return nil }) {
-		return permit.With(&module.Refusal{Saw: "it is not chosen"}, r.choosing(id))
+		return permit.With(&module.Refusal{Saw: "it is not chosen"}, r.choosing(id).Then(", to restore it"))
 	}
 	return &module.Refusal{Saw: cmp.Or(salvage.Of(r.t).RemarkOn(id), "it was not restored"), Fix: tryAgain}
+}
+
+// choosing are the arguments that add a guest to those that are chosen.
+func (r *recovery) choosing(id int) permit.Permission {
+	how := permit.List("guests", append(slices.Clone(r.recoveryArgs.Guests), id)...)
+	if !r.terms.chooses() && len(r.Except) == 1 {
+		how = permit.List("forget", "except")
+	}
+	if slices.Contains(r.Except, id) {
+		how = permit.Join(" and ", how, permit.List[int]("except"))
+	}
+	return how
 }
 
 // chores are what the objects lack that this run has created, or all of the site if the whole cluster was rebuilt.
