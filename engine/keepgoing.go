@@ -190,12 +190,13 @@ func (p *planner) idleSoFar() bool {
 	return rest.Empty()
 }
 
-// tryItem is item, which for a task that keeps going leaves out what its plan has, and notes a failure.
+// tryItem does an item. For a task that keeps going, it skips what the plan has left out, and notes a failure.
 func (r *run) tryItem(n *node, subject string, item *Item, do func() error) error {
 	if !n.keepsGoing() {
 		return do()
 	}
-	if planned := r.approved.of(n.task.Path, subject, cmp.Or(item, &Item{}).Key); planned != nil && planned.Error != "" {
+	planned := r.approved.of(n.task.Path, subject, cmp.Or(item, &Item{}).Key)
+	if planned != nil && planned.Error != "" {
 		if len(planned.Refused) > 0 {
 			return planned.Refused
 		}

@@ -107,7 +107,8 @@ func (b *book) complete(n *node, report *salvage.Report) {
 		if s.Refusal != nil {
 			continue
 		}
-		i := slices.IndexFunc(report.LeftOut, func(p salvage.Problem) bool { return p.Subject == s.Subject && p.Why == s.Why })
+		alike := func(p salvage.Problem) bool { return p.Subject == s.Subject && p.Why == s.Why }
+		i := slices.IndexFunc(report.LeftOut, alike)
 		if i < 0 {
 			i = len(report.LeftOut)
 			report.LeftOut = append(report.LeftOut, salvage.Problem{Subject: s.Subject, Why: s.Why})

@@ -145,6 +145,11 @@ func (s Summary) redacted(redact func(string) string) Summary {
 	}
 	if s.Recovery != nil {
 		s.Recovery = new(s.Recovery.Map(redact))
+		for i, g := range s.Recovery.Guests {
+			if g.Refusal != nil {
+				s.Recovery.Guests[i].Refusal = redactRefusal(*g.Refusal, redact)
+			}
+		}
 	}
 	if p := s.Partial; p != nil {
 		s.Partial = &Partial{redactAll(p.Only, redact), redactAll(p.Added, redact), p.LeftOut, redactAll(p.Owed, redact)}

@@ -148,7 +148,8 @@ func (p *planning) answering(sources []backupSource) (alive []backupSource) {
 		return sources
 	}
 	sources = slices.DeleteFunc(sources, func(source backupSource) bool {
-		return ledger.Find(func(s salvage.Setback) bool { return s.Storage == source.storage && s.Host == source.nodes[0] }) != nil
+		dead := func(s salvage.Setback) bool { return s.Storage == source.storage && s.Host == source.nodes[0] }
+		return ledger.Find(dead) != nil
 	})
 	var found atomic.Int64
 	errs := iter.Mapper[backupSource, error]{MaxGoroutines: readers}.Map(sources, func(s *backupSource) error {
@@ -165,7 +166,9 @@ func (p *planning) answering(sources []backupSource) (alive []backupSource) {
 			continue
 		}
 		why := errs[i].Error()
-		ledger.Add(salvage.Setback{Subject: "storage " + s.storage, Storage: s.storage, Host: s.nodes[0], Why: why, Failed: true})
+		ledger.Add(salvage.Setback{
+			Subject: "storage " + s.storage, Storage: s.storage, Host: s.nodes[0], Why: why, Failed: true,
+		})
 		p.t.Warn("", why+". The guests come from the other storages, whose backups may be older")
 	}
 	return alive

@@ -307,7 +307,7 @@ func TestADrillReportsTheDataLostAndTheTimeTaken(t *testing.T) {
 		s.noCopyIsLeft()
 
 		for _, node := range []string{"pve1", "pve2"} {
-			_, err := s.lab.AddFault(lab.Fault{Kind: "fail", Target: node, Match: "pvesh create .*/lxc --"})
+			_, err := s.lab.AddFault(lab.Fault{Kind: "fail", Target: node, Match: "pvesh create .*/qemu --"})
 			require.NoError(t, err)
 		}
 		require.NoError(t, os.WriteFile(filepath.Join(s.home, "hook"), []byte("https://hooks.example.test/x"), 0o600))
@@ -323,7 +323,7 @@ func TestADrillReportsTheDataLostAndTheTimeTaken(t *testing.T) {
 		code, out := s.run("schedule", "run", "drill", "--auto-approve", "-i", s.dir)
 		require.NotZero(t, code, out)
 		require.Contains(t, s.sent.String(), "recovered 1 of 3 guests", out)
-		require.Contains(t, s.sent.String(), "not recovered: 100 300")
+		require.Contains(t, s.sent.String(), "not recovered: 100 210", "the guest after the failed one is tried")
 	})
 }
 

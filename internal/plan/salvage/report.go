@@ -101,7 +101,7 @@ func (r *Report) Counts() (counts []string) {
 	return counts
 }
 
-// Map returns the report with its free texts passed through a function, such as a redactor.
+// Map returns the report with its stored texts passed through a function, such as a redactor.
 func (r Report) Map(text func(string) string) Report {
 	way := func(w Way) Way { return Way{text(w.Text), text(w.Command), w.Node} }
 	ways := func(all []Way) (mapped []Way) {
@@ -112,7 +112,8 @@ func (r Report) Map(text func(string) string) Report {
 	}
 	r.Guests, r.LeftOut = slices.Clone(r.Guests), slices.Clone(r.LeftOut)
 	for i, g := range r.Guests {
-		r.Guests[i] = Guest{ID: g.ID, Name: text(g.Name), State: g.State, Node: g.Node, Why: text(g.Why), Next: ways(g.Next)}
+		g.Name, g.Why, g.Next = text(g.Name), text(g.Why), ways(g.Next)
+		r.Guests[i] = g
 	}
 	for i, p := range r.LeftOut {
 		r.LeftOut[i] = Problem{text(p.Subject), p.Hosts, text(p.Why)}
