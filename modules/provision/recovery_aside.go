@@ -198,7 +198,7 @@ func (p *planning) awaitsBackup() bool {
 		return true
 	}
 	if p.restore == nil {
-		ledger.Remark(p.ID, "it has no backup, so the site creates it anew, without its data")
+		ledger.Remark(p.ID, "it has no backup, so its data is lost")
 	}
 	return false
 }

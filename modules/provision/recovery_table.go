@@ -123,7 +123,11 @@ func (r *recovery) whyMissing(id int) *module.Refusal {
 	if !r.chosen(id, r.pools[id], func() []string { return nil }) {
 		return permit.With(&module.Refusal{Saw: "it is not chosen"}, r.choosing(id).Then(", to restore it"))
 	}
-	return &module.Refusal{Saw: cmp.Or(salvage.Of(r.t).RemarkOn(id), "it was not restored"), Fix: tryAgain}
+	why := &module.Refusal{Saw: "it was not restored", Fix: "fix the problems above, then run it again"}
+	if remark := salvage.Of(r.t).RemarkOn(id); remark != "" {
+		why.Saw += "; " + remark
+	}
+	return why
 }
 
 // choosing are the arguments that add a guest to those that are chosen.

@@ -33,7 +33,9 @@ func (t transcript) recovery(r *salvage.Report) (lines []string) {
 		} else {
 			lines = append(lines, t.beside(row+pad(cmp.Or(g.Node, "-"), nodes)+"  ", plain, g.Why)...)
 		}
-		lines = append(lines, t.ways("      ", g.Next...)...)
+		if t.start.Command != rehearsal {
+			lines = append(lines, t.ways("      ", g.Next...)...)
+		}
 	}
 	if len(r.LeftOut) > 0 {
 		lines = append(lines, "", t.paint(strong, "Left out:"))
@@ -42,10 +44,11 @@ func (t transcript) recovery(r *salvage.Report) (lines []string) {
 		}
 		lines = append(lines, t.ways("      ", r.Again)...)
 	}
-	if len(r.ByHand) > 0 {
+	byHand := t.ways("  ", r.ByHand...)
+	if len(byHand) > 0 {
 		lines = append(lines, "", t.paint(strong, "Only you can do this:"))
 	}
-	return append(lines, t.ways("  ", r.ByHand...)...)
+	return append(lines, byHand...)
 }
 
 func problemSubject(p salvage.Problem) string {
@@ -58,6 +61,9 @@ func problemSubject(p salvage.Problem) string {
 func (t transcript) ways(indent string, all ...salvage.Way) (lines []string) {
 	for _, way := range all {
 		if t.start.Command == rehearsal { // the command would reach the real cluster
+			if way.Command != "" && way.Node == "" {
+				continue
+			}
 			way.Command = ""
 		}
 		lines = append(lines, t.hang(indent+Clean(way.Lead()))...)

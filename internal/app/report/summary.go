@@ -259,6 +259,8 @@ func (t transcript) notDone(s event.Summary) []string {
 	if len(bare) > manyTasks && len(bare) < len(lines) {
 		lines = slices.DeleteFunc(lines, func(line string) bool { return slices.Contains(bare, line) })
 		lines = append(lines, fmt.Sprintf("  and %d more tasks, for which the plan showed no change", len(bare)))
+	} else if len(bare) > manyTasks && s.Recovery != nil { // they would bury its table
+		lines = []string{"  " + Count(len(bare), "task")}
 	}
 	if len(lines) == 0 {
 		return nil
