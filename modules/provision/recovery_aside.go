@@ -43,6 +43,22 @@ func (p *planning) isAside(id int) bool { return salvage.Of(p.t).Guest(id) != ni
 // notRestored reports whether the run leaves a guest's restore out. The plan may have set only its start aside.
 func (r *recovery) notRestored(id int) bool { return r.isAside(id) && r.of(id).approved() == nil }
 
+// leaveStranded sets aside the guests whose restore has begun on a node that is down. It may still run there, and the
+// others must not wait for it.
+func (r *recovery) leaveStranded(lost []int, notes map[int]*restoreNote) {
+	for _, id := range lost {
+		begun := notes[id]
+		if begun == nil {
+			continue
+		}
+		if r.offline(begun.Node) || salvage.Of(r.t).Without(begun.Node) {
+			r.setAside(guest.Guest{ID: id, Kind: "guest"}, r.refuse(
+				"its restore has begun on "+begun.Node+", which is down", "a node that answers",
+				"bring that node back, then run it again"))
+		}
+	}
+}
+
 // alone lets the run go on if a guest's change fails. other is a way on, besides trying again.
 func (r *recovery) alone(c *module.Change, g guest.Guest, what string, other permit.Permission) {
 	ledger, apply := salvage.Of(r.t), c.Apply
@@ -57,7 +73,8 @@ func (r *recovery) alone(c *module.Change, g guest.Guest, what string, other per
 		}
 		why, refused := errors.AsType[*module.Refusal](err)
 		if !refused {
-			saw := what + " failed: " + strings.Join(strings.Fields(err.Error()), " ")
+			first, _, _ := strings.Cut(err.Error(), "\n") // the log above the table has the rest
+			saw := what + " failed: " + first
 			why = permit.With(&module.Refusal{Saw: saw, Fix: tryAgain}, other)
 		}
 		ledger.Add(salvage.Setback{Subject: g.String(), Why: why.Saw, Failed: true, Guest: g.ID, Refusal: why})

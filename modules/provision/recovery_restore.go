@@ -38,6 +38,7 @@ func (r *recovery) planRestores() ([]module.Change, error) {
 		whole := there && !unfinished
 		return whole || r.of(id).Ensure == "absent"
 	})
+	r.leaveStranded(lost, notes)
 	chosen, refusals := r.candidates(c, slices.DeleteFunc(slices.Clone(lost), r.notRestored), notes)
 	lost = slices.DeleteFunc(lost, func(id int) bool { return c.byGuest[id] == nil }) // of other clusters
 	changes, originals, more := r.restoreAll(c, chosen, record)

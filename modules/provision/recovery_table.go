@@ -102,20 +102,26 @@ func (r *recovery) row(id int) salvage.Guest {
 	case g.Template:
 		row.Why = string(stopTemplate)
 	case !now.Running():
-		start := salvage.Way{Text: "if it is meant to run", Command: fmt.Sprint(g.Kind.Tool(), " start ", id), Node: g.Node}
-		p := r.of(id)
-		p.kind = g.Kind
-		if refusal, stuck := errors.AsType[*module.Refusal](p.admitStart(g)); stuck {
-			row.Why = refusal.Saw
-			start.Text = "provide that, or take it out of the guest's config. Then"
-		}
-		stopped := arrival{blueprint: blueprint{g, guestconf.Parse(g.Kind, r.texts[id])}}
-		if w := addressTaken(stopped, r.addressesInUse()); w.why != "" {
-			start.Text = w.why + ". If it is meant to run, give it another one. Then"
-		}
-		row.Next = []salvage.Way{start}
+		row.Next = []salvage.Way{{Text: r.beforeStart(g), Command: fmt.Sprint(g.Kind.Tool(), " start ", id), Node: g.Node}}
 	}
 	return row
+}
+
+// beforeStart says what a person must see to before starting a guest that is restored and stopped.
+func (r *recovery) beforeStart(g guest.Guest) string {
+	stopped := arrival{blueprint: blueprint{g, guestconf.Parse(g.Kind, r.texts[g.ID])}}
+	if taken := addressTaken(stopped, r.addressesInUse()); taken.why != "" {
+		return taken.why + ". If it is meant to run, give it another one. Then"
+	}
+	p := r.of(g.ID)
+	p.kind = g.Kind
+	if refusal, stuck := errors.AsType[*module.Refusal](p.admitStart(g)); stuck {
+		return refusal.Saw + ". Provide that, or take it out of the guest's config. Then"
+	}
+	if len(g.Devices) > 0 {
+		return "see that its node has the right device for " + strings.Join(g.Devices, ", ") + ". Then"
+	}
+	return "if it is meant to run"
 }
 
 // whyMissing explains a guest that is missing although no restore of this run has failed for it.
