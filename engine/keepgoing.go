@@ -112,19 +112,32 @@ func (b *book) barred(n *node, s Scope) error {
 	return nil
 }
 
-// unguarded refuses what may destroy data, once a check has failed that would have ended any other run.
+// unguarded refuses harmful changes after a setback that would have ended any other run. After a failed check no data is
+// destroyed. Where guests run, no service is interrupted either, nor after a task that has failed at doing so.
 func (b *book) unguarded(n *node, changes []module.Change) error {
-	check := b.ledger.Find(func(s salvage.Setback) bool { return s.Guards && b.byPath(s.Task).index < n.index })
-	if check == nil || !n.keepsGoing() {
+	if !n.keepsGoing() {
 		return nil
 	}
 	for _, c := range changes {
-		if c.Risk == module.RiskDestructive || c.Impact.Opaque {
+		destroys := c.Risk == module.RiskDestructive || c.Impact.Opaque
+		disrupts := c.Risk == module.RiskDisruptive && !b.ledger.Lifeless.Load()
+		if !destroys && !disrupts {
+			continue
+		}
+		warning := b.ledger.Find(func(s salvage.Setback) bool {
+			failed := b.byPath(s.Task)
+			if failed == nil || failed.index > n.index {
+				return false
+			}
+			hasDisrupted := s.Failed && failed.spec.Risk == module.RiskDisruptive
+			return (s.Guards && failed != n) || (disrupts && hasDisrupted)
+		})
+		if warning != nil {
 			return &module.Refusal{
 				Gate: "task " + path.Base(n.task.Path),
-				Saw:  "it may destroy data, and " + check.Subject + " has not passed",
-				Want: "that the checks before it pass",
-				Fix:  "remove the cause that the check names",
+				Saw:  "it may do harm, and " + warning.Subject + " has not passed",
+				Want: "that the tasks before it pass",
+				Fix:  "remove the cause that the other task names",
 			}
 		}
 	}

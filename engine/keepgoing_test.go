@@ -20,10 +20,17 @@ import (
 type altered struct {
 	module.Module
 	traits traits.Traits
+	risk   module.Risk
 	edit   func(*module.Change)
 }
 
 func (a altered) Traits() traits.Traits { return a.traits }
+
+func (a altered) Spec() module.Spec {
+	spec := a.Module.Spec()
+	spec.Risk = a.risk
+	return spec
+}
 
 func (a altered) Plan(ctx context.Context, t module.Target, args any) ([]module.Change, error) {
 	changes, err := a.Module.Plan(ctx, t, args)
@@ -57,6 +64,7 @@ func TestWhatARunThatKeepsGoingStillDoes(t *testing.T) {
 	mounts := as(altered{traits: traits.Traits{Makes: traits.Ref{Thing: traits.Path, In: "key"}}})
 	guards := as(altered{traits: traits.Traits{Guards: true}})
 	destroys := as(altered{edit: func(c *module.Change) { c.Risk = module.RiskDestructive }})
+	disrupts := as(altered{risk: module.RiskDisruptive, edit: func(c *module.Change) { c.Risk = module.RiskDisruptive }})
 	independent := as(altered{edit: func(c *module.Change) { c.Independent = true }})
 	block := func(steps ...engine.Step) engine.Step {
 		return &engine.Rolling{Name: "r", Over: hostList("a"), Steps: steps}
@@ -75,6 +83,8 @@ func TestWhatARunThatKeepsGoingStillDoes(t *testing.T) {
 		"no task that refers to it":  {[]engine.Step{set("/bad"), set("x", refers)}, "last"},
 		"nothing below a lost mount": {[]engine.Step{set("/bad", mounts), set("/bad/x"), set("/badge")}, "/badge last"},
 		"no harm after a check":      {[]engine.Step{set("x", refused, guards), set("y", destroys)}, "last"},
+		"no outage after a check":    {[]engine.Step{set("x", refused, guards), set("y", disrupts)}, "last"},
+		"no second outage":           {[]engine.Step{set("/bad", disrupts), set("y", disrupts)}, "last"},
 		"a wipe after another task":  {[]engine.Step{set("x", refused), set("y", destroys)}, "last y"},
 		"not the rest of a block":    {[]engine.Step{block(set("/bad"), set("x"))}, "last"},
 		"no block with a refusal":    {[]engine.Step{block(set("x"), set("y", refused))}, "last"},

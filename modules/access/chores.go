@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
@@ -14,7 +15,7 @@ func (a *userArgs) Chore() salvage.Chore {
 	realm := realmOf(a.ID)
 	name := strings.TrimSuffix(a.ID, "@"+realm)
 	switch {
-	case a.Ensure == "absent", a.ID == root:
+	case a.Ensure == "absent", a.ID == root, hasExpired(a.Expires):
 	case realm == "pve" && a.Password.Empty():
 		return salvage.Chore{
 			Object:  a.ID,
@@ -35,7 +36,7 @@ func (a *userArgs) Chore() salvage.Chore {
 
 // Chore implements salvage.Incomplete.
 func (a *tokenArgs) Chore() salvage.Chore {
-	if a.Ensure == "absent" {
+	if a.Ensure == "absent" || hasExpired(a.Expires) {
 		return salvage.Chore{}
 	}
 	return salvage.Chore{
@@ -57,4 +58,12 @@ func (a *realmArgs) Chore() (chore salvage.Chore) {
 		chore.Text = fmt.Sprintf(lacks, a.Issuer, "its client's secret, if that has one", "client_key")
 	}
 	return chore
+}
+
+func hasExpired(expires *string) bool {
+	if expires == nil {
+		return false
+	}
+	seconds, _ := expirySeconds(*expires) // validated
+	return seconds > 0 && seconds < time.Now().Unix()
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
@@ -26,7 +27,7 @@ func (p *planning) setAside(g guest.Guest, why *module.Refusal) bool {
 	ledger := salvage.Of(p.t)
 	if ledger != nil && ledger.Guest(g.ID) == nil {
 		p.noteAside(g, why)
-		p.t.Warn("", strings.TrimSuffix(fmt.Sprintf("%s is left out: %s; %s", g, why.Saw, why.Fix), "; "))
+		p.t.Warn("", fmt.Sprintf("%s is left out: %s; %s", g, why.Saw, cmp.Or(why.Fix, tryAgain)))
 	}
 	return ledger != nil
 }
@@ -73,13 +74,35 @@ func (r *recovery) alone(c *module.Change, g guest.Guest, what string, other per
 		}
 		why, refused := errors.AsType[*module.Refusal](err)
 		if !refused {
-			first, _, _ := strings.Cut(err.Error(), "\n") // the log above the table has the rest
-			saw := what + " failed: " + first
+			saw := what + " failed: " + causeIn(err.Error())
 			why = permit.With(&module.Refusal{Saw: saw, Fix: tryAgain}, other)
 		}
 		ledger.Add(salvage.Setback{Subject: g.String(), Why: why.Saw, Failed: true, Guest: g.ID, Refusal: why})
 		return err
 	}
+}
+
+// loggedFailure finds the first line of a task's log that tells of a failure.
+var loggedFailure = lazy.Compile(`(?i)command '.*; log: (?:.*?; )??([^;]*(?:failed|error)[^;]*)`)
+
+// causeIn shortens an error for the table. The run's own output has all of it.
+func causeIn(text string) string {
+	if found := loggedFailure.FindStringSubmatch(text); found != nil {
+		text = found[1]
+	}
+	first, _, _ := strings.Cut(text, "\n")
+	return first
+}
+
+// noteLife tells the run whether guests run on the cluster already, so that going on could do harm.
+func (r *recovery) noteLife() {
+	ledger := salvage.Of(r.t)
+	if ledger == nil {
+		return
+	}
+	w, err := readGuests(r.ctx, r.t)
+	mayRun := func(g guest.Guest) bool { return g.Status != stateStopped && !g.Template && !g.Unfinished }
+	ledger.Lifeless.Store(err != nil || !slices.ContainsFunc(w.Guests, mayRun)) // fresh nodes are no cluster yet
 }
 
 // asGuest is the guest as far as it is known.
@@ -153,7 +176,9 @@ func (r *recovery) restoreAlone(chosen []*candidate, changes []module.Change) {
 	for _, one := range chosen {
 		if i := slices.IndexFunc(changes, func(c module.Change) bool { return c.ID == guestID(one.ID) }); i >= 0 {
 			r.alone(&changes[i], one.asGuest(), "its restore", one.older())
-			salvage.Of(r.t).Remark(one.ID, string(plannedRestoreOf(&changes[i]).StaysStopped))
+			if why := plannedRestoreOf(&changes[i]).StaysStopped; why != stopStuck { // that has a remark with its cause
+				salvage.Of(r.t).Remark(one.ID, string(why))
+			}
 		}
 	}
 }

@@ -16,6 +16,7 @@ func (r *recovery) check() error {
 	if err := cmp.Or(r.knowsGates(), r.oldClusterOff(r.t.Host().Name)); err != nil || module.Performing(r.t) {
 		return err
 	}
+	r.noteLife()
 	return r.preview()
 }
 

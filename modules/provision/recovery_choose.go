@@ -237,6 +237,7 @@ func (r *recovery) staysStopped(c *candidate, restored *restoration, retired boo
 		return stopIdle
 	case restored.stuck != "":
 		c.warnOnce(fmt.Sprintf("%s is restored, but cannot start: %s", g, restored.stuck))
+		salvage.Of(r.t).Remark(g.ID, string(stopStuck)+": "+restored.stuck)
 		return stopStuck
 	case plannedRestoreOf(c.approved()).StaysStopped == stopStuck:
 		return stopStuck // a run keeps to the approved node, and does not ask again who has the device

@@ -98,3 +98,9 @@ func TestTheStubsOfARestore(t *testing.T) {
 		require.Equal(t, is, halfRestored(guest.Guest{Kind: guest.VM, ID: 200}, text), text)
 	}
 }
+
+func TestTheTableHasTheCauseOfAFailure(t *testing.T) {
+	const logged = "pve2: the task failed: command 'a | b' failed: exit code 1; log: one; two; b: read failed; an error again"
+	require.Equal(t, "b: read failed", causeIn(logged))
+	require.Equal(t, "no answer", causeIn("no answer\n  look: pvecm status"))
+}

@@ -110,7 +110,7 @@ func (r *recovery) row(id int) salvage.Guest {
 // beforeStart says what a person must see to before starting a guest that is restored and stopped.
 func (r *recovery) beforeStart(g guest.Guest) string {
 	stopped := arrival{blueprint: blueprint{g, guestconf.Parse(g.Kind, r.texts[g.ID])}}
-	if taken := addressTaken(stopped, r.addressesInUse()); taken.why != "" {
+	if taken := r.addressTaken(stopped, r.addressesInUse()); taken.why != "" {
 		return taken.why + ". If it is meant to run, give it another one. Then"
 	}
 	p := r.of(g.ID)
@@ -127,25 +127,13 @@ func (r *recovery) beforeStart(g guest.Guest) string {
 // whyMissing explains a guest that is missing although no restore of this run has failed for it.
 func (r *recovery) whyMissing(id int) *module.Refusal {
 	if !r.chosen(id, r.pools[id], func() []string { return nil }) {
-		return permit.With(&module.Refusal{Saw: "it is not chosen"}, r.choosing(id).Then(", to restore it"))
+		return permit.With(&module.Refusal{Saw: "it is not chosen"}, r.choosing(id))
 	}
 	why := &module.Refusal{Saw: "it was not restored", Fix: "fix the problems above, then run it again"}
 	if remark := salvage.Of(r.t).RemarkOn(id); remark != "" {
 		why.Saw += "; " + remark
 	}
 	return why
-}
-
-// choosing are the arguments that add a guest to those that are chosen.
-func (r *recovery) choosing(id int) permit.Permission {
-	how := permit.List("guests", append(slices.Clone(r.recoveryArgs.Guests), id)...)
-	if !r.terms.chooses() && len(r.Except) == 1 {
-		how = permit.List("forget", "except")
-	}
-	if slices.Contains(r.Except, id) {
-		how = permit.Join(" and ", how, permit.List[int]("except"))
-	}
-	return how
 }
 
 // chores are what the objects lack that this run has created, or all of the site if the whole cluster was rebuilt.

@@ -180,6 +180,9 @@ func (r *recovery) unchosen(g guest.Guest) withholding {
 // choosing are the arguments that choose a guest.
 func (r *recovery) choosing(id int) permit.Permission {
 	p := permit.List("guests", lists.AppendNew(slices.Clone(r.recoveryArgs.Guests), id)...)
+	if !r.terms.chooses() && len(r.Except) == 1 { // all others stay chosen
+		p = permit.List("forget", "except")
+	}
 	if slices.Contains(r.Except, id) {
 		p = permit.Join(" and ", p, permit.List[int]("except")) // the others are kept
 	}

@@ -2,6 +2,7 @@ package report
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/salvage"
@@ -49,6 +50,12 @@ func (t transcript) recovery(r *salvage.Report) (lines []string) {
 		lines = append(lines, "", t.paint(strong, "Only you can do this:"))
 	}
 	return append(lines, byHand...)
+}
+
+// advises reports whether a table has a command that goes on with the recovery.
+func advises(r *salvage.Report) bool {
+	retries := func(g salvage.Guest) bool { return len(g.Next) > 0 && g.Next[0].Node == "" }
+	return r != nil && (len(r.LeftOut) > 0 || slices.ContainsFunc(r.Guests, retries))
 }
 
 func problemSubject(p salvage.Problem) string {

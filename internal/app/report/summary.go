@@ -327,7 +327,9 @@ func (t transcript) next(b event.RunDone) []string {
 		back = nil
 	}
 	for _, way := range back.Ways(t.run, t.Site+t.Flags, takeback.Way{Lead: lead, Command: command}) {
-		lines = append(lines, t.suggest(way.Lead, way.Command)...)
+		if !advises(b.Summary.Recovery) || t.start.Command == rehearsal {
+			lines = append(lines, t.suggest(way.Lead, way.Command)...)
+		}
 	}
 	if t.Logs != nil {
 		lines = append(lines, "Logs: "+t.Logs(t.run))

@@ -6,6 +6,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/pxrun/pxrun/engine/module"
 )
@@ -38,6 +39,9 @@ type Setback struct {
 
 // Ledger only grows, so a run does nothing that its plan has left out. It is nil in a run that stops at a failure.
 type Ledger struct {
+	// Lifeless says that no guest runs yet, so that a disruptive change harms nobody.
+	Lifeless atomic.Bool
+
 	mu       sync.Mutex
 	setbacks []Setback
 	remarks  map[int]string
