@@ -79,7 +79,7 @@ var neverShown = map[string]string{
 	"recovery": "allow boot_order cloud_init ensure full mac protection rename_from size storage unprivileged",
 	// Only the steps restore and start give this advice, and IDs are numbers.
 	"recover/recovery": `overcommit except guests except=["X"] guests=["X"] ` +
-		`unasked_clusters stay_stopped stay_stopped=["X"]`,
+		`unasked_clusters stay_stopped stay_stopped=["X"] forget`, // the table takes the arguments of restore
 	"recover_complete/recovery": "overcommit reused_addresses except guests " + ofWithheld,
 	"recover_drill/recovery":    `overcommit reused_addresses except guests except=["X"] guests=["X"] ` + ofWithheld,
 	// It is an attribute of the node, as the advice says.
