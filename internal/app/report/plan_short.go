@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // The limits of the short form of a plan.
@@ -51,9 +52,12 @@ func (v *planView) shortTasks() {
 			skipped = append(skipped, name)
 		case t.Deferred != "" || hasErrors(t) || len(deferredHosts(t)) > 0 || hasClosedGate(t):
 			v.task(t)
-		case len(changes) == 0:
+		case len(changes) == 0 && len(remarks(t)) == 0:
 			done = append(done, name)
 		default:
+			for _, text := range remarks(t) {
+				v.hanging(v.paint(dim, v.pick("·", "-"))+" "+pad(name, nameWidth)+"  ", plain, text)
+			}
 			v.shortChanges(pad(name, nameWidth), changes, who, "")
 		}
 	}
@@ -63,6 +67,18 @@ func (v *planView) shortTasks() {
 	if len(skipped) > 0 {
 		v.hanging(v.paint(dim, v.pick("·", "-"))+" ", dim, "skipped: "+strings.Join(skipped, ", "))
 	}
+}
+
+// remarks are what a task tells the approver besides its changes and gates, such as the backups of a recovery.
+func remarks(t engine.TaskPlan) (texts []string) {
+	for _, h := range t.Hosts {
+		for _, g := range h.Gates {
+			if g.Gate == "" {
+				texts = lists.AppendNew(texts, gateText(g))
+			}
+		}
+	}
+	return texts
 }
 
 func hasClosedGate(t engine.TaskPlan) bool {
