@@ -70,6 +70,9 @@ func (w *rewiring) judge(ctx context.Context) error {
 		w.followLogin(a)
 		w.followName(a)
 	}
+	for _, m := range w.Moved() {
+		w.judgeMoved(m)
+	}
 	if len(w.refusals) > 0 && !module.SituationOf(w.t).Comparing { // drift shows a difference also if it cannot be applied
 		return w.refusals
 	}
@@ -184,37 +187,50 @@ func (w *rewiring) judgeCorosync(lost netip.Addr) {
 			Want: "proof that corosync keeps its addresses", Fix: "repair the file",
 		}, "cat /etc/corosync/corosync.conf")
 	}
+	for _, link := range w.corosyncLinks(lost) {
+		w.refuse(interfaces.Problem{
+			Saw: fmt.Sprintf("%s goes, and corosync uses it for link %d", lost, link), Want: "corosync keeps its addresses",
+			Fix: "add the new address on another interface, move the link with a task corosync_link, then remove the old one",
+		}, "corosync-cfgtool -s")
+	}
+}
+
+// corosyncLinks are the numbers of the links that use an address of the node.
+func (w *rewiring) corosyncLinks(address netip.Addr) (links []int) {
 	if w.state.LocalConf == nil {
-		return
+		return nil
 	}
 	own, _ := w.state.LocalConf.Resolved(w.state).Node(w.state.Hostname)
 	for link := range 8 {
 		value := own.Links[link]
 		a, _ := netip.ParseAddr(value) // a name that corosync has not resolved is taken for the node's own
-		if a.Unmap() == lost || pve.IsLinkName(value) && slices.Contains(w.state.HostnameAddrs, lost) {
-			w.refuse(interfaces.Problem{
-				Saw: fmt.Sprintf("%s goes, and corosync uses it for link %d", lost, link), Want: "corosync keeps its addresses",
-				Fix: "add the new address on another interface, move the link with a task corosync_link, then remove the old one",
-			}, "corosync-cfgtool -s")
+		byName := pve.IsLinkName(value) && slices.Contains(w.state.HostnameAddrs, address)
+		if a.Unmap() == address || byName {
+			links = append(links, link)
 		}
 	}
+	return links
+}
+
+func inCephNetwork(conf *ceph.Conf, a netip.Addr) bool {
+	networks := strings.Fields(strings.ReplaceAll(conf.PublicNetwork+","+conf.ClusterNetwork, ",", " "))
+	return slices.ContainsFunc(networks, func(network string) bool {
+		prefix, _ := netip.ParsePrefix(network) // an invalid one contains nothing
+		return prefix.Contains(a)
+	})
 }
 
 func (w *rewiring) judgeCeph(lost netip.Addr) {
 	text, why := w.ceph.Found()
 	conf := ceph.ParseConf(text)
 	p := interfaces.Problem{Want: "Ceph keeps its addresses", Allow: "ceph:" + lost.String()}
-	inNetwork := func(network string) bool {
-		prefix, _ := netip.ParsePrefix(network) // an invalid one contains nothing
-		return prefix.Contains(lost)
-	}
 	switch {
 	case why != "":
 		p.Saw, p.Fix = fmt.Sprintf("%s goes, and ceph.conf cannot be read: %s", lost, why), "start pve-cluster"
 	case slices.Contains(conf.MonHosts, lost.String()):
 		p.Saw, p.Allow = fmt.Sprintf("%s goes, and a Ceph monitor has it", lost), ""
 		p.Fix = "remove the monitor first, and create it again afterwards"
-	case slices.ContainsFunc(strings.Fields(strings.ReplaceAll(conf.PublicNetwork+","+conf.ClusterNetwork, ",", " ")), inNetwork):
+	case inCephNetwork(conf, lost):
 		p.Saw, p.Fix = fmt.Sprintf("%s goes, and it is in a network of Ceph", lost), "keep the address; it may move to another interface"
 	default:
 		return

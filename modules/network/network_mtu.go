@@ -171,15 +171,21 @@ func (p *sizeProof) neighbourTakes(ctx context.Context, conn transport.Conn, own
 // judge names the first way that fails. Silence may be a link that is still coming up; a second drop is final.
 func (p *sizeProof) judge(ways []way, results map[string][]reach.Result) error {
 	var silent error
+	p.unproved = nil
 	for _, w := range ways {
 		for _, r := range slices.Concat(results[p.w.host], results[w.peer]) {
 			if r.Fits || (r.From != w.From || r.To != w.To) && (r.From != w.To || r.To != w.From) {
 				continue
 			}
 			override := p.w.allowing("mtu:" + w.own)
+			if !r.TooBig && p.w.mayBeAlone(w.own) {
+				p.unproved = append(p.unproved, fmt.Sprintf("%s does not answer on %s, as is expected until it has moved too",
+					w.peer, w.own))
+				break
+			}
 			if !r.TooBig {
-				silent = fmt.Errorf("%s (%s) does not answer on %s, so packets of %d bytes cannot be tried; if that is right, set %s",
-					w.peer, w.To, w.own, w.Size, override)
+				silent = fmt.Errorf("%s (%s) does not answer on %s, not even to small packets: check its VLAN, its cable and "+
+					"the switch port; if no answer is expected, set %s", w.peer, w.To, w.own, override)
 				continue
 			}
 			err := errors.New(w.dropped(r) + "; to keep the change all the same, set " + override.String())

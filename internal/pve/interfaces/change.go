@@ -124,6 +124,7 @@ func (c Change) guestProblem(old Interface) (Problem, bool) {
 	p := Problem{Want: "guests that keep their network", Fix: "migrate or stop them first", Allow: "guests:" + old.Name}
 	now, stays := c.New.Get(old.Name)
 	lost := cmp.Or(lostTag(old.vids(), now.vids()), lostTag(c.Old.trunk(old), c.New.trunk(now)))
+	move, moves := c.guestsMove(old)
 	switch {
 	case !stays:
 		p.Saw, p.Allow = "is removed", ""
@@ -134,6 +135,9 @@ func (c Change) guestProblem(old Interface) (Problem, bool) {
 	case lost != 0:
 		p.Saw = fmt.Sprintf("no longer carries the VLAN %d", lost)
 		p.Fix = "make sure that they use no VLAN that goes, or " + p.Fix
+	case moves:
+		p.Saw = move.String()
+		p.Fix += "; if they are meant to move, check that the switch carries their network there, and use the override"
 	default:
 		return Problem{}, false
 	}
