@@ -29,7 +29,7 @@ func (w *world) try(ctx context.Context, t module.Target, want fw.File) error {
 	if old, exists := w.texts[file.Path]; exists {
 		file.Old = append([]byte{}, old...)
 	}
-	if text := want.String(); text != "" {
+	if text := want.Rewrite(w.texts[file.Path]); text != "" {
 		file.New = []byte(text)
 	}
 	before, err := trial.Baseline(ctx, t, w.affected()...)

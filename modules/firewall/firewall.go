@@ -157,7 +157,7 @@ func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error)
 		ID: w.at.id(), Host: w.actor, Action: module.Update, Summary: w.gate, Predicted: w.forecast,
 		Intent: flows.Written{Path: w.at.path(), Text: text},
 		Before: map[string]any{"content": have}, After: map[string]any{"content": text}, Setting: true,
-		Apply: func(ctx context.Context, t module.Target) error { return w.writeGuest(ctx, t, text) },
+		Apply: func(ctx context.Context, t module.Target) error { return w.writeGuest(ctx, t, want) },
 	}
 	c.Impact.Switch("the firewall of "+w.at.String(), w.texts.file(w.at).Enabled(), want.Enabled())
 	if !module.SituationOf(t).Comparing {

@@ -42,8 +42,9 @@ if [ -s "$1.tmp.$$" ]; then mv "$1.tmp.$$" "$1"; else rm -f "$1"; fi`
 
 // writeGuest needs no trial: a guest's rules cannot lock pxrun out of the nodes. Rules that the node cannot load are
 // taken back, since they would block all its later changes.
-func (w *world) writeGuest(ctx context.Context, t module.Target, text string) error {
+func (w *world) writeGuest(ctx context.Context, t module.Target, want fw.File) error {
 	old := w.texts[w.at.path()]
+	text := want.Rewrite(old)
 	if err := w.replace(ctx, t, old, text); err != nil {
 		return err
 	}
