@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
@@ -117,10 +116,7 @@ func explainItemKey(d *hcl.Diagnostic) {
 	keys := slices.Sorted(maps.Keys(items.Type().AttributeTypes()))
 	has := "No item has run."
 	if len(keys) > 0 {
-		has = "It has " + enumerate(valuesOf(keys[:min(len(keys), 12)], strconv.Quote)) + "."
-	}
-	if len(keys) > 12 {
-		has += fmt.Sprintf(" There are %d more.", len(keys)-12)
+		has = listKeys(keys)
 	}
 	d.Summary, d.Detail = diag.Unknown("item"),
 		fmt.Sprintf("%s has no such key. %s The items of a list have their index as "+

@@ -155,6 +155,7 @@ func (l *loader) report(diags diag.List) {
 func clean(diags diag.List) diag.List {
 	for _, d := range diags {
 		explainItemKey(d)
+		explainMissingKey(d)
 		d.Expression, d.EvalContext = nil, nil
 		if d.Summary == diag.InvalidInterpolation {
 			d.Summary, d.Detail = "Not a string", d.Detail+interpolationHint(d.Detail)

@@ -23,6 +23,7 @@ const (
 // Summaries that HCL writes, and that must stay as it has them.
 const (
 	MissingArgument      = "Missing required argument"
+	MissingMapElement    = "Missing map element"
 	MissingNewline       = "Missing newline after argument"
 	UnknownVariable      = "Unknown variable"
 	UnsupportedArgument  = "Unsupported argument"
