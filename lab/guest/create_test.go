@@ -28,6 +28,7 @@ func TestAVMIsStoredInItsNormalForm(t *testing.T) {
 	inCluster(t, nines(1), func(s *site) {
 		s.play(
 			step{"qm create 201 --name bad_name", "name: invalid format - value does not look like a valid DNS name"},
+			step{"echo ssh-rsa AAAAB3NzaC1yc2EAAAAD >/tmp/k; qm create 201 --sshkeys /tmp/k", "key validation error"},
 			step{"qm create 201 --scsi0 shared:1,fast=1", "fast: property is not defined"},
 			step{"qm create 201 --scsi0 shared:1 --scsi1 nosuch:1; ls /etc/pve/qemu-server/", "^storage 'nosuch' does not exist\n$"},
 			step{"pvesh create /nodes/pve1/qemu --vmid 201 --scsi0 shared:0,import-from=/none && ls /etc/pve/qemu-server/", ":qmcreate:201:root@pam:\"\nunable to create VM 201 - can't find file '/none'\n$"},

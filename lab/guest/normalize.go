@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
+	"golang.org/x/crypto/ssh"
 )
 
 // storedTags are tags as the datacenter's tag-style has them stored (pve-guest-common 6.0.2, GuestHelpers.pm, get_unique_tags).
@@ -64,18 +65,16 @@ func (c *call) givenOptions() (map[string]string, error) {
 		values["ide2"] = strings.TrimSuffix(disc, ",media=cdrom") + ",media=cdrom"
 		delete(values, "cdrom")
 	}
-	for line := range strings.Lines(pvetool.DecodeText(values["sshkeys"])) {
-		if line = strings.TrimSpace(line); line != "" && (line[0] == '#' || !publicKey.MatchString(line)) {
+	keys := pvetool.DecodeText(values["sshkeys"]) + "\n" + c.o.Values["ssh-public-keys"]
+	for line := range strings.Lines(keys) {
+		if _, _, _, _, err := ssh.ParseAuthorizedKey([]byte(line)); err != nil && strings.TrimSpace(line) != "" {
 			return values, errors.New("SSH public key validation error")
 		}
 	}
 	return values, nil
 }
 
-var (
-	publicKey    = regexp.MustCompile(`(ssh|ecdsa|sk)-\S+ +AAAA`)
-	passwordHash = regexp.MustCompile(`^\$([156]|2[ay])(\$.+){2}`)
-)
+var passwordHash = regexp.MustCompile(`^\$([156]|2[ay])(\$.+){2}`)
 
 func (c *call) stored(key, value string) string {
 	switch {

@@ -176,14 +176,24 @@ func (h *Host) run(ctx context.Context, p *machine.Proc, k *kind, name string, c
 	return cmd.do(ctx, c)
 }
 
-// withKeyFile replaces the file that follows --sshkeys with its encoded content, as qm does.
+// withKeyFile replaces the name of a file of public keys with its content, as qm and pct do.
 func (k *kind) withKeyFile(p *machine.Proc, args []string) []string {
-	at := slices.IndexFunc(args, func(arg string) bool { return arg == "--sshkeys" || arg == "-sshkeys" }) + 1
-	if k == vm && at > 0 && at < len(args) {
-		if keys, err := p.View().ReadFile(args[at]); err == nil {
-			args = slices.Clone(args)
-			args[at] = strings.ReplaceAll(url.QueryEscape(string(keys)), "+", "%20")
-		}
+	option := "-ssh-public-keys"
+	if k == vm {
+		option = "-sshkeys"
+	}
+	at := slices.IndexFunc(args, func(arg string) bool { return arg == option || arg == "-"+option }) + 1
+	if at == 0 || at == len(args) {
+		return args
+	}
+	keys, err := p.View().ReadFile(args[at])
+	if err != nil {
+		return args
+	}
+	args = slices.Clone(args)
+	args[at] = string(keys)
+	if k == vm {
+		args[at] = strings.ReplaceAll(url.QueryEscape(args[at]), "+", "%20")
 	}
 	return args
 }

@@ -52,6 +52,9 @@ func (a *fsArgs) Validate() error {
 	return schema.At("name", checkPoolName(a.Name))
 }
 
+// ValidateTask checks the task's name where it is that of the file system.
+func (a *fsArgs) ValidateTask(task string) error { return checkTaskName(a.Name, task) }
+
 func cephFS() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_fs", Summary: "Create a CephFS", Doc: fsDoc, Scope: module.PerCluster,

@@ -84,7 +84,18 @@ func (a *poolArgs) Validate() error {
 	return a.poolSettings.validate("")
 }
 
+// ValidateTask checks the task's name where it is that of the pool.
+func (a *poolArgs) ValidateTask(task string) error { return checkTaskName(a.Name, task) }
+
 var poolName = lazy.Compile(`^[A-Za-z0-9._][A-Za-z0-9._-]*$`)
+
+// checkTaskName checks the name of a task if it stands in for the argument name. A script's call has none.
+func checkTaskName(name, task string) error {
+	if name != "" || task == "" {
+		return nil
+	}
+	return checkPoolName(task)
+}
 
 func checkPoolName(name string) error {
 	if !poolName.MatchString(name) {

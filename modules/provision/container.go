@@ -56,6 +56,9 @@ func (a containerArgs) Validate() error {
 	return errors.Join(err, a.validate(a.Name))
 }
 
+// ValidateTask checks the task's name where it is that of the guest.
+func (a containerArgs) ValidateTask(task string) error { return a.checkTaskName(a.Name, task) }
+
 func (a containerArgs) declared(task string) (l *lifecycle, err error) {
 	l = &lifecycle{Life: a.Life, kind: guest.CT, name: cmp.Or(a.Name, task), named: a.Name != "", image: a.Image, restore: a.restoring()}
 	if !l.staysNameless() {

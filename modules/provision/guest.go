@@ -98,6 +98,15 @@ func (l Life) validate(name string) error {
 	return errors.Join(errs...)
 }
 
+// checkTaskName checks the name of a task if the guest takes it. A script's call has none.
+func (l Life) checkTaskName(name, task string) error {
+	unnamed := lifecycle{Life: l}
+	if name != "" || task == "" || unnamed.staysNameless() {
+		return nil
+	}
+	return guestconf.CheckName(task)
+}
+
 func guestID(id int) string { return "guest/" + strconv.Itoa(id) }
 
 type guestOut struct {

@@ -65,6 +65,9 @@ func (a vmArgs) Validate() error {
 	return errors.Join(err, a.validate(a.Name))
 }
 
+// ValidateTask checks the task's name where it is that of the guest.
+func (a vmArgs) ValidateTask(task string) error { return a.checkTaskName(a.Name, task) }
+
 func (a vmArgs) declared(task string) (l *lifecycle, err error) {
 	l = &lifecycle{Life: a.Life, kind: guest.VM, name: cmp.Or(a.Name, task), named: a.Name != "", restore: a.restoring()}
 	if !l.staysNameless() {

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/sshkey"
 )
 
 var (
@@ -20,7 +21,6 @@ var (
 	storageForm = lazy.Compile(`^(?i)[a-z][a-z0-9._-]*$`)
 	// newVolume is how the API is asked to allocate one.
 	newVolume = lazy.Compile(`^[^/:]+:(\d+(?:\.\d+)?)$`)
-	keyLine   = lazy.Compile(`^(?:[^#].*\s)?(?:ssh|ecdsa|sk)-\S+\s+[A-Za-z0-9+/=]+(?:\s|$)`)
 )
 
 // families are those that each block may name.
@@ -115,8 +115,8 @@ func (b *builder) check(path, key string, w wish) {
 	}
 	switch {
 	case w.gone() && !f.drive:
-	case key == nameKey(b.Kind) && !nameForm.MatchString(strings.TrimSuffix(text, ".")):
-		b.fail(path, "%q is not a DNS name. Set name to letters, digits and hyphens", text)
+	case key == nameKey(b.Kind) && CheckName(text) != nil:
+		b.fail(path, "%v", CheckName(text))
 	case key == "memory" && tooLittle.MatchString(text+w.props["current"]):
 		b.fail(path, `a number is MiB, and a guest needs at least 16. For GiB, write "%sG"`, text+w.props["current"])
 	case key == "tags":
@@ -144,9 +144,20 @@ var (
 
 // checkKeys does not quote a wrong line, which may be of a private key.
 func (b *builder) checkKeys(path, text string) {
-	if slices.ContainsFunc(lines(text), func(line string) bool { return !keyLine.MatchString(line) }) {
-		b.fail(path, "a line is not a public SSH key. Use the content of a .pub file")
+	for n, line := range lines(text) {
+		if !sshkey.IsWhole(line) {
+			b.fail(path, "key %d is not a public SSH key, or is cut off. Use the whole content of a .pub file", n+1)
+			return
+		}
 	}
+}
+
+// CheckName says why a guest cannot have a name.
+func CheckName(name string) error {
+	if !nameForm.MatchString(strings.TrimSuffix(name, ".")) {
+		return fmt.Errorf("%q is not a DNS name. Set name to letters, digits and hyphens", name)
+	}
+	return nil
 }
 
 func (b *builder) each(path string, words []string, form *lazy.Regexp, what string) {

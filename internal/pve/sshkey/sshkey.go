@@ -46,7 +46,23 @@ func wellFormed(blob []byte, kind string) bool {
 		}
 		fields, blob = append(fields, string(blob[:size])), blob[size:]
 	}
-	return len(blob) == 0 && len(fields) > 1 && fields[0] == kind
+	return len(blob) == 0 && len(fields) >= max(2, fieldCounts[kind]) && fields[0] == kind
+}
+
+// fieldCounts are those of the types with more than two fields: a cut may fall between them.
+var fieldCounts = map[string]int{
+	"ssh-rsa": 3, "ssh-dss": 5, "ecdsa-sha2-nistp256": 3, "ecdsa-sha2-nistp384": 3, "ecdsa-sha2-nistp521": 3,
+	"sk-ssh-ed25519@openssh.com": 3, "sk-ecdsa-sha2-nistp256@openssh.com": 4,
+}
+
+// IsWhole reports whether a line holds a public key or a certificate, of which only the encoding is checked.
+func IsWhole(line string) bool {
+	if m := keyLine.FindStringSubmatch(strings.TrimSpace(line)); m != nil && strings.HasSuffix(m[2], "-cert-v01@openssh.com") {
+		_, err := base64.StdEncoding.DecodeString(m[3])
+		return err == nil
+	}
+	_, ok := Parse(line)
+	return ok
 }
 
 // TypeOf is the type of a key that a text has, such as ssh-rsa; "" if it has not.
