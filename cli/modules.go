@@ -173,7 +173,7 @@ func runModulesShow(ctx context.Context, a *app, o siteOptions, name string) err
 	if spec.Risk != module.RiskNone {
 		fmt.Fprintf(&b, " Its changes are %s.", spec.Risk)
 	}
-	if text := strings.TrimSpace(prose(spec.Doc)); text != "" {
+	if text := topic.Page(spec.Doc); text != "" {
 		b.WriteString("\n\n" + text)
 	}
 	b.WriteString("\n")
@@ -192,15 +192,6 @@ func writeModuleSchema(a *app, m module.Module, source string) error {
 		moduleObject
 		Arguments json.RawMessage `json:"arguments"`
 	}{describeModule(m, source), text})
-}
-
-// prose is a module's page without the title, which the heading has said.
-func prose(doc string) string {
-	doc = strings.TrimSpace(doc)
-	if first, rest, ok := strings.Cut(doc, "\n"); ok && strings.HasPrefix(first, "# ") {
-		return rest
-	}
-	return doc
 }
 
 // describe lists the attributes and blocks of a schema.

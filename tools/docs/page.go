@@ -53,7 +53,7 @@ func page(m module.Module) string {
 	if spec.Risk != module.RiskNone {
 		fmt.Fprintf(&b, " Its changes can be %s.", spec.Risk)
 	}
-	fmt.Fprintf(&b, "\n\n%s\n\n## Arguments\n\n%s", prose(spec.Doc), asLists(m.Args().Markdown()))
+	fmt.Fprintf(&b, "\n\n%s\n\n## Arguments\n\n%s", topic.Page(spec.Doc), asLists(m.Args().Markdown()))
 	b.WriteString("\nThe arguments that every task has (`hosts`, `when`, `timeout` and others) are in [the language](../language.md).\n")
 	if outputs := m.Outputs(); len(outputs.Fields()) > 0 {
 		fmt.Fprintf(&b, "\n## Outputs\n\nIn `task.<name>.results[<host>]` of later tasks:\n\n%s", outputs.OutputsMarkdown())
@@ -75,13 +75,4 @@ func asLists(tables string) string {
 		}
 	}
 	return b.String()
-}
-
-// prose is the module's page without a title of its own.
-func prose(doc string) string {
-	doc = strings.TrimSpace(doc)
-	if first, rest, ok := strings.Cut(doc, "\n"); ok && strings.HasPrefix(first, "# ") {
-		return strings.TrimSpace(rest)
-	}
-	return doc
 }

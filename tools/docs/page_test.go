@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/modules"
@@ -50,5 +51,15 @@ func TestNoCellOfTheManualPointsBelow(t *testing.T) {
 		text, err := os.ReadFile(path)
 		require.NoError(t, err)
 		require.NotContains(t, string(text), "More below", path)
+	}
+}
+
+func TestAPageBeginsWithItsExample(t *testing.T) {
+	for _, m := range modules.All() {
+		text := page(m)
+		require.Regexp(t, "^.*\n# .*\n\n.*\n\n```hcl\n", text)
+		for line := range strings.Lines(m.Spec().Doc) {
+			require.Contains(t, text, line)
+		}
 	}
 }
