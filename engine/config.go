@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
@@ -99,6 +100,8 @@ type Config struct {
 	DueHooks func() map[event.Owed]string
 	// Declaring reads from the site the runbook whose hook or script has left a temporary change. nil refuses.
 	Declaring func(ctx context.Context, p event.Pending) (*Runbook, error)
+	// SiteTasks lists what all runbooks of the site declare. nil refuses the modules that revoke the rest.
+	SiteTasks rights.Site
 	// Clock is the engine's time. Default: the system's.
 	Clock Clock
 }

@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 )
 
 var _ depends.Declarer = (*target)(nil)
@@ -60,3 +61,6 @@ func knownArguments(t *Task, s Scope) any {
 	}
 	return args
 }
+
+// SiteTasks implements rights.Informed.
+func (t *target) SiteTasks() rights.Site { return t.e.cfg.SiteTasks }

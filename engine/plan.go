@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 )
 
 // PlanFormat is the version of the plan's stored form.
@@ -27,6 +28,8 @@ type Plan struct {
 	Blocks []BlockPlan `json:"blocks,omitempty"`
 	// Findings are declared and not in effect. They are no part of what is approved.
 	Findings []finding.Finding `json:"findings,omitempty"`
+	// Undeclared is the access that exists beyond the site. The caller of Plan adds it; it is not approved either.
+	Undeclared []rights.Right `json:"undeclared_access,omitempty"`
 	// Partial is nil unless the plan is for a part of its runbook: see Runbook.Only.
 	Partial *event.Partial `json:"partial,omitempty"`
 	// Script says that it is the preview of a script. Incomplete are the places from which its run may go another way.

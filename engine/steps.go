@@ -156,6 +156,8 @@ type Task struct {
 	Args func(Scope) (any, *Unknown, diag.List)
 	// KnownArgs is Args with zero values for what is not known yet. May be nil.
 	KnownArgs func(Scope) any
+	// Values are the arguments as they are written, with unknown values for what only a run knows. May be nil.
+	Values func(Scope) cty.Value
 }
 
 func (*Task) step()     {}

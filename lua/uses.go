@@ -18,8 +18,8 @@ type Use struct {
 	At   diag.Range
 	// Called is false where it is only read, or handed to a function such as pcall.
 	Called bool
-	// Args are those of a call, as far as they are written out: strings, booleans, and tables by their named fields. Any
-	// other value is nil.
+	// Args are those of a call, as far as they are written out: strings, booleans, lists, and tables by their named
+	// fields. Any other value is nil.
 	Args []Value
 	// Missing says that it requires a file which cannot be read or compiled.
 	Missing bool
@@ -200,10 +200,19 @@ func literal(expr ast.Expr) Value {
 		return false
 	case *ast.TableExpr:
 		fields := map[string]Value{}
+		var list []Value
 		for _, f := range e.Fields {
-			if name, ok := f.Key.(*ast.StringExpr); ok {
-				fields[name.Value] = literal(f.Value)
+			switch key := f.Key.(type) {
+			case *ast.StringExpr:
+				fields[key.Value] = literal(f.Value)
+			case nil:
+				list = append(list, literal(f.Value))
+			default: // it may be any field
+				return nil
 			}
+		}
+		if len(fields) == 0 && list != nil {
+			return list
 		}
 		return fields
 	}

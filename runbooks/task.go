@@ -76,6 +76,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	when := bu.when(t, content, sc, p)
 	args := bu.arguments(t, b, rest, sc, p)
 	t.Args, t.KnownArgs, bu.l.argumentsOf[t] = args.evaluate, args.known, args
+	t.Values = args.values
 	t.NeedsFacts, t.Follows = when.facts || args.uses.facts, bu.follows(b.Body)
 	if body, ok := b.Body.(*hclsyntax.Body); ok {
 		bu.refer(t, body, p)

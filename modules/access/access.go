@@ -21,11 +21,12 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
+	"github.com/zclconf/go-cty/cty"
 )
 
 // All returns the modules of the package, each after those whose objects it refers to.
 func All() []module.Module {
-	return []module.Module{realm(), userGroup(), role(), user(), apiToken(), pool(), acl()}
+	return []module.Module{realm(), userGroup(), role(), user(), apiToken(), pool(), acl(), accessComplete()}
 }
 
 const root = "root@pam"
@@ -153,4 +154,20 @@ func read(ctx context.Context, s *reconcile.Session, what string, c transport.Co
 		return "", fmt.Errorf("%s: read %s: %w", s.Node, what, err)
 	}
 	return r.Out(), nil
+}
+
+var neverExpires = object.Arg{Name: "expires", Value: cty.StringVal("never")}
+
+// alsoUnset is an Import that writes some arguments even where they are not set, so that a later change is drift.
+func alsoUnset(unset ...object.Arg) func(*reconcile.Session, object.Objects, []object.Declared) []object.Declared {
+	return func(_ *reconcile.Session, _ object.Objects, tasks []object.Declared) []object.Declared {
+		for i, task := range tasks {
+			for _, arg := range unset {
+				if !slices.ContainsFunc(task.Args, func(given object.Arg) bool { return given.Name == arg.Name }) {
+					tasks[i].Args = append(tasks[i].Args, arg)
+				}
+			}
+		}
+		return tasks
+	}
 }

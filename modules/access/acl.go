@@ -88,7 +88,11 @@ func normalPath(path string) string {
 
 func acl() module.Module {
 	spec := module.Spec{Summary: "Give users, groups or API tokens roles on a path", Doc: aclDoc}
-	return reconcile.Define(spec, reconcile.Kind[aclArgs]{
+	return reconcile.Define(spec, aclKind())
+}
+
+func aclKind() reconcile.Kind[aclArgs] {
+	return reconcile.Kind[aclArgs]{
 		Collection: acls, Known: []string{"propagate,flag"},
 		Wants: grantsOf, Check: checkGrant, Review: keepAdministrators[aclArgs], Import: importACL, After: noteRewritten[aclArgs],
 		Describe: func(_ aclArgs, step reconcile.Step, c *module.Change) {
@@ -107,7 +111,7 @@ func acl() module.Module {
 			}
 			return []api.Call{parseGrant(step.Want.Key).call("propagate", step.Want.Values["propagate"])}
 		},
-	})
+	}
 }
 
 func listACL(ctx context.Context, s *reconcile.Session) (object.Objects, error) {

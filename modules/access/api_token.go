@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
+	"github.com/zclconf/go-cty/cty"
 )
 
 //go:embed api_token.md
@@ -78,15 +79,7 @@ func (a *tokenArgs) Validate() error {
 
 func apiToken() module.Module {
 	spec := module.Spec{Summary: "Declare an API token, and deliver its secret", Doc: apiTokenDoc, ExplicitFacts: true}
-	p := reconcile.NewPlanner(reconcile.Kind[tokenArgs]{
-		Collection: tokens, CreateAtItem: true, EmptyClears: true, Lost: "its secret and ACL entries",
-		Wants: normalExpiry[tokenArgs], Check: checkToken, Review: planSecret, After: keepUnreadable,
-		Calls: func(step reconcile.Step, usual api.Call) []api.Call {
-			usual.Path, usual.SecretAnswer = tokenPath(step.Want.Key), true
-			sendExpiry(usual.Params)
-			return []api.Call{usual}
-		},
-	})
+	p := reconcile.NewPlanner(tokenKind())
 	return reconcile.DefineWith(spec, p, module.Funcs[tokenArgs, tokenOutputs]{
 		Known: func(_ module.Target, a tokenArgs) tokenOutputs { return tokenOutputs{ID: a.ID} },
 		Read: func(ctx context.Context, t module.Target, a tokenArgs) (tokenOutputs, error) {
@@ -98,6 +91,19 @@ func apiToken() module.Module {
 			return tokenOutputs{ID: a.ID, Secret: value, Fingerprint: fingerprint(value)}, err
 		},
 	})
+}
+
+func tokenKind() reconcile.Kind[tokenArgs] {
+	return reconcile.Kind[tokenArgs]{
+		Collection: tokens, CreateAtItem: true, EmptyClears: true, Lost: "its secret and ACL entries",
+		Wants: normalExpiry[tokenArgs], Check: checkToken, Review: planSecret, After: keepUnreadable,
+		Import: alsoUnset(object.Arg{Name: "privilege_separation", Value: cty.True}),
+		Calls: func(step reconcile.Step, usual api.Call) []api.Call {
+			usual.Path, usual.SecretAnswer = tokenPath(step.Want.Key), true
+			sendExpiry(usual.Params)
+			return []api.Call{usual}
+		},
+	}
 }
 
 func listTokens(ctx context.Context, s *reconcile.Session) (object.Objects, error) {

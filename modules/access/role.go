@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
+	"github.com/zclconf/go-cty/cty"
 )
 
 //go:embed role.md
@@ -51,6 +52,7 @@ func role() module.Module {
 		Protected: func(_ string, have object.Values) bool { return have["special"] == "1" },
 		Check:     checkRole,
 		Review:    keepAdministrators[roleArgs],
+		Import:    alsoUnset(object.Arg{Name: "privileges", Value: cty.EmptyTupleVal}),
 	})
 }
 

@@ -65,6 +65,11 @@ func (st state) setMembers(id string, vms []string) {
 // remove takes an object away, with what refers to it.
 func (st state) remove(kind, key string) {
 	delete(st[kind], key)
+	for id := range st[tokens.Name] {
+		if owner, _ := splitToken(id); kind == users.Name && owner == key {
+			st.remove(tokens.Name, id)
+		}
+	}
 	maps.DeleteFunc(st[acls.Name], func(entry string, _ object.Values) bool {
 		g := parseGrant(entry)
 		return kind == roles.Name && g.role == key || kind == subjects[g.kind].Name && g.subject == key

@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
+	"github.com/zclconf/go-cty/cty"
 )
 
 //go:embed user.md
@@ -74,7 +75,11 @@ func (a *userArgs) Validate() error {
 }
 
 func user() module.Module {
-	return reconcile.Define(module.Spec{Summary: "Declare a Proxmox VE user", Doc: userDoc}, reconcile.Kind[userArgs]{
+	return reconcile.Define(module.Spec{Summary: "Declare a Proxmox VE user", Doc: userDoc}, userKind())
+}
+
+func userKind() reconcile.Kind[userArgs] {
+	return reconcile.Kind[userArgs]{
 		Collection: users, EmptyClears: true,
 		Lost:      "its password, second factors, API tokens and ACL entries",
 		Protected: func(id string, _ object.Values) bool { return id == root },
@@ -84,7 +89,8 @@ func user() module.Module {
 		Review:    keepAdministrators[userArgs],
 		Calls:     userCalls,
 		After:     noteRewritten[userArgs],
-	})
+		Import:    alsoUnset(object.Arg{Name: "groups", Value: cty.EmptyTupleVal}, neverExpires),
+	}
 }
 
 func listUsers(ctx context.Context, s *reconcile.Session) (object.Objects, error) {

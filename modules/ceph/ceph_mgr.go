@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -79,7 +80,9 @@ func cephMgr() module.Module {
 		}
 		return ids
 	}
-	return reconcile.Listed(m, declares, func(context.Context, string, transport.Conn) ([]string, error) { return nil, nil })
+	return reconcile.Listed(m, declares, func(context.Context, string, transport.Conn) (object.Declared, error) {
+		return object.Declared{}, nil
+	})
 }
 
 func (w *world) managers(hosts []string) []module.Change {

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -25,22 +27,35 @@ func (a haRuleArgs) declares(task string) []string {
 }
 
 var (
-	listResources = lister("resources", func(s *ha.State) []ha.Resource { return s.Resources }, func(r ha.Resource) string { return r.SID })
-	listGroups    = lister("groups", func(s *ha.State) []ha.Group { return s.Groups }, func(g ha.Group) string { return "group:" + g.Name })
-	listRules     = lister("rules", func(s *ha.State) []ha.Rule { return s.Rules }, func(r ha.Rule) string { return "rule:" + r.ID })
+	listResources = lister("resources", func(s *ha.State, all *object.Declared) {
+		for _, r := range s.Resources {
+			all.Add("ha/"+r.SID, "an HA resource whose requested state is "+r.State)
+		}
+	})
+	listGroups = lister("groups", func(s *ha.State, all *object.Declared) {
+		for _, g := range s.Groups {
+			all.Add("ha/group:"+g.Name, fmt.Sprint("an HA group of the nodes ", g.Nodes))
+		}
+	})
+	listRules = lister("rules", func(s *ha.State, all *object.Declared) {
+		for _, r := range s.Rules {
+			all.Add("ha/rule:"+r.ID, "an HA rule of type "+r.Type+" for "+strings.Join(r.Resources, ", "))
+		}
+	})
 )
 
-func lister[T any](
-	part string, all func(*ha.State) []T, name func(T) string,
-) func(context.Context, string, transport.Conn) ([]string, error) {
-	return func(ctx context.Context, node string, conn transport.Conn) (ids []string, err error) {
+func lister(
+	part string, add func(*ha.State, *object.Declared),
+) func(context.Context, string, transport.Conn) (object.Declared, error) {
+	return func(ctx context.Context, node string, conn transport.Conn) (all object.Declared, err error) {
 		state, err := ha.Read(ctx, node, conn)
 		if err != nil {
-			return nil, err
+			return all, err
 		}
 		if why, bad := state.Unread[part]; bad {
-			return nil, fmt.Errorf("%s: reading HA's %s failed: %s", node, part, why)
+			return all, fmt.Errorf("%s: reading HA's %s failed: %s", node, part, why)
 		}
-		return lists.Map(all(state), func(one T) string { return "ha/" + name(one) }), nil
+		add(state, &all)
+		return all, nil
 	}
 }

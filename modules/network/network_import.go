@@ -34,7 +34,10 @@ func (networkModule) Existing(ctx context.Context, node string, conn transport.C
 			continue
 		}
 		declared = append(declared, declaredBy([]declarer{block})...)
-		task.IDs = append(task.IDs, interfaceID(node, i.Name))
+		task.Add(interfaceID(node, i.Name), string(i.Kind)+": "+object.Describe(args))
+		if i.Name == "vmbr0" { // the installer makes it
+			task.Stock = []string{interfaceID(node, i.Name)}
+		}
 		task.Args = append(task.Args, object.Arg{Name: string(i.Kind), Block: &object.Block{Labels: []string{i.Name}, Args: args}})
 		if len(i.Hooks) > 0 {
 			hooked = append(hooked, "lasting:"+i.Name)

@@ -38,6 +38,7 @@ type Life struct {
 	ShutdownTimeout time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After it the task fails, and the guest keeps running."`
 	Force           bool              `hcl:"force,optional" doc:"Whether a guest that has not shut down after shutdown_timeout is powered off."`
 	Allow           []string          `hcl:"allow,optional" oneof:"cannot_start cannot_write" doc:"Refusals to let pass, if a hook script or a newer Proxmox VE makes them wrong."`
+	OtherDevices    string            `hcl:"other_devices,optional" oneof:"ignore report" doc:"With report, an undeclared interface or drive, or such a property of one, is a finding. Nothing is removed."`
 	RenameFrom      *string           `hcl:"rename_from,optional" doc:"Its present name, to rename it. Without this, a guest with another name is refused."`
 	Ensure          string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist. To destroy it with its disks, give name as well as id."`
 	AllowBlank      []string          `hcl:"allow_blank,optional" doc:"What a refusal of a blank guest or disk names, to let it pass. A final * matches any rest." example:"[\"nas:backup/*\"]"`
@@ -221,6 +222,7 @@ func declareGuest(g guest.Guest, text string) object.Declared {
 	if c.Name() == "" {
 		task.Args = append(task.Args, object.Arg{Name: "rename_from", Value: cty.StringVal("")})
 	}
+	task.Args = append(task.Args, object.Arg{Name: "other_devices", Value: cty.StringVal("report")})
 	args, leftOut := guestconf.Declare(c)
 	task.Args = append(task.Args, args...)
 	if leftOut = append(leftOut, guest.Besides(text)...); len(leftOut) > 0 {

@@ -40,6 +40,7 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	editing := env // a finished guest is shut down first, so that the edit need not plug anything
 	editing.Running = env.Running && (marked || p.State != stateStopped)
 	edit, refusals := guestconf.Compare(have, p.want, editing)
+	p.findOtherDevices(g, have)
 	if p.comparing { // what an apply cannot correct is a difference too, and must not hide the others
 		for i, r := range refusals {
 			edit.Fields = append(edit.Fields, guestconf.Field{

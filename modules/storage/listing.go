@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -25,28 +26,34 @@ func readPart(ctx context.Context, node string, conn transport.Conn, part string
 }
 
 // listStorages leaves out those of the cluster's own Ceph, which its tasks add.
-func listStorages(ctx context.Context, node string, conn transport.Conn) (ids []string, err error) {
+func listStorages(ctx context.Context, node string, conn transport.Conn) (all object.Declared, err error) {
 	site, err := readPart(ctx, node, conn, "storages")
 	if err != nil {
-		return nil, err
+		return all, err
 	}
 	for _, s := range site.Storages {
 		if ceph := s.Type == "rbd" || s.Type == "cephfs"; !ceph || s.Value("monhost") != "" {
-			ids = append(ids, "storage/"+s.ID)
+			all.Add("storage/"+s.ID, "a storage of type "+s.Type+" for "+cmp.Or(s.Value("content"), "its default content"))
+		}
+		if installed[s.ID] == s.Type {
+			all.Stock = append(all.Stock, "storage/"+s.ID)
 		}
 	}
-	return ids, nil
+	return all, nil
 }
 
-func listReplication(ctx context.Context, node string, conn transport.Conn) (ids []string, err error) {
+func listReplication(ctx context.Context, node string, conn transport.Conn) (all object.Declared, err error) {
 	site, err := readPart(ctx, node, conn, "replication")
 	if err != nil {
-		return nil, err
+		return all, err
 	}
 	for _, job := range site.Jobs {
 		if job.Removing == "" {
-			ids = append(ids, replicatedID(job.Guest))
+			all.Add(replicatedID(job.Guest), "a replication to "+job.Target+" on the schedule "+job.Schedule)
 		}
 	}
-	return ids, nil
+	return all, nil
 }
+
+// installed are the types of the storages that the installer makes.
+var installed = map[string]string{"local": "dir", "local-lvm": "lvmthin", "local-zfs": "zfspool", "local-btrfs": "btrfs"}

@@ -257,9 +257,11 @@ func (a accountArgs) removal(host string, s accountState) []module.Change {
 		Action: module.Delete, Risk: module.RiskDisruptive, Facts: []any{a.Name, s.home, a.RemoveHome}, Intent: account(a.Name),
 	}
 	argv := []string{"userdel", a.Name}
+	c.Impact.Permanent = "the removal of the account " + a.Name + " with its password and user ID"
 	if a.RemoveHome {
 		c.Summary, c.Risk = fmt.Sprintf("remove the account %s, and delete %s", a.Name, s.home), module.RiskDestructive
 		argv = []string{"userdel", "-r", a.Name}
+		c.Impact.Permanent += ", and of " + s.home
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, argv...) }
 	return []module.Change{c}

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/drift"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/pve/existing"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -61,7 +62,10 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 	if len(r.Only) > 0 {
 		r.Runbook = r.SecretsOf[0]
 	}
-	s := &session{c: c, req: r, signals: signals}
+	s := &session{c: c, req: r, signals: signals, compared: r.SecretsOf}
+	if r.Runbook != "" {
+		s.compared = []string{r.Runbook}
+	}
 	if s.doc, err = c.Load(ctx, r, true); err != nil {
 		return nil, err
 	}
@@ -233,13 +237,17 @@ func (s *session) findUndeclared(ctx context.Context, report *drift.Report, all 
 			conns[i], errs[i] = s.quorateConn(ctx, *name)
 		})
 		var nodes []existing.Node
+		reached := map[string]transport.Conn{}
 		for i, name := range names {
 			if errs[i] != nil {
 				report.AddUnknown(drift.Place{Cluster: cluster.Name, Host: name}, errs[i], s.c.Secrets.Redact)
 				continue
 			}
 			nodes = append(nodes, existing.Node{Name: name, Conn: conns[i]})
+			reached[name] = conns[i]
 		}
+		everything := func(rights.Surveyor) bool { return true }
+		report.Access = rights.List(report.Access, s.survey(ctx, reached, s.compared, everything))
 		report.AddUndeclared(cluster.Name, all, existing.All(ctx, s.c.Modules.All(), nodes), s.c.Secrets.Redact)
 	}
 }

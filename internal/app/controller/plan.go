@@ -85,11 +85,12 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 		return nil, err
 	}
 	s.remember(plan, plan.Findings)
+	plan.Undeclared = s.undeclaredAccess(ctx, plan)
 	return plan, nil
 }
 
 func (s *session) showPlan(plan *engine.Plan) error {
-	if s.recorded && plan.Empty() {
+	if s.recorded && plan.Empty() && len(plan.Undeclared) == 0 {
 		return nil // the summary of a run that has nothing to do says so
 	}
 	return s.c.View.Plan(plan)

@@ -25,6 +25,10 @@ import (
 
 // session is one run: what was loaded, the connections, and the engine with its listeners.
 type session struct {
+	// dialed has the connections of the engine, by host. compared are the runbooks of a comparison.
+	dialed   *sync.Map
+	compared []string
+
 	c         *Controller
 	req       Request
 	doc       *runbooks.Document
@@ -169,12 +173,14 @@ func shareFiles(a, b []string) bool {
 
 // start makes the engine. Sinks come from the caller since only recorded runs have a journal.
 func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) {
-	dial := cfg.Dial
+	dial, dialed := cfg.Dial, &sync.Map{}
+	s.dialed, cfg.SiteTasks = dialed, s.siteTasks()
 	cfg.Dial = func(ctx context.Context, h inventory.Host) (transport.Conn, error) {
 		conn, err := dial(ctx, h)
 		if err != nil {
 			return nil, err
 		}
+		dialed.Store(h.Name, conn)
 		return packages.Memoize(h.Name, conn), nil
 	}
 	cfg.Rehearsal = s.req.Rehearsal

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/prose"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 )
 
 // The values of Unknown.Status.
@@ -62,6 +63,7 @@ func (r *Report) Compare(p Planned, redact func(string) string) {
 		r.Findings = append(r.Findings, f.Map(redact))
 	}
 	r.Findings = finding.List(r.Findings)
+	r.Access = rights.List(r.Access, p.Plan.Undeclared)
 	modules := p.modules()
 	for _, t := range p.Plan.Tasks {
 		spec, at := modules[t.Step].Spec(), Place{Cluster: p.cluster(), Task: t.Step, Module: t.Module}

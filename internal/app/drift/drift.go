@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 )
 
 // Report is the result of one comparison. It holds no secret.
@@ -29,6 +30,8 @@ type Report struct {
 	// Findings are declared and not in effect.
 	Findings []finding.Finding `json:"findings,omitempty"`
 	Unknown  []Unknown         `json:"unknown,omitempty"`
+	// Access is held although no task declares it. It is no drift until the site calls its list complete.
+	Access []rights.Right `json:"undeclared_access,omitempty"`
 	// Caveats name what may declare objects that are listed as undeclared.
 	Caveats []string `json:"caveats,omitempty"`
 	// Partial is nil unless --only chose the tasks.
@@ -42,6 +45,7 @@ func (r *Report) Join(other *Report) {
 	}
 	r.Runbooks, r.LeftOut, r.Caveats = fresh(r.Runbooks, other.Runbooks), fresh(r.LeftOut, other.LeftOut), fresh(r.Caveats, other.Caveats)
 	r.Tasks, r.Partial = r.Tasks+other.Tasks, cmp.Or(r.Partial, other.Partial)
+	r.Access = rights.List(r.Access, other.Access)
 	r.Differences = append(r.Differences, other.Differences...)
 	r.Findings, r.Unknown = append(r.Findings, other.Findings...), append(r.Unknown, other.Unknown...)
 }
@@ -73,6 +77,8 @@ type Difference struct {
 	Place
 	Kind   Kind   `json:"kind"`
 	Object string `json:"object"`
+	// About says what an undeclared object is, and what it may do.
+	About string `json:"about,omitempty"`
 	// Fix is what apply would do; "" for an undeclared object.
 	Fix string `json:"fix,omitempty"`
 	// Declared and Found are the values of Field; "" is not set.
@@ -133,6 +139,8 @@ func (d Difference) Text() string {
 		return fmt.Sprintf("%s: %s differs", d.Subject(), d.Field)
 	case d.Field != "":
 		return fmt.Sprintf("%s: %s is %s, declared %s", d.Subject(), d.Field, Quote(d.Found), Quote(d.Declared))
+	case d.About != "":
+		return d.Subject() + " exists, and no task declares it: " + d.About
 	case d.Kind == Undeclared:
 		return d.Subject() + " exists, and no task declares it"
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 )
 
 // State is what a schedule has reported and not yet seen gone. The zero value is that before the first firing.
@@ -26,6 +27,8 @@ type State struct {
 	Unknown  []Unknown `json:"unknown,omitempty"`
 	Unknowns int       `json:"unknowns,omitempty"`
 	Caveats  []string  `json:"caveats,omitempty"`
+	// Access has the first undeclared rights. They are shown, and not reported.
+	Access []rights.Right `json:"undeclared_access,omitempty"`
 }
 
 // Known is a difference that was reported.
@@ -94,6 +97,9 @@ func (s State) After(r *Report, now time.Time) (next State, news News) {
 	}
 	for _, text := range r.Caveats[:min(len(r.Caveats), maxUnknown)] {
 		next.Caveats = append(next.Caveats, brief(text, maxText))
+	}
+	for _, right := range r.Access[:min(len(r.Access), maxKnown)] {
+		next.Access = append(next.Access, right.Map(func(text string) string { return brief(text, maxText) }))
 	}
 	news.Readable = s.Unknowns > 0 && next.Unknowns == 0
 	news.Unreadable = next.Unknowns >= s.Unknowns && slices.ContainsFunc(next.Unknown, func(u Unknown) bool {
@@ -189,7 +195,7 @@ func (d Difference) brief() Difference {
 		size := func(text string) string { return fmt.Sprintf("(%d bytes)", len(text)) }
 		d.Declared, d.Found = size(d.Declared), size(d.Found)
 	}
-	for _, text := range []*string{&d.Object, &d.Fix, &d.Field, &d.Declared, &d.Found} {
+	for _, text := range []*string{&d.Object, &d.About, &d.Fix, &d.Field, &d.Declared, &d.Found} {
 		*text = brief(*text, maxText)
 	}
 	return d

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/pve/existing"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -19,6 +20,12 @@ const anyObject = "api_object"
 func (r *Report) AddUndeclared(cluster string, runbooks []Planned, listings []existing.Listing, redact func(string) string) {
 	declared, caveats := declarations(cluster, runbooks)
 	before := len(r.Differences)
+	allows, listed := map[string]string{}, map[string]bool{}
+	for _, right := range r.Access {
+		if right.Cluster == cluster {
+			allows[right.Object] = right.Line()
+		}
+	}
 	for _, l := range listings {
 		at := Place{Cluster: cluster, Module: l.Module}
 		if l.PerHost {
@@ -30,13 +37,17 @@ func (r *Report) AddUndeclared(cluster string, runbooks []Planned, listings []ex
 		}
 		for _, task := range l.Tasks {
 			for _, id := range task.IDs {
-				if !declared[id] {
+				if !declared[id] && !slices.Contains(task.Stock, id) {
 					declared[id] = true // it may be listed twice
-					r.Differences = append(r.Differences, Difference{Place: at, Kind: Undeclared, Object: redact(id)})
+					listed[id] = true
+					d := Difference{Place: at, Kind: Undeclared, Object: redact(id)}
+					d.About = brief(redact(cmp.Or(allows[id], task.About(id))), 2*maxText)
+					r.Differences = append(r.Differences, d)
 				}
 			}
 		}
 	}
+	r.Access = slices.DeleteFunc(r.Access, func(right rights.Right) bool { return right.Cluster == cluster && listed[right.Object] })
 	for _, text := range caveats {
 		if text = redact(text); len(r.Differences) > before && !slices.Contains(r.Caveats, text) {
 			r.Caveats = append(r.Caveats, text)

@@ -19,6 +19,8 @@ func Drift(w io.Writer, r *drift.Report, l Look) error {
 		v.heading(l.paint(caution, "!") + " " + l.paint(strong, "Drift: "+r.Summary()+"."))
 	case len(r.Unknown) > 0:
 		v.heading(l.Title("Drift is not known: "+Count(len(r.Unknown), "part")+" could not be compared.", event.Failed))
+	case len(r.Access) > 0:
+		v.heading(l.paint(caution, "!") + " " + l.paint(strong, "What is declared matches, but there is more: "+undeclaredRights(r.Access)+"."))
 	case r.Partial != nil:
 		v.heading(l.Title("The selected tasks match the configuration.", event.OK))
 	default:
@@ -92,6 +94,9 @@ func DriftResult(r *drift.Report) string {
 		reason, _, _ := strings.Cut(r.Unknown[0].Reason, "\n")
 		return "not known: " + reason
 	}
+	if len(r.Access) > 0 {
+		return r.Summary() + "; " + undeclaredRights(r.Access)
+	}
 	return r.Summary()
 }
 
@@ -111,6 +116,10 @@ func (v *driftView) differences(all []drift.Difference) {
 // remarks are what follows the differences.
 func (v *driftView) remarks(r *drift.Report) {
 	v.list("These may declare some of the undeclared objects:", r.Caveats)
+	if found := v.undeclaredAccess(r.Access, len(r.Access)); found != nil {
+		v.heading(found[0])
+		v.lines = append(v.lines, found[1:]...)
+	}
 	if found := v.notInEffect(r.Findings, ""); len(found) > 0 {
 		v.heading(found[1])
 		v.lines = append(v.lines, found[2:]...)
@@ -146,6 +155,9 @@ func (v *driftView) difference(d, last drift.Difference) {
 			v.heading(v.paint(strong, strings.TrimSuffix("Undeclared in cluster "+d.Cluster, " in cluster ")))
 		}
 		v.text(2, plain, d.Object)
+		if d.About != "" {
+			v.text(4, dim, d.About)
+		}
 		return
 	}
 	if d.Place != last.Place {

@@ -29,6 +29,7 @@ func (l Look) notInEffect(all []finding.Finding, remark string) []string {
 }
 
 func (v *planView) notInEffect() {
+	v.undeclaredAccess()
 	if lines := v.Look.notInEffect(v.plan.Findings, ""); lines != nil {
 		v.paragraph()
 		v.lines(lines[1:])

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 )
 
 // PlanPage is what Plan shows, laid out for PageTemplates.
@@ -20,6 +21,7 @@ type PlanPage struct {
 	Problems   []problemGroup
 	Lists      PlanLists
 	Findings   []finding.Finding
+	Undeclared []rights.Right
 	// Rollouts have the order of the nodes and their evacuation.
 	Rollouts []pageSection
 	Tasks    []pagePlanTask
@@ -65,7 +67,7 @@ func NewPlanOutlook(p *engine.Plan) (o PlanOutlook) {
 // NewPlanPage lays out a plan that may have been saved.
 func NewPlanPage(p *engine.Plan) PlanPage {
 	page := PlanPage{Total: planText(p, (*planView).total), Problems: groupProblems(problemsOf(p, true)), Lists: ListsOf(p)}
-	page.Findings = p.Findings
+	page.Findings, page.Undeclared = p.Findings, p.Undeclared
 	page.Incomplete = planText(p, (*planView).incomplete)
 	for _, t := range p.Tasks {
 		page.Tasks = append(page.Tasks, newPagePlanTask(p, t))

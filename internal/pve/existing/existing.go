@@ -45,8 +45,8 @@ func All(ctx context.Context, modules []module.Module, nodes []Node) []Listing {
 			return sourceOf(m)
 		}
 		return func(ctx context.Context, node string, conn transport.Conn) ([]object.Declared, error) {
-			ids, err := lister.IDs(ctx, node, conn)
-			return []object.Declared{{IDs: ids}}, err
+			listed, err := lister.List(ctx, node, conn)
+			return []object.Declared{listed}, err
 		}
 	})
 }

@@ -195,6 +195,9 @@ func (d *declaration) drive(key string, p properties, volume string) {
 	case key == "efidisk0", storage == "" && !strings.HasPrefix(volume, "/"):
 		d.leave(key)
 	default:
+		for name := range givenAtCreation(d.Kind, key) { // written even if off, so that a later change shows
+			p[name] = cmp.Or(p[name], "0")
+		}
 		if storage == "" {
 			place = text(nil, "volume", volume)
 		}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
@@ -24,7 +25,7 @@ type Source interface {
 
 // Lister is a module that can name its objects for drift, but does not write their tasks.
 type Lister interface {
-	IDs(ctx context.Context, node string, conn transport.Conn) ([]string, error)
+	List(ctx context.Context, node string, conn transport.Conn) (Declared, error)
 }
 
 // Declared is the task that declares existing objects as they are.
@@ -33,10 +34,47 @@ type Declared struct {
 	Name string
 	// IDs are those of its objects, as in their changes: "user/ann@pve".
 	IDs []string
+	// Stock are those of the IDs that every installation has. Abouts describes objects, by their IDs.
+	Stock  []string
+	Abouts map[string]string
 	// Args is nil if no task can be written.
 	Args []Arg
 	// Notes say what is left out.
 	Notes []string
+}
+
+// Add lists an object, and says what it is.
+func (d *Declared) Add(id, about string) {
+	if d.Abouts == nil {
+		d.Abouts = map[string]string{}
+	}
+	d.IDs, d.Abouts[id] = append(d.IDs, id), about
+}
+
+// About says in one line what an object of the task is.
+func (d Declared) About(id string) string {
+	if len(d.IDs) > 1 || d.Abouts != nil {
+		return d.Abouts[id]
+	}
+	return Describe(d.Args)
+}
+
+// Describe has the short arguments of a task in one line. It leaves out what may hold a secret.
+func Describe(args []Arg) string {
+	const longest = 60
+	var parts []string
+	for _, arg := range args {
+		if arg.Block != nil {
+			parts = lists.AppendNew(parts, strings.Join(append([]string{arg.Name}, arg.Block.Labels...), " "))
+			continue
+		}
+		text := strings.NewReplacer(`"`, "", "[", "", "]", "", ", ", " ").Replace(string(hclwrite.TokensForValue(arg.Value).Bytes()))
+		short := text != "" && len(text) <= longest && !strings.Contains(text, "\n")
+		if short && !strings.Contains(text, "://") && arg.Name != "id" && arg.Name != "other_devices" {
+			parts = append(parts, arg.Name+" "+text)
+		}
+	}
+	return strings.Join(parts, ", ")
 }
 
 // Texts is the value of a list of strings.

@@ -8,6 +8,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/inventory"
 )
 
 // Account judges a change of a user's shell or groups, and puts it under the guard if somebody logs in as that user. groups are all
@@ -50,4 +51,10 @@ func (g *Guard) Unless(login string, r *module.Refusal) *module.Refusal {
 	}
 	permit.Offer(r, override(append(slices.Clone(g.allowed), login)))
 	return r
+}
+
+// JumpsThrough reports whether pxrun reaches other hosts through an account of a host, which a jump names
+// beside its address.
+func JumpsThrough(site *inventory.Site, host inventory.Host, user string) bool {
+	return len(behind(site, inventory.Host{Address: host.Address}, user)) > 0
 }

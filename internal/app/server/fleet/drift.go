@@ -8,7 +8,9 @@ import (
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/drift"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 )
 
 // comparison is the last one that a person has asked for. It is only in memory.
@@ -32,7 +34,7 @@ func newDrift(schedule, runbook string, found drift.State) Drift {
 	d := Drift{
 		Schedule: schedule, Runbook: runbook, Status: "ok", Summary: found.Summary(), Count: found.Count(), Checked: found.Checked,
 		Complete: found.Complete, Differences: found.Differences, Unknown: found.Unknown, Caveats: found.Caveats,
-		Findings: found.Findings,
+		Findings: found.Findings, Access: found.Access,
 	}
 	if d.Count+len(d.Findings) > 0 {
 		d.Status = "drift"
@@ -93,6 +95,7 @@ func (c comparison) after(site Site, found *drift.Report, failure string, now ti
 		}
 		for _, name := range clusters {
 			own := drift.Report{
+				Access:      lists.Filter(found.Access, func(r rights.Right) bool { return r.Cluster == name }),
 				Differences: slices.DeleteFunc(slices.Clone(found.Differences), func(d drift.Difference) bool { return d.Cluster != name }),
 				Findings:    slices.DeleteFunc(slices.Clone(found.Findings), func(f finding.Finding) bool { return f.Cluster != name }),
 				Unknown:     slices.DeleteFunc(slices.Clone(found.Unknown), func(u drift.Unknown) bool { return u.Cluster != name }),

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/pve/changelog"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
@@ -104,6 +105,8 @@ type Drift struct {
 	Differences []drift.Known     `json:"differences,omitempty"`
 	Findings    []finding.Finding `json:"findings,omitempty"`
 	Unknown     []drift.Unknown   `json:"unknown,omitempty"`
+	// Access is held although no task declares it.
+	Access []rights.Right `json:"undeclared_access,omitempty"`
 	// Caveats name what may declare objects that are listed as undeclared.
 	Caveats []string `json:"caveats,omitempty"`
 }

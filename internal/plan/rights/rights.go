@@ -1,0 +1,136 @@
+// Package rights holds the access that exists and that no task declares, and what all runbooks of a site declare
+// (ADR 120). Modules know what a right is; this package knows no module.
+package rights
+
+import (
+	"context"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// Right is one piece of access that no task declares.
+type Right struct {
+	// Object identifies it, as the ID of a change does: "user/ann@pve".
+	Object  string `json:"object"`
+	Cluster string `json:"cluster,omitempty"`
+	// Hosts is empty for a right in Proxmox VE.
+	Hosts []string `json:"hosts,omitempty"`
+	// Text says who holds it, and what it allows.
+	Text string `json:"text"`
+	// RevokedBy is the module whose task would revoke it. It is "" if none would, and Stays then says why.
+	RevokedBy string `json:"revoked_by,omitempty"`
+	Stays     string `json:"stays,omitempty"`
+	// Doubt is a runbook that may declare it, with values that only its run knows.
+	Doubt string `json:"may_be_declared_by,omitempty"`
+	// Grave says that its holder can gain every other right.
+	Grave bool `json:"grave,omitempty"`
+}
+
+// Revocable reports whether a complete list ends the right.
+func (r Right) Revocable() bool { return r.RevokedBy != "" && r.Doubt == "" }
+
+// Line is the right as every list words it.
+func (r Right) Line() string {
+	text := r.Text
+	if len(r.Hosts) > 0 {
+		text = strings.Join(r.Hosts, ", ") + ": " + text
+	}
+	switch {
+	case r.Doubt != "":
+		return text + "; runbook " + r.Doubt + " may declare that"
+	case r.Stays != "":
+		return text + "; " + r.Stays
+	}
+	return text
+}
+
+// Map returns the right with its free texts passed through a function, such as a redactor.
+func (r Right) Map(text func(string) string) Right {
+	r.Object, r.Text = text(r.Object), text(r.Text)
+	return r
+}
+
+// List is one list of several: the grave rights first, and once what several hosts have.
+func List(parts ...[]Right) (all []Right) {
+	places := map[[4]string]int{}
+	for _, r := range slices.Concat(parts...) {
+		key := [4]string{r.Cluster, r.Text, r.Stays, r.Doubt}
+		if i, seen := places[key]; seen {
+			all[i].Hosts = lists.AppendNew(slices.Clone(all[i].Hosts), r.Hosts...)
+			continue
+		}
+		places[key] = len(all)
+		all = append(all, r)
+	}
+	grave := lists.Filter(all, func(r Right) bool { return r.Grave })
+	return append(grave, lists.Filter(all, func(r Right) bool { return !r.Grave })...)
+}
+
+// Survey is the question of what a host, or its cluster, has beyond the files.
+type Survey struct {
+	Host      inventory.Host
+	Conn      transport.Conn
+	Inventory *inventory.Site
+	Declared  Site
+	// Everything also asks for the kinds of access of which the site declares none.
+	Everything bool
+}
+
+// Peers are the hosts that share /etc/pve with the host, itself included.
+func (s Survey) Peers() []string {
+	if cluster, ok := s.Inventory.Cluster(s.Host.Cluster); ok && s.Host.Node != nil {
+		return cluster.Nodes
+	}
+	return []string{s.Host.Name}
+}
+
+// Surveyor is implemented by the arguments of a module that completes a list. It is asked of zero arguments: on each
+// host for a PerHost module, else on one node.
+type Surveyor interface {
+	// Granting names the modules whose tasks are the list, and the module itself.
+	Granting() []string
+	// Survey leaves out what a running task ends or reports.
+	Survey(ctx context.Context, s Survey) ([]Right, error)
+}
+
+// Informed is a target that knows the whole site.
+type Informed interface{ SiteTasks() Site }
+
+// SurveyOf prepares the survey of a task. It refuses where other runbooks are not known.
+func SurveyOf(t module.Target, conn transport.Conn) (Survey, error) {
+	informed, ok := t.(Informed)
+	if !ok || informed.SiteTasks() == nil {
+		return Survey{}, &module.Refusal{
+			Gate: "revoke what no task declares", Saw: "this run does not know all that the site declares",
+			Fix: "put the task into a runbook of the site that is written in HCL",
+		}
+	}
+	return Survey{Host: t.Host(), Conn: conn, Inventory: t.Site(), Declared: informed.SiteTasks(), Everything: true}, nil
+}
+
+// ReportDoubt makes a finding of a right that a complete list can neither accept nor revoke.
+func ReportDoubt(t module.Target, host string, r Right, holder string) {
+	finding.Report(t, finding.Finding{
+		Subject: r.Object, Host: host, State: finding.Pending, Text: r.Line() + ", so it is not revoked",
+		Fix: `keep = ["` + holder + `"] accepts it, and ignore_runbooks = ["` + r.Doubt + `"] revokes it`,
+	})
+}
+
+// Kept reports whether a pattern of keep matches one of the names.
+func Kept(patterns []string, names ...string) bool {
+	for _, pattern := range patterns {
+		for _, name := range names {
+			if matches, _ := path.Match(pattern, name); matches || pattern == name { // a malformed one is a plain name
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,110 @@
+package rights
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// Site lists the tasks of some modules that work on any of some hosts, from all runbooks, whatever a run selects.
+type Site func(hosts []string, modules ...string) Tasks
+
+// Task is a task, or one of its items, as far as it is known without a run.
+type Task struct {
+	Runbook, Module, Label string
+	// Running says that the command at hand plans its runbook.
+	Running bool
+	// Values has the arguments that are given, each as a list. Unknown names those that only a run knows.
+	Values  map[string][]string
+	Unknown []string
+	// Opaque says that no argument is known.
+	Opaque bool
+}
+
+// Open reports whether only a run knows an argument.
+func (t Task) Open(name string) bool { return t.Opaque || slices.Contains(t.Unknown, name) }
+
+// Gives reports whether an argument is known to be written, even as an empty list.
+func (t Task) Gives(name string) bool {
+	_, given := t.Values[name]
+	return given
+}
+
+// Has reports whether an argument is known to have a value.
+func (t Task) Has(name, value string) bool { return slices.Contains(t.Values[name], value) }
+
+// Absent reports whether the task removes what it names.
+func (t Task) Absent() bool { return t.Has("ensure", "absent") }
+
+// Tasks are in the order of the files.
+type Tasks []Task
+
+// Of keeps the tasks of a module.
+func (all Tasks) Of(module string) Tasks {
+	return lists.Filter(all, func(t Task) bool { return t.Module == module })
+}
+
+// Values joins those of an argument.
+func (all Tasks) Values(name string) (values []string) {
+	for _, t := range all {
+		values = append(values, t.Values[name]...)
+	}
+	return values
+}
+
+// Running reports whether the command at hand plans one of the tasks.
+func (all Tasks) Running() bool {
+	return slices.ContainsFunc(all, func(t Task) bool { return t.Running })
+}
+
+// Counted leaves out the runbooks that the tasks of a completing module ignore. A running one always counts.
+func (all Tasks) Counted(module string) Tasks {
+	ignored := all.Of(module).Values("ignore_runbooks")
+	return lists.Filter(all, func(t Task) bool { return t.Running || !slices.Contains(ignored, t.Runbook) })
+}
+
+// Index returns a search for the tasks whose argument has a value, or may have it.
+func (all Tasks) Index(name string) func(value string) Tasks {
+	byValue := map[string]Tasks{}
+	for _, t := range all {
+		for _, value := range t.Values[name] {
+			byValue[value] = append(byValue[value], t)
+		}
+	}
+	open := lists.Filter(all, func(t Task) bool { return t.Open(name) })
+	return func(value string) Tasks { return slices.Concat(byValue[value], open) }
+}
+
+// With are the values that the arguments of a task must have to declare something.
+type With map[string]string
+
+// Verdict is what the tasks say of a right.
+type Verdict struct {
+	// Declared says that a task grants it, and Removed that a running one takes it away.
+	Declared, Removed bool
+	// Doubt is a runbook that may grant it.
+	Doubt string
+}
+
+// Settled reports whether a task looks after the right.
+func (v Verdict) Settled() bool { return v.Declared || v.Removed }
+
+// Judge looks for the tasks that have all of some values.
+func (all Tasks) Judge(wanted With) (v Verdict) {
+	for _, t := range all {
+		sure, possible := true, true
+		for name, value := range wanted {
+			sure = sure && t.Has(name, value)
+			possible = possible && (t.Has(name, value) || t.Open(name))
+		}
+		switch {
+		case t.Absent():
+			v.Removed = v.Removed || (sure && t.Running)
+		case sure:
+			v.Declared = true
+		case possible:
+			v.Doubt = t.Runbook
+		}
+	}
+	return v
+}

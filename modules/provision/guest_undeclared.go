@@ -1,0 +1,23 @@
+package provision
+
+import (
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
+)
+
+// findOtherDevices reports what a guest has beyond a task that lists all its interfaces and drives.
+func (p *planning) findOtherDevices(g guest.Guest, have guestconf.Config) {
+	if p.OtherDevices != "report" {
+		return
+	}
+	for _, other := range guestconf.Undeclared(have, p.want) {
+		name, _, _ := strings.Cut(other, " (")
+		finding.Report(p.t, finding.Finding{
+			Subject: name + " of " + g.String(), State: finding.Overruled,
+			Text: g.String() + " has " + other + ", which its task does not declare", Fix: "declare it, or take it off the guest",
+		})
+	}
+}

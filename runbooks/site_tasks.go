@@ -1,0 +1,225 @@
+package runbooks
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/rights"
+	"github.com/pxrun/pxrun/lua"
+	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/convert"
+)
+
+// Tasks lists what all runbooks declare, without running anything. running are those that the command at hand plans.
+func (d *Document) Tasks(running ...string) rights.Site {
+	return func(hosts []string, modules ...string) (all rights.Tasks) {
+		for _, first := range d.built {
+			runs := slices.Contains(running, first.Name)
+			for _, rb := range append([]*engine.Runbook{first}, d.further[first.Name]...) {
+				if !runs && d.onlyPart(rb) {
+					continue
+				}
+				for _, t := range (taskSearch{d, rb, hosts, modules}).all() {
+					t.Runbook, t.Running = rb.Name, runs
+					all = append(all, t)
+				}
+			}
+		}
+		return all
+	}
+}
+
+func (d *Document) infoOf(runbook string) RunbookInfo {
+	return lists.First(d.Runbooks, func(r RunbookInfo) bool { return r.Name == runbook })
+}
+
+// onlyPart reports whether a runbook gets its arguments or its cluster from those that use it, which have its tasks.
+func (d *Document) onlyPart(rb *engine.Runbook) bool {
+	used := slices.ContainsFunc(d.Runbooks, func(r RunbookInfo) bool { return slices.Contains(r.Uses, rb.Name) })
+	return used && (rb.Cluster == nil || len(d.infoOf(rb.Name).Arguments) > 0)
+}
+
+// taskSearch looks in one runbook for the tasks of some modules on some hosts.
+type taskSearch struct {
+	d              *Document
+	rb             *engine.Runbook
+	hosts, modules []string
+}
+
+func (s taskSearch) all() (all rights.Tasks) {
+	if script := s.d.ScriptOf(s.rb.Name); script != nil {
+		return s.ofScript(script)
+	}
+	for _, t := range s.rb.Tasks() {
+		if !slices.Contains(s.modules, t.Module.Spec().Name) {
+			continue
+		}
+		for _, name := range s.hostsOf(t) {
+			host, _ := s.d.Site.Host(name)
+			all = append(all, itemsOn(t, engine.Scope{Host: &host})...)
+		}
+	}
+	return all
+}
+
+// among keeps the wanted ones of some hosts. nil stands for those of the runbook.
+func (s taskSearch) among(hosts []string) []string {
+	if hosts == nil && s.rb.Cluster == nil {
+		return s.hosts
+	}
+	if hosts == nil {
+		hosts = s.rb.Cluster.Nodes
+	}
+	return lists.Filter(hosts, func(name string) bool { return slices.Contains(s.hosts, name) })
+}
+
+// hostsOf are those for which a task's arguments are evaluated. Hosts that only a run knows may be any.
+func (s taskSearch) hostsOf(t *engine.Task) []string {
+	var own []string
+	if t.Hosts != nil {
+		if own, _, _ = t.Hosts(engine.Scope{}); own == nil {
+			own = s.hosts
+		}
+	}
+	if slices.Contains(s.hosts, t.DelegateTo) {
+		s.hosts = nil
+		for _, host := range s.d.Site.Hosts {
+			s.hosts = append(s.hosts, host.Name)
+		}
+	}
+	hosts := s.among(own)
+	if t.Module.Spec().Scope == module.PerCluster && t.When == nil {
+		return hosts[:min(1, len(hosts))]
+	}
+	return hosts
+}
+
+// itemsOn evaluates a task for one host. A condition that only a run knows counts as true.
+func itemsOn(t *engine.Task, host engine.Scope) (all rights.Tasks) {
+	blank := rights.Task{Module: t.Module.Spec().Name, Label: cmp.Or(t.Label, t.Name), Opaque: true}
+	scopes := []engine.Scope{host}
+	if t.Items != nil {
+		items, unknown, problems := t.Items(engine.Scope{})
+		if unknown != nil || problems.HasErrors() {
+			return rights.Tasks{blank}
+		}
+		scopes = lists.Map(items, func(item engine.Item) engine.Scope { return engine.Scope{Host: host.Host, Item: &item} })
+	}
+	for _, scope := range scopes {
+		if t.When != nil {
+			if runs, unknown, problems := t.When(scope); !runs && unknown == nil && !problems.HasErrors() {
+				continue
+			}
+		}
+		all = append(all, withValues(blank, t.Values(scope)))
+	}
+	return all
+}
+
+// values is engine.Task.Values.
+func (a *arguments) values(s engine.Scope) cty.Value {
+	v, _, problems := a.read(s)
+	if problems.HasErrors() {
+		return cty.DynamicVal
+	}
+	return v
+}
+
+func withValues(t rights.Task, args cty.Value) rights.Task {
+	args, _ = args.UnmarkDeep()
+	if !args.IsKnown() {
+		return t
+	}
+	t.Opaque, t.Values = false, map[string][]string{}
+	for name, v := range args.AsValueMap() {
+		if !v.IsWhollyKnown() {
+			t.Unknown = append(t.Unknown, name)
+		}
+		if v.IsKnown() && !v.IsNull() {
+			t.Values[name] = knownTexts(v)
+		}
+	}
+	return t
+}
+
+func knownTexts(v cty.Value) (texts []string) {
+	if !v.IsKnown() || v.IsNull() {
+		return nil
+	}
+	if v.CanIterateElements() {
+		return slices.Concat(lists.Map(v.AsValueSlice(), knownTexts)...)
+	}
+	if text, err := convert.Convert(v, cty.String); err == nil {
+		return []string{text.AsString()}
+	}
+	return nil
+}
+
+// ofScript reads the calls of task() as they are written.
+func (s taskSearch) ofScript(script *Script) (all rights.Tasks) {
+	if script.Code == nil {
+		return s.anyOf(s.modules)
+	}
+	for _, use := range script.Code.Uses() {
+		args := slices.Concat(use.Args, make([]lua.Value, 2))
+		fields, written := args[1].(map[string]lua.Value)
+		_, ownHosts := fields["hosts"]
+		elsewhere := written && !ownHosts && len(s.among(script.Hosts)) == 0
+		if use.Name != "task" || elsewhere {
+			continue
+		}
+		switch name, named := args[0].(string); {
+		case !named:
+			all = append(all, s.anyOf(s.modules)...)
+		case slices.Contains(s.modules, name):
+			all = append(all, withFields(rights.Task{Module: name, Opaque: !written}, fields))
+		default:
+			all = append(all, s.ofCalled(name)...)
+		}
+	}
+	return all
+}
+
+// ofCalled are the tasks of a runbook that a script runs, perhaps with arguments of its own.
+func (s taskSearch) ofCalled(runbook string) rights.Tasks {
+	called, found := lists.Find(s.d.built, func(rb *engine.Runbook) bool { return rb.Name == runbook })
+	if !found || s.d.ScriptOf(runbook) != nil {
+		return nil
+	}
+	if len(s.d.infoOf(runbook).Arguments) > 0 {
+		return s.anyOf(lists.Map(called.Tasks(), func(t *engine.Task) string { return t.Module.Spec().Name }))
+	}
+	s.rb = called
+	return s.all()
+}
+
+func (s taskSearch) anyOf(modules []string) (all rights.Tasks) {
+	for _, name := range modules {
+		if slices.Contains(s.modules, name) {
+			all = append(all, rights.Task{Module: name, Opaque: true})
+		}
+	}
+	return all
+}
+
+func withFields(t rights.Task, fields map[string]lua.Value) rights.Task {
+	t.Values = map[string][]string{}
+	for name, field := range fields {
+		values, isList := field.([]lua.Value)
+		if !isList {
+			values = []lua.Value{field}
+		}
+		for _, v := range values {
+			if v == nil {
+				t.Unknown = append(t.Unknown, name)
+			} else {
+				t.Values[name] = append(t.Values[name], fmt.Sprint(v))
+			}
+		}
+	}
+	return t
+}
