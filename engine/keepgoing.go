@@ -191,16 +191,28 @@ func gist(refused module.Refusals, text string) string {
 	return first
 }
 
-// idleSoFar reports whether the plan is empty but for the tasks that it leaves out.
+// idleSoFar reports whether the plan is empty but for the tasks that it leaves out, and for memos.
 func (p *planner) idleSoFar() bool {
 	rest := Plan{Blocks: p.plan.Blocks}
 	for _, tp := range p.plan.Tasks {
 		if tp.Continue && p.b.byPath(tp.Step).keepsGoing() {
 			tp.Hosts = slices.DeleteFunc(slices.Clone(tp.Hosts), func(h HostPlan) bool { return h.Error != "" })
 		}
+		tp.Hosts = lists.Map(tp.Hosts, withoutMemos)
 		rest.Tasks = append(rest.Tasks, tp)
 	}
 	return rest.Empty()
+}
+
+// memo is the Intent of a change that only notes the run's arguments. Later tasks can be planned before it is made.
+type memo interface{ IsMemo() }
+
+func withoutMemos(h HostPlan) HostPlan {
+	h.Changes = lists.Filter(h.Changes, func(c module.Change) bool {
+		_, is := c.Intent.(memo)
+		return !is
+	})
+	return h
 }
 
 // tryItem does an item. For a task that keeps going, it skips what the plan has left out, and notes a failure.

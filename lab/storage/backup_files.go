@@ -14,8 +14,8 @@ import (
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-// printManifest is proxmox-backup-client restore SNAPSHOT index.json -.
-func printManifest(p *machine.Proc, backups []Backup, snapshot string, keyOnInput bool) int {
+// printBlob is proxmox-backup-client restore SNAPSHOT NAME -, for the manifest or the guest's config.
+func printBlob(p *machine.Proc, backups []Backup, snapshot, name string, keyOnInput bool) int {
 	i := slices.IndexFunc(backups, func(b Backup) bool {
 		return snapshot == fmt.Sprintf("%s/%d/%s", b.Kind, b.ID, b.Time.UTC().Format(time.RFC3339))
 	})
@@ -30,7 +30,14 @@ func printManifest(p *machine.Proc, backups []Backup, snapshot string, keyOnInpu
 	if err := b.unreadable(key.Fingerprint); err != nil {
 		return pvetool.Die(p, pvetool.ExitDie, "%s", strings.TrimPrefix(err.Error(), "proxmox-backup-client failed: "))
 	}
-	p.Printf(`{"backup-type":%q,"backup-id":"%d","backup-time":%d}`, b.Kind, b.ID, b.Time.Unix())
+	switch name {
+	case "index.json":
+		p.Printf(`{"backup-type":%q,"backup-id":"%d","backup-time":%d}`, b.Kind, b.ID, b.Time.Unix())
+	case map[string]string{"vm": "qemu-server.conf", "ct": "pct.conf"}[b.Kind]:
+		p.Printf("%s", b.Config)
+	default:
+		return pvetool.Die(p, pvetool.ExitDie, "Error: manifest does not contain file '%s.blob'", name)
+	}
 	return 0
 }
 

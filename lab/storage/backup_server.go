@@ -86,7 +86,7 @@ func fingerprint(of string) string {
 // repository is [[USER@REALM[!TOKEN]@]HOST:][PORT:]STORE. An IPv6 address is in brackets.
 var repository = regexp.MustCompile(`^(?:(?:([^\s:/]+@[\w.-]+(?:![\w.-]+)?)@)?([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\]):)?(?:\d{1,5}:)?(\w[\w.-]*)$`)
 
-// backupClient is proxmox-backup-client, of which only the list of snapshots in JSON and manifests are simulated.
+// backupClient is proxmox-backup-client, of which only the list of snapshots in JSON and small files are simulated.
 func (n *Node) backupClient(ctx context.Context, p *machine.Proc) int {
 	options := map[string]pvetool.Option{"repository": {}, "ns": {}, "output-format": {}, "keyfd": {}}
 	o, perr := pvetool.Parse(p.Args(), options)
@@ -95,8 +95,9 @@ func (n *Node) backupClient(ctx context.Context, p *machine.Proc) int {
 	}
 	words := o.Positional
 	lists := slices.Equal(words, []string{"snapshot", "list"}) && o.Values["output-format"] == "json"
-	manifest := len(words) == 4 && slices.Equal(words, []string{"restore", words[1], "index.json", "-"})
-	if !lists && !manifest {
+	blobs := []string{"index.json", "qemu-server.conf", "pct.conf"}
+	blob := len(words) == 4 && words[0] == "restore" && slices.Contains(blobs, words[2]) && words[3] == "-"
+	if !lists && !blob {
 		return machine.Omitted(ctx, p)
 	}
 	at := repository.FindStringSubmatch(o.Values["repository"])
@@ -115,8 +116,8 @@ func (n *Node) backupClient(ctx context.Context, p *machine.Proc) int {
 		return pvetool.Die(p, pvetool.ExitDie, "Error: no such datastore '%s'", at[3])
 	case !e.admits(cmp.Or(at[1], "root@pam"), password):
 		return pvetool.Die(p, pvetool.ExitDie, "Error: permission check failed.")
-	case manifest:
-		return printManifest(p, n.w.inNamespace(e, o.Values["ns"]), words[1], o.Values["keyfd"] == "0")
+	case blob:
+		return printBlob(p, n.w.inNamespace(e, o.Values["ns"]), words[1], words[2], o.Values["keyfd"] == "0")
 	}
 	list := []pvetool.Object{}
 	for _, b := range n.w.inNamespace(e, o.Values["ns"]) {

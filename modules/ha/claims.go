@@ -22,6 +22,11 @@ func (a haResourceArgs) claim(t module.Target) {
 	}
 }
 
+// Starts tells a recovery whether the task has HA start a guest.
+func (a *haResourceArgs) Starts(sid string) bool {
+	return a.Ensure != "absent" && a.State == "started" && slices.Contains(a.Resources, sid)
+}
+
 func (a haRuleArgs) claim(t module.Target) {
 	if o := claim.Of(t, "/cluster/ha/rules/"+a.Name, "HA rule "+a.Name); o.Ensure(a.Ensure) {
 		o.Arguments(a, "type", "resources", "strict", "affinity", "disabled", "comment")

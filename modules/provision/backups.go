@@ -71,12 +71,14 @@ func (s backupSource) list(ctx context.Context, t module.Target) ([]storage.Back
 type catalog struct {
 	byGuest map[int][]storage.Backup
 	nodes   map[string][]string // that can read a backup, by its volume
+	// early reads the configs while the storages may not be attached.
+	early func(storage.Backup) (string, error)
 }
 
 func readCatalog(ctx context.Context, t module.Target, sources []backupSource) (*catalog, error) {
 	lists, err := iter.Mapper[backupSource, []storage.Backup]{MaxGoroutines: readers}.MapErr(sources,
 		func(s *backupSource) ([]storage.Backup, error) { return s.list(ctx, t) })
-	c := &catalog{map[int][]storage.Backup{}, map[string][]string{}}
+	c := &catalog{byGuest: map[int][]storage.Backup{}, nodes: map[string][]string{}}
 	for i, list := range lists {
 		for _, b := range list {
 			if c.nodes[b.Volume] == nil { // a folder may be the same on several nodes without saying so

@@ -294,7 +294,8 @@ func (p *planning) warnOfRestore(r *restoration, c *catalog) {
 	found, _ := p.find(p.shelves("images", "rootdir")) // a restore overwrites no volume, so a list may be missing
 	for _, e := range found {
 		if e.isDisk() {
-			warn(" still has the volume %s, which may be newer than its backup. It stays as it is", e)
+			warn(" still has the volume %s, which may be newer than its backup. It stays as it is; "+
+				"if the guest lists it as unused afterwards, destroying the guest deletes it", e)
 		}
 	}
 }

@@ -166,13 +166,7 @@ func onCluster[T any](ctx context.Context, t module.Target, a recoveryArgs, step
 	if r.guests, err = lookAtGuests(ctx, t, r.gate, e.joins); err != nil {
 		return none, err
 	}
-	for pool, ids := range r.guests.Pools {
-		for _, id := range ids {
-			if r.pools[id] == "" {
-				r.pools[id] = pool
-			}
-		}
-	}
+	r.addPools(r.guests)
 	if a.Step != "choose" { // a drill is no part of a recovery
 		if err := r.adoptTerms(); err != nil {
 			return none, err
@@ -181,6 +175,17 @@ func onCluster[T any](ctx context.Context, t module.Target, a recoveryArgs, step
 	r.earlier = e
 	defer func() { e.seen = 0 }() // the next task adds this one's changes anew
 	return step(r)
+}
+
+// addPools adds the cluster's pools to those of the site.
+func (r *recovery) addPools(w *guests) {
+	for pool, ids := range w.Pools {
+		for _, id := range ids {
+			if r.pools[id] == "" {
+				r.pools[id] = pool
+			}
+		}
+	}
 }
 
 // of is the planning of one guest: as its task declares it, if it has one.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/testkit/canned"
 	"github.com/pxrun/pxrun/modules/internal/held"
@@ -113,6 +114,7 @@ func TestARetiredGuestDoesNotStartAtABoot(t *testing.T) {
 		return stored("pbs", append(backupsOfDays(days...), backupEntry(201, 1))...)
 	}
 	canned.Table{
+		"it is recorded":             {Given: of(40), Does: `"retired":true`},
 		"long ago":                   {Given: of(40), Does: retired},
 		"also if none is started":    {Args: `start = "none"`, Given: of(40), Does: retired},
 		"it has missed ten nights":   {Given: of(11, 12, 13), Does: retired},
@@ -165,7 +167,8 @@ func TestWhichGuestsAreWithheld(t *testing.T) {
 			Does:  "300/config",
 			Never: "onboot",
 		},
-		"not in two networks": {Given: rival(strangerNetwork + ",tag=7"), Plans: starts + ".*start vm 300"},
+		"a boot would start it": {Args: `start = "none"`, Given: restored("onboot recovery"), Warns: "its node boots"},
+		"not in two networks":   {Given: rival(strangerNetwork + ",tag=7"), Plans: starts + ".*start vm 300"},
 	}.Run(t, recoveryModule(), `step = "start"`, idle, backedUp, restored("recovery start"))
 }
 
@@ -192,6 +195,11 @@ func TestARecoveryKeepsItsTerms(t *testing.T) {
 		},
 		"one more is left out": {Args: "except = [300]", Given: withTerms("pve1", `"except":[200]`), Never: creation},
 		"it is chosen again":   {Args: "guests = [200]", Given: withTerms("pve1", `"except":[200]`), Does: creation},
+		"only its exception is lifted": {
+			Args:  `forget = ["200"]`,
+			Given: withTerms("pve1", `"except":[200,300]`),
+			Plans: `to except=\[300\].*restore vm 200`,
+		},
 		"a finished guest no longer fits": {
 			Args:  before,
 			Given: finished,
@@ -213,6 +221,7 @@ func TestARecoveryKeepsItsTerms(t *testing.T) {
 	}.Run(t, recoveryModule(), `step = "restore"; old_is_off = true`, idle, backedUp,
 		stored("pbs", backupsOfDays(1, 5)...), canned.After(creation, web()))
 
+	foundLost := func(c *canned.Cluster) { module.Note(c.Target, mayRestore) }
 	fresh := canned.Members("pve1")
 	canned.Table{
 		"before the cluster exists": {Args: before, Given: fresh, Does: "pve1: cat.*pve2: cat.*pve3: cat"},
@@ -220,13 +229,17 @@ func TestARecoveryKeepsItsTerms(t *testing.T) {
 			Given: canned.All(fresh, withTerms("pve3", `"before":"2026-02-25"`)),
 			Does:  `pve1: cat.*"before"`,
 		},
-		"there are none":          {Given: fresh, Plans: canned.Nothing},
-		"the restores come first": {Args: before, Plans: canned.Nothing},
+		"there are none":     {Given: fresh, Plans: canned.Nothing},
+		"nothing is lost":    {Args: before, Plans: canned.Nothing},
+		"a guest is lost":    {Args: before, Given: foundLost, Does: `pve1: cat.*"before"`, Never: "pve2: cat"},
+		"a recovery is open": {Args: before, Given: finished, Does: `"before"`},
+		"they change":        {Args: "except = [200]", Given: early, Does: `"before".*"except"`},
 	}.Run(t, recoveryModule(), `step = "terms"`, idle)
 
 	canned.Table{
-		"they end with the recovery": {Given: openRecovery(), Does: "rm -f " + termsFile},
-		"or without one":             {Does: "rm -f " + termsFile},
+		"they end with the recovery":     {Given: openRecovery(), Does: "rm -f " + termsFile},
+		"not while a guest does not fit": {Given: finished, Refused: "which is after 2026-02-25"},
+		"or without one":                 {Does: "rm -f " + termsFile},
 	}.Run(t, recoveryModule(), `step = "complete"`, idle, web(), early)
 }
 

@@ -34,6 +34,7 @@ type candidate struct {
 	// foreign says that it is another cluster's guest. passedOver tells of the other guests under its ID.
 	foreign    bool
 	passedOver []string
+	retired    bool
 }
 
 // abandonedAfter is how much older than the newest of all backups that of a guest may be, for it to count as in use.

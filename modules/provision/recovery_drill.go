@@ -3,6 +3,7 @@ package provision
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
@@ -34,7 +36,7 @@ func (r *recovery) chooseForDrill() (recoveryOut, error) {
 		if g := all[id]; g.Template || strings.HasPrefix(g.Name, drillName) || !r.chosen(id, r.pools[id], func() []string { return g.Tags }) {
 			continue
 		}
-		if b, found := storage.Choose(c.byGuest[id], r.how.before, r.Newest); found {
+		if b := r.drilled(c, id); b.Volume != "" {
 			out.Backups[strconv.Itoa(id)] = b.Volume
 		} else {
 			out.Missing = append(out.Missing, id)
@@ -44,6 +46,32 @@ func (r *recovery) chooseForDrill() (recoveryOut, error) {
 		return out, r.refuse("no guest is chosen", "a guest to restore", "correct the IDs, tags or pools")
 	}
 	return out, nil
+}
+
+// drilled is the backup of a guest, and not of another one with its ID. It is zero if there is none.
+func (r *recovery) drilled(c *catalog, id int) (none storage.Backup) {
+	p := r.of(id)
+	g, there := r.Guest(id)
+	if !there {
+		b, err := r.backupOf(c, &candidate{planning: p}, nil, askNeighbours(r.ctx, r.t, nil))
+		if doubt, refused := errors.AsType[*module.Refusal](err); refused {
+			r.warnOnce(doubt.Saw)
+		}
+		return b
+	}
+	p.kind = g.Kind
+	usable := p.usable(c)
+	who := guestconf.Parse(g.Kind, r.texts[id]).Identity(id)
+	if b, found := p.chooseOf(c, who, usable[:min(len(usable), sampleMost)], r.Newest); found || len(usable) == 0 {
+		return b
+	}
+	for _, l := range p.lineages(c, askNeighbours(r.ctx, r.t, nil)) {
+		if !l.elsewhere && strings.EqualFold(l.Name, who.Name) { // it has got new interfaces since
+			return l.newest
+		}
+	}
+	r.warnOnce(fmt.Sprintf("the backups under the ID of %s are of another guest", g))
+	return none
 }
 
 // planReport tells the result of a drill. It fails for guests that could not be recovered.

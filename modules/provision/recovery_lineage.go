@@ -45,6 +45,11 @@ const (
 
 // archivedConfig reads the config in a backup.
 func (p *planning) archivedConfig(c *catalog, b storage.Backup) (guestconf.Config, error) {
+	if c.early != nil {
+		text, err := c.early(b)
+		conf, _ := guestconf.Archived(guest.Kind(b.Kind), text)
+		return conf, err
+	}
 	source, _, _ := p.storage(storageOf(b))
 	if refusal := withoutKey(b, source.Values["encryption-key"]); refusal != nil {
 		return guestconf.Config{}, refusal

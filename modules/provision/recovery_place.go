@@ -44,6 +44,7 @@ func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Reco
 			refusals = append(refusals, r.refusalsOf(one, err)...)
 			continue
 		}
+		one.retired = retired[one.ID]
 		why := r.staysStopped(one, restored, retired[one.ID])
 		change := one.restoreChange(restored, why == "", one.begun)
 		if shown, ok := change.After.(map[string]string); ok && why != "" {

@@ -41,7 +41,12 @@ type earlySource struct {
 	// via is a node that has listed it. err is why it, or the folder of some node, was not listed.
 	via string
 	err error
+	// holders has a node for each backup in a folder.
+	holders map[string]string
 }
+
+// mayRestore is noted in a plan that has found a lost guest, or cannot rule one out.
+const mayRestore = "a recovery may restore guests"
 
 // preview tells what would come back, and checks the keys. It refuses only if nothing at all would.
 func (r *recovery) preview() error {
@@ -58,6 +63,7 @@ func (r *recovery) preview() error {
 	sources := r.earlySources(now.Storages)
 	iter.Iterator[earlySource]{MaxGoroutines: readers}.ForEach(sources, func(s *earlySource) { r.listEarly(s, nodes) })
 
+	r.addPools(now)
 	taken, without := r.earlyChoice(sources, now)
 	var locked module.Refusals
 	for _, s := range sources {
@@ -159,6 +165,12 @@ func (r *recovery) listEarly(s *earlySource, nodes []string) {
 	if s.IsFolder() && s.On.Type == "" {
 		found, err := iter.Mapper[string, []storage.Backup]{MaxGoroutines: readers}.MapErr(nodes, list)
 		s.backups, s.err = slices.Concat(found...), err
+		s.holders = map[string]string{}
+		for i, backups := range found {
+			for _, b := range backups {
+				s.holders[b.Volume] = nodes[i]
+			}
+		}
 		if len(s.backups) > 0 && storage.Shared(s.Section) {
 			s.err = nil
 		}
@@ -176,6 +188,9 @@ func (r *recovery) listEarly(s *earlySource, nodes []string) {
 // earlyChoice shows the backup of each lost guest. without says that a guest which is expected has none.
 func (r *recovery) earlyChoice(sources []earlySource, now *guests) (taken []storage.Backup, without bool) {
 	c := &catalog{byGuest: map[int][]storage.Backup{}}
+	c.early = func(b storage.Backup) (string, error) {
+		return r.earlyConfig(lists.First(sources, func(s earlySource) bool { return s.ID == storageOf(b) }), b)
+	}
 	for _, id := range slices.Concat(slices.Collect(maps.Keys(r.declared)), r.recoveryArgs.Guests) {
 		c.byGuest[id] = nil
 	}
@@ -186,31 +201,75 @@ func (r *recovery) earlyChoice(sources []earlySource, now *guests) (taken []stor
 		}
 		if s.err != nil {
 			where = " on the storages that can be read yet"
+			module.Note(r.t, mayRestore)
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(c.byGuest)) {
-		p := r.of(id)
-		_, there := now.Guest(id)
-		chosen := r.chosen(id, r.pools[id], func() []string { return r.Tags }) // tags are in the backup
-		if there || p.Ensure == "absent" || !chosen {
-			continue
+	for _, one := range r.earlyCandidates(c, now) {
+		b, proviso := one.backup, ""
+		if !r.chosen(one.ID, r.pools[one.ID], one.tags) {
+			if one.archived.ID != 0 || len(c.byGuest[one.ID]) == 0 {
+				continue
+			}
+			proviso = ", and is chosen if that has one of the tags"
 		}
-		if named := r.namedBackup(id); named != "" {
-			c.byGuest[id] = lists.Filter(c.byGuest[id], func(b storage.Backup) bool { return b.Volume == named })
+		one.kind = cmp.Or(one.kind, "guest")
+		one.name = cmp.Or(one.name, one.archived.Name)
+		switch doubt, refused := errors.AsType[*module.Refusal](one.err); {
+		case one.foreign:
+			r.remark("%s", one.passedOver[0])
+		case b.Volume != "":
+			taken = append(taken, b)
+			module.Note(r.t, mayRestore)
+			r.remark("on storage %s, %s has a backup of %s (%s)%s",
+				storageOf(b), one.lifecycle, moment(b.Time), guest.FormatBytes(b.Size), proviso)
+		case refused:
+			module.Note(r.t, mayRestore)
+			r.t.Warn("", doubt.Saw+where+": "+doubt.Fix)
+		default:
+			without = without || len(c.byGuest[one.ID]) == 0
+			r.remark("%s%s", one.restore.lacks(c, one.lifecycle), where)
 		}
-		ofKind := func(b storage.Backup) bool { return p.kind == "" || b.Kind == string(p.kind) }
-		b, found := storage.Choose(lists.Filter(c.byGuest[id], ofKind), p.restore.before, r.Newest)
-		p.kind = cmp.Or(p.kind, guest.Kind(b.Kind), "guest")
-		if !found {
-			without = without || len(c.byGuest[id]) == 0
-			r.remark("%s%s", p.restore.lacks(c, p.lifecycle), where)
-			continue
-		}
-		taken = append(taken, b)
-		r.remark("on storage %s, %s has a backup of %s (%s)",
-			storageOf(b), p.lifecycle, moment(b.Time), guest.FormatBytes(b.Size))
 	}
 	return taken, without
+}
+
+// earlyCandidates examines the lost guests that may be chosen, as the restores will.
+func (r *recovery) earlyCandidates(c *catalog, now *guests) []*candidate {
+	lost := lists.Filter(slices.Sorted(maps.Keys(c.byGuest)), func(id int) bool {
+		_, there := now.Guest(id)
+		chosen := r.chosen(id, r.pools[id], func() []string { return r.Tags }) // tags are in the backup
+		return chosen && !there && r.of(id).Ensure != "absent"
+	})
+	if len(lost) == 0 {
+		return nil
+	}
+	others := askNeighbours(r.ctx, r.t, r.Unasked)
+	return iter.Mapper[int, *candidate]{MaxGoroutines: readers}.Map(lost, func(id *int) *candidate {
+		one := &candidate{planning: r.of(*id)}
+		one.err = r.examine(c, one, nil, others)
+		return one
+	})
+}
+
+// earlyConfig reads the config in a backup. An archive is opened only by Proxmox VE, once that has its storage.
+func (r *recovery) earlyConfig(s earlySource, b storage.Backup) (string, error) {
+	node := cmp.Or(s.holders[b.Volume], s.via)
+	switch {
+	case !b.OpensWith(s.Fingerprint()):
+		return "", withoutKey(b, s.Fingerprint())
+	case s.ownLogin():
+		return module.Remember(r.t, "early config in "+b.Volume, module.AcrossSettings, func() (string, error) {
+			conn, err := r.t.Conn(r.ctx, node)
+			if err != nil {
+				return "", err
+			}
+			return s.Config(r.ctx, conn, b)
+		})
+	case s.attached:
+		c := catalog{nodes: map[string][]string{b.Volume: {node}}}
+		return c.config(r.ctx, r.t, r.gate, b)
+	}
+	return "", errors.New("its storage is not attached yet")
 }
 
 // warnOfSource tells what may go wrong with a storage. open are the backups that would come from it.
@@ -227,8 +286,8 @@ func (r *recovery) warnOfSource(s earlySource, open []storage.Backup, without bo
 	case s.Type == "pbs" && (len(s.backups) == 0 || without):
 		warn("if backups are missing on %s: %s", s.ID, accessAdvice(s.Section))
 	}
-	mayRestore := len(open) > 0 || s.err != nil
-	if s.Type == "pbs" && mayRestore {
+	needed := len(open) > 0 || s.err != nil
+	if s.Type == "pbs" && needed {
 		warn("the Backup Server %s prunes by itself, which pxrun cannot stop: disable its prune jobs for datastore %s, "+
 			"and sync jobs that remove backups, until recover_complete", s.Values["server"], s.Values["datastore"])
 	}

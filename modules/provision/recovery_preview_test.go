@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -50,7 +51,14 @@ func TestTheCheckBeforeARecovery(t *testing.T) {
 			Given:   canned.All(moreStorage("\npbs: old"), stored("old", backupEntry(200, 1, encrypted, `"volid":"old:b"`))),
 			Refused: "storage old has none",
 		},
-		"an unknown gate": {Args: `gates = { 1 = "dns" }`, Refused: `no gate block "dns"`},
+		"two guests under one ID": {
+			Given: canned.All(lists(open+","+strings.Replace(open, ":1,", ":2,", 1)),
+				canned.Says(`02Z.* qemu-server.conf`, "name: mail")),
+			Warns: "different guests.*mail.*db",
+		},
+		"the other one lacks the tag": {Args: `guest_tags = ["a"]`, Given: lists(locked + "," + open), Refused: noKey},
+		"the other one has it":        {Args: `guest_tags = ["db"]`, Given: lists(locked + "," + open), Warns: noKey},
+		"an unknown gate":             {Args: `gates = { 1 = "dns" }`, Refused: `no gate block "dns"`},
 	}.Run(t, recoveryModule(), `step = "check"`, idle, canned.Declared(server, "pbs", ""), lists(locked),
-		canned.Says(`index.json`, "{}"))
+		canned.Says(`index.json`, "{}"), canned.Says(`restore .* qemu-server.conf`, "name: db\ntags: db"))
 }

@@ -16,8 +16,11 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -55,7 +58,7 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 	record.Sources = map[int]held.Source{}
 	maps.Copy(record.Sources, known)
 	for _, one := range chosen {
-		record.Sources[one.ID] = held.Source{Backup: one.backup.Volume, Time: one.backup.Time.Unix()}
+		record.Sources[one.ID] = held.Source{Backup: one.backup.Volume, Time: one.backup.Time.Unix(), Retired: one.retired}
 	}
 	newSources := !maps.Equal(known, record.Sources) && !r.unapproved(held.RecoveryChange)
 	edits, err := r.guards(record.Storages, lists.Map(record.Guests, strconv.Itoa)) // a new guest may take a lost ID
@@ -250,7 +253,9 @@ func (r *recovery) planCompletion() ([]module.Change, error) {
 		switch g, there := r.Guest(id); {
 		case there && halfRestored(g, r.texts[id]):
 			refusals = append(refusals, r.refuse(g.String()+" is not finished", "guests that are whole", "run pxrun apply recover again"))
-		case there, r.of(id).Ensure == "absent":
+		case there:
+			refusals = append(refusals, r.admitRelease(g, record.Sources[id])...)
+		case r.of(id).Ensure == "absent":
 		case r.declared[id] != nil:
 			refusals = append(refusals, r.refuse(fmt.Sprintf("the site declares %s, which is still lost", r.declared[id]),
 				"all guests of the site", "recover it with pxrun apply recover, or take it out of the site"))
@@ -288,4 +293,36 @@ func (r *recovery) planCompletion() ([]module.Change, error) {
 			return writeShared(ctx, t, node, termsFile, nil)
 		},
 	}}, nil
+}
+
+// startingTask is the arguments of a task that has HA start guests.
+type startingTask interface{ Starts(sid string) bool }
+
+// admitRelease judges a finished guest before the terms end, and the site's tasks may start it.
+func (r *recovery) admitRelease(g guest.Guest, from held.Source) module.Refusals {
+	if w := r.misfit(g, from); from.Backup != "" && w.why != "" {
+		saw := fmt.Sprintf("%s: %s", g, w.why)
+		return module.Refusals{r.refuse(saw, "guests that fit the terms", "run pxrun apply recover again")}
+	}
+	for task, args := range depends.Declared[startingTask](r.t) {
+		if !args.Starts(g.SID()) || g.Managed.State == "started" {
+			continue
+		}
+		if _, now := r.nodeOf(g); now.Running() {
+			continue
+		}
+		saw := fmt.Sprintf("the task %s has HA start %s, which the recovery has left stopped", task, g)
+		stopped := arrival{blueprint: blueprint{g, guestconf.Parse(g.Kind, r.texts[g.ID])}}
+		w := r.addressTaken(stopped, r.addressesInUse())
+		if w.why == "" && from.Retired && !r.wanted(g.ID) {
+			w.why = string(stopAbandoned)
+			w.fix = fmt.Sprintf("start it yourself on %s: %s start %d", g.Node, g.Kind.Tool(), g.ID)
+		}
+		if w.why != "" {
+			fix := "take it out of that task; or " + w.fix
+			return module.Refusals{r.refuse(saw+": "+w.why, "only guests that are meant to run", fix)}
+		}
+		r.warnOnce(saw)
+	}
+	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -53,7 +54,11 @@ func (r *recovery) table() (*salvage.Report, error) {
 		}
 	}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
-		report.Guests = append(report.Guests, r.row(id))
+		row := r.row(id)
+		if row.State == salvage.Stopped && record != nil && record.Sources[id].Retired {
+			row.Why = cmp.Or(row.Why, string(stopAbandoned))
+		}
+		report.Guests = append(report.Guests, row)
 	}
 	slices.SortStableFunc(report.Guests, func(a, b salvage.Guest) int {
 		return slices.Index(salvage.States, a.State) - slices.Index(salvage.States, b.State)
@@ -126,6 +131,9 @@ func (r *recovery) beforeStart(g guest.Guest) string {
 
 // whyMissing explains a guest that is missing although no restore of this run has failed for it.
 func (r *recovery) whyMissing(id int) *module.Refusal {
+	if why := r.onlyLater(id); why != nil {
+		return why
+	}
 	if !r.chosen(id, r.pools[id], func() []string { return nil }) {
 		return permit.With(&module.Refusal{Saw: "it is not chosen"}, r.choosing(id))
 	}
@@ -134,6 +142,23 @@ func (r *recovery) whyMissing(id int) *module.Refusal {
 		why.Saw += "; " + remark
 	}
 	return why
+}
+
+// onlyLater explains a guest whose backups are all from after the point in time. Another run would change nothing.
+func (r *recovery) onlyLater(id int) *module.Refusal {
+	how := r.of(id).restore
+	if how.before.IsZero() {
+		return nil
+	}
+	c, err := r.catalog(r.how)
+	inTime := func(b storage.Backup) bool { return !how.tooLate(b.Time) }
+	if err != nil || len(c.byGuest[id]) == 0 || slices.ContainsFunc(c.byGuest[id], inTime) {
+		return nil
+	}
+	return &module.Refusal{
+		Saw: "all its backups are from after " + moment(how.before),
+		Fix: "restore one by hand if you trust it, or keep the guest out of the site until recover_complete. Then run",
+	}
 }
 
 // chores are what the objects lack that this run has created, or all of the site if the whole cluster was rebuilt.

@@ -61,10 +61,15 @@ type keptTerms struct {
 	behind bool
 }
 
+// IsMemo tells the engine that keeping the terms is no reason for a second plan.
+func (keptTerms) IsMemo() {}
+
 func (a *recoveryArgs) validateTerms() (errs []error) {
 	for _, name := range a.Forget {
-		if !slices.Contains(termNames, name) {
-			err := fmt.Errorf("a recovery does not keep %q: write one of %s", name, strings.Join(termNames, ", "))
+		id, _ := strconv.Atoi(name)
+		if !slices.Contains(termNames, name) && strconv.Itoa(id) != name {
+			err := fmt.Errorf("a recovery does not keep %q: write a guest's ID, or one of %s",
+				name, strings.Join(termNames, ", "))
 			errs = append(errs, schema.At("forget", err))
 		}
 	}
@@ -115,6 +120,7 @@ func (t terms) chooses() bool { return len(t.Guests)+len(t.Tags)+len(t.Pools) > 
 // never releases another.
 func (t terms) amended(given terms, forget []string) terms {
 	t = t.without(forget...)
+	t.Except = slices.DeleteFunc(t.Except, func(id int) bool { return slices.Contains(forget, strconv.Itoa(id)) })
 	if given.Before != "" && given.Before != t.Before {
 		t.Before = given.Before
 		t.Backups = nil // they were named for another time
@@ -227,9 +233,11 @@ func (r *recovery) adoptTerms() (err error) {
 	return err
 }
 
-// planEarlyTerms keeps the terms while the cluster or its storages are yet to be made. Otherwise the restores keep
-// them, so that one plan shows all.
+// planEarlyTerms keeps the terms before anything else changes.
 func (r *recovery) planEarlyTerms() ([]module.Change, error) {
+	if w, err := readGuests(r.ctx, r.t); err == nil && len(w.Names()) >= len(r.t.Cluster().Nodes) {
+		r.guests = w
+	}
 	if err := r.adoptTerms(); err != nil {
 		return nil, err
 	}
@@ -237,15 +245,17 @@ func (r *recovery) planEarlyTerms() ([]module.Change, error) {
 	changes := r.planTerms()
 	sequel, knowsApproval := r.t.(watch.Sequel)
 	unapproved := knowsApproval && sequel.Unapproved() // by a plan of a version without terms
-	if len(changes) == 0 || unapproved || r.readyToRestore() {
+	if len(changes) == 0 || unapproved || r.needless() {
 		return nil, nil
 	}
 	return changes, nil
 }
 
-func (r *recovery) readyToRestore() bool {
-	w, err := readGuests(r.ctx, r.t)
-	if err != nil || len(w.Names()) < len(r.t.Cluster().Nodes) {
+// needless reports whether a cluster has nothing to recover. Terms that it kept would bind a recovery years later.
+func (r *recovery) needless() bool {
+	w := r.guests
+	approved := len(module.SituationOf(r.t).Approved) > 0
+	if w == nil || approved || r.kept.Serial > 0 || module.Noted(r.t, mayRestore) || r.openOn(w) {
 		return false
 	}
 	return !slices.ContainsFunc(r.earlySources(w.Storages), func(s earlySource) bool { return !s.attached })

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -82,6 +83,10 @@ func (r *recovery) withheld(marked map[int]blueprint) (map[int]restraint, error)
 			all[a.ID] = losesOnboot
 			r.warnOnce(fmt.Sprintf("%s comes back with onboot off: %s", a.Guest, clash.why))
 		case mayRun:
+			if !a.starts {
+				r.warnOnce(fmt.Sprintf("%s stays stopped only until its node boots. To prevent that start: "+
+					"%s set %d --onboot 0", a.Guest, a.Kind.Tool(), a.ID))
+			}
 			for _, e := range a.config.Endpoints() {
 				users[e] = a.Guest
 			}
@@ -141,11 +146,11 @@ func (r *recovery) sourceOf(id int, volume string, record held.Recovery) held.So
 func (r *recovery) misfit(g guest.Guest, from held.Source) withholding {
 	how, at := r.of(g.ID).restore, time.Unix(from.Time, 0)
 	var why string
-	keep := permit.Map("backups", strconv.Itoa(g.ID), from.Backup)
+	keep := permit.Map("backups", strconv.Itoa(g.ID), from.Backup).Then(", if that backup is sound")
 	switch named := r.namedBackup(g.ID); {
 	case how.tooLate(at):
 		why = fmt.Sprintf("it comes from a backup of %s, which is after %s", moment(at), moment(how.before))
-		keep = permit.Set("restore_before", moment(at))
+		keep = permit.Set("restore_before", moment(at)).Then(", only if the backups of all guests are sound until then")
 	case named == from.Backup:
 		return withholding{}
 	case named != "":
@@ -155,15 +160,31 @@ func (r *recovery) misfit(g guest.Guest, from held.Source) withholding {
 	default:
 		return withholding{}
 	}
-	return withholding{why, destroyAdvice(g) + ", then run it again", keep.Then(", if that backup is sound")}
+	return withholding{why, destroyAdvice(g) + ", then run it again", keep}
 }
 
+// destroyAdvice spares the volumes that no backup holds. A restore adds those that have survived to the config as
+// unused, and Proxmox VE deletes such a volume both with its guest and when asked to remove the line.
 func destroyAdvice(g guest.Guest) string {
-	line := fmt.Sprintf("%[1]s stop %[2]d; %[1]s set %[2]d --protection 0; %[1]s destroy %[2]d", g.Kind.Tool(), g.ID)
+	var spared []string
+	for _, v := range g.Volumes {
+		backup, set := config.ParseProperties(v.Option, "file")["backup"]
+		if v.Unused || (set && !config.Bool(backup)) {
+			spared = append(spared, "-e '/^"+v.Key+":/d'")
+		}
+	}
+	line := fmt.Sprintf("%[1]s stop %[2]d; %[1]s set %[2]d --protection 0; ", g.Kind.Tool(), g.ID)
+	what := "it"
+	if len(spared) > 0 {
+		folder := map[guest.Kind]string{guest.VM: "qemu-server", guest.CT: "lxc"}[g.Kind]
+		line += fmt.Sprintf("sed -i %s /etc/pve/%s/%d.conf && ", strings.Join(spared, " "), folder, g.ID)
+		what = "it, but not its volumes without a backup,"
+	}
+	line += fmt.Sprint(g.Kind.Tool(), " destroy ", g.ID)
 	if g.Managed.State != "" {
 		line = "ha-manager remove " + g.SID() + "; " + line
 	}
-	return fmt.Sprintf("destroy it on %s (%s)", g.Node, line)
+	return fmt.Sprintf("destroy %s on %s (%s)", what, g.Node, line)
 }
 
 func (r *recovery) stillChosen(g guest.Guest) bool {
@@ -177,16 +198,27 @@ func (r *recovery) unchosen(g guest.Guest) withholding {
 	return withholding{"it is no longer chosen", destroyAdvice(g), r.choosing(g.ID)}
 }
 
-// choosing are the arguments that choose a guest.
+// choosing are the arguments that choose a guest, and change nothing for the others.
 func (r *recovery) choosing(id int) permit.Permission {
-	p := permit.List("guests", lists.AppendNew(slices.Clone(r.recoveryArgs.Guests), id)...)
-	if !r.terms.chooses() && len(r.Except) == 1 { // all others stay chosen
-		p = permit.List("forget", "except")
+	var parts []permit.Permission
+	switch {
+	case r.terms.chooses():
+		parts = append(parts, permit.List("guests", lists.AppendNew(slices.Clone(r.terms.Guests), id)...))
+	case len(r.Except) == 1:
+		parts = append(parts, permit.List("forget", "except"))
+	default:
+		parts = append(parts, permit.List("forget", strconv.Itoa(id)))
+	}
+	if len(r.terms.Tags) > 0 {
+		parts = append(parts, permit.List("guest_tags", r.terms.Tags...))
+	}
+	if len(r.terms.Pools) > 0 {
+		parts = append(parts, permit.List("pools", r.terms.Pools...))
 	}
 	if slices.Contains(r.Except, id) {
-		p = permit.Join(" and ", p, permit.List[int]("except")) // the others are kept
+		parts = append(parts, permit.List[int]("except")) // the others are kept
 	}
-	return p.Then(", to choose it")
+	return permit.Join(" and ", parts...).Then(", to choose it")
 }
 
 // foreign withholds a guest that another cluster has, or may have.
@@ -261,7 +293,7 @@ func (r *recovery) planAmendments(c *catalog, record *held.Recovery, restores bo
 		}
 		if w := r.misfit(g, record.Sources[id]); w.why != "" {
 			changes = append(changes, r.recalling(g, record.Sources[id], w))
-		} else if !r.terms.equal(r.kept.Terms) && !r.stillChosen(g) {
+		} else if !r.stillChosen(g) {
 			r.warnOnce(g.String() + " is no longer chosen. It is recovered already, and stays as it is")
 		}
 	}

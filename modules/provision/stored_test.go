@@ -91,7 +91,7 @@ func TestStoredRecovery(t *testing.T) {
 func TestStoredTermsOfARecovery(t *testing.T) {
 	const (
 		record = `{"format":1,"since":3,"newest":2,"storages":["pbs"],"guests":[100],
-			"sources":{"100":{"backup":"pbs:backup/vm/100/x","time":1}}}`
+			"sources":{"100":{"backup":"pbs:backup/vm/100/x","retired":true,"time":1}}}`
 		all = `{"format":1,"serial":2,"terms":{"before":"2026-03-01","from":["pbs"],"newest":true,
 			"backups":{"100":"pbs:backup/vm/100/x"},"guests":[100],"tags":["db"],"pools":["shop"],"except":[101],
 			"storages":{"a":"b"},"bridges":{"*":"vmbr0"},"start":"none","stay_stopped":[102],

@@ -147,6 +147,7 @@ runbook "recover" {
     pools            = arg.pools
     except           = arg.except
     gates            = arg.gates
+    unasked_clusters = arg.unasked_clusters
     old_nodes        = arg.old_nodes
     reused_addresses = arg.reused_addresses
   }

@@ -2,6 +2,7 @@ package kinds_test
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -33,5 +34,27 @@ func TestNothingStartsAGuestFromAfterTheAttack(t *testing.T) {
 		require.Contains(t, s.running(), "210")
 		s.do(0, "apply recover_complete")
 		require.NotContains(t, s.shell("ls /etc/pve/priv"), "recovery")
+	})
+}
+
+func TestTermsComeFirstAndSurvivingVolumesStay(t *testing.T) {
+	recoverySite(t, func(s *site) {
+		s.backUp(storage.Backup{Kind: "vm", ID: 210, Config: databaseConfig}, 2)
+		s.backUp(storage.Backup{Kind: "vm", ID: 400, Config: "memory: 64\ntags: db\n"}, 2)
+		s.lost(attachServer + "task \"vm\" \"db\" {\nid = 210\nnode = \"pve1\"\n}")
+		plan := s.do(0, "plan recover", `tags=["dns"]`)
+		require.Contains(t, plan, "ct 300 (dns) has a backup")
+		require.NotContains(t, plan, "vm 400")
+		s.do(0, "apply site --only pbs")
+		s.shell("qm create 210 --scsi0 local-lvm:1; rm /etc/pve/qemu-server/210.conf")
+
+		out := s.do(0, "apply recover", "old_is_off=true", "guests=[210]")
+		require.Regexp(t, `(?s)keep these terms.*storage site/pbs.*restore vm 210.*Apply recover`, out, "in one plan")
+
+		out = s.do(engine.ExitPartly, "apply recover", "before=1999-12-31 12:00", `tags=["db"]`)
+		require.Contains(t, out, "all its backups are from after")
+		s.shell(regexp.MustCompile(`qm stop 210.*?qm destroy 210`).FindString(out))
+		require.Empty(t, s.guestFile(210))
+		require.Contains(t, s.shell("pvesm list local-lvm"), "vm-210-disk-0")
 	})
 }

@@ -53,13 +53,23 @@ func (s Source) listSnapshots(ctx context.Context, conn transport.Conn) ([]Backu
 
 // Open reads the manifest of a backup on a Backup Server. That takes the key itself, and more rights than a list.
 func (s Source) Open(ctx context.Context, conn transport.Conn, b Backup) error {
-	c := s.client("restore", strings.TrimPrefix(b.Volume, s.ID+":backup/"), "index.json", "-")
+	_, err := s.file(ctx, conn, b, "index.json")
+	return err
+}
+
+// Config reads the guest's config in a backup on a Backup Server.
+func (s Source) Config(ctx context.Context, conn transport.Conn, b Backup) (string, error) {
+	text, err := s.file(ctx, conn, b, map[string]string{"vm": "qemu-server.conf", "ct": "pct.conf"}[b.Kind])
+	return string(text), err
+}
+
+func (s Source) file(ctx context.Context, conn transport.Conn, b Backup, name string) ([]byte, error) {
+	c := s.client("restore", strings.TrimPrefix(b.Volume, s.ID+":backup/"), name, "-")
 	if b.Key != "" {
 		c.Argv = append(c.Argv, "--keyfd", "0")
 		c.Stdin = append(c.Stdin, s.Key.Reveal()...)
 	}
-	_, err := outputOf(ctx, conn, c)
-	return err
+	return outputOf(ctx, conn, c)
 }
 
 type snapshotFile struct {

@@ -37,6 +37,8 @@ type Recovery struct {
 type Source struct {
 	Backup string `json:"backup"`
 	Time   int64  `json:"time"`
+	// Retired says that the guest's backups had ended long before the others.
+	Retired bool `json:"retired,omitempty"`
 }
 
 // Setting is an option of an object of the API.
