@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -324,6 +325,9 @@ func (r *recovery) noBackups() error {
 		if s.Type == "pbs" && !s.Is("disable") {
 			fix += fmt.Sprintf(". If it is %s: %s", s.ID, accessAdvice(s))
 		}
+	}
+	if unseen := salvage.Of(r.t).Find(hidesBackups); unseen != nil {
+		fix = unseen.Subject + " is left out: " + tryAgain
 	}
 	return r.refuse("no storage has a backup of any guest", "the storage with the backups", fix)
 }

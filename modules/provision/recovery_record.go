@@ -58,7 +58,9 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 	record.Sources = map[int]held.Source{}
 	maps.Copy(record.Sources, known)
 	for _, one := range chosen {
-		record.Sources[one.ID] = held.Source{Backup: one.backup.Volume, Time: one.backup.Time.Unix(), Retired: one.retired}
+		record.Sources[one.ID] = held.Source{
+			Backup: one.backup.Volume, Time: one.backup.Time.Unix(), Retired: one.retired,
+		}
 	}
 	newSources := !maps.Equal(known, record.Sources) && !r.unapproved(held.RecoveryChange)
 	edits, err := r.guards(record.Storages, lists.Map(record.Guests, strconv.Itoa)) // a new guest may take a lost ID

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/storage"
 	"github.com/stretchr/testify/require"
 )
@@ -45,6 +46,9 @@ func TestTermsComeFirstAndSurvivingVolumesStay(t *testing.T) {
 		plan := s.do(0, "plan recover", `tags=["dns"]`)
 		require.Contains(t, plan, "ct 300 (dns) has a backup")
 		require.NotContains(t, plan, "vm 400")
+		_, err := s.lab.AddFault(lab.Fault{Kind: "fail", Target: "pve1", Match: "pvesm add"})
+		require.NoError(t, err)
+		require.Contains(t, s.do(engine.ExitPartly, "apply recover"), "fix: task site/pbs is left out")
 		s.do(0, "apply site --only pbs")
 		s.shell("qm create 210 --scsi0 local-lvm:1; rm /etc/pve/qemu-server/210.conf")
 
