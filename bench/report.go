@@ -89,6 +89,7 @@ func (r *report) note(format string, args ...any) {
 }
 
 // targets holds the figures against what pxrun promises.
+// The records on nodes may add 3 % to a task; -baseline measures that.
 func (r *report) targets() {
 	fmt.Fprintln(r.out)
 	for _, line := range r.notes {

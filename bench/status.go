@@ -24,6 +24,7 @@ const (
 )
 
 // status measures `pxrun status` of a large cluster, formed by pxrun itself in a lab that another process serves.
+// The targets for its times are 0.5 s, and 0.2 s of CPU.
 func (r *report) status(ctx context.Context, dir string) error {
 	o := r.options
 	if !strings.Contains(statusRow, o.only) || o.most < statusNodes {

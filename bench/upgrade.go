@@ -43,6 +43,7 @@ func (r *report) upgrades(ctx context.Context, dir string) error {
 }
 
 // planUpgrade plans the upgrade of all nodes.
+// The target for its wall time is 2 s.
 func (r *report) planUpgrade(ctx context.Context, dir string) (err error) {
 	s := site{r.options.program, filepath.Join(dir, "site.hcl"), filepath.Join(dir, "state")}
 	if err := os.WriteFile(s.path, []byte(synthetic.Inventory(allBehind)), 0o600); err != nil {

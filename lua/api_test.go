@@ -457,6 +457,7 @@ func TestTheDeclarationIsWhole(t *testing.T) {
 	}
 }
 
+// The target is 5 µs a call.
 func BenchmarkHostCall(b *testing.B) {
 	env, _ := world()
 	api := lua.Declare(env)

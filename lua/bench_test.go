@@ -54,6 +54,7 @@ func BenchmarkGate(b *testing.B) {
 }
 
 // Instructions per second, and what the charged ones cost.
+// The target for a plain loop is 1.2 times the time of commit 71955214.
 func BenchmarkLoop(b *testing.B) {
 	for name, body := range map[string]string{
 		"empty":        ``,
@@ -106,6 +107,7 @@ func BenchmarkThousandGates(b *testing.B) {
 }
 
 // A fresh interpreter with everything that a gate of a site with three hosts has.
+// The targets are 150 µs, and 1.2 times the time of commit 71955214.
 func BenchmarkStartWithAPI(b *testing.B) {
 	env, _ := world()
 	api := lua.Declare(env)

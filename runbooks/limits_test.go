@@ -88,6 +88,7 @@ func TestLoadingAllocatesInProportionToTheSite(t *testing.T) {
 	}
 }
 
+// The targets for validate on such a site are 2 s and 150 MB.
 func BenchmarkLoadTenThousand(b *testing.B) {
 	for name, site := range growingSites {
 		b.Run(name, func(b *testing.B) {

@@ -166,6 +166,7 @@ func cpuOf(b *testing.B, kind string, n int, oneTask bool) (all, own map[string]
 
 // BenchmarkGrowth reports how many times the CPU of 500 objects those of 5,000 cost; with -short, of 50 and 500. It does so
 // for pxrun alone, and with the lab, which reads and writes user.cfg and the list of guests whole, as a real node does.
+// The target for pxrun alone is 12 times.
 func BenchmarkGrowth(b *testing.B) {
 	n := map[bool]int{true: 50, false: 500}[testing.Short()]
 	for _, kind := range []string{"user", "acl", "vm", "container"} {

@@ -32,6 +32,7 @@ type speedSite struct {
 }
 
 // BenchmarkRealCluster prints the figures of docs/performance.md that need real programs, each beside its limit.
+// It does not time a new bridge, whose target is 10 s beyond the reload.
 func BenchmarkRealCluster(b *testing.B) {
 	if *realNodeLogin == "" {
 		b.Skip("needs -node root@ADDRESS")

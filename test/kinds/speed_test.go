@@ -50,6 +50,7 @@ func TestAnObjectCostsThreeCallsAndNoPerlProgram(t *testing.T) {
 }
 
 // BenchmarkObjects runs in real time on a lab that charges for calls what a node does. The memory includes the lab's.
+// The targets for a plan on real programs are 3 s with 200 objects, and 100 MiB with 2,000.
 func BenchmarkObjects(b *testing.B) {
 	for _, n := range []int{200, 2000} {
 		b.Run(fmt.Sprint("plan-", n), func(b *testing.B) {

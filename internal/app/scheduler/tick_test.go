@@ -108,6 +108,7 @@ func TestTwoHundredClustersStartInOrderBoundedAndEachByItself(t *testing.T) {
 	})
 }
 
+// The target for the whole command is 50 ms of CPU.
 func BenchmarkTickOfAHundredIdleSchedules(b *testing.B) {
 	ticker := fleet(b, 100)
 	tickAt(b, ticker, 0)

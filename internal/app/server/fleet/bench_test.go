@@ -34,6 +34,7 @@ func cpuPercent(b *testing.B, work func()) float64 {
 	return 100 * float64(used()-before) / float64(time.Since(began))
 }
 
+// The targets are 50 ms for the page, and 80 MB for the idle server.
 func Benchmark10000Runs(b *testing.B) {
 	w := fleettest.New(b)
 	empty := heapMiB()
@@ -58,6 +59,7 @@ func Benchmark10000Runs(b *testing.B) {
 }
 
 // BenchmarkLive writes ten events a second to a journal of 5,000. What the subscribers cost is the difference to the case without any.
+// The target for the server with one viewer is 2 % of a processor.
 func BenchmarkLive(b *testing.B) {
 	for _, subscribers := range []int{0, 1, 200} {
 		b.Run(strconv.Itoa(subscribers), func(b *testing.B) {
