@@ -147,11 +147,28 @@ func (a advice) translate(advised string, settings []permit.Setting) string {
 		text, done = text+advised[done:s.From]+written, s.To
 	}
 	text = flagRemark.ReplaceAllString(flagSeparator.ReplaceAllString(text+advised[done:], " $1"), "$1  # ")
+	text = outOfComments(text)
 	if len(missing) > 0 {
 		text += fmt.Sprintf(" (%s can be set only in your own copy of the runbook: pxrun runbooks show %s)",
 			strings.Join(missing, ", "), a.runbook)
 	}
 	return text
+}
+
+// outOfComments starts a new line for each flag that follows a comment, at its "or" if it has one.
+func outOfComments(text string) string {
+	flags, comment, _ := strings.Cut(text, "  #")
+	end := strings.Index(comment, " --arg ")
+	if end < 0 {
+		return text
+	}
+	if or := strings.LastIndex(comment[:end+1], " or "); or >= 0 {
+		end = or
+	}
+	if remark := strings.TrimRight(comment[:end], ",;"); remark != "" {
+		flags += "  #" + remark
+	}
+	return flags + "\n" + outOfComments(comment[end+1:])
 }
 
 // guestPolicies are the values that give a choice its kind.

@@ -33,7 +33,11 @@ func TestOverridesAreShownAsTheyAreTyped(t *testing.T) {
 		}),
 	}
 	for _, tt := range [][2]string{
-		{`mode = "never", or a lower reserve`, `--arg reboot=never  # or a lower --arg reserve=VALUE`},
+		{`mode = "never", or a lower reserve`, "--arg reboot=never\nor a lower --arg reserve=VALUE"},
+		{
+			`mode = "never", which waits or fails, or reserve = "1G": it is less`,
+			"--arg reboot=never  # which waits or fails\nor --arg reserve=1G  # it is less",
+		},
 		{`reserve = "1 GiB"`, `--arg reserve='1 GiB'`},
 		{`hold = ["a]", "b*"]: for now`, `--arg hold='["a]", "b*"]'  # for now`},
 		{`mode = "never", reserve = "1G"`, `--arg reboot=never --arg reserve=1G`},

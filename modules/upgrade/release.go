@@ -363,8 +363,13 @@ func (f filling) forget(stay []string) module.Change {
 	for _, sid := range slices.Sorted(maps.Keys(f.l.Ignored)) {
 		undoes = append(undoes, ignoreID(f.node, sid))
 	}
+	summary := "delete the drain record of " + f.node + ": it is back in service"
+	if f.l.InPlace {
+		summary = "delete the upgrade record of " + f.node + ": its turn is over"
+	}
 	return module.Change{
-		ID: f.node + "/forget", Host: f.node, Action: module.Delete, Summary: "delete the drain record of " + f.node + ": it is back in service", Undoes: undoes,
+		ID: f.node + "/forget", Host: f.node, Action: module.Delete, Undoes: undoes,
+		Summary: summary,
 		Implied: true, Impact: module.Impact{Routine: true},
 		Apply: func(ctx context.Context, t module.Target) error {
 			if err := f.awaitHA(ctx, t); err != nil {

@@ -199,10 +199,7 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 		Apply: func(ctx context.Context, t module.Target) error { return args.upgrade(ctx, t) },
 	}
 	before, after := versions(s.Upgrade)
-	var effects []string
-	for _, touch := range s.Upgrade.Touches() {
-		effects = append(effects, touch.Text)
-	}
+	effects := s.Effects()
 	if len(effects) > 0 {
 		after["effects"] = strings.Join(effects, "; ")
 	}

@@ -33,6 +33,13 @@ type Exposure struct {
 	HA bool
 }
 
+// standalone reports whether pmxcfs was seen to run without corosync and HA, as it does on a node in no cluster.
+func (e Exposure) standalone() bool {
+	_, pmxcfs := e.Loaded["pmxcfs"]
+	_, corosync := e.Loaded["corosync"]
+	return pmxcfs && !corosync && !e.HA
+}
+
 // exposureRead looks libraries up with and without /usr, which dpkg's lists of Debian 12 often lack.
 var exposureRead = frame.Read{Name: "exposure", Seconds: 10, Command: `sh -c 'for n in ` +
 	strings.Join(staleDaemons, " ") + `; do for p in $(pidof $n); do
@@ -72,6 +79,10 @@ func (s State) Demand(sim Simulation) (d Demand) {
 		switch r := ruleOf(c); r.need {
 		case needsDrain:
 			d.Drain = lists.AppendNew(d.Drain, r.why)
+		case needsDrainInCluster:
+			if !s.Exposure.standalone() {
+				d.Drain = lists.AppendNew(d.Drain, r.why)
+			}
 		case needsDrainWithHA:
 			if s.Exposure.HA {
 				d.Drain = lists.AppendNew(d.Drain, r.why)

@@ -106,3 +106,12 @@ func TestARunAsksAptAgainWhenItsInputsChange(t *testing.T) {
 	h.write(statusOfRoot, have("two", "2.0", "install"))
 	require.NotContains(t, probe(2), "fetch")
 }
+
+func TestCorosyncDisturbsNoNodeWithoutACluster(t *testing.T) {
+	for seen, want := range map[string]int{"pmxcfs\nno-ha": 0, "pmxcfs": 1, "pmxcfs\ncorosync\nno-ha": 1, "no-ha": 1} {
+		s := State{Exposure: parseExposure(frame.Answer{Text: []byte(seen)})}
+		s.Upgrade.Installs = []Change{{Name: "corosync", From: "1", To: "2"}}
+		require.Len(t, s.Demand(s.Upgrade).Drain, want, seen)
+		require.Len(t, s.Effects(), want, seen)
+	}
+}

@@ -23,6 +23,7 @@ const (
 	needsNothing need = iota
 	needsCephRestart
 	needsDrainWithHA
+	needsDrainInCluster
 	needsDrain
 	needsRebootIfNewest
 	needsReboot
@@ -51,7 +52,7 @@ var (
 // Proxmox need nothing. docs/drain-auto.md has the rows with their sources.
 var rules = []rule{
 	// Its postinst restarts it. If it does not return, the node is cut off with its guests, and HA fences it.
-	{names: []string{"corosync="}, need: needsDrain, why: "corosync restarts", touch: touchCorosync},
+	{names: []string{"corosync="}, need: needsDrainInCluster, why: "corosync restarts", touch: touchCorosync},
 	// Libraries restart nothing, so the daemons keep the old ones.
 	{names: []string{"libcorosync-common", "libqb1"}, loadedBy: staleDaemons, touch: touchCorosync},
 	{names: []string{"libknet1"}, loadedBy: []string{"corosync"}, touch: touchCorosync},
@@ -127,6 +128,16 @@ func (s Simulation) Touches() (out []Touch) {
 		}
 	}
 	return out
+}
+
+// Effects are the texts of those touches that hold for this node.
+func (s State) Effects() (texts []string) {
+	for _, touch := range s.Upgrade.Touches() {
+		if touch != touchCorosync || !s.Exposure.standalone() {
+			texts = append(texts, touch.Text)
+		}
+	}
+	return texts
 }
 
 // is reports whether the package is one of some names: those that end in "=" are exact, others beginnings.

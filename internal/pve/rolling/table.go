@@ -67,7 +67,7 @@ func (p Proof) Summary() []string {
 		out = append(out, "A node that is not drained soaks with its own guests; no start or migration is tried on it.")
 	}
 	if p.Again > 0 {
-		out = append(out, count(p.Again, "extra migration")+": a guest migrates twice if no finished node has capacity for it yet.")
+		out = append(out, "That includes "+count(p.Again, "second move")+", for lack of a finished node with capacity.")
 	}
 	if n := len(ByGuest(p.Blocks)); n == 1 {
 		out = append(out, "1 problem blocks the run.")
@@ -116,7 +116,7 @@ func (p Proof) Steps() (all []Step) {
 // Overview has a line for each node that goes, in their order.
 func (p Proof) Overview() Table {
 	t := Table{Title: "The run", Columns: []Column{
-		{"round", true}, {"node", false}, {"what is done", false}, {"to migrate", true}, {"longest move", true}, {"to stop", true},
+		{"round", true}, {"node", false}, {"what is done", false}, {"migrations", true}, {"longest move", true}, {"to stop", true},
 		{"least memory left", false}, {"votes left", true}, {"Ceph", false}, {"about", true}, {"why now", false},
 	}}
 	t.Details = []string{"longest move", "least memory left", "Ceph", "why now"}
@@ -142,11 +142,19 @@ func (p Proof) Overview() Table {
 			for _, g := range s.Guests {
 				longest = max(longest, g.Seconds)
 			}
-			t.add(mark, fmt.Sprint(k+1), s.Node, s.Work, fmt.Sprint(s.MoveOuts), dash(longest), fmt.Sprint(s.Stops), r.Least.String(),
+			t.add(mark, fmt.Sprint(k+1), s.Node, s.Work, s.migrations(), dash(longest), fmt.Sprint(s.Stops), r.Least.String(),
 				r.Votes.String(), cmp.Or(r.Ceph, "-"), about(s.Seconds), s.Why)
 		}
 	}
 	return t
+}
+
+// migrations is the node's share of Proof.Moves.
+func (s Step) migrations() string {
+	if back := homecomers(s.Home); back > 0 {
+		return fmt.Sprintf("%d + %d back", s.MoveOuts, back)
+	}
+	return fmt.Sprint(s.MoveOuts)
 }
 
 func (v Votes) String() string {
