@@ -29,6 +29,7 @@ LAB_MODULES = $(call having,labkit\.,'modules/*_test.go')
 # The program is built without cgo, and so are the tests: everything is compiled once, and without tables for debuggers. The compiler and the tests take a
 # quarter less time when their garbage is collected less often. `make lint` has `go vet`.
 export GOFLAGS := $(GOFLAGS) -gcflags=all=-dwarf=false
+unexport PXRUN_LAB
 # Checks compile pxrun's own code without inlining, which saves a quarter of the time. The lab needs it to be fast.
 NO_INLINING := '-gcflags=github.com/pxrun/pxrun/...=-l -dwarf=false' -gcflags=github.com/pxrun/pxrun/lab/...=-dwarf=false
 quick test stories simulations race e2e e2e-vm accept mutants lint generate api verify: GOFLAGS += $(NO_INLINING)

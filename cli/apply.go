@@ -87,6 +87,9 @@ func (o *runOptions) applyRequest(a *app, cmd *cobra.Command, args []string) (r 
 		}
 		return o.request(a), err
 	}
+	if a.labByVariable && !saved.Lab {
+		return r, invalid("%s was planned on the real hosts, which --lab does not reach", args[0])
+	}
 	for _, flag := range []string{"cluster", "limit", "tags", "skip-tags", "only"} {
 		if cmd.Flags().Changed(flag) {
 			return r, invalid("--%s is part of the saved plan and cannot be given with it", flag)

@@ -90,6 +90,7 @@ func (a *app) runWorker(ctx context.Context, o runOptions) error {
 		return readSecret(prompt)
 	}
 	o.Request, o.site.paths, o.network.lab = w.Request, w.Request.Files, w.Request.Lab
+	a.onLab.Store(w.Request.Lab)
 	c := a.controller(o.network)
 	v := &workerView{View: c.View}
 	c.View, c.Owner = v, cmp.Or(w.Owner, c.Owner)

@@ -158,7 +158,7 @@ func (s *site) healthy() {
 	s.t.Helper()
 	s.await("a healthy cluster", func() (string, bool) {
 		out, code := s.run("status", "-i", s.path, "--lab")
-		return out, code == 0 && strings.Contains(out, "No problems found.")
+		return out, code == 0 && (strings.Contains(out, "No problems found.") || strings.Contains(out, "Healthy now"))
 	})
 }
 

@@ -24,6 +24,7 @@ or end; the default is the run that is running, or else the last. Ctrl-C only st
 machine: its record is read from the nodes.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			a.onLab.Store(a.controller(o.network).FollowsLab(o.request(a), optional(args)))
 			sink, _ := a.sink(a.replayOptions())
 			run, err := a.follow(cmd.Context(), o.network, o.request(a), optional(args), sink)
 			return cmp.Or(err, run.Result)

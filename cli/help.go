@@ -29,7 +29,7 @@ func overview(root *cobra.Command, groups []commandGroup) string {
 	}
 	return root.Short + ".\n\nUsage: pxrun COMMAND [flags]\n\n" + listing(append(full, folded("More commands", brief))) + `
 Your .hcl files are the "site". It is read from the current folder, or from
--i PATH. With --lab, commands work on simulated nodes instead of real ones.
+-i PATH. With --lab or PXRUN_LAB=1, commands work on simulated nodes instead.
 
   pxrun COMMAND --help   what a command does, with its flags and examples
   pxrun help all         every command, and the flags that all of them take

@@ -237,6 +237,9 @@ func writeImported(a *app, o importOptions, result importedObject, inFolder bool
 			written, place = written+" and "+report.Count(len(files)-1, "file")+" beside it", filepath.Dir(written)
 		}
 		result.HCL, text = "", fmt.Sprintf("Wrote %s: %s %s\n", written, summary, place)
+		if o.network.lab {
+			text = strings.TrimSuffix(text, "\n") + " --lab\n"
+		}
 	}
 	if a.global.json {
 		return report.WriteObject(a.Out, result)

@@ -164,7 +164,8 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 	}
 	site = newSite{
 		notes: found.Notes,
-		lead:  "It has " + report.Count(found.Nodes, "node") + ". See health and pending updates:", next: []string{"pxrun status"},
+		lead:  "It has " + report.Count(found.Nodes, "node") + ". See health and pending updates:",
+		next:  []string{a.look().Advice("pxrun status")},
 	}
 	if o.ansible {
 		site.lead, site.next = "It has "+report.Count(found.Hosts, "host")+". Check it:", []string{"pxrun inventory"}

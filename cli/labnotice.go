@@ -89,10 +89,3 @@ func (n *network) LastWarnings(ctx context.Context, status event.Status) (lines 
 	}
 	return append(lines, l.notTried(ctx)...)
 }
-
-// noteUnusedLab warns a person who may have forgotten --lab.
-func (a *app) noteUnusedLab(ctx context.Context, doc *runbooks.Document) {
-	if a.ErrTerminal && a.labRuns(ctx, doc) {
-		a.note("A lab of this site is running, but without --lab this command connects to the real hosts.")
-	}
-}

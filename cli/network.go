@@ -43,7 +43,7 @@ type networkOptions struct {
 }
 
 func (o *networkOptions) flags(f *pflag.FlagSet) {
-	f.BoolVar(&o.lab, "lab", false, "use a simulated cluster: the running lab (pxrun lab up), or else a temporary one")
+	f.BoolVar(&o.lab, "lab", false, "use a simulated cluster: the running lab (pxrun lab up), or else a temporary one; also PXRUN_LAB=1")
 	f.Float64Var(&o.speed, "lab-speed", labsite.DefaultSpeed, "how many times faster than real time a temporary lab runs")
 	f.StringVar(&o.release, "lab-pve", labsite.DefaultRelease, "the Proxmox VE version of a temporary lab")
 }
@@ -83,6 +83,9 @@ func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOpti
 			line, err := a.askSecret(ctx, question)
 			return secret.New(line), err
 		}
+	}
+	if o.rehearsal == nil { // a rehearsal's advice is for the cluster that it has copied
+		a.onLab.Store(o.lab)
 	}
 	if o.lab || a.practice != nil {
 		access, stop, err := o.rehearsal, func() {}, error(nil)

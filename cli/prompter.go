@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/report"
 )
 
 // prompter asks the controller's questions at the terminal.
@@ -20,17 +21,17 @@ type prompter struct {
 }
 
 func (p prompter) Confirm(ctx context.Context, question string) (bool, error) {
-	return p.confirm(ctx, question)
+	return p.confirm(ctx, p.question(question))
 }
 
 func (p prompter) ConfirmShown(ctx context.Context, question string) (bool, error) {
-	return isYes(p.askAfter(ctx, p.discard, question+" [y/N]"))
+	return isYes(p.askAfter(ctx, p.discard, p.question(question)+" [y/N]"))
 }
 
 // WorkDone takes a whole word, so that a stray Enter or a second "y" for the plan does not return the node.
 func (p prompter) WorkDone(ctx context.Context, host string) bool {
 	for {
-		answer, err := p.ask(ctx, fmt.Sprintf(`Type "done" to return %s to service:`, host))
+		answer, err := p.ask(ctx, p.question(fmt.Sprintf(`Type "done" to return %s to service`, host))+":")
 		if err != nil || answer == "done" {
 			return err == nil
 		}
@@ -43,7 +44,7 @@ func (p prompter) ApprovePlan(ctx context.Context) error {
 			return err
 		}
 	}
-	yes, err := p.confirm(ctx, "\nApply this plan?")
+	yes, err := p.confirm(ctx, p.question("\nApply this plan?"))
 	if err != nil || yes {
 		return err
 	}
@@ -55,7 +56,7 @@ func (p prompter) ApproveTask(ctx context.Context, plan *engine.Plan) (all bool,
 	if err := p.writePlan(plan); err != nil {
 		return false, err
 	}
-	answer, err := p.askAboutTask(ctx, "\nApply this? [y/N, a for all that follows]")
+	answer, err := p.askAboutTask(ctx, p.question("\nApply this?")+" [y/N, a for all that follows]")
 	switch answer {
 	case "a", "all":
 		return true, err
@@ -69,6 +70,9 @@ func (p prompter) ChooseRun(ctx context.Context, open []journal.Info) (string, e
 	var question strings.Builder
 	question.WriteString("Several runs are unfinished:\n")
 	for i, r := range open {
+		if r.Lab {
+			r.Cluster += " " + report.InLab
+		}
 		fmt.Fprintf(&question, "  %d  %s  %s  %s  %s  %s\n", i+1, r.ID, r.Created.Local().Format(time.DateTime), r.Runbook, r.Cluster, r.Status())
 	}
 	answer, err := p.ask(ctx, question.String()+"Resume which? [1]")

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/hashicorp/hcl/v2"
@@ -42,6 +43,10 @@ type app struct {
 	practice *testbench.Sandbox
 	// hiddenPlan writes the plan that -q has left out, since nobody may be asked about it unseen.
 	hiddenPlan func() error
+	// onLab says that the command works on the site's lab: by its flag, or because its plan or run belongs there.
+	onLab         atomic.Bool
+	labByVariable bool // the environment has set --lab
+	labBehindDash bool // --lab is among the words that are passed on
 }
 
 // globals are the flags that every command has.
@@ -74,8 +79,11 @@ func (a *app) main(ctx context.Context, args []string) int {
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)
-	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) (err error) {
+	root.PersistentPreRunE = func(cmd *cobra.Command, words []string) (err error) {
 		a.command = commandName(cmd)
+		if err := a.chooseLab(cmd, words); err != nil {
+			return err
+		}
 		a.logFile, err = a.openLog()
 		return err
 	}
@@ -180,7 +188,7 @@ func (a *app) stateFlag() string {
 func (a *app) look() report.Look { return a.lookOn(a.OutTerminal) }
 
 func (a *app) lookOn(terminal bool) report.Look {
-	l := report.Look{Unicode: a.utf8()}
+	l := report.Look{Unicode: a.utf8(), Lab: a.onLab.Load()}
 	if terminal {
 		l.Color = !a.global.noColor && a.Env("NO_COLOR") == "" && a.Env("TERM") != "dumb"
 		l.Width = a.Width()
@@ -221,7 +229,9 @@ func (a *app) fail(cmd *cobra.Command, err error) {
 	if errors.As(err, &diagnostics) {
 		return // told by whoever read the files
 	}
-	_, _ = io.WriteString(a.Err, a.lookOn(a.ErrTerminal).Problems([]report.Problem{{Text: report.WithFlags(a.secrets.Redact(explain(err)), a.stateFlag())}}))
+	look := a.lookOn(a.ErrTerminal)
+	look.Lab = false // failureText sees to the commands
+	_, _ = io.WriteString(a.Err, look.Problems([]report.Problem{{Text: a.failureText(err)}}))
 }
 
 // errorObject is the last line of a command that did not succeed, in the JSON form.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -95,7 +96,14 @@ func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
 		}
 		rows[i] = []string{r.ID, r.Created.Local().Format(time.DateTime), r.Runbook, r.Cluster, status, changes, took, r.LastBy()}
 	}
-	return report.Table(a.Out, []string{"run", "started", "runbook", "cluster", "status", "changes", "time", "by"}, rows, a.look(), "by", "time", "changes", "cluster")
+	head := []string{"run", "started", "runbook", "cluster", "status", "changes", "time", "by"}
+	if slices.ContainsFunc(runs, func(r journal.Info) bool { return r.Lab }) {
+		head = append(head, "where")
+		for i, r := range runs {
+			rows[i] = append(rows[i], map[bool]string{true: "lab", false: "real"}[r.Lab])
+		}
+	}
+	return report.Table(a.Out, head, rows, a.look(), "by", "time", "changes", "cluster")
 }
 
 func runRunsShow(ctx context.Context, a *app, o runOptions, word string) error {
@@ -111,6 +119,7 @@ func runRunsShow(ctx context.Context, a *app, o runOptions, word string) error {
 	if err != nil {
 		return err
 	}
+	a.onLab.Store(record.Lab)
 	var sink event.Sink
 	if a.global.json {
 		sink = report.NewJSON(a.Out)

@@ -31,6 +31,7 @@ func swift() string { return os.Getenv(swiftEnv) }
 type suite struct{ *testing.M }
 
 func (s suite) Run() int {
+	_ = os.Unsetenv("PXRUN_LAB") // some tests pass the developer's environment on
 	if !raceDetector() {
 		return s.M.Run()
 	}

@@ -119,7 +119,7 @@ runbook "ask" {
 }
 `)
 	apply := p.atTerminal("apply", "ask", "-i", site, "--lab")
-	apply.await("Apply this plan? [y/N] ")
+	apply.await("Apply this plan in the simulated lab? [y/N] ")
 	apply.press("y\n")
 	apply.await("Go on? [y/N] ")
 	apply.press(ctrlC)

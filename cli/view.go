@@ -35,6 +35,7 @@ func (v *view) Report(run *journal.Run) (sink event.Sink) {
 		o.Site = controller.SiteFlags(run.Meta())
 		if run.Meta().Command != "rehearse" { // it changes nothing real, and its folder is temporary
 			v.surviveLostOutput(run)
+			o.Lab = run.Meta().Lab
 		}
 	case v.still:
 		return report.NewPlain(v.Out, report.Options{Look: v.look(), Level: v.level(), Now: v.Now})
@@ -115,8 +116,14 @@ func (v *view) Warn(text string) {
 // note writes a warning where there is no run to report it.
 func (a *app) note(text string) {
 	if !a.global.json {
-		_, _ = fmt.Fprintf(a.Err, "! %s\n", report.Clean(a.secrets.Redact(text)))
+		a.warn(text)
 	}
+}
+
+// warn is a note that --json does not hide.
+func (a *app) warn(text string) {
+	text = report.Look{Lab: a.onLab.Load()}.Advice(a.secrets.Redact(text))
+	_, _ = fmt.Fprintf(a.Err, "! %s\n", report.Clean(text))
 }
 
 // sink is the report that the flags and the terminal call for.

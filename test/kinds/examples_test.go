@@ -59,7 +59,7 @@ func TestScenarioAnExampleLivesFromFreshNodesToItsFirstUpgrade(t *testing.T) {
 				<-time.After(time.Until(upgrade))
 				require.Contains(t, pxrun("schedule tick --wait"), "Done.")
 				out = pxrun("status")
-				require.Contains(t, out, "No problems found.")
+				require.Regexp(t, "No problems found|Healthy now", out)
 				require.NotContains(t, out, labsite.DefaultRelease)
 				require.Contains(t, pxrun("drift"), "No drift.")
 

@@ -60,7 +60,7 @@ func (m *speedSite) ssh(script string) string {
 // pxrun must end well. It returns the output and the seconds from start to end.
 func (m *speedSite) pxrun(state string, args ...string) (string, float64) {
 	cmd := exec.CommandContext(m.b.Context(), *measuredProgram, append(args, "-i", m.dir)...)
-	cmd.Env = append(os.Environ(), "XDG_STATE_HOME="+state)
+	cmd.Env = append(os.Environ(), "XDG_STATE_HOME="+state, "PXRUN_LAB=")
 	began := time.Now()
 	out, err := cmd.CombinedOutput()
 	require.NoError(m.b, err, "%s", out)

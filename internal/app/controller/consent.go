@@ -27,6 +27,9 @@ func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question 
 	}
 	id, err = waitingRun(store, word)
 	if err == nil {
+		if err := c.keepToLab(r, store, id); err != nil {
+			return id, q, err
+		}
 		q, err = store.AnswerOnly(id, question, yes, c.Owner)
 	}
 	if _, elsewhere := store.Waiting(id); err != nil && len(r.Files) == 0 && elsewhere && q.Number == 0 {

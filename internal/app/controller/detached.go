@@ -159,5 +159,8 @@ func (c *Controller) Cancel(ctx context.Context, r Request, word string, now boo
 	case !run.Detached:
 		return "", Fail(engine.ExitRefused, fmt.Errorf("run %s of %s is not detached: press Ctrl-C in its terminal, or send its process SIGTERM", run.ID, run.LastBy()))
 	}
+	if err := c.keepToLab(r, store, run.ID); err != nil {
+		return "", err
+	}
 	return run.ID, store.Cancel(run.ID, journal.Cancellation{By: c.Owner, Now: now})
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
@@ -18,7 +19,7 @@ func (t transcript) turn(e event.Event) []string {
 	case event.NodeStarted:
 		text := fmt.Sprintf("%s %s %s", t.paint(accent, t.pick("▸", ">")), t.paint(strong, e.Host), t.paint(dim, fmt.Sprintf("(%d of %d)", b.Index, b.Of)))
 		if b.Takes > 0 {
-			text += t.paint(dim, ", about "+Duration(b.Takes))
+			text += t.paint(dim, ", about "+roughly(max(b.Takes, time.Second)))
 		}
 		return []string{text}
 	case event.ChangeStarted: // the paragraph of its task comes only after the last host

@@ -120,7 +120,7 @@ func TestATurnShowsItsChangesAsTheyStart(t *testing.T) {
 		<-time.After(time.Second) // the fake clock
 		synctest.Wait()
 		shown := screen(t, bytes.Clone(out.Bytes()))
-		require.Contains(t, shown, "▸ pve1 (1 of 1), about 6m00s\n~ upgrade packages: 16 upgraded\n─")
+		require.Contains(t, shown, "▸ pve1 (1 of 1), about 6 min\n~ upgrade packages: 16 upgraded\n─")
 		require.Contains(t, shown, "upgrade packages: 16 upgraded  0:00  in all 0:00\n", "the estimate gives way")
 	})
 }

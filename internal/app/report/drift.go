@@ -28,7 +28,8 @@ func Drift(w io.Writer, r *drift.Report, l Look) error {
 	}
 	v.lines = append(v.lines, l.partial(r.Partial)...)
 	if len(r.Runbooks) > 0 {
-		v.text(2, dim, fmt.Sprintf("Compared %s of %s. Nothing was changed.", Count(r.Tasks, "task"), strings.Join(r.Runbooks, ", ")))
+		v.text(2, dim, fmt.Sprintf("Compared %s of %s%s. Nothing was changed.",
+			Count(r.Tasks, "task"), strings.Join(r.Runbooks, ", "), l.where()))
 	}
 	return writeLines(w, v.lines)
 }

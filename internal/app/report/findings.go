@@ -23,7 +23,7 @@ func (l Look) notInEffect(all []finding.Finding, remark string) []string {
 		if f.Severity == finding.Critical {
 			mark = l.paint(bad, l.pick("✗", "x"))
 		}
-		lines = append(lines, l.beside(mark+" ", plain, f.Line())...)
+		lines = append(lines, l.beside(mark+" ", plain, l.Advice(f.Line()))...)
 	}
 	return lines
 }
@@ -53,5 +53,5 @@ func (l Look) declared(d *health.Declared) []string {
 		return nil
 	}
 	lines := l.notInEffect(d.Findings, ", as of "+Duration(d.Age)+" ago")
-	return append(lines, l.paint(dim, "To look again: pxrun drift"))
+	return append(lines, l.paint(dim, l.Advice("To look again: pxrun drift")))
 }

@@ -20,6 +20,7 @@ type Look struct {
 	Width   int  // columns; 0 means that lines are never cut
 	Whole   bool // no diff, script or list of a plan is shortened
 	Summary bool // of a plan, only the warnings and the summary are shown
+	Lab     bool // the hosts are those of the lab
 	// Mask, if set, hides secrets in the texts that a folded plan rearranges.
 	Mask func(string) string
 }
@@ -135,7 +136,7 @@ func (l Look) beside(label string, r role, text string) []string {
 }
 
 // toPaste matches an override with a flag or a map. A line break would be copied with it, so it is left to the terminal.
-var toPaste = lazy.Compile(`^ +override: (--|\w+ = \{)`)
+var toPaste = lazy.Compile(`^ +(override: (--|\w+ = \{)|(or )?--arg )`)
 
 // Fold breaks a text at spaces where the terminal's lines end.
 func (l Look) Fold(text string) string { return strings.Join(wrap(text, l.Width), "\n") }

@@ -23,6 +23,9 @@ type Row struct {
 
 // Clusters writes a heading, a line for each cluster, and the commands with which to go on.
 func Clusters(w io.Writer, title string, rows []Row, l Look) error {
+	if l.Lab && title != "" {
+		title += " " + InLab
+	}
 	t := module.Table{Columns: []module.Column{{Name: "cluster"}, {Name: "result"}}, Marks: map[int]string{}}
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.Note != "" }) {
 		t.Columns = append(t.Columns, module.Column{Name: "note"})
@@ -226,7 +229,7 @@ func (v *manyView) step(step string) {
 		v.line("%s %s", v.paint(caution, "?"), title)
 	} else {
 		mark, r := taskSymbol(changes)
-		v.line("%s %s%s", v.paint(r, mark), pad(title, v.column), v.paint(dim, Count(len(changes), "change")))
+		v.line("%s %s%s", v.paint(r, mark), pad(title+"  ", v.column), v.paint(dim, changeCount(changes)))
 	}
 	for _, s := range pieces.sections(len(v.all)) {
 		if !v.folded || len(s.clusters) < len(v.all) || len(s.keys) < len(pieces.keys) {

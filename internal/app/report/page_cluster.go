@@ -13,6 +13,8 @@ type ClusterPage struct {
 	// State and Upkeep are pairs of a name and a text.
 	State, Upkeep [][2]string
 	Problems, Due []pve.Finding
+	// Verdict stands in place of Problems if there are none.
+	Verdict pageField
 	// Serious are the critical ones of both, and then the warnings.
 	Serious []pve.Finding
 	// Nodes is a table whose rows begin with a node's name.
@@ -25,6 +27,8 @@ func NewClusterPage(r health.Report) ClusterPage {
 	l := Look{Unicode: true}
 	r.Cluster = "" // the page has it in its title
 	p := ClusterPage{State: pagePairs(l.statusHead(r)), Upkeep: pagePairs(upkeepHead(r)), Problems: worstFirst(r.Findings)}
+	verdict := withoutFindings(r.Upkeep)
+	p.Verdict = pageMarked(verdict.text, verdict.role.class())
 	if r.Upkeep != nil {
 		p.Due = mergedFindings(r.Upkeep)
 	}

@@ -103,7 +103,7 @@ func (p *Page) title() string {
 	if p.Cluster != "" {
 		name += " on " + p.Cluster
 	}
-	return pageClean(cmp.Or(name, "run "+p.Run))
+	return pageClean(cmp.Or(name, "run "+p.Run)) + Look{Lab: p.Lab}.where()
 }
 
 // subtitle says who ran it, when, and under what id.

@@ -112,10 +112,9 @@ func newPagePlanTask(p *engine.Plan, t engine.TaskPlan) pagePlanTask {
 
 // pageNotes draws the eye only to the notes on a change's risk.
 func pageNotes(c module.Change) (notes []pageField) {
-	risks := changeNotes(module.Change{Risk: c.Risk})
 	for _, text := range changeNotes(c) {
 		note := pageMarked(text, "dim")
-		if slices.Contains(risks, text) {
+		if text == riskNote(c) {
 			note.Mark = "warn"
 		}
 		notes = append(notes, note)

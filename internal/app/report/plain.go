@@ -77,6 +77,9 @@ func (p *plainSink) lines(e event.Event, s *stepState) []string {
 		}
 		return []string{stepName(e.Step, p.t.start.Runbook) + ": " + progressText(s.progress())}
 	case event.HostDone:
+		if first := s.firstWith(Problem{Host: e.Host, Text: b.Error}); first != e.Host {
+			b.Error = "as on " + first
+		}
 		b.Error = strings.TrimPrefix(strings.TrimPrefix(b.Error, e.Host+": "), statusWord(b.Status)+": ") // both are told before it
 		return p.host(at, b)
 	case event.StepDone:
@@ -116,10 +119,24 @@ func (p *plainSink) planning(e event.Event) []string {
 
 func (p *plainSink) host(at string, b event.HostDone) []string {
 	if b.Error != "" {
+		b.Error = p.t.Advice(b.Error)
 		return []string{fmt.Sprintf("%s: %s: %s", at, statusWord(b.Status), strings.ReplaceAll(Clean(b.Error), "\n", "\n    "))}
 	}
 	if p.t.Level < Verbose && (b.Status == event.OK || b.Status == event.Changed || b.Status == event.Skipped) {
 		return nil // its changes have been told, and the task's end follows
 	}
 	return []string{fmt.Sprintf("%s: %s (%s)", at, statusWord(b.Status), Duration(b.Duration))}
+}
+
+// firstWith is the host for which a problem of several lines is written out. A single line is repeated, for grep.
+func (s *stepState) firstWith(p Problem) string {
+	if s == nil || !strings.Contains(p.Text, "\n") {
+		return p.Host
+	}
+	for _, earlier := range s.problems {
+		if earlier.Text == p.Text || earlier.bare() == p.bare() {
+			return earlier.Host
+		}
+	}
+	return p.Host
 }

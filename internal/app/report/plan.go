@@ -38,6 +38,9 @@ type planView struct {
 func (v *planView) render() string {
 	if v.Summary {
 		v.warnings()
+		if v.Lab {
+			v.line("Planned%s.", v.where())
+		}
 		v.total()
 		v.incomplete()
 		return strings.TrimPrefix(v.String(), "\n")
@@ -100,12 +103,12 @@ func (v *planView) heading() {
 	}
 	if len(hosts) > 0 {
 		names := hostList(hosts, 5)
-		if v.Width > 0 && len(hosts) > 1 && textWidth(text+" ("+names+")") > v.Width {
+		if v.Width > 0 && len(hosts) > 1 && textWidth(text+" ("+names+")"+v.where()) > v.Width {
 			names = Count(len(hosts), "host")
 		}
 		text += v.paint(dim, " ("+names+")")
 	}
-	v.line("%s\n", text)
+	v.line("%s%s\n", text, v.where())
 }
 
 // planHosts are all hosts of a plan, in the order of the task that has most of them.
@@ -141,7 +144,7 @@ func (v *planView) task(t engine.TaskPlan) {
 	name := stepName(t.Step, v.plan.Runbook)
 	title := t.Module + " " + v.paint(strong, name)
 	heading := func(mark, remark string) {
-		v.line("%s %s%s", mark, pad(title+" ", v.column), remark)
+		v.line("%s %s%s", mark, pad(title+"  ", v.column), remark)
 	}
 	changes := taskChanges(t)
 	switch {
@@ -166,7 +169,7 @@ func (v *planView) task(t engine.TaskPlan) {
 		heading(v.paint(caution, "?"), v.paint(caution, "not known yet"))
 	default:
 		mark, r := taskSymbol(changes)
-		heading(v.paint(r, mark), v.paint(dim, Count(len(changes), "change")))
+		heading(v.paint(r, mark), v.paint(dim, changeCount(changes)))
 	}
 	asked := v.gates(t)
 	v.taskBody(t)
@@ -204,7 +207,7 @@ func (v *planView) withForecasts(tasks func()) {
 		return
 	}
 	v.paragraph()
-	v.line("%s", v.paint(strong, "Expected, and planned again when the run gets there:"))
+	v.line("%s", v.paint(strong, "Forecasts, which are planned again when the run gets there:"))
 	for _, reason := range reasons.keys {
 		v.hanging("  - ", plain, reason+" ("+strings.Join(reasons.on[reason], ", ")+")")
 	}
@@ -293,20 +296,35 @@ func (v *planView) changes(changes []module.Change) {
 // changeNotes are what a reader must know beside the change itself.
 func changeNotes(c module.Change) []string {
 	var notes []string
-	switch c.Risk {
-	case module.RiskNone:
-	case module.RiskDisruptive:
-		notes = append(notes, "interrupts service for a while")
-	case module.RiskDestructive:
-		notes = append(notes, "cannot be reverted")
+	if risk := riskNote(c); risk != "" {
+		notes = append(notes, risk)
 	}
 	if c.Undo != nil {
 		notes = append(notes, "temporary; afterwards: "+Clean(c.Undo.Summary))
 	}
 	if c.Predicted != "" {
-		notes = append(notes, "expected: "+Clean(c.Predicted))
+		notes = append(notes, "forecast: "+Clean(c.Predicted))
 	}
 	return notes
+}
+
+// riskNote says what a change interrupts or destroys, as exactly as its fields tell.
+func riskNote(c module.Change) string {
+	switch {
+	case c.Risk == module.RiskDestructive:
+		return "cannot be reverted"
+	case c.Risk != module.RiskDisruptive:
+		return ""
+	case len(c.Impact.Stops) > 0:
+		return "stops " + Count(len(c.Impact.Stops), "guest")
+	case len(c.Impact.Outages) > 0:
+		return "causes an outage"
+	case c.Action == module.Reboot:
+		return "offline during the reboot"
+	case len(c.Impact.Packages) > 0:
+		return "the packages may restart their services"
+	}
+	return "may interrupt what it changes"
 }
 
 // secondPlan is one line for all tasks after a checkpoint, at the first of them. The plan's last lines name them.
@@ -428,15 +446,20 @@ func planCounts(p *engine.Plan) string {
 		}
 	}
 	var parts []string
+	total := 0
 	for _, kind := range []struct {
 		action module.Action
 		words  string
 	}{{module.Create, "to create"}, {module.Update, "to update"}, {module.Delete, "to delete"}, {module.Run, "to run"}, {module.Reboot, "to reboot"}} {
 		if n := counts[kind.action]; n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", n, kind.words))
+			total += n
 		}
 	}
 	text := strings.Join(parts, ", ")
+	if len(parts) > 1 {
+		text += " (" + Count(total, "change") + ")"
+	}
 	if unknown > 0 {
 		if text != "" {
 			text += "; "

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
@@ -170,7 +171,9 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 			o.opaque = appendNew(o.opaque, name)
 		}
 		removal := c.Risk == module.RiskDestructive && c.Action == module.Delete // "Cannot be undone" has it
-		if c.Risk != module.RiskNone && !removal || c.Action == module.Reboot {
+		risky := c.Risk != module.RiskNone && !removal
+		named := len(c.Impact.Stops) > 0 // the guests have a line of their own
+		if (risky && !named) || c.Action == module.Reboot {
 			o.disruptive = appendNew(o.disruptive, name)
 		}
 		switch {
@@ -246,6 +249,9 @@ func (o outlook) duration() string {
 	if len(excludes) > 0 {
 		text += ", plus " + strings.Join(excludes, " and ")
 	}
+	if o.rebootsVary && o.work > 0 {
+		text += "; much less if no reboot is needed"
+	}
 	return text
 }
 
@@ -279,17 +285,24 @@ func (o outlook) stopping(most int) []string {
 		text.WriteString(" for " + span(i) + "; ")
 	}
 	var lines []string
+	during := ", during " + strings.Join(o.disruptive, ", ")
 	switch {
 	case len(guests) > 0:
 		lines = append(lines, strings.TrimSuffix(text.String(), "; "))
+	case o.placed && len(o.outages) == 0 && len(o.disruptive) > 0:
+		return []string{"no guest; only the nodes' own services" + during}
 	case o.placed:
-		lines = append(lines, "no guest is planned to stop")
+		lines = append(lines, "no guest")
 	case len(o.disruptive)+len(o.outages) == 0:
 		lines = append(lines, "nothing that pxrun knows of")
 	}
 	lines = append(lines, o.outages...)
-	if len(o.disruptive) > 0 {
-		lines = append(lines, "tasks that interrupt service: "+strings.Join(o.disruptive, ", "))
+	switch {
+	case len(o.disruptive) == 0:
+	case o.placed:
+		lines = append(lines, "the nodes' own services"+during)
+	default:
+		lines = append(lines, "possibly what these tasks change: "+strings.Join(o.disruptive, ", "))
 	}
 	return lines
 }
@@ -319,7 +332,7 @@ func (o outlook) unknown() []string {
 		lines = append(lines, "what the commands of "+strings.Join(o.opaque, ", ")+" stop or destroy")
 	}
 	if len(o.deferred) > 0 {
-		lines = append(lines, "the changes of "+strings.Join(o.deferred, ", "))
+		lines = append(lines, "the changes of "+o.hosts(o.deferred, manyTasks))
 	}
 	return lines
 }
@@ -330,6 +343,7 @@ func (v *planView) outlook(o outlook) {
 	if v.short {
 		most = shortStops
 	}
+	o.wayBack = lists.Map(o.wayBack, v.Advice)
 	o.rows(most, v.pick(" → ", " -> "), func(label string, r role, text string) { v.hanging("  "+pad(v.paint(strong, label), 18), r, text) })
 }
 
@@ -395,7 +409,7 @@ func (v *planView) warnings() {
 		if len(item.Hosts) > 0 {
 			item.Text = v.hosts(item.Hosts, 3) + ": " + item.Text
 		}
-		v.hanging(v.paint(caution, "!")+" ", plain, item.Text)
+		v.hanging(v.paint(caution, "!")+" ", plain, v.Advice(item.Text))
 	}
 }
 

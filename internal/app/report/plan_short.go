@@ -110,7 +110,7 @@ func (v *planView) shortChanges(name string, changes []module.Change, who func([
 		head := margin + v.paint(r, mark) + " " + label + pad(who(g.hosts), 4) + "  "
 		indent := v.hanging(head, plain, v.changeText(g.Change))
 		if g.Predicted != "" && (packages || final) {
-			v.hanging(indent, dim, "expected: "+g.Predicted)
+			v.hanging(indent, dim, "forecast: "+g.Predicted)
 		}
 		for _, detail := range v.changeDetail(g.Change, v.Width-4) { // a diff needs the whole width
 			v.line("    %s", detail)

@@ -15,6 +15,9 @@ type Problem struct {
 	refusal    *module.Refusal // of which Text is the wording; may be nil
 }
 
+// bare is the text without the host in front.
+func (p Problem) bare() string { return strings.TrimPrefix(p.Text, p.Host+": ") }
+
 // problemGroup is one thing that went wrong alike on several hosts. Text is that of the first.
 type problemGroup struct {
 	Hosts []string
@@ -30,12 +33,18 @@ func groupProblems(problems []Problem) []problemGroup {
 	at := map[string]int{}
 	for _, p := range problems {
 		key := shape(p)
-		if i, seen := at[key]; seen {
+		i, seen := at[key]
+		if !seen { // all hosts of a cluster's task have the same text, which may name one of them
+			i, seen = at[p.bare()]
+		}
+		if seen {
 			groups[i].Hosts = append(groups[i].Hosts, p.Host)
 			continue
 		}
 		at[key] = len(groups)
-		groups = append(groups, problemGroup{[]string{p.Host}, strings.TrimPrefix(p.Text, p.Host+": "), p.refusal})
+		at[p.Text] = len(groups)
+		at[p.bare()] = len(groups)
+		groups = append(groups, problemGroup{[]string{p.Host}, p.bare(), p.refusal})
 	}
 	return groups
 }
@@ -65,7 +74,7 @@ func (l Look) Problems(problems []Problem) string {
 		if len(g.Hosts) > 1 {
 			hosts = Count(len(g.Hosts), "host") + " (" + l.hosts(g.Hosts, 6) + ")"
 		}
-		b.WriteString(l.block(hosts, g.Text))
+		b.WriteString(l.block(hosts, l.Advice(g.Text)))
 	}
 	return b.String()
 }

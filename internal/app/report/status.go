@@ -15,12 +15,16 @@ import (
 // Status shows how a cluster is: one line that says it all, a table of the nodes, and what should be done.
 func Status(w io.Writer, r health.Report, l Look) error {
 	lines := append(l.statusHead(r), upkeepHead(r)...)
+	lines[0] += l.labRemark()
 	lines = append(lines, "")
 	lines = append(lines, l.nodes(r).lines()...)
 	lines = append(lines, l.quorum(r.Quorum)...)
 	declared := l.declared(r.Declared)
-	if len(r.Findings) > 0 || declared == nil {
+	if len(r.Findings) > 0 {
 		lines = append(lines, l.findings(r.Findings)...)
+	} else if declared == nil {
+		verdict := withoutFindings(r.Upkeep)
+		lines = append(lines, "", l.paint(verdict.role, verdict.text))
 	}
 	lines = append(lines, declared...)
 	lines = append(lines, l.upkeepFindings(r.Upkeep)...)
@@ -101,9 +105,37 @@ func (l Look) subsystems(r health.Report) []string {
 	if g := r.Guests; g.Total > 0 && r.Stale != "" {
 		lines = append(lines, fmt.Sprintf("Guests: %d, state %s", g.Total, l.paint(caution, "unknown")))
 	} else if g.Total > 0 {
-		lines = append(lines, fmt.Sprintf("Guests: %d of %d running", g.Running, g.Total))
+		lines = append(lines, "Guests: "+runningGuests(r))
 	}
 	return lines
+}
+
+// runningGuests counts templates apart, since they cannot run.
+func runningGuests(r health.Report) string {
+	templates := 0
+	for _, g := range r.GuestList {
+		if g.Status == "template" {
+			templates++
+		}
+	}
+	text := fmt.Sprintf("%d of %d running", r.Guests.Running, r.Guests.Total-templates)
+	if templates > 0 {
+		text += ", and " + Count(templates, "template")
+	}
+	return text
+}
+
+// withoutFindings is the verdict on a healthy cluster. It must not deny what the lines on upkeep say.
+func withoutFindings(u *health.Upkeep) cell {
+	const healthy = "Healthy now, but "
+	switch {
+	case u == nil:
+	case len(u.Recovery.Unrecoverable) > 0:
+		return cell{healthy + Count(len(u.Recovery.Unrecoverable), "guest") + " cannot be restored from a backup.", caution}
+	case slices.ContainsFunc(u.Findings, func(f pve.Finding) bool { return f.Severity != pve.Info }):
+		return cell{healthy + "routine work is due.", caution}
+	}
+	return cell{"No problems found.", good}
 }
 
 // states counts the services of the HA manager by their state.
@@ -217,7 +249,7 @@ func (l Look) nodeLinks(n pve.NodeReport) cell {
 	if len(n.Links) == 0 {
 		return cell{}
 	}
-	text := fmt.Sprintf("%d/%d up", up, len(n.Links))
+	text := linkCounts(n.Links)
 	if slowest > 0 {
 		text += fmt.Sprintf(" %.1f ms", float64(slowest.Microseconds())/1000)
 	}
@@ -229,6 +261,29 @@ func (l Look) nodeLinks(n pve.NodeReport) cell {
 	default:
 		return cell{text, good}
 	}
+}
+
+// linkCounts counts corosync's links. One is up if it reaches a peer; peers are counted if such a link misses some.
+func linkCounts(all []pve.PeerLink) string {
+	links, up := map[int]bool{}, map[int]bool{}
+	for _, l := range all {
+		links[l.Link] = true
+		if l.Connected {
+			up[l.Link] = true
+		}
+	}
+	peers, missed := map[int]bool{}, map[int]bool{}
+	for _, l := range all {
+		peers[l.NodeID] = true
+		if up[l.Link] && !l.Connected {
+			missed[l.NodeID] = true
+		}
+	}
+	text := fmt.Sprintf("%d/%d up", len(up), len(links))
+	if len(missed) > 0 {
+		text += fmt.Sprintf(" to %d/%d peers", len(peers)-len(missed), len(peers))
+	}
+	return text
 }
 
 func services(n pve.NodeReport) cell {
@@ -252,9 +307,6 @@ func services(n pve.NodeReport) cell {
 }
 
 func (l Look) findings(findings []pve.Finding) []string {
-	if len(findings) == 0 {
-		return []string{"", l.paint(good, "No problems found.")}
-	}
 	marks := map[pve.Severity]string{
 		pve.Critical: l.paint(bad, l.pick("✗", "x")), pve.Warning: l.paint(caution, "!"), pve.Info: l.paint(dim, l.pick("·", "-")),
 	}
@@ -274,10 +326,10 @@ func (l Look) findings(findings []pve.Finding) []string {
 			}
 		}
 		if f.Look != "" {
-			lines = append(lines, "    "+l.paint(dim, "look:")+"   "+l.fit(Clean(f.Look), l.Width-12))
+			lines = append(lines, "    "+l.paint(dim, "look:")+"   "+l.fit(Clean(l.Advice(f.Look)), l.Width-12))
 		}
 		if f.Remedy != "" {
-			lines = append(lines, l.beside("    "+l.paint(dim, "fix:")+"    ", plain, f.Remedy)...)
+			lines = append(lines, l.beside("    "+l.paint(dim, "fix:")+"    ", plain, l.Advice(f.Remedy))...)
 		}
 	}
 	return lines

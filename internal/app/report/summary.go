@@ -13,6 +13,9 @@ import (
 // tableHosts is how many hosts without trouble the summary lists one by one.
 const tableHosts = 20
 
+// notDoneLines is how much of a long list of what was not done is shown without -v.
+const notDoneLines = 10
+
 // rehearsal is the command whose cluster ends with the run, so that nothing can be resumed or reverted.
 const rehearsal = "rehearse"
 
@@ -86,6 +89,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	if !t.acted && t.start.Command != "" && !slices.ContainsFunc(tallies, func(h hostTally) bool { return len(h.counts) != 1 || h.counts[event.NotRun] == 0 }) {
 		return lines // nothing was begun: why follows, with what to do
 	}
+	lines = append(lines, t.againstPlan(b)...)
 	lines = append(lines, t.table(tallies)...)
 	lines = append(lines, t.partial(b.Summary.Partial)...)
 	lines = append(lines, t.hang(t.notDone(b.Summary)...)...)
@@ -168,53 +172,61 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 	}
 }
 
-// table has a row for each host and a column for each outcome that occurred.
+// table has a row for each host: its share of the changes, and its tasks by how they ended.
 func (t transcript) table(tallies []hostTally) []string {
 	if len(tallies) == 0 {
 		return nil
 	}
-	columns := []event.Status{event.Changed, event.OK, event.Skipped, event.Failed, event.Refused, event.Unreachable, event.Cancelled, event.NotRun}
+	columns := []event.Status{event.Skipped, event.Failed, event.Refused, event.Unreachable, event.Cancelled, event.NotRun}
 	columns = slices.DeleteFunc(columns, func(s event.Status) bool {
-		return s != event.Changed && s != event.OK && !slices.ContainsFunc(tallies, func(h hostTally) bool { return h.counts[s] > 0 })
+		return !slices.ContainsFunc(tallies, func(h hostTally) bool { return h.counts[s] > 0 })
 	})
-	hidden := 0
-	if len(tallies) > tableHosts {
-		shown := slices.DeleteFunc(slices.Clone(tallies), func(h hostTally) bool { return !h.troubled() })
-		hidden = len(tallies) - len(shown)
-		tallies = shown
-	}
-	width := 4
+	var shown []hostTally
+	hiddenChanges := 0
+	width := len("host")
 	for _, h := range tallies {
+		if len(tallies) > tableHosts && !h.troubled() {
+			hiddenChanges += h.done
+			continue
+		}
+		shown = append(shown, h)
 		width = max(width, textWidth(h.host))
 	}
-	var head strings.Builder
-	head.WriteString("  " + pad("tasks", width))
+	head := []string{"", pad("host", width), changesColumn, tasksColumn}
 	for _, s := range columns {
-		fmt.Fprintf(&head, "  %*s", max(len(statusWord(s)), 4), statusWord(s))
+		head = append(head, statusWord(s))
 	}
-	lines := []string{"", t.paint(dim, head.String()+"    time")}
-	for _, h := range tallies {
-		lines = append(lines, t.row(h, columns, max(width, 5)))
+	lines := []string{"", t.paint(dim, strings.Join(head, "  ")+"    time")}
+	for _, h := range shown {
+		lines = append(lines, t.row(h, columns, width))
 	}
-	if hidden > 0 {
-		lines = append(lines, t.paint(dim, fmt.Sprintf("  and %s without problems", Count(hidden, "host"))))
+	if hidden := len(tallies) - len(shown); hidden > 0 {
+		rest := fmt.Sprintf("  and %s without problems, with %s", Count(hidden, "host"), Count(hiddenChanges, "change"))
+		lines = append(lines, t.paint(dim, rest))
 	}
 	return lines
 }
 
+// The columns that the table always has.
+const (
+	changesColumn = "changes"
+	tasksColumn   = "tasks done"
+)
+
 func (t transcript) row(h hostTally, columns []event.Status, width int) string {
 	var row strings.Builder
-	row.WriteString("  " + pad(h.host, width))
-	for _, s := range columns {
-		text, r := t.pick("–", "-"), dim
-		if n := h.counts[s]; n > 0 {
-			text, r = fmt.Sprint(n), statusRole(s)
-			if s == event.OK {
-				r = plain
-			}
+	figure := func(heading string, n int, r role) {
+		text := t.paint(r, fmt.Sprint(n))
+		if n == 0 {
+			text = t.paint(dim, t.pick("–", "-"))
 		}
-		columns := max(len(statusWord(s)), 4)
-		row.WriteString("  " + strings.Repeat(" ", max(columns-textWidth(text), 0)) + t.paint(r, text))
+		row.WriteString("  " + pad("", len(heading)-textWidth(text)) + text)
+	}
+	row.WriteString("  " + pad(h.host, width))
+	figure(changesColumn, h.done, caution)
+	figure(tasksColumn, h.counts[event.Changed]+h.counts[event.OK], plain)
+	for _, s := range columns {
+		figure(statusWord(s), h.counts[s], statusRole(s))
 	}
 	fmt.Fprintf(&row, "  %6s", Duration(t.times[h.host]))
 	return row.String()
@@ -264,6 +276,10 @@ func (t transcript) notDone(s event.Summary) []string {
 	}
 	if len(lines) == 0 {
 		return nil
+	}
+	recorded := t.Logs != nil && t.start.Command != rehearsal
+	if more := len(lines) - notDoneLines; more > 2 && recorded && t.Level < Verbose {
+		lines = append(lines[:notDoneLines], fmt.Sprintf("  and %d more: pxrun runs show %s%s", more, t.run, t.Flags))
 	}
 	return append([]string{"", "Not done:"}, lines...)
 }
@@ -328,7 +344,7 @@ func (t transcript) next(b event.RunDone) []string {
 	}
 	for _, way := range back.Ways(t.run, t.Site+t.Flags, takeback.Way{Lead: lead, Command: command}) {
 		if !advises(b.Summary.Recovery) || t.start.Command == rehearsal {
-			lines = append(lines, t.suggest(way.Lead, way.Command)...)
+			lines = append(lines, t.suggest(way.Lead, t.Advice(way.Command))...)
 		}
 	}
 	if t.Logs != nil {

@@ -61,6 +61,7 @@ type tracker struct {
 	waits     []*waitState
 	rollout   rollout
 	warnedBy  map[string]string // the first task that gave a warning, by host and text
+	planned   map[string]int    // how many changes the plan has for each task
 	rolls     bool              // the run has a rolling block with a course
 	working   time.Time         // when the first task after the plan started
 }
@@ -89,7 +90,10 @@ type hostState struct {
 }
 
 func newTracker() *tracker {
-	return &tracker{steps: map[string]*stepState{}, times: map[string]time.Duration{}, places: map[string]int{}, warnedBy: map[string]string{}}
+	return &tracker{
+		steps: map[string]*stepState{}, times: map[string]time.Duration{}, places: map[string]int{},
+		warnedBy: map[string]string{}, planned: map[string]int{},
+	}
 }
 
 func (t *tracker) meet(host string) {
@@ -130,6 +134,9 @@ func (t *tracker) see(e event.Event) *stepState {
 	case event.StepStarted:
 		s = t.begin(e, b)
 	case event.StepPlanned:
+		if s != nil && s.planning {
+			t.planned[e.Step] += countExpected(b.Changes)
+		}
 		if s != nil && (b.Skipped != "" || b.Deferred != "") {
 			s.reason = b.Skipped + b.Deferred
 		}
@@ -173,6 +180,9 @@ func (t *tracker) begin(e event.Event, b event.StepStarted) *stepState {
 		since: map[string]time.Time{}, items: map[string]event.Progress{},
 	}
 	t.planning = b.Planning
+	if b.Planning {
+		t.planned[e.Step] = 0
+	}
 	t.steps[e.Step] = s
 	t.active = append(t.active, s)
 	return s

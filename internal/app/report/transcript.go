@@ -108,7 +108,7 @@ func (t transcript) opening(b event.StepStarted) []string {
 	if !t.scripted() {
 		size += ", " + Count(run.Tasks, "task")
 	}
-	lines := []string{"", text + t.paint(dim, " ("+size+")")}
+	lines := []string{"", text + t.paint(dim, " ("+size+")") + t.where()}
 	if t.Logs != nil && (run.Command == "apply" || run.Command == "resume") { // said now: a terminal that hangs up shows nothing more
 		lines = append(lines, t.suggest("From another terminal:", "pxrun runs follow "+t.run+t.Flags)...)
 	}
@@ -144,7 +144,7 @@ func (t transcript) remark(e event.Event, r role, text string) []string {
 	if r == dim {
 		mark = t.pick("·", "-")
 	}
-	return t.marked(t.paint(r, mark), Clean(WithFlags(text, t.Flags)))
+	return t.marked(t.paint(r, mark), Clean(t.Advice(WithFlags(text, t.Flags))))
 }
 
 // marked wraps a text behind a mark of one column.

@@ -21,11 +21,11 @@ func TestOddPathsAreQuoted(t *testing.T) {
 	require.NoError(t, s.Validate())
 	require.Regexp(t, `^pxrun-schedule-a_b_5_X_-[0-9a-f]{6}$`, s.Name)
 	require.Contains(t, s.Service().Text, `
-ExecStart=":/opt/my tools/pxrun" schedule tick --wait -i "/srv/a \"b\" 5%% $X\\/site.hcl" --state-dir "/var/lib/a b"
+ExecStart=":/opt/my tools/pxrun" schedule tick --wait -i "/srv/a \"b\" 5%% $X\\/site.hcl" --state-dir "/var/lib/a b" --lab=false
 ReadWritePaths="-/var/lib/a b"
 LoadCredentialEncrypted=ssh-key:/etc/5%% key
 `)
-	require.Equal(t, `* * * * * '/opt/my tools/pxrun' schedule tick -i '/srv/a "b" 5\% $X\''/site.hcl' --state-dir '/var/lib/a b' 2>&1 | logger -t pxrun`, s.CronLine())
+	require.Equal(t, `* * * * * '/opt/my tools/pxrun' schedule tick -i '/srv/a "b" 5\% $X\''/site.hcl' --state-dir '/var/lib/a b' --lab=false 2>&1 | logger -t pxrun`, s.CronLine())
 }
 
 func TestSettingsAreReadBackFromTheUnit(t *testing.T) {

@@ -97,9 +97,9 @@ func (s Spec) command(words ...string) []string {
 		add("--state-dir", s.StateDir)
 	}
 	if s.Lab {
-		argv = append(argv, "--lab")
+		return append(argv, "--lab")
 	}
-	return argv
+	return append(argv, "--lab=false") // whatever PXRUN_LAB is in the environment of systemd or cron
 }
 
 func (s Spec) tick(flags ...string) []string {

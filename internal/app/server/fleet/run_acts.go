@@ -34,7 +34,7 @@ func (f *Fleet) Answer(ctx context.Context, person, id, question string, yes boo
 	if question == "" {
 		return fail(ErrInvalid, "an answer must name its question")
 	}
-	var r controller.Request
+	r := controller.Request{Lab: f.Lab()}
 	if s, err := f.sites.find(run.Site); err == nil && run.Remote {
 		r = s.request
 		r.Cluster = run.Cluster
@@ -61,7 +61,8 @@ func (f *Fleet) Cancel(ctx context.Context, person, id string, now bool) error {
 	if _, err := f.store.Info(id); err != nil { // the controller would also take "last"
 		return f.public(err)
 	}
-	if _, err = c.Cancel(ctx, controller.Request{}, id, now); controller.ExitCode(err) == engine.ExitInvalid {
+	_, err = c.Cancel(ctx, controller.Request{Lab: f.Lab()}, id, now)
+	if controller.ExitCode(err) == engine.ExitInvalid {
 		return &classError{ErrConflict, f.explain(err)}
 	}
 	return f.public(err)

@@ -181,3 +181,6 @@ func (f *Fleet) watch(s *site) {
 		f.spawn(func() { f.flush(ctx, s) })
 	}
 }
+
+// Lab reports whether the sites are served from their labs.
+func (f *Fleet) Lab() bool { return f.cfg.Sites.Lab }

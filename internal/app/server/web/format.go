@@ -15,11 +15,12 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
-func templateFuncs(a assets) template.FuncMap {
+func templateFuncs(a assets, lab bool) template.FuncMap {
 	return template.FuncMap{
 		"asset": a.url, "path": pathOf, "tone": tone, "diffTone": diffTone, "size": size, "join": strings.Join,
 		"count": report.Count, "duration": report.Duration, "clean": report.Clean, "quote": drift.Quote,
 		"clusterPage": report.NewClusterPage, "planPage": report.NewPlanPage, "changelogPage": report.NewChangelogPage,
+		"lab": func() bool { return lab }, "advice": report.Look{Lab: lab}.Advice,
 		"blank":    blank.FindString,
 		"relative": func(t time.Time) string { return relative(time.Until(t)) },
 		"date":     func(t time.Time) string { return date(t.Local(), time.Now()) },

@@ -28,7 +28,8 @@ type Pages struct {
 // New parses the templates. It starts nothing: background work lasts only while a stream is open.
 func New(f *fleet.Fleet, audit *access.Audit) *Pages {
 	p := &Pages{fleet: f, audit: audit, assets: newAssets()}
-	p.templates = template.Must(report.PageTemplates().Funcs(templateFuncs(p.assets)).ParseFS(templateFiles, "templates/*.html"))
+	funcs := templateFuncs(p.assets, f != nil && f.Lab())
+	p.templates = template.Must(report.PageTemplates().Funcs(funcs).ParseFS(templateFiles, "templates/*.html"))
 	return p
 }
 

@@ -64,7 +64,7 @@ function draw() {
   const wasBusy = document.getElementById("busy");
   patchChildren(main, template.content);
   if (focused !== document.activeElement) focused.focus({ preventScroll: true }); // its row has moved
-  document.title = `${title} · pxrun`;
+  document.title = `${document.getElementById("lab") ? "Lab: " : ""}${title} · pxrun`;
   if (wasBusy) document.getElementById("successor")?.click();
 }
 
@@ -79,7 +79,7 @@ function later(work, delay) {
 
 function alive() {
   heard = new Date();
-  indicate("badge ok", "live");
+  indicate("badge dim", "connected");
   later(lost, silenceLimit);
 }
 

@@ -1,0 +1,25 @@
+package controller
+
+import "github.com/pxrun/pxrun/internal/app/journal"
+
+// FollowsLab reports whether Follow would show a run in the lab. For a run that is not known here yet, r decides.
+func (c *Controller) FollowsLab(r Request, word string) bool {
+	store, err := c.Store()
+	if err != nil {
+		return r.Lab
+	}
+	run, err := currentRun(store, word)
+	if err != nil {
+		return r.Lab
+	}
+	return run.Lab
+}
+
+// keepToLab refuses to let a request for the lab act on a run of real hosts.
+func (c *Controller) keepToLab(r Request, store *journal.Store, id string) error {
+	if !r.Lab || c.Sandboxed || isLabRun(store, id) {
+		return nil
+	}
+	return Invalid("run %s works on real hosts, which --lab does not reach: name a run of the lab\nSee: pxrun runs%s",
+		id, c.Flags)
+}

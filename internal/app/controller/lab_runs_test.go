@@ -1,0 +1,22 @@
+package controller
+
+import (
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/stretchr/testify/require"
+)
+
+func TestTheLabApprovesNoRealRun(t *testing.T) {
+	dir := t.TempDir()
+	c := &Controller{StateDir: func() (string, error) { return dir, nil }}
+	store, err := c.Store()
+	require.NoError(t, err)
+	run, err := store.Create(journal.Meta{Command: "apply"})
+	require.NoError(t, err)
+	_, _, err = c.ApproveOnly(t.Context(), Request{Lab: true}, run.ID(), "", true)
+	require.ErrorContains(t, err, "works on real hosts")
+	require.NoError(t, c.keepToLab(Request{}, store, run.ID()))
+	require.False(t, c.FollowsLab(Request{Lab: true}, ""))
+	require.NoError(t, run.Close())
+}
