@@ -14,6 +14,7 @@ func newApplyCommand(a *app) *cobra.Command {
 		Use: "apply [RUNBOOK] [PATH...] | PLAN", Short: "Show the plan, ask, and apply it; also runs rolling_upgrade",
 		Long: long(`Plans, shows the plan, asks for approval, and applies it. A second run changes nothing. PATH and RUNBOOK are as for plan. PLAN is
 a file from "pxrun plan --out". It is refused if the cluster, the files, the variables or the arguments have changed since.
+It applies in any checkout of the same files: the one of the current folder, or the one that -i names.
 
 Without a terminal, such as in CI, apply needs --auto-approve or a PLAN. The first interrupt (Ctrl-C) finishes the running
 changes, reverts what is safe to revert, and stops. The second stops at once. Continue an unfinished run with "pxrun resume".
@@ -94,6 +95,9 @@ func (o *runOptions) applyRequest(a *app, cmd *cobra.Command, args []string) (r 
 		if cmd.Flags().Changed(flag) {
 			return r, invalid("--%s is part of the saved plan and cannot be given with it", flag)
 		}
+	}
+	if err := saved.Locate(args[0], o.request(a)); err != nil {
+		return r, err
 	}
 	if saved.Parallelism > 0 && !cmd.Flags().Changed("parallelism") {
 		o.Parallelism = saved.Parallelism

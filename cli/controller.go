@@ -21,6 +21,9 @@ func (a *app) controller(o networkOptions) *controller.Controller {
 		o := o
 		o.lab, o.cluster = r.Lab, r.Cluster
 		o.scripted = r.Scripted
+		if r.Saved != nil && r.Saved.Checkout != nil && r.Lab {
+			a.plannedIn = r.Saved.Checkout.Root
+		}
 		net, err := a.network(ctx, doc, o, warn)
 		if err != nil {
 			return nil, err

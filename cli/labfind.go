@@ -36,7 +36,14 @@ func (a *app) runningLab(ctx context.Context, doc *runbooks.Document) (lab.Acces
 	if err != nil {
 		return lab.Access{}, err
 	}
-	return answeringLab(ctx, dir)
+	access, err := answeringLab(ctx, dir)
+	if errors.Is(err, lab.ErrNoLab) && a.plannedIn != "" {
+		state, _ := a.stateDir() // checked above
+		if dir, err := labsite.DirOf(state, a.plannedIn); err == nil {
+			return answeringLab(ctx, dir)
+		}
+	}
+	return access, err
 }
 
 // labIn finds the running lab of the site that a file or folder belongs to. It does not read the site, which may be broken.

@@ -1,19 +1,22 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/scheduler"
+	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/spf13/cobra"
 )
 
 // planOptions are the flags of plan.
 type planOptions struct {
 	runOptions
-	out      string
-	detailed bool
+	out        string
+	detailed   bool
+	noSiteCode bool
 }
 
 func newPlanCommand(a *app) *cobra.Command {
@@ -23,6 +26,9 @@ func newPlanCommand(a *app) *cobra.Command {
 		Long: long(`Connects to the hosts and shows what would change. The connections are read-only. A PATH is a file or folder of the site; the
 default is -i, or else the current folder. RUNBOOK is needed if the files have several, and none is named site.
 It may also be a Lua file.
+
+A plan runs the site's secret commands here, and its guards, gates and Lua against the hosts. --no-site-code skips them.
+Read docs/review.md before you plan files that you do not trust.
 
 `+clustersHelp+`
 Changes that several clusters share are shown once.
@@ -43,13 +49,18 @@ Changes that several clusters share are shown once.
 			if err := o.arguments(a, args); err != nil {
 				return err
 			}
+			if o.noSiteCode {
+				ctx := sitecode.Forbid(cmd.Context())
+				return cmp.Or(runPlan(ctx, a, o), a.writeNotRun(ctx))
+			}
 			return runPlan(cmd.Context(), a, o)
 		},
 	}
 	f := cmd.Flags()
 	o.flags(f)
 	o.changelogsFlag(f)
-	f.StringVarP(&o.out, "out", "o", "", "save the plan to this `FILE`, for apply")
+	f.StringVarP(&o.out, "out", "o", "", "save the plan to this `FILE`, for show and apply")
+	f.BoolVar(&o.noSiteCode, "no-site-code", false, "run no command or script of the site, and mark what is unknown then")
 	f.BoolVar(&o.detailed, "detailed-exitcode", false, "exit 2 when there is something to do")
 	return cmd
 }

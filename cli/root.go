@@ -47,6 +47,8 @@ type app struct {
 	onLab         atomic.Bool
 	labByVariable bool // the environment has set --lab
 	labBehindDash bool // --lab is among the words that are passed on
+	// plannedIn is the site folder of the saved plan that is applied. Its lab serves a checkout that has none.
+	plannedIn string
 }
 
 // globals are the flags that every command has.

@@ -23,7 +23,7 @@ import (
 const typedEnv = "PAGE_TYPED"
 
 // localCommands reach no host.
-var localCommands = []string{"--help", "approve", "demo", "fmt", "lab", "modules", "runbooks", "runs", "validate"}
+var localCommands = []string{"--help", "approve", "demo", "fmt", "lab", "modules", "runbooks", "runs", "show", "validate"}
 
 // pageStep is a command of a page, or a diff block.
 type pageStep struct {

@@ -14,6 +14,8 @@ import (
 
 // book is a runbook as the engine works with it: its tasks in order, each with what is known about it so far.
 type book struct {
+	// noProbes says that nothing is read ahead, since a probe may be a command of the site.
+	noProbes bool
 	// unfinished has the watch of each block whose plan has met an unfinished update: *blockWatch by *Rolling.
 	unfinished sync.Map
 	watched    sync.Map // the *blockWatch that the plan has asked, by *Rolling

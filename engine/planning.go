@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -35,6 +36,7 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	}
 	p.crew = newCrew()
 	defer p.crew.dismiss()
+	b.noProbes = sitecode.Forbidden(ctx)
 	e.reach(ctx, b)
 	e.leaveOutSilent(ctx, b)
 	p.steps(ctx, b.rb.Steps, nil, nil)
@@ -386,6 +388,10 @@ func (p *planner) item(ctx context.Context, n *node, subject string, on []invent
 		return hp, n.forecast(t, c.args)
 	}
 	outputs, err := n.read(ctx, t, c.args)
+	if errors.Is(err, sitecode.ErrSkipped) {
+		hp.Deferred = sitecode.ErrSkipped.Error()
+		return hp, nil
+	}
 	if depends.IsLater(err) {
 		hp.Deferred = "an earlier task may bring what it lacks: " + transport.Explain(err)
 		return hp, nil

@@ -16,7 +16,7 @@ import (
 
 // probesOf lists the reads that a task is about to make for a host and item, once they can be known.
 func (e *Engine) probesOf(b *book, n *node, c *call, hosts []inventory.Host, planning bool) []module.Probe {
-	if !c.known() || c.skip != "" {
+	if !c.known() || c.skip != "" || b.noProbes {
 		return nil
 	}
 	n.mu.Lock()

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/checkout"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
@@ -31,7 +32,8 @@ type arguments struct {
 	label  hcl.Range // of the task's name
 	dir    string
 	seen   *filesSeen
-	wrong  diag.List // what is wrong whatever the host
+	reads  *checkout.Reads // may be nil
+	wrong  diag.List       // what is wrong whatever the host
 
 	dynamics  map[*hclsyntax.Block]*dynamic
 	budget    *budget.Budget
@@ -80,6 +82,9 @@ func (a *arguments) decode(s engine.Scope) (any, *engine.Unknown, diag.List) {
 		return nil, nil, diags
 	}
 	if !v.IsWhollyKnown() {
+		if a.reads != nil {
+			a.reads.Arguments(a.known(s))
+		}
 		return nil, a.env.unknown(moment{s, a.block}, a.uses), diags
 	}
 	a.env.secrets.AddComposed(v)
@@ -87,6 +92,7 @@ func (a *arguments) decode(s engine.Scope) (any, *engine.Unknown, diag.List) {
 	if wrong := a.module.Args().DecodeIn(a.dir, v, args); len(wrong) > 0 {
 		return args, nil, append(diags, valuesOf(wrong[:min(len(wrong), maxProblems)], locate)...)
 	}
+	a.reads.Arguments(args)
 	return args, nil, slices.Concat(diags, a.checkHosts(args, locate), a.checkName(args))
 }
 
@@ -103,6 +109,7 @@ func (a *arguments) preview(s engine.Scope) diag.List {
 			diags = append(diags, d)
 		}
 	}
+	a.reads.Arguments(args)
 	diags = append(diags, a.checkHosts(args, locate)...)
 	if v.IsWhollyKnown() {
 		diags = append(diags, a.checkName(args)...)

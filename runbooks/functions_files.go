@@ -33,6 +33,8 @@ type filesSeen struct {
 	sums map[string][sha256.Size]byte
 	// withVariables are the scripts that may ask for variables of the site.
 	withVariables []string
+	// also is told of each addition; it may be nil.
+	also func(name string, text []byte)
 }
 
 var callOfVar = lazy.Compile(`(^|[^\w/"'])var\s*[("',]`)
@@ -40,6 +42,9 @@ var callOfVar = lazy.Compile(`(^|[^\w/"'])var\s*[("',]`)
 func (s *filesSeen) add(path string, text []byte) {
 	if s == nil {
 		return
+	}
+	if s.also != nil {
+		s.also(path, text)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,6 +176,9 @@ func (r fileReader) existsFunc() function.Function {
 			return cty.NilVal, function.NewArgError(0, err)
 		case !info.Mode().IsRegular():
 			return cty.NilVal, function.NewArgErrorf(0, "%q is not a regular file", a[0])
+		}
+		if r.seen != nil && r.seen.also != nil { // not add, which would change the digests of older plans
+			r.seen.also(r.locate(a[0])+" (fileexists)", nil)
 		}
 		return cty.True, nil
 	})

@@ -5,6 +5,9 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/checkout"
 )
 
 // Inputs fingerprints what shaped a document besides the sources of its Digest: the arguments given to the runbook, as "--arg NAME", and
@@ -17,6 +20,28 @@ func (d *Document) Inputs(key []byte) map[string]string {
 		prints[name] = hex.EncodeToString(h.Sum(nil))
 	}
 	return prints
+}
+
+// reportReads tells a plan that is saved or applied of the site's files, and of all that they go on to read.
+func (l *loader) reportReads() {
+	reads := checkout.Of(l.ctx)
+	for _, name := range l.src.order {
+		reads.File(l.src.open(name), l.src.files[name].Bytes)
+	}
+	l.around.seen.also = reads.File
+	l.around.inputs.also = func(name string, value []byte) { reads.Value(name, checkout.Private, value) }
+}
+
+func (l *loader) reportVariable(v *Variable) {
+	reads := checkout.Of(l.ctx)
+	if reads == nil {
+		return
+	}
+	kind := checkout.Public
+	if v.Sensitive || secret.Is(v.Value) {
+		kind = checkout.Private
+	}
+	reads.Value("var."+v.Name, kind, canonical(v.Value))
 }
 
 // SensitiveArgument reports whether a runbook declares the argument as sensitive.

@@ -136,6 +136,7 @@ func newLoader(ctx context.Context, o Options, src *sources) *loader {
 		selves:      &sync.Map{},
 	}
 	l.around.budget = src.budget
+	l.reportReads()
 	if o.Now != nil {
 		l.around.now = o.Now()
 	}
@@ -224,6 +225,7 @@ func (l *loader) setVariables() {
 	l.variables = vars
 	for _, v := range vars {
 		l.variableBy[v.Name] = v
+		l.reportVariable(v)
 		if v.Sensitive {
 			l.hidden.add(v.Value)
 		}

@@ -19,6 +19,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/checkout"
+	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -130,6 +132,9 @@ func (l *loader) secretValue(s *secretDecl) cty.Value {
 	if file, ok := secret.Credential(credentials, secret.CredentialAge); ok {
 		identity = file
 	}
+	if source == "command" && sitecode.Skip(l.ctx, "secret "+s.name+": the command that reads it") {
+		return unknown
+	}
 	raw, err := l.opts.Kept.read(l.ctx, r, source, words, identity)
 	excused := err != nil && l.optional
 	if err == nil {
@@ -150,6 +155,7 @@ func (l *loader) secretValue(s *secretDecl) cty.Value {
 		l.report(diag.Warning("White space in a secret", fmt.Sprintf("The secret %q starts or ends with spaces or empty lines, which are used as part of it. Remove them at its source if that is not intended.", s.name), s.at))
 	}
 	l.hidden.addText(text)
+	checkout.Of(l.ctx).Value("secret."+s.name, checkout.Secret, []byte(text))
 	l.secretText[s.name] = secret.New(text)
 	return cty.StringVal(text).Mark(secret.Mark)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/words"
+	"github.com/pxrun/pxrun/internal/plan/checkout"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -273,7 +274,7 @@ func (bu *builder) arguments(t *engine.Task, b *hcl.Block, rest hcl.Body, sc sco
 	spec := t.Module.Args().Spec()
 	a := &arguments{
 		env: bu.env, module: t.Module, body: rest, spec: spec, block: p.rolling, task: t.Label, label: b.LabelRanges[len(b.LabelRanges)-1],
-		dir: filepath.Dir(bu.l.src.open(b.DefRange.Filename)), seen: bu.l.around.seen,
+		dir: filepath.Dir(bu.l.src.open(b.DefRange.Filename)), seen: bu.l.around.seen, reads: checkout.Of(bu.l.ctx),
 	}
 	if body, ok := rest.(*hclsyntax.Body); ok {
 		a.dynamics, a.budget = map[*hclsyntax.Block]*dynamic{}, bu.l.src.budget

@@ -28,7 +28,7 @@ type tokenArgs struct {
 	Comment     *string     `hcl:"comment,optional" pve:"comment" doc:"A description."`
 	Expires     *string     `hcl:"expires,optional" also:"0=never" pve:"expire,unset=never" doc:"A date (00:00 UTC), an RFC 3339 time, or never." example:"\"2030-01-31\""`
 	Separated   *bool       `hcl:"privilege_separation,optional" pve:"privsep,unset=1" doc:"Whether it needs ACL entries of its own, as a new token does. If not, it has all rights of its user."`
-	SecretFile  schema.Path `hcl:"secret_file,optional" doc:"A file on the controller that gets the secret, with mode 0600."`
+	SecretFile  schema.Path `hcl:"secret_file,optional" local:"written" doc:"A file on the controller that gets the secret, with mode 0600."`
 	ReplaceFile bool        `hcl:"replace_file,optional" doc:"Overwrite secret_file even if it holds something else than the token's secret."`
 	Rotate      string      `hcl:"rotate,optional" doc:"The fingerprint of a secret that must be replaced." example:"\"3fa9c1d2\""`
 	object.Presence

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -67,6 +68,10 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 		a.Within = 0
 	}
 	g := newQuestion(t, a, script)
+	// A built-in script is skipped too: the site's arguments tell it what to run, and where to send secrets.
+	if sitecode.Skip(ctx, "task "+t.Task()+": the gate "+nameOf(a.Script)) {
+		return g.later("the plan did not run it"), nil
+	}
 	if module.Performing(t) {
 		return nil, g.wait(ctx, t)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/calls"
 	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lua"
@@ -74,6 +75,9 @@ func (m *scripted) Probes(module.Target, any) []module.Probe { return nil }
 
 // Plan asks the file's plan what is to be changed.
 func (m *scripted) Plan(ctx context.Context, t module.Target, args any) ([]module.Change, error) {
+	if m.skipped(ctx, t) {
+		return nil, nil // Read marks the task as unknown
+	}
 	values, err := m.call(ctx, t, "plan", args, nil)
 	if err != nil {
 		if why := waits(t, err); why != "" && ctx.Err() == nil {
@@ -82,6 +86,10 @@ func (m *scripted) Plan(ctx context.Context, t module.Target, args any) ([]modul
 		return nil, err
 	}
 	return m.changes(t, args, values)
+}
+
+func (m *scripted) skipped(ctx context.Context, t module.Target) bool {
+	return sitecode.Skip(ctx, "task "+t.Task()+": the Lua module "+m.file.Module)
 }
 
 // waits is why an error of a plan is none yet: an earlier task is still going to change the host that it looks at.
@@ -109,6 +117,9 @@ func planned(t module.Target) forecast.Earlier {
 
 // Read asks the file's read for the outputs.
 func (m *scripted) Read(ctx context.Context, t module.Target, args any) (any, error) {
+	if m.skipped(ctx, t) {
+		return nil, sitecode.ErrSkipped
+	}
 	outputs := m.outputs.New()
 	if m.declared.Read == nil {
 		return outputs, nil

@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/installing"
@@ -120,6 +121,9 @@ func planCommand(ctx context.Context, t module.Target, a commandArgs) ([]module.
 func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandResult, error) {
 	if !a.ReadOnly {
 		return commandResult{}, nil
+	}
+	if sitecode.Skip(ctx, "task "+t.Task()+": the read_only command") {
+		return commandResult{}, sitecode.ErrSkipped
 	}
 	c := a.command()
 	c.Timeout, c.Secrets = limit(ctx, attachedLimit), module.SecretsOf(t)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -67,9 +68,27 @@ func (g guards) reads() []transport.Command {
 	return cs
 }
 
+// permitted leaves out the guards that are shell text if the site's code must not run, and says what is unknown then.
+func (g guards) permitted(ctx context.Context, t module.Target) (_ guards, unknown string) {
+	var conditions []string
+	if g.Unless != "" && sitecode.Skip(ctx, "task "+t.Task()+": the command in unless") {
+		conditions = append(conditions, "unless")
+		g.Unless = ""
+	}
+	if g.OnlyIf != "" && sitecode.Skip(ctx, "task "+t.Task()+": the command in only_if") {
+		conditions = append(conditions, "only_if")
+		g.OnlyIf = ""
+	}
+	if len(conditions) > 0 {
+		unknown = "it may not be due; the plan did not run its " + strings.Join(conditions, " and ")
+	}
+	return g, unknown
+}
+
 // due reports whether there is something to run. A guard that could not be run at all says neither: that is an error,
 // unless an earlier task of the plan may mend it, which foretells in predicted.
 func (g guards) due(ctx context.Context, t module.Target) (due bool, predicted string, err error) {
+	g, predicted = g.permitted(ctx, t)
 	results, err := lookAll(ctx, t, g.reads())
 	if err != nil {
 		return false, "", err

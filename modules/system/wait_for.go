@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -67,6 +68,9 @@ func newWaitFor() module.Module {
 }
 
 func planWaitFor(ctx context.Context, t module.Target, a waitForArgs) ([]module.Change, error) {
+	if a.Command != "" && sitecode.Skip(ctx, "task "+t.Task()+": the command that it waits for") {
+		return a.waiting(t, "it may hold already; the plan did not run its command"), nil
+	}
 	err := a.holds(ctx, t)
 	if err == nil {
 		return nil, nil
@@ -74,12 +78,16 @@ func planWaitFor(ctx context.Context, t module.Target, a waitForArgs) ([]module.
 	if missing, ok := errors.AsType[*notYet](err); !ok || missing.never {
 		return nil, err
 	}
+	return a.waiting(t, ""), nil
+}
+
+func (a waitForArgs) waiting(t module.Target, predicted string) []module.Change {
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/wait", Host: host, Summary: "wait until " + a.String(), Action: module.Run,
-		Facts: []any{a.String()},
+		Facts: []any{a.String()}, Predicted: predicted,
 		Apply: func(ctx context.Context, t module.Target) error { return a.wait(ctx, t) },
-	}}, nil
+	}}
 }
 
 // wait looks until it holds. The end of a wait in vain tells what was seen last, whichever limit ended it.

@@ -7,11 +7,15 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/plan/checkout"
 )
 
 // Apply plans a runbook, shows the plan, asks, and applies it. id is that of the run, also if it failed; "" if none was recorded.
 func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) (id string, err error) {
 	began := c.Now()
+	if r.Saved.portable() {
+		ctx = checkout.Collect(ctx)
+	}
 	s, err := c.prepare(ctx, r)
 	if err != nil {
 		return "", err
@@ -68,6 +72,10 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 	}
 	if err := s.showWithWay(plan); err != nil {
 		return err
+	}
+	if err := s.checkCheckout(true); err != nil {
+		s.engine.Abandon(ctx, "the saved plan is stale")
+		return Fail(engine.ExitRefused, err)
 	}
 	decidesAnew := plan.Script && s.req.approvesUnseen()
 	if s.req.Saved != nil && !decidesAnew {

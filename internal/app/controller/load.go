@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/checkout"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/pxrun/pxrun/runbooks"
@@ -104,7 +105,8 @@ func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
 	if len(r.Arguments) > 0 && r.Runbook == "" {
 		return nil, Invalid("--arg is for a runbook that is named: pxrun apply RUNBOOK --arg NAME=VALUE")
 	}
-	s := &session{c: c, doc: doc, req: r}
+	s := &session{c: c, doc: doc, req: r, reads: checkout.Of(ctx)}
+	s.reads.Loaded()
 	if s.book, err = c.chooseRunbook(doc, r.Runbook); err != nil {
 		return nil, err
 	}

@@ -8,6 +8,8 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/checkout"
+	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -17,7 +19,8 @@ func (c *Controller) Plan(ctx context.Context, r Request, out string, signals *I
 	if out == "" {
 		return c.planAndSave(ctx, r, signals, nil)
 	}
-	return c.planAndSave(ctx, r, signals, func(s *session, plan *engine.Plan) error { return s.savePlan(plan, out) })
+	save := func(s *session, plan *engine.Plan) error { return s.savePlan(ctx, plan, out) }
+	return c.planAndSave(checkout.Collect(ctx), r, signals, save)
 }
 
 // PlanInMemory is Plan for a caller that keeps the saved plan itself. It also gets one that is blocked.
@@ -84,7 +87,9 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 	if err := s.c.View.Suspend(func() error { return s.c.check(problems) }); err != nil {
 		return nil, err
 	}
-	s.remember(plan, plan.Findings)
+	if !sitecode.Forbidden(ctx) { // status must not show the findings of a branch under review
+		s.remember(plan, plan.Findings)
+	}
 	plan.Undeclared = s.undeclaredAccess(ctx, plan)
 	return plan, nil
 }

@@ -82,6 +82,12 @@ func (s *session) checkInputs(saved SavedPlan) error {
 	if line := saved.describe(); line != "" && !s.req.agreed {
 		c.View.Info(strings.TrimSuffix(line, "\n"))
 	}
+	if saved.portable() {
+		if at, err := s.place(); err == nil && at.Root != at.Dir {
+			c.View.Info("Using the site in " + at.Root)
+		}
+		return s.checkCheckout(false)
+	}
 	if saved.Inputs == nil {
 		if slices.ContainsFunc(s.doc.Runbooks, func(rb runbooks.RunbookInfo) bool { return rb.Name == s.book.Name && len(rb.Arguments) > 0 }) {
 			c.View.Warn("this plan was saved by an older pxrun, which did not record --arg: arguments that are not given again have their defaults")

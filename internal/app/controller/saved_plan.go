@@ -3,6 +3,7 @@ package controller
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -12,11 +13,13 @@ import (
 	"path/filepath"
 	"slices"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/google/renameio/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/checkout"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -38,6 +41,9 @@ type SavedPlan struct {
 	// Inputs are those of runbooks.Document; nil in plans of versions that did not record them.
 	Inputs map[string]string `json:"inputs"`
 	Plan   json.RawMessage   `json:"plan"`
+	// Checkout and Review are missing from the files of older versions, and from plans that stay in memory.
+	Checkout *checkout.Manifest `json:"checkout,omitempty"`
+	Review   Review             `json:"review,omitzero"`
 
 	plan *engine.Plan
 }
@@ -55,7 +61,7 @@ const savedPlanType = "pxrun plan"
 
 // savePlan writes the plan with paths that hold wherever apply is started. Values of --var and --arg are kept unless they
 // are sensitive: those must be given again.
-func (s *session) savePlan(plan *engine.Plan, file string) error {
+func (s *session) savePlan(ctx context.Context, plan *engine.Plan, file string) error {
 	if plan.Blocked() != nil {
 		return s.c.withholdPlan(file)
 	}
@@ -63,6 +69,10 @@ func (s *session) savePlan(plan *engine.Plan, file string) error {
 	if err != nil {
 		return err
 	}
+	if saved.Checkout, err = s.manifest(file); err != nil {
+		return err
+	}
+	saved.Review = s.reviewOf(ctx, plan, saved)
 	content, err := json.MarshalIndent(saved, "", "  ")
 	if err != nil {
 		return err
@@ -70,7 +80,11 @@ func (s *session) savePlan(plan *engine.Plan, file string) error {
 	if err := safefile.WriteFile(file, append(content, '\n'), 0o600); err != nil {
 		return fmt.Errorf("save the plan: %w", err)
 	}
-	s.c.View.Info("\n" + saved.describe() + "Saved. Apply exactly this with: pxrun apply " + s.applyWords(file))
+	next := "Saved. Apply exactly this with: pxrun apply " + s.applyWords(file)
+	if len(saved.Review.NotRun) > 0 {
+		next = "Saved for review only. Show it with: pxrun show " + shellescape.Quote(file)
+	}
+	s.c.View.Info("\n" + saved.describe() + next)
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/pxrun/pxrun/runbooks"
@@ -93,6 +94,9 @@ func (s *session) runScript(ctx context.Context, obstacle error) error {
 // interpret runs the current script to its end.
 func (s *scriptRun) interpret(ctx context.Context) error {
 	code := s.current.Code
+	if sitecode.Skip(ctx, "runbook "+s.book.Name+": the whole script") {
+		return preview.Of(ctx).Note(preview.Gap{File: code.Name, Line: 1, Why: "was not run, so no change is known"}, "")
+	}
 	if tracker := preview.Of(ctx); tracker != nil {
 		defer noteChecking(tracker, code)
 	}

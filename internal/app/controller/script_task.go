@@ -47,6 +47,7 @@ func (s *scriptRun) Task(ctx context.Context, name string, args map[string]lua.V
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	decoded, err := runbooks.Given{Module: m, Site: s.doc.Site, Cluster: s.book.Cluster, Dir: s.folder(), Value: value}.Decode()
+	s.reads.Arguments(decoded)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, inLua(err))
 	}

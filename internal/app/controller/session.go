@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/records"
+	"github.com/pxrun/pxrun/internal/plan/checkout"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/lease"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -48,6 +49,8 @@ type session struct {
 	urgent    bool            // see hurry
 	// messages is the bus's sink for the notify blocks; nil if there is none.
 	messages event.Sink
+	warnings *warningLog     // nil unless it only plans
+	reads    *checkout.Reads // nil unless a plan is saved to a file, or applied from one
 
 	script       *runbooks.Script // nil for a runbook of steps
 	scriptDigest string           // of a file that the site does not declare
@@ -70,8 +73,10 @@ func (s *session) connect(ctx context.Context) (err error) {
 
 // planOnly makes an engine that changes and records nothing.
 func (s *session) planOnly(signals *Interrupts) {
+	s.warnings = &warningLog{hosts: map[string][]string{}}
 	bus := event.NewBus(event.BusConfig{
-		Now: s.c.Now, Redact: s.c.Secrets.Redact, Sinks: []event.Sink{s.c.View.Report(nil)}, LastWarnings: s.lastWarnings,
+		Now: s.c.Now, Redact: s.c.Secrets.Redact, LastWarnings: s.lastWarnings,
+		Sinks: []event.Sink{s.c.View.Report(nil), s.warnings},
 	})
 	s.start(engine.Config{Command: "plan", Dial: s.net.Dial}, bus, signals)
 }
@@ -99,6 +104,9 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	source, err := c.digest(s.doc)
 	if err != nil {
 		return stateError(err)
+	}
+	if s.req.Saved.portable() { // its digest may have another key; checkCheckout compares the sources instead
+		source = s.req.Saved.plan.Source
 	}
 	s.recorded, s.run, s.source = true, run, source
 	s.past = past

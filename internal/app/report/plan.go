@@ -45,6 +45,14 @@ func (v *planView) render() string {
 		v.incomplete()
 		return strings.TrimPrefix(v.String(), "\n")
 	}
+	v.body()
+	v.total()
+	v.incomplete()
+	return v.String()
+}
+
+// body writes all that precedes the total.
+func (v *planView) body() {
 	v.heading()
 	if v.plan.Partial != nil {
 		selected := *v.plan
@@ -70,9 +78,6 @@ func (v *planView) render() string {
 		v.lines(lines)
 	}
 	v.problems()
-	v.total()
-	v.incomplete()
-	return v.String()
 }
 
 func (v *planView) line(format string, args ...any) {

@@ -1,0 +1,128 @@
+package controller
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/plan/checkout"
+)
+
+// place is where the session's site lies.
+func (s *session) place() (checkout.Place, error) {
+	paths, err := Absolute([]string{siteRoot(s.req.Paths()), "."})
+	if err != nil {
+		return checkout.Place{}, err
+	}
+	return checkout.Place{Root: paths[0], Dir: paths[1], Home: s.c.Home}, nil
+}
+
+// manifest describes the inputs of a plan that is saved to file.
+func (s *session) manifest(file string) (*checkout.Manifest, error) {
+	at, err := s.place()
+	if err != nil {
+		return nil, err
+	}
+	m := s.reads.Manifest(at, s.c.Secrets.Redact)
+	m.Fix(slices.Concat(s.req.Paths(), s.req.VarFiles))
+	m.File, err = filepath.Abs(file)
+	return m, err
+}
+
+// portable reports whether the plan is compared by its manifest. Others need the key of the state folder. p may be nil.
+func (p *SavedPlan) portable() bool { return p != nil && p.Checkout != nil && p.Inputs != nil }
+
+// checkCheckout refuses a saved plan whose inputs differ here. It is called before anything is dialled, and again for
+// what planning has read.
+func (s *session) checkCheckout(planned bool) error {
+	if !s.req.Saved.portable() {
+		return nil
+	}
+	at, err := s.place()
+	if err != nil {
+		return err
+	}
+	m := s.req.Saved.Checkout
+	differences := m.Differences(s.reads, at, planned)
+	if len(differences) == 0 {
+		return nil
+	}
+	differences = slices.Insert(differences, 0, "the files or variables have changed")
+	if at.Root != m.Root {
+		differences = append(differences, fmt.Sprintf("It was made in %s, and compared with %s.", m.Root, at.Root),
+			"To apply it in another checkout, name that with -i.")
+	}
+	return &engine.StaleError{Differences: differences}
+}
+
+// Locate points a plan that was read from file at the checkout to apply it in. r has the user's -i and --var-file.
+func (p *SavedPlan) Locate(file string, r Request) error {
+	if len(p.Review.NotRun) > 0 {
+		return Fail(engine.ExitRefused, fmt.Errorf("%s was made with --no-site-code, so it does not show all that a "+
+			"run would do.\nFix: once you trust the files, plan again without that flag", file))
+	}
+	if len(p.Paths) == 0 {
+		return Invalid("the saved plan %s names no files.\nFix: make a new one with pxrun plan --out", file)
+	}
+	paths, err := Absolute(append([]string{".", file}, r.Files...))
+	if err != nil {
+		return err
+	}
+	if p.Checkout == nil {
+		p.locateOld(paths[0], paths[2:])
+	} else {
+		p.locate(paths[0], paths[1], paths[2:])
+	}
+	if len(r.Files) == 0 && missing(p.Paths[0]) {
+		return Invalid("the site of %s is not at %s.\nFix: change to its checkout, or name that with -i", file, p.Paths[0])
+	}
+	if len(r.VarFiles) > 0 { // they may replace a temporary file; the values are compared
+		p.VarFiles = slices.DeleteFunc(p.VarFiles, missing)
+	}
+	return nil
+}
+
+func (p *SavedPlan) locate(dir, file string, given []string) {
+	m := p.Checkout
+	var root string
+	switch {
+	case len(given) == 0:
+		root = m.Find(dir, file)
+	case len(given) == 1 && isFolder(given[0]):
+		root = m.RootIn(given[0])
+	}
+	if root == "" {
+		root = siteRoot(given)
+		p.Paths = given
+	} else {
+		p.Paths = m.Move(root, p.Paths)
+	}
+	p.VarFiles = m.Move(root, p.VarFiles)
+}
+
+// locateOld is for a plan without a manifest. It stays with its folder, unless that is gone or -i names another.
+func (p *SavedPlan) locateOld(dir string, given []string) {
+	if len(given) == 0 && !missing(p.Paths[0]) {
+		return
+	}
+	m := &checkout.Manifest{Place: checkout.Place{Root: p.Paths[0]}}
+	if filepath.Ext(m.Root) == ".hcl" {
+		m.Root = filepath.Dir(m.Root)
+	}
+	m.Fix(slices.Concat(p.Paths, p.VarFiles))
+	if len(given) > 0 {
+		dir = siteRoot(given)
+	}
+	p.Paths = m.Move(dir, p.Paths)
+	p.VarFiles = m.Move(dir, p.VarFiles)
+	if slices.ContainsFunc(given, func(path string) bool { return path != dir }) {
+		p.Paths = given
+	}
+}
+
+func isFolder(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}

@@ -1,0 +1,69 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/sitecode"
+)
+
+// Review is what the command plan showed and the stored plan lacks. It is redacted, and it is not compared.
+type Review struct {
+	// Flags is the line that says how the plan was asked for.
+	Flags string `json:"flags,omitempty"`
+	// Summary has the plan's last lines: the totals, what stops, and what cannot be undone.
+	Summary  string   `json:"summary,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+	// NotRun is the site's code that was skipped. With any, the plan cannot be applied.
+	NotRun []string `json:"not_run,omitempty"`
+}
+
+func (s *session) reviewOf(ctx context.Context, plan *engine.Plan, saved *SavedPlan) Review {
+	redact := s.c.Secrets.Redact
+	r := Review{
+		Flags:    redact(strings.TrimSpace(saved.describe())),
+		Warnings: lists.Map(s.warnings.list(), redact),
+		NotRun:   lists.Map(sitecode.Skipped(ctx), redact),
+	}
+	if v, ok := s.c.View.(interface{ Summary(p *engine.Plan) string }); ok {
+		r.Summary = v.Summary(plan)
+	}
+	return r
+}
+
+// warningLog is a sink that keeps the warnings of a plan.
+type warningLog struct {
+	mu    sync.Mutex
+	hosts map[string][]string // by text
+}
+
+// Handle implements event.Sink.
+func (l *warningLog) Handle(_ context.Context, e event.Event) error {
+	if w, ok := e.Body.(event.Warning); ok {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.hosts[w.Text] = append(l.hosts[w.Text], strings.Fields(e.Host)...)
+	}
+	return nil
+}
+
+// Close implements event.Sink.
+func (*warningLog) Close() error { return nil }
+
+func (l *warningLog) list() (all []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for text, hosts := range l.hosts {
+		if len(hosts) > 0 {
+			text = strings.Join(slices.Compact(slices.Sorted(slices.Values(hosts))), ", ") + ": " + text
+		}
+		all = append(all, text)
+	}
+	slices.Sort(all)
+	return all
+}

@@ -1,0 +1,79 @@
+package checkout
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// Fix notes which paths of the command line stay where they are: those that are absolute, and outside the checkout.
+func (m *Manifest) Fix(typed []string) {
+	for _, path := range typed {
+		within := inside(m.Root, path) || (inside(m.Dir, m.Root) && inside(m.Dir, path))
+		if filepath.IsAbs(path) && !within {
+			m.Fixed = append(m.Fixed, filepath.Clean(path))
+		}
+	}
+}
+
+func (m *Manifest) moved(root, path string) string {
+	return filepath.Join(root, relative(m.Root, path))
+}
+
+// Move gives the counterparts of the plan's paths for the site at root.
+func (m *Manifest) Move(root string, paths []string) []string {
+	paths = slices.Clone(paths)
+	for i, path := range paths {
+		if !slices.Contains(m.Fixed, path) {
+			paths[i] = m.moved(root, path)
+		}
+	}
+	return paths
+}
+
+// RootIn finds the site in a folder that is the plan's working directory in another checkout, or the site's own
+// folder. It returns "" if the folder is neither.
+func (m *Manifest) RootIn(dir string) string {
+	if below := filepath.Join(dir, relative(m.Dir, m.Root)); inside(m.Dir, m.Root) && hasSite(below) {
+		return below
+	}
+	if m.sharesFile(dir) {
+		return dir
+	}
+	return ""
+}
+
+// Find chooses the checkout for a plan in file that is applied from dir: the one of dir, the one around the file, or
+// the one in which the plan was made. It does not compare contents, or an edit would lead on to another checkout.
+func (m *Manifest) Find(dir, file string) string {
+	if dir == m.Dir && hasSite(m.Root) {
+		return m.Root
+	}
+	if root := m.RootIn(dir); root != "" {
+		return root
+	}
+	besideDir := filepath.Join(dir, relative(m.Dir, m.Root))
+	besideFile := filepath.Join(filepath.Dir(file), relative(filepath.Dir(m.File), m.Root))
+	for _, root := range []string{besideDir, besideFile, filepath.Dir(file)} {
+		if m.sharesFile(root) {
+			return root
+		}
+	}
+	return m.Root
+}
+
+func (m *Manifest) sharesFile(dir string) bool {
+	return slices.ContainsFunc(siteFiles(dir), func(name string) bool { return m.Files[name].Sum != "" })
+}
+
+func hasSite(dir string) bool { return len(siteFiles(dir)) > 0 }
+
+func siteFiles(dir string) (names []string) {
+	entries, _ := os.ReadDir(dir) // what cannot be read holds no site
+	for _, e := range entries {
+		if filepath.Ext(e.Name()) == ".hcl" {
+			names = append(names, e.Name())
+		}
+	}
+	return names
+}

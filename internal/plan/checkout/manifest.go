@@ -1,0 +1,182 @@
+package checkout
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/crypto/argon2"
+)
+
+// Place is where a site lies. Its paths are absolute.
+type Place struct {
+	// Root is the folder of the site's first path, Dir the working directory, Home that of the user.
+	Root string `json:"root"`
+	Dir  string `json:"dir"`
+	Home string `json:"home,omitempty"`
+}
+
+// Manifest has a fingerprint of each input of a plan. Checking it needs nothing of the machine that made it.
+type Manifest struct {
+	Place
+	// File is where the plan was saved.
+	File string `json:"file"`
+	// Fixed are the paths of the command line that do not move with the checkout.
+	Fixed []string `json:"fixed,omitempty"`
+	Salt  string   `json:"salt"`
+	// Files are named as seen from Root.
+	Files  map[string]Entry `json:"files"`
+	Values map[string]Entry `json:"values,omitempty"`
+}
+
+// Entry is one input.
+type Entry struct {
+	Sum string `json:"sum"`
+	// Moved is the fingerprint of a value that has the checkout's path in it, without that path.
+	Moved    string `json:"moved,omitempty"`
+	Optional bool   `json:"optional,omitempty"`
+	// Late says that planning read it, not the load.
+	Late bool `json:"late,omitempty"`
+}
+
+// The methods of fingerprints. Their names and parameters are part of the stored format.
+const (
+	fast  = "sha256"
+	slow  = "argon2id"
+	short = "argon2id-16"
+)
+
+func (m *Manifest) sum(method, name, content string) string {
+	salt := m.Salt + "\x00" + name + "\x00"
+	if method == fast {
+		return fmt.Sprintf("%s:%x", method, sha256.Sum256([]byte(salt+content)))
+	}
+	sum := argon2.IDKey([]byte(content), []byte(salt), 2, 19<<10, 1, 32)
+	if method == short {
+		sum = sum[:2]
+	}
+	return fmt.Sprintf("%s:%x", method, sum)
+}
+
+func (m *Manifest) matches(sum, name, content string) bool {
+	method, _, ok := strings.Cut(sum, ":")
+	return ok && m.sum(method, name, content) == sum
+}
+
+// unplaced takes the path of the checkout at root out of a value. The checkout begins at the plan's working directory,
+// if the site was in that.
+func (m *Manifest) unplaced(root, value string) string {
+	value = strings.ReplaceAll(value, root, "\x00root")
+	if top := m.moved(root, m.Dir); inside(m.Dir, m.Root) && top != "/" {
+		value = strings.ReplaceAll(value, top, "\x00dir")
+	}
+	return value
+}
+
+// Manifest fingerprints what was read so far. redact shows which texts hold a secret.
+func (r *Reads) Manifest(at Place, redact func(string) string) *Manifest {
+	m := &Manifest{Place: at, Salt: rand.Text(), Files: map[string]Entry{}, Values: map[string]Entry{}}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for name, in := range r.inputs {
+		e := Entry{Optional: in.kind.optional(), Late: in.late}
+		method := methodFor(in, redact)
+		if in.kind.isFile() {
+			name = relative(at.Root, name)
+			e.Sum = m.sum(method, name, in.content)
+			m.Files[name] = e
+			continue
+		}
+		e.Sum = m.sum(method, name, in.content)
+		if bare := m.unplaced(at.Root, in.content); bare != in.content {
+			e.Moved = m.sum(method, name, bare)
+		}
+		m.Values[name] = e
+	}
+	return m
+}
+
+// methodFor never shortens the fingerprint of a file: it must also stand against an edit that is made to match it.
+func methodFor(in input, redact func(string) string) string {
+	switch {
+	case in.kind == Private, in.kind == Secret:
+		return short
+	case redact(in.content) == in.content:
+		return fast
+	case in.kind.isFile():
+		return slow
+	}
+	return short
+}
+
+// nameOf finds a file of another checkout: beside the site, at the same absolute path, or in the home folder.
+func (m *Manifest) nameOf(at Place, path string) string {
+	names := []string{relative(at.Root, path), relative(m.Root, path)}
+	if inside(at.Home, path) {
+		names = append(names, relative(m.Root, filepath.Join(m.Home, relative(at.Home, path))))
+	}
+	for _, name := range names {
+		if _, known := m.Files[name]; known {
+			return name
+		}
+	}
+	return names[0]
+}
+
+// Differences names the inputs that are not as they were for the plan. It shows no value. Planning reads further
+// inputs, which are missed only once it is done.
+func (m *Manifest) Differences(r *Reads, at Place, planned bool) (all []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	seen := map[string]bool{}
+	for name, in := range r.inputs {
+		differs := m.valueDiffers
+		if in.kind.isFile() {
+			name = m.nameOf(at, name)
+			differs = m.fileDiffers
+		}
+		seen[name] = true
+		if how := differs(name, in, at); how != "" {
+			all = append(all, name+" "+how)
+		}
+	}
+	missing := func(entries map[string]Entry, how string) {
+		for name, e := range entries {
+			due := planned || !e.Late
+			if due && !seen[name] && !e.Optional {
+				all = append(all, name+" "+how)
+			}
+		}
+	}
+	missing(m.Files, "was read for the plan and is not now")
+	missing(m.Values, "was set for the plan and is missing now")
+	slices.Sort(all)
+	return all
+}
+
+func (m *Manifest) fileDiffers(name string, in input, _ Place) string {
+	switch e, known := m.Files[name]; {
+	case !known && in.kind.optional(), m.matches(e.Sum, name, in.content):
+		return ""
+	case !known:
+		return "was not read for the plan"
+	case in.content == unreadable:
+		return "is missing or cannot be read"
+	}
+	return "has changed"
+}
+
+func (m *Manifest) valueDiffers(name string, in input, at Place) string {
+	switch e, known := m.Values[name]; {
+	case !known && in.kind.optional():
+		return ""
+	case !known:
+		return "was not set for the plan"
+	case m.matches(e.Sum, name, in.content), m.matches(e.Moved, name, m.unplaced(at.Root, in.content)):
+		return ""
+	}
+	return "has another value"
+}
