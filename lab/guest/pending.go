@@ -120,6 +120,7 @@ func (e *editor) apply(ctx context.Context, c *call, key, value string, destroy 
 		if err := e.plugCard(key, old, value); err != nil {
 			return err
 		}
+		e.replug(e.id, key, value)
 	}
 	if isDrive && family(key) == "mp" {
 		if value, err = e.attach(ctx, c, d); err != nil {

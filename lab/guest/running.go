@@ -34,6 +34,8 @@ type instance struct {
 	// booted is when the system inside began to boot, and mute that its agent has hung since. Both travel too.
 	booted time.Duration
 	mute   bool
+	// replugged are the network cards that were added, changed or removed while it ran.
+	replugged map[string]pluggedCard
 }
 
 // status is what the guest's process says of itself. The lock is held.
