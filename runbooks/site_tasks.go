@@ -20,11 +20,14 @@ func (d *Document) Tasks(running ...string) rights.Site {
 		for _, first := range d.built {
 			runs := slices.Contains(running, first.Name)
 			for _, rb := range append([]*engine.Runbook{first}, d.further[first.Name]...) {
-				if !runs && d.onlyPart(rb) {
-					continue
+				search := taskSearch{d, rb, hosts, modules}
+				found := search.ofSchedules()
+				scheduled := len(found)
+				if runs || !d.onlyPart(rb) {
+					found = append(found, search.all()...)
 				}
-				for _, t := range (taskSearch{d, rb, hosts, modules}).all() {
-					t.Runbook, t.Running = rb.Name, runs
+				for i, t := range found {
+					t.Runbook, t.Running = rb.Name, runs && i >= scheduled
 					all = append(all, t)
 				}
 			}
@@ -184,7 +187,16 @@ func (s taskSearch) ofScript(script *Script) (all rights.Tasks) {
 	return all
 }
 
-// ofCalled are the tasks of a runbook that a script runs, perhaps with arguments of its own.
+// ofSchedules stands for what the runbook declares when a schedule gives it arguments.
+func (s taskSearch) ofSchedules() rights.Tasks {
+	gives := func(sch Schedule) bool { return sch.Runbook == s.rb.Name && len(sch.Arguments) > 0 }
+	if !slices.ContainsFunc(s.d.Schedules, gives) || len(s.among(nil)) == 0 {
+		return nil
+	}
+	return s.ofCalled(s.rb.Name)
+}
+
+// ofCalled are the tasks of a runbook that something else runs, perhaps with arguments of its own.
 func (s taskSearch) ofCalled(runbook string) rights.Tasks {
 	called, found := lists.Find(s.d.built, func(rb *engine.Runbook) bool { return rb.Name == runbook })
 	if !found || s.d.ScriptOf(runbook) != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
@@ -327,6 +328,8 @@ type Summary struct {
 	Left []module.Undo `json:"left,omitempty"`
 	// Findings are declared and not in effect.
 	Findings []finding.Finding `json:"findings,omitempty"`
+	// Undeclared is the access beyond the site, as the plan of the run has it.
+	Undeclared []rights.Right `json:"undeclared_access,omitempty"`
 	// Refused are the refusals that kept work from being done. Their texts are also among the errors and reasons.
 	Refused module.Refusals `json:"refused,omitempty"`
 	// Incomplete are the places from which a script may go another way than its plan. Only plans have them.

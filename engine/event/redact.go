@@ -127,6 +127,10 @@ func (s Summary) redacted(redact func(string) string) Summary {
 			h.Done, h.NotDone = redactAll(h.Done, redact), redactAll(h.NotDone, redact)
 		}
 	}
+	s.Undeclared = slices.Clone(s.Undeclared)
+	for i, right := range s.Undeclared {
+		s.Undeclared[i] = right.Map(redact)
+	}
 	s.Findings = slices.Clone(s.Findings)
 	for i, f := range s.Findings {
 		s.Findings[i] = f.Map(redact)

@@ -190,7 +190,8 @@ func importACL(_ *reconcile.Session, all object.Objects, _ []object.Declared) (t
 		}}
 		ids := map[string][]cty.Value{}
 		for _, g := range shared[by] {
-			ids[g.kind], task.IDs = append(ids[g.kind], cty.StringVal(g.subject)), append(task.IDs, acls.ID("", g.key()))
+			ids[g.kind] = append(ids[g.kind], cty.StringVal(g.subject))
+			task.Add(acls.ID("", g.key()), fmt.Sprintf("%s %s has the role %s on %s", g.kind, g.subject, g.role, g.path))
 		}
 		for _, kind := range slices.Sorted(maps.Keys(ids)) {
 			task.Args = append(task.Args, object.Arg{Name: kind + "s", Value: cty.TupleVal(ids[kind])})

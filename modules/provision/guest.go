@@ -225,6 +225,7 @@ func declareGuest(g guest.Guest, text string) object.Declared {
 	task.Args = append(task.Args, object.Arg{Name: "other_devices", Value: cty.StringVal("report")})
 	args, leftOut := guestconf.Declare(c)
 	task.Args = append(task.Args, args...)
+	task.Abouts = map[string]string{guestID(g.ID): g.String() + " on " + g.Node}
 	if leftOut = append(leftOut, guest.Besides(text)...); len(leftOut) > 0 {
 		task.Notes = []string{fmt.Sprintf("%s of %s: not imported, and left alone", strings.Join(leftOut, ", "), g)}
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // onlyFindings is the verdict of a comparison without differences, in which nothing is unknown.
-var onlyFindings = regexp.MustCompile(`(?m)(No drift|Drift: \d+ findings?)\.$`)
+var onlyFindings = regexp.MustCompile(`(?m)(No drift|Drift: \d+ findings?|there is more: \d+ undeclared rights?)\.$`)
 
 // drift is the output of a comparison in which nothing is unknown.
 func (s *site) drift(args ...string) string {

@@ -91,7 +91,7 @@ type accessQuestion struct {
 func (q accessQuestion) ask(ctx context.Context, redact func(string) string) []rights.Right {
 	found, err := q.kind.Survey(ctx, q.Survey)
 	if err != nil {
-		found = []rights.Right{{Object: "unknown", Text: "not known: " + transport.Explain(err)}}
+		found = []rights.Right{{Object: rights.Unread, Text: "not known: " + transport.Explain(err)}}
 	}
 	return lists.Map(found, func(r rights.Right) rights.Right {
 		r.Cluster = q.Host.Cluster

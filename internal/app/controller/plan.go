@@ -95,7 +95,7 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 }
 
 func (s *session) showPlan(plan *engine.Plan) error {
-	if s.recorded && plan.Empty() && len(plan.Undeclared) == 0 {
+	if s.recorded && plan.Empty() {
 		return nil // the summary of a run that has nothing to do says so
 	}
 	return s.c.View.Plan(plan)

@@ -18,6 +18,7 @@ func TestStoredPlan(t *testing.T) {
 		"blocks":[{"name":"nodes","order":["pve1","pve2"],"showing":{"title":"Rolling","data":{"trials":[
 		{"first":"pve1","second":"pve2","guests":["vm 100"],"soak_seconds":60,"wait_seconds":10}]}}}],
 		"findings":[` + storedFinding + `],
+		"undeclared_access":[{"object":"account/ben","hosts":["pve1"],"text":"account ben exists","grave":true}],
 		"partial":{"only":["site/cron"],"added":["site/conf"],"left_out":2,"owed":["site/reload"]},
 		"script":true,"incomplete":[{"file":"site.lua","line":7,"why":"it reads what it has changed"}]`
 	dir := storedkit.Folder(t, storedkit.Files{"site.plan": `{"type":"pxrun plan","paths":["site.hcl"],

@@ -2,7 +2,7 @@ package report
 
 import (
 	"fmt"
-	"strings"
+	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/rights"
@@ -17,10 +17,11 @@ func (l Look) undeclaredAccess(all []rights.Right, most int) []string {
 		return nil
 	}
 	lines := []string{l.paint(strong, "Access that no task declares, and that stays") + ":"}
+	several := slices.ContainsFunc(all, func(r rights.Right) bool { return r.Cluster != all[0].Cluster })
 	var tasks []string
 	for i, r := range all {
-		if r.Cluster != all[0].Cluster || r.Cluster != all[len(all)-1].Cluster {
-			r.Text += strings.TrimSuffix(" (cluster "+r.Cluster+")", " (cluster )")
+		if several && len(r.Hosts) == 0 {
+			r.Text = "cluster " + r.Cluster + ": " + r.Text
 		}
 		if i < most {
 			lines = append(lines, l.beside(l.paint(caution, "!")+" ", plain, r.Line())...)
@@ -48,13 +49,23 @@ func (v *planView) undeclaredAccess() {
 	}
 }
 
-// undeclaredRights counts them for a verdict.
-func undeclaredRights(all []rights.Right) string { return Count(len(all), "undeclared right") }
-
-// unchanged is what follows "No changes." in a plan.
-func (v *planView) unchanged() string {
-	if len(v.plan.Undeclared) > 0 && len(v.plan.Findings) == 0 {
-		return "What is declared matches, but there is more: " + undeclaredRights(v.plan.Undeclared) + "."
+// undeclaredAfter is the list at the end of a run.
+func (l Look) undeclaredAfter(all []rights.Right) []string {
+	if len(all) == 0 {
+		return nil
 	}
-	return unchanged(v.plan.Findings, v.plan.Partial)
+	return append([]string{""}, l.undeclaredAccess(all, shortRights)...)
+}
+
+// undeclaredRights counts them for a verdict.
+func undeclaredRights(all []rights.Right) string {
+	if slices.ContainsFunc(all, func(r rights.Right) bool { return r.Object == rights.Unread }) {
+		return "access that could not be read"
+	}
+	return Count(len(all), "undeclared right")
+}
+
+// matchesBut is the verdict where undeclared rights are all that was found.
+func matchesBut(all []rights.Right) string {
+	return "What is declared matches, but there is more: " + undeclaredRights(all) + "."
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
 
@@ -37,7 +38,10 @@ func (v *planView) notInEffect() {
 }
 
 // unchanged is what follows "No changes."
-func unchanged(all []finding.Finding, part *event.Partial) string {
+func unchanged(all []finding.Finding, undeclared []rights.Right, part *event.Partial) string {
+	if len(all) == 0 && len(undeclared) > 0 {
+		return matchesBut(undeclared)
+	}
 	if len(all) == 0 && part != nil {
 		return "The selected tasks match the configuration."
 	}

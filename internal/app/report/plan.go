@@ -416,7 +416,7 @@ func (v *planView) total() {
 		if v.plan.Empty() && v.plan.Script {
 			v.line("%s The script finds nothing to change.", v.paint(strong, "No changes."))
 		} else if v.plan.Empty() && v.plan.Setbacks == 0 {
-			v.line("%s %s", v.paint(strong, "No changes."), v.unchanged())
+			v.line("%s %s", v.paint(strong, "No changes."), unchanged(v.plan.Findings, v.plan.Undeclared, v.plan.Partial))
 		}
 		return
 	}

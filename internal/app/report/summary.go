@@ -79,7 +79,8 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 		return slices.Concat(t.hang("", t.verdict(b, tallies)), wrap(Clean(b.Reason), t.Width), t.left(b.Summary), t.next(b))
 	}
 	if !t.acted && (b.Status == event.OK || b.Status == event.Changed) {
-		return slices.Concat(t.hang(t.verdict(b, tallies)), t.partial(b.Summary.Partial), t.notInEffect(b.Summary.Findings, ""),
+		return slices.Concat(t.hang(t.verdict(b, tallies)), t.partial(b.Summary.Partial),
+			t.undeclaredAfter(b.Summary.Undeclared), t.notInEffect(b.Summary.Findings, ""),
 			t.recovery(b.Summary.Recovery))
 	}
 	lines := t.hang("", t.verdict(b, tallies))
@@ -93,6 +94,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	lines = append(lines, t.table(tallies)...)
 	lines = append(lines, t.partial(b.Summary.Partial)...)
 	lines = append(lines, t.hang(t.notDone(b.Summary)...)...)
+	lines = append(lines, t.undeclaredAfter(b.Summary.Undeclared)...)
 	lines = append(lines, t.notInEffect(b.Summary.Findings, "")...)
 	lines = append(lines, t.left(b.Summary)...)
 	lines = append(lines, t.recovery(b.Summary.Recovery)...)
@@ -160,7 +162,7 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 			return t.paint(good, "Done.") + " Nothing was changed." + tail
 		}
 		if done == 0 {
-			return t.paint(good, "No changes.") + " " + unchanged(b.Summary.Findings, b.Summary.Partial) + tail
+			return t.paint(good, "No changes.") + " " + unchanged(b.Summary.Findings, b.Summary.Undeclared, b.Summary.Partial) + tail
 		}
 		return t.paint(good, "Done.") + " " + Count(done, "change") + " on " + Count(on, "host") + t.raw.proof(done) + "." + tail
 	default:

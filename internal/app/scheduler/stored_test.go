@@ -62,7 +62,7 @@ func TestStoredDrift(t *testing.T) {
 		"declared":"started","found":"stopped","key":"a81cc2ad3c93","since":"2026-11-21T01:02:03Z"}],"more":["0a1b"],
 		"findings":[{"subject":"vm 100","state":"stopped","text":"it does not run","severity":"critical"}],
 		"reported_findings":["2c3d"],"unknown":[{"host":"pve2","reason":"no route","status":"unreachable"}],
-		"unknowns":1,"caveats":["a script"]}`
+		"unknowns":1,"caveats":["a script"],"undeclared_access":[{"object":"user/ben@pve","text":"user ben@pve exists"}]}`
 	quoted, err := json.Marshal(text)
 	require.NoError(t, err)
 	b := storedBoard(t, `{"format":1,"schedules":{"drift@night":{"pause":{"by":"","reason":`+string(quoted)+`}}}}`)

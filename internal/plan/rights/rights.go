@@ -33,6 +33,9 @@ type Right struct {
 	Grave bool `json:"grave,omitempty"`
 }
 
+// Unread is the Object of an entry that stands for a read which has failed.
+const Unread = "unknown"
+
 // Revocable reports whether a complete list ends the right.
 func (r Right) Revocable() bool { return r.RevokedBy != "" && r.Doubt == "" }
 
@@ -117,9 +120,13 @@ func SurveyOf(t module.Target, conn transport.Conn) (Survey, error) {
 
 // ReportDoubt makes a finding of a right that a complete list can neither accept nor revoke.
 func ReportDoubt(t module.Target, host string, r Right, holder string) {
+	revoke := `ignore_runbooks = ["` + r.Doubt + `"] revokes it`
+	if strings.HasPrefix(module.SituationOf(t).Step, r.Doubt+"/") { // its own runbook always counts
+		revoke = "a task that names it can revoke it"
+	}
 	finding.Report(t, finding.Finding{
 		Subject: r.Object, Host: host, State: finding.Pending, Text: r.Line() + ", so it is not revoked",
-		Fix: `keep = ["` + holder + `"] accepts it, and ignore_runbooks = ["` + r.Doubt + `"] revokes it`,
+		Fix: `keep = ["` + holder + `"] accepts it, and ` + revoke,
 	})
 }
 

@@ -70,7 +70,7 @@ func Describe(args []Arg) string {
 		}
 		text := strings.NewReplacer(`"`, "", "[", "", "]", "", ", ", " ").Replace(string(hclwrite.TokensForValue(arg.Value).Bytes()))
 		short := text != "" && len(text) <= longest && !strings.Contains(text, "\n")
-		if short && !strings.Contains(text, "://") && arg.Name != "id" && arg.Name != "other_devices" {
+		if short && !strings.Contains(text, "://") && arg.Name != "id" {
 			parts = append(parts, arg.Name+" "+text)
 		}
 	}
