@@ -27,7 +27,7 @@ func TestWhatOtherRunbooksDeclare(t *testing.T) {
 		"a later condition": {book(command + user(ben+"when = task.c.changed")), "", yes},
 		"an unread secret":  {"secret \"p\" { env = \"P\" }\n" + book(user(ben+"password = secret.p")), "", yes},
 		"an output":         {book(command + user("id = task.c.stdout")), "", maybe},
-		"later items":       {book(command + user("for_each = toset([task.c.stdout])\nid = each.key")), "", maybe},
+		"later items":       {book(command + user("for_each = jsondecode(task.c.stdout)\nid = each.key")), "", maybe},
 		"an argument":       {book(argument + user("id = arg.who")), "", maybe},
 		"a used runbook":    {part + book(`task "part" "p" { who = "ben@pve" }`), "", yes},
 		"used for another":  {part + book(`task "part" "p" { who = "ann@pve" }`), "", no},

@@ -20,11 +20,13 @@ mount "mp0" {
   volume    = "/srv"
   path      = "/data"
   read_only = true
+  backup    = false
 }
 mount "mp1" {
   storage = "a"
   size    = "1536M"
   path    = "/c"
+  backup  = false
 }
 nic "net0" {
   bridge   = "vmbr0"

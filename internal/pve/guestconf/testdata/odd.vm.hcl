@@ -51,16 +51,19 @@ nic "net1" {
   }
 }
 disk "scsi1" {
-  volume = "/dev/disk/by-id/ata-X_1:2"
-  backup = false
+  volume   = "/dev/disk/by-id/ata-X_1:2"
+  discard  = false
+  iothread = false
+  backup   = false
   options = {
     serial = "007"
   }
 }
 disk "scsi10" {
-  storage = "b"
-  size    = "10486K"
-  discard = false
+  storage  = "b"
+  size     = "10486K"
+  discard  = false
+  iothread = false
   options = {
     bps_rd_max_length = "3"
     mbps_rd           = "1.50"
@@ -71,10 +74,11 @@ tpm {
   version = "v1.2"
 }
 disk "virtio0" {
-  storage = "a"
-  size    = "1124M"
-  discard = true
-  cache   = "writeback"
+  storage  = "a"
+  size     = "1124M"
+  discard  = true
+  iothread = false
+  cache    = "writeback"
 }
 device "virtiofs0" {
   mapping = "share"
