@@ -334,7 +334,10 @@ func (a *app) openLab(ctx context.Context, site siteOptions, paths []string) (la
 	if errors.Is(err, lab.ErrNoLab) {
 		return lab.Access{}, noLab()
 	}
-	return access, err
+	if err != nil {
+		return access, err
+	}
+	return a.withNewHosts(ctx, access, doc)
 }
 
 func noLab() error { return invalid("no lab of this site is running\nStart it with: pxrun lab up") }

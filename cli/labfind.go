@@ -6,7 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
+	"strings"
 	"sync"
 
 	"github.com/pxrun/pxrun/internal/app/labsite"
@@ -112,10 +112,8 @@ func (a *app) labOnce(ctx context.Context, doc *runbooks.Document, o networkOpti
 func (a *app) labFor(ctx context.Context, doc *runbooks.Document, release string, speed float64) (_ *labsite.Access, stop func(), err error) {
 	running, err := a.runningLab(ctx, doc)
 	if err == nil {
-		for _, h := range doc.Site.Hosts {
-			if !slices.ContainsFunc(running.Spec.Hosts, func(s lab.HostSpec) bool { return s.Name == h.Name }) {
-				return nil, nil, invalid("the running lab has no host %q: the files have changed since it was started.\nStart it again: pxrun lab down, pxrun lab up", h.Name)
-			}
+		if running, err = a.withNewHosts(ctx, running, doc); err != nil {
+			return nil, nil, err
 		}
 		return labsite.NewAccess(doc.Site, running, running.Dial), nil, nil
 	}
@@ -128,4 +126,13 @@ func (a *app) labFor(ctx context.Context, doc *runbooks.Document, release string
 		a.noteStandIns(access.StandIns)
 	}
 	return access, stop, err
+}
+
+// withNewHosts adds the hosts to a running lab that the site has got since it was started.
+func (a *app) withNewHosts(ctx context.Context, running lab.Access, doc *runbooks.Document) (lab.Access, error) {
+	running, added, err := labsite.AddHosts(ctx, running, doc)
+	if len(added) > 0 && !a.global.quiet {
+		a.note("New in the lab, freshly installed: " + strings.Join(added, ", "))
+	}
+	return running, err
 }

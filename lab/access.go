@@ -91,7 +91,7 @@ func (a Access) write() error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(a.Dir, accessFile), append(data, '\n'), 0o600)
+	return replaceFile(filepath.Join(a.Dir, accessFile), append(data, '\n'))
 }
 
 // remove takes the files of an Access away.
@@ -141,9 +141,11 @@ func (l *Lab) renewKeys(all bool) error {
 }
 
 // knownHosts names every machine's host keys under its name, its addresses and its loopback port.
-func (l *Lab) knownHosts() string {
+func (l *Lab) knownHosts() string { return knownHostsOf(l.all()...) }
+
+func knownHostsOf(hosts ...*host) string {
 	var b strings.Builder
-	for _, h := range l.all() {
+	for _, h := range hosts {
 		names := append([]string{h.spec.Name}, h.spec.addresses()...)
 		_, port, _ := net.SplitHostPort(h.listen())
 		names = append(names, "[127.0.0.1]:"+port)
@@ -165,7 +167,7 @@ func (l *Lab) Access(dir string) (Access, error) {
 	}
 	a := Access{
 		Dir: dir, IdentityFile: filepath.Join(dir, "id_ed25519"), KnownHosts: filepath.Join(dir, "known_hosts"),
-		SSHConfig: filepath.Join(dir, "ssh_config"), PID: os.Getpid(), Spec: l.spec, Listen: map[string]string{},
+		SSHConfig: filepath.Join(dir, "ssh_config"), PID: os.Getpid(), Spec: l.Spec(), Listen: map[string]string{},
 		StandIns: l.StandIns(),
 	}
 	for _, h := range l.all() {

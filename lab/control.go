@@ -18,7 +18,7 @@ import (
 // Request is one question to a running lab over its control socket: a JSON object on a line.
 type Request struct {
 	// Op is status, fault-add, fault-list, fault-clear, guest-add, guest-remove, guest-list, updates-add, updates-list, writes, writes-reset,
-	// reach, expect, not-tried or down.
+	// host-add, reach, expect, not-tried or down.
 	Op    string `json:"op"`
 	Fault Fault  `json:"fault"`
 	// Address is of reach: where somebody wants to connect to.
@@ -29,6 +29,8 @@ type Request struct {
 	// Nodes and Updates are of updates-add; no node means all.
 	Nodes   []string `json:"nodes,omitempty"`
 	Updates []string `json:"updates,omitempty"`
+	// Host is of host-add.
+	Host *NewHost `json:"host,omitempty"`
 	// Expected is of expect. Since is of not-tried: the Mark of an earlier answer.
 	Expected Expected `json:"expected,omitzero"`
 	Since    int      `json:"since,omitempty"`
@@ -171,6 +173,11 @@ func (l *Lab) handle(r Request) Response {
 			return Response{Error: "missing guest ID"}
 		}
 		return outcome(l.changeGuest(r))
+	case "host-add":
+		if r.Host == nil {
+			return Response{Error: "missing host"}
+		}
+		return outcome(l.AddHost(l.ctx, *r.Host))
 	case "updates-list":
 		return Response{Updates: l.Updates()}
 	case "updates-add":

@@ -212,7 +212,11 @@ func (a textAddr) Network() string { return "tcp" }
 func (a textAddr) String() string  { return string(a) }
 
 // Spec returns what the lab was made of, defaults filled in.
-func (l *Lab) Spec() Spec { return l.spec }
+func (l *Lab) Spec() Spec {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.spec
+}
 
 // Clock is the lab's time.
 func (l *Lab) Clock() clock.Clock { return l.clock }

@@ -48,6 +48,8 @@ func (l *Lab) AddUpdates(hosts []string, words ...string) error {
 
 // Updates lists what the repositories of each host have that is newer than what is installed.
 func (l *Lab) Updates() []Pending {
+	l.reinstalling.Lock() // a machine that is being installed has no repositories yet
+	defer l.reinstalling.Unlock()
 	out := make([]Pending, len(l.all()))
 	for i, h := range l.all() {
 		out[i] = Pending{h.spec.Name, h.updates.Pending()}

@@ -60,6 +60,7 @@ func Install(node *cluster.Node) {
 	d.m.Register("/usr/sbin/conntrack", d.conntrack)
 	addOptionPaths(node)
 	node.World().OnFirewall(func() { d.start(period - d.m.Uptime()%period) })
+	d.start(period) // in a lab that has a firewall already
 }
 
 // start begins the rounds, the first one after a delay.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/snapshot"
 	"github.com/pxrun/pxrun/inventory"
@@ -46,12 +47,11 @@ func Fresh(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, er
 	return start(ctx, "inventory", spec, reloads)
 }
 
-// AsAssumed is Fresh, unless the site puts guests or storages on clusters and has no task that forms one.
+// AsAssumed is Fresh, unless the site takes its clusters for granted.
 func AsAssumed(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
 	o.subscribed = len(declarations(doc, "repository")) == 0 && len(declarations(doc, "apt_repository", "upgrade")) > 0
 	several := func(c *inventory.Cluster) bool { return len(c.Nodes) > 1 }
-	if !slices.ContainsFunc(doc.Site.Clusters, several) || len(declarations(doc, "cluster_create", "node_join")) > 0 ||
-		len(declarations(doc, "storage", "backup_job", "ha_resource", "user", "api_object", "image", "container", "vm")) == 0 {
+	if !slices.ContainsFunc(doc.Site.Clusters, several) || !assumesCluster(doc) {
 		return Fresh(ctx, doc, o)
 	}
 	spec, wirings := siteSpec(doc, o, false)
@@ -67,6 +67,22 @@ func AsAssumed(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab
 	}
 	wirings = append(wirings, assume(&spec, doc, o, clusters...)...)
 	return start(ctx, "inventory", spec, wirings, clusters...)
+}
+
+// assumesCluster reports whether a site declares anything of a whole cluster, and has no task that forms one.
+func assumesCluster(doc *runbooks.Document) bool {
+	if len(declarations(doc, "cluster_create", "node_join")) > 0 {
+		return false
+	}
+	ofCluster := func(t *engine.Task) bool {
+		return t.Module != nil && t.Module.Spec().Scope == module.PerCluster && t.Module.Spec().Purpose == module.State
+	}
+	for _, book := range doc.Builds() {
+		if slices.ContainsFunc(book.Tasks(), ofCluster) {
+			return true
+		}
+	}
+	return false
 }
 
 // FreshSpec describes the lab that Fresh starts.
