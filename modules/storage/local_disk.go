@@ -179,6 +179,10 @@ func planLocalDisk(ctx context.Context, t module.Target, a localDiskArgs) ([]mod
 	return v.changes(), nil
 }
 
+// storagesBelow prints the paths of the storages in a folder.
+const storagesBelow = `# find the storages in a folder
+[ ! -e /etc/pve/storage.cfg ] || awk -v dir="$1/" '$1 == "path" && index($2 "/", dir) == 1 { print $2 }' /etc/pve/storage.cfg`
+
 // checkPoolMount refuses a new ZFS pool whose mount point is taken. zpool create would notice only after the wipes.
 func checkPoolMount(ctx context.Context, t module.Target, a localDiskArgs) error {
 	s, err := reconcile.OpenOn(ctx, t, t.Host().Name, a.gate())
@@ -202,8 +206,12 @@ func checkPoolMount(ctx context.Context, t module.Target, a localDiskArgs) error
 	if err != nil || found == nothingThere || found == emptyFolder || x.earlier.Some(removes) {
 		return err
 	}
-	r := s.Refuse("the pool's mount point "+point+" exists and is not empty", want,
-		"move it away, or use another name; disable a storage in it meanwhile, or its folders come back")
+	if found == onlyFolders { // see clearScript
+		if paths, err := x.ask(ctx, storagesBelow, point); err != nil || paths != "" {
+			return err
+		}
+	}
+	r := s.Refuse("the pool's mount point "+point+" exists and is not empty", want, "move it away, or use another name")
 	r.Look = "find " + point
 	return x.unlessEarlier(0, r)
 }

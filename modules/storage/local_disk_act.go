@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 const (
@@ -118,7 +119,11 @@ func (v *verdict) create(ctx context.Context, t module.Target) error {
 	for _, d := range v.disks {
 		c.Argv = append(c.Argv, d.identity()...)
 	}
-	c.Argv = append(c.Argv, "--", "pvesh", "create")
+	wrapper, err := v.clearing(ctx, t)
+	if err != nil {
+		return module.Untouched(err)
+	}
+	c.Argv = slices.Concat(c.Argv, []string{"--"}, wrapper, []string{"pvesh", "create"})
 	switch disks := "/nodes/" + v.host + "/disks/"; {
 	case now.unfinished:
 		c = transport.Command{Argv: []string{"lvcreate", "--type", "thin-pool", "-l", "99%FREE", "-n", a.Pool, a.Pool}}
@@ -131,6 +136,30 @@ func (v *verdict) create(ctx context.Context, t module.Target) error {
 		c.Argv = append(c.Argv, disks+"lvmthin", "--name", a.Pool, "--device")
 	}
 	return v.work(ctx, t, "pool-"+a.Pool, c, "pool "+a.Pool+" exists", func(now *verdict) bool { return now.exists })
+}
+
+// clearScript runs a command that creates the pool $1, whose mount point has empty folders. zpool create refuses those before it
+// touches a disk. pvestatd makes the folders of a storage again every ten seconds, so it may take several tries.
+const clearScript = `pool=$1; shift
+for try in 1 2 3 4 5; do
+	find "/$pool/" -xdev -mindepth 1 -depth -type d -empty -delete
+	"$@"; code=$?
+	if zpool list "$pool" >/dev/null 2>&1 || [ -z "$(ls -A "/$pool")" ]; then break; fi
+done
+exit $code`
+
+// clearing is what goes before the command that creates a pool, if its mount point has empty folders. A node that has just
+// joined has those of the cluster's storages.
+func (v *verdict) clearing(ctx context.Context, t module.Target) ([]string, error) {
+	if v.args.Type != zfsPool {
+		return nil, nil
+	}
+	look := transport.Command{Script: inspectFolder, Argv: []string{"/" + v.args.Pool}, Timeout: zfsReadTimeout}
+	r, err := members.Try(ctx, t, v.host, look)
+	if err != nil || content(strings.TrimSpace(r.Out())) != onlyFolders {
+		return nil, err
+	}
+	return []string{"sh", "-c", clearScript, "sh", v.args.Pool}, nil
 }
 
 // work runs a job that outlives pxrun, and waits for its goal: pvesh can exit with 0 after its task has failed.

@@ -19,7 +19,11 @@ if [ -z "$kind" ]; then
 	if bare_data_set "$1" && [ "$(zfs get -H -o value mountpoint "$2" 2>/dev/null)" != "$1" ]; then
 		echo "unmounted $bare"
 	fi
-	if [ -d "$1" ]; then echo "holds $(ls -A "$1" | head -n 1)"; elif [ -e "$1" ]; then echo "holds $1"; fi
+	# Empty folders do not count: Proxmox VE makes those of a storage on every node, and again when they are removed.
+	if [ -d "$1" ]; then
+		file=$({ timeout -k 1 5 find "$1/" -xdev ! -type d 2>/dev/null || ls -A "$1"; } | head -n 1)
+		echo "holds ${file#"$1"/}"
+	elif [ -e "$1" ]; then echo "holds $1"; fi
 	own=$1
 	shift 3
 	for needed; do

@@ -99,6 +99,8 @@ func readMount(ctx context.Context, t module.Target, a mountArgs) (mountState, e
 		switch at := unescapeField.Replace(f[1]); {
 		case at == a.Path && f[2] == "autofs":
 			s.automatic = true
+		case strings.HasPrefix(at, a.Path+"/"):
+			s.facts["holds"] = cmp.Or(s.facts["holds"], "the mount "+at)
 		case at == a.Path:
 			s.source, s.kind, s.readOnly = unescapeField.Replace(f[0]), f[2], strings.HasPrefix(f[3]+",", "ro,")
 			s.options = strings.Split(f[3], ",")
