@@ -30,7 +30,10 @@ var (
 
 const runningFile = "/etc/pve/sdn/.running-config"
 
-// running is that file: the values of objects by kind and ID.
+// localFile is what an apply makes of it on each node.
+const localFile = "/etc/network/interfaces.d/sdn"
+
+// running is runningFile: the values of objects by kind and ID.
 type running map[string]struct {
 	IDs map[string]map[string]string `json:"ids"`
 }
@@ -112,7 +115,6 @@ func Install(node *cluster.Node, onNode func(pvetool.Route)) {
 
 // makeBridges gives each node the VNets of its zones, and reloads its network.
 func makeBridges(ctx context.Context, from *cluster.Node) error {
-	const interfaces = "/etc/network/interfaces.d/sdn"
 	ran, err := readRunning(from.Machine().FS.View)
 	for _, name := range from.Members() {
 		m, text := from.World().Node(name).Machine(), ""
@@ -129,8 +131,8 @@ func makeBridges(ctx context.Context, from *cluster.Node) error {
 				text += "\tbridge-vlan-aware yes\n\tbridge-vids 2-4094\n"
 			}
 		}
-		if old, _ := m.FS.ReadFile(interfaces); m.Up() && string(old) != text { // it is missing at first
-			err = errors.Join(err, m.FS.MkdirAll(path.Dir(interfaces), 0o755), m.FS.WriteFile(interfaces, []byte(text), 0o644))
+		if old, missing := m.FS.ReadFile(localFile); m.Up() && (missing != nil || string(old) != text) {
+			err = errors.Join(err, m.FS.MkdirAll(path.Dir(localFile), 0o755), m.FS.WriteFile(localFile, []byte(text), 0o644))
 			m.Exec(ctx, machine.Proc{Argv: []string{"/usr/sbin/ifreload", "-a"}}) // the real task ends well even if this fails
 		}
 	}
@@ -227,7 +229,7 @@ func nameSubnet(_ context.Context, r pvetool.Request, e *pvetool.Edit) error {
 }
 
 // zoneStatus reports an error for a zone that has a VNet, and whose bridge the node does not have. The real one judges
-// VNets, so a zone without any is always available.
+// VNets, so a zone without any is available. On a node that no apply has reached, all its zones are pending.
 func zoneStatus(_ context.Context, r pvetool.Request) (any, error) {
 	ran, err := readRunning(r.Proc.View())
 	interfaces, _ := r.Proc.View().ReadFile("/etc/network/interfaces") // without it there is no bridge
@@ -240,6 +242,12 @@ func zoneStatus(_ context.Context, r pvetool.Request) (any, error) {
 		status, bridge := "available", ran["zones"].IDs[id]["bridge"]
 		if used[id] && bridge != "" && !strings.Contains(string(interfaces), "iface "+bridge+" ") {
 			status = "error"
+		}
+		if _, err := r.Proc.View().Stat(localFile); err != nil {
+			status = "pending"
+		}
+		if nodes := ran["zones"].IDs[id]["nodes"]; nodes != "" && !slices.Contains(strings.Split(nodes, ","), r.Proc.Machine.Name()) {
+			continue
 		}
 		out = append(out, pvetool.Object{"zone": id, "status": status})
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -90,13 +91,17 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 		return nil, err
 	}
 	gate := flows.Gate{Name: sdnGate, Host: s.Node, Allowed: a.AllowClosed}.Read(ctx, t)
+	summary := "apply the pending SDN changes"
 	if len(pending) == 0 {
-		for _, node := range view.Nodes {
-			if err := zonesWork(ctx, s.Conn, node); err != nil && view.Coming == "" {
-				finding.Report(t, finding.Finding{Subject: "SDN", Host: node, State: finding.Failing, Text: err.Error()})
-			}
+		behind, err := nodesBehind(ctx, s, view)
+		if err != nil || len(behind) == 0 {
+			return nil, err
 		}
-		return nil, nil
+		for _, node := range behind {
+			pending[api.Join("/nodes", node, "sdn")] = "pending"
+		}
+		summary = "bring SDN to " + strings.Join(behind, ", ")
+		s.Forecast = view.Coming
 	}
 	if err := readyForReload(ctx, s, view.Nodes); err != nil {
 		return nil, err
@@ -108,13 +113,43 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	c := module.Change{
 		ID: "sdn/apply", Host: s.Node, Action: module.Update, Risk: module.RiskDisruptive, Predicted: s.Forecast,
 		Before: pending, After: applied,
-		Summary: "apply the pending SDN changes, which reloads the network of all nodes",
+		Summary: summary + ", which reloads the network of all nodes",
 		Apply:   func(ctx context.Context, t module.Target) error { return applySDN(ctx, t, s.Node, view.Nodes) },
 	}
 	if err := gate.Check(ctx, t, view.States, forecast.AppliesSDN, c); err != nil {
 		return nil, err
 	}
 	return []module.Change{c}, nil
+}
+
+// nodesBehind are the nodes that lack the running configuration: a join does not bring it. Other trouble is a finding.
+func nodesBehind(ctx context.Context, s *reconcile.Session, view *members.View) (behind []string, _ error) {
+	for _, node := range view.Nodes {
+		outside := func(n pve.NodeState) bool { return n.Host == node && n.Err == nil && n.Conf == nil }
+		if node != s.Node && slices.ContainsFunc(view.States, outside) {
+			var zones []object.Values
+			if err := s.Get(ctx, sdn+"/zones", nil, &zones); err != nil {
+				return nil, err
+			}
+			if slices.ContainsFunc(zones, func(z object.Values) bool { return covers(z, node) }) {
+				behind = append(behind, node)
+			}
+			continue
+		}
+		err := zonesWork(ctx, s.Conn, node)
+		zone, known := errors.AsType[*zoneError](err)
+		switch {
+		case known && zone.status == "pending" && s.Target.Selected(node):
+			behind = append(behind, node)
+		case err != nil && view.Coming == "":
+			finding.Report(s.Target, finding.Finding{Subject: "SDN", Host: node, State: finding.Failing, Text: err.Error()})
+		}
+	}
+	return behind, nil
+}
+
+func covers(zone object.Values, node string) bool {
+	return zone["nodes"] == "" || slices.Contains(strings.Split(zone["nodes"], ","), node)
 }
 
 // pendingKinds are the collections whose changes wait for an apply, with their keys. Subnets lie below each VNet.
@@ -235,8 +270,16 @@ func zonesWork(ctx context.Context, conn transport.Conn, node string) error {
 	}
 	for _, z := range zones {
 		if z["status"] != "available" {
-			return fmt.Errorf("SDN zone %s has the status %q on %s (look: pvesh get %s/%s/content)", z["zone"], z["status"], node, path, z["zone"])
+			return &zoneError{zone: z["zone"], status: z["status"], node: node}
 		}
 	}
 	return nil
+}
+
+// zoneError is a zone that is not available on a node.
+type zoneError struct{ zone, status, node string }
+
+func (e *zoneError) Error() string {
+	return fmt.Sprintf("SDN zone %s has the status %q on %s (look: pvesh get %s)", e.zone, e.status, e.node,
+		api.Join("/nodes", e.node, "sdn", "zones", e.zone, "content"))
 }
