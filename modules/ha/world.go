@@ -34,6 +34,8 @@ type world struct {
 	noNewGuests bool
 	// silent are nodes whose release is not known because they did not answer.
 	silent []string
+	// modeInUse says that the cluster has groups or rules already, whichever mode calls for.
+	modeInUse bool
 	// packages are the installed versions, by node.
 	packages map[string]map[string]string
 	// projected are the resources ("vm:100"), rules ("rule:db") and groups ("group:db") that State has as earlier tasks will leave them.
@@ -115,7 +117,16 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 	}
 	var err error
 	w.mode, err = ha.ModeOf(versions, w.Groups)
+	w.modeInUse = placesBy(w.mode, w.State)
 	return w, err
+}
+
+// placesBy reports whether a cluster places its guests in the way of a mode already.
+func placesBy(mode ha.Mode, s *ha.State) bool {
+	if mode == ha.ByRules {
+		return len(s.Rules) > 0
+	}
+	return mode == ha.ByGroups && len(s.Groups) > 0
 }
 
 // read reads the HA files from a quorate member, the first that answers.
@@ -179,9 +190,10 @@ func checkID(id string) error {
 	return nil
 }
 
-// releaseKnown refuses to choose between groups and rules while the release of a node is not known.
+// releaseKnown refuses to choose between groups and rules while the release of a node is not known. A cluster
+// that has the one or the other has made that choice.
 func (w *world) releaseKnown(gate string) *module.Refusal {
-	if len(w.silent) == 0 {
+	if len(w.silent) == 0 || w.modeInUse {
 		return nil
 	}
 	return &module.Refusal{
