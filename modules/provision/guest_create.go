@@ -77,6 +77,9 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 	if c.Host, err = p.place(o.needs, o.only); err != nil {
 		return nil, err
 	}
+	if err := p.checkInService(c.Host); err != nil {
+		return nil, err
+	}
 	if err := p.admit(p.capacityOf([]string{c.Host}).nodes[c.Host], o.needs.proposal); err != nil {
 		return nil, err
 	}

@@ -123,6 +123,23 @@ func (p *planning) noNodeFits(nodes []string, lacks []lack, brief bool) *module.
 	return r
 }
 
+// checkInService refuses a new guest on a node that a run has emptied: it may be switched off at any moment.
+func (p *planning) checkInService(node string) error {
+	by, err := held.By(p.ctx, p.t, held.Node(node))
+	if err != nil {
+		return err
+	}
+	if by != "" {
+		r := p.refuse(by, "a node that is in service", "apply again when "+node+" is back in service, or name another node")
+		r.Look = "pxrun status"
+		return r
+	}
+	if m := p.HA.Manager; m != nil && slices.Contains(m.Maintenance, node) {
+		p.t.Warn(node, fmt.Sprintf("%s is created on %s, which is in HA maintenance", p.lifecycle, node))
+	}
+	return nil
+}
+
 // warnOfMemory warns of a new VM that is to start on a node without room for it. A container's memory is only a limit.
 func (p *planning) warnOfMemory(g guest.Guest) {
 	if g.Kind != guest.VM || g.Status != stateRunning || module.Performing(p.t) {
@@ -148,7 +165,7 @@ func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosi
 	}
 	if choosing {
 		if by, err := held.By(p.ctx, p.t, held.Node(node.Name)); err != nil || by != "" {
-			return lack{saw: cmp.Or(by, fmt.Sprint(err)), look: "pxrun status", fix: "end that, or name a node"}
+			return lack{saw: cmp.Or(by, fmt.Sprint(err)), look: "pxrun status", fix: "apply again when a node is back in service"}
 		}
 	}
 	l := p.lacks(node, n)
