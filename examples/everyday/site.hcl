@@ -14,3 +14,11 @@ cluster "prod" {
 
 # In the tests, this is the system inside a container.
 host "web" { address = "192.0.2.91" }
+
+runbook "form" {
+  description = "Make the cluster, or add a node to it"
+  cluster     = cluster.prod
+
+  task "cluster_create" "form" {}
+  task "node_join" "members" {}
+}

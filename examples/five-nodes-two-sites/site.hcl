@@ -20,6 +20,7 @@
 #   the arbiter     all six nodes                     6
 #
 # Without the arbiter the loss of site a would leave three of six votes, and the cluster would lose quorum.
+# A seventh node takes the arbiter's vote, so it belongs on site b: with four of seven, site a could not be lost.
 #
 # The witness speaks corosync with the others: that takes a round trip below 10 ms to the third site, better below 5. Where it is farther away, build 2 + 2 nodes
 # and a QDevice, which tolerates far more latency, and replicate guests' disks in place of Ceph.
@@ -118,6 +119,7 @@ runbook "site" {
 
   task "qdevice" "arbiter" {
     arbiter = host.arbiter
+    ensure  = length(cluster.nodes) % 2 == 0 ? "present" : "absent" # an odd number of nodes takes none
   }
 
   # Two monitors on each site and the fifth on the witness: three are left whichever site is lost.

@@ -10,6 +10,9 @@ runbook "site" {
   description = "The baseline of all clusters"
   clusters    = "*"
 
+  task "cluster_create" "form" {}
+  task "node_join" "members" {}
+
   task "node_options" "local" { timezone = cluster.vars.timezone }
 
   task "datacenter" "options" {

@@ -61,6 +61,7 @@ runbook "site" {
   # Five votes, three needed: two nodes may be down, or one and the arbiter.
   task "qdevice" "arbiter" {
     arbiter = host.arbiter
+    ensure  = length(cluster.nodes) % 2 == 0 ? "present" : "absent" # an odd number of nodes takes none
   }
 
   # A node that is shut down or rebooted migrates its guests first, over a dedicated network.

@@ -29,6 +29,10 @@ runbook "node" {
     disks = self.vars.disks
   }
 
+  # With a second node in site.hcl, the two become a cluster.
+  task "cluster_create" "form" { when = length(cluster.nodes) > 1 }
+  task "node_join" "members" { when = length(cluster.nodes) > 1 }
+
   task "storage" "ssd" {
     type    = "zfspool"
     pool    = "tank"

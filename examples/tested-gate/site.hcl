@@ -39,3 +39,11 @@ hook "rolling_upgrade" "before_drain" {
 defaults "rolling_upgrade" {
   drain = "auto"
 }
+
+runbook "form" {
+  description = "Make the cluster, or add a node to it"
+  cluster     = cluster.prod
+
+  task "cluster_create" "form" {}
+  task "node_join" "members" {}
+}

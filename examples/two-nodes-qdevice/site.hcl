@@ -61,6 +61,7 @@ runbook "form" {
   # With two votes the loss of one node stops the other. The arbiter's is the third.
   task "qdevice" "third_vote" {
     arbiter = host.arbiter
+    ensure  = length(cluster.nodes) % 2 == 0 ? "present" : "absent" # an odd number of nodes takes none
   }
 
   task "storage" "shared" {

@@ -28,7 +28,7 @@ var tokenCoefficient = pve.Feature{Package: "pve-cluster", Since: "9.1.0"}
 
 type clusterCreateArgs struct {
 	Name             string             `hcl:"name,optional" doc:"The name of the cluster, at most 15 characters (default: the name in the inventory)." example:"\"lab\""`
-	Node             inventory.NodeRefs `hcl:"node,optional" doc:"The first node, which creates the cluster and may hold guests (default: the first in the inventory)." example:"cluster.lab.pve1"`
+	Node             inventory.NodeRefs `hcl:"node,optional" doc:"The first node, which creates the cluster and may hold guests (default: the one with guests, else the first in the inventory)." example:"cluster.lab.pve1"`
 	TokenCoefficient *int               `hcl:"token_coefficient,optional" min:"0" doc:"Milliseconds that the token timeout grows with each node beyond two (needs pve-cluster 9.1.0, whose default is 125)."`
 	QuorumTimeout    time.Duration      `hcl:"quorum_timeout,optional" default:"90s" min:"5s" doc:"How long to wait until the new cluster can be written to."`
 }
@@ -122,7 +122,7 @@ func planCreate(ctx context.Context, t module.Target, args clusterCreateArgs) ([
 
 func createChanges(t module.Target, args clusterCreateArgs, name string, a attendance) ([]module.Change, error) {
 	states := a.present
-	first := oneHost(args.Node, t.Cluster().Nodes[0])
+	first := oneHost(args.Node, founder(t.Cluster().Nodes[0], states))
 	if slices.Contains(a.absent, first) {
 		first = states[0].Host // the cluster exists, and any member can tell of it
 	}
@@ -188,6 +188,17 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 		After: describeCreate(name, want, args),
 		Apply: func(ctx context.Context, t module.Target) error { return create(ctx, t, name, first, argv, args) },
 	}}, nil
+}
+
+// founder is the node that creates the cluster unless the task names one. A node with guests could not join.
+func founder(first string, states []pve.NodeState) string {
+	for _, s := range states {
+		alone := s.Conf == nil || len(s.Conf.Nodes) == 1
+		if alone && len(s.Guests) > 0 {
+			return s.Host
+		}
+	}
+	return first
 }
 
 // createDecision is what the states say about making a cluster.

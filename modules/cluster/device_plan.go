@@ -65,7 +65,8 @@ func oddNodes(n int, configured bool) *module.Refusal {
 		Fix: fmt.Sprintf("use no QDevice with an odd number of nodes: Proxmox VE would give the arbiter %d votes (algorithm lms), so that when it fails the next failed node stops the cluster", n-1),
 	}
 	if configured {
-		r.Fix += `; ensure = "absent" removes the configured one`
+		r.Fix += `; ensure = "absent" removes the configured one, and ` +
+			`ensure = length(cluster.nodes) % 2 == 0 ? "present" : "absent" follows the number of nodes`
 	}
 	return r
 }
@@ -225,6 +226,9 @@ func (v *deviceView) absent() []deviceStep {
 	var steps []deviceStep
 	owner := v.members[0].Host
 	if v.conf.Device != nil {
+		if v.growing != "" && v.count%2 != 0 {
+			return nil // node_join takes it off and leaves it off
+		}
 		if v.growing == "" {
 			v.refusals = append(v.refusals, deviceGates("remove the QDevice", v.members, v.conf)...)
 		}

@@ -22,16 +22,26 @@ func newExample(t *testing.T, name string) (*site, *runbooks.Document) {
 	s := &site{t: t, dir: t.TempDir(), home: t.TempDir()}
 	example, _ := examples.Find(name)
 	require.NoError(t, os.CopyFS(s.dir, example.Files))
-	doc, problems := runbooks.Load(t.Context(), []string{s.dir}, runbooks.Options{Modules: builtIn, ResolveSecrets: true})
-	require.Empty(t, problems)
-	spec := labsite.FreshSpec(doc, labsite.Options{Release: labsite.DefaultRelease, Seed: 1})
+	return s, s.install(labsite.DefaultRelease)
+}
+
+func (s *site) load() *runbooks.Document {
+	doc, problems := runbooks.Load(s.t.Context(), []string{s.dir}, runbooks.Options{Modules: builtIn, ResolveSecrets: len(s.env) == 0})
+	require.Empty(s.t, problems)
+	return doc
+}
+
+// install makes the fresh machines of the site's files.
+func (s *site) install(release string) *runbooks.Document {
+	t, doc := s.t, s.load()
+	spec := labsite.FreshSpec(doc, labsite.Options{Release: release, Seed: 1})
 	spec.Common = &common
 	var err error
 	s.lab, err = lab.New(spec)
 	require.NoError(t, err)
 	s.trust(spec.Hosts...)
 	require.NoError(t, os.WriteFile(filepath.Join(s.home, ".ssh", "id_ed25519"), s.lab.ClientKey(), 0o600))
-	return s, doc
+	return doc
 }
 
 func TestScenarioAnExampleLivesFromFreshNodesToItsFirstUpgrade(t *testing.T) {
@@ -70,6 +80,14 @@ func TestScenarioAnExampleLivesFromFreshNodesToItsFirstUpgrade(t *testing.T) {
 				require.NotContains(t, out, "not compared")
 				require.Contains(t, pxrun("schedule run drift"), ": 1 difference.")
 				require.Contains(t, s.sent.String(), "nightly")
+
+				s.addNode(furtherNodes[name].block, true)
+				s.installNewHosts()
+				pxrun("apply site --auto-approve")
+				require.Contains(t, pxrun("drift"), "No drift.")
+				nodes := s.load().Site.Clusters[0].Nodes
+				require.Len(t, get[[]entry](s, nodes[0], "/cluster/config/nodes"), len(nodes))
+				require.Equal(t, s.shellOn(nodes[1], nodeReads["storages"]), s.shellOn(nodes[0], nodeReads["storages"]))
 			})
 		})
 	}
