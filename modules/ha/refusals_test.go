@@ -83,3 +83,13 @@ func TestOnlyTheMultiplexerHoldsTheWatchdog(t *testing.T) {
 		testkit.Refused(t, watchState{units: units, device: true}.refusal("pve1"), want)
 	}
 }
+
+func TestAClusterThatHasRulesGoesOnWithoutANode(t *testing.T) {
+	rules := canned.Read("ha_rules", "node-affinity: front\n\tnodes pve1\n\tresources vm:100\n")
+	groups := canned.Read("ha_groups", "group: old\n\tnodes pve1\n")
+	for want, fact := range map[string]canned.Fact{"": rules, "no answer from pve3": canned.All(rules, groups)} {
+		w, err := look(t.Context(), canned.New(t, canned.Silent("pve3"), fact).Target)
+		require.NoError(t, err)
+		testkit.Refused(t, w.releaseKnown("rule"), want)
+	}
+}

@@ -423,3 +423,11 @@ func TestACreationTouchesOnlyItsOwnGuest(t *testing.T) {
 		},
 	}.Run(t, vmModule(), "id = 200", idle, canned.After(creation, web(unfinished)), startsWhenAsked)
 }
+
+func TestNoGuestIsCreatedOnANodeThatIsOutOfService(t *testing.T) {
+	drained := canned.Says("read what is in progress", "\x00"+health.OutOfService+"\n"+`{"run":"other"}`)
+	canned.Table{
+		"running": {Refused: "pve2 out of service"},
+		"stopped": {Args: `state = "stopped"`, Refused: "pve2 out of service"},
+	}.Run(t, vmModule(), `id = 200; node = "pve2"`, idle, drained)
+}

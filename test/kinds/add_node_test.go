@@ -116,7 +116,7 @@ func (s *site) nodesView() (lines []string) {
 
 func (s *site) build(books string) {
 	for book := range strings.FieldsSeq(cmp.Or(books, "site")) {
-		s.t.Log(s.expect(0, "apply", book, "--auto-approve", "-i", s.dir))
+		s.expect(0, "apply", book, "--auto-approve", "-i", s.dir)
 		s.expect(0, "plan", book, "--detailed-exitcode", "-i", s.dir)
 	}
 }

@@ -75,6 +75,9 @@ func NewAccess(site *inventory.Site, keys lab.Access, dial Dialer) *Access {
 		h.SSH.Port, h.SSH.NoConfig, h.SSH.HostKeys = 0, true, inventory.HostKeysStrict
 		if h.Guest == nil && !moves(*h) {
 			h.Address = labAddress(site, i)
+			if m := machineOf(&keys.Spec, h.Name); m != nil && madeUp(h.Address) && madeUp(m.Address) {
+				h.Address = m.Address // its place in the inventory may have changed since
+			}
 			l.names[h.Address] = h.Name
 		}
 	}

@@ -41,6 +41,9 @@ func NewHosts(ctx context.Context, has lab.Spec, doc *runbooks.Document) ([]lab.
 	var hosts []lab.NewHost
 	for _, h := range missing {
 		n := lab.NewHost{Spec: *machineOf(&fresh, h.Name), Passwords: map[string]string{}}
+		if n.Spec.Address != h.Address && madeUp(n.Spec.Address) {
+			n.Spec.Address = madeUpAddress(len(has.Hosts) + len(hosts)) // those of the earlier places are taken
+		}
 		n.Assumed = assumedOf(n.Spec, fresh.Assumed)
 		for _, u := range n.Spec.Users {
 			n.Passwords[u.Name] = u.Password

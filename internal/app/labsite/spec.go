@@ -137,8 +137,12 @@ func labAddress(site *inventory.Site, i int) string {
 	if a, err := netip.ParseAddr(address); err == nil && !taken {
 		return a.Unmap().String()
 	}
-	return fmt.Sprintf("198.18.%d.%d", i/250, 1+i%250)
+	return madeUpAddress(i)
 }
+
+func madeUpAddress(number int) string { return fmt.Sprintf("198.18.%d.%d", number/250, 1+number%250) }
+
+func madeUp(address string) bool { return strings.HasPrefix(address, "198.18.") }
 
 // moves reports whether a host goes from one IP address to another. It starts at the first, and is found only where it is.
 func moves(h inventory.Host) bool {
