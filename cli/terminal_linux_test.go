@@ -121,7 +121,7 @@ runbook "ask" {
 	apply := p.atTerminal("apply", "ask", "-i", site, "--lab")
 	apply.await("Apply this plan in the simulated lab? [y/N] ")
 	apply.press("y\n")
-	apply.await("Go on? [y/N] ")
+	apply.await("Go on in the simulated lab? [y/N] ")
 	apply.press(ctrlC)
 	require.Empty(t, apply.await("^C"), "something was drawn over the question")
 	apply.await("Interrupted")

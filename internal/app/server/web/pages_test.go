@@ -181,7 +181,7 @@ func TestBlockedPlanShowsAllAndOffersNoApply(t *testing.T) {
 	page, err := New(nil, nil).render(view{Administer: true, Data: blocked}, "plan")
 	require.NoError(t, err)
 	assert.Regexp(t, "(?s)You decide: old-machine.*osd.3 is down.*will fix.*qm shutdown.*Final.*no downgrade.*cannot be applied"+
-		".*offline during the reboot.*Evacuation.*vm 100.*pve3: up to date", page)
+		".*may interrupt.*Evacuation.*vm 100.*pve3: up to date", page)
 	assert.NotContains(t, page, "<form")
 }
 
