@@ -43,7 +43,7 @@ var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts i
 const ofMigrations = "ignore_options target_storage with_local_disks"
 
 // ofWithheld is advice about a guest that a recovery does not start.
-const ofWithheld = "forget backups restore_before unasked_clusters stay_stopped"
+const ofWithheld = "guest_tags pools forget backups restore_before unasked_clusters stay_stopped"
 
 // neverShown are attributes that a module, or its task in a built-in runbook, lacks although shared code advises them.
 // The test knows which functions a module calls, not which of their branches it takes.
