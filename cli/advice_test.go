@@ -78,7 +78,7 @@ var neverShown = map[string]string{
 	// The refusal names the guest whose own task has these.
 	"recovery": "allow boot_order cloud_init ensure full mac protection rename_from size storage unprivileged",
 	// Only the steps restore and start give this advice, and IDs are numbers.
-	"recover/recovery": `overcommit except guests except=["X"] guests=["X"] ` +
+	"recover/recovery": `overcommit except guests guest_tags pools except=["X"] guests=["X"] ` +
 		`unasked_clusters stay_stopped stay_stopped=["X"] forget`, // the table takes the arguments of restore
 	"recover_complete/recovery": "overcommit reused_addresses except guests " + ofWithheld,
 	"recover_drill/recovery":    `overcommit reused_addresses except guests except=["X"] guests=["X"] ` + ofWithheld,
