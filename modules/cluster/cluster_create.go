@@ -28,7 +28,7 @@ var tokenCoefficient = pve.Feature{Package: "pve-cluster", Since: "9.1.0"}
 
 type clusterCreateArgs struct {
 	Name             string             `hcl:"name,optional" doc:"The name of the cluster, at most 15 characters (default: the name in the inventory)." example:"\"lab\""`
-	Node             inventory.NodeRefs `hcl:"node,optional" doc:"The first node, which creates the cluster and may hold guests (default: the one with guests, else the first in the inventory)." example:"cluster.lab.pve1"`
+	Node             inventory.NodeRefs `hcl:"node,optional" doc:"The first node, which creates the cluster and may hold guests (default: the first in the inventory; of two nodes, the one with guests)." example:"cluster.lab.pve1"`
 	TokenCoefficient *int               `hcl:"token_coefficient,optional" min:"0" doc:"Milliseconds that the token timeout grows with each node beyond two (needs pve-cluster 9.1.0, whose default is 125)."`
 	QuorumTimeout    time.Duration      `hcl:"quorum_timeout,optional" default:"90s" min:"5s" doc:"How long to wait until the new cluster can be written to."`
 }
@@ -190,13 +190,11 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 	}}, nil
 }
 
-// founder is the node that creates the cluster unless the task names one. A node with guests could not join.
+// founder is the node that creates the cluster unless the task names one: the first, or a single node in use that has got a
+// second one, wherever that is listed.
 func founder(first string, states []pve.NodeState) string {
-	for _, s := range states {
-		alone := s.Conf == nil || len(s.Conf.Nodes) == 1
-		if alone && len(s.Guests) > 0 {
-			return s.Host
-		}
+	if len(states) == 2 && len(states[0].Guests) == 0 && len(states[1].Guests) > 0 {
+		return states[1].Host
 	}
 	return first
 }

@@ -218,7 +218,7 @@ func (v siteView) membership() []problem {
 	members := pve.MembersOf(v.states, v.cluster)
 	var found, offline []problem
 	pending := map[string]bool{}
-	for i, s := range v.states {
+	for _, s := range v.states {
 		j := pve.ClassifyJoin(v.cluster, s, members)
 		add := func(p problem) { p.host = s.Host; found = append(found, p) }
 		switch j.Phase {
@@ -231,7 +231,7 @@ func (v siteView) membership() []problem {
 				add(problem{check: checkPmxcfs, saw: "/etc/pve is not mounted or cannot be written", want: "a running pve-cluster service", look: "systemctl status pve-cluster"})
 			}
 			// The first node makes the cluster and keeps its guests; a node that joins loses their configuration.
-			if n := len(s.Guests); n > 0 && (len(members) > 0 || i > 0) {
+			if n := len(s.Guests); n > 0 && (len(members) > 0 || s.Host != founder(v.states[0].Host, v.states)) {
 				add(problem{check: checkGuests, saw: guestsText(s.Guests), want: "no guests on a node that joins: its /etc/pve is replaced", look: "qm list; pct list", cure: "back them up, remove them, and restore them after the join"})
 			}
 		case pve.PhaseOffline:

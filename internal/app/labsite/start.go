@@ -75,7 +75,10 @@ func assumesCluster(doc *runbooks.Document) bool {
 		return false
 	}
 	ofCluster := func(t *engine.Task) bool {
-		return t.Module != nil && t.Module.Spec().Scope == module.PerCluster && t.Module.Spec().Purpose == module.State
+		if t.Module == nil || t.Module.Spec().Name == "corosync_link" { // a formed lab has the links, so nothing would be tried
+			return false
+		}
+		return t.Module.Spec().Scope == module.PerCluster && t.Module.Spec().Purpose == module.State
 	}
 	for _, book := range doc.Builds() {
 		if slices.ContainsFunc(book.Tasks(), ofCluster) {
