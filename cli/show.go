@@ -79,7 +79,8 @@ const summaryWidth = 80
 func (v *view) Summary(p *engine.Plan) string {
 	var text strings.Builder
 	write := func(w io.Writer, l report.Look) error { return report.Plan(w, p, l) }
-	_ = output.Masked(&text, &v.secrets, report.Look{Width: summaryWidth, Summary: true}, write) // a builder does not fail
+	look := report.Look{Width: summaryWidth, Summary: true, Lab: v.onLab.Load()}
+	_ = output.Masked(&text, &v.secrets, look, write) // a builder does not fail
 	return text.String()
 }
 
