@@ -82,6 +82,9 @@ var neverShown = map[string]string{
 		`unasked_clusters stay_stopped stay_stopped=["X"] forget`, // the table takes the arguments of restore
 	"recover_complete/recovery": "overcommit reused_addresses except guests " + ofWithheld,
 	"recover_drill/recovery":    `overcommit reused_addresses except guests except=["X"] guests=["X"] ` + ofWithheld,
+	// They only revoke. revoked_keys is for the account task of root, as the advice says.
+	"access_complete":   "allow_missing expires ensure secret_file replace_file rotate id",
+	"accounts_complete": "create_groups revoked_keys allow_in_use",
 	// It is an attribute of the node, as the advice says.
 	"network": "previous_address",
 	// Their objects are never removed, and have no fixed field.

@@ -57,13 +57,15 @@ func (s taskSearch) all() (all rights.Tasks) {
 	if script := s.d.ScriptOf(s.rb.Name); script != nil {
 		return s.ofScript(script)
 	}
-	for _, t := range s.rb.Tasks() {
+	tasks := s.rb.Tasks()
+	ids := newKnownIDs(tasks, s.hosts[0])
+	for _, t := range tasks {
 		if !slices.Contains(s.modules, t.Module.Spec().Name) {
 			continue
 		}
 		for _, name := range s.hostsOf(t) {
 			host, _ := s.d.Site.Host(name)
-			all = append(all, itemsOn(t, engine.Scope{Host: &host})...)
+			all = append(all, itemsOn(t, engine.Scope{Host: &host, Results: ids.resultsFor(t)})...)
 		}
 	}
 	return all
@@ -106,19 +108,18 @@ func itemsOn(t *engine.Task, host engine.Scope) (all rights.Tasks) {
 	blank := rights.Task{Module: t.Module.Spec().Name, Label: cmp.Or(t.Label, t.Name), Opaque: true}
 	scopes := []engine.Scope{host}
 	if t.Items != nil {
-		items, unknown, problems := t.Items(engine.Scope{})
+		items, unknown, problems := t.Items(engine.Scope{Results: host.Results})
 		if unknown != nil || problems.HasErrors() {
 			return rights.Tasks{blank}
 		}
-		scopes = lists.Map(items, func(item engine.Item) engine.Scope { return engine.Scope{Host: host.Host, Item: &item} })
+		scopes = lists.Map(items, func(item engine.Item) engine.Scope {
+			return engine.Scope{Host: host.Host, Item: &item, Results: host.Results}
+		})
 	}
 	for _, scope := range scopes {
-		if t.When != nil {
-			if runs, unknown, problems := t.When(scope); !runs && unknown == nil && !problems.HasErrors() {
-				continue
-			}
+		if !switchedOff(t, scope) {
+			all = append(all, withValues(blank, t.Values(scope)))
 		}
-		all = append(all, withValues(blank, t.Values(scope)))
 	}
 	return all
 }

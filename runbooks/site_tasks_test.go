@@ -12,6 +12,8 @@ func TestWhatOtherRunbooksDeclare(t *testing.T) {
 	user := func(body string) string { return "task \"user\" \"u\" {\n" + body + "\n}\n" }
 	const (
 		ben      = "id = \"ben@pve\"\n"
+		group    = "task \"user_group\" \"ben\" {}\n"
+		groups   = "task \"user_group\" \"g\" {\nfor_each = toset([\"ben\"])\nid = each.key\n}\n"
 		command  = "task \"command\" \"c\" {\nrun = \"x\"\nrun_once = true\n}\n"
 		argument = "argument \"who\" {\ntype = string\ndescription = \"Who\"\n}\n"
 	)
@@ -26,6 +28,9 @@ func TestWhatOtherRunbooksDeclare(t *testing.T) {
 		"switched off":      {book(user(ben + "when = false")), "", no},
 		"a later condition": {book(command + user(ben+"when = task.c.changed")), "", yes},
 		"an unread secret":  {"secret \"p\" { env = \"P\" }\n" + book(user(ben+"password = secret.p")), "", yes},
+		"an ID":             {book(group + user(`id = "${task.ben.id}@pve"`)), "", yes},
+		"an item's ID":      {book(groups + user(`id = "${task.g.items["ben"].id}@pve"`)), "", yes},
+		"after a change":    {book(group + user(ben+"when = task.ben.changed")), "", yes},
 		"an output":         {book(command + user("id = task.c.stdout")), "", maybe},
 		"later items":       {book(command + user("for_each = jsondecode(task.c.stdout)\nid = each.key")), "", maybe},
 		"an argument":       {book(argument + user("id = arg.who")), "", maybe},

@@ -171,7 +171,7 @@ func loginKeys(ctx context.Context, t module.Target, nodes []string) (keys []str
 		if err != nil {
 			return nil, &module.Refusal{
 				Host: t.Host().Name, Gate: "remove keys of root, which all nodes share",
-				Saw: "pxrun may need one of them for " + node + ": " + transport.Explain(err),
+				Saw: "one of them may be needed to log in to " + node + ": " + transport.Explain(err),
 				Fix: `run it when that node answers, or add "root" to keep until then`,
 			}
 		}

@@ -75,7 +75,8 @@ func (s *site) finds(patterns ...string) {
 	require.Equal(s.t, list, s.findingsOf("status"))
 	require.Equal(s.t, list, s.findingsOf("plan", "site"))
 	code, out := s.run("drift", "-i", s.dir)
-	require.Equal(s.t, len(list) == 0, strings.Contains(out, "No drift."), out)
+	matches := strings.Contains(out, "No drift.") || strings.Contains(out, "What is declared matches")
+	require.Equal(s.t, len(list) == 0, matches, out)
 	require.Equal(s.t, len(list) > 0, code == engine.ExitChanges, out)
 }
 

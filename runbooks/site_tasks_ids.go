@@ -1,0 +1,101 @@
+package runbooks
+
+import (
+	"cmp"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/convert"
+)
+
+// knownIDs stands in for the results of tasks whose output id is their argument id, so that task.NAME.id needs no run.
+type knownIDs struct {
+	host    string
+	waiting map[string]*engine.Task // by path
+	results map[string]engine.TaskResult
+}
+
+func newKnownIDs(tasks []*engine.Task, host string) knownIDs {
+	k := knownIDs{host: host, waiting: map[string]*engine.Task{}, results: map[string]engine.TaskResult{}}
+	for _, t := range tasks {
+		k.waiting[t.Path] = t
+	}
+	return k
+}
+
+// resultsFor has at least those that a task refers to.
+func (k knownIDs) resultsFor(t *engine.Task) map[string]engine.TaskResult {
+	paths := []string{t.ItemsOf}
+	if t.Refers != nil {
+		for _, ref := range t.Refers(nil) {
+			paths = append(paths, ref.Path)
+		}
+	}
+	for _, path := range paths {
+		if earlier := k.waiting[path]; earlier != nil {
+			delete(k.waiting, path)
+			k.add(earlier)
+		}
+	}
+	return k.results
+}
+
+func (k knownIDs) add(t *engine.Task) {
+	if !t.Module.Outputs().Type().HasAttribute("id") || t.Values == nil {
+		return
+	}
+	scope := engine.Scope{Results: k.resultsFor(t)}
+	result := engine.HostResult{Status: event.Deferred, Forecast: true}
+	if t.Items == nil {
+		result.Outputs = cty.ObjectVal(outputsWithID(t, scope))
+	} else {
+		items, unknown, problems := t.Items(scope)
+		if unknown != nil || problems.HasErrors() {
+			return
+		}
+		byKey := map[string]cty.Value{}
+		for _, item := range items {
+			scope.Item = &item
+			if switchedOff(t, scope) {
+				continue
+			}
+			outputs := outputsWithID(t, scope)
+			result.Outputs = cty.ObjectVal(outputs)
+			outputs["changed"] = cty.UnknownVal(cty.Bool)
+			byKey[item.Key] = cty.ObjectVal(outputs)
+		}
+		result.Items = cty.ObjectVal(byKey)
+	}
+	hosts := map[string]engine.HostResult{k.host: result}
+	k.results[t.Name] = engine.TaskResult{Status: event.Deferred, Forecast: true, Hosts: hosts}
+}
+
+// outputsWithID leaves all other outputs unknown.
+func outputsWithID(t *engine.Task, scope engine.Scope) map[string]cty.Value {
+	types, outputs := t.Module.Outputs().Type().AttributeTypes(), map[string]cty.Value{}
+	for name := range types {
+		outputs[name] = cty.DynamicVal
+	}
+	args, _ := t.Values(scope).UnmarkDeep()
+	if !args.IsKnown() || !args.Type().HasAttribute("id") {
+		return outputs
+	}
+	id := args.GetAttr("id")
+	if id.IsNull() {
+		id = cty.StringVal(cmp.Or(t.Label, t.Name))
+	}
+	if typed, err := convert.Convert(id, types["id"]); err == nil {
+		outputs["id"] = typed
+	}
+	return outputs
+}
+
+// switchedOff reports whether a task is sure not to run.
+func switchedOff(t *engine.Task, scope engine.Scope) bool {
+	if t.When == nil {
+		return false
+	}
+	runs, unknown, problems := t.When(scope)
+	return !runs && unknown == nil && !problems.HasErrors()
+}
