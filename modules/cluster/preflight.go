@@ -141,15 +141,21 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	if err := a.excuse(t, t.Cluster().Name); err != nil {
 		return err
 	}
+	unchecked := a.absent
+	joining := forecast.Of(t).Will(forecast.Joins)
+	if args.For == "running" && !joining {
+		unchecked = slices.Concat(a.absent, newcomers(t, t.Cluster().Name, a.present))
+		a.present = slices.DeleteFunc(a.present, func(s pve.NodeState) bool { return slices.Contains(unchecked, s.Host) })
+	}
 	names := hostsOf(a.present)
 	site := siteView{cluster: t.Cluster().Name, wanted: pve.WantedCluster(t.Cluster(), t.Site()), states: a.present, absent: a.absent}
-	site.wanted.Nodes = slices.DeleteFunc(site.wanted.Nodes, func(n pve.WantedNode) bool { return slices.Contains(a.absent, n.Name) })
+	site.wanted.Nodes = slices.DeleteFunc(site.wanted.Nodes, func(n pve.WantedNode) bool { return slices.Contains(unchecked, n.Name) })
 	for _, name := range a.absent {
 		if !salvage.Of(t).Without(name) { // a recovery has said so
 			t.Warn(name, "not checked: it does not answer, and --limit leaves it out")
 		}
 	}
-	site.joining = forecast.Of(t).Will(forecast.Joins)
+	site.joining = joining
 	for _, name := range names {
 		h, ok := t.Site().Host(name)
 		if !ok {
