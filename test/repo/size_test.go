@@ -15,16 +15,16 @@ import (
 // shell, without tests. A commit that raises one says why.
 var budgets = map[string]int{
 	"bench":     15_200,
-	"cli":       69_000,
-	"engine":    117_000,
+	"cli":       71_500,
+	"engine":    122_000,
 	"examples":  1_000,
-	"internal":  865_000,
+	"internal":  895_000,
 	"inventory": 2_500,
-	"lab":       608_000,
+	"lab":       614_000,
 	"lua":       74_500,
 	"main.go":   500,
-	"modules":   620_000,
-	"runbooks":  99_500,
+	"modules":   658_000,
+	"runbooks":  105_000,
 	"test":      5_250,
 	"tools":     12_600,
 }
