@@ -141,7 +141,8 @@ func (b *book) waysOn(n *node, refusal *module.Refusal) (ways []salvage.Way) {
 		}
 		way := &ways[len(ways)-1]
 		way.Command = b.again(settings...)
-		if p, _ := permit.Of(refusal); c.Override && c.Arguments != "" {
+		if c.Override && c.Arguments != "" {
+			p, _ := permit.Of(refusal)
 			way.Text = cmp.Or(p.Remark(), way.Text)
 		}
 	}

@@ -130,7 +130,7 @@ func (l *Lab) announce(h *host) error {
 
 // replaceFile writes a file that other processes may be reading.
 func replaceFile(name string, data []byte) error {
-	if err := os.WriteFile(name+".new", data, 0o600); err != nil {
+	if err := os.WriteFile(name+".new", data, 0o600); err != nil { //nolint:gosec // in the lab's own folder
 		return err
 	}
 	return os.Rename(name+".new", name)

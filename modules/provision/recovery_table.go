@@ -153,7 +153,7 @@ func (r *recovery) onlyLater(id int) *module.Refusal {
 	c, err := r.catalog(r.how)
 	inTime := func(b storage.Backup) bool { return !how.tooLate(b.Time) }
 	if err != nil || len(c.byGuest[id]) == 0 || slices.ContainsFunc(c.byGuest[id], inTime) {
-		return nil
+		return nil //nolint:nilerr // the table then gives its general reason
 	}
 	return &module.Refusal{
 		Saw: "all its backups are from after " + moment(how.before),

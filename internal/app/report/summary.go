@@ -319,8 +319,7 @@ func abandoned(s event.Summary) bool {
 }
 
 func (t transcript) next(b event.RunDone) []string {
-	switch b.Status {
-	case event.OK, event.Changed, event.Skipped:
+	if b.Status == event.OK || b.Status == event.Changed || b.Status == event.Skipped {
 		return nil
 	}
 	if t.run == "" || t.start.Command == "exec" || t.start.Command == "repl" || abandoned(b.Summary) {
