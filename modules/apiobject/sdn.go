@@ -136,7 +136,7 @@ func nodesBehind(ctx context.Context, s *reconcile.Session, view *members.View) 
 			}
 			continue
 		}
-		err := zonesWork(ctx, s.Conn, node)
+		err := zonesWork(ctx, s.Target, s.Conn, node)
 		zone, known := errors.AsType[*zoneError](err)
 		switch {
 		case known && zone.status == "pending" && s.Target.Selected(node):
@@ -255,14 +255,14 @@ func applySDN(ctx context.Context, t module.Target, actor string, nodes []string
 		Check: func(ctx context.Context) error {
 			var problems []error
 			for _, node := range nodes {
-				problems = append(problems, zonesWork(ctx, conn, node))
+				problems = append(problems, zonesWork(ctx, t, conn, node))
 			}
 			return errors.Join(problems...)
 		},
 	})
 }
 
-func zonesWork(ctx context.Context, conn transport.Conn, node string) error {
+func zonesWork(ctx context.Context, t module.Target, conn transport.Conn, node string) error {
 	var zones []object.Values
 	path := api.Join("/nodes", node, "sdn", "zones")
 	if err := api.Do(ctx, conn, api.Get(path, nil), &zones); err != nil {
@@ -273,7 +273,7 @@ func zonesWork(ctx context.Context, conn transport.Conn, node string) error {
 			return &zoneError{zone: z["zone"], status: z["status"], node: node}
 		}
 	}
-	return nil
+	return vnetsExist(ctx, t, conn, node, zones)
 }
 
 // zoneError is a zone that is not available on a node.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/testkit/canned"
 	"github.com/stretchr/testify/require"
 )
 
@@ -25,5 +26,23 @@ func TestRouteMapsAndPrefixListsWaitForAnApply(t *testing.T) {
 	for _, path := range []string{"prefix-lists/lan", "route-maps/entries/in/entry/10", "route-maps/entries/out/entry/20"} {
 		require.Contains(t, pending, sdn+"/"+path)
 		require.True(t, isPendingKind(sdn+"/"+path), path)
+	}
+}
+
+func TestAnAvailableZoneWorksOnlyWithItsBridges(t *testing.T) {
+	for links, want := range map[string]string{"lo\nlan\n": "", "lo\nlan2\n": "pve1 has no bridge for VNet lan"} {
+		target := canned.New(t,
+			canned.Says(`pve1/sdn/zones`, `[{"zone":"here","status":"available"}]`),
+			canned.Says(`sdn/vnets`, `[{"vnet":"far","zone":"elsewhere"},{"vnet":"lan","zone":"here"}]`),
+			canned.Says(`ls /sys/class/net`, links),
+		).Target
+		conn, err := target.Conn(t.Context(), "pve1")
+		require.NoError(t, err)
+		err = zonesWork(t.Context(), target, conn, "pve1")
+		if want == "" {
+			require.NoError(t, err)
+		} else {
+			require.ErrorContains(t, err, want)
+		}
 	}
 }
