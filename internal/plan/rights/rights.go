@@ -57,6 +57,7 @@ func (r Right) Line() string {
 // Map returns the right with its free texts passed through a function, such as a redactor.
 func (r Right) Map(text func(string) string) Right {
 	r.Object, r.Text = text(r.Object), text(r.Text)
+	r.RevokedBy, r.Stays, r.Doubt = text(r.RevokedBy), text(r.Stays), text(r.Doubt)
 	return r
 }
 
