@@ -88,7 +88,7 @@ func (a accountsCompleteArgs) Survey(ctx context.Context, s rights.Survey) (foun
 
 func newAccountsComplete() module.Module {
 	return module.Define(module.Spec{
-		Name: accountsComplete, Summary: "Remove the Linux accounts, keys and sudo rules that no task of the site declares",
+		Name: accountsComplete, Summary: "Remove the Linux accounts, keys and sudo rules that no task declares",
 		Doc: accountsCompleteDoc, ExplicitFacts: true,
 	}, module.Funcs[accountsCompleteArgs, struct{}]{Plan: planAccountsComplete})
 }
