@@ -96,3 +96,15 @@ func TestFind(t *testing.T) {
 	m.Fix([]string{"../typed.vars", top + "a/prod.vars", "/etc/prod.vars"})
 	require.Equal(t, []string{"/etc/prod.vars"}, m.Fixed)
 }
+
+func TestFindFromAnyFolderOfACheckout(t *testing.T) {
+	top := folder(t, "a/.git", "a/pve/prod/site.hcl", "a/prod/site.hcl", "b/.git", "b/pve/prod/site.hcl", "c/pve/prod/site.hcl") + "/"
+	m := Manifest{
+		Place: Place{Root: top + "a/pve/prod", Dir: top + "a/pve/prod"}, File: top + "p",
+		Files: map[string]Entry{"site.hcl": {Sum: "x"}},
+	}
+	for _, dir := range []string{"a", "a/docs", "b", "b/pve", "b/docs/deep", "c"} {
+		require.Equal(t, top+dir[:1]+"/pve/prod", m.Find(top+dir, top+"p"), dir)
+	}
+	require.Equal(t, top+"b/pve/prod", m.Find(top+"elsewhere", top+"b/out/p"))
+}

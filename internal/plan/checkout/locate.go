@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 // Fix notes which paths of the command line stay where they are: those that are absolute, and outside the checkout.
@@ -40,7 +41,33 @@ func (m *Manifest) RootIn(dir string) string {
 	if m.sharesFile(dir) {
 		return dir
 	}
+	return m.below(dir)
+}
+
+// below finds another checkout's site under top, by the last folders of the path that it had for the plan.
+func (m *Manifest) below(top string) string {
+	if inside(top, m.Root) { // what else lies there is another site of the same checkout
+		return ""
+	}
+	for tail := filepath.ToSlash(m.Root); tail != ""; _, tail, _ = strings.Cut(tail, "/") {
+		if root := filepath.Join(top, tail); m.sharesFile(root) {
+			return root
+		}
+	}
 	return ""
+}
+
+// around finds the site in the Git checkout that holds a folder, or else in the folder.
+func (m *Manifest) around(dir string) string {
+	for top := dir; top != filepath.Dir(top); top = filepath.Dir(top) {
+		if _, err := os.Lstat(filepath.Join(top, ".git")); err == nil {
+			if inside(top, m.Root) {
+				return m.Root
+			}
+			return m.RootIn(top)
+		}
+	}
+	return m.RootIn(dir)
 }
 
 // Find chooses the checkout for a plan in file that is applied from dir: the one of dir, the one around the file, or
@@ -54,7 +81,7 @@ func (m *Manifest) Find(dir, file string) string {
 	}
 	besideDir := filepath.Join(dir, relative(m.Dir, m.Root))
 	besideFile := filepath.Join(filepath.Dir(file), relative(filepath.Dir(m.File), m.Root))
-	for _, root := range []string{besideDir, besideFile, filepath.Dir(file)} {
+	for _, root := range []string{besideDir, m.around(dir), besideFile, filepath.Dir(file), m.around(filepath.Dir(file))} {
 		if m.sharesFile(root) {
 			return root
 		}
