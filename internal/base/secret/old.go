@@ -107,8 +107,8 @@ func (r *Redactor) withholdIn(before *any, after any) (changed bool) {
 	return changed
 }
 
-// noSecret matches settings of nsswitch.conf and corosync.conf that are written like secrets.
-var noSecret = lazy.Compile(`^(?:passwd:\s+(?:files|compat)\b.*|token:\s*\d+)$`)
+// noSecret matches settings of nsswitch.conf, corosync.conf and sudoers that are written like secrets.
+var noSecret = lazy.Compile(`^(?:passwd:\s+(?:files|compat)\b.*|token:\s*\d+|[%\w.-]+\s+ALL=\([\w:]+\) NOPASSWD: ?ALL)$`)
 
 // secretSetting matches what configuration files call a secret, besides what InText knows.
 var secretSetting = lazy.Compile(`(?i)(?:^|[_.-])(?:pw|psk|pass|passphrase)["']?\s*[=:]\s*[^\s=:]|` +

@@ -112,6 +112,7 @@ func TestOldLinesOfCommonConfigurationFilesAreJudged(t *testing.T) {
 	for line, withheld := range map[string]bool{
 		"DB_PW=old": true, "  auth_pass old": true, "rocommunity old": true, "<password>old</password>": true,
 		"machine m login l password old": true, "\tpassword old": true, "smtp_pass: old": true,
+		"ben ALL=(ALL:ALL) NOPASSWD: ALL": false, "ben ALL=(ALL) NOPASSWD: /bin/x --token old": true,
 		"PasswordAuthentication yes": false, "password required pam_unix.so": false, "bypass=1": false,
 	} {
 		require.Equal(t, withheld, secret.Shown(secret.NewRedactor().WithholdOld(line, "new")) != line, line)
