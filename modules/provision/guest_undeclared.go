@@ -10,6 +10,15 @@ import (
 
 // findOtherDevices reports what a guest has beyond a task that lists all its interfaces and drives.
 func (p *planning) findOtherDevices(g guest.Guest, have guestconf.Config) {
+	if asked := finding.DevicesOf(p.ctx); asked != nil && p.OtherDevices != "ignore" {
+		others := guestconf.UnusedDisks(have)
+		if p.OtherDevices != "report" {
+			others = append(guestconf.Undeclared(have, p.want), others...)
+		}
+		for _, other := range others {
+			asked.Add(g.String() + " on " + g.Node + " has " + other)
+		}
+	}
 	if p.OtherDevices != "report" {
 		return
 	}

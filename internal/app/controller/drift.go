@@ -11,6 +11,8 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/drift"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/pve/existing"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -79,12 +81,17 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.net.Close()) }()
+	var devices finding.Devices
+	if undeclared {
+		ctx = finding.WithDevices(ctx, &devices)
+	}
 	all, err := s.compare(ctx, report)
 	if err != nil {
 		return nil, err
 	}
 	if undeclared {
 		s.findUndeclared(ctx, report, all)
+		report.Devices = lists.Map(devices.List(), c.Secrets.Redact)
 	} else if report.Tasks == 0 && len(report.Unknown) == 0 {
 		return nil, Invalid("no task of %s declares a state, so nothing was compared", strings.Join(report.Runbooks, ", "))
 	}

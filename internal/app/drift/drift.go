@@ -32,6 +32,8 @@ type Report struct {
 	Unknown  []Unknown         `json:"unknown,omitempty"`
 	// Access is held although no task declares it. It is no drift until the site calls its list complete.
 	Access []rights.Right `json:"undeclared_access,omitempty"`
+	// Devices say what declared guests have beyond their tasks. They are no drift.
+	Devices []string `json:"undeclared_devices,omitempty"`
 	// Caveats name what may declare objects that are listed as undeclared.
 	Caveats []string `json:"caveats,omitempty"`
 	// Partial is nil unless --only chose the tasks.
@@ -45,6 +47,7 @@ func (r *Report) Join(other *Report) {
 	}
 	r.Runbooks, r.LeftOut, r.Caveats = fresh(r.Runbooks, other.Runbooks), fresh(r.LeftOut, other.LeftOut), fresh(r.Caveats, other.Caveats)
 	r.Tasks, r.Partial = r.Tasks+other.Tasks, cmp.Or(r.Partial, other.Partial)
+	r.Devices = append(r.Devices, other.Devices...)
 	r.Access = rights.List(r.Access, other.Access)
 	r.Differences = append(r.Differences, other.Differences...)
 	r.Findings, r.Unknown = append(r.Findings, other.Findings...), append(r.Unknown, other.Unknown...)

@@ -117,6 +117,7 @@ func (v *driftView) differences(all []drift.Difference) {
 // remarks are what follows the differences.
 func (v *driftView) remarks(r *drift.Report) {
 	v.list("These may declare some of the undeclared objects:", r.Caveats)
+	v.list("Devices that the tasks of their guests do not declare:", r.Devices)
 	if found := v.undeclaredAccess(r.Access, len(r.Access)); found != nil {
 		v.heading(found[0])
 		v.lines = append(v.lines, found[1:]...)

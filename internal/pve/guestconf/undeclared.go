@@ -16,8 +16,9 @@ func Undeclared(have Config, want Want) (found []string) {
 		f := formatOf(have.Kind, key)
 		p := f.parse(have.Next[key])
 		device := f.nic || f.drive || family(key) == "ipconfig"
+		onlyPresence := slices.Contains([]string{"hostpci", "usb", "virtiofs", "dev", "nameserver", "searchdomain"}, family(key))
 		implied := family(key) == "unused" || (want.cloudInit && isCloudInit(p[f.bare]))
-		if !device || implied || len(p) == 0 || slices.Contains(leftOut, key) {
+		if (!device && !onlyPresence) || implied || len(p) == 0 || slices.Contains(leftOut, key) {
 			continue
 		}
 		w, declared := want.wishes[key]
@@ -25,7 +26,7 @@ func Undeclared(have Config, want Want) (found []string) {
 			found = append(found, key+" ("+have.Next[key]+")")
 			continue
 		}
-		if w.gone() || w.whole || w.cdrom || fixedProperties[key] != "" {
+		if onlyPresence || w.gone() || w.whole || w.cdrom || fixedProperties[key] != "" {
 			continue
 		}
 		for _, name := range sorted(p) {
@@ -36,6 +37,16 @@ func Undeclared(have Config, want Want) (found []string) {
 			if !set && !identity && !asUsual && !slices.Contains(leftOut, key+"."+name) {
 				found = append(found, name+"="+p[name]+" on "+key)
 			}
+		}
+	}
+	return found
+}
+
+// UnusedDisks names the volumes that a guest owns and does not use.
+func UnusedDisks(have Config) (found []string) {
+	for _, key := range inSlotOrder(have.Next) {
+		if family(key) == "unused" {
+			found = append(found, key+" ("+have.Next[key]+")")
 		}
 	}
 	return found

@@ -15,6 +15,8 @@ func TestUndeclaredDevices(t *testing.T) {
 		card + ",tag=5,link_down=1":    "link_down=1 on net0; tag=5 on net0",
 		disk + ",discard=on":           "",
 		disk + ",backup=0":             "backup=0 on scsi0",
+		"hostpci0: 0000:01:00.0":       "hostpci0 (0000:01:00.0)",
+		"nameserver: 192.0.2.1":        "nameserver (192.0.2.1)",
 		"ipconfig0: ip=dhcp":           "ipconfig0 (ip=dhcp)",
 		"sata1: local:vm-100-disk-1":   "sata1 (local:vm-100-disk-1)",
 		"unused0: local:vm-100-disk-1": "",
