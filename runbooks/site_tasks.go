@@ -27,7 +27,7 @@ func (d *Document) Tasks(running ...string) rights.Site {
 					found = append(found, search.all()...)
 				}
 				for i, t := range found {
-					t.Runbook, t.Running = rb.Name, runs && i >= scheduled
+					t.Runbook, t.Running = rb.Name, runs && i >= scheduled && !t.Off
 					all = append(all, t)
 				}
 			}
@@ -117,8 +117,12 @@ func itemsOn(t *engine.Task, host engine.Scope) (all rights.Tasks) {
 		})
 	}
 	for _, scope := range scopes {
-		if !switchedOff(t, scope) {
+		switch {
+		case !switchedOff(t, scope):
 			all = append(all, withValues(blank, t.Values(scope)))
+		case switchedOff(t, engine.Scope{Results: host.Results}): // a switch, and no choice among hosts or items
+			named := withValues(blank, t.Values(scope)).Values
+			all = append(all, rights.Task{Module: blank.Module, Label: blank.Label, Values: named, Off: true})
 		}
 	}
 	return all

@@ -25,7 +25,9 @@ func TestWhatOtherRunbooksDeclare(t *testing.T) {
 	}{
 		"a task":            {book(user(ben)), "", yes},
 		"an item":           {book(user("for_each = toset([\"ben@pve\"])\nid = each.key")), "", yes},
-		"switched off":      {book(user(ben + "when = false")), "", no},
+		"switched off":      {book(user(ben + "when = false")), "", maybe},
+		"another host":      {book(user(ben + `when = self.name == "x"`)), "", no},
+		"an item left out":  {book(user(ben + "for_each = toset([\"a\"])\nwhen = each.key == \"b\"")), "", no},
 		"a later condition": {book(command + user(ben+"when = task.c.changed")), "", yes},
 		"an unread secret":  {"secret \"p\" { env = \"P\" }\n" + book(user(ben+"password = secret.p")), "", yes},
 		"an ID":             {book(group + user(`id = "${task.ben.id}@pve"`)), "", yes},

@@ -263,6 +263,13 @@ func (a accountArgs) removal(host string, s accountState) []module.Change {
 		argv = []string{"userdel", "-r", a.Name}
 		c.Impact.Permanent += ", and of " + s.home
 	}
-	c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, argv...) }
+	c.Apply = func(ctx context.Context, t module.Target) error {
+		err := mutate(ctx, t, argv...)
+		// userdel refuses while the user has processes. Only the expiry also ends logins with a key.
+		if err != nil && mutate(ctx, t, "usermod", "-L", "-e", "1", a.Name) == nil {
+			return fmt.Errorf("%w\nThe account is locked against new logins. To end its sessions: pkill -KILL -u %s", err, a.Name)
+		}
+		return err
+	}
 	return []module.Change{c}
 }

@@ -6,13 +6,16 @@ import (
 	_ "embed"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/login"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -49,6 +52,9 @@ func readHolders(ctx context.Context, s rights.Survey) (holders, error) {
 	found := parseHolders(string(r.Stdout))
 	if found.unread != "" {
 		return found, fmt.Errorf("read the accounts: %s does not answer", found.unread)
+	}
+	if s.Host.Node != nil {
+		found.node = s.Host.Name
 	}
 	for i, h := range found.all {
 		found.all[i].jump = login.JumpsThrough(s.Inventory, s.Host, h.name)
@@ -112,11 +118,13 @@ func planAccountsComplete(ctx context.Context, t module.Target, a accountsComple
 	}
 	own := rights.Task{Module: accountsComplete, Values: map[string][]string{"keep": a.Keep, "ignore_runbooks": a.Ignore}}
 	tasks := slices.Concat(s.Declared([]string{name}, a.Granting()...), relatedTasks(s), rights.Tasks{own})
-	losesKeys := func(e excess) bool { return e.revoke.Name == "root" && e.revoke.RevokedKeys != nil }
-	if slices.ContainsFunc(undeclaredAccounts(host, tasks), losesKeys) {
+	if rootLosesKeys(host, tasks) {
 		if host.peerKeys, err = loginKeys(ctx, t, s.Peers()); err != nil {
 			return nil, err
 		}
+	}
+	if len(forecast.Members(t)) > 0 && !rootLosesKeys(host, tasks) {
+		all = keysAfterJoin(ctx, t, s, tasks)
 	}
 	var removals []module.Change
 	for _, e := range undeclaredAccounts(host, tasks) {
@@ -142,6 +150,33 @@ func planAccountsComplete(ctx context.Context, t module.Target, a accountsComple
 	return append(all, removals...), nil
 }
 
+func rootLosesKeys(host holders, tasks rights.Tasks) bool {
+	return slices.ContainsFunc(undeclaredAccounts(host, tasks), func(e excess) bool {
+		return e.revoke.Name == "root" && e.revoke.RevokedKeys != nil
+	})
+}
+
+// keysAfterJoin foresees that a join brings the undeclared keys of root on another node to this one.
+func keysAfterJoin(ctx context.Context, t module.Target, s rights.Survey, tasks rights.Tasks) []module.Change {
+	host := s.Host.Name
+	for _, peer := range s.Peers() {
+		conn, err := t.Conn(ctx, peer)
+		if err != nil || peer == host { // the join refuses a node that does not answer
+			continue
+		}
+		s.Conn = conn
+		if other, err := readHolders(ctx, s); err == nil && rootLosesKeys(other, tasks) {
+			return []module.Change{{
+				ID: host + "/keys after the join", Host: host, Action: module.Update,
+				Summary:   "remove the undeclared keys of root that come from " + peer,
+				Predicted: "the nodes share these keys after the join",
+				Apply:     func(context.Context, module.Target) error { return nil }, // a forecast is planned again
+			}}
+		}
+	}
+	return nil
+}
+
 // plan has the changes of an account task, with IDs that tell the accounts apart.
 func (e excess) plan(ctx context.Context, t module.Target) ([]module.Change, error) {
 	a := e.revoke
@@ -164,10 +199,11 @@ func (e excess) plan(ctx context.Context, t module.Target) ([]module.Change, err
 	return changes, err
 }
 
-// loginKeys are the fingerprints of pxrun's keys for some nodes.
+// loginKeys are the fingerprints of pxrun's keys for some nodes, and of their own.
 func loginKeys(ctx context.Context, t module.Target, nodes []string) (keys []string, err error) {
+	const script = `echo "${PXRUN_LOGIN%% *}"; cat ` + nodeKeyFile
 	for _, node := range nodes {
-		r, err := members.Try(ctx, t, node, transport.Command{Script: `echo "${PXRUN_LOGIN%% *}"`, Timeout: probeLimit})
+		r, err := members.Try(ctx, t, node, transport.Command{Script: script, Timeout: probeLimit})
 		if err != nil {
 			return nil, &module.Refusal{
 				Host: t.Host().Name, Gate: "remove keys of root, which all nodes share",
@@ -175,7 +211,11 @@ func loginKeys(ctx context.Context, t module.Target, nodes []string) (keys []str
 				Fix: `run it when that node answers, or add "root" to keep until then`,
 			}
 		}
-		keys = append(keys, r.Out())
+		ofPxrun, ofNode, _ := strings.Cut(string(r.Stdout), "\n")
+		keys = append(keys, ofPxrun)
+		if key, ok := sshkey.Parse(ofNode); ok {
+			keys = append(keys, key.Fingerprint)
+		}
 	}
 	return keys, nil
 }

@@ -15,13 +15,14 @@ import (
 
 // holder is a local account, or the name in a sudo file of pxrun, with its access.
 type holder struct {
-	name   string
-	uid    int // -1 if /etc/passwd lacks it
-	home   string
-	jump   bool // pxrun reaches other hosts through it
-	groups []string
-	keys   []string
-	sudo   map[string][]string // its rules, by file
+	name    string
+	uid     int // -1 if /etc/passwd lacks it
+	home    string
+	jump    bool   // pxrun reaches other hosts through it
+	primary string // its primary group
+	groups  []string
+	keys    []string
+	sudo    map[string][]string // its rules, by file
 }
 
 func (h holder) person() bool { return h.uid >= firstUserID && h.uid <= lastUserID }
@@ -33,7 +34,9 @@ type holders struct {
 	all []holder
 	// login and loginKey are pxrun's own; "" if they are unknown.
 	login, loginKey string
-	// peerKeys are those with which pxrun logs in to the nodes that share the keys of root.
+	// node is the host's name if it is one, and nodeKey the key with which it logs in to the others.
+	node, nodeKey string
+	// peerKeys are those with which pxrun and the nodes log in to the nodes that share the keys of root.
 	peerKeys []string
 	nodes    []string
 	unread   string // a home directory that does not answer
@@ -59,16 +62,22 @@ func parseHolders(out string) holders {
 			rules[f[0]][file] = append(rules[f[0]][file], strings.Join(f[1:], " "))
 		}
 	}
+	if key, ok := sshkey.Parse(strings.Join(files[nodeKeyFile], "")); ok {
+		found.nodeKey = key.Fingerprint
+	}
 	for _, line := range files["/etc/passwd"] {
 		f := strings.Split(line, ":")
 		if len(f) != 7 {
 			continue
 		}
 		if uid, err := strconv.Atoi(f[2]); err == nil {
-			found.all = append(found.all, holder{
+			h := holder{
 				name: f[0], uid: uid, home: f[5], groups: groupsWith(files["/etc/group"], f[0], f[3]), sudo: rules[f[0]],
-				keys: slices.Concat(files[keysFile(f[5])], files[keysFile(f[5])+"2"]),
-			})
+				keys:    slices.Concat(files[keysFile(f[5])], files[keysFile(f[5])+"2"]),
+				primary: groupName(files["/etc/group"], f[3]),
+			}
+			h.addGroupRules(rules)
+			found.all = append(found.all, h)
 			delete(rules, f[0])
 		}
 	}
@@ -76,6 +85,33 @@ func parseHolders(out string) holders {
 		found.all = append(found.all, holder{name: name, uid: -1, sudo: rules[name]})
 	}
 	return found
+}
+
+// nodeKeyFile is the key that Proxmox VE makes for a node. Its comment keeps the name that the node had then.
+const nodeKeyFile = "/root/.ssh/id_rsa.pub"
+
+// addGroupRules adds the sudo rules of the holder's groups. Membership in the group sudo speaks for itself.
+func (h *holder) addGroupRules(rules map[string]map[string][]string) {
+	if h.sudo == nil {
+		h.sudo = map[string][]string{}
+	}
+	for _, group := range append([]string{h.primary}, h.groups...) {
+		if group == "sudo" && h.primary != group {
+			continue
+		}
+		for file, lines := range rules["%"+group] {
+			h.sudo[file] = append(h.sudo[file], strings.Join(lines, " and ")+" of the group "+group)
+		}
+	}
+}
+
+func groupName(lines []string, id string) string {
+	for _, line := range lines {
+		if f := strings.Split(line, ":"); len(f) == 4 && f[2] == id {
+			return f[0]
+		}
+	}
+	return ""
 }
 
 // groupsWith are the supplementary groups of a user.
@@ -114,6 +150,9 @@ func undeclaredAccounts(host holders, tasks rights.Tasks) (all []excess) {
 		a.revoke = accountArgs{Name: h.name, Ensure: "present"}
 		v := a.tasks.Judge(rights.With{"name": h.name})
 		needed := v.Declared || users.Judge(rights.With{"id": h.name + "@pam"}).Declared
+		if user, named := lists.Find(users, func(t rights.Task) bool { return t.Has("id", h.name+"@pam") }); named {
+			v.Doubt = user.Runbook // it matters only if that task is switched off
+		}
 		switch {
 		case v.Removed, rights.Kept(keep, h.name):
 		case h.person() && !needed:
@@ -126,6 +165,7 @@ func undeclaredAccounts(host holders, tasks rights.Tasks) (all []excess) {
 			a.authorized()
 		default:
 			a.sudoRules()
+			a.systemLogin()
 		}
 		if len(a.rights) > 0 {
 			all = append(all, a.excess)
@@ -184,12 +224,23 @@ func (a *accountAudit) whole(v rights.Verdict) {
 	}
 }
 
+// systemLogin lists what lets a person use an account whose user ID is not that of a person.
+func (a *accountAudit) systemLogin() {
+	r := rights.Right{Grave: a.mighty(), Stays: "pxrun removes no system account"}
+	if len(a.keys) > 0 {
+		a.add("/keys", "can log in with an SSH key", r)
+	}
+	if a.primary == "sudo" || slices.Contains(a.groups, "sudo") {
+		a.add("/groups/sudo", "is in the group sudo", r)
+	}
+}
+
 // judge is the verdict on a part of the account. decides reports whether a task grants or ends it.
 func (a *accountAudit) judge(decides func(rights.Task) bool, arguments ...string) (v rights.Verdict) {
 	for _, t := range a.tasks {
 		switch {
 		case t.Absent():
-		case t.Has("name", a.name) && decides(t):
+		case t.Has("name", a.name) && decides(t) && !t.Off:
 			v.Declared = true
 		case decides(t), slices.ContainsFunc(arguments, t.Open):
 			v.Doubt = t.Runbook
@@ -241,7 +292,10 @@ func (a *accountAudit) authorized() {
 	})
 	for _, line := range a.keys {
 		key, ok := sshkey.Parse(line)
-		ofNode := a.uid == 0 && slices.Contains(a.host.nodes, nodeOf(key))
+		namesNode := a.uid == 0 && slices.Contains(a.host.nodes, nodeOf(key))
+		checkable := a.host.nodeKey != "" && nodeOf(key) == a.host.node // each node checks the keys that bear its name
+		ownKey := a.uid == 0 && key.Fingerprint == a.host.nodeKey
+		ofNode := ownKey || (namesNode && !checkable)
 		ofPxrun := a.name == a.host.login && key.Fingerprint == a.host.loginKey
 		ofPxrun = ofPxrun || (a.uid == 0 && slices.Contains(a.host.peerKeys, key.Fingerprint))
 		v := a.judge(func(t rights.Task) bool {
@@ -256,6 +310,9 @@ func (a *accountAudit) authorized() {
 		unsure := a.host.loginKey == "" || strings.Contains(key.Options, "cert-authority")
 		if (own && unsure) || (!own && a.jump) {
 			r.Stays = "pxrun's login may need it"
+		}
+		if namesNode {
+			r.Stays = "it bears the node's name, but is not " + nodeKeyFile + ": declare it, or remove it by hand"
 		}
 		text := fmt.Sprintf("accepts the SSH key %s (%s)", key.Fingerprint, cmp.Or(key.Comment, "no comment"))
 		if a.add("/keys/"+key.Fingerprint, text, r) {

@@ -27,6 +27,10 @@ func TestWhatACompleteListOfAccountsRevokes(t *testing.T) {
 		}
 		return rights.Task{Runbook: "other", Module: module, Values: values, Unknown: values["unknown"]}
 	}
+	off := func(task rights.Task) rights.Task {
+		task.Off = true
+		return task
+	}
 	for name, c := range map[string]struct {
 		host    string
 		task    rights.Task
@@ -46,6 +50,9 @@ func TestWhatACompleteListOfAccountsRevokes(t *testing.T) {
 		"a node's key":    {host: rootKey + " root@pve2\nnodes pve1 pve2"},
 		"pxrun's key":     {host: rootKey + "\nlogin " + parsed.Fingerprint + " root"},
 		"perhaps its key": {host: rootKey + "\nlogin  root"},
+		"a renamed node":  {host: rootKey + " root@old\n" + nodeKeyFile + ":" + key},
+		"switched off":    {ben, off(task("account", "name", "ben")), ""},
+		"its user is off": {ben, off(task("user", "id", "ben@pam")), ""},
 		"a line task":     {rootKey, task("line", "path", clusterKeys), ""},
 	} {
 		var revoked []string
@@ -62,4 +69,35 @@ func TestARecoveryRemovesNoAccount(t *testing.T) {
 	changes, err := planAccountsComplete(t.Context(), canned.New(t, canned.InRecovery).Target, accountsCompleteArgs{})
 	require.NoError(t, err)
 	require.Empty(t, changes)
+}
+
+func TestAccessThatIsShownAndStays(t *testing.T) {
+	const (
+		key     = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE"
+		ben     = "/etc/passwd:ben:x:1000:27::/home/ben:/bin/bash\n"
+		service = "/etc/passwd:svc:x:999:999::/srv:/bin/bash\n"
+		root    = "/etc/passwd:root:x:0:0::/root:/bin/bash\n" + nodeKeyFile + ":" + key + "C\n"
+	)
+	tasks := rights.Tasks{{Module: "account", Values: map[string][]string{"name": {"ben"}, "groups": {"ops"}}}}
+	for want, out := range map[string]string{
+		"ALL=ALL of the group ops":  ben + "/etc/group:ops:x:5:ben\n/etc/sudoers.d/x:%ops ALL=ALL",
+		"ALL=ALL of the group sudo": ben + "/etc/group:sudo:x:27:\n/etc/sudoers:%sudo ALL=ALL",
+		"svc is in the group sudo":  service + "/etc/group:sudo:x:27:svc",
+		"svc can log in":            service + "/srv/.ssh/authorized_keys:" + key + "B",
+		"bears the node's name":     root + "/root/.ssh/authorized_keys:" + key + "B root@pve1",
+	} {
+		host := parseHolders("login SHA256:x root\nnodes pve1\n" + out)
+		host.node = "pve1"
+		found := undeclaredAccounts(host, tasks)
+		require.Len(t, found, 1, want)
+		assert.Contains(t, found[0].rights[0].Line(), want)
+		assert.False(t, found[0].rights[0].Revocable(), want)
+	}
+}
+
+func TestAnAccountThatCannotBeRemovedIsLocked(t *testing.T) {
+	c := canned.New(t, canned.Exits("userdel", 8, "", "user ben is currently used by process 7"), canned.Says("usermod", ""))
+	removal := accountArgs{Name: "ben"}.removal("pve1", accountState{exists: true})
+	require.ErrorContains(t, removal[0].Apply(t.Context(), c.Target), "locked against new logins")
+	require.Contains(t, c.Writes(), "usermod -L -e 1 ben")
 }

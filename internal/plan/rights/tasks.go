@@ -19,6 +19,8 @@ type Task struct {
 	Unknown []string
 	// Opaque says that no argument is known.
 	Opaque bool
+	// Off says that its condition is false for all hosts and items. A run with other values may have granted what it names.
+	Off bool
 }
 
 // Open reports whether only a run knows an argument.
@@ -59,7 +61,7 @@ func (all Tasks) Running() bool {
 
 // Counted leaves out the runbooks that the tasks of a completing module ignore. A running one always counts.
 func (all Tasks) Counted(module string) Tasks {
-	ignored := all.Of(module).Values("ignore_runbooks")
+	ignored := lists.Filter(all.Of(module), func(t Task) bool { return !t.Off }).Values("ignore_runbooks")
 	return lists.Filter(all, func(t Task) bool { return t.Running || !slices.Contains(ignored, t.Runbook) })
 }
 
@@ -100,7 +102,7 @@ func (all Tasks) Judge(wanted With) (v Verdict) {
 		switch {
 		case t.Absent():
 			v.Removed = v.Removed || (sure && t.Running)
-		case sure:
+		case sure && !t.Off:
 			v.Declared = true
 		case possible:
 			v.Doubt = t.Runbook
