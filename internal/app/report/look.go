@@ -97,6 +97,9 @@ func pad(text string, columns int) string {
 	return text
 }
 
+// unbreakable matches a word, or a short command for the lab: copied without its flag, that would reach real hosts.
+var unbreakable = lazy.Compile(`pxrun(?: [\w./-]+){1,3}? --lab\S*|\S+`)
+
 // wrap breaks a text at spaces. The first line may have its own room; words longer than a line stay whole.
 func wrap(text string, columns int) []string {
 	var lines []string
@@ -110,7 +113,7 @@ func wrap(text string, columns int) []string {
 		if indent != "" {
 			hang += "  " // what is indented has a label in front, or belongs to one
 		}
-		for word := range strings.FieldsSeq(paragraph) {
+		for _, word := range unbreakable.FindAllString(paragraph, -1) {
 			switch {
 			case line == "":
 				line = indent + word
