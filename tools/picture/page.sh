@@ -34,6 +34,6 @@ mkdir -p "$work/browser/Default"
 echo '{"profile":{"default_content_setting_values":{"javascript":2}}}' >"$work/browser/Default/Preferences"
 "$browser" --headless ${sandbox:+"$sandbox"} --user-data-dir="$work/browser" --disable-gpu --hide-scrollbars \
 	--host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' --disable-component-update --disable-lcd-text \
-	--window-size=1000,760 --screenshot="$work/page.webp" "$link&next=/clusters/office/lab" 2>"$work/log"
+	--window-size=1000,820 --screenshot="$work/page.webp" "$link&next=/clusters/office/lab" 2>"$work/log"
 [ -s "$work/page.webp" ] || { cat "$work/log" >&2; exit 1; }
 cp "$work/page.webp" "$picture"
