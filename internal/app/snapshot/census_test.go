@@ -63,7 +63,7 @@ func TestWhatARestoredGuestLacks(t *testing.T) {
 }
 
 func TestACensusSaysNothingOfASecret(t *testing.T) {
-	for _, key := range []string{"cipassword", "token", "client-key", "keys"} {
+	for _, key := range []string{"cipassword", "token", "client-key", "keys", "tfa"} {
 		one, other := Fields{}, Fields{}
 		one.set(key, "S3CRET-one")
 		other.set(key, "S3CRET-other")
