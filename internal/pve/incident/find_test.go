@@ -174,6 +174,15 @@ func TestFaultsOfNodes(t *testing.T) {
 		{name: "a timer's job", after: unit("pve-daily-update.service", "exit-code")},
 		{name: "a first try at boot", after: func(w *world) { w.pve1.rebootByPxrun(230); unit("ceph-osd@3.service", "exit-code")(w) }},
 		{name: "killed by the shutdown", after: func(w *world) { w.pve1.shutdown(290); unit("lxcfs.service", "signal")(w) }},
+		{name: "a NIC in the shutdown", want: "nic:pve1:eno1", after: func(w *world) { w.pve1.shutdown(290); kernel(hang)(w) }},
+		{name: "a segfault in the shutdown", want: "daemon:pve1:corosync", after: func(w *world) {
+			w.pve1.shutdown(290)
+			kernel("corosync[71]: segfault at 8 ip 5 sp 7 error 4 in libknet.so.1")(w)
+		}},
+		{name: "a path in the shutdown", after: func(w *world) {
+			w.pve1.shutdown(290)
+			kernel("device-mapper: multipath: 252:0: Failing path 8:16.")(w)
+		}},
 		{name: "a worker", want: "daemon:pve1:pvedaemon", after: kernel("pvedaemon worke[71]: segfault at 8 ip 5 sp 7 error 4 in perl")},
 		{name: "a guest's program", after: kernel("traps: php[71] general protection fault ip:7f sp:7f error:0")},
 		{name: "an oops", want: "kernel:pve1", after: kernel("BUG: kernel NULL pointer dereference, address: 0000000000000008")},

@@ -93,14 +93,19 @@ func noMatch(a frame.Answer) bool {
 }
 
 // inService leaves out what the node has logged while it shut down, when daemons are killed and paths go away.
+// No shutdown explains an oops, a segfault or a NIC that hangs.
 func (n node) inService() []entry {
 	ending := map[string]bool{}
 	return lists.Filter(n.journal, func(e entry) bool {
 		if e.ID == shutdownBegins {
 			ending[e.Boot] = true
 		}
-		return !ending[e.Boot]
+		return !ending[e.Boot] || e.tellsOfCrash()
 	})
+}
+
+func (e entry) tellsOfCrash() bool {
+	return e.Transport == "kernel" && slices.Contains([]Kind{Daemon, Kernel, NIC}, kernelFault(e.Text).Kind)
 }
 
 // around is the command that shows the journal up to a moment.
