@@ -397,3 +397,12 @@ func FuzzStatusReaders(f *testing.F) {
 		guestNodes([]byte(text))
 	})
 }
+
+func TestAServiceOnItsWayNeedsTheLocksOfBothNodes(t *testing.T) {
+	status := managerStatus{Services: map[string]*service{"vm:100": {State: stateMigrate, Node: "pve1", Target: "pve2"}}}
+	for node, want := range map[string]int{"pve1": 1, "pve2": 1, "pve3": 0} {
+		if got := status.activeOn(node); got != want {
+			t.Errorf("%s has %d active services, want %d", node, got, want)
+		}
+	}
+}

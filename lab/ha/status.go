@@ -140,11 +140,13 @@ func encode(v any) []byte {
 // requested reports whether a node is to go into maintenance.
 func (s *managerStatus) requested(node string) bool { return s.Requests[node].Maintenance != 0 }
 
-// activeOn counts the services for which a node must hold its lock.
+// activeOn counts the services for which a node must hold its lock. Those on their way to it count, so that its
+// watchdog is armed when they arrive (pve-ha-manager, Tools.pm, count_active_services).
 func (s *managerStatus) activeOn(node string) int {
 	count := 0
 	for _, one := range s.Services {
-		if one.Node == node && !slices.Contains([]string{stateStopped, stateFreeze, stateError}, one.State) {
+		ofNode := one.Node == node || one.Target == node
+		if ofNode && !slices.Contains([]string{stateStopped, stateFreeze, stateError}, one.State) {
 			count++
 		}
 	}
