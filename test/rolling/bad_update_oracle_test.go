@@ -23,7 +23,7 @@ type oracle struct {
 	mu      sync.Mutex
 	shown   bool
 	visible time.Duration // from when the traces of the first symptom can be read
-	erased  bool          // a person has ended the pause of a VM, which leaves no trace
+	erased  bool          // a person has ended a pause or a silence of a VM, which leaves no trace
 	begun   map[string]bool
 	stopped map[int]bool          // guests that people or they themselves have stopped
 	ran     map[int]time.Duration // when each guest was last seen running
@@ -95,12 +95,18 @@ func (o *oracle) shownBy(at time.Duration) bool {
 	return o.shown && !o.erased && o.visible+reaction < at
 }
 
-// beforeStop notes that a person is about to end a VM that an error has paused.
+// beforeStop notes that a person is about to end a VM that an error has paused, or whose agent has fallen silent.
 func (o *oracle) beforeStop(node string, id int) {
-	if o.symptom.latency == 0 {
+	var afflicted string
+	switch {
+	case o.symptom.latency > 0:
+		afflicted = fmt.Sprintf("grep -q '/%d:.*-error:' /etc/pve/.rrd", id)
+	case o.symptom.kind == "guest-agent-silent" && o.hasShown():
+		afflicted = fmt.Sprintf("qm agent %d ping 2>&1 | grep -q 'agent is not running'", id)
+	default:
 		return
 	}
-	_, code := o.n.w.on(node, fmt.Sprintf("grep -q '/%d:.*-error:' /etc/pve/.rrd", id))
+	_, code := o.n.w.on(node, afflicted)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.erased = o.erased || code == 0
