@@ -92,9 +92,13 @@ func (s *Snapshot) Losses(recovered *Snapshot) []Loss {
 	for _, g := range recovered.Guests {
 		name := guestName(g.Kind, g.ID)
 		l := Loss{OldDisks: s.outlivingStorages(old[g.ID])}
-		if b, restored := backups[name]; restored {
+		b, restored := backups[name]
+		switch {
+		case restored:
 			after[name] = b.unreduced(after[name])
-		} else {
+		case l.OldDisks != nil: // the lab lacks them, and beside them no blank guest is created
+			delete(after, name)
+		default:
 			l.Lacks = []string{"all data"}
 		}
 		if old[g.ID].Node != g.Node {

@@ -71,3 +71,14 @@ func TestACensusSaysNothingOfASecret(t *testing.T) {
 		require.NotContains(t, fmt.Sprint(one), "S3CRET")
 	}
 }
+
+func TestNoBlankGuestIsPromisedBesideItsOldDisks(t *testing.T) {
+	for storage, want := range map[string]string{"nas": "vm 100: does not come back", "local": "vm 100: lacks all data"} {
+		s := &Snapshot{
+			Files:  map[string]string{"storage.cfg": "nfs: nas\n\tserver nas\n\ndir: local\n\tpath /var/lib/vz\n"},
+			Guests: []Guest{{ID: 100, Kind: "vm", Config: "scsi0: " + storage + ":100/vm-100-disk-0.raw\n"}},
+			Census: Census{"vm 100": {}},
+		}
+		require.Equal(t, "["+want+"]", fmt.Sprint(s.Losses(s)))
+	}
+}
