@@ -27,7 +27,7 @@ func (m *Machine) installUnits() {
 
 // isDaemon reports whether a process number is an active unit's.
 func (m *Machine) isDaemon(pid int) bool {
-	for _, p := range m.daemonProcesses() {
+	for _, p := range m.daemonProcesses(anyPID) {
 		if p.PID == pid {
 			return true
 		}

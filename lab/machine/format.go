@@ -118,6 +118,11 @@ func (f *formatter) once(spec string) bool {
 
 // directive writes one %… and returns its length.
 func (f *formatter) directive(spec string) (used int, stop bool) {
+	if strings.HasPrefix(spec, "%s") {
+		arg, _ := f.next()
+		f.out.WriteString(arg)
+		return len("%s"), false
+	}
 	i := 1
 	for i < len(spec) && strings.IndexByte("-+ 0#'", spec[i]) >= 0 {
 		i++

@@ -152,7 +152,7 @@ func (q *journalQuery) grep(pattern string) error {
 	if pattern == strings.ToLower(pattern) {
 		mode = "(?i)"
 	}
-	re, err := regexp.Compile(mode + pattern)
+	re, err := compileLongest(mode + pattern)
 	if err != nil {
 		return fmt.Errorf("Bad pattern %q: %w", pattern, err)
 	}

@@ -18,11 +18,10 @@ func posixRegexp(text string, extended, ignoreCase bool) (*regexp.Regexp, error)
 	if ignoreCase {
 		expr = "(?i)" + expr
 	}
-	re, err := regexp.Compile("(?m:)" + expr)
+	re, err := compileLongest("(?m:)" + expr)
 	if err != nil {
 		return nil, errors.New(regexpError(err))
 	}
-	re.Longest()
 	return re, nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -56,7 +55,7 @@ type pidKey struct{}
 // start enters a process. Its context ends when parent does, when it is killed, and with the power.
 func (m *Machine) start(parent context.Context, argv []string, env map[string]string, uid int, dir string) (context.Context, *process) {
 	ctx, cancel := context.WithCancelCause(parent)
-	p := &process{uid: uid, dir: dir, argv: argv, env: maps.Clone(env), started: m.Uptime(), cancel: cancel, session: sessionOf(parent)}
+	p := &process{uid: uid, dir: dir, argv: argv, env: env, started: m.Uptime(), cancel: cancel, session: sessionOf(parent)}
 	if up, ok := parent.Value(pidKey{}).(int); ok {
 		p.ppid = up
 	} else {
@@ -95,8 +94,7 @@ func (m *Machine) end(ctx context.Context, p *process, code int) int {
 	if p.hide != nil {
 		p.hide()
 	}
-	var sig Signal
-	if errors.As(context.Cause(ctx), &sig) {
+	if sig, signalled := errors.AsType[Signal](context.Cause(ctx)); signalled {
 		code = 128 + int(sig)
 		p.killed = sig
 	}
@@ -145,8 +143,12 @@ func (m *Machine) killAll() {
 // Processes lists the running processes by PID, the daemons of active units included.
 func (m *Machine) Processes() []Process { return m.ProcessesWith(func(Process) bool { return true }) }
 
+func anyPID(int) bool { return true }
+
+func initProcess() Process { return Process{PID: 1, Argv: []string{"/sbin/init"}} }
+
 func (m *Machine) daemonsWith(matches func(Process) bool) []Process {
-	list := append([]Process{{PID: 1, Argv: []string{"/sbin/init"}}}, m.daemonProcesses()...)
+	list := append([]Process{initProcess()}, m.daemonProcesses(anyPID)...)
 	return slices.DeleteFunc(list, func(p Process) bool { return !matches(p) })
 }
 
@@ -172,7 +174,10 @@ func (m *Machine) Process(pid int) (Process, bool) {
 		return p.listed(), true
 	}
 	m.procs.mu.Unlock()
-	found := m.daemonsWith(func(p Process) bool { return p.PID == pid })
+	if pid == 1 {
+		return initProcess(), true
+	}
+	found := m.daemonProcesses(func(other int) bool { return other == pid })
 	return append(found, Process{})[0], len(found) > 0
 }
 

@@ -34,8 +34,9 @@ func (m *Machine) database() []known {
 	s := &m.packages
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var list []known
-	for _, p := range s.installed {
+	list := make([]known, 0, len(s.installed)+len(s.residual))
+	for _, name := range slices.Sorted(maps.Keys(s.installed)) { // names are quicker to sort than packages
+		p := s.installed[name]
 		want := "install"
 		if s.held[p.Name] {
 			want = "hold"

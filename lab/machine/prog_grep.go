@@ -116,11 +116,10 @@ func grepRegexp(patterns []string, fixed, extended bool, opts flags) (*regexp.Re
 	if opts.has("i") {
 		expr = "(?i)" + expr
 	}
-	re, err := regexp.Compile(expr)
+	re, err := compileLongest(expr)
 	if err != nil {
 		return nil, errors.New(regexpError(err))
 	}
-	re.Longest()
 	return re, nil
 }
 

@@ -23,58 +23,35 @@ type Scripts struct {
 	mu   sync.Mutex
 	kept map[scriptKey][]*syntax.Stmt
 	size int
-	// patterns are those of case and of [[, as regular expressions.
-	patterns map[string]*regexp.Regexp
 }
-
-// mostPatterns bounds the patterns that are kept.
-const mostPatterns = 4096
 
 // matches tells whether a shell pattern matches all of a text.
-func (k *Scripts) matches(pat, text string) bool {
-	if !isPattern(pat) {
-		return pat == text
+func matches(pat, text string) bool {
+	if pat == "*" {
+		return true
 	}
-	k.mu.Lock()
-	re := k.patterns[pat]
-	k.mu.Unlock()
-	if re == nil {
-		var err error
-		if re, err = compilePattern(pat); err != nil {
-			return pat == text
-		}
-		k.mu.Lock()
-		if k.patterns == nil || len(k.patterns) >= mostPatterns {
-			k.patterns = map[string]*regexp.Regexp{}
-		}
-		k.patterns[pat] = re
-		k.mu.Unlock()
-	}
-	return re.MatchString(text)
-}
-
-// matches is Scripts.matches for a pattern that is not kept.
-func matches(pat, text string) bool { return matcher(pat)(text) }
-
-// matcher makes a shell pattern ready to be matched with many texts.
-func matcher(pat string) func(text string) bool {
 	if isPattern(pat) {
 		if re, err := compilePattern(pat); err == nil {
-			return re.MatchString
+			return re.MatchString(text)
 		}
 	}
-	return func(text string) bool { return text == pat }
+	return text == pat
+}
+
+// matcher is matches for one pattern.
+func matcher(pat string) func(text string) bool {
+	return func(text string) bool { return matches(pat, text) }
 }
 
 func isPattern(text string) bool { return strings.ContainsAny(text, `*?[\`) }
 
-func compilePattern(pat string) (*regexp.Regexp, error) {
+var compilePattern = memoized(func(pat string) (*regexp.Regexp, error) {
 	expr, err := pattern.Regexp(pat, pattern.EntireString)
 	if err != nil {
 		return nil, err
 	}
 	return regexp.Compile(expr)
-}
+})
 
 type scriptKey struct {
 	lang syntax.LangVariant

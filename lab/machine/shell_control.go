@@ -111,7 +111,7 @@ func (s *shell) caseClause(c *syntax.CaseClause) {
 			if !ok {
 				return
 			}
-			if s.m.scripts.matches(pat, word) {
+			if matches(pat, word) {
 				if len(item.Stmts) == 0 {
 					s.status = 0
 				}

@@ -7,7 +7,7 @@ import (
 )
 
 // input runs the commands that come on standard input. Shells that are kept open get the same few again and again, whose trees
-// are kept too; from the first unusual line on, the parser reads the input itself.
+// are kept too; from the first command whose end is in doubt, the parser reads the input itself.
 func (s *shell) input() {
 	in := &scriptReader{shell: s}
 	for !s.interact {
@@ -15,6 +15,8 @@ func (s *shell) input() {
 		var list []*syntax.Stmt
 		if ok {
 			list, ok = s.m.scripts.command(s.lang, string(text))
+		} else if mayBeWhole(text) {
+			list, ok = s.m.scripts.parse(s.lang, string(text))
 		}
 		if !ok {
 			in.front = text
@@ -27,6 +29,14 @@ func (s *shell) input() {
 		s.above += uint(bytes.Count(text, []byte("\n")))
 	}
 	s.source(in)
+}
+
+// mayBeWhole reports whether a text is a whole command if it parses: no further line can belong to it.
+func mayBeWhole(text []byte) bool {
+	endsLine := bytes.HasSuffix(text, []byte("\n"))
+	continued := bytes.HasSuffix(text, []byte("\\\n"))
+	hasDocument := bytes.Contains(text, []byte("<<"))
+	return endsLine && !continued && !hasDocument
 }
 
 // command reads lines up to the first that ends outside of quotes. ok is false as soon as it takes a parser to tell that, and at

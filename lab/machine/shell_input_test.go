@@ -21,6 +21,8 @@ func TestCommandsReadTheRestOfTheScript(t *testing.T) {
 		{"f() {\necho $LINENO; }\nread x\none\nf\nf; eval 'echo $LINENO\necho $LINENO'\n", "2\n2\n1\n2\n", ""},
 		{"while read x; do echo \"<$x>\"; done\nprintf 'a\n\xff b", "<printf 'a>\n", ""},
 		{"echo \xff a\nread x\none\necho \"$x\" b\n", "\xff a\none b\n", ""},
+		{"echo ${none-a} \\\nb\necho ${none-c} &&\necho $LINENO\n", "a b\nc\n4\n", ""},
+		{"echo x # a b\necho $(echo one\n) two\n", "x\none two\n", ""},
 		{"exec sh\necho 'new\nshell' one\nexit 3\necho never\n", "new\nshell one\n", ""},
 		{"echo one\necho 'two\nthree'; (\nread x", "one\n", "sh: 3: Syntax error: end of file unexpected\n"},
 	} {

@@ -56,27 +56,29 @@ func (s *shell) plainWord(w *syntax.Word, split bool) (string, bool) {
 
 func (s *shell) plainParts(parts []syntax.WordPart, split, quoted bool) (string, bool) {
 	if len(parts) == 1 {
+		if lit, ok := parts[0].(*syntax.Lit); ok && lit.Value == "[" { // the command, which is no pattern
+			return lit.Value, true
+		}
 		return s.plainPart(parts[0], split, quoted)
 	}
-	var b strings.Builder
+	texts := make([]string, 0, 16)
 	for _, part := range parts {
 		text, ok := s.plainPart(part, split, quoted)
 		if !ok {
 			return "", false
 		}
-		b.WriteString(text)
+		texts = append(texts, text)
 	}
-	return b.String(), true
+	return strings.Join(texts, ""), true
 }
 
 func (s *shell) plainPart(part syntax.WordPart, split, quoted bool) (string, bool) {
 	switch part := part.(type) {
 	case *syntax.Lit:
-		special := "\\*?[~{"
 		if quoted {
-			special = `\`
+			return part.Value, !strings.Contains(part.Value, `\`)
 		}
-		return part.Value, !strings.ContainsAny(part.Value, special)
+		return part.Value, !expands(part.Value)
 	case *syntax.SglQuoted:
 		return part.Value, !part.Dollar
 	case *syntax.DblQuoted:
@@ -95,4 +97,15 @@ func (s *shell) plainPart(part syntax.WordPart, split, quoted bool) (string, boo
 		return v.Str, quoted || !split || v.Str != "" && !strings.ContainsAny(v.Str, " \t\n\\*?[") && s.vars["IFS"].value == " \t\n"
 	}
 	return "", false
+}
+
+// expands reports whether text outside of quotes means more than itself.
+func expands(text string) bool {
+	for _, c := range []byte(text) {
+		switch c {
+		case '\\', '*', '?', '[', '~', '{':
+			return true
+		}
+	}
+	return false
 }

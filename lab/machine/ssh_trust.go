@@ -106,6 +106,8 @@ type identity struct {
 	public ssh.PublicKey
 }
 
+var parsePrivateKey = memoized(func(text string) (ssh.Signer, error) { return ssh.ParsePrivateKey([]byte(text)) })
+
 // readIdentity reads a private key file; ok is false if there is none to use. Keys that others may read are refused by
 // the caller.
 func readIdentity(view *vfs.View, path string) (identity, bool) {
@@ -113,7 +115,7 @@ func readIdentity(view *vfs.View, path string) (identity, bool) {
 	if err != nil {
 		return identity{}, false
 	}
-	signer, err := ssh.ParsePrivateKey(content)
+	signer, err := parsePrivateKey(string(content))
 	if err != nil {
 		return identity{}, false
 	}

@@ -463,11 +463,13 @@ func (m *Machine) stopUnits(ctx context.Context, over func() bool) {
 	}
 }
 
-// daemonProcesses are the processes of active units.
-func (m *Machine) daemonProcesses() []Process {
+// daemonProcesses are the processes of active units, as far as their IDs are wanted.
+func (m *Machine) daemonProcesses(wanted func(pid int) bool) []Process {
+	m.units.mu.Lock()
+	defer m.units.mu.Unlock()
 	var list []Process
-	for _, u := range m.Units() {
-		if u.MainPID == 0 || u.Transient {
+	for _, u := range m.units.list {
+		if u.MainPID == 0 || u.Transient || !wanted(u.MainPID) {
 			continue
 		}
 		argv := strings.Fields(u.Command)
