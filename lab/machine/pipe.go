@@ -16,7 +16,7 @@ const pipeSize = 64 << 10
 type Pipe struct {
 	mu       sync.Mutex
 	changed  sync.Cond
-	buf      []byte
+	buf      bytes.Buffer
 	noReader bool
 	noWriter bool
 }
@@ -60,23 +60,20 @@ func (p *Pipe) read(ctx context.Context, b []byte, line bool) (int, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.wait(ctx, func() bool { return len(p.buf) > 0 || p.noWriter }); err != nil {
+	if err := p.wait(ctx, func() bool { return p.buf.Len() > 0 || p.noWriter }); err != nil {
 		return 0, err
 	}
-	if len(p.buf) == 0 {
+	if p.buf.Len() == 0 {
 		return 0, io.EOF
 	}
-	from := p.buf
+	from := p.buf.Bytes()
 	if line {
 		if i := bytes.IndexByte(from, '\n'); i >= 0 {
 			from = from[:i+1]
 		}
 	}
 	n := copy(b, from)
-	p.buf = p.buf[n:]
-	if len(p.buf) == 0 {
-		p.buf = nil
-	}
+	p.buf.Next(n)
 	p.changed.Broadcast()
 	return n, nil
 }
@@ -90,16 +87,16 @@ func (p *Pipe) WriteContext(ctx context.Context, b []byte) (int, error) {
 		if p.noReader || p.noWriter {
 			return done, syscall.EPIPE
 		}
-		if room := pipeSize - len(p.buf); room > 0 && len(b) > done {
+		if room := pipeSize - p.buf.Len(); room > 0 && len(b) > done {
 			n := min(room, len(b)-done)
-			p.buf = append(p.buf, b[done:done+n]...)
+			p.buf.Write(b[done : done+n])
 			done += n
 			p.changed.Broadcast()
 		}
 		if done == len(b) {
 			return done, nil
 		}
-		if err := p.wait(ctx, func() bool { return len(p.buf) < pipeSize || p.noReader || p.noWriter }); err != nil {
+		if err := p.wait(ctx, func() bool { return p.buf.Len() < pipeSize || p.noReader || p.noWriter }); err != nil {
 			return done, err
 		}
 	}
@@ -121,7 +118,7 @@ func (p *Pipe) CloseRead() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.noReader = true
-	p.buf = nil
+	p.buf = bytes.Buffer{}
 	p.changed.Broadcast()
 }
 

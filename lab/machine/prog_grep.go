@@ -15,7 +15,7 @@ import (
 type grep struct {
 	p        *Proc
 	opts     flags
-	match    func(line string) [][]int
+	pattern  *regexp.Regexp
 	literals []string // a match has one of them
 	max      int
 	after    int
@@ -45,7 +45,7 @@ func runGrep(_ context.Context, p *Proc) int {
 	if err != nil {
 		return p.Fail(2, "%v", err)
 	}
-	g.match = func(line string) [][]int { return re.FindAllStringIndex(line, -1) }
+	g.pattern = re
 	g.literals = patterns
 	if prefix, _ := re.LiteralPrefix(); !fixed || opts.has("i") {
 		g.literals = []string{prefix}
@@ -141,7 +141,7 @@ func (g *grep) file(path string) bool {
 		name = "(standard input)"
 	}
 	if bytes.IndexByte(content, 0) >= 0 && !g.opts.has("a", "q", "c", "l", "L", "o") {
-		if len(g.match(string(content))) > 0 {
+		if g.pattern.Match(content) {
 			g.found = true
 			g.p.Printf("grep: %s: binary file matches\n", name)
 		}
@@ -210,8 +210,7 @@ func (g *grep) search(name string, all []string) (count int, done bool) {
 	}
 	invert := g.opts.has("v")
 	for i, line := range all {
-		found := g.match(line)
-		if (len(found) > 0) == invert {
+		if g.pattern.MatchString(line) == invert {
 			if last >= 0 && i <= last+g.after && !silent && !g.opts.has("o") {
 				show(i, "-")
 			}
@@ -228,7 +227,7 @@ func (g *grep) search(name string, all []string) (count int, done bool) {
 			return count, true
 		case silent:
 		case g.opts.has("o"):
-			for _, at := range found {
+			for _, at := range g.pattern.FindAllStringIndex(line, -1) {
 				if at[0] < at[1] {
 					g.p.Println(g.prefix(name, i+1, ":") + line[at[0]:at[1]])
 				}

@@ -10,8 +10,10 @@ import (
 // are kept too; from the first command whose end is in doubt, the parser reads the input itself.
 func (s *shell) input() {
 	in := &scriptReader{shell: s}
+	var room []byte
 	for !s.interact {
-		text, ok := in.command()
+		text, ok := in.command(room)
+		room = text
 		var list []*syntax.Stmt
 		if ok {
 			list, ok = s.m.scripts.command(s.lang, string(text))
@@ -40,8 +42,9 @@ func mayBeWhole(text []byte) bool {
 }
 
 // command reads lines up to the first that ends outside of quotes. ok is false as soon as it takes a parser to tell that, and at
-// the end of the input.
-func (r *scriptReader) command() (text []byte, ok bool) {
+// the end of the input. It overwrites room.
+func (r *scriptReader) command(room []byte) (text []byte, ok bool) {
+	text = room[:0]
 	quote, at := byte(0), 0
 	for {
 		n, _ := readLine(r.shell.ctx, r.shell.reader(0), r.line[:])
