@@ -51,15 +51,14 @@ func parseHolders(out string) holders {
 		found.loginKey, found.login = "", found.loginKey
 	}
 	files := map[string][]string{}
-	rules := map[string]map[string][]string{}
 	for line := range strings.Lines(out) {
 		file, text, _ := strings.Cut(strings.TrimSpace(line), ":")
 		files[file] = append(files[file], text)
-		if f := strings.Fields(text); strings.HasPrefix(file, "/etc/sudoers") && len(f) > 1 {
-			if rules[f[0]] == nil {
-				rules[f[0]] = map[string][]string{}
-			}
-			rules[f[0]][file] = append(rules[f[0]][file], strings.Join(f[1:], " "))
+	}
+	sudo := sudoers{aliases: map[string][]string{}}
+	for file, lines := range files {
+		if strings.HasPrefix(file, "/etc/sudoers") {
+			sudo.read(file, lines)
 		}
 	}
 	if key, ok := sshkey.Parse(strings.Join(files[nodeKeyFile], "")); ok {
@@ -72,38 +71,26 @@ func parseHolders(out string) holders {
 		}
 		if uid, err := strconv.Atoi(f[2]); err == nil {
 			h := holder{
-				name: f[0], uid: uid, home: f[5], groups: groupsWith(files["/etc/group"], f[0], f[3]), sudo: rules[f[0]],
+				name: f[0], uid: uid, home: f[5], groups: groupsWith(files["/etc/group"], f[0], f[3]),
 				keys:    slices.Concat(files[keysFile(f[5])], files[keysFile(f[5])+"2"]),
 				primary: groupName(files["/etc/group"], f[3]),
 			}
-			h.addGroupRules(rules)
 			found.all = append(found.all, h)
-			delete(rules, f[0])
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(rules)) {
-		found.all = append(found.all, holder{name: name, uid: -1, sudo: rules[name]})
+	for _, name := range sudo.ownNames() {
+		if !slices.ContainsFunc(found.all, func(h holder) bool { return h.name == name }) {
+			found.all = append(found.all, holder{name: name, uid: -1})
+		}
+	}
+	for i, h := range found.all {
+		found.all[i].sudo = sudo.rulesOf(h, files["/etc/group"])
 	}
 	return found
 }
 
 // nodeKeyFile is the key that Proxmox VE makes for a node. Its comment keeps the name that the node had then.
 const nodeKeyFile = "/root/.ssh/id_rsa.pub"
-
-// addGroupRules adds the sudo rules of the holder's groups. Membership in the group sudo speaks for itself.
-func (h *holder) addGroupRules(rules map[string]map[string][]string) {
-	if h.sudo == nil {
-		h.sudo = map[string][]string{}
-	}
-	for _, group := range append([]string{h.primary}, h.groups...) {
-		if group == "sudo" && h.primary != group {
-			continue
-		}
-		for file, lines := range rules["%"+group] {
-			h.sudo[file] = append(h.sudo[file], strings.Join(lines, " and ")+" of the group "+group)
-		}
-	}
-}
 
 func groupName(lines []string, id string) string {
 	for _, line := range lines {
