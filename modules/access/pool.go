@@ -25,6 +25,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
+	"github.com/zclconf/go-cty/cty"
 )
 
 //go:embed pool.md
@@ -76,6 +77,10 @@ func (a *poolArgs) Members(task string) (pool string, guests []int) {
 func pool() module.Module {
 	return reconcile.Define(module.Spec{Summary: "Declare a resource pool and its members", Doc: poolDoc}, reconcile.Kind[poolArgs]{
 		Collection: pools, Lost: "its ACL entries", Check: checkPool, Calls: poolCalls,
+		Import: alsoUnset(
+			object.Arg{Name: "guests", Value: cty.EmptyTupleVal},
+			object.Arg{Name: "storages", Value: cty.EmptyTupleVal},
+		),
 		Claim: func(t module.Target, o claim.Object, want object.Object) claim.Object {
 			for _, id := range (object.Field{}).Elements(want.Values["vms"]) {
 				if !want.Absent {

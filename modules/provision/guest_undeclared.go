@@ -11,9 +11,11 @@ import (
 // findOtherDevices reports what a guest has beyond a task that lists all its interfaces and drives.
 func (p *planning) findOtherDevices(g guest.Guest, have guestconf.Config) {
 	if asked := finding.DevicesOf(p.ctx); asked != nil && p.OtherDevices != "ignore" {
-		others := guestconf.UnusedDisks(have)
-		if p.OtherDevices != "report" {
-			others = append(guestconf.Undeclared(have, p.want), others...)
+		var others []string
+		if p.OtherDevices == "report" {
+			others = guestconf.UnusedDisks(have)
+		} else if asked.OfAllGuests {
+			others = append(guestconf.Undeclared(have, p.want), guestconf.UnusedDisks(have)...)
 		}
 		for _, other := range others {
 			asked.Add(g.String() + " on " + g.Node + " has " + other)

@@ -81,17 +81,15 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.net.Close()) }()
-	var devices finding.Devices
-	if undeclared {
-		ctx = finding.WithDevices(ctx, &devices)
-	}
+	devices := &finding.Devices{OfAllGuests: undeclared}
+	ctx = finding.WithDevices(ctx, devices)
 	all, err := s.compare(ctx, report)
 	if err != nil {
 		return nil, err
 	}
+	report.Devices = lists.Map(devices.List(), c.Secrets.Redact)
 	if undeclared {
 		s.findUndeclared(ctx, report, all)
-		report.Devices = lists.Map(devices.List(), c.Secrets.Redact)
 	} else if report.Tasks == 0 && len(report.Unknown) == 0 {
 		return nil, Invalid("no task of %s declares a state, so nothing was compared", strings.Join(report.Runbooks, ", "))
 	}

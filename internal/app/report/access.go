@@ -65,7 +65,7 @@ func undeclaredRights(all []rights.Right) string {
 	return Count(len(all), "undeclared right")
 }
 
-// matchesBut is the verdict where undeclared rights are all that was found.
-func matchesBut(all []rights.Right) string {
-	return "What is declared matches, but there is more: " + undeclaredRights(all) + "."
+// matchesBut is the verdict where undeclared things are all that was found.
+func matchesBut(more string) string {
+	return "What is declared matches, but there is more: " + more + "."
 }

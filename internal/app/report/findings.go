@@ -40,7 +40,7 @@ func (v *planView) notInEffect() {
 // unchanged is what follows "No changes."
 func unchanged(all []finding.Finding, undeclared []rights.Right, part *event.Partial) string {
 	if len(all) == 0 && len(undeclared) > 0 {
-		return matchesBut(undeclared)
+		return matchesBut(undeclaredRights(undeclared))
 	}
 	if len(all) == 0 && part != nil {
 		return "The selected tasks match the configuration."

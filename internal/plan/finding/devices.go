@@ -8,6 +8,9 @@ import (
 
 // Devices collects what declared guests have beyond their tasks, where that is no finding.
 type Devices struct {
+	// OfAllGuests includes the guests whose tasks do not ask for a report.
+	OfAllGuests bool
+
 	mu  sync.Mutex
 	all []string
 }
