@@ -27,7 +27,7 @@ type Export struct {
 	// down: they are those of the site that is rehearsed.
 	Username string `json:"username,omitempty"`
 	Password string `json:"-"`
-	// Files lie on a share from the start: a path on each line.
+	// Files lie on a share from the start: a path on each line. A comma and a size in bytes make it a disk image.
 	Files string `json:"files,omitempty"`
 }
 
@@ -121,8 +121,9 @@ func (w *World) Serve(ctx context.Context, m *machine.Machine, exports []Export)
 		one := &export{Export: e, on: m}
 		if e.Kind == "nfs" || e.Kind == "cifs" {
 			one.fs = vfs.NewMem(m.Now)
-			for name := range strings.FieldsSeq(e.Files) {
-				if err := one.fs.Seed("/"+name, 0o755, []byte("stand-in\n")); err != nil {
+			for line := range strings.FieldsSeq(e.Files) {
+				name, size, _ := strings.Cut(line, ",")
+				if err := one.fs.Seed("/"+name, 0o755, []byte(cmp.Or(size, "stand-in")+"\n")); err != nil {
 					return err
 				}
 			}

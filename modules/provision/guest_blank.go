@@ -145,15 +145,24 @@ func (p *planning) checkSlots(have guestconf.Config) error {
 					displaced[e.ID] = "is a task that gave a disk to guest " + strings.Replace(to, "-", ", as ", 1)
 				}
 			}
-			for _, name := range slices.Sorted(maps.Keys(displaced)) {
-				doubts = append(doubts, doubt{
-					name, fmt.Sprintf("%s would get a new volume, but %s %s", slot, name, displaced[name]),
-					fmt.Sprintf("if that is the disk, attach it as %s again, or declare the slot that it has now", slot),
-				})
-			}
+			maps.DeleteFunc(displaced, func(name, _ string) bool { return p.allowed(doubt{name: name}) })
+			doubts = append(doubts, slotDoubts(slot, displaced)...)
 		}
 		return append(doubts, p.unlisted(unread)...)
 	})
+}
+
+// slotDoubts name all candidates in one line: a summary shows no more, and the first may be the wrong disk.
+func slotDoubts(slot string, displaced map[string]string) []doubt {
+	names := slices.Sorted(maps.Keys(displaced))
+	places := lists.Map(names, func(name string) string { return name + " " + displaced[name] })
+	which := "that"
+	if len(names) > 1 {
+		which = "one of these"
+	}
+	saw := fmt.Sprintf("%s would get a new volume, but %s", slot, strings.Join(places, "; "))
+	fix := fmt.Sprintf("if %s is the disk, attach it as %s again, or declare the slot that it has now", which, slot)
+	return lists.Map(names, func(name string) doubt { return doubt{name, saw, fix} })
 }
 
 // failed reports whether a task has ended badly, or has died with its node.

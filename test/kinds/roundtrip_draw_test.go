@@ -22,14 +22,16 @@ type clicker struct {
 	// everything takes each chance, so that one draw meets all kinds of things.
 	everything bool
 	// mayDiffer are the things, or "THING: FIELD", that neither a site nor a backup can bring back.
-	mayDiffer []string
-	history   strings.Builder
+	mayDiffer      []string
+	history        strings.Builder
+	declaresGuests bool
 }
 
 type clickedGuest struct {
 	id                  int
 	kind, node, storage string
 	saved, tied         bool // it gets a backup; it needs a device of its node
+	unsavedDiskSurvives bool
 }
 
 func (g clickedGuest) String() string { return fmt.Sprint(g.kind, " ", g.id) }
@@ -38,7 +40,8 @@ func (g clickedGuest) tool() string   { return map[string]string{"vm": "qm", "ct
 
 func newClicker(s *site, seed uint64) *clicker {
 	c := &clicker{
-		site: s, drawer: &drawer{Rand: rand.New(rand.NewPCG(seed, 0))}, everything: seed == 1, //nolint:gosec // a draw
+		declaresGuests: seed%2 == 0,
+		site:           s, drawer: &drawer{Rand: rand.New(rand.NewPCG(seed, 0))}, everything: seed == 1, //nolint:gosec // a draw
 		nodes: []string{"pve1", "pve2", "pve3"}, storages: []string{"local-lvm", "nas"}, bridges: []string{"vmbr0"},
 	}
 	if !c.everything && c.oneIn(3) {
@@ -245,6 +248,7 @@ func (c *clicker) addGuest(id int) {
 	if strings.Contains(options, "--scsi1") || strings.Contains(options, "--mp0") {
 		g.storage = ""
 	}
+	g.unsavedDiskSurvives = strings.Contains(options, "--scsi2 nas:")
 	c.loses(g, "scsi2", "the data of scsi2", "the data of mp0", "old disks")
 	if c.oneIn(4) {
 		c.on(g.node, "%s %s %d", g.tool(), c.pick([]string{"start", "status"}), id)

@@ -30,6 +30,11 @@ func TestScenarioRoundTrip(t *testing.T) {
 	}
 }
 
+func TestScenarioADiskOutsideTheBackupSurvives(t *testing.T) {
+	t.Parallel()
+	roundTrip(t, 308580088)
+}
+
 func roundTrip(t *testing.T, seed uint64) {
 	c := newClicker(&site{dir: t.TempDir(), home: t.TempDir(), env: []string{"PBS=s3cret-of-pbs"}}, seed)
 	defer func() {
@@ -47,7 +52,7 @@ func roundTrip(t *testing.T, seed uint64) {
 		defer c.close()
 		c.click()
 		before := c.view()
-		c.importSite(seed%2 == 0)
+		c.importSite(c.declaresGuests)
 		c.expect(0, "snapshot", "--backups", "-i", c.dir, "-o", snapshot)
 		c.loseNodes()
 		c.applyOrMiss("recover", "old_is_off=true")
@@ -69,11 +74,20 @@ func roundTrip(t *testing.T, seed uint64) {
 	}
 }
 
-// applyOrMiss lets a run fail only if a guest has no backup.
+// applyOrMiss lets a run fail only if a guest has no backup. It must fail where a blank disk would hide an old one.
 func (c *clicker) applyOrMiss(runbook string, arguments ...string) {
 	code, out := c.run(c.recoveryLine("apply "+runbook, arguments...)...)
 	c.history.WriteString(out)
+	if c.wouldHideADisk() && !c.lacksBackup() {
+		require.NotZero(c.t, code, runbook)
+		require.Regexp(c.t, `scsi2 would get a new volume, but .*disk-0\..*disk-1\.`, out)
+		return
+	}
 	require.True(c.t, code == 0 || c.lacksBackup(), "%s has failed", runbook)
+}
+
+func (c *clicker) wouldHideADisk() bool {
+	return c.declaresGuests && slices.ContainsFunc(c.guests, func(g clickedGuest) bool { return g.unsavedDiskSurvives })
 }
 
 func (c *clicker) lacksBackup() bool {
@@ -127,7 +141,9 @@ func (c *clicker) rehearsedLosses(snapshot string) (listed []string) {
 		}
 	}
 	require.NoError(c.t, json.NewDecoder(strings.NewReader("{"+line)).Decode(&list))
-	require.True(c.t, list.Incomplete == "" || c.lacksBackup(), out)
+	if !c.lacksBackup() {
+		require.Equal(c.t, c.wouldHideADisk(), list.Incomplete != "", out)
+	}
 	for _, l := range list.Losses {
 		if l.Missing || l.New {
 			listed = append(listed, l.Thing)

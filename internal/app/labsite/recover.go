@@ -53,6 +53,9 @@ func Lost(ctx context.Context, s *snapshot.Snapshot, doc *runbooks.Document, o O
 		}
 	}
 	c.addBackups(s, doc)
+	for _, g := range s.Guests {
+		c.keepDisks(old, g)
+	}
 	made, err := start(ctx, "site", c.spec, reloads)
 	if err != nil {
 		return nil, nil, err
@@ -120,6 +123,7 @@ type placed struct {
 var (
 	diskSize = re(`\bsize=(\w+)`)
 	usedFile = re(`([\w.-]+):(iso|snippets)/([^,\s]+)`)
+	diskFile = re(`([\w.-]+):(\d+/(?:vm|base)-\d+-disk-\d+\.\w+)(?:.*,size=([\w.]+))?`)
 )
 
 // addBackups notes the snapshot's backups for putBackups. doc may be nil.
@@ -187,15 +191,26 @@ func placeOf(one config.Section) (server, place string) {
 // keepFiles puts the ISO images and snippets that a config names onto their shares, which outlive the cluster.
 func (c *copied) keepFiles(storages []config.Section, text string) {
 	for _, m := range usedFile.FindAllStringSubmatch(text, -1) {
-		i := slices.IndexFunc(storages, func(one config.Section) bool { return one.ID == m[1] })
-		if i < 0 {
-			continue
-		}
-		server, place := placeOf(storages[i])
-		if h := c.at(server); h != nil && h.PVE == "" {
-			if e := slices.IndexFunc(h.Exports, func(e labstorage.Export) bool { return e.Name == place }); e >= 0 {
-				h.Exports[e].Files += path.Join(map[string]string{"iso": "template"}[m[2]], m[2], m[3]) + "\n"
-			}
+		c.keepFile(storages, m[1], path.Join(map[string]string{"iso": "template"}[m[2]], m[2], m[3]))
+	}
+}
+
+// keepDisks does the same for a guest's disks. Beside them a recovery creates no blank guest.
+func (c *copied) keepDisks(storages []config.Section, g snapshot.Guest) {
+	for _, m := range diskFile.FindAllStringSubmatch(g.Config, -1) {
+		c.keepFile(storages, m[1], fmt.Sprintf("images/%s,%d", m[2], pveguest.ParseSize(m[3])))
+	}
+}
+
+func (c *copied) keepFile(storages []config.Section, id, file string) {
+	i := slices.IndexFunc(storages, func(one config.Section) bool { return one.ID == id })
+	if i < 0 {
+		return
+	}
+	server, place := placeOf(storages[i])
+	if h := c.at(server); h != nil && h.PVE == "" {
+		if e := slices.IndexFunc(h.Exports, func(e labstorage.Export) bool { return e.Name == place }); e >= 0 {
+			h.Exports[e].Files += file + "\n"
 		}
 	}
 }

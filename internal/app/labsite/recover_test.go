@@ -60,6 +60,7 @@ func TestNewMachinesHaveOnlyWhatTheSiteProvides(t *testing.T) {
 		Files: map[string]string{"storage.cfg": "zfspool: local-zfs\n\tpool rpool/data\n\n" +
 			"nfs: nas\n\tserver 192.0.2.21\n\texport /pve\n\tcontent backup,iso\n\tcontent-dirs backup=old\n\n" +
 			"nfs: own\n\tserver 192.0.2.12\n\texport /own\n\tcontent backup\n"},
+		Guests:  []snapshot.Guest{{ID: 300, Kind: "vm", Config: "scsi0: nas:300/vm-300-disk-0.raw,size=1G\n"}},
 		Backups: map[string]snapshot.Backups{"nas": {List: []snapshot.Backup{backup}}, "own": {List: []snapshot.Backup{backup}}},
 	}
 	made, notes, err := Lost(t.Context(), s, doc, Options{Speed: 1000})
@@ -75,6 +76,7 @@ func TestNewMachinesHaveOnlyWhatTheSiteProvides(t *testing.T) {
 	require.Regexp(t, `(?s)vmbr7.*tank`, ask("pve2", look))
 	require.Regexp(t, `(?s)vzdump-qemu-200-\S+ +vma.zst +backup +9437184.*a\.iso`, ask("pve1",
 		"pvesm add nfs nas --server 192.0.2.21 --export /pve --content backup,iso --content-dirs backup=old; pvesm list nas"))
+	require.Regexp(t, `vm-300-disk-0.raw .* 1073741824`, ask("pve1", "pvesm set nas --content images; pvesm list nas"))
 	require.Contains(t, notes, "the backups on own: they are lost with pve2")
 	require.Contains(t, notes, "the time of copies: its disks write 3495 MiB a second, to keep the rehearsal short")
 }

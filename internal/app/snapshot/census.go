@@ -96,7 +96,7 @@ func (s *Snapshot) Losses(recovered *Snapshot) []Loss {
 		switch {
 		case restored:
 			after[name] = b.unreduced(after[name])
-		case l.OldDisks != nil: // the lab lacks them, and beside them no blank guest is created
+		case l.OldDisks != nil: // the lab has them only on shares; beside them no blank guest is created
 			delete(after, name)
 		default:
 			l.Lacks = []string{"all data"}
