@@ -34,7 +34,9 @@ rule_files: [/etc/rules-e2e.yml]
 alerting: {alertmanagers: [{static_configs: [{targets: ["%s:9093"]}]}]}
 `, h.address))
 	writeAlertRules(h, rules)
-	return startMonitor(h, "prometheus", 9090, "--config.file=/etc/prometheus-e2e.yml --storage.tsdb.path=/srv/prometheus")
+	// The first alert may be sent before the Alertmanager is known.
+	return startMonitor(h, "prometheus", 9090,
+		"--config.file=/etc/prometheus-e2e.yml --storage.tsdb.path=/srv/prometheus --rules.alert.resend-delay=1s")
 }
 
 func writeAlertRules(h *host, rules []string) {

@@ -14,7 +14,7 @@ import (
 // Limits of waiting for what a host does.
 const (
 	waitLimit = 30 * time.Second
-	poll      = 10 * time.Millisecond
+	poll      = 200 * time.Millisecond // most looks start programs
 )
 
 const webUnit = `[Unit]

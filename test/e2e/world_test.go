@@ -234,7 +234,7 @@ func removeCgroup(dir string) error {
 	return err
 }
 
-// tries yields at once, and then every few milliseconds until the time is up.
+// tries yields at once, and then after pauses that grow with the wait, until the time is up.
 func tries(limit time.Duration) func(yield func(time.Duration) bool) {
 	return func(yield func(time.Duration) bool) {
 		began := time.Now()
@@ -244,6 +244,7 @@ func tries(limit time.Duration) func(yield func(time.Duration) bool) {
 			if !yield(time.Since(began)) {
 				return
 			}
+			ticker.Reset(20*time.Millisecond + time.Since(began)/8)
 			<-ticker.C
 		}
 	}

@@ -35,6 +35,8 @@ done
 # Of this machine's services only those that a test asks for are started.
 rm -rf etc/systemd/system usr/lib/systemd/system/*.target.wants usr/sbin/policy-rc.d etc/ssh/ssh_host_* etc/ssh/sshd_config.d etc/nologin
 rm -rf var/log/* var/tmp/* var/cache/apt/*.bin
+# As on a node, apt keeps its cache and tells no desktop of its work.
+rm -f etc/apt/apt.conf.d/docker-clean etc/apt/apt.conf.d/*packagekit etc/apt/apt.conf.d/*appstream
 # This machine may use pxrun itself, or keep the records of runs. A test host starts without them.
 rm -rf var/lib/pxrun etc/pxrun etc/default/pxrun* etc/cron.d/pxrun* usr/lib/systemd/system/pxrun* usr/bin/pxrun usr/local/bin/pxrun
 mkdir -p etc/systemd/system
