@@ -37,8 +37,12 @@ PLAIN := CGO_ENABLED=0 GOGC=800 GOMEMLIMIT=1GiB
 TEST  := test -vet=off $(TESTFLAGS)
 # Most tests wait for simulated nodes, so more of them run at once than there are processors.
 # Simulated time has its own limits, so the time-out is wide enough for a busy machine.
-MANY  := -short -p 4 -parallel 8 -timeout 1h
-CHECK := $(PLAIN) $(GO) $(TEST) $(MANY)
+PROCESSORS := $(shell getconf _NPROCESSORS_ONLN)
+MANY  := -short -p $$(($(PROCESSORS) + 2)) -parallel 8 -timeout 1h
+# Packages run side by side, on one thread each: a lab spends a third of its time on waking a second thread.
+# End-to-end tests and the soak use all processors.
+THREADS ?= $(if $(PACKAGES),$(PROCESSORS),1)
+CHECK := $(PLAIN) GOMAXPROCS=$(THREADS) $(GO) $(TEST) $(MANY)
 
 # Where goroutines share state. The race detector needs a C compiler, and a program with it sleeps a second before it ends, unless told not to.
 CONCURRENT := ./engine/... ./internal/remote/... ./internal/pve/lease ./lua/... \
@@ -106,11 +110,11 @@ stories:
 	$(CHECK) -run '^TestScenario' $(filter-out $(STORIES) $(LAB_MODULES),$(call having,^func TestScenario,'*_test.go')) && [ -z "$$failed" ]
 
 simulations:
-	@$(CHECK) -skip $(MAIN) -p 1 -parallel $$(getconf _NPROCESSORS_ONLN) $(SIMULATED)
+	@$(CHECK) -skip $(MAIN) -parallel $(THREADS) $(SIMULATED)
 
 race: ## run the quick tests of what has goroutines, with the race detector
-	$(RACE) $(GO) $(TEST) -race $(UNWATCHED) -cpu 1 $(MANY) -skip '$(SEQUENTIAL)' $(CONCURRENT)
-	$(RACE) $(GO) $(TEST) -race $(UNWATCHED) -cpu 1 $(MANY) -run '$(CONCURRENT_STORIES)' ./test/night
+	$(RACE) GOMAXPROCS=1 $(GO) $(TEST) -race $(UNWATCHED) -cpu 1 $(MANY) -skip '$(SEQUENTIAL)' $(CONCURRENT)
+	$(RACE) GOMAXPROCS=1 $(GO) $(TEST) -race $(UNWATCHED) -cpu 1 $(MANY) -run '$(CONCURRENT_STORIES)' ./test/night
 
 mutants: ## remove each listed safeguard in turn, and want a test of its package to fail; takes TOPICS
 	$(PLAIN) $(GO) run ./tools/mutants $(TOPICS)

@@ -70,6 +70,7 @@ func runScripts(t *testing.T, dir string) {
 			env.Setenv("LC_ALL", "C.UTF-8")
 			env.Setenv("TERM", "xterm")
 			env.Setenv("GOGC", os.Getenv("GOGC"))
+			env.Setenv("GOMAXPROCS", os.Getenv("GOMAXPROCS"))
 			env.Setenv(swiftEnv, swift())
 			env.Setenv(raceEnv, os.Getenv(raceEnv))
 			env.Defer(func() { endLabs(state) })

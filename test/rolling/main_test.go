@@ -8,10 +8,7 @@ import (
 	"testing"
 )
 
-// TestMain lets garbage lie for longer, up to a limit: a lab in a bubble makes much of it and keeps little.
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(1600)
-	debug.SetMemoryLimit(1 << 30)
 	debug.SetTraceback("all") // an upgrade that hangs ends in a panic of its watch
 	giveWay()
 	os.Exit(m.Run())
