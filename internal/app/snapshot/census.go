@@ -132,6 +132,7 @@ func (s *Snapshot) Losses(recovered *Snapshot) []Loss {
 func (l *Loss) compare(before, after Fields) {
 	for _, name := range keysOf(before, after) {
 		switch {
+		case before[name] == "" && after[name] == unique: // such as an old disk, which is listed as that
 		case after[name] == "", before[name] == unique:
 			l.Lacks = append(l.Lacks, name)
 		case before[name] != after[name]:

@@ -55,6 +55,7 @@ func TestWhatARestoredGuestLacks(t *testing.T) {
 		{"cores: 2\n", "cores: 2\n", ""},
 		{"", "ciuser: bob\n", "vm 100: differs in ciuser"},
 		{"unused0: lvm:vm-100-disk-1\n", "", "vm 100: lacks the data of unused0"},
+		{"", "unused0: nas:100/vm-100-disk-0.raw\n", ""},
 		{"\n[old]\nmemory: 32\n", "", "vm 100: lacks snapshot old"},
 	} {
 		restored := strings.Replace(reduced, "disk-3", "disk-0", 1) + c.bySite
