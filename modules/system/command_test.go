@@ -17,10 +17,10 @@ import (
 func TestCommandWithoutGuardsRunsEveryTime(t *testing.T) {
 	target, _ := local(t)
 	log := filepath.Join(t.TempDir(), "log")
-	args := fmt.Sprintf(`run = "echo ran >>%s"`, log)
+	args := fmt.Sprintf("run = \"echo ran >>$LOG\"\nenv = { LOG = %q }", log) // a summary would cut a long path
 	for range 2 {
 		changes := testkit.Converge(t, get(t, "command"), target, args)
-		require.Equal(t, []string{"run echo ran >>" + log}, testkit.Summaries(changes))
+		require.Equal(t, []string{"run echo ran >>$LOG"}, testkit.Summaries(changes))
 		require.True(t, changes[0].Imperative)
 	}
 	text, err := os.ReadFile(log)
