@@ -68,7 +68,7 @@ func (s *shell) findPaths(found []string, dir, pat string) []string {
 	}
 	for _, e := range entries {
 		switch {
-		case e.Name[0] == '.' && !hidden || !matches(name, e.Name):
+		case e.Name[0] == '.' && !hidden, !matches(name, e.Name):
 		case rest == "" || rest == "/" && e.Mode.IsDir():
 			found = append(found, dir+e.Name+rest)
 		case e.Mode.IsDir() || e.Mode&fs.ModeSymlink != 0:

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -92,7 +93,7 @@ func (m *Machine) setSudo(u User) error {
 	if err := m.FS.MkdirAll("/etc/sudoers.d", 0o750); err != nil {
 		return err
 	}
-	return m.FS.WriteFile("/etc/sudoers.d/"+u.Name, []byte(u.Name+" "+rule+"\n"), 0o440)
+	return m.FS.WriteFile("/etc/sudoers.d/"+strings.ReplaceAll(u.Name, ".", "_"), []byte(u.Name+" "+rule+"\n"), 0o440)
 }
 
 // setRecord replaces or adds the line of a colon-separated file whose first field is name.
@@ -268,21 +269,39 @@ func (m *Machine) sudoEntries(user string) (entries []sudoEntry) {
 			names = append(names, "%"+m.groupName(gid))
 		}
 	}
-	files := []string{"/etc/sudoers"}
-	if list, err := m.FS.ReadDir("/etc/sudoers.d"); err == nil {
-		for _, entry := range list {
-			files = append(files, "/etc/sudoers.d/"+entry.Name)
-		}
-	}
-	for _, path := range files {
-		content, _ := m.FS.ReadFile(path)
-		for line := range strings.Lines(string(content)) {
-			if f := sudoSpec.FindStringSubmatch(line); f != nil && slices.Contains(names, f[1]) {
-				entries = append(entries, sudoEntry{cmp.Or(f[2], "root"), f[3], f[4]})
-			}
+	for _, line := range m.sudoersLines("/etc/sudoers", nil) {
+		if f := sudoSpec.FindStringSubmatch(line); f != nil && slices.Contains(names, f[1]) {
+			entries = append(entries, sudoEntry{cmp.Or(f[2], "root"), f[3], f[4]})
 		}
 	}
 	return entries
+}
+
+// sudoersLines are those of a file and of what it includes. within are the files that have included it.
+func (m *Machine) sudoersLines(file string, within []string) (all []string) {
+	if slices.Contains(within, file) {
+		return nil
+	}
+	within = append(within, file)
+	content, _ := m.FS.ReadFile(file)
+	for line := range strings.Lines(string(content)) {
+		verb, name, _ := strings.Cut(strings.TrimSpace(line), " ")
+		target := vfs.Clean(path.Dir(file), strings.Trim(name, `" `))
+		switch verb {
+		case "@include", "#include":
+			all = append(all, m.sudoersLines(target, within)...)
+		case "@includedir", "#includedir":
+			entries, _ := m.FS.ReadDir(target)
+			for _, e := range entries {
+				if !strings.Contains(e.Name, ".") && !strings.HasSuffix(e.Name, "~") {
+					all = append(all, m.sudoersLines(target+"/"+e.Name, within)...)
+				}
+			}
+		default:
+			all = append(all, line)
+		}
+	}
+	return all
 }
 
 // ViewOf is the file system as a user sees it.

@@ -20,10 +20,13 @@ type sudoSpec struct {
 	subjects   []string
 }
 
+// sudoSubject may be negated, and have spaces in quotes or behind a backslash.
+const sudoSubject = `[! ]*(?:"[^"]*"|\\.|[^ ,!])+`
+
 var (
 	sudoComment  = lazy.Compile(`(^|\s)#(\D.*)?$`) // #1000 is a user ID
 	sudoSetting  = lazy.Compile(`^(Defaults\b|@include|(Runas|Host|Cmnd|Cmd)_Alias )`)
-	sudoSubjects = lazy.Compile(`^((?:[! ]*[^ ,!]+ ?, ?)*[! ]*[^ ,!]+) (.+)$`)
+	sudoSubjects = lazy.Compile(`^((?:` + sudoSubject + ` ?, ?)*` + sudoSubject + `) (.+)$`)
 )
 
 // read adds the lines of a file.
@@ -64,9 +67,9 @@ func (s *sudoers) rulesOf(h holder, groupLines []string) map[string][]string {
 			return slices.Contains(groups, groupName(groupLines, id))
 		}
 		if group, isGroup := strings.CutPrefix(subject, "%"); isGroup {
-			return slices.Contains(groups, group)
+			return slices.ContainsFunc(groups, func(own string) bool { return strings.EqualFold(own, group) })
 		}
-		return subject == "ALL" || subject == h.name || subject == "#"+strconv.Itoa(h.uid)
+		return subject == "ALL" || strings.EqualFold(subject, h.name) || subject == "#"+strconv.Itoa(h.uid)
 	}
 	rules := map[string][]string{}
 	for _, spec := range s.specs {
@@ -90,7 +93,7 @@ func (s *sudoers) decide(subjects []string, names func(string) bool, within []st
 	for _, subject := range slices.Backward(subjects) {
 		name := strings.TrimLeft(subject, "!")
 		negated := (len(subject)-len(name))%2 == 1
-		if names(name) {
+		if s.aliases[name] == nil && names(name) {
 			return name, !negated
 		}
 		if slices.Contains(within, name) {

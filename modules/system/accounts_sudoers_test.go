@@ -21,6 +21,8 @@ func TestWhomASudoRuleIsFor(t *testing.T) {
 		"User_Alias A = ALL, !ben\nA ALL=ALL":       "",
 		"User_Alias A = B : B = A\nA ALL=ALL":       "",
 		"%ops, ! ben ALL=ALL":                       "",
+		`%domain\ admins, "%a b",Ben ALL=ALL`:       "ALL=ALL through Ben",
+		"User_Alias BEN = ann\nBEN ALL=ALL":         "",
 		"#ben ALL=ALL":                              "",
 		"Defaults:ann,ben !lecture":                 "",
 		"ann ALL=(eve, ben) ALL":                    "",

@@ -57,7 +57,7 @@ func parseHolders(out string) holders {
 	}
 	sudo := sudoers{aliases: map[string][]string{}}
 	for file, lines := range files {
-		if strings.HasPrefix(file, "/etc/sudoers") {
+		if strings.HasPrefix(file, "/etc/sudoers") || slices.Contains(files["sudoers"], file) {
 			sudo.read(file, lines)
 		}
 	}
