@@ -59,7 +59,13 @@ func (a *completeArgs) Survey(ctx context.Context, s rights.Survey) (found []rig
 			found = append(found, e.Right)
 		}
 	}
-	return found, nil
+	if len(poolGrants(st)) == 0 {
+		return found, nil
+	}
+	if st[pools.Name], err = session.List(ctx, pools); err != nil {
+		return nil, err
+	}
+	return append(found, undeclaredPools(st, s.Declared(s.Peers(), pools.Name, completeName))...), nil
 }
 
 func accessComplete() module.Module {

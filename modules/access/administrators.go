@@ -24,6 +24,9 @@ func (g Guard) allowed() []string { return g.AllowLast }
 func keepAdministrators[A interface{ allowed() []string }](
 	ctx context.Context, s *reconcile.Session, a A, changes []module.Change,
 ) ([]module.Change, error) {
+	if module.SituationOf(s.Target).Comparing { // a refusal would hide that somebody has become an administrator
+		return changes, nil
+	}
 	if !slices.ContainsFunc(changes, mayTakeRights) || len(changes) == 1 && removesBystander(ctx, s, changes[0]) {
 		return changes, nil
 	}

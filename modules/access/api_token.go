@@ -97,7 +97,7 @@ func tokenKind() reconcile.Kind[tokenArgs] {
 	return reconcile.Kind[tokenArgs]{
 		Collection: tokens, CreateAtItem: true, EmptyClears: true, Lost: "its secret and ACL entries",
 		Wants: normalExpiry[tokenArgs], Check: checkToken, Review: planSecret, After: keepUnreadable,
-		Import: alsoUnset(object.Arg{Name: "privilege_separation", Value: cty.True}),
+		Import: alsoUnset(object.Arg{Name: "privilege_separation", Value: cty.True}, neverExpires),
 		Calls: func(step reconcile.Step, usual api.Call) []api.Call {
 			usual.Path, usual.SecretAnswer = tokenPath(step.Want.Key), true
 			sendExpiry(usual.Params)

@@ -85,3 +85,24 @@ func TestACompleteListIsGuarded(t *testing.T) {
 	_, err = planComplete(t.Context(), populated(t).Target, allowed)
 	require.ErrorContains(t, err, "does not know all that the site declares")
 }
+
+func TestAnUndeclaredPoolThatInheritsRights(t *testing.T) {
+	for _, c := range []struct {
+		path, propagate, guests, task string
+		shown                         bool
+	}{
+		{"/pool/a", "1", "100", "pool?id=a", true},
+		{"/pool", "1", "100", "pool?id=a", true},
+		{"/pool/a", "0", "100", "pool?id=a", false},
+		{"/pool/a", "1", "", "pool?id=a", false},
+		{"/pool/c", "1", "100", "pool?id=a", false},
+		{"/pool/a", "1", "100", "pool?id=a/b", false},
+		{"/pool/a", "1", "100", "access_complete?keep=/pool/a/b", false},
+	} {
+		st := state{
+			acls.Name:  {c.path + ":group:ops:Admin": {"propagate": c.propagate}},
+			pools.Name: {"a/b": {"vms": c.guests}},
+		}
+		assert.Equal(t, c.shown, len(undeclaredPools(st, rights.Tasks{declaring(c.task)})) > 0, c)
+	}
+}
