@@ -147,6 +147,8 @@ func (b *book) contest(was, now owned) string {
 		return "the tasks run at the same time: keep the value in one of them"
 	case oneModule && !now.Sole, slices.ContainsFunc(b.nodes[first.index+1:second.index], needsFirst):
 		return ""
+	case was.Advice != "" || now.Advice != "":
+		return cmp.Or(was.Advice, now.Advice)
 	}
 	return "keep it in one of the tasks. If the first value is meant for a while, put the command, pause or other work " +
 		"that needs it between them"

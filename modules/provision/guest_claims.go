@@ -23,7 +23,9 @@ func (l *lifecycle) claim(t module.Target) {
 	o.Arguments(l.Life, "state", "pool")
 	l.want.Claim(o)
 	if id := strconv.Itoa(l.ID); l.Pool != "" {
-		claim.Of(t, "/pools/"+l.Pool, "pool "+l.Pool).Part("vms", "a member", id, func(by claim.Claim) bool {
+		pool := claim.Of(t, "/pools/"+l.Pool, "pool "+l.Pool)
+		pool.Advice = "add " + id + " to guests in the pool's task, and put the guest's task before it; or leave guests out"
+		pool.Part("vms", "a member", id, func(by claim.Claim) bool {
 			return by.Part == "" && !slices.Contains(strings.Split(by.Value, ","), id)
 		})
 	}

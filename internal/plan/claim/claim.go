@@ -37,6 +37,8 @@ type Object struct {
 	Hidden, Sole bool
 	// Fix, if set, says how to end a contradiction with a later task.
 	Fix string
+	// Advice replaces the usual way to end a contradiction. Unlike Fix, it lets a later task override where it usually may.
+	Advice string
 
 	sheet *Sheet
 }
