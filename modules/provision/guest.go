@@ -39,6 +39,7 @@ type Life struct {
 	Force           bool              `hcl:"force,optional" doc:"Whether a guest that has not shut down after shutdown_timeout is powered off."`
 	Allow           []string          `hcl:"allow,optional" oneof:"cannot_start cannot_write" doc:"Refusals to let pass, if a hook script or a newer Proxmox VE makes them wrong."`
 	OtherDevices    string            `hcl:"other_devices,optional" oneof:"ignore report" doc:"With report, an undeclared interface or drive, or such a property of one, is a finding. Nothing is removed."`
+	KnownVolumes    map[string]string `hcl:"known_volumes,optional" doc:"The name of the volume in each slot. drift lists a slot that has another. Nothing is changed." example:"{ scsi0 = \"vm-100-disk-0\" }"`
 	RenameFrom      *string           `hcl:"rename_from,optional" doc:"Its present name, to rename it. Without this, a guest with another name is refused."`
 	Ensure          string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist. To destroy it with its disks, give name as well as id."`
 	AllowBlank      []string          `hcl:"allow_blank,optional" doc:"What a refusal of a blank guest or disk names, to let it pass. A final * matches any rest." example:"[\"nas:backup/*\"]"`
@@ -223,6 +224,13 @@ func declareGuest(g guest.Guest, text string) object.Declared {
 		task.Args = append(task.Args, object.Arg{Name: "rename_from", Value: cty.StringVal("")})
 	}
 	task.Args = append(task.Args, object.Arg{Name: "other_devices", Value: cty.StringVal("report")})
+	volumes := map[string]cty.Value{}
+	for slot, name := range guestconf.VolumeNames(c) {
+		volumes[slot] = cty.StringVal(name)
+	}
+	if len(volumes) > 0 {
+		task.Args = append(task.Args, object.Arg{Name: "known_volumes", Value: cty.ObjectVal(volumes)})
+	}
 	args, leftOut := guestconf.Declare(c)
 	task.Args = append(task.Args, args...)
 	task.Abouts = map[string]string{guestID(g.ID): g.String() + " on " + g.Node}

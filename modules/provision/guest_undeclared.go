@@ -12,10 +12,11 @@ import (
 func (p *planning) findOtherDevices(g guest.Guest, have guestconf.Config) {
 	if asked := finding.DevicesOf(p.ctx); asked != nil && p.OtherDevices != "ignore" {
 		var others []string
-		if p.OtherDevices == "report" {
-			others = guestconf.UnusedDisks(have)
-		} else if asked.OfAllGuests {
-			others = append(guestconf.Undeclared(have, p.want), guestconf.UnusedDisks(have)...)
+		if asked.OfAllGuests && p.OtherDevices != "report" {
+			others = guestconf.Undeclared(have, p.want)
+		}
+		if asked.OfAllGuests || p.OtherDevices == "report" || p.KnownVolumes != nil {
+			others = append(others, guestconf.UnknownVolumes(have, p.KnownVolumes)...)
 		}
 		for _, other := range others {
 			asked.Add(g.String() + " on " + g.Node + " has " + other)

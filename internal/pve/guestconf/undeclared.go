@@ -3,9 +3,12 @@ package guestconf
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
+
+var wholeDevices = []string{"hostpci", "usb", "virtiofs", "dev", "nameserver", "searchdomain", "args"}
 
 // Undeclared names the interfaces and drives of a guest that a task lacks, and the properties that it lacks of the
 // others. It leaves out what no task can hold, and what pxrun itself gives a new device.
@@ -13,10 +16,14 @@ func Undeclared(have Config, want Want) (found []string) {
 	_, leftOut := Declare(have)
 	c := &comparison{have: have, want: want}
 	for _, key := range inSlotOrder(have.Next) {
+		if _, declared := want.raw[key]; isRaw(key) && !declared && !slices.Contains(leftOut, key) {
+			found = append(found, key+" ("+strings.Join(have.rawLines(key), "; ")+")")
+			continue
+		}
 		f := formatOf(have.Kind, key)
 		p := f.parse(have.Next[key])
 		device := f.nic || f.drive || family(key) == "ipconfig"
-		onlyPresence := slices.Contains([]string{"hostpci", "usb", "virtiofs", "dev", "nameserver", "searchdomain"}, family(key))
+		onlyPresence := slices.Contains(wholeDevices, family(key))
 		implied := family(key) == "unused" || (want.cloudInit && isCloudInit(p[f.bare]))
 		if (!device && !onlyPresence) || implied || len(p) == 0 || slices.Contains(leftOut, key) {
 			continue
@@ -42,11 +49,34 @@ func Undeclared(have Config, want Want) (found []string) {
 	return found
 }
 
-// UnusedDisks names the volumes that a guest owns and does not use.
-func UnusedDisks(have Config) (found []string) {
-	for _, key := range inSlotOrder(have.Next) {
-		if family(key) == "unused" {
-			found = append(found, key+" ("+have.Next[key]+")")
+// VolumeNames are the names of a guest's disks without their storages, by slot. Unused ones are among them.
+func VolumeNames(have Config) map[string]string {
+	names := map[string]string{}
+	for key, value := range have.Next {
+		f := formatOf(have.Kind, key)
+		if !f.drive || f.parse(value)["media"] == "cdrom" {
+			continue
+		}
+		if volume := have.volume(key, value); storageOf(volume) != "" {
+			names[key] = volume[strings.LastIndexAny(volume, ":/")+1:]
+		}
+	}
+	return names
+}
+
+// UnknownVolumes names the disks that have taken the place of known ones, and the unknown ones that no block of a task
+// could hold, such as unused disks.
+func UnknownVolumes(have Config, known map[string]string) (found []string) {
+	names := VolumeNames(have)
+	_, leftOut := Declare(have)
+	for _, key := range inSlotOrder(names) {
+		disk := key + " (" + have.volume(key, have.Next[key]) + ")"
+		switch {
+		case names[key] == known[key]:
+		case known[key] != "":
+			found = append(found, disk+", where known_volumes has "+known[key])
+		case family(key) == "unused", slices.Contains(leftOut, key):
+			found = append(found, disk)
 		}
 	}
 	return found
