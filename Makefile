@@ -39,7 +39,7 @@ TEST  := test -vet=off $(TESTFLAGS)
 # Simulated time has its own limits, so the time-out is wide enough for a busy machine.
 PROCESSORS := $(shell getconf _NPROCESSORS_ONLN)
 MANY  := -short -p $$(($(PROCESSORS) + 2)) -parallel 8 -timeout 1h
-# Packages run side by side, on one thread each: a lab spends a third of its time on waking a second thread.
+# Packages run side by side, on one thread each: a second one costs a lab much processor time.
 # End-to-end tests and the soak use all processors.
 THREADS ?= $(if $(PACKAGES),$(PROCESSORS),1)
 CHECK := $(PLAIN) GOMAXPROCS=$(THREADS) $(GO) $(TEST) $(MANY)
@@ -62,6 +62,8 @@ RACE := CGO_ENABLED=1 GOGC=800 GOMEMLIMIT=1GiB GORACE=atexit_sleep_ms=0
 RELEASED = $(shell awk '/new-from-rev:/ { print $$2 }' .golangci.yml)
 CHANGED = $(addprefix ./,$(sort $(dir $(shell git diff --name-only --diff-filter=d $(RELEASED) -- '*.go' ':!bench'))))
 LINTER_VERSION := 2.12.2
+# It keeps more than a GiB, and below that limit spends half its time on collecting garbage.
+LINTING := CGO_ENABLED=0 GOGC=300 GOMEMLIMIT=5GiB
 # Name an installed golangci-lint, and it is not compiled.
 LINTER ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINTER_VERSION)
 
@@ -128,8 +130,8 @@ lint: ## check formatting and suspicious code, in what is new since the first re
 	$(PLAIN) $(GO) run ./tools/conditions -since $(PLAIN_SINCE)
 	shellcheck --severity=warning $(SCRIPTS)
 	shellcheck --severity=warning --shell=dash --exclude=$(EXPECTED) $(FRAGMENTS)
-	$(PLAIN) $(LINTER) run $(CHANGED)
-	cd bench && $(PLAIN) $(LINTER) run
+	$(LINTING) $(LINTER) run $(CHANGED)
+	cd bench && $(LINTING) $(LINTER) run
 
 fmt: ## format the Go and HCL files
 	gofmt -w $$($(GO) list -f '{{.Dir}}' ./...)
