@@ -3,7 +3,7 @@
 # among them, fuzzing, and a build for macOS. `make soak` calls it.
 #
 #   tools/soak.sh        everything: 3,000 mixes, 2,000 updates, all cuts of a run, 1,000 drawn sites, 100,000 Lua programs, all mutants, all packages, a minute for each fuzz target. It takes hours.
-#   tools/soak.sh 30m    a sixth of the time each for mixes, bad updates, cuts and drawn sites, then Lua programs, mutants, tests in a new order each time, then fuzz targets
+#   tools/soak.sh 30m    a seventh of the time each for mixes, bad updates, cuts and drawn sites, then recoveries, Lua programs, mutants, tests in a new order each time, then fuzz targets
 #
 # A part that has begun is finished. What failed is listed at the end, with the command that repeats it.
 set -uo pipefail
@@ -89,7 +89,7 @@ parts() {
 module=$("$go" list -m) begun=0
 all=$(parts | shuf) || failures+=("$go test -list . ./...")
 while read -r -u 3 package pattern; do
-  left 83 || break
+  ((begun < 3)) || left 83 || break # the drawn stories may have used their time
   begun=$((begun + 1))
   # Upgrades in bubbles of time are too much for the race detector. The Makefile says why it gets one processor.
   if [[ $package != ./test/rolling && $package != ./test/night ]]; then
