@@ -46,6 +46,13 @@ func start(ctx context.Context, c *call) int {
 		}
 	}
 	return c.task(ctx, c.k.task+"start", func(ctx context.Context, say func(string)) error {
+		if c.k == ct {
+			unlock, err := c.lockFile(ctx, ct, c.id)
+			if err != nil {
+				return err
+			}
+			defer unlock()
+		}
 		return c.launch(ctx, c.k, c.id, o, say)
 	})
 }
@@ -129,12 +136,13 @@ func reboot(ctx context.Context, c *call) int {
 	}
 	timeout := cmp.Or(time.Duration(c.o.Int("timeout"))*time.Second, c.k.defaultShutdown(conf))
 	return c.task(ctx, c.k.task+"reboot", func(ctx context.Context, say func(string)) error {
-		if c.k == vm {
-			unlock, err := c.lockFile(ctx, vm, c.id)
-			if err != nil {
-				return err
-			}
-			defer unlock()
+		unlock, err := c.lockFile(ctx, c.k, c.id)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+		if !c.runs(c.id) { // it has ended or left while this task waited
+			return nil
 		}
 		if err := locked(c.k, conf); err != nil {
 			return err

@@ -49,19 +49,15 @@ func (m *migration) moveContainer(ctx context.Context) error {
 	if err := m.prepareContainer(ctx); err != nil {
 		return err
 	}
-	restart := m.running
-	if restart {
-		m.log("shutdown CT %d", m.id)
-		if err := m.powerDown(ctx, m.k, m.id, m.timeout, false, func(line string) { m.log("%s", line) }); err != nil {
-			return err
-		}
-		m.running = false
+	restart, err := m.stopContainer(ctx)
+	if err != nil {
+		return err
 	}
 	if err := m.phase(ctx, "migrate:start"); err != nil {
 		return err
 	}
 	m.log("starting migration of CT %d to node '%s' (%s)", m.id, m.target, m.ip)
-	err := m.lock(ctx, true)
+	err = m.lock(ctx, true)
 	if err == nil {
 		err = m.phase(ctx, "migrate:locked")
 	}
@@ -93,6 +89,21 @@ func (m *migration) moveContainer(ctx context.Context) error {
 		return err
 	}
 	return m.finishContainer(ctx, restart)
+}
+
+// stopContainer waits for a start or a reboot that is under way, and shuts the container down if it then runs.
+func (m *migration) stopContainer(ctx context.Context) (ran bool, err error) {
+	unlock, err := m.lockFile(ctx, ct, m.id)
+	if err != nil {
+		return false, err
+	}
+	defer unlock()
+	m.running = false
+	if !m.runs(m.id) {
+		return false, nil
+	}
+	m.log("shutdown CT %d", m.id)
+	return true, m.powerDown(ctx, ct, m.id, m.timeout, false, func(line string) { m.log("%s", line) })
 }
 
 // logShared names the volumes that need no copy.

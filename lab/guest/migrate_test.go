@@ -283,3 +283,21 @@ func TestReplicatedGuestsTurnTheirJobRound(t *testing.T) {
 		require.Equal(t, "local: 100-0\n\ttarget pve1\n\tschedule */15\n\tsource pve2", strings.TrimSpace(s.must(1, "cat /etc/pve/replication.cfg")))
 	})
 }
+
+// pve-container runs a start, a reboot and a migration under the lock of the container's config.
+func TestAContainerThatIsStartedDuringItsMigrationRunsOnce(t *testing.T) {
+	for _, order := range []string{
+		"pct reboot 201 & sleep DELAY; pct migrate 201 pve2 --restart 1",
+		"pct migrate 201 pve2 --restart 1 & sleep DELAY; pct reboot 201",
+		"pct stop 201; pct start 201 & sleep DELAY; pct migrate 201 pve2 --restart 1",
+	} {
+		for _, delay := range []string{"0.5", "2", "4"} {
+			inCluster(t, nines(2), func(s *site) {
+				s.put(1, guest.Spec{ID: 201, Type: "lxc", Running: true})
+				script := strings.ReplaceAll(order, "DELAY", delay) + "; wait"
+				s.sh(1, script) // the later command may be refused
+				require.Equal(t, []string{s.where(201)}, s.guests.Where(201), script)
+			})
+		}
+	}
+}
