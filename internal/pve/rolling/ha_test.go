@@ -234,6 +234,9 @@ func TestWhatTheHAManagerDoesAlreadyIsWaitedFor(t *testing.T) {
 	require.Equal(t, []string{"it is locked now (migrate): the run will wait until that ends", "the HA manager is busy with it (migrate): the run will wait until that ends"}, plans[0].Notes)
 	require.Equal(t, "pve2", plans[1].To)
 
+	w.s.Site.Guests[1].Managed.Service.State = "request_stop"
+	require.Empty(t, Targets(w.s, "pve1", nil)[1].Blocks)
+
 	w.s.Site.Guests[1].Managed.Service.State = "recovery"
 	require.Equal(t, Blocked, Targets(w.s, "pve1", nil)[1].Fate)
 }

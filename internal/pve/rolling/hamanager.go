@@ -34,11 +34,11 @@ func (r *resident) counts() bool {
 	return true
 }
 
-// transient reports whether the HA manager is at work on a service in a way that ends by itself, or by the drain's doing, with the service
-// running.
+// transient reports whether the HA manager is at work on a service in a way that ends by itself, or by the drain's doing.
+// One that is being stopped is planned as if it stayed up.
 func (r *resident) transient() bool {
 	switch r.Managed.Service.State {
-	case "migrate", "relocate", "request_start", "request_start_balance", "freeze":
+	case "migrate", "relocate", "request_start", "request_start_balance", "request_stop", "freeze":
 		return r.ByHA()
 	}
 	return false

@@ -64,11 +64,13 @@ func (f Facts) guests(o Options) Verdict {
 	return open(Guests, saw, want)
 }
 
-// withoutTask reports whether no task is running that may end a guest's process: a shutdown, a migration, or the backup of a stopped VM.
+// withoutTask reports whether no task is at work on a guest's process: a shutdown, a migration, or the backup of a stopped VM.
 func (f Facts) withoutTask(sid string) bool {
 	_, id, _ := strings.Cut(sid, ":")
 	return !slices.ContainsFunc(f.Workers, func(w Worker) bool {
-		return w.Node == f.Node && (w.ID == "" || w.ID == id) && !slices.Contains(harmless, w.Type)
+		own := w.Node == f.Node && (w.ID == "" || w.ID == id) && !slices.Contains(harmless, w.Type)
+		arriving := w.migrates() && w.ID == id // a drain can take it away only when it is there
+		return own || arriving
 	})
 }
 
