@@ -77,37 +77,3 @@ func (r Reading) failingStarts() []string {
 	}
 	return known
 }
-
-// silentAgents are those of the VMs that have come to a node, or were started there, since their agent answered.
-func (s search) silentAgents(n node) []Incident {
-	var all []Incident
-	for _, key := range sorted(n.running) {
-		from, answered := s.mark.agentOn(key)
-		if !answered || slices.Contains(n.agents, key) {
-			continue
-		}
-		arrived := slices.ContainsFunc(n.tasks, func(t task) bool {
-			return t.starts() && t.guest() == key && s.afterMark(n, t.start)
-		})
-		g := s.guest(key)
-		// A backup keeps the agent's socket busy, and a migration has a QEMU on both nodes.
-		canAnswer := g.Node == n.hostname && g.Lock == "" && g.Status != "paused" && g.Status != "suspended"
-		if canAnswer && (arrived || from != n.host) {
-			all = append(all, Incident{
-				Kind: Agent, Node: n.host, At: n.now, Seen: true, subject: key,
-				What: "the guest agent of " + s.describe(key) + " answered on " + from + " before, and is silent now",
-				Look: "qm guest cmd " + strconv.Itoa(g.ID) + " ping",
-			})
-		}
-	}
-	return all
-}
-
-func (m Mark) agentOn(guest string) (host string, answered bool) {
-	for host, n := range m.Nodes {
-		if slices.Contains(n.Agents, guest) {
-			return host, true
-		}
-	}
-	return "", false
-}

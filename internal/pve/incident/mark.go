@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Mark is a moment of a cluster. It is stored, so its fields stay.
@@ -70,7 +72,8 @@ func (r Reading) StillDown() (guests []string) {
 	return guests
 }
 
-// Follow adds the nodes that answer for the first time, and notes whose agent answers now. It keeps the mark's times.
+// Follow adds the nodes that answer for the first time, and notes whose agent answers now. An agent that cannot be
+// asked stays as it was. The mark's times are kept.
 func (m Mark) Follow(r Reading) Mark {
 	nodes := map[string]NodeMark{}
 	maps.Copy(nodes, m.Nodes)
@@ -82,7 +85,8 @@ func (m Mark) Follow(r Reading) Mark {
 		if !marked {
 			own = NodeMark{At: n.now.UTC(), Boot: n.boot, Running: sorted(n.running)}
 		}
-		own.Agents = sorted(n.agents)
+		untold := lists.Filter(own.Agents, func(key string) bool { return !r.tellsOfAgent(key) })
+		own.Agents = sorted(slices.Concat(n.agents, untold))
 		nodes[n.host] = own
 	}
 	m.Nodes = nodes

@@ -14,7 +14,7 @@ const replicationScript = `f=/var/lib/pve-manager/pve-replication-state.json; [ 
 // replica is a replication job whose last try has failed.
 type replica struct {
 	guest, target, why string
-	tried              time.Time
+	tried, ended       time.Time
 }
 
 // trouble has no node, since a job turns around when its guest moves.
@@ -22,9 +22,10 @@ func (r replica) trouble() string { return "replication:" + r.guest }
 
 func parseReplication(text string) []replica {
 	var guests map[string]map[string]struct {
-		Failures int    `json:"fail_count"`
-		LastTry  int64  `json:"last_try"`
-		Error    string `json:"error"`
+		Failures int     `json:"fail_count"`
+		LastTry  int64   `json:"last_try"`
+		Seconds  float64 `json:"duration"`
+		Error    string  `json:"error"`
 	}
 	_ = json.Unmarshal([]byte(text), &guests) // a node without jobs has no file
 	var all []replica
@@ -32,8 +33,10 @@ func parseReplication(text string) []replica {
 		for _, target := range slices.Sorted(maps.Keys(guests[guest])) {
 			if state := guests[guest][target]; state.Failures > 0 {
 				why, _, _ := strings.Cut(state.Error, "\n")
+				tried := time.Unix(state.LastTry, 0)
 				all = append(all, replica{
-					guest: guest, target: strings.TrimPrefix(target, "local/"), why: why, tried: time.Unix(state.LastTry, 0),
+					guest: guest, target: strings.TrimPrefix(target, "local/"), why: why,
+					tried: tried, ended: tried.Add(time.Duration(state.Seconds * float64(time.Second))),
 				})
 			}
 		}
@@ -49,11 +52,11 @@ func (s search) failedReplication(n node) []Incident {
 		if !asked || target.silent != "" || notTried(job.why) || !s.afterMark(n, job.tried) {
 			continue
 		}
-		ready := target.booted
+		var settles time.Duration
 		if containsAny(job.why, "exit code 255", "no quorum") { // of ssh
-			ready = ready.Add(settlesWithin)
+			settles = settlesWithin
 		}
-		bothUp := job.tried.After(n.booted) && job.tried.After(ready)
+		bothUp := s.upDuring(n, job, 0) && s.upDuring(target, job, settles)
 		if bothUp && (s.upgraded(n, job.tried) || s.upgraded(target, job.tried)) {
 			i := Incident{
 				Kind: Replication, Node: n.host, At: job.tried, subject: job.guest, trouble: job.trouble(),
@@ -61,8 +64,21 @@ func (s search) failedReplication(n node) []Incident {
 				Look: "pvesr status",
 			}
 			i.Name = i.series() // it is tried again every few minutes
+			// Before a reboot come the packages, which restart what a try needs. The next try tells.
+			i.Seen = job.tried.Before(n.booted) || job.tried.Before(target.booted)
 			all = append(all, i)
 		}
 	}
 	return all
+}
+
+// upDuring reports whether a try lay within one life of a node: after it had settled, and before its shutdown.
+func (s search) upDuring(n node, job replica, settles time.Duration) bool {
+	if job.tried.After(n.booted.Add(settles)) {
+		return true
+	}
+	ended := job.ended.Add(time.Second) // its start is rounded down
+	return slices.ContainsFunc(n.bootsFrom(s.mark.Nodes[n.host]), func(b boot) bool {
+		return job.tried.After(b.began.Add(settles)) && ended.Before(b.ending)
+	})
 }

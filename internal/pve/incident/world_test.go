@@ -129,7 +129,8 @@ func (p *printer) backupFails(at, id int, why string) {
 }
 
 func (p *printer) replicationFails(at int, to, why string) {
-	p.text["i_replication"] = fmt.Sprintf(`{"101":{"local/%s":{"fail_count":1,"last_try":%d,"error":%q}}}`, to, second(at).Unix(), why)
+	const state = `{"101":{"local/%s":{"fail_count":1,"last_try":%d,"duration":4.5,"error":%q}}}`
+	p.text["i_replication"] = fmt.Sprintf(state, to, second(at).Unix(), why)
 }
 
 // moveWeb brings VM 101 to pve1, where its agent does not answer.

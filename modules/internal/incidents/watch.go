@@ -9,16 +9,21 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/incident"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 const (
 	// patience is how long a doubt may last, such as the silence of an agent whose guest reboots.
 	patience  = 5 * time.Minute
 	lookEvery = 15 * time.Second
+	// answersWithin is how long a look waits for a node in its turn.
+	answersWithin = 5 * time.Second
 	// abandonedAfter ends an unfinished update without an open incident. What happens later says little about it.
 	abandonedAfter = 14 * 24 * time.Hour
 )
@@ -179,7 +184,21 @@ func (w *Watch) begin(ctx context.Context, t module.Target, earlier *record) {
 }
 
 func (w *Watch) read(ctx context.Context, t module.Target, since incident.Mark) {
-	w.reading = incident.Look(ctx, present(t), t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), since)
+	w.reading = incident.Look(ctx, readable(ctx, t), t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), since)
+}
+
+// readable leaves out the nodes that do not answer in their turn. They may be restarting, and nobody waits for them.
+func readable(ctx context.Context, t module.Target) []string {
+	ctx, cancel := context.WithTimeout(ctx, answersWithin)
+	defer cancel()
+	nodes, idle := t.Cluster().Nodes, present(t)
+	answering := wait.All(nodes, len(nodes), func(node string) string {
+		if slices.Contains(idle, node) || members.Do(ctx, t, node, transport.Command{Argv: []string{"true"}}) == nil {
+			return node
+		}
+		return ""
+	})
+	return lists.Filter(answering, func(node string) bool { return node != "" })
 }
 
 func (w *Watch) look(ctx context.Context, t module.Target) error {
@@ -226,7 +245,7 @@ func (w *Watch) lookElsewhere(ctx context.Context, t module.Target) {
 // judge brings the record up to the last reading.
 func (w *Watch) judge(t module.Target, lasted bool) {
 	found := incident.Find(w.record.Mark, w.reading, incident.Run{Upgrading: true, Out: w.out(t)})
-	found = append(w.withoutUpdates(found), w.elsewhere...)
+	found = slices.Concat(w.withoutUpdates(found), lists.Filter(w.doubts, w.reading.LeavesOpen), w.elsewhere)
 	next, doubts := w.record.judge(found, w.accept, lasted)
 	for _, name := range next.Accepted[len(w.record.Accepted):] {
 		i := lists.First(slices.Concat(w.record.Open, found), func(i incident.Incident) bool { return i.Name == name })

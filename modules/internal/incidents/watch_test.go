@@ -14,6 +14,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -119,5 +121,42 @@ func TestAnotherClusterStopsARunByAnIncidentAndNotBySilence(t *testing.T) {
 		crash := incident.Incident{Name: "crash:b1:vm100@1", Kind: incident.Crash, Node: "b1", What: "vm 100 crashed"}
 		require.ErrorContains(t, New(nil, nil).BeforeChange(beside(nil, crash), tgt, "pve1"), crash.What)
 		require.ErrorContains(t, New(nil, nil).BeforeChange(t.Context(), tgt, "pve1"), crash.What, "after a takeover")
+	})
+}
+
+func TestANodeInItsTurnIsReadIfItAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tgt, ctx := labkit.New(t, 3, nil), t.Context()
+		tgt.Form()
+		w := New(nil, nil)
+		require.NoError(t, w.BeforeChange(ctx, tgt, "pve1"))
+		tgt.Rolls = &module.Block{Away: []string{"pve1"}}
+
+		tgt.Must("pve1", "systemctl reboot")
+		require.NoError(t, tgt.Sleep(ctx, 20*time.Second))
+		require.False(t, tgt.Lab.Machine("pve1").Up())
+		require.NoError(t, w.BeforeChange(ctx, tgt, "pve2"))
+
+		require.NoError(t, tgt.Sleep(ctx, 3*time.Minute))
+		require.NoError(t, w.BeforeChange(ctx, tgt, "pve2"))
+		tgt.Fault(lab.Fault{Kind: "kernel-oops", Target: "pve1"})
+		require.ErrorContains(t, w.BeforeChange(ctx, tgt, "pve2"), "pve1: the kernel had an oops")
+	})
+}
+
+func TestASilentAgentStopsTheUpdateAlsoIfItsVMIsLockedMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tgt, ctx := labkit.New(t, 2, nil), t.Context()
+		tgt.Form()
+		require.NoError(t, tgt.Lab.AddGuest(ctx, "pve1", guest.Spec{ID: 100, Running: true, Agent: true}))
+		tgt.Eventually("pve1", "qm agent 100 ping")
+		w := New(nil, nil)
+		require.NoError(t, w.BeforeChange(ctx, tgt, "pve2"))
+
+		tgt.Must("pve1", "qm migrate 100 pve2 --online && sleep 15")
+		tgt.Fault(lab.Fault{Kind: "guest-agent-silent", Target: "pve2"})
+		tgt.Must("pve2", "(sleep 30; qm set 100 --lock backup) >/dev/null 2>&1 &")
+		require.ErrorContains(t, w.BeforeChange(ctx, tgt, "pve1"), "answered on pve1 before, and is silent now")
+		tgt.Must("pve2", "qm config 100 | grep 'lock: backup'")
 	})
 }

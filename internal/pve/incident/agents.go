@@ -1,0 +1,62 @@
+package incident
+
+import (
+	"slices"
+	"strconv"
+)
+
+// silentAgents are those of the VMs that have come to a node, or were started there, since their agent answered.
+func (s search) silentAgents(n node) []Incident {
+	var all []Incident
+	for _, key := range sorted(n.running) {
+		from, answered := s.mark.agentOn(key)
+		if !answered || slices.Contains(n.agents, key) {
+			continue
+		}
+		arrived := slices.ContainsFunc(n.tasks, func(t task) bool {
+			return t.starts() && t.guest() == key && s.afterMark(n, t.start)
+		})
+		moved := from != n.host
+		if s.canAnswer(n, key) && (arrived || moved) {
+			all = append(all, Incident{
+				Kind: Agent, Node: n.host, At: n.now, Seen: true, subject: key,
+				What: "the guest agent of " + s.describe(key) + " answered on " + from + " before, and is silent now",
+				Look: "qm guest cmd " + strconv.Itoa(s.guest(key).ID) + " ping",
+			})
+		}
+	}
+	return all
+}
+
+func (m Mark) agentOn(guest string) (host string, answered bool) {
+	for host, n := range m.Nodes {
+		if slices.Contains(n.Agents, guest) {
+			return host, true
+		}
+	}
+	return "", false
+}
+
+// canAnswer reports whether the silence of a VM's agent on a node would mean anything. A backup keeps the agent's
+// socket busy, and a migration has a QEMU on both nodes.
+func (r Reading) canAnswer(n node, key string) bool {
+	g := r.guest(key)
+	halted := g.Status == "paused" || g.Status == "suspended"
+	return slices.Contains(n.running, key) && g.Node == n.hostname && g.Lock == "" && !halted
+}
+
+// tellsOfAgent reports whether the reading shows that a VM's agent answers, or that it does not.
+func (r Reading) tellsOfAgent(key string) bool {
+	return slices.ContainsFunc(r.nodes, func(n node) bool {
+		return slices.Contains(n.agents, key) || r.canAnswer(n, key)
+	})
+}
+
+// LeavesOpen reports whether the reading can neither confirm nor end an earlier doubt: the VM whose agent was silent
+// still runs, and is being moved or backed up.
+func (r Reading) LeavesOpen(doubt Incident) bool {
+	if doubt.Kind != Agent || r.tellsOfAgent(doubt.subject) {
+		return false
+	}
+	return slices.ContainsFunc(r.nodes, func(n node) bool { return slices.Contains(n.running, doubt.subject) })
+}
