@@ -57,6 +57,8 @@ type symptom struct {
 
 const statusRound = 10 * time.Second // of pvestatd
 
+const silentAgent = "guest-agent-silent"
+
 func hasZFS(s shape) bool { return s.zfs }
 
 var symptoms = []symptom{
@@ -76,7 +78,7 @@ var symptoms = []symptom{
 	{kind: "guest-oom", phase: "guest:arrived:vm"},
 	{kind: "guest-io-error", phase: "guest:arrived:vm", latency: statusRound},
 	{kind: "guest-internal-error", phase: "guest:arrived:vm", latency: statusRound},
-	{kind: "guest-agent-silent", phase: "guest:arrived:vm"},
+	{kind: silentAgent, phase: "guest:arrived:vm"},
 	{kind: "fail", value: "start failed: QEMU exited with code 1", phase: "guest:start:vm"},
 	{kind: "fail", value: "startup for container failed", phase: "guest:start:ct"},
 	{kind: "fail", value: "job failed with err -5 - Input/output error", phase: "backup:run"},
@@ -95,7 +97,7 @@ func (n *night) drawUpdate(r *rand.Rand) symptom {
 		Phase:   cmp.Or(s.phase, oneOf(r, "", "boot:done", "guest:arrived")),
 	}
 	switch s.kind {
-	case "fail", "guest-agent-silent":
+	case "fail", silentAgent:
 		f.Every = true
 	default:
 		f.After = time.Duration(oneOf(r, 0, r.IntN(30), r.IntN(300))) * time.Second
@@ -117,7 +119,7 @@ func (n *night) drawPast(r *rand.Rand) {
 		n.w.must(from, fmt.Sprintf("pvesr create-local-job %d-0 %s --schedule '*/2'", replicated, to))
 	}
 	node := anyNode(r, n.shape)
-	switch kind := oneOf(r, "", "", "kernel-oops", "nic-hang", "daemon-crash", "guest-agent-silent", "start"); kind {
+	switch kind := oneOf(r, "", "", "kernel-oops", "nic-hang", "daemon-crash", silentAgent, "start"); kind {
 	case "":
 	case "start":
 		spec := guest.Spec{ID: brokenVM, Options: map[string]string{"net0": "virtio,bridge=gone"}}

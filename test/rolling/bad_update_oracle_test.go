@@ -3,16 +3,21 @@ package rolling_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/lab"
 )
 
 // reaction is how long after a symptom a node may still begin: the way from pxrun's last look to dpkg's first package.
 const reaction = 5 * time.Second
+
+// never is when a symptom without a trace can be seen.
+const never = 100 * endless
 
 // oracle reads from the lab when a symptom shows and when each node begins to install.
 type oracle struct {
@@ -21,20 +26,33 @@ type oracle struct {
 	close   func()
 
 	mu      sync.Mutex
-	shown   bool
-	visible time.Duration // from when the traces of the first symptom can be read
-	erased  bool          // a person has ended a pause or a silence of a VM, which leaves no trace
+	hits    int            // of the symptom
+	agents  []int          // the VMs whose agent answered before the update
+	home    map[int]string // where each guest has run all the time
+	visible time.Duration  // from when the traces of the first symptom can be read
+	erased  bool           // a person has ended a pause or a silence of a VM, which leaves no trace
 	begun   map[string]bool
 	stopped map[int]bool          // guests that people or they themselves have stopped
 	ran     map[int]time.Duration // when each guest was last seen running
 }
 
 func newOracle(n *night) *oracle {
-	return &oracle{n: n, begun: map[string]bool{}, stopped: map[int]bool{}, ran: map[int]time.Duration{}}
+	return &oracle{
+		n: n, visible: never, begun: map[string]bool{}, stopped: map[int]bool{}, ran: map[int]time.Duration{},
+		home: map[int]string{},
+	}
 }
 
 func (o *oracle) watch(s symptom) {
 	o.symptom = s
+	for _, g := range o.n.shape.guests {
+		for _, node := range o.n.w.lab.Guests().Where(g.ID) {
+			o.home[g.ID] = node
+			if s.kind == silentAgent && g.Agent && !o.isSilent(node, g.ID) {
+				o.agents = append(o.agents, g.ID)
+			}
+		}
+	}
 	ctx, stop := context.WithCancel(o.n.t.Context())
 	var watching sync.WaitGroup
 	watching.Go(func() {
@@ -50,22 +68,59 @@ func (o *oracle) watch(s symptom) {
 }
 
 func (o *oracle) lookAtSymptom() {
-	s := o.symptom
-	faults := o.n.w.lab.Faults()
-	at := slices.IndexFunc(faults, func(f lab.Fault) bool { return f.Package != "" })
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for id := range o.n.w.lab.Guests().Places() {
-		o.ran[id] = o.n.now()
-	}
-	if at < 0 || faults[at].Hits == 0 || o.shown {
+	if !o.struckAgain() {
 		return
 	}
-	o.shown, o.visible = true, o.n.now()+s.latency
-	o.n.log("the symptom shows: %s %s", s.kind, s.phase)
+	s := o.symptom
 	for _, g := range o.n.shape.guests {
 		o.n.w.watch.addExcuse(g.ID, "the update is bad") // requireRunningOrNamed takes over
 	}
+	if !o.leftATrace() {
+		o.n.log("the symptom leaves no trace: %s %s", s.kind, s.phase)
+		return
+	}
+	o.n.log("the symptom shows: %s %s", s.kind, s.phase)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.visible = min(o.visible, o.n.now()+s.latency)
+}
+
+// struckAgain notes where the guests run, and reports a new hit of a symptom that could not be seen so far.
+func (o *oracle) struckAgain() bool {
+	hits := lists.First(o.n.w.lab.Faults(), func(f lab.Fault) bool { return f.Package != "" }).Hits
+	places := o.n.w.lab.Guests().Places()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for id := range places {
+		o.ran[id] = o.n.now()
+	}
+	maps.DeleteFunc(o.home, func(id int, node string) bool { return !slices.Contains(places[id], node) })
+	again := hits > o.hits
+	o.hits = hits
+	return again && o.visible == never
+}
+
+// leftATrace knows the hits that nobody can tell from a good night (docs/incidents.md): a reset that only cuts pxrun's
+// own reboot short, and the silence of an agent that never answered, or whose VM has neither moved nor restarted.
+func (o *oracle) leftATrace() bool {
+	switch o.symptom.kind {
+	case "reset":
+		return !o.n.w.watch.restarting()
+	case silentAgent:
+		return slices.ContainsFunc(o.agents, func(id int) bool {
+			o.mu.Lock()
+			_, stayed := o.home[id]
+			o.mu.Unlock()
+			where := o.n.w.lab.Guests().Where(id)
+			return !stayed && len(where) > 0 && o.isSilent(where[0], id)
+		})
+	}
+	return true
+}
+
+func (o *oracle) isSilent(node string, id int) bool {
+	_, code := o.n.w.on(node, fmt.Sprintf("qm agent %d ping 2>&1 | grep -q 'agent is not running'", id))
+	return code == 0
 }
 
 func (o *oracle) lookAtNodes() {
@@ -85,31 +140,29 @@ func (o *oracle) hasShown() bool {
 	o.lookAtSymptom() // a run can end between two looks
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.shown
+	return o.hits > 0
 }
 
 // shownBy reports whether a symptom came early enough to decide what happens at a time.
 func (o *oracle) shownBy(at time.Duration) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.shown && !o.erased && o.visible+reaction < at
+	return !o.erased && o.visible+reaction < at
 }
 
 // beforeStop notes that a person is about to end a VM that an error has paused, or whose agent has fallen silent.
 func (o *oracle) beforeStop(node string, id int) {
-	var afflicted string
+	var afflicted bool
 	switch {
 	case o.symptom.latency > 0:
-		afflicted = fmt.Sprintf("grep -q '/%d:.*-error:' /etc/pve/.rrd", id)
-	case o.symptom.kind == "guest-agent-silent" && o.hasShown():
-		afflicted = fmt.Sprintf("qm agent %d ping 2>&1 | grep -q 'agent is not running'", id)
-	default:
-		return
+		_, code := o.n.w.on(node, fmt.Sprintf("grep -q '/%d:.*-error:' /etc/pve/.rrd", id))
+		afflicted = code == 0
+	case o.symptom.kind == silentAgent && o.hasShown():
+		afflicted = o.isSilent(node, id)
 	}
-	_, code := o.n.w.on(node, afflicted)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.erased = o.erased || code == 0
+	o.erased = o.erased || afflicted
 }
 
 // mayStayDown notes that a guest is stopped on purpose.

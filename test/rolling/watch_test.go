@@ -243,6 +243,15 @@ func (v *watch) turns(node string) (anyDrained bool, reboots int) {
 	return v.drained, v.reboots[node]
 }
 
+// restarting reports whether a node that pxrun has told to restart has yet to boot.
+func (v *watch) restarting() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return slices.ContainsFunc(v.w.shape.names(), func(node string) bool {
+		return v.sent[node] && !v.w.lab.Machine(node).Up()
+	})
+}
+
 // quorum looks whether every node that runs guests is in a part of the cluster that has the majority.
 func (v *watch) quorum() {
 	for _, name := range v.w.shape.names() {
