@@ -6,6 +6,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/internal/stack"
 )
 
 // ErrClosed is what a sleeper gets when the clock is closed under it.
@@ -181,6 +183,7 @@ func (c *Scaled) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 	t.Timer = time.AfterFunc(wait, func() {
 		if c.take(t) {
 			defer c.wg.Done()
+			stack.Reserve()
 			c.tick()
 			f()
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/pxrun/pxrun/lab/internal/stack"
 )
 
 // Daemon is a process that a model runs without a program of the machine, such as the QEMU of a virtual guest.
@@ -72,6 +74,7 @@ func (m *Machine) spawn(argv []string, work func(ctx context.Context)) (*Daemon,
 		p.cancel(SIGKILL)
 	}
 	go func() {
+		stack.Reserve()
 		defer m.wg.Done()
 		work(ctx)
 		m.end(ctx, p, 0)

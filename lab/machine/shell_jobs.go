@@ -14,6 +14,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/internal/stack"
 )
 
 // shellJob is a background list.
@@ -51,6 +52,7 @@ func (s *shell) startJob(st *syntax.Stmt) {
 	foreground := *st
 	foreground.Background = false
 	s.m.wg.Go(func() {
+		stack.Reserve()
 		defer s.m.unfork()
 		sub.run([]*syntax.Stmt{&foreground})
 		sub.files.release()

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/pxrun/pxrun/lab/internal/stack"
 )
 
 // run executes a list as the body of a subshell.
@@ -256,6 +258,7 @@ func (s *shell) pipeline(b *syntax.BinaryCmd) {
 	}
 	for i := range last {
 		s.m.wg.Go(func() {
+			stack.Reserve()
 			defer s.m.unfork()
 			one(i)
 			done <- struct{}{}

@@ -61,8 +61,11 @@ func (a *API) find(verb, path string) (Route, map[string]string, bool) {
 	defer a.mu.Unlock()
 	best, bestNames, found := Route{}, map[string]string(nil), false
 	for _, r := range a.routes {
+		if r.Verb != verb {
+			continue
+		}
 		names, ok := match(r.Path, path)
-		if r.Verb == verb && ok && (!found || len(names) < len(bestNames)) {
+		if ok && (!found || len(names) < len(bestNames)) {
 			best, bestNames, found = r, names, true
 		}
 	}
@@ -70,15 +73,16 @@ func (a *API) find(verb, path string) (Route, map[string]string, bool) {
 }
 
 func match(pattern, path string) (map[string]string, bool) {
-	want, have := strings.Split(pattern, "/"), strings.Split(path, "/")
-	if len(want) != len(have) {
+	if strings.Count(pattern, "/") != strings.Count(path, "/") {
 		return nil, false
 	}
 	names := map[string]string{}
-	for i, word := range want {
+	for word := range strings.SplitSeq(pattern, "/") {
+		var given string
+		given, path, _ = strings.Cut(path, "/")
 		if name, ok := strings.CutPrefix(word, "{"); ok {
-			names[strings.TrimSuffix(name, "}")] = have[i]
-		} else if word != have[i] {
+			names[strings.TrimSuffix(name, "}")] = given
+		} else if word != given {
 			return nil, false
 		}
 	}
