@@ -55,5 +55,3 @@ linters:
     rules:
       - path: _test\.go
         linters: [gosec, noctx, errcheck]
-formatters:
-  enable: [gofmt]

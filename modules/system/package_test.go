@@ -31,6 +31,7 @@ func debian(t *testing.T, l *testkit.Local, installed, repo map[string]string) (
 	done; exit ${r:-0}`, root))
 	l.Program(t, "apt-cache", fmt.Sprintf(`shift; for p in "$@"; do [ -e %[1]s/repo/$p ] || continue
 		echo "$p:"; echo "  Installed: $(cat %[1]s/db/$p 2>/dev/null || echo '(none)')"; echo "  Candidate: $(cat %[1]s/repo/$p)"; done`, root))
+	l.Program(t, "apt-mark", "true") // nothing is held
 	l.Program(t, "date", "echo 1000000")
 	l.Program(t, "stat", fmt.Sprintf(`case $3 in
 		/var/lib/apt/lists) echo $((1000000 - $(cat %[1]s/age))) ;;

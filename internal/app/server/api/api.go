@@ -2,7 +2,7 @@
 // checks and the OpenAPI document all come from one list of operations and their Go types.
 package api
 
-//go:generate go test . -run TestSchemaInDocsIsCurrent -write-docs
+//go:generate go test -vet=off . -run TestSchemaInDocsIsCurrent -write-docs
 
 import (
 	"cmp"
