@@ -26,6 +26,7 @@ echo '{"execute":"guest-ping"}' | socat -t 1 - UNIX-CONNECT:/run/qemu-server/100
 		{kind: "guest-crash", has: `pve-container@200.service: Failed.*@200.service +loaded +failed`, lacks: `cleanup`},
 		{kind: "guest-oom", has: `100.scope: Failed with result 'oom-kill'`, lacks: `scope: Deactivated`},
 		{kind: "guest-io-error", has: `guest100:io-error.*100\.pid`, lacks: `"return"`},
+		{kind: "guest-io-error", script: "qm status 100", has: `^status: io-error`, lacks: `status: running`},
 		{kind: "guest-internal-error", has: `KVM internal error.*guest100:internal-error`, lacks: `cleanup`},
 		{kind: "guest-agent-silent", has: `guest100:running`, lacks: `"return"`},
 		{kind: "guest-poweroff", value: "vm", has: `tap100i0: left.*guest100:stopped`, lacks: `UPID\S+:100:`},

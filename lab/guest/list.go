@@ -59,7 +59,11 @@ func (k *kind) bootDisk(c *Config) int64 {
 // status is qm status and pct status.
 func status(_ context.Context, c *call, conf *Config) int {
 	if !c.o.Is("verbose") {
-		c.p.Printf("status: %s\n", c.stateOf(c.id))
+		state := c.stateOf(c.id)
+		if i := c.instanceOf(c.id); i != nil && c.k == vm { // qm prints what QEMU says
+			state = c.statusOf(i)
+		}
+		c.p.Printf("status: %s\n", state)
 		return 0
 	}
 	values := c.summary(c.k, c.id, conf)
