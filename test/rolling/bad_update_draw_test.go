@@ -55,6 +55,8 @@ type symptom struct {
 	latency time.Duration
 }
 
+func (s symptom) pauses() bool { return s.latency > 0 }
+
 const statusRound = 10 * time.Second // of pvestatd
 
 const silentAgent = "guest-agent-silent"
@@ -165,8 +167,9 @@ func (n *night) sometimes(r *rand.Rand, deed string) {
 		if !found || !n.w.lab.Machine(state.Node).Accepting() {
 			return
 		}
-		if slices.Contains(stops, deed) {
-			n.oracle.beforeStop(state.Node, g.ID)
+		n.oracle.beforeDeed(deed, state.Node, g.ID)
+		locksHAOut := g.ha && len(state.Runs) == 0 && strings.HasPrefix(deed, "vzdump") // between its move and its start
+		if slices.Contains(stops, deed) || locksHAOut {
 			n.oracle.mayStayDown(g.ID)
 		} else if strings.Contains(deed, "reboot") || strings.Contains(deed, "stop") {
 			n.w.watch.allowStop(g.ID)

@@ -6,11 +6,13 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/guest"
 )
 
 // reaction is how long after a symptom a node may still begin: the way from pxrun's last look to dpkg's first package.
@@ -28,9 +30,10 @@ type oracle struct {
 	mu      sync.Mutex
 	hits    int            // of the symptom
 	agents  []int          // the VMs whose agent answered before the update
+	paused  map[int]string // where the symptom has paused an HA guest
 	home    map[int]string // where each guest has run all the time
 	visible time.Duration  // from when the traces of the first symptom can be read
-	erased  bool           // a person has ended a pause or a silence of a VM, which leaves no trace
+	erased  bool           // a person or HA has ended a pause or a silence of a VM, which leaves no trace
 	begun   map[string]bool
 	stopped map[int]bool          // guests that people or they themselves have stopped
 	ran     map[int]time.Duration // when each guest was last seen running
@@ -39,7 +42,7 @@ type oracle struct {
 func newOracle(n *night) *oracle {
 	return &oracle{
 		n: n, visible: never, begun: map[string]bool{}, stopped: map[int]bool{}, ran: map[int]time.Duration{},
-		home: map[int]string{},
+		home: map[int]string{}, paused: map[int]string{},
 	}
 }
 
@@ -81,8 +84,27 @@ func (o *oracle) lookAtSymptom() {
 	}
 	o.n.log("the symptom shows: %s %s", s.kind, s.phase)
 	o.mu.Lock()
-	defer o.mu.Unlock()
 	o.visible = min(o.visible, o.n.now()+s.latency)
+	o.mu.Unlock()
+	if s.pauses() {
+		o.notePausedHAGuests()
+	}
+}
+
+func (o *oracle) notePausedHAGuests() {
+	for _, g := range lists.Filter(o.n.shape.guests, func(g placed) bool { return g.ha }) {
+		node := lists.First(o.n.w.lab.Guests().List(), func(s guest.State) bool { return s.ID == g.ID }).Node
+		if node != "" && o.isPaused(node, g.ID) {
+			o.mu.Lock()
+			o.paused[g.ID] = node
+			o.mu.Unlock()
+		}
+	}
+}
+
+func (o *oracle) isPaused(node string, id int) bool {
+	_, code := o.n.w.on(node, fmt.Sprintf("qm status %d | grep -q -e -error", id))
+	return code == 0
 }
 
 // struckAgain notes where the guests run, and reports a new hit of a symptom that could not be seen so far.
@@ -95,6 +117,9 @@ func (o *oracle) struckAgain() bool {
 		o.ran[id] = o.n.now()
 	}
 	maps.DeleteFunc(o.home, func(id int, node string) bool { return !slices.Contains(places[id], node) })
+	for id, node := range o.paused { // a live migration resumes it
+		o.erased = o.erased || slices.ContainsFunc(places[id], func(now string) bool { return now != node })
+	}
 	again := hits > o.hits
 	o.hits = hits
 	return again && o.visible == never
@@ -150,14 +175,15 @@ func (o *oracle) shownBy(at time.Duration) bool {
 	return !o.erased && o.visible+reaction < at
 }
 
-// beforeStop notes that a person is about to end a VM that an error has paused, or whose agent has fallen silent.
-func (o *oracle) beforeStop(node string, id int) {
+// beforeDeed notes that a person is about to end the pause of a VM, or the silence of its agent.
+func (o *oracle) beforeDeed(deed, node string, id int) {
+	restarts := slices.Contains(stops, deed) || strings.Contains(deed, "reboot") || strings.Contains(deed, "stop")
 	var afflicted bool
 	switch {
-	case o.symptom.latency > 0:
-		_, code := o.n.w.on(node, fmt.Sprintf("grep -q '/%d:.*-error:' /etc/pve/.rrd", id))
-		afflicted = code == 0
-	case o.symptom.kind == silentAgent && o.hasShown():
+	case !o.hasShown():
+	case o.symptom.pauses() && (restarts || strings.Contains(deed, "migrate")):
+		afflicted = o.isPaused(node, id)
+	case o.symptom.kind == silentAgent && restarts:
 		afflicted = o.isSilent(node, id)
 	}
 	o.mu.Lock()

@@ -75,17 +75,20 @@ func (n *night) play(r *rand.Rand) {
 	}
 }
 
-// mustStop knows the three deeds that stop a good update (docs/incidents.md). A VM that has come to run on the only
+// mustStop knows the deeds that stop a good update (docs/incidents.md). A VM that has come to run on the only
 // upgraded node cannot leave it live, and a container that powers off as it starts looks like one that died.
-// A person's migration that fails on a drained node leaves a lock, which only they can judge.
+// A person's migration that fails on a drained node leaves a lock, which only they can judge. A VM that
+// was stopped when its node's turn began may find the only node that can take it in a turn too.
 func (n *night) mustStop(out string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	done := strings.Join(n.events, "\n")
-	stranded := strings.Contains(done, "start ") && strings.Contains(out, "running on it") && onNewerOut.MatchString(out)
+	cannotLeave := strings.Contains(out, "running on it") || strings.Contains(out, "cannot leave its node")
+	stranded := strings.Contains(done, "start ") && cannotLeave && onNewerOut.MatchString(out)
 	shortLived := strings.Contains(done, "guest-poweroff") && strings.Contains(out, "ended right after its start")
 	leftLocked := strings.Contains(done, "migration finished with problems") && strings.Contains(out, "qm unlock")
-	return stranded || shortLived || leftLocked
+	targetOut := n.shape.out > 1 && strings.Contains(done, "qm start") && strings.Contains(out, "it is replicated to")
+	return stranded || shortLived || leftLocked || targetOut
 }
 
 // upgradeWithCut runs the upgrade to its end: if it is cut off, it is resumed or taken over once.
