@@ -225,29 +225,50 @@ func TestTheLastOrderForAGuest(t *testing.T) {
 	})
 }
 
+// returnBeside brings a drained VM home. Just before its migration, a script gets in the way.
+func returnBeside(t *testing.T, script, complaint string) (*labkit.Target, error) {
+	t.Helper()
+	tgt := oneGuest(t, "", false)
+	changes, err := tgt.Plan(drainModule(), restartAndReturn)
+	require.NoError(t, err)
+	require.NoError(t, tgt.Apply(changes))
+	changes, err = tgt.Plan(release(), "")
+	require.NoError(t, err)
+	host := tgt.Lab.Guests().Where(100)[0]
+	var met atomic.Bool
+	tgt.Lab.Machine(host).BeforeExec(func(_ context.Context, p *machine.Proc) (int, bool) {
+		if p.Argv[0] != "qm" && p.Argv[0] != "pvesh" {
+			return 0, false
+		}
+		if !strings.Contains(strings.Join(p.Argv, " "), "migrate") || p.Argv[1] == "get" || met.Swap(true) {
+			return 0, false
+		}
+		tgt.Must(host, script)
+		return p.Fail(255, "%s", complaint), true
+	})
+	return tgt, tgt.Apply(changes)
+}
+
 func TestAGuestThatRebootsOnItsWayHomeArrives(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		tgt := oneGuest(t, "", false)
-		changes, err := tgt.Plan(drainModule(), restartAndReturn)
+		const complaint = "can't lock file '/var/lock/qemu-server/lock-100.conf' - got timeout"
+		tgt, err := returnBeside(t, "qm reboot 100; sleep 5", complaint)
 		require.NoError(t, err)
-		require.NoError(t, tgt.Apply(changes))
-		changes, err = tgt.Plan(release(), "")
-		require.NoError(t, err)
-		host := tgt.Lab.Guests().Where(100)[0]
-		var met atomic.Bool
-		tgt.Lab.Machine(host).BeforeExec(func(_ context.Context, p *machine.Proc) (int, bool) {
-			if p.Argv[0] != "qm" && p.Argv[0] != "pvesh" {
-				return 0, false
-			}
-			if !strings.Contains(strings.Join(p.Argv, " "), "migrate") || p.Argv[1] == "get" || met.Swap(true) {
-				return 0, false
-			}
-			tgt.Must(host, "qm reboot 100; sleep 5")
-			return p.Fail(255, "can't lock file '/var/lock/qemu-server/lock-100.conf' - got timeout"), true
-		})
-		require.NoError(t, tgt.Apply(changes))
 		require.Contains(t, fmt.Sprint(tgt.Warnings()), "restarted during its migration")
 		require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(100))
+	})
+}
+
+func TestAGuestThatAnotherTaskLocksOnItsWayHomeStays(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt, err := returnBeside(t, "qm set 100 --lock backup", "VM is locked (backup)")
+		require.NoError(t, err)
+		require.Contains(t, fmt.Sprint(tgt.Warnings()), "it is locked (backup)")
+	})
+	synctest.Test(t, func(t *testing.T) {
+		_, err := returnBeside(t, "qm set 100 --lock migrate", "migration problems")
+		require.ErrorContains(t, err, "locked (migrate)")
 	})
 }

@@ -208,6 +208,9 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 	if why == "" && (j.Has(guest.IsLocked) || j.Has(guest.MemoryShort)) {
 		why = fmt.Sprintf("%s stays on %s: %s", g, g.Node, j.Reasons[0])
 	}
+	if why == "" && err != nil {
+		why = lockedMeanwhile(ctx, t, j)
+	}
 	if why != "" {
 		t.Warn(f.node, why)
 		return nil
@@ -220,4 +223,19 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 	}
 	t.Record(f.node, record)
 	return err
+}
+
+// lockedMeanwhile says why a guest stays where it runs, if another task has locked it just before its migration.
+func lockedMeanwhile(ctx context.Context, t module.Target, j *moves.Move) string {
+	site, err := moves.Again(ctx, t, j.Actor, j.Guest.Node, j.Target)
+	if err != nil {
+		return "" // in doubt the move has failed
+	}
+	g, _ := site.Guest(j.Guest.ID)
+	runs, _ := site.Runs(g)
+	unmoved := runs && g.Node == j.Guest.Node
+	if !unmoved || g.Lock == "" || g.Lock == "migrate" {
+		return ""
+	}
+	return fmt.Sprintf("%s stays on %s: it is locked (%s)", g, g.Node, g.Lock)
 }
