@@ -112,6 +112,17 @@ func TestOnlyACrashedGuestThatRunsNowhereIsStillDown(t *testing.T) {
 	require.Equal(t, []string{"vm103"}, w.read(3600).StillDown())
 }
 
+func TestOnlyTheGuestsOfARestartedNodeAreLeftDown(t *testing.T) {
+	w := newWorld()
+	mark := w.read(0).Mark()
+	w.pve1.boot(200)
+	w.pve1.text["i_running"], w.pve2.text["i_running"] = "", ""
+	now := w.read(3600)
+	require.Equal(t, []string{"pve1: vm 100 (db) ran before, and does not run"}, now.LeftDown(mark, Find(mark, now, w.run)))
+	w.pve1.text["i_running"] = "vm:100"
+	require.Empty(t, w.read(3600).LeftDown(mark, Find(mark, now, w.run)))
+}
+
 func TestQuietEndsOfContainers(t *testing.T) {
 	const crash = "crash:pve1:ct200"
 	tell(t, []story{
@@ -144,6 +155,9 @@ func TestStatesOfGuests(t *testing.T) {
 		{name: "paused by a person", after: status("paused")},
 		{name: "paused before", before: status("io-error"), after: status("io-error")},
 		{name: "a failed start", want: "start:pve2:ct200", after: func(w *world) { w.pve2.task(99, "vzstart:200", "startup for container '200' failed") }},
+		{name: "sent to an older node", after: func(w *world) {
+			w.pve2.task(99, "qmstart:100", "Installed QEMU version '10.1' is too old to run machine type 'pc-q35-11.0+pve0'")
+		}},
 		{name: "started twice", after: func(w *world) { w.pve1.task(99, "qmstart:100", "VM 100 already running") }},
 		{name: "started with warnings", after: func(w *world) { w.pve1.task(99, "qmstart:100", "WARNINGS: 1") }},
 		{name: "a new VM fails on the upgraded node", want: "start:pve1:vm300", after: func(w *world) { w.pve1.task(99, "qmstart:300", exited) }},

@@ -46,6 +46,9 @@ func (s search) failedStarts(n node) []Incident {
 		if !t.starts() || !t.failed() || notTried(t.result) || !s.afterMark(n, t.end) {
 			continue
 		}
+		if strings.Contains(t.result, "is too old to run machine type") { // a migration to an older node, which changes nothing
+			continue
+		}
 		broke := containsAny(t.result, "fail", "timeout", ".pm line ") // else Proxmox VE has refused its configuration
 		suspect := s.upgraded(n, t.end) && broke && !strings.Contains(t.result, "does not exist")
 		if suspect || s.mark.ran(t.guest()) {
@@ -76,4 +79,20 @@ func (r Reading) failingStarts() []string {
 		}
 	}
 	return known
+}
+
+// LeftDown names the guests that ran at a mark and do not run now, on the nodes that an incident has restarted.
+func (r Reading) LeftDown(since Mark, incidents []Incident) (lines []string) {
+	for _, n := range r.nodes {
+		restarted := slices.ContainsFunc(incidents, func(i Incident) bool { return i.Kind == Boot && i.Node == n.host })
+		if !restarted || n.silent != "" || len(n.unread) > 0 {
+			continue
+		}
+		for _, g := range r.Report.GuestList {
+			if g.Node == n.hostname && since.ran(keyOf(g)) && !slices.Contains(n.running, keyOf(g)) {
+				lines = append(lines, n.host+": "+r.describe(keyOf(g))+" ran before, and does not run")
+			}
+		}
+	}
+	return lines
 }

@@ -34,8 +34,9 @@ func CheckNames(accept []string) error {
 	return errors.Join(errs...)
 }
 
-// refusal is one for all incidents, so that one override accepts them. updated has the packages by node.
-func refusal(open []incident.Incident, updated map[string][]string, accepted []string, fix string) error {
+// refusal is one for all incidents, so that one override accepts them. down names the guests that they have left
+// down, and updated has the packages by node.
+func refusal(open []incident.Incident, down []string, updated map[string][]string, accepted []string, fix string) error {
 	if len(open) == 0 {
 		return nil
 	}
@@ -50,9 +51,10 @@ func refusal(open []incident.Incident, updated map[string][]string, accepted []s
 		}
 	}
 	maps.Copy(got, updated)
+	events := slices.Compact(lists.Map(open, incident.Incident.Event))
 	return module.Refusals{permit.With(&module.Refusal{
 		Gate: gate,
-		Saw:  strings.Join(append(slices.Compact(lists.Map(open, incident.Incident.Event)), whoGotWhat(got)...), "\n"),
+		Saw:  strings.Join(slices.Concat(events, down, whoGotWhat(got)), "\n"),
 		Want: "no incident since the update began",
 		Look: strings.Join(looks, "\n"),
 		Fix:  fix,

@@ -108,5 +108,5 @@ func (w *Watch) Remaining(ctx context.Context, t module.Target) error {
 	if r == nil {
 		return err
 	}
-	return refusal(r.Open, nil, w.accept, fixRollback)
+	return refusal(r.Open, nil, nil, w.accept, fixRollback)
 }

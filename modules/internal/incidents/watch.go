@@ -311,5 +311,6 @@ func (w *Watch) refuse(t module.Target, open []incident.Incident) error {
 	case incident.WayBack(open):
 		fix = fixBack + takeback.Command
 	}
-	return refusal(open, w.reading.Updated(w.record.Mark), w.accept, fix)
+	mark := w.record.Mark
+	return refusal(open, w.reading.LeftDown(mark, open), w.reading.Updated(mark), w.accept, fix)
 }
