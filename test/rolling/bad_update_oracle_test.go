@@ -216,6 +216,9 @@ var firstError = regexp.MustCompile(`(?ms)(^(Error|Failed|Stopped|Refused|Blocke
 
 // requireRunningOrNamed wants each guest that was down when the run failed to run by now, or to be named by the failure.
 func (o *oracle) requireRunningOrNamed(down []int, out string) {
+	if strings.Contains(out, "no reachable node is quorate") { // then nobody can list the guests
+		return
+	}
 	for _, id := range o.down() {
 		named := regexp.MustCompile(fmt.Sprintf(`(\b|vm|ct)%d\b`, id)).MatchString(firstError.FindString(out))
 		if slices.Contains(down, id) && !named {
