@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
@@ -271,4 +272,28 @@ func TestAGuestThatAnotherTaskLocksOnItsWayHomeStays(t *testing.T) {
 		_, err := returnBeside(t, "qm set 100 --lock migrate", "migration problems")
 		require.ErrorContains(t, err, "locked (migrate)")
 	})
+}
+
+func TestAVMThatAnErrorHasPausedIsNotResumedByItsWayHome(t *testing.T) {
+	t.Parallel()
+	for _, pausedBeforeThePlan := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			tgt := oneGuest(t, "", false)
+			changes, err := tgt.Plan(drainModule(), restartAndReturn)
+			require.NoError(t, err)
+			require.NoError(t, tgt.Apply(changes))
+			host := tgt.Lab.Guests().Where(100)[0]
+			changes, err = tgt.Plan(release(), "")
+			require.NoError(t, err)
+			tgt.Fault(lab.Fault{Kind: "guest-io-error", Target: host})
+			require.NoError(t, tgt.Sleep(t.Context(), 15*time.Second))
+			if pausedBeforeThePlan {
+				changes, err = tgt.Plan(release(), "")
+				require.NoError(t, err)
+			}
+			require.NoError(t, tgt.Apply(changes))
+			require.Equal(t, "status: io-error\n", tgt.Must(host, "qm status 100"))
+			require.Contains(t, fmt.Sprint(tgt.Warnings()), "paused by an error")
+		})
+	}
 }

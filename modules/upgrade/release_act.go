@@ -205,7 +205,8 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 		took, err = timed(ctx, t, f.w.actor, move)
 	}
 	why := overtaken(ctx, t, j, err, f.w.Now.Unix())
-	if why == "" && (j.Has(guest.IsLocked) || j.Has(guest.MemoryShort)) {
+	mustStay := j.Has(guest.IsLocked) || j.Has(guest.IsHalted) || j.Has(guest.MemoryShort)
+	if why == "" && mustStay {
 		why = fmt.Sprintf("%s stays on %s: %s", g, g.Node, j.Reasons[0])
 	}
 	if why == "" && err != nil {

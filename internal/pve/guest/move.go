@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve"
 )
 
 // Way is how a guest goes to another node.
@@ -27,6 +28,7 @@ type Code string
 const (
 	IsTemplate        Code = "template"
 	IsLocked          Code = "lock"
+	IsHalted          Code = "halted"       // QEMU has paused it after an error
 	NoTarget          Code = "target"       // unknown, offline, in maintenance
 	StateUnknown      Code = "unknown"      // something could not be read
 	InHAError         Code = "ha-error"     // the HA manager does nothing with it
@@ -156,6 +158,9 @@ func canMove(s *Site, x *Index, g Guest, to string, o Options) Move {
 	}
 	if why := d.unread(); why != "" {
 		d.no(StateUnknown, why, "the files of /etc/pve", "ls /etc/pve", "")
+	}
+	if o.Returning && pve.PausedByError(g.Status) { // a migration would resume it, and leave no trace of the error
+		d.no(IsHalted, "it is paused by an error: "+g.Status, "a VM that runs", fmt.Sprintf("qm status %d", g.ID), "")
 	}
 	d.identity()
 	d.target()

@@ -3,7 +3,6 @@ package health
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 
 	"github.com/pxrun/pxrun/internal/pve"
 )
@@ -37,7 +36,5 @@ func (r *Report) openIncidents(source Node) {
 	}
 }
 
-// PausedByError reports whether QEMU has stopped the VM. One that a person has paused has the status paused.
-func (g Guest) PausedByError() bool {
-	return slices.Contains([]string{"io-error", "internal-error", "guest-panicked", "watchdog"}, g.Status)
-}
+// PausedByError reports whether QEMU has stopped the VM.
+func (g Guest) PausedByError() bool { return pve.PausedByError(g.Status) }
