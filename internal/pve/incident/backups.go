@@ -57,11 +57,29 @@ func (n node) backupFailures(t task) []Incident {
 func (s search) failedBackups(n node) []Incident {
 	var all []Incident
 	for _, t := range n.tasks {
-		if t.kind == "vzdump" && t.failed() && !s.mistyped(t) && s.afterMark(n, t.start) && s.upgraded(n, t.start) {
+		if t.kind != "vzdump" || !t.failed() || s.mistyped(t) || s.metALock(n, t) {
+			continue
+		}
+		if s.afterMark(n, t.start) && s.upgraded(n, t.start) {
 			all = append(all, n.backupFailures(t)...)
 		}
 	}
 	return all
+}
+
+// metALock is for a guest's backup whose log a later one has replaced. It reports whether another task held the guest's
+// lock when that backup began.
+func (s search) metALock(n node, t task) bool {
+	_, logged := n.backupErrors[t.id]
+	if logged || t.id == "" || t.result != "job errors" {
+		return false
+	}
+	holds := func(other task) bool {
+		locks := slices.Contains([]string{"vzdump", "qmigrate", "vzmigrate"}, other.kind)
+		during := !other.start.After(t.start) && !other.end.Before(t.start)
+		return locks && during && other.id == t.id && !other.failed()
+	}
+	return slices.ContainsFunc(s.nodes, func(n node) bool { return slices.ContainsFunc(n.tasks, holds) })
 }
 
 // mistyped reports whether a backup names a storage or a guest that the cluster does not have.

@@ -232,6 +232,14 @@ func TestBackupsAndRedundancy(t *testing.T) {
 		{name: "in a soak", want: "backup:pve2:101", after: func(w *world) { w.run = Run{}; w.pve2.backupFails(99, 101, "got timeout") }},
 		{name: "the broken one has moved", before: broken, after: func(w *world) { w.pve1.backupFails(99, 101, "no space") }},
 		{name: "it met the drain", after: func(w *world) { w.pve1.backupFails(99, 101, "VM is locked (migrate)") }},
+		{name: "its log is gone", want: "backup:pve1:101", after: func(w *world) {
+			w.pve2.task(90, "qmigrate:101", "OK")
+			w.pve1.task(99, "vzdump:101", "job errors")
+		}},
+		{name: "its log is gone, and it met the drain", after: func(w *world) {
+			w.pve2.task(97, "qmigrate:101", "OK")
+			w.pve1.task(99, "vzdump:101", "job errors")
+		}},
 		{name: "replication", want: "replication:pve2:101", after: func(w *world) { w.pve2.replicationFails(900, "pve1", ssh) }},
 		{name: "it met the reboot", after: func(w *world) { w.pve1.rebootByPxrun(830); w.pve2.replicationFails(900, "pve1", ssh) }},
 		{
