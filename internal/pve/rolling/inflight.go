@@ -4,8 +4,8 @@ import (
 	"slices"
 )
 
-// inFlight is the memory of guests that have yet to leave nodes that are away.
-func (m *sim) inFlight() (bytes int64) {
+// inFlight are the guests that have yet to leave nodes that are away.
+func (m *sim) inFlight() (all []*resident) {
 	for at := range m.places {
 		p := &m.places[at]
 		if !slices.Contains(m.away, p.name) || slices.Contains(m.s.Failed, p.name) || !m.x.Online(p.name) {
@@ -14,18 +14,38 @@ func (m *sim) inFlight() (bytes int64) {
 		for _, i := range p.here {
 			r := &m.guests[i]
 			if stays := r.Template || r.named && (r.policy == Shutdown || r.policy == Leave); r.takes() && !stays {
-				bytes += r.Memory
+				all = append(all, r)
 			}
 		}
 	}
-	return bytes
+	return all
+}
+
+// boundFor is a guest in flight that only this node can take, such as by its replica; nil if there is none.
+func (m *sim) boundFor(at int) *resident {
+	for _, r := range m.inFlight() {
+		fit := m.fit(r.class)
+		var targets []int
+		for to, p := range m.places {
+			if !p.out && p.unfit == "" && m.could(r, to, fit) {
+				targets = append(targets, to)
+			}
+		}
+		if slices.Equal(targets, []int{at}) {
+			return r
+		}
+	}
+	return nil
 }
 
 // drainBeside plans the drain of a node while others are still being emptied, and leaves the simulation as it was. Each drain chooses its
 // own targets, so the memory in flight is kept free on every node: if the plans fit then, they fit wherever those guests land. It returns
 // no plans if nothing is in flight.
 func (m *sim) drainBeside(at int) (out []Plan, fit bool) {
-	reserved := m.inFlight()
+	var reserved int64
+	for _, r := range m.inFlight() {
+		reserved += r.Memory
+	}
 	if reserved == 0 || m.s.Overcommit {
 		return nil, true
 	}

@@ -160,6 +160,10 @@ func (m *sim) beside(p *Proof, left []int) []int {
 			p.Why = b.Saw
 			break
 		}
+		if r := m.boundFor(at); r != nil {
+			p.Why, p.Retry = fmt.Sprintf("%s is on its way, and only %s can take it", r, m.places[at].name), true
+			break
+		}
 		if _, fit := m.drainBeside(at); !fit {
 			p.Why, p.Retry = fmt.Sprintf("the guests of %s may need the same memory as those still on %s", m.places[at].name, strings.Join(m.away, ", ")), true
 			break
