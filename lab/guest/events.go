@@ -129,6 +129,14 @@ func (h *Host) rebootInside(i *instance) {
 	}
 	h.goneDown(i)
 	h.m.Work([]string{"systemctl", "--no-block", "restart", i.unit()}, func(ctx context.Context) {
-		_ = h.byDaemon(ctx).launch(ctx, ct, i.id, startOptions{skipLock: true}, func(string) {}) // the journal has it
+		a := h.byDaemon(ctx)
+		unlock, err := a.lockFile(ctx, ct, i.id)
+		if err != nil {
+			return
+		}
+		defer unlock()
+		if conf, err := a.load(ct, i.id); err == nil && conf.Values["lock"] != "migrate" { // else LXC's hook refuses
+			_ = a.launch(ctx, ct, i.id, startOptions{skipLock: true}, func(string) {}) // the journal has it
+		}
 	})
 }
