@@ -78,7 +78,8 @@ func (n *night) play(r *rand.Rand) {
 // mustStop knows the deeds that stop a good update (docs/incidents.md). A VM that has come to run on the only
 // upgraded node cannot leave it live, and a container that powers off as it starts looks like one that died.
 // A person's migration that fails on a drained node leaves a lock, which only they can judge. A VM that
-// was stopped when its node's turn began may find the only node that can take it in a turn too.
+// was stopped when its node's turn began may find the only node that can take it in a turn too. A guest that powers
+// off during its migration looks like one that has not survived it.
 func (n *night) mustStop(out string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -88,7 +89,8 @@ func (n *night) mustStop(out string) bool {
 	shortLived := strings.Contains(done, "guest-poweroff") && strings.Contains(out, "ended right after its start")
 	leftLocked := strings.Contains(done, "migration finished with problems") && strings.Contains(out, "qm unlock")
 	targetOut := n.shape.out > 1 && strings.Contains(done, "qm start") && strings.Contains(out, "it is replicated to")
-	return stranded || shortLived || leftLocked || targetOut
+	lostInMove := strings.Contains(done, "guest-poweroff") && strings.Contains(out, "and does not run there")
+	return stranded || shortLived || leftLocked || targetOut || lostInMove
 }
 
 // upgradeWithCut runs the upgrade to its end: if it is cut off, it is resumed or taken over once.

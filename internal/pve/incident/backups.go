@@ -14,6 +14,7 @@ const backupErrorsScript = `grep -ahs 'ERROR: Backup of VM' /var/log/vzdump/*.lo
 var (
 	backupError   = lazy.Compile(`ERROR: Backup of VM ([0-9]+) failed - (.*)`)
 	noSuchStorage = lazy.Compile(`storage '[^']*' does not exist`)
+	withoutQuorum = lazy.Compile(`no quorum|unable to open file '/etc/pve/[^']*' - Permission denied`)
 	number        = lazy.Compile(`[0-9]+`)
 )
 
@@ -38,7 +39,9 @@ func (n node) backupFailures(t task) []Incident {
 	}
 	var all []Incident
 	for _, id := range slices.Sorted(maps.Keys(reasons)) {
-		if notTried(reasons[id]) {
+		booting := !t.start.Before(n.booted) && t.start.Sub(n.booted) < settlesWithin
+		beforeQuorum := booting && withoutQuorum.MatchString(reasons[id])
+		if notTried(reasons[id]) || beforeQuorum {
 			continue
 		}
 		i := Incident{Kind: Backup, Node: n.host, At: t.end, subject: id, trouble: "backup:" + id, Look: t.look()}

@@ -221,6 +221,7 @@ func TestFaultsOfNodes(t *testing.T) {
 
 func TestBackupsAndRedundancy(t *testing.T) {
 	const ssh = "command '/usr/bin/ssh root@pve1' failed: exit code 255"
+	const readOnly = "unable to open file '/etc/pve/nodes/pve1/qemu-server/100.conf.tmp.7' - Permission denied"
 	broken := func(w *world) { w.pve2.backupFails(-5e5, 101, "no space") }
 	lost := func(w *world) { w.degraded("zfs", "tank/sda") }
 	tell(t, []story{
@@ -232,6 +233,8 @@ func TestBackupsAndRedundancy(t *testing.T) {
 		{name: "in a soak", want: "backup:pve2:101", after: func(w *world) { w.run = Run{}; w.pve2.backupFails(99, 101, "got timeout") }},
 		{name: "the broken one has moved", before: broken, after: func(w *world) { w.pve1.backupFails(99, 101, "no space") }},
 		{name: "it met the drain", after: func(w *world) { w.pve1.backupFails(99, 101, "VM is locked (migrate)") }},
+		{name: "without quorum", want: "backup:pve1:100", after: func(w *world) { w.pve1.backupFails(99, 100, readOnly) }},
+		{name: "before quorum", after: func(w *world) { w.pve1.rebootByPxrun(70); w.pve1.backupFails(140, 100, readOnly) }},
 		{name: "its log is gone", want: "backup:pve1:101", after: func(w *world) {
 			w.pve2.task(90, "qmigrate:101", "OK")
 			w.pve1.task(99, "vzdump:101", "job errors")
