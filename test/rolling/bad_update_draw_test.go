@@ -168,8 +168,10 @@ func (n *night) sometimes(r *rand.Rand, deed string) {
 			return
 		}
 		n.oracle.beforeDeed(deed, state.Node, g.ID)
-		locksHAOut := g.ha && len(state.Runs) == 0 && strings.HasPrefix(deed, "vzdump") // between its move and its start
-		if slices.Contains(stops, deed) || locksHAOut {
+		down := len(state.Runs) == 0
+		locksHAOut := g.ha && down && strings.HasPrefix(deed, "vzdump") // between its move and its start
+		takesOver := !g.ha && down && strings.Contains(deed, "migrate") // pxrun starts no guest that others have moved
+		if slices.Contains(stops, deed) || locksHAOut || takesOver {
 			n.oracle.mayStayDown(g.ID)
 		} else if strings.Contains(deed, "reboot") || strings.Contains(deed, "stop") {
 			n.w.watch.allowStop(g.ID)
