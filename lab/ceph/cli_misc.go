@@ -111,21 +111,29 @@ func (k *call) configDump() error {
 	})
 }
 
-func (k *call) configGet() error {
-	section, name := k.arg(0), k.arg(1)
+// setting is what the monitors' database has for a section, or the default.
+func (c *Cluster) setting(section, name string) (value string, known bool) {
 	kind, _, _ := strings.Cut(section, ".")
 	for _, where := range []string{section, kind, "global"} {
-		for _, s := range k.c.config {
+		for _, s := range c.config {
 			if s.section == where && s.name == name {
-				return k.print(s.value, func() string { return s.value })
+				return s.value, true
 			}
 		}
 	}
-	defaults := map[string]string{"mon_osd_down_out_interval": "600", "osd_pool_default_size": strconv.Itoa(k.c.defaultSize), "mon_max_pg_per_osd": "250", "auth_allow_insecure_global_id_reclaim": "true"}
-	if v, ok := defaults[name]; ok {
-		return k.print(v, func() string { return v })
+	value, known = map[string]string{
+		"mon_osd_down_out_interval": "600", "osd_pool_default_size": strconv.Itoa(c.defaultSize),
+		"mon_max_pg_per_osd": "250", "auth_allow_insecure_global_id_reclaim": "true",
+	}[name]
+	return value, known
+}
+
+func (k *call) configGet() error {
+	value, known := k.c.setting(k.arg(0), k.arg(1))
+	if !known {
+		return refuse(syscall.ENOENT, "unrecognized key '%s'", k.arg(1))
 	}
-	return refuse(syscall.ENOENT, "unrecognized key '%s'", name)
+	return k.print(value, func() string { return value })
 }
 
 func (k *call) configRemove() error {

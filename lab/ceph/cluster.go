@@ -48,6 +48,8 @@ type Cluster struct {
 	muted   map[string]bool
 	// defaultSize is osd_pool_default_size as the monitors read it at their start.
 	defaultSize int
+	// filePGLimit is mon_max_pg_per_osd as they read it then, if the file has it.
+	filePGLimit string
 	publicNet   string
 	tail        time.Duration     // when the last of the copying that is queued will be done
 	release     string            // the required OSD release
@@ -154,6 +156,7 @@ func (m *Model) newCluster(fsid string, c conf) *Cluster {
 		model:   m, fsid: fsid, osds: map[int]*osd{}, flags: map[string]bool{"sortbitwise": true, "recovery_deletes": true, "purged_snapdirs": true, "pglog_hardlimit": true},
 		nodeFlags: map[string]map[string]bool{}, crush: newCrushMap(), profiles: map[string]map[string]string{}, muted: map[string]bool{},
 		keys: map[string]string{}, store: map[string]string{}, defaultSize: 3, publicNet: c["global"]["public_network"],
+		filePGLimit: c["global"]["mon_max_pg_per_osd"],
 	}
 	k.profiles["default"] = map[string]string{"k": "2", "m": "2", "plugin": "jerasure", "technique": "reed_sol_van"}
 	m.clusters[fsid] = k

@@ -349,10 +349,11 @@ func (c *Cluster) formPools(f Formed) error {
 		if c.profiles[profile] == nil || strings.HasPrefix(p.Name, ".") {
 			profile = ""
 		}
-		made, err := c.createPool(p.Name, max(1, p.PGs), profile, p.Rule)
+		made, err := c.newPool(p.Name, profile, p.Rule)
 		if err != nil {
 			return fmt.Errorf("pool %s: %w", p.Name, err)
 		}
+		c.addPool(made, max(1, p.PGs))
 		made.id, made.size, made.minSize = p.ID, p.Size, p.MinSize
 		clear(made.pgs) // their placement depends on the ID and the size
 		made.autoscale, made.app, made.targetRatio = cmp.Or(p.Autoscale, "on"), p.Applicant, p.TargetRatio

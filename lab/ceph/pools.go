@@ -136,7 +136,7 @@ func (n *Node) makePool(ctx context.Context, out io.Writer, k *Cluster, name str
 			return nil
 		}
 		pgs, _ := strconv.Atoi(s["pg_num"]) // checked
-		_, err := k.createPool(name, pgs, s["profile"], s["crush_rule"])
+		_, err := k.createPool(name, pgs, s["profile"], "")
 		return err
 	})
 	if err != nil {
@@ -159,7 +159,7 @@ func (n *Node) applySettings(ctx context.Context, out io.Writer, k *Cluster, nam
 			return err
 		}
 		fmt.Fprintf(out, "pool %s: applying %s = %s\n", name, key, value)
-		err := n.with(k, func() error { return k.setPool(name, key, value) })
+		err := n.with(k, func() error { return k.setUnconfirmed(name, key, value) })
 		if err != nil {
 			fmt.Fprintf(out, "%s\n", strings.TrimSpace(err.Error()))
 			failed = append(failed, key)
@@ -172,14 +172,48 @@ func (n *Node) applySettings(ctx context.Context, out io.Writer, k *Cluster, nam
 	return nil
 }
 
-// createPool makes a pool. The model's lock is held.
+// setUnconfirmed is setPool without --yes-i-really-mean-it, which pveceph never passes.
+func (c *Cluster) setUnconfirmed(name, key, value string) error {
+	p := c.pool(name)
+	toOneCopy := p != nil && key == "size" && value == "1" && p.size != 1
+	if toOneCopy {
+		return errors.New("EPERM: configuring pool size as 1 is disabled by default.") //nolint:revive,staticcheck // Ceph's words
+	}
+	secondUse := p != nil && key == "application" && p.app != "" && p.app != value
+	if secondUse {
+		return fmt.Errorf("EPERM: Are you SURE? Pool '%s' already has an enabled application; "+
+			"pass --yes-i-really-mean-it to proceed anyway", name)
+	}
+	return c.setPool(name, key, value)
+}
+
+// createPool makes a pool, if its OSDs may hold it. The model's lock is held.
 func (c *Cluster) createPool(name string, pgs int, profile, ruleName string) (*pool, error) {
-	if err := c.pgLimit(pgs, cmp.Or(c.defaultSize, 3)); err != nil {
+	p, err := c.newPool(name, profile, ruleName)
+	if err == nil {
+		err = c.pgLimit(p, pgs, p.size)
+	}
+	if err != nil {
 		return nil, err
 	}
+	c.addPool(p, pgs)
+	return p, nil
+}
+
+func (c *Cluster) addPool(p *pool, pgs int) {
 	c.poolSeq++
+	p.id, p.pgs = c.poolSeq, make([]pg, pgs)
+	c.pools = append(c.pools, p)
+	c.osdChanged(p.created)
+}
+
+// newPool has the rule and the size with which a pool begins.
+func (c *Cluster) newPool(name, profile, ruleName string) (*pool, error) {
 	now := c.model.now()
-	p := &pool{id: c.poolSeq, name: name, size: c.defaultSize, minSize: c.defaultSize - c.defaultSize/2, k: 1, autoscale: "on", created: now, scaleAt: now + autoscales, createdEpoch: c.osdEpoch, options: map[string]string{}}
+	p := &pool{
+		name: name, size: c.defaultSize, minSize: c.defaultSize - c.defaultSize/2, k: 1, autoscale: "on",
+		created: now, scaleAt: now + autoscales, createdEpoch: c.osdEpoch, options: map[string]string{},
+	}
 	p.rule = c.crush.rule(cmp.Or(ruleName, "replicated_rule"))
 	if profile != "" {
 		e := c.profiles[profile]
@@ -196,24 +230,34 @@ func (c *Cluster) createPool(name string, pgs int, profile, ruleName string) (*p
 	if p.rule == nil {
 		return nil, fmt.Errorf("ENOENT: specified rule %s doesn't exist", ruleName)
 	}
-	p.pgs = make([]pg, pgs)
-	c.pools = append(c.pools, p)
-	c.osdChanged(now)
 	return p, nil
 }
 
-// pgLimit refuses more placement groups than the OSDs may hold (mon_max_pg_per_osd).
-func (c *Cluster) pgLimit(pgs, size int) error {
-	const most = 250
+// pgLimit refuses more placement groups than the OSDs of a pool's rule may hold. Pools of other rules do not count, and
+// OSDs that are out do.
+func (c *Cluster) pgLimit(changed *pool, pgs, size int) error {
+	stored, _ := c.setting("mon", "mon_max_pg_per_osd")
+	most, _ := strconv.Atoi(cmp.Or(c.filePGLimit, stored)) // Ceph has checked it
 	total := pgs * size
 	for _, p := range c.pools {
-		total += len(p.pgs) * p.size
+		if p != changed && p.rule == changed.rule {
+			total += len(p.pgs) * p.size
+		}
 	}
-	_, in, _ := c.countOSDs()
-	if in > 0 && total/in > most {
-		return fmt.Errorf("ERANGE:  pg_num %d size %d for this pool would result in %d cumulative PGs per OSD (%d total PG replicas on %d 'in' root OSDs by crush rule) which exceeds the mon_max_pg_per_osd value of %d", pgs, size, total/in, total, in, most)
+	osds := 0
+	if root := c.crush.find(changed.rule.root); root != nil {
+		for _, id := range root.all() {
+			if class := changed.rule.class; class == "" || c.osds[id].class == class {
+				osds++
+			}
+		}
 	}
-	return nil
+	if osds = max(osds, 3); total/osds <= most {
+		return nil
+	}
+	return fmt.Errorf("ERANGE:  pg_num %d size %d for this pool would result in %d cumulative PGs per OSD "+
+		"(%d total PG replicas on %d 'in' root OSDs by crush rule) which exceeds the mon_max_pg_per_osd value of %d",
+		pgs, size, total/osds, total, osds, most)
 }
 
 // setPool changes a setting by Proxmox's name. The model's lock is held.
@@ -238,6 +282,11 @@ func (c *Cluster) setPool(name, key, value string) error {
 		if number < 1 || number > 10 {
 			return errors.New("EINVAL: pool size must be between 1 and 10")
 		}
+		if number > p.size {
+			if err := c.pgLimit(p, len(p.pgs), number); err != nil {
+				return err
+			}
+		}
 		p.size = number
 		p.minSize = min(p.minSize, number)
 	case "min_size":
@@ -254,12 +303,18 @@ func (c *Cluster) setPool(name, key, value string) error {
 			return fmt.Errorf("ERANGE: 'pgp_num' must be greater than 0 and lower or equal than 'mon_max_pool_pg_num', which is %d", 65536)
 		}
 		if number != len(p.pgs) && key == "pg_num" {
-			if err := c.pgLimit(number-len(p.pgs), p.size); err != nil {
+			if err := c.pgLimit(p, number, p.size); err != nil && number > len(p.pgs) {
 				return err
+			}
+			if number < p.pgNumMin {
+				return fmt.Errorf("EINVAL: specified pg_num %d < pg_num_min %d", number, p.pgNumMin)
 			}
 			p.pgs, p.created = make([]pg, number), now
 		}
 	case "pg_num_min":
+		if number > len(p.pgs) {
+			return fmt.Errorf("EINVAL: specified pg_num_min %d > pg_num %d", number, len(p.pgs))
+		}
 		p.pgNumMin = number
 	case "crush_rule":
 		r := c.crush.rule(value)

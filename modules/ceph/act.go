@@ -30,9 +30,15 @@ func run(ctx context.Context, t module.Target, host string, argv ...string) erro
 
 // ask asks the monitors something. A status other than 0 is an error.
 func ask(ctx context.Context, t module.Target, host string, question ...string) error {
-	argv := append([]string{"timeout", "-k", "2", "15", "ceph", "--connect-timeout", "10"}, question...)
-	_, err := members.Exec(ctx, t, host, transport.Command{Argv: argv, Timeout: statusTimeout})
+	_, err := answer(ctx, t, host, question...)
 	return err
+}
+
+// answer is ask for a question whose answer is printed.
+func answer(ctx context.Context, t module.Target, host string, question ...string) (string, error) {
+	argv := append([]string{"timeout", "-k", "2", "15", "ceph", "--connect-timeout", "10"}, question...)
+	r, err := members.Exec(ctx, t, host, transport.Command{Argv: argv, Timeout: statusTimeout})
+	return strings.TrimSpace(string(r.Stdout)), err
 }
 
 // tell has the monitors change something. The ceph program hangs for minutes without a quorum, so it is bounded.

@@ -125,6 +125,11 @@ func (w *world) createFS(gate, name string, s fsSettings) (module.Change, bool) 
 	if s.PGNum == nil && cmp.Or(s.Autoscale, "on") == "on" {
 		s.PGNum = &firstPGs
 	}
+	pgs := *cmp.Or(s.PGNum, new(proxmoxPGs))
+	made := loads{w.firstLoad(name+"_data", pgs), w.firstLoad(name+"_metadata", max(8, pgs/4))}
+	if !w.bears(gate, made...) {
+		return module.Change{}, false
+	}
 	argv := []string{"--name", name}
 	after := map[string]any{"cephfs": name}
 	if s.PGNum != nil {
@@ -134,7 +139,7 @@ func (w *world) createFS(gate, name string, s fsSettings) (module.Change, bool) 
 	argv = append(argv, "--add-storage", "0")
 	return module.Change{
 		ID: actor + "/" + kindFS + "/" + name, Host: actor, Action: module.Create, Summary: gate, After: after,
-		Intent: makes{kind: kindFS, name: name},
+		Intent: forecast.Several{makes{kind: kindFS, name: name}, made},
 		Apply:  func(ctx context.Context, t module.Target) error { return makeFS(ctx, t, actor, name, argv, s) },
 	}, true
 }

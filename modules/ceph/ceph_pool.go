@@ -257,8 +257,17 @@ func (w *world) settings(name string, s poolSettings) []module.Change {
 				permit.Offer(refusal, permit.List("lower", d.Option).Then(" in the pool"))
 			}
 		}
-		if len(diff) > 0 {
-			changes = append(changes, w.setPool(part, parts[part], diff))
+		if len(diff) == 0 {
+			continue
+		}
+		rule := w.RuleOf(p)
+		if parts[part].Rule != "" {
+			rule, _ = w.ruleOf(part, s)
+		}
+		if after, ok := w.admitsSettings(p, diff, rule); ok {
+			c := w.setPool(part, parts[part], diff)
+			c.Intent = loads{after}
+			changes = append(changes, w.plan([]module.Change{c})...)
 		}
 	}
 	return changes

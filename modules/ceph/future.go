@@ -37,6 +37,7 @@ type future struct {
 	osds                                map[string]int // by node
 	placed                              bool           // hosts are moved in the CRUSH map
 	rules, pools, filesystems, storages map[string]bool
+	loads                               map[string]load // by pool
 	removed                             map[string]bool // by the ID of the change
 }
 
@@ -44,7 +45,7 @@ func newFuture() future {
 	set := func() map[string]bool { return map[string]bool{} }
 	return future{
 		members: set(), installed: set(), mons: set(), mgrs: set(), mds: set(), osds: map[string]int{},
-		rules: set(), pools: set(), filesystems: set(), storages: set(), removed: set(),
+		rules: set(), pools: set(), filesystems: set(), storages: set(), removed: set(), loads: map[string]load{},
 	}
 }
 
@@ -64,6 +65,10 @@ func planned(earlier forecast.Earlier) future {
 
 // add notes what a change is going to make. Changes that mend or remove make nothing new.
 func (f *future) add(c forecast.Change) {
+	after, _ := forecast.Value[loads](c)
+	for _, l := range after {
+		f.loads[l.pool] = l
+	}
 	made, _ := forecast.Value[makes](c)
 	switch name := made.name; made.kind {
 	case kindCrush:

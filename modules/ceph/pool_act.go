@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/precheck"
 )
@@ -50,6 +51,17 @@ func (w *world) createPool(gate, name string, s poolSettings) (module.Change, bo
 	if s.PGNum == nil && cmp.Or(s.Autoscale, "on") == "on" {
 		s.PGNum = &firstPGs
 	}
+	if pgs := *cmp.Or(s.PGNum, new(proxmoxPGs)); s.PGNumMin != nil && pgs < *s.PGNumMin {
+		if fixed := s.PGNum != nil && cmp.Or(s.Autoscale, "on") != "on"; fixed {
+			w.refuseTooFew(gate, pgs, *s.PGNumMin)
+			return module.Change{}, false
+		}
+		s.PGNum = s.PGNumMin
+	}
+	made, ok := w.admitsNew(gate, name, s)
+	if !ok {
+		return module.Change{}, false
+	}
 	number("pg_num", s.PGNum)
 	number("pg_num_min", s.PGNumMin)
 	option("pg_autoscale_mode", cmp.Or(s.Autoscale, "on"))
@@ -78,7 +90,7 @@ func (w *world) createPool(gate, name string, s poolSettings) (module.Change, bo
 	w.writes = append(w.writes, precheck.Post(actor, gate, api.Join("/nodes", actor, "ceph", "pool"), params))
 	return module.Change{
 		ID: actor + "/" + kindPool + "/" + name, Host: actor, Action: module.Create, Summary: "create pool " + name, After: after,
-		Intent: makes{kind: kindPool, name: name},
+		Intent: forecast.Several{makes{kind: kindPool, name: name}, made},
 		Apply:  func(ctx context.Context, t module.Target) error { return makePool(ctx, t, actor, name, argv, s) },
 	}, true
 }
@@ -221,11 +233,21 @@ func (w *world) setPool(name string, want ceph.Wanted, diff []ceph.Setting) modu
 			risk = module.RiskDisruptive // the pool's data moves
 		}
 	}
+	// pveceph sets pg_num before pg_num_min, and Ceph refuses one below the other.
+	p, _ := w.Map.Pool(name)
+	pgs, resized := after["pg_num"].(int)
+	lowersFloor := resized && pgs < p.PGsMin && want.PGsMin != nil
 	path := api.Join("/nodes", actor, "ceph", "pool", name)
 	w.writes = append(w.writes, precheck.Put(actor, "pool "+name, path, parameters(argv[4:])))
 	return module.Change{
 		ID: actor + "/" + kindPool + "/" + name, Host: actor, Action: module.Update, Risk: risk, Summary: "change pool " + name, Before: before, After: after,
 		Apply: func(ctx context.Context, t module.Target) error {
+			if lowersFloor {
+				floor := []string{"pveceph", "pool", "set", name, "--pg_num_min", strconv.Itoa(*want.PGsMin)}
+				if err := applySettings(ctx, t, actor, name, floor, ceph.Wanted{PGsMin: want.PGsMin}); err != nil {
+					return err
+				}
+			}
 			return applySettings(ctx, t, actor, name, argv, want)
 		},
 	}
@@ -324,6 +346,7 @@ func (w *world) destroyPool(p ceph.Pool) module.Change {
 	actor := w.actor()
 	return module.Change{
 		ID: actor + "/" + kindPool + "/" + p.Name, Host: actor, Action: module.Delete, Risk: module.RiskDestructive, Summary: "DESTROY pool " + p.Name + " with all data in it",
+		Intent: loads{{pool: p.Name}},
 		Before: map[string]any{"pool": p.Name, "size": p.Size, "applications": strings.Join(p.Applications, ", ")},
 		Apply: func(ctx context.Context, t module.Target) error {
 			r, err := t.Detach(ctx, actor, tool("ceph-pool-destroy-"+p.Name, daemonTimeout, "pveceph", "pool", "destroy", p.Name))

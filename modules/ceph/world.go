@@ -40,6 +40,9 @@ type world struct {
 	// uses reads who needs the disks of a node. It is asked only about disks that are to be taken.
 	uses map[string]func() (*inuse.Host, error)
 
+	// limit reads how many placement groups an OSD may hold. It is asked only when a pool is made or grows.
+	limit func() (int, error)
+
 	// promised are the bytes that planned databases and logs take of a partition.
 	promised map[*ceph.Disk]int64
 
@@ -80,6 +83,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 		uses: map[string]func() (*inuse.Host, error){}, promised: map[*ceph.Disk]int64{},
 	}
 	w.ledger = salvage.Of(t)
+	w.limit = sync.OnceValues(func() (int, error) { return w.readLimit(ctx, t) })
 	states := members.ForeseeNetwork(t, pve.ReadCluster(ctx, w.nodes, pve.Options{}, t.Conn))
 	for _, s := range states {
 		w.states[s.Host] = s

@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -22,9 +23,10 @@ const fsid = "6f1c0f3e-0a5c-4e4b-8a53-5b7a6f0f0a01"
 // site is a handful of nodes that answer this package's reads from plain values, which a test sets as it likes. What is
 // run is noted and goes to act. It knows no timing: package lab does.
 type site struct {
-	tb    testing.TB
-	order []string
-	nodes map[string]*fake
+	pgLimit string
+	tb      testing.TB
+	order   []string
+	nodes   map[string]*fake
 
 	inited       bool
 	public       string
@@ -185,6 +187,8 @@ func (c *fakeConn) Run(_ context.Context, cmd transport.Command) (transport.Resu
 		return reply("")
 	case strings.Contains(cmd.Script, "@@%s begin"):
 		return reply(s.snapshot(c.n))
+	case strings.HasSuffix(text, "config get mon mon_max_pg_per_osd"):
+		return reply(cmp.Or(s.pgLimit, "250") + "\n")
 	case strings.HasSuffix(text, "-s -f json"):
 		if s.silent {
 			return transport.Result{Stderr: []byte("[errno 110] RADOS timed out\n"), Exit: 1}, nil

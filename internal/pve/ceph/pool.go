@@ -88,8 +88,11 @@ func (w Wanted) Compare(p Pool, rules []Rule) []Setting {
 	if mode == "" {
 		mode = p.Autoscale
 	}
-	if mode != "on" {
+	switch {
+	case mode != "on" && w.PGs != nil:
 		number("pg_num", w.PGs, p.PGs, false)
+	case w.PGsMin != nil && *w.PGsMin > p.PGs: // Ceph refuses a minimum above what the pool has
+		number("pg_num", w.PGsMin, p.PGs, false)
 	}
 	number("pg_num_min", w.PGsMin, p.PGsMin, false)
 	if w.Rule != "" {

@@ -1,0 +1,210 @@
+package ceph
+
+// What Ceph's monitors refuse of a pool. pveceph exits 0 then, and may leave a pool with half of its settings.
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+)
+
+const (
+	limitSetting = "mon_max_pg_per_osd"
+	usualLimit   = 250
+	// leastOSDs is what the monitors count for a rule that has fewer.
+	leastOSDs = 3
+	// proxmoxPGs is what pveceph gives a pool by default, and codedMetadataPGs the metadata of an erasure coded one.
+	proxmoxPGs       = 128
+	codedMetadataPGs = 32
+)
+
+// load is what a pool asks of the OSDs of its rule. A destroyed pool has no placement groups.
+type load struct {
+	pool      string
+	rule      ceph.Rule
+	pgs, size int
+}
+
+// loads is the Intent of a change of pools: how they are afterwards.
+type loads []load
+
+func (w *world) loadOf(p ceph.Pool) load {
+	return load{pool: p.Name, rule: w.RuleOf(p), pgs: p.PGs, size: p.Size}
+}
+
+// firstLoad is that of a new replicated pool. pveceph makes it with the default rule and size, and then sets the others.
+func (w *world) firstLoad(pool string, pgs int) load {
+	size, _ := w.sizes("", poolSettings{})
+	first := load{pool: pool, rule: ceph.Rule{Name: defaultRule}, pgs: pgs, size: size}
+	replicated := slices.DeleteFunc(slices.Clone(w.Rules), func(r ceph.Rule) bool { return r.Erasure })
+	if len(replicated) > 0 {
+		first.rule = slices.MinFunc(replicated, func(a, b ceph.Rule) int { return a.ID - b.ID })
+	}
+	return first
+}
+
+// admitsNew judges the steps of pveceph pool create.
+func (w *world) admitsNew(gate, name string, s poolSettings) (after loads, ok bool) {
+	first := w.firstLoad(name, *cmp.Or(s.PGNum, new(proxmoxPGs)))
+	if e := s.Erasure; e != nil {
+		data := name + "-data"
+		after = loads{{pool: data, rule: ceph.Rule{Name: data, Class: e.DeviceClass}, pgs: first.pgs, size: e.K + e.M}}
+		first = w.firstLoad(name+"-metadata", codedMetadataPGs)
+	}
+	last := first
+	last.size, _ = w.sizes(name, s)
+	steps := slices.Concat(after, loads{first, last})
+	if s.CrushRule != "" {
+		last.rule, _ = w.ruleOf(name, s)
+	}
+	return append(after, last), w.admitsSize(gate, first.size, last.size) && w.bears(gate, steps...)
+}
+
+// admitsSettings judges the steps of pveceph pool set. It sets the size first, and the rule before pg_num.
+func (w *world) admitsSettings(p ceph.Pool, diff []ceph.Setting, rule ceph.Rule) (after load, ok bool) {
+	gate := "change pool " + p.Name
+	number := func(option string, have int) int {
+		if i := slices.IndexFunc(diff, func(d ceph.Setting) bool { return d.Option == option }); i >= 0 {
+			have, _ = diff[i].After.(int)
+		}
+		return have
+	}
+	var steps loads
+	after = w.loadOf(p)
+	if after.size = number("size", p.Size); after.size > p.Size {
+		steps = append(steps, after)
+	}
+	after.rule = rule
+	if after.pgs = number("pg_num", p.PGs); after.pgs > p.PGs {
+		steps = append(steps, after)
+	}
+	if least := number("pg_num_min", p.PGsMin); after.pgs < least {
+		w.refuseTooFew(gate, after.pgs, least)
+		return after, false
+	}
+	newUse := slices.ContainsFunc(diff, func(d ceph.Setting) bool { return d.Option == "application" })
+	if newUse && len(p.Applications) > 0 {
+		w.refuse("", gate, "its application is "+strings.Join(p.Applications, ", "), "a pool without another application",
+			"ceph osd pool application get "+p.Name, "correct application, or choose another name")
+		return after, false
+	}
+	return after, w.admitsSize(gate, p.Size, after.size) && w.bears(gate, steps...)
+}
+
+func (w *world) refuseTooFew(gate string, pgs, least int) {
+	w.refuse("", gate, fmt.Sprintf("pg_num would be %d, and pg_num_min %d", pgs, least), "a pg_num of at least pg_num_min",
+		"ceph osd pool ls detail", "raise pg_num, or lower pg_num_min")
+}
+
+// admitsSize refuses a change to one replica, which needs a confirmation that pveceph does not give.
+func (w *world) admitsSize(gate string, before, after int) bool {
+	if after > 1 || before == 1 {
+		return true
+	}
+	w.refuse("", gate, fmt.Sprintf("size would go from %d to 1, which pveceph cannot set", before), "at least two replicas",
+		"ceph config help mon_allow_pool_size_one", "raise size, or set it by hand with ceph osd pool set")
+	return false
+}
+
+// bears refuses steps after one of which the OSDs of a rule would have too many placement groups.
+func (w *world) bears(gate string, steps ...load) bool {
+	if len(steps) == 0 {
+		return true
+	}
+	limit, err := w.limit()
+	if err != nil {
+		w.fail(err)
+		return false
+	}
+	all := map[string]load{}
+	if w.Map != nil {
+		for _, p := range w.Map.Pools {
+			all[p.Name] = w.loadOf(p)
+		}
+	}
+	maps.Copy(all, w.will.loads)
+	for _, step := range steps {
+		all[step.pool] = step
+		osds := w.osdsOf(step.rule)
+		each := replicasOf(step.rule, all) / max(osds, leastOSDs)
+		if each <= limit {
+			continue
+		}
+		if w.earlier.May(forecast.Opaque) || w.earlier.Awaits(forecast.Ceph) {
+			w.coming = cmp.Or(w.coming, "an earlier task may make room for its placement groups")
+			return true
+		}
+		saw := fmt.Sprintf("with %d placement groups of %d replicas in %s, each OSD of rule %s would hold %d",
+			step.pgs, step.size, step.pool, step.rule.Name, each)
+		w.refuse("", gate, saw, fmt.Sprintf("at most %d (%s)", limit, limitSetting), "ceph osd pool ls detail; ceph osd df",
+			"lower pg_num, add OSDs, or raise "+limitSetting+" in an earlier ceph_config task")
+		return false
+	}
+	return true
+}
+
+// replicasOf counts as the monitors do: only pools of the same rule, although others may share its OSDs.
+func replicasOf(rule ceph.Rule, all map[string]load) (n int) {
+	for _, l := range all {
+		if l.rule.Name == rule.Name {
+			n += l.pgs * l.size
+		}
+	}
+	return n
+}
+
+// osdsOf counts the OSDs that a rule takes from, also those that are out. Planned ones count for every rule.
+func (w *world) osdsOf(rule ceph.Rule) (n int) {
+	for _, coming := range w.will.osds {
+		n += coming
+	}
+	if w.Map == nil {
+		return n
+	}
+	for _, o := range w.Map.OSDs {
+		below := rule.Root == "" || w.will.placed || slices.Contains(slices.Collect(maps.Values(o.Above)), rule.Root)
+		ofClass := rule.Class == "" || o.Class == rule.Class
+		if below && ofClass {
+			n++
+		}
+	}
+	return n
+}
+
+// readLimit finds mon_max_pg_per_osd as the monitors will have it. Their file overrules their database.
+func (w *world) readLimit(ctx context.Context, t module.Target) (int, error) {
+	inFile := w.Conf.Overruling("mon", limitSetting)
+	planned := func(who string) (value string) {
+		for c, object := range forecast.Each[forecast.Object](w.earlier) {
+			if object.Kind == settings.Name && object.Key == who+" "+limitSetting {
+				fields, _ := forecast.Value[forecast.Fields](c)
+				value = cmp.Or(fields["value"], strconv.Itoa(usualLimit))
+			}
+		}
+		return value
+	}
+	text := cmp.Or(inFile["mon"], inFile["global"], planned("mon"), planned("global"))
+	if text == "" && w.Answers {
+		var err error
+		if text, err = answer(ctx, t, w.actor(), "config", "get", "mon", limitSetting); err != nil {
+			return 0, fmt.Errorf("%s: ceph config get mon %s: %s", w.actor(), limitSetting, said(err))
+		}
+	}
+	if text == "" {
+		return usualLimit, nil
+	}
+	normal, _ := ceph.Option{Type: "uint"}.Normal(text) // what is no number stays none
+	limit, err := strconv.Atoi(normal)
+	if err != nil {
+		return 0, fmt.Errorf("%s is %q, which is no number", limitSetting, text)
+	}
+	return limit, nil
+}
