@@ -6,6 +6,7 @@ import (
 	"io"
 	"strconv"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/pxrun/pxrun/lab/cluster"
@@ -180,6 +181,9 @@ var absent cluster.Stamp
 
 // managerStatus reads what the master wrote last.
 func (d *daemon) managerStatus() (*managerStatus, error) {
+	if !d.node.Mounted() { // not an empty status, which would end a maintenance
+		return &managerStatus{}, syscall.ECONNREFUSED
+	}
 	stamp := d.node.Stamp(managerFile)
 	if stamp == absent {
 		return &managerStatus{}, nil

@@ -25,3 +25,14 @@ func TestRebootInMaintenanceWaitsForActiveServices(t *testing.T) {
 		require.NotEqual(t, boot, s.machines[0].BootID())
 	})
 }
+
+func TestMaintenanceOutlastsAStopOfPmxcfs(t *testing.T) {
+	inCluster(t, nines(3), func(s *site) {
+		s.managed(1, "vm:100", "")
+		s.must(2, "ha-manager crm-command node-maintenance enable pve1")
+		s.pass(2 * time.Minute)
+		s.must(1, "systemctl stop pve-cluster && sleep 15 && systemctl start pve-cluster")
+		s.pass(time.Minute)
+		require.NotContains(t, s.must(1, "journalctl -u pve-ha-lrm"), "mode change maintenance => active")
+	})
+}
