@@ -82,7 +82,7 @@ func (s search) metALock(n node, t task) bool {
 		during := !other.start.After(t.start) && !other.end.Before(t.start)
 		return locks && during && other.id == t.id && !other.failed()
 	}
-	return slices.ContainsFunc(s.nodes, func(n node) bool { return slices.ContainsFunc(n.tasks, holds) })
+	return s.anyTask(holds)
 }
 
 // mistyped reports whether a backup names a storage or a guest that the cluster does not have.

@@ -150,13 +150,20 @@ func TestQuietEndsOfContainers(t *testing.T) {
 func TestStatesOfGuests(t *testing.T) {
 	status := func(s string) func(*world) { return func(w *world) { w.report.GuestList[0].Status = s } }
 	const exited = "start failed: QEMU exited with code 1"
+	const tooOld = "Installed QEMU version '10.1' is too old to run machine type 'pc-q35-11.0+pve0'"
 	tell(t, []story{
 		{name: "paused by an error", want: "paused:pve1:vm100", after: status("io-error")},
 		{name: "paused by a person", after: status("paused")},
 		{name: "paused before", before: status("io-error"), after: status("io-error")},
 		{name: "a failed start", want: "start:pve2:ct200", after: func(w *world) { w.pve2.task(99, "vzstart:200", "startup for container '200' failed") }},
 		{name: "sent to an older node", after: func(w *world) {
-			w.pve2.task(99, "qmstart:100", "Installed QEMU version '10.1' is too old to run machine type 'pc-q35-11.0+pve0'")
+			w.pve1.task(98, "qmigrate:100", "migration aborted")
+			w.pve2.task(99, "qmstart:100", tooOld)
+		}},
+		{name: "started on an older node", want: "start:pve2:vm100", after: func(w *world) {
+			w.pve1.task(60, "qmigrate:100", "OK")
+			w.pve1.task(98, "qmigrate:101", "OK")
+			w.pve2.task(99, "qmstart:100", tooOld)
 		}},
 		{name: "started twice", after: func(w *world) { w.pve1.task(99, "qmstart:100", "VM 100 already running") }},
 		{name: "started with warnings", after: func(w *world) { w.pve1.task(99, "qmstart:100", "WARNINGS: 1") }},

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -46,7 +47,7 @@ func (s search) failedStarts(n node) []Incident {
 		if !t.starts() || !t.failed() || notTried(t.result) || !s.afterMark(n, t.end) {
 			continue
 		}
-		if strings.Contains(t.result, "is too old to run machine type") { // a migration to an older node, which changes nothing
+		if strings.Contains(t.result, "is too old to run machine type") && s.arrives(t) { // it stays where it runs
 			continue
 		}
 		broke := containsAny(t.result, "fail", "timeout", ".pm line ") // else Proxmox VE has refused its configuration
@@ -59,6 +60,16 @@ func (s search) failedStarts(n node) []Incident {
 		}
 	}
 	return all
+}
+
+// arrives reports whether a start is part of a live migration. The clocks of two nodes may differ a little.
+func (s search) arrives(start task) bool {
+	const skew = 5 * time.Second
+	return s.anyTask(func(t task) bool {
+		begun := !t.start.After(start.start.Add(skew))
+		over := !t.end.IsZero() && t.end.Before(start.start.Add(-skew))
+		return t.kind == "qmigrate" && t.id == start.id && begun && !over
+	})
 }
 
 // failingStarts is the trouble of the guests that do not run, and whose last start has failed.

@@ -70,6 +70,10 @@ func (t task) guest() string {
 
 func (t task) look() string { return "pvenode task log '" + t.upid + "'" }
 
+func (s search) anyTask(matches func(task) bool) bool {
+	return slices.ContainsFunc(s.nodes, func(n node) bool { return slices.ContainsFunc(n.tasks, matches) })
+}
+
 // notTried reports whether an error of Proxmox VE says that another task was in the way, or that a person gave up.
 func notTried(result string) bool {
 	return containsAny(result, "already running", "is locked", "can't lock file", "can't acquire lock", "a template",
