@@ -84,6 +84,10 @@ func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, want c
 		}
 	case w.content || w.replace:
 		return w.put(ctx, t, a, want)
+	case w.mode: // older versions did not mark a closed file
+		if err := want.mark(ctx, t, a.Path, a.Mode); err != nil {
+			return err
+		}
 	}
 	return w.permissions(ctx, t, a, a.Mode)
 }
@@ -147,11 +151,8 @@ func (w fileWork) put(ctx context.Context, t module.Target, a fileArgs, want con
 	}
 	defer from.Close() //nolint:errcheck // only read
 	f := transport.File{Path: a.Path, Mode: a.newMode(w, want), Owner: a.Owner, Group: a.Group, Content: from, Size: want.size}
-	if want.secret && (f.Mode == 0 || f.Mode&0o004 != 0) && !onPmxcfs(a.Path) {
-		mark := transport.Command{Script: setMark, Argv: []string{path.Clean(a.Path)}, Mutates: true}
-		if _, err := run(ctx, t, mark); err != nil {
-			return module.Untouched(fmt.Errorf("note that %s holds a secret: %w", a.Path, err))
-		}
+	if err := want.mark(ctx, t, a.Path, f.Mode); err != nil {
+		return err
 	}
 	if err := conn.Put(ctx, f); err != nil {
 		if r, failed := look(ctx, t, exists(path.Dir(a.Path))); failed == nil && r.Exit == 1 {

@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
+	"path"
 	"strings"
 	"unicode/utf8"
 
@@ -24,11 +26,24 @@ const (
 )
 
 // markOfFile names the empty folder which says that $1 has held a secret. A later site may not know that secret any more.
+// The mark of a file in /etc/pve is shared, as the file is.
 const markOfFile = `if [ -O /var ]; then mark=/var/lib/pxrun/secret$1; else mark=$HOME/.local/state/pxrun/secret$1; fi
+case $1 in /etc/pve/*) mark=/etc/pve/priv/pxrun-secret${1#/etc/pve};; esac
 `
 
-// setMark precedes the writing of a secret to a file that all users may be able to read.
 const setMark = markOfFile + `umask 077 && mkdir -p "$mark"`
+
+// mark precedes the writing of a secret. A closed file gets it too, since it may be opened later, but can do without.
+func (c content) mark(ctx context.Context, t module.Target, file string, mode fs.FileMode) error {
+	if !c.secret || privateToPVE.MatchString(file) {
+		return nil
+	}
+	_, err := run(ctx, t, transport.Command{Script: setMark, Argv: []string{path.Clean(file)}, Mutates: true})
+	if closed := mode != 0 && mode&0o004 == 0; err == nil || closed {
+		return nil
+	}
+	return module.Untouched(fmt.Errorf("note that %s holds a secret: %w", file, err))
+}
 
 // readOldFile prints a file's real path, then in one line its mode and those of the directories above it, or "secret",
 // and with $2 its content.

@@ -215,6 +215,7 @@ func TestFileRefusesWhatTheClusterHangsOn(t *testing.T) {
 
 func TestFileInPmxcfsIsPutWithoutModeAndOwner(t *testing.T) {
 	conn := testkit.NewConn(t, "pve1").OnOutput("sha256sum", "in /etc/pve\nabsent\n").OnOutput("PXRUN_LOGIN", "")
+	conn.OnOutput("pxrun-secret", "")
 	target := testkit.NewTarget(t, "pve1", conn)
 	changes := testkit.Plan(t, get(t, "file"), target, "path = \"/etc/pve/notes.txt\"\ncontent = secret.x")
 	require.NoError(t, testkit.Apply(t.Context(), target, changes))
@@ -222,7 +223,7 @@ func TestFileInPmxcfsIsPutWithoutModeAndOwner(t *testing.T) {
 	require.Equal(t, "s3cret-x", put.Text)
 	require.Zero(t, put.Mode)
 	require.Empty(t, put.Owner)
-	require.Empty(t, conn.Mutations(), "no chmod, no chown")
+	require.Len(t, conn.Mutations(), 1, "only the mark of the secret: no chmod, no chown")
 }
 
 func TestTemplateRendersAndHidesWhatIsSecret(t *testing.T) {

@@ -37,6 +37,13 @@ func TestStoredSecretMark(t *testing.T) {
 	}
 }
 
+func TestStoredSharedSecretMark(t *testing.T) {
+	host := storedkit.NewHost(t, storedkit.Files{"/etc/pve/app.conf": "a\n", "/etc/pve/priv/pxrun-secret/app.conf/": ""})
+	old, err := readOld(t.Context(), host.Target(), "/etc/pve/app.conf", false)
+	require.NoError(t, err)
+	require.Contains(t, old.private, "has written a secret")
+}
+
 // Only people read a backup. The next one must replace it where 42e63911 stores it.
 func TestStoredBackupPlace(t *testing.T) {
 	for dir, unprivileged := range map[string]bool{"/var/backups/pxrun": false, "/home/ann/.local/state/pxrun": true} {

@@ -434,6 +434,12 @@ func TestDrawnSites(t *testing.T) {
 	all, began := readHints(t), time.Now()
 	var draws, played, refused int
 	changed := map[string]bool{} // the backends on which a run has changed something
+	ended := false
+	defer func() {
+		if !ended { // an assertion has stopped a draw
+			t.Logf("Again: go test ./test/kinds -run TestDrawnSites -seed %d -draws 1", *firstSeed+uint64(draws)) //nolint:gosec // a count
+		}
+	}()
 	for ; time.Since(began) < *drawFor || *drawFor == 0 && draws < *drawCount; draws++ {
 		seed := *firstSeed + uint64(draws) //nolint:gosec // a count is not negative
 		b := backendOf(seed)
@@ -461,6 +467,7 @@ func TestDrawnSites(t *testing.T) {
 				seed, fault, rounds)
 		}
 	}
+	ended = true
 	t.Logf("%d draws with %d rounds, of which %d were refused", draws, played, refused)
 	require.LessOrEqual(t, refused, 2+played/4, "too many plans are refused for the rest to prove much; -v shows them")
 	if *firstSeed == 1 && draws > 1 { // the sites of CI
