@@ -126,8 +126,12 @@ func (o *oracle) struckAgain() bool {
 }
 
 // leftATrace knows the hits that nobody can tell from a good night (docs/incidents.md): a reset that only cuts pxrun's
-// own reboot short, and the silence of an agent that never answered, or whose VM has neither moved nor restarted.
+// own reboot short, a replication that meets a reboot, and the silence of an agent that never answered, or whose VM has
+// neither moved nor restarted.
 func (o *oracle) leftATrace() bool {
+	if o.symptom.phase == "replication:sync" {
+		return !o.n.w.watch.rebooting()
+	}
 	switch o.symptom.kind {
 	case "reset":
 		return !o.n.w.watch.restarting()

@@ -193,7 +193,7 @@ func (v *watch) nodes() []string {
 func (v *watch) guests() {
 	for _, g := range v.w.shape.guests {
 		where := v.now[g.ID]
-		if len(where) > 1 {
+		if len(where) > 1 && !slices.ContainsFunc(where, v.unfenced) {
 			v.breach("guest %d runs on %s at once", g.ID, strings.Join(where, " and "))
 		}
 		was, must := v.must[g.ID]
@@ -207,6 +207,17 @@ func (v *watch) guests() {
 			v.runs[g.ID] = where
 		}
 	}
+}
+
+// unfenced reports whether corosync has crashed on a node before its idle LRM had noticed an arriving guest. The LRM
+// looks every five seconds, and HA does not wait for that. No watchdog then ends the node's copy (pve-ha-manager, LRM.pm).
+func (v *watch) unfenced(node string) bool {
+	crashed := slices.ContainsFunc(v.w.lab.Faults(), func(f lab.Fault) bool {
+		return f.Kind == "daemon-crash" && f.Value == "corosync" && f.Hits > 0
+	})
+	m := v.w.lab.Machine(node)
+	_, unarmed := m.FS.Stat("/run/watchdog-mux.active")
+	return crashed && !m.UnitActive("corosync.service") && unarmed != nil
 }
 
 // arriving reports whether a migration has given a VM to a node, which has not let it run yet.
@@ -250,6 +261,13 @@ func (v *watch) restarting() bool {
 	return slices.ContainsFunc(v.w.shape.names(), func(node string) bool {
 		return v.sent[node] && !v.w.lab.Machine(node).Up()
 	})
+}
+
+// rebooting is restarting from the order on, while the node still shuts down.
+func (v *watch) rebooting() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return slices.ContainsFunc(v.w.shape.names(), func(node string) bool { return v.sent[node] })
 }
 
 // quorum looks whether every node that runs guests is in a part of the cluster that has the majority.
