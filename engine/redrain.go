@@ -17,7 +17,7 @@ const mostRedrains = 3
 func (r *run) attemptDrained(ctx context.Context, n *node, subject string, on []inventory.Host, item *Item, o *outcome) error {
 	for redrains := 0; ; redrains++ {
 		err := n.advise(r.attempt(ctx, n, subject, on, item, o))
-		_, needsDrain := errors.AsType[*watch.DrainedError](err)
+		refusal, needsDrain := errors.AsType[*watch.DrainedError](err)
 		if !needsDrain || n.block == nil || redrains == mostRedrains {
 			return err
 		}
@@ -29,7 +29,7 @@ func (r *run) attemptDrained(ctx context.Context, n *node, subject string, on []
 		if failed != nil {
 			return errors.Join(err, roller.advise(failed))
 		}
-		if !changed {
+		if !changed && !refusal.Passed {
 			return err
 		}
 		o.notDone = nil

@@ -23,6 +23,7 @@ func TestPlanningAgain(t *testing.T) {
 		"but not unapproved":    {plans: map[string]string{"": "a", "a": "b"}, exact: true, made: "a", err: "was not planned: b"},
 		"unless it is implied":  {plans: map[string]string{"": "a", "a": "i"}, exact: true, made: "ai"},
 		"which may recur":       {plans: map[string]string{"": "i", "i": "i"}, exact: true, made: "ii"},
+		"as may a shutdown":     {plans: map[string]string{"": "r", "r": "r"}, exact: true, made: "rr"},
 		"nor twice":             {plans: map[string]string{"": "a", "a": "a"}, made: "a", err: "its state did not change"},
 		"nor without end":       {plans: map[string]string{"": "a", "a": "b", "ab": "c", "abc": "d", "abcd": "e", "abcde": "f"}, made: "abcde", err: "still changes to make"},
 		"the rest is replaced":  {plans: map[string]string{"": "!a", "!": "b"}, made: "!b"},
@@ -36,7 +37,7 @@ func TestPlanningAgain(t *testing.T) {
 						id := string(letter)
 						changes = append(changes, module.Change{
 							ID: id, Host: "a", Summary: id, Action: module.Update, Implied: id == "i", Invalidates: func() bool { return id == "!" },
-							Apply: func(context.Context, module.Target) error { made += id; return nil },
+							Recurs: id == "r", Apply: func(context.Context, module.Target) error { made += id; return nil },
 						})
 					}
 					if len(changes) == 0 {

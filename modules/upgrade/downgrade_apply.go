@@ -77,8 +77,8 @@ func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, 
 	}
 	s := b.state
 	s.Upgrade = b.Packages
-	if rs := a.gates().clusterGates(ctx, t, rollbackGate, s); len(rs) > 0 {
-		return b, module.Untouched(whileDrained(rs))
+	if err := a.gates().clusterGates(ctx, t, rollbackGate, s); err != nil {
+		return b, module.Untouched(err)
 	}
 	return b, nil
 }

@@ -328,7 +328,7 @@ func (e emptying) stop(g guest.Guest) module.Change {
 		Impact:  module.Impact{Stops: []module.Stop{{Guest: g.String()}}},
 		Slots:   map[string]int{"from " + e.node: max(e.workers, 1)},
 		Summary: fmt.Sprintf("shut down %s until %s is back", g, e.node), Before: "running", After: "stopped",
-		Facts: []any{g.String()},
+		Facts: []any{g.String()}, Recurs: true,
 		Undo: &module.Undo{Host: e.node, Summary: "start " + g.String(), State: g.String() + " is shut down", Command: e.w.inOrder(g, transport.Command{
 			Script: startScript, Argv: e.startArgs(g), Mutates: true, Timeout: shutdownLimit(g, e.args.Shutdown) + startLimit,
 		}), Apart: true, Guest: e.startedHere(g)},

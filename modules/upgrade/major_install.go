@@ -165,8 +165,8 @@ func (a majorInstallArgs) judgeAndInstall(ctx context.Context, t module.Target, 
 	if err != nil || s.Upgrade.Nothing() && len(s.Unfinished) == 0 {
 		return module.Untouched(err)
 	}
-	if rs := (upgradeArgs{Tolerate: a.Tolerate, Ignore: a.Ignore}).clusterGates(ctx, t, majorGate, s); len(rs) > 0 {
-		return module.Untouched(whileDrained(rs))
+	if err := (upgradeArgs{Tolerate: a.Tolerate, Ignore: a.Ignore}).clusterGates(ctx, t, majorGate, s); err != nil {
+		return module.Untouched(err)
 	}
 	return runUpgradeJob(ctx, t, s, majorCommand())
 }

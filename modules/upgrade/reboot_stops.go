@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -76,10 +77,31 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 		ID: node + "/stops/census", Host: node, Action: module.Run, Imperative: true, Prepares: true,
 		Summary: "record which guests still run on " + node,
 		Apply: func(ctx context.Context, t module.Target) error {
-			_, err := look(ctx, t, node, b.Out()) // else they would count as lost with the node
-			return err
+			return e.stayDown(ctx, t, stopping)
 		},
 	}}), nil
+}
+
+// stayDown looks at the node, or else the stopped guests would count as lost with it. One that has come up again, by a
+// reboot that was under way, is shut down once more.
+func (e emptying) stayDown(ctx context.Context, t module.Target, stopped []guest.Guest) error {
+	w, err := look(ctx, t, e.node, t.Block().Out())
+	if err != nil {
+		return err
+	}
+	up := lists.Filter(stopped, func(g guest.Guest) bool {
+		runs, _ := w.Runs(g)
+		return runs
+	})
+	for _, g := range up {
+		if err := e.shutDown(ctx, t, g); err != nil {
+			return err
+		}
+	}
+	if len(up) > 0 {
+		_, err = look(ctx, t, e.node, t.Block().Out())
+	}
+	return err
 }
 
 // predictStops announces what deferredStops may do, so that the approved plan covers it.

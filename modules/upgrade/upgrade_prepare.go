@@ -3,10 +3,12 @@ package upgrade
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/sourcegraph/conc"
@@ -34,10 +36,7 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, gate string, 
 			return s, rs
 		}
 	}
-	if rs := a.clusterGates(ctx, t, gate, s); len(rs) > 0 {
-		return s, whileDrained(rs)
-	}
-	return s, nil
+	return s, a.clusterGates(ctx, t, gate, s)
 }
 
 // stock fetches lists that are old, unless the host has its set already, and has apt work out what the set needs.
@@ -96,7 +95,7 @@ func (a upgradeArgs) stockLater(ctx context.Context, t module.Target) error {
 
 // clusterGates are those of the cluster: nobody else is away, the quorum bears that corosync restarts here, and a node that a
 // rolling run has drained is empty still.
-func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate string, s packages.State) module.Refusals {
+func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate string, s packages.State) error {
 	host := t.Host().Name
 	if !s.IsNode() {
 		return nil
@@ -115,7 +114,10 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 		drained, err := readLedger(ctx, t, host)
 		others.Wait()
 		if err != nil {
-			return module.Refusals{{Host: host, Gate: gate, Saw: "the drain's record cannot be read: " + err.Error(), Want: "to know which guests may run on the node", Look: "cat " + ledgerFile}}
+			return module.Refusals{{
+				Host: host, Gate: gate, Saw: "the drain's record cannot be read: " + err.Error(),
+				Want: "to know which guests may run on the node", Look: "cat " + ledgerFile,
+			}}
 		}
 		o.StaysUp = drained != nil && drained.InPlace && drained.Run == t.Run()
 		if drained != nil && drained.Run == t.Run() && !drained.InPlace {
@@ -123,12 +125,10 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 			want = append(want, gates.Guests)
 		}
 	}
+	o.Only = want
 	j := gates.Look(ctx, t, host, o)
 	var mine []gates.Verdict
 	for _, v := range j.Verdicts {
-		if !slices.Contains(want, v.Gate) {
-			continue
-		}
 		if v.Gate == gates.Quorum && !v.OK && slices.Contains(a.Ignore, v.Gate) {
 			v.Reading.Override = `ignore = ["quorum"]`
 		}
@@ -143,7 +143,23 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 		t.Record(host, *j.Votes)
 	}
 	j.Verdicts = mine
-	return j.Refusals(gate)
+	refusals := j.Refusals(gate)
+	if len(refusals) == 0 {
+		return nil
+	}
+	occupied := slices.ContainsFunc(mine, func(v gates.Verdict) bool { return v.Gate == gates.Guests && !v.OK })
+	return &blockwatch.DrainedError{Cause: refusals, Passed: occupied && becomesEmpty(ctx, t, host, o)}
+}
+
+// guestsSettle is how long a task may be at work on a guest of a drained node.
+const guestsSettle = 5 * time.Minute
+
+// becomesEmpty waits for such tasks. A backup of a stopped VM leaves the node empty; a guest that arrives can be drained
+// only when it is there.
+func becomesEmpty(ctx context.Context, t module.Target, host string, o gateOptions) bool {
+	o.Only, o.Settle = []string{gates.Guests}, guestsSettle
+	refusals, _, err := gates.Check(ctx, t, host, o)
+	return err == nil && len(refusals) == 0
 }
 
 // staying are the guests that drain was told to leave on the node.

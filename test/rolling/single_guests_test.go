@@ -1,7 +1,9 @@
 package rolling_test
 
 import (
+	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/lab"
@@ -34,6 +36,20 @@ func fills(node, id, mebibytes string) lab.Fault {
 
 // viaPve2 leaves one guest, which goes to pve2: the node through which pve1 is drained.
 func viaPve2(s *shape) { s.guests = s.guests[:1] }
+
+// inOrder has vm 100 stop before ct 102 begins to.
+func inOrder(s *shape) { s.guests[2].Options = map[string]string{"startup": "order=1"} }
+
+func isStopped(id int) func(*mix) bool {
+	return func(m *mix) bool { return len(m.w.lab.Guests().Where(id)) == 0 }
+}
+
+func isShuttingDown(node string, id int) func(*mix) bool {
+	return func(m *mix) bool {
+		tasks, _ := m.w.lab.Machine(node).FS.ReadFile("/var/log/pve/tasks/active")
+		return strings.Contains(string(tasks), fmt.Sprintf(":qmshutdown:%d:", id))
+	}
+}
 
 // guestFaults are those of guests and of their ways.
 var guestFaults = []single{
@@ -213,6 +229,20 @@ var guestFaults = []single{
 	{
 		name: "an HA guest is to be shut down", shape: three(with(`guests={"101"="shutdown"}`), mayStop(101)),
 		says: []string{"suspend HA for vm 101 (guest101)", "start vm 101 (guest101) again"}, stands: upgraded,
+	},
+	{
+		name:  "a guest comes up again after its shutdown",
+		shape: three(with(`guests={"100"="shutdown","102"="shutdown"}`), mayStop(100), inOrder),
+		what:  when(isStopped(100), func(m *mix) { m.w.must("pve1", "qm start 100") }),
+		says:  []string{"planned again"}, never: []string{"did not hold"}, stands: upgraded,
+	},
+	{
+		name:  "a guest is on its way to the node when the packages begin",
+		shape: three(both, with(`guests={"100"="shutdown"}`), mayStop(100)),
+		what: when(isShuttingDown("pve1", 100), func(m *mix) {
+			m.w.must("pve2", "qm migrate 103 pve1 --online --bwlimit 20000")
+		}),
+		says: []string{"draining it again"}, stands: "103 on pve1, " + bothNew,
 	},
 	{
 		name: "a guest does not shut down", shape: three(with(`guests={"100"="shutdown"}`), mayStop(100)),

@@ -73,6 +73,8 @@ type Options struct {
 	NoCeph bool
 	// Settle is for how long gates that are closed are read again, as long as all of them may open by themselves.
 	Settle time.Duration
+	// Only names the gates that count; nil means all.
+	Only []string
 }
 
 // Verdict is what one gate saw.
@@ -155,7 +157,8 @@ func Look(ctx context.Context, t module.Target, node string, o Options) Judgemen
 func Judge(f Facts, o Options) Judgement {
 	j := Judgement{Node: f.Node}
 	add := func(v Verdict) {
-		if o.StaysUp && v.Gate == CephStop {
+		unasked := o.Only != nil && !slices.Contains(o.Only, v.Gate)
+		if unasked || o.StaysUp && v.Gate == CephStop {
 			return
 		}
 		if !v.OK && v.Reading.Override == "" && slices.Contains(o.Ignore, v.Gate) && slices.Contains(Ignorable, v.Gate) {
