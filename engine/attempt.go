@@ -149,7 +149,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	}
 	before := r.footing(c.Host)
 	r.begun(n, c)
-	if n.spec.Purpose != module.Check || !c.Imperative || c.Risk != module.RiskNone || c.Hook != "" {
+	if !n.onlyWaits(c) {
 		r.records[n.index].acted.Store(true)
 	}
 	r.owe(n, c, false)
@@ -167,7 +167,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 		r.e.links.memory.clear()
 	}
 	over()
-	done := event.ChangeDone{ID: c.ID, Duration: r.e.cfg.Clock.Now().Sub(start)}
+	done := event.ChangeDone{ID: c.ID, Duration: r.e.cfg.Clock.Now().Sub(start), Waited: n.onlyWaits(c)}
 	if err != nil {
 		done.Error, done.GoesOn = err.Error(), ctx.Err() != nil || errors.Is(err, ErrInterrupted)
 		if _, untouched := errors.AsType[*module.UntouchedError](err); untouched && c.Undo == nil {
@@ -194,6 +194,14 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	return err
 }
 
+// onlyWaits reports whether a change is a check's wait for what it wants to see.
+func (n *node) onlyWaits(c module.Change) bool {
+	harmless := c.Imperative && c.Risk == module.RiskNone
+	return n.spec.Purpose == module.Check && harmless && c.Hook == ""
+}
+
+func (n *node) made(c module.Change) made { return made{c.Host, c.Summary, n.onlyWaits(c)} }
+
 // prove judges the plan that follows the changes: nothing but bare commands may be left to do.
 func (r *run) prove(ctx context.Context, n *node, look *target, made, left []module.Change, o *outcome) error {
 	left = slices.DeleteFunc(left, func(c module.Change) bool { return c.Imperative })
@@ -219,7 +227,7 @@ const crossOffWithin = 2 * time.Minute
 // crossOffSome takes temporary changes off the list that a task took back before it failed, if planning again shows that it did.
 func (r *run) crossOffSome(ctx context.Context, n *node, look *target, asked *call, changes []module.Change, o *outcome) {
 	back := slices.DeleteFunc(slices.Clone(changes), func(c module.Change) bool {
-		return len(c.Undoes) == 0 || c.Imperative || !slices.Contains(o.done, made{c.Host, c.Summary})
+		return len(c.Undoes) == 0 || c.Imperative || !slices.Contains(o.done, n.made(c))
 	})
 	if len(back) == 0 || ctx.Err() != nil {
 		return

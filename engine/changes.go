@@ -82,7 +82,7 @@ func (r *run) atOnce(ctx context.Context, n *node, act *target, changes []module
 		if err := r.change(ctx, n, act, changes[0]); err != nil {
 			return nil, promises(changes), err
 		}
-		return []made{{changes[0].Host, changes[0].Summary}}, nil, nil
+		return []made{n.made(changes[0])}, nil, nil
 	}
 	var failed []error
 	halted := false
@@ -146,7 +146,7 @@ func (r *run) atOnce(ctx context.Context, n *node, act *target, changes []module
 	}
 	for i, c := range changes {
 		if isDone[i] {
-			done = append(done, made{c.Host, c.Summary})
+			done = append(done, n.made(c))
 		} else {
 			left = append(left, promises(changes[i:i+1])...)
 		}

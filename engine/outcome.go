@@ -45,7 +45,10 @@ type outcome struct {
 }
 
 // made is a change for the summary.
-type made struct{ host, summary string }
+type made struct {
+	host, summary string
+	waited        bool // see onlyWaits
+}
 
 func (rec *record) put(host string, o *outcome) {
 	rec.mu.Lock()
@@ -137,7 +140,7 @@ func (o *outcome) split(hosts []string) map[string]*outcome {
 func promises(changes []module.Change) []made {
 	all := make([]made, len(changes))
 	for i, c := range changes {
-		all[i] = made{c.Host, c.Summary}
+		all[i] = made{host: c.Host, summary: c.Summary}
 	}
 	return all
 }

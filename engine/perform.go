@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -252,8 +253,9 @@ func (r *run) conclude(ctx context.Context, n *node, ended map[string]*outcome, 
 	status := event.Skipped
 	var failed []string
 	for host, o := range ended {
+		o.done = lists.Filter(o.done, func(m made) bool { return !m.waited })
 		if o.status == event.Changed && n.spec.Purpose == module.Check && !rec.acted.Load() {
-			o.status, o.done = event.OK, nil
+			o.status = event.OK
 		}
 		rec.put(host, o)
 		if o.result.Status == "" {

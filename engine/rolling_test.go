@@ -224,8 +224,10 @@ func TestACheckCountsAsOKUnlessItActs(t *testing.T) {
 			},
 		})
 		w := newWorld("a")
-		s, err := w.engine(t).apply(t, w.runbook(task("look", kv{}, func(t *engine.Task) { t.Module = check })))
+		g := w.engine(t)
+		s, err := g.apply(t, w.runbook(task("look", kv{}, func(t *engine.Task) { t.Module = check })))
 		require.NoError(t, err)
+		require.Equal(t, want == event.OK, bodies[event.ChangeDone](g.rec)[0].Waited)
 		require.Equal(t, want, s.Steps[0].Hosts[0].Status)
 	}
 }

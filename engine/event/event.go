@@ -88,6 +88,8 @@ type (
 		GoesOn bool `json:"goes_on,omitempty"`
 		// Untouched says that it failed before it changed anything.
 		Untouched bool `json:"untouched,omitempty"`
+		// Waited says that it was only the wait of a check. No figure counts it as a change.
+		Waited bool `json:"waited,omitempty"`
 		// Outside is that of its ChangeStarted.
 		Outside outside.Kind `json:"outside,omitempty"`
 	}

@@ -168,7 +168,7 @@ func (t *tracker) observe(e event.Event) {
 		slight := b.Change.Asks || b.Change.CacheOnly || b.Outside.Informs()
 		t.changed = t.changed || !slight
 	case event.ChangeDone:
-		if b.Error == "" {
+		if b.Error == "" && !b.Waited {
 			t.current.changes++
 		}
 	case event.Note:

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/stretchr/testify/require"
@@ -64,4 +65,28 @@ func TestTheRefusalOfAClusterIsShownOnce(t *testing.T) {
 		require.Len(t, groupProblems(s.problems), 1)
 		require.Equal(t, "a", s.firstWith(s.problems[2]))
 	}
+}
+
+func TestARefusalShowsTheAddressOfItsOwnHost(t *testing.T) {
+	var problems []Problem
+	for host, address := range map[string]string{"a": "10.0.0.1", "b": "10.0.0.2"} {
+		r := &module.Refusal{Host: host, Gate: "network", Saw: "two interfaces have " + address}
+		problems = append(problems, Problem{host, r.Error(), r})
+	}
+	require.Len(t, groupProblems(problems), 2)
+}
+
+func TestARecoveryNamesTemplatesAsSuch(t *testing.T) {
+	require.Equal(t, "2 of 2 guests and templates can be restored from backups", recoveryLine(health.Recovery{Recoverable: 2}, 1))
+}
+
+func TestTheWaitOfACheckIsNoChange(t *testing.T) {
+	events := []event.Event{{Body: event.RunStarted{Runbook: "r", Hosts: []string{"a"}}}}
+	for id, waited := range map[string]bool{"look": true, "write": false} {
+		events = append(events,
+			event.Event{Step: "r/" + id, Host: "a", Body: event.ChangeStarted{Change: module.Change{ID: id}}},
+			event.Event{Step: "r/" + id, Host: "a", Body: event.ChangeDone{ID: id, Waited: waited}})
+	}
+	require.Equal(t, 1, NewPage(PageOf{}, events).Changes)
+	require.Equal(t, 1, event.Fold(events).Changes)
 }

@@ -186,12 +186,13 @@ func (m *pageMaker) step(e event.Event) {
 			m.open[k] = e.Time
 		}
 	case event.ChangeDone:
-		if b.Error == "" {
-			m.p.Changes++
-			m.p.changed[e.Host] = true
-		} else {
+		switch {
+		case b.Error != "":
 			m.broken[[2]string{e.Step, e.Host}] = e
 			m.p.touched = m.p.touched || !b.Untouched
+		case !b.Waited:
+			m.p.Changes++
+			m.p.changed[e.Host] = true
 		}
 	case event.HostDone:
 		m.hostDone(e, b)

@@ -58,6 +58,9 @@ func shape(p Problem) string {
 	if p.Host != "" {
 		text = wordOf(p.Host).ReplaceAllString(text, "\x00")
 	}
+	if p.refusal != nil { // its address is what was seen, and may stand in its override
+		return text
+	}
 	return address.ReplaceAllString(text, "\x01")
 }
 

@@ -110,14 +110,18 @@ func (l Look) subsystems(r health.Report) []string {
 	return lines
 }
 
-// runningGuests counts templates apart, since they cannot run.
-func runningGuests(r health.Report) string {
-	templates := 0
+func templatesOf(r health.Report) (n int) {
 	for _, g := range r.GuestList {
 		if g.Status == "template" {
-			templates++
+			n++
 		}
 	}
+	return n
+}
+
+// runningGuests counts templates apart, since they cannot run.
+func runningGuests(r health.Report) string {
+	templates := templatesOf(r)
 	text := fmt.Sprintf("%d of %d running", r.Guests.Running, r.Guests.Total-templates)
 	if templates > 0 {
 		text += ", and " + Count(templates, "template")

@@ -60,7 +60,7 @@ func upkeepHead(r health.Report) []string {
 		lines = append(lines, line)
 	}
 	if r.Guests.Total > 0 {
-		lines = append(lines, "Recovery: "+recoveryLine(u.Recovery))
+		lines = append(lines, "Recovery: "+recoveryLine(u.Recovery, templatesOf(r)))
 	}
 	return append(lines, "Certificates: "+firstEnd(u, "certificate"), "Subscriptions: "+firstEnd(u, "subscription"))
 }
@@ -89,11 +89,15 @@ func rejectedLines(all []health.Rejected) (lines []string) {
 	return lines
 }
 
-func recoveryLine(r health.Recovery) string {
+func recoveryLine(r health.Recovery, templates int) string {
 	if r.Error != "" {
 		return "unknown, " + Clean(r.Error)
 	}
-	all := Count(r.Recoverable+len(r.Unrecoverable)+len(r.Unknown), "guest")
+	total := r.Recoverable + len(r.Unrecoverable) + len(r.Unknown)
+	all := Count(total, "guest")
+	if templates > 0 {
+		all = fmt.Sprintf("%d guests and templates", total)
+	}
 	line := fmt.Sprintf("%d of %s can be restored from backups", r.Recoverable, all)
 	if len(r.Unknown) > 0 {
 		line += fmt.Sprintf(", %d unknown", len(r.Unknown))

@@ -85,7 +85,7 @@ func (c *comparison) grow(key string, w wish, have properties, volume string) {
 	case size == 0 && have["size"] != "":
 		c.refuse(key+" has no size limit", "a volume never shrinks", "remove size")
 	case size > wanted:
-		c.refuse(fmt.Sprintf("%s has %s, more than %s", key, sizeOf(size), w.Size), "a volume never shrinks",
+		c.refuse(fmt.Sprintf("%s has %s, more than %s", key, sizeOf(size), w.Size), string(w.Size)+", but a volume never shrinks",
 			fmt.Sprintf("set size = %q, or add a smaller volume and copy the data in the guest", sizeOf(size)))
 	case volume != c.have.volume(key, c.have.Current[key]):
 		c.refuse(key+" is attached only at the next start", "a volume is attached before it grows",
