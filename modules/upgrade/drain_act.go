@@ -184,14 +184,15 @@ func (e emptying) shutDown(ctx context.Context, t module.Target, g guest.Guest) 
 		Mutates: true, Timeout: shutdownLimit(g, e.args.Shutdown) + time.Minute,
 	}
 	err := e.powerDown(ctx, t, g, c)
+	if err == nil {
+		// It may have come up again, or the success is that of a job from before this run was cut off.
+		if runs, _ := e.runs(ctx, t, g); runs { // the wait tells a failed read
+			err = e.powerDown(ctx, t, g, c)
+		}
+	}
 	// What a program says of a shutdown counts less than whether the process is there.
 	stopped := t.WaitFor(ctx, module.Condition{Name: g.String() + " has stopped", Timeout: timeout + time.Minute, Every: 2 * time.Second, Check: func(ctx context.Context) error {
-		conn, failed := t.Conn(ctx, e.node)
-		if failed != nil {
-			return failed
-		}
-		running, failed := guest.ReadRunning(ctx, e.node, conn)
-		switch _, runs := running[g.ID]; {
+		switch runs, failed := e.runs(ctx, t, g); {
 		case failed != nil:
 			return failed
 		case runs && err != nil:
@@ -206,4 +207,15 @@ func (e emptying) shutDown(ctx context.Context, t module.Target, g guest.Guest) 
 	}
 	t.Record(e.node, module.Downtime{Guest: g.String(), How: "stopped", Least: true})
 	return nil
+}
+
+// runs looks for a guest's process on the node.
+func (e emptying) runs(ctx context.Context, t module.Target, g guest.Guest) (bool, error) {
+	conn, err := t.Conn(ctx, e.node)
+	if err != nil {
+		return false, err
+	}
+	running, err := guest.ReadRunning(ctx, e.node, conn)
+	_, runs := running[g.ID]
+	return runs, err
 }

@@ -1,10 +1,12 @@
 package upgrade
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/remote/detach"
@@ -51,6 +53,34 @@ func records[R module.Record](tgt *labkit.Target) []R {
 		}
 	}
 	return out
+}
+
+// pastSuccess answers the first job as one that had ended well before its run was cut off.
+type pastSuccess struct {
+	*labkit.Target
+	told bool
+}
+
+func (p *pastSuccess) Detach(ctx context.Context, host string, j module.Job) (transport.Result, error) {
+	if !p.told {
+		p.told = true
+		return transport.Result{}, nil
+	}
+	return p.Target.Detach(ctx, host, j)
+}
+
+func TestAShutdownOfThePastDoesNotCount(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		addGuest(t, tgt, "pve2", onSAN(100))
+		w, err := look(t.Context(), tgt, "pve2", nil)
+		require.NoError(t, err)
+		g, _ := w.Guest(100)
+		e := emptying{node: "pve2", w: w, args: drainArgs{Shutdown: time.Minute}}
+		require.NoError(t, e.shutDown(t.Context(), &pastSuccess{Target: tgt}, g))
+		require.Empty(t, tgt.Lab.Guests().Where(100))
+	})
 }
 
 func TestDrainAndRelease(t *testing.T) {
