@@ -85,7 +85,7 @@ func (k *call) pgMap() error {
 func miscCommands() map[string]handler {
 	return map[string]handler{
 		"config dump": (*call).configDump, "config set": (*call).configSet, "config get": (*call).configGet, "config rm": (*call).configRemove, "config assimilate-conf": func(*call) error { return nil },
-		"config help": (*call).configHelp, "config ls": (*call).configList,
+		"tell": (*call).tell, "config help": (*call).configHelp, "config ls": (*call).configList,
 		"crash ls": func(k *call) error { return k.crashList(true) }, "crash ls-new": func(k *call) error { return k.crashList(false) }, "crash archive-all": (*call).crashArchive, "crash archive": (*call).crashArchive,
 		"auth ls": (*call).authList, "auth get-or-create": (*call).authGet, "auth get-key": (*call).authGet, "auth del": func(*call) error { return nil }, "auth rm": func(*call) error { return nil },
 		"balancer status": func(k *call) error {
@@ -134,6 +134,30 @@ func (k *call) configGet() error {
 		return refuse(syscall.ENOENT, "unrecognized key '%s'", k.arg(1))
 	}
 	return k.print(value, func() string { return value })
+}
+
+// running is a setting as a monitor has it.
+func (c *Cluster) running(mon, name string) (value string, known bool) {
+	if name == "mon_max_pg_per_osd" && c.filePGLimit != "" {
+		return c.filePGLimit, true
+	}
+	return c.setting(mon, name)
+}
+
+// tell knows only "tell mon.ID config get NAME".
+func (k *call) tell() error {
+	id, isMon := strings.CutPrefix(k.arg(0), "mon.")
+	if !isMon || k.arg(1)+" "+k.arg(2) != "config get" {
+		return errInvalid
+	}
+	if !slices.Contains(k.c.inQuorum(), id) {
+		return refuse(syscall.ENOENT, "problem getting command descriptions from %s", k.arg(0))
+	}
+	value, known := k.c.running(k.arg(0), k.arg(3))
+	if !known {
+		return refuse(syscall.ENOENT, "unrecognized key '%s'", k.arg(3))
+	}
+	return k.print(object{k.arg(3): value}, nil)
 }
 
 func (k *call) configRemove() error {

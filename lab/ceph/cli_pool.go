@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/pxrun/pxrun/lab/internal/lists"
 )
 
 func poolCommands() map[string]handler {
@@ -39,7 +41,11 @@ func (c *Cluster) poolDump(p *pool, k *call) object {
 	if p.bulk {
 		flags = append(flags, "bulk")
 	}
+	flags = append(flags, lists.Filter([]string{"nopgchange", "nosizechange"}, p.has)...)
 	options := object{}
+	if most, err := strconv.Atoi(p.options["pg_num_max"]); err == nil {
+		options["pg_num_max"] = most
+	}
 	if p.pgNumMin > 0 {
 		options["pg_num_min"] = p.pgNumMin
 	}

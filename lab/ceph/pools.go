@@ -236,8 +236,12 @@ func (c *Cluster) newPool(name, profile, ruleName string) (*pool, error) {
 // pgLimit refuses more placement groups than the OSDs of a pool's rule may hold. Pools of other rules do not count, and
 // OSDs that are out do.
 func (c *Cluster) pgLimit(changed *pool, pgs, size int) error {
-	stored, _ := c.setting("mon", "mon_max_pg_per_osd")
-	most, _ := strconv.Atoi(cmp.Or(c.filePGLimit, stored)) // Ceph has checked it
+	leader := "mon"
+	if len(c.quorum) > 0 {
+		leader += "." + c.quorum[0].id
+	}
+	limit, _ := c.running(leader, "mon_max_pg_per_osd")
+	most, _ := strconv.Atoi(limit) // Ceph has checked it
 	total := pgs * size
 	for _, p := range c.pools {
 		if p != changed && p.rule == changed.rule {
@@ -282,6 +286,9 @@ func (c *Cluster) setPool(name, key, value string) error {
 		if number < 1 || number > 10 {
 			return errors.New("EINVAL: pool size must be between 1 and 10")
 		}
+		if number != p.size && p.has("nosizechange") {
+			return errors.New("EPERM: pool size change is disabled; you must unset nosizechange flag for the pool first")
+		}
 		if number > p.size {
 			if err := c.pgLimit(p, len(p.pgs), number); err != nil {
 				return err
@@ -305,6 +312,12 @@ func (c *Cluster) setPool(name, key, value string) error {
 		if number != len(p.pgs) && key == "pg_num" {
 			if err := c.pgLimit(p, number, p.size); err != nil && number > len(p.pgs) {
 				return err
+			}
+			if p.has("nopgchange") {
+				return errors.New("EPERM: pool pg_num change is disabled; you must unset nopgchange flag for the pool first")
+			}
+			if most, _ := strconv.Atoi(p.options["pg_num_max"]); most > 0 && number > most {
+				return fmt.Errorf("EINVAL: specified pg_num %d < pg_num_max %d", number, most) // Ceph's sign is wrong
 			}
 			if number < p.pgNumMin {
 				return fmt.Errorf("EINVAL: specified pg_num %d < pg_num_min %d", number, p.pgNumMin)
@@ -356,6 +369,9 @@ func (c *Cluster) setPool(name, key, value string) error {
 	c.osdChanged(now)
 	return nil
 }
+
+// has reports whether a flag is set that has no field of its own.
+func (p *pool) has(flag string) bool { return p.options[flag] == "true" || p.options[flag] == "1" }
 
 // bytesOf reads 100G and the like.
 func bytesOf(text string) (int64, bool) {

@@ -5,6 +5,7 @@ package ceph
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -90,6 +91,11 @@ func (w *world) admitsSettings(p ceph.Pool, diff []ceph.Setting, rule ceph.Rule)
 		w.refuseTooFew(gate, after.pgs, least)
 		return after, false
 	}
+	if guard := guardAgainst(p, after); guard != "" {
+		w.refuse("", gate, "the pool has "+guard, "a pool that allows the change", "ceph osd pool get "+p.Name+" all",
+			"lift that with ceph osd pool set, or keep the pool's values")
+		return after, false
+	}
 	newUse := slices.ContainsFunc(diff, func(d ceph.Setting) bool { return d.Option == "application" })
 	if newUse && len(p.Applications) > 0 {
 		w.refuse("", gate, "its application is "+strings.Join(p.Applications, ", "), "a pool without another application",
@@ -97,6 +103,20 @@ func (w *world) admitsSettings(p ceph.Pool, diff []ceph.Setting, rule ceph.Rule)
 		return after, false
 	}
 	return after, w.admitsSize(gate, p.Size, after.size) && w.bears(gate, steps...)
+}
+
+// guardAgainst names the setting by which an admin has forbidden a change of a pool; "" if there is none.
+func guardAgainst(p ceph.Pool, after load) string {
+	regrouped := after.pgs != p.PGs
+	switch {
+	case regrouped && slices.Contains(p.Flags, "nopgchange"):
+		return "the flag nopgchange"
+	case regrouped && p.PGsMax > 0 && after.pgs > p.PGsMax:
+		return fmt.Sprintf("pg_num_max %d", p.PGsMax)
+	case after.size != p.Size && slices.Contains(p.Flags, "nosizechange"):
+		return "the flag nosizechange"
+	}
+	return ""
 }
 
 func (w *world) refuseTooFew(gate string, pgs, least int) {
@@ -179,9 +199,13 @@ func (w *world) osdsOf(rule ceph.Rule) (n int) {
 	return n
 }
 
-// readLimit finds mon_max_pg_per_osd as the monitors will have it. Their file overrules their database.
+// readLimit finds mon_max_pg_per_osd as the leading monitor will have it: as an earlier task sets it, or as it is now.
+// The monitor's file overrules that task.
 func (w *world) readLimit(ctx context.Context, t module.Target) (int, error) {
-	inFile := w.Conf.Overruling("mon", limitSetting)
+	leader := "mon"
+	if w.Answers && len(w.Status.QuorumNames) > 0 {
+		leader = "mon." + w.Status.QuorumNames[0]
+	}
 	planned := func(who string) (value string) {
 		for c, object := range forecast.Each[forecast.Object](w.earlier) {
 			if object.Kind == settings.Name && object.Key == who+" "+limitSetting {
@@ -191,17 +215,22 @@ func (w *world) readLimit(ctx context.Context, t module.Target) (int, error) {
 		}
 		return value
 	}
-	text := cmp.Or(inFile["mon"], inFile["global"], planned("mon"), planned("global"))
-	if text == "" && w.Answers {
-		var err error
-		if text, err = answer(ctx, t, w.actor(), "config", "get", "mon", limitSetting); err != nil {
-			return 0, fmt.Errorf("%s: ceph config get mon %s: %s", w.actor(), limitSetting, said(err))
+	inFile := w.Conf.Overruling(leader, limitSetting)
+	text := cmp.Or(inFile[leader], inFile["mon"], inFile["global"])
+	if coming := cmp.Or(planned(leader), planned("mon"), planned("global")); text == "" && coming != "" {
+		text = coming
+	} else if w.Answers {
+		printed, err := answer(ctx, t, w.actor(), "tell", leader, "config", "get", limitSetting)
+		var values map[string]string
+		if err == nil {
+			err = json.Unmarshal([]byte(printed), &values)
 		}
+		if err != nil {
+			return 0, fmt.Errorf("%s: ceph tell %s config get %s: %s", w.actor(), leader, limitSetting, said(err))
+		}
+		text = values[limitSetting]
 	}
-	if text == "" {
-		return usualLimit, nil
-	}
-	normal, _ := ceph.Option{Type: "uint"}.Normal(text) // what is no number stays none
+	normal, _ := ceph.Option{Type: "uint"}.Normal(cmp.Or(text, strconv.Itoa(usualLimit))) // what is no number stays none
 	limit, err := strconv.Atoi(normal)
 	if err != nil {
 		return 0, fmt.Errorf("%s is %q, which is no number", limitSetting, text)

@@ -32,6 +32,7 @@ func TestAPlanRefusesWhatTheMonitorsWould(t *testing.T) {
 	inFile := func(w *world) {
 		w.Conf = ceph.ParseConf([]byte("[global]\nfsid = x\nmon max pg per osd = 1K\n"))
 	}
+	flagged := func(flag string) func(*world) { return func(w *world) { w.Map.Pools[1].Flags = []string{flag} } }
 	withFloor := func(w *world) { w.Map.Pools[1].PGsMin = 32 }
 	for name, c := range map[string]struct {
 		before, plan func(*world)
@@ -49,11 +50,14 @@ func TestAPlanRefusesWhatTheMonitorsWould(t *testing.T) {
 		"an OSD of another root": {before: func(w *world) {
 			w.Map.OSDs = append(w.Map.OSDs, ceph.OSD{In: true, Above: map[string]string{"root": "cold"}})
 		}, plan: creates(256), want: "hold 320"},
-		"a pool of another rule": {before: earlier(0, loads{{"big", ceph.Rule{Name: "fast"}, 128, 3}}), plan: creates(128)},
-		"a raised limit":         {before: earlier(0, limit("400")), plan: creates(256)},
-		"a lowered limit":        {before: earlier(0, limit("100")), plan: creates(64), want: "at most 100"},
-		"a limit in the file":    {before: inFile, plan: func(w *world) { w.bears("", w.firstLoad("new", 512)) }},
-		"a script before":        {before: earlier(forecast.Opaque, nil), plan: creates(256)},
+		"a pool of another rule":          {before: earlier(0, loads{{"big", ceph.Rule{Name: "fast"}, 128, 3}}), plan: creates(128)},
+		"a raised limit":                  {before: earlier(0, limit("400")), plan: creates(256)},
+		"a lowered limit":                 {before: earlier(0, limit("100")), plan: creates(64), want: "at most 100"},
+		"a file that no monitor has read": {before: inFile, plan: func(w *world) { w.bears("", w.firstLoad("new", 256)) }, want: "at most 250"},
+		"a ceiling":                       {before: func(w *world) { w.Map.Pools[1].PGsMax = 64 }, plan: changes(fixed(128)), want: "pg_num_max 64"},
+		"fixed groups":                    {before: flagged("nopgchange"), plan: changes(fixed(16)), want: "nopgchange"},
+		"a fixed size":                    {before: flagged("nosizechange"), plan: changes(poolSettings{Size: new(4)}), want: "nosizechange"},
+		"a script before":                 {before: earlier(forecast.Opaque, nil), plan: creates(256)},
 		"a new pool's own rule does not help": {plan: func(w *world) {
 			w.pool("new", poolSettings{PGNum: new(256), CrushRule: "fast", DeviceClass: "ssd"})
 		}, want: "rule replicated_rule would hold 320"},

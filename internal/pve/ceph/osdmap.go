@@ -70,6 +70,7 @@ type rawPool struct {
 	PGs         int                       `json:"pg_num"`
 	PGsTarget   int                       `json:"pg_num_target"`
 	Autoscale   string                    `json:"pg_autoscale_mode"`
+	Flags       string                    `json:"flags_names"`
 	Profile     string                    `json:"erasure_code_profile"`
 	Application map[string]map[string]any `json:"application_metadata"`
 	Options     map[string]any            `json:"options"`

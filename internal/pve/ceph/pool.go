@@ -17,6 +17,8 @@ type Pool struct {
 	Size, MinSize int
 	Rule          int
 	PGs, PGsMin   int
+	PGsMax        int
+	Flags         []string
 	Autoscale     string // on, off, warn
 	Profile       string // of erasure code
 	Applications  []string
@@ -45,6 +47,10 @@ func (r rawPool) pool() Pool {
 		return 0
 	}
 	p.PGsMin, p.TargetBytes, p.TargetRatio = int(number("pg_num_min")), int64(number("target_size_bytes")), number("target_size_ratio")
+	p.PGsMax = int(number("pg_num_max"))
+	if r.Flags != "" {
+		p.Flags = strings.Split(r.Flags, ",")
+	}
 	return p
 }
 
