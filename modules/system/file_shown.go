@@ -27,11 +27,14 @@ const (
 
 // markOfFile names the empty folder which says that $1 has held a secret. A later site may not know that secret any more.
 // The mark of a file in /etc/pve is shared, as the file is.
-const markOfFile = `if [ -O /var ]; then mark=/var/lib/pxrun/secret$1; else mark=$HOME/.local/state/pxrun/secret$1; fi
-case $1 in /etc/pve/*) mark=/etc/pve/priv/pxrun-secret${1#/etc/pve};; esac
+const markOfFile = `mark_of() {
+	if [ -O /var ]; then mark=/var/lib/pxrun/secret$1; else mark=$HOME/.local/state/pxrun/secret$1; fi
+	case $1 in /etc/pve/*) mark=/etc/pve/priv/pxrun-secret${1#/etc/pve};; esac
+}
 `
 
-const setMark = markOfFile + `umask 077 && mkdir -p "$mark"`
+// setMark marks the real path, so that it holds under every name of the file.
+const setMark = markOfFile + `mark_of "$(readlink -f -- "$1" || printf %s "$1")" && umask 077 && mkdir -p "$mark"`
 
 // mark precedes the writing of a secret. A closed file gets it too, since it may be opened later, but can do without.
 func (c content) mark(ctx context.Context, t module.Target, file string, mode fs.FileMode) error {
@@ -51,11 +54,12 @@ const readOldFile = "# read a file for the diff\n" + markOfFile + `[ -f "$1" ] |
 p=$1 d=$1 LC_ALL=C
 while [ "${d#/}" != "$d" ] && [ ! -L "$d" ]; do d=${d%/*}; done
 [ -z "$d" ] || p=$(readlink -f -- "$1") || exit
-text=$2 d=$p
+text=$2 d=$p marked=
+for name in "$1" "$p"; do mark_of "$name"; [ ! -e "$mark" ] || marked=1; done
 set --
 while [ -n "$d" ]; do set -- "$@" "$d"; d=${d%/*}; done
 modes=$(stat -c %a "$@") || exit
-if [ -e "$mark" ]; then modes=secret; fi
+if [ -n "$marked" ]; then modes=secret; fi
 printf '%s\n' "$p" && echo $modes && if [ "$text" = yes ]; then exec cat "$p"; fi
 `
 
