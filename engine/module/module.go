@@ -203,8 +203,8 @@ type Change struct {
 	// Implied says that approving the task covers this change if it turns up while the task runs: see Spec.Replans.
 	// Under a forecast it also covers a deletion, such as that of a note which pxrun keeps for itself.
 	Implied bool `json:"-"`
-	// Recurs says that others may undo the change at once, as a reboot that was under way starts a guest after its
-	// shutdown. With Spec.Replans it is then made again.
+	// Recurs says that others may make the change due again at once, as by starting a guest after its shutdown.
+	// With Spec.Replans it is then made again.
 	Recurs bool `json:"-"`
 	// Intent is what the module wants its later tasks to know of the change: see Target.Planned.
 	Intent any `json:"-"`

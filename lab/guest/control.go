@@ -125,6 +125,9 @@ func shutdown(ctx context.Context, c *call) int {
 	})
 }
 
+// cleanupTime lies between the end of a VM's reboot task and the beginning of its start task.
+const cleanupTime = 2 * time.Second
+
 // reboot is qm reboot and pct reboot: a shutdown and a start, which applies what is pending.
 func reboot(ctx context.Context, c *call) int {
 	conf, err := c.load(c.k, c.id)
@@ -155,7 +158,9 @@ func reboot(ctx context.Context, c *call) int {
 		}
 		// qmeventd starts a VM again, after this task has ended.
 		c.m.Work([]string{"/usr/sbin/qm", "cleanup", strconv.Itoa(c.id)}, func(ctx context.Context) {
-			_ = c.byDaemon(ctx).startInTask(ctx, vm, c.id) // its task has the error
+			if c.m.Sleep(ctx, cleanupTime) == nil {
+				_ = c.byDaemon(ctx).startInTask(ctx, vm, c.id) // its task has the error
+			}
 		})
 		return nil
 	})

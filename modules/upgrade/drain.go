@@ -181,7 +181,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if b != nil {
 		away, later, done, failed = b.Out(), b.Later, b.Done, b.Failed
 	}
-	w, err := lookWithLedgers(ctx, t, node, away)
+	w, err := lookAfterStarts(ctx, t, node, away)
 	if err != nil {
 		changes, err = blindDrain(ctx, t, args, err)
 		return changes, false, err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -164,13 +165,34 @@ func shutDownJob(g guest.Guest) string { return fmt.Sprintf("shutdown-%d", g.ID)
 // shutDownUnit is the unit in which a guest is shut down on a node.
 func shutDownUnit(node string, g guest.Guest) string { return detach.Unit(node, shutDownJob(g)) }
 
+// configLockWait is how long qm and pct wait for the lock of a config. A reboot holds it until the guest is down, and the
+// cleanup after it for up to 30 seconds.
+const configLockWait = 10 * time.Second
+
 // powerDown runs the shutdown of a guest apart from the connection: a guest goes down once it was asked to, whoever still waits for that.
 func (e emptying) powerDown(ctx context.Context, t module.Target, g guest.Guest, c transport.Command) error {
-	r, err := t.Detach(ctx, e.node, module.Job{Name: shutDownJob(g), Command: c, Timeout: c.Timeout, ByName: true})
-	if err == nil && r.Exit != 0 {
-		err = fmt.Errorf("%s: shut down %s: %s", e.node, g, lastLine(r))
+	for waited := configLockWait; ; waited += configLockWait {
+		r, err := t.Detach(ctx, e.node, module.Job{Name: shutDownJob(g), Command: c, Timeout: c.Timeout, ByName: true})
+		if err != nil || r.Exit == 0 {
+			return err
+		}
+		if busy := strings.Contains(lastLine(r), "can't lock file"); !busy || waited > c.Timeout {
+			return fmt.Errorf("%s: shut down %s: %s", e.node, g, lastLine(r))
+		}
 	}
-	return err
+}
+
+// deservesAnother reports whether a guest that still runs gets a second shutdown. After a success it has come up again,
+// or that was the job of a run that was cut off. After a failure it may have been booting.
+func (e emptying) deservesAnother(ctx context.Context, t module.Target, g guest.Guest, timeout time.Duration, failed error) bool {
+	if runs, _ := e.runs(ctx, t, g); !runs { // the wait that follows tells a failed read
+		return false
+	}
+	if failed == nil {
+		return true
+	}
+	young, _ := startedWithin(ctx, t, e.node, []guest.Guest{g}, timeout+bootsWithin) // else the failure stands
+	return len(young) > 0
 }
 
 // shutDown stops a guest in order once nothing holds it, and proves that it does not run. It is never stopped hard.
@@ -184,11 +206,8 @@ func (e emptying) shutDown(ctx context.Context, t module.Target, g guest.Guest) 
 		Mutates: true, Timeout: shutdownLimit(g, e.args.Shutdown) + time.Minute,
 	}
 	err := e.powerDown(ctx, t, g, c)
-	if err == nil {
-		// It may have come up again, or the success is that of a job from before this run was cut off.
-		if runs, _ := e.runs(ctx, t, g); runs { // the wait tells a failed read
-			err = e.powerDown(ctx, t, g, c)
-		}
+	if e.deservesAnother(ctx, t, g, timeout, err) {
+		err = e.powerDown(ctx, t, g, c)
 	}
 	// What a program says of a shutdown counts less than whether the process is there.
 	stopped := t.WaitFor(ctx, module.Condition{Name: g.String() + " has stopped", Timeout: timeout + time.Minute, Every: 2 * time.Second, Check: func(ctx context.Context) error {

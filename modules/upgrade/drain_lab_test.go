@@ -55,18 +55,19 @@ func records[R module.Record](tgt *labkit.Target) []R {
 	return out
 }
 
-// pastSuccess answers the first job as one that had ended well before its run was cut off.
-type pastSuccess struct {
+// earlierJobs answers the first jobs without running them: with these failures, or with success for "".
+type earlierJobs struct {
 	*labkit.Target
-	told bool
+	failures []string
 }
 
-func (p *pastSuccess) Detach(ctx context.Context, host string, j module.Job) (transport.Result, error) {
-	if !p.told {
-		p.told = true
-		return transport.Result{}, nil
+func (e *earlierJobs) Detach(ctx context.Context, host string, j module.Job) (transport.Result, error) {
+	if len(e.failures) == 0 {
+		return e.Target.Detach(ctx, host, j)
 	}
-	return p.Target.Detach(ctx, host, j)
+	said := e.failures[0]
+	e.failures = e.failures[1:]
+	return transport.Result{Stderr: []byte(said), Exit: min(len(said), 1)}, nil
 }
 
 func TestAShutdownOfThePastDoesNotCount(t *testing.T) {
@@ -78,7 +79,7 @@ func TestAShutdownOfThePastDoesNotCount(t *testing.T) {
 		require.NoError(t, err)
 		g, _ := w.Guest(100)
 		e := emptying{node: "pve2", w: w, args: drainArgs{Shutdown: time.Minute}}
-		require.NoError(t, e.shutDown(t.Context(), &pastSuccess{Target: tgt}, g))
+		require.NoError(t, e.shutDown(t.Context(), &earlierJobs{Target: tgt, failures: []string{""}}, g))
 		require.Empty(t, tgt.Lab.Guests().Where(100))
 	})
 }

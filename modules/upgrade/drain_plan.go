@@ -251,7 +251,8 @@ func (e emptying) move(g guest.Guest, p rolling.Plan, inBlock bool) module.Chang
 		ID: e.id(g), Host: e.node, Action: module.Update, Group: e.node + "/drain",
 		Slots:   map[string]int{"from " + e.node: out, "to " + p.To: max(out/2, 1)},
 		Summary: fmt.Sprintf("move %s to %s, %s", g, p.To, p.Way), Before: e.node, After: p.To,
-		Facts: []any{g.String(), string(p.Way)},
+		Facts:  []any{g.String(), string(p.Way)},
+		Recurs: true, // a guest that was skipped as stopped may run again
 		Apply: func(ctx context.Context, t module.Target) error {
 			m := mover{emptying: e, guest: g, to: p.To, options: p.Options()}
 			m.options.Ignore, m.options.Overcommit = e.args.IgnoreOptions, e.args.Overcommit

@@ -35,7 +35,7 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 	if err != nil || l == nil || l.Deferred == nil || l.Run != t.Run() {
 		return nil, err
 	}
-	w, err := look(ctx, t, node, b.Out())
+	w, err := lookAfterStarts(ctx, t, node, b.Out())
 	if err != nil && takeback.In(t) { // the reboot may bring the quorum back, and its gates refuse a running guest
 		return nil, nil
 	}
@@ -85,7 +85,7 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 // stayDown looks at the node, or else the stopped guests would count as lost with it. One that has come up again, by a
 // reboot that was under way, is shut down once more.
 func (e emptying) stayDown(ctx context.Context, t module.Target, stopped []guest.Guest) error {
-	w, err := look(ctx, t, e.node, t.Block().Out())
+	w, err := lookAfterStarts(ctx, t, e.node, t.Block().Out())
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,100 @@
+package upgrade
+
+// A guest that reboots has no process for a moment: qmeventd starts a VM some seconds after the task qmreboot has ended.
+// A look at the processes alone would take it for stopped.
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+const (
+	// startsWithin is how long after the end of its task a guest may still come up.
+	startsWithin = 15 * time.Second
+	// bootsWithin is how long after its start a guest may miss the power button.
+	bootsWithin = 2 * time.Minute
+)
+
+// startTasksScript prints the node's time, then its running and recent tasks that start a guest.
+const startTasksScript = `date +%s; grep -sE '^UPID(:[^:]*){4}:(qm|vz)(start|reboot):' /var/log/pve/tasks/active || :`
+
+// startAges says how long ago each guest's last start or reboot has ended well; 0 while it goes on. A line is
+// "UPID SAVED [END RESULT]". One without an end that is older than startLimit was left by a crash.
+func startAges(text string) map[int]time.Duration {
+	first, rest, _ := strings.Cut(text, "\n")
+	now, _ := strconv.ParseInt(first, 10, 64) // without it, nothing is recent
+	since := func(hex string) time.Duration {
+		at, _ := strconv.ParseInt(hex, 16, 64) // a damaged time is long ago
+		return (time.Duration(now-at) * time.Second).Abs()
+	}
+	ages := map[int]time.Duration{}
+	for line := range strings.Lines(rest) {
+		words, upid := strings.Fields(line), strings.Split(line, ":")
+		if len(upid) < 8 {
+			continue
+		}
+		var age time.Duration
+		switch ended := len(words) > 3; {
+		case ended && (words[3] == "OK" || words[3] == "WARNINGS:"):
+			age = since(words[2])
+		case ended, since(upid[4]) > startLimit:
+			continue
+		}
+		id, _ := strconv.Atoi(upid[6]) // no guest has 0
+		if other, known := ages[id]; !known || age < other {
+			ages[id] = age
+		}
+	}
+	return ages
+}
+
+// startedWithin returns those of some guests of a node that are being started, or were a short time ago.
+func startedWithin(
+	ctx context.Context, t module.Target, node string, guests []guest.Guest, within time.Duration,
+) ([]guest.Guest, error) {
+	r, err := members.Exec(ctx, t, node, transport.Command{Script: startTasksScript, Timeout: 20 * time.Second})
+	if err != nil {
+		return nil, fmt.Errorf("read the tasks of %s: %w", node, err)
+	}
+	ages := startAges(r.Out())
+	return slices.DeleteFunc(slices.Clone(guests), func(g guest.Guest) bool {
+		age, started := ages[g.ID]
+		return !started || age > within
+	}), nil
+}
+
+// lookAfterStarts is lookWithLedgers at a time when no guest of the node is about to run.
+func lookAfterStarts(ctx context.Context, t module.Target, node string, away []string) (*world, error) {
+	for waited := time.Duration(0); ; waited += 2 * time.Second {
+		w, err := lookWithLedgers(ctx, t, node, away)
+		if err != nil || !module.Performing(t) {
+			return w, err
+		}
+		down := slices.DeleteFunc(slices.Clone(w.Guests), func(g guest.Guest) bool {
+			runs, known := w.Runs(g)
+			return g.Node != node || g.Template || runs || !known
+		})
+		if len(down) == 0 {
+			return w, nil
+		}
+		starting, err := startedWithin(ctx, t, node, down, startsWithin)
+		if err != nil || len(starting) == 0 {
+			return w, err
+		}
+		if waited > startLimit {
+			return nil, fmt.Errorf("%s: %s is started again and again, and does not run", node, starting[0])
+		}
+		if err := t.Sleep(ctx, 2*time.Second); err != nil {
+			return nil, err
+		}
+	}
+}

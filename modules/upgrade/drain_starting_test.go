@@ -1,0 +1,62 @@
+package upgrade
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestHowLongAgoAGuestWasStarted(t *testing.T) {
+	const now = 1_800_000_000
+	task := func(kind string, began int, end string) string {
+		return fmt.Sprintf("\nUPID:pve1:000004D2:0001E240:%08X:%s:100:root@pam: %s", now-began, kind, end)
+	}
+	ended := func(ago int, result string) string { return fmt.Sprintf("1 %08X %s", now-ago, result) }
+	for name, c := range map[string]struct {
+		tasks string
+		want  map[int]time.Duration
+	}{
+		"none":             {"", map[int]time.Duration{}},
+		"it goes on":       {task("qmstart", 3, "0"), map[int]time.Duration{100: 0}},
+		"a crash left it":  {task("qmstart", 3000, "0"), map[int]time.Duration{}},
+		"a reboot's gap":   {task("qmstart", 900, ended(899, "OK")) + task("qmreboot", 20, ended(1, "OK")), map[int]time.Duration{100: time.Second}},
+		"with warnings":    {task("vzstart", 9, ended(5, "WARNINGS: 1")), map[int]time.Duration{100: 5 * time.Second}},
+		"it failed":        {task("qmstart", 3, ended(1, "start failed")), map[int]time.Duration{}},
+		"a line is broken": {"\nUPID:pve1", map[int]time.Duration{}},
+	} {
+		require.Equal(t, c.want, startAges(fmt.Sprint(now)+c.tasks), name)
+	}
+}
+
+func TestAGuestThatRebootsIsNotTakenForStopped(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		addGuest(t, tgt, "pve2", onSAN(100))
+		tgt.Must("pve2", "qm reboot 100")
+		require.Empty(t, tgt.Lab.Guests().Where(100), "the gap of its reboot")
+		w, err := lookAfterStarts(t.Context(), tgt, "pve2", nil)
+		require.NoError(t, err)
+		g, _ := w.Guest(100)
+		runs, _ := w.Runs(g)
+		require.True(t, runs)
+	})
+}
+
+func TestAShutdownOutlastsTheLockOfAReboot(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		addGuest(t, tgt, "pve2", onSAN(100))
+		w, err := look(t.Context(), tgt, "pve2", nil)
+		require.NoError(t, err)
+		g, _ := w.Guest(100)
+		const busy = "can't lock file '/var/lock/qemu-server/lock-100.conf' - got timeout"
+		e := emptying{node: "pve2", w: w, args: drainArgs{Shutdown: time.Minute}}
+		require.NoError(t, e.shutDown(t.Context(), &earlierJobs{Target: tgt, failures: []string{busy, busy, busy}}, g))
+		require.Empty(t, tgt.Lab.Guests().Where(100))
+	})
+}
