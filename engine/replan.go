@@ -78,7 +78,7 @@ func provable(c module.Change) bool { return !c.Imperative }
 // guests does when another one arrives.
 func repeats(applied, planned []module.Change) bool {
 	return slices.ContainsFunc(planned, func(p module.Change) bool {
-		mayRecur := p.Recurs || p.Implied && p.Undo == nil
+		mayRecur := p.Recurs || (p.Implied && p.Undo == nil)
 		wasMade := slices.ContainsFunc(applied, func(a module.Change) bool { return a.ID == p.ID })
 		return provable(p) && wasMade && !mayRecur
 	})

@@ -158,7 +158,7 @@ func Judge(f Facts, o Options) Judgement {
 	j := Judgement{Node: f.Node}
 	add := func(v Verdict) {
 		unasked := o.Only != nil && !slices.Contains(o.Only, v.Gate)
-		if unasked || o.StaysUp && v.Gate == CephStop {
+		if unasked || (o.StaysUp && v.Gate == CephStop) {
 			return
 		}
 		if !v.OK && v.Reading.Override == "" && slices.Contains(o.Ignore, v.Gate) && slices.Contains(Ignorable, v.Gate) {
