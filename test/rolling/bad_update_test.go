@@ -63,6 +63,7 @@ func (n *night) play(r *rand.Rand) {
 	case code == done && shown:
 		n.fail("the run ends as done after a symptom")
 	case code == done:
+		n.w.pass(10 * time.Second) // qm reboot returns before its VM runs again
 		if left := n.clean(); left != "" && !n.oracle.hasShown() {
 			n.fail("the run ends as done, but: %s", left)
 		}
