@@ -111,13 +111,11 @@ func shutdown(ctx context.Context, c *call) int {
 		return c.fail(fmt.Errorf("CT %d not running", c.id))
 	}
 	return c.task(ctx, c.k.task+"shutdown", func(ctx context.Context, say func(string)) error {
-		if c.k == vm {
-			unlock, err := c.lockFile(ctx, vm, c.id)
-			if err != nil {
-				return err
-			}
-			defer unlock()
+		unlock, err := c.lockFile(ctx, c.k, c.id)
+		if err != nil {
+			return err
 		}
+		defer unlock()
 		if err := locked(c.k, conf); err != nil && !c.o.Is("skiplock") {
 			return err
 		}

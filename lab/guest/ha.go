@@ -79,6 +79,11 @@ func (w *World) Shutdown(ctx context.Context, node, sid string, timeout time.Dur
 		timeout = haShutdown
 	}
 	_, err = a.node.Tasks().Background(ctx, &pvetool.Task{Kind: name, ID: strconv.Itoa(id)}, worker(func(ctx context.Context, say func(string)) error {
+		unlock, err := a.lockFile(ctx, k, id) // a reboot under way ends first
+		if err != nil {
+			return err
+		}
+		defer unlock()
 		return a.powerDown(ctx, k, id, timeout, k == vm, say)
 	}))
 	return err
