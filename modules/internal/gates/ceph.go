@@ -139,7 +139,8 @@ func (f Facts) cephFlags(o Options) Verdict {
 	c := f.Ceph
 	var found, unset, accepted, checks []string
 	stays := false
-	for _, flag := range ceph.MaintenanceFlags(c.Status, c.Map, slices.Concat(o.Noout, c.buckets(f.namesIn(o.Away)))) {
+	own := slices.Concat(o.Noout, c.buckets(f.namesIn(slices.Concat(o.Away, o.Ours))))
+	for _, flag := range ceph.MaintenanceFlags(c.Status, c.Map, own) {
 		if slices.Contains(o.CephAccept, flag.Check()) {
 			accepted, checks = append(accepted, flag.String()), append(checks, strconv.Quote(flag.Check()))
 			continue

@@ -368,6 +368,9 @@ func TestGatesOfCeph(t *testing.T) {
 		"noout of this run": {out: cephSays(func(p map[string]string) {
 			p["dump"] = strings.Replace(p["dump"], `"crush_node_flags":{}`, `"crush_node_flags":{"pve2":["noout"]}`, 1)
 		}), o: Options{Noout: []string{"pve2"}}},
+		"noout of this run, from before it was cut off": {out: cephSays(func(p map[string]string) {
+			p["dump"] = strings.Replace(p["dump"], `"crush_node_flags":{}`, `"crush_node_flags":{"pve3":["noout"]}`, 1)
+		}), o: Options{Ours: []string{"pve3"}}},
 		"noout of this run, for a bucket of another name": {out: cephSays(func(p map[string]string) {
 			p["tree"] = strings.Replace(p["tree"], `"pve2"`, `"hdd-of-row-4"`, 1)
 			p["dump"] = strings.Replace(p["dump"], `"crush_node_flags":{}`, `"crush_node_flags":{"hdd-of-row-4":["noout"]}`, 1)
