@@ -88,7 +88,8 @@ func (n *night) mustStop(out string) bool {
 	cannotLeave := strings.Contains(out, "running on it") || strings.Contains(out, "cannot leave its node")
 	stranded := strings.Contains(done, "start ") && cannotLeave && onNewerOut.MatchString(out)
 	shortLived := strings.Contains(done, "guest-poweroff") && strings.Contains(out, "ended right after its start")
-	leftLocked := strings.Contains(done, "migration finished with problems") && strings.Contains(out, "qm unlock")
+	saysUnlock := strings.Contains(out, "qm unlock") || strings.Contains(out, "pct unlock")
+	leftLocked := strings.Contains(done, "migration finished with problems") && saysUnlock
 	targetOut := n.shape.out > 1 && strings.Contains(done, "qm start") && strings.Contains(out, "it is replicated to")
 	lostInMove := strings.Contains(done, "guest-poweroff") && strings.Contains(out, "and does not run there")
 	return stranded || shortLived || leftLocked || targetOut || lostInMove
