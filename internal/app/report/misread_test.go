@@ -1,6 +1,7 @@
 package report
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -68,12 +69,14 @@ func TestTheRefusalOfAClusterIsShownOnce(t *testing.T) {
 }
 
 func TestARefusalShowsTheAddressOfItsOwnHost(t *testing.T) {
-	var problems []Problem
-	for host, address := range map[string]string{"a": "10.0.0.1", "b": "10.0.0.2"} {
-		r := &module.Refusal{Host: host, Gate: "network", Saw: "two interfaces have " + address}
-		problems = append(problems, Problem{host, r.Error(), r})
+	for saw, groups := range map[string]int{"two interfaces have %s": 2, "no route to %s:22": 1} {
+		var problems []Problem
+		for host, address := range map[string]string{"a": "10.0.0.1", "b": "10.0.0.2"} {
+			r := &module.Refusal{Host: host, Gate: "network", Saw: fmt.Sprintf(saw, address)}
+			problems = append(problems, Problem{host, r.Error(), r})
+		}
+		require.Len(t, groupProblems(problems), groups, saw)
 	}
-	require.Len(t, groupProblems(problems), 2)
 }
 
 func TestARecoveryNamesTemplatesAsSuch(t *testing.T) {

@@ -52,14 +52,17 @@ func groupProblems(problems []Problem) []problemGroup {
 // address matches what differs between hosts in the errors of the network.
 var address = lazy.Compile(`\[[0-9a-fA-F:]+\](:\d+)?|\d+\.\d+\.\d+\.\d+(:\d+)?`)
 
+// endpoint is an address with a port.
+var endpoint = lazy.Compile(`(\[[0-9a-fA-F:]+\]|\d+\.\d+\.\d+\.\d+):\d+`)
+
 // shape replaces what is particular to a host: its name and addresses. Other numbers stay; exit 1 is not exit 2.
 func shape(p Problem) string {
 	text := p.Text
 	if p.Host != "" {
 		text = wordOf(p.Host).ReplaceAllString(text, "\x00")
 	}
-	if p.refusal != nil { // its address is what was seen, and may stand in its override
-		return text
+	if p.refusal != nil { // a bare address is what was seen there, and may stand in its override
+		return endpoint.ReplaceAllString(text, "\x01")
 	}
 	return address.ReplaceAllString(text, "\x01")
 }
