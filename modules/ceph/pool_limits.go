@@ -165,7 +165,7 @@ func (w *world) bears(gate string, steps ...load) bool {
 		saw := fmt.Sprintf("with %d placement groups of %d replicas in %s, each OSD of rule %s would hold %d",
 			step.pgs, step.size, step.pool, step.rule.Name, each)
 		w.refuse("", gate, saw, fmt.Sprintf("at most %d (%s)", limit, limitSetting), "ceph osd pool ls detail; ceph osd df",
-			"lower pg_num, add OSDs, or raise "+limitSetting+" in an earlier ceph_config task")
+			"lower pg_num, add OSDs, or put a ceph_config task with a higher limit before this one")
 		return false
 	}
 	return true

@@ -23,7 +23,7 @@ var budgets = map[string]int{
 	"lab":       614_000,
 	"lua":       74_500,
 	"main.go":   500,
-	"modules":   658_000,
+	"modules":   659_000,
 	"runbooks":  105_000,
 	"test":      5_250,
 	"tools":     12_600,
