@@ -139,7 +139,7 @@ func TestAGuestThatIgnoresItsShutdownLeavesNoOtherDown(t *testing.T) {
 
 func TestScenarioAGuestThatComesUpAgainIsShutDownAgain(t *testing.T) {
 	onSmallSite(t, smallSite(1, mayShutDown...), func(w *world, c *controller) {
-		w.must("pve1", "systemd-run sh -c 'while qm status 100 | grep -q running; do sleep 2; done; qm start 100'")
+		w.must("pve1", "systemd-run sh -c 'until qm status 100 | grep -q stopped; do sleep 2; done; qm start 100'")
 		code, out := c.upgrade()
 		require.Zero(w.t, code, out)
 		require.Equal(w.t, 2, strings.Count(w.powerTasks(), "shutdown 100"), out)
