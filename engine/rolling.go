@@ -327,13 +327,18 @@ func (g *rolling) next(ctx context.Context) (string, bool) {
 func (g *rolling) skipIdle(ctx context.Context) bool {
 	any := false
 	for _, host := range slices.Clone(g.w.left) {
-		if work := g.works[host]; work != nil && work.idle != "" && !work.cleanUp {
+		work := g.works[host]
+		if work == nil || work.idle == "" {
+			continue
+		}
+		// Also where only the last tasks are left: the others are skipped, and prove nothing.
+		for _, wish := range work.wishes {
+			_ = g.r.crossOffPast(ctx, wish.n, []string{host}, wish.changes) // the list stays longer than it must be
+		}
+		if !work.cleanUp {
 			any = true
 			g.w.skip(host)
 			g.total--
-			for _, then := range work.after {
-				_ = g.r.crossOffPast(ctx, then.n, []string{host}, then.changes) // the list stays longer than it must be
-			}
 			g.r.skipped(g.b, host, func(*node) bool { return true })
 			g.r.settleTurn(ctx, g.b, host, endedWell)
 			if g.r.b.rb.rescue {

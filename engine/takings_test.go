@@ -89,3 +89,27 @@ func TestWhatAKilledProcessTookBackIsCrossedOffOnIdleHosts(t *testing.T) {
 		})
 	}
 }
+
+// The task that took it back is itself skipped, since it has nothing left to do.
+func TestWhatASkippedTaskTookBackIsCrossedOff(t *testing.T) {
+	serving := module.Define(module.Spec{Name: "kv_serving", Serves: true}, module.Funcs[kv, kvOut]{
+		Plan: func(ctx context.Context, t module.Target, a kv) ([]module.Change, error) {
+			return a.plan(ctx, t, t.Host().Name)
+		},
+	})
+	for name, back := range map[string]string{"the host is done": "1", "it has yet to come back": "0"} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld("a", "b")
+			w.machines["a"].put("service", "1")
+			w.machines["a"].put("back", back)
+			past := killedRelease(false)
+			g := w.engine(t, func(c *engine.Config) { c.Command, c.Past = "resume", &past })
+			s, err := g.apply(t, w.runbook(&engine.Rolling{Name: "nodes", Over: hostList("a", "b"), Steps: []engine.Step{
+				task("release", kv{Key: "service", Value: "1", Undoes: "maintenance"}),
+				task("back", kv{Key: "back", Value: "1"}, func(t *engine.Task) { t.Module = serving }),
+			}}))
+			require.NoError(t, err)
+			require.Empty(t, s.Left)
+		})
+	}
+}

@@ -20,14 +20,14 @@ type hostWork struct {
 	idle    string           // why there are none; "" if there are, or may be
 	// cleanUp says that the host is idle and something is left on it that the last tasks of the block clear up.
 	cleanUp bool
-	// after is what the last tasks of the block would do on an idle host, as far as that could be planned.
-	after []afterwards
+	// wishes are what the tasks of the block would do on an idle host, as far as that could be planned.
+	wishes []wish
 	// stale is set if the work begins with a task for which the approved plan has nothing to do.
 	stale error
 }
 
-// afterwards is what one of the last tasks of a block would do.
-type afterwards struct {
+// wish is what one task of a block would do.
+type wish struct {
 	n       *node
 	changes []module.Change
 }
@@ -174,6 +174,9 @@ func (r *run) work1(ctx context.Context, p parts, host string, finished bool) *h
 		if outcome != nil {
 			scratch.results.put(n.task, map[string]HostResult{host: *outcome})
 		}
+		if changes, ok := allOf(plans); ok {
+			w.wishes = append(w.wishes, wish{n, changes})
+		}
 		return plans
 	}
 	for _, n := range p.work {
@@ -192,12 +195,8 @@ func (r *run) work1(ctx context.Context, p parts, host string, finished bool) *h
 		return w
 	}
 	for _, n := range p.after {
-		plans := plan(n)
-		for _, h := range plans {
+		for _, h := range plan(n) {
 			w.cleanUp = w.cleanUp || n.spec.Serves && due(h.Changes)
-		}
-		if changes, ok := allOf(plans); ok {
-			w.after = append(w.after, afterwards{n, changes})
 		}
 	}
 	return w
