@@ -295,6 +295,16 @@ func TestPackages(t *testing.T) {
 	})
 }
 
+func TestAPackageWhoseScriptIsKilledStaysHalfConfigured(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, "pve1").machines[0]
+		slow := func(ctx context.Context, m *machine.Machine) error { return m.Sleep(ctx, time.Hour) }
+		m.Offer(machine.Package{Name: "slow", Version: "1.0-1", OnInstall: slow})
+		const install = "timeout -s KILL 60 apt-get -y -q install slow >/dev/null 2>&1; "
+		check(t, m, []step{{install + "dpkg-query -W -f '${db:Status-Status}' slow", "half-configured", 0}})
+	})
+}
+
 func TestAptFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newWorld(t, "pve1").machines[0]

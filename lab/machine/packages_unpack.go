@@ -183,10 +183,10 @@ func (m *Machine) setUp(ctx context.Context, p *Proc, name string, force conffil
 		return scriptFailed(name)
 	}
 	if err := m.Install(context.WithValue(ctx, outputKey{}, p.Stdout), pkg); err != nil {
+		m.setUnready(name, "half-configured") // also if its script was killed
 		if ctx.Err() != nil {
 			return ErrKilled
 		}
-		m.setUnready(name, "half-configured")
 		if text := err.Error(); !errors.Is(err, ErrScript) {
 			io.WriteString(p.Stdout, text+"\n")
 		}
