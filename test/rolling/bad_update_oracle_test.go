@@ -6,6 +6,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -126,8 +127,8 @@ func (o *oracle) struckAgain() bool {
 }
 
 // leftATrace knows the hits that nobody can tell from a good night (docs/incidents.md): a reset that only cuts pxrun's
-// own reboot short, a replication that meets a reboot, and the silence of an agent that never answered, or whose VM has
-// neither moved nor restarted.
+// own reboot short, a replication that meets a reboot, the end of a guest that a task is stopping, and the silence of an
+// agent that never answered, or whose VM has neither moved nor restarted.
 func (o *oracle) leftATrace() bool {
 	if o.symptom.phase == "replication:sync" {
 		return !o.n.w.watch.rebooting()
@@ -135,6 +136,8 @@ func (o *oracle) leftATrace() bool {
 	switch o.symptom.kind {
 	case "reset":
 		return !o.n.w.watch.restarting()
+	case "guest-crash", "guest-kill", "guest-oom":
+		return !slices.ContainsFunc(o.n.shape.names(), o.endedInItsStop)
 	case silentAgent:
 		return slices.ContainsFunc(o.agents, func(id int) bool {
 			o.mu.Lock()
@@ -145,6 +148,17 @@ func (o *oracle) leftATrace() bool {
 		})
 	}
 	return true
+}
+
+var runningStop = regexp.MustCompile(`(?m):(?:qm|vz)(?:stop|shutdown|reboot):(\d+):\S+ 0$`)
+
+// endedInItsStop reports whether a guest is gone while the task that stops it is still at work.
+func (o *oracle) endedInItsStop(node string) bool {
+	active, _ := o.n.w.lab.Machine(node).FS.ReadFile("/var/log/pve/tasks/active") // a node may have had no task
+	return slices.ContainsFunc(runningStop.FindAllStringSubmatch(string(active), -1), func(task []string) bool {
+		id, _ := strconv.Atoi(task[1]) // digits
+		return len(o.n.w.lab.Guests().Where(id)) == 0
+	})
 }
 
 func (o *oracle) isSilent(node string, id int) bool {
