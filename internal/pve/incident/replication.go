@@ -15,6 +15,8 @@ const replicationScript = `f=/var/lib/pve-manager/pve-replication-state.json; [ 
 type replica struct {
 	guest, target, why string
 	tried, ended       time.Time
+	// retrying says that the next try is under way. The state then has its time, and still the old error.
+	retrying bool
 }
 
 // trouble has no node, since a job turns around when its guest moves.
@@ -26,6 +28,7 @@ func parseReplication(text string) []replica {
 		LastTry  int64   `json:"last_try"`
 		Seconds  float64 `json:"duration"`
 		Error    string  `json:"error"`
+		PID      int     `json:"pid"`
 	}
 	_ = json.Unmarshal([]byte(text), &guests) // a node without jobs has no file
 	var all []replica
@@ -35,7 +38,7 @@ func parseReplication(text string) []replica {
 				why, _, _ := strings.Cut(state.Error, "\n")
 				tried := time.Unix(state.LastTry, 0)
 				all = append(all, replica{
-					guest: guest, target: strings.TrimPrefix(target, "local/"), why: why,
+					guest: guest, target: strings.TrimPrefix(target, "local/"), why: why, retrying: state.PID != 0,
 					tried: tried, ended: tried.Add(time.Duration(state.Seconds * float64(time.Second))),
 				})
 			}
@@ -65,7 +68,7 @@ func (s search) failedReplication(n node) []Incident {
 			}
 			i.Name = i.series() // it is tried again every few minutes
 			// Before a reboot come the packages, which restart what a try needs. The next try tells.
-			i.Seen = job.tried.Before(n.booted) || job.tried.Before(target.booted)
+			i.Seen = job.retrying || job.tried.Before(n.booted) || job.tried.Before(target.booted)
 			all = append(all, i)
 		}
 	}

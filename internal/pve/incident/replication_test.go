@@ -1,6 +1,7 @@
 package incident
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -31,5 +32,15 @@ func TestAFailedReplicationIsExcusedOnlyByTheRebootThatItMet(t *testing.T) {
 			require.Equal(t, c.found, len(found) == 1, "%s of the %s", name, restarts)
 			require.Equal(t, c.mayPass, c.found && found[0].MayPass(), "%s of the %s", name, restarts)
 		}
+	}
+}
+
+func TestATryUnderWayIsOnlyADoubt(t *testing.T) {
+	for pid, doubt := range map[int]bool{0: false, 4711: true} {
+		state := fmt.Sprintf(`{"101":{"local/pve1":{"fail_count":1,"last_try":%d,"pid":%d,"error":"old"}}}`, second(900).Unix(), pid)
+		found, err := find(nil, func(w *world) { w.pve2.text["i_replication"] = state })
+		require.NoError(t, err)
+		require.Len(t, found, 1)
+		require.Equal(t, doubt, found[0].MayPass(), pid)
 	}
 }
