@@ -127,11 +127,14 @@ func (o *oracle) struckAgain() bool {
 }
 
 // leftATrace knows the hits that nobody can tell from a good night (docs/incidents.md): a reset that only cuts pxrun's
-// own reboot short, a replication that meets a reboot, the end of a guest that a task is stopping, and the silence of an
-// agent that never answered, or whose VM has neither moved nor restarted.
+// own reboot short, a replication that meets a reboot, the end of a guest that a task is stopping, a pause in the middle
+// of a migration, and the silence of an agent that never answered, or whose VM has neither moved nor restarted.
 func (o *oracle) leftATrace() bool {
 	if o.symptom.phase == "replication:sync" {
 		return !o.n.w.watch.rebooting()
+	}
+	if o.symptom.pauses() {
+		return !slices.ContainsFunc(o.n.shape.names(), o.pausedInItsMove)
 	}
 	switch o.symptom.kind {
 	case "reset":
@@ -150,15 +153,29 @@ func (o *oracle) leftATrace() bool {
 	return true
 }
 
-var runningStop = regexp.MustCompile(`(?m):(?:qm|vz)(?:stop|shutdown|reboot):(\d+):\S+ 0$`)
+var (
+	runningStop = regexp.MustCompile(`(?m):(?:qm|vz)(?:stop|shutdown|reboot):(\d+):\S+ 0$`)
+	runningMove = regexp.MustCompile(`(?m):qmigrate:(\d+):\S+ 0$`)
+)
+
+// atWorkOn lists the guests of a node's running tasks of some kind.
+func (o *oracle) atWorkOn(node string, running *regexp.Regexp) []int {
+	active, _ := o.n.w.lab.Machine(node).FS.ReadFile("/var/log/pve/tasks/active") // a node may have had no task
+	return lists.Map(running.FindAllStringSubmatch(string(active), -1), func(task []string) int {
+		id, _ := strconv.Atoi(task[1]) // digits
+		return id
+	})
+}
 
 // endedInItsStop reports whether a guest is gone while the task that stops it is still at work.
 func (o *oracle) endedInItsStop(node string) bool {
-	active, _ := o.n.w.lab.Machine(node).FS.ReadFile("/var/log/pve/tasks/active") // a node may have had no task
-	return slices.ContainsFunc(runningStop.FindAllStringSubmatch(string(active), -1), func(task []string) bool {
-		id, _ := strconv.Atoi(task[1]) // digits
-		return len(o.n.w.lab.Guests().Where(id)) == 0
-	})
+	gone := func(id int) bool { return len(o.n.w.lab.Guests().Where(id)) == 0 }
+	return slices.ContainsFunc(o.atWorkOn(node, runningStop), gone)
+}
+
+// pausedInItsMove reports whether a paused VM is leaving its node. The target resumes it before pvestatd has looked.
+func (o *oracle) pausedInItsMove(node string) bool {
+	return slices.ContainsFunc(o.atWorkOn(node, runningMove), func(id int) bool { return o.isPaused(node, id) })
 }
 
 func (o *oracle) isSilent(node string, id int) bool {
