@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/tasklog"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -27,29 +28,23 @@ const (
 // startTasksScript prints the node's time, then its running and recent tasks that start a guest.
 const startTasksScript = `date +%s; grep -sE '^UPID(:[^:]*){4}:(qm|vz)(start|reboot):' /var/log/pve/tasks/active || :`
 
-// startAges says how long ago each guest's last start or reboot has ended well; 0 while it goes on. A line is
-// "UPID SAVED [END RESULT]". One without an end that is older than startLimit was left by a crash.
+// startAges says how long ago each guest's last start or reboot has ended well; 0 while it goes on. A task without an
+// end that is older than startLimit was left by a crash.
 func startAges(text string) map[int]time.Duration {
 	first, rest, _ := strings.Cut(text, "\n")
 	now, _ := strconv.ParseInt(first, 10, 64) // without it, nothing is recent
-	since := func(hex string) time.Duration {
-		at, _ := strconv.ParseInt(hex, 16, 64) // a damaged time is long ago
-		return (time.Duration(now-at) * time.Second).Abs()
-	}
+	since := func(at time.Time) time.Duration { return time.Unix(now, 0).Sub(at).Abs() }
 	ages := map[int]time.Duration{}
-	for line := range strings.Lines(rest) {
-		words, upid := strings.Fields(line), strings.Split(line, ":")
-		if len(upid) < 8 {
+	for _, task := range tasklog.Parse(rest) {
+		crashed := !task.Ended() && since(task.Start) > startLimit
+		if task.Failed() || crashed {
 			continue
 		}
 		var age time.Duration
-		switch ended := len(words) > 3; {
-		case ended && (words[3] == "OK" || words[3] == "WARNINGS:"):
-			age = since(words[2])
-		case ended, since(upid[4]) > startLimit:
-			continue
+		if task.Ended() {
+			age = since(task.End)
 		}
-		id, _ := strconv.Atoi(upid[6]) // no guest has 0
+		id, _ := strconv.Atoi(task.ID) // no guest has 0
 		if other, known := ages[id]; !known || age < other {
 			ages[id] = age
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/pve/tasklog"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -48,9 +48,6 @@ func (f filling) recordAutostarts(ctx context.Context, t module.Target, guests .
 	return len(found) > 0
 }
 
-// taskStart finds the start time in the ID of a task.
-var taskStart = lazy.Compile(`UPID:[^:]+:[^:]+:[^:]+:([0-9A-F]+):`)
-
 // parseAutostarts reads the output of startsScript. The last start counts: an earlier one may have failed.
 func parseAutostarts(text string) map[string]module.Downtime {
 	head, rest, _ := strings.Cut(text, "\n")
@@ -62,9 +59,8 @@ func parseAutostarts(text string) map[string]module.Downtime {
 			continue
 		}
 		var started int64
-		for _, task := range taskStart.FindAllStringSubmatch(line, -1) {
-			at, _ := strconv.ParseInt(task[1], 16, 64)
-			started = max(started, at)
+		for _, task := range tasklog.Parse(strings.Join(words[2:], "\n")) {
+			started = max(started, task.Start.Unix())
 		}
 		if stopped, err := strconv.ParseInt(words[1], 10, 64); err == nil && stopped < started && started <= now {
 			out[words[0]] = module.Downtime{

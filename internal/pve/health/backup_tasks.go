@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+
+	"github.com/pxrun/pxrun/internal/pve/tasklog"
 )
 
 // backupTasksRead prints the last backup tasks, oldest first, then the task that each job has started last. A task that
@@ -18,18 +20,18 @@ exit 0`))
 
 // backupTask is a task that has ended.
 type backupTask struct {
+	tasklog.Task
 	// age counts from its start.
-	age    time.Duration
-	result string
+	age time.Duration
 }
 
 // failedBefore reports whether the task has failed without beginning a newer log than this one. A task with "job errors"
 // has gone through its guests, so a log of its first second is its own.
 func (t backupTask) failedBefore(log backupLog, logged bool) bool {
-	if t.result == "" || t.result == "OK" || strings.HasPrefix(t.result, "WARNINGS") {
+	if !t.Failed() {
 		return false
 	}
-	return !logged || log.age > t.age || log.age == t.age && t.result != "job errors"
+	return !logged || log.age > t.age || log.age == t.age && t.Result != "job errors"
 }
 
 // backupTasks gives, for each guest, the last task that was to back it up.
@@ -40,21 +42,11 @@ func (u *Upkeep) backupTasks(s Snapshot, jobs []backupJob) map[string]backupTask
 		if err != nil {
 			u.unreadable(n, "backup", "the results of backup tasks", err, "pvenode task list --typefilter vzdump")
 		}
-		for line := range strings.Lines(text) {
-			upid, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
-			_, result, _ := strings.Cut(rest, " ") // after the time of its end
-			part := strings.Split(upid, ":")       // UPID, node, pid, its start, the task's start, type, guest, user
-			if len(part) < 8 || part[0] != "UPID" {
-				continue
-			}
-			began, err := strconv.ParseInt(part[4], 16, 64)
-			if err != nil {
-				continue
-			}
-			task, meant := backupTask{n.Time.Sub(time.Unix(began, 0)), result}, jobGuests(jobs, text, upid, result)
+		for _, line := range tasklog.Parse(text) {
+			task, meant := backupTask{line, n.Time.Sub(line.Start)}, jobGuests(jobs, text, line.UPID, line.Result)
 			for _, g := range s.Nodes[s.shared].Guests {
 				id, _ := strconv.Atoi(g.ID) // 0 is in no job
-				included := part[6] == g.ID || part[6] == "" && g.Node == n.Hostname && slices.Contains(meant, id)
+				included := task.ID == g.ID || (task.ID == "" && g.Node == n.Hostname && slices.Contains(meant, id))
 				if other, known := last[g.ID]; included && (!known || task.age <= other.age) {
 					last[g.ID] = task
 				}

@@ -14,7 +14,7 @@ func (s search) silentAgents(n node) []Incident {
 			continue
 		}
 		arrived := slices.ContainsFunc(n.tasks, func(t task) bool {
-			return t.starts() && t.guest() == key && s.afterMark(n, t.start)
+			return t.starts() && t.guest() == key && s.afterMark(n, t.Start)
 		})
 		moved := from != n.host
 		if s.canAnswer(n, key) && (arrived || moved) {

@@ -30,27 +30,27 @@ func parseBackupErrors(text string) map[string]string {
 func (n node) backupFailures(t task) []Incident {
 	reasons := map[string]string{}
 	for id, why := range n.backupErrors {
-		if t.result == "job errors" && (t.id == "" || t.id == id) {
+		if t.Result == "job errors" && (t.ID == "" || t.ID == id) {
 			reasons[id] = why
 		}
 	}
 	if len(reasons) == 0 {
-		reasons[t.id] = t.result
+		reasons[t.ID] = t.Result
 	}
 	var all []Incident
 	for _, id := range slices.Sorted(maps.Keys(reasons)) {
-		booting := !t.start.Before(n.booted) && t.start.Sub(n.booted) < settlesWithin
+		booting := !t.Start.Before(n.booted) && t.Start.Sub(n.booted) < settlesWithin
 		beforeQuorum := booting && withoutQuorum.MatchString(reasons[id])
 		if notTried(reasons[id]) || beforeQuorum {
 			continue
 		}
-		i := Incident{Kind: Backup, Node: n.host, At: t.end, subject: id, trouble: "backup:" + id, Look: t.look()}
+		i := Incident{Kind: Backup, Node: n.host, At: t.End, subject: id, trouble: "backup:" + id, Look: t.look()}
 		i.What = "the backup of guest " + id + " failed: " + reasons[id]
 		if id == "" {
-			i.What = "a backup job failed: " + t.result
+			i.What = "a backup job failed: " + t.Result
 		}
-		if t.result != "job errors" { // it failed before any guest, such as on its storage
-			i.trouble = "backup:" + number.ReplaceAllString(t.result, "N")
+		if t.Result != "job errors" { // it failed before any guest, such as on its storage
+			i.trouble = "backup:" + number.ReplaceAllString(t.Result, "N")
 		}
 		all = append(all, i)
 	}
@@ -60,10 +60,10 @@ func (n node) backupFailures(t task) []Incident {
 func (s search) failedBackups(n node) []Incident {
 	var all []Incident
 	for _, t := range n.tasks {
-		if t.kind != "vzdump" || !t.failed() || s.mistyped(t) || s.metALock(n, t) {
+		if t.Kind != "vzdump" || !t.Failed() || s.mistyped(t) || s.metALock(n, t) {
 			continue
 		}
-		if s.afterMark(n, t.start) && s.upgraded(n, t.start) {
+		if s.afterMark(n, t.Start) && s.upgraded(n, t.Start) {
 			all = append(all, n.backupFailures(t)...)
 		}
 	}
@@ -73,23 +73,23 @@ func (s search) failedBackups(n node) []Incident {
 // metALock is for a guest's backup whose log a later one has replaced. It reports whether another task held the guest's
 // lock when that backup began.
 func (s search) metALock(n node, t task) bool {
-	_, logged := n.backupErrors[t.id]
-	if logged || t.id == "" || t.result != "job errors" {
+	_, logged := n.backupErrors[t.ID]
+	if logged || t.ID == "" || t.Result != "job errors" {
 		return false
 	}
 	holds := func(other task) bool {
-		locks := slices.Contains([]string{"vzdump", "qmigrate", "vzmigrate"}, other.kind)
-		during := !other.start.After(t.start) && !other.end.Before(t.start)
-		return locks && during && other.id == t.id && !other.failed()
+		locks := slices.Contains([]string{"vzdump", "qmigrate", "vzmigrate"}, other.Kind)
+		during := !other.Start.After(t.Start) && !other.End.Before(t.Start)
+		return locks && during && other.ID == t.ID && !other.Failed()
 	}
 	return s.anyTask(holds)
 }
 
 // mistyped reports whether a backup names a storage or a guest that the cluster does not have.
 func (s search) mistyped(t task) bool {
-	listed := s.guest("vm"+t.id).ID != 0 || s.guest("ct"+t.id).ID != 0
-	noSuchGuest := t.id != "" && len(s.Report.GuestList) > 0 && !listed
-	return noSuchGuest || noSuchStorage.MatchString(t.result)
+	listed := s.guest("vm"+t.ID).ID != 0 || s.guest("ct"+t.ID).ID != 0
+	noSuchGuest := t.ID != "" && len(s.Report.GuestList) > 0 && !listed
+	return noSuchGuest || noSuchStorage.MatchString(t.Result)
 }
 
 // failingBackups is the trouble of the last backups on any node: it moves with the guests. Jobs cannot be told apart
@@ -102,16 +102,16 @@ func (r Reading) failingBackups() []string {
 		}
 		later := map[string]bool{}
 		for _, t := range slices.Backward(n.tasks) {
-			if t.kind != "vzdump" || t.end.IsZero() {
+			if t.Kind != "vzdump" || t.End.IsZero() {
 				continue
 			}
-			recentJob := t.id == "" && n.now.Sub(t.end) < lookBack
-			if t.failed() && (recentJob || !later[t.id]) {
+			recentJob := t.ID == "" && n.now.Sub(t.End) < lookBack
+			if t.Failed() && (recentJob || !later[t.ID]) {
 				for _, i := range n.backupFailures(t) {
 					known = append(known, i.trouble)
 				}
 			}
-			later[t.id] = true
+			later[t.ID] = true
 		}
 	}
 	return known

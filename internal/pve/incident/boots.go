@@ -60,7 +60,7 @@ func (s search) boots(n node) []Incident {
 
 func (n node) stoppedGuests(from, until time.Time) bool {
 	return slices.ContainsFunc(n.tasks, func(t task) bool {
-		within := !t.start.Before(from.Truncate(time.Second)) && t.start.Before(until)
-		return within && (t.kind == "qmshutdown" || t.kind == "vzshutdown")
+		within := !t.Start.Before(from.Truncate(time.Second)) && t.Start.Before(until)
+		return within && (t.Kind == "qmshutdown" || t.Kind == "vzshutdown")
 	})
 }

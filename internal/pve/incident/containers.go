@@ -53,8 +53,8 @@ func (e end) reboots(earlier end) bool {
 }
 
 func (e end) duringStart(t task) bool {
-	running := t.end.IsZero() || e.at.Sub(t.end) <= time.Second
-	return t.starts() && t.guest() == e.guest && !e.at.Before(t.start) && running
+	running := t.End.IsZero() || e.at.Sub(t.End) <= time.Second
+	return t.starts() && t.guest() == e.guest && !e.at.Before(t.Start) && running
 }
 
 // suspectEnds picks from the quiet ends that no task explains those that do not look like a poweroff.

@@ -47,13 +47,13 @@ const died = "QEMU ended without a shutdown"
 
 // vmEnds pairs each end of a VM with the traces before it. A VM that has moved away quits, and gets no cleanup.
 func vmEnds(journal []entry, tasks []task) []end {
-	moves := lists.Filter(tasks, func(t task) bool { return t.kind == "qmigrate" && !t.end.IsZero() && !t.failed() })
+	moves := lists.Filter(tasks, func(t task) bool { return t.Kind == "qmigrate" && !t.End.IsZero() && !t.Failed() })
 	var ends []end
 	var quits []time.Time
 	named := map[string]witness{}
 	for _, e := range journal {
 		if vmQuitLine.MatchString(e.Text) {
-			ending := func(t task) bool { return t.end.Sub(e.at()).Abs() <= oneEvent }
+			ending := func(t task) bool { return t.End.Sub(e.at()).Abs() <= oneEvent }
 			if i := slices.IndexFunc(moves, ending); i >= 0 {
 				moves = slices.Delete(moves, i, i+1)
 			} else {
@@ -135,14 +135,14 @@ func (e end) askedBy(t task) bool {
 	if t.guest() != e.guest || !e.during(t) {
 		return false
 	}
-	if t.failed() {
+	if t.Failed() {
 		return t.starts()
 	}
-	return slices.Contains(endingTasks, t.kind)
+	return slices.Contains(endingTasks, t.Kind)
 }
 
-func (e end) duringBackup(t task) bool { return t.kind == "vzdump" && !t.failed() && e.during(t) }
+func (e end) duringBackup(t task) bool { return t.Kind == "vzdump" && !t.Failed() && e.during(t) }
 
 func (e end) during(t task) bool {
-	return !e.at.Before(t.start) && (t.end.IsZero() || e.at.Sub(t.end) <= endsWithin)
+	return !e.at.Before(t.Start) && (t.End.IsZero() || e.at.Sub(t.End) <= endsWithin)
 }

@@ -44,18 +44,18 @@ func (s search) pausedGuests() []Incident {
 func (s search) failedStarts(n node) []Incident {
 	var all []Incident
 	for _, t := range n.tasks {
-		if !t.starts() || !t.failed() || notTried(t.result) || !s.afterMark(n, t.end) {
+		if !t.starts() || !t.Failed() || notTried(t.Result) || !s.afterMark(n, t.End) {
 			continue
 		}
-		if strings.Contains(t.result, "is too old to run machine type") && s.arrives(t) { // it stays where it runs
+		if strings.Contains(t.Result, "is too old to run machine type") && s.arrives(t) { // it stays where it runs
 			continue
 		}
-		broke := containsAny(t.result, "fail", "timeout", ".pm line ") // else Proxmox VE has refused its configuration
-		suspect := s.upgraded(n, t.end) && broke && !strings.Contains(t.result, "does not exist")
+		broke := containsAny(t.Result, "fail", "timeout", ".pm line ") // else Proxmox VE has refused its configuration
+		suspect := s.upgraded(n, t.End) && broke && !strings.Contains(t.Result, "does not exist")
 		if suspect || s.mark.ran(t.guest()) {
 			all = append(all, Incident{
-				Kind: Start, Node: n.host, At: t.end, subject: t.guest(), trouble: "start:" + t.guest(),
-				What: s.describe(t.guest()) + " failed to start: " + t.result, Look: t.look(),
+				Kind: Start, Node: n.host, At: t.End, subject: t.guest(), trouble: "start:" + t.guest(),
+				What: s.describe(t.guest()) + " failed to start: " + t.Result, Look: t.look(),
 			})
 		}
 	}
@@ -66,9 +66,9 @@ func (s search) failedStarts(n node) []Incident {
 func (s search) arrives(start task) bool {
 	const skew = 5 * time.Second
 	return s.anyTask(func(t task) bool {
-		begun := !t.start.After(start.start.Add(skew))
-		over := !t.end.IsZero() && t.end.Before(start.start.Add(-skew))
-		return t.kind == "qmigrate" && t.id == start.id && begun && !over
+		begun := !t.Start.After(start.Start.Add(skew))
+		over := !t.End.IsZero() && t.End.Before(start.Start.Add(-skew))
+		return t.Kind == "qmigrate" && t.ID == start.ID && begun && !over
 	})
 }
 
@@ -79,13 +79,13 @@ func (r Reading) failingStarts() []string {
 	for _, n := range r.nodes {
 		running = append(running, n.running...)
 		for _, t := range n.tasks {
-			if t.starts() && !t.start.Before(last[t.guest()].start) {
+			if t.starts() && !t.Start.Before(last[t.guest()].Start) {
 				last[t.guest()] = t
 			}
 		}
 	}
 	for guest, t := range last {
-		if t.failed() && !slices.Contains(running, guest) {
+		if t.Failed() && !slices.Contains(running, guest) {
 			known = append(known, "start:"+guest)
 		}
 	}

@@ -25,7 +25,7 @@ func MarkAt(ctx context.Context, hosts []string, connect health.Connector, w pve
 func (n node) asOf(at time.Time) node {
 	n.now = at
 	n.journal = lists.Filter(n.journal, func(e entry) bool { return !e.at().After(at) })
-	n.tasks = lists.Filter(n.tasks, func(t task) bool { return !t.start.After(at) })
+	n.tasks = lists.Filter(n.tasks, func(t task) bool { return !t.Start.After(at) })
 	switch {
 	case len(n.journal) > 0:
 		n.boot = n.journal[len(n.journal)-1].Boot

@@ -3,17 +3,14 @@ package incident
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/tasklog"
 )
 
-// task is a line of a node's task log. One that is still running has no end.
-type task struct {
-	upid, kind, id string
-	start, end     time.Time
-	result         string
-}
+// task is a line of a node's task log.
+type task struct{ tasklog.Task }
 
 // tasksScript prints the tasks of guests that began at a time or later. The x makes awk compare texts.
 func tasksScript(from int64) string {
@@ -21,54 +18,21 @@ func tasksScript(from int64) string {
 cat index.1 index active 2>/dev/null | awk -F: '$6 ~ /^(qm|vz)/ && ("x" $5) >= "x%08X"'`, from)
 }
 
-// parseTasks reads lines "UPID END RESULT" of the index, and "UPID SAVED [END RESULT]" of the active tasks.
 func parseTasks(text string) []task {
-	var all []task
-	seen := map[string]bool{}
-	for line := range strings.Lines(text) {
-		words := strings.Fields(line)
-		if len(words) < 2 || seen[words[0]] {
-			continue
-		}
-		part := strings.Split(words[0], ":") // UPID, node, pid, its start, the task's start, type, guest, user
-		if len(part) < 8 {
-			continue
-		}
-		t := task{upid: words[0], kind: part[5], id: part[6], start: hexTime(part[4])}
-		rest := words[1:]
-		if len(rest[0]) == 1 {
-			rest = rest[1:]
-		}
-		if len(rest) > 0 {
-			t.end, t.result = hexTime(rest[0]), strings.Join(rest[1:], " ")
-		}
-		seen[t.upid] = true
-		all = append(all, t)
-	}
-	slices.SortStableFunc(all, func(a, b task) int { return a.start.Compare(b.start) })
-	return all
+	return lists.Map(tasklog.Parse(text), func(t tasklog.Task) task { return task{t} })
 }
 
-func hexTime(text string) time.Time {
-	seconds, _ := strconv.ParseInt(text, 16, 64) // a damaged line is older than any mark
-	return time.Unix(seconds, 0)
-}
-
-func (t task) failed() bool {
-	return t.result != "" && t.result != "OK" && !strings.HasPrefix(t.result, "WARNINGS")
-}
-
-func (t task) starts() bool { return t.kind == "qmstart" || t.kind == "vzstart" }
+func (t task) starts() bool { return t.Kind == "qmstart" || t.Kind == "vzstart" }
 
 // guest is "vm100" or "ct200". It does not hold for a backup, whose type is the same for both.
 func (t task) guest() string {
-	if strings.HasPrefix(t.kind, "qm") {
-		return "vm" + t.id
+	if strings.HasPrefix(t.Kind, "qm") {
+		return "vm" + t.ID
 	}
-	return "ct" + t.id
+	return "ct" + t.ID
 }
 
-func (t task) look() string { return "pvenode task log '" + t.upid + "'" }
+func (t task) look() string { return "pvenode task log '" + t.UPID + "'" }
 
 func (s search) anyTask(matches func(task) bool) bool {
 	return slices.ContainsFunc(s.nodes, func(n node) bool { return slices.ContainsFunc(n.tasks, matches) })

@@ -1,0 +1,61 @@
+// Package tasklog reads the lists of tasks that a node keeps in /var/log/pve/tasks.
+package tasklog
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Task is a line of such a list.
+type Task struct {
+	// UPID names the task. Kind is its type, such as "qmstart", and ID what it works on, such as "100".
+	UPID, Kind, ID string
+	// End is zero and Result is empty while it runs, or if a crash has ended it.
+	Start, End time.Time
+	Result     string
+}
+
+// Ended reports whether the task has a result.
+func (t Task) Ended() bool { return t.Result != "" }
+
+// Failed reports whether the task has ended with an error. Warnings are none.
+func (t Task) Failed() bool { return t.Ended() && t.Result != "OK" && !strings.HasPrefix(t.Result, "WARNINGS") }
+
+// Parse reads lines "UPID END RESULT" of the index, and "UPID SAVED [END RESULT]" of the active tasks. It returns the
+// tasks in the order of their starts. Of a task that is listed twice, the first line counts. Other lines are left out.
+func Parse(text string) []Task {
+	var all []Task
+	seen := map[string]bool{}
+	for line := range strings.Lines(text) {
+		if t, ok := parseLine(line); ok && !seen[t.UPID] {
+			seen[t.UPID] = true
+			all = append(all, t)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Task) int { return a.Start.Compare(b.Start) })
+	return all
+}
+
+func parseLine(line string) (t Task, ok bool) {
+	upid, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+	part := strings.Split(upid, ":") // UPID, node, pid, its start, the task's start, type, object, user
+	if len(part) < 8 || part[0] != "UPID" {
+		return t, false
+	}
+	t = Task{UPID: upid, Kind: part[5], ID: part[6], Start: hexTime(part[4])}
+	words := strings.Fields(rest)
+	if len(words) > 0 && len(words[0]) == 1 {
+		words = words[1:]
+	}
+	if len(words) > 0 {
+		t.End, t.Result = hexTime(words[0]), strings.Join(words[1:], " ")
+	}
+	return t, true
+}
+
+func hexTime(text string) time.Time {
+	seconds, _ := strconv.ParseInt(text, 16, 64) // a damaged time is long ago
+	return time.Unix(seconds, 0)
+}
