@@ -169,6 +169,18 @@ func shutDownUnit(node string, g guest.Guest) string { return detach.Unit(node, 
 // cleanup after it for up to 30 seconds.
 const configLockWait = 10 * time.Second
 
+// shutdownError is the last line of a shutdown that has failed.
+type shutdownError string
+
+func (e shutdownError) Error() string { return string(e) }
+
+func (e shutdownError) metALock() bool { return strings.Contains(string(e), "can't lock file") }
+
+// wasIgnored reports whether the guest was asked, and still ran when its time was over.
+func (e shutdownError) wasIgnored() bool {
+	return strings.Contains(string(e), "powerdown failed") || strings.Contains(string(e), "container did not stop")
+}
+
 // powerDown runs the shutdown of a guest apart from the connection: a guest goes down once it was asked to, whoever still waits for that.
 func (e emptying) powerDown(ctx context.Context, t module.Target, g guest.Guest, c transport.Command) error {
 	for waited := configLockWait; ; waited += configLockWait {
@@ -176,20 +188,23 @@ func (e emptying) powerDown(ctx context.Context, t module.Target, g guest.Guest,
 		if err != nil || r.Exit == 0 {
 			return err
 		}
-		if busy := strings.Contains(lastLine(r), "can't lock file"); !busy || waited > c.Timeout {
-			return fmt.Errorf("%s: shut down %s: %s", e.node, g, lastLine(r))
+		if failed := shutdownError(lastLine(r)); !failed.metALock() || waited > c.Timeout {
+			return fmt.Errorf("%s: shut down %s: %w", e.node, g, failed)
 		}
 	}
 }
 
 // deservesAnother reports whether a guest that still runs gets a second shutdown. After a success it has come up again,
-// or that was the job of a run that was cut off. After a failure it may have been booting.
+// or that was the job of a run that was cut off. One that has ignored the request may have been booting.
 func (e emptying) deservesAnother(ctx context.Context, t module.Target, g guest.Guest, timeout time.Duration, failed error) bool {
 	if runs, _ := e.runs(ctx, t, g); !runs { // the wait that follows tells a failed read
 		return false
 	}
 	if failed == nil {
 		return true
+	}
+	if said, ok := errors.AsType[shutdownError](failed); !ok || !said.wasIgnored() {
+		return false
 	}
 	young, _ := startedWithin(ctx, t, e.node, []guest.Guest{g}, timeout+bootsWithin) // else the failure stands
 	return len(young) > 0

@@ -60,3 +60,34 @@ func TestAShutdownOutlastsTheLockOfAReboot(t *testing.T) {
 		require.Empty(t, tgt.Lab.Guests().Where(100))
 	})
 }
+
+func TestOnlyAGuestThatWasBootingGetsASecondShutdown(t *testing.T) {
+	t.Parallel()
+	const ignored = "VM quit/powerdown failed - got timeout"
+	for name, c := range map[string]struct {
+		said    string
+		age     time.Duration
+		another bool
+	}{
+		"it was booting":      {said: ignored, another: true},
+		"as pct says it":      {said: "container did not stop", another: true},
+		"it has run for long": {said: ignored, age: 4 * time.Minute},
+		"it was never asked":  {said: "it was put under HA in the meantime"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				tgt := drainLab(t, nil)
+				addGuest(t, tgt, "pve2", onSAN(100))
+				tgt.Must("pve2", "qm stop 100 && qm start 100")
+				require.NoError(t, tgt.Sleep(t.Context(), c.age))
+				w, err := look(t.Context(), tgt, "pve2", nil)
+				require.NoError(t, err)
+				g, _ := w.Guest(100)
+				e := emptying{node: "pve2", w: w, args: drainArgs{Shutdown: time.Minute}}
+				err = e.shutDown(t.Context(), &earlierJobs{Target: tgt, failures: []string{c.said}}, g)
+				require.Equal(t, c.another, err == nil, err)
+				require.Equal(t, c.another, len(tgt.Lab.Guests().Where(100)) == 0)
+			})
+		})
+	}
+}
