@@ -86,12 +86,14 @@ func TestNoHostIsWorkedOnAfterAnIncident(t *testing.T) {
 
 func TestAHostThatIsOccupiedAgainIsDrainedAgain(t *testing.T) {
 	for name, c := range map[string]struct {
-		refusals, drains int
-		occupied, done   bool
+		refusals, drains       int
+		occupied, passed, done bool
 	}{
 		"once":                       {refusals: 1, occupied: true, drains: 2, done: true},
 		"without end":                {refusals: 99, occupied: true, drains: 4},
 		"refused for another reason": {refusals: 1, drains: 1},
+		"the guest has left again":   {refusals: 1, passed: true, drains: 1, done: true},
+		"guests come and go":         {refusals: 99, passed: true, drains: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -105,7 +107,7 @@ func TestAHostThatIsOccupiedAgainIsDrainedAgain(t *testing.T) {
 					if c.occupied {
 						f.machines["h00"].put("out", "")
 					}
-					return module.Untouched(&watch.DrainedError{Cause: module.Refusals{{Gate: "empty"}}})
+					return module.Untouched(&watch.DrainedError{Cause: module.Refusals{{Gate: "empty"}}, Passed: c.passed})
 				}
 				b.Steps[1].(*engine.Task).Module = module.Define(module.Spec{Name: "work", Summary: "work"}, module.Funcs[kv, kvOut]{
 					Plan: func(context.Context, module.Target, kv) ([]module.Change, error) {
