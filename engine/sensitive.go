@@ -11,10 +11,16 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-var _ module.SecretHolder = (*target)(nil)
+var (
+	_ module.SecretHolder = (*target)(nil)
+	_ secret.Task         = (*target)(nil)
+)
 
 // Secrets is the redactor of the run.
 func (t *target) Secrets() *secret.Redactor { return t.e.cfg.Secrets }
+
+// Sensitive implements secret.Task.
+func (t *target) Sensitive() bool { return t.n.task.Sensitive }
 
 // conceal hides the text of an error of a sensitive task, which may quote output in any form. Refusals and connection
 // failures stay: they say what must be fixed before the task can run.

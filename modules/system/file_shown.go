@@ -26,26 +26,38 @@ const (
 )
 
 // markOfFile names the empty folder which says that $1 has held a secret. A later site may not know that secret any more.
-// The mark of a file in /etc/pve is shared, as the file is.
+// The mark of a file in /etc/pve or on a storage is shared, as the file is. $own is the place that only this host sees.
 const markOfFile = `mark_of() {
-	if [ -O /var ]; then mark=/var/lib/pxrun/secret$1; else mark=$HOME/.local/state/pxrun/secret$1; fi
-	case $1 in /etc/pve/*) mark=/etc/pve/priv/pxrun-secret${1#/etc/pve};; esac
+	if [ -O /var ]; then own=/var/lib/pxrun/secret$1; else own=$HOME/.local/state/pxrun/secret$1; fi
+	mark=$own
+	case $1 in
+	/etc/pve/*) mark=/etc/pve/priv/pxrun-secret${1#/etc/pve};;
+	/mnt/pve/*) [ ! -O /etc/pve/priv ] || mark=/etc/pve/priv/pxrun-secret/mounts${1#/mnt/pve};;
+	esac
 }
 `
 
 // setMark marks the real path, so that it holds under every name of the file.
 const setMark = markOfFile + `mark_of "$(readlink -f -- "$1" || printf %s "$1")" && umask 077 && mkdir -p "$mark"`
 
-// mark precedes the writing of a secret. A closed file gets it too, since it may be opened later, but can do without.
+// mark precedes the writing of a secret. A file that all may read is not written without it, if its content is known to
+// be secret. A closed file gets the mark too, since it may be opened later.
 func (c content) mark(ctx context.Context, t module.Target, file string, mode fs.FileMode) error {
-	if !c.secret || privateToPVE.MatchString(file) {
+	task, knows := t.(secret.Task)
+	sensitive := knows && task.Sensitive() && c.given
+	if hidden := c.secret || sensitive; !hidden || privateToPVE.MatchString(file) {
 		return nil
 	}
 	_, err := run(ctx, t, transport.Command{Script: setMark, Argv: []string{path.Clean(file)}, Mutates: true})
-	if closed := mode != 0 && mode&0o004 == 0; err == nil || closed {
+	if err == nil {
 		return nil
 	}
-	return module.Untouched(fmt.Errorf("note that %s holds a secret: %w", file, err))
+	if open := mode == 0 || mode&0o004 != 0; open && c.secret {
+		return module.Untouched(fmt.Errorf("note that %s holds a secret: %w", file, err))
+	}
+	t.Warn(t.Host().Name, fmt.Sprintf("pxrun could not note that %s holds a secret. "+
+		"If all users may read the file, a later diff shows its old lines: %v", file, err))
+	return nil
 }
 
 // readOldFile prints a file's real path, then in one line its mode and those of the directories above it, or "secret",
@@ -55,7 +67,7 @@ p=$1 d=$1 LC_ALL=C
 while [ "${d#/}" != "$d" ] && [ ! -L "$d" ]; do d=${d%/*}; done
 [ -z "$d" ] || p=$(readlink -f -- "$1") || exit
 text=$2 d=$p marked=
-for name in "$1" "$p"; do mark_of "$name"; [ ! -e "$mark" ] || marked=1; done
+for name in "$1" "$p" "${p%.pxrun~}"; do mark_of "$name"; if [ -e "$mark" ] || [ -e "$own" ]; then marked=1; fi; done
 set --
 while [ -n "$d" ]; do set -- "$@" "$d"; d=${d%/*}; done
 modes=$(stat -c %a "$@") || exit

@@ -38,10 +38,12 @@ func TestStoredSecretMark(t *testing.T) {
 }
 
 func TestStoredSharedSecretMark(t *testing.T) {
-	host := storedkit.NewHost(t, storedkit.Files{"/etc/pve/app.conf": "a\n", "/etc/pve/priv/pxrun-secret/app.conf/": ""})
-	old, err := readOld(t.Context(), host.Target(), "/etc/pve/app.conf", false)
-	require.NoError(t, err)
-	require.Contains(t, old.private, "has written a secret")
+	for file, mark := range map[string]string{"/etc/pve/app.conf": "app.conf/", "/mnt/pve/nas/a": "mounts/nas/a/"} {
+		host := storedkit.NewHost(t, storedkit.Files{file: "a\n", "/etc/pve/priv/pxrun-secret/" + mark: ""})
+		old, err := readOld(t.Context(), host.Target(), file, false)
+		require.NoError(t, err)
+		require.Contains(t, old.private, "has written a secret", file)
+	}
 }
 
 // Only people read a backup. The next one must replace it where 42e63911 stores it.

@@ -98,7 +98,7 @@ func (h *Host) Run(ctx context.Context, c transport.Command) (transport.Result, 
 		return transport.Result{}, fmt.Errorf("this host only reads: %s", c)
 	}
 	moves := []string{"[ -O /var ]", fmt.Sprint(!h.Unprivileged), "$HOME", h.root + "/home/ann"}
-	for _, place := range []string{"/etc/", "/var/", "/run/", "/srv/"} {
+	for _, place := range []string{"/etc/", "/var/", "/run/", "/srv/", "/mnt/"} {
 		moves = append(moves, place, h.root+place)
 	}
 	move := strings.NewReplacer(moves...).Replace
