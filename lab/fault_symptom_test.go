@@ -37,6 +37,9 @@ echo '{"execute":"guest-ping"}' | socat -t 1 - UNIX-CONNECT:/run/qemu-server/100
 		{kind: "reset", has: `Journal started.*Journal started`, lacks: `Journal stopped|Failed|cleanup`},
 		{script: "vzdump 100 200 --mode stop", has: `qmshutdown:100.*guest200:running`, lacks: `start:[12]00`},
 		{script: "vzdump 100 & sleep 3; qm stop 100", has: `VM is locked \(backup\)`, lacks: `cleanup`},
+		{script: "qm stop 100; vzdump 100 & sleep 3; qm start 100; wait; qm status 100", has: `status: running`, lacks: `already`},
+		{script: "qm stop 100; qm set 100 --lock backup; pvesh create /nodes/pve1/startall; qm start 100", has: `guest100:running`, lacks: `locked`},
+		{script: "systemctl stop pve-cluster; vzdump 100; systemctl start pve-cluster", has: `Connection refused`, lacks: `unable to find`},
 		{script: "qm stop 100; sleep 5; vzdump 100", has: `Finished cleanup.*Finished cleanup`, lacks: `qmstart`},
 	} {
 		t.Run(c.kind+" "+c.value+c.script, func(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strconv"
@@ -15,6 +16,9 @@ import (
 // stopWait is how long vzdump waits for a shutdown.
 const stopWait = 10 * time.Minute
 
+// prelaunch is the state of a QEMU whose guest has not begun to run.
+const prelaunch = "prelaunch"
+
 // HoldForBackup is what vzdump does to a guest while read reads its disks: it locks it, restarts it in the mode "stop",
 // and runs a QEMU for a VM that is stopped. These starts have no task.
 func (w *World) HoldForBackup(ctx context.Context, node string, id int, mode string, read func() error) error {
@@ -22,6 +26,8 @@ func (w *World) HoldForBackup(ctx context.Context, node string, id int, mode str
 	if slices.Contains(a.ids(ct, node), id) {
 		k = ct
 	}
+	a.backups.Add(1)
+	defer a.backups.Add(-1)
 	var conf *Config
 	err := a.change(ctx, k, id, func(c *Config) error {
 		refusal := locked(k, c)
@@ -36,13 +42,41 @@ func (w *World) HoldForBackup(ctx context.Context, node string, id int, mode str
 	case runs && mode == "stop":
 		return a.readStopped(ctx, k, id, read)
 	case !runs && k == vm:
-		i := &instance{k: vm, id: id, conf: conf, halted: "prelaunch"}
+		i := &instance{k: vm, id: id, conf: conf, halted: prelaunch}
 		if err := a.enter(i); err != nil {
 			return err
 		}
-		defer a.leave(i)
+		defer func() {
+			if a.statusOf(i) == prelaunch {
+				a.leave(i)
+			}
+		}()
 	}
 	return read()
+}
+
+// startInBackup is the start of a VM whose QEMU runs while it is backed up: the guest runs in that process.
+func (a *actor) startInBackup(id int) {
+	if i := a.instanceOf(id); i != nil {
+		a.w.under(func() {
+			if i.halted == prelaunch {
+				i.halted = ""
+			}
+		})
+	}
+}
+
+// removeBackupLocks is what a node does before it starts all its guests, unless a backup is running.
+func (a *actor) removeBackupLocks(ctx context.Context, say func(string)) {
+	if a.backups.Load() > 0 {
+		return
+	}
+	for _, g := range a.inStartOrder() {
+		conf, err := a.load(g.k, g.id)
+		if err == nil && conf.Values["lock"] == "backup" && a.SetLock(ctx, g.id, "") == nil {
+			say(fmt.Sprintf("removed left over backup lock from '%d'!", g.id))
+		}
+	}
 }
 
 // readStopped keeps a container down while it is read. A VM runs again as soon as its backup has begun.

@@ -201,6 +201,7 @@ func (h *Host) startAll(ctx context.Context, force bool, only map[int]bool) {
 	}
 	a := h.byDaemon(ctx)
 	_, _ = h.node.Tasks().Background(ctx, &pvetool.Task{Kind: "startall"}, worker(func(ctx context.Context, say func(string)) error {
+		a.removeBackupLocks(ctx, say)
 		for _, g := range a.inStartOrder() {
 			k, id := g.k, g.id
 			conf, err := a.load(k, id)

@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 
 	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
@@ -116,8 +115,7 @@ func (h *Host) program(k *kind) machine.Program {
 			if ctx.Err() != nil {
 				return pvetool.ExitKilled
 			}
-			fmt.Fprint(p.Stderr, strings.Repeat("ipcc_send_rec[1] failed: Connection refused\n", 3))
-			return pvetool.Die(p, int(syscall.ECONNREFUSED), "Unable to load access control list: Connection refused")
+			return perl.WithoutPmxcfs(p)
 		}
 		args := p.Args()
 		if len(args) == 0 {

@@ -286,6 +286,9 @@ func (a *actor) launch(ctx context.Context, k *kind, id int, o startOptions, say
 		return errors.New("you can't start a vm if it's a template")
 	case c.is("template"):
 		return errors.New("you can't start a CT if it's a template")
+	case k == vm && a.runs(id) && c.Values["lock"] == "backup":
+		a.startInBackup(id)
+		return nil
 	case a.runs(id):
 		return fmt.Errorf("%s %d already running", k.noun, id)
 	}

@@ -98,6 +98,7 @@ func (w *World) AddResources(rows func(node *cluster.Node) []pvetool.Object) {
 // Host is the guests of one node.
 type Host struct {
 	booting atomic.Int32 // starts of pve-guests in progress
+	backups atomic.Int32 // in progress
 
 	w    *World
 	node *cluster.Node

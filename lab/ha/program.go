@@ -124,11 +124,7 @@ func (s *Stack) program(ctx context.Context, p *machine.Proc) int {
 		return pvetool.Die(p, pvetool.ExitDie, "please run as root")
 	}
 	if !s.node.Mounted() {
-		for i := range 3 {
-			fmt.Fprintf(p.Stderr, "ipcc_send_rec[%d] failed: Connection refused\n", i+1)
-		}
-		const refused = 111
-		return pvetool.Die(p, refused, "Unable to load access control list: Connection refused")
+		return perl.WithoutPmxcfs(p)
 	}
 	cmd, args, ok := s.find(p.Args())
 	if !ok {

@@ -21,6 +21,9 @@ import (
 
 // vzdump is the program of that name.
 func (n *Node) vzdump(ctx context.Context, p *machine.Proc) int {
+	if !n.n.Mounted() {
+		return perl.WithoutPmxcfs(p)
+	}
 	known := maps.Clone(backupOptions)
 	known["stdout"], known["job-id"] = pvetool.Option{Kind: pvetool.Bool}, pvetool.Option{}
 	o, perr := pvetool.Parse(p.Args(), known)

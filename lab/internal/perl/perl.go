@@ -3,6 +3,7 @@ package perl
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/machine"
@@ -33,6 +34,15 @@ func Tool(main machine.Program) machine.Program {
 		}
 		return main(ctx, p)
 	}
+}
+
+// WithoutPmxcfs ends a tool that needs the cluster file system while that is down.
+func WithoutPmxcfs(p *machine.Proc) int {
+	for try := 1; try <= 3; try++ {
+		fmt.Fprintf(p.Stderr, "ipcc_send_rec[%d] failed: Connection refused\n", try)
+	}
+	const refused = 111
+	return pvetool.Die(p, refused, "Unable to load access control list: Connection refused")
 }
 
 // AnyNumber of words is taken by Parse.
