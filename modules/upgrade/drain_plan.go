@@ -351,7 +351,7 @@ else
 	managed=$(ha_state "$3") || exit 1
 	if [ "${managed:-ignored}" != ignored ]; then
 		echo "` + module.UndoCaveat + `$2 is left to the HA manager, in state $managed"
-	elif ! "$1" status "$2" | grep -qv stopped; then # a paused VM is up
+	elif ! "$1" status "$2" | grep -qv -e stopped -e prelaunch; then # a paused VM is up; a backup's QEMU is not
 		"$1" start "$2" || exit 1
 		"$1" status "$2" | grep -q running || { echo "$2 was started, and does not run" >&2; exit 1; }
 	fi

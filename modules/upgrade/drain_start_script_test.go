@@ -17,7 +17,9 @@ status) cat "$0.status" ;;
 start) echo started; echo "status: running" >"$0.status" ;;
 esac
 `
-	for status, want := range map[string]string{"stopped": "started", "running": "", "paused": "", "io-error": ""} {
+	for status, want := range map[string]string{
+		"stopped": "started", "prelaunch": "started", "running": "", "paused": "", "io-error": "",
+	} {
 		qm := filepath.Join(t.TempDir(), "qm")
 		require.NoError(t, os.WriteFile(qm, []byte(program), 0o700)) //nolint:gosec // it is run
 		require.NoError(t, os.WriteFile(qm+".status", []byte("status: "+status+"\n"), 0o600))

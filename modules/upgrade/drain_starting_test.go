@@ -91,3 +91,35 @@ func TestOnlyAGuestThatWasBootingGetsASecondShutdown(t *testing.T) {
 		})
 	}
 }
+
+// The backup of a stopped VM runs a QEMU without its guest.
+func TestTheQEMUOfABackupIsNoRunningGuest(t *testing.T) {
+	t.Parallel()
+	const backUp = "systemd-run --quiet vzdump 100 --storage local; sleep 1"
+	for name, c := range map[string]struct {
+		ran             bool
+		policy          string
+		before, between string
+	}{
+		"before a move":     {before: backUp},
+		"before a shutdown": {before: backUp, policy: `guests = { "100" = "shutdown" }`},
+		"before the start":  {ran: true, between: backUp, policy: `guests = { "100" = "shutdown" }`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				tgt := drainLab(t, nil)
+				vm := onSAN(100)
+				vm.Running = c.ran
+				addGuest(t, tgt, "pve2", vm)
+				tgt.Must("pve2", c.before)
+				tgt.Converge(drainModule(), c.policy)
+				back, err := tgt.Plan(release(), "")
+				require.NoError(t, err)
+				tgt.Must("pve2", c.between)
+				require.NoError(t, tgt.Apply(back))
+				require.NoError(t, tgt.Sleep(t.Context(), time.Minute))
+				require.Equal(t, c.ran, len(tgt.Lab.Guests().Where(100)) > 0)
+			})
+		})
+	}
+}
