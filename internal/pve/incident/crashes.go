@@ -104,7 +104,7 @@ func (s search) crashes(n node) []Incident {
 	var crashed, quiet []end
 	tasks, journal := slices.Clone(n.tasks), n.inService()
 	for _, e := range slices.Concat(vmEnds(journal, tasks), containerEnds(journal, tasks)) {
-		asked := slices.IndexFunc(tasks, e.askedBy)
+		asked := slices.IndexFunc(tasks, func(t task) bool { return e.askedBy(t) && !e.ranAgainAfter(t, n.tasks) })
 		// The backup of a stopped VM starts a QEMU, and ends it.
 		forBackup := !s.mark.ran(e.guest) && slices.ContainsFunc(tasks, e.duringBackup)
 		switch {
@@ -139,6 +139,18 @@ func (e end) askedBy(t task) bool {
 		return t.starts()
 	}
 	return slices.Contains(endingTasks, t.Kind)
+}
+
+// ranAgainAfter reports whether the guest was started between a task and this end: the task was about an earlier life.
+// The cleanup that follows a task at once is still its own.
+func (e end) ranAgainAfter(earlier task, all []task) bool {
+	if !earlier.Ended() || e.at.Sub(earlier.End) <= oneEvent {
+		return false
+	}
+	return slices.ContainsFunc(all, func(t task) bool {
+		started := t.starts() && t.guest() == e.guest && t.Ended() && !t.Failed()
+		return started && !t.Start.Before(earlier.End) && !t.End.After(e.at)
+	})
 }
 
 func (e end) duringBackup(t task) bool { return t.Kind == "vzdump" && !t.Failed() && e.during(t) }

@@ -84,6 +84,11 @@ func TestEndsOfGuests(t *testing.T) {
 			w.pve1.cleanup(100, 100)
 		}},
 		{name: "stopped", after: func(w *world) { w.pve1.task(95, "qmstop:100", "OK"); w.pve1.cleanup(101, 100) }},
+		{name: "stopped, started, crashed", want: crash, after: func(w *world) {
+			w.pve1.task(80, "qmshutdown:100", "OK")
+			w.pve1.task(90, "qmstart:100", "OK")
+			w.pve1.cleanup(101, 100)
+		}},
 		{name: "being stopped", after: func(w *world) { w.pve1.task(95, "qmstop:100", ""); w.pve1.cleanup(200, 100) }},
 		{name: "another was stopped", want: crash, after: func(w *world) { w.pve1.task(95, "qmstop:102", "OK"); w.pve1.cleanup(101, 100) }},
 		{name: "killed right after a restart", want: crash, after: func(w *world) {
