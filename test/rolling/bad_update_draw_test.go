@@ -180,16 +180,21 @@ func (n *night) sometimes(r *rand.Rand, deed string) {
 			n.happen(lab.Fault{Kind: deed, Target: state.Node, Value: id})
 			return
 		}
-		n.command(state.Node, words.Replace(deed))
+		cutShort := !n.command(state.Node, words.Replace(deed)) && len(n.w.lab.Guests().Where(g.ID)) == 0
+		if cutShort && g.Type == "lxc" && !g.ha && strings.Contains(deed, "migrate") { // the person has stopped it, and knows
+			n.oracle.mayStayDown(g.ID)
+		}
 	})
 }
 
 // command is a person's. It may be refused, as when the guest is locked.
-func (n *night) command(node, script string) {
+func (n *night) command(node, script string) (ok bool) {
 	n.log("on %s: %s", node, script)
-	if out, code := n.w.on(node, script); code != 0 {
+	out, code := n.w.on(node, script)
+	if code != 0 {
 		n.log("%s: exit %d: %q", script, code, out[max(0, len(out)-160):])
 	}
+	return code == 0
 }
 
 // happen lets an event happen if it can.
