@@ -40,6 +40,7 @@ echo '{"execute":"guest-ping"}' | socat -t 1 - UNIX-CONNECT:/run/qemu-server/100
 		{script: "qm stop 100; vzdump 100 & sleep 3; qm start 100; wait; qm status 100", has: `status: running`, lacks: `already`},
 		{script: "qm stop 100; qm set 100 --lock backup; pvesh create /nodes/pve1/startall; qm start 100", has: `guest100:running`, lacks: `locked`},
 		{script: "systemctl stop pve-cluster; vzdump 100; systemctl start pve-cluster", has: `Connection refused`, lacks: `unable to find`},
+		{script: "qm stop 100; vzdump 100 & sleep 3; qm shutdown 100 --skiplock 1", has: `qmshutdown:100\S+ OK`, lacks: `powerdown failed`},
 		{script: "qm stop 100; sleep 5; vzdump 100", has: `Finished cleanup.*Finished cleanup`, lacks: `qmstart`},
 	} {
 		t.Run(c.kind+" "+c.value+c.script, func(t *testing.T) {

@@ -502,7 +502,7 @@ func (a *actor) halt(ctx context.Context, k *kind, id int, timeout time.Duration
 	case timeout == 0:
 		timeout = 300 * time.Millisecond
 	case deaf:
-		if err := a.m.Sleep(ctx, timeout); err != nil {
+		if ended, err := a.awaitEnd(ctx, i, timeout); ended || err != nil {
 			return err
 		}
 		if !force {
@@ -525,6 +525,19 @@ func (a *actor) halt(ctx context.Context, k *kind, id int, timeout time.Duration
 	}
 	a.goneDown(i)
 	return nil
+}
+
+// awaitEnd looks every second whether a guest's process is gone, whatever has ended it.
+func (a *actor) awaitEnd(ctx context.Context, i *instance, timeout time.Duration) (ended bool, err error) {
+	for left := timeout; left > 0; left -= time.Second {
+		if err := a.m.Sleep(ctx, min(left, time.Second)); err != nil {
+			return false, err
+		}
+		if a.instanceOf(i.id) != i {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // goneDown ends a guest that has shut down, if it is still the one that was asked to.
