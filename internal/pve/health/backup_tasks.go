@@ -31,7 +31,7 @@ func (t backupTask) failedBefore(log backupLog, logged bool) bool {
 	if !t.Failed() {
 		return false
 	}
-	return !logged || log.age > t.age || log.age == t.age && t.Result != "job errors"
+	return !logged || log.age > t.age || (log.age == t.age && t.Result != "job errors")
 }
 
 // backupTasks gives, for each guest, the last task that was to back it up.
