@@ -101,9 +101,10 @@ func TestTheQEMUOfABackupIsNoRunningGuest(t *testing.T) {
 		policy          string
 		before, between string
 	}{
-		"before a move":     {before: backUp},
-		"before a shutdown": {before: backUp, policy: `guests = { "100" = "shutdown" }`},
-		"before the start":  {ran: true, between: backUp, policy: `guests = { "100" = "shutdown" }`},
+		"before a move":       {before: backUp},
+		"before a shutdown":   {before: backUp, policy: `guests = { "100" = "shutdown" }`},
+		"the gate is ignored": {before: backUp, policy: `guests = { "100" = "leave" }` + "\nignore = [\"tasks\"]"},
+		"before the start":    {ran: true, between: backUp, policy: `guests = { "100" = "shutdown" }`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -113,6 +114,7 @@ func TestTheQEMUOfABackupIsNoRunningGuest(t *testing.T) {
 				addGuest(t, tgt, "pve2", vm)
 				tgt.Must("pve2", c.before)
 				tgt.Converge(drainModule(), c.policy)
+				require.NoError(t, tgt.Sleep(t.Context(), time.Minute))
 				back, err := tgt.Plan(release(), "")
 				require.NoError(t, err)
 				tgt.Must("pve2", c.between)

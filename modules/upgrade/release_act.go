@@ -131,7 +131,7 @@ func failsBack(s *ha.State, sid string) bool {
 
 // start starts a guest that was stopped for the node, and proves that it runs.
 func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d ledgerGuest) error {
-	if heldByTask(ctx, t, g) {
+	if !onlyForBackup(g) && heldByTask(ctx, t, g) { // such a VM starts within its backup
 		if err := (emptying{node: f.node, w: f.w, args: drainArgs{Lock: f.args.Move}}).unlocked(ctx, t, g); err != nil {
 			return err
 		}

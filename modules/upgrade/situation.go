@@ -78,6 +78,7 @@ func lookThrough(
 		}
 		w.Site, w.actor = site, name
 		w.takeNodes(nodes)
+		w.askIdleMachines(ctx, t)
 		w.ReadFiles(ctx, t.Conn)
 		w.recordCensus(t)
 		if w.ceph, w.silence = told.ceph, told.silence; name != first || !settled {
@@ -88,6 +89,24 @@ func lookThrough(
 	return nil, module.Refusals{{
 		Host: avoid, Gate: "read the state of the guests", Saw: w.noActor(), Want: "a quorate node whose /etc/pve answers", Look: "pvecm status; ls /etc/pve/nodes", Fix: "bring offline nodes back",
 	}}
+}
+
+// askIdleMachines takes the VMs whose QEMU runs only for a backup for stopped. QEMU itself is asked, since the status
+// in the cluster is some seconds old.
+func (w *world) askIdleMachines(ctx context.Context, t module.Target) {
+	for i, g := range w.Guests {
+		n := w.Nodes[g.Node]
+		inDoubt := g.Lock == "backup" || g.Status == "prelaunch"
+		if !inDoubt || n == nil || n.Running[g.ID] != guest.VM {
+			continue
+		}
+		if state, err := moves.QEMUState(ctx, t, g.Node, g.ID); err == nil { // else the cluster's word stands
+			w.Guests[i].Status = state
+		}
+		if onlyForBackup(w.Guests[i]) {
+			delete(n.Running, g.ID)
+		}
+	}
 }
 
 // likely is the node that will be the actor if all are well.
