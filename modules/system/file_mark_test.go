@@ -101,3 +101,12 @@ func TestAMarkThatCannotBeSetIsReported(t *testing.T) {
 	require.Len(t, h.Warnings(), 1)
 	require.Contains(t, h.Warnings()[0], "could not note that /etc/a holds a secret")
 }
+
+func TestASecretGoesToAStorageWithoutTheSharedMark(t *testing.T) {
+	h := newMarkedHost(t)
+	h.sh("mkdir -p /etc/pve/priv /mnt/pve/nas && mount -t tmpfs none /mnt/pve/nas && : >/etc/pve/priv/pxrun-secret")
+	require.NoError(t, h.write(h.Target, "path = \"/mnt/pve/nas/a\"\nmode = \"0644\"\ncontent = secret.x"))
+	require.Len(t, h.Warnings(), 1)
+	require.Contains(t, h.Warnings()[0], "only this node knows")
+	require.Contains(t, h.oldText("/mnt/pve/nas/a"), "has written a secret")
+}

@@ -38,7 +38,10 @@ const markOfFile = `mark_of() {
 `
 
 // setMark marks the real path, so that it holds under every name of the file.
-const setMark = markOfFile + `mark_of "$(readlink -f -- "$1" || printf %s "$1")" && umask 077 && mkdir -p "$mark"`
+// It prints "own" if the shared place cannot be written, as without quorum.
+const setMark = "# mark a file\n" + markOfFile + `mark_of "$(readlink -f -- "$1" || printf %s "$1")"
+umask 077
+mkdir -p "$mark" || { [ "$mark" != "$own" ] && mkdir -p "$own" && echo own; }`
 
 // mark precedes the writing of a secret. A file that all may read is not written without it, if its content is known to
 // be secret. A closed file gets the mark too, since it may be opened later.
@@ -48,8 +51,12 @@ func (c content) mark(ctx context.Context, t module.Target, file string, mode fs
 	if hidden := c.secret || sensitive; !hidden || privateToPVE.MatchString(file) {
 		return nil
 	}
-	_, err := run(ctx, t, transport.Command{Script: setMark, Argv: []string{path.Clean(file)}, Mutates: true})
+	r, err := run(ctx, t, transport.Command{Script: setMark, Argv: []string{path.Clean(file)}, Mutates: true})
 	if err == nil {
+		if r.Out() == "own" {
+			t.Warn(t.Host().Name, "only this node knows that "+file+" holds a secret, since /etc/pve cannot be written. "+
+				"A later diff on another node may show its old lines")
+		}
 		return nil
 	}
 	if open := mode == 0 || mode&0o004 != 0; open && c.secret {
