@@ -1,12 +1,14 @@
 package engine_test
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/stretchr/testify/require"
 )
@@ -352,6 +354,26 @@ func TestChangesOfItemsHaveIDsOfTheirOwn(t *testing.T) {
 		}
 	}
 	require.Equal(t, []string{"a/k[x]", "a/k[y]"}, ids)
+}
+
+func TestALaterItemSeesWhatAnEarlierOneTakesOfTheCluster(t *testing.T) {
+	w := newWorld("a")
+	var seen []int
+	pools := func(t *engine.Task) {
+		t.Items = func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) {
+			return []engine.Item{{Key: "x"}, {Key: "y"}}, nil, nil
+		}
+		t.Module = module.Define(module.Spec{Name: "pool", Scope: module.PerCluster}, module.Funcs[kv, kvOut]{
+			Plan: func(_ context.Context, t module.Target, _ kv) ([]module.Change, error) {
+				seen = append(seen, len(t.Planned()))
+				apply := func(context.Context, module.Target) error { return nil }
+				return []module.Change{{ID: "pool", Host: "a", Summary: "create a pool", Intent: 128, Apply: apply}}, nil
+			},
+		})
+	}
+	p, _ := w.engine(t).Plan(t.Context(), w.runbook(task("one", kv{}, pools)))
+	require.False(t, p.Empty())
+	require.Equal(t, []int{0, 1}, seen)
 }
 
 func TestAPlanWithARefusedBlockIsNotEmpty(t *testing.T) {
