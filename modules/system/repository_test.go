@@ -4,9 +4,12 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
 )
 
@@ -105,5 +108,19 @@ func TestRepositoriesAreProved(t *testing.T) {
 		changes, err = target.Plan(m, freely)
 		require.NoError(t, err)
 		require.Len(t, changes, 1, "it is tried again")
+	})
+}
+
+func TestADoubtAboutTheSubscriptionIsToldWithoutAChange(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		target := labkit.New(t, 1, nil)
+		target.Must("pve1", "apt-get update; apt-get -y install chrony; touch /var/lib/apt/lists /var/lib/apt/lists/partial")
+		target.Earlier = []module.Planned{traits.Planned("", forecast.Opaque, module.Change{Host: "pve1", Summary: "run it"})}
+		changes, err := target.Plan(get(t, "package"), "names = [\"chrony\"]\nstate = \"latest\"")
+		require.NoError(t, err)
+		require.Empty(t, changes)
+		require.Len(t, target.Warnings(), 1)
+		require.Contains(t, target.Warnings()[0], "the run may refuse this task")
 	})
 }

@@ -56,7 +56,10 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	// Lists that cannot be refreshed do not know the latest version, however young a failed attempt has left them.
 	latest := r.State == Latest && r.UpdateCache
 	if len(todo.names) == 0 && latest {
-		_, err := judgeUnpaid(ctx, t, host, work{names: r.Names}.summary(r), true)
+		coming, err := judgeUnpaid(ctx, t, host, work{names: r.Names}.summary(r), true)
+		if coming != "" { // there is no change to carry the doubt
+			t.Warn(host, "the latest versions cannot be known without a subscription, so the run may refuse this task; "+coming)
+		}
 		return nil, err
 	}
 	if len(todo.names) == 0 || module.SituationOf(t).Comparing && len(decide(have, asListed).names) == 0 {
