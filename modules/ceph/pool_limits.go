@@ -158,8 +158,9 @@ func (w *world) bears(gate string, steps ...load) bool {
 		if each <= limit {
 			continue
 		}
-		if w.earlier.May(forecast.Opaque) || w.earlier.Awaits(forecast.Ceph) {
-			w.coming = cmp.Or(w.coming, "an earlier task may make room for its placement groups")
+		room := fmt.Sprintf("room for its placement groups (%d on each OSD, of at most %d)", each, limit)
+		if hope := w.earlier.MayAdd(forecast.Ceph, room, forecast.Need{}); hope != "" {
+			w.coming = hope // no other reason for a forecast matters as much
 			return true
 		}
 		saw := fmt.Sprintf("with %d placement groups of %d replicas in %s, each OSD of rule %s would hold %d",

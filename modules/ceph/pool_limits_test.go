@@ -127,3 +127,10 @@ func TestAFloorIsLoweredFirst(t *testing.T) {
 	require.NoError(t, testkit.Apply(t.Context(), target, changes))
 	assert.Equal(t, 16, vm["pg_num"])
 }
+
+func TestAPoolThatNeedsMoreRoomSaysSoInItsForecast(t *testing.T) {
+	w := healthy(t)
+	w.coming, w.earlier = "planned again", forecast.Own(forecast.Opaque, module.Change{Summary: "run it"})
+	require.True(t, w.bears("", w.firstLoad("new", 256)))
+	require.Contains(t, w.coming, "room for its placement groups (320 on each OSD, of at most 250): run it")
+}
