@@ -21,7 +21,9 @@ type Task struct {
 func (t Task) Ended() bool { return t.Result != "" }
 
 // Failed reports whether the task has ended with an error. Warnings are none.
-func (t Task) Failed() bool { return t.Ended() && t.Result != "OK" && !strings.HasPrefix(t.Result, "WARNINGS") }
+func (t Task) Failed() bool {
+	return t.Ended() && t.Result != "OK" && !strings.HasPrefix(t.Result, "WARNINGS")
+}
 
 // Parse reads lines "UPID END RESULT" of the index, and "UPID SAVED [END RESULT]" of the active tasks. It returns the
 // tasks in the order of their starts. Of a task that is listed twice, the first line counts. Other lines are left out.

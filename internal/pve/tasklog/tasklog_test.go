@@ -7,7 +7,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func upid(start string) string { return "UPID:pve1:000004D2:0001E240:" + start + ":qmstart:100:root@pam:" }
+func upid(start string) string {
+	return "UPID:pve1:000004D2:0001E240:" + start + ":qmstart:100:root@pam:"
+}
 
 func TestALineOfEitherList(t *testing.T) {
 	for name, c := range map[string]struct {
