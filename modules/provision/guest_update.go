@@ -281,6 +281,7 @@ func configCall(g guest.Guest, params url.Values) api.Call {
 
 // write applies an edit without what it destroys. Proxmox VE refuses it if the config no longer has the digest.
 func (l *lifecycle) write(ctx context.Context, t module.Target, g guest.Guest, digest string, env guestconf.Env, edit guestconf.Edit) error {
+	edit, drives := withoutAppended(edit)
 	if edit.Writes() {
 		c := configCall(g, parameters(edit.Set))
 		c.Params.Set("digest", digest)
@@ -290,6 +291,10 @@ func (l *lifecycle) write(ctx context.Context, t module.Target, g guest.Guest, d
 		if err := callPatiently(ctx, t, g.Node, c); err != nil {
 			return err
 		}
+		digest = ""
+	}
+	if err := drives.write(ctx, t, g, digest); err != nil {
+		return err
 	}
 	if len(edit.Raw) > 0 {
 		if err := l.writeRaw(ctx, t, edit); err != nil {

@@ -25,6 +25,9 @@ type Edit struct {
 	// Then are the parameters of a second call, which corrects what Proxmox VE has left wrong so far: a boot order that
 	// it has extended, or the old size of a disk.
 	Then map[string]string
+	// Appended are the CD-ROM drives in Set that extend a boot order which the site does not declare. Only Then knows
+	// the old order, so nothing may come between them.
+	Appended []string
 	// Destroy are volumes that are unused after the first call. Deleting the key Config.Unused destroys each.
 	Destroy []Volume
 
@@ -263,9 +266,12 @@ func (c *comparison) bootOrder() {
 	if len(before) == 0 || len(order) == 0 || len(declared) == 0 && c.env.Fresh {
 		return
 	}
-	for key := range c.Set {
+	for _, key := range sorted(c.Set) {
 		if c.want.wishes[key].cdrom && !slices.Contains(before, key) {
 			c.Then["boot"] = "order=" + strings.Join(order, ";")
+			if len(declared) == 0 {
+				c.Appended = append(c.Appended, key)
+			}
 		}
 	}
 }
