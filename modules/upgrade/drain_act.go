@@ -174,7 +174,10 @@ type shutdownError string
 
 func (e shutdownError) Error() string { return string(e) }
 
-func (e shutdownError) metALock() bool { return strings.Contains(string(e), "can't lock file") }
+// metALock holds for the lock of the config file, and for one in it.
+func (e shutdownError) metALock() bool {
+	return strings.Contains(string(e), "can't lock file") || strings.Contains(string(e), " is locked (")
+}
 
 // wasIgnored reports whether the guest was asked, and still ran when its time was over.
 func (e shutdownError) wasIgnored() bool {
@@ -190,6 +193,9 @@ func (e emptying) powerDown(ctx context.Context, t module.Target, g guest.Guest,
 		}
 		if failed := shutdownError(lastLine(r)); !failed.metALock() || waited > c.Timeout {
 			return fmt.Errorf("%s: shut down %s: %w", e.node, g, failed)
+		}
+		if err := e.unlocked(ctx, t, g); err != nil { // a backup may have begun since the last look
+			return err
 		}
 	}
 }

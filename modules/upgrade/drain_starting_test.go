@@ -46,7 +46,7 @@ func TestAGuestThatRebootsIsNotTakenForStopped(t *testing.T) {
 	})
 }
 
-func TestAShutdownOutlastsTheLockOfAReboot(t *testing.T) {
+func TestAShutdownOutlastsTheLocksOfOtherTasks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		tgt := drainLab(t, nil)
@@ -56,7 +56,7 @@ func TestAShutdownOutlastsTheLockOfAReboot(t *testing.T) {
 		g, _ := w.Guest(100)
 		const busy = "can't lock file '/var/lock/qemu-server/lock-100.conf' - got timeout"
 		e := emptying{node: "pve2", w: w, args: drainArgs{Shutdown: time.Minute}}
-		require.NoError(t, e.shutDown(t.Context(), &earlierJobs{Target: tgt, failures: []string{busy, busy, busy}}, g))
+		require.NoError(t, e.shutDown(t.Context(), &earlierJobs{Target: tgt, failures: []string{busy, busy, "VM is locked (backup)"}}, g))
 		require.Empty(t, tgt.Lab.Guests().Where(100))
 	})
 }
