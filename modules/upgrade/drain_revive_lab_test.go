@@ -261,6 +261,16 @@ func TestAGuestThatRebootsOnItsWayHomeArrives(t *testing.T) {
 	})
 }
 
+func TestAVMThatEndsOnItsWayHomeIsStartedWhereItIs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt, err := returnBeside(t, "echo system_powerdown | qm monitor 100; sleep 8", "migration status error: failed")
+		require.NoError(t, err)
+		require.Contains(t, fmt.Sprint(tgt.Warnings()), "has stopped during its migration")
+		require.Len(t, tgt.Lab.Guests().Where(100), 1)
+	})
+}
+
 func TestAGuestThatAnotherTaskLocksOnItsWayHomeStays(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

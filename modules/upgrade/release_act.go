@@ -210,7 +210,7 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 		why = fmt.Sprintf("%s stays on %s: %s", g, g.Node, j.Reasons[0])
 	}
 	if why == "" && err != nil {
-		why = lockedMeanwhile(ctx, t, j)
+		why = heldBack(ctx, t, j)
 	}
 	if why != "" {
 		t.Warn(f.node, why)
@@ -226,14 +226,19 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 	return err
 }
 
-// lockedMeanwhile says why a guest stays where it runs, if another task has locked it just before its migration.
-func lockedMeanwhile(ctx context.Context, t module.Target, j *moves.Move) string {
+// heldBack says why a guest stays where it is: another task has locked it just before its migration, or it is a VM that
+// has ended during it. The proof of the release deals with that one.
+func heldBack(ctx context.Context, t module.Target, j *moves.Move) string {
 	site, err := moves.Again(ctx, t, j.Actor, j.Guest.Node, j.Target)
 	if err != nil {
 		return "" // in doubt the move has failed
 	}
 	g, _ := site.Guest(j.Guest.ID)
-	runs, _ := site.Runs(g)
+	runs, known := site.Runs(g)
+	ended := j.Way == guest.Live && known && !runs
+	if ended && g.Node == j.Guest.Node && g.Lock == "" {
+		return fmt.Sprintf("%s has stopped during its migration, and stays on %s", g, g.Node)
+	}
 	unmoved := runs && g.Node == j.Guest.Node
 	if !unmoved || g.Lock == "" || g.Lock == "migrate" {
 		return ""
