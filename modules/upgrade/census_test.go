@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
 
@@ -74,6 +75,23 @@ func TestGuestsThatWentDownWithTheirNodeAreStarted(t *testing.T) {
 		down := records[module.Downtime](tgt)
 		require.Len(t, down, 1)
 		require.Positive(t, down[0].Took)
+	})
+}
+
+func TestAGuestThatHAIsAboutToStartIsWaitedFor(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		addGuest(t, tgt, "pve3", onSAN(100))
+		tgt.Must("pve1", "ha-manager add vm:100 --state started")
+		tgt.Eventually("pve1", "ha-manager status | grep -q 'vm:100 (pve3, started)'")
+		run := beginCensus(t, tgt)
+		tgt.Fault(lab.Fault{Kind: "guest-poweroff", Target: "pve3", Value: "100"})
+		tgt.Eventually("pve3", "! test -e /run/qemu-server/100.pid")
+		c, err := guestsRunningArgs{Start: time.Minute}.compareAfterHA(t.Context(), run)
+		require.NoError(t, err)
+		require.Empty(t, c.lost)
+		require.Equal(t, []string{"pve3"}, tgt.Lab.Guests().Where(100))
 	})
 }
 

@@ -52,7 +52,7 @@ func guestsRunning() module.Module {
 			if t.Run() == "" {
 				return nil, nil // no run has drained anything yet
 			}
-			c, err := args.compare(ctx, t)
+			c, err := args.compareAfterHA(ctx, t)
 			if err != nil {
 				return nil, err
 			}
@@ -152,6 +152,35 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 		c.lost = append(c.lost, lost)
 	}
 	return c, nil
+}
+
+// compareAfterHA gives the HA manager the time of a start for guests that it has just moved.
+func (a guestsRunningArgs) compareAfterHA(ctx context.Context, t module.Target) (comparison, error) {
+	c, err := a.compare(ctx, t)
+	if err != nil || !module.Performing(t) || c.awaitsHA() == nil {
+		return c, err
+	}
+	look := func(ctx context.Context) error {
+		now, err := a.compare(ctx, t)
+		if err != nil {
+			return err
+		}
+		c = now
+		return c.awaitsHA()
+	}
+	// One that stays down is among the lost ones.
+	_ = t.WaitFor(ctx, module.Condition{Name: "the HA guests run", Timeout: a.Start, Every: 5 * time.Second, Check: look})
+	return c, ctx.Err()
+}
+
+// awaitsHA names a guest that the HA manager has yet to start.
+func (c comparison) awaitsHA() error {
+	for _, l := range c.lost {
+		if l.stopped && l.helped {
+			return errors.New(l.saw)
+		}
+	}
+	return nil
 }
 
 // include adds the guests that ran when the run began. A ledger knows only those that still ran when it was last written.
