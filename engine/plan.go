@@ -95,6 +95,9 @@ type HostPlan struct {
 	Changes  []module.Change `json:"changes,omitempty"`
 	Deferred string          `json:"deferred,omitempty"`
 	Skipped  string          `json:"skipped,omitempty"`
+	// Condition, if set, says that the run decides on the changes, and on what: "if task.conf.changed". Without changes,
+	// the task has nothing to do now and is checked again in the run.
+	Condition string `json:"condition,omitempty"`
 	// Error is a failed or refused plan; an apply of such a plan does not start.
 	Error   string          `json:"error,omitempty"`
 	Refused module.Refusals `json:"refused,omitempty"`

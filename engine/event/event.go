@@ -68,6 +68,8 @@ type (
 		Changes  []module.Change `json:"changes"`
 		Deferred string          `json:"deferred,omitempty"` // why it can't be planned yet
 		Skipped  string          `json:"skipped,omitempty"`  // why it won't run
+		// Condition says on what the run decides whether the changes are made.
+		Condition string `json:"condition,omitempty"`
 	}
 	// ChangeStarted is the journal's "about to".
 	ChangeStarted struct {
