@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/outside"
-	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/sourcegraph/conc"
 )
 
@@ -31,7 +30,7 @@ func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary
 	r := e.newRun(b, newStopper(), e.newState())
 	r.plan, r.approved = p, approve(p)
 	err := p.Blocked()
-	if blocked, ok := errors.AsType[*BlockedError](err); ok && r.blamePlan(ctx, p) {
+	if blocked, ok := errors.AsType[*BlockedError](err); ok && r.rollback.startForBlockedPlan(ctx, p) {
 		r.fail(blocked.Status, reason(err)) // no step of that plan begins
 		err = nil
 	}
@@ -39,11 +38,11 @@ func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary
 		err = r.perform(ctx, p)
 	}
 	if b.rb.rescue {
-		r.endRollback(ctx, err)
+		r.rollback.recordEnd(ctx, err)
 	}
 	s := r.summary(p, err)
 	status, err := r.verdict(ctx, s, err)
-	status, err = r.concludeRollback(&s, status, err)
+	status, err = r.rollback.completeSummary(&s, status, err)
 	told := e.end(ctx, event.RunDone{Status: status, Summary: s, Reason: endReason(err), Duration: e.cfg.Clock.Now().Sub(start)})
 	return s, errors.Join(err, told)
 }
@@ -96,14 +95,13 @@ type run struct {
 	refused module.Refusals   // those that ended a rolling block
 	lease   confirmer         // nil where nothing is locked
 	blocks  map[*Rolling]module.Block
-	hooked  map[event.Owed]bool // the tasks of hooks that are through
 
 	watches sync.Map // *blockWatch by *Rolling
 	passed  sync.Map // by *Rolling: when the work of a block that is over began
-	// back is the run of its rollback, or nil. In that one, tookBack says that its block is through.
-	back     *run
-	tookBack bool
-	recovery *salvage.Report
+
+	undos    undos
+	rollback rollback
+	recovery recovery
 
 	// unlock gives the lease back for a while; retake is nil if it must be kept.
 	unlock func() (retake func() error)
@@ -112,21 +110,15 @@ type run struct {
 // state is what all tasks of a run share, however they come.
 type state struct {
 	mu      sync.Mutex
-	pending []pendingUndo       // temporary changes in place
-	moment  int                 // orders what is begun on hosts
-	worked  map[string]int      // hosts on which the work of a rolling block was begun
+	undoLog *undoLog
 	owed    map[event.Owed]bool // what a task has still to do after its changes
-	settled map[string]int      // by host: when a change without an undo was last begun, or one failed
-
-	changed  map[event.Owed]int // when a task with a before hook last began a change of its own
-	renewals map[string]func()  // ends the renewal, by the ID of its undo
 
 	slots slotQueue
 }
 
 // newState is what an earlier process of the run has left.
 func (e *Engine) newState() *state {
-	s := &state{pending: e.inherited(), owed: map[event.Owed]bool{}}
+	s := &state{undoLog: newUndoLog(e.inherited()), owed: map[event.Owed]bool{}}
 	if e.cfg.Past != nil {
 		for _, o := range e.cfg.Past.Owed {
 			s.owed[o] = true
@@ -137,6 +129,8 @@ func (e *Engine) newState() *state {
 
 func (e *Engine) newRun(b *book, stop *stopper, s *state) *run {
 	r := &run{e: e, b: b, stopper: stop, state: s, records: make([]*record, len(b.nodes))}
+	r.undos = undos{undoLog: s.undoLog, r: r, hooked: map[event.Owed]bool{}}
+	r.rollback.r, r.recovery.r = r, r
 	for i, n := range b.nodes {
 		r.records[i] = &record{n: n, outcomes: map[string]*outcome{}}
 	}
@@ -156,10 +150,10 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	defer endWatch()
 
 	r.e.tellUnknown(ctx)
-	if p.Empty() && len(r.scriptUndos()) == 0 {
+	if p.Empty() && len(r.undos.ofScripts()) == 0 {
 		r.nothing(ctx, p)
 		r.clearDebts(work)
-		r.recovery = r.closeRecovery(work)
+		r.recovery.readReport(work)
 		if err := r.endUnfinished(ctx, work); err != nil {
 			return err
 		}
@@ -188,14 +182,14 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	defer r.crew.dismiss()
 	r.steps(work, r.b.rb.Steps, nil)
 	if errors.Is(r.stopped(), ErrInterrupted) && r.interrupts() == 1 {
-		r.undoWhatIsSafe(work)
+		r.undos.revertSafeChanges(work)
 	}
-	r.settleBook(work)
+	r.undos.resolveRunbookUndos(work)
 	r.reportEarlyEnd(work)
 	r.reviewFindings(work)
 	r.clearDebts(work)
-	r.rollBack(work)
-	r.recovery = r.closeRecovery(work)
+	r.rollback.performSteps(work)
+	r.recovery.readReport(work)
 	return r.blocked()
 }
 
@@ -266,7 +260,7 @@ func (r *run) nothing(ctx context.Context, p *Plan) {
 			rec.n.mu.Lock()
 			hosts := slices.Clone(rec.n.hosts)
 			rec.n.mu.Unlock()
-			_ = r.crossOffPast(ctx, rec.n, hosts, changes) // the list stays longer than it must be
+			_ = r.undos.dropRevertedEarlier(ctx, rec.n, hosts, changes) // the list stays longer than it must be
 		}
 		rec.begun, rec.reason = t.Skipped == "", t.Skipped
 		status := map[string]event.Status{}

@@ -140,15 +140,15 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 			undo.Host = c.Host
 		}
 		c.Undo = &undo
-		if err := r.register(ctx, n, c); err != nil {
+		if err := r.undos.registerChangeUndo(ctx, n, c); err != nil {
 			return err
 		}
 	}
-	if err := r.expectCounterpart(ctx, act, c); err != nil {
+	if err := r.undos.registerAfterHook(ctx, act, c); err != nil {
 		return err
 	}
-	before := r.footing(c.Host)
-	r.begun(n, c)
+	before := r.undos.baseline(c.Host)
+	r.undos.recordChange(n, c)
 	if !n.onlyWaits(c) {
 		r.records[n.index].acted.Store(true)
 	}
@@ -171,10 +171,10 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	if err != nil {
 		done.Error, done.GoesOn = err.Error(), ctx.Err() != nil || errors.Is(err, ErrInterrupted)
 		if _, untouched := errors.AsType[*module.UntouchedError](err); untouched && c.Undo == nil {
-			r.untouched(c.Host, before)
+			r.undos.restoreBaseline(c.Host, before)
 			done.Untouched = !done.GoesOn
 		} else {
-			r.unsettle(c.Host)
+			r.undos.recordFailure(c.Host)
 		}
 		err = changeError(c, err)
 	} else {
@@ -186,10 +186,10 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	}
 	r.e.tell(ctx, n.task.Path, c.Host, done)
 	if err == nil && c.Hook == module.After {
-		return r.afterHookDone(ctx, act, c.Host)
+		return r.undos.recordAfterHook(ctx, act, c.Host)
 	}
 	if _, reverted := errors.AsType[*module.RevertedError](err); reverted {
-		return errors.Join(err, r.crossOff(context.WithoutCancel(ctx), []module.Change{c}))
+		return errors.Join(err, r.undos.dropReverted(context.WithoutCancel(ctx), []module.Change{c}))
 	}
 	return err
 }
@@ -209,7 +209,7 @@ func (r *run) prove(ctx context.Context, n *node, look *target, made, left []mod
 		look.LeaveOut("the proof that it took effect")
 	} else if len(left) > 0 {
 		for _, c := range left {
-			r.unsettle(c.Host)
+			r.undos.recordFailure(c.Host)
 		}
 		o.notDone = promises(left)
 		return holdError(n.spec.Name, made, left)
@@ -218,7 +218,7 @@ func (r *run) prove(ctx context.Context, n *node, look *target, made, left []mod
 	for i, h := range look.hosts {
 		hosts[i] = h.Name
 	}
-	return errors.Join(r.crossOff(ctx, made), r.crossOffPast(ctx, n, hosts, nil))
+	return errors.Join(r.undos.dropReverted(ctx, made), r.undos.dropRevertedEarlier(ctx, n, hosts, nil))
 }
 
 // crossOffWithin is how long a look may take that only serves the list of what is left.
@@ -241,7 +241,7 @@ func (r *run) crossOffSome(ctx context.Context, n *node, look *target, asked *ca
 	if err != nil {
 		return // the list stays longer than it must be
 	}
-	_ = r.crossOff(ctx, slices.DeleteFunc(back, func(c module.Change) bool {
+	_ = r.undos.dropReverted(ctx, slices.DeleteFunc(back, func(c module.Change) bool {
 		return slices.ContainsFunc(left, func(l module.Change) bool { return l.ID == c.ID })
 	}))
 }

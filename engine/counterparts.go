@@ -34,61 +34,58 @@ func (b *book) counterpartTasks(n *node) []*node {
 	return slices.DeleteFunc(slices.Clone(b.nodes), func(m *node) bool { return m.task.Point != n.counterpart() })
 }
 
-// expectCounterpart puts on record what must follow a change, if a hook is about to make it.
-func (r *run) expectCounterpart(ctx context.Context, act *target, c module.Change) error {
+// registerAfterHook records the after hook that must follow a change, if a before hook is about to make the change.
+func (u *undos) registerAfterHook(ctx context.Context, act *target, c module.Change) error {
 	n := act.n
 	if act.asked == nil {
 		return nil
 	}
 	name := path.Base(n.task.Path)
 	onlyLooks := c.Asks || n.spec.Purpose == module.Check
-	var u module.Undo
+	var hook module.Undo
 	switch {
 	case c.Hook == module.Before && n.task.After != nil:
-		u.Summary = fmt.Sprintf("run the after hook of task %q", name)
-		u.State = fmt.Sprintf("the before hook of task %q has run, but not its after hook", name)
+		hook.Summary = fmt.Sprintf("run the after hook of task %q", name)
+		hook.State = fmt.Sprintf("the before hook of task %q has run, but not its after hook", name)
 	case c.Hook == "" && n.counterpart() != nil && c.Undo == nil && !onlyLooks:
-		u.Summary = fmt.Sprintf("run the hook %s, which follows task %q", n.counterpart().Name, name)
-		u.State = fmt.Sprintf("task %q of the hook %s has run, but not the hook %s", name, n.task.Point.Name, n.counterpart().Name)
+		hook.Summary = fmt.Sprintf("run the hook %s, which follows task %q", n.counterpart().Name, name)
+		hook.State = fmt.Sprintf("task %q of the hook %s has run, but not the hook %s", name, n.task.Point.Name, n.counterpart().Name)
 	default:
 		return nil
 	}
-	u.Origin = new(act.placed(undo.Origin{Kind: undo.Counterpart}, c.Host, c.Hook))
-	return r.enlist(ctx, n, u)
+	hook.Origin = new(act.placed(undo.Origin{Kind: undo.Counterpart}, c.Host, c.Hook))
+	return u.registerScriptUndo(ctx, n, hook)
 }
 
-// afterHookDone settles what the before hook of a task has left on a host, in whichever run.
-func (r *run) afterHookDone(ctx context.Context, act *target, host string) error {
+// recordAfterHook notes that a task's after hook has run on a host. It drops the undos of the before hook, of any run.
+func (u *undos) recordAfterHook(ctx context.Context, act *target, host string) error {
 	if act.asked == nil {
 		return nil
 	}
 	before := act.placed(undo.Origin{}, host, module.Before)
-	return r.strike(ctx, func(p pendingUndo) bool {
+	return u.dropWhere(ctx, func(p pendingUndo) bool {
 		o := p.Undo.Origin
 		return o != nil && !o.Always && o.Host == before.Host && o.Task == before.Task && o.Item == before.Item &&
 			o.Hook == before.Hook
 	})
 }
 
-// hookTaskDone notes that a task of a hook is through for a host. With the last one of its point, that settles what the
-// hooks have left whose counterpart it is, in whichever run.
-func (r *run) hookTaskDone(ctx context.Context, n *node, host string) {
-	if n.left != "" || r.cutShort(n.block, host) {
+// recordHookTask notes that a task of a hook is complete on a host. After the last task of an after hook, it drops the
+// undos of the matching before hook, of any run.
+func (u *undos) recordHookTask(ctx context.Context, n *node, host string) {
+	if n.left != "" || u.r.cutShort(n.block, host) {
 		return
 	}
-	r.mu.Lock()
-	if r.hooked == nil {
-		r.hooked = map[event.Owed]bool{}
-	}
-	r.hooked[event.Owed{Step: n.task.Path, Host: host}] = true
-	r.mu.Unlock()
-	missing := func(m *node) bool { return !r.hooked[event.Owed{Step: m.task.Path, Host: host}] }
-	_ = r.strike(ctx, func(p pendingUndo) bool { // the list stays longer than it must be
-		o, opener := p.Undo.Origin, r.b.originOf(p.Pending)
+	u.mu.Lock()
+	u.hooked[event.Owed{Step: n.task.Path, Host: host}] = true
+	u.mu.Unlock()
+	missing := func(m *node) bool { return !u.hooked[event.Owed{Step: m.task.Path, Host: host}] }
+	_ = u.dropWhere(ctx, func(p pendingUndo) bool { // the list stays longer than it must be
+		o, opener := p.Undo.Origin, u.r.b.originOf(p.Pending)
 		if opener == nil || o.Always || o.Hook != "" || o.Host != host {
 			return false
 		}
-		return opener.counterpart() == n.task.Point && !slices.ContainsFunc(r.b.counterpartTasks(opener), missing)
+		return opener.counterpart() == n.task.Point && !slices.ContainsFunc(u.r.b.counterpartTasks(opener), missing)
 	})
 }
 

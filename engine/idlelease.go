@@ -21,9 +21,7 @@ const (
 // if temporary changes of this run are in place.
 func (g *rolling) unlock() (retake func() error) {
 	r := g.r
-	r.mu.Lock()
-	inPlace := slices.ContainsFunc(r.pending, func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID })
-	r.mu.Unlock()
+	inPlace := slices.ContainsFunc(r.undos.inPlace(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID })
 	if r.unlock == nil || inPlace || !slices.Contains(r.b.rb.Steps, Step(g.b)) {
 		return nil
 	}

@@ -46,7 +46,7 @@ func (r *run) task(ctx context.Context, n *node, only []string) bool {
 	}
 	goesOn := r.conclude(ctx, n, ended, err, only != nil)
 	if goesOn && n.task.Point != nil && len(only) == 1 {
-		r.hookTaskDone(ctx, n, only[0])
+		r.undos.recordHookTask(ctx, n, only[0])
 	}
 	return goesOn
 }
@@ -325,7 +325,7 @@ func (r *run) stepDone(ctx context.Context, rec *record) {
 // item performs a task for one subject and item, again if it fails and the task allows it.
 func (r *run) item(ctx context.Context, n *node, subject string, on []inventory.Host, item *Item, o *outcome) (failed error) {
 	if n.task.Before != nil || n.task.After != nil {
-		defer func() { r.settleTask(ctx, n, subject, item, endingOf(failed == nil)) }()
+		defer func() { r.undos.resolveTaskUndos(ctx, n, subject, item, endingOf(failed == nil)) }()
 	}
 	for try := 1; ; try++ {
 		o.notDone = nil

@@ -16,6 +16,12 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// recovery reads the closing report of a run that recovers a cluster.
+type recovery struct {
+	r      *run
+	report *salvage.Report // nil if the run is no recovery, or was stopped
+}
+
 // closers are the tasks that may have the table of a recovery.
 func (b *book) closers() []*node {
 	if b.ledger == nil || b.rb.Cluster == nil {
@@ -60,11 +66,12 @@ func (e *Engine) leaveOutSilent(ctx context.Context, b *book) {
 	}
 }
 
-// closeRecovery reads the table of a recovery; nil if the run is none, or was stopped.
-func (r *run) closeRecovery(ctx context.Context) *salvage.Report {
+// readReport asks the first task that has the table of a recovery for it.
+func (c *recovery) readReport(ctx context.Context) {
+	r := c.r
 	closers := r.b.closers()
 	if len(closers) == 0 || r.goOn(ctx) != nil {
-		return nil
+		return
 	}
 	ctx, done := r.stopper.waiting(ctx)
 	defer done()
@@ -84,10 +91,10 @@ func (r *run) closeRecovery(ctx context.Context) *salvage.Report {
 		}
 		if report != nil {
 			r.b.complete(n, report)
-			return report
+			c.report = report
+			return
 		}
 	}
-	return nil
 }
 
 // complete adds to a report the commands of pxrun, and the setbacks that are no guest's.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -82,23 +81,4 @@ func repeats(applied, planned []module.Change) bool {
 		wasMade := slices.ContainsFunc(applied, func(a module.Change) bool { return a.ID == p.ID })
 		return provable(p) && wasMade && !mayRecur
 	})
-}
-
-// registered reports whether an earlier pass has registered the undo of a change. It then keeps its place in the order of undos.
-// Call it with mu held.
-func (r *run) registered(n *node, c module.Change) bool {
-	return n.spec.Replans && slices.ContainsFunc(r.pending, func(p pendingUndo) bool {
-		return p.begun > 0 && p.ID == c.ID && reflect.DeepEqual(p.Undo, *c.Undo)
-	})
-}
-
-// register writes the undo of a change to the journal.
-func (r *run) register(ctx context.Context, n *node, c module.Change) error {
-	r.mu.Lock()
-	known := r.registered(n, c)
-	r.mu.Unlock()
-	if known {
-		return nil
-	}
-	return r.announce(ctx, n, c.Undo.Host, event.UndoRegistered{ID: c.ID, Undo: *c.Undo})
 }

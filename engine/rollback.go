@@ -64,8 +64,20 @@ func (e *Engine) rollingBack() *Runbook {
 	}
 }
 
-// blame decides on a rollback: of the hosts that have failed or had an incident, and that this run has upgraded.
-func (r *run) blame(ctx context.Context, block *Rolling, w *blockWatch, failed []string, reason string) bool {
+// rollback starts, performs and reports the rollback of one run. The rollback's steps are a run of their own, which has
+// a rollback value too.
+type rollback struct {
+	r *run
+	// performed is the run of the rollback's steps; nil if none was begun.
+	performed *run
+	// blockDone says, in that run, that its rolling block is complete.
+	blockDone bool
+}
+
+// startForFailedHosts starts a rollback of the hosts that this run has upgraded and that have failed or had an incident.
+// It reports whether there are any.
+func (k *rollback) startForFailedHosts(ctx context.Context, block *Rolling, w *blockWatch, failed []string, reason string) bool {
+	r := k.r
 	if len(block.Rollback) == 0 || r.stopped() != nil || ctx.Err() != nil {
 		return false
 	}
@@ -78,7 +90,7 @@ func (r *run) blame(ctx context.Context, block *Rolling, w *blockWatch, failed [
 		_, upgraded := installs[host]
 		if upgraded && (slices.Contains(failed, host) || incidents[host] != "") {
 			report.Hosts = append(report.Hosts, host)
-			report.Cause = cmp.Or(report.Cause, r.failureOn(host), incidents[host], reason)
+			report.Cause = cmp.Or(report.Cause, k.failureOn(host), incidents[host], reason)
 		}
 	}
 	if len(report.Hosts) > 0 {
@@ -87,8 +99,10 @@ func (r *run) blame(ctx context.Context, block *Rolling, w *blockWatch, failed [
 	return len(report.Hosts) > 0
 }
 
-// blamePlan is blame for a takeover whose plan is blocked: the update has gone wrong while no process was watching.
-func (r *run) blamePlan(ctx context.Context, p *Plan) bool {
+// startForBlockedPlan is startForFailedHosts for a takeover whose plan is blocked: the update has gone wrong while no
+// process was watching.
+func (k *rollback) startForBlockedPlan(ctx context.Context, p *Plan) bool {
+	r := k.r
 	return r.e.cfg.FinishBegun && slices.ContainsFunc(RollingBlocks(r.b.rb.Steps), func(block *Rolling) bool {
 		failed := lists.Filter(r.b.hosts, func(host string) bool {
 			terms := r.e.earlierTerms().Of(block.Name, host)
@@ -97,13 +111,13 @@ func (r *run) blamePlan(ctx context.Context, p *Plan) bool {
 		})
 		value, _ := r.b.watched.Load(block)
 		w, _ := value.(*blockWatch)
-		return r.blame(ctx, block, w, failed, endReason(p.Blocked()))
+		return k.startForFailedHosts(ctx, block, w, failed, endReason(p.Blocked()))
 	})
 }
 
 // failureOn is the first error of a task on a host; "" if there is none.
-func (r *run) failureOn(host string) string {
-	for _, rec := range r.records {
+func (k *rollback) failureOn(host string) string {
+	for _, rec := range k.r.records {
 		rec.mu.Lock()
 		o := rec.outcomes[host]
 		rec.mu.Unlock()
@@ -119,9 +133,10 @@ func (r *run) failureOn(host string) string {
 	return ""
 }
 
-// rollBack plans and performs the rollback that blame has decided on, under the run's lease. The run's plan has
+// performSteps plans and performs the rollback that was started, under the run's lease. The run's plan has
 // announced it, so nobody is asked.
-func (r *run) rollBack(ctx context.Context) {
+func (k *rollback) performSteps(ctx context.Context) {
+	r := k.r
 	if r.b.rb.rescue || r.stopped() != nil {
 		return
 	}
@@ -129,32 +144,32 @@ func (r *run) rollBack(ctx context.Context) {
 	if rb == nil {
 		return
 	}
-	back, err := r.planRollback(ctx, rb)
+	back, err := k.planSteps(ctx, rb)
 	if err != nil {
 		report := r.e.rollbacks.read().Last
 		if r.goOn(ctx) == nil {
 			report.State, report.Problem = takeback.Refused, endReason(err)
-			report.Override = back.firstOverride()
+			if back != nil {
+				report.Override = back.rollback.firstOverride()
+			}
 			r.e.tellRollback(ctx, report)
 		}
 		return
 	}
-	r.back = back
+	k.performed = back
 	r.e.approvePackages(ctx, back.b)
 	back.steps(ctx, rb.Steps, nil)
-	back.settleBook(ctx)
-	back.endRollback(ctx, back.blocked())
+	back.undos.resolveRunbookUndos(ctx)
+	back.rollback.recordEnd(ctx, back.blocked())
 }
 
-// firstOverride is one that the run's plan offers; "" if there is none. r may be nil.
-func (r *run) firstOverride() string {
-	if r == nil {
-		return ""
-	}
-	return cmp.Or(lists.Map(r.summary(r.plan, nil).Refused, func(one *module.Refusal) string { return one.Override })...)
+// firstOverride is one that the run's plan offers; "" if there is none.
+func (k *rollback) firstOverride() string {
+	return cmp.Or(lists.Map(k.r.summary(k.r.plan, nil).Refused, func(one *module.Refusal) string { return one.Override })...)
 }
 
-func (r *run) planRollback(ctx context.Context, rb *Runbook) (*run, error) {
+func (k *rollback) planSteps(ctx context.Context, rb *Runbook) (*run, error) {
+	r := k.r
 	e, history := r.e, r.e.rollbacks.read()
 	if host, found := lists.Find(history.Last.Hosts, func(h string) bool { return !history.Installs[h].WayBack }); found {
 		return nil, errors.New("nothing that " + host + " has installed can be taken back")
@@ -179,8 +194,9 @@ func (r *run) planRollback(ctx context.Context, rb *Runbook) (*run, error) {
 	return back, cmp.Or(r.goOn(ctx), p.plan.Blocked())
 }
 
-// endRollback records how the run's own rollback has ended. failure is why its steps are not all done.
-func (r *run) endRollback(ctx context.Context, failure error) {
+// recordEnd records how the run's own rollback has ended. failure is why its steps are not all done.
+func (k *rollback) recordEnd(ctx context.Context, failure error) {
+	r := k.r
 	if r.stopped() != nil || ctx.Err() != nil {
 		return
 	}
@@ -188,12 +204,12 @@ func (r *run) endRollback(ctx context.Context, failure error) {
 	report.State, report.Problem = takeback.Whole, ""
 	hasWork := func(b BlockPlan) bool { return len(b.Idle) < len(report.Hosts) }
 	if failure == nil {
-		failure = r.notWhole(ctx)
-	} else if !r.tookBack && slices.ContainsFunc(r.plan.Blocks, hasWork) {
+		failure = k.checkHealth(ctx)
+	} else if !k.blockDone && slices.ContainsFunc(r.plan.Blocks, hasWork) {
 		report.State = takeback.Failed
 	}
 	if failure != nil {
-		report.Problem = cmp.Or(append(lists.Map(r.b.hosts, r.failureOn), endReason(failure))...)
+		report.Problem = cmp.Or(append(lists.Map(r.b.hosts, k.failureOn), endReason(failure))...)
 		if report.State == takeback.Whole {
 			report.State = takeback.Done
 		}
@@ -201,9 +217,10 @@ func (r *run) endRollback(ctx context.Context, failure error) {
 	r.e.tellRollback(ctx, report)
 }
 
-// notWhole is what the checks of a rollback do not see.
-func (r *run) notWhole(ctx context.Context) error {
-	if p, found := lists.Find(r.inPlace(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID }); found {
+// checkHealth finds what the rollback's own checks do not see: pending undos and open incidents.
+func (k *rollback) checkHealth(ctx context.Context) error {
+	r := k.r
+	if p, found := lists.Find(r.undos.inPlace(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID }); found {
 		return errors.New("left in place: " + p.Left().Describe())
 	}
 	for _, block := range RollingBlocks(r.b.rb.Steps) {
@@ -215,12 +232,12 @@ func (r *run) notWhole(ctx context.Context) error {
 	return nil
 }
 
-// concludeRollback adds the way back to the end of a run, and makes one fail that has tried it.
-func (r *run) concludeRollback(s *event.Summary, status event.Status, err error) (event.Status, error) {
-	history := r.e.rollbacks.read()
+// completeSummary adds the rollback to the summary of a run. A run that has tried a rollback has failed.
+func (k *rollback) completeSummary(s *event.Summary, status event.Status, err error) (event.Status, error) {
+	history := k.r.e.rollbacks.read()
 	report := history.Last
-	if r.back != nil {
-		own := r.back.summary(r.back.plan, r.back.blocked())
+	if k.performed != nil {
+		own := k.performed.summary(k.performed.plan, k.performed.blocked())
 		s.Steps, s.Refused = append(s.Steps, own.Steps...), append(s.Refused, own.Refused...)
 	}
 	if report.State != "" && status != event.Cancelled {
@@ -229,7 +246,7 @@ func (r *run) concludeRollback(s *event.Summary, status event.Status, err error)
 		}
 		status = event.Failed
 	}
-	report.Ahead, report.Flags = history.Ahead(), r.e.rollbackFlags()
+	report.Ahead, report.Flags = history.Ahead(), k.r.e.rollbackFlags()
 	if report.State != "" || (isFailure(status) && len(report.Ahead) > 0) {
 		s.Rollback = &report
 	}
@@ -288,10 +305,10 @@ func (e *Engine) orphans(b *book, block *Rolling, host string, all []pendingUndo
 	})
 }
 
-func (r *run) payOrphans(ctx context.Context, orphans []pendingUndo) {
+func (u *undos) runOrphanedUndos(ctx context.Context, orphans []pendingUndo) {
 	for _, p := range slices.Backward(orphans) {
-		if r.mayRevert() {
-			r.payUndo(ctx, p)
+		if u.mayRevert() {
+			u.runUndo(ctx, p)
 		}
 	}
 }

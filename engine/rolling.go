@@ -45,7 +45,7 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	}
 	w := roll.w
 	if r.b.rb.rescue {
-		r.tookBack = len(w.done) == len(order)
+		r.rollback.blockDone = len(w.done) == len(order)
 	}
 	if w.reason == "" {
 		return true
@@ -71,7 +71,7 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	if w.refused {
 		r.e.tell(ctx, "", "", event.Warning{Text: w.reason})
 	}
-	r.blame(ctx, b, watch, w.out(), w.reason)
+	r.rollback.startForFailedHosts(ctx, b, watch, w.out(), w.reason)
 	r.fail(status, fmt.Sprintf("rolling %q ended early: %s", b.Name, w.reason))
 	return false
 }
@@ -215,14 +215,14 @@ func (g *rolling) stepsFor(host string) []Step {
 // turn takes a host through the steps, lets it soak, and does what is between hosts. trial is to prove the host.
 func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial module.Trial) turn {
 	r, start := g.r, g.r.e.cfg.Clock.Now()
-	orphans := r.e.orphans(r.b, g.b, host, r.inPlace())
+	orphans := r.e.orphans(r.b, g.b, host, r.undos.inPlace())
 	ok := r.steps(ctx, steps, []string{host})
 	if _, out := r.droppedAt(host); out || r.cutShort(g.b, host) {
 		ok = false
 	}
 	if ok {
-		r.settleTurn(ctx, g.b, host, endedWell) // before the soak, which must see the host as it will stay
-		r.payOrphans(ctx, orphans)
+		r.undos.resolveHostUndos(ctx, g.b, host, endedWell) // before the soak, which must see the host as it will stay
+		r.undos.runOrphanedUndos(ctx, orphans)
 	}
 	unfinished := false
 	if ok && len(r.blockOf(g.b, host).Later) > 0 {
@@ -243,9 +243,9 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial mod
 		}
 	}
 	if ok && !unfinished {
-		r.settleTurn(ctx, g.b, host, endedWell)
+		r.undos.resolveHostUndos(ctx, g.b, host, endedWell)
 	}
-	asItWas := !ok && r.revertTurn(ctx, g.b, host)
+	asItWas := !ok && r.undos.revertHost(ctx, g.b, host)
 	done := event.NodeDone{Block: g.b.Name, Status: event.OK, Duration: r.e.cfg.Clock.Now().Sub(start), Unfinished: unfinished}
 	if !ok {
 		done.Status = event.Failed
@@ -333,16 +333,16 @@ func (g *rolling) skipIdle(ctx context.Context) bool {
 		}
 		// Also where only the last tasks are left: the others are skipped, and prove nothing.
 		for _, wish := range work.wishes {
-			_ = g.r.crossOffPast(ctx, wish.n, []string{host}, wish.changes) // the list stays longer than it must be
+			_ = g.r.undos.dropRevertedEarlier(ctx, wish.n, []string{host}, wish.changes) // the list stays longer than it must be
 		}
 		if !work.cleanUp {
 			any = true
 			g.w.skip(host)
 			g.total--
 			g.r.skipped(g.b, host, func(*node) bool { return true })
-			g.r.settleTurn(ctx, g.b, host, endedWell)
+			g.r.undos.resolveHostUndos(ctx, g.b, host, endedWell)
 			if g.r.b.rb.rescue {
-				g.r.payOrphans(ctx, g.r.e.orphans(g.r.b, g.b, host, g.r.inPlace()))
+				g.r.undos.runOrphanedUndos(ctx, g.r.e.orphans(g.r.b, g.b, host, g.r.undos.inPlace()))
 			}
 			if err := g.r.blocked(); err != nil {
 				g.w.halt(err.Error())

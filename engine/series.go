@@ -284,7 +284,7 @@ func (s *Series) perform(going context.Context, r *run, p *Plan, found TaskResul
 	r.approved = approve(p)
 	s.e.approvePackages(s.work, r.b)
 	r.steps(s.work, r.b.rb.Steps, nil)
-	r.settleBook(s.work)
+	r.undos.resolveRunbookUndos(s.work)
 	return r.whole(), r.failed()
 }
 
@@ -338,7 +338,7 @@ func (e *notBegunError) Unwrap() error { return e.BlockedError }
 // asWanted tells of a task that has nothing to do: its hosts were read a moment ago, so nobody is asked again.
 func (r *run) asWanted(ctx context.Context, n *node, found TaskResult) {
 	hosts := slices.Sorted(maps.Keys(found.Hosts))
-	_ = r.crossOffPast(ctx, n, hosts, nil) // the list stays longer than it must be
+	_ = r.undos.dropRevertedEarlier(ctx, n, hosts, nil) // the list stays longer than it must be
 	rec := r.records[n.index]
 	rec.begin(r.e.cfg.Clock.Now())
 	r.e.tell(ctx, n.task.Path, "", event.StepStarted{Index: r.b.before + n.index + 1, Module: n.spec.Name, Hosts: n.hosts})
@@ -392,7 +392,7 @@ func (s *Series) End(ctx context.Context, failed error) (event.Summary, error) {
 	r := s.e.newRun(b, s.stop, s.state)
 	r.dropped = s.dropped
 	if errors.Is(s.stop.stopped(), ErrInterrupted) && s.stop.interrupts() == 1 {
-		r.undoWhatIsSafe(s.work)
+		r.undos.revertSafeChanges(s.work)
 	}
 	failed = s.settleSeries(r, failed)
 	s.giveBack()

@@ -17,7 +17,7 @@ import (
 func (r *run) summary(p *Plan, why error) event.Summary {
 	s := event.Summary{Steps: make([]event.StepSummary, 0, len(r.records)), Findings: r.b.listFindings()}
 	s.Partial = r.b.partial(r.b.debts.borrowed())
-	s.Recovery = r.recovery
+	s.Recovery = r.recovery.report
 	s.Undeclared = p.Undeclared
 	s.Sent, s.LeftOut = r.e.outside.lists()
 	for i, rec := range r.records {
@@ -34,7 +34,7 @@ func (r *run) summary(p *Plan, why error) event.Summary {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s.Refused = append(s.Refused, r.refused...)
-	for _, u := range r.pending {
+	for _, u := range r.undos.inPlace() {
 		if u.Run == r.e.cfg.RunID {
 			s.Left = append(s.Left, u.Left())
 		}

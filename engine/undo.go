@@ -16,16 +16,12 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// pendingUndo is a temporary change in place. begun orders it among the changes of this process; 0 is an earlier one.
-type pendingUndo struct {
-	event.Pending
-	begun int
-	// on is the host that the change is about; the undo may run on another one.
-	on string
-	// prepares and interim are those of module.Change.
-	prepares, interim bool
-	// failed says that this process has tried the undo of a script in vain.
-	failed bool
+// undos registers, runs and drops the undos of one run.
+type undos struct {
+	*undoLog
+	r *run
+	// hooked has the tasks of hooks that are complete. The log's mutex guards it.
+	hooked map[event.Owed]bool
 }
 
 // inherited are the temporary changes that were in place before this process.
@@ -47,110 +43,58 @@ func (e *Engine) inherited() []pendingUndo {
 	return all
 }
 
-// begun notes that a change is about to be made. A temporary one joins those that are in place; after any other one
-// the host is no longer what the earlier temporary changes found.
-func (r *run) begun(n *node, c module.Change) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.moment++
+// recordChange notes that a change is about to be made. A temporary change becomes a pending undo. After any other
+// change, the host is no longer in the state that the earlier temporary changes found.
+func (u *undos) recordChange(n *node, c module.Change) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.moment++
 	if n.block != nil && !n.yields() && !c.Prepares {
-		if r.worked == nil {
-			r.worked = map[string]int{}
-		}
-		r.worked[c.Host] = r.moment
+		u.worked[c.Host] = u.moment
 	}
 	if n.task.Before != nil && c.Hook == "" {
-		if r.changed == nil {
-			r.changed = map[event.Owed]int{}
-		}
-		r.changed[event.Owed{Step: n.task.Path, Host: c.Host}] = r.moment
+		u.changed[event.Owed{Step: n.task.Path, Host: c.Host}] = u.moment
 	}
 	if c.Undo == nil {
-		r.settle(c.Host, r.moment)
+		u.settled[c.Host] = u.moment
 		return
 	}
-	if r.registered(n, c) {
+	if u.registered(n, c) {
 		return
 	}
-	r.pending = slices.DeleteFunc(r.pending, func(p pendingUndo) bool { // an attempt before this one has made the same
-		return p.begun == 0 && p.Run == r.e.cfg.RunID && p.ID == c.ID && p.Undo.Host == c.Undo.Host
+	u.pending = slices.DeleteFunc(u.pending, func(p pendingUndo) bool { // an attempt before this one has made the same
+		return p.begun == 0 && p.Run == u.r.e.cfg.RunID && p.ID == c.ID && p.Undo.Host == c.Undo.Host
 	})
-	r.pending = append(r.pending, pendingUndo{begun: r.moment, on: c.Host, prepares: c.Prepares, interim: c.Interim, Pending: event.Pending{
-		Run: r.e.cfg.RunID, Step: n.task.Path, ID: c.ID, Since: r.e.cfg.Clock.Now(), Undo: *c.Undo,
-	}})
+	u.pending = append(u.pending, pendingUndo{
+		Pending: event.Pending{Run: u.r.e.cfg.RunID, Step: n.task.Path, ID: c.ID, Since: u.r.e.cfg.Clock.Now(), Undo: *c.Undo},
+		begun:   u.moment, on: c.Host, prepares: c.Prepares, interim: c.Interim,
+	})
 }
 
-// unsettle notes that a change on a host failed: nobody knows what state it is in.
-func (r *run) unsettle(host string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.moment++
-	r.settle(host, r.moment)
-}
-
-// untouched takes back what begun has noted of a change that then changed nothing. before is what stood there.
-func (r *run) untouched(host string, before footing) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.settle(host, before.settled)
-	if r.worked != nil {
-		r.worked[host] = before.worked
-	}
-}
-
-// footing is what is known of a host before a change: since when it is no longer what the earlier temporary changes found, and when
-// work of a rolling block was last begun on it.
-type footing struct {
-	settled int
-	worked  int
-}
-
-func (r *run) footing(host string) footing {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return footing{r.settled[host], r.worked[host]}
-}
-
-func (r *run) settle(host string, moment int) {
-	if r.settled == nil {
-		r.settled = map[string]int{}
-	}
-	r.settled[host] = moment
-}
-
-// crossOff takes temporary changes off the list that the changes made took back for good.
-func (r *run) crossOff(ctx context.Context, changes []module.Change) error {
-	return r.strike(ctx, func(p pendingUndo) bool {
+// dropReverted drops the undos of the temporary changes that other changes have reverted.
+func (u *undos) dropReverted(ctx context.Context, changes []module.Change) error {
+	return u.dropWhere(ctx, func(p pendingUndo) bool {
 		return slices.ContainsFunc(changes, func(c module.Change) bool { return event.Takes(c, p.Pending) })
 	})
 }
 
-// crossOffPast takes off the list what a change of an earlier process took back, or was about to: the task has just been planned for its
-// host, and does not want it any more.
-func (r *run) crossOffPast(ctx context.Context, n *node, hosts []string, wanted []module.Change) error {
-	return r.strike(ctx, func(p pendingUndo) bool {
+// dropRevertedEarlier drops the undos of what an earlier process reverted, or was about to revert. The task has just
+// been planned for these hosts, and no longer wants the reverting change.
+func (u *undos) dropRevertedEarlier(ctx context.Context, n *node, hosts []string, wanted []module.Change) error {
+	return u.dropWhere(ctx, func(p pendingUndo) bool {
 		was := p.Back
 		return p.begun == 0 && was != nil && was.Step == n.task.Path && (was.Proved || was.Done) && slices.Contains(hosts, was.Host) &&
 			!slices.ContainsFunc(wanted, func(c module.Change) bool { return c.ID == was.ID })
 	})
 }
 
-// strike takes temporary changes off the list.
-func (r *run) strike(ctx context.Context, which func(pendingUndo) bool) error {
-	var gone []pendingUndo
-	r.mu.Lock()
-	r.pending = slices.DeleteFunc(r.pending, func(p pendingUndo) bool {
-		if !which(p) {
-			return false
-		}
-		gone = append(gone, p)
-		return true
-	})
-	r.mu.Unlock()
+// dropWhere drops pending undos without running them, and writes that to the journal.
+func (u *undos) dropWhere(ctx context.Context, which func(pendingUndo) bool) error {
+	r := u.r
 	var err error
-	for _, p := range gone {
+	for _, p := range u.removeWhere(which) {
 		if p.Run == r.e.cfg.RunID {
-			r.endRenewal(p.ID)
+			u.endRenewal(p.ID)
 		}
 		told := r.e.undoneOf(r.b.rb.Site, p.Pending)
 		told.ByChange = true
@@ -212,72 +156,69 @@ func (e *Engine) undoneOf(site *inventory.Site, p event.Pending) event.UndoDone 
 	return told
 }
 
-// undoWhatIsSafe takes back temporary changes of this run after the first interrupt, newest first. It is safe where
-// nothing else was changed on the host since, and nothing failed there: what is half done stays out of service.
-func (r *run) undoWhatIsSafe(ctx context.Context) {
-	r.mu.Lock()
-	all := slices.Clone(r.pending)
-	r.mu.Unlock()
+// revertSafeChanges reverts temporary changes of this run after the first interrupt, newest first. That is safe if
+// nothing else has changed or failed on the host since. A half-changed host stays out of service.
+func (u *undos) revertSafeChanges(ctx context.Context) {
+	r := u.r
 	kept, failing, told := map[string]bool{}, map[string]bool{}, map[string]bool{}
-	for _, p := range slices.Backward(all) {
-		if p.Undo.Origin != nil { // see settleUndos
+	for _, p := range slices.Backward(u.inPlace()) {
+		if p.Undo.Origin != nil { // see resolveUndos
 			continue
 		}
 		if kept[about(p.Pending)] || failing[about(p.Pending)] && !p.Undo.Apart {
 			continue
 		}
-		r.mu.Lock()
-		safe := p.begun > 0 && (r.settled[p.Undo.Host] < p.begun && r.settled[p.on] < p.begun || r.onlyMadeWay(p))
-		_, out := r.dropped[p.Undo.Host]
-		_, alsoOut := r.dropped[p.on]
+		u.mu.Lock()
+		safe := p.begun > 0 && (u.settled[p.Undo.Host] < p.begun && u.settled[p.on] < p.begun || u.onlyPrepared(p))
+		u.mu.Unlock()
+		_, out := r.droppedAt(p.Undo.Host)
+		_, alsoOut := r.droppedAt(p.on)
 		out = out || alsoOut
-		r.mu.Unlock()
 		if !safe || out || ctx.Err() != nil {
 			kept[about(p.Pending)] = p.begun > 0
 			continue
 		}
-		r.announceBack(ctx, p, told)
+		u.reportRevert(ctx, p, told)
 		if r.e.putBack(ctx, r.b.rb.Site, p.Pending) != nil {
 			failing[about(p.Pending)] = true
 		} else {
-			r.mu.Lock()
-			r.pending = slices.DeleteFunc(r.pending, func(q pendingUndo) bool { return q.begun == p.begun })
-			r.mu.Unlock()
+			u.removeWhere(func(q pendingUndo) bool { return q.begun == p.begun })
 		}
 	}
 }
 
-// announceBack says, once for each host, that what was done to it is being taken back: guests that move home take their time.
-func (r *run) announceBack(ctx context.Context, p pendingUndo, told map[string]bool) {
+// reportRevert reports once for each host that its changes are being reverted, since migrating guests back takes time.
+func (u *undos) reportRevert(ctx context.Context, p pendingUndo, told map[string]bool) {
 	if told[p.on] {
 		return
 	}
 	told[p.on] = true
-	r.e.tell(ctx, p.Step, p.on, event.Note{Text: "reverting its temporary changes, newest first", Result: true})
+	u.r.e.tell(ctx, p.Step, p.on, event.Note{Text: "reverting its temporary changes, newest first", Result: true})
 }
 
-// onlyMadeWay reports whether a temporary change made way for the work of a rolling block that was not begun on the host: it is as it
-// was, whatever was moved off it. Call it with mu held.
-func (r *run) onlyMadeWay(p pendingUndo) bool {
-	n := r.b.byPath(p.Step)
-	worked := r.worked[p.on]
+// onlyPrepared reports whether a temporary change prepared the host for work of a rolling block that has not begun.
+// The host is then unchanged, whatever was moved off it. Call it with mu held.
+func (u *undos) onlyPrepared(p pendingUndo) bool {
+	n := u.r.b.byPath(p.Step)
+	worked := u.worked[p.on]
 	return n != nil && n.block != nil && (n.spec.Serves || p.prepares) && (worked == 0 || p.interim && worked < p.begun)
 }
 
-// giveUp takes back what the tasks that make way have set for a host on which nothing else was begun: it is as it was, and goes on
-// serving, which it reports. What cannot be taken back keeps what was done before it in place too, but for what stands apart.
-// On any other host it takes back only the interim changes that no work has followed.
-func (r *run) giveUp(ctx context.Context, b *Rolling, host string) (asItWas bool) {
-	r.mu.Lock()
-	_, out := r.dropped[host]
-	spared := r.worked[host] > 0
-	all := slices.Clone(r.pending)
+// revertPreparations reverts the preparations of a failed host on which no other work has begun, and reports whether
+// the host is back in service. If a revert fails, the changes before it stay in place, unless they are marked Apart.
+// On a host whose work has begun, it reverts only the interim changes that no work has followed.
+func (u *undos) revertPreparations(ctx context.Context, b *Rolling, host string) (asItWas bool) {
+	r := u.r
+	_, out := r.droppedAt(host)
+	u.mu.Lock()
+	spared := u.worked[host] > 0
+	all := slices.Clone(u.pending)
 	// What an earlier process has set is not known well enough to be taken back here: release works it off.
 	spared = spared || slices.ContainsFunc(all, func(p pendingUndo) bool { return p.begun == 0 && strings.HasPrefix(p.ID, host+"/") })
 	if spared {
-		all = slices.DeleteFunc(all, func(p pendingUndo) bool { return !p.interim || !r.onlyMadeWay(p) })
+		all = slices.DeleteFunc(all, func(p pendingUndo) bool { return !p.interim || !u.onlyPrepared(p) })
 	}
-	r.mu.Unlock()
+	u.mu.Unlock()
 	if !out || r.stopped() != nil {
 		return false
 	}
@@ -290,14 +231,12 @@ func (r *run) giveUp(ctx context.Context, b *Rolling, host string) (asItWas bool
 			continue
 		}
 		r.e.links.forget(everyHost)
-		r.announceBack(ctx, p, told)
+		u.reportRevert(ctx, p, told)
 		if r.e.putBack(ctx, r.b.rb.Site, p.Pending) != nil {
 			failing = true
 			continue
 		}
-		r.mu.Lock()
-		r.pending = slices.DeleteFunc(r.pending, func(q pendingUndo) bool { return q.begun == p.begun })
-		r.mu.Unlock()
+		u.removeWhere(func(q pendingUndo) bool { return q.begun == p.begun })
 	}
 	return !failing && !spared
 }

@@ -52,15 +52,15 @@ func (t *target) RegisterUndo(ctx context.Context, req undo.Request) error {
 			"use undo.run, or register the undo in the runbook's own script")
 	}
 	u := module.Undo{Host: req.On, Summary: req.Summary, Command: req.Command, Apart: origin.Always, Origin: &origin}
-	if err := t.run.enlist(ctx, t.n, u); err != nil {
+	if err := t.run.undos.registerScriptUndo(ctx, t.n, u); err != nil {
 		return err
 	}
 	if req.Renew != nil {
-		t.run.renew(t.n, origin, req)
+		t.run.undos.startRenewal(t.n, origin, req)
 	}
 	// The hook has said itself what takes it back.
 	counterpart := undoID(t.placed(undo.Origin{Kind: undo.Counterpart}, t.Host().Name, t.side))
-	return t.run.strike(ctx, func(p pendingUndo) bool { return p.ID == counterpart })
+	return t.run.undos.dropWhere(ctx, func(p pendingUndo) bool { return p.ID == counterpart })
 }
 
 // DropUndo implements undo.Keeper.
@@ -69,7 +69,7 @@ func (t *target) DropUndo(ctx context.Context, key string) error {
 	if t.asked != nil {
 		own = t.placed(undo.Origin{Key: key}, t.Host().Name, t.side)
 	}
-	return t.run.strike(ctx, func(p pendingUndo) bool {
+	return t.run.undos.dropWhere(ctx, func(p pendingUndo) bool {
 		o := p.Undo.Origin
 		if o == nil || o.Key != key || o.Task != own.Task || p.Run != t.e.cfg.RunID {
 			return false
@@ -78,44 +78,48 @@ func (t *target) DropUndo(ctx context.Context, key string) error {
 	})
 }
 
-// enlist puts the undo of a hook or script on record. If the run has it already, it keeps its place in the order. If
-// another run has, this one takes it over.
-func (r *run) enlist(ctx context.Context, n *node, u module.Undo) error {
-	if u.Origin.Kind != undo.Command {
-		u.Host, u.Command = u.Origin.Host, command{Script: needsNewerVersion}
-	}
-	id, run := undoID(*u.Origin), r.e.cfg.RunID
-	same := func(p pendingUndo) bool { return p.ID == id && p.Run == run }
-	if slices.ContainsFunc(r.inPlace(), same) {
+// registerChangeUndo writes the undo of a change to the journal.
+func (u *undos) registerChangeUndo(ctx context.Context, n *node, c module.Change) error {
+	u.mu.Lock()
+	known := u.registered(n, c)
+	u.mu.Unlock()
+	if known {
 		return nil
 	}
-	if err := r.announce(ctx, n, u.Host, event.UndoRegistered{ID: id, Undo: u}); err != nil {
+	return u.r.announce(ctx, n, c.Undo.Host, event.UndoRegistered{ID: c.ID, Undo: *c.Undo})
+}
+
+// registerScriptUndo records the undo of a hook or script. If the run has that undo already, the undo keeps its place
+// in the order. If another run has it, this run takes it over.
+func (u *undos) registerScriptUndo(ctx context.Context, n *node, own module.Undo) error {
+	if own.Origin.Kind != undo.Command {
+		own.Host, own.Command = own.Origin.Host, command{Script: needsNewerVersion}
+	}
+	id, run := undoID(*own.Origin), u.r.e.cfg.RunID
+	same := func(p pendingUndo) bool { return p.ID == id && p.Run == run }
+	if slices.ContainsFunc(u.inPlace(), same) {
+		return nil
+	}
+	if err := u.r.announce(ctx, n, own.Host, event.UndoRegistered{ID: id, Undo: own}); err != nil {
 		return err
 	}
-	entry := event.Pending{Run: run, Step: n.task.Path, ID: id, Since: r.e.cfg.Clock.Now(), Undo: u}
-	r.mu.Lock()
-	r.moment++
-	if !slices.ContainsFunc(r.pending, same) { // a parallel function may have been quicker
-		r.pending = append(r.pending, pendingUndo{Pending: entry, begun: r.moment, on: u.Origin.Host})
+	entry := event.Pending{Run: run, Step: n.task.Path, ID: id, Since: u.r.e.cfg.Clock.Now(), Undo: own}
+	u.mu.Lock()
+	u.moment++
+	if !slices.ContainsFunc(u.pending, same) { // a parallel function may have been quicker
+		u.pending = append(u.pending, pendingUndo{Pending: entry, begun: u.moment, on: own.Origin.Host})
 	}
-	r.mu.Unlock()
-	return r.strike(ctx, func(p pendingUndo) bool { return p.ID == id && p.Run != run })
+	u.mu.Unlock()
+	return u.dropWhere(ctx, func(p pendingUndo) bool { return p.ID == id && p.Run != run })
 }
 
-// inPlace are the temporary changes of the moment, oldest first.
-func (s *state) inPlace() []pendingUndo {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Clone(s.pending)
-}
-
-// renew keeps a change that expires by itself alive until endRenewal. It goes by the real time, as the server does on
-// which the change expires.
-func (r *run) renew(n *node, o undo.Origin, req undo.Request) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// startRenewal keeps a change that expires by itself alive until endRenewal. It uses the real time, as does the server
+// on which the change expires.
+func (u *undos) startRenewal(n *node, o undo.Origin, req undo.Request) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
 	id := undoID(o)
-	if r.renewals[id] != nil {
+	if u.renewals[id] != nil {
 		return
 	}
 	ended := make(chan struct{})
@@ -128,35 +132,21 @@ func (r *run) renew(n *node, o undo.Origin, req undo.Request) {
 				return
 			case <-time.After(req.Every):
 			}
-			if !r.mayRevert() {
+			if !u.mayRevert() {
 				return
 			}
 			if err := guard(n.spec.Name, func() error { return n.conceal(req.Renew(ctx)) }); err != nil {
 				text := fmt.Sprintf("%s could not renew its change, and will try again: %v", n.task.Name, err)
-				r.e.tell(ctx, n.task.Path, o.Host, event.Warning{Text: text})
+				u.r.e.tell(ctx, n.task.Path, o.Host, event.Warning{Text: text})
 			}
 		}
 	})
-	if r.renewals == nil {
-		r.renewals = map[string]func(){}
-	}
-	r.renewals[id] = func() {
+	u.renewals[id] = func() {
 		defer cancel()
 		close(ended)
-		if !r.mayRevert() {
+		if !u.mayRevert() {
 			cancel()
 		}
 		renewing.Wait() // before an undo it runs to its end: a request that is cut off could still arrive
-	}
-}
-
-// endRenewal returns when the change of an undo is no longer renewed.
-func (s *state) endRenewal(id string) {
-	s.mu.Lock()
-	end := s.renewals[id]
-	delete(s.renewals, id)
-	s.mu.Unlock()
-	if end != nil {
-		end()
 	}
 }

@@ -26,7 +26,7 @@ type settlement int
 
 const (
 	keepUndo settlement = iota
-	payUndo
+	runUndo
 	dropUndo
 )
 
@@ -45,38 +45,38 @@ func (f undoFacts) settle(end ending) settlement {
 	case end == notEnded:
 		return keepUndo
 	case f.always && end != reverting:
-		return payUndo
+		return runUndo
 	case end == endedWell && !f.awaited:
 		return dropUndo
 	case end == endedWell && f.leftOut:
 		return keepUndo
 	case end == endedWell: // a resume has found nothing else to do
-		return payUndo
+		return runUndo
 	case f.builtOn, f.kind == undo.Counterpart: // a counterpart was written for a success, so a person decides
 		return keepUndo
 	}
-	return payUndo
+	return runUndo
 }
 
 // factsOf looks at an undo. n is its task, or nil for a runbook's own script.
-func (r *run) factsOf(p pendingUndo, n *node) undoFacts {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
+	u.mu.Lock()
+	defer u.mu.Unlock()
 	o := p.Undo.Origin
 	f := undoFacts{kind: o.Kind, always: o.Always}
 	inherited, ofRun := p.begun == 0, false
 	switch {
 	case n != nil && o.Hook != "":
 		f.awaited = o.Hook == string(module.Before) && n.task.After != nil
-		f.builtOn = inherited || r.changed[event.Owed{Step: n.task.Path, Host: n.placeOf(o.Host)}] > p.begun
+		f.builtOn = inherited || u.changed[event.Owed{Step: n.task.Path, Host: n.placeOf(o.Host)}] > p.begun
 	case n != nil && n.block != nil:
 		f.awaited = n.counterpart() != nil
-		f.leftOut = slices.ContainsFunc(r.b.counterpartTasks(n), func(m *node) bool { return m.left != "" })
-		f.builtOn = inherited || r.worked[o.Host] > p.begun
+		f.leftOut = slices.ContainsFunc(u.r.b.counterpartTasks(n), func(m *node) bool { return m.left != "" })
+		f.builtOn = inherited || u.worked[o.Host] > p.begun
 	default:
 		ofRun = true
 	}
-	f.builtOn = f.builtOn || restsOn(r.pending, p, ofRun)
+	f.builtOn = f.builtOn || restsOn(u.pending, p, ofRun)
 	return f
 }
 
@@ -103,49 +103,50 @@ func restsOn(all []pendingUndo, p pendingUndo, ofRun bool) bool {
 func (p pendingUndo) is(q pendingUndo) bool { return p.Run == q.Run && p.ID == q.ID }
 
 // mayRevert is false once the run has lost its lease, is handed over, or was interrupted twice.
-func (r *run) mayRevert() bool {
-	_, lost := errors.AsType[*LostLeaseError](r.stopped())
-	return !lost && !r.e.handingOver() && r.interrupts() < 2
+func (u *undos) mayRevert() bool {
+	_, lost := errors.AsType[*LostLeaseError](u.r.stopped())
+	return !lost && !u.r.e.handingOver() && u.r.interrupts() < 2
 }
 
-// scriptUndos are those that hooks and scripts of this run have on record, oldest first.
-func (r *run) scriptUndos() []pendingUndo {
-	return slices.DeleteFunc(r.inPlace(), func(p pendingUndo) bool { return p.Undo.Origin == nil || p.Run != r.e.cfg.RunID })
+// ofScripts are the pending undos of this run's hooks and scripts, oldest first.
+func (u *undos) ofScripts() []pendingUndo {
+	return slices.DeleteFunc(u.inPlace(), func(p pendingUndo) bool { return p.Undo.Origin == nil || p.Run != u.r.e.cfg.RunID })
 }
 
-// settleUndos pays or drops the run's undos, newest first. ended gets the origin of each, and its task if the book has
-// it. An undo that fails stays on record, is not tried again, and fails the run.
-func (r *run) settleUndos(ctx context.Context, ended func(undo.Origin, *node) ending) {
-	for _, p := range slices.Backward(r.scriptUndos()) {
-		n := r.b.originOf(p.Pending)
+// resolveUndos runs or drops the undos of hooks and scripts, newest first. ended gets the origin of each, and its task
+// if the book has it. An undo that fails stays pending, is not tried again, and fails the run.
+func (u *undos) resolveUndos(ctx context.Context, ended func(undo.Origin, *node) ending) {
+	for _, p := range slices.Backward(u.ofScripts()) {
+		n := u.r.b.originOf(p.Pending)
 		end := ended(*p.Undo.Origin, n)
 		if end == notEnded || p.failed {
 			continue
 		}
-		outcome := r.factsOf(p, n).settle(end)
+		outcome := u.factsOf(p, n).settle(end)
 		if outcome != keepUndo || end != reverting {
-			r.endRenewal(p.ID)
+			u.endRenewal(p.ID)
 		}
 		switch {
 		case outcome == dropUndo:
-			_ = r.strike(ctx, p.is) // the list stays longer than it must be
-		case outcome == payUndo && r.mayRevert() && ctx.Err() == nil:
-			r.payUndo(ctx, p)
+			_ = u.dropWhere(ctx, p.is) // the list stays longer than it must be
+		case outcome == runUndo && u.mayRevert() && ctx.Err() == nil:
+			u.runUndo(ctx, p)
 		}
 	}
 }
 
-func (r *run) payUndo(ctx context.Context, p pendingUndo) {
+func (u *undos) runUndo(ctx context.Context, p pendingUndo) {
+	r := u.r
 	err := r.e.putBackIn(ctx, r, r.b.rb.Site, p.Pending)
 	if err != nil {
 		r.fail(event.Failed, fmt.Sprintf("an undo has failed for %s: %s", p.Subject(), p.Undo.Summary))
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	u.mu.Lock()
+	defer u.mu.Unlock()
 	if err == nil {
-		r.pending = slices.DeleteFunc(r.pending, p.is)
-	} else if i := slices.IndexFunc(r.pending, p.is); i >= 0 {
-		r.pending[i].failed = true
+		u.pending = slices.DeleteFunc(u.pending, p.is)
+	} else if i := slices.IndexFunc(u.pending, p.is); i >= 0 {
+		u.pending[i].failed = true
 	}
 }
 
@@ -156,9 +157,9 @@ func endingOf(well bool) ending {
 	return endedBadly
 }
 
-// settleTask settles the undos of a task's before and after hooks, for one subject and item.
-func (r *run) settleTask(ctx context.Context, n *node, subject string, item *Item, end ending) {
-	r.settleUndos(ctx, func(o undo.Origin, from *node) ending {
+// resolveTaskUndos resolves the undos of a task's before and after hooks, for one subject and item.
+func (u *undos) resolveTaskUndos(ctx context.Context, n *node, subject string, item *Item, end ending) {
+	u.resolveUndos(ctx, func(o undo.Origin, from *node) ending {
 		sameHost := n.whole() || o.Host == subject
 		sameItem := item == nil || o.Item == item.Key
 		if from != n || o.Hook == "" || !sameHost || !sameItem {
@@ -168,9 +169,9 @@ func (r *run) settleTask(ctx context.Context, n *node, subject string, item *Ite
 	})
 }
 
-// settleTurn settles the undos of a host's turn.
-func (r *run) settleTurn(ctx context.Context, b *Rolling, host string, end ending) {
-	r.settleUndos(ctx, func(o undo.Origin, from *node) ending {
+// resolveHostUndos resolves the undos of a rolling block's work on one host.
+func (u *undos) resolveHostUndos(ctx context.Context, b *Rolling, host string, end ending) {
+	u.resolveUndos(ctx, func(o undo.Origin, from *node) ending {
 		if from == nil || from.block != b || o.Host != host {
 			return notEnded
 		}
@@ -178,24 +179,25 @@ func (r *run) settleTurn(ctx context.Context, b *Rolling, host string, end endin
 	})
 }
 
-// revertTurn is giveUp with the undos of hooks and scripts in their places. After an interrupt the run's end does that.
-func (r *run) revertTurn(ctx context.Context, b *Rolling, host string) (asItWas bool) {
-	r.settleTurn(ctx, b, host, reverting)
-	asItWas = r.giveUp(ctx, b, host)
-	if r.stopped() == nil {
-		r.settleTurn(ctx, b, host, endedBadly)
+// revertHost is revertPreparations, with the undos of hooks and scripts in their order. After an interrupt, the end of
+// the run does this.
+func (u *undos) revertHost(ctx context.Context, b *Rolling, host string) (asItWas bool) {
+	u.resolveHostUndos(ctx, b, host, reverting)
+	asItWas = u.revertPreparations(ctx, b, host)
+	if u.r.stopped() == nil {
+		u.resolveHostUndos(ctx, b, host, endedBadly)
 	}
 	return asItWas
 }
 
-// settleBook settles what is left of the undos of the book's tasks.
-func (r *run) settleBook(ctx context.Context) {
-	finished := r.blocked() == nil && ctx.Err() == nil
-	r.settleUndos(ctx, func(o undo.Origin, from *node) ending {
+// resolveRunbookUndos resolves the remaining undos of the book's tasks.
+func (u *undos) resolveRunbookUndos(ctx context.Context) {
+	finished := u.r.blocked() == nil && ctx.Err() == nil
+	u.resolveUndos(ctx, func(o undo.Origin, from *node) ending {
 		if from == nil {
 			return notEnded
 		}
-		_, failed := r.droppedAt(o.Host)
+		_, failed := u.r.droppedAt(o.Host)
 		return endingOf(finished && !failed)
 	})
 }
@@ -203,12 +205,12 @@ func (r *run) settleBook(ctx context.Context) {
 // settleSeries settles the undos of a runbook's own script, and those that its tasks had to leave. It returns the
 // script's error, or else that of an undo.
 func (s *Series) settleSeries(r *run, failed error) error {
-	left := r.scriptUndos()
+	left := r.undos.ofScripts()
 	notBegun := failed != nil && len(s.done) == 0 // such as a resume whose plan is refused
 	if len(left) == 0 || s.previews || notBegun {
 		return failed
 	}
-	if r.mayRevert() { // a resumed script may have changed nothing yet
+	if r.undos.mayRevert() { // a resumed script may have changed nothing yet
 		concerned := &book{rb: r.b.rb, byName: r.b.byName}
 		for _, p := range left {
 			if r.b.host(p.Subject()) != nil {
@@ -219,7 +221,7 @@ func (s *Series) settleSeries(r *run, failed error) error {
 			return errors.Join(failed, err)
 		}
 	}
-	r.settleUndos(s.work, func(o undo.Origin, from *node) ending {
+	r.undos.resolveUndos(s.work, func(o undo.Origin, from *node) ending {
 		switch {
 		case o.Task == "":
 			return endingOf(failed == nil && r.stopped() == nil)

@@ -17,6 +17,9 @@ type undoPayer interface {
 	PayUndo(ctx context.Context, t module.Target, o undo.Origin) error
 }
 
+// siteUndo runs one undo whose code is in the site, in a run that serves only this undo.
+type siteUndo struct{ r *run }
+
 // fromSite pays an undo whose code is in the site: the record only says whose it is. during is the run under way, or nil.
 func (e *Engine) fromSite(ctx context.Context, during *run, p event.Pending) error {
 	o := *p.Undo.Origin
@@ -36,20 +39,21 @@ func (e *Engine) fromSite(ctx context.Context, during *run, p event.Pending) err
 		return fmt.Errorf("%s is not a host of task %s", o.Host, o.Task)
 	}
 	e.links.forget(everyHost)
+	s := siteUndo{r}
 	switch {
 	case o.Kind == undo.Function:
-		return r.callUndo(ctx, n, o)
+		return s.callFunction(ctx, n, o)
 	case o.Kind != undo.Counterpart:
 		return fmt.Errorf("only a newer pxrun can pay an undo of the kind %q", o.Kind)
 	case o.Hook != "":
-		return r.runAfterHook(ctx, n, o)
+		return s.runAfterHook(ctx, n, o)
 	}
-	return r.runCounterpart(ctx, n, o.Host)
+	return s.runCounterpart(ctx, n, o.Host)
 }
 
 // aside makes a run for one undo. It has a stopper of its own, since an undo is paid after an interrupt too.
 func (e *Engine) aside(ctx context.Context, during *run, p event.Pending) (*run, error) {
-	fresh := &state{owed: map[event.Owed]bool{}}
+	fresh := &state{undoLog: newUndoLog(nil), owed: map[event.Owed]bool{}}
 	if during != nil && during.b.originOf(p) != nil {
 		r := e.newRun(during.b, newStopper(), fresh)
 		r.results.byName = during.results.all()
@@ -77,9 +81,10 @@ func (n *node) placeOf(subject string) string {
 	return subject
 }
 
-// revisit evaluates the arguments of a task or its hook for the origin of an undo, and makes the target to act on.
-// The task's condition is not asked: it held when the undo was registered.
-func (r *run) revisit(ctx context.Context, n *node, h *Hook, o undo.Origin) (*target, any, error) {
+// evaluateOrigin evaluates the arguments of the task or hook that registered an undo, and makes the target to act on.
+// The task's condition is not evaluated: it held when the undo was registered.
+func (s siteUndo) evaluateOrigin(ctx context.Context, n *node, h *Hook, o undo.Origin) (*target, any, error) {
+	r := s.r
 	var item *Item
 	if n.task.Items != nil {
 		items, _, _ := n.itemsOf(Scope{Results: r.results.view()})
@@ -109,7 +114,7 @@ func (r *run) revisit(ctx context.Context, n *node, h *Hook, o undo.Origin) (*ta
 	return &target{e: r.e, b: r.b, n: n, hosts: on, run: r, acts: true}, args, nil
 }
 
-func (r *run) callUndo(ctx context.Context, n *node, o undo.Origin) error {
+func (s siteUndo) callFunction(ctx context.Context, n *node, o undo.Origin) error {
 	hook, bound := (*Hook)(nil), n.timeout
 	if o.Hook != "" {
 		hook = map[module.Hook]*Hook{module.Before: n.task.Before, module.After: n.task.After}[module.Hook(o.Hook)]
@@ -118,7 +123,7 @@ func (r *run) callUndo(ctx context.Context, n *node, o undo.Origin) error {
 		}
 		bound = hook.within
 	}
-	act, args, err := r.revisit(ctx, n, hook, o)
+	act, args, err := s.evaluateOrigin(ctx, n, hook, o)
 	if err != nil {
 		return err
 	}
@@ -131,12 +136,12 @@ func (r *run) callUndo(ctx context.Context, n *node, o undo.Origin) error {
 	return cause(ctx, guard(n.spec.Name, func() error { return n.conceal(payer.PayUndo(ctx, act, o)) }))
 }
 
-func (r *run) runAfterHook(ctx context.Context, n *node, o undo.Origin) error {
+func (s siteUndo) runAfterHook(ctx context.Context, n *node, o undo.Origin) error {
 	after := n.task.After
 	if after == nil {
 		return fmt.Errorf("task %s has no after hook any more", o.Task)
 	}
-	act, args, err := r.revisit(ctx, n, after, o)
+	act, args, err := s.evaluateOrigin(ctx, n, after, o)
 	if err != nil {
 		return err
 	}
@@ -144,46 +149,46 @@ func (r *run) runAfterHook(ctx context.Context, n *node, o undo.Origin) error {
 	changes, err := n.hookChanges(ctx, act, act.asked, after, act.hosts, module.After)
 	for _, c := range changes {
 		if err == nil {
-			err = r.change(ctx, n, act, c)
+			err = s.r.change(ctx, n, act, c)
 		}
 	}
-	return r.endAside(ctx, err)
+	return s.resolveOwnUndos(ctx, err)
 }
 
 // runCounterpart performs the hook that follows a task, once for all tasks that wait for it on the host.
-func (r *run) runCounterpart(ctx context.Context, opener *node, host string) error {
-	tasks := r.b.counterpartTasks(opener)
+func (s siteUndo) runCounterpart(ctx context.Context, opener *node, host string) error {
+	tasks := s.r.b.counterpartTasks(opener)
 	if len(tasks) == 0 {
 		return fmt.Errorf("no hook follows task %s any more", opener.declared())
 	}
 	key := event.Owed{Step: tasks[0].task.Path, Host: host}
-	if _, ran := r.e.counterparts.Load(key); ran {
+	if _, ran := s.r.e.counterparts.Load(key); ran {
 		return nil
 	}
 	for _, n := range tasks {
-		if err := r.performAlone(ctx, n, host); err != nil {
-			return r.endAside(ctx, fmt.Errorf("task %s: %w", n.task.Path, err))
+		if err := s.performTask(ctx, n, host); err != nil {
+			return s.resolveOwnUndos(ctx, fmt.Errorf("task %s: %w", n.task.Path, err))
 		}
 	}
-	r.e.counterparts.Store(key, true)
-	return r.endAside(ctx, nil)
+	s.r.e.counterparts.Store(key, true)
+	return s.resolveOwnUndos(ctx, nil)
 }
 
-// performAlone performs a task of a rolling block outside the host's turn.
-func (r *run) performAlone(ctx context.Context, n *node, host string) error {
-	hosts, items, skip, err := r.prepare(n)
+// performTask performs a task of a rolling block outside that block.
+func (s siteUndo) performTask(ctx context.Context, n *node, host string) error {
+	hosts, items, skip, err := s.r.prepare(n)
 	if err != nil || skip != "" || !slices.Contains(hosts, host) {
 		return err
 	}
-	o := r.perHost(ctx, n, host, items)
-	r.results.put(n.task, map[string]HostResult{host: o.result})
+	o := s.r.perHost(ctx, n, host, items)
+	s.r.results.put(n.task, map[string]HostResult{host: o.result})
 	return o.err
 }
 
-// endAside settles the undos that a counterpart has registered itself.
-func (r *run) endAside(ctx context.Context, err error) error {
-	r.settleUndos(ctx, func(undo.Origin, *node) ending { return endingOf(err == nil) })
-	return errors.Join(err, r.blocked())
+// resolveOwnUndos resolves the undos that an after hook has registered itself.
+func (s siteUndo) resolveOwnUndos(ctx context.Context, err error) error {
+	s.r.undos.resolveUndos(ctx, func(undo.Origin, *node) ending { return endingOf(err == nil) })
+	return errors.Join(err, s.r.blocked())
 }
 
 // Forget takes temporary changes off the record without reverting them. Like Undo it takes the lease, and returns what

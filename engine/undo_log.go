@@ -1,0 +1,107 @@
+package engine
+
+import (
+	"reflect"
+	"slices"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// pendingUndo is a temporary change in place. begun orders it among the changes of this process; 0 is an earlier one.
+type pendingUndo struct {
+	event.Pending
+	begun int
+	// on is the host that the change is about; the undo may run on another one.
+	on string
+	// prepares and interim are those of module.Change.
+	prepares, interim bool
+	// failed says that this process has tried the undo of a script in vain.
+	failed bool
+}
+
+// undoLog has the pending undos of a run, and the order of the changes that decides whether they may run. All tasks of a
+// Series share one.
+type undoLog struct {
+	mu      sync.Mutex
+	pending []pendingUndo // temporary changes in place
+	moment  int           // orders what is begun on hosts
+
+	worked  map[string]int     // by host: when work of a rolling block was last begun
+	settled map[string]int     // by host: when a change without an undo was last begun, or one failed
+	changed map[event.Owed]int // when a task with a before hook last began a change of its own
+
+	renewals map[string]func() // ends the renewal, by the ID of its undo
+}
+
+func newUndoLog(inherited []pendingUndo) *undoLog {
+	return &undoLog{
+		pending: inherited, worked: map[string]int{}, settled: map[string]int{}, changed: map[event.Owed]int{},
+		renewals: map[string]func(){},
+	}
+}
+
+// inPlace are the temporary changes that are in place now, oldest first.
+func (l *undoLog) inPlace() []pendingUndo {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.pending)
+}
+
+// removeWhere takes pending undos out of the log, and returns them. It calls which with mu held.
+func (l *undoLog) removeWhere(which func(pendingUndo) bool) (removed []pendingUndo) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.pending = slices.DeleteFunc(l.pending, func(p pendingUndo) bool {
+		if !which(p) {
+			return false
+		}
+		removed = append(removed, p)
+		return true
+	})
+	return removed
+}
+
+// registered reports whether an earlier pass has registered the undo of a change. It then keeps its place in the order of undos.
+// Call it with mu held.
+func (l *undoLog) registered(n *node, c module.Change) bool {
+	return n.spec.Replans && slices.ContainsFunc(l.pending, func(p pendingUndo) bool {
+		return p.begun > 0 && p.ID == c.ID && reflect.DeepEqual(p.Undo, *c.Undo)
+	})
+}
+
+// recordFailure notes that a change on a host failed, so that the host's state is unknown.
+func (l *undoLog) recordFailure(host string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.moment++
+	l.settled[host] = l.moment
+}
+
+// hostBaseline is what the log has about a host before a change.
+type hostBaseline struct{ settled, worked int }
+
+func (l *undoLog) baseline(host string) hostBaseline {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return hostBaseline{l.settled[host], l.worked[host]}
+}
+
+// restoreBaseline reverts what recordChange has noted of a change that then changed nothing.
+func (l *undoLog) restoreBaseline(host string, before hostBaseline) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.settled[host], l.worked[host] = before.settled, before.worked
+}
+
+// endRenewal returns when the change of an undo is no longer renewed.
+func (l *undoLog) endRenewal(id string) {
+	l.mu.Lock()
+	end := l.renewals[id]
+	delete(l.renewals, id)
+	l.mu.Unlock()
+	if end != nil {
+		end()
+	}
+}
