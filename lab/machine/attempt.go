@@ -134,6 +134,7 @@ func (s *shell) asExpected(text string, argv []string, run func()) {
 		run()
 		return
 	}
+	text = x.ownText(text)
 	commands := s.matching(x, text, argv)
 	closedBy, isGuard := x.closedBy[text]
 	if len(commands) == 0 && !isGuard {
@@ -154,12 +155,20 @@ func (s *shell) asExpected(text string, argv []string, run func()) {
 	s.endCommand(a, x, commands)
 }
 
+// ownText drops a first line that changes the directory, unless the user has written that line.
+func (x *expected) ownText(text string) string {
+	_, isGuard := x.closedBy[text]
+	if isGuard || x.commands[text] != nil || !strings.HasPrefix(text, "cd ") {
+		return text
+	}
+	_, rest, _ := strings.Cut(text, "\n")
+	return rest
+}
+
 func (s *shell) matching(x *expected, text string, argv []string) []Command {
 	key := text
-	if _, rest, _ := strings.Cut(text, "\n"); argv != nil {
+	if argv != nil {
 		key = argv[0]
-	} else if x.commands[text] == nil && strings.HasPrefix(text, "cd ") {
-		key = rest // a line that changes the directory stands before it
 	}
 	return slices.DeleteFunc(slices.Clone(x.commands[key]), func(c Command) bool {
 		for name, value := range c.Env {
@@ -220,7 +229,7 @@ func (s *shell) endCommand(a *attempt, x *expected, commands []Command) {
 		}
 		if partly {
 			m.passOverSharers(x, c)
-			m.keepPromise(c)
+			s.keepPromise(c)
 		}
 	}
 }
@@ -237,9 +246,14 @@ func (m *Machine) passOverSharers(x *expected, c Command) {
 }
 
 // keepPromise makes and removes the paths of a command. If that fails, its guard says so.
-func (m *Machine) keepPromise(c Command) {
+func (s *shell) keepPromise(c Command) {
+	m := s.m
 	if c.Removes != "" {
-		_ = m.FS.RemoveAll(c.Removes)
+		for _, name := range s.findPaths([]string{c.Removes}, "", c.Removes) {
+			if base := path.Base(name); base != "." && base != ".." {
+				_ = m.FS.RemoveAll(name)
+			}
+		}
 	}
 	dir, file := path.Split(c.Creates)
 	switch _, err := m.FS.Lstat(c.Creates); {

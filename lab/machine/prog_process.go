@@ -213,6 +213,13 @@ func runEnv(ctx context.Context, p *Proc) int {
 	if !ok {
 		return 125
 	}
+	if opts.has("S") {
+		words := opts.last("S")
+		if strings.ContainsAny(words, `'"\$#`) || strings.HasPrefix(strings.TrimSpace(words), "-") {
+			return p.Fail(125, "option -S with quotes, variables or options is not simulated")
+		}
+		rest = append(strings.Fields(words), rest...)
+	}
 	env := maps.Clone(p.Env)
 	if opts.has("i") {
 		env = map[string]string{}

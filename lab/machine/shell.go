@@ -138,6 +138,9 @@ func newShell(ctx context.Context, p *Proc) *shell {
 		s.vars["PATH"] = variable{value: defaultPath, set: true}
 	}
 	s.vars["IFS"] = variable{value: " \t\n", set: true}
+	if s.bash() {
+		s.vars["BASH_VERSION"] = variable{value: "5.2.37(1)-release", set: true}
+	}
 	s.vars["OPTIND"] = variable{value: "1", set: true}
 	s.vars["PS4"] = variable{value: "+ ", set: true}
 	self, _ := s.m.Process(p.pid) // it runs

@@ -45,7 +45,7 @@ func (s *shell) paths(pat string) []string {
 
 // findPaths adds the paths that begin with dir, as it is, and go on as the pattern tells.
 func (s *shell) findPaths(found []string, dir, pat string) []string {
-	first := strings.IndexAny(pat, "*?")
+	first := strings.IndexAny(pat, "*?[")
 	if first < 0 {
 		if _, err := s.view.Lstat(s.absolute(dir + pat)); err == nil {
 			found = append(found, dir+pat)

@@ -17,7 +17,6 @@ var unsimulated = map[string]string{
 	"diff":        "r w b B",
 	"du":          "m a c d",
 	"egrep":       "z I include",
-	"env":         "S",
 	"fgrep":       "z I include",
 	"findmnt":     "J t",
 	"flock":       "s",

@@ -40,8 +40,8 @@ type commandArgs struct {
 	Run      string            `hcl:"run,optional" doc:"Shell text for the host's sh. Give either this or argv." example:"systemctl reset-failed"`
 	Argv     []string          `hcl:"argv,optional" doc:"A program and its arguments, which no shell reads. Give either this or run."`
 	Stdin    secret.Text       `hcl:"stdin,optional" doc:"What the command reads from its standard input; may be secret."`
-	Env      map[string]string `hcl:"env,optional" doc:"Variables added to the environment."`
-	Dir      string            `hcl:"dir,optional" doc:"The directory on the host to run in."`
+	Env      map[string]string `hcl:"env,optional" doc:"Variables added to the environment of the command and its guards."`
+	Dir      string            `hcl:"dir,optional" doc:"The directory on the host in which the command and its guards run."`
 	OKExit   []int             `hcl:"ok_exit,optional" doc:"The exit statuses that mean success." default:"[0]" min:"1"`
 	ReadOnly bool              `hcl:"read_only,optional" doc:"The command changes nothing: it is run for its output, and never counts as a change." default:"false"`
 	Detach   bool              `hcl:"detach,optional" doc:"Run it as a systemd unit that survives a lost connection and is found again by a later run." default:"false"`
@@ -93,7 +93,7 @@ func newCommand() module.Module {
 		Name: "command", Summary: "Run a command on each host", Doc: commandDoc,
 		ExplicitFacts: true,
 	}, module.Funcs[commandArgs, commandResult]{
-		Probes: func(t module.Target, a commandArgs) []module.Probe { return a.probes(t) },
+		Probes: func(t module.Target, a commandArgs) []module.Probe { return a.probes(t, a.workplace()) },
 		Plan:   planCommand,
 		Read:   readCommand,
 	})
@@ -103,7 +103,7 @@ func planCommand(ctx context.Context, t module.Target, a commandArgs) ([]module.
 	if err := learnSecrets(ctx, t); err != nil || a.ReadOnly {
 		return nil, err
 	}
-	due, predicted, err := a.due(ctx, t)
+	due, predicted, err := a.due(ctx, t, a.workplace())
 	if err != nil || !due {
 		return nil, err
 	}
@@ -151,6 +151,8 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 
 // lacksSomething matches the complaint about a missing program, file or folder.
 var lacksSomething = lazy.Compile(`: not found|No such file|can't cd to`)
+
+func (a commandArgs) workplace() workplace { return workplace{dir: a.Dir, env: a.Env} }
 
 func (a commandArgs) name() string {
 	if a.Run != "" {
@@ -247,8 +249,8 @@ func perform(ctx context.Context, t module.Target, c transport.Command, name str
 }
 
 // probes are the reads of the guards and of learnSecrets.
-func (g guards) probes(t module.Target) []module.Probe {
-	return probesOf(t, append(g.reads(), pve.SecretReads(module.SecretsOf(t), t.Host(), t.Run())...)...)
+func (g guards) probes(t module.Target, w workplace) []module.Probe {
+	return probesOf(t, append(g.reads(w), pve.SecretReads(module.SecretsOf(t), t.Host(), t.Run())...)...)
 }
 
 // learnSecrets precedes a command of the user, which may print what the host's cluster holds.

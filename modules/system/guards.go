@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,8 +18,8 @@ import (
 // guards say when there is nothing to run. They are read before, and again after: what ran and left its guard open has
 // failed.
 type guards struct {
-	Creates string `hcl:"creates,optional" doc:"Nothing is run when this path exists on the host; the run must make it."`
-	Removes string `hcl:"removes,optional" doc:"Nothing is run when this path does not exist on the host; the run must remove it."`
+	Creates string `hcl:"creates,optional" doc:"Nothing is run when this path, or a match of this shell pattern, exists on the host; the run must make it."`
+	Removes string `hcl:"removes,optional" doc:"Nothing is run unless this path, or a match of this shell pattern, exists on the host; the run must remove all matches."`
 	Unless  string `hcl:"unless,optional" doc:"Shell text that changes nothing: nothing is run when it succeeds, and it must succeed after the run."`
 	OnlyIf  string `hcl:"only_if,optional" doc:"Shell text that changes nothing: nothing is run unless it succeeds."`
 }
@@ -36,36 +37,86 @@ func (g guards) validate() error {
 // proving reports whether a guard can tell after the run that it was done.
 func (g guards) proving() bool { return g.Creates != "" || g.Removes != "" || g.Unless != "" }
 
+// workplace is the directory and the environment of a task. Both may be empty.
+type workplace struct {
+	dir string
+	env map[string]string
+}
+
+// shell is a guard's shell text in the workplace. If the directory is missing, the text runs in the login directory.
+func (w workplace) shell(text string) transport.Command {
+	c := transport.Command{Script: text, Env: w.env, Abridge: true}
+	if w.dir != "" {
+		c.Script, c.Argv = "cd \"$1\" 2>/dev/null; shift\n"+text, []string{w.dir}
+	}
+	return c
+}
+
+// findMatch succeeds if the path $1 exists, or a match of the pattern $2. An empty IFS keeps the pattern in one piece.
+const findMatch = `# find a match of a pattern
+IFS=
+for p in "$1" $2; do
+	case $p in */. | */..) continue ;; esac
+	if [ -e "$p" ] || [ -L "$p" ]; then exit 0; fi
+done
+exit 1`
+
+// matchExists is exists for a path that may be a shell pattern. A backslash stands for itself.
+func matchExists(pattern string) transport.Command {
+	if !strings.ContainsAny(pattern, "*?[") {
+		return exists(pattern)
+	}
+	return transport.Command{Script: findMatch, Argv: []string{pattern, strings.ReplaceAll(pattern, `\`, `[\\]`)}}
+}
+
 type guard struct {
 	name string
+	text string // the site's shell text; "" for a path
 	read transport.Command
 	// closed says whether a read that succeeded (or failed) means that there is nothing to do.
 	closedBy bool
 }
 
-func (g guards) list() []guard {
+func (g guards) list(w workplace) []guard {
 	var all []guard
 	if g.Creates != "" {
-		all = append(all, guard{"creates", exists(g.Creates), true})
+		all = append(all, guard{"creates", "", matchExists(g.Creates), true})
 	}
 	if g.Removes != "" {
-		all = append(all, guard{"removes", exists(g.Removes), false})
+		all = append(all, guard{"removes", "", matchExists(g.Removes), false})
 	}
 	if g.Unless != "" {
-		all = append(all, guard{"unless", transport.Command{Script: g.Unless, Abridge: true}, true})
+		all = append(all, guard{"unless", g.Unless, w.shell(g.Unless), true})
 	}
 	if g.OnlyIf != "" {
-		all = append(all, guard{"only_if", transport.Command{Script: g.OnlyIf, Abridge: true}, false})
+		all = append(all, guard{"only_if", g.OnlyIf, w.shell(g.OnlyIf), false})
 	}
 	return all
 }
 
-func (g guards) reads() []transport.Command {
+// needsDir reports whether a guard runs in the task's directory.
+func (g guards) needsDir(w workplace) bool { return w.dir != "" && (g.Unless != "" || g.OnlyIf != "") }
+
+// reads are those of the guards in their order. If they need the directory, a last read tries to enter it.
+func (g guards) reads(w workplace) []transport.Command {
 	var cs []transport.Command
-	for _, one := range g.list() {
+	for _, one := range g.list(w) {
 		cs = append(cs, one.read)
 	}
+	if g.needsDir(w) {
+		cs = append(cs, transport.Command{Script: `cd "$1"`, Argv: []string{w.dir}})
+	}
 	return cs
+}
+
+// closed reports whether the answer says that there is nothing to do. The error is that of a guard that could not be run.
+func (one guard) closed(r transport.Result) (bool, error) {
+	notInstalled := r.Exit == 127 && len(r.Stderr) == 0 && strings.HasPrefix(one.text, "command -v ") // dash's answer
+	if r.Exit >= 126 && !notInstalled {
+		shown := transport.Command{Script: cmp.Or(one.text, one.read.Script)}
+		return false, fmt.Errorf("the guard %s could not be run: %w", one.name, r.Err(shown))
+	}
+	return (r.Exit == 0) == one.closedBy, nil
 }
 
 // permitted leaves out the guards that are shell text if the site's code must not run, and says what is unknown then.
@@ -87,32 +138,59 @@ func (g guards) permitted(ctx context.Context, t module.Target) (_ guards, unkno
 
 // due reports whether there is something to run. A guard that could not be run at all says neither: that is an error,
 // unless an earlier task of the plan may mend it, which foretells in predicted.
-func (g guards) due(ctx context.Context, t module.Target) (due bool, predicted string, err error) {
+func (g guards) due(ctx context.Context, t module.Target, w workplace) (due bool, predicted string, err error) {
 	g, predicted = g.permitted(ctx, t)
-	results, err := lookAll(ctx, t, g.reads())
+	results, err := lookAll(ctx, t, g.reads(w))
 	if err != nil {
 		return false, "", err
 	}
+	noDir := g.needsDir(w) && results[len(results)-1].Exit != 0
 	due = true
-	for i, one := range g.list() {
-		r := results[i]
-		notInstalled := r.Exit == 127 && len(r.Stderr) == 0 && strings.HasPrefix(one.read.Script, "command -v ") // dash's answer
-		if r.Exit >= 126 && !notInstalled {
-			earlier := forecast.Of(t).On(t.Host().Name)
-			if first, found := earlier.First(); found || earlier.Awaits(forecast.Opaque|forecast.Installs|forecast.Files) {
-				if predicted = "the guard " + one.name + " cannot be run yet; an earlier task may fix that"; found {
-					predicted += ": " + first.String()
-				}
-				continue
+	closedElsewhere := false
+	for i, one := range g.list(w) {
+		closed, err := one.closed(results[i])
+		switch {
+		case noDir && one.text != "":
+			closedElsewhere = closedElsewhere || closed
+		case err != nil:
+			if predicted = mayRepair(t, one.name); predicted == "" {
+				return false, "", err
 			}
-			return false, "", fmt.Errorf("the guard %s could not be run: %w", one.name, r.Err(one.read))
-		}
-		if (r.Exit == 0) == one.closedBy {
+		case closed:
 			due = false
 		}
 	}
-	if !due {
-		predicted = ""
+	switch {
+	case !due:
+		return false, "", nil
+	case noDir:
+		return dueWithoutDir(t, w.dir, closedElsewhere)
 	}
-	return due, predicted, nil
+	return true, predicted, nil
+}
+
+// mayRepair is the reason for a forecast if an earlier task may let a guard run that cannot run now, and else "".
+func mayRepair(t module.Target, guard string) string {
+	earlier := forecast.Of(t).On(t.Host().Name)
+	why := "the guard " + guard + " cannot be run yet; an earlier task may fix that"
+	if first, found := earlier.First(); found {
+		return why + ": " + first.String()
+	}
+	if earlier.Awaits(forecast.Opaque | forecast.Installs | forecast.Files) {
+		return why
+	}
+	return ""
+}
+
+// dueWithoutDir decides for a task whose directory is missing. closed is what its guards said in the login directory.
+// That answer counts only if no task may create the directory: a build directory is often removed after its use.
+func dueWithoutDir(t module.Target, dir string, closed bool) (due bool, predicted string, err error) {
+	if mayBringFolder(t, path.Clean(dir)) {
+		return true, "its guards run in " + dir + ", which an earlier task may create", nil
+	}
+	if !closed {
+		return false, "", fmt.Errorf("the directory %s does not exist or cannot be entered: correct dir, or create it with an earlier task", dir)
+	}
+	t.Warn(t.Host().Name, "the directory "+dir+" does not exist, so the guards ran in the login directory, where they skip the task")
+	return false, "", nil
 }

@@ -23,6 +23,14 @@ func mayBring(t module.Target, missing string) string {
 	return ""
 }
 
+// mayBringFolder reports whether an earlier task may create a folder. The folder may be on a file system that hosts
+// share, so the tasks of all hosts count.
+func mayBringFolder(t module.Target, folder string) bool {
+	return mayBring(t, folder) != "" || forecast.Of(t).Some(func(c forecast.Change) bool {
+		return mayCreate(c, folder) || strings.Contains(c.Path().File, folder+"/")
+	})
+}
+
 // mayCreate reports whether a change may create something unseen. What an edit leaves is known.
 func mayCreate(c forecast.Change, missing string) bool {
 	if _, known := forecast.Value[edit](c); known {
@@ -70,11 +78,7 @@ func (a fileArgs) checkNeeds(ctx context.Context, t module.Target, have state, t
 	}
 	r := &module.Refusal{Host: t.Host().Name, Gate: todo.summary(a), Fix: "correct the name, or create it with an earlier task"}
 	folder := path.Dir(path.Clean(a.Path))
-	// The folder may be on a file system that hosts share, so the tasks of all hosts count.
-	makes := func(c forecast.Change) bool {
-		return mayCreate(c, folder) || strings.Contains(c.Path().File, folder+"/")
-	}
-	if have.noFolder && !a.Parents && have.unmounted == "" && mayBring(t, folder) == "" && !forecast.Of(t).Some(makes) {
+	if have.noFolder && !a.Parents && have.unmounted == "" && !mayBringFolder(t, folder) {
 		r.Saw = "the directory " + folder + " does not exist"
 		permit.Offer(r, permit.Set("parents", true))
 		return r

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -27,9 +29,9 @@ type scriptArgs struct {
 	Source      schema.Path       `hcl:"source,optional" doc:"A local file that holds the script. Give either this or content."`
 	Content     secret.Text       `hcl:"content,optional" doc:"The script itself; may be secret. Give either this or source."`
 	Args        []string          `hcl:"args,optional" doc:"The script's arguments."`
-	Interpreter []string          `hcl:"interpreter,optional" doc:"The program on the host that reads the script, with its options." default:"[\"/bin/sh\"]" min:"1"`
-	Env         map[string]string `hcl:"env,optional" doc:"Variables added to the environment."`
-	Dir         string            `hcl:"dir,optional" doc:"The directory on the host to run in." default:"/"`
+	Interpreter []string          `hcl:"interpreter,optional" doc:"The program on the host that reads the script, with its options. By default the one in the script's #! line, or else /bin/sh." min:"1"`
+	Env         map[string]string `hcl:"env,optional" doc:"Variables added to the environment of the script and its guards."`
+	Dir         string            `hcl:"dir,optional" doc:"The directory on the host in which the script and its guards run. By default the script runs in /."`
 	OKExit      []int             `hcl:"ok_exit,optional" doc:"The exit statuses that mean success." default:"[0]" min:"1"`
 	Detach      bool              `hcl:"detach,optional" doc:"Run it as a systemd unit that survives a lost connection and is found again by a later run." default:"false"`
 	guards
@@ -52,7 +54,7 @@ func (a scriptArgs) Validate() error {
 	if (a.Source == "") == !a.Content.Given() {
 		errs = append(errs, errors.New("give either source or content"))
 	}
-	if !path.IsAbs(a.Dir) {
+	if a.Dir != "" && !path.IsAbs(a.Dir) {
 		errs = append(errs, schema.At("dir", errors.New("it must be an absolute path")))
 	}
 	return errors.Join(errs...)
@@ -63,7 +65,7 @@ func newScript() module.Module {
 		Name: "script", Summary: "Run a local script on each host", Doc: scriptDoc,
 		ExplicitFacts: true,
 	}, module.Funcs[scriptArgs, struct{}]{
-		Probes: func(t module.Target, a scriptArgs) []module.Probe { return a.probes(t) },
+		Probes: func(t module.Target, a scriptArgs) []module.Probe { return a.probes(t, a.workplace()) },
 		Plan:   planScript,
 	})
 }
@@ -76,19 +78,42 @@ func planScript(ctx context.Context, t module.Target, a scriptArgs) ([]module.Ch
 	if err := learnSecrets(ctx, t); err != nil {
 		return nil, err
 	}
-	due, predicted, err := a.due(ctx, t)
+	due, predicted, err := a.due(ctx, t, a.workplace())
 	if err != nil || !due {
 		return nil, err
 	}
+	a, public := a.withDefaults(text), a.withDefaults(a.publicPart(text))
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/run", Host: host, Summary: "run " + a.name(), Action: module.Run, Imperative: !a.proving(), Predicted: predicted,
-		Facts: []any{a.name(), map[string]any{"args": a.Args, "interpreter": a.Interpreter, "env": a.Env, "dir": a.Dir}},
-		Shown: a.shown(text), Impact: module.Impact{Opaque: true},
+		Facts: []any{a.name(), map[string]any{"args": a.Args, "interpreter": public.Interpreter, "env": a.Env, "dir": a.Dir}},
+		Shown: public.shown(text), Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
 			return perform(ctx, t, a.command(text), a.name(), a.Detach, a.OKExit)
 		},
 	}}, nil
+}
+
+func (a scriptArgs) workplace() workplace { return workplace{dir: a.Dir, env: a.Env} }
+
+// withDefaults fills in the directory and the interpreter with which a script runs.
+func (a scriptArgs) withDefaults(script []byte) scriptArgs {
+	a.Dir = cmp.Or(a.Dir, "/")
+	if len(a.Interpreter) == 0 {
+		a.Interpreter = input.Interpreter(script)
+	}
+	return a
+}
+
+// plainFirstLine matches the start of a #! line, up to the name of the interpreter.
+var plainFirstLine = lazy.Compile(`^#![ \t]*(?:\S*/env[ \t]+[a-z][a-z0-9.]*\s|\S+)`)
+
+// publicPart is what the plan may show of a script. The options in the first line of a secret script are secret too.
+func (a scriptArgs) publicPart(script []byte) []byte {
+	if a.Content.Sensitive() {
+		return []byte(plainFirstLine.FindString(string(script)))
+	}
+	return script
 }
 
 func (a scriptArgs) text() ([]byte, error) {

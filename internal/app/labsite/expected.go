@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/inventory"
@@ -52,6 +53,9 @@ func (d declared) command() machine.Command {
 	if d.module == "script" {
 		text, _ := os.ReadFile(d.get("source")) // the task reports a file that it cannot read
 		c.Script, c.Argv = cmp.Or(d.get("content"), string(text)), d.values["interpreter"]
+		if len(c.Argv) == 0 {
+			c.Argv = input.Interpreter([]byte(c.Script))
+		}
 	}
 	return c
 }
