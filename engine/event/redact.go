@@ -32,6 +32,7 @@ func redactBody(body Body, redact func(string) string) Body {
 	case StepPlanned:
 		b.Changes = redactChanges(b.Changes, redact)
 		b.Deferred, b.Skipped = redact(b.Deferred), redact(b.Skipped)
+		b.Condition = redact(b.Condition)
 		return b
 	case ChangeStarted:
 		b.Change = redactChange(b.Change, redact)
@@ -257,7 +258,7 @@ func redactChange(c module.Change, redact func(string) string) module.Change {
 	for i, m := range c.Impact.Migrations {
 		c.Impact.Migrations[i] = *redactMove(&m, redact)
 	}
-	c.Impact.WayBack = redact(c.Impact.WayBack)
+	c.Impact.WayBack, c.Impact.Unit = redact(c.Impact.WayBack), redact(c.Impact.Unit)
 	c.Impact.Excludes, c.Impact.Permanent = redactAll(c.Impact.Excludes, redact), redact(c.Impact.Permanent)
 	c.Before, c.After = redactValue(c.Before, redact), redactValue(c.After, redact)
 	c.Intent = redactValue(c.Intent, redact)

@@ -11,6 +11,8 @@ type Impact struct {
 	Excludes []string
 	// Stops are the guests that stop. A guest that is named twice in a plan is listed once, with the longer time.
 	Stops []Stop
+	// Unit is the systemd unit that stops on the change's host. It starts again at once, unless Off names it too.
+	Unit string
 	// Outages name what else stops, besides guests: "quorum, while a node is down".
 	Outages []string
 	// Moves is the number of migrations.

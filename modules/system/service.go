@@ -257,6 +257,9 @@ func (a serviceArgs) decide(host string, u unitState) ([]unitStep, error) {
 			Apply: func(ctx context.Context, t module.Target) error { return a.systemctl(ctx, t, verb, u) },
 		}
 		c.Impact.Switch(a.unit(), verb == "stop" || verb == "disable", verb == "start" || verb == "enable")
+		if verb == "stop" || verb == "restart" {
+			c.Impact.Unit = a.unit()
+		}
 		steps = append(steps, unitStep{verb, c})
 	}
 	masked := u.load == "masked" || strings.HasPrefix(u.file, "masked")

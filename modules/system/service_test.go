@@ -72,6 +72,19 @@ func TestService(t *testing.T) {
 	}
 }
 
+func TestServiceNamesTheUnitThatStops(t *testing.T) {
+	for state, want := range map[string]module.Impact{
+		"restarted": {Unit: "x.service"},
+		"stopped":   {Unit: "x.service", Off: "x.service"},
+		"reloaded":  {},
+	} {
+		target, l := local(t)
+		systemd(t, l, "x.service", map[string]string{"ActiveState": "active"})
+		changes := testkit.Plan(t, get(t, "service"), target, fmt.Sprintf("name = \"x\"\nstate = %q", state))
+		require.Equal(t, want, changes[0].Impact, state)
+	}
+}
+
 func TestServiceThatCannotBeAsWanted(t *testing.T) {
 	for _, tt := range []struct {
 		name string

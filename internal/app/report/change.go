@@ -37,17 +37,17 @@ func symbol(c module.Change) (string, role) {
 
 // changeGroup is one change that is the same on several hosts.
 type changeGroup struct {
-	module.Change
+	plannedChange
 	hosts []string
 }
 
 // groupChanges puts changes together that differ in nothing but the host. Order is that of the first of each group.
-func groupChanges(changes []module.Change) []changeGroup {
+func groupChanges(changes []plannedChange) []changeGroup {
 	var groups []changeGroup
 	at := map[string]int{}
 	for _, c := range changes {
 		c.Summary, c.Shown = c.Text(), ""
-		shared := ofEach(c)
+		shared := ofEach(c.Change)
 		key := changeKey(c)
 		if i, seen := at[key]; seen {
 			groups[i].Change, groups[i].hosts = shared, append(groups[i].hosts, c.Host)
@@ -60,14 +60,14 @@ func groupChanges(changes []module.Change) []changeGroup {
 }
 
 // changeKey is equal for changes that differ in nothing but the host.
-func changeKey(c module.Change) string {
+func changeKey(c plannedChange) string {
 	c.Summary = c.Text()
-	c = ofEach(c)
+	c.Change = ofEach(c.Change)
 	key := fmt.Sprintf("%s\x00%s\x00%s\x00%s\x00%s\x00%s", c.Action, c.Risk, c.Summary, c.Predicted, compact(c.Before), compact(c.After))
 	if c.Undo != nil {
 		key += "\x00" + c.Undo.Summary
 	}
-	return key
+	return key + "\x00" + c.condition
 }
 
 // ofEach is a change as it is told of several hosts: "restart each".

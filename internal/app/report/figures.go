@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 )
 
 // countExpected counts changes as the total of a plan does.
-func countExpected(changes []module.Change) (n int) {
+func countExpected(changes []plannedChange) (n int) {
 	for _, c := range changes {
-		if !unexpected(c) {
+		if !unexpected(c.Change) {
 			n++
 		}
 	}
@@ -19,15 +19,32 @@ func countExpected(changes []module.Change) (n int) {
 }
 
 // changeCount is a task's share of that total.
-func changeCount(changes []module.Change) string {
-	switch n := countExpected(changes); n {
+func changeCount(changes []plannedChange) string {
+	n := countExpected(changes)
+	text := Count(n, "change")
+	switch conditional := countConditional(changes); conditional {
+	case 0:
+	case n:
+		text = Count(n, "conditional change")
+	default:
+		text += fmt.Sprintf(" (%d conditional)", conditional)
+	}
+	switch n {
 	case len(changes):
-		return Count(n, "change")
+		return text
 	case 0:
 		return "only if needed"
 	default:
-		return fmt.Sprintf("%s, and %d only if needed", Count(n, "change"), len(changes)-n)
+		return fmt.Sprintf("%s, and %d only if needed", text, len(changes)-n)
 	}
+}
+
+// plannedCount is how many changes a plan has for a task, and how many of them are conditional.
+type plannedCount struct{ all, conditional int }
+
+func (n plannedCount) plus(b event.StepPlanned) plannedCount {
+	changes := taskChanges(engine.TaskPlan{Hosts: []engine.HostPlan{{Changes: b.Changes, Condition: b.Condition}}})
+	return plannedCount{n.all + countExpected(changes), n.conditional + countConditional(changes)}
 }
 
 // againstPlan leads from the count of the plan to that of a finished run, if they differ.
@@ -37,11 +54,12 @@ func (t transcript) againstPlan(b event.RunDone) []string {
 	if !countable || b.Status != event.Changed || len(t.planned) == 0 {
 		return nil
 	}
-	var planned, more, fewer int
-	var grown, shrunk []string
+	var planned, more, fewer, unneeded int
+	var grown, shrunk, spared []string
 	for _, step := range b.Summary.Steps {
-		planned += t.planned[step.Step]
-		difference := -t.planned[step.Step]
+		count := t.planned[step.Step]
+		planned += count.all
+		difference := -count.all
 		for _, h := range step.Hosts {
 			difference += len(h.Done)
 		}
@@ -49,12 +67,15 @@ func (t transcript) againstPlan(b event.RunDone) []string {
 		case difference > 0:
 			more += difference
 			grown = append(grown, name)
+		case difference < 0 && -difference <= count.conditional:
+			unneeded -= difference
+			spared = append(spared, name)
 		case difference < 0:
 			fewer -= difference
 			shrunk = append(shrunk, name)
 		}
 	}
-	if more == fewer {
+	if more == fewer+unneeded {
 		return nil
 	}
 	parts := []string{fmt.Sprintf("%d planned", planned)}
@@ -63,6 +84,9 @@ func (t transcript) againstPlan(b event.RunDone) []string {
 	}
 	if fewer > 0 {
 		parts = append(parts, fmt.Sprintf("minus %d with nothing to change (%s)", fewer, hostList(shrunk, manyTasks)))
+	}
+	if unneeded > 0 {
+		parts = append(parts, fmt.Sprintf("minus %s not needed (%s)", Count(unneeded, "conditional change"), hostList(spared, manyTasks)))
 	}
 	return t.beside("  ", dim, "That is "+strings.Join(parts, ", ")+".")
 }

@@ -192,7 +192,7 @@ type piece struct{ item, change, text string }
 func (v *manyView) step(step string) {
 	var pieces folded[piece]
 	tasks, title := map[string]engine.TaskPlan{}, ""
-	var changes []module.Change
+	var changes []plannedChange
 	for _, c := range v.all {
 		if c.Plan == nil || c.Out {
 			continue
@@ -214,6 +214,7 @@ func (v *manyView) step(step string) {
 				one.gates(t)
 			}
 			one.deferred(t)
+			one.writeChecks(t)
 		})
 		if text != "" {
 			pieces.add(piece{text: text}, c.Cluster)
@@ -257,7 +258,7 @@ const (
 // shared is a task with the changes of a section. One that every cluster has on the same of its nodes stands once, for them all.
 func (v *manyView) shared(s section[piece], tasks map[string]engine.TaskPlan) (t engine.TaskPlan) {
 	type occurrence struct {
-		changes []module.Change
+		changes []plannedChange
 		where   string
 	}
 	found := map[piece]*occurrence{}
@@ -290,14 +291,16 @@ func (v *manyView) shared(s section[piece], tasks map[string]engine.TaskPlan) (t
 	for _, p := range s.keys {
 		o := found[p]
 		if o.where != "" && len(o.changes) > 1 {
-			o.changes = []module.Change{groupChanges(o.changes)[0].Change}
+			o.changes = []plannedChange{groupChanges(o.changes)[0].plannedChange}
 			o.changes[0].Host = o.where
 		}
-		if n := len(t.Hosts); n == 0 || t.Hosts[n-1].Item != p.item {
-			t.Hosts = append(t.Hosts, engine.HostPlan{Item: p.item})
+		for _, c := range o.changes {
+			if n := len(t.Hosts); n == 0 || t.Hosts[n-1].Item != p.item || t.Hosts[n-1].Condition != c.condition {
+				t.Hosts = append(t.Hosts, engine.HostPlan{Item: p.item, Condition: c.condition})
+			}
+			last := &t.Hosts[len(t.Hosts)-1]
+			last.Changes = append(last.Changes, c.Change)
 		}
-		last := &t.Hosts[len(t.Hosts)-1]
-		last.Changes = append(last.Changes, o.changes...)
 	}
 	return t
 }
@@ -309,6 +312,9 @@ func (v *manyView) remarks() {
 		writers := []func(*planView){(*planView).lists, (*planView).problems}
 		if !c.Out {
 			writers = slices.Concat([]func(*planView){(*planView).blocks, (*planView).warnings, (*planView).notInEffect}, writers)
+			if !v.Summary {
+				writers = slices.Insert(writers, 0, (*planView).writeDoneBefore, (*planView).writeCheckedAgain)
+			}
 			writers = append(writers, func(one *planView) {
 				one.WriteString(strings.Join(one.partial(c.Plan.Partial), "\n"))
 			}, func(one *planView) {

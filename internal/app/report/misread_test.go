@@ -52,7 +52,7 @@ func TestStatusAgreesWithItself(t *testing.T) {
 }
 
 func TestTheEndOfARunLeadsBackToItsPlan(t *testing.T) {
-	run := transcript{tracker: &tracker{planned: map[string]int{"drain": 1, "check": 1}}}
+	run := transcript{tracker: &tracker{planned: map[string]plannedCount{"drain": {all: 1}, "check": {all: 1}}}}
 	done := event.RunDone{Status: event.Changed, Summary: event.Summary{Steps: []event.StepSummary{
 		{Step: "drain", Hosts: []event.HostSummary{{Done: []string{"a", "b", "c"}}}}, {Step: "check"},
 	}}}

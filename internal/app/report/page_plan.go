@@ -31,13 +31,14 @@ type pagePlanTask struct {
 	Name, Module string
 	Remark       pageField
 	Changes      []pagePlanChange
-	// Conditions are the answers of its gates, and the hosts that are planned later.
+	// Conditions are the answers of its gates, and the hosts that are planned later or checked again.
 	Conditions []string
 }
 
 type pagePlanChange struct {
 	Symbol         pageField
 	Hosts, Summary string
+	Condition      string
 	Notes          []pageField
 	Detail         []string
 }
@@ -96,14 +97,23 @@ func newPagePlanTask(p *engine.Plan, t engine.TaskPlan) pagePlanTask {
 	changes := taskChanges(t)
 	task := pagePlanTask{Name: stepName(t.Step, p.Runbook), Module: t.Module, Remark: pageRemark(t, len(changes))}
 	task.Conditions = slices.Collect(strings.Lines(planText(p, func(v *planView) {
+		if t.Deferred != "" && len(changes) > 0 { // the page shows no remark beside changes
+			v.line("? %s", deferredText(t.Deferred))
+		}
+		if wasDoneBefore(t) && !isOnlyDoneBefore(t) {
+			v.line("%s%s", doneBefore, v.donePart(t))
+		}
 		v.gates(t)
 		v.deferred(t)
+		if sharedCheck(t) == "" {
+			v.writeChecks(t)
+		}
 	})))
 	for _, g := range groupChanges(changes) {
 		mark, r := symbol(g.Change)
 		task.Changes = append(task.Changes, pagePlanChange{
 			Symbol: pageMarked(mark, r.class()), Hosts: strings.Join(g.hosts, ", "),
-			Summary: strings.Join(summaryLines(g.Change), "\n"), Notes: pageNotes(g.Change),
+			Summary: strings.Join(summaryLines(g.Change), "\n"), Condition: g.condition, Notes: pageNotes(g.Change),
 			Detail: Look{Unicode: true, Whole: true}.detail(g.Change, 0),
 		})
 	}
@@ -124,6 +134,10 @@ func pageNotes(c module.Change) (notes []pageField) {
 
 func pageRemark(t engine.TaskPlan, changes int) pageField {
 	switch {
+	case hasOnlyChecks(t):
+		return pageMarked(checkRemark(t), "dim")
+	case isOnlyDoneBefore(t):
+		return pageMarked(doneBefore+(&planView{}).donePart(t), "dim")
 	case t.Skipped != "":
 		return pageMarked("skipped: "+t.Skipped, "dim")
 	case t.Deferred != "":

@@ -59,13 +59,17 @@ func (v *planView) body() {
 		selected.Tasks = slices.DeleteFunc(slices.Clone(selected.Tasks), func(t engine.TaskPlan) bool { return t.Skipped == engine.NotSelected })
 		v.plan = &selected
 	}
+	v.writeDoneBefore()
 	if v.column = v.nameWidth(); v.short || v.folded {
 		v.shortTasks()
 	} else {
 		v.withForecasts(func() {
 			for _, t := range v.plan.Tasks {
-				v.task(t)
+				if !v.sharesCheckLine(t) && !isOnlyDoneBefore(t) {
+					v.task(t)
+				}
 			}
+			v.writeCheckedAgain()
 		})
 	}
 	v.packages()
@@ -153,6 +157,13 @@ func (v *planView) task(t engine.TaskPlan) {
 	}
 	changes := taskChanges(t)
 	switch {
+	case hasOnlyChecks(t):
+		v.hanging(v.paint(caution, "?")+" "+pad(title+"  ", v.column), dim, checkRemark(t))
+		asked := v.gates(t)
+		if listed := sharedCheck(t) == "" && v.writeChecks(t); asked || listed {
+			v.line("")
+		}
+		return
 	case t.Skipped != "":
 		heading(v.paint(dim, v.pick("·", "-")), v.paint(dim, "skipped: "+t.Skipped))
 		return
@@ -161,7 +172,9 @@ func (v *planView) task(t engine.TaskPlan) {
 		return
 	case t.Deferred != "":
 		heading(v.paint(caution, "?"), v.paint(caution, deferredText(t.Deferred)))
-		return
+		if len(changes) == 0 {
+			return
+		}
 	case len(changes) == 0 && hasErrors(t):
 		heading(v.paint(bad, v.pick("✗", "x")), v.paint(bad, whyNotPlanned(t)))
 	case len(changes) == 0 && len(deferredHosts(t)) == 0:
@@ -179,16 +192,17 @@ func (v *planView) task(t engine.TaskPlan) {
 	asked := v.gates(t)
 	v.taskBody(t)
 	v.deferred(t)
+	v.writeChecks(t)
 	if asked || len(changes) > 0 || len(deferredHosts(t)) > 0 {
 		v.line("")
 	}
 }
 
 // taskSymbol is the symbol of a task's changes, of which there is at least one.
-func taskSymbol(changes []module.Change) (string, role) {
-	mark, r := symbol(changes[0])
+func taskSymbol(changes []plannedChange) (string, role) {
+	mark, r := symbol(changes[0].Change)
 	for _, c := range changes[1:] {
-		if other, _ := symbol(c); other != mark && (mark != "+" || other != ">") { // a guest is created, then started
+		if other, _ := symbol(c.Change); other != mark && (mark != "+" || other != ">") { // a guest is created, then started
 			mark, r = "~", caution
 		}
 	}
@@ -218,19 +232,19 @@ func (v *planView) withForecasts(tasks func()) {
 	}
 }
 
-// eachChange yields the changes of a task on all hosts, each with its host.
-func eachChange(t engine.TaskPlan) iter.Seq[module.Change] {
-	return func(yield func(module.Change) bool) {
-		itemChanges(t)(func(_ string, c module.Change) bool { return yield(c) })
+// eachChange yields the changes of a task on all hosts, each with its host and its condition.
+func eachChange(t engine.TaskPlan) iter.Seq[plannedChange] {
+	return func(yield func(plannedChange) bool) {
+		itemChanges(t)(func(_ string, c plannedChange) bool { return yield(c) })
 	}
 }
 
 // itemChanges is eachChange with the item of each.
-func itemChanges(t engine.TaskPlan) iter.Seq2[string, module.Change] {
-	return func(yield func(string, module.Change) bool) {
+func itemChanges(t engine.TaskPlan) iter.Seq2[string, plannedChange] {
+	return func(yield func(string, plannedChange) bool) {
 		for _, h := range t.Hosts {
 			for _, c := range h.Changes {
-				if c.Host = cmp.Or(c.Host, h.Host); !yield(h.Item, c) {
+				if c.Host = cmp.Or(c.Host, h.Host); !yield(h.Item, plannedChange{c, conditionOf(c, h.Condition)}) {
 					return
 				}
 			}
@@ -238,8 +252,8 @@ func itemChanges(t engine.TaskPlan) iter.Seq2[string, module.Change] {
 	}
 }
 
-func taskChanges(t engine.TaskPlan) []module.Change {
-	return slices.AppendSeq(make([]module.Change, 0, len(t.Hosts)), eachChange(t))
+func taskChanges(t engine.TaskPlan) []plannedChange {
+	return slices.AppendSeq(make([]plannedChange, 0, len(t.Hosts)), eachChange(t))
 }
 
 func hasErrors(t engine.TaskPlan) bool {
@@ -273,7 +287,7 @@ func deferredHosts(t engine.TaskPlan) []engine.HostPlan {
 	return hosts
 }
 
-func (v *planView) changes(changes []module.Change) {
+func (v *planView) changes(changes []plannedChange) {
 	groups := groupChanges(changes)
 	width := 0
 	for _, g := range groups {
@@ -288,7 +302,7 @@ func (v *planView) changes(changes []module.Change) {
 		if all := v.hosts(g.hosts, 3); all != hostList(g.hosts, 3) { // too many for the column
 			notes = slices.Insert(notes, 0, "on "+all)
 		}
-		indent := v.hanging("    "+v.paint(r, mark)+" "+hosts+"  ", plain, v.changeText(g.Change))
+		indent := v.writeChange("    "+v.paint(r, mark)+" "+hosts+"  ", g.plannedChange)
 		for _, note := range notes {
 			v.lines(v.beside(indent, caution, note))
 		}
@@ -439,13 +453,15 @@ func (v *planView) total() {
 // planCounts says how many changes of each kind a plan has, and how many tasks are not known yet; "" if there is neither.
 func planCounts(p *engine.Plan) string {
 	counts := map[module.Action]int{}
-	unknown := 0
+	unknown, conditional := 0, 0
 	for _, t := range p.Tasks {
 		if t.Deferred != "" || len(deferredHosts(t)) > 0 {
 			unknown++
 		}
-		for c := range eachChange(t) {
-			if !unexpected(c) {
+		changes := taskChanges(t)
+		conditional += countConditional(changes)
+		for _, c := range changes {
+			if !unexpected(c.Change) {
 				counts[cmp.Or(c.Action, module.Update)]++ // as symbol has it
 			}
 		}
@@ -464,6 +480,12 @@ func planCounts(p *engine.Plan) string {
 	text := strings.Join(parts, ", ")
 	if len(parts) > 1 {
 		text += " (" + Count(total, "change") + ")"
+	}
+	switch {
+	case conditional == 1:
+		text += ", of which 1 is conditional"
+	case conditional > 1:
+		text += fmt.Sprintf(", of which %d are conditional", conditional)
 	}
 	if unknown > 0 {
 		if text != "" {

@@ -139,7 +139,7 @@ func (r *row) absorb(o row) bool {
 		}
 		instead = append(instead, spaced(strings.TrimPrefix(o.details[i], "\n+")))
 	}
-	if mine.Summary != theirs.Summary || len(instead) > len(o.details)/3 {
+	if mine.Summary != theirs.Summary || mine.condition != theirs.condition || len(instead) > len(o.details)/3 {
 		return false
 	}
 	common := slices.DeleteFunc(mine.optional, func(field string) bool { return !slices.Contains(theirs.optional, field) })
@@ -185,7 +185,7 @@ func (v *planView) leftOut(r *row) string {
 }
 
 // foldedChanges writes the changes of a task, without the reasons for forecasts.
-func (v *planView) foldedChanges(name string, changes []module.Change, who func([]string) string, margin string) {
+func (v *planView) foldedChanges(name string, changes []plannedChange, who func([]string) string, margin string) {
 	for i := range changes {
 		changes[i].Predicted = ""
 	}
@@ -202,6 +202,9 @@ func (v *planView) foldedChanges(name string, changes []module.Change, who func(
 		mark, colour := symbol(r.Change)
 		head := margin + v.paint(colour, mark) + " " + v.paint(strong, name) + gap + pad(who(r.hosts), 4) + "  "
 		text, below := v.changeText(r.Change), slices.Concat(r.details, r.others)
+		if mark := v.conditionMark(r.plannedChange); mark != "" {
+			text += " " + mark
+		}
 		all := v.between() + strings.Join(below, v.between())
 		switch {
 		case len(below) == 0:

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
@@ -26,6 +27,10 @@ func (v *planView) gates(t engine.TaskPlan) bool {
 		v.hanging("    "+a.mark+" "+v.hosts(answers.on[a], 3)+"  ", plain, a.text)
 	}
 	return len(answers.keys) > 0
+}
+
+func hasGates(t engine.TaskPlan) bool {
+	return slices.ContainsFunc(t.Hosts, func(h engine.HostPlan) bool { return len(h.Gates) > 0 })
 }
 
 func gateText(g engine.GatePlan) string {

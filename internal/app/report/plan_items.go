@@ -45,7 +45,7 @@ func likeness(h engine.HostPlan) string {
 	if h.Item == "" || len(h.Changes) == 0 || h.Changes[0].Action != module.Create {
 		return ""
 	}
-	key, shown := h.Host, 0
+	key, shown := h.Host+"\x00"+h.Condition, 0
 	for i, c := range h.Changes {
 		fields, ok := plainFields(c)
 		if !ok || c.Risk != module.RiskNone || c.Final != "" || c.Undo != nil || c.Imperative || c.Action == module.Delete {
@@ -99,7 +99,11 @@ func differences(first, h engine.HostPlan) (words []string) {
 
 // likeFirst writes the items after the first, with the values in which they differ from it.
 func (v *planView) likeFirst(items []engine.HostPlan) {
-	v.hanging("    ", dim, fmt.Sprintf("%d more like %s, each with the same steps; -v shows them whole:", len(items)-1, items[0].Item))
+	same := "steps"
+	if conditionOf(items[0].Changes[0], items[0].Condition) != "" {
+		same = "steps and condition"
+	}
+	v.hanging("    ", dim, fmt.Sprintf("%d more like %s, each with the same %s; -v shows them whole:", len(items)-1, items[0].Item, same))
 	width := 0
 	for _, h := range items {
 		width = max(width, len(h.Changes[0].Host))

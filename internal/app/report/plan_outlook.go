@@ -33,6 +33,8 @@ type outlook struct {
 	excludes        []string // what the time leaves out
 	untimed         []string // tasks
 	stops           map[string]time.Duration
+	units           folded[unitStop] // with their hosts
+	everyUnit       bool             // no list of units is shortened
 	outages         []string
 	disks           []PlanItem
 	on, off         []PlanItem
@@ -71,7 +73,7 @@ func outlookOf(p *engine.Plan) outlook {
 	installed, removed := packagesOf(p).names()
 	o.packages = len(installed) + len(removed)
 	o.final = append(ListsOf(p).Final, o.final...)
-	o.worthAttention = o.worthAttention || len(o.final)+len(o.disruptive)+len(o.stops)+len(o.outages) > 0
+	o.worthAttention = o.worthAttention || len(o.final)+len(o.disruptive)+len(o.stops)+len(o.interrupted()) > 0
 	return o
 }
 
@@ -138,10 +140,13 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 	takes := map[string]time.Duration{}
 	var longest, sum time.Duration
 	for c := range eachChange(t) {
-		if unexpected(c) {
+		if unexpected(c.Change) {
 			continue
 		}
 		o.add(c.Impact)
+		if c.Impact.Unit != "" {
+			o.units.add(unitStopOf(c), c.Host)
+		}
 		if !timed { // or else the course has them
 			o.move(c.Impact.Migrations)
 		}
@@ -172,16 +177,16 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 		}
 		removal := c.Risk == module.RiskDestructive && c.Action == module.Delete // "Cannot be undone" has it
 		risky := c.Risk != module.RiskNone && !removal
-		named := len(c.Impact.Stops) > 0 // the guests have a line of their own
+		named := len(c.Impact.Stops) > 0 || c.Impact.Unit != "" // guests and units have lines of their own
 		if (risky && !named) || c.Action == module.Reboot {
 			o.disruptive = appendNew(o.disruptive, name)
 		}
 		switch {
 		case c.Final != "": // ListsOf has it
 		case c.Impact.Permanent != "":
-			o.final = withItem(o.final, PlanItem{Text: c.Impact.Permanent}, c.Host)
+			o.final = withItem(o.final, PlanItem{Text: withCondition(c.Impact.Permanent, c.condition)}, c.Host)
 		case c.Risk == module.RiskDestructive:
-			o.final = withItem(o.final, PlanItem{Text: headline(c.Text())}, c.Host)
+			o.final = withItem(o.final, PlanItem{Text: withCondition(headline(c.Text()), c.condition)}, c.Host)
 		}
 		if c.Impact.Takes == 0 && (!timed || c.Impact.Opaque) {
 			o.untimed = appendNew(o.untimed, name)
@@ -255,7 +260,12 @@ func (o outlook) duration() string {
 	return text
 }
 
-// stopping names the guests that stop, the longest first, and the tasks that interrupt a service.
+// interrupted names what stops besides guests.
+func (o outlook) interrupted() []string {
+	return append(unitLines(o.units, o.everyUnit), o.outages...)
+}
+
+// stopping names the guests that stop, the longest first, then the units, and the tasks that may interrupt a service.
 func (o outlook) stopping(most int) []string {
 	guests := make([]string, 0, len(o.stops))
 	for guest := range o.stops {
@@ -285,18 +295,19 @@ func (o outlook) stopping(most int) []string {
 		text.WriteString(" for " + span(i) + "; ")
 	}
 	var lines []string
+	outages := o.interrupted()
 	during := ", during " + strings.Join(o.disruptive, ", ")
 	switch {
 	case len(guests) > 0:
 		lines = append(lines, strings.TrimSuffix(text.String(), "; "))
-	case o.placed && len(o.outages) == 0 && len(o.disruptive) > 0:
+	case o.placed && len(outages) == 0 && len(o.disruptive) > 0:
 		return []string{"no guest; only the nodes' own services" + during}
 	case o.placed:
 		lines = append(lines, "no guest")
-	case len(o.disruptive)+len(o.outages) == 0:
+	case len(o.disruptive)+len(outages) == 0:
 		lines = append(lines, "nothing that pxrun knows of")
 	}
-	lines = append(lines, o.outages...)
+	lines = append(lines, outages...)
 	switch {
 	case len(o.disruptive) == 0:
 	case o.placed:
@@ -343,6 +354,7 @@ func (v *planView) outlook(o outlook) {
 	if v.short {
 		most = shortStops
 	}
+	o.everyUnit = v.Whole && !v.Summary
 	o.wayBack = lists.Map(o.wayBack, v.Advice)
 	o.rows(most, v.pick(" → ", " -> "), func(label string, r role, text string) { v.hanging("  "+pad(v.paint(strong, label), 18), r, text) })
 }
@@ -372,7 +384,7 @@ func (o outlook) rows(most int, arrow string, line func(label string, r role, te
 		return
 	}
 	stops, final := plain, plain
-	if len(o.stops)+len(o.outages) > 0 {
+	if len(o.stops)+len(o.interrupted()) > 0 {
 		stops = caution
 	}
 	if len(o.final) > 0 {

@@ -48,6 +48,7 @@ func (v *planView) shortTasks() {
 	for _, t := range v.plan.Tasks {
 		name := stepName(t.Step, v.plan.Runbook)
 		switch changes := taskChanges(t); {
+		case isOnlyDoneBefore(t), v.sharesCheckLine(t) && len(remarks(t)) == 0:
 		case t.Skipped != "":
 			skipped = append(skipped, name)
 		case t.Deferred != "" || hasErrors(t) || len(deferredHosts(t)) > 0 || hasClosedGate(t):
@@ -61,6 +62,7 @@ func (v *planView) shortTasks() {
 			v.shortChanges(pad(name, nameWidth), changes, who, "")
 		}
 	}
+	v.writeCheckedAgain()
 	if len(done) > 0 {
 		v.hanging(v.paint(good, v.pick("✓", "="))+" ", dim, "nothing to do: "+strings.Join(done, ", "))
 	}
@@ -87,7 +89,7 @@ func hasClosedGate(t engine.TaskPlan) bool {
 	})
 }
 
-func (v *planView) shortChanges(name string, changes []module.Change, who func([]string) string, margin string) {
+func (v *planView) shortChanges(name string, changes []plannedChange, who func([]string) string, margin string) {
 	if v.folded {
 		v.foldedChanges(name, changes, who, margin)
 		return
@@ -108,7 +110,7 @@ func (v *planView) shortChanges(name string, changes []module.Change, who func([
 		}
 		mark, r := symbol(g.Change)
 		head := margin + v.paint(r, mark) + " " + label + pad(who(g.hosts), 4) + "  "
-		indent := v.hanging(head, plain, v.changeText(g.Change))
+		indent := v.writeChange(head, g.plannedChange)
 		if g.Predicted != "" && (packages || final) {
 			v.hanging(indent, dim, "forecast: "+g.Predicted)
 		}

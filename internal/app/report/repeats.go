@@ -59,6 +59,25 @@ func deferredText(reason string) string {
 	return "planned later: " + reason
 }
 
+// ifNeeded begins the condition of a change that an earlier task may make unnecessary.
+const ifNeeded = "if needed"
+
+// conditionOf is the condition with which a change is marked. A forecast says already that it is planned again in the run.
+func conditionOf(c module.Change, condition string) string {
+	if c.Predicted != "" && strings.HasPrefix(condition, ifNeeded) {
+		return ""
+	}
+	return cleanCondition(condition)
+}
+
+// briefCondition leaves out after which task a change may be needed.
+func briefCondition(condition string) string {
+	if strings.HasPrefix(condition, ifNeeded+" after ") {
+		return ifNeeded
+	}
+	return condition
+}
+
 func hasWord(summary, word string) bool { return slices.Contains(strings.Fields(summary), word) }
 
 // withNode puts the node, if any, before a sentence that does not begin with it.

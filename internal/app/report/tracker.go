@@ -60,10 +60,10 @@ type tracker struct {
 	turns     []*turnState             // hosts of rolling blocks under way
 	waits     []*waitState
 	rollout   rollout
-	warnedBy  map[string]string // the first task that gave a warning, by host and text
-	planned   map[string]int    // how many changes the plan has for each task
-	rolls     bool              // the run has a rolling block with a course
-	working   time.Time         // when the first task after the plan started
+	warnedBy  map[string]string       // the first task that gave a warning, by host and text
+	planned   map[string]plannedCount // by task
+	rolls     bool                    // the run has a rolling block with a course
+	working   time.Time               // when the first task after the plan started
 }
 
 // stepState is one task under way.
@@ -92,7 +92,7 @@ type hostState struct {
 func newTracker() *tracker {
 	return &tracker{
 		steps: map[string]*stepState{}, times: map[string]time.Duration{}, places: map[string]int{},
-		warnedBy: map[string]string{}, planned: map[string]int{},
+		warnedBy: map[string]string{}, planned: map[string]plannedCount{},
 	}
 }
 
@@ -135,7 +135,7 @@ func (t *tracker) see(e event.Event) *stepState {
 		s = t.begin(e, b)
 	case event.StepPlanned:
 		if s != nil && s.planning {
-			t.planned[e.Step] += countExpected(b.Changes)
+			t.planned[e.Step] = t.planned[e.Step].plus(b)
 		}
 		if s != nil && (b.Skipped != "" || b.Deferred != "") {
 			s.reason = b.Skipped + b.Deferred
@@ -181,7 +181,7 @@ func (t *tracker) begin(e event.Event, b event.StepStarted) *stepState {
 	}
 	t.planning = b.Planning
 	if b.Planning {
-		t.planned[e.Step] = 0
+		t.planned[e.Step] = plannedCount{}
 	}
 	t.steps[e.Step] = s
 	t.active = append(t.active, s)

@@ -173,15 +173,16 @@ func (t transcript) ended(s *stepState, b event.StepDone) []string {
 	name := s.module + " " + t.paint(strong, stepName(s.path, t.start.Runbook))
 	line := fmt.Sprintf("%s %s  %s", t.statusSymbol(b.Status), pad(name, 32), t.outcome(s, b))
 	lines := []string{line + t.paint(dim, "  "+Duration(b.Duration))}
-	var made []module.Change
+	var made []plannedChange
 	for _, c := range s.made {
 		if !t.brief() || !c.Impact.Routine || c.Risk != module.RiskNone {
-			made = append(made, *c)
+			made = append(made, plannedChange{Change: *c})
 		}
 	}
 	if len(s.items) > 0 { // they ended in any order
-		slices.SortStableFunc(made, func(a, b module.Change) int {
-			return cmp.Or(len(itemOf(a))-len(itemOf(b)), strings.Compare(itemOf(a), itemOf(b)))
+		slices.SortStableFunc(made, func(a, b plannedChange) int {
+			first, second := itemOf(a.Change), itemOf(b.Change)
+			return cmp.Or(len(first)-len(second), strings.Compare(first, second))
 		})
 	}
 	for _, g := range groupChanges(made) {

@@ -1,0 +1,56 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+)
+
+// doneBefore is the engine's reason for skipping work that an earlier attempt of the run has completed.
+const doneBefore = "done before the run was resumed"
+
+// wasDoneBefore reports whether a resumed run leaves out a task or a part of it. A rolling block names its finished hosts instead.
+func wasDoneBefore(t engine.TaskPlan) bool {
+	done := func(h engine.HostPlan) bool { return h.Skipped == doneBefore }
+	return t.Block == "" && (t.Skipped == doneBefore || slices.ContainsFunc(t.Hosts, done))
+}
+
+// isOnlyDoneBefore reports whether the line of writeDoneBefore says all that there is to say of a task.
+func isOnlyDoneBefore(t engine.TaskPlan) bool {
+	return wasDoneBefore(t) && isIdle(t) && !hasOnlyChecks(t) && !hasGates(t)
+}
+
+// donePart names the hosts, or counts the items, that a resumed run leaves out; "" if it leaves out the whole task.
+func (v *planView) donePart(t engine.TaskPlan) string {
+	var hosts []string
+	done := 0
+	for _, h := range t.Hosts {
+		if h.Skipped == doneBefore {
+			hosts = appendNew(hosts, h.Host)
+			done++
+		}
+	}
+	halfDone := func(h engine.HostPlan) bool { return h.Skipped != doneBefore && slices.Contains(hosts, h.Host) }
+	switch {
+	case done == 0 || done == len(t.Hosts):
+		return ""
+	case slices.ContainsFunc(t.Hosts, halfDone):
+		return fmt.Sprintf(" (%s on %s)", Count(done, "item"), v.hosts(hosts, 3))
+	}
+	return " (on " + v.hosts(hosts, 3) + ")"
+}
+
+// writeDoneBefore names in one line the tasks that a resumed run does not repeat.
+func (v *planView) writeDoneBefore() {
+	var names []string
+	for _, t := range v.plan.Tasks {
+		if wasDoneBefore(t) {
+			names = append(names, stepName(t.Step, v.plan.Runbook)+v.donePart(t))
+		}
+	}
+	if len(names) > 0 {
+		v.hanging(v.paint(dim, v.pick("·", "-"))+" ", dim, doneBefore+": "+strings.Join(names, ", "))
+	}
+}
