@@ -8,16 +8,73 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/ability"
+	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/internal/plan/rights"
+	"github.com/pxrun/pxrun/internal/plan/salvage"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/plan/undo"
+	"github.com/pxrun/pxrun/internal/plan/watch"
 )
 
-var (
-	_ module.Companions = (*target)(nil)
-	_ module.Teller     = (*target)(nil)
-	_ module.Echoer     = (*target)(nil)
-	_ module.Guarded    = (*target)(nil)
-	_ module.Phased     = (*target)(nil)
-	_ module.Situated   = (*target)(nil)
-)
+// abilities is all that a module can reach on the engine's target: module.Target, and the interfaces that modules get by a
+// type assertion. test/repo refuses an assertion to an interface that is not listed here.
+type abilities interface {
+	module.Target
+
+	// The task and its run.
+	module.Companions // all hosts of the task
+	module.Phased     // whether the plan is being made or applied
+	module.Situated   // the task's place in the run, and its approved changes
+	module.Guarded    // whether a change may still begin
+	module.Gated      // the site's gate blocks
+	module.WallClock  // the time of day
+	watch.Sequel      // the run's time limits, and whether the task has an approval
+
+	// Other tasks.
+	traits.Deferrer  // the effects of earlier tasks that cannot be planned yet
+	depends.Declarer // the arguments of the runbook's tasks
+	expect.Lookahead // whether a later task uses a module
+	rights.Informed  // the tasks of the site's other runbooks
+	claim.Keeper     // what each task manages, to find conflicts
+
+	// Values that tasks share.
+	module.Memory         // parsed reads
+	ability.CounterKeeper // counters
+	ability.LateChecker   // checks that run together after all tasks are planned
+
+	// Output.
+	module.Teller       // results for the user
+	module.Echoer       // the output of read-only commands
+	module.WaitReporter // the progress of a wait that the module polls itself
+	finding.Collector   // what is declared but not in effect
+	module.SecretHolder // the redactor, which must learn new secrets
+	secret.Task         // whether all output of the task is secret
+
+	// People, connections and other services.
+	module.Attended    // waiting for work that a person does
+	module.Replacer    // the host key of a replaced machine, and confirmations
+	module.Redialer    // new logins, and a host's new address
+	module.Restartable // continuing after the controller's own reboot
+	outside.Door       // requests to other services, which a rehearsal omits
+
+	// Upgrades, undos and recoveries.
+	module.PackageKeeper // the package versions of the run
+	module.CensusKeeper  // the lists of guests that the run has recorded
+	watch.RollKeeper     // the input of the rolling block's last plan
+	expect.Keeper        // the nodes that are upgraded without a drain
+	takeback.Informed    // whether the task is part of a rollback
+	undo.Keeper          // the undos of scripts
+	salvage.Keeper       // what a recovery has left out
+}
+
+var _ abilities = (*target)(nil)
 
 // TaskHosts are the names of all hosts of the task.
 func (t *target) TaskHosts() []string {

@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"iter"
 
-	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 )
-
-var _ depends.Declarer = (*target)(nil)
 
 // Declarations implements depends.Declarer. A task's problems are left to its own turn.
 func (t *target) Declarations(wanted func(args any) bool) iter.Seq2[string, any] {

@@ -22,7 +22,5 @@ func (d deferredModules) with(m module.Module) deferredModules {
 	return deferredModules{append(slices.Clip(d.names), m.Spec().Name), d.effects | traits.Of(m).Effects}
 }
 
-var _ traits.Deferrer = (*target)(nil)
-
 // DeferredEffects implements traits.Deferrer.
 func (t *target) DeferredEffects() traits.Effect { return t.deferred.effects }

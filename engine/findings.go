@@ -46,8 +46,6 @@ type sighting struct {
 	found   []finding.Finding
 }
 
-var _ finding.Collector = (*target)(nil)
-
 // Found keeps a finding of a task that declares a state and is being planned. Any other is a warning.
 func (t *target) Found(f finding.Finding) {
 	t.mu.Lock()

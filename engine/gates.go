@@ -7,8 +7,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-var _ module.Gated = (*target)(nil)
-
 // Gates implements module.Gated.
 func (t *target) Gates() (all []module.Gate) {
 	for _, task := range t.n.task.Gates {

@@ -11,8 +11,6 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-var _ module.Attended = (*target)(nil)
-
 // HandOver implements module.Attended.
 func (t *target) HandOver(ctx context.Context, h module.Handover) error {
 	if !t.acts || t.e.cfg.Consent == nil {

@@ -8,8 +8,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
-var _ expect.Keeper = (*target)(nil)
-
 func (t *target) inPlace(node string) expect.InPlace {
 	if roller, _ := t.b.roller(t.n.block); roller != nil {
 		return expect.InPlace{Task: roller.task.Path, Node: node}

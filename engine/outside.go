@@ -13,8 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/preview"
 )
 
-var _ outside.Door = (*target)(nil)
-
 // outsideLog is what has left the run past its hosts, and what a rehearsal has kept in.
 type outsideLog struct {
 	begun atomic.Int64

@@ -12,8 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
-var _ module.PackageKeeper = (*target)(nil)
-
 // packageTerms are the package versions that bind the run.
 type packageTerms struct {
 	mu sync.Mutex

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -16,8 +15,6 @@ type Redialer interface {
 	DialAnew(ctx context.Context, h inventory.Host, address string) (transport.Conn, error)
 	Reconnect(host, address string)
 }
-
-var _ module.Redialer = (*target)(nil)
 
 // DialAnew implements module.Redialer.
 func (t *target) DialAnew(ctx context.Context, host, address string) (transport.Conn, error) {

@@ -17,8 +17,6 @@ type HostKeys interface {
 	TrustHostKey(ctx context.Context, h inventory.Host, key transport.HostKey) error
 }
 
-var _ module.Replacer = (*target)(nil)
-
 var errNoHostKeys = fmt.Errorf("this run cannot manage host keys: %w", errors.ErrUnsupported)
 
 // HostKey implements module.Replacer.

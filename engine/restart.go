@@ -19,8 +19,6 @@ type Restarter interface {
 	HandOver()
 }
 
-var _ module.Restartable = (*target)(nil)
-
 // CanRestart implements module.Restartable.
 func (t *target) CanRestart(ctx context.Context) error {
 	if t.e.cfg.Restarter == nil {

@@ -261,7 +261,7 @@ func (e *Engine) rollbackFlags() (flags string) {
 	return flags + cmp.Or(lists.Map(RollingBlocks(rb.Steps), func(b *Rolling) string { return b.RollbackFlags })...)
 }
 
-// RollsBack serves takeback.In.
+// RollsBack implements takeback.Informed.
 func (t *target) RollsBack() bool {
 	if t.n.block != nil {
 		return t.b.rollsBack(t.n.block)
@@ -272,10 +272,10 @@ func (t *target) RollsBack() bool {
 	})
 }
 
-// RollsItselfBack serves takeback.OfOwnRun.
+// RollsItselfBack implements takeback.Informed.
 func (t *target) RollsItselfBack() bool { return t.b.rb.rescue }
 
-// InRun serves takeback.MayTell.
+// InRun implements takeback.Informed.
 func (t *target) InRun(host string) bool {
 	limit := *cmp.Or(t.e.rollbacks.limit, &t.e.cfg.Limit)
 	return len(limit) == 0 || slices.Contains(limit, host)

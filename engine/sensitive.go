@@ -6,14 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-)
-
-var (
-	_ module.SecretHolder = (*target)(nil)
-	_ secret.Task         = (*target)(nil)
 )
 
 // Secrets is the redactor of the run.

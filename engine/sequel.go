@@ -3,11 +3,7 @@ package engine
 import (
 	"slices"
 	"time"
-
-	"github.com/pxrun/pxrun/internal/plan/watch"
 )
-
-var _ watch.Sequel = (*target)(nil)
 
 // OutOfTime implements watch.Sequel.
 func (t *target) OutOfTime() string {

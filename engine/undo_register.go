@@ -15,8 +15,6 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-var _ undo.Keeper = (*target)(nil)
-
 // needsNewerVersion is the command of an undo that is found in the site. Only a pxrun that knows no origins runs it,
 // and so keeps the undo on record.
 const needsNewerVersion = "echo 'only a newer pxrun can revert this' >&2; exit 1"

@@ -20,17 +20,17 @@ import (
 // rawPlan are the ways to an earlier task's module name and display text, as "TYPE" or "TYPE.MEMBER" of engine/module.
 var rawPlan = []string{"Planned", "Target.Planned", "Situation.Beside", "Situation.Deferred", "RollHost.Work"}
 
-// compiled lists the packages that the modules need, and can check source against them.
+// compiled lists the packages that one package needs, and can check source against them.
 type compiled struct {
 	files    *token.FileSet
 	importer types.Importer
 	sources  map[string][]string
 }
 
-func compileModules(t *testing.T) compiled {
+func compile(t *testing.T, root string) compiled {
 	t.Helper()
 	out, err := exec.Command("go", "list", "-deps", "-export", "-f",
-		`{{.ImportPath}}|{{.Export}}|{{.Dir}}|{{join .GoFiles " "}}`, "./modules").Output()
+		`{{.ImportPath}}|{{.Export}}|{{.Dir}}|{{join .GoFiles " "}}`, root).Output()
 	require.NoError(t, err)
 	c, exports := compiled{files: token.NewFileSet(), sources: map[string][]string{}}, map[string]string{}
 	for line := range strings.Lines(string(out)) {
@@ -108,7 +108,7 @@ func (c compiled) searchedIDs(files []*ast.File, info *types.Info) (places []str
 }
 
 func TestModulesKnowEarlierTasksOnlyByTheForecast(t *testing.T) {
-	c := compileModules(t)
+	c := compile(t, "./modules")
 	for path, names := range c.sources {
 		part := strings.TrimPrefix(path, self+"/")
 		if (matches("modules/…", part) || matches("internal/pve/…", part)) && part != "modules/internal/forecast" {

@@ -18,22 +18,32 @@ const (
 	Module = "downgrade"
 )
 
+// Informed is a target that knows whether its task is part of a rollback.
+type Informed interface {
+	// RollsBack reports whether the task is part of any rollback.
+	RollsBack() bool
+	// RollsItselfBack reports whether the task is part of the rollback of the run's own upgrade.
+	RollsItselfBack() bool
+	// InRun reports whether the run's limit allowed a host before its rollback began.
+	InRun(host string) bool
+}
+
 // In reports whether a task is part of a rollback. What is wrong with a node may then be the reason for the run.
 func In(t module.Target) bool {
-	part, ok := t.(interface{ RollsBack() bool })
+	part, ok := t.(Informed)
 	return ok && part.RollsBack()
 }
 
 // OfOwnRun reports whether a task is part of the rollback by which a run takes its own upgrade back.
 func OfOwnRun(t module.Target) bool {
-	part, ok := t.(interface{ RollsItselfBack() bool })
+	part, ok := t.(Informed)
 	return ok && part.RollsItselfBack()
 }
 
 // MayTell reports whether a host may be told what is rejected. A run's own rollback selects only the failed hosts, but
 // may tell all that the run is for.
 func MayTell(t module.Target, host string) bool {
-	if part, ok := t.(interface{ InRun(host string) bool }); ok {
+	if part, ok := t.(Informed); ok {
 		return part.InRun(host)
 	}
 	return t.Selected(host)

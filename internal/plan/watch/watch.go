@@ -44,9 +44,12 @@ const (
 	Failed
 )
 
+// RollKeeper is a target that keeps the last input of its block's Roller.
+type RollKeeper interface{ LastRoll() module.Roll }
+
 // RollOf is what the Roller of the task's block was last asked in this run; the zero value if nothing.
 func RollOf(t module.Target) module.Roll {
-	if keeper, ok := t.(interface{ LastRoll() module.Roll }); ok {
+	if keeper, ok := t.(RollKeeper); ok {
 		return keeper.LastRoll()
 	}
 	return module.Roll{}

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -49,16 +50,11 @@ func Params(set map[string]string, remove []string) url.Values {
 	return params
 }
 
-// planner is the engine's target. AfterPlan is false where no plan is being made for approval.
-type planner interface {
-	AfterPlan(check func(context.Context) error) bool
-}
-
 // Ask has a write judged once all tasks are planned. A fault then refuses the task. Calls without a path are left out:
 // they stand for what the plan cannot know.
 func Ask(t module.Target, w Write) {
 	w.Calls = slices.DeleteFunc(slices.Clone(w.Calls), func(c api.Call) bool { return c.Path == "" })
-	p, ok := t.(planner)
+	p, ok := t.(ability.LateChecker)
 	if !ok || len(w.Calls) == 0 {
 		return
 	}

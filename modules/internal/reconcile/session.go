@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -135,7 +136,7 @@ func (s *Session) asksSingly(c *Collection) bool {
 
 // Counter returns a number that the tasks of a run share. If the target keeps none, it is always 0.
 func (s *Session) Counter(name string) *atomic.Int64 {
-	if t, ok := s.Target.(interface{ Counter(string) *atomic.Int64 }); ok {
+	if t, ok := s.Target.(ability.CounterKeeper); ok {
 		return t.Counter(name)
 	}
 	return new(atomic.Int64)

@@ -1,0 +1,21 @@
+// Package ability declares the abilities of the engine's target that belong to no other package of internal/plan.
+// engine/abilities.go lists all abilities.
+package ability
+
+import (
+	"context"
+	"sync/atomic"
+)
+
+// LateChecker is a target that runs checks after all tasks are planned.
+type LateChecker interface {
+	// AfterPlan schedules a check, whose error counts as an error of the task's plan. It returns false if the check will
+	// not run, because no plan is being made for approval.
+	AfterPlan(check func(context.Context) error) bool
+}
+
+// CounterKeeper is a target that keeps numbers which all tasks of a run share.
+type CounterKeeper interface {
+	// Counter returns the number with a name. It starts at 0, and is kept until the process ends.
+	Counter(name string) *atomic.Int64
+}
