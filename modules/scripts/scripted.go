@@ -232,5 +232,11 @@ func (o own) Conn(ctx context.Context, host string) (transport.Conn, error) {
 	return transport.ReadOnly(conn), nil
 }
 
+// Secrets implements module.SecretHolder.
+func (o own) Secrets() *secret.Redactor { return module.SecretsOf(o.Target) }
+
+// Situation implements module.Situated.
+func (o own) Situation() module.Situation { return module.SituationOf(o.Target) }
+
 // WallTime implements module.WallClock.
 func (o own) WallTime() time.Time { return module.WallTime(o.Target) }

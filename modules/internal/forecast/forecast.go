@@ -43,7 +43,7 @@ func Own(effects Effect, changes ...module.Change) (e Earlier) {
 	return e
 }
 
-// After returns a target for which further changes count as earlier ones.
+// After returns a target for which further changes count as earlier ones. It has only the abilities that Of uses.
 func After(t module.Target, more Earlier) module.Target {
 	return ahead{t, slices.Concat(t.Planned(), more.planned)}
 }
@@ -54,6 +54,12 @@ type ahead struct {
 }
 
 func (a ahead) Planned() []module.Planned { return a.planned }
+
+// Situation implements module.Situated.
+func (a ahead) Situation() module.Situation { return module.SituationOf(a.Target) }
+
+// DeferredEffects implements traits.Deferrer.
+func (a ahead) DeferredEffects() Effect { return Of(a.Target).awaited }
 
 // On keeps the changes of some hosts. A deferred task counts for all hosts.
 func (e Earlier) On(hosts ...string) Earlier {

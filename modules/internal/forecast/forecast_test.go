@@ -29,3 +29,18 @@ func TestAChangeCarriesSeveralValues(t *testing.T) {
 	fields, _ := forecast.Last[forecast.Fields](own)
 	require.Equal(t, map[string]string{"b": "2", "c": "3"}, fields.Over(map[string]string{"a": "1", "b": "1", "c": "3"}))
 }
+
+// deferring is a target whose earlier repository task cannot be planned yet.
+type deferring struct{ module.Target }
+
+func (deferring) Situation() module.Situation {
+	return module.Situation{Deferred: []string{"repository"}}
+}
+func (deferring) DeferredEffects() forecast.Effect { return forecast.Sources }
+
+func TestAfterKeepsTheDeferredTasks(t *testing.T) {
+	earlier := forecast.Of(forecast.After(deferring{&testkit.Target{}}, forecast.Own(forecast.Joins, module.Change{})))
+	require.True(t, earlier.AwaitsKind("repository"))
+	require.True(t, earlier.Awaits(forecast.Sources))
+	require.False(t, earlier.Awaits(forecast.Opaque))
+}
