@@ -1,0 +1,114 @@
+package generator
+
+import "slices"
+
+// runsEverywhere reports whether a task gives a result to every host that gets past it.
+func (d *drawer) runsEverywhere(t *Task) bool {
+	return d.selects(t) && !t.When.isSet() && t.Hosts == nil && t.Guard == ""
+}
+
+// earlier draws an earlier task that fits, and prefers recent ones. It is nil if none fits.
+func (d *drawer) earlier(fits func(*Task) bool) *Task {
+	var found *Task
+	for _, t := range slices.Backward(d.Tasks) {
+		if !fits(t) {
+			continue
+		}
+		if found = t; d.chance(55) {
+			break
+		}
+	}
+	return found
+}
+
+// prints reports whether a task has one stdout on each host where it has run.
+func (t *Task) prints() bool {
+	isCommand := t.Kind == Command || t.Kind == Read
+	onceInBlock := t.Once && t.Block != ""
+	return isCommand && !t.Tests && !t.Loop.isSet() && t.FailsOn == "" && !onceInBlock
+}
+
+// printer draws an earlier task whose stdout every host has.
+func (d *drawer) printer() *Task {
+	return d.earlier(func(t *Task) bool { return t.prints() && d.runsEverywhere(t) })
+}
+
+// word draws a text without spaces, often from the output of an earlier task.
+func (d *drawer) word(user *Task) Expr {
+	if d.chance(55) {
+		if output := d.output(user); output.isSet() {
+			return both("saw-%s", inText(output))
+		}
+	}
+	if d.chance(25) {
+		return inText(self)
+	}
+	return both(pick(d, words))
+}
+
+// output draws a use of an earlier task's stdout, and may add the condition that makes it safe.
+func (d *drawer) output(user *Task) Expr {
+	conditional := d.earlier(func(t *Task) bool {
+		ownResult := !t.Once && !user.Once && t.Hosts == nil
+		return t.Kind == Command && t.prints() && ownResult && !d.runsEverywhere(t)
+	})
+	switch {
+	case conditional == nil:
+	case !user.When.isSet() && d.chance(40):
+		user.When = ended(conditional, user, "changed")
+		return stdout(conditional)
+	case conditional.Guard == "" && d.chance(4): // it fails where the command has not run
+		user.MayFail = true
+		return stdout(conditional)
+	}
+	source := d.printer()
+	if source == nil {
+		return Expr{}
+	}
+	if d.hasRunOnAllHosts(source) && d.chance(25) {
+		return stdoutOn(source, pick(d, Hosts))
+	}
+	return stdout(source)
+}
+
+// hasRunOnAllHosts reports whether a task that runs everywhere has ended on all three hosts by now.
+func (d *drawer) hasRunOnAllHosts(t *Task) bool {
+	dropsHosts := slices.ContainsFunc(d.Tasks, func(t *Task) bool { return t.OnFailure == Continue })
+	stillRolling := t.Block != "" && t.Block == d.block
+	return d.Limit == nil && !dropsHosts && !stillRolling && !t.Once
+}
+
+// condition draws a condition for a task.
+func (d *drawer) condition(user *Task) Expr {
+	first := d.simpleCondition(user)
+	switch d.IntN(10) {
+	case 0:
+		return and(first, d.simpleCondition(user))
+	case 1:
+		return or(first, d.simpleCondition(user))
+	case 2:
+		return not(first)
+	}
+	return first
+}
+
+func (d *drawer) simpleCondition(user *Task) Expr {
+	tester := d.earlier(func(t *Task) bool { return t.Tests && d.runsEverywhere(t) && (!t.Once || t.Block == "") })
+	if tester != nil && d.chance(50) {
+		return both("%s == 0", exit(tester))
+	}
+	if source := d.printer(); source != nil && d.chance(25) {
+		return not(equals(stdout(source), pick(d, []string{"0", "1", "red", "644", "none"})))
+	}
+	// Whether a loop that failed half-way has "changed" is not defined.
+	source := d.earlier(func(t *Task) bool { return t.Kind != Read && t.Kind != Assert && (!t.MayFail || !t.Loop.isSet()) })
+	switch n := d.IntN(100); {
+	case source == nil || n < 10:
+		return not(equals(self, pick(d, Hosts)))
+	case n < 30:
+		return endedAnywhere(source, "changed")
+	case n < 40 && !source.MayFail:
+		return hasStatus(source, user, "changed")
+	}
+	return ended(source, user, "changed")
+}

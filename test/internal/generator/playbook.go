@@ -1,0 +1,148 @@
+package generator
+
+import (
+	"fmt"
+
+	"go.yaml.in/yaml/v3"
+)
+
+type mapping = map[string]any
+
+// guardExit is the exit status with which a command of the playbook says that its guard has skipped it.
+const guardExit = 77
+
+// Playbook is the program in Ansible's YAML. A rolling block is a play of its own.
+func (p *Program) Playbook() (string, error) {
+	var plays []mapping
+	for _, section := range p.sections() {
+		var tasks []mapping
+		for _, t := range section {
+			task := t.action()
+			t.addKeywords(task)
+			tasks = append(tasks, task)
+		}
+		play := mapping{"hosts": "all", "gather_facts": false, "tasks": tasks}
+		if section[0].Block != "" {
+			play["serial"] = 1
+		}
+		plays = append(plays, play)
+	}
+	text, err := yaml.Marshal(plays)
+	return string(text), err
+}
+
+// action is the module call of a task. Commands use raw where they can, because it starts no Python on the host.
+func (t *Task) action() mapping {
+	path, text := t.Path.Jinja, t.Text.Jinja
+	switch t.Kind {
+	case Content:
+		args := mapping{"dest": path, "content": text}
+		if t.Mode != "" {
+			args["mode"] = t.Mode
+		}
+		return mapping{"copy": args}
+	case Touch:
+		return mapping{"file": mapping{
+			"path": path, "state": "touch", "mode": t.Mode, "access_time": "preserve", "modification_time": "preserve",
+		}}
+	case Directory:
+		return mapping{"file": mapping{"path": path, "state": "directory", "mode": t.Mode}}
+	case Absent:
+		if t.RemovesFolder() { // the file module would remove its entries too
+			return t.guarded("test ! -e "+path+" &&", "rmdir "+path)
+		}
+		return mapping{"file": mapping{"path": path, "state": "absent"}}
+	case Line:
+		args := mapping{"path": path, "line": text, "create": t.Create}
+		if t.Match != "" {
+			args["regexp"] = t.Match
+		}
+		return mapping{"lineinfile": args}
+	case NoLine:
+		return mapping{"lineinfile": mapping{"path": path, "line": text, "state": "absent"}}
+	case Assert:
+		return mapping{"assert": mapping{"that": []string{text}}}
+	case Read:
+		task := mapping{"raw": text, "changed_when": false}
+		if t.Tests {
+			task["failed_when"] = t.Name + ".rc > 1"
+		}
+		return task
+	default:
+		task := t.command()
+		if t.LeavesGuardOpen { // Ansible does not check a guard again
+			task["failed_when"] = t.Name + " is changed"
+		}
+		return task
+	}
+}
+
+// command is the module call of a Command. Ansible has no unless or only_if, so the shell decides on those.
+func (t *Task) command() mapping {
+	switch t.Guard {
+	case "creates", "removes":
+		return mapping{"shell": mapping{"cmd": t.Text.Jinja, t.Guard: t.GuardArg.Jinja}}
+	case "unless":
+		return t.guarded(t.GuardArg.Jinja+" &&", t.Text.Jinja)
+	case "only_if":
+		return t.guarded(t.GuardArg.Jinja+" ||", t.Text.Jinja)
+	}
+	return mapping{"raw": t.Text.Jinja}
+}
+
+// guarded runs a script, unless a guard ends the shell first. The guard includes its operator.
+func (t *Task) guarded(guard, script string) mapping {
+	return mapping{
+		"raw":          fmt.Sprintf("%s exit %d; %s", guard, guardExit, script),
+		"changed_when": t.Name + ".rc == 0",
+		"failed_when":  fmt.Sprintf("%s.rc not in [0, %d]", t.Name, guardExit),
+	}
+}
+
+func (t *Task) addKeywords(task mapping) {
+	task["name"] = t.Name
+	task["register"] = t.Name
+	if conditions := t.conditions(); conditions != nil {
+		task["when"] = conditions
+	}
+	if t.Loop.isSet() {
+		task["loop"] = inText(t.Loop).Jinja
+		task["loop_control"] = mapping{"index_var": itemIndex.Jinja}
+	}
+	if t.Tags != nil {
+		task["tags"] = t.Tags
+	}
+	if t.Once {
+		task["run_once"] = true
+	}
+	if t.Delegate != "" {
+		task["delegate_to"] = t.Delegate
+		task["throttle"] = 1
+	}
+	switch t.OnFailure {
+	case Stop:
+		task["any_errors_fatal"] = true
+	case KeepGoing:
+		task["ignore_errors"] = true
+	}
+}
+
+// conditions are the task's own condition, after those that make Ansible do what pxrun does by itself.
+func (t *Task) conditions() []string {
+	var all []string
+	if t.Hosts != nil {
+		all = append(all, "inventory_hostname in "+list(t.Hosts))
+	}
+	if t.Once && t.Block != "" { // Ansible would run it once for each batch
+		hasRun := func(result string) string { return fmt.Sprintf("(%[1]s is defined and %[1]s is not skipped)", result) }
+		all = append(all, "not "+onAnyHost(t, hasRun))
+	}
+	stopsAtFailure := t.MayFail && t.Loop.isSet() && t.OnFailure != KeepGoing
+	if stopsAtFailure { // Ansible would go on. Within a loop, the registered result is that of the previous item.
+		all = append(all, fmt.Sprintf("%[1]s is not defined or not (%[1]s is failed or %[1]s is skipped)", t.Name))
+	}
+	if t.When.isSet() {
+		all = append(all, t.When.Jinja)
+	}
+	return all
+}

@@ -1,0 +1,134 @@
+// Package generator draws small programs for three hosts, and writes each as a pxrun runbook and as an Ansible playbook.
+// The tasks of a program share a few paths, so their order matters, and every command appends to its host's action log.
+package generator
+
+import (
+	"slices"
+	"strings"
+)
+
+// Hosts are the names of the hosts, in the order of the inventory.
+var Hosts = []string{"h1", "h2", "h3"}
+
+// Program is a list of tasks, the selection that it runs with, and the state that it starts from.
+type Program struct {
+	Tasks                 []*Task
+	Tags, SkipTags, Limit []string
+	// Setup has a shell script for each host, which creates its initial state.
+	Setup map[string]string
+}
+
+// Kind is what a task does.
+type Kind int
+
+// The kinds of tasks.
+const (
+	Content   Kind = iota // Path is a file with Text, and with Mode if that is set
+	Touch                 // Path is a file with Mode
+	Directory             // Path is a directory with Mode
+	Absent                // Path does not exist
+	Line                  // Path has the line Text, in place of the one that Match finds
+	NoLine                // Path lacks the line Text
+	Command               // the shell runs Text, if Guard allows it
+	Read                  // the shell runs Text, which changes nothing
+	Assert                // the condition Text holds
+)
+
+// Module is the name of pxrun's module for the kind.
+func (k Kind) Module() string {
+	switch k {
+	case Line, NoLine:
+		return "line"
+	case Command, Read:
+		return "command"
+	case Assert:
+		return "assert"
+	default:
+		return "file"
+	}
+}
+
+// The values of Task.OnFailure.
+const (
+	Stop      = "stop"
+	Continue  = "continue"
+	KeepGoing = "keep_going"
+)
+
+// Task is one task. Fields that do not apply to its kind are empty.
+type Task struct {
+	Name        string
+	Kind        Kind
+	Path, Text  Expr
+	Mode, Match string
+	// Create lets a Line create its file.
+	Create bool
+	// Guard is creates, removes, unless or only_if, and GuardArg is its path or shell text.
+	Guard    string
+	GuardArg Expr
+	// Tests marks a Read that may exit with 1.
+	Tests bool
+
+	When, Loop  Expr
+	Items       []string // of a Loop over a literal list
+	Hosts, Tags []string
+	Delegate    string
+	Once        bool
+	// Block names the rolling block. The tasks of a block are adjacent.
+	Block     string
+	OnFailure string
+
+	// FailsOn is the host for which a command always fails. In a loop it fails for one item.
+	FailsOn string
+	// MayFail marks a task that fails in some states. A task without it never fails.
+	MayFail bool
+	// LeavesGuardOpen marks a command that does not satisfy its own guard.
+	LeavesGuardOpen bool
+}
+
+// Flags are the command-line flags of the selection. pxrun and ansible-playbook spell them alike.
+func (p *Program) Flags() []string {
+	var flags []string
+	add := func(flag string, values []string) {
+		if len(values) > 0 {
+			flags = append(flags, flag, strings.Join(values, ","))
+		}
+	}
+	add("--tags", p.Tags)
+	add("--skip-tags", p.SkipTags)
+	add("--limit", p.Limit)
+	return flags
+}
+
+// Task finds the task of a step's path. It is nil if there is none.
+func (p *Program) Task(step string) *Task {
+	name := step[strings.LastIndex(step, "/")+1:]
+	if i := slices.IndexFunc(p.Tasks, func(t *Task) bool { return t.Name == name }); i >= 0 {
+		return p.Tasks[i]
+	}
+	return nil
+}
+
+// selects reports whether the tags of the selection let a task run.
+func (p *Program) selects(t *Task) bool {
+	has := func(tag string) bool { return slices.Contains(t.Tags, tag) }
+	switch {
+	case slices.ContainsFunc(p.SkipTags, has):
+		return false
+	case has("always"), slices.ContainsFunc(p.Tags, has):
+		return true
+	}
+	return len(p.Tags) == 0 && !has("never")
+}
+
+// sections splits the tasks where a rolling block begins or ends.
+func (p *Program) sections() [][]*Task {
+	var all [][]*Task
+	for i, t := range p.Tasks {
+		if i == 0 || t.Block != p.Tasks[i-1].Block {
+			all = append(all, nil)
+		}
+		all[len(all)-1] = append(all[len(all)-1], t)
+	}
+	return all
+}

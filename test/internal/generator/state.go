@@ -1,0 +1,67 @@
+package generator
+
+import (
+	"fmt"
+	"strings"
+)
+
+// The paths of a program. Files are regular files or absent, and so is inFolder.
+const (
+	root     = "/srv/program/"
+	folder   = root + "d"
+	inFolder = folder + "/x"
+	// actionLog gets a line "TASK HOST WORD" from each command. No task reads it.
+	actionLog = "/srv/actions"
+)
+
+var (
+	files       = []string{"a", "b", "c"}
+	words       = []string{"red", "green", "blue"}
+	fileModes   = []string{"0644", "0600", "0755"}
+	folderModes = []string{"0755", "0750"}
+)
+
+// setup draws a script that replaces whatever an earlier program left on a host, pxrun's own notes included.
+func (d *drawer) setup() string {
+	lines := []string{"set -e", "umask 022", "rm -rf /var/lib/pxrun " + root, "mkdir -p " + root, ": >" + actionLog}
+	for _, name := range files {
+		if d.chance(65) {
+			content := pick(d, words) + pick(d, []string{`\n`, `\n`, `\nkey=red\n`, `\nblue\nkey=green\n`})
+			lines = append(lines, fmt.Sprintf("printf '%s' >%s", content, root+name))
+			lines = append(lines, fmt.Sprintf("chmod %s %s", pick(d, fileModes), root+name))
+		}
+	}
+	if d.chance(60) {
+		lines = append(lines, fmt.Sprintf("mkdir -m %s %s", pick(d, folderModes), folder))
+		if d.chance(30) {
+			lines = append(lines, "echo red >"+inFolder)
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// Inspect is a shell script that prints the state of a host, for ParseState.
+const Inspect = `for p in $(find ` + root + ` -mindepth 1 | sort); do
+  stat -c '%n %a %F' "$p"
+  if [ -f "$p" ]; then sed 's/^/    /' "$p"; fi
+done
+echo ==
+cat ` + actionLog
+
+// State is what a program can change on a host.
+type State struct {
+	// Files lists each path with its mode, type and content.
+	Files string
+	// Actions are the lines of the action log.
+	Actions []string
+}
+
+// ParseState reads the output of Inspect.
+func ParseState(output string) State {
+	listing, log, _ := strings.Cut(output, "==\n")
+	state := State{Files: listing}
+	for line := range strings.Lines(log) {
+		state.Actions = append(state.Actions, strings.TrimSpace(line))
+	}
+	return state
+}
