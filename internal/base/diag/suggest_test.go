@@ -25,3 +25,11 @@ func TestSuggestFindsTypingMistakesOnly(t *testing.T) {
 	require.Equal(t, ` Did you mean "host"?`, diag.DidYouMean("hosst", names))
 	require.Empty(t, diag.DidYouMean("zzz", names))
 }
+
+func TestSuggestDoesNotDependOnTheOrderOfNames(t *testing.T) {
+	for _, names := range [][]string{{"web1", "web2", "Db", "DB", "db1"}, {"db1", "DB", "Db", "web2", "web1"}} {
+		require.Equal(t, "web1", diag.Suggest("web3", names))
+		require.Equal(t, "DB", diag.Suggest("db", names))
+		require.Equal(t, ` Did you mean "web2"?`, diag.DidYouMean("web1", names))
+	}
+}
