@@ -130,6 +130,9 @@ func compile(name string, src []byte, change func([]ast.Stmt)) (proto *lua.Funct
 func compileProblem(name string, src []byte, err error) diag.List {
 	line, end, token, text := 1, 0, "", strings.TrimSpace(err.Error())
 	if e, ok := errors.AsType[*parse.Error](err); ok {
+		if problem := characterProblem(name, src, e); problem != nil {
+			return problem
+		}
 		line, end, token, text = e.Pos.Line, e.Pos.Column, e.Token, e.Message
 		if e.Token != "" {
 			text += fmt.Sprintf(" near %q", e.Token)

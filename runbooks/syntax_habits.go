@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -20,7 +22,6 @@ var (
 	bareJinja         = lazy.Compile(`^[^"]*\{\{\s*(\w+)`)
 	jinjaVariable     = lazy.Compile(`\{\{\s*(?:var\.)?(\w+)\s*\}\}`)
 	computedLabel     = lazy.Compile(`^\s*(\w+)\s+(?:"[^"]*"\s+)?(?:"[^"]*\$\{|\w+\.\w+.*\{)`)
-	invisible         = lazy.Compile(`^(?:[^"]|"[^"]*")*?([\x{a0}\x{200b}\x{202f}\x{feff}])`)
 )
 
 // explainHabit recognizes a first syntax error that comes from the habits of another language, or from a character that cannot be
@@ -56,8 +57,27 @@ func explainHabit(diags diag.List, src []byte) diag.List {
 	if m := bareJinja.FindSubmatch(line); m != nil {
 		return diag.Error("Jinja syntax", fmt.Sprintf(`pxrun does not expand {{ … }}. Write var.%s alone, or "${var.%s}" in quotes.`, m[1], m[1]), at)
 	}
-	if m := invisible.FindSubmatch(line); m != nil {
-		return diag.Error("Invisible character", fmt.Sprintf("This line contains %U, probably copied from a web page or a document. Replace it with a plain space.", bytes.Runes(m[1])[0]), at)
+	return explainPasted(diags, src, at.Start.Line)
+}
+
+// explainPasted names a pasted character that has caused one of the syntax errors of a line.
+func explainPasted(diags diag.List, src []byte, line int) diag.List {
+	for _, d := range diag.Sort(diags) {
+		if d.Subject == nil || d.Subject.Start.Line != line || d.Subject.Start.Byte > len(src) {
+			continue
+		}
+		r, _ := utf8.DecodeRune(src[d.Subject.Start.Byte:])
+		pasted, found := input.LookUpPasted(r)
+		if d.Summary == diag.MultiLineString || d.Summary == diag.UnterminatedTemplate {
+			before := src[:d.Subject.Start.Byte]
+			pasted, found = input.FindPastedQuote(before[bytes.LastIndexAny(before, "\"\n")+1:])
+		}
+		switch {
+		case found && pasted.Invisible():
+			return diag.Error("Invisible character", pasted.Explain(), *d.Subject)
+		case found:
+			return diag.Error("Typographic character", pasted.Explain(), *d.Subject)
+		}
 	}
 	return nil
 }
