@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/output"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -37,9 +38,16 @@ func (a *app) writeProblems(problems diag.List) error {
 	return nil
 }
 
-// source reads a file for the excerpt of a problem, in the form that its place counts in.
+// maxExcerptSource is the size of the largest file that the loader parses: a template.
+const maxExcerptSource = 4 << 20
+
+// source reads a file for the excerpt of a problem, in the form that its place counts in. A pipe or a device has no
+// excerpt: a second read would wait for a writer, or never end.
 func (a *app) source(file string) []byte {
-	text, err := os.ReadFile(file)
+	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	text, err := input.ReadFile(file, maxExcerptSource)
 	if err != nil {
 		return nil
 	}

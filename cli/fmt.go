@@ -109,9 +109,12 @@ func hclFiles(paths []string) ([]string, error) {
 	return files, nil
 }
 
+// maxFormatted bounds the memory that formatting takes. It is well above the size of a file that a site can load.
+const maxFormatted = 16 << 20
+
 // formatFile formats one file. A file that cannot be parsed is reported and left alone.
 func formatFile(a *app, name string, o fmtOptions) (changed bool, problems diag.List, err error) {
-	before, err := os.ReadFile(name)
+	before, err := input.ReadFile(name, maxFormatted)
 	if err != nil {
 		return false, nil, err
 	}
@@ -167,7 +170,7 @@ func format(name string, src []byte) ([]byte, diag.List) {
 }
 
 func formatStream(a *app) error {
-	src, err := io.ReadAll(a.In)
+	src, err := input.Read(a.In, "the standard input", maxFormatted)
 	if err != nil {
 		return err
 	}

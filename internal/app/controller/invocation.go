@@ -13,7 +13,9 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/lua"
 )
 
 // How journal.Meta's Withheld and Unconfirmed begin.
@@ -130,7 +132,7 @@ func localized(m journal.Meta, local *journal.Meta, files []string) journal.Meta
 }
 
 func hasDigest(file, digest string) bool {
-	text, err := os.ReadFile(filepath.Clean(file))
+	text, err := input.ReadFile(file, lua.MaxSource)
 	return err == nil && fmt.Sprintf("%x", sha256.Sum256(text)) == digest
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/scripts"
@@ -37,7 +37,7 @@ func (c *Controller) prepareFile(ctx context.Context, r Request) (*session, erro
 	for _, word := range r.Script.Words {
 		c.Secrets.Add(secretOfWord(word))
 	}
-	src, err := os.ReadFile(r.Script.File)
+	src, err := input.ReadFile(r.Script.File, lua.MaxSource)
 	if err != nil {
 		if declared, _ := runbooks.Peek(r.Paths()); slices.Contains(declared, r.Script.File) {
 			return nil, Invalid("%s is a runbook of the site, not a file.\nRun it with: pxrun apply %[1]s%s", r.Script.File, c.Hint(r))

@@ -14,6 +14,8 @@ import (
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/editor"
 	"github.com/pxrun/pxrun/internal/app/luafile"
+	"github.com/pxrun/pxrun/internal/base/budget"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -166,7 +168,7 @@ func (s *languageServer) text(uri string) ([]byte, error) {
 	}
 	text, ok := s.open[path]
 	if !ok {
-		if text, err = os.ReadFile(path); err != nil {
+		if text, err = input.ReadFile(path, budget.MaxFileSize); err != nil {
 			return nil, err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/luafile"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/lua/luatest"
@@ -53,7 +54,7 @@ func (r *Runner) Collect(
 		broken := func(text string) {
 			jobs = append(jobs, Job{file: file, test: luatest.Test{Name: "the file can be read", Line: 1}, broken: text})
 		}
-		src, err := os.ReadFile(file)
+		src, err := input.ReadFile(file, lua.MaxSource)
 		if err != nil {
 			return nil, controller.Invalid("%w", err)
 		}

@@ -3,11 +3,15 @@ package input
 import (
 	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // check compares results as printed. An expectation that starts with ! is part of the error.
@@ -55,6 +59,18 @@ func TestEncodingsAndLineEnds(t *testing.T) {
 func TestReadFileStopsAtTheLimit(t *testing.T) {
 	_, err := ReadFile("/dev/zero", 2048)
 	assert.EqualError(t, err, "/dev/zero is larger than 2 KiB")
+}
+
+func TestReadFileRefusesALargeFileWithoutReadingIt(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "image")
+	require.NoError(t, os.WriteFile(path, nil, 0o600))
+	require.NoError(t, os.Truncate(path, MaxFile+1))
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, err := ReadFile(path, MaxFile)
+	runtime.ReadMemStats(&after)
+	require.ErrorAs(t, err, new(*SizeError))
+	assert.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(MaxFile/8))
 }
 
 func TestValues(t *testing.T) {

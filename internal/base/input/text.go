@@ -41,9 +41,17 @@ func ReadFile(path string, limit int) ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = f.Close() }()
-	raw, err := io.ReadAll(io.LimitReader(f, int64(limit)+1))
-	if len(raw) > limit {
+	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > int64(limit) {
 		return nil, fmt.Errorf("%s is %w", path, &SizeError{limit})
+	}
+	return Read(f, path, limit)
+}
+
+// Read returns the bytes of a stream, which errors call name. It stops reading at limit.
+func Read(r io.Reader, name string, limit int) ([]byte, error) {
+	raw, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
+	if len(raw) > limit {
+		return nil, fmt.Errorf("%s is %w", name, &SizeError{limit})
 	}
 	return raw, err
 }
