@@ -119,6 +119,7 @@ func (a *arguments) preview(s engine.Scope) diag.List {
 	} else {
 		diags = append(diags, a.previewName(v)...)
 	}
+	a.checkTemplate(args)
 	return append(diags, a.scriptWarnings(args)...)
 }
 
@@ -233,13 +234,21 @@ func itemsOf(v cty.Value, marks cty.ValueMarks, at hcl.Range) ([]engine.Item, di
 
 // dryRun evaluates a task without facts and results, so that what is wrong in any case is found before any connection.
 func (bu *builder) dryRun(t *engine.Task, a *arguments, when condition) {
+	if bu.l.hasTooManyErrors() {
+		return
+	}
 	hosts, _, _ := t.Hosts(engine.Scope{})
 	if len(hosts) == 0 && a.block != nil {
 		hosts, _, _ = a.block.Over(engine.Scope{})
 	}
 	items := []*engine.Item{nil}
+	check := conditionCheck{when: when, find: bu.l.site.Host, hosts: hosts, items: items}
 	if t.Items != nil {
 		list, _, diags := t.Items(engine.Scope{})
+		if diags.HasErrors() && !check.mayRun(engine.Scope{}, uses{}) {
+			t.Items = func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) { return nil, nil, nil }
+			diags = nil
+		}
 		bu.l.report(diags)
 		for i := range list {
 			items = append(items, &list[i])
@@ -248,8 +257,13 @@ func (bu *builder) dryRun(t *engine.Task, a *arguments, when condition) {
 			items = items[1:]
 		}
 	}
+	check.items = items
 	bu.l.report(firstWrong(bu.l.site.Host, hosts[:min(len(hosts), 1)], items, a.uses, func(s engine.Scope) diag.List {
-		return bu.checkCalls(a, s)
+		diags := bu.checkCalls(a, s)
+		if diags.HasErrors() && !check.mayRun(s, a.uses) {
+			return nil
+		}
+		return diags
 	}))
 	bu.l.report(firstWrong(bu.l.site.Host, hosts, items, when.uses, func(s engine.Scope) diag.List {
 		if when.evaluate == nil {
@@ -259,12 +273,7 @@ func (bu *builder) dryRun(t *engine.Task, a *arguments, when condition) {
 		return diags
 	}))
 	bu.l.report(firstWrong(bu.l.site.Host, hosts, items, a.uses, func(s engine.Scope) diag.List {
-		if when.evaluate != nil && (when.self || when.each) {
-			if yes, unknown, diags := when.evaluate(s); !yes && unknown == nil && !diags.HasErrors() {
-				s = engine.Scope{} // the task is skipped here, so the values of this host or item need not fit
-			}
-		}
-		return a.preview(s)
+		return check.preview(a, s)
 	}))
 }
 

@@ -67,6 +67,11 @@ func (c *attributeCheck) follow(expr hclsyntax.Expression, locals map[string]*sh
 		return c.follow(e.Wrapped, locals)
 	case *hclsyntax.FunctionCallExpr:
 		return c.call(e, locals)
+	case *hclsyntax.BinaryOpExpr:
+		if e.Op == hclsyntax.OpEqual || e.Op == hclsyntax.OpNotEqual {
+			c.compare(e, locals)
+			return nil
+		}
 	}
 	for _, part := range partsOf(expr) {
 		c.follow(part, locals)
@@ -130,6 +135,9 @@ func (c *attributeCheck) call(e *hclsyntax.FunctionCallExpr, locals map[string]*
 	args := make([]*shape, len(e.Args))
 	for i, arg := range e.Args {
 		args[i] = c.follow(arg, locals)
+	}
+	if e.Name == "contains" && len(args) == 2 && !e.ExpandFinal {
+		c.compareElements(e, args, locals)
 	}
 	if len(args) == 0 || args[0] == nil {
 		return nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -39,6 +40,29 @@ func BenchmarkLoad(b *testing.B) {
 		if _, diags := runbooks.Load(context.Background(), []string{dir}, runbooks.Options{Modules: testModules()}); diags.HasErrors() {
 			b.Fatal(diags)
 		}
+	}
+}
+
+// misspeltSite has n tasks, each of which refers to a task and a local value that do not exist.
+func misspeltSite(n int) string {
+	var locals, tasks strings.Builder
+	for i := range n {
+		fmt.Fprintf(&locals, "  value%d = %[1]d\n", i)
+		fmt.Fprintf(&tasks, "  task \"command\" \"step%d\" {\n    run  = local.valeu%[1]d\n    when = task.setp%[1]d.changed\n  }\n", i)
+	}
+	return twoHosts + "locals {\n" + locals.String() + "}\nrunbook \"r\" {\n  hosts = host.a\n" + tasks.String() + "}\n"
+}
+
+func BenchmarkLoadMisspelt(b *testing.B) {
+	for _, n := range []int{80, 800, 8000} {
+		b.Run(strconv.Itoa(n), func(b *testing.B) {
+			text := misspeltSite(n)
+			for b.Loop() {
+				if _, diags := load(b, text, runbooks.Options{}); !diags.HasErrors() {
+					b.Fatal("no errors")
+				}
+			}
+		})
 	}
 }
 

@@ -152,7 +152,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	l, label := bu.l, b.Labels[1]
 	wrong := map[string]taskInfo{label: {any: true}}
 	switch {
-	case l.taskCount > maxExpandedTasks, l.stopped():
+	case l.taskCount > maxExpandedTasks, l.stopped(), l.hasTooManyErrors():
 		return nil, wrong
 	case p.rolling != nil || p.parallel:
 		l.report(diag.Error("Runbook inside a block", fmt.Sprintf("%q is a runbook with steps of its own: it cannot be used inside a parallel or rolling block.", b.Labels[0]), b.LabelRanges[0]))
@@ -172,7 +172,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	l.report(diags)
 	declared := l.declareArguments(content)
 	inner := &builder{
-		l: l, name: bu.name + "/" + label, prefix: bu.prefix + label + ".", content: bu.content, cluster: bu.cluster, hosts: bu.hosts,
+		l: l, name: bu.name + "/" + label, prefix: bu.prefix + label + ".", content: bu.content, cluster: bu.cluster,
 		hooksOf: called.Labels[0], calls: append(slices.Clone(bu.calls), called.Labels[0]),
 		defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, blockNames: bu.blockNames, info: &RunbookInfo{},
 		own: bu.own, procedure: bu.procedure, namesakes: namesakes{}, noDefaults: bu.noDefaults,
@@ -187,6 +187,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	}
 	inner.env = l.newEnvironment(called.DefRange.Filename, bu.cluster)
 	inner.passed = bu.passedBy(b)
+	inner.chooseHosts(bu, content)
 	values, missing := bu.givenTo(b, declared)
 	call := callSite{values: values, at: b.DefRange}
 	defer l.relocate(len(l.diags), call)
@@ -195,6 +196,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		l.report(refused)
 		return nil, wrong
 	}
+	bu.warnOfOwnHosts(inner, content, b)
 	inner.collectTasks(content.Blocks)
 	l.taskCount += l.usedOnce[called] // the size of the files bounds the first use
 	l.usedOnce[called] = len(inner.all)
@@ -212,6 +214,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		}
 	})
 	bu.info.Uses = append(bu.info.Uses, called.Labels[0])
+	bu.info.Tags = lists.AppendNew(bu.info.Tags, inner.info.Tags...)
 	for _, name := range inner.all {
 		bu.info.Tasks = append(bu.info.Tasks, label+"/"+name)
 	}

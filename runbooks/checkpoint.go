@@ -52,7 +52,7 @@ func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]
 	own, _, _ := called.Body.PartialContent(runbookSchema)
 	l.askForSecrets(called.Body)
 	caller := *bu
-	caller.hosts = own.Attributes["hosts"]
+	caller.hosts, caller.hostsOwner = own.Attributes["hosts"], nil
 	call := &hcl.Block{Type: b.Type, Labels: []string{name, b.Labels[1]}, Body: hcl.EmptyBody(), DefRange: b.DefRange, LabelRanges: b.LabelRanges}
 	steps, made := caller.expand(called, call, p)
 	bu.checks = caller.checks

@@ -40,6 +40,9 @@ func (l *loader) functions(filename string) map[string]function.Function {
 
 // eval evaluates an expression of the inventory. What is wrong is reported, and gives a DynamicVal.
 func (l *loader) eval(expr hcl.Expression, sc scope) cty.Value {
+	if l.hasTooManyErrors() {
+		return cty.DynamicVal
+	}
 	if wrong := l.check(expr, sc); wrong.HasErrors() {
 		l.report(wrong)
 		return cty.DynamicVal

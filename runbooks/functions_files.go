@@ -35,6 +35,8 @@ type filesSeen struct {
 	withVariables []string
 	// also is told of each addition; it may be nil.
 	also func(name string, text []byte)
+	// jinja checks the files that are read as templates.
+	jinja jinjaCheck
 }
 
 var callOfVar = lazy.Compile(`(^|[^\w/"'])var\s*[("',]`)
@@ -193,6 +195,9 @@ func (r fileReader) templateFunc(b *budget.Budget, functions func() map[string]f
 		text, err := r.read(path, input.Template)
 		if err != nil {
 			return cty.NilVal, function.NewArgError(0, err)
+		}
+		if r.seen != nil {
+			r.seen.jinja.checkFile(r.locate(path))
 		}
 		ctx := &hcl.EvalContext{Variables: map[string]cty.Value{}, Functions: functions()}
 		if t := vars.Type(); !t.IsObjectType() && !t.IsMapType() {

@@ -22,7 +22,7 @@ const (
 var hookSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "timeout"}}}
 
 // around builds what the check, before and after blocks of a task do around its changes.
-func (bu *builder) around(t *engine.Task, blocks hcl.Blocks, sc scope, p position) {
+func (bu *builder) around(t *engine.Task, blocks hcl.Blocks, when condition, sc scope, p position) {
 	first := map[string]hcl.Range{}
 	for _, b := range blocks {
 		if b.Type == "retry" {
@@ -37,7 +37,7 @@ func (bu *builder) around(t *engine.Task, blocks hcl.Blocks, sc scope, p positio
 			continue
 		}
 		first[name] = b.DefRange
-		h := bu.hook(t, b, name, sc, p)
+		h := bu.hook(t, b, name, when, sc, p)
 		switch {
 		case h == nil:
 		case b.Type == "before":
@@ -50,7 +50,7 @@ func (bu *builder) around(t *engine.Task, blocks hcl.Blocks, sc scope, p positio
 	}
 }
 
-func (bu *builder) hook(t *engine.Task, b *hcl.Block, name string, sc scope, p position) *engine.Hook {
+func (bu *builder) hook(t *engine.Task, b *hcl.Block, name string, when condition, sc scope, p position) *engine.Hook {
 	block := inPlaceOf(b, scripted[b.Type], t.Name)
 	m, ok := bu.module(block)
 	if !ok {
@@ -62,7 +62,7 @@ func (bu *builder) hook(t *engine.Task, b *hcl.Block, name string, sc scope, p p
 	h := &engine.Hook{Name: name, Module: m, Args: args.evaluate}
 	bu.attributes(content).duration("timeout", &h.Timeout)
 	t.NeedsFacts = t.NeedsFacts || args.uses.facts
-	bu.checks = append(bu.checks, func() { bu.dryRun(t, args, condition{}) })
+	bu.checks = append(bu.checks, func() { bu.dryRun(t, args, when) })
 	return h
 }
 
@@ -103,7 +103,7 @@ func (bu *builder) bound(r *engine.Rolling) (before, between []engine.Step) {
 func (bu *builder) forGate(b *hcl.Block) *builder {
 	own := *bu
 	own.env, own.args = bu.l.newEnvironment(b.DefRange.Filename, bu.cluster), nil
-	own.hosts, own.defaultHosts = nil, nil
+	own.hosts, own.hostsOwner, own.defaultHosts = nil, nil, nil
 	return &own
 }
 

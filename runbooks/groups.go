@@ -18,6 +18,8 @@ func (l *loader) evalGroup(g *groupDecl) cty.Value {
 		// Groups of groups are written with references, so that circles among them are found.
 		hosts, diags := selectHosts(l.namesOnly(), v, placesIn(g.content.Attributes["hosts"].Expr))
 		l.report(diags)
+		g.subgroups = l.findSubgroups(g.content.Attributes["hosts"].Expr, v)
+		delete(g.subgroups, g.name)
 		g.group.Hosts = slices.DeleteFunc(hosts, func(name string) bool { return slices.Contains(g.guests, name) })
 	}
 	g.group.Hosts = append(g.group.Hosts, g.guests...)

@@ -50,6 +50,9 @@ func withSettings(
 
 // tasks builds what a task block stands for.
 func (bu *builder) tasks(b *hcl.Block, p position) (all []*engine.Task) {
+	if bu.l.hasTooManyErrors() {
+		return nil
+	}
 	body, isSyntax := b.Body.(*hclsyntax.Body)
 	m, _ := bu.resolve(b)
 	perItem := false
@@ -60,16 +63,17 @@ func (bu *builder) tasks(b *hcl.Block, p position) (all []*engine.Task) {
 		})
 	}
 	if !perItem {
-		if t := bu.task(b, p, cty.NilVal); t != nil {
+		if t := bu.conditionalTask(b, p, cty.NilVal); t != nil {
 			all = append(all, t)
 		}
 		return all
 	}
 	whole := &taskShape{}
-	bu.forEach(body.Attributes["for_each"], p, func(item *engine.Item, each cty.Value) {
+	valid, _ := bu.withoutInvalidSettings(b, cty.NilVal)
+	bu.forEach(valid.Body.(*hclsyntax.Body).Attributes["for_each"], p, func(item *engine.Item, each cty.Value) {
 		one := *b
 		one.Body = withSettings(body, commonSchema(m), bindEach(each))
-		t := bu.task(&one, p, each)
+		t := bu.conditionalTask(&one, p, each)
 		shape := bu.env.tasks[b.Labels[1]]
 		whole.path = t.Path
 		if item == nil {

@@ -100,3 +100,11 @@ func BenchmarkLoadTenThousand(b *testing.B) {
 		})
 	}
 }
+
+func TestCheckingStopsAfterManyErrors(t *testing.T) {
+	_, diags := load(t, misspeltSite(2000), runbooks.Options{})
+	require.Len(t, diags, 102)
+	require.Contains(t, diags[0].Detail, `Did you mean "value0"?`)
+	require.Equal(t, "There are 900 more problems, which are not shown.", diags[100].Detail)
+	require.Equal(t, "Too many errors", diags[101].Summary)
+}

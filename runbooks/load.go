@@ -33,7 +33,7 @@ func Load(ctx context.Context, paths []string, o Options) (*Document, diag.List)
 	if why := l.src.budget.Stopped(); why != nil { // other problems may only follow from it
 		l.diags = slices.Concat(l.src.diags, why)
 	}
-	return l.document(), shown(diag.Sort(l.believable()))
+	return l.document(), l.shown()
 }
 
 // believable leaves out what may only follow from a syntax error: everything else in that file, which was not
@@ -50,6 +50,31 @@ func (l *loader) believable() diag.List {
 
 // maxProblems is how many are shown at once. More are never read: they come from a file that is something else.
 const maxProblems = 100
+
+// maxErrors is where the loader stops checking. Each misspelt name is compared with all declared names, so the time
+// would grow with the square of the site's size.
+const maxErrors = 10 * maxProblems
+
+func (l *loader) hasTooManyErrors() bool { return l.errors >= maxErrors }
+
+func countErrors(diags diag.List) (n int) {
+	for _, d := range diags {
+		if d.Severity == hcl.DiagError {
+			n++
+		}
+	}
+	return n
+}
+
+// shown is the part of the loader's problems that is displayed.
+func (l *loader) shown() diag.List {
+	diags := shown(diag.Sort(l.believable()))
+	if l.hasTooManyErrors() {
+		detail := fmt.Sprintf("pxrun stopped checking after %d errors. Correct the errors above, then check the site again.", maxErrors)
+		diags = append(diags, diag.Error("Too many errors", detail, diag.Range{})...)
+	}
+	return diags
+}
 
 func shown(diags diag.List) diag.List {
 	if len(diags) <= maxProblems {
@@ -70,6 +95,7 @@ type loader struct {
 	around surroundings
 	src    *sources
 	diags  diag.List
+	errors int // how many of diags are errors
 
 	decls       *declarations
 	skeleton    *skeleton
@@ -151,6 +177,7 @@ func (l *loader) stopped() bool { return l.src.budget.Exceeded() || l.src.budget
 func (l *loader) report(diags diag.List) {
 	l.src.explainDigitNames(diags)
 	l.diags = append(l.diags, clean(diags)...)
+	l.errors += countErrors(diags)
 }
 
 func clean(diags diag.List) diag.List {
@@ -212,6 +239,7 @@ func (l *loader) load(buildRunbooks func()) {
 	if l.opts.CheckUnused {
 		l.checkUnused()
 	}
+	l.report(l.around.seen.jinja.takeWarnings())
 }
 
 func (l *loader) setVariables() {
@@ -254,8 +282,7 @@ func (l *loader) loadSite() {
 	l.values = l.staticValues()
 }
 
-// assemble makes the inventory. Variables of a cluster and of groups apply to hosts that do not set them; a later
-// group wins.
+// assemble makes the inventory. Variables of a cluster and of groups apply to hosts that do not set them.
 func (l *loader) assemble() *inventory.Site {
 	site := &inventory.Site{Vars: map[string]cty.Value{}}
 	for _, v := range l.variables {
@@ -279,10 +306,8 @@ func (l *loader) assemble() *inventory.Site {
 		}
 		for _, g := range byHost[h.name] {
 			host.Groups = append(host.Groups, g.name)
-			for key, v := range g.group.Vars {
-				vars[key] = v
-			}
 		}
+		maps.Copy(vars, groupVars(byHost[h.name]))
 		for key, v := range h.host.Vars {
 			vars[key] = v
 		}

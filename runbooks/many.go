@@ -189,7 +189,7 @@ func (l *loader) forClusters(clusters []string, evaluate func(c *clusterDecl)) {
 	var found diag.List
 	having := map[string][]string{}
 	for _, name := range clusters {
-		known := len(l.diags)
+		known, errors := len(l.diags), l.errors
 		evaluate(l.skeleton.clusterBy[name])
 		for _, d := range l.diags[known:] {
 			if having[d.Error()] == nil {
@@ -197,7 +197,7 @@ func (l *loader) forClusters(clusters []string, evaluate func(c *clusterDecl)) {
 			}
 			having[d.Error()] = lists.AppendNew(having[d.Error()], name)
 		}
-		l.diags = l.diags[:known]
+		l.diags, l.errors = l.diags[:known], errors
 	}
 	for _, d := range found {
 		if some := having[d.Error()]; len(some) < len(clusters) {
@@ -205,4 +205,5 @@ func (l *loader) forClusters(clusters []string, evaluate func(c *clusterDecl)) {
 		}
 	}
 	l.diags = append(l.diags, found...)
+	l.errors += countErrors(found)
 }

@@ -110,25 +110,16 @@ func (l *loader) clustersOf(names []string) (clusters []string) {
 	return clusters
 }
 
-// clustersIn are those of an attribute hosts, as far as they are known before a run.
-func (bu *builder) clustersIn(hosts *hcl.Attribute) (clusters []string) {
-	if hosts == nil {
-		return nil
-	}
-	probe := *bu
-	bu.l.quietly(func() {
-		names, _, _ := probe.hostsFunc(hosts, position{}, "")(engine.Scope{})
-		clusters = bu.l.clustersOf(names)
-	})
-	return clusters
-}
-
 // allowCall refuses a task that would have the runbook which inner builds work on a cluster that it does not name: a used
-// runbook gets the cluster and the hosts of its caller.
+// runbook gets the cluster of its caller, and also the hosts unless it has its own.
 func (bu *builder) allowCall(inner *builder, called, task *hcl.Block) diag.List {
 	content, _, _ := called.Body.PartialContent(runbookSchema)
-	own, named := bu.l.ownClusterOf(called), bu.clustersIn(content.Attributes["hosts"])
-	targets := bu.clustersIn(bu.hosts)
+	own, targets := bu.l.ownClusterOf(called), bu.l.clustersOf(bu.knownHosts())
+	var named []string
+	if inner.hasOwnHosts() {
+		named = bu.l.clustersOf(inner.knownHosts())
+		targets = slices.DeleteFunc(targets, func(c string) bool { return bu.cluster == nil || c != bu.cluster.name })
+	}
 	if bu.cluster != nil && (own.name != "" || bu.hosts == nil) {
 		targets = append(targets, bu.cluster.name)
 	}

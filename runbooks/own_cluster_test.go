@@ -39,7 +39,7 @@ func site(head, step string) string { return "runbook \"site\" {\n" + head + "\n
 
 func TestARunbookIsKeptFromOtherClusters(t *testing.T) {
 	const ofA, ofB, onB = "cluster = cluster.a", `"b" (site.hcl:8)`, `"b" (site.hcl:12)`
-	between := func(step string) string { return "runbook \"between\" {\nhosts = [host.web]\n" + step + "\n}\n" }
+	between := func(step string) string { return "runbook \"between\" {\nhosts = cluster.a.nodes\n" + step + "\n}\n" }
 	schedule := "schedule \"s\" {\nrunbook = runbook.of_b\ncluster = cluster.a\ncron = \"0 2 * * *\"\n}\n"
 	for name, c := range map[string]struct {
 		text, runbook, named string
@@ -64,7 +64,7 @@ func TestARunbookIsKeptFromOtherClusters(t *testing.T) {
 }
 
 func TestARunbookWorksOnItsOwnClusterOrItsCallers(t *testing.T) {
-	for _, used := range []string{"of_b", "on_b", "of_none"} {
+	for _, used := range []string{"of_b", "on_b"} {
 		for _, head := range []string{"cluster = cluster.b", "hosts = cluster.b.nodes"} {
 			doc, diags := load(t, twoClusters+site(head, `task "`+used+`" "t" {}`), runbooks.Options{})
 			require.Empty(t, diags)
@@ -72,6 +72,16 @@ func TestARunbookWorksOnItsOwnClusterOrItsCallers(t *testing.T) {
 			hosts, _, _ := book.Tasks()[0].Hosts(engine.Scope{})
 			require.Equal(t, []string{"b1"}, hosts)
 		}
+	}
+}
+
+func TestTheHostsOfAUsedRunbookReplaceNodesOfAnotherCluster(t *testing.T) {
+	for used, want := range map[string]string{"on_b": "b1", "of_none": "web"} {
+		doc, diags := load(t, twoClusters+site("hosts = cluster.a.nodes", `task "`+used+`" "t" {}`), runbooks.Options{})
+		require.False(t, diags.HasErrors(), "%v", diags)
+		book, _ := doc.Runbook("site")
+		hosts, _, _ := book.Tasks()[0].Hosts(engine.Scope{})
+		require.Equal(t, []string{want}, hosts)
 	}
 }
 

@@ -47,9 +47,12 @@ type builder struct {
 	noDefaults bool
 	// many are all clusters of the runbook or of its caller, if cluster is one of several.
 	many []string
-	// hosts is the runbook's own hosts attribute; nil without one.
-	hosts *hcl.Attribute
-	// defaultHosts evaluates it, once for all tasks.
+	// hosts is the runbook's hosts attribute, or else that of the caller hostsOwner; nil without one.
+	hosts      *hcl.Attribute
+	hostsOwner *builder
+	// warnedOfHosts are the tasks that warnOfOwnHosts has reported.
+	warnedOfHosts []hcl.Range
+	// defaultHosts is the result of runbookHosts.
 	defaultHosts func(engine.Scope) ([]string, *engine.Unknown, diag.List)
 	// all are the tasks of the whole runbook in the files' order, defined where their blocks stand.
 	all       []string
@@ -110,6 +113,7 @@ func (l *loader) buildRunbook(name string) {
 	} else if ok {
 		l.loadRunbook(b, nil)
 	}
+	l.report(l.around.seen.jinja.takeWarnings())
 }
 
 // askForSecrets reads the secrets that the expressions of a block use.
@@ -170,6 +174,9 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	bu := &builder{l: l, name: rb.Name, content: content, hosts: content.Attributes["hosts"], defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, info: &info, hooksOf: rb.Name, calls: []string{rb.Name}}
 	bu.blockNames, bu.plainNames, bu.namesakes = map[string]bool{}, l.plainNames(b, content), namesakes{}
 	bu.cluster, bu.own = cmp.Or(l.runbookCluster(content, b.Body), fallback), l.ownClusterOf(b)
+	if bu.cluster == nil && content.Attributes["cluster"] == nil {
+		bu.cluster = l.clusterOfUsed(content, map[*hcl.Block]bool{})
+	}
 	bu.many = l.manyOf(b)
 	info.Clusters, info.InWaves = bu.many, len(l.waves) > 0 && l.upgrades(rb.Name)
 	if chosen := l.skeleton.clusterBy[l.opts.Cluster]; chosen != nil && l.opts.Runbook == rb.Name && bu.many == nil {

@@ -217,9 +217,9 @@ func (l scheduleLoader) cluster(s Schedule, attr *hcl.Attribute) string {
 
 // quietly reads something again whose problems were reported already.
 func (l *loader) quietly(read func()) {
-	known := len(l.diags)
+	known, errors := len(l.diags), l.errors
 	read()
-	l.diags = l.diags[:known]
+	l.diags, l.errors = l.diags[:known], errors
 }
 
 // arguments checks the arguments of a schedule against its runbook, and writes them as --arg takes them.

@@ -118,7 +118,7 @@ func (s *sharedSite) document(o Options) (*Document, diag.List) {
 	if l.taskCount > maxExpandedTasks || l.stopped() {
 		return nil, nil
 	}
-	return l.document(), shown(diag.Sort(l.believable()))
+	return l.document(), l.shown()
 }
 
 // build is a runbook of the files other than the one that is run.
@@ -143,7 +143,7 @@ func (s *sharedSite) build(name string, o Options) *build {
 // branch is a loader for runbooks on the site of l, which has none. afterLoad guards the caches that they share.
 func (l *loader) branch(o Options) *loader {
 	b := *l
-	b.opts, b.diags = o, nil
+	b.opts, b.diags, b.errors = o, nil, 0
 	b.src = new(*l.src)
 	b.src.files, b.stock = maps.Clone(l.src.files), maps.Clone(l.stock)
 	b.around.seen, b.around.inputs = &filesSeen{}, &filesSeen{}
@@ -173,6 +173,7 @@ func (l *loader) takeIn(problems diag.List, read, given *filesSeen) {
 	for _, d := range problems {
 		l.diags = append(l.diags, new(*d))
 	}
+	l.errors += countErrors(problems)
 	l.around.seen.addAll(read)
 	l.around.inputs.addAll(given)
 }

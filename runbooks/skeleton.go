@@ -78,6 +78,8 @@ type groupDecl struct {
 	content *hcl.BodyContent
 	group   inventory.Group
 	guests  []string
+	// subgroups are the groups that it contains, at any depth.
+	subgroups map[string]bool
 }
 
 // skeleton is what exists, by name, before anything is evaluated: references are checked against it.

@@ -82,7 +82,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	if body, ok := b.Body.(*hclsyntax.Body); ok {
 		bu.refer(t, body, p)
 	}
-	bu.around(t, content.Blocks, sc, p)
+	bu.around(t, content.Blocks, when, sc, p)
 	bu.gated(t, p)
 	bu.checks = append(bu.checks, func() { bu.dryRun(t, args, when) })
 	bu.env.tasks[b.Labels[1]] = shape
@@ -181,10 +181,7 @@ func (bu *builder) taskHosts(t *engine.Task, content *hcl.BodyContent, p positio
 	case p.rolling != nil:
 		return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nil, nil, nil }
 	case bu.hosts != nil:
-		if bu.defaultHosts == nil {
-			bu.defaultHosts = bu.hostsFunc(bu.hosts, position{}, t.Name)
-		}
-		return bu.defaultHosts
+		return bu.runbookHosts(t.Name)
 	case bu.cluster != nil:
 		nodes := bu.cluster.nodeNames()
 		return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nodes, nil, nil }

@@ -52,6 +52,9 @@ func (a templateArgs) Validate() error {
 	return f.Validate()
 }
 
+// TemplateFile lets the loader check the template for the syntax of other tools.
+func (a templateArgs) TemplateFile() string { return string(a.Source) }
+
 // file is the file that the template becomes, without its content.
 func (a templateArgs) file() fileArgs {
 	return fileArgs{

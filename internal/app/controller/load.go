@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checkout"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/scripts"
@@ -147,22 +148,38 @@ func (s *session) limitTo(patterns []string) (err error) {
 // checkTags refuses tags that no task of the runbook bears: with a slip of the hand nothing would run and all would
 // seem well, or a task that is to be left out would run.
 func checkTags(doc *runbooks.Document, runbook string, wanted []string) error {
-	for _, rb := range doc.Runbooks {
-		if rb.Name != runbook {
+	info := infoOf(doc, runbook)
+	if info.Name == "" {
+		return nil
+	}
+	tags := tagsOnAllClusters(doc, info)
+	for _, tag := range wanted {
+		if slices.Contains(tags, tag) {
 			continue
 		}
-		for _, tag := range wanted {
-			if slices.Contains(rb.Tags, tag) {
-				continue
-			}
-			known := "No task has tags."
-			if len(rb.Tags) > 0 {
-				known = "There is " + strings.Join(rb.Tags, ", ") + "."
-			}
-			return Invalid("no task of runbook %q has the tag %q.%s\n%s", runbook, tag, diag.DidYouMean(tag, rb.Tags), known)
+		known := "No task has tags."
+		if len(tags) > 0 {
+			known = "There is " + strings.Join(tags, ", ") + "."
 		}
+		return Invalid("no task of runbook %q has the tag %q.%s\n%s", runbook, tag, diag.DidYouMean(tag, tags), known)
 	}
 	return nil
+}
+
+// tagsOnAllClusters lists the tags of a runbook. A runbook of several clusters is built for one cluster at a time, and
+// that build lacks the used runbooks that are only for other clusters.
+func tagsOnAllClusters(doc *runbooks.Document, info runbooks.RunbookInfo) []string {
+	tags := slices.Clone(info.Tags)
+	if len(info.Clusters) < 2 {
+		return tags
+	}
+	used := slices.Clone(info.Uses)
+	for i := 0; i < len(used); i++ {
+		inner := infoOf(doc, used[i])
+		tags = lists.AppendNew(tags, inner.Tags...)
+		used = lists.AppendNew(used, inner.Uses...)
+	}
+	return tags
 }
 
 // runbookName is name, or else that of the only runbook, or site.

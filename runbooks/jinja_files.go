@@ -1,0 +1,88 @@
+package runbooks
+
+import (
+	"bytes"
+	"fmt"
+	"sync"
+
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+)
+
+var (
+	hclMarkup       = lazy.Compile(`(?:^|[^$])\$\{|(?:^|[^%])%\{`)
+	ansibleVariable = lazy.Compile(`\{\{-?\s*(?:inventory_hostname|hostvars|ansible_)`)
+	jinjaStatement  = lazy.Compile(`\{%[-+]?\s*(?:if|for|set|include|import|extends|macro|raw)\b`)
+	jinjaExpression = lazy.Compile(`\{\{-?\s*[A-Za-z_][\w.]*\s*(?:-?\}\}|[|\[(~+])`)
+	// otherMarkup is found only in Go templates and in Handlebars.
+	otherMarkup = lazy.Compile(`\{\{-?\s*(?:[.$#/>]|end\s*-?\}\})`)
+	// proxmoxPlaceholder is filled in by Proxmox VE, in the notes of a backup.
+	proxmoxPlaceholder = lazy.Compile(`^\{\{(?:cluster|node|vmid|guestname)\}\}$`)
+)
+
+// findJinja returns the offset of Jinja markup in a template, or -1. A template that uses HCL's syntax was written for
+// pxrun, and its braces are meant for another program, unless they contain one of Ansible's own variables.
+func findJinja(text []byte) int {
+	if !bytes.Contains(text, []byte("{{")) && !bytes.Contains(text, []byte("{%")) {
+		return -1
+	}
+	if at := ansibleVariable.Compiled().FindIndex(text); at != nil {
+		return at[0]
+	}
+	if hclMarkup.Match(text) || otherMarkup.Match(text) {
+		return -1
+	}
+	if at := jinjaStatement.Compiled().FindIndex(text); at != nil {
+		return at[0]
+	}
+	for _, at := range jinjaExpression.Compiled().FindAllIndex(text, -1) {
+		if !proxmoxPlaceholder.Match(text[at[0]:at[1]]) {
+			return at[0]
+		}
+	}
+	return -1
+}
+
+// jinjaCheck looks for Jinja in template files, once in each. It is safe for concurrent use.
+type jinjaCheck struct {
+	mu       sync.Mutex
+	checked  map[string]bool
+	warnings diag.List
+}
+
+// checkFile ignores a file that cannot be read: whoever renders the template reports that.
+func (c *jinjaCheck) checkFile(path string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.checked[path] {
+		return
+	}
+	if c.checked == nil {
+		c.checked = map[string]bool{}
+	}
+	c.checked[path] = true
+	text, _ := readText(path)
+	text = Normalize(text)
+	if at := findJinja(text); at >= 0 {
+		detail := fmt.Sprintf("%q looks like a Jinja template. pxrun does not expand {{ … }} and {%% … %%}, so they stay in the text. "+
+			"Write ${name}, %%{ if … } and %%{ for … }. To copy the file unchanged, use source in a file task.", path)
+		line := 1 + bytes.Count(text[:at], []byte("\n"))
+		c.warnings = append(c.warnings, diag.Warning("Jinja syntax", detail, diag.Line(path, text, line))...)
+	}
+}
+
+// takeWarnings returns the warnings since its last call.
+func (c *jinjaCheck) takeWarnings() diag.List {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	warnings := c.warnings
+	c.warnings = nil
+	return warnings
+}
+
+// checkTemplate looks for Jinja in the template that a task's arguments name, if they name one.
+func (a *arguments) checkTemplate(args any) {
+	if template, ok := args.(interface{ TemplateFile() string }); ok && a.seen != nil {
+		a.seen.jinja.checkFile(template.TemplateFile())
+	}
+}
