@@ -28,7 +28,7 @@ func closest(given string, among []string, except string) string {
 			}
 			continue
 		}
-		isBetter := func(d int) bool { return d < distance || d == distance && name < best }
+		isBetter := func(d int) bool { return d < distance || (d == distance && name < best) }
 		if !isBetter(letters.leastDistance(name)) {
 			continue
 		}
