@@ -52,6 +52,7 @@ type abilities interface {
 	// Output.
 	module.Teller       // results for the user
 	module.Echoer       // the output of read-only commands
+	traits.OutputKeeper // the output of a command, for later tasks
 	module.WaitReporter // the progress of a wait that the module polls itself
 	finding.Collector   // what is declared but not in effect
 	module.SecretHolder // the redactor, which must learn new secrets

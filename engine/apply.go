@@ -84,6 +84,7 @@ type run struct {
 	plan     *Plan // nil in a Series
 	approved approved
 	results  results
+	fresh    freshChanges
 	records  []*record
 	crew     *crew // may be nil
 	*stopper
@@ -165,6 +166,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 		return ErrInterrupted
 	}
 	r.e.approvePackages(ctx, r.b)
+	forgetPlannedHosts(r.b.nodes)
 	release, err := r.hold(ctx, work, true)
 	if err != nil {
 		return err

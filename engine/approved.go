@@ -33,9 +33,13 @@ func approve(p *Plan) approved {
 	return a
 }
 
-// of gives what was approved; a task that was deferred as a whole stands for all of its hosts.
+// of gives what was approved. A task that was deferred as a whole stands for all of its hosts, and a host whose items
+// were not known for all of those.
 func (a approved) of(step, host, item string) *HostPlan {
 	if h, ok := a[approvedKey{step, host, item}]; ok {
+		return h
+	}
+	if h := a[approvedKey{step, host, ""}]; h != nil && h.itemsUnknown {
 		return h
 	}
 	return a[approvedKey{step: step}]
@@ -49,7 +53,7 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 	if h == nil {
 		h = &HostPlan{}
 	}
-	if h.Deferred != "" && h.Deferred != SecondPlan {
+	if h.argumentsUnknown || (h.Deferred != "" && h.Deferred != SecondPlan) {
 		return nil
 	}
 	known := map[string]*module.Change{}
@@ -61,14 +65,15 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 	for _, c := range changes {
 		was, why := known[c.ID], ""
 		switch {
-		case forecast:
+		case h.showsDeletion() && c.Action == module.Delete:
+		case forecast || h.Condition != "":
 			why = h.beyondForecast(was, c)
 		case was == nil:
 			why = "was not planned"
 		case was.Action != c.Action || was.Risk != c.Risk || was.Final == "" && c.Final != "":
 			why = fmt.Sprintf("was planned as %q", was.Summary)
 		}
-		if fields := h.unplannedFields(was, c); why == "" && len(fields) > 0 {
+		if fields := h.unplannedFields(was, c); why == "" && h.Condition == "" && len(fields) > 0 {
 			why = "the plan showed no change of " + strings.Join(fields, ", ")
 		}
 		if why != "" {
@@ -81,8 +86,14 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 	return stale
 }
 
-// beyondForecast says why a forecast does not cover a change; "" if it does. A forecast is planned again when what it
-// depends on is there, so it covers other changes than it lists, but none that cannot be undone. was may be nil.
+// showsDeletion reports whether the plan announces that the task deletes what it names, in whatever state it is by then.
+func (h *HostPlan) showsDeletion() bool {
+	deletes := func(c module.Change) bool { return c.Action == module.Delete }
+	return h.Condition != "" && h.footprint.Deletion != "" && slices.ContainsFunc(h.Changes, deletes)
+}
+
+// beyondForecast says why a forecast or a conditional plan does not cover a change; "" if it does. Both cover whatever
+// is needed to reach the task's arguments, but nothing that cannot be undone. was may be nil.
 func (h *HostPlan) beyondForecast(was *module.Change, c module.Change) string {
 	final := func(c module.Change) bool { return c.Final != "" }
 	// A module that cannot tell its changes yet announces one step with its own risk.

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,17 +33,35 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	}
 	look := &target{e: r.e, b: r.b, n: n, hosts: on, run: r, block: block}
 	act := &target{e: r.e, b: r.b, n: n, hosts: on, run: r, acts: true, block: block}
+	look.output = &commandOutput{}
+	act.output = look.output
+	defer func() {
+		if outputs := look.output.value; err != nil && outputs != nil {
+			o.result.Outputs = n.encode(outputs)
+		}
+	}()
 	if n.needsHost() {
 		if err := look.await(ctx, on[0]); err != nil {
 			return err
 		}
 	}
 	c, err := r.evaluate(ctx, n, subject, item)
+	look.key = approvedKey{n.task.Path, subject, cmp.Or(item, &Item{}).Key}
+	look.resumed = r.b.past.resumption(n, c, r.e.scope(r.b, n, r.b.host(subject), item, r.results.view()), &r.fresh)
+	if look.resumed.superseded {
+		o.status = look.resumed.result.Status
+		o.result = look.resumed.result
+		r.pay(ctx, n, c, on[0].Name)
+		return nil
+	}
 	if err != nil || c.skip != "" {
 		return err
 	}
 	act.asked = c
-	look.key = approvedKey{n.task.Path, subject, c.item}
+	hp := r.approval(n, subject, c.item)
+	if r.readsOtherHosts(hp) {
+		r.e.links.forgetReads(func(host string) bool { return host == on[0].Name })
+	}
 	r.warm(ctx, n, c, on)
 	changes, err := n.planPastHook(ctx, look, c)
 	if err == nil && len(changes) > 0 && (len(n.task.Checks) > 0 || n.gatesFirst()) {
@@ -64,7 +83,6 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if len(before) > 0 {
 		changes = slices.Concat(before, changes)
 	}
-	hp := r.approved.of(n.task.Path, subject, c.item)
 	if err := n.unapproved(hp, changes); err != nil {
 		o.notDone = promises(changes)
 		return err
@@ -73,14 +91,18 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		o.notDone = promises(changes)
 		return err
 	}
-	if len(changes) > 0 && (hp == nil || len(hp.Changes) == 0 || hp.Changes[0].Predicted != "") {
+	if len(changes) > 0 && (hp == nil || len(hp.Changes) == 0 || hp.Condition != "" || hp.Changes[0].Predicted != "") {
 		r.e.tell(ctx, n.task.Path, subject, event.StepPlanned{Changes: n.shown(changes, r.e.cfg.Secrets)})
 	}
 	if err := r.borrow(ctx, n, c, changes); err != nil {
 		o.notDone = promises(changes)
 		return err
 	}
+	madeEarlier := len(o.done)
 	err = r.converge(ctx, unbounded, c, look, act, hp, changes, o)
+	if isUntouched(err) && len(o.done) == madeEarlier {
+		r.withdrawDebts(ctx, n, c, changes)
+	}
 	if err == nil && trial != nil {
 		err = trial.await(unbounded, look)
 		ctx, cancel = n.timeout(unbounded)
@@ -100,7 +122,15 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if err := act.keepError(); err != nil {
 		return err
 	}
-	return r.result(ctx, n, look, c.args, len(changes)+len(after) > 0 || look.madeBefore, o)
+	return r.result(ctx, n, look, c.args, len(changes)+len(after) > 0, o)
+}
+
+func isUntouched(err error) bool { return errors.As(err, new(*module.UntouchedError)) }
+
+// readsOtherHosts reports whether a task may see the changes of other hosts. What was fetched for it along with the last
+// change of its own host may be older than those.
+func (r *run) readsOtherHosts(hp *HostPlan) bool {
+	return hp != nil && hp.Condition != "" && len(r.b.hosts) > 1 && hp.reader.SeesOtherHosts()
 }
 
 func (r *run) gatherFacts(ctx context.Context, n *node, subject string) {
@@ -116,9 +146,9 @@ func (r *run) evaluate(ctx context.Context, n *node, subject string, item *Item)
 	c := n.callOf(r.e.scope(r.b, n, r.b.host(subject), item, r.results.view()))
 	switch {
 	case c.problems.HasErrors():
-		return nil, c.problems
+		return c, c.problems
 	case c.unknown != "":
-		return nil, fmt.Errorf("a result that it needs is missing: %s", c.unknown)
+		return c, fmt.Errorf("a result that it needs is missing: %s", c.unknown)
 	}
 	return c, nil
 }
@@ -154,6 +184,12 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	}
 	r.owe(n, c, false)
 	started := event.ChangeStarted{Change: shown, HookDue: n.task.After != nil, Raw: c.Impact.Opaque}
+	if act.asked != nil {
+		r.fresh.add(n, act.asked.host)
+		if n.task.DelegateTo != "" {
+			started.For = act.asked.host
+		}
+	}
 	if err := r.announce(ctx, n, c.Host, started); err != nil {
 		return err
 	}
@@ -179,6 +215,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 		err = changeError(c, err)
 	} else {
 		r.owe(n, c, true)
+		r.saveCommandOutput(ctx, act)
 		r.hangUp(c)
 		if c.Action == module.Create && act.asked != nil {
 			r.b.ledger.Creates(act.asked.args)
@@ -265,8 +302,9 @@ func holdError(name string, made, left []module.Change) error {
 	return errors.Join(all...)
 }
 
+// result completes the outcome of a task that has succeeded for one host and item.
 func (r *run) result(ctx context.Context, n *node, look *target, args any, changed bool, o *outcome) error {
-	outputs, err := n.read(ctx, look, args)
+	outputs, err := look.readOutputs(ctx, args)
 	if err != nil {
 		return fmt.Errorf("its results cannot be read: %w", err)
 	}
@@ -275,7 +313,14 @@ func (r *run) result(ctx context.Context, n *node, look *target, args any, chang
 		status = event.Changed
 	}
 	o.status = worse(o.status, status)
-	o.result = HostResult{Status: o.status, Changed: o.status == event.Changed, Outputs: n.encode(outputs)}
+	o.result = HostResult{Status: o.status, Changed: o.status == event.Changed, Outputs: outputs}
+	if look.changedBefore() {
+		o.result.Status = event.Changed
+		o.result.Changed = true
+	}
+	if !footprintOf(args).OutputsOfChange {
+		r.saveOutputs(ctx, n, look.key, args, outputs)
+	}
 	return nil
 }
 
@@ -327,10 +372,18 @@ func (r *run) warm(ctx context.Context, n *node, c *call, on []inventory.Host) {
 func (r *run) upcoming(from int, host string, block *Rolling) (probes []command, upTo int) {
 	view := r.results.view()
 	upTo = from - 1
+	withFacts := false
 	for i := from; i < len(r.b.nodes); i++ {
 		m := r.b.nodes[i]
 		if m.block != block || m.whole() {
 			break
+		}
+		if i > from && r.readsOtherHosts(r.approved.of(m.task.Path, host, "")) {
+			break
+		}
+		if m.task.NeedsFacts && m.left == "" && !withFacts {
+			probes = append(probes, r.e.cfg.Facts.Probes...)
+			withFacts = true
 		}
 		probes = append(probes, r.e.hostProbes(r.b, m, host, view)...)
 		upTo = i
@@ -345,9 +398,10 @@ func (r *run) expectsChange(n *node, host string) bool {
 	if n.left != "" {
 		return false
 	}
-	n.mu.Lock()
-	items := n.items
-	n.mu.Unlock()
+	items, fixed := n.fixedItems()
+	if !fixed {
+		return true
+	}
 	for _, item := range items {
 		key := ""
 		if item != nil {

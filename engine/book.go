@@ -2,7 +2,6 @@ package engine
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 
@@ -32,6 +31,7 @@ type book struct {
 
 	proposed proposedPackages
 	debts    *debts
+	past     *pastWork       // nil unless the run is resumed
 	findings *findings       // nil in a Series
 	ledger   *salvage.Ledger // nil unless a task keeps going
 }
@@ -50,7 +50,23 @@ type node struct {
 	hosts []string // once known; nil before
 	items []*Item  // once known; one nil for a task without for_each
 	calls map[callKey]*call
+	// fixedHosts says that hosts does not depend on results. itemsVary says that for_each does, so that items stays nil.
+	fixedHosts, itemsVary bool
+	// turn lets one host at a time perform a task whose hosts would get in each other's way. doneOnce is the outcome of a
+	// run_once task in a rolling block, once it has run.
+	turn     sync.Mutex
+	doneOnce *outcome
 
+	// plainWhen is the task's condition without the follow-ups that earlier processes have left due.
+	plainWhen func(Scope) (bool, *Unknown, diag.List)
+	general   struct {
+		once sync.Once
+		is   bool
+	}
+	users struct {
+		once sync.Once
+		all  []*node
+	}
 	encoded *encoded // the outputs that were last made a value
 	told    []string // warnings given, each with its host
 }
@@ -69,8 +85,6 @@ func (n *node) warned(text string) bool {
 // yields reports whether the task is no reason to begin a host of its rolling block: it serves those that are, or stands aside.
 func (n *node) yields() bool { return n.spec.Serves || n.task.Aside }
 
-type callKey struct{ host, item string }
-
 func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 	b := &book{rb: rb, byTask: map[*Task]*node{}, byName: make(map[string]*inventory.Host, len(rb.Site.Hosts)), hosts: []string{}}
 	for i := range rb.Site.Hosts {
@@ -82,7 +96,7 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 	seen := map[string]bool{}
 	var problems diag.List
 	for _, n := range b.nodes {
-		if n.left = e.leftOut(n.task.Tags); n.left == "" && e.cfg.Compare {
+		if n.left = leftOutByTags(n.task.Tags, e.cfg.Tags, e.cfg.SkipTags); n.left == "" && e.cfg.Compare {
 			n.left = n.notCompared()
 		}
 		b.narrow(n)
@@ -102,6 +116,7 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 	if problems.HasErrors() {
 		return nil, problems
 	}
+	b.past = e.readPastWork(b)
 	used := map[string]bool{}
 	for _, n := range b.nodes {
 		if n.left != "" {
@@ -171,19 +186,6 @@ func (b *book) flatten(steps []Step, block *Rolling) {
 	}
 }
 
-// leftOut says why tags keep a task from running; "" if they do not.
-func (e *Engine) leftOut(tags []string) string {
-	has := func(wanted string) bool { return slices.Contains(tags, wanted) }
-	switch {
-	case slices.ContainsFunc(e.cfg.SkipTags, has):
-		return "left out by --skip-tags"
-	case len(e.cfg.Tags) > 0 && !slices.ContainsFunc(e.cfg.Tags, has):
-		return "left out by --tags"
-	default:
-		return ""
-	}
-}
-
 // whole reports whether the task runs once for all of its hosts. In a rolling block it is the block that says which
 // hosts are at work, so there it runs for each.
 func (n *node) whole() bool { return n.spec.Scope == module.PerCluster && n.block == nil }
@@ -194,14 +196,34 @@ func (n *node) needsHost() bool { return !n.whole() && !n.spec.MayBeAway }
 // once reports whether one host stands for all.
 func (n *node) once() bool { return n.task.RunOnce && !n.whole() }
 
-// hostsOf gives the hosts of a task: its own or the cluster's nodes, those of its rolling block, within the limit.
+// includes reports whether a host is among those of the task, or may be.
+func (n *node) includes(host string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.hosts == nil || slices.Contains(n.hosts, host)
+}
+
+// hostsOf gives the hosts of a task, and remembers them.
 func (e *Engine) hostsOf(b *book, n *node, s Scope) ([]string, *Unknown, diag.List) {
 	n.mu.Lock()
 	known := n.hosts
+	final := n.fixedHosts || n.block == nil // in a rolling block, each host adds to the results
 	n.mu.Unlock()
-	if known != nil {
+	if known != nil && final {
 		return known, nil, nil
 	}
+	hosts, unknown, problems := e.selectHosts(b, n, s)
+	if hosts != nil {
+		n.mu.Lock()
+		n.hosts = hosts
+		n.fixedHosts = len(s.Results) == 0
+		n.mu.Unlock()
+	}
+	return hosts, unknown, problems
+}
+
+// selectHosts evaluates the hosts of a task: its own or the cluster's nodes, those of its rolling block, within the limit.
+func (e *Engine) selectHosts(b *book, n *node, s Scope) ([]string, *Unknown, diag.List) {
 	names, unknown, problems := e.wantedHosts(b, n, s)
 	if unknown != nil || problems.HasErrors() {
 		return nil, unknown, problems
@@ -219,9 +241,6 @@ func (e *Engine) hostsOf(b *book, n *node, s Scope) ([]string, *Unknown, diag.Li
 	if problems.HasErrors() {
 		return nil, nil, problems
 	}
-	n.mu.Lock()
-	n.hosts = hosts
-	n.mu.Unlock()
 	return hosts, nil, problems
 }
 
@@ -250,118 +269,4 @@ func (e *Engine) wantedHosts(b *book, n *node, s Scope) ([]string, *Unknown, dia
 		return b.rb.Cluster.Nodes, nil, nil
 	}
 	return own, nil, nil
-}
-
-// itemsOf gives the items of for_each; a task without one has a single nil.
-func (n *node) itemsOf(s Scope) ([]*Item, *Unknown, diag.List) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.items != nil {
-		return n.items, nil, nil
-	}
-	items := []*Item{nil}
-	if n.task.Items != nil {
-		all, unknown, problems := n.task.Items(s)
-		if unknown != nil || problems.HasErrors() {
-			return nil, unknown, problems
-		}
-		items = make([]*Item, len(all))
-		for i := range all {
-			items[i] = &all[i]
-		}
-		if slices.ContainsFunc(all, func(item Item) bool { return !item.Value.IsWhollyKnown() }) {
-			return items, nil, nil // their values are evaluated again when more is known
-		}
-	}
-	n.items = items
-	return items, nil, nil
-}
-
-// call is a task evaluated for one host and item. Once known it does not change: an expression that has a value
-// without the results of earlier tasks has the same value with them.
-type call struct {
-	host, item string
-	skip       string // why it does not run
-	unknown    string // why it cannot be evaluated yet
-	problems   diag.List
-	args       any
-	hooks      map[*Hook]any // their arguments
-	probes     []module.Probe
-	probed     bool
-}
-
-func (c *call) known() bool { return c.unknown == "" && !c.problems.HasErrors() }
-
-// callOf evaluates the task for a host and item.
-func (n *node) callOf(s Scope) *call {
-	key := callKey{host: s.Host.Name}
-	if s.Item != nil {
-		key.item = s.Item.Key
-	}
-	n.mu.Lock()
-	c := n.calls[key]
-	n.mu.Unlock()
-	if c != nil {
-		return c
-	}
-	c = &call{host: key.host, item: key.item}
-	if err := guard(n.spec.Name, func() error { n.evaluate(s, c); return nil }); err != nil {
-		c.problems = diag.Error("Task cannot be evaluated", err.Error(), n.task.Range)
-	}
-	if c.known() && n.block == nil { // in a block, what the tasks before it have found on the host may change until its turn
-		n.mu.Lock()
-		n.calls[key] = c
-		n.mu.Unlock()
-	}
-	return c
-}
-
-func (n *node) evaluate(s Scope, c *call) {
-	if n.task.When != nil {
-		yes, unknown, problems := n.task.When(s)
-		c.problems = problems
-		switch {
-		case problems.HasErrors():
-			return
-		case unknown != nil:
-			c.unknown = unknown.Reason
-			return
-		case !yes:
-			c.skip = "its condition is false"
-			return
-		}
-	}
-	args, unknown, problems := n.task.Args(s)
-	c.args, c.problems = args, append(c.problems, problems...)
-	if unknown != nil {
-		c.unknown = unknown.Reason
-	}
-	n.evaluateHooks(s, c)
-}
-
-// scope makes the scope of a host and item.
-func (e *Engine) scope(b *book, n *node, h *inventory.Host, item *Item, results map[string]TaskResult) Scope {
-	return Scope{Host: h, Item: item, Results: b.seen(n, h.Name, results), Facts: e.links.facts(h.Name)}
-}
-
-// seen is what a task sees of the results. In a rolling block the other tasks of the block are those of the same host:
-// the hosts before it have theirs, and do not answer for it.
-func (b *book) seen(n *node, host string, results map[string]TaskResult) map[string]TaskResult {
-	if n.block == nil || len(results) == 0 {
-		return results
-	}
-	own := maps.Clone(results)
-	for _, other := range b.nodes {
-		name := other.task.Name
-		all, ok := results[name]
-		if !ok || other.block != n.block {
-			continue
-		}
-		if mine, ran := all.Hosts[host]; ran {
-			own[name] = taskResult(map[string]HostResult{host: mine})
-		} else if len(all.Hosts) > 0 {
-			delete(own, name)
-		}
-	}
-	return own
 }

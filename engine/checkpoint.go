@@ -73,9 +73,10 @@ func (r *run) secondPlan(ctx context.Context, c *Checkpoint) error {
 	if err := r.unlock()(); err != nil { // hosts that answer again join the lease
 		return err
 	}
-	p := &planner{e: e, b: r.b, told: causes{}, crew: r.crew, quiet: true}
-	p.plan = &Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: r.plan.Runbook, Cluster: r.plan.Cluster, Source: r.plan.Source}
-	p.results.byName = r.results.view()
+	plan := &Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: r.plan.Runbook, Cluster: r.plan.Cluster, Source: r.plan.Source}
+	p := e.newPlanner(r.b, plan, r.results.view())
+	p.crew = r.crew
+	p.quiet = true
 	p.steps(ctx, steps[slices.Index(steps, Step(c))+1:], nil, nil)
 	p.checkLate(ctx)
 	p.nameTwins(ctx)
@@ -87,6 +88,7 @@ func (r *run) secondPlan(ctx context.Context, c *Checkpoint) error {
 		return err
 	}
 	e.approvePackages(ctx, r.b)
+	forgetPlannedHosts(r.b.nodes[len(r.b.nodes)-len(plan.Tasks):])
 	e.links.anew()
 	maps.DeleteFunc(r.approved, func(_ approvedKey, h *HostPlan) bool { return h.Deferred == SecondPlan })
 	maps.Copy(r.approved, approve(p.plan))
@@ -117,7 +119,7 @@ func (r *run) review(ctx context.Context, c *Checkpoint, p *Plan) (err error) {
 				lines = append(lines, fmt.Sprintf("%s on %s, planned just before it runs", t.Step, h.Host))
 			}
 			for _, change := range h.Changes {
-				lines = append(lines, withRisk(change))
+				lines = append(lines, strings.TrimSpace(withRisk(change)+" "+h.Condition))
 			}
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -48,7 +47,7 @@ type owners struct {
 
 // own compares the claims of a task with those before it. It fails the plans that contradict one, unless the two tasks
 // are a procedure.
-func (p *planner) own(ctx context.Context, n *node, plans []HostPlan, outcomes map[string]HostResult) {
+func (p *planner) own(ctx context.Context, n *node, plans []HostPlan) {
 	if p.owners.claims == nil {
 		p.owners.claims, p.owners.changing = map[string][]owned{}, map[owner]bool{}
 	}
@@ -70,12 +69,13 @@ func (p *planner) own(ctx context.Context, n *node, plans []HostPlan, outcomes m
 			} else if h.Error == "" {
 				p.warn(ctx, by, fmt.Sprintf("%s: %s overrides %s of task %s", now.Name, now.Claim, was.Claim, was.by))
 				if p.owners.changing[was.by] && !p.e.cfg.Compare {
-					h.restOn("it sets back what "+was.by.n.task.Path+" changes", outcomes, n.whole() || n.once())
+					h.restOn("it sets back what " + was.by.n.task.Path + " changes")
 				}
 			}
 		}
 		if len(refused) > 0 {
 			h.Changes = nil
+			h.result = nil
 			setFailure(h, append(refused, h.Refused...))
 		}
 		p.owners.changing[by] = len(h.Changes) > 0 || h.Deferred != ""
@@ -83,14 +83,14 @@ func (p *planner) own(ctx context.Context, n *node, plans []HostPlan, outcomes m
 }
 
 // restOn makes a forecast of a plan that was compared with a value which an earlier task is about to change. Without
-// changes it is deferred, and has no outcome yet. forAll says that it stands for all hosts of its task.
-func (h *HostPlan) restOn(why string, outcomes map[string]HostResult, forAll bool) {
+// changes it is deferred, unless the run checks it again anyway.
+func (h *HostPlan) restOn(why string) {
 	for i := range h.Changes {
 		h.Changes[i].Predicted = cmp.Or(h.Changes[i].Predicted, why)
 	}
-	if len(h.Changes) == 0 {
+	if len(h.Changes) == 0 && h.Condition == "" {
 		h.Deferred = why
-		maps.DeleteFunc(outcomes, func(host string, _ HostResult) bool { return forAll || host == h.Host })
+		h.result = nil
 	}
 }
 

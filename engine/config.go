@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -90,6 +91,10 @@ type Config struct {
 	AtWork func(ctx context.Context, c transport.Conn, run string) ([]string, error)
 	// Past is what an earlier process of the same run left in the journal.
 	Past *event.History
+	// Edited says that the files or arguments have changed since Past, so that completed tasks are not taken as done.
+	Edited bool
+	// Outputs keeps the outputs of completed tasks for a resume. nil keeps none.
+	Outputs progress.Outputs
 	// Saved is the saved plan that the new one will be compared with; nil if none. See module.Situation.Approved.
 	Saved *Plan
 	// Tested binds a new run to the package versions of another cluster. A resumed run has those of Past.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
 )
 
 // asked is what a Roller is asked with: the engine's view of a block.
@@ -81,16 +82,22 @@ func (t *target) LastRoll() module.Roll {
 func (p *planner) rolling(ctx context.Context, block *Rolling, planned []module.Planned) []module.Planned {
 	all := slices.Concat(block.Steps, block.Between)
 	before := slices.Clip(planned)
+	firstTask := len(p.plan.Tasks)
 	planned = p.steps(ctx, all, planned, func(n *node) bool { return !n.yields() })
 	hosts, err := p.over(block)
 	works := p.works(block, hosts)
 	p.idle = idleOf(works)
+	p.unfinished = p.findUnfinished(ctx, block, works)
 	p.b.showWork(block, hosts, works)
 	first := p.b.opening(block)
 	planned = append(planned, p.steps(ctx, all, before, func(n *node) bool { return n.index < first })[len(before):]...)
 	planned = p.steps(ctx, all, planned, func(n *node) bool { return n.yields() && n.index >= first })
-	p.idle = nil
+	p.markConcurrent(p.plan.Tasks[firstTask:], func(c *certainty.Change, n *node, host string) bool {
+		return p.idle[host] == "" && (c.Subject != host || c.Task < n.index)
+	})
 	p.leftovers(block, works)
+	p.idle = nil
+	p.unfinished = nil
 	index := map[string]int{}
 	for _, n := range p.b.nodes {
 		index[n.task.Path] = n.index
@@ -122,6 +129,9 @@ func (b *book) opening(block *Rolling) int {
 
 // leftovers notes the idle hosts on which the last tasks of the block have something to clear up.
 func (p *planner) leftovers(block *Rolling, works map[string]*hostWork) {
+	for host := range p.unfinished {
+		works[host].cleanUp = true
+	}
 	parts, _ := p.b.partsOf(block)
 	for _, t := range p.plan.Tasks {
 		if !slices.ContainsFunc(parts.after, func(n *node) bool { return n.task.Path == t.Step && n.spec.Serves }) {
@@ -142,7 +152,7 @@ func (p *planner) over(block *Rolling) ([]string, error) {
 	if problems.HasErrors() || unknown != nil {
 		return nil, nil
 	}
-	return p.e.among(hosts, nil), nil
+	return slices.DeleteFunc(p.e.among(hosts, nil), func(host string) bool { return p.dropped[host] != "" }), nil
 }
 
 func (p *planner) course(ctx context.Context, block *Rolling, bp *BlockPlan, hosts []string, works map[string]*hostWork) {

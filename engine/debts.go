@@ -52,6 +52,7 @@ func (b *book) follow() {
 			return b.calledFor(n, plain, b.remind(n, s))
 		}
 		n.task = &t
+		n.plainWhen = plain.When
 	}
 }
 
@@ -68,7 +69,7 @@ func (b *book) calledFor(n *node, t *Task, s Scope) (bool, *Unknown, diag.List) 
 		}
 	}
 	if owing && s.Item != nil {
-		items, unknown, problems := t.Items(Scope{Results: s.Results})
+		items, unknown, problems := t.Items(s)
 		if i := slices.IndexFunc(items, func(item Item) bool { return item.Key == s.Item.Key }); i >= 0 {
 			s.Item = &items[i]
 		} else if unknown == nil && !problems.HasErrors() {
@@ -187,7 +188,12 @@ func withDebt(result TaskResult, debt owed.Note) TaskResult {
 		}
 		hosts[name] = h
 	}
-	return taskResult(hosts)
+	sum := taskResult(hosts) // in a rolling block, hosts has only the current one, and result sums up all
+	sum.Changed = sum.Changed || result.Changed
+	sum.Failed = result.Failed
+	sum.Forecast = result.Forecast
+	sum.Status = worse(sum.Status, result.Status)
+	return sum
 }
 
 // repaid are the tokens that nothing is owed for any more: their task and all its follow-ups have ended well.
@@ -210,7 +216,7 @@ func (r *run) repaid() (tokens []string) {
 		return tokens // a host that was not read may have a debt
 	}
 	for _, p := range d.payments { // a run was cut between removing its debts and its payments
-		owing := slices.ContainsFunc(d.earlier, func(debt owed.Note) bool { return debt.Token == p.Token })
+		owing := slices.ContainsFunc(slices.Concat(d.earlier, d.own), func(debt owed.Note) bool { return debt.Token == p.Token })
 		if source := r.b.byPath(p.Step); source != nil && source.left == "" && !owing {
 			tokens = append(tokens, p.Token)
 		}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"reflect"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -33,7 +34,7 @@ func (n *node) forecast(t *target, args any) *HostResult {
 // attributes takes outputs apart. Each keeps the marks of the whole.
 func attributes(outputs cty.Value) map[string]cty.Value {
 	all := map[string]cty.Value{}
-	if outputs == cty.NilVal || outputs.IsNull() {
+	if outputs == cty.NilVal || outputs.IsNull() || !outputs.IsKnown() {
 		return all
 	}
 	plain, marks := outputs.Unmark()
@@ -49,19 +50,30 @@ func joinResults(items []*Item, results []HostResult) HostResult {
 		return results[0]
 	}
 	all := HostResult{Status: event.Skipped}
-	byKey := make(map[string]cty.Value, len(items))
+	ran := make(map[string]cty.Value, len(items))
+	others := map[string]cty.Value{}
 	for i, r := range results {
-		if r.Status == "" || r.Status == event.Skipped {
-			continue
+		if r.Outputs != cty.NilVal {
+			all.Outputs = r.Outputs
 		}
-		all.Status, all.Outputs = worse(all.Status, r.Status), r.Outputs
-		all.Changed, all.Forecast = all.Changed || r.Changed, all.Forecast || r.Forecast
 		parts := attributes(r.Outputs)
-		if parts["changed"] = cty.BoolVal(r.Changed); r.Forecast {
+		parts["changed"] = cty.BoolVal(r.Changed)
+		if r.Forecast {
 			parts["changed"] = cty.UnknownVal(cty.Bool)
 		}
-		byKey[items[i].Key] = cty.ObjectVal(parts)
+		if status := cmp.Or(r.Status, event.NotRun); status == event.Skipped || severity[status] >= severity[event.NotRun] {
+			parts["status"] = cty.StringVal(string(status))
+			others[items[i].Key] = cty.ObjectVal(parts)
+			continue
+		}
+		all.Status = worse(all.Status, r.Status)
+		all.Changed = all.Changed || r.Changed
+		all.Forecast = all.Forecast || r.Forecast
+		ran[items[i].Key] = cty.ObjectVal(parts)
 	}
-	all.Items = cty.ObjectVal(byKey)
+	all.Items = cty.ObjectVal(ran)
+	if len(others) > 0 {
+		all.OtherItems = cty.ObjectVal(others)
+	}
 	return all
 }

@@ -12,7 +12,7 @@ func (t *target) Gates() (all []module.Gate) {
 	for _, task := range t.n.task.Gates {
 		n := &node{task: task, spec: task.Module.Spec(), calls: map[callKey]*call{}}
 		hosts, _, problems := t.e.hostsOf(t.b, n, Scope{})
-		items, _, more := n.itemsOf(Scope{})
+		items, _, more := n.evaluateItems(Scope{})
 		if problems = append(problems, more...); problems.HasErrors() {
 			all = append(all, module.Gate{Name: task.Label, Host: t.Host().Name, Ask: func(context.Context) error { return problems }})
 		}

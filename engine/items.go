@@ -28,8 +28,11 @@ func (n *node) itemsAtOnce() bool {
 func (r *run) items(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) *outcome {
 	parts := make([]*outcome, len(items))
 	do := func(i int) bool {
-		o := &outcome{status: event.Skipped}
+		o := &outcome{status: event.Skipped, result: HostResult{Status: event.Skipped}}
 		o.err = r.tryItem(n, subject, items[i], func() error { return r.item(ctx, n, subject, on, items[i], o) })
+		if o.err != nil {
+			o.result.Status = statusOf(o.err)
+		}
 		parts[i] = o
 		return o.err == nil || n.goesOnAfter(o.err)
 	}

@@ -93,6 +93,9 @@ func (b *book) lacking(n *node, s Scope) *salvage.Setback {
 		if earlier == nil || earlier.index >= n.index || elsewhere {
 			return false
 		}
+		if slices.Contains(n.task.Handles, failed.Task) { // the task is there for this case
+			return false
+		}
 		refers := slices.ContainsFunc(n.task.refers(s.Item), func(r Ref) bool {
 			return r.Path == failed.Task && (r.Key == "" || r.Key == failed.Item)
 		})
@@ -156,7 +159,7 @@ func (p *planner) noteSetbacks(n *node, tp *TaskPlan) {
 		}
 		tp.Continue = true
 		scope := p.e.scope(p.b, n, p.b.host(h.Host), nil, results)
-		items, _, _ := n.itemsOf(Scope{Results: results})
+		items, _, _ := p.e.itemsOf(p.b, n, h.Host, results)
 		if i := slices.IndexFunc(items, func(item *Item) bool { return item != nil && item.Key == h.Item }); i >= 0 {
 			scope.Item = items[i]
 		}
@@ -215,17 +218,17 @@ func withoutMemos(h HostPlan) HostPlan {
 	return h
 }
 
-// tryItem does an item. For a task that keeps going, it skips what the plan has left out, and notes a failure.
+// tryItem does an item, unless the plan has left it out. For a task that keeps going, it notes a failure.
 func (r *run) tryItem(n *node, subject string, item *Item, do func() error) error {
-	if !n.keepsGoing() {
-		return do()
-	}
 	planned := r.approved.of(n.task.Path, subject, cmp.Or(item, &Item{}).Key)
 	if planned != nil && planned.Error != "" {
 		if len(planned.Refused) > 0 {
 			return planned.Refused
 		}
 		return errors.New(planned.Error)
+	}
+	if !n.keepsGoing() {
+		return do()
 	}
 	scope := r.e.scope(r.b, n, r.b.host(subject), item, r.results.view())
 	err := r.b.barred(n, scope)

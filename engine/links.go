@@ -79,14 +79,16 @@ type link struct {
 	// excluded says that err stands for the rest of the run, which has no lease on the host.
 	excluded bool
 
-	raw     conn                // reports its commands; nil until connected
-	reads   *transport.Prefetch // over raw
-	step    string              // what the host is at, for reported commands
-	facts   cty.Value
-	warm    int // tasks up to this index were prefetched; -1 for none
-	warmAt  time.Time
-	writes  uint64 // of the links when it was warmed
-	follows int    // what warm becomes when the next command mutates
+	raw   conn                // reports its commands; nil until connected
+	reads *transport.Prefetch // over raw
+	step  string              // what the host is at, for reported commands
+	facts cty.Value
+	// factsOutdated says that the host may have changed since the facts were read.
+	factsOutdated bool
+	warm          int // tasks up to this index were prefetched; -1 for none
+	warmAt        time.Time
+	writes        uint64 // of the links when it was warmed
+	follows       int    // what warm becomes when the next command mutates
 }
 
 func (l *links) of(site *inventory.Site, host string) (*link, error) {
@@ -272,6 +274,7 @@ func (k *link) freshen(strict bool) {
 func (k *link) forget() {
 	k.mu.Lock()
 	k.warm, k.follows = -1, -1
+	k.factsOutdated = true
 	reads := k.reads
 	k.mu.Unlock()
 	if reads != nil {
@@ -320,6 +323,7 @@ func (k *link) mutating() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.warm, k.follows = k.follows, -1
+	k.factsOutdated = true
 	k.warmAt, k.writes = k.of.e.cfg.Clock.Now(), k.of.writes.Load()
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/owed"
 	"github.com/sourcegraph/conc/iter"
 )
@@ -48,6 +49,8 @@ func (e *Engine) readDebts(ctx context.Context, b *book, k *link) {
 	defer d.mu.Unlock()
 	for _, note := range notes {
 		d.keepers[k.host.Name] = append(d.keepers[k.host.Name], note.Token)
+	}
+	for _, note := range owed.WithoutWithdrawn(notes) {
 		if note.By != "" {
 			d.paid[paymentOf(note)], d.payments = true, append(d.payments, note)
 		} else if note.Token != d.tokens[note.Step] { // a host is read again after a checkpoint
@@ -93,6 +96,31 @@ func (r *run) borrow(ctx context.Context, n *node, asked *call, changes []module
 	}
 	return nil
 }
+
+// withdrawDebts takes back what borrow has noted, after the task has failed without changing anything.
+func (r *run) withdrawDebts(ctx context.Context, n *node, asked *call, changes []module.Change) {
+	d := r.b.debts
+	for _, host := range slices.Compact(slices.Sorted(slices.Values(lists.Map(acts(changes), hostOf)))) {
+		d.mu.Lock()
+		i := slices.IndexFunc(d.own, func(debt owed.Note) bool {
+			return debt.Step == n.task.Path && debt.Host == n.owner(asked.host) && debt.Item == asked.item && debt.At == host
+		})
+		if i < 0 {
+			d.mu.Unlock()
+			continue
+		}
+		withdrawal := d.own[i].Withdrawal()
+		d.own = slices.Delete(d.own, i, i+1)
+		d.payments = append(d.payments, withdrawal)
+		d.mu.Unlock()
+		if err := r.keep(context.WithoutCancel(ctx), host, withdrawal); err != nil {
+			text := "it cannot be noted that nothing was changed, so a later apply may run the follow-ups: " + err.Error()
+			r.e.tell(ctx, n.task.Path, host, event.Warning{Text: text})
+		}
+	}
+}
+
+func hostOf(c module.Change) string { return c.Host }
 
 // pay notes that a task has succeeded for a host and item, and so has followed up all changes that came before.
 func (r *run) pay(ctx context.Context, n *node, asked *call, at string) {

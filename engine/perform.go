@@ -18,7 +18,7 @@ import (
 // task performs a task, on the hosts of a rolling block if only is given. It reports whether the run may go on.
 func (r *run) task(ctx context.Context, n *node, only []string) bool {
 	rec := r.records[n.index]
-	hosts, items, skip, err := r.prepare(n)
+	hosts, skip, err := r.prepare(n)
 	rec.begin(r.e.cfg.Clock.Now())
 	if rec.announce() {
 		r.e.tell(ctx, n.task.Path, "", event.StepStarted{Index: r.b.before + n.index + 1, Module: n.spec.Name, Hosts: hosts})
@@ -41,8 +41,7 @@ func (r *run) task(ctx context.Context, n *node, only []string) bool {
 		rec.skip(skip)
 		ended = r.everywhere(hosts, &outcome{status: event.Skipped})
 	default:
-		ended = r.work(ctx, n, hosts, items)
-		r.doubtOthers(n, hosts, ended)
+		ended = r.work(ctx, n, hosts)
 	}
 	goesOn := r.conclude(ctx, n, ended, err, only != nil)
 	if goesOn && n.task.Point != nil && len(only) == 1 {
@@ -51,30 +50,23 @@ func (r *run) task(ctx context.Context, n *node, only []string) bool {
 	return goesOn
 }
 
-// prepare finds the hosts and items of a task, or why it does not run.
-func (r *run) prepare(n *node) (hosts []string, items []*Item, skip string, err error) {
-	scope := Scope{Results: r.results.view()}
-	hosts, unknown, problems := r.e.hostsOf(r.b, n, scope)
+// prepare finds the hosts of a task, or why it does not run.
+func (r *run) prepare(n *node) (hosts []string, skip string, err error) {
+	hosts, unknown, problems := r.e.hostsOf(r.b, n, Scope{Results: r.results.view()})
 	switch {
 	case n.left != "":
-		return hosts, nil, n.left, nil
+		return hosts, n.left, nil
 	case problems.HasErrors():
-		return nil, nil, "", problems
+		return nil, "", problems
 	case unknown != nil:
-		return nil, nil, "", fmt.Errorf("its hosts cannot be known: %s", unknown.Reason)
-	}
-	items, unknown, problems = n.itemsOf(scope)
-	switch {
-	case problems.HasErrors():
-		return hosts, nil, "", problems
-	case unknown != nil:
-		return hosts, nil, "", fmt.Errorf("its for_each cannot be known: %s", unknown.Reason)
+		return nil, "", fmt.Errorf("its hosts cannot be known: %s", unknown.Reason)
 	case len(hosts) == 0:
-		return hosts, nil, "it has no hosts", nil
-	case len(items) == 0:
-		return hosts, nil, "its for_each is empty", nil
+		return hosts, "it has no hosts", nil
 	}
-	return hosts, items, "", nil
+	if items, fixed := n.fixedItems(); fixed && len(items) == 0 {
+		return hosts, noItems, nil
+	}
+	return hosts, "", nil
 }
 
 func (r *run) everywhere(hosts []string, o *outcome) map[string]*outcome {
@@ -88,7 +80,7 @@ func (r *run) everywhere(hosts []string, o *outcome) map[string]*outcome {
 }
 
 // work performs a task on its hosts, at once where the module allows it.
-func (r *run) work(ctx context.Context, n *node, hosts []string, items []*Item) map[string]*outcome {
+func (r *run) work(ctx context.Context, n *node, hosts []string) map[string]*outcome {
 	ended := make(map[string]*outcome, len(hosts))
 	var going []string
 	for _, h := range hosts {
@@ -101,49 +93,42 @@ func (r *run) work(ctx context.Context, n *node, hosts []string, items []*Item) 
 	if len(hosts) == 0 || len(going) == 0 {
 		return ended
 	}
+	acting := going
 	switch {
 	case n.whole():
-		o := r.host(ctx, n, r.subject(n, hosts), r.b.inventory(going), items)
+		o := r.host(ctx, n, hosts[0], r.b.inventory(going))
 		r.records[n.index].noteElsewhere(o, going)
 		for h, part := range o.split(going) {
 			ended[h] = part
 		}
 	case n.once():
-		first := r.subject(n, hosts)
-		if going[0] != first {
-			for _, h := range going {
-				ended[h] = r.standIn(n, first)
-			}
-			return ended
-		}
-		o := r.perHost(ctx, n, first, items)
-		for _, h := range going {
-			shared := *o
-			if h != first {
-				shared.done, shared.notDone = nil, nil
-			}
-			ended[h] = &shared
-		}
+		acting = going[:1]
+		r.performOnce(ctx, n, going, ended)
 	case n.spec.InTurn:
-		r.inTurn(ctx, n, hosts, items, ended)
+		r.inTurn(ctx, n, hosts, ended)
 	default:
 		outcomes := make([]*outcome, len(going))
-		r.crew.each(len(going), r.e.cfg.Parallelism, func(i int) { outcomes[i] = r.perHost(ctx, n, going[i], items) })
+		atOnce := r.e.cfg.Parallelism
+		if n.task.DelegateTo != "" {
+			atOnce = 1 // in the order of the hosts, as planned
+		}
+		r.crew.each(len(going), atOnce, func(i int) { outcomes[i] = r.perHost(ctx, n, going[i]) })
 		for i, h := range going {
 			ended[h] = outcomes[i]
 		}
 	}
+	r.doubtOthers(n, acting, ended)
 	return ended
 }
 
 // inTurn performs a task on those of its hosts that have not ended, one after another, until one fails.
-func (r *run) inTurn(ctx context.Context, n *node, hosts []string, items []*Item, ended map[string]*outcome) {
+func (r *run) inTurn(ctx context.Context, n *node, hosts []string, ended map[string]*outcome) {
 	failed := ""
 	for _, h := range hosts {
 		switch {
 		case ended[h] != nil:
 		case failed == "":
-			ended[h] = r.perHost(ctx, n, h, items)
+			ended[h] = r.perHost(ctx, n, h)
 			if isFailure(ended[h].status) && !n.goesOnAfter(ended[h].err) {
 				failed = h
 			}
@@ -152,6 +137,7 @@ func (r *run) inTurn(ctx context.Context, n *node, hosts []string, items []*Item
 			}
 		default:
 			o := &outcome{status: event.NotRun, err: fmt.Errorf("%s failed earlier in the run", failed)}
+			items, _ := n.fixedItems()
 			for _, item := range items {
 				o.notDone = append(o.notDone, r.promised(n, h, item)...)
 			}
@@ -162,49 +148,18 @@ func (r *run) inTurn(ctx context.Context, n *node, hosts []string, items []*Item
 
 // doubtOthers forgets what was read of the hosts that a task did not work on, if it changed anything: what they share
 // with its hosts, such as /etc/pve, has changed with them. A host that was worked on forgot when it was changed itself.
-func (r *run) doubtOthers(n *node, hosts []string, ended map[string]*outcome) {
-	if len(hosts) == 0 {
-		return
-	}
+func (r *run) doubtOthers(n *node, subjects []string, ended map[string]*outcome) {
 	worked := map[string]bool{}
-	if n.once() {
-		worked[n.actsOn(r.b, r.subject(n, hosts)).Name] = true
-	}
 	changed := false
-	for _, h := range hosts {
-		o := ended[h]
-		if o == nil || o.status == event.NotRun {
-			continue
-		}
-		changed = changed || len(o.done) > 0 || isFailure(o.status)
-		if !n.once() {
+	for _, h := range subjects {
+		if o := ended[h]; o != nil && o.status != event.NotRun {
+			changed = changed || len(o.done) > 0 || isFailure(o.status)
 			worked[n.actsOn(r.b, h).Name] = true
 		}
 	}
 	if changed {
 		r.e.links.forgetReads(func(host string) bool { return !worked[host] })
 	}
-}
-
-// subject is the host by which the plan of a task that runs once is known.
-func (r *run) subject(n *node, hosts []string) string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if (n.block == nil || n.task.RunOnce) && len(n.hosts) > 0 {
-		return n.hosts[0]
-	}
-	return hosts[0]
-}
-
-// standIn is the outcome of a task that runs once on a host that it did not run on.
-func (r *run) standIn(n *node, first string) *outcome {
-	rec := r.records[n.index]
-	rec.mu.Lock()
-	defer rec.mu.Unlock()
-	if o := rec.outcomes[first]; o != nil && !isFailure(o.status) {
-		return &outcome{status: event.Skipped, result: o.result}
-	}
-	return &outcome{status: event.NotRun, err: fmt.Errorf("%s, which runs this task for all hosts, did not complete it", first), result: HostResult{Status: event.NotRun}}
 }
 
 // outBefore is the outcome on a host that does not take part: it failed in an earlier task, or when this one was planned.
@@ -219,13 +174,24 @@ func (r *run) outBefore(n *node, host string) *outcome {
 	return &outcome{status: hp.status(), err: errors.New(hp.Error), result: HostResult{Status: hp.status(), Failed: true, Error: hp.Error}}
 }
 
-func (r *run) perHost(ctx context.Context, n *node, subject string, items []*Item) *outcome {
+func (r *run) perHost(ctx context.Context, n *node, subject string) *outcome {
+	if n.task.DelegateTo != "" && !n.once() { // the hosts of a rolling block may arrive together
+		n.turn.Lock()
+		defer n.turn.Unlock()
+	}
 	h := n.actsOn(r.b, subject) // readBook has seen to it that there is one
-	return r.host(ctx, n, subject, []inventory.Host{*h}, items)
+	return r.host(ctx, n, subject, []inventory.Host{*h})
 }
 
 // host performs all items of a task for one subject.
-func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) *outcome {
+func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.Host) *outcome {
+	items, unknown, problems := r.e.itemsOf(r.b, n, subject, r.results.view())
+	switch {
+	case problems.HasErrors():
+		return r.failItems(n, subject, problems)
+	case unknown != nil:
+		return r.failItems(n, subject, fmt.Errorf("its for_each cannot be known: %s", unknown.Reason))
+	}
 	release, err := r.e.fork(ctx)
 	if err != nil {
 		o := &outcome{}
@@ -243,6 +209,16 @@ func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.
 	o := r.items(ctx, n, subject, on, items)
 	o.took = r.e.cfg.Clock.Now().Sub(start)
 	r.records[n.index].count(-1, start.Add(o.took))
+	return o
+}
+
+// failItems is the outcome on a host for which the task's for_each cannot be evaluated.
+func (r *run) failItems(n *node, subject string, err error) *outcome {
+	if n.keepsGoing() {
+		r.b.setBack(n, Scope{Host: r.b.host(subject)}, event.Failed, gist(nil, err.Error()))
+	}
+	o := &outcome{}
+	o.end(err)
 	return o
 }
 

@@ -22,8 +22,10 @@ type Plan struct {
 	Runbook string    `json:"runbook"`
 	Cluster string    `json:"cluster,omitempty"`
 	// Source is a digest of the files, variables and selections that the plan was made from.
-	Source string     `json:"source"`
-	Tasks  []TaskPlan `json:"tasks"`
+	Source string `json:"source"`
+	// Conditional says that the plan marks conditional tasks. The plans of older versions do not.
+	Conditional bool       `json:"conditional,omitempty"`
+	Tasks       []TaskPlan `json:"tasks"`
 	// Blocks are the courses of rolling blocks.
 	Blocks []BlockPlan `json:"blocks,omitempty"`
 	// Findings are declared and not in effect. They are no part of what is approved.
@@ -111,6 +113,8 @@ type HostPlan struct {
 	Gates []GatePlan `json:"gates,omitempty"`
 	// Declares are the IDs of the objects that the task declares, with Config.Compare; nil if they are not known.
 	Declares []string `json:"-"`
+	// prediction is what the planner knows beyond the changes.
+	prediction
 	// sheet has the claims of the task until they are judged.
 	sheet *claim.Sheet
 	// hiddenFields are the fields that the changes of a sensitive task would show, by change ID.

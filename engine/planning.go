@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -11,7 +12,8 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -30,7 +32,7 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	if problems.HasErrors() {
 		return nil, diag.Sort(problems)
 	}
-	p := &planner{e: e, b: b, told: causes{}, plan: &Plan{Format: PlanFormat, Created: start, Runbook: rb.Name, Source: e.cfg.Source}}
+	p := e.newPlanner(b, &Plan{Format: PlanFormat, Created: start, Runbook: rb.Name, Source: e.cfg.Source}, nil)
 	if rb.Cluster != nil {
 		p.plan.Cluster = rb.Cluster.Name
 	}
@@ -57,10 +59,15 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 }
 
 type planner struct {
-	e       *Engine
-	b       *book
-	plan    *Plan
-	results results
+	e    *Engine
+	b    *book
+	plan *Plan
+	// results have what is certain. In likely, every planned change is taken as made.
+	results, likely results
+	// changed has what the tasks so far may change, and dropped the hosts that leave the run, with the task that fails there.
+	changed certainty.Changes
+	dropped map[string]string
+	fresh   freshChanges
 	told    causes
 	failed  []unplanned
 	late    lateChecks
@@ -68,6 +75,8 @@ type planner struct {
 	crew    *crew // may be nil
 	// idle are the hosts of the block at hand on which it has nothing to do, with the reason.
 	idle map[string]string
+	// unfinished are the tasks that an interrupted run has left undone on those hosts.
+	unfinished map[string][]*node
 	// weighs says that this only finds out whether there is something to do: no check is asked.
 	weighs bool
 	// beside and deferred are those of module.Situation for the task at hand.
@@ -80,6 +89,16 @@ type planner struct {
 
 	mu       sync.Mutex
 	problems diag.List
+}
+
+// newPlanner makes a planner that starts from the results of the tasks that have run.
+func (e *Engine) newPlanner(b *book, plan *Plan, results map[string]TaskResult) *planner {
+	p := &planner{e: e, b: b, told: causes{}, plan: plan, dropped: map[string]string{}}
+	p.results.byName = results
+	p.likely.byName = results
+	// A saved plan is compared with one that is made by the same rules.
+	plan.Conditional = !e.cfg.Compare && (e.cfg.Saved == nil || e.cfg.Saved.Conditional)
+	return p
 }
 
 // steps plans steps in order. planned are the changes of the steps before; it returns them with its own. Tasks that are not
@@ -100,12 +119,14 @@ func (p *planner) steps(ctx context.Context, steps []Step, planned []module.Plan
 			}
 		case *Parallel:
 			before, outer := slices.Clip(planned), p.beside
+			first := len(p.plan.Tasks)
 			for _, child := range s.Steps {
 				all := p.steps(ctx, []Step{child}, before, wanted)
 				planned = append(planned, all[len(before):]...)
 				p.beside = slices.Concat(outer, planned[len(before):])
 			}
 			p.beside = outer
+			p.markConcurrent(p.plan.Tasks[first:], func(c *certainty.Change, n *node, _ string) bool { return c.Task != n.index })
 		case *Rolling:
 			switch {
 			case p.e.cfg.Compare:
@@ -130,21 +151,22 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 	hosts := p.prepare(n, &tp)
 	tp.On = hosts
 	p.tell(ctx, path, "", event.StepStarted{Index: p.b.before + n.index + 1, Module: n.spec.Name, Hosts: hosts, Planning: true})
-	outcomes := map[string]HostResult{}
 	switch {
 	case tp.Skipped != "":
-		for _, h := range hosts {
-			outcomes[h] = HostResult{Status: event.Skipped}
-		}
-		p.results.put(n.task, outcomes)
-	case tp.Deferred == "" && len(hosts) > 0:
-		tp.Hosts = p.hosts(ctx, n, hosts, planned, outcomes)
-		p.own(ctx, n, tp.Hosts, outcomes)
-		if len(outcomes) > 0 && (len(outcomes) == len(hosts) || n.block != nil) {
-			p.results.put(n.task, outcomes) // later tasks can rely on it; in a block each host for itself
-		}
+		p.putSkipped(n, hosts)
+	case tp.Deferred != "":
+		tp.Hosts = p.guessHosts(ctx, n, planned)
+	case len(hosts) > 0:
+		tp.Hosts = p.hosts(ctx, n, hosts, planned, "")
+		p.own(ctx, n, tp.Hosts)
+		p.markSharedPaths(n, tp.Hosts)
+		p.putResults(n, hosts, tp.Hosts)
+		p.warnOfOldReading(ctx, n, tp.Hosts)
+		p.warnOfDelegate(ctx, n, tp.Hosts)
+		p.dropFailedHosts(n, hosts, tp.Hosts)
+		tp.sumUpItems()
 	}
-	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, func(h HostPlan) bool { return h.Deferred != "" }) {
+	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, HostPlan.isOpen) {
 		p.deferred, p.unsure = p.deferred.with(n.task.Module), p.unsure || n.whole()
 	}
 	hooked := func(c module.Change) bool { return c.Hook != "" }
@@ -174,51 +196,60 @@ func (p *planner) prepare(n *node, tp *TaskPlan) []string {
 		tp.Deferred = unknown.Reason
 		return nil
 	}
-	items, unknown, more := n.itemsOf(scope)
-	p.collect(more)
 	switch {
-	case problems.HasErrors() || more.HasErrors():
+	case problems.HasErrors():
 	case len(hosts) == 0 && len(p.e.cfg.Limit) > 0:
 		tp.Skipped = "none of its hosts is selected"
 	case len(hosts) == 0:
 		tp.Skipped = "it has no hosts"
-	case unknown != nil:
-		tp.Deferred = unknown.Reason
-	case len(items) == 0:
-		tp.Skipped = "its for_each is empty"
 	}
 	return hosts
 }
 
-// hosts plans a task for its hosts at once. Hosts where nothing is to be done get an outcome.
-func (p *planner) hosts(ctx context.Context, n *node, hosts []string, planned []module.Planned, outcomes map[string]HostResult) []HostPlan {
-	items, _, _ := n.itemsOf(Scope{Results: p.results.view()})
-	if n.whole() || n.once() {
-		subject := hosts[0]
-		plans, outcome := p.host(ctx, n, subject, p.targetHosts(n, hosts), items, planned)
-		if outcome != nil {
-			for _, h := range hosts {
-				outcomes[h] = *outcome
-			}
+// noItems is why a task is skipped whose for_each has no items.
+const noItems = "its for_each is empty"
+
+// sumUpItems says once for the whole task that its for_each is empty, or not known yet, if that holds on every host.
+func (tp *TaskPlan) sumUpItems() {
+	empty, unknown := 0, 0
+	for _, h := range tp.Hosts {
+		if h.Skipped == noItems {
+			empty++
 		}
-		return plans
-	}
-	type onHost struct {
-		plans   []HostPlan
-		outcome *HostResult
-	}
-	all := make([]onHost, len(hosts))
-	p.crew.each(len(hosts), p.e.cfg.Parallelism, func(i int) {
-		all[i].plans, all[i].outcome = p.host(ctx, n, hosts[i], p.targetHosts(n, hosts[i:i+1]), items, planned)
-	})
-	plans := make([]HostPlan, 0, len(hosts))
-	for i, host := range hosts {
-		plans = append(plans, all[i].plans...)
-		if all[i].outcome != nil {
-			outcomes[host] = *all[i].outcome
+		if h.itemsUnknown {
+			unknown++
 		}
 	}
-	return plans
+	guesses := lists.Filter(tp.Hosts, func(h HostPlan) bool { return h.guessed })
+	switch {
+	case empty > 0 && empty == len(tp.Hosts):
+		tp.Skipped = noItems
+		tp.Hosts = nil
+	case unknown > 0 && unknown+len(guesses) == len(tp.Hosts):
+		tp.Deferred = tp.Hosts[0].Deferred
+		tp.Hosts = guesses
+	}
+}
+
+// hosts plans a task for its hosts. assumption is set if the hosts are only those that the task is likely to have.
+func (p *planner) hosts(ctx context.Context, n *node, hosts []string, planned []module.Planned, assumption string) []HostPlan {
+	plan := func(host string, on []string) []HostPlan {
+		s := &subject{name: host, on: p.targetHosts(n, on), planned: slices.Clip(planned), assumption: assumption}
+		return p.host(ctx, n, s)
+	}
+	switch {
+	case n.whole():
+		return plan(hosts[0], hosts)
+	case n.once():
+		return p.planOnce(n, hosts, func(host string) []HostPlan { return plan(host, []string{host}) })
+	}
+	atOnce := p.e.cfg.Parallelism
+	if n.task.DelegateTo != "" {
+		atOnce = 1 // each host finds the delegate as the host before it has left it
+	}
+	all := make([][]HostPlan, len(hosts))
+	p.crew.each(len(hosts), atOnce, func(i int) { all[i] = plan(hosts[i], hosts[i:i+1]) })
+	return slices.Concat(all...)
 }
 
 // targetHosts are the machines that a task acts on for its subjects.
@@ -241,169 +272,12 @@ func (p *planner) unreachable(host string) bool {
 	return raw == nil
 }
 
-// host plans one task for one subject and all items. The outcome is set when nothing has to be done, or is a forecast.
-func (p *planner) host(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item, planned []module.Planned) ([]HostPlan, *HostResult) {
-	plans := make([]HostPlan, 0, len(items))
-	results := make([]HostResult, 0, len(items))
-	planned = slices.Clip(planned) // other hosts share it
-	for _, item := range items {
-		hp, res := p.unlessIdle(ctx, n, subject, on, item, planned)
-		plans = append(plans, hp)
-		if item != nil {
-			planned = laterItemsSee(planned, n, hp)
-		}
-		if res != nil {
-			results = append(results, *res)
-		}
-	}
-	if len(results) < len(items) || len(items) == 0 {
-		return plans, nil
-	}
-	return plans, new(joinResults(items, results))
-}
-
 // plannedBy is a change as later tasks see it: with the ID that its module gave it, whatever the item.
 func plannedBy(n *node, h HostPlan, c module.Change) module.Planned {
 	if h.Item != "" {
 		c.ID = strings.TrimSuffix(c.ID, "["+h.Item+"]")
 	}
 	return asPlanned(n.task.Module, c)
-}
-
-// unlessIdle leaves out the tasks of a rolling block that serve others which have nothing to do on the host. What clears up
-// after an earlier run is not left out.
-func (p *planner) unlessIdle(ctx context.Context, n *node, subject string, on []inventory.Host, item *Item, planned []module.Planned) (HostPlan, *HostResult) {
-	idle := p.idle[subject]
-	if idle == "" || n.block == nil || !n.yields() || p.b.owesBetween(p.e.earlierTerms(), n, subject) {
-		return p.item(ctx, n, subject, on, item, planned)
-	}
-	hp := HostPlan{Host: subject, Skipped: idle}
-	parts, _ := p.b.partsOf(n.block)
-	if n.spec.Serves && slices.Contains(parts.after, n) {
-		then, res := p.item(ctx, n, subject, on, item, planned)
-		if due(then.Changes) {
-			return then, res
-		}
-		hp.spared, hp.looked = allOf([]HostPlan{then})
-	}
-	if item != nil {
-		hp.Item = item.Key
-	}
-	return hp, &HostResult{Status: event.Skipped}
-}
-
-// changes are those of a task with what its hooks do around them, if its checks let them pass.
-func (p *planner) changes(ctx context.Context, n *node, t *target, c *call) ([]module.Change, error) {
-	changes, err := n.planPastHook(ctx, t, c)
-	if p.e.cfg.Compare {
-		return changes, err
-	}
-	if err == nil && len(changes) > 0 && !p.weighs {
-		if err := t.passGates(ctx); err != nil {
-			return nil, err
-		}
-		err = n.pass(ctx, t, c, changes)
-	}
-	if err != nil {
-		return nil, err
-	}
-	before, after, err := n.around(ctx, t, c, changes, p.e.owedBefore(n))
-	return slices.Concat(before, changes, after), err
-}
-
-func (p *planner) item(ctx context.Context, n *node, subject string, on []inventory.Host, item *Item, planned []module.Planned) (hp HostPlan, done *HostResult) {
-	hp = HostPlan{Host: subject}
-	if item != nil {
-		hp.Item = item.Key
-	}
-	if len(on) == 0 {
-		hp.Error, hp.Unreachable = "none of its hosts can be reached", true
-		return hp, nil
-	}
-	self := p.b.host(subject)
-	if n.task.NeedsFacts {
-		if k, err := p.e.links.of(p.b.rb.Site, subject); err == nil && !p.unreachable(subject) {
-			_ = p.e.gather(ctx, k) // told as a warning; the expression that needs them fails
-		}
-	}
-	t := &target{e: p.e, b: p.b, n: n, hosts: on, planned: planned, gates: &gateLog{}, beside: p.beside, deferred: p.deferred}
-	t.key, t.late = approvedKey{n.task.Path, subject, hp.Item}, &p.late
-	defer func() { hp.Gates = t.gates.said() }()
-	t.sheet, t.results = &claim.Sheet{}, p.results.view()
-	hp.sheet = t.sheet
-	if n.block != nil {
-		t.block = &module.Block{Name: n.block.Name, Planning: true}
-	}
-	if err := p.b.barred(n, p.e.scope(p.b, n, self, item, t.results)); err != nil {
-		setFailure(&hp, err)
-		return hp, nil
-	}
-	if n.needsHost() {
-		if _, err := t.link(ctx, on[0].Name); err != nil {
-			if hp.Deferred = p.awaited(on[0], planned, err); hp.Deferred == "" {
-				setFailure(&hp, err)
-			}
-			return hp, nil
-		}
-	}
-	c := n.callOf(p.e.scope(p.b, n, self, item, p.results.view()))
-	switch {
-	case c.problems.HasErrors():
-		if !n.keepsGoing() {
-			p.collect(c.problems)
-		}
-		hp.Error = c.problems.Error()
-		return hp, nil
-	case c.unknown != "":
-		hp.Deferred = c.unknown
-		return hp, nil
-	case c.skip != "":
-		hp.Skipped = c.skip
-		return hp, &HostResult{Status: event.Skipped}
-	}
-	if p.e.cfg.Compare {
-		hp.Declares = n.declares(t, c.args)
-	}
-	release, err := p.e.fork(ctx)
-	if err != nil {
-		hp.Error = err.Error()
-		return hp, nil
-	}
-	defer release()
-	ctx, cancel := n.timeout(ctx)
-	defer cancel()
-	changes, err := p.changes(ctx, n, t, c)
-	if err != nil {
-		hp.args = c.args
-		setFailure(&hp, cause(ctx, err))
-		p.e.tellCrash(ctx, n, subject, err)
-		return hp, nil
-	}
-	t.findDebts(len(changes) > 0)
-	if len(changes) > 0 {
-		hp.Changes = changes
-		if found := p.asFound(ctx, n, t, c.args, changes); found != nil {
-			return hp, found
-		}
-		return hp, n.forecast(t, c.args)
-	}
-	outputs, err := n.read(ctx, t, c.args)
-	if errors.Is(err, sitecode.ErrSkipped) {
-		hp.Deferred = sitecode.ErrSkipped.Error()
-		return hp, nil
-	}
-	if depends.IsLater(err) {
-		hp.Deferred = "an earlier task may bring what it lacks: " + transport.Explain(err)
-		return hp, nil
-	}
-	if err != nil {
-		setFailure(&hp, cause(ctx, err))
-		return hp, nil
-	}
-	if t.madeBefore {
-		return hp, &HostResult{Status: event.Changed, Changed: true, Outputs: n.encode(outputs)}
-	}
-	return hp, &HostResult{Status: event.OK, Outputs: n.encode(outputs)}
 }
 
 func (p *planner) tell(ctx context.Context, step, host string, body event.Body) {
@@ -478,11 +352,13 @@ func (p *planner) report(ctx context.Context, n *node, tp TaskPlan, start time.T
 		switch {
 		case h.Error != "":
 			p.tell(ctx, tp.Step, h.Host, event.HostDone{Status: h.status(), Error: h.Error})
-		case len(h.Changes) > 0 || h.Deferred != "" || h.Skipped != "":
-			p.tell(ctx, tp.Step, h.Host, event.StepPlanned{Changes: n.shown(h.Changes, p.e.cfg.Secrets), Deferred: h.Deferred, Skipped: h.Skipped})
+		case len(h.Changes) > 0 || cmp.Or(h.Deferred, h.Skipped, h.Condition) != "":
+			p.tell(ctx, tp.Step, h.Host, event.StepPlanned{
+				Changes: n.shown(h.Changes, p.e.cfg.Secrets), Deferred: h.Deferred, Skipped: h.Skipped, Condition: h.Condition,
+			})
 		}
 		for _, c := range h.Changes {
-			if p.buildsOn(n, c) {
+			if !h.guessed && p.buildsOn(n, c) {
 				planned = append(planned, plannedBy(n, h, c))
 			}
 		}

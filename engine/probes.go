@@ -55,12 +55,12 @@ func (e *Engine) hostProbes(b *book, n *node, host string, results map[string]Ta
 	if n.once() && hosts[0] != host {
 		return nil
 	}
-	items, unknown, problems := n.itemsOf(Scope{Results: results})
-	if unknown != nil || problems.HasErrors() {
-		return nil
-	}
 	h := n.actsOn(b, host)
 	if h == nil || h.Name != host {
+		return nil
+	}
+	items, unknown, problems := e.itemsOf(b, n, host, results)
+	if unknown != nil || problems.HasErrors() {
 		return nil
 	}
 	on := []inventory.Host{*h}
@@ -82,7 +82,7 @@ func (e *Engine) clusterProbes(b *book, n *node, results map[string]TaskResult) 
 	if unknown != nil || problems.HasErrors() || n.left != "" || len(names) == 0 {
 		return nil
 	}
-	items, unknown, problems := n.itemsOf(Scope{Results: results})
+	items, unknown, problems := e.itemsOf(b, n, names[0], results)
 	if unknown != nil || problems.HasErrors() {
 		return nil
 	}
@@ -220,7 +220,7 @@ func (e *Engine) usesFacts(b *book, n *node, host string) bool {
 
 func (e *Engine) gather(ctx context.Context, k *link) error {
 	k.mu.Lock()
-	known := !k.facts.IsNull()
+	known := !k.facts.IsNull() && !k.factsOutdated
 	k.mu.Unlock()
 	if known || e.cfg.Facts.Gather == nil {
 		return nil
@@ -233,6 +233,7 @@ func (e *Engine) gather(ctx context.Context, k *link) error {
 	}
 	k.mu.Lock()
 	k.facts = facts
+	k.factsOutdated = false
 	k.mu.Unlock()
 	return nil
 }

@@ -112,8 +112,10 @@ type turn struct {
 func (g *rolling) through(ctx context.Context) {
 	r, w := g.r, g.w
 	for _, h := range g.hosts {
-		if step, out := r.droppedAt(h); out {
-			w.down(h, fmt.Sprintf("%s failed before, in %s", h, step))
+		if _, out := r.droppedAt(h); out {
+			w.leaveOut(h)
+			g.total--
+			r.putResults(g.b, h, nil, event.NotRun)
 		}
 	}
 	r.e.links.forget(everyHost)
@@ -202,14 +204,26 @@ func (g *rolling) collect() {
 	}
 }
 
-// stepsFor are the steps for a host: all, or those that clear up on one that is idle.
+// stepsFor are the steps for a host: all, or on an idle one those that an earlier run has left undone and those that clear up.
 func (g *rolling) stepsFor(host string) []Step {
-	if w := g.works[host]; w != nil && w.cleanUp {
-		p, _ := g.r.b.partsOf(g.b)
-		g.r.skipped(g.b, host, func(n *node) bool { return !slices.Contains(p.after, n) })
-		return g.b.Steps[p.tail:]
+	w := g.works[host]
+	if w == nil || !w.cleanUp {
+		return g.b.Steps
 	}
-	return g.b.Steps
+	p, _ := g.r.b.partsOf(g.b)
+	var steps []Step
+	var tasks []*node
+	for i, step := range g.b.Steps {
+		under := g.r.b.under(step)
+		clearsUp := i >= p.tail && !w.inService
+		if clearsUp || slices.ContainsFunc(under, func(n *node) bool { return slices.Contains(w.unfinished, n) }) {
+			steps = append(steps, step)
+			tasks = append(tasks, under...)
+		}
+	}
+	g.r.skipped(g.b, host, func(n *node) bool { return !slices.Contains(tasks, n) })
+	g.r.putResults(g.b, host, w.results, event.Skipped)
+	return steps
 }
 
 // turn takes a host through the steps, lets it soak, and does what is between hosts. trial is to prove the host.
@@ -340,6 +354,7 @@ func (g *rolling) skipIdle(ctx context.Context) bool {
 			g.w.skip(host)
 			g.total--
 			g.r.skipped(g.b, host, func(*node) bool { return true })
+			g.r.putResults(g.b, host, work.results, event.Skipped)
 			g.r.undos.resolveHostUndos(ctx, g.b, host, endedWell)
 			if g.r.b.rb.rescue {
 				g.r.undos.runOrphanedUndos(ctx, g.r.e.orphans(g.r.b, g.b, host, g.r.undos.inPlace()))

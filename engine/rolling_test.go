@@ -144,7 +144,7 @@ func TestRollingTellsWhatWasNotBegun(t *testing.T) {
 		require.ErrorContains(t, err, `rolling "nodes" ended early: h00 failed`)
 		require.Equal(t, []string{
 			"drain h00 failed; not: set first to 1", "drain h01 not_run; not: set first to 1", "drain h02 not_run; not: set first to 1",
-			"upgrade h00 not_run", "upgrade h01 not_run", "upgrade h02 not_run",
+			"upgrade h00 not_run; not: set middle to 1", "upgrade h01 not_run; not: set middle to 1", "upgrade h02 not_run; not: set middle to 1",
 			"release h00 not_run; not: set last to 1", "release h01 not_run; not: set last to 1", "release h02 not_run; not: set last to 1",
 			"after h02 not_run; not: set z to 1",
 		}, told(s))

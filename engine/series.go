@@ -160,6 +160,7 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 	clear(b.debts.followers) // a script decides itself what follows a change
 	s.mu.Lock()
 	b.before, b.scripted = s.tasks, true
+	b.past = nil // a script is resumed by its steps
 	s.tasks += len(b.nodes)
 	s.done = append(s.done, steps...)
 	earlier := slices.Clone(s.planned)
@@ -237,7 +238,7 @@ func (s *Series) until(ctx context.Context) (own *stopper, release func()) {
 func (s *Series) look(going context.Context, b *book, earlier []module.Planned) (TaskResult, *Plan, error) {
 	s.e.links.anew() // time has passed, and the script may have changed something in its own way
 	s.e.reach(going, b)
-	p := &planner{e: s.e, b: b, told: causes{}, plan: &Plan{Format: PlanFormat, Created: s.e.cfg.Clock.Now(), Runbook: s.rb.Name, Cluster: s.plan.Cluster, Source: s.plan.Source}}
+	p := s.e.newPlanner(b, &Plan{Format: PlanFormat, Created: s.e.cfg.Clock.Now(), Runbook: s.rb.Name, Cluster: s.plan.Cluster, Source: s.plan.Source}, nil)
 	planned := p.steps(going, b.rb.Steps, earlier, nil)[len(earlier):]
 	if s.previews || p.plan.changeCount() > 1 { // the host judges a lone change anyway, before it is made
 		p.checkLate(going)
@@ -251,6 +252,7 @@ func (s *Series) look(going context.Context, b *book, earlier []module.Planned) 
 	if s.previews {
 		s.mu.Lock()
 		s.plan.Tasks, s.plan.Blocks = append(s.plan.Tasks, p.plan.Tasks...), append(s.plan.Blocks, p.plan.Blocks...)
+		s.plan.Conditional = p.plan.Conditional
 		s.planned = append(s.planned, planned...)
 		s.mu.Unlock()
 	}
@@ -283,6 +285,7 @@ func (s *Series) perform(going context.Context, r *run, p *Plan, found TaskResul
 	}
 	r.approved = approve(p)
 	s.e.approvePackages(s.work, r.b)
+	forgetPlannedHosts(r.b.nodes)
 	r.steps(s.work, r.b.rb.Steps, nil)
 	r.undos.resolveRunbookUndos(s.work)
 	return r.whole(), r.failed()

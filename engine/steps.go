@@ -132,6 +132,10 @@ type Task struct {
 	// Follows are the paths of the earlier tasks of which an expression asks whether they have changed. The answer is
 	// yes until this task has succeeded after such a change, in whichever run.
 	Follows []string
+	// Handles are the paths of the earlier tasks of which an expression asks whether they have failed.
+	Handles []string
+	// Condition is When as the site has written it, for plans. It may be "".
+	Condition string
 	// Refers gives the earlier tasks and items whose results an item uses; for nil, those that any may use. May be nil.
 	Refers func(*Item) []Ref
 	// ItemsOf is the path of the task whose items are this one's for_each, or "".
@@ -142,6 +146,8 @@ type Task struct {
 	NeedsFacts bool
 	// ShowsReads says that no expression uses what the task reads, so that it cannot become a secret later and may be shown.
 	ShowsReads bool
+	// OutputsUnused says that expressions use at most the status of the task.
+	OutputsUnused bool
 	// Unreferenced says that no expression uses the task's result, so that Scope.Results may lack it.
 	Unreferenced bool
 
@@ -191,12 +197,14 @@ type Item struct {
 	Value cty.Value
 }
 
-// Scope is what an expression can see. Host is nil outside of a host's evaluation (Hosts, Items, Over).
+// Scope is what an expression can see. Host is nil outside of a host's evaluation (Hosts, Over).
 type Scope struct {
 	Host    *inventory.Host
 	Facts   cty.Value // self.facts; cty.NilVal if they were not gathered
 	Item    *Item
 	Results map[string]TaskResult // by task name; a task that has not run is absent
+	// AllHosts says that Host stands for all hosts of the task, so that changed, failed and status mean "on any host".
+	AllHosts bool
 }
 
 // TaskResult is task.<name> for later tasks.
@@ -218,6 +226,8 @@ type HostResult struct {
 	Outputs cty.Value // the module's outputs as an object; cty.NilVal if there are none
 	// Items has the outputs and "changed" of each item of for_each that ran, by its key; cty.NilVal if there are none.
 	Items cty.Value
+	// OtherItems has "changed" and "status" of each item that was skipped, failed or was not started; cty.NilVal if there are none.
+	OtherItems cty.Value
 	// Forecast says that the task has not run yet: only some outputs are known, and nothing else.
 	Forecast bool
 }

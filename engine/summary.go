@@ -99,7 +99,7 @@ func (r *run) stepSummary(rec *record, tp TaskPlan, why error) event.StepSummary
 		if why != nil {
 			step.Reason = cmp.Or(step.Reason, reason(why))
 		}
-	case len(step.Hosts) == 0 && rec.reason != "" && n.left == "":
+	case len(step.Hosts) == 0 && rec.reason != "" && !rec.skipped:
 		step.Status = event.Failed
 	}
 	return step
@@ -129,6 +129,9 @@ func (r *run) hostsOfRecord(rec *record, tp TaskPlan) []string {
 	hosts := slices.Clone(rec.n.hosts)
 	rec.n.mu.Unlock()
 	for _, h := range tp.Hosts {
+		if h.guessed && rec.begun { // the run has selected the hosts
+			continue
+		}
 		if !slices.Contains(hosts, h.Host) {
 			hosts = append(hosts, h.Host)
 		}

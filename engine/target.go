@@ -22,8 +22,12 @@ import (
 // target is what a module acts on and with. run is nil until a plan is performed; acts is set only while a change is
 // being made.
 type target struct {
-	// madeBefore says that the last plan is empty because of madeBeforeRestart: for later tasks, the task has changed its host.
+	// madeBefore says that the last plan is empty because an earlier process of the run has made its changes.
 	madeBefore bool
+	// resumed is what earlier processes of the run have done of the task.
+	resumed resumption
+	// output takes what the task's command has printed; nil while planning.
+	output *commandOutput
 	// needsHook says that the last plan holds only if the task's before hook creates something.
 	needsHook bool
 

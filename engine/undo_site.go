@@ -85,18 +85,18 @@ func (n *node) placeOf(subject string) string {
 // The task's condition is not evaluated: it held when the undo was registered.
 func (s siteUndo) evaluateOrigin(ctx context.Context, n *node, h *Hook, o undo.Origin) (*target, any, error) {
 	r := s.r
+	subject := o.Host
+	if hosts, _, _ := r.e.hostsOf(r.b, n, Scope{}); n.whole() && len(hosts) > 0 {
+		subject = hosts[0]
+	}
 	var item *Item
 	if n.task.Items != nil {
-		items, _, _ := n.itemsOf(Scope{Results: r.results.view()})
+		items, _, _ := r.e.itemsOf(r.b, n, subject, r.results.view())
 		i := slices.IndexFunc(items, func(item *Item) bool { return item.Key == o.Item })
 		if i < 0 {
 			return nil, nil, fmt.Errorf("task %s has no item %q now", o.Task, o.Item)
 		}
 		item = items[i]
-	}
-	subject := o.Host
-	if n.whole() {
-		subject = r.subject(n, []string{o.Host})
 	}
 	r.gatherFacts(ctx, n, subject)
 	evaluate := n.task.Args
@@ -176,11 +176,11 @@ func (s siteUndo) runCounterpart(ctx context.Context, opener *node, host string)
 
 // performTask performs a task of a rolling block outside that block.
 func (s siteUndo) performTask(ctx context.Context, n *node, host string) error {
-	hosts, items, skip, err := s.r.prepare(n)
+	hosts, skip, err := s.r.prepare(n)
 	if err != nil || skip != "" || !slices.Contains(hosts, host) {
 		return err
 	}
-	o := s.r.perHost(ctx, n, host, items)
+	o := s.r.perHost(ctx, n, host)
 	s.r.results.put(n.task, map[string]HostResult{host: o.result})
 	return o.err
 }

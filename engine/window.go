@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -22,7 +23,9 @@ type window struct {
 
 	left, away, done, failed []string
 	// restored are hosts among the failed that are as they were: in service, and not tried again.
-	restored  []string
+	restored []string
+	// absent are hosts that left the run before the block. They count against no limit, but nothing may rely on them.
+	absent    []string
 	refused   bool   // the reason is a gate that said no
 	postponed bool   // the reason is that the time is used up
 	reason    string // why no further host is begun
@@ -32,7 +35,8 @@ type window struct {
 func newWindow(order []string, b *Rolling) *window {
 	w := &window{left: slices.Clone(order), max: b.atOnce(len(order)), canaries: b.Canary, maxFailed: b.MaxFailed}
 	if b.OnHostFailure == SkipHost {
-		w.tolerant, w.maxFailed = true, len(order)
+		w.tolerant = true
+		w.maxFailed = cmp.Or(b.MaxFailed, len(order))
 	}
 	if len(b.Rollback) > 0 {
 		w.maxFailed = 0
@@ -109,7 +113,7 @@ func (w *window) ended(host string, ok bool) {
 
 // out are the failed hosts that may be in any state.
 func (w *window) out() []string {
-	return slices.DeleteFunc(slices.Clone(w.failed), func(host string) bool { return slices.Contains(w.restored, host) })
+	return slices.DeleteFunc(slices.Concat(w.absent, w.failed), func(host string) bool { return slices.Contains(w.restored, host) })
 }
 
 // judge stops the block when too many hosts have failed.
@@ -127,6 +131,12 @@ func (w *window) down(host string, why string) {
 	w.drop(host)
 	w.failed = append(w.failed, host)
 	w.judge(why)
+}
+
+// leaveOut notes a host that has left the run before the block.
+func (w *window) leaveOut(host string) {
+	w.drop(host)
+	w.absent = append(w.absent, host)
 }
 
 // halt keeps further hosts from being begun.

@@ -20,6 +20,12 @@ type hostWork struct {
 	idle    string           // why there are none; "" if there are, or may be
 	// cleanUp says that the host is idle and something is left on it that the last tasks of the block clear up.
 	cleanUp bool
+	// unfinished are the hooks and checks that an earlier run has left undone on an idle host. They make cleanUp true.
+	// inService says that nothing else is left to do there.
+	unfinished []*node
+	inService  bool
+	// results are those that the tasks of the block have on an idle host.
+	results map[*node]HostResult
 	// wishes are what the tasks of the block would do on an idle host, as far as that could be planned.
 	wishes []wish
 	// stale is set if the work begins with a task for which the approved plan has nothing to do.
@@ -101,6 +107,10 @@ func acts(changes []module.Change) []module.Change {
 
 // add counts what one task would do on the host.
 func (w *hostWork) add(n *node, h HostPlan) {
+	if h.guessed {
+		w.unknown = fmt.Sprintf("%s: it runs %s", n.task.Name, h.Condition)
+		return
+	}
 	for _, c := range acts(h.Changes) {
 		w.changes = append(w.changes, asPlanned(n.task.Module, c))
 	}
@@ -164,15 +174,13 @@ func (r *run) works(ctx context.Context, block *Rolling, hosts []string) map[str
 
 // work1 plans the tasks of a block for one host, as if nothing of it were going to be done.
 func (r *run) work1(ctx context.Context, p parts, host string, finished bool) *hostWork {
-	scratch := &planner{e: r.e, b: r.b, told: causes{}, plan: &Plan{}, weighs: true}
-	scratch.results.byName = r.results.view()
-	w := &hostWork{}
+	scratch := r.e.newScratchPlanner(r.b, r.results.view())
+	scratch.fresh.copyFrom(&r.fresh)
+	w := &hostWork{results: map[*node]HostResult{}}
 	plan := func(n *node) []HostPlan {
-		items, _, _ := n.itemsOf(Scope{Results: scratch.results.view()})
-		on := []inventory.Host{*n.actsOn(r.b, host)} // readBook has seen to it that there is one
-		plans, outcome := scratch.host(ctx, n, host, on, items, w.changes)
-		if outcome != nil {
-			scratch.results.put(n.task, map[string]HostResult{host: *outcome})
+		plans := scratch.planAlone(ctx, n, host, w.changes)
+		if result, _ := n.joinPredictions(plans); len(plans) > 0 && !result.Forecast {
+			w.results[n] = result
 		}
 		if changes, ok := allOf(plans); ok {
 			w.wishes = append(w.wishes, wish{n, changes})
@@ -180,6 +188,9 @@ func (r *run) work1(ctx context.Context, p parts, host string, finished bool) *h
 		return plans
 	}
 	for _, n := range p.work {
+		if n.once() && !r.mayRunOnce(n, host) {
+			continue
+		}
 		for _, h := range plan(n) {
 			if was := r.approved.of(n.task.Path, host, h.Item); was != nil && was.Error == "" && len(was.Changes)+len(w.changes) == 0 && w.unknown == "" {
 				w.stale = was.refuse(acts(h.Changes))
@@ -199,7 +210,33 @@ func (r *run) work1(ctx context.Context, p parts, host string, finished bool) *h
 			w.cleanUp = w.cleanUp || n.spec.Serves && due(h.Changes)
 		}
 	}
+	w.unfinished = r.e.unfinishedTasks(r.b, p, host, func() bool { return w.cleanUp })
+	w.inService = !w.cleanUp
+	w.cleanUp = w.cleanUp || len(w.unfinished) > 0
 	return w
+}
+
+// newScratchPlanner makes a planner that only finds out whether there is something to do.
+func (e *Engine) newScratchPlanner(b *book, results map[string]TaskResult) *planner {
+	p := e.newPlanner(b, &Plan{}, results)
+	p.weighs = true
+	return p
+}
+
+// planAlone plans a task of a rolling block for one host. It gives nothing if that is not a host of the task.
+func (p *planner) planAlone(ctx context.Context, n *node, host string, planned []module.Planned) []HostPlan {
+	hosts, unknown, _ := p.e.selectHosts(p.b, n, Scope{Results: p.results.view()})
+	if unknown != nil {
+		return []HostPlan{{Host: host, Deferred: unknown.Reason}}
+	}
+	if !slices.Contains(hosts, host) {
+		p.results.put(n.task, nil)
+		return nil
+	}
+	on := []inventory.Host{*n.actsOn(p.b, host)} // readBook has seen to it that there is one
+	plans := p.host(ctx, n, &subject{name: host, on: on, planned: slices.Clip(planned)})
+	p.putResults(n, []string{host}, plans)
+	return plans
 }
 
 // allOf are the changes of plans, if all could be made.
@@ -209,7 +246,7 @@ func allOf(plans []HostPlan) (changes []module.Change, ok bool) {
 			changes = append(changes, h.spared...)
 			continue
 		}
-		if h.Error != "" || h.Deferred != "" || h.Skipped != "" {
+		if h.Error != "" || h.isOpen() || h.Skipped != "" {
 			return nil, false
 		}
 		changes = append(changes, h.Changes...)
@@ -280,5 +317,21 @@ func (r *run) skipped(block *Rolling, host string, which func(*node) bool) {
 		}
 		rec.begin(r.e.cfg.Clock.Now())
 		rec.put(host, &outcome{status: event.Skipped, result: HostResult{Status: event.Skipped}})
+	}
+}
+
+// putResults gives every task of a block a result on a host that it does not run on: the one in known, or the status.
+func (r *run) putResults(block *Rolling, host string, known map[*node]HostResult, status event.Status) {
+	for _, rec := range r.recordsOf(block) {
+		n := rec.n
+		result, ok := known[n]
+		if !ok {
+			result = r.b.past.resultOf(n, host, status)
+		}
+		if n.includes(host) {
+			r.results.put(n.task, map[string]HostResult{host: result})
+		} else {
+			r.results.put(n.task, nil)
+		}
 	}
 }

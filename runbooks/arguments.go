@@ -62,7 +62,7 @@ type locator func(*schema.Error) *hcl.Diagnostic
 
 // read evaluates the arguments.
 func (a *arguments) read(s engine.Scope) (cty.Value, locator, diag.List) {
-	ctx, body, x := a.env.context(moment{s, a.block}, a.uses), a.body, &expansion{}
+	ctx, body, x := a.env.context(s, a.uses), a.body, &expansion{}
 	var diags diag.List
 	if syntax, ok := body.(*hclsyntax.Body); ok && len(a.dynamics) > 0 {
 		a.expanding.Lock()
@@ -73,7 +73,7 @@ func (a *arguments) read(s engine.Scope) (cty.Value, locator, diag.List) {
 	v, more := hcldec.Decode(body, a.spec, ctx)
 	return x.withUnknown(v), func(e *schema.Error) *hcl.Diagnostic {
 		return appliesTo(diag.Error(e.Summary, a.detail(e), a.module.Args().RangeOf(body, e.Path)), x.elementAt(e.Path))[0]
-	}, a.explain(append(diags, more...))
+	}, a.explain(a.env.explainMissingOutputs(append(diags, more...), s, a.uses))
 }
 
 func (a *arguments) decode(s engine.Scope) (any, *engine.Unknown, diag.List) {
@@ -85,7 +85,7 @@ func (a *arguments) decode(s engine.Scope) (any, *engine.Unknown, diag.List) {
 		if a.reads != nil {
 			a.reads.Arguments(a.known(s))
 		}
-		return nil, a.env.unknown(moment{s, a.block}, a.uses), diags
+		return nil, a.env.unknown(s, a.uses), diags
 	}
 	a.env.secrets.AddComposed(v)
 	args := a.module.NewArgs()
@@ -161,12 +161,12 @@ func (bu *builder) when(t *engine.Task, content *hcl.BodyContent, sc scope, p po
 		t.When = func(engine.Scope) (bool, *engine.Unknown, diag.List) { return false, nil, wrong }
 		return condition{}
 	}
-	u, at := usesOf(attr.Expr.Variables()), attr.Expr.Range()
-	t.When = func(s engine.Scope) (bool, *engine.Unknown, diag.List) {
-		m := moment{s, p.rolling}
+	u, at := usesIn(t.Name, attr.Expr), attr.Expr.Range()
+	t.Condition = bu.l.src.excerpt(at)
+	t.When = func(m moment) (bool, *engine.Unknown, diag.List) {
 		v, diags := attr.Expr.Value(bu.env.context(m, u))
 		if diags.HasErrors() {
-			return false, nil, clean(diags)
+			return false, nil, clean(bu.env.explainMissingOutputs(diags, m, u))
 		}
 		v, _ = v.Unmark()
 		b, err := convert.Convert(v, cty.Bool)
@@ -176,7 +176,7 @@ func (bu *builder) when(t *engine.Task, content *hcl.BodyContent, sc scope, p po
 		case !b.IsKnown():
 			return false, bu.env.unknown(m, u), nil
 		case b.IsNull():
-			return false, nil, diag.Error("Invalid condition", "when is null, neither true nor false. An output of a task that did not run on this host is null: "+
+			return false, nil, diag.Error("Invalid condition", "when is null, neither true nor false. "+
 				"coalesce(…, false) gives a value for that case.", at)
 		}
 		return b.True(), nil, nil
@@ -190,13 +190,11 @@ func (bu *builder) itemsFunc(attr *hcl.Attribute, sc scope, p position) func(eng
 		bu.l.report(wrong)
 		return func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) { return nil, nil, wrong }
 	}
-	u, at := usesOf(attr.Expr.Variables()), attr.Expr.Range()
-	return func(s engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) {
-		s.Host = nil
-		m := moment{s, p.rolling}
+	u, at := usesIn(sc.tasks.current, attr.Expr), attr.Expr.Range()
+	return func(m moment) ([]engine.Item, *engine.Unknown, diag.List) {
 		v, diags := attr.Expr.Value(bu.env.context(m, u))
 		if diags.HasErrors() {
-			return nil, nil, clean(diags)
+			return nil, nil, clean(bu.env.explainMissingOutputs(diags, m, u))
 		}
 		v, marks := v.Unmark()
 		if !v.IsKnown() {
@@ -207,8 +205,21 @@ func (bu *builder) itemsFunc(attr *hcl.Attribute, sc scope, p position) func(eng
 				"Iterate over values that are not secret, and look the secret up by each.key.", at)
 		}
 		items, diags := itemsOf(v, marks, at)
+		if u.reading.takesAllItems {
+			items = inListOrder(items)
+		}
 		return items, nil, diags
 	}
+}
+
+// inListOrder puts items that were made from the items of a list back into its order.
+func inListOrder(items []engine.Item) []engine.Item {
+	byKey := make(map[string]engine.Item, len(items))
+	for _, item := range items {
+		byKey[item.Key] = item
+	}
+	keys, _ := inNumericOrder(valuesOf(items, func(item engine.Item) string { return item.Key }))
+	return valuesOf(keys, func(key string) engine.Item { return byKey[key] })
 }
 
 // itemsOf reads a map, an object, a set or a list. Items of a set bear their value as key, those of a list their index.

@@ -32,8 +32,6 @@ type environment struct {
 type taskShape struct {
 	name    string
 	outputs []string
-	// block is the rolling block that the task is in; nil for none.
-	block *engine.Rolling
 	// once says that it runs once for all of its hosts, items that its result has those of a for_each.
 	once, items bool
 	task        *engine.Task
@@ -82,11 +80,8 @@ func selfParts(h inventory.Host) map[string]cty.Value {
 	return parts
 }
 
-// moment is where and when something is evaluated: the engine's scope, and the rolling block that asks.
-type moment struct {
-	engine.Scope
-	block *engine.Rolling
-}
+// moment is where and when something is evaluated.
+type moment = engine.Scope
 
 // context makes the evaluation context for expressions with the given uses.
 func (e *environment) context(m moment, u uses) *hcl.EvalContext {
@@ -102,7 +97,7 @@ func (e *environment) context(m moment, u uses) *hcl.EvalContext {
 		ctx.Variables["each"] = eachOf(m.Item)
 	}
 	if len(u.tasks) > 0 {
-		ctx.Variables["task"] = e.taskValues(m, u.tasks)
+		ctx.Variables["task"] = e.taskValues(m, u)
 	}
 	return ctx
 }
@@ -136,19 +131,20 @@ func (e *environment) selfValue(m moment, facts bool) cty.Value {
 
 func hasFacts(v cty.Value) bool { return v != cty.NilVal && !v.IsNull() }
 
-func (e *environment) taskValues(m moment, wanted []taskUse) cty.Value {
+func (e *environment) taskValues(m moment, u uses) cty.Value {
+	wanted := u.tasks
 	values := map[string]cty.Value{}
 	for _, t := range wanted {
 		if t.name != "" {
 			if shape, ok := e.tasks[t.name]; ok {
 				// One expression may ask for the whole and for a part; the whole serves both.
 				all := slices.ContainsFunc(wanted, func(o taskUse) bool { return o.results && (o.name == t.name || o.name == "") })
-				values[t.name] = shape.value(m, all)
+				values[t.name] = shape.value(m, u.reading, all)
 			}
 			continue
 		}
 		for name, shape := range e.tasks {
-			values[name] = shape.value(m, true)
+			values[name] = shape.value(m, u.reading, true)
 		}
 	}
 	return cty.ObjectVal(values)
@@ -165,117 +161,11 @@ func (e *environment) known(m moment, t taskUse) bool {
 
 func (s *taskShape) known(m moment, t taskUse) bool {
 	result, ran := m.Results[s.name]
-	if !ran {
-		return false
+	if !ran || t.attr == "" {
+		return ran && !result.Forecast
 	}
-	if s.perHost(m) {
-		_, ran = result.Hosts[m.Host.Name]
-	}
-	if ran && result.Forecast {
-		v := s.value(m, t.results)
-		return v.Type().HasAttribute(t.attr) && v.GetAttr(t.attr).IsWhollyKnown()
-	}
-	return ran
-}
-
-// perHost tells whether the result that is asked for is that of the current host alone: both tasks are in one rolling
-// block, which goes from host to host.
-func (s *taskShape) perHost(m moment) bool {
-	return s.block != nil && s.block == m.block && m.Host != nil
-}
-
-// here is the result that stands for the current host; nil if none does.
-func (s *taskShape) here(m moment) *engine.HostResult {
-	hosts := m.Results[s.name].Hosts
-	if m.Host != nil {
-		if r, ok := hosts[m.Host.Name]; ok {
-			return &r
-		}
-	}
-	if s.perHost(m) {
-		return nil
-	}
-	for _, r := range hosts {
-		if len(hosts) == 1 || s.once && r.Outputs != cty.NilVal { // it ran on one host, or once for all
-			return &r
-		}
-	}
-	return nil
-}
-
-// value is task.<name>: changed, failed, status, results by host, and the outputs and items on the current host.
-func (s *taskShape) value(m moment, results bool) cty.Value {
-	if s.parts != nil {
-		return s.joined(m, results)
-	}
-	result, ran := m.Results[s.name]
-	here := s.here(m)
-	sum := engine.HostResult{Changed: result.Changed, Failed: result.Failed, Status: result.Status, Forecast: result.Forecast}
-	if s.perHost(m) {
-		if ran = here != nil; ran {
-			sum = *here
-		}
-	}
-	parts := make(map[string]cty.Value, 5+len(s.outputs))
-	s.addOutputs(parts, here)
-	if !ran {
-		for name := range parts {
-			parts[name] = cty.DynamicVal
-		}
-		sum.Forecast, parts["results"] = true, cty.DynamicVal
-	}
-	addStatus(parts, sum)
-	if ran && results {
-		byHost := make(map[string]cty.Value, len(result.Hosts))
-		for host, r := range result.Hosts {
-			byHost[host] = s.hostResult(&r)
-		}
-		parts["results"] = cty.ObjectVal(byHost)
-	}
-	return cty.ObjectVal(parts)
-}
-
-// hostResult is task.<name>.results[host].
-func (s *taskShape) hostResult(r *engine.HostResult) cty.Value {
-	parts := make(map[string]cty.Value, 5+len(s.outputs))
-	s.addOutputs(parts, r)
-	addStatus(parts, *r)
-	if parts["error"] = textOrNull(r.Error); r.Forecast {
-		parts["error"] = cty.UnknownVal(cty.String)
-	}
-	return cty.ObjectVal(parts)
-}
-
-func addStatus(parts map[string]cty.Value, r engine.HostResult) {
-	if r.Forecast {
-		parts["changed"], parts["failed"], parts["status"] = cty.UnknownVal(cty.Bool), cty.UnknownVal(cty.Bool), cty.UnknownVal(cty.String)
-		return
-	}
-	parts["changed"], parts["failed"], parts["status"] = cty.BoolVal(r.Changed), cty.BoolVal(r.Failed), cty.StringVal(string(r.Status))
-}
-
-// addOutputs adds the outputs of a module on a host; null where the task did not run.
-func (s *taskShape) addOutputs(parts map[string]cty.Value, r *engine.HostResult) {
-	for _, name := range s.outputs {
-		parts[name] = cty.NullVal(cty.DynamicPseudoType)
-	}
-	if s.items {
-		if parts["items"] = cty.EmptyObjectVal; r != nil && r.Items != cty.NilVal {
-			parts["items"] = r.Items
-		} else if r == nil && !s.once {
-			parts["items"] = cty.NullVal(cty.DynamicPseudoType) // they differ from host to host
-		}
-	}
-	if r == nil || r.Outputs == cty.NilVal {
-		return
-	}
-	plain, marks := r.Outputs.Unmark()
-	if plain.IsNull() || !plain.IsKnown() || !plain.CanIterateElements() {
-		return
-	}
-	for name, v := range plain.AsValueMap() {
-		parts[name] = v.WithMarks(marks)
-	}
+	v := s.value(m, reading{}, t.results)
+	return !v.Type().HasAttribute(t.attr) || v.GetAttr(t.attr).IsWhollyKnown()
 }
 
 // eval evaluates an expression that depends on nothing but the files.

@@ -95,10 +95,12 @@ runbook "r" {
 		"a": {Status: event.OK, Outputs: outputs("from a", false)},
 		"b": {Status: event.Changed, Changed: true, Outputs: outputs("from b", false)},
 	}}}
-	yes, unknown, diags := second.When(scopeOf(t, rb, "a", results))
-	require.Empty(t, diags)
-	require.Nil(t, unknown)
-	require.True(t, yes)
+	for host, changed := range map[string]bool{"a": false, "b": true} {
+		yes, unknown, diags := second.When(scopeOf(t, rb, host, results))
+		require.Empty(t, diags)
+		require.Nil(t, unknown)
+		require.Equal(t, changed, yes, host)
+	}
 	require.Equal(t, "from b from a changed 2", argsOf[commandArgs](t, rb, "second", "b", results).Run)
 }
 
@@ -142,11 +144,9 @@ runbook "r" {
 	yes, unknown, _ := restart.When(scopeOf(t, rb, "b", results))
 	require.Nil(t, unknown)
 	require.True(t, yes)
-	_, unknown, _ = restart.When(scopeOf(t, rb, "a", results))
-	require.NotNil(t, unknown, "the other host has not got there yet")
 	yes, unknown, _ = findTask(rb.Steps, "after").When(scopeOf(t, rb, "a", results))
 	require.Nil(t, unknown)
-	require.True(t, yes, "after the block the result is that of all hosts")
+	require.True(t, yes, "on a host where it did not run, the result is that of all hosts")
 	hosts, _, _ := findTask(rb.Steps, "packages").Hosts(engine.Scope{})
 	require.Empty(t, hosts, "the block gives the hosts")
 }
@@ -203,7 +203,7 @@ runbook "r" {
 	require.Equal(t, []string{"b"}, hosts)
 }
 
-func TestSkippedTasksHaveNullOutputs(t *testing.T) {
+func TestSkippedTasksHaveNoOutputs(t *testing.T) {
 	rb := runbookOf(t, `
 runbook "r" {
   hosts = [host.a]
@@ -219,7 +219,7 @@ runbook "r" {
 }`)
 	results := map[string]engine.TaskResult{"first": {Status: event.Skipped, Hosts: map[string]engine.HostResult{"a": {Status: event.Skipped}}}}
 	_, _, diags := findTask(rb.Steps, "bare").When(scopeOf(t, rb, "a", results))
-	require.Equal(t, "Invalid condition", diags[0].Summary)
+	require.Equal(t, "Missing output", diags[0].Summary)
 	yes, unknown, diags := findTask(rb.Steps, "careful").When(scopeOf(t, rb, "a", results))
 	require.Empty(t, diags)
 	require.Nil(t, unknown)

@@ -10,17 +10,25 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// follows are the paths of the earlier tasks of which an attribute in a task's body asks whether they have changed.
-func (bu *builder) follows(body hcl.Body) (paths []string) {
+// question lists the attributes of a result that answer one question.
+type question []string
+
+var (
+	aboutChange  = question{"changed", "any_changed", "status"}
+	aboutFailure = question{"failed", "any_failed", "status"}
+)
+
+// askedOf are the paths of the earlier tasks of which an attribute in a task's body asks a question.
+func (bu *builder) askedOf(body hcl.Body, q question) (paths []string) {
 	syntax, ok := body.(*hclsyntax.Body)
 	if !ok {
 		return nil
 	}
-	return slices.Compact(slices.Sorted(slices.Values(bu.askedIn(syntax, "each", map[string][]hcl.Traversal{}))))
+	return slices.Compact(slices.Sorted(slices.Values(bu.askedIn(syntax, q, "each", map[string][]hcl.Traversal{}))))
 }
 
 // askedIn is askedBy for a body and its blocks. iterator is the name for the elements of the body's for_each.
-func (bu *builder) askedIn(body *hclsyntax.Body, iterator string, sources map[string][]hcl.Traversal) (paths []string) {
+func (bu *builder) askedIn(body *hclsyntax.Body, q question, iterator string, sources map[string][]hcl.Traversal) (paths []string) {
 	inside := sources
 	if forEach := body.Attributes["for_each"]; forEach != nil {
 		inside = maps.Clone(sources)
@@ -28,13 +36,13 @@ func (bu *builder) askedIn(body *hclsyntax.Body, iterator string, sources map[st
 	}
 	for name, attr := range body.Attributes {
 		if name == "for_each" {
-			paths = append(paths, bu.askedBy(attr.Expr, sources)...)
+			paths = append(paths, bu.askedBy(attr.Expr, q, sources)...)
 		} else {
-			paths = append(paths, bu.askedBy(attr.Expr, inside)...)
+			paths = append(paths, bu.askedBy(attr.Expr, q, inside)...)
 		}
 	}
 	for _, b := range body.Blocks {
-		paths = append(paths, bu.askedIn(b.Body, iteratorOf(b), inside)...)
+		paths = append(paths, bu.askedIn(b.Body, q, iteratorOf(b), inside)...)
 	}
 	return paths
 }
@@ -56,21 +64,21 @@ func resultsIn(expr hcl.Expression, sources map[string][]hcl.Traversal) (used []
 func (bu *builder) followOver(r *engine.Rolling, over hcl.Expression, p position) {
 	if syntax, ok := over.(hclsyntax.Expression); ok {
 		for _, t := range (&engine.Runbook{Steps: r.Steps}).Tasks() {
-			t.Follows = slices.Compact(slices.Sorted(slices.Values(append(bu.askedBy(syntax, nil), t.Follows...))))
+			t.Follows = slices.Compact(slices.Sorted(slices.Values(append(bu.askedBy(syntax, aboutChange, nil), t.Follows...))))
 			bu.refer(t, syntax, p)
 		}
 	}
 }
 
-// askedBy are the paths of the tasks whose change an expression asks for, also through iterators.
-func (bu *builder) askedBy(expr hclsyntax.Expression, sources map[string][]hcl.Traversal) (paths []string) {
-	if !asksForChange(expr) {
+// askedBy are the paths of the tasks of which an expression asks a question, also through iterators.
+func (bu *builder) askedBy(expr hclsyntax.Expression, q question, sources map[string][]hcl.Traversal) (paths []string) {
+	if !q.isAskedBy(expr) {
 		return nil
 	}
 	for _, t := range resultsIn(expr, sources) {
 		wanted, named := step(t, 1)
 		part, _ := step(t, 2)
-		if !slices.Contains([]string{"", "changed", "status", "results", "items"}, part) {
+		if !slices.Contains([]string{"", "results", "items"}, part) && !slices.Contains(q, part) {
 			continue
 		}
 		for name, shape := range bu.env.tasks {
@@ -82,22 +90,13 @@ func (bu *builder) askedBy(expr hclsyntax.Expression, sources map[string][]hcl.T
 	return paths
 }
 
-// asksForChange reports whether an expression takes "changed" or "status" of any value, also of a loop's variable.
-func asksForChange(expr hclsyntax.Expression) (asks bool) {
+// isAskedBy reports whether an expression takes one of the attributes of any value, also of a loop's variable.
+func (q question) isAskedBy(expr hclsyntax.Expression) (asks bool) {
 	_ = hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
-		var t hcl.Traversal
-		switch n := n.(type) {
-		case *hclsyntax.ScopeTraversalExpr:
-			t = n.Traversal
-		case *hclsyntax.RelativeTraversalExpr:
-			t = n.Traversal
-		case *hclsyntax.LiteralValueExpr: // as in lookup(task.conf, "changed", false)
-			asks = asks || n.Val.RawEquals(cty.StringVal("changed"))
+		if literal, ok := n.(*hclsyntax.LiteralValueExpr); ok { // as in lookup(task.conf, "changed", false)
+			asks = asks || literal.Val.RawEquals(cty.StringVal(q[0]))
 		}
-		for i := range t {
-			name, _ := step(t, i)
-			asks = asks || name == "changed" || name == "status"
-		}
+		asks = asks || slices.ContainsFunc(stepsOf(n), func(name string) bool { return slices.Contains(q, name) })
 		return nil
 	})
 	return asks

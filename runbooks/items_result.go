@@ -21,54 +21,56 @@ func (s *taskShape) all() []*taskShape {
 	return []*taskShape{s}
 }
 
-// joined is task.<name> of a task that was built for each item.
-func (s *taskShape) joined(m moment, results bool) cty.Value {
-	return joinResults(valuesOf(s.parts, func(part *taskShape) cty.Value {
-		m := m
-		if part.perHost(m) && part.leavesOut(m) {
-			skipped := map[string]engine.HostResult{m.Host.Name: {Status: event.Skipped}} // or the turn would wait for it
-			m.Results = map[string]engine.TaskResult{part.name: {Hosts: skipped}}
+// joined is task.NAME of a task that was built for each item. If an item runs on the current host, those for other hosts
+// count as skipped there.
+func (s *taskShape) joined(m moment, how reading, byHost bool) cty.Value {
+	unordered := how
+	unordered.onlyLoopsOverItems = false
+	runsHere := slices.ContainsFunc(s.parts, func(part *taskShape) bool { return part.hasOwnResult(m) })
+	sum := joinResults(valuesOf(s.parts, func(part *taskShape) cty.Value {
+		v := part.value(m, unordered, byHost)
+		if _, ran := m.Results[part.name]; !ran || !runsHere || part.hasOwnResult(m) {
+			return v
 		}
-		attrs := part.value(m, results).AsValueMap()
-		hosts := m.Results[part.name].Hosts
-		if items, ok := attrs["items"]; ok && items.IsNull() && (m.Host != nil || len(hosts) == 0) {
-			attrs["items"] = cty.EmptyObjectVal // the item is not for this host
+		attrs := v.AsValueMap()
+		addStatus(attrs, engine.HostResult{Status: event.Skipped})
+		for _, name := range part.outputs {
+			delete(attrs, name)
+		}
+		if part.items && len(m.Results[part.name].Hosts) > 1 {
+			attrs["items"] = cty.EmptyObjectVal // the item is not for this host, and has no single other one
 		}
 		return cty.ObjectVal(attrs)
-	}))
-}
-
-// leavesOut reports whether a task in a rolling block has hosts of its own, and the current one is not among them.
-func (s *taskShape) leavesOut(m moment) bool {
-	own, _, _ := s.task.Hosts(m.Scope) // nil also if they are wrong or not known
-	return own != nil && !slices.Contains(own, m.Host.Name)
+	})).AsValueMap()
+	if items, has := sum["items"]; has && s.parts[0].items {
+		sum["items"] = how.inOrder(items)
+	}
+	return cty.ObjectVal(sum)
 }
 
 // joinResults makes one result of several, as the engine does for the items of one task.
-func joinResults(results []cty.Value) cty.Value {
-	return mergeObjects(results, func(name string, values []cty.Value) cty.Value {
-		last := values[len(values)-1]
-		switch {
-		case slices.ContainsFunc(values, func(v cty.Value) bool { return !v.IsKnown() }):
-			return cty.DynamicVal
-		case name == "changed" || name == "failed":
-			return cty.BoolVal(slices.ContainsFunc(values, cty.True.RawEquals))
-		case name == "status":
-			return slices.MinFunc(values, func(a, b cty.Value) int { return harmless(a) - harmless(b) })
-		case name == "results":
-			return mergeObjects(values, func(_ string, ofHost []cty.Value) cty.Value { return joinResults(ofHost) })
-		case name == "items" && slices.ContainsFunc(values, cty.Value.IsNull):
-			return cty.NullVal(cty.DynamicPseudoType)
-		case name == "items" && last.Type().IsObjectType() && !last.IsMarked():
-			return mergeObjects(values, func(_ string, ofKey []cty.Value) cty.Value { return ofKey[0] })
+func joinResults(results []cty.Value) cty.Value { return mergeObjects(results, joinAttribute) }
+
+func joinAttribute(name string, values []cty.Value) cty.Value {
+	last := values[len(values)-1]
+	switch {
+	case slices.ContainsFunc(values, func(v cty.Value) bool { return !v.IsKnown() }):
+		return cty.DynamicVal
+	case slices.Contains([]string{"changed", "failed", "any_changed", "any_failed"}, name):
+		return cty.BoolVal(slices.ContainsFunc(values, cty.True.RawEquals))
+	case name == "status":
+		return slices.MinFunc(values, func(a, b cty.Value) int { return harmless(a) - harmless(b) })
+	case name == "results":
+		return mergeObjects(values, func(_ string, ofHost []cty.Value) cty.Value { return joinResults(ofHost) })
+	case name == "items" && last.Type().IsObjectType() && !last.IsMarked():
+		return mergeObjects(values, func(_ string, ofKey []cty.Value) cty.Value { return ofKey[0] })
+	}
+	for _, v := range values {
+		if !v.IsNull() {
+			last = v
 		}
-		for _, v := range values {
-			if !v.IsNull() {
-				last = v
-			}
-		}
-		return last
-	})
+	}
+	return last
 }
 
 // harmless is lowest for a failure.

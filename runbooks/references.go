@@ -321,7 +321,9 @@ func (n *taskNames) refer(t hcl.Traversal) {
 		}
 		for _, part := range shape.all() {
 			part.task.Unreferenced = false
-			part.task.ShowsReads = part.task.ShowsReads && (attr == "changed" || attr == "status" || attr == "exit")
+			onlyStatus := slices.Contains(aboutChange, attr) || slices.Contains(aboutFailure, attr)
+			part.task.OutputsUnused = part.task.OutputsUnused && onlyStatus
+			part.task.ShowsReads = part.task.ShowsReads && (onlyStatus || attr == "exit")
 		}
 	}
 }

@@ -84,7 +84,7 @@ func (e *environment) itemKey(t hcl.Traversal, index hcl.Expression, item *engin
 			v = at.Key
 		}
 	} else if index != nil {
-		if computed, diags := index.Value(e.context(moment{Scope: engine.Scope{Item: item}}, usesOf(index.Variables()))); !diags.HasErrors() {
+		if computed, diags := index.Value(e.context(moment{Item: item}, usesOf(index.Variables()))); !diags.HasErrors() {
 			v = computed
 		}
 	}

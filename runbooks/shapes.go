@@ -1,6 +1,8 @@
 package runbooks
 
 import (
+	"cmp"
+
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -99,10 +101,15 @@ func resultShape(outputs cty.Type, items bool) *shape {
 		s.attrs["changed"], s.attrs["failed"], s.attrs["status"] = boolShape, boolShape, textShape
 		if _, own := s.attrs["items"]; items && !own {
 			item := shapeOf(outputs)
-			item.attrs["changed"], s.attrs["items"] = boolShape, mapOf(item)
+			item.attrs["changed"] = boolShape
+			item.attrs["failed"] = cmp.Or(item.attrs["failed"], boolShape)
+			item.attrs["status"] = cmp.Or(item.attrs["status"], textShape)
+			s.attrs["items"] = mapOf(item)
 		}
 	}
 	here.attrs["error"] = textShape
+	task.attrs["any_changed"] = boolShape
+	task.attrs["any_failed"] = boolShape
 	task.attrs["results"] = &shape{kind: shapeByHost, elem: here}
 	return task
 }

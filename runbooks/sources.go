@@ -260,3 +260,17 @@ func (s *sources) bodies() []hcl.Body {
 
 // names lists the files in order.
 func (s *sources) names() []string { return slices.Clone(s.order) }
+
+// excerpt is a piece of a file on one line, shortened for a plan.
+func (s *sources) excerpt(r hcl.Range) string {
+	const longest = 72
+	file := s.files[r.Filename]
+	if file == nil || !r.CanSliceBytes(file.Bytes) {
+		return ""
+	}
+	text := []rune(strings.Join(strings.Fields(string(r.SliceBytes(file.Bytes))), " "))
+	if len(text) > longest {
+		return string(text[:longest-1]) + "…"
+	}
+	return string(text)
+}

@@ -3,6 +3,7 @@ package runbooks
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -57,13 +58,13 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	bu.l.report(bodyPlace{what: "The task block", body: body, schema: common, at: b.DefRange}.explain(diags))
 	t := &engine.Task{
 		Path: bu.name + "/" + b.Labels[1], Name: bu.prefix + b.Labels[1], Label: bu.objectPrefix + bu.namesakes.written(b), Module: m,
-		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook, ShowsReads: true, Unreferenced: true, Procedure: bu.procedure,
+		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook, ShowsReads: true, Unreferenced: true, OutputsUnused: true, Procedure: bu.procedure,
 	}
 	t.Declared = t.Path
 	bu.constants(t, content)
 	bu.advise(t, b, p)
 	sc := bu.scope(p, b.Labels[1])
-	shape := &taskShape{task: t, name: t.Name, block: p.rolling, once: t.RunOnce || m.Spec().Scope == module.PerCluster && p.rolling == nil}
+	shape := &taskShape{task: t, name: t.Name, once: t.RunOnce || m.Spec().Scope == module.PerCluster && p.rolling == nil}
 	for _, f := range m.Outputs().Fields() {
 		shape.outputs = append(shape.outputs, f.Name)
 	}
@@ -78,7 +79,9 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	args := bu.arguments(t, b, rest, sc, p)
 	t.Args, t.KnownArgs, bu.l.argumentsOf[t] = args.evaluate, args.known, args
 	t.Values = args.values
-	t.NeedsFacts, t.Follows = when.facts || args.uses.facts, bu.follows(b.Body)
+	t.NeedsFacts = when.facts || args.uses.facts
+	t.Follows = bu.askedOf(b.Body, aboutChange)
+	t.Handles = bu.askedOf(b.Body, aboutFailure)
 	if body, ok := b.Body.(*hclsyntax.Body); ok {
 		bu.refer(t, body, p)
 	}
@@ -204,13 +207,12 @@ func (bu *builder) hostsFunc(attr *hcl.Attribute, p position, task string) func(
 		bu.l.report(wrong)
 		return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nil, nil, wrong }
 	}
-	u, places := usesOf(attr.Expr.Variables()), placesIn(attr.Expr)
-	evaluate := func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
-		s.Host = nil // hosts are those of the whole task
-		m := moment{s, p.rolling}
+	u, places := usesIn(task, attr.Expr), placesIn(attr.Expr)
+	evaluate := func(m moment) ([]string, *engine.Unknown, diag.List) {
+		m.Host = nil // hosts are those of the whole task
 		v, diags := attr.Expr.Value(bu.env.context(m, u))
 		if diags.HasErrors() {
-			return nil, nil, clean(diags)
+			return nil, nil, clean(bu.env.explainMissingOutputs(diags, m, u))
 		}
 		if !namesKnown(v) && !v.IsWhollyKnown() {
 			return nil, bu.env.unknown(m, u), nil
@@ -276,7 +278,20 @@ func (bu *builder) arguments(t *engine.Task, b *hcl.Block, rest hcl.Body, sc sco
 	if body, ok := rest.(*hclsyntax.Body); ok {
 		a.dynamics, a.budget = map[*hclsyntax.Block]*dynamic{}, bu.l.src.budget
 		a.uses = usesOf(a.survey(bu.l, body, t.Module.Args(), sc))
+		if len(a.uses.tasks) > 0 {
+			a.uses.reading = readingOf(t.Name, ownPart(body, t.Module))
+		}
 	}
 	bu.l.report(a.wrong)
 	return a
+}
+
+// ownPart is a task's body without the attributes that every task has.
+func ownPart(body *hclsyntax.Body, m module.Module) *hclsyntax.Body {
+	own := *body
+	own.Attributes = maps.Clone(body.Attributes)
+	for _, common := range commonSchema(m).Attributes {
+		delete(own.Attributes, common.Name)
+	}
+	return &own
 }

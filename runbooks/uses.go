@@ -12,6 +12,7 @@ import (
 type uses struct {
 	self, facts, each bool
 	tasks             []taskUse
+	reading           reading
 }
 
 // taskUse is one reference to the result of a task.
@@ -38,6 +39,15 @@ func usesOf(traversals []hcl.Traversal) uses {
 			attr, ok := step(t, 2)
 			u.tasks = append(u.tasks, taskUse{name: name, attr: attr, results: !ok || attr == "results", written: written(t[:min(len(t), 3)])})
 		}
+	}
+	return u
+}
+
+// usesIn is usesOf for one expression of a task.
+func usesIn(task string, expr hcl.Expression) uses {
+	u := usesOf(expr.Variables())
+	if len(u.tasks) > 0 {
+		u.reading = readingOf(task, expr)
 	}
 	return u
 }

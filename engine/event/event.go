@@ -80,6 +80,8 @@ type (
 		HookDue bool `json:"hook_due,omitempty"`
 		// Raw says that it is the user's own command or script, whose effect pxrun does not verify.
 		Raw bool `json:"raw,omitempty"`
+		// For is the host for which a delegated task acts.
+		For string `json:"for,omitempty"`
 	}
 	// ChangeDone is the journal's "done". An empty Error is success.
 	ChangeDone struct {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
@@ -103,6 +104,8 @@ type History struct {
 	// BeforeRestart are the imperative changes that were completed before the run restarted its own machine. It is empty
 	// once the run has ended.
 	BeforeRestart []Completed
+	// Progress says how far each task has come on each host.
+	Progress []progress.Entry
 }
 
 // Completed names a change that was made without an error.
@@ -142,6 +145,9 @@ type Folding struct {
 	byKey   map[string]bool
 
 	imperative []Completed // since the run last ended
+
+	planning bool                 // the latest task was only planned
+	subjects map[changeKey]string // the hosts for which the open changes are made
 }
 
 // Add takes the next event in.
@@ -154,6 +160,7 @@ func (f *Folding) Add(e Event) {
 	h.Run, h.Last = cmp.Or(e.Run, h.Run), e.Time
 	h.Step = cmp.Or(e.Step, h.Step)
 	h.Terms.Add(e)
+	f.addProgress(e)
 	h.Rollback = h.Rollback.With(e.Host, e.Body)
 	switch b := e.Body.(type) {
 	case expect.InPlace:
@@ -280,6 +287,7 @@ func (f *Folding) undone(e Event, b UndoDone) {
 // History is what the events so far say.
 func (f *Folding) History() History {
 	h := f.h
+	h.Progress = slices.Clip(h.Progress)
 	h.Hooks, h.Terms = f.hookStates(), h.Terms.Clone()
 	h.Undone, h.GoesOn, h.Stages = slices.Clone(h.Undone), slices.Clone(h.GoesOn), maps.Clone(f.stages)
 	for host, key := range f.byKey {

@@ -30,6 +30,9 @@ func (luaArgs) Traits() traits.Traits {
 	return traits.Traits{Topic: traits.Files, Rank: 8, Effects: forecast.Opaque}
 }
 
+// Footprint implements traits.Footprinter.
+func (luaArgs) Footprint() traits.Footprint { return traits.Footprint{Writes: traits.Anything} }
+
 // Validate checks what a built-in script is asked for.
 func (a luaArgs) Validate() error { return checkBuiltIn(a.Script, a.Args) }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/calls"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lua"
@@ -72,6 +73,11 @@ func (m *scripted) Args() *schema.Body                       { return m.args }
 func (m *scripted) Outputs() *schema.Body                    { return m.outputs }
 func (m *scripted) NewArgs() any                             { return m.args.New() }
 func (m *scripted) Probes(module.Target, any) []module.Probe { return nil }
+
+// Footprint implements traits.Footprinter. The site's own code may read and change anything.
+func (m *scripted) Footprint() traits.Footprint {
+	return traits.Footprint{Reads: traits.Anything, Writes: traits.Anything}
+}
 
 // Plan asks the file's plan what is to be changed.
 func (m *scripted) Plan(ctx context.Context, t module.Target, args any) ([]module.Change, error) {

@@ -66,8 +66,8 @@ const (
 )
 
 type commandResult struct {
-	Stdout string `hcl:"stdout" doc:"What a read_only command printed, without the last newline; empty for others."`
-	Exit   int    `hcl:"exit" doc:"The exit status of a read_only command; 0 for others."`
+	Stdout string `hcl:"stdout" doc:"What the command printed, without the last newline."`
+	Exit   int    `hcl:"exit" doc:"The exit status of the command."`
 }
 
 // Validate checks what the tags can't say.
@@ -142,6 +142,7 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 	if slices.Contains(a.OKExit, r.Exit) {
 		return commandResult{Stdout: r.Out(), Exit: r.Exit}, nil
 	}
+	keepOutputs(t, r) // for a task that handles the failure
 	if err = failed(r, a.name()); (r.Exit == 127 || lacksSomething.MatchString(string(r.Stderr))) &&
 		forecast.Of(t).On(t.Host().Name).May(forecast.Opaque|forecast.Installs|forecast.Files) {
 		err = depends.Later(err)
@@ -230,6 +231,9 @@ func (a commandArgs) command() transport.Command {
 // perform runs a command that changes things, attached or as a job. Errors call it by the name.
 func perform(ctx context.Context, t module.Target, c transport.Command, name string, detach bool, ok []int) error {
 	c.Mutates, c.Abridge, c.Timeout = true, true, limit(ctx, attachedLimit)
+	if keeper, ok := t.(traits.OutputKeeper); ok && keeper.OutputsUsed() {
+		c.Keep = transport.AnswerLimit
+	}
 	var r transport.Result
 	var err error
 	if detach {
@@ -242,10 +246,23 @@ func perform(ctx context.Context, t module.Target, c transport.Command, name str
 	if err != nil {
 		return err
 	}
+	keepOutputs(t, r)
 	if !slices.Contains(ok, r.Exit) {
 		return failed(r, name)
 	}
 	return nil
+}
+
+// keepOutputs makes what a command printed the result of its task. An output of which a part is missing is no result.
+func keepOutputs(t module.Target, r transport.Result) {
+	keeper, ok := t.(traits.OutputKeeper)
+	switch {
+	case !ok:
+	case r.Dropped == 0:
+		keeper.KeepOutputs(commandResult{Stdout: r.Out(), Exit: r.Exit})
+	case keeper.OutputsUsed():
+		t.Warn(t.Host().Name, "the command printed too much for later tasks to use its output; write it to a file instead")
+	}
 }
 
 // probes are the reads of the guards and of learnSecrets.

@@ -64,7 +64,7 @@ func newScript() module.Module {
 	return module.Define(module.Spec{
 		Name: "script", Summary: "Run a local script on each host", Doc: scriptDoc,
 		ExplicitFacts: true,
-	}, module.Funcs[scriptArgs, struct{}]{
+	}, module.Funcs[scriptArgs, commandResult]{
 		Probes: func(t module.Target, a scriptArgs) []module.Probe { return a.probes(t, a.workplace()) },
 		Plan:   planScript,
 	})

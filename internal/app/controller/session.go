@@ -26,6 +26,9 @@ import (
 
 // session is one run: what was loaded, the connections, and the engine with its listeners.
 type session struct {
+	// edited says that a resume has other files, variables or arguments than its run had.
+	edited bool
+
 	// dialed has the connections of the engine, by host. compared are the runbooks of a comparison.
 	dialed   *sync.Map
 	compared []string
@@ -129,6 +132,8 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 		Run: run.ID(), Now: c.Now, Redact: c.Secrets.Redact, RedactCommand: c.Secrets.RedactCommand, Sinks: sinks, LastWarnings: s.lastWarnings,
 	})
 	cfg.RunID, cfg.Past, cfg.Keep = run.ID(), past, run.Keep
+	cfg.Outputs = run
+	cfg.Edited = s.edited
 	cfg.Consent, cfg.Review = s.consent(run), s.review
 	cfg.Pending = s.leftBefore(run)
 	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{Yield: yieldTo(s.book)})}

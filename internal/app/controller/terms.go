@@ -19,6 +19,11 @@ func changedSources(approved, now map[string]string, given []string) []string {
 	})
 }
 
+// addsArguments reports whether a resume gives an argument that its run did not have.
+func addsArguments(had, given []string) bool {
+	return slices.ContainsFunc(given, func(argument string) bool { return !slices.Contains(had, argument) })
+}
+
 // mayAcceptChanges reports whether a resume brings a person's approval of a new plan. After a failure or a cancellation an edit is
 // the expected fix, so --auto-approve is enough. After a crash or the end of a window nobody was asked for one.
 func mayAcceptChanges(r Request, run journal.Info) bool {
@@ -29,6 +34,7 @@ func mayAcceptChanges(r Request, run journal.Info) bool {
 // checkSources refuses to resume a run with other files than it was approved with, unless a person approves the new plan. asked is
 // the request without the recorded values. Runs of older versions have no fingerprints.
 func (s *session) checkSources(run journal.Info, asked Request) error {
+	s.edited = run.Sources == nil || addsArguments(run.Arguments, asked.Arguments)
 	if run.Sources == nil {
 		return nil
 	}
@@ -36,13 +42,15 @@ func (s *session) checkSources(run journal.Info, asked Request) error {
 	if !asked.unattended() && !asked.KeepSources {
 		given = asked.Vars
 	}
-	changed := changedSources(run.Sources, s.doc.Sources(s.book, run.ID), given)
+	sources := s.doc.Sources(s.book, run.ID)
+	s.edited = s.edited || len(changedSources(run.Sources, sources, nil)) > 0
+	changed := changedSources(run.Sources, sources, given)
 	if len(changed) == 0 {
 		return nil
 	}
 	text := fmt.Sprintf("changed since run %s was approved: %s", run.ID, strings.Join(changed, ", "))
 	if mayAcceptChanges(asked, run) {
-		s.c.View.Warn(text + ". The plan below is made from the files as they are now.")
+		s.c.View.Warn(text + ". The plan below is made from the files as they are now. Commands without a guard run again.")
 		return nil
 	}
 	return Fail(engine.ExitRefused, fmt.Errorf("%s\nFix: restore that, or review and approve a new plan: pxrun resume %s%s\n"+

@@ -281,6 +281,9 @@ func (r *Run) Close() error {
 		r.meta.Ended = endOf(h)
 		r.meta.Ended.Exit = r.exit
 		err = errors.Join(err, r.saveMeta())
+		if h.Status == event.OK || h.Status == event.Changed {
+			err = errors.Join(err, r.removeOutputs())
+		}
 	}
 	if err != nil {
 		err = fmt.Errorf("journal: close run %s: %w", r.id, err)

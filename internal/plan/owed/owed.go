@@ -28,11 +28,36 @@ type Note struct {
 	// At is where the change was made, and Limit the hosts to which its run was limited.
 	At    string   `json:"at,omitempty"`
 	Limit []string `json:"limit,omitempty"`
+	// Withdraws marks a payment that cancels one debt with the same Host, Item and At, because its change was not made.
+	Withdraws bool `json:"withdraws,omitempty"`
 }
 
 // Payment is the note that says that a task has followed a debt up for one of its hosts and items.
 func (debt Note) Payment(by, host, item string) Note {
 	return Note{Token: debt.Token, Step: debt.Step, By: by, Host: host, Item: item}
+}
+
+// Withdrawal is the note that cancels a debt. Its By names no task, so older versions ignore it.
+func (debt Note) Withdrawal() Note {
+	return Note{Token: debt.Token, Step: debt.Step, By: "-", Host: debt.Host, Item: debt.Item, At: debt.At, Withdraws: true}
+}
+
+// WithoutWithdrawn removes one debt for each withdrawal. A retry that has noted the debt again leaves it in place.
+func WithoutWithdrawn(notes []Note) []Note {
+	left := slices.Clone(notes)
+	for _, w := range notes {
+		if !w.Withdraws {
+			continue
+		}
+		if i := slices.IndexFunc(left, func(n Note) bool { return n.By == "" && n.sameChange(w) }); i >= 0 {
+			left = slices.Delete(left, i, i+1)
+		}
+	}
+	return left
+}
+
+func (debt Note) sameChange(other Note) bool {
+	return debt.Token == other.Token && debt.Host == other.Host && debt.Item == other.Item && debt.At == other.At
 }
 
 // Within reports whether a run with this limit has all hosts that the debt's own run had.

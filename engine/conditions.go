@@ -1,0 +1,251 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// This file finds the tasks that an earlier change of the run may affect. Package certainty decides; see ADR 123.
+
+// prediction is the part of a HostPlan that only the planner and the approval use.
+type prediction struct {
+	footprint traits.Footprint
+	reader    certainty.Reader
+	// result is the task's result as far as it is certain; nil if nothing of it is. found is the result that a conditional
+	// task would have now.
+	result, found *HostResult
+	// guessed says that the task's condition, hosts, items or arguments are not known, so that later tasks must not build on
+	// its changes. argumentsUnknown says that the approval therefore covers the task as a whole.
+	guessed, argumentsUnknown bool
+	// itemsUnknown marks the plan that stands for all items of a host.
+	itemsUnknown bool
+}
+
+// isOpen reports whether the plan cannot tell later tasks what this one will do.
+func (h HostPlan) isOpen() bool { return h.Deferred != "" || h.guessed }
+
+// mayChange reports whether the run may make a change for this host and item.
+func (h HostPlan) mayChange() bool {
+	checkedAgain := h.Condition != "" && h.footprint.Writes != traits.Nothing
+	return len(acts(h.Changes)) > 0 || h.Deferred != "" || checkedAgain
+}
+
+// footprintOf is the footprint that arguments declare; the zero value if they declare none.
+func footprintOf(args any) traits.Footprint {
+	if f, declared := args.(traits.Footprinter); declared {
+		return f.Footprint()
+	}
+	return traits.Footprint{}
+}
+
+// isGeneral reports whether the task is one of the general modules, which declare their footprints.
+func (n *node) isGeneral() bool {
+	n.general.once.Do(func() { _, n.general.is = n.task.Module.NewArgs().(traits.Footprinter) })
+	return n.general.is
+}
+
+// footprint is that of a task with some arguments, which may be nil.
+func (n *node) footprint(args any) traits.Footprint {
+	if f, declared := n.task.Module.(traits.Footprinter); declared {
+		return f.Footprint()
+	}
+	if n.isGeneral() && args == nil {
+		args = n.task.Module.NewArgs()
+	}
+	switch {
+	case n.isGeneral():
+		return footprintOf(args)
+	case n.spec.Purpose == module.Check:
+		return traits.Footprint{} // checks of the cluster make their own forecasts
+	case n.spec.Purpose == module.Procedure:
+		return traits.Footprint{Writes: traits.System}
+	}
+	return traits.Footprint{Reads: traits.Objects, Writes: traits.System}
+}
+
+func (n *node) readerOf(host string, f traits.Footprint) certainty.Reader {
+	return certainty.Reader{Host: host, Reach: f.Reads, Paths: f.ReadPaths, ClusterWide: n.spec.Scope == module.PerCluster}
+}
+
+// evidenceOf collects what decides how certain a task is, and gives the plan the task's footprint.
+func (p *planner) evidenceOf(n *node, s *subject, c *call, hp *HostPlan) certainty.Evidence {
+	e := certainty.Evidence{UnknownArguments: c.unknown != "" && !c.unknownCondition, UnknownCondition: c.unknownCondition}
+	if !p.plan.Conditional {
+		return e
+	}
+	if c.known() && c.skip == "" {
+		hp.footprint = n.footprint(c.args)
+		hp.reader = n.readerOf(s.on[0].Name, hp.footprint)
+	}
+	earlier := p.comesBefore(n, s.name)
+	e.Cause = p.changed.Affecting(hp.reader, earlier)
+	if e.Cause == nil && n.task.NeedsFacts {
+		e.Cause = p.changed.Affecting(certainty.Facts(s.name), earlier)
+	}
+	return e
+}
+
+// comesBefore selects the changes that are certain to precede a task on a host: those of earlier tasks, and of its own
+// earlier items. The other hosts of a rolling block have no fixed order, and are left to markConcurrent.
+func (p *planner) comesBefore(n *node, host string) func(*certainty.Change) bool {
+	return func(c *certainty.Change) bool {
+		sameBlock := n.block != nil && p.b.nodes[c.Task].block == n.block
+		if c.Task == n.index || sameBlock {
+			return c.Task <= n.index && (c.Subject == host || n.task.DelegateTo != "")
+		}
+		return c.Task < n.index
+	}
+}
+
+// makeConditional marks a plan as one that an earlier change may affect.
+func (p *planner) makeConditional(hp *HostPlan, cause *certainty.Change) {
+	after := "after task " + p.b.nodes[cause.Task].task.Name
+	hp.Condition = "if needed " + after
+	hp.result = nil
+	if hp.footprint.Deletion != "" && len(hp.Changes) == 0 {
+		hp.Condition = "if it exists " + after
+		hp.Changes = []module.Change{{
+			ID: hp.reader.Host + "/delete", Host: hp.reader.Host, Summary: hp.footprint.Deletion, Action: module.Delete,
+			Risk: module.RiskDestructive, Facts: []any{hp.footprint.Deletion},
+		}}
+	}
+}
+
+// mayBeFixed reports whether an earlier change may remove the reason why a task cannot be planned. The modules for
+// Proxmox VE's objects decide that themselves, and so does a module that refuses.
+func (p *planner) mayBeFixed(n *node, hp *HostPlan, cause *certainty.Change, err error) bool {
+	if cause == nil || !n.isGeneral() || errors.As(err, new(*PanicError)) {
+		return false
+	}
+	if n.spec.Purpose == module.Check { // an assertion about facts, or a wait
+		return statusOf(err) != event.Unreachable
+	}
+	return cause.IsDirect() && cause.Affects(hp.reader) && statusOf(err) == event.Failed
+}
+
+func (p *planner) failsNow(cause *certainty.Change, err error) string {
+	return fmt.Sprintf("it would fail now, and is checked again after task %s: %s",
+		p.b.nodes[cause.Task].task.Name, gist(refusals(err), transport.Explain(err)))
+}
+
+// noteChanges records what a task may change for a host and item, for the tasks and items after it.
+func (p *planner) noteChanges(n *node, s *subject, hp *HostPlan, item *Item) {
+	if len(acts(hp.Changes)) > 0 || hp.Deferred != "" {
+		p.fresh.add(n, s.name)
+	}
+	if !p.plan.Conditional || len(s.on) == 0 {
+		return
+	}
+	if hp.Deferred != "" || (hp.Skipped != "" && hp.Condition != "") {
+		args, _ := n.argumentsOf(p.e.scope(p.b, n, p.b.host(s.name), item, p.results.view()))
+		hp.footprint = n.footprint(args)
+		hp.reader = n.readerOf(s.on[0].Name, hp.footprint)
+	}
+	p.addChanges(n, hp)
+}
+
+func (p *planner) addChanges(n *node, hp *HostPlan) {
+	base := p.b.changeOf(n, hp.Host, hp.reader.Host, hp.footprint)
+	if hp.Deferred != "" || (hp.Condition != "" && (n.isGeneral() || hp.guessed)) {
+		p.changed.Add(base)
+	}
+	for _, c := range acts(hp.Changes) {
+		one := p.b.changeOf(n, hp.Host, c.Host, hp.footprint)
+		one.InPlace = c.Action == module.Update
+		switch {
+		case c.Impact.Opaque || c.Hook != "":
+			one.Reach = traits.Anything
+		case c.Setting:
+			one.Reach = traits.Objects
+		case c.CacheOnly:
+			one.Reach = traits.Listed
+		}
+		p.changed.Add(one)
+	}
+}
+
+func (b *book) changeOf(n *node, subject, host string, f traits.Footprint) certainty.Change {
+	return certainty.Change{
+		Task: n.index, Subject: subject, Host: host, OnNode: b.clusterOf(host) != "", Reach: f.Writes, Paths: f.WritePaths,
+	}
+}
+
+// markSharedPaths makes a task conditional whose hosts change the same shared file at the same time.
+func (p *planner) markSharedPaths(n *node, plans []HostPlan) {
+	for i := range plans {
+		h := &plans[i]
+		if h.Condition != "" || len(h.Changes) == 0 || !slices.ContainsFunc(h.footprint.WritePaths, certainty.IsShared) {
+			continue
+		}
+		others := func(c *certainty.Change) bool { return c.Task == n.index && c.Subject != h.Host }
+		if p.changed.Affecting(h.reader, others) != nil {
+			h.Condition = "unless another host has done so"
+			h.result = nil
+		}
+	}
+}
+
+// markConcurrent goes over the tasks of a parallel or rolling block once more. A task that stands later in the block may
+// run earlier there, on another host or in another branch. mayPrecede selects such changes.
+func (p *planner) markConcurrent(tasks []TaskPlan, mayPrecede func(c *certainty.Change, n *node, host string) bool) {
+	if !p.plan.Conditional {
+		return
+	}
+	inBlock := map[int]bool{}
+	nodes := make([]*node, len(tasks))
+	for i, tp := range tasks {
+		nodes[i] = p.b.byPath(tp.Step)
+		inBlock[nodes[i].index] = true
+	}
+	causes := map[string]*certainty.Change{} // by the path of each task that was marked
+	for marked := true; marked; {
+		marked = false
+		for i, n := range nodes {
+			for j := range tasks[i].Hosts {
+				h := &tasks[i].Hosts[j]
+				if cmp.Or(h.Condition, h.Deferred, h.Error) != "" || h.Skipped == doneBefore || n.spec.Serves || p.idle[h.Host] != "" {
+					continue
+				}
+				counts := func(c *certainty.Change) bool { return inBlock[c.Task] && mayPrecede(c, n, h.Host) }
+				if cause := cmp.Or(p.changed.Affecting(h.reader, counts), n.inheritedCause(causes)); cause != nil {
+					p.markLate(n, h, cause)
+					causes[n.task.Path] = cause
+					marked = true
+				}
+			}
+		}
+	}
+}
+
+// inheritedCause is the cause of a task whose result this one uses.
+func (n *node) inheritedCause(causes map[string]*certainty.Change) *certainty.Change {
+	if len(causes) == 0 {
+		return nil
+	}
+	for _, r := range n.task.refers(nil) {
+		if cause := causes[r.Path]; cause != nil {
+			return cause
+		}
+	}
+	return nil
+}
+
+// markLate makes a plan conditional whose result was already given out as certain.
+func (p *planner) markLate(n *node, h *HostPlan, cause *certainty.Change) {
+	if h.Skipped != "" {
+		args, _ := n.argumentsOf(p.e.scope(p.b, n, p.b.host(h.Host), nil, p.results.view()))
+		h.footprint = n.footprint(args)
+		h.reader = n.readerOf(n.actsOn(p.b, h.Host).Name, h.footprint)
+	}
+	p.makeConditional(h, cause)
+	p.addChanges(n, h)
+	p.results.put(n.task, map[string]HostResult{h.Host: n.unknownResult()})
+}

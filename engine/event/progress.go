@@ -1,0 +1,50 @@
+package event
+
+import (
+	"cmp"
+
+	"github.com/pxrun/pxrun/internal/plan/progress"
+)
+
+// addProgress notes what an event says about a task on a host.
+func (f *Folding) addProgress(e Event) {
+	entry := progress.Entry{Step: e.Step, Host: e.Host}
+	switch b := e.Body.(type) {
+	case StepStarted:
+		f.planning = b.Planning
+		return
+	case UndoRegistered:
+		entry.Kind = progress.Temporary
+	case ChangeStarted:
+		entry = progress.Entry{Kind: progress.Began, Step: e.Step, Host: cmp.Or(b.For, e.Host), Change: b.Change.ID}
+		if f.subjects == nil {
+			f.subjects = map[changeKey]string{}
+		}
+		f.subjects[changeKey{e.Step, e.Host, b.Change.ID}] = entry.Host
+	case ChangeDone:
+		key := changeKey{e.Step, e.Host, b.ID}
+		entry = progress.Entry{Kind: progress.Made, Step: e.Step, Host: f.subjects[key], Change: b.ID}
+		delete(f.subjects, key)
+		if b.Error != "" {
+			return
+		}
+	case HostDone:
+		if f.planning { // a plan that fails says nothing about the work that was done before it
+			return
+		}
+		entry.Kind = endingOf(b.Status)
+	default:
+		return
+	}
+	f.h.Progress = append(f.h.Progress, entry)
+}
+
+func endingOf(s Status) progress.Kind {
+	switch s {
+	case OK, Changed:
+		return progress.Completed
+	case Skipped:
+		return progress.Skipped
+	}
+	return progress.Failed
+}

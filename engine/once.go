@@ -1,0 +1,83 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+)
+
+// A run_once task acts on the first host that is still in the run. In a rolling block it acts once for the whole block, on
+// the first host for which its condition holds.
+
+// planOnce plans such a task for each host that may be the one.
+func (p *planner) planOnce(n *node, hosts []string, plan func(host string) []HostPlan) (all []HostPlan) {
+	for _, host := range hosts {
+		if p.dropped[host] != "" && host != hosts[len(hosts)-1] {
+			continue
+		}
+		plans := plan(host)
+		all = append(all, plans...)
+		mayPassOn := func(h HostPlan) bool { return h.guessed || (h.Skipped != "" && h.Skipped != doneBefore) }
+		if n.block == nil || !p.plan.Conditional || !slices.ContainsFunc(plans, mayPassOn) {
+			break
+		}
+	}
+	return all
+}
+
+// performOnce performs such a task, and gives every host its outcome.
+func (r *run) performOnce(ctx context.Context, n *node, hosts []string, ended map[string]*outcome) {
+	n.turn.Lock()
+	defer n.turn.Unlock()
+	first := n.doneOnce
+	if first == nil {
+		first = r.perHost(ctx, n, hosts[0])
+		ended[hosts[0]] = first
+		if first.status != event.Skipped {
+			n.doneOnce = first
+		}
+	}
+	for _, host := range hosts {
+		switch {
+		case ended[host] != nil:
+		case n.block == nil:
+			shared := *first
+			shared.done = nil
+			shared.notDone = nil
+			ended[host] = &shared
+		case first.err != nil:
+			err := fmt.Errorf("the task runs once for all hosts, and has not succeeded: %w", first.err)
+			ended[host] = &outcome{status: first.status, err: err, result: first.result}
+		default:
+			ended[host] = &outcome{status: event.Skipped, result: first.result}
+		}
+	}
+}
+
+// mayRunOnce reports whether such a task is a reason to start a host of its rolling block.
+func (r *run) mayRunOnce(n *node, host string) bool {
+	n.turn.Lock()
+	defer n.turn.Unlock()
+	items, _ := n.fixedItems()
+	planned := len(items) != 1 || items[0] != nil || r.approved.of(n.task.Path, host, "") != nil
+	return n.doneOnce == nil && planned
+}
+
+// approval is what was approved for a task, host and item. If another host than the planned one runs a run_once task,
+// the approval covers reaching the task's arguments there.
+func (r *run) approval(n *node, host, item string) *HostPlan {
+	hp := r.approved.of(n.task.Path, host, item)
+	if hp != nil || !n.once() {
+		return hp
+	}
+	for _, other := range r.b.hosts {
+		if planned := r.approved.of(n.task.Path, other, item); planned != nil && planned.Error == "" {
+			moved := *planned
+			moved.Condition = "in place of " + other
+			return &moved
+		}
+	}
+	return nil
+}

@@ -1,0 +1,132 @@
+package engine
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/zclconf/go-cty/cty"
+	ctyjson "github.com/zclconf/go-cty/cty/json"
+)
+
+// commandOutput holds the outputs that a module has handed over during one attempt.
+type commandOutput struct{ value any }
+
+// KeepOutputs implements traits.OutputKeeper.
+func (t *target) KeepOutputs(outputs any) {
+	if t.output == nil {
+		return
+	}
+	t.output.value = outputs
+	if t.n.task.Sensitive && t.OutputsUsed() {
+		t.Secrets().AddMarked(t.n.encode(outputs))
+	}
+}
+
+// OutputsUsed implements traits.OutputKeeper.
+func (t *target) OutputsUsed() bool { return t.n.outputsUsed() }
+
+func (n *node) outputsUsed() bool {
+	return !n.task.Unreferenced && !n.task.OutputsUnused && len(n.task.Module.Outputs().Fields()) > 0
+}
+
+// readOutputs gives the outputs of a task that is done; cty.NilVal if it has none, because its command did not run.
+func (t *target) readOutputs(ctx context.Context, args any) (cty.Value, error) {
+	if footprintOf(args).OutputsOfChange {
+		switch {
+		case t.output != nil && t.output.value != nil:
+			return t.n.encode(t.output.value), nil
+		case !t.b.scripted: // a script gets the zero values, and can tell by changed
+			return t.resumed.result.Outputs, nil
+		}
+	}
+	outputs, err := t.n.read(ctx, t, args)
+	if err != nil {
+		return cty.NilVal, err
+	}
+	return t.n.encode(outputs), nil
+}
+
+// saveCommandOutput stores what a command has printed. That must precede the journal's note that the command is done.
+func (r *run) saveCommandOutput(ctx context.Context, act *target) {
+	if act.asked != nil && act.output != nil && act.output.value != nil {
+		key := approvedKey{act.n.task.Path, act.asked.host, act.asked.item}
+		r.saveOutputs(ctx, act.n, key, act.asked.args, act.n.encode(act.output.value))
+	}
+}
+
+// saveOutputs stores the outputs that later tasks use, so that a resume can give them the same. Nothing is stored that
+// is a secret or may become one.
+func (r *run) saveOutputs(ctx context.Context, n *node, key approvedKey, args any, outputs cty.Value) {
+	store := r.e.cfg.Outputs
+	if store == nil || !n.isGeneral() || !n.outputsUsed() || r.b.scripted {
+		return
+	}
+	var data []byte // also empty data replaces what an earlier process has stored
+	if !r.mayBeSecret(n, args, outputs) {
+		data, _ = ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
+	}
+	if err := store.SaveOutputs(n.outputsKey(key), data); err != nil {
+		r.e.tell(ctx, key.step, key.host, event.Warning{Text: "its output cannot be saved, so a resume would run the task again: " + err.Error()})
+	}
+}
+
+func (r *run) mayBeSecret(n *node, args any, outputs cty.Value) bool {
+	if n.task.Sensitive {
+		return true
+	}
+	for _, v := range attributes(outputs) {
+		if v.IsMarked() {
+			return true
+		}
+		if v.Type() == cty.String && !v.IsNull() && r.looksSecret(v.AsString()) {
+			return true
+		}
+	}
+	// The output of a change is in the host's log anyway. That of a read must not go to a task that treats it as a secret.
+	return !footprintOf(args).OutputsOfChange && slices.ContainsFunc(r.b.usersOf(n), (*node).takesSecrets)
+}
+
+func (r *run) looksSecret(text string) bool {
+	known := r.e.cfg.Secrets
+	return secret.InText(text) || (known != nil && known.Redact(text) != text)
+}
+
+// takesSecrets reports whether a value may become a secret by being an argument of the task.
+func (n *node) takesSecrets() bool {
+	return n.task.Sensitive || !n.isGeneral() || n.footprint(nil).Writes == traits.System
+}
+
+// usersOf are the tasks whose expressions use the result of n.
+func (b *book) usersOf(n *node) []*node {
+	n.users.once.Do(func() {
+		for _, later := range b.nodes[n.index+1:] {
+			if slices.ContainsFunc(later.task.refers(nil), func(r Ref) bool { return r.Path == n.task.Path }) {
+				n.users.all = append(n.users.all, later)
+			}
+		}
+	})
+	return n.users.all
+}
+
+// outputsKey names the stored outputs of a task for a host and item.
+func (n *node) outputsKey(key approvedKey) string {
+	text, _ := json.Marshal([]string{key.step, n.owner(key.host), key.item}) //nolint:errchkjson // only strings
+	return string(text)
+}
+
+// loadOutputs gives what saveOutputs has stored; cty.NilVal if that is nothing.
+func (e *Engine) loadOutputs(n *node, key approvedKey) cty.Value {
+	if e.cfg.Outputs == nil || !n.outputsUsed() {
+		return cty.NilVal
+	}
+	data, _ := e.cfg.Outputs.LoadOutputs(n.outputsKey(key))
+	outputs, err := ctyjson.Unmarshal(data, cty.DynamicPseudoType)
+	if err != nil {
+		return cty.NilVal // the task runs again, and says why
+	}
+	return outputs
+}

@@ -1,0 +1,280 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
+	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/sitecode"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// subject is a host for which a task is planned.
+type subject struct {
+	name string
+	// on are the machines that the task acts on, and planned the changes of the earlier tasks and items.
+	on      []inventory.Host
+	planned []module.Planned
+	// assumption is set if the task only probably has this host, or these items. It is the condition that the plan shows.
+	assumption string
+	// likelyItems are the items by their keys, if all planned changes are made. It is nil until one is needed.
+	likelyItems map[string]*Item
+}
+
+// host plans one task for one subject and all of its items.
+func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPlan) {
+	if step := p.dropped[s.name]; step != "" && !n.whole() {
+		hp := HostPlan{Host: s.name, Skipped: "the host fails in " + step}
+		hp.result = &HostResult{Status: event.NotRun}
+		return []HostPlan{hp}
+	}
+	items, unknown, problems := p.e.itemsOf(p.b, n, s.name, p.results.view())
+	switch {
+	case problems.HasErrors():
+		p.collect(problems)
+		return []HostPlan{{Host: s.name, Error: problems.Error()}}
+	case unknown != nil:
+		hp := HostPlan{Host: s.name, Deferred: unknown.Reason}
+		hp.itemsUnknown = true
+		p.noteChanges(n, s, &hp, nil)
+		plans = append(plans, hp)
+		items = p.guessItems(n, s)
+	case len(items) == 0:
+		hp := HostPlan{Host: s.name, Skipped: noItems}
+		hp.result = new(joinResults(nil, nil))
+		return []HostPlan{hp}
+	}
+	for _, item := range items {
+		hp := p.unlessIdle(ctx, n, s, item)
+		if s.assumption != "" && len(hp.Changes) == 0 {
+			continue
+		}
+		p.noteChanges(n, s, &hp, item)
+		plans = append(plans, hp)
+		if item != nil && !hp.guessed {
+			s.planned = laterItemsSee(s.planned, n, hp)
+		}
+	}
+	return plans
+}
+
+// unlessIdle leaves out the tasks of a rolling block that serve others which have nothing to do on the host. What clears up
+// after an earlier run, or was left undone by it, is not left out.
+func (p *planner) unlessIdle(ctx context.Context, n *node, s *subject, item *Item) HostPlan {
+	idle := p.idle[s.name]
+	if idle == "" || n.block == nil || !n.yields() {
+		return p.item(ctx, n, s, item)
+	}
+	if slices.Contains(p.unfinished[s.name], n) || p.b.owesBetween(p.e.earlierTerms(), n, s.name) {
+		return p.item(ctx, n, s, item)
+	}
+	hp := HostPlan{Host: s.name, Item: cmp.Or(item, &Item{}).Key, Skipped: idle}
+	hp.result = new(p.b.past.resultOf(n, s.name, event.Skipped))
+	parts, _ := p.b.partsOf(n.block)
+	if n.spec.Serves && slices.Contains(parts.after, n) {
+		then := p.item(ctx, n, s, item)
+		if due(then.Changes) {
+			return then
+		}
+		hp.spared, hp.looked = allOf([]HostPlan{then})
+	}
+	return hp
+}
+
+// item plans a task for one subject and item.
+func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp HostPlan) {
+	hp = HostPlan{Host: s.name, Item: cmp.Or(item, &Item{}).Key}
+	if len(s.on) == 0 {
+		hp.Error = "none of its hosts can be reached"
+		hp.Unreachable = true
+		return hp
+	}
+	if n.task.NeedsFacts {
+		if k, err := p.e.links.of(p.b.rb.Site, s.name); err == nil && !p.unreachable(s.name) {
+			_ = p.e.gather(ctx, k) // told as a warning; the expression that needs them fails
+		}
+	}
+	t := p.newTarget(n, s, hp.Item)
+	hp.sheet = t.sheet
+	scope := p.e.scope(p.b, n, p.b.host(s.name), item, t.results)
+	if err := p.b.barred(n, scope); err != nil {
+		setFailure(&hp, err)
+		return hp
+	}
+	if n.needsHost() {
+		if _, err := t.link(ctx, s.on[0].Name); err != nil {
+			if hp.Deferred = p.awaited(s.on[0], s.planned, err); hp.Deferred == "" {
+				setFailure(&hp, err)
+			}
+			return hp
+		}
+		scope.Facts = p.e.links.facts(s.name)
+	}
+	c := n.callOf(scope)
+	t.resumed = p.b.past.resumption(n, c, scope, &p.fresh)
+	if t.resumed.superseded {
+		hp.Skipped = doneBefore
+		hp.result = &t.resumed.result
+		return hp
+	}
+	evidence := p.evidenceOf(n, s, c, &hp)
+	switch {
+	case c.problems.HasErrors() && evidence.Cause == nil:
+		if !n.keepsGoing() {
+			p.collect(c.problems)
+		}
+		hp.Error = c.problems.Error()
+	case c.problems.HasErrors(): // the facts may still change
+		hp.Deferred = p.failsNow(evidence.Cause, c.problems)
+	case c.skip != "":
+		hp.Skipped = c.skip
+		hp.result = &HostResult{Status: event.Skipped}
+		if evidence.Cause != nil {
+			p.makeConditional(&hp, evidence.Cause)
+		}
+	case c.unknown != "" || s.assumption != "":
+		return p.guess(ctx, t, s, scope, c)
+	default:
+		p.planCall(ctx, t, c, evidence, &hp)
+	}
+	return hp
+}
+
+func (p *planner) newTarget(n *node, s *subject, item string) *target {
+	t := &target{
+		e: p.e, b: p.b, n: n, hosts: s.on, planned: s.planned, gates: &gateLog{}, beside: p.beside, deferred: p.deferred,
+		key: approvedKey{n.task.Path, s.name, item}, late: &p.late, sheet: &claim.Sheet{}, results: p.results.view(),
+	}
+	if n.block != nil {
+		t.block = &module.Block{Name: n.block.Name, Planning: true}
+	}
+	return t
+}
+
+// planCall asks the module about a task whose arguments are known, and predicts its result.
+func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence certainty.Evidence, hp *HostPlan) {
+	n := t.n
+	if p.e.cfg.Compare {
+		hp.Declares = n.declares(t, c.args)
+	}
+	release, err := p.e.fork(ctx)
+	if err != nil {
+		hp.Error = err.Error()
+		return
+	}
+	defer release()
+	ctx, cancel := n.timeout(ctx)
+	defer cancel()
+	conditional := certainty.Decide(evidence) == certainty.Conditional
+	hp.Changes, err = p.changes(ctx, n, t, c)
+	hp.Gates = t.gates.said()
+	switch {
+	case err != nil && conditional && p.mayBeFixed(n, hp, evidence.Cause, err):
+		hp.Changes = nil
+		p.makeConditional(hp, evidence.Cause)
+		p.warn(ctx, owner{n, hp.Host, hp.Item}, p.failsNow(evidence.Cause, err))
+		return
+	case err != nil:
+		hp.Changes = nil
+		hp.args = c.args
+		setFailure(hp, cause(ctx, err))
+		p.e.tellCrash(ctx, n, hp.Host, err)
+		return
+	}
+	if !hp.guessed {
+		t.findDebts(len(hp.Changes) > 0)
+	}
+	switch {
+	case len(hp.Changes) > 0:
+		hp.result = cmp.Or(p.asFound(ctx, n, t, c.args, hp.Changes), n.forecast(t, c.args))
+	case t.madeBefore:
+		hp.Skipped = doneBefore
+		p.predictOutputs(ctx, t, c, hp)
+		return
+	case conditional && hp.footprint.Writes == traits.Nothing && hp.footprint.Reads == traits.Anything:
+		// The site's own read is not run before its time: it may well fail, and its answer would be out of date.
+	default:
+		p.predictOutputs(ctx, t, c, hp)
+	}
+	if conditional && hp.Error == "" {
+		hp.found = hp.result
+		if evidence.Cause != nil {
+			p.makeConditional(hp, evidence.Cause)
+		}
+		hp.result = n.forecast(t, c.args)
+	}
+}
+
+// changes are those of a task with what its hooks do around them, if its checks let them pass.
+func (p *planner) changes(ctx context.Context, n *node, t *target, c *call) ([]module.Change, error) {
+	changes, err := n.planPastHook(ctx, t, c)
+	if p.e.cfg.Compare {
+		return changes, err
+	}
+	if err == nil && len(changes) > 0 && !p.weighs && t.sheet != nil {
+		if err := t.passGates(ctx); err != nil {
+			return nil, err
+		}
+		err = n.pass(ctx, t, c, changes)
+	}
+	if err != nil {
+		return nil, err
+	}
+	before, after, err := n.around(ctx, t, c, changes, p.e.owedBefore(n))
+	return slices.Concat(before, changes, after), err
+}
+
+// predictOutputs reads the result of a task that has nothing to do.
+func (p *planner) predictOutputs(ctx context.Context, t *target, c *call, hp *HostPlan) {
+	outputs, err := t.readOutputs(ctx, c.args)
+	switch {
+	case errors.Is(err, sitecode.ErrSkipped):
+		hp.Deferred = sitecode.ErrSkipped.Error()
+	case depends.IsLater(err):
+		hp.Deferred = "an earlier task may bring what it lacks: " + transport.Explain(err)
+	case err != nil && p.plan.Conditional && t.n.task.Retry.Attempts > 1 && statusOf(err) == event.Failed:
+		hp.Deferred = "it fails now, and the run retries it: " + transport.Explain(err)
+	case err != nil:
+		setFailure(hp, cause(ctx, err))
+	case t.changedBefore():
+		hp.result = &HostResult{Status: event.Changed, Changed: true, Outputs: outputs}
+	default:
+		hp.result = &HostResult{Status: event.OK, Outputs: outputs}
+	}
+}
+
+// dropFailedHosts notes the hosts that a task takes out of the run, so that later tasks are planned without them.
+func (p *planner) dropFailedHosts(n *node, hosts []string, plans []HostPlan) {
+	if n.task.OnFailure != Continue || n.block != nil || p.e.cfg.Compare {
+		return
+	}
+	for _, h := range plans {
+		failed := []string{h.Host}
+		if n.once() {
+			failed = hosts
+		}
+		if h.Error == "" || n.whole() {
+			continue
+		}
+		for _, host := range failed {
+			p.dropped[host] = cmp.Or(p.dropped[host], n.task.Path)
+		}
+	}
+}
+
+// warnOfDelegate says that a task changes a host which --limit excludes.
+func (p *planner) warnOfDelegate(ctx context.Context, n *node, plans []HostPlan) {
+	delegate := n.task.DelegateTo
+	if delegate == "" || p.e.limitAllows(delegate) || !slices.ContainsFunc(plans, HostPlan.mayChange) {
+		return
+	}
+	p.warn(ctx, owner{n: n}, "task "+n.task.Name+" changes its delegate "+delegate+", although --limit excludes that host")
+}

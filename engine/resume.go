@@ -1,0 +1,346 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// A resume reads the hosts again. That cannot show whether a command has run, nor what a task has found before later
+// tasks changed the host. This file answers both from the journal; see ADR 124.
+
+// pastWork is what the earlier processes of a run have done. Its methods take nil for a run that is not resumed.
+type pastWork struct {
+	e *Engine
+	b *book
+	progress.Index
+	// changed has what those processes may have changed, and failed the hosts on which a task has failed.
+	changed certainty.Changes
+	failed  map[string]bool
+	// hostsOf lists the hosts for which each step has an entry.
+	hostsOf map[string][]string
+}
+
+func (e *Engine) readPastWork(b *book) *pastWork {
+	if e.cfg.Past == nil {
+		return nil
+	}
+	w := &pastWork{e: e, b: b, Index: progress.NewIndex(e.cfg.Past.Progress), failed: map[string]bool{}, hostsOf: map[string][]string{}}
+	for key, t := range w.Tasks {
+		w.hostsOf[key.Step] = append(w.hostsOf[key.Step], key.Host)
+		w.failed[key.Host] = w.failed[key.Host] || t.Ending == progress.Failed
+	}
+	for _, n := range b.nodes {
+		slices.Sort(w.hostsOf[n.task.Path])
+		for _, host := range w.hostsOf[n.task.Path] {
+			w.addChanges(n, host)
+		}
+	}
+	return w
+}
+
+// addChanges notes what a task may have changed for a host. Arguments that depend on results count as unknown.
+func (w *pastWork) addChanges(n *node, host string) {
+	t := w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
+	if t.LastChange == 0 || w.b.host(host) == nil {
+		return
+	}
+	items, fixed := n.fixedItems()
+	if !fixed {
+		items = []*Item{nil}
+	}
+	for _, item := range items {
+		if !t.BegunItems[cmp.Or(item, &Item{}).Key] {
+			continue
+		}
+		var args any
+		if n.isGeneral() {
+			args, _ = n.argumentsOf(Scope{Host: w.b.host(host), Item: item})
+		}
+		w.changed.Add(w.b.changeOf(n, host, n.actsOn(w.b, host).Name, n.footprint(args)))
+	}
+}
+
+// taskOn is the progress of a task for a host. Any host may have run a run_once task.
+func (w *pastWork) taskOn(n *node, host string) (subject string, t progress.Task) {
+	if n.once() {
+		for _, other := range w.hostsOf[n.task.Path] {
+			if theirs := w.Tasks[progress.Key{Step: n.task.Path, Host: other}]; theirs.LastChange > t.LastChange {
+				host = other
+				t = theirs
+			}
+		}
+	}
+	return host, w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
+}
+
+// resumption is what a resume makes of a task for one host and item.
+type resumption struct {
+	// result is the one that the task had, as far as it is known.
+	result HostResult
+	// superseded says that the task was completed and must not be planned again, since later tasks have changed what it reads.
+	superseded bool
+	// made reports whether a change that cannot be read back was made and must not be repeated. It may be nil.
+	made func(id string) bool
+}
+
+// covers reports whether all changes of a plan are commands or restarts that were made before the resume.
+func (r resumption) covers(changes []module.Change) bool {
+	return r.made != nil && len(changes) > 0 && !slices.ContainsFunc(changes, func(c module.Change) bool {
+		return provable(c) || c.Asks || !r.made(c.ID)
+	})
+}
+
+// changedBefore reports whether later tasks see the task as changed, because of an earlier process of the run.
+func (t *target) changedBefore() bool { return t.madeBefore || t.resumed.result.Changed }
+
+// resumption decides on a task, given its call and what the present process changes before it.
+func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r resumption) {
+	if w == nil || w.e.cfg.Edited || !n.isGeneral() || w.b.repeatsOnResume(n) || w.Temporary[n.task.Path] {
+		return r
+	}
+	host, t := w.taskOn(n, c.host)
+	if t.End == 0 && t.LastChange == 0 {
+		return r
+	}
+	r.result = w.itemResult(n, host, c, t)
+	if fresh.precedes(w.b, n, s) {
+		return r
+	}
+	outputsLost := n.outputsUsed() && r.result.Outputs == cty.NilVal && r.result.Status != event.Skipped &&
+		(r.result.Changed || !footprintOf(c.args).OutputsOfChange)
+	superseded := w.isSuperseded(n, host, c, t)
+	if !outputsLost {
+		r.superseded = superseded
+		r.made = func(id string) bool { return w.stands(n, host, t.Made[w.changeID(n, id, c.host, host)]) }
+	} else if (superseded || r.result.Changed) && !n.warned(host+"\nlost") {
+		w.e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "task " + n.task.Name + " runs again, and may give another " +
+			"result: its output was secret, or is kept on the controller that ran it"})
+	}
+	return r
+}
+
+// repeatsOnResume reports whether a task runs again whenever its host is started again. Checks and hooks that prepare
+// something do, since their effect may be gone. A hook that follows the work on the host does not.
+func (b *book) repeatsOnResume(n *node) bool {
+	if !n.task.Aside || n.block == nil {
+		return n.task.Aside
+	}
+	p, _ := b.partsOf(n.block)
+	followsWork := len(p.work) > 0 && n.index > p.work[0].index
+	return !followsWork || n.task.Point == nil || !strings.HasPrefix(n.task.Point.Name, string(module.After))
+}
+
+// changeID is the ID that a change had when a run_once task ran for another host.
+func (w *pastWork) changeID(n *node, id, now, then string) string {
+	if rest, found := strings.CutPrefix(id, now+"/"); found && n.task.DelegateTo == "" {
+		return then + "/" + rest
+	}
+	return id
+}
+
+func (w *pastWork) itemResult(n *node, host string, c *call, t progress.Task) HostResult {
+	r := HostResult{Status: event.OK, Outputs: w.e.loadOutputs(n, approvedKey{n.task.Path, host, c.item})}
+	switch {
+	case t.ChangedItems[c.item] && n.spec.Purpose != module.Check:
+		r.Status = event.Changed
+		r.Changed = true
+	case t.Ending == progress.Skipped || c.skip != "":
+		r.Status = event.Skipped
+	}
+	return r
+}
+
+// isSuperseded reports whether a task was completed, and the run's own later work may have changed what the task reads.
+func (w *pastWork) isSuperseded(n *node, host string, c *call, t progress.Task) bool {
+	if n.once() && n.block != nil && t.Ending == progress.Skipped && t.LastChange == 0 {
+		return false // it is still waiting for its host
+	}
+	if n.block != nil && w.e.finishedBefore(n.block, c.host) && t.IsDone() {
+		return true
+	}
+	if !t.IsDone() || !w.stands(n, host, t.End) {
+		return false
+	}
+	later := func(change *certainty.Change) bool {
+		// A host that has failed is read again, unless it was changed itself: somebody may have fixed the cause.
+		elsewhere := change.Subject != host && change.Host != host
+		if change.Task == n.index {
+			return n.sharesWork(change, host)
+		}
+		return change.Task > n.index && (!elsewhere || !w.failed[host])
+	}
+	if n.task.NeedsFacts && w.changed.Affecting(certainty.Facts(host), later) != nil {
+		return true
+	}
+	if !c.known() || c.skip != "" {
+		return false
+	}
+	return w.changed.Affecting(n.readerOf(n.actsOn(w.b, host).Name, n.footprint(c.args)), later) != nil
+}
+
+// sharesWork reports whether a change of the task itself may have come after its work for a host: that of another item,
+// or of another host on the same delegate.
+func (n *node) sharesWork(change *certainty.Change, host string) bool {
+	if change.Subject == host {
+		return n.task.Items != nil
+	}
+	return n.task.DelegateTo != ""
+}
+
+// stands reports whether work that a task did for a host at a position of the journal still counts: no task before it has
+// changed the host since.
+func (w *pastWork) stands(n *node, host string, position int) bool {
+	return position > 0 && !slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
+		redone := w.Tasks[progress.Key{Step: earlier.task.Path, Host: host}].LastChange > position
+		return redone && earlier.causesWork() && !atOnce(w.b.rb.Steps, earlier.task, n.task)
+	})
+}
+
+// causesWork reports whether the changes of a task can make later tasks due again.
+func (n *node) causesWork() bool { return n.spec.Purpose != module.Check && !n.yields() }
+
+// resultOf is the result of a task on a host that this process leaves alone: the one that it had, or else the status.
+func (w *pastWork) resultOf(n *node, host string, status event.Status) HostResult {
+	if w == nil || w.e.cfg.Edited || n.task.Items != nil {
+		return HostResult{Status: status}
+	}
+	subject, t := w.taskOn(n, host)
+	if !t.IsDone() {
+		return HostResult{Status: status}
+	}
+	return w.itemResult(n, subject, &call{}, t)
+}
+
+// freshChanges has the tasks that change something in this process, or in its plan, for each host.
+type freshChanges struct {
+	mu    sync.Mutex
+	tasks map[string]map[*node]bool
+}
+
+func (f *freshChanges) add(n *node, host string) {
+	if !n.causesWork() {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.tasks == nil {
+		f.tasks = map[string]map[*node]bool{}
+	}
+	if f.tasks[host] == nil {
+		f.tasks[host] = map[*node]bool{}
+	}
+	f.tasks[host][n] = true
+}
+
+func (f *freshChanges) copyFrom(other *freshChanges) {
+	other.mu.Lock()
+	defer other.mu.Unlock()
+	for host, tasks := range other.tasks {
+		for n := range tasks {
+			f.add(n, host)
+		}
+	}
+}
+
+// precedes reports whether a completed task is due again, because an earlier task changes its host in this process, or
+// because it follows up such a change on another host.
+func (f *freshChanges) precedes(b *book, n *node, s Scope) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for earlier := range f.tasks[s.Host.Name] {
+		sameBlock := n.block != nil && earlier.block == n.block
+		if earlier.index < n.index && !(sameBlock && n.once()) && !atOnce(b.rb.Steps, earlier.task, n.task) {
+			return true
+		}
+	}
+	followsFresh := false
+	s.Results = maps.Clone(s.Results)
+	for _, path := range n.task.Follows {
+		source := b.byPath(path)
+		if source == nil || (n.block != nil && source.block == n.block) || s.Results[source.task.Name].Hosts == nil {
+			continue
+		}
+		hosts := map[string]HostResult{}
+		for host := range s.Results[source.task.Name].Hosts {
+			hosts[host] = HostResult{Status: event.OK}
+			if f.tasks[host][source] {
+				hosts[host] = HostResult{Status: event.Changed, Changed: true}
+				followsFresh = true
+			}
+		}
+		s.Results[source.task.Name] = taskResult(hosts)
+	}
+	if !followsFresh || n.plainWhen == nil {
+		return followsFresh
+	}
+	holds, _, _ := n.plainWhen(s)
+	return holds
+}
+
+// unfinishedTasks lists the hooks and checks that are still due on an idle host, because a run was cut off or failed after
+// it had changed that host. outOfService reports whether the block has something to clear up there.
+func (e *Engine) unfinishedTasks(b *book, p parts, host string, outOfService func() bool) (due []*node) {
+	if len(p.work) == 0 || b.scripted {
+		return nil
+	}
+	block := p.work[0].block
+	terms := e.earlierTerms().Of(block.Name, host)
+	if !terms.Open {
+		return nil
+	}
+	first := slices.IndexFunc(p.work, func(n *node) bool { return b.past.hasChanged(n, host) })
+	if first < 0 { // only the journal of another run, if any, says how far the host has come
+		if !terms.Unclosed || !outOfService() {
+			return nil
+		}
+		first = 0
+	}
+	for _, n := range b.under(&Parallel{Steps: block.Steps}) {
+		follows := n.index > p.work[first].index
+		checks := n.task.Aside || n.spec.Purpose == module.Check
+		if follows && checks && n.left == "" && n.includes(host) && !b.past.hasCompleted(n, host) {
+			due = append(due, n)
+		}
+	}
+	return due
+}
+
+func (w *pastWork) hasChanged(n *node, host string) bool {
+	return w != nil && w.Tasks[progress.Key{Step: n.task.Path, Host: host}].LastChange > 0
+}
+
+func (w *pastWork) hasCompleted(n *node, host string) bool {
+	if w == nil {
+		return false
+	}
+	t := w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
+	return t.IsDone() && w.stands(n, host, t.End)
+}
+
+// findUnfinished is unfinishedTasks for the idle hosts of a block that is planned.
+func (p *planner) findUnfinished(ctx context.Context, block *Rolling, works map[string]*hostWork) map[string][]*node {
+	all := map[string][]*node{}
+	parts, _ := p.b.partsOf(block)
+	for host := range idleOf(works) {
+		outOfService := func() bool {
+			scratch := p.e.newScratchPlanner(p.b, p.results.view())
+			return slices.ContainsFunc(parts.after, func(n *node) bool {
+				return n.spec.Serves && slices.ContainsFunc(scratch.planAlone(ctx, n, host, nil), func(h HostPlan) bool { return due(h.Changes) })
+			})
+		}
+		if tasks := p.e.unfinishedTasks(p.b, parts, host, outOfService); len(tasks) > 0 {
+			all[host] = tasks
+		}
+	}
+	return all
+}

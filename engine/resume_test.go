@@ -1,0 +1,172 @@
+package engine_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func oneAtATime(cfg *engine.Config) { cfg.Parallelism = 1 }
+
+// The run is killed before each of its changes in turn. The hosts must then see the same writes as without the kill.
+func TestAResumeEndsAsAnUninterruptedRun(t *testing.T) {
+	for name, tasks := range map[string]string{
+		"commands and their follow-ups": `task "exec" "migrate" {{ for_each = ["1", "2"]; key = "m${each.value}" }}
+			task "put" "conf" {{ key = "conf"; value = "new" }}
+			task "exec" "restart" {{ key = "restart"; when = task.conf.changed }}
+			task "exec" "quiet" {{ key = "quiet"; when = !task.conf.changed }}
+			task "exec" "all" {{ key = "all"; when = task.conf.any_changed; delegate_to = "c" }}
+			task "exec" "last" {{ key = "last"; run_once = true }}`,
+		"a read, and a check of it, before the change": `task "get" "old" {{ key = "conf" }}
+			task "check" "not_yet" {{ that = task.old.value != "newer" }}
+			task "put" "conf" {{ key = "conf"; value = "newer" }}
+			task "put" "backup" {{ key = "backup"; value = task.old.value }}`,
+		"a temporary file": `task "put" "upload" {{ key = "tmp"; value = "x" }}
+			task "exec" "use" {{ key = "used"; value = self.name }}
+			task "put" "clean" {{ key = "tmp"; value = "" }}
+			task "put" "note" {{ key = "note"; value = task.use.value }}`,
+		"a rolling block": `rolling "all" {{ over = ["a", "b", "c"]
+			task "exec" "stop" {{ key = "stop"; value = self.name }}
+			task "put" "conf" {{ key = "conf"; value = "new" }}
+			task "exec" "announce" {{ key = "said"; when = task.conf.changed; run_once = true }}
+			task "exec" "start" {{ key = "start" }} }}
+			task "exec" "reload" {{ key = "reload"; value = task.stop.value; when = task.conf.changed }}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			state := []string{"a conf=new", "bc conf=old"}
+			whole := siteOf(t, tasks, state...)
+			require.NoError(t, whole.start(oneAtATime).run())
+			for _, e := range whole.journal {
+				started, is := e.Body.(event.ChangeStarted)
+				if !is {
+					continue
+				}
+				s := siteOf(t, tasks, state...)
+				s.start(oneAtATime).runUntil(e.Host, started.Change.Summary)
+				require.NoError(t, s.start(oneAtATime).run(), "killed before %s on %s", started.Change.Summary, e.Host)
+				assert.Equal(t, whole.notes(), s.notes(), "killed before %s on %s", started.Change.Summary, e.Host)
+			}
+		})
+	}
+}
+
+const editAndRestart = `task "put" "conf" {{ hosts = ["a"]; key = "conf"; value = "new" }}
+	task "exec" "restart" {{ hosts = ["a"]; key = "restart"; unless = "never" }}
+	task "exec" "last" {{ hosts = ["b"]; key = "last" }}`
+
+func TestAResumeRepeatsCommandsAfterAnEdit(t *testing.T) {
+	s := siteOf(t, editAndRestart)
+	s.start().runUntil("b", "run last=1")
+	assert.Equal(t, []string{"conf a: done before", "restart a: done before", "last b: run last=1"}, s.start().lines())
+	require.NoError(t, s.start(func(cfg *engine.Config) { cfg.Edited = true }).run())
+	assert.Equal(t, "aa", s.writers("restart"))
+}
+
+func TestAResumeRestoresWhatSomebodyElseHasChanged(t *testing.T) {
+	s := siteOf(t, `task "put" "conf" {{ key = "conf"; value = "new" }}
+		task "put" "other" {{ key = "other"; value = "x" }}
+		task "put" "last" {{ key = "last"; value = "x" }}`)
+	s.start(oneAtATime).runUntil("a", "create last=x")
+	s.machines["b"].put("conf", "theirs")
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "new,new,new", s.values("conf"))
+}
+
+func TestAResumeFollowsUpAHostThatHadFailed(t *testing.T) {
+	s := siteOf(t, `task "put" "conf" {{ key = "conf"; value = "new"; on_failure = "continue" }}
+		task "exec" "own" {{ key = "own"; when = task.conf.changed }}
+		task "exec" "any" {{ key = "any"; when = task.conf.any_changed; hosts = ["a"] }}`)
+	s.failOn("b", "conf")
+	require.Error(t, s.start().run())
+	s.failOn("b", "")
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "abc", s.writers("own"))
+	assert.Equal(t, "aa", s.writers("any"))
+}
+
+func TestAResumeReadsAgainWhereACheckHasFailed(t *testing.T) {
+	s := siteOf(t, `task "exec" "deploy" {{ key = "deploy" }}
+		task "get" "health" {{ key = "health" }}
+		task "check" "well" {{ that = task.health.value == "good"; on_failure = "continue" }}
+		task "exec" "open" {{ key = "open" }}`, "ac health=good", "b health=bad")
+	require.Error(t, s.start().run())
+	require.Error(t, s.start().run())
+	assert.Equal(t, "ac", s.writers("open"))
+	s.machines["b"].put("health", "good")
+	require.NoError(t, s.start().run())
+	assert.Equal(t, []string{"abc", "abc"}, []string{s.writers("deploy"), s.writers("open")})
+}
+
+func TestAResumeWithoutTheOutputRunsTheTaskAgainAndSaysSo(t *testing.T) {
+	const tasks = `task "exec" "token" {{ hosts = ["a"]; key = "token"; value = "t0ken"; sensitive = SENSITIVE }}
+		task "exec" "cut" {{ hosts = ["a"]; key = "cut" }}
+		task "put" "keep" {{ hosts = ["a"]; key = "keep"; value = "some"; when = task.token.value != "" }}`
+	for _, sensitive := range []string{"false", "true"} {
+		s := siteOf(t, strings.Replace(tasks, "SENSITIVE", sensitive, 1))
+		s.start().runUntil("a", "run cut=1")
+		if sensitive == "false" {
+			s.outputs = &memoryOutputs{} // another controller
+		}
+		p := s.start()
+		assert.Contains(t, strings.Join(p.warnings(), "\n"), "task token runs again")
+		require.NoError(t, p.run())
+		assert.Equal(t, "aa", s.writers("token"))
+		assert.Equal(t, "some,,", s.values("keep"))
+	}
+}
+
+func TestAReadThatFeedsASensitiveTaskIsNotStored(t *testing.T) {
+	s := siteOf(t, `task "get" "token" {{ key = "token" }}
+		task "put" "keep" {{ key = "keep"; value = task.token.value; sensitive = true }}`, "abc token=t0ken")
+	require.NoError(t, s.start().run())
+	for _, data := range s.outputs.Range {
+		assert.NotContains(t, string(data.([]byte)), "t0ken")
+	}
+}
+
+const upgradeWithHook = `rolling "all" {{ over = ["a", "b", "c"]
+	task "serve" "out" {{ value = "yes" }}
+	task "put" "upgrade" {{ key = "version"; value = "2" }}
+	task "serve" "in" {{ value = "" }} }}
+---
+hook "site" "after_upgrade" {
+  task "exec" "smoke" { key = "smoke" }
+}
+hook "site" "before_in" {
+  task "exec" "prepare" { key = "prepare" }
+}
+hook "site" "after_in" {
+  task "exec" "announce" { key = "announce" }
+}`
+
+func TestAResumeRunsTheHooksThatWereLeft(t *testing.T) {
+	// A hook that prepares a task runs again if that task has yet to be done.
+	for cut, prepared := range map[string]string{"run smoke=1": "ac", "delete drained": "aac", "run announce=1": "ac"} {
+		s := siteOf(t, upgradeWithHook, "b version=2")
+		s.start().runUntil("a", cut)
+		p := s.start()
+		assert.Contains(t, strings.Join(p.lines(), "\n"), "announce ac: run announce=1", cut)
+		require.NoError(t, p.run(), cut)
+		assert.Equal(t, []string{"ac", "ac", "aacc"}, []string{s.writers("smoke"), s.writers("announce"), s.writers("drained")}, cut)
+		assert.Equal(t, prepared, s.writers("prepare"), cut)
+	}
+}
+
+func TestAHookThatHasFailedStopsEveryLaterRunUntilItPasses(t *testing.T) {
+	s := siteOf(t, upgradeWithHook)
+	s.failOn("a", "smoke")
+	require.Error(t, s.start().run())
+	require.Error(t, s.start().run(), "a resume")
+
+	s.journal = []event.Event{{Body: event.Inherited{Terms: event.Fold(s.journal).Terms.Owed()}}}
+	require.Error(t, s.start().run(), "a new run")
+	assert.Equal(t, "2,,", s.values("version"))
+
+	s.failOn("a", "")
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "2,2,2", s.values("version"))
+}

@@ -1,0 +1,130 @@
+// Package certainty decides how much a plan can promise about a task: whether an earlier change of the same run may
+// affect it. It works on footprints alone, and knows nothing of modules or hosts.
+package certainty
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/traits"
+)
+
+// Level is how much the plan knows about a task on one host.
+type Level int
+
+// The levels.
+const (
+	// Certain means that no earlier change can affect the task. The approval covers exactly the planned changes.
+	Certain Level = iota
+	// Conditional means that the arguments are known, but the run decides what is needed. The approval covers reaching them.
+	Conditional
+	// Unknown means that an argument depends on a result that only the run has.
+	Unknown
+)
+
+// Evidence is what the plan has found out about a task on one host.
+type Evidence struct {
+	// UnknownArguments and UnknownCondition say that the arguments, or the task's when, use a result that is not known yet.
+	UnknownArguments, UnknownCondition bool
+	// Cause is an earlier change that may affect the task; nil if there is none.
+	Cause *Change
+}
+
+// Decide returns the level of a task.
+func Decide(e Evidence) Level {
+	switch {
+	case e.UnknownArguments:
+		return Unknown
+	case e.UnknownCondition || e.Cause != nil:
+		return Conditional
+	}
+	return Certain
+}
+
+// Change is what one task may change for one host.
+type Change struct {
+	// Task is the position of the task in its runbook, and Subject the host for which it acts.
+	Task    int
+	Subject string
+	// Host is where the change happens. OnNode says that this host is a node of a cluster.
+	Host   string
+	OnNode bool
+	Reach  traits.Reach
+	Paths  []string
+	// InPlace says that the paths only get another content or mode. Nothing comes into existence, and nothing disappears.
+	InPlace bool
+}
+
+// Reader is what one task reads on one host.
+type Reader struct {
+	Host  string
+	Reach traits.Reach
+	Paths []string
+	// ClusterWide says that the objects which the task reads belong to the whole cluster.
+	ClusterWide bool
+}
+
+// Facts is the Reader of an expression that uses the facts of a host.
+func Facts(host string) Reader {
+	return Reader{Host: host, Reach: traits.System, Paths: []string{"/etc/hostname", "/etc/hosts", "/etc/os-release", "/etc/machine-id"}}
+}
+
+// clusterFiles is the directory in which Proxmox VE keeps its objects.
+const clusterFiles = "/etc/pve"
+
+// IsShared reports whether several hosts may see the same file at a path.
+func IsShared(file string) bool { return within(file, clusterFiles) || within(file, "/mnt") }
+
+// SeesOtherHosts reports whether a change on another host may affect the reader.
+func (r Reader) SeesOtherHosts() bool {
+	return r.Reach == traits.Anything || slices.ContainsFunc(r.Paths, IsShared)
+}
+
+// Affects reports whether the change may alter what a task reads.
+func (c Change) Affects(r Reader) bool {
+	switch {
+	case c.Reach == traits.Nothing || r.Reach == traits.Nothing:
+		return false
+	case r.Reach == traits.Anything:
+		return true
+	case r.Reach == traits.Objects:
+		return c.bypassesForecasts() && (c.Host == r.Host || (c.OnNode && r.ClusterWide))
+	case c.Reach == traits.Objects:
+		return slices.ContainsFunc(r.Paths, func(file string) bool { return within(file, clusterFiles) })
+	case c.Reach == traits.Listed:
+		return c.overlaps(r)
+	}
+	return c.Host == r.Host || r.SeesOtherHosts()
+}
+
+// IsDirect reports whether the change may bring or remove exactly what an affected task needs: it is the site's own code,
+// or it names the task's path.
+func (c Change) IsDirect() bool { return c.Reach == traits.Anything || c.Reach == traits.Listed }
+
+// bypassesForecasts reports whether the change may alter Proxmox VE's objects without a module that knows them.
+func (c Change) bypassesForecasts() bool {
+	return c.Reach == traits.Anything || slices.ContainsFunc(c.Paths, func(file string) bool { return within(file, clusterFiles) })
+}
+
+func (c Change) overlaps(r Reader) bool {
+	for _, written := range c.Paths {
+		if c.Host != r.Host && !IsShared(written) {
+			continue
+		}
+		for _, read := range r.Paths {
+			// A path that ends in a slash stands for all files below it.
+			if written == read || (strings.HasSuffix(read, "/") && within(written, read)) {
+				return true
+			}
+			if !c.InPlace && (within(read, written) || within(written, read)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func within(file, dir string) bool {
+	rest, found := strings.CutPrefix(file, strings.TrimSuffix(dir, "/"))
+	return found && (rest == "" || rest[0] == '/')
+}

@@ -1,0 +1,64 @@
+package certainty
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/pxrun/pxrun/internal/plan/traits"
+)
+
+// Changes collects the changes of a plan or run. The zero value is empty, and it is safe for concurrent use.
+type Changes struct {
+	mu  sync.RWMutex
+	all []*Change
+	// byHost and unforeseen are indexes, so that a reader need not go through the changes of all hosts and objects.
+	byHost     map[string][]*Change
+	unforeseen []*Change
+}
+
+// Add notes a change.
+func (cs *Changes) Add(c Change) {
+	if c.Reach == traits.Nothing {
+		return
+	}
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if cs.byHost == nil {
+		cs.byHost = map[string][]*Change{}
+	}
+	cs.all = append(cs.all, &c)
+	cs.byHost[c.Host] = append(cs.byHost[c.Host], &c)
+	if c.bypassesForecasts() {
+		cs.unforeseen = append(cs.unforeseen, &c)
+	}
+}
+
+// Affecting returns the newest change that counts and may affect a reader, or nil. A direct change goes before any other.
+func (cs *Changes) Affecting(r Reader, counts func(*Change) bool) (found *Change) {
+	for _, c := range slices.Backward(cs.candidates(r)) {
+		if !c.Affects(r) || !counts(c) {
+			continue
+		}
+		if c.IsDirect() || r.Reach == traits.Anything {
+			return c
+		}
+		if found == nil {
+			found = c
+		}
+	}
+	return found
+}
+
+func (cs *Changes) candidates(r Reader) []*Change {
+	cs.mu.RLock()
+	defer cs.mu.RUnlock()
+	switch {
+	case r.Reach == traits.Nothing:
+		return nil
+	case r.Reach == traits.Objects:
+		return cs.unforeseen
+	case r.SeesOtherHosts():
+		return cs.all
+	}
+	return cs.byHost[r.Host]
+}

@@ -1,0 +1,98 @@
+// Package progress tells how far the earlier processes of a run have come with each task on each host.
+package progress
+
+import "strings"
+
+// Kind is what an Entry says.
+type Kind int
+
+// The kinds. Completed, Skipped and Failed are the ends of a task on a host.
+const (
+	Began Kind = iota
+	Made
+	Completed
+	Skipped
+	Failed
+	// Temporary says that the task has registered an undo, so its work may have been reverted since.
+	Temporary
+)
+
+// Entry is one event of the journal. Host is the host for which the task acted, and Change the ID of a change.
+type Entry struct {
+	Kind               Kind
+	Step, Host, Change string
+}
+
+// Task is the progress of one task on one host. Its numbers are positions in the journal, counted from 1; 0 means never.
+type Task struct {
+	// LastChange is when the task last began a change, and End when it last ended, with the kind Ending.
+	LastChange, End int
+	Ending          Kind
+	// Made has the changes that succeeded and were not begun again, by their IDs.
+	Made map[string]int
+	// BegunItems and ChangedItems have the keys of the items that began a change, and that made one. The key "" is any item.
+	BegunItems, ChangedItems map[string]bool
+}
+
+// IsDone reports whether the task has ended without a failure, and has begun no change since.
+func (t Task) IsDone() bool { return t.End > t.LastChange && t.Ending != Failed }
+
+// Key names a task on a host.
+type Key struct{ Step, Host string }
+
+// Index is the progress of a run.
+type Index struct {
+	Tasks map[Key]Task
+	// Temporary has the steps that have registered an undo.
+	Temporary map[string]bool
+}
+
+// NewIndex reads entries in the order of the journal.
+func NewIndex(entries []Entry) Index {
+	x := Index{Tasks: map[Key]Task{}, Temporary: map[string]bool{}}
+	for i, e := range entries {
+		if e.Kind == Temporary {
+			x.Temporary[e.Step] = true
+			continue
+		}
+		key := Key{e.Step, e.Host}
+		t, known := x.Tasks[key]
+		if !known {
+			t = Task{Made: map[string]int{}, BegunItems: map[string]bool{}, ChangedItems: map[string]bool{}}
+		}
+		switch e.Kind {
+		case Began:
+			t.LastChange = i + 1
+			delete(t.Made, e.Change)
+			addItems(t.BegunItems, e.Change)
+		case Made:
+			t.Made[e.Change] = i + 1
+			addItems(t.ChangedItems, e.Change)
+		default:
+			t.End = i + 1
+			t.Ending = e.Kind
+		}
+		x.Tasks[key] = t
+	}
+	return x
+}
+
+// addItems adds the key with which the ID of an item's change ends, in brackets. A key may itself contain a bracket, so
+// every ending counts.
+func addItems(items map[string]bool, id string) {
+	items[""] = true
+	rest, found := strings.CutSuffix(id, "]")
+	for found {
+		if _, rest, found = strings.Cut(rest, "["); found {
+			items[rest] = true
+		}
+	}
+}
+
+// Outputs keeps what tasks have printed or read, from one process of a run to the next. It is not part of the journal,
+// which is copied to other machines and shown to more people.
+type Outputs interface {
+	SaveOutputs(key string, data []byte) error
+	// LoadOutputs reports false if nothing is stored under the key.
+	LoadOutputs(key string) ([]byte, bool)
+}

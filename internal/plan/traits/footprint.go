@@ -1,0 +1,44 @@
+package traits
+
+// Reach says how much of the world a task reads or changes.
+type Reach int
+
+// The reaches.
+const (
+	// Nothing is the reach of a task that only evaluates its arguments, or that acts whatever the state is.
+	Nothing Reach = iota
+	// Listed is only the listed paths. A task that changes nothing but lets time pass has this reach without any path.
+	Listed
+	// Objects is what Proxmox VE manages. Its modules tell each other of their changes through forecasts.
+	Objects
+	// System is the operating system of the task's host: its files, units, packages and accounts.
+	System
+	// Anything is the reach of the site's own code.
+	Anything
+)
+
+// Footprint says what one task reads and may change, given its arguments. The plan uses it to find the tasks that an
+// earlier change may affect.
+type Footprint struct {
+	// Reads is what the task's plan and outputs depend on. With System, ReadPaths are the files and directories among that.
+	Reads     Reach
+	ReadPaths []string
+	// Writes is what the task's changes may alter. With Listed, those are WritePaths.
+	Writes     Reach
+	WritePaths []string
+	// Deletion describes what the task deletes if it exists, such as "delete /tmp/build". It is "" for other tasks.
+	Deletion string
+	// OutputsOfChange says that the outputs come from the change itself, so a task that made no change has none.
+	OutputsOfChange bool
+}
+
+// Footprinter is implemented by the arguments of the general modules. An argument that is not known yet has its zero value.
+type Footprinter interface{ Footprint() Footprint }
+
+// OutputKeeper is a target that takes the outputs of a command, which no later read can give.
+type OutputKeeper interface {
+	// KeepOutputs makes a value of the module's output type the result of the task, also if the task then fails.
+	KeepOutputs(outputs any)
+	// OutputsUsed reports whether a later task may use the outputs, so that they must be complete.
+	OutputsUsed() bool
+}

@@ -1,0 +1,175 @@
+package runbooks
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// reading is how some expressions treat the results of tasks, as far as their syntax shows.
+type reading struct {
+	// task is the name of the task that they belong to; "" for the hosts of a block.
+	task string
+	// names are all attribute names that they take of any value. nullable are those that they test for null.
+	names, nullable map[string]bool
+	// takesAllItems says that they use the items of a task as a whole. onlyLoopsOverItems says that they do so only in for
+	// expressions, and usesItemKeys that a key matters: in such a loop, or as an index.
+	takesAllItems, onlyLoopsOverItems, usesItemKeys bool
+}
+
+// readingOf looks at an expression or a body.
+func readingOf(task string, syntax any) reading {
+	how := reading{task: task, names: map[string]bool{}, nullable: map[string]bool{}}
+	node, ok := syntax.(hclsyntax.Node)
+	if !ok {
+		return how
+	}
+	wholes, loops := 0, 0
+	_ = hclsyntax.VisitAll(node, func(n hclsyntax.Node) hcl.Diagnostics {
+		steps := stepsOf(n)
+		for i, name := range steps {
+			how.names[name] = true
+			how.usesItemKeys = how.usesItemKeys || (name == "items" && i < len(steps)-1)
+		}
+		if endsInItems(n) {
+			wholes++
+		}
+		switch n := n.(type) {
+		case *hclsyntax.IndexExpr:
+			if endsInItems(n.Collection) {
+				wholes--
+				how.usesItemKeys = true
+			}
+		case *hclsyntax.ForExpr:
+			if endsInItems(n.CollExpr) {
+				loops++
+				how.usesItemKeys = how.usesItemKeys || (n.KeyVar != "" && n.KeyVar != "_")
+			}
+		}
+		for _, tested := range testedForNull(n) {
+			how.addNullable(tested)
+		}
+		return nil
+	})
+	how.takesAllItems = wholes > 0
+	how.onlyLoopsOverItems = loops > 0 && loops == wholes
+	return how
+}
+
+// stepsOf lists the names that a reference takes, with "" for a number.
+func stepsOf(n hclsyntax.Node) (names []string) {
+	var t hcl.Traversal
+	switch n := n.(type) {
+	case *hclsyntax.ScopeTraversalExpr:
+		t = n.Traversal[1:]
+	case *hclsyntax.RelativeTraversalExpr:
+		t = n.Traversal
+	}
+	for i := range t {
+		name, _ := step(t, i)
+		names = append(names, name)
+	}
+	return names
+}
+
+func endsInItems(n hclsyntax.Node) bool {
+	steps := stepsOf(n)
+	return len(steps) > 0 && steps[len(steps)-1] == "items"
+}
+
+// testedForNull gives the operands that an expression expects to be null at times.
+func testedForNull(n hclsyntax.Node) []hclsyntax.Expression {
+	switch n := n.(type) {
+	case *hclsyntax.FunctionCallExpr:
+		if n.Name == "coalesce" || n.Name == "compact" {
+			return n.Args
+		}
+	case *hclsyntax.BinaryOpExpr:
+		operands := []hclsyntax.Expression{n.LHS, n.RHS}
+		if slices.ContainsFunc(operands, isNullLiteral) {
+			return operands
+		}
+	}
+	return nil
+}
+
+func isNullLiteral(expr hclsyntax.Expression) bool {
+	literal, ok := expr.(*hclsyntax.LiteralValueExpr)
+	return ok && literal.Val.IsNull()
+}
+
+func (how reading) addNullable(expr hclsyntax.Expression) {
+	_ = hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
+		for _, name := range stepsOf(n) {
+			how.nullable[name] = true
+		}
+		return nil
+	})
+}
+
+// addNulls gives null for each missing output that the expressions test for null.
+func (how reading) addNulls(parts map[string]cty.Value, outputs []string) {
+	for _, name := range outputs {
+		if _, has := parts[name]; !has && how.nullable[name] {
+			parts[name] = cty.NullVal(cty.DynamicPseudoType)
+		}
+	}
+}
+
+// seesAllItems reports whether task.NAME.items includes the items that were skipped or have failed. They have no outputs,
+// so a loop gets them only if it asks for nothing but their status.
+func (how reading) seesAllItems(outputs []string) bool {
+	asksForStatus := how.names["changed"] || how.names["failed"] || how.names["status"]
+	takesOutputs := slices.ContainsFunc(outputs, func(name string) bool { return how.names[name] })
+	return !how.takesAllItems || (asksForStatus && !takesOutputs)
+}
+
+// explainMissingOutputs rewrites HCL's messages about the outputs of tasks that did not run.
+func (e *environment) explainMissingOutputs(diags diag.List, m moment, u uses) diag.List {
+	for _, d := range diags {
+		if (d.Summary != diag.UnsupportedAttribute && d.Summary != diag.InvalidIndex) || d.EvalContext == nil {
+			continue
+		}
+		result, output := failedLookup(d)
+		if !result.Type().IsObjectType() || !result.Type().HasAttribute("changed") {
+			continue
+		}
+		if name := e.sourceOf(d, u, output); name != "" {
+			d.Summary = "Missing output"
+			d.Detail = e.missingOutput(m, u.reading.task, name, output, result)
+		}
+	}
+	return diags
+}
+
+// sourceOf is the name of the task whose output a diagnostic misses, or "".
+func (e *environment) sourceOf(d *hcl.Diagnostic, u uses, output string) string {
+	for _, t := range slices.Concat(usesOf(d.Expression.Variables()).tasks, u.tasks) {
+		if shape := e.tasks[t.name]; shape != nil && slices.Contains(shape.all()[0].outputs, output) {
+			return t.name
+		}
+	}
+	return ""
+}
+
+func (e *environment) missingOutput(m moment, user, source, output string, result cty.Value) string {
+	text := fmt.Sprintf("This uses the output %q of task %q", output, source)
+	if user != "" {
+		text = fmt.Sprintf("Task %q uses the output %q of task %q", user, output, source)
+	}
+	shape := e.tasks[source].all()[0]
+	isTask := result.Type().HasAttribute("any_changed")
+	if isTask && shape.here(m) == nil && len(m.Results[shape.name].Hosts) > 1 {
+		return text + fmt.Sprintf(`, which ran on several other hosts. Choose one: task.%s.results["HOST"].%s.`, source, output)
+	}
+	where := ""
+	if isTask && shape.hasOwnResult(m) {
+		where = " on " + m.Host.Name
+	}
+	return text + ", which did not run" + where + ". Its condition or guard, a failure, --limit or --tags may be the reason. " +
+		"Give both tasks the same condition, or write try(…, DEFAULT)."
+}
