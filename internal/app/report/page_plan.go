@@ -48,6 +48,8 @@ type PlanOutlook struct {
 	// Rows say what happens, how long it takes, what stops, and what cannot be undone.
 	Rows     []outlookRow
 	Warnings []string
+	// UnknownArguments are the steps that show expected changes, and whose approval covers any other change too.
+	UnknownArguments []string
 }
 
 type outlookRow struct{ Label, Text, Mark string }
@@ -56,6 +58,11 @@ type outlookRow struct{ Label, Text, Mark string }
 func NewPlanOutlook(p *engine.Plan) (o PlanOutlook) {
 	for line := range strings.Lines(planText(p, (*planView).warnings)) {
 		o.Warnings = append(o.Warnings, strings.TrimSpace(strings.TrimPrefix(line, "! ")))
+	}
+	for _, t := range p.Tasks {
+		if hasUnknownArguments(t) {
+			o.UnknownArguments = append(o.UnknownArguments, t.Step)
+		}
 	}
 	if p.Blocked() == nil {
 		outlookOf(p).rows(math.MaxInt, " → ", func(label string, r role, text string) {

@@ -63,6 +63,13 @@ func (v *planView) writeChange(label string, c plannedChange) (indent string) {
 	return indent
 }
 
+// hasUnknownArguments reports whether the changes of a task are only an example of what it may do. The engine then lets the
+// approval cover anything, also what cannot be undone. A plan that was saved no longer knows this.
+func hasUnknownArguments(t engine.TaskPlan) bool {
+	unshown := []module.Change{{Action: module.Delete}, {Risk: module.RiskDestructive}, {Final: "anything"}}
+	return slices.ContainsFunc(t.Hosts, func(h engine.HostPlan) bool { return h.Condition != "" && h.Covers(unshown) })
+}
+
 // hasOnlyChecks reports whether a task has nothing to do now, and is checked again in the run on at least one host.
 func hasOnlyChecks(t engine.TaskPlan) bool {
 	return isIdle(t) && slices.ContainsFunc(t.Hosts, isCheckedAgain)

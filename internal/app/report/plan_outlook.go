@@ -44,6 +44,7 @@ type outlook struct {
 	disruptive      []string            // tasks
 	opaque          []string            // tasks
 	deferred        []string            // tasks
+	guessed         []string            // tasks: see hasUnknownArguments
 	forecast        bool                // some changes are planned anew in the run
 	final           []PlanItem
 	wayBack         []string
@@ -136,6 +137,8 @@ const unknownTime = time.Duration(math.MaxInt64)
 func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 	if t.Deferred != "" || len(deferredHosts(t)) > 0 {
 		o.deferred, o.untimed = append(o.deferred, name), append(o.untimed, name)
+	} else if hasUnknownArguments(t) {
+		o.guessed = append(o.guessed, name)
 	}
 	takes := map[string]time.Duration{}
 	var longest, sum time.Duration
@@ -345,6 +348,9 @@ func (o outlook) unknown() []string {
 	if len(o.deferred) > 0 {
 		lines = append(lines, "the changes of "+o.hosts(o.deferred, manyTasks))
 	}
+	if len(o.guessed) > 0 {
+		lines = append(lines, "the exact changes of "+o.hosts(o.guessed, manyTasks)+", whose arguments come from results")
+	}
 	return lines
 }
 
@@ -378,7 +384,7 @@ func (o outlook) rows(most int, arrow string, line func(label string, r role, te
 	row("Switched off", caution, o.named(o.off))
 	row("What moves", plain, o.moving(most, arrow)...)
 	if !o.worthAttention {
-		if len(o.disks)+len(o.on)+len(o.off)+len(o.guests) > 0 { // or else these rows would seem complete
+		if len(o.disks)+len(o.on)+len(o.off)+len(o.guests)+len(o.guessed) > 0 { // or else the plan would seem complete
 			row("Not known", caution, o.unknown()...)
 		}
 		return

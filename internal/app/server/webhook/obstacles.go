@@ -11,13 +11,15 @@ import (
 )
 
 // needsPerson says why a plan must not be applied unseen; "" if it may be. Approving a deferred task or a prediction approves whatever
-// it turns into, which may be destructive.
-func needsPerson(p *engine.Plan) string {
+// it turns into, which may be destructive. So does approving one of the steps with unknownArguments. Any other conditional task
+// only reaches the arguments of the commit: the run refuses a deletion or an irreversible change that the plan did not show.
+func needsPerson(p *engine.Plan, unknownArguments []string) string {
 	if len(p.Incomplete) > 0 {
 		return "the plan is incomplete from " + p.Incomplete[0].Place()
 	}
 	for _, t := range p.Tasks {
-		if t.Deferred != "" || slices.ContainsFunc(t.Hosts, func(h engine.HostPlan) bool { return h.Deferred != "" }) {
+		deferred := t.Deferred != "" || slices.ContainsFunc(t.Hosts, func(h engine.HostPlan) bool { return h.Deferred != "" })
+		if deferred || slices.Contains(unknownArguments, t.Step) {
 			return fmt.Sprintf("the changes of task %s are not known before the run", t.Step)
 		}
 		for _, h := range t.Hosts {
@@ -27,6 +29,8 @@ func needsPerson(p *engine.Plan) string {
 					return fmt.Sprintf("task %s has a destructive change: %s", t.Step, c.Summary)
 				case c.Final != "":
 					return fmt.Sprintf("task %s has a final change: %s", t.Step, c.Summary)
+				case c.Action == module.Delete && h.Condition != "": // it also deletes what earlier tasks add
+					return fmt.Sprintf("task %s has a conditional deletion: %s", t.Step, c.Summary)
 				case c.Predicted != "" && !c.Asks:
 					return fmt.Sprintf("task %s has a change that is only predicted: %s", t.Step, c.Summary)
 				}

@@ -142,7 +142,8 @@ func (w *worker) apply(ctx context.Context, d Delivery, plan fleet.Plan) Deliver
 	if err := w.checkout.verify(ctx, d.Commit); err != nil {
 		return d.failed(err)
 	}
-	if reason := cmp.Or(needsPerson(plan.Plan), w.siteInUse(w.hook.Site), w.leftInPlace(plan.Cluster)); reason != "" {
+	risk := needsPerson(plan.Plan, plan.Outlook.UnknownArguments)
+	if reason := cmp.Or(risk, w.siteInUse(w.hook.Site), w.leftInPlace(plan.Cluster)); reason != "" {
 		return d.settled(Held, reason)
 	}
 	if err := w.cfg.Audit.Record(w.entry(d.settled(Starting, ""), access.Started)); err != nil {

@@ -52,6 +52,11 @@ runbook "hello" {
 
 func greeting(text string) string { return fmt.Sprintf("path = \"/etc/greeting\"\ncontent = %q", text) }
 
+// followedBy is a greeting and a second file task.
+func followedBy(task string) string {
+	return greeting("second") + "\n}\ntask \"file\" \"next\" {\n" + task
+}
+
 // world is a real repository with the sites north and south, its checkout, and a simulated node. North has the hook.
 type world struct {
 	*fleettest.World
@@ -190,6 +195,9 @@ func TestScenarioPushesThatMustNotBeApplied(t *testing.T) {
 			d = w.push(w.commit("path = \"/etc/greeting\"\nstate = \"absent\""), Unchanged, "")
 			assert.Equal(t, "duplicate", w.send(d.Commit))
 		},
+		"arguments that come from a result": func(_ *testing.T, w *world) {
+			w.push(w.commit(followedBy("path = \"/etc/copy\"\ncontent = \"${task.greeting.changed} \"")), Held, "not known before the run")
+		},
 		"an interrupted run keeps its files": func(t *testing.T, w *world) {
 			w.Begin().Kill()
 			d := w.push(w.commit(greeting("second")), Pending, "interrupted")
@@ -216,6 +224,12 @@ func TestScenarioPushesThatMustNotBeApplied(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestScenarioAFollowUpWithKnownArgumentsIsApplied(t *testing.T) {
+	inWorld(t, ActionApply, func(t *testing.T, w *world) {
+		w.push(w.commit(followedBy("path = \"/etc/copy\"\ncontent = \"x\"\nwhen = task.greeting.changed")), Started, "")
+	})
 }
 
 func TestScenarioAHookThatPlansStartsNoRun(t *testing.T) {
