@@ -49,8 +49,10 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	look.key = approvedKey{n.task.Path, subject, cmp.Or(item, &Item{}).Key}
 	look.resumed = r.b.past.resumption(n, c, r.e.scope(r.b, n, r.b.host(subject), item, r.results.view()), &r.fresh)
 	if look.resumed.superseded {
-		o.status = look.resumed.result.Status
 		o.result = look.resumed.result
+		if o.result.Status != event.Skipped {
+			o.status = event.OK // this process changes nothing
+		}
 		r.pay(ctx, n, c, on[0].Name)
 		return nil
 	}

@@ -192,6 +192,9 @@ host "c" { address = "192.0.2.3" }
 runbook "site" {
 hosts = ["a", "b", "c"]
 ` + strings.NewReplacer(" {{ ", " {\n", "; ", "\n", " }}", "\n}").Replace(steps) + "\n}\n"
+	for _, m := range s.machines {
+		m.noteFiles = map[string]string{}
+	}
 	for _, entry := range state {
 		hosts, assignment, _ := strings.Cut(entry, " ")
 		key, value, _ := strings.Cut(assignment, "=")

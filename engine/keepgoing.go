@@ -221,7 +221,8 @@ func withoutMemos(h HostPlan) HostPlan {
 // tryItem does an item, unless the plan has left it out. For a task that keeps going, it notes a failure.
 func (r *run) tryItem(n *node, subject string, item *Item, do func() error) error {
 	planned := r.approved.of(n.task.Path, subject, cmp.Or(item, &Item{}).Key)
-	if planned != nil && planned.Error != "" {
+	leftOut := n.keepsGoing() || !n.whole() // the plan of later tasks assumes the failure
+	if leftOut && planned != nil && planned.Error != "" {
 		if len(planned.Refused) > 0 {
 			return planned.Refused
 		}

@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/owed"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -46,8 +49,8 @@ func (m *machine) trip(ctx context.Context) error {
 }
 
 func (m *machine) do(ctx context.Context, c transport.Command) (transport.Result, error) {
-	if c.Script != "" { // the notes of what is owed, which this machine does not keep
-		return transport.Result{}, nil
+	if c.Script != "" {
+		return m.serveNotes(c), nil
 	}
 	switch c.Argv[0] {
 	case "get":
@@ -119,3 +122,25 @@ func (m *machine) Put(ctx context.Context, f transport.File) error {
 
 func (m *machine) Get(context.Context, string, io.Writer) error { return errors.ErrUnsupported }
 func (m *machine) Close() error                                 { return nil }
+
+// serveNotes answers the scripts of package owed, if the machine has a folder for them. Otherwise it keeps nothing.
+func (m *machine) serveNotes(c transport.Command) (r transport.Result) {
+	m.w.mu.Lock()
+	defer m.w.mu.Unlock()
+	switch {
+	case m.noteFiles == nil:
+	case c.Script == owed.Read.Script:
+		for _, name := range slices.Sorted(maps.Keys(m.noteFiles)) {
+			r.Stdout = append(r.Stdout, m.noteFiles[name]...)
+		}
+	case c.Script == owed.Write().Script:
+		for pair := range slices.Chunk(c.Argv, 2) {
+			m.noteFiles[pair[0]] += pair[1] + "\n"
+		}
+	default:
+		for _, token := range c.Argv[1:] {
+			delete(m.noteFiles, token+c.Argv[0])
+		}
+	}
+	return r
+}

@@ -133,6 +133,12 @@ func TestEachTaskSeesWhatEarlierTasksLeft(t *testing.T) {
 			state:   []string{"b conf=new"},
 			writers: map[string]string{"reload": "ac", "drained": "aacc"},
 		},
+		"a follow-up after a rolling block without hosts": {
+			tasks: `task "put" "first" {{ key = "first"; value = "x" }}
+				rolling "none" {{ over = [for h, r in task.first.results : h if r.failed]; task "exec" "conf" {{ key = "conf" }} }}
+				task "exec" "reload" {{ key = "reload"; when = task.conf.changed }}`,
+			writers: map[string]string{"first": "abc", "reload": ""},
+		},
 		"run_once in a rolling block waits for its condition": {
 			tasks: `rolling "all" {{ over = ["a", "b", "c"]
 				task "put" "conf" {{ key = "conf"; value = "new" }}
@@ -339,4 +345,20 @@ func TestAPlanOfAnOlderVersionIsComparedByItsOwnRules(t *testing.T) {
 	require.NoError(t, saved.Same(p.plan))
 	require.NoError(t, p.run())
 	assert.Equal(t, "b", s.writers("restart"))
+}
+
+func TestAFollowUpIsDueInALaterRunOnlyWhereAnEditMayHaveHappened(t *testing.T) {
+	const tasks = `task "put" "conf" {{ key = "conf"; value = self.name == "a" ? "VALUE" : "good" }}
+		task "exec" "restart" {{ key = "restart"; when = task.conf.changed }}`
+	for value, restarted := range map[string]string{"invalid": "b", "new": "ab"} {
+		s := siteOf(t, strings.Replace(tasks, "VALUE", value, 1), "ac conf=good")
+		s.failOn("a", "conf")
+		require.Error(t, s.start().run())
+
+		s.journal = nil
+		s.text = strings.Replace(s.text, `"`+value+`"`, `"good"`, 1)
+		require.NoError(t, s.start().run())
+		assert.Equal(t, restarted, s.writers("restart"), value)
+		assert.Empty(t, s.machines["a"].noteFiles)
+	}
 }

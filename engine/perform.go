@@ -61,7 +61,7 @@ func (r *run) prepare(n *node) (hosts []string, skip string, err error) {
 	case unknown != nil:
 		return nil, "", fmt.Errorf("its hosts cannot be known: %s", unknown.Reason)
 	case len(hosts) == 0:
-		return hosts, "it has no hosts", nil
+		return hosts, noHosts, nil
 	}
 	if items, fixed := n.fixedItems(); fixed && len(items) == 0 {
 		return hosts, noItems, nil

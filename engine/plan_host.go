@@ -77,7 +77,7 @@ func (p *planner) unlessIdle(ctx context.Context, n *node, s *subject, item *Ite
 		return p.item(ctx, n, s, item)
 	}
 	hp := HostPlan{Host: s.name, Item: cmp.Or(item, &Item{}).Key, Skipped: idle}
-	hp.result = new(p.b.past.resultOf(n, s.name, event.Skipped))
+	hp.result = new(p.b.past.resultOf(n, s.name))
 	parts, _ := p.b.partsOf(n.block)
 	if n.spec.Serves && slices.Contains(parts.after, n) {
 		then := p.item(ctx, n, s, item)

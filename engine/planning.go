@@ -201,13 +201,16 @@ func (p *planner) prepare(n *node, tp *TaskPlan) []string {
 	case len(hosts) == 0 && len(p.e.cfg.Limit) > 0:
 		tp.Skipped = "none of its hosts is selected"
 	case len(hosts) == 0:
-		tp.Skipped = "it has no hosts"
+		tp.Skipped = noHosts
 	}
 	return hosts
 }
 
-// noItems is why a task is skipped whose for_each has no items.
-const noItems = "its for_each is empty"
+// Reasons for skipping a task.
+const (
+	noHosts = "it has no hosts"
+	noItems = "its for_each is empty"
+)
 
 // sumUpItems says once for the whole task that its for_each is empty, or not known yet, if that holds on every host.
 func (tp *TaskPlan) sumUpItems() {
@@ -255,6 +258,7 @@ func (p *planner) hosts(ctx context.Context, n *node, hosts []string, planned []
 // targetHosts are the machines that a task acts on for its subjects.
 func (p *planner) targetHosts(n *node, subjects []string) []inventory.Host {
 	if n.whole() {
+		subjects = lists.Filter(subjects, func(host string) bool { return p.dropped[host] == "" })
 		if n.task.OnFailure == Continue {
 			subjects = slices.DeleteFunc(slices.Clone(subjects), p.unreachable)
 		}

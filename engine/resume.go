@@ -70,17 +70,21 @@ func (w *pastWork) addChanges(n *node, host string) {
 	}
 }
 
-// taskOn is the progress of a task for a host. Any host may have run a run_once task.
+// taskOn is the progress of a task for a host. For a run_once task, it is that of the host that has run it.
 func (w *pastWork) taskOn(n *node, host string) (subject string, t progress.Task) {
-	if n.once() {
-		for _, other := range w.hostsOf[n.task.Path] {
-			if theirs := w.Tasks[progress.Key{Step: n.task.Path, Host: other}]; theirs.LastChange > t.LastChange {
-				host = other
-				t = theirs
-			}
+	t = w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
+	if !n.once() {
+		return host, t
+	}
+	for _, other := range w.hostsOf[n.task.Path] {
+		theirs := w.Tasks[progress.Key{Step: n.task.Path, Host: other}]
+		onlyTheyRan := t.LastChange == 0 && theirs.Ending == progress.Completed && t.Ending != progress.Completed
+		if theirs.LastChange > t.LastChange || onlyTheyRan {
+			host = other
+			t = theirs
 		}
 	}
-	return host, w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
+	return host, t
 }
 
 // resumption is what a resume makes of a task for one host and item.
@@ -165,7 +169,9 @@ func (w *pastWork) isSuperseded(n *node, host string, c *call, t progress.Task) 
 	if n.once() && n.block != nil && t.Ending == progress.Skipped && t.LastChange == 0 {
 		return false // it is still waiting for its host
 	}
-	if n.block != nil && w.e.finishedBefore(n.block, c.host) && t.IsDone() {
+	doneByAnother := host != c.host
+	hostFinished := n.block != nil && w.e.finishedBefore(n.block, c.host)
+	if t.IsDone() && (doneByAnother || hostFinished) {
 		return true
 	}
 	if !t.IsDone() || !w.stands(n, host, t.End) {
@@ -202,23 +208,33 @@ func (n *node) sharesWork(change *certainty.Change, host string) bool {
 func (w *pastWork) stands(n *node, host string, position int) bool {
 	return position > 0 && !slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
 		redone := w.Tasks[progress.Key{Step: earlier.task.Path, Host: host}].LastChange > position
-		return redone && earlier.causesWork() && !atOnce(w.b.rb.Steps, earlier.task, n.task)
+		return redone && w.b.makesDueAgain(earlier, n)
 	})
+}
+
+// makesDueAgain reports whether a completed task has to run again when an earlier one changes its host once more. A run
+// goes on past a task that keeps going, so the retry of such a task, or of its repair, concerns only the tasks that use it.
+func (b *book) makesDueAgain(earlier, n *node) bool {
+	if earlier.index >= n.index || !earlier.causesWork() || atOnce(b.rb.Steps, earlier.task, n.task) {
+		return false
+	}
+	if earlier.keepsGoing() || len(earlier.task.Handles) > 0 {
+		return slices.Contains(b.usersOf(earlier), n)
+	}
+	return true
 }
 
 // causesWork reports whether the changes of a task can make later tasks due again.
 func (n *node) causesWork() bool { return n.spec.Purpose != module.Check && !n.yields() }
 
-// resultOf is the result of a task on a host that this process leaves alone: the one that it had, or else the status.
-func (w *pastWork) resultOf(n *node, host string, status event.Status) HostResult {
-	if w == nil || w.e.cfg.Edited || n.task.Items != nil {
-		return HostResult{Status: status}
+// resultOf is the result of a task on a host that this process leaves alone: the one that it had, or else "skipped".
+func (w *pastWork) resultOf(n *node, host string) HostResult {
+	if w != nil && !w.e.cfg.Edited && n.task.Items == nil {
+		if subject, t := w.taskOn(n, host); t.IsDone() {
+			return w.itemResult(n, subject, &call{}, t)
+		}
 	}
-	subject, t := w.taskOn(n, host)
-	if !t.IsDone() {
-		return HostResult{Status: status}
-	}
-	return w.itemResult(n, subject, &call{}, t)
+	return HostResult{Status: event.Skipped}
 }
 
 // freshChanges has the tasks that change something in this process, or in its plan, for each host.
@@ -259,7 +275,7 @@ func (f *freshChanges) precedes(b *book, n *node, s Scope) bool {
 	defer f.mu.Unlock()
 	for earlier := range f.tasks[s.Host.Name] {
 		sameBlock := n.block != nil && earlier.block == n.block
-		if earlier.index < n.index && !(sameBlock && n.once()) && !atOnce(b.rb.Steps, earlier.task, n.task) {
+		if onceForBlock := sameBlock && n.once(); !onceForBlock && b.makesDueAgain(earlier, n) {
 			return true
 		}
 	}

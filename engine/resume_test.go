@@ -33,6 +33,7 @@ func TestAResumeEndsAsAnUninterruptedRun(t *testing.T) {
 			task "exec" "stop" {{ key = "stop"; value = self.name }}
 			task "put" "conf" {{ key = "conf"; value = "new" }}
 			task "exec" "announce" {{ key = "said"; when = task.conf.changed; run_once = true }}
+			task "put" "lock" {{ key = "lock"; value = "x"; run_once = true }}
 			task "exec" "start" {{ key = "start" }} }}
 			task "exec" "reload" {{ key = "reload"; value = task.stop.value; when = task.conf.changed }}`,
 	} {
@@ -86,6 +87,16 @@ func TestAResumeFollowsUpAHostThatHadFailed(t *testing.T) {
 	require.NoError(t, s.start().run())
 	assert.Equal(t, "abc", s.writers("own"))
 	assert.Equal(t, "aa", s.writers("any"))
+}
+
+func TestTheRetryOfAFailureRepeatsOnlyItsRepair(t *testing.T) {
+	s := siteOf(t, `task "exec" "deploy" {{ key = "deploy"; on_failure = "keep_going" }}
+		task "exec" "repair" {{ key = "repair"; when = task.deploy.failed }}
+		task "exec" "other" {{ key = "other" }}`)
+	s.failOn("a", "deploy")
+	require.Error(t, s.start().run())
+	require.Error(t, s.start().run())
+	assert.Equal(t, []string{"aabc", "aa", "abc"}, []string{s.writers("deploy"), s.writers("repair"), s.writers("other")})
 }
 
 func TestAResumeReadsAgainWhereACheckHasFailed(t *testing.T) {
@@ -169,4 +180,14 @@ func TestAHookThatHasFailedStopsEveryLaterRunUntilItPasses(t *testing.T) {
 	s.failOn("a", "")
 	require.NoError(t, s.start().run())
 	assert.Equal(t, "2,2,2", s.values("version"))
+}
+
+func TestStoredOutputs(t *testing.T) {
+	s := siteOf(t, `task "exec" "token" {{ hosts = ["a"]; key = "token" }}
+		task "put" "keep" {{ hosts = ["a"]; key = "keep"; value = task.token.value }}`)
+	s.start().runUntil("a", "create keep=1")
+	s.outputs = &memoryOutputs{}
+	s.outputs.Store(`["site/token","a",""]`, []byte(`{"value":{"value":"stored"},"type":["object",{"value":"string"}]}`))
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "stored,,", s.values("keep"))
 }

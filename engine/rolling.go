@@ -39,7 +39,12 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	r.passed.Store(b, roll.began)
 	roll.endWatch(ctx)
 	for _, rec := range r.recordsOf(b) {
-		if rec.begun {
+		r.completeResults(rec.n, order)
+		if len(order) == 0 {
+			rec.begin(r.e.cfg.Clock.Now())
+			rec.skip(noHosts)
+		}
+		if rec.begun && len(order) > 0 {
 			r.stepDone(ctx, rec)
 		}
 	}
@@ -115,7 +120,6 @@ func (g *rolling) through(ctx context.Context) {
 		if _, out := r.droppedAt(h); out {
 			w.leaveOut(h)
 			g.total--
-			r.putResults(g.b, h, nil, event.NotRun)
 		}
 	}
 	r.e.links.forget(everyHost)
@@ -222,7 +226,7 @@ func (g *rolling) stepsFor(host string) []Step {
 		}
 	}
 	g.r.skipped(g.b, host, func(n *node) bool { return !slices.Contains(tasks, n) })
-	g.r.putResults(g.b, host, w.results, event.Skipped)
+	g.r.putResults(g.b, host, w.results)
 	return steps
 }
 
@@ -354,7 +358,7 @@ func (g *rolling) skipIdle(ctx context.Context) bool {
 			g.w.skip(host)
 			g.total--
 			g.r.skipped(g.b, host, func(*node) bool { return true })
-			g.r.putResults(g.b, host, work.results, event.Skipped)
+			g.r.putResults(g.b, host, work.results)
 			g.r.undos.resolveHostUndos(ctx, g.b, host, endedWell)
 			if g.r.b.rb.rescue {
 				g.r.undos.runOrphanedUndos(ctx, g.r.e.orphans(g.r.b, g.b, host, g.r.undos.inPlace()))

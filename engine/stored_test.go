@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
@@ -34,6 +35,8 @@ func TestStoredFactsDigest(t *testing.T) {
 func TestStoredDebts(t *testing.T) {
 	const debt = `{"token":"T","step":"site/conf","run":"01RUN","at":"pve2","limit":["pve1"]}`
 	const payment = `{"token":"T","step":"site/conf","by":"site/reload","host":"pve1","item":"a"}`
+	const withdrawal = `{"token":"T","step":"site/conf","by":"-","at":"pve2","withdraws":true}`
+	require.Empty(t, slices.DeleteFunc(owed.WithoutWithdrawn(owed.Parse(debt+"\n"+withdrawal)), func(n owed.Note) bool { return n.Withdraws }))
 	require.Equal(t, []string{".owed", ".paid"}, []string{owed.Debts, owed.Payments})
 	for dir, unprivileged := range map[string]bool{"/var/lib/pxrun": false, "/home/ann/.local/state/pxrun": true} {
 		host := storedkit.NewHost(t, storedkit.Files{

@@ -320,13 +320,14 @@ func (r *run) skipped(block *Rolling, host string, which func(*node) bool) {
 	}
 }
 
-// putResults gives every task of a block a result on a host that it does not run on: the one in known, or the status.
-func (r *run) putResults(block *Rolling, host string, known map[*node]HostResult, status event.Status) {
+// putResults gives every task of a block a result on an idle host: the one in known, the one that it had before a
+// resume, or "skipped".
+func (r *run) putResults(block *Rolling, host string, known map[*node]HostResult) {
 	for _, rec := range r.recordsOf(block) {
 		n := rec.n
 		result, ok := known[n]
 		if !ok {
-			result = r.b.past.resultOf(n, host, status)
+			result = r.b.past.resultOf(n, host)
 		}
 		if n.includes(host) {
 			r.results.put(n.task, map[string]HostResult{host: result})
@@ -334,4 +335,16 @@ func (r *run) putResults(block *Rolling, host string, known map[*node]HostResult
 			r.results.put(n.task, nil)
 		}
 	}
+}
+
+// completeResults gives a task of a block that is over a result on the hosts that never got to it.
+func (r *run) completeResults(n *node, hosts []string) {
+	has := r.results.all()[n.task.Name].Hosts
+	missing := map[string]HostResult{}
+	for _, host := range hosts {
+		if _, ran := has[host]; !ran && n.includes(host) {
+			missing[host] = HostResult{Status: event.NotRun}
+		}
+	}
+	r.results.put(n.task, missing)
 }

@@ -41,6 +41,8 @@ type machine struct {
 	busy    int // mutations under way
 	peak    int
 	latency time.Duration
+	// noteFiles are the notes of follow-ups, by their file; nil if the machine keeps none.
+	noteFiles map[string]string
 	// onSet may replace what a mutation does.
 	onSet func(ctx context.Context, key, value string) error
 }
