@@ -136,12 +136,13 @@ func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome
 	return o
 }
 
-// laterItemsSee adds what one item plans to what the next ones build on: configuration, hooks, and all that items
-// compete for, such as the memory of a node or the placement groups of a cluster.
-func laterItemsSee(planned []module.Planned, n *node, h HostPlan) []module.Planned {
+// laterItemsSee adds what one item plans to what the next ones build on: all changes on a host, configuration, hooks,
+// and all that items compete for, such as the memory of a node or the placement groups of a cluster.
+func (p *planner) laterItemsSee(planned []module.Planned, n *node, h HostPlan) []module.Planned {
 	for _, c := range h.Changes {
 		competes := n.spec.ItemsAtOnce || (n.spec.Scope == module.PerCluster && c.Intent != nil)
-		if c.Setting || (competes && c.Hook == "") {
+		onHost := n.spec.Scope == module.PerHost && p.buildsOn(n, c)
+		if c.Setting || onHost || (competes && c.Hook == "") {
 			planned = append(planned, plannedBy(n, h, c))
 		} else if c.Hook != "" && !n.spec.ItemsAtOnce {
 			planned = append(planned, asPlanned(n.task.hookModule(), c))

@@ -137,3 +137,22 @@ func TestAnInterruptEndsTheQueueForASlot(t *testing.T) {
 		require.Len(t, s.Steps[0].Hosts[0].NotDone, 5)
 	})
 }
+
+func TestALaterItemSeesTheChangesOfEarlierOnesOnItsHost(t *testing.T) {
+	w := newWorld("a")
+	var seen []int
+	files := func(t *engine.Task) {
+		t.Items = func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) {
+			return []engine.Item{{Key: "x"}, {Key: "y"}, {Key: "z"}}, nil, nil
+		}
+		t.Module = module.Define(module.Spec{Name: "file"}, module.Funcs[kv, kvOut]{
+			Plan: func(_ context.Context, t module.Target, _ kv) ([]module.Change, error) {
+				seen = append(seen, len(t.Planned()))
+				apply := func(context.Context, module.Target) error { return nil }
+				return []module.Change{{ID: "file", Host: "a", Summary: "create a file", Apply: apply}}, nil
+			},
+		})
+	}
+	w.engine(t).Plan(t.Context(), w.runbook(task("one", kv{}, files)))
+	require.Equal(t, []int{0, 1, 2}, seen)
+}

@@ -60,7 +60,7 @@ func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPl
 		p.noteChanges(n, s, &hp, item)
 		plans = append(plans, hp)
 		if item != nil && !hp.guessed {
-			s.planned = laterItemsSee(s.planned, n, hp)
+			s.planned = p.laterItemsSee(s.planned, n, hp)
 		}
 	}
 	return plans

@@ -185,7 +185,8 @@ func (a accountArgs) planNeeds(t module.Target, s accountState) (changes []modul
 		coming = mayBringName(t, 0, "account", a.Name)
 	}
 	if shell := s.facts["missing"]; shell != "" {
-		if coming = mayBring(t, shell); coming == "" {
+		written := state{path: a.Shell, kind: "absent"}.afterPlanned(t, a.Shell).kind != "absent"
+		if coming = mayBring(t, shell); coming == "" && !written {
 			return nil, "", refuse(shell, permit.Permission{})
 		}
 	}

@@ -19,6 +19,7 @@ import (
 
 // edit changes a part of a text file. It is kept as a function of the text, so that it can be made on whatever earlier
 // tasks and other nodes leave. It is the Intent of its change; the zero value is that of a change that touches no file.
+// The change of a file also carries a pointer to it, by which later edits tell it from others.
 type edit struct {
 	path    string
 	summary string
@@ -48,20 +49,21 @@ func (e edit) plan(t module.Target, have textFile) ([]module.Change, error) {
 		return nil, err
 	}
 	host := t.Host().Name
-	e.secret = e.secret || slices.ContainsFunc(earlier, func(other edit) bool { return other.secret })
-	for _, other := range earlier {
-		if again, err := other.change(text); err != nil || again != text {
-			t.Warn(host, fmt.Sprintf("this task and an earlier one undo each other in %s, so every run changes the file", e.path))
-			break
-		}
+	e.secret = e.secret || slices.ContainsFunc(earlier, func(other *edit) bool { return other.secret })
+	if undoesOne(earlier, text) {
+		t.Warn(host, fmt.Sprintf("this task and an earlier one undo each other in %s, so every run changes the file", e.path))
 	}
 	intent := e
 	intent.path = have.path
 	c := module.Change{
 		ID: host + "/" + e.path, Host: host, Summary: e.summary, Action: module.Update, Facts: []any{map[string]string{"validate": e.validate}},
-		Slots: map[string]int{have.slot(host): 1}, Intent: intent, Apply: e.apply, Predicted: coming, Impact: impactOfFile(e.path),
+		Slots: slotOf(host, have.path, have.shared), Intent: intent, Apply: e.apply, Predicted: coming, Impact: impactOfFile(e.path),
 	}
-	forecast.Add(&c, forecast.Path{File: e.path})
+	forecast.Add(&c, &intent)
+	forecast.Add(&c, forecast.Path{File: e.path, Real: have.path, Exact: true})
+	if e.own && text == "" {
+		forecast.Add(&c, outcome{state: state{kind: "absent"}})
+	}
 	if c.Before, c.After = changedLines(have.text, text); e.secret {
 		c.Before, c.After = nil, secret.Masked
 	}
@@ -98,8 +100,7 @@ if [ -O "$1" ] && [ -G "$1" ]; then replace "$1" "$2" go-w; else replace "$1" "$
 
 // apply reads the file again while the change holds its slot: another task or node may have written it since the plan.
 func (e edit) apply(ctx context.Context, t module.Target) error {
-	fresh := e.as(textProbe(e.path))
-	fresh.Mutates, fresh.Quiet = true, true // never answered from what was fetched before
+	fresh := uncached(e.as(textProbe(e.path)))
 	have, err := readText(ctx, t, e.path, fresh)
 	if err != nil {
 		return module.Untouched(err)
@@ -116,10 +117,17 @@ func (e edit) apply(ctx context.Context, t module.Target) error {
 			err = fmt.Errorf("write %s: %w", e.path, err)
 		}
 	}
-	if err != nil {
-		return errors.Join(err, alter(context.WithoutCancel(ctx), t, e.restore))
+	if err == nil {
+		return alter(ctx, t, e.after)
 	}
-	return alter(ctx, t, e.after)
+	if failed := alter(context.WithoutCancel(ctx), t, e.restore); failed != nil {
+		return errors.Join(err, failed)
+	}
+	return untouchedIf(ctx, err, func() bool {
+		now, err := readText(ctx, t, e.path, fresh)
+		onlyWrites := len(e.before.Argv) == 0 && e.before.Script == ""
+		return err == nil && now == have && onlyWrites
+	})
 }
 
 func (e edit) check(ctx context.Context, t module.Target, text string) error {

@@ -23,12 +23,13 @@ type textFile struct {
 	// unmounted is a mount point above it where nothing is mounted.
 	unmounted string
 	mayBeKey  bool // see noteKeys
+	shared    bool // other hosts may see the same file
 }
 
 var readTextFile = "# read a text file\n" + noteUnmounted + shares.Need + `need_shares "$1"
 p=$(readlink -m -- "$1") || exit
 note "${p%/*}"
-` + noteKeys + `printf '%s\n' "$p"
+` + noteKeys + noteShare + `printf '%s\n' "$p"
 if [ -f "$p" ]; then stat -c %h "$p" && head -c ` + fmt.Sprint(compareLimit+1) + ` "$p"
 elif [ -e "$p" ]; then echo "it is not a regular file" >&2; exit 1
 else echo 0; fi
@@ -42,7 +43,7 @@ func textProbe(path string) transport.Command {
 }
 
 func readText(ctx context.Context, t module.Target, path string, c transport.Command) (textFile, error) {
-	r, err := look(ctx, t, c)
+	r, err := lookAtPath(ctx, t, c)
 	if err != nil {
 		return textFile{}, fmt.Errorf("read %s: %w", path, err)
 	}
@@ -56,6 +57,7 @@ func parseText(path string, r transport.Result) (textFile, error) {
 	}
 	point, out := cutNote(string(r.Stdout), "unmounted")
 	keys, out := cutNote(out, "keys")
+	share, out := cutNote(out, "share")
 	parts := strings.SplitN(out, "\n", 3)
 	switch {
 	case r.Exit != 0 || len(parts) != 3:
@@ -65,29 +67,18 @@ func parseText(path string, r transport.Result) (textFile, error) {
 	case parts[1] != "0" && parts[1] != "1":
 		return textFile{}, fmt.Errorf("%s has %s hard links, which an edit would separate: make the others symbolic links", path, parts[1])
 	}
-	return textFile{path: parts[0], exists: parts[1] == "1", text: parts[2], unmounted: point, mayBeKey: keys != ""}, nil
+	return textFile{
+		path: parts[0], exists: parts[1] == "1", text: parts[2], unmounted: point, mayBeKey: keys != "",
+		shared: share != "" || forecast.MayBeShared(parts[0]),
+	}, nil
 }
 
-// afterPlanned is the file as the earlier tasks of the plan will leave it, and their edits of it.
-func (f textFile) afterPlanned(t module.Target) (textFile, []edit) {
-	var earlier []edit
-	for p, e := range forecast.Each[edit](forecast.Of(t)) {
-		if e.path != f.path || p.Host != t.Host().Name && !onPmxcfs(f.path) {
-			continue
-		}
-		if text, err := e.change(f.text); err == nil { // else that task fails, and this one does not run
-			f.text, f.exists, earlier = text, text != "" || !e.own, append(earlier, e)
-		}
+// slotOf is held by whoever changes a file. All hosts hold the same one for a shared file.
+func slotOf(host, file string, shared bool) map[string]int {
+	if shared {
+		return map[string]int{"file " + file: 1}
 	}
-	return f, earlier
-}
-
-// slot is held by whoever edits the file. All nodes share that of a file in /etc/pve.
-func (f textFile) slot(host string) string {
-	if onPmxcfs(f.path) {
-		return "file " + f.path
-	}
-	return "file " + host + ":" + f.path
+	return map[string]int{"file " + host + ":" + file: 1}
 }
 
 // byLines makes an edit of a function on lines. The kind of line end and a missing last newline are kept.

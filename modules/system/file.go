@@ -142,6 +142,9 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 		return nil, r
 	}
 	a.claim(t, have.path, want)
+	if have, err = a.foresee(ctx, t, have, want); err != nil {
+		return nil, err
+	}
 	todo, coming, err := a.decide(ctx, t, have, want)
 	if err != nil {
 		return nil, err
@@ -149,8 +152,9 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if err := a.checkNeeds(ctx, t, have, todo); err != nil {
 		return nil, err
 	}
-	appears := a.mayAppear(t, have)
-	if coming = cmp.Or(coming, appears); appears != "" && a.State == "absent" {
+	appears := cmp.Or(have.doubt, a.mayAppear(t, have))
+	coming = cmp.Or(coming, appears, todo.guess(have))
+	if appears != "" && a.State == "absent" && todo.nothing() {
 		todo = fileWork{action: module.Delete, risk: lossOf(a), replace: true}
 	}
 	moved, err := a.moveCopy(ctx, t, have)
@@ -172,10 +176,13 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	changes := []module.Change{{
 		ID: host + "/" + a.Path, Host: host, Summary: todo.summary(a), Action: todo.action, Risk: todo.risk,
 		Facts:  []any{a.Target, todo.replace, todo.content, todo.mode, todo.owner, facts},
-		Before: before, After: after, Intent: a.intent(want), Predicted: coming, Impact: impactOfFile(a.Path),
-		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, a, want) },
+		Before: before, After: after, Predicted: coming, Impact: impactOfFile(a.Path),
+		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, a, have, want) },
 	}}
-	forecast.Add(&changes[0], forecast.Path{File: a.Path, Link: a.State == "link"})
+	if have.shared && todo.keepsCopy(a) {
+		changes[0].Slots = slotOf(host, have.path, true)
+	}
+	changes[0].Intent = a.intent(have, todo, want)
 	if changes, err = guardPath(ctx, logins, changes, a.touches(have)); err != nil {
 		return nil, err
 	}
@@ -264,9 +271,20 @@ func refuseFile(host string, a fileArgs) error {
 	return nil
 }
 
-// intent tells later edits of the same file what they will find; nil if that is not known.
-func (a fileArgs) intent(want content) any {
-	e := edit{path: a.Path, secret: want.secret}
+// intent tells later tasks what they will find at the path.
+func (a fileArgs) intent(have state, todo fileWork, want content) forecast.Several {
+	e := a.asEdit(want)
+	where := forecast.Path{File: a.Path, Real: have.path, Link: a.State == "link", Exact: e != nil || a.State == "directory"}
+	values := forecast.Several{where, todo.leaves(have, a, want)}
+	if e != nil {
+		values = append(values, *e, e)
+	}
+	return values
+}
+
+// asEdit is what the task does to the text at its path; nil if that is not known.
+func (a fileArgs) asEdit(want content) *edit {
+	e := &edit{path: a.Path, secret: want.secret}
 	switch {
 	case a.State == "absent":
 		e.change, e.own = func(string) (string, error) { return "", nil }, true

@@ -5,7 +5,6 @@ import (
 	_ "embed"
 	"fmt"
 	"io"
-	"io/fs"
 	"path"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -42,11 +41,28 @@ const (
 	[ -d "$1/" ] || { parents "${1%/*}" && mkdir -p -- "$1" && settle "${1%/*}"; }
 }
 mounted "${1%/*}" && parents "${1%/*}"`
-	makeDirectory = `mounted "${1%/*}" && mkdir -- "$1" && settle "$real"`
-	// makeLink makes the link beside its path and renames it, so that the path is never missing.
-	makeLink = `mounted "${1%/*}" && rm -f -- "$1.pxrun-new" && ln -s -- "$2" "$1.pxrun-new" &&
-mv -fT -- "$1.pxrun-new" "$1" && settle "$real"`
-	removePath = `if [ -d "$1" ] && [ ! -L "$1" ]; then rmdir -- "$1"; else rm -f -- "$1"; fi && settle "${1%/*}"`
+	// The next scripts succeed also if another host has just done the same on a shared file system.
+	makeDirectory = `mounted "${1%/*}" || exit
+complaint=$(mkdir -- "$1" 2>&1) || [ -d "$1" ] || { printf '%s\n' "$complaint" >&2; exit 1; }
+settle "$real"`
+	// makeSharedDirectory takes an owner and a mode. No other host sees the directory before it has them.
+	makeSharedDirectory = beside + `mkdir -- "$new" || exit
+trap '[ ! -d "$new" ] || rmdir -- "$new"' EXIT
+if [ -n "$2" ]; then chown -- "$2" "$new" || exit; fi
+if [ -n "$3" ]; then chmod "0$3" "$new" || exit; fi
+complaint=$(mv -nT -- "$new" "$1" 2>&1)
+[ -d "$1" ] || { printf '%s\n' "${complaint:-it is not a directory}" >&2; exit 1; }
+settle "$real"`
+	// makeLink takes a target and an owner. It makes the link beside its path and renames it, so that the path is never missing.
+	makeLink = beside + `ln -s -- "$2" "$new" || exit
+{ [ -z "$3" ] || chown -h -- "$3" "$new"; } && mv -fT -- "$new" "$1" || { rm -f -- "$new"; exit 1; }
+settle "$real"`
+	removePath = `complaint=$(if [ -d "$1" ] && [ ! -L "$1" ]; then rmdir -- "$1"; else rm -f -- "$1"; fi 2>&1) ||
+{ [ ! -e "$1" ] && [ ! -L "$1" ] && { [ -x "${1%/*}/" ] || [ ! -e "${1%/*}" ]; }; } || { printf '%s\n' "$complaint" >&2; exit 1; }
+settle "${1%/*}"`
+	// beside sets $new to an unused name in the directory of the path.
+	beside = `mounted "${1%/*}" && new=$(mktemp -u "$real/.pxrun.XXXXXXXX") || exit
+`
 	// setPermissions takes an owner and a mode. Only five digits clear the set-group-ID bit of a directory.
 	setPermissions = `set -e
 if [ -n "$2" ]; then chown -h -- "$2" "$1"; fi
@@ -54,8 +70,26 @@ if [ -n "$3" ]; then chmod "0$3" "$1"; fi
 if [ -L "$1" ] || [ ! -r "$1" ]; then settle "${1%/*}"; else sync -- "$1" || sync -f -- "$1"; fi`
 )
 
-// apply brings a path into its state, in as few commands as it can.
-func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, want content) error {
+// apply brings a path from the state have into its own.
+func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, have state, want content) error {
+	if have.shared && w.keepsCopy(a) { // the new content of another host must not replace the backup
+		now, err := readState(ctx, t, uncached(a.probe()))
+		if err != nil {
+			return module.Untouched(err)
+		}
+		if rest, err := compareFile(now, a, want); err != nil || rest.nothing() {
+			return module.Untouched(err)
+		}
+	}
+	return untouchedIf(ctx, w.perform(ctx, t, a, have.shared, want), func() bool {
+		now, err := readState(ctx, t, uncached(a.probe()))
+		now.hasCopy, now.noFolder = have.hasCopy, have.noFolder
+		return err == nil && now == have
+	})
+}
+
+// perform does the work in as few commands as it can.
+func (w fileWork) perform(ctx context.Context, t module.Target, a fileArgs, shared bool, want content) error {
 	if w.content && a.Validator != "" {
 		if err := a.check(ctx, t, want); err != nil {
 			return module.Untouched(err)
@@ -66,18 +100,19 @@ func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, want c
 			return err
 		}
 	}
-	if a.Backup && (w.content || w.replace) && w.action != module.Create {
+	if w.keepsCopy(a) {
 		if err := a.keepCopy(ctx, t, a.Path); err != nil {
 			return module.Untouched(err)
 		}
 	}
+	owner, bits := w.permissions(a)
 	switch {
 	case w.action == module.Delete:
 		return a.change(ctx, t, "remove a path", removePath)
 	case a.State == "link" && w.replace:
-		if err := a.change(ctx, t, "make a link", makeLink, a.Target); err != nil {
-			return err
-		}
+		return a.change(ctx, t, "make a link", makeLink, a.Target, owner)
+	case a.State == "directory" && w.replace && shared && owner+bits != "":
+		return a.change(ctx, t, "make a directory", makeSharedDirectory, owner, bits)
 	case a.State == "directory" && w.replace:
 		if err := a.change(ctx, t, "make a directory", makeDirectory); err != nil {
 			return err
@@ -89,7 +124,10 @@ func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, want c
 			return err
 		}
 	}
-	return w.permissions(ctx, t, a, a.Mode)
+	if owner+bits == "" {
+		return nil
+	}
+	return a.change(ctx, t, "set the permissions", setPermissions, owner, bits)
 }
 
 // moveCopy plans to move a copy that an older version left where it is in effect, if there is one.
@@ -104,7 +142,7 @@ func (a fileArgs) moveCopy(ctx context.Context, t module.Target, have state) ([]
 	host, old := t.Host().Name, a.Path+".pxrun~"
 	return []module.Change{{
 		ID: host + "/" + old, Host: host, Action: module.Update,
-		Intent:  forecast.Several{edit{}, forecast.Path{File: old}},
+		Intent:  forecast.Several{edit{}, forecast.Path{File: old, Real: have.path + ".pxrun~"}, outcome{state: state{kind: "absent"}}},
 		Summary: fmt.Sprintf("move the backup %s to %s, where it has no effect", old, path.Dir(r.Out())),
 		Apply:   func(ctx context.Context, t module.Target) error { return a.keepCopy(ctx, t, old) },
 	}}, nil
@@ -164,22 +202,18 @@ func (w fileWork) put(ctx context.Context, t module.Target, a fileArgs, want con
 	return nil
 }
 
-// permissions sets owner and mode of what already has its content.
-func (w fileWork) permissions(ctx context.Context, t module.Target, a fileArgs, mode fs.FileMode) error {
-	owner, bits := "", ""
+// permissions are the owner and the mode to set, for chown and chmod. Either may be "".
+func (w fileWork) permissions(a fileArgs) (owner, bits string) {
 	if (w.owner || w.replace) && (a.Owner != "" || a.Group != "") {
 		owner = a.Owner
 		if a.Group != "" {
 			owner += ":" + a.Group
 		}
 	}
-	if (w.mode || w.replace || owner != "") && mode != 0 {
-		bits = safefile.FormatMode(mode)
+	if (w.mode || w.replace || owner != "") && a.Mode != 0 {
+		bits = safefile.FormatMode(a.Mode)
 	}
-	if owner == "" && bits == "" {
-		return nil
-	}
-	return a.change(ctx, t, "set the permissions", setPermissions, owner, bits)
+	return owner, bits
 }
 
 // change runs a script on the path.

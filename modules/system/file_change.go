@@ -30,6 +30,11 @@ func (w fileWork) takes(have state) bool {
 	return have.kind != "absent" && (w.replace || w.content && have.size >= smallestImage)
 }
 
+// keepsCopy reports whether the work begins with a backup.
+func (w fileWork) keepsCopy(a fileArgs) bool {
+	return a.Backup && (w.content || w.replace) && w.action != module.Create
+}
+
 // compareFile decides. It refuses to put one kind of thing in the place of another unless it was told to.
 func compareFile(have state, a fileArgs, want content) (fileWork, error) {
 	if a.State == "absent" {
@@ -150,10 +155,18 @@ func orNone(m map[string]any) any {
 	return m
 }
 
+// earlierContent stands for a content that an earlier task writes. Only that task knows whether it may be shown.
+const earlierContent = "(what an earlier task writes)"
+
 // oldText fetches what is overwritten, where that can be shown. A file that changed since its digest was read is not
 // worth an error: it is planned anew before anything is done.
 func oldText(ctx context.Context, t module.Target, have state, a fileArgs, text []byte) (oldFile, error) {
-	if text == nil || have.kind != "file" || have.size > compareLimit {
+	switch {
+	case text == nil || have.kind != "file":
+		return oldFile{}, nil
+	case have.rewritten:
+		return oldFile{text: []byte(earlierContent + "\n")}, nil
+	case have.size > compareLimit:
 		return oldFile{}, nil
 	}
 	return readOld(ctx, t, a.Path, true)
@@ -167,20 +180,23 @@ func (w fileWork) properties(have state, a fileArgs, want content) map[string]an
 		if have.target != "" {
 			m["target"] = have.target
 		}
-		if have.kind == "file" {
+		if have.kind == "file" && !have.rewritten {
 			m["size"] = have.size
 		}
 	}
 	if w.content && have.kind == "file" {
 		m["content"] = digest(have.size, have.sum)
+		if have.rewritten {
+			m["content"] = earlierContent
+		}
 		if want.secret {
 			m["content"] = secret.Masked
 		}
 	}
-	if w.mode {
+	if w.mode && have.mode != 0 {
 		m["mode"] = safefile.FormatMode(have.mode)
 	}
-	if w.owner {
+	if w.owner && have.owner+have.group != "" {
 		m["owner"] = have.owner + ":" + have.group
 	}
 	return m

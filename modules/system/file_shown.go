@@ -97,7 +97,11 @@ type oldFile struct {
 
 // readOld inspects a file, and reads its text if that is wanted. One that does not exist has nothing private.
 func readOld(ctx context.Context, t module.Target, path string, withText bool) (oldFile, error) {
-	r, err := run(ctx, t, transport.Command{Script: readOldFile, Argv: []string{path, yes(withText)}, Timeout: probeLimit})
+	c := transport.Command{Script: readOldFile, Argv: []string{path, yes(withText)}, Timeout: probeLimit}
+	r, err := lookAtPath(ctx, t, c)
+	if err == nil {
+		err = r.Err(c)
+	}
 	if err != nil {
 		return oldFile{}, fmt.Errorf("read %s for the diff: %w", path, err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // state is what stands at a path of a host.
@@ -31,6 +32,11 @@ type state struct {
 	noFolder     bool   // the directory above it cannot be entered
 	hasCopy      bool   // a backup lies beside it
 	mayBeKey     bool   // see noteKeys
+	shared       bool   // other hosts may see the same path
+
+	// The rest is set where the state is that after earlier tasks. A mode, owner or digest is then empty if it is not known.
+	rewritten bool   // the content is not that on the host now
+	doubt     string // why the run may find another state
 }
 
 // readFileState tells everything about one path in one read. Scripts of several lines begin with a comment, since their
@@ -41,10 +47,10 @@ need_shares "${p%/*}/"
 note "${p%/*}"
 if cd -P -- "${p%/*}/" 2>/dev/null; then printf 'in %s\n' "$PWD"; fi
 if [ -f "$p.pxrun~" ]; then echo copy beside; fi
-` + noteKeys + `p=$1
-if [ -L "$p" ]; then echo link; stat -c '%a %U %G %u %g %s' "$p"; readlink "$p"
-elif [ -d "$p" ]; then echo directory; stat -c '%a %U %G %u %g %s' "$p"; ls -A "$p" | head -n 1
-elif [ -f "$p" ]; then echo file; stat -c '%a %U %G %u %g %s' "$p"; if [ "$2" = yes ]; then exec sha256sum <"$p"; fi
+` + noteKeys + noteShare + `p=$1
+if [ -L "$p" ]; then echo link; stat -c '%a %U %G %u %g %s' "$p" && readlink "$p"
+elif [ -d "$p" ]; then echo directory; stat -c '%a %U %G %u %g %s' "$p" && ls -A "$p" | head -n 1
+elif [ -f "$p" ]; then echo file; stat -c '%a %U %G %u %g %s' "$p" && if [ "$2" = yes ]; then exec sha256sum <"$p"; fi
 elif [ -e "$p" ]; then echo other; stat -c '%a %U %G %u %g %s' "$p"
 else echo absent; fi
 `
@@ -63,7 +69,10 @@ func (a fileArgs) probe() transport.Command {
 }
 
 func readState(ctx context.Context, t module.Target, c transport.Command) (state, error) {
-	r, err := run(ctx, t, c)
+	r, err := lookAtPath(ctx, t, c)
+	if err == nil {
+		err = r.Err(c)
+	}
 	if err != nil {
 		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
 	}
@@ -74,6 +83,7 @@ func readState(ctx context.Context, t module.Target, c transport.Command) (state
 	dir, out := cutNote(out, "in")
 	copied, out := cutNote(out, "copy")
 	keys, out := cutNote(out, "keys")
+	share, out := cutNote(out, "share")
 	s, err := parseState(out, c.Argv[1] == "yes")
 	if err != nil {
 		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
@@ -81,6 +91,7 @@ func readState(ctx context.Context, t module.Target, c transport.Command) (state
 	s.unmounted, s.hasCopy, s.noFolder = point, copied != "", dir == ""
 	s.mayBeKey = keys != ""
 	s.path = path.Join(cmp.Or(dir, path.Dir(path.Clean(c.Argv[0]))), path.Base(c.Argv[0]))
+	s.shared = share != "" || forecast.MayBeShared(s.path)
 	return s, nil
 }
 

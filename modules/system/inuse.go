@@ -45,7 +45,7 @@ func (k taking) check(ctx context.Context, t module.Target) (coming string, err 
 	for _, u := range k.users(h, k.path) {
 		switch {
 		case u.Kind != k.firm && slices.Contains(k.allowed, u.Name):
-		case forecast.Of(t).Some(func(c forecast.Change) bool { return mayEnd(c, host, u) }):
+		case forecast.Of(t).Awaits(forecast.Opaque), forecast.Of(t).Some(func(c forecast.Change) bool { return mayEnd(c, host, u) }):
 			coming = "an earlier task may end its use by " + u.Name
 		default:
 			uses, names = append(uses, u), append(names, u.Name)

@@ -86,9 +86,9 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 	}
 	a.claim(t, have.path)
 	e := a.edit(host)
-	coming := ""
+	have, coming := have.behind(t, a.Path)
 	if then, _ := have.afterPlanned(t); !then.exists {
-		coming = cmp.Or(mayBring(t, a.Path), mayBring(t, have.path))
+		coming = cmp.Or(coming, mayBring(t, a.Path), mayBring(t, have.path))
 		if coming == "" && have.unmounted == "" && !a.Create && a.Ensure != "absent" {
 			return nil, permit.With(&module.Refusal{
 				Host: host, Gate: e.summary, Saw: "the file does not exist", Want: "an existing file",
@@ -101,6 +101,11 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 		return nil, err
 	}
 	changes, err := e.plan(t, have)
+	if errors.As(err, new(textRefusal)) {
+		if doubt := mayAlter(t, have.path, have.shared); doubt != "" {
+			coming, err = doubt, nil
+		}
+	}
 	if len(changes) > 0 && have.mayBeKey {
 		var ending string
 		ending, err = rewriting(have.path, a.AllowInUse).check(ctx, t)
@@ -112,7 +117,7 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 	}
 	if err == nil && len(changes) == 0 && coming != "" {
 		changes = []module.Change{{ID: host + "/" + a.Path, Host: host, Summary: e.summary, Action: module.Update, Apply: e.apply}}
-		forecast.Add(&changes[0], forecast.Path{File: a.Path})
+		forecast.Add(&changes[0], forecast.Path{File: a.Path, Real: have.path})
 	}
 	if err != nil {
 		return nil, err
@@ -140,12 +145,17 @@ func (a lineArgs) edit(host string) edit {
 			lines, r := change(lines)
 			if r != nil {
 				r.Host, r.Gate = host, summary
-				return nil, r
+				return nil, textRefusal{r}
 			}
 			return lines, nil
 		}),
 	}
 }
+
+// textRefusal is a refusal for what a file holds.
+type textRefusal struct{ error }
+
+func (r textRefusal) Unwrap() error { return r.error }
 
 type lineChange func(lines []string) ([]string, *module.Refusal)
 

@@ -15,7 +15,7 @@ import (
 
 // mayBring is the reason for a forecast if an earlier task may create what is missing on the host, and else "".
 func mayBring(t module.Target, missing string) string {
-	earlier := forecast.Of(t).On(t.Host().Name)
+	earlier := forecast.BesidesFiles(t).On(t.Host().Name)
 	if earlier.Awaits(forecast.Opaque|forecast.Installs|forecast.Files|forecast.Devices) ||
 		earlier.Some(func(c forecast.Change) bool { return mayCreate(c, missing) }) {
 		return "an earlier task may create " + missing
@@ -27,7 +27,7 @@ func mayBring(t module.Target, missing string) string {
 // share, so the tasks of all hosts count.
 func mayBringFolder(t module.Target, folder string) bool {
 	return mayBring(t, folder) != "" || forecast.Of(t).Some(func(c forecast.Change) bool {
-		return mayCreate(c, folder) || strings.Contains(c.Path().File, folder+"/")
+		return mayCreate(c, folder) || (c.Action != module.Delete && strings.Contains(c.Path().File, folder+"/"))
 	})
 }
 
@@ -45,12 +45,17 @@ func mayCreate(c forecast.Change, missing string) bool {
 // mayBringName is mayBring for a user or a group. A service may bring one from a directory server.
 func mayBringName(t module.Target, more forecast.Effect, noun, name string) string {
 	host, what := t.Host().Name, "the "+noun+" "+name
-	earlier := forecast.Of(t).On(host)
+	earlier := forecast.BesidesFiles(t).On(host)
+	for c := range forecast.Touching(t, "/etc/passwd", "/etc/group") {
+		if c.Brings(forecast.Need{Thing: forecast.Account}) {
+			return "an earlier task may create " + what
+		}
+	}
 	if earlier.AwaitsKind("account") || earlier.Some(func(c forecast.Change) bool {
 		made, _ := forecast.Value[account](c)
 		group, _ := forecast.Value[newGroup](c)
 		named := string(made) == name || string(group) == name
-		return (named && c.Action != module.Delete) || c.Brings(forecast.Need{Thing: forecast.Account})
+		return named && c.Action != module.Delete
 	}) {
 		return "an earlier task may create " + what
 	}
@@ -62,7 +67,7 @@ func (a fileArgs) mayAppear(t module.Target, have state) string {
 	if have.kind != "absent" || module.SituationOf(t).Comparing {
 		return ""
 	}
-	earlier := forecast.Of(t).On(t.Host().Name)
+	earlier := forecast.BesidesFiles(t).On(t.Host().Name)
 	for _, name := range forecast.Each[account](earlier) {
 		if strings.HasPrefix(a.Path+"/", accountArgs{Name: string(name)}.usualHome()+"/") {
 			return "an earlier task may create " + a.Path

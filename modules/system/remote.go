@@ -2,7 +2,9 @@ package system
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -24,6 +26,35 @@ func run(ctx context.Context, t module.Target, c transport.Command) (transport.R
 // look runs a command on the target's host, whose status is an answer.
 func look(ctx context.Context, t module.Target, c transport.Command) (transport.Result, error) {
 	return members.Try(ctx, t, t.Host().Name, c)
+}
+
+// lookAtPath is look for a script that reads a path in several steps. It fails if another host removes or replaces the
+// path meanwhile, so a failed read is repeated once. The further argument keeps the first answer from being reused.
+func lookAtPath(ctx context.Context, t module.Target, c transport.Command) (transport.Result, error) {
+	r, err := look(ctx, t, c)
+	if err != nil || r.Exit == 0 {
+		return r, err
+	}
+	c.Argv = append(slices.Clip(c.Argv), "again")
+	return look(ctx, t, c)
+}
+
+// uncached is a read that is never answered from what was fetched before. A plan cannot send it.
+func uncached(c transport.Command) transport.Command {
+	c.Mutates, c.Quiet = true, true
+	return c
+}
+
+// untouchedIf marks the error of a write as module.Untouched if the write has ended and a new read finds all as before.
+func untouchedIf(ctx context.Context, err error, asBefore func() bool) error {
+	_, lost := errors.AsType[*transport.LostError](err)
+	_, late := errors.AsType[*transport.TimeoutError](err)
+	_, marked := errors.AsType[*module.UntouchedError](err)
+	mayGoOn := lost || late || ctx.Err() != nil
+	if err == nil || marked || mayGoOn || !asBefore() {
+		return err
+	}
+	return module.Untouched(err)
 }
 
 // lookAll makes several reads of the target's host in one round trip.

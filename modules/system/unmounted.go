@@ -15,6 +15,14 @@ import (
 var noteUnmounted = safefile.Unmounted + `note() { ! unmounted "$1" || echo "unmounted $bare"; }
 `
 
+// noteShare follows need_shares, which lists the host's shares in $stops. It prints the note "share" if $p is on one.
+const noteShare = `at=$p
+while [ -n "${stops-}" ] && [ -n "$at" ]; do
+	case $stops in *"<$at>"*) echo share yes; break ;; esac
+	at=${at%/*}
+done
+`
+
 // cutNote takes a line with a name and a value from the start of an output. The value is "" without it.
 func cutNote(out, name string) (value, rest string) {
 	line, noted := strings.CutPrefix(out, name+" ")
@@ -41,7 +49,7 @@ func needShares(file string, out []byte) error {
 // now, if any. If an earlier task may change that, it returns the reason for a forecast instead.
 func needMount(t module.Target, gate, file, point string) (coming string, err error) {
 	earlier := forecast.Of(t)
-	point = cmp.Or(point, earlier.On(t.Host().Name).BareAbove(file))
+	point = cmp.Or(point, forecast.BesidesFiles(t).On(t.Host().Name).BareAbove(file))
 	if point == "" {
 		return "", nil
 	}
@@ -69,7 +77,7 @@ func needMount(t module.Target, gate, file, point string) (coming string, err er
 
 // needWritable refuses to change a file on a data set that earlier tasks leave read-only.
 func needWritable(t module.Target, gate, file string) error {
-	earlier := forecast.Of(t).On(t.Host().Name)
+	earlier := forecast.BesidesFiles(t).On(t.Host().Name)
 	point := earlier.ReadOnlyAbove(file)
 	if point == "" || earlier.May(forecast.Opaque) || module.SituationOf(t).Comparing {
 		return nil

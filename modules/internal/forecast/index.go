@@ -25,7 +25,7 @@ func indexOf(t module.Target) *index {
 	}
 	x.mu.Lock()
 	n := len(x.seen.planned)
-	if n == 0 || n > len(all.planned) || &all.planned[0] != &x.seen.planned[0] || all.planned[n-1].ID != x.lastID {
+	if !continues(all.planned, x.seen.planned, x.lastID) {
 		n, x.byID, x.members = 0, map[string][]Change{}, nil
 		x.byTag = map[Tag][]module.Planned{}
 	}
@@ -43,6 +43,12 @@ func indexOf(t module.Target) *index {
 	}
 	x.seen = all
 	return x
+}
+
+// continues reports whether a list of changes has grown from one that was seen before, and ended with an ID then.
+func continues(all, seen []module.Planned, lastID string) bool {
+	n := len(seen)
+	return n > 0 && n <= len(all) && &all[0] == &seen[0] && all[n-1].ID == lastID
 }
 
 // LastOf is the last earlier change of an object; nil if there is none.

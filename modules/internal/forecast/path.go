@@ -16,6 +16,10 @@ type Path struct {
 	File, API string
 	// Link says that the file becomes a symbolic link, through which any other path may come to exist.
 	Link bool
+	// Real is File with the links resolved; "" if that is not known.
+	Real string
+	// Exact says that the change only affects File and the directories above it, and that its other values tell how.
+	Exact bool
 }
 
 // Path returns the cleaned path of the change; the zero value if it has none.

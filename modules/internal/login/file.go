@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/pve/sshd"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // File is a path that a change is about to touch.
@@ -23,9 +25,8 @@ type File struct {
 
 // File judges the change of a path, and puts it under the guard if a login rests on that path.
 func (g *Guard) File(ctx context.Context, c *module.Change, file File) error {
-	edits, unsure := g.earlier()
-	for _, e := range edits { // they may name further files
-		if strings.HasPrefix(e.Names[0], sshd.Main) {
+	for p := range forecast.Touching(g.t, path.Dir(sshd.Main)) { // its edits may name further files
+		if e, is := editOf(p); is && strings.HasPrefix(e.Names[0], sshd.Main) {
 			added, _ := e.Change("") // one that fails adds nothing
 			g.config += added + "\n"
 		}
@@ -38,6 +39,7 @@ func (g *Guard) File(ctx context.Context, c *module.Change, file File) error {
 	if err != nil {
 		return err
 	}
+	edits, unsure := g.earlier()
 	if file.Change != nil {
 		edits = append(edits, file.Edit)
 	}

@@ -23,13 +23,17 @@ type Editor interface {
 	Edit() (e Edit, is bool)
 }
 
+func editOf(c forecast.Change) (e Edit, is bool) {
+	if editor, ok := forecast.Value[Editor](c); ok {
+		return editor.Edit()
+	}
+	return Edit{}, false
+}
+
 // earlier returns what earlier tasks of the plan will edit. others says that they change more than that.
 func (g *Guard) earlier() (edits []Edit, others bool) {
 	for p := range forecast.Of(g.t).All() {
-		e, is := Edit{}, false
-		if editor, ok := forecast.Value[Editor](p); ok {
-			e, is = editor.Edit()
-		}
+		e, is := editOf(p)
 		if is && (p.Host == g.host() || strings.HasPrefix(e.Names[0], "/etc/pve/")) {
 			edits = append(edits, e)
 		}
