@@ -120,8 +120,9 @@ func newPagePlanTask(p *engine.Plan, t engine.TaskPlan) pagePlanTask {
 		mark, r := symbol(g.Change)
 		task.Changes = append(task.Changes, pagePlanChange{
 			Symbol: pageMarked(mark, r.class()), Hosts: strings.Join(g.hosts, ", "),
-			Summary: strings.Join(summaryLines(g.Change), "\n"), Condition: g.condition, Notes: pageNotes(g.Change),
-			Detail: Look{Unicode: true, Whole: true}.detail(g.Change, 0),
+			Summary: strings.Join(summaryLines(g.Change), "\n"), Notes: pageNotes(g.Change),
+			Condition: besideForecast(g.plannedChange).condition,
+			Detail:    Look{Unicode: true, Whole: true}.detail(g.Change, 0),
 		})
 	}
 	return task

@@ -83,6 +83,9 @@ func (p *plainSink) lines(e event.Event, s *stepState) []string {
 		b.Error = strings.TrimPrefix(strings.TrimPrefix(b.Error, e.Host+": "), statusWord(b.Status)+": ") // both are told before it
 		return p.host(at, b)
 	case event.StepDone:
+		if p.t.endedAsBefore(s, b.Status) {
+			return []string{at + ": " + doneBefore}
+		}
 		return []string{fmt.Sprintf("%s: %s (%s)", at, statusWord(b.Status), Duration(b.Duration))}
 	case event.Output:
 		if p.t.Level >= Verbose {

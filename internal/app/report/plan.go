@@ -244,7 +244,7 @@ func itemChanges(t engine.TaskPlan) iter.Seq2[string, plannedChange] {
 	return func(yield func(string, plannedChange) bool) {
 		for _, h := range t.Hosts {
 			for _, c := range h.Changes {
-				if c.Host = cmp.Or(c.Host, h.Host); !yield(h.Item, plannedChange{c, conditionOf(c, h.Condition)}) {
+				if c.Host = cmp.Or(c.Host, h.Host); !yield(h.Item, plannedChange{c, cleanCondition(h.Condition)}) {
 					return
 				}
 			}
@@ -302,7 +302,7 @@ func (v *planView) changes(changes []plannedChange) {
 		if all := v.hosts(g.hosts, 3); all != hostList(g.hosts, 3) { // too many for the column
 			notes = slices.Insert(notes, 0, "on "+all)
 		}
-		indent := v.writeChange("    "+v.paint(r, mark)+" "+hosts+"  ", g.plannedChange)
+		indent := v.writeChange("    "+v.paint(r, mark)+" "+hosts+"  ", besideForecast(g.plannedChange))
 		for _, note := range notes {
 			v.lines(v.beside(indent, caution, note))
 		}

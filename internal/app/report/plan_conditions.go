@@ -11,13 +11,16 @@ import (
 // checkedAgain describes a task that has nothing to do now, and that the run decides.
 const checkedAgain = "checked again in the run"
 
+// shortCondition is the width up to which a condition is not wrapped.
+const shortCondition = 40
+
 // plannedChange is a change with the condition on which the run makes it. A certain change has no condition.
 type plannedChange struct {
 	module.Change
 	condition string
 }
 
-// countConditional counts the changes that are marked with a condition, among those of countExpected.
+// countConditional counts the changes that have a condition, among those of countExpected.
 func countConditional(changes []plannedChange) (n int) {
 	for _, c := range changes {
 		if c.condition != "" && !unexpected(c.Change) {
@@ -32,7 +35,15 @@ func withCondition(text, condition string) string {
 	if condition == "" {
 		return text
 	}
-	return text + ", " + condition
+	return text + ", " + unbroken(condition)
+}
+
+// unbroken keeps a short condition on one line.
+func unbroken(condition string) string {
+	if textWidth(condition) > shortCondition {
+		return condition
+	}
+	return strings.ReplaceAll(condition, " ", hard)
 }
 
 // conditionMark is the mark of a conditional change; "" for a certain one.

@@ -100,6 +100,14 @@ func TestAFoldedPlanKeepsCertainAndConditionalChangesApart(t *testing.T) {
 	require.NotContains(t, out, "nothing to do")
 }
 
+func TestAConditionalForecastIsMarkedWhereItsReasonIsLeftOut(t *testing.T) {
+	remove := module.Change{Summary: "remove /tmp/x", Action: module.Delete, Risk: module.RiskDestructive, Predicted: "a command may make it"}
+	plan := large()
+	plan.Tasks = append(plan.Tasks, taskOf("file", "clean", onHost("n1", afterConvert, remove)))
+	require.Regexp(t, `(?s)remove /tmp/x \(if needed\).*Cannot be undone  remove /tmp/x, if needed after task convert`, shortPlan(t, plan, 100))
+	require.Regexp(t, `remove /tmp/x\n.*\n.*forecast: `, shortPlan(t, plan, 0))
+}
+
 func TestAForecastKeepsTheConditionOfItsTask(t *testing.T) {
 	restart := restartOf("app.service")
 	restart.Predicted = "an earlier task may create the unit"

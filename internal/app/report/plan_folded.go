@@ -203,7 +203,7 @@ func (v *planView) foldedChanges(name string, changes []plannedChange, who func(
 		head := margin + v.paint(colour, mark) + " " + v.paint(strong, name) + gap + pad(who(r.hosts), 4) + "  "
 		text, below := v.changeText(r.Change), slices.Concat(r.details, r.others)
 		if mark := v.conditionMark(r.plannedChange); mark != "" {
-			text += " " + mark
+			text += " " + unbroken(mark)
 		}
 		all := v.between() + strings.Join(below, v.between())
 		switch {

@@ -100,7 +100,7 @@ func differences(first, h engine.HostPlan) (words []string) {
 // likeFirst writes the items after the first, with the values in which they differ from it.
 func (v *planView) likeFirst(items []engine.HostPlan) {
 	same := "steps"
-	if conditionOf(items[0].Changes[0], items[0].Condition) != "" {
+	if items[0].Condition != "" {
 		same = "steps and condition"
 	}
 	v.hanging("    ", dim, fmt.Sprintf("%d more like %s, each with the same %s; -v shows them whole:", len(items)-1, items[0].Item, same))

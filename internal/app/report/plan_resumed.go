@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
 )
 
 // doneBefore is the engine's reason for skipping work that an earlier attempt of the run has completed.
@@ -53,4 +54,15 @@ func (v *planView) writeDoneBefore() {
 	if len(names) > 0 {
 		v.hanging(v.paint(dim, v.pick("·", "-"))+" ", dim, doneBefore+": "+strings.Join(names, ", "))
 	}
+}
+
+type stepOnHost struct{ step, host string }
+
+// endedAsBefore reports whether a task of a resumed run has only taken over its earlier results, on all of its hosts.
+func (t *tracker) endedAsBefore(s *stepState, status event.Status) bool {
+	if s == nil || len(s.hosts) == 0 || len(s.made) > 0 {
+		return false
+	}
+	repeated := func(host string) bool { return !t.doneBefore[stepOnHost{s.path, host}] }
+	return (status == event.OK || status == event.Changed) && !slices.ContainsFunc(s.hosts, repeated)
 }

@@ -110,8 +110,12 @@ func (v *planView) shortChanges(name string, changes []plannedChange, who func([
 		}
 		mark, r := symbol(g.Change)
 		head := margin + v.paint(r, mark) + " " + label + pad(who(g.hosts), 4) + "  "
+		showsForecast := g.Predicted != "" && (packages || final)
+		if showsForecast {
+			g.plannedChange = besideForecast(g.plannedChange)
+		}
 		indent := v.writeChange(head, g.plannedChange)
-		if g.Predicted != "" && (packages || final) {
+		if showsForecast {
 			v.hanging(indent, dim, "forecast: "+g.Predicted)
 		}
 		for _, detail := range v.changeDetail(g.Change, v.Width-4) { // a diff needs the whole width

@@ -62,12 +62,12 @@ func deferredText(reason string) string {
 // ifNeeded begins the condition of a change that an earlier task may make unnecessary.
 const ifNeeded = "if needed"
 
-// conditionOf is the condition with which a change is marked. A forecast says already that it is planned again in the run.
-func conditionOf(c module.Change, condition string) string {
-	if c.Predicted != "" && strings.HasPrefix(condition, ifNeeded) {
-		return ""
+// besideForecast is a change as it is shown above its forecast, which says already that an earlier task may affect it.
+func besideForecast(c plannedChange) plannedChange {
+	if c.Predicted != "" && strings.HasPrefix(c.condition, ifNeeded) {
+		c.condition = ""
 	}
-	return cleanCondition(condition)
+	return c
 }
 
 // briefCondition leaves out after which task a change may be needed.

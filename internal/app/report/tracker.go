@@ -41,29 +41,30 @@ type Options struct {
 
 // tracker is what is known of a run from its events so far. It is a fold: no clock, no writer.
 type tracker struct {
-	run       string
-	start     event.RunStarted
-	began     time.Time
-	first     time.Time // when the first of the attempts seen began
-	steps     map[string]*stepState
-	active    []*stepState
-	finished  int // steps
-	broken    int // changes that were begun and failed
-	raw       rawChanges
-	planning  bool // tasks are being planned, before the first one acts
-	acted     bool // the first task that acts has been announced
-	restored  int  // temporary changes that were taken back
-	connected int
-	times     map[string]time.Duration // of each host, all steps together
-	hosts     []string                 // in the order in which they were first heard of
-	places    map[string]int           // of each host in hosts, from 1
-	turns     []*turnState             // hosts of rolling blocks under way
-	waits     []*waitState
-	rollout   rollout
-	warnedBy  map[string]string       // the first task that gave a warning, by host and text
-	planned   map[string]plannedCount // by task
-	rolls     bool                    // the run has a rolling block with a course
-	working   time.Time               // when the first task after the plan started
+	run        string
+	start      event.RunStarted
+	began      time.Time
+	first      time.Time // when the first of the attempts seen began
+	steps      map[string]*stepState
+	active     []*stepState
+	finished   int // steps
+	broken     int // changes that were begun and failed
+	raw        rawChanges
+	planning   bool // tasks are being planned, before the first one acts
+	acted      bool // the first task that acts has been announced
+	restored   int  // temporary changes that were taken back
+	connected  int
+	times      map[string]time.Duration // of each host, all steps together
+	hosts      []string                 // in the order in which they were first heard of
+	places     map[string]int           // of each host in hosts, from 1
+	turns      []*turnState             // hosts of rolling blocks under way
+	waits      []*waitState
+	rollout    rollout
+	warnedBy   map[string]string       // the first task that gave a warning, by host and text
+	planned    map[string]plannedCount // by task
+	doneBefore map[stepOnHost]bool     // what the plan of a resume leaves out
+	rolls      bool                    // the run has a rolling block with a course
+	working    time.Time               // when the first task after the plan started
 }
 
 // stepState is one task under way.
@@ -92,7 +93,7 @@ type hostState struct {
 func newTracker() *tracker {
 	return &tracker{
 		steps: map[string]*stepState{}, times: map[string]time.Duration{}, places: map[string]int{},
-		warnedBy: map[string]string{}, planned: map[string]plannedCount{},
+		warnedBy: map[string]string{}, planned: map[string]plannedCount{}, doneBefore: map[stepOnHost]bool{},
 	}
 }
 
@@ -136,6 +137,9 @@ func (t *tracker) see(e event.Event) *stepState {
 	case event.StepPlanned:
 		if s != nil && s.planning {
 			t.planned[e.Step] = t.planned[e.Step].plus(b)
+			if b.Skipped == doneBefore {
+				t.doneBefore[stepOnHost{e.Step, e.Host}] = true
+			}
 		}
 		if s != nil && (b.Skipped != "" || b.Deferred != "") {
 			s.reason = b.Skipped + b.Deferred

@@ -212,6 +212,9 @@ func (t transcript) sortHosts(hosts []string) {
 func (t transcript) place(host string) int { return t.places[host] }
 
 func (t transcript) outcome(s *stepState, b event.StepDone) string {
+	if t.endedAsBefore(s, b.Status) {
+		return t.paint(dim, doneBefore)
+	}
 	if len(s.outcome) == 0 {
 		text := statusWord(b.Status)
 		if s.reason != "" {
