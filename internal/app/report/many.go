@@ -313,7 +313,7 @@ func (v *manyView) remarks() {
 		if !c.Out {
 			writers = slices.Concat([]func(*planView){(*planView).blocks, (*planView).warnings, (*planView).notInEffect}, writers)
 			if !v.Summary {
-				writers = slices.Insert(writers, 0, (*planView).writeDoneBefore, (*planView).writeCheckedAgain)
+				writers = slices.Insert(writers, 0, (*planView).writeDoneBefore, func(one *planView) { one.writeCheckedAgain() })
 			}
 			writers = append(writers, func(one *planView) {
 				one.WriteString(strings.Join(one.partial(c.Plan.Partial), "\n"))

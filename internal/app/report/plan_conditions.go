@@ -141,7 +141,7 @@ func (v *planView) writeChecks(t engine.TaskPlan) (wrote bool) {
 }
 
 // writeCheckedAgain names in one line the tasks that have nothing to do now and are checked again in the run.
-func (v *planView) writeCheckedAgain() {
+func (v *planView) writeCheckedAgain() (wrote bool) {
 	var names []string
 	for _, t := range v.plan.Tasks {
 		if v.sharesCheckLine(t) {
@@ -151,6 +151,7 @@ func (v *planView) writeCheckedAgain() {
 	if len(names) > 0 {
 		v.hanging(v.paint(caution, "?")+" ", dim, checkedAgain+": "+strings.Join(names, ", "))
 	}
+	return len(names) > 0
 }
 
 // sharesCheckLine reports whether writeCheckedAgain names a task. A task that shows the answers of gates has a heading.

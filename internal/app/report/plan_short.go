@@ -62,13 +62,28 @@ func (v *planView) shortTasks() {
 			v.shortChanges(pad(name, nameWidth), changes, who, "")
 		}
 	}
-	v.writeCheckedAgain()
+	most := len(done)
+	if v.writeCheckedAgain() { // the tasks with nothing to do then take one line, so that the plan does not grow
+		most = v.namesThatFit("= "+nothingToDo, done)
+	}
 	if len(done) > 0 {
-		v.hanging(v.paint(good, v.pick("✓", "="))+" ", dim, "nothing to do: "+strings.Join(done, ", "))
+		v.hanging(v.paint(good, v.pick("✓", "="))+" ", dim, nothingToDo+hostList(done, most))
 	}
 	if len(skipped) > 0 {
 		v.hanging(v.paint(dim, v.pick("·", "-"))+" ", dim, "skipped: "+strings.Join(skipped, ", "))
 	}
+}
+
+// nothingToDo begins the line of the tasks that the run leaves alone.
+const nothingToDo = "nothing to do: "
+
+// namesThatFit is how many names hostList can show on one line after a label; at least one.
+func (v *planView) namesThatFit(label string, names []string) int {
+	most := len(names)
+	for most > 1 && v.Width > 0 && textWidth(label+hostList(names, most)) > v.Width {
+		most--
+	}
+	return most
 }
 
 // remarks are what a task tells the approver besides its changes and gates, such as the backups of a recovery.
