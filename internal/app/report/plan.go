@@ -244,7 +244,8 @@ func itemChanges(t engine.TaskPlan) iter.Seq2[string, plannedChange] {
 	return func(yield func(string, plannedChange) bool) {
 		for _, h := range t.Hosts {
 			for _, c := range h.Changes {
-				if c.Host = cmp.Or(c.Host, h.Host); !yield(h.Item, plannedChange{c, cleanCondition(h.Condition)}) {
+				c.Host = cmp.Or(c.Host, h.Host)
+				if !yield(h.Item, plannedChange{c, cleanCondition(h.Condition)}) {
 					return
 				}
 			}
