@@ -57,7 +57,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		return nil
 	}
 	if err != nil || c.skip != "" {
-		return err
+		return cmp.Or(err, look.resumed.problem)
 	}
 	act.asked = c
 	hp := r.approval(n, subject, c.item)

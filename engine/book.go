@@ -45,6 +45,8 @@ type node struct {
 	left  string   // why tags or the selection leave it out
 	// narrowed says that the selection has only some of its items.
 	narrowed bool
+	// repaired says that a later task of its rolling block handles its failure.
+	repaired bool
 
 	mu    sync.Mutex
 	hosts []string // once known; nil before
@@ -116,6 +118,7 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 	if problems.HasErrors() {
 		return nil, problems
 	}
+	b.findRepairs()
 	b.past = e.readPastWork(b)
 	used := map[string]bool{}
 	for _, n := range b.nodes {

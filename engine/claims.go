@@ -83,13 +83,14 @@ func (p *planner) own(ctx context.Context, n *node, plans []HostPlan) {
 }
 
 // restOn makes a forecast of a plan that was compared with a value which an earlier task is about to change. Without
-// changes it is deferred, unless the run checks it again anyway.
+// changes it is deferred.
 func (h *HostPlan) restOn(why string) {
 	for i := range h.Changes {
 		h.Changes[i].Predicted = cmp.Or(h.Changes[i].Predicted, why)
 	}
-	if len(h.Changes) == 0 && h.Condition == "" {
+	if len(h.Changes) == 0 {
 		h.Deferred = why
+		h.Condition = ""
 		h.result = nil
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/convert"
 )
 
 // This file finds the tasks that an earlier change of the run may affect. Package certainty decides; see ADR 123.
@@ -90,6 +92,9 @@ func (p *planner) evidenceOf(n *node, s *subject, c *call, hp *HostPlan) certain
 	if e.Cause == nil && n.task.NeedsFacts {
 		e.Cause = p.changed.Affecting(certainty.Facts(s.name), earlier)
 	}
+	if e.Cause != nil && c.args != nil && !n.isGeneral() {
+		hp.footprint.Deletion = n.deletionOf(n.task.Module.Args().Encode(c.args))
+	}
 	return e
 }
 
@@ -106,17 +111,59 @@ func (p *planner) comesBefore(n *node, host string) func(*certainty.Change) bool
 }
 
 // makeConditional marks a plan as one that an earlier change may affect.
-func (p *planner) makeConditional(hp *HostPlan, cause *certainty.Change) {
-	after := "after task " + p.b.nodes[cause.Task].task.Name
-	hp.Condition = "if needed " + after
+func (p *planner) makeConditional(n *node, hp *HostPlan, cause *certainty.Change) {
+	earlier := p.b.nodes[cause.Task]
+	hp.Condition = "if needed after task " + earlier.task.Name
 	hp.result = nil
-	if hp.footprint.Deletion != "" && len(hp.Changes) == 0 {
-		hp.Condition = "if it exists " + after
-		hp.Changes = []module.Change{{
-			ID: hp.reader.Host + "/delete", Host: hp.reader.Host, Summary: hp.footprint.Deletion, Action: module.Delete,
-			Risk: module.RiskDestructive, Facts: []any{hp.footprint.Deletion},
-		}}
+	if len(hp.Changes) > 0 {
+		return
 	}
+	if hp.footprint.Reads == traits.Anything || cause.Reach == traits.Listed || earlier.spec.Name == n.spec.Name {
+		p.doubtful.Store(n.task.Path, true)
+	}
+	if hp.footprint.Deletion != "" {
+		hp.Condition = "if it exists after task " + earlier.task.Name
+		hp.Changes = announceDeletion(hp)
+	}
+}
+
+// announceDeletion is the change by which a plan shows that a task deletes something that only the run will find.
+func announceDeletion(hp *HostPlan) []module.Change {
+	host := cmp.Or(hp.reader.Host, hp.Host)
+	return []module.Change{{
+		ID: host + "/delete", Host: host, Summary: hp.footprint.Deletion, Action: module.Delete,
+		Risk: module.RiskDestructive, Facts: []any{hp.footprint.Deletion},
+	}}
+}
+
+// deletionOf describes what a task deletes, also while some of its arguments are unknown. It is "" for any other task.
+// All modules say so with state or ensure = "absent".
+func (n *node) deletionOf(arguments cty.Value) string {
+	values := attributes(arguments)
+	text := func(name string) string {
+		if v, has := values[name]; !has || v.IsNull() {
+			return ""
+		}
+		v, err := convert.Convert(values[name], cty.String)
+		if err != nil || v.IsMarked() || !v.IsKnown() || v.IsNull() {
+			return ""
+		}
+		return v.AsString()
+	}
+	if text("state") != "absent" && text("ensure") != "absent" {
+		return ""
+	}
+	if name := cmp.Or(text("path"), text("id"), text("name")); name != "" && !n.task.Sensitive && isWhollyKnown(values, "path", "id", "name") {
+		return "delete " + n.spec.Name + " " + name
+	}
+	return fmt.Sprintf("delete the %s that task %s names", n.spec.Name, n.task.Name)
+}
+
+func isWhollyKnown(values map[string]cty.Value, names ...string) bool {
+	return !slices.ContainsFunc(names, func(name string) bool {
+		v, has := values[name]
+		return has && !v.IsWhollyKnown()
+	})
 }
 
 // mayBeFixed reports whether an earlier change may remove the reason why a task cannot be planned. The modules for
@@ -159,7 +206,7 @@ func (p *planner) addChanges(n *node, hp *HostPlan) {
 	}
 	for _, c := range acts(hp.Changes) {
 		one := p.b.changeOf(n, hp.Host, c.Host, hp.footprint)
-		one.InPlace = c.Action == module.Update
+		one.InPlace = c.Action == module.Update && !hp.footprint.Link
 		switch {
 		case c.Impact.Opaque || c.Hook != "":
 			one.Reach = traits.Anything
@@ -245,7 +292,7 @@ func (p *planner) markLate(n *node, h *HostPlan, cause *certainty.Change) {
 		h.footprint = n.footprint(args)
 		h.reader = n.readerOf(n.actsOn(p.b, h.Host).Name, h.footprint)
 	}
-	p.makeConditional(h, cause)
+	p.makeConditional(n, h, cause)
 	p.addChanges(n, h)
 	p.results.put(n.task, map[string]HostResult{h.Host: n.unknownResult()})
 }

@@ -92,8 +92,13 @@ func (p *planner) rolling(ctx context.Context, block *Rolling, planned []module.
 	first := p.b.opening(block)
 	planned = append(planned, p.steps(ctx, all, before, func(n *node) bool { return n.index < first })[len(before):]...)
 	planned = p.steps(ctx, all, planned, func(n *node) bool { return n.yields() && n.index >= first })
+	roller, _ := p.b.roller(block)
+	inOrder := roller == nil && block.atOnce(len(hosts)) == 1 && p.b.past == nil
 	p.markConcurrent(p.plan.Tasks[firstTask:], func(c *certainty.Change, n *node, host string) bool {
-		return p.idle[host] == "" && (c.Subject != host || c.Task < n.index)
+		if c.Subject == host {
+			return c.Task < n.index
+		}
+		return !inOrder || n.once() || slices.Index(hosts, c.Subject) < slices.Index(hosts, host)
 	})
 	p.leftovers(block, works)
 	p.idle = nil

@@ -29,6 +29,7 @@ type putArgs struct {
 	Key    string `hcl:"key" doc:"The key."`
 	Value  string `hcl:"value" doc:"The value."`
 	Needs  string `hcl:"needs,optional" doc:"A key that must exist."`
+	Ensure string `hcl:"ensure,optional" doc:"With absent, the key is deleted."`
 	Purges string `hcl:"purges,optional" doc:"Another key, which is deleted if it exists."`
 }
 

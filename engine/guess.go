@@ -37,12 +37,14 @@ func (p *planner) guess(ctx context.Context, t *target, s *subject, scope Scope,
 		asked = n.evaluate(scope, nil)
 	}
 	evidence := certainty.Evidence{UnknownArguments: !asked.known() || s.assumption != "", UnknownCondition: c.unknownCondition}
+	likely := p.likelyScope(n, s, scope.Item)
 	if !asked.known() {
+		deferred.Deferred = cmp.Or(asked.unknown, deferred.Deferred)
 		hp.Condition = cmp.Or(hp.Condition, n.assumption())
-		asked = n.evaluate(p.likelyScope(n, s, scope.Item), nil)
+		asked = n.evaluate(likely, nil)
 	}
 	if !asked.known() {
-		return deferred
+		return p.withDeletion(n, scope, deferred)
 	}
 	condition := hp.Condition
 	evidence.Cause = p.evidenceOf(n, s, asked, &hp).Cause
@@ -51,28 +53,83 @@ func (p *planner) guess(ctx context.Context, t *target, s *subject, scope Scope,
 	t.sheet = nil // a task that may not run claims nothing, and asks no gates
 	t.late = nil
 	p.planCall(ctx, t, asked, certainty.Evidence{UnknownCondition: true, Cause: evidence.Cause}, &hp)
+	doubtful := p.usesDoubtful(n)
+	expected := n.evaluate(likely, n.task.When)
+	dangerous := slices.ContainsFunc(hp.Changes, isDangerous)
 	switch {
-	case hp.Error != "" && p.willFail(n, s, scope.Item, &hp):
+	case hp.Error != "" && !doubtful && expected.known() && expected.skip == "" && p.willFail(n, s, &hp):
 		hp.Condition = ""
 		return hp
-	case hp.Error != "" || hp.Deferred != "" || (hp.argumentsUnknown && len(hp.Changes) == 0):
-		return deferred
+	case hp.Error != "" || hp.Deferred != "":
+		return p.withDeletion(n, scope, deferred)
+	case hp.argumentsUnknown && !dangerous && (doubtful || len(hp.Changes) == 0 || expected.skip != ""):
+		return p.withDeletion(n, scope, deferred)
+	case expected.skip != "" && !dangerous && !doubtful && len(n.task.Handles) == 0:
+		hp.Changes = nil // nothing in the plan calls for the task
+		hp.Skipped = expected.skip
 	}
 	hp.Condition = condition
 	hp.result = nil
 	return hp
 }
 
-// willFail reports whether the problem of a conditional task must stop the plan: the planned changes make the task run,
-// and none of them can fix the problem.
-func (p *planner) willFail(n *node, s *subject, item *Item, hp *HostPlan) bool {
+// isDangerous reports whether a change must be shown even if the plan has little reason to expect it.
+func isDangerous(c module.Change) bool {
+	return c.Action == module.Delete || c.Risk == module.RiskDestructive || c.Final != ""
+}
+
+// usesDoubtful reports whether a task uses a result that the plan can only guess poorly. Its own result is then no better.
+func (p *planner) usesDoubtful(n *node) bool {
+	for _, r := range n.task.refers(nil) {
+		if _, doubtful := p.doubtful.Load(r.Path); doubtful {
+			p.doubtful.Store(n.task.Path, true)
+			return true
+		}
+	}
+	return false
+}
+
+// withDeletion replaces the plan of a deferred task with a deletion, if its arguments say that it is one.
+func (p *planner) withDeletion(n *node, scope Scope, deferred HostPlan) HostPlan {
+	if n.task.Values == nil {
+		return deferred
+	}
+	hp := HostPlan{Host: deferred.Host, Item: deferred.Item, Condition: "depends on the result of " + n.sources()}
+	args, _ := n.argumentsOf(scope)
+	hp.footprint = n.footprint(args)
+	hp.reader = n.readerOf(n.actsOn(p.b, hp.Host).Name, hp.footprint)
+	if hp.footprint.Deletion = n.deletionOf(n.task.Values(scope)); hp.footprint.Deletion == "" {
+		return deferred
+	}
+	hp.guessed = true
+	hp.argumentsUnknown = true
+	hp.Changes = announceDeletion(&hp)
+	return hp
+}
+
+// guessDeletion is withDeletion for a task whose items or hosts are not known, unless its plans show a deletion already.
+func (p *planner) guessDeletion(n *node, s *subject, plans []HostPlan) []HostPlan {
+	shown := func(h HostPlan) bool { return slices.ContainsFunc(h.Changes, isDangerous) }
+	if !p.guesses() || slices.ContainsFunc(plans, shown) {
+		return nil
+	}
+	hp := p.withDeletion(n, p.e.scope(p.b, n, p.b.host(s.name), nil, p.results.view()), HostPlan{Host: s.name})
+	if !hp.guessed {
+		return nil
+	}
+	hp.Item = "*"
+	return []HostPlan{hp}
+}
+
+// willFail reports whether the problem of a task that the planned changes call for must stop the plan, since none of
+// them can fix it.
+func (p *planner) willFail(n *node, s *subject, hp *HostPlan) bool {
 	if !n.isGeneral() || n.spec.Purpose != module.State || hp.argumentsUnknown || hp.footprint.Reads == traits.Anything {
 		return false
 	}
 	reader := hp.reader
 	reader.Reach = traits.System
-	likely := n.evaluate(p.likelyScope(n, s, item), n.task.When)
-	return likely.known() && likely.skip == "" && n.task.OnFailure == Stop && p.changed.Affecting(reader, p.comesBefore(n, s.name)) == nil
+	return n.task.OnFailure == Stop && p.changed.Affecting(reader, p.comesBefore(n, s.name)) == nil
 }
 
 // conditionText is the task's condition as a plan shows it.
@@ -84,15 +141,18 @@ func (n *node) conditionText() string {
 }
 
 // assumption is the condition of changes that were planned from likely results.
-func (n *node) assumption() string {
+func (n *node) assumption() string { return "as expected from the result of " + n.sources() }
+
+// sources names the tasks whose results the task uses.
+func (n *node) sources() string {
 	var names []string
 	for _, r := range n.task.refers(nil) {
 		names = lists.AppendNew(names, path.Base(r.Path))
 	}
 	if len(names) == 0 {
-		return "as expected from the results of earlier tasks"
+		return "an earlier task"
 	}
-	return "as expected from the result of task " + humanize.Few(names, 3)
+	return "task " + humanize.Few(names, 3)
 }
 
 // likelyScope is the scope of a host and item if every planned change is made.
@@ -130,10 +190,14 @@ func (p *planner) guessHosts(ctx context.Context, n *node, planned []module.Plan
 		p.changed.Add(p.b.changeOf(n, h.Name, n.actsOn(p.b, h.Name).Name, n.footprint(args)))
 	}
 	hosts, _, _ := p.e.selectHosts(p.b, n, Scope{Results: p.likely.view()}) // the run reports what is wrong with them
-	if len(hosts) == 0 {
-		return nil
+	var plans []HostPlan
+	if len(hosts) > 0 {
+		plans = lists.Filter(p.hosts(ctx, n, hosts, planned, n.assumption()), func(h HostPlan) bool { return h.guessed && h.Error == "" })
 	}
-	return lists.Filter(p.hosts(ctx, n, hosts, planned, n.assumption()), func(h HostPlan) bool { return h.guessed && h.Error == "" })
+	if len(p.b.hosts) == 0 {
+		return plans
+	}
+	return append(plans, p.guessDeletion(n, &subject{name: p.b.hosts[0]}, plans)...)
 }
 
 func (p *planner) putSkipped(n *node, hosts []string) {

@@ -244,7 +244,23 @@ func (r *run) tryItem(n *node, subject string, item *Item, do func() error) erro
 
 // goesOnAfter reports whether a task's other items and hosts are tried after an error.
 func (n *node) goesOnAfter(err error) bool {
-	return n.keepsGoing() && n.block == nil && isFailure(statusOf(err))
+	return n.keepsGoing() && (n.block == nil || n.repaired) && isFailure(statusOf(err))
+}
+
+// findRepairs marks the tasks of rolling blocks whose failure a later task of the block handles. Any other failure there
+// ends the work on its host, and so does every failure in a block that takes nodes out of service.
+func (b *book) findRepairs() {
+	for _, repair := range b.nodes {
+		if repair.block == nil || len(repair.task.Handles) == 0 {
+			continue
+		}
+		roller, _ := b.roller(repair.block)
+		for _, path := range repair.task.Handles {
+			if n := b.byPath(path); n != nil && n.block == repair.block && n.keepsGoing() {
+				n.repaired = n.repaired || (roller == nil && repair.left == "")
+			}
+		}
+	}
 }
 
 // staysIn reports whether a host that has failed takes part in later tasks. A silent one that is no node does not:
@@ -255,7 +271,7 @@ func (r *run) staysIn(n *node, host string, o *outcome) bool {
 }
 
 func (b *book) keepsGoingPast(block *Rolling) bool {
-	stops := func(n *node) bool { return !n.keepsGoing() }
+	stops := func(n *node) bool { return !n.keepsGoing() || n.repaired }
 	return b.ledger != nil && !slices.ContainsFunc(b.under(&Parallel{Steps: block.Steps}), stops)
 }
 

@@ -73,6 +73,30 @@ func TestEachTaskSeesWhatEarlierTasksLeft(t *testing.T) {
 			plan:   []string{"build a: run tmp=1", "clean a: delete tmp (if it exists after task build)"},
 			values: map[string]string{"tmp": ",,"},
 		},
+		"a deletion whose key comes from a read is shown": {
+			tasks: `task "exec" "build" {{ hosts = ["a"]; key = "victim"; value = "tmp" }}
+				task "get" "now" {{ hosts = ["a"]; key = "known" }}
+				task "get" "later" {{ hosts = ["a"]; key = "victim" }}
+				task "put" "old" {{ hosts = ["a"]; key = task.now.value; value = "" }}
+				task "put" "one" {{ hosts = ["a"]; key = task.later.value; value = ""; ensure = "absent" }}
+				task "put" "each" {{ hosts = ["a"]; for_each = split(",", task.later.value); key = each.value; value = ""; ensure = "absent" }}`,
+			state: []string{"a known=data", "a data=1", "a tmp=1"},
+			plan: []string{
+				"build a: run victim=tmp", "now a: (if needed after task build)", "later a: (if needed after task build)",
+				"old a: delete data (as expected from the result of task now)",
+				"one a: delete the put that task one names (depends on the result of task later)",
+				"each: deferred", "each a: delete the put that task each names (depends on the result of task later)",
+			},
+			values: map[string]string{"data": ",,", "tmp": ",,"},
+		},
+		"a follow-up that nothing calls for is only checked again": {
+			tasks: `task "exec" "update" {{ hosts = ["a"]; key = "conf"; value = "spoilt" }}
+				task "put" "conf" {{ key = "conf"; value = "ours" }}
+				task "exec" "restart" {{ key = "restart"; when = task.conf.changed }}`,
+			state:   []string{"abc conf=ours"},
+			plan:    []string{"update a: run conf=spoilt", "conf a: (if needed after task update)", "restart a: (if task.conf.changed)"},
+			writers: map[string]string{"restart": "a"},
+		},
 		"a problem that a command solves": {
 			tasks: `task "exec" "prepare" {{ key = "dir" }}
 				task "put" "file" {{ key = "file"; value = "x"; needs = "dir" }}`,
@@ -286,6 +310,26 @@ func TestAFailureOnOneHost(t *testing.T) {
 			assert.Equal(t, test.writers, s.writers("then"))
 		})
 	}
+}
+
+func TestAFailureInARollingBlockCanBeRepaired(t *testing.T) {
+	for when, want := range map[string][]string{"task.deploy.failed": {"abc", "b"}, "true": {"ab", "a"}} {
+		s := siteOf(t, `rolling "r" {{ over = ["a", "b", "c"]
+			task "exec" "deploy" {{ key = "deploy"; on_failure = "keep_going" }}
+			task "exec" "then" {{ key = "then"; when = `+when+` }} }}`)
+		s.failOn("b", "deploy")
+		require.Error(t, s.start().run())
+		assert.Equal(t, want, []string{s.writers("deploy"), s.writers("then")}, when)
+	}
+}
+
+func TestContinuePassesAMissingOutput(t *testing.T) {
+	s := siteOf(t, `task "get" "token" {{ key = "token"; when = self.name != "b" }}
+		task "put" "copy" {{ key = "copy"; value = task.token.value; on_failure = "continue" }}`, "abc token=1")
+	rig := s.engine(t)
+	_, err := rig.apply(t, s.load())
+	require.Error(t, err)
+	assert.Equal(t, "1,,1", s.values("copy"))
 }
 
 func TestContinueGoesOnWithoutAHostThatIsDown(t *testing.T) {

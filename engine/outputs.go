@@ -58,6 +58,13 @@ func (r *run) saveCommandOutput(ctx context.Context, act *target) {
 	}
 }
 
+// storedOutputs is the form in which the outputs of a task are kept for a resume.
+type storedOutputs struct {
+	// Arguments is a digest of the arguments that the task had.
+	Arguments string          `json:"arguments"`
+	Outputs   json.RawMessage `json:"outputs"`
+}
+
 // saveOutputs stores the outputs that later tasks use, so that a resume can give them the same. Nothing is stored that
 // is a secret or may become one.
 func (r *run) saveOutputs(ctx context.Context, n *node, key approvedKey, args any, outputs cty.Value) {
@@ -67,7 +74,8 @@ func (r *run) saveOutputs(ctx context.Context, n *node, key approvedKey, args an
 	}
 	var data []byte // also empty data replaces what an earlier process has stored
 	if !r.mayBeSecret(n, args, outputs) {
-		data, _ = ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
+		value, _ := ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
+		data, _ = json.Marshal(storedOutputs{Arguments: valueDigest(args), Outputs: value})
 	}
 	if err := store.SaveOutputs(n.outputsKey(key), data); err != nil {
 		r.e.tell(ctx, key.step, key.host, event.Warning{Text: "its output cannot be saved, so a resume would run the task again: " + err.Error()})
@@ -118,15 +126,19 @@ func (n *node) outputsKey(key approvedKey) string {
 	return string(text)
 }
 
-// loadOutputs gives what saveOutputs has stored; cty.NilVal if that is nothing.
-func (e *Engine) loadOutputs(n *node, key approvedKey) cty.Value {
+// loadOutputs gives what saveOutputs has stored; cty.NilVal if that is nothing, or if the task has been edited since.
+func (e *Engine) loadOutputs(n *node, key approvedKey, args any) cty.Value {
 	if e.cfg.Outputs == nil || !n.outputsUsed() {
 		return cty.NilVal
 	}
+	var stored storedOutputs
 	data, _ := e.cfg.Outputs.LoadOutputs(n.outputsKey(key))
-	outputs, err := ctyjson.Unmarshal(data, cty.DynamicPseudoType)
-	if err != nil {
+	if json.Unmarshal(data, &stored) != nil || (e.cfg.Edited && stored.Arguments != valueDigest(args)) {
 		return cty.NilVal // the task runs again, and says why
+	}
+	outputs, err := ctyjson.Unmarshal(stored.Outputs, cty.DynamicPseudoType)
+	if err != nil {
+		return cty.NilVal
 	}
 	return outputs
 }

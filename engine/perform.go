@@ -261,7 +261,7 @@ func (r *run) conclude(ctx context.Context, n *node, ended map[string]*outcome, 
 		return true
 	}
 	if inBlock {
-		return false // the block decides
+		return n.repaired // else the block decides
 	}
 	if n.task.OnFailure == Continue || n.keepsGoing() {
 		return true

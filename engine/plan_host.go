@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -12,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
-	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -47,6 +47,7 @@ func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPl
 		p.noteChanges(n, s, &hp, nil)
 		plans = append(plans, hp)
 		items = p.guessItems(n, s)
+		defer func() { plans = append(plans, p.guessDeletion(n, s, plans)...) }()
 	case len(items) == 0:
 		hp := HostPlan{Host: s.name, Skipped: noItems}
 		hp.result = new(joinResults(nil, nil))
@@ -123,12 +124,18 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 	if t.resumed.superseded {
 		hp.Skipped = doneBefore
 		hp.result = &t.resumed.result
+		p.warnOfDifference(ctx, t, c)
+		return hp
+	}
+	if t.resumed.problem != nil {
+		setFailure(&hp, t.resumed.problem)
 		return hp
 	}
 	evidence := p.evidenceOf(n, s, c, &hp)
 	switch {
 	case c.problems.HasErrors() && evidence.Cause == nil:
-		if !n.keepsGoing() {
+		// A task that may fail does not stop the plan with a problem of one host's results.
+		if usesResults := len(n.task.refers(item)) > 0; !n.keepsGoing() && (n.task.OnFailure != Continue || !usesResults) {
 			p.collect(c.problems)
 		}
 		hp.Error = c.problems.Error()
@@ -138,7 +145,7 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 		hp.Skipped = c.skip
 		hp.result = &HostResult{Status: event.Skipped}
 		if evidence.Cause != nil {
-			p.makeConditional(&hp, evidence.Cause)
+			p.makeConditional(n, &hp, evidence.Cause)
 		}
 	case c.unknown != "" || s.assumption != "":
 		return p.guess(ctx, t, s, scope, c)
@@ -179,8 +186,8 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 	switch {
 	case err != nil && conditional && p.mayBeFixed(n, hp, evidence.Cause, err):
 		hp.Changes = nil
-		p.makeConditional(hp, evidence.Cause)
-		p.warn(ctx, owner{n, hp.Host, hp.Item}, p.failsNow(evidence.Cause, err))
+		p.makeConditional(n, hp, evidence.Cause)
+		p.warn(ctx, owner{n: n}, "task "+n.task.Name+": "+p.failsNow(evidence.Cause, err))
 		return
 	case err != nil:
 		hp.Changes = nil
@@ -199,15 +206,18 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 		hp.Skipped = doneBefore
 		p.predictOutputs(ctx, t, c, hp)
 		return
-	case conditional && hp.footprint.Writes == traits.Nothing && hp.footprint.Reads == traits.Anything:
-		// The site's own read is not run before its time: it may well fail, and its answer would be out of date.
+	case evidence.Cause != nil && isRead(hp.footprint):
+		if outputs, err := t.readOutputs(ctx, c.args); err == nil { // before its time, it may well fail
+			hp.result = &HostResult{Status: event.OK, Outputs: outputs}
+		}
+	case hp.guessed && isRead(hp.footprint): // its condition may protect it
 	default:
 		p.predictOutputs(ctx, t, c, hp)
 	}
 	if conditional && hp.Error == "" {
 		hp.found = hp.result
 		if evidence.Cause != nil {
-			p.makeConditional(hp, evidence.Cause)
+			p.makeConditional(n, hp, evidence.Cause)
 		}
 		hp.result = n.forecast(t, c.args)
 	}
@@ -248,6 +258,18 @@ func (p *planner) predictOutputs(ctx context.Context, t *target, c *call, hp *Ho
 		hp.result = &HostResult{Status: event.Changed, Changed: true, Outputs: outputs}
 	default:
 		hp.result = &HostResult{Status: event.OK, Outputs: outputs}
+	}
+}
+
+// warnOfDifference says that a task which was done before the resume would change something now, and is left alone.
+func (p *planner) warnOfDifference(ctx context.Context, t *target, c *call) {
+	if t.resumed.doubt == nil || p.weighs {
+		return
+	}
+	t.sheet = nil
+	if changes, err := t.n.plan(ctx, t, c); err != nil || len(changes) > 0 {
+		p.warn(ctx, owner{t.n, c.host, c.item}, fmt.Sprintf("task %s was done, and its state has changed since. That may be the work of task %s, "+
+			"so the resume leaves it as it is. A new apply restores it", t.n.task.Name, p.b.nodes[t.resumed.doubt.Task].task.Name))
 	}
 }
 

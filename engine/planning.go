@@ -68,11 +68,13 @@ type planner struct {
 	changed certainty.Changes
 	dropped map[string]string
 	fresh   freshChanges
-	told    causes
-	failed  []unplanned
-	late    lateChecks
-	owners  owners
-	crew    *crew // may be nil
+	// doubtful has the paths of the tasks whose likely result is a poor guess: the earlier changes are probably meant to alter it.
+	doubtful sync.Map
+	told     causes
+	failed   []unplanned
+	late     lateChecks
+	owners   owners
+	crew     *crew // may be nil
 	// idle are the hosts of the block at hand on which it has nothing to do, with the reason.
 	idle map[string]string
 	// unfinished are the tasks that an interrupted run has left undone on those hosts.

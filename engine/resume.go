@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -28,6 +29,8 @@ type pastWork struct {
 	failed  map[string]bool
 	// hostsOf lists the hosts for which each step has an entry.
 	hostsOf map[string][]string
+	// lost has the paths of the tasks that run again for lack of their outputs.
+	lost sync.Map
 }
 
 func (e *Engine) readPastWork(b *book) *pastWork {
@@ -37,7 +40,9 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 	w := &pastWork{e: e, b: b, Index: progress.NewIndex(e.cfg.Past.Progress), failed: map[string]bool{}, hostsOf: map[string][]string{}}
 	for key, t := range w.Tasks {
 		w.hostsOf[key.Step] = append(w.hostsOf[key.Step], key.Host)
-		w.failed[key.Host] = w.failed[key.Host] || t.Ending == progress.Failed
+		if t.Ending == progress.Failed {
+			w.failed[key.Host] = true
+		}
 	}
 	for _, n := range b.nodes {
 		slices.Sort(w.hostsOf[n.task.Path])
@@ -92,9 +97,13 @@ type resumption struct {
 	// result is the one that the task had, as far as it is known.
 	result HostResult
 	// superseded says that the task was completed and must not be planned again, since later tasks have changed what it reads.
+	// If that is only assumed, doubt is the later change.
 	superseded bool
+	doubt      *certainty.Change
 	// made reports whether a change that cannot be read back was made and must not be repeated. It may be nil.
 	made func(id string) bool
+	// problem is why the run cannot be resumed by this process.
+	problem error
 }
 
 // covers reports whether all changes of a plan are commands or restarts that were made before the resume.
@@ -109,28 +118,84 @@ func (t *target) changedBefore() bool { return t.madeBefore || t.resumed.result.
 
 // resumption decides on a task, given its call and what the present process changes before it.
 func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r resumption) {
-	if w == nil || w.e.cfg.Edited || !n.isGeneral() || w.b.repeatsOnResume(n) || w.Temporary[n.task.Path] {
+	if w == nil || !n.isGeneral() || w.b.repeatsOnResume(n) || w.Temporary[n.task.Path] {
 		return r
 	}
 	host, t := w.taskOn(n, c.host)
 	if t.End == 0 && t.LastChange == 0 {
 		return r
 	}
-	r.result = w.itemResult(n, host, c, t)
-	if fresh.precedes(w.b, n, s) {
+	r.problem = w.checkCondition(n, c, t)
+	footprint := footprintOf(c.args)
+	if w.e.cfg.Edited && !isRead(footprint) { // the stored output of a read belongs to its arguments
 		return r
 	}
-	outputsLost := n.outputsUsed() && r.result.Outputs == cty.NilVal && r.result.Status != event.Skipped &&
-		(r.result.Changed || !footprintOf(c.args).OutputsOfChange)
-	superseded := w.isSuperseded(n, host, c, t)
-	if !outputsLost {
+	r.result = w.itemResult(n, host, c, t)
+	if fresh.precedes(w.b, n, host, s) || w.failedCheckUses(n, host) {
+		return r
+	}
+	hadOutputs := r.result.Status != event.Skipped && (r.result.Changed || !footprint.OutputsOfChange)
+	outputsLost := n.outputsUsed() && hadOutputs && r.result.Outputs == cty.NilVal
+	superseded, doubt := w.isSuperseded(n, host, c, t)
+	switch {
+	case w.e.cfg.Edited:
+		r.superseded = superseded && r.result.Outputs != cty.NilVal
+	case !outputsLost:
 		r.superseded = superseded
+		r.doubt = doubt
 		r.made = func(id string) bool { return w.stands(n, host, t.Made[w.changeID(n, id, c.host, host)]) }
-	} else if (superseded || r.result.Changed) && !n.warned(host+"\nlost") {
-		w.e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "task " + n.task.Name + " runs again, and may give another " +
-			"result: its output was secret, or is kept on the controller that ran it"})
+	}
+	if outputsLost && (superseded || r.result.Changed) {
+		w.noteLostOutput(n, host)
 	}
 	return r
+}
+
+// isRead reports whether a footprint is that of the site's own read.
+func isRead(f traits.Footprint) bool { return f.Reads == traits.Anything && f.Writes == traits.Nothing }
+
+func (w *pastWork) noteLostOutput(n *node, host string) {
+	w.lost.Store(n.task.Path, true)
+	if !n.warned(host + "\nlost") {
+		w.e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "task " + n.task.Name + " runs again, and may give another " +
+			"result: its first output was secret, is kept on another controller, or belongs to other arguments"})
+	}
+}
+
+// checkCondition refuses to drop a task that has begun its work, only because its condition uses an output that was lost
+// and has been read anew. The tasks that had to follow it would be dropped too.
+func (w *pastWork) checkCondition(n *node, c *call, t progress.Task) error {
+	if c.skip == "" || !t.BegunItems[c.item] || w.e.cfg.Edited {
+		return nil
+	}
+	for _, ref := range n.task.refers(nil) {
+		if _, lost := w.lost.Load(ref.Path); lost {
+			return &module.Refusal{
+				Host: c.host, Gate: "resume task " + n.task.Name,
+				Saw:  "its condition was true in this run, and is false with the new result of " + ref.Path,
+				Want: "the result that " + ref.Path + " had",
+				Fix:  "resume on the controller that began the run, or finish the remaining tasks by hand",
+			}
+		}
+	}
+	return nil
+}
+
+// failedCheckUses reports whether an assertion has failed on the result of a task. Somebody may have fixed the cause, so
+// that result must not be used again.
+func (w *pastWork) failedCheckUses(n *node, host string) bool {
+	if n.task.Unreferenced || len(w.failed) == 0 {
+		return false
+	}
+	return slices.ContainsFunc(w.b.usersOf(n), func(user *node) bool {
+		hosts := w.hostsOf[user.task.Path]
+		if slices.Contains(hosts, host) && !n.once() {
+			hosts = []string{host}
+		}
+		return user.spec.Purpose == module.Check && n.outputsUsed() && slices.ContainsFunc(hosts, func(h string) bool {
+			return w.Tasks[progress.Key{Step: user.task.Path, Host: h}].Ending == progress.Failed
+		})
+	})
 }
 
 // repeatsOnResume reports whether a task runs again whenever its host is started again. Checks and hooks that prepare
@@ -153,7 +218,7 @@ func (w *pastWork) changeID(n *node, id, now, then string) string {
 }
 
 func (w *pastWork) itemResult(n *node, host string, c *call, t progress.Task) HostResult {
-	r := HostResult{Status: event.OK, Outputs: w.e.loadOutputs(n, approvedKey{n.task.Path, host, c.item})}
+	r := HostResult{Status: event.OK, Outputs: w.e.loadOutputs(n, approvedKey{n.task.Path, host, c.item}, c.args)}
 	switch {
 	case t.ChangedItems[c.item] && n.spec.Purpose != module.Check:
 		r.Status = event.Changed
@@ -165,33 +230,50 @@ func (w *pastWork) itemResult(n *node, host string, c *call, t progress.Task) Ho
 }
 
 // isSuperseded reports whether a task was completed, and the run's own later work may have changed what the task reads.
-func (w *pastWork) isSuperseded(n *node, host string, c *call, t progress.Task) bool {
-	if n.once() && n.block != nil && t.Ending == progress.Skipped && t.LastChange == 0 {
-		return false // it is still waiting for its host
+// If it declares a state and nothing shows that the later work concerns that state, doubt is that work.
+func (w *pastWork) isSuperseded(n *node, host string, c *call, t progress.Task) (superseded bool, doubt *certainty.Change) {
+	waitsForItsHost := n.once() && n.block != nil && t.Ending == progress.Skipped && t.LastChange == 0
+	if waitsForItsHost || !t.IsDone() {
+		return false, nil
 	}
-	doneByAnother := host != c.host
+	footprint := footprintOf(c.args)
+	declaresState := n.spec.Purpose == module.State && footprint.Reads == traits.System && !footprint.OutputsOfChange
+	// After a failure or an interrupt people repair things, so a state that differs may well be their work.
+	checksAgain := declaresState && w.e.cfg.Past.Ended
 	hostFinished := n.block != nil && w.e.finishedBefore(n.block, c.host)
-	if t.IsDone() && (doneByAnother || hostFinished) {
-		return true
+	if host != c.host || (hostFinished && !declaresState) {
+		return true, nil
 	}
-	if !t.IsDone() || !w.stands(n, host, t.End) {
-		return false
+	if !w.stands(n, host, t.End) {
+		return false, nil
 	}
 	later := func(change *certainty.Change) bool {
-		// A host that has failed is read again, unless it was changed itself: somebody may have fixed the cause.
-		elsewhere := change.Subject != host && change.Host != host
 		if change.Task == n.index {
 			return n.sharesWork(change, host)
 		}
-		return change.Task > n.index && (!elsewhere || !w.failed[host])
+		// A host that has failed is read again, unless it was changed itself: somebody may have fixed the cause.
+		elsewhere := change.Subject != host && change.Host != host
+		laterHost := hostFinished && change.Subject != host && w.b.nodes[change.Task].block == n.block
+		return laterHost || (change.Task > n.index && (!elsewhere || !w.failed[host]))
 	}
-	if n.task.NeedsFacts && w.changed.Affecting(certainty.Facts(host), later) != nil {
-		return true
+	if n.task.NeedsFacts && !checksAgain && w.changed.Affecting(certainty.Facts(host), later) != nil {
+		return true, nil
 	}
 	if !c.known() || c.skip != "" {
-		return false
+		return false, nil
 	}
-	return w.changed.Affecting(n.readerOf(n.actsOn(w.b, host).Name, n.footprint(c.args)), later) != nil
+	reader := n.readerOf(n.actsOn(w.b, host).Name, footprint)
+	namesIt := func(change *certainty.Change) bool {
+		return later(change) && (change.Reach == traits.Listed || w.b.nodes[change.Task].spec.Name == n.spec.Name)
+	}
+	if declaresState && w.changed.Affecting(reader, namesIt) != nil {
+		return true, nil
+	}
+	cause := w.changed.Affecting(reader, later)
+	if !declaresState {
+		return cause != nil, nil
+	}
+	return cause != nil && !checksAgain, cause
 }
 
 // sharesWork reports whether a change of the task itself may have come after its work for a host: that of another item,
@@ -270,10 +352,10 @@ func (f *freshChanges) copyFrom(other *freshChanges) {
 
 // precedes reports whether a completed task is due again, because an earlier task changes its host in this process, or
 // because it follows up such a change on another host.
-func (f *freshChanges) precedes(b *book, n *node, s Scope) bool {
+func (f *freshChanges) precedes(b *book, n *node, host string, s Scope) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for earlier := range f.tasks[s.Host.Name] {
+	for earlier := range f.tasks[host] {
 		sameBlock := n.block != nil && earlier.block == n.block
 		if onceForBlock := sameBlock && n.once(); !onceForBlock && b.makesDueAgain(earlier, n) {
 			return true
@@ -287,10 +369,10 @@ func (f *freshChanges) precedes(b *book, n *node, s Scope) bool {
 			continue
 		}
 		hosts := map[string]HostResult{}
-		for host := range s.Results[source.task.Name].Hosts {
-			hosts[host] = HostResult{Status: event.OK}
-			if f.tasks[host][source] {
-				hosts[host] = HostResult{Status: event.Changed, Changed: true}
+		for name := range s.Results[source.task.Name].Hosts {
+			hosts[name] = HostResult{Status: event.OK}
+			if f.tasks[name][source] {
+				hosts[name] = HostResult{Status: event.Changed, Changed: true}
 				followsFresh = true
 			}
 		}

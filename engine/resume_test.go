@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,6 +26,8 @@ func TestAResumeEndsAsAnUninterruptedRun(t *testing.T) {
 			task "check" "not_yet" {{ that = task.old.value != "newer" }}
 			task "put" "conf" {{ key = "conf"; value = "newer" }}
 			task "put" "backup" {{ key = "backup"; value = task.old.value }}`,
+		"a loop over results": `task "exec" "first" {{ for_each = ["x", "y"]; key = each.value }}
+			task "exec" "then" {{ for_each = task.first.items; key = "then${each.key}"; when = each.value.changed }}`,
 		"a temporary file": `task "put" "upload" {{ key = "tmp"; value = "x" }}
 			task "exec" "use" {{ key = "used"; value = self.name }}
 			task "put" "clean" {{ key = "tmp"; value = "" }}
@@ -75,6 +78,84 @@ func TestAResumeRestoresWhatSomebodyElseHasChanged(t *testing.T) {
 	s.machines["b"].put("conf", "theirs")
 	require.NoError(t, s.start().run())
 	assert.Equal(t, "new,new,new", s.values("conf"))
+}
+
+func TestAFileThatDiffersAfterALaterCommand(t *testing.T) {
+	const tasks = `task "put" "conf" {{ hosts = ["a"]; key = "conf"; value = "new" }}
+		task "exec" "restart" {{ hosts = ["a"]; key = "restart" }}
+		task "exec" "last" {{ hosts = ["a"]; key = "last" }}`
+	t.Run("is restored after a failure", func(t *testing.T) {
+		s := siteOf(t, tasks)
+		s.failOn("a", "last")
+		require.Error(t, s.start().run())
+		s.failOn("a", "")
+		s.machines["a"].put("conf", "old")
+		require.NoError(t, s.start().run())
+		assert.Equal(t, []string{"new,,", "aa"}, []string{s.values("conf"), s.writers("restart")})
+	})
+	t.Run("is reported after a kill", func(t *testing.T) {
+		s := siteOf(t, tasks)
+		s.start().runUntil("a", "run last=1")
+		assert.Empty(t, s.start().warnings())
+		s.machines["a"].put("conf", "by the command")
+		p := s.start()
+		assert.Contains(t, strings.Join(p.warnings(), "\n"), "task conf was done, and its state has changed since")
+		require.NoError(t, p.run())
+		assert.Equal(t, "a", s.writers("restart"))
+	})
+}
+
+const upgradeIfOld = `task "get" "version" {{ hosts = ["a"]; key = "version" }}
+	task "exec" "stop" {{ hosts = ["a"]; key = "service"; value = "down"; when = task.version.value == "1" }}
+	task "put" "mark" {{ hosts = ["a"]; key = "version"; value = "2"; when = task.version.value == "1" }}
+	task "exec" "work" {{ hosts = ["a"]; key = "typo"; when = task.version.value == "1" }}
+	task "exec" "start" {{ hosts = ["a"]; key = "service"; value = "up"; when = task.version.value == "1" }}`
+
+func TestAReadKeepsItsResultWhenAnotherTaskIsCorrected(t *testing.T) {
+	s := siteOf(t, upgradeIfOld, "a version=1")
+	s.failOn("a", "typo")
+	require.Error(t, s.start().run())
+	s.text = strings.Replace(s.text, "typo", "work", 1)
+	require.NoError(t, s.start(func(cfg *engine.Config) { cfg.Edited = true }).run())
+	assert.Equal(t, []string{"a", "up,,"}, []string{s.writers("work"), s.values("service")})
+}
+
+func TestAResumeRefusesToDropWorkForLackOfAnOutput(t *testing.T) {
+	s := siteOf(t, upgradeIfOld, "a version=1")
+	s.start().runUntil("a", "run typo=1")
+	s.outputs = &memoryOutputs{}
+	assert.ErrorContains(t, s.start().plan.Blocked(), "resume on the controller that began the run")
+}
+
+func TestAFailedAssertionGetsANewValue(t *testing.T) {
+	s := siteOf(t, `task "exec" "deploy" {{ key = "deploy" }}
+		task "get" "later" {{ key = "later" }}
+		task "exec" "other" {{ key = "other" }}
+		task "check" "well" {{ that = task.later.value == "good" }}`, "ac later=good", "b later=bad")
+	require.Error(t, s.start().run())
+	s.machines["b"].put("later", "good")
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "abc", s.writers("other"))
+}
+
+func TestARunOnceCommandIsNotRepeatedForAHostThatComesBack(t *testing.T) {
+	s := siteOf(t, `task "exec" "prepare" {{ key = "prepare"; on_failure = "continue" }}
+		task "exec" "once" {{ key = "once"; run_once = true }}`)
+	s.failOn("a", "prepare")
+	require.Error(t, s.start().run())
+	s.failOn("a", "")
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "b", s.writers("once"))
+}
+
+func TestAChangeThatWasInFlightCountsAsMade(t *testing.T) {
+	s := siteOf(t, `task "put" "conf" {{ hosts = ["a"]; key = "conf"; value = "new" }}
+		task "exec" "unchanged" {{ hosts = ["a"]; key = "unchanged"; when = !task.conf.changed }}
+		task "exec" "last" {{ hosts = ["a"]; key = "last" }}`)
+	s.start().runUntil("a", "run last=1")
+	s.journal = s.journal[:1+slices.IndexFunc(s.journal, func(e event.Event) bool { return e.Body.Kind() == "change_started" })]
+	require.NoError(t, s.start().run())
+	assert.Empty(t, s.writers("unchanged"))
 }
 
 func TestAResumeFollowsUpAHostThatHadFailed(t *testing.T) {
@@ -187,7 +268,7 @@ func TestStoredOutputs(t *testing.T) {
 		task "put" "keep" {{ hosts = ["a"]; key = "keep"; value = task.token.value }}`)
 	s.start().runUntil("a", "create keep=1")
 	s.outputs = &memoryOutputs{}
-	s.outputs.Store(`["site/token","a",""]`, []byte(`{"value":{"value":"stored"},"type":["object",{"value":"string"}]}`))
+	s.outputs.Store(`["site/token","a",""]`, []byte(`{"arguments":"0a1b","outputs":{"value":{"value":"stored"},"type":["object",{"value":"string"}]}}`))
 	require.NoError(t, s.start().run())
 	assert.Equal(t, "stored,,", s.values("keep"))
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -79,7 +80,7 @@ func (r *run) stepSummary(rec *record, tp TaskPlan, why error) event.StepSummary
 			if o.status == event.NotRun && len(h.NotDone) == 0 {
 				h.NotDone = announced(n, tp, host)
 			}
-		case tp.Skipped != "":
+		case tp.Skipped != "" || wasDoneBefore(tp, host):
 			h.Status = event.Skipped
 		default:
 			if failed := failedPlan(tp, host); failed != nil {
@@ -94,7 +95,7 @@ func (r *run) stepSummary(rec *record, tp TaskPlan, why error) event.StepSummary
 	switch {
 	case tp.Skipped != "":
 		step.Status, step.Reason = event.Skipped, cmp.Or(step.Reason, tp.Skipped)
-	case !rec.begun:
+	case !rec.begun && (step.Status != event.Skipped || len(step.Hosts) == 0):
 		step.Status = worse(step.Status, event.NotRun)
 		if why != nil {
 			step.Reason = cmp.Or(step.Reason, reason(why))
@@ -103,6 +104,12 @@ func (r *run) stepSummary(rec *record, tp TaskPlan, why error) event.StepSummary
 		step.Status = event.Failed
 	}
 	return step
+}
+
+// wasDoneBefore reports whether an earlier process of the run has done all of a task for a host.
+func wasDoneBefore(tp TaskPlan, host string) bool {
+	own := lists.Filter(tp.Hosts, func(h HostPlan) bool { return h.Host == host })
+	return len(own) > 0 && !slices.ContainsFunc(own, func(h HostPlan) bool { return h.Skipped != doneBefore })
 }
 
 // endReason is why a run did not do everything, for readers who have not seen its plan.

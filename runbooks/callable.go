@@ -196,7 +196,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		l.report(refused)
 		return nil, wrong
 	}
-	bu.warnOfOwnHosts(inner, content, b)
+	bu.limitOwnHosts(inner, content, b)
 	inner.collectTasks(content.Blocks)
 	l.taskCount += l.usedOnce[called] // the size of the files bounds the first use
 	l.usedOnce[called] = len(inner.all)

@@ -50,7 +50,9 @@ type builder struct {
 	// hosts is the runbook's hosts attribute, or else that of the caller hostsOwner; nil without one.
 	hosts      *hcl.Attribute
 	hostsOwner *builder
-	// warnedOfHosts are the tasks that warnOfOwnHosts has reported.
+	// callerHosts limit the hosts attribute of a used runbook; nil does not.
+	callerHosts []string
+	// warnedOfHosts are the tasks that limitOwnHosts has reported.
 	warnedOfHosts []hcl.Range
 	// defaultHosts is the result of runbookHosts.
 	defaultHosts func(engine.Scope) ([]string, *engine.Unknown, diag.List)

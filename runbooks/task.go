@@ -189,7 +189,7 @@ func (bu *builder) taskHosts(t *engine.Task, content *hcl.BodyContent, p positio
 		nodes := bu.cluster.nodeNames()
 		return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nodes, nil, nil }
 	}
-	if !bu.clusterIsWrong() {
+	if !bu.clusterIsWrong() && !bu.getsHostsFromCaller() {
 		bu.l.report(diag.Error("Task without hosts", "This task has no hosts. Add hosts = … to it or to the runbook, or cluster = cluster.<name> to the runbook.", t.Range))
 	}
 	return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nil, nil, nil }

@@ -16,7 +16,11 @@ import (
 func (bu *builder) runbookHosts(task string) func(engine.Scope) ([]string, *engine.Unknown, diag.List) {
 	owner := cmp.Or(bu.hostsOwner, bu)
 	if owner.defaultHosts == nil {
-		owner.defaultHosts = owner.hostsFunc(owner.hosts, position{}, task)
+		own := owner.hostsFunc(owner.hosts, position{}, task)
+		owner.defaultHosts = func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
+			names, unknown, diags := own(s)
+			return owner.withinCaller(names), unknown, diags
+		}
 	}
 	return owner.defaultHosts
 }
@@ -30,7 +34,15 @@ func (bu *builder) knownHosts() (names []string) {
 	bu.l.quietly(func() {
 		names, _, _ = probe.hostsFunc(bu.hosts, position{}, "")(engine.Scope{})
 	})
-	return names
+	return probe.withinCaller(names)
+}
+
+// withinCaller keeps those of the runbook's own hosts that its caller has too, in the caller's order.
+func (bu *builder) withinCaller(own []string) []string {
+	if bu.callerHosts == nil || own == nil {
+		return own
+	}
+	return slices.DeleteFunc(slices.Clone(bu.callerHosts), func(host string) bool { return !slices.Contains(own, host) })
 }
 
 // chooseHosts gives a used runbook its own hosts attribute, or else that of its caller.
@@ -44,31 +56,48 @@ func (bu *builder) chooseHosts(caller *builder, content *hcl.BodyContent) {
 // hasOwnHosts reports whether the runbook has a hosts attribute that is not inherited.
 func (bu *builder) hasOwnHosts() bool { return bu.hosts != nil && bu.hostsOwner == nil }
 
-// warnOfOwnHosts reports a task whose runbook runs on other hosts than its caller. Earlier releases ran it on the
-// caller's hosts, and a site may rely on that. A task with for_each gets one warning.
-func (bu *builder) warnOfOwnHosts(inner *builder, content *hcl.BodyContent, task *hcl.Block) {
-	if !inner.hasOwnHosts() || !tasksWithoutHosts(content.Blocks) || slices.Contains(bu.warnedOfHosts, task.DefRange) {
+// limitOwnHosts keeps a used runbook that names hosts to those that its caller has too. Earlier releases ran it on all
+// hosts of the caller, so running it on others would surprise a site, and running it on fewer gets a warning. Hosts that
+// the caller passes as an argument are not limited. A task with for_each gets one message.
+func (bu *builder) limitOwnHosts(inner *builder, content *hcl.BodyContent, task *hcl.Block) {
+	if !inner.hasOwnHosts() || !tasksWithoutHosts(content.Blocks) {
 		return
 	}
-	if bu.hosts != nil && bu.hosts.Range == inner.hosts.Range {
-		return // apply_runbook
+	usesArgument := slices.ContainsFunc(inner.hosts.Expr.Variables(), func(t hcl.Traversal) bool { return t.RootName() == "arg" })
+	if usesArgument || (bu.hosts != nil && bu.hosts.Range == inner.hosts.Range) { // the latter is apply_runbook
+		return
 	}
 	own, callers := inner.knownHosts(), bu.knownHosts()
 	if bu.hosts == nil && bu.cluster != nil {
 		callers = bu.cluster.nodeNames()
 	}
-	if own == nil || callers == nil || sameHosts(own, callers) {
+	inner.callerHosts = callers
+	shared := inner.withinCaller(own)
+	if own == nil || callers == nil || len(shared) == len(callers) || slices.Contains(bu.warnedOfHosts, task.DefRange) {
 		return
 	}
 	bu.warnedOfHosts = append(bu.warnedOfHosts, task.DefRange)
-	bu.l.report(diag.Warning("Used runbook has its own hosts", fmt.Sprintf(
-		"The runbook %q sets hosts at %s, so it runs on %s. Its caller runs on %s. "+
-			"To run it on the caller's hosts, remove hosts from the runbook %[1]q.",
-		inner.hooksOf, place(inner.hosts.Range), summarizeHosts(own), summarizeHosts(callers)), task.DefRange))
+	text := fmt.Sprintf("The runbook %q is for %s (%s), and its caller runs on %s.",
+		inner.hooksOf, summarizeHosts(own), place(inner.hosts.Range), summarizeHosts(callers))
+	remedy := fmt.Sprintf("To run it on all hosts of the caller, remove hosts from the runbook %q.", inner.hooksOf)
+	if len(shared) == 0 && len(own) > 0 {
+		bu.l.report(diag.Error("Used runbook is for other hosts",
+			text+" "+remedy+" To run it on its own hosts, add them to the hosts of the caller, or set hosts on its tasks.", task.DefRange))
+		return
+	}
+	bu.l.report(diag.Warning("Used runbook has its own hosts", text+" It runs only on "+summarizeHosts(shared)+". "+remedy, task.DefRange))
 }
 
-func sameHosts(a, b []string) bool {
-	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+// getsHostsFromCaller reports whether a runbook without hosts is only checked by itself, and is there to be used by others.
+func (bu *builder) getsHostsFromCaller() bool {
+	if bu.name != bu.hooksOf || bu.l.opts.Runbook == bu.name {
+		return false
+	}
+	return slices.ContainsFunc(bu.l.decls.runbooks.order, func(name string) bool {
+		caller, _ := bu.l.decls.runbooks.get(name)
+		content, _, _ := caller.Body.PartialContent(runbookSchema)
+		return name != bu.name && slices.ContainsFunc(content.Blocks.OfType("task"), func(task *hcl.Block) bool { return task.Labels[0] == bu.name })
+	})
 }
 
 func summarizeHosts(names []string) string {

@@ -13,10 +13,11 @@ func runbookText(name string, lines ...string) string {
 	return "runbook \"" + name + "\" {\n" + strings.Join(lines, "\n") + "\n}\n"
 }
 
-func TestAUsedRunbookRunsOnItsOwnHosts(t *testing.T) {
+func TestAUsedRunbookRunsWhereItAndItsCallerAgree(t *testing.T) {
 	const (
 		work, use = `task "command" "t" { run = "x" }`, `task "used" "u" {}`
 		onA, onB  = "hosts = host.a", "hosts = host.b"
+		onBoth    = `hosts = ["a", "b"]`
 		target    = "argument \"target\" { default = \"a\" }\nhosts = arg.target"
 		cluster   = "cluster \"c\" {\nnode \"n\" { address = \"192.0.2.9\" }\n}\n"
 	)
@@ -24,27 +25,27 @@ func TestAUsedRunbookRunsOnItsOwnHosts(t *testing.T) {
 		text, hosts string
 		warnings    int
 	}{
-		"its own":   {site(onA, use) + runbookText("used", onB, work), "b", 1},
-		"inherited": {cluster + site(onA, use) + runbookText("used", work), "a", 0},
-		"the same":  {site(`hosts = ["a", "b"]`, use) + runbookText("used", `hosts = ["b", "a"]`, work), "b a", 0},
+		"its own":             {site(onBoth, use) + runbookText("used", onB, work), "b", 1},
+		"fewer of the caller": {site(onA, use) + runbookText("used", onBoth, work), "a", 0},
+		"inherited":           {site(onA, use) + runbookText("used", work), "a", 0},
+		"the same":            {site(`hosts = ["a", "b"]`, use) + runbookText("used", `hosts = ["b", "a"]`, work), "a b", 0},
 		"tasks that name their hosts": {
 			site(onA, use) + runbookText("used", onB, "task \"command\" \"t\" {\nrun = \"x\"\nhosts = host.a\n}"), "a", 0,
 		},
 		"a caller without hosts": {site("", use) + runbookText("used", onB, work), "b", 0},
 		"the nearest caller's": {
-			cluster + site(onA, use) + runbookText("used", onB, `task "inner" "i" {}`) + runbookText("inner", work), "b", 1,
+			site(onBoth, use) + runbookText("used", onB, `task "inner" "i" {}`) + runbookText("inner", work), "b", 1,
 		},
-		"its argument": {site(onA, `task "used" "u" { target = "b" }`) + runbookText("used", target, work), "b", 1},
+		"its argument": {site(onA, `task "used" "u" { target = "b" }`) + runbookText("used", target, work), "b", 0},
 		"the caller's argument": {
 			cluster + site(target, use) + runbookText("used", `argument "target" { default = "b" }`, work), "a", 0,
 		},
 		"each item": {
 			site("hosts = [host.a, host.b]", "task \"used\" \"u\" {\nfor_each = [\"b\", \"a\"]\ntarget = each.value\n}") +
-				runbookText("used", target, work), "b a", 1,
+				runbookText("used", target, work), "b a", 0,
 		},
-		"a caller with a cluster": {cluster + site("cluster = cluster.c", use) + runbookText("used", onB, work), "b", 1},
 		"a cluster and hosts": {
-			cluster + site(onA, use) + runbookText("used", "cluster = cluster.c", "hosts = cluster.nodes", work), "n", 1,
+			cluster + site(`hosts = ["a", "n"]`, use) + runbookText("used", "cluster = cluster.c", "hosts = cluster.nodes", work), "n", 1,
 		},
 		"applied": {site(onA, `task "apply_runbook" "u" { name = "used" }`) + runbookText("used", onB, work), "b", 0},
 	} {
@@ -68,8 +69,26 @@ func TestTheWarningSaysWhereAUsedRunbookRuns(t *testing.T) {
 	_, diags := load(t, used+site(`hosts = "all"`, `task "used" "u" {}`)+twoHosts, runbooks.Options{})
 	require.Len(t, diags, 1)
 	require.Equal(t, 7, diags[0].Subject.Start.Line)
-	require.Equal(t, `The runbook "used" sets hosts at site.hcl:2, so it runs on b. Its caller runs on a and b. `+
-		`To run it on the caller's hosts, remove hosts from the runbook "used".`, diags[0].Detail)
+	require.Equal(t, `The runbook "used" is for b (site.hcl:2), and its caller runs on a and b. It runs only on b. `+
+		`To run it on all hosts of the caller, remove hosts from the runbook "used".`, diags[0].Detail)
+}
+
+func TestAUsedRunbookForOtherHostsIsRefused(t *testing.T) {
+	const cluster = "cluster \"c\" {\nnode \"n\" { address = \"192.0.2.9\" }\n}\n"
+	used := runbookText("used", "hosts = host.b", `task "command" "t" { run = "x" }`)
+	for _, caller := range []string{"hosts = host.a", "cluster = cluster.c"} {
+		_, diags := load(t, twoHosts+cluster+used+site(caller, `task "used" "u" {}`), runbooks.Options{})
+		require.True(t, diags.HasErrors())
+		require.Equal(t, "Used runbook is for other hosts", diags[0].Summary)
+	}
+}
+
+func TestARunbookWithoutHostsCanOnlyBeUsed(t *testing.T) {
+	text := twoHosts + runbookText("used", `task "command" "t" { run = "x" }`) + site("hosts = host.a", `task "used" "u" {}`)
+	_, diags := load(t, text, runbooks.Options{Runbook: "site"})
+	require.Empty(t, diags)
+	_, diags = load(t, text, runbooks.Options{Runbook: "used"})
+	require.Equal(t, "Task without hosts", diags[0].Summary)
 }
 
 func TestARunbookHasTheTagsOfUsedRunbooksAndTheirHooks(t *testing.T) {

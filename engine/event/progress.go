@@ -26,7 +26,7 @@ func (f *Folding) addProgress(e Event) {
 		entry = progress.Entry{Kind: progress.Made, Step: e.Step, Host: f.subjects[key], Change: b.ID}
 		delete(f.subjects, key)
 		if b.Error != "" {
-			return
+			entry.Kind = progress.NotMade
 		}
 	case HostDone:
 		if f.planning { // a plan that fails says nothing about the work that was done before it

@@ -36,6 +36,7 @@ func onApt() traits.Footprint { return onSystem("/etc/apt/") }
 // Footprint implements traits.Footprinter.
 func (a fileArgs) Footprint() traits.Footprint {
 	f := onPath(a.Path)
+	f.Link = a.State == "link"
 	if a.State == "absent" && a.Path != "" {
 		f.Deletion = "remove " + a.Path
 	}

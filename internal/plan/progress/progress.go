@@ -10,6 +10,7 @@ type Kind int
 const (
 	Began Kind = iota
 	Made
+	NotMade
 	Completed
 	Skipped
 	Failed
@@ -31,6 +32,7 @@ type Task struct {
 	// Made has the changes that succeeded and were not begun again, by their IDs.
 	Made map[string]int
 	// BegunItems and ChangedItems have the keys of the items that began a change, and that made one. The key "" is any item.
+	// A change whose outcome is unknown counts as made.
 	BegunItems, ChangedItems map[string]bool
 }
 
@@ -50,6 +52,7 @@ type Index struct {
 // NewIndex reads entries in the order of the journal.
 func NewIndex(entries []Entry) Index {
 	x := Index{Tasks: map[Key]Task{}, Temporary: map[string]bool{}}
+	open := map[Entry]bool{} // the changes that were begun and have not ended
 	for i, e := range entries {
 		if e.Kind == Temporary {
 			x.Temporary[e.Step] = true
@@ -60,8 +63,12 @@ func NewIndex(entries []Entry) Index {
 		if !known {
 			t = Task{Made: map[string]int{}, BegunItems: map[string]bool{}, ChangedItems: map[string]bool{}}
 		}
+		change := Entry{Step: e.Step, Host: e.Host, Change: e.Change}
 		switch e.Kind {
+		case NotMade:
+			delete(open, change)
 		case Began:
+			open[change] = true
 			t.LastChange = i + 1
 			delete(t.Made, e.Change)
 			addItems(t.BegunItems, e.Change)
@@ -73,6 +80,9 @@ func NewIndex(entries []Entry) Index {
 			t.Ending = e.Kind
 		}
 		x.Tasks[key] = t
+	}
+	for change := range open {
+		addItems(x.Tasks[Key{change.Step, change.Host}].ChangedItems, change.Change)
 	}
 	return x
 }

@@ -26,6 +26,8 @@ type Footprint struct {
 	// Writes is what the task's changes may alter. With Listed, those are WritePaths.
 	Writes     Reach
 	WritePaths []string
+	// Link says that the written path is a symbolic link, so that changing it changes every path below it.
+	Link bool
 	// Deletion describes what the task deletes if it exists, such as "delete /tmp/build". It is "" for other tasks.
 	Deletion string
 	// OutputsOfChange says that the outputs come from the change itself, so a task that made no change has none.
