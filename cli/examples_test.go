@@ -22,7 +22,6 @@ type example struct {
 	runbook string   // "" when there is only one
 	release string   // of Proxmox VE; "" is the lab's own
 	idle    []string // tasks that have nothing to do on fresh nodes
-	later   []string // tasks that are planned when what they ask for is known
 	changes int      // at least so many
 	spared  []string // chains of kills that its size makes too slow, and whose modules the other sites have
 	quick   string   // the chain of kills that quick tests have
@@ -30,7 +29,7 @@ type example struct {
 
 // exampleSites are the complete ones.
 var exampleSites = []example{
-	{folder: "two-nodes-qdevice", runbook: "form", idle: []string{"ready", "clocks"}, later: []string{"arbiter"}, changes: 10, quick: "killed_midway"},
+	{folder: "two-nodes-qdevice", runbook: "form", idle: []string{"ready", "clocks"}, changes: 10, quick: "killed_midway"},
 	{folder: "four-nodes-pve8", release: "8.4.14", idle: []string{"ready"}, changes: 16},
 	{folder: "three-nodes-ceph", idle: []string{"ready"}, changes: 25},
 	{folder: "five-nodes-two-sites", idle: []string{"ready"}, spared: []string{"killed_when_started"}, changes: 44},
@@ -131,11 +130,8 @@ func (s *site) forecast() {
 		case "step_done":
 			planned++
 			wanted := "changed"
-			switch task := path.Base(e.Step); {
-			case slices.Contains(s.idle, task):
+			if slices.Contains(s.idle, path.Base(e.Step)) {
 				wanted = "ok"
-			case slices.Contains(s.later, task):
-				wanted = "deferred"
 			}
 			require.Equal(s.t, wanted, e.Status, "%s\n%s", e.Step, out)
 		}

@@ -120,11 +120,14 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if err := r.changes(ctx, n, c, act, after, o); err != nil {
 		return err
 	}
-	r.pay(ctx, n, c, on[0].Name)
-	if err := act.keepError(); err != nil {
-		return err
+	changed := len(changes)+len(after) > 0
+	if err = act.keepError(); err == nil {
+		err = r.result(ctx, n, look, c.args, changed, o)
 	}
-	return r.result(ctx, n, look, c.args, len(changes)+len(after) > 0, o)
+	if changed || err == nil { // a read is done only when it has its result
+		r.pay(ctx, n, c, on[0].Name)
+	}
+	return err
 }
 
 func isUntouched(err error) bool { return errors.As(err, new(*module.UntouchedError)) }

@@ -11,8 +11,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/zclconf/go-cty/cty"
-	"github.com/zclconf/go-cty/cty/convert"
 )
 
 // This file finds the tasks that an earlier change of the run may affect. Package certainty decides; see ADR 123.
@@ -118,7 +116,7 @@ func (p *planner) makeConditional(n *node, hp *HostPlan, cause *certainty.Change
 	if len(hp.Changes) > 0 {
 		return
 	}
-	if hp.footprint.Reads == traits.Anything || cause.Reach == traits.Listed || earlier.spec.Name == n.spec.Name {
+	if p.isMeantToDiffer(n, hp, cause) {
 		p.doubtful.Store(n.task.Path, true)
 	}
 	if hp.footprint.Deletion != "" {
@@ -127,43 +125,14 @@ func (p *planner) makeConditional(n *node, hp *HostPlan, cause *certainty.Change
 	}
 }
 
-// announceDeletion is the change by which a plan shows that a task deletes something that only the run will find.
-func announceDeletion(hp *HostPlan) []module.Change {
-	host := cmp.Or(hp.reader.Host, hp.Host)
-	return []module.Change{{
-		ID: host + "/delete", Host: host, Summary: hp.footprint.Deletion, Action: module.Delete,
-		Risk: module.RiskDestructive, Facts: []any{hp.footprint.Deletion},
-	}}
-}
-
-// deletionOf describes what a task deletes, also while some of its arguments are unknown. It is "" for any other task.
-// All modules say so with state or ensure = "absent".
-func (n *node) deletionOf(arguments cty.Value) string {
-	values := attributes(arguments)
-	text := func(name string) string {
-		if v, has := values[name]; !has || v.IsNull() {
-			return ""
-		}
-		v, err := convert.Convert(values[name], cty.String)
-		if err != nil || v.IsMarked() || !v.IsKnown() || v.IsNull() {
-			return ""
-		}
-		return v.AsString()
+// isMeantToDiffer reports whether the earlier changes probably alter what a task finds, and not just possibly.
+func (p *planner) isMeantToDiffer(n *node, hp *HostPlan, cause *certainty.Change) bool {
+	if hp.footprint.Reads != traits.Anything {
+		return cause.Reach == traits.Listed || p.b.nodes[cause.Task].spec.Name == n.spec.Name
 	}
-	if text("state") != "absent" && text("ensure") != "absent" {
-		return ""
-	}
-	if name := cmp.Or(text("path"), text("id"), text("name")); name != "" && !n.task.Sensitive && isWhollyKnown(values, "path", "id", "name") {
-		return "delete " + n.spec.Name + " " + name
-	}
-	return fmt.Sprintf("delete the %s that task %s names", n.spec.Name, n.task.Name)
-}
-
-func isWhollyKnown(values map[string]cty.Value, names ...string) bool {
-	return !slices.ContainsFunc(names, func(name string) bool {
-		v, has := values[name]
-		return has && !v.IsWhollyKnown()
-	})
+	earlier := p.comesBefore(n, hp.Host)
+	concerns := func(c *certainty.Change) bool { return earlier(c) && c.Concerns(hp.footprint.Code) }
+	return hp.footprint.Code == "" || p.changed.Affecting(hp.reader, concerns) != nil
 }
 
 // mayBeFixed reports whether an earlier change may remove the reason why a task cannot be planned. The modules for

@@ -53,6 +53,7 @@ func (a execArgs) Footprint() traits.Footprint {
 	f := traits.Footprint{Writes: traits.Anything, OutputsOfChange: true}
 	if a.Unless != "" {
 		f.Reads = traits.Anything
+		f.Code = "get " + a.Unless
 	}
 	return f
 }
@@ -63,7 +64,9 @@ type getArgs struct {
 	From string `hcl:"from,optional" doc:"The host that has the key."`
 }
 
-func (getArgs) Footprint() traits.Footprint { return traits.Footprint{Reads: traits.Anything} }
+func (a getArgs) Footprint() traits.Footprint {
+	return traits.Footprint{Reads: traits.Anything, Code: "get " + a.Key}
+}
 
 type checkArgs struct {
 	That bool `hcl:"that" doc:"What must be true."`

@@ -406,3 +406,25 @@ func TestAFollowUpIsDueInALaterRunOnlyWhereAnEditMayHaveHappened(t *testing.T) {
 		assert.Empty(t, s.machines["a"].noteFiles)
 	}
 }
+
+func TestAFollowUpThatOnlyReadsIsDueUntilItSucceeds(t *testing.T) {
+	s := siteOf(t, `task "put" "conf" {{ key = "conf"; value = "new" }}
+		task "get" "smoke" {{ key = "healthy"; when = task.conf.changed }}`, "ac healthy=1")
+	require.Error(t, s.start().run())
+	s.journal = nil
+	assert.Equal(t, []string{"smoke b: error"}, s.start().lines())
+	s.machines["b"].put("healthy", "1")
+	require.NoError(t, s.start().run())
+	assert.Empty(t, s.machines["b"].noteFiles)
+}
+
+func TestASavedPlanIsStaleIfSomebodyChangesWhatItReads(t *testing.T) {
+	s := siteOf(t, `task "put" "motd" {{ hosts = ["a"]; key = "motd"; value = "x" }}
+		task "get" "word" {{ hosts = ["a"]; key = "word" }}
+		task "put" "copy" {{ hosts = ["a"]; key = "copy"; value = task.word.value }}`, "a word=one")
+	saved := s.start()
+	assert.Contains(t, saved.lines(), "copy a: create copy=one (as expected from the result of task word)")
+	require.NoError(t, saved.plan.Same(s.start().plan))
+	s.machines["a"].put("word", "two")
+	assert.Error(t, saved.plan.Same(s.start().plan))
+}

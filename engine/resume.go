@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -198,17 +197,6 @@ func (w *pastWork) failedCheckUses(n *node, host string) bool {
 	})
 }
 
-// repeatsOnResume reports whether a task runs again whenever its host is started again. Checks and hooks that prepare
-// something do, since their effect may be gone. A hook that follows the work on the host does not.
-func (b *book) repeatsOnResume(n *node) bool {
-	if !n.task.Aside || n.block == nil {
-		return n.task.Aside
-	}
-	p, _ := b.partsOf(n.block)
-	followsWork := len(p.work) > 0 && n.index > p.work[0].index
-	return !followsWork || n.task.Point == nil || !strings.HasPrefix(n.task.Point.Name, string(module.After))
-}
-
 // changeID is the ID that a change had when a run_once task ran for another host.
 func (w *pastWork) changeID(n *node, id, now, then string) string {
 	if rest, found := strings.CutPrefix(id, now+"/"); found && n.task.DelegateTo == "" {
@@ -285,30 +273,6 @@ func (n *node) sharesWork(change *certainty.Change, host string) bool {
 	return n.task.DelegateTo != ""
 }
 
-// stands reports whether work that a task did for a host at a position of the journal still counts: no task before it has
-// changed the host since.
-func (w *pastWork) stands(n *node, host string, position int) bool {
-	return position > 0 && !slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
-		redone := w.Tasks[progress.Key{Step: earlier.task.Path, Host: host}].LastChange > position
-		return redone && w.b.makesDueAgain(earlier, n)
-	})
-}
-
-// makesDueAgain reports whether a completed task has to run again when an earlier one changes its host once more. A run
-// goes on past a task that keeps going, so the retry of such a task, or of its repair, concerns only the tasks that use it.
-func (b *book) makesDueAgain(earlier, n *node) bool {
-	if earlier.index >= n.index || !earlier.causesWork() || atOnce(b.rb.Steps, earlier.task, n.task) {
-		return false
-	}
-	if earlier.keepsGoing() || len(earlier.task.Handles) > 0 {
-		return slices.Contains(b.usersOf(earlier), n)
-	}
-	return true
-}
-
-// causesWork reports whether the changes of a task can make later tasks due again.
-func (n *node) causesWork() bool { return n.spec.Purpose != module.Check && !n.yields() }
-
 // resultOf is the result of a task on a host that this process leaves alone: the one that it had, or else "skipped".
 func (w *pastWork) resultOf(n *node, host string) HostResult {
 	if w != nil && !w.e.cfg.Edited && n.task.Items == nil {
@@ -317,128 +281,4 @@ func (w *pastWork) resultOf(n *node, host string) HostResult {
 		}
 	}
 	return HostResult{Status: event.Skipped}
-}
-
-// freshChanges has the tasks that change something in this process, or in its plan, for each host.
-type freshChanges struct {
-	mu    sync.Mutex
-	tasks map[string]map[*node]bool
-}
-
-func (f *freshChanges) add(n *node, host string) {
-	if !n.causesWork() {
-		return
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.tasks == nil {
-		f.tasks = map[string]map[*node]bool{}
-	}
-	if f.tasks[host] == nil {
-		f.tasks[host] = map[*node]bool{}
-	}
-	f.tasks[host][n] = true
-}
-
-func (f *freshChanges) copyFrom(other *freshChanges) {
-	other.mu.Lock()
-	defer other.mu.Unlock()
-	for host, tasks := range other.tasks {
-		for n := range tasks {
-			f.add(n, host)
-		}
-	}
-}
-
-// precedes reports whether a completed task is due again, because an earlier task changes its host in this process, or
-// because it follows up such a change on another host.
-func (f *freshChanges) precedes(b *book, n *node, host string, s Scope) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for earlier := range f.tasks[host] {
-		sameBlock := n.block != nil && earlier.block == n.block
-		if onceForBlock := sameBlock && n.once(); !onceForBlock && b.makesDueAgain(earlier, n) {
-			return true
-		}
-	}
-	followsFresh := false
-	s.Results = maps.Clone(s.Results)
-	for _, path := range n.task.Follows {
-		source := b.byPath(path)
-		if source == nil || (n.block != nil && source.block == n.block) || s.Results[source.task.Name].Hosts == nil {
-			continue
-		}
-		hosts := map[string]HostResult{}
-		for name := range s.Results[source.task.Name].Hosts {
-			hosts[name] = HostResult{Status: event.OK}
-			if f.tasks[name][source] {
-				hosts[name] = HostResult{Status: event.Changed, Changed: true}
-				followsFresh = true
-			}
-		}
-		s.Results[source.task.Name] = taskResult(hosts)
-	}
-	if !followsFresh || n.plainWhen == nil {
-		return followsFresh
-	}
-	holds, _, _ := n.plainWhen(s)
-	return holds
-}
-
-// unfinishedTasks lists the hooks and checks that are still due on an idle host, because a run was cut off or failed after
-// it had changed that host. outOfService reports whether the block has something to clear up there.
-func (e *Engine) unfinishedTasks(b *book, p parts, host string, outOfService func() bool) (due []*node) {
-	if len(p.work) == 0 || b.scripted {
-		return nil
-	}
-	block := p.work[0].block
-	terms := e.earlierTerms().Of(block.Name, host)
-	if !terms.Open {
-		return nil
-	}
-	first := slices.IndexFunc(p.work, func(n *node) bool { return b.past.hasChanged(n, host) })
-	if first < 0 { // only the journal of another run, if any, says how far the host has come
-		if !terms.Unclosed || !outOfService() {
-			return nil
-		}
-		first = 0
-	}
-	for _, n := range b.under(&Parallel{Steps: block.Steps}) {
-		follows := n.index > p.work[first].index
-		checks := n.task.Aside || n.spec.Purpose == module.Check
-		if follows && checks && n.left == "" && n.includes(host) && !b.past.hasCompleted(n, host) {
-			due = append(due, n)
-		}
-	}
-	return due
-}
-
-func (w *pastWork) hasChanged(n *node, host string) bool {
-	return w != nil && w.Tasks[progress.Key{Step: n.task.Path, Host: host}].LastChange > 0
-}
-
-func (w *pastWork) hasCompleted(n *node, host string) bool {
-	if w == nil {
-		return false
-	}
-	t := w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
-	return t.IsDone() && w.stands(n, host, t.End)
-}
-
-// findUnfinished is unfinishedTasks for the idle hosts of a block that is planned.
-func (p *planner) findUnfinished(ctx context.Context, block *Rolling, works map[string]*hostWork) map[string][]*node {
-	all := map[string][]*node{}
-	parts, _ := p.b.partsOf(block)
-	for host := range idleOf(works) {
-		outOfService := func() bool {
-			scratch := p.e.newScratchPlanner(p.b, p.results.view())
-			return slices.ContainsFunc(parts.after, func(n *node) bool {
-				return n.spec.Serves && slices.ContainsFunc(scratch.planAlone(ctx, n, host, nil), func(h HostPlan) bool { return due(h.Changes) })
-			})
-		}
-		if tasks := p.e.unfinishedTasks(p.b, parts, host, outOfService); len(tasks) > 0 {
-			all[host] = tasks
-		}
-	}
-	return all
 }

@@ -211,6 +211,44 @@ func TestAResumeWithoutTheOutputRunsTheTaskAgainAndSaysSo(t *testing.T) {
 	}
 }
 
+func TestANewSecretReachesAllHosts(t *testing.T) {
+	s := siteOf(t, `task "exec" "generate" {{ key = "secret"; run_once = true; sensitive = true }}
+		task "exec" "install" {{ key = "installed"; when = task.generate.value != "" }}
+		task "exec" "last" {{ key = "last" }}`)
+	s.failOn("c", "last")
+	require.Error(t, s.start().run())
+	s.failOn("c", "")
+	require.NoError(t, s.start().run())
+	assert.Equal(t, []string{"aa", "aabbcc"}, []string{s.writers("secret"), s.writers("installed")})
+}
+
+func TestAHookThatIsRepeatedIsFollowedByItsAfterHook(t *testing.T) {
+	s := siteOf(t, `rolling "all" {{ over = ["a"]
+	task "serve" "out" {{ value = "yes" }}
+	task "put" "upgrade" {{ key = "version"; value = "2" }}
+	task "put" "reboot" {{ key = "booted"; value = "2" }}
+	task "serve" "in" {{ value = "" }} }}
+---
+hook "site" "before_upgrade" {
+  task "put" "mute" {
+    key   = "muted"
+    value = "yes"
+  }
+}
+hook "site" "after_upgrade" {
+  task "exec" "unmute" {
+    key   = "muted"
+    value = "no"
+  }
+  task "exec" "smoke" { key = "smoke" }
+}`)
+	s.failOn("a", "smoke")
+	require.Error(t, s.start().run())
+	s.failOn("a", "")
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "no,,", s.values("muted"))
+}
+
 func TestAReadThatFeedsASensitiveTaskIsNotStored(t *testing.T) {
 	s := siteOf(t, `task "get" "token" {{ key = "token" }}
 		task "put" "keep" {{ key = "keep"; value = task.token.value; sensitive = true }}`, "abc token=t0ken")

@@ -161,7 +161,7 @@ func (bu *builder) when(t *engine.Task, content *hcl.BodyContent, sc scope, p po
 		t.When = func(engine.Scope) (bool, *engine.Unknown, diag.List) { return false, nil, wrong }
 		return condition{}
 	}
-	u, at := usesIn(t.Name, attr.Expr), attr.Expr.Range()
+	u, at := usesIn(t.Name, p.rolling, attr.Expr), attr.Expr.Range()
 	t.Condition = bu.l.src.excerpt(at)
 	t.When = func(m moment) (bool, *engine.Unknown, diag.List) {
 		v, diags := attr.Expr.Value(bu.env.context(m, u))
@@ -190,7 +190,7 @@ func (bu *builder) itemsFunc(attr *hcl.Attribute, sc scope, p position) func(eng
 		bu.l.report(wrong)
 		return func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) { return nil, nil, wrong }
 	}
-	u, at := usesIn(sc.tasks.current, attr.Expr), attr.Expr.Range()
+	u, at := usesIn(sc.tasks.current, p.rolling, attr.Expr), attr.Expr.Range()
 	return func(m moment) ([]engine.Item, *engine.Unknown, diag.List) {
 		v, diags := attr.Expr.Value(bu.env.context(m, u))
 		if diags.HasErrors() {

@@ -32,6 +32,8 @@ type environment struct {
 type taskShape struct {
 	name    string
 	outputs []string
+	// block is the rolling block that the task is in; nil for none.
+	block *engine.Rolling
 	// once says that it runs once for all of its hosts, items that its result has those of a for_each.
 	once, items bool
 	task        *engine.Task

@@ -37,8 +37,10 @@ func (s *taskShape) joined(m moment, how reading, byHost bool) cty.Value {
 		for _, name := range part.outputs {
 			delete(attrs, name)
 		}
-		if part.items && len(m.Results[part.name].Hosts) > 1 {
-			attrs["items"] = cty.EmptyObjectVal // the item is not for this host, and has no single other one
+		// An item of one other host can be used, unless it depends on the order of the hosts whether it has run.
+		sameBlock := part.block != nil && part.block == how.block
+		if part.items && (sameBlock || len(m.Results[part.name].Hosts) > 1) {
+			attrs["items"] = cty.EmptyObjectVal
 		}
 		return cty.ObjectVal(attrs)
 	})).AsValueMap()

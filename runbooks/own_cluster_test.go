@@ -75,13 +75,10 @@ func TestARunbookWorksOnItsOwnClusterOrItsCallers(t *testing.T) {
 	}
 }
 
-func TestTheHostsOfAUsedRunbookReplaceNodesOfAnotherCluster(t *testing.T) {
-	for used, want := range map[string]string{"on_b": "b1", "of_none": "web"} {
-		doc, diags := load(t, twoClusters+site("hosts = cluster.a.nodes", `task "`+used+`" "t" {}`), runbooks.Options{})
-		require.False(t, diags.HasErrors(), "%v", diags)
-		book, _ := doc.Runbook("site")
-		hosts, _, _ := book.Tasks()[0].Hosts(engine.Scope{})
-		require.Equal(t, []string{want}, hosts)
+func TestAUsedRunbookForOtherHostsDoesNotRunOnTheNodesOfItsCaller(t *testing.T) {
+	for _, used := range []string{"on_b", "of_none"} {
+		_, diags := load(t, twoClusters+site("hosts = cluster.a.nodes", `task "`+used+`" "t" {}`), runbooks.Options{})
+		require.True(t, diags.HasErrors(), used)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -88,6 +89,9 @@ func (s *taskShape) unknownValue() cty.Value {
 	}
 	for _, name := range s.outputs {
 		parts[name] = cty.DynamicVal
+		if s.task.Sensitive { // so that an argument which takes no secret is reported before the run
+			parts[name] = cty.DynamicVal.Mark(secret.Mark)
+		}
 	}
 	if s.items {
 		parts["items"] = cty.DynamicVal

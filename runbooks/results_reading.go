@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -14,6 +15,8 @@ import (
 type reading struct {
 	// task is the name of the task that they belong to; "" for the hosts of a block.
 	task string
+	// block is the rolling block that they stand in; nil for none.
+	block *engine.Rolling
 	// names are all attribute names that they take of any value. nullable are those that they test for null.
 	names, nullable map[string]bool
 	// takesAllItems says that they use the items of a task as a whole. onlyLoopsOverItems says that they do so only in for
@@ -22,8 +25,8 @@ type reading struct {
 }
 
 // readingOf looks at an expression or a body.
-func readingOf(task string, syntax any) reading {
-	how := reading{task: task, names: map[string]bool{}, nullable: map[string]bool{}}
+func readingOf(task string, block *engine.Rolling, syntax any) reading {
+	how := reading{task: task, block: block, names: map[string]bool{}, nullable: map[string]bool{}}
 	node, ok := syntax.(hclsyntax.Node)
 	if !ok {
 		return how

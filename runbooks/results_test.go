@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
@@ -140,4 +141,18 @@ runbook "r" {
 	}
 	assert.Equal(t, "true true", argsOf[commandArgs](t, rb, "second", "a", results).Run)
 	assert.Equal(t, "false true", argsOf[commandArgs](t, rb, "second", "b", results).Run)
+}
+
+func TestASensitiveOutputInAPlainArgumentIsReportedBeforeTheRun(t *testing.T) {
+	_, diags := load(t, twoHosts+`
+runbook "r" {
+  hosts = [host.a]
+  task "command" "first" {
+    run       = "x"
+    sensitive = true
+  }
+  task "command" "second" { run = "echo ${task.first.stdout}" }
+}`, runbooks.Options{})
+	require.Len(t, diags, 1)
+	assert.Equal(t, "Secret in a plain argument", diags[0].Summary)
 }

@@ -64,7 +64,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	bu.constants(t, content)
 	bu.advise(t, b, p)
 	sc := bu.scope(p, b.Labels[1])
-	shape := &taskShape{task: t, name: t.Name, once: t.RunOnce || m.Spec().Scope == module.PerCluster && p.rolling == nil}
+	shape := &taskShape{task: t, name: t.Name, block: p.rolling, once: t.RunOnce || m.Spec().Scope == module.PerCluster && p.rolling == nil}
 	for _, f := range m.Outputs().Fields() {
 		shape.outputs = append(shape.outputs, f.Name)
 	}
@@ -207,7 +207,7 @@ func (bu *builder) hostsFunc(attr *hcl.Attribute, p position, task string) func(
 		bu.l.report(wrong)
 		return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nil, nil, wrong }
 	}
-	u, places := usesIn(task, attr.Expr), placesIn(attr.Expr)
+	u, places := usesIn(task, p.rolling, attr.Expr), placesIn(attr.Expr)
 	evaluate := func(m moment) ([]string, *engine.Unknown, diag.List) {
 		m.Host = nil // hosts are those of the whole task
 		v, diags := attr.Expr.Value(bu.env.context(m, u))
@@ -279,7 +279,7 @@ func (bu *builder) arguments(t *engine.Task, b *hcl.Block, rest hcl.Body, sc sco
 		a.dynamics, a.budget = map[*hclsyntax.Block]*dynamic{}, bu.l.src.budget
 		a.uses = usesOf(a.survey(bu.l, body, t.Module.Args(), sc))
 		if len(a.uses.tasks) > 0 {
-			a.uses.reading = readingOf(t.Name, ownPart(body, t.Module))
+			a.uses.reading = readingOf(t.Name, p.rolling, ownPart(body, t.Module))
 		}
 	}
 	bu.l.report(a.wrong)

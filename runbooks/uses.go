@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/engine"
 )
 
 // uses is what a set of expressions takes from the moment and place of their evaluation. Expressions that use nothing
@@ -44,10 +45,10 @@ func usesOf(traversals []hcl.Traversal) uses {
 }
 
 // usesIn is usesOf for one expression of a task.
-func usesIn(task string, expr hcl.Expression) uses {
+func usesIn(task string, block *engine.Rolling, expr hcl.Expression) uses {
 	u := usesOf(expr.Variables())
 	if len(u.tasks) > 0 {
-		u.reading = readingOf(task, expr)
+		u.reading = readingOf(task, block, expr)
 	}
 	return u
 }

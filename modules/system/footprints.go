@@ -52,7 +52,7 @@ func (a lineArgs) Footprint() traits.Footprint { return onPath(a.Path) }
 // Footprint implements traits.Footprinter.
 func (a commandArgs) Footprint() traits.Footprint {
 	if a.ReadOnly {
-		return traits.Footprint{Reads: traits.Anything}
+		return traits.Footprint{Reads: traits.Anything, Code: a.Run + " " + strings.Join(a.Argv, " ")}
 	}
 	return a.guards.footprint()
 }
@@ -71,6 +71,7 @@ func (g guards) footprint() traits.Footprint {
 	}
 	if g.Unless != "" || g.OnlyIf != "" {
 		f.Reads = traits.Anything
+		f.Code = g.Unless + " " + g.OnlyIf
 	}
 	return f
 }

@@ -23,6 +23,8 @@ type Footprint struct {
 	// Reads is what the task's plan and outputs depend on. With System, ReadPaths are the files and directories among that.
 	Reads     Reach
 	ReadPaths []string
+	// Code is the text of the site's own read or guard. It only hints at what that is about, so it never makes a task certain.
+	Code string
 	// Writes is what the task's changes may alter. With Listed, those are WritePaths.
 	Writes     Reach
 	WritePaths []string

@@ -1,0 +1,89 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/convert"
+)
+
+// This file makes a plan show the deletions of tasks that the run decides.
+
+// announceDeletion is the change by which a plan shows that a task deletes something that only the run will find.
+func announceDeletion(hp *HostPlan) []module.Change {
+	host := cmp.Or(hp.reader.Host, hp.Host)
+	return []module.Change{{
+		ID: host + "/delete", Host: host, Summary: hp.footprint.Deletion, Action: module.Delete,
+		Risk: module.RiskDestructive, Facts: []any{hp.footprint.Deletion},
+	}}
+}
+
+// deletionOf describes what a task deletes, also while some of its arguments are unknown. It is "" for any other task.
+// All modules say so with state or ensure = "absent".
+func (n *node) deletionOf(arguments cty.Value) string {
+	values := attributes(arguments)
+	text := func(name string) string {
+		if v, has := values[name]; !has || v.IsNull() {
+			return ""
+		}
+		v, err := convert.Convert(values[name], cty.String)
+		if err != nil || v.IsMarked() || !v.IsKnown() || v.IsNull() {
+			return ""
+		}
+		return v.AsString()
+	}
+	if text("state") != "absent" && text("ensure") != "absent" {
+		return ""
+	}
+	if name := cmp.Or(text("path"), text("id"), text("name")); name != "" && !n.task.Sensitive && isWhollyKnown(values, "path", "id", "name") {
+		return "delete " + n.spec.Name + " " + name
+	}
+	return fmt.Sprintf("delete the %s that task %s names", n.spec.Name, n.task.Name)
+}
+
+func isWhollyKnown(values map[string]cty.Value, names ...string) bool {
+	return !slices.ContainsFunc(names, func(name string) bool {
+		v, has := values[name]
+		return has && !v.IsWhollyKnown()
+	})
+}
+
+// withDeletion replaces the plan of a deferred task with a deletion, if its arguments say that it is one.
+func (p *planner) withDeletion(n *node, scope Scope, deferred HostPlan) HostPlan {
+	if n.task.Values == nil {
+		return deferred
+	}
+	hp := HostPlan{Host: deferred.Host, Item: deferred.Item, Condition: "depends on the result of " + n.sources()}
+	args, _ := n.argumentsOf(scope)
+	hp.footprint = n.footprint(args)
+	hp.reader = n.readerOf(n.actsOn(p.b, hp.Host).Name, hp.footprint)
+	if hp.footprint.Deletion = n.deletionOf(n.task.Values(scope)); hp.footprint.Deletion == "" {
+		return deferred
+	}
+	hp.guessed = true
+	hp.argumentsUnknown = true
+	hp.Changes = announceDeletion(&hp)
+	return hp
+}
+
+// guessDeletion is withDeletion for a task whose items or hosts are not known, unless its plans show a deletion already.
+func (p *planner) guessDeletion(n *node, s *subject, plans []HostPlan) []HostPlan {
+	shown := func(h HostPlan) bool { return slices.ContainsFunc(h.Changes, isDangerous) }
+	if !p.guesses() || slices.ContainsFunc(plans, shown) {
+		return nil
+	}
+	hp := p.withDeletion(n, p.e.scope(p.b, n, p.b.host(s.name), nil, p.results.view()), HostPlan{Host: s.name})
+	if !hp.guessed {
+		return nil
+	}
+	hp.Item = "*"
+	return []HostPlan{hp}
+}
+
+// isDangerous reports whether a change must be shown even if the plan has little reason to expect it.
+func isDangerous(c module.Change) bool {
+	return c.Action == module.Delete || c.Risk == module.RiskDestructive || c.Final != ""
+}

@@ -1,0 +1,78 @@
+package engine
+
+import (
+	"context"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// warnOfOldReading names the hosts on which a task would have acted differently when changed, failed and status still
+// meant "on any host".
+func (p *planner) warnOfOldReading(ctx context.Context, n *node, plans []HostPlan) {
+	if p.weighs || p.e.cfg.Compare || n.whole() || n.once() {
+		return
+	}
+	results := p.likely.view()
+	if hosts := p.readDifferently(n, p.sourcesOutside(n, n.task.Follows), plans, results); len(hosts) > 0 {
+		p.warn(ctx, owner{n: n}, "task "+n.task.Name+" follows only the changes of its own host. Earlier versions would also "+
+			"have acted on "+humanize.Few(hosts, 5)+". If you want that, write any_changed in place of changed")
+		return
+	}
+	sources := lists.Filter(p.sourcesOutside(n, n.task.Handles), func(source *node) bool {
+		certain, known := p.results.view()[source.task.Name]
+		return source.task.OnFailure != Stop && len(results[source.task.Name].Hosts) > 1 && (!known || certain.Forecast)
+	})
+	results = maps.Clone(results)
+	for _, source := range sources {
+		failed := results[source.task.Name]
+		failed.Failed = true
+		failed.Status = event.Failed
+		results[source.task.Name] = failed
+	}
+	if hosts := p.readDifferently(n, sources, plans, results); len(hosts) > 0 {
+		p.warn(ctx, owner{n: n}, "task "+n.task.Name+" reacts only to a failure on its own host. Earlier versions would have acted on "+
+			humanize.Few(hosts, 5)+" after a failure on any host. If you want that, write any_failed in place of failed")
+	}
+}
+
+// sourcesOutside are the tasks with these paths that do not share a rolling block with n. Those that do have always
+// answered for one host.
+func (p *planner) sourcesOutside(n *node, paths []string) (sources []*node) {
+	for _, path := range paths {
+		if source := p.b.byPath(path); source != nil && (n.block == nil || source.block != n.block) {
+			sources = append(sources, source)
+		}
+	}
+	return sources
+}
+
+// readDifferently lists the hosts for which the results of the sources on all hosts lead to another call than their own.
+func (p *planner) readDifferently(n *node, sources []*node, plans []HostPlan, results map[string]TaskResult) (hosts []string) {
+	if len(sources) == 0 {
+		return nil
+	}
+	for _, host := range slices.Compact(lists.Map(plans, func(h HostPlan) string { return h.Host })) {
+		if p.dropped[host] != "" {
+			continue
+		}
+		own := p.e.scope(p.b, n, p.b.host(host), nil, results)
+		all := own
+		all.AllHosts = true
+		items, _, _ := n.evaluateItems(own)
+		differs := func(item *Item) bool {
+			own.Item = item
+			all.Item = item
+			now, before := n.evaluate(own, n.task.When), n.evaluate(all, n.task.When)
+			return now.known() && before.skip == "" && !before.problems.HasErrors() && !before.unknownCondition && !reflect.DeepEqual(now.args, before.args)
+		}
+		if slices.ContainsFunc(items, differs) {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
+}

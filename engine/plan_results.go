@@ -1,0 +1,123 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// This file predicts the results of tasks for the plan of later ones. No predicted result reaches the run.
+
+func (p *planner) putSkipped(n *node, hosts []string) {
+	skipped := make(map[string]HostResult, len(hosts))
+	for _, host := range hosts {
+		skipped[host] = HostResult{Status: event.Skipped}
+	}
+	p.results.put(n.task, skipped)
+	if !n.task.Unreferenced {
+		p.likely.put(n.task, skipped)
+	}
+}
+
+// putResults makes the predicted results of a task known to the later ones. The plans of a host stand together.
+func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {
+	if n.task.Unreferenced && !p.b.scripted {
+		return
+	}
+	certain := make(map[string]HostResult, len(hosts))
+	likely := make(map[string]HostResult, len(hosts))
+	open := 0
+	for len(plans) > 0 {
+		host := plans[0].Host
+		count := slices.IndexFunc(plans, func(h HostPlan) bool { return h.Host != host })
+		if count < 0 {
+			count = len(plans)
+		}
+		certain[host], likely[host] = n.joinPredictions(plans[:count])
+		if p.lacksResult(n, plans[:count]) {
+			open++
+		}
+		plans = plans[count:]
+	}
+	if n.whole() || n.once() {
+		spreadResult(certain, hosts)
+		spreadResult(likely, hosts)
+	}
+	p.likely.put(n.task, likely)
+	_, begun := p.results.view()[n.task.Name]
+	someKnown := open < len(hosts) && (open == 0 || !(n.whole() || n.once()))
+	if begun || (someKnown && (open == 0 || p.plan.Conditional || n.block != nil)) {
+		p.results.put(n.task, certain)
+	}
+}
+
+// lacksResult reports whether nothing at all is known of a task's result on a host, not even the keys of its items.
+func (p *planner) lacksResult(n *node, plans []HostPlan) bool {
+	if n.task.Items != nil && p.plan.Conditional {
+		return plans[0].itemsUnknown
+	}
+	return slices.ContainsFunc(plans, func(h HostPlan) bool { return h.result == nil })
+}
+
+// spreadResult gives all hosts the result of the one that acts for them. That is the last one that was planned.
+func spreadResult(results map[string]HostResult, hosts []string) {
+	var shared HostResult
+	for _, host := range hosts {
+		if r, planned := results[host]; planned && !shared.Forecast {
+			shared = r
+		}
+	}
+	for _, host := range hosts {
+		results[host] = shared
+	}
+}
+
+// joinPredictions gives the result of a task on one host: as far as it is certain, and if its planned changes are made.
+func (n *node) joinPredictions(plans []HostPlan) (certain, likely HostResult) {
+	if len(plans) == 0 || plans[0].itemsUnknown {
+		return n.unknownResult(), n.unknownResult()
+	}
+	items := make([]*Item, len(plans))
+	certains := make([]HostResult, len(plans))
+	likelies := make([]HostResult, len(plans))
+	for i, h := range plans {
+		if n.task.Items != nil && (h.Item != "" || len(plans) > 1) {
+			items[i] = &Item{Key: h.Item}
+		}
+		if h.result == nil {
+			certains[i] = n.unknownResult()
+		} else {
+			certains[i] = *h.result
+		}
+		likelies[i] = h.likelyResult(certains[i])
+	}
+	return joinResults(items, certains), joinResults(items, likelies)
+}
+
+func (h HostPlan) likelyResult(certain HostResult) HostResult {
+	switch {
+	case !certain.Forecast || h.Deferred != "" || h.Error != "":
+		return certain
+	case len(acts(h.Changes)) > 0:
+		return HostResult{Status: event.Changed, Changed: true, Outputs: certain.Outputs}
+	case h.Skipped != "":
+		return HostResult{Status: event.Skipped}
+	case h.found != nil && !h.found.Forecast:
+		return *h.found
+	}
+	return HostResult{Status: event.OK, Outputs: certain.Outputs}
+}
+
+// unknownResult is the result of a task of which the plan knows nothing.
+func (n *node) unknownResult() HostResult {
+	outputs := map[string]cty.Value{}
+	for _, f := range n.task.Module.Outputs().Fields() {
+		outputs[f.Name] = cty.DynamicVal
+	}
+	r := HostResult{Status: event.Deferred, Forecast: true, Outputs: cty.ObjectVal(outputs)}
+	if n.task.Items != nil {
+		r.Items = cty.DynamicVal
+	}
+	return r
+}

@@ -1,0 +1,123 @@
+package engine
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+)
+
+// This file finds the completed tasks that a resume must run again, because an earlier task makes a new change.
+
+// freshChanges has the tasks that change something in this process, or in its plan, for each host.
+type freshChanges struct {
+	mu    sync.Mutex
+	tasks map[string]map[*node]bool
+}
+
+func (f *freshChanges) add(n *node, host string) {
+	if !n.causesWork() {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.tasks == nil {
+		f.tasks = map[string]map[*node]bool{}
+	}
+	if f.tasks[host] == nil {
+		f.tasks[host] = map[*node]bool{}
+	}
+	f.tasks[host][n] = true
+}
+
+func (f *freshChanges) copyFrom(other *freshChanges) {
+	other.mu.Lock()
+	defer other.mu.Unlock()
+	for host, tasks := range other.tasks {
+		for n := range tasks {
+			f.add(n, host)
+		}
+	}
+}
+
+// precedes reports whether a completed task is due again, because an earlier task changes its host in this process, or
+// because it follows up such a change on another host.
+func (f *freshChanges) precedes(b *book, n *node, host string, s Scope) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for earlier := range f.tasks[host] {
+		sameBlock := n.block != nil && earlier.block == n.block
+		if onceForBlock := sameBlock && n.once(); !onceForBlock && b.makesDueAgain(earlier, n) {
+			return true
+		}
+	}
+	if f.renewsOutputFor(b, n, host) {
+		return true
+	}
+	followsFresh := false
+	s.Results = maps.Clone(s.Results)
+	for _, path := range n.task.Follows {
+		source := b.byPath(path)
+		if source == nil || (n.block != nil && source.block == n.block) || s.Results[source.task.Name].Hosts == nil {
+			continue
+		}
+		hosts := map[string]HostResult{}
+		for name := range s.Results[source.task.Name].Hosts {
+			hosts[name] = HostResult{Status: event.OK}
+			if f.tasks[name][source] {
+				hosts[name] = HostResult{Status: event.Changed, Changed: true}
+				followsFresh = true
+			}
+		}
+		s.Results[source.task.Name] = taskResult(hosts)
+	}
+	if !followsFresh || n.plainWhen == nil {
+		return followsFresh
+	}
+	holds, _, _ := n.plainWhen(s)
+	return holds
+}
+
+// renewsOutputFor reports whether a task uses the output of a task that runs again on another host. Call it with mu held.
+func (f *freshChanges) renewsOutputFor(b *book, n *node, host string) bool {
+	for _, tasks := range f.tasks {
+		for source := range tasks {
+			_, lost := b.past.lost.Load(source.task.Path)
+			runsAgain := lost || source.block == nil || source.block != n.block
+			fromElsewhere := source.once() || !source.includes(host)
+			if runsAgain && fromElsewhere && source.outputsUsed() && slices.Contains(b.usersOf(source), n) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// stands reports whether work that a task did for a host at a position of the journal still counts: no task before it has
+// changed the host since.
+func (w *pastWork) stands(n *node, host string, position int) bool {
+	return position > 0 && !slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
+		redone := w.Tasks[progress.Key{Step: earlier.task.Path, Host: host}].LastChange > position
+		return redone && w.b.makesDueAgain(earlier, n)
+	})
+}
+
+// makesDueAgain reports whether a completed task has to run again when an earlier one changes its host once more. A run
+// goes on past a task that keeps going, so the retry of such a task, or of its repair, concerns only the tasks that use it.
+func (b *book) makesDueAgain(earlier, n *node) bool {
+	switch {
+	case earlier.index >= n.index || !earlier.causesWork() || atOnce(b.rb.Steps, earlier.task, n.task):
+		return false
+	case earlier.task.Aside: // a later hook may end what this one begins
+		return n.task.Aside
+	case earlier.keepsGoing() || len(earlier.task.Handles) > 0:
+		return slices.Contains(b.usersOf(earlier), n)
+	}
+	return true
+}
+
+// causesWork reports whether the changes of a task can make later tasks due again.
+func (n *node) causesWork() bool { return n.spec.Purpose != module.Check && !n.spec.Serves }

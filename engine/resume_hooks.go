@@ -1,0 +1,81 @@
+package engine
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+)
+
+// This file finds the hooks and checks of a rolling block that an interrupted or failed run has left due.
+
+// repeatsOnResume reports whether a task runs again whenever its host is started again. Checks and hooks that prepare
+// something do, since their effect may be gone. A hook that follows the work on the host does not.
+func (b *book) repeatsOnResume(n *node) bool {
+	if !n.task.Aside || n.block == nil {
+		return n.task.Aside
+	}
+	p, _ := b.partsOf(n.block)
+	followsWork := len(p.work) > 0 && n.index > p.work[0].index
+	return !followsWork || n.task.Point == nil || !strings.HasPrefix(n.task.Point.Name, string(module.After))
+}
+
+// unfinishedTasks lists the hooks and checks that are still due on an idle host, because a run was cut off or failed after
+// it had changed that host. outOfService reports whether the block has something to clear up there.
+func (e *Engine) unfinishedTasks(b *book, p parts, host string, outOfService func() bool) (due []*node) {
+	if len(p.work) == 0 || b.scripted {
+		return nil
+	}
+	block := p.work[0].block
+	terms := e.earlierTerms().Of(block.Name, host)
+	if !terms.Open {
+		return nil
+	}
+	first := slices.IndexFunc(p.work, func(n *node) bool { return b.past.hasChanged(n, host) })
+	if first < 0 { // only the journal of another run, if any, says how far the host has come
+		if !terms.Unclosed || !outOfService() {
+			return nil
+		}
+		first = 0
+	}
+	for _, n := range b.under(&Parallel{Steps: block.Steps}) {
+		follows := n.index > p.work[first].index
+		checks := n.task.Aside || n.spec.Purpose == module.Check
+		if follows && checks && n.left == "" && n.includes(host) && !b.past.hasCompleted(n, host) {
+			due = append(due, n)
+		}
+	}
+	return due
+}
+
+func (w *pastWork) hasChanged(n *node, host string) bool {
+	return w != nil && w.Tasks[progress.Key{Step: n.task.Path, Host: host}].LastChange > 0
+}
+
+func (w *pastWork) hasCompleted(n *node, host string) bool {
+	if w == nil {
+		return false
+	}
+	t := w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
+	return t.IsDone() && w.stands(n, host, t.End)
+}
+
+// findUnfinished is unfinishedTasks for the idle hosts of a block that is planned.
+func (p *planner) findUnfinished(ctx context.Context, block *Rolling, works map[string]*hostWork) map[string][]*node {
+	all := map[string][]*node{}
+	parts, _ := p.b.partsOf(block)
+	for host := range idleOf(works) {
+		outOfService := func() bool {
+			scratch := p.e.newScratchPlanner(p.b, p.results.view())
+			return slices.ContainsFunc(parts.after, func(n *node) bool {
+				return n.spec.Serves && slices.ContainsFunc(scratch.planAlone(ctx, n, host, nil), func(h HostPlan) bool { return due(h.Changes) })
+			})
+		}
+		if tasks := p.e.unfinishedTasks(p.b, parts, host, outOfService); len(tasks) > 0 {
+			all[host] = tasks
+		}
+	}
+	return all
+}
