@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc/pool"
 )
@@ -123,7 +124,7 @@ func (w *hostWork) add(n *node, h HostPlan) {
 }
 
 // doneBefore is why a host is left alone whose turn an earlier process of the run has completed.
-const doneBefore = "done before the run was resumed"
+const doneBefore = prose.DoneBefore
 
 // finishedBefore reports whether an earlier process of the run has completed a host's turn.
 func (e *Engine) finishedBefore(block *Rolling, host string) bool {

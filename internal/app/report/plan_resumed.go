@@ -7,10 +7,11 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/prose"
 )
 
 // doneBefore is the engine's reason for skipping work that an earlier attempt of the run has completed.
-const doneBefore = "done before the run was resumed"
+const doneBefore = prose.DoneBefore
 
 // wasDoneBefore reports whether a resumed run leaves out a task or a part of it. A rolling block names its finished hosts instead.
 func wasDoneBefore(t engine.TaskPlan) bool {

@@ -52,6 +52,9 @@ func NamesItsHost(c module.Change) bool {
 // WithoutSubject shortens a sentence for a list that names its subject already.
 func WithoutSubject(saw, subject string) string { return strings.TrimPrefix(saw, subject+" ") }
 
+// DoneBefore is the reason for skipping what an earlier process of the run has completed. Plans have no other mark of it.
+const DoneBefore = "done before the run was resumed"
+
 // NotPlanned begins the error of a task that only follows from that of another. Records have no other mark of it.
 const NotPlanned = "not planned: "
 
