@@ -69,7 +69,7 @@ func (p *planner) own(ctx context.Context, n *node, plans []HostPlan) {
 			} else if h.Error == "" {
 				p.warn(ctx, by, fmt.Sprintf("%s: %s overrides %s of task %s", now.Name, now.Claim, was.Claim, was.by))
 				if p.owners.changing[was.by] && !p.e.cfg.Compare {
-					h.restOn("it sets back what " + was.by.n.task.Path + " changes")
+					h.restOn(fmt.Sprintf("it sets %s back to %s after task %s", now.Name, now.Claim, was.by.n.task.Name))
 				}
 			}
 		}

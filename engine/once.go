@@ -19,7 +19,9 @@ func (p *planner) planOnce(n *node, hosts []string, plan func(host string) []Hos
 		}
 		plans := plan(host)
 		all = append(all, plans...)
-		mayPassOn := func(h HostPlan) bool { return h.guessed || (h.Skipped != "" && h.Skipped != doneBefore) }
+		mayPassOn := func(h HostPlan) bool {
+			return h.guessed || (h.Skipped != "" && (h.result == nil || h.result.Status == event.Skipped))
+		}
 		if n.block == nil || !p.plan.Conditional || !slices.ContainsFunc(plans, mayPassOn) {
 			break
 		}

@@ -124,6 +124,9 @@ func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r
 	if t.End == 0 && t.LastChange == 0 {
 		return r
 	}
+	if hasRun := t.IsDone() && t.Ending == progress.Completed; n.once() && n.block != nil && !hasRun && w.e.finishedBefore(w.b, n.block, c.host) {
+		return resumption{superseded: true, result: HostResult{Status: event.Skipped}} // a host that is not finished will run it
+	}
 	r.problem = w.checkCondition(n, c, t)
 	footprint := footprintOf(c.args)
 	if w.e.cfg.Edited && !isRead(footprint) { // the stored output of a read belongs to its arguments
@@ -228,7 +231,7 @@ func (w *pastWork) isSuperseded(n *node, host string, c *call, t progress.Task) 
 	declaresState := n.spec.Purpose == module.State && footprint.Reads == traits.System && !footprint.OutputsOfChange
 	// After a failure or an interrupt people repair things, so a state that differs may well be their work.
 	checksAgain := declaresState && w.e.cfg.Past.Ended
-	hostFinished := n.block != nil && w.e.finishedBefore(n.block, c.host)
+	hostFinished := n.block != nil && w.e.finishedBefore(w.b, n.block, c.host)
 	if host != c.host || (hostFinished && !declaresState) {
 		return true, nil
 	}
@@ -240,7 +243,7 @@ func (w *pastWork) isSuperseded(n *node, host string, c *call, t progress.Task) 
 			return n.sharesWork(change, host)
 		}
 		// A host that has failed is read again, unless it was changed itself: somebody may have fixed the cause.
-		elsewhere := change.Subject != host && change.Host != host
+		elsewhere := change.Subject != host && change.Host != n.actsOn(w.b, host).Name
 		laterHost := hostFinished && change.Subject != host && w.b.nodes[change.Task].block == n.block
 		return laterHost || (change.Task > n.index && (!elsewhere || !w.failed[host]))
 	}
@@ -271,6 +274,13 @@ func (n *node) sharesWork(change *certainty.Change, host string) bool {
 		return n.task.Items != nil
 	}
 	return n.task.DelegateTo != ""
+}
+
+// hasRepairedFailure reports whether a task of a block has failed on a host whose turn then went on.
+func (w *pastWork) hasRepairedFailure(block *Rolling, host string) bool {
+	return w != nil && w.failed[host] && slices.ContainsFunc(w.b.nodes, func(n *node) bool {
+		return n.block == block && n.repaired && w.Tasks[progress.Key{Step: n.task.Path, Host: host}].Ending == progress.Failed
+	})
 }
 
 // resultOf is the result of a task on a host that this process leaves alone: the one that it had, or else "skipped".

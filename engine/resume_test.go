@@ -180,6 +180,27 @@ func TestTheRetryOfAFailureRepeatsOnlyItsRepair(t *testing.T) {
 	assert.Equal(t, []string{"aabc", "aa", "abc"}, []string{s.writers("deploy"), s.writers("repair"), s.writers("other")})
 }
 
+func TestAResumeRetriesAFailureInAFinishedTurn(t *testing.T) {
+	s := siteOf(t, `rolling "r" {{ over = ["a", "b", "c"]
+		task "exec" "deploy" {{ key = "deploy"; on_failure = "keep_going" }}
+		task "exec" "repair" {{ key = "repair"; when = task.deploy.failed }}
+		task "exec" "other" {{ key = "other" }} }}`)
+	s.failOn("b", "deploy")
+	s.start().runUntil("c", "run deploy=1")
+	require.Error(t, s.start().run())
+	assert.Equal(t, []string{"abbc", "bb", "abc"}, []string{s.writers("deploy"), s.writers("repair"), s.writers("other")})
+}
+
+func TestAFinishedHostDoesNotTakeOverARunOnceTask(t *testing.T) {
+	s := siteOf(t, `rolling "r" {{ over = ["a", "b", "c"]
+		task "put" "conf" {{ key = "conf"; value = "new" }}
+		task "exec" "announce" {{ key = "said"; when = task.conf.changed; run_once = true }}
+		task "put" "note" {{ key = "note"; value = self.name; when = task.announce.changed; run_once = true }} }}`, "ab conf=new")
+	s.start().runUntil("c", "run said=1")
+	require.NoError(t, s.start().run())
+	assert.Equal(t, []string{"c", ",,c"}, []string{s.writers("said"), s.values("note")})
+}
+
 func TestAResumeReadsAgainWhereACheckHasFailed(t *testing.T) {
 	s := siteOf(t, `task "exec" "deploy" {{ key = "deploy" }}
 		task "get" "health" {{ key = "health" }}

@@ -126,13 +126,13 @@ func (w *hostWork) add(n *node, h HostPlan) {
 // doneBefore is why a host is left alone whose turn an earlier process of the run has completed.
 const doneBefore = prose.DoneBefore
 
-// finishedBefore reports whether an earlier process of the run has completed a host's turn.
-func (e *Engine) finishedBefore(block *Rolling, host string) bool {
+// finishedBefore reports whether an earlier process of the run has completed a host's turn, and no task has failed in it.
+func (e *Engine) finishedBefore(b *book, block *Rolling, host string) bool {
 	if e.cfg.Past == nil {
 		return false
 	}
 	own := e.cfg.Past.Terms.Of(block.Name, host)
-	return own.Started && !own.Open
+	return own.Started && !own.Open && !b.past.hasRepairedFailure(block, host)
 }
 
 // settle decides whether the host is idle. Bare commands are always due, so on a finished host they do not count.
@@ -161,7 +161,7 @@ func (r *run) works(ctx context.Context, block *Rolling, hosts []string) map[str
 	for _, host := range hosts {
 		work.Go(func() {
 			w := &hostWork{}
-			if finished := r.e.finishedBefore(block, host); weighs || finished && len(p.work) > 0 {
+			if finished := r.e.finishedBefore(r.b, block, host); weighs || finished && len(p.work) > 0 {
 				w = r.work1(ctx, p, host, finished)
 			}
 			mu.Lock()
@@ -283,7 +283,7 @@ func (p *planner) works(block *Rolling, hosts []string) map[string]*hostWork {
 		}
 	}
 	for host, w := range all {
-		if finished := p.e.finishedBefore(block, host); weighs || finished && len(parts.work) > 0 {
+		if finished := p.e.finishedBefore(p.b, block, host); weighs || finished && len(parts.work) > 0 {
 			w.settle(parts, finished)
 		} else {
 			*w = hostWork{}
