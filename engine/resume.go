@@ -28,6 +28,8 @@ type pastWork struct {
 	failed  map[string]bool
 	// hostsOf lists the hosts for which each step has an entry.
 	hostsOf map[string][]string
+	// retried has the paths of the failed tasks that the run has gone past, and of all tasks that build on their results.
+	retried map[string]bool
 	// lost has the paths of the tasks that run again for lack of their outputs.
 	lost sync.Map
 }
@@ -43,13 +45,25 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 			w.failed[key.Host] = true
 		}
 	}
+	w.retried = map[string]bool{}
 	for _, n := range b.nodes {
+		w.retried[n.task.Path] = len(w.failed) > 0 && w.isRetried(n)
 		slices.Sort(w.hostsOf[n.task.Path])
 		for _, host := range w.hostsOf[n.task.Path] {
 			w.addChanges(n, host)
 		}
 	}
 	return w
+}
+
+func (w *pastWork) isRetried(n *node) bool {
+	hasFailed := func(host string) bool {
+		return w.Tasks[progress.Key{Step: n.task.Path, Host: host}].Ending == progress.Failed
+	}
+	if n.task.OnFailure != Stop && slices.ContainsFunc(w.hostsOf[n.task.Path], hasFailed) {
+		return true
+	}
+	return slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return w.retried[r.Path] })
 }
 
 // addChanges notes what a task may have changed for a host. Arguments that depend on results count as unknown.

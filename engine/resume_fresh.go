@@ -106,14 +106,14 @@ func (w *pastWork) stands(n *node, host string, position int) bool {
 }
 
 // makesDueAgain reports whether a completed task has to run again when an earlier one changes its host once more. A run
-// goes on past a task that keeps going, so the retry of such a task, or of its repair, concerns only the tasks that use it.
+// goes on past a task that keeps going, so the retry of such a task, and what follows from it, concerns only their users.
 func (b *book) makesDueAgain(earlier, n *node) bool {
 	switch {
 	case earlier.index >= n.index || !earlier.causesWork() || atOnce(b.rb.Steps, earlier.task, n.task):
 		return false
 	case earlier.task.Aside: // a later hook may end what this one begins
 		return n.task.Aside
-	case earlier.keepsGoing() || len(earlier.task.Handles) > 0:
+	case b.past.retried[earlier.task.Path]:
 		return slices.Contains(b.usersOf(earlier), n)
 	}
 	return true

@@ -173,6 +173,7 @@ func TestAResumeFollowsUpAHostThatHadFailed(t *testing.T) {
 func TestTheRetryOfAFailureRepeatsOnlyItsRepair(t *testing.T) {
 	s := siteOf(t, `task "exec" "deploy" {{ key = "deploy"; on_failure = "keep_going" }}
 		task "exec" "repair" {{ key = "repair"; when = task.deploy.failed }}
+		task "exec" "report" {{ key = "report"; when = task.repair.changed }}
 		task "exec" "other" {{ key = "other" }}`)
 	s.failOn("a", "deploy")
 	require.Error(t, s.start().run())
