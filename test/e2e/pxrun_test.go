@@ -172,6 +172,7 @@ func (a *admin) exec(hosts string, command ...string) result {
 // event is a line of the event stream; fields of types that tests don't ask for are left out.
 type event struct {
 	Type, Step, Host, Status, Error, Line, Run string
+	Planning                                   bool
 	Change                                     struct{ ID, Summary, Action string }
 }
 

@@ -14,7 +14,8 @@ func (d *drawer) earlier(fits func(*Task) bool) *Task {
 		if !fits(t) {
 			continue
 		}
-		if found = t; d.chance(55) {
+		found = t
+		if d.chance(55) {
 			break
 		}
 	}

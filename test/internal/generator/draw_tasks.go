@@ -54,13 +54,13 @@ func (d *drawer) sharedWord(t *Task) Expr {
 
 func (d *drawer) drawFile(t *Task) {
 	t.Kind = pick(d, []Kind{Content, Content, Content, Touch, Absent})
-	if t.Kind == Touch || t.Kind == Content && d.chance(30) {
+	if t.Kind == Touch || (t.Kind == Content && d.chance(30)) {
 		t.Mode = pick(d, fileModes)
 	}
 	if t.Kind == Content {
 		t.Text = both("%s\n", d.sharedWord(t))
 	}
-	if d.folderMade && d.chance(50) || d.chance(1) {
+	if (d.folderMade && d.chance(50)) || d.chance(1) {
 		t.Path = both(inFolder)
 		t.MayFail = t.MayFail || t.Kind != Absent
 		return
@@ -78,7 +78,9 @@ func (d *drawer) drawFolder(t *Task) {
 	}
 	t.Kind = Directory
 	t.Mode = pick(d, folderModes)
-	d.folderMade = d.folderMade || d.runsEverywhere(t) && t.Delegate == "" && !t.Once
+	if d.runsEverywhere(t) && t.Delegate == "" && !t.Once {
+		d.folderMade = true
+	}
 }
 
 func (d *drawer) drawLine(t *Task) {
@@ -230,6 +232,7 @@ func (d *drawer) drawAssert(t *Task) {
 // drawRescue adds a command that runs because a task has failed.
 func (d *drawer) drawRescue(failed *Task) {
 	t := d.newTask()
+	t.Rescues = true
 	t.Tags = failed.Tags
 	t.When = endedAnywhere(failed, "failed")
 	if failed.OnFailure == KeepGoing {

@@ -84,6 +84,8 @@ type Task struct {
 	MayFail bool
 	// LeavesGuardOpen marks a command that does not satisfy its own guard.
 	LeavesGuardOpen bool
+	// Rescues marks a command that runs only after another task has failed.
+	Rescues bool
 }
 
 // Flags are the command-line flags of the selection. pxrun and ansible-playbook spell them alike.

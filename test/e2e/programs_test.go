@@ -1,0 +1,115 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/pxrun/pxrun/test/internal/generator"
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	firstSeed    = flag.Uint64("seed", 1, "the seed of the first generated program")
+	programCount = flag.Uint64("programs", 6, "how many generated programs are compared with Ansible")
+)
+
+// How a comparison can end. docs/from-ansible.md lists the differences.
+const (
+	bothSucceed = "same result"
+	bothFail    = "same result, with a failure"
+	// The playbook imitates these two, so the results are the same.
+	guardStaysOpen = "same result, where a guard is still open after its command"
+	folderNotEmpty = "same result, where a directory is not empty"
+	// Here pxrun changes nothing.
+	knownFailure  = "refused, and Ansible fails"
+	contradiction = "refused for contradictory tasks"
+)
+
+// TestGeneratedProgramsAgreeWithAnsible runs each program with both tools from the same state, and compares the files
+// and the action logs of all hosts.
+func TestGeneratedProgramsAgreeWithAnsible(t *testing.T) {
+	t.Parallel()
+	hosts := newHosts(t, generator.Hosts...)
+	ansible := newAnsible(t, hosts)
+	counts := map[string]int{}
+	for seed := *firstSeed; seed < *firstSeed+*programCount; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			counts[compareWithAnsible(t, ansible, hostsOf(t, hosts), generator.Draw(seed))]++
+		})
+	}
+	t.Log(counts)
+	require.LessOrEqual(t, counts[knownFailure]+counts[contradiction], 2+int(*programCount)/8, "too few programs have run")
+}
+
+// hostsOf gives the hosts to a subtest, so that their errors end that test.
+func hostsOf(t *testing.T, hosts []*host) []*host {
+	var own []*host
+	for _, h := range hosts {
+		own = append(own, &host{t: t, name: h.name, address: h.address, on: h.on, hostKey: h.hostKey, pid: h.pid})
+	}
+	return own
+}
+
+func compareWithAnsible(t *testing.T, ansible *admin, hosts []*host, p *generator.Program) string {
+	t.Helper()
+	a := newAdmin(t, hosts...)
+	want := askAnsible(t, ansible, hosts, p)
+
+	resetHosts(hosts, p)
+	before := inspectHosts(hosts)
+	a.site(hosts, p.Runbook())
+	run := a.pxrun(append([]string{"apply", "site.hcl", "--auto-approve", "--json"}, p.Flags()...)...)
+	after := inspectHosts(hosts)
+	began, failures := readRun(run)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("%s%q\nbefore: %v\npxrun: exit %d, %+v\n%s\nAnsible:%s", p.Runbook(), p.Flags(), before, run.exit, failures, run.stderr, want.Output)
+		}
+	})
+
+	if !began && run.exit != 0 {
+		require.Equal(t, before, after, "a refused plan changes nothing")
+		require.NotEmpty(t, failures)
+		return judgeRefusal(t, p, failures, want)
+	}
+	require.Equal(t, want.States, after)
+	require.Equal(t, want.failed(), run.exit != 0, "whether the run has failed")
+	for _, failure := range failures {
+		switch task := p.Task(failure.Step); {
+		case task.LeavesGuardOpen:
+			return guardStaysOpen
+		case task.RemovesFolder():
+			return folderNotEmpty
+		}
+	}
+	if want.failed() {
+		return bothFail
+	}
+	return bothSucceed
+}
+
+// readRun says whether a run got past its plan, and which tasks failed in either.
+func readRun(run result) (began bool, failures []event) {
+	events := run.events()
+	for _, e := range only(events, "host_done") {
+		if e.Error != "" {
+			failures = append(failures, e)
+		}
+	}
+	return slices.ContainsFunc(only(events, "step_started"), func(e event) bool { return !e.Planning }), failures
+}
+
+// judgeRefusal demands a reason for a refused plan: a contradiction, or that Ansible fails at a refused task or before it.
+func judgeRefusal(t *testing.T, p *generator.Program, failures []event, want ansibleResult) string {
+	t.Helper()
+	if slices.ContainsFunc(failures, func(e event) bool { return p.Contradicts(e.Error) }) {
+		return contradiction
+	}
+	confirmed := func(e event) bool { return want.failedBy(p, p.Task(e.Step)) }
+	require.True(t, slices.ContainsFunc(failures, confirmed), "pxrun refuses tasks that work")
+	return knownFailure
+}
