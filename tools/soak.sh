@@ -2,8 +2,8 @@
 # What takes long: whole upgrades with mixes of faults that nobody has seen yet, the tests of every package, most with the race detector, all chains of kills
 # among them, fuzzing, and a build for macOS. `make soak` calls it.
 #
-#   tools/soak.sh        everything: 3,000 mixes, 2,000 updates, all cuts of a run, 1,000 drawn sites, 100,000 Lua programs, all mutants, all packages, a minute for each fuzz target. It takes hours.
-#   tools/soak.sh 30m    a seventh of the time each for mixes, bad updates, cuts and drawn sites, then recoveries, Lua programs, mutants, tests in a new order each time, then fuzz targets
+#   tools/soak.sh        everything: 3,000 mixes, 2,000 updates, all cuts of a run, 1,000 drawn sites, 5,000 runbooks, 100,000 Lua programs, all mutants, all packages, a minute for each fuzz target. It takes hours.
+#   tools/soak.sh 30m    a seventh of the time each for mixes, bad updates, cuts and drawn sites, then recoveries, runbooks, Lua programs, mutants, tests in a new order each time, then fuzz targets
 #
 # A part that has begun is finished. What failed is listed at the end, with the command that repeats it.
 set -uo pipefail
@@ -43,12 +43,14 @@ if [[ -n $total ]]; then
   run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioCutAnywhere -seed $first -for $((total / 7))s
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -for $((total / 7))s
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestScenarioRoundTrip -seed $first -for $((total / 10))s
+  run $plain "$go" test -vet=off -timeout 0 ./test/programs -run TestScenarioGeneratedPrograms -seed $first -programs 100000 -for $((total / 20))s
 else
   run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioMixes -first $first -mixes 3000
   run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioBadUpdates -first $first -mixes 2000
   run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioCutAnywhere -seed $first
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -draws 1000
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestScenarioRoundTrip -seed $first -trips 100
+  run $plain "$go" test -vet=off -timeout 0 ./test/programs -run TestScenarioGeneratedPrograms -seed $first -programs 5000
 fi
 # Five programs for each second take a few percent of the time.
 run $plain "$go" test -vet=off -timeout 0 ./lua -run TestGeneratedPrograms -seed $first -programs $((${total:-20000} * 5))
@@ -65,7 +67,7 @@ tests() {
   for name in $(env $plain "$go" test -vet=off -list . "$1" | grep -E '^(Test|Fuzz|Example)'); do
     if [[ -v scripts[$name] ]]; then
       for script in "$1/${scripts[$name]}"/*.txtar; do echo "^$name\$/^$(basename "$script" .txtar)\$"; done
-    elif [[ ! $name =~ ^TestScenario(Mixes|BadUpdates|CutAnywhere|RoundTrip)$ ]]; then # they have had their time
+    elif [[ ! $name =~ ^TestScenario(Mixes|BadUpdates|CutAnywhere|RoundTrip|GeneratedPrograms)$ ]]; then # they have had their time
       echo "^$name\$"
     fi
   done
@@ -78,7 +80,7 @@ parts() {
   for package in $("$go" list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...); do
     package=.${package#"$module"}
     case $package in
-      ./cli | ./test/kinds | ./test/rolling | ./test/night)
+      ./cli | ./test/kinds | ./test/rolling | ./test/night | ./test/programs)
         tests "$package" | shuf | xargs -n 8 | tr ' ' '|' | sed "s#^#$package #" | grep -v ' $' || return
         ;;
       *) echo "$package ." ;;

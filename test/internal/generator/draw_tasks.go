@@ -232,7 +232,6 @@ func (d *drawer) drawAssert(t *Task) {
 // drawRescue adds a command that runs because a task has failed.
 func (d *drawer) drawRescue(failed *Task) {
 	t := d.newTask()
-	t.Rescues = true
 	t.Tags = failed.Tags
 	t.When = endedAnywhere(failed, "failed")
 	if failed.OnFailure == KeepGoing {

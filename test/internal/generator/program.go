@@ -84,8 +84,6 @@ type Task struct {
 	MayFail bool
 	// LeavesGuardOpen marks a command that does not satisfy its own guard.
 	LeavesGuardOpen bool
-	// Rescues marks a command that runs only after another task has failed.
-	Rescues bool
 }
 
 // Flags are the command-line flags of the selection. pxrun and ansible-playbook spell them alike.
@@ -109,6 +107,14 @@ func (p *Program) Task(step string) *Task {
 		return p.Tasks[i]
 	}
 	return nil
+}
+
+// BuildsOn reports whether a task uses the result of another one, directly or through further tasks.
+func (p *Program) BuildsOn(t, source *Task) bool {
+	expressions := t.When.HCL + t.Loop.HCL + t.Text.HCL + t.GuardArg.HCL
+	return slices.ContainsFunc(p.Tasks, func(used *Task) bool {
+		return strings.Contains(expressions, "task."+used.Name+".") && (used == source || p.BuildsOn(used, source))
+	})
 }
 
 // selects reports whether the tags of the selection let a task run.

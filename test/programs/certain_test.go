@@ -1,0 +1,135 @@
+package programs_test
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/test/internal/generator"
+	"github.com/stretchr/testify/require"
+)
+
+// taskRun is what a run did for one task.
+type taskRun struct {
+	changes []module.Change
+	status  map[string]event.Status // by host
+}
+
+func runOf(step string, events []event.Event) taskRun {
+	run := taskRun{status: map[string]event.Status{}}
+	for _, e := range events {
+		if e.Step != step {
+			continue
+		}
+		switch b := e.Body.(type) {
+		case event.ChangeStarted:
+			run.changes = append(run.changes, b.Change)
+		case event.HostDone:
+			run.status[e.Host] = b.Status
+		}
+	}
+	return run
+}
+
+func (r taskRun) completed(host string) bool {
+	return slices.Contains([]event.Status{event.OK, event.Changed, event.Skipped}, r.status[host])
+}
+
+func isCertain(h engine.HostPlan) bool {
+	predicted := slices.ContainsFunc(h.Changes, func(c module.Change) bool { return c.Predicted != "" })
+	return h.Condition == "" && h.Deferred == "" && !predicted
+}
+
+// shown is what the reader of a plan learns about a change.
+func shown(c module.Change) string {
+	return fmt.Sprintf("%s: %s %s %q: %#v to %#v", c.ID, c.Action, c.Risk, c.Summary, c.Before, c.After)
+}
+
+// checkCertainties compares each task of a plan with the run.
+func (tr trial) checkCertainties(plan *engine.Plan, events []event.Event) {
+	failures := failuresOf(afterPlanning(events))
+	for _, tp := range plan.Tasks {
+		task, run := tr.Task(tp.Step), runOf(tp.Step, afterPlanning(events))
+		tr.checkDeletions(task, tp, run)
+		// A run_once task moves to the next host if the planned one has dropped out.
+		moved := task.Once && slices.ContainsFunc(failures, func(f failure) bool {
+			return f.step != tp.Step && len(tp.Hosts) > 0 && f.host == tp.Hosts[0].Host && !run.completed(f.host)
+		})
+		if tp.Deferred != "" || moved {
+			continue
+		}
+		for _, c := range tr.checkCertainChanges(tp, run, len(failures) > 0) {
+			leftOpen := func(h engine.HostPlan) bool { return !isCertain(h) && covers(task, h, c) }
+			require.True(tr.t, slices.ContainsFunc(tp.Hosts, leftOpen), "%s: the plan rules this out: %s", tp.Step, shown(c))
+		}
+		tr.checkFailures(task, tp, failures)
+	}
+}
+
+// checkCertainChanges demands the certain changes of a task, unless a failure has kept their host from completing it.
+// It returns the other changes of the run.
+func (tr trial) checkCertainChanges(tp engine.TaskPlan, run taskRun, hasFailed bool) []module.Change {
+	others := slices.Clone(run.changes)
+	for _, h := range tp.Hosts {
+		if !isCertain(h) {
+			continue
+		}
+		for _, planned := range h.Changes {
+			if i := slices.IndexFunc(others, func(c module.Change) bool { return shown(c) == shown(planned) }); i >= 0 {
+				others = slices.Delete(others, i, i+1)
+				continue
+			}
+			require.True(tr.t, hasFailed && !run.completed(h.Host), "%s: a certain change was not made: %s", tp.Step, shown(planned))
+		}
+	}
+	return others
+}
+
+// covers reports whether a change belongs to the host and item of a plan.
+func covers(task *generator.Task, h engine.HostPlan, c module.Change) bool {
+	sameHost := task.Once || c.Host == cmp.Or(task.Delegate, h.Host)
+	return sameHost && (h.Item == "" || strings.HasSuffix(c.ID, "["+h.Item+"]"))
+}
+
+// checkDeletions demands that the plan showed each deletion, whether as certain or not.
+func (tr trial) checkDeletions(task *generator.Task, tp engine.TaskPlan, run taskRun) {
+	for _, made := range run.changes {
+		if made.Action != module.Delete {
+			continue
+		}
+		same := func(c module.Change) bool { return c.Action == module.Delete && c.Summary == made.Summary }
+		shows := func(h engine.HostPlan) bool { return covers(task, h, made) && slices.ContainsFunc(h.Changes, same) }
+		require.True(tr.t, slices.ContainsFunc(tp.Hosts, shows), "%s: the plan did not show %s", tp.Step, shown(made))
+	}
+}
+
+// checkFailures demands that a task fails only where its plan was open or announced the failure. No plan knows how a
+// command will exit.
+func (tr trial) checkFailures(task *generator.Task, tp engine.TaskPlan, failures []failure) {
+	for _, f := range failures {
+		if f.step != tp.Step || task.FailsOn != "" || task.LeavesGuardOpen {
+			continue
+		}
+		warns := func(h engine.HostPlan) bool {
+			return (task.Once || h.Host == f.host) && (!isCertain(h) || h.Error != "")
+		}
+		require.True(tr.t, slices.ContainsFunc(tp.Hosts, warns), "the plan was certain, but the task failed: %v", f)
+	}
+}
+
+func beginsTask(e event.Event) bool {
+	started, is := e.Body.(event.StepStarted)
+	return is && !started.Planning
+}
+
+// afterPlanning are the events from the first task of a run on.
+func afterPlanning(events []event.Event) []event.Event {
+	if i := slices.IndexFunc(events, beginsTask); i >= 0 {
+		return events[i:]
+	}
+	return nil
+}

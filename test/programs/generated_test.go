@@ -1,0 +1,173 @@
+package programs_test
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/test/internal/generator"
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	firstSeed    = flag.Uint64("seed", 1, "the seed of the first program")
+	programCount = flag.Uint64("programs", 200, "how many programs are run")
+	killCount    = flag.Int("kills", 1, "at how many events each program is killed and resumed")
+	timeLimit    = flag.Duration("for", 0, "begin no further program after this time")
+)
+
+// How the test of a program can end.
+const (
+	resumed        = "resumed to the same state"
+	idle           = "nothing to do"
+	knownFailure   = "refused for a task that may fail"
+	contradiction  = "refused for contradictory tasks"
+	resumeRefused  = "the resume foresees the failure of the run"
+	retrySucceeded = "a failed task passed in the resume"
+)
+
+// TestScenarioGeneratedPrograms tests three promises: a plan that passes applies, what it calls certain happens, and a
+// run that is killed and resumed ends in the same state. To repeat one program:
+//
+//	go test ./test/programs -run TestScenarioGeneratedPrograms -seed N -programs 1
+func TestScenarioGeneratedPrograms(t *testing.T) {
+	began, counts, tried := time.Now(), map[string]int{}, 0
+	for seed := *firstSeed; seed < *firstSeed+*programCount; seed++ {
+		if *timeLimit > 0 && time.Since(began) > *timeLimit {
+			break
+		}
+		tried++
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { counts[testProgram(t, generator.Draw(seed), seed)]++ })
+		})
+	}
+	t.Log(counts)
+	exceptions := counts[knownFailure] + counts[contradiction] + counts[resumeRefused] + counts[retrySucceeded]
+	require.LessOrEqual(t, exceptions, 2+tried/8, "too few programs have run")
+}
+
+// TestContradictoryTasksAreRefused has the programs that few seeds draw.
+func TestContradictoryTasksAreRefused(t *testing.T) {
+	path := generator.Expr{HCL: "/srv/program/a"}
+	content := generator.Task{Name: "t1", Kind: generator.Content, Path: path, Text: generator.Expr{HCL: "${self.name}\n"}}
+	line := generator.Task{Name: "t2", Kind: generator.Line, Path: path, Text: generator.Expr{HCL: "more"}}
+	delegated := content
+	delegated.Delegate = "h2"
+	for name, tasks := range map[string][]*generator.Task{"a file and a line": {&content, &line}, "one delegate": {&delegated}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := &generator.Program{Tasks: tasks, Setup: generator.Draw(1).Setup}
+				require.Equal(t, contradiction, testProgram(t, p, 1))
+			})
+		})
+	}
+}
+
+// trial is a program on its lab.
+type trial struct {
+	*site
+	*generator.Program
+}
+
+func newTrial(t *testing.T, p *generator.Program) trial {
+	t.Helper()
+	var hosts []lab.HostSpec
+	for i, name := range generator.Hosts {
+		hosts = append(hosts, lab.HostSpec{Name: name, Address: fmt.Sprint("192.0.2.", 11+i)})
+	}
+	tr := trial{newSite(t, hosts), p}
+	tr.write("site.hcl", hostBlocks("host", hosts)+p.Runbook())
+	tr.reset()
+	_, _ = fmt.Fprintf(&tr.log, "%s%v\n", p.Runbook(), tr.inspect())
+	return tr
+}
+
+func (tr trial) reset() {
+	for _, host := range generator.Hosts {
+		tr.shell(host, tr.Setup[host])
+	}
+}
+
+func (tr trial) inspect() map[string]generator.State {
+	states := map[string]generator.State{}
+	for _, host := range generator.Hosts {
+		states[host] = generator.ParseState(tr.shell(host, generator.Inspect))
+	}
+	return states
+}
+
+func testProgram(t *testing.T, p *generator.Program, seed uint64) string {
+	t.Helper()
+	tr, state := newTrial(t, p), t.TempDir()
+	before := tr.inspect()
+	planning := tr.pxrun(state, append([]string{"plan", tr.path("site.hcl"), "--out", tr.path("plan.json")}, p.Flags()...)...)
+	require.Equal(t, before, tr.inspect(), "planning changes nothing")
+	plan := tr.savedPlan()
+	if plan == nil {
+		return tr.judgeRefusal(failuresOf(planning.events))
+	}
+
+	run := tr.pxrun(state, "apply", tr.path("plan.json"), "--auto-approve")
+	tr.checkThatItApplies(run)
+	tr.checkCertainties(plan, run.events)
+	want, draw := tr.inspect(), rand.New(rand.NewPCG(seed, 1))
+	for range *killCount - 1 {
+		tr.checkResume(run, want, draw)
+	}
+	return tr.checkResume(run, want, draw)
+}
+
+// savedPlan is nil if the plan was refused.
+func (tr trial) savedPlan() *engine.Plan {
+	data, err := os.ReadFile(tr.path("plan.json"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	require.NoError(tr.t, err)
+	var saved struct{ Plan *engine.Plan }
+	require.NoError(tr.t, json.Unmarshal(data, &saved))
+	return saved.Plan
+}
+
+// failure is a task that has failed or was refused on a host.
+type failure struct{ step, host, text string }
+
+func failuresOf(events []event.Event) []failure {
+	var all []failure
+	for _, e := range events {
+		if done, is := e.Body.(event.HostDone); is && (done.Status == event.Failed || done.Status == event.Refused) {
+			all = append(all, failure{e.Step, e.Host, done.Error})
+		}
+	}
+	return all
+}
+
+func (tr trial) judgeRefusal(failures []failure) string {
+	if slices.ContainsFunc(failures, func(f failure) bool { return tr.Contradicts(f.text) }) {
+		return contradiction
+	}
+	require.NotEmpty(tr.t, failures, "the plan is refused without a failed task")
+	require.True(tr.t, tr.Task(failures[0].step).MayFail, "a task that cannot fail is refused: %v", failures[0])
+	return knownFailure
+}
+
+// checkThatItApplies allows only the failures that the program intends.
+func (tr trial) checkThatItApplies(run *process) {
+	failures := failuresOf(run.events)
+	for _, f := range failures {
+		require.NotContains(tr.t, f.text, "stale")
+		require.True(tr.t, tr.Task(f.step).MayFail, "a task that cannot fail has failed: %v", f)
+	}
+	require.Equal(tr.t, len(failures) > 0, run.exit != 0, "the exit status %d says whether a task has failed", run.exit)
+}

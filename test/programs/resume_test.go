@@ -1,0 +1,147 @@
+package programs_test
+
+import (
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/test/internal/generator"
+	"github.com/stretchr/testify/require"
+)
+
+// isKillPoint picks the events that change what a resume finds: in the journal, or on a host.
+func isKillPoint(e event.Event) bool {
+	switch b := e.Body.(type) {
+	case event.CommandRan:
+		return b.Mutates
+	case event.Output, event.RunDone:
+		return false
+	}
+	return true
+}
+
+// nthKillPoint fits the n-th kill point after a process has planned.
+func nthKillPoint(n int) func(event.Event) bool {
+	running := false
+	return func(e event.Event) bool {
+		running = running || beginsTask(e)
+		if running && isKillPoint(e) {
+			n--
+		}
+		return n == 0
+	}
+}
+
+// checkResume repeats a run from the initial state, kills it at a drawn event, resumes it, and compares the two ends.
+// One resume in four may be killed too.
+func (tr trial) checkResume(whole *process, want map[string]generator.State, draw *rand.Rand) string {
+	points := len(lists.Filter(afterPlanning(whole.events), isKillPoint))
+	if points == 0 {
+		return idle
+	}
+	require.NoError(tr.t, tr.lab.Clock().Sleep(tr.t.Context(), 3*time.Minute)) // the lease of an earlier kill expires
+	tr.reset()
+	apply := append([]string{"apply", tr.path("site.hcl"), "--auto-approve"}, tr.Flags()...)
+	p := tr.killAt(nthKillPoint(1+draw.IntN(points)), tr.t.TempDir(), apply...)
+	require.NotNil(tr.t, p.killed, "the same run has fewer events the second time")
+	written := p.killed
+	resume := []string{"resume", written[0].Run, "--auto-approve"}
+	if draw.IntN(4) == 0 {
+		p = tr.killAt(nthKillPoint(1+draw.IntN(points)), p.state, resume...)
+	}
+	if p.killed != nil {
+		written = p.killed
+		p = tr.pxrun(p.state, resume...)
+	}
+
+	if p.exit != 0 && afterPlanning(p.events) == nil {
+		return tr.judgeRefusedResume(p, whole)
+	}
+	if tr.retrySucceeded(slices.Concat(written, afterPlanning(p.events))) {
+		return retrySucceeded
+	}
+	got, repeatable := tr.inspect(), tr.repeatableActions(written)
+	for host, state := range got {
+		state.Actions = withoutRepeats(state.Actions, repeatable[host])
+		got[host] = state
+	}
+	require.Equal(tr.t, want, got, "a resume may repeat only %q", repeatable)
+	require.Equal(tr.t, whole.exit == 0, p.exit == 0, "the resume exits with %d", p.exit)
+	return resumed
+}
+
+// judgeRefusedResume allows one reason: the new plan foresees a failure that has ended the uninterrupted run.
+func (tr trial) judgeRefusedResume(resume, whole *process) string {
+	ending := failuresOf(afterPlanning(whole.events))
+	isConfirmed := func(f failure) bool {
+		same := func(other failure) bool { return other.step == f.step && other.host == f.host }
+		return tr.Task(f.step).OnFailure == generator.Stop && slices.ContainsFunc(ending, same)
+	}
+	require.True(tr.t, slices.ContainsFunc(failuresOf(resume.events), isConfirmed), "the resume is refused")
+	return resumeRefused
+}
+
+// retrySucceeded reports whether a task whose failure depends on the state has failed on a host, and passed there later.
+func (tr trial) retrySucceeded(events []event.Event) bool {
+	for i := range events {
+		for _, f := range failuresOf(events[i : i+1]) {
+			status := runOf(f.step, events[i+1:]).status[f.host]
+			if task := tr.Task(f.step); task.FailsOn == "" && (status == event.OK || status == event.Changed) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+var loggedAction = regexp.MustCompile(`^run echo (.*?) >>`)
+
+// repeatableActions are the log lines, by host, of the commands that a journal shows as started and not as succeeded.
+// A command that leaves its guard open never succeeds. One that builds on a failed task is retried with that task.
+func (tr trial) repeatableActions(journal []event.Event) map[string][]string {
+	type key struct{ step, id string }
+	open := map[key][]event.Event{}
+	var failed []*generator.Task
+	for _, e := range journal {
+		switch b := e.Body.(type) {
+		case event.ChangeStarted:
+			k := key{e.Step, b.Change.ID}
+			open[k] = append(open[k], e)
+		case event.ChangeDone:
+			// Hosts that share a delegate have the same IDs, and run one after another.
+			k, task := key{e.Step, b.ID}, tr.Task(e.Step)
+			retried := slices.ContainsFunc(failed, func(source *generator.Task) bool { return tr.BuildsOn(task, source) })
+			if b.Error == "" && !task.LeavesGuardOpen && !retried {
+				open[k] = open[k][:len(open[k])-1]
+			}
+		case event.HostDone:
+			if b.Status == event.Failed || b.Status == event.Refused {
+				failed = append(failed, tr.Task(e.Step))
+			}
+		}
+	}
+	lines := map[string][]string{}
+	for _, events := range open {
+		for _, e := range events {
+			change := e.Body.(event.ChangeStarted).Change
+			if found := loggedAction.FindStringSubmatch(change.Summary); found != nil {
+				lines[change.Host] = append(lines[change.Host], found[1])
+			}
+		}
+	}
+	return lines
+}
+
+// withoutRepeats removes the second occurrence of each repeatable line.
+func withoutRepeats(actions, repeatable []string) []string {
+	for _, line := range repeatable {
+		after := slices.Index(actions, line) + 1
+		if i := slices.Index(actions[after:], line); i >= 0 {
+			actions = slices.Delete(actions, after+i, after+i+1)
+		}
+	}
+	return actions
+}
