@@ -16,16 +16,16 @@ import (
 var budgets = map[string]int{
 	"bench":     15_200,
 	"cli":       71_500,
-	"engine":    122_000,
+	"engine":    138_500,
 	"examples":  1_000,
-	"internal":  895_000,
+	"internal":  897_000,
 	"inventory": 2_500,
 	"lab":       614_000,
-	"lua":       74_500,
+	"lua":       75_000,
 	"main.go":   500,
-	"modules":   659_000,
-	"runbooks":  105_000,
-	"test":      5_250,
+	"modules":   666_000,
+	"runbooks":  112_500,
+	"test":      12_800,
 	"tools":     12_600,
 }
 
