@@ -169,7 +169,8 @@ func (u *undos) revertSafeChanges(ctx context.Context) {
 			continue
 		}
 		u.mu.Lock()
-		safe := p.begun > 0 && (u.settled[p.Undo.Host] < p.begun && u.settled[p.on] < p.begun || u.onlyPrepared(p))
+		unsettled := u.settled[p.Undo.Host] < p.begun && u.settled[p.on] < p.begun
+		safe := p.begun > 0 && (unsettled || u.onlyPrepared(p))
 		u.mu.Unlock()
 		_, out := r.droppedAt(p.Undo.Host)
 		_, alsoOut := r.droppedAt(p.on)

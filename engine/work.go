@@ -161,7 +161,7 @@ func (r *run) works(ctx context.Context, block *Rolling, hosts []string) map[str
 	for _, host := range hosts {
 		work.Go(func() {
 			w := &hostWork{}
-			if finished := r.e.finishedBefore(r.b, block, host); weighs || finished && len(p.work) > 0 {
+			if finished := r.e.finishedBefore(r.b, block, host); weighs || (finished && len(p.work) > 0) {
 				w = r.work1(ctx, p, host, finished)
 			}
 			mu.Lock()
@@ -283,7 +283,7 @@ func (p *planner) works(block *Rolling, hosts []string) map[string]*hostWork {
 		}
 	}
 	for host, w := range all {
-		if finished := p.e.finishedBefore(p.b, block, host); weighs || finished && len(parts.work) > 0 {
+		if finished := p.e.finishedBefore(p.b, block, host); weighs || (finished && len(parts.work) > 0) {
 			w.settle(parts, finished)
 		} else {
 			*w = hostWork{}
