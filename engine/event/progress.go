@@ -45,6 +45,7 @@ func endingOf(s Status) progress.Kind {
 		return progress.Completed
 	case Skipped:
 		return progress.Skipped
+	default:
+		return progress.Failed
 	}
-	return progress.Failed
 }
