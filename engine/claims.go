@@ -62,7 +62,7 @@ func (p *planner) own(ctx context.Context, n *node, plans []HostPlan) {
 		var refused module.Refusals
 		for _, pair := range p.owners.enter(by, sheet) {
 			was, now := pair[0], pair[1]
-			if fix := p.b.contest(was, now); fix != "" {
+			if fix := p.b.contest(was, now); fix != "" && !p.wasConditional(was.by.n, n) {
 				at := [2]string{h.Host, now.ID}
 				first[at] = cmp.Or(first[at], &module.Refusal{Gate: now.Name, Saw: wishes(was, now), Want: "one value", Fix: fix})
 				refused = slices.Compact(append(refused, first[at]))
@@ -80,6 +80,15 @@ func (p *planner) own(ctx context.Context, n *node, plans []HostPlan) {
 		}
 		p.owners.changing[by] = len(h.Changes) > 0 || h.Deferred != ""
 	}
+}
+
+// wasConditional reports whether the first plan of a resumed run could not compare two tasks in sequence, because one
+// depends on results. The run would have done both, so the resume does.
+func (p *planner) wasConditional(first, second *node) bool {
+	if p.b.past == nil || p.e.cfg.Edited || first == second || atOnce(p.b.rb.Steps, first.task, second.task) {
+		return false
+	}
+	return len(first.task.refers(nil))+len(second.task.refers(nil)) > 0
 }
 
 // restOn makes a forecast of a plan that was compared with a value which an earlier task is about to change. Without

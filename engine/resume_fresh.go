@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
 // This file finds the completed tasks that a resume must run again, because an earlier task makes a new change.
@@ -50,7 +51,7 @@ func (f *freshChanges) precedes(b *book, n *node, host string, s Scope) bool {
 	defer f.mu.Unlock()
 	for earlier := range f.tasks[host] {
 		sameBlock := n.block != nil && earlier.block == n.block
-		if onceForBlock := sameBlock && n.once(); !onceForBlock && b.makesDueAgain(earlier, n) {
+		if onceForBlock := sameBlock && n.once(); !onceForBlock && b.makesDueAgain(earlier, n, host) {
 			return true
 		}
 	}
@@ -67,7 +68,7 @@ func (f *freshChanges) precedes(b *book, n *node, host string, s Scope) bool {
 		hosts := map[string]HostResult{}
 		for name := range s.Results[source.task.Name].Hosts {
 			hosts[name] = HostResult{Status: event.OK}
-			if f.tasks[name][source] {
+			if f.tasks[name][source] && !b.past.outlastsRetry(source, n, host) {
 				hosts[name] = HostResult{Status: event.Changed, Changed: true}
 				followsFresh = true
 			}
@@ -101,22 +102,32 @@ func (f *freshChanges) renewsOutputFor(b *book, n *node, host string) bool {
 func (w *pastWork) stands(n *node, host string, position int) bool {
 	return position > 0 && !slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
 		redone := w.Tasks[progress.Key{Step: earlier.task.Path, Host: host}].LastChange > position
-		return redone && w.b.makesDueAgain(earlier, n)
+		return redone && w.b.makesDueAgain(earlier, n, host)
 	})
 }
 
 // makesDueAgain reports whether a completed task has to run again when an earlier one changes its host once more. A run
 // goes on past a task that keeps going, so the retry of such a task, and what follows from it, concerns only their users.
-func (b *book) makesDueAgain(earlier, n *node) bool {
+func (b *book) makesDueAgain(earlier, n *node, host string) bool {
 	switch {
 	case earlier.index >= n.index || !earlier.causesWork() || atOnce(b.rb.Steps, earlier.task, n.task):
 		return false
 	case earlier.task.Aside: // a later hook may end what this one begins
 		return n.task.Aside
 	case b.past.retried[earlier.task.Path]:
-		return slices.Contains(b.usersOf(earlier), n)
+		return slices.Contains(b.usersOf(earlier), n) && !b.past.outlastsRetry(earlier, n, host)
 	}
 	return true
+}
+
+// outlastsRetry reports whether a task has written a file, and a retry of an earlier task cannot change what it writes.
+// To write it again would discard the work of later tasks on that file.
+func (w *pastWork) outlastsRetry(earlier, n *node, host string) bool {
+	if w == nil || !w.retried[earlier.task.Path] || earlier.outputsUsed() || n.works() {
+		return false
+	}
+	_, t := w.taskOn(n, host)
+	return t.Ending == progress.Completed && n.footprint(nil).Writes == traits.Listed
 }
 
 // causesWork reports whether the changes of a task can make later tasks due again.
