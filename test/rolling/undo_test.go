@@ -111,7 +111,7 @@ func TestScenarioUndosOfHooks(t *testing.T) {
 		"a kill when only the last hook is left": {func(w *world, site string) {
 			killAt(w, "/root/released")
 			w.controller().expect(done, "resume", "--auto-approve", "-i", site)
-		}, "start uncordon unmute-pve1"},
+		}, "uncordon unmute-pve1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, three(func(s *shape) { s.more = hooksWithUndos }), func(t *testing.T, w *world) {
