@@ -40,6 +40,9 @@ func (e *Engine) unfinishedTasks(b *book, p parts, host string, outOfService fun
 		}
 		first = 0
 	}
+	if b.past.leftOutOfService(p, host) && !outOfService() { // a release or a rollback has ended the turn, with its hooks
+		return nil
+	}
 	for _, n := range b.under(&Parallel{Steps: block.Steps}) {
 		follows := n.index > p.work[first].index
 		checks := n.task.Aside || n.spec.Purpose == module.Check
@@ -48,6 +51,15 @@ func (e *Engine) unfinishedTasks(b *book, p parts, host string, outOfService fun
 		}
 	}
 	return due
+}
+
+// leftOutOfService reports whether the run has taken a host out of service, and has not begun to return it.
+func (w *pastWork) leftOutOfService(p parts, host string) bool {
+	serves := func(n *node) bool { return n.spec.Serves && w.hasChanged(n, host) }
+	if w == nil || !slices.ContainsFunc(p.after, func(n *node) bool { return n.spec.Serves }) || slices.ContainsFunc(p.after, serves) {
+		return false
+	}
+	return slices.ContainsFunc(w.b.under(&Parallel{Steps: p.work[0].block.Steps}), serves)
 }
 
 func (w *pastWork) hasChanged(n *node, host string) bool {

@@ -323,6 +323,17 @@ func TestAHookThatHasFailedStopsEveryLaterRunUntilItPasses(t *testing.T) {
 	assert.Equal(t, "2,2,2", s.values("version"))
 }
 
+func TestAResumeRunsNoHookOnAHostThatSomebodyHasReleased(t *testing.T) {
+	s := siteOf(t, upgradeWithHook, "bc version=2")
+	s.failOn("a", "smoke")
+	require.Error(t, s.start().run())
+	s.failOn("a", "")
+	s.machines["a"].put("drained", "")
+
+	require.NoError(t, s.start().run())
+	assert.Empty(t, s.writers("announce"))
+}
+
 func TestStoredOutputs(t *testing.T) {
 	s := siteOf(t, `task "exec" "token" {{ hosts = ["a"]; key = "token" }}
 		task "put" "keep" {{ hosts = ["a"]; key = "keep"; value = task.token.value }}`)
