@@ -213,6 +213,24 @@ func TestNoValueOfThePlanReachesTheRun(t *testing.T) {
 	assert.Equal(t, "old,new,old", s.values("each"))
 }
 
+func TestAResultOfThePlanIsNotKeptForTheRun(t *testing.T) {
+	s := siteOf(t, `task "get" "key" {{ key = "key" }}
+		task "check" "old" {{ that = task.key.value == "old" }}
+		task "put" "after" {{ key = "after"; value = "x" }}`, "abc key=old")
+	p := s.start()
+	s.machines["b"].put("key", "new")
+	require.Error(t, p.run())
+	assert.Equal(t, ",,", s.values("after"))
+}
+
+func TestAFailureThatThePlanDidNotExpectReachesLaterTasks(t *testing.T) {
+	s := siteOf(t, `task "put" "try" {{ key = "try"; value = "x"; on_failure = "keep_going" }}
+		task "put" "note" {{ key = "note"; value = task.try.failed ? "failed" : "passed" }}`)
+	s.failOn("b", "try")
+	require.Error(t, s.start().run())
+	assert.Equal(t, "passed,failed,passed", s.values("note"))
+}
+
 func TestAChangeBySomebodyElseMakesThePlanStale(t *testing.T) {
 	for name, first := range map[string]string{
 		"after a change of another path":  `task "put" "first" {{ key = "other"; value = "x" }}`,

@@ -334,6 +334,19 @@ func TestAResumeRunsNoHookOnAHostThatSomebodyHasReleased(t *testing.T) {
 	assert.Empty(t, s.writers("announce"))
 }
 
+func TestARetryDoesNotWriteAFileOverLaterWork(t *testing.T) {
+	s := siteOf(t, `task "exec" "try" {{ hosts = ["a"]; key = "try"; on_failure = "keep_going" }}
+		task "put" "first" {{ hosts = ["a"]; key = "conf"; value = "first"; when = task.try.failed }}
+		task "exec" "edit" {{ hosts = ["a"]; key = "conf"; value = "edited" }}
+		task "exec" "last" {{ hosts = ["a"]; key = "last" }}`)
+	s.failOn("a", "try")
+	s.start().runUntil("a", "run last=1")
+
+	require.Error(t, s.start().run())
+	assert.Equal(t, "1,,", s.values("last"))
+	assert.Equal(t, "edited,,", s.values("conf"))
+}
+
 func TestStoredOutputs(t *testing.T) {
 	s := siteOf(t, `task "exec" "token" {{ hosts = ["a"]; key = "token" }}
 		task "put" "keep" {{ hosts = ["a"]; key = "keep"; value = task.token.value }}`)

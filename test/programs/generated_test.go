@@ -57,6 +57,15 @@ func TestScenarioGeneratedPrograms(t *testing.T) {
 	require.LessOrEqual(t, exceptions, 2+tried/8, "too few programs have run")
 }
 
+// TestRareResumes has programs whose resume meets a retried failure or a contradiction. Few seeds draw them.
+func TestRareResumes(t *testing.T) {
+	for _, seed := range []uint64{521, 1491, 1620, 1698, 1711, 1952, 1979} {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { require.Equal(t, resumed, testProgram(t, generator.Draw(seed), seed)) })
+		})
+	}
+}
+
 // TestContradictoryTasksAreRefused has the programs that few seeds draw.
 func TestContradictoryTasksAreRefused(t *testing.T) {
 	path := generator.Expr{HCL: "/srv/program/a"}
