@@ -22,5 +22,24 @@ func (d deferredModules) with(m module.Module) deferredModules {
 	return deferredModules{append(slices.Clip(d.names), m.Spec().Name), d.effects | traits.Of(m).Effects}
 }
 
+// noteDeferred tells the later tasks of a plan that the changes of a task, or of its hooks, are not known yet.
+func (p *planner) noteDeferred(n *node, tp TaskPlan) {
+	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, HostPlan.isOpen) {
+		p.deferred = p.deferred.with(n.task.Module)
+		p.unsure = p.unsure || n.whole()
+	}
+	writesMore := func(h HostPlan) bool {
+		return h.isOpen() && (h.footprint.Writes != traits.Listed || h.footprint.Parents)
+	}
+	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, writesMore) {
+		p.deferredBesidesFiles = p.deferredBesidesFiles.with(n.task.Module)
+	}
+	hooked := func(c module.Change) bool { return c.Hook != "" }
+	if slices.ContainsFunc(tp.Hosts, func(h HostPlan) bool { return slices.ContainsFunc(h.Changes, hooked) }) {
+		p.deferred = p.deferred.with(n.task.hookModule())
+		p.deferredBesidesFiles = p.deferredBesidesFiles.with(n.task.hookModule())
+	}
+}
+
 // DeferredEffects implements traits.Deferrer.
 func (t *target) DeferredEffects() traits.Effect { return t.deferred.effects }

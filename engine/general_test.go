@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/runbooks"
@@ -31,6 +32,7 @@ type putArgs struct {
 	Needs  string `hcl:"needs,optional" doc:"A key that must exist."`
 	Ensure string `hcl:"ensure,optional" doc:"With absent, the key is deleted."`
 	Purges string `hcl:"purges,optional" doc:"Another key, which is deleted if it exists."`
+	Sole   bool   `hcl:"sole,optional" doc:"No other task may give the key another value."`
 }
 
 func (a putArgs) Footprint() traits.Footprint {
@@ -107,6 +109,11 @@ func planPut(ctx context.Context, t module.Target, a putArgs) (changes []module.
 		if values[key], err = getKey(ctx, t, key); err != nil {
 			return nil, err
 		}
+	}
+	if a.Sole {
+		object := claim.OnHost(t, a.Key)
+		object.Sole = true
+		object.Set("value", a.Value)
 	}
 	switch have := values[a.Key]; {
 	case a.Needs != "" && values[a.Needs] == "":

@@ -22,11 +22,38 @@ func (p *planner) planOnce(n *node, hosts []string, plan func(host string) []Hos
 		mayPassOn := func(h HostPlan) bool {
 			return h.guessed || (h.Skipped != "" && (h.result == nil || h.result.Status == event.Skipped))
 		}
+		if n.task.OnFailure == Continue && slices.ContainsFunc(plans, n.losesOnlyItsHost) {
+			continue
+		}
 		if n.block == nil || !p.plan.Conditional || !slices.ContainsFunc(plans, mayPassOn) {
 			break
 		}
 	}
 	return all
+}
+
+// losesOnlyItsHost reports whether the plan of such a task has failed because its host does not answer.
+func (n *node) losesOnlyItsHost(h HostPlan) bool { return h.Unreachable && n.task.DelegateTo == "" }
+
+// failsForAll reports whether a task runs once and has failed in the plan, so that it fails for all of its hosts.
+func (n *node) failsForAll(h HostPlan) bool {
+	return n.once() && h.Error != "" && !n.losesOnlyItsHost(h)
+}
+
+// plannedFailure is the failed plan that decides on a task for a host; nil if there is none.
+func (r *run) plannedFailure(n *node, host string) *HostPlan {
+	if hp := r.approved[approvedKey{n.task.Path, host, ""}]; hp != nil && hp.Error != "" {
+		return hp
+	}
+	if !n.once() || n.block != nil {
+		return nil
+	}
+	for _, other := range r.b.hosts {
+		if hp := r.approved[approvedKey{n.task.Path, other, ""}]; hp != nil && n.failsForAll(*hp) {
+			return hp
+		}
+	}
+	return nil
 }
 
 // performOnce performs such a task, and gives every host its outcome.

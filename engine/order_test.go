@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -358,6 +359,25 @@ func TestContinueGoesOnWithoutAHostThatIsDown(t *testing.T) {
 	s.machines["a"].down = true
 	require.Error(t, s.start().run())
 	assert.Equal(t, []string{"bc", "b", "bc"}, []string{s.writers("second"), s.writers("once"), s.writers("each")})
+}
+
+func TestARunOnceTaskThatFailsInThePlanFailsForAllHosts(t *testing.T) {
+	s := siteOf(t, `task "check" "once" {{ that = self.name != "a"; run_once = true; on_failure = "continue" }}
+		task "exec" "then" {{ key = "then" }}`)
+	p := s.start()
+	require.Error(t, p.run())
+	for _, done := range bodies[event.HostDone](p.rec) {
+		assert.NotContains(t, done.Error, "stale")
+	}
+	assert.Empty(t, s.writers("then"))
+}
+
+func TestARunOnceTaskPassesOnFromAHostThatIsDown(t *testing.T) {
+	s := siteOf(t, `task "exec" "once" {{ key = "once"; run_once = true; on_failure = "continue" }}
+		task "exec" "then" {{ key = "then" }}`)
+	s.machines["a"].down = true
+	require.Error(t, s.start().run())
+	assert.Equal(t, []string{"b", "bc"}, []string{s.writers("once"), s.writers("then")})
 }
 
 func TestMaxFailedEndsABlockThatSkipsFailedHosts(t *testing.T) {

@@ -69,17 +69,32 @@ type storedOutputs struct {
 // is a secret or may become one.
 func (r *run) saveOutputs(ctx context.Context, n *node, key approvedKey, args any, outputs cty.Value) {
 	store := r.e.cfg.Outputs
-	if store == nil || !n.isGeneral() || !n.outputsUsed() || r.b.scripted {
+	if store == nil || !n.isGeneral() || r.b.scripted {
+		return
+	}
+	judged := outputs
+	switch {
+	case n.outputsUsed():
+	case r.b.writesAfterRetry(n): // only the digest of its arguments is needed
+		judged = n.task.Module.Args().Encode(args)
+		outputs = cty.EmptyObjectVal
+	default:
 		return
 	}
 	var data []byte // also empty data replaces what an earlier process has stored
-	if !r.mayBeSecret(n, args, outputs) {
+	if !r.mayBeSecret(n, args, judged) {
 		value, _ := ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
 		data, _ = json.Marshal(storedOutputs{Arguments: valueDigest(args), Outputs: value})
 	}
 	if err := store.SaveOutputs(n.outputsKey(key), data); err != nil {
 		r.e.tell(ctx, key.step, key.host, event.Warning{Text: "its output cannot be saved, so a resume would run the task again: " + err.Error()})
 	}
+}
+
+// writesAfterRetry reports whether a task writes a file, and may use the result of a task that a resume retries.
+func (b *book) writesAfterRetry(n *node) bool {
+	goesOn := func(earlier *node) bool { return earlier.task.OnFailure != Stop }
+	return len(n.task.refers(nil)) > 0 && n.writesFiles() && slices.ContainsFunc(b.nodes[:n.index], goesOn)
 }
 
 func (r *run) mayBeSecret(n *node, args any, outputs cty.Value) bool {
@@ -126,18 +141,27 @@ func (n *node) outputsKey(key approvedKey) string {
 	return string(text)
 }
 
-// loadOutputs gives what saveOutputs has stored; cty.NilVal if that is nothing, or if the task has been edited since.
+// loadStored gives what saveOutputs has stored; the zero value if that is nothing, or cannot be read.
+func (e *Engine) loadStored(n *node, key approvedKey) (stored storedOutputs) {
+	if e.cfg.Outputs == nil {
+		return stored
+	}
+	data, _ := e.cfg.Outputs.LoadOutputs(n.outputsKey(key))
+	if json.Unmarshal(data, &stored) != nil {
+		return storedOutputs{}
+	}
+	return stored
+}
+
+// loadOutputs gives the stored outputs of a task; cty.NilVal if it has none, or has been edited since. The task then
+// runs again, and says why.
 func (e *Engine) loadOutputs(n *node, key approvedKey, args any) cty.Value {
-	if e.cfg.Outputs == nil || !n.outputsUsed() {
+	if !n.outputsUsed() {
 		return cty.NilVal
 	}
-	var stored storedOutputs
-	data, _ := e.cfg.Outputs.LoadOutputs(n.outputsKey(key))
-	if json.Unmarshal(data, &stored) != nil || (e.cfg.Edited && stored.Arguments != valueDigest(args)) {
-		return cty.NilVal // the task runs again, and says why
-	}
+	stored := e.loadStored(n, key)
 	outputs, err := ctyjson.Unmarshal(stored.Outputs, cty.DynamicPseudoType)
-	if err != nil {
+	if err != nil || (e.cfg.Edited && stored.Arguments != valueDigest(args)) {
 		return cty.NilVal
 	}
 	return outputs

@@ -167,8 +167,8 @@ func (r *run) outBefore(n *node, host string) *outcome {
 	if step, out := r.droppedAt(host); out {
 		return &outcome{status: event.NotRun, err: fmt.Errorf("it failed before, in %s", step), result: HostResult{Status: event.NotRun}}
 	}
-	hp := r.approved[approvedKey{n.task.Path, host, ""}]
-	if hp == nil || hp.Error == "" || n.whole() && !hp.Unreachable {
+	hp := r.plannedFailure(n, host)
+	if hp == nil || (n.whole() && !hp.Unreachable) {
 		return nil
 	}
 	return &outcome{status: hp.status(), err: errors.New(hp.Error), result: HostResult{Status: hp.status(), Failed: true, Error: hp.Error}}

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -181,6 +182,9 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 	ctx, cancel := n.timeout(ctx)
 	defer cancel()
 	conditional := certainty.Decide(evidence) == certainty.Conditional
+	if p.plan.Conditional && evidence.Cause == nil && hp.footprint.Writes == traits.Listed {
+		t.deferred = p.deferredBesidesFiles // the others write other paths
+	}
 	hp.Changes, err = p.changes(ctx, n, t, c)
 	hp.Gates = t.gates.said()
 	switch {
@@ -280,7 +284,7 @@ func (p *planner) dropFailedHosts(n *node, hosts []string, plans []HostPlan) {
 	}
 	for _, h := range plans {
 		failed := []string{h.Host}
-		if n.once() {
+		if n.failsForAll(h) {
 			failed = hosts
 		}
 		if h.Error == "" || n.whole() {

@@ -84,6 +84,8 @@ type planner struct {
 	// beside and deferred are those of module.Situation for the task at hand.
 	beside   []module.Planned
 	deferred deferredModules
+	// deferredBesidesFiles is deferred without the tasks that write only the paths which they name.
+	deferredBesidesFiles deferredModules
 	// unsure says that an earlier task for a whole cluster is deferred.
 	unsure bool
 	// quiet says that the run is under way, so its steps must not be told as begun or done.
@@ -168,13 +170,7 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 		p.dropFailedHosts(n, hosts, tp.Hosts)
 		tp.sumUpItems()
 	}
-	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, HostPlan.isOpen) {
-		p.deferred, p.unsure = p.deferred.with(n.task.Module), p.unsure || n.whole()
-	}
-	hooked := func(c module.Change) bool { return c.Hook != "" }
-	if slices.ContainsFunc(tp.Hosts, func(h HostPlan) bool { return slices.ContainsFunc(h.Changes, hooked) }) {
-		p.deferred = p.deferred.with(n.task.hookModule()) // what it does is not known
-	}
+	p.noteDeferred(n, tp)
 	p.trace(n, tp.Hosts)
 	p.noteSetbacks(n, &tp)
 	planned = p.report(ctx, n, tp, start)

@@ -50,7 +50,10 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 		w.retried[n.task.Path] = len(w.failed) > 0 && w.isRetried(n)
 		slices.Sort(w.hostsOf[n.task.Path])
 		for _, host := range w.hostsOf[n.task.Path] {
-			w.addChanges(n, host)
+			begun := w.Tasks[progress.Key{Step: n.task.Path, Host: host}].BegunItems
+			for _, change := range w.changesOf(n, host, func(item string) bool { return begun[item] }) {
+				w.changed.Add(change)
+			}
 		}
 	}
 	return w
@@ -66,26 +69,26 @@ func (w *pastWork) isRetried(n *node) bool {
 	return slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return w.retried[r.Path] })
 }
 
-// addChanges notes what a task may have changed for a host. Arguments that depend on results count as unknown.
-func (w *pastWork) addChanges(n *node, host string) {
-	t := w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
-	if t.LastChange == 0 || w.b.host(host) == nil {
-		return
+// changesOf lists what the items of a task may change for a host. Arguments that depend on results count as unknown.
+func (w *pastWork) changesOf(n *node, host string, wanted func(item string) bool) (changes []certainty.Change) {
+	if w.b.host(host) == nil {
+		return nil
 	}
 	items, fixed := n.fixedItems()
 	if !fixed {
 		items = []*Item{nil}
 	}
 	for _, item := range items {
-		if !t.BegunItems[cmp.Or(item, &Item{}).Key] {
+		if !wanted(cmp.Or(item, &Item{}).Key) {
 			continue
 		}
 		var args any
 		if n.isGeneral() {
 			args, _ = n.argumentsOf(Scope{Host: w.b.host(host), Item: item})
 		}
-		w.changed.Add(w.b.changeOf(n, host, n.actsOn(w.b, host).Name, n.footprint(args)))
+		changes = append(changes, w.b.changeOf(n, host, n.actsOn(w.b, host).Name, n.footprint(args)))
 	}
+	return changes
 }
 
 // taskOn is the progress of a task for a host. For a run_once task, it is that of the host that has run it.
@@ -147,7 +150,7 @@ func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r
 		return r
 	}
 	r.result = w.itemResult(n, host, c, t)
-	if fresh.precedes(w.b, n, host, s) || w.failedCheckUses(n, host) {
+	if fresh.precedes(w.b, n, host, s) || w.failedCheckUses(n, host) || w.hasNewArguments(n, host, c, t) {
 		return r
 	}
 	hadOutputs := r.result.Status != event.Skipped && (r.result.Changed || !footprint.OutputsOfChange)
@@ -295,6 +298,16 @@ func (w *pastWork) hasRepairedFailure(block *Rolling, host string) bool {
 	return w != nil && w.failed[host] && slices.ContainsFunc(w.b.nodes, func(n *node) bool {
 		return n.block == block && n.repaired && w.Tasks[progress.Key{Step: n.task.Path, Host: host}].Ending == progress.Failed
 	})
+}
+
+// endingOf is how a task has ended on a host, without its outputs. It reports false unless the task changed or failed.
+func (w *pastWork) endingOf(n *node, host string) (HostResult, bool) {
+	t := w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
+	changed := t.ChangedItems[""] && n.spec.Purpose != module.Check
+	if t.Ending == progress.Failed {
+		return HostResult{Status: event.Failed, Failed: true, Changed: changed}, true
+	}
+	return HostResult{Status: event.Changed, Changed: true}, changed && t.IsDone()
 }
 
 // resultOf is the result of a task on a host that this process leaves alone: the one that it had, or else "skipped".

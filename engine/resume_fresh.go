@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
@@ -115,20 +116,48 @@ func (b *book) makesDueAgain(earlier, n *node, host string) bool {
 	case earlier.task.Aside: // a later hook may end what this one begins
 		return n.task.Aside
 	case b.past.retried[earlier.task.Path]:
-		return slices.Contains(b.usersOf(earlier), n) && !b.past.outlastsRetry(earlier, n, host)
+		usesIt := slices.Contains(b.usersOf(earlier), n) && !b.past.outlastsRetry(earlier, n, host)
+		return usesIt || b.past.writeSameFile(earlier, n, host)
 	}
 	return true
 }
 
-// outlastsRetry reports whether a task has written a file, and a retry of an earlier task cannot change what it writes.
-// To write it again would discard the work of later tasks on that file.
+// outlastsRetry reports whether a task has written a file that stays when an earlier task is retried. To write it again
+// would discard the work of later tasks on that file. See hasNewArguments for the exception.
 func (w *pastWork) outlastsRetry(earlier, n *node, host string) bool {
-	if w == nil || !w.retried[earlier.task.Path] || earlier.outputsUsed() || n.works() {
+	if w == nil || !w.retried[earlier.task.Path] || !n.writesFiles() {
 		return false
 	}
 	_, t := w.taskOn(n, host)
-	return t.Ending == progress.Completed && n.footprint(nil).Writes == traits.Listed
+	return t.Ending == progress.Completed
 }
+
+// hasNewArguments reports whether a retry gives a task that has written a file other arguments than it had, or may have.
+func (w *pastWork) hasNewArguments(n *node, host string, c *call, t progress.Task) bool {
+	if !w.retried[n.task.Path] || !n.writesFiles() || !t.IsDone() || !c.known() || c.skip != "" {
+		return false
+	}
+	if digest := w.e.loadStored(n, approvedKey{n.task.Path, host, c.item}).Arguments; digest != "" {
+		return digest != valueDigest(c.args)
+	}
+	return slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return w.retried[r.Path] && w.b.byPath(r.Path).outputsUsed() })
+}
+
+// writeSameFile reports whether two tasks for files may concern the same file of a host.
+func (w *pastWork) writeSameFile(earlier, n *node, host string) bool {
+	if !earlier.writesFiles() || !n.writesFiles() {
+		return false
+	}
+	all := func(string) bool { return true }
+	first := w.changesOf(earlier, host, all)
+	return slices.ContainsFunc(w.changesOf(n, host, all), func(later certainty.Change) bool {
+		reader := certainty.Reader{Host: later.Host, Reach: traits.System, Paths: later.Paths}
+		return slices.ContainsFunc(first, func(c certainty.Change) bool { return c.Affects(reader) })
+	})
+}
+
+// writesFiles reports whether a task declares the state of the paths that it names.
+func (n *node) writesFiles() bool { return !n.works() && n.footprint(nil).Writes == traits.Listed }
 
 // causesWork reports whether the changes of a task can make later tasks due again.
 func (n *node) causesWork() bool { return n.spec.Purpose != module.Check && !n.spec.Serves }

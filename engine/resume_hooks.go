@@ -40,10 +40,11 @@ func (e *Engine) unfinishedTasks(b *book, p parts, host string, outOfService fun
 		}
 		first = 0
 	}
-	if b.past.leftOutOfService(p, host) && !outOfService() { // a release or a rollback has ended the turn, with its hooks
-		return nil
-	}
+	released := b.past.leftOutOfService(p, host) && !outOfService()
 	for _, n := range b.under(&Parallel{Steps: block.Steps}) {
+		if released && !b.past.isUnprovedHook(n, host) { // a release or a rollback has ended the work on the host
+			continue
+		}
 		follows := n.index > p.work[first].index
 		checks := n.task.Aside || n.spec.Purpose == module.Check
 		if follows && checks && n.left == "" && n.includes(host) && !b.past.hasCompleted(n, host) {
@@ -60,6 +61,16 @@ func (w *pastWork) leftOutOfService(p parts, host string) bool {
 		return false
 	}
 	return slices.ContainsFunc(w.b.under(&Parallel{Steps: p.work[0].block.Steps}), serves)
+}
+
+// isUnprovedHook reports whether a task belongs to a hook that has failed on a host, such as a smoke test, and that a
+// release does not run. A release runs the after hook of each before hook that has made a change.
+func (w *pastWork) isUnprovedHook(n *node, host string) bool {
+	failed := func(m *node) bool {
+		return m.task.Point == n.task.Point && w.Tasks[progress.Key{Step: m.task.Path, Host: host}].Ending == progress.Failed
+	}
+	opens := func(m *node) bool { return m.counterpart() == n.task.Point && w.hasChanged(m, host) }
+	return n.task.Point != nil && slices.ContainsFunc(w.b.nodes, failed) && !slices.ContainsFunc(w.b.nodes, opens)
 }
 
 func (w *pastWork) hasChanged(n *node, host string) bool {

@@ -323,14 +323,16 @@ func TestAHookThatHasFailedStopsEveryLaterRunUntilItPasses(t *testing.T) {
 	assert.Equal(t, "2,2,2", s.values("version"))
 }
 
-func TestAResumeRunsNoHookOnAHostThatSomebodyHasReleased(t *testing.T) {
+func TestAResumeRunsOnlyTheFailedHookOnAHostThatSomebodyHasReleased(t *testing.T) {
 	s := siteOf(t, upgradeWithHook, "bc version=2")
 	s.failOn("a", "smoke")
 	require.Error(t, s.start().run())
-	s.failOn("a", "")
 	s.machines["a"].put("drained", "")
+	require.Error(t, s.start().run(), "the smoke test still fails")
 
+	s.failOn("a", "")
 	require.NoError(t, s.start().run())
+	assert.Equal(t, "1,,", s.values("smoke"))
 	assert.Empty(t, s.writers("announce"))
 }
 
@@ -345,6 +347,48 @@ func TestARetryDoesNotWriteAFileOverLaterWork(t *testing.T) {
 	require.Error(t, s.start().run())
 	assert.Equal(t, "1,,", s.values("last"))
 	assert.Equal(t, "edited,,", s.values("conf"))
+}
+
+func TestARetryWritesAFileAgainOnlyWithOtherArguments(t *testing.T) {
+	const tasks = `task "exec" "try" {{ hosts = ["a"]; key = "try"; on_failure = "keep_going" }}
+		task "exec" "repair" {{ hosts = ["a"]; key = "repair"; value = task.try.status; when = task.try.status != "skipped" }}
+		task "put" "first" {{ hosts = ["a"]; key = "conf"; value = task.repair.value }}
+		task "exec" "between" {{ hosts = ["a"]; key = "between" }}
+		task "put" "edit" {{ hosts = ["a"]; key = "conf"; value = "edited" }}
+		task "exec" "later" {{ hosts = ["a"]; key = "later" }}
+		task "exec" "last" {{ hosts = ["a"]; key = "last" }}`
+	for failing, writes := range map[string]string{"try": "aa", "": "aaaa"} {
+		s := siteOf(t, tasks)
+		s.failOn("a", "try")
+		s.start().runUntil("a", "run last=1")
+		s.failOn("a", failing)
+
+		assert.Equal(t, failing != "", s.start().run() != nil)
+		assert.Equal(t, "1,,", s.values("last"), failing)
+		assert.Equal(t, "edited,,", s.values("conf"), failing)
+		assert.Equal(t, writes, s.writers("conf"), failing)
+	}
+}
+
+func TestAResumeRemembersTheFailuresOfOtherHostsInARollingBlock(t *testing.T) {
+	s := siteOf(t, `rolling "all" {{ over = ["a", "b", "c"]
+		task "exec" "try" {{ key = "try"; on_failure = "keep_going" }}
+		task "exec" "repair" {{ key = "repair"; when = task.try.any_failed }} }}`)
+	s.failOn("a", "try")
+	s.start().runUntil("b", "run repair=1")
+
+	require.Error(t, s.start().run())
+	assert.Equal(t, "1,1,1", s.values("repair"))
+}
+
+func TestAResumeDoesBothOfTwoTasksThatTheFirstPlanCouldNotCompare(t *testing.T) {
+	s := siteOf(t, `task "exec" "start" {{ hosts = ["a"]; key = "start" }}
+		task "put" "first" {{ hosts = ["a"]; key = "conf"; value = task.start.value; sole = true }}
+		task "put" "second" {{ hosts = ["a"]; key = "conf"; value = "second"; sole = true }}`)
+	s.start().runUntil("a", "create conf=1")
+
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "second,,", s.values("conf"))
 }
 
 func TestStoredOutputs(t *testing.T) {

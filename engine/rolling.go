@@ -35,6 +35,7 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	roll.watch = r.e.watchOf(r.b, b, order, r.results.view())
 	watch := roll.watch
 	r.watches.Store(b, watch)
+	r.putPastResults(b, order)
 	roll.through(ctx)
 	r.passed.Store(b, roll.began)
 	roll.endWatch(ctx)

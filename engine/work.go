@@ -338,6 +338,25 @@ func (r *run) putResults(block *Rolling, host string, known map[*node]HostResult
 	}
 }
 
+// putPastResults lets any_changed and any_failed count the hosts that were worked on before a resume, whichever host
+// the resume begins with. A host's own tasks replace these results before they use them.
+func (r *run) putPastResults(block *Rolling, hosts []string) {
+	if r.b.past == nil || r.e.cfg.Edited {
+		return
+	}
+	for _, rec := range r.recordsOf(block) {
+		results := map[string]HostResult{}
+		for _, host := range hosts {
+			if result, ok := r.b.past.endingOf(rec.n, host); ok && !rec.n.once() {
+				results[host] = result
+			}
+		}
+		if len(results) > 0 {
+			r.results.put(rec.n.task, results)
+		}
+	}
+}
+
 // completeResults gives a task of a block that is over a result on the hosts that never got to it.
 func (r *run) completeResults(n *node, hosts []string) {
 	has := r.results.all()[n.task.Name].Hosts

@@ -153,7 +153,7 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 		return nil, err
 	}
 	appears := cmp.Or(have.doubt, a.mayAppear(t, have))
-	coming = cmp.Or(coming, appears, todo.guess(have))
+	coming = cmp.Or(coming, appears, todo.guess(have), a.awaitsFolder(t, have))
 	if appears != "" && a.State == "absent" && todo.nothing() {
 		todo = fileWork{action: module.Delete, risk: lossOf(a), replace: true}
 	}

@@ -37,6 +37,7 @@ func onApt() traits.Footprint { return onSystem("/etc/apt/") }
 func (a fileArgs) Footprint() traits.Footprint {
 	f := onPath(a.Path)
 	f.Link = a.State == "link"
+	f.Parents = a.Parents
 	if a.State == "absent" && a.Path != "" {
 		f.Deletion = "remove " + a.Path
 	}

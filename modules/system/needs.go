@@ -27,8 +27,19 @@ func mayBring(t module.Target, missing string) string {
 // share, so the tasks of all hosts count.
 func mayBringFolder(t module.Target, folder string) bool {
 	return mayBring(t, folder) != "" || forecast.Of(t).Some(func(c forecast.Change) bool {
+		if c.Action == module.Update && c.Path().Exact { // its path exists already
+			return false
+		}
 		return mayCreate(c, folder) || (c.Action != module.Delete && strings.Contains(c.Path().File, folder+"/"))
 	})
+}
+
+// awaitsFolder is the reason for a forecast if the directory of the file is missing, so that an earlier task must create it.
+func (a fileArgs) awaitsFolder(t module.Target, have state) string {
+	if !have.noFolder || a.Parents || have.unmounted != "" || module.SituationOf(t).Comparing {
+		return ""
+	}
+	return "an earlier task may create " + path.Dir(path.Clean(a.Path))
 }
 
 // mayCreate reports whether a change may create something unseen. What an edit leaves is known.

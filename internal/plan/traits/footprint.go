@@ -30,6 +30,8 @@ type Footprint struct {
 	WritePaths []string
 	// Link says that the written path is a symbolic link, so that changing it changes every path below it.
 	Link bool
+	// Parents says that the task also creates the missing directories above the written path.
+	Parents bool
 	// Deletion describes what the task deletes if it exists, such as "delete /tmp/build". It is "" for other tasks.
 	Deletion string
 	// OutputsOfChange says that the outputs come from the change itself, so a task that made no change has none.
