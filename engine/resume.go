@@ -28,7 +28,7 @@ type pastWork struct {
 	failed  map[string]bool
 	// hostsOf lists the hosts for which each step has an entry.
 	hostsOf map[string][]string
-	// retried has the paths of the failed tasks that the run has gone past, and of all tasks that build on their results.
+	// retried has the paths of the failed tasks that the run has gone past, and of all tasks that build on their results or files.
 	retried map[string]bool
 	// lost has the paths of the tasks that run again for lack of their outputs.
 	lost sync.Map
@@ -66,7 +66,12 @@ func (w *pastWork) isRetried(n *node) bool {
 	if n.task.OnFailure != Stop && slices.ContainsFunc(w.hostsOf[n.task.Path], hasFailed) {
 		return true
 	}
-	return slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return w.retried[r.Path] })
+	sharesFile := func(earlier *node) bool {
+		same := func(host string) bool { return w.writeSameFile(earlier, n, host) }
+		return w.retried[earlier.task.Path] && slices.ContainsFunc(w.hostsOf[n.task.Path], same)
+	}
+	usesResult := slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return w.retried[r.Path] })
+	return usesResult || slices.ContainsFunc(w.b.nodes[:n.index], sharesFile)
 }
 
 // changesOf lists what the items of a task may change for a host. Arguments that depend on results count as unknown.
