@@ -63,6 +63,8 @@ type TaskPlan struct {
 	// Continue says that a failure on a host does not keep the others, or the later tasks, from running.
 	Continue bool       `json:"continue,omitempty"`
 	Hosts    []HostPlan `json:"hosts,omitempty"`
+	// Call is a digest of the arguments with which a script has called for the task, including those that are not shown.
+	Call string `json:"call,omitempty"`
 }
 
 // BlockPlan is how a rolling block would go.

@@ -70,7 +70,7 @@ func (p *Plan) redacted(redact func(string) string) (*Plan, error) {
 }
 
 // planNames are the fields by which a plan is read and applied. A secret can match them only by chance.
-var planNames = []string{"created", "runbook", "cluster", "source", "step", "module", "action", "risk", "severity"}
+var planNames = []string{"created", "runbook", "cluster", "source", "step", "module", "action", "risk", "severity", "call"}
 
 func redactTree(v any, keep []string, redact func(string) string) any {
 	switch v := v.(type) {
@@ -159,6 +159,36 @@ func valueDigest(v any) string {
 // Same compares a saved plan with the one that was made of the cluster as it is now. nil means that they do the same;
 // otherwise the saved plan is stale and the error, a *StaleError, says what differs. Nothing may be changed then.
 func (p *Plan) Same(now *Plan) error {
+	if err := p.sameChanges(now); err != nil {
+		return err
+	}
+	return p.sameCalls(now)
+}
+
+// sameCalls compares the arguments of a script's calls. A plan of an older version has none.
+func (p *Plan) sameCalls(now *Plan) error {
+	left := map[string]int{}
+	for _, t := range p.Tasks {
+		if t.Call != "" {
+			left[t.Call]++
+		}
+	}
+	stale := &StaleError{}
+	for _, t := range now.Tasks {
+		if t.Call == "" || len(left) == 0 || t.changesNothing() {
+			continue
+		}
+		if left[t.Call]--; left[t.Call] < 0 {
+			stale.Differences = append(stale.Differences, t.Step+" has other arguments than in the saved plan, such as an address, a body or an input")
+		}
+	}
+	if stale.Differences == nil {
+		return nil
+	}
+	return stale
+}
+
+func (p *Plan) sameChanges(now *Plan) error {
 	if p.facts() == "" && p.Digest() == now.Digest() {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -14,6 +15,8 @@ import (
 type API struct {
 	Funcs   []Func
 	Classes []Class
+
+	env *Environment
 }
 
 // Class is a kind of object.
@@ -120,30 +123,46 @@ func (s *session) function(f *Func, name, class string) lua.LGFunction {
 		if f.builtin != nil {
 			return f.builtin(s, l, args)
 		}
-		values, err := s.callFunc(l, f, name, args)
+		if s.root != nil && isRecorded(name) {
+			return s.callRecorded(l, f, name, args)
+		}
+		values, err := s.callFunc(l, f, name, args, nil)
 		s.must(l, s.meter.over)
 		if err != nil {
 			s.raise(l, name, err)
 		}
-		for _, v := range values {
-			value, err := s.lua(l, v)
-			if err != nil {
-				s.raise(l, name, err)
-			}
-			l.Push(value)
-		}
-		return len(values)
+		return len(s.pushAll(l, name, values))
 	}
 }
 
-func (s *session) callFunc(l *lua.LState, f *Func, name string, args []Value) ([]Value, error) {
+// pushAll gives the script the results of a function.
+func (s *session) pushAll(l *lua.LState, name string, values []Value) []lua.LValue {
+	results := make([]lua.LValue, len(values))
+	for i, v := range values {
+		value, err := s.lua(l, v)
+		if err != nil {
+			s.raise(l, name, err)
+		}
+		results[i] = value
+		l.Push(value)
+	}
+	return results
+}
+
+// callFunc calls a function of the API. recorded may be nil.
+func (s *session) callFunc(l *lua.LState, f *Func, name string, args []Value, recorded *replay.Call) ([]Value, error) {
 	step := s.steps[l]
-	call := func(ctx context.Context) ([]Value, error) { return f.Call(within(ctx, step), args) }
+	call := func(ctx context.Context) ([]Value, error) {
+		if recorded != nil {
+			ctx = recorded.In(ctx)
+		}
+		return f.Call(within(ctx, step), args)
+	}
 	switch {
 	case f.Computes:
 		return s.inside(call)
 	case s.preview != nil:
-		return s.callInPreview(l, f, name, args)
+		return s.callInPreview(l, f, name, args, call)
 	}
 	return s.outside(call)
 }
@@ -152,6 +171,7 @@ func (s *session) callFunc(l *lua.LState, f *Func, name string, args []Value) ([
 func (s *session) raise(l *lua.LState, name string, err error) {
 	s.must(l, s.meter.over)
 	s.cause = err
+	s.explained = true
 	text := err.Error()
 	if errAlloc := s.meter.alloc(int64(len(text)) + stringCost); errAlloc != nil {
 		s.must(l, errAlloc)

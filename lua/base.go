@@ -3,7 +3,6 @@ package lua
 import (
 	"cmp"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"strings"
 
@@ -191,11 +190,10 @@ func (s *session) globalNames() []string {
 
 // openMath replaces the random functions, which use a source that is the whole program's.
 func (s *session) openMath(shared []entry) *lua.LTable {
-	s.random = rand.New(rand.NewPCG(s.call.Seed, 0))
 	random := func(l *lua.LState) int {
 		switch low, high := 1, 0; l.GetTop() {
 		case 0:
-			l.Push(lua.LNumber(s.random.Float64()))
+			l.Push(lua.LNumber(s.randomOf(l).Float64()))
 		default:
 			if high = checkInt(l, 1); l.GetTop() > 1 {
 				low, high = high, checkInt(l, 2)
@@ -203,12 +201,12 @@ func (s *session) openMath(shared []entry) *lua.LTable {
 			if high < low || high-low < 0 {
 				l.RaiseError("math.random: the interval from %d to %d is empty", low, high)
 			}
-			l.Push(lua.LNumber(float64(low) + float64(s.random.Uint64N(uint64(high-low)+1))))
+			l.Push(lua.LNumber(float64(low) + float64(s.randomOf(l).Uint64N(uint64(high-low)+1))))
 		}
 		return 1
 	}
 	seed := func(l *lua.LState) int {
-		s.random = rand.New(rand.NewPCG(s.call.Seed, uint64(checkInt(l, 1)))) //nolint:gosec // math.random must repeat for a seed
+		s.seedRandom(l, uint64(checkInt(l, 1))) //nolint:gosec // any number will do
 		return 0
 	}
 	return s.functions(shared, map[string]lua.LGFunction{"random": random, "randomseed": seed})
@@ -262,6 +260,10 @@ func (s *session) protected(l *lua.LState, n int) lua.LValue {
 		return nil
 	}
 	s.must(l, s.meter.over)
+	if scope := s.scopeOf(l); scope != nil && scope.HasDiverged() {
+		s.raiseDiverged(l)
+	}
+	s.explained = false
 	s.work(l, caughtWork)
 	raised, ok := err.(*lua.ApiError) //nolint:errorlint // PCall returns it as it is
 	if !ok {
@@ -287,7 +289,7 @@ func (s *session) print(l *lua.LState) int {
 		parts = append(parts, part)
 	}
 	s.alloc(l, int64(total))
-	s.tell(strings.Join(parts, "\t"))
+	s.tell(l, strings.Join(parts, "\t"))
 	return 0
 }
 
@@ -305,8 +307,8 @@ func printedBy(l *lua.LState, tostring, v lua.LValue) string {
 }
 
 // tell hands lines to whoever listens.
-func (s *session) tell(text string) {
-	if s.call.Print == nil {
+func (s *session) tell(l *lua.LState, text string) {
+	if s.call.Print == nil || s.isRerun(l) {
 		return
 	}
 	for line := range strings.SplitSeq(text, "\n") {

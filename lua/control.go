@@ -35,7 +35,7 @@ func control(env Environment) []Func {
 			builtin: func(s *session, l *lua.LState, args []Value) int {
 				text := args[0].(string)
 				s.must(l, s.meter.print(len(text)+1))
-				s.tell(text)
+				s.tell(l, text)
 				return 0
 			},
 		},
@@ -103,6 +103,11 @@ func parallel(s *session, l *lua.LState, args []Value) int {
 	s.wide = true
 	results := make([]lua.LValue, n)
 	failed := s.each(l, n, limit, func(thread *lua.LState, i int) error {
+		if s.root != nil {
+			s.scopes[thread] = s.scopeOf(l).Item(i + 1)
+			defer s.scopes[thread].Leave()
+			defer delete(s.scopes, thread)
+		}
 		thread.Push(f)
 		thread.Push(items.RawGetInt(i + 1))
 		thread.Push(lua.LNumber(i + 1))
@@ -166,6 +171,24 @@ func (s *session) each(l *lua.LState, n, limit int, f func(thread *lua.LState, i
 	return failed
 }
 
+// poll asks the condition of a wait once. If it holds, its value stays on the stack.
+func (s *session) poll(l *lua.LState, f *lua.LFunction) (holds bool) {
+	s.waits[l]++
+	defer func() { s.waits[l]-- }()
+	discard := func() {}
+	if s.root != nil {
+		discard = s.scopeOf(l).BeginPoll().Discard
+	}
+	l.Push(f)
+	l.Call(0, 1)
+	if lua.LVIsFalse(l.Get(-1)) {
+		l.Pop(1)
+		discard()
+		return false
+	}
+	return true
+}
+
 // waiting makes wait, which sleeps on the caller's clock.
 func waiting(env Environment) builtin {
 	return func(s *session, l *lua.LState, args []Value) int {
@@ -174,13 +197,12 @@ func waiting(env Environment) builtin {
 		end := env.Now().Add(timeout)
 		pause := min(every, 100*time.Millisecond)
 		for {
-			l.Push(f)
-			l.Call(0, 1)
-			value := l.Get(-1)
-			if !lua.LVIsFalse(value) {
+			if s.poll(l, f) {
 				return 1
 			}
-			l.Pop(1)
+			if s.isRerun(l) {
+				s.raiseDiverged(l)
+			}
 			if s.preview != nil && !s.preview.Waits() {
 				s.noteGap(l, "waits for something that is not so yet")
 				l.Push(lua.LTrue)
@@ -188,6 +210,7 @@ func waiting(env Environment) builtin {
 			}
 			left := end.Sub(env.Now())
 			if left <= 0 {
+				s.explained = true
 				l.RaiseError("wait: timed out after %s", timeout)
 			}
 			if err := s.sleep(env, min(pause, left)); err != nil {

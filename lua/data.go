@@ -193,6 +193,7 @@ func clock(env Environment) []Func {
 			Call: func(context.Context, []Value) ([]Value, error) {
 				return []Value{float64(env.Now().UnixMilli()) / 1000}, nil
 			},
+			builtin: tellTime,
 		},
 		{
 			Name: "time.format", Doc: "A time as text, in UTC.",

@@ -141,7 +141,7 @@ func (s *session) sleep(env Environment, d time.Duration) error {
 // Declare makes the API of an environment.
 func Declare(env Environment) *API {
 	env = env.withClock()
-	api := &API{Funcs: control(env), Classes: []Class{hostClass(), clusterClass(), guestClass(), secretClass()}}
+	api := &API{Funcs: control(env), Classes: []Class{hostClass(), clusterClass(), guestClass(), secretClass()}, env: &env}
 	api.Funcs = append(api.Funcs, performing(env)...)
 	api.Funcs = append(api.Funcs, undoFuncs(env)...)
 	api.Funcs = append(api.Funcs, sites(env)...)

@@ -43,11 +43,18 @@ func (s *session) guestTable(l *lua.LState, g guestObject, depth int) (lua.LValu
 	if err != nil {
 		return nil, err
 	}
+	return v, s.makeGuest(v.(*lua.LTable), g)
+}
+
+// makeGuest gives a table the methods of a guest.
+func (s *session) makeGuest(t *lua.LTable, g guestObject) error {
 	if s.guests == nil {
-		s.guests, s.guestMeta = map[lua.LValue]guestObject{}, s.guestMetatable()
+		s.guests = map[lua.LValue]guestObject{}
+		s.guestMeta = s.guestMetatable()
 	}
-	s.guests[v], v.(*lua.LTable).Metatable = g, s.guestMeta
-	return v, s.meter.alloc(guestCost)
+	s.guests[t] = g
+	t.Metatable = s.guestMeta
+	return s.meter.alloc(guestCost)
 }
 
 // guestCost is what a guest costs outside its table, in bytes.

@@ -20,7 +20,7 @@ func sourceOf(function string) preview.Source {
 	switch {
 	case strings.HasPrefix(function, "guest:"): // those that change a guest read it first
 		return preview.GuestConfig
-	case strings.HasPrefix(function, "cluster:"), function == "time.now": // changes take time
+	case strings.HasPrefix(function, "cluster:"):
 		return preview.Cluster
 	case strings.HasPrefix(function, "http."):
 		return preview.Server
@@ -43,20 +43,17 @@ func subjectOf(values []Value) (about preview.Subject, found bool) {
 }
 
 // callInPreview calls a function of the API, and notes what the plan cannot know of its results.
-func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Value) ([]Value, error) {
+func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Value, perform func(context.Context) ([]Value, error)) ([]Value, error) {
 	call := &preview.Call{}
 	call.Subject, _ = subjectOf(args)
-	step := s.steps[l]
 	if name == "time.sleep" && !s.preview.Waits() {
 		if err := s.preview.SkipPause(); err != nil {
 			s.noteGap(l, "waits")
 			return nil, s.meter.end(err)
 		}
 	}
-	values, err := s.outside(func(ctx context.Context) ([]Value, error) { return f.Call(call.In(within(ctx, step)), args) })
-	if name != "time.now" { // it is the same in every loop
-		s.lastCall = fmt.Sprint(name, args)
-	}
+	values, err := s.outside(func(ctx context.Context) ([]Value, error) { return perform(call.In(ctx)) })
+	s.lastCall = fmt.Sprint(name, args)
 	if call.Doubt != "" {
 		s.noteGap(l, call.Doubt)
 	}
@@ -81,16 +78,8 @@ func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Valu
 
 // noteGap notes that the plan is incomplete from the line at hand. In a loop without an end, that ends the script.
 func (s *session) noteGap(l *lua.LState, why string) {
-	gap := preview.Gap{File: s.script.Name, Why: why}
-	for level := 0; gap.Line == 0; level++ {
-		frame, ok := l.GetStack(level)
-		if !ok {
-			break
-		}
-		if _, err := l.GetInfo("Sl", frame, lua.LNil); err == nil && frame.CurrentLine > 0 {
-			gap.File, gap.Line = frame.Source, frame.CurrentLine
-		}
-	}
+	gap := preview.Gap{Why: why}
+	gap.File, gap.Line = s.currentLine(l)
 	if err := s.preview.Note(gap, s.lastCall); err != nil {
 		s.must(l, s.meter.end(err))
 	}

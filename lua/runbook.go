@@ -3,9 +3,6 @@ package lua
 import (
 	"context"
 	"errors"
-	"strings"
-
-	lua "github.com/yuin/gopher-lua"
 )
 
 // Steps remember what is done of a script, so that a later run of it need not do it again.
@@ -44,77 +41,17 @@ func performing(env Environment) []Func {
 			},
 		},
 		{
-			Name: "step", Doc: "Calls a function, and never again once it has returned: `pxrun resume` finds the result in the journal. Only available in runbooks.",
+			Name: "step", Doc: "Calls a function and records its results. `pxrun resume` does not repeat the work of a completed step. Only available in runbooks.",
 			Params: []Param{
 				{Name: "name", Type: typeText, Doc: "its name, unique in the run"},
 				{Name: "fn", Type: typeFunction, Doc: "what to do"},
 			},
-			Returns: []Param{{Name: "result", Type: typeAny, Doc: "what the function returned: strings, numbers, booleans, and tables of them"}},
-			Errors:  "any error of the function, and then it is called again when the run is resumed; a result that cannot be kept, such as a host, a secret or more than 1 MiB",
+			Returns: []Param{{Name: "result", Type: typeAny, Doc: "copies of all that the function returned: strings, numbers, booleans, hosts, guests, and tables of them"}},
+			Errors:  "any error of the function, and then it is called again when the run is resumed; a result that cannot be kept, such as a function, a secret or more than 1 MiB",
 			Example: `local version = step("look", function() return hosts()[1]:facts().hostname end)`,
 			builtin: stepping(env),
 		},
 	}
-}
-
-// maxStepName bounds the names of steps, in bytes.
-const maxStepName = 100
-
-func stepping(env Environment) builtin {
-	return func(s *session, l *lua.LState, args []Value) int {
-		name := args[0].(string)
-		switch {
-		case env.Steps == nil:
-			l.RaiseError("step: %s", errNoRunbook)
-		case strings.TrimSpace(name) == "" || len(name) > maxStepName || strings.ContainsAny(name, "/\n"):
-			l.RaiseError("step: argument 1 (name): %q is not a valid name: use up to %d bytes on one line, without a slash", name, maxStepName)
-		}
-		result, err := s.outside(func(ctx context.Context) ([]Value, error) {
-			result, over, err := env.Steps.Begin(ctx, name)
-			return []Value{result, over}, err
-		})
-		if err != nil {
-			s.raise(l, "step", err)
-		}
-		value := result[0]
-		if !result[1].(bool) {
-			value = s.inStep(l, name, args[1].(*Function))
-			if _, err = s.outside(func(ctx context.Context) ([]Value, error) { return nil, env.Steps.End(ctx, name, value) }); err != nil {
-				s.raise(l, "step", err)
-			}
-		}
-		// What the function returned comes back in the form in which it is kept, so that a resumed run sees the same.
-		kept, err := s.lua(l, value)
-		s.must(l, err)
-		l.Push(kept)
-		return 1
-	}
-}
-
-// inStep calls the function of a step and returns its result, if that can be kept.
-func (s *session) inStep(l *lua.LState, name string, f *Function) Value {
-	outer := s.steps[l]
-	defer func() { s.steps[l] = outer }()
-	if s.steps == nil {
-		s.steps = map[*lua.LState]string{}
-	}
-	if s.outerSteps == nil {
-		s.outerSteps = map[string]string{}
-	}
-	s.outerSteps[name] = outer
-	s.steps[l] = name
-	l.Push(f.f)
-	l.Call(0, 1)
-	s.revealWithin(l, l.Get(-1))
-	value, err := s.exactValue(l.Get(-1))
-	l.Pop(1)
-	if err == nil {
-		err = writable(value)
-	}
-	if err != nil {
-		l.RaiseError("step: the result of %q cannot be kept in the journal: %s", name, err)
-	}
-	return value
 }
 
 // stepKey is where the context of a host function has the name of the step.

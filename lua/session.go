@@ -8,8 +8,10 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/lua/pattern"
 	lua "github.com/yuin/gopher-lua"
+	"github.com/yuin/gopher-lua/ast"
 )
 
 // Call is one run of a script.
@@ -52,7 +54,7 @@ type session struct {
 	turn    sync.Mutex
 	omitted omissions
 
-	random     *rand.Rand
+	random     map[string]*rand.Rand // by the name of the scope
 	patterns   map[string]*pattern.Pattern
 	mixed      map[*lua.LTable]bool // tables with list items that are known to have named fields too
 	emptyLists map[*lua.LTable]bool // see markList
@@ -66,6 +68,14 @@ type session struct {
 	steps      map[*lua.LState]string // in which step each thread is
 	outerSteps map[string]string      // the step around each step
 	undos      undoState
+
+	root   *replay.Scope                 // nil unless the script is a runbook
+	scopes map[*lua.LState]*replay.Scope // in which scope each thread is
+	waits  map[*lua.LState]int           // in how many calls of wait each thread is
+	// explained says that the error under way comes from a call or from a step, and not from the code at hand.
+	explained     bool
+	lines         [][]byte                    // of the script
+	functionTexts map[int][]*ast.FunctionExpr // by their first line
 
 	guests    map[lua.LValue]guestObject // by their tables
 	guestMeta *lua.LTable
@@ -115,6 +125,10 @@ func newSession(ctx context.Context, script *Script, call Call) *session {
 		RegistryGrowStep: 1024,
 		SkipOpenLibs:     true,
 	})
+	s.waits = map[*lua.LState]int{}
+	if s.root = replay.Of(ctx); s.root != nil {
+		s.scopes = map[*lua.LState]*replay.Scope{s.state: s.root}
+	}
 	s.open()
 	if s.preview = preview.Of(ctx); s.preview != nil {
 		s.watchGlobals()
@@ -161,9 +175,13 @@ func (s *session) execute(script *Script, then func(run *session) error) (Result
 	result := Result{Steps: s.meter.steps, Memory: s.meter.memory}
 	if err != nil {
 		if raised, ok := errors.AsType[*lua.ApiError](err); ok && s.meter.over == nil {
-			if result.Verdict = verdictOf(raised.Object); result.Verdict != nil {
-				return result, nil
-			}
+			result.Verdict = verdictOf(raised.Object)
+		}
+		if result.Verdict == nil || result.Verdict.Outcome != Pass {
+			s.abortScope(s.root)
+		}
+		if result.Verdict != nil {
+			return result, nil
 		}
 		return result, s.failure(s.script.Name, err)
 	}

@@ -98,16 +98,7 @@ func undoFuncs(env Environment) []Func {
 			Params:  []Param{{Name: "id", Type: typeText, Doc: "what undo.run or undo.call has returned"}},
 			Errors:  "the script is a gate or a module",
 			Example: `undo.drop(undo.run(host("pve1"), "systemctl start cron"))`,
-			Call: func(ctx context.Context, args []Value) ([]Value, error) {
-				id := args[0].(string)
-				if env.Undos == nil {
-					return nil, errNoUndos
-				}
-				if !undoIDForm.MatchString(id) {
-					return nil, fmt.Errorf("argument 1 (id): %q is not a result of undo.run or undo.call", id)
-				}
-				return nil, env.Undos.Drop(ctx, id)
-			},
+			builtin: dropUndo,
 		},
 	}
 }
@@ -127,17 +118,49 @@ func registering(env Environment, name string, read func(*session, []Value) (Und
 		u.Always = args[2].(map[string]Value)["always"].(bool)
 		identity := fmt.Sprintf("%q %q %q %q %v %t", u.Host, u.Command.Script, u.Command.Argv, u.Function, u.Values, u.Always)
 		u.ID = fmt.Sprintf("%.8x", sha256.Sum256([]byte(identity)))
-		step := s.steps[l]
-		for in := step; in != "" && !slices.Contains(u.Steps, in); in = s.outerSteps[in] {
+		for in := s.steps[l]; in != "" && !slices.Contains(u.Steps, in); in = s.outerSteps[in] {
 			u.Steps = append(u.Steps, in)
 		}
-		_, err = s.outside(func(ctx context.Context) ([]Value, error) { return nil, env.Undos.Register(within(ctx, step), u) })
+		if !s.isRerun(l) {
+			err = s.registerUndo(l, u, callTexts(name, args))
+		}
 		if err != nil {
 			s.raise(l, name, err)
 		}
 		s.newText(l, u.ID)
 		return 1
 	}
+}
+
+func (s *session) registerUndo(l *lua.LState, u Undo, texts []string) error {
+	step, scope := s.steps[l], s.scopeOf(l)
+	_, err := s.outside(func(ctx context.Context) ([]Value, error) {
+		if scope != nil {
+			if err := scope.NoteUndo(ctx, u.ID); err != nil {
+				return nil, err
+			}
+			ctx = scope.Unrecorded(texts).In(ctx)
+		}
+		return nil, s.environment().Undos.Register(within(ctx, step), u)
+	})
+	return err
+}
+
+func dropUndo(s *session, l *lua.LState, args []Value) int {
+	id, undos := args[0].(string), s.environment().Undos
+	var err error
+	switch {
+	case undos == nil:
+		err = errNoUndos
+	case !undoIDForm.MatchString(id):
+		err = fmt.Errorf("argument 1 (id): %q is not a result of undo.run or undo.call", id)
+	case !s.isRerun(l):
+		_, err = s.outside(func(ctx context.Context) ([]Value, error) { return nil, undos.Drop(ctx, id) })
+	}
+	if err != nil {
+		s.raise(l, "undo.drop", err)
+	}
+	return 0
 }
 
 func commandUndo(_ *session, args []Value) (Undo, error) {

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
 // HookState says whether the after hook of a task was still due on a host at some time.
@@ -30,6 +32,7 @@ func (f *Folding) hookStates() []HookState {
 
 // Reverted notes that another run has taken a temporary change of this one back: what made it must run again.
 func (h *History) Reverted(p Pending) {
+	h.addCall(replay.Entry{Kind: replay.Reverted, Key: p.callKey()})
 	if p.Undo.Origin == nil {
 		return
 	}

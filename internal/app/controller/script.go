@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/scripts"
@@ -46,6 +47,7 @@ type scriptPass struct {
 	mu    sync.Mutex
 	names map[string]int    // how many tasks have begun of each name, steps included
 	stems map[string]string // those names by the tasks' paths
+	calls map[string]string // the digests of the calls that have asked for the tasks, by the same paths
 	notes scriptNotes
 
 	binding sync.Mutex // one call of bindBlocks at a time
@@ -57,7 +59,7 @@ type scriptPass struct {
 }
 
 func (s *session) newScriptRun(series *engine.Series) *scriptRun {
-	pass := &scriptPass{series: series, names: map[string]int{}, stems: map[string]string{}}
+	pass := &scriptPass{series: series, names: map[string]int{}, stems: map[string]string{}, calls: map[string]string{}}
 	return &scriptRun{session: s, scriptPass: pass, current: s.script}
 }
 
@@ -75,7 +77,7 @@ func (s *session) runScript(ctx context.Context, obstacle error) error {
 	}
 	err := s.detachNow(ctx)
 	if err == nil {
-		err = run.interpret(run.series.Context())
+		err = run.interpret(run.newLog().In(run.series.Context()))
 	}
 	if err != nil && !errors.Is(err, engine.ErrInterrupted) && !errors.Is(err, engine.ErrHandedOver) {
 		s.note(err.Error())
@@ -100,7 +102,11 @@ func (s *scriptRun) interpret(ctx context.Context) error {
 	if tracker := preview.Of(ctx); tracker != nil {
 		defer noteChecking(tracker, code)
 	}
-	result, err := code.Run(ctx, s.call())
+	call := s.call()
+	if scope := replay.Of(ctx); scope != nil {
+		call.Seed = scope.Seed()
+	}
+	result, err := code.Run(ctx, call)
 	if err != nil {
 		return err
 	}

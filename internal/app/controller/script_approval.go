@@ -9,11 +9,11 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
-// look decides whether a task of the script may make its changes.
-func (s *scriptRun) look(ctx context.Context, p *engine.Plan) error {
+// look decides whether a task of the script may make its changes. call is the one that has asked for the task, or nil.
+func (s *scriptRun) look(ctx context.Context, p *engine.Plan, call *replay.Call) error {
 	s.asking.Lock()
 	defer s.asking.Unlock()
 	if s.all || s.req.approvesUnseen() {
@@ -21,7 +21,7 @@ func (s *scriptRun) look(ctx context.Context, p *engine.Plan) error {
 	}
 	var unshown []string
 	if s.shown != nil {
-		if unshown = s.shown.take(p, s.stemOf); len(unshown) == 0 {
+		if unshown = s.shown.take(withCall(p, call), s.stemOf); len(unshown) == 0 {
 			return nil
 		}
 	}
@@ -54,34 +54,49 @@ func (r Request) approvesUnseen() bool { return r.AutoApprove && (r.Saved == nil
 type shownChanges struct {
 	left       []hostChanges
 	incomplete bool
-	// dated says that the script has read the clock, so that a name with the time in it differs in the run.
-	dated bool
+	// readings are the times that the script has read in the plan. The run gets the same.
+	readings []replay.Entry
 }
 
 // hostChanges is what one task does on one host.
 type hostChanges struct {
 	// stem is the task's path without its number, which depends on the order of parallel functions.
 	stem string
+	// call is the digest of the script's arguments.
+	call string
 	engine.HostPlan
 }
 
 func changesByHost(p *engine.Plan, stemOf func(path string) string) (all []hostChanges) {
 	for _, t := range p.Tasks {
 		if t.Deferred != "" {
-			all = append(all, hostChanges{stemOf(t.Step), engine.HostPlan{Deferred: t.Deferred}})
+			all = append(all, hostChanges{stemOf(t.Step), t.Call, engine.HostPlan{Deferred: t.Deferred}})
 		}
 		for _, h := range t.Hosts {
 			h.Changes = slices.DeleteFunc(slices.Clone(h.Changes), func(c module.Change) bool { return c.Asks })
 			if len(h.Changes) > 0 || h.Deferred != "" {
-				all = append(all, hostChanges{stemOf(t.Step), h})
+				all = append(all, hostChanges{stemOf(t.Step), t.Call, h})
 			}
 		}
 	}
 	return all
 }
 
-func newShownChanges(p *engine.Plan, stemOf func(string) string, dated bool) *shownChanges {
-	return &shownChanges{left: changesByHost(p, stemOf), incomplete: len(p.Incomplete) > 0, dated: dated}
+func newShownChanges(p *engine.Plan, stemOf func(string) string, readings []replay.Entry) *shownChanges {
+	return &shownChanges{left: changesByHost(p, stemOf), incomplete: len(p.Incomplete) > 0, readings: readings}
+}
+
+// withCall is a copy of a plan whose tasks have the digest of a call.
+func withCall(p *engine.Plan, call *replay.Call) *engine.Plan {
+	if call == nil {
+		return p
+	}
+	marked := *p
+	marked.Tasks = slices.Clone(p.Tasks)
+	for i := range marked.Tasks {
+		marked.Tasks[i].Call = call.Digest
+	}
+	return &marked
 }
 
 // take crosses off what a task is about to do, and lists what the plan did not show. A command that was shown once is
@@ -89,9 +104,6 @@ func newShownChanges(p *engine.Plan, stemOf func(string) string, dated bool) *sh
 func (s *shownChanges) take(p *engine.Plan, stemOf func(string) string) (unshown []string) {
 	for _, now := range changesByHost(p, stemOf) {
 		i := slices.IndexFunc(s.left, func(was hostChanges) bool { return was.covers(now) })
-		if i < 0 && s.dated {
-			i = slices.IndexFunc(s.left, func(was hostChanges) bool { return was.coversButForTime(now) })
-		}
 		switch {
 		case i < 0:
 			unshown = append(unshown, now.describe()...)
@@ -113,11 +125,11 @@ func (h hostChanges) describe() (lines []string) {
 }
 
 func (h hostChanges) sameTask(now hostChanges) bool {
-	return h.stem == now.stem && (h.Host == "" || (h.Host == now.Host && h.Item == now.Item))
+	return h.stem == now.stem && h.call == now.call && (h.Host == "" || (h.Host == now.Host && h.Item == now.Item))
 }
 
-// covers is the engine's rule for a task of the files. A script computes the arguments of its tasks, so the commands and
-// the new values must be the same too.
+// covers is the engine's rule for a task of the files. A script computes the arguments of its tasks, so those, the commands
+// and the new values must be the same too.
 func (h hostChanges) covers(now hostChanges) bool {
 	if !h.sameTask(now) || !h.Covers(now.Changes) {
 		return false
@@ -129,18 +141,6 @@ func (h hostChanges) covers(now hostChanges) bool {
 		}
 	}
 	return true
-}
-
-var digits = lazy.Compile(`\d+`)
-
-func (h hostChanges) coversButForTime(now hostChanges) bool {
-	undated := func(c module.Change) string {
-		return digits.ReplaceAllString(fmt.Sprint(c.ID, c.Action, c.Risk, outcome(c)), "0")
-	}
-	same := func(was, c module.Change) bool {
-		return was.Host == c.Host && c.Risk != module.RiskDestructive && undated(was) == undated(c)
-	}
-	return h.sameTask(now) && slices.EqualFunc(h.Changes, now.Changes, same)
 }
 
 // outcome is the command of a change, or else its new values.

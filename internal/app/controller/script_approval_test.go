@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/stretchr/testify/assert"
 )
 
@@ -30,18 +31,19 @@ func TestWithoutAPersonAScriptKeepsToItsPlan(t *testing.T) {
 	}
 	touch := command("a", "touch log-0200")
 	for name, c := range map[string]struct {
-		run                       *engine.Plan
-		dated, incomplete, unseen bool
-		approved                  bool
+		run                *engine.Plan
+		call               *replay.Call
+		incomplete, unseen bool
+		approved           bool
 	}{
 		"in another order":         {run: planOfChanges(write("x"), touch), approved: true},
 		"twice":                    {run: planOfChanges(touch, touch)},
-		"on another host":          {run: planOfChanges(command("b", "touch log-0200")), dated: true},
-		"another command":          {run: planOfChanges(command("a", "rm log-0200")), dated: true},
+		"on another host":          {run: planOfChanges(command("b", "touch log-0200"))},
+		"another command":          {run: planOfChanges(command("a", "rm log-0200"))},
 		"other content":            {run: planOfChanges(write("y"))},
 		"another number":           {run: planOfChanges(command("a", "touch log-0201"))},
-		"a later time":             {run: planOfChanges(command("a", "touch log-0201")), dated: true, approved: true},
-		"another deletion":         {run: planOfChanges(remove("snap-2")), dated: true},
+		"with another input":       {run: planOfChanges(touch), call: &replay.Call{Digest: "other"}},
+		"another deletion":         {run: planOfChanges(remove("snap-2"))},
 		"after an incomplete plan": {run: planOfChanges(write("y")), incomplete: true, approved: true},
 		"with --auto-approve":      {run: planOfChanges(write("y")), unseen: true, approved: true},
 	} {
@@ -49,9 +51,9 @@ func TestWithoutAPersonAScriptKeepsToItsPlan(t *testing.T) {
 		if c.unseen {
 			s.req.Saved = nil
 		}
-		s.shown = newShownChanges(planOfChanges(touch, write("x"), remove("snap-1")), s.stemOf, c.dated)
+		s.shown = newShownChanges(planOfChanges(touch, write("x"), remove("snap-1")), s.stemOf, nil)
 		s.shown.incomplete = c.incomplete
-		if err := s.look(t.Context(), c.run); c.approved {
+		if err := s.look(t.Context(), c.run, c.call); c.approved {
 			assert.NoError(t, err, name)
 		} else {
 			assert.ErrorContains(t, err, "was not planned", name)

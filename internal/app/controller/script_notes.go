@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
 // scriptNotes collects what explains a script's outcome and is not reported when it happens.
@@ -48,12 +50,22 @@ func (s *scriptRun) remember(update func(*scriptNotes)) {
 
 // runSteps hands steps to the engine and remembers why they did not start, since the script may catch the error.
 func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.Step) (engine.TaskResult, error) {
+	call := replay.CallOf(ctx)
+	s.noteCall(call, lists.Map((&engine.Runbook{Steps: steps}).Tasks(), func(t *engine.Task) string { return t.Path })...)
 	approved := false
 	result, err := s.series.Do(ctx, steps, func(ctx context.Context, p *engine.Plan) error {
-		err := s.look(ctx, p)
-		approved = err == nil
-		return err
+		if err := s.look(ctx, p, call); err != nil {
+			return err
+		}
+		approved = true
+		return call.Begin(ctx, runsCommands(p))
 	})
+	if s.previews && result.Changed {
+		_ = call.Begin(ctx, false) // a plan writes nothing
+	}
+	if err != nil {
+		call.Fail()
+	}
 	if err != nil && (!approved || result.Status == "") && !s.previews && !errors.Is(err, engine.ErrInterrupted) {
 		s.remember(func(n *scriptNotes) {
 			n.unstarted = append(n.unstarted, unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err})

@@ -28,7 +28,8 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	tracker := &preview.Tracker{Patient: stepwise}
 	pass.clock = preview.NewClock(tracker, s.plannedAt)
 
-	failure := pass.interpret(tracker.In(pass.series.Context()))
+	root := pass.newLog()
+	failure := pass.interpret(root.In(tracker.In(pass.series.Context())))
 	if errors.Is(failure, preview.ErrEndless) {
 		s.note(failure.Error())
 		failure = nil
@@ -48,6 +49,7 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 		pass.addFailure(ctx, plan, failure)
 	}
 	for i := range plan.Tasks {
+		plan.Tasks[i].Call = pass.calls[plan.Tasks[i].Step]
 		plan.Tasks[i].Continue = plan.Tasks[i].Continue || (goesAhead && hasError(plan.Tasks[i]))
 	}
 	if err := pass.series.EndPreview(ctx, plan); err != nil {
@@ -56,7 +58,7 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	if onlyFailed { // there is no plan to show
 		return nil, Fail(ExitCode(failure), &ScriptError{failure})
 	}
-	s.shown = newShownChanges(plan, pass.stemOf, pass.clock.WasRead())
+	s.shown = newShownChanges(plan, pass.stemOf, root.Readings())
 	return plan, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/lua"
 )
 
@@ -26,11 +27,19 @@ func (s *scriptRun) sendOut(ctx context.Context, a outside.Action, send func(con
 		return outside.DoorOf(s.series.Target()).Send(ctx, a, send)
 	}
 	path := s.path(ctx, a.Name)
+	call := replay.CallOf(ctx)
+	if !a.Kind.Informs() && s.previews {
+		s.noteCall(call, path)
+		_ = call.Begin(ctx, true) // a plan writes nothing
+	}
 	return s.series.Send(ctx, path, a, func(ctx context.Context, p *engine.Plan) error {
 		err := s.approveSending(ctx, a, p)
 		if err != nil && !errors.Is(err, engine.ErrInterrupted) {
 			task := unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err}
 			s.remember(func(n *scriptNotes) { n.unstarted = append(n.unstarted, task) })
+		}
+		if err == nil {
+			err = call.Begin(ctx, true)
 		}
 		if err != nil || a.Kind.Informs() || !s.declared() {
 			return err
@@ -58,7 +67,7 @@ func (s *scriptRun) approveSending(ctx context.Context, a outside.Action, p *eng
 		return nil
 	}
 	if planned || s.c.Prompter != nil || s.req.AutoApprove {
-		return s.look(ctx, p)
+		return s.look(ctx, p, replay.CallOf(ctx))
 	}
 	if !a.Kind.Informs() {
 		s.unasked.Do(func() {

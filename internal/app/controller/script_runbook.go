@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -67,6 +68,11 @@ func (s *scriptRun) callScript(ctx context.Context, name string, script *runbook
 	inner.prefix = strings.TrimPrefix(s.path(ctx, name), s.book.Name+"/") + "/"
 	if step := lua.StepOf(ctx); step != "" {
 		inner.calledIn = append(slices.Clone(s.calledIn), s.prefix+step)
+	}
+	if call := replay.CallOf(ctx); call != nil {
+		scope := call.Inner(strings.TrimSuffix(inner.prefix, "/"))
+		defer scope.Leave()
+		ctx = scope.In(ctx)
 	}
 	before := s.changed.Load()
 	err := inner.interpret(ctx)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/lua"
 )
 
@@ -27,17 +28,24 @@ func (k *scriptSteps) Begin(ctx context.Context, name string) (lua.Value, bool, 
 	if twice {
 		return nil, false, fmt.Errorf("duplicate step name %q: results are recorded by name, so each must be unique", name)
 	}
-	if s.past != nil {
-		if result, over := s.past.Stages[name]; over && s.previews {
-			return result, true, nil
-		} else if over {
-			return result, true, s.bus.Emit(ctx, "", "", event.StageDone{Stage: name, Result: result, Before: true})
-		}
-	}
-	if s.previews {
-		return nil, false, nil
+	scope := replay.Of(ctx)
+	result, over := s.completedStep(scope, name)
+	switch {
+	case s.previews || (scope != nil && scope.IsRerun()):
+		return result, over, nil
+	case over:
+		return result, true, s.bus.Emit(ctx, "", "", event.StageDone{Stage: name, Result: result, Before: true})
 	}
 	return nil, false, s.bus.Emit(ctx, "", "", event.StageStarted{Stage: name})
+}
+
+// completedStep gives the result of a step that an earlier process has completed, and whose work is still in place.
+func (s *scriptRun) completedStep(scope *replay.Scope, name string) (result lua.Value, over bool) {
+	if s.past == nil || (scope != nil && scope.IsReopened(name)) {
+		return nil, false
+	}
+	result, over = s.past.Stages[name]
+	return result, over
 }
 
 // End writes the result down, so that the step is not done again.

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/scripts"
@@ -237,15 +238,20 @@ func (s *scriptRun) path(ctx context.Context, name string) string {
 	if step := lua.StepOf(ctx); step != "" {
 		path += step + "/"
 	}
-	path += name
+	replay.CallOf(ctx).AddTask(path + name)
+	return s.countTask(path + name)
+}
+
+// countTask gives the next task with a path its number.
+func (s *scriptPass) countTask(stem string) (path string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.names[path]++
-	if n := s.names[path]; n > 1 {
-		stem := path
-		path += fmt.Sprintf("-%d", n)
-		s.stems[path] = stem
+	s.names[stem]++
+	if s.names[stem] == 1 {
+		return stem
 	}
+	path = fmt.Sprintf("%s-%d", stem, s.names[stem])
+	s.stems[path] = stem
 	return path
 }
 

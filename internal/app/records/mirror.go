@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc"
@@ -190,7 +191,7 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 		if m.started() {
 			m.barrier = m.due
 		}
-	case module.PackageSet, module.VersionCheck, takeback.Installing, expect.InPlace:
+	case module.PackageSet, module.VersionCheck, takeback.Installing, expect.InPlace, replay.Batch:
 		m.soon()
 	}
 	return nil

@@ -50,10 +50,3 @@ func (c *Clock) Sleep(actual func(context.Context, time.Duration) error) func(co
 		return nil
 	}
 }
-
-// WasRead reports whether the script has asked for the time.
-func (c *Clock) WasRead() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.reads > 0
-}

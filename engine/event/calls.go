@@ -1,0 +1,51 @@
+package event
+
+import "github.com/pxrun/pxrun/internal/plan/replay"
+
+// addCalls collects History.Calls.
+func (f *Folding) addCalls(e Event) {
+	h := &f.h
+	switch b := e.Body.(type) {
+	case replay.Batch:
+		h.Calls = append(h.Calls, b.Entries...)
+	case RunStarted:
+		h.addCall(replay.Entry{Kind: replay.Process})
+	case StageDone:
+		if !b.Before {
+			h.addCall(replay.Entry{Kind: replay.Completed, Scope: b.Stage})
+		}
+	case UndoRegistered:
+		if p := (Pending{ID: b.ID, Undo: b.Undo}); !p.isOfScript() {
+			h.addCall(replay.Entry{Kind: replay.Registered, Key: p.callKey(), Value: e.Step})
+		}
+	case UndoDone:
+		p, known := f.pending[undoKey{e.Host, b.ID}]
+		if ownRun := b.Of == "" || b.Of == e.Run; !known || !ownRun || b.Error != "" {
+			return
+		}
+		if b.ByChange {
+			h.addCall(replay.Entry{Kind: replay.Dropped, Key: p.callKey()})
+		} else {
+			h.addCall(replay.Entry{Kind: replay.Reverted, Key: p.callKey()})
+		}
+	}
+}
+
+// addCall adds an entry that stands for another event, if the run is that of a script which has recorded something.
+func (h *History) addCall(e replay.Entry) {
+	if len(h.Calls) > 0 {
+		h.Calls = append(h.Calls, e)
+	}
+}
+
+// isOfScript reports whether the script of the runbook has registered the undo itself.
+func (p Pending) isOfScript() bool {
+	return p.Undo.Origin != nil && p.Undo.Origin.Task == "" && p.Undo.Origin.Key != ""
+}
+
+func (p Pending) callKey() string {
+	if p.isOfScript() {
+		return p.Undo.Origin.Key
+	}
+	return p.Undo.Host + " " + p.ID
+}

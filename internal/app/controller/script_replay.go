@@ -1,0 +1,54 @@
+package controller
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/replay"
+)
+
+// newLog makes the record of this pass through the script.
+func (s *scriptRun) newLog() *replay.Scope {
+	cfg := replay.Config{Seed: s.seed(), Redact: s.c.Secrets.Redact, Skip: func(stem string) { s.countTask(stem) }}
+	if s.past != nil {
+		cfg.Past = s.past.Calls
+		cfg.Edited = s.edited || s.run.Meta().Extra[extraDigest] != s.scriptDigest
+	}
+	if s.run != nil {
+		cfg.Files = s.run
+	}
+	if s.previews {
+		return replay.New(cfg)
+	}
+	if s.shown != nil && !s.req.approvesUnseen() {
+		cfg.Planned = s.shown.readings
+	}
+	cfg.Write = func(ctx context.Context, b replay.Batch) error {
+		return s.bus.Emit(context.WithoutCancel(ctx), "", "", b)
+	}
+	cfg.Warn = func(text string) { _ = s.bus.Emit(context.Background(), "", "", event.Warning{Text: text}) }
+	return replay.New(cfg)
+}
+
+// noteCall remembers which call of the script has asked for tasks, for the plan.
+func (s *scriptRun) noteCall(call *replay.Call, paths ...string) {
+	if call == nil || !s.previews {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, path := range paths {
+		s.calls[path] = call.Digest
+	}
+}
+
+// runsCommands reports whether a plan has a change that cannot tell by itself whether it is needed.
+func runsCommands(p *engine.Plan) bool {
+	isCommand := func(c module.Change) bool { return c.Impact.Opaque }
+	return slices.ContainsFunc(p.Tasks, func(t engine.TaskPlan) bool {
+		return slices.ContainsFunc(t.Hosts, func(h engine.HostPlan) bool { return slices.ContainsFunc(h.Changes, isCommand) })
+	})
+}

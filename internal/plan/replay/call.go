@@ -1,0 +1,176 @@
+package replay
+
+import (
+	"context"
+	"slices"
+)
+
+// Call is one call of a function that reads or changes something outside the script. Its methods take nil for a script
+// that is not recorded.
+type Call struct {
+	scope *Scope
+	// Digest identifies the function and its arguments. An approval covers only a call with the same digest.
+	Digest string
+	key    string
+	first  bool
+
+	// The other fields are guarded by the log's mutex.
+
+	tasks         []string
+	begun, failed bool
+	// held are the reads that are written only if the call succeeds.
+	held []unwritten
+}
+
+type callKey struct{}
+
+// In returns a context for the function.
+func (c *Call) In(ctx context.Context) context.Context { return context.WithValue(ctx, callKey{}, c) }
+
+// CallOf is the call that a context belongs to, or nil.
+func CallOf(ctx context.Context) *Call {
+	c, _ := ctx.Value(callKey{}).(*Call)
+	return c
+}
+
+// Start begins a call. texts are the function's name and its arguments.
+func (s *Scope) Start(texts []string) *Call {
+	c := &Call{scope: s, Digest: s.digest(texts)}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c.key, c.first = s.nextKey(s.name, c.Digest)
+	return c
+}
+
+// Unrecorded begins a call that every pass makes again. Only its approval needs it.
+func (s *Scope) Unrecorded(texts []string) *Call {
+	return &Call{scope: s, Digest: s.digest(texts), begun: true}
+}
+
+// Inner makes the scope of a script that the call runs.
+func (c *Call) Inner(name string) *Scope {
+	inner := c.scope.inner(name)
+	inner.caller = c
+	return inner
+}
+
+func (c *Call) past() *pastCall { return c.scope.past.calls[address{c.scope.name, c.key}] }
+
+// Replay gives the results that an earlier process has recorded, or "" if the call must be made. line is for a warning.
+func (c *Call) Replay(line func() string) string {
+	s := c.scope
+	was := c.past()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if was == nil || was.Kind == Begun {
+		return ""
+	}
+	if outdated := was.void || s.detached; outdated && was.Kind != Selection && s.rerun == nil {
+		return ""
+	}
+	value := s.valueOf(was.Entry)
+	if value == "" && s.rerun == nil {
+		s.detached = s.detached || was.Kind == Change
+		s.warnOnce(line() + " runs again, and may give another result: its first result was secret, or is kept on another controller")
+	}
+	if value != "" && s.cfg.Skip != nil {
+		for _, task := range was.Tasks {
+			s.cfg.Skip(task)
+		}
+	}
+	return value
+}
+
+// ChangedBefore reports whether an earlier process has begun the call's change, so that the call counts as changed.
+func (c *Call) ChangedBefore() bool {
+	was := c.past()
+	return was != nil && (was.Kind == Begun || was.Kind == Change)
+}
+
+// AddTask notes the path of a task of the call, without its number.
+func (c *Call) AddTask(stem string) {
+	if c == nil {
+		return
+	}
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	c.tasks = append(c.tasks, stem)
+}
+
+// Begin precedes a change. It records what the script has read so far. raw says that the change is a command or a request,
+// which cannot tell itself whether it is needed: the reads just before it stay open as its guard.
+func (c *Call) Begin(ctx context.Context, raw bool) error {
+	if c == nil {
+		return nil
+	}
+	s := c.scope
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c.begun {
+		return nil
+	}
+	c.begun = true
+	if raw {
+		isGuard := func(e unwritten) bool { return e.guards && e.Scope == s.name }
+		c.held = slices.DeleteFunc(slices.Clone(s.waiting), func(e unwritten) bool { return !isGuard(e) })
+		s.waiting = slices.DeleteFunc(s.waiting, isGuard)
+	}
+	entries := s.takeWaiting()
+	if s.failed { // this may clean up after the failure, so a resume cannot simply continue there
+		entries = append(entries, s.restart()...)
+	}
+	for in := s; in != nil; in = in.outer {
+		if in.caller != nil && !in.caller.begun {
+			in.caller.begun = true
+			entries = append(entries, unwritten{Entry: in.caller.entry(Begun, "")})
+		}
+	}
+	return s.write(ctx, append(entries, unwritten{Entry: c.entry(Begun, "")}))
+}
+
+// Fail notes that a task of the call has failed or was refused. The steps around it are then not complete.
+func (c *Call) Fail() {
+	if c == nil {
+		return
+	}
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	c.failed = true
+	c.scope.fail()
+}
+
+// Outcome is how a call has ended.
+type Outcome struct {
+	// Value has its results or its error; "" if they cannot be stored.
+	Value string
+	// Failed says that it has raised an error. Selects says that it lists guests.
+	Failed, Selects bool
+	// Harmless says that the value may be in the journal although the call made no change. Confidential says that it
+	// must not be there although the call made one.
+	Harmless, Confidential bool
+}
+
+// End records the outcome of a call that was made.
+func (c *Call) End(ctx context.Context, o Outcome) error {
+	s := c.scope
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	changed := c.begun || c.ChangedBefore()
+	switch {
+	case c.failed || !s.Records():
+	case changed && !o.Failed:
+		return s.write(ctx, append(c.held, unwritten{Entry: c.entry(Change, o.Value), private: o.Confidential}))
+	case o.Selects && c.first && !o.Failed:
+		s.add(unwritten{Entry: c.entry(Selection, o.Value)})
+	default:
+		for _, e := range c.held {
+			s.add(e)
+		}
+		s.add(unwritten{Entry: c.entry(Read, o.Value), private: !o.Harmless, guards: !o.Harmless})
+	}
+	return nil
+}
+
+func (c *Call) entry(kind Kind, value string) Entry {
+	return Entry{Kind: kind, Scope: c.scope.name, Key: c.key, Value: value, Tasks: c.tasks}
+}

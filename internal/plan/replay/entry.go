@@ -1,0 +1,64 @@
+// Package replay records what the calls of a Lua runbook have returned, and gives the same results to a later pass of
+// the script: to the run after its plan, and to a resume. It knows neither Lua nor the journal. See ADR 125.
+package replay
+
+// Kind says what an Entry records.
+type Kind string
+
+// The kinds that a script's calls write to the journal.
+const (
+	// Clock is a reading of the clock, and Selection the first list of guests that a scope has read with a filter. Both
+	// stay valid when their scope starts again.
+	Clock     Kind = "clock"
+	Selection Kind = "selection"
+	// Read is any other call that changed nothing.
+	Read Kind = "read"
+	// Begun says that a call is about to make a change, and Change has the results of that call.
+	Begun  Kind = "begun"
+	Change Kind = "change"
+	// Step says that a step begins. Its Key is the place in the script, and its Value the scope around it.
+	Step Kind = "step"
+	// Result has what the function of a step has returned.
+	Result Kind = "result"
+	// Undo says that the script registers the undo with the ID in Key.
+	Undo Kind = "undo"
+	// Restart says that a resume must run the scope from its beginning.
+	Restart Kind = "restart"
+	// Seed has the seed of the random numbers.
+	Seed Kind = "seed"
+)
+
+// The kinds that stand for other events of the journal.
+const (
+	// Process says that a process of the run begins.
+	Process Kind = "process"
+	// Completed says that the step in Scope is complete.
+	Completed Kind = "completed"
+	// Registered says that the task in Value has made a temporary change with the ID in Key. Dropped says that later
+	// work has ended that change. Reverted says that an undo has run: Key is that ID, or the one of an Undo.
+	Registered Kind = "registered"
+	Dropped    Kind = "dropped"
+	Reverted   Kind = "reverted"
+)
+
+// Entry is one fact about a run of a script.
+type Entry struct {
+	Kind Kind `json:"kind"`
+	// Scope is the name of a step, or "" outside steps. "/#2" is appended for the second item of a parallel.
+	Scope string `json:"scope,omitempty"`
+	// Key tells a call from the others of its scope: a digest of its arguments, and how many such calls came before.
+	Key string `json:"key,omitempty"`
+	// Value has the results. If it is empty, they are in the controller's File, or were not stored.
+	Value string `json:"value,omitempty"`
+	File  string `json:"file,omitempty"`
+	// Tasks are the paths of the call's tasks, without their numbers.
+	Tasks []string `json:"tasks,omitempty"`
+}
+
+// Batch is the event that writes entries to the journal.
+type Batch struct {
+	Entries []Entry `json:"entries"`
+}
+
+// Kind implements event.Body.
+func (Batch) Kind() string { return "script_recorded" }

@@ -1,0 +1,174 @@
+package replay
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/pxrun/pxrun/internal/plan/progress"
+)
+
+// Config is what a Log works with.
+type Config struct {
+	// Past has the entries of the run's earlier processes. Edited says that the script or its inputs have changed since.
+	Past   []Entry
+	Edited bool
+	// Planned are the clock readings of the approved plan.
+	Planned []Entry
+	// Seed is used unless Past has one.
+	Seed uint64
+	// Write adds to the journal. It is nil in a plan, which records nothing.
+	Write func(context.Context, Batch) error
+	// Files keeps the results that may be confidential on the controller. It may be nil.
+	Files progress.Outputs
+	// Redact masks the known secrets.
+	Redact func(string) string
+	// Warn tells the user of a call that cannot be replayed.
+	Warn func(text string)
+	// Skip is told the tasks of each call that is replayed.
+	Skip func(task string)
+}
+
+// Log is the record of one pass through a script. It is safe for concurrent use.
+type Log struct {
+	cfg     Config
+	past    *past
+	planned map[address]string
+
+	mu     sync.Mutex
+	counts map[address]int
+	files  map[string]map[string]string
+	warned map[string]bool
+	// seeded says that the journal has the seed.
+	seeded bool
+	// readings are the clock readings of a plan that a change follows.
+	readings []Entry
+}
+
+// New makes a log, and returns the scope of the code outside all steps.
+func New(cfg Config) *Scope {
+	l := &Log{
+		cfg: cfg, past: readPast(cfg.Past, cfg.Edited), planned: map[address]string{},
+		counts: map[address]int{}, files: map[string]map[string]string{}, warned: map[string]bool{},
+	}
+	for _, e := range cfg.Planned {
+		l.planned[address{e.Scope, e.Key}] = e.Value
+	}
+	if seed, err := strconv.ParseUint(l.past.seed, 10, 64); err == nil {
+		l.cfg.Seed = seed
+		l.seeded = true
+	}
+	return &Scope{Log: l}
+}
+
+// Seed is the seed of the run's random numbers.
+func (l *Log) Seed() uint64 { return l.cfg.Seed }
+
+// Readings are what a plan gives to Config.Planned of its run.
+func (l *Log) Readings() []Entry {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.readings)
+}
+
+// IsReopened reports whether a completed step must run again, since an undo has reverted its work.
+func (l *Log) IsReopened(step string) bool { return l.past.reopened[step] }
+
+// IsSecret reports whether a text contains a known secret.
+func (l *Log) IsSecret(text string) bool { return l.cfg.Redact(text) != text }
+
+// Records reports whether results are written down. A plan only replays.
+func (l *Log) Records() bool { return l.cfg.Write != nil }
+
+// digest identifies texts without their secrets, so that it may be stored.
+func (l *Log) digest(texts []string) string {
+	sum := sha256.New()
+	for _, text := range texts {
+		text = l.cfg.Redact(text)
+		sum.Write([]byte(strconv.Itoa(len(text)) + ":" + text))
+	}
+	return hex.EncodeToString(sum.Sum(nil)[:16])
+}
+
+// nextKey counts a call. Call it with mu held.
+func (l *Log) nextKey(scope, digest string) (key string, first bool) {
+	at := address{scope, digest}
+	l.counts[at]++
+	return digest + "#" + strconv.Itoa(l.counts[at]), l.counts[at] == 1
+}
+
+// warnOnce warns, unless it has given the same warning. Call it with mu held.
+func (l *Log) warnOnce(text string) {
+	if !l.warned[text] && l.cfg.Warn != nil {
+		l.warned[text] = true
+		l.cfg.Warn(text)
+	}
+}
+
+// valueOf finds the results of a call. It gives "" if this controller does not have them. Call it with mu held.
+func (l *Log) valueOf(e Entry) string {
+	if e.File == "" || l.cfg.Files == nil {
+		return e.Value
+	}
+	values, loaded := l.files[e.File]
+	if !loaded {
+		data, _ := l.cfg.Files.LoadOutputs(e.File)
+		_ = json.Unmarshal(data, &values) // a missing or torn file has no values
+		l.files[e.File] = values
+	}
+	return values[e.Scope+"\n"+e.Key]
+}
+
+// unwritten is an entry that waits for the next change, or for the end of its step.
+type unwritten struct {
+	Entry
+	// private says that the value may be confidential, and stays on the controller.
+	private bool
+	// guards says that the entry is a read of text, which may decide whether a command runs.
+	guards bool
+}
+
+// maxInline is the largest value in the journal, in bytes.
+const maxInline = 64 << 10
+
+// write adds entries to the journal. Call it with mu held.
+func (l *Log) write(ctx context.Context, waiting []unwritten) error {
+	if len(waiting) == 0 {
+		return nil
+	}
+	if !l.Records() {
+		for _, e := range waiting {
+			if e.Kind == Clock {
+				l.readings = append(l.readings, e.Entry)
+			}
+		}
+		return nil
+	}
+	var batch Batch
+	if !l.seeded {
+		l.seeded = true
+		batch.Entries = append(batch.Entries, Entry{Kind: Seed, Value: strconv.FormatUint(l.cfg.Seed, 10)})
+	}
+	file := "script/" + rand.Text()
+	private := map[string]string{}
+	for _, e := range waiting {
+		if e.Value != "" && (e.private || len(e.Value) > maxInline) && e.Kind != Result {
+			private[e.Scope+"\n"+e.Key] = e.Value
+			e.Value = ""
+			e.File = file
+		}
+		batch.Entries = append(batch.Entries, e.Entry)
+	}
+	if len(private) > 0 && l.cfg.Files != nil {
+		data, _ := json.Marshal(private) //nolint:errchkjson // only strings
+		if err := l.cfg.Files.SaveOutputs(file, data); err != nil {
+			l.warnOnce("the results of the script's reads cannot be saved, so a resume would read again: " + err.Error())
+		}
+	}
+	return l.cfg.Write(ctx, batch)
+}

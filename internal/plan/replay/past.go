@@ -1,0 +1,173 @@
+package replay
+
+import (
+	"slices"
+	"strings"
+)
+
+// This file decides which entries of a journal still hold.
+
+type address struct{ scope, key string }
+
+// pastCall is the latest entry of a call.
+type pastCall struct {
+	Entry
+	// void says that the call must be made again, unless its step is complete.
+	void bool
+}
+
+// past is what the earlier processes of a run have recorded.
+type past struct {
+	entries []Entry
+	calls   map[address]*pastCall
+	// order has the element of calls for each of the entries, or nil.
+	order []*pastCall
+	steps map[string]Entry
+	// reopened has the steps that were completed, and whose work an undo has reverted since.
+	reopened map[string]bool
+	seed     string
+}
+
+// readPast goes through the entries in the order of the journal. After an edit, no scope continues where it was.
+func readPast(entries []Entry, edited bool) *past {
+	p := &past{
+		entries: entries, calls: map[address]*pastCall{}, order: make([]*pastCall, len(entries)),
+		steps: map[string]Entry{}, reopened: map[string]bool{},
+	}
+	undos := map[string]int{} // the positions of those that are pending
+	var restarted []string
+	for i, e := range entries {
+		switch e.Kind {
+		case Process:
+			restarted = nil
+		case Seed:
+			p.seed = e.Value
+		case Step:
+			p.steps[e.Scope] = e
+		case Completed:
+			delete(p.reopened, e.Scope)
+		case Restart:
+			restarted = append(restarted, e.Scope)
+			p.voidCalls(0, i, e.Scope)
+		case Undo, Registered:
+			if _, pending := undos[e.Key]; !pending {
+				undos[e.Key] = i
+			}
+		case Dropped:
+			delete(undos, e.Key)
+		case Reverted:
+			if at, pending := undos[e.Key]; pending {
+				p.revert(at, i)
+			}
+			delete(undos, e.Key)
+		default:
+			void := edited || slices.ContainsFunc(restarted, func(scope string) bool { return isWithin(e.Scope, scope) })
+			p.order[i] = &pastCall{Entry: e, void: void}
+			p.calls[address{e.Scope, e.Key}] = p.order[i]
+		}
+	}
+	for _, at := range undos {
+		p.checkAgain(at)
+	}
+	return p
+}
+
+// isWithin reports whether a scope is another one, an item of it, or a part of a runbook that it has called.
+func isWithin(scope, outer string) bool {
+	return outer == "" || scope == outer || strings.HasPrefix(scope, outer+"/")
+}
+
+func (p *past) voidCalls(from, to int, scope string) {
+	for _, c := range p.order[from:to] {
+		if c != nil && isWithin(c.Scope, scope) {
+			c.void = true
+		}
+	}
+}
+
+// revert takes account of an undo that was registered at one position, and has run at another.
+func (p *past) revert(registered, now int) {
+	if p.entries[registered].Kind == Undo {
+		p.voidCalls(registered, now, "")
+		p.reopenNextChange(registered, now)
+		return
+	}
+	if begun := p.callOfTask(registered); begun >= 0 {
+		p.voidCalls(begun, now, "")
+		for _, step := range p.stepsAround(p.entries[begun].Scope) {
+			p.reopened[step] = true
+		}
+	}
+}
+
+// checkAgain lets the call that has made a temporary change find out whether that change is still in place.
+func (p *past) checkAgain(registered int) {
+	if p.entries[registered].Kind != Registered {
+		return
+	}
+	if begun := p.callOfTask(registered); begun >= 0 {
+		p.calls[address{p.entries[begun].Scope, p.entries[begun].Key}].void = true
+	}
+}
+
+// callOfTask is the position of the call whose task has made a temporary change; -1 if none is known.
+func (p *past) callOfTask(registered int) int {
+	task := p.entries[registered].Value
+	for i, e := range slices.Backward(p.entries[:registered]) {
+		if e.Kind == Begun && slices.ContainsFunc(e.Tasks, func(stem string) bool { return strings.HasPrefix(task, stem) }) {
+			return i
+		}
+	}
+	return -1
+}
+
+// reopenNextChange handles an undo that was registered outside the step which then made the change. That step runs again,
+// and so do the later steps from the same line, such as those of a loop.
+func (p *past) reopenNextChange(registered, now int) {
+	scope := p.entries[registered].Scope
+	around := p.stepsAround(scope)
+	var places []string
+	for _, e := range p.entries[registered:now] {
+		if e.Kind != Begun || !p.isInside(e.Scope, scope) {
+			continue
+		}
+		inner := slices.DeleteFunc(p.stepsAround(e.Scope), func(step string) bool { return slices.Contains(around, step) })
+		if places == nil && len(inner) == 0 {
+			return
+		}
+		if places == nil {
+			places = []string{p.steps[inner[len(inner)-1]].Key}
+		}
+		if len(inner) > 0 && slices.Contains(places, p.steps[inner[len(inner)-1]].Key) {
+			for _, step := range inner {
+				p.reopened[step] = true
+			}
+		}
+	}
+}
+
+// outerScopes lists a scope and those around it, the innermost first.
+func (p *past) outerScopes(scope string) []string {
+	all := []string{scope}
+	for scope != "" && len(all) <= maxDepth {
+		if step, isStep := p.steps[scope]; isStep {
+			scope = step.Value
+		} else {
+			scope = scope[:max(strings.LastIndex(scope, "/"), 0)]
+		}
+		all = append(all, scope)
+	}
+	return all
+}
+
+// maxDepth ends the search in a journal whose steps contain each other.
+const maxDepth = 500
+
+func (p *past) isInside(scope, outer string) bool {
+	return slices.Contains(p.outerScopes(scope), outer)
+}
+
+// stepsAround lists the steps that a scope is in, the innermost first.
+func (p *past) stepsAround(scope string) []string {
+	return slices.DeleteFunc(p.outerScopes(scope), func(name string) bool { return p.steps[name].Kind != Step })
+}

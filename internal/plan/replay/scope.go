@@ -1,0 +1,266 @@
+package replay
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Scope is a part of a script whose calls come one after another: the code outside steps, a step, an item of a parallel,
+// or a runbook that the script has called.
+type Scope struct {
+	*Log
+	name  string
+	outer *Scope
+	// caller is the call of task that runs the scope's script.
+	caller *Call
+
+	// The other fields are guarded by the log's mutex.
+
+	waiting []unwritten
+	size    int // of the values in waiting
+	// lag is how far the scope's clock is behind, in seconds, after a reading was replayed.
+	lag float64
+	// failed says that a task has failed in the scope or in one inside it. restarts says that the journal has a Restart.
+	failed, restarts bool
+	// detached says that a change was made again, so that the later results of the scope no longer hold.
+	detached bool
+	// rerun is set inside a completed step whose function runs again.
+	rerun *rerun
+}
+
+// rerun is a pass through the function of a completed step, in which every call must be replayed.
+type rerun struct{ diverged bool }
+
+type scopeKey struct{}
+
+// In returns a context for the script that the scope belongs to.
+func (s *Scope) In(ctx context.Context) context.Context { return context.WithValue(ctx, scopeKey{}, s) }
+
+// Of is the scope of a script's context; nil for a script that is no runbook.
+func Of(ctx context.Context) *Scope {
+	s, _ := ctx.Value(scopeKey{}).(*Scope)
+	return s
+}
+
+// Name is the same in each pass through the script.
+func (s *Scope) Name() string { return s.name }
+
+func (s *Scope) inner(name string) *Scope {
+	return &Scope{Log: s.Log, name: name, outer: s, rerun: s.rerun}
+}
+
+// Item makes the scope for the nth item of a parallel.
+func (s *Scope) Item(n int) *Scope {
+	item := s.inner(s.name + "/#" + strconv.Itoa(n))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	item.lag = s.lag
+	item.detached = s.detached
+	return item
+}
+
+// Leave ends a scope that is no step. What it has read is written with the next change of the scope around it.
+func (s *Scope) Leave() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range s.waiting {
+		s.outer.add(e)
+	}
+	s.waiting = nil
+}
+
+// BeginStep makes the scope of a step that runs. place identifies its line.
+func (s *Scope) BeginStep(name, place string) *Scope {
+	step := s.inner(name)
+	key := s.digest([]string{place})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lag = 0
+	step.add(unwritten{Entry: Entry{Kind: Step, Scope: name, Key: key, Value: s.name}})
+	return step
+}
+
+// EndStep ends a step whose function has returned. It reports false if a task has failed in the step, which therefore is
+// not complete. result is "" if the journal's event for the step has it exactly.
+func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failed {
+		return false, nil
+	}
+	waiting := s.waiting
+	s.waiting = nil
+	if !s.Records() { // the plan's readings count once a change follows
+		for _, e := range waiting {
+			s.outer.add(e)
+		}
+		return true, nil
+	}
+	if _, had := s.past.calls[address{s.name, ""}]; had || result != "" {
+		waiting = append(waiting, unwritten{Entry: Entry{Kind: Result, Scope: s.name, Value: result}})
+	}
+	if len(waiting) == 1 && waiting[0].Kind == Step {
+		return true, nil
+	}
+	return true, s.write(ctx, waiting)
+}
+
+// Abort ends a step or a script with an error. raisedHere says that the scope's own code has raised it. Such a scope
+// starts again on resume, since what it has decided on must be read again.
+func (s *Scope) Abort(ctx context.Context, raisedHere bool) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	// Outside steps, a check that fails on its last read only needs that read again, and the journal does not have it.
+	onLastRead := s.outer == nil && slices.ContainsFunc(s.waiting, func(e unwritten) bool { return e.Kind == Read })
+	s.fail()
+	if !raisedHere || onLastRead || s.rerun != nil {
+		return nil
+	}
+	return s.write(ctx, s.restart())
+}
+
+func (s *Scope) fail() {
+	for in := s; in != nil; in = in.outer {
+		in.failed = true
+		if in.caller != nil {
+			in.caller.failed = true
+		}
+	}
+}
+
+// restart gives the entry that makes a resume run the scope from its beginning, unless the journal has it.
+func (s *Scope) restart() []unwritten {
+	if s.restarts {
+		return nil
+	}
+	s.restarts = true
+	return []unwritten{{Entry: Entry{Kind: Restart, Scope: s.name}}}
+}
+
+// Rerun makes the scope of a completed step. Its function runs again so that its effects on variables are the same.
+func (s *Scope) Rerun(name string) *Scope {
+	step := s.inner(name)
+	step.rerun = &rerun{}
+	return step
+}
+
+// IsRerun reports whether the scope is inside a completed step, where nothing may be done or printed again.
+func (s *Scope) IsRerun() bool { return s.rerun != nil }
+
+// Diverge notes that the function of a completed step has come to a call that cannot be replayed.
+func (s *Scope) Diverge() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rerun.diverged = true
+}
+
+// HasDiverged reports whether Diverge was called in the completed step that the scope is in.
+func (s *Scope) HasDiverged() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.rerun != nil && s.rerun.diverged
+}
+
+// Result is what EndStep has stored for a step, or "".
+func (s *Scope) Result() string {
+	if c := s.past.calls[address{s.name, ""}]; c != nil {
+		return c.Value
+	}
+	return ""
+}
+
+// Limits of what one scope keeps between two changes.
+const (
+	maxWaiting     = 10_000
+	maxWaitingSize = 32 << 20
+)
+
+// add keeps an entry until the next change. Beyond the limits, a resume reads again.
+func (s *Scope) add(e unwritten) {
+	if len(s.waiting) == 0 {
+		s.size = 0
+	}
+	if s.size += len(e.Value); len(s.waiting) < maxWaiting && s.size <= maxWaitingSize {
+		s.waiting = append(s.waiting, e)
+	}
+}
+
+// takeWaiting removes the waiting entries of the scope and of those around it, the oldest first.
+func (s *Scope) takeWaiting() (all []unwritten) {
+	for in := s; in != nil; in = in.outer {
+		all = append(in.waiting, all...)
+		in.waiting = nil
+	}
+	return all
+}
+
+// ReadClock gives the time for a place in the script, in seconds: the one that an earlier pass had there, or else actual.
+// After a replayed reading, the clock goes on from it until a step begins or ends, so that deadlines keep their length.
+// certain is asked for a new reading, and says whether the run may be given that reading of a plan.
+func (s *Scope) ReadClock(place string, actual float64, certain func() bool) (seconds float64, ok bool) {
+	digest := s.digest([]string{"clock", place})
+	s.mu.Lock()
+	key, _ := s.nextKey(s.name, digest)
+	s.mu.Unlock()
+	at := address{s.name, key}
+	text, journaled := s.planned[at], false
+	if c := s.past.calls[at]; c != nil {
+		text = c.Value
+		journaled = true
+	}
+	seconds, err := strconv.ParseFloat(text, 64)
+	if !journaled && s.rerun != nil {
+		s.Diverge()
+		return 0, false
+	}
+	keep := !journaled && certain()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil {
+		s.lag = actual - seconds
+	} else {
+		seconds = float64(int64((actual-s.lag)*1000+0.5)) / 1000
+	}
+	if keep {
+		s.add(unwritten{Entry: Entry{Kind: Clock, Scope: s.name, Key: key, Value: strconv.FormatFloat(seconds, 'f', -1, 64)}})
+	}
+	return seconds, true
+}
+
+// NoteUndo records that the script is about to register an undo.
+func (s *Scope) NoteUndo(ctx context.Context, id string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.write(ctx, append(s.takeWaiting(), unwritten{Entry: Entry{Kind: Undo, Scope: s.name, Key: id}}))
+}
+
+// Poll is one attempt of a wait.
+type Poll struct {
+	scope   *Scope
+	waiting int
+}
+
+// BeginPoll marks the place to which Discard returns.
+func (s *Scope) BeginPoll() Poll {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return Poll{s, len(s.waiting)}
+}
+
+// Discard forgets the reads of an attempt that has failed, so that a resume replays only the last attempt.
+func (p Poll) Discard() {
+	s := p.scope
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p.waiting >= len(s.waiting) {
+		return
+	}
+	for _, e := range s.waiting[p.waiting:] {
+		digest, _, _ := strings.Cut(e.Key, "#")
+		s.counts[address{e.Scope, digest}]--
+		s.size -= len(e.Value)
+	}
+	s.waiting = s.waiting[:p.waiting]
+}

@@ -1,0 +1,69 @@
+package lua
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/secret"
+)
+
+// callTexts lists a call's function and arguments, so that equal lists mean the same work. It leaves out the options that
+// say nothing about that work, and that may differ in each pass: time limits, and headers with their session tokens.
+func callTexts(name string, args []Value) []string {
+	texts := []string{name}
+	for i, arg := range args {
+		options, isTable := arg.(map[string]Value)
+		if !isTable || i < len(args)-1 || name == "task" || name == "guest:set" || name == "cluster:api" {
+			texts = appendTexts(texts, arg)
+			continue
+		}
+		for _, key := range keysOf(options) {
+			if key != "timeout" && key != "headers" && options[key] != nil {
+				texts = appendTexts(append(texts, key), options[key])
+			}
+		}
+	}
+	return texts
+}
+
+func appendTexts(texts []string, v Value) []string {
+	switch v := v.(type) {
+	case string:
+		return append(texts, "text", v)
+	case secret.String:
+		return append(texts, "text", v.Reveal()) // the digest masks it
+	case []string:
+		return slices.Concat(texts, []string{"list", strconv.Itoa(len(v))}, v)
+	case []Value:
+		texts = append(texts, "list", strconv.Itoa(len(v)))
+		for _, item := range v {
+			texts = appendTexts(texts, item)
+		}
+		return texts
+	case map[string]Value:
+		texts = append(texts, "table", strconv.Itoa(len(v)))
+		for _, key := range keysOf(v) {
+			texts = appendTexts(append(texts, key), v[key])
+		}
+		return texts
+	case guestObject:
+		return append(texts, fmt.Sprint("guest ", v.Fields()["id"]))
+	case Object:
+		return append(texts, v.Class()+" "+v.String())
+	case *Function:
+		return append(texts, "function")
+	}
+	return append(texts, fmt.Sprintf("%T %[1]v", v))
+}
+
+// isRecorded reports whether a function reads or changes something outside the script, or waits.
+func isRecorded(name string) bool {
+	prefix, _, _ := strings.Cut(strings.Replace(name, ":", ".", 1), ".")
+	switch prefix {
+	case "host", "guest", "cluster", "http":
+		return prefix != name
+	}
+	return slices.Contains([]string{"task", "notify", "report.save", "time.sleep"}, name)
+}

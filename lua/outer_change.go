@@ -1,0 +1,143 @@
+package lua
+
+import (
+	"cmp"
+	"slices"
+
+	lua "github.com/yuin/gopher-lua"
+	"github.com/yuin/gopher-lua/ast"
+)
+
+// outerChange finds a line at which a step's function, or a function of the script that it can call, changes a variable
+// or table from outside. It gives 0 if the text shows none.
+func (s *session) outerChange(f *lua.LFunction) (line int) {
+	if s.functionTexts == nil {
+		s.functionTexts = map[int][]*ast.FunctionExpr{}
+		walk(s.script.statements(), func(node any) {
+			if text, is := node.(*ast.FunctionExpr); is {
+				s.functionTexts[text.Line()] = append(s.functionTexts[text.Line()], text)
+			}
+		})
+	}
+	for _, reached := range s.reachableFunctions(f) {
+		for _, text := range s.functionTexts[reached.Proto.LineDefined] {
+			if line := firstOuterChange(text); line > 0 && reached.Proto.SourceName == s.script.Name {
+				return line
+			}
+		}
+	}
+	return 0
+}
+
+// reachableFunctions lists a function and those that its variables lead to.
+func (s *session) reachableFunctions(f *lua.LFunction) (all []*lua.LFunction) {
+	seen := map[lua.LValue]bool{s.state.G.Global: true}
+	for queue := []lua.LValue{f}; len(queue) > 0; queue = queue[1:] {
+		if seen[queue[0]] {
+			continue
+		}
+		switch v := queue[0].(type) {
+		case *lua.LTable:
+			seen[v] = true
+			queue = append(queue, v.Metatable)
+			v.ForEach(func(_, item lua.LValue) { queue = append(queue, item) })
+		case *lua.LFunction:
+			seen[v] = true
+			if v.IsG {
+				continue
+			}
+			all = append(all, v)
+			for _, upvalue := range v.Upvalues {
+				queue = append(queue, upvalue.Value())
+			}
+			for _, name := range globalsOf(v.Proto) {
+				queue = append(queue, s.state.G.Global.RawGetString(name))
+			}
+		}
+	}
+	return all
+}
+
+// globalsOf names the global variables that a function, or one inside it, reads.
+func globalsOf(p *lua.FunctionProto) (names []string) {
+	var uses globalUses
+	uses.scanCode(p)
+	for _, read := range uses.read {
+		names = append(names, read.name)
+	}
+	return names
+}
+
+// tableChangers are the functions of Lua that change their first argument.
+var tableChangers = []string{"insert", "remove", "sort", "rawset", "setmetatable"}
+
+// firstOuterChange is the first line of a function that assigns to a variable from outside, or changes a table from outside.
+func firstOuterChange(f *ast.FunctionExpr) (line int) {
+	own := ownVariables(f)
+	note := func(target ast.Expr, changesTable bool) {
+		name := rootName(target)
+		isNew, isOwn := own[name]
+		if outer := !isOwn || (changesTable && !isNew); outer && name != "" {
+			line = min(cmp.Or(line, target.Line()), target.Line())
+		}
+	}
+	walk(f.Stmts, func(node any) {
+		switch n := node.(type) {
+		case *ast.AssignStmt:
+			for _, target := range n.Lhs {
+				note(target, is[*ast.AttrGetExpr](target))
+			}
+		case *ast.FuncCallExpr:
+			if len(n.Args) > 0 && slices.Contains(tableChangers, lastName(n.Func)) {
+				note(n.Args[0], true)
+			}
+		}
+	})
+	return line
+}
+
+// ownVariables has the parameters and locals of a function. One is true unless it may hold a table from outside.
+func ownVariables(f *ast.FunctionExpr) map[string]bool {
+	own := map[string]bool{}
+	declare := func(names []string, values []ast.Expr) {
+		fromOutside := slices.ContainsFunc(values, func(e ast.Expr) bool { return rootName(e) != "" && !own[rootName(e)] })
+		for _, name := range names {
+			own[name] = !fromOutside
+		}
+	}
+	for _, name := range f.ParList.Names {
+		own[name] = false
+	}
+	var nodes []any
+	walk(f.Stmts, func(node any) { nodes = append(nodes, node) })
+	for _, node := range slices.Backward(nodes) { // walk goes from the last statement to the first
+		switch n := node.(type) {
+		case *ast.LocalAssignStmt:
+			declare(n.Names, n.Exprs)
+		case *ast.NumberForStmt:
+			declare([]string{n.Name}, nil)
+		case *ast.FunctionExpr:
+			declare(n.ParList.Names, nil)
+		case *ast.GenericForStmt:
+			if call, isCall := n.Exprs[0].(*ast.FuncCallExpr); isCall {
+				declare(n.Names, call.Args)
+			} else {
+				declare(n.Names, n.Exprs)
+			}
+		}
+	}
+	return own
+}
+
+// rootName is a of a.b[c]; "" for an expression that begins with no variable.
+func rootName(e ast.Expr) string {
+	switch e := e.(type) {
+	case *ast.IdentExpr:
+		return e.Value
+	case *ast.AttrGetExpr:
+		return rootName(e.Object)
+	case *ast.LogicalOpExpr:
+		return rootName(e.Lhs)
+	}
+	return ""
+}

@@ -1,0 +1,193 @@
+package lua
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/replay"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// This file records the calls of a runbook's script, and replays those that an earlier process of the run has made.
+
+// scopeOf is the scope that a thread is in; nil for a script that is not recorded.
+func (s *session) scopeOf(l *lua.LState) *replay.Scope { return s.scopes[l] }
+
+// isRerun reports whether a thread is in a completed step, whose function runs again only for its variables.
+func (s *session) isRerun(l *lua.LState) bool { return s.root != nil && s.scopeOf(l).IsRerun() }
+
+// currentLine is the line that the script is at.
+func (s *session) currentLine(l *lua.LState) (file string, line int) {
+	for level := 0; ; level++ {
+		frame, ok := l.GetStack(level)
+		if !ok {
+			return s.script.Name, 0
+		}
+		if _, err := l.GetInfo("Sl", frame, lua.LNil); err == nil && frame.CurrentLine > 0 {
+			return frame.Source, frame.CurrentLine
+		}
+	}
+}
+
+// place identifies that line by its text, so that an edit of other lines does not change it.
+func (s *session) place(l *lua.LState) string {
+	file, line := s.currentLine(l)
+	if s.lines == nil {
+		s.lines = bytes.Split(s.script.text, []byte("\n"))
+	}
+	if file != s.script.Name || line < 1 || line > len(s.lines) {
+		return fmt.Sprintf("%s:%d", filepath.Base(file), line)
+	}
+	return string(bytes.TrimSpace(s.lines[line-1]))
+}
+
+// readClock gives the script the time, in seconds since 1970. Every function that tells the time uses it.
+func (s *session) readClock(l *lua.LState) float64 {
+	seconds := float64(s.environment().Now().UnixMilli()) / 1000
+	certain := func() bool {
+		if s.preview == nil {
+			return true
+		}
+		if why := s.preview.Doubt(preview.Read{Source: preview.Cluster}); why != "" { // changes take time
+			s.noteGap(l, why)
+		}
+		return len(s.preview.Gaps()) == 0
+	}
+	scope := s.scopeOf(l)
+	if scope == nil {
+		certain()
+		return seconds
+	}
+	seconds, ok := scope.ReadClock(s.place(l), seconds, certain)
+	if !ok {
+		s.raiseDiverged(l)
+	}
+	return seconds
+}
+
+// tellTime is time.now.
+func tellTime(s *session, l *lua.LState, _ []Value) int {
+	l.Push(lua.LNumber(s.readClock(l)))
+	return 1
+}
+
+var errDiverged = errors.New("the step was completed with other calls")
+
+// raiseDiverged leaves the function of a completed step. pcall does not catch it.
+func (s *session) raiseDiverged(l *lua.LState) {
+	s.scopeOf(l).Diverge()
+	l.RaiseError("%s", errDiverged)
+}
+
+// callRecorded replays a call, or makes and records it.
+func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value) int {
+	scope := s.scopeOf(l)
+	call := scope.Start(callTexts(name, args))
+	line := func() string {
+		file, line := s.currentLine(l)
+		return fmt.Sprintf("%s:%d: %s", file, line, name)
+	}
+	if stored := call.Replay(line); stored != "" {
+		return s.replayResults(l, name, stored)
+	}
+	if scope.IsRerun() {
+		s.raiseDiverged(l)
+	}
+	values, err := s.callFunc(l, f, name, args, call)
+	s.must(l, s.meter.over)
+	if err == nil && call.ChangedBefore() && s.preview == nil {
+		markChanged(f, values)
+	}
+	var results []lua.LValue
+	if err == nil {
+		results = s.pushAll(l, name, values)
+	}
+	if scope.Records() {
+		outcome := s.outcomeOf(scope, name, args, results, err)
+		outcome.Selects = name == "cluster:guests" && s.waits[l] == 0
+		if failed := call.End(context.WithoutCancel(s.meter.ctx), outcome); failed != nil && err == nil {
+			err = failed
+		}
+	}
+	if err != nil {
+		s.raise(l, name, err)
+	}
+	return len(results)
+}
+
+// markChanged makes the results of a call say that it has changed something.
+func markChanged(f *Func, values []Value) {
+	if len(values) != 1 || len(f.Returns) != 1 {
+		return
+	}
+	if result, isTable := values[0].(map[string]Value); isTable && f.Name == "task" {
+		result["changed"] = true
+	}
+	if f.Returns[0].Name == "changed" {
+		values[0] = true
+	}
+}
+
+// harmlessCalls return nothing confidential, so the journal may have their results although they changed nothing.
+var harmlessCalls = []string{
+	"cluster:guests", "cluster:guest", "cluster:votes", "cluster:ceph", "cluster:ha", "time.sleep", "host:write",
+	"guest:start", "guest:shutdown", "guest:set", "guest:snapshot", "guest:delete_snapshot", "guest:migrate",
+}
+
+func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, results []lua.LValue, failure error) replay.Outcome {
+	o := replay.Outcome{Failed: failure != nil, Confidential: strings.HasPrefix(name, "http.")}
+	o.Harmless = failure == nil && slices.Contains(harmlessCalls, name)
+	var stored storedResults
+	if len(args) > 0 {
+		if g, isGuest := args[0].(guestObject); isGuest {
+			stored.Guest = g.Fields()
+		}
+	}
+	if failure != nil {
+		stored.Error = failure.Error()
+	}
+	values, err := (&encoder{s: s, isSecret: scope.IsSecret}).encodeAll(results)
+	if err == nil && !scope.IsSecret(stored.Error) {
+		stored.Values = values
+		o.Value = stored.text()
+	}
+	return o
+}
+
+// replayResults gives the script what a call has returned or raised before.
+func (s *session) replayResults(l *lua.LState, name, text string) int {
+	var stored storedResults
+	if json.Unmarshal([]byte(text), &stored) != nil {
+		s.raise(l, name, errDamaged)
+	}
+	if receiver, isTable := l.Get(1).(*lua.LTable); isTable && stored.Guest != nil {
+		s.must(l, s.attachGuest(receiver, stored.Guest))
+	}
+	if stored.Error != "" {
+		s.raise(l, name, errors.New(stored.Error))
+	}
+	values, err := (&decoder{s: s, l: l}).decodeAll(stored.Values)
+	if err != nil {
+		s.raise(l, name, fmt.Errorf("its recorded result cannot be used: %w", err))
+	}
+	for _, v := range values {
+		l.Push(v)
+	}
+	return len(values)
+}
+
+// abortScope records that an error ends a step or the script.
+func (s *session) abortScope(scope *replay.Scope) {
+	if scope != nil {
+		raisedHere := !s.explained && s.meter.over == nil
+		_ = scope.Abort(context.WithoutCancel(s.meter.ctx), raisedHere) // the run fails anyway
+	}
+	s.explained = true
+}

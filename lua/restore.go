@@ -1,0 +1,190 @@
+package lua
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// This file makes Lua values of what the encoder has written. That may come from a node, so nothing of it is assumed.
+
+var errDamaged = errors.New("the record is damaged")
+
+// decoder makes the values of one record.
+type decoder struct {
+	s *session
+	l *lua.LState
+	// other, if set, is asked first for each object. It reports whether it has decoded the object itself.
+	other func(stored map[string]any, old lua.LValue) (v lua.LValue, done bool, err error)
+	// compare, if set, is told each string together with the value in its place.
+	compare func(text string, old lua.LValue)
+
+	tables map[float64]*lua.LTable
+}
+
+// decode makes a value. old is what the script has in that place, or lua.LNil.
+func (d *decoder) decode(stored any, old lua.LValue) (lua.LValue, error) {
+	object, isObject := stored.(map[string]any)
+	if !isObject {
+		if _, isList := stored.([]any); isList {
+			return nil, errDamaged
+		}
+		if text, isText := stored.(string); isText && d.compare != nil {
+			d.compare(text, old)
+		}
+		return d.s.lua(d.l, stored)
+	}
+	if d.other != nil {
+		if v, done, err := d.other(object, old); done || err != nil {
+			return v, err
+		}
+	}
+	if id, isRef := object["ref"].(float64); isRef {
+		return d.table(id), nil
+	}
+	if id, isTable := object["id"].(float64); isTable {
+		return d.decodeTable(d.table(id), object, old)
+	}
+	for kind, v := range object {
+		text, _ := v.(string)
+		return d.decodeTagged(kind, text, old)
+	}
+	return nil, errDamaged
+}
+
+func (d *decoder) decodeTagged(kind, text string, old lua.LValue) (lua.LValue, error) {
+	env := d.s.environment()
+	switch kind {
+	case "number":
+		n, err := strconv.ParseFloat(text, 64)
+		return lua.LNumber(n), err
+	case "bytes":
+		data, err := base64.StdEncoding.DecodeString(text)
+		if err != nil {
+			return nil, errDamaged
+		}
+		return d.decode(string(data), old)
+	case "host":
+		if i := slices.IndexFunc(env.Hosts, func(h Host) bool { return h.Name() == text }); i >= 0 {
+			return d.s.lua(d.l, hostObject{env.Hosts[i]})
+		}
+		return nil, fmt.Errorf("it has the host %s, which the site or --limit leaves out now", text)
+	case "cluster":
+		if env.Cluster == nil || env.Cluster.Name() != text {
+			return nil, fmt.Errorf("it has the cluster %s, which is not that of this run", text)
+		}
+		return d.s.lua(d.l, clusterObject{env.Cluster})
+	}
+	return nil, errDamaged
+}
+
+// table is the table with an ID. A reference may come before the table's content.
+func (d *decoder) table(id float64) *lua.LTable {
+	if d.tables == nil {
+		d.tables = map[float64]*lua.LTable{}
+	}
+	if d.tables[id] == nil {
+		d.tables[id] = d.l.CreateTable(0, 0)
+	}
+	return d.tables[id]
+}
+
+func (d *decoder) decodeTable(t *lua.LTable, stored map[string]any, old lua.LValue) (_ lua.LValue, err error) {
+	was, _ := old.(*lua.LTable)
+	if was == nil {
+		was = d.l.CreateTable(0, 0)
+	}
+	items, _ := stored["items"].([]any)
+	pairs, _ := stored["pairs"].([]any)
+	for i, item := range items {
+		if err := d.decodeField(t, was, lua.LNumber(i+1), item); err != nil {
+			return nil, err
+		}
+	}
+	for i := 0; i+1 < len(pairs); i += 2 {
+		key, err := d.decodeKey(pairs[i], was)
+		if err == nil {
+			err = d.decodeField(t, was, key, pairs[i+1])
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if stored["list"] == true {
+		d.s.markList(t)
+	}
+	if fields, isGuest := stored["guest"].(map[string]any); isGuest {
+		err = d.s.attachGuest(t, fields)
+	} else if stored["meta"] != nil {
+		t.Metatable, err = d.decode(stored["meta"], was.Metatable)
+	}
+	return t, errors.Join(err, d.s.meter.alloc(tableCost))
+}
+
+func (d *decoder) decodeKey(stored any, was *lua.LTable) (lua.LValue, error) {
+	old := lua.LValue(lua.LNil)
+	if name, isName := stored.(string); isName && was.RawGetString(name) != lua.LNil {
+		old = lua.LString(name)
+	}
+	key, err := d.decode(stored, old)
+	if n, isNumber := key.(lua.LNumber); err == nil && (key == lua.LNil || (isNumber && math.IsNaN(float64(n)))) {
+		return nil, errDamaged
+	}
+	return key, err
+}
+
+func (d *decoder) decodeField(t, was *lua.LTable, key lua.LValue, stored any) error {
+	value, err := d.decode(stored, was.RawGet(key))
+	if err == nil {
+		d.s.store(d.l, t, key, value)
+	}
+	return err
+}
+
+func (d *decoder) decodeAll(stored []any) (values []lua.LValue, err error) {
+	values = make([]lua.LValue, len(stored))
+	for i, v := range stored {
+		if values[i], err = d.decode(v, lua.LNil); err != nil {
+			return nil, err
+		}
+	}
+	return values, nil
+}
+
+// attachGuest gives a table the methods of the guest that had these fields.
+func (s *session) attachGuest(t *lua.LTable, stored map[string]any) error {
+	cluster := s.environment().Cluster
+	if cluster == nil {
+		return errors.New("it has a guest, and the run has no cluster")
+	}
+	fields := map[string]Value{}
+	for _, p := range guestFields {
+		switch v := stored[p.Name]; p.Type {
+		case typeNumber:
+			n, _ := v.(float64)
+			fields[p.Name] = int(n)
+		case typeBool:
+			fields[p.Name] = v == true
+		case typeTexts:
+			all, _ := v.([]any)
+			fields[p.Name] = lists.Map(all, func(item any) string { return fmt.Sprint(item) })
+		default:
+			fields[p.Name], _ = v.(string)
+		}
+	}
+	return s.makeGuest(t, guestObject{cluster.Guest(fields)})
+}
+
+// environment is what the script may reach; the zero value for a script without an API.
+func (s *session) environment() *Environment {
+	if s.call.API == nil || s.call.API.env == nil {
+		return &Environment{}
+	}
+	return s.call.API.env
+}

@@ -1,0 +1,197 @@
+package lua
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"unicode/utf8"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// This file writes Lua values as JSON, exactly. nil, booleans, finite numbers and UTF-8 strings stand for themselves.
+// Everything else is an object; see docs/internals/compatibility.md.
+
+// storedTable is a table. One that occurs again is {"ref": ID}.
+type storedTable struct {
+	ID int `json:"id"`
+	// Items have the keys 1 to n. Pairs are the other keys and their values in turn, in the order of pairs.
+	Items []any `json:"items,omitempty"`
+	Pairs []any `json:"pairs,omitempty"`
+	// List says that an empty table is a list, and Guest has the fields of the guest that the table is.
+	List  bool             `json:"list,omitempty"`
+	Guest map[string]Value `json:"guest,omitempty"`
+	// Meta is the metatable. Only the variables of an undo have one.
+	Meta any `json:"meta,omitempty"`
+}
+
+// maxStoredDepth bounds how deep stored tables nest.
+const maxStoredDepth = 200
+
+var errStoredSecret = errors.New("it contains a secret, which must not be in the journal")
+
+// encoder turns values of one session into what encoding/json can write.
+type encoder struct {
+	s        *session
+	isSecret func(string) bool
+	// other, if set, is asked first for each value. It reports whether it has encoded the value itself.
+	other func(path string, v lua.LValue) (stored any, done bool, err error)
+	// visit, if set, is told of each table.
+	visit func(path string, t *lua.LTable, stored *storedTable)
+
+	ids   map[*lua.LTable]int
+	depth int
+	// shares says that a table has occurred twice.
+	shares bool
+}
+
+// encode encodes a value. path names it in errors.
+func (e *encoder) encode(path string, v lua.LValue) (any, error) {
+	if e.other != nil {
+		if stored, done, err := e.other(path, v); done || err != nil {
+			return stored, err
+		}
+	}
+	if err := e.s.meter.work(1); err != nil {
+		return nil, err
+	}
+	switch v := v.(type) {
+	case *lua.LNilType:
+		return nil, nil
+	case lua.LBool:
+		return bool(v), nil
+	case lua.LNumber:
+		if n := float64(v); math.IsNaN(n) || math.IsInf(n, 0) {
+			return map[string]string{"number": strconv.FormatFloat(n, 'g', -1, 64)}, nil
+		}
+		return float64(v), nil
+	case lua.LString:
+		return e.encodeString(path, string(v))
+	case *lua.LTable:
+		return e.encodeTable(path, v)
+	case *lua.LUserData:
+		switch o := v.Value.(type) {
+		case hostObject:
+			return map[string]string{"host": o.Name()}, nil
+		case clusterObject:
+			return map[string]string{"cluster": o.Name()}, nil
+		case secretObject:
+			return nil, atPath(path, errStoredSecret)
+		}
+	}
+	return nil, atPath(path, fmt.Errorf("a %s cannot be stored", v.Type()))
+}
+
+func atPath(path string, err error) error {
+	if path == "" {
+		return err
+	}
+	return fmt.Errorf("%s: %w", path, err)
+}
+
+func (e *encoder) encodeString(path, text string) (any, error) {
+	if err := e.s.meter.work(len(text) / 64); err != nil {
+		return nil, err
+	}
+	switch {
+	case e.isSecret != nil && e.isSecret(text):
+		return nil, atPath(path, errStoredSecret)
+	case !utf8.ValidString(text):
+		return map[string]string{"bytes": base64.StdEncoding.EncodeToString([]byte(text))}, nil
+	}
+	return text, nil
+}
+
+func (e *encoder) encodeTable(path string, t *lua.LTable) (_ any, err error) {
+	if id, seen := e.ids[t]; seen {
+		e.shares = true
+		return map[string]int{"ref": id}, nil
+	}
+	if e.depth++; e.depth > maxStoredDepth {
+		return nil, fmt.Errorf("tables are nested deeper than %d", maxStoredDepth)
+	}
+	defer func() { e.depth-- }()
+	if e.ids == nil {
+		e.ids = map[*lua.LTable]int{}
+	}
+	stored := &storedTable{ID: len(e.ids) + 1, List: e.s.emptyLists[t]}
+	e.ids[t] = stored.ID
+	switch g, isGuest := e.s.guests[t]; {
+	case isGuest:
+		stored.Guest = g.Fields()
+	case t.Metatable == lua.LNil:
+	case e.other == nil:
+		return nil, atPath(path, errors.New("a table with a metatable cannot be stored"))
+	default:
+		if stored.Meta, err = e.encode(path+".metatable", t.Metatable); err != nil {
+			return nil, err
+		}
+	}
+	if e.visit != nil {
+		e.visit(path, t, stored)
+	}
+	for k, v := t.Next(lua.LNil); k != lua.LNil && err == nil; k, v = t.Next(k) {
+		err = e.addField(path, stored, k, v)
+	}
+	return stored, err
+}
+
+func (e *encoder) addField(path string, stored *storedTable, k, v lua.LValue) error {
+	path = fieldPath(path, k)
+	value, err := e.encode(path, v)
+	if err != nil {
+		return err
+	}
+	if k == lua.LNumber(len(stored.Items)+1) {
+		stored.Items = append(stored.Items, value)
+		return nil
+	}
+	key, err := e.encode("a key", k)
+	stored.Pairs = append(stored.Pairs, key, value)
+	return err
+}
+
+// fieldPath names a field of a table.
+func fieldPath(table string, k lua.LValue) string {
+	name, isName := k.(lua.LString)
+	switch {
+	case !isName && lua.LVCanConvToString(k):
+		return table + "[" + stringOf(k) + "]"
+	case !isName:
+		return table + "[…]"
+	case table == "":
+		return string(name)
+	}
+	return table + "." + string(name)
+}
+
+func (e *encoder) encodeAll(values []lua.LValue) (all []any, err error) {
+	all = make([]any, len(values))
+	for i, v := range values {
+		path := ""
+		if len(values) > 1 {
+			path = "result " + strconv.Itoa(i+1)
+		}
+		if all[i], err = e.encode(path, v); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// storedResults are the results of a call or a step.
+type storedResults struct {
+	Values []any `json:"values,omitempty"`
+	// Error is the message of a call that has raised one.
+	Error string `json:"error,omitempty"`
+	// Guest has the fields of the guest after one of its methods.
+	Guest map[string]Value `json:"guest,omitempty"`
+}
+
+func (r storedResults) text() string {
+	data, _ := json.Marshal(r) //nolint:errchkjson // the encoder has left only what JSON can hold
+	return string(data)
+}
