@@ -13,7 +13,7 @@ import (
 // kept are the basic functions that scripts have from the interpreter. The others are replaced, or taken out: what
 // reads files, compiles text, or reaches into functions.
 var kept = map[string]bool{
-	"_VERSION": true, "getmetatable": true, "ipairs": true, "rawequal": true, "rawget": true, "type": true,
+	"_VERSION": true, "getmetatable": true, "rawequal": true, "rawget": true, "type": true,
 }
 
 // library are the functions that hold no state, so that all interpreters share them.
@@ -39,6 +39,7 @@ func newLibrary() library {
 	}
 	base := entries(map[string]lua.LGFunction{
 		"next": nextField, "pairs": pairsWith(l.NewFunction(nextField)), "select": selectArguments, "tonumber": tonumber,
+		"ipairs": ipairsWith(l.NewFunction(nextItem)),
 	})
 	for _, name := range keysOf(kept) {
 		base = append(base, entry{name, l.GetGlobal(name)})
@@ -359,7 +360,7 @@ func (s *session) setmetatable(l *lua.LState) int {
 
 func (s *session) unpack(l *lua.LState) int {
 	t, from := l.CheckTable(1), optInt(l, 2, 1)
-	to := optInt(l, 3, t.Len())
+	to := optInt(l, 3, lengthOf(t))
 	if to < from {
 		return 0
 	}

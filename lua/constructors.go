@@ -110,7 +110,7 @@ func (c constructor) add(l *lua.LState) int {
 			c.addField(l, l.Get(arg+1), l.Get(arg))
 			arg += 2
 		case restItems:
-			c.session.alloc(l, int64(l.GetTop()+1-arg)*slotCost)
+			c.session.alloc(l, listCost(l.GetTop()+1-arg))
 			for ; arg <= l.GetTop(); arg++ {
 				c.addItem(l.Get(arg))
 			}
@@ -134,8 +134,10 @@ func (c *constructor) addField(l *lua.LState, key, value lua.LValue) {
 		return
 	}
 	// Lua stores items in batches, so those of an unfinished batch replace a later field with their index.
-	index, stored := listIndex(key), c.items-c.items%lua.FieldsPerFlush
-	if index <= stored || index > c.items {
+	index, _ := key.(lua.LNumber)
+	stored := c.items - c.items%lua.FieldsPerFlush
+	inBatch := index > lua.LNumber(stored) && index <= lua.LNumber(c.items)
+	if !inBatch || index != lua.LNumber(int(index)) {
 		c.session.store(l, c.table, key, value)
 	}
 }

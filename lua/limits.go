@@ -13,7 +13,8 @@ type Limits struct {
 	Time time.Duration
 	// Steps is how many instructions it may perform, those of library functions on long texts and tables included.
 	Steps int64
-	// Memory is how many bytes it may allocate from beginning to end, whether they are freed in between or not.
+	// Memory is how many bytes it may allocate from beginning to end. Long results of `..` and table.concat count only
+	// while the script holds them.
 	Memory int64
 	// Output is how many bytes it may print and log.
 	Output int64

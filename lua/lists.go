@@ -61,12 +61,12 @@ func (s *session) keyedItems(l *lua.LState, optional bool) []keyed {
 	if by != lua.LNil || !optional {
 		l.CheckTypes(2, lua.LTString, lua.LTFunction)
 	}
-	n := t.Len()
+	n := lengthOf(t)
 	s.work(l, n)
 	s.alloc(l, int64(n)*2*slotCost)
 	all := make([]keyed, 0, n)
 	for i := 1; i <= n; i++ {
-		item := t.RawGetInt(i)
+		item := itemAt(t, i)
 		if item == lua.LNil { // as in the results of parallel
 			continue
 		}
@@ -87,10 +87,12 @@ func (s *session) keyedItems(l *lua.LState, optional bool) []keyed {
 }
 
 func (s *session) pushItems(l *lua.LState, all []keyed) int {
-	s.alloc(l, tableCost+int64(len(all))*slotCost)
+	s.alloc(l, tableCost+listCost(len(all)))
 	t := l.CreateTable(len(all), 0)
 	for _, k := range all {
-		t.Append(k.item)
+		if k.item != lua.LNil {
+			t.RawSetInt(lengthOf(t)+1, k.item)
+		}
 	}
 	l.Push(s.markList(t))
 	return 1
@@ -128,14 +130,9 @@ func listGroup(s *session, l *lua.LState, _ []Value) int {
 		if !ok {
 			s.alloc(l, tableCost+objectCost)
 			group = l.CreateTable(1, 0)
-			l.Push(l.NewFunction(s.rawset)) // it charges for the key: a large number grows the table's array
-			l.Push(groups)
-			l.Push(k.key)
-			l.Push(group)
-			l.Call(3, 0)
+			s.store(l, groups, k.key, group)
 		}
-		s.alloc(l, slotCost)
-		group.Append(k.item)
+		s.store(l, group, lua.LNumber(lengthOf(group)+1), k.item)
 	}
 	l.Push(groups)
 	return 1
@@ -157,9 +154,9 @@ func listSum(s *session, l *lua.LState, _ []Value) int {
 func listContains(s *session, l *lua.LState, _ []Value) int {
 	t, wanted, found := l.CheckTable(1), l.CheckAny(2), false
 	text, _ := wanted.(lua.LString)
-	for i, n := 1, t.Len(); i <= n && !found; i++ {
+	for i, n := 1, lengthOf(t); i <= n && !found; i++ {
 		s.work(l, 1+len(text)/64)
-		found = l.Equal(t.RawGetInt(i), wanted)
+		found = l.Equal(itemAt(t, i), wanted)
 	}
 	l.Push(lua.LBool(found))
 	return 1

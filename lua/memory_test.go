@@ -15,7 +15,7 @@ var hoards = map[string]string{
 	"one number of many in records":   `for i = 1, 5000 do local x = 0.1 for j = 1, 31 do x = x + 1 end t[i] = {x = x} end`,
 	"one number of many in functions": `for i = 1, 5000 do local x = 0.1 for j = 1, 31 do x = x + 1 end t[i] = function() return x end end`,
 	"numbers by insert":               `for i = 1, 50000 do table.insert(t, i) end`,
-	"a list up to an index":           `t[100000] = 1`,
+	"a list up to an index":           `t[16000] = 1`,
 	"empty tables":                    `for i = 1, 10000 do t[i] = {} end`,
 	"lists of one":                    `for i = 1, 2500 do t[i] = {i} end`,
 	"lists of one, made empty":        `for i = 1, 2500 do local u = {} u[1] = i t[i] = u end`,

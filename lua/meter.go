@@ -21,6 +21,8 @@ type meter struct {
 	steps, memory, output int64
 	next                  int64 // the count of steps at which to look at the clock
 	over                  error // what ended the script, for good
+
+	strings []refundable
 }
 
 var stop = func() chan struct{} {
@@ -91,6 +93,9 @@ func chargeSteps(l *lua.LState, n int) {
 
 // alloc charges n bytes that are about to be allocated.
 func (m *meter) alloc(n int64) error {
+	if n > m.limits.Memory-m.memory {
+		m.refundGarbage()
+	}
 	if n < 0 || n > m.limits.Memory-m.memory {
 		return m.end(m.limits.memoryError())
 	}

@@ -77,6 +77,7 @@ missing without a warning, write ` + "`_G.name`" + `. Gates and hooks that only 
 |---|---|
 %LIMITS%
 A script that reaches a limit is stopped, whatever it catches with ` + "`pcall`" + `. The memory limit counts all that the script ever allocates, even if it is freed.
+The exception is a string of 1 KiB or more from ` + "`..` or `table.concat`" + `, which counts only while the script holds it.
 Each value counts with the largest size that it can have, so the script really uses about half of the limit.
 
 Errors name the file and the line; an error in a required file also names the calling line. Durations are written ` + "`\"90s\"`, `\"5m\"`" + ` or as a number of seconds.

@@ -20,14 +20,15 @@ const (
 	boundName  = "(bound)"  // see loopBound
 	moduloName = "(%)"      // see operator.call
 	powerName  = "(^)"
+	lengthName = "(#)" // see denseKeys
 )
 
 // hiddenNames are in the order of hiddenFunctions.
-var hiddenNames = []string{concatName, setName, fillName, chargeName, boundName, moduloName, powerName}
+var hiddenNames = []string{concatName, setName, fillName, chargeName, boundName, moduloName, powerName, lengthName}
 
 func (s *session) hiddenFunctions() []lua.LValue {
 	functions := make([]lua.LValue, 0, len(hiddenNames))
-	for _, f := range []lua.LGFunction{s.concat, s.set, s.fill, s.charge, loopBound, modulo.call, exponentiation.call} {
+	for _, f := range []lua.LGFunction{s.concat, s.set, s.fill, s.charge, loopBound, modulo.call, exponentiation.call, lengthOperator} {
 		functions = append(functions, s.state.NewFunction(f))
 	}
 	return functions

@@ -45,7 +45,7 @@ func (r *rewriter) expr(e ast.Expr, f *frame) ast.Expr {
 		e.Expr = r.expr(e.Expr, f)
 		return foldNot(e)
 	case *ast.UnaryLenOpExpr:
-		e.Expr = r.expr(e.Expr, f)
+		return single(call(lengthName, e, single(r.expr(e.Expr, f))))
 	case *ast.FunctionExpr:
 		r.function(e, f)
 	}

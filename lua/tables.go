@@ -41,7 +41,7 @@ func (s *session) concat(l *lua.LState) int {
 		}
 		s.alloc(l, int64(total)+stringCost)
 		s.work(l, total/64)
-		rhs = lua.LString(strings.Join(parts, ""))
+		rhs = lua.LString(s.meter.track(strings.Join(parts, "")))
 		i -= len(parts) - 1
 	}
 	l.Push(rhs)
@@ -181,6 +181,11 @@ func (s *session) room(t *lua.LTable, key lua.LValue) int64 {
 	return fieldCost
 }
 
+// listCost is what the items of a new list cost.
+func listCost(n int) int64 {
+	return int64(n)*slotCost + int64(max(n-denseKeys, 0))*fieldCost
+}
+
 // slots is what n further items at the end of a list cost.
 func (s *session) slots(t *lua.LTable, n int64) int64 {
 	cost := max(n, 1) * slotCost
@@ -207,11 +212,11 @@ func (s *session) tableSort(l *lua.LState) int {
 			return lua.LVAsBool(callForValue(l, before, a, b))
 		}
 	}
-	n := t.MaxN()
+	n := lengthOf(t)
 	s.alloc(l, int64(n)*16)
 	items := make([]lua.LValue, n)
 	for i := range items {
-		items[i] = t.RawGetInt(i + 1)
+		items[i] = itemAt(t, i+1)
 	}
 	quicksort(items, less)
 	for i, item := range items {
@@ -236,14 +241,10 @@ func (s *session) tableInsert(l *lua.LState) int {
 	t := l.CheckTable(1)
 	switch l.GetTop() {
 	case 2:
-		if l.Get(2) == lua.LNil {
-			return 0
-		}
-		s.alloc(l, s.slots(t, 1))
-		t.Append(alone(l.Get(2)))
+		s.store(l, t, lua.LNumber(lengthOf(t)+1), l.Get(2))
 	case 3:
-		at, n := checkInt(l, 2), t.MaxN()
-		if at < 1 || at > n+1 {
+		at, n := checkInt(l, 2), lengthOf(t)
+		if at < 1 || at > n || n+1 >= denseKeys {
 			for i := n + 1; i > at; i-- {
 				s.work(l, 1)
 				s.store(l, t, lua.LNumber(i), itemAt(t, i-1))
@@ -253,6 +254,7 @@ func (s *session) tableInsert(l *lua.LState) int {
 		}
 		s.alloc(l, s.slots(t, 1))
 		s.work(l, (n-at+1)/64)
+		dropTrailingNils(t, n)
 		t.Insert(at, alone(l.Get(3)))
 	default:
 		l.RaiseError("table.insert takes a table, an optional position, and a value")
@@ -260,8 +262,12 @@ func (s *session) tableInsert(l *lua.LState) int {
 	return 0
 }
 
+// dropTrailingNils shortens the slice of a list of n items by one unused place, if it has one. Insert always lengthens the slice,
+// which must stay below denseKeys.
+func dropTrailingNils(t *lua.LTable, n int) { t.Remove(n + 1) }
+
 func tableGetn(l *lua.LState) int {
-	l.Push(lua.LNumber(l.CheckTable(1).Len()))
+	l.Push(lua.LNumber(lengthOf(l.CheckTable(1))))
 	return 1
 }
 
@@ -279,13 +285,21 @@ func tableMaxn(l *lua.LState) int {
 
 func (s *session) tableRemove(l *lua.LState) int {
 	t := l.CheckTable(1)
-	n := t.Len()
+	n := lengthOf(t)
 	at := optInt(l, 2, n)
 	if at < 1 || at > n {
 		return 0
 	}
 	s.work(l, (n-at)/64)
-	l.Push(t.Remove(at))
+	l.Push(itemAt(t, at))
+	if n < denseKeys {
+		t.Remove(at)
+	} else {
+		s.work(l, n-at)
+		for i := at; i <= n; i++ {
+			t.RawSetInt(i, itemAt(t, i+1))
+		}
+	}
 	if n == 1 {
 		s.markList(t)
 	}
@@ -294,7 +308,7 @@ func (s *session) tableRemove(l *lua.LState) int {
 
 func (s *session) tableConcat(l *lua.LState) int {
 	t, sep := l.CheckTable(1), optString(l, 2, "")
-	from, to := optInt(l, 3, 1), optInt(l, 4, t.Len())
+	from, to := optInt(l, 3, 1), optInt(l, 4, lengthOf(t))
 	total := int64(stringCost)
 	for i := from; i <= to; i++ {
 		v := itemAt(t, i)
@@ -319,6 +333,6 @@ func (s *session) tableConcat(l *lua.LState) int {
 			b.WriteString(sep)
 		}
 	}
-	l.Push(lua.LString(b.String()))
+	l.Push(lua.LString(s.meter.track(b.String())))
 	return 1
 }

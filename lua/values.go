@@ -94,7 +94,7 @@ func (s *session) valueAt(v lua.LValue, depth int) (Value, error) {
 
 // tableValue makes a list of a table whose keys are 1 to n, and a map of any other. An empty table is an empty map, but see exactValue.
 func (s *session) tableValue(t *lua.LTable, depth int) (Value, error) {
-	n, count := t.MaxN(), 0
+	n, count := lengthOf(t), 0
 	for k, _ := t.Next(lua.LNil); k != lua.LNil && count <= n; k, _ = t.Next(k) {
 		count++
 	}
@@ -107,7 +107,7 @@ func (s *session) tableValue(t *lua.LTable, depth int) (Value, error) {
 	if count == n && (n > 0 || s.keepLists && s.emptyLists[t]) {
 		list := make([]Value, n)
 		for i := range list {
-			item, err := s.valueAt(t.RawGetInt(i+1), depth+1)
+			item, err := s.valueAt(itemAt(t, i+1), depth+1)
 			if err != nil {
 				return nil, fmt.Errorf("[%d]: %w", i+1, err)
 			}
@@ -194,7 +194,7 @@ const objectCost = 160
 func keysOf[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 func (s *session) list(l *lua.LState, n, depth int, item func(i int) Value) (lua.LValue, error) {
-	if err := errors.Join(s.meter.work(n), s.meter.alloc(tableCost+int64(n)*slotCost)); err != nil {
+	if err := errors.Join(s.meter.work(n), s.meter.alloc(tableCost+listCost(n))); err != nil {
 		return nil, err
 	}
 	t := l.CreateTable(n, 0)

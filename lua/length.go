@@ -1,0 +1,75 @@
+package lua
+
+import lua "github.com/yuin/gopher-lua"
+
+// denseKeys is the first integer key that the interpreter keeps in a table's map. Smaller keys are in a slice that is filled up
+// to the largest one, which for a guest ID would take up to 1 GiB.
+//
+// A longer list continues in the map, where the methods Len, MaxN, RawGetInt, Append, Insert and Remove of a table do not see
+// it. Use lengthOf, itemAt and RawSetInt instead.
+const denseKeys = 1 << 14
+
+func init() { lua.MaxArrayIndex = denseKeys } //nolint:gochecknoinits // the interpreter has this setting only as a global
+
+// lengthOf is the length of a list, without __len.
+func lengthOf(t *lua.LTable) int {
+	present := t.Len()
+	if present < denseKeys-1 {
+		return present
+	}
+	absent := present + 1
+	for itemAt(t, absent) != lua.LNil && absent < 1<<52 {
+		present, absent = absent, absent*2
+	}
+	for absent-present > 1 {
+		if middle := (present + absent) / 2; itemAt(t, middle) == lua.LNil {
+			absent = middle
+		} else {
+			present = middle
+		}
+	}
+	return present
+}
+
+// lengthOperator is the operator #.
+func lengthOperator(l *lua.LState) int {
+	v := l.Get(1)
+	if text, ok := v.(lua.LString); ok {
+		l.Push(lua.LNumber(len(text)))
+		return 1
+	}
+	method := l.GetMetaField(v, "__len")
+	t, isTable := v.(*lua.LTable)
+	switch {
+	case method.Type() == lua.LTFunction:
+		l.Push(callForValue(l, method, v))
+	case isTable:
+		l.Push(lua.LNumber(lengthOf(t)))
+	default:
+		l.RaiseError("attempt to get the length of a %s value", v.Type())
+	}
+	return 1
+}
+
+// nextItem is the iterator of ipairs.
+func nextItem(l *lua.LState) int {
+	t, i := l.CheckTable(1), l.CheckInt(2)+1
+	item := itemAt(t, i)
+	if item == lua.LNil {
+		return 0
+	}
+	l.Push(lua.LNumber(i))
+	l.Push(item)
+	return 2
+}
+
+// ipairsWith makes Lua's ipairs.
+func ipairsWith(iterator *lua.LFunction) lua.LGFunction {
+	return func(l *lua.LState) int {
+		t := l.CheckTable(1)
+		l.Push(iterator)
+		l.Push(t)
+		l.Push(lua.LNumber(0))
+		return 3
+	}
+}
