@@ -86,7 +86,8 @@ func guestChanges() []Func {
 		guestReboot(),
 		{
 			Name: "set", Doc: "Sets options, as `qm set` and `pct set` do. A change that waits for the guest's next start is reported as a warning. " +
-				"A network card keeps its MAC address unless one is given. Disks, locks, `template`, `cipassword` and `sshkeys` are refused. " +
+				"A network card keeps its MAC address unless one is given. A CD drive takes an ISO volume or `none`, as in `ide2 = \"none,media=cdrom\"`. " +
+				"Disks, cloud-init drives, locks, `template`, `cipassword` and `sshkeys` are refused. " +
 				"`memory`, `balloon` and `swap` are in MiB, and a size in bytes is refused. More `cores` for a VM with several sockets need `sockets` in the same call.",
 			Params:  []Param{{Name: "options", Type: typeTable, Doc: `strings, numbers and booleans by option name, and a list for tags; "" or {} removes an option`}},
 			Example: `set({onboot = true, memory = 4096, tags = {"postgres", "prod"}})`,

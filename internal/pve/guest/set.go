@@ -27,10 +27,11 @@ func (s Set) Decide(d Detail) (*Step, error) {
 	step := &Step{Argv: d.command("set"), Before: map[string]string{}, After: map[string]string{}}
 	var changed, removed []string
 	for _, key := range slices.Sorted(maps.Keys(s)) {
+		isDrive := machineDrive.MatchString(key) || containerDrive.MatchString(key)
 		switch {
 		case !optionName.MatchString(key):
 			return nil, fmt.Errorf("invalid option name %q", key)
-		case slices.Contains(unsettable, key) || machineDrive.MatchString(key) || containerDrive.MatchString(key):
+		case slices.Contains(unsettable, key), isDrive && !s.changesMedium(key, d):
 			return nil, fmt.Errorf("%s cannot be set safely and repeatably; run `%s set` on the guest's host instead", key, d.Kind.Tool())
 		case sameOption(key, s[key], d.Options[key]):
 			continue
@@ -108,6 +109,8 @@ func sameOption(key, want, have string) bool {
 	case key == "nameserver" || key == "searchdomain":
 		words := strings.NewReplacer(",", " ", ";", " ")
 		return slices.Equal(strings.Fields(words.Replace(want)), strings.Fields(words.Replace(have)))
+	case opticalBus.MatchString(key):
+		return have != "" && maps.Equal(driveProperties(want), driveProperties(have))
 	case netKey.MatchString(key):
 		wanted, stored := cardProperties(want), cardProperties(have)
 		if wanted["mac"] == "" {
