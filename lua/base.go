@@ -121,7 +121,7 @@ func (s *session) openNil() {
 
 // elsewhere says what there is instead of libraries that scripts do not have.
 var elsewhere = map[string]string{
-	"os": " Use time.now() and time.format(), and host:run() for commands.", "io": " Use host:read() and host:write() for files of hosts, and print().",
+	"io": " Use host:read() and host:write() for files of hosts, and print().",
 }
 
 // suggesting is what it costs to find a name that is like another, in steps.

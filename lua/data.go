@@ -115,11 +115,30 @@ func withFloats(v Value) Value {
 	return v
 }
 
+// withIntegers turns whole numbers into integers, in place. YAML would write a large float with an exponent.
+func withIntegers(v Value) Value {
+	switch v := v.(type) {
+	case float64:
+		if v == math.Trunc(v) && math.Abs(v) < 1<<63 {
+			return int64(v)
+		}
+	case []Value:
+		for i, item := range v {
+			v[i] = withIntegers(item)
+		}
+	case map[string]Value:
+		for name, item := range v {
+			v[name] = withIntegers(item)
+		}
+	}
+	return v
+}
+
 func encodeYAML(v Value) (string, error) {
 	var b bytes.Buffer
 	e := yaml.NewEncoder(&b)
 	e.SetIndent(2)
-	if err := errors.Join(e.Encode(v), e.Close()); err != nil {
+	if err := errors.Join(e.Encode(withIntegers(v)), e.Close()); err != nil {
 		return "", err
 	}
 	return b.String(), nil
@@ -187,7 +206,7 @@ func length(v Value) int {
 // clock are the functions of time.
 func clock(env Environment) []Func {
 	seconds := Param{Name: "seconds", Type: typeNumber, Doc: "seconds since 1970 in UTC"}
-	return []Func{
+	return append([]Func{
 		{
 			Name: "time.now", Doc: "The time.", Returns: []Param{seconds}, Example: `local before = time.now()`,
 			Call: func(context.Context, []Value) ([]Value, error) {
@@ -232,7 +251,7 @@ func clock(env Environment) []Func {
 				return nil, env.Sleep(ctx, args[0].(time.Duration))
 			},
 		},
-	}
+	}, osFuncs()...)
 }
 
 func parseTime(_ context.Context, args []Value) ([]Value, error) {

@@ -109,7 +109,7 @@ func TestErrorsTellFileAndLine(t *testing.T) {
 		"\n\nerror('no')":                               "x.lua:3: no",
 		"local x\nreturn x.y":                           "x.lua:2: attempt to read the field 'y' of a nil value",
 		"local x = {}\nreturn x.y.z":                    "x.lua:2: attempt to read the field 'z' of a nil value",
-		"return os.time()":                              `x.lua:1: there is no "os" here: it is nil. Use time.now()`,
+		"return io.read()":                              `x.lua:1: there is no "io" here: it is nil. Use host:read()`,
 		"return strng.rep('x')":                         `x.lua:1: there is no "strng" here: it is nil. Did you mean "string"?`,
 		"local t = {}\nreturn t.a.time, os.time":        "x.lua:2: attempt to read the field 'time' of a nil value", // one of the two
 		"local t\nreturn guests or t.x":                 "x.lua:2: attempt to read the field 'x' of a nil value",

@@ -46,7 +46,7 @@ func lengthOperator(l *lua.LState) int {
 	case isTable:
 		l.Push(lua.LNumber(lengthOf(t)))
 	default:
-		l.RaiseError("attempt to get the length of a %s value", v.Type())
+		l.RaiseError("__len undefined") // as the interpreter says it; see plainer
 	}
 	return 1
 }

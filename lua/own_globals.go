@@ -8,7 +8,7 @@ import (
 
 // commonNames are globals of the API that scripts also use for their own variables. For a script that assigns one, it starts as nil,
 // as `text = (text or "") .. line` expects.
-var commonNames = []string{"host", "list", "notify", "report", "text", "undo", "var"}
+var commonNames = []string{"host", "list", "notify", "os", "report", "text", "undo", "var"}
 
 // assignedGlobals lists the common names that a function, or one inside it, assigns.
 func assignedGlobals(proto *lua.FunctionProto) []string {

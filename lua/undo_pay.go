@@ -72,7 +72,7 @@ func (s *Script) Undo(ctx context.Context, call Call, function string, values ma
 
 // inPreamble lists the functions, and tables of functions, that a preamble may call beside those that only compute.
 var inPreamble = []string{
-	"undo.define", "cluster", "host", "hosts", "secret", "var", "log", "list", "time.now", "time.format", "time.parse",
+	"undo.define", "cluster", "host", "hosts", "secret", "var", "log", "list", "time.now", "time.format", "time.parse", "os",
 }
 
 // beforeCall precedes each function of the API.

@@ -23,7 +23,7 @@ func TestUnsetGlobals(t *testing.T) {
 		"\xef\xbb\xbf\r\nprint(maybe)\r\nprint(maybe)":           `x.lua:2:7 Nothing sets the global "maybe", so it is nil. If that is intended, write _G.maybe.`,
 		"do local n = 1 end return n":                            "The local of this name is not visible here",
 		"local function a() b() end local function b() end":      "The local of this name is not visible here",
-		"return os.time()":                                       "Use time.now()",
+		"return os.time(), io.read()":                            "Use host:read()",
 		"return self.name":                                       "Only gates, hooks",
 		"function M.f() end":                                     `"M"`,
 		"require('reads')":                                       `reads.lua:2:26 Nothing sets the global "setting"`,
