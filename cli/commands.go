@@ -27,7 +27,7 @@ func commands(a *app) []commandGroup {
 		{"Site files", true, []*cobra.Command{
 			newImportCommand(a), newInventoryCommand(a), newFmtCommand(a), newSchemaCommand(a), newLSPCommand(a),
 		}},
-		{"Lua", true, []*cobra.Command{newRunCommand(a), newReplCommand(a), newTestCommand(a), newLuaCommand(a)}},
+		{"Lua", true, []*cobra.Command{newRunCommand(a), newGateCommand(a), newReplCommand(a), newTestCommand(a), newLuaCommand(a)}},
 		{"Setup", true, []*cobra.Command{newDoctorCommand(a), newVersionCommand(a), newCompletionCommand(a)}},
 	}
 }

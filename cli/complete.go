@@ -244,7 +244,7 @@ func completions(a *app, root *cobra.Command) {
 		"lab guest add": c.words(c.labHosts, false), "lab guest remove": c.words(c.labHosts, false),
 		"schedule list": c.words(c.schedules, false), "schedule next": c.words(c.schedules, false), "schedule plan": oneSchedule, "schedule run": oneSchedule,
 		"schedule pause": oneSchedule, "schedule resume": oneSchedule, "schedule approve": oneSchedule,
-		"run": luaFiles, "runbooks args": c.words(c.runbooks, false), "maintenance": c.words(c.labHosts, false),
+		"run": luaFiles, "gate": c.gateArguments, "runbooks args": c.words(c.runbooks, false), "maintenance": c.words(c.labHosts, false),
 	} {
 		if cmd, rest, err := root.Find(strings.Fields(path)); err == nil && len(rest) == 0 {
 			cmd.ValidArgsFunction = list

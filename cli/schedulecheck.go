@@ -21,6 +21,9 @@ func newScheduleCheckCommand(a *app, run *runOptions) *cobra.Command {
 		Long: long(`Reads the files and secrets, logs in to the hosts, tests the state here and on the clusters, and plans each enabled schedule. It applies
 nothing and sends no message.
 
+It also tries the site's gates and hooks on each of their nodes, even if no updates are waiting. An error in one fails the check, and a closed
+gate is a warning. A hook is tried up to its first change. Whatever could not be tried to its end is listed as skipped, with the reason.
+
 It runs without your terminal, agent and environment: in a copy of the site's systemd service, which needs root, or as a cron job would.
 The flags of "pxrun schedule install" try out other settings.`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -81,3 +81,6 @@ func BuiltInArguments(name string) []Argument {
 	}
 	return argumentsOf(declared)
 }
+
+// IsBuiltInFile reports whether a file name in a position is that of a built-in runbook.
+func IsBuiltInFile(name string) bool { return strings.HasPrefix(name, builtInFolder) }

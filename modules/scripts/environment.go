@@ -23,6 +23,8 @@ type access struct {
 	runbook bool // it changes hosts through Hands
 	undos   lua.Undos
 	posts   *postGuard
+	// stop, if set, ends the script at its first change or wait.
+	stop func(reason string) error
 }
 
 // environment is what a script of a task may reach: every host of the site, and the cluster.
@@ -41,6 +43,9 @@ func environment(t module.Target, a access) lua.Environment {
 			return secret.String{}, fmt.Errorf("the task gives the script no secret %q: write secrets = { %s = secret.%s }", name, name, name)
 		},
 	}
+	if a.stop != nil {
+		env.Sleep = func(context.Context, time.Duration) error { return a.stop("waits") }
+	}
 	if a.http {
 		allowRequests(&env, t, a.posts)
 	}
@@ -53,6 +58,9 @@ func environment(t module.Target, a access) lua.Environment {
 			// A script may print what it reads, also line by line.
 			secrets := module.SecretsOf(t)
 			pve.LearnSecrets(ctx, conn, secrets, h, t.Run(), t.Warn)
+			if a.stop != nil {
+				conn = stoppingConn{conn, a.stop}
+			}
 			return transport.Trace(name, func(c transport.Traced) { secrets.Recognize(string(c.Result.Stdout)) })(conn), nil
 		}))
 	}
@@ -62,6 +70,11 @@ func environment(t module.Target, a access) lua.Environment {
 		c.hosts = env.Hosts
 		if a.changes {
 			c.perform = inPlace(t)
+		}
+		if a.stop != nil {
+			c.perform = func(context.Context, string, string, guestPlan) (bool, error) {
+				return false, a.stop("changes a guest")
+			}
 		}
 		env.Cluster = c
 	}

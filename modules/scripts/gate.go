@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/plan/tryout"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -71,6 +72,10 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 	// A built-in script is skipped too: the site's arguments tell it what to run, and where to send secrets.
 	if sitecode.Skip(ctx, "task "+t.Task()+": the gate "+nameOf(a.Script)) {
 		return g.later("the plan did not run it"), nil
+	}
+	if answer := tryout.Of(ctx); answer != nil {
+		*answer = g.try(ctx, t)
+		return nil, nil
 	}
 	if module.Performing(t) {
 		return nil, g.wait(ctx, t)

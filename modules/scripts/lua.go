@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/plan/tryout"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -52,10 +53,14 @@ func newLua() module.Module {
 }
 
 // planLua reads the script and does not run it: what it would do, nobody knows beforehand.
-func planLua(_ context.Context, t module.Target, a luaArgs) ([]module.Change, error) {
+func planLua(ctx context.Context, t module.Target, a luaArgs) ([]module.Change, error) {
 	script, err := compile(a.Script)
 	if err != nil {
 		return nil, err
+	}
+	if answer := tryout.Of(ctx); answer != nil {
+		*answer = a.try(ctx, t, script)
+		return nil, nil
 	}
 	host := t.Host().Name
 	return []module.Change{{
@@ -89,10 +94,14 @@ func (a luaArgs) run(ctx context.Context, t module.Target, script *lua.Script, u
 	case result.Verdict == nil || result.Verdict.Outcome == lua.Pass:
 		return nil
 	case result.Verdict.Outcome == lua.Retry:
-		return errors.New("retry is only for gates; use wait(…) in other scripts. Reason given: " + result.Verdict.Reading)
+		return errRetryOutsideGate(result.Verdict)
 	default:
 		return errors.New("the script failed: " + result.Verdict.Reading)
 	}
+}
+
+func errRetryOutsideGate(v *lua.Verdict) error {
+	return errors.New("retry is only for gates; use wait(…) in other scripts. Reason given: " + v.Reading)
 }
 
 // newCall is a call of a task's script: self is the host, args what the task hands over. No limit is the usual one.

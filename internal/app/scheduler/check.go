@@ -35,6 +35,8 @@ const (
 	CheckOK      = "ok"
 	CheckWarning = "warning"
 	CheckFailed  = "failed"
+	// CheckSkipped is a gate or hook that could not be tried to its end.
+	CheckSkipped = "skipped"
 )
 
 // checkAtOnce bounds the schedules that are checked at once, and the logins of each.
@@ -155,6 +157,7 @@ func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Fin
 	for _, task := range plan.Tasks {
 		all = append(all, k.checkHosts(task.On)...)
 	}
+	all = append(all, k.checkGates(ctx, &quiet, sch)...)
 	next := sch.Next(k.c.Now())
 	switch blocked := plan.Blocked(); {
 	case blocked != nil && plan.ExitCode(false) == engine.ExitRefused: // gates may be open by then

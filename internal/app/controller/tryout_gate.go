@@ -1,0 +1,188 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/pxrun/pxrun/internal/app/luafile"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/tryout"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// GateRequest names one gate and one host.
+type GateRequest struct {
+	// Gate is the name of a gate of the site, a Lua file, or pxrun:NAME.
+	Gate, Host string
+	// Args are NAME=VALUE: those of a script, or those of the runbook that has the gate of the site.
+	Args []string
+	HTTP bool
+}
+
+// TryGate runs one gate once on one host. There are several results if the gate has for_each. They are not redacted.
+func (c *Controller) TryGate(ctx context.Context, r Request, g GateRequest) ([]tryout.Result, error) {
+	r.SecretsOf = []string{}
+	doc, problems, err := c.Read(ctx, r, false)
+	if err != nil {
+		return nil, err
+	}
+	if problems.HasErrors() { // warnings are shown by the load that follows
+		return nil, c.check(problems)
+	}
+	host, ok := doc.Site.Host(g.Host)
+	if !ok {
+		names := lists.Map(doc.Site.Hosts, func(h inventory.Host) string { return h.Name })
+		return nil, Invalid("the site has no host %q.%s", g.Host, diag.DidYouMean(g.Host, names))
+	}
+	r.Limit, r.Cluster = []string{host.Name}, host.Cluster
+	wanted := func(tryout.Subject) bool { return true }
+	if luafile.Is(g.Gate) || strings.HasPrefix(g.Gate, schema.BuiltIn) {
+		r, err = r.withScriptGate(g, host)
+	} else {
+		r, wanted, err = r.withSiteGate(g, host, SiteGates(doc))
+	}
+	if err != nil {
+		return nil, err
+	}
+	results, err := c.tryRunbook(ctx, r, wanted, nil)
+	if err == nil && len(results) == 0 {
+		return nil, Invalid("the gate %q does not apply to %s", g.Gate, host.Name)
+	}
+	return results, err
+}
+
+// SiteGate is a gate block, a check block or a gate task in the site's files.
+type SiteGate struct {
+	// Runbook is "" for a gate block.
+	Runbook, Name string
+	// block is the gate's own block. task is the block that the engine knows it by: for a check of a task, that task.
+	block, task *hclsyntax.Block
+}
+
+// FullName tells the gate from those of the same name in other runbooks.
+func (g SiteGate) FullName() string { return strings.TrimPrefix(g.Runbook+"/"+g.Name, "/") }
+
+func (g SiteGate) matches(s tryout.Subject) bool {
+	if g.task != g.block && s.Name != fmt.Sprintf("check %q", g.Name) {
+		return false
+	}
+	return s.Module == "gate" && s.InTask == (g.task != g.block) && s.Declared.Overlaps(g.task.DefRange())
+}
+
+// SiteGates lists the gates of the site's files, without evaluating anything.
+func SiteGates(doc *runbooks.Document) (gates []SiteGate) {
+	for _, name := range doc.Names {
+		file := doc.Files[name]
+		if file == nil {
+			continue
+		}
+		body, ok := file.Body.(*hclsyntax.Body)
+		if !ok {
+			continue
+		}
+		for _, b := range body.Blocks {
+			switch {
+			case len(b.Labels) == 0:
+			case b.Type == "gate":
+				gates = append(gates, SiteGate{Name: b.Labels[0], block: b, task: b})
+			case b.Type == "runbook" || b.Type == "hook":
+				gates = append(gates, gatesIn(b, b.Labels[0])...)
+			}
+		}
+	}
+	return gates
+}
+
+func gatesIn(parent *hclsyntax.Block, runbook string) (gates []SiteGate) {
+	for _, b := range parent.Body.Blocks {
+		switch {
+		case b.Type == "task" && len(b.Labels) == 2 && b.Labels[0] == "gate":
+			gates = append(gates, SiteGate{runbook, b.Labels[1], b, b})
+		case b.Type == "check" && len(b.Labels) == 1 && parent.Type == "task":
+			gates = append(gates, SiteGate{runbook, b.Labels[0], b, parent})
+		case b.Type == "check" && len(b.Labels) == 1:
+			gates = append(gates, SiteGate{runbook, b.Labels[0], b, b})
+		}
+		gates = append(gates, gatesIn(b, runbook)...)
+	}
+	return gates
+}
+
+// withSiteGate returns the request for a runbook that has the named gate, and a function that selects the gate there.
+func (r Request) withSiteGate(g GateRequest, host inventory.Host, all []SiteGate) (Request, func(tryout.Subject) bool, error) {
+	found := lists.Filter(all, func(s SiteGate) bool { return s.FullName() == g.Gate })
+	if len(found) == 0 {
+		found = lists.Filter(all, func(s SiteGate) bool { return s.Name == g.Gate })
+	}
+	fullNames := lists.AppendNew([]string(nil), lists.Map(found, SiteGate.FullName)...)
+	switch {
+	case len(found) == 0:
+		names := lists.Map(all, func(s SiteGate) string { return s.Name })
+		return r, nil, Invalid("the site has no gate %q.%s\nTo run a script, name its .lua file, or pxrun:NAME from: pxrun lua list",
+			g.Gate, diag.DidYouMean(g.Gate, names))
+	case len(fullNames) > 1:
+		return r, nil, Invalid("several runbooks have a gate %q. Use one of these names: %s", g.Gate, strings.Join(fullNames, ", "))
+	case g.HTTP:
+		return r, nil, Invalid("--http is for a script. A gate of the site has its own http argument")
+	}
+	wanted := func(s tryout.Subject) bool {
+		return slices.ContainsFunc(found, func(gate SiteGate) bool { return gate.matches(s) })
+	}
+	if r.Runbook = found[0].Runbook; r.Runbook != "" {
+		r.Arguments = g.Args
+		return r, wanted, nil
+	}
+	switch {
+	case len(g.Args) > 0:
+		return r, nil, Invalid("the gate %q has its arguments in the site. To give others, name its script file", g.Gate)
+	case host.Cluster == "":
+		return r, nil, Invalid("the gate %q is for the nodes of a cluster, and %s is not one", g.Gate, host.Name)
+	}
+	r, err := r.withTask(host, hclwrite.NewBlock("task", []string{"drain", "gates"})) // a drain has all gate blocks
+	return r, wanted, err
+}
+
+// withScriptGate returns the request for a runbook with one gate task.
+func (r Request) withScriptGate(g GateRequest, host inventory.Host) (Request, error) {
+	args := map[string]cty.Value{}
+	for _, word := range g.Args {
+		name, value, ok := strings.Cut(word, "=")
+		if !ok || name == "" {
+			return r, Invalid("--arg: expected NAME=VALUE")
+		}
+		args[name] = cty.StringVal(value)
+	}
+	task := hclwrite.NewBlock("task", []string{"gate", "script"})
+	task.Body().SetAttributeValue("script", cty.StringVal(g.Gate))
+	task.Body().SetAttributeValue("args", cty.ObjectVal(args))
+	task.Body().SetAttributeValue("http", cty.BoolVal(g.HTTP))
+	return r.withTask(host, task)
+}
+
+// withTask adds a runbook with one task to the site. Its file exists only in memory, so that the task is checked and
+// built like one that the site declares.
+func (r Request) withTask(host inventory.Host, task *hclwrite.Block) (Request, error) {
+	const name, fileName = "pxrun_gate", "(command line)"
+	path, err := filepath.Abs(fileName)
+	if err != nil {
+		return r, err
+	}
+	file := hclwrite.NewEmptyFile()
+	body := file.Body().AppendNewBlock("runbook", []string{name}).Body()
+	if host.Cluster != "" {
+		body.SetAttributeRaw("cluster", hclwrite.TokensForIdentifier("cluster."+host.Cluster))
+	}
+	body.SetAttributeValue("hosts", cty.TupleVal([]cty.Value{cty.StringVal(host.Name)}))
+	body.AppendBlock(task)
+	r.Runbook, r.Files, r.Unsaved = name, append(r.Paths(), fileName), map[string][]byte{path: file.Bytes()}
+	return r, nil
+}
