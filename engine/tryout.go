@@ -32,8 +32,10 @@ func (e *Engine) TryGates(ctx context.Context, rb *Runbook, own func(*Task) bool
 		return nil, problems
 	}
 	var results []tryout.Result
+	skipped := func(r tryout.Result) bool { return r.Outcome == tryout.Skipped }
 	for _, one := range b.tryables(own) {
 		if ctx.Err() == nil && wanted(one.Subject) {
+			one.late = one.late || slices.ContainsFunc(results, skipped) // a skipped hook may create what this one reads
 			results = append(results, e.tryOnHosts(ctx, b, one)...)
 		}
 	}

@@ -23,8 +23,10 @@ type access struct {
 	runbook bool // it changes hosts through Hands
 	undos   lua.Undos
 	posts   *postGuard
-	// stop, if set, ends the script at its first change or wait.
+	// stop, if set, ends the script at its first change.
 	stop func(reason string) error
+	// sleep, if set, replaces the sleep of the run.
+	sleep func(context.Context, time.Duration) error
 }
 
 // environment is what a script of a task may reach: every host of the site, and the cluster.
@@ -34,6 +36,9 @@ func environment(t module.Target, a access) lua.Environment {
 		connect = changing(t)
 	}
 	clock := &runClock{now: func() time.Time { return module.WallTime(t) }, sleep: t.Sleep}
+	if a.sleep != nil {
+		clock.sleep = a.sleep
+	}
 	env := lua.Environment{
 		Now: clock.Now, Sleep: clock.Sleep, Undos: a.undos, Variable: variablesOf(t.Site()),
 		Secret: func(_ context.Context, name string) (secret.String, error) {
@@ -42,9 +47,6 @@ func environment(t module.Target, a access) lua.Environment {
 			}
 			return secret.String{}, fmt.Errorf("the task gives the script no secret %q: write secrets = { %s = secret.%s }", name, name, name)
 		},
-	}
-	if a.stop != nil {
-		env.Sleep = func(context.Context, time.Duration) error { return a.stop("waits") }
 	}
 	if a.http {
 		allowRequests(&env, t, a.posts)

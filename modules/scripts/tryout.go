@@ -5,45 +5,77 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/tryout"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lua"
 )
 
-// try runs the gate's script once.
+// try runs the gate's script once. A change is an error of the gate, as it is in a run.
 func (g *question) try(ctx context.Context, t module.Target) tryout.Answer {
+	ctx, stop := stoppable(ctx)
+	defer stop("has ended") //nolint:errcheck // it only releases the context
+	may := access{secrets: g.args.Secrets, http: g.args.HTTP, posts: &g.posts, sleep: briefSleep(t, stop)}
+	g.call = newCall(t, may, g.args.Args, g.args.Limit)
 	printed := collectPrints(&g.call)
 	v, err := g.ask(ctx, t)
-	if g.posts.refused.Load() != nil {
-		return tryout.Answer{Outcome: tryout.Skipped, Reading: sendsRequest, Printed: printed()}
+	if reason := whyUnfinished(ctx, &g.posts); reason != "" {
+		return tryout.Answer{Outcome: tryout.Skipped, Reading: reason, Printed: printed()}
 	}
 	return answerOf(v, err, printed())
 }
 
-const sendsRequest = "it sends a request that may change something"
-
-// try runs the script up to its first change or wait. Those end it even inside pcall, where the script would go on
-// with a result that no run has.
-func (a luaArgs) try(ctx context.Context, t module.Target, script *lua.Script) tryout.Answer {
+// stoppable returns a function that ends a script even inside pcall, where the script would otherwise go on with a
+// result that no run has.
+func stoppable(ctx context.Context) (context.Context, func(reason string) error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	stop := func(reason string) error {
+	return ctx, func(reason string) error {
 		err := &stoppedError{reason}
 		cancel(err)
 		return err
 	}
-	posts := &postGuard{planning: true}
-	call := newCall(t, access{secrets: a.Secrets, http: a.HTTP, posts: posts, undos: discardedUndos{}, stop: stop}, a.Args, 0)
-	printed := collectPrints(&call)
-	result, err := script.Run(ctx, call)
+}
 
+// sleepInTry is how long a script may sleep in total while it is tried. That allows for two samples of a counter.
+const sleepInTry = 10 * time.Second
+
+// briefSleep stops a script that sleeps for longer than sleepInTry.
+func briefSleep(t module.Target, stop func(reason string) error) func(context.Context, time.Duration) error {
+	var slept atomic.Int64
+	return func(ctx context.Context, d time.Duration) error {
+		if time.Duration(slept.Add(int64(d))) > sleepInTry {
+			return stop("waits for more than " + humanize.Span(sleepInTry))
+		}
+		return t.Sleep(ctx, d)
+	}
+}
+
+// whyUnfinished returns "" if the script was tried to its end.
+func whyUnfinished(ctx context.Context, posts *postGuard) string {
 	if posts.refused.Load() != nil {
-		return tryout.Answer{Outcome: tryout.Skipped, Reading: sendsRequest, Printed: printed()}
+		return "it sends a request that may change something"
 	}
 	if stopped, ok := errors.AsType[*stoppedError](context.Cause(ctx)); ok {
-		return tryout.Answer{Outcome: tryout.Skipped, Reading: stopped.Error(), Printed: printed()}
+		return stopped.Error()
+	}
+	return ""
+}
+
+// try runs the script up to its first change.
+func (a luaArgs) try(ctx context.Context, t module.Target, script *lua.Script) tryout.Answer {
+	ctx, stop := stoppable(ctx)
+	defer stop("has ended") //nolint:errcheck // it only releases the context
+	posts := &postGuard{planning: true}
+	may := access{secrets: a.Secrets, http: a.HTTP, posts: posts, undos: discardedUndos{}, stop: stop, sleep: briefSleep(t, stop)}
+	call := newCall(t, may, a.Args, 0)
+	printed := collectPrints(&call)
+	result, err := script.Run(ctx, call)
+	if reason := whyUnfinished(ctx, posts); reason != "" {
+		return tryout.Answer{Outcome: tryout.Skipped, Reading: reason, Printed: printed()}
 	}
 	verdict := result.Verdict
 	switch {
