@@ -105,6 +105,8 @@ type Config struct {
 	DueHooks func() map[event.Owed]string
 	// Declaring reads from the site the runbook whose hook or script has left a temporary change. nil refuses.
 	Declaring func(ctx context.Context, p event.Pending) (*Runbook, error)
+	// RecordedHere reports whether this machine has written all of a run's journal, so that no node can have forged it.
+	RecordedHere func(run string) bool
 	// SiteTasks lists what all runbooks of the site declare. nil refuses the modules that revoke the rest.
 	SiteTasks rights.Site
 	// Clock is the engine's time. Default: the system's.

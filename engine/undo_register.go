@@ -43,6 +43,7 @@ func (t *target) RegisterUndo(ctx context.Context, req undo.Request) error {
 		return errors.New("an undo can be registered only while a task makes its changes")
 	}
 	origin := t.placed(req.Origin, t.Host().Name, t.side)
+	origin.Trusted = true
 	if req.OfRunbook {
 		origin.Task = ""
 	} else if origin.Kind == undo.Function && t.n.task.Declared == "" {
@@ -63,17 +64,39 @@ func (t *target) RegisterUndo(ctx context.Context, req undo.Request) error {
 
 // DropUndo implements undo.Keeper.
 func (t *target) DropUndo(ctx context.Context, key string) error {
+	return t.run.undos.dropWhere(ctx, t.isOwnUndo(key))
+}
+
+// UpdateUndo implements undo.Keeper.
+func (t *target) UpdateUndo(ctx context.Context, key, record string) error {
+	u := t.run.undos
+	u.mu.Lock()
+	i := slices.IndexFunc(u.pending, t.isOwnUndo(key))
+	if i < 0 {
+		u.mu.Unlock()
+		return nil
+	}
+	origin := *u.pending[i].Undo.Origin
+	origin.Record = record
+	u.pending[i].Undo.Origin = &origin
+	p := u.pending[i]
+	u.mu.Unlock()
+	return u.r.announce(ctx, &node{task: &Task{Path: p.Step}}, p.Undo.Host, event.UndoRegistered{ID: p.ID, Undo: p.Undo})
+}
+
+// isOwnUndo selects the undo with a key that the target's script has registered in this run.
+func (t *target) isOwnUndo(key string) func(pendingUndo) bool {
 	var own undo.Origin // that of a runbook's script has no task
 	if t.asked != nil {
 		own = t.placed(undo.Origin{Key: key}, t.Host().Name, t.side)
 	}
-	return t.run.undos.dropWhere(ctx, func(p pendingUndo) bool {
+	return func(p pendingUndo) bool {
 		o := p.Undo.Origin
 		if o == nil || o.Key != key || o.Task != own.Task || p.Run != t.e.cfg.RunID {
 			return false
 		}
 		return own.Task == "" || p.ID == undoID(own)
-	})
+	}
 }
 
 // registerChangeUndo writes the undo of a change to the journal.

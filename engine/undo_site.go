@@ -26,6 +26,7 @@ func (e *Engine) fromSite(ctx context.Context, during *run, p event.Pending) err
 	if o.Host != p.Undo.Host { // only that one was checked against the source of the record
 		return fmt.Errorf("its record is for both %s and %s", p.Undo.Host, o.Host)
 	}
+	o.Trusted = o.Trusted || (e.cfg.RecordedHere != nil && e.cfg.RecordedHere(p.Run))
 	r, err := e.aside(ctx, during, p)
 	if err != nil {
 		return err

@@ -126,6 +126,12 @@ func (s *session) function(f *Func, name, class string) lua.LGFunction {
 		if s.root != nil && isRecorded(name) {
 			return s.callRecorded(l, f, name, args)
 		}
+		if s.undos.due != nil && isLookup(name) && s.replayLookup(l, f, args) {
+			return 1
+		}
+		if len(s.undos.followed) > 0 && isRecorded(name) {
+			s.must(l, s.followVariables(l))
+		}
 		values, err := s.callFunc(l, f, name, args, nil)
 		s.must(l, s.meter.over)
 		if err != nil {

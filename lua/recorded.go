@@ -63,13 +63,13 @@ func (s *session) readClock(l *lua.LState) float64 {
 	scope := s.scopeOf(l)
 	if scope == nil {
 		certain()
-		return seconds
+		return s.noteReading(seconds)
 	}
 	seconds, ok := scope.ReadClock(s.place(l), seconds, certain)
 	if !ok {
 		s.raiseDiverged(l)
 	}
-	return seconds
+	return s.noteReading(seconds)
 }
 
 // tellTime is time.now.
@@ -99,6 +99,9 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 	}
 	if scope.IsRerun() {
 		s.raiseDiverged(l)
+	}
+	if err := s.followVariables(l); err != nil {
+		s.raise(l, name, err)
 	}
 	values, err := s.callFunc(l, f, name, args, call)
 	s.must(l, s.meter.over)

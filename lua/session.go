@@ -172,6 +172,7 @@ func (s *session) execute(script *Script, then func(run *session) error) (Result
 		s.declares = false
 		err = then(s)
 	}
+	s.endFollowing(err != nil)
 	result := Result{Steps: s.meter.steps, Memory: s.meter.memory}
 	if err != nil {
 		if raised, ok := errors.AsType[*lua.ApiError](err); ok && s.meter.over == nil {

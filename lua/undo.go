@@ -30,6 +30,8 @@ type Undo struct {
 
 	Function string
 	Values   map[string]Value
+	// Record has the variables, times and other inputs that the function needs from this run.
+	Record string
 	// Renew is the interval at which the script is to run again; 0 for never.
 	Renew time.Duration
 
@@ -117,6 +119,17 @@ func registering(env Environment, name string, read func(*session, []Value) (Und
 		}
 		u.Always = args[2].(map[string]Value)["always"].(bool)
 		identity := fmt.Sprintf("%q %q %q %q %v %t", u.Host, u.Command.Script, u.Command.Argv, u.Function, u.Values, u.Always)
+		var c *capture
+		if u.Function != "" {
+			if c, err = s.captureUndo(l, u.Function); err == nil {
+				u.Record, err = c.text()
+			}
+			if err != nil {
+				s.raise(l, name, err)
+			}
+			c.call = identity
+			identity += c.variablesText()
+		}
 		u.ID = fmt.Sprintf("%.8x", sha256.Sum256([]byte(identity)))
 		for in := s.steps[l]; in != "" && !slices.Contains(u.Steps, in); in = s.outerSteps[in] {
 			u.Steps = append(u.Steps, in)
@@ -126,6 +139,10 @@ func registering(env Environment, name string, read func(*session, []Value) (Und
 		}
 		if err != nil {
 			s.raise(l, name, err)
+		}
+		if c != nil {
+			c.id = u.ID
+			s.startFollowing(c)
 		}
 		s.newText(l, u.ID)
 		return 1
@@ -148,6 +165,7 @@ func (s *session) registerUndo(l *lua.LState, u Undo, texts []string) error {
 
 func dropUndo(s *session, l *lua.LState, args []Value) int {
 	id, undos := args[0].(string), s.environment().Undos
+	s.undos.followed = slices.DeleteFunc(s.undos.followed, func(c *capture) bool { return c.id == id })
 	var err error
 	switch {
 	case undos == nil:

@@ -3,14 +3,17 @@ package lua
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/undo"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -23,6 +26,15 @@ type undoState struct {
 	typed bool
 	// due is nil unless the session only serves to call one of the functions.
 	due *dueUndo
+
+	// preambles has what cannot be recorded of each function's variables, as it was when the preamble ended.
+	preambles map[string]map[string]lua.LValue
+	followed  []*capture
+	lookups   map[string]lookup
+	scanned   bool // lookups has those of the script's text
+	// readings are the times that the preamble has read, and lastReading the latest of all.
+	readings    []float64
+	lastReading float64
 }
 
 // dueUndo is a call from a record.
@@ -30,6 +42,12 @@ type dueUndo struct {
 	function string
 	values   map[string]Value
 	named    []string // texts of the site that may name servers
+	inputs   undo.Inputs
+	record   undoRecord
+	// hasValues says that the function gets words from a record that a node could have forged. unverified says that it
+	// gets other texts from such a record too.
+	hasValues, unverified bool
+	firstReading          float64
 
 	called bool
 	err    error
@@ -47,7 +65,13 @@ func (s *Script) Undo(ctx context.Context, call Call, function string, values ma
 	if err := checkPlain(values); err != nil {
 		return fmt.Errorf("the recorded values of %q: %w", function, err)
 	}
-	due := &dueUndo{function: function, values: values, named: slices.Clone(named)}
+	due := &dueUndo{function: function, values: values, named: slices.Clone(named), hasValues: len(values) > 0, inputs: undo.InputsOf(ctx)}
+	if due.inputs.Record != "" {
+		if err := json.Unmarshal([]byte(due.inputs.Record), &due.record); err != nil {
+			return fmt.Errorf("the recorded variables of %q: %w", function, errDamaged)
+		}
+		call.Seed, _ = strconv.ParseUint(due.record.Seed, 10, 64) // any other text is as good as 0
+	}
 	files, _ := s.withRequired()
 	for _, f := range files {
 		due.named = append(due.named, string(f.text))
@@ -84,17 +108,21 @@ func (s *session) beforeCall(l *lua.LState, f *Func, name string, args []Value) 
 			s.must(l, s.meter.over)
 		}
 	}
-	if due := s.undos.due; due != nil && len(due.values) > 0 && strings.HasPrefix(name, "http.") {
-		address, _ := args[0].(string)
-		if err := checkServer(address, due.named); err != nil {
+	if due := s.undos.due; due != nil {
+		if err := due.checkReach(f, name, args); err != nil {
 			s.raise(l, name, err)
 		}
+	} else if isLookup(name) && s.environment().Undos != nil {
+		s.noteLookup(f, args)
 	}
 }
 
 // endPreamble calls the function that is due, if one is, and then ends the script.
 func (s *session) endPreamble(l *lua.LState, by string) {
 	s.undos.firstAct = by
+	if s.undos.due == nil && len(s.undos.defined) > 0 {
+		s.notePreamble(l)
+	}
 	if due := s.undos.due; due != nil && !due.called {
 		due.called = true
 		due.err = s.callUndo(l, due)
@@ -106,6 +134,9 @@ func (s *session) callUndo(l *lua.LState, due *dueUndo) error {
 	f := s.undos.defined[due.function]
 	if f == nil {
 		return &Error{File: s.script.Name, Message: fmt.Sprintf("it defines no undo %q", due.function)}
+	}
+	if err := s.restoreVariables(l, f.f, due.record); err != nil {
+		return &Error{File: s.script.Name, Message: fmt.Sprintf("the recorded variables of %q cannot be used: %s", due.function, err)}
 	}
 	values, err := s.lua(l, due.values)
 	if err == nil {
@@ -132,6 +163,10 @@ func (s *session) callUndo(l *lua.LState, due *dueUndo) error {
 // plainWord means nothing to a shell, and is neither an option nor an absolute path.
 var plainWord = lazy.Compile(`^(\w[\w.:@/+=,-]{0,199})?$`)
 
+func isPlainWord(text string) bool {
+	return plainWord.MatchString(text) && !strings.Contains(text, "..") && !strings.Contains(text, "//")
+}
+
 // checkPlain refuses values that cannot be recorded, or that could do harm if a record were forged.
 func checkPlain(values map[string]Value) error {
 	for _, name := range keysOf(values) {
@@ -145,9 +180,9 @@ func checkPlain(values map[string]Value) error {
 				return fmt.Errorf("%s must be a finite number", name)
 			}
 		case string:
-			if !plainWord.MatchString(v) || strings.Contains(v, "..") || strings.Contains(v, "//") {
+			if !isPlainWord(v) {
 				return fmt.Errorf("%s must be a single word such as a name or an ID: "+
-					"the function takes URLs, paths and other texts from args or from the script", name)
+					"the function takes URLs, paths and other texts from args or from the script's variables", name)
 			}
 		default:
 			return fmt.Errorf("%s must be a string, a number or a boolean, got %s: "+

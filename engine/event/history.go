@@ -245,7 +245,11 @@ func (f *Folding) Add(e Event) {
 	case module.Census:
 		h.Censuses = append(h.Censuses, b)
 	case UndoRegistered:
-		f.pending[undoKey{e.Host, b.ID}] = Pending{Run: e.Run, Step: e.Step, ID: b.ID, Since: e.Time, Undo: b.Undo}
+		p := Pending{Run: e.Run, Step: e.Step, ID: b.ID, Since: e.Time, Undo: b.Undo}
+		if was, updates := f.pending[undoKey{e.Host, b.ID}]; updates && b.Undo.Origin != nil {
+			p.Since = was.Since // the undo of a script keeps its place in the order
+		}
+		f.pending[undoKey{e.Host, b.ID}] = p
 	case UndoDone:
 		f.undone(e, b)
 	case HandedOver:

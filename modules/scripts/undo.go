@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -37,6 +38,20 @@ func (k taskUndos) Register(ctx context.Context, u lua.Undo) error {
 
 // Drop implements lua.Undos.
 func (k taskUndos) Drop(ctx context.Context, id string) error { return keeperOf(k.t).DropUndo(ctx, id) }
+
+// Update implements undo.Recorder.
+func (k taskUndos) Update(ctx context.Context, id, record string) error {
+	return keeperOf(k.t).UpdateUndo(ctx, id, record)
+}
+
+// IsSecret implements undo.Recorder.
+func (k taskUndos) IsSecret(text string) bool {
+	secrets := module.SecretsOf(k.t)
+	return secrets != nil && secrets.Redact(text) != text
+}
+
+// Warn implements undo.Recorder.
+func (k taskUndos) Warn(text string) { k.t.Warn("", text) }
 
 // renewing are the undos of a script that runs again to renew its change: the first time has registered them.
 type renewing struct{}
@@ -108,6 +123,7 @@ type noKeeper struct{}
 var errNoRecord = errors.New("there is no run that could keep an undo on record")
 
 func (noKeeper) RegisterUndo(context.Context, undo.Request) error { return errNoRecord }
+func (noKeeper) UpdateUndo(context.Context, string, string) error { return errNoRecord }
 func (noKeeper) DropUndo(context.Context, string) error           { return errNoRecord }
 
 // undoRequest is an undo as it goes on record.
@@ -122,6 +138,8 @@ func undoRequest(t module.Target, u lua.Undo) (undo.Request, error) {
 		r.Summary = fmt.Sprintf("run %s on %s", OneLine(u.Command), u.Host)
 	} else {
 		r.Origin.Kind, r.Origin.Function, r.Origin.Values = undo.Function, u.Function, u.Values
+		r.Origin.Record = u.Record
+		r.Origin.Limit = limitOf(t)
 		r.Summary = u.Function + listedValues(u.Values)
 	}
 	recorded := strings.Join(slices.Concat([]string{r.Summary, r.Command.Script}, r.Command.Argv, u.Steps), "\n")
@@ -131,13 +149,26 @@ func undoRequest(t module.Target, u lua.Undo) (undo.Request, error) {
 	return r, nil
 }
 
+// limitOf lists the hosts that --limit selects; nil if it leaves none out.
+func limitOf(t module.Target) (selected []string) {
+	for _, h := range t.Site().Hosts {
+		if t.Selected(h.Name) {
+			selected = append(selected, h.Name)
+		}
+	}
+	if len(selected) == len(t.Site().Hosts) {
+		return nil
+	}
+	return selected
+}
+
 func listedValues(values map[string]lua.Value) string {
 	if len(values) == 0 {
 		return ""
 	}
 	var pairs []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		pairs = append(pairs, fmt.Sprintf("%s=%v", name, values[name]))
+		pairs = append(pairs, name+"="+lua.Show(values[name]))
 	}
 	return " (" + strings.Join(pairs, ", ") + ")"
 }
@@ -164,6 +195,14 @@ type Body struct {
 func (b Body) PayUndo(ctx context.Context, t module.Target, o undo.Origin) error {
 	env := environment(t, access{http: b.HTTP, changes: true})
 	env.Secret, env.Own = b.Secret, b.Own
+	if o.Limit != nil {
+		excluded := func(h lua.Host) bool { return !slices.Contains(o.Limit, h.Name()) }
+		env.Excluded = lists.Filter(env.Hosts, excluded)
+		env.Hosts = slices.DeleteFunc(slices.Clone(env.Hosts), excluded)
+		if c, ok := env.Cluster.(*cluster); ok {
+			c.hosts = env.Hosts
+		}
+	}
 	call := lua.Call{Seed: seed(t), API: lua.Declare(env), Globals: b.Globals, Print: func(line string) { t.Log(o.Host, line) }}
 	return callUndo(ctx, t, b.Script, call, o)
 }
@@ -179,7 +218,14 @@ func callUndo(ctx context.Context, t module.Target, script *lua.Script, call lua
 			named = append(named, textsIn(value(v))...)
 		}
 	}
-	return script.Undo(ctx, call, o.Function, o.Values, named)
+	inputs := undo.Inputs{Origin: o}
+	keeper, _ := t.Site().Host(o.Host)
+	for _, h := range t.Site().Hosts {
+		if h.Name == keeper.Name || (h.Cluster != "" && h.Cluster == keeper.Cluster) {
+			inputs.Keepers = append(inputs.Keepers, h.Name)
+		}
+	}
+	return script.Undo(inputs.In(ctx), call, o.Function, o.Values, named)
 }
 
 // textsIn are the strings of a value, at any depth.

@@ -19,6 +19,16 @@ func (s *session) declaring(ctx context.Context, p event.Pending) (book *engine.
 	return book, err
 }
 
+// recordedHere implements engine.Config.RecordedHere.
+func (c *Controller) recordedHere(run string) bool {
+	store, err := c.Store()
+	if err != nil {
+		return false
+	}
+	info, err := store.Info(run)
+	return err == nil && info.Remote == nil && info.Holder == ""
+}
+
 func (s *session) readDeclaring(ctx context.Context, p event.Pending) (*engine.Runbook, error) {
 	origin := p.Undo.Origin
 	if origin.Task == "" && s.script != nil {

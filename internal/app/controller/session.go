@@ -201,6 +201,7 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	cfg.Bus, cfg.Interrupts, cfg.Shutdown, cfg.Source = bus, signals.C, signals.shutdown, s.source
 	cfg.DueHooks = sync.OnceValue(s.dueHooks)
 	cfg.Declaring = s.declaring
+	cfg.RecordedHere = s.c.recordedHere
 	s.restarter = &restarter{s: s}
 	cfg.Secrets, cfg.Restarter = s.c.Secrets, s.restarter
 	cfg.HostKeys, _ = s.net.(engine.HostKeys)

@@ -19,7 +19,7 @@ const (
 	Counterpart Kind = "counterpart" // of a hook that has registered nothing
 )
 
-// Origin says where in a site an undo comes from. It is on record, so it names no file, server or secret.
+// Origin says where in a site an undo comes from. It is on record, so it has no code and no secret.
 type Origin struct {
 	Kind Kind `json:"kind"`
 	// Key tells the undo from the others of its script.
@@ -38,6 +38,12 @@ type Origin struct {
 
 	Function string         `json:"function,omitempty"`
 	Values   map[string]any `json:"values,omitempty"`
+	// Record has the variables that the function uses, and the other inputs of its run.
+	Record string `json:"record,omitempty"`
+	// Limit has the hosts of a run with --limit.
+	Limit []string `json:"limit,omitempty"`
+	// Trusted says that this machine has written the record. One from the nodes may be forged.
+	Trusted bool `json:"-"`
 }
 
 // Request is an undo as a script registers it.
@@ -61,4 +67,33 @@ type Keeper interface {
 	RegisterUndo(ctx context.Context, r Request) error
 	// DropUndo takes an undo off the record unpaid. One that is not there is no error: a resumed script drops it again.
 	DropUndo(ctx context.Context, key string) error
+	// UpdateUndo replaces the Record of an undo, if that undo is still on record.
+	UpdateUndo(ctx context.Context, key, record string) error
+}
+
+// Recorder is what a script needs to keep the variables of its undos on record.
+type Recorder interface {
+	Update(ctx context.Context, key, record string) error
+	IsSecret(text string) bool
+	Warn(text string)
+}
+
+// Inputs are what the function of an undo gets from its record.
+type Inputs struct {
+	Origin
+	// Keepers are the hosts that could have written a record which is not trusted.
+	Keepers []string
+}
+
+type inputsKey struct{}
+
+// In returns a context for the function.
+func (i Inputs) In(ctx context.Context) context.Context {
+	return context.WithValue(ctx, inputsKey{}, i)
+}
+
+// InputsOf gives the zero value for a context without any.
+func InputsOf(ctx context.Context) Inputs {
+	i, _ := ctx.Value(inputsKey{}).(Inputs)
+	return i
 }

@@ -1,0 +1,94 @@
+package lua
+
+import (
+	"slices"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// This file records what var and hosts return, so that an undo gets the same after the site was edited.
+
+// lookup is a call of one of those.
+type lookup struct {
+	f    *Func
+	args []Value
+}
+
+func isLookup(name string) bool { return name == "var" || name == "hosts" }
+
+func lookupKey(name string, args []Value) string { return strings.Join(callTexts(name, args), "\n") }
+
+// noteLookup remembers a call that the script makes.
+func (s *session) noteLookup(f *Func, args []Value) {
+	const most = 100
+	if s.undos.lookups == nil {
+		s.undos.lookups = map[string]lookup{}
+	}
+	if len(s.undos.lookups) < most {
+		s.undos.lookups[lookupKey(f.Name, args)] = lookup{f, args}
+	}
+}
+
+// noteWrittenLookups remembers the calls whose arguments the script's text has, since the function may make them first.
+func (s *session) noteWrittenLookups() {
+	for _, use := range s.script.Uses() {
+		i := slices.IndexFunc(s.call.API.Funcs, func(f Func) bool { return f.Name == use.Name })
+		if i < 0 || !isLookup(use.Name) || !use.Called {
+			continue
+		}
+		f := &s.call.API.Funcs[i]
+		if arg, err := f.Params[0].convert(append(use.Args, nil)[0]); err == nil {
+			s.noteLookup(f, []Value{arg})
+		}
+	}
+}
+
+// captureLookups leaves out the calls that fail, and the results that may be secret.
+func (s *session) captureLookups(l *lua.LState) map[string]any {
+	if !s.undos.scanned {
+		s.undos.scanned = true
+		s.noteWrittenLookups()
+	}
+	all := map[string]any{}
+	for key, call := range s.undos.lookups {
+		values, err := call.f.Call(s.meter.ctx, call.args)
+		if err != nil {
+			continue
+		}
+		value, err := s.lua(l, values[0])
+		if err != nil {
+			continue
+		}
+		name, _ := call.args[0].(string)
+		e := &encoder{s: s, other: func(path string, v lua.LValue) (any, bool, error) {
+			text, isText := v.(lua.LString)
+			hidden := isText && (s.isSecretText(string(text)) || looksSecret(path, string(text)))
+			return fromPreamble, hidden || isSecret(v), nil
+		}}
+		if stored, err := e.encode(name, value); err == nil {
+			all[key] = stored
+		}
+	}
+	return all
+}
+
+// replayLookup gives the function of an undo, or its preamble, the recorded result of a call. It reports false without one.
+func (s *session) replayLookup(l *lua.LState, f *Func, args []Value) bool {
+	due := s.undos.due
+	stored, known := due.record.Lookups[lookupKey(f.Name, args)]
+	if !known {
+		return false
+	}
+	now := lua.LValue(lua.LNil)
+	if values, err := f.Call(s.meter.ctx, args); err == nil {
+		now, err = s.lua(l, values[0])
+		s.must(l, err)
+	}
+	value, err := s.newRestorer(l).decode(stored, now)
+	if err != nil {
+		s.raise(l, f.Name, err)
+	}
+	l.Push(value)
+	return true
+}
