@@ -91,7 +91,7 @@ const threadCost = 40_000
 
 func parallel(s *session, l *lua.LState, args []Value) int {
 	items, f := l.CheckTable(1), args[1].(*Function).f
-	n := items.MaxN()
+	n := lengthOf(items)
 	limit := int(args[2].(map[string]Value)["limit"].(float64))
 	switch {
 	case s.wide:
@@ -109,7 +109,7 @@ func parallel(s *session, l *lua.LState, args []Value) int {
 			defer delete(s.scopes, thread)
 		}
 		thread.Push(f)
-		thread.Push(items.RawGetInt(i + 1))
+		thread.Push(itemAt(items, i+1))
 		thread.Push(lua.LNumber(i + 1))
 		if err := thread.PCall(2, 1, nil); err != nil {
 			return err
