@@ -157,9 +157,9 @@ func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, resu
 		stored.Error = failure.Error()
 	}
 	values, err := (&encoder{s: s, isSecret: scope.IsSecret}).encodeAll(results)
-	if err == nil && !scope.IsSecret(stored.Error) {
-		stored.Values = values
-		o.Value = stored.text()
+	stored.Values = values
+	if text := stored.text(); err == nil && !scope.IsSecret(stored.Error) && !scope.IsSecret(text) {
+		o.Value = text
 	}
 	return o
 }

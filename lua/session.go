@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/replay"
@@ -51,7 +50,7 @@ type session struct {
 	meter   *meter
 	state   *lua.LState
 	charges []lua.LValue // what instrument's chunk takes
-	turn    sync.Mutex
+	turn    turn
 	omitted omissions
 
 	random     map[string]*rand.Rand // by the name of the scope
@@ -87,6 +86,15 @@ type session struct {
 	lastCall string // with its arguments: it tells a loop over many things from one that waits
 }
 
+// turn is a lock that may be held while the journal is sent to the nodes.
+type turn chan struct{}
+
+// Lock waits for the turn.
+func (t turn) Lock() { t <- struct{}{} }
+
+// Unlock gives the turn away.
+func (t turn) Unlock() { <-t }
+
 // Run runs the script in an interpreter of its own. The error is an *Error.
 func (s *Script) Run(ctx context.Context, call Call) (Result, error) {
 	if call.Then == nil {
@@ -117,7 +125,7 @@ func (s *Script) perform(ctx context.Context, call Call, then func(run *session)
 }
 
 func newSession(ctx context.Context, script *Script, call Call) *session {
-	s := &session{script: script, call: call, meter: newMeter(ctx, call.Limits)}
+	s := &session{script: script, call: call, meter: newMeter(ctx, call.Limits), turn: make(turn, 1)}
 	s.state = lua.NewState(lua.Options{
 		CallStackSize:    call.Limits.Depth,
 		RegistrySize:     256,

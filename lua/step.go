@@ -151,6 +151,9 @@ func (s *session) storeResults(l *lua.LState, scope *replay.Scope, results []lua
 			return "", values[0], nil
 		}
 	}
+	if scope != nil && scope.IsSecret(exact) { // the journal would mask a part of it, such as a number
+		return "", nil, errStoredSecret
+	}
 	if e.shares && scope != nil { // plain JSON would repeat such a table, perhaps without an end
 		return exact, nil, nil
 	}

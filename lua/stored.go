@@ -149,10 +149,13 @@ func (e *encoder) addField(path string, stored *storedTable, k, v lua.LValue) er
 		stored.Items = append(stored.Items, value)
 		return nil
 	}
-	key, err := e.encode("a key", k)
+	key, err := e.encode(path+keySuffix, k)
 	stored.Pairs = append(stored.Pairs, key, value)
 	return err
 }
+
+// keySuffix makes the path of a field that of its key.
+const keySuffix = " (its key)"
 
 // fieldPath names a field of a table.
 func fieldPath(table string, k lua.LValue) string {

@@ -203,6 +203,9 @@ func (s *session) isSecretText(text string) bool {
 
 // looksSecret reports whether a text may be a secret, by the name of its variable or as the address of a webhook.
 func looksSecret(path, text string) bool {
+	if strings.HasSuffix(path, keySuffix) {
+		return false
+	}
 	name := path[strings.LastIndex(path, ".")+1:]
 	isURL := strings.Contains(text, "://")
 	return secret.ByName(name, text) || strings.EqualFold(name, "authorization") || (isURL && secret.LooksRandom(text))

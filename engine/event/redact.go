@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -78,6 +79,12 @@ func redactBody(body Body, redact func(string) string) Body {
 		return b
 	case StageDone:
 		b.Result = redactValue(b.Result, redact)
+		return b
+	case replay.Batch:
+		b.Entries = slices.Clone(b.Entries)
+		for i := range b.Entries {
+			b.Entries[i].Value = redact(b.Entries[i].Value)
+		}
 		return b
 	case module.Moved:
 		b.Error = redact(b.Error)
@@ -279,6 +286,7 @@ func redactUndo(u module.Undo, redact func(string) string) module.Undo {
 	if u.Origin != nil {
 		origin := *u.Origin
 		origin.Function, origin.Values = redact(origin.Function), maps.Clone(origin.Values)
+		origin.Record = redact(origin.Record)
 		for name, value := range origin.Values {
 			if text, ok := value.(string); ok {
 				origin.Values[name] = redact(text)

@@ -142,7 +142,7 @@ func undoRequest(t module.Target, u lua.Undo) (undo.Request, error) {
 		r.Origin.Limit = limitOf(t)
 		r.Summary = u.Function + listedValues(u.Values)
 	}
-	recorded := strings.Join(slices.Concat([]string{r.Summary, r.Command.Script}, r.Command.Argv, u.Steps), "\n")
+	recorded := strings.Join(slices.Concat([]string{r.Summary, r.Command.Script, u.Record}, r.Command.Argv, u.Steps), "\n")
 	if secrets := module.SecretsOf(t); secrets != nil && secrets.RedactCommand(recorded) != recorded {
 		return r, errors.New("it contains a secret, which must not be on record: call secret(…) in a function of undo.define")
 	}

@@ -1,0 +1,98 @@
+package replay
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// entriesOf reads "kind scope key value" for each entry, with "-" for an empty text. A Begun has its value as its task.
+func entriesOf(text string) (entries []Entry) {
+	for line := range strings.SplitSeq(text, ",") {
+		w := append(strings.Fields(line), "", "", "")
+		for i := range w {
+			w[i] = strings.TrimPrefix(w[i], "-")
+		}
+		entries = append(entries, Entry{Kind: Kind(w[0]), Scope: w[1], Key: w[2], Value: w[3], Tasks: []string{w[3]}})
+	}
+	return entries
+}
+
+func TestWhichCallsAndStepsAResumeRepeats(t *testing.T) {
+	for journal, want := range map[string]string{
+		"change - a, change s b": "",
+		"change - a, change s b, change s/#1 c, restart s, change s d": "b c d",
+		"restart s, change s a, process, change s b":                   "a",
+		"change - a, undo - u, begun - b, change - b, reverted - u":    "b",
+		"change - a, undo - u, change - b, dropped - u, reverted - u":  "",
+		"undo - u, change - a":                                                                                       "",
+		"begun - a x/drain, registered - d x/drain, change - a":                                                      "a",
+		"begun - a x/drain, registered - d x/drain, change - a, dropped - d":                                         "",
+		"step s 1, begun s a x/s/drain, registered - d x/s/drain, change s a, completed s, change - b, reverted - d": "a b s",
+		"step s 1, begun s a x/s/up, registered - d x/s/up/hook, reverted - d, change s a, completed s":              "",
+		"undo - u, step s1 1, begun s1 a, step s2 1, begun s2 b, step w 2, begun w c, reverted - u":                  "a b c s1 s2",
+		"undo - u, begun - a, step s 1, begun s b, reverted - u":                                                     "a b",
+	} {
+		p := readPast(entriesOf(journal), false)
+		again := slices.Collect(maps.Keys(p.reopened))
+		for at, c := range p.calls {
+			if c.void {
+				again = append(again, at.key)
+			}
+		}
+		slices.Sort(again)
+		assert.Equal(t, want, strings.Join(again, " "), journal)
+	}
+	assert.True(t, readPast(entriesOf("change - a"), true).calls[address{"", "a"}].void, "after an edit")
+}
+
+func TestARunGetsTheReadingsOfItsPlanThatAChangeFollows(t *testing.T) {
+	read := func(s *Scope, place string, actual float64) float64 {
+		seconds, ok := s.ReadClock(place, actual, func() bool { return true })
+		require.True(t, ok)
+		return seconds
+	}
+	plan := New(Config{Redact: strings.Clone})
+	read(plan, "name", 100)
+	require.NoError(t, plan.Start([]string{"snapshot"}).Begin(t.Context(), false))
+	read(plan, "report", 100)
+
+	run := New(Config{Redact: strings.Clone, Planned: plan.Readings()})
+	assert.InDelta(t, 100, read(run, "name", 5000), 0)
+	assert.InDelta(t, 130, read(run, "report", 5030), 0, "the clock goes on from the plan")
+	assert.InDelta(t, 5040, read(run.BeginStep("s", "line"), "name", 5040), 0)
+	assert.InDelta(t, 5050, read(run, "report", 5050), 0, "a step ends the lag")
+}
+
+func TestACallWhoseResultIsLostIsMadeAgainWithTheCallsAfterIt(t *testing.T) {
+	var journal []Entry
+	first := New(Config{Redact: strings.Clone, Write: func(_ context.Context, b Batch) error {
+		journal = append(journal, b.Entries...)
+		return nil
+	}})
+	for _, name := range []string{"before", "request", "after"} {
+		call := first.Start([]string{name})
+		require.NoError(t, call.Begin(t.Context(), true))
+		require.NoError(t, call.End(t.Context(), Outcome{Value: name, Confidential: name == "request"}))
+	}
+	resume := New(Config{Redact: strings.Clone, Past: journal})
+	var replayed []string
+	for _, name := range []string{"before", "request", "after"} {
+		call := resume.Start([]string{name})
+		assert.True(t, call.ChangedBefore())
+		replayed = append(replayed, call.Replay(func() string { return "line" }))
+	}
+	assert.Equal(t, []string{"before", "", ""}, replayed)
+}
+
+func TestADigestHasNoTraceOfASecret(t *testing.T) {
+	s := New(Config{Redact: strings.NewReplacer("old", "***", "new", "***").Replace})
+	assert.Equal(t, s.Start([]string{"id=7 old"}).Digest, s.Start([]string{"id=7 new"}).Digest)
+	assert.NotEqual(t, s.Start([]string{"id=7 old"}).Digest, s.Start([]string{"id=8 old"}).Digest)
+	assert.NotEqual(t, s.Start([]string{"a", "b"}).Digest, s.Start([]string{"ab"}).Digest)
+}

@@ -1,0 +1,251 @@
+package lua_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/lua"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// recordedRun is a run of a script over several processes. Its host keeps flags: "set x" and "clear x" change one, "get x"
+// reads one, and "need x" is a change that fails without it. "die" ends the first process.
+type recordedRun struct {
+	t     *testing.T
+	steps *memory
+	now   time.Time
+
+	mu      sync.Mutex
+	journal []replay.Entry
+	files   map[string][]byte
+	flags   map[string]bool
+	changes []string
+	printed []string
+	died    bool
+}
+
+func newRecordedRun(t *testing.T, flags ...string) *recordedRun {
+	r := &recordedRun{t: t, steps: &memory{}, now: time.Unix(1000, 0), files: map[string][]byte{}, flags: map[string]bool{}}
+	for _, flag := range flags {
+		r.flags[flag] = true
+	}
+	return r
+}
+
+func (r *recordedRun) SaveOutputs(key string, data []byte) error {
+	r.files[key] = data
+	return nil
+}
+
+func (r *recordedRun) LoadOutputs(key string) ([]byte, bool) {
+	return r.files[key], r.files[key] != nil
+}
+
+func (r *recordedRun) write(_ context.Context, b replay.Batch) error {
+	r.journal = append(r.journal, b.Entries...)
+	return nil
+}
+
+func (r *recordedRun) command(ctx context.Context, c lua.Command, kill func()) (lua.Output, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	verb, flag, _ := strings.Cut(c.Script, " ")
+	if verb == "get" {
+		return lua.Output{Stdout: map[bool]string{true: "yes", false: "no"}[r.flags[flag]]}, nil
+	}
+	call := replay.CallOf(ctx)
+	require.NoError(r.t, call.Begin(ctx, true))
+	switch {
+	case verb == "die" && !r.died:
+		r.died = true
+		kill()
+		return lua.Output{}, ctx.Err()
+	case verb == "need" && !r.flags[flag]:
+		call.Fail()
+		return lua.Output{}, errors.New("not ready")
+	case verb == "set" || verb == "clear":
+		r.flags[flag] = verb == "set"
+	}
+	r.changes = append(r.changes, c.Script)
+	return lua.Output{}, nil
+}
+
+// process runs the script once more, an hour after the last time.
+func (r *recordedRun) process(src string) ([]lua.Value, error) {
+	ctx, kill := context.WithCancel(r.t.Context())
+	defer kill()
+	r.now = r.now.Add(time.Hour)
+	env, machines := world(func(e *lua.Environment) {
+		e.Steps = r.steps
+		e.Now = func() time.Time { return r.now }
+		e.Sleep = func(_ context.Context, d time.Duration) error {
+			r.now = r.now.Add(d)
+			return nil
+		}
+	})
+	machines[0].run = func(ctx context.Context, c lua.Command) (lua.Output, error) { return r.command(ctx, c, kill) }
+	r.journal = append(r.journal, replay.Entry{Kind: replay.Process})
+	root := replay.New(replay.Config{
+		Past: slices.Clone(r.journal), Seed: uint64(len(r.journal)), Write: r.write, Files: r,
+		Redact: strings.NewReplacer(password, "***").Replace, Warn: func(text string) { r.printed = append(r.printed, text) },
+	})
+	call := lua.Call{API: lua.Declare(env), Seed: root.Seed(), Print: func(line string) { r.printed = append(r.printed, line) }}
+	result, err := compile(r.t, lua.New(nil), "x.lua", "local h = host('pve1') "+src).Run(root.In(ctx), call)
+	return result.Values, err
+}
+
+// resumed runs a script that dies, and then resumes it.
+func (r *recordedRun) resumed(src string) []lua.Value {
+	_, err := r.process(src)
+	require.ErrorIs(r.t, err, context.Canceled, src)
+	values, err := r.process(src)
+	require.NoError(r.t, err, src)
+	return values
+}
+
+func TestAStepReturnsWhatItsFunctionReturned(t *testing.T) {
+	for returned, check := range map[string]string{
+		`{[101] = "a", ["101"] = "b", [999999999] = true}`: `a[101] == "a" and a["101"] == "b" and a[999999999]`,
+		`{"x", "y", n = 2, [0.5] = 1, [false] = 3}`:        `#a == 2 and a.n == 2 and a[0.5] == 1 and a[false] == 3`,
+		`nil, "why", 3`:                `a == nil and b == "why" and c == 3`,
+		`"\0\255\200", 1/0, 0.1`:       `a == "\0\255\200" and b == 1/0 and c == 0.1`,
+		`cluster():guests()`:           `a[1].id == 100 and a[1].host.name == "pve1" and a[1]:start()`,
+		`{[h] = 1, at = h}, cluster()`: `a.at == h and a.at:query("get x") == "no" and b.name == "lab"`,
+		`json.decode("[]")`:            `json.encode(a) == "[]"`,
+		`(function() local t = {} t.self = t return t, t end)()`: `a.self == a and b == a`,
+	} {
+		src := `local a, b, c = step("s", function() return ` + returned + ` end) assert(` + check + `) h:run("die")`
+		newRecordedRun(t).resumed(src)
+	}
+}
+
+func TestAResultThatCannotBeStoredIsAnErrorAtItsLine(t *testing.T) {
+	for returned, want := range map[string]string{
+		`{list = {print}}`:        "list[1]: a function cannot be stored",
+		`1, setmetatable({}, {})`: "result 2: a table with a metatable cannot be stored",
+		`{"` + password + `"}`:    "it contains a secret",
+	} {
+		r := newRecordedRun(t)
+		_, err := r.process("\n" + `step("s", function() return ` + returned + ` end)`)
+		require.ErrorContains(t, err, "x.lua:2: step: ", returned)
+		require.ErrorContains(t, err, want, returned)
+		assert.Empty(t, r.steps.kept)
+	}
+}
+
+func TestAResumedScriptEndsAsAnUninterruptedOne(t *testing.T) {
+	for name, src := range map[string]string{
+		"a read that a change alters": `local was = h:query("get x") h:run("clear x") h:run("die") h:run("log " .. was)`,
+		"changes outside steps":       `h:run("clear x") step("s", function() h:run("set x") end) h:run("die")`,
+		"inside an unfinished step":   `step("s", function() if h:query("get x") == "yes" then h:run("clear x") h:run("die") h:run("set x") end end)`,
+		"a wait":                      `wait(function() return h:query("get x") == "yes" end) h:run("clear x") h:run("die")`,
+		"a read that has failed":      `local ok = pcall(h.read, h, "relative") h:run("clear x") h:run("die") h:run("log " .. tostring(ok))`,
+		"outer variables": `local n, t = 0, {} local function add(into, v) into[#into + 1] = v end
+			for i = 1, 2 do step("s" .. i, function() n = n + i total = n add(t, h:query("get x")) h:run("clear x") print("once") end) end
+			h:run("die") h:run("log " .. n .. total .. table.concat(t))`,
+		"the clock": `local name = time.now() h:run("set " .. name) step("s", function() end) h:run("die") h:run("clear " .. name)`,
+		"a deadline": `local deadline = time.now() + 60 h:run("die")
+			while time.now() < deadline do time.sleep(25) h:run("poll") end`,
+		"random numbers": `step("s", function() math.random(1e9) end) local name = math.random(1e9)
+			parallel({1, 2}, function() math.random() end) h:run("set " .. name) h:run("die") h:run("clear " .. name)`,
+	} {
+		whole := newRecordedRun(t, "x")
+		whole.died = true
+		_, err := whole.process(src)
+		require.NoError(t, err, name)
+
+		cut := newRecordedRun(t, "x")
+		cut.resumed(src)
+		assert.Equal(t, whole.changes, cut.changes, name)
+		assert.Equal(t, whole.printed, cut.printed, name)
+	}
+}
+
+func TestAResumeDoesWhatHasFailed(t *testing.T) {
+	for src, want := range map[string]string{
+		`step("a", function() h:run("one") pcall(h.run, h, "need ready") end) step("b", function() h:run("two") h:run("die") end)`: "one,two,need ready,die",
+		`step("a", function() h:run("stop") pcall(h.run, h, "need ready") h:run("start") end) h:run("die")`:                        "stop,start,stop,need ready,start,die",
+		`h:run("one") assert(h:query("get ready") == "yes") h:run("two")`:                                                          "one,two",
+		`step("a", function() h:run("up") if h:query("get ready") == "no" then h:run("back") error("bad") end end)`:                "up,back,up",
+		`if h:query("get ready") == "no" then h:run("die") end h:run("two")`:                                                       "two",
+	} {
+		r := newRecordedRun(t)
+		_, err := r.process(src)
+		require.Error(t, err, src)
+		r.flags["ready"] = true
+		_, err = r.process(src)
+		require.NoError(t, err, src)
+		assert.Equal(t, want, strings.Join(r.changes, ","), src)
+	}
+}
+
+func TestAStepThatCannotBeReplayedMustNotChangeOuterVariables(t *testing.T) {
+	for body, refused := range map[string]bool{
+		`seen = v`: true, `t[v] = 1`: true, `table.insert(t, v)`: true, `local u = t u.x = v`: true, `add(t, v)`: true,
+		`local u = {} u.x = v table.insert(u, v) return u`: false,
+	} {
+		src := `local t = {} local function add(to, v) to[v] = true end
+			step("s", function() local ok, v = pcall(h.query, h, "get x") ` + body + ` end)
+			h:run("die")`
+		r := newRecordedRun(t)
+		_, err := r.process(src)
+		require.Error(t, err)
+		clear(r.files)
+		if _, err = r.process(src); refused {
+			require.ErrorContains(t, err, `the completed step "s" changes a variable outside itself in line `, body)
+			assert.Empty(t, r.changes, body)
+		} else {
+			require.NoError(t, err, body)
+		}
+	}
+}
+
+func TestTextThatAScriptReadsStaysOutOfTheJournal(t *testing.T) {
+	const src = `local text = h:query("get x") h:run("clear x") h:run("die")`
+	r := newRecordedRun(t, "x")
+	_, err := r.process(src)
+	require.Error(t, err)
+	journal, err := json.Marshal(r.journal)
+	require.NoError(t, err)
+	assert.NotContains(t, string(journal), "yes")
+
+	clear(r.files)
+	_, err = r.process(src)
+	require.NoError(t, err)
+	require.Len(t, r.printed, 1)
+	assert.Contains(t, r.printed[0], "x.lua:1: host:query runs again")
+}
+
+func TestStoredCalls(t *testing.T) {
+	r := newRecordedRun(t)
+	r.steps.kept = map[string]lua.Value{"s": nil, "old": map[string]lua.Value{"n": 1.0}}
+	require.NoError(t, json.Unmarshal([]byte(`[
+		{"kind":"seed","value":"7"},
+		{"kind":"change","key":"1bb0bcda3dfca07ea284a5e4ead50bab#1","value":"{\"values\":[{\"id\":1,\"pairs\":[\"stdout\",\"stored\"]}]}","tasks":["x/run"]},
+		{"kind":"result","scope":"s","value":"{\"values\":[{\"id\":1,\"items\":[{\"host\":\"pve2\"}],\"pairs\":[101,{\"bytes\":\"/w==\"}]},{\"ref\":1}]}"}
+	]`), &r.journal))
+	values, err := r.process(`local out = h:run("work").stdout
+		local a, b = step("s", function() end)
+		return out, a[1].name, a[101] == "\255", a == b, step("old", function() h:run("again") end).n`)
+	require.NoError(t, err)
+	assert.Equal(t, []lua.Value{"stored", "pve2", true, true, 1.0}, values)
+	assert.Empty(t, r.changes)
+}
+
+func BenchmarkThousandSteps(b *testing.B) {
+	script := compile(b, lua.New(nil), "x.lua", `for i = 1, 1000 do step("s" .. i, function() return {n = i} end) end`)
+	for b.Loop() {
+		env, _ := world(func(e *lua.Environment) { e.Steps = &memory{} })
+		root := replay.New(replay.Config{Redact: strings.Clone, Write: func(context.Context, replay.Batch) error { return nil }})
+		_, err := script.Run(root.In(b.Context()), lua.Call{API: lua.Declare(env)})
+		require.NoError(b, err)
+	}
+}
