@@ -50,7 +50,7 @@ func takeSnapshot(ctx context.Context, c *call) int {
 		return c.fail(errors.New("snapshots of a machine's memory are not simulated"))
 	}
 	return c.task(ctx, c.k.task+"snapshot", func(ctx context.Context, say func(string)) error {
-		return c.changeUnlocked(ctx, func(conf *Config) error {
+		err := c.changeUnlocked(ctx, func(conf *Config) error {
 			if err := c.canSnapshot(conf, name); err != nil {
 				return err
 			}
@@ -65,9 +65,33 @@ func takeSnapshot(ctx context.Context, c *call) int {
 			if note := c.o.Values["description"]; note != "" {
 				snap["description"] = pvetool.EncodeText(note)
 			}
-			conf.Snapshots[name], conf.Values["parent"] = snap, name
+			snap["snapstate"] = "prepare"
+			conf.Snapshots[name] = snap
+			conf.Values["lock"] = "snapshot"
 			return nil
 		})
+		if err != nil {
+			return err
+		}
+		return c.finishSnapshot(ctx, func(conf *Config) {
+			delete(conf.Snapshots[name], "snapstate")
+			conf.Values["parent"] = name
+		})
+	})
+}
+
+// snapshotTime is how long a guest stays locked while its storage takes or deletes a snapshot.
+const snapshotTime = 2 * time.Second
+
+// finishSnapshot waits for the storage, and then edits and unlocks the config.
+func (c *call) finishSnapshot(ctx context.Context, edit func(*Config)) error {
+	if err := c.m.Sleep(ctx, snapshotTime); err != nil {
+		return err
+	}
+	return c.change(ctx, c.k, c.id, func(conf *Config) error {
+		edit(conf)
+		delete(conf.Values, "lock")
+		return nil
 	})
 }
 
@@ -115,11 +139,19 @@ func noSnapshot(name string) error { return fmt.Errorf("snapshot '%s' does not e
 func deleteSnapshot(ctx context.Context, c *call) int {
 	name := c.args[0]
 	return c.task(ctx, c.k.task+"delsnapshot", func(ctx context.Context, _ func(string)) error {
-		return c.changeUnlocked(ctx, func(conf *Config) error {
-			snap := conf.Snapshots[name]
-			if snap == nil {
+		err := c.changeUnlocked(ctx, func(conf *Config) error {
+			if conf.Snapshots[name] == nil {
 				return noSnapshot(name)
 			}
+			conf.Snapshots[name]["snapstate"] = "delete"
+			conf.Values["lock"] = "snapshot-delete"
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		return c.finishSnapshot(ctx, func(conf *Config) {
+			snap := conf.Snapshots[name]
 			delete(conf.Snapshots, name)
 			for _, child := range append(slices.Collect(maps.Values(conf.Snapshots)), conf.Values) {
 				if child["parent"] != name {
@@ -129,7 +161,6 @@ func deleteSnapshot(ctx context.Context, c *call) int {
 					delete(child, "parent")
 				}
 			}
-			return nil
 		})
 	})
 }
