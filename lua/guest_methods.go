@@ -2,6 +2,7 @@ package lua
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,13 +11,15 @@ import (
 
 const guestUnreadable = "the guest is gone, or its node cannot be read"
 
+var errGuestMethod = errors.New("the guests of this environment do not support it")
+
 func guestOf(args []Value) Guest { return args[0].(guestObject).Guest }
 
 func guestClass() Class {
 	c := Class{
 		Name: typeGuest, Doc: "A virtual machine or container: a table of these fields, with methods. Each method finds the guest on the node that has it now, and updates the fields. " +
 			"Methods that change it do nothing if it is already as wanted, wait for the result, and verify it. Gates refuse them, and `--check` only lists them.",
-		Methods: append([]Func{guestRun(), query(guestRun(), `cluster():guest(100)`), guestConfig(), guestSnapshots()}, guestChanges()...),
+		Methods: append([]Func{guestRun(), query(guestRun(), `cluster():guest(100)`), guestConfig(), guestSnapshots(), guestCanSnapshot()}, guestChanges()...),
 	}
 	for _, p := range guestFields {
 		c.Fields = append(c.Fields, Field{Param: p})
@@ -67,6 +70,27 @@ func guestSnapshots() Func {
 	}
 }
 
+// SnapshotChecker is a Guest that also has the method can_snapshot.
+type SnapshotChecker interface {
+	Guest
+	CanSnapshot(ctx context.Context) (bool, error)
+}
+
+func guestCanSnapshot() Func {
+	return Func{
+		Name: "can_snapshot", Doc: "Whether the guest can have snapshots. A template cannot, nor can a guest with a volume whose storage or format has none.",
+		Returns: []Param{{Name: "possible", Type: typeBool, Doc: "whether it can"}},
+		Errors:  guestUnreadable, Example: `if not cluster():guest(100):can_snapshot() then print("back it up instead") end`,
+		Call: func(ctx context.Context, args []Value) ([]Value, error) {
+			g, ok := guestOf(args).(SnapshotChecker)
+			if !ok {
+				return nil, errGuestMethod
+			}
+			return oneResult(g.CanSnapshot(ctx))
+		},
+	}
+}
+
 func guestChanges() []Func {
 	name := Param{Name: "name", Type: typeText, Doc: "the snapshot's name"}
 	all := []Func{
@@ -100,7 +124,7 @@ func guestChanges() []Func {
 			},
 		},
 		{
-			Name: "snapshot", Doc: "Takes a snapshot, unless there is one of that name. A guest whose storage cannot do that is refused, also with `--check`.",
+			Name: "snapshot", Doc: "Takes a snapshot, unless there is one of that name. A guest whose storage cannot do that is refused, also with `--check`; `can_snapshot` tells beforehand.",
 			Params: []Param{name, optionsParam(
 				Param{Name: "description", Type: typeText, Optional: true, Default: "", Doc: "its description"},
 				Param{Name: "memory", Type: typeBool, Optional: true, Default: false, Doc: "include the memory of a running VM"},

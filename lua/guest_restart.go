@@ -2,7 +2,6 @@ package lua
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 )
@@ -35,7 +34,7 @@ func restartable(args []Value, options map[string]Value) (g RestartableGuest, un
 	}
 	g, ok := guestOf(args).(RestartableGuest)
 	if !ok {
-		return nil, false, errors.New("the guests of this environment do not support it")
+		return nil, false, errGuestMethod
 	}
 	return g, len(allowed) > 0, nil
 }

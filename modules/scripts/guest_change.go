@@ -30,7 +30,7 @@ type guestTask struct {
 	risk   module.Risk
 	grace  time.Duration // the time that the guest itself may take
 	// possible, if set, is asked once before a change is planned.
-	possible func(ctx context.Context) error
+	possible func(ctx context.Context, d guest.Detail) error
 }
 
 func (g *scriptGuest) Start(ctx context.Context) (bool, error) {
@@ -48,23 +48,27 @@ func (g *scriptGuest) Set(ctx context.Context, options map[string]string) (bool,
 
 func (g *scriptGuest) Snapshot(ctx context.Context, name, description string, memory bool) (bool, error) {
 	op := guest.TakeSnapshot{Name: name, Description: description, Memory: memory, Time: time.Now().Unix()}
-	return g.change(ctx, guestTask{Operation: op, name: "snapshot", action: module.Create, possible: g.canSnapshot})
+	return g.change(ctx, guestTask{Operation: op, name: "snapshot", action: module.Create, possible: g.refuseSnapshot})
 }
 
-// canSnapshot asks Proxmox VE, since every storage plugin decides for itself.
-func (g *scriptGuest) canSnapshot(ctx context.Context) error {
+var _ lua.SnapshotChecker = (*scriptGuest)(nil)
+
+// CanSnapshot asks Proxmox VE, since every storage plugin decides for itself.
+func (g *scriptGuest) CanSnapshot(ctx context.Context) (bool, error) {
 	d, err := g.locate(ctx)
-	if err != nil {
-		return err
+	if err != nil || d.Template {
+		return false, err
 	}
 	answer, err := g.c.API(ctx, fmt.Sprintf("/nodes/%s/%s/%d/feature", d.Node, d.Kind.API(), d.ID), map[string]string{"feature": "snapshot"})
-	if err != nil {
+	fields, _ := answer.(map[string]any)
+	return fields["hasFeature"] == 1.0 || fields["hasFeature"] == true, err
+}
+
+func (g *scriptGuest) refuseSnapshot(ctx context.Context, d guest.Detail) error {
+	if possible, err := g.CanSnapshot(ctx); possible || err != nil {
 		return err
 	}
-	if fields, _ := answer.(map[string]any); fields["hasFeature"] != 1.0 && fields["hasFeature"] != true {
-		return fmt.Errorf("%s cannot have snapshots: the storage or format of one of its volumes has none; see `%s config %d` on %s", d, d.Kind.Tool(), d.ID, d.Node)
-	}
-	return nil
+	return fmt.Errorf("%s cannot have snapshots: the storage or format of one of its volumes has none; see `%s config %d` on %s", d, d.Kind.Tool(), d.ID, d.Node)
 }
 
 func (g *scriptGuest) DeleteSnapshot(ctx context.Context, name string) (bool, error) {
@@ -76,7 +80,11 @@ func (g *scriptGuest) change(ctx context.Context, task guestTask) (bool, error) 
 	if g.c.perform == nil {
 		return false, errReadOnlyGuest
 	}
-	d, err := g.read(ctx)
+	matters := isAnyJob
+	if _, stops := task.Operation.(guest.Shutdown); stops { // it follows an earlier shutdown itself
+		matters = isChangeJob
+	}
+	d, err := g.readIdle(ctx, matters)
 	if err != nil {
 		return false, err
 	}
@@ -85,7 +93,7 @@ func (g *scriptGuest) change(ctx context.Context, task guestTask) (bool, error) 
 	case step == nil:
 		return false, nil
 	case task.possible != nil:
-		if err := task.possible(ctx); err != nil {
+		if err := task.possible(ctx, d); err != nil {
 			return false, err
 		}
 	}
@@ -122,9 +130,12 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 		limit := guestJobTimeout + 2*task.grace
 		command := transport.Command{Script: step.Script, Argv: step.Argv, Mutates: true, Timeout: limit}
 		// Detached: a snapshot that dies with the connection leaves the guest locked.
-		job := module.Job{Name: fmt.Sprintf("guest-%d", g.id), Command: command, Timeout: limit}
+		job := module.Job{Name: changeJob(d), Command: command, Timeout: limit}
 		if step.Script != "" {
 			job.Name = d.ShutdownJob(step.HAState)
+		}
+		if err := g.discardRestarts(ctx, a, d); err != nil {
+			return err
 		}
 		r, err := a.Detach(ctx, d.Node, job)
 		if err == nil {

@@ -3,13 +3,11 @@ package scripts
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
-	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lua"
 )
@@ -49,11 +47,8 @@ func (g *scriptGuest) restart(ctx context.Context, task restartTask) (bool, erro
 	if g.c.perform == nil {
 		return false, errReadOnlyGuest
 	}
-	d, err := g.read(ctx)
+	d, err := g.readIdle(ctx, isAnyJob)
 	if err != nil {
-		return false, err
-	}
-	if err := g.awaitEarlierRestart(ctx, d); err != nil {
 		return false, err
 	}
 	done := false
@@ -83,34 +78,6 @@ func (g *scriptGuest) restart(ctx context.Context, task restartTask) (bool, erro
 		g.remember(task.Predict(d))
 	}
 	return changed, err
-}
-
-// awaitEarlierRestart waits for the job of a run that was cut off. Meanwhile the guest is locked, stopped or ignored by HA, and
-// would be misjudged. A resumed run then takes that job's result instead of doing the work again.
-func (g *scriptGuest) awaitEarlierRestart(ctx context.Context, d guest.Detail) error {
-	if g.c.target == nil { // only runs have jobs
-		return nil
-	}
-	atWork := func(j detach.Left) bool {
-		return j.State == detach.Running && strings.HasPrefix(j.Name, d.ShutdownJob(""))
-	}
-	return g.c.target.WaitFor(ctx, module.Condition{
-		Name: "an earlier job has finished with " + d.String(), Timeout: guestJobTimeout,
-		Check: func(ctx context.Context) error {
-			conn, err := g.c.connect(ctx, d.Node)
-			if err != nil {
-				return module.Fatal(err)
-			}
-			jobs, err := (&detach.Runner{}).List(ctx, conn)
-			if err != nil {
-				return module.Fatal(err)
-			}
-			if i := slices.IndexFunc(jobs, atWork); i >= 0 {
-				return fmt.Errorf("it is still running; see `systemctl status %s` on %s", jobs[i].Unit, d.Node)
-			}
-			return nil
-		},
-	})
 }
 
 func (task restartTask) change(d guest.Detail, step *guest.Step) module.Change {

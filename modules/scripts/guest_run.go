@@ -23,6 +23,9 @@ func (g *scriptGuest) Run(ctx context.Context, c lua.Command) (out lua.Output, e
 	if !c.Mutates {
 		return execute(ctx, g.c.connect, d, c)
 	}
+	if _, err := g.readIdle(ctx, isAnyJob); err != nil {
+		return out, err
+	}
 	ran := false
 	_, err = g.c.perform(ctx, g.node(), fmt.Sprintf("run-%d", g.id), func(ctx context.Context) (*guestChange, error) {
 		if ran { // the command may have stopped the guest
@@ -41,6 +44,9 @@ func (g *scriptGuest) Run(ctx context.Context, c lua.Command) (out lua.Output, e
 				Summary: fmt.Sprintf("run in %s: %s", d, OneLine(c)), Shown: whole(fmt.Sprintf("run in %s: ", d), c),
 			},
 			apply: func(ctx context.Context, a actor) (err error) {
+				if err := g.discardRestarts(ctx, a, d); err != nil {
+					return err
+				}
 				ran = true
 				if out, err = execute(ctx, a.Conn, d, c); err == nil && c.Check {
 					return out.Err()
