@@ -63,7 +63,11 @@ func TestEverydayExamplesAreShort(t *testing.T) {
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
-		require.LessOrEqual(t, strings.Count(string(text), "\n"), 25, file)
+		limit := 25
+		if filepath.Base(file) == "container-updates.lua" { // a whole job, with its failures
+			limit = 100
+		}
+		require.LessOrEqual(t, strings.Count(string(text), "\n"), limit, file)
 		require.NotRegexp(t, ".{121}", string(text), file)
 	}
 }

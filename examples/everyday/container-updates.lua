@@ -1,23 +1,86 @@
--- Upgrades the packages in running Debian and Ubuntu containers, and stops at the first failure.
--- With --check the package lists are not refreshed, so it may show too few updates.
---   pxrun run container-updates.lua -- [tag=prod]
-local upgrade = "apt-get -y -o Dpkg::Options::=--force-confold --with-new-pkgs upgrade"
-local rows = {}
-for _, g in ipairs(cluster():guests({kind = "ct", status = "running", tag = args.tag})) do
-  local system, updates = g:config().ostype, "skipped"
-  if system == "debian" or system == "ubuntu" then
-    g:run("apt-get update -o APT::Update::Error-Mode=any", {timeout = "5m"})
-    -- An installation that was cut off leaves packages that apt no longer counts as updates.
-    local states = g:query({"dpkg-query", "-W", "-f", "${Status}\n"})
-    local unfinished = #regex.all(states, "half-|unpacked|triggers-")
-    if unfinished > 0 then
-      g:run("DEBIAN_FRONTEND=noninteractive dpkg --force-confold --configure -a", {timeout = "1h"})
-    end
-    updates = unfinished + #regex.all(g:query("apt-get -s --with-new-pkgs upgrade"), "(?m)^Inst ")
-    if updates > 0 then
-      g:run("DEBIAN_FRONTEND=noninteractive " .. upgrade, {timeout = "1h"})
-    end
-  end
-  table.insert(rows, {g.id, g.name, system, updates})
+-- Upgrades the packages in Debian and Ubuntu guests, one at a time: snapshot, upgrade, health check, and a rollback
+-- on failure. It stops after a failure, and ends with one summary. VMs need the guest agent.
+-- Without a tag it takes all containers and no VMs. With --check the package lists are not refreshed.
+--   pxrun run container-updates.lua -- [tag=prod] [check='curl -fs localhost']
+local SNAPSHOT = "before-patching"
+local PROBE = {changes = false, check = false}
+
+-- The lock makes a resumed run wait for the command that the killed one left running.
+local function run(g, command)
+  local r = g:run({"flock", "/run/patching.lock", "env", "DEBIAN_FRONTEND=noninteractive", "sh", "-c", command},
+    {timeout = "1h", check = false})
+  if r.exit == 0 then return end
+  error(("exit %d: %s"):format(r.exit, r.stderr:match("E: [^\n]*") or r.stderr:sub(-200)), 0)
 end
-print(report.table(rows, {"id", "name", "system", "updates"}))
+
+local function passes_check(g) return not args.check or g:run(args.check, PROBE).exit == 0 end
+
+local function failed_units(g)
+  local units = {}
+  for name in g:run("systemctl list-units --state=failed --plain --no-legend", PROBE).stdout:gmatch("(%S+)[^\n]*") do
+    units[name] = true
+  end
+  return units
+end
+
+-- Returns why a guest must be left alone, or nil.
+local function obstacle(g)
+  if not g.host then return "its node is not selected" end
+  if g.status ~= "running" then return "not running" end
+  if not g:can_snapshot() then return "cannot have a snapshot" end
+  local answers, apt = pcall(g.run, g, "command -v apt-get", PROBE)
+  if not answers then return "no answer from the guest or its agent" end
+  if apt.exit ~= 0 then return "no apt" end
+  if g.lock ~= "" then return "locked (" .. g.lock .. ")" end
+  for _, s in ipairs(g:snapshots()) do
+    if s.name == SNAPSHOT then return "an earlier run left the snapshot " .. SNAPSHOT end
+  end
+  if not passes_check(g) then return "unhealthy before the upgrade" end
+end
+
+local function count_updates(g)
+  run(g, "apt-get update -o APT::Update::Error-Mode=any")
+  -- An installation that was cut off leaves packages that apt no longer counts as updates.
+  local unfinished = regex.all(g:query({"dpkg-query", "-W", "-f", "${Status}\n"}), "half-|unpacked|triggers-")
+  return #unfinished + #regex.all(g:query("apt-get -s --with-new-pkgs upgrade"), "(?m)^Inst ")
+end
+
+local function upgrade(g, failed_before)
+  run(g, "dpkg --force-confold --configure -a && apt-get -y -o Dpkg::Options::=--force-confold --with-new-pkgs upgrade")
+  if not pcall(wait, function() return passes_check(g) end) then error("the health check failed", 0) end
+  for name in pairs(failed_units(g)) do
+    if not failed_before[name] then error(name .. " failed", 0) end
+  end
+end
+
+-- Returns what became of a guest, or raises an error.
+local function patch(g)
+  local reason = step("inspect " .. g.id, function() return obstacle(g) end)
+  if reason then return "skipped: " .. reason end
+  local updates, failed_before = step("refresh " .. g.id, function() return count_updates(g), failed_units(g) end)
+  if updates == 0 then return "up to date" end
+  local ok, err = pcall(step, "upgrade " .. g.id, function()
+    g:snapshot(SNAPSHOT)
+    local healthy, failure = pcall(upgrade, g, failed_before)
+    if healthy then return end
+    g:rollback(SNAPSHOT, {start = true})
+    error("rolled back: " .. failure, 0) -- so that a resume tries this guest again
+  end)
+  if ok or err:find("^rolled back") then g:delete_snapshot(SNAPSHOT) end
+  if not ok then error(err, 0) end
+  return "updated: " .. updates
+end
+
+local rows, failure = {}, nil
+for _, g in ipairs(cluster():guests(args.tag and {tag = args.tag} or {kind = "ct"})) do
+  local ok, result = true, "not attempted"
+  if not failure then ok, result = pcall(patch, g) end
+  if not ok then failure = ("guest %d: %s"):format(g.id, result) end
+  table.insert(rows, {g.id, g.name, result})
+end
+
+local summary = report.table(rows, {"id", "name", "result"})
+local subject = failure and "Guest patching stopped" or "Guest patching finished"
+print(summary)
+step(subject, function() notify(subject, summary) end)
+if failure then fail(failure) end

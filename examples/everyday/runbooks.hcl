@@ -75,11 +75,16 @@ runbook "tags" {
 }
 
 runbook "container_updates" {
-  description = "Upgrade the packages in containers"
+  description = "Upgrade the packages in guests, and roll back on failure"
   script      = "container-updates.lua"
 
   argument "tag" {
-    description = "Only containers with this tag."
+    description = "The tag of the containers and VMs. Without one, all containers and no VMs."
+    type        = string
+    default     = null
+  }
+  argument "check" {
+    description = "A read-only command that succeeds in a healthy guest."
     type        = string
     default     = null
   }

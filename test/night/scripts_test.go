@@ -41,6 +41,8 @@ func TestScenarioEachEverydayScriptRunsFromASchedule(t *testing.T) {
 		n.prepare = func(hosts []lab.HostSpec, f *lab.Formed) []lab.HostSpec {
 			f.Guests["pve1"][0].Disks[0].Format = "qcow2"
 			f.Guests["pve1"][1].System = "inner"
+			f.Guests["pve1"][1].Disks[0].Storage = "thin"
+			f.Files["storage.cfg"] += thinStorage
 			f.Guests["pve2"] = append(f.Guests["pve2"], f.Guests["pve3"]...)
 			delete(f.Guests, "pve3")
 			return append(hosts, lab.HostSpec{Name: "inner", Address: subnet + "91", Updates: []string{"libc"}})
@@ -67,7 +69,7 @@ func TestScenarioEachEverydayScriptRunsFromASchedule(t *testing.T) {
 			{"tags", `add = "prod", name = "guest101"`, "changed", says("pve1", "qm config 101", "tags: prod")},
 			{"snapshots", `tag = "prod"`, "changed", says("pve1", "qm listsnapshot 101", "update-20270110-01")},
 			{"rebalance", ``, "changed", says("pve3", "qm list", "10[23] .*running")},
-			{"container-updates", ``, "changed", says("pve1", "pct exec 200 -- apt-get -s upgrade", `\b0 upgraded`)},
+			{"container-updates", ``, "changed", sent(`200 +guest200 +updated`)},
 			{"power", `state = "off"`, "changed", says("pve1", "qm status 101", "stopped")},
 		}
 		all, err := filepath.Glob(folder + "/*.lua")
