@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
 // Environment is what a script may reach. What is nil it may not: the function says so.
@@ -83,6 +84,17 @@ type Command struct {
 	KnownChange string
 	// Check says that a non-zero exit status is a failure.
 	Check bool
+
+	call *replay.Call
+}
+
+// Succeed judges how a command has ended, as Check says. In a runbook it records the output of one that has succeeded.
+func (c Command) Succeed(ctx context.Context, out Output) error {
+	if err := out.Err(); err != nil && c.Check {
+		return err
+	}
+	c.call.Report(ctx, out)
+	return nil
 }
 
 // Output is how a command ended.

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/base/shellscan"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
 // hostObject is a host in a script.
@@ -201,6 +202,10 @@ func runMethod(target func(self Value) (string, runner)) Func {
 				}
 			}
 			name, run := target(args[0])
+			if o["changes"].(bool) { // query has another result
+				c.call = replay.CallOf(ctx)
+				expectResult(ctx, false, func(out any) Value { return out.(Output).fields() })
+			}
 			out, err := run(ctx, c)
 			if err != nil {
 				return nil, err
@@ -208,9 +213,14 @@ func runMethod(target func(self Value) (string, runner)) Func {
 			if err := out.Err(); err != nil && c.Check {
 				return nil, fmt.Errorf("%s: %w", name, err)
 			}
-			return []Value{map[string]Value{"stdout": strings.TrimSuffix(out.Stdout, "\n"), "stderr": strings.TrimSuffix(out.Stderr, "\n"), "exit": out.Exit}}, nil
+			return []Value{out.fields()}, nil
 		},
 	}
+}
+
+// fields is the result of run.
+func (o Output) fields() map[string]Value {
+	return map[string]Value{"stdout": strings.TrimSuffix(o.Stdout, "\n"), "stderr": strings.TrimSuffix(o.Stderr, "\n"), "exit": o.Exit}
 }
 
 // hidden makes a secret of a text; of nil, nothing.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
 // maxBody is how much of an answer is read.
@@ -94,8 +95,12 @@ func (e *Environment) request(ctx context.Context, method, address string, body 
 		return nil, err
 	}
 	response := unsentResponse()
+	call := replay.CallOf(ctx)
+	expectResult(ctx, true, func(response any) Value { return response })
 	send := func(ctx context.Context) (err error) {
-		response, err = x.send(ctx, *e.HTTP)
+		if response, err = x.send(ctx, *e.HTTP); err == nil && options["changes"].(bool) {
+			call.Report(ctx, response)
+		}
 		return err
 	}
 	r := Request{Method: method, Server: x.request.URL.Host, Changes: options["changes"].(bool)}

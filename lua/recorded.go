@@ -164,6 +164,36 @@ func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, resu
 	return o
 }
 
+// expectResult lets a command or a request record its result as soon as it has one. result makes the table of strings and
+// numbers that the script gets. It runs on another goroutine, so the interpreter is not involved.
+func expectResult(ctx context.Context, confidential bool, result func(any) Value) {
+	call := replay.CallOf(ctx)
+	call.Expect(func(given any) replay.Outcome {
+		o := replay.Outcome{Confidential: confidential}
+		tables, secrets := 0, false
+		var store func(v Value) any
+		store = func(v Value) any {
+			switch v := v.(type) {
+			case string:
+				secrets = secrets || call.IsSecret(v)
+				return storedString(v)
+			case map[string]Value:
+				tables++
+				t := &storedTable{ID: tables}
+				for _, name := range keysOf(v) {
+					t.Pairs = append(t.Pairs, name, store(v[name]))
+				}
+				return t
+			}
+			return v
+		}
+		if text := (storedResults{Values: []any{store(result(given))}}).text(); !secrets && !call.IsSecret(text) {
+			o.Value = text
+		}
+		return o
+	})
+}
+
 // replayResults gives the script what a call has returned or raised before.
 func (s *session) replayResults(l *lua.LState, name, text string) int {
 	var stored storedResults

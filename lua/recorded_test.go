@@ -68,6 +68,12 @@ func (r *recordedRun) command(ctx context.Context, c lua.Command, kill func()) (
 		r.died = true
 		kill()
 		return lua.Output{}, ctx.Err()
+	case verb == "last" && !r.died: // the process dies before the script has the result
+		r.died = true
+		r.changes = append(r.changes, c.Script)
+		require.NoError(r.t, c.Succeed(ctx, lua.Output{Stdout: "said\n"}))
+		kill()
+		return lua.Output{}, ctx.Err()
 	case verb == "need" && !r.flags[flag]:
 		call.Fail()
 		return lua.Output{}, errors.New("not ready")
@@ -167,6 +173,12 @@ func TestAResumedScriptEndsAsAnUninterruptedOne(t *testing.T) {
 		assert.Equal(t, whole.changes, cut.changes, name)
 		assert.Equal(t, whole.printed, cut.printed, name)
 	}
+}
+
+func TestACommandIsRecordedBeforeItsChangeIsDone(t *testing.T) {
+	r := newRecordedRun(t)
+	assert.Equal(t, []lua.Value{"said"}, r.resumed(`return h:run("last").stdout`))
+	assert.Equal(t, []string{"last"}, r.changes)
 }
 
 func TestAResumeDoesWhatHasFailed(t *testing.T) {

@@ -96,13 +96,17 @@ func (e *encoder) encodeString(path, text string) (any, error) {
 	if err := e.s.meter.work(len(text) / 64); err != nil {
 		return nil, err
 	}
-	switch {
-	case e.isSecret != nil && e.isSecret(text):
+	if e.isSecret != nil && e.isSecret(text) {
 		return nil, atPath(path, errStoredSecret)
-	case !utf8.ValidString(text):
-		return map[string]string{"bytes": base64.StdEncoding.EncodeToString([]byte(text))}, nil
 	}
-	return text, nil
+	return storedString(text), nil
+}
+
+func storedString(text string) any {
+	if !utf8.ValidString(text) {
+		return map[string]string{"bytes": base64.StdEncoding.EncodeToString([]byte(text))}
+	}
+	return text
 }
 
 func (e *encoder) encodeTable(path string, t *lua.LTable) (_ any, err error) {

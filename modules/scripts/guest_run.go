@@ -48,10 +48,10 @@ func (g *scriptGuest) Run(ctx context.Context, c lua.Command) (out lua.Output, e
 					return err
 				}
 				ran = true
-				if out, err = execute(ctx, a.Conn, d, c); err == nil && c.Check {
-					return out.Err()
+				if out, err = execute(ctx, a.Conn, d, c); err != nil {
+					return err
 				}
-				return err
+				return c.Succeed(ctx, out)
 			},
 		}, nil
 	})

@@ -74,11 +74,10 @@ func NewCommand(c lua.Command, out *lua.Output) module.Module {
 				Shown: whole("run ", c), Impact: module.Impact{Opaque: true},
 				Apply: func(ctx context.Context, t module.Target) (err error) {
 					remote := lua.Remote{Info: lua.HostInfo{Name: host}, Connect: func(ctx context.Context) (transport.Conn, error) { return t.Conn(ctx, host) }}
-					*out, err = remote.Run(ctx, c)
-					if err == nil && c.Check {
-						return out.Err()
+					if *out, err = remote.Run(ctx, c); err != nil {
+						return err
 					}
-					return err
+					return c.Succeed(ctx, *out)
 				},
 			}}, nil
 		},

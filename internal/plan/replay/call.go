@@ -18,6 +18,9 @@ type Call struct {
 
 	tasks         []string
 	begun, failed bool
+	// outcomeOf makes the outcome of what Report is given. reported says that the journal has that outcome.
+	outcomeOf func(result any) Outcome
+	reported  bool
 	// held are the reads that are written only if the call succeeds.
 	held []unwritten
 }
@@ -53,6 +56,9 @@ func (c *Call) Inner(name string) *Scope {
 	inner.caller = c
 	return inner
 }
+
+// IsSecret reports whether a text contains a known secret.
+func (c *Call) IsSecret(text string) bool { return c.scope.IsSecret(text) }
 
 func (c *Call) past() *pastCall { return c.scope.past.calls[address{c.scope.name, c.key}] }
 
@@ -150,6 +156,25 @@ type Outcome struct {
 	Harmless, Confidential bool
 }
 
+// Expect says how Report records a result.
+func (c *Call) Expect(outcomeOf func(result any) Outcome) {
+	if c != nil {
+		c.outcomeOf = outcomeOf
+	}
+}
+
+// Report records the result of a command or request that has succeeded, before the journal calls its change done. A kill
+// between the two would otherwise repeat it.
+func (c *Call) Report(ctx context.Context, result any) {
+	if c == nil || c.outcomeOf == nil || !c.scope.Records() {
+		return
+	}
+	err := c.End(ctx, c.outcomeOf(result))
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	c.reported = err == nil // End tries again
+}
+
 // End records the outcome of a call that was made.
 func (c *Call) End(ctx context.Context, o Outcome) error {
 	s := c.scope
@@ -157,7 +182,7 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 	defer s.mu.Unlock()
 	changed := c.begun || c.ChangedBefore()
 	switch {
-	case c.failed || !s.Records():
+	case c.failed || c.reported || !s.Records():
 	case changed && !o.Failed:
 		return s.write(ctx, append(c.held, unwritten{Entry: c.entry(Change, o.Value), private: o.Confidential}))
 	case o.Selects && c.first && !o.Failed:
