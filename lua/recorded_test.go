@@ -211,7 +211,8 @@ func TestAStepThatCannotBeReplayedMustNotChangeOuterVariables(t *testing.T) {
 		_, err := r.process(src)
 		require.Error(t, err)
 		clear(r.files)
-		if _, err = r.process(src); refused {
+		_, err = r.process(src)
+		if refused {
 			require.ErrorContains(t, err, `the completed step "s" changes a variable outside itself in line `, body)
 			assert.Empty(t, r.changes, body)
 		} else {

@@ -156,7 +156,8 @@ func (c *capture) encodeFunction(path string, f *lua.LFunction) (any, error) {
 // isLibrary reports whether a value is one of Lua's or pxrun's functions, or a table of them.
 func (s *session) isLibrary(v lua.LValue) bool {
 	t, isTable := v.(*lua.LTable)
-	if f, isFunction := v.(*lua.LFunction); !isTable {
+	if !isTable {
+		f, isFunction := v.(*lua.LFunction)
 		return isFunction && f.IsG
 	}
 	functions, others := 0, 0

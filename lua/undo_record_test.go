@@ -138,7 +138,8 @@ func TestWhatAnUndoMayReach(t *testing.T) {
 			undo.define("u", function() ` + test.body + ` end) undo.call("u")`
 		undos, _, err := registerUndos(t, src)
 		require.NoError(t, err)
-		if _, err = runUndo(t, src, undos.all[0], test.inputs); test.refusal == "" {
+		_, err = runUndo(t, src, undos.all[0], test.inputs)
+		if test.refusal == "" {
 			require.NoError(t, err, test.body)
 		} else {
 			require.ErrorContains(t, err, test.refusal, test.body)

@@ -108,7 +108,8 @@ func (due *dueUndo) checkReach(f *Func, name string, args []Value) error {
 		if due.unverified {
 			return errors.New(unverifiedAdvice)
 		}
-		if address, _ := args[0].(string); due.hasValues {
+		if due.hasValues {
+			address, _ := args[0].(string)
 			return checkServer(address, due.named)
 		}
 	}

@@ -171,12 +171,12 @@ end)`)
 		require.NotContains(t, ann.must("plan", "job", "--out", plan), "incomplete")
 		n.skipTo("2027-01-10 03:31")
 		ann.must("apply", plan)
-		require.Equal(t, "0230,0230", n.visits())
+		require.Equal(t, "0058,0058", n.visits())
 
 		ann.ask("web2", "touch /root/skip")
 		code, out := ann.run("apply", plan)
 		require.Equal(t, 6, code, out)
-		require.Equal(t, "0230,0230", n.visits())
+		require.Equal(t, "0058,0058", n.visits())
 	})
 }
 

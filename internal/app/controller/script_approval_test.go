@@ -53,7 +53,8 @@ func TestWithoutAPersonAScriptKeepsToItsPlan(t *testing.T) {
 		}
 		s.shown = newShownChanges(planOfChanges(touch, write("x"), remove("snap-1")), s.stemOf, nil)
 		s.shown.incomplete = c.incomplete
-		if err := s.look(t.Context(), c.run, c.call); c.approved {
+		err := s.look(t.Context(), c.run, c.call)
+		if c.approved {
 			assert.NoError(t, err, name)
 		} else {
 			assert.ErrorContains(t, err, "was not planned", name)
