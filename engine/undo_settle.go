@@ -221,10 +221,12 @@ func (s *Series) settleSeries(r *run, failed error) error {
 			return errors.Join(failed, err)
 		}
 	}
+	// The run fails also if the script has caught the failure of a task.
+	taskFailed := slices.ContainsFunc(s.steps, func(step event.StepSummary) bool { return isFailure(step.Status) })
 	r.undos.resolveUndos(s.work, func(o undo.Origin, from *node) ending {
 		switch {
 		case o.Task == "":
-			return endingOf(failed == nil && r.stopped() == nil)
+			return endingOf(failed == nil && !taskFailed && r.stopped() == nil)
 		case from == nil:
 			return notEnded
 		}

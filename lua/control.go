@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -171,6 +172,26 @@ func (s *session) each(l *lua.LState, n, limit int, f func(thread *lua.LState, i
 	return failed
 }
 
+// beginWait gives the function that ends a wait whose time is over. If the same wait has timed out before a resume, and
+// the script has acted on that, it times out at once.
+func (s *session) beginWait(l *lua.LState, timeout time.Duration) (timeOut func()) {
+	raise := func() {
+		s.explained = true
+		l.RaiseError("wait: timed out after %s", timeout)
+	}
+	if s.root == nil {
+		return raise
+	}
+	call := s.scopeOf(l).Start([]string{"wait", s.place(l)})
+	if call.Replay(func() string { return "wait" }) != "" {
+		raise()
+	}
+	return func() {
+		_ = call.End(s.meter.ctx, replay.Outcome{Value: "timed out", Harmless: true}) // a read is only noted, which cannot fail
+		raise()
+	}
+}
+
 // poll asks the condition of a wait once. If it holds, its value stays on the stack.
 func (s *session) poll(l *lua.LState, f *lua.LFunction) (holds bool) {
 	s.waits[l]++
@@ -194,6 +215,7 @@ func waiting(env Environment) builtin {
 	return func(s *session, l *lua.LState, args []Value) int {
 		f, options := args[0].(*Function).f, args[1].(map[string]Value)
 		timeout, every := options["timeout"].(time.Duration), max(options["every"].(time.Duration), 10*time.Millisecond)
+		timeOut := s.beginWait(l, timeout)
 		end := env.Now().Add(timeout)
 		pause := min(every, 100*time.Millisecond)
 		for {
@@ -210,8 +232,7 @@ func waiting(env Environment) builtin {
 			}
 			left := end.Sub(env.Now())
 			if left <= 0 {
-				s.explained = true
-				l.RaiseError("wait: timed out after %s", timeout)
+				timeOut()
 			}
 			if err := s.sleep(env, min(pause, left)); err != nil {
 				s.raise(l, "wait", err)

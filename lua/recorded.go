@@ -142,6 +142,7 @@ func markChanged(f *Func, values []Value) {
 var harmlessCalls = []string{
 	"cluster:guests", "cluster:guest", "cluster:votes", "cluster:ceph", "cluster:ha", "time.sleep", "host:write",
 	"guest:start", "guest:shutdown", "guest:set", "guest:snapshot", "guest:delete_snapshot", "guest:migrate",
+	"guest:can_snapshot",
 }
 
 func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, results []lua.LValue, failure error) replay.Outcome {

@@ -98,13 +98,15 @@ func (r *recordedRun) process(src string) ([]lua.Value, error) {
 		}
 	})
 	machines[0].run = func(ctx context.Context, c lua.Command) (lua.Output, error) { return r.command(ctx, c, kill) }
-	r.journal = append(r.journal, replay.Entry{Kind: replay.Process})
 	root := replay.New(replay.Config{
 		Past: slices.Clone(r.journal), Seed: uint64(len(r.journal)), Write: r.write, Files: r,
 		Redact: strings.NewReplacer(password, "***").Replace, Warn: func(text string) { r.printed = append(r.printed, text) },
 	})
 	call := lua.Call{API: lua.Declare(env), Seed: root.Seed(), Print: func(line string) { r.printed = append(r.printed, line) }}
 	result, err := compile(r.t, lua.New(nil), "x.lua", "local h = host('pve1') "+src).Run(root.In(ctx), call)
+	if ctx.Err() == nil {
+		r.journal = append(r.journal, replay.Entry{Kind: replay.Ended})
+	}
 	return result.Values, err
 }
 
@@ -152,8 +154,14 @@ func TestAResumedScriptEndsAsAnUninterruptedOne(t *testing.T) {
 		"a read that a change alters": `local was = h:query("get x") h:run("clear x") h:run("die") h:run("log " .. was)`,
 		"changes outside steps":       `h:run("clear x") step("s", function() h:run("set x") end) h:run("die")`,
 		"inside an unfinished step":   `step("s", function() if h:query("get x") == "yes" then h:run("clear x") h:run("die") h:run("set x") end end)`,
-		"a wait":                      `wait(function() return h:query("get x") == "yes" end) h:run("clear x") h:run("die")`,
-		"a read that has failed":      `local ok = pcall(h.read, h, "relative") h:run("clear x") h:run("die") h:run("log " .. tostring(ok))`,
+		"a failure that was caught": `h:run("one") step("s", function() h:run("log " .. tostring(pcall(h.run, h, "need y"))) end)
+			h:run("set y") h:run("die")`,
+		"an error that was caught": `local ok = pcall(step, "s", function() h:run("one") assert(h:query("get y") == "yes") end)
+			h:run("set y") h:run("die") h:run("log " .. tostring(ok))`,
+		"a wait that has timed out": `local ok = pcall(wait, function() return h:query("get y") == "yes" end)
+			h:run("set y") h:run("die") h:run("log " .. tostring(ok))`,
+		"a wait":                 `wait(function() return h:query("get x") == "yes" end) h:run("clear x") h:run("die")`,
+		"a read that has failed": `local ok = pcall(h.read, h, "relative") h:run("clear x") h:run("die") h:run("log " .. tostring(ok))`,
 		"outer variables": `local n, t = 0, {} local function add(into, v) into[#into + 1] = v end
 			for i = 1, 2 do step("s" .. i, function() n = n + i total = n add(t, h:query("get x")) h:run("clear x") print("once") end) end
 			h:run("die") h:run("log " .. n .. total .. table.concat(t))`,
@@ -183,19 +191,21 @@ func TestACommandIsRecordedBeforeItsChangeIsDone(t *testing.T) {
 
 func TestAResumeDoesWhatHasFailed(t *testing.T) {
 	for src, want := range map[string]string{
-		`step("a", function() h:run("one") pcall(h.run, h, "need ready") end) step("b", function() h:run("two") h:run("die") end)`: "one,two,need ready,die",
-		`step("a", function() h:run("stop") pcall(h.run, h, "need ready") h:run("start") end) h:run("die")`:                        "stop,start,stop,need ready,start,die",
-		`h:run("one") assert(h:query("get ready") == "yes") h:run("two")`:                                                          "one,two",
-		`step("a", function() h:run("up") if h:query("get ready") == "no" then h:run("back") error("bad") end end)`:                "up,back,up",
-		`if h:query("get ready") == "no" then h:run("die") end h:run("two")`:                                                       "two",
+		`step("a", function() h:run("one") pcall(h.run, h, "need ready") end) step("b", function() h:run("two") end)`: "one,two,need ready",
+		`step("a", function() h:run("stop") pcall(h.run, h, "need ready") h:run("start") end)`:                        "stop,start,stop,need ready,start",
+		`pcall(step, "a", function() h:run("stop") h:run("need ready") end) h:run("start")`:                           "stop,start,stop,need ready,start",
+		`h:run("one") assert(h:query("get ready") == "yes") h:run("two")`:                                             "one,two",
+		`step("a", function() h:run("up") if h:query("get ready") == "no" then h:run("back") error("bad") end end)`:   "up,back,up",
+		`if h:query("get ready") == "no" then h:run("die") end h:run("two")`:                                          "two",
 	} {
 		r := newRecordedRun(t)
-		_, err := r.process(src)
-		require.Error(t, err, src)
+		_, _ = r.process(src) // it may catch its failure
 		r.flags["ready"] = true
-		_, err = r.process(src)
+		_, err := r.process(src)
 		require.NoError(t, err, src)
 		assert.Equal(t, want, strings.Join(r.changes, ","), src)
+		repeats := slices.Contains(r.changes[1:], r.changes[0])
+		assert.Equal(t, repeats, strings.Contains(strings.Join(r.printed, "\n"), "x.lua:1: host:run runs again"), src)
 	}
 }
 

@@ -142,14 +142,13 @@ func (s *session) storeResults(l *lua.LState, scope *replay.Scope, results []lua
 	if err != nil {
 		return "", nil, err
 	}
+	if len(values) == 1 && isPlainJSON(values[0]) {
+		if plain, err = s.exactValue(results[0]); err == nil && writable(plain) == nil {
+			return "", plain, nil
+		}
+	}
 	if exact = (storedResults{Values: values}).text(); len(exact) > maxText {
 		return "", nil, fmt.Errorf("it takes more than %s", size(maxText))
-	}
-	switch values[0].(type) {
-	case nil, bool, float64, string:
-		if len(values) == 1 {
-			return "", values[0], nil
-		}
 	}
 	if scope != nil && scope.IsSecret(exact) { // the journal would mask a part of it, such as a number
 		return "", nil, errStoredSecret

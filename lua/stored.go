@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"unicode/utf8"
 
@@ -187,6 +188,24 @@ func (e *encoder) encodeAll(values []lua.LValue) (all []any, err error) {
 		}
 	}
 	return all, nil
+}
+
+// isPlainJSON reports whether an encoded value has only scalars, lists, and tables with strings as keys.
+func isPlainJSON(stored any) bool {
+	switch stored := stored.(type) {
+	case nil, bool, float64, string:
+		return true
+	case *storedTable:
+		for i, v := range stored.Pairs {
+			_, isText := v.(string)
+			if isKey := i%2 == 0; (isKey && !isText) || !isPlainJSON(v) {
+				return false
+			}
+		}
+		mixed := len(stored.Pairs) > 0 && (len(stored.Items) > 0 || stored.List)
+		return stored.Guest == nil && !mixed && !slices.ContainsFunc(stored.Items, func(v any) bool { return !isPlainJSON(v) })
+	}
+	return false
 }
 
 // storedResults are the results of a call or a step.

@@ -8,8 +8,10 @@ func (f *Folding) addCalls(e Event) {
 	switch b := e.Body.(type) {
 	case replay.Batch:
 		h.Calls = append(h.Calls, b.Entries...)
-	case RunStarted:
-		h.addCall(replay.Entry{Kind: replay.Process})
+	case RunDone:
+		if b.Status != Cancelled {
+			h.addCall(replay.Entry{Kind: replay.Ended})
+		}
 	case StageDone:
 		if !b.Before {
 			h.addCall(replay.Entry{Kind: replay.Completed, Scope: b.Stage})

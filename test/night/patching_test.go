@@ -189,8 +189,9 @@ func TestScenarioPatchingIsKilledAndResumed(t *testing.T) {
 		drawn := rand.New(rand.NewPCG(*seedFlag, 0)).Perm(last - first)
 		for i, offset := range drawn[:min(cmp.Or(*cutsFlag, 4), len(drawn))] {
 			after := first + offset + 1
+			keepsState := i%2 == 0 || offset == 0 // the nodes have no record before the first change
 			t.Run(fmt.Sprintf("%s/%d-%s", name, after, events[after-1]), func(t *testing.T) {
-				simulate(t, sunday, func(_ *testing.T, n *night) { n.playPatching(check, after, i%2 == 0) })
+				simulate(t, sunday, func(_ *testing.T, n *night) { n.playPatching(check, after, keepsState) })
 			})
 		}
 	}

@@ -46,6 +46,15 @@ func TestScenarioGeneratedScripts(t *testing.T) {
 	require.GreaterOrEqual(t, counts["complete plans"], counts["scripts"]/10, "too few plans are complete")
 }
 
+// TestScenarioScriptsThatCatchFailures has scripts that are killed after they have caught a failure. Few seeds draw them.
+func TestScenarioScriptsThatCatchFailures(t *testing.T) {
+	for _, seed := range []uint64{27, 102, 114, 224} {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { newScriptTrial(t, drawScript(seed), seed, map[string]int{}).check() })
+		})
+	}
+}
+
 // scriptTrial is a script on its lab.
 type scriptTrial struct {
 	*site

@@ -77,7 +77,8 @@ func (s *session) runScript(ctx context.Context, obstacle error) error {
 	}
 	err := s.detachNow(ctx)
 	if err == nil {
-		err = run.interpret(run.newLog().In(run.series.Context()))
+		log := run.newLog()
+		err = cmp.Or(run.interpret(log.In(run.series.Context())), earlierFailures(log.ReplayedFailures()))
 	}
 	if err != nil && !errors.Is(err, engine.ErrInterrupted) && !errors.Is(err, engine.ErrHandedOver) {
 		s.note(err.Error())
@@ -87,6 +88,9 @@ func (s *session) runScript(ctx context.Context, obstacle error) error {
 	}
 	summary, err := run.series.End(ctx, err)
 	code := engine.ExitCode(summary, err)
+	if killedAfterChanges := s.past != nil && !s.past.Ended && s.past.Changes > 0; killedAfterChanges && code == engine.ExitFailed {
+		code = engine.ExitPartly // as without the kill
+	}
 	if err != nil {
 		return Fail(code, &ScriptError{err})
 	}

@@ -2,11 +2,13 @@ package controller
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
@@ -15,7 +17,10 @@ func (s *scriptRun) newLog() *replay.Scope {
 	cfg := replay.Config{Seed: s.seed(), Redact: s.c.Secrets.Redact, Skip: func(stem string) { s.countTask(stem) }}
 	if s.past != nil {
 		cfg.Past = s.past.Calls
-		cfg.Edited = s.edited || s.run.Meta().Extra[extraDigest] != s.scriptDigest
+		cfg.Edited = s.edited
+		if !s.declared() { // a file of the command line is not among the site's sources
+			cfg.Edited = s.run.Meta().Extra[extraDigest] != s.scriptDigest
+		}
 	}
 	if s.run != nil {
 		cfg.Files = s.run
@@ -31,6 +36,14 @@ func (s *scriptRun) newLog() *replay.Scope {
 	}
 	cfg.Warn = func(text string) { _ = s.bus.Emit(context.Background(), "", "", event.Warning{Text: text}) }
 	return replay.New(cfg)
+}
+
+// earlierFailures fails a resumed run whose script has caught failures before the kill, as they would have failed that run.
+func earlierFailures(lines []string) error {
+	if len(lines) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s failed before the run was interrupted. Another resume tries that again", humanize.Few(slices.Compact(lines), 3))
 }
 
 // noteCall remembers which call of the script has asked for tasks, for the plan.

@@ -72,12 +72,19 @@ func (c *Call) Replay(line func() string) string {
 		return ""
 	}
 	if outdated := was.void || s.detached; outdated && was.Kind != Selection && s.rerun == nil {
+		if was.Kind == Change && was.restarted {
+			s.warnOnce(line() + " runs again: its part of the script went on after a failure or raised an error, and starts from its beginning")
+		}
 		return ""
 	}
 	value := s.valueOf(was.Entry)
 	if value == "" && s.rerun == nil {
 		s.detached = s.detached || was.Kind == Change
 		s.warnOnce(line() + " runs again, and may give another result: its first result was secret, or is kept on another controller")
+	}
+	if value != "" && was.Kind == Failure {
+		s.fail()
+		s.failures = append(s.failures, line())
 	}
 	if value != "" && s.cfg.Skip != nil {
 		for _, task := range was.Tasks {
@@ -90,7 +97,7 @@ func (c *Call) Replay(line func() string) string {
 // ChangedBefore reports whether an earlier process has begun the call's change, so that the call counts as changed.
 func (c *Call) ChangedBefore() bool {
 	was := c.past()
-	return was != nil && (was.Kind == Begun || was.Kind == Change)
+	return was != nil && (was.Kind == Begun || was.Kind == Change || was.Kind == Failure)
 }
 
 // AddTask notes the path of a task of the call, without its number.
@@ -182,7 +189,13 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 	defer s.mu.Unlock()
 	changed := c.begun || c.ChangedBefore()
 	switch {
-	case c.failed || c.reported || !s.Records():
+	case c.reported || !s.Records():
+	case c.failed && o.Failed:
+		for _, e := range c.held {
+			s.add(e)
+		}
+		s.add(unwritten{Entry: c.entry(Failure, o.Value)})
+	case c.failed: // a script that it has run has caught the failure
 	case changed && !o.Failed:
 		return s.write(ctx, append(c.held, unwritten{Entry: c.entry(Change, o.Value), private: o.Confidential}))
 	case o.Selects && c.first && !o.Failed:

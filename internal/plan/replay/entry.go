@@ -16,13 +16,15 @@ const (
 	// Begun says that a call is about to make a change, and Change has the results of that call.
 	Begun  Kind = "begun"
 	Change Kind = "change"
+	// Failure has the error of a call whose task has failed. It holds until the run has Ended.
+	Failure Kind = "failure"
 	// Step says that a step begins. Its Key is the place in the script, and its Value the scope around it.
 	Step Kind = "step"
 	// Result has what the function of a step has returned.
 	Result Kind = "result"
 	// Undo says that the script registers the undo with the ID in Key.
 	Undo Kind = "undo"
-	// Restart says that a resume must run the scope from its beginning.
+	// Restart says that the scope must run from its beginning once the run has Ended.
 	Restart Kind = "restart"
 	// Seed has the seed of the random numbers.
 	Seed Kind = "seed"
@@ -30,8 +32,8 @@ const (
 
 // The kinds that stand for other events of the journal.
 const (
-	// Process says that a process of the run begins.
-	Process Kind = "process"
+	// Ended says that the run has failed, and was neither killed nor interrupted. Its resume retries the failures.
+	Ended Kind = "ended"
 	// Completed says that the step in Scope is complete.
 	Completed Kind = "completed"
 	// Registered says that the task in Value has made a temporary change with the ID in Key. Dropped says that later

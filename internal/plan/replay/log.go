@@ -46,6 +46,8 @@ type Log struct {
 	warned map[string]bool
 	// seeded says that the journal has the seed.
 	seeded bool
+	// failures are the lines of the calls whose failures were replayed.
+	failures []string
 	// readings are the clock readings of a plan that a change follows.
 	readings []Entry
 }
@@ -74,6 +76,13 @@ func (l *Log) Readings() []Entry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.readings)
+}
+
+// ReplayedFailures names the calls that had failed before the resume, and were not tried again.
+func (l *Log) ReplayedFailures() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.failures)
 }
 
 // IsReopened reports whether a completed step must run again, since an undo has reverted its work.

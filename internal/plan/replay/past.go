@@ -14,6 +14,8 @@ type pastCall struct {
 	Entry
 	// void says that the call must be made again, unless its step is complete.
 	void bool
+	// restarted says that the reason is a Restart of its scope.
+	restarted bool
 }
 
 // past is what the earlier processes of a run have recorded.
@@ -38,7 +40,8 @@ func readPast(entries []Entry, edited bool) *past {
 	var restarted []string
 	for i, e := range entries {
 		switch e.Kind {
-		case Process:
+		case Ended:
+			p.retryFailures(i, restarted)
 			restarted = nil
 		case Seed:
 			p.seed = e.Value
@@ -48,7 +51,6 @@ func readPast(entries []Entry, edited bool) *past {
 			delete(p.reopened, e.Scope)
 		case Restart:
 			restarted = append(restarted, e.Scope)
-			p.voidCalls(0, i, e.Scope)
 		case Undo, Registered:
 			if _, pending := undos[e.Key]; !pending {
 				undos[e.Key] = i
@@ -61,8 +63,7 @@ func readPast(entries []Entry, edited bool) *past {
 			}
 			delete(undos, e.Key)
 		default:
-			void := edited || slices.ContainsFunc(restarted, func(scope string) bool { return isWithin(e.Scope, scope) })
-			p.order[i] = &pastCall{Entry: e, void: void}
+			p.order[i] = &pastCall{Entry: e, void: edited}
 			p.calls[address{e.Scope, e.Key}] = p.order[i]
 		}
 	}
@@ -72,14 +73,33 @@ func readPast(entries []Entry, edited bool) *past {
 	return p
 }
 
-// isWithin reports whether a scope is another one, an item of it, or a part of a runbook that it has called.
-func isWithin(scope, outer string) bool {
-	return outer == "" || scope == outer || strings.HasPrefix(scope, outer+"/")
+// retryFailures takes account of the end of a run at a position.
+func (p *past) retryFailures(end int, restarted []string) {
+	for _, c := range p.order[:end] {
+		if c == nil {
+			continue
+		}
+		if slices.ContainsFunc(restarted, func(scope string) bool { return p.startsWith(c.Scope, scope) }) {
+			c.restarted = true
+		}
+		c.void = c.void || c.restarted || c.Kind == Failure
+	}
 }
 
-func (p *past) voidCalls(from, to int, scope string) {
+// startsWith reports whether a scope starts again when another one does: it is that scope, one of its items, or a runbook
+// that it has called. A step inside it has its own record.
+func (p *past) startsWith(scope, restarted string) bool {
+	for _, outer := range p.outerScopes(scope) {
+		if outer == restarted || p.steps[outer].Kind == Step {
+			return outer == restarted
+		}
+	}
+	return false
+}
+
+func (p *past) voidCalls(from, to int) {
 	for _, c := range p.order[from:to] {
-		if c != nil && isWithin(c.Scope, scope) {
+		if c != nil {
 			c.void = true
 		}
 	}
@@ -88,12 +108,12 @@ func (p *past) voidCalls(from, to int, scope string) {
 // revert takes account of an undo that was registered at one position, and has run at another.
 func (p *past) revert(registered, now int) {
 	if p.entries[registered].Kind == Undo {
-		p.voidCalls(registered, now, "")
+		p.voidCalls(registered, now)
 		p.reopenNextChange(registered, now)
 		return
 	}
 	if begun := p.callOfTask(registered); begun >= 0 {
-		p.voidCalls(begun, now, "")
+		p.voidCalls(begun, now)
 		for _, step := range p.stepsAround(p.entries[begun].Scope) {
 			p.reopened[step] = true
 		}

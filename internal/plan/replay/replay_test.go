@@ -26,10 +26,13 @@ func entriesOf(text string) (entries []Entry) {
 func TestWhichCallsAndStepsAResumeRepeats(t *testing.T) {
 	for journal, want := range map[string]string{
 		"change - a, change s b": "",
-		"change - a, change s b, change s/#1 c, restart s, change s d": "b c d",
-		"restart s, change s a, process, change s b":                   "a",
-		"change - a, undo - u, begun - b, change - b, reverted - u":    "b",
-		"change - a, undo - u, change - b, dropped - u, reverted - u":  "",
+		"change - a, change s b, change s/#1 c, restart s, change s d, ended":                                        "b c d",
+		"change - a, restart -, step s 1, change s b, change /#1 c, ended":                                           "a c",
+		"restart s, change s a, failure s b":                                                                         "",
+		"failure - a, ended, failure - b":                                                                            "a",
+		"restart s, change s a, ended, change s b":                                                                   "a",
+		"change - a, undo - u, begun - b, change - b, reverted - u":                                                  "b",
+		"change - a, undo - u, change - b, dropped - u, reverted - u":                                                "",
 		"undo - u, change - a":                                                                                       "",
 		"begun - a x/drain, registered - d x/drain, change - a":                                                      "a",
 		"begun - a x/drain, registered - d x/drain, change - a, dropped - d":                                         "",

@@ -24,6 +24,8 @@ type Scope struct {
 	lag float64
 	// failed says that a task has failed in the scope or in one inside it. restarts says that the journal has a Restart.
 	failed, restarts bool
+	// failedInside has the scopes inside this one that have failed.
+	failedInside []*Scope
 	// detached says that a change was made again, so that the later results of the scope no longer hold.
 	detached bool
 	// rerun is set inside a completed step whose function runs again.
@@ -65,6 +67,10 @@ func (s *Scope) Item(n int) *Scope {
 func (s *Scope) Leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.handOver()
+}
+
+func (s *Scope) handOver() {
 	for _, e := range s.waiting {
 		s.outer.add(e)
 	}
@@ -87,17 +93,12 @@ func (s *Scope) BeginStep(name, place string) *Scope {
 func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.failed {
-		return false, nil
+	if s.failed || !s.Records() { // what it has read counts once a change follows
+		s.handOver()
+		return !s.failed, nil
 	}
 	waiting := s.waiting
 	s.waiting = nil
-	if !s.Records() { // the plan's readings count once a change follows
-		for _, e := range waiting {
-			s.outer.add(e)
-		}
-		return true, nil
-	}
 	if _, had := s.past.calls[address{s.name, ""}]; had || result != "" {
 		waiting = append(waiting, unwritten{Entry: Entry{Kind: Result, Scope: s.name, Value: result}})
 	}
@@ -113,8 +114,11 @@ func (s *Scope) Abort(ctx context.Context, raisedHere bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// Outside steps, a check that fails on its last read only needs that read again, and the journal does not have it.
-	onLastRead := s.outer == nil && slices.ContainsFunc(s.waiting, func(e unwritten) bool { return e.Kind == Read })
+	onLastRead := s.outer == nil && slices.ContainsFunc(s.waiting, func(e unwritten) bool { return e.Kind == Read && e.Scope == s.name })
 	s.fail()
+	if s.outer != nil {
+		s.handOver()
+	}
 	if !raisedHere || onLastRead || s.rerun != nil {
 		return nil
 	}
@@ -123,6 +127,9 @@ func (s *Scope) Abort(ctx context.Context, raisedHere bool) error {
 
 func (s *Scope) fail() {
 	for in := s; in != nil; in = in.outer {
+		if !in.failed && in.outer != nil {
+			in.outer.failedInside = append(in.outer.failedInside, in)
+		}
 		in.failed = true
 		if in.caller != nil {
 			in.caller.failed = true
@@ -130,13 +137,17 @@ func (s *Scope) fail() {
 	}
 }
 
-// restart gives the entry that makes a resume run the scope from its beginning, unless the journal has it.
-func (s *Scope) restart() []unwritten {
-	if s.restarts {
-		return nil
+// restart gives the entries that make a resume run the scope from its beginning, unless the journal has them. The steps
+// that have failed inside it start again too, since the scope may have cleaned up after them.
+func (s *Scope) restart() (entries []unwritten) {
+	for _, inner := range s.failedInside {
+		entries = append(entries, inner.restart()...)
 	}
-	s.restarts = true
-	return []unwritten{{Entry: Entry{Kind: Restart, Scope: s.name}}}
+	if !s.restarts {
+		s.restarts = true
+		entries = append(entries, unwritten{Entry: Entry{Kind: Restart, Scope: s.name}})
+	}
+	return entries
 }
 
 // Rerun makes the scope of a completed step. Its function runs again so that its effects on variables are the same.
