@@ -34,6 +34,8 @@ func (vm) Set(context.Context, map[string]string) (bool, error)         { return
 func (vm) Snapshot(context.Context, string, string, bool) (bool, error) { return true, nil }
 func (vm) DeleteSnapshot(context.Context, string) (bool, error)         { return true, nil }
 
+func (vm) CanSnapshot(context.Context) (bool, error) { return true, nil }
+
 func (vm) Reboot(context.Context, time.Duration, bool, bool) (bool, error) { return true, nil }
 func (vm) Rollback(context.Context, string, *bool, bool) (bool, error)     { return true, nil }
 
