@@ -47,7 +47,7 @@ end
 local function upgrade(g, failed_before)
   run(g, "dpkg --force-confold --configure -a && apt-get -y -o Dpkg::Options::=--force-confold --with-new-pkgs upgrade")
   if not pcall(wait, function() return passes_check(g) end) then error("the health check failed", 0) end
-  -- As a change, this answer is in the journal: a resume on another machine must not ask again after the rollback.
+  -- As a change, this answer is in the journal, so that no resume asks again after the rollback.
   for name in pairs(failed_units(g, {check = false})) do
     if not failed_before[name] then error(name .. " failed", 0) end
   end
@@ -57,7 +57,9 @@ end
 local function patch(g)
   local reason = step("inspect " .. g.id, function() return obstacle(g) end)
   if reason then return "skipped: " .. reason end
-  local updates, failed_before = step("refresh " .. g.id, function() return count_updates(g), failed_units(g, PROBE) end)
+  local updates, failed_before = step("refresh " .. g.id, function()
+    return count_updates(g), failed_units(g, PROBE)
+  end)
   if updates == 0 then return "up to date" end
   local ok, err = pcall(step, "upgrade " .. g.id, function()
     g:snapshot(SNAPSHOT)
