@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/runbooks"
@@ -105,7 +106,7 @@ func setKey(t module.Target, key, value string, action module.Action) module.Cha
 
 func planPut(ctx context.Context, t module.Target, a putArgs) (changes []module.Change, err error) {
 	values := map[string]string{}
-	for _, key := range []string{a.Key, a.Needs, a.Purges} {
+	for _, key := range []string{a.Key, a.Needs, a.Purges, "rejected"} {
 		if values[key], err = getKey(ctx, t, key); err != nil {
 			return nil, err
 		}
@@ -119,6 +120,8 @@ func planPut(ctx context.Context, t module.Target, a putArgs) (changes []module.
 	case a.Needs != "" && values[a.Needs] == "":
 		return nil, fmt.Errorf("there is no %s", a.Needs)
 	case have == a.Value:
+	case values["rejected"] == a.Key:
+		takeback.NoteRolledBack(t, t.Host().Name)
 	case a.Value == "":
 		changes = append(changes, setKey(t, a.Key, "", module.Delete))
 	case have == "":

@@ -32,6 +32,8 @@ type pastWork struct {
 	retried map[string]bool
 	// lost has the paths of the tasks that run again for lack of their outputs.
 	lost sync.Map
+	// rolledBack has the hosts on which another run has rolled this run's upgrade back.
+	rolledBack sync.Map
 }
 
 func (e *Engine) readPastWork(b *book) *pastWork {

@@ -66,11 +66,21 @@ func (w *pastWork) leftOutOfService(p parts, host string) bool {
 // isUnprovedHook reports whether a task belongs to a hook that has failed on a host, such as a smoke test, and that a
 // release does not run. A release runs the after hook of each before hook that has made a change.
 func (w *pastWork) isUnprovedHook(n *node, host string) bool {
+	if _, rolledBack := w.rolledBack.Load(host); rolledBack {
+		return false
+	}
 	failed := func(m *node) bool {
 		return m.task.Point == n.task.Point && w.Tasks[progress.Key{Step: m.task.Path, Host: host}].Ending == progress.Failed
 	}
 	opens := func(m *node) bool { return m.counterpart() == n.task.Point && w.hasChanged(m, host) }
 	return n.task.Point != nil && slices.ContainsFunc(w.b.nodes, failed) && !slices.ContainsFunc(w.b.nodes, opens)
+}
+
+// NoteRolledBack implements takeback.Informed.
+func (t *target) NoteRolledBack(host string) {
+	if t.b.past != nil {
+		t.b.past.rolledBack.Store(host, true)
+	}
 }
 
 func (w *pastWork) hasChanged(n *node, host string) bool {

@@ -336,6 +336,19 @@ func TestAResumeRunsOnlyTheFailedHookOnAHostThatSomebodyHasReleased(t *testing.T
 	assert.Empty(t, s.writers("announce"))
 }
 
+func TestAResumeRunsNoHookOnAHostThatWasRolledBack(t *testing.T) {
+	s := siteOf(t, upgradeWithHook, "bc version=2")
+	s.failOn("a", "smoke")
+	require.Error(t, s.start().run())
+	s.failOn("a", "")
+	s.machines["a"].put("drained", "")
+	s.machines["a"].put("version", "1")
+	s.machines["a"].put("rejected", "version")
+
+	require.NoError(t, s.start().run())
+	assert.Equal(t, ",,", s.values("smoke"))
+}
+
 func TestARetryDoesNotWriteAFileOverLaterWork(t *testing.T) {
 	s := siteOf(t, `task "exec" "try" {{ hosts = ["a"]; key = "try"; on_failure = "keep_going" }}
 		task "put" "first" {{ hosts = ["a"]; key = "conf"; value = "first"; when = task.try.failed }}

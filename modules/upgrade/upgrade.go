@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/wayback"
@@ -135,6 +136,9 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 		forecast.Add(&c, args.demand(ctx, t, s, bounded(c, s)))
 		describeWayBack(ctx, t, s, args.limits(), &c.Impact)
 		changes = append(changes, c)
+	}
+	if s.RolledBack() {
+		takeback.NoteRolledBack(t, host)
 	}
 	if overtaken := s.Overtaken(); len(overtaken) > 0 {
 		t.Warn(host, "newer versions were installed meanwhile, and stay: "+strings.Join(overtaken, ", "))

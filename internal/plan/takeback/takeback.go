@@ -26,6 +26,15 @@ type Informed interface {
 	RollsItselfBack() bool
 	// InRun reports whether the run's limit allowed a host before its rollback began.
 	InRun(host string) bool
+	// NoteRolledBack says that a host no longer has the run's upgrade.
+	NoteRolledBack(host string)
+}
+
+// NoteRolledBack tells the engine that a host no longer has the run's upgrade, so that no hook has to test it there.
+func NoteRolledBack(t module.Target, host string) {
+	if part, ok := t.(Informed); ok {
+		part.NoteRolledBack(host)
+	}
 }
 
 // In reports whether a task is part of a rollback. What is wrong with a node may then be the reason for the run.

@@ -111,6 +111,13 @@ func (s State) Overtaken() []string {
 	return out
 }
 
+// RolledBack reports whether the host lacks a version of the pinned set because a rollback has rejected that version.
+func (s State) RolledBack() bool {
+	return slices.ContainsFunc(s.Terms.Set, func(c Change) bool {
+		return c.To != "" && s.Versions[c.Name] != c.To && s.Boot.Rejected.Has(c.Name, c.To)
+	})
+}
+
 // Estimated reports whether Upgrade is only an estimate.
 func (s State) Estimated() bool {
 	return !s.Terms.Pinned && s.Terms.Tested != nil && !s.Upgrade.Nothing()

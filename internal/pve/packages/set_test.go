@@ -63,3 +63,12 @@ func TestPinsOfAnUpgradeToTestedVersions(t *testing.T) {
 	require.Equal(t, []string{"behind"}, s.NotOffered())
 	require.Equal(t, neverFetched, s.ListAge, "newer lists may have it")
 }
+
+func TestAHostIsRolledBackIfItLacksARejectedVersionOfItsSet(t *testing.T) {
+	s := State{Versions: map[string]string{"bad": "1"}, Terms: Terms{Set: []Change{{Name: "bad", From: "1", To: "2"}}}}
+	require.False(t, s.RolledBack(), "it has not been upgraded yet")
+	s.Boot.Rejected = Rejections{Reject("bad", "1", "2")}
+	require.True(t, s.RolledBack())
+	s.Versions["bad"] = "2"
+	require.False(t, s.RolledBack(), "only another host was rolled back")
+}
