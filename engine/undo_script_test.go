@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine"
@@ -90,6 +91,19 @@ func TestUndosOfATurnAreSettledByHowItEnds(t *testing.T) {
 			require.Len(t, s.Left, c.left)
 		})
 	}
+}
+
+func TestAKillAfterASuccessLeavesAllUndosOrNone(t *testing.T) {
+	w := newWorld("a")
+	e := w.engine(t)
+	_, err := e.apply(t, w.runbook(undoing{w: w, functions: []string{"x", "y", "z"}}.task("work", false)))
+	require.NoError(t, err)
+	var pending []int
+	events := e.rec.events
+	for i := range events {
+		pending = append(pending, len(event.Fold(events[:i+1]).Pending))
+	}
+	require.Equal(t, []int{0, 1, 2, 3, 0}, slices.Compact(pending))
 }
 
 func TestUndoFromARecordMustFitTheSite(t *testing.T) {

@@ -116,6 +116,7 @@ func (u *undos) ofScripts() []pendingUndo {
 // resolveUndos runs or drops the undos of hooks and scripts, newest first. ended gets the origin of each, and its task
 // if the book has it. An undo that fails stays pending, is not tried again, and fails the run.
 func (u *undos) resolveUndos(ctx context.Context, ended func(undo.Origin, *node) ending) {
+	u.dropObsolete(ctx, ended)
 	for _, p := range slices.Backward(u.ofScripts()) {
 		n := u.r.b.originOf(p.Pending)
 		end := ended(*p.Undo.Origin, n)
@@ -126,12 +127,30 @@ func (u *undos) resolveUndos(ctx context.Context, ended func(undo.Origin, *node)
 		if outcome != keepUndo || end != reverting {
 			u.endRenewal(p.ID)
 		}
-		switch {
-		case outcome == dropUndo:
-			_ = u.dropWhere(ctx, p.is) // the list stays longer than it must be
-		case outcome == runUndo && u.mayRevert() && ctx.Err() == nil:
+		if outcome == runUndo && u.mayRevert() && ctx.Err() == nil {
 			u.runUndo(ctx, p)
 		}
+	}
+}
+
+// dropObsolete drops the undos whose work has succeeded, all in one event. If the journal cannot be written, its list of
+// pending undos stays longer than it must be.
+func (u *undos) dropObsolete(ctx context.Context, ended func(undo.Origin, *node) ending) {
+	var dropped []pendingUndo
+	var obsolete undo.Obsolete
+	for _, p := range slices.Backward(u.ofScripts()) {
+		n := u.r.b.originOf(p.Pending)
+		if ended(*p.Undo.Origin, n) == endedWell && !p.failed && u.factsOf(p, n).settle(endedWell) == dropUndo {
+			u.endRenewal(p.ID)
+			dropped = append(dropped, p)
+			obsolete.Undos = append(obsolete.Undos, undo.Ref{Host: p.Undo.Host, ID: p.ID})
+		}
+	}
+	if len(dropped) > 1 {
+		_ = u.r.e.cfg.Bus.Emit(ctx, "", "", obsolete)
+	}
+	for _, p := range dropped {
+		_ = u.dropWhere(ctx, p.is)
 	}
 }
 

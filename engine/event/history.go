@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
 // Pending is a temporary change that was registered and is not known to be taken back.
@@ -252,6 +253,13 @@ func (f *Folding) Add(e Event) {
 		f.pending[undoKey{e.Host, b.ID}] = p
 	case UndoDone:
 		f.undone(e, b)
+	case undo.Obsolete:
+		for _, u := range b.Undos {
+			done := UndoDone{ID: u.ID, ByChange: true}
+			one := Event{Run: e.Run, Host: u.Host, Body: done}
+			f.addCalls(one)
+			f.undone(one, done)
+		}
 	case HandedOver:
 		h.HandedOver = &b
 		if b.Restart != "" {

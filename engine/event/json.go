@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
 // kinds are all bodies, in the order in which docs/events.md tells them.
@@ -20,6 +21,7 @@ var kinds = []Body{
 	RunStarted{}, HostConnected{}, StepStarted{}, StepPlanned{}, ChangeStarted{}, ChangeDone{}, HostDone{}, StepDone{},
 	Progress{},
 	Output{}, Dropped{}, CommandRan{}, Waiting{}, Waited{}, Note{}, Warning{}, UndoRegistered{}, UndoDone{},
+	undo.Obsolete{},
 	BlockPlanned{}, NodeStarted{}, NodeDone{}, Paused{}, Continued{}, Rejected{}, Inherited{},
 	StageStarted{}, StageDone{}, replay.Batch{},
 	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{}, module.NodeDown{},

@@ -296,10 +296,7 @@ func (tr scriptTrial) checkRelease(fits func(event.Event) bool, elsewhere bool) 
 	isHeld := func(line string) bool { return strings.Contains(line, " held/") }
 	before := tr.inspect()
 	p := tr.kill(fits)
-	if hasEndedWell(p.killed) { // a known limit: release finds only the undos that are not yet dropped
-		tr.counts["releases not judged"]++
-		return
-	}
+	atKill := tr.inspect()
 	want := slices.Concat(lists.Filter(before, isHeld), slices.DeleteFunc(tr.inspect(), isHeld))
 	tr.writeSite("production")
 	tr.wait(3 * time.Minute)
@@ -308,6 +305,10 @@ func (tr scriptTrial) checkRelease(fits func(event.Event) bool, elsewhere bool) 
 		state = tr.t.TempDir()
 	}
 	release := tr.pxrun(state, "release", "--all", "-i", tr.path("site.hcl"))
+	// A success ends all undos at once. Another machine knows of the success only if that has reached the nodes.
+	if hasEndedWell(p.killed) && (!elsewhere || slices.Equal(atKill, tr.inspect())) {
+		want = atKill
+	}
 	require.ElementsMatch(tr.t, want, tr.inspect(), "from another machine: %v", elsewhere)
 	require.Zero(tr.t, release.exit)
 }

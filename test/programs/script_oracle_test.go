@@ -110,8 +110,7 @@ func inconsistentTokens(state []string) []string {
 // hasEndedWell reports whether a journal has reached the end of a script without a failure. The run then drops its undos.
 func hasEndedWell(journal []event.Event) bool {
 	dropsUndo := func(e event.Event) bool {
-		_, is := e.Body.(event.UndoDone)
-		return is
+		return e.Body.Kind() == "undo_done" || e.Body.Kind() == "undos_obsolete"
 	}
 	return len(failuresOf(journal)) == 0 && slices.ContainsFunc(journal, dropsUndo)
 }
