@@ -40,8 +40,8 @@ func newRecordedRun(t *testing.T, flags ...string) *recordedRun {
 	return r
 }
 
-func (r *recordedRun) SaveOutputs(key string, data []byte) error {
-	r.files[key] = data
+func (r *recordedRun) AppendOutputs(key string, data []byte) error {
+	r.files[key] = append(r.files[key], data...)
 	return nil
 }
 

@@ -3,6 +3,7 @@ package journal
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -19,11 +20,25 @@ func (r *Run) outputsFile(key string) string {
 // SaveOutputs stores the outputs of a task for a resume, readable by their owner alone. The file is not flushed: if a power
 // failure tears it, the task runs again.
 func (r *Run) SaveOutputs(key string, data []byte) error {
+	return r.writeOutputs(key, data, os.O_TRUNC)
+}
+
+// AppendOutputs adds data to what is stored under the key.
+func (r *Run) AppendOutputs(key string, data []byte) error {
+	return r.writeOutputs(key, data, os.O_APPEND)
+}
+
+func (r *Run) writeOutputs(key string, data []byte, flag int) error {
 	file := r.outputsFile(key)
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
-	if err := os.WriteFile(file, data, 0o600); err != nil {
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|flag, 0o600)
+	if err != nil {
+		return fmt.Errorf("journal: %w", err)
+	}
+	_, err = f.Write(data)
+	if err := errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
 	return nil

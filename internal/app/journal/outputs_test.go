@@ -42,3 +42,13 @@ func TestOutputsArePrivateAndEndWithASuccess(t *testing.T) {
 		require.Equal(t, kept, found, status)
 	}
 }
+
+func TestOutputsAreReplacedOrAppended(t *testing.T) {
+	run := resumed(t, storedkit.Files{})
+	require.NoError(t, run.AppendOutputs(outputsKey, []byte("old")))
+	require.NoError(t, run.SaveOutputs(outputsKey, []byte("a")))
+	require.NoError(t, run.AppendOutputs(outputsKey, []byte("b")))
+	data, _ := run.LoadOutputs(outputsKey)
+	require.Equal(t, "ab", string(data))
+	require.NoError(t, run.Close())
+}

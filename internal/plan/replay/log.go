@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -9,9 +10,14 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-
-	"github.com/pxrun/pxrun/internal/plan/progress"
 )
+
+// Files keeps data on the controller.
+type Files interface {
+	AppendOutputs(key string, data []byte) error
+	// LoadOutputs reports false if nothing is stored under the key.
+	LoadOutputs(key string) ([]byte, bool)
+}
 
 // Config is what a Log works with.
 type Config struct {
@@ -25,7 +31,7 @@ type Config struct {
 	// Write adds to the journal. It is nil in a plan, which records nothing.
 	Write func(context.Context, Batch) error
 	// Files keeps the results that may be confidential on the controller. It may be nil.
-	Files progress.Outputs
+	Files Files
 	// Redact masks the known secrets.
 	Redact func(string) string
 	// Warn tells the user of a call that cannot be replayed.
@@ -39,6 +45,8 @@ type Log struct {
 	cfg     Config
 	past    *past
 	planned map[address]string
+	// file is the key in Files to which this pass appends: one JSON object on each line.
+	file string
 
 	mu     sync.Mutex
 	counts map[address]int
@@ -55,7 +63,7 @@ type Log struct {
 // New makes a log, and returns the scope of the code outside all steps.
 func New(cfg Config) *Scope {
 	l := &Log{
-		cfg: cfg, past: readPast(cfg.Past, cfg.Edited), planned: map[address]string{},
+		cfg: cfg, past: readPast(cfg.Past, cfg.Edited), planned: map[address]string{}, file: "script/" + rand.Text(),
 		counts: map[address]int{}, files: map[string]map[string]string{}, warned: map[string]bool{},
 	}
 	for _, e := range cfg.Planned {
@@ -127,7 +135,9 @@ func (l *Log) valueOf(e Entry) string {
 	values, loaded := l.files[e.File]
 	if !loaded {
 		data, _ := l.cfg.Files.LoadOutputs(e.File)
-		_ = json.Unmarshal(data, &values) // a missing or torn file has no values
+		for line := range bytes.Lines(data) {
+			_ = json.Unmarshal(line, &values) // a torn line has no values
+		}
 		l.files[e.File] = values
 	}
 	return values[e.Scope+"\n"+e.Key]
@@ -163,19 +173,18 @@ func (l *Log) write(ctx context.Context, waiting []unwritten) error {
 		l.seeded = true
 		batch.Entries = append(batch.Entries, Entry{Kind: Seed, Value: strconv.FormatUint(l.cfg.Seed, 10)})
 	}
-	file := "script/" + rand.Text()
 	private := map[string]string{}
 	for _, e := range waiting {
 		if e.Value != "" && (e.private || len(e.Value) > maxInline) && e.Kind != Result {
 			private[e.Scope+"\n"+e.Key] = e.Value
 			e.Value = ""
-			e.File = file
+			e.File = l.file
 		}
 		batch.Entries = append(batch.Entries, e.Entry)
 	}
 	if len(private) > 0 && l.cfg.Files != nil {
 		data, _ := json.Marshal(private) //nolint:errchkjson // only strings
-		if err := l.cfg.Files.SaveOutputs(file, data); err != nil {
+		if err := l.cfg.Files.AppendOutputs(l.file, append(data, '\n')); err != nil {
 			l.warnOnce("the results of the script's reads cannot be saved, so a resume would read again: " + err.Error())
 		}
 	}
