@@ -48,6 +48,10 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	c, err := r.evaluate(ctx, n, subject, item)
 	look.key = approvedKey{n.task.Path, subject, cmp.Or(item, &Item{}).Key}
 	look.resumed = r.b.past.resumption(n, c, r.e.scope(r.b, n, r.b.host(subject), item, r.results.view()), &r.fresh)
+	if f := look.resumed.failure; f != nil {
+		o.result.Outputs = f.outputs()
+		return f
+	}
 	if look.resumed.superseded {
 		o.result = look.resumed.result
 		if o.result.Status != event.Skipped {

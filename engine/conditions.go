@@ -27,6 +27,8 @@ type prediction struct {
 	guessed, argumentsUnknown bool
 	// itemsUnknown marks the plan that stands for all items of a host.
 	itemsUnknown bool
+	// replaysFailure says that the error is that of an earlier process of the run.
+	replaysFailure bool
 }
 
 // isOpen reports whether the plan cannot tell later tasks what this one will do.

@@ -150,6 +150,9 @@ func (p *Plan) ExitCode(detailed bool) int {
 
 // statusOf says how an error ended a task on a host.
 func statusOf(err error) event.Status {
+	if f, replayed := errors.AsType[*replayedError](err); replayed {
+		return f.Status
+	}
 	switch {
 	case err == nil:
 		return event.OK

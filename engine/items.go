@@ -33,6 +33,7 @@ func (r *run) items(ctx context.Context, n *node, subject string, on []inventory
 		if o.err != nil {
 			o.result.Status = statusOf(o.err)
 		}
+		r.saveFailure(n, subject, items[i], o)
 		parts[i] = o
 		return o.err == nil || n.goesOnAfter(o.err)
 	}

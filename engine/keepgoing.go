@@ -222,7 +222,7 @@ func withoutMemos(h HostPlan) HostPlan {
 func (r *run) tryItem(n *node, subject string, item *Item, do func() error) error {
 	planned := r.approved.of(n.task.Path, subject, cmp.Or(item, &Item{}).Key)
 	leftOut := n.keepsGoing() || !n.whole() // the plan of later tasks assumes the failure
-	if leftOut && planned != nil && planned.Error != "" {
+	if leftOut && planned != nil && planned.Error != "" && !planned.replaysFailure {
 		if len(planned.Refused) > 0 {
 			return planned.Refused
 		}

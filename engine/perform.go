@@ -168,7 +168,7 @@ func (r *run) outBefore(n *node, host string) *outcome {
 		return &outcome{status: event.NotRun, err: fmt.Errorf("it failed before, in %s", step), result: HostResult{Status: event.NotRun}}
 	}
 	hp := r.plannedFailure(n, host)
-	if hp == nil || (n.whole() && !hp.Unreachable) {
+	if hp == nil || hp.replaysFailure || (n.whole() && !hp.Unreachable) {
 		return nil
 	}
 	return &outcome{status: hp.status(), err: errors.New(hp.Error), result: HostResult{Status: hp.status(), Failed: true, Error: hp.Error}}
@@ -352,6 +352,9 @@ func retryable(err error) bool {
 		return false
 	}
 	if _, crashed := errors.AsType[*PanicError](err); crashed {
+		return false
+	}
+	if _, replayed := errors.AsType[*replayedError](err); replayed {
 		return false
 	}
 	return statusOf(err) == event.Failed || statusOf(err) == event.Unreachable

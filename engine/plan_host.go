@@ -128,6 +128,10 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 		p.warnOfDifference(ctx, t, c)
 		return hp
 	}
+	if t.resumed.failure != nil {
+		setPastFailure(&hp, t.resumed.failure)
+		return hp
+	}
 	if t.resumed.problem != nil {
 		setFailure(&hp, t.resumed.problem)
 		return hp

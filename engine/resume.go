@@ -125,6 +125,8 @@ type resumption struct {
 	doubt      *certainty.Change
 	// made reports whether a change that cannot be read back was made and must not be repeated. It may be nil.
 	made func(id string) bool
+	// failure is set if the task fails as it did before, and is not tried again.
+	failure *replayedError
 	// problem is why the run cannot be resumed by this process.
 	problem error
 }
@@ -143,6 +145,9 @@ func (t *target) changedBefore() bool { return t.madeBefore || t.resumed.result.
 func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r resumption) {
 	if w == nil || !n.isGeneral() || w.b.repeatsOnResume(n) || w.Temporary[n.task.Path] {
 		return r
+	}
+	if f := w.failureToReplay(n, c); f != nil && !fresh.precedes(w.b, n, c.host, s) {
+		return resumption{failure: f}
 	}
 	host, t := w.taskOn(n, c.host)
 	if t.End == 0 && t.LastChange == 0 {
@@ -207,8 +212,8 @@ func (w *pastWork) checkCondition(n *node, c *call, t progress.Task) error {
 	return nil
 }
 
-// failedCheckUses reports whether an assertion has failed on the result of a task. Somebody may have fixed the cause, so
-// that result must not be used again.
+// failedCheckUses reports whether an assertion has failed on the result of a task, and the run has ended. Somebody may
+// have fixed the cause, so that result must not be used again.
 func (w *pastWork) failedCheckUses(n *node, host string) bool {
 	if n.task.Unreferenced || len(w.failed) == 0 {
 		return false
@@ -219,7 +224,8 @@ func (w *pastWork) failedCheckUses(n *node, host string) bool {
 			hosts = []string{host}
 		}
 		return user.spec.Purpose == module.Check && n.outputsUsed() && slices.ContainsFunc(hosts, func(h string) bool {
-			return w.Tasks[progress.Key{Step: user.task.Path, Host: h}].Ending == progress.Failed
+			key := progress.Key{Step: user.task.Path, Host: h}
+			return w.Tasks[key].Ending == progress.Failed && !w.FailedBeforeKill(key)
 		})
 	})
 }
@@ -254,7 +260,8 @@ func (w *pastWork) isSuperseded(n *node, host string, c *call, t progress.Task) 
 	footprint := footprintOf(c.args)
 	declaresState := n.spec.Purpose == module.State && footprint.Reads == traits.System && !footprint.OutputsOfChange
 	// After a failure or an interrupt people repair things, so a state that differs may well be their work.
-	checksAgain := declaresState && w.e.cfg.Past.Ended
+	// A retry does not repeat the later commands, so it must not undo what they have done.
+	checksAgain := declaresState && w.e.cfg.Past.Ended && !w.retried[n.task.Path]
 	hostFinished := n.block != nil && w.e.finishedBefore(w.b, n.block, c.host)
 	if host != c.host || (hostFinished && !declaresState) {
 		return true, nil

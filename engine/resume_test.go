@@ -189,6 +189,9 @@ func TestAResumeRetriesAFailureInAFinishedTurn(t *testing.T) {
 	s.failOn("b", "deploy")
 	s.start().runUntil("c", "run deploy=1")
 	require.Error(t, s.start().run())
+	assert.Equal(t, []string{"abc", "b", "abc"}, []string{s.writers("deploy"), s.writers("repair"), s.writers("other")})
+
+	require.Error(t, s.start().run())
 	assert.Equal(t, []string{"abbc", "bb", "abc"}, []string{s.writers("deploy"), s.writers("repair"), s.writers("other")})
 }
 
@@ -355,10 +358,10 @@ func TestARetryDoesNotWriteAFileOverLaterWork(t *testing.T) {
 		task "exec" "edit" {{ hosts = ["a"]; key = "conf"; value = "edited" }}
 		task "exec" "last" {{ hosts = ["a"]; key = "last" }}`)
 	s.failOn("a", "try")
-	s.start().runUntil("a", "run last=1")
+	require.Error(t, s.start().run())
 
 	require.Error(t, s.start().run())
-	assert.Equal(t, "1,,", s.values("last"))
+	assert.Equal(t, "aa", s.writers("try"))
 	assert.Equal(t, "edited,,", s.values("conf"))
 }
 
@@ -373,7 +376,7 @@ func TestARetryWritesAFileAgainOnlyWithOtherArguments(t *testing.T) {
 	for failing, writes := range map[string]string{"try": "aa", "": "aaaa"} {
 		s := siteOf(t, tasks)
 		s.failOn("a", "try")
-		s.start().runUntil("a", "run last=1")
+		require.Error(t, s.start().run())
 		s.failOn("a", failing)
 
 		assert.Equal(t, failing != "", s.start().run() != nil)
@@ -412,4 +415,29 @@ func TestStoredOutputs(t *testing.T) {
 	s.outputs.Store(`["site/token","a",""]`, []byte(`{"arguments":"0a1b","outputs":{"value":{"value":"stored"},"type":["object",{"value":"string"}]}}`))
 	require.NoError(t, s.start().run())
 	assert.Equal(t, "stored,,", s.values("keep"))
+}
+
+const tryAndRepair = `task "exec" "try" {{ hosts = ["a"]; key = "try"; on_failure = "keep_going" }}
+	task "exec" "repair" {{ hosts = ["a"]; key = "repair"; value = task.try.status; when = task.try.failed }}`
+
+func TestAKilledRunKeepsItsFailuresUntilItHasEnded(t *testing.T) {
+	s := siteOf(t, tryAndRepair)
+	s.failOn("a", "try")
+	s.start().runUntil("a", "run repair=failed")
+	s.failOn("a", "")
+
+	require.Error(t, s.start().run())
+	assert.Equal(t, []string{",,", "failed,,"}, []string{s.values("try"), s.values("repair")})
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "1,,", s.values("try"))
+}
+
+func TestStoredFailure(t *testing.T) {
+	s := siteOf(t, tryAndRepair)
+	s.failOn("a", "try")
+	s.start().runUntil("a", "run repair=failed")
+	s.outputs = &memoryOutputs{}
+	s.outputs.Store(`failure["site/try","a",""]`, []byte(`{"status":"refused","error":"no"}`))
+	require.Error(t, s.start().run())
+	assert.Equal(t, "refused,,", s.values("repair"))
 }

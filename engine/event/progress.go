@@ -13,6 +13,8 @@ func (f *Folding) addProgress(e Event) {
 	case StepStarted:
 		f.planning = b.Planning
 		return
+	case RunDone:
+		entry.Kind = progress.RunEnded
 	case UndoRegistered:
 		entry.Kind = progress.Temporary
 	case ChangeStarted:

@@ -100,7 +100,8 @@ func (tr trial) retrySucceeded(events []event.Event) bool {
 var loggedAction = regexp.MustCompile(`^run echo (.*?) >>`)
 
 // repeatableActions are the log lines, by host, of the commands that a journal shows as started and not as succeeded.
-// A command that leaves its guard open never succeeds. One that builds on a failed task is retried with that task.
+// A command that leaves its guard open never succeeds. One that builds on a failed task is retried with that task, unless
+// the run has gone on with keep_going.
 func (tr trial) repeatableActions(journal []event.Event) map[string][]string {
 	type key struct{ step, id string }
 	open := map[key][]event.Event{}
@@ -118,7 +119,8 @@ func (tr trial) repeatableActions(journal []event.Event) map[string][]string {
 				open[k] = open[k][:len(open[k])-1]
 			}
 		case event.HostDone:
-			if b.Status == event.Failed || b.Status == event.Refused {
+			hasFailed := b.Status == event.Failed || b.Status == event.Refused
+			if hasFailed && tr.Task(e.Step).OnFailure != generator.KeepGoing {
 				failed = append(failed, tr.Task(e.Step))
 			}
 		}

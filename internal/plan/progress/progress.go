@@ -16,6 +16,8 @@ const (
 	Failed
 	// Temporary says that the task has registered an undo, so its work may have been reverted since.
 	Temporary
+	// RunEnded says that a process has reported the end of the run, and so was not killed.
+	RunEnded
 )
 
 // Entry is one event of the journal. Host is the host for which the task acted, and Change the ID of a change.
@@ -47,6 +49,14 @@ type Index struct {
 	Tasks map[Key]Task
 	// Temporary has the steps that have registered an undo.
 	Temporary map[string]bool
+	// lastEnd is the position of the last RunEnded.
+	lastEnd int
+}
+
+// FailedBeforeKill reports whether a task has failed, and the run has not come to its end since.
+func (x Index) FailedBeforeKill(k Key) bool {
+	t := x.Tasks[k]
+	return t.Ending == Failed && t.End > max(x.lastEnd, t.LastChange)
 }
 
 // NewIndex reads entries in the order of the journal.
@@ -54,6 +64,10 @@ func NewIndex(entries []Entry) Index {
 	x := Index{Tasks: map[Key]Task{}, Temporary: map[string]bool{}}
 	open := map[Entry]bool{} // the changes that were begun and have not ended
 	for i, e := range entries {
+		if e.Kind == RunEnded {
+			x.lastEnd = i + 1
+			continue
+		}
 		if e.Kind == Temporary {
 			x.Temporary[e.Step] = true
 			continue
