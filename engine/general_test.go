@@ -68,7 +68,7 @@ type getArgs struct {
 }
 
 func (a getArgs) Footprint() traits.Footprint {
-	return traits.Footprint{Reads: traits.Anything, Code: "get " + a.Key}
+	return traits.Footprint{Reads: traits.Anything, Code: "get " + a.Key, Volatile: a.Key == "clock"}
 }
 
 type checkArgs struct {

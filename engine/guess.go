@@ -80,6 +80,23 @@ func (p *planner) usesDoubtful(n *node) bool {
 	return false
 }
 
+// markVolatile makes the changes of a task conditional if its arguments come from the clock or from random data. Their
+// next value is nobody's change, so it does not make the plan stale. A dangerous change must still be the one shown.
+func (p *planner) markVolatile(n *node, hp *HostPlan) {
+	if hp.footprint.Volatile {
+		p.volatile.Store(n.task.Path, true)
+		p.hasVolatile.Store(true)
+	}
+	if !p.hasVolatile.Load() || hp.Condition != "" || len(hp.Changes) == 0 || slices.ContainsFunc(hp.Changes, isDangerous) {
+		return
+	}
+	for _, r := range n.task.refers(nil) {
+		if _, volatile := p.volatile.Load(r.Path); volatile {
+			hp.Condition = "with the value that task " + path.Base(r.Path) + " reads in the run"
+		}
+	}
+}
+
 // willFail reports whether the problem of a task that the planned changes call for must stop the plan, since none of
 // them can fix it.
 func (p *planner) willFail(n *node, s *subject, hp *HostPlan) bool {

@@ -466,3 +466,14 @@ func TestASavedPlanIsStaleIfSomebodyChangesWhatItReads(t *testing.T) {
 	s.machines["a"].put("word", "two")
 	assert.Error(t, saved.plan.Same(s.start().plan))
 }
+
+func TestOnlyTheClockMayChangeBetweenPlanAndRun(t *testing.T) {
+	for key, want := range map[string]string{"clock": "x,,", "name": ",,"} {
+		s := siteOf(t, `task "get" "read" {{ hosts = ["a"]; key = "`+key+`" }}
+			task "put" "dir" {{ hosts = ["a"]; key = "dir${task.read.value}"; value = "x" }}`, "a "+key+"=1")
+		p := s.start()
+		s.machines["a"].put(key, "2")
+		assert.Equal(t, key == "clock", p.run() == nil, key)
+		assert.Equal(t, want, s.values("dir2"), key)
+	}
+}

@@ -156,6 +156,7 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 		return p.guess(ctx, t, s, scope, c)
 	default:
 		p.planCall(ctx, t, c, evidence, &hp)
+		p.markVolatile(n, &hp)
 	}
 	return hp
 }

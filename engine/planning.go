@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -86,6 +87,9 @@ type planner struct {
 	deferred deferredModules
 	// deferredBesidesFiles is deferred without the tasks that write only the paths which they name.
 	deferredBesidesFiles deferredModules
+	// volatile has the paths of the reads with traits.Footprint.Volatile. hasVolatile says that there is one.
+	volatile    sync.Map
+	hasVolatile atomic.Bool
 	// unsure says that an earlier task for a whole cluster is deferred.
 	unsure bool
 	// quiet says that the run is under way, so its steps must not be told as begun or done.

@@ -221,7 +221,7 @@ func (l *loader) checkCluster(t hcl.Traversal, sc scope) diag.List {
 
 func (l *loader) checkTask(t hcl.Traversal, sc scope) diag.List {
 	if sc.tasks == nil {
-		return diag.Error("No tasks here", "task.<name> is the result of an earlier task. It exists only inside a runbook.", t.SourceRange())
+		return diag.Error("No tasks here", "task.<name> is the result of an earlier task, but this value is needed before any task runs.", t.SourceRange())
 	}
 	sc.tasks.refer(t)
 	name, ok := step(t, 1)

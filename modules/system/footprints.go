@@ -4,6 +4,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
@@ -25,6 +26,14 @@ func onPath(file string) traits.Footprint {
 	return traits.Footprint{Reads: traits.System, ReadPaths: paths, Writes: traits.Listed, WritePaths: paths}
 }
 
+// withBackup adds the copy that a task keeps beside its path.
+func withBackup(f traits.Footprint, backup bool) traits.Footprint {
+	if backup {
+		f.WritePaths = []string{f.WritePaths[0], f.WritePaths[0] + ".pxrun~"}
+	}
+	return f
+}
+
 // onSystem is the footprint of a task that runs programs of the host, which may change anything there.
 func onSystem(reads ...string) traits.Footprint {
 	return traits.Footprint{Reads: traits.System, ReadPaths: reads, Writes: traits.System}
@@ -35,7 +44,7 @@ func onApt() traits.Footprint { return onSystem("/etc/apt/") }
 
 // Footprint implements traits.Footprinter.
 func (a fileArgs) Footprint() traits.Footprint {
-	f := onPath(a.Path)
+	f := withBackup(onPath(a.Path), a.Backup)
 	f.Link = a.State == "link"
 	f.Parents = a.Parents
 	if a.State == "absent" && a.Path != "" {
@@ -45,7 +54,7 @@ func (a fileArgs) Footprint() traits.Footprint {
 }
 
 // Footprint implements traits.Footprinter.
-func (a templateArgs) Footprint() traits.Footprint { return onPath(a.Path) }
+func (a templateArgs) Footprint() traits.Footprint { return withBackup(onPath(a.Path), a.Backup) }
 
 // Footprint implements traits.Footprinter.
 func (a lineArgs) Footprint() traits.Footprint { return onPath(a.Path) }
@@ -53,10 +62,15 @@ func (a lineArgs) Footprint() traits.Footprint { return onPath(a.Path) }
 // Footprint implements traits.Footprinter.
 func (a commandArgs) Footprint() traits.Footprint {
 	if a.ReadOnly {
-		return traits.Footprint{Reads: traits.Anything, Code: a.Run + " " + strings.Join(a.Argv, " ")}
+		code := a.Run + " " + strings.Join(a.Argv, " ")
+		return traits.Footprint{Reads: traits.Anything, Code: code, Volatile: volatileCode.MatchString(code)}
 	}
 	return a.guards.footprint()
 }
+
+// volatileCode matches the usual ways in which a command gets the time or random data.
+var volatileCode = lazy.Compile(
+	`(?:^|[\s;&|(]|bin/)(?:date|mktemp|uuidgen|shuf|pwgen|openssl rand)(?:$|[\s;&|)])|/u?random\b|\$RANDOM\b`)
 
 // Footprint implements traits.Footprinter.
 func (a scriptArgs) Footprint() traits.Footprint { return a.guards.footprint() }

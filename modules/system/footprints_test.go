@@ -31,6 +31,8 @@ func TestWhichTasksAffectEachOther(t *testing.T) {
 		started  = [2]string{"service", "name = \"a\"\nstate = \"started\""}
 		restart  = [2]string{"service", "name = \"a\"\nstate = \"restarted\""}
 		install  = [2]string{"package", `names = ["vim"]`}
+		backup   = [2]string{"file", "path = \"/srv/b\"\ncontent = \"x\"\nbackup = true"}
+		noBackup = [2]string{"file", "path = \"/srv/b.pxrun~\"\nstate = \"absent\""}
 		wait     = [2]string{"wait_for", `port = 80`}
 	)
 	for _, test := range []struct {
@@ -41,6 +43,7 @@ func TestWhichTasksAffectEachOther(t *testing.T) {
 		{oldFile, line, true}, {unitFile, line, false}, {oldFile, cleaner, true}, {unitFile, cleaner, false},
 		{unitFile, started, true}, {oldFile, started, false}, {restart, started, true}, {install, restart, false},
 		{install, line, true}, {restart, wait, true}, {wait, read, true}, {wait, oldFile, false},
+		{backup, noBackup, true},
 	} {
 		first, then := footprintOf(t, test.first), footprintOf(t, test.then)
 		change := certainty.Change{Reach: first.Writes, Paths: first.WritePaths}
@@ -94,5 +97,13 @@ func TestAShortenedOutputIsNoResult(t *testing.T) {
 		} else {
 			assert.Nil(t, target.outputs)
 		}
+	}
+}
+
+func TestReadsOfTheClockAreVolatile(t *testing.T) {
+	for code, want := range map[string]bool{
+		"date +%s": true, "echo r$(/bin/date -I)": true, "head -c 4 /dev/urandom": true, "cat /srv/date": false, "update -n": false,
+	} {
+		assert.Equal(t, want, footprintOf(t, [2]string{"command", "read_only = true\nrun = " + strconv.Quote(code)}).Volatile, code)
 	}
 }

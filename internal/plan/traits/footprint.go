@@ -25,6 +25,8 @@ type Footprint struct {
 	ReadPaths []string
 	// Code is the text of the site's own read or guard. It only hints at what that is about, so it never makes a task certain.
 	Code string
+	// Volatile says that the read asks the clock or for random data, so that the run gets another answer than the plan.
+	Volatile bool
 	// Writes is what the task's changes may alter. With Listed, those are WritePaths.
 	Writes     Reach
 	WritePaths []string
