@@ -42,6 +42,9 @@ func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary
 	}
 	s := r.summary(p, err)
 	status, err := r.verdict(ctx, s, err)
+	if err != nil {
+		r.saveStates(ctx)
+	}
 	status, err = r.rollback.completeSummary(&s, status, err)
 	told := e.end(ctx, event.RunDone{Status: status, Summary: s, Reason: endReason(err), Duration: e.cfg.Clock.Now().Sub(start)})
 	return s, errors.Join(err, told)

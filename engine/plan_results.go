@@ -92,7 +92,20 @@ func (n *node) joinPredictions(plans []HostPlan) (certain, likely HostResult) {
 		}
 		likelies[i] = h.likelyResult(certains[i])
 	}
-	return joinResults(items, certains), joinResults(items, likelies)
+	certain = joinResults(items, certains)
+	likely = joinResults(items, likelies)
+	if i := slices.IndexFunc(plans, func(h HostPlan) bool { return h.replaysFailure }); i >= 0 {
+		return withFailure(certain, certains[i]), withFailure(likely, certains[i])
+	}
+	return certain, likely
+}
+
+// withFailure is the result of a task of which one item has failed.
+func withFailure(all, item HostResult) HostResult {
+	all.Status = item.Status
+	all.Error = item.Error
+	all.Failed = true
+	return all
 }
 
 func (h HostPlan) likelyResult(certain HostResult) HostResult {

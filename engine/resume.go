@@ -2,7 +2,6 @@ package engine
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"strings"
 	"sync"
@@ -32,6 +31,8 @@ type pastWork struct {
 	retried map[string]bool
 	// lost has the paths of the tasks that run again for lack of their outputs.
 	lost sync.Map
+	// unneeded has the paths of the tasks whose outputs are lost, and are used only by completed tasks.
+	unneeded sync.Map
 	// rolledBack has the hosts on which another run has rolled this run's upgrade back.
 	rolledBack sync.Map
 }
@@ -143,7 +144,13 @@ func (t *target) changedBefore() bool { return t.madeBefore || t.resumed.result.
 
 // resumption decides on a task, given its call and what the present process changes before it.
 func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r resumption) {
-	if w == nil || !n.isGeneral() || w.b.repeatsOnResume(n) || w.Temporary[n.task.Path] {
+	if w == nil {
+		return r
+	}
+	if result, applies := w.resultWithoutOutput(n, c); applies {
+		return resumption{superseded: true, result: result}
+	}
+	if !n.isGeneral() || w.b.repeatsOnResume(n) || w.Temporary[n.task.Path] {
 		return r
 	}
 	if f := w.failureToReplay(n, c); f != nil && !fresh.precedes(w.b, n, c.host, s) {
@@ -168,6 +175,12 @@ func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r
 	hadOutputs := r.result.Status != event.Skipped && (r.result.Changed || !footprint.OutputsOfChange)
 	outputsLost := n.outputsUsed() && hadOutputs && r.result.Outputs == cty.NilVal
 	superseded, doubt := w.isSuperseded(n, host, c, t)
+	runsForOutput := outputsLost && (superseded || r.result.Changed)
+	if runsForOutput && !w.e.cfg.Edited && t.IsDone() && !w.needsOutput(n, host) {
+		w.unneeded.Store(n.task.Path, true)
+		r.superseded = true
+		return r
+	}
 	switch {
 	case w.e.cfg.Edited:
 		r.superseded = superseded && r.result.Outputs != cty.NilVal
@@ -176,7 +189,7 @@ func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r
 		r.doubt = doubt
 		r.made = func(id string) bool { return w.stands(n, host, t.Made[w.changeID(n, id, c.host, host)]) }
 	}
-	if outputsLost && (superseded || r.result.Changed) {
+	if runsForOutput {
 		w.noteLostOutput(n, host)
 	}
 	return r
@@ -184,33 +197,6 @@ func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r
 
 // isRead reports whether a footprint is that of the site's own read.
 func isRead(f traits.Footprint) bool { return f.Reads == traits.Anything && f.Writes == traits.Nothing }
-
-func (w *pastWork) noteLostOutput(n *node, host string) {
-	w.lost.Store(n.task.Path, true)
-	if !n.warned(host + "\nlost") {
-		w.e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "task " + n.task.Name + " runs again, and may give another " +
-			"result: its first output was secret, is kept on another controller, or belongs to other arguments"})
-	}
-}
-
-// checkCondition refuses to drop a task that has begun its work, only because its condition uses an output that was lost
-// and has been read anew. The tasks that had to follow it would be dropped too.
-func (w *pastWork) checkCondition(n *node, c *call, t progress.Task) error {
-	if c.skip == "" || !t.BegunItems[c.item] || w.e.cfg.Edited {
-		return nil
-	}
-	for _, ref := range n.task.refers(nil) {
-		if _, lost := w.lost.Load(ref.Path); lost {
-			return &module.Refusal{
-				Host: c.host, Gate: "resume task " + n.task.Name,
-				Saw:  "its condition was true in this run, and is false with the new result of " + ref.Path,
-				Want: "the result that " + ref.Path + " had",
-				Fix:  "resume on the controller that began the run, or finish the remaining tasks by hand",
-			}
-		}
-	}
-	return nil
-}
 
 // failedCheckUses reports whether an assertion has failed on the result of a task, and the run has ended. Somebody may
 // have fixed the cause, so that result must not be used again.
@@ -258,10 +244,7 @@ func (w *pastWork) isSuperseded(n *node, host string, c *call, t progress.Task) 
 		return false, nil
 	}
 	footprint := footprintOf(c.args)
-	declaresState := n.spec.Purpose == module.State && footprint.Reads == traits.System && !footprint.OutputsOfChange
-	// After a failure or an interrupt people repair things, so a state that differs may well be their work.
-	// A retry does not repeat the later commands, so it must not undo what they have done.
-	checksAgain := declaresState && w.e.cfg.Past.Ended && !w.retried[n.task.Path]
+	declaresState := n.declaresState(footprint)
 	hostFinished := n.block != nil && w.e.finishedBefore(w.b, n.block, c.host)
 	if host != c.host || (hostFinished && !declaresState) {
 		return true, nil
@@ -278,13 +261,16 @@ func (w *pastWork) isSuperseded(n *node, host string, c *call, t progress.Task) 
 		laterHost := hostFinished && change.Subject != host && w.b.nodes[change.Task].block == n.block
 		return laterHost || (change.Task > n.index && (!elsewhere || !w.failed[host]))
 	}
+	reader := n.readerOf(n.actsOn(w.b, host).Name, footprint)
+	checksAgain := declaresState && w.restoresState(n, c, func(wanted func(*certainty.Change) bool) *certainty.Change {
+		return w.changed.Affecting(reader, func(change *certainty.Change) bool { return later(change) && wanted(change) })
+	})
 	if n.task.NeedsFacts && !checksAgain && w.changed.Affecting(certainty.Facts(host), later) != nil {
 		return true, nil
 	}
 	if !c.known() || c.skip != "" {
 		return false, nil
 	}
-	reader := n.readerOf(n.actsOn(w.b, host).Name, footprint)
 	namesIt := func(change *certainty.Change) bool {
 		return later(change) && (change.Reach == traits.Listed || w.b.nodes[change.Task].spec.Name == n.spec.Name)
 	}

@@ -240,7 +240,7 @@ func TestANewSecretReachesAllHosts(t *testing.T) {
 	s := siteOf(t, `task "exec" "generate" {{ key = "secret"; run_once = true; sensitive = true }}
 		task "exec" "install" {{ key = "installed"; when = task.generate.value != "" }}
 		task "exec" "last" {{ key = "last" }}`)
-	s.failOn("c", "last")
+	s.failOn("c", "installed")
 	require.Error(t, s.start().run())
 	s.failOn("c", "")
 	require.NoError(t, s.start().run())
@@ -440,4 +440,64 @@ func TestStoredFailure(t *testing.T) {
 	s.outputs.Store(`failure["site/try","a",""]`, []byte(`{"status":"refused","error":"no"}`))
 	require.Error(t, s.start().run())
 	assert.Equal(t, "refused,,", s.values("repair"))
+}
+
+func TestAResumeAfterAFailureKeepsWhatLaterCommandsDid(t *testing.T) {
+	for _, elsewhere := range []bool{false, true} {
+		s := siteOf(t, `task "put" "remove" {{ key = "key"; value = "" }}
+			task "exec" "generate" {{ key = "key"; value = "new" }}
+			task "exec" "migrate" {{ key = "migrate" }}
+			task "exec" "last" {{ key = "last" }}`, "ab key=old")
+		s.failOn("b", "last")
+		require.Error(t, s.start().run())
+		require.Error(t, s.start().run())
+		s.failOn("b", "")
+		if elsewhere {
+			s.outputs = &memoryOutputs{}
+		}
+		require.NoError(t, s.start().run())
+		assert.Equal(t, []string{"new,new,new", "abc"}, []string{s.values("key"), s.writers("migrate")})
+	}
+}
+
+func TestStoredState(t *testing.T) {
+	for state, want := range map[string]string{"intact": "new,,", "altered": "other,,", "": "other,,"} {
+		s := siteOf(t, `task "put" "conf" {{ hosts = ["a"]; key = "conf"; value = "new" }}
+			task "exec" "work" {{ hosts = ["a"]; key = "work" }}
+			task "exec" "last" {{ hosts = ["a"]; key = "last" }}`)
+		s.failOn("a", "last")
+		require.Error(t, s.start().run())
+		s.failOn("a", "")
+		s.machines["a"].put("conf", "other")
+		s.outputs = &memoryOutputs{}
+		s.outputs.Store(`state["site/conf","a",""]`, []byte(state))
+		require.NoError(t, s.start().run())
+		assert.Equal(t, want, s.values("conf"), state)
+	}
+}
+
+func TestALostOutputIsMadeAgainOnlyWhereATaskNeedsIt(t *testing.T) {
+	for failing, want := range map[string]string{"last": "abc", "stored": "abbc"} {
+		s := siteOf(t, `task "exec" "password" {{ key = "password" }}
+			task "put" "store" {{ key = "stored"; value = task.password.value }}
+			task "exec" "last" {{ key = "last" }}`)
+		s.failOn("b", failing)
+		require.Error(t, s.start().run())
+		s.failOn("b", "")
+		s.outputs = &memoryOutputs{}
+		require.NoError(t, s.start().run())
+		assert.Equal(t, []string{want, "1,1,1"}, []string{s.writers("password"), s.values("last")}, failing)
+	}
+}
+
+func TestANewOutputReachesTheFinishedHostsOfARollingBlock(t *testing.T) {
+	s := siteOf(t, `task "exec" "token" {{ key = "token"; run_once = true }}
+		rolling "r" {{ over = ["a", "b", "c"]
+		task "exec" "prepare" {{ key = "prepare" }}
+		task "put" "store" {{ key = "stored"; value = task.token.value }} }}`)
+	s.start().runUntil("b", "run prepare=1")
+	s.outputs = &memoryOutputs{}
+	s.machines["a"].put("stored", "the first token")
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "1,1,1", s.values("stored"))
 }

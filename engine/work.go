@@ -132,7 +132,7 @@ func (e *Engine) finishedBefore(b *book, block *Rolling, host string) bool {
 		return false
 	}
 	own := e.cfg.Past.Terms.Of(block.Name, host)
-	return own.Started && !own.Open && !b.past.hasRepairedFailure(block, host)
+	return own.Started && !own.Open && !b.past.hasRepairedFailure(block, host) && !b.past.getsNewOutput(block)
 }
 
 // settle decides whether the host is idle. Bare commands are always due, so on a finished host they do not count.

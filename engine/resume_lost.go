@@ -1,0 +1,88 @@
+package engine
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+)
+
+// This file handles outputs that a resume does not have, because they were secret or are kept on another controller.
+
+// needsOutput reports whether a task that is still to be done may use what n has given on a host.
+func (w *pastWork) needsOutput(n *node, host string) bool {
+	return n.outputsUsed() && slices.ContainsFunc(w.b.usersOf(n), func(user *node) bool {
+		if user.left != "" {
+			return false
+		}
+		hosts, unknown, _ := w.e.hostsOf(w.b, user, Scope{})
+		if _, fixed := user.fixedItems(); !fixed || unknown != nil || w.b.repeatsOnResume(user) || w.Temporary[user.task.Path] {
+			return true
+		}
+		if perHost := n.owner(host) != "" && user.owner(host) != ""; perHost && slices.Contains(hosts, host) {
+			hosts = []string{host}
+		}
+		return slices.ContainsFunc(hosts, func(h string) bool {
+			_, t := w.taskOn(user, h)
+			return !t.IsDone() || w.needsOutput(user, h)
+		})
+	})
+}
+
+// resultWithoutOutput is the result of a completed task that cannot be evaluated, because it uses an output that was
+// lost and that no remaining task needs.
+func (w *pastWork) resultWithoutOutput(n *node, c *call) (_ HostResult, applies bool) {
+	if !c.problems.HasErrors() {
+		return HostResult{}, false
+	}
+	host, t := w.taskOn(n, c.host)
+	isUnneeded := func(r Ref) bool {
+		_, is := w.unneeded.Load(r.Path)
+		return is
+	}
+	if !t.IsDone() || !slices.ContainsFunc(n.task.refers(nil), isUnneeded) {
+		return HostResult{}, false
+	}
+	w.unneeded.Store(n.task.Path, true)
+	return w.itemResult(n, host, c, t), true
+}
+
+// getsNewOutput reports whether a block uses the output of an earlier task that runs again, so that no host is finished.
+func (w *pastWork) getsNewOutput(block *Rolling) bool {
+	isNew := func(r Ref) bool {
+		_, lost := w.lost.Load(r.Path)
+		return lost && w.b.byPath(r.Path).block != block
+	}
+	return w != nil && slices.ContainsFunc(w.b.nodes, func(n *node) bool {
+		return n.block == block && slices.ContainsFunc(n.task.refers(nil), isNew)
+	})
+}
+
+func (w *pastWork) noteLostOutput(n *node, host string) {
+	w.lost.Store(n.task.Path, true)
+	if !n.warned(host + "\nlost") {
+		w.e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "task " + n.task.Name + " runs again, and may give another " +
+			"result: its first output was secret, is kept on another controller, or belongs to other arguments"})
+	}
+}
+
+// checkCondition refuses to drop a task that has begun its work, only because its condition uses an output that was lost
+// and has been read anew. The tasks that had to follow it would be dropped too.
+func (w *pastWork) checkCondition(n *node, c *call, t progress.Task) error {
+	if c.skip == "" || !t.BegunItems[c.item] || w.e.cfg.Edited {
+		return nil
+	}
+	for _, ref := range n.task.refers(nil) {
+		if _, lost := w.lost.Load(ref.Path); lost {
+			return &module.Refusal{
+				Host: c.host, Gate: "resume task " + n.task.Name,
+				Saw:  "its condition was true in this run, and is false with the new result of " + ref.Path,
+				Want: "the result that " + ref.Path + " had",
+				Fix:  "resume on the controller that began the run, or finish the remaining tasks by hand",
+			}
+		}
+	}
+	return nil
+}
