@@ -39,7 +39,7 @@ func (s *session) stringFormat(l *lua.LState) int {
 		out.write(s.formatted(l, flags, verb, arg))
 	}
 	out.write(format)
-	s.newText(l, string(out.text))
+	out.push()
 	return 1
 }
 

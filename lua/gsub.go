@@ -10,18 +10,27 @@ import (
 
 // builder is a text that grows and whose bytes are charged as they come. What growing copies is charged too.
 type builder struct {
-	s    *session
-	l    *lua.LState
-	text []byte
+	s       *session
+	l       *lua.LState
+	text    []byte
+	charged int64
 }
 
 func (b *builder) write(text string) {
 	if len(b.text)+len(text) > cap(b.text) {
 		room := max(2*cap(b.text), len(b.text)+len(text), 64)
 		b.s.alloc(b.l, int64(room))
+		b.charged += int64(room)
 		b.text = append(make([]byte, 0, room), b.text...)
 	}
 	b.text = append(b.text, text...)
+}
+
+// push hands the text to the script, and refunds the buffers.
+func (b *builder) push() {
+	b.s.alloc(b.l, int64(len(b.text))+stringCost)
+	b.s.text(b.l, b.s.meter.track(string(b.text)))
+	b.s.meter.memory -= b.charged
 }
 
 func (s *session) stringGsub(l *lua.LState) int {
@@ -52,7 +61,7 @@ func (s *session) stringGsub(l *lua.LState) int {
 		s.text(l, text)
 	} else {
 		out.write(text[copied:])
-		s.newText(l, string(out.text))
+		out.push()
 	}
 	l.Push(lua.LNumber(count))
 	return 2

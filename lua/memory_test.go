@@ -69,3 +69,9 @@ func TestWhatIsChargedCoversWhatIsUsed(t *testing.T) {
 		}
 	}
 }
+
+func TestATextThatIsFormattedAgainAndAgainFits(t *testing.T) {
+	const src = `local s = "" for i = 1, 8000 do s = string.format("%s%s\n", s, ("x"):rep(40)) end`
+	_, err := compile(t, lua.New(nil), "x.lua", src).Run(t.Context(), lua.Call{})
+	require.NoError(t, err)
+}
