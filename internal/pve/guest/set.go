@@ -31,6 +31,8 @@ func (s Set) Decide(d Detail) (*Step, error) {
 		switch {
 		case !optionName.MatchString(key):
 			return nil, fmt.Errorf("invalid option name %q", key)
+		case s.meansMedium(key, d):
+			return nil, fmt.Errorf(`to eject or insert an ISO, set %s to "none,media=cdrom" or "STORAGE:iso/FILE,media=cdrom"`, driveOf(key))
 		case slices.Contains(unsettable, key), isDrive && !s.changesMedium(key, d):
 			return nil, fmt.Errorf("%s cannot be set safely and repeatably; run `%s set` on the guest's host instead", key, d.Kind.Tool())
 		case sameOption(key, s[key], d.Options[key]):

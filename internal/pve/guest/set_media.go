@@ -32,6 +32,21 @@ func (s Set) changesMedium(key string, d Detail) bool {
 	return replaceable(d.Current[key]) && replaceable(d.Options[key])
 }
 
+// meansMedium reports whether an option would change a medium if it were written in full.
+func (s Set) meansMedium(key string, d Detail) bool {
+	drive := driveOf(key)
+	inFull := Set{drive: s[key] + ",media=cdrom"}
+	return !s.changesMedium(key, d) && inFull.changesMedium(drive, d)
+}
+
+// driveOf resolves the alias cdrom.
+func driveOf(key string) string {
+	if key == "cdrom" {
+		return "ide2"
+	}
+	return key
+}
+
 // driveProperties reads a CD drive in any of its spellings, without the size that Proxmox VE adds.
 func driveProperties(drive string) map[string]string {
 	parts := config.ParseProperties(drive, "file")

@@ -33,3 +33,12 @@ func TestSetChangesOnlyTheMediumOfADrive(t *testing.T) {
 		require.Equal(t, c.changes, step != nil, "%+v", c)
 	}
 }
+
+func TestSetNamesTheFormThatEjects(t *testing.T) {
+	for key, drive := range map[string]string{"cdrom": "ide2", "sata1": "sata1"} {
+		d := guest.Detail{Options: map[string]string{drive: "local:iso/a.iso,media=cdrom"}}
+		d.ID, d.Kind = 100, guest.VM
+		_, err := guest.Set{key: "none"}.Decide(d)
+		require.ErrorContains(t, err, "set "+drive+` to "none,media=cdrom"`)
+	}
+}
