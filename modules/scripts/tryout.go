@@ -3,6 +3,7 @@ package scripts
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,7 +27,19 @@ func (g *question) try(ctx context.Context, t module.Target) tryout.Answer {
 	if reason := whyUnfinished(ctx, &g.posts); reason != "" {
 		return tryout.Answer{Outcome: tryout.Skipped, Reading: reason, Printed: printed()}
 	}
+	if err != nil && g.lacksGuests() {
+		err = fmt.Errorf("%w (guests is nil: declare a gate with guests = tag(…) in the site, and run it by its name)", err)
+	}
 	return answerOf(v, err, printed())
+}
+
+// lacksGuests reports whether the script reads the global guests, although the gate selects none.
+func (g *question) lacksGuests() bool {
+	script, err := compile(g.args.Script)
+	if err != nil || g.args.Guests != nil {
+		return false
+	}
+	return slices.ContainsFunc(script.Uses(), func(u lua.Use) bool { return u.Name == "guests" })
 }
 
 // stoppable returns a function that ends a script even inside pcall, where the script would otherwise go on with a

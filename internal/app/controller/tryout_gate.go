@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/tryout"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -46,6 +48,11 @@ func (c *Controller) TryGate(ctx context.Context, r Request, g GateRequest) ([]t
 	r.Limit, r.Cluster = []string{host.Name}, host.Cluster
 	wanted := func(tryout.Subject) bool { return true }
 	if luafile.Is(g.Gate) || strings.HasPrefix(g.Gate, schema.BuiltIn) {
+		if src, err := os.ReadFile(g.Gate); err == nil { // the load reports a file that cannot be read
+			if _, problems := lua.New(nil).Compile(g.Gate, src); problems.HasErrors() {
+				return nil, c.check(problems)
+			}
+		}
 		r, err = r.withScriptGate(g, host)
 	} else {
 		r, wanted, err = r.withSiteGate(g, host, SiteGates(doc))
