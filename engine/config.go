@@ -107,6 +107,8 @@ type Config struct {
 	Declaring func(ctx context.Context, p event.Pending) (*Runbook, error)
 	// RecordedHere reports whether this machine has written all of a run's journal, so that no node can have forged it.
 	RecordedHere func(run string) bool
+	// OutputsOfRun gives what the Outputs of any run on this machine have under a key, or nil.
+	OutputsOfRun func(run, key string) []byte
 	// SiteTasks lists what all runbooks of the site declare. nil refuses the modules that revoke the rest.
 	SiteTasks rights.Site
 	// Clock is the engine's time. Default: the system's.

@@ -84,6 +84,17 @@ func (t *target) UpdateUndo(ctx context.Context, key, record string) error {
 	return u.r.announce(ctx, &node{task: &Task{Path: p.Step}}, p.Undo.Host, event.UndoRegistered{ID: p.ID, Undo: p.Undo})
 }
 
+// undoTextPrefix sets the texts of undos apart from the other outputs of a run.
+const undoTextPrefix = "undo "
+
+// SaveUndoText implements undo.Keeper.
+func (t *target) SaveUndoText(name, text string) error {
+	if t.e.cfg.Outputs == nil {
+		return errors.New("it may be secret, and this run cannot store it outside the journal")
+	}
+	return t.e.cfg.Outputs.SaveOutputs(undoTextPrefix+name, []byte(text))
+}
+
 // isOwnUndo selects the undo with a key that the target's script has registered in this run.
 func (t *target) isOwnUndo(key string) func(pendingUndo) bool {
 	var own undo.Origin // that of a runbook's script has no task

@@ -43,7 +43,11 @@ func (e *Engine) fromSite(ctx context.Context, during *run, p event.Pending) err
 	s := siteUndo{r}
 	switch {
 	case o.Kind == undo.Function:
-		return s.callFunction(ctx, n, o)
+		var inputs undo.Inputs
+		if load := e.cfg.OutputsOfRun; load != nil {
+			inputs.LoadText = func(name string) string { return string(load(p.Run, undoTextPrefix+name)) }
+		}
+		return s.callFunction(inputs.In(ctx), n, o)
 	case o.Kind != undo.Counterpart:
 		return fmt.Errorf("only a newer pxrun can pay an undo of the kind %q", o.Kind)
 	case o.Hook != "":

@@ -124,7 +124,7 @@ func (s *session) function(f *Func, name, class string) lua.LGFunction {
 			return f.builtin(s, l, args)
 		}
 		if s.root != nil && isRecorded(name) {
-			return s.callRecorded(l, f, name, args)
+			return s.noteSource(l, name, args, s.callRecorded(l, f, name, args))
 		}
 		if s.undos.due != nil && isLookup(name) && s.replayLookup(l, f, args) {
 			return 1
@@ -137,7 +137,7 @@ func (s *session) function(f *Func, name, class string) lua.LGFunction {
 		if err != nil {
 			s.raise(l, name, err)
 		}
-		return len(s.pushAll(l, name, values))
+		return s.noteSource(l, name, args, len(s.pushAll(l, name, values)))
 	}
 }
 
@@ -274,7 +274,7 @@ func (s *session) members(meta *lua.LTable, class *Class) {
 			}
 			value, err := s.lua(l, field.Get(self))
 			s.must(l, err)
-			l.Push(value)
+			l.Push(s.replayField(l, self, key, value))
 			return 1
 		}
 		l.RaiseError("a %s has no %q.%s", class.Name, key, diag.DidYouMean(key, names))

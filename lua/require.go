@@ -99,7 +99,8 @@ func (s *session) require(l *lua.LState) int {
 		s.loaded = map[string]lua.LValue{}
 	}
 	s.loaded[name] = value
-	l.Push(value)
+	s.must(l, s.noteModule(l, name))
+	l.Push(s.loaded[name])
 	return 1
 }
 

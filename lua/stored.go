@@ -40,8 +40,6 @@ type encoder struct {
 	isSecret func(string) bool
 	// other, if set, is asked first for each value. It reports whether it has encoded the value itself.
 	other func(path string, v lua.LValue) (stored any, done bool, err error)
-	// visit, if set, is told of each table.
-	visit func(path string, t *lua.LTable, stored *storedTable)
 
 	ids   map[*lua.LTable]int
 	depth int
@@ -134,9 +132,6 @@ func (e *encoder) encodeTable(path string, t *lua.LTable) (_ any, err error) {
 		if stored.Meta, err = e.encode(path+".metatable", t.Metatable); err != nil {
 			return nil, err
 		}
-	}
-	if e.visit != nil {
-		e.visit(path, t, stored)
 	}
 	for k, v := t.Next(lua.LNil); k != lua.LNil && err == nil; k, v = t.Next(k) {
 		err = e.addField(path, stored, k, v)

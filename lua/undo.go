@@ -2,7 +2,6 @@ package lua
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -130,9 +129,13 @@ func registering(env Environment, name string, read func(*session, []Value) (Und
 			c.call = identity
 			identity += c.variablesText()
 		}
-		u.ID = fmt.Sprintf("%.8x", sha256.Sum256([]byte(identity)))
+		u.ID = s.undoID(identity)
 		for in := s.steps[l]; in != "" && !slices.Contains(u.Steps, in); in = s.outerSteps[in] {
 			u.Steps = append(u.Steps, in)
+		}
+		if c != nil {
+			c.id = u.ID
+			s.startFollowing(c)
 		}
 		if !s.isRerun(l) {
 			err = s.registerUndo(l, u, callTexts(name, args))
@@ -141,8 +144,7 @@ func registering(env Environment, name string, read func(*session, []Value) (Und
 			s.raise(l, name, err)
 		}
 		if c != nil {
-			c.id = u.ID
-			s.startFollowing(c)
+			c.registered = true
 		}
 		s.newText(l, u.ID)
 		return 1
@@ -220,7 +222,10 @@ func defineUndo(s *session, l *lua.LState, args []Value) int {
 		l.RaiseError("undo.define: %q is defined already", name)
 	case s.undos.defined == nil:
 		s.undos.defined = map[string]*Function{}
+		s.undos.declared = map[string]map[slotKey]*slot{}
+		s.undos.updated = map[string]bool{}
 	}
 	s.undos.defined[name] = args[1].(*Function)
+	s.undos.declared[name] = s.survey(l, name).slots
 	return 0
 }

@@ -3,6 +3,7 @@ package lua
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,7 +20,11 @@ type undoRecord struct {
 	// Function has the local variables from outside the function. Globals has names and values in turn.
 	Function any   `json:"function,omitempty"`
 	Globals  []any `json:"globals,omitempty"`
-	// Lookups are the results of var and hosts, by their arguments.
+	// Modules has the names and values of the loaded modules in turn, if the function uses require.
+	Modules []any `json:"modules,omitempty"`
+	// Private names the file on the controller for each {"private": INDEX}.
+	Private map[int]string `json:"private,omitempty"`
+	// Lookups are the results of var and hosts by their arguments, and the fields of hosts.
 	Lookups map[string]any `json:"lookups,omitempty"`
 	Seed    string         `json:"seed"`
 	// Readings are the times that the preamble has read, and Now the script's time at the registration.
@@ -44,50 +49,90 @@ type capture struct {
 	l       *lua.LState
 	encoder *encoder
 	record  undoRecord
-	// id is that of the undo, and call its function and values.
-	id, name, call string
+	name    string
+	following
 
-	// preamble has the values that cannot be recorded by their paths, as they were at the end of the preamble.
+	// preamble has the functions, secrets and texts by their paths, as they were at the end of the preamble.
 	preamble map[string]lua.LValue
-	// learns says that the capture only serves to fill preamble.
-	learns    bool
-	functions map[*lua.LFunction]bool
-	globals   []string
-	variables []capturedVariable
-	tables    []*capturedTable
+	// learns says that the capture only serves to fill preamble and slots.
+	learns bool
+	slots  map[slotKey]*slot
+	tables map[*lua.LTable]*capturedTable
+	reached
 }
 
-type capturedVariable struct {
-	path  string
-	was   lua.LValue
-	read  func() lua.LValue
-	store func(any)
+// reached is what the latest encoding has come across.
+type reached struct {
+	functions  map[*lua.LFunction]bool
+	globals    []string
+	usedSlots  []*slot
+	usedTables []*capturedTable
+	requires   bool
+	// postponed encodes the values that were set after the registration. They come last, so that a table which they
+	// share with another variable is stored where the preamble has its functions and secrets.
+	postponed []func() error
+}
+
+// slotKey identifies an upvalue, or else a field of a table. A global variable is such a field.
+type slotKey struct {
+	upvalue *lua.Upvalue
+	table   *lua.LTable
+	key     lua.LValue
+}
+
+func (k slotKey) read() lua.LValue {
+	if k.upvalue != nil {
+		return k.upvalue.Value()
+	}
+	return k.table.RawGet(k.key)
+}
+
+// slot is a variable or a field, with the value that the undo gets.
+type slot struct {
+	slotKey
+	path       string
+	value      lua.LValue
+	isVariable bool
+	// follows says that value follows the script's assignments, and updated that it has done so.
+	follows, updated bool
+	warned           bool
 }
 
 type capturedTable struct {
-	path   string
-	table  *lua.LTable
-	stored *storedTable
-	fields map[lua.LValue]lua.LValue
+	table *lua.LTable
+	// shell stands for the table in the encoder. It has no fields.
+	shell  *lua.LTable
+	guest  map[string]Value
+	fields []*slot
+}
+
+func (s *session) newCapture(l *lua.LState, name string, preamble map[string]lua.LValue) *capture {
+	return &capture{s: s, l: l, name: name, preamble: preamble, slots: map[slotKey]*slot{}, tables: map[*lua.LTable]*capturedTable{}}
+}
+
+// survey finds what a function of undo.define can reach now.
+func (s *session) survey(l *lua.LState, name string) *capture {
+	c := s.newCapture(l, name, map[string]lua.LValue{})
+	c.learns = true
+	_ = c.encodeVariables() // the registration reports what is wrong
+	return c
 }
 
 // notePreamble remembers what the functions of undo.define can reach when the preamble ends.
 func (s *session) notePreamble(l *lua.LState) {
 	s.undos.preambles = map[string]map[string]lua.LValue{}
 	for name := range s.undos.defined {
-		c := &capture{preamble: map[string]lua.LValue{}, learns: true}
-		_ = s.captureVariables(l, c, name) // the registration reports what is wrong
-		s.undos.preambles[name] = c.preamble
+		s.undos.preambles[name] = s.survey(l, name).preamble
 	}
 }
 
 // captureUndo records what a function needs at the time of its registration.
 func (s *session) captureUndo(l *lua.LState, name string) (*capture, error) {
-	c := &capture{preamble: s.undos.preambles[name]}
-	if err := s.captureVariables(l, c, name); err != nil {
-		return nil, fmt.Errorf("the function of %q uses a value that cannot be recorded: %w", name, err)
+	c := s.newCapture(l, name, s.undos.preambles[name])
+	if err := c.encodeVariables(); err != nil {
+		return nil, err
 	}
-	c.record.Lookups = s.captureLookups(l)
+	c.captureLookups()
 	c.record.Seed = strconv.FormatUint(s.call.Seed, 10)
 	c.record.Readings = s.undos.readings
 	c.record.Now = s.undos.lastReading
@@ -97,44 +142,71 @@ func (s *session) captureUndo(l *lua.LState, name string) (*capture, error) {
 	return c, nil
 }
 
-func (s *session) captureVariables(l *lua.LState, c *capture, name string) (err error) {
-	c.s, c.l, c.name = s, l, name
-	c.functions = map[*lua.LFunction]bool{}
-	c.encoder = &encoder{s: s, other: c.encodeSpecial, visit: c.noteTable}
-	if f := s.undos.defined[name].f; !f.IsG {
+// encodeVariables writes the values of the slots to the record. It adds a slot for each variable and field that has none.
+func (c *capture) encodeVariables() (err error) {
+	c.reached = reached{functions: map[*lua.LFunction]bool{}}
+	c.encoder = &encoder{s: c.s, other: c.encodeSpecial}
+	c.record.Globals, c.record.Modules = nil, nil
+	c.record.Private = map[int]string{}
+	if f := c.s.undos.defined[c.name].f; !f.IsG {
 		c.record.Function, err = c.encodeFunction("", f)
 	}
-	if err != nil {
-		return err
-	}
-	return c.encodeGlobals()
-}
-
-// encodeGlobals adds the global variables that the functions so far read.
-func (c *capture) encodeGlobals() error {
-	for len(c.record.Globals)/2 < len(c.globals) {
-		i := len(c.record.Globals)
-		name := c.globals[i/2]
-		c.record.Globals = append(c.record.Globals, name, nil)
-		read := func() lua.LValue { return c.s.state.G.Global.RawGetString(name) }
-		if err := c.addVariable(name, read, func(stored any) { c.record.Globals[i+1] = stored }); err != nil {
-			return err
+	for err == nil {
+		switch {
+		case len(c.record.Globals)/2 < len(c.globals):
+			err = c.encodeGlobal(c.globals[len(c.record.Globals)/2])
+		case c.lacksModule():
+			err = c.encodeModule(c.s.undos.modules[len(c.record.Modules)/2])
+		case len(c.postponed) > 0:
+			err = c.postponed[0]()
+			c.postponed = c.postponed[1:]
+		default:
+			return nil
 		}
 	}
-	return nil
+	return fmt.Errorf("the function of %q uses a value that cannot be recorded: %w", c.name, err)
 }
 
-func (c *capture) addVariable(path string, read func() lua.LValue, store func(any)) error {
-	c.variables = append(c.variables, capturedVariable{path, read(), read, store})
-	stored, err := c.encoder.encode(path, read())
-	store(stored)
+func (c *capture) encodeGlobal(name string) error {
+	stored, err := c.encodeSlot(name, c.slotAt(c.s.globalKey(name)))
+	c.record.Globals = append(c.record.Globals, name, stored)
 	return err
+}
+
+func (s *session) globalKey(name string) slotKey {
+	return slotKey{table: s.state.G.Global, key: lua.LString(name)}
+}
+
+func (c *capture) slotAt(key slotKey) *slot {
+	if c.slots[key] == nil {
+		c.slots[key] = &slot{
+			slotKey: key, value: key.read(), isVariable: key.upvalue != nil || key.table == c.s.state.G.Global,
+			follows: c.id != "" || isEmpty(key.read()),
+		}
+	}
+	return c.slots[key]
+}
+
+func (c *capture) encodeSlot(path string, at *slot) (*any, error) {
+	at.path = path
+	c.usedSlots = append(c.usedSlots, at)
+	stored := new(any)
+	encode := func() (err error) {
+		*stored, err = c.encoder.encode(path, at.value)
+		return err
+	}
+	if at.updated {
+		c.postponed = append(c.postponed, encode)
+		return stored, nil
+	}
+	return stored, encode()
 }
 
 func (c *capture) encodeFunction(path string, f *lua.LFunction) (any, error) {
 	c.functions[f] = true
 	stored := &storedFunction{Upvalues: []any{}}
 	for _, name := range globalsOf(f.Proto) {
+		c.requires = c.requires || name == "require"
 		if !slices.Contains(c.globals, name) && !c.s.isLibrary(c.s.state.G.Global.RawGetString(name)) {
 			c.globals = append(c.globals, name)
 		}
@@ -143,14 +215,63 @@ func (c *capture) encodeFunction(path string, f *lua.LFunction) (any, error) {
 		if slices.Contains(hiddenNames, name) {
 			continue
 		}
-		at := len(stored.Upvalues) + 1
-		stored.Upvalues = append(stored.Upvalues, name, nil)
-		err := c.addVariable(fieldPath(path, lua.LString(name)), f.Upvalues[i].Value, func(v any) { stored.Upvalues[at] = v })
+		c.requires = c.requires || name == "require"
+		value, err := c.encodeSlot(fieldPath(path, lua.LString(name)), c.slotAt(slotKey{upvalue: f.Upvalues[i]}))
 		if err != nil {
+			return nil, err
+		}
+		stored.Upvalues = append(stored.Upvalues, name, value)
+	}
+	return stored, nil
+}
+
+func (c *capture) captureTable(t *lua.LTable) *capturedTable {
+	if c.tables[t] != nil {
+		return c.tables[t]
+	}
+	captured := &capturedTable{table: t, shell: c.l.CreateTable(0, 0)}
+	if g, isGuest := c.s.guests[t]; isGuest {
+		captured.guest = maps.Clone(g.Fields())
+	} else {
+		captured.shell.Metatable = t.Metatable
+	}
+	for k, _ := t.Next(lua.LNil); k != lua.LNil; k, _ = t.Next(k) {
+		captured.fields = append(captured.fields, c.slotAt(slotKey{table: t, key: k}))
+	}
+	c.tables[t] = captured
+	return captured
+}
+
+func (c *capture) encodeTable(path string, t *capturedTable) (any, error) {
+	shell, err := c.encoder.encodeTable(path, t.shell)
+	stored, isFirst := shell.(*storedTable)
+	if err != nil || !isFirst {
+		return shell, err
+	}
+	c.usedTables = append(c.usedTables, t)
+	stored.List, stored.Guest = c.s.emptyLists[t.table], t.guest
+	c.encoder.depth++
+	defer func() { c.encoder.depth-- }()
+	for _, field := range t.fields {
+		if err := c.encodeField(fieldPath(path, field.key), stored, field); err != nil {
 			return nil, err
 		}
 	}
 	return stored, nil
+}
+
+func (c *capture) encodeField(path string, stored *storedTable, field *slot) error {
+	value, err := c.encodeSlot(path, field)
+	if err != nil || field.value == lua.LNil {
+		return err
+	}
+	if field.key == lua.LNumber(len(stored.Items)+1) {
+		stored.Items = append(stored.Items, value)
+		return nil
+	}
+	key, err := c.encoder.encode(path+keySuffix, field.key)
+	stored.Pairs = append(stored.Pairs, key, value)
+	return err
 }
 
 // isLibrary reports whether a value is one of Lua's or pxrun's functions, or a table of them.
@@ -171,15 +292,19 @@ func (s *session) isLibrary(v lua.LValue) bool {
 	return t == s.state.G.Global || t == s.guestMeta || (functions > 0 && others == 0)
 }
 
-// encodeSpecial encodes functions, secrets, and texts that look like secrets.
+// encodeSpecial encodes tables, functions, secrets, and texts that may be secrets.
 func (c *capture) encodeSpecial(path string, v lua.LValue) (stored any, done bool, err error) {
-	if t, isTable := v.(*lua.LTable); isTable && !c.learns {
-		c.s.reveal(c.l, t, "")
+	if t, isTable := v.(*lua.LTable); isTable && !c.s.isLibrary(t) {
+		if !c.learns {
+			c.s.reveal(c.l, t, "")
+		}
+		stored, err = c.encodeTable(path, c.captureTable(t))
+		return stored, true, err
 	}
 	text, isText := v.(lua.LString)
 	f, isFunction := v.(*lua.LFunction)
 	required := isFunction || isSecret(v) || c.s.isLibrary(v) || (isText && c.s.isSecretText(string(text)))
-	if !required && (!isText || !looksSecret(path, string(text))) {
+	if !required && !isText {
 		return nil, false, nil
 	}
 	if c.learns {
@@ -190,9 +315,12 @@ func (c *capture) encodeSpecial(path string, v lua.LValue) (stored any, done boo
 		stored, err = c.encodeFunction(path, f)
 		return stored, true, err
 	case c.preamble[path] == v:
-		return fromPreamble, true, nil
+		return fromPreamble, required || looksSecret(path, string(text)), nil
 	case required:
 		return nil, true, fmt.Errorf("%s is a function or a secret: set it before the script first uses a host or a server", path)
+	case looksSecret(path, string(text)) || c.s.isConfidential(string(text)):
+		stored, err = c.encodePrivate(path, string(text))
+		return stored, true, err
 	}
 	return nil, false, nil
 }
@@ -212,63 +340,16 @@ func looksSecret(path, text string) bool {
 	return secret.ByName(name, text) || strings.EqualFold(name, "authorization") || (isURL && secret.LooksRandom(text))
 }
 
-func (c *capture) noteTable(path string, t *lua.LTable, stored *storedTable) {
-	if stored.Guest != nil { // its methods update its fields
-		return
-	}
-	captured := &capturedTable{path: path, table: t, stored: stored, fields: map[lua.LValue]lua.LValue{}}
-	t.ForEach(func(k, v lua.LValue) { captured.fields[k] = v })
-	c.tables = append(c.tables, captured)
-}
-
-// follow records what the script has added since: new fields of the tables, and values of variables that were nil. It
-// reports whether there were any. A value that was replaced keeps its place in the record.
-func (c *capture) follow(l *lua.LState) (added bool, err error) {
-	c.l = l
-	for i, v := range c.variables {
-		if now := v.read(); v.was == lua.LNil && now != lua.LNil && err == nil {
-			var stored any
-			stored, err = c.encoder.encode(v.path, now)
-			v.store(stored)
-			c.variables[i].was = now
-			added = true
-		}
-	}
-	for _, t := range c.tables {
-		for k, v := t.table.Next(lua.LNil); k != lua.LNil && err == nil; k, v = t.table.Next(k) {
-			if _, known := t.fields[k]; !known {
-				err = c.encoder.addField(t.path, t.stored, k, v)
-				t.fields[k] = v
-				added = true
-			}
-		}
-	}
-	return added, err
-}
-
-// replaced names the variables and fields that have another value than the record; at most a few.
-func (c *capture) replaced() (paths []string) {
-	for _, v := range c.variables {
-		if v.read() != v.was {
-			paths = append(paths, v.path)
-		}
-	}
-	for _, t := range c.tables {
-		for k, v := t.table.Next(lua.LNil); k != lua.LNil; k, v = t.table.Next(k) {
-			if was, known := t.fields[k]; known && was != v {
-				paths = append(paths, fieldPath(t.path, k))
-			}
-		}
-	}
-	return paths[:min(len(paths), 3)]
-}
-
 // variablesText identifies the recorded variables; "" if the function uses none.
 func (c *capture) variablesText() string {
-	if len(c.variables) == 0 {
+	if len(c.usedSlots) == 0 {
 		return ""
 	}
-	data, _ := json.Marshal([]any{c.record.Function, c.record.Globals}) //nolint:errchkjson // the encoder has checked the values
+	parts := append([]any{c.record.Function, c.record.Globals}, c.record.Modules...)
+	if len(c.record.Private) > 0 { // the same index means another text in another run
+		parts = append(parts, c.record.Seed)
+	}
+	data, _ := json.Marshal(parts) //nolint:errchkjson // the encoder has checked the values
 	return string(data)
 }
 

@@ -2,34 +2,210 @@ package lua
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	lua "github.com/yuin/gopher-lua"
 )
 
+// This file keeps the record of an undo current. A variable or field that is empty at the registration is one in which
+// the script notes its progress, so the record follows it. Any other keeps its value.
+
 // undoRecorder is the part of Undos that only pxrun's own have.
 type undoRecorder = undo.Recorder
 
-// startFollowing makes a capture the one that is kept up to date for its function and values.
-func (s *session) startFollowing(c *capture) {
-	s.undos.followed = append(slices.DeleteFunc(s.undos.followed, func(old *capture) bool { return old.call == c.call }), c)
+// following is the state of a capture after its registration.
+type following struct {
+	// id is that of the undo, and call its function and values.
+	id, call string
+	// registered is false while the registration is written, during which the other functions of a parallel go on.
+	registered bool
+	// begun says that the script has made a change since the registration.
+	begun bool
+	// superseded says that the function was registered again. ended says that this was with the same values.
+	superseded, ended bool
+	// outdated says that the slots differ from the record, and unsaved that the record differs from the journal.
+	outdated, unsaved bool
+	// lookups counts the lookups of the script that the record has.
+	lookups int
 }
 
-// followVariables writes what the script has added to the variables of its undos to their records.
-func (s *session) followVariables(l *lua.LState) error {
+// isEmpty reports whether a value is nil, false, 0, "" or a table without fields.
+func isEmpty(v lua.LValue) bool {
+	if t, isTable := v.(*lua.LTable); isTable {
+		first, _ := t.Next(lua.LNil)
+		return first == lua.LNil
+	}
+	return lua.LVIsFalse(v) || v == lua.LNumber(0) || v == lua.LString("")
+}
+
+// undoID gives equal registrations the same ID, unless the record of the earlier one has changed since.
+func (s *session) undoID(identity string) string {
+	for {
+		identity = fmt.Sprintf("%.8x", sha256.Sum256([]byte(identity)))
+		if !s.undos.updated[identity] {
+			return identity
+		}
+	}
+}
+
+// startFollowing adds a registration. What the script has assigned for it does not reach the function's earlier ones.
+func (s *session) startFollowing(c *capture) {
+	s.undos.followed = slices.DeleteFunc(s.undos.followed, func(old *capture) bool { return old.id == c.id })
+	for _, old := range s.undos.followed {
+		if old.name != c.name {
+			continue
+		}
+		old.superseded = true
+		old.ended = old.ended || (old.call == c.call && old.begun)
+		for _, at := range old.usedSlots {
+			if !isEmpty(at.value) || (at.isVariable && old.differs(at)) {
+				at.follows = false
+			}
+		}
+	}
+	s.undos.followed = append(s.undos.followed, c)
+}
+
+// differs reports whether the script has assigned another value than the undo gets.
+func (c *capture) differs(at *slot) bool {
+	now := at.read()
+	if now == at.value {
+		return false
+	}
+	if t := c.tables[at.table]; t != nil && t.guest[at.key.String()] != nil { // a guest's methods update its fields
+		return false
+	}
+	return now.Type() != lua.LTNumber || at.value.Type() != lua.LTNumber || now.String() != at.value.String() // NaN
+}
+
+// addNewFields makes an empty slot for each field that a table has gained.
+func (c *capture) addNewFields() {
+	for _, t := range c.usedTables {
+		for k, _ := t.table.Next(lua.LNil); k != lua.LNil; k, _ = t.table.Next(k) {
+			if key := (slotKey{table: t.table, key: k}); c.slots[key] == nil {
+				at := c.slotAt(key)
+				at.value = lua.LNil
+				t.fields = append(t.fields, at)
+				c.usedSlots = append(c.usedSlots, at)
+			}
+		}
+	}
+}
+
+// follow takes the script's assignments into the record, and returns the slots whose assignments it has left out.
+// Before a mere read, a slot is not emptied: the script may be preparing its next registration.
+func (c *capture) follow(l *lua.LState, beforeRead bool) (kept []*slot, err error) {
+	c.l = l
+	c.addNewFields()
+	// Once the script reuses a value, its other variables may be about something else too.
+	reused := slices.ContainsFunc(c.usedSlots, func(at *slot) bool { return !at.follows && c.differs(at) })
+	for _, at := range c.usedSlots {
+		isAddition := !at.isVariable && isEmpty(at.value)
+		switch {
+		case !c.differs(at):
+		case !at.follows, reused && !isAddition && (c.begun || at.updated):
+			kept = append(kept, at)
+		case !beforeRead || isEmpty(at.value) || !isEmpty(at.read()):
+			at.value = at.read()
+			at.updated = true
+			at.follows = !c.superseded || !c.begun
+			c.outdated = true
+			c.s.undos.updated[c.id] = true
+		}
+	}
+	if c.s.preview != nil { // it has no record, and must not read results that are not known yet
+		return kept, nil
+	}
+	if c.outdated || c.lacksModule() {
+		c.outdated = true
+		if err := c.encodeVariables(); err != nil {
+			return nil, err
+		}
+		c.outdated, c.unsaved = false, true
+	}
+	if !c.superseded && c.lookups != len(c.s.undos.lookups) {
+		c.captureLookups()
+		c.unsaved = true
+	}
+	return kept, nil
+}
+
+// begin notes the first change after the registration. A variable that the script has set to false, 0 or "" for the
+// registration, and has left so until now, holds an old value and not progress.
+func (c *capture) begin() {
+	c.begun = true
+	for _, at := range c.usedSlots {
+		declared := c.s.undos.declared[c.name][at.slotKey]
+		wasSet := at.upvalue != nil && declared != nil && declared.value != at.value
+		if wasSet && !at.updated {
+			at.follows = false
+		}
+	}
+}
+
+// refuseAmbiguity fails if a value that the record has left out may be meant for the undo.
+func (c *capture) refuseAmbiguity(kept []*slot) error {
+	for _, at := range kept {
+		if !c.superseded && (!c.begun || at.follows) {
+			return fmt.Errorf("%s has changed since undo.call(%q), and it is not clear which value the undo needs: "+
+				"call undo.call after the assignment, or use another variable", at.path, c.name)
+		}
+	}
+	return nil
+}
+
+// warnOfKept reports the first slot that is not reported yet.
+func (c *capture) warnOfKept(keeper undoRecorder, kept []*slot) {
+	i := slices.IndexFunc(kept, func(at *slot) bool { return !at.warned })
+	if i < 0 || c.superseded || c.s.preview != nil {
+		return
+	}
+	for _, at := range kept {
+		at.warned = true
+	}
+	text := fmt.Sprintf("the script has changed %s since it registered the undo %q, which uses the earlier value", kept[i].path, c.name)
+	if file, line := c.s.currentLine(c.l); line > 0 {
+		text = fmt.Sprintf("%s:%d: %s. If the undo needs the new value, call undo.call again", file, line, text)
+	}
+	keeper.Warn(text)
+}
+
+// noteAssignments precedes each call that leaves the script, also a replayed one, so that a resume gets the same records.
+func (s *session) noteAssignments(l *lua.LState, changes bool) error {
+	keeper, ok := s.environment().Undos.(undoRecorder)
+	for _, c := range s.undos.followed {
+		if !ok || c.ended || !c.registered {
+			continue
+		}
+		kept, err := c.follow(l, !changes)
+		if err != nil {
+			return err
+		}
+		if !changes {
+			continue
+		}
+		if err := c.refuseAmbiguity(kept); err != nil {
+			return err
+		}
+		c.warnOfKept(keeper, kept)
+		if !c.begun {
+			c.begin()
+		}
+	}
+	return nil
+}
+
+// followVariables writes the records that noteAssignments has changed to the journal.
+func (s *session) followVariables(*lua.LState) error {
 	keeper, ok := s.environment().Undos.(undoRecorder)
 	if !ok || s.preview != nil {
 		return nil
 	}
 	for _, c := range s.undos.followed {
-		added, err := c.follow(l)
-		if err != nil {
-			return fmt.Errorf("the function of %q uses a value that cannot be recorded: %w", c.name, err)
-		}
-		if !added {
+		if !c.unsaved || c.outdated {
 			continue
 		}
 		record, err := c.text()
@@ -39,7 +215,9 @@ func (s *session) followVariables(l *lua.LState) error {
 		if err != nil {
 			return err
 		}
+		c.unsaved = false
 	}
+	s.undos.followed = slices.DeleteFunc(s.undos.followed, func(c *capture) bool { return c.ended })
 	return nil
 }
 
@@ -53,14 +231,18 @@ func (s *session) endFollowing(failed bool) {
 	s.meter.over = nil // also an interrupted script must record what it has done
 	s.meter.next = s.meter.steps + maxUndoRecord
 	defer func() { s.meter.over = over }()
+	for _, c := range s.undos.followed {
+		if c.ended {
+			continue
+		}
+		if kept, err := c.follow(s.state, false); err != nil {
+			keeper.Warn(err.Error())
+		} else if failed {
+			c.warnOfKept(keeper, kept)
+		}
+	}
 	if err := s.followVariables(s.state); err != nil {
 		keeper.Warn(err.Error())
-	}
-	for _, c := range s.undos.followed {
-		if paths := c.replaced(); failed && len(paths) > 0 {
-			keeper.Warn(fmt.Sprintf("the script has changed %s since it registered the undo %q, which uses the earlier value",
-				strings.Join(paths, ", "), c.name))
-		}
 	}
 }
 

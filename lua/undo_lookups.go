@@ -7,7 +7,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file records what var and hosts return, so that an undo gets the same after the site was edited.
+// This file records what var, hosts and the fields of hosts give, so that an undo gets the same after the site was edited.
 
 // lookup is a call of one of those.
 type lookup struct {
@@ -45,32 +45,71 @@ func (s *session) noteWrittenLookups() {
 }
 
 // captureLookups leaves out the calls that fail, and the results that may be secret.
-func (s *session) captureLookups(l *lua.LState) map[string]any {
+func (c *capture) captureLookups() {
+	s := c.s
 	if !s.undos.scanned {
 		s.undos.scanned = true
 		s.noteWrittenLookups()
 	}
-	all := map[string]any{}
+	c.lookups = len(s.undos.lookups)
+	c.record.Lookups = map[string]any{}
 	for key, call := range s.undos.lookups {
-		values, err := call.f.Call(s.meter.ctx, call.args)
-		if err != nil {
-			continue
-		}
-		value, err := s.lua(l, values[0])
-		if err != nil {
-			continue
-		}
-		name, _ := call.args[0].(string)
-		e := &encoder{s: s, other: func(path string, v lua.LValue) (any, bool, error) {
-			text, isText := v.(lua.LString)
-			hidden := isText && (s.isSecretText(string(text)) || looksSecret(path, string(text)))
-			return fromPreamble, hidden || isSecret(v), nil
-		}}
-		if stored, err := e.encode(name, value); err == nil {
-			all[key] = stored
+		if values, err := call.f.Call(s.meter.ctx, call.args); err == nil {
+			name, _ := call.args[0].(string)
+			c.addLookup(key, name, values[0])
 		}
 	}
-	return all
+	for _, field := range hostClass().Fields {
+		if field.Name == "name" || !c.namesField(field.Name) {
+			continue
+		}
+		for _, h := range s.environment().Hosts {
+			c.addLookup(lookupKey(field.Name, []Value{hostObject{h}}), field.Name, field.Get(hostObject{h}))
+		}
+	}
+}
+
+// namesField reports whether the function, or one that it can call, has a name in its code.
+func (c *capture) namesField(name string) bool {
+	var names func(p *lua.FunctionProto) bool
+	names = func(p *lua.FunctionProto) bool {
+		return slices.Contains(p.Constants, lua.LValue(lua.LString(name))) || slices.ContainsFunc(p.FunctionPrototypes, names)
+	}
+	for f := range c.functions {
+		if names(f.Proto) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *capture) addLookup(key, name string, result Value) {
+	value, err := c.s.lua(c.l, result)
+	if err != nil {
+		return
+	}
+	e := &encoder{s: c.s, other: func(path string, v lua.LValue) (any, bool, error) {
+		text, isText := v.(lua.LString)
+		hidden := isText && (c.s.isSecretText(string(text)) || looksSecret(path, string(text)))
+		return fromPreamble, hidden || isSecret(v), nil
+	}}
+	if stored, err := e.encode(name, value); err == nil {
+		c.record.Lookups[key] = stored
+	}
+}
+
+// replayField gives an undo the value that the field of an object had in its run.
+func (s *session) replayField(l *lua.LState, o Object, name string, now lua.LValue) lua.LValue {
+	if s.undos.due == nil {
+		return now
+	}
+	stored, known := s.undos.due.record.Lookups[lookupKey(name, []Value{o})]
+	if !known {
+		return now
+	}
+	value, err := s.newRestorer(l).decode(stored, now)
+	s.must(l, err)
+	return value
 }
 
 // replayLookup gives the function of an undo, or its preamble, the recorded result of a call. It reports false without one.

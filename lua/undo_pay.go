@@ -29,9 +29,16 @@ type undoState struct {
 
 	// preambles has what cannot be recorded of each function's variables, as it was when the preamble ended.
 	preambles map[string]map[string]lua.LValue
-	followed  []*capture
-	lookups   map[string]lookup
-	scanned   bool // lookups has those of the script's text
+	// declared has each function's variables as they were at undo.define.
+	declared map[string]map[slotKey]*slot
+	// updated has the IDs of the undos whose variables have changed since the registration.
+	updated  map[string]bool
+	modules  []string // in the order in which they were loaded
+	sources  []*textSource
+	private  []privateText
+	followed []*capture
+	lookups  map[string]lookup
+	scanned  bool // lookups has those of the script's text
 	// readings are the times that the preamble has read, and lastReading the latest of all.
 	readings    []float64
 	lastReading float64
@@ -48,6 +55,9 @@ type dueUndo struct {
 	// gets other texts from such a record too.
 	hasValues, unverified bool
 	firstReading          float64
+
+	restorer *decoder
+	restored map[slotKey]bool
 
 	called bool
 	err    error
@@ -72,6 +82,7 @@ func (s *Script) Undo(ctx context.Context, call Call, function string, values ma
 		}
 		call.Seed, _ = strconv.ParseUint(due.record.Seed, 10, 64) // any other text is as good as 0
 	}
+	due.restored = map[slotKey]bool{}
 	files, _ := s.withRequired()
 	for _, f := range files {
 		due.named = append(due.named, string(f.text))
@@ -109,11 +120,15 @@ func (s *session) beforeCall(l *lua.LState, f *Func, name string, args []Value) 
 		}
 	}
 	if due := s.undos.due; due != nil {
-		if err := due.checkReach(f, name, args); err != nil {
+		if err := due.checkReach(name, args); err != nil {
 			s.raise(l, name, err)
 		}
 	} else if isLookup(name) && s.environment().Undos != nil {
 		s.noteLookup(f, args)
+	} else if len(s.undos.followed) > 0 && isRecorded(name) {
+		if err := s.noteAssignments(l, mayChange(name, args)); err != nil {
+			s.raise(l, name, err)
+		}
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 type recordedUndos struct {
 	keptUndos
 	warnings []string
+	texts    map[string]string
 }
 
 func (r *recordedUndos) Update(_ context.Context, id, record string) error {
@@ -30,6 +31,23 @@ func (r *recordedUndos) Update(_ context.Context, id, record string) error {
 func (r *recordedUndos) IsSecret(text string) bool { return strings.Contains(text, password) }
 func (r *recordedUndos) Warn(text string)          { r.warnings = append(r.warnings, text) }
 
+func (r *recordedUndos) HasProtectedFile(_ context.Context, _ string, paths []string) bool {
+	return paths[0] == "/protected"
+}
+
+func (r *recordedUndos) SaveText(name, text string) error {
+	r.texts[name] = text
+	return nil
+}
+
+// poolModule is the source of every module. The string is its pool.
+type poolModule string
+
+func (m poolModule) Source(name string) (string, []byte, error) {
+	return name, []byte(`local all = {} return {pool = "` + m + `",
+		add = function(v) all[#all + 1] = v end, all = function() return table.concat(all) end}`), nil
+}
+
 // callOn is a call on a site at some time. word is the value of args.pool and of all variables.
 func callOn(word string, seconds int64, undos lua.Undos) (lua.Call, []*machine) {
 	env, machines := world(func(e *lua.Environment) {
@@ -37,15 +55,18 @@ func callOn(word string, seconds int64, undos lua.Undos) (lua.Call, []*machine) 
 		e.Now = func() time.Time { return time.Unix(seconds, 0) }
 		e.Variable = func(string) (lua.Value, error) { return word, nil }
 	})
+	machines[0].vars = map[string]lua.Value{"pool": word, "token": "t0-" + word}
+	machines[0].address = word
+	machines[0].files = map[string]string{"/protected": "db:opensesame\n", "/public": "limit = 100\n"}
 	args := map[string]lua.Value{"pool": word, "token": "t0-" + word}
 	return lua.Call{API: lua.Declare(env), Seed: uint64(seconds), Globals: map[string]lua.Value{"args": args}}, machines
 }
 
 func registerUndos(t *testing.T, src string) (*recordedUndos, []*machine, error) {
 	t.Helper()
-	undos := &recordedUndos{}
+	undos := &recordedUndos{texts: map[string]string{}}
 	call, machines := callOn("blue", 1000, undos)
-	_, err := compile(t, lua.New(nil), "x.lua", src).Run(t.Context(), call)
+	_, err := compile(t, lua.New(poolModule("blue")), "x.lua", src).Run(t.Context(), call)
 	return undos, machines, err
 }
 
@@ -54,7 +75,7 @@ func runUndo(t *testing.T, src string, u lua.Undo, inputs undo.Inputs) (commands
 	t.Helper()
 	call, machines := callOn("green", 9000, nil)
 	inputs.Record = u.Record
-	err = compile(t, lua.New(nil), "x.lua", src).Undo(inputs.In(t.Context()), call, u.Function, u.Values, nil)
+	err = compile(t, lua.New(poolModule("green")), "x.lua", src).Undo(inputs.In(t.Context()), call, u.Function, u.Values, nil)
 	for _, m := range machines {
 		for _, c := range m.ran {
 			commands = append(commands, c.Script)
@@ -75,6 +96,10 @@ func TestAnUndoActsOnTheValuesOfItsRun(t *testing.T) {
 		"a table that grows":  {`local t = {}`, `table.concat(t, ",")`, `t[1] = 101 host("db1"):read("/x") t[2] = 102`, "101,102"},
 		"a variable set late": {`local id`, `id.n`, `id = {n = 7}`, "7"},
 		"a replaced value":    {`local v = 1`, `v`, `v = 2`, "1"},
+		"a host's fields":     {"", `host("pve1").vars.pool .. hosts()[1].address`, "", "blueblue"},
+		"a module":            {`local m = require("m")`, `require("m").pool .. require("m").all()`, `m.add(1)`, "blue1"},
+		"a late module":       {"", `require("m").pool .. require("m").all()`, `require("m").add(1)`, "blue1"},
+		"a late alias":        {`local a, b = nil, {f = function() return 1 end}`, `a.f() .. b.f()`, `a = b`, "11"},
 		"a name of a secret":  {"", `args.token`, "", "t0-green"},
 		"an object":           {`local C = {} C.__index = C function C:get() return self.v end local o = setmetatable({v = args.pool}, C)`, `o:get()`, "", "blue"},
 	} {
@@ -155,6 +180,88 @@ func TestStoredUndoRecord(t *testing.T) {
 			`"lookups":{"var\ntext\nv":"red"},"seed":"7","now":12}`: "then1bluered12",
 	} {
 		commands, err := runUndo(t, src, lua.Undo{Function: "u", Record: record}, trusted)
+		require.NoError(t, err)
+		assert.Equal(t, []string{want}, commands)
+	}
+}
+
+func TestStoredUndoInputs(t *testing.T) {
+	const src = `local v undo.define("u", function() host("db1"):run(v .. require("m").pool .. host("pve1").address) end)`
+	const record = `{"function":{"upvalues":["v",{"private":0}]},"modules":["m",{"id":1,"pairs":["pool","b"]}],` +
+		`"private":{"0":"F"},"lookups":{"address\nhost pve1":"c"},"seed":"7","now":12}`
+	inputs := undo.Inputs{LoadText: func(name string) string { return map[string]string{"F": `"a"`}[name] }}
+	commands, err := runUndo(t, src, lua.Undo{Function: "u", Record: record}, inputs)
+	require.NoError(t, err)
+	assert.Equal(t, []string{"abc"}, commands)
+}
+
+func TestWhichAssignmentsAnUndoFollows(t *testing.T) {
+	for name, test := range map[string]struct{ initial, body, want, warning, refusal string }{
+		"a flag":                {initial: `false`, body: `U() v = true C()`, want: `true`},
+		"a flag set afterwards": {initial: `false`, body: `U() C() v = true`, want: `true`},
+		"nested flags":          {initial: `{{false}, {false}}`, body: `U() v[1][1] = true C() v[2][1] = true C()`, want: `[[true],[true]]`},
+		"a counter":             {initial: `0`, body: `U() v = 1 C() v = 2 C()`, want: `2`},
+		"a stack":               {initial: `{}`, body: `U() v[1] = 1 C() v[1] = nil R() v[1] = 2 C()`, want: `[2]`},
+		"a replaced list":       {initial: `{}`, body: `U() v = {1} C() v[2] = 2 C()`, want: `[1,2]`},
+		"set before each call":  {initial: `nil`, body: `for i = 0, 2 do v = i R() U() C() end`, want: `0 1 2`},
+		"set after each call":   {initial: `nil`, body: `for i = 1, 2 do U() v = i C() v = nil R() end U()`, want: `1 2 null`},
+		"all calls first":       {initial: `0`, body: `for i = 0, 2 do v = i U() end C()`, want: `0 1 2`},
+		"an absent old value":   {initial: `nil`, body: `w = 1 U() C() w, v = 2, 5 R() U() C()`, want: `null 5`},
+		"a reused variable":     {initial: `1`, body: `U() C() v = 2 C() C()`, want: `1`, warning: "x.lua:2: the script has changed v"},
+		"replaced too early":    {initial: `1`, body: `U() v = 2 C()`, refusal: "v has changed since undo.call"},
+		"reuse and progress":    {initial: `false`, body: `w = 1 U() C() w, v = 2, true C()`, refusal: "v has changed since undo.call"},
+	} {
+		src := `local v, w = ` + test.initial + ` undo.define("u", function() local _ = w host("db1"):run(v == nil and "null" or json.encode(v)) end)
+			local function C() host("pve1"):run("change") end
+			local function R() host("pve1"):read("/x") end
+			local function U() undo.call("u") end ` + test.body
+		undos, machines, err := registerUndos(t, src)
+		if test.refusal != "" {
+			require.ErrorContains(t, err, test.refusal, name)
+			assert.Len(t, machines[0].ran, strings.Count(test.body, "C()")-1, name)
+			continue
+		}
+		require.NoError(t, err, name)
+		var all []string
+		for _, u := range undos.all {
+			commands, err := runUndo(t, src, u, trusted)
+			require.NoError(t, err, name)
+			all = append(all, commands...)
+		}
+		assert.Equal(t, test.want, strings.Join(all, " "), name)
+		assert.Len(t, undos.warnings, min(len(test.warning), 1), name)
+		assert.Contains(t, strings.Join(undos.warnings, ""), test.warning, name)
+	}
+}
+
+func TestAnUndoRefusesARenamedVariable(t *testing.T) {
+	for _, scope := range []string{"local ", ""} {
+		src := scope + `pool = "a" undo.define("u", function() host("db1"):run(pool) end) undo.call("u")`
+		undos, _, err := registerUndos(t, src)
+		require.NoError(t, err)
+		commands, err := runUndo(t, strings.ReplaceAll(src, "pool", "target"), undos.all[0], trusted)
+		require.ErrorContains(t, err, "now uses target")
+		assert.Empty(t, commands)
+	}
+}
+
+func TestTextOfAProtectedFileStaysOnTheController(t *testing.T) {
+	for value, want := range map[string]string{
+		`h:read("/protected")`:                         "db:opensesame\n",
+		`"x " .. h:read("/protected"):match(":(%w+)")`: "x opensesame",
+		`h:read("/public")`:                            "limit = 100\n",
+	} {
+		src := `local h, old = host("pve1") undo.define("u", function() h:run(old) end) old = ` + value + ` undo.call("u")`
+		undos, _, err := registerUndos(t, src)
+		require.NoError(t, err)
+		assert.NotContains(t, undos.all[0].Record, "opensesame")
+		inputs := undo.Inputs{Keepers: []string{"pve1"}}
+		if strings.Contains(value, "protected") {
+			_, err = runUndo(t, src, undos.all[0], inputs)
+			require.ErrorContains(t, err, "run pxrun release there")
+			inputs.LoadText = func(name string) string { return undos.texts[name] }
+		}
+		commands, err := runUndo(t, src, undos.all[0], inputs)
 		require.NoError(t, err)
 		assert.Equal(t, []string{want}, commands)
 	}

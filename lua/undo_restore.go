@@ -15,6 +15,10 @@ import (
 func (s *session) newRestorer(l *lua.LState) *decoder {
 	d := &decoder{s: s, l: l, compare: s.undos.due.noteText}
 	d.other = func(stored map[string]any, old lua.LValue) (lua.LValue, bool, error) {
+		if index, isPrivate := stored["private"].(float64); isPrivate {
+			v, err := decodePrivate(d, int(index), old)
+			return v, true, err
+		}
 		upvalues, isFunction := stored["upvalues"].([]any)
 		if !isFunction && stored["preamble"] == nil {
 			return nil, false, nil
@@ -22,7 +26,8 @@ func (s *session) newRestorer(l *lua.LState) *decoder {
 		if f, stillIs := old.(*lua.LFunction); isFunction && stillIs && !f.IsG {
 			return f, true, restoreUpvalues(d, f, upvalues)
 		}
-		return old, true, nil // it is nil if the script has lost it, and fails only if it is still used
+		// old is nil if the script has lost it, and fails only if it is still used.
+		return old, true, restoreUpvalues(d, &lua.LFunction{Proto: &lua.FunctionProto{}}, upvalues)
 	}
 	return d
 }
@@ -41,6 +46,7 @@ func restoreUpvalues(d *decoder, f *lua.LFunction, stored []any) error {
 		}
 		if at >= 0 && !slices.Contains(hiddenNames, name) {
 			f.Upvalues[at].SetValue(value)
+			d.s.undos.due.restored[slotKey{upvalue: f.Upvalues[at]}] = true
 		}
 	}
 	return nil
@@ -62,6 +68,25 @@ func (s *session) restoreVariables(l *lua.LState, f *lua.LFunction, record undoR
 		}
 		if !s.isLibrary(old) {
 			globals.RawSetString(name, value)
+			s.undos.due.restored[s.globalKey(name)] = true
+		}
+	}
+	if err := s.restoreModules(d); err != nil {
+		return err
+	}
+	return s.refuseUnrecorded(l)
+}
+
+// refuseUnrecorded fails if an edit has given the function a variable whose value in the run is not known.
+func (s *session) refuseUnrecorded(l *lua.LState) error {
+	due := s.undos.due
+	if due.inputs.Record == "" {
+		return nil
+	}
+	for _, at := range s.survey(l, due.function).usedSlots {
+		neverRecorded := at.value.Type() == lua.LTFunction || isSecret(at.value) || s.isLibrary(at.value)
+		if at.isVariable && !neverRecorded && !due.restored[at.slotKey] {
+			return fmt.Errorf("the function now uses %s, which its run did not record: revert that edit of the script, and try again", at.path)
 		}
 	}
 	return nil
@@ -100,10 +125,22 @@ const unverifiedAdvice = "the undo's record comes from the nodes, and has a text
 	"those nodes. Run pxrun release on the controller that began the run, or give it that run's values with --arg or --var"
 
 // readingCalls change nothing.
-var readingCalls = []string{"query", "read", "facts", "config", "snapshots"}
+var readingCalls = []string{
+	"host:query", "host:read", "host:facts", "guest:query", "guest:config", "guest:snapshots", "guest:can_snapshot",
+	"http.get", "http.head", "time.sleep", "notify", "report.save",
+}
+
+// mayChange reports whether a call that leaves the script may change a host or a server.
+func mayChange(name string, args []Value) bool {
+	if strings.HasPrefix(name, "cluster:") || len(args) == 0 {
+		return false
+	}
+	options, _ := args[len(args)-1].(map[string]Value)
+	return !slices.Contains(readingCalls, name) && options["changes"] != false
+}
 
 // checkReach refuses a call that the run itself could not have made, or that a forged record could lead astray.
-func (due *dueUndo) checkReach(f *Func, name string, args []Value) error {
+func (due *dueUndo) checkReach(name string, args []Value) error {
 	if strings.HasPrefix(name, "http.") {
 		if due.unverified {
 			return errors.New(unverifiedAdvice)
@@ -123,12 +160,10 @@ func (due *dueUndo) checkReach(f *Func, name string, args []Value) error {
 	if host == "" || !isRecorded(name) {
 		return nil
 	}
-	options, _ := args[len(args)-1].(map[string]Value)
-	reads := slices.Contains(readingCalls, f.Name) || options["changes"] == false
 	switch limit := due.inputs.Limit; {
 	case due.unverified && !slices.Contains(due.inputs.Keepers, host):
 		return errors.New(unverifiedAdvice)
-	case limit != nil && !reads && !slices.Contains(limit, host):
+	case limit != nil && mayChange(name, args) && !slices.Contains(limit, host):
 		return fmt.Errorf("the --limit of the undo's run excludes %s", host)
 	}
 	return nil

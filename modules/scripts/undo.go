@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -48,6 +49,33 @@ func (k taskUndos) Update(ctx context.Context, id, record string) error {
 func (k taskUndos) IsSecret(text string) bool {
 	secrets := module.SecretsOf(k.t)
 	return secrets != nil && secrets.Redact(text) != text
+}
+
+// SaveText implements undo.Recorder.
+func (k taskUndos) SaveText(name, text string) error { return keeperOf(k.t).SaveUndoText(name, text) }
+
+// HasProtectedFile implements undo.Recorder.
+func (k taskUndos) HasProtectedFile(ctx context.Context, host string, paths []string) bool {
+	// No file of /etc/pve is readable by everyone, but its secrets are in priv/ and in key files.
+	paths = lists.Filter(paths, func(p string) bool {
+		return !strings.HasPrefix(p, "/etc/pve/") || strings.Contains(p, "/priv/") || strings.HasSuffix(p, ".key")
+	})
+	if len(paths) == 0 {
+		return false
+	}
+	conn, err := looking(k.t)(ctx, host)
+	if err != nil {
+		return true
+	}
+	argv := append([]string{"stat", "-L", "-c", "%A", "--"}, paths...)
+	result, err := conn.Run(ctx, transport.Command{Argv: argv, Timeout: time.Minute})
+	if err != nil || result.Exit != 0 {
+		return true
+	}
+	const othersRead = len("-rwxrwx")
+	return slices.ContainsFunc(strings.Fields(string(result.Stdout)), func(mode string) bool {
+		return len(mode) <= othersRead || mode[othersRead] != 'r'
+	})
 }
 
 // Warn implements undo.Recorder.
@@ -124,6 +152,7 @@ var errNoRecord = errors.New("there is no run that could keep an undo on record"
 
 func (noKeeper) RegisterUndo(context.Context, undo.Request) error { return errNoRecord }
 func (noKeeper) UpdateUndo(context.Context, string, string) error { return errNoRecord }
+func (noKeeper) SaveUndoText(string, string) error                { return errNoRecord }
 func (noKeeper) DropUndo(context.Context, string) error           { return errNoRecord }
 
 // undoRequest is an undo as it goes on record.
@@ -218,7 +247,8 @@ func callUndo(ctx context.Context, t module.Target, script *lua.Script, call lua
 			named = append(named, textsIn(value(v))...)
 		}
 	}
-	inputs := undo.Inputs{Origin: o}
+	inputs := undo.InputsOf(ctx)
+	inputs.Origin = o
 	keeper, _ := t.Site().Host(o.Host)
 	for _, h := range t.Site().Hosts {
 		if h.Name == keeper.Name || (h.Cluster != "" && h.Cluster == keeper.Cluster) {

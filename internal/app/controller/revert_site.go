@@ -29,6 +29,15 @@ func (c *Controller) recordedHere(run string) bool {
 	return err == nil && info.Remote == nil && info.Holder == ""
 }
 
+// outputsOfRun implements engine.Config.OutputsOfRun.
+func (c *Controller) outputsOfRun(run, key string) []byte {
+	store, err := c.Store()
+	if err != nil {
+		return nil
+	}
+	return store.LoadOutputs(run, key)
+}
+
 func (s *session) readDeclaring(ctx context.Context, p event.Pending) (*engine.Runbook, error) {
 	origin := p.Undo.Origin
 	if origin.Task == "" && s.script != nil {

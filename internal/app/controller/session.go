@@ -202,6 +202,7 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	cfg.DueHooks = sync.OnceValue(s.dueHooks)
 	cfg.Declaring = s.declaring
 	cfg.RecordedHere = s.c.recordedHere
+	cfg.OutputsOfRun = s.c.outputsOfRun
 	s.restarter = &restarter{s: s}
 	cfg.Secrets, cfg.Restarter = s.c.Secrets, s.restarter
 	cfg.HostKeys, _ = s.net.(engine.HostKeys)

@@ -50,5 +50,14 @@ func (r *Run) LoadOutputs(key string) ([]byte, bool) {
 	return data, err == nil
 }
 
+// LoadOutputs gives what SaveOutputs has stored in a run, or nil.
+func (s *Store) LoadOutputs(id, key string) []byte {
+	if !ValidID(id) {
+		return nil
+	}
+	data, _ := (&Run{store: s.holding(id), id: id}).LoadOutputs(key)
+	return data
+}
+
 // removeOutputs is called when nothing is left to resume.
 func (r *Run) removeOutputs() error { return os.RemoveAll(filepath.Join(r.Dir(), outputsFolder)) }

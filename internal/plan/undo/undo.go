@@ -69,12 +69,17 @@ type Keeper interface {
 	DropUndo(ctx context.Context, key string) error
 	// UpdateUndo replaces the Record of an undo, if that undo is still on record.
 	UpdateUndo(ctx context.Context, key, record string) error
+	// SaveUndoText stores a text on the controller, outside the journal.
+	SaveUndoText(name, text string) error
 }
 
 // Recorder is what a script needs to keep the variables of its undos on record.
 type Recorder interface {
 	Update(ctx context.Context, key, record string) error
 	IsSecret(text string) bool
+	// HasProtectedFile reports whether one of the paths is a file that not every user may read, or whether that is unknown.
+	HasProtectedFile(ctx context.Context, host string, paths []string) bool
+	SaveText(name, text string) error
 	Warn(text string)
 }
 
@@ -83,6 +88,8 @@ type Inputs struct {
 	Origin
 	// Keepers are the hosts that could have written a record which is not trusted.
 	Keepers []string
+	// LoadText gives what SaveUndoText has stored in the undo's run; "" if this machine does not have it.
+	LoadText func(name string) string
 }
 
 type inputsKey struct{}

@@ -1,0 +1,72 @@
+package lua
+
+import (
+	"fmt"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// This file lets require give the function of an undo the modules as they were in its run.
+
+func modulePath(name string) string { return fmt.Sprintf("require(%q)", name) }
+
+func (c *capture) lacksModule() bool {
+	return c.requires && len(c.record.Modules)/2 < len(c.s.undos.modules)
+}
+
+func (c *capture) encodeModule(name string) error {
+	stored, err := c.encoder.encode(modulePath(name), c.s.loaded[name])
+	c.record.Modules = append(c.record.Modules, name, stored)
+	return err
+}
+
+// noteModule follows the loading of a module. An undo can load the module again, so its code counts as preamble.
+func (s *session) noteModule(l *lua.LState, name string) error {
+	if due := s.undos.due; due != nil && due.restorer != nil {
+		return s.restoreModule(name)
+	}
+	s.undos.modules = append(s.undos.modules, name)
+	for function, preamble := range s.undos.preambles {
+		for path, v := range s.survey(l, function).preamble {
+			if strings.HasPrefix(path, modulePath(name)) {
+				preamble[path] = v
+			}
+		}
+	}
+	return nil
+}
+
+// restoreModules also decodes the modules that are not loaded yet, since variables may share their tables.
+func (s *session) restoreModules(d *decoder) error {
+	due := s.undos.due
+	due.restorer = d
+	for i := 0; i < len(due.record.Modules); i += 2 {
+		name, _ := due.record.Modules[i].(string)
+		if err := s.restoreModule(name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *session) restoreModule(name string) error {
+	due := s.undos.due
+	old, isLoaded := s.loaded[name]
+	if !isLoaded {
+		old = lua.LNil
+	}
+	for i := 0; i+1 < len(due.record.Modules); i += 2 {
+		if due.record.Modules[i] != name {
+			continue
+		}
+		value, err := due.restorer.decode(due.record.Modules[i+1], old)
+		if err != nil {
+			return fmt.Errorf("%s: %w", modulePath(name), err)
+		}
+		if isLoaded {
+			s.loaded[name] = value
+		}
+	}
+	return nil
+}

@@ -1,0 +1,121 @@
+package lua
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// This file keeps texts that may be undeclared secrets out of the record of an undo. They stay on the controller.
+
+// textSource is a text that may come from files: the result of read, or of a command that names paths.
+type textSource struct {
+	text  string
+	words []string
+	// host is nil for a guest, whose files count as protected.
+	host               Host
+	paths              []string
+	checked, protected bool
+}
+
+type privateText struct{ text, file string }
+
+var (
+	pathInCommand = lazy.Compile(`(?:^|[\s"'<=])(/[^\s"';|&<>()]+)`)
+	apiPath       = lazy.Compile(`\bpvesh \w+ \S+`)
+	// sourceWord is long enough to be recognised in another text.
+	sourceWord = lazy.Compile(`[^\s"'=:,;]{6,}`)
+)
+
+// minConfidential is the length below which a part of a protected file is an ordinary value, such as "yes" or "1500".
+const minConfidential = 5
+
+// noteSource remembers where the result on top of the stack comes from. It returns results, their number.
+func (s *session) noteSource(l *lua.LState, name string, args []Value, results int) int {
+	if len(s.undos.defined) == 0 || results == 0 {
+		return results
+	}
+	source := &textSource{}
+	switch name {
+	case "host:read":
+		source.paths = []string{args[1].(string)}
+	case "host:run", "host:query", "guest:run", "guest:query":
+		command := strings.Join(appendTexts(nil, args[1]), " ")
+		for _, found := range pathInCommand.FindAllStringSubmatch(apiPath.ReplaceAllString(command, ""), -1) {
+			source.paths = append(source.paths, found[1])
+		}
+	}
+	result := l.Get(-results)
+	if t, isTable := result.(*lua.LTable); isTable {
+		result = t.RawGetString("stdout")
+	}
+	if source.text = lua.LVAsString(result); source.text != "" && len(source.paths) > 0 {
+		source.host, _ = HostOf(args[0])
+		source.words = sourceWord.FindAllString(source.text, -1)
+		s.undos.sources = append(s.undos.sources, source)
+	}
+	return results
+}
+
+// isConfidential reports whether a text looks like a generated secret, or shares a part with a protected file.
+func (s *session) isConfidential(text string) bool {
+	inScript := func(part string) bool { return bytes.Contains(s.script.text, []byte(part)) }
+	if len(text) < minConfidential || inScript(text) {
+		return false
+	}
+	shared := func(word string) bool { return strings.Contains(text, word) && !inScript(word) }
+	return secret.LooksRandom(text) || slices.ContainsFunc(s.undos.sources, func(source *textSource) bool {
+		return (strings.Contains(source.text, text) || slices.ContainsFunc(source.words, shared)) && s.isProtected(source)
+	})
+}
+
+func (s *session) isProtected(source *textSource) bool {
+	if keeper, ok := s.environment().Undos.(undoRecorder); ok && !source.checked && s.preview == nil {
+		source.checked = true
+		source.protected = source.host == nil || keeper.HasProtectedFile(s.meter.ctx, source.host.Name(), source.paths)
+	}
+	return source.protected
+}
+
+// encodePrivate stores a text on the controller. The file's name is random, since a digest would let a reader test guesses.
+func (c *capture) encodePrivate(path, text string) (any, error) {
+	state := &c.s.undos
+	index := slices.IndexFunc(state.private, func(p privateText) bool { return p.text == text })
+	if index < 0 {
+		file := rand.Text()
+		if keeper, ok := c.s.environment().Undos.(undoRecorder); ok && c.s.preview == nil {
+			if err := keeper.SaveText(file, strconv.Quote(text)); err != nil { // the quotes show that a file is complete
+				return nil, atPath(path, err)
+			}
+			if len(state.private) == 0 {
+				keeper.Warn(fmt.Sprintf("the undo %q uses a text that may be secret, so only this machine can run it", c.name))
+			}
+		}
+		index = len(state.private)
+		state.private = append(state.private, privateText{text, file})
+	}
+	c.record.Private[index] = state.private[index].file
+	return map[string]int{"private": index}, nil
+}
+
+var errPrivate = errors.New("its text may be secret, and was stored only on the controller that registered the undo: run pxrun release there")
+
+func decodePrivate(d *decoder, index int, old lua.LValue) (lua.LValue, error) {
+	due := d.s.undos.due
+	if due.inputs.LoadText == nil {
+		return nil, errPrivate
+	}
+	text, err := strconv.Unquote(due.inputs.LoadText(due.record.Private[index]))
+	if err != nil {
+		return nil, errPrivate
+	}
+	return d.decode(text, old)
+}
