@@ -116,11 +116,11 @@ func (w *pastWork) restoresState(n *node, c *call, findLater func(func(*certaint
 	return string(state) == stateIntact || findLater(mayBeCause) == nil
 }
 
-// isSureToRepeat reports whether a change is that of an unfinished command without a guard. Its next attempt needs the
-// state that the first one had.
+// isSureToRepeat reports whether a change is that of a command without a guard that has not succeeded for any item.
+// Its next attempt needs the state that the first one had.
 func (w *pastWork) isSureToRepeat(change *certainty.Change) bool {
 	n := w.b.nodes[change.Task]
-	if _, t := w.taskOn(n, change.Subject); t.IsDone() || !n.isGeneral() {
+	if _, t := w.taskOn(n, change.Subject); t.IsDone() || len(t.Made) > 0 || !n.isGeneral() {
 		return false
 	}
 	args, _ := n.argumentsOf(Scope{Host: w.b.host(change.Subject)})

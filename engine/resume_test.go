@@ -501,3 +501,17 @@ func TestANewOutputReachesTheFinishedHostsOfARollingBlock(t *testing.T) {
 	require.NoError(t, s.start().run())
 	assert.Equal(t, "1,1,1", s.values("stored"))
 }
+
+func TestAFailedCommandGetsItsFileAgainUnlessAnItemHasSucceeded(t *testing.T) {
+	for items, want := range map[string]string{`["move"]`: "aa", `["other", "move"]`: "a"} {
+		s := siteOf(t, `task "put" "upload" {{ hosts = ["a"]; key = "stage"; value = "x" }}
+			task "exec" "install" {{ hosts = ["a"]; for_each = `+items+`; key = each.value }}`)
+		s.failOn("a", "move")
+		require.Error(t, s.start().run())
+		s.failOn("a", "")
+		s.machines["a"].put("stage", "")
+		s.outputs.Store(`state["site/upload","a",""]`, []byte("altered"))
+		require.NoError(t, s.start().run())
+		assert.Equal(t, want, s.writers("stage"), items)
+	}
+}

@@ -59,7 +59,7 @@ func TestScenarioGeneratedPrograms(t *testing.T) {
 
 // TestRareResumes has programs whose resume meets a retried failure or a contradiction. Few seeds draw them.
 func TestRareResumes(t *testing.T) {
-	for _, seed := range []uint64{521, 1164, 1407, 1458, 1491, 1620, 1698, 1711, 1952, 1979, 3011, 3049, 3804} {
+	for _, seed := range []uint64{402, 521, 1164, 1407, 1458, 1491, 1620, 1698, 1711, 1952, 1979, 3011, 3049, 3804, 5387} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { require.Equal(t, resumed, testProgram(t, generator.Draw(seed), seed)) })
 		})
@@ -143,7 +143,11 @@ func testProgram(t *testing.T, p *generator.Program, seed uint64) string {
 	for range *killCount - 1 {
 		tr.checkResume(run, want, draw)
 	}
-	return tr.checkResume(run, want, draw)
+	ending := tr.checkResume(run, want, draw)
+	if ending == resumed && run.exit == 0 && draw.IntN(3) == 0 {
+		tr.checkInterrupt(run, want, draw)
+	}
+	return ending
 }
 
 // savedPlan is nil if the plan was refused.

@@ -2,6 +2,7 @@ package programs_test
 
 import (
 	"math/rand/v2"
+	"os"
 	"regexp"
 	"slices"
 	"time"
@@ -71,6 +72,26 @@ func (tr trial) checkResume(whole *process, want map[string]generator.State, dra
 	require.Equal(tr.t, want, got, "a resume may repeat only %q", repeatable)
 	require.Equal(tr.t, whole.exit == 0, p.exit == 0, "the resume exits with %d", p.exit)
 	return resumed
+}
+
+// checkInterrupt repeats a run without failures, interrupts it at a drawn event, and resumes it. Unlike a kill, an
+// interrupt lets the run end, as a failure does.
+func (tr trial) checkInterrupt(whole *process, want map[string]generator.State, draw *rand.Rand) {
+	require.NoError(tr.t, tr.lab.Clock().Sleep(tr.t.Context(), 3*time.Minute))
+	tr.reset()
+	fits := nthKillPoint(1 + draw.IntN(len(lists.Filter(afterPlanning(whole.events), isKillPoint))))
+	p := &process{site: tr.site, state: tr.t.TempDir()}
+	p.onEvent = func(e event.Event) {
+		if fits(e) {
+			p.onEvent = nil
+			p.machine.Signal(os.Interrupt)
+		}
+	}
+	p.run(append([]string{"apply", tr.path("site.hcl"), "--auto-approve"}, tr.Flags()...))
+	if p.exit != 0 {
+		require.Zero(tr.t, tr.pxrun(p.state, "resume", p.events[0].Run, "--auto-approve").exit)
+	}
+	require.Equal(tr.t, want, tr.inspect(), "after an interrupt")
 }
 
 // judgeRefusedResume allows one reason: the new plan foresees a failure that has ended the uninterrupted run.
