@@ -3,6 +3,7 @@
 -- Without a tag it takes all containers and no VMs. With --check the package lists are not refreshed.
 --   pxrun run container-updates.lua -- [tag=prod] [check='curl -fs localhost']
 local SNAPSHOT = "before-patching"
+local REFRESH = "apt-get update -o APT::Update::Error-Mode=any"
 local PROBE = {changes = false, check = false}
 
 -- The lock makes a resumed run wait for the command that the killed one left running.
@@ -15,10 +16,14 @@ end
 
 local function passes_check(g) return not args.check or g:run(args.check, PROBE).exit == 0 end
 
+-- Rates the units: 2 if failed, 1 if systemd has to restart it. A unit in a restart loop may never count as failed.
 local function failed_units(g, options)
   local units = {}
-  local listed = g:run("systemctl list-units --state=failed --plain --no-legend", options).stdout
-  for name in listed:gmatch("(%S+)[^\n]*") do units[name] = true end
+  local listed = g:run("systemctl show '*' -p Id,SubState,NRestarts", options).stdout
+  for unit in (listed .. "\n\n"):gmatch("(%S.-)\n\n") do
+    local restarts = unit:find("=auto%-restart") or unit:find("NRestarts=[1-9]")
+    units[unit:match("Id=(%S+)") or "?"] = unit:find("SubState=failed") and 2 or restarts and 1
+  end
   return units
 end
 
@@ -38,7 +43,7 @@ local function obstacle(g)
 end
 
 local function count_updates(g)
-  run(g, "apt-get update -o APT::Update::Error-Mode=any")
+  run(g, REFRESH)
   -- An installation that was cut off leaves packages that apt no longer counts as updates.
   local unfinished = regex.all(g:query({"dpkg-query", "-W", "-f", "${Status}\n"}), "half-|unpacked|triggers-")
   return #unfinished + #regex.all(g:query("apt-get -s --with-new-pkgs upgrade"), "(?m)^Inst ")
@@ -46,10 +51,11 @@ end
 
 local function upgrade(g, failed_before)
   run(g, "dpkg --force-confold --configure -a && apt-get -y -o Dpkg::Options::=--force-confold --with-new-pkgs upgrade")
+  time.sleep("15s") -- a broken service may run for some seconds
   if not pcall(wait, function() return passes_check(g) end) then error("the health check failed", 0) end
   -- As a change, this answer is in the journal, so that no resume asks again after the rollback.
-  for name in pairs(failed_units(g, {check = false})) do
-    if not failed_before[name] then error(name .. " failed", 0) end
+  for name, rating in pairs(failed_units(g, {check = false})) do
+    if rating > (failed_before[name] or 0) then error(name .. " failed", 0) end
   end
 end
 
@@ -62,6 +68,7 @@ local function patch(g)
   end)
   if updates == 0 then return "up to date" end
   local ok, err = pcall(step, "upgrade " .. g.id, function()
+    run(g, REFRESH) -- again, so that a resume after a rollback finds corrected packages
     g:snapshot(SNAPSHOT)
     local healthy, failure = pcall(upgrade, g, failed_before)
     if healthy then return end

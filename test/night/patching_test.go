@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -124,6 +125,48 @@ func TestPatchingTriesTheFailedGuestAgainOnResume(t *testing.T) {
 		require.Regexp(t, `200 +guest200 +updated`, ann.must("resume", "--auto-approve"))
 		ann.requirePatched(true, true, false)
 	})
+}
+
+func TestPatchingInstallsACorrectedPackageOnResume(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.patching("true")
+		n.fault(lab.Fault{Kind: "die", Phase: "apt:setup"})
+		ann := n.laptop("ann")
+		code, out := ann.run("apply", "patch", "--auto-approve")
+		require.Equal(t, 5, code, out)
+		require.NoError(t, n.labs[0].AddUpdates([]string{"in200"}, "libc6=2.41-99"))
+		ann.must("resume", "--auto-approve")
+		require.Contains(t, ann.ask("pve1", "pct exec 200 -- dpkg-query -W libc6"), "2.41-99")
+	})
+}
+
+func TestPatchingJudgesAServiceThatCrashesAfterTheUpgrade(t *testing.T) {
+	const rolledBack = `200 +guest200 +rolled back: app.service failed`
+	for name, c := range map[string]struct {
+		restartAfter  time.Duration
+		crashedBefore bool
+		want          string
+	}{
+		"stays down":          {want: rolledBack},
+		"waits for a restart": {restartAfter: time.Hour, want: rolledBack},
+		"was restarted":       {restartAfter: time.Second, want: rolledBack},
+		"crashed before too":  {restartAfter: time.Second, crashedBefore: true, want: `200 +guest200 +updated`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			at(t, sunday, func(t *testing.T, n *night) {
+				n.patching("true")
+				inside := n.labs[0].Machine("in200")
+				inside.AddUnit(machine.Unit{Name: "app.service", RestartAfter: c.restartAfter})
+				require.NoError(t, inside.StartUnit(t.Context(), "app.service"))
+				if c.crashedBefore {
+					inside.CrashUnit("app.service", machine.SIGSEGV)
+				}
+				n.fault(lab.Fault{Kind: "daemon-crash", Target: "in200", Value: "app", Package: "libc6", After: 12 * time.Second})
+				_, out := n.laptop("ann").run("apply", "patch", "--auto-approve")
+				require.Regexp(t, c.want, out)
+			})
+		})
+	}
 }
 
 func (k *cutter) count() int {
