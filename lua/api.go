@@ -120,6 +120,9 @@ func (s *session) function(f *Func, name, class string) lua.LGFunction {
 			l.RaiseError("%s: %s", name, err)
 		}
 		s.beforeCall(l, f, name, args)
+		if name == "wait" || strings.HasPrefix(name, "undo.") {
+			defer s.keepOrder(l, name)()
+		}
 		if f.builtin != nil {
 			return f.builtin(s, l, args)
 		}
@@ -131,6 +134,9 @@ func (s *session) function(f *Func, name, class string) lua.LGFunction {
 		}
 		if len(s.undos.followed) > 0 && isRecorded(name) {
 			s.must(l, s.followVariables(l))
+		}
+		if !f.Computes {
+			defer s.keepOrder(l, name)()
 		}
 		values, err := s.callFunc(l, f, name, args, nil)
 		s.must(l, s.meter.over)

@@ -109,6 +109,7 @@ func parallel(s *session, l *lua.LState, args []Value) int {
 			defer s.scopes[thread].Leave()
 			defer delete(s.scopes, thread)
 		}
+		s.keepOrder(thread, "item")()
 		thread.Push(f)
 		thread.Push(itemAt(items, i+1))
 		thread.Push(lua.LNumber(i + 1))
@@ -144,6 +145,8 @@ func (s *session) each(l *lua.LState, n, limit int, f func(thread *lua.LState, i
 	var workers sync.WaitGroup
 	var failed, cause error
 	next, first := 0, n
+	s.order = &itemOrder{positions: map[*lua.LState]int{}, moved: sync.NewCond(s.turn)}
+	defer func() { s.order = nil }()
 	for range min(limit, n) {
 		thread, cancel := l.NewThread()
 		cancel()
@@ -151,9 +154,11 @@ func (s *session) each(l *lua.LState, n, limit int, f func(thread *lua.LState, i
 		if step := s.steps[l]; step != "" {
 			s.steps[thread] = step
 		}
+		s.order.move(thread, -1) // before every turn, until it has an item
 		workers.Go(func() {
 			s.turn.Lock()
 			defer s.turn.Unlock()
+			defer s.order.leave(thread)
 			for next < n && failed == nil && s.meter.over == nil {
 				i := next
 				next++
@@ -183,7 +188,7 @@ func (s *session) beginWait(l *lua.LState, timeout time.Duration) (timeOut func(
 		return raise
 	}
 	call := s.scopeOf(l).Start([]string{"wait", s.place(l)})
-	if call.Replay(func() string { return "wait" }) != "" {
+	if stored, _ := call.Replay(func() string { return "wait" }); stored != "" { // the journal has it, so it cannot be lost
 		raise()
 	}
 	return func() {
@@ -223,6 +228,7 @@ func waiting(env Environment) builtin {
 				return 1
 			}
 			if s.isRerun(l) {
+				s.scopeOf(l).Diverge(replay.Lost) // only its last attempt is recorded
 				s.raiseDiverged(l)
 			}
 			if s.preview != nil && !s.preview.Waits() {

@@ -30,8 +30,14 @@ func (s *session) outerChange(f *lua.LFunction) (line int) {
 }
 
 // reachableFunctions lists a function and those that its variables lead to.
-func (s *session) reachableFunctions(f *lua.LFunction) (all []*lua.LFunction) {
-	seen := map[lua.LValue]bool{s.state.G.Global: true}
+func (s *session) reachableFunctions(f *lua.LFunction) []*lua.LFunction {
+	all, _ := s.reachableFrom(f)
+	return all
+}
+
+// reachableFrom also gives the set of all tables and functions on the way.
+func (s *session) reachableFrom(f *lua.LFunction) (all []*lua.LFunction, seen map[lua.LValue]bool) {
+	seen = map[lua.LValue]bool{s.state.G.Global: true}
 	for queue := []lua.LValue{f}; len(queue) > 0; queue = queue[1:] {
 		if seen[queue[0]] {
 			continue
@@ -55,7 +61,7 @@ func (s *session) reachableFunctions(f *lua.LFunction) (all []*lua.LFunction) {
 			}
 		}
 	}
-	return all
+	return all, seen
 }
 
 // globalsOf names the global variables that a function, or one inside it, reads.

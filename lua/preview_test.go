@@ -69,7 +69,7 @@ func TestAPreviewNamesTheLinesThatUseWhatItCannotKnow(t *testing.T) {
 		"a read after a change":        {"a:run('x')\na:query('y')", []int{2}},
 		"the cluster from elsewhere":   {"a:run('x')\nb:query('qm list')", []int{2}},
 		"a read after a pause":         {"time.sleep('1m')\na:query('y')", []int{2}},
-		"the time that a change takes": {"local t = time.now() a:run('x')\nif time.now() > t then end", []int{2}},
+		"the time that a change takes": {"local t = time.now() a:run('x')\nif time.now() > t then end", nil},
 		"a wait":                       {"\nwait(function() return false end)", []int{2}},
 		"a long loop":                  {"for i = 1, 500 do\nprint(a:run('x' .. i).exit) end", []int{2}},
 		"each line once":               {"for _ = 1, 3 do\nprint(a:run('x').exit)\nprint(b:run('x').exit) end", []int{2, 3}},

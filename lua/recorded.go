@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 )
@@ -51,21 +50,11 @@ func (s *session) place(l *lua.LState) string {
 // readClock gives the script the time, in seconds since 1970. Every function that tells the time uses it.
 func (s *session) readClock(l *lua.LState) float64 {
 	seconds := float64(s.environment().Now().UnixMilli()) / 1000
-	certain := func() bool {
-		if s.preview == nil {
-			return true
-		}
-		if why := s.preview.Doubt(preview.Read{Source: preview.Cluster}); why != "" { // changes take time
-			s.noteGap(l, why)
-		}
-		return len(s.preview.Gaps()) == 0
-	}
 	scope := s.scopeOf(l)
 	if scope == nil {
-		certain()
 		return s.noteReading(seconds)
 	}
-	seconds, ok := scope.ReadClock(s.place(l), seconds, certain)
+	seconds, ok := scope.ReadClock(s.place(l), seconds, s.preview != nil && len(s.preview.Gaps()) > 0)
 	if !ok {
 		s.raiseDiverged(l)
 	}
@@ -82,7 +71,11 @@ var errDiverged = errors.New("the step was completed with other calls")
 
 // raiseDiverged leaves the function of a completed step. pcall does not catch it.
 func (s *session) raiseDiverged(l *lua.LState) {
-	s.scopeOf(l).Diverge()
+	why := replay.OtherCalls
+	if s.waits[l] > 0 { // only its last attempt is recorded
+		why = replay.Lost
+	}
+	s.scopeOf(l).Diverge(why)
 	l.RaiseError("%s", errDiverged)
 }
 
@@ -94,11 +87,23 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		file, line := s.currentLine(l)
 		return fmt.Sprintf("%s:%d: %s", file, line, name)
 	}
-	if stored := call.Replay(line); stored != "" {
+	defer s.keepOrder(l, call.Digest)()
+	stored, err := call.Replay(line)
+	if err != nil {
+		s.must(l, s.meter.end(err))
+	}
+	if stored != "" {
 		return s.replayResults(l, name, stored)
 	}
 	if scope.IsRerun() {
+		if call.IsRecorded() {
+			scope.Diverge(replay.Lost)
+		}
 		s.raiseDiverged(l)
+	}
+	call.Changes = changedSubject(name, args)
+	if scope.Records() && isQuestion(name, args) {
+		call.Use = s.useOfAnswer(l, strings.TrimPrefix(f.Name, "http."))
 	}
 	if err := s.followVariables(l); err != nil {
 		s.raise(l, name, err)
@@ -114,7 +119,11 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 	}
 	if scope.Records() {
 		outcome := s.outcomeOf(scope, name, args, results, err)
-		outcome.Selects = name == "cluster:guests" && s.waits[l] == 0
+		if s.waits[l] == 0 { // a wait asks for the present state
+			outcome.Selects = name == "cluster:guests"
+			outcome.Read = readSubject(name, args, values)
+		}
+		outcome.Textless = err == nil && strings.HasPrefix(name, "host:") && !slices.ContainsFunc(values, hasText)
 		if failed := call.End(context.WithoutCancel(s.meter.ctx), outcome); failed != nil && err == nil {
 			err = failed
 		}

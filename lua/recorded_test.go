@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/plan/replay"
@@ -30,6 +31,7 @@ type recordedRun struct {
 	changes []string
 	printed []string
 	died    bool
+	edited  bool
 }
 
 func newRecordedRun(t *testing.T, flags ...string) *recordedRun {
@@ -55,6 +57,10 @@ func (r *recordedRun) write(_ context.Context, b replay.Batch) error {
 }
 
 func (r *recordedRun) command(ctx context.Context, c lua.Command, kill func()) (lua.Output, error) {
+	if pause, err := time.ParseDuration(c.Script); err == nil { // in a synctest bubble
+		<-time.After(pause)
+		return lua.Output{}, nil
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	verb, flag, _ := strings.Cut(c.Script, " ")
@@ -99,11 +105,14 @@ func (r *recordedRun) process(src string) ([]lua.Value, error) {
 	})
 	machines[0].run = func(ctx context.Context, c lua.Command) (lua.Output, error) { return r.command(ctx, c, kill) }
 	root := replay.New(replay.Config{
-		Past: slices.Clone(r.journal), Seed: uint64(len(r.journal)), Write: r.write, Files: r,
+		Past: slices.Clone(r.journal), Seed: uint64(len(r.journal)), Edited: r.edited, Write: r.write, Files: r,
 		Redact: strings.NewReplacer(password, "***").Replace, Warn: func(text string) { r.printed = append(r.printed, text) },
 	})
 	call := lua.Call{API: lua.Declare(env), Seed: root.Seed(), Print: func(line string) { r.printed = append(r.printed, line) }}
 	result, err := compile(r.t, lua.New(nil), "x.lua", "local h = host('pve1') "+src).Run(root.In(ctx), call)
+	for name := range r.steps.kept {
+		r.journal = append(r.journal, replay.Entry{Kind: replay.Completed, Scope: name})
+	}
 	if ctx.Err() == nil {
 		r.journal = append(r.journal, replay.Entry{Kind: replay.Ended})
 	}
@@ -242,9 +251,118 @@ func TestTextThatAScriptReadsStaysOutOfTheJournal(t *testing.T) {
 
 	clear(r.files)
 	_, err = r.process(src)
+	require.ErrorIs(t, err, replay.ErrLost)
+	require.ErrorContains(t, err, "x.lua:1")
+}
+
+func TestALostAnswerIsReadAgainIfNoChangeCanHaveAlteredIt(t *testing.T) {
+	const src = `local text = host("pve2"):facts() h:run("clear x") h:run("die")`
+	r := newRecordedRun(t)
+	_, err := r.process(src)
+	require.ErrorIs(t, err, context.Canceled)
+	clear(r.files)
+	_, err = r.process(src)
 	require.NoError(t, err)
-	require.Len(t, r.printed, 1)
-	assert.Contains(t, r.printed[0], "x.lua:1: host:query runs again")
+}
+
+func TestCodeThatStartsAgainKeepsSavedValuesAndRepeatsChecks(t *testing.T) {
+	const (
+		save   = `local was = h:query("get x"); h:run("clear x"); `
+		check  = `assert(h:query("get ready") == "yes"); `
+		report = `h:run("log " .. was)`
+	)
+	for body, want := range map[string]string{
+		save + check + report:                    "clear x,log yes",
+		`h:run("one"); ` + save + check + report: "one,clear x,log yes",
+		save + `local ok = h:query("get ready"); h:run("tidy"); if ok == "no" then error("bad") end; ` + report: "clear x,tidy,log yes",
+		`local function ok() return h:query("get ready") == "yes" end; ` + save +
+			`if not ok() then h:run("back") error("bad") end; ` + report: "clear x,log yes",
+		`local _, v = pcall(h.query, h, "get ready"); if v == "no" then h:run("mail") error("bad") end; h:run("go")`: "go",
+		`assert(h:query("get x") == "yes"); h:run("clear x"); ` + check:                                              "clear x",
+		`if h:query("get y") == "no" then h:run("set y") h:run("once") end; ` + check:                                "",
+		`if h:query("get x") == "yes" then h:run("clear x") h:run("need ready") h:run("set x") end`:                  "need ready,set x",
+	} {
+		for _, edited := range []bool{false, true} {
+			src := `step("s", function() ` + strings.ReplaceAll(body, "; ", "\n") + ` end)`
+			r := newRecordedRun(t, "x")
+			_, err := r.process(src)
+			require.Error(t, err, src)
+			r.flags["ready"] = true
+			r.changes = nil
+			r.edited = edited
+			_, err = r.process(src)
+			require.NoError(t, err, src)
+			if edited && strings.HasPrefix(want, "need") {
+				want = "clear x," + want
+			}
+			assert.Equal(t, want, strings.Join(r.changes, ","), src)
+		}
+	}
+}
+
+func TestAValueFromBeforeAnUnfinishedCommandIsKept(t *testing.T) {
+	const src = `local was = h:query("get x") h:run("die") return was`
+	r := newRecordedRun(t, "x")
+	_, err := r.process(src)
+	require.Error(t, err)
+	clear(r.flags)
+	values, err := r.process(src)
+	require.NoError(t, err)
+	assert.Equal(t, []lua.Value{"yes"}, values)
+}
+
+func TestAResumeKeepsTheOrderOfParallelItems(t *testing.T) {
+	const work = `o = o .. i h:query(7 - 2 * i .. "s") o = o .. i`
+	for _, item := range []string{work, `step("s" .. i, function() ` + work + ` end)`} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRecordedRun(t)
+			r.resumed(`local o = "" parallel({1, 2, 3}, function(i) ` + item + ` end, {limit = 2}) h:run(o) h:run("die") h:run(o)`)
+			assert.Equal(t, []string{r.changes[0], "die", r.changes[0]}, r.changes)
+		})
+	}
+}
+
+func TestACompletedStepFollowsARetryOrRefuses(t *testing.T) {
+	const retried = `local ok = tostring((pcall(step, "a", function() h:run("need ready") end))) `
+	for rest, want := range map[string]string{
+		`step("b", function() h:run("log " .. ok) end)`:                         "log false,need ready,log true",
+		`if step("b", function() return ok end) == "true" then h:run("go") end`: "need ready,go",
+		`step("b", function() h:run("one") h:run("log " .. ok) end)`:            "",
+	} {
+		r := newRecordedRun(t)
+		_, err := r.process(retried + rest)
+		require.NoError(t, err)
+		r.flags["ready"] = true
+		_, err = r.process(retried + rest)
+		if want == "" {
+			require.ErrorContains(t, err, `x.lua:1: the run cannot be resumed: the completed step "b"`)
+			continue
+		}
+		require.NoError(t, err)
+		assert.Equal(t, want, strings.Join(r.changes, ","))
+	}
+}
+
+func TestARefusalAfterOtherArgumentsSaysSo(t *testing.T) {
+	const src = ` step("s", function() n = arg h:run(n) end) h:run("need ready")`
+	r := newRecordedRun(t)
+	_, err := r.process(`local arg = "a"` + src)
+	require.Error(t, err)
+	r.edited = true
+	_, err = r.process(`local arg = "b"` + src)
+	require.ErrorContains(t, err, "with the present arguments")
+	assert.NotContains(t, err.Error(), "secret")
+}
+
+func TestHostsAndGuestsKeepTheirIdentityThroughAStep(t *testing.T) {
+	const src = `local g = cluster():guests()[1]
+		local t, same = step("s", function() h:query("get x") return {[h] = 1, [g] = 2}, g end)
+		assert(t[host("pve1")] == 1 and t[g] == 2 and same == g) h:run("die")`
+	r := newRecordedRun(t)
+	r.resumed(src)
+	clear(r.files)
+	_, err := r.process(src)
+	require.NoError(t, err, "on another controller")
 }
 
 func TestStoredCalls(t *testing.T) {

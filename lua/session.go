@@ -75,7 +75,10 @@ type session struct {
 	explained     bool
 	lines         [][]byte                    // of the script
 	functionTexts map[int][]*ast.FunctionExpr // by their first line
+	answerUses    answerUses
+	order         *itemOrder // nil outside a parallel
 
+	hosts     map[string]lua.LValue      // by name: a host is one value, so that it can be a key
 	guests    map[lua.LValue]guestObject // by their tables
 	guestMeta *lua.LTable
 	yielded   []string // globals of the API that the script uses for itself
@@ -133,6 +136,7 @@ func newSession(ctx context.Context, script *Script, call Call) *session {
 		RegistryGrowStep: 1024,
 		SkipOpenLibs:     true,
 	})
+	s.hosts = map[string]lua.LValue{}
 	s.waits = map[*lua.LState]int{}
 	if s.root = replay.Of(ctx); s.root != nil {
 		s.scopes = map[*lua.LState]*replay.Scope{s.state: s.root}

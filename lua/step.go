@@ -1,6 +1,7 @@
 package lua
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -23,6 +24,7 @@ func stepping(env Environment) builtin {
 			l.RaiseError("step: argument 1 (name): %q is not a valid name: use up to %d bytes on one line, without a slash", name, maxStepName)
 		}
 		outer := s.scopeOf(l)
+		awaitTurn := s.keepOrder(l, "step "+name)
 		begun, err := s.outside(func(ctx context.Context) ([]Value, error) {
 			if outer != nil {
 				ctx = outer.In(ctx)
@@ -30,6 +32,7 @@ func stepping(env Environment) builtin {
 			result, over, err := env.Steps.Begin(ctx, name)
 			return []Value{result, over}, err
 		})
+		awaitTurn()
 		if err != nil {
 			s.raise(l, "step", err)
 		}
@@ -81,7 +84,7 @@ func (s *session) enterStep(l *lua.LState, name string, scope *replay.Scope) (le
 func (s *session) runStep(l *lua.LState, name string, f *lua.LFunction) []lua.LValue {
 	var scope *replay.Scope
 	if s.root != nil {
-		scope = s.scopeOf(l).BeginStep(s.scopeName(name), s.place(l))
+		scope = s.scopeOf(l).BeginStep(s.scopeName(name))
 	}
 	defer s.enterStep(l, name, scope)()
 	returned := false
@@ -91,25 +94,26 @@ func (s *session) runStep(l *lua.LState, name string, f *lua.LFunction) []lua.LV
 		}
 	}()
 	results := callForResults(l, f)
-	exact, plain, err := s.storeResults(l, scope, results)
+	kept, err := s.storeResults(l, scope, results)
 	if err != nil {
 		l.RaiseError("step: the result of %q cannot be kept in the journal: %s", name, err)
 	}
 	returned = true
+	defer s.keepOrder(l, "end")()
 	_, err = s.outside(func(ctx context.Context) (_ []Value, err error) {
 		complete := true
 		if scope != nil {
-			complete, err = scope.EndStep(ctx, exact)
+			complete, err = scope.EndStep(ctx, kept.exact)
 		}
 		if err != nil || !complete {
 			return nil, err
 		}
-		return nil, s.environment().Steps.End(ctx, name, plain)
+		return nil, s.environment().Steps.End(ctx, name, kept.plain)
 	})
 	if err != nil {
 		s.raise(l, "step", err)
 	}
-	return s.restoreResults(l, name, exact, plain)
+	return s.restoreResults(l, name, kept)
 }
 
 // callForResults calls a function and takes its results off the stack. No result counts as nil.
@@ -128,9 +132,16 @@ func callForResults(l *lua.LState, f *lua.LFunction) []lua.LValue {
 	return results
 }
 
-// storeResults gives the two forms in which the results of a step are kept. plain is the first result as ordinary JSON,
-// for the readers of events. exact is "" if plain has everything.
-func (s *session) storeResults(l *lua.LState, scope *replay.Scope, results []lua.LValue) (exact string, plain Value, err error) {
+// stepResults are the two forms in which the results of a step are kept.
+type stepResults struct {
+	// plain is the first result as ordinary JSON, for the readers of events. exact is "" if plain has everything.
+	plain Value
+	exact string
+	// guest finds the script's own table for a stored guest, or nil. Guests are not copied, so that they work as keys.
+	guest func(id int, fields any) *lua.LTable
+}
+
+func (s *session) storeResults(l *lua.LState, scope *replay.Scope, results []lua.LValue) (kept stepResults, err error) {
 	for _, v := range results {
 		s.revealWithin(l, v)
 	}
@@ -138,6 +149,16 @@ func (s *session) storeResults(l *lua.LState, scope *replay.Scope, results []lua
 	if scope != nil {
 		e.isSecret = scope.IsSecret
 	}
+	kept.exact, kept.plain, err = s.encodeResults(e, scope, results)
+	tables := make([]*lua.LTable, len(e.ids))
+	for t, id := range e.ids {
+		tables[id-1] = t
+	}
+	kept.guest = func(id int, _ any) *lua.LTable { return tables[id-1] }
+	return kept, err
+}
+
+func (s *session) encodeResults(e *encoder, scope *replay.Scope, results []lua.LValue) (exact string, plain Value, err error) {
 	values, err := e.encodeAll(results)
 	if err != nil {
 		return "", nil, err
@@ -165,45 +186,30 @@ func (s *session) storeResults(l *lua.LState, scope *replay.Scope, results []lua
 	return exact, plain, err
 }
 
-func (s *session) restoreResults(l *lua.LState, name, exact string, plain Value) []lua.LValue {
-	if exact == "" {
-		v, err := s.lua(l, plain)
+func (s *session) restoreResults(l *lua.LState, name string, kept stepResults) []lua.LValue {
+	if kept.exact == "" {
+		v, err := s.lua(l, kept.plain)
 		s.must(l, err)
 		return []lua.LValue{v}
 	}
 	var stored storedResults
-	if json.Unmarshal([]byte(exact), &stored) != nil {
+	if json.Unmarshal([]byte(kept.exact), &stored) != nil {
 		s.raise(l, "step", errDamaged)
 	}
-	values, err := (&decoder{s: s, l: l}).decodeAll(stored.Values)
+	d := &decoder{s: s, l: l}
+	d.other = func(object map[string]any, old lua.LValue) (lua.LValue, bool, error) {
+		id, _ := object["id"].(float64)
+		if object["guest"] == nil {
+			return nil, false, nil
+		}
+		copied := d.table(id)
+		d.tables[id] = cmp.Or(kept.guest(int(id), object["guest"]), copied)
+		_, err := d.decodeTable(copied, object, old) // other results may refer to the tables in it
+		return d.tables[id], true, err
+	}
+	values, err := d.decodeAll(stored.Values)
 	if err != nil {
 		s.raise(l, "step", fmt.Errorf("the recorded result of %q cannot be used: %w", name, err))
 	}
 	return values
 }
-
-// repeatStep gives the results of a completed step. Its function runs again on the recorded results of its calls, so that
-// the variables outside it get the values that it gave them. If that is not possible and it changes any, the script ends.
-func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain Value) []lua.LValue {
-	if s.root == nil {
-		return s.restoreResults(l, name, "", plain)
-	}
-	outer := s.scopeOf(l)
-	scope := outer.Rerun(s.scopeName(name))
-	leave := s.enterStep(l, name, scope)
-	l.Push(f)
-	err := catch(l, 0, 0)
-	leave()
-	s.explained = false
-	s.must(l, s.meter.over)
-	if err != nil || scope.HasDiverged() {
-		if line := s.outerChange(f); line > 0 {
-			s.must(l, s.meter.end(fmt.Errorf(cannotReplay, name, line)))
-		}
-	}
-	return s.restoreResults(l, name, scope.Result(), plain)
-}
-
-const cannotReplay = "the run cannot be resumed: the completed step %q changes a variable outside itself in line %d, " +
-	"and cannot be replayed, because it was edited, has read a secret, or has run on another controller. " +
-	"Resume the unchanged script on the controller that began the run, or start a new run"

@@ -79,9 +79,25 @@ func drawScript(seed uint64) script {
 		top.words = append(top.words, "given")
 	}
 	w.writeBlock(&top, 3+w.IntN(3))
-	w.writeLine(&top, `note(all[1], "rn999", show(count, seen))`)
+	w.writeEnding(&top)
 	w.body = w.text.String()
 	return w.script
+}
+
+// failureMark is the line at which checkFixedRun lets a script fail.
+const failureMark = "-- a check may fail here"
+
+// writeEnding makes one more kind of value, and reports it after the failureMark.
+func (w *scriptWriter) writeEnding(p *place) {
+	w.writeLine(p, w.pick(
+		`local order = {} parallel(all, function(h, i) h:query("sleep " .. 8 - 2 * i) table.insert(order, i) end)
+local last = token("D", "rn996", table.concat(order)) note($H, "rn996", last)`,
+		`local keyed, first = step("rn996", function() return {[all[1]] = 1, [all[2]] = 2}, all[1] end)
+local last = show(keyed[all[2]], keyed[hosts()[1]], rawequal(first, all[1]))`,
+		`local last = show($H:read("/srv/files/rn996")) $H:run("echo made > /srv/files/rn996")`,
+	))
+	w.writeLine(p, failureMark)
+	w.writeLine(p, `note(all[1], "rn999", show(count, seen, last))`)
 }
 
 func (w *scriptWriter) pick(choices ...string) string { return choices[w.IntN(len(choices))] }

@@ -149,6 +149,10 @@ func (tr scriptTrial) check() {
 	whole, want := tr.checkSavedPlan()
 	tr.checkStepResults(whole, want)
 	events := afterPlanning(whole.events)
+	fixable := !strings.Contains(tr.body, "pcall")
+	if fixable {
+		tr.checkFixedRun(want)
+	}
 	if *everyEvent {
 		for n := range len(events) - 1 {
 			tr.checkResume(nthEvent(n+1), whole, want)
@@ -158,8 +162,10 @@ func (tr scriptTrial) check() {
 		return
 	}
 	points := len(lists.Filter(events, isKillPoint))
-	for range *killCount {
-		tr.checkResume(nthKillPoint(1+tr.draw.IntN(points)), whole, want)
+	for i := range *killCount {
+		if i > 0 || !fixable { // checkFixedRun has had the time of this one
+			tr.checkResume(nthKillPoint(1+tr.draw.IntN(points)), whole, want)
+		}
 		tr.checkResume(nthKillPoint(1+tr.draw.IntN(points)), whole, want)
 		tr.checkRelease(nthKillPoint(1+tr.draw.IntN(points)), false)
 		tr.checkRelease(nthKillPoint(1+tr.draw.IntN(points)), true)
@@ -184,6 +190,9 @@ func (tr scriptTrial) checkSavedPlan() (*process, []string) {
 	run := tr.pxrun(state, "apply", tr.path("plan.json"))
 	after := tr.inspect()
 	require.Empty(tr.t, inconsistentTokens(after))
+	for _, gap := range plan.Incomplete {
+		require.NotContains(tr.t, strings.Split(scriptPrelude+tr.body, "\n")[gap.Line-1], `token("T"`, "the clock makes a plan incomplete")
+	}
 	if len(plan.Incomplete) > 0 {
 		return run, after
 	}
@@ -287,6 +296,31 @@ func (tr scriptTrial) checkResume(fits func(event.Event) bool, whole *process, w
 	require.Equal(tr.t, allowed.normalize(want), allowed.normalize(got), "a resume may repeat only %+v", allowed)
 	require.Empty(tr.t, inconsistentTokens(got), "%+v", allowed)
 	require.Equal(tr.t, whole.exit == 0, p.exit == 0, "the resume exits with %d", p.exit)
+}
+
+// checkFixedRun lets a check fail, fixes the host or the script, and resumes. Commands may be repeated, with the same values.
+func (tr scriptTrial) checkFixedRun(want []string) {
+	const check = `if all[1]:run("grep -q yes /srv/ready", {check = false}).exit ~= 0 then fail("not ready") end`
+	tr.counts["fixed runs"]++
+	tr.reset()
+	tr.shell("h1", "echo no > /srv/ready")
+	tr.write("s.lua", scriptPrelude+strings.Replace(tr.body, failureMark, check, 1))
+	state := tr.t.TempDir()
+	failed := tr.pxrun(state, tr.apply()...)
+	require.NotZero(tr.t, failed.exit)
+	if tr.draw.IntN(2) == 0 {
+		tr.shell("h1", "echo yes > /srv/ready")
+	} else {
+		tr.write("s.lua", scriptPrelude+tr.body)
+	}
+	require.Zero(tr.t, tr.pxrun(state, "resume", failed.events[0].Run, "--auto-approve").exit)
+	tr.write("s.lua", scriptPrelude+tr.body)
+	distinct := func(state []string) []string {
+		return slices.Compact(slices.Sorted(slices.Values(newLeeway().normalize(state))))
+	}
+	got := tr.inspect()
+	require.Equal(tr.t, distinct(want), distinct(got))
+	require.Empty(tr.t, inconsistentTokens(got))
 }
 
 // checkRelease kills a run, edits the default of its argument, and releases the run. Only the folder held has undos.

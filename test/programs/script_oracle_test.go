@@ -19,7 +19,7 @@ func stepOf(id string) string { return id[:max(0, strings.LastIndex(id, "n"))] }
 
 // leeway is what the manual lets a resume do that an uninterrupted run does not.
 type leeway struct {
-	// running counts the statements whose change was running at a kill. It may run again, after the reads just before it.
+	// running counts the statements whose change was running at a kill. It may run again.
 	running map[string]int
 	// restarted counts the steps that start again from their beginning.
 	restarted map[string]int
@@ -71,8 +71,8 @@ func (l leeway) add(journal []event.Event) {
 // repeats is how often the command of a statement may run again.
 func (l leeway) repeats(id string) int { return l.running[id] + l.restarted[stepOf(id)] }
 
-// normalize rewrites the lines of a state so that two runs may be compared. It removes the values of the clock, of
-// random numbers and of the reads that may be repeated, and then the repetitions that are allowed.
+// normalize rewrites the lines of a state so that two runs may be compared. It removes the values of the clock and of
+// random numbers, and then the repetitions that are allowed.
 func (l leeway) normalize(state []string) []string {
 	var lines []string
 	seen := map[string]int{}
@@ -80,7 +80,7 @@ func (l leeway) normalize(state []string) []string {
 		line = valueToken.ReplaceAllStringFunc(line, func(token string) string {
 			parts := valueToken.FindStringSubmatch(token)
 			kind, id := parts[1], parts[2]
-			if kind == "G" || (kind == "R" && l.repeats(id) == 0) {
+			if kind == "G" || kind == "R" {
 				return token
 			}
 			return "_" + kind + id + "_"
@@ -99,7 +99,7 @@ func inconsistentTokens(state []string) []string {
 	values := map[string]string{}
 	for _, parts := range valueToken.FindAllStringSubmatch(strings.Join(state, "\n"), -1) {
 		name := parts[1] + parts[2]
-		if first, is := values[name]; is && first != parts[0] && parts[1] != "R" {
+		if first, is := values[name]; is && first != parts[0] {
 			found = append(found, first+" and "+parts[0])
 		}
 		values[name] = parts[0]

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/lua"
 )
 
@@ -69,6 +70,9 @@ func hasError(t engine.TaskPlan) bool {
 // runsDespite reports whether a plan can be applied whatever problems it has. That is so if the script catches them, if
 // they may come from a placeholder, and if it calls fail on purpose after printing or doing something.
 func runsDespite(failure error, plan *engine.Plan, printed bool) bool {
+	if errors.Is(failure, replay.ErrLost) {
+		return false
+	}
 	_, onPurpose := errors.AsType[*verdictError](failure)
 	return failure == nil || len(plan.Incomplete) > 0 || (onPurpose && (printed || !plan.Empty()))
 }

@@ -50,6 +50,9 @@ func (p *pending) add(about Subject, e Effect) {
 var beyondHost = lazy.Compile(`/(etc|mnt)/pve\b|\b(qm|pct|pve(sh|cm|sm|um|sr|ceph)|ha-manager|corosync-\w+|ceph|rbd|rados|` +
 	`zfs|lvs|ssh|curl|wget|ping|nc|dig|psql|mysql|mariadb|etcdctl|kubectl|patronictl)\b`)
 
+// LooksBeyondHost reports whether a command or a path is known to show the state of other machines.
+func LooksBeyondHost(text string) bool { return beyondHost.MatchString(text) }
+
 func (p pending) doubt(r Read) string {
 	switch {
 	case p.changes(r):
@@ -63,7 +66,7 @@ func (p pending) doubt(r Read) string {
 func (p pending) changes(r Read) bool {
 	hosts := len(p.hosts) > 0
 	anything := hosts || len(p.guests) > 0 || p.outside
-	if beyondHost.MatchString(r.Text) {
+	if LooksBeyondHost(r.Text) {
 		return anything
 	}
 	switch r.Source {

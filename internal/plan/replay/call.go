@@ -2,6 +2,7 @@ package replay
 
 import (
 	"context"
+	"errors"
 	"slices"
 )
 
@@ -11,8 +12,11 @@ type Call struct {
 	scope *Scope
 	// Digest identifies the function and its arguments. An approval covers only a call with the same digest.
 	Digest string
-	key    string
-	first  bool
+	// Changes is what the call may change, and Use what the script does with its answer.
+	Changes Subject
+	Use     Use
+	key     string
+	first   bool
 
 	// The other fields are guarded by the log's mutex.
 
@@ -62,36 +66,73 @@ func (c *Call) IsSecret(text string) bool { return c.scope.IsSecret(text) }
 
 func (c *Call) past() *pastCall { return c.scope.past.calls[address{c.scope.name, c.key}] }
 
+// ErrLost refuses a resume that needs the first answer to a read, and does not have it.
+var ErrLost = errors.New("the run cannot be resumed: its own changes may have altered what this line has read, " +
+	"and the first answer contained a secret or is kept on another controller. " +
+	"Resume on the controller that began the run, or check the hosts and start a new run")
+
+// IsRecorded reports whether an earlier process has made the call.
+func (c *Call) IsRecorded() bool { return c.past() != nil }
+
 // Replay gives the results that an earlier process has recorded, or "" if the call must be made. line is for a warning.
-func (c *Call) Replay(line func() string) string {
+// The error is ErrLost.
+func (c *Call) Replay(line func() string) (string, error) {
 	s := c.scope
 	was := c.past()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if was == nil || was.Kind == Begun {
-		return ""
+		return "", nil
 	}
-	if outdated := was.void || s.detached; outdated && was.Kind != Selection && s.rerun == nil {
-		if was.Kind == Change && was.restarted {
-			s.warnOnce(line() + " runs again: its part of the script went on after a failure or raised an error, and starts from its beginning")
-		}
-		return ""
+	startsAgain := (was.void || s.detached) && was.Kind != Selection && s.rerun == nil
+	if startsAgain && !s.past.keepsAnswer(was) {
+		s.warnOfRepeat(was, line)
+		return "", nil
 	}
 	value := s.valueOf(was.Entry)
-	if value == "" && s.rerun == nil {
-		s.detached = s.detached || was.Kind == Change
-		s.warnOnce(line() + " runs again, and may give another result: its first result was secret, or is kept on another controller")
+	if value == "" {
+		return "", s.handleLoss(was, line)
 	}
-	if value != "" && was.Kind == Failure {
+	if startsAgain {
+		s.warnOnce(line() + " keeps its first answer, since the run's own changes may have altered it. A new run reads it again")
+	}
+	if was.Kind == Change {
+		s.advance()
+	}
+	if was.Kind == Failure {
 		s.fail()
 		s.failures = append(s.failures, line())
 	}
-	if value != "" && s.cfg.Skip != nil {
+	if s.cfg.Skip != nil {
 		for _, task := range was.Tasks {
 			s.cfg.Skip(task)
 		}
 	}
-	return value
+	return value, nil
+}
+
+func (s *Scope) warnOfRepeat(was *pastCall, line func() string) {
+	switch {
+	case was.Kind != Change:
+	case was.restarted:
+		s.warnOnce(line() + " runs again: its part of the script went on after a failure or raised an error, and starts from its beginning")
+	case s.past.reopened[s.name]:
+		s.warnOnce(line() + " runs again: an undo may have reverted its step")
+	}
+}
+
+// handleLoss decides whether a call may be made again, since this controller does not have its results.
+func (s *Scope) handleLoss(was *pastCall, line func() string) error {
+	if s.rerun != nil {
+		return nil
+	}
+	isRead := was.Kind == Read || was.Kind == Selection
+	if isRead && was.Role != Check && s.past.isAltered(was) {
+		return ErrLost
+	}
+	s.detached = s.detached || was.Kind == Change
+	s.warnOnce(line() + " runs again, and may give another result: its first result was secret, or is kept on another controller")
+	return nil
 }
 
 // ChangedBefore reports whether an earlier process has begun the call's change, so that the call counts as changed.
@@ -111,7 +152,8 @@ func (c *Call) AddTask(stem string) {
 }
 
 // Begin precedes a change. It records what the script has read so far. raw says that the change is a command or a request,
-// which cannot tell itself whether it is needed: the reads just before it stay open as its guard.
+// which cannot tell itself whether it is needed: the reads just before it stay open as its guard, unless it may
+// alter an answer that the script still needs afterwards.
 func (c *Call) Begin(ctx context.Context, raw bool) error {
 	if c == nil {
 		return nil
@@ -124,7 +166,10 @@ func (c *Call) Begin(ctx context.Context, raw bool) error {
 	}
 	c.begun = true
 	if raw {
-		isGuard := func(e unwritten) bool { return e.guards && e.Scope == s.name }
+		isGuard := func(e unwritten) bool {
+			saved := e.outlivesNextCall() && c.Changes.alters(e.On)
+			return e.guards && e.Scope == s.name && !saved
+		}
 		c.held = slices.DeleteFunc(slices.Clone(s.waiting), func(e unwritten) bool { return !isGuard(e) })
 		s.waiting = slices.DeleteFunc(s.waiting, isGuard)
 	}
@@ -161,6 +206,10 @@ type Outcome struct {
 	// Harmless says that the value may be in the journal although the call made no change. Confidential says that it
 	// must not be there although the call made one.
 	Harmless, Confidential bool
+	// Textless says that the answer of a host is only a status, which the journal may have too.
+	Textless bool
+	// Read is what the call has read, if it made no change.
+	Read Subject
 }
 
 // Expect says how Report records a result.
@@ -199,16 +248,28 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 	case changed && !o.Failed:
 		return s.write(ctx, append(c.held, unwritten{Entry: c.entry(Change, o.Value), private: o.Confidential}))
 	case o.Selects && c.first && !o.Failed:
-		s.add(unwritten{Entry: c.entry(Selection, o.Value)})
+		s.add(unwritten{Entry: c.readEntry(Selection, o)})
 	default:
 		for _, e := range c.held {
 			s.add(e)
 		}
-		s.add(unwritten{Entry: c.entry(Read, o.Value), private: !o.Harmless, guards: !o.Harmless})
+		s.add(unwritten{Entry: c.readEntry(Read, o), private: !o.Harmless && !o.Textless, guards: !o.Harmless})
 	}
 	return nil
 }
 
 func (c *Call) entry(kind Kind, value string) Entry {
-	return Entry{Kind: kind, Scope: c.scope.name, Key: c.key, Value: value, Tasks: c.tasks}
+	e := Entry{Kind: kind, Scope: c.scope.name, Key: c.key, Value: value, Tasks: c.tasks}
+	if kind == Begun {
+		e.Use = c.Use
+	}
+	e.On = c.Changes
+	return e
+}
+
+func (c *Call) readEntry(kind Kind, o Outcome) Entry {
+	e := c.entry(kind, o.Value)
+	e.On = o.Read
+	e.Use = c.Use
+	return e
 }

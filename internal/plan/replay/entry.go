@@ -18,7 +18,7 @@ const (
 	Change Kind = "change"
 	// Failure has the error of a call whose task has failed. It holds until the run has Ended.
 	Failure Kind = "failure"
-	// Step says that a step begins. Its Key is the place in the script, and its Value the scope around it.
+	// Step says that a step begins. Its Value is the scope around it.
 	Step Kind = "step"
 	// Result has what the function of a step has returned.
 	Result Kind = "result"
@@ -26,6 +26,8 @@ const (
 	Undo Kind = "undo"
 	// Restart says that the scope must run from its beginning once the run has Ended.
 	Restart Kind = "restart"
+	// Turns has the IDs of turns in its Value, in their order and with blanks between them.
+	Turns Kind = "turns"
 	// Seed has the seed of the random numbers.
 	Seed Kind = "seed"
 )
@@ -55,6 +57,9 @@ type Entry struct {
 	File  string `json:"file,omitempty"`
 	// Tasks are the paths of the call's tasks, without their numbers.
 	Tasks []string `json:"tasks,omitempty"`
+	// On is what a Read has read, or what any other call may change.
+	On Subject `json:"on,omitempty"`
+	Use
 }
 
 // Batch is the event that writes entries to the journal.

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 )
 
@@ -58,6 +59,11 @@ type Log struct {
 	failures []string
 	// readings are the clock readings of a plan that a change follows.
 	readings []Entry
+	loops    map[address]clockLoop
+	// turns are those that the journal does not have yet.
+	turns []string
+	// redone has the steps that Reopen has accepted.
+	redone map[string]bool
 }
 
 // New makes a log, and returns the scope of the code outside all steps.
@@ -65,6 +71,7 @@ func New(cfg Config) *Scope {
 	l := &Log{
 		cfg: cfg, past: readPast(cfg.Past, cfg.Edited), planned: map[address]string{}, file: "script/" + rand.Text(),
 		counts: map[address]int{}, files: map[string]map[string]string{}, warned: map[string]bool{},
+		loops: map[address]clockLoop{}, redone: map[string]bool{},
 	}
 	for _, e := range cfg.Planned {
 		l.planned[address{e.Scope, e.Key}] = e.Value
@@ -117,6 +124,13 @@ func (l *Log) nextKey(scope, digest string) (key string, first bool) {
 	at := address{scope, digest}
 	l.counts[at]++
 	return digest + "#" + strconv.Itoa(l.counts[at]), l.counts[at] == 1
+}
+
+// Warn tells the user something about the replay, once.
+func (l *Log) Warn(text string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.warnOnce(text)
 }
 
 // warnOnce warns, unless it has given the same warning. Call it with mu held.
@@ -173,12 +187,19 @@ func (l *Log) write(ctx context.Context, waiting []unwritten) error {
 		l.seeded = true
 		batch.Entries = append(batch.Entries, Entry{Kind: Seed, Value: strconv.FormatUint(l.cfg.Seed, 10)})
 	}
+	if len(l.turns) > 0 {
+		batch.Entries = append(batch.Entries, Entry{Kind: Turns, Value: strings.Join(l.turns, " ")})
+		l.turns = nil
+	}
 	private := map[string]string{}
 	for _, e := range waiting {
 		if e.Value != "" && (e.private || len(e.Value) > maxInline) && e.Kind != Result {
 			private[e.Scope+"\n"+e.Key] = e.Value
 			e.Value = ""
 			e.File = l.file
+		}
+		if e.On != "" && l.IsSecret(string(e.On)) {
+			e.On = Anything
 		}
 		batch.Entries = append(batch.Entries, e.Entry)
 	}

@@ -12,6 +12,7 @@ type address struct{ scope, key string }
 // pastCall is the latest entry of a call.
 type pastCall struct {
 	Entry
+	position int
 	// void says that the call must be made again, unless its step is complete.
 	void bool
 	// restarted says that the reason is a Restart of its scope.
@@ -28,6 +29,13 @@ type past struct {
 	// reopened has the steps that were completed, and whose work an undo has reverted since.
 	reopened map[string]bool
 	seed     string
+	// lastChange, completed and ended are positions in entries. completed lacks the steps of versions without a record.
+	lastChange map[Subject]int
+	completed  map[string]int
+	ended      int
+	// changes counts those of each step's last attempt.
+	changes map[string]int
+	turns   map[string]int
 }
 
 // readPast goes through the entries in the order of the journal. After an edit, no scope continues where it was.
@@ -35,11 +43,14 @@ func readPast(entries []Entry, edited bool) *past {
 	p := &past{
 		entries: entries, calls: map[address]*pastCall{}, order: make([]*pastCall, len(entries)),
 		steps: map[string]Entry{}, reopened: map[string]bool{},
+		lastChange: map[Subject]int{}, completed: map[string]int{}, changes: map[string]int{}, turns: map[string]int{},
 	}
 	undos := map[string]int{} // the positions of those that are pending
 	var restarted []string
 	for i, e := range entries {
+		p.index(i, e)
 		switch e.Kind {
+		case Turns:
 		case Ended:
 			p.retryFailures(i, restarted)
 			restarted = nil
@@ -63,7 +74,7 @@ func readPast(entries []Entry, edited bool) *past {
 			}
 			delete(undos, e.Key)
 		default:
-			p.order[i] = &pastCall{Entry: e, void: edited}
+			p.order[i] = &pastCall{Entry: e, position: i, void: edited}
 			p.calls[address{e.Scope, e.Key}] = p.order[i]
 		}
 	}
@@ -71,6 +82,30 @@ func readPast(entries []Entry, edited bool) *past {
 		p.checkAgain(at)
 	}
 	return p
+}
+
+// index notes where an entry stands.
+func (p *past) index(position int, e Entry) {
+	switch e.Kind {
+	case Begun:
+		p.lastChange[e.On] = position
+		p.changes[e.Scope]++
+	case Change, Failure: // the guards of a command stand after its Begun
+		p.lastChange[e.On] = position
+	case Step:
+		delete(p.changes, e.Scope)
+	case Completed:
+		if p.seed != "" {
+			p.completed[e.Scope] = position
+		}
+	case Ended:
+		p.ended = position
+	case Turns:
+		for id := range strings.FieldsSeq(e.Value) {
+			p.turns[id] = len(p.turns)
+		}
+	default:
+	}
 }
 
 // retryFailures takes account of the end of a run at a position.
@@ -109,7 +144,7 @@ func (p *past) voidCalls(from, to int) {
 func (p *past) revert(registered, now int) {
 	if p.entries[registered].Kind == Undo {
 		p.voidCalls(registered, now)
-		p.reopenNextChange(registered, now)
+		p.reopenLaterSteps(registered, now)
 		return
 	}
 	if begun := p.callOfTask(registered); begun >= 0 {
@@ -141,27 +176,23 @@ func (p *past) callOfTask(registered int) int {
 	return -1
 }
 
-// reopenNextChange handles an undo that was registered outside the step which then made the change. That step runs again,
-// and so do the later steps from the same line, such as those of a loop.
-func (p *past) reopenNextChange(registered, now int) {
+// reopenLaterSteps handles an undo that was registered outside the steps which then made changes. It may have reverted any
+// of them, so they all run again. An undo that its own scope follows with a change belongs to that change.
+func (p *past) reopenLaterSteps(registered, now int) {
 	scope := p.entries[registered].Scope
 	around := p.stepsAround(scope)
-	var places []string
+	first := true
 	for _, e := range p.entries[registered:now] {
-		if e.Kind != Begun || !p.isInside(e.Scope, scope) {
+		if e.Kind != Begun || e.On == People || !p.isInside(e.Scope, scope) {
 			continue
 		}
 		inner := slices.DeleteFunc(p.stepsAround(e.Scope), func(step string) bool { return slices.Contains(around, step) })
-		if places == nil && len(inner) == 0 {
+		if first && len(inner) == 0 {
 			return
 		}
-		if places == nil {
-			places = []string{p.steps[inner[len(inner)-1]].Key}
-		}
-		if len(inner) > 0 && slices.Contains(places, p.steps[inner[len(inner)-1]].Key) {
-			for _, step := range inner {
-				p.reopened[step] = true
-			}
+		first = false
+		for _, step := range inner {
+			p.reopened[step] = true
 		}
 	}
 }

@@ -2,6 +2,7 @@ package replay
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -38,7 +39,7 @@ func TestWhichCallsAndStepsAResumeRepeats(t *testing.T) {
 		"begun - a x/drain, registered - d x/drain, change - a, dropped - d":                                         "",
 		"step s 1, begun s a x/s/drain, registered - d x/s/drain, change s a, completed s, change - b, reverted - d": "a b s",
 		"step s 1, begun s a x/s/up, registered - d x/s/up/hook, reverted - d, change s a, completed s":              "",
-		"undo - u, step s1 1, begun s1 a, step s2 1, begun s2 b, step w 2, begun w c, reverted - u":                  "a b c s1 s2",
+		"undo - u, step s1 1, begun s1 a, step s2 1, begun s2 b, step w 2, begun w c, reverted - u":                  "a b c s1 s2 w",
 		"undo - u, begun - a, step s 1, begun s b, reverted - u":                                                     "a b",
 	} {
 		p := readPast(entriesOf(journal), false)
@@ -56,7 +57,7 @@ func TestWhichCallsAndStepsAResumeRepeats(t *testing.T) {
 
 func TestARunGetsTheReadingsOfItsPlanThatAChangeFollows(t *testing.T) {
 	read := func(s *Scope, place string, actual float64) float64 {
-		seconds, ok := s.ReadClock(place, actual, func() bool { return true })
+		seconds, ok := s.ReadClock(place, actual, false)
 		require.True(t, ok)
 		return seconds
 	}
@@ -68,8 +69,38 @@ func TestARunGetsTheReadingsOfItsPlanThatAChangeFollows(t *testing.T) {
 	run := New(Config{Redact: strings.Clone, Planned: plan.Readings()})
 	assert.InDelta(t, 100, read(run, "name", 5000), 0)
 	assert.InDelta(t, 130, read(run, "report", 5030), 0, "the clock goes on from the plan")
-	assert.InDelta(t, 5040, read(run.BeginStep("s", "line"), "name", 5040), 0)
+	assert.InDelta(t, 5040, read(run.BeginStep("s"), "name", 5040), 0)
 	assert.InDelta(t, 5050, read(run, "report", 5050), 0, "a step ends the lag")
+}
+
+func TestAnIncompletePlanKeepsItsReadingsExceptThoseOfAPollingLoop(t *testing.T) {
+	for commands, want := range map[string]int{"a b c d e": 5, "poll poll poll poll poll": 2} {
+		plan := New(Config{Redact: strings.Clone})
+		for command := range strings.FieldsSeq(commands) {
+			plan.ReadClock("line", 100, true)
+			require.NoError(t, plan.Start([]string{command}).Begin(t.Context(), true))
+		}
+		assert.Len(t, plan.Readings(), want, commands)
+	}
+}
+
+func TestWhichChangesAlterARead(t *testing.T) {
+	for pair, want := range map[[2]Subject]bool{
+		{"host/a", "host/a/f"}: true, {"host/a/f", "host/a"}: true, {"host/a", "guest/1"}: true, {Server, Anything}: true,
+		{"host/a/g", "host/a/f"}: false, {"host/a", "host/ab"}: false, {"guest/1", "guest/10"}: false, {People, Anything}: false,
+	} {
+		assert.Equal(t, want, pair[0].alters(pair[1]), pair)
+	}
+}
+
+func TestStoredSubjectsAndTurns(t *testing.T) {
+	var entries []Entry
+	require.NoError(t, json.Unmarshal([]byte(`[{"kind":"turns","value":"aa bb"},
+		{"kind":"read","key":"r","on":"guest/1","role":"guard","calls":2},{"kind":"begun","key":"c","on":"host/a"}]`), &entries))
+	p := readPast(entries, true)
+	assert.Equal(t, map[string]int{"aa": 0, "bb": 1}, p.turns)
+	assert.Equal(t, Use{Role: Guard, Calls: 2}, entries[1].Use)
+	assert.True(t, p.keepsAnswer(p.calls[address{"", "r"}]))
 }
 
 func TestACallWhoseResultIsLostIsMadeAgainWithTheCallsAfterIt(t *testing.T) {
@@ -88,7 +119,9 @@ func TestACallWhoseResultIsLostIsMadeAgainWithTheCallsAfterIt(t *testing.T) {
 	for _, name := range []string{"before", "request", "after"} {
 		call := resume.Start([]string{name})
 		assert.True(t, call.ChangedBefore())
-		replayed = append(replayed, call.Replay(func() string { return "line" }))
+		value, err := call.Replay(func() string { return "line" })
+		require.NoError(t, err)
+		replayed = append(replayed, value)
 	}
 	assert.Equal(t, []string{"before", "", ""}, replayed)
 }

@@ -32,9 +32,6 @@ type Scope struct {
 	rerun *rerun
 }
 
-// rerun is a pass through the function of a completed step, in which every call must be replayed.
-type rerun struct{ diverged bool }
-
 type scopeKey struct{}
 
 // In returns a context for the script that the scope belongs to.
@@ -58,6 +55,7 @@ func (s *Scope) Item(n int) *Scope {
 	item := s.inner(s.name + "/#" + strconv.Itoa(n))
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.advance()
 	item.lag = s.lag
 	item.detached = s.detached
 	return item
@@ -77,14 +75,14 @@ func (s *Scope) handOver() {
 	s.waiting = nil
 }
 
-// BeginStep makes the scope of a step that runs. place identifies its line.
-func (s *Scope) BeginStep(name, place string) *Scope {
+// BeginStep makes the scope of a step that runs.
+func (s *Scope) BeginStep(name string) *Scope {
 	step := s.inner(name)
-	key := s.digest([]string{place})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lag = 0
-	step.add(unwritten{Entry: Entry{Kind: Step, Scope: name, Key: key, Value: s.name}})
+	step.detached = s.redone[name]
+	step.add(unwritten{Entry: Entry{Kind: Step, Scope: name, Value: s.name}})
 	return step
 }
 
@@ -102,7 +100,7 @@ func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err 
 	if _, had := s.past.calls[address{s.name, ""}]; had || result != "" {
 		waiting = append(waiting, unwritten{Entry: Entry{Kind: Result, Scope: s.name, Value: result}})
 	}
-	if len(waiting) == 1 && waiting[0].Kind == Step {
+	if len(waiting) == 1 && waiting[0].Kind == Step && len(s.turns) == 0 {
 		return true, nil
 	}
 	return true, s.write(ctx, waiting)
@@ -115,6 +113,7 @@ func (s *Scope) Abort(ctx context.Context, raisedHere bool) error {
 	defer s.mu.Unlock()
 	// Outside steps, a check that fails on its last read only needs that read again, and the journal does not have it.
 	onLastRead := s.outer == nil && slices.ContainsFunc(s.waiting, func(e unwritten) bool { return e.Kind == Read && e.Scope == s.name })
+	checked := slices.ContainsFunc(s.waiting, func(e unwritten) bool { return e.Role == Check })
 	s.fail()
 	if s.outer != nil {
 		s.handOver()
@@ -122,7 +121,11 @@ func (s *Scope) Abort(ctx context.Context, raisedHere bool) error {
 	if !raisedHere || onLastRead || s.rerun != nil {
 		return nil
 	}
-	return s.write(ctx, s.restart())
+	entries := s.restart()
+	if len(entries) > 0 && checked {
+		entries[len(entries)-1].Role = Check // the journal does not get that read
+	}
+	return s.write(ctx, entries)
 }
 
 func (s *Scope) fail() {
@@ -148,30 +151,6 @@ func (s *Scope) restart() (entries []unwritten) {
 		entries = append(entries, unwritten{Entry: Entry{Kind: Restart, Scope: s.name}})
 	}
 	return entries
-}
-
-// Rerun makes the scope of a completed step. Its function runs again so that its effects on variables are the same.
-func (s *Scope) Rerun(name string) *Scope {
-	step := s.inner(name)
-	step.rerun = &rerun{}
-	return step
-}
-
-// IsRerun reports whether the scope is inside a completed step, where nothing may be done or printed again.
-func (s *Scope) IsRerun() bool { return s.rerun != nil }
-
-// Diverge notes that the function of a completed step has come to a call that cannot be replayed.
-func (s *Scope) Diverge() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.rerun.diverged = true
-}
-
-// HasDiverged reports whether Diverge was called in the completed step that the scope is in.
-func (s *Scope) HasDiverged() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.rerun != nil && s.rerun.diverged
 }
 
 // Result is what EndStep has stored for a step, or "".
@@ -209,8 +188,8 @@ func (s *Scope) takeWaiting() (all []unwritten) {
 
 // ReadClock gives the time for a place in the script, in seconds: the one that an earlier pass had there, or else actual.
 // After a replayed reading, the clock goes on from it until a step begins or ends, so that deadlines keep their length.
-// certain is asked for a new reading, and says whether the run may be given that reading of a plan.
-func (s *Scope) ReadClock(place string, actual float64, certain func() bool) (seconds float64, ok bool) {
+// incomplete says that this is a plan which has met something that it cannot know.
+func (s *Scope) ReadClock(place string, actual float64, incomplete bool) (seconds float64, ok bool) {
 	digest := s.digest([]string{"clock", place})
 	s.mu.Lock()
 	key, _ := s.nextKey(s.name, digest)
@@ -223,10 +202,8 @@ func (s *Scope) ReadClock(place string, actual float64, certain func() bool) (se
 	}
 	seconds, err := strconv.ParseFloat(text, 64)
 	if !journaled && s.rerun != nil {
-		s.Diverge()
 		return 0, false
 	}
-	keep := !journaled && certain()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
@@ -234,10 +211,30 @@ func (s *Scope) ReadClock(place string, actual float64, certain func() bool) (se
 	} else {
 		seconds = float64(int64((actual-s.lag)*1000+0.5)) / 1000
 	}
-	if keep {
+	if !journaled && (s.Records() || !s.awaitsDeadline(address{s.name, digest}, incomplete)) {
 		s.add(unwritten{Entry: Entry{Kind: Clock, Scope: s.name, Key: key, Value: strconv.FormatFloat(seconds, 'f', -1, 64)}})
 	}
 	return seconds, true
+}
+
+// clockLoop follows one place at which a plan reads the clock.
+type clockLoop struct {
+	// calls is how many different calls the script had made at the last reading. idle counts the readings since it grew.
+	calls, idle int
+}
+
+// maxIdleReadings is how often a complete plan may read the clock at one place, and do nothing new, before that is a wait.
+const maxIdleReadings = 500
+
+// awaitsDeadline reports whether a plan reads the clock in a loop that only repeats its calls. The clock of a plan stands
+// still, so its readings would make the deadline of such a loop longer or shorter. Call it with mu held.
+func (s *Scope) awaitsDeadline(place address, incomplete bool) bool {
+	loop := clockLoop{calls: len(s.counts)}
+	if last := s.loops[place]; last.calls == loop.calls {
+		loop.idle = last.idle + 1
+	}
+	s.loops[place] = loop
+	return loop.idle > maxIdleReadings || (incomplete && loop.idle > 0)
 }
 
 // NoteUndo records that the script is about to register an undo.

@@ -1,0 +1,82 @@
+package replay
+
+import "maps"
+
+// Divergence is why the function of a completed step cannot be replayed.
+type Divergence int
+
+// The reasons.
+const (
+	// Lost says that this controller does not have a recorded result.
+	Lost Divergence = iota + 1
+	// OtherCalls says that the function has come to a call that it did not make before.
+	OtherCalls
+)
+
+// rerun is a pass through the function of a completed step, in which every call must be replayed.
+type rerun struct {
+	diverged Divergence
+	// advanced says that it has passed a change, an inner step or a parallel.
+	advanced bool
+}
+
+// Rerun makes the scope of a completed step. Its function runs again so that its effects on variables are the same.
+func (s *Scope) Rerun(name string) *Scope {
+	step := s.inner(name)
+	step.rerun = &rerun{}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.advance()
+	return step
+}
+
+// advance sets rerun.advanced. Call it with mu held.
+func (s *Scope) advance() {
+	if s.rerun != nil {
+		s.rerun.advanced = true
+	}
+}
+
+// IsRerun reports whether the scope is inside a completed step, where nothing may be done or printed again.
+func (s *Scope) IsRerun() bool { return s.rerun != nil }
+
+// Diverge notes that the function of a completed step cannot be replayed. The first reason counts.
+func (s *Scope) Diverge(why Divergence) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.rerun.diverged == 0 {
+		s.rerun.diverged = why
+	}
+}
+
+// Divergence is what Diverge was told in the completed step that the scope is in, or 0.
+func (s *Scope) Divergence() Divergence {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.rerun == nil {
+		return 0
+	}
+	return s.rerun.diverged
+}
+
+// HasDiverged reports whether there is a Divergence.
+func (s *Scope) HasDiverged() bool { return s.Divergence() != 0 }
+
+// FollowsRetry reports whether a completed step has the same code as before, but perhaps other values: the run has
+// failed since, and its resume has tried the failures again.
+func (s *Scope) FollowsRetry() bool {
+	completed, recorded := s.past.completed[s.name]
+	return recorded && completed < s.past.ended && !s.cfg.Edited
+}
+
+// Reopen lets a completed step with OtherCalls run again. It reports false if that would repeat a part of its work.
+func (s *Scope) Reopen() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.rerun.advanced || s.outer.rerun != nil || s.past.changes[s.name] > 1 {
+		return false
+	}
+	maps.DeleteFunc(s.counts, func(at address, _ int) bool { return at.scope == s.name })
+	s.redone[s.name] = true
+	return true
+}

@@ -1,0 +1,69 @@
+package lua
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/replay"
+)
+
+// changedSubject is what a call may change.
+func changedSubject(name string, args []Value) replay.Subject {
+	about, found := subjectOf(args)
+	switch {
+	case name == "notify" || name == "report.save":
+		return replay.People
+	case strings.HasPrefix(name, "http."):
+		return replay.Server
+	case !found:
+		return replay.Anything
+	case about.Guest != 0:
+		return replay.Subject(fmt.Sprint("guest/", about.Guest))
+	case name == "host:read" || name == "host:write": // only the last name, since folders are often links
+		return replay.Subject("host/" + about.Host + "/" + path.Base(fmt.Sprint(args[1])))
+	}
+	return replay.Subject("host/" + about.Host)
+}
+
+// readSubject is what a call has read if it has changed nothing; "" for a call that is made for its effect.
+func readSubject(name string, args, results []Value) replay.Subject {
+	switch source := sourceOf(name); {
+	case name == "cluster:guest":
+		return changedSubject(name, results)
+	case source == preview.Cluster || source == preview.Server:
+		return replay.Anything
+	case source == preview.Host || source == preview.Guest:
+		if len(args) > 1 && preview.LooksBeyondHost(fmt.Sprint(args[1])) {
+			return replay.Anything
+		}
+		return changedSubject(name, args)
+	case slices.Contains([]string{"guest:config", "guest:snapshots"}, name):
+		return changedSubject(name, args)
+	}
+	return ""
+}
+
+// isQuestion reports whether a call may be made for its answer.
+func isQuestion(name string, args []Value) bool {
+	if name == "host:run" || name == "guest:run" {
+		options, _ := args[len(args)-1].(map[string]Value)
+		return options["changes"] == false || options["check"] == false
+	}
+	return readSubject(name, args, nil) != ""
+}
+
+// hasText reports whether a value has a string that is not empty, or anything else that could be confidential.
+func hasText(v Value) bool {
+	switch v := v.(type) {
+	case nil, bool, int, float64:
+		return false
+	case string:
+		return v != ""
+	case map[string]Value:
+		return slices.ContainsFunc(keysOf(v), func(key string) bool { return hasText(v[key]) })
+	}
+	return true
+}

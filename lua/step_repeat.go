@@ -1,0 +1,103 @@
+package lua
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+
+	"github.com/pxrun/pxrun/internal/plan/replay"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// repeatStep gives the results of a completed step. Its function runs again on the recorded results of its calls, so that
+// the variables outside it get the values that it gave them. If that is not possible and it changes any, the script ends.
+func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain Value) []lua.LValue {
+	if s.root == nil {
+		return s.restoreResults(l, name, stepResults{plain: plain})
+	}
+	scope := s.scopeOf(l).Rerun(s.scopeName(name))
+	recorded := stepResults{plain: plain, exact: scope.Result(), guest: s.guestFinder(f)}
+	results, replayed := s.replayFunction(l, name, scope, f)
+	if replayed {
+		now, err := s.storeResults(l, scope, results)
+		same := now.exact != "" && now.exact == recorded.exact
+		if err == nil && (same || scope.FollowsRetry()) {
+			return s.restoreResults(l, name, now)
+		}
+		return s.restoreResults(l, name, recorded)
+	}
+	if line := s.outerChange(f); line > 0 {
+		s.must(l, s.meter.end(fmt.Errorf(cannotReplay, name, line, whyNotReplayed(scope))))
+	}
+	file, line := s.currentLine(l)
+	differs := fmt.Sprintf("%s:%d: the completed step %q now makes other calls", file, line, name)
+	switch {
+	case scope.Divergence() == replay.Lost:
+	case !scope.FollowsRetry():
+		scope.Warn(differs + ". It keeps its results and does not run again")
+	case scope.Reopen():
+		scope.Warn(differs + ", so it runs again")
+		delete(s.random, scope.Name())
+		return s.runStep(l, name, f)
+	default:
+		s.must(l, s.meter.end(fmt.Errorf("the run cannot be resumed: the completed step %q cannot be replayed, because %s", name, otherValues)))
+	}
+	return s.restoreResults(l, name, recorded)
+}
+
+// replayFunction calls the function of a completed step, and reports whether it came to its end.
+func (s *session) replayFunction(l *lua.LState, name string, scope *replay.Scope, f *lua.LFunction) (results []lua.LValue, ok bool) {
+	defer s.enterStep(l, name, scope)()
+	l.Push(l.NewFunction(func(l *lua.LState) int {
+		results = callForResults(l, f)
+		return 0
+	}))
+	err := catch(l, 0, 0)
+	s.explained = false
+	s.must(l, s.meter.over)
+	s.keepOrder(l, "end")()
+	return results, err == nil && !scope.HasDiverged()
+}
+
+const (
+	cannotReplay = "the run cannot be resumed: the completed step %q changes a variable outside itself in line %d, " +
+		"and cannot be replayed, because %s"
+	otherValues = "work that was tried again has given it other values, and so other calls. Start a new run"
+)
+
+func whyNotReplayed(scope *replay.Scope) string {
+	switch {
+	case scope.Divergence() == replay.Lost:
+		return "an answer that it got contained a secret or is not on this controller. " +
+			"Resume on the controller that began the run, or start a new run"
+	case scope.FollowsRetry():
+		return otherValues
+	}
+	return "it makes other calls with the present arguments, variables and files. " +
+		"Resume with those that the run began with, or start a new run"
+}
+
+// guestFinder is stepResults.guest for a function that was not replayed. It finds the only guest in the function's
+// variables that has the stored fields.
+func (s *session) guestFinder(f *lua.LFunction) func(int, any) *lua.LTable {
+	var reached map[lua.LValue]bool
+	return func(_ int, fields any) (found *lua.LTable) {
+		if reached == nil {
+			_, reached = s.reachableFrom(f)
+		}
+		want, _ := json.Marshal(fields) //nolint:errchkjson // it was JSON
+		for t, g := range s.guests {
+			if !reached[t] {
+				continue
+			}
+			if have, err := json.Marshal(g.Fields()); err != nil || !bytes.Equal(have, want) {
+				continue
+			}
+			if found != nil {
+				return nil
+			}
+			found = t.(*lua.LTable)
+		}
+		return found
+	}
+}
