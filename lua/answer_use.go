@@ -49,11 +49,26 @@ func (s *session) useOfAnswer(l *lua.LState, name string) replay.Use {
 	}
 }
 
+// isCalledByPcall reports whether an error of the running function is only an answer.
+func isCalledByPcall(l *lua.LState) bool {
+	frame, ok := l.GetStack(1)
+	if !ok {
+		return false
+	}
+	_, err := l.GetInfo("n", frame, lua.LNil)
+	return err == nil && frame.Name == "pcall"
+}
+
 func findAnswerUses(script []ast.Stmt) answerUses {
 	byCall := map[*ast.FuncCallExpr]replay.Use{}
 	noteUses(byCall, script)
 	var calls []*ast.FuncCallExpr
+	uses := answerUses{}
+	unused := map[ast.Expr]bool{}
 	walk(script, func(node any) {
+		if statement, isCall := node.(*ast.FuncCallStmt); isCall {
+			unused[statement.Expr] = true
+		}
 		for _, block := range blocksOf(node) {
 			noteUses(byCall, block)
 		}
@@ -61,14 +76,15 @@ func findAnswerUses(script []ast.Stmt) answerUses {
 			calls = append(calls, call)
 		}
 	})
-	uses := answerUses{}
+	used := map[callSite]bool{}
 	for _, call := range calls {
 		site := callSite{call.Line(), calledName(call)}
-		use := byCall[call]
-		if other, shared := uses[site]; shared && other != use {
-			use = replay.Use{}
+		if !used[site] {
+			uses[site] = byCall[call]
+			used[site] = !unused[call]
+		} else if !unused[call] && uses[site] != byCall[call] {
+			uses[site] = replay.Use{}
 		}
-		uses[site] = use
 	}
 	return uses
 }

@@ -123,6 +123,9 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 			outcome.Selects = name == "cluster:guests"
 			outcome.Read = readSubject(name, args, values)
 		}
+		if err != nil && !isCalledByPcall(l) { // a read that raises an error is a failed check
+			call.Use = replay.Use{Role: replay.Check}
+		}
 		outcome.Textless = err == nil && strings.HasPrefix(name, "host:") && !slices.ContainsFunc(values, hasText)
 		if failed := call.End(context.WithoutCancel(s.meter.ctx), outcome); failed != nil && err == nil {
 			err = failed

@@ -64,6 +64,9 @@ func (r *recordedRun) command(ctx context.Context, c lua.Command, kill func()) (
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	verb, flag, _ := strings.Cut(c.Script, " ")
+	if verb == "probe" {
+		return lua.Output{Exit: map[bool]int{false: 1}[r.flags[flag]]}, nil
+	}
 	if verb == "get" {
 		return lua.Output{Stdout: map[bool]string{true: "yes", false: "no"}[r.flags[flag]]}, nil
 	}
@@ -278,6 +281,8 @@ func TestCodeThatStartsAgainKeepsSavedValuesAndRepeatsChecks(t *testing.T) {
 		`local function ok() return h:query("get ready") == "yes" end; ` + save +
 			`if not ok() then h:run("back") error("bad") end; ` + report: "clear x,log yes",
 		`local _, v = pcall(h.query, h, "get ready"); if v == "no" then h:run("mail") error("bad") end; h:run("go")`: "go",
+		`if h:run("get y", {changes = false}).stdout == "no" then h:run("set y") end; ` + check:                      "",
+		`local ok = pcall(function() v = h:query("probe ready") end); h:run("tidy"); assert(ok)`:                     "tidy",
 		`assert(h:query("get x") == "yes"); h:run("clear x"); ` + check:                                              "clear x",
 		`if h:query("get y") == "no" then h:run("set y") h:run("once") end; ` + check:                                "",
 		`if h:query("get x") == "yes" then h:run("clear x") h:run("need ready") h:run("set x") end`:                  "need ready,set x",

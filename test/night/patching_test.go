@@ -262,7 +262,7 @@ func TestARollbackIsRepeatedIfTheGuestHasChangedSinceAKilledOne(t *testing.T) {
 			at(t, sunday, func(t *testing.T, n *night) {
 				n.patching("true")
 				n.script("job", `local g = cluster():guest(200)
-if g.host:query("ls /root"):find("resumed") then g:`+change+` end
+if g.host:query("hostname; ls /root"):find("resumed") then g:`+change+` end -- another controller reads text again
 g:rollback("old", {start = true})`)
 				ann, bob := n.laptop("ann"), n.laptop("bob")
 				ann.ask("pve1", "pct snapshot 200 old")
