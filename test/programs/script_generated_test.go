@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/stretchr/testify/require"
@@ -99,6 +100,9 @@ func (tr scriptTrial) writeSite(defaultEnv string) {
 
 // reset restores the site and the hosts, and shortens the log to the script.
 func (tr scriptTrial) reset() {
+	tr.stopLimit()
+	tr.stopLimit = labkit.Limit(tr.t) // for each trial: -every-event makes hundreds
+
 	tr.wait(3 * time.Minute) // the lease of an earlier kill expires
 	tr.writeSite("staging")
 	for _, h := range tr.hosts {

@@ -23,17 +23,19 @@ type site struct {
 	dir string
 	// log has what all commands printed. A failed test shows it.
 	log testkit.Transcript
+	// stopLimit ends the limit of simulated time.
+	stopLimit func()
 }
 
 func newSite(t *testing.T, hosts []lab.HostSpec) *site {
 	t.Helper()
 	labkit.SkipIfQuick(t)
-	t.Cleanup(labkit.Limit(t))
 	made, err := lab.New(lab.Spec{Seed: 1, Common: &common, Hosts: hosts})
 	require.NoError(t, err)
-	s := &site{t: t, lab: made, dir: t.TempDir()}
+	s := &site{t: t, lab: made, dir: t.TempDir(), stopLimit: labkit.Limit(t)}
 	t.Cleanup(func() {
 		made.Close()
+		s.stopLimit()
 		if t.Failed() {
 			t.Log(&s.log)
 		}
