@@ -23,7 +23,7 @@ type storageArgs struct {
 	ID            string                   `hcl:"id,optional" doc:"The name of the storage (default: the task's)." example:"\"nas\""`
 	Type          string                   `hcl:"type,optional" oneof:"dir nfs cifs iscsi lvm lvmthin zfspool rbd cephfs pbs" doc:"What kind of storage it is. A new one needs it, and it cannot be changed later."`
 	Path          string                   `hcl:"path,optional" doc:"The folder of a dir storage; where nfs, cifs and cephfs are mounted (default: /mnt/pve/ and the name). Fixed." example:"\"/srv/images\""`
-	Server        string                   `hcl:"server,optional" doc:"The server of nfs, cifs and pbs: a name or an address. Fixed." example:"\"192.0.2.9\""`
+	Server        string                   `hcl:"server,optional" doc:"The server of nfs, cifs and pbs: a name or an address. Fixed, except for pbs." example:"\"192.0.2.9\""`
 	Export        string                   `hcl:"export,optional" doc:"The folder that an nfs server exports. Fixed." example:"\"/export/pve\""`
 	Share         string                   `hcl:"share,optional" doc:"The share of a cifs server. Fixed."`
 	Subdir        string                   `hcl:"subdir,optional" doc:"The folder of a cifs share or a CephFS that is mounted."`
@@ -54,6 +54,7 @@ type storageArgs struct {
 	Options       map[string]config.Scalar `hcl:"options,optional" doc:"Further options by their names in Proxmox VE." example:"{ \"create-base-path\" = true }"`
 	Remove        []string                 `hcl:"remove,optional" doc:"Options that must not be set, by their names in Proxmox VE." example:"[\"nodes\"]"`
 	Ensure        string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the entry should exist. Data on the storage is never deleted."`
+	AllowKeyLoss  bool                     `hcl:"allow_key_loss,optional" doc:"Allow removing or replacing the encryption key of pbs, or the key of an external Ceph cluster. A copy stays in /etc/pve/priv/pxrun-keys."`
 	ActiveWithin  time.Duration            `hcl:"active_within,optional" default:"2m" min:"10s" doc:"How long it may take until the storage is active on every node that may use it."`
 }
 
@@ -112,6 +113,9 @@ func (a *storageArgs) checkOptions() error {
 		if _, twice := given[option]; twice {
 			return schema.At("options", fmt.Errorf("%s is also set as a separate attribute", option))
 		}
+		if option == "master-pubkey" {
+			return schema.At("options", errors.New("pxrun does not manage master-pubkey: set it with pvesm set NAME --master-pubkey FILE"))
+		}
 		if slices.Contains(secretOptions, option) {
 			return schema.At("options", fmt.Errorf("%s is a secret: use the attribute %s", option, attributeOf(option)))
 		}
@@ -146,7 +150,7 @@ func (a *storageArgs) checkRemove() error {
 	wanted := a.wanted()
 	for _, option := range a.Remove {
 		switch _, both := wanted[option]; {
-		case both:
+		case both, !a.secrets()[option].Empty():
 			return schema.At("remove", fmt.Errorf("%s is both set and listed for removal", option))
 		case slices.Contains(k.Required, option):
 			return schema.At("remove", fmt.Errorf("a storage of type %s cannot be without %s", a.Type, option))
@@ -169,7 +173,7 @@ func attributeOf(option string) string {
 	return option
 }
 
-var secretOptions = []string{"password", "encryption-key", "keyring", "master-pubkey"}
+var secretOptions = []string{"password", "encryption-key", "keyring"}
 
 // secrets are the secret options that are given, by Proxmox's names.
 func (a *storageArgs) secrets() map[string]secret.String {

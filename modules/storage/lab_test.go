@@ -257,6 +257,7 @@ func TestSecretsLeaveNoFile(t *testing.T) {
 		pbs := testkit.Args(t, m, "id = \"pbs\"\ntype = \"pbs\"\nserver = \"192.0.2.9\"\ndatastore = \"store1\"\nusername = \"root@pam\"\npassword = secret.pbs").(*storageArgs)
 		key := `{"data":"s3cret-key"}`
 		pbs.EncryptionKey = secret.New(key)
+		pbs.AllowKeyLoss = true
 		clean := func(when string) {
 			t.Helper()
 			require.Empty(t, target.Must("pve1", "ls /run /tmp | grep pxrun || :"), when)

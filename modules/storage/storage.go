@@ -74,13 +74,26 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 	if err != nil {
 		return nil, err
 	}
-	have, there := w.Storage(a.ID)
+	have, _ := w.Storage(a.ID)
 	if a.Type == "" && a.Ensure != "absent" {
 		if err := a.adopt(have, forecast.Of(t)); err != nil {
 			return nil, err
 		}
 	}
 	w.claim(t, a)
+	changes, err := w.planEntry(ctx, t, a)
+	if err != nil {
+		return nil, err
+	}
+	if err := w.guardKey(t, a, changes); err != nil {
+		return nil, err
+	}
+	return changes, nil
+}
+
+// planEntry plans the change of storage.cfg. There is at most one.
+func (w *world) planEntry(ctx context.Context, t module.Target, a storageArgs) (changes []module.Change, err error) {
+	have, there := w.Storage(a.ID)
 	if a.Ensure == "absent" {
 		return w.planRemoval(a, have, there)
 	}
@@ -120,18 +133,18 @@ func planStorage(ctx context.Context, t module.Target, a storageArgs) ([]module.
 		precheck.Ask(t, precheck.Post(actor, gateOf(a.ID), "/storage", params))
 		return w.planCreation(a, actor), nil
 	}
-	if len(diffs) > 0 {
+	if _, diffs := cutAddress(have.Type, diffs); len(diffs) > 0 {
 		write := precheck.Put(actor, gateOf(a.ID), api.Join("/storage", a.ID), precheck.Params(split(diffs)))
 		write.Type = have.Type
 		precheck.Ask(t, write)
 	}
 	var stale []string
 	if have.Type == a.Type { // else it is refused, whatever the secrets
-		if stale, err = staleSecrets(ctx, t, actor, a); err != nil {
+		if stale, err = w.staleSecrets(ctx, t, actor, a); err != nil {
 			return nil, err
 		}
 	}
-	changes, err := w.planUpdate(a, have, actor, stale)
+	changes, err = w.planUpdate(a, have, actor, stale)
 	if err == nil {
 		w.warnSilent(ctx, t, a, have, w.Nodes, len(changes) > 0)
 	}
@@ -221,7 +234,7 @@ func (w *world) planCreation(a storageArgs, actor string) []module.Change {
 		ID: "storage/" + a.ID, Host: actor, Action: module.Create, Summary: fmt.Sprintf("add storage %s (%s)", a.ID, describe(a)), After: shown, Predicted: w.forecast,
 		Facts: []any{describe(a)}, Intent: forecast.Storage{ID: a.ID, Options: forecast.Fields{"type": a.Type}.Over(a.wanted())},
 		Impact: impact,
-		Apply:  func(ctx context.Context, t module.Target) error { return create(ctx, t, actor, a) },
+		Apply:  func(ctx context.Context, t module.Target) error { return create(ctx, t, actor, a, w.keyWork(a)) },
 	}}
 }
 
@@ -262,7 +275,9 @@ func (w *world) planUpdate(a storageArgs, have config.Section, actor string, sta
 		ID: "storage/" + a.ID, Host: actor, Action: module.Update, Summary: fmt.Sprintf("change %s of storage %s", optionsOf(diffs, stale), a.ID),
 		Facts: []any{stale}, Intent: forecast.Storage{ID: a.ID, Options: options},
 		Before: before, After: after, Predicted: w.forecast, Impact: impact,
-		Apply: func(ctx context.Context, t module.Target) error { return update(ctx, t, actor, a, diffs, stale) },
+		Apply: func(ctx context.Context, t module.Target) error {
+			return update(ctx, t, actor, a, diffs, stale, w.keyWork(a))
+		},
 	}}, nil
 }
 
@@ -289,6 +304,13 @@ func optionsOf(diffs []storage.Difference, more []string) string {
 
 // fixed refuses what Proxmox cannot change: the type, and what a storage was made with.
 func (w *world) fixed(a storageArgs, have config.Section, diffs []storage.Difference) *module.Refusal {
+	address, diffs := cutAddress(have.Type, diffs)
+	if address.Want != "" && !isServer(address.Want) {
+		return &module.Refusal{
+			Gate: gateOf(a.ID), Saw: fmt.Sprintf("%q is not a valid server", address.Want),
+			Want: "a host name or an IP address, without a port", Fix: "correct server",
+		}
+	}
 	var saw, want []string
 	if have.Type != a.Type {
 		saw, want = append(saw, "its type is "+have.Type), append(want, "type "+a.Type)
@@ -310,6 +332,8 @@ func (w *world) fixed(a storageArgs, have config.Section, diffs []storage.Differ
 		fix = "Proxmox VE cannot change it while guests use it: use another name, and move their disks there"
 	case len(users) > 0:
 		fix = "Proxmox VE cannot change it, and it is in use: use another name, here and in the jobs and storages that name it"
+	case w.keyWork(storageArgs{ID: a.ID, Ensure: "absent"}).loses:
+		fix = "Proxmox VE cannot change it, and removing the storage would delete its key: use another name"
 	case a.ID == "local":
 		fix = "Proxmox VE can neither change nor remove it: use another name"
 	}
@@ -349,7 +373,7 @@ func (w *world) planRemoval(a storageArgs, have config.Section, there bool) ([]m
 		ID: "storage/" + a.ID, Host: actor, Action: module.Delete, Summary: fmt.Sprintf("remove the entry of storage %s (%s); what is on it stays", a.ID, have.Type),
 		Facts: []any{have.Type}, Intent: forecast.Storage{ID: a.ID},
 		Before: have.Values, Risk: module.RiskDisruptive, Predicted: w.Coming,
-		Apply: func(ctx context.Context, t module.Target) error { return remove(ctx, t, actor, a.ID) },
+		Apply: func(ctx context.Context, t module.Target) error { return remove(ctx, t, actor, a, w.keyWork(a)) },
 	}}, nil
 }
 

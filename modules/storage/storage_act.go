@@ -22,7 +22,7 @@ const actTimeout = 2 * time.Minute
 
 // staleSecrets are the secret options whose files on the cluster hold something else than is wanted. The comparison is made
 // on the node: nothing of what is there comes back.
-func staleSecrets(ctx context.Context, t module.Target, host string, a storageArgs) ([]string, error) {
+func (w *world) staleSecrets(ctx context.Context, t module.Target, host string, a storageArgs) ([]string, error) {
 	secrets := a.secrets()
 	if len(secrets) == 0 {
 		return nil, nil
@@ -32,6 +32,9 @@ func staleSecrets(ctx context.Context, t module.Target, host string, a storageAr
 		return nil, err
 	}
 	var out []string
+	if k := w.keyWork(a); k.writes {
+		out = append(out, k.option)
+	}
 	for _, option := range slices.Sorted(maps.Keys(secrets)) {
 		path, content, ok := storage.SecretFile(a.Type, option, a.ID, secrets[option].Reveal())
 		if !ok {
@@ -131,7 +134,16 @@ func lookAt(a storageArgs) string {
 	return "timeout 30 pvesm status"
 }
 
-func create(ctx context.Context, t module.Target, host string, a storageArgs) error {
+func create(ctx context.Context, t module.Target, host string, a storageArgs, key keyWork) error {
+	if key.Path != "" {
+		w, err := lookFrom(ctx, t, gateOf(a.ID), host)
+		if err != nil {
+			return err
+		}
+		if err := w.checkKeyUnchanged(a, key); err != nil {
+			return err
+		}
+	}
 	c := command([]string{"add", a.Type, a.ID}, a.wanted(), nil, a.secretsForPvesm())
 	if err := run(ctx, t, host, "pvesm add "+a.Type+" "+a.ID, a, c); err != nil {
 		return fmt.Errorf("%w (look: %s)", err, lookAt(a))
@@ -144,7 +156,8 @@ const updateTries = 5
 
 // update makes the differences of the plan vanish. It looks again first, and has pvesm refuse if the file is not the one that
 // was looked at: what the plan did not show is not changed.
-func update(ctx context.Context, t module.Target, host string, a storageArgs, planned []storage.Difference, staleThen []string) error {
+func update(ctx context.Context, t module.Target, host string, a storageArgs, planned []storage.Difference, staleThen []string, key keyWork) error {
+	var address storage.Difference
 	for try := 1; ; try++ {
 		w, err := lookFrom(ctx, t, gateOf(a.ID), host)
 		if err != nil {
@@ -161,7 +174,11 @@ func update(ctx context.Context, t module.Target, host string, a storageArgs, pl
 		if saw := unplanned(planned, diffs); saw != "" {
 			return changedMeanwhile(gateOf(a.ID), saw, "pvesh get /storage/"+a.ID)
 		}
-		stale, err := staleSecrets(ctx, t, host, a)
+		if err := w.checkKeyUnchanged(a, key); err != nil {
+			return err
+		}
+		address, diffs = cutAddress(have.Type, diffs)
+		stale, err := w.staleSecrets(ctx, t, host, a)
 		if err != nil {
 			return err
 		}
@@ -176,6 +193,9 @@ func update(ctx context.Context, t module.Target, host string, a storageArgs, pl
 		if try == updateTries || !strings.Contains(err.Error(), "detected modified configuration") {
 			return err
 		}
+	}
+	if address.Want != "" {
+		return moveServer(ctx, t, host, a, address)
 	}
 	return prove(ctx, t, host, a)
 }
@@ -283,13 +303,17 @@ func awaitActive(ctx context.Context, t module.Target, a storageArgs, nodes []st
 }
 
 // remove takes the entry away once more after a look at who needs it: guests may have come since the plan.
-func remove(ctx context.Context, t module.Target, host, id string) error {
+func remove(ctx context.Context, t module.Target, host string, a storageArgs, key keyWork) error {
+	id := a.ID
 	w, err := lookFrom(ctx, t, "remove storage "+id, host)
 	if err != nil {
 		return err
 	}
 	if refusal := w.needed(id); refusal != nil {
 		return module.Refusals{refusal}
+	}
+	if err := w.checkKeyUnchanged(a, key); err != nil {
+		return err
 	}
 	c := transport.Command{Argv: []string{"pvesm", "remove", id}, Timeout: actTimeout}
 	if _, err := members.Run(ctx, t, host, "pvesm remove "+id, c); err != nil {

@@ -62,6 +62,12 @@ func newWorld(t module.Target, view *members.View, site *storage.Site) *world {
 func withSettings(site storage.Site, earlier forecast.Earlier) *storage.Site {
 	for c := range earlier.All() {
 		if s, ok := forecast.Value[forecast.Storage](c); ok {
+			if c.Action == module.Delete {
+				old, _ := site.Storage(s.ID)
+				_, file := storage.KeyFile(old.Type, s.ID)
+				site.Keys = maps.Clone(site.Keys)
+				delete(site.Keys, file)
+			}
 			site.Storages = edited(site.Storages, s.ID, c.Action, s.Options)
 		} else if job, _ := forecast.Value[forecast.Object](c); job.Kind == backupJobKind {
 			fields, _ := forecast.Value[forecast.Fields](c) // a removal has none

@@ -53,14 +53,11 @@ func (k Kind) Holds(content string) bool { return slices.Contains(k.Content, con
 type secretFile struct{ path, before, after string }
 
 var secretFiles = map[string]secretFile{
-	"cifs password":      {"/etc/pve/priv/storage/%s.pw", "password=", "\n"},
-	"pbs password":       {"/etc/pve/priv/storage/%s.pw", "", "\n"},
-	"pbs encryption-key": {"/etc/pve/priv/storage/%s.enc", "", "\n"},
-	"rbd keyring":        {"/etc/pve/priv/ceph/%s.keyring", "", ""},
-	"cephfs keyring":     {"/etc/pve/priv/ceph/%s.secret", "", ""},
+	"cifs password": {"/etc/pve/priv/storage/%s.pw", "password=", "\n"},
+	"pbs password":  {"/etc/pve/priv/storage/%s.pw", "", "\n"},
 }
 
-// SecretFile says where a secret of a storage is kept and what that file holds. ok is false if the type has no such secret.
+// SecretFile says where the password of a storage is kept and what that file holds. ok is false if the type has no such secret.
 func SecretFile(kind, option, id, secret string) (path, content string, ok bool) {
 	f, ok := secretFiles[kind+" "+option]
 	return strings.Replace(f.path, "%s", id, 1), f.before + secret + f.after, ok

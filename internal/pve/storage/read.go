@@ -37,6 +37,8 @@ type Site struct {
 	Changed time.Time
 	// Pools are the members of resource pools by name.
 	Pools map[string][]int
+	// Keys has the KeyDigest of each KeyFile that exists, by its path.
+	Keys map[string]string
 	frame.Unread
 }
 
@@ -49,6 +51,7 @@ var probe = transport.Command{Timeout: probeTimeout + frame.GuestSeconds*time.Se
 	frame.File("rrd", "/etc/pve/.rrd"),
 	frame.File("guests", "/etc/pve/.vmlist"),
 	frame.File("users", "/etc/pve/user.cfg"),
+	keysRead,
 	frame.Read{Name: "drives", Seconds: frame.GuestSeconds, Pmxcfs: true, Command: frame.Grep(
 		`-E '^ *(ide|sata|scsi|virtio|efidisk|tpmstate|unused|rootfs|mp|vmstate)[0-9]*:'`,
 		"/etc/pve/nodes/*/qemu-server/*.conf /etc/pve/nodes/*/lxc/*.conf",
@@ -73,7 +76,8 @@ func Read(ctx context.Context, node string, conn transport.Conn) (*Site, error) 
 // Parse reads the answers to Probe.
 func Parse(node string, a frame.Answers) *Site {
 	s := &Site{From: node}
-	s.Unread = a.Unread("time", "changed", "storages", "replication", "rrd", "jobs", "drives", "users", "guests")
+	s.Unread = a.Unread("time", "changed", "storages", "replication", "rrd", "jobs", "drives", "users", "guests", "keys")
+	s.Keys = parseKeys(a.Text("keys"))
 	if seconds, err := strconv.ParseInt(strings.TrimSpace(string(a.Text("time"))), 10, 64); err == nil {
 		s.Now = time.Unix(seconds, 0)
 	}
