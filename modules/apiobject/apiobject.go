@@ -117,6 +117,9 @@ func apiObject() module.Module {
 					return nil, err
 				}
 			}
+			if err == nil && len(changes) > 0 && path.Dir(a.Path) == "/storage" {
+				err = guardStorageKey(ctx, s, a, &changes[0])
+			}
 			if err == nil && len(changes) > 0 && flows.APIPath.MatchString(a.Path) {
 				err = proveFlows(ctx, t, a, changes[0])
 			}
@@ -196,6 +199,9 @@ func kindOf(a args) reconcile.Kind[args] {
 			return []object.Object{o}
 		},
 		Holds: func(_ context.Context, _ *reconcile.Session, step reconcile.Step, field string, v []secret.String) (bool, error) {
+			if field == "encryption-key" && holdsKey(step.Have[field], v[0]) {
+				return true, nil
+			}
 			return step.Have[field] == "" || step.Have[field] == v[0].Reveal(), nil
 		},
 		Describe: func(a args, step reconcile.Step, c *module.Change) {

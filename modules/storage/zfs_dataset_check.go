@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/keycopy"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -306,7 +307,7 @@ func (x *transition) checkKey(ctx context.Context) error {
 	return x.unlessEarlier(0, x.Refuse("the key file "+file+": "+fault, want, fix))
 }
 
-// reviewDataset lets a change say what it mounts, and which parents come with it.
+// reviewDataset lets a change say what it mounts, which parents come with it, and which keys it destroys.
 func reviewDataset(
 	ctx context.Context, s *reconcile.Session, a datasetArgs, changes []module.Change,
 ) ([]module.Change, error) {
@@ -319,6 +320,13 @@ func reviewDataset(
 		}
 		if x.before.sets[poolOf(a.Name)] == nil { // nothing is known of a pool that a command brings
 			continue
+		}
+		if c.Action == module.Delete && len(a.AllowInUse) > 0 {
+			keys, err := x.lostKeys(ctx)
+			if err != nil {
+				return nil, err
+			}
+			keycopy.Guard(c, keycopy.FolderOf(s.Target.Host()), keys...)
 		}
 		forecast.Add(c, x.mountPoints())
 		if parents := x.newParents(); len(parents) > 0 {

@@ -99,6 +99,16 @@ func TestWhichDatasetsAreNotDestroyed(t *testing.T) {
 			Given:   on("tank/a; active tank/a@s /mnt/s"),
 			Refused: `tank/a@s is busy`,
 		},
+		"keys whose copy fails": {
+			Args:  removal("tank/a", "tank/a") + `; allow_in_use = ["key tank/safe"]`,
+			Given: on("tank/a; "+aSafe, keyOfSafe, canned.Fails("copy a key.*/tank/a/key", "full")),
+			Fails: "copy the key of data set tank/safe", Never: "destroy a data set",
+		},
+		"keys that cannot be copied": {
+			Args:    removal("tank/a", "tank/a") + `; allow_in_use = ["key tank/safe"]`,
+			Given:   on("tank/a canmount=noauto mounted=no; "+aSafe, keyOfSafe),
+			Refused: "tank/a is not mounted",
+		},
 		"keys that are put away": {
 			Args:    removal("tank/a", "tank/a"),
 			Given:   on("tank/a canmount=noauto mounted=no; "+aSafe, keyOfSafe),

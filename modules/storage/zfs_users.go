@@ -10,11 +10,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
+	"github.com/pxrun/pxrun/modules/internal/keycopy"
 )
 
 const volumeFolder = "/dev/zvol/"
@@ -49,10 +51,49 @@ func (x *transition) storageUsers(ctx context.Context, names []string, users map
 	return err
 }
 
+// readUses reads who needs the paths of the node. The check and the review of a task share the answer.
+func (x *transition) readUses(ctx context.Context) (*inuse.Host, error) {
+	place := cmp.Or(x.before.sets.place(x.args.Name), volumeFolder+x.args.Name)
+	return module.Remember(x.Target, x.Node+" uses of "+place, module.UntilWrite, func() (*inuse.Host, error) {
+		return inuse.Read(ctx, x.Target, x.Node, place)
+	})
+}
+
+// lostKeys lists the key files of other data that a removal is allowed to destroy. It refuses if one cannot be copied.
+func (x *transition) lostKeys(ctx context.Context) (keys []keycopy.Key, err error) {
+	host, err := x.readUses(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range x.before.sets.from(x.args.Name) {
+		for _, u := range x.lostUses(host, name) {
+			key, isKey := u.Key()
+			if !isKey || x.keeps(name, u) || !slices.Contains(x.args.AllowInUse, u.Name) {
+				continue
+			}
+			if x.before.sets.place(name) == "" && name == x.keyHolder(key.Path) {
+				return nil, x.Refuse(u.Saw+", and "+name+" is not mounted", "to keep a copy of the key", x.now.mountAdvice(name))
+			}
+			keys = lists.AppendNew(keys, key)
+		}
+	}
+	return keys, nil
+}
+
+// keyHolder is the innermost data set of a removal whose mount point lies above a file, mounted or not.
+func (x *transition) keyHolder(file string) (holder string) {
+	longest := ""
+	for _, name := range x.before.sets.from(x.args.Name) {
+		if point := x.before.sets.mountPoint(name); len(point) > len(longest) && under(file, point) {
+			holder, longest = name, point
+		}
+	}
+	return holder
+}
+
 // pathUsers adds who needs the mount points and devices of some data sets.
 func (x *transition) pathUsers(ctx context.Context, names []string, users map[string]string) error {
-	sets := x.before.sets
-	host, err := inuse.Read(ctx, x.Target, x.Node, cmp.Or(sets.place(x.args.Name), volumeFolder+x.args.Name))
+	host, err := x.readUses(ctx)
 	if err != nil {
 		return err
 	}

@@ -135,8 +135,8 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 		return nil, err
 	}
 	if a.Ensure == "absent" {
-		coming, err := a.checkHome(ctx, t, s)
-		return append(sudo, predict(a.removal(host, s), coming)...), err
+		cleared, err := a.checkHome(ctx, t, s)
+		return append(sudo, predict(cleared.keepKeys(t, a.removal(host, s)), cleared.coming)...), err
 	}
 	if s.facts["expired"] != "" && (len(a.SSHKeys) > 0 || strings.HasPrefix(a.PasswordHash.Reveal(), "$")) {
 		finding.Report(t, finding.Finding{
@@ -239,9 +239,9 @@ func (a accountArgs) planUser(host string, s accountState) []module.Change {
 }
 
 // checkHome refuses to delete a home directory that holds what others need: userdel -r stops at nothing.
-func (a accountArgs) checkHome(ctx context.Context, t module.Target, s accountState) (coming string, err error) {
+func (a accountArgs) checkHome(ctx context.Context, t module.Target, s accountState) (clearance, error) {
 	if !s.exists || !a.RemoveHome {
-		return "", nil
+		return clearance{}, nil
 	}
 	home := path.Clean("/" + s.home)
 	allowed := append([]string{"account " + a.Name}, a.AllowInUse...)

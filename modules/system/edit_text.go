@@ -68,8 +68,9 @@ func parseText(path string, r transport.Result) (textFile, error) {
 		return textFile{}, fmt.Errorf("%s has %s hard links, which an edit would separate: make the others symbolic links", path, parts[1])
 	}
 	return textFile{
-		path: parts[0], exists: parts[1] == "1", text: parts[2], unmounted: point, mayBeKey: keys != "",
-		shared: share != "" || forecast.MayBeShared(parts[0]),
+		path: parts[0], exists: parts[1] == "1", text: parts[2], unmounted: point,
+		mayBeKey: keys != "" || (parts[1] == "1" && storageKey.MatchString(parts[0])),
+		shared:   share != "" || forecast.MayBeShared(parts[0]),
 	}, nil
 }
 

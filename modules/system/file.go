@@ -145,7 +145,7 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if have, err = a.foresee(ctx, t, have, want); err != nil {
 		return nil, err
 	}
-	todo, coming, err := a.decide(ctx, t, have, want)
+	todo, cleared, err := a.decide(ctx, t, have, want)
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +153,7 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 		return nil, err
 	}
 	appears := cmp.Or(have.doubt, a.mayAppear(t, have))
-	coming = cmp.Or(coming, appears, todo.guess(have), a.awaitsFolder(t, have))
+	coming := cmp.Or(cleared.coming, appears, todo.guess(have), a.awaitsFolder(t, have))
 	if appears != "" && a.State == "absent" && todo.nothing() {
 		todo = fileWork{action: module.Delete, risk: lossOf(a), replace: true}
 	}
@@ -183,19 +183,19 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 		changes[0].Slots = slotOf(host, have.path, true)
 	}
 	changes[0].Intent = a.intent(have, todo, want)
-	if changes, err = guardPath(ctx, logins, changes, a.touches(have)); err != nil {
+	if changes, err = guardPath(ctx, logins, cleared.keepKeys(t, changes), a.touches(have)); err != nil {
 		return nil, err
 	}
 	return append(moved, changes...), nil
 }
 
 // decide compares, and refuses a write below an unmounted mount point and the removal of what is in use.
-// coming is the reason for a forecast.
-func (a fileArgs) decide(ctx context.Context, t module.Target, have state, want content) (todo fileWork, coming string, err error) {
+func (a fileArgs) decide(ctx context.Context, t module.Target, have state, want content) (todo fileWork, cleared clearance, err error) {
+	var coming string
 	switch {
 	case a.State != "absent":
 		if coming, err = needMount(t, "change "+a.Path, a.Path, have.unmounted); err != nil {
-			return todo, "", err
+			return todo, cleared, err
 		}
 	case have.unmounted != "" && have.kind == "absent": // what lies on the disk beneath may be removed
 		t.Warn(t.Host().Name, fmt.Sprintf("%s is not mounted, so %s may still exist", have.unmounted, a.Path))
@@ -203,7 +203,7 @@ func (a fileArgs) decide(ctx context.Context, t module.Target, have state, want 
 	todo, err = compareFile(have, a, want)
 	rewritesKey := todo.content && have.mayBeKey
 	if err != nil || (!todo.takes(have) && !rewritesKey) {
-		return todo, coming, err
+		return todo, clearance{coming: coming}, err
 	}
 	k := taking{gate: "remove " + a.Path, path: path.Clean(a.Path), users: (*inuse.Host).OfFile, allowed: a.AllowInUse}
 	if a.State != "absent" {
@@ -217,8 +217,20 @@ func (a fileArgs) decide(ctx context.Context, t module.Target, have state, want 
 	if !todo.takes(have) {
 		k = rewriting(k.path, a.AllowInUse)
 	}
-	ending, err := k.check(ctx, t)
-	return todo, cmp.Or(coming, ending), err
+	cleared, err = k.check(ctx, t)
+	if _, refused := errors.AsType[*module.Refusal](err); refused && rewritesKey && want.differsOnlyInLineEnd(have) {
+		have.sum, have.size = want.sum, want.size // the key stays as it is spelt
+		todo, err = compareFile(have, a, want)
+	}
+	cleared.coming = cmp.Or(coming, cleared.coming)
+	return todo, cleared, err
+}
+
+// differsOnlyInLineEnd reports whether a file has this text, with or without a final newline.
+func (c content) differsOnlyInLineEnd(have state) bool {
+	bare := strings.TrimRight(string(c.text), "\n")
+	matches := func(text string) bool { return textContent([]byte(text), false).sum == have.sum }
+	return bare != "" && (matches(bare) || matches(bare+"\n"))
 }
 
 type fileResult struct {
@@ -249,6 +261,7 @@ var protectedFiles = []struct{ pattern, why, fix string }{
 	{`^/etc/pve/corosync\.conf(\.new)?$`, "a wrong or badly numbered version stops corosync on every node", "change the cluster with cluster_create, node_join and the modules for links"},
 	{`^/etc/pve/priv/authorized_keys(/|$)`, "authentication in the cluster depends on it", `manage root's keys with the module account: task "account" "root" { ssh_keys = [KEY] }`},
 	{`^/etc/pve/priv/(authkey\.key|known_hosts|pve-root-ca\.(key|srl)|lock)(/|$)`, "authentication in the cluster depends on it", "leave this file to Proxmox VE"},
+	{`^(/etc/pve/priv|/var/lib)/pxrun-keys/`, "it may be the last copy of a key", "delete it by hand once no data needs the key"},
 	{`^/please-remove-proxmox-ve$`, "it lets apt remove Proxmox VE", ""},
 	{`^/var/lib/pve-cluster(/|$)`, "it is the database of pmxcfs", ""},
 }

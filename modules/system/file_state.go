@@ -89,8 +89,8 @@ func readState(ctx context.Context, t module.Target, c transport.Command) (state
 		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
 	}
 	s.unmounted, s.hasCopy, s.noFolder = point, copied != "", dir == ""
-	s.mayBeKey = keys != ""
 	s.path = path.Join(cmp.Or(dir, path.Dir(path.Clean(c.Argv[0]))), path.Base(c.Argv[0]))
+	s.mayBeKey = keys != "" || storageKey.MatchString(s.path)
 	s.shared = share != "" || forecast.MayBeShared(s.path)
 	return s, nil
 }

@@ -33,7 +33,7 @@ type lineArgs struct {
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
 
 	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task may take away: pxrun's own, those between the nodes, or only their use for live migration."`
-	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Data sets whose key file the task may change, as the refusal names them." example:"[\"key tank/safe\"]"`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Data sets, crypt devices and storages whose key file the task may change, as the refusal names them." example:"[\"key tank/safe\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -107,9 +107,10 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 		}
 	}
 	if len(changes) > 0 && have.mayBeKey {
-		var ending string
-		ending, err = rewriting(have.path, a.AllowInUse).check(ctx, t)
-		coming = cmp.Or(coming, ending)
+		var cleared clearance
+		cleared, err = rewriting(have.path, a.AllowInUse).check(ctx, t)
+		coming = cmp.Or(coming, cleared.coming)
+		changes = cleared.keepKeys(t, changes)
 	}
 	if err == nil && len(changes) > 0 {
 		changes[0].Impact.Warnings = warnings

@@ -115,7 +115,9 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 	case a.Ensure != "absent":
 		coming, err = a.needMounts(t, s)
 	case s.source != "" || a.listed(s):
-		coming, err = taking{gate: "unmount " + a.Path, path: a.Path, users: (*inuse.Host).OfMount, allowed: a.AllowInUse}.check(ctx, t)
+		var cleared clearance
+		cleared, err = taking{gate: "unmount " + a.Path, path: a.Path, users: (*inuse.Host).OfMount, allowed: a.AllowInUse}.check(ctx, t)
+		coming = cleared.coming
 	}
 	if err != nil {
 		return nil, err

@@ -66,17 +66,37 @@ func TestTheKeyOfADataSetStays(t *testing.T) {
 		canned.Says("state of a path", "in /srv\nkeys yes\nfile\n600 root root 0 0 4\n"+strings.Repeat("0", 64)),
 		canned.Says("read a text file", "keys yes\n/srv/key\n1\nold\n"))
 	canned.Table{
-		"removed":     {Args: `state = "absent"`, Refused: refusal},
-		"overwritten": {Args: `content = "new"`, Refused: refusal},
-		"allowed":     {Args: `content = "new"` + allowed, Plans: "content"},
-		"its mode":    {Args: `mode = "0400"`, Plans: "mode"},
-		"no key":      {Args: `content = "new"`, Given: canned.Read("keys", "tank/a\tfile:///k\n"), Plans: "content"},
+		"removed":      {Args: `state = "absent"`, Refused: refusal},
+		"overwritten":  {Args: `content = "new"`, Refused: refusal},
+		"allowed":      {Args: `content = "new"` + allowed, Plans: "content"},
+		"copied first": {Args: `state = "absent"` + allowed, Does: "copy a key.*/srv/key.*rm "},
+		"a crypt device's": {
+			Args: `content = "new"` + allowed, Given: canned.Read("tables", "/etc/crypttab:safe /dev/sdb /srv/key\n"),
+			Refused: "the key of safe",
+		},
+		"another line end": {
+			Args: `content = "old\n"`, Plans: canned.Nothing,
+			Given: canned.Says("state of a path", "in /srv\nkeys yes\nfile\n600 root root 0 0 3\n"+textContent([]byte("old"), false).sum),
+		},
+		"its mode": {Args: `mode = "0400"`, Plans: "mode"},
+		"no key":   {Args: `content = "new"`, Given: canned.Read("keys", "tank/a\tfile:///k\n"), Plans: "content"},
 	}.Run(t, newFile(), `path = "/srv/key"`, node)
 	canned.Table{
 		"edited":          {Args: `line = "new"`, Refused: refusal},
 		"an allowed edit": {Args: `line = "new"` + allowed, Plans: "set a line"},
+		"without a copy":  {Args: `line = "new"` + allowed, Given: canned.Fails("copy a key", "full"), Fails: "copy the key"},
 		"as it is":        {Args: `line = "old"`, Plans: canned.Nothing},
 	}.Run(t, newLine(), `path = "/srv/key"`, node)
+}
+
+func TestTheKeyOfAStorageStays(t *testing.T) {
+	canned.Table{
+		"removed":     {Args: `state = "absent"`, Refused: "the key of the storage far"},
+		"overwritten": {Args: `content = "new"`, Refused: "the key of the storage far"},
+		"allowed":     {Args: `state = "absent"; allow_in_use = ["storage-key far"]`, Does: "copy a key.*far.enc"},
+	}.Run(t, newFile(), `path = "/etc/pve/priv/storage/far.enc"`,
+		canned.Says(canned.Anything, ""), canned.Read("storages", "pbs: far\n\tnodes pve2\n"),
+		canned.Says("state of a path", "in /etc/pve/priv/storage\nfile\n600 root root 0 0 4\n"+strings.Repeat("0", 64)))
 }
 
 func TestAWriteKnowsWhatEarlierTasksMakeReadOnly(t *testing.T) {

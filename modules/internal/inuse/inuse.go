@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/modules/internal/keycopy"
 )
 
 // Use is one reference to a path or device.
 type Use struct {
-	// Kind is mount, swap, loop, crypt, key, export, storage, guest or account.
+	// Kind is mount, swap, loop, crypt, key, storage-key, export, storage, guest or account.
 	// It is "unknown" for storages and guests that cannot be read.
 	Kind string
 	// Name is that of the user, such as "storage local". Saw tells the use in a sentence.
@@ -20,6 +22,13 @@ type Use struct {
 	// target is an absolute path, or a tag such as UUID=….
 	target string
 	reach  reach
+	// opens names the data that the target is the key of; "" if it is no key.
+	opens string
+}
+
+// Key returns the key file that the use needs, if it needs one.
+func (u Use) Key() (keycopy.Key, bool) {
+	return keycopy.Key{Name: "the key of " + u.opens, Path: u.target}, u.opens != ""
 }
 
 // endings say how to end each kind of use. %s is the user.
@@ -34,6 +43,8 @@ var endings = map[string]string{
 	"guest":   "take the path out of the configuration of guest %s and of its snapshots",
 	"account": "remove the account %s, or give it another home directory with usermod -d",
 	"unknown": "start or repair pve-cluster.service",
+
+	"storage-key": "manage the key of %s with a storage task",
 }
 
 // Tell says what the uses are, and how to end them.
@@ -81,9 +92,9 @@ func (h *Host) OfFile(name string) []Use {
 	})
 }
 
-// OfKey lists the data sets that the content of a file opens.
+// OfKey lists the data sets, crypt devices and storages that the content of a file opens.
 func (h *Host) OfKey(name string) []Use {
-	return slices.DeleteFunc(h.OfFile(name), func(u Use) bool { return u.Kind != "key" })
+	return slices.DeleteFunc(h.OfFile(name), func(u Use) bool { return u.Kind != "key" && u.opens == "" })
 }
 
 // OfTree lists who needs a directory or anything in it.
@@ -98,10 +109,11 @@ func (h *Host) OfTree(dir string) []Use {
 // OfMount lists who needs what is mounted, or is to be mounted, at a point.
 func (h *Host) OfMount(point string) []Use {
 	own := h.mountOf(point)
-	// Only the first mount of a file system has bind mounts that rest on it.
+	// Only the first mount of a file system has bind mounts that rest on it. Shares of one server may have the same
+	// device, although each is mounted by itself.
 	first := own.point == point && own == h.mounts[slices.IndexFunc(h.mounts, func(m mount) bool { return m.device == own.device })]
 	return h.find(func(u Use) bool {
-		bound := first && u.Kind == "mount" && h.mountOf(u.target).point == u.target && h.inside(u.target, point)
+		bound := first && !shares.Is(own.kind) && u.Kind == "mount" && h.mountOf(u.target).point == u.target && h.inside(u.target, point)
 		return u.Name != "mount "+point &&
 			(u.target == "" || bound || h.passes(u, point, within) || u.reach >= content && within(point, h.real(u.target)))
 	})

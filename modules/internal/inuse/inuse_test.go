@@ -158,3 +158,16 @@ func TestWhatCannotBeReadCountsAsAUse(t *testing.T) {
 	_, err := parse(frame.Of(nil))
 	require.ErrorContains(t, err, "reading mounts failed")
 }
+
+func TestSharesOfOneServerDoNotUseEachOther(t *testing.T) {
+	h := &Host{}
+	h.addMounts(`21 1 8:1 / / rw - ext4 /dev/sda1 rw
+30 21 0:50 / /mnt/a rw - nfs4 nas:/export/a rw
+31 21 0:50 / /mnt/b rw - nfs4 nas:/export/b rw
+32 21 0:50 / /mnt/again rw - nfs4 nas:/export/a rw
+`)
+	h.addAccounts("ann:x:1:1::/mnt/a/ann:/bin/sh")
+	require.Equal(t, "account ann", names(h.OfMount("/mnt/a")))
+	require.Empty(t, h.OfTree("/mnt/b/ann"))
+	require.Equal(t, "account ann", names(h.OfTree("/mnt/again/ann")))
+}

@@ -27,6 +27,14 @@ func (h *Host) add(kind, id, target string, r reach, format string) {
 	h.uses = append(h.uses, Use{Kind: kind, Name: kind + " " + id, Saw: saw, target: target, reach: r})
 }
 
+// addKey notes the use of a file as the key of some data.
+func (h *Host) addKey(kind, id, file, opens, format string) {
+	h.add(kind, id, file, folder, format)
+	if path.IsAbs(file) && !within(file, "/dev") {
+		h.uses[len(h.uses)-1].opens = opens
+	}
+}
+
 var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\134`, `\`)
 
 // fields splits a line of a table of mounts, and fills it up to n fields.
@@ -58,6 +66,9 @@ func (h *Host) addMounts(text string) {
 		place, system, _ := strings.Cut(line, " - ")
 		p, s := fields(place, 5), fields(system, 3)
 		m := mount{device: p[2], root: p[3], point: p[4], kind: s[0], source: s[1]}
+		if _, export, ok := strings.Cut(m.source, ":/"); ok && strings.HasPrefix(m.kind, "nfs") && m.root == "/" {
+			m.root += export // NFS always gives / as the root, and the folder in the source
+		}
 		h.mounts = append(h.mounts, m)
 		h.add("mount", m.point, m.point, folder, "the files of the mount %s are there")
 		h.addNeeds(m.point, m.source, s[2], "%s is mounted on "+m.point)
@@ -77,7 +88,7 @@ func (h *Host) addTables(text string) {
 		case file == "/etc/crypttab":
 			kind = "crypt"
 			h.add(kind, id, f[1], folder, file+" opens %s as "+id)
-			h.add(kind, id, f[2], folder, file+" has %s as the key of "+id)
+			h.addKey(kind, id, f[2], "crypt device "+id, file+" has %s as the key of "+id)
 		case file == "/proc/swaps":
 			h.add(kind, id, f[0], folder, "%s is in use as swap")
 		case file != "/etc/fstab":
@@ -122,7 +133,7 @@ func (h *Host) addUnits(text string) {
 func (h *Host) addKeys(text string) {
 	for line := range strings.SplitSeq(text, "\n") {
 		if name, file, ok := strings.Cut(line, "\tfile://"); ok {
-			h.add("key", name, file, folder, "%s is the key of the data set "+name)
+			h.addKey("key", name, file, "data set "+name, "%s is the key of the data set "+name)
 		}
 	}
 }
@@ -180,6 +191,9 @@ var storageFolders = [][2]string{
 
 func (h *Host) addStorages(text []byte, node string) {
 	for _, s := range storage.ParseStorages(text) {
+		if _, file := storage.KeyFile(s.Type, s.ID); s.Type == "pbs" || s.Values["monhost"] != "" {
+			h.addKey("storage-key", s.ID, file, "storage "+s.ID, "%s is the key of the storage "+s.ID)
+		}
 		if nodes := config.SplitList(s.Values["nodes"]); len(nodes) > 0 && !slices.Contains(nodes, node) {
 			continue
 		}

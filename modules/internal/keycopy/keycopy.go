@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -19,6 +20,14 @@ const (
 	ClusterFolder = "/etc/pve/priv/pxrun-keys"
 	HostFolder    = "/var/lib/pxrun-keys"
 )
+
+// FolderOf is where a host keeps its copies.
+func FolderOf(h inventory.Host) string {
+	if h.Cluster == "" {
+		return HostFolder
+	}
+	return ClusterFolder
+}
 
 // Key is a file with a key.
 type Key struct {
