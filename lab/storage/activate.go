@@ -176,11 +176,30 @@ func (n *Node) activateMount(v *vfs.View, s pvetool.Section) error {
 			return err
 		}
 		kind := map[string]string{"nfs": "nfs4", "cifs": "cifs"}[s.Type]
-		if err := n.mount(path, source, kind, options, e); err != nil {
+		if err := n.mount(path, source, kind, withOwnOptions(options, s), e); err != nil {
 			return err
 		}
 	}
 	return n.activateFiles(v, s)
+}
+
+// withOwnOptions is what the kernel lists for a storage's mount: its options in the place of the defaults.
+func withOwnOptions(defaults string, s pvetool.Section) string {
+	listed, own := perl.List(defaults), perl.List(strings.ReplaceAll(s.Values["options"], "nfsvers=", "vers="))
+	if version := s.Values["smbversion"]; version != "" {
+		own = slices.Insert(own, 0, "vers="+version)
+	}
+	rivals := map[string]string{"ro": "rw", "soft": "hard", "softerr": "hard", "hard": "soft", "noatime": "relatime"}
+	for _, option := range own {
+		name, _, _ := strings.Cut(option, "=")
+		i := slices.IndexFunc(listed, func(o string) bool { return o == rivals[name] || strings.HasPrefix(o+"=", name+"=") })
+		if i < 0 {
+			listed = append(listed, option)
+		} else {
+			listed[i] = option
+		}
+	}
+	return strings.Join(listed, ",")
 }
 
 // mountCephFS mounts the files that all nodes share.
@@ -191,7 +210,8 @@ func (n *Node) mountCephFS(v *vfs.View, s pvetool.Section) error {
 		if err := mkdirs(v, at); err != nil {
 			return err
 		}
-		if err := m.FS.Mount(at, &mount{Mem: files.(*vfs.Mem), source: m.Name() + ":/", kind: "ceph", total: poolSize}); err != nil {
+		options := withOwnOptions("rw,relatime", s)
+		if err := m.FS.Mount(at, &mount{Mem: files.(*vfs.Mem), source: m.Name() + ":/", kind: "ceph", options: options, total: poolSize}); err != nil {
 			return err
 		}
 	}

@@ -17,8 +17,14 @@ import (
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
-// This file follows proxmox-backup 3.2 and PBSPlugin.pm of libpve-storage-perl 9.1.7. A server has every namespace, and
-// no certificate.
+// This file follows proxmox-backup 3.2 and PBSPlugin.pm of libpve-storage-perl 9.1.7. A server has no certificate.
+
+// hasNamespace reports whether a namespace exists. Listing a missing one fails, although its storage is active.
+func (w *World) hasNamespace(e *export, name string) bool {
+	atOrBelow := func(other string) bool { return strings.HasPrefix(other+"/", name+"/") }
+	declared := e.Namespaces == "" || slices.ContainsFunc(strings.Fields(e.Namespaces), atOrBelow)
+	return name == "" || declared || len(w.inNamespace(e, name)) > 0
+}
 
 // inNamespace lists the backups of a datastore that are in a namespace, and not below it.
 func (w *World) inNamespace(e *export, namespace string) []Backup {
@@ -32,7 +38,11 @@ func (n *Node) snapshots(v *vfs.View, s pvetool.Section) (out []item, err error)
 	if _, err := n.backupServerStatus(v, s); err != nil {
 		return nil, err
 	}
-	for _, b := range n.w.inNamespace(n.w.find("pbs", s.Values["server"], s.Values["datastore"]), s.Values["namespace"]) {
+	e := n.w.find("pbs", s.Values["server"], s.Values["datastore"])
+	if !n.w.hasNamespace(e, s.Values["namespace"]) {
+		return nil, errors.New("error listing snapshots - 400 Bad Request")
+	}
+	for _, b := range n.w.inNamespace(e, s.Values["namespace"]) {
 		if b.Unfinished {
 			b = Backup{Kind: b.Kind, ID: b.ID, Time: b.Time, Size: 1, Unfinished: true}
 		}
@@ -116,6 +126,8 @@ func (n *Node) backupClient(ctx context.Context, p *machine.Proc) int {
 		return pvetool.Die(p, pvetool.ExitDie, "Error: no such datastore '%s'", at[3])
 	case !e.admits(cmp.Or(at[1], "root@pam"), password):
 		return pvetool.Die(p, pvetool.ExitDie, "Error: permission check failed.")
+	case !n.w.hasNamespace(e, o.Values["ns"]):
+		return pvetool.Die(p, pvetool.ExitDie, "Error: ENOENT: No such file or directory")
 	case blob:
 		return printBlob(p, n.w.inNamespace(e, o.Values["ns"]), words[1], words[2], o.Values["keyfd"] == "0")
 	}

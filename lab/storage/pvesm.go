@@ -132,7 +132,10 @@ func (n *Node) keep(p *machine.Proc, kindName, id string, values, secrets map[st
 		case key == "password":
 			err = write(passwordFile(id), value+"\n")
 		case key == "encryption-key":
+			file, end := "/etc/pve/priv/storage/"+id+".enc", "\n"
 			if value == "autogen" {
+				_ = v.Rename(file, file+".old") // mostly there is none
+				end = ""
 				value = fmt.Sprintf(`{"kdf":null,"created":"2024-01-01T00:00:00+00:00","data":"bGFi","fingerprint":%q}`,
 					fingerprint(id+n.elapsed().String()))
 			}
@@ -141,12 +144,12 @@ func (n *Node) keep(p *machine.Proc, kindName, id string, values, secrets map[st
 				return errors.New("Value does not seems like a valid, JSON formatted encryption key!") //nolint:revive,staticcheck // Proxmox's words
 			}
 			values[key] = cmp.Or(decoded.Fingerprint, "1")
-			err = write("/etc/pve/priv/storage/"+id+".enc", value+"\n")
+			err = write(file, value+end)
 		case key == "master-pubkey":
 			values[key] = "1"
 			err = write("/etc/pve/priv/storage/"+id+".master.pem", value)
 		case key == "keyring":
-			err = write(keyringFile(kindName, id), value)
+			err = write(keyringFile(kindName, id), strings.TrimSuffix(value, "\n")+"\n")
 		}
 		if err != nil {
 			return err
@@ -184,6 +187,9 @@ func forget(p *machine.Proc, kindName, id string, only ...string) {
 		"password": passwordFile(id), "encryption-key": "/etc/pve/priv/storage/" + id + ".enc", "master-pubkey": "/etc/pve/priv/storage/" + id + ".master.pem",
 		"keyring": keyringFile(kindName, id),
 	} {
+		if _, has := kinds[kindName].options[key]; !has {
+			continue
+		}
 		if len(only) == 0 || slices.Contains(only, key) {
 			_ = v.Remove(path) // mostly there is none
 		}
@@ -232,6 +238,11 @@ func (n *Node) add(ctx context.Context, p *machine.Proc, o pvetool.Options) erro
 		c := readConfig(p.View())
 		if _, there := c.find(id); there {
 			return fmt.Errorf("storage ID '%s' already defined", id)
+		}
+		for _, key := range []string{"password", "encryption-key", "master-pubkey"} {
+			if kindName == "pbs" && secrets[key] == "" { // even a file that was put there by hand
+				forget(p, kindName, id, key)
+			}
 		}
 		if err := n.keep(p, kindName, id, values, withAdminKey(p, kindName, secrets)); err != nil {
 			return err

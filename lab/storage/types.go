@@ -26,9 +26,9 @@ const files = " content-dirs max-protected-backups maxfiles prune-backups format
 // kinds is the table of types. A star marks what is required and fixed, a hat what is fixed and may be left out.
 var kinds = map[string]kind{
 	"dir":     newKind("path* shared is_mountpoint snapshot-as-volume-chain^"+files, "backup images import iso none rootdir snippets vztmpl"),
-	"nfs":     newKind("path* server* export* options snapshot-as-volume-chain^"+files, "backup images import iso none rootdir snippets vztmpl"),
-	"cifs":    newKind("path* server* share* subdir username password domain smbversion options snapshot-as-volume-chain^"+files, "backup images import iso none rootdir snippets vztmpl"),
-	"cephfs":  newKind("path* monhost subdir options username fuse keyring fs-name"+files, "backup import iso snippets vztmpl none"),
+	"nfs":     newKind("path* server* export* options snapshot-as-volume-chain^"+files, "backup images import iso rootdir snippets vztmpl"),
+	"cifs":    newKind("path* server* share* subdir username password domain smbversion options snapshot-as-volume-chain^"+files, "backup images import iso rootdir snippets vztmpl"),
+	"cephfs":  newKind("path* monhost subdir options username fuse keyring fs-name"+files, "backup import iso snippets vztmpl"),
 	"rbd":     newKind("monhost pool namespace username krbd keyring bwlimit data-pool", "images rootdir"),
 	"lvm":     newKind("vgname* shared saferemove saferemove_throughput base^ tagged_only bwlimit saferemove-stepsize snapshot-as-volume-chain", "images rootdir"),
 	"lvmthin": newKind("vgname* thinpool* bwlimit", "images rootdir"),

@@ -29,6 +29,8 @@ type Export struct {
 	Password string `json:"-"`
 	// Files lie on a share from the start: a path on each line. A comma and a size in bytes make it a disk image.
 	Files string `json:"files,omitempty"`
+	// Namespaces are those of a datastore, separated by spaces. Without any, it has every namespace.
+	Namespaces string `json:"namespaces,omitempty"`
 }
 
 // Kinds are the values of Export.Kind with the TCP port that a server of the kind listens on.

@@ -244,7 +244,7 @@ func (a *storageArgs) Backend() (storage.Backend, bool) {
 	case "cifs":
 		b.Name = a.Share
 	case "pbs":
-		b.Name = a.Datastore
+		b.Name, b.Namespace = a.Datastore, a.wanted()["namespace"]
 	case "iscsi":
 		b.Server, _, _ = strings.Cut(a.Portal, ":")
 		b.Name = a.Target

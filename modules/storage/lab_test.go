@@ -34,7 +34,7 @@ func labTarget(t *testing.T, n int) *labkit.Target {
 		}
 		s.Hosts = append(s.Hosts, lab.HostSpec{Name: "nas", Address: "192.0.2.9", Exports: []storage.Export{
 			{Kind: "nfs", Name: "/export/pve"}, {Kind: "nfs", Name: "/export/old"}, {Kind: "cifs", Name: "backup", Username: "pve", Password: "s3cret-smb-ä"},
-			{Kind: "pbs", Name: "store1", Username: "root@pam", Password: "s3cret-pbs"},
+			{Kind: "pbs", Name: "store1", Username: "root@pam", Password: "s3cret-pbs", Namespaces: "site/prod"},
 		}})
 	})
 	if n > 1 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -42,11 +43,28 @@ func storageModule() module.Module {
 		Name: "storage", Summary: "Declare a storage of the cluster, and verify that its nodes can use it", Doc: storageDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[storageArgs, storageOut]{
-		Probes: func(t module.Target, _ storageArgs) []module.Probe { return probes(t) },
+		Probes: storageProbes,
 		Plan:   planStorage,
 		Read:   readStorage,
 	})
 	return reconcile.Listed(m, storageArgs.declares, listStorages)
+}
+
+// storageProbes adds the reads that show whether the task's settings are in effect.
+func storageProbes(t module.Target, a storageArgs) []module.Probe {
+	list := probes(t)
+	if t.Cluster() == nil || a.Ensure == "absent" {
+		return list
+	}
+	if probe, declared := a.namespaceProbe(t); declared {
+		list = append(list, probe)
+	}
+	if a.declaresMountOptions() {
+		for _, node := range t.Cluster().Nodes {
+			list = append(list, module.Probe{Host: node, Command: listMounts})
+		}
+	}
+	return list
 }
 
 // ValidateTask checks the task's name where it is that of the storage.
@@ -147,6 +165,12 @@ func (w *world) planEntry(ctx context.Context, t module.Target, a storageArgs) (
 	changes, err = w.planUpdate(a, have, actor, stale)
 	if err == nil {
 		w.warnSilent(ctx, t, a, have, w.Nodes, len(changes) > 0)
+	}
+	if err == nil && len(changes) == 0 && !have.Is("disable") {
+		w.reportNamespace(ctx, t, a)
+		if a.declaresMountOptions() {
+			w.reportOldMounts(ctx, t, have)
+		}
 	}
 	return changes, err
 }
@@ -270,13 +294,24 @@ func (w *world) planUpdate(a storageArgs, have config.Section, actor string, sta
 		before[option], after[option] = "(another secret)", "(secret)"
 	}
 	var impact module.Impact
+	notice := remountNotice(have, diffs, stale)
+	if notice != "" {
+		impact.Warnings = []string{notice}
+	}
 	impact.Switch("storage "+a.ID, before["disable"] != "1", after["disable"] != "1")
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Update, Summary: fmt.Sprintf("change %s of storage %s", optionsOf(diffs, stale), a.ID),
 		Facts: []any{stale}, Intent: forecast.Storage{ID: a.ID, Options: options},
 		Before: before, After: after, Predicted: w.forecast, Impact: impact,
 		Apply: func(ctx context.Context, t module.Target) error {
-			return update(ctx, t, actor, a, diffs, stale, w.keyWork(a))
+			err := update(ctx, t, actor, a, diffs, stale, w.keyWork(a))
+			if errors.Is(err, errNamespace) {
+				return revertNamespace(ctx, t, actor, a, diffs, err)
+			}
+			if err == nil && notice != "" {
+				t.Warn("", notice)
+			}
+			return err
 		},
 	}}, nil
 }

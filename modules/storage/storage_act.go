@@ -276,7 +276,13 @@ func prove(ctx context.Context, t module.Target, host string, a storageArgs) err
 		}
 		nodes = append(nodes, node)
 	}
-	return awaitActive(ctx, t, a, nodes)
+	if err := awaitActive(ctx, t, a, nodes); err != nil {
+		return err
+	}
+	if namespace := have.Values["namespace"]; have.Type == "pbs" && namespace != "" && len(nodes) > 0 {
+		return proveNamespace(ctx, t, nodes[0], a.ID, namespace)
+	}
+	return nil
 }
 
 // awaitActive waits until a storage is active on nodes. One on which it hangs ends the wait: each question leaves a process

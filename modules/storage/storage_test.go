@@ -20,6 +20,8 @@ func TestArgumentsAreCheckedWithoutACluster(t *testing.T) {
 		{"storage", "type = \"dir\"\npath = \"/srv\"\nremove = [\"path\"]", "path is both set and listed for removal"},
 		{"storage", "type = \"dir\"\npath = \"/srv\"\noptions = { path = \"/x\" }", "path is also set as a separate attribute"},
 		{"storage", "type = \"dir\"\npath = \"/srv\"\nid = \"9x\"", "a letter first"},
+		{"storage", nas + `content = ["none"]`, "type nfs cannot hold none"},
+		{"storage", "type = \"cephfs\"\ncontent = [\"none\"]", "type cephfs cannot hold none"},
 		{"replication", "guest = 100\ntarget = \"pve2\"\nrate = 5\nremove = [\"rate\"]", "rate is both set and listed for removal"},
 		{"replication", "guest = 99\ntarget = \"pve2\"", "100"},
 		{"backup_job", "storage = \"nas\"\nall = true", "a backup job needs a schedule"},

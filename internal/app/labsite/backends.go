@@ -26,10 +26,13 @@ func addBackend(h *lab.HostSpec, b storage.Backend) {
 	used := len(b.Nodes) == 0 || slices.Contains(b.Nodes, h.Name)
 	switch {
 	case b.Server != "" && serves(*h, b.Server):
-		e := labstorage.Export{Kind: b.Type, Name: b.Name, Username: b.Username, Password: b.Password}
+		e := labstorage.Export{Kind: b.Type, Name: b.Name, Username: b.Username, Password: b.Password, Namespaces: b.Namespace}
 		same := func(o labstorage.Export) bool { return o.Kind == e.Kind && o.Name == e.Name }
-		if e.Validate() == nil && !slices.ContainsFunc(h.Exports, same) {
+		switch i := slices.IndexFunc(h.Exports, same); {
+		case i < 0 && e.Validate() == nil:
 			h.Exports = append(h.Exports, e)
+		case i >= 0 && h.Exports[i].Namespaces != "":
+			h.Exports[i].Namespaces += " " + b.Namespace
 		}
 	case b.Server != "" || h.PVE == "" || !used:
 	case b.Pool != "" && !slices.Contains(h.Pools, b.Pool):

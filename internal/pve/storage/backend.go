@@ -7,5 +7,6 @@ type Backend struct {
 	Server, Name       string
 	Username, Password string
 	Pool, Group        string // of ZFS and LVM; a thin pool is "vg/thin"
+	Namespace          string // of a datastore
 	Nodes              []string
 }
