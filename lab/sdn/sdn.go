@@ -131,13 +131,35 @@ func makeBridges(ctx context.Context, from *cluster.Node) error {
 				text += "\tbridge-vlan-aware yes\n\tbridge-vids 2-4094\n"
 			}
 		}
-		if old, missing := m.FS.ReadFile(localFile); m.Up() && (missing != nil || string(old) != text) {
-			err = errors.Join(err, m.FS.MkdirAll(path.Dir(localFile), 0o755), m.FS.WriteFile(localFile, []byte(text), 0o644))
-			m.Exec(ctx, machine.Proc{Argv: []string{"/usr/sbin/ifreload", "-a"}}) // the real task ends well even if this fails
+		if !m.Up() {
+			continue
 		}
+		task := &pvetool.Task{Kind: "srvreload", ID: "networking"}
+		reload := func(ctx context.Context, _ io.Writer) error { return reloadNetwork(ctx, m, ran, text) }
+		_, _ = from.World().Node(name).Tasks().Background(ctx, task, reload) // the cluster's task ignores the result
 	}
 	return err
 }
+
+// reloadNetwork writes a node's file first, so its zones are available even if a later step fails.
+func reloadNetwork(ctx context.Context, m *machine.Machine, ran running, text string) error {
+	if err := errors.Join(m.FS.MkdirAll(path.Dir(localFile), 0o755), m.FS.WriteFile(localFile, []byte(text), 0o644)); err != nil {
+		return err
+	}
+	for _, zone := range ran["zones"].IDs {
+		if zone["dhcp"] != "" && m.Exec(ctx, machine.Proc{Argv: []string{"sh", "-c", hasDnsmasq}}) != 0 {
+			return errors.New("cannot reload with missing 'dnsmasq' package")
+		}
+	}
+	if code := m.Exec(ctx, machine.Proc{Argv: []string{"ifreload", "-a"}}); code != 0 {
+		return fmt.Errorf("command 'ifreload -a' failed: exit code %d", code)
+	}
+	return nil
+}
+
+// hasDnsmasq also asks dpkg, because a package that the lab only pretends to install has no files.
+const hasDnsmasq = `[ -e /usr/sbin/dnsmasq ] && [ -e /lib/systemd/system/dnsmasq.service ] ||
+[ "$(dpkg-query -W -f '${db:Status-Status}' dnsmasq)" = installed ]`
 
 func configured(v *vfs.View, kind string) (map[string]map[string]string, error) {
 	sections, _, err := pvetool.ReadSections(v, file(kind))
@@ -197,13 +219,30 @@ func list(r pvetool.Request, kind, key string) (any, error) {
 		case now[id] == nil:
 			o["state"] = "deleted"
 		case was[id] == nil:
-			o["state"] = "new"
+			o = pvetool.Object{key: id, "type": now[id]["type"], "state": "new", "pending": pendingValues(nil, now[id])}
 		case !maps.Equal(now[id], was[id]):
 			o["state"] = "changed"
+			o["pending"] = pendingValues(was[id], now[id])
 		}
 		out = append(out, o)
 	}
 	return out, errors.Join(err, unread, unreadRunning)
+}
+
+// pendingValues are the values that the next apply sets, with "deleted" for those that it removes.
+func pendingValues(was, now map[string]string) pvetool.Object {
+	pending := pvetool.Object{}
+	for name := range was {
+		if now[name] == "" {
+			pending[name] = "deleted"
+		}
+	}
+	for name, value := range now {
+		if name != "type" && value != was[name] {
+			pending[name] = value
+		}
+	}
+	return pending
 }
 
 func checkVNet(_ context.Context, r pvetool.Request, e *pvetool.Edit) error {

@@ -123,7 +123,7 @@ func apiObject() module.Module {
 			if err == nil && len(changes) > 0 && flows.APIPath.MatchString(a.Path) {
 				err = proveFlows(ctx, t, a, changes[0])
 			}
-			if err == nil && len(changes) == 0 && a.Ensure != "absent" {
+			if err == nil && len(changes) == 0 {
 				err = findPending(ctx, s, a.Path)
 			}
 			if err == nil && len(changes) > 0 {
@@ -177,6 +177,10 @@ func open(ctx context.Context, t module.Target, a args) (*reconcile.Session, err
 // kindOf is the kind of one object.
 func kindOf(a args) reconcile.Kind[args] {
 	known := []string{"nodes,set", "exitnodes,set", "peers,set"} // Proxmox VE returns these in any order
+	if isSyncJob(a.Path) {
+		known = append(known, syncJobFields...)
+		a.Key = "" // its collection has no POST
+	}
 	for _, field := range a.Always {
 		known = append(known, field+",always")
 	}
@@ -185,7 +189,7 @@ func kindOf(a args) reconcile.Kind[args] {
 			Name: name, Noun: "object", Path: a.Path,
 			List: func(ctx context.Context, s *reconcile.Session) (object.Objects, error) { return read(ctx, s, a) },
 		},
-		Known: known, CreateAtItem: true, Lost: "its settings", Claim: claimed,
+		Known: known, CreateAtItem: true, Lost: "its settings", Claim: claimed, Check: checkSyncJob,
 		Wants: func(a args, o object.Object) []object.Object {
 			o.Key = a.Path
 			for field, p := range a.Values {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -19,7 +18,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
-	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/flows"
@@ -67,10 +65,11 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	if err != nil {
 		return nil, err
 	}
-	pending, err := pendingSDN(ctx, s.Get)
+	conf, err := readSDN(ctx, s.Get)
 	if err != nil {
 		return nil, err
 	}
+	pending := conf.pending
 	// While the plan is carried out, the engine refuses what has become pending since: these paths are the change's fields.
 	foreign := slices.DeleteFunc(slices.Sorted(maps.Keys(pending)), func(path string) bool {
 		return module.Performing(t) || slices.Contains(a.Include, path) || module.Noted(t, declared+path)
@@ -84,6 +83,7 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	for earlier := range forecast.Of(t).All() {
 		if path := earlier.Path().API; path != "" && isPendingKind(path) {
 			pending[path], s.Forecast = "pending", "an earlier task changes SDN"
+			conf.foresee(earlier)
 		}
 	}
 	view, err := members.Recent(ctx, t, sdnGate)
@@ -93,9 +93,9 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	gate := flows.Gate{Name: sdnGate, Host: s.Node, Allowed: a.AllowClosed}.Read(ctx, t)
 	summary := "apply the pending SDN changes"
 	if len(pending) == 0 {
-		behind, err := nodesBehind(ctx, s, view)
-		if err != nil || len(behind) == 0 {
-			return nil, err
+		behind := nodesBehind(ctx, s, view, conf)
+		if len(behind) == 0 {
+			return nil, nil
 		}
 		for _, node := range behind {
 			pending[api.Join("/nodes", node, "sdn")] = "pending"
@@ -103,7 +103,7 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 		summary = "bring SDN to " + strings.Join(behind, ", ")
 		s.Forecast = view.Coming
 	}
-	if err := readyForReload(ctx, s, view.Nodes); err != nil {
+	if err := readyForReload(ctx, s, view.Nodes, conf); err != nil {
 		return nil, err
 	}
 	applied := map[string]string{}
@@ -114,7 +114,7 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 		ID: "sdn/apply", Host: s.Node, Action: module.Update, Risk: module.RiskDisruptive, Predicted: s.Forecast,
 		Before: pending, After: applied,
 		Summary: summary + ", which reloads the network of all nodes",
-		Apply:   func(ctx context.Context, t module.Target) error { return applySDN(ctx, t, s.Node, view.Nodes) },
+		Apply:   func(ctx context.Context, t module.Target) error { return applySDN(ctx, t, s.Node, view.Nodes, conf) },
 	}
 	if err := gate.Check(ctx, t, view.States, forecast.AppliesSDN, c); err != nil {
 		return nil, err
@@ -122,53 +122,70 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	return []module.Change{c}, nil
 }
 
-// nodesBehind are the nodes that lack the running configuration: a join does not bring it. Other trouble is a finding.
-func nodesBehind(ctx context.Context, s *reconcile.Session, view *members.View) (behind []string, _ error) {
+// nodesBehind are the nodes that lack the running configuration, after a join or a failed reload. Other trouble is a finding.
+func nodesBehind(ctx context.Context, s *reconcile.Session, view *members.View, conf sdnConfig) (behind []string) {
+	if len(conf.objects) == 0 {
+		return nil
+	}
 	for _, node := range view.Nodes {
 		outside := func(n pve.NodeState) bool { return n.Host == node && n.Err == nil && n.Conf == nil }
 		if node != s.Node && slices.ContainsFunc(view.States, outside) {
-			var zones []object.Values
-			if err := s.Get(ctx, sdn+"/zones", nil, &zones); err != nil {
-				return nil, err
-			}
-			if slices.ContainsFunc(zones, func(z object.Values) bool { return covers(z, node) }) {
+			if conf.hasZoneOn(node) || conf.routesOn(node) {
 				behind = append(behind, node)
 			}
 			continue
 		}
-		err := zonesWork(ctx, s.Target, s.Conn, node)
-		zone, known := errors.AsType[*zoneError](err)
+		err := inspectNode(ctx, s, node, conf)
+		zone, ofZone := errors.AsType[*zoneError](err)
 		switch {
-		case known && zone.status == "pending" && s.Target.Selected(node):
+		case errors.Is(err, errReload):
+			s.Target.Warn(node, err.Error())
+			behind = append(behind, node)
+		case errors.Is(err, errUnconfigured), ofZone && zone.status == "pending" && s.Target.Selected(node):
 			behind = append(behind, node)
 		case err != nil && view.Coming == "":
 			finding.Report(s.Target, finding.Finding{Subject: "SDN", Host: node, State: finding.Failing, Text: err.Error()})
 		}
 	}
-	return behind, nil
+	return behind
 }
 
-func covers(zone object.Values, node string) bool {
-	return zone["nodes"] == "" || slices.Contains(strings.Split(zone["nodes"], ","), node)
+// inspectNode returns why the running configuration is not in effect on a node.
+func inspectNode(ctx context.Context, s *reconcile.Session, node string, conf sdnConfig) error {
+	if !s.Target.Selected(node) {
+		return zonesWork(ctx, s.Conn, node, conf)
+	}
+	n, err := readSDNNode(ctx, s.Target, node)
+	if err != nil {
+		return err
+	}
+	if n.unconfigured && conf.routesOn(node) {
+		return errUnconfigured
+	}
+	if !n.frr && conf.routesOn(node) {
+		n.frr = mayInstall(s.Target, node, frrPackages...) // then a reload that skipped FRR must be repeated
+		if !n.frr {
+			finding.Report(s.Target, finding.Finding{
+				Subject: "SDN routing", Host: node, State: finding.Pending, Text: node + lacksFRR, Fix: installFRR,
+			})
+		}
+	}
+	if err := verifyNode(ctx, s.Conn, n, conf); err != nil {
+		return err
+	}
+	if zone := conf.dhcpZone(); zone != "" && !n.dnsmasq {
+		return fmt.Errorf("zone %s uses DHCP, and %s lacks the package dnsmasq", zone, node)
+	}
+	return nil
 }
 
-// pendingKinds are the collections whose changes wait for an apply, with their keys. Subnets lie below each VNet.
-var pendingKinds = map[string]string{"zones": "zone", "vnets": "vnet", "controllers": "controller"}
-
-func isPendingKind(path string) bool {
-	rest, ok := strings.CutPrefix(path, sdn+"/")
-	kind, _, _ := strings.Cut(rest, "/")
-	return ok && (pendingKinds[kind] != "" || slices.Contains([]string{"fabrics", "prefix-lists", "route-maps"}, kind)) &&
-		!strings.Contains(rest, "/firewall/")
-}
-
-// findPending reports a zone, VNet, subnet or controller that is not in the running configuration as it is declared.
+// findPending reports an SDN object that is not in the running configuration as it is declared.
 func findPending(ctx context.Context, s *reconcile.Session, path string) error {
-	if kind, _, _ := strings.Cut(strings.TrimPrefix(path, sdn+"/"), "/"); !isPendingKind(path) || pendingKinds[kind] == "" {
+	if !isPendingKind(path) {
 		return nil
 	}
-	pending, err := pendingSDN(ctx, s.Get)
-	if pending[path] != "" {
+	conf, err := readSDN(ctx, s.Get)
+	if conf.pending[path] != "" {
 		finding.Report(s.Target, finding.Finding{
 			Subject: path, State: finding.Pending, Text: path + " is pending", Fix: "an sdn_apply task puts it into effect",
 		})
@@ -176,73 +193,63 @@ func findPending(ctx context.Context, s *reconcile.Session, path string) error {
 	return err
 }
 
-// pendingSDN finds the paths of the objects that differ from the running configuration.
-func pendingSDN(ctx context.Context, get func(context.Context, string, url.Values, any) error) (map[string]string, error) {
-	pending, query := map[string]string{}, url.Values{"pending": {"1"}}
-	note := func(list []object.Values, path func(object.Values) string) {
-		for _, o := range list {
-			if o["state"] != "" {
-				pending[path(o)] = "pending"
-			}
-		}
-	}
-	for _, kind := range slices.Sorted(maps.Keys(pendingKinds)) {
-		var list []object.Values
-		if err := get(ctx, sdn+"/"+kind, query, &list); err != nil {
-			return nil, err
-		}
-		note(list, func(o object.Values) string { return sdn + "/" + kind + "/" + o[pendingKinds[kind]] })
-		for _, vnet := range list {
-			if kind != "vnets" || vnet["state"] == "deleted" {
-				continue
-			}
-			var subnets []object.Values
-			below := sdn + "/vnets/" + vnet["vnet"] + "/subnets"
-			if err := get(ctx, below, query, &subnets); err != nil {
-				return nil, err
-			}
-			note(subnets, func(o object.Values) string { return below + "/" + o["subnet"] })
-		}
-	}
-	var fabrics struct{ Fabrics, Nodes []object.Values }
-	var lists, entries []object.Values
-	for path, into := range map[string]any{"/fabrics/all": &fabrics, "/prefix-lists": &lists, "/route-maps/entries": &entries} {
-		if err := get(ctx, sdn+path, query, into); err != nil && !api.Says(err, "not implemented", "handler defined") {
-			return nil, err // fabrics came with Proxmox VE 9, the others with 9.2
-		}
-	}
-	field := func(o object.Values, name string) string { // a new object may have it among its pending values only
-		return cmp.Or(o[name], config.ParseProperties(o["pending"], "")[name])
-	}
-	note(lists, func(o object.Values) string { return sdn + "/prefix-lists/" + field(o, "id") })
-	note(entries, func(o object.Values) string {
-		return sdn + "/route-maps/entries/" + field(o, "route-map-id") + "/entry/" + field(o, "order")
-	})
-	note(fabrics.Fabrics, func(o object.Values) string { return sdn + "/fabrics/fabric/" + o["id"] })
-	note(fabrics.Nodes, func(o object.Values) string { return sdn + "/fabrics/node/" + o["fabric_id"] + "/" + o["node_id"] })
-	return pending, nil
-}
+const (
+	lacksFRR   = " lacks FRR, so the routing of its SDN controllers and fabrics stays pending"
+	installFRR = "install frr-pythontools in a package task before sdn_apply"
+)
 
-// readyForReload refuses a node that would miss the reload, or on which it would activate a staged network file.
-func readyForReload(ctx context.Context, s *reconcile.Session, nodes []string) error {
+var frrPackages = []string{"frr", "frr-pythontools"}
+
+// readyForReload refuses a node that would miss the reload, or on which the reload would fail or activate a staged file.
+func readyForReload(ctx context.Context, s *reconcile.Session, nodes []string, conf sdnConfig) error {
 	for _, node := range nodes {
 		if !s.Target.Selected(node) {
 			return s.Refuse(node+" is left out by --limit, and its network would be reloaded too", "all nodes", "run without --limit")
 		}
-		r, err := members.Try(ctx, s.Target, node, transport.Command{Argv: []string{"test", "-e", "/etc/network/interfaces.new"}})
+		n, err := readSDNNode(ctx, s.Target, node)
 		if err != nil {
 			return err
 		}
-		if r.Exit == 0 {
+		if n.staged {
 			return s.Refuse(node+" has a staged /etc/network/interfaces.new, which the reload would activate",
 				"no staged network changes", "apply or revert them under the node's System > Network")
+		}
+		if zone := conf.dhcpZone(); zone != "" && !n.dnsmasq && !mayInstall(s.Target, node, "dnsmasq") {
+			return s.Refuse(fmt.Sprintf("zone %s uses DHCP, and %s lacks the package dnsmasq: its network reload would fail", zone, node),
+				"dnsmasq on all nodes, including those outside the zone",
+				"install dnsmasq in an earlier package task, and stop and disable its default service")
+		}
+		mayEdit := forecast.Of(s.Target).On(node).May(forecast.Files | forecast.Rewires | forecast.Opaque)
+		if !n.includes && len(conf.vnetsOn(node)) > 0 && !mayEdit {
+			return s.Refuse("/etc/network/interfaces of "+node+" does not include the file with the VNets",
+				"a network configuration that reads /etc/network/interfaces.d/sdn", "add the line: source /etc/network/interfaces.d/*")
+		}
+		if !n.frr && conf.routesOn(node) && !mayInstall(s.Target, node, frrPackages...) {
+			s.Target.Warn(node, node+lacksFRR+"; "+installFRR)
 		}
 	}
 	return nil
 }
 
-// applySDN asks each node afterwards: the task ends well even if their reloads fail.
-func applySDN(ctx context.Context, t module.Target, actor string, nodes []string) error {
+// mayInstall reports whether an earlier task may install one of some packages on a node.
+func mayInstall(t module.Target, node string, names ...string) bool {
+	earlier := forecast.Of(t).On(node)
+	for _, packages := range forecast.Each[forecast.Packages](earlier) {
+		for name := range packages {
+			if slices.Contains(names, name) {
+				return true
+			}
+		}
+	}
+	return earlier.May(forecast.Opaque) || earlier.Awaits(forecast.Installs)
+}
+
+// applySDN asks each node afterwards: the cluster's task succeeds even if their reloads fail or never start.
+func applySDN(ctx context.Context, t module.Target, actor string, nodes []string, conf sdnConfig) error {
+	before, err := readSDNNodes(ctx, t, nodes)
+	if err != nil {
+		return module.Untouched(err)
+	}
 	if err := members.Call(ctx, t, actor, api.Call{Method: http.MethodPut, Path: sdn}, nil); err != nil {
 		return err
 	}
@@ -251,18 +258,36 @@ func applySDN(ctx context.Context, t module.Target, actor string, nodes []string
 		return err
 	}
 	return t.WaitFor(ctx, module.Condition{
-		Name: "the SDN zones work on all nodes", Timeout: time.Minute,
+		Name: "SDN is in effect on all nodes", Timeout: time.Minute,
 		Check: func(ctx context.Context) error {
+			after, err := readSDNNodes(ctx, t, nodes)
+			if err != nil {
+				return err
+			}
 			var problems []error
-			for _, node := range nodes {
-				problems = append(problems, zonesWork(ctx, t, conn, node))
+			for i, n := range after {
+				if n.reload == before[i].reload {
+					problems = append(problems, fmt.Errorf("%s has not reloaded its network (look: pvenode task list)", n.name))
+					continue
+				}
+				problems = append(problems, verifyNode(ctx, conn, n, conf))
 			}
 			return errors.Join(problems...)
 		},
 	})
 }
 
-func zonesWork(ctx context.Context, t module.Target, conn transport.Conn, node string) error {
+// verifyNode does not rely on the status of zones alone. Proxmox VE calls a simple zone available once its file is
+// written, even if the reload has failed (pve-network, Zones/Plugin.pm, generate_status_message).
+func verifyNode(ctx context.Context, conn transport.Conn, n sdnNode, conf sdnConfig) error {
+	problem := cmp.Or(zonesWork(ctx, conn, n.name, conf), n.missingBridge(conf))
+	return errors.Join(problem, n.failedReload(conf))
+}
+
+func zonesWork(ctx context.Context, conn transport.Conn, node string, conf sdnConfig) error {
+	if !conf.hasZoneOn(node) {
+		return nil
+	}
 	var zones []object.Values
 	path := api.Join("/nodes", node, "sdn", "zones")
 	if err := api.Do(ctx, conn, api.Get(path, nil), &zones); err != nil {
@@ -273,7 +298,7 @@ func zonesWork(ctx context.Context, t module.Target, conn transport.Conn, node s
 			return &zoneError{zone: z["zone"], status: z["status"], node: node}
 		}
 	}
-	return vnetsExist(ctx, t, conn, node, zones)
+	return nil
 }
 
 // zoneError is a zone that is not available on a node.

@@ -18,31 +18,72 @@ func TestRouteMapsAndPrefixListsWaitForAnApply(t *testing.T) {
 		"route-maps/entries": `[{"route-map-id":"in","order":5},{"route-map-id":"in","order":10,"state":"deleted"},
 			{"state":"new","pending":{"route-map-id":"out","order":20,"action":"deny"}}]`,
 	}
-	pending, err := pendingSDN(t.Context(), func(_ context.Context, path string, _ url.Values, into any) error {
+	conf, err := readSDN(t.Context(), func(_ context.Context, path string, _ url.Values, into any) error {
 		return json.Unmarshal([]byte(answers[strings.TrimPrefix(path, sdn+"/")]), into)
 	})
 	require.NoError(t, err)
-	require.Len(t, pending, 3)
+	require.Len(t, conf.pending, 3)
 	for _, path := range []string{"prefix-lists/lan", "route-maps/entries/in/entry/10", "route-maps/entries/out/entry/20"} {
-		require.Contains(t, pending, sdn+"/"+path)
+		require.Contains(t, conf.pending, sdn+"/"+path)
 		require.True(t, isPendingKind(sdn+"/"+path), path)
 	}
 }
 
-func TestAnAvailableZoneWorksOnlyWithItsBridges(t *testing.T) {
-	for links, want := range map[string]string{"lo\nlan\n": "", "lo\nlan2\n": "pve1 has no bridge for VNet lan"} {
-		target := canned.New(t,
-			canned.Says(`pve1/sdn/zones`, `[{"zone":"here","status":"available"}]`),
-			canned.Says(`sdn/vnets`, `[{"vnet":"far","zone":"elsewhere"},{"vnet":"lan","zone":"here"}]`),
-			canned.Says(`ls /sys/class/net`, links),
-		).Target
-		conn, err := target.Conn(t.Context(), "pve1")
-		require.NoError(t, err)
-		err = zonesWork(t.Context(), target, conn, "pve1")
-		if want == "" {
-			require.NoError(t, err)
-		} else {
-			require.ErrorContains(t, err, want)
-		}
+func zoneWith(fields string) canned.Fact {
+	return canned.Says(`cluster/sdn/zones`, `[{"zone":"here",`+fields+`}]`)
+}
+
+// workingSDN has a zone with the VNet lan, which is in effect on all nodes.
+var workingSDN = canned.All(
+	canned.Says(`get /cluster/sdn/`, "[]"),
+	canned.Says(`fabrics/all`, "{}"),
+	canned.Says(`sdn/vnets `, `[{"vnet":"far","zone":"elsewhere"},{"vnet":"lan","zone":"here"}]`),
+	zoneWith(`"type":"simple"`),
+	canned.Says(`pve./sdn/zones`, `[{"zone":"here","status":"available"}]`),
+	canned.Read("sdn_links", "lo\nlan"),
+	canned.Read("sdn_setup", "includes"),
+	canned.Read("sdn_reload", "UPID:old 1 OK"),
+)
+
+const includeZone = `include_pending = ["/cluster/sdn/zones/here", "/cluster/sdn/fabrics/fabric/f", "/cluster/sdn/fabrics/node/f/pve2"]`
+
+func TestWhatSDNNeedsOfTheNodes(t *testing.T) {
+	dhcp := zoneWith(`"state":"new","pending":{"dhcp":"dnsmasq","nodes":"pve2,pve3"}`)
+	equipped := canned.Read("sdn_setup", "includes dnsmasq frr")
+	fabric := canned.Says(`fabrics/all`, `{"fabrics":[{"state":"new","pending":{"id":"f"}}],`+
+		`"nodes":[{"state":"new","pending":{"fabric_id":"f","node_id":"pve2","interfaces":["name=a,ip=b"]}}]}`)
+	skippedFRR := canned.All(zoneWith(`"type":"evpn"`), canned.Read("sdn_reload@pve3", "UPID:old 1 OK\nfrr is not installed"))
+	canned.Table{
+		"in effect":       {Plans: canned.Nothing},
+		"no dnsmasq":      {Given: dhcp, Refused: "pve1 lacks the package dnsmasq"},
+		"dnsmasq":         {Given: canned.All(dhcp, equipped), Plans: "apply"},
+		"DHCP is removed": {Given: zoneWith(`"state":"changed","dhcp":"dnsmasq","pending":{"dhcp":"deleted"}`), Plans: "apply"},
+		"zone is removed": {Given: zoneWith(`"state":"deleted","dhcp":"dnsmasq"`), Plans: "apply"},
+		"no source line":  {Given: canned.All(dhcp, canned.Read("sdn_setup", "dnsmasq")), Refused: "of pve2 does not include"},
+		"unreadable":      {Given: canned.All(dhcp, canned.Unread("sdn_setup")), Broken: "read the SDN state"},
+		"a new fabric":    {Given: canned.All(fabric, equipped), Plans: "fabric/f:.*node/f/pve2:", Warns: canned.Nothing},
+		"no FRR":          {Given: fabric, Warns: "pve2 lacks FRR"},
+		"still no FRR":    {Given: skippedFRR, Plans: canned.Nothing},
+		"FRR came later":  {Given: canned.All(skippedFRR, equipped), Plans: "bring SDN to pve3,"},
+		"a new router without zones": {
+			Given: canned.All(zoneWith(`"nodes":"pve1"`), canned.Says("sdn/controllers", `[{"controller":"c","node":"pve3"}]`),
+				canned.Read("sdn_setup", "includes frr unconfigured")),
+			Plans: "bring SDN to pve3,",
+		},
+		"a failed reload": {Given: canned.Read("sdn_reload@pve2", "UPID:old 1 it broke"), Plans: "bring SDN to pve2,"},
+	}.Run(t, sdnApply(), includeZone, workingSDN)
+}
+
+func TestAnAvailableZoneDoesNotProveTheReload(t *testing.T) {
+	ends := func(result string) canned.Fact {
+		return canned.After("set /cluster/sdn", canned.Read("sdn_reload", "UPID:new 2 "+result))
 	}
+	canned.Table{
+		"succeeds":     {Given: ends("OK"), Does: "set /cluster/sdn"},
+		"warns":        {Given: ends("WARNINGS: 1"), Does: "set /cluster/sdn"},
+		"never starts": {Fails: "pve1 has not reloaded"},
+		"fails":        {Given: ends("ifreload failed"), Fails: "on pve1: ifreload failed"},
+		"FRR fails":    {Given: ends("OK\nrestarting frr failed: 1"), Fails: "restarting frr failed"},
+		"no bridge":    {Given: ends("OK"), Then: canned.Read("sdn_links@pve2", "lan2"), Fails: "pve2 has no bridge for VNet lan"},
+	}.Run(t, sdnApply(), includeZone, workingSDN, zoneWith(`"state":"new"`))
 }
