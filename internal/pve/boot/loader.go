@@ -3,6 +3,7 @@ package boot
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -54,7 +55,7 @@ func (s State) systemdBoot() (f findings) {
 
 // bootOrder finds a systemd-boot that has put itself ahead of the GRUB in use.
 func (l loader) bootOrder() (f findings) {
-	if slices.Contains(l.ahead, systemdBootFile) && l.onESP(systemdBootFile) != "" {
+	if slices.Contains(l.ahead, l.systemdBootFile()) && l.onESP(l.systemdBootFile()) != "" {
 		f.add(major.Decision, "boot:order", "the firmware will try systemd-boot before the GRUB that started the node", "put GRUB first with efibootmgr -o")
 	}
 	return f
@@ -72,14 +73,18 @@ func (s State) surveyLoader() findings {
 	switch {
 	case l.has("esp"):
 	case l.has("uefi"):
-		if (unmounted || l.onESP(removableFile) != "") && !l.has("removable") {
-			const set = "echo 'grub-efi-amd64 grub2/force_efi_extra_removable boolean %t' | debconf-set-selections"
-			f.repair("boot:removable", "GRUB's packages do not update EFI/BOOT/BOOTX64.EFI, which the firmware may start", major.Repair{
-				Summary: "let GRUB update its copy in EFI/BOOT", Script: "[ ! -e /boot/efi/EFI/BOOT/BOOTX64.efi ] || " + fmt.Sprintf(set, true), Revert: fmt.Sprintf(set, false),
+		grub := l.platform().grubPackage
+		if (unmounted || l.onESP(l.removableFile()) != "") && !l.has("removable") {
+			file := "EFI/BOOT/BOOT" + strings.ToUpper(l.platform().suffix)
+			const set = "echo '%s grub2/force_efi_extra_removable boolean %t' | debconf-set-selections"
+			f.repair("boot:removable", "GRUB's packages do not update "+file+".EFI, which the firmware may start", major.Repair{
+				Summary: "let GRUB update its copy in EFI/BOOT",
+				Script:  "[ ! -e /boot/efi/" + file + ".efi ] || " + fmt.Sprintf(set, grub, true),
+				Revert:  fmt.Sprintf(set, grub, false),
 			})
 		}
-		if !s.has("grub-efi-amd64") {
-			f.repair("boot:grub-efi", "the node boots by UEFI, and without grub-efi-amd64 no new GRUB reaches the EFI system partition", s.installEFIGrub())
+		if !s.has(grub) {
+			f.repair("boot:grub-efi", "the node boots by UEFI, and without "+grub+" no new GRUB reaches the EFI system partition", s.installEFIGrub())
 		}
 	case l.has("lost"):
 		f.add(major.Blocker, "boot:disks", "grub-pc is set to write to "+list(l.facts["lost"])+", which does not exist: its upgrade would fail", "dpkg-reconfigure grub-pc")
@@ -90,10 +95,11 @@ func (s State) surveyLoader() findings {
 }
 
 func (s State) installEFIGrub() major.Repair {
-	r := install("grub-efi-amd64")
+	grub := s.loader.platform().grubPackage
+	r := install(grub)
 	if s.has("grub-pc") {
-		r.Summary = "replace grub-pc by grub-efi-amd64"
-		r.Script = aptGet + "install grub-efi-amd64"
+		r.Summary = "replace grub-pc by " + grub
+		r.Script = aptGet + "install " + grub
 		r.Revert = aptGet + "install grub-pc"
 	}
 	return r
@@ -139,13 +145,13 @@ func (l loader) proveESPs(next string) (f findings) {
 func (l loader) proveEFIGrub() (f findings) {
 	var stale []string
 	folder := l.grubFolder()
-	command := []string{"grub-install", "--target=x86_64-efi", "--bootloader-id=" + folder, "--no-nvram"}
-	if !l.imageCurrent(folder + "/grubx64.efi") {
+	command := []string{"grub-install", "--target=" + l.platform().grubTarget, "--bootloader-id=" + folder, "--no-nvram"}
+	if !l.imageCurrent(l.efi(folder + "/grub")) {
 		stale = append(stale, "EFI/"+folder)
 	}
-	if l.onESP(removableFile) != "" {
+	if l.onESP(l.removableFile()) != "" {
 		command = append(command, "--force-extra-removable")
-		if !l.imageCurrent(removableFile) && !l.imageCurrent("boot/grubx64.efi") { // the second, if the first is shim
+		if !l.imageCurrent(l.removableFile()) && !l.imageCurrent(l.efi("boot/grub")) { // the second, if the first is shim
 			stale = append(stale, "EFI/BOOT")
 		}
 	}

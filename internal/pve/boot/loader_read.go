@@ -10,6 +10,7 @@ import (
 
 const loaderScript = `if [ -d /sys/firmware/efi ]; then
 echo uefi
+echo "machine $(uname -m)"
 efibootmgr -v 2>/dev/null | sed 's/^/firmware /'
 echo "started $(cat /sys/firmware/efi/efivars/LoaderInfo-* 2>/dev/null | tr -cd 'A-Za-z0-9 .-')"
 fi
@@ -18,10 +19,10 @@ for u in $(cat /etc/kernel/proxmox-boot-uuids); do echo "esp $u"; done
 proxmox-boot-tool status 2>&1 | sed 's/^/status /'
 exit 0
 fi
-sha256sum /boot/efi/EFI/*/*[xX]64.[eE][fF][iI] /boot/grub/*/core.efi /boot/grub/*/modinfo.sh /usr/lib/grub/*/modinfo.sh /usr/lib/grub/*/grubx64.efi.signed 2>/dev/null | sed 's/^/sum /'
+sha256sum /boot/efi/EFI/*/*[xXaA]64.[eE][fF][iI] /boot/grub/*/core.efi /boot/grub/*/modinfo.sh /usr/lib/grub/*/modinfo.sh /usr/lib/grub/*/grubx64.efi.signed /usr/lib/grub/*/grubaa64.efi.signed 2>/dev/null | sed 's/^/sum /'
 if mountpoint -q /boot/efi; then echo mounted; fi
 awk '$1 !~ /^#/ && $2 == "/boot/efi" { print "fstab" }' /etc/fstab
-o=$(debconf-show grub-efi-amd64 grub-pc 2>/dev/null)
+o=$(debconf-show grub-efi-amd64 grub-efi-arm64 grub-pc 2>/dev/null)
 case $o in *"force_efi_extra_removable: true"*) echo removable;; esac
 for d in $(echo "$o" | sed -n 's|.*grub-pc/install_devices:||p' | tr , ' '); do if [ -e "$d" ]; then echo "disk $d"; else echo "lost $d"; fi; done
 if [ -f /boot/grub/grub.cfg ]; then awk '$1 == "linux" || $1 == "initrd" { for (i = 2; i <= NF; i++) { f = $i; sub(/.*\//, "", f); if (f ~ /^(vmlinuz|initrd)/) print "menu", f } }' /boot/grub/grub.cfg; fi`
@@ -65,15 +66,10 @@ func parseLoader(text string) loader {
 	return l
 }
 
-const (
-	systemdBootFile = "systemd/systemd-bootx64.efi"
-	removableFile   = "boot/bootx64.efi"
-)
-
 func (l loader) onESP(file string) string { return l.sums["/boot/efi/efi/"+file] }
 
 func (l loader) bySystemdBoot() bool {
-	return strings.Contains(l.last("started"), "systemd-boot") || l.current == systemdBootFile
+	return strings.Contains(l.last("started"), "systemd-boot") || l.current == l.systemdBootFile()
 }
 
 // kernelsOn lists what proxmox-boot-tool has put on a partition for the loader in use. A former loader's list may still be there.
@@ -102,8 +98,10 @@ func (l loader) needsSystemdBoot() bool {
 
 // foreign reports whether the firmware has started something other than GRUB.
 func (l loader) foreign() bool {
-	return l.last("started") != "" && !strings.Contains(l.last("started"), "GRUB") ||
-		l.current != "" && !slices.Contains([]string{"shimx64.efi", "grubx64.efi", "bootx64.efi"}, path.Base(l.current))
+	if started := l.last("started"); started != "" && !strings.Contains(started, "GRUB") {
+		return true
+	}
+	return l.current != "" && !slices.Contains([]string{l.efi("shim"), l.efi("grub"), l.efi("boot")}, path.Base(l.current))
 }
 
 // grubFolder is where on the ESP the node's GRUB is; "" if another loader starts the node.
@@ -111,11 +109,11 @@ func (l loader) grubFolder() string {
 	if l.foreign() {
 		return ""
 	}
-	if folder, file := path.Split(l.current); file != "" && file != "bootx64.efi" && folder != "boot/" {
+	if folder, file := path.Split(l.current); file != "" && file != l.efi("boot") && folder != "boot/" {
 		return path.Clean(folder)
 	}
 	for _, folder := range []string{"proxmox", "debian"} {
-		if l.onESP(folder+"/grubx64.efi") != "" {
+		if l.onESP(l.efi(folder+"/grub")) != "" {
 			return folder
 		}
 	}
@@ -131,6 +129,7 @@ func (l loader) modulesCurrent(platform string) bool {
 // imageCurrent reports whether a file on the ESP is the package's signed image, or the one that was built with the current modules.
 func (l loader) imageCurrent(file string) bool {
 	sum := l.onESP(file)
-	return sum != "" && l.modulesCurrent("x86_64-efi") &&
-		(sum == l.sums["/usr/lib/grub/x86_64-efi-signed/grubx64.efi.signed"] || sum == l.sums["/boot/grub/x86_64-efi/core.efi"])
+	target := l.platform().grubTarget
+	signed := l.sums[l.efi("/usr/lib/grub/"+target+"-signed/grub")+".signed"]
+	return sum != "" && l.modulesCurrent(target) && (sum == signed || sum == l.sums["/boot/grub/"+target+"/core.efi"])
 }

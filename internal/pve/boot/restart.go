@@ -100,9 +100,9 @@ func (l loader) startsRemovable() bool { return l.current == "" || path.Dir(l.cu
 // startsCurrentGrub reports whether the copy of GRUB that the firmware starts is the installed one.
 func (l loader) startsCurrentGrub() bool {
 	if l.startsRemovable() {
-		return l.imageCurrent(removableFile) || l.imageCurrent("boot/grubx64.efi")
+		return l.imageCurrent(l.removableFile()) || l.imageCurrent(l.efi("boot/grub"))
 	}
-	return l.imageCurrent(l.grubFolder() + "/grubx64.efi")
+	return l.imageCurrent(l.efi(l.grubFolder() + "/grub"))
 }
 
 // lists reports whether the loader can start a kernel.

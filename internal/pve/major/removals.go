@@ -25,7 +25,7 @@ type Removals struct {
 
 var vitalPackages = []string{
 	"pve-firmware", "proxmox-default-kernel", "proxmox-kernel-helper", "lxc-pve", "lxcfs", "corosync-qdevice", backupServer,
-	"ifupdown2", "openvswitch-switch", "openssh-server", "grub-pc", "grub-efi-amd64", "shim-signed", "systemd-boot-efi",
+	"ifupdown2", "openvswitch-switch", "openssh-server", "grub-pc", "grub-efi-amd64", "grub-efi-arm64", "shim-signed", "systemd-boot-efi",
 	"systemd", "systemd-sysv", "udev", "lvm2", "zfsutils-linux", "zfs-initramfs", "cryptsetup-initramfs", "multipath-tools", "open-iscsi",
 }
 
