@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
@@ -92,21 +93,34 @@ const (
 	directoryOnly = "server1 server2 port mode verify domain base_dn user_attr bind_dn password sync-defaults-options"
 )
 
+var realmOptions = []string{"case-sensitive,flag,unset=1", "query-userinfo,flag,unset=1"}
+
 func realm() module.Module {
 	spec := module.Spec{Summary: "Declare sign-in by LDAP, Active Directory or OpenID", Doc: realmDoc}
 	return reconcile.Define(spec, reconcile.Kind[realmArgs]{
 		Natural:    reconcile.KeyOf("directory", "server1", "base_dn", "domain", "issuer-url", "client-id"),
 		Collection: realms, ReadOnly: []string{"plugin"}, Lost: "its secret",
-		Known:     []string{"case-sensitive,flag,unset=1", "query-userinfo,flag,unset=1"},
+		Known: realmOptions, Diff: diffRealm, Omit: omitSecure, Stores: storesBindPassword,
 		Protected: func(id string, _ object.Values) bool { return id == "pam" || id == "pve" },
 		Holds: func(ctx context.Context, s *reconcile.Session, step reconcile.Step, name string, v []secret.String) (bool, error) {
 			if name == "client-key" { // the API returns it
 				return step.Have[name] == strings.TrimSpace(v[0].Reveal()), nil
 			}
-			return s.FileHolds(ctx, "/etc/pve/priv/realm/"+step.Want.Key+".pw", v[0])
+			return s.FileHolds(ctx, bindPasswordFile(step.Want.Key), v[0])
 		},
 		Check: checkRealm, Review: keepAdministrators[realmArgs], After: bindToRealm,
 	})
+}
+
+func bindPasswordFile(realm string) string { return "/etc/pve/priv/realm/" + realm + ".pw" }
+
+func storesBindPassword(ctx context.Context, s *reconcile.Session, realm, name string) (bool, error) {
+	if name != "password" {
+		return false, nil
+	}
+	const script = `if timeout 10 test -e "$1"; then echo stored; else [ $? = 1 ]; fi`
+	out, err := s.Run(ctx, transport.Command{Script: script, Argv: []string{bindPasswordFile(realm)}})
+	return out != "", err
 }
 
 func checkRealm(ctx context.Context, s *reconcile.Session, a realmArgs, step reconcile.Step) error {

@@ -79,7 +79,7 @@ func target() module.Module {
 				c.Summary, c.Facts = c.Summary+", and send a test message", []any{"a test message"}
 			}
 		},
-		After: sendTest,
+		Stores: storesPassword, After: sendTest,
 	})
 }
 
@@ -131,7 +131,7 @@ func targetCalls(step reconcile.Step, c api.Call) []api.Call {
 //nolint:gosec // a script, not a secret
 const compareSecret = `file=/etc/pve/priv/notifications.cfg
 want=$(sort)
-[ -e $file ] || exit 1
+[ -e $file ] || file=/dev/null
 have=$(timeout 10 sed -n "/^[a-z]*: *$1 *\$/,/^[[:space:]]*\$/s/^[[:space:]]\{1,\}$2[[:space:]]\{1,\}//p" $file) || exit 2
 [ "$(printf '%s\n' "$have" | sort)" = "$want" ]`
 
@@ -145,6 +145,14 @@ func holdsSecret(ctx context.Context, s *reconcile.Session, step reconcile.Step,
 		err = fmt.Errorf("%s: %w", s.Node, r.Err(c))
 	}
 	return r.Exit == 0, err
+}
+
+func storesPassword(ctx context.Context, s *reconcile.Session, key, name string) (bool, error) {
+	if name != "password" {
+		return false, nil
+	}
+	empty, err := holdsSecret(ctx, s, reconcile.Step{Want: object.Object{Key: key}}, name, nil)
+	return !empty, err
 }
 
 func sendTest(ctx context.Context, s *reconcile.Session, a targetArgs, step reconcile.Step, _ json.RawMessage) error {

@@ -53,3 +53,14 @@ func TestAMailTargetNeedsARecipient(t *testing.T) {
 		testkit.Refused(t, checkTarget(t.Context(), onVersion8(t), targetArgs{}, step), want)
 	}
 }
+
+func TestAnSMTPPasswordCanBeRemoved(t *testing.T) {
+	const relay = `{"name":"relay","type":"smtp","server":"mail.example","from-address":"a@example.com","mailto":["b@example.com"]}`
+	const private = "priv/notifications.cfg"
+	canned.Table{
+		"stored":     {Given: canned.Exits(private, 1, "", ""), Does: "delete.password"},
+		"gone":       {Given: canned.Says(private, ""), Plans: canned.Nothing},
+		"unreadable": {Given: canned.Exits(private, 2, "", ""), Broken: "look for password"},
+	}.Run(t, target(), `name = "relay"; remove = ["password"]`,
+		canned.Says("get /cluster/notifications/", "["+relay+"]"), canned.Says("get .*/relay", relay), canned.Says("/matchers", "[]"))
+}

@@ -60,9 +60,9 @@ func (a *targetArgs) ValidateTask(task string) error { return checkName(a.Name, 
 // Validate checks what needs no cluster.
 func (a *targetArgs) Validate() error {
 	o, err := targetFields.Want(*a)
-	for _, name := range []string{"password", "token", "mode", "method", "type"} {
+	for _, name := range []string{"token", "mode", "method", "type"} {
 		if slices.Contains(a.Remove, name) {
-			err = schema.At("remove", fmt.Errorf("%s cannot be removed; to send mail without a login, remove username", name))
+			err = schema.At("remove", fmt.Errorf("%s cannot be removed", name))
 		}
 	}
 	for name, value := range a.Headers {
@@ -94,6 +94,9 @@ func checkTarget(ctx context.Context, s *reconcile.Session, a targetArgs, step r
 	}
 	if err := targetProblem(a, step); err != nil {
 		return s.Refuse(err.Error(), "a target that can send messages", "correct the task")
+	}
+	if slices.Contains(a.Remove, "password") && resulting(step)["username"] != "" {
+		s.Target.Warn(s.Node, "notification target "+step.Want.Key+" keeps its username; to send mail without a login, remove that too")
 	}
 	return s.Needs(ctx, users, added(step, "mailto-user")...)
 }

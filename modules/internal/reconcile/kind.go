@@ -82,6 +82,9 @@ type Kind[A any] struct {
 	Diff func(have, want object.Values) []object.Difference
 	// Holds reports whether an existing object has a secret. Without it, secrets are only sent at creation.
 	Holds func(ctx context.Context, s *Session, step Step, name string, value []secret.String) (bool, error)
+	// Stores reports whether an existing object has any value for a secret that the API does not return. Without it,
+	// such a secret cannot be removed.
+	Stores func(ctx context.Context, s *Session, key, name string) (bool, error)
 	// Check refuses what Proxmox VE would reject or must not get. It also sees a step without an Action.
 	Check func(ctx context.Context, s *Session, a A, step Step) error
 	// Review sees all changes of a task together, also if there are none. It may refuse them, or add to them.

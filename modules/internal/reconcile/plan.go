@@ -127,7 +127,11 @@ func (p *Planner[A]) step(ctx context.Context, s *Session, want object.Object) (
 	if p.Foresee != nil {
 		have = p.Foresee(s, want.Key, have)
 	}
-	step.Diffs = p.diff(have, want.Values)
+	removed, err := p.removedSecrets(ctx, s, step)
+	if err != nil {
+		return step, err
+	}
+	step.Diffs = append(p.diff(have, want.Values), removed...)
 	for _, name := range slices.Sorted(maps.Keys(want.Secrets)) {
 		same := true
 		if p.Holds != nil {
@@ -143,6 +147,27 @@ func (p *Planner[A]) step(ctx context.Context, s *Session, want object.Object) (
 		step.Action = module.Update
 	}
 	return step, nil
+}
+
+// removedSecrets finds the stored secrets that a task lists in remove.
+func (p *Planner[A]) removedSecrets(ctx context.Context, s *Session, step Step) (diffs []object.Difference, _ error) {
+	if p.Stores == nil {
+		return nil, nil
+	}
+	for _, f := range p.fields() {
+		value, declared := step.Want.Values[f.Name]
+		if !f.Secret || !declared || value != "" || step.Have[f.Name] != "" {
+			continue
+		}
+		stored, err := p.Stores(ctx, s, step.Want.Key, f.Name)
+		if err != nil {
+			return nil, fmt.Errorf("look for %s of %s %s: %w", f.Name, p.Noun, step.Want.Key, err)
+		}
+		if stored {
+			diffs = append(diffs, object.Difference{Name: f.Name, Have: secret.Masked})
+		}
+	}
+	return diffs, nil
 }
 
 func (p *Planner[A]) diff(have, want object.Values) []object.Difference {
