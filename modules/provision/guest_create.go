@@ -148,7 +148,9 @@ func (p *planning) fromScratch() (origin, error) {
 	if p.kind == guest.CT && p.image == "" {
 		return origin{}, p.refuse(p.gate+" does not exist", "something to create it from", "set image or clone")
 	}
+	arch := p.newArchitecture()
 	env := p.freshEnv()
+	env.Arch = arch.name
 	if p.kind == guest.VM {
 		env.CPU = p.commonCPU()
 	}
@@ -169,6 +171,7 @@ func (p *planning) fromScratch() (origin, error) {
 		o.how = " from " + p.image
 	}
 	o.needs = needsOf(p.kind, withRaw(params, o.after))
+	o.needs.arch = arch
 	o.needs.proposal = p.proposeNew(guestconf.Config{}, o.after, edit)
 	o.call = func(node string) (string, api.Call) {
 		return node, api.Call{Method: http.MethodPost, Path: api.Join("/nodes", node, p.kind.API()), Params: params, Secrets: secretsOf(edit)}
@@ -176,7 +179,7 @@ func (p *planning) fromScratch() (origin, error) {
 	return o, nil
 }
 
-// commonCPU is the CPU type that migrates between all nodes.
+// commonCPU is the CPU type that migrates between all x86 nodes.
 func (p *planning) commonCPU() string {
 	if was := p.approved(); was != nil {
 		if g, ok := was.Intent.(guest.Guest); ok {
@@ -185,12 +188,12 @@ func (p *planning) commonCPU() string {
 	}
 	var flags []map[string]bool
 	for _, n := range p.capacityOf(p.nodes).nodes {
-		if n.Err == nil {
+		if n.Err == nil && n.Arch != guest.ARM {
 			flags = append(flags, n.Flags)
 		}
 	}
 	cpu := guest.CommonCPU(flags...)
-	if len(flags) < len(p.nodes) && cpu > "x86-64-v2-AES" { // the node that does not answer may be the oldest
+	if len(flags) < len(p.nodes) && cpu > "x86-64-v2-AES" { // a node that does not answer may be the oldest
 		return "x86-64-v2-AES"
 	}
 	return cpu
@@ -255,6 +258,7 @@ func (p *planning) fromClone() (origin, error) {
 	o.after = clone.After(o.edit, p.ID)
 	o.needs = needsOf(p.kind, withRaw(parameters(o.after.Next), o.after))
 	o.needs.files = append(o.needs.files, needsOf(p.kind, parameters(o.edit.Set)).files...)
+	o.needs.arch = p.cloneArchitecture(src)
 	o.needs.proposal = p.proposeNew(map[bool]guestconf.Config{false: clone}[full], o.after, o.edit)
 	params := url.Values{"newid": {strconv.Itoa(p.ID)}, "description": {withMark(clone.Next["description"], p.ID)}, "full": {"0"}}
 	if p.kind == guest.CT { // Proxmox VE locks the source

@@ -27,6 +27,7 @@ import (
 type needs struct {
 	// proposal is a new guest's config; nil if it is not known.
 	proposal *guestconf.Proposal
+	arch     architecture
 
 	guest    guest.Guest // with its bridges, mappings and ties
 	storages []string    // that take its disks

@@ -44,7 +44,9 @@ func (p *planning) place(n needs, only string) (string, error) {
 	if len(p.nodes) == 1 {
 		return p.best(p.nodes, n)
 	}
-	n.fits = guest.Fits(p.ctx, n.guest, slices.Collect(maps.Values(p.capacityOf(p.nodes).nodes)), p.t.Conn)
+	nodes := slices.Collect(maps.Values(p.capacityOf(p.nodes).nodes))
+	nodes = slices.DeleteFunc(nodes, func(node *guest.Node) bool { return p.lacksArchitecture(node, n.arch).saw != "" })
+	n.fits = guest.Fits(p.ctx, n.guest, nodes, p.t.Conn)
 	own := n.guest.Own()
 	if len(own) == 0 {
 		return p.best(p.nodes, n)
@@ -167,6 +169,9 @@ func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosi
 		if by, err := held.By(p.ctx, p.t, held.Node(node.Name)); err != nil || by != "" {
 			return lack{saw: cmp.Or(by, fmt.Sprint(err)), look: "pxrun status", fix: "apply again when a node is back in service"}
 		}
+	}
+	if l := p.lacksArchitecture(node, n.arch); l.saw != "" {
+		return l
 	}
 	l := p.lacks(node, n)
 	if l.saw != "" && l.coming == "" {

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -24,6 +25,8 @@ type applianceIndex struct {
 	node    string
 	entries []appliance
 	current bool
+	// arm says that the node is arm64. The index has the templates of all architectures.
+	arm bool
 }
 
 const indexIsCurrent = `[ -n "$(find /var/lib/pve-manager/apl-info/download.proxmox.com -mmin -1800)" ] &&
@@ -35,7 +38,8 @@ func readIndex(ctx context.Context, t module.Target, node string) (applianceInde
 	if err != nil {
 		return index, err
 	}
-	r, err := conn.Run(ctx, transport.Command{Script: indexIsCurrent})
+	r, err := conn.Run(ctx, transport.Command{Script: "uname -m; " + indexIsCurrent})
+	index.arm = strings.TrimSpace(r.Out()) == guest.ARM
 	if index.current = r.Exit == 0; err == nil {
 		err = api.Do(ctx, conn, api.Get(api.Join("/nodes", node, "aplinfo"), nil), &index.entries)
 	}
@@ -44,12 +48,16 @@ func readIndex(ctx context.Context, t module.Target, node string) (applianceInde
 
 // find looks for a file name, or for a name without version. It returns why there is not exactly one.
 func (x applianceIndex) find(name string) (appliance, error) {
-	var found, names []string
+	var found, foreign, names []string
 	var entry appliance
 	for _, e := range x.entries {
 		short, _, _ := strings.Cut(e.Template, "_")
-		if e.Template == name || (short == name || e.Package == name) && e.Architecture != "arm64" {
+		named := short == name || e.Package == name
+		native := (e.Architecture == "arm64") == x.arm
+		if e.Template == name || (named && native) {
 			found, entry = append(found, e.Template), e
+		} else if named {
+			foreign = append(foreign, e.Template)
 		}
 		if strings.Contains(name, "_") {
 			short = e.Template
@@ -65,6 +73,9 @@ func (x applianceIndex) find(name string) (appliance, error) {
 		return entry, nil
 	} else if slices.Sort(found); len(found) > 1 {
 		r.Saw, r.Fix = "the name fits "+strings.Join(found, ", "), "write the whole name"
+	} else if len(foreign) > 0 {
+		r.Saw = "pveam has this template only for another architecture than the node's: " + strings.Join(foreign, ", ")
+		r.Fix = "choose a template that pveam lists for the node's architecture, or give the URL of one"
 	} else if len(names) == 0 {
 		r.Saw, r.Fix = "pveam lists no templates at all", "run pveam update, and see /var/log/pveam.log"
 	}

@@ -180,6 +180,8 @@ type Node struct {
 	Speeds        map[netip.Addr]int64
 	Vendor, Model string // of the processors
 	Flags         map[string]bool
+	// Arch is X86 or ARM; "" if it is not known.
+	Arch string
 	// CPUs is their number; -1 if it could not be read.
 	CPUs int
 	// Files are those that exist of the files that guests need, a few with their content; nil if none was asked for.

@@ -16,6 +16,12 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// The architectures of Proxmox VE, as uname and QEMU name them.
+const (
+	X86 = "x86_64"
+	ARM = "aarch64"
+)
+
 // memory tells what the node has, and what its OSDs and the cache of ZFS take of it.
 const memory = `sh -c '` + pve.MemoryScript + `; ps -C ceph-osd -o rss= | while read -r k; do echo "osd: $k kB"; done; :' 2>/dev/null`
 
@@ -28,7 +34,8 @@ func nodeProbeWith(running string) transport.Command {
 
 var nodeReads = []frame.Read{
 	{Name: "memory", Seconds: readSeconds, Command: memory},
-	{Name: "cpu", Seconds: readSeconds, Command: `sh -c 'sed "/^$/q" /proc/cpuinfo && echo "cpus: $(grep -c ^processor /proc/cpuinfo)"'`},
+	{Name: "cpu", Seconds: readSeconds, Command: `sh -c 'sed "/^$/q" /proc/cpuinfo && echo "arch: $(uname -m)" && ` +
+		`echo "cpus: $(grep -c ^processor /proc/cpuinfo)"'`},
 	{Name: "qemu_flags", Seconds: readSeconds, Command: "cat " + qemuFlagsFile},
 	{Name: "interfaces", Seconds: readSeconds, Command: "cat /proc/net/dev"},
 	{Name: "speeds", Seconds: readSeconds, Command: `sh -c 'for f in /sys/class/net/*/speed; do s=; read -r s <"$f"; f=${f%/speed}; echo "${f##*/} $s"; done 2>/dev/null; :'`},
@@ -108,7 +115,11 @@ func ParseNode(name string, answers frame.Answers) *Node {
 		switch key {
 		case "cpus":
 			n.CPUs = number(value, -1)
-		case "vendor_id":
+		case "arch":
+			n.Arch = value
+		case "CPU part": // arm64 has numbers instead of names
+			n.Model = "CPU part " + value
+		case "vendor_id", "CPU implementer":
 			n.Vendor = value
 		case "cpu family", "model":
 			n.signature += "/" + value

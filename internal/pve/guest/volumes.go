@@ -278,6 +278,10 @@ func (d *decision) processor(from, to *Node) string {
 		if flag := lostFlag(from, to); flag != "" {
 			return fmt.Sprintf("its processor is the node's own (cpu: %s), and %s lacks the flag %s", cpu, d.to, flag)
 		}
+	case strings.HasPrefix(cpu, "x86-64-v") && to.Arch == ARM:
+		if !d.g.Emulated {
+			return fmt.Sprintf("%s is an arm64 node, and arm64 has no CPU type %s", d.to, cpu)
+		}
 	case strings.HasPrefix(cpu, "x86-64-v"):
 		for _, level := range []string{"x86-64-v2", "x86-64-v3", "x86-64-v4"} {
 			for _, flag := range levels[level] {

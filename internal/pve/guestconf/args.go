@@ -32,7 +32,7 @@ type Properties struct {
 type VM struct {
 	Common
 	Sockets   int        `hcl:"sockets,optional" pve:"sockets" min:"1" doc:"The number of CPU sockets."`
-	CPU       string     `hcl:"cpu,optional" pve:"cpu" doc:"The CPU type (default at creation: the best x86-64-vN that all nodes support)."`
+	CPU       string     `hcl:"cpu,optional" pve:"cpu" doc:"The CPU type (default at creation: the best x86-64-vN that all nodes support; host on arm64)."`
 	Balloon   *MiB       `hcl:"balloon,optional" pve:"balloon" doc:"The least memory that ballooning leaves it. 0 turns ballooning off."`
 	OSType    string     `hcl:"os_type,optional" pve:"ostype" doc:"The operating system, such as win11 (default at creation: l26, which is Linux)."`
 	Machine   string     `hcl:"machine,optional" pve:"machine" doc:"The machine type, such as q35."`

@@ -37,6 +37,8 @@ type Env struct {
 	TagStyle string
 	// CPU is the type of a new VM that declares none: see guest.CommonCPU.
 	CPU string
+	// Arch is the architecture of the node that gets a new VM; "" stands for guest.X86.
+	Arch string
 	// RawPending says that raw keys have been changed since the container was started.
 	RawPending bool
 }

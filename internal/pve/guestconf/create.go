@@ -66,10 +66,13 @@ func withDefaults(want Want, env Env) map[string]wish {
 	}
 	preset("ostype", "l26")
 	preset("scsihw", "virtio-scsi-single")
-	if kvm := wishes["kvm"].props[""]; kvm != "" && !config.Bool(kvm) {
-		env.CPU = "" // emulation lacks features of the nodes' CPUs, and Linux hangs at boot with x86-64-v3 or v4
+	preset("cpu", defaultCPU(want, env))
+	if cmp.Or(want.Arch(), env.Arch) == guest.ARM {
+		preset("bios", "ovmf") // there is no SeaBIOS for arm64
+		addEFIDisk(wishes)
+	} else if env.Arch == guest.ARM {
+		preset("kvm", "0")
 	}
-	preset("cpu", cmp.Or(env.CPU, "x86-64-v2-AES"))
 	preset("memory", "2048")
 	disks := (&comparison{have: Config{Kind: guest.VM}, want: want}).disks()
 	image := slices.IndexFunc(disks, func(key string) bool { return wishes[key].image != "" })

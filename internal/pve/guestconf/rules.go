@@ -90,7 +90,7 @@ type subject struct {
 }
 
 var rules = map[guest.Kind][]rule{
-	guest.VM: slices.Concat(processorRules, memoryRules, deviceRules, diskRules, sharedRules),
+	guest.VM: slices.Concat(armRules, processorRules, memoryRules, deviceRules, diskRules, sharedRules),
 	guest.CT: slices.Concat(containerRules, sharedRules),
 }
 
