@@ -33,7 +33,7 @@ var (
 		`/api/webhooks/|hooks\.slack\.com/|/hooks/\w{16}|\.webhook\.office\.com/|hc-ping\.com/|/api/push/\w|/bot\d+:`,
 		`\b(discord|slack|telegram|tgram|gotify|gotifys|pushover|pover|teams)://|\bteams:/?\?`,
 		`\b(gh[pousr]_|github_pat_|glpat-|xox[abprs]-|tskey-|hvs\.|sk-|AKIA)[\w-]{16,}|\beyJ[\w-]{8,}\.eyJ|\b\d{8,10}:AA[\w-]{30}`,
-		`@\w+![\w.-]+[=:][[:xdigit:]]{8}-|\b(pve\d+[cbsp]|pbs[cbsp])-[[:xdigit:]]{10}\b|\bAQ[A-D][\w+/]{35}==`, // Proxmox and Ceph
+		`@\w+![\w.-]+[=:][[:xdigit:]]{8}-|\b(pve\d+[cbsp]|pbs[cbsp])-(arm-)?[[:xdigit:]]{10}\b|\bAQ[A-D][\w+/]{35}==`, // Proxmox and Ceph
 	}, "|"))
 	longWord = lazy.Compile(`[A-Za-z0-9+]{20,}`)
 )

@@ -25,3 +25,9 @@ func TestAPlaceholderExcusesOnlyItsOwnPlace(t *testing.T) {
 		require.Equal(t, holds, secret.InTemplate(text), text)
 	}
 }
+
+func TestAnARMSubscriptionKeyIsASecret(t *testing.T) {
+	if !secret.InText("pvesubscription set pve1c-arm-0123456789") {
+		t.Error("the key is not recognised")
+	}
+}
