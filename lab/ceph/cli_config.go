@@ -19,6 +19,7 @@ var optionTypes = map[string]string{
 	"osd_pool_default_size": "uint", "osd_pool_default_min_size": "uint", "mon_osd_down_out_interval": "int",
 	"osd_scrub_sleep": "float", "osd_deep_scrub_interval": "float", "mon_allow_pool_delete": "bool", "osd_scrub_auto_repair": "bool",
 	"osd_mclock_override_recovery_settings": "bool", "auth_allow_insecure_global_id_reclaim": "bool", "mon_host": "str",
+	"bluestore_block_db_size": "size", "bluestore_block_wal_size": "size",
 	"mgr/dashboard/ssl": "bool", "mgr/dashboard/server_port": "int", "mgr/prometheus/server_port": "int", "mgr/balancer/active": "bool",
 }
 

@@ -152,6 +152,7 @@ func (k *call) osdRemove() error {
 	}
 	k.c.removeOSD(o.number)
 	if purge {
+		delete(k.c.store, o.keyEntry())
 		return k.say("purged osd.%d", o.number)
 	}
 	return k.say("removed osd.%d", o.number)

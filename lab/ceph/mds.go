@@ -68,7 +68,7 @@ func (n *Node) addMDS(v *vfs.View, k *Cluster, id string) (*mds, error) {
 	d := &mds{daemon: daemon{kind: "mds", id: id}, rank: -1}
 	n.do(k, func() {
 		d.gid = 4100 + 13*len(k.mds)
-		k.mds = append(k.mds, d)
+		k.mds = append(slices.DeleteFunc(k.mds, func(lost *mds) bool { return lost.id == id }), d)
 		k.fsEpoch++
 	})
 	n.addUnit(k, &d.daemon, mdsDir(id))

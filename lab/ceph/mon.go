@@ -70,17 +70,17 @@ func (c conf) sections(prefix string) []string {
 
 // monAddresses are those that a monitor will have: the given ones, or the one that the node has in the public network.
 func (n *Node) monAddresses(c conf, given string) ([]string, error) {
+	network := c["global"]["public_network"]
 	if given != "" {
 		list := perl.List(given)
 		for _, text := range list {
 			a, err := netip.ParseAddr(text)
-			if err != nil || !n.m.Owns(a) {
+			if err != nil || !n.m.Owns(a) || (network != "" && !slices.Contains(n.addresses(network), a)) {
 				return nil, fmt.Errorf("Specified monitor IP '%s' not configured or up on %s!", text, n.name) //nolint:revive,staticcheck // Proxmox's words
 			}
 		}
 		return list, nil
 	}
-	network := c["global"]["public_network"]
 	found := n.addresses(network)
 	switch {
 	case len(found) == 0:
@@ -265,7 +265,9 @@ func (n *Node) makeMgr(ctx context.Context, v *vfs.View, out io.Writer, id strin
 		return err
 	}
 	d := &mgr{daemon{kind: "mgr", id: id}}
-	n.do(k, func() { k.mgrs = append(k.mgrs, d) })
+	n.do(k, func() {
+		k.mgrs = append(slices.DeleteFunc(k.mgrs, func(lost *mgr) bool { return lost.id == id }), d)
+	})
 	n.addUnit(k, &d.daemon, "")
 	fmt.Fprintf(out, "Created symlink /etc/systemd/system/ceph-mgr.target.wants/ceph-mgr@%s.service -> /lib/systemd/system/ceph-mgr@.service\nstarting service 'ceph-mgr@%s.service'\n", id, id)
 	return n.start(ctx, &d.daemon)

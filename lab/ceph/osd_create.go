@@ -131,7 +131,7 @@ func (n *Node) makeOSDs(ctx context.Context, out io.Writer, k *Cluster, parts []
 	sides := map[string]disk.Volume{}
 	for _, part := range parts[1:] {
 		kind := strings.TrimSuffix(part.kind, "_dev")
-		size := cmp.Or(part.size, data.Size/map[string]int64{"db": 10, "wal": 100}[kind])
+		size := cmp.Or(part.size, n.configuredSize(k, kind), data.Size/map[string]int64{"db": 10, "wal": 100}[kind])
 		fmt.Fprintf(out, "creating block.%s on '%s'\n", kind, part.path)
 		side, err := n.makeSide(part, kind, size)
 		if err != nil {
@@ -157,6 +157,17 @@ func (n *Node) makeOSDs(ctx context.Context, out io.Writer, k *Cluster, parts []
 		}
 	}
 	return nil
+}
+
+// configuredSize is the size of a "db" or "wal" in Ceph's configuration, or 0.
+func (n *Node) configuredSize(k *Cluster, kind string) int64 {
+	option := "bluestore_block_" + kind + "_size"
+	var store map[string]string
+	n.do(k, func() { store = k.entries() })
+	file := readConf(n.m.FS.View, confPath)
+	text := cmp.Or(store["config/osd/"+option], store["config/global/"+option], file["osd"][option], file["global"][option])
+	size, _ := strconv.ParseInt(text, 10, 64) // 0 if it is not set
+	return size
 }
 
 // makeSide makes the place of a DB or WAL: in a new volume group on an empty disk, in Ceph's volume group that is there, or
@@ -190,6 +201,9 @@ func (n *Node) makeOSD(ctx context.Context, out io.Writer, k *Cluster, data disk
 			return errors.New("command 'ceph-volume lvm create' failed: exit code 1")
 		}
 		one = k.newOSD(uuid, class)
+		if encrypted {
+			k.store[one.keyEntry()] = "passphrase-of-" + uuid
+		}
 		return nil
 	})
 	if err != nil {
@@ -213,10 +227,8 @@ func (n *Node) fillOSD(ctx context.Context, out io.Writer, k *Cluster, one *osd,
 		volume.Group, data.Path, volume.Group, lv, volume.Group, lv)
 	n.tag(k, one, volume, sides, class, encrypted)
 	dir := "/var/lib/ceph/osd/ceph-" + one.id
-	for name, text := range map[string]string{"whoami": one.id, "fsid": uuid, "type": "bluestore", "ceph_fsid": k.fsid, "ready": "ready"} {
-		if err := write(n.m.FS.View, dir+"/"+name, text+"\n"); err != nil {
-			return err
-		}
+	if err := n.writeOSDFiles(k, one, dir); err != nil {
+		return err
 	}
 	links := map[string]string{"block": volume.Path}
 	for kind, side := range sides {
@@ -309,7 +321,7 @@ func (n *Node) osdDestroy(ctx context.Context, p *machine.Proc, o pvetool.Option
 		switch {
 		case one == nil:
 			return fmt.Errorf("no such OSD '%d'", id)
-		case one.node != nil && one.node != n:
+		case one.node != nil && one.node.name != n.name:
 			return fmt.Errorf("OSD osd.%d does not belong to node %s!", id, n.name) //nolint:revive,staticcheck // Proxmox's words
 		case one.in > 0:
 			return errors.New("osd is in use (in == 1)")

@@ -23,10 +23,19 @@ func numberOf(low, high int) pvetool.Option {
 	return pvetool.Option{Kind: pvetool.Int, Check: pvetool.Between(low, high)}
 }
 
+func checkTargetSize(value string) string {
+	unit := strings.TrimLeft(value, "0123456789.")
+	if unit == value || !slices.Contains([]string{"", "K", "M", "G", "T"}, unit) {
+		return "value does not match the regex pattern"
+	}
+	return ""
+}
+
 func poolOptions() map[string]pvetool.Option {
 	return map[string]pvetool.Option{
 		"size": numberOf(1, 7), "min_size": numberOf(1, 7), "pg_num": numberOf(1, 32768), "pg_num_min": numberOf(0, 32768), "crush_rule": {}, "application": enumOf("rbd", "cephfs", "rgw"),
-		"pg_autoscale_mode": enumOf("on", "off", "warn"), "target_size": {}, "target_size_ratio": {}, "add_storages": {Kind: pvetool.Bool}, "erasure-coding": {},
+		"pg_autoscale_mode": enumOf("on", "off", "warn"), "target_size": {Check: checkTargetSize},
+		"target_size_ratio": {}, "add_storages": {Kind: pvetool.Bool}, "erasure-coding": {},
 	}
 }
 

@@ -68,6 +68,18 @@ func (k *call) requireOSDRelease() error {
 	return nil
 }
 
+// entries are all that the monitors' store holds, with the configuration database.
+func (c *Cluster) entries() map[string]string {
+	all := maps.Clone(c.store)
+	for _, s := range c.config {
+		all["config/"+s.section+"/"+s.name] = s.value
+	}
+	return all
+}
+
+// keyEntry is where the store has the key of an encrypted OSD.
+func (o *osd) keyEntry() string { return "dm-crypt/osd/" + o.uuid + "/luks" }
+
 // storeCommands are those of the monitors' key-value store.
 func storeCommands() map[string]handler {
 	return map[string]handler{
@@ -79,8 +91,22 @@ func storeCommands() map[string]handler {
 			}
 			return k.say("key '%s' exists", k.arg(0))
 		},
+		"config-key get": func(k *call) error {
+			value, ok := k.c.entries()[k.arg(0)]
+			if !ok {
+				return refuse(syscall.ENOENT, "")
+			}
+			k.out.WriteString(value)
+			return nil
+		},
+		"config-key ls": func(k *call) error {
+			if k.format == "" {
+				k.format = "json-pretty"
+			}
+			return k.print(append([]string{}, slices.Sorted(maps.Keys(k.c.entries()))...), nil)
+		},
 		"config-key dump": func(k *call) error {
-			found := maps.Clone(k.c.store)
+			found := k.c.entries()
 			maps.DeleteFunc(found, func(key, _ string) bool { return !strings.HasPrefix(key, k.arg(0)) })
 			k.format = "json-pretty" // whatever was asked for
 			return k.print(found, nil)

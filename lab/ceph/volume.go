@@ -14,13 +14,18 @@ import (
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-// volumeProgram is ceph-volume: lvm list and lvm zap.
-func (n *Node) volumeProgram(_ context.Context, p *machine.Proc) int {
+// volumeProgram is ceph-volume: lvm list, lvm activate and lvm zap.
+func (n *Node) volumeProgram(ctx context.Context, p *machine.Proc) int {
 	args := slices.DeleteFunc(slices.Clone(p.Args()), func(a string) bool { return strings.HasPrefix(a, "--cluster") })
 	if len(args) > 1 && args[0] == "lvm" {
 		switch args[1] {
 		case "list":
 			return n.volumeList(p, args[2:])
+		case "activate":
+			if err := n.activate(ctx, p, args[2:]); err != nil {
+				return pvetool.Die(p, 1, "-->  RuntimeError: %v", err)
+			}
+			return 0
 		case "zap":
 			return n.volumeZap(p, args[2:])
 		}
