@@ -49,6 +49,7 @@ func assume(spec *lab.Spec, doc *runbooks.Document, o Options, formed ...lab.For
 			a.formed, a.storages, a.places["shared"] = &formed[i], formed[i].Files["storage.cfg"], sharedAddress+":"+sharedExport
 		}
 		if len(a.nodes) > 0 {
+			a.cephNetworks(doc)
 			a.all()
 		}
 		reloads = append(reloads, a.reloads...)
