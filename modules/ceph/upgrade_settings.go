@@ -86,12 +86,16 @@ func (u *upgrade) underNoout(restarts []module.Change) []module.Change {
 
 var ranksNote = lazy.Compile(`^max_mds=([1-9]\d*),allow_standby_replay=(true|false)$`)
 
+// despiteWarnings is what tentacle demands for a change of max_mds while a metadata server has any health warning, even
+// a muted or accepted one. Older releases accept the option too.
+const despiteWarnings = " --yes-i-really-mean-it"
+
 // restoreRanks refuses while metadata servers of two releases run, which ranks cannot be shared between.
 const restoreRanks = `versions=$(q mds metadata) || exit 1
 if [ "$(printf '%s\n' "$versions" | grep -o 'ceph version [0-9]*' | sort -u | wc -l)" -gt 1 ]; then
 	echo "metadata servers of two releases run: finish the upgrade first" >&2; exit 1
 fi
-q fs set "$1" max_mds "$2" && q fs set "$1" allow_standby_replay "$3"`
+q fs set "$1" max_mds "$2"` + despiteWarnings + ` && q fs set "$1" allow_standby_replay "$3"`
 
 // onOneRank reduces all file systems to one metadata server during the restarts. They share their standbys, so all go together.
 func (u *upgrade) onOneRank(restarts []module.Change) []module.Change {
@@ -113,7 +117,7 @@ func (u *upgrade) onOneRank(restarts []module.Change) []module.Change {
 		}
 		set, restore := u.around(setting{
 			key: key, note: note, args: []string{fs.Name, was[1], was[2]},
-			set: `q fs set "$1" allow_standby_replay false && q fs set "$1" max_mds 1`, restore: restoreRanks,
+			set: `q fs set "$1" allow_standby_replay false && q fs set "$1" max_mds 1` + despiteWarnings, restore: restoreRanks,
 			summary: "reduce CephFS " + fs.Name + " to one metadata server", state: "CephFS " + fs.Name + " is reduced to one metadata server",
 			reverting: fmt.Sprintf("restore max_mds %s and allow_standby_replay %s of CephFS %s", was[1], was[2], fs.Name),
 			byHand:    fmt.Sprintf("ceph fs set %[1]s max_mds %[2]s; ceph fs set %[1]s allow_standby_replay %[3]s", fs.Name, was[1], was[2]),

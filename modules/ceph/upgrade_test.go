@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -228,4 +229,10 @@ func TestUpgradeOfAnAbandonedCeph(t *testing.T) {
 		tgt.Fault(lab.Fault{Kind: "ceph-remains", Target: "pve1"})
 		require.ErrorContains(t, attempt(tgt, cephUpgradePackages(), toSquid), "no daemon on any node")
 	})
+}
+
+func TestRanksAreRestoredDespiteHealthWarnings(t *testing.T) {
+	u := upgrade{admin: "pve1", running: &ceph.Running{Filesystems: []ceph.MDSMap{{Name: "shared", MaxMDS: 2}}}}
+	reduce := u.onOneRank([]module.Change{{}})[0]
+	require.Contains(t, reduce.Undo.Command.Script, `max_mds "$2" --yes-i-really-mean-it`)
 }
