@@ -126,8 +126,13 @@ func (w *world) createFS(gate, name string, s fsSettings) (module.Change, bool) 
 		s.PGNum = &firstPGs
 	}
 	pgs := *cmp.Or(s.PGNum, new(proxmoxPGs))
+	if pgs >= 32 && pgs%4 != 0 {
+		w.refuse("", gate, fmt.Sprintf("pg_num is %d, and pveceph gives the metadata pool a quarter of that", pgs),
+			"a multiple of 4", "", "set pg_num to a power of two, such as 32 or 64")
+		return module.Change{}, false
+	}
 	made := loads{w.firstLoad(name+"_data", pgs), w.firstLoad(name+"_metadata", max(8, pgs/4))}
-	if !w.bears(gate, made...) {
+	if !w.bears(gate, made...) || !w.becomesActive(gate, name+"_data", poolSettings{}) {
 		return module.Change{}, false
 	}
 	argv := []string{"--name", name}

@@ -89,7 +89,7 @@ func cephInit() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_init", Summary: "Set up all of Ceph: packages, monitors, managers, OSDs, pools, CephFS, storages", Doc: initDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
-	}, onWorld(func(ctx context.Context, t module.Target, w *world, args initArgs) ([]module.Change, error) {
+	}, installing(func(ctx context.Context, t module.Target, w *world, args initArgs) ([]module.Change, error) {
 		return w.doneIfOpen(ctx, t, w.whole(t, args), &args.networks)
 	}))
 }
@@ -99,7 +99,7 @@ func cephInit() module.Module {
 func (w *world) whole(t module.Target, a initArgs) []module.Change {
 	hosts := hostsOf(t)
 	mons := w.monHosts(t, a.Mons, hosts)
-	changes := w.install(hosts, a.software)
+	changes := w.install(t, hosts, a.software)
 	changes = append(changes, w.initialise(w.fitted(a.networks, len(disksOf(t, a.Disks))), mons)...)
 	if len(w.refusals) > 0 || len(w.errs) > 0 {
 		return nil // what follows would only complain of the same
@@ -138,7 +138,7 @@ func (w *world) monHosts(t module.Target, named inventory.Refs, hosts []string) 
 	}
 	var with, without []string
 	for _, host := range hosts {
-		if _, ok := w.monOn(host); ok || w.will.mons[host] {
+		if _, ok := w.monOn(host); ok || w.will.mons[host] || w.hasLost(host, "mon") {
 			with = append(with, host)
 		} else {
 			without = append(without, host)
@@ -158,7 +158,7 @@ func (w *world) mdsHosts(t module.Target, a initArgs, mons []string) []string {
 	}
 	var with, without []string // in the inventory's order: that of mons changes when a monitor is created
 	for _, host := range w.nodes {
-		if _, has := w.daemonOn(host, "mds"); has && slices.Contains(mons, host) {
+		if _, has := w.daemonOn(host, "mds"); (has || w.hasLost(host, "mds")) && slices.Contains(mons, host) {
 			with = append(with, host)
 		} else if slices.Contains(mons, host) {
 			without = append(without, host)

@@ -24,11 +24,14 @@ var installDoc string
 
 // software is what to install, for ceph_install and ceph_init.
 type software struct {
-	Version        string        `hcl:"version,optional" doc:"The release of Ceph: quincy, reef or squid on Proxmox VE 8, squid or tentacle on 9. Without it, the release that the cluster has, else squid; on arm64 there is only tentacle." example:"\"squid\""`
+	Version        string        `hcl:"version,optional" doc:"The release of Ceph: quincy, reef or squid on Proxmox VE 8, squid or tentacle on 9. Without it, the release that the cluster has, else the one that another task names, else the default of Proxmox VE." example:"\"squid\""`
 	Repository     string        `hcl:"repository,optional" default:"enterprise" oneof:"enterprise no-subscription test manual" doc:"Where the packages come from. The enterprise repository needs a subscription on every node; manual leaves the sources alone."`
 	Experimental   bool          `hcl:"experimental,optional" doc:"Whether a release that Proxmox calls a technology preview may be installed."`
 	InstallTimeout time.Duration `hcl:"install_timeout,optional" default:"30m" min:"1m" doc:"How long the installation may take on a node."`
 }
+
+// ChosenRelease implements ceph.Chooser.
+func (s software) ChosenRelease() string { return s.Version }
 
 func (s software) validate() error {
 	if known := append(ceph.Offered(8, ""), ceph.Offered(9, "")...); s.Version != "" && !slices.Contains(known, s.Version) {
@@ -60,17 +63,16 @@ func cephInstall() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_install", Summary: "Install Ceph on nodes, all at once", Doc: installDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
-	}, onWorld(func(ctx context.Context, t module.Target, w *world, args installArgs) ([]module.Change, error) {
-		return w.done(t, w.install(hostsOf(t), args.software))
+	}, installing(func(ctx context.Context, t module.Target, w *world, args installArgs) ([]module.Change, error) {
+		return w.done(t, w.install(t, hostsOf(t), args.software))
 	}))
 }
 
 // install plans the installation on each host that lacks it. Nodes install beside each other.
-func (w *world) install(hosts []string, s software) []module.Change {
+func (w *world) install(t module.Target, hosts []string, s software) []module.Change {
 	var changes []module.Change
-	named := s.Version != ""
-	if !named {
-		s.Version = w.release()
+	if s.Version == "" {
+		s.Version = w.release(t, s.Repository)
 	}
 	for _, host := range hosts {
 		gate := "install Ceph on " + host
@@ -88,8 +90,11 @@ func (w *world) install(hosts []string, s software) []module.Change {
 		if w.will.installed[host] {
 			continue
 		}
-		if !named && len(changes) == 0 && s.Version == ceph.DefaultRelease && !w.Conf.Inited() && ceph.TentacleByDefault.In(w.states[host].Packages) {
-			w.warn(host, `no version is set, so Ceph %s is installed; Proxmox VE's default for new clusters is version = "tentacle"`, s.Version)
+		if !n.Installing {
+			w.checkSupply(t, host, gate, s)
+		}
+		if w.usesRBD() {
+			w.checkClient(host, gate, w.comingClient(host, s))
 		}
 		changes = append(changes, w.installChange(host, s))
 	}
@@ -116,23 +121,14 @@ func (w *world) needInstall(host, gate string) bool {
 	return false
 }
 
-// release is the release for a task that names none.
-func (w *world) release() string {
-	var daemons, clients, archs []string
-	for _, node := range w.nodes {
-		if n := w.local[node]; n != nil && n.Err == nil {
-			clients, archs = append(clients, n.Packages["ceph-common"]), append(archs, w.states[node].Arch)
-			if n.Installed() {
-				daemons = append(daemons, n.Packages["ceph-mon"])
-			}
-		}
-	}
-	return ceph.ReleaseFor(daemons, clients, archs...)
-}
-
 // offers checks that the node's pveceph can install what is wanted.
 func (w *world) offers(host, gate string, s software) bool {
 	version, installed := w.states[host].Version(), w.states[host].Packages
+	if s.Version == "" {
+		w.refuse(host, gate, "the nodes have a release of Ceph that pxrun does not know", "a known release",
+			"dpkg-query -W ceph-common", "update pxrun, or run pveceph install on the node")
+		return false
+	}
 	if offered := ceph.Offered(pve.Major(version), w.states[host].Arch); !slices.Contains(offered, s.Version) {
 		w.refuse(host, gate, fmt.Sprintf("Ceph %s on Proxmox VE %s", s.Version, version), "one of "+strings.Join(offered, ", "), "pveversion", "set version")
 		return false
@@ -166,8 +162,12 @@ func (w *world) installable(host, gate string, s software) bool {
 		return false
 	}
 	for _, other := range w.nodes {
-		if o := w.local[other]; other != host && o.Err == nil && o.Installed() && o.Release() != s.Version {
-			w.refuse(host, gate, fmt.Sprintf("%s has Ceph %s", other, o.Release()), "one release on all nodes", "ceph-mon --version", "set version to the installed one")
+		o := w.local[other]
+		version := o.Packages["ceph-mon"]
+		unlike := n.Installed() && pve.Major(version) != pve.Major(n.Packages["ceph-mon"]) // also for unknown releases
+		if other != host && o.Err == nil && o.Installed() && (unlike || o.Release() != s.Version) {
+			w.refuse(host, gate, fmt.Sprintf("%s has Ceph %s", other, cmp.Or(o.Release(), version)), "one release on all nodes",
+				"ceph-mon --version", "set version to the installed one")
 			return false
 		}
 	}
@@ -183,7 +183,7 @@ func (w *world) installChange(host string, s software) module.Change {
 	n := w.local[host]
 	c := module.Change{
 		ID: host + "/" + kindInstall, Host: host, Action: module.Create, Group: kindInstall, Summary: fmt.Sprintf("install Ceph %s on %s", s.Version, host),
-		Intent: makes{kind: kindInstall},
+		Intent: makes{kind: kindInstall, name: w.comingClient(host, s)},
 		After:  map[string]any{"ceph": s.Version, "repository": s.Repository},
 		Apply:  func(ctx context.Context, t module.Target) error { return s.install(ctx, t, host) },
 	}
@@ -195,15 +195,13 @@ func (w *world) installChange(host string, s software) module.Change {
 		c.Before = map[string]any{"state": ceph.InstallFlag + " was left behind by an installation that was cut off"}
 		c.Prose = []string{"state"}
 	}
-	if s.Repository != "manual" && (pve.RepoWish{Product: "ceph-" + s.Version, Kind: n.Repository}).Mirrored(n.Sources) {
+	enabled, _ := w.supplies[host].Newest("")
+	if s.Repository != "manual" && (pve.RepoWish{Product: "ceph-" + enabled, Kind: n.Repository}).Mirrored(n.Sources) {
 		remedy := `repository = "manual" keeps it`
 		if !ceph.ManualRepository.In(w.states[host].Packages) {
 			remedy = "to keep it, install Ceph's packages with apt first"
 		}
 		w.warn(host, "Ceph's repository is a mirror, which pveceph replaces with Proxmox's own; %s", remedy)
-	}
-	if s.Repository == "enterprise" && !n.Subscription {
-		w.warn(host, "the enterprise repository is wanted and there is no subscription: the download will be refused (401)")
 	}
 	return c
 }

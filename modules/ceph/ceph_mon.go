@@ -67,7 +67,7 @@ func (w *world) monitors(hosts []string, addresses map[string]netip.Addr, n *net
 			continue
 		}
 		if c, ok := w.monitor(host, addresses[host], n); ok {
-			changes = append(changes, w.plan([]module.Change{w.overOSDs(c)})...)
+			changes = append(changes, w.plan([]module.Change{w.replacingLost(w.overOSDs(c), "mon")})...)
 		}
 	}
 	if advice := ceph.MonAdvice(w.countMons()); advice != "" && !w.single() {
@@ -137,6 +137,8 @@ func (w *world) lacksMonitor(host string) bool {
 			w.find(host, "monitor "+id, finding.Failing,
 				"monitor %s runs and is not in the quorum (look: journalctl -u ceph-mon@%s -n 50)", id, id)
 		}
+	case listed && w.hasLost(host, "mon"):
+		return true
 	case listed:
 		w.refuse(host, gate, fmt.Sprintf("/etc/pve/ceph.conf lists a monitor %s, and the node has no %s", id, dir), "both or neither", "cat /etc/pve/ceph.conf; ls /var/lib/ceph/mon",
 			fmt.Sprintf("if its disk was lost: ceph mon remove %s, take [mon.%s] and its address out of /etc/pve/ceph.conf, then apply again", id, id))
@@ -165,10 +167,14 @@ func (w *world) monitor(host string, address netip.Addr, n *networks) (module.Ch
 			w.refuse(host, gate, fmt.Sprintf("no interface has %s", address), "the monitor's address on the node", "ip addr", "correct addresses")
 			return module.Change{}, false
 		}
+		if inside := w.choices(host, public); len(public) > 0 && !slices.Contains(inside, address.String()) {
+			w.refuse(host, gate, fmt.Sprintf("%s is outside Ceph's public network", address), "an address in that network",
+				"ip addr", "use "+strings.Join(inside, " or "))
+			return module.Change{}, false
+		}
 		argv = append(argv, "--mon-address", address.String())
 		after["address"] = address.String()
-	} else if many := w.choices(host, public); len(many) > 1 {
-		w.refuse(host, gate, "several addresses in the public network: "+strings.Join(many, ", "), "one that is the monitor's", "ip addr", fmt.Sprintf(`set addresses = { %s = "%s" } in a ceph_mon task, or mon_addresses in a ceph_init task`, host, many[0]))
+	} else if !w.hasOneAddressInEach(host, gate, public) {
 		return module.Change{}, false
 	}
 	return module.Change{
@@ -176,6 +182,25 @@ func (w *world) monitor(host string, address netip.Addr, n *networks) (module.Ch
 		Intent: makes{kind: kindMon},
 		Apply:  func(ctx context.Context, t module.Target) error { return makeMonitor(ctx, t, host, argv) },
 	}, true
+}
+
+// hasOneAddressInEach refuses unless pveceph can choose a monitor's addresses: it takes one from each public network.
+func (w *world) hasOneAddressInEach(host, gate string, public []netip.Prefix) bool {
+	for _, network := range public {
+		own := w.choices(host, []netip.Prefix{network})
+		if len(own) == 1 {
+			continue
+		}
+		saw := "several addresses in the public network: " + strings.Join(own, ", ")
+		if len(own) == 0 {
+			saw = "no address in the public network " + network.String()
+		}
+		fix := fmt.Sprintf(`set addresses = { %s = "%s" } in a ceph_mon task, or mon_addresses in a ceph_init task`,
+			host, w.choices(host, public)[0])
+		w.refuse(host, gate, saw, "one that is the monitor's", "ip addr", fix)
+		return false
+	}
+	return true
 }
 
 // choices are the node's addresses in some networks.

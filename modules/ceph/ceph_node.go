@@ -26,7 +26,7 @@ var nodeDoc string
 type nodeArgs struct {
 	Node   inventory.NodeRef `hcl:"node" doc:"The node whose machine is replaced." example:"cluster.lab.pve2"`
 	Step   string            `hcl:"step" oneof:"remove wipe verify" doc:"The step of the replacement."`
-	Wipe   bool              `hcl:"wipe,optional" doc:"Whether the disks of the removed OSDs may be erased without a question."`
+	Wipe   bool              `hcl:"wipe,optional" doc:"Whether the disks of the removed OSDs may be erased without a question. The step remove needs it for encrypted OSDs."`
 	Within time.Duration     `hcl:"within,optional" default:"24h" min:"1m" doc:"How long Ceph may take to copy the data."`
 }
 
@@ -60,7 +60,7 @@ func planNode(ctx context.Context, t module.Target, args nodeArgs) (changes []mo
 	switch {
 	case !w.answers("replace " + node + " in Ceph"):
 	case args.Step == "remove":
-		changes, err = w.withoutNode(ctx, t, node, args.Within)
+		changes, err = w.withoutNode(ctx, t, args)
 	case args.Step == "wipe":
 		changes, err = w.wipeOld(ctx, t, node, args.Wipe)
 	default:

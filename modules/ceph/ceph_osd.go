@@ -30,9 +30,9 @@ type diskBlock struct {
 	Node      inventory.Refs `hcl:"node" doc:"The node that the disk is in." example:"cluster.lab.pve1"`
 	Device    string         `hcl:"device" doc:"The disk or partition, by its path in /dev/disk/by-id." example:"\"/dev/disk/by-id/ata-A1\""`
 	DBDevice  string         `hcl:"db_device,optional" doc:"A faster disk or partition for the OSD's database, by its path in /dev/disk/by-id. Several OSDs may share it."`
-	DBSize    float64        `hcl:"db_size,optional" min:"1" doc:"Size of the database in GiB (default: a tenth of the disk)."`
+	DBSize    float64        `hcl:"db_size,optional" min:"1" doc:"Size of the database in GiB (default: bluestore_block_db_size, else a tenth of the disk)."`
 	WALDevice string         `hcl:"wal_device,optional" doc:"A disk or partition for the write-ahead log, by its path in /dev/disk/by-id."`
-	WALSize   float64        `hcl:"wal_size,optional" min:"0.5" doc:"Size of the log in GiB (default: a hundredth of the disk)."`
+	WALSize   float64        `hcl:"wal_size,optional" min:"0.5" doc:"Size of the log in GiB (default: bluestore_block_wal_size, else a hundredth of the disk)."`
 	Class     string         `hcl:"class,optional" doc:"The device class for CRUSH, such as ssd, nvme or hdd (default: detected by Ceph)."`
 	Encrypted bool           `hcl:"encrypted,optional" doc:"Whether the OSD is encrypted with a key that the monitors keep."`
 	Wipe      string         `hcl:"wipe,optional" doc:"Permission to wipe this disk: the token that the plan prints for its content. It permits nothing if the content differs." example:"\"ext4-3f9a1c2e\""`
@@ -42,7 +42,8 @@ type osdArgs struct {
 	Disks   []diskBlock   `hcl:"disk,block" doc:"A disk that should be an OSD (default: those that the inventory names for the task's hosts)."`
 	Ensure  string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether to create OSDs, or remove those in ids."`
 	IDs     []int         `hcl:"ids,optional" doc:"With ensure = \"absent\": the ids of the OSDs that should be removed. Their data moves to the others first." example:"[3]"`
-	Cleanup bool          `hcl:"cleanup,optional" doc:"With ensure = \"absent\": whether the disk is wiped, so that it can be used again."`
+	Cleanup bool          `hcl:"cleanup,optional" doc:"With ensure = \"absent\": whether the volumes are removed too, so that the disk can be used again."`
+	KeyLoss bool          `hcl:"allow_key_loss,optional" doc:"With ensure = \"absent\": permission to remove encrypted OSDs. A copy of each key stays in /etc/pve/priv/pxrun-keys."`
 	Start   bool          `hcl:"start_stopped,optional" doc:"Whether to start an OSD that was stopped manually. Otherwise it is only reported."`
 	UpWait  time.Duration `hcl:"up_timeout,optional" default:"5m" min:"30s" doc:"How long a new OSD may take until it is up."`
 	Drain   time.Duration `hcl:"drain_timeout,optional" default:"12h" min:"1m" doc:"With ensure = \"absent\": how long the data may take to move away from an OSD."`
@@ -174,6 +175,7 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 	var creates, mends []module.Change
 	disks = w.lasting(disks)
 	data := w.dataDisks(disks)
+	matched := map[int]bool{}
 	for _, d := range disks {
 		gate := fmt.Sprintf("create an OSD on %s", d.Device)
 		if !w.need(d.host, gate) {
@@ -194,6 +196,7 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		}
 		switch {
 		case m.Found == ceph.HasOSD:
+			matched[m.OSD] = true
 			mends = append(mends, w.mend(d, m.OSD, wishes.startStopped)...)
 		case (m.Found == ceph.Free || m.Found == ceph.Carries || m.Found == ceph.Cut) && !w.unused(d.host, gate, m.Disk):
 		case m.Found == ceph.Carries && !w.apart(d.host, gate, m.Disk, disks):
@@ -204,6 +207,9 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		default:
 			w.refuseDisk(d, m, gate)
 		}
+	}
+	if len(w.refusals) == 0 && len(w.errs) == 0 {
+		w.reportLostOSDs(disks, matched)
 	}
 	return append(w.plan(creates), mends...)
 }

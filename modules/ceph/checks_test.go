@@ -36,7 +36,7 @@ func TestWhereNoMetadataServerIsCreated(t *testing.T) {
 	for want, change := range map[string]func(*world){
 		"":                         func(*world) {},
 		"points to /srv/ceph.conf": func(w *world) { w.local["pve1"].Link = "/srv/ceph.conf" },
-		"lists a metadata server":  func(w *world) { w.Conf = ceph.ParseConf([]byte(global + "[mds.pve1]\n")) },
+		"lists a metadata server":  func(w *world) { w.Conf = ceph.ParseConf([]byte(global + "[mds.pve1]\nhost = pve2\n")) },
 		"there is no monitor yet":  func(w *world) { w.Conf, w.Answers = ceph.ParseConf([]byte(global)), false },
 	} {
 		w := healthy(t)

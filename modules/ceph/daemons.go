@@ -73,18 +73,19 @@ func (w *world) daemons(kind string, hosts []string, coming func(host string) bo
 		if !w.answers(gate) || !w.installed(host, gate) || !w.linked(host, gate) || !w.writable(host, gate) {
 			continue
 		}
-		if kind == "mds" && w.Conf.Has("mds", host) {
+		if kind == "mds" && w.Conf.Has("mds", host) && !w.hasLost(host, kind) {
 			w.refuse(host, gate, fmt.Sprintf("/etc/pve/ceph.conf lists a metadata server %s, and the node has no /var/lib/ceph/mds/ceph-%s", host, host), "both or neither",
 				"cat /etc/pve/ceph.conf; ls /var/lib/ceph/mds", "if it was lost with its disk: take its section out of /etc/pve/ceph.conf, then apply again")
 			continue
 		}
 		option := map[string]string{"mgr": "--id", "mds": "--name"}[kind]
 		argv := []string{"pveceph", kind, "create", option, host}
-		changes = append(changes, w.plan([]module.Change{{
+		c := module.Change{
 			ID: host + "/ceph-" + kind, Host: host, Action: module.Create, Summary: gate, After: map[string]any{words[kind]: host},
 			Intent: makes{kind: "ceph-" + kind},
 			Apply:  func(ctx context.Context, t module.Target) error { return makeDaemon(ctx, t, host, kind, argv) },
-		}})...)
+		}
+		changes = append(changes, w.plan([]module.Change{w.replacingLost(c, kind)})...)
 	}
 	return changes
 }

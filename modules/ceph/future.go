@@ -23,6 +23,7 @@ const (
 )
 
 // makes is the Intent of a change that creates something of a kind, or that moves hosts in the CRUSH map.
+// The name of an installation is the version that it brings, if that is known.
 type makes struct{ kind, name string }
 
 // copies is the Intent of the change that sets the defaults of new pools. nil leaves one to Proxmox VE.
@@ -37,8 +38,9 @@ type future struct {
 	osds                                map[string]int // by node
 	placed                              bool           // hosts are moved in the CRUSH map
 	rules, pools, filesystems, storages map[string]bool
-	loads                               map[string]load // by pool
-	removed                             map[string]bool // by the ID of the change
+	clients                             map[string]string // the version of Ceph, by node
+	loads                               map[string]load   // by pool
+	removed                             map[string]bool   // by the ID of the change
 }
 
 func newFuture() future {
@@ -46,6 +48,7 @@ func newFuture() future {
 	return future{
 		members: set(), installed: set(), mons: set(), mgrs: set(), mds: set(), osds: map[string]int{},
 		rules: set(), pools: set(), filesystems: set(), storages: set(), removed: set(), loads: map[string]load{},
+		clients: map[string]string{},
 	}
 }
 
@@ -75,6 +78,7 @@ func (f *future) add(c forecast.Change) {
 		f.placed = true
 	case kindInstall:
 		f.installed[c.Host] = true
+		f.clients[c.Host] = name
 	case kindInit:
 		f.inited = true
 		f.copies, _ = forecast.Value[copies](c)

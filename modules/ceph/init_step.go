@@ -233,20 +233,34 @@ func (w *world) sameDefaults(n networks) {
 
 // public and cluster are the networks of the cluster, that which is going to be made included.
 func (w *world) public(n *networks) []netip.Prefix {
-	if w.Conf.Inited() || n == nil {
-		return ceph.Networks(confOf(w).PublicNetwork)
+	if w.Conf.Inited() {
+		return ceph.Networks(w.Conf.PublicNetwork)
+	}
+	if n == nil {
+		return w.plannedNetwork(0)
 	}
 	return []netip.Prefix{n.Network.Masked()}
 }
 
 func (w *world) private(n *networks) []netip.Prefix {
-	if w.Conf.Inited() || n == nil {
-		return ceph.Networks(confOf(w).ClusterNetwork)
+	if w.Conf.Inited() {
+		return ceph.Networks(w.Conf.ClusterNetwork)
+	}
+	if n == nil {
+		return w.plannedNetwork(1)
 	}
 	if n.ClusterNetwork == nil {
 		return nil
 	}
 	return []netip.Prefix{n.ClusterNetwork.Masked()}
+}
+
+// plannedNetwork is the public (0) or cluster (1) network of the Ceph cluster that an earlier task creates.
+func (w *world) plannedNetwork(i int) []netip.Prefix {
+	if planned, _ := forecast.Last[forecast.CephNetworks](w.earlier); i < len(planned) {
+		return ceph.Networks(planned[i])
+	}
+	return nil
 }
 
 func confOf(w *world) *ceph.Conf {

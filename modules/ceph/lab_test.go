@@ -324,17 +324,6 @@ func TestLabInstallationThatIsCutOff(t *testing.T) {
 	})
 }
 
-func TestLabInstallationFromARepositoryThatRefuses(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		tgt := labOf(t, 1, nil)
-		changes, err := tgt.Plan(cephInstall(), `repository = "enterprise"`)
-		require.NoError(t, err)
-		require.ErrorContains(t, tgt.Apply(changes), `set repository = "no-subscription"`)
-		require.NotEmpty(t, tgt.Warnings())
-	})
-}
-
 func TestLabPoolsAndTheirDisks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

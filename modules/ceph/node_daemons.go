@@ -71,6 +71,14 @@ f=/etc/pve/ceph.conf
 [ "$(sha256sum <$f)" = "$1  -" ] || { echo "$f has changed meanwhile" >&2; exit 1; }
 cat >$f.pxrun && mv $f.pxrun $f`
 
+func replaceConf(ctx context.Context, t module.Target, host string, before []byte, after string) error {
+	_, err := members.Exec(ctx, t, host, transport.Command{
+		Script: confScript, Argv: []string{fmt.Sprintf("%x", sha256.Sum256(before))},
+		Stdin: []byte(after), Mutates: true, Timeout: quickTimeout,
+	})
+	return err
+}
+
 // dropDaemons ends with what a plan can see, so that a cut leaves nothing behind.
 func dropDaemons(ctx context.Context, t module.Target, actor, node string, mons map[string]netip.Addr) error {
 	r, err := members.Exec(ctx, t, actor, transport.Command{Argv: []string{"cat", "/etc/pve/ceph.conf"}, Timeout: quickTimeout})
@@ -86,11 +94,8 @@ func dropDaemons(ctx context.Context, t module.Target, actor, node string, mons 
 			return err
 		}
 	}
-	_, err = members.Exec(ctx, t, actor, transport.Command{
-		Script: confScript, Argv: []string{fmt.Sprintf("%x", sha256.Sum256(r.Stdout))},
-		Stdin: []byte(ceph.ConfWithout(string(r.Stdout), node, mons)), Mutates: true, Timeout: quickTimeout,
-	})
-	if err != nil {
+	after := ceph.ConfWithout(string(r.Stdout), node, mons, "mgr", "mds")
+	if err := replaceConf(ctx, t, actor, r.Stdout, after); err != nil {
 		return fmt.Errorf("%s: remove %s from ceph.conf: %s", actor, node, said(err))
 	}
 	for _, id := range slices.Sorted(maps.Keys(mons)) {

@@ -18,7 +18,8 @@ import (
 const fromSite = "; only the site brings it back"
 
 // withoutNode plans to remove all that Ceph has of a node. The node is off by then, so all is done from another one.
-func (w *world) withoutNode(ctx context.Context, t module.Target, node string, within time.Duration) ([]module.Change, error) {
+func (w *world) withoutNode(ctx context.Context, t module.Target, args nodeArgs) ([]module.Change, error) {
+	node := string(args.Node)
 	mons, err := w.monitorsOf(ctx, t, node)
 	if err != nil {
 		return nil, err
@@ -39,8 +40,9 @@ func (w *world) withoutNode(ctx context.Context, t module.Target, node string, w
 			when = "while the other hosts serve all data with one replica less"
 		}
 		add("osds", fmt.Sprintf("purge osd.%s of %s, %s; only the site brings OSDs back", strings.Join(idWords(own), ", osd."), node, when),
-			func(ctx context.Context, t module.Target) error { return purgeAll(ctx, t, w.From, node, within) })
+			func(ctx context.Context, t module.Target) error { return purgeAll(ctx, t, w.From, node, args.Within) })
 		changes[0].Facts = []any{idWords(own)}
+		changes[0] = w.guardKeys(changes[0], "wipe", args.Wipe, own...)
 	}
 	if _, ok := w.Map.Bucket(node); ok {
 		add("bucket", "remove "+node+" from the CRUSH map"+fromSite, func(ctx context.Context, t module.Target) error {

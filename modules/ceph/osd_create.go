@@ -29,7 +29,8 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 	w.reaches(d.host, gate, "cluster network", w.private(n))
 	after := map[string]any{"disk": m.Disk.Describe(), "device": d.Device}
 	partitions := m.Disk.IsPartition()
-	for _, part := range d.sides(m.Disk) {
+	sides := w.sides(d, m.Disk)
+	for _, part := range sides {
 		if part.device == "" {
 			continue
 		}
@@ -38,11 +39,9 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 			w.refuse(d.host, gate, fmt.Sprintf("%s, for the OSD's %s, is to be an OSD itself", part.device, part.word), "a disk for databases alone", "ls -l "+byID, "name another disk")
 			continue
 		}
-		if ok && on.IsPartition() {
-			partitions = true
-			w.promise(d.host, gate, on, part)
-		}
 		if ok {
+			partitions = partitions || on.IsPartition()
+			w.promise(d.host, gate, on, part)
 			after[part.word] = fmt.Sprintf("%s (%s)", part.device, on.Describe())
 		}
 	}
@@ -58,7 +57,7 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 	c := module.Change{
 		ID: d.host + "/" + kindOSD + "/" + path.Base(d.Device), Host: d.host, Action: module.Create, Group: kindOSD,
 		Summary: fmt.Sprintf("create an OSD from %s on %s", path.Base(d.Device), d.host), After: after,
-		Intent: forecast.Several{makes{kind: kindOSD}, forecast.Disks{Names: []string{d.Device}}},
+		Intent: forecast.Several{makes{kind: kindOSD}, forecast.Disks{Names: []string{d.Device}}, sides},
 	}
 	c.Impact.Disks = []string{"OSD: " + path.Base(d.Device)}
 	for _, device := range []string{d.DBDevice, d.WALDevice} {

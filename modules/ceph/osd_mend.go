@@ -24,6 +24,8 @@ func (w *world) mend(d disk, id int, startStopped bool) []module.Change {
 		w.find(d.host, name, finding.Stopped, "osd.%d is down and cannot come up: %s", id, w.heldDown(o))
 	case !o.Up && here && (daemon.Unit.Active == "failed" || daemon.Unit.Active == "inactive" || o.Host == "" && o.NeverIn()):
 		changes = append(changes, w.startOSD(d.host, id))
+	case !o.Up && !here && w.local[d.host].Unread["daemons"] == "":
+		changes = w.activateOSD(d.host, o)
 	case !o.Up:
 		w.find(d.host, name, finding.Stopped,
 			"osd.%d is down (look: systemctl status ceph-osd@%d; journalctl -u ceph-osd@%d -n 50)", id, id, id)
@@ -76,14 +78,18 @@ func (w *world) startOSD(host string, id int) module.Change {
 		if err := start(ctx, t); err != nil {
 			return err
 		}
-		return await(ctx, t, fmt.Sprintf("osd.%d is up", id), host, daemonTimeout, func(c *ceph.Cluster) string {
-			if o, _ := c.Map.OSD(id); !o.Up {
-				return fmt.Sprintf("osd.%d is down (look: journalctl -u ceph-osd@%d -n 50)", id, id)
-			}
-			return ""
-		})
+		return awaitOSD(ctx, t, host, id)
 	}
 	return c
+}
+
+func awaitOSD(ctx context.Context, t module.Target, host string, id int) error {
+	return await(ctx, t, fmt.Sprintf("osd.%d is up", id), host, daemonTimeout, func(c *ceph.Cluster) string {
+		if o, _ := c.Map.OSD(id); !o.Up {
+			return fmt.Sprintf("osd.%d is down (look: journalctl -u ceph-osd@%d -n 50)", id, id)
+		}
+		return ""
+	})
 }
 
 // classChange moves an OSD to another device class. Data moves where rules ask for classes.

@@ -5,8 +5,11 @@ import (
 	_ "embed"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 //go:embed osd_prepare.sh
@@ -25,25 +28,53 @@ type side struct {
 	size         int64
 }
 
-func (d disk) sides(data *ceph.Disk) []side {
+// taken is the space that it needs on its device.
+func (s side) taken() int64 { return (s.size + extent - 1) / extent * extent }
+
+func (w *world) sides(d disk, data *ceph.Disk) []side {
 	return []side{
-		{"database", d.DBDevice, "db_size", cmp.Or(int64(d.DBSize*gib), data.Size/10)},
-		{"log", d.WALDevice, "wal_size", cmp.Or(int64(d.WALSize*gib), data.Size/100)},
+		{"database", d.DBDevice, "db_size", cmp.Or(int64(d.DBSize*gib), w.configuredSize("db"), data.Size/10)},
+		{"log", d.WALDevice, "wal_size", cmp.Or(int64(d.WALSize*gib), w.configuredSize("wal"), data.Size/100)},
 	}
 }
 
-// promise takes the space for a database or log from a partition, or refuses. Proxmox VE does not fit the size to it.
+// configuredSize is the size that Ceph's configuration gives a "db" or "wal" after the earlier tasks, or 0.
+func (w *world) configuredSize(part string) int64 {
+	option := "bluestore_block_" + part + "_size"
+	planned := map[string]string{}
+	for c, object := range forecast.Each[forecast.Object](w.earlier) {
+		if section, matches := strings.CutSuffix(object.Key, " "+option); matches && object.Kind == settings.Name {
+			fields, _ := forecast.Value[forecast.Fields](c)
+			planned[section] = fields["value"]
+		}
+	}
+	return w.ConfiguredSize(option, planned)
+}
+
+// promise takes the space for a database or log from a device, or refuses. Proxmox VE does not fit the size to it.
 func (w *world) promise(host, gate string, on *ceph.Disk, s side) {
 	free := on.Size - extent - w.promised[on]
-	for _, volume := range on.Below {
-		free -= volume.Size
+	earlier := w.earlier.On(host)
+	for _, planned := range forecast.Each[[]side](earlier) {
+		for _, other := range planned {
+			if device, _ := w.local[host].Device(other.device); device == on {
+				free -= other.taken()
+			}
+		}
 	}
-	needed := (s.size + extent - 1) / extent * extent
+	// The removal of an OSD may free its volumes. The run plans this task again after it.
+	mayFree := earlier.Some(func(c forecast.Change) bool { return c.Does(forecast.Ceph) && c.Action == module.Delete })
+	for _, volume := range on.Below {
+		if !mayFree {
+			free -= volume.Size
+		}
+	}
+	needed := s.taken()
 	if needed > free {
 		saw := fmt.Sprintf("the OSD's %s takes %s, and %s has %s left",
 			s.word, ceph.Bytes(s.size), s.device, ceph.Bytes(max(free, 0)))
 		w.refuse(host, gate, saw, "space for it", "lsblk "+on.Path,
-			"name a larger partition, or set a smaller "+s.argument+" in the task's disk blocks")
+			"name a larger device, or set a smaller "+s.argument+" in the task's disk blocks")
 		return
 	}
 	w.promised[on] += needed

@@ -37,7 +37,7 @@ func (w *world) withoutOSDs(args osdArgs) []module.Change {
 	for _, id := range there {
 		o, _ := w.Map.OSD(id)
 		if o.Host == "" && !o.Up {
-			changes = append(changes, w.purge(o))
+			changes = append(changes, w.guardKeys(w.purge(o), "allow_key_loss", args.KeyLoss, o))
 			continue
 		}
 		host := w.hostOf(o)
@@ -48,7 +48,7 @@ func (w *world) withoutOSDs(args osdArgs) []module.Change {
 		if !w.need(host, gate) || !w.writable(host, gate) {
 			continue
 		}
-		changes = append(changes, w.removal(host, o, args))
+		changes = append(changes, w.guardKeys(w.removal(host, o, args), "allow_key_loss", args.KeyLoss, o))
 	}
 	return changes
 }

@@ -236,7 +236,6 @@ func TestWarnings(t *testing.T) {
 		{"fewer hosts than copies", cephPool(), "name = \"new\"\nsize = 4", nil, "keeps 4 copies, each on a host of its own, and there are 3"},
 		{"fewer hosts than pieces", cephPool(), "name = \"new\"\nerasure_coding {\n  k = 3\n  m = 1\n}", nil, "pool new needs 4 hosts with OSDs"},
 		{"two monitors", cephMon(), `nodes = ["pve1", "pve2"]`, func(s *site) { *s = *fresh(s.tb); s.confMons, s.quorum = nil, nil }, "two monitors"},
-		{"no subscription", cephInstall(), "", func(s *site) { *s = *newSite(s.tb, "pve1"); s.nodes["pve1"].sub = false }, "there is no subscription"},
 		{"another repository", cephInstall(), `repository = "enterprise"`, func(s *site) { s.nodes["pve2"].repo = "no-subscription" }, "Ceph's repository is no-subscription, wanted enterprise"},
 		{"an OSD without a host", cephOSD(), "disk {\n  node = \"pve1\"\n  device = \"" + byIDOf("pve1", "sdb") + "\"\n}", func(s *site) { s.osds = append(s.osds, fakeOSD{id: 9}) }, "osd.9 is allocated and belongs to no host"},
 		{"an OSD that is out", cephOSD(), "disk {\n  node = \"pve1\"\n  device = \"" + byIDOf("pve1", "sdb") + "\"\n}", func(s *site) { s.osds[0].in = false }, "osd.0 is out"},
@@ -330,8 +329,13 @@ func TestANewNodeGetsTheReleaseOfItsCluster(t *testing.T) {
 	s := newSite(t, "pve1", "pve2")
 	s.nodes["pve1"].release, s.nodes["pve2"].release = "9.2.11", "9.2.11"
 	fresh := s.target()
-	require.Equal(t, "install Ceph squid on pve1", testkit.Plan(t, cephInstall(), fresh, `repository = "test"`)[0].Summary)
-	require.Contains(t, strings.Join(fresh.Warnings(), ""), `version = "tentacle"`)
+	require.Equal(t, "install Ceph tentacle on pve1", testkit.Plan(t, cephInstall(), fresh, `repository = "test"`)[0].Summary)
+
+	s.nodes["pve1"].ceph = "19.2.3-pve2"
+	require.Equal(t, "install Ceph squid on pve2", testkit.Plan(t, cephInstall(), s.target(), "")[0].Summary)
+
+	s.nodes["pve1"].ceph = "21.2.0-pve1"
+	require.Contains(t, refused(t, cephInstall(), s.target(), ""), "pxrun does not know")
 
 	s.nodes["pve1"].ceph = "20.2.0-pve1"
 	require.Equal(t, []string{"install Ceph tentacle on pve2"}, testkit.Summaries(testkit.Plan(t, cephInstall(), s.target(), "")))

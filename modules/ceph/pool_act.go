@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -59,7 +61,7 @@ func (w *world) createPool(gate, name string, s poolSettings) (module.Change, bo
 		s.PGNum = s.PGNumMin
 	}
 	made, ok := w.admitsNew(gate, name, s)
-	if !ok {
+	if !ok || !w.becomesActive(gate, name, s) {
 		return module.Change{}, false
 	}
 	number("pg_num", s.PGNum)
@@ -67,7 +69,7 @@ func (w *world) createPool(gate, name string, s poolSettings) (module.Change, bo
 	option("pg_autoscale_mode", cmp.Or(s.Autoscale, "on"))
 	option("application", cmp.Or(s.Application, "rbd"))
 	if s.TargetSize != "" {
-		option("target_size", s.TargetSize)
+		option("target_size", proxmoxSize(s.TargetSize))
 	}
 	if s.TargetRatio != nil {
 		option("target_size_ratio", strconv.FormatFloat(*s.TargetRatio, 'g', -1, 64))
@@ -93,6 +95,17 @@ func (w *world) createPool(gate, name string, s poolSettings) (module.Change, bo
 		Intent: forecast.Several{makes{kind: kindPool, name: name}, made},
 		Apply:  func(ctx context.Context, t module.Target) error { return makePool(ctx, t, actor, name, argv, s) },
 	}, true
+}
+
+var shortSize = lazy.Compile(`^[0-9.]+[KMGT]?$`)
+
+// proxmoxSize spells a size as pveceph takes it: with a unit of one capital letter, or in bytes.
+func proxmoxSize(text string) string {
+	if shortSize.MatchString(text) {
+		return text
+	}
+	bytes, _ := input.Size(text) // checked by validate
+	return strconv.FormatInt(bytes, 10)
 }
 
 // parameters are the API's form of pveceph's options, which come in pairs of name and value.

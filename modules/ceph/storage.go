@@ -58,6 +58,9 @@ func (w *world) storage(id, kind, key string, want map[string]string, order []st
 	if !w.need(actor, gate) || !w.writable(actor, gate) {
 		return nil
 	}
+	if kind == "rbd" {
+		w.checkClients(gate)
+	}
 	argv := []string{"pvesm", "add", kind, id}
 	after := map[string]any{"storage": id, "type": kind}
 	options := forecast.Fields{"type": kind}
@@ -69,6 +72,11 @@ func (w *world) storage(id, kind, key string, want map[string]string, order []st
 		ID: actor + "/" + kindStorage + "/" + id, Host: actor, Action: module.Create, Summary: gate, After: after,
 		Intent: forecast.Several{makes{kind: kindStorage, name: id}, forecast.Storage{ID: id, Options: options}},
 		Apply: func(ctx context.Context, t module.Target) error {
+			if kind == "rbd" && len(w.will.installed) > 0 {
+				if err := recheckClients(ctx, t, gate); err != nil {
+					return err
+				}
+			}
 			failed := work(ctx, t, actor, tool("ceph-storage-"+id, daemonTimeout, argv...))
 			c, err := readCluster(ctx, t, actor)
 			if err != nil {

@@ -43,7 +43,10 @@ type world struct {
 	// limit reads how many placement groups an OSD may hold. It is asked only when a pool is made or grows.
 	limit func() (int, error)
 
-	// promised are the bytes that planned databases and logs take of a partition.
+	// supplies are read for the nodes on which the task may install Ceph.
+	supplies map[string]ceph.Supply
+
+	// promised are the bytes that the task's databases and logs take of a device.
 	promised map[*ceph.Disk]int64
 
 	writes   []precheck.Write

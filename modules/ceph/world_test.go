@@ -180,6 +180,9 @@ func (c *fakeConn) Run(_ context.Context, cmd transport.Command) (transport.Resu
 		return reply(s.cluster(c.n))
 	case strings.Contains(cmd.Script, "\nc disks 10 lsblk"):
 		return reply(c.n.local())
+	case strings.Contains(cmd.Script, "pvesubscription get"):
+		status := map[bool]string{true: "active", false: "notfound"}[c.n.sub]
+		return reply(frames("subscription", "status: "+status, 0, "sources", "", 0, "candidate", "", 0))
 	case strings.Contains(cmd.Script, "/proc/self/mountinfo"): // nobody needs a disk
 		return reply(frames("mounts", "", 0, "node", c.n.name, 0, "accounts", "", 0, "tables", "", 0, "units", "", 0,
 			"storages", "", 0, "guests", "", 0, "devices", "{}", 0, "groups", "", 0, "keys", "", 0))
@@ -280,9 +283,6 @@ func (n *fake) local() string {
 	}
 	if n.flag {
 		here += "/run/pve-ceph-install-flag\n"
-	}
-	if n.sub {
-		here += "/etc/subscription\n"
 	}
 	if n.link != "" {
 		here += "link " + n.link + "\n"

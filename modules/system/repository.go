@@ -43,6 +43,9 @@ func (repositoryArgs) Traits() traits.Traits {
 	return traits.Traits{Topic: traits.Nodes, Rank: 5, Effects: forecast.Sources}
 }
 
+// ChosenRelease implements ceph.Chooser.
+func (a repositoryArgs) ChosenRelease() string { return a.CephRelease }
+
 // Validate checks what belongs together.
 func (a repositoryArgs) Validate() error {
 	switch {
@@ -198,11 +201,17 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 	if slices.ContainsFunc(a.wishes(s), enterprise) && s.subscription != "active" {
 		add("the subscription is "+s.subscription, "an active one: without it the enterprise repositories answer 401 and apt-get update fails", "pvesubscription get", `pvesubscription set KEY, or "no-subscription"`)
 	}
+	if client := s.packages["ceph-common"]; a.Ceph != "" && ceph.TooNew(client) {
+		add("Ceph "+client+" is installed", "a release of Ceph that pxrun knows", "dpkg-query -W ceph-common",
+			"update pxrun, or remove ceph from this task")
+		return out
+	}
 	if offered := ceph.Offered(major, s.arch); a.Ceph != "" && !slices.Contains(offered, a.CephRelease) {
 		add(fmt.Sprintf("ceph_release is %q", a.CephRelease), fmt.Sprintf("one that Proxmox VE %d has: %s", major, strings.Join(offered, ", ")), "", "correct ceph_release")
 	}
 	for _, name := range cephDaemons {
-		if have := ceph.ReleaseOf(s.packages[name]); a.Ceph != "" && have != "" && have != a.CephRelease {
+		if have := ceph.ReleaseOf(s.packages[name]); a.Ceph != "" && s.packages[name] != "" && have != a.CephRelease {
+			have = cmp.Or(have, "a release that pxrun does not know")
 			add(fmt.Sprintf("%s %s is installed, which is %s", name, s.packages[name], have), "the repository of the release that is installed", "dpkg-query -W ceph-mon ceph-osd", "set ceph_release to the installed release; a Ceph release upgrade is a separate procedure")
 			break
 		}

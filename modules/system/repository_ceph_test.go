@@ -12,3 +12,10 @@ func TestRepositoryFollowsTheInstalledCeph(t *testing.T) {
 		require.Equal(t, want, repositoryState{packages: installed}.cephRelease())
 	}
 }
+
+func TestTheRepositoryOfAnUnknownCephIsNotChanged(t *testing.T) {
+	for _, name := range []string{"ceph-osd", "ceph-common"} {
+		s := repositoryState{codename: "trixie", packages: map[string]string{"pve-manager": "9.2.11", name: "21.2.0-pve1"}}
+		require.ErrorContains(t, repositoryArgs{Ceph: "test", CephRelease: "tentacle"}.refuse("pve1", s), "21.2.0")
+	}
+}

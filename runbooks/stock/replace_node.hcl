@@ -39,7 +39,7 @@ runbook "replace_node" {
   argument "wipe_osds" {
     type        = bool
     default     = false
-    description = "Erase the disks of the node's removed OSDs without asking"
+    description = "Erase the disks of the node's removed OSDs without asking; required for encrypted OSDs"
   }
 
   # Overrides, by exact name.
@@ -129,6 +129,7 @@ runbook "replace_node" {
     when   = task.state.leaving
     step   = "remove"
     node   = arg.node
+    wipe   = arg.wipe_osds
     within = arg.ceph_within
   }
 

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/stretchr/testify/require"
 )
 
@@ -42,12 +44,19 @@ task "user" "on" {
 func TestAPoolCanHoldTheStorageThatCephIsAboutToAdd(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newSite(t, 0)
+		s := newSiteWith(t, 0, 2, func(spec *lab.Spec, _ *lab.Formed) {
+			spec.Hosts[0].Disks = []disk.Spec{{ID: "ata-A"}}
+		})
 		defer s.close()
 		s.declare(`
 task "ceph_init" "ceph" {
   network    = "192.0.2.0/24"
   repository = "no-subscription"
+  min_size   = 1
+  disk {
+    node   = "pve1"
+    device = "/dev/disk/by-id/ata-A"
+  }
   fs "files" { storage = true }
 }
 task "pool" "prod" { storages = ["files"] }

@@ -32,6 +32,8 @@ type Cluster struct {
 	Rules       []Rule
 	Filesystems []Filesystem
 
+	// store is the answer to askStore.
+	store map[string]string
 	// unable says that the node did not ask the monitors at all.
 	unable bool
 }
@@ -52,8 +54,9 @@ var clusterProbe = transport.Command{Timeout: clusterTimeout, Script: frame.Scri
 	frame.Read{Name: "keyring", Seconds: readSeconds, Command: "ls /etc/pve/priv/ceph.client.admin.keyring", Pmxcfs: true},
 	frame.Read{Name: "storages", Seconds: readSeconds, Command: "cat /etc/pve/storage.cfg", Pmxcfs: true},
 	frame.Read{Name: "firewall", Seconds: readSeconds, Command: "grep -isE '^ *enable: *[1-9]' /etc/pve/firewall/cluster.fw", Pmxcfs: true},
-	frame.Read{Name: "ceph", Seconds: cephSeconds, Pmxcfs: true, Command: `sh -c '` + IfAble + askAtOnce + `
-: | q status -s | q dump osd dump | q tree osd tree | q metadata osd metadata | q rules osd crush rule dump | q fs fs ls; echo; echo "#end"'`},
+	frame.Read{Name: "ceph", Seconds: cephSeconds, Pmxcfs: true, Command: `sh -c '` + IfAble + askStore + askAtOnce + `
+: | q status -s | q dump osd dump | q tree osd tree | q metadata osd metadata | q rules osd crush rule dump | q fs fs ls |
+	store; echo; echo "#end"'`},
 )}
 
 // ProbeCluster is the command that ReadCluster runs: the same text each time.
@@ -167,6 +170,7 @@ func (c *Cluster) conversation(a frame.Answer) {
 		c.Silence = "the monitors' answer makes no sense: " + err.Error()
 		return
 	}
+	c.store = parseStore(parts["store"])
 	c.Answers = true
 }
 
@@ -177,7 +181,7 @@ func splitAnswers(text string) (parts map[string]string, failed *frame.Answer, e
 		head, body, _ := strings.Cut(part, "\n")
 		name, status, _ := strings.Cut(strings.TrimSpace(head), " ")
 		switch name {
-		case "status", "dump", "tree", "metadata", "rules", "fs":
+		case "status", "dump", "tree", "metadata", "rules", "fs", "store":
 			parts[name] = body
 			if rc, err := strconv.Atoi(status); err == nil && rc != 0 && failed == nil {
 				failed = &frame.Answer{Text: []byte(body), RC: rc}

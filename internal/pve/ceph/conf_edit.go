@@ -22,9 +22,9 @@ func (c *Conf) DaemonsOn(kind, node string) []string {
 	return slices.DeleteFunc(c.Daemons(kind), func(id string) bool { return cmp.Or(c.sections[kind+"."+id]["host"], id) != node })
 }
 
-// ConfWithout is the text of ceph.conf without the sections of a node's daemons, and without its monitors in mon_host. mons
-// are those by id, each with its address if the caller knows it.
-func ConfWithout(text, node string, mons map[string]netip.Addr) string {
+// ConfWithout is the text of ceph.conf without a node's monitors, also in mon_host, and without the sections of its daemons
+// of some other kinds. mons are the monitors by id, each with its address if the caller knows it.
+func ConfWithout(text, node string, mons map[string]netip.Addr, kinds ...string) string {
 	conf := ParseConf([]byte(text))
 	var heads []string
 	var addresses []netip.Addr
@@ -32,7 +32,7 @@ func ConfWithout(text, node string, mons map[string]netip.Addr) string {
 		written, _ := netip.ParseAddr(conf.sections["mon."+id]["public_addr"]) // it may have none
 		heads, addresses = append(heads, "[mon."+id+"]"), append(addresses, cmp.Or(known, written))
 	}
-	for _, kind := range []string{"mgr", "mds"} {
+	for _, kind := range kinds {
 		for _, id := range conf.DaemonsOn(kind, node) {
 			heads = append(heads, "["+kind+"."+id+"]")
 		}
@@ -44,7 +44,7 @@ func ConfWithout(text, node string, mons map[string]netip.Addr) string {
 			}
 		}
 		name, _, _ := strings.Cut(host, ".")
-		return name == node
+		return name == node && len(mons) > 0
 	}
 	var out strings.Builder
 	skip := false

@@ -46,5 +46,5 @@ var newCipherSince = map[string]string{"squid": "19.2.6", "tentacle": "20.2.4"}
 // HasNewCipher reports whether a version of Ceph knows the new cipher.
 func HasNewCipher(version string) bool {
 	since, ok := newCipherSince[ReleaseOf(version)]
-	return ok && pve.CompareVersions(version, since) >= 0
+	return TooNew(version) || (ok && pve.CompareVersions(version, since) >= 0)
 }

@@ -48,6 +48,9 @@ func MatchDisk(n *Node, m *OSDMap, fsid, byID string) Match {
 			return n.matchOSD(m, fsid, d, id)
 		}
 	}
+	if o, found := n.unlisted(m, d); found {
+		return n.matchOSD(m, fsid, d, o.ID)
+	}
 	if len(on) > 0 {
 		// Those of OSDs that the cluster knows are its data as much as the OSDs are; unasked, it may know any.
 		found := Match{Found: Carries, Disk: d, Look: "ceph-volume lvm list"}
@@ -66,6 +69,20 @@ func MatchDisk(n *Node, m *OSDMap, fsid, byID string) Match {
 		return Match{Found: Carries, Disk: d, Saw: strings.Join(what, "; "), Look: look}
 	}
 	return Match{Found: Free, Disk: d, Look: look}
+}
+
+// unlisted finds an OSD of the cluster by the name of its volume. A reinstalled node has no ceph-volume to list it.
+func (n *Node) unlisted(m *OSDMap, d *Disk) (OSD, bool) {
+	if m == nil || n.Packages["ceph-volume"] != "" {
+		return OSD{}, false
+	}
+	for _, o := range m.OSDs {
+		named := func(b *Disk) bool { return strings.HasSuffix(unmapped(b.Name), "/osd-block-"+o.UUID) }
+		if slices.ContainsFunc(d.All(), named) {
+			return o, true
+		}
+	}
+	return OSD{}, false
 }
 
 // obstacles lists why a device is not free.

@@ -24,14 +24,13 @@ type Node struct {
 	// Unread are reads that failed although the thing is there, with the reason.
 	Unread map[string]string
 
-	Packages     map[string]string // ceph and its parts, to their versions
-	Binary       bool              // /usr/bin/ceph-mon: ceph-common is on every node and proves nothing
-	Flag         bool              // InstallFlag is there
-	Installing   bool              // pveceph install runs
-	Audit        string            // what dpkg --audit complains of; read only while the flag is there
-	Subscription bool
-	Repository   string
-	Sources      pve.SourceFiles // the files that pveceph install overwrites
+	Packages   map[string]string // ceph and its parts, to their versions
+	Binary     bool              // /usr/bin/ceph-mon: ceph-common is on every node and proves nothing
+	Flag       bool              // InstallFlag is there
+	Installing bool              // pveceph install runs
+	Audit      string            // what dpkg --audit complains of; read only while the flag is there
+	Repository string
+	Sources    pve.SourceFiles // the files that pveceph install overwrites
 	// Link is what /etc/ceph/ceph.conf is: "" for nothing, "file", or where it points.
 	Link    string
 	Daemons map[string]Daemon // "mon.pve1"
@@ -64,7 +63,7 @@ const (
 // A node's reads. ceph-volume starts an interpreter, so it is asked only where logical volumes and running OSDs do not agree.
 var nodeProbe = transport.Command{Timeout: nodeTimeout, Script: frame.Script(
 	frame.Read{Name: "packages", Seconds: readSeconds, Command: `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n' ceph ceph-common ceph-mon ceph-mgr ceph-osd ceph-mds ceph-volume`},
-	frame.Read{Name: "here", Seconds: readSeconds, Command: `sh -c 'for f in /usr/bin/ceph-mon ` + InstallFlag + ` /etc/subscription; do if [ -e "$f" ]; then echo "$f"; fi; done; if [ -L /etc/ceph/ceph.conf ]; then echo "link $(readlink /etc/ceph/ceph.conf)"; elif [ -e /etc/ceph/ceph.conf ]; then echo "link file"; fi'`},
+	frame.Read{Name: "here", Seconds: readSeconds, Command: `sh -c 'for f in /usr/bin/ceph-mon ` + InstallFlag + `; do if [ -e "$f" ]; then echo "$f"; fi; done; if [ -L /etc/ceph/ceph.conf ]; then echo "link $(readlink /etc/ceph/ceph.conf)"; elif [ -e /etc/ceph/ceph.conf ]; then echo "link file"; fi'`},
 	frame.Read{Name: "installing", Seconds: readSeconds, Command: `pgrep -f '[p]veceph install'`},
 	frame.Read{Name: "audit", Seconds: readSeconds, Command: `sh -c 'if [ -e ` + InstallFlag + ` ]; then dpkg --audit; fi'`},
 	frame.Read{Name: "repository", Seconds: readSeconds, Command: `sh -c 'for f in /etc/apt/sources.list.d/ceph.sources /etc/apt/sources.list.d/ceph.list; do if [ -e "$f" ]; then grep -H "" "$f"; fi; done'`},
@@ -157,8 +156,6 @@ func (n *Node) here(text []byte) {
 			n.Binary = true
 		case line == InstallFlag:
 			n.Flag = true
-		case line == "/etc/subscription":
-			n.Subscription = true
 		case strings.HasPrefix(line, "link "):
 			n.Link = strings.TrimPrefix(line, "link ")
 		}

@@ -13,6 +13,18 @@ var releases = map[int]string{17: "quincy", 18: "reef", 19: "squid", 20: "tentac
 // ReleaseOf is the name of the release of a package's version such as "19.2.3-pve2"; "" if it is not known.
 func ReleaseOf(version string) string { return releases[pve.Major(version)] }
 
+// newestMajor is the last of the releases.
+const newestMajor = 20
+
+// TooNew reports whether a version belongs to a later release than pxrun knows.
+func TooNew(version string) bool { return pve.Major(version) > newestMajor }
+
+// Chooser is implemented by the arguments of a task that can name a release of Ceph.
+type Chooser interface {
+	// ChosenRelease is "" if the task names none.
+	ChosenRelease() string
+}
+
 // arm64 is that architecture as uname names it. Proxmox builds Ceph for it from tentacle on (PVE/Ceph/Releases.pm).
 const arm64 = "aarch64"
 
@@ -45,6 +57,9 @@ func ReleaseFor(daemons, clients []string, archs ...string) string {
 		release = "tentacle"
 	}
 	for _, version := range clients {
+		if TooNew(version) {
+			return ""
+		}
 		release = max(release, ReleaseOf(version)) // Ceph names its releases in alphabetical order
 	}
 	return release
