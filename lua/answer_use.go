@@ -143,6 +143,9 @@ func useOfVariable(block []ast.Stmt, declared int, users []int, uses []replay.Us
 	names := block[declared].(*ast.LocalAssignStmt).Names
 	for n, i := range users {
 		checks := uses[i].Role == replay.Check && testsOnly(block[i], names)
+		if shared.Role == replay.Check && i == declared+1 && uses[i].Role == replay.Input {
+			continue // the value is logged before it is checked
+		}
 		distant := i > declared+1 && !checks
 		if distant || (n > 0 && uses[i] != shared) {
 			return replay.Use{}

@@ -395,3 +395,17 @@ func BenchmarkThousandSteps(b *testing.B) {
 		require.NoError(b, err)
 	}
 }
+
+func TestAFailedCheckIsReadAgainAlthoughItsValueWasLogged(t *testing.T) {
+	const src = `h:run("deploy")
+		local state = h:query("get ready")
+		h:run("log " .. state)
+		assert(state == "yes")`
+	r := newRecordedRun(t)
+	_, err := r.process(src)
+	require.Error(t, err)
+	r.flags["ready"] = true
+	_, err = r.process(src)
+	require.NoError(t, err)
+	assert.Contains(t, r.changes, "log yes")
+}

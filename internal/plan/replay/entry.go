@@ -26,6 +26,8 @@ const (
 	Undo Kind = "undo"
 	// Restart says that the scope must run from its beginning once the run has Ended.
 	Restart Kind = "restart"
+	// Recheck says that the scope must check the results of its changes again once the run has Ended.
+	Recheck Kind = "recheck"
 	// Turns has the IDs of turns in its Value, in their order and with blanks between them.
 	Turns Kind = "turns"
 	// Seed has the seed of the random numbers.

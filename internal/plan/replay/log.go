@@ -186,6 +186,7 @@ func (l *Log) write(ctx context.Context, waiting []unwritten) error {
 	if !l.seeded {
 		l.seeded = true
 		batch.Entries = append(batch.Entries, Entry{Kind: Seed, Value: strconv.FormatUint(l.cfg.Seed, 10)})
+		batch.Entries = append(batch.Entries, l.cfg.Planned...) // so that a resume has the approved times too
 	}
 	if len(l.turns) > 0 {
 		batch.Entries = append(batch.Entries, Entry{Kind: Turns, Value: strings.Join(l.turns, " ")})

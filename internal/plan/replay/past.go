@@ -46,14 +46,18 @@ func readPast(entries []Entry, edited bool) *past {
 		lastChange: map[Subject]int{}, completed: map[string]int{}, changes: map[string]int{}, turns: map[string]int{},
 	}
 	undos := map[string]int{} // the positions of those that are pending
-	var restarted []string
+	var restarted, rechecked []string
 	for i, e := range entries {
 		p.index(i, e)
 		switch e.Kind {
 		case Turns:
 		case Ended:
 			p.retryFailures(i, restarted)
+			p.voidChecks(i, rechecked)
 			restarted = nil
+			rechecked = nil
+		case Recheck:
+			rechecked = append(rechecked, e.Scope)
 		case Seed:
 			p.seed = e.Value
 		case Step:
@@ -118,6 +122,19 @@ func (p *past) retryFailures(end int, restarted []string) {
 			c.restarted = true
 		}
 		c.void = c.void || c.restarted || c.Kind == Failure
+	}
+}
+
+// voidChecks lets some scopes read again what they have read after their last change of it, such as each host's health.
+func (p *past) voidChecks(end int, scopes []string) {
+	for _, c := range p.order[:end] {
+		if c == nil || c.Kind != Read || c.Role == Input {
+			continue
+		}
+		inScope := slices.ContainsFunc(scopes, func(scope string) bool { return p.startsWith(c.Scope, scope) })
+		if inScope && p.followsChange(c) && !p.isAltered(c) {
+			c.void = true
+		}
 	}
 }
 

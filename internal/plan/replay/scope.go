@@ -111,15 +111,18 @@ func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err 
 func (s *Scope) Abort(ctx context.Context, raisedHere bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Outside steps, a check that fails on its last read only needs that read again, and the journal does not have it.
+	// Outside steps, a check that fails on its last read needs no change again. The journal does not have that read.
 	onLastRead := s.outer == nil && slices.ContainsFunc(s.waiting, func(e unwritten) bool { return e.Kind == Read && e.Scope == s.name })
 	checked := slices.ContainsFunc(s.waiting, func(e unwritten) bool { return e.Role == Check })
 	s.fail()
 	if s.outer != nil {
 		s.handOver()
 	}
-	if !raisedHere || onLastRead || s.rerun != nil {
+	if !raisedHere || s.rerun != nil {
 		return nil
+	}
+	if onLastRead {
+		return s.write(ctx, []unwritten{{Entry: Entry{Kind: Recheck, Scope: s.name}}})
 	}
 	entries := s.restart()
 	if len(entries) > 0 && checked {

@@ -1,0 +1,42 @@
+package replay
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAFailedCheckOfSeveralHostsIsMadeAgain(t *testing.T) {
+	var entries []Entry
+	require.NoError(t, json.Unmarshal([]byte(`[
+		{"kind":"read","key":"old","on":"host/a"},
+		{"kind":"change","key":"deploy a","on":"host/a"},
+		{"kind":"read","key":"health","on":"host/a"},
+		{"kind":"change","key":"deploy b","on":"host/b"},
+		{"kind":"recheck"},
+		{"kind":"ended"}
+	]`), &entries))
+	for at, c := range readPast(entries, false).calls {
+		require.Equal(t, at.key == "health", c.void, at.key)
+	}
+}
+
+func TestAResumeGetsTheApprovedTimesThatItsRunDidNotReach(t *testing.T) {
+	plan := New(Config{Redact: strings.Clone})
+	plan.ReadClock("name", 100, false)
+	require.NoError(t, plan.Start([]string{"snapshot"}).Begin(t.Context(), false))
+
+	var journal []Entry
+	write := func(_ context.Context, b Batch) error {
+		journal = append(journal, b.Entries...)
+		return nil
+	}
+	run := New(Config{Redact: strings.Clone, Write: write, Planned: plan.Readings()})
+	require.NoError(t, run.Start([]string{"prepare"}).Begin(t.Context(), false))
+
+	seconds, _ := New(Config{Redact: strings.Clone, Write: write, Past: journal}).ReadClock("name", 900, false)
+	require.InDelta(t, 100, seconds, 0)
+}
