@@ -171,7 +171,9 @@ func (r *run) outBefore(n *node, host string) *outcome {
 	if hp == nil || hp.replaysFailure || (n.whole() && !hp.Unreachable) {
 		return nil
 	}
-	return &outcome{status: hp.status(), err: errors.New(hp.Error), result: HostResult{Status: hp.status(), Failed: true, Error: hp.Error}}
+	o := &outcome{status: hp.status(), err: errors.New(hp.Error), result: HostResult{Status: hp.status(), Failed: true, Error: hp.Error}}
+	r.saveFailure(n, host, nil, o)
+	return o
 }
 
 func (r *run) perHost(ctx context.Context, n *node, subject string) *outcome {

@@ -190,6 +190,7 @@ func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r
 		r.made = func(id string) bool { return w.stands(n, host, t.Made[w.changeID(n, id, c.host, host)]) }
 	}
 	if runsForOutput {
+		r.problem = cmp.Or(r.problem, w.checkGuardedUsers(n, c, footprint))
 		w.noteLostOutput(n, host)
 	}
 	return r
@@ -255,6 +256,9 @@ func (w *pastWork) isSuperseded(n *node, host string, c *call, t progress.Task) 
 	later := func(change *certainty.Change) bool {
 		if change.Task == n.index {
 			return n.sharesWork(change, host)
+		}
+		if declaresState && w.revertsForRetry(n, change) {
+			return false
 		}
 		// A host that has failed is read again, unless it was changed itself: somebody may have fixed the cause.
 		elsewhere := change.Subject != host && change.Host != n.actsOn(w.b, host).Name

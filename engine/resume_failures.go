@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/zclconf/go-cty/cty"
@@ -52,7 +54,7 @@ func (r *run) saveFailure(n *node, host string, item *Item, o *outcome) {
 
 // encodeFailure gives nil if a resume must not replay the outcome.
 func (r *run) encodeFailure(n *node, o *outcome) []byte {
-	status := statusOf(o.err)
+	status := o.result.Status
 	if !n.goesOnAfter(o.err) || status == event.Unreachable || errors.As(o.err, new(*transport.LostError)) {
 		return nil
 	}
@@ -70,13 +72,41 @@ func (r *run) encodeFailure(n *node, o *outcome) []byte {
 	return data
 }
 
-// failureToReplay is the failure that a call had before the run was killed, or nil.
+// failureHolds reports whether a task has failed on a host, and the run was then killed, or has ended in the middle of the
+// tasks that handle the failure. A retry that passes would drop the rest of those, such as the start after a stop.
+func (w *pastWork) failureHolds(n *node, host string) bool {
+	key := progress.Key{Step: n.task.Path, Host: host}
+	if w.Tasks[key].Ending != progress.Failed {
+		return false
+	}
+	begun, unfinished := false, false
+	for _, repair := range w.b.usersOf(n) {
+		if slices.Contains(repair.task.Handles, key.Step) && repair.left == "" && repair.includes(host) {
+			_, t := w.taskOn(repair, host)
+			begun = begun || len(t.Made) > 0
+			unfinished = unfinished || (begun && !t.IsDone() && !repair.keepsGoing() && repair.spec.Purpose != module.Check)
+		}
+	}
+	return unfinished || w.FailedBeforeKill(key)
+}
+
+// revertsForRetry reports whether a change belongs to the repair of a failure that this resume retries, and the failed
+// task stands after n. That task needs the state which n had left, such as the new version that a repair has rolled back.
+func (w *pastWork) revertsForRetry(n *node, change *certainty.Change) bool {
+	return slices.ContainsFunc(w.b.nodes[change.Task].task.Handles, func(path string) bool {
+		failed := w.b.byPath(path)
+		hasFailed := w.Tasks[progress.Key{Step: path, Host: change.Subject}].Ending == progress.Failed
+		return failed != nil && failed.index > n.index && hasFailed && !w.failureHolds(failed, change.Subject)
+	})
+}
+
+// failureToReplay is the failure of a call that still holds, or nil.
 func (w *pastWork) failureToReplay(n *node, c *call) *replayedError {
 	if !n.keepsGoing() || w.e.cfg.Edited || w.e.cfg.Outputs == nil {
 		return nil
 	}
 	hasFailed := func(host string) bool {
-		return (host == c.host || n.once()) && w.FailedBeforeKill(progress.Key{Step: n.task.Path, Host: host})
+		return (host == c.host || n.once()) && w.failureHolds(n, host)
 	}
 	if !c.known() || c.skip != "" || !slices.ContainsFunc(w.hostsOf[n.task.Path], hasFailed) {
 		return nil
@@ -91,7 +121,7 @@ func (w *pastWork) failureToReplay(n *node, c *call) *replayedError {
 
 // setPastFailure makes a plan show a failure that the run will replay.
 func setPastFailure(hp *HostPlan, f *replayedError) {
-	hp.Error = "it failed before the run was killed, and another resume tries it again: " + f.Text
+	hp.Error = "it failed earlier in this run, and another resume tries it again: " + f.Text
 	hp.replaysFailure = true
 	hp.result = &HostResult{Status: f.Status, Failed: true, Error: f.Text, Outputs: f.outputs()}
 }

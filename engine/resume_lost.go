@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
 // This file handles outputs that a resume does not have, because they were secret or are kept on another controller.
@@ -58,6 +59,33 @@ func (w *pastWork) getsNewOutput(block *Rolling) bool {
 	return w != nil && slices.ContainsFunc(w.b.nodes, func(n *node) bool {
 		return n.block == block && slices.ContainsFunc(n.task.refers(nil), isNew)
 	})
+}
+
+// checkGuardedUsers refuses to make an output again that a command with a guard has used. The guard would keep that command
+// from taking the new value, so a database and its client could end with different passwords.
+func (w *pastWork) checkGuardedUsers(n *node, c *call, f traits.Footprint) error {
+	if !f.OutputsOfChange || f.Reads != traits.Nothing {
+		return nil
+	}
+	for _, user := range w.b.usersOf(n) {
+		for _, host := range w.hostsOf[user.task.Path] {
+			_, t := w.taskOn(user, host)
+			concerned := host == c.host || n.once()
+			if !concerned || len(t.Made) == 0 || w.b.host(host) == nil {
+				continue
+			}
+			args, _ := user.argumentsOf(Scope{Host: w.b.host(host)})
+			if own := footprintOf(args); own.OutputsOfChange && own.Reads != traits.Nothing {
+				return &module.Refusal{
+					Host: c.host, Gate: "resume task " + n.task.Name,
+					Saw:  "its output is needed and was not kept. Task " + user.task.Name + " has used it, and has a guard",
+					Want: "one value for all tasks",
+					Fix:  "resume on the controller that began the run, or revert the work of that task and start a new run",
+				}
+			}
+		}
+	}
+	return nil
 }
 
 func (w *pastWork) noteLostOutput(n *node, host string) {

@@ -515,3 +515,41 @@ func TestAFailedCommandGetsItsFileAgainUnlessAnItemHasSucceeded(t *testing.T) {
 		assert.Equal(t, want, s.writers("stage"), items)
 	}
 }
+
+func TestAResumeFinishesARepairBeforeItRetries(t *testing.T) {
+	s := siteOf(t, `task "get" "check" {{ key = "ok"; on_failure = "keep_going" }}
+		task "exec" "fix" {{ key = "ok"; when = task.check.failed }}
+		task "exec" "start" {{ key = "start"; when = task.check.failed }}`, "ac ok=1")
+	s.failOn("b", "start")
+	require.Error(t, s.start().run())
+	s.failOn("b", "")
+	require.Error(t, s.start().run())
+	assert.Equal(t, ",1,", s.values("start"))
+	require.NoError(t, s.start().run())
+}
+
+func TestARetryGetsTheVersionThatItsRepairHasRolledBack(t *testing.T) {
+	for _, rollback := range []string{"put", "exec"} {
+		s := siteOf(t, `task "put" "deploy" {{ key = "version"; value = "2" }}
+			task "exec" "test" {{ key = "test"; on_failure = "keep_going" }}
+			task "`+rollback+`" "back" {{ key = "version"; value = "1"; when = task.test.failed }}`)
+		s.failOn("b", "test")
+		require.Error(t, s.start().run())
+		require.Error(t, s.start().run())
+		assert.Equal(t, "2,1,2", s.values("version"), rollback)
+		s.failOn("b", "")
+		require.NoError(t, s.start().run())
+		assert.Equal(t, "2,2,2", s.values("version"), rollback)
+	}
+}
+
+func TestAResumeRefusesASecondPasswordThatAGuardWouldMiss(t *testing.T) {
+	s := siteOf(t, `task "exec" "password" {{ key = "password"; sensitive = true }}
+		task "exec" "database" {{ key = "database"; unless = "database"; when = task.password.value != "" }}
+		task "exec" "client" {{ key = "client"; when = task.password.value != "" }}`)
+	s.failOn("b", "client")
+	require.Error(t, s.start().run())
+	s.failOn("b", "")
+	require.Error(t, s.start().run())
+	assert.Equal(t, "abc", s.writers("password"))
+}
