@@ -136,6 +136,8 @@ func withoutFindings(u *health.Upkeep) cell {
 	case u == nil:
 	case len(u.Recovery.Unrecoverable) > 0:
 		return cell{healthy + Count(len(u.Recovery.Unrecoverable), "guest") + " cannot be restored from a backup.", caution}
+	case slices.ContainsFunc(u.Findings, func(f pve.Finding) bool { return f.Check == health.CheckFailover }):
+		return cell{healthy + "HA may not work when a node fails.", caution}
 	case slices.ContainsFunc(u.Findings, func(f pve.Finding) bool { return f.Severity != pve.Info }):
 		return cell{healthy + "routine work is due.", caution}
 	}

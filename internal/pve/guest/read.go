@@ -30,9 +30,14 @@ var reads = append(ha.Reads(),
 	frame.File("datacenter", "/etc/pve/datacenter.cfg"),
 	frame.File("replication", "/etc/pve/replication.cfg"),
 	frame.File("users", "/etc/pve/user.cfg"),
-	frame.Read{Name: "mappings", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'for k in pci usb directory; do echo "#$k"; cat "/etc/pve/mapping/$k.cfg" 2>/dev/null; echo; done'`},
+	mappingsRead,
 	frame.Read{Name: "configs", Seconds: frame.GuestSeconds, Pmxcfs: true, Command: ConfigsCommand("")},
 )
+
+var mappingsRead = frame.Read{
+	Name: "mappings", Seconds: readSeconds, Pmxcfs: true,
+	Command: `sh -c 'for k in pci usb directory; do echo "#$k"; cat "/etc/pve/mapping/$k.cfg" 2>/dev/null; echo; done'`,
+}
 
 var probe = transport.Command{Timeout: siteTimeout, Script: frame.Script(reads...)}
 

@@ -11,12 +11,11 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
-// guestsRead finds locks and disks in one pass: pmxcfs serves the files of guests one at a time.
-var guestsRead = script("h_locks", `cd /etc/pve/nodes &&
-grep -aHsE '^\[|^(lock|rootfs|(ide|sata|scsi|virtio|efidisk|tpmstate|mp)[0-9]+):' */qemu-server/*.conf */lxc/*.conf`)
+var guestsRead = script("h_locks", guest.HardwareScript)
 
 // guestLines are its answer. grep exits with 2 if there are no VMs, or no containers.
 func (n Node) guestLines() string {
@@ -37,7 +36,7 @@ func guestDisks(lines string) map[int][]string {
 			inSnapshot = file
 		}
 		key, value, _ := strings.Cut(option, ":")
-		if file == inSnapshot || key == "lock" || strings.Contains(value, "media=cdrom") {
+		if file == inSnapshot || !guest.HoldsVolume(key) || strings.Contains(value, "media=cdrom") {
 			continue
 		}
 		id := int(number(path.Base(file)))

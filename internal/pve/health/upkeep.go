@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -60,7 +61,7 @@ func ReadWithUpkeep(ctx context.Context, hosts []string, connect Connector, cach
 			backupLogsRead, backupTasksRead, oldcode.Read,
 		})
 		if shared {
-			reads = slices.Concat(reads, backupJobReads, []frame.Read{rootCertRead}, recoveryReads)
+			reads = slices.Concat(reads, backupJobReads, []frame.Read{rootCertRead}, recoveryReads, guest.FailoverReads())
 		}
 		if host == hosts[0] && lists.byID == nil {
 			return untilDeadline(ctx, withLists(probeWith(shared, append(reads, listsRead)...), "$(remote 2>/dev/null)"))
@@ -94,6 +95,8 @@ func judgeUpkeep(s Snapshot, cache UpdateCache, lists *BackupLists) *Upkeep {
 	}
 	if s.shared >= 0 {
 		u.rootCertificate(s.Nodes[s.shared])
+		u.strandedGuests(s.Nodes[s.shared])
+		u.failover(s.Nodes[s.shared], s.Nodes)
 	}
 	if half := s.cephUpgrade(); half.To != "" {
 		u.warn("", "ceph_upgrade", half.String(), "ceph versions", half.Remedy())

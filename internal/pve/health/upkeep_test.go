@@ -32,8 +32,8 @@ func upkeep(t *testing.T, pve1, pve2 map[string]string) *health.Upkeep {
 			"boot_kernel": "6.17.2-1-pve id", "boot_files": "/boot/vmlinuz-6.17.2-1-pve\n/boot/initrd.img-6.17.2-1-pve", "boot_pins": "", "boot_since": "", "boot_maps": "", "boot_flag": "",
 			"boot_settings": "", "boot_staged": "unit enabled", "boot_shared": "", "boot_network": "", "boot_cards": "", "u_backup_tasks": "",
 			"u_updates": "60\nf\n" + lists + "Listing...\n", "u_subscription": "", "u_root_cert": ca, "u_backups": "", "u_jobs": "vzdump: j\n\tall 1\n\tschedule 02:30\n",
-			"old_code": "",
-			"u_cron":   "", "u_pools": "rc1|", "u_recovery": "rc1|No such file or directory", "u_keys": "", "u_guest_lines": "",
+			"old_code": "", "replication": "", "mappings": "",
+			"u_cron": "", "u_pools": "rc1|", "u_recovery": "rc1|No such file or directory", "u_keys": "", "u_guest_lines": "",
 			"h_storage": pbs, "u_lists": listed(snapshotOf(26, "")),
 		})
 		if host == "pve1" {

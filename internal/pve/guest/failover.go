@@ -1,0 +1,217 @@
+package guest
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+)
+
+// HardwareScript prints the locks, disks and devices of all guests in one pass, since pmxcfs serves their files one at
+// a time. It exits with 2 if there are no VMs, or no containers.
+const HardwareScript = `cd /etc/pve/nodes &&
+grep -aHsE '^\[|^(lock|rootfs|lxc\.mount\.entry|` +
+	`(ide|sata|scsi|virtio|efidisk|tpmstate|mp|hostpci|usb|serial|parallel|virtiofs|dev)[0-9]+) ?[:=]' ` +
+	`*/qemu-server/*.conf */lxc/*.conf`
+
+// FailoverReads are what ParseFailover needs besides storage.cfg and HardwareScript.
+func FailoverReads() []frame.Read {
+	return []frame.Read{frame.File("replication", "/etc/pve/replication.cfg"), mappingsRead}
+}
+
+// Failover holds what decides whether a guest can start on another node after its own has failed.
+type Failover struct {
+	Storages []config.Section
+	Jobs     []Job
+	Mappings map[string][]string
+	// Planned are guests that have no config yet.
+	Planned map[int]Guest
+
+	configs map[int]string
+}
+
+// ParseFailover takes the answers to FailoverReads, storage.cfg and the output of HardwareScript.
+func ParseFailover(answers frame.Answers, storages []byte, hardware string) *Failover {
+	f := &Failover{
+		Storages: storage.ParseStorages(storages), Jobs: storage.ParseJobs(answers.Text("replication")),
+		configs: map[int]string{},
+	}
+	f.Mappings, _ = parseMappings(string(answers.Text("mappings")))
+	for line := range strings.Lines(hardware) {
+		file, option, _ := strings.Cut(line, ".conf:")
+		f.configs[number(path.Base(file), 0)] += option
+	}
+	return f
+}
+
+// Gap is a reason why HA cannot restart some guests after the failure of their node.
+type Gap struct {
+	Guests []string
+	// On are the nodes that HA may choose in vain. It is empty if no choice works.
+	On       string
+	Why, Fix string
+}
+
+// String describes the gap without its fix.
+func (g Gap) String() string {
+	guests := humanize.Few(g.Guests, 10)
+	if g.On == "" {
+		return fmt.Sprintf("HA cannot restart %s on another node: %s", guests, g.Why)
+	}
+	return fmt.Sprintf("HA cannot restart %s on %s, but may try to: %s", guests, g.On, g.Why)
+}
+
+// Gaps checks some HA resources of a cluster. Guests with the same problem share a gap.
+func (f *Failover) Gaps(s *ha.State, nodes []string, resources []ha.Resource) (gaps []Gap) {
+	if len(nodes) < 2 {
+		return nil
+	}
+	recovery := s.Recovery(nodes)
+	for _, r := range resources {
+		if r.State == "ignored" || r.State == "disabled" {
+			continue
+		}
+		g := f.guest(s, r.SID)
+		for _, gap := range f.gapsOf(g, recovery, nodes) {
+			i := slices.IndexFunc(gaps, func(other Gap) bool { return other.On == gap.On && other.Why == gap.Why })
+			if i < 0 {
+				i = len(gaps)
+				gaps = append(gaps, gap)
+			}
+			gaps[i].Guests = lists.AppendNew(gaps[i].Guests, r.SID)
+		}
+	}
+	return gaps
+}
+
+// guest returns a guest without its snapshots and pending changes, on the node where the state has it.
+func (f *Failover) guest(s *ha.State, sid string) Guest {
+	named := Named(ha.Guest{SID: sid})
+	g, planned := f.Planned[named.ID]
+	if !planned {
+		current, _, _ := strings.Cut(f.configs[named.ID], "\n[")
+		g = Parse(named.Kind, named.ID, "", current)
+	}
+	listed, _ := s.Guest(sid)
+	g.Node = listed.Node
+	return g
+}
+
+func (f *Failover) gapsOf(g Guest, recovery ha.Recovery, nodes []string) (gaps []Gap) {
+	targets, why := recovery.Targets(g.SID(), g.Node)
+	if why != "" {
+		return []Gap{{Why: why, Fix: "change the group or rule so that it leaves another node"}}
+	}
+	for _, need := range f.requirements(g, nodes) {
+		lacking := lists.Filter(targets, func(node string) bool { return !slices.Contains(need.nodes, node) })
+		elsewhere := slices.ContainsFunc(need.nodes, func(node string) bool { return node != g.Node })
+		switch {
+		case len(lacking) == 0:
+		case !elsewhere:
+			gaps = append(gaps, Gap{Why: need.why, Fix: need.fix})
+		case g.Node != "":
+			fix := need.fix + "; or use a restricted ha_group to exclude those nodes"
+			gaps = append(gaps, Gap{On: humanize.Few(lacking, 5), Why: need.why, Fix: fix})
+		}
+	}
+	return gaps
+}
+
+// requirement is something that a guest needs to start, and the nodes that have it.
+type requirement struct {
+	nodes    []string
+	why, fix string
+}
+
+func (f *Failover) requirements(g Guest, nodes []string) (all []requirement) {
+	for _, v := range g.Volumes {
+		if !v.Unused && !v.Detached {
+			all = append(all, f.requirementOf(g, v, nodes))
+		}
+	}
+	for _, key := range g.Devices {
+		if deviceKey.MatchString(key) {
+			all = append(all, requirement{
+				why: key + " is a device of one node", fix: "remove the device, or use a resource mapping that covers other nodes",
+			})
+		}
+	}
+	for _, device := range g.Mapped {
+		all = append(all, requirement{
+			nodes: f.Mappings[device.Mapping],
+			why:   "the mapping " + device.Mapping + " has no device there", fix: "add the nodes to the mapping",
+		})
+	}
+	for _, tie := range g.Ties {
+		if tie.need == needOwnDevice || tie.need == needOwnFolder {
+			all = append(all, requirement{
+				why: fmt.Sprintf("%s uses %s of one node", tie.Option, tie.what), fix: "remove the option, or take the guest out of HA",
+			})
+		}
+	}
+	return all
+}
+
+func (f *Failover) requirementOf(g Guest, v Volume, nodes []string) requirement {
+	s, known := config.FindSection(f.Storages, v.Storage)
+	medium := v.CDROM && !v.CloudInit
+	switch {
+	case v.Storage == "" && medium:
+		return requirement{why: v.Key + " is the CD drive of one node", fix: "eject the medium"}
+	case v.Storage == "" && !v.Declared:
+		return requirement{
+			why: fmt.Sprintf("%s is the local path %s", v.Key, v.File),
+			fix: "move the data to a shared storage, or set shared=1 if all nodes have the same data there",
+		}
+	case !known:
+		return requirement{nodes: nodes}
+	case !storage.NodeLocal(s), v.CloudInit: // a start creates a missing cloud-init drive
+		return requirement{
+			nodes: storage.NodesOf(s, nodes),
+			why:   "storage " + s.ID + " is not available there", fix: "add the nodes to the storage",
+		}
+	case medium:
+		return requirement{
+			why: "a CD image is on the local storage " + s.ID + ", and other nodes may lack it",
+			fix: "eject the image, or put it on a shared storage",
+		}
+	case s.Type != "zfspool":
+		return requirement{
+			why: "a disk is on the local storage " + s.ID, fix: "move the disk to a shared storage, or to ZFS with replication",
+		}
+	case !v.Replicate:
+		return requirement{
+			why: fmt.Sprintf("%s is on the local storage %s, and has replicate=0", v.Key, s.ID), fix: "replicate the disk",
+		}
+	}
+	return requirement{
+		nodes: f.replicas(g),
+		why:   "a disk on the local storage " + s.ID + " is not replicated there", fix: "add or enable a replication job",
+	}
+}
+
+// replicas returns the nodes to which a guest is replicated. A job turns round when the guest is on its target.
+func (f *Failover) replicas(g Guest) (nodes []string) {
+	for _, job := range f.Jobs {
+		switch {
+		case job.Guest != g.ID, job.Disabled, job.Removing != "":
+		case job.Target == g.Node && job.Source != "":
+			nodes = append(nodes, job.Source)
+		default:
+			nodes = append(nodes, job.Target)
+		}
+	}
+	return nodes
+}
+
+// HoldsVolume reports whether an option of a VM or container is a drive or a mount point.
+func HoldsVolume(key string) bool {
+	return machineDrive.MatchString(key) || containerDrive.MatchString(key)
+}

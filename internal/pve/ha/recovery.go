@@ -1,0 +1,113 @@
+package ha
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// Recovery predicts where the HA manager restarts a guest whose node has failed while all other nodes are online. The
+// manager considers only groups and rules, never disks or devices (pve-ha-manager 5.2.0, Manager.pm, select_service_node).
+type Recovery struct {
+	state *State
+	nodes []string
+	// The rules in effect, by guest.
+	home  map[string]Rule
+	apart map[string][]Rule
+}
+
+// Recovery prepares the prediction for a cluster of these nodes.
+func (s *State) Recovery(nodes []string) Recovery {
+	r := Recovery{state: s, nodes: nodes, home: map[string]Rule{}, apart: map[string][]Rule{}}
+	for _, resource := range s.Resources {
+		if g, there := s.Group(resource.Group); there {
+			r.home[resource.SID] = Rule{ID: g.Name, Nodes: g.Nodes, Strict: g.Restricted}
+		}
+	}
+	var positive conflicts
+	found := Conflicts(s.Rules, nodes)
+	for _, rule := range s.Rules {
+		ignored := slices.ContainsFunc(found, func(c Conflict) bool { return !c.Kept && slices.Contains(c.Rules, rule.ID) })
+		switch {
+		case ignored, rule.Disabled, rule.Unknown() != "":
+		case rule.Type == NodeAffinity:
+			for _, sid := range rule.Resources {
+				r.home[sid] = rule
+			}
+		case rule.Affinity == Negative:
+			for _, sid := range rule.Resources {
+				r.apart[sid] = append(r.apart[sid], rule)
+			}
+		default:
+			positive.together = append(positive.together, rule)
+		}
+	}
+	for _, b := range positive.bundles() {
+		r.shareRules(b.resources)
+	}
+	return r
+}
+
+// shareRules applies the rules of each guest to all guests that must run together with it.
+func (r Recovery) shareRules(together []string) {
+	var home Rule
+	var apart []Rule
+	for _, sid := range together {
+		if own, there := r.home[sid]; there {
+			home = own
+		}
+		apart = append(apart, r.apart[sid]...)
+	}
+	for _, sid := range together {
+		r.home[sid] = home
+		r.apart[sid] = apart
+	}
+}
+
+// Targets returns the nodes among which the manager chooses for a guest on the node from, or why there is none.
+func (r Recovery) Targets(sid, from string) (targets []string, why string) {
+	home := r.home[sid]
+	preferred := home.Preferred(r.nodes)
+	allowed := r.nodes
+	if home.Strict {
+		allowed = common(r.nodes, preferred.Names())
+		name := "HA rule " + home.ID
+		if home.Type == "" {
+			name = "HA group " + home.ID
+		}
+		switch len(allowed) {
+		case 0:
+			return nil, name + " allows no node of the cluster"
+		case 1:
+			return nil, fmt.Sprintf("%s binds its guests to one node, %s", name, allowed[0])
+		}
+	}
+	taken, rules := r.taken(sid)
+	free := lists.Filter(allowed, func(node string) bool { return node != from && !taken[node] })
+	if len(free) == 0 {
+		return nil, "every other allowed node runs a guest that must stay apart by HA rule " + strings.Join(rules, " and ")
+	}
+	listed := common(free, preferred.Names())
+	if len(listed) == 0 {
+		return free, ""
+	}
+	best := slices.Max(lists.Map(listed, func(node string) int { return preferred[node] }))
+	return lists.Filter(listed, func(node string) bool { return preferred[node] == best }), ""
+}
+
+// taken returns the nodes that run a guest from which sid must stay apart, and the rules that say so.
+func (r Recovery) taken(sid string) (nodes map[string]bool, rules []string) {
+	nodes = map[string]bool{}
+	for _, rule := range r.apart[sid] {
+		rules = lists.AppendNew(rules, rule.ID)
+		for _, other := range rule.Resources {
+			if resource, _ := r.state.Resource(other); resource.State == "started" {
+				g, _ := r.state.Guest(other)
+				nodes[g.Node] = true
+			}
+		}
+	}
+	return nodes, rules
+}

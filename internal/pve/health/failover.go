@@ -1,0 +1,77 @@
+package health
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
+)
+
+// CheckFailover names the findings about HA that would not work after a failure. They belong to the upkeep, so that
+// they stop no upgrade.
+const CheckFailover = "failover"
+
+func (u *Upkeep) failover(source Node, all []Node) {
+	if source.Conf == nil || len(ha.ParseResources(source.answers.Text("ha_resources"))) == 0 {
+		return
+	}
+	for _, n := range all {
+		u.disabledHA(n)
+	}
+	state := ha.Of(source.Hostname, source.answers)
+	nodes := source.Conf.Names()
+	for _, c := range ha.Conflicts(state.Rules, nodes) {
+		if !c.Kept {
+			u.warn("", CheckFailover, "HA ignores "+c.String(), "ha-manager rules config", "change or remove the rule")
+		}
+	}
+	hardware, err := source.text(guestsRead.Name, 1, 2)
+	if why := source.answers.Missing("h_storage", "replication", "mappings"); why != "" {
+		err = errors.New(why)
+	}
+	if err != nil {
+		u.unreadable(source, CheckFailover, "whether HA guests can start on other nodes", err, "ls /etc/pve")
+		return
+	}
+	failover := guest.ParseFailover(source.answers, source.answers.Text("h_storage"), hardware)
+	for _, gap := range failover.Gaps(state, nodes, state.Resources) {
+		u.warn("", CheckFailover, gap.String(), "", gap.Fix)
+	}
+}
+
+// disabledHA reports HA services that run only until the next boot. Those that do not run are a finding of health.
+func (u *Upkeep) disabledHA(n Node) {
+	if lrm := n.Units[ha.UnitLRM]; lrm.Running() && lrm.Enabled == "disabled" { // the LRM's unit starts the other two
+		u.warn(n.Host, CheckFailover, ha.UnitLRM+" is disabled: HA will be off on the node after its next boot", "",
+			"systemctl enable "+ha.UnitLRM+" "+ha.UnitCRM)
+	}
+}
+
+// strandedGuests reports guests whose config is in the directory of a node that was renamed or removed.
+func (u *Upkeep) strandedGuests(source Node) {
+	nodes := []string{source.Hostname}
+	if source.Conf != nil {
+		nodes = source.Conf.Names()
+	} else if source.Members == nil || source.Members.Cluster != nil { // the members are not known
+		return
+	}
+	if source.Members != nil {
+		nodes = append(nodes, source.Members.NodeName)
+	}
+	stranded := map[string][]string{}
+	for _, g := range source.NodeState.Guests {
+		if !slices.Contains(nodes, g.Node) {
+			stranded[g.Node] = append(stranded[g.Node], "guest "+g.ID)
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(stranded)) {
+		dir := "/etc/pve/nodes/" + node
+		u.warn("", "guests",
+			fmt.Sprintf("%s cannot be started or backed up: the config is in %s, and there is no such node", few(stranded[node]), dir),
+			"ls "+dir+"/qemu-server "+dir+"/lxc",
+			"make sure that the guest runs nowhere else, then move its config to the directory of the node that has its disks")
+	}
+}

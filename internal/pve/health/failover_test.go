@@ -1,0 +1,33 @@
+package health_test
+
+import (
+	"maps"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/stretchr/testify/require"
+)
+
+func TestUpkeepNamesHAThatCannotWork(t *testing.T) {
+	const conf = "pve1/qemu-server/100.conf:"
+	for want, given := range map[string]map[string]string{
+		"^$":                         {"h_locks": conf + "usb0: spice\n"},
+		"vm:100.*storage local":      {"h_locks": conf + "scsi0: local:100/vm-100-disk-0.raw\n"},
+		"binds its guests":           {"ha_rules": "node-affinity: a\n\tnodes pve1\n\tresources vm:100\n\tstrict 1\n"},
+		"HA ignores rule a":          {"ha_rules": "resource-affinity: a\n\taffinity negative\n\tresources vm:100,vm:101,vm:102\n"},
+		"cannot read":                {"replication": "rc1|Input/output error"},
+		"pve-ha-lrm is disabled":     {"units": "Id=pve-ha-lrm.service\nLoadState=loaded\nActiveState=active\nUnitFileState=disabled\n"},
+		"guest 100.*/pve/nodes/old,": {"guests": `{"version":1,"ids":{"100":{"node":"old","type":"qemu","version":1}}}`},
+	} {
+		saw := ""
+		for _, f := range upkeep(t, given, nil).Findings {
+			if f.Check == health.CheckFailover || f.Check == "guests" {
+				saw += f.Saw
+			}
+		}
+		require.Regexp(t, want, saw)
+		before := judge(t, func(_, _ map[string]string) {})
+		after := judge(t, func(pve1, _ map[string]string) { maps.Copy(pve1, given) })
+		require.Equal(t, before.Findings, after.Findings, "no gate sees it")
+	}
+}
