@@ -120,6 +120,21 @@ func (e Edit) read(ctx context.Context, t module.Target, host string, manager *r
 	return site, err
 }
 
+// mayRemove reports whether earlier tasks may remove an obstacle to a move.
+func mayRemove(earlier forecast.Earlier, obstacle guest.Code) bool {
+	effects := forecast.Opaque | forecast.CallsAPI | forecast.Files | forecast.Guests | forecast.Moves | forecast.Storages |
+		forecast.Drains | forecast.Joins
+	switch obstacle {
+	case guest.HasSnapshot: // the removal of a snapshot has no effect of its own
+		return earlier.Any()
+	case guest.BridgeMissing:
+		effects |= forecast.Rewires | forecast.AppliesSDN | forecast.Reboots | forecast.Services
+	default:
+		effects |= forecast.Maps | forecast.Ceph | forecast.Mounts
+	}
+	return earlier.May(effects) || earlier.Some(func(c forecast.Change) bool { return c.Path() != forecast.Path{} })
+}
+
 // note adds one move to a change.
 func note(t module.Target, site *guest.Site, r rolling.Relocation, c *module.Change) error {
 	g, there := site.Guest(r.Guest.ID)
@@ -137,9 +152,11 @@ func note(t module.Target, site *guest.Site, r rolling.Relocation, c *module.Cha
 		return nil
 	}
 	g.Managed = guest.Managed{} // the manager's own state is no obstacle to it
-	sure := !forecast.Of(t).Any() && !module.SituationOf(t).Comparing
+	passthrough := r.Way == guest.Live && len(g.Devices) > 0
 	for _, why := range guest.CanMove(site, g, r.To, guest.Options{LocalDisks: true, Restart: true, Mine: true}).Reasons {
-		if sure && slices.Contains(hopeless, why.Code) {
+		device := passthrough && why.Code == guest.LocalDevice
+		fails := device || slices.Contains(hopeless, why.Code)
+		if fails && !mayRemove(forecast.Of(t), why.Code) && !module.SituationOf(t).Comparing {
 			return &module.Refusal{
 				Gate: c.Summary, Saw: fmt.Sprintf("the HA manager would move %s to %s, and keep failing: %s", g, r.To, why.Saw),
 				Want: why.Want, Look: why.Look, Fix: "remove that obstacle, or choose nodes that let the guest stay on " + g.Node,
