@@ -70,8 +70,8 @@ var neverShown = map[string]string{
 	"upgrade":               "ceph_accept allow_quorum_loss",
 	"downgrade":             "ceph_accept allow_quorum_loss",
 	"upgrade_check":         "allow_other_versions",
-	// Only for a configured QDevice, and for a resource without a state.
-	"node_join": "ensure", "node_remove": "ensure", "ha_group": "state restart overcommit " + ofMigrations,
+	// Only for a configured QDevice, and for migrations that pxrun makes itself.
+	"node_join": "ensure", "node_remove": "ensure", "ha_group": "restart overcommit " + ofMigrations,
 	// It replaces the override of a guest that cannot start.
 	"power_off": "allow overcommit", // only a restore judges the full size of disks
 	"move_disk": "overcommit",

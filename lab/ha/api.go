@@ -73,7 +73,10 @@ func (s *Stack) resourcePaths(get getter, act actor) {
 	create := s.resourceOptions(false)
 	update := s.resourceOptions(true)
 	// The node may become one that knows it.
-	create["failback"], update["failback"] = pvetool.Option{Kind: pvetool.Bool}, pvetool.Option{Kind: pvetool.Bool}
+	for _, key := range []string{"failback", "auto-rebalance"} {
+		create[key] = pvetool.Option{Kind: pvetool.Bool}
+		update[key] = create[key]
+	}
 	create["sid"] = pvetool.Option{}
 	get(all, map[string]pvetool.Option{"type": {Check: pvetool.OneOf("ct", "vm")}}, func(_ context.Context, c *call) (any, error) { return c.resources() })
 	get(one, nil, func(_ context.Context, c *call) (any, error) { return c.resource() })

@@ -54,6 +54,9 @@ func (s *Stack) resourceOptions(update bool) map[string]pvetool.Option {
 	if featuresOf(s.node.Release()).rules {
 		o["failback"] = pvetool.Option{Kind: pvetool.Bool}
 	}
+	if featuresOf(s.node.Release()).ownRebalance {
+		o["auto-rebalance"] = pvetool.Option{Kind: pvetool.Bool}
+	}
 	if update {
 		o["delete"], o["digest"] = pvetool.Option{}, pvetool.Option{}
 	}
@@ -228,7 +231,7 @@ func (c *call) resources() ([]object, error) {
 }
 
 func resourceRow(s pvetool.Section, digest string) object {
-	row := typed(s.Values, []string{"max_restart", "max_relocate"}, []string{"failback"})
+	row := typed(s.Values, []string{"max_restart", "max_relocate"}, []string{"failback", "auto-rebalance"})
 	row["sid"], row["type"], row["digest"] = s.Type+":"+s.ID, s.Type, digest
 	return row
 }

@@ -140,10 +140,11 @@ func (c *call) saveRule(rules []*rule, r *rule) error {
 			return err
 		}
 	}
-	for key, into := range map[string]*bool{"strict": &r.Strict, "disable": &r.Disabled} {
-		if c.has(key) {
-			*into = c.value(key) == "1"
-		}
+	if c.has("strict") {
+		r.Strict = c.value("strict") == "1"
+	}
+	if c.value("disable") == "1" { // 0 is ignored (pve-ha-manager 5.2.0, API2/HA/Rules.pm, update_rule)
+		r.Disabled = true
 	}
 	for key, into := range map[string]*string{"affinity": &r.Affinity, "comment": &r.Comment} {
 		if c.has(key) {

@@ -12,6 +12,7 @@ type features struct {
 	purge         bool // remove takes a resource out of its rules
 	allGuests     bool // schedulers count running guests that are not under HA
 	dynamic       bool // the dynamic scheduler and automatic rebalancing
+	ownRebalance  bool // a resource has the option auto-rebalance
 	negativeNodes bool // node affinity can be negative
 	idleCommands  bool // the CRM consumes commands although there is no resource
 }
@@ -21,6 +22,6 @@ func featuresOf(r cluster.Release) features {
 	return features{
 		rules: r.Major() >= 9, idleCommands: machine.CompareVersions(r.Version, "8.3") >= 0,
 		purge: since("5.0.7"), allGuests: since("5.1.2"), fencing: since("5.1.3"),
-		dynamic: since("5.2.0"), negativeNodes: since("5.2.5"),
+		dynamic: since("5.2.0"), ownRebalance: since("5.2.3"), negativeNodes: since("5.2.5"),
 	}
 }

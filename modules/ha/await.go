@@ -16,6 +16,9 @@ type goal struct{ sid, state string }
 
 const removed = "removed"
 
+// needsManager reports whether the HA manager has to act on the guest, and not only to forget it.
+func (g goal) needsManager() bool { return g.sid != "" && g.state != removed && g.state != "ignored" }
+
 var errServiceFailed = errors.New("fix the cause, set it to disabled, then to started again")
 
 // awaitTogether makes the last step that has a goal wait for the goals of all steps. The HA manager needs two or three rounds of ten
@@ -30,7 +33,7 @@ func (w *world) awaitTogether(steps []step, timeout time.Duration) module.Refusa
 	var last *step
 	for i := range steps {
 		switch s := &steps[i]; {
-		case s.goal == goal{}:
+		case s.goal == goal{}, w.noManager() && !s.goal.needsManager():
 			continue
 		case s.shutsDown: // the others that run beside it may fail
 			s.then = waitFor([]goal{s.goal})
@@ -43,7 +46,7 @@ func (w *world) awaitTogether(steps []step, timeout time.Duration) module.Refusa
 		last.then = waitFor(together)
 	}
 	// A disarmed manager neither adopts nor steps services (pve-ha-manager 5.2.0, Manager.pm, manage). An earlier task may arm it.
-	needsManager := slices.ContainsFunc(goals, func(g goal) bool { return g.state != removed && g.state != "ignored" })
+	needsManager := slices.ContainsFunc(goals, goal.needsManager)
 	if w.Manager != nil && w.Manager.Disarmed != "" && needsManager && w.coming == "" {
 		return module.Refusals{{
 			Gate: "high availability of cluster " + w.cluster, Saw: "HA is disarmed (" + w.Manager.Disarmed + "), so it would not act on the change", Want: "an armed HA stack",

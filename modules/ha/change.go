@@ -61,6 +61,9 @@ func (w *world) plan(ctx context.Context, t module.Target, steps []step, own []s
 	if err := edit.Foresee(ctx, t, c); err != nil || idle && c.Impact.Moves == 0 {
 		return nil, err
 	}
+	if refusal := w.checkServices(t, steps, c.Impact.Migrations); refusal != nil {
+		return nil, module.Refusals{refusal}
+	}
 	if apply := c.Apply; then != nil {
 		c.Apply = func(ctx context.Context, t module.Target) error {
 			if err := apply(ctx, t); err != nil {

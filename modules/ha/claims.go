@@ -1,11 +1,13 @@
 package ha
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -16,7 +18,7 @@ func (a haResourceArgs) claim(t module.Target) {
 	}
 	for _, sid := range a.Resources {
 		if o := claim.Of(t, "/cluster/ha/resources/"+sid, "HA resource "+sid); o.Ensure(a.Ensure) {
-			o.Arguments(a, "state", "max_restart", "max_relocate", "failback", "group", "comment")
+			o.Arguments(a, "state", "max_restart", "max_relocate", "failback", "auto_rebalance", "group", "comment")
 			members.ClaimPower(t, sid, a.State)
 		}
 	}
@@ -33,16 +35,43 @@ func (a haRuleArgs) claim(t module.Target) {
 		if a.Nodes != nil {
 			o.Set("nodes", nodesOf(a.Nodes).String())
 		}
+		for _, sid := range a.Resources {
+			claimManaged(t, sid)
+		}
 	}
 }
 
-func (a haGroupArgs) claim(t module.Target) {
-	if o := claim.Of(t, "/cluster/ha/groups/"+a.Name, "HA group "+a.Name); o.Ensure(a.Ensure) {
-		o.Arguments(a, "resources", "restricted", "failback", "comment")
-		o.Set("nodes", nodesOf(a.Nodes).String())
-		for _, sid := range a.Resources {
-			claim.Of(t, "/cluster/ha/resources/"+sid, "HA resource "+sid).Set("group", a.Name)
-		}
+// claimManaged claims that a guest of a group or rule is under HA.
+func claimManaged(t module.Target, sid string) claim.Object {
+	o := claim.Of(t, "/cluster/ha/resources/"+sid, "HA resource "+sid)
+	o.Ensure("present")
+	return o
+}
+
+// groupObject is a group for claims. On Proxmox VE 9 it is a rule, which ha_rule can manage too.
+func (w *world) groupObject(t module.Target, name string) claim.Object {
+	if w.mode != ha.ByRules {
+		return claim.Of(t, "/cluster/ha/groups/"+name, "HA group "+name)
+	}
+	have, _ := w.groupRule(name)
+	return claim.Of(t, "/cluster/ha/rules/"+cmp.Or(have.ID, name), "HA group "+name)
+}
+
+func (w *world) claimGroup(t module.Target, a haGroupArgs) {
+	o := w.groupObject(t, a.Name)
+	if !o.Ensure(a.Ensure) {
+		return
+	}
+	o.Arguments(a, "resources", "restricted", "failback", "comment")
+	o.Set("nodes", nodesOf(a.Nodes).String())
+	if w.mode == ha.ByRules {
+		rule := haRuleArgs{Type: ha.NodeAffinity, Affinity: ha.Positive, Strict: a.Restricted, Disabled: new(false)}
+		o.Arguments(rule, "type", "affinity", "strict", "disabled")
+	}
+	for _, sid := range a.Resources {
+		guest := claimManaged(t, sid)
+		guest.Sole = true // two groups would take it from each other in every run
+		guest.Set("group", a.Name)
 	}
 }
 

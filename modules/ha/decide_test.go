@@ -89,7 +89,8 @@ func TestResources(t *testing.T) {
 		"a group that is not there": {world: func(w *world) { w.mode = ha.ByGroups }, args: haResourceArgs{Resources: []string{"vm:101"}, Group: "db"}, refused: `no group or rule "db"`},
 		"a group on 9 is a rule": {
 			world: func(w *world) {
-				w.State.Rules = []ha.Rule{{ID: "ha-group-db", Type: ha.NodeAffinity, Nodes: ha.Nodes{"pve1": 0}, Resources: []string{"vm:101"}}}
+				w.State.Rules = []ha.Rule{{ID: "ha-group-db", Type: ha.NodeAffinity, Nodes: ha.Nodes{"pve1": 0}, Resources: []string{"vm:101", "vm:999"}}}
+				w.Resources = append(w.Resources, ha.Resource{SID: "vm:101"})
 			},
 			args: haResourceArgs{Resources: []string{"vm:100"}, Group: "db"}, want: []string{"rules set node-affinity ha-group-db --resources vm:100,vm:101 --nodes pve1"},
 		},
@@ -159,7 +160,7 @@ func TestGroups(t *testing.T) {
 		"no failback on 9": {
 			world: func(w *world) { w.State.Rules = []ha.Rule{rule("pve1:2,pve2:1", "vm:100")} }, args: with(func(a *haGroupArgs) { a.Failback = yes(false) }), want: []string{"set vm:100 --failback 0"},
 		},
-		"no guests on 9": {args: with(func(a *haGroupArgs) { a.Resources = nil }), refused: "no rules without any"},
+		"no guests on 9": {args: with(func(a *haGroupArgs) { a.Resources = nil })},
 		"in another rule": {
 			world: func(w *world) {
 				r := rule("pve3", "vm:100")
@@ -271,7 +272,7 @@ func TestRules(t *testing.T) {
 				w.State.Rules = []ha.Rule{{ID: "apart", Type: ha.NodeAffinity, Nodes: ha.Nodes{"pve2": 1}, Strict: true, Disabled: true, Resources: []string{"vm:100"}}}
 			},
 			args: haRuleArgs{Name: "apart", Type: ha.NodeAffinity, Nodes: map[inventory.NodeRef]int{"pve2": 1}, Resources: []string{"vm:100"}, Strict: yes(false), Disabled: yes(false), Ensure: "present"},
-			want: []string{"rules set node-affinity apart --resources vm:100 --nodes pve2:1 --strict 0 --disable 0"},
+			want: []string{"rules set node-affinity apart --resources vm:100 --nodes pve2:1 --strict 0 --delete disable"},
 		},
 		"disabled again": {
 			world: func(w *world) { both(w); w.State.Rules = []ha.Rule{stored} },

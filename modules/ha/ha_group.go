@@ -23,7 +23,7 @@ var haGroupDoc string
 type haGroupArgs struct {
 	Name       string                    `hcl:"name,optional" doc:"The name of the group (default: the task's)." example:"\"databases\""`
 	Nodes      map[inventory.NodeRef]int `hcl:"nodes,optional" doc:"The nodes with their priorities; the highest is preferred." example:"{ pve1 = 2, pve2 = 1 }"`
-	Resources  []string                  `hcl:"resources,optional" doc:"The guests of the group: exactly these (default: those that are in it stay). One that is not under HA yet is put there as it is: running or stopped." example:"[\"vm:100\"]"`
+	Resources  []string                  `hcl:"resources,optional" doc:"The guests of the group: exactly these, and those that ha_resource tasks of the runbook put into it (default: those that are in it stay). One that is not under HA yet is put there as it is: running or stopped." example:"[\"vm:100\"]"`
 	Restricted *bool                     `hcl:"restricted,optional" doc:"Run on no other node, even when none of these is available (default: unchanged; false for a new one)."`
 	Failback   *bool                     `hcl:"failback,optional" doc:"Whether guests return to a better node that comes back (default: unchanged; true for a new one)."`
 	Comment    *string                   `hcl:"comment,optional" doc:"A note (default: unchanged)."`
@@ -73,7 +73,7 @@ func haGroup() module.Module {
 		Name: "ha_group", Summary: "Declare an HA group: the nodes on which its guests run", Doc: haGroupDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[haGroupArgs, haGroupOut]{
-		Probes: func(t module.Target, _ haGroupArgs) []module.Probe { return probes(t) },
+		Probes: func(t module.Target, _ haGroupArgs) []module.Probe { return failoverProbes(t) },
 		Plan:   planGroup,
 		Read: func(ctx context.Context, t module.Target, args haGroupArgs) (haGroupOut, error) {
 			args.named(t)
@@ -109,7 +109,6 @@ func planGroup(ctx context.Context, t module.Target, args haGroupArgs) ([]module
 		return nil, err
 	}
 	args.named(t)
-	args.claim(t)
 	if err := checkID(args.Name); err != nil {
 		return nil, err
 	}
@@ -117,10 +116,12 @@ func planGroup(ctx context.Context, t module.Target, args haGroupArgs) ([]module
 	if err != nil {
 		return nil, err
 	}
+	w.claimGroup(t, args)
 	if enough, err := w.membersBack(ctx, t, args.Name, &args.Resources, 1); !enough {
 		return nil, err
 	}
 	w.ask(ctx, t, args.Resources, "keep")
+	have, _ := w.groupRule(args.Name)
 	steps, warnings, refusals := w.group(args)
 	if len(steps)+len(refusals) > 0 {
 		if yes, err := held.Back(ctx, t, "the change of HA group "+args.Name, held.HANodes(args.Name)); yes || err != nil {
@@ -136,18 +137,21 @@ func planGroup(ctx context.Context, t module.Target, args haGroupArgs) ([]module
 	if len(refusals) > 0 {
 		return nil, refusals
 	}
-	have, _ := w.groupRule(args.Name)
 	own := slices.Concat(args.Resources, have.Resources, w.inGroup(args.Name))
 	if args.Ensure == "absent" {
 		own = nil
 	}
 	changes, err := w.plan(ctx, t, steps, own, args.HATimeout)
-	if err == nil && w.mode == ha.Migrating && len(steps) > 0 {
+	if err != nil {
+		return nil, err
+	}
+	w.warnOfFailover(ctx, t, own, changes)
+	if w.mode == ha.Migrating && len(steps) > 0 {
 		c, last := w.migrate(args), changes[len(changes)-1]
 		c.Risk, c.Impact = last.Risk, last.Impact
 		return []module.Change{c}, nil
 	}
-	return changes, err
+	return changes, nil
 }
 
 // migrate waits for the rules that Proxmox VE makes of groups, and brings the group's rule into line then.
@@ -183,7 +187,7 @@ func (w *world) group(args haGroupArgs) (steps []step, warnings []string, refusa
 	if refusal := w.checkNodes(gate, nodesOf(args.Nodes)); refusal != nil {
 		return nil, nil, module.Refusals{refusal}
 	}
-	added, refusals := w.enlist(args)
+	added, refusals := w.enlist(args.Resources, args.HATimeout)
 	if len(refusals) > 0 {
 		return nil, nil, refusals
 	}
@@ -193,9 +197,8 @@ func (w *world) group(args haGroupArgs) (steps []step, warnings []string, refusa
 		if refusal != nil {
 			return nil, nil, module.Refusals{refusal}
 		}
-		have, _ := w.groupRule(args.Name)
-		if or(args.Restricted, have.Strict) && len(args.Nodes) == 1 {
-			warnings = append(warnings, fmt.Sprintf("%s binds its guests to one node: nothing takes them over when it fails, and it cannot be drained", args.Name))
+		if _, there := w.groupRule(args.Name); !there && !w.runbook.fills(args.Name) {
+			warnings = append(warnings, gate+" has no guests, so it has no rule on Proxmox VE 9; name its guests in resources")
 		}
 		return append(added, steps...), warnings, nil
 	case ha.Mixed:
@@ -212,11 +215,11 @@ func (w *world) group(args haGroupArgs) (steps []step, warnings []string, refusa
 	return append(added, w.asGroup(args)...), nil, nil
 }
 
-// enlist puts guests of the group under HA that are not. They keep running, or not, as they are.
-func (w *world) enlist(args haGroupArgs) ([]step, module.Refusals) {
+// enlist puts guests under HA that are not. They keep running, or not, as they are.
+func (w *world) enlist(sids []string, timeout time.Duration) ([]step, module.Refusals) {
 	var steps []step
 	var refusals module.Refusals
-	for _, sid := range slices.Sorted(slices.Values(args.Resources)) {
+	for _, sid := range slices.Compact(slices.Sorted(slices.Values(sids))) {
 		if _, there := w.Resource(sid); there {
 			continue
 		}
@@ -227,13 +230,14 @@ func (w *world) enlist(args haGroupArgs) ([]step, module.Refusals) {
 		}
 		steps = append(steps, s)
 	}
-	return steps, append(refusals, w.awaitTogether(steps, args.HATimeout)...)
+	return steps, append(refusals, w.awaitTogether(steps, timeout)...)
 }
 
 // asRule is the intent in Proxmox VE 9: a node affinity, and the failback of each guest.
 func (w *world) asRule(args haGroupArgs, gate string) ([]step, *module.Refusal) {
 	have, there := w.groupRule(args.Name)
-	want := ha.Rule{ID: args.Name, Type: ha.NodeAffinity, Nodes: nodesOf(args.Nodes), Strict: or(args.Restricted, have.Strict), Comment: said(args.Comment, have.Comment), Resources: slices.Sorted(slices.Values(args.Resources))}
+	want := ha.Rule{ID: args.Name, Type: ha.NodeAffinity, Nodes: nodesOf(args.Nodes), Strict: or(args.Restricted, have.Strict), Comment: said(args.Comment, have.Comment)}
+	want.Resources = w.runbook.members(args.Name, args.Resources, have.Resources)
 	if there {
 		want.ID, want.Disabled = have.ID, false
 		if args.Resources == nil {
@@ -246,21 +250,18 @@ func (w *world) asRule(args haGroupArgs, gate string) ([]step, *module.Refusal) 
 			return nil, otherAffinity(gate, have)
 		}
 	}
-	if len(want.Resources) == 0 {
-		return nil, &module.Refusal{
-			Gate: gate, Saw: "it has no guests, and Proxmox VE 9 has no rules without any", Want: "resources", Look: "ha-manager rules config", Fix: "name the guests in resources",
-		}
-	}
+	unchanged := there && sameRule(have, want)
+	want.Resources = w.managed(want.Resources, args.Resources...)
 	var steps []step
-	if !there || !sameRule(have, want) {
-		if refusal := w.ruleFits(gate, want); refusal != nil {
+	switch {
+	case unchanged:
+	case len(want.Resources) > 0:
+		var refusal *module.Refusal
+		if steps, refusal = w.setRule(gate, "rule:"+args.Name, have, want); refusal != nil {
 			return nil, refusal
 		}
-		s := w.ruleStep("rule:"+args.Name, have, want)
-		if w.coming != "" {
-			s.predicted = w.comingFor(want.Resources)
-		}
-		steps = append(steps, s)
+	case there:
+		steps = []step{removeEmptyRule(have)}
 	}
 	if args.Failback == nil {
 		return steps, nil
@@ -269,6 +270,9 @@ func (w *world) asRule(args haGroupArgs, gate string) ([]step, *module.Refusal) 
 	for _, sid := range want.Resources {
 		r, managed := w.Resource(sid)
 		if managed && r.Failback == failback || !managed && failback {
+			continue
+		}
+		if w.runbook.ownFailback(sid) {
 			continue
 		}
 		at := len(steps)
@@ -329,7 +333,7 @@ func (w *world) asGroup(args haGroupArgs) []step {
 	if args.Resources == nil {
 		return steps
 	}
-	for _, sid := range slices.Sorted(slices.Values(args.Resources)) {
+	for _, sid := range slices.Compact(slices.Sorted(slices.Values(args.Resources))) {
 		r, managed := w.Resource(sid)
 		if r.Group == args.Name {
 			continue
@@ -346,7 +350,7 @@ func (w *world) asGroup(args haGroupArgs) []step {
 	}
 	var leaving []step // they go first, or the manager moves them to the group's new nodes
 	for _, sid := range w.inGroup(args.Name) {
-		if !slices.Contains(args.Resources, sid) {
+		if !slices.Contains(args.Resources, sid) && !w.runbook.joins(sid, args.Name) {
 			leaving = append(leaving, w.leaveGroup(args.Name, sid))
 		}
 	}

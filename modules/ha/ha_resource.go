@@ -28,6 +28,7 @@ type haResourceArgs struct {
 	MaxRestart  *int          `hcl:"max_restart,optional" min:"0" max:"10" doc:"How often a guest that failed is started again on its node (default: unchanged; 1 for a new one)."`
 	MaxRelocate *int          `hcl:"max_relocate,optional" min:"0" max:"10" doc:"How often it is then tried on another node (default: unchanged; 1 for a new one)."`
 	Failback    *bool         `hcl:"failback,optional" doc:"Whether it returns to a better node that comes back (Proxmox VE 9; on 8 this is a setting of ha_group)."`
+	Rebalance   *bool         `hcl:"auto_rebalance,optional" doc:"Whether automatic rebalancing may migrate it; needs pve-ha-manager 5.2.3 (default: unchanged; true for a new one)."`
 	Group       string        `hcl:"group,optional" doc:"The ha_group that it belongs to (default: unchanged)."`
 	Comment     *string       `hcl:"comment,optional" doc:"A note (default: unchanged)."`
 	Ensure      string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the guests are under HA. Absent, they are taken out of it and keep running."`
@@ -71,7 +72,7 @@ func haResource() module.Module {
 		Name: "ha_resource", Summary: "Put guests under high availability", Doc: haResourceDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[haResourceArgs, haResourceOut]{
-		Probes: func(t module.Target, _ haResourceArgs) []module.Probe { return probes(t) },
+		Probes: func(t module.Target, _ haResourceArgs) []module.Probe { return failoverProbes(t) },
 		Plan: func(ctx context.Context, t module.Target, args haResourceArgs) ([]module.Change, error) {
 			args.claim(t)
 			if err := checkComment(t, args.Comment); err != nil {
@@ -80,6 +81,9 @@ func haResource() module.Module {
 			w, err := lookAhead(ctx, t)
 			if err != nil {
 				return nil, err
+			}
+			if args.Ensure != "absent" && args.Group != "" {
+				w.groupObject(t, args.Group).Ensure("present")
 			}
 			starts := args.Ensure != "absent" && (args.State == "started" || args.State == "")
 			if args.Resources, err = w.notLost(ctx, t, "the HA resource", args.Resources, starts); err != nil {
@@ -100,6 +104,10 @@ func haResource() module.Module {
 				return nil, refusals
 			}
 			changes, err := w.plan(ctx, t, steps, nil, args.HATimeout)
+			if err == nil && args.Ensure != "absent" {
+				w.warnOfFailover(ctx, t, w.unplaced(args.Resources), changes)
+				w.findUngrouped(t, args)
+			}
 			return append(back, changes...), err
 		},
 		Read: func(ctx context.Context, t module.Target, args haResourceArgs) (haResourceOut, error) {
@@ -161,11 +169,26 @@ func (w *world) findUnprotected(t module.Target, args haResourceArgs) {
 	}
 }
 
+// findUngrouped reports the guests that cannot enter their group while Proxmox VE 9 converts groups to rules.
+func (w *world) findUngrouped(t module.Target, args haResourceArgs) {
+	if w.mode != ha.Migrating || args.Group == "" {
+		return
+	}
+	for _, sid := range args.Resources {
+		if have, _ := w.before.Resource(sid); have.Group != args.Group {
+			finding.Report(t, finding.Finding{
+				Subject: "HA resource " + sid, State: finding.Pending, Fix: "apply again after the conversion",
+				Text: fmt.Sprintf("%s cannot enter %s until Proxmox VE has converted its HA groups to rules", sid, args.Group),
+			})
+		}
+	}
+}
+
 // resources decides what to do for each guest.
 func (w *world) resources(args haResourceArgs) ([]step, module.Refusals) {
 	var steps []step
 	var refusals module.Refusals
-	for _, sid := range slices.Sorted(slices.Values(args.Resources)) {
+	for _, sid := range slices.Compact(slices.Sorted(slices.Values(args.Resources))) {
 		own := args
 		if w.held[sid] {
 			own.State = "keep"
@@ -197,6 +220,20 @@ func (w *world) resource(sid string, args haResourceArgs) ([]step, *module.Refus
 		return nil, refusal
 	}
 	var steps []step
+	switch {
+	case args.Group == "":
+	case w.mode == ha.ByGroups:
+		var refusal *module.Refusal
+		if steps, refusal = w.provideGroup("put "+sid+" under HA", args.Group); refusal != nil {
+			return nil, refusal
+		}
+	case w.mode == ha.ByRules && args.Failback == nil:
+		inherited := w.runbook.failback(args.Group)
+		current := !there || have.Failback
+		if or(inherited, current) != current && !w.runbook.ownFailback(sid) {
+			args.Failback = inherited
+		}
+	}
 	if there {
 		if s, changed := w.setResource(have, args); changed {
 			steps = append(steps, s)
@@ -209,7 +246,7 @@ func (w *world) resource(sid string, args haResourceArgs) ([]step, *module.Refus
 		steps = append(steps, s)
 	}
 	if args.Group != "" && w.mode == ha.ByRules {
-		s, refusal := w.enterRule(sid, args.Group)
+		s, refusal := w.enterRule(sid, args.Group, args.Resources)
 		if refusal != nil {
 			return nil, refusal
 		}
@@ -221,17 +258,25 @@ func (w *world) resource(sid string, args haResourceArgs) ([]step, *module.Refus
 // resourceFits refuses what this release of Proxmox VE has no place for.
 func (w *world) resourceFits(sid string, args haResourceArgs) *module.Refusal {
 	gate := "put " + sid + " under HA"
+	have, _ := w.Resource(sid)
+	regroups := args.Group != "" && args.Group != have.Group
 	switch {
-	case w.mode == ha.Mixed && (args.Group != "" || args.Failback != nil):
+	case w.mode == ha.Mixed && (regroups || args.Failback != nil):
 		return mixedRefusal(gate)
 	case args.Failback != nil && w.mode == ha.ByGroups:
 		return &module.Refusal{
 			Gate: gate, Saw: "failback is given, and the cluster runs Proxmox VE 8", Want: "failback as a setting of the group",
 			Look: "ha-manager groupconfig", Fix: "set failback in the ha_group task instead",
 		}
-	case args.Group != "" && w.mode == ha.ByGroups:
-		if _, there := w.Group(args.Group); !there {
-			return noGroup(gate, args.Group)
+	}
+	exempts := !or(args.Rebalance, true) && !have.NoRebalance
+	for _, node := range w.nodes { // any node can become the master
+		if installed, asked := w.packages[node]; asked && exempts && !ha.OwnRebalance.In(installed) {
+			return &module.Refusal{
+				Gate: gate, Saw: fmt.Sprintf("auto_rebalance is false, and %s has %s", node, ha.OwnRebalance.Saw(installed)),
+				Want: ha.OwnRebalance.Want() + " on all nodes", Look: ha.OwnRebalance.Look(),
+				Fix: "upgrade first, or leave auto_rebalance out",
+			}
 		}
 	}
 	if v, ok := w.Service(sid); ok && v.State == "error" {
@@ -246,7 +291,7 @@ func (w *world) resourceFits(sid string, args haResourceArgs) *module.Refusal {
 func noGroup(gate, group string) *module.Refusal {
 	return &module.Refusal{
 		Gate: gate, Saw: fmt.Sprintf("there is no group or rule %q", group), Want: "the group that the task names", Look: "cat /etc/pve/ha/groups.cfg /etc/pve/ha/rules.cfg",
-		Fix: "put an ha_group task of that name before this one",
+		Fix: "add an ha_group task of that name to this runbook",
 	}
 }
 
@@ -278,7 +323,8 @@ func (w *world) addResource(sid string, args haResourceArgs) (step, *module.Refu
 		case predicted == "" && w.coming == "":
 			return step{}, &module.Refusal{
 				Gate: gate, Saw: g.Node + " does not say whether " + sid + " runs, so that is not known", Want: "to know, since HA starts or stops what is not as requested",
-				Look: "qm status, or pct status, on its node", Fix: `name the state: state = "started" or "stopped"`,
+				Look: "qm status, or pct status, on its node",
+				Fix:  `give its state, "started" or "stopped", in an ha_resource task before any group or rule of the guest`,
 			}
 		case predicted == "":
 			predicted = "whether " + sid + " runs is not known yet: " + w.coming
@@ -350,6 +396,7 @@ func overlay(want *ha.Resource, args haResourceArgs) {
 	if args.Failback != nil {
 		want.Failback = *args.Failback
 	}
+	want.NoRebalance = !or(args.Rebalance, !want.NoRebalance)
 	want.Comment = said(args.Comment, want.Comment)
 }
 
@@ -364,6 +411,9 @@ func resourceOptions(have, want ha.Resource, exists bool) []string {
 	}
 	if want.Failback != have.Failback {
 		out = append(out, "--failback", flag(want.Failback))
+	}
+	if want.NoRebalance != have.NoRebalance {
+		out = append(out, "--auto-rebalance", flag(!want.NoRebalance))
 	}
 	for _, o := range []struct{ name, have, want, argument string }{
 		{"group", have.Group, want.Group, want.Group}, {"comment", have.Comment, want.Comment, ha.CommentArgument(want.Comment)},
@@ -391,6 +441,9 @@ func flag(b bool) string {
 
 func shownResource(r ha.Resource) map[string]any {
 	out := map[string]any{"state": r.State, "max_restart": r.MaxRestart, "max_relocate": r.MaxRelocate, "failback": r.Failback}
+	if r.NoRebalance {
+		out["auto_rebalance"] = false
+	}
 	if r.Group != "" {
 		out["group"] = r.Group
 	}

@@ -4,11 +4,11 @@ import (
 	"context"
 	_ "embed"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -24,7 +24,7 @@ var haRuleDoc string
 type haRuleArgs struct {
 	Name      string                    `hcl:"name,optional" doc:"The rule's id (default: the task's name)." example:"\"web-apart\""`
 	Type      string                    `hcl:"type" oneof:"node-affinity resource-affinity" doc:"What the rule says: where guests run (node-affinity), or which of them run together or apart (resource-affinity)."`
-	Resources []string                  `hcl:"resources" pve:"resources" min:"1" doc:"The guests: vm:<id> or ct:<id>. They must be under HA." example:"[\"vm:100\", \"vm:101\"]"`
+	Resources []string                  `hcl:"resources" pve:"resources" min:"1" doc:"The guests: vm:<id> or ct:<id>. They must be under HA, or be put there by a task of the runbook." example:"[\"vm:100\", \"vm:101\"]"`
 	Nodes     map[inventory.NodeRef]int `hcl:"nodes,optional" doc:"Of a node-affinity: the nodes with their priorities; the highest is preferred. With negative affinity all are 0." example:"{ pve1 = 2, pve2 = 1 }"`
 	Strict    *bool                     `hcl:"strict,optional" doc:"Of a node-affinity: run on no other node, even when none of these is available (default: unchanged; false for a new one)."`
 	Affinity  string                    `hcl:"affinity,optional" oneof:"positive negative" doc:"In a resource-affinity, positive keeps the guests together and negative keeps them apart. In a node-affinity, positive (the default) keeps them on the nodes and negative keeps them off."`
@@ -84,7 +84,7 @@ func haRule() module.Module {
 		Name: "ha_rule", Summary: "Declare an HA rule: keep guests on certain nodes, together or apart", Doc: haRuleDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[haRuleArgs, haRuleOut]{
-		Probes: func(t module.Target, _ haRuleArgs) []module.Probe { return probes(t) },
+		Probes: func(t module.Target, _ haRuleArgs) []module.Probe { return failoverProbes(t) },
 		Plan: func(ctx context.Context, t module.Target, args haRuleArgs) ([]module.Change, error) {
 			if err := checkComment(t, args.Comment); err != nil {
 				return nil, err
@@ -105,7 +105,10 @@ func haRule() module.Module {
 			if enough, err := w.membersBack(ctx, t, args.Name, &args.Resources, fewest); !enough {
 				return nil, err
 			}
-			steps, refusal := w.rule(args, w.unmanaged(args.Resources))
+			have, _ := w.Rule(args.Name)
+			unmanaged := w.unmanaged(args.Resources)
+			w.ask(ctx, t, lists.Filter(unmanaged, w.runbook.manages), "keep")
+			steps, refusal := w.rule(args, slices.DeleteFunc(unmanaged, w.runbook.manages))
 			if len(steps) > 0 || refusal != nil {
 				if yes, err := held.Back(ctx, t, "the change of HA rule "+args.Name, held.HANodes(args.Name)); yes || err != nil {
 					return nil, err
@@ -117,17 +120,17 @@ func haRule() module.Module {
 			if refusal != nil {
 				return nil, module.Refusals{refusal}
 			}
-			have, _ := w.Rule(args.Name)
-			if want := args.over(have); args.Ensure == "present" && want.Strict && len(want.Preferred(w.nodes)) == 1 {
-				t.Warn(w.actor, fmt.Sprintf("%s binds its guests to one node: nothing takes them over when it fails, and it cannot be drained", args.Name))
-			}
 			if args.Ensure == "present" && args.Disabled == nil && have.Disabled {
 				finding.SwitchedOff(t, "HA rule "+args.Name, "disabled = false")
 			}
 			if args.Ensure == "absent" {
 				args.Resources = nil
 			}
-			return w.plan(ctx, t, steps, args.Resources, args.HATimeout)
+			changes, err := w.plan(ctx, t, steps, args.Resources, args.HATimeout)
+			if err == nil {
+				w.warnOfFailover(ctx, t, args.Resources, changes)
+			}
+			return changes, err
 		},
 		Read: func(ctx context.Context, t module.Target, args haRuleArgs) (haRuleOut, error) {
 			args.named(t)
@@ -194,22 +197,24 @@ func (w *world) rule(args haRuleArgs, unmanaged []string) ([]step, *module.Refus
 	case len(unmanaged) > 0:
 		return nil, &module.Refusal{
 			Gate: gate, Saw: names(unmanaged) + " not under HA", Want: "guests managed by HA", Look: "ha-manager config",
-			Fix: "put an ha_resource task for them before this one",
+			Fix: "add an ha_resource task for them",
 		}
 	}
 	want := args.over(have)
+	want.Resources = w.runbook.members(args.Name, want.Resources, w.managed(have.Resources))
 	if there && sameRule(have, want) {
 		return nil, nil
 	}
-	if refusal := w.ruleFits(gate, want); refusal != nil {
+	added, refusals := w.enlist(args.Resources, args.HATimeout)
+	if len(refusals) > 0 {
+		return nil, refusals[0]
+	}
+	steps, refusal := w.setRule(gate, "rule:"+args.Name, have, want)
+	if refusal != nil {
 		return nil, refusal
 	}
-	s := w.ruleStep("rule:"+args.Name, have, want)
-	s.first = func(ctx context.Context, t module.Target, host string) error {
+	steps[0].first = func(ctx context.Context, t module.Target, host string) error {
 		return awaitNodes(ctx, t, host, args.HATimeout)
 	}
-	if w.coming != "" {
-		s.predicted = w.comingFor(want.Resources)
-	}
-	return []step{s}, nil
+	return append(added, steps...), nil
 }

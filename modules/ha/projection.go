@@ -20,21 +20,26 @@ func lookAhead(ctx context.Context, t module.Target) (*world, error) {
 	if err != nil {
 		return nil, err
 	}
+	w.runbook.target = t
 	w.projected = map[string]bool{}
 	w.projectGuests(members.ForeseeGuests(t))
 	for p := range forecast.Of(t).All() {
 		if s, ok := forecast.Value[effect](p); ok {
 			w.project(s)
 		}
-		moves, _ := forecast.Value[[]rolling.Relocation](p)
-		for _, r := range moves {
-			if i := slices.IndexFunc(w.Guests, func(g ha.Guest) bool { return g.SID == r.Guest.SID() }); i >= 0 {
-				w.Guests[i].Node = r.To
-			}
-		}
+		w.projectMoves(p)
 	}
 	w.before = w.Clone()
 	return w, nil
+}
+
+func (w *world) projectMoves(c forecast.Change) {
+	moves, _ := forecast.Value[[]rolling.Relocation](c)
+	for _, r := range moves {
+		if i := slices.IndexFunc(w.Guests, func(g ha.Guest) bool { return g.SID == r.Guest.SID() }); i >= 0 {
+			w.Guests[i].Node = r.To
+		}
+	}
 }
 
 // projectGuests applies what earlier tasks do to guests. One that is destroyed leaves HA and its rules.

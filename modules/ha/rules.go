@@ -27,36 +27,6 @@ func (w *world) groupRule(name string) (ha.Rule, bool) {
 	return w.Rule(migratedPrefix + name)
 }
 
-// enterRule puts a guest into the rule that stands for a group.
-func (w *world) enterRule(sid, group string) ([]step, *module.Refusal) {
-	gate := fmt.Sprintf("put %s into %s", sid, group)
-	have, there := w.groupRule(group)
-	if !there {
-		return nil, noGroup(gate, group)
-	}
-	if slices.Contains(have.Resources, sid) {
-		return nil, nil
-	}
-	want := have
-	want.Resources = append(slices.Clone(have.Resources), sid)
-	slices.Sort(want.Resources)
-	if refusal := w.ruleFits(gate, want); refusal != nil {
-		return nil, refusal
-	}
-	w.willBe(want)
-	return []step{w.ruleStep("rule:"+have.ID+"/"+sid, have, want)}, nil
-}
-
-// willBe has later steps of the plan rest on a rule as this one leaves it: each command sets all of its guests.
-func (w *world) willBe(rule ha.Rule) {
-	w.Rules = slices.Clone(w.Rules)
-	for i := range w.Rules {
-		if w.Rules[i].ID == rule.ID {
-			w.Rules[i] = rule
-		}
-	}
-}
-
 // ruleFits refuses a rule that would be refused or ignored, or that leaves a guest nowhere to run. Conflicts among other
 // rules are not this task's.
 func (w *world) ruleFits(gate string, want ha.Rule) *module.Refusal {
@@ -88,7 +58,7 @@ func (w *world) ruleFits(gate string, want ha.Rule) *module.Refusal {
 	}
 	return &module.Refusal{
 		Gate: gate, Saw: strings.Join(found, "; "), Want: "a set of rules that Proxmox VE can satisfy", Look: "ha-manager rules config",
-		Fix: "change one of the rules; one that cannot be satisfied would be ignored silently",
+		Fix: "change one of the rules, in this task or an earlier one; one that cannot be satisfied would be ignored silently",
 	}
 }
 
@@ -128,15 +98,23 @@ func (w *world) ruleCommand(verb string, have, want ha.Rule) []string {
 	case ha.ResourceAffinity:
 		out = append(out, "--affinity", want.Affinity)
 	}
-	if want.Disabled != have.Disabled {
-		out = append(out, "--disable", flag(want.Disabled))
+	var remove []string
+	switch {
+	case want.Disabled == have.Disabled:
+	case want.Disabled:
+		out = append(out, "--disable", "1")
+	default: // Proxmox VE ignores "--disable 0" (pve-ha-manager 5.2.0, API2/HA/Rules.pm, update_rule)
+		remove = append(remove, "disable")
 	}
 	switch {
 	case want.Comment == have.Comment:
 	case want.Comment == "":
-		out = append(out, "--delete", "comment")
+		remove = append(remove, "comment")
 	default:
 		out = append(out, "--comment", want.Comment)
+	}
+	if len(remove) > 0 {
+		out = append(out, "--delete", strings.Join(remove, ","))
 	}
 	return out
 }

@@ -44,6 +44,9 @@ type world struct {
 	earlier family.Guests
 	// before is State without what the decisions of this task project into it.
 	before *ha.State
+	// stopped are the units of HA that do not run, by node.
+	stopped map[string][]string
+	runbook runbook
 }
 
 // probes lists the reads that look makes: the nodes, and the HA files of the first node.
@@ -74,6 +77,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 	}
 	w := &world{cluster: t.Cluster().Name, State: &ha.State{}, packages: map[string]map[string]string{}}
 	states := pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{}, t.Conn)
+	w.stopped = stoppedUnits(states)
 	members := pve.MembersOf(states, w.cluster)
 	planned := forecast.Of(t).Members()
 	versions := map[string]string{}
