@@ -107,3 +107,26 @@ func TestNoRecoveryBeginsBesideTheOldCluster(t *testing.T) {
 		}.Run(t, recoveryModule(), fmt.Sprintf(`step = %q; old_nodes = ["192.0.2.2"]`, step), idle, backedUp)
 	}
 }
+
+func TestNoGuestIsReleasedOnceAnOldNodeHasReturned(t *testing.T) {
+	kept := withTerms("pve1", `"old_nodes":["192.0.2.2"]`)
+	canned.Table{
+		"silence": {Does: "200/status/start"},
+		"a guest that starts": {
+			Then:  canned.Alive("192.0.2.2"),
+			Fails: "192.0.2.2 answers",
+			Never: canned.Anything,
+		},
+		"a guest that stays stopped": {
+			Args:  `stay_stopped = [200]`,
+			Then:  canned.Alive("192.0.2.2"),
+			Fails: "192.0.2.2 answers",
+			Never: canned.Anything,
+		},
+		"the address is reused": {
+			Args: `reused_addresses = ["192.0.2.2"]`,
+			Then: canned.Alive("192.0.2.2"),
+			Does: "200/status/start",
+		},
+	}.Run(t, recoveryModule(), `step = "start"`, idle, restored("recovery start"), startsWhenAsked, kept)
+}

@@ -21,11 +21,15 @@ func (r *recovery) check() error {
 }
 
 func (r *recovery) oldClusterOff(from string) error {
-	var old []original
-	for _, ip := range r.OldNodes {
+	return stillAlive(r.ctx, r.t, oldCluster(r.OldNodes, from), r.Reused)
+}
+
+// oldCluster lists the old nodes as originals that one new node listens for.
+func oldCluster(nodes []netip.Addr, from string) (old []original) {
+	for _, ip := range nodes {
 		old = append(old, original{name: "the old cluster", from: from, ips: []netip.Addr{ip}})
 	}
-	return stillAlive(r.ctx, r.t, old, r.Reused)
+	return old
 }
 
 // skippable tells how to go on without a guest.

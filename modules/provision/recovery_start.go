@@ -123,15 +123,24 @@ func (r *recovery) planWaits(from, to int, delay time.Duration) (changes []modul
 
 func (r *recovery) releasing(g guest.Guest, starts bool, restrained restraint) module.Change {
 	l, reused := r.of(g.ID).lifecycle, r.Reused
+	oldNodes := r.OldNodes
 	c := module.Change{
 		ID: guestID(g.ID) + "/finish", Host: g.Node, Action: module.Run, Summary: fmt.Sprintf("finish %s, which stays stopped", g),
 		Facts: []any{g.String()}, Group: fmt.Sprint("order ", g.Startup.Rank()), Slots: nodeSlots(g.Node),
 		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
 			now.Unfinished = false // only the mark is left
-			if starts && !now.Running() {
-				if err := stillAlive(ctx, t, []original{originalOf(t, now.Guest, now.config())}, reused); err != nil {
-					return module.Untouched(err)
-				}
+			var originals []original
+			if !now.Running() { // without its mark, a boot or HA may start even a guest that stays stopped
+				originals = oldCluster(oldNodes, now.Node)
+			}
+			boots := starts && !now.Running()
+			if boots {
+				originals = append(originals, originalOf(t, now.Guest, now.config()))
+			}
+			if err := stillAlive(ctx, t, originals, reused); err != nil {
+				return module.Untouched(err)
+			}
+			if boots {
 				if err := l.switchTo(ctx, t, now.Detail, stateRunning); err != nil {
 					return err
 				}
