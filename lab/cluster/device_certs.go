@@ -59,8 +59,8 @@ func (n *Node) deviceCertificates(ctx context.Context, p *machine.Proc, clusterN
 		return err
 	}
 	p.Printf("\nINFO: copying CA cert and initializing on all nodes\n\n")
-	if code := pvetool.Run(ctx, p, p.Stdout, p.Stderr, "scp", "-o", "BatchMode=yes", "root@"+host+":"+qnetdCA, sharedCA); code != 0 {
-		return commandFailed(code, "scp", "root@"+host+":"+qnetdCA, sharedCA)
+	if code := pvetool.Run(ctx, p, p.Stdout, p.Stderr, "scp", "-o", "BatchMode=yes", "root@["+host+"]:"+qnetdCA, sharedCA); code != 0 {
+		return commandFailed(code, "scp", "root@["+host+"]:"+qnetdCA, sharedCA)
 	}
 	for _, member := range nodes {
 		// A store that is there already makes this fail, and nobody looks.
@@ -86,8 +86,8 @@ func (n *Node) deviceCertificates(ctx context.Context, p *machine.Proc, clusterN
 	}
 	p.Printf("\nINFO: copy exported CRT\n")
 	signed := "cluster-" + clusterName + ".crt"
-	if code := pvetool.Run(ctx, p, p.Stdout, p.Stderr, "scp", "-o", "BatchMode=yes", "root@"+host+":"+qnetdDir+"/"+signed, deviceCert+"/"+signed); code != 0 {
-		return commandFailed(code, "scp", "root@"+host+":"+qnetdDir+"/"+signed, deviceCert)
+	if code := pvetool.Run(ctx, p, p.Stdout, p.Stderr, "scp", "-o", "BatchMode=yes", "root@["+host+"]:"+qnetdDir+"/"+signed, deviceCert+"/"+signed); code != 0 {
+		return commandFailed(code, "scp", "root@["+host+"]:"+qnetdDir+"/"+signed, deviceCert)
 	}
 	p.Printf("\nINFO: import certificate\n")
 	if code := pvetool.Run(ctx, p, p.Stdout, p.Stderr, "corosync-qdevice-net-certutil", "-M", "-c", deviceCert+"/"+signed); code != 0 {

@@ -22,6 +22,9 @@ type copyPlace struct {
 // copySide resolves [user@]host:path, logging in where it names another machine.
 func (p *Proc) copySide(ctx context.Context, c *sshClient, text string) (copyPlace, int) {
 	host, path, remote := strings.Cut(text, ":")
+	if address, rest, closed := strings.Cut(text, "]:"); closed && strings.Contains(host, "[") { // user@[address]:path
+		host, path = strings.Replace(address, "[", "", 1), rest
+	}
 	if !remote || strings.Contains(host, "/") {
 		return copyPlace{view: p.view, path: text}, 0
 	}

@@ -350,3 +350,15 @@ func (t *labTarget) settled(host string) {
 		return err
 	}}))
 }
+
+func TestLabQDeviceOnIPv6(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		target := newLab(t, 2, func(s *lab.Spec) {
+			s.Hosts[0].Address, s.Hosts[1].Address = "2001:db8::11", "2001:db8::12"
+			s.Hosts = append(s.Hosts, lab.HostSpec{Name: "arbiter", Address: "2001:db8::20"})
+		})
+		target.grown().Converge(qdevice(), wantDevice)
+		target.proved(1)
+	})
+}
