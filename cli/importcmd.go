@@ -33,7 +33,7 @@ type importOptions struct {
 	ansible  bool
 	guests   bool
 	clusters []string
-	// keepAddress writes a single node with the address that was typed, under which its host key is known.
+	// keepAddress writes the first node with the address that was typed, under which its host key is known.
 	keepAddress bool
 	// knownHosts names the file with a node's host key, or "" for the usual ones; may be nil.
 	knownHosts func(node string) string
@@ -58,7 +58,7 @@ With --ansible it reads an inventory in INI or YAML instead, with the group_vars
 settings of ansible.cfg, and connects to nothing.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
 		Example: "  pxrun import root@192.0.2.11 -o site.hcl\n  pxrun plan site.hcl\n  pxrun import --ansible hosts.ini --cluster pve -o site.hcl",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.host = args[0]
+			o.host, o.keepAddress = args[0], true
 			return runImport(cmd.Context(), a, o)
 		},
 	}

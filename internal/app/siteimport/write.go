@@ -22,7 +22,7 @@ type Login struct {
 	Port         int
 	IdentityFile string
 	HostKeys     string
-	// Address is how a node in no cluster is reached; "" means the address that its name has on the node.
+	// Address is how the first node was reached; "" means the address that its name has on the node.
 	Address string
 	// KnownHosts names the file with a node's host key, or "" for the usual ones; may be nil.
 	KnownHosts func(node string) string
@@ -206,7 +206,7 @@ func (w *writer) inventory(l Login) {
 	for _, n := range w.Conf.Nodes {
 		cluster.AppendNewline()
 		node := cluster.AppendNewBlock("node", []string{n.Name}).Body()
-		set(node, "address", w.address(n.Name))
+		set(node, "address", w.reachedAt(n.Name, l))
 		w.links(node, n.Links)
 		setInt(node, "id", n.ID)
 		if n.Votes != 1 {
@@ -216,6 +216,20 @@ func (w *writer) inventory(l Login) {
 		l.writeKnownHosts(node, n.Name)
 		w.osds(node, n.Name)
 	}
+}
+
+// reachedAt is the address at which the import has read a member, or has tried to.
+func (w *writer) reachedAt(node string, l Login) string {
+	known := w.address(node)
+	if node != w.First || l.Address == "" || l.Address == known {
+		return known
+	}
+	if len(w.Conf.Nodes) > 1 {
+		w.note("%s keeps the address %s, at which it was reached; the cluster knows it as %s. "+
+			"The other nodes have the addresses that the cluster knows: change them if you reach those nodes another way",
+			node, l.Address, known)
+	}
+	return l.Address
 }
 
 // links writes a node's addresses on the cluster's links in their order, with priorities where there are any.
