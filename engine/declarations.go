@@ -3,12 +3,13 @@ package engine
 import (
 	"cmp"
 	"iter"
+	"slices"
 
 	"github.com/pxrun/pxrun/internal/plan/rights"
 )
 
 // Declarations implements depends.Declarer. A task's problems are left to its own turn.
-func (t *target) Declarations(wanted func(args any) bool) iter.Seq2[string, any] {
+func (t *target) Declarations(host string, wanted func(args any) bool) iter.Seq2[string, any] {
 	results := t.results
 	if t.run != nil {
 		results = t.run.results.view()
@@ -18,7 +19,15 @@ func (t *target) Declarations(wanted func(args any) bool) iter.Seq2[string, any]
 			if !wanted(n.task.Module.NewArgs()) {
 				continue
 			}
-			for _, s := range scopesOf(n.task, t.e.scope(t.b, n, &t.hosts[0], nil, results)) {
+			self := &t.hosts[0]
+			if host != "" {
+				hosts, _, _ := t.e.hostsOf(t.b, n, Scope{Results: results})
+				if n.left != "" || !slices.Contains(hosts, host) {
+					continue
+				}
+				self = t.b.host(host)
+			}
+			for _, s := range scopesOf(n.task, t.e.scope(t.b, n, self, nil, results)) {
 				if args := knownArguments(n.task, s); args != nil && !yield(cmp.Or(n.task.Label, n.task.Name), args) {
 					return
 				}

@@ -38,6 +38,8 @@ const (
 	PhaseNoCert JoinPhase = "without certificate"
 	// PhaseOffline: the node is a whole member that is not online now. No matter of joining.
 	PhaseOffline JoinPhase = "offline member"
+	// PhaseReinstalled: the node was a full member, the others still list it, and its machine is a new installation.
+	PhaseReinstalled JoinPhase = "reinstalled"
 	// PhaseDeleted: the node has the cluster's files, the cluster does not list the node.
 	PhaseDeleted JoinPhase = "not listed"
 	// PhaseStaleKey: a key of corosync without any configuration is on a node that no cluster lists.
@@ -168,6 +170,8 @@ func classifyListed(cluster string, node NodeState, members []NodeState) JoinSta
 		"systemctl start corosync pve-cluster, and when it is quorate pvecm updatecerts --force 1", node.Host)
 	cert := slices.ContainsFunc(append(members, node), func(m NodeState) bool { return slices.Contains(m.Certs, node.Hostname) })
 	switch {
+	case reinstalled(node, members):
+		return classifyReinstalled(cluster, node, members)
 	case bare && !node.Authkey && canDecide(members):
 		return JoinState{
 			Phase: PhaseAdded, Saw: fmt.Sprintf("the members of %q list %s, which knows nothing of it: a join was cut off after its first half", cluster, node.Hostname), Look: "pvecm nodes; cat /etc/pve/corosync.conf",

@@ -26,6 +26,7 @@ type Lost struct {
 	host       string // in the inventory, of a single node
 	asked      bool
 	err        error
+	join       JoinState // of a single node that has been reinstalled
 }
 
 // cause is the name under which others follow from it.
@@ -77,6 +78,9 @@ func lostOf(states, members, witnesses []NodeState, conf *CorosyncConf) []Lost {
 			key = strings.Join(seenBy(state, conf), " ")
 			if len(one.Stopped) > 0 {
 				key = "stopped on " + name
+			}
+			if j := ClassifyJoin(conf.ClusterName, state, witnesses); j.Phase == PhaseReinstalled {
+				one.join, key = j, "reinstalled "+name
 			}
 		}
 		if !one.Answers && state.HandedOverBy != "" {
@@ -131,6 +135,8 @@ func (l Lost) finding() Finding {
 		f.Saw = fmt.Sprintf("%s is down for maintenance: run %s has handed it over for manual work", who, l.ReservedBy)
 		f.Look = "pxrun runs show " + l.ReservedBy
 		f.Remedy = fmt.Sprintf("when the work is done and the node is up: pxrun approve %[1]s, or pxrun resume %[1]s if that run has ended", l.ReservedBy)
+	case l.join.Phase == PhaseReinstalled:
+		f.Saw, f.Look, f.Remedy = l.join.Saw, l.join.Look, l.join.Remedy
 	case len(l.Stopped) > 0:
 		f.Saw = fmt.Sprintf("%s is out of the cluster: %s does not run on it", who, strings.Join(l.Stopped, ", "))
 		f.Look = "systemctl status " + strings.Join(l.Stopped, " ")

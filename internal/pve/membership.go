@@ -23,6 +23,37 @@ type WantedNode struct {
 	Priorities []int // by link, 0 for none
 	ID         int   // 0: the lowest free one
 	Votes      int
+	// Implied says that the inventory names no links. Links is then only a default for a new member.
+	Implied bool
+	// Adopted is the number of links that WithMemberLinks has taken from corosync.conf.
+	Adopted int
+}
+
+// LinkCount is the number of links that the node has, or gets when it joins.
+func (n WantedNode) LinkCount() int { return cmp.Or(n.Adopted, len(n.Links), 1) }
+
+// WithMemberLinks gives each member for which the inventory names no links those of corosync.conf. An unused link
+// number, and a host name that could not be resolved, have the zero address.
+func (w Wanted) WithMemberLinks(states []NodeState) Wanted {
+	const highestLink = 7
+	members := MembersOf(states, w.Cluster)
+	conf := NewestConf(members).Resolved(members...)
+	w.Nodes = slices.Clone(w.Nodes)
+	for i, n := range w.Nodes {
+		have, _ := conf.Node(n.Name)
+		if !n.Implied || len(have.Links) == 0 {
+			continue
+		}
+		n.Links, n.Priorities = nil, nil
+		n.Adopted = len(have.Links)
+		for link := range min(slices.Max(have.LinkNumbers()), highestLink) + 1 {
+			address, _ := netip.ParseAddr(have.Links[link])
+			n.Links = append(n.Links, address.Unmap())
+			n.Priorities = append(n.Priorities, conf.LinkPriorities[link])
+		}
+		w.Nodes[i] = n
+	}
+	return w
 }
 
 // WantedCluster takes what concerns corosync from an inventory.
@@ -48,6 +79,7 @@ func WantedFrom(h inventory.Host) WantedNode {
 		}
 	}
 	if len(n.Links) == 0 {
+		n.Implied = true
 		if a, err := netip.ParseAddr(h.Address); err == nil {
 			n.Links, n.Priorities = []netip.Addr{a.Unmap()}, []int{0}
 		}
@@ -118,7 +150,7 @@ func compareNode(want WantedNode, have ConfNode) []Difference {
 			out = append(out, Difference{Node: want.Name, What: what, Want: wanted, Have: got})
 		}
 	}
-	if len(want.Links) > 0 {
+	if len(want.Links) > 0 && !want.Implied {
 		numbers := have.LinkNumbers()
 		for i, addr := range want.Links {
 			got := have.Links[i]
@@ -148,7 +180,7 @@ func compareNode(want WantedNode, have ConfNode) []Difference {
 
 // comparePriorities looks at the first wanted node: a priority is one value per link of the whole cluster.
 func comparePriorities(w Wanted, conf *CorosyncConf) []Difference {
-	if len(w.Nodes) == 0 {
+	if len(w.Nodes) == 0 || w.Nodes[0].Implied {
 		return nil
 	}
 	var out []Difference

@@ -346,6 +346,11 @@ func (r *Report) strays(states, witnesses []NodeState) {
 			}
 		case PhaseRunning:
 			f.Severity = Info
+		case PhaseReinstalled:
+			if cause != "" {
+				continue // reported with the loss
+			}
+			f.Severity = Critical
 		case PhaseOffline:
 			if cause != "" {
 				continue

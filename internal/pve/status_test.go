@@ -178,8 +178,8 @@ func TestWantedFromInventory(t *testing.T) {
 	w := WantedCluster(&inventory.Cluster{Name: "lab", Nodes: []string{"pve1", "pve2", "pve3"}}, site)
 	require.Equal(t, []WantedNode{
 		{Name: "pve1", Links: []netip.Addr{netip.MustParseAddr("10.0.1.1")}, Priorities: []int{20}, ID: 4, Votes: 1},
-		{Name: "pve2", Links: []netip.Addr{netip.MustParseAddr("192.0.2.12")}, Priorities: []int{0}, Votes: 1},
-		{Name: "pve3", Votes: 1},
+		{Name: "pve2", Links: []netip.Addr{netip.MustParseAddr("192.0.2.12")}, Priorities: []int{0}, Votes: 1, Implied: true},
+		{Name: "pve3", Votes: 1, Implied: true},
 	}, w.Nodes)
 }
 

@@ -68,7 +68,7 @@ func misplacedLink(s pve.NodeState, own []netip.Addr, members map[int][]netip.Ad
 		return slices.ContainsFunc(iface.Addrs, func(p netip.Prefix) bool { return p.Addr() == a && slices.ContainsFunc(members[link], p.Contains) })
 	}
 	for link, a := range own {
-		if len(members[link]) == 0 || shares(a, link) {
+		if !a.IsValid() || len(members[link]) == 0 || shares(a, link) {
 			continue
 		}
 		if peer := members[link][0]; peer.Is4() != a.Is4() {

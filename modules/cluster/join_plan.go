@@ -22,8 +22,9 @@ type joining struct {
 	created string // the node on which an earlier task is going to make the cluster
 	earlier forecast.Earlier
 
-	warnings []string
-	refusals module.Refusals
+	returning []string
+	warnings  []string
+	refusals  module.Refusals
 }
 
 // joinRun is what a join needs while it acts.
@@ -31,10 +32,12 @@ type joinRun struct {
 	args    nodeJoinArgs
 	cluster string
 	wanted  pve.Wanted
+	// returning are the reinstalled members that the plan joins again. They are offline until then.
+	returning []string
 }
 
 func (j *joining) plain() *joinRun {
-	return &joinRun{args: j.args, cluster: j.cluster, wanted: j.wanted}
+	return &joinRun{args: j.args, cluster: j.cluster, wanted: j.wanted, returning: j.returning}
 }
 
 // unreachable returns why nodes that matter could not be read: joiners, and members by anyone's word.
@@ -83,6 +86,13 @@ func (j *joining) decide() ([]joinStep, module.Refusals) {
 		case state.Phase == pve.PhaseFresh:
 			if j.mayJoin(s, members, conf) {
 				fresh = append(fresh, joinStep{kind: stepJoin, host: name, phase: state.Phase, keys: s.AuthorizedKeys})
+			}
+		case state.Phase == pve.PhaseReinstalled && state.Resumable && j.args.resumes():
+			pending[s.Hostname] = true
+			if j.mayJoin(s, members, conf) {
+				j.returning = append(j.returning, s.Hostname)
+				keys := missingKeys(s.AuthorizedKeys, j.memberKeys(members))
+				unfinished = append(unfinished, joinStep{kind: stepJoin, host: name, phase: state.Phase, saw: state.Saw, keys: keys})
 			}
 		case state.Phase == pve.PhaseCreated && name == j.created:
 		case state.Resumable && j.args.resumes() && state.Phase != pve.PhaseCreated:
@@ -206,7 +216,8 @@ func (j *joining) mayJoin(s pve.NodeState, members []pve.NodeState, conf *pve.Co
 			break
 		}
 	}
-	if want, _ := j.wanted.Node(s.Host); want.Votes == 0 {
+	_, listed := conf.Node(s.Hostname) // a listed node keeps its votes
+	if want, _ := j.wanted.Node(s.Host); want.Votes == 0 && !listed {
 		// pve-cluster 9.1.6, API2/ClusterConfig.pm, addnode: quorum_votes is written only if it is not 0.
 		refuse("votes = 0, which pvecm add does not record: the node would get one vote", "at least one vote", "man votequorum",
 			"join it with one vote; for none, then set quorum_votes: 0 in corosync.conf and votes = 0 in the inventory")
@@ -222,23 +233,23 @@ func (j *joining) linksFit(s pve.NodeState, conf *pve.CorosyncConf, refuse func(
 	have := len(conf.LinkNumbers())
 	if conf == nil {
 		creator, _ := j.wanted.Node(j.created)
-		have = len(creator.Links)
+		have = creator.LinkCount()
 	}
-	if len(want.Links) != have && (len(want.Links) > 0 || have > 1) {
+	if want.Adopted == 0 && len(want.Links) != have && (len(want.Links) > 0 || have > 1) {
 		refuse(fmt.Sprintf("%d corosync links in the inventory, and the cluster has %d", len(want.Links), have), "an address for each of the cluster's links", "corosync-cfgtool -s", "correct links in the inventory")
 	}
 	if saw := misplacedLink(s, want.Links, j.memberLinks(conf)); saw != "" {
 		refuse(saw, "the same network for each link number on all nodes", "ip addr; corosync-cfgtool -s on a member", "list links in the cluster's order in the inventory")
 	}
 	for i, a := range want.Links {
-		if !s.HasAddress(a) {
+		if a.IsValid() && !s.HasAddress(a) {
 			refuse(fmt.Sprintf("no interface has %s of link %d", a, i), "the address on the node", "ip addr", "configure it, or correct links in the inventory")
 		}
 		if conf == nil {
 			continue
 		}
 		for _, n := range conf.Nodes {
-			if other, err := netip.ParseAddr(n.Links[i]); err == nil && other.Unmap() == a {
+			if other, err := netip.ParseAddr(n.Links[i]); err == nil && other.Unmap() == a && n.Name != s.Hostname {
 				refuse(fmt.Sprintf("%s already has %s on link %d", n.Name, a, i), "a unique address", "cat /etc/pve/corosync.conf", "correct links in the inventory")
 			}
 		}
@@ -247,7 +258,7 @@ func (j *joining) linksFit(s pve.NodeState, conf *pve.CorosyncConf, refuse func(
 		return
 	}
 	for _, n := range conf.Nodes {
-		if n.ID == want.ID {
+		if n.ID == want.ID && n.Name != s.Hostname {
 			refuse(fmt.Sprintf("%s already has node id %d", n.Name, want.ID), "a free node id", "pvecm nodes", "choose another id, or leave it out")
 		}
 	}

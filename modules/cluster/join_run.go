@@ -33,6 +33,8 @@ func (r *joinRun) join(ctx context.Context, t module.Target, host string) error 
 			return r.add(ctx, t, node, members)
 		case !state.Resumable || !r.args.resumes():
 			return &module.Refusal{Host: host, Gate: "join " + host, Saw: state.Saw, Want: "a node that is in no cluster, or a full member", Look: state.Look, Fix: state.Remedy}
+		case state.Phase == pve.PhaseReinstalled:
+			return r.add(ctx, t, node, members)
 		case state.Phase == pve.PhaseNoCert:
 			err = r.certify(ctx, t, host)
 		case state.Phase == pve.PhaseWaiting:
@@ -148,7 +150,7 @@ func (r *joinRun) gate(node pve.NodeState, members []pve.NodeState) error {
 			return refuse(m.Host, fmt.Sprintf("version %d of the configuration, and %d elsewhere", m.Conf.Version, conf.Version), "one version on all members", "grep config_version /etc/pve/corosync.conf")
 		}
 		for _, name := range conf.Names() {
-			if name != node.Hostname && !m.Members.Online(name) {
+			if name != node.Hostname && !m.Members.Online(name) && !slices.Contains(r.returning, name) {
 				return refuse(m.Host, "does not see "+name+" online", "every member online before anything joins", "cat /etc/pve/.members")
 			}
 		}
@@ -161,8 +163,14 @@ func (r *joinRun) addArgv(ctx context.Context, t module.Target, node pve.NodeSta
 	argv := []string{"pvecm", "add", addr}
 	want, _ := r.wanted.Node(node.Host)
 	entry, listed := pve.NewestConf(members).Node(node.Hostname)
-	for i, a := range want.Links {
-		argv = append(argv, fmt.Sprintf("--link%d", i), a.String())
+	if listed && want.Implied {
+		for _, link := range entry.LinkNumbers() {
+			argv = append(argv, fmt.Sprintf("--link%d", link), entry.Links[link])
+		}
+	} else {
+		for i, a := range want.Links {
+			argv = append(argv, fmt.Sprintf("--link%d", i), a.String())
+		}
 	}
 	id, votes := want.ID, want.Votes
 	if listed {

@@ -71,7 +71,7 @@ func nodeJoin() module.Module {
 		ExplicitFacts: true,
 	}, module.Funcs[nodeJoinArgs, clusterOut]{
 		Probes: func(t module.Target, _ nodeJoinArgs) []module.Probe {
-			return append(members.Probes(t), flows.Probes(t, members.Peers(t)...)...)
+			return slices.Concat(members.Probes(t), flows.Probes(t, members.Peers(t)...), inheritanceProbes(t))
 		},
 		Plan: planJoin,
 		Read: func(ctx context.Context, t module.Target, args nodeJoinArgs) (clusterOut, error) {
@@ -120,10 +120,16 @@ func (j *joining) changes(ctx context.Context, t module.Target) ([]module.Change
 			j.created = p.Host
 		}
 	}
+	j.wanted.Cluster = j.cluster
+	j.wanted = j.wanted.WithMemberLinks(j.states)
 	steps, refusals := j.decide()
+	refusals = append(refusals, j.checkInheritance(ctx, t, steps)...)
 	for _, step := range steps {
-		if s, ok := stateOf(j.states, step.host); ok && step.phase == pve.PhaseFresh {
+		s, _ := stateOf(j.states, step.host)
+		if step.fromScratch() {
 			refusals = append(refusals, checkOwnName(t, s, "join "+s.Host)...)
+		}
+		if step.phase == pve.PhaseFresh {
 			if err := checkReturning(ctx, t, s.Host, hostsOf(pve.MembersOf(j.states, j.cluster))); err != nil && len(refusals) == 0 {
 				return nil, err
 			}
@@ -188,6 +194,11 @@ type joinStep struct {
 	predicted string
 }
 
+// fromScratch reports whether the step is a whole join, and not the rest of one.
+func (s joinStep) fromScratch() bool {
+	return s.phase == pve.PhaseFresh || s.phase == pve.PhaseReinstalled
+}
+
 // change makes a step one of the engine's changes.
 func (j *joining) change(s joinStep) module.Change {
 	c := module.Change{ID: s.host + "/" + string(s.kind), Host: s.host, Action: module.Create, Predicted: s.predicted}
@@ -200,7 +211,11 @@ func (j *joining) change(s joinStep) module.Change {
 		if s.phase != pve.PhaseFresh {
 			c.Summary = fmt.Sprintf("finish the join of %s to cluster %q", s.host, j.cluster)
 			c.Before = map[string]any{"state": string(s.phase), "seen": s.saw}
-		} else {
+		}
+		if s.phase == pve.PhaseReinstalled {
+			c.Summary = fmt.Sprintf("join the reinstalled %s to cluster %q again", s.host, j.cluster)
+		}
+		if s.fromScratch() {
 			c.Impact.Permanent = "a node that joins loses its own /etc/pve"
 		}
 		c.After = j.describe(s)
@@ -235,11 +250,13 @@ func (j *joining) describe(s joinStep) map[string]any {
 	if w, ok := j.wanted.Node(s.host); ok {
 		links := make([]string, len(w.Links))
 		for i, a := range w.Links {
-			links[i] = a.String()
+			if a.IsValid() {
+				links[i] = a.String()
+			}
 		}
 		shown["links"], shown["votes"] = links, w.Votes
 	}
-	if s.phase == pve.PhaseFresh {
+	if s.fromScratch() {
 		shown["replaces"] = "the node's own /etc/pve: its storages, users, firewall and jobs"
 	}
 	if len(s.keys) > 0 {

@@ -149,6 +149,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	}
 	names := hostsOf(a.present)
 	site := siteView{cluster: t.Cluster().Name, wanted: pve.WantedCluster(t.Cluster(), t.Site()), states: a.present, absent: a.absent}
+	site.wanted = site.wanted.WithMemberLinks(a.present)
 	site.wanted.Nodes = slices.DeleteFunc(site.wanted.Nodes, func(n pve.WantedNode) bool { return slices.Contains(unchecked, n.Name) })
 	for _, name := range a.absent {
 		if !salvage.Of(t).Without(name) { // a recovery has said so

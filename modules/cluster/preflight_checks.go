@@ -179,13 +179,22 @@ func (v siteView) links(args preflightArgs) []problem {
 	for i, s := range v.states {
 		want := v.wanted.Nodes[i]
 		add := func(p problem) { p.host = s.Host; found = append(found, p) }
-		if n := len(want.Links); n < args.MinLinks && n > 0 || n == 0 && args.MinLinks > 1 {
+		if n := want.LinkCount(); n < args.MinLinks {
 			add(problem{check: checkLinks, saw: fmt.Sprintf("%d corosync links", n), want: fmt.Sprintf("at least %d", args.MinLinks), cure: "add addresses to links in the inventory"})
 		}
-		if n, first := len(want.Links), len(v.wanted.Nodes[0].Links); n != first {
-			add(problem{check: checkLinks, saw: fmt.Sprintf("%d corosync links, and %d on %s", n, first, v.wanted.Nodes[0].Name), want: "as many on every node"})
+		if n, first := want.LinkCount(), v.wanted.Nodes[0].LinkCount(); n != first {
+			add(problem{check: checkLinks, saw: fmt.Sprintf("%d corosync links, and %d on %s", n, first, v.wanted.Nodes[0].Name), want: "as many on every node",
+				cure: "give every node its links in the inventory"})
 		}
 		for n, a := range want.Links {
+			if !a.IsValid() {
+				continue
+			}
+			add := func(p problem) {
+				// The site does not ask for such a link. The gates decide whether the cluster can do without it.
+				p.warn = want.Adopted > 0 && a.String() != v.hosts[i].Address
+				add(p)
+			}
 			if other, taken := owner[a]; taken {
 				add(problem{check: checkLinks, saw: fmt.Sprintf("link %d has the address %s of %s", n, a, other), want: "a unique address for every link"})
 			}
@@ -207,7 +216,7 @@ func (v siteView) links(args preflightArgs) []problem {
 			}
 		}
 	}
-	if len(v.wanted.Nodes) > 1 && len(v.wanted.Nodes[0].Links) == 1 {
+	if len(v.wanted.Nodes) > 1 && len(v.wanted.Nodes[0].Links) > 0 && v.wanted.Nodes[0].LinkCount() == 1 {
 		found = append(found, problem{check: checkLinks, saw: "corosync has only one link, and quorum is lost if it fails", cure: "add a second link on a separate network", warn: true})
 	}
 	return found
@@ -243,7 +252,7 @@ func (v siteView) membership() []problem {
 				pending[s.Hostname] = true
 			}
 			p := problem{check: checkHalf, saw: j.Saw, want: "a node that is in no cluster or a full member", look: j.Look, cure: j.Remedy, warn: j.Resumable}
-			if j.Resumable {
+			if j.Resumable && j.Phase != pve.PhaseReinstalled {
 				p.cure = "node_join finishes it"
 				if j.Phase == pve.PhaseCreated {
 					p.cure = "cluster_create finishes it"

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,6 +47,9 @@ type readyNode struct {
 	// states are those of its storages, and unlisted why they are not known.
 	states   []storage.State
 	unlisted error
+	// members are the nodes of its cluster, and inactive those of them on which a storage is inactive, by storage.
+	members  []string
+	inactive map[string][]string
 }
 
 func preflightProbes(t module.Target, args preflightArgs) []module.Probe {
@@ -64,7 +68,9 @@ func preflightProbes(t module.Target, args preflightArgs) []module.Probe {
 func (v siteView) ready(ctx context.Context, t module.Target, args preflightArgs) []problem {
 	nodes := wait.All(v.states, 64, func(s pve.NodeState) readyNode { return readReady(ctx, t, s.Host) })
 	var found []problem
+	inactive := inactiveOn(nodes)
 	for _, n := range nodes {
+		n.members, n.inactive = pve.NewestConf(v.states).Names(), inactive
 		found = append(found, n.judge(args)...)
 	}
 	found = foldShared(found)
@@ -72,6 +78,18 @@ func (v siteView) ready(ctx context.Context, t module.Target, args preflightArgs
 		found = append(found, v.backups(ctx, t, nodes, args.Backups)...)
 	}
 	return found
+}
+
+func inactiveOn(nodes []readyNode) map[string][]string {
+	byStorage := map[string][]string{}
+	for _, n := range nodes {
+		for _, s := range n.states {
+			if s.Status == "inactive" {
+				byStorage[s.ID] = append(byStorage[s.ID], n.host)
+			}
+		}
+	}
+	return byStorage
 }
 
 func readReady(ctx context.Context, t module.Target, host string) readyNode {
@@ -124,7 +142,9 @@ func (n readyNode) storages(full int) []problem {
 	for _, s := range n.states {
 		switch {
 		case s.Status == "inactive":
-			found = append(found, bad("storage "+s.ID+" is inactive", "every storage of the node active", "fix the storage, or disable it"))
+			entry, _ := config.FindSection(storage.ParseStorages(n.answers.Text("config")), s.ID)
+			remedy := cmp.Or(storage.RemedyForLack(entry, n.inactive[s.ID], n.members), "fix the storage, or disable it")
+			found = append(found, bad("storage "+s.ID+" is inactive", "every storage of the node active", remedy))
 		case s.Status == "active" && s.Total > 0 && 100*s.Used >= int64(full)*s.Total:
 			p := bad(fmt.Sprintf("storage %s is %d %% full", s.ID, 100*s.Used/s.Total),
 				fmt.Sprintf("less than %d %%", full), "remove what is not needed, or make it larger")

@@ -80,7 +80,7 @@ func (v *networkView) questions(args networkCheckArgs) map[string][]question {
 			}
 			mine, theirs := v.wanted.Nodes[i].Links, v.wanted.Nodes[j].Links
 			for n := range min(len(mine), len(theirs)) {
-				if !args.wants(n) {
+				if !args.wants(n) || !mine[n].IsValid() || !theirs[n].IsValid() {
 					continue
 				}
 				size := args.MTU

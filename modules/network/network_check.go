@@ -24,7 +24,7 @@ var networkCheckDoc string
 
 type networkCheckArgs struct {
 	Duration time.Duration `hcl:"duration,optional" default:"10s" min:"1s" max:"10m" doc:"How long the links are measured."`
-	Links    []int         `hcl:"links,optional" each_min:"0" each_max:"7" doc:"The numbers of the links that are measured (default: all of the inventory)." example:"[0, 1]"`
+	Links    []int         `hcl:"links,optional" each_min:"0" each_max:"7" doc:"The numbers of the links that are measured (default: all of the inventory, or else of the cluster)." example:"[0, 1]"`
 	MaxRTT   time.Duration `hcl:"max_rtt,optional" default:"5ms" min:"0s" doc:"Average round-trip time that causes a refusal."`
 	WarnRTT  time.Duration `hcl:"warn_rtt,optional" default:"2ms" min:"0s" doc:"Average round-trip time that causes a warning."`
 	MaxLoss  float64       `hcl:"max_loss,optional" default:"0" min:"0" max:"100" doc:"Maximum packet loss in percent."`
@@ -164,6 +164,7 @@ func measure(ctx context.Context, t module.Target, args networkCheckArgs) (*netw
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
+	v.wanted = v.wanted.WithMemberLinks(v.states)
 	asked := v.questions(args)
 	v.reports = make([]report, len(v.states))
 	failed := make([]error, len(v.states))

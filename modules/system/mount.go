@@ -286,3 +286,10 @@ func (a mountArgs) editTable(lines []string) ([]string, error) {
 
 // needsNetwork leaves out 9p, which a VM gets from its host.
 func (a mountArgs) needsNetwork() bool { return shares.Is(a.Type) && a.Type != "9p" }
+
+// Provides tells node_join whether the task mounts what a storage lies on.
+func (a *mountArgs) Provides(_ string, b storage.Backing) bool {
+	point := path.Clean(a.Path)
+	onBtrfs := b.Kind == storage.OnBtrfs && strings.HasPrefix(b.Name+"/", point+"/")
+	return a.Ensure != "absent" && (b.Name == point || onBtrfs)
+}

@@ -186,8 +186,10 @@ func readNode(ctx context.Context, host string, command transport.Command, conne
 // taken when there is no other.
 func (s *Snapshot) choose() {
 	s.shared = -1
+	clustered := slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Conf != nil })
 	for i, n := range s.Nodes {
-		if !n.answers.Has("h_storage") || n.Err != nil {
+		outside := clustered && n.ClusterName() == "" // a new or reinstalled node has an /etc/pve of its own
+		if !n.answers.Has("h_storage") || n.Err != nil || outside {
 			continue
 		}
 		if n.Writable {

@@ -99,16 +99,16 @@ func (r *Report) storages(n Node, loads rrd, members []pve.NodeState) {
 			}
 		}
 		r.Storages = append(r.Storages, storage)
-		r.storage(storage, causeOfStorage(s))
+		r.storage(storage, causeOfStorage(s), pvestorage.RemedyForLack(s, storage.Missing, n.Conf.Names()))
 	}
 }
 
-func (r *Report) storage(s Storage, follows string) {
+func (r *Report) storage(s Storage, follows, remedy string) {
 	if len(s.Missing) > 0 {
 		r.add(pve.Finding{
 			Severity: pve.Warning, Check: "storage", Subject: s.ID, Follows: follows,
 			Saw:  fmt.Sprintf("%s (%s) is not reported active by %s", s.ID, s.Type, few(s.Missing)),
-			Look: "pvesm status --storage " + s.ID, Remedy: "check the server and the network path to it, or disable the storage",
+			Look: "pvesm status --storage " + s.ID, Remedy: cmp.Or(remedy, "check the server and the network path to it, or disable the storage"),
 		})
 	}
 	if s.Total == 0 {

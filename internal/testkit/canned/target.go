@@ -80,7 +80,7 @@ func (t *Target) Remember(key string, _ module.Lifetime, read func() (any, error
 func (t *Target) Situation() module.Situation { return t.situation }
 
 // Declarations implements depends.Declarer.
-func (t *Target) Declarations(wanted func(any) bool) iter.Seq2[string, any] {
+func (t *Target) Declarations(_ string, wanted func(any) bool) iter.Seq2[string, any] {
 	tasks := maps.Clone(t.declared)
 	maps.DeleteFunc(tasks, func(_ string, args any) bool { return !wanted(args) })
 	return maps.All(tasks)

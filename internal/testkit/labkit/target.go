@@ -248,3 +248,10 @@ func (c conn) Run(ctx context.Context, cmd transport.Command) (transport.Result,
 	}
 	return transport.Result{Stdout: []byte(stdout.String()), Stderr: []byte(stderr.String()), Exit: code}, nil
 }
+
+// Reinstall puts a new machine in a node's place, and connects to it.
+func (t *Target) Reinstall(node string) {
+	t.TB.Helper()
+	t.Fault(lab.Fault{Kind: "new-machine", Target: node})
+	t.Conns[node] = conn{node, t.Lab.Machine(node)}
+}
