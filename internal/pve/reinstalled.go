@@ -56,6 +56,7 @@ func classifyReinstalled(cluster string, node NodeState, members []NodeState) Jo
 	if ids := GuestIDsOn(node.Hostname, members); len(ids) > 0 {
 		s.Saw += "; guests that are still configured on it: " + strings.Join(ids, ", ")
 	}
+	replace := "run pxrun apply replace_node --arg node=" + node.Host
 	switch {
 	case slices.ContainsFunc(members, func(m NodeState) bool { return m.Members.Online(node.Hostname) }):
 		s.Saw = fmt.Sprintf("%s is a new installation, but the members of %q see a node of that name online", node.Host, cluster)
@@ -64,8 +65,11 @@ func classifyReinstalled(cluster string, node NodeState, members []NodeState) Jo
 		s.Saw += "; the other members have no quorum, so they cannot admit it"
 		s.Remedy = fmt.Sprintf("bring offline members back. If there are none, and the old machine is permanently off, "+
 			"run pvecm expected %d on %s; then apply the runbook with node_join", presentVotes(members[0]), members[0].Host)
+	case NewestConf(members).Device != nil:
+		s.Saw += "; a join does not bring back its certificates for the QDevice"
+		s.Remedy = replace
 	default:
-		s.Remedy = "run pxrun apply replace_node --arg node=" + node.Host + "; without Ceph, node_join can also join it again"
+		s.Remedy = replace + "; without Ceph, node_join can also join it again"
 		s.Resumable = true
 	}
 	return s

@@ -141,3 +141,13 @@ func TestLabASiteWithoutLinksTakesThoseOfTheCluster(t *testing.T) {
 		require.Empty(t, target.status().Findings)
 	})
 }
+
+func TestLabAReinstalledMemberLacksTheQDevicesCertificates(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		target := newArbiterLab(t, 2, "arbiter").grown()
+		target.Converge(qdevice(), wantDevice)
+		target.reinstall("pve1")
+		target.refused(nodeJoin(), ``, "replace_node --arg node=pve1")
+	})
+}
