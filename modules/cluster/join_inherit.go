@@ -40,6 +40,7 @@ func shellRead(name, script string) frame.Read {
 // inheritanceProbe reads what a joining node takes over from the cluster, and what it has for that.
 var inheritanceProbe = transport.Command{Timeout: 90 * time.Second, Script: frame.Script(
 	frame.File("storages", "/etc/pve/storage.cfg"),
+	storage.KeysRead,
 	frame.File("ceph_conf", "/etc/pve/ceph.conf"),
 	frame.Read{Name: "drives", Seconds: 10, Command: "sh -c " + shellescape.Quote(absentDrives), Pmxcfs: true},
 	shellRead("daemons", cephDaemons),
@@ -112,6 +113,9 @@ func (j *joining) checkInheritance(ctx context.Context, t module.Target, steps [
 	storages := plannedStorages(storage.ParseStorages(cluster.Text("storages")), j.earlier)
 	var joiners []inheritance
 	for _, step := range steps {
+		if step.fromScratch() {
+			refusals = append(refusals, j.checkKeys(byHost[step.host], source)...)
+		}
 		past := pastOf(step.host, pve.GuestIDsOn(step.host, members), storages, cluster)
 		for _, text := range past.guestWarnings() {
 			t.Warn(step.host, text)

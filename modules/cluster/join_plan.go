@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/keycopy"
 )
 
 // joining is what planning the joins sees, and decides on without any I/O.
@@ -23,6 +24,7 @@ type joining struct {
 	earlier forecast.Earlier
 
 	returning []string
+	lostKeys  map[string][]keycopy.Key // by joining node
 	warnings  []string
 	refusals  module.Refusals
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/keycopy"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -32,6 +33,7 @@ type nodeJoinArgs struct {
 	Resume        *bool              `hcl:"resume,optional" doc:"Whether joins that were interrupted are finished where that is known to be safe (default: true)."`
 	QDevice       string             `hcl:"qdevice,optional" default:"restore" oneof:"restore leave_off" doc:"What happens to a QDevice, which must be removed while nodes join: set up again when the number of nodes is even, or left off."`
 	QuorumTimeout time.Duration      `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long a node may take to join and to be seen by all."`
+	AllowKeyLoss  bool               `hcl:"allow_key_loss,optional" doc:"Let a node join although it has keys of storages that the cluster lacks. Copies stay in /var/lib/pxrun-keys on the node."`
 	flows.Override
 }
 
@@ -221,6 +223,7 @@ func (j *joining) change(s joinStep) module.Change {
 		c.After = j.describe(s)
 		c.Facts = []any{j.cluster}
 		c.Apply = func(ctx context.Context, t module.Target) error { return run.join(ctx, t, s.host) }
+		keycopy.Guard(&c, keycopy.HostFolder, j.lostKeys[s.host]...)
 	case stepDeviceOff:
 		c.Summary, c.Action = fmt.Sprintf("remove the QDevice %s while nodes join", s.device), module.Delete
 		c.Before = map[string]any{"qdevice": s.device}

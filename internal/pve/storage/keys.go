@@ -21,9 +21,11 @@ const keysScript = `for f in /etc/pve/priv/storage/*.enc /etc/pve/priv/ceph/*.ke
 	echo "$(printf %s "$key" | sha256sum) $f"
 done`
 
-var keysRead = frame.Read{Name: "keys", Seconds: readSeconds, Pmxcfs: true, Command: "sh -c " + shellescape.Quote(keysScript)}
+// KeysRead lists the keys of storages for ParseKeys.
+var KeysRead = frame.Read{Name: "keys", Seconds: readSeconds, Pmxcfs: true, Command: "sh -c " + shellescape.Quote(keysScript)}
 
-func parseKeys(text []byte) map[string]string {
+// ParseKeys returns the digest of each key, by its file.
+func ParseKeys(text []byte) map[string]string {
 	digests := map[string]string{}
 	for line := range strings.Lines(string(text)) {
 		if f := strings.Fields(line); len(f) == 3 {

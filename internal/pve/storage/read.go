@@ -51,7 +51,7 @@ var probe = transport.Command{Timeout: probeTimeout + frame.GuestSeconds*time.Se
 	frame.File("rrd", "/etc/pve/.rrd"),
 	frame.File("guests", "/etc/pve/.vmlist"),
 	frame.File("users", "/etc/pve/user.cfg"),
-	keysRead,
+	KeysRead,
 	frame.Read{Name: "drives", Seconds: frame.GuestSeconds, Pmxcfs: true, Command: frame.Grep(
 		`-E '^ *(ide|sata|scsi|virtio|efidisk|tpmstate|unused|rootfs|mp|vmstate)[0-9]*:'`,
 		"/etc/pve/nodes/*/qemu-server/*.conf /etc/pve/nodes/*/lxc/*.conf",
@@ -77,7 +77,7 @@ func Read(ctx context.Context, node string, conn transport.Conn) (*Site, error) 
 func Parse(node string, a frame.Answers) *Site {
 	s := &Site{From: node}
 	s.Unread = a.Unread("time", "changed", "storages", "replication", "rrd", "jobs", "drives", "users", "guests", "keys")
-	s.Keys = parseKeys(a.Text("keys"))
+	s.Keys = ParseKeys(a.Text("keys"))
 	if seconds, err := strconv.ParseInt(strings.TrimSpace(string(a.Text("time"))), 10, 64); err == nil {
 		s.Now = time.Unix(seconds, 0)
 	}
