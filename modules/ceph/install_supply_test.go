@@ -51,7 +51,7 @@ func TestAnInstallationThatMustFailIsRefused(t *testing.T) {
 // choosing is a target whose runbook names a release in another task.
 type choosing struct{ *testkit.Target }
 
-func (choosing) Declarations(func(any) bool) iter.Seq2[string, any] {
+func (choosing) Declarations(string, func(any) bool) iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) { yield("packages", software{Version: "squid"}) }
 }
 

@@ -115,7 +115,7 @@ func declaredJobs(t module.Target, existing []guest.Job) (jobs []guest.Job) {
 		_, resource := args.(*haResourceArgs) // there may be one for each guest
 		return places && !resource
 	}
-	for task, args := range declarer.Declarations(wanted) {
+	for task, args := range declarer.Declarations("", wanted) {
 		rule, present := args.(placer).Placement(task)
 		if !present || rule.ID != "" || !rule.Avoids() {
 			continue
