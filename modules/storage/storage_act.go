@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/keycopy"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -120,8 +121,10 @@ func lookAt(a storageArgs) string {
 	switch a.Type {
 	case "nfs":
 		return "timeout 10 showmount -e " + a.Server
-	case "cifs", "pbs":
-		return "timeout 10 pvesm scan " + a.Type + " " + a.Server
+	case "pbs":
+		return transport.Words([]string{"pvesm", "scan", "pbs", a.Server, a.Username, "--password"})
+	case "cifs":
+		return "timeout 10 pvesm scan cifs " + a.Server
 	case "iscsi":
 		return "timeout 10 pvesm scan iscsi " + a.Portal
 	case "zfspool":
@@ -141,6 +144,11 @@ func create(ctx context.Context, t module.Target, host string, a storageArgs, ke
 			return err
 		}
 		if err := w.checkKeyUnchanged(a, key); err != nil {
+			return err
+		}
+	}
+	if key.stored != "" && !key.loses { // an add that fails deletes the key file
+		if err := key.Copy(ctx, t, host, keycopy.ClusterFolder); err != nil {
 			return err
 		}
 	}

@@ -77,6 +77,16 @@ func TestLosingAKeyNeedsPermissionAndLeavesACopy(t *testing.T) {
 	}
 }
 
+func TestARestoredKeyFileIsCopiedBeforeItsStorageIsAdded(t *testing.T) {
+	onEncryptedServer(t, func(t *testing.T, target *labkit.Target) {
+		target.Must("pve1", "echo >/etc/pve/storage.cfg")
+		changes, err := target.Plan(usingKey(firstKey), strings.Replace(backupServer, "192.0.2.9", "192.0.2.7", 1))
+		require.NoError(t, err)
+		require.Error(t, target.Apply(changes))
+		require.Equal(t, firstKey+"\n", target.Must("pve1", "cat /etc/pve/priv/pxrun-keys/*-pbs.enc"))
+	})
+}
+
 func TestEachLostKeyHasItsOwnCopy(t *testing.T) {
 	onEncryptedServer(t, func(t *testing.T, target *labkit.Target) {
 		target.Converge(usingKey(`{"data":"bmV3"}`), backupServer+mayLose)
