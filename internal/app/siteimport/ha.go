@@ -15,7 +15,7 @@ func (w *writer) highAvailability() {
 	type likeness struct {
 		state, comment          string
 		maxRestart, maxRelocate int
-		failback                bool
+		failback, noRebalance   bool
 	}
 	alike := map[likeness][]string{}
 	var order []likeness
@@ -30,7 +30,7 @@ func (w *writer) highAvailability() {
 			w.note("HA resource %s is left out: %s", r.SID, why)
 			continue
 		}
-		k := likeness{r.State, r.Comment, r.MaxRestart, r.MaxRelocate, r.Failback}
+		k := likeness{r.State, r.Comment, r.MaxRestart, r.MaxRelocate, r.Failback, r.NoRebalance}
 		if alike[k] == nil {
 			order = append(order, k)
 		}
@@ -45,6 +45,9 @@ func (w *writer) highAvailability() {
 		setInt(b, "max_relocate", k.maxRelocate)
 		if !k.failback {
 			setBool(b, "failback", false)
+		}
+		if k.noRebalance {
+			setBool(b, "auto_rebalance", false)
 		}
 		if k.comment != "" {
 			set(b, "comment", k.comment)

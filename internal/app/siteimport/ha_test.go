@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/stretchr/testify/require"
 )
 
@@ -22,4 +23,14 @@ func TestRulesKeepTheirMeaning(t *testing.T) {
 	require.Equal(t, []string{
 		`HA rule odd has the affinity "loose", which pxrun does not know`, "HA rule old is left out: its node pve9 is not in the cluster",
 	}, w.notes)
+}
+
+func TestAGuestStaysExemptFromRebalancing(t *testing.T) {
+	resources := []ha.Resource{{SID: "vm:100", State: "started"}, {SID: "vm:101", State: "started", NoRebalance: true}}
+	found := &Found{HA: &ha.State{Resources: resources}, Storage: &storage.Site{Guests: []pve.Guest{{ID: "100"}, {ID: "101"}}}}
+	body := hclwrite.NewEmptyFile().Body()
+	(&writer{Found: found, book: body, tasks: map[string]int{}}).highAvailability()
+	require.Len(t, body.Blocks(), 2)
+	require.Nil(t, body.Blocks()[0].Body().GetAttribute("auto_rebalance"))
+	require.NotNil(t, body.Blocks()[1].Body().GetAttribute("auto_rebalance"))
 }
