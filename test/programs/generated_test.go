@@ -59,7 +59,7 @@ func TestScenarioGeneratedPrograms(t *testing.T) {
 
 // TestRareResumes has programs whose resume meets a retried failure or a contradiction. Few seeds draw them.
 func TestRareResumes(t *testing.T) {
-	for _, seed := range []uint64{402, 521, 1164, 1407, 1458, 1491, 1620, 1698, 1711, 1952, 1979, 3011, 3049, 3804, 5387} {
+	for _, seed := range []uint64{402, 521, 1164, 1407, 1458, 1491, 1620, 1698, 1711, 1952, 1979, 3011, 3049, 3804, 5387, 6285} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { require.Equal(t, resumed, testProgram(t, generator.Draw(seed), seed)) })
 		})
