@@ -22,6 +22,9 @@ func TestLabAJoinKeepsTheKeyOfTheNodesBackups(t *testing.T) {
 
 		target.on("pve1", "pvesm remove far")
 		target.refused(nodeJoin(), ``, "the key of storage far on pve2")
+		changes, err = target.Plan(nodeJoin(), `allow_key_loss = true`)
+		require.NoError(t, err)
+		require.Regexp(t, "loses its own /etc/pve.*key of storage far", changes[0].Final)
 		target.Converge(nodeJoin(), `allow_key_loss = true`)
 		require.Contains(t, target.on("pve2", "cat /var/lib/pxrun-keys/*-far.enc"), "b2xk")
 	})

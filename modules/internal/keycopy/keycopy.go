@@ -3,6 +3,7 @@
 package keycopy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -58,6 +59,7 @@ func Guard(c *module.Change, folder string, keys ...Key) {
 			c.Facts = append(c.Facts, k.Name)
 		}
 	}
+	c.Final = cmp.Or(c.Final, c.Impact.Permanent) // a plan shows only one of the two
 	if c.Final != "" {
 		c.Final += ", and "
 	}
