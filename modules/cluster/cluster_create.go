@@ -170,7 +170,7 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 	refusals := checkOwnName(t, state, "create cluster "+name)
 	if args.TokenCoefficient != nil && state.Packages[tokenCoefficient.Package] != "" && !tokenCoefficient.In(state.Packages) {
 		saw := tokenCoefficient.Saw(state.Packages) + ", whose pvecm create has no --token-coefficient"
-		if preparedEarlier(t, first) {
+		if forecast.Of(t).On(first).May(changesPackages) {
 			t.Warn(first, saw+"; this task is refused unless an earlier one upgrades it")
 		} else {
 			refusals = append(refusals, &module.Refusal{

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 const sshPort = 22
@@ -28,7 +29,7 @@ func (v *deviceView) checkPort(t module.Target, node, stderr string) {
 	failure, _, _ = strings.Cut(failure, "\n")
 	saw := node + " cannot connect to " + strings.TrimSpace(failure)
 	switch {
-	case unreachable && preparedEarlier(t, node, host.Name):
+	case unreachable && mayFixNetwork(forecast.Of(t).On(node, host.Name)):
 		v.warnings = append(v.warnings, saw+"; this task is refused unless an earlier one fixes that: "+fix)
 	case unreachable:
 		v.refuse(node, "set the QDevice up", saw, "root's SSH login from the node to the arbiter", "ssh root@"+v.address+" true", fix)

@@ -25,7 +25,7 @@ func checkOwnName(t module.Target, s pve.NodeState, gate string) module.Refusals
 	default:
 		return nil
 	}
-	if preparedEarlier(t, s.Host) {
+	if mayFixNetwork(forecast.Of(t).On(s.Host)) {
 		t.Warn(s.Host, saw+"; this task is refused unless an earlier one fixes that")
 		return nil
 	}
@@ -33,11 +33,6 @@ func checkOwnName(t module.Target, s pve.NodeState, gate string) module.Refusals
 		Host: s.Host, Gate: gate, Saw: saw, Want: "a name that resolves to an address of the node", Look: "getent ahosts " + s.Hostname,
 		Fix: "let its /etc/hosts have one line for its name, with an address of the node",
 	}}
-}
-
-// preparedEarlier reports whether an earlier task of the plan changes one of the hosts, other than by making it a member.
-func preparedEarlier(t module.Target, hosts ...string) bool {
-	return forecast.Of(t).On(hosts...).Some(func(c forecast.Change) bool { return !c.Does(forecast.Joins) })
 }
 
 // memberLinks are the addresses that the members have, or the first node is going to have, by link.
