@@ -229,11 +229,13 @@ func (s *session) named(l *lua.LState, keys []string, depth int, item func(k str
 // object makes a script's handle of a Go value.
 func (s *session) object(v Object) lua.LValue {
 	host, isHost := v.(hostObject)
-	if isHost && s.hosts[host.Name()] != nil {
+	// Only a run and its undos have one site. A test may have several labs whose hosts share their names.
+	shared := isHost && (s.root != nil || s.undos.due != nil)
+	if shared && s.hosts[host.Name()] != nil {
 		return s.hosts[host.Name()]
 	}
 	u := s.state.NewUserData()
-	if isHost {
+	if shared {
 		s.hosts[host.Name()] = u
 	}
 	u.Value, u.Metatable = v, s.class(v.Class())
