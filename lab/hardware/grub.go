@@ -150,7 +150,7 @@ func (s *Startup) updateGrub(ctx context.Context, p *machine.Proc) int {
 
 func (s *Startup) debconfShow(ctx context.Context, p *machine.Proc) int {
 	for _, name := range p.Args() {
-		if name != efiGrub && name != biosGrub {
+		if name != efiGrub && name != biosGrub && name != "grub-efi-arm64" { // no node of the lab has the last one
 			machine.Omitted(ctx, p)
 		}
 		for _, question := range map[string][]string{efiGrub: {askRemovable}, biosGrub: {askRemovable, askDevices}}[name] {

@@ -72,7 +72,7 @@ var armCPU = lazy.Compile(`^(host$|max$|a64fx$|cortex-|neoverse-|custom-)`)
 
 // armRules are about hardware that Proxmox VE stores for an arm64 VM, but cannot start it with.
 var armRules = []rule{
-	{atStart, "cpu", `set cpu = "host", or "max" without KVM`, func(s *subject) string {
+	{atStart, "cpu", `give the VM the CPU type "host", or "max" without KVM`, func(s *subject) string {
 		name := s.p["cputype"]
 		if !s.arm() || name == "" {
 			return ""

@@ -191,7 +191,8 @@ var storageFolders = [][2]string{
 
 func (h *Host) addStorages(text []byte, node string) {
 	for _, s := range storage.ParseStorages(text) {
-		if _, file := storage.KeyFile(s.Type, s.ID); s.Type == "pbs" || s.Values["monhost"] != "" {
+		if s.Type == "pbs" || s.Values["monhost"] != "" {
+			_, file := storage.KeyFile(s.Type, s.ID)
 			h.addKey("storage-key", s.ID, file, "storage "+s.ID, "%s is the key of the storage "+s.ID)
 		}
 		if nodes := config.SplitList(s.Values["nodes"]); len(nodes) > 0 && !slices.Contains(nodes, node) {
