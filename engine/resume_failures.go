@@ -113,7 +113,8 @@ func (w *pastWork) failureToReplay(n *node, c *call) *replayedError {
 	}
 	data, _ := w.e.cfg.Outputs.LoadOutputs(n.failureKey(c.host, c.item))
 	var f replayedError
-	if json.Unmarshal(data, &f) != nil || !isFailure(f.Status) {
+	_ = json.Unmarshal(data, &f) // a missing or torn record has no status
+	if !isFailure(f.Status) {
 		return nil
 	}
 	return &f
