@@ -16,7 +16,7 @@ import (
 )
 
 // A run goes on past the failure of a task with keep_going, and later tasks build on that failure. If the run is then
-// killed, its resume replays the failure. Only the resume of a run that has ended tries the task again.
+// killed, or ends in the middle of the repair, its resume replays the failure. Any other resume tries the task again.
 
 // replayedError is such a failure for one host and item, as it is stored and replayed.
 type replayedError struct {

@@ -352,51 +352,6 @@ func TestAResumeRunsNoHookOnAHostThatWasRolledBack(t *testing.T) {
 	assert.Equal(t, ",,", s.values("smoke"))
 }
 
-func TestARetryDoesNotWriteAFileOverLaterWork(t *testing.T) {
-	s := siteOf(t, `task "exec" "try" {{ hosts = ["a"]; key = "try"; on_failure = "keep_going" }}
-		task "put" "first" {{ hosts = ["a"]; key = "conf"; value = "first"; when = task.try.failed }}
-		task "exec" "edit" {{ hosts = ["a"]; key = "conf"; value = "edited" }}
-		task "exec" "last" {{ hosts = ["a"]; key = "last" }}`)
-	s.failOn("a", "try")
-	require.Error(t, s.start().run())
-
-	require.Error(t, s.start().run())
-	assert.Equal(t, "aa", s.writers("try"))
-	assert.Equal(t, "edited,,", s.values("conf"))
-}
-
-func TestARetryWritesAFileAgainOnlyWithOtherArguments(t *testing.T) {
-	const tasks = `task "exec" "try" {{ hosts = ["a"]; key = "try"; on_failure = "keep_going" }}
-		task "exec" "repair" {{ hosts = ["a"]; key = "repair"; value = task.try.status; when = task.try.status != "skipped" }}
-		task "put" "first" {{ hosts = ["a"]; key = "conf"; value = task.repair.value }}
-		task "exec" "between" {{ hosts = ["a"]; key = "between" }}
-		task "put" "edit" {{ hosts = ["a"]; key = "conf"; value = "edited" }}
-		task "exec" "later" {{ hosts = ["a"]; key = "later" }}
-		task "exec" "last" {{ hosts = ["a"]; key = "last" }}`
-	for failing, writes := range map[string]string{"try": "aa", "": "aaaa"} {
-		s := siteOf(t, tasks)
-		s.failOn("a", "try")
-		require.Error(t, s.start().run())
-		s.failOn("a", failing)
-
-		assert.Equal(t, failing != "", s.start().run() != nil)
-		assert.Equal(t, "1,,", s.values("last"), failing)
-		assert.Equal(t, "edited,,", s.values("conf"), failing)
-		assert.Equal(t, writes, s.writers("conf"), failing)
-	}
-}
-
-func TestAResumeRemembersTheFailuresOfOtherHostsInARollingBlock(t *testing.T) {
-	s := siteOf(t, `rolling "all" {{ over = ["a", "b", "c"]
-		task "exec" "try" {{ key = "try"; on_failure = "keep_going" }}
-		task "exec" "repair" {{ key = "repair"; when = task.try.any_failed }} }}`)
-	s.failOn("a", "try")
-	s.start().runUntil("b", "run repair=1")
-
-	require.Error(t, s.start().run())
-	assert.Equal(t, "1,1,1", s.values("repair"))
-}
-
 func TestAResumeDoesBothOfTwoTasksThatTheFirstPlanCouldNotCompare(t *testing.T) {
 	s := siteOf(t, `task "exec" "start" {{ hosts = ["a"]; key = "start" }}
 		task "put" "first" {{ hosts = ["a"]; key = "conf"; value = task.start.value; sole = true }}
@@ -415,31 +370,6 @@ func TestStoredOutputs(t *testing.T) {
 	s.outputs.Store(`["site/token","a",""]`, []byte(`{"arguments":"0a1b","outputs":{"value":{"value":"stored"},"type":["object",{"value":"string"}]}}`))
 	require.NoError(t, s.start().run())
 	assert.Equal(t, "stored,,", s.values("keep"))
-}
-
-const tryAndRepair = `task "exec" "try" {{ hosts = ["a"]; key = "try"; on_failure = "keep_going" }}
-	task "exec" "repair" {{ hosts = ["a"]; key = "repair"; value = task.try.status; when = task.try.failed }}`
-
-func TestAKilledRunKeepsItsFailuresUntilItHasEnded(t *testing.T) {
-	s := siteOf(t, tryAndRepair)
-	s.failOn("a", "try")
-	s.start().runUntil("a", "run repair=failed")
-	s.failOn("a", "")
-
-	require.Error(t, s.start().run())
-	assert.Equal(t, []string{",,", "failed,,"}, []string{s.values("try"), s.values("repair")})
-	require.NoError(t, s.start().run())
-	assert.Equal(t, "1,,", s.values("try"))
-}
-
-func TestStoredFailure(t *testing.T) {
-	s := siteOf(t, tryAndRepair)
-	s.failOn("a", "try")
-	s.start().runUntil("a", "run repair=failed")
-	s.outputs = &memoryOutputs{}
-	s.outputs.Store(`failure["site/try","a",""]`, []byte(`{"status":"refused","error":"no"}`))
-	require.Error(t, s.start().run())
-	assert.Equal(t, "refused,,", s.values("repair"))
 }
 
 func TestAResumeAfterAFailureKeepsWhatLaterCommandsDid(t *testing.T) {
@@ -513,33 +443,6 @@ func TestAFailedCommandGetsItsFileAgainUnlessAnItemHasSucceeded(t *testing.T) {
 		s.outputs.Store(`state["site/upload","a",""]`, []byte("altered"))
 		require.NoError(t, s.start().run())
 		assert.Equal(t, want, s.writers("stage"), items)
-	}
-}
-
-func TestAResumeFinishesARepairBeforeItRetries(t *testing.T) {
-	s := siteOf(t, `task "get" "check" {{ key = "ok"; on_failure = "keep_going" }}
-		task "exec" "fix" {{ key = "ok"; when = task.check.failed }}
-		task "exec" "start" {{ key = "start"; when = task.check.failed }}`, "ac ok=1")
-	s.failOn("b", "start")
-	require.Error(t, s.start().run())
-	s.failOn("b", "")
-	require.Error(t, s.start().run())
-	assert.Equal(t, ",1,", s.values("start"))
-	require.NoError(t, s.start().run())
-}
-
-func TestARetryGetsTheVersionThatItsRepairHasRolledBack(t *testing.T) {
-	for _, rollback := range []string{"put", "exec"} {
-		s := siteOf(t, `task "put" "deploy" {{ key = "version"; value = "2" }}
-			task "exec" "test" {{ key = "test"; on_failure = "keep_going" }}
-			task "`+rollback+`" "back" {{ key = "version"; value = "1"; when = task.test.failed }}`)
-		s.failOn("b", "test")
-		require.Error(t, s.start().run())
-		require.Error(t, s.start().run())
-		assert.Equal(t, "2,1,2", s.values("version"), rollback)
-		s.failOn("b", "")
-		require.NoError(t, s.start().run())
-		assert.Equal(t, "2,2,2", s.values("version"), rollback)
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ha"
 )
 
-// CheckFailover names the findings about HA that would not work after a failure. They belong to the upkeep, so that
-// they stop no upgrade.
+// CheckFailover names the findings about HA that would not work after a failure. They count as routine
+// maintenance, so they stop no upgrade.
 const CheckFailover = "failover"
 
 func (u *Upkeep) failover(source Node, all []Node) {
