@@ -357,10 +357,24 @@ func (n *Node) remove(ctx context.Context, p *machine.Proc, o pvetool.Options) e
 	return nil
 }
 
-// knows rejects the options that Proxmox VE 8 lacks, or that 9 has dropped.
+func isBlockSize(text string) bool {
+	for size := 512; size <= 16<<20; size *= 2 {
+		for suffix, unit := range map[string]int{"": 1, "k": 1 << 10, "m": 1 << 20} {
+			if size >= unit && strings.EqualFold(text, fmt.Sprint(size/unit, suffix)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// knows rejects the options and values that the node's version does not accept.
 func (n *Node) knows(values map[string]string) error {
 	if values["maxfiles"] != "" && n.n.Release().Major() >= 9 {
 		return errors.New("unknown option: maxfiles")
+	}
+	if size := values["blocksize"]; size != "" && !isBlockSize(size) && n.n.Release().Has("libpve-storage-perl", "9.1.4") {
+		return fmt.Errorf("blocksize: invalid format - value '%s' is not a valid ZFS blocksize", size)
 	}
 	for _, key := range []string{"snapshot-as-volume-chain", "saferemove-stepsize"} {
 		if _, given := values[key]; given && n.n.Release().Major() < 9 {
