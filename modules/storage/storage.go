@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	_ "embed"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -138,6 +137,9 @@ func (w *world) planEntry(ctx context.Context, t module.Target, a storageArgs) (
 	diffs := storage.Compare(have, a.wanted(), a.Remove)
 	if refusals := append(w.checkVersions(a.ID, actor, diffs), w.checkChains(have, diffs)...); len(refusals) > 0 {
 		return nil, refusals
+	}
+	if refusal := w.checkBlockSize(a, actor, diffs); refusal != nil {
+		return nil, module.Refusals{refusal}
 	}
 	if err := w.checkPath(ctx, t, a, have, diffs); err != nil {
 		return nil, err
@@ -293,6 +295,10 @@ func (w *world) planUpdate(a storageArgs, have config.Section, actor string, sta
 	for _, option := range stale {
 		before[option], after[option] = "(another secret)", "(secret)"
 	}
+	key := w.keyWork(a)
+	if key.writes && key.stored == "" {
+		before[key.option] = "(no key)"
+	}
 	var impact module.Impact
 	notice := remountNotice(have, diffs, stale)
 	if notice != "" {
@@ -304,10 +310,7 @@ func (w *world) planUpdate(a storageArgs, have config.Section, actor string, sta
 		Facts: []any{stale}, Intent: forecast.Storage{ID: a.ID, Options: options},
 		Before: before, After: after, Predicted: w.forecast, Impact: impact,
 		Apply: func(ctx context.Context, t module.Target) error {
-			err := update(ctx, t, actor, a, diffs, stale, w.keyWork(a))
-			if errors.Is(err, errNamespace) {
-				return revertNamespace(ctx, t, actor, a, diffs, err)
-			}
+			err := entryUpdate{actor, diffs, stale, key}.apply(ctx, t, a)
 			if err == nil && notice != "" {
 				t.Warn("", notice)
 			}

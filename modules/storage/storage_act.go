@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -122,7 +123,7 @@ func lookAt(a storageArgs) string {
 	case "nfs":
 		return "timeout 10 showmount -e " + a.Server
 	case "pbs":
-		return transport.Words([]string{"pvesm", "scan", "pbs", a.Server, a.Username, "--password"})
+		return scanBackupServer(a)
 	case "cifs":
 		return "timeout 10 pvesm scan cifs " + a.Server
 	case "iscsi":
@@ -135,6 +136,18 @@ func lookAt(a storageArgs) string {
 		return "lvs " + a.VGName
 	}
 	return "timeout 30 pvesm status"
+}
+
+// scanBackupServer is the command that lists a server's datastores. It reads nothing from storage.cfg, and prompts for the password.
+func scanBackupServer(a storageArgs) string {
+	wanted := a.wanted()
+	argv := []string{"pvesm", "scan", "pbs", cmp.Or(wanted["server"], "SERVER"), cmp.Or(wanted["username"], "USER")}
+	for _, option := range []string{"port", "fingerprint"} {
+		if value := wanted[option]; value != "" {
+			argv = append(argv, "--"+option, value)
+		}
+	}
+	return transport.Words(append(argv, "--password"))
 }
 
 func create(ctx context.Context, t module.Target, host string, a storageArgs, key keyWork) error {

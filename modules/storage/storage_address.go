@@ -56,6 +56,8 @@ func setAddress(ctx context.Context, t module.Target, host, id, from, to string)
 	return err
 }
 
+var errAddressReverted = errors.New("the change of its address was reverted")
+
 // moveServer changes the address, and reverts it if the storage does not work there.
 func moveServer(ctx context.Context, t module.Target, host string, a storageArgs, address storage.Difference) error {
 	if err := setAddress(ctx, t, host, a.ID, address.Have, address.Want); err != nil {
@@ -68,5 +70,5 @@ func moveServer(ctx context.Context, t module.Target, host string, a storageArgs
 	if err := setAddress(ctx, t, host, a.ID, address.Want, address.Have); err != nil {
 		return errors.Join(failure, err)
 	}
-	return fmt.Errorf("%w; the change of its address was reverted", failure)
+	return fmt.Errorf("%w; %w", failure, errAddressReverted)
 }

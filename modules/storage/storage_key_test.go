@@ -149,3 +149,51 @@ func TestANewAddressKeepsTheKey(t *testing.T) {
 		refuses(t, target, m, strings.Replace(backupServer, "192.0.2.9", "pbs:8007", 1), "not a valid server")
 	})
 }
+
+func TestAFailedUpdateKeepsTheKeyAndTheLogin(t *testing.T) {
+	const newKey = `{"data":"bmV3"}`
+	dead := strings.Replace(backupServer, "192.0.2.9", "192.0.2.99", 1) + mayLose
+	for name, tt := range map[string]struct{ prepare, key, task string }{
+		"new key":       {":", newKey, dead},
+		"first key":     {"pvesm set pbs --delete encryption-key", newKey, dead},
+		"key removed":   {":", "", dead + `remove = ["encryption-key"]`},
+		"new login":     {"pvesm set pbs --username old@pbs --password former", "", dead + "options = { port = 8008 }"},
+		"bad namespace": {"pvesm set pbs --content backup", newKey, backupServer + mayLose + `namespace = "typo"`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onEncryptedServer(t, func(t *testing.T, target *labkit.Target) {
+				const state = "cat /etc/pve/storage.cfg /etc/pve/priv/storage/*"
+				target.Must("pve1", tt.prepare)
+				before := target.Must("pve1", state)
+				changes, err := target.Plan(usingKey(tt.key), tt.task)
+				require.NoError(t, err)
+				require.ErrorContains(t, target.Apply(changes), "was reverted")
+				require.Equal(t, before, target.Must("pve1", state))
+			})
+		})
+	}
+}
+
+func TestAddressPasswordAndKeyChangeTogether(t *testing.T) {
+	onEncryptedServer(t, func(t *testing.T, target *labkit.Target) {
+		target.Must("pve1", `cd /etc/pve; sed s/192.0.2.9/192.0.2.7/ storage.cfg >new; mv new storage.cfg
+			echo former >priv/storage/pbs.pw`)
+		require.Len(t, target.Converge(usingKey(`{"data":"bmV3"}`), backupServer+mayLose), 1)
+		require.Equal(t, "pbs.enc\npbs.pw\n", target.Must("pve1", "ls /etc/pve/priv/storage"))
+	})
+}
+
+func TestAMissingKeyFileIsShownAsMissing(t *testing.T) {
+	onEncryptedServer(t, func(t *testing.T, target *labkit.Target) {
+		target.Must("pve1", "rm "+keyFile)
+		changes, err := target.Plan(usingKey(firstKey), backupServer)
+		require.NoError(t, err)
+		require.Equal(t, map[string]any{"encryption-key": "(no key)"}, changes[0].Before)
+	})
+}
+
+func TestTheHintForABackupServerHasItsFingerprint(t *testing.T) {
+	a := storageArgs{Type: "pbs", Server: "backup", Username: "a@pbs!token", Fingerprint: "aa:bb"}
+	require.Equal(t, "pvesm scan pbs backup 'a@pbs!token' --fingerprint aa:bb --password", lookAt(a))
+	require.Equal(t, "pvesm scan pbs SERVER USER --password", lookAt(storageArgs{Type: "pbs"}))
+}

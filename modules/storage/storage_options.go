@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -46,6 +47,32 @@ func (w *world) checkVersions(id, actor string, diffs []storage.Difference) modu
 		}
 	}
 	return out
+}
+
+// From this version on, pvesm accepts only one spelling of a block size. Earlier ones store any text.
+var (
+	strictBlockSize = pve.Feature{Package: "libpve-storage-perl", Since: "9.1.4"}
+	plainBlockSize  = lazy.Compile(`^[1-9]\d*[kKmM]?$`)
+)
+
+// checkBlockSize refuses a new block size that pvesm rejects, or with which ZFS creates no disk.
+func (w *world) checkBlockSize(a storageArgs, actor string, diffs []storage.Difference) *module.Refusal {
+	i := slices.IndexFunc(diffs, func(d storage.Difference) bool { return d.Option == "blocksize" && d.Want != "" })
+	if i < 0 || a.Type != "zfspool" {
+		return nil
+	}
+	const smallest, largest = 512, 16 << 20
+	text := diffs[i].Want
+	size := zfsBytes(text)
+	usable := size >= smallest && size <= largest && size&(size-1) == 0
+	strict := slices.ContainsFunc(w.States, func(s pve.NodeState) bool { return s.Host == actor && strictBlockSize.In(s.Packages) })
+	if usable && (!strict || plainBlockSize.MatchString(text)) {
+		return nil
+	}
+	return &module.Refusal{
+		Gate: gateOf(a.ID), Saw: fmt.Sprintf("blocksize is %q", text),
+		Want: `a power of two from 512 to 16m, written like "16k"`, Fix: "correct blocksize",
+	}
 }
 
 // checkChains refuses to turn volume chains off under qcow2 volumes on LVM. libpve-storage-perl 9.1.7 refuses that too

@@ -43,3 +43,21 @@ func TestOptionsOfAnotherVersionAreRefusedInThePlan(t *testing.T) {
 		refuses(t, labkit.New(t, 1, nil), storageModule(), limited, "prune_backups")
 	})
 }
+
+func TestAnInvalidBlockSizeIsRefused(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		target := labkit.New(t, 1, func(s *lab.Spec) { s.Hosts[0].PVE = "9.2.11" })
+		task := func(size string) string {
+			return "id = \"tank\"\ntype = \"zfspool\"\npool = \"tank\"\ndisable = true\noptions = { blocksize = \"" + size + "\" }"
+		}
+		for _, size := range []string{"16", "12k", "32m", "16KB", "large"} {
+			refuses(t, target, storageModule(), task(size), "a power of two")
+		}
+		for _, size := range []string{"512", "16k", "1M"} {
+			_, err := target.Plan(storageModule(), task(size))
+			require.NoError(t, err)
+		}
+		target.Must("pve1", "pvesm add zfspool tank --pool tank --blocksize 12k 2>&1 | grep 'valid ZFS blocksize'")
+	})
+}
