@@ -33,7 +33,7 @@ var repositoryDoc string
 type repositoryArgs struct {
 	PVE         string   `hcl:"pve,optional" also:"pve-enterprise=enterprise pve-no-subscription=no-subscription pve-test=test pvetest=test" doc:"Which repository of Proxmox VE is enabled; the others are switched off (default: they are left alone)." oneof:"enterprise no-subscription test"`
 	Ceph        string   `hcl:"ceph,optional" doc:"Which repository of Ceph is enabled; the others are switched off (default: they are left alone)." oneof:"enterprise no-subscription test"`
-	CephRelease string   `hcl:"ceph_release,optional" doc:"The release of Ceph: squid, tentacle and so on (default: that of the node's Ceph daemons; without any, squid unless its Ceph client is newer; on arm64, tentacle)." example:"\"squid\""`
+	CephRelease string   `hcl:"ceph_release,optional" doc:"The release of Ceph: squid, tentacle and so on (default: the one that the cluster has, else that of a new Ceph cluster)." example:"\"squid\""`
 	Repos       []string `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite and subscription are not checked." example:"[\"http://mirror.example.com/pve\"]"`
 	Update      bool     `hcl:"update,optional" doc:"Whether the package lists are refreshed when the repositories are newer, which proves that they can be read." default:"true"`
 }
@@ -69,19 +69,32 @@ func newRepository() module.Module {
 		Name: "repository", Summary: "Choose the repositories of Proxmox VE and Ceph, and verify that they can be read", Doc: repositoryDoc,
 		ExplicitFacts: true,
 	}, module.Funcs[repositoryArgs, repositoryOut]{
-		Probes: func(t module.Target, _ repositoryArgs) []module.Probe { return probesOf(t, repositoryProbe()) },
+		Probes: repositoryProbes,
 		Plan:   planRepository,
 		Read:   readRepository,
 	})
 }
 
+var (
+	sourceFilesRead = frame.Read{
+		Name: "files", Seconds: 10,
+		Command: `sh -c 'for f in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources; ` +
+			`do if [ -f "$f" ]; then grep -H "" "$f"; fi; done; true'`,
+	}
+	machineRead  = frame.Read{Name: "arch", Seconds: 5, Command: `uname -m`}
+	productsRead = frame.Read{
+		Name: "packages", Seconds: 10,
+		Command: `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n' pve-manager ceph-mon ceph-osd ceph-mgr ceph-mds ceph-common`,
+	}
+)
+
 // repositoryScript reads apt's sources and what decides about them, in one round trip.
 var repositoryScript = frame.Script(
 	frame.Read{Name: "os", Seconds: 5, Command: `cat /etc/os-release`},
-	frame.Read{Name: "files", Seconds: 10, Command: `sh -c 'for f in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources; do if [ -f "$f" ]; then grep -H "" "$f"; fi; done; true'`},
-	frame.Read{Name: "arch", Seconds: 5, Command: `uname -m`},
+	sourceFilesRead,
+	machineRead,
 	pve.OriginsRead,
-	frame.Read{Name: "packages", Seconds: 10, Command: `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n' pve-manager ceph-mon ceph-osd ceph-mgr ceph-mds ceph-common`},
+	productsRead,
 	frame.Read{Name: "subscription", Seconds: 20, Command: `sh -c 'if [ -e /etc/subscription ]; then pvesubscription get; else echo "status: notfound"; fi'`},
 	frame.Read{Name: "stale", Seconds: 10, Command: `sh -c 'l=$(stat -c %Y /var/lib/apt/lists || echo 0); c=$(stat -c %Y /etc/apt/sources.list /etc/apt/sources.list.d /etc/apt/sources.list.d/* 2>/dev/null | sort -n | tail -n 1); if [ "${c:-0}" -gt "$l" ]; then echo yes; else echo no; fi'`},
 )
@@ -149,17 +162,6 @@ func readRepository(ctx context.Context, t module.Target, _ repositoryArgs) (rep
 
 var cephDaemons = []string{"ceph-mon", "ceph-osd", "ceph-mgr", "ceph-mds"}
 
-// cephRelease is the release that fits what is installed.
-func (s repositoryState) cephRelease() string {
-	var daemons []string
-	for _, name := range cephDaemons {
-		if version := s.packages[name]; version != "" {
-			daemons = append(daemons, version)
-		}
-	}
-	return ceph.ReleaseFor(daemons, []string{s.packages["ceph-common"]}, s.arch)
-}
-
 // wishes are what the arguments ask for on this host.
 func (a repositoryArgs) wishes(s repositoryState) []pve.RepoWish {
 	major := pve.Major(s.packages["pve-manager"])
@@ -226,7 +228,9 @@ func planRepository(ctx context.Context, t module.Target, a repositoryArgs) ([]m
 		return nil, err
 	}
 	host := t.Host().Name
-	a.CephRelease = cmp.Or(a.CephRelease, s.cephRelease())
+	if a.followsCeph() {
+		a.CephRelease = findCephRelease(ctx, t, s)
+	}
 	if refusals := a.refuse(host, s); len(refusals) > 0 {
 		return nil, refusals
 	}
