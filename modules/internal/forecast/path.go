@@ -101,8 +101,6 @@ var (
 	inertFiles = lazy.Compile(`^/etc/(motd|update-motd|issue|profile|bash|vim|ssh|sudoers|chrony|timezone|` +
 		`rsyslog|logrotate|postfix|aliases|fail2ban|snmp)\b|/\.(ssh/|bashrc$|profile$|vimrc$)`)
 	inertObjects = lazy.Compile(`^/(access|pools|cluster/(acme|backup|jobs|metrics|notifications))(/|$)`)
-	// syncs bring the users and groups of a realm.
-	syncs = lazy.Compile(`^/cluster/jobs/realm-sync/`)
 )
 
 // Brings reports whether the change can meet a need through its path. One without a path does not.
@@ -121,7 +119,7 @@ func (c Change) Brings(n Need) bool {
 	case p.API != "" && listed:
 		return from.hasObject(unescaped(p.API), n.Name)
 	case p.API != "": // the path of any other object ends in its name
-		return strings.HasSuffix(unescaped(p.API), "/"+n.Name) || syncs.MatchString(p.API)
+		return strings.HasSuffix(unescaped(p.API), "/"+n.Name)
 	case n.Thing == traits.Path, n.Thing == traits.Volume:
 		// Only the last name is compared: links and storages lead to one folder in several ways.
 		return p.Link || slices.Contains(strings.Split(p.File, "/"), path.Base(n.Name))

@@ -141,3 +141,8 @@ func TestAFileIsActivatedByALaterUnitOnItsHost(t *testing.T) {
 		assert.Equal(t, c.want, got, name)
 	}
 }
+
+func TestASyncJobBringsNoUserBeforeItsSchedule(t *testing.T) {
+	earlier := Own(0, changeOf(Path{API: "/cluster/jobs/realm-sync/nightly"}))
+	assert.False(t, earlier.Brings(Need{Thing: "user", Name: "ann@corp"}))
+}
