@@ -65,6 +65,15 @@ func (p *planning) cloneArchitecture(src blueprint) architecture {
 	return architecture{cmp.Or(p.architecturesOf(src.Node)...), "its source " + src.String()}
 }
 
+// restoredArchitecture is that of the system in a backup, unless it is a VM that names its own.
+func (p *planning) restoredArchitecture(r *restoration) architecture {
+	emulated := p.kind == guest.VM && r.after.Next["arch"] != ""
+	if emulated || !slices.Contains(p.architecturesOf(p.candidates()...), guest.ARM) {
+		return architecture{}
+	}
+	return architecture{guestconf.NativeArch(r.Config), "the backup " + r.backup.Volume}
+}
+
 func (p *planning) lacksArchitecture(node *guest.Node, need architecture) lack {
 	if need.name == "" || node.Arch == "" || node.Arch == need.name || slices.Contains(p.Allow, cannotStart) {
 		return lack{}
@@ -72,7 +81,7 @@ func (p *planning) lacksArchitecture(node *guest.Node, need architecture) lack {
 	return lack{
 		saw:      fmt.Sprintf("the node's architecture is %s, and %s is for %s", node.Arch, need.of, need.name),
 		look:     "uname -m",
-		fix:      "use an image or a template for " + node.Arch + ", or name another node",
+		fix:      "use an image, a template or a backup for " + node.Arch + ", or name another node",
 		override: permit.List("allow", cannotStart),
 	}
 }

@@ -58,3 +58,27 @@ func TestAShortTemplateNameFollowsTheNode(t *testing.T) {
 	_, err := applianceIndex{entries: entries[:1], arm: true}.find("a")
 	require.ErrorContains(t, err, "another architecture")
 }
+
+func TestAnARMNodeRefusesAnX86Backup(t *testing.T) {
+	vm := func(lines ...string) canned.Fact {
+		return archived(200, append(lines, "name: web", archivedDisk("thin", "1G"))...)
+	}
+	const foreign = "the backup .* is for x86_64"
+	canned.Table{
+		"SeaBIOS":      {Args: `state = "stopped"`, Refused: foreign},
+		"CPU replaced": {Given: vm("bios: ovmf", "cpu: kvm64"), Args: `cpu = "host"`, Refused: foreign},
+		"q35":          {Given: vm("bios: ovmf", "machine: q35"), Refused: foreign},
+		"native":       {Given: vm("bios: ovmf", "cpu: host"), Plans: "restore vm 200"},
+		"emulated":     {Given: vm("arch: x86_64"), Plans: "restore vm 200"},
+		"allowed":      {Args: `allow = ["cannot_start"]`, Plans: "restore vm 200"},
+	}.Run(t, vmModule(), restoreWeb, idle, backedUp, canned.Read("cpu", armCPU))
+
+	container := func(arch string) canned.Fact {
+		return archived(200, "arch: "+arch, "hostname: web", "rootfs: thin:vm-200-disk-0,size=1G")
+	}
+	canned.Table{
+		"amd64": {Given: container("amd64"), Refused: foreign},
+		"arm64": {Given: container("arm64"), Plans: "restore "},
+	}.Run(t, containerModule(), `id = 200; name = "web"; restore_from = "pbs"`, idle, canned.Read("cpu", armCPU),
+		stored("pbs", backupEntry(200, 1, `"subtype":"lxc"`)))
+}

@@ -98,7 +98,7 @@ func (h *nodeHost) disk(volume string, owner int) (size int64, lacks bool) {
 	}
 	listed, ok := getOfNode[[]entry](h, module.UntilWrite, params, "storage", v.Storage, "content")
 	if i := slices.IndexFunc(listed, func(e entry) bool { return guestconf.SameVolume(e.Volid, volume) }); i >= 0 {
-		return int64(listed[i].Size), false
+		return listed[i].bytes(), false
 	}
 	return 0, ok
 }

@@ -225,6 +225,7 @@ func (p *planning) placeRestore(r *restoration, readers []string, begun bool) (n
 	n.files = slices.DeleteFunc(n.files, func(file string) bool { return strings.Contains(file, ":iso/") })
 	n.storages, n.readers = append(n.storages, slices.Sorted(maps.Keys(r.Sizes))...), readers
 	n.proposal = &guestconf.Proposal{ID: p.ID, Before: r.Config, After: r.after, Edit: r.edit, Starts: p.startsNew()}
+	n.arch = p.restoredArchitecture(r)
 	if !begun && !p.restore.overcommit {
 		n.sizes = r.Sizes
 	}

@@ -35,6 +35,7 @@ type list struct {
 type entry struct {
 	Volid, Content, ID, Type, Status string
 	VMID, Size, CTime, StartTime     number
+	Approximate                      number `json:"approximate-size"`
 	at                               shelf
 }
 
@@ -47,6 +48,9 @@ func (n *number) UnmarshalJSON(text []byte) error {
 	*n = number(f)
 	return nil
 }
+
+// bytes is the size of a volume. An inactive qcow2 volume on LVM lists only an upper bound.
+func (e entry) bytes() int64 { return int64(max(e.Size, e.Approximate)) }
 
 // isDisk reports whether an entry is a volume with a guest's data.
 func (e entry) isDisk() bool {

@@ -115,6 +115,7 @@ func (p *planning) placeRecovered(r *restoration, toStart needs) (string, error)
 	toStart.rules, toStart.load = l.rules, l.load
 	toRest := toStart
 	toRest.proposal, toRest.files, toRest.guest = nil, nil, guest.Guest{Bridges: toStart.guest.Bridges}
+	toRest.arch = architecture{}
 	toStart.brief = true
 
 	h, away := p.firstHome(l.homes[p.ID], toRest)

@@ -3,6 +3,7 @@ package guestconf
 import (
 	"cmp"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
@@ -34,6 +35,28 @@ func ImageArch(image string) string {
 	case armImage.MatchString(name):
 		return guest.ARM
 	case x86Image.MatchString(name):
+		return guest.X86
+	}
+	return ""
+}
+
+// NativeArch is the architecture that a guest's system was installed for; "" if its config does not tell.
+func NativeArch(c Config) string {
+	arch := c.Next["arch"]
+	if c.Kind == guest.CT {
+		return map[string]string{"amd64": guest.X86, "i386": guest.X86, "arm64": guest.ARM, "armhf": guest.ARM}[arch]
+	}
+	cpu := formatOf(c.Kind, "cpu").parse(c.Next["cpu"])["cputype"]
+	machine := formatOf(c.Kind, "machine").parse(c.Next["machine"])["type"]
+	switch {
+	case arch != "":
+		return arch
+	case strings.HasPrefix(machine, "virt"):
+		return guest.ARM
+	case machine != "",
+		cpu != "" && !armCPU.MatchString(cpu),
+		c.Next["bios"] != "ovmf" && c.Next["args"] == "",
+		slices.ContainsFunc(sorted(c.Next), func(key string) bool { return family(key) == "ide" }):
 		return guest.X86
 	}
 	return ""

@@ -62,6 +62,7 @@ function volumes.list(kinds)
       for _, volume in ipairs(contents[i]) do
         for _, kind in ipairs(kinds) do
           if volume.content == kind and not unfinished(volume) then
+            volume.size = volume.size or volume["approximate-size"]
             volume.storage = chosen[key].id
             if not chosen[key].shared then volume.node = chosen[key].node.name end
             found[#found + 1] = volume
