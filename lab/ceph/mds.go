@@ -39,9 +39,11 @@ func (n *Node) mdsCreate(ctx context.Context, p *machine.Proc, o pvetool.Options
 			}
 			c.set("mds", "keyring", "/var/lib/ceph/mds/ceph-$id/keyring")
 			c.set("mds."+id, "host", n.name)
-			c.set("mds."+id, "mds_standby_for_name", "pve")
-			if o.Is("hotstandby") {
-				c.set("mds."+id, "mds_standby_replay", "true")
+			if !n.pve.Release().Has("pve-manager", "9.2.10") { // Ceph ignores both settings
+				c.set("mds."+id, "mds_standby_for_name", "pve")
+				if o.Is("hotstandby") {
+					c.set("mds."+id, "mds_standby_replay", "true")
+				}
 			}
 			if err := write(v, confPath, c.String()); err != nil {
 				return err

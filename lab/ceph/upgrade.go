@@ -56,12 +56,17 @@ func (c *Cluster) upgradeHealth() check {
 }
 
 func (k *call) requireOSDRelease() error {
+	sure := k.flags["yes-i-really-mean-it"] != ""
 	switch name := k.arg(0); {
+	case name == k.c.release:
+		return nil
+	case k.c.oldestOSD() == "" && !sure:
+		return refuse(syscall.EPERM, "no OSDs are up; pass --yes-i-really-mean-it to continue")
 	case name < k.c.release:
 		return refuse(syscall.EPERM, "require_osd_release cannot be lowered once it has been set")
 	case name > releaseOf(k.c.monVersion).name:
 		return refuse(syscall.EPERM, "not all mons are %s", name)
-	case name > k.c.oldestOSD():
+	case name > k.c.oldestOSD() && !sure:
 		return refuse(syscall.EPERM, "not all up OSDs have CEPH_FEATURE_SERVER_%s feature", strings.ToUpper(name))
 	}
 	k.c.release = k.arg(0)

@@ -211,7 +211,7 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 	if len(w.refusals) == 0 && len(w.errs) == 0 {
 		w.reportLostOSDs(disks, matched)
 	}
-	return append(w.plan(creates), mends...)
+	return w.plan(append(creates, mends...))
 }
 
 // lasting replaces the kernel's names by paths in /dev/disk/by-id. On a node with an OSD that no name leads to, the names may

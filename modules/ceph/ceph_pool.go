@@ -329,7 +329,7 @@ func (w *world) advise(name string, s poolSettings) {
 // hasPlaces refuses a new rule or code that finds no OSD at all: the pool would take no byte. What earlier tasks make is counted
 // as found, and less than enough places are warned of.
 func (w *world) hasPlaces(gate, name string, s poolSettings) bool {
-	if w.Map == nil || len(w.will.osds) > 0 || w.will.placed {
+	if w.Map == nil || len(w.will.osds)+len(w.will.classes) > 0 || w.will.placed {
 		return true
 	}
 	var rules []ceph.Rule

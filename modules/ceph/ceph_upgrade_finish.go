@@ -43,7 +43,7 @@ func (u *upgrade) finish() []module.Change {
 			if err := u.watch.End(ctx, t, watch.Complete); err != nil {
 				return module.Untouched(err)
 			}
-			return tell(ctx, t, u.admin, "osd", "require-osd-release", to)
+			return tell(ctx, t, u.admin, requireRelease(to, u.running.Map)...)
 		},
 	}}
 	if old := u.running.Outdated(to); len(old) > 0 {
@@ -52,6 +52,16 @@ func (u *upgrade) finish() []module.Change {
 		})
 	}
 	return changes
+}
+
+// requireRelease is the command that ends an upgrade. The monitors want a confirmation if no OSD is up, which is
+// safe only if there is none.
+func requireRelease(release string, m *ceph.OSDMap) []string {
+	argv := []string{"osd", "require-osd-release", release}
+	if m != nil && len(m.OSDs) == 0 {
+		argv = append(argv, "--yes-i-really-mean-it")
+	}
+	return argv
 }
 
 // warnOfOtherDaemons names outdated daemons that Proxmox VE does not manage, such as object gateways.

@@ -26,6 +26,9 @@ const (
 // The name of an installation is the version that it brings, if that is known.
 type makes struct{ kind, name string }
 
+// deviceClass is the Intent of a change that creates an OSD of that class, or moves one to it.
+type deviceClass string
+
 // copies is the Intent of the change that sets the defaults of new pools. nil leaves one to Proxmox VE.
 type copies struct{ size, minSize *int }
 
@@ -35,8 +38,9 @@ type future struct {
 	inited                              bool
 	copies                              copies
 	firstMon                            string
-	osds                                map[string]int // by node
-	placed                              bool           // hosts are moved in the CRUSH map
+	osds                                map[string]int           // by node
+	classes                             map[deviceClass][]string // the node of each OSD that gets the class
+	placed                              bool                     // hosts are moved in the CRUSH map
 	rules, pools, filesystems, storages map[string]bool
 	clients                             map[string]string // the version of Ceph, by node
 	loads                               map[string]load   // by pool
@@ -48,7 +52,7 @@ func newFuture() future {
 	return future{
 		members: set(), installed: set(), mons: set(), mgrs: set(), mds: set(), osds: map[string]int{},
 		rules: set(), pools: set(), filesystems: set(), storages: set(), removed: set(), loads: map[string]load{},
-		clients: map[string]string{},
+		clients: map[string]string{}, classes: map[deviceClass][]string{},
 	}
 }
 
@@ -71,6 +75,9 @@ func (f *future) add(c forecast.Change) {
 	after, _ := forecast.Value[loads](c)
 	for _, l := range after {
 		f.loads[l.pool] = l
+	}
+	if class, ok := forecast.Value[deviceClass](c); ok {
+		f.classes[class] = append(f.classes[class], c.Host)
 	}
 	made, _ := forecast.Value[makes](c)
 	switch name := made.name; made.kind {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -86,4 +87,21 @@ func TestATargetSizeIsSentAsPvecephTakesIt(t *testing.T) {
 		changes := testkit.Plan(t, cephPool(), made(t).target(), "name = \"new\"\ntarget_size = \""+text+"\"")
 		require.Subset(t, changes[0].After, map[string]any{"target_size": want})
 	}
+}
+
+func TestAPoolOfANewClusterNeedsItsClassAndItsDomain(t *testing.T) {
+	task := func(rule string) string {
+		return "network = \"10.0.3.0/24\"\npool \"vm\" {\ncrush_rule = \"own\"\n" + rule + "\n}"
+	}
+	s := newSite(t, "pve1", "pve2", "pve3")
+	tgt := withDisks(s.target(), s.order...)
+	require.Contains(t, refused(t, cephInit(), tgt, task(`device_class = "nvme"`)), "of class nvme")
+	require.Contains(t, refused(t, cephInit(), tgt, task(`failure_domain = "rack"`)), "0 places")
+	require.NotEmpty(t, testkit.Plan(t, cephInit(), tgt, task(`device_class = "ssd"`)))
+}
+
+func TestOnlyAClusterWithoutOSDsForcesItsRelease(t *testing.T) {
+	const force = "--yes-i-really-mean-it"
+	require.Contains(t, requireRelease("squid", &ceph.OSDMap{}), force)
+	require.NotContains(t, requireRelease("squid", &ceph.OSDMap{OSDs: []ceph.OSD{{}}}), force)
 }

@@ -57,7 +57,7 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 	c := module.Change{
 		ID: d.host + "/" + kindOSD + "/" + path.Base(d.Device), Host: d.host, Action: module.Create, Group: kindOSD,
 		Summary: fmt.Sprintf("create an OSD from %s on %s", path.Base(d.Device), d.host), After: after,
-		Intent: forecast.Several{makes{kind: kindOSD}, forecast.Disks{Names: []string{d.Device}}, sides},
+		Intent: forecast.Several{makes{kind: kindOSD}, forecast.Disks{Names: []string{d.Device}}, sides, classOf(d, m)},
 	}
 	c.Impact.Disks = []string{"OSD: " + path.Base(d.Device)}
 	for _, device := range []string{d.DBDevice, d.WALDevice} {
@@ -77,6 +77,17 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error { return planned.make(ctx, t) }
 	return c, true
+}
+
+// classOf is the class of a new OSD. Ceph detects only whether a disk rotates, so an NVMe disk gets ssd.
+func classOf(d disk, m ceph.Match) deviceClass {
+	switch {
+	case d.Class != "":
+		return deviceClass(d.Class)
+	case bool(m.Disk.Spins):
+		return "hdd"
+	}
+	return "ssd"
 }
 
 // contents is what is going to be destroyed.

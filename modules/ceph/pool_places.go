@@ -3,6 +3,7 @@ package ceph
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -34,16 +35,37 @@ func (w *world) hasAtLeast(gate string, needed int, rule ceph.Rule) bool {
 		return true
 	}
 	saw := fmt.Sprintf("the pool would never become active: its copies have %d places (failure domain: %s)", places, rule.Domain)
-	w.refuse("", gate, saw, fmt.Sprintf("at least %d, its min_size", needed), "ceph osd tree",
-		"create OSDs on more nodes first, from disks in the inventory or with a ceph_osd task")
+	fix := "create OSDs on more nodes first, from disks in the inventory or with a ceph_osd task"
+	switch {
+	case w.lacksBuckets(rule):
+		fix = "place the hosts with a crush block or an earlier ceph_crush task, or name another failure_domain"
+	case rule.Class != "":
+		saw += " on OSDs of class " + rule.Class
+		fix = fmt.Sprintf("name another device_class, or set class = %q on more disks; Ceph detects only hdd and ssd", rule.Class)
+	}
+	w.refuse("", gate, saw, fmt.Sprintf("at least %d, its min_size", needed), "ceph osd tree", fix)
 	return false
 }
 
-// mostPlaces is an upper limit of the copies that a rule can place. Planned OSDs count for every device class.
+// lacksBuckets reports whether a rule of a new cluster needs racks or sites, and no task places a host in one.
+func (w *world) lacksBuckets(rule ceph.Rule) bool {
+	builtIn := slices.Contains([]string{"osd", "host", "root"}, rule.Domain)
+	return w.will.inited && !w.will.placed && !builtIn
+}
+
+// mostPlaces is an upper limit of the copies that a rule can place.
 func (w *world) mostPlaces(rule ceph.Rule) (places int) {
+	if w.lacksBuckets(rule) {
+		return 0
+	}
 	hosts := w.Map.Hosts(rule.Class)
-	for host, coming := range w.will.osds {
-		hosts[host] += coming
+	if rule.Class == "" {
+		for host, coming := range w.will.osds {
+			hosts[host] += coming
+		}
+	}
+	for _, host := range w.will.classes[deviceClass(rule.Class)] {
+		hosts[host]++
 	}
 	if rule.Domain == "host" && rule.Per == 0 {
 		return len(hosts)
