@@ -23,6 +23,7 @@ var otherFiles = []struct{ patterns, holds string }{
 	{"priv/realm/*", "bind passwords of realms"},
 	{"priv/tfa.cfg", "second factors"},
 	{"priv/shadow.cfg priv/token.cfg", "passwords and the secrets of API tokens"},
+	{"priv/wg-keys.cfg", "private keys of WireGuard fabrics"},
 	{"sdn/*", "SDN"},
 	{"virtual-guest/*", "custom CPU models"},
 	{"ha/fence.cfg", "fence devices"},
@@ -37,7 +38,7 @@ var sectionKeys = map[string][]string{
 	"storage.cfg":      nil,
 	"jobs.cfg":         nil,
 	"replication.cfg":  {"target", "schedule", "rate", "comment", "disable", "source", "remove_job"},
-	"ha/resources.cfg": {"state", "max_restart", "max_relocate", "failback", "group", "comment"},
+	"ha/resources.cfg": {"state", "max_restart", "max_relocate", "failback", "auto-rebalance", "group", "comment"},
 	"ha/groups.cfg":    {"nodes", "restricted", "nofailback", "comment"},
 	"ha/rules.cfg":     {"resources", "nodes", "strict", "affinity", "disable", "comment"},
 }

@@ -52,6 +52,7 @@ pbs: copies
 	"user.cfg":          "user:root@pam:1:0:S3CRET::S3CRET::\ntoken:root@pam!S3CRET:0:1::\npool:web:S3CRET:100,101:local:\n",
 	"mapping/pci.cfg":   "gpu1\n\tdescription S3CRET\n\tmap id=1000:0001,node=pve1,path=0000:01:00\n",
 	"priv/token.cfg":    "root@pam!x S3CRET\n",
+	"priv/wg-keys.cfg":  "S3CRET\n",
 	"priv/shadow.cfg":   "S3CRET\n",
 	"notifications.cfg": "smtp: mail\n\tpassword S3CRET\n",
 }
