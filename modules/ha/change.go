@@ -64,6 +64,7 @@ func (w *world) plan(ctx context.Context, t module.Target, steps []step, own []s
 	if refusal := w.checkServices(t, steps, c.Impact.Migrations); refusal != nil {
 		return nil, module.Refusals{refusal}
 	}
+	w.warnOfRemovedRules(t)
 	if apply := c.Apply; then != nil {
 		c.Apply = func(ctx context.Context, t module.Target) error {
 			if err := apply(ctx, t); err != nil {

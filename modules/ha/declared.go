@@ -23,6 +23,7 @@ type declaredRule struct {
 	ha.Rule
 	present bool
 	group   *haGroupArgs // nil for an ha_rule
+	rule    *haRuleArgs  // nil for an ha_group
 }
 
 func (b *runbook) allRules() []declaredRule {
@@ -32,12 +33,11 @@ func (b *runbook) allRules() []declaredRule {
 	b.rules = []declaredRule{}
 	for task, args := range depends.Declared[*haGroupArgs](b.target) {
 		rule, present := args.Placement(task)
-		rule.Comment = said(args.Comment, "")
-		b.rules = append(b.rules, declaredRule{rule, present, args})
+		b.rules = append(b.rules, declaredRule{rule, present, args, nil})
 	}
 	for task, args := range depends.Declared[*haRuleArgs](b.target) {
 		rule, present := args.Placement(task)
-		b.rules = append(b.rules, declaredRule{rule, present, nil})
+		b.rules = append(b.rules, declaredRule{rule, present, nil, args})
 	}
 	return b.rules
 }

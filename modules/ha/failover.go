@@ -1,6 +1,7 @@
 package ha
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -29,13 +30,24 @@ var failoverProbe = transport.Command{
 	)...),
 }
 
-// failoverProbes adds the read of warnOfFailover to the probes.
+// failoverReads are the reads of warnOfFailover.
+func failoverReads(t module.Target) []transport.Command {
+	if module.Performing(t) {
+		return nil
+	}
+	return []transport.Command{failoverProbe}
+}
+
+// failoverProbes adds the read of warnOfFailover to the probes, for each node: any of them may be the one that acts.
 func failoverProbes(t module.Target) []module.Probe {
 	list := probes(t)
 	if len(list) == 0 || module.Performing(t) {
 		return list
 	}
-	return append(list, module.Probe{Host: list[0].Host, Command: failoverProbe})
+	for _, node := range t.Cluster().Nodes {
+		list = append(list, module.Probe{Host: node, Command: failoverProbe})
+	}
+	return list
 }
 
 // warnOfFailover names what will keep HA from restarting some guests elsewhere, after the task's changes. It refuses
@@ -44,7 +56,7 @@ func (w *world) warnOfFailover(ctx context.Context, t module.Target, sids []stri
 	if len(sids) == 0 || module.Performing(t) {
 		return
 	}
-	w.warnOfStoppedServices(t)
+	w.warnOfServices(t)
 	failover, err := w.readFailover(ctx, t)
 	if err != nil {
 		t.Warn("", "cannot check whether the HA guests can start on other nodes: "+err.Error())
@@ -74,7 +86,7 @@ func (w *world) readFailover(ctx context.Context, t module.Target) (*guest.Failo
 	if err != nil {
 		return nil, err
 	}
-	answers, err := frame.Ask(ctx, conn, failoverProbe)
+	answers, err := frame.Ask(ctx, cmp.Or(w.fetched, conn), failoverProbe)
 	if err != nil {
 		return nil, err
 	}

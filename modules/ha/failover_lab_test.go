@@ -15,8 +15,13 @@ import (
 func TestLabHAWithoutItsServices(t *testing.T) {
 	onLab(t, "9.1.8", func(t *testing.T, target *labkit.Target, resource, _, _ module.Module) {
 		target.RunID = ""
-		target.Must("pve1", "systemctl disable --now pve-ha-lrm")
+		target.Must("pve1", "systemctl disable pve-ha-lrm")
 		_, err := target.Plan(resource, pair)
+		require.NoError(t, err)
+		require.Regexp(t, "pve-ha-lrm is disabled.*systemctl enable", strings.Join(target.Warnings(), "\n"))
+
+		target.Must("pve1", "systemctl disable --now pve-ha-lrm")
+		_, err = target.Plan(resource, pair)
 		require.ErrorContains(t, err, "pve1 does not run pve-ha-lrm")
 		for _, node := range []string{"pve1", "pve2", "pve3"} {
 			target.Must(node, "systemctl disable --now pve-ha-lrm pve-ha-crm")

@@ -233,13 +233,22 @@ func (w *world) enlist(sids []string, timeout time.Duration) ([]step, module.Ref
 	return steps, append(refusals, w.awaitTogether(steps, timeout)...)
 }
 
+// over is the rule that the task makes of an existing one, without its guests.
+func (a *haGroupArgs) over(have ha.Rule) ha.Rule {
+	return ha.Rule{
+		ID: have.ID, Type: ha.NodeAffinity, Nodes: nodesOf(a.Nodes),
+		Strict: or(a.Restricted, have.Strict), Comment: said(a.Comment, have.Comment),
+	}
+}
+
 // asRule is the intent in Proxmox VE 9: a node affinity, and the failback of each guest.
 func (w *world) asRule(args haGroupArgs, gate string) ([]step, *module.Refusal) {
 	have, there := w.groupRule(args.Name)
-	want := ha.Rule{ID: args.Name, Type: ha.NodeAffinity, Nodes: nodesOf(args.Nodes), Strict: or(args.Restricted, have.Strict), Comment: said(args.Comment, have.Comment)}
+	want := args.over(w.groupDefaults(args.Name))
 	want.Resources = w.runbook.members(args.Name, args.Resources, have.Resources)
+	id := "rule:" + want.ID
 	if there {
-		want.ID, want.Disabled = have.ID, false
+		id = "rule:" + args.Name
 		if args.Resources == nil {
 			want.Resources = have.Resources
 		}
@@ -257,7 +266,7 @@ func (w *world) asRule(args haGroupArgs, gate string) ([]step, *module.Refusal) 
 	case unchanged:
 	case len(want.Resources) > 0:
 		var refusal *module.Refusal
-		if steps, refusal = w.setRule(gate, "rule:"+args.Name, have, want); refusal != nil {
+		if steps, refusal = w.setRule(gate, id, have, want); refusal != nil {
 			return nil, refusal
 		}
 	case there:

@@ -200,7 +200,7 @@ func (w *world) rule(args haRuleArgs, unmanaged []string) ([]step, *module.Refus
 			Fix: "add an ha_resource task for them",
 		}
 	}
-	want := args.over(have)
+	want := args.over(w.defaults(args.Type, args.Name))
 	want.Resources = w.runbook.members(args.Name, want.Resources, w.managed(have.Resources))
 	if there && sameRule(have, want) {
 		return nil, nil

@@ -45,7 +45,7 @@ func (w *world) enterRule(sid, group string, added []string) ([]step, *module.Re
 		if refusal := w.releaseKnown(gate); refusal != nil {
 			return nil, refusal
 		}
-		want = declared.Rule
+		want = w.recreated(declared)
 	}
 	want.Resources = append(w.managed(have.Resources, added...), sid)
 	slices.Sort(want.Resources)

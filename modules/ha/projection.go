@@ -16,11 +16,12 @@ import (
 
 // lookAhead reads the world as the earlier tasks of the plan will leave it.
 func lookAhead(ctx context.Context, t module.Target) (*world, error) {
-	w, err := look(ctx, t)
+	w, err := look(ctx, t, failoverReads(t)...)
 	if err != nil {
 		return nil, err
 	}
 	w.runbook.target = t
+	w.former = formerRules(t, w.Rules)
 	w.projected = map[string]bool{}
 	w.projectGuests(members.ForeseeGuests(t))
 	for p := range forecast.Of(t).All() {

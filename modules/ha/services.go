@@ -25,6 +25,17 @@ func stoppedUnits(states []pve.NodeState) map[string][]string {
 	return stopped
 }
 
+// disabledNodes checks only the LRM, whose unit starts the other two.
+func disabledNodes(states []pve.NodeState) (nodes []string) {
+	for _, s := range states {
+		lrm := s.Units[ha.UnitLRM]
+		if lrm.Running() && (lrm.Enabled == "disabled" || lrm.Enabled == "masked") {
+			nodes = append(nodes, s.Host)
+		}
+	}
+	return nodes
+}
+
 // noManager reports whether the CRM is known to run on no node.
 func (w *world) noManager() bool {
 	mayRun := func(node string) bool { return !slices.Contains(w.stopped[node], ha.UnitCRM) }
@@ -70,12 +81,15 @@ func (w *world) checkServices(t module.Target, steps []step, moves []module.Move
 	return nil
 }
 
-func (w *world) warnOfStoppedServices(t module.Target) {
+func (w *world) warnOfServices(t module.Target) {
 	fix := startServices
 	if mayStartServices(t) {
-		fix = "an earlier task may change that"
+		fix += ", unless an earlier task does that"
 	}
 	for _, node := range slices.Sorted(maps.Keys(w.stopped)) {
 		t.Warn(node, "HA needs "+names(w.stopped[node])+", which the node does not run; "+fix)
+	}
+	for _, node := range w.disabled {
+		t.Warn(node, ha.UnitLRM+" is disabled: HA will be off on the node after its next boot; "+fix)
 	}
 }

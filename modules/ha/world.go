@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	family "github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -46,6 +47,12 @@ type world struct {
 	before *ha.State
 	// stopped are the units of HA that do not run, by node.
 	stopped map[string][]string
+	// disabled are the nodes on which HA runs only until the next boot.
+	disabled []string
+	// former are the rules before the run: see formerRules.
+	former []ha.Rule
+	// fetched is the actor's connection, with the answers that came with State. It is nil if there is no cluster yet.
+	fetched transport.Conn
 	runbook runbook
 }
 
@@ -71,13 +78,15 @@ func standalone(ctx context.Context, t module.Target) bool {
 }
 
 // look reads the world. A cluster that does not exist is fine while an earlier task of the plan is going to make it.
-func look(ctx context.Context, t module.Target) (*world, error) {
+// The reads in also travel with that of the HA files.
+func look(ctx context.Context, t module.Target, also ...transport.Command) (*world, error) {
 	if t.Cluster() == nil {
 		return nil, errNoCluster
 	}
 	w := &world{cluster: t.Cluster().Name, State: &ha.State{}, packages: map[string]map[string]string{}}
 	states := pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{}, t.Conn)
 	w.stopped = stoppedUnits(states)
+	w.disabled = disabledNodes(states)
 	members := pve.MembersOf(states, w.cluster)
 	planned := forecast.Of(t).Members()
 	versions := map[string]string{}
@@ -116,7 +125,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 	if !quorate && len(planned) > 0 {
 		// There is no cluster yet, or its making was cut off and an earlier task finishes it.
 		w.actor = planned[0]
-	} else if err := w.read(ctx, t, members); err != nil {
+	} else if err := w.read(ctx, t, members, also); err != nil {
 		return nil, err
 	}
 	var err error
@@ -134,7 +143,7 @@ func placesBy(mode ha.Mode, s *ha.State) bool {
 }
 
 // read reads the HA files from a quorate member, the first that answers.
-func (w *world) read(ctx context.Context, t module.Target, members []pve.NodeState) error {
+func (w *world) read(ctx context.Context, t module.Target, members []pve.NodeState, also []transport.Command) error {
 	var failed []error
 	var out []string
 	for _, m := range members {
@@ -147,7 +156,8 @@ func (w *world) read(ctx context.Context, t module.Target, members []pve.NodeSta
 		}
 		conn, err := t.Conn(ctx, m.Host)
 		if err == nil {
-			w.State, err = ha.Read(ctx, m.Host, conn)
+			w.fetched = family.Prefetched(ctx, conn, append([]transport.Command{ha.Probe()}, also...))
+			w.State, err = ha.Read(ctx, m.Host, w.fetched)
 		}
 		if err != nil {
 			failed = append(failed, err)

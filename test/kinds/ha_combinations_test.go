@@ -205,3 +205,47 @@ func TestHATasksThatUndoEachOtherAreRefused(t *testing.T) {
 		}
 	})
 }
+
+func TestHARulesKeepOmittedSettingsWhenAllGuestsChange(t *testing.T) {
+	onBothReleases(t, func(p *plant, rules bool) {
+		const nodes = "nodes = { pve1 = 0, pve2 = 0 }"
+		one, two := haResources("vm:201"), haResources("vm:202")
+		d := &haDraw{}
+		requireKept := func() {
+			p.declare(strings.Join(d.tasks, "\n"))
+			p.apply(0, "site")
+			stored := p.shell("cat /etc/pve/ha/*.cfg")
+			require.Equal(p.t, 2, strings.Count(stored, "strict 1")+strings.Count(stored, "restricted 1"), d.tasks)
+			require.Equal(p.t, 2, strings.Count(stored, "comment licensed"), d.tasks)
+			require.Equal(p.t, rules, strings.Contains(stored, "ha-group-right"), d.tasks)
+			require.Contains(p.t, p.expect(0, "plan", "site", "-i", p.dir), "No changes")
+			d.tasks = nil
+		}
+		converted := "right"
+		if rules {
+			converted = "ha-group-right"
+		}
+		d.task("ha_group", "left", nodes, one, "restricted = true", `comment = "licensed"`)
+		d.task("ha_group", converted, nodes, two, "restricted = true", `comment = "licensed"`)
+		requireKept()
+
+		d.task("ha_group", "left", nodes, two)
+		d.task("ha_group", "right", nodes, one)
+		requireKept()
+
+		d.task("ha_group", "left", nodes, haResources())
+		d.task("ha_group", "right", nodes)
+		d.task("ha_resource", "one", one, `group = "left"`)
+		d.task("ha_resource", "two", two, `group = "right"`)
+		requireKept()
+
+		d.task("ha_resource", "one", one, `ensure = "absent"`)
+		d.task("ha_group", "left", nodes, haResources("vm:203"))
+		requireKept()
+		if rules {
+			d.task("ha_group", "right", nodes, haResources("vm:203"))
+			d.task("ha_rule", "left", `type = "node-affinity"`, nodes, two)
+			requireKept()
+		}
+	})
+}
