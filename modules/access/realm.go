@@ -100,7 +100,8 @@ func realm() module.Module {
 	return reconcile.Define(spec, reconcile.Kind[realmArgs]{
 		Natural:    reconcile.KeyOf("directory", "server1", "base_dn", "domain", "issuer-url", "client-id"),
 		Collection: realms, ReadOnly: []string{"plugin"}, Lost: "its secret",
-		Known: realmOptions, Diff: diffRealm, Omit: omitSecure, Stores: storesBindPassword,
+		Known: realmOptions, Diff: diffRealm, Omit: omitSecure,
+		Stores:    map[string]func(string) transport.Command{"password": lacksBindPassword},
 		Protected: func(id string, _ object.Values) bool { return id == "pam" || id == "pve" },
 		Holds: func(ctx context.Context, s *reconcile.Session, step reconcile.Step, name string, v []secret.String) (bool, error) {
 			if name == "client-key" { // the API returns it
@@ -114,13 +115,8 @@ func realm() module.Module {
 
 func bindPasswordFile(realm string) string { return "/etc/pve/priv/realm/" + realm + ".pw" }
 
-func storesBindPassword(ctx context.Context, s *reconcile.Session, realm, name string) (bool, error) {
-	if name != "password" {
-		return false, nil
-	}
-	const script = `if timeout 10 test -e "$1"; then echo stored; else [ $? = 1 ]; fi`
-	out, err := s.Run(ctx, transport.Command{Script: script, Argv: []string{bindPasswordFile(realm)}})
-	return out != "", err
+func lacksBindPassword(realm string) transport.Command {
+	return transport.Command{Argv: []string{"timeout", "10", "test", "!", "-e", bindPasswordFile(realm)}}
 }
 
 func checkRealm(ctx context.Context, s *reconcile.Session, a realmArgs, step reconcile.Step) error {

@@ -111,6 +111,7 @@ func apiObject() module.Module {
 				return nil, err
 			}
 			module.Note(t, declared+a.Path)
+			prefetchPending(ctx, s, a.Path)
 			changes, err := reconcile.NewPlanner(kindOf(a)).Plan(ctx, s, a)
 			if len(changes) > 0 && a.Ensure != "absent" && strings.HasPrefix(a.Path, "/cluster/backup/") {
 				if yes, err := held.Back(ctx, t, "backup job "+a.Path, held.BackupJob("", nil)...); yes || err != nil {

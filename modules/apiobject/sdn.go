@@ -179,12 +179,33 @@ func inspectNode(ctx context.Context, s *reconcile.Session, node string, conf sd
 	return nil
 }
 
+// prefetchPending lets the read of findPending travel with that of the first object of each list.
+func prefetchPending(ctx context.Context, s *reconcile.Session, path string) {
+	if !isPendingKind(path) || module.Performing(s.Target) {
+		return
+	}
+	list := sdn + "/" + listOf(path)
+	if module.Noted(s.Target, "fetched "+list) {
+		return
+	}
+	pending := api.Get(list, pendingQuery())
+	s.Prefetch(ctx, api.Get(path, nil), pending, pending) // sent once; after a refusal, findPending asks again
+	var answer any
+	if s.Get(ctx, list, pendingQuery(), &answer) == nil { // Get keeps it for the other tasks
+		module.Note(s.Target, "fetched "+list)
+	}
+}
+
 // findPending reports an SDN object that is not in the running configuration as it is declared.
 func findPending(ctx context.Context, s *reconcile.Session, path string) error {
 	if !isPendingKind(path) {
 		return nil
 	}
-	conf, err := readSDN(ctx, s.Get)
+	conf := newSDNConfig()
+	err := conf.readList(ctx, s.Get, listOf(path))
+	if api.Says(err, "not implemented", "handler defined", "does not exist") { // the release lacks the list, or its VNet is gone
+		return nil
+	}
 	if conf.pending[path] != "" {
 		finding.Report(s.Target, finding.Finding{
 			Subject: path, State: finding.Pending, Text: path + " is pending", Fix: "an sdn_apply task puts it into effect",

@@ -1,6 +1,7 @@
 package apiobject
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,7 +23,7 @@ var pendingKinds = map[string]string{"zones": "zone", "vnets": "vnet", "controll
 func isPendingKind(path string) bool {
 	rest, ok := strings.CutPrefix(path, sdn+"/")
 	kind, _, _ := strings.Cut(rest, "/")
-	return ok && (pendingKinds[kind] != "" || slices.Contains([]string{"fabrics", "prefix-lists", "route-maps"}, kind)) &&
+	return ok && (pendingKinds[kind] != "" || laterLists[kind] != "") &&
 		!strings.Contains(rest, "/firewall/")
 }
 
@@ -53,36 +54,71 @@ func (e *sdnEntry) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-func readSDN(ctx context.Context, get func(context.Context, string, url.Values, any) error) (sdnConfig, error) {
-	conf := sdnConfig{objects: object.Objects{}, pending: map[string]string{}}
-	query := url.Values{"pending": {"1"}}
+// laterLists are the lists of further pending kinds. Fabrics came with Proxmox VE 9, the others with 9.2.
+var laterLists = map[string]string{"fabrics": "fabrics/all", "prefix-lists": "prefix-lists", "route-maps": "route-maps/entries"}
+
+// listOf returns the list that shows whether an object of a pending kind is pending, as a path below sdn.
+func listOf(at string) string {
+	below := strings.TrimPrefix(at, sdn+"/")
+	if subnet, _ := path.Match("vnets/*/subnets/*", below); subnet { // the glob is valid
+		return path.Dir(below)
+	}
+	kind, _, _ := strings.Cut(below, "/")
+	return cmp.Or(laterLists[kind], kind)
+}
+
+func pendingQuery() url.Values { return url.Values{"pending": {"1"}} }
+
+type getter func(ctx context.Context, path string, params url.Values, answer any) error
+
+func newSDNConfig() sdnConfig {
+	return sdnConfig{objects: object.Objects{}, pending: map[string]string{}}
+}
+
+func readSDN(ctx context.Context, get getter) (sdnConfig, error) {
+	conf := newSDNConfig()
 	for _, kind := range slices.Sorted(maps.Keys(pendingKinds)) {
-		var list []sdnEntry
-		if err := get(ctx, sdn+"/"+kind, query, &list); err != nil {
+		if err := conf.readList(ctx, get, kind); err != nil {
 			return conf, err
 		}
-		conf.add(list, func(e sdnEntry) string { return kind + "/" + e[pendingKinds[kind]] })
 	}
 	for _, vnet := range conf.matching("vnets/*", nil) {
-		var subnets []sdnEntry
-		below := "vnets/" + vnet + "/subnets"
-		if err := get(ctx, sdn+"/"+below, query, &subnets); err != nil {
+		if err := conf.readList(ctx, get, "vnets/"+vnet+"/subnets"); err != nil {
 			return conf, err
 		}
-		conf.add(subnets, func(e sdnEntry) string { return below + "/" + e["subnet"] })
 	}
-	var fabrics struct{ Fabrics, Nodes []sdnEntry }
-	var lists, entries []sdnEntry
-	for path, into := range map[string]any{"/fabrics/all": &fabrics, "/prefix-lists": &lists, "/route-maps/entries": &entries} {
-		if err := get(ctx, sdn+path, query, into); err != nil && !api.Says(err, "not implemented", "handler defined") {
-			return conf, err // fabrics came with Proxmox VE 9, the others with 9.2
+	for _, list := range laterLists {
+		if err := conf.readList(ctx, get, list); err != nil && !api.Says(err, "not implemented", "handler defined") {
+			return conf, err
 		}
 	}
-	conf.add(lists, func(e sdnEntry) string { return "prefix-lists/" + e["id"] })
-	conf.add(entries, func(e sdnEntry) string { return "route-maps/entries/" + e["route-map-id"] + "/entry/" + e["order"] })
-	conf.add(fabrics.Fabrics, func(e sdnEntry) string { return "fabrics/fabric/" + e["id"] })
-	conf.add(fabrics.Nodes, func(e sdnEntry) string { return "fabrics/node/" + e["fabric_id"] + "/" + e["node_id"] })
 	return conf, nil
+}
+
+func (c sdnConfig) readList(ctx context.Context, get getter, list string) error {
+	if list == "fabrics/all" {
+		var all struct{ Fabrics, Nodes []sdnEntry }
+		err := get(ctx, sdn+"/"+list, pendingQuery(), &all)
+		c.add(all.Fabrics, func(e sdnEntry) string { return "fabrics/fabric/" + e["id"] })
+		c.add(all.Nodes, func(e sdnEntry) string { return "fabrics/node/" + e["fabric_id"] + "/" + e["node_id"] })
+		return err
+	}
+	var entries []sdnEntry
+	err := get(ctx, sdn+"/"+list, pendingQuery(), &entries)
+	c.add(entries, func(e sdnEntry) string { return list + "/" + e.nameIn(list) })
+	return err
+}
+
+func (e *sdnEntry) nameIn(list string) string {
+	values := *e
+	switch list {
+	case "prefix-lists":
+		return values["id"]
+	case "route-maps/entries":
+		return values["route-map-id"] + "/entry/" + values["order"]
+	default:
+		return values[cmp.Or(pendingKinds[list], "subnet")]
+	}
 }
 
 func (c sdnConfig) add(list []sdnEntry, pathOf func(sdnEntry) string) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit/canned"
 	"github.com/stretchr/testify/require"
 )
@@ -86,4 +87,16 @@ func TestAnAvailableZoneDoesNotProveTheReload(t *testing.T) {
 		"FRR fails":    {Given: ends("OK\nrestarting frr failed: 1"), Fails: "restarting frr failed"},
 		"no bridge":    {Given: ends("OK"), Then: canned.Read("sdn_links@pve2", "lan2"), Fails: "pve2 has no bridge for VNet lan"},
 	}.Run(t, sdnApply(), includeZone, workingSDN, zoneWith(`"state":"new"`))
+}
+
+func TestAnSDNObjectIsReadTogetherWithItsPendingState(t *testing.T) {
+	for _, path := range []string{"fabrics/fabric/f", "prefix-lists/lan", "route-maps/entries/in/entry/10", "vnets/lan/subnets/s"} {
+		target := canned.New(t, workingSDN, canned.Says(path, `{"id":"x"}`)).Target
+		counted := transport.NewPrefetch(target.Conns["pve1"])
+		target.Conns["pve1"] = counted
+		changes, err := apiObject().Plan(t.Context(), target, &args{Path: sdn + "/" + path})
+		require.NoError(t, err)
+		require.Empty(t, changes)
+		require.Equal(t, 2, counted.Stats().Trips, "one for the node's state, and one for %s", path)
+	}
 }

@@ -79,7 +79,7 @@ func target() module.Module {
 				c.Summary, c.Facts = c.Summary+", and send a test message", []any{"a test message"}
 			}
 		},
-		Stores: storesPassword, After: sendTest,
+		Stores: map[string]func(string) transport.Command{"password": lacksPassword}, After: sendTest,
 	})
 }
 
@@ -147,12 +147,8 @@ func holdsSecret(ctx context.Context, s *reconcile.Session, step reconcile.Step,
 	return r.Exit == 0, err
 }
 
-func storesPassword(ctx context.Context, s *reconcile.Session, key, name string) (bool, error) {
-	if name != "password" {
-		return false, nil
-	}
-	empty, err := holdsSecret(ctx, s, reconcile.Step{Want: object.Object{Key: key}}, name, nil)
-	return !empty, err
+func lacksPassword(key string) transport.Command {
+	return transport.Command{Script: compareSecret, Argv: []string{key, "password"}}
 }
 
 func sendTest(ctx context.Context, s *reconcile.Session, a targetArgs, step reconcile.Step, _ json.RawMessage) error {

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/canned"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
+	"github.com/stretchr/testify/require"
 )
 
 // onVersion8 is a node of Proxmox VE 8 without targets and matchers.
@@ -63,4 +64,11 @@ func TestAnSMTPPasswordCanBeRemoved(t *testing.T) {
 		"unreadable": {Given: canned.Exits(private, 2, "", ""), Broken: "look for password"},
 	}.Run(t, target(), `name = "relay"; remove = ["password"]`,
 		canned.Says("get /cluster/notifications/", "["+relay+"]"), canned.Says("get .*/relay", relay), canned.Says("/matchers", "[]"))
+}
+
+func TestTheReadOfARemovedPasswordIsAnnounced(t *testing.T) {
+	m, cluster := target(), canned.New(t).Target
+	require.Empty(t, m.Probes(cluster, testkit.Args(t, m, "")))
+	probes := m.Probes(cluster, testkit.Args(t, m, `remove = ["password"]`))
+	require.Contains(t, probes, module.Probe{Host: "pve2", Command: lacksPassword("web")})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Collection is where the objects of a kind are. Other kinds refer to it: see Session.Needs.
@@ -82,9 +83,9 @@ type Kind[A any] struct {
 	Diff func(have, want object.Values) []object.Difference
 	// Holds reports whether an existing object has a secret. Without it, secrets are only sent at creation.
 	Holds func(ctx context.Context, s *Session, step Step, name string, value []secret.String) (bool, error)
-	// Stores reports whether an existing object has any value for a secret that the API does not return. Without it,
-	// such a secret cannot be removed.
-	Stores func(ctx context.Context, s *Session, key, name string) (bool, error)
+	// Stores has a read for each secret that the API does not return. The read exits with 1 if an object has the secret,
+	// and with 0 if not. Without a read, such a secret cannot be removed.
+	Stores map[string]func(key string) transport.Command
 	// Check refuses what Proxmox VE would reject or must not get. It also sees a step without an Action.
 	Check func(ctx context.Context, s *Session, a A, step Step) error
 	// Review sees all changes of a task together, also if there are none. It may refuse them, or add to them.

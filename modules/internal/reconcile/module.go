@@ -28,8 +28,9 @@ func Define[A any](spec module.Spec, k Kind[A]) module.Module {
 		return Outputs{}
 	}
 	return DefineWith(spec, p, module.Funcs[A, Outputs]{
-		Known: known,
-		Read:  func(_ context.Context, t module.Target, a A) (Outputs, error) { return known(t, a), nil },
+		Probes: p.secretProbes,
+		Known:  known,
+		Read:   func(_ context.Context, t module.Target, a A) (Outputs, error) { return known(t, a), nil },
 	})
 }
 

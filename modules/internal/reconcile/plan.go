@@ -149,27 +149,6 @@ func (p *Planner[A]) step(ctx context.Context, s *Session, want object.Object) (
 	return step, nil
 }
 
-// removedSecrets finds the stored secrets that a task lists in remove.
-func (p *Planner[A]) removedSecrets(ctx context.Context, s *Session, step Step) (diffs []object.Difference, _ error) {
-	if p.Stores == nil {
-		return nil, nil
-	}
-	for _, f := range p.fields() {
-		value, declared := step.Want.Values[f.Name]
-		if !f.Secret || !declared || value != "" || step.Have[f.Name] != "" {
-			continue
-		}
-		stored, err := p.Stores(ctx, s, step.Want.Key, f.Name)
-		if err != nil {
-			return nil, fmt.Errorf("look for %s of %s %s: %w", f.Name, p.Noun, step.Want.Key, err)
-		}
-		if stored {
-			diffs = append(diffs, object.Difference{Name: f.Name, Have: secret.Masked})
-		}
-	}
-	return diffs, nil
-}
-
 func (p *Planner[A]) diff(have, want object.Values) []object.Difference {
 	if p.Diff != nil {
 		return p.Diff(have, want)

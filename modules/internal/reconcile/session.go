@@ -75,6 +75,16 @@ func (s *Session) Get(ctx context.Context, path string, params url.Values, answe
 	return nil
 }
 
+// Prefetch makes in one round trip the calls that Get is about to make.
+func (s *Session) Prefetch(ctx context.Context, calls ...api.Call) {
+	reads := make([]transport.Command, len(calls))
+	for i, call := range calls {
+		call.SecretAnswer = true
+		reads[i] = call.Command()
+	}
+	s.Conn = members.Prefetched(ctx, s.Conn, reads)
+}
+
 // Do makes a call that writes. answer may be nil.
 func (s *Session) Do(ctx context.Context, call api.Call, answer any) error {
 	return members.Call(ctx, s.Target, s.Node, call, answer)
