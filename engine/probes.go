@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc/pool"
@@ -35,6 +36,19 @@ func (e *Engine) probesOf(b *book, n *node, c *call, hosts []inventory.Host, pla
 	c.probed, c.probes = true, probes
 	n.mu.Unlock()
 	return probes
+}
+
+// callToProbe is the call whose reads are fetched ahead. A plan also reads for a task whose condition is not known yet.
+// The site's own code is not run ahead, since the condition may turn out to forbid it.
+func (n *node) callToProbe(s Scope, planning bool) *call {
+	c := n.callOf(s)
+	if !planning || !c.unknownCondition {
+		return c
+	}
+	if assumed := n.evaluate(s, nil); assumed.known() && n.footprint(assumed.args).Reads != traits.Anything {
+		return assumed
+	}
+	return c
 }
 
 // actsOn gives the host whose reads and changes a task makes for a subject: another one with delegate_to.
@@ -66,7 +80,7 @@ func (e *Engine) hostProbes(b *book, n *node, host string, results map[string]Ta
 	on := []inventory.Host{*h}
 	var cs []command
 	for _, item := range items {
-		c := n.callOf(e.scope(b, n, h, item, results))
+		c := n.callToProbe(e.scope(b, n, h, item, results), results == nil)
 		for _, p := range e.probesOf(b, n, c, on, results == nil) {
 			if p.Host == host {
 				cs = append(cs, p.Command)
@@ -89,7 +103,7 @@ func (e *Engine) clusterProbes(b *book, n *node, results map[string]TaskResult) 
 	hosts := b.inventory(names)
 	byHost := map[string][]command{}
 	for _, item := range items {
-		c := n.callOf(e.scope(b, n, &hosts[0], item, results))
+		c := n.callToProbe(e.scope(b, n, &hosts[0], item, results), results == nil)
 		for _, p := range e.probesOf(b, n, c, hosts, results == nil) {
 			byHost[p.Host] = append(byHost[p.Host], p.Command)
 		}
