@@ -420,9 +420,23 @@ func (r *Report) services(s NodeState, n NodeReport) {
 	}
 	r.add(Finding{
 		Severity: severity, Node: s.Host, Check: "services", Saw: strings.Join(down, ", ") + " not running",
-		Look: "systemctl status " + strings.Join(down, " "), Remedy: "systemctl start " + strings.Join(down, " "),
+		Look: "systemctl status " + strings.Join(down, " "), Remedy: s.startCommands(down),
 		Follows: CauseOf(r.Lost, nameOf(s)), Brief: strings.Join(down, ", ") + " not running on " + s.Host,
 	})
+}
+
+// startCommands starts units, and undoes what keeps them from starting now or at the next boot.
+func (s NodeState) startCommands(units []string) string {
+	var commands []string
+	for _, unit := range units {
+		switch s.Units[unit].Enabled {
+		case "masked":
+			commands = append(commands, "systemctl unmask "+unit, "systemctl enable "+unit)
+		case "disabled":
+			commands = append(commands, "systemctl enable "+unit)
+		}
+	}
+	return strings.Join(append(commands, "systemctl start "+strings.Join(units, " ")), "; ")
 }
 
 // haSwitchedOff reports whether a unit belongs to HA and was disabled on purpose. watchdog-mux is started by the other two.

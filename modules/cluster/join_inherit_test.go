@@ -49,6 +49,10 @@ func TestLabAReinstalledMemberIsRecognised(t *testing.T) {
 		target.refused(nodeJoin(), ``, "mon.pve1")
 		target.on("pve2", "rm /etc/pve/ceph.conf")
 
+		changes, err := target.Plan(nodeJoin(), ``)
+		require.NoError(t, err)
+		require.NotContains(t, fmt.Sprint(changes[0].Before), "101", "the plan would show the guests as removed")
+		require.Regexp(t, "101, 102.*state:member", fmt.Sprint(changes[0].After))
 		require.Equal(t, []string{`join the reinstalled pve1 to cluster "lab" again`}, target.Converge(nodeJoin(), ``))
 		require.Regexp(t, `(?s)101 \(local-lvm:vm-101-disk-0\).*no local disks.*: 102`, target.warningText())
 		require.Len(t, target.states()[0].Links, 4)

@@ -212,7 +212,7 @@ func (j *joining) change(s joinStep) module.Change {
 		c.Summary = fmt.Sprintf("join %s to cluster %q", s.host, j.cluster)
 		if s.phase != pve.PhaseFresh {
 			c.Summary = fmt.Sprintf("finish the join of %s to cluster %q", s.host, j.cluster)
-			c.Before = map[string]any{"state": string(s.phase), "seen": s.saw}
+			c.Before = map[string]any{"state": string(s.phase)}
 		}
 		if s.phase == pve.PhaseReinstalled {
 			c.Summary = fmt.Sprintf("join the reinstalled %s to cluster %q again", s.host, j.cluster)
@@ -261,6 +261,10 @@ func (j *joining) describe(s joinStep) map[string]any {
 	}
 	if s.fromScratch() {
 		shown["replaces"] = "the node's own /etc/pve: its storages, users, firewall and jobs"
+	}
+	if s.phase != pve.PhaseFresh {
+		shown["state"] = string(pve.PhaseMember)
+		shown["reason"] = s.saw
 	}
 	if len(s.keys) > 0 {
 		shown["login_keys_let_in"] = keyNames(s.keys)

@@ -130,7 +130,7 @@ func (q question) judgeLink(r reach.Result, args preflightArgs) (problem, bool) 
 			want: "all nodes reach each other on every link", look: look, cure: r.Cure(),
 		}, true
 	case !r.Trips.Timed:
-		return problem{check: checkRTT, saw: reach.Unmeasured(q.link), warn: true}, true
+		return problem{check: checkRTT, saw: r.Unmeasured(q.link), warn: true}, true
 	case rtt >= args.FailRTT:
 		return problem{
 			check: checkRTT, saw: fmt.Sprintf("%s on link %d is %s away", q.peerHost, q.link, rtt), want: "less than " + args.FailRTT.String() + " round trip", look: look,

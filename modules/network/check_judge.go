@@ -165,7 +165,7 @@ func (a answer) judgeLink(args networkCheckArgs) (problem, bool) {
 			want: "all nodes reach each other on every link", look: look, fix: a.Cure(),
 		}, true
 	case !a.Trips.Timed:
-		return problem{saw: reach.Unmeasured(a.link), warn: true}, true
+		return problem{saw: a.Unmeasured(a.link), warn: true}, true
 	case a.lost() > 0 && a.Trips.Lost() > args.MaxLoss:
 		return problem{
 			saw: fmt.Sprintf("%d of %d packets to %s on link %d (%s) were lost", a.lost(), a.Trips.Sent, a.to, a.link, a.To), want: fmt.Sprintf("at most %g%%: corosync suffers from lost packets", args.MaxLoss), look: look,

@@ -42,7 +42,10 @@ func (r *Report) haDaemons(s *ha.State, members []pve.NodeState) {
 	}
 	switch {
 	case s.Manager == nil:
-		r.add(pve.Finding{Severity: pve.Critical, Check: "ha", Saw: "guests are under HA and no CRM has ever run", Look: "systemctl status pve-ha-crm", Remedy: "systemctl start pve-ha-crm on the nodes"})
+		r.add(pve.Finding{
+			Severity: pve.Critical, Check: "ha", Saw: "guests are under HA and no CRM has ever run", Look: "systemctl status pve-ha-crm",
+			Remedy: "systemctl enable --now pve-ha-crm pve-ha-lrm on the nodes",
+		})
 	case s.Now.Sub(s.Manager.Time) > stale:
 		follows := pve.CauseOf(r.Lost, s.Manager.Master)
 		if r.Stale != "" && !r.Quorate {
@@ -64,7 +67,7 @@ func (r *Report) haDaemons(s *ha.State, members []pve.NodeState) {
 		}
 		r.add(pve.Finding{
 			Severity: pve.Critical, Node: m.Host, Check: "ha", Saw: saw, Look: "systemctl status pve-ha-lrm",
-			Remedy: "systemctl start pve-ha-lrm; never stop watchdog-mux",
+			Remedy: "systemctl enable --now pve-ha-lrm; never stop watchdog-mux",
 		})
 	}
 }

@@ -114,3 +114,14 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestWhyALinkWasNotMeasured(t *testing.T) {
+	for out, want := range map[string]string{
+		dropped:                            "pings are dropped",
+		"0 ping sh: 12: ping: not found\n": "apt install iputils-ping",
+		"0 ping bash: line 12: ping: command not found\n": "apt install iputils-ping",
+		"0 ping ping: socket: Operation not permitted\n":  "Operation not permitted",
+	} {
+		require.Contains(t, Parse([]Probe{way}, out+"0 port 22 0\n")[0].Unmeasured(0), want)
+	}
+}

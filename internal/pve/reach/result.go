@@ -45,8 +45,20 @@ type Result struct {
 
 const allowPing = `allow ping between the nodes: "IN Ping(ACCEPT)" under [RULES] in /etc/pve/firewall/cluster.fw`
 
+const installPing = "install it with apt install iputils-ping"
+
+// lacksPing recognises the messages of dash and bash for a missing program.
+func (r Result) lacksPing() bool { return !r.pinged && strings.HasSuffix(r.pingOutput, "not found") }
+
 // Unmeasured is the warning for a link that answers, but has no round trips.
-func Unmeasured(link int) string {
+func (r Result) Unmeasured(link int) string {
+	switch {
+	case r.lacksPing():
+		return fmt.Sprintf("link %d works, but ping is not installed, so its latency and loss were not measured; %s", link, installPing)
+	case !r.pinged:
+		return fmt.Sprintf("link %d works, but ping failed, so its latency and loss were not measured: %q",
+			link, cmp.Or(r.pingOutput, "no output"))
+	}
 	return fmt.Sprintf("link %d works, but pings are dropped, so its latency and loss were not measured; "+
 		"run network_check once corosync uses it, or %s", link, allowPing)
 }
@@ -74,6 +86,8 @@ func (r Result) Silence() string {
 	switch {
 	case !r.Asked():
 		return "nothing could be sent: " + strconv.Quote(cmp.Or(r.pingOutput, "no output"))
+	case r.lacksPing():
+		return "no answer to TCP or " + r.discovery() + ", and ping is not installed"
 	case r.absent():
 		return "no answer to ping, TCP or " + r.discovery()
 	}
@@ -82,6 +96,9 @@ func (r Result) Silence() string {
 
 // Cure is the advice for a link without an answer.
 func (r Result) Cure() string {
+	if r.lacksPing() && !r.absent() {
+		return "the node lacks ping; " + installPing
+	}
 	if r.absent() || !r.Asked() {
 		return "check addresses, cables and VLANs of this network"
 	}
