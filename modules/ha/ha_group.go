@@ -246,9 +246,7 @@ func (w *world) asRule(args haGroupArgs, gate string) ([]step, *module.Refusal) 
 	have, there := w.groupRule(args.Name)
 	want := args.over(w.groupDefaults(args.Name))
 	want.Resources = w.runbook.members(args.Name, args.Resources, have.Resources)
-	id := "rule:" + want.ID
 	if there {
-		id = "rule:" + args.Name
 		if args.Resources == nil {
 			want.Resources = have.Resources
 		}
@@ -266,7 +264,7 @@ func (w *world) asRule(args haGroupArgs, gate string) ([]step, *module.Refusal) 
 	case unchanged:
 	case len(want.Resources) > 0:
 		var refusal *module.Refusal
-		if steps, refusal = w.setRule(gate, id, have, want); refusal != nil {
+		if steps, refusal = w.setRule(gate, "rule:"+args.Name, have, want); refusal != nil {
 			return nil, refusal
 		}
 	case there:

@@ -2,12 +2,22 @@ package ha
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 )
+
+// recreates is the field with the ID of a rule that a change creates again.
+const recreates = "recreates"
+
+func (w *world) shownNewRule(r ha.Rule) map[string]any {
+	shown := shownRule(r)
+	if slices.ContainsFunc(w.former, func(old ha.Rule) bool { return old.ID == r.ID }) {
+		shown[recreates] = r.ID
+	}
+	return shown
+}
 
 // formerRules are the rules as they were before the run. A rule is removed with its last guest, and the task that creates
 // it again must keep the settings that the runbook omits. During the run, only the approved changes still have those.
@@ -17,13 +27,12 @@ func formerRules(t module.Target, present []ha.Rule) []ha.Rule {
 		return rules
 	}
 	for _, c := range module.SituationOf(t).Approved {
-		id, isRule := strings.CutPrefix(c.ID, "ha/rule:")
-		shown, isShown := c.After.(map[string]any)
-		if !isRule || !isShown || c.Action != module.Create {
+		shown, _ := c.After.(map[string]any)
+		id, again := shown[recreates].(string)
+		if !again {
 			continue
 		}
-		var r ha.Rule
-		r.ID, _, _ = strings.Cut(id, "/")
+		r := ha.Rule{ID: id}
 		r.Type, _ = shown["type"].(string)
 		r.Strict, _ = shown["strict"].(bool)
 		r.Disabled, _ = shown["disabled"].(bool)

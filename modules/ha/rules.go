@@ -76,6 +76,7 @@ func (w *world) ruleStep(id string, have, want ha.Rule) step {
 	verb := "set"
 	if have.ID == "" {
 		s.action, s.summary, s.before, verb = module.Create, "create HA rule "+want.ID, nil, "add"
+		s.after = w.shownNewRule(want)
 	}
 	s.commands = [][]string{w.ruleCommand(verb, have, want)}
 	s.then = func(ctx context.Context, t module.Target, host string) error { return inUse(ctx, t, host, want) }

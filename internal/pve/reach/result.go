@@ -54,7 +54,8 @@ func (r Result) lacksPing() bool { return !r.pinged && strings.HasSuffix(r.pingO
 func (r Result) Unmeasured(link int) string {
 	switch {
 	case r.lacksPing():
-		return fmt.Sprintf("link %d works, but ping is not installed, so its latency and loss were not measured; %s", link, installPing)
+		return fmt.Sprintf("link %d works, but ping is not installed, so its latency and loss were not measured; %s",
+			link, installPing)
 	case !r.pinged:
 		return fmt.Sprintf("link %d works, but ping failed, so its latency and loss were not measured: %q",
 			link, cmp.Or(r.pingOutput, "no output"))
