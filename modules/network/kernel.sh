@@ -71,13 +71,17 @@ part ~ /^-/ { route() }
 # This compares the facts above the line "@now" with those below. It prints "extra FACT", "lacks FACT", and for a setting
 # "set KIND DEVICE OLD PRESENT". A new interface or a VPN's tunnel is somebody else's unless a file names it, and so is a
 # veth that has gone. A bridge without a MAC address of its own takes that of a guest.
+# A boot assigns MAC addresses anew, and does not bring up an unused NIC that an earlier reload had left up.
 subtract='
 function setting() { return $1 ~ /^(master|mtu|state|address|vlan_filtering)$/ }
 function borrowed(mac) { return mac in guests || mac == "00:00:00:00:00:00" }
 function foreign(dev) { return !(dev in named) && (dev in was ? was[dev] ~ / type (tun|wireguard)$/ : dev in is) }
+function unused(dev) { return was[dev] == "link " dev && !(dev in used) }
 BEGIN { n = split(names, words, " "); for (i = 1; i <= n; i++) named[words[i]] = 1 }
 $1 == "guest" { guests[$3] = 1; next }
 $0 == "@now" { later = 1; next }
+!later && ($1 ~ /^(addr|lease|route)$/ || $1 == "master" && $3 != "none") { used[$2] = 1 }
+!later && $1 == "link" && $3 == "link" { used[$4] = 1 }
 !later { old[++olds] = $0; had[$0] = 1; if ($1 == "link") was[$2] = $0; next }
 { now[++nows] = $0; has[$0] = 1; if ($1 == "link") is[$2] = $0; if (setting()) value[$1, $2] = $3 }
 END {
@@ -89,6 +93,7 @@ END {
 		$0 = old[i]
 		if ($0 in has || foreign($2) || $2 != "-" && !($2 in is) && ($1 != "link" || / type veth$/)) continue
 		if (!setting()) { print "lacks " $0; continue }
+		if (rebooted && ($1 == "address" || $1 == "state" && unused($2))) continue
 		present = value[$1, $2]
 		if ($1 == "address" && (borrowed($3) || borrowed(present)) || $1 == "master" && foreign(present)) continue
 		if (present != "") print "set " $0 " " present
@@ -104,14 +109,17 @@ facts() {
 
 differences() {
 	[ -s before ] && present=$(facts) || return
-	{ cat before; printf '@now\n%s\n' "$present"; } | awk -v "names=$names" "$subtract"
+	rebooted=
+	[ ! -s boot_id ] || [ "$(cat boot_id)" = "$(cat /proc/sys/kernel/random/boot_id)" ] || rebooted=1
+	{ cat before; printf '@now\n%s\n' "$present"; } | awk -v "names=$names" -v "rebooted=$rebooted" "$subtract"
 }
 
 # A reload also drops IPv6 addresses that a router has given, and its next advertisement may be ten minutes away. They
 # are noted with their lifetimes, so that they come back and still expire.
 note() {
 	ip -6 -o addr show | awk '/ dynamic / && !/ temporary / { print $2, $4, $(NF - 2) + 0, $NF + 0 }' >expiring
-	facts >before && [ -s before ]
+	cat /proc/sys/kernel/random/boot_id >boot_id
+	facts >before && [ -s before ] && sync before boot_id
 }
 
 renew() {

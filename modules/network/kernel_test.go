@@ -1,7 +1,9 @@
 package network
 
 import (
+	"os"
 	"os/exec"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,4 +22,24 @@ func TestTheReloadOfARevertWaitsForTheLock(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, string(out))
 	}
+}
+
+func TestARevertDoesNotExpectWhatABootDecidesAnew(t *testing.T) {
+	dir := t.TempDir()
+	const ip = `ip() {
+		[ "$3" != link ] || printf '%s\n' "2: nic0: <$flags> mtu 1500 link/ether $mac" "3: nic1: <$flags> mtu 1500 master vmbr0"
+	}
+`
+	run := func(state, command string) string {
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", state+"\n"+ip+kernelScript, "sh", command)
+		cmd.Dir = dir
+		out, err := cmd.CombinedOutput()
+		require.NoError(t, err, string(out))
+		return string(out)
+	}
+	const changed, port = "flags=BROADCAST mac=b", "nic1 is down instead of up\n"
+	run("flags=UP mac=a", "note")
+	require.Equal(t, "nic0 is down instead of up\nnic0 has the MAC address b instead of a\n"+port, run(changed, "compare"))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "boot_id"), []byte("an earlier boot"), 0o600))
+	require.Equal(t, port, run(changed, "compare"))
 }
