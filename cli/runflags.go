@@ -33,6 +33,7 @@ func (o *runOptions) flags(f *pflag.FlagSet) {
 	clusterFlag(f, &o.split.Clusters)
 	o.limitFlag(f)
 	o.onlyFlag(f)
+	acceptFlag(f, &o.Accept)
 	f.StringSliceVar(&o.Tags, "tags", nil, "only tasks that have one of these `TAGS`")
 	f.StringSliceVar(&o.SkipTags, "skip-tags", nil, "leave out tasks that have one of these `TAGS`")
 	f.IntVar(&o.Parallelism, "parallelism", 32, "how many hosts are worked on at once")

@@ -10,6 +10,8 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/ability"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/expect"
@@ -36,6 +38,7 @@ type abilities interface {
 	module.Gated      // the site's gate blocks
 	module.WallClock  // the time of day
 	watch.Sequel      // the run's time limits, and whether the task has an approval
+	accept.Informed   // the problems that the site and the command accept
 
 	// Other tasks.
 	traits.Deferrer  // the effects of earlier tasks that cannot be planned yet
@@ -144,4 +147,12 @@ func (t *target) Situation() module.Situation {
 		s.Approved = h.Changes
 	}
 	return s
+}
+
+// AcceptPolicy implements accept.Informed.
+func (t *target) AcceptPolicy() checks.Policy {
+	if c := t.Cluster(); c != nil {
+		return checks.PolicyOf(t.e.cfg.Accepted, c.Name)
+	}
+	return checks.PolicyOf(t.e.cfg.Accepted, t.Host().Cluster)
 }

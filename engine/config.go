@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -54,6 +55,8 @@ type Config struct {
 	Limit []string
 	// Tags keeps the run to tasks that have one of them; SkipTags leaves out those that have one.
 	Tags, SkipTags []string
+	// Accepted are the known problems that do not stop this run.
+	Accepted []checks.Acceptance
 	// BeginBy ends the time for rolling blocks: a host that would not be through by then is not begun. The zero time sets no limit.
 	BeginBy time.Time
 	// Began is when the command began, on Clock. Default: when the engine was made.

@@ -172,6 +172,7 @@ var homes = map[string]string{
 	"retry":    "inside a task block", "ssh": "at the top of a file, or inside a cluster, node or host block",
 	"cluster": atTop, "host": atTop, "group": atTop, "variable": atTop, "locals": atTop, "secret": atTop, "runbook": atTop,
 	"wave":   atTop,
+	"accept": atTop,
 	"module": atTop, "schedule": atTop, "notify": atTop, "pxrun": atTop, "blackout": "inside a schedule block", "approval": "inside a schedule block",
 }
 

@@ -26,6 +26,7 @@ var topLevel = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 	{Type: "schedule", LabelNames: []string{"name"}},
 	{Type: "wave", LabelNames: []string{"name"}},
 	{Type: "notify", LabelNames: []string{"name"}},
+	{Type: "accept", LabelNames: []string{"problem"}},
 	{Type: "pxrun"},
 	{Type: "ssh"},
 }}
@@ -39,7 +40,7 @@ type declarations struct {
 	ssh                                                                                 []*hcl.Block
 	settings                                                                            []*hcl.Block // pxrun { }
 	machines                                                                            []*hcl.Block // clusters and hosts in the files' order
-	hooks                                                                               []*hcl.Block // in the files' order
+	hooks, accepts                                                                      []*hcl.Block // in the files' order
 	blocks                                                                              int          // all of them
 }
 
@@ -101,6 +102,9 @@ func (d *declarations) add(b *hcl.Block) diag.List {
 		return nil
 	case "hook":
 		d.hooks = append(d.hooks, b)
+		return nil
+	case "accept":
+		d.accepts = append(d.accepts, b)
 		return nil
 	case "pxrun":
 		d.settings = append(d.settings, b)

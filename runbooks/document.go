@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -34,6 +35,8 @@ type Document struct {
 	Runbooks  []RunbookInfo
 	Schedules []Schedule
 	Notifies  []Notify
+	// Acceptances are the accept blocks, including those that have expired.
+	Acceptances []checks.Acceptance
 	// Waves are in the files' order.
 	Waves []schedule.Wave
 	// ModuleDecls are the modules that the files declare, Modules all that tasks can be.
@@ -82,7 +85,8 @@ type RunbookInfo struct {
 func (l *loader) document() *Document {
 	return &Document{
 		Site: l.site, Files: l.src.files, Names: l.src.names(), Variables: l.variables, Secrets: l.hidden.list(),
-		Runbooks: l.infos, Schedules: l.schedules, Notifies: l.notifies, ModuleDecls: l.modules, Modules: l.tasks, built: l.runbooks,
+		Acceptances: l.accepted,
+		Runbooks:    l.infos, Schedules: l.schedules, Notifies: l.notifies, ModuleDecls: l.modules, Modules: l.tasks, built: l.runbooks,
 		defaults: l.defaults,
 		reads:    l.around.seen.snapshot(), inputs: l.around.inputs.snapshot(), secretText: l.secretText, base: l.src.base, late: l.secretByName(),
 		Waves: l.waves, further: l.further, guard: l.guard, seen: l.around.seen, texts: l.texts,

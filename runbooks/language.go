@@ -71,7 +71,7 @@ func inside() map[string]*hcl.BodySchema {
 		"variable": variableSchema, "argument": argumentSchema, "validation": validationSchema, "secret": secretSchema,
 		"runbook": runbookSchema, "parallel": parallelSchema, "rolling": rollingSchema, "between": parallelSchema, "hook": hookStepsSchema,
 		"retry": retrySchema, "before": hookSchema, "check": hookSchema, "after": hookSchema, "gate": hookSchema,
-		"module": moduleSchema, "schedule": scheduleSchema, "notify": notifySchema, "pxrun": settingsSchema,
+		"module": moduleSchema, "schedule": scheduleSchema, "notify": notifySchema, "accept": acceptSchema, "pxrun": settingsSchema,
 		"blackout": blackoutSchema, "approval": approvalSchema, "schedule.after": afterSchema, "wave": waveSchema,
 	}
 }

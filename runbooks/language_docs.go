@@ -176,6 +176,11 @@ var languageDocs = map[string]string{
 	"notify.url":                   "The URL of the service, as docs/notifications.md shows it: a secret.",
 	"notify.on":                    "The events that are reported.",
 
+	"accept":         "Accepts a known problem, so that it stops no run. pxrun status shows the names of problems.",
+	"accept.reason":  "Why the problem is accepted. It is shown beside the problem.",
+	"accept.until":   "The last day on which the problem is accepted, as YYYY-MM-DD.",
+	"accept.cluster": "The only cluster for which the problem is accepted: cluster.NAME.",
+
 	"pxrun":                  "Settings for pxrun itself.",
 	"pxrun.required_version": "The versions that can read these files: \">= 1.0\".",
 }

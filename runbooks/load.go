@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
@@ -135,6 +136,7 @@ type loader struct {
 	further   map[string][]*engine.Runbook // the builds of a runbook for its other clusters
 	schedules []Schedule
 	notifies  []Notify
+	accepted  []checks.Acceptance
 
 	placedHooks map[*engine.Rolling][]placedHook
 }
@@ -235,6 +237,7 @@ func (l *loader) load(buildRunbooks func()) {
 	buildRunbooks()
 	l.loadSchedules()
 	l.loadNotifies()
+	l.loadAcceptances()
 	l.loadBMCs()
 	if l.opts.CheckUnused {
 		l.checkUnused()

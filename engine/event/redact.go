@@ -93,6 +93,7 @@ func redactBody(body Body, redact func(string) string) Body {
 	case module.Reading:
 		b.Saw, b.Want = redact(b.Saw), redact(b.Want)
 		b.Gate, b.Override = redact(b.Gate), redact(b.Override)
+		b.Problem = redact(b.Problem)
 		return b
 	case module.KeptFile:
 		b.Path, b.New = redact(b.Path), redact(b.New)
@@ -186,12 +187,12 @@ func redactRollback(r takeback.Report, redact func(string) string) takeback.Repo
 }
 
 func redactRefusal(r module.Refusal, redact func(string) string) *module.Refusal {
-	texts := []*string{&r.Gate, &r.Saw, &r.Want, &r.Look, &r.Fix, &r.Override, &r.Decision, &r.Guest}
+	texts := []*string{&r.Gate, &r.Saw, &r.Want, &r.Look, &r.Fix, &r.Override, &r.Decision, &r.Guest, &r.Problem}
 	r.Permission = nil // it repeats Override
 	if r.Choices != nil {
 		choices := slices.Clone(*r.Choices)
 		for i := range choices {
-			texts = append(texts, &choices[i].Text, &choices[i].Arguments, &choices[i].Kind)
+			texts = append(texts, &choices[i].Text, &choices[i].Arguments, &choices[i].Kind, &choices[i].Accept)
 		}
 		r.Choices = &choices
 	}

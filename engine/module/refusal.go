@@ -14,6 +14,8 @@ type Refusal struct {
 	Saw  string `json:"saw,omitempty"`  // what was observed
 	Want string `json:"want,omitempty"` // what must hold
 	Look string `json:"look,omitempty"` // the command to look for oneself
+	// Problem is the name of the problem in the catalogue of checks, if it has one: "zfs:pve2:tank".
+	Problem string `json:"problem,omitempty"`
 	// Fix is a remedy: what removes the cause.
 	Fix string `json:"fix,omitempty"`
 	// Override is a permission: the argument that lets the run continue although the cause remains.
@@ -36,6 +38,8 @@ type Choice struct {
 	// else the attribute of the module.
 	Arguments string `json:"arguments,omitempty"`
 	Kind      string `json:"kind,omitempty"`
+	// Accept is the name of a problem that the choice accepts.
+	Accept string `json:"accept,omitempty"`
 }
 
 // MarshalJSON repeats Fix in an empty "override", where existing programs look for the way to continue.
@@ -64,7 +68,10 @@ func (r *Refusal) Error() string {
 		b.WriteString(r.Host + ": ")
 	}
 	b.WriteString("refused: " + r.Gate)
-	for _, part := range [][2]string{{"saw", r.Saw}, {"wanted", r.Want}, {"look", r.Look}, {"fix", r.Fix}, {"override", r.Override}} {
+	parts := [][2]string{
+		{"saw", r.Saw}, {"wanted", r.Want}, {"look", r.Look}, {"fix", r.Fix}, {"override", r.Override}, {"problem", r.Problem},
+	}
+	for _, part := range parts {
 		if part[1] != "" {
 			b.WriteString("\n  " + part[0] + ": " + strings.ReplaceAll(strings.TrimRight(part[1], "\n"), "\n", "\n    "))
 		}

@@ -39,6 +39,8 @@ type Request struct {
 	// Runbook may be "" if the site has only one, or one named site.
 	Runbook               string
 	Limit, Tags, SkipTags []string
+	// Accept are the names of the problems that this command accepts, beside those of the site.
+	Accept []string
 	// Only are the selectors of engine.Runbook.Only.
 	Only        []string
 	Parallelism int

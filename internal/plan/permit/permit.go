@@ -62,6 +62,17 @@ func Attribute(name string) Permission {
 	return Permission{name, link{setting: Setting{Attribute: name, To: len(name)}}}
 }
 
+// AcceptFlag is the Attribute of a setting that accepts a problem. Its Word is the problem's name.
+const AcceptFlag = "--accept"
+
+// Accept is one --accept flag for each name.
+func Accept(names ...string) Permission {
+	return Join(" ", lists.Map(names, func(name string) Permission {
+		text := AcceptFlag + " " + name
+		return Permission{text, link{setting: Setting{Attribute: AcceptFlag, Value: source(name), Word: name, To: len(text)}}}
+	})...)
+}
+
 // Text is words that set nothing, whatever they look like.
 func Text(words string) Permission { return Permission{text: words} }
 

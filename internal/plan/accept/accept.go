@@ -1,0 +1,46 @@
+// Package accept lets a module apply the acceptances of its run to the problems that it finds.
+package accept
+
+import (
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+)
+
+// Informed is a target that knows the acceptances of its run.
+type Informed interface{ AcceptPolicy() checks.Policy }
+
+// PolicyOf is what the site and the command accept for the task's cluster.
+func PolicyOf(t module.Target) checks.Policy {
+	if informed, ok := t.(Informed); ok {
+		return informed.AcceptPolicy()
+	}
+	return checks.Policy{}
+}
+
+// Named gives a refusal the name of its problem, and offers to accept the problem if that is possible.
+func Named(r *module.Refusal, p checks.Problem) *module.Refusal {
+	r.Problem = p.Name()
+	if p.Acceptable() {
+		permit.Offer(r, permit.Accept(r.Problem))
+	}
+	return r
+}
+
+// Excused is the record of a problem that did not stop a task.
+func Excused(r module.Reading, p checks.Problem, why checks.Excuse) module.Reading {
+	r.Problem = p.Name()
+	r.Override = why.Text
+	r.Legacy = why.Legacy
+	return r
+}
+
+// RefuseProblem returns the refusal under the problem's name. If the policy excuses the problem, it records that instead.
+func RefuseProblem(t module.Target, policy checks.Policy, p checks.Problem, r *module.Refusal) module.Refusals {
+	why, excused := policy.Excuses(p)
+	if !excused {
+		return module.Refusals{Named(r, p)}
+	}
+	t.Record(r.Host, Excused(module.Reading{Gate: r.Gate, Saw: r.Saw, Want: r.Want}, p, why))
+	return nil
+}

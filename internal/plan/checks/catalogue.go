@@ -1,0 +1,51 @@
+package checks
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+)
+
+// Offline is the check for a node that is switched off. Its problem is the cause of many others.
+const Offline = "offline"
+
+// Acceptability says how the problems of a check can be accepted.
+type Acceptability int
+
+const (
+	// Never is for problems with which no run can work safely.
+	Never Acceptability = iota
+	// ByFullName is for problems that endanger quorum or data.
+	ByFullName
+	// ByPattern also allows a wildcard.
+	ByPattern
+)
+
+// Entry describes one check. Its text is the file pages/NAME.md of the package internal/app/explain.
+type Entry struct {
+	Name string
+	// Forms are the names of its problems, with placeholders in capitals.
+	Forms  []string
+	Accept Acceptability
+	// Levels name the worse forms of a problem, from level 2 on. Without them, the level counts lost parts.
+	Levels []string
+	// NeverFrom, if set, is the lowest level that cannot be accepted.
+	NeverFrom int
+}
+
+var catalogue = sync.OnceValue(func() map[string]Entry {
+	byName := map[string]Entry{}
+	for _, e := range slices.Concat(healthChecks, upgradeChecks, incidentChecks) {
+		byName[e.Name] = e
+	}
+	return byName
+})
+
+// entryOf gives an entry that accepts nothing for a check that is not in the catalogue.
+func entryOf(check string) Entry { return catalogue()[check] }
+
+// All lists the checks by name.
+func All() []Entry {
+	return slices.SortedFunc(maps.Values(catalogue()), func(a, b Entry) int { return cmp.Compare(a.Name, b.Name) })
+}

@@ -1,0 +1,106 @@
+package checks
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// pattern is the name in an acceptance.
+type pattern struct{ series, level, at string }
+
+func parsePattern(name string) (p pattern) {
+	name, p.at, _ = strings.Cut(name, "@")
+	p.series, p.level, _ = strings.Cut(name, "+")
+	return p
+}
+
+// CheckOf is the first part of a name.
+func CheckOf(name string) string {
+	check, _, _ := strings.Cut(parsePattern(name).series, ":")
+	return check
+}
+
+// glob matches a name in which * stands for any characters, including slashes.
+func glob(pattern, name string) bool {
+	const slash = "\x00"
+	ok, _ := path.Match(strings.ReplaceAll(pattern, "/", slash), strings.ReplaceAll(name, "/", slash))
+	return ok
+}
+
+// covers reports whether a name in an acceptance covers the problem itself. A name covers the milder levels of its
+// problem, and without a time every repetition. A final * also matches the level.
+func covers(name string, p Problem) bool {
+	e := entryOf(p.Check)
+	if !p.Acceptable() || (e.Accept == ByFullName && strings.Contains(name, "*")) {
+		return false
+	}
+	given := parsePattern(name)
+	if !glob(given.series, p.series()) || (given.at != "" && !glob(given.at, p.At)) {
+		return false
+	}
+	if given.level == "" {
+		return p.Level <= 1 || strings.HasSuffix(given.series, "*")
+	}
+	level, ok := e.levelOf(given.level)
+	return given.level == "*" || (ok && p.Level <= level)
+}
+
+// Validate refuses a name that could never accept a problem.
+func Validate(name string) error {
+	given := parsePattern(name)
+	if given.series == "" {
+		return errors.New("the name is empty; copy it from pxrun status or from the refusal")
+	}
+	for _, r := range given.series + given.level + given.at {
+		if r != '*' && r != safeRune(r) {
+			return fmt.Errorf("%q contains %q, which no name has; give one name at a time", name, r)
+		}
+	}
+	check := CheckOf(name)
+	if strings.Contains(check, "*") {
+		reached := func(e Entry) bool { return e.Accept == ByPattern && glob(check, e.Name) }
+		if !slices.ContainsFunc(All(), reached) {
+			return fmt.Errorf("%q matches no check that a wildcard can accept; pxrun explain lists the checks", name)
+		}
+		return nil
+	}
+	e, err := Lookup(check)
+	if err != nil {
+		return err
+	}
+	return e.validate(name)
+}
+
+func (e Entry) validate(name string) error {
+	given := parsePattern(name)
+	level, knownLevel := e.levelOf(given.level)
+	switch {
+	case !(Problem{Check: e.Name, Level: level}).Acceptable():
+		return fmt.Errorf("%q cannot be accepted; pxrun explain %s says why", name, e.Name)
+	case e.Accept == ByFullName && strings.Contains(name, "*"):
+		return fmt.Errorf("%q: this check protects quorum or data, so a wildcard cannot accept it; write the full name: %s",
+			name, strings.Join(e.Forms, " or "))
+	case given.series == e.Name && !slices.Contains(e.Forms, e.Name):
+		return fmt.Errorf("%q names a check without its subject; write %s", name, strings.Join(e.Forms, " or "))
+	case !knownLevel && strings.Trim(given.level, "*") != "":
+		return fmt.Errorf("%q has the unknown level %q; pxrun explain %s lists the levels", name, given.level, e.Name)
+	}
+	return nil
+}
+
+// Lookup finds a check. Its error suggests a similar name.
+func Lookup(check string) (Entry, error) {
+	if e, ok := catalogue()[check]; ok {
+		return e, nil
+	}
+	if similar := diag.Suggest(check, lists.Map(All(), func(e Entry) string { return e.Name })); similar != "" {
+		return Entry{}, fmt.Errorf("there is no check %q; did you mean %q?", check, similar)
+	}
+	return Entry{}, fmt.Errorf("there is no check %q; pxrun explain lists the checks", check)
+}

@@ -1,0 +1,102 @@
+package checks
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// Acceptance is an accept block of the site, or one --accept flag.
+type Acceptance struct {
+	Name   string `json:"name"`
+	Reason string `json:"reason,omitempty"`
+	// Until is the last day on which it applies, as YYYY-MM-DD in the controller's time zone. Empty means no end.
+	Until string `json:"until,omitempty"`
+	// Cluster limits it to one cluster.
+	Cluster string `json:"cluster,omitempty"`
+	// Place is the file and line of the block; empty for a flag.
+	Place string `json:"place,omitempty"`
+}
+
+// FromFlags are the acceptances of one command.
+func FromFlags(names []string) []Acceptance {
+	return lists.Map(names, func(name string) Acceptance { return Acceptance{Name: name} })
+}
+
+// Expired reports whether the last day of the acceptance is over.
+func (a Acceptance) Expired(now time.Time) bool {
+	return a.Until != "" && now.Local().Format(time.DateOnly) > a.Until
+}
+
+// Covers reports whether the acceptance names the problem or one of its causes. It does not consider Until.
+func (a Acceptance) Covers(p Problem) bool {
+	return covers(a.Name, p) || slices.ContainsFunc(p.Causes, a.Covers)
+}
+
+func (a Acceptance) String() string {
+	switch {
+	case a.Reason == "":
+		return "accepted with --accept"
+	case a.Until == "":
+		return "accepted: " + a.Reason
+	}
+	return "accepted until " + a.Until + ": " + a.Reason
+}
+
+// InForce leaves out the acceptances that have expired.
+func InForce(all []Acceptance, now time.Time) []Acceptance {
+	return lists.Filter(all, func(a Acceptance) bool { return !a.Expired(now) })
+}
+
+// Policy says which problems do not stop a task. The zero value excuses none.
+type Policy struct {
+	accepted []Acceptance
+	rules    []rule
+}
+
+// rule excuses problems for another reason than an acceptance.
+type rule struct {
+	excuse  Excuse
+	matches func(Problem) bool
+}
+
+// PolicyOf takes the acceptances that are for a cluster.
+func PolicyOf(inForce []Acceptance, cluster string) Policy {
+	return Policy{accepted: lists.Filter(inForce, func(a Acceptance) bool { return a.Cluster == "" || a.Cluster == cluster })}
+}
+
+func (p Policy) with(excuse Excuse, matches func(Problem) bool) Policy {
+	p.rules = append(slices.Clip(p.rules), rule{excuse, matches})
+	return p
+}
+
+// Excuse is why a problem does not stop a task.
+type Excuse struct {
+	// Text is what the user sees beside the problem.
+	Text string
+	// Acceptance is set if one covers the problem. Legacy says that an old override argument does.
+	Acceptance *Acceptance
+	Legacy     bool
+}
+
+// Excuses is the one decision whether a problem stops a task.
+func (p Policy) Excuses(problem Problem) (Excuse, bool) {
+	for _, a := range p.accepted {
+		if a.Covers(problem) {
+			return Excuse{Text: a.String(), Acceptance: &a}, true
+		}
+	}
+	for _, r := range p.rules {
+		if r.matches(problem) {
+			return r.excuse, true
+		}
+	}
+	return Excuse{}, false
+}
+
+// Allows is Excuses without the reason.
+func (p Policy) Allows(problem Problem) bool {
+	_, ok := p.Excuses(problem)
+	return ok
+}

@@ -1,0 +1,80 @@
+// Package checks is the catalogue of checks. It names the problems that they find, and decides whether a problem is
+// accepted (ADR 126).
+package checks
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// Problem is one fault of one subject. Every part of pxrun that sees the fault must describe it by the same values.
+type Problem struct {
+	// Check is a name in the catalogue. Node is empty for a problem of the whole cluster.
+	Check, Node string
+	// Subject tells the problems of one check and node apart. It holds no reading, and survives a reboot.
+	Subject string
+	// Level says how bad the problem is. 0 and 1 are its mildest form; see Entry.Levels.
+	Level int
+	// At is the time of an event that can repeat, as its name shows it.
+	At string
+	// Causes are problems that explain this one. Accepting a cause accepts this problem too.
+	Causes []Problem
+	// Legacy is the word by which the old override arguments of the reporting task know the problem.
+	Legacy string
+}
+
+// Name is CHECK[:NODE][:SUBJECT][+LEVEL][@TIME].
+func (p Problem) Name() string {
+	name := p.series()
+	if p.Level > 1 {
+		name += "+" + entryOf(p.Check).levelWord(p.Level)
+	}
+	if p.At != "" {
+		name += "@" + p.At
+	}
+	return name
+}
+
+// series is the name without level and time.
+func (p Problem) series() string {
+	parts := lists.Filter([]string{p.Check, p.Node, p.Subject}, func(part string) bool { return part != "" })
+	return strings.Map(safeRune, strings.Join(parts, ":"))
+}
+
+// safeRune keeps a name free of characters that have a meaning in a shell, in HCL or in a pattern.
+func safeRune(r rune) rune {
+	lower := 'a' <= r && r <= 'z'
+	upper := 'A' <= r && r <= 'Z'
+	if lower || upper || strings.ContainsRune("0123456789:._/", r) {
+		return r
+	}
+	return '-'
+}
+
+// Acceptable reports whether an acceptance can cover the problem.
+func (p Problem) Acceptable() bool {
+	e := entryOf(p.Check)
+	return e.Accept != Never && (e.NeverFrom == 0 || p.Level < e.NeverFrom)
+}
+
+// firstNamedLevel is the level that Entry.Levels begins with.
+const firstNamedLevel = 2
+
+func (e Entry) levelWord(level int) string {
+	if i := level - firstNamedLevel; i < len(e.Levels) {
+		return e.Levels[i]
+	}
+	return strconv.Itoa(level)
+}
+
+// levelOf is the inverse of levelWord.
+func (e Entry) levelOf(word string) (level int, ok bool) {
+	if i := slices.Index(e.Levels, word); i >= 0 {
+		return i + firstNamedLevel, true
+	}
+	level, err := strconv.Atoi(word)
+	return level, err == nil && level > 0
+}
