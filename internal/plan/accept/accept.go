@@ -5,17 +5,21 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // Informed is a target that knows the acceptances of its run.
 type Informed interface{ AcceptPolicy() checks.Policy }
 
-// PolicyOf is what the site and the command accept for the task's cluster.
-func PolicyOf(t module.Target) checks.Policy {
+// PolicyOf is what the site and the command accept for the task's cluster, and what a rollback tolerates.
+func PolicyOf(t module.Target) (policy checks.Policy) {
 	if informed, ok := t.(Informed); ok {
-		return informed.AcceptPolicy()
+		policy = informed.AcceptPolicy()
 	}
-	return checks.Policy{}
+	if takeback.In(t) {
+		return policy.ForRollback()
+	}
+	return policy
 }
 
 // Named gives a refusal the name of its problem, and offers to accept the problem if that is possible.

@@ -22,6 +22,9 @@ type Problem struct {
 	At string
 	// Causes are problems that explain this one. Accepting a cause accepts this problem too.
 	Causes []Problem
+	// Repairable says that a bad update may have caused the problem, and that the reporting task is safe in spite of it.
+	// A rollback tolerates such a problem.
+	Repairable bool
 	// Legacy is the word by which the old override arguments of the reporting task know the problem.
 	Legacy string
 }

@@ -1,0 +1,6 @@
+package checks
+
+// ForRollback adds what a rollback tolerates: the problems that it may repair.
+func (p Policy) ForRollback() Policy {
+	return p.with(Excuse{Text: "the rollback may repair it"}, func(problem Problem) bool { return problem.Repairable })
+}
