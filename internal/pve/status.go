@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -32,6 +33,14 @@ type Finding struct {
 	// Consequences are what follows from it and is no finding of its own any more: see Fold.
 	Consequences []string `json:"consequences,omitempty"`
 
+	// Name is that of its problem, and Accepted the reason why it does not count. A report's method Under sets both.
+	Name     string `json:"problem,omitempty"`
+	Accepted string `json:"accepted,omitempty"`
+
+	// Fault is read through Problem. Without a Check, the finding's own check, node and subject name it.
+	Fault checks.Problem `json:"-"`
+	// Folded are the problems of its Consequences.
+	Folded []checks.Problem `json:"-"`
 	// Cause is the name under which others follow from this finding, Follows that of the finding from which this one follows.
 	Cause   string `json:"-"`
 	Follows string `json:"-"`
@@ -518,5 +527,8 @@ func (r *Report) sort() {
 
 // Healthy reports whether nothing worse than information was found.
 func (r Report) Healthy() bool {
-	return !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity != Info })
+	return !slices.ContainsFunc(r.Findings, Finding.Counts)
 }
+
+// Counts reports whether a finding is worse than information, and not accepted.
+func (f Finding) Counts() bool { return f.Severity != Info && f.Accepted == "" }

@@ -36,7 +36,7 @@ type Entry struct {
 
 var catalogue = sync.OnceValue(func() map[string]Entry {
 	byName := map[string]Entry{}
-	for _, e := range slices.Concat(healthChecks, upgradeChecks, incidentChecks) {
+	for _, e := range slices.Concat(healthChecks, upkeepChecks, preflightChecks, upgradeChecks, incidentChecks) {
 		byName[e.Name] = e
 	}
 	return byName

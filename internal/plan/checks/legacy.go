@@ -1,6 +1,7 @@
 package checks
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path"
@@ -29,7 +30,7 @@ func (p Policy) With(o Overrides) Policy {
 		}
 	}
 	each("tolerate", o.Tolerate, isAbsence)
-	each("tolerate", o.TolerateAll, func(node string, problem Problem) bool { return problem.Node == node })
+	each("tolerate", o.TolerateAll, isOnNode)
 	each("ceph_accept", o.CephAccept, isCephCheck)
 	each("allow_failed", o.AllowFailed, isFailedUnit)
 	each("ignore", o.Ignore, func(word string, problem Problem) bool { return problem.Legacy == word })
@@ -42,6 +43,8 @@ func (p Policy) With(o Overrides) Policy {
 	return p
 }
 
+func isOnNode(node string, p Problem) bool { return cmp.Or(p.LegacyNode, p.Node) == node }
+
 func isAbsence(node string, p Problem) bool {
 	if p.Node == node && slices.Contains([]string{Offline, "reachable", "maintenance"}, p.Check) {
 		return true
@@ -50,11 +53,22 @@ func isAbsence(node string, p Problem) bool {
 }
 
 func isCephCheck(name string, p Problem) bool {
-	check, _, _ := strings.Cut(p.Subject, ":")
-	return p.Check == "ceph" && check == name
+	check, _, hasSubject := strings.Cut(p.Subject, ":")
+	switch {
+	case p.Check != "ceph_flags":
+		return (p.Check == "ceph" || p.Check == "ceph_unavailable") && check == name
+	case p.Legacy == "ceph_flags": // that gate never took ceph_accept
+		return false
+	case hasSubject:
+		return name == "OSD_FLAGS"
+	}
+	return name == "OSDMAP_FLAGS"
 }
 
 func isFailedUnit(pattern string, p Problem) bool {
+	if p.Check == "services" && p.Legacy == "units" {
+		p = Problem{Check: "units", Subject: p.Subject + ".service"}
+	}
 	matched, _ := path.Match(pattern, p.Subject)
 	return p.Check == "units" && (matched || pattern == strings.TrimSuffix(p.Subject, ".service"))
 }

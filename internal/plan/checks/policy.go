@@ -87,12 +87,24 @@ func (p Policy) Excuses(problem Problem) (Excuse, bool) {
 			return Excuse{Text: a.String(), Acceptance: &a}, true
 		}
 	}
+	if why, ok := p.acceptsParts(problem.Parts); ok {
+		return why, true
+	}
 	for _, r := range p.rules {
 		if r.matches(problem) {
 			return r.excuse, true
 		}
 	}
 	return Excuse{}, false
+}
+
+// acceptsParts gives the acceptance of the first part, if all parts have one.
+func (p Policy) acceptsParts(parts []Problem) (Excuse, bool) {
+	p.rules = nil
+	if len(parts) == 0 || slices.ContainsFunc(parts, func(part Problem) bool { return !p.Allows(part) }) {
+		return Excuse{}, false
+	}
+	return p.Excuses(parts[0])
 }
 
 // Allows is Excuses without the reason.

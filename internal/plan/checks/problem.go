@@ -25,6 +25,10 @@ type Problem struct {
 	// Repairable says that a bad update may have caused the problem, and that the reporting task is safe in spite of it.
 	// A rollback tolerates such a problem.
 	Repairable bool
+	// Parts together explain this problem. Accepting all of them accepts it too.
+	Parts []Problem
+	// LegacyNode is the node by which tolerate knows the problem, if that is not Node.
+	LegacyNode string
 	// Legacy is the word by which the old override arguments of the reporting task know the problem.
 	Legacy string
 }

@@ -57,6 +57,7 @@ type Check struct {
 	Severity string `json:"severity"`
 	Summary  struct {
 		Message string `json:"message"`
+		Count   int    `json:"count"`
 	} `json:"summary"`
 	Muted bool `json:"muted"`
 }

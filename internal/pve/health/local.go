@@ -161,6 +161,8 @@ func (c localCheck) findings(l Local) (found []pve.Finding) {
 // named, since a boot may rename disks and cards.
 func losses(f pve.Finding, lost int) (all []pve.Finding) {
 	whole := f.Subject
+	f.Fault.Level = lost
+	f.Fault.Subject = whole
 	for i := range lost {
 		f.Subject, f.Degraded = fmt.Sprintf("%s/%d", whole, i+1), true
 		all = append(all, f)

@@ -34,6 +34,10 @@ type Report struct {
 	Upkeep *Upkeep `json:"upkeep,omitempty"`
 	// Declared is set likewise; nil if no comparison with the runbooks is known.
 	Declared *Declared `json:"declared,omitempty"`
+	// StaleAcceptances are set likewise.
+	StaleAcceptances []StaleAcceptance `json:"stale_acceptances,omitempty"`
+
+	unseen []blindSpot
 }
 
 // Declared is what was not in effect when each runbook was last compared with the cluster.

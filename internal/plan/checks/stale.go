@@ -1,0 +1,38 @@
+package checks
+
+import (
+	"slices"
+	"strings"
+)
+
+// IsUpkeep reports whether a check belongs to the routine maintenance of pxrun status.
+func IsUpkeep(check string) bool { return listed(upkeepChecks, check) }
+
+func listed(table []Entry, check string) bool {
+	return slices.ContainsFunc(table, func(e Entry) bool { return e.Name == check })
+}
+
+// SeenByStatus reports whether pxrun status looks for every problem that the acceptance can name. It does not look for
+// past events, and does not compare the clocks of nodes.
+func (a Acceptance) SeenByStatus() bool {
+	given := parsePattern(a.Name)
+	check := CheckOf(a.Name)
+	if given.at != "" || (check == "time" && given.level != "") {
+		return false
+	}
+	return listed(healthChecks, check) || IsUpkeep(check)
+}
+
+// Concerns reports whether the acceptance names the problem, a cause or a part of it, at whatever level.
+func (a Acceptance) Concerns(p Problem) bool {
+	return glob(parsePattern(a.Name).series, p.series()) || slices.ContainsFunc(slices.Concat(p.Causes, p.Parts), a.Concerns)
+}
+
+// MayName reports whether the acceptance can name a problem of a check on a node. An empty argument stands for any.
+func (a Acceptance) MayName(check, node string) bool {
+	own, rest, _ := strings.Cut(parsePattern(a.Name).series, ":")
+	first, _, _ := strings.Cut(rest, ":")
+	prefix, _, wild := strings.Cut(first, "*")
+	onNode := node == "" || first == node || (wild && strings.HasPrefix(node, prefix))
+	return onNode && (check == "" || glob(own, check))
+}

@@ -1,0 +1,106 @@
+package ceph
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+)
+
+// Problem is a health check, with the daemon that it is about if that is known.
+func Problem(check, daemon string) checks.Problem {
+	return checks.Problem{Check: "ceph", Subject: strings.TrimSuffix(check+":"+daemon, ":")}
+}
+
+// OSDProblem is an OSD that is down.
+func OSDProblem(id int) checks.Problem { return Problem("OSD_DOWN", "osd."+strconv.Itoa(id)) }
+
+// MonProblem is a monitor that is not in quorum.
+func MonProblem(name string) checks.Problem { return Problem("MON_DOWN", "mon."+name) }
+
+// UnavailableProblem is a Ceph that does not answer, or has inactive placement groups.
+func UnavailableProblem() checks.Problem { return checks.Problem{Check: "ceph_unavailable"} }
+
+// FlagProblem is a flag on an OSD or a CRUSH node, or with an empty on, on the cluster.
+func FlagProblem(flag, on string) checks.Problem {
+	return checks.Problem{Check: "ceph_flags", Subject: strings.TrimSuffix(flag+":"+on, ":")}
+}
+
+// countedChecks count daemons, pools, disks or damage. The counts of the others vary by themselves.
+var countedChecks = []string{
+	"MON_DOWN", "MON_DISK_LOW", "MON_DISK_CRIT", "OSD_DOWN", "OSD_HOST_DOWN", "OSD_NEARFULL", "OSD_BACKFILLFULL", "OSD_FULL",
+	"POOL_NEARFULL", "POOL_BACKFILLFULL", "POOL_FULL", "POOL_NO_REDUNDANCY", "PG_DAMAGED", "OSD_SCRUB_ERRORS", "OBJECT_UNFOUND",
+	"OSD_TOO_MANY_REPAIRS", "RECENT_CRASH", "DEVICE_HEALTH", "DEVICE_HEALTH_IN_USE",
+}
+
+// followOSDs are the checks that OSDs raise by being down.
+var followOSDs = []string{"OSD_HOST_DOWN", "OSD_RACK_DOWN", "OSD_DATACENTER_DOWN", "PG_DEGRADED", "OBJECT_MISPLACED"}
+
+// Problems names one health check, with at least one problem. mons are all monitors. They and the map may be nil.
+func (s *Status) Problems(check string, m *OSDMap, mons []string) []checks.Problem {
+	if named := s.bySubject(check, m, mons); len(named) > 0 {
+		return named
+	}
+	raised := s.Health.Checks[check]
+	p := Problem(check, "")
+	if raised.Severity == "HEALTH_ERR" {
+		p = Problem(check, "error")
+	}
+	if slices.Contains(countedChecks, check) {
+		p.Level = raised.Summary.Count
+	}
+	if slices.Contains(followOSDs, check) {
+		p.Parts = m.downProblems()
+	}
+	return []checks.Problem{p}
+}
+
+func (s *Status) bySubject(check string, m *OSDMap, mons []string) []checks.Problem {
+	switch check {
+	case "OSD_DOWN":
+		return m.downProblems()
+	case "MON_DOWN":
+		missing := lists.Filter(mons, func(name string) bool { return !s.InQuorum(name) })
+		if len(missing) == s.MonMap.NumMons-len(s.QuorumNames) {
+			return lists.Map(missing, MonProblem)
+		}
+	case "PG_AVAILABILITY":
+		p := UnavailableProblem()
+		p.Subject = check
+		return []checks.Problem{p}
+	case ClusterFlagsCheck:
+		flags, _, _ := strings.Cut(strings.TrimSpace(s.Health.Checks[check].Summary.Message), " ")
+		return lists.Map(strings.Split(flags, ","), func(flag string) checks.Problem { return FlagProblem(flag, "") })
+	case OSDFlagsCheck:
+		return m.flagProblems()
+	}
+	return nil
+}
+
+// downProblems leaves out the OSDs that are out, as Ceph does.
+func (m *OSDMap) downProblems() (all []checks.Problem) {
+	if m == nil {
+		return nil
+	}
+	for _, o := range m.OSDs {
+		if o.In && !o.Up {
+			all = append(all, OSDProblem(o.ID))
+		}
+	}
+	return all
+}
+
+// flagProblems are the flags of single OSDs, CRUSH nodes and device classes.
+func (m *OSDMap) flagProblems() (all []checks.Problem) {
+	if m == nil {
+		return nil
+	}
+	for _, f := range MaintenanceFlags(&Status{}, m, nil) {
+		if f.On != "" {
+			all = append(all, FlagProblem(f.Name, f.On))
+		}
+	}
+	return all
+}

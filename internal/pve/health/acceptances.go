@@ -1,0 +1,76 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
+)
+
+// StaleAcceptance is an acceptance that has expired, or else whose problem is gone.
+type StaleAcceptance struct {
+	checks.Acceptance
+	Expired bool `json:"expired"`
+}
+
+func (s StaleAcceptance) String() string {
+	if s.Expired {
+		return fmt.Sprintf("the acceptance of %s expired after %s (%s)", s.Name, s.Until, s.Reason)
+	}
+	return fmt.Sprintf("the accepted problem %s is gone (%s)", s.Name, s.Reason)
+}
+
+// Remedy says what to do with the block.
+func (s StaleAcceptance) Remedy() string {
+	if s.Expired {
+		return "fix the problem and remove the accept block at " + s.Place + ", or give it a later date"
+	}
+	return "remove the accept block at " + s.Place + ", or it will hide the problem's return"
+}
+
+// StaleAcceptances judges the accept blocks of a site, which has these clusters, by the reports that are at hand. A
+// problem is gone only if each cluster that could have it has a report that would show it.
+func StaleAcceptances(all []checks.Acceptance, clusters []string, reports []Report, now time.Time) (stale []StaleAcceptance) {
+	for _, a := range all {
+		possibleIn := func(cluster string) bool {
+			r, read := lists.Find(reports, func(r Report) bool { return r.Cluster == cluster })
+			return (a.Cluster == "" || a.Cluster == cluster) && (!read || r.mayHave(a))
+		}
+		gone := len(reports) > 0 && a.SeenByStatus() && !slices.ContainsFunc(clusters, possibleIn)
+		if gone || a.Expired(now) {
+			stale = append(stale, StaleAcceptance{Acceptance: a, Expired: a.Expired(now)})
+		}
+	}
+	return stale
+}
+
+// mayHave reports whether the cluster has an acceptance's problem, at any level, or could have it unseen.
+func (r Report) mayHave(a checks.Acceptance) bool {
+	if !r.Quorate || r.Stale != "" {
+		return true
+	}
+	if r.Upkeep == nil && checks.IsUpkeep(checks.CheckOf(a.Name)) {
+		return true
+	}
+	unseen := slices.Clone(r.unseen)
+	for _, f := range r.Problems(checks.Policy{}) {
+		if a.Concerns(f.Problem()) || slices.ContainsFunc(f.Folded, a.Concerns) {
+			return true
+		}
+		if p := f.Problem(); p.Subject == subjectUnread {
+			unseen = append(unseen, blindSpot{p.Check, p.Node})
+		}
+	}
+	for _, n := range r.Nodes {
+		if n.Error != "" || n.Phase != pve.PhaseMember && !r.Standalone {
+			unseen = append(unseen, blindSpot{node: n.Name}, blindSpot{check: "links"})
+		}
+	}
+	return slices.ContainsFunc(unseen, func(b blindSpot) bool { return a.MayName(b.check, b.node) })
+}
+
+// blindSpot is a check that could not be made on a node. An empty field stands for all.
+type blindSpot struct{ check, node string }

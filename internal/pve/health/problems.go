@@ -1,0 +1,61 @@
+package health
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
+)
+
+// The other shared names of problems are in problems.go of the packages pve and ceph.
+
+// Problem names a file system that has too little room.
+func (fs FileSystem) Problem(node string) checks.Problem {
+	level := StorageUse{Total: fs.Total, Used: fs.Used}.level()
+	return checks.Problem{Check: "disk", Node: node, Subject: fs.Mount, Level: level}
+}
+
+// Problem names a storage that is too full. The name of a shared one has no node.
+func (u StorageUse) Problem(storage string, shared bool) checks.Problem {
+	p := checks.Problem{Check: checkStorageFull, Subject: storage, Level: u.level()}
+	if !shared {
+		p.Node = u.Node
+	}
+	return p
+}
+
+const checkStorageFull = "storage_full"
+
+func (u StorageUse) level() int {
+	if u.Severity() == pve.Critical {
+		return pve.Worse
+	}
+	return 0
+}
+
+// Problems are the findings of health and upkeep, as Under leaves them.
+func (r Report) Problems(policy checks.Policy) []pve.Finding {
+	r = r.Under(policy)
+	if r.Upkeep == nil {
+		return r.Findings
+	}
+	return slices.Concat(r.Findings, r.Upkeep.Findings)
+}
+
+// Under gives each finding its Name, and sets Accepted where the policy excuses it. Call it before Folded.
+func (r Report) Under(policy checks.Policy) Report {
+	judge := func(f pve.Finding) pve.Finding {
+		why, _ := policy.Excuses(f.Problem())
+		f.Name = f.Problem().Name()
+		f.Accepted = why.Text
+		return f
+	}
+	r.Findings = lists.Map(r.Findings, judge)
+	if r.Upkeep != nil {
+		upkeep := *r.Upkeep
+		upkeep.Findings = lists.Map(upkeep.Findings, judge)
+		r.Upkeep = &upkeep
+	}
+	return r
+}
