@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
@@ -39,6 +40,7 @@ type abilities interface {
 	module.WallClock  // the time of day
 	watch.Sequel      // the run's time limits, and whether the task has an approval
 	accept.Informed   // the problems that the site and the command accept
+	offline.Informed  // the nodes that the run skips because they are off
 
 	// Other tasks.
 	traits.Deferrer  // the effects of earlier tasks that cannot be planned yet
@@ -152,7 +154,11 @@ func (t *target) Situation() module.Situation {
 // AcceptPolicy implements accept.Informed.
 func (t *target) AcceptPolicy() checks.Policy {
 	if c := t.Cluster(); c != nil {
-		return checks.PolicyOf(t.e.cfg.Accepted, c.Name)
+		policy := checks.PolicyOf(t.e.cfg.Accepted, c.Name)
+		for _, o := range t.b.offline {
+			policy = policy.Skipping(o.name, o.excuse)
+		}
+		return policy
 	}
 	return checks.PolicyOf(t.e.cfg.Accepted, t.Host().Cluster)
 }

@@ -150,6 +150,9 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	if r.e.cfg.Interrupts != nil || r.e.cfg.Shutdown != nil {
 		beside.Go(func() { r.e.watch(watching, r.stopper, cancel) })
 	}
+	for _, o := range r.b.offline {
+		beside.Go(func() { r.e.redialOffline(watching, r.b, o.name) })
+	}
 	defer beside.Wait()
 	defer endWatch()
 

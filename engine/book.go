@@ -29,6 +29,7 @@ type book struct {
 	// scripted says that the tasks come from a script, which is resumed from its beginning.
 	scripted bool
 
+	offline  []offlineNode
 	proposed proposedPackages
 	debts    *debts
 	past     *pastWork       // nil unless the run is resumed
@@ -237,7 +238,7 @@ func (e *Engine) selectHosts(b *book, n *node, s Scope) ([]string, *Unknown, dia
 			problems = append(problems, diag.Error("Unknown host", fmt.Sprintf("Task %q is to run on %q, which is not a host of this site.", n.task.Path, name), n.task.Range)...)
 			continue
 		}
-		if !slices.Contains(hosts, name) && e.limitAllows(name) && !b.ledger.Without(name) {
+		if !slices.Contains(hosts, name) && e.limitAllows(name) && !b.leavesOut(name) {
 			hosts = append(hosts, name)
 		}
 	}
@@ -246,6 +247,9 @@ func (e *Engine) selectHosts(b *book, n *node, s Scope) ([]string, *Unknown, dia
 	}
 	return hosts, nil, problems
 }
+
+// leavesOut reports whether the run goes on without a host that does not answer.
+func (b *book) leavesOut(host string) bool { return b.ledger.Without(host) || b.isOffline(host) }
 
 // limitAllows reports whether a host is within the limit of the run.
 func (e *Engine) limitAllows(host string) bool {

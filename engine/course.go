@@ -157,7 +157,7 @@ func (p *planner) over(block *Rolling) ([]string, error) {
 	if problems.HasErrors() || unknown != nil {
 		return nil, nil
 	}
-	return slices.DeleteFunc(p.e.among(hosts, nil), func(host string) bool { return p.dropped[host] != "" }), nil
+	return slices.DeleteFunc(p.e.among(p.b, hosts, nil), func(host string) bool { return p.dropped[host] != "" }), nil
 }
 
 func (p *planner) course(ctx context.Context, block *Rolling, bp *BlockPlan, hosts []string, works map[string]*hostWork) {
@@ -206,10 +206,10 @@ func (e *Engine) tellCourse(ctx context.Context, step, block string, c *module.C
 }
 
 // among are hosts of the selection and among only, if that is given, each once.
-func (e *Engine) among(hosts, only []string) []string {
+func (e *Engine) among(b *book, hosts, only []string) []string {
 	order := []string{}
 	for _, h := range hosts {
-		in := len(e.cfg.Limit) == 0 || slices.Contains(e.cfg.Limit, h)
+		in := e.limitAllows(h) && !b.isOffline(h)
 		if in && (only == nil || slices.Contains(only, h)) && !slices.Contains(order, h) {
 			order = append(order, h)
 		}

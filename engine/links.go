@@ -71,6 +71,8 @@ type links struct {
 type link struct {
 	of   *links
 	host inventory.Host
+	// offline says that the host is off, and dialled in the background.
+	offline atomic.Bool
 
 	mu      sync.Mutex
 	dialing chan struct{} // closed when the attempt to connect ends; nil if there is none
@@ -180,7 +182,9 @@ func (k *link) dial(ctx context.Context) error {
 		k.reads = transport.NewPrefetch(k.raw)
 	}
 	k.mu.Unlock()
-	e.tell(ctx, "", k.host.Name, told)
+	if err == nil || !k.offline.Load() {
+		e.tell(ctx, "", k.host.Name, told)
+	}
 	return err
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 )
@@ -32,6 +33,8 @@ type Plan struct {
 	Findings []finding.Finding `json:"findings,omitempty"`
 	// Undeclared is the access that exists beyond the site. The caller of Plan adds it; it is not approved either.
 	Undeclared []rights.Right `json:"undeclared_access,omitempty"`
+	// Offline are the nodes that are skipped because they are off.
+	Offline []offline.Skipped `json:"offline,omitempty"`
 	// Partial is nil unless the plan is for a part of its runbook: see Runbook.Only.
 	Partial *event.Partial `json:"partial,omitempty"`
 	// Script says that it is the preview of a script. Incomplete are the places from which its run may go another way.

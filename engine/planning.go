@@ -42,7 +42,9 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	b.noProbes = sitecode.Forbidden(ctx)
 	e.reach(ctx, b)
 	e.leaveOutSilent(ctx, b)
+	e.leaveOutOffline(ctx, b)
 	p.steps(ctx, b.rb.Steps, nil, nil)
+	p.addOffline()
 	p.checkLate(ctx)
 	p.nameTwins(ctx)
 	p.closeSetbacks()
@@ -397,6 +399,7 @@ func (e *Engine) finishPlan(ctx context.Context, p *Plan, start time.Time) {
 	done := event.RunDone{Status: event.Cancelled, Duration: e.cfg.Clock.Now().Sub(start)}
 	if p != nil {
 		done.Status, done.Summary.Findings, done.Summary.Partial = event.OK, p.Findings, p.Partial
+		done.Summary.Offline = p.Offline
 		done.Summary.Incomplete = p.Incomplete
 		for _, t := range p.Tasks {
 			for _, h := range t.Hosts {

@@ -178,6 +178,7 @@ func (k *rollback) planSteps(ctx context.Context, rb *Runbook) (*run, error) {
 	if problems.HasErrors() {
 		return nil, problems
 	}
+	b.leaveOut(r.b.offline)
 	e.links.anew()
 	e.reach(ctx, b)
 	p := &planner{e: e, b: b, told: causes{}, crew: r.crew, quiet: true}
@@ -315,7 +316,7 @@ func (u *undos) runOrphanedUndos(ctx context.Context, orphans []pendingUndo) {
 
 // announceRollback adds to the plan of a block what its tasks do not show.
 func (p *planner) announceRollback(block *Rolling, bp *BlockPlan) {
-	var notes []string
+	notes := slices.Clone(block.Notes)
 	if len(block.Rollback) > 0 && len(bp.Order) > 0 {
 		notes = append(notes, rollbackNote)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc"
@@ -238,8 +239,10 @@ func (s *Series) until(ctx context.Context) (own *stopper, release func()) {
 func (s *Series) look(going context.Context, b *book, earlier []module.Planned) (TaskResult, *Plan, error) {
 	s.e.links.anew() // time has passed, and the script may have changed something in its own way
 	s.e.reach(going, b)
+	s.e.leaveOutOffline(going, b)
 	p := s.e.newPlanner(b, &Plan{Format: PlanFormat, Created: s.e.cfg.Clock.Now(), Runbook: s.rb.Name, Cluster: s.plan.Cluster, Source: s.plan.Source}, nil)
 	planned := p.steps(going, b.rb.Steps, earlier, nil)[len(earlier):]
+	p.addOffline()
 	if s.previews || p.plan.changeCount() > 1 { // the host judges a lone change anyway, before it is made
 		p.checkLate(going)
 	}
@@ -252,6 +255,7 @@ func (s *Series) look(going context.Context, b *book, earlier []module.Planned) 
 	if s.previews {
 		s.mu.Lock()
 		s.plan.Tasks, s.plan.Blocks = append(s.plan.Tasks, p.plan.Tasks...), append(s.plan.Blocks, p.plan.Blocks...)
+		s.plan.Offline = lists.AppendNew(s.plan.Offline, p.plan.Offline...)
 		s.plan.Conditional = p.plan.Conditional
 		s.planned = append(s.planned, planned...)
 		s.mu.Unlock()

@@ -40,6 +40,8 @@ type Rolling struct {
 	// Origin is RUNBOOK/LABEL of its declaration, which is the same in every run that uses that runbook.
 	Origin string
 	Range  diag.Range
+	// Notes are shown with the plan of the block.
+	Notes []string
 	// Over gives the hosts in their order.
 	Over func(Scope) ([]string, *Unknown, diag.List)
 	// MaxUnavailable is how many hosts are under way at once: a count, or a percentage of all (at least one).

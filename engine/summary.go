@@ -19,6 +19,7 @@ func (r *run) summary(p *Plan, why error) event.Summary {
 	s := event.Summary{Steps: make([]event.StepSummary, 0, len(r.records)), Findings: r.b.listFindings()}
 	s.Partial = r.b.partial(r.b.debts.borrowed())
 	s.Recovery = r.recovery.report
+	s.Offline = p.Offline
 	s.Undeclared = p.Undeclared
 	s.Sent, s.LeftOut = r.e.outside.lists()
 	for i, rec := range r.records {

@@ -78,7 +78,7 @@ func (t *target) Run() string                 { return t.e.cfg.RunID }
 func (t *target) Block() *module.Block        { return t.block }
 
 func (t *target) Selected(host string) bool {
-	return t.e.limitAllows(host) && !t.b.ledger.Without(host)
+	return t.e.limitAllows(host) && !t.b.leavesOut(host)
 }
 
 func (t *target) link(ctx context.Context, host string) (*link, error) {
@@ -91,6 +91,9 @@ func (t *target) link(ctx context.Context, host string) (*link, error) {
 		t.used = append(t.used, k)
 	}
 	t.mu.Unlock()
+	if err := k.offlineError(); err != nil {
+		return k, err
+	}
 	return k, k.connect(ctx, t.run != nil)
 }
 
@@ -171,6 +174,9 @@ func (t *target) Warn(host, text string) {
 }
 
 func (t *target) Record(host string, r module.Record) {
+	if reading, ok := r.(module.Reading); ok && reading.Override == assumedExcuse {
+		return
+	}
 	t.e.censuses.add(r)
 	t.e.rollbacks.add(host, r)
 	if reading, ok := r.(module.Reading); ok && t.gates != nil && (reading.Took > 0 || reading.Gate == "") {

@@ -90,7 +90,7 @@ func (p *Plan) Unreached() (hosts, needy []string, more bool) {
 				continue
 			}
 			more = more || !h.Unreachable && h.Follows == ""
-			if h.Unreachable && len(h.Away) == 0 {
+			if h.Unreachable && len(h.Away) == 0 && len(h.Refused) == 0 { // a refusal has its own advice
 				hosts = append(hosts, h.Host)
 			}
 			for _, a := range h.Away {

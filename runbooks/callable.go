@@ -247,6 +247,7 @@ func (bu *builder) givenTo(b *hcl.Block, declared []*Variable) (values map[strin
 func (bu *builder) bind(declared []*Variable, values map[string]given, at hcl.Range, runbook string) {
 	if !bu.noDefaults {
 		values = bu.l.defaults.under(values, runbook)
+		bu.inheritPolicies(values, declared, runbook)
 	}
 	bu.args = namesOf(declared)
 	for _, v := range declared {

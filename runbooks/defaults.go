@@ -6,7 +6,6 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // siteDefaults are the values of the defaults blocks, by runbook and argument.
@@ -29,13 +28,6 @@ func (l *loader) loadDefaults() {
 			continue
 		}
 		l.defaults[name] = l.defaultsIn(b, builtIn)
-	}
-	// Without the upgrade's policies and overrides, the command that messages advise would be refused.
-	inherited := l.defaults.under(nil, takeback.Upgrade)
-	maps.DeleteFunc(inherited, func(name string, _ given) bool { return !takeback.Advised(name) })
-	maps.Copy(inherited, l.defaults[takeback.Runbook])
-	if _, own := l.decls.runbooks.get(takeback.Runbook); !own {
-		l.defaults[takeback.Runbook] = inherited
 	}
 }
 
@@ -67,14 +59,25 @@ func (d siteDefaults) under(values map[string]given, runbook string) map[string]
 
 // ArgumentsWithDefaults is BuiltInArguments with the values of the site's defaults block; nil without such a block.
 func (d *Document) ArgumentsWithDefaults(runbook string) []Argument {
-	if d == nil || len(d.defaults[runbook]) == 0 {
+	if d == nil {
+		return nil
+	}
+	values := d.defaults.inheritedBy(runbook)
+	maps.Copy(values, d.defaults[runbook])
+	if len(values) == 0 {
 		return nil
 	}
 	arguments := BuiltInArguments(runbook)
 	for i, a := range arguments {
-		if g, set := d.defaults[runbook][a.Name]; set {
+		if g, set := values[a.Name]; set {
 			arguments[i].Default = g.value
 		}
 	}
 	return arguments
+}
+
+// SetsDefault reports whether the runbook's own defaults block sets an argument.
+func (d *Document) SetsDefault(runbook, argument string) bool {
+	_, set := d.defaults[runbook][argument]
+	return set
 }

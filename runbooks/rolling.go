@@ -81,6 +81,7 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	maps.Copy(made, passed)
 	bu.between(r, between, inner.with(made))
 	r.Between = append(r.Between, released...)
+	r.Notes = bu.notes
 	bu.wayBack(r, b, content)
 	return r, made
 }

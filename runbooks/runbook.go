@@ -83,6 +83,8 @@ type builder struct {
 	// for the runbooks that this one uses; that is nil if the runbook does not say.
 	objectPrefix string
 	plainNames   *bool
+	// notes are for the plans of its rolling blocks.
+	notes []string
 }
 
 // prepareRunbooks reads their secrets and scripts.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/rights"
@@ -344,6 +345,8 @@ type Summary struct {
 	Rollback *takeback.Report `json:"rollback,omitempty"`
 	// Recovery is nil unless the run is a recovery.
 	Recovery *salvage.Report `json:"recovery,omitempty"`
+	// Offline are the nodes that are skipped because they are off.
+	Offline []offline.Skipped `json:"offline,omitempty"`
 	// Partial is nil unless --only chose a part of the runbook.
 	Partial *Partial `json:"partial,omitempty"`
 }

@@ -165,6 +165,10 @@ func (s Summary) redacted(redact func(string) string) Summary {
 			}
 		}
 	}
+	s.Offline = slices.Clone(s.Offline)
+	for i, node := range s.Offline {
+		s.Offline[i].Override = redact(node.Override)
+	}
 	if p := s.Partial; p != nil {
 		s.Partial = &Partial{redactAll(p.Only, redact), redactAll(p.Added, redact), p.LeftOut, redactAll(p.Owed, redact)}
 	}

@@ -30,7 +30,7 @@ type upgradeArgs struct {
 
 // Traits implements traits.Declarer.
 func (*upgradeArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Steps, Rank: 16, Effects: forecast.Ceph, Part: traits.BeforeRestore}
+	return traits.Traits{Topic: traits.Steps, Rank: 16, Effects: forecast.Ceph, Part: traits.BeforeRestore, NeedsEveryNode: true}
 }
 
 // Validate checks the names of incidents.

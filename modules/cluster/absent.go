@@ -7,8 +7,10 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // attendance is who answers of a cluster's nodes.
@@ -77,6 +79,13 @@ func (a attendance) plan(t module.Target, cluster string, plan func() ([]module.
 
 // readPresent reads the nodes for the outputs of a task.
 func readPresent(ctx context.Context, t module.Target, cluster string) ([]pve.NodeState, error) {
-	a := attend(readNodes(ctx, t, t.Cluster().Nodes))
+	a := attend(readNodes(ctx, t, offline.Without(t, t.Cluster().Nodes)))
 	return a.present, a.excuse(t, cluster)
+}
+
+var _ offline.Finder = healthArgs{}
+
+// FindOffline implements offline.Finder.
+func (healthArgs) FindOffline(ctx context.Context, t module.Target, unreachable []string) []string {
+	return members.FindOffline(ctx, t, unreachable)
 }

@@ -34,7 +34,7 @@ type nodeRemoveArgs struct {
 
 // Traits implements traits.Declarer.
 func (*nodeRemoveArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Cluster, Rank: 3, Effects: forecast.Leaves}
+	return traits.Traits{Topic: traits.Cluster, Rank: 3, Effects: forecast.Leaves, NeedsEveryNode: true}
 }
 
 // Validate checks the name, which is asked for twice.

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
@@ -134,13 +135,14 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	if t.Cluster() == nil {
 		return errNoCluster
 	}
-	a := attend(readNodes(ctx, t, t.Cluster().Nodes))
+	a := attend(readNodes(ctx, t, offline.Without(t, t.Cluster().Nodes)))
 	if a.err != nil && args.For == "running" { // it is asked whether the cluster is whole
 		return depends.OnAll(a.err)
 	}
 	if err := a.excuse(t, t.Cluster().Name); err != nil {
 		return err
 	}
+	a.absent = append(a.absent, offline.Nodes(t)...)
 	unchecked := a.absent
 	joining := forecast.Of(t).Will(forecast.Joins)
 	if args.For == "running" && !joining {
@@ -152,7 +154,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	site.wanted = site.wanted.WithMemberLinks(a.present)
 	site.wanted.Nodes = slices.DeleteFunc(site.wanted.Nodes, func(n pve.WantedNode) bool { return slices.Contains(unchecked, n.Name) })
 	for _, name := range a.absent {
-		if !salvage.Of(t).Without(name) { // a recovery has said so
+		if !salvage.Of(t).Without(name) && !offline.Skips(t, name) { // the engine reports those
 			t.Warn(name, "not checked: it does not answer, and --limit leaves it out")
 		}
 	}

@@ -40,7 +40,7 @@ type replacementArgs struct {
 
 // Traits implements traits.Declarer.
 func (*replacementArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Steps, Rank: 20, Effects: forecast.Replaces}
+	return traits.Traits{Topic: traits.Steps, Rank: 20, Effects: forecast.Replaces, NeedsEveryNode: true}
 }
 
 var keyFingerprint = lazy.Compile(`^(SHA256:[A-Za-z0-9+/]{43})?$`)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/wayback"
@@ -84,7 +85,7 @@ func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own way
 			Want: "to know the cluster's last upgrade", Look: "pxrun runs", Fix: "name the upgrade with the argument run",
 		}, permit.List("tolerate", lists.AppendNew(slices.Clone(a.Tolerate), *node)...))
 	}
-	return iter.Mapper[string, wayback.Host]{MaxGoroutines: 64}.MapErr(t.Cluster().Nodes, read)
+	return iter.Mapper[string, wayback.Host]{MaxGoroutines: 64}.MapErr(offline.Without(t, t.Cluster().Nodes), read)
 }
 
 // check refuses what the plan objects to, damaged archives, and what apt would not do as planned.

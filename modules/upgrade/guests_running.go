@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -222,7 +223,7 @@ func (c comparison) report(t module.Target) {
 
 // readBaseline puts together what this run has written down of guests on all nodes.
 func readBaseline(ctx context.Context, t module.Target) baseline {
-	nodes := t.Cluster().Nodes
+	nodes := offline.Without(t, t.Cluster().Nodes)
 	notes := make([]ledger, len(nodes))
 	work := pool.New().WithMaxGoroutines(64)
 	for i, node := range nodes {

@@ -35,6 +35,8 @@ func (*majorInstallArgs) Traits() traits.Traits {
 		Topic:   traits.Steps,
 		Rank:    11,
 		Effects: forecast.Installs | forecast.Upgrades | forecast.NextRelease,
+
+		NeedsEveryNode: true,
 	}
 }
 

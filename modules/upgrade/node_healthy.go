@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -196,7 +197,7 @@ func clockOf(ctx context.Context, t module.Target, host string) (time.Duration, 
 
 // neighbour is another node of the cluster that is not under way itself; the node itself if there is none.
 func neighbour(t module.Target, host string) string {
-	away := t.Block().Out()
+	away := slices.Concat(t.Block().Out(), offline.Nodes(t))
 	if h, ok := t.Site().Host(host); ok {
 		if c, ok := t.Site().Cluster(h.Cluster); ok {
 			if i := slices.IndexFunc(c.Nodes, func(n string) bool { return n != host && !slices.Contains(away, n) }); i >= 0 {

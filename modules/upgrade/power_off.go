@@ -36,7 +36,7 @@ type powerOffArgs struct {
 
 // Traits implements traits.Declarer.
 func (*powerOffArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Steps, Rank: 17}
+	return traits.Traits{Topic: traits.Steps, Rank: 17, NeedsEveryNode: true}
 }
 
 // Validate refuses a deadline that leaves no time for anything.

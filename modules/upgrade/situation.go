@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -52,7 +53,7 @@ func lookThrough(
 	names := t.Cluster().Nodes
 	asked := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(away, n) })
 	w := &world{}
-	first := likely(asked, avoid)
+	first := likely(offline.Without(t, asked), avoid)
 	var site *guest.Site
 	var nodes map[string]*guest.Node
 	var told world // what Ceph told

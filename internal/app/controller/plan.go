@@ -49,6 +49,9 @@ func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interr
 	if err := s.connect(ctx); err != nil {
 		return nil, err
 	}
+	if err := s.inheritPolicies(ctx); err != nil {
+		return nil, err
+	}
 	if save != nil {
 		if s.source, err = c.digest(s.doc); err != nil {
 			return nil, stateError(err)

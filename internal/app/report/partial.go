@@ -5,6 +5,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 )
 
 // partial says what --only has made of a runbook; nothing for nil.
@@ -24,6 +25,15 @@ func (l Look) partial(p *event.Partial) (lines []string) {
 			flags = append(flags, "--only "+shellescape.Quote(Clean(name)))
 		}
 		lines = append(lines, "  "+strings.Join(flags, " "))
+	}
+	return lines
+}
+
+// offline names the nodes that a run skips because they are off.
+func (l Look) offline(nodes []offline.Skipped) (lines []string) {
+	for _, n := range nodes {
+		text := n.Node + " is off and skipped (" + n.Problem + ", " + n.Override + "). Run this again when it is on."
+		lines = append(lines, l.beside("", caution, text)...)
 	}
 	return lines
 }

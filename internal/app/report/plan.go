@@ -77,7 +77,7 @@ func (v *planView) body() {
 	v.lists()
 	v.warnings()
 	v.notInEffect()
-	if lines := v.partial(v.plan.Partial); lines != nil {
+	if lines := append(v.partial(v.plan.Partial), v.offline(v.plan.Offline)...); lines != nil {
 		v.paragraph()
 		v.lines(lines)
 	}

@@ -79,7 +79,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 		return slices.Concat(t.hang("", t.verdict(b, tallies)), wrap(Clean(b.Reason), t.Width), t.left(b.Summary), t.next(b))
 	}
 	if !t.acted && (b.Status == event.OK || b.Status == event.Changed) {
-		return slices.Concat(t.hang(t.verdict(b, tallies)), t.partial(b.Summary.Partial),
+		return slices.Concat(t.hang(t.verdict(b, tallies)), t.partial(b.Summary.Partial), t.offline(b.Summary.Offline),
 			t.undeclaredAfter(b.Summary.Undeclared), t.notInEffect(b.Summary.Findings, ""),
 			t.recovery(b.Summary.Recovery))
 	}
@@ -93,6 +93,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	lines = append(lines, t.againstPlan(b)...)
 	lines = append(lines, t.table(tallies)...)
 	lines = append(lines, t.partial(b.Summary.Partial)...)
+	lines = append(lines, t.offline(b.Summary.Offline)...)
 	lines = append(lines, t.hang(t.notDone(b.Summary)...)...)
 	lines = append(lines, t.undeclaredAfter(b.Summary.Undeclared)...)
 	lines = append(lines, t.notInEffect(b.Summary.Findings, "")...)

@@ -22,6 +22,8 @@ type Traits struct {
 	CarriesAll bool
 	// Guards says that its tasks stop a run before later ones do harm, so --only keeps them.
 	Guards bool
+	// NeedsEveryNode says that its runbook never skips a node that is off, even if that is accepted.
+	NeedsEveryNode bool
 	// Finds says that its findings are listed, although it declares no state.
 	Finds bool
 

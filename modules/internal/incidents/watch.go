@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -153,7 +154,7 @@ func (w *Watch) over(t module.Target, how watch.Ending) bool {
 	}
 	return how == watch.Complete && !slices.ContainsFunc(t.Cluster().Nodes, func(node string) bool {
 		_, has := updated[node]
-		return !has && !t.Selected(node)
+		return !has && !t.Selected(node) && !offline.Skips(t, node) // a node may stay off for months
 	})
 }
 
@@ -221,7 +222,9 @@ func (w *Watch) look(ctx context.Context, t module.Target) error {
 	return nil
 }
 
-func (w *Watch) out(t module.Target) []string { return slices.Concat(t.Block().Out(), w.tolerated) }
+func (w *Watch) out(t module.Target) []string {
+	return slices.Concat(t.Block().Out(), w.tolerated, offline.Nodes(t))
+}
 
 // halfDone are the nodes that are out of service, although this process does not work on them.
 func (w *Watch) halfDone(t module.Target) []string {

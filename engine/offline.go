@@ -1,0 +1,215 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/offline"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+const (
+	// redialPause lies between two attempts to connect to a node that is off.
+	redialPause = 2 * time.Second
+	// assumedExcuse stands in for a missing acceptance, so that the refused plan shows what else is in the way.
+	assumedExcuse = "follows from a node that is off"
+)
+
+// offlineNode is a node that is switched off. The run leaves it out, as --limit would.
+type offlineNode struct {
+	name   string
+	excuse checks.Excuse
+	// refused says that nobody has accepted the problem, which blocks the plan.
+	refused bool
+}
+
+func (o offlineNode) problem() checks.Problem {
+	return checks.Problem{Check: checks.Offline, Node: o.name}
+}
+
+func (o offlineNode) refusal() *module.Refusal {
+	return accept.Named(&module.Refusal{
+		Host: o.name,
+		Gate: "a node is off",
+		Saw:  o.name + " does not answer, and the other nodes see it as offline",
+		Want: "all nodes online",
+		Look: "pvecm nodes",
+		Fix:  "switch it on, or check its power and its network",
+	}, o.problem())
+}
+
+// OfflineNodes implements offline.Informed.
+func (t *target) OfflineNodes() []string {
+	return lists.Map(t.b.offline, func(o offlineNode) string { return o.name })
+}
+
+func (b *book) isOffline(host string) bool {
+	return slices.ContainsFunc(b.offline, func(o offlineNode) bool { return o.name == host })
+}
+
+// offlineFinders are the tasks that can work while a node is off. There are none if another task needs every node.
+func (b *book) offlineFinders() []*node {
+	selected := lists.Filter(b.nodes, func(n *node) bool { return n.left == "" })
+	finders := lists.Filter(selected, func(n *node) bool {
+		_, finds := n.task.Module.NewArgs().(offline.Finder)
+		return finds
+	})
+	if len(finders) == 0 || b.rb.Cluster == nil || len(b.closers()) > 0 {
+		return nil
+	}
+	needsAll := func(n *node) bool { return n.spec.Wakes || traits.Of(n.task.Module).NeedsEveryNode }
+	if slices.ContainsFunc(selected, needsAll) {
+		return nil
+	}
+	return finders
+}
+
+// leaveOutOffline takes the nodes that are off out of the run. It reads nothing if all nodes answer.
+func (e *Engine) leaveOutOffline(ctx context.Context, b *book) {
+	finders := b.offlineFinders()
+	if len(finders) == 0 || e.cfg.Compare {
+		return
+	}
+	silent := e.silentNodes(ctx, b)
+	if len(silent) == 0 {
+		return
+	}
+	t := &target{e: e, b: b, n: finders[0], hosts: b.inventory(b.rb.Cluster.Nodes)}
+	policy := t.AcceptPolicy().With(checks.Overrides{Tolerate: e.toleratedNodes(b, finders)})
+	rolls := slices.ContainsFunc(finders, func(n *node) bool { return n.block != nil })
+	finder, _ := t.n.task.Module.NewArgs().(offline.Finder)
+	var found []offlineNode
+	for _, name := range finder.FindOffline(ctx, t, silent) {
+		o := offlineNode{name: name}
+		excuse, excused := policy.Excuses(o.problem())
+		needed := slices.Contains(b.hosts, name) && !b.dispensable(&transport.UnreachableError{Host: name})
+		switch {
+		case e.hasTakenDown(name), b.hasBlockOnlyFor(silent, name):
+		case excused:
+			o.excuse = excuse
+			r := o.refusal()
+			t.Record(name, accept.Excused(module.Reading{Gate: r.Gate, Saw: r.Saw, Want: r.Want}, o.problem(), excuse))
+			found = append(found, o)
+		case rolls && needed:
+			found = append(found, offlineNode{name: name, excuse: checks.Excuse{Text: assumedExcuse}, refused: true})
+		}
+	}
+	b.leaveOut(found)
+}
+
+func (b *book) leaveOut(nodes []offlineNode) {
+	b.offline = nodes
+	for _, n := range b.nodes {
+		n.mu.Lock()
+		n.hosts = slices.DeleteFunc(slices.Clone(n.hosts), b.isOffline)
+		n.mu.Unlock()
+	}
+}
+
+// silentNodes are the nodes of the cluster that show no sign of life. A node that rejects the login is running.
+func (e *Engine) silentNodes(ctx context.Context, b *book) (silent []string) {
+	failures := wait.All(b.rb.Cluster.Nodes, e.cfg.Dials, func(name string) error {
+		_, err := e.links.get(ctx, b.rb.Site, name)
+		return err
+	})
+	for i, err := range failures {
+		away, ok := errors.AsType[*transport.UnreachableError](err)
+		if ok && away.Phase != "host key" && away.Phase != "authenticate" {
+			silent = append(silent, b.rb.Cluster.Nodes[i])
+		}
+	}
+	return silent
+}
+
+// toleratedNodes collects the old argument tolerate from the tasks of rolling blocks.
+func (e *Engine) toleratedNodes(b *book, tasks []*node) (names []string) {
+	for _, n := range tasks {
+		hosts, _, _ := e.hostsOf(b, n, Scope{})
+		if n.block == nil || len(hosts) == 0 {
+			continue
+		}
+		args, _ := n.argumentsOf(e.scope(b, n, b.host(hosts[0]), nil, nil))
+		if tolerating, ok := args.(offline.Tolerating); ok {
+			names = append(names, tolerating.ToleratedNodes()...)
+		}
+	}
+	return names
+}
+
+// hasTakenDown reports whether this run was working on a node when it was interrupted. The resume must finish that work.
+func (e *Engine) hasTakenDown(name string) bool {
+	_, open := e.earlierTerms().Find(func(h event.HostTerms) bool { return h.Host == name && h.Open })
+	return open && e.cfg.Past != nil
+}
+
+// hasBlockOnlyFor reports whether a rolling block has the named node, and only silent ones. Skipping them would turn
+// "pxrun maintenance NODE" into a success that has done nothing.
+func (b *book) hasBlockOnlyFor(silent []string, name string) bool {
+	answers := func(host string) bool { return !slices.Contains(silent, host) }
+	return slices.ContainsFunc(b.offlineFinders(), func(n *node) bool {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		return n.block != nil && slices.Contains(n.hosts, name) && !slices.ContainsFunc(n.hosts, answers)
+	})
+}
+
+// addOffline lists the skipped nodes in the plan, and refuses those that are not accepted.
+func (p *planner) addOffline() {
+	for _, o := range p.b.offline {
+		if o.refused {
+			p.refuseOffline(o)
+			continue
+		}
+		p.plan.Offline = append(p.plan.Offline, offline.Skipped{Node: o.name, Problem: o.problem().Name(), Override: o.excuse.Text})
+	}
+}
+
+// refuseOffline gives the refusal to the first task whose failure blocks the plan.
+func (p *planner) refuseOffline(o offlineNode) {
+	if len(p.plan.Tasks) == 0 { // planning was interrupted
+		return
+	}
+	first := slices.IndexFunc(p.plan.Tasks, func(t TaskPlan) bool { return !t.Continue && t.Skipped == "" })
+	task := &p.plan.Tasks[max(first, 0)]
+	task.Continue = false
+	hp := HostPlan{Host: o.name}
+	setFailure(&hp, p.b.byPath(task.Step).advise(module.Refusals{o.refusal()}))
+	// A runbook without a drain has no gate that refuses, and exits as for any unreachable host.
+	hp.Unreachable = !slices.ContainsFunc(p.plan.Blocks, func(b BlockPlan) bool { return b.Step != "" })
+	task.Hosts = append(task.Hosts, hp)
+}
+
+// redialOffline connects to a skipped node as soon as it is switched on, so that the gates can read it. Until then,
+// tasks get the last error at once instead of waiting for a connection timeout on every read.
+func (e *Engine) redialOffline(ctx context.Context, b *book, name string) {
+	k, err := e.links.of(b.rb.Site, name)
+	if err != nil {
+		return
+	}
+	k.offline.Store(true)
+	defer k.offline.Store(false)
+	for e.cfg.Clock.Sleep(ctx, redialPause) == nil {
+		if k.connect(ctx, true) == nil {
+			return
+		}
+	}
+}
+
+// offlineError is the last error of a link that redialOffline looks after; nil for any other.
+func (k *link) offlineError() error {
+	if !k.offline.Load() {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.err
+}

@@ -1,0 +1,45 @@
+// Package offline is what the engine and modules share about a run that skips nodes which are switched off.
+package offline
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// Finder is implemented by the arguments of a module whose runbook can work while a node is off.
+type Finder interface {
+	// FindOffline returns those of the unreachable nodes that the quorate nodes see as offline.
+	FindOffline(ctx context.Context, t module.Target, unreachable []string) []string
+}
+
+// Tolerating is implemented by arguments whose old override tolerate lets the run skip a node that is off.
+type Tolerating interface{ ToleratedNodes() []string }
+
+// Informed is a target that knows which nodes its run skips.
+type Informed interface{ OfflineNodes() []string }
+
+// Nodes lists the nodes that were off when the run was planned. The run skips them, even if they are switched on later.
+func Nodes(t module.Target) []string {
+	if informed, ok := t.(Informed); ok {
+		return informed.OfflineNodes()
+	}
+	return nil
+}
+
+// Skips reports whether a node is among Nodes.
+func Skips(t module.Target, node string) bool { return slices.Contains(Nodes(t), node) }
+
+// Without returns the nodes that the run does not skip.
+func Without(t module.Target, nodes []string) []string {
+	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return Skips(t, node) })
+}
+
+// Skipped is such a node in a plan or a summary.
+type Skipped struct {
+	Node    string `json:"node"`
+	Problem string `json:"problem"`
+	// Override says who has accepted the problem, and why.
+	Override string `json:"override"`
+}

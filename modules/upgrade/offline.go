@@ -1,0 +1,28 @@
+package upgrade
+
+import (
+	"context"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/offline"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+var (
+	_ offline.Finder     = drainArgs{}
+	_ offline.Finder     = releaseArgs{}
+	_ offline.Tolerating = drainArgs{}
+)
+
+// FindOffline implements offline.Finder.
+func (drainArgs) FindOffline(ctx context.Context, t module.Target, unreachable []string) []string {
+	return members.FindOffline(ctx, t, unreachable)
+}
+
+// FindOffline implements offline.Finder.
+func (releaseArgs) FindOffline(ctx context.Context, t module.Target, unreachable []string) []string {
+	return members.FindOffline(ctx, t, unreachable)
+}
+
+// ToleratedNodes implements offline.Tolerating.
+func (a drainArgs) ToleratedNodes() []string { return a.Tolerate }
