@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -12,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/topic"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/spf13/cobra"
@@ -177,8 +179,14 @@ func runModulesShow(ctx context.Context, a *app, o siteOptions, name string) err
 		b.WriteString("\n\n" + text)
 	}
 	b.WriteString("\n")
-	describe(&b, "Arguments", m.Args())
-	describe(&b, "Outputs", m.Outputs())
+	hidden := func(f *schema.Field) bool {
+		return a.global.verbose == 0 && sources[name] == "" && checks.IsOldArgument(name, f.Name)
+	}
+	describe(&b, "Arguments", slices.DeleteFunc(fieldsOf(m.Args()), hidden))
+	if slices.ContainsFunc(m.Args().Fields(), hidden) {
+		b.WriteString("\n" + oldArgumentsHint + "\n")
+	}
+	describe(&b, "Outputs", fieldsOf(m.Outputs()))
 	_, err = fmt.Fprint(a.Out, a.look().Reflow(b.String()))
 	return err
 }
@@ -194,21 +202,23 @@ func writeModuleSchema(a *app, m module.Module, source string) error {
 	}{describeModule(m, source), text})
 }
 
+func fieldsOf(body *schema.Body) []*schema.Field { return slices.Concat(body.Fields(), body.Blocks()) }
+
 // describe lists the attributes and blocks of a schema.
-func describe(b *strings.Builder, title string, body *schema.Body) {
-	if len(body.Fields())+len(body.Blocks()) == 0 {
+func describe(b *strings.Builder, title string, fields []*schema.Field) {
+	if len(fields) == 0 {
 		return
 	}
 	fmt.Fprintf(b, "\n%s:\n", title)
-	describeFields(b, "  ", body)
+	describeFields(b, "  ", fields)
 }
 
 // describeFields writes one entry for each field, those of nested blocks and objects indented below theirs.
-func describeFields(b *strings.Builder, indent string, body *schema.Body) {
-	for _, f := range append(body.Fields(), body.Blocks()...) {
+func describeFields(b *strings.Builder, indent string, fields []*schema.Field) {
+	for _, f := range fields {
 		fmt.Fprintf(b, "%s%s  (%s)\n%s    %s\n", indent, f.Written(), strings.Join(notes(f), ", "), indent, f.Doc)
 		if f.Body != nil {
-			describeFields(b, indent+"    ", f.Body)
+			describeFields(b, indent+"    ", fieldsOf(f.Body))
 		}
 	}
 }

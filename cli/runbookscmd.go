@@ -35,14 +35,15 @@ a runbook of your own.
 	args := &cobra.Command{
 		Use: "args NAME", Short: "List a runbook's arguments, the usual ones first",
 		Long: long(`Lists the arguments of a built-in runbook or of one of the site: the required ones, the usual ones, then
-the others by topic. On a terminal, a long list only names those others; -v describes them too.`, exitOK),
+the others by topic. On a terminal, a long list only names those others; -v describes them too, and adds
+the old override arguments.`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error { return runRunbooksArgs(cmd.Context(), a, o, args[0]) },
 	}
 	show := &cobra.Command{
 		Use: "show NAME", Short: "Print the source of a built-in runbook",
 		Long: long(`Prints the source of a built-in runbook. Copy it into your site to change it. For its arguments
-alone, use "pxrun runbooks args NAME".`, exitOK),
+alone, use "pxrun runbooks args NAME". -v includes the old override arguments.`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return stock.Names(), cobra.ShellCompDirectiveNoFileComp
@@ -145,6 +146,9 @@ func runRunbooksShow(a *app, name string) error {
 	}
 	if a.global.json {
 		return report.WriteObject(a.Out, stockObject{"runbook", name, stock.Description(name), string(text), true, false, nil})
+	}
+	if a.global.verbose == 0 {
+		text = withoutOldArguments(name, text)
 	}
 	_, err := fmt.Fprintln(a.Out, strings.TrimSpace(string(text)))
 	return err

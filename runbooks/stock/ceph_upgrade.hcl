@@ -12,7 +12,7 @@ runbook "ceph_upgrade" {
     type        = list(string)
     default     = []
     description = "Ceph health checks to ignore"
-    group       = "Overrides"
+    group       = "Old overrides"
   }
   argument "allow_removals" {
     type        = list(string)

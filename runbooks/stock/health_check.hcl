@@ -7,6 +7,7 @@ runbook "health_check" {
     type        = list(string)
     default     = []
     description = "Checks that only warn"
+    group       = "Old overrides"
   }
 
   task "health" "cluster" {

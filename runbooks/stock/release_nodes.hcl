@@ -7,11 +7,13 @@ runbook "release_nodes" {
     type        = list(string)
     default     = []
     description = "Checks of node_healthy to ignore"
+    group       = "Old overrides"
   }
   argument "allow_failed" {
     type        = list(string)
     default     = []
     description = "Failed units to ignore; * is a wildcard"
+    group       = "Old overrides"
   }
   arguments "rolling_upgrade" "may_stop" {}
 

@@ -231,20 +231,20 @@ runbook "rolling_upgrade" {
     type        = list(string)
     default     = []
     description = "Incidents, by name, that do not stop the update"
-    group       = "Overrides"
+    group       = "Old overrides"
   }
   argument "ceph_accept" {
     type        = list(string)
     default     = []
     description = "Ceph health checks to ignore"
-    group       = "Overrides"
+    group       = "Old overrides"
   }
   argument "tolerate" {
     type        = list(string)
     default     = []
     description = "Nodes that may be down or in maintenance during the run"
     choices     = cluster.nodes
-    group       = "Overrides"
+    group       = "Old overrides"
   }
   argument "allow_quorum_loss" {
     type        = bool
@@ -256,19 +256,19 @@ runbook "rolling_upgrade" {
     type        = list(string)
     default     = []
     description = "Gates to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network, cannot_start"
-    group       = "Overrides"
+    group       = "Old overrides"
   }
   argument "decided" {
     type        = map(string)
     default     = {}
     description = "Findings about a node's next boot to accept, by name, each with a reason"
-    group       = "Overrides"
+    group       = "Old overrides"
   }
   argument "ignore_preflight" {
     type        = list(string)
     default     = []
     description = "Preflight checks that only warn"
-    group       = "Overrides"
+    group       = "Old overrides"
   }
   argument "max_nodes" {
     type        = number
@@ -286,19 +286,19 @@ runbook "rolling_upgrade" {
     type        = list(string)
     default     = []
     description = "Checks of node_healthy to ignore"
-    group       = "Overrides"
+    group       = "Old overrides"
   }
   argument "allow_failed" {
     type        = list(string)
     default     = []
     description = "Failed units to ignore; * is a wildcard"
-    group       = "Overrides"
+    group       = "Old overrides"
   }
   argument "ignore_findings" {
     type        = list(string)
     default     = []
     description = "Checks to ignore in the final health check"
-    group       = "Overrides"
+    group       = "Old overrides"
   }
   argument "may_stop" {
     type        = list(string)

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/topic"
 	"github.com/pxrun/pxrun/internal/base/docwidth"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
 const header = "<!-- Generated from the declarations of the modules; do not edit. Run: make docs -->\n"
@@ -57,12 +58,27 @@ func page(m module.Module) string {
 	if spec.Risk != module.RiskNone {
 		fmt.Fprintf(&b, " Its changes can be %s.", spec.Risk)
 	}
-	fmt.Fprintf(&b, "\n\n%s\n\n## Arguments\n\n%s", topic.Page(spec.Doc), asLists(m.Args().Markdown()))
+	fmt.Fprintf(&b, "\n\n%s\n\n## Arguments\n\n%s", topic.Page(spec.Doc), asLists(currentArguments(m)))
 	b.WriteString("\nThe arguments that every task has (`hosts`, `when`, `timeout` and others) are in [the language](../language.md).\n")
 	if outputs := m.Outputs(); len(outputs.Fields()) > 0 {
 		fmt.Fprintf(&b, "\n## Outputs\n\nIn `task.<name>.results[<host>]` of later tasks:\n\n%s", outputs.OutputsMarkdown())
 	}
 	return b.String()
+}
+
+// currentArguments is the table of a module's arguments without the old overrides.
+func currentArguments(m module.Module) string {
+	table := m.Args().Markdown()
+	hint := ""
+	for _, f := range m.Args().Fields() {
+		if checks.IsOldArgument(m.Spec().Name, f.Name) {
+			before, row, _ := strings.Cut(table, "| `"+f.Name+"` |")
+			_, after, _ := strings.Cut(row, "\n")
+			table = before + after
+			hint = "\n`pxrun modules show " + m.Spec().Name + " -v` also lists the old override arguments.\n"
+		}
+	}
+	return table + hint
 }
 
 // asLists rewrites tables of arguments as lists: many descriptions are too long for a row, which cannot be wrapped.
