@@ -91,7 +91,7 @@ func (o *runOptions) applyRequest(a *app, cmd *cobra.Command, args []string) (r 
 	if a.labByVariable && !saved.Lab {
 		return r, invalid("%s was planned on the real hosts, which --lab does not reach", args[0])
 	}
-	for _, flag := range []string{"cluster", "limit", "tags", "skip-tags", "only"} {
+	for _, flag := range []string{"cluster", "limit", "tags", "skip-tags", "only", "accept"} {
 		if cmd.Flags().Changed(flag) {
 			return r, invalid("--%s is part of the saved plan and cannot be given with it", flag)
 		}

@@ -42,6 +42,7 @@ For guest policies and other arguments, see "pxrun runbooks args maintenance".
 	o.site.flags(f)
 	o.network.flags(f)
 	o.argFlag(f)
+	acceptFlag(f, &o.Accept)
 	detach.flags(f)
 	f.StringVar(&notifyAfter, "notify-after", "", "notify each time the node has been out for this `DURATION` (default 4h; 0s is never)")
 	f.BoolVar(&o.AutoApprove, "auto-approve", false, "drain without asking; the end of the work must still be confirmed")

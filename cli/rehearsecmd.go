@@ -89,6 +89,7 @@ Each cluster is rehearsed on a copy of its own, one after the other.
 	f := cmd.Flags()
 	o.source.flags(f)
 	o.run.onlyFlag(f)
+	acceptFlag(f, &o.run.Accept)
 	clusterFlag(f, &o.run.split.Clusters)
 	f.StringVar(&o.file, "snapshot", "", "read the cluster from this snapshot `FILE`")
 	f.StringArrayVar(&o.run.Arguments, "arg", nil, "set an argument of the runbook: `NAME=VALUE`; may be given more than once")

@@ -45,6 +45,7 @@ scripts and secrets from the site. If you have done that work by hand, --forget 
 	f := cmd.Flags()
 	o.site.flags(f)
 	o.network.flags(f)
+	acceptFlag(f, &o.Accept)
 	f.BoolVar(&all, "all", false, "revert everything that is listed")
 	f.StringSliceVar(&unfinished, "allow-unfinished", nil, "return these `HOSTS` to service although an installation on them has not finished")
 	f.BoolVar(&forget, "forget", false, "take what hooks and scripts have left off the list, and revert nothing")

@@ -13,7 +13,7 @@ func newResumeCommand(a *app) *cobra.Command {
 		Use: "resume [RUN]", Short: "Continue an interrupted or failed run",
 		Long: long(`Continues RUN (an id, or its beginning or end), or else the last unfinished run. A run that ended before its first task must be
 named. If several are unfinished, resume asks which; with --auto-approve it takes the newest. --arg changes an argument of the
-runbook for the rest of the run.
+runbook for the rest of the run, and --accept adds to the problems that the run accepts.
 
 The journal says what was to be done, and the hosts are read again, so completed work is not repeated. This works after an
 interrupt, a failure, a crash and kill -9. The plan is shown and approved as with apply.
@@ -47,6 +47,7 @@ Sensitive variables and arguments are not recorded. resume asks for them, or tak
 	o.recordFlags(f)
 	f.StringVar(&o.Script.File, "script", "", "where the run's Lua runbook is on this machine: a `FILE`")
 	f.StringArrayVar(&o.Arguments, "arg", nil, "change an argument of the runbook: `NAME=VALUE`; may be given more than once")
+	acceptFlag(f, &o.Accept)
 	f.BoolVar(&o.AutoApprove, "auto-approve", false, "continue without asking")
 	f.BoolVar(&o.AcceptChanges, "accept-changes", false, "with --auto-approve: continue although the site has changed since the approval")
 	f.IntVar(&o.Parallelism, "parallelism", 32, "how many hosts are worked on at once")

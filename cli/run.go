@@ -56,6 +56,7 @@ func (o *runOptions) scriptFlags(f *pflag.FlagSet) {
 	o.site.flags(f)
 	o.network.flags(f)
 	o.limitFlag(f)
+	acceptFlag(f, &o.Accept)
 	f.StringVar(&o.Script.Cluster, "cluster", "", "the cluster to work on, if the site has more than one")
 	f.BoolVar(&o.Script.HTTP, "http", false, "allow HTTP requests")
 }

@@ -55,7 +55,7 @@ func (a *app) withOpened(open opener, o *runOptions, body scheduling) func(*cobr
 }
 
 func newSchedulePlanCommand(a *app, o *runOptions) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use: "plan NAME", Short: "Show what a schedule would change", Args: checked(cobra.ExactArgs(1)),
 		Long: long(`Shows the plan of a schedule's runbook, with its cluster and arguments. Nothing is changed.`, exitOK, exitFailed, exitUnreachable, exitRefused, exitInterrupted),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
@@ -80,6 +80,9 @@ func newSchedulePlanCommand(a *app, o *runOptions) *cobra.Command {
 			return exitWith(plan.ExitCode(false))
 		}),
 	}
+	o.argFlag(cmd.Flags())
+	acceptFlag(cmd.Flags(), &o.Accept)
+	return cmd
 }
 
 func newScheduleRunCommand(a *app, o *runOptions) *cobra.Command {
@@ -98,6 +101,7 @@ also if you then answer no.`, exitOK, exitFailed, exitUnreachable, exitPartly, e
 	}
 	cmd.Flags().BoolVar(&o.AutoApprove, "auto-approve", false, "run without asking")
 	o.argFlag(cmd.Flags())
+	acceptFlag(cmd.Flags(), &o.Accept)
 	cmd.Flags().BoolVar(&force, "force", false, "run despite a blackout, a pause, an after block or the waves")
 	return cmd
 }

@@ -154,11 +154,11 @@ func (t *target) Situation() module.Situation {
 // AcceptPolicy implements accept.Informed.
 func (t *target) AcceptPolicy() checks.Policy {
 	if c := t.Cluster(); c != nil {
-		policy := checks.PolicyOf(t.e.cfg.Accepted, c.Name)
+		policy := checks.PolicyOf(t.e.cfg.Accepted, c.Name).Observed(t.e.accepted.noteMatch)
 		for _, o := range t.b.offline {
 			policy = policy.Skipping(o.name, o.excuse)
 		}
 		return policy
 	}
-	return checks.PolicyOf(t.e.cfg.Accepted, t.Host().Cluster)
+	return checks.PolicyOf(t.e.cfg.Accepted, t.Host().Cluster).Observed(t.e.accepted.noteMatch)
 }

@@ -46,6 +46,7 @@ func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary
 		r.saveStates(ctx)
 	}
 	status, err = r.rollback.completeSummary(&s, status, err)
+	s.Remedy = e.remedyOfRun(s, status, err)
 	told := e.end(ctx, event.RunDone{Status: status, Summary: s, Reason: endReason(err), Duration: e.cfg.Clock.Now().Sub(start)})
 	return s, errors.Join(err, told)
 }

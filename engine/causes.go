@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"strings"
@@ -31,6 +32,10 @@ func (c causes) follow(step string, hosts []HostPlan) {
 				first = earlier
 			}
 		}
+		for _, r := range h.Refused { // a later task may see the same without knowing its name
+			seen := cmp.Or(r.Host, h.Host) + "\x00" + r.Saw
+			c[seen] = cmp.Or(c[seen], step)
+		}
 		if all && first != "" {
 			h.Follows = first
 			h.Error = prose.NotPlanned + fmt.Sprintf("task %q %s", path.Base(first), followed(h.status()))
@@ -60,6 +65,9 @@ func causesOf(h *HostPlan) []string {
 			seen = r.Error()
 		}
 		keys[i] = host + "\x00" + seen
+		if r.Problem != "" { // a task that offers another override, or none, has more to say
+			keys[i] = r.Problem + "\x00" + r.Override
+		}
 	}
 	return keys
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -57,6 +58,8 @@ type Config struct {
 	Tags, SkipTags []string
 	// Accepted are the known problems that do not stop this run.
 	Accepted []checks.Acceptance
+	// Invocation words the remedy for refusals.
+	Invocation remedy.Invocation
 	// BeginBy ends the time for rolling blocks: a host that would not be through by then is not begun. The zero time sets no limit.
 	BeginBy time.Time
 	// Began is when the command began, on Clock. Default: when the engine was made.

@@ -25,6 +25,7 @@ type Engine struct {
 	rollbacks rollbackLog
 	packages  packageTerms
 	outside   outsideLog
+	accepted  acceptedLog
 
 	asking chan struct{} // one question at a time: see attend
 
@@ -88,6 +89,10 @@ func (e *Engine) end(ctx context.Context, done event.RunDone) error {
 	e.ended = true
 	if e.handingOver() && done.Status == event.Cancelled {
 		return e.handOver(ctx)
+	}
+	done.Summary.Accepted = e.accepted.list()
+	if done.Status != event.Cancelled {
+		e.warnOfUnmatched(ctx)
 	}
 	if err := e.cfg.Bus.Emit(ctx, "", "", done); err != nil {
 		return &UnrecordedError{err}

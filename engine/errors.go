@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -19,6 +20,8 @@ import (
 type BlockedError struct {
 	Status   event.Status // the worst
 	Failures []string
+
+	remedy *remedy.Remedy // of the plan
 }
 
 func (e *BlockedError) Error() string {

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 )
 
@@ -35,6 +36,10 @@ type Plan struct {
 	Undeclared []rights.Right `json:"undeclared_access,omitempty"`
 	// Offline are the nodes that are skipped because they are off.
 	Offline []offline.Skipped `json:"offline,omitempty"`
+	// Accepted are the problems that were found and excused, each once.
+	Accepted []module.Reading `json:"accepted,omitempty"`
+	// Remedy gets past the refusals; nil if none has an override for it.
+	Remedy *remedy.Remedy `json:"remedy,omitempty"`
 	// Partial is nil unless the plan is for a part of its runbook: see Runbook.Only.
 	Partial *event.Partial `json:"partial,omitempty"`
 	// Script says that it is the preview of a script. Incomplete are the places from which its run may go another way.
@@ -167,7 +172,7 @@ func (p *Plan) Empty() bool {
 // Blocked says why the plan must not be performed; nil if nothing stands against it. Hosts of tasks that say
 // on_failure = "continue" do not block: they are left out.
 func (p *Plan) Blocked() error {
-	b := &BlockedError{}
+	b := &BlockedError{remedy: p.Remedy}
 	var followers []string
 	for _, t := range p.Tasks {
 		for _, h := range t.Hosts {

@@ -49,6 +49,7 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	p.nameTwins(ctx)
 	p.closeSetbacks()
 	p.plan.Findings, p.plan.Partial = b.listFindings(), b.partial(p.plan.changing())
+	e.addRemedy(p.plan)
 	problems = diag.Sort(append(problems, p.problems...))
 	if ctx.Err() != nil {
 		e.finishPlan(ctx, nil, start)
@@ -401,6 +402,9 @@ func (e *Engine) finishPlan(ctx context.Context, p *Plan, start time.Time) {
 		done.Status, done.Summary.Findings, done.Summary.Partial = event.OK, p.Findings, p.Partial
 		done.Summary.Offline = p.Offline
 		done.Summary.Incomplete = p.Incomplete
+		if done.Summary.Remedy = p.Remedy; p.Blocked() != nil {
+			done.Summary.Refused, _ = p.obstacles()
+		}
 		for _, t := range p.Tasks {
 			for _, h := range t.Hosts {
 				done.Status = worse(done.Status, h.status())

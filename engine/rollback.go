@@ -13,6 +13,8 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -259,6 +261,7 @@ func (e *Engine) rollbackFlags() (flags string) {
 	if rb.Cluster != nil && len(rb.Site.Clusters) > 1 {
 		flags = " --cluster " + rb.Cluster.Name
 	}
+	flags += remedy.Flags(permit.AcceptFlag, e.cfg.Invocation.Accept)
 	return flags + cmp.Or(lists.Map(RollingBlocks(rb.Steps), func(b *Rolling) string { return b.RollbackFlags })...)
 }
 

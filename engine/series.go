@@ -414,6 +414,7 @@ func (s *Series) End(ctx context.Context, failed error) (event.Summary, error) {
 			}
 		}
 	}
+	sum.Remedy = s.e.remedyOfRun(sum, status, err)
 	told := s.e.end(ctx, event.RunDone{Status: status, Summary: sum, Reason: endReason(err), Duration: s.e.cfg.Clock.Now().Sub(s.began)})
 	return sum, errors.Join(err, told)
 }

@@ -21,6 +21,7 @@ func (e *Engine) Preview(ctx context.Context, rb *Runbook) *Series {
 // EndPreview ends a preview with the plan that was made of it. It returns ErrInterrupted if that is not whole.
 func (s *Series) EndPreview(ctx context.Context, p *Plan) error {
 	s.close()
+	s.e.addRemedy(p)
 	if s.stop.stopped() != nil || ctx.Err() != nil {
 		s.e.finishPlan(ctx, nil, s.began)
 		return ErrInterrupted

@@ -178,6 +178,7 @@ func (t *target) Record(host string, r module.Record) {
 		return
 	}
 	t.e.censuses.add(r)
+	t.e.accepted.add(r)
 	t.e.rollbacks.add(host, r)
 	if reading, ok := r.(module.Reading); ok && t.gates != nil && (reading.Took > 0 || reading.Gate == "") {
 		t.gates.add(GatePlan{Reading: reading})

@@ -2,11 +2,13 @@ package runbooks
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
@@ -14,14 +16,42 @@ var acceptSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "rea
 
 func (l *loader) loadAcceptances() {
 	for _, b := range l.decls.accepts {
-		l.accepted = append(l.accepted, l.loadAcceptance(b))
+		a := l.loadAcceptance(b)
+		same := func(other checks.Acceptance) bool { return other.Name == a.Name && other.Cluster == a.Cluster }
+		if first, found := lists.Find(l.accepted, same); found { // no error: a pasted remedy may renew one that has expired
+			detail := fmt.Sprintf("%q is also accepted at %s. Remove one of the two blocks.", a.Name, first.Place)
+			l.report(diag.Warning("Problem accepted twice", detail, b.LabelRanges[0]))
+		}
+		l.checkAcceptedNode(a, b.LabelRanges[0])
+		l.accepted = append(l.accepted, a)
+	}
+}
+
+// checkAcceptedNode warns of a name whose node the site lacks.
+func (l *loader) checkAcceptedNode(a checks.Acceptance, at hcl.Range) {
+	node := checks.NodeOf(a.Name)
+	if node == "" || l.site == nil {
+		return
+	}
+	var known []string
+	for _, h := range l.site.Hosts {
+		if a.Cluster == "" || h.Cluster == a.Cluster {
+			known = append(known, h.Name)
+		}
+	}
+	owner := "The site"
+	if a.Cluster != "" {
+		owner = fmt.Sprintf("The cluster %q", a.Cluster)
+	}
+	if !slices.Contains(known, node) {
+		l.report(diag.Warning(diag.Unknown("node"), fmt.Sprintf("%s has no node %q.%s", owner, node, suggestion(node, known)), at))
 	}
 }
 
 func (l *loader) loadAcceptance(b *hcl.Block) checks.Acceptance {
 	accepted := checks.Acceptance{Name: b.Labels[0], Place: place(b.DefRange)}
 	if err := checks.Validate(accepted.Name); err != nil {
-		l.report(diag.Error("Invalid problem name", err.Error(), b.LabelRanges[0]))
+		l.report(diag.Error("Invalid problem name", sentence(err.Error()), b.LabelRanges[0]))
 	}
 	content, diags := contentOf(b, acceptSchema)
 	l.report(diags)

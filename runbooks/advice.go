@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/prose"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -171,16 +172,16 @@ func outOfComments(text string) string {
 	return flags + "\n" + outOfComments(comment[end+1:])
 }
 
-// guestPolicies are the values that give a choice its kind.
-var guestPolicies = []string{"restart_container", "migrate_with_disks", "shutdown", "leave"}
-
 // choices offers each setting of a refusal that an argument of the outermost runbook can make.
 func (a advice) choices(r *module.Refusal) []module.Choice {
 	a.flags = false
-	return append(a.choicesIn(r.Fix, prose.Settings(r.Fix), false), a.choicesIn(r.Override, settingsOf(r), true)...)
+	override, _ := permit.Of(r) // a mere text has no settings, so no remedy uses it
+	settable := func(attribute string) bool { return outermost(a.passed, a.arguments[attribute]) != "" }
+	preferred := remedy.Prefer(override.Settings(), settable)
+	return append(a.choicesIn(r.Fix, prose.Settings(r.Fix), nil, false), a.choicesIn(r.Override, settingsOf(r), preferred, true)...)
 }
 
-func (a advice) choicesIn(advised string, settings []permit.Setting, overrides bool) []module.Choice {
+func (a advice) choicesIn(advised string, settings, preferred []permit.Setting, overrides bool) []module.Choice {
 	if advised == "" {
 		return nil
 	}
@@ -188,7 +189,8 @@ func (a advice) choicesIn(advised string, settings []permit.Setting, overrides b
 	for _, s := range a.own(settings) {
 		argument := a.arguments[s.Attribute]
 		c := module.Choice{Text: outermost(a.passed, argument), Override: overrides, Kind: s.Attribute}
-		if slices.Contains(guestPolicies, s.Word) {
+		c.Preferred = slices.Contains(preferred, s)
+		if remedy.IsGuestPolicy(s.Word) {
 			c.Kind = s.Word
 		}
 		if c.Text != "" {

@@ -89,6 +89,6 @@ func TestAnOverrideThatIsAValueIsNotParsed(t *testing.T) {
 		a.rewriteOverride(r))
 	require.Equal(t, []module.Choice{
 		{Text: "erase", Override: true, Arguments: "erase=new", Kind: "wipe"},
-		{Text: "policies", Override: true, Arguments: `policies={ "100" = "leave" }`, Kind: "leave"},
+		{Text: "policies", Override: true, Arguments: `policies={ "100" = "leave" }`, Kind: "leave", Preferred: true},
 	}, a.choices(r)[1:])
 }

@@ -3,8 +3,10 @@ package runbooks
 import (
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
@@ -80,4 +82,16 @@ func (d *Document) ArgumentsWithDefaults(runbook string) []Argument {
 func (d *Document) SetsDefault(runbook, argument string) bool {
 	_, set := d.defaults[runbook][argument]
 	return set
+}
+
+// TakesDefaults reports whether a defaults block can set the arguments of a runbook, and whether the site has that block.
+func (d *Document) TakesDefaults(runbook string) (can, has bool) {
+	can = slices.Contains(stockNames(), runbook)
+	for _, part := range d.parts()["runbook."+runbook] {
+		if b, ok := part.(*hclsyntax.Block); ok {
+			can = can && b.Type != "runbook"
+			has = has || b.Type == "defaults"
+		}
+	}
+	return can, has
 }

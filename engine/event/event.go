@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
@@ -339,6 +340,10 @@ type Summary struct {
 	Undeclared []rights.Right `json:"undeclared_access,omitempty"`
 	// Refused are the refusals that kept work from being done. Their texts are also among the errors and reasons.
 	Refused module.Refusals `json:"refused,omitempty"`
+	// Accepted are the problems that were found and excused, each once.
+	Accepted []module.Reading `json:"accepted,omitempty"`
+	// Remedy gets past the refusals; nil if none has an override for it.
+	Remedy *remedy.Remedy `json:"remedy,omitempty"`
 	// Incomplete are the places from which a script may go another way than its plan. Only plans have them.
 	Incomplete []preview.Gap `json:"incomplete,omitempty"`
 	// Rollback is nil unless the run has failed after an upgrade that can be taken back, or has tried that itself.

@@ -91,10 +91,7 @@ func redactBody(body Body, redact func(string) string) Body {
 		b.Error = redact(b.Error)
 		return b
 	case module.Reading:
-		b.Saw, b.Want = redact(b.Saw), redact(b.Want)
-		b.Gate, b.Override = redact(b.Gate), redact(b.Override)
-		b.Problem = redact(b.Problem)
-		return b
+		return redactReading(b, redact)
 	case module.KeptFile:
 		b.Path, b.New = redact(b.Path), redact(b.New)
 		return b
@@ -150,6 +147,11 @@ func (s Summary) redacted(redact func(string) string) Summary {
 		s.Incomplete[i].File = redact(gap.File)
 		s.Incomplete[i].Why = redact(gap.Why)
 	}
+	s.Remedy = s.Remedy.Map(redact)
+	s.Accepted = slices.Clone(s.Accepted)
+	for i, r := range s.Accepted {
+		s.Accepted[i] = redactReading(r, redact)
+	}
 	s.Refused = slices.Clone(s.Refused)
 	for i, r := range s.Refused {
 		s.Refused[i] = redactRefusal(*r, redact)
@@ -190,13 +192,20 @@ func redactRollback(r takeback.Report, redact func(string) string) takeback.Repo
 	return r
 }
 
+func redactReading(r module.Reading, redact func(string) string) module.Reading {
+	for _, text := range []*string{&r.Gate, &r.Saw, &r.Want, &r.Override, &r.Problem} {
+		*text = redact(*text)
+	}
+	return r
+}
+
 func redactRefusal(r module.Refusal, redact func(string) string) *module.Refusal {
 	texts := []*string{&r.Gate, &r.Saw, &r.Want, &r.Look, &r.Fix, &r.Override, &r.Decision, &r.Guest, &r.Problem}
 	r.Permission = nil // it repeats Override
 	if r.Choices != nil {
 		choices := slices.Clone(*r.Choices)
 		for i := range choices {
-			texts = append(texts, &choices[i].Text, &choices[i].Arguments, &choices[i].Kind, &choices[i].Accept)
+			texts = append(texts, &choices[i].Text, &choices[i].Arguments, &choices[i].Kind)
 		}
 		r.Choices = &choices
 	}

@@ -38,8 +38,8 @@ type Choice struct {
 	// else the attribute of the module.
 	Arguments string `json:"arguments,omitempty"`
 	Kind      string `json:"kind,omitempty"`
-	// Accept is the name of a problem that the choice accepts.
-	Accept string `json:"accept,omitempty"`
+	// Preferred says that the choice is part of the remedy of its plan or run.
+	Preferred bool `json:"preferred,omitempty"`
 }
 
 // MarshalJSON repeats Fix in an empty "override", where existing programs look for the way to continue.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/wayback"
@@ -94,11 +95,7 @@ func refreshLists(ctx context.Context, t module.Target, host, gate string) error
 	r, err := apt.Refresh(ctx, t, host)
 	if err != nil {
 		if uris := unauthorized(string(r.Stdout) + "\n" + string(r.Stderr)); len(uris) > 0 {
-			return &module.Refusal{
-				Host: host, Gate: gate, Saw: "401 Unauthorized from " + strings.Join(uris, ", ") + ": the node has no valid subscription for it",
-				Want: "repositories that answer", Look: "apt-get update; pvesubscription get",
-				Fix: "enter a subscription, or enable repositories that need none with the module repository: " + free(uris),
-			}
+			return refuseUnauthorized(host, gate, uris)
 		}
 		return fmt.Errorf("refresh the package lists: %w", err)
 	}
@@ -166,6 +163,25 @@ func free(uris []string) string {
 		}
 	}
 	return strings.Join(args, ", ")
+}
+
+// refuseUnauthorized blames the subscription only for Proxmox's enterprise repositories.
+func refuseUnauthorized(host, gate string, uris []string) *module.Refusal {
+	r := &module.Refusal{Host: host, Gate: gate, Want: "repositories that answer", Look: "apt-get update"}
+	isPaid := func(uri string) bool { return strings.Contains(uri, "enterprise.proxmox.com") }
+	var saw, fix []string
+	if paid := lists.Filter(uris, isPaid); len(paid) > 0 {
+		r.Look += "; pvesubscription get"
+		saw = append(saw, strings.Join(paid, ", ")+": the node has no valid subscription for it")
+		fix = append(fix, "enter a subscription, or enable repositories that need none with the module repository: "+free(paid))
+	}
+	if others := strings.Join(slices.DeleteFunc(slices.Clone(uris), isPaid), ", "); others != "" {
+		saw = append(saw, others+": the credentials are missing or wrong")
+		fix = append(fix, "correct the credentials for "+others+" in /etc/apt/auth.conf.d, or disable that repository")
+	}
+	r.Saw = "401 Unauthorized from " + strings.Join(saw, "; and from ")
+	r.Fix = strings.Join(fix, "; and ")
+	return r
 }
 
 // unauthorized are the repositories that answered 401.

@@ -100,6 +100,7 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		return stateError(err)
 	}
 	if err := run.Update(func(m *journal.Meta) {
+		m.Accept = s.req.Accept
 		if s.req.Script.File == "" {
 			m.Arguments, m.Withheld, m.Sources = s.publicArguments(), s.withheld(), s.doc.Sources(s.book, m.ID)
 		}

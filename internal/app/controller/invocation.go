@@ -15,6 +15,8 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/lua"
 )
 
@@ -85,6 +87,7 @@ func localized(m journal.Meta, local *journal.Meta, files []string) journal.Meta
 	known := cmp.Or(local, &journal.Meta{})
 	root, out := siteRoot(files), m
 	out.Files, out.Folder, out.VarFiles, out.Vars, out.Unconfirmed = files, "", nil, map[string]string{}, nil
+	out.Accept = lists.Filter(m.Accept, func(name string) bool { return checks.Validate(name) == nil })
 	doubt := func(flag, value string) {
 		out.Unconfirmed = append(out.Unconfirmed, flag+shellescape.StripUnsafe(value))
 	}

@@ -25,6 +25,8 @@ type Request struct {
 	Vars, Arguments []string
 	// ArgumentsInFile says that Arguments come from a schedule or a script, not from --arg.
 	ArgumentsInFile bool `json:"-"`
+	// ArgumentsOf names the schedule whose arguments come first in Arguments. Unlike Schedule, a plan has it too.
+	ArgumentsOf string `json:"-"`
 	// SpareArguments are used when resuming, for arguments that the record withholds or cannot be trusted with.
 	SpareArguments []string
 	// Unsaved are texts that an editor has not written yet, by path.
@@ -111,10 +113,11 @@ func (r Request) Paths() []string {
 	return paths
 }
 
-// onSite puts the files and variables of a recorded run before those of r.
+// onSite puts the files, variables and accepted problems of a recorded run before those of r.
 func (r Request) onSite(m journal.Meta) Request {
 	vars := lists.Map(slices.Sorted(maps.Keys(m.Vars)), func(name string) string { return name + "=" + m.Vars[name] })
 	r.Files, r.VarFiles, r.Vars, r.Lab = slices.Concat(m.Files, r.Files), slices.Concat(m.VarFiles, r.VarFiles), append(vars, r.Vars...), m.Lab
+	r.Accept = lists.AppendNew(slices.Clone(m.Accept), r.Accept...)
 	return r
 }
 
@@ -155,7 +158,7 @@ func (s *session) meta(command string) (journal.Meta, error) {
 	m := journal.Meta{
 		Command: command, Schedule: s.req.Schedule, Files: files, Folder: folder, Runbook: s.book.Name, VarFiles: varFiles, Limit: s.req.Limit, Tags: s.req.Tags,
 		SkipTags: s.req.SkipTags, Arguments: s.publicArguments(), Withheld: s.withheld(), Version: s.c.Version, Controller: s.c.Owner, Lab: s.req.Lab, Vars: map[string]string{},
-		Only: s.req.Only,
+		Only: s.req.Only, Accept: s.req.Accept,
 	}
 	if m.Urgent = s.urgent; s.book.Cluster != nil {
 		m.Cluster = s.book.Cluster.Name

@@ -204,6 +204,9 @@ func (s *session) noteResumption(run *journal.Run) error {
 	resumed := journal.Resumption{At: s.c.Now(), Controller: s.c.Owner, Schedule: s.req.Schedule, Automatic: s.req.Takeover}
 	return run.Update(func(m *journal.Meta) {
 		m.Resumed = append(slices.Clone(m.Resumed), resumed)
+		if s.req.Script.Stepwise { // other runs record them when their plan is approved
+			m.Accept = s.req.Accept
+		}
 		if m.HandedOver = nil; m.Remote == nil {
 			return
 		}

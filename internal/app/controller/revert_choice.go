@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/inventory"
 )
 
@@ -91,7 +92,7 @@ func (o Selection) concerned(store *journal.Store, site *inventory.Site, chosen 
 
 // releasePart is what is to be reverted on one site.
 type releasePart struct {
-	site   journal.Meta // only what sameSite compares
+	site   journal.Meta // only what sameSite compares, and what its runs accept
 	chosen []event.Pending
 }
 
@@ -113,6 +114,7 @@ func (c *Controller) releaseParts(store *journal.Store, req Request, o Selection
 			i, parts = len(parts), append(parts, releasePart{site: site})
 		}
 		parts[i].chosen = slices.Concat(pending, parts[i].chosen)
+		parts[i].site.Accept = lists.AppendNew(parts[i].site.Accept, r.Accept...)
 	}
 	byID := map[string]journal.Info{}
 	for _, r := range runs {

@@ -26,9 +26,20 @@ func (s *session) sensitiveArgument(arg string) bool {
 	return s.doc.SensitiveArgument(s.book.Name, assignedName(arg)) || secret.HasKey(arg)
 }
 
-// describe is a line with the flags that a plan was made with; "" if there were none. Values of variables are left out.
+// describe is a line with the flags that a plan was made with; "" if there were none.
 func (p SavedPlan) describe() string {
-	var words []string
+	words := p.flags()
+	if len(words) == 0 {
+		return ""
+	}
+	return "Planned with: " + strings.Join(words, " ") + "\n"
+}
+
+// flags are quoted for a shell. Values of variables are left out.
+func (p SavedPlan) flags() (words []string) {
+	for _, name := range p.Accept {
+		words = append(words, "--accept", shellescape.Quote(name))
+	}
 	for _, arg := range p.Args {
 		words = append(words, "--arg", shellescape.Quote(arg))
 	}
@@ -40,7 +51,7 @@ func (p SavedPlan) describe() string {
 	}
 	selection := func(flag string, names []string) {
 		if len(names) > 0 {
-			words = append(words, flag, strings.Join(names, ","))
+			words = append(words, flag, shellescape.Quote(strings.Join(names, ",")))
 		}
 	}
 	selection("--cluster", strings.Fields(p.Cluster))
@@ -53,10 +64,7 @@ func (p SavedPlan) describe() string {
 	if p.Lab {
 		words = append(words, "--lab")
 	}
-	if len(words) == 0 {
-		return ""
-	}
-	return "Planned with: " + strings.Join(words, " ") + "\n"
+	return words
 }
 
 // applyWords are what follows "pxrun apply" for a plan saved to file, with placeholders for the sensitive values that it lacks.

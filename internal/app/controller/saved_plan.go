@@ -35,6 +35,7 @@ type SavedPlan struct {
 	Tags        []string `json:"tags,omitempty"`
 	SkipTags    []string `json:"skip_tags,omitempty"`
 	Only        []string `json:"only,omitempty"`
+	Accept      []string `json:"accept,omitempty"`
 	Lab         bool     `json:"lab,omitempty"`
 	Args        []string `json:"args,omitempty"`
 	Parallelism int      `json:"parallelism,omitempty"`
@@ -53,6 +54,7 @@ func (p *SavedPlan) Request(r Request) Request {
 	r.Saved, r.AutoApprove, r.Runbook, r.Lab = p, true, p.plan.Runbook, r.Lab || p.Lab
 	r.Cluster = cmp.Or(p.Cluster, r.Cluster)
 	r.Files, r.Limit, r.Tags, r.SkipTags, r.Only = p.Paths, p.Limit, p.Tags, p.SkipTags, p.Only
+	r.Accept = p.Accept
 	r.VarFiles, r.Vars, r.Arguments = slices.Concat(p.VarFiles, r.VarFiles), slices.Concat(p.Vars, r.Vars), slices.Concat(p.Args, r.Arguments)
 	return r
 }
@@ -100,6 +102,7 @@ func (s *session) saved(plan *engine.Plan) (*SavedPlan, error) {
 	saved := &SavedPlan{
 		Type: savedPlanType, Cluster: s.req.Cluster, Limit: s.req.Limit, Tags: s.req.Tags, SkipTags: s.req.SkipTags, Only: s.req.Only,
 		Lab: s.req.Lab, Plan: text.Bytes(), Args: s.publicArguments(), Parallelism: s.req.Parallelism, Inputs: s.doc.Inputs(key),
+		Accept: s.req.Accept,
 	}
 	for _, v := range s.req.Vars {
 		if !sensitive(s.doc, v) {

@@ -16,7 +16,6 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/plan/checkout"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/lease"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -211,7 +210,8 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 		cfg.LoggedInByKey = net.LoggedInByKey
 	}
 	cfg.BeginBy = s.req.BeginBy
-	cfg.Accepted = checks.InForce(slices.Concat(s.doc.Acceptances, checks.FromFlags(s.req.Accept)), s.c.Now())
+	cfg.Accepted = s.acceptances()
+	cfg.Invocation = s.describeInvocation(cfg.Command)
 	cfg.Tested = s.req.Tested
 	if s.req.Saved != nil {
 		cfg.Saved = s.req.Saved.plan

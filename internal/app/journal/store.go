@@ -47,6 +47,7 @@ type Meta struct {
 	Tags       []string          `json:"tags,omitempty"`
 	SkipTags   []string          `json:"skip_tags,omitempty"`
 	Only       []string          `json:"only,omitempty"`
+	Accept     []string          `json:"accept,omitempty"`
 	Arguments  []string          `json:"arguments,omitempty"` // of the runbook: NAME=VALUE
 	Version    string            `json:"version,omitempty"`
 	Controller string            `json:"controller,omitempty"` // user@host

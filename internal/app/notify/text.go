@@ -103,7 +103,8 @@ func (t *tracker) ended(b event.RunDone) Message {
 	default:
 		what, lines = "succeeded", []string{"The run succeeded. No action needed."}
 	}
-	return t.message("", what, slices.Concat(lines, capped(t.results), capped(left), capped(chores), t.progress(b))...)
+	accepted := lists.Map(b.Summary.Accepted, report.AcceptedText)
+	return t.message("", what, slices.Concat(lines, capped(t.results), capped(left), capped(chores), capped(accepted), t.progress(b))...)
 }
 
 // stopped explains a run that did not do everything.
@@ -145,12 +146,16 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 	}
 	if situation == "" && t.Command == "apply" && !t.changed && len(t.Past) == 0 {
 		situation = "nothing was changed"
+		if t.countChanges(b) > 0 {
+			situation = "only preparations were made"
+		}
 	}
 	if situation != "" {
 		what, first = what+": "+situation, first+"; "+situation
 	}
 	action, command := t.next(b)
 	lines = append([]string{first + ". " + strings.ToUpper(action[:1]) + action[1:] + ": " + command}, capped(causes)...)
+	lines = slices.Concat(lines, capped(fixes(b.Summary.Refused, causes)), b.Summary.Remedy.Lines())
 	if r := b.Summary.Recovery; r != nil && len(r.Guests) > 0 {
 		lines = append(lines, "Guests: "+strings.Join(r.Counts(), ", ")+".")
 	}
@@ -159,6 +164,36 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 		lines = append(lines, "To revert the temporary changes instead: pxrun release "+t.id+t.SharedFlags)
 	}
 	return what + "; " + action, lines
+}
+
+// fixes has one entry for each problem, with its name and its fix. It does not repeat what the causes say.
+func fixes(refused module.Refusals, causes []string) (entries []string) {
+	named := map[string]bool{}
+	for _, r := range refused {
+		if named[r.Problem] {
+			continue
+		}
+		named[r.Problem] = r.Problem != ""
+		var lines []string
+		saw := gist(cmp.Or(r.Saw, r.Gate))
+		if !slices.ContainsFunc(causes, func(cause string) bool { return strings.HasSuffix(cause, gist(withoutHost(*r))) }) {
+			lines = append(lines, strings.TrimSpace("Problem "+r.Problem)+": "+saw)
+		} else if r.Problem != "" {
+			lines = append(lines, "Problem: "+r.Problem)
+		}
+		if r.Fix != "" {
+			lines = append(lines, "Fix: "+gist(r.Fix))
+		}
+		if len(lines) > 0 {
+			entries = lists.AppendNew(entries, strings.Join(lines, "\n"))
+		}
+	}
+	return entries
+}
+
+func withoutHost(r module.Refusal) string {
+	r.Host = ""
+	return r.Error()
 }
 
 // rolledBack explains a run that has tried to take failed nodes back.
@@ -171,6 +206,7 @@ func (t *tracker) rolledBack(b event.RunDone) (what string, lines []string) {
 		outcome += "; " + situation
 	}
 	lines = []string{"The upgrade failed; " + outcome + ".", "Cause: " + gist(back.Cause)}
+	lines = append(lines, capped(fixes(b.Summary.Refused, []string{gist(back.Cause), gist(back.Problem)}))...)
 	if back.Problem != "" {
 		lines = append(lines, "Still wrong: "+gist(back.Problem))
 	}
@@ -295,14 +331,23 @@ func (t *tracker) leftOut() (chores []chore) {
 	return chores
 }
 
-// progress says how far the run got.
-func (t *tracker) progress(b event.RunDone) (lines []string) {
+// countChanges counts those of all attempts.
+func (t *tracker) countChanges(b event.RunDone) int {
 	changes, _ := outside.Count(b.Summary.Sent)
-	changes += t.earlier.changes
-	var open []string
 	for _, step := range b.Summary.Steps {
 		for _, h := range step.Hosts {
 			changes += len(h.Done)
+		}
+	}
+	return changes + t.earlier.changes
+}
+
+// progress says how far the run got.
+func (t *tracker) progress(b event.RunDone) (lines []string) {
+	changes := t.countChanges(b)
+	var open []string
+	for _, step := range b.Summary.Steps {
+		for _, h := range step.Hosts {
 			if !succeeded(h.Status) && !slices.Contains(t.nodesDone, h.Host) {
 				open = lists.AppendNew(open, h.Host)
 			}

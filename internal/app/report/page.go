@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
@@ -48,27 +49,28 @@ type Page struct {
 	Changes int          `json:"changes"`
 	Damaged int          `json:"damaged_lines,omitempty"`
 
-	OutputRemoved bool          `json:"output_removed,omitempty"`
-	Attempts      []PageAttempt `json:"attempts"`
-	Hosts         []string      `json:"hosts"`
-	Tasks         []PageTask    `json:"tasks"`
-	Cells         []PageCell    `json:"results"`
-	NotDone       []PageNotDone `json:"not_done,omitempty"`
-	Errors        []PageMessage `json:"errors,omitempty"`
-	Warnings      []PageMessage `json:"warnings,omitempty"`
-	Left          []PageLeft    `json:"left,omitempty"`
-	Unknown       []PageMessage `json:"outcome_unknown,omitempty"`
-	Turns         []PageTurn    `json:"turns,omitempty"`
-	Courses       []PageCourse  `json:"courses,omitempty"`
-	Waits         []PageWait    `json:"waits,omitempty"`
-	Spans         []PageSpan    `json:"spans"`
-	Phases        []PagePhase   `json:"phases,omitempty"`
-	Moves         []PageMove    `json:"moves,omitempty"`
-	Guests        []PageGuest   `json:"downtime,omitempty"`
-	Votes         []PageVotes   `json:"votes,omitempty"`
-	Gates         []PageReading `json:"gates,omitempty"`
-	Versions      []PageVersion `json:"versions,omitempty"`
-	Kept          []PageKept    `json:"kept_files,omitempty"`
+	OutputRemoved bool           `json:"output_removed,omitempty"`
+	Attempts      []PageAttempt  `json:"attempts"`
+	Hosts         []string       `json:"hosts"`
+	Tasks         []PageTask     `json:"tasks"`
+	Cells         []PageCell     `json:"results"`
+	NotDone       []PageNotDone  `json:"not_done,omitempty"`
+	Errors        []PageMessage  `json:"errors,omitempty"`
+	Warnings      []PageMessage  `json:"warnings,omitempty"`
+	Left          []PageLeft     `json:"left,omitempty"`
+	Unknown       []PageMessage  `json:"outcome_unknown,omitempty"`
+	Turns         []PageTurn     `json:"turns,omitempty"`
+	Courses       []PageCourse   `json:"courses,omitempty"`
+	Waits         []PageWait     `json:"waits,omitempty"`
+	Spans         []PageSpan     `json:"spans"`
+	Phases        []PagePhase    `json:"phases,omitempty"`
+	Moves         []PageMove     `json:"moves,omitempty"`
+	Guests        []PageGuest    `json:"downtime,omitempty"`
+	Votes         []PageVotes    `json:"votes,omitempty"`
+	Gates         []PageReading  `json:"gates,omitempty"`
+	Remedy        *remedy.Remedy `json:"remedy,omitempty"`
+	Versions      []PageVersion  `json:"versions,omitempty"`
+	Kept          []PageKept     `json:"kept_files,omitempty"`
 
 	changed     map[string]bool // hosts on which something was changed
 	location    *time.Location

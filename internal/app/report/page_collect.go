@@ -88,6 +88,7 @@ func (m *pageMaker) add(e event.Event) {
 	case event.RunDone:
 		now.Status, m.p.Status, m.summary = b.Status, b.Status, b.Summary
 		m.p.elapsed, m.p.refused = m.story.History().Elapsed, b.Summary.Refused
+		m.p.Remedy = b.Summary.Remedy
 		m.p.rollback = b.Summary.Rollback
 		m.p.recovery = b.Summary.Recovery
 		m.settle(e.Time, false)
@@ -121,6 +122,7 @@ func (m *pageMaker) begin(e event.Event, b event.RunStarted) {
 	}
 	m.p.Status, m.p.elapsed, m.p.hurried = "", 0, m.p.hurried || b.Urgent
 	m.p.refused = nil
+	m.p.Remedy = nil
 	m.p.Attempts = append(m.p.Attempts, PageAttempt{Command: b.Command, Began: e.Time})
 	m.p.Runbook = cmp.Or(b.Runbook, m.p.Runbook)
 	m.p.Cluster = cmp.Or(b.Cluster, m.p.Cluster)

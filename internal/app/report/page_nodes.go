@@ -226,7 +226,7 @@ func (p *Page) votesSection() pageSection {
 func (p *Page) overridesSection() pageSection {
 	t := pageTable{Columns: pageColumns("host", "gate", "saw", "wanted", "overridden by", "set by", "at")}
 	for _, r := range p.Gates {
-		if r.Override != "" {
+		if r.Override != "" && r.Problem == "" {
 			t.add(r.Host, r.Gate, pageMarked(r.Saw, "warn"), r.Want, r.Override, r.Who, p.clock(r.At))
 		}
 	}

@@ -22,6 +22,7 @@ type PlanPage struct {
 	Lists      PlanLists
 	Findings   []finding.Finding
 	Undeclared []rights.Right
+	Accepted   []module.Reading
 	// Rollouts have the order of the nodes and their evacuation.
 	Rollouts []pageSection
 	Tasks    []pagePlanTask
@@ -76,6 +77,7 @@ func NewPlanOutlook(p *engine.Plan) (o PlanOutlook) {
 func NewPlanPage(p *engine.Plan) PlanPage {
 	page := PlanPage{Total: planText(p, (*planView).total), Problems: groupProblems(problemsOf(p, true)), Lists: ListsOf(p)}
 	page.Findings, page.Undeclared = p.Findings, p.Undeclared
+	page.Accepted = p.Accepted
 	page.Incomplete = planText(p, (*planView).incomplete)
 	for _, t := range p.Tasks {
 		page.Tasks = append(page.Tasks, newPagePlanTask(p, t))

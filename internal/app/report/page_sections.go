@@ -150,6 +150,7 @@ func (p *Page) sections() []pageSection {
 	}
 	return pageFilled(
 		p.tasksSection(), p.notDoneSection(), p.turnsSection(), p.phasesSection(), p.downtimeSection(), p.movesSection(), p.votesSection(),
+		p.acceptedSection(),
 		p.overridesSection(), p.gatesSection(), p.versionsSection(), p.keptSection(), mishaps, p.warningsSection(), p.attemptsSection(),
 	)
 }

@@ -407,11 +407,13 @@ func problemsOf(plan *engine.Plan, merge bool) (problems []Problem) {
 }
 
 func (v *planView) problems() {
+	v.writeParagraph(v.acceptedLines(v.plan.Accepted))
 	listed := func(p Problem) bool { return p.refusal != nil && p.refusal.Decision != "" } // under "You decide"
 	if problems := slices.DeleteFunc(problemsOf(v.plan, v.short), listed); len(problems) > 0 {
 		v.paragraph()
-		v.WriteString(v.Problems(problems))
+		v.WriteString(v.Problems(withoutRepeatedOffers(problems, v.plan.Remedy)))
 	}
+	v.writeParagraph(v.remedyLines(v.plan.Remedy))
 }
 
 func (v *planView) total() {

@@ -18,6 +18,14 @@ type Problem struct {
 // bare is the text without the host in front.
 func (p Problem) bare() string { return strings.TrimPrefix(p.Text, p.Host+": ") }
 
+// name is that in the catalogue of checks, or "".
+func (p Problem) name() string {
+	if p.refusal == nil {
+		return ""
+	}
+	return p.refusal.Problem
+}
+
 // problemGroup is one thing that went wrong alike on several hosts. Text is that of the first.
 type problemGroup struct {
 	Hosts []string
@@ -31,8 +39,8 @@ type problemGroup struct {
 func groupProblems(problems []Problem) []problemGroup {
 	var groups []problemGroup
 	at := map[string]int{}
-	for _, p := range problems {
-		key := shape(p)
+	for _, p := range oncePerName(problems) {
+		key := shape(p) + p.name()
 		i, seen := at[key]
 		if !seen { // all hosts of a cluster's task have the same text, which may name one of them
 			i, seen = at[p.bare()]

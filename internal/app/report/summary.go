@@ -81,7 +81,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	if !t.acted && (b.Status == event.OK || b.Status == event.Changed) {
 		return slices.Concat(t.hang(t.verdict(b, tallies)), t.partial(b.Summary.Partial), t.offline(b.Summary.Offline),
 			t.undeclaredAfter(b.Summary.Undeclared), t.notInEffect(b.Summary.Findings, ""),
-			t.recovery(b.Summary.Recovery))
+			t.recovery(b.Summary.Recovery), t.acceptedLines(b.Summary.Accepted))
 	}
 	lines := t.hang("", t.verdict(b, tallies))
 	if why := recordedReason(b); t.Replay && why != "" {
@@ -99,6 +99,10 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	lines = append(lines, t.notInEffect(b.Summary.Findings, "")...)
 	lines = append(lines, t.left(b.Summary)...)
 	lines = append(lines, t.recovery(b.Summary.Recovery)...)
+	if t.acted || t.Replay || t.scripted() { // otherwise the plan has just shown them
+		lines = append(lines, t.acceptedLines(b.Summary.Accepted)...)
+		lines = append(lines, t.remedyLines(b.Summary.Remedy)...)
+	}
 	return append(lines, t.next(b)...)
 }
 

@@ -95,6 +95,7 @@ func (s *Scheduler) Request(sch schedule.Schedule) controller.Request {
 	r.Runbook, r.Cluster = sch.Runbook, sch.Cluster
 	if s.applying == nil {
 		r.Arguments, r.ArgumentsInFile = slices.Concat(sch.Arguments, r.Arguments), true
+		r.ArgumentsOf = sch.Name
 	}
 	return r
 }

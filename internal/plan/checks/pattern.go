@@ -26,6 +26,17 @@ func CheckOf(name string) string {
 	return check
 }
 
+// NodeOf is the node in a name; "" if the name has none, may have none, or has a wildcard there.
+func NodeOf(name string) string {
+	parts := strings.Split(parsePattern(name).series, ":")
+	forms := lists.Filter(entryOf(parts[0]).Forms, func(form string) bool { return strings.Count(form, ":") == len(parts)-1 })
+	lacksNode := func(form string) bool { return !strings.HasPrefix(form, parts[0]+":NODE") }
+	if len(forms) == 0 || slices.ContainsFunc(forms, lacksNode) || strings.Contains(parts[1], "*") {
+		return ""
+	}
+	return parts[1]
+}
+
 // glob matches a name in which * stands for any characters, including slashes.
 func glob(pattern, name string) bool {
 	const slash = "\x00"

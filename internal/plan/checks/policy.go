@@ -53,6 +53,7 @@ func InForce(all []Acceptance, now time.Time) []Acceptance {
 type Policy struct {
 	accepted []Acceptance
 	rules    []rule
+	matched  func(Acceptance)
 }
 
 // rule excuses problems for another reason than an acceptance.
@@ -64,6 +65,12 @@ type rule struct {
 // PolicyOf takes the acceptances that are for a cluster.
 func PolicyOf(inForce []Acceptance, cluster string) Policy {
 	return Policy{accepted: lists.Filter(inForce, func(a Acceptance) bool { return a.Cluster == "" || a.Cluster == cluster })}
+}
+
+// Observed calls matched for each acceptance that covers a problem which the policy is asked about.
+func (p Policy) Observed(matched func(Acceptance)) Policy {
+	p.matched = matched
+	return p
 }
 
 func (p Policy) with(excuse Excuse, matches func(Problem) bool) Policy {
@@ -82,6 +89,11 @@ type Excuse struct {
 
 // Excuses is the one decision whether a problem stops a task.
 func (p Policy) Excuses(problem Problem) (Excuse, bool) {
+	for _, a := range p.accepted {
+		if p.matched != nil && a.Covers(problem) {
+			p.matched(a)
+		}
+	}
 	for _, a := range p.accepted {
 		if a.Covers(problem) {
 			return Excuse{Text: a.String(), Acceptance: &a}, true

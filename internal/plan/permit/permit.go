@@ -31,6 +31,8 @@ type Setting struct {
 	Word string
 	// From and To are its place in the text.
 	From, To int
+	// Instead says that it begins an alternative to the settings before it.
+	Instead bool
 }
 
 // Entry is an entry of a map.
@@ -87,13 +89,16 @@ func source[V scalar](value V) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text, "${", "$${"), "%{", "%%{")
 }
 
-// Join puts a separator between those parts that are not empty.
+// Join puts a separator between those parts that are not empty. A separator that ends in "or" makes them alternatives.
 func Join(separator string, parts ...Permission) (all Permission) {
 	for _, part := range parts {
 		if all.text != "" && part.text != "" {
 			all.text += separator
 		}
-		for _, s := range part.Settings() {
+		for i, s := range part.Settings() {
+			if i == 0 && all.last != nil {
+				s.Instead = strings.HasSuffix(separator, " or ")
+			}
 			s.From += len(all.text)
 			s.To += len(all.text)
 			all.last = link{s, all.last}
@@ -116,6 +121,17 @@ func (p Permission) Settings() (all []Setting) {
 	}
 	slices.Reverse(all)
 	return all
+}
+
+// Alternatives are the groups of settings of which each is enough, the least disruptive first.
+func Alternatives(settings []Setting) (groups [][]Setting) {
+	for i, s := range settings {
+		if i == 0 || s.Instead {
+			groups = append(groups, nil)
+		}
+		groups[len(groups)-1] = append(groups[len(groups)-1], s)
+	}
+	return groups
 }
 
 // Remark is the words after the last setting.

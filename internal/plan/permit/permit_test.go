@@ -26,7 +26,7 @@ func TestSettingsKeepTheirPlaces(t *testing.T) {
 	p := Join(" or ", Set("a", "x").After("b = 1: "), Map("c", "k", "y").Then("!"))
 	require.Equal(t, []Setting{
 		{Attribute: "a", Value: `"x"`, Word: "x", From: 7, To: 14},
-		{Attribute: "c", Value: `{ "k" = "y" }`, Word: "y", From: 18, To: 35},
+		{Attribute: "c", Value: `{ "k" = "y" }`, Word: "y", From: 18, To: 35, Instead: true},
 	}, p.Settings())
 }
 

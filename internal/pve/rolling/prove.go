@@ -16,7 +16,9 @@ func Prove(s Situation) Proof {
 	if len(s.Away) > 0 {
 		return usual
 	}
-	return arrange(s, economize(s, usual))
+	p := arrange(s, economize(s, usual))
+	p.withdrawFailingMoves(s)
+	return p
 }
 
 // spreadOrPack spreads guests over the nodes; if one finds no room then, in any step, they are packed from the

@@ -161,6 +161,8 @@ func TestBadRequestsAreRefused(t *testing.T) {
 		{"POST /plans", `{"Site":"north"}`, 400, `unknown field "Site": use site, runbook`},
 		{"POST /plans", `{"site":"north","arguments":{"a":"b"}}`, 400, "must be an array"},
 		{"POST /plans", `{"site":"north","arguments":["a=b"]}`, 403, "administer"},
+		{"POST /plans", `{"site":"north","accept":["time:pve1"]}`, 403, "administer"},
+		{"POST /runs/x/resume", `{"accept":["time:pve1"]}`, 403, "administer"},
 		{"POST /plans", `{"site":"south"}`, 404, "no site"},
 		{"POST /runs/x/answer", `{"question":"q"}`, 400, `"approve" is required`},
 		{"POST /runs/x/answer", `{"question":"q","approve":null}`, 400, "true or false"},

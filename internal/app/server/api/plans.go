@@ -19,7 +19,9 @@ func (h handlers) planOperations() []operation {
 	return []operation{
 		typed(get("/plans", "listPlans", "The plans that the server holds, without their changes, newest first."),
 			func(*http.Request, none) (planList, error) { return planList{h.Fleet.Plans()}, nil }),
-		typed(post("/plans", "createPlan", "plan.create", "Start to plan a runbook or a schedule. Arguments are NAME=VALUE, and need the role administer.").async(), h.createPlan),
+		typed(post("/plans", "createPlan", "plan.create",
+			"Start to plan a runbook or a schedule. Arguments (NAME=VALUE) and accepted problems need the role administer.").async(),
+			h.createPlan),
 		typed(get("/plans/{plan}", "getPlan", "A plan with its changes and its evacuation."), h.readPlan),
 		typed(post("/plans/{plan}/changelogs", "readPlanChangelogs", "plan.changelogs",
 			"Start to read the changelogs of a plan's package updates.").async(), h.readChangelogs),
@@ -37,14 +39,23 @@ func (h handlers) planOperations() []operation {
 }
 
 func (h handlers) createPlan(r *http.Request, in fleet.PlanRequest) (fleet.Plan, error) {
-	if len(in.Arguments) > 0 {
-		if err := needAdminister(r, "arguments"); err != nil {
-			return fleet.Plan{}, err
-		}
+	if err := admitOverrides(r, fleet.Overrides{Arguments: in.Arguments, Accept: in.Accept}); err != nil {
+		return fleet.Plan{}, err
 	}
 	plan, err := h.Fleet.StartPlan(caller(r), in)
 	notePlan(r.Context(), plan)
 	return plan, err
+}
+
+// admitOverrides checks the caller's role, and notes the overrides in the audit log.
+func admitOverrides(r *http.Request, o fleet.Overrides) error {
+	for field, text := range o.Notes() {
+		if err := needAdminister(r, field); err != nil {
+			return err
+		}
+		access.Note(r.Context(), field, text)
+	}
+	return nil
 }
 
 func (h handlers) readChangelogs(r *http.Request, _ none) (fleet.Changelogs, error) {

@@ -24,9 +24,13 @@ func (h handlers) runOperations() []operation {
 		h.eventsOperation(),
 		typed(post("/runs/{run}/answer", "answerRun", "run.answer", "Approve or refuse the question that a run waits on."), h.answerRun),
 		typed(post("/runs/{run}/cancel", "cancelRun", "run.cancel", "Ask a run to stop.").async(), h.cancelRun),
-		typed(post("/runs/{run}/resume", "resumeRun", "run.resume", "Continue an unfinished run.").async(),
-			func(r *http.Request, _ none) (fleet.Started, error) {
-				return h.Fleet.Resume(r.Context(), caller(r), r.PathValue("run"))
+		typed(post("/runs/{run}/resume", "resumeRun", "run.resume",
+			"Continue an unfinished run. Arguments and accepted problems need the role administer.").async(),
+			func(r *http.Request, in fleet.Overrides) (fleet.Started, error) {
+				if err := admitOverrides(r, in); err != nil {
+					return fleet.Started{}, err
+				}
+				return h.Fleet.Resume(r.Context(), caller(r), r.PathValue("run"), in)
 			}),
 	}
 }

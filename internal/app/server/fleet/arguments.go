@@ -7,7 +7,9 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -103,4 +105,30 @@ func (f *Fleet) publicArguments(wanted PlanRequest) map[string]string {
 		}
 	}
 	return values
+}
+
+func isAssignment(text string) bool { return strings.Contains(text, "=") }
+
+func (o Overrides) validate() error {
+	if slices.ContainsFunc(o.Arguments, func(a string) bool { return !isAssignment(a) }) {
+		return fail(ErrInvalid, "write each argument as NAME=VALUE")
+	}
+	for _, name := range o.Accept {
+		if err := checks.Validate(name); err != nil {
+			return fail(ErrInvalid, "accept: %v", err)
+		}
+	}
+	return nil
+}
+
+// Notes describe the overrides for the audit log, without the values of arguments. Without overrides there are none.
+func (o Overrides) Notes() map[string]string {
+	notes := map[string]string{}
+	if len(o.Arguments) > 0 {
+		notes["arguments"] = strings.Join(shownArguments(lists.Filter(o.Arguments, isAssignment), nil), " ")
+	}
+	if len(o.Accept) > 0 {
+		notes["accept"] = strings.Join(o.Accept, " ")
+	}
+	return notes
 }

@@ -88,15 +88,20 @@ func (f *Fleet) planRequest(wanted PlanRequest) (r controller.Request, err error
 	if s.info.Error != "" {
 		return r, fail(ErrConflict, "site %s does not load: %s", wanted.Site, s.info.Error)
 	}
+	if err := (Overrides{wanted.Arguments, wanted.Accept}).validate(); err != nil {
+		return r, err
+	}
 	r = s.request
+	r.Accept = wanted.Accept
 	r.Runbook, r.Cluster, r.Arguments = wanted.Runbook, wanted.Cluster, slices.Clone(wanted.Arguments)
 	book, _ := s.info.Runbook(r.Runbook) // an unknown one is refused below
 	switch {
-	case wanted.Schedule != "" && (r.Runbook != "" || r.Cluster != "" || len(r.Arguments) > 0):
-		return r, fail(ErrInvalid, "a schedule has its own runbook, cluster and arguments")
+	case wanted.Schedule != "" && (r.Runbook != "" || r.Cluster != ""):
+		return r, fail(ErrInvalid, "a schedule has its own runbook and cluster")
 	case wanted.Schedule != "":
 		_, state, err := f.findSchedule(wanted.Site, wanted.Schedule)
-		r.Runbook, r.Cluster, r.Arguments, r.ArgumentsInFile = state.Runbook, state.Cluster, state.Arguments, true
+		r.Runbook, r.Cluster, r.Arguments, r.ArgumentsInFile = state.Runbook, state.Cluster, slices.Concat(state.Arguments, r.Arguments), true
+		r.ArgumentsOf = wanted.Schedule
 		return r, err
 	case r.Runbook == "" && r.Cluster != "":
 		return r, fail(ErrInvalid, "name the runbook to plan on cluster %q", r.Cluster)
@@ -106,8 +111,6 @@ func (f *Fleet) planRequest(wanted PlanRequest) (r controller.Request, err error
 		return r, fail(ErrInvalid, "site %s has no cluster %q", wanted.Site, r.Cluster)
 	case book.Clusters != nil && !slices.Contains(book.Clusters, r.Cluster):
 		return r, fail(ErrInvalid, "choose a cluster of runbook %s: %s", r.Runbook, strings.Join(book.Clusters, ", "))
-	case slices.ContainsFunc(r.Arguments, func(a string) bool { return !strings.Contains(a, "=") }):
-		return r, fail(ErrInvalid, "write each argument as NAME=VALUE")
 	}
 	return r, nil
 }
@@ -190,6 +193,7 @@ func (f *Fleet) Origin(id string) (Plan, error) {
 		return p, err
 	}
 	p.PlanRequest = PlanRequest{Site: f.runOf(info).Site, Runbook: info.Runbook, Cluster: info.Cluster, Arguments: info.Arguments}
+	p.Accept = info.Accept
 	p.Values = f.publicArguments(p.PlanRequest)
 	for _, flag := range slices.Concat(info.Withheld, info.Unconfirmed) {
 		if argument, ok := strings.CutPrefix(flag, "--arg "); ok {

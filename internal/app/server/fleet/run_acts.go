@@ -69,11 +69,16 @@ func (f *Fleet) Cancel(ctx context.Context, person, id string, now bool) error {
 }
 
 // Resume continues an unfinished run, also of another controller. It is refused if the files that shape the run have changed.
-func (f *Fleet) Resume(ctx context.Context, person, id string) (Started, error) {
+func (f *Fleet) Resume(ctx context.Context, person, id string, more Overrides) (Started, error) {
+	if err := more.validate(); err != nil {
+		return Started{}, err
+	}
 	order, err := f.resumeOrder(id)
 	if err != nil {
 		return Started{}, err
 	}
+	order.Request.Arguments = more.Arguments
+	order.Request.Accept = more.Accept
 	return f.launchAndWait(ctx, person, "run "+id, order)
 }
 

@@ -224,10 +224,18 @@ type PlanRequest struct {
 	// Runbook may be "" if the site has only one, and Cluster for the runbook's own.
 	Runbook string `json:"runbook,omitempty"`
 	Cluster string `json:"cluster,omitempty"`
-	// Schedule stands for the runbook, cluster and arguments of that schedule.
+	// Schedule stands for the runbook, cluster and arguments of that schedule. Arguments win over its own.
 	Schedule string `json:"schedule,omitempty"`
 	// Arguments are NAME=VALUE. A Plan shows only the names until it is known which values are not sensitive.
 	Arguments []string `json:"arguments,omitempty"`
+	// Accept are the names of problems, as for --accept.
+	Accept []string `json:"accept,omitempty"`
+}
+
+// Overrides are what a resume adds to its run.
+type Overrides struct {
+	Arguments []string `json:"arguments,omitempty"`
+	Accept    []string `json:"accept,omitempty"`
 }
 
 // PlanState is how far a plan is.

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/app/server/httpstatus"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 func (p *Pages) plans(r *http.Request) (view, error) {
@@ -34,7 +35,7 @@ func (p *Pages) plan(r *http.Request) (view, error) {
 // blank is the part of a choice's arguments that a person has to fill in.
 var blank = lazy.Compile(`"your \w+"|"ADDRESS"|"OTHER"|=$`)
 
-// planAgain plans with the arguments of an earlier plan or run, and that of a refusal's choice.
+// planAgain plans with the arguments of an earlier plan or run, and those of a refusal's choice or of the remedy.
 func (p *Pages) planAgain(r *http.Request, person string) (destination, error) {
 	from, err := p.fleet.Origin(cmp.Or(r.PathValue("plan"), r.PathValue("run")))
 	if err != nil {
@@ -42,6 +43,7 @@ func (p *Pages) planAgain(r *http.Request, person string) (destination, error) {
 	}
 	form := url.Values{
 		"site": {from.Site}, "runbook": {from.Runbook}, "cluster": {from.Cluster}, "schedule": {from.Schedule},
+		"accept": lists.AppendNew(slices.Clone(from.Accept), r.PostForm["accept"]...), "argument": r.PostForm["argument"],
 	}
 	for name, value := range from.Values {
 		form.Set(argumentPrefix+name, value)
@@ -74,11 +76,16 @@ func (p *Pages) startPlan(r *http.Request, person string, form url.Values, missi
 	site, _ := p.fleet.Site(wanted.Site) // the fleet refuses what does not exist
 	book, _ := site.Runbook(wanted.Runbook)
 	values := postedValues(form, book.Arguments)
+	for _, argument := range form["argument"] { // of a remedy
+		name, value, _ := strings.Cut(argument, "=")
+		values[name] = value
+	}
+	wanted.Accept = form["accept"]
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		wanted.Arguments = append(wanted.Arguments, name+"="+values[name])
 	}
-	if len(wanted.Arguments) > 0 && !access.PersonOf(r.Context()).May(access.Administer) {
-		return destination{path: "/plans"}, httpstatus.Errorf(http.StatusForbidden, "Passing arguments needs the role administer.")
+	if err := admitOverrides(r, fleet.Overrides{Arguments: wanted.Arguments, Accept: wanted.Accept}); err != nil {
+		return destination{path: "/plans"}, err
 	}
 	again := func(problems map[string]string, err error) (destination, error) {
 		if book.Name == "" {
@@ -105,6 +112,17 @@ func (p *Pages) startPlan(r *http.Request, person string, form url.Values, missi
 		access.Note(r.Context(), "arguments", strings.Join(plan.Arguments, " ")) // without their values
 	}
 	return destination{path: pathOf("plans", plan.ID)}, nil
+}
+
+// admitOverrides checks the person's role, and notes the overrides in the audit log.
+func admitOverrides(r *http.Request, o fleet.Overrides) error {
+	for field, text := range o.Notes() {
+		if !access.PersonOf(r.Context()).May(access.Administer) {
+			return httpstatus.Errorf(http.StatusForbidden, "Passing %s needs the role administer.", field)
+		}
+		access.Note(r.Context(), field, text)
+	}
+	return nil
 }
 
 func (p *Pages) applyPlan(r *http.Request, person string) (destination, error) {

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/app/server/fleet/fleettest"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -134,5 +135,31 @@ func TestARefusalInARunLeadsToANewPlan(t *testing.T) {
 		w.role = access.Operate
 		assert.Contains(t, w.get(path), `<fieldset id="problems" disabled>`)
 		assert.Equal(t, http.StatusForbidden, w.do(http.MethodPost, path, choice).Code)
+	})
+}
+
+func TestOneButtonAppliesTheRemedy(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		require.NoError(t, os.WriteFile(filepath.Join(w.Dir, "own.hcl"), []byte(refusedRunbook), 0o600))
+		w.Fleet.Reload(t.Context())
+		run := w.Begin(func(m *journal.Meta) {
+			m.Runbook, m.Arguments, m.Accept = "outer", []string{"text=b"}, []string{"time:pve1"}
+		})
+		r := &remedy.Remedy{Accept: []string{"links:pve2:1"}, Arguments: []string{"make=true"}}
+		run.Emit("", "", event.RunDone{Status: event.Refused, Summary: event.Summary{Remedy: r}})
+		run.Kill()
+		pass(2 * time.Second)
+		path, form := "/runs/"+run.ID(), url.Values{"accept": r.Accept, "argument": r.Arguments}
+		assert.Regexp(t, `(?s)name="accept" value="links:pve2:1".*name="argument" value="make=true".*with this remedy<`, w.get(path))
+		require.Equal(t, http.StatusSeeOther, w.do(http.MethodPost, path, form).Code)
+		assert.Equal(t, map[string]string{"make": "true", "text": "b"}, w.Fleet.Plans()[0].Values)
+		assert.Equal(t, []string{"time:pve1", "links:pve2:1"}, w.Fleet.Plans()[0].Accept)
+		assert.Equal(t, http.StatusBadRequest, w.do(http.MethodPost, path, url.Values{"accept": {"zfs:*"}}).Code)
+
+		w.role = access.Operate
+		assert.NotContains(t, w.get(path), "with this remedy")
+		for _, target := range []string{path, path + "/resume", "/plans"} {
+			assert.Equal(t, http.StatusForbidden, w.do(http.MethodPost, target, url.Values{"accept": r.Accept}).Code, target)
+		}
 	})
 }

@@ -131,6 +131,10 @@ func (p *Pages) cancelRun(r *http.Request, person string) (destination, error) {
 }
 
 func (p *Pages) resumeRun(r *http.Request, person string) (destination, error) {
-	started, err := p.fleet.Resume(r.Context(), person, r.PathValue("run"))
+	more := fleet.Overrides{Arguments: r.PostForm["argument"], Accept: r.PostForm["accept"]}
+	if err := admitOverrides(r, more); err != nil {
+		return destination{path: pathOf("runs", r.PathValue("run"))}, err
+	}
+	started, err := p.fleet.Resume(r.Context(), person, r.PathValue("run"), more)
 	return afterStart(r, started, pathOf("runs", r.PathValue("run"))), err
 }

@@ -1,0 +1,117 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
+)
+
+// acceptedLog collects the problems that tasks have excused.
+type acceptedLog struct {
+	mu      sync.Mutex
+	byName  map[string]module.Reading
+	matched sync.Map // has the names of the acceptances that covered a problem
+}
+
+func (l *acceptedLog) add(record module.Record) {
+	r, ok := record.(module.Reading)
+	if !ok || r.Problem == "" || r.Override == "" {
+		return
+	}
+	l.matched.Store(r.Problem, true)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.byName == nil {
+		l.byName = map[string]module.Reading{}
+	}
+	if _, known := l.byName[r.Problem]; !known {
+		l.byName[r.Problem] = r
+	}
+}
+
+func (l *acceptedLog) noteMatch(a checks.Acceptance) { l.matched.Store(a.Name, true) }
+
+func (l *acceptedLog) list() []module.Reading {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.SortedFunc(maps.Values(l.byName), func(a, b module.Reading) int { return cmp.Compare(a.Problem, b.Problem) })
+}
+
+// warnOfUnmatched reports each --accept of this command that has covered nothing. Its subject may be misspelt.
+func (e *Engine) warnOfUnmatched(ctx context.Context) {
+	in := e.cfg.Invocation
+	for _, name := range in.Accept {
+		if _, matched := e.accepted.matched.Load(name); !matched && !slices.Contains(in.Recorded, name) {
+			e.tell(ctx, "", "", event.Warning{Text: "--accept " + name + " matched no problem; pxrun status shows the names"})
+		}
+	}
+}
+
+// addRemedy completes a plan with its accepted problems and its remedy.
+func (e *Engine) addRemedy(p *Plan) {
+	refused, failures := p.obstacles()
+	p.Accepted = e.accepted.list()
+	p.Remedy = remedy.Merge(refused, failures, e.cfg.Invocation)
+}
+
+// obstacles are the refusals and errors that block a plan, without those that follow from another.
+func (p *Plan) obstacles() (refused module.Refusals, failures []remedy.Obstacle) {
+	for _, t := range p.Tasks {
+		for _, h := range t.Hosts {
+			switch {
+			case h.Error == "", t.Continue, h.Follows != "":
+			case len(h.Refused) > 0:
+				refused = append(refused, h.Refused...)
+			case len(h.Away) > 0:
+				for _, away := range h.Away {
+					failures = append(failures, remedy.Obstacle{Host: away.Host, Saw: away.Error})
+				}
+			default:
+				failures = append(failures, remedy.Obstacle{Host: h.Host, Saw: h.Error})
+			}
+		}
+	}
+	for _, b := range p.Blocks {
+		switch {
+		case b.Error == "", b.leftOut:
+		case len(b.Refused) > 0:
+			refused = append(refused, b.Refused...)
+		default:
+			failures = append(failures, remedy.Obstacle{Saw: b.Error})
+		}
+	}
+	return refused, failures
+}
+
+// remedyOfRun is that of a blocked plan, or else the one that resumes the run. A rollback, a recovery and a shutdown
+// under a deadline give their own advice.
+func (e *Engine) remedyOfRun(s event.Summary, status event.Status, err error) *remedy.Remedy {
+	if !isFailure(status) || s.Rollback.Outcome() != "" || s.Recovery != nil {
+		return nil
+	}
+	if blocked, ok := errors.AsType[*BlockedError](err); ok && blocked.remedy != nil {
+		return blocked.remedy
+	}
+	if e.cfg.Urgent {
+		return nil
+	}
+	var failures []remedy.Obstacle
+	for _, step := range s.Steps {
+		for _, h := range step.Hosts {
+			if h.Error != "" && (h.Status == event.Failed || h.Status == event.Unreachable) {
+				failures = append(failures, remedy.Obstacle{Host: h.Host, Saw: h.Error})
+			}
+		}
+	}
+	in := e.cfg.Invocation
+	in.Again = ""
+	return remedy.Merge(slices.Concat(s.Refused, refusals(err)), failures, in)
+}

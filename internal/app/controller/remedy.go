@@ -1,0 +1,86 @@
+package controller
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// acceptances are those in force. One that expires during a run lasts until that run is finished.
+func (s *session) acceptances() []checks.Acceptance {
+	at := s.c.Now()
+	if s.past != nil && s.past.Changes > 0 {
+		at = s.run.Meta().Created
+	}
+	return checks.InForce(slices.Concat(s.doc.Acceptances, checks.FromFlags(s.req.Accept)), at)
+}
+
+// describeInvocation is what the engine needs to word a remedy.
+func (s *session) describeInvocation(command string) remedy.Invocation {
+	in := remedy.Invocation{Accept: s.req.Accept, Today: s.c.Now()}
+	if s.past != nil {
+		in.Recorded = s.run.Meta().Accept
+	}
+	if s.book == nil {
+		return in
+	}
+	in.Runbook = s.book.Name
+	in.BuiltIn, in.HasDefaults = s.doc.TakesDefaults(in.Runbook)
+	if s.book.Cluster != nil && len(s.doc.Site.Clusters) > 1 {
+		in.Cluster = s.book.Cluster.Name
+	}
+	sch := s.originSchedule()
+	in.Schedule = sch.Name
+	in.ScheduleSets = lists.Map(sch.Arguments, assignedName)
+	typed := lists.Filter(s.req.Arguments, func(argument string) bool { return !slices.Contains(sch.Arguments, argument) })
+	in.Arguments = lists.Filter(typed, func(argument string) bool { return !s.sensitiveArgument(argument) })
+	switch command {
+	case "plan":
+		in.Again = s.repeatCommand(sch.Name, typed)
+	case "apply", "run", "resume":
+		in.Resume = "pxrun resume " + s.run.ID() + s.c.Hint(s.req)
+		if s.past == nil {
+			in.Again = s.repeatCommand(sch.Name, typed)
+		}
+	}
+	return in
+}
+
+// originSchedule is the schedule that gave the run its arguments, or the zero value.
+func (s *session) originSchedule() runbooks.Schedule {
+	name := s.req.ArgumentsOf
+	if s.past != nil {
+		name = cmp.Or(name, s.run.Meta().Schedule)
+	}
+	return lists.First(s.doc.Schedules, func(sch runbooks.Schedule) bool { return sch.Name == name })
+}
+
+// repeatCommand starts the same work again. It lacks --accept and the public arguments, which a remedy adds.
+func (s *session) repeatCommand(scheduleName string, typed []string) string {
+	r := s.req
+	verb, scheduleVerb := "plan", "plan"
+	if s.recorded || r.beforeApply {
+		verb, scheduleVerb = "apply", "run"
+	}
+	words := []string{"pxrun", verb, s.book.Name}
+	given := SavedPlan{Cluster: r.Cluster, Limit: r.Limit, Tags: r.Tags, SkipTags: r.SkipTags, Only: r.Only}
+	switch {
+	case r.Script.File != "": // its words may hold secrets
+		return ""
+	case scheduleName != "":
+		words = []string{"pxrun", "schedule", scheduleVerb, scheduleName}
+		given = SavedPlan{}
+	}
+	given.Vars = r.Vars
+	given.VarFiles, _ = Absolute(r.VarFiles) // they were read
+	for _, argument := range lists.Filter(typed, s.sensitiveArgument) {
+		given.Args = append(given.Args, assignedName(argument)+"=...")
+	}
+	return strings.Join(append(lists.Map(words, shellescape.Quote), given.flags()...), " ") + s.c.Hint(r)
+}

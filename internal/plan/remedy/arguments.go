@@ -1,0 +1,123 @@
+package remedy
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// The attributes that a remedy may set. Other overrides destroy data or need a person's own answer, so one pasted
+// command or one click must not give them.
+var (
+	policyAttributes = strings.Fields("guests policy containers")
+	listAttributes   = strings.Fields("ignore_options may_stop hold allow_removals allow_different allow_other_versions allow_rejected")
+	limitAttributes  = strings.Fields("overcommit allow_quorum_loss max_nodes min_free_root min_free_boot")
+	routine          = slices.Concat(policyAttributes, listAttributes, limitAttributes)
+)
+
+// guestPolicies are ordered so that a later one works for guests for which an earlier one does not.
+var guestPolicies = []string{"restart_container", "migrate_with_disks", "shutdown", "leave"}
+
+// IsGuestPolicy reports whether a word is a policy that a refusal can offer for a guest.
+func IsGuestPolicy(word string) bool { return slices.Contains(guestPolicies, word) }
+
+func isRoutine(s permit.Setting) bool {
+	if slices.Contains(policyAttributes, s.Attribute) {
+		return IsGuestPolicy(s.Word)
+	}
+	return s.Value != "" && slices.Contains(routine, s.Attribute)
+}
+
+// arguments are the values of a runbook's arguments, by name.
+type arguments map[string]cty.Value
+
+// parseArgument reads NAME=VALUE. What is not a literal of HCL is a string, or words with commas for a list.
+func parseArgument(assignment string) (string, cty.Value) {
+	name, text, _ := strings.Cut(assignment, "=")
+	name = strings.TrimSpace(name)
+	if slices.Contains(listAttributes, name) && !strings.HasPrefix(strings.TrimSpace(text), "[") {
+		return name, cty.TupleVal(lists.Map(input.List(text), cty.StringVal))
+	}
+	if expr, diags := hclsyntax.ParseExpression([]byte(text), "", hcl.InitialPos); !diags.HasErrors() {
+		if v, diags := expr.Value(nil); !diags.HasErrors() && !v.IsNull() {
+			return name, v
+		}
+	}
+	return name, cty.StringVal(text)
+}
+
+// mergeChoices gives each argument one value that satisfies all choices.
+func mergeChoices(choices []module.Choice) arguments {
+	slices.SortStableFunc(choices, func(a, b module.Choice) int {
+		return slices.Index(guestPolicies, a.Kind) - slices.Index(guestPolicies, b.Kind)
+	})
+	merged := arguments{}
+	for _, c := range choices {
+		name, value := parseArgument(c.Arguments)
+		if earlier, ok := merged[name]; ok {
+			value = mergeValues(earlier, value, c.Kind)
+		}
+		merged[name] = value
+	}
+	return merged
+}
+
+// mergeValues lets an entry of a later map win only if it has the offered policy. Its other entries repeat the present value.
+func mergeValues(earlier, later cty.Value, offered string) cty.Value {
+	switch a, b := earlier.Type(), later.Type(); {
+	case a.IsObjectType() && b.IsObjectType():
+		entries := map[string]cty.Value{}
+		maps.Copy(entries, earlier.AsValueMap())
+		for key, v := range later.AsValueMap() {
+			if _, set := entries[key]; !set || v.RawEquals(cty.StringVal(offered)) {
+				entries[key] = v
+			}
+		}
+		return cty.ObjectVal(entries)
+	case a.IsTupleType() && b.IsTupleType():
+		elements := earlier.AsValueSlice()
+		isNew := func(v cty.Value) bool { return !slices.ContainsFunc(elements, v.RawEquals) }
+		return cty.TupleVal(slices.Concat(elements, lists.Filter(later.AsValueSlice(), isNew)))
+	case a == cty.Number && b == cty.Number && earlier.LessThan(later).True(): // the limits that differ by node are minimums
+		return earlier
+	}
+	return later
+}
+
+// source is a value in HCL, on one line.
+func source(v cty.Value) string {
+	if !v.Type().IsObjectType() {
+		return string(hclwrite.TokensForValue(v).Bytes())
+	}
+	var entries []string
+	for key, element := range v.Elements() {
+		entries = append(entries, source(key)+" = "+source(element))
+	}
+	return "{ " + strings.Join(entries, ", ") + " }"
+}
+
+func (a arguments) names() []string { return slices.Sorted(maps.Keys(a)) }
+
+// assignments are NAME=VALUE, as --arg takes them.
+func (a arguments) assignments() []string {
+	return lists.Map(a.names(), func(name string) string {
+		if a[name].Type() == cty.String {
+			return name + "=" + a[name].AsString()
+		}
+		return name + "=" + source(a[name])
+	})
+}
+
+// attributes are the lines for the body of a block.
+func (a arguments) attributes() string {
+	return strings.Join(lists.Map(a.names(), func(name string) string { return name + " = " + source(a[name]) + "\n" }), "")
+}

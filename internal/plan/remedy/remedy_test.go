@@ -1,0 +1,79 @@
+package remedy_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
+	"github.com/stretchr/testify/require"
+)
+
+func named(name string) *module.Refusal {
+	return permit.With(&module.Refusal{Problem: name}, permit.Accept(name))
+}
+
+func offering(kind, argument string) *module.Refusal {
+	return &module.Refusal{Choices: &[]module.Choice{{Kind: kind, Arguments: argument, Preferred: true}}}
+}
+
+func TestMergeKeepsWhatTheCommandHad(t *testing.T) {
+	r := remedy.Merge(module.Refusals{
+		named("links:pve2:1"), named("links:pve2:1"),
+		offering("shutdown", `guests={ "200" = "shutdown", "201" = "leave" }`),
+		offering("migrate_with_disks", `guests={ "200" = "migrate_with_disks", "201" = "migrate_with_disks" }`),
+		offering("min_free_root", "min_free_root=100"), offering("min_free_root", "min_free_root=900"),
+		offering("hold", `hold=["a"]`), offering("hold", `hold=["b", "a"]`),
+	}, nil, remedy.Invocation{
+		Again: "pxrun plan up", Accept: []string{"time:*"}, Arguments: []string{"soak=1m", "hold=a", "may_stop=7,8"},
+		Runbook: "up", BuiltIn: true, Today: time.Date(2027, 1, 1, 12, 0, 0, 0, time.Local),
+	})
+	require.Equal(t, `pxrun plan up --arg soak=1m --accept 'time:*' --accept links:pve2:1 `+
+		`--arg 'guests={ "200" = "shutdown", "201" = "migrate_with_disks" }' --arg 'hold=["a", "b"]' `+
+		`--arg 'may_stop=["7", "8"]' --arg min_free_root=100`, r.Command)
+	require.Contains(t, r.Site, `accept "links:pve2:1" {
+  reason = "known problem" # say why
+  until  = "2027-01-31"
+}
+defaults "up" {
+  guests        = { "200" = "shutdown", "201" = "migrate_with_disks" }
+`)
+}
+
+func TestObstaclesAreListedOnce(t *testing.T) {
+	fatal := &module.Refusal{Problem: "pmxcfs:pve1", Fix: "restart it"}
+	require.Nil(t, remedy.Merge(module.Refusals{fatal}, nil, remedy.Invocation{}))
+	silent := []remedy.Obstacle{{Host: "nas", Saw: "timeout"}, {Host: "nas", Saw: "timeout"}}
+	r := remedy.Merge(module.Refusals{fatal, named("offline:pve3"), fatal}, silent, remedy.Invocation{Resume: "pxrun resume R"})
+	require.Equal(t, []string{"pmxcfs:pve1: restart it", "nas: timeout"}, lists.Map(r.Obstacles, remedy.Obstacle.String))
+	require.Equal(t, "pxrun resume R --accept offline:pve3", r.Command)
+}
+
+func TestPreferTakesOneHarmlessAlternative(t *testing.T) {
+	stop, restart := permit.Set("policy", "shutdown"), permit.Set("containers", "restart_container")
+	for offer, want := range map[permit.Permission][]string{
+		permit.Join(", or ", restart, stop):                    {"containers"},
+		permit.Join(", ", restart, stop):                       {"containers", "policy"},
+		permit.Join("; or ", permit.Set("wipe", "disk"), stop): {"policy"},
+		permit.Set("guests", "lose"):                           nil,
+		permit.Attribute("min_free_root"):                      nil,
+	} {
+		got := remedy.Prefer(offer.Settings(), func(string) bool { return true })
+		require.Equal(t, want, lists.Map(got, func(s permit.Setting) string { return s.Attribute }), offer.String())
+	}
+}
+
+func TestSiteTextGoesWhereItTakesEffect(t *testing.T) {
+	for want, in := range map[string]remedy.Invocation{
+		`^defaults "up" {`:                {BuiltIn: true, Schedule: "night"},
+		`^# Set in the existing block`:    {BuiltIn: true, HasDefaults: true},
+		`^# Set in the arguments of sche`: {BuiltIn: true, Schedule: "night", ScheduleSets: []string{"policy"}},
+		`"night":\narguments = {`:         {BuiltIn: true, Schedule: "night", Cluster: "prod"},
+		`"up":\ndefault = "shutdown"`:     {},
+	} {
+		in.Runbook = "up"
+		require.Regexp(t, want, remedy.Merge(module.Refusals{offering("shutdown", "policy=shutdown")}, nil, in).Site)
+	}
+}
