@@ -14,6 +14,8 @@ type Options struct {
 	Brief bool
 	// Keys reads, beside what Brief does, the keys that open root's account.
 	Keys bool
+	// Links reads, beside what Brief does, the links of corosync.
+	Links bool
 }
 
 // read is one line of a snapshot script: a name, a time limit and the command.
@@ -87,6 +89,7 @@ func framed(want func(read) bool) []frame.Read {
 
 var (
 	fullScript  = script(func(read) bool { return true })
+	linksScript = script(func(r read) bool { return r.brief || r.name == "links" })
 	briefScript = script(func(r read) bool { return r.brief })
 	keysScript  = script(func(r read) bool { return r.brief || r.name == "keys" })
 	factsScript = script(func(r read) bool { return r.facts })
@@ -103,6 +106,8 @@ func ProbeNode(o Options) transport.Command {
 	switch {
 	case o.Keys:
 		text = keysScript
+	case o.Links:
+		text = linksScript
 	case o.Brief:
 		text = briefScript
 	}

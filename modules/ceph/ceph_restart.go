@@ -13,10 +13,12 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
@@ -24,6 +26,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/incidents"
 )
 
@@ -140,7 +143,8 @@ func planRestart(ctx context.Context, t module.Target, a restartArgs) ([]module.
 		return nil, errNoCluster
 	}
 	seen := wait.All(t.Cluster().Nodes, 64, func(host string) glance { return a.glance(ctx, t, host) })
-	seen = slices.DeleteFunc(seen, func(g glance) bool { return g.err != nil && slices.Contains(a.Tolerate, g.host) })
+	policy := gates.PolicyOf(t, checks.Overrides{Tolerate: a.Tolerate})
+	seen = slices.DeleteFunc(seen, func(g glance) bool { return g.err != nil && policy.Allows(pve.OfflineProblem(g.host)) })
 	unread := !a.Optional && slices.ContainsFunc(seen, func(g glance) bool { return g.err != nil })
 	unsure := slices.ContainsFunc(seen, func(g glance) bool { return g.unsure })
 	if !unread && !slices.ContainsFunc(seen, glance.hasWork) {

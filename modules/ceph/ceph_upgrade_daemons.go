@@ -41,7 +41,7 @@ func cephUpgradeDaemons() module.Module {
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
 	}, funcs(func(ctx context.Context, t module.Target, args upgradeDaemonsArgs) ([]module.Change, error) {
-		return planUpgrade(ctx, t, args.upgradeArgs, func(u *upgrade) []module.Change { return u.restarts(args.Start) })
+		return planUpgrade(ctx, t, args.upgradeArgs, func(u *upgrade) []module.Change { return u.restarts(t, args.Start) })
 	}))
 }
 
@@ -81,14 +81,14 @@ func (u *upgrade) warnIfSingle() {
 	}
 }
 
-func (u *upgrade) restarts(start time.Duration) []module.Change {
+func (u *upgrade) restarts(t module.Target, start time.Duration) []module.Change {
 	changes := u.inOrder(start)
 	if len(u.outdated) == 0 {
 		return changes
 	}
-	u.refuseLasting()
+	u.refuseLasting(t)
 	u.warnIfSingle()
-	if why := u.args.unhealthy(u.running.Status); why != "" {
+	if why := u.unhealthy(u.lastHealth()); why != "" {
 		u.warn("", "no daemon restarts until Ceph is healthy: %s", why)
 	}
 	behind := slices.DeleteFunc(slices.Clone(u.nodes), func(host string) bool {

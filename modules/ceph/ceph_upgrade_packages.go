@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -116,7 +117,7 @@ func (in installer) changes(ctx context.Context, t module.Target) []module.Chang
 		}
 	}
 	if len(downloads) > 0 {
-		in.refuseUnready(ctx, t)
+		in.refuseUnready(ctx, t, in.lastHealth())
 	}
 	return append(downloads, installs...)
 }
@@ -127,9 +128,7 @@ func (in installer) objections(host string, s packages.State, about ...string) m
 		if o.About == "space" {
 			o.Override = permit.Permission{} // this module has no argument for it
 		}
-		out = append(out, permit.With(&module.Refusal{
-			Host: host, Gate: in.gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Fix: o.Fix,
-		}, o.Override))
+		out = append(out, gates.RefuseObjection(host, in.gate, o))
 	}
 	return out
 }

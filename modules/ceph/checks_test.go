@@ -126,7 +126,7 @@ func TestAFailedDaemonStopsAnUpgrade(t *testing.T) {
 		w, err := look(t.Context(), s.target())
 		require.NoError(t, err)
 		u := &upgrade{world: w, running: &ceph.Running{Status: w.Status, Map: w.Map}}
-		u.refuseLasting()
+		u.refuseLasting(s.target())
 		testkit.Refused(t, u.refusals, want)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
@@ -60,11 +61,11 @@ func TestOldKeysAreAcceptedAndRotatedOnRequest(t *testing.T) {
 		require.Empty(t, raised(), "the leader was not restarted")
 		tgt.Must("pve1", restart)
 		require.Len(t, raised(), 6)
+		policy := gates.PolicyOf(tgt, checks.Overrides{CephAccept: []string{ceph.LegacyKeys}})
 		for _, check := range raised() {
-			require.True(t, gates.Harmless(check, false, []string{ceph.LegacyKeys}), check)
-			require.False(t, gates.Harmless(check, false, nil), check)
+			require.True(t, policy.Allows(ceph.Problem(check, "")), check)
 		}
-		require.False(t, gates.Harmless("AUTH_INSECURE_OTHER", false, []string{ceph.LegacyKeys}))
+		require.False(t, policy.Allows(ceph.Problem("AUTH_INSECURE_OTHER", "")))
 
 		health := labkit.Only(t, cluster.All(), "health")
 		_, err := tgt.Plan(health, "")

@@ -10,10 +10,12 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/incidents"
 )
 
@@ -79,8 +81,9 @@ func (p *pointUpdate) survey(ctx context.Context, t module.Target) error {
 	w.coming = ""
 	p.upgrade = &upgrade{
 		world: w, gate: restartGate, admin: w.actor(), hostOf: map[string]string{},
-		args:  upgradeArgs{Accept: p.Accept, Within: max(p.Within, time.Minute)},
-		watch: incidents.New(p.Incidents, p.Tolerate), replaced: p.stillOld,
+		args:   upgradeArgs{Within: max(p.Within, time.Minute)},
+		policy: gates.PolicyOf(t, checks.Overrides{CephAccept: p.Accept}),
+		watch:  incidents.New(p.Incidents, p.Tolerate), replaced: p.stillOld,
 	}
 	if !w.answers(restartGate) {
 		return w.refusals
@@ -161,29 +164,30 @@ func judgePoint(all []hosted, release string, unasked bool) *ceph.Obstacle {
 // judgeNow asks the gates before the first restart. Once restarts have begun, each waits for its own.
 func (p *pointUpdate) judgeNow(ctx context.Context, t module.Target) {
 	if p.begun {
-		p.refuseLasting()
+		p.refuseLasting(t)
 	} else {
-		p.settle(ctx, t)
-		p.refuseUnready(ctx, t)
+		p.refuseUnready(ctx, t, p.settle(ctx, t))
 	}
 	if err := incidents.New(p.Incidents, p.Tolerate).Plan(ctx, t); err != nil {
 		p.fail(err)
 	}
 }
 
-// settle gives Ceph time to get over the last node.
-func (p *pointUpdate) settle(ctx context.Context, t module.Target) {
-	if !module.Performing(t) || p.args.unhealthy(p.running.Status) == "" {
-		return
+// settle gives Ceph time to get over the last node, and returns its health.
+func (p *pointUpdate) settle(ctx context.Context, t module.Target) *gates.CephFacts {
+	before := p.lastHealth()
+	if !module.Performing(t) || p.unhealthy(before) == "" {
+		return before
 	}
 	brief := *p.upgrade
 	brief.args.Within = min(p.args.Within, settleWithin)
 	if brief.awaitHealthy(ctx, t) != nil {
-		return
+		return before
 	}
-	if now, err := status(ctx, t, p.admin); err == nil {
-		p.running.Status = now
+	if now, err := p.readHealth(ctx, t); err == nil {
+		return now
 	}
+	return before
 }
 
 func (p *pointUpdate) warnOfCosts() {

@@ -4,14 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -37,7 +41,7 @@ func (*upgradeArgs) Traits() traits.Traits {
 func (a *upgradeArgs) Validate() error { return incidents.CheckNames(a.Incidents) }
 
 // causedByUpgrade are the health checks that the upgrade itself raises.
-var causedByUpgrade = []string{ceph.LegacyKeys, "OSD_UPGRADE_FINISHED", "DAEMON_OLD_VERSION"}
+var causedByUpgrade = append([]string{"OSD_UPGRADE_FINISHED", "DAEMON_OLD_VERSION"}, ceph.LegacyKeyChecks...)
 
 const (
 	upgradePoll = 5 * time.Second
@@ -48,6 +52,7 @@ const (
 type upgrade struct {
 	*world
 	args    upgradeArgs
+	policy  checks.Policy
 	step    ceph.Step
 	gate    string
 	admin   string // the node that talks to the monitors
@@ -71,6 +76,7 @@ func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs, plan fu
 		return nil, err
 	}
 	u := &upgrade{world: w, args: args, step: step, gate: "upgrade Ceph to " + args.To, admin: w.firstMonitorHost(), hostOf: map[string]string{}}
+	u.policy = gates.PolicyOf(t, checks.Overrides{CephAccept: args.Accept})
 	w.coming = "" // the changes follow from what runs now; see blocked
 	if !u.reachable(t) {
 		return w.done(t, nil)
@@ -176,34 +182,44 @@ func (u *upgrade) until(ctx context.Context, t module.Target, kind, name string,
 	}})
 }
 
-// unhealthy says why no daemon should stop now; "" if one may. Muted or accepted checks do not hide missing redundancy.
-func (a upgradeArgs) unhealthy(s *ceph.Status) string {
-	var why []string
-	for _, complaint := range s.Unmuted() {
-		if !gates.Harmless(complaint.Check, false, slices.Concat(a.Accept, causedByUpgrade)) {
-			why = append(why, complaint.String())
-		}
+// lastHealth is what the plan has read.
+func (u *upgrade) lastHealth() *gates.CephFacts { return gates.CephOf(u.running.Status, u.Map, u.Conf) }
+
+// readHealth reads the map of the OSDs only if some are down.
+func (u *upgrade) readHealth(ctx context.Context, t module.Target) (*gates.CephFacts, error) {
+	s, err := status(ctx, t, u.admin)
+	if err != nil {
+		return nil, err
 	}
-	if unclean := s.Clean(); unclean != "" {
-		why = append(why, unclean)
+	if s.OSDs.Up == s.OSDs.Total {
+		return gates.CephOf(s, nil, u.Conf), nil
 	}
-	if len(s.QuorumNames) < s.MonMap.NumMons {
-		why = append(why, fmt.Sprintf("%d of %d monitors are in quorum", len(s.QuorumNames), s.MonMap.NumMons))
+	c, err := readCluster(ctx, t, u.admin)
+	if err != nil {
+		return nil, err
 	}
-	if !s.Mgr.Available {
-		why = append(why, "no manager is active")
-	}
-	return strings.Join(why, "; ")
+	return gates.CephOf(s, c.Map, u.Conf), nil
+}
+
+func (u *upgrade) judgeHealth(c *gates.CephFacts) []gates.Verdict {
+	f := gates.Facts{Ceph: c, States: slices.Collect(maps.Values(u.states))}
+	return gates.Decide("", u.policy, f.CephHealth(gates.Options{}, causedByUpgrade...))
+}
+
+// unhealthy says why no daemon should stop now; "" if one may.
+func (u *upgrade) unhealthy(c *gates.CephFacts) string {
+	stopping := lists.Filter(u.judgeHealth(c), gates.Verdict.Stops)
+	return strings.Join(lists.Map(stopping, func(v gates.Verdict) string { return v.Saw + " (" + v.Problem + ")" }), "; ")
 }
 
 // awaitHealthy waits until Ceph is healthy and can spare the given daemons.
 func (u *upgrade) awaitHealthy(ctx context.Context, t module.Target, spare ...ceph.Process) error {
 	return t.WaitFor(ctx, module.Condition{Name: "Ceph is healthy", Timeout: u.args.Within, Every: upgradePoll, Check: func(ctx context.Context) error {
-		s, err := status(ctx, t, u.admin)
+		now, err := u.readHealth(ctx, t)
 		if err != nil {
 			return err
 		}
-		if why := u.args.unhealthy(s); why != "" {
+		if why := u.unhealthy(now); why != "" {
 			return fmt.Errorf("%s (look: %s)", why, healthLook)
 		}
 		return u.okToStop(ctx, t, spare)
@@ -236,13 +252,14 @@ func (u *upgrade) okToStop(ctx context.Context, t module.Target, batch []ceph.Pr
 }
 
 // refuseLasting refuses what no wait resolves: flags of others, and daemons that failed and have left Ceph's maps.
-func (u *upgrade) refuseLasting() {
+func (u *upgrade) refuseLasting(t module.Target) {
 	for _, f := range ceph.MaintenanceFlags(u.running.Status, u.running.Map, nil) {
-		if own := f == (ceph.Flag{Name: "noout"}) && u.ownsNoout(); !own && !ceph.Accepts(u.args.Accept, f.Check()) {
-			u.refusals.Add(permit.With(&module.Refusal{
+		if own := f == (ceph.Flag{Name: "noout"}) && u.ownsNoout(); !own {
+			r := &module.Refusal{
 				Gate: u.gate, Saw: f.String() + " is set", Want: "no maintenance flags except those of this upgrade", Look: "ceph osd dump | grep flags",
 				Fix: "if no one is working on Ceph: " + f.Unset(),
-			}, permit.List("ceph_accept", f.Check())))
+			}
+			u.refusals = append(u.refusals, accept.RefuseProblem(t, u.policy, ceph.FlagProblem(f.Name, f.On), r)...)
 		}
 	}
 	for _, host := range u.nodes {
@@ -260,19 +277,27 @@ func (u *upgrade) refuseLasting() {
 }
 
 // refuseUnready asks what the restarts will ask, while there is still a way back.
-func (u *upgrade) refuseUnready(ctx context.Context, t module.Target) {
-	u.refuseLasting()
-	if why := u.args.unhealthy(u.running.Status); why != "" {
-		u.refuse("", u.gate, why, "Ceph healthy except for harmless warnings, every placement group active and clean",
-			healthLook, "resolve it, or name a harmless check in ceph_accept")
-		return
+func (u *upgrade) refuseUnready(ctx context.Context, t module.Target, now *gates.CephFacts) {
+	u.refuseLasting(t)
+	for _, v := range u.judgeHealth(now) {
+		switch {
+		case v.Stops():
+			u.refusals.Add(v.Refusal("", u.gate))
+			if !v.Fault.Acceptable() {
+				return // ok-to-stop would only repeat it
+			}
+		case !v.OK:
+			t.Record("", v.Reading)
+		}
 	}
 	for _, batch := range u.batches() {
 		switch err := u.okToStop(ctx, t, batch); {
 		case errors.Is(err, errNeeded):
-			u.refuse("", u.gate, err.Error(), "a Ceph that keeps serving while the daemons of one node restart",
-				"ceph mon stat; ceph osd pool ls detail",
-				"use three monitors, and pools of size 3 and min_size 2 over three hosts")
+			u.refusals.Add(accept.Named(&module.Refusal{
+				Gate: u.gate, Saw: err.Error(), Want: "a Ceph that keeps serving while the daemons of one node restart",
+				Look: "ceph mon stat; ceph osd pool ls detail",
+				Fix:  "use three monitors, and pools of size 3 and min_size 2 over three hosts",
+			}, rolling.CephStopProblem(u.hostOf[batch[0].String()])))
 			return
 		case err != nil:
 			u.fail(err)

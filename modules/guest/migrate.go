@@ -13,7 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/inventory"
@@ -172,7 +172,7 @@ func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]modu
 	if refusals := refuse(steps, coming); len(refusals) > 0 {
 		return nil, refusals
 	}
-	refusals, err := moves.TryRoutes(ctx, t, w.Site, args.routes(steps), permit.Set("check_network", false))
+	refusals, err := moves.TryRoutes(ctx, t, w.Site, args.routes(steps), accept.PolicyOf(t))
 	if err != nil {
 		return nil, err
 	}

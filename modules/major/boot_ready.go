@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -30,8 +31,8 @@ func (bootReadyArgs) Traits() traits.Traits {
 	return traits.Traits{Topic: traits.Checks, Rank: 4, Effects: forecast.RepairsBoot}
 }
 
-func (a bootReadyArgs) rules() gates.BootRules {
-	return gates.BootRules{Decided: a.Decided, Repair: a.Repair}
+func (a bootReadyArgs) rules(t module.Target) gates.BootRules {
+	return gates.BootRules{Policy: gates.PolicyOf(t, checks.Overrides{Decided: a.Decided}), Repair: a.Repair}
 }
 
 func bootReady() module.Module {
@@ -57,13 +58,13 @@ func planBootReady(ctx context.Context, t module.Target, args bootReadyArgs) ([]
 	if err != nil {
 		return nil, err
 	}
-	v := args.rules().Judge(host, proofs, nil)
+	v := args.rules(t).Judge(host, proofs, nil)
 	if stage == major.Installed && len(v.Refusals)+len(v.Repairs) == 0 { // last, since it is slow and fails on what is yet to be repaired
 		proof, err := recheckProof(ctx, t)
 		if err != nil {
 			return nil, err
 		}
-		v = args.rules().Judge(host, append(proofs, proof), nil)
+		v = args.rules(t).Judge(host, append(proofs, proof), nil)
 	}
 	if len(v.Refusals) > 0 || len(v.Repairs) == 0 {
 		return nil, v.Report(t)
@@ -123,7 +124,7 @@ func (a bootReadyArgs) repair(ctx context.Context, t module.Target) error {
 		if err != nil {
 			return err
 		}
-		v := a.rules().Judge(host, proofs, tried)
+		v := a.rules(t).Judge(host, proofs, tried)
 		if len(v.Refusals) > 0 {
 			return v.Report(t)
 		}
@@ -140,7 +141,7 @@ func (a bootReadyArgs) repair(ctx context.Context, t module.Target) error {
 		if err != nil {
 			// Half a repair can pass its proof: a driver that is built, but not in the initramfs.
 			tried[f.Name] = "pxrun failed to " + f.Repair.Summary + ": " + err.Error()
-			return a.rules().Judge(host, proofs, tried).Report(t)
+			return a.rules(t).Judge(host, proofs, tried).Report(t)
 		}
 	}
 }

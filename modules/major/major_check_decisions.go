@@ -8,8 +8,11 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/major"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
 func (a checkArgs) answer(name string) string { return strings.TrimSpace(a.Decided[name]) }
@@ -23,6 +26,11 @@ func (a checkArgs) enforce(t module.Target, nodes []surveyedNode) error {
 		refusals = append(refusals, n.unreadable...)
 		for _, f := range n.findings {
 			refusal := &module.Refusal{Host: n.name, Gate: upgradeGate, Saw: f.Text, Fix: f.Advice}
+			if f.OfBoot && (f.Kind == major.Decision || f.Kind == major.Blocker) {
+				refusals = append(refusals, a.refuseBootFinding(t, f, refusal)...)
+				continue
+			}
+			refusal.Problem = checks.Problem{Check: "major_upgrade", Node: n.name, Subject: f.Name}.Name()
 			switch f.Kind {
 			case major.Fixable: // major_prepare lists it
 			case major.Note:
@@ -87,4 +95,14 @@ func (a checkArgs) unmatched(nodes []surveyedNode) []string {
 		}
 	}
 	return warnings
+}
+
+// refuseBootFinding uses the name under which boot_ready and reboot know the finding.
+func (a checkArgs) refuseBootFinding(t module.Target, f major.Finding, r *module.Refusal) module.Refusals {
+	problem := gates.BootProblem(r.Host, f)
+	if why, excused := gates.PolicyOf(t, checks.Overrides{Decided: a.Decided}).Excuses(problem); excused {
+		t.Record(r.Host, accept.Excused(module.Reading{Gate: f.Name, Saw: f.Text}, problem, why))
+		return nil
+	}
+	return module.Refusals{accept.Named(r, problem)}
 }

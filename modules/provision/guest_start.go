@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -42,6 +43,9 @@ func StartRefusals(ctx context.Context, t module.Target, ids ...int) (refusals m
 		flaws, refused := errors.AsType[module.Refusals](err)
 		if err != nil && !refused {
 			refusals = append(refusals, unknown(err))
+		}
+		for _, flaw := range flaws {
+			flaw.Problem = checks.Problem{Check: "cannot_start", Subject: fmt.Sprintf("%s%d", g.Kind, id)}.Name()
 		}
 		refusals = append(refusals, flaws...)
 	}

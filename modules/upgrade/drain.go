@@ -155,7 +155,7 @@ func (d drainer) situation(w *world, args drainArgs, node string, away []string)
 	reserve, _ := reserveOf(args.Reserve) // validated
 	return rolling.Situation{
 		Site: w.Site, Ballot: w.ballot(), Nodes: []rolling.Node{{Name: node}}, Away: away, Policies: args.policies(), Return: rolling.Return(args.BringHome),
-		Tolerated: args.Tolerate, Reserve: reserve, Overcommit: args.Overcommit, Speeds: w.speeds(args),
+		Reserve: reserve, Overcommit: args.Overcommit, Speeds: w.speeds(args),
 		Scheduler: w.Scheduler, Space: w.Space, Drained: slices.Sorted(maps.Keys(w.ledgers)),
 		DeferStops: args.DeferStops && w.small(), QuorumLoss: args.QuorumLoss,
 	}
@@ -215,13 +215,15 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		}
 	}
 	e := emptying{node: node, args: args, w: w, old: old, closed: closed, workers: workersOf(w, args)}
-	if refusals := e.taken(); len(refusals) > 0 {
+	if refusals := e.taken(t); len(refusals) > 0 {
 		return nil, false, refusals
 	}
 	if args.ownWork(t, old).InPlace {
 		return e.inPlace(ctx, t)
 	}
+	policy := args.gatePolicy(t)
 	s := d.situation(w, args, node, away)
+	w.addAbsences(&s, policy)
 	s.Done, s.Failed, s.Suspended = done, failed, old.suspendedIDs(w.Site)
 	s.Preconditions = w.consult(ctx, t, []string{node})
 	if s.DeferStops = s.DeferStops && b != nil; s.DeferStops {
@@ -245,7 +247,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if refusals := refusalsOf(rolling.BlocksOf(plans)); len(refusals) > 0 {
 		return nil, false, refusals
 	}
-	if refusals, err := w.tryRoutes(ctx, t, args.routes(plans)); err != nil {
+	if refusals, err := w.tryRoutes(ctx, t, policy, args.routes(plans)); err != nil {
 		return nil, false, err
 	} else if len(refusals) > 0 {
 		return nil, false, refusals
@@ -257,11 +259,11 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if len(changes) == 0 {
 		return nil, false, nil
 	}
-	if refusals := refuseToStop(ctx, t, args.stopping(plans, false)); len(refusals) > 0 {
+	if refusals := refuseToStop(ctx, t, policy, args.stopping(plans, false)); len(refusals) > 0 {
 		return nil, false, refusals
 	}
 	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{
-		Gate: "drain " + node, Away: away, Tolerate: args.Tolerate, CephAccept: args.Accept, Ignore: args.Ignore,
+		Gate: "drain " + node, Away: away, Policy: policy,
 		Noout: old.noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(module.Performing(t)),
 	})
 	if err != nil {
@@ -314,7 +316,7 @@ func refusalsOf(blocks []rolling.Block) module.Refusals {
 			saw = b.Guest + ": " + saw
 		}
 		out = append(out, permit.With(&module.Refusal{
-			Host: b.Node, Gate: gateTitles[b.Gate], Guest: b.Guest,
+			Host: b.Node, Gate: gateTitles[b.Gate], Guest: b.Guest, Problem: b.Name(),
 			Saw: saw, Want: b.Want, Look: b.Look, Fix: b.Fix,
 		}, b.Override))
 	}

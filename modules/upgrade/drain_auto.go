@@ -108,7 +108,7 @@ func (e emptying) inPlace(ctx context.Context, t module.Target) (_ []module.Chan
 	}
 	refusals, waited, err := mayGoDown(ctx, t, e.node, gateOptions{
 		Gate: "upgrade " + e.node + " beside its guests", StaysUp: true, Settle: e.gateWait(true),
-		Tolerate: e.args.Tolerate, CephAccept: e.args.Accept, Ignore: e.args.Ignore,
+		Policy: e.args.gatePolicy(t),
 	})
 	if err != nil {
 		return nil, false, err

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
@@ -54,4 +55,12 @@ func (b blockArgs) settings(w *world, hosts []string) map[string]rolling.Setting
 		out[host] = rolling.Settings{Policies: a.policies(), Return: rolling.Return(a.BringHome), Reserve: reserve, Overcommit: a.Overcommit, Speeds: w.speeds(a)}
 	}
 	return out
+}
+
+// gatePolicy is what the gates of all of the hosts let pass.
+func (b blockArgs) gatePolicy(t module.Target, hosts []string) checks.Policy {
+	return gatePolicy(t,
+		b.common(hosts, func(a drainArgs) []string { return a.Tolerate }),
+		b.common(hosts, func(a drainArgs) []string { return a.Accept }),
+		b.common(hosts, func(a drainArgs) []string { return a.Ignore }))
 }

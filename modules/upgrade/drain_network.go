@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -15,9 +15,6 @@ import (
 
 // routes are the ways that the guests of a drained node take, and take back.
 func (a drainArgs) routes(plans []rolling.Plan) []moves.Route {
-	if slices.Contains(a.Ignore, gates.MigrationNetwork) {
-		return nil
-	}
 	var routes []moves.Route
 	for _, p := range plans {
 		if p.Fate != rolling.Moves {
@@ -37,14 +34,18 @@ func (a drainArgs) routes(plans []rolling.Plan) []moves.Route {
 func (b blockArgs) routes(p rolling.Proof) []moves.Route {
 	var routes []moves.Route
 	for _, step := range p.Steps() {
-		routes = append(routes, b.of(step.Node).routes(step.Guests)...)
+		if a := b.of(step.Node); !slices.Contains(a.Ignore, gates.MigrationNetwork) { // its drain records what is ignored
+			routes = append(routes, a.routes(step.Guests)...)
+		}
 	}
 	return routes
 }
 
 // tryRoutes refuses routes that the migration network does not carry, and a firewall that keeps a node from rejoining Ceph.
-func (w *world) tryRoutes(ctx context.Context, t module.Target, routes []moves.Route) (module.Refusals, error) {
-	refusals, err := moves.TryRoutes(ctx, t, w.Site, routes, permit.List("ignore", gates.MigrationNetwork))
+func (w *world) tryRoutes(
+	ctx context.Context, t module.Target, policy checks.Policy, routes []moves.Route,
+) (module.Refusals, error) {
+	refusals, err := moves.TryRoutes(ctx, t, w.Site, routes, policy)
 	if err != nil || w.ceph == nil || !w.ceph.Firewall || !w.ceph.Answers || w.ceph.Conf == nil {
 		return refusals, err
 	}

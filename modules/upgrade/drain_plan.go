@@ -13,7 +13,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -184,15 +185,15 @@ func (e emptying) wantsMaintenance() (used, enter bool) {
 }
 
 // taken refuses a node that somebody else has in maintenance: whoever works on it would find it emptied and restarted.
-func (e emptying) taken() module.Refusals {
+func (e emptying) taken(t module.Target) module.Refusals {
 	ours := e.old != nil && e.old.Maintenance
-	if ours || e.w.HA == nil || e.w.HA.Manager == nil || !slices.Contains(e.w.HA.Manager.Maintenance, e.node) || slices.Contains(e.args.Tolerate, e.node) {
+	if ours || !e.w.maintains(e.node) {
 		return nil
 	}
-	return module.Refusals{permit.With(&module.Refusal{
+	return accept.RefuseProblem(t, e.args.gatePolicy(t), pve.MaintenanceProblem(e.node), &module.Refusal{
 		Host: e.node, Gate: "drain " + e.node, Saw: "it was put into maintenance outside pxrun: someone may be working on it", Want: "a node that no one else is working on",
 		Look: "ha-manager status", Fix: "ha-manager crm-command node-maintenance disable " + e.node,
-	}, permit.List("tolerate", e.node))}
+	})
 }
 
 // leaveScript ends the maintenance of a node ($1) if it still is in it, and waits until the HA manager has done that.

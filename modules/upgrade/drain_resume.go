@@ -15,7 +15,7 @@ import (
 func lookWithLedgers(ctx context.Context, t module.Target, avoid string, away []string) (*world, error) {
 	var mu sync.Mutex
 	ledgers, latest, errs := map[string]*ledger{}, map[string]*ledger{}, map[string]error{}
-	w, err := lookThrough(ctx, t, avoid, away, func(ctx context.Context, node string) (transport.Conn, error) {
+	w, err := lookThrough(ctx, t, avoid, away, true, func(ctx context.Context, node string) (transport.Conn, error) {
 		got := func(open, closed *ledger, err error) {
 			mu.Lock()
 			defer mu.Unlock()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -42,7 +43,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	} else {
 		r.Away = slices.Concat(r.Away, clean)
 	}
-	s, err := d.whole(ctx, t, w, r, len(clean) > 0)
+	s, err := d.whole(ctx, t, w, r, clean)
 	if err != nil {
 		return module.Course{}, err
 	}
@@ -92,13 +93,17 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 			return module.Course{}, err
 		}
 		p = certainPart(p, s.Nodes)
-		closed, err := w.tryRoutes(ctx, t, blockArgsOf(r.Hosts).routes(p))
+		closed, err := w.tryRoutes(ctx, t, accept.PolicyOf(t), blockArgsOf(r.Hosts).routes(p))
 		if err != nil {
 			return module.Course{}, err
 		}
-		stuck := refuseToStop(ctx, t, blockArgsOf(r.Hosts).stopping(p))
+		stuck := refuseToStop(ctx, t, accept.PolicyOf(t), blockArgsOf(r.Hosts).stopping(p))
 		c.Refusals = slices.Concat(c.Refusals, taken, closed, stuck)
 	}
+	if r.Planning {
+		c.Refusals = append(c.Refusals, w.previewGates(t, r, p.Order)...)
+	}
+	c.Refusals = oncePerProblem(c.Refusals)
 	if len(c.Refusals) > 0 && !r.Planning && len(r.Away) > 0 {
 		// What is under way goes on to its end; it is read again then.
 		c.Why, c.Next, c.Refusals = c.Refusals.Error(), nil, nil
@@ -118,14 +123,14 @@ func foreign(ctx context.Context, t module.Target, w *world, r module.Roll) (mod
 			continue
 		}
 		e := emptying{node: h.Name, args: *args, w: w}
-		if len(e.taken()) == 0 {
+		if !w.maintains(h.Name) {
 			continue
 		}
 		var err error
 		if e.old, err = readLedger(ctx, t, h.Name); err != nil {
 			return nil, err
 		}
-		out = append(out, e.taken()...)
+		out = append(out, e.taken(t)...)
 	}
 	return out, nil
 }
@@ -153,8 +158,8 @@ func standing(p rolling.Proof, beside bool) []rolling.Block {
 	return p.Blocks
 }
 
-// whole is the situation of a block. unsettled says that something of an earlier run is still in place, which Ceph complains of.
-func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.Roll, unsettled bool) (rolling.Situation, error) {
+// whole is the situation of a block. unsettled are the nodes on which an earlier run has left something.
+func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.Roll, unsettled []string) (rolling.Situation, error) {
 	args := blockArgsOf(r.Hosts)
 	var left []string
 	for _, h := range r.Hosts {
@@ -164,7 +169,8 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 	}
 	s := d.situation(w, args.fallback, "", r.Away)
 	s.Settings = args.settings(w, left)
-	s.Tolerated = args.common(left, func(a drainArgs) []string { return a.Tolerate })
+	policy := args.gatePolicy(t, left)
+	w.addAbsences(&s, policy)
 	s.Nodes, s.Failed, s.Done, s.Canary = nil, r.Failed, r.Done, r.Canary
 	s.Max = rolling.Limit{Count: r.MaxUnavailable, PerSite: r.PerSite}
 	if r.Percent > 0 {
@@ -177,7 +183,11 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 			asked = append(asked, name)
 		}
 	}
-	s.Ceph = w.cephFacts(ctx, t, asked, slices.Concat(r.Away, r.Failed), args.common(left, drainArgs.acceptedChecks), unsettled)
+	s.Ceph = w.cephFacts(ctx, t, asked, slices.Concat(r.Away, r.Failed))
+	if w.ceph != nil {
+		o := gateOptions{Away: slices.Concat(r.Away, r.Failed), Policy: policy}
+		s.Ceph.Unhealthy = w.cephBlocks(ctx, t, o, unsettled, len(asked) > 0)
+	}
 	if err := ctx.Err(); err != nil {
 		return s, err
 	}

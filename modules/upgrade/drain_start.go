@@ -1,11 +1,14 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/provision"
@@ -13,9 +16,6 @@ import (
 
 // stopping are the guests that a drain shuts down, and those that go down with their node if that reboots.
 func (a drainArgs) stopping(plans []rolling.Plan, reboots bool) (ids []int) {
-	if slices.Contains(a.Ignore, gates.CannotStart) {
-		return nil
-	}
 	for _, p := range plans {
 		withNode := p.Deferred || p.Fate == rolling.Stays && p.Policy == rolling.Leave
 		if withNode && reboots || !withNode && p.Fate == rolling.StopsIt {
@@ -28,18 +28,26 @@ func (a drainArgs) stopping(plans []rolling.Plan, reboots bool) (ids []int) {
 // stopping are the guests that stop in a whole run.
 func (b blockArgs) stopping(p rolling.Proof) (ids []int) {
 	for _, step := range p.Steps() {
-		ids = append(ids, b.of(step.Node).stopping(step.Guests, step.Reboot != rolling.No)...)
+		if a := b.of(step.Node); !slices.Contains(a.Ignore, gates.CannotStart) { // its drain records what is ignored
+			ids = append(ids, a.stopping(step.Guests, step.Reboot != rolling.No)...)
+		}
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
 }
 
 // refuseToStop refuses the guests that could not start again.
-func refuseToStop(ctx context.Context, t module.Target, ids []int) module.Refusals {
-	refusals := provision.StartRefusals(ctx, t, ids...)
-	for _, r := range refusals {
-		r.Gate = "a guest could not start again"
-		permit.Offer(r, permit.List("ignore", gates.CannotStart))
+func refuseToStop(ctx context.Context, t module.Target, policy checks.Policy, ids []int) module.Refusals {
+	return refuseUnstartable(t, policy, "a guest could not start again", provision.StartRefusals(ctx, t, ids...))
+}
+
+// refuseUnstartable applies a policy to the result of provision.StartRefusals.
+func refuseUnstartable(t module.Target, policy checks.Policy, gate string, found module.Refusals) (refusals module.Refusals) {
+	for _, r := range found {
+		_, subject, _ := strings.Cut(r.Problem, ":")
+		p := checks.Problem{Check: gates.CannotStart, Subject: cmp.Or(subject, "unknown"), Legacy: gates.CannotStart}
+		r.Gate = gate
+		refusals = append(refusals, accept.RefuseProblem(t, policy, p, r)...)
 	}
 	return refusals
 }

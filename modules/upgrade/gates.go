@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -35,8 +36,7 @@ func inBlock(ctx context.Context, t module.Target, node string, o gateOptions) g
 		if o.Away == nil {
 			o.Away = b.Out() // one that failed may go down at any time, or be down
 		}
-		o.Mending = takeback.In(t)
-		if o.Mending { // the upgrade may have left several nodes out of service
+		if takeback.In(t) { // the upgrade may have left several nodes out of service
 			o.Away = lists.AppendNew(slices.Clone(o.Away), drainedAmong(ctx, t, b.Later)...)
 		}
 		if o.Ours == nil {
@@ -85,3 +85,12 @@ func fromLedger(ctx context.Context, t module.Target, node string) (noout, left 
 
 // whileDrained is the error of gates that want a drained node to be empty still.
 func whileDrained(refusals module.Refusals) error { return &blockwatch.DrainedError{Cause: refusals} }
+
+// gatePolicy is what the gates of a task let pass.
+func gatePolicy(t module.Target, tolerate, cephAccept, ignore []string) checks.Policy {
+	return gates.PolicyOf(t, checks.Overrides{Tolerate: tolerate, CephAccept: cephAccept, Ignore: ignore})
+}
+
+func (a drainArgs) gatePolicy(t module.Target) checks.Policy {
+	return gatePolicy(t, a.Tolerate, a.Accept, a.Ignore)
+}

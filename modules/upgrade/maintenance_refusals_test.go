@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -62,7 +63,7 @@ func TestAnUpgradeInABlockNeedsTheDrainsRecord(t *testing.T) {
 func TestACheckerThatFailsDoesNotConfirmAnUpgrade(t *testing.T) {
 	for want, ignore := range map[string][]string{"": {checkChecker}, "pve1 is healthy: " + checkChecker: nil} {
 		target := canned.New(t, canned.Fails("pve8to9", "Killed")).Target
-		testkit.Refused(t, confirmUpgraded(t.Context(), target, "pve1", ignore), want)
+		testkit.Refused(t, confirmUpgraded(t.Context(), target, "pve1", nodeHealthyArgs{Ignore: ignore}.policy(target)), want)
 	}
 }
 
@@ -70,7 +71,8 @@ func TestANodeMustComeBackWithItsKernelSettings(t *testing.T) {
 	for reason, want := range map[string]string{"the card is gone": "", "": "kernel settings are not in effect"} {
 		s := start{sent: &sentNote{Run: "run1", BootID: "before"}}
 		s.Settings = []kernel.Difference{{Configured: "on", Running: "off", Missed: true}}
-		_, err := decide(s, rebootArgs{Decided: map[string]string{missedSettings: reason}}, "run1", "")
+		left, _ := s.under(checks.Policy{}.With(checks.Overrides{Decided: map[string]string{missedSettings: reason}}))
+		_, err := decide(left, rebootArgs{}, "run1", "")
 		testkit.Refused(t, err, want)
 	}
 }

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
@@ -37,6 +39,8 @@ type nodeHealthyArgs struct {
 	Inactive   bool               `hcl:"allow_inactive_storages,optional" default:"false" doc:"Accept inactive storages that were already inactive before the drain."`
 	UpgradedTo *int               `hcl:"upgraded_to,optional" min:"9" max:"9" doc:"The release that the node must run after a major upgrade. Adds the checks release, lxcfs and pve8to9." example:"9"`
 	Ignore     []string           `hcl:"ignore,optional" doc:"Checks to ignore: kernel, pmxcfs, membership, links, services, lrm, network, storages, clock, units, packages, ceph, osds, pgs, zfs, raid, multipath, bonds, shares, sshd, reloads, release, lxcfs, pve8to9." example:"[\"storages\"]"`
+
+	OnlyOut bool `hcl:"only_out_of_service,optional" doc:"Do not wait for a node that is in service: not drained, not in maintenance, without noout."`
 }
 
 // Traits implements traits.Declarer.
@@ -102,17 +106,19 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 	all, bad, _ := examine(ctx, t, host, args)
 	for _, v := range all {
 		if v.Reading.Override == gates.NotNew {
-			t.Warn(host, v.Gate+": "+v.Saw)
+			t.Warn(host, v.Problem+": "+v.Saw)
+		} else if v.Reading.Override != "" && len(bad) == 0 { // otherwise the wait records it
+			t.Record(host, v.Reading)
 		}
 	}
-	if len(bad) == 0 && args.UpgradedTo != nil && checkerDue(ctx, t, host) {
+	if len(bad) == 0 && args.UpgradedTo != nil && mayBeDrained(ctx, t, host) {
 		return []module.Change{change}, nil
 	}
 	if len(bad) == 0 {
 		return nil, nil
 	}
 	// The reading is old once the wait is over, so a report of the run does not repeat it.
-	change.Shown, change.Impact.Warnings = change.Summary, []string{"not healthy now: " + strings.Join(texts(bad), "; ")}
+	change.Shown, change.Impact.Warnings = change.Summary, []string{"not healthy now: " + namedTexts(bad)}
 	change.Summary = "wait until " + host + " is healthy: " + strings.Join(texts(bad), "; ")
 	return []module.Change{change}, nil
 }
@@ -125,30 +131,40 @@ func examine(ctx context.Context, t module.Target, host string, args nodeHealthy
 		reads = append(reads, upgradedReads...)
 	}
 	f := gates.Read(ctx, t, host, gates.ReadOptions{Away: away, Extra: reads, NoStop: true, NoGuests: true})
+	if args.OnlyOut && f.InService() && !mayBeDrained(ctx, t, host) {
+		return nil, nil, nil
+	}
+	policy := args.policy(t)
 	all = gates.Well(f, gates.WellOptions{
-		Away: away, Tolerate: args.Tolerate, Failed: args.Failed, MaxOffset: args.MaxOffset,
+		Away: away, Policy: policy, MaxOffset: args.MaxOffset,
 		Before: gates.ParseBaseline(frame.Stored(f.Own.Get(baselineRead.Name))), InactiveStorages: args.Inactive,
 	})
 	if args.UpgradedTo != nil && f.Err == nil {
-		all = append(all, upgradedVerdicts(f.Own)...)
+		all = append(all, decideOutcome(host, policy, upgradedVerdicts(f.Own)...)...)
 	}
 	if votes := f.VotesNow(); votes != nil {
 		t.Record(host, *votes)
 	}
 	if v, known := kernelOf(f, t.Run()); known {
-		all = append([]gates.Verdict{v}, all...)
+		all = append(decideOutcome(host, policy, v), all...)
 	}
-	for i, v := range all {
-		if v.OK || v.Reading.Override != "" {
-			continue
-		}
-		if slices.Contains(args.Ignore, v.Gate) {
-			all[i].Reading.Override = fmt.Sprintf("ignore = [%q]", v.Gate)
-			continue
-		}
-		bad = append(bad, v)
+	return all, lists.Filter(all, gates.Verdict.Stops), lacksOf(f.Ceph)
+}
+
+func (a nodeHealthyArgs) policy(t module.Target) checks.Policy {
+	return gates.PolicyOf(t, checks.Overrides{Tolerate: a.Tolerate, AllowFailed: a.Failed, Ignore: a.Ignore})
+}
+
+// outcomeProblem is a node that does not run what its upgrade was for.
+func outcomeProblem(host, check string) checks.Problem {
+	return checks.Problem{Check: "upgraded", Node: host, Subject: check, Legacy: check}
+}
+
+func decideOutcome(host string, policy checks.Policy, verdicts ...gates.Verdict) []gates.Verdict {
+	for i, v := range verdicts {
+		verdicts[i].Fault = outcomeProblem(host, v.Gate)
 	}
-	return all, bad, lacksOf(f.Ceph)
+	return gates.Decide(host, policy, verdicts...)
 }
 
 // waitHealthy looks again and again until nothing is wrong. Placement groups have a time of their own: copies are made anew for
@@ -170,12 +186,18 @@ func waitHealthy(ctx context.Context, t module.Target, host string, args nodeHea
 		t.Record(host, v.Reading)
 	}
 	if err == nil && args.UpgradedTo != nil {
-		err = confirmUpgraded(ctx, t, host, args.Ignore)
+		err = confirmUpgraded(ctx, t, host, args.policy(t))
 	}
 	if ended, errClock := clockOf(ctx, t, host); errClock == nil && began > 0 && ended > began {
 		t.Record(host, module.Phase{Name: "verify", Took: ended - began})
 	}
 	return err
+}
+
+// namedTexts adds the names under which the problems can be accepted.
+func namedTexts(bad []gates.Verdict) string {
+	names := lists.AppendNew([]string{}, lists.Map(bad, func(v gates.Verdict) string { return v.Problem })...)
+	return strings.Join(texts(bad), "; ") + " (" + strings.Join(names, ", ") + ")"
 }
 
 func texts(bad []gates.Verdict) []string {

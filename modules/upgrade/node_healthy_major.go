@@ -1,13 +1,13 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -44,34 +44,28 @@ func upgradedVerdicts(answers frame.Answers) []gates.Verdict {
 	return []gates.Verdict{release, lxcfs}
 }
 
-// checkerDue reports whether pve8to9 has yet to confirm the node: it has not returned to service, or that is not known.
-func checkerDue(ctx context.Context, t module.Target, host string) bool {
+// mayBeDrained reports whether the node has not returned to service, or that is not known.
+func mayBeDrained(ctx context.Context, t module.Target, host string) bool {
 	l, err := readLedger(ctx, t, host)
 	return err != nil || l != nil
 }
 
 // confirmUpgraded asks pve8to9 about a node that has passed all other checks. Waiting cannot help that.
-func confirmUpgraded(ctx context.Context, t module.Target, host string, ignore []string) error {
+func confirmUpgraded(ctx context.Context, t module.Target, host string, policy checks.Policy) error {
 	failures := strings.Join(checkerFailures(ctx, t, host), "; ")
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	r := module.Reading{Gate: checkChecker, Saw: failures, Want: "no failure"}
-	override := permit.List("ignore", r.Gate)
-	var refusals module.Refusals
-	switch {
-	case failures == "":
-		r.OK, r.Saw = true, r.Want
-	case slices.Contains(ignore, r.Gate):
-		r.Override = override.String()
-	default:
-		refusals = module.Refusals{permit.With(&module.Refusal{
-			Host: host, Gate: host + " is healthy: " + r.Gate, Saw: r.Saw, Want: r.Want,
-			Look: "pve8to9", Fix: "resolve the cause, then resume",
-		}, override)}
+	const want = "no failure"
+	v := decideOutcome(host, policy, gates.Verdict{
+		Reading: module.Reading{Gate: checkChecker, Saw: cmp.Or(failures, want), Want: want, OK: failures == ""},
+		Look:    "pve8to9", Fix: "resolve the cause, then resume",
+	})[0]
+	t.Record(host, v.Reading)
+	if v.Stops() {
+		return module.Refusals{v.Refusal(host, host+" is healthy: "+v.Gate)}
 	}
-	t.Record(host, r)
-	return asError(refusals)
+	return nil
 }
 
 // checkerFailures lists what blocks the node. A checker that cannot be run or read is a failure too.

@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -102,7 +100,7 @@ func (w *waiting) until(ctx context.Context, name string, limit time.Duration, c
 			if len(last) == 0 {
 				return nil
 			}
-			text := strings.Join(texts(last), "; ")
+			text := namedTexts(last)
 			if text != w.told {
 				w.t.Log(w.host, "waiting: "+text)
 				w.told = text
@@ -134,11 +132,8 @@ func (w *waiting) refusals(bad []gates.Verdict, limit time.Duration, stalled str
 		if v.Fix != "" {
 			fix = v.Fix + "; then resume"
 		}
-		override := permit.Join("; or ", v.Override, permit.List("ignore", v.Gate))
-		out = append(out, permit.With(&module.Refusal{
-			Host: w.host, Gate: fmt.Sprintf("%s is healthy within %s: %s", w.host, humanize.Span(limit), v.Gate),
-			Saw: saw, Want: v.Want, Look: v.Look, Fix: fix,
-		}, override))
+		v.Saw, v.Fix = saw, fix
+		out = append(out, v.Refusal(w.host, fmt.Sprintf("%s is healthy within %s: %s", w.host, humanize.Span(limit), v.Gate)))
 	}
 	return out
 }

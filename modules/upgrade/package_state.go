@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/wayback"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -54,13 +55,7 @@ func readUnbound(ctx context.Context, t module.Target, host string) (packages.St
 
 // refused turns objections into refusals.
 func refused(host, gate string, list packages.Objections) module.Refusals {
-	out := make(module.Refusals, len(list))
-	for i, o := range list {
-		out[i] = permit.With(&module.Refusal{
-			Host: host, Gate: gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Fix: o.Fix,
-		}, o.Override)
-	}
-	return out
+	return lists.Map(list, func(o packages.Objection) *module.Refusal { return gates.RefuseObjection(host, gate, o) })
 }
 
 // asError is nil without refusals.

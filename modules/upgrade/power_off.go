@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -176,19 +175,14 @@ func (s *stopping) plan(ctx context.Context, t module.Target) ([]module.Change, 
 		}
 	}
 	c, silence := s.askCeph(ctx, t)
-	names, closed := s.closed(c, silence)
-	for _, r := range s.cannotStart(ctx, t) {
-		r.Gate = stopGate
-		permit.Offer(r, permit.List("ignore", "cannot_start"))
-		names, closed = append(names, "cannot_start"), append(closed, r)
-	}
-	for i, r := range closed {
-		if slices.Contains(s.args.Ignore, names[i]) {
-			t.Warn(s.up[0], "ignored: "+r.Saw)
+	for _, v := range s.closed(c, silence, s.policy(t)) {
+		if v.Stops() {
+			refusals = append(refusals, v.Refusal("", stopGate))
 		} else {
-			refusals = append(refusals, r)
+			t.Record(s.up[0], v.Reading)
 		}
 	}
+	refusals = append(refusals, refuseUnstartable(t, s.policy(t), stopGate, s.cannotStart(ctx, t))...)
 	if len(refusals) > 0 {
 		return nil, refusals
 	}

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/power"
@@ -24,63 +26,83 @@ func without(names, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(others, n) })
 }
 
-// closed are the gates that are closed, by name.
-func (s *stopping) closed(c *ceph.Cluster, silence error) (names []string, all module.Refusals) {
-	add := func(name, saw, want, look string) {
-		names = append(names, name)
-		all.Add(permit.With(&module.Refusal{
-			Gate: stopGate, Saw: saw, Want: want, Look: look,
-		}, permit.List("ignore", name)))
+func (s *stopping) policy(t module.Target) checks.Policy {
+	return gatePolicy(t, nil, nil, s.args.Ignore)
+}
+
+// shutdownProblem is a problem that only the stop of a whole cluster minds, or that only such a stop may accept.
+func shutdownProblem(subject string) checks.Problem {
+	return checks.Problem{Check: "shutdown", Subject: subject}
+}
+
+func siteGateProblem(g module.Gate) checks.Problem {
+	p := shutdownProblem("gate:" + g.Name + ":" + g.Host)
+	p.Legacy = "gates"
+	return p
+}
+
+// closed lists the problems of the cluster. The gate of each is its word in the old argument ignore.
+func (s *stopping) closed(c *ceph.Cluster, silence error, policy checks.Policy) (all []gates.Verdict) {
+	add := func(gate string, p checks.Problem, saw, want, look string) {
+		p.Legacy = gate
+		all = append(all, gates.Verdict{Reading: module.Reading{Gate: gate, Saw: saw, Want: want}, Look: look, Fault: p})
 	}
-	if len(s.away) > 0 {
-		add("nodes", fmt.Sprintf("no answer from %s: %v", strings.Join(s.away, ", "), s.why), "all nodes answer", "pxrun status")
+	for _, node := range s.away {
+		p := pve.OfflineProblem(node)
+		if s.site.Online(node) {
+			p = pve.ReachableProblem(node)
+		}
+		add("nodes", p, fmt.Sprintf("no answer from %s: %v", node, s.why), "all nodes answer", "pxrun status")
 	}
-	if others := s.undeclared(); len(others) > 0 {
-		add("nodes", "the site does not declare "+strings.Join(others, ", "), "all members are in the site", "pvecm nodes")
+	for _, node := range s.undeclared() {
+		add("nodes", shutdownProblem("undeclared:"+node), "the site does not declare "+node,
+			"all members are in the site", "pvecm nodes")
 	}
 	if !s.quorate() {
 		saw := errNoQuorum.Error()
 		if s.HA && !s.args.Urgent() {
 			saw += ": HA cannot stop, and the watchdog resets a node with HA guests within a minute"
 		}
-		add("quorum", saw, "quorum", "pvecm status")
+		add("quorum", shutdownProblem("quorum"), saw, "quorum", "pvecm status")
 	}
 	if why := s.site.Missing("configs"); why != "" {
-		add("guests", why, "all guests can be read", "pxrun status")
+		add("guests", shutdownProblem("guests"), why, "all guests can be read", "pxrun status")
 	}
 	for _, id := range s.args.Last {
 		if _, exists := s.site.Guest(id); !exists && s.quorate() {
-			add("guests", fmt.Sprintf("last names guest %d, which does not exist", id), "the guests in last exist", "pxrun status")
+			add("guests", shutdownProblem(fmt.Sprintf("last:%d", id)),
+				fmt.Sprintf("last names guest %d, which does not exist", id), "the guests in last exist", "pxrun status")
 		}
 	}
 	for _, g := range s.guests(s.runs) {
 		if why := cmp.Or(g.Lock, map[bool]string{true: "paused"}[g.Paused()]); why != "" {
-			add("guests", fmt.Sprintf("%s is busy: %s", g, why), "no running guest is locked or paused", fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID))
+			add("guests", shutdownProblem(fmt.Sprintf("%s%d", g.Kind, g.ID)), fmt.Sprintf("%s is busy: %s", g, why),
+				"no running guest is locked or paused", fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID))
 		}
 	}
 	if silence != nil {
-		add("ceph", silence.Error(), "a healthy Ceph", "ceph -s")
+		add("ceph", shutdownProblem("ceph"), silence.Error(), "a healthy Ceph", "ceph -s")
 	} else if c != nil {
-		var complaints []string
-		for _, complaint := range c.Status.Unmuted() {
-			if !gates.Harmless(complaint.Check, false, nil) {
-				complaints = append(complaints, complaint.String())
+		f := gates.Facts{Ceph: gates.CephOf(c.Status, c.Map, c.Conf)}
+		f.Offline = lists.Filter(s.away, func(node string) bool { return !s.site.Online(node) })
+		for _, v := range gates.Decide("", policy, f.CephHealth(gateOptions{})) {
+			if v.Stops() && !v.Fault.Acceptable() {
+				v.Fault = shutdownProblem("ceph")
+			}
+			if !v.OK {
+				add("ceph", v.Fault, "Ceph: "+v.Saw, "a healthy Ceph", "ceph health detail")
 			}
 		}
-		if unclean := c.Status.Clean(); unclean != "" {
-			complaints = append(complaints, unclean)
-		}
-		if len(complaints) > 0 {
-			add("ceph", "Ceph: "+strings.Join(complaints, "; "), "a healthy Ceph", "ceph health detail")
-		}
 	}
-	return names, all
+	return gates.Decide("", policy, all...)
 }
 
 // siteGates are the gate blocks to ask, for the nodes that answer. A stop that is half done would close them itself.
 func (s *stopping) siteGates(t module.Target) []module.Gate {
-	all := slices.DeleteFunc(module.GatesOf(t), func(g module.Gate) bool { return slices.Contains(s.away, g.Host) })
-	if len(all) == 0 || slices.Contains(s.args.Ignore, "gates") {
+	all := slices.DeleteFunc(module.GatesOf(t), func(g module.Gate) bool {
+		return slices.Contains(s.away, g.Host) || s.policy(t).Allows(siteGateProblem(g)) // asking may take long
+	})
+	if len(all) == 0 {
 		return nil
 	}
 	if down := s.guests(func(g guest.Guest) bool { return s.record.Has(power.Ran, g.SID()) && !s.runs(g) }); len(down) > 0 {
@@ -102,9 +124,8 @@ func askGates(ctx context.Context, all []module.Gate) module.Refusals {
 			r = *said
 		}
 		r.Host, r.Gate, r.Fix = g.Host, stopGate, ""
-		permit.Offer(&r, permit.List("ignore", "gates"))
 		r.Saw = fmt.Sprintf("the gate %q is closed: %s", g.Name, r.Saw)
-		return &r
+		return accept.Named(&r, siteGateProblem(*g))
 	})
 	return slices.DeleteFunc(closed, func(r *module.Refusal) bool { return r == nil })
 }

@@ -12,7 +12,9 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/power"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/sourcegraph/conc"
 )
 
@@ -84,8 +86,10 @@ func (h *hurrying) begin(ctx context.Context, t module.Target) {
 	h.look(ctx, t, urgentPatience)
 	brief, cancel := context.WithTimeoutCause(ctx, urgentPatience, errSlowGate)
 	defer cancel()
-	_, closed := h.closed(nil, nil)
-	for _, r := range append(closed, askGates(brief, h.siteGates(t))...) {
+	for _, v := range h.closed(nil, nil, checks.Policy{}) {
+		h.despite("", v.Saw)
+	}
+	for _, r := range askGates(brief, h.siteGates(t)) {
 		h.despite(r.Host, r.Saw)
 	}
 	h.began = module.SituationOf(t).Elapsed
@@ -212,9 +216,10 @@ func (h *hurrying) chores(ctx context.Context) {
 	if c != nil && silence == nil && !slices.Contains(c.Map.Flags, "noout") {
 		silence = h.setNoout(ctx, h.t, c.From)
 	}
-	names, closed := h.closed(c, silence)
-	if i := slices.Index(names, "ceph"); i >= 0 {
-		h.despite("", closed[i].Saw)
+	for _, v := range h.closed(c, silence, checks.Policy{}) {
+		if v.Gate == gates.Ceph {
+			h.despite("", v.Saw)
+		}
 	}
 }
 

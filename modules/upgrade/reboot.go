@@ -115,6 +115,7 @@ func reboot(ownBootID func() string) module.Module {
 
 // start is what a node says about its last and its next start, with the notes that pxrun left there.
 type start struct {
+	node string
 	packages.Boot
 	// sent is the restart that pxrun asked for last, pinned are the kernels that it holds for a fallback. nil if there is none.
 	sent   *sentNote
@@ -308,9 +309,6 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 		reasons := []string{"kernel " + p.New + " is pinned for the next start"}
 		return decision{pin: p.Untried, restart: true, unpin: true, reasons: reasons}, nil
 	}
-	if args.Decided[missedSettings] != "" {
-		s.Settings = slices.DeleteFunc(slices.Clone(s.Settings), missed)
-	}
 	needed, reasons := s.Reboot(args.Mode)
 	restarted := s.sent != nil && run != "" && s.sent.Run == run && s.sent.BootID != s.BootID
 	switch {
@@ -385,7 +383,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 
 // gateOptionsOf are what the gates let pass for a restart.
 func gateOptionsOf(ctx context.Context, t module.Target, host string, args rebootArgs) gateOptions {
-	o := gateOptions{Gate: "restart " + host, Empty: true, Tolerate: args.Tolerate, CephAccept: args.Accept, Ignore: args.Ignore}
+	o := gateOptions{Gate: "restart " + host, Empty: true, Policy: gatePolicy(t, args.Tolerate, args.Accept, args.Ignore)}
 	var others conc.WaitGroup
 	others.Go(func() { o = inBlock(ctx, t, host, o) })
 	noout, left, quorumLoss := fromLedger(ctx, t, host)

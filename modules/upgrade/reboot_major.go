@@ -5,9 +5,11 @@ import (
 	"fmt"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -17,6 +19,11 @@ const rebootMajor = "major_upgrade"
 // decideReboot reads what the mode needs besides s, and decides.
 func decideReboot(ctx context.Context, t module.Target, s start, args rebootArgs) (decision, error) {
 	host := t.Host().Name
+	s.node = host
+	s, excused := s.under(gates.PolicyOf(t, checks.Overrides{Decided: args.Decided}))
+	if excused != nil {
+		t.Record(host, *excused)
+	}
 	if args.Mode != rebootMajor {
 		return decide(s, args, t.Run(), coming(t, host))
 	}

@@ -4,8 +4,12 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
+	"github.com/pxrun/pxrun/internal/pve/major"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
 // missedSettings is the finding that a boot has not put the configured kernel settings into effect.
@@ -21,10 +25,27 @@ func (s start) newSettingsSince() bool {
 // refuseMissed names the kernel settings that a node has come back without.
 func refuseMissed(s start) error {
 	all := slices.DeleteFunc(slices.Clone(s.Settings), func(d kernel.Difference) bool { return !missed(d) })
-	return permit.With(&module.Refusal{
+	return accept.Named(&module.Refusal{
 		Saw:  "this run has restarted it, and these kernel settings are not in effect: " + kernel.List(all),
 		Want: "running values that are the configured ones",
 		Look: "cat /proc/cmdline; modprobe -c; journalctl -b -u systemd-modules-load",
 		Fix:  "remove the cause and restart the drained node manually; then pxrun resume",
-	}, permit.Map("decided", missedSettings, "your reason"))
+	}, missedProblem(s.node))
+}
+
+func missedProblem(host string) checks.Problem {
+	return gates.BootProblem(host, major.Finding{Name: missedSettings, Kind: major.Decision})
+}
+
+// under leaves out the missed kernel settings if a policy excuses them, and then returns the record of that.
+func (s start) under(policy checks.Policy) (start, *module.Reading) {
+	all := lists.Filter(s.Settings, missed)
+	why, excused := policy.Excuses(missedProblem(s.node))
+	if !excused || len(all) == 0 {
+		return s, nil
+	}
+	s.Settings = slices.DeleteFunc(slices.Clone(s.Settings), missed)
+	saw := module.Reading{Gate: "kernel settings", Saw: "not in effect: " + kernel.List(all)}
+	saw = accept.Excused(saw, missedProblem(s.node), why)
+	return s, &saw
 }

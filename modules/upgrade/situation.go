@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/sourcegraph/conc"
 	"github.com/sourcegraph/conc/pool"
@@ -24,6 +25,8 @@ import (
 type world struct {
 	*guest.Site
 	states []pve.NodeState
+	// seen has the same states for the gates, with the clocks.
+	seen gates.Facts
 	// answers are those of all nodes, also of those that the cluster does not see.
 	answers map[string]*guest.Node
 	// actor is the node on which commands for the cluster are run and files of /etc/pve are read.
@@ -40,12 +43,13 @@ type world struct {
 // look reads the cluster. Nodes that are away are asked nothing; the actor is another than avoid if there is one. Everything is
 // asked at once, of the node that will do for it as long as it is well; should it turn out not to be, another is asked.
 func look(ctx context.Context, t module.Target, avoid string, away []string) (*world, error) {
-	return lookThrough(ctx, t, avoid, away, t.Conn)
+	return lookThrough(ctx, t, avoid, away, false, t.Conn)
 }
 
 // lookThrough is look that reads each node's state, with one command, through the connection that states gives.
 func lookThrough(
-	ctx context.Context, t module.Target, avoid string, away []string, states func(context.Context, string) (transport.Conn, error),
+	ctx context.Context, t module.Target, avoid string, away []string, links bool,
+	states func(context.Context, string) (transport.Conn, error),
 ) (*world, error) {
 	if t.Cluster() == nil {
 		return nil, errNoCluster
@@ -59,7 +63,7 @@ func lookThrough(
 	var told world // what Ceph told
 	settled := false
 	var all conc.WaitGroup
-	all.Go(func() { w.states = pve.ReadCluster(ctx, asked, pve.Options{Brief: true}, states) })
+	all.Go(func() { w.seen = gates.ReadStates(ctx, asked, links, states) })
 	all.Go(func() {
 		all := guest.Site{Nodes: map[string]*guest.Node{}}
 		all.ReadNodes(ctx, asked, t.Conn)
@@ -70,6 +74,7 @@ func lookThrough(
 		all.Go(func() { settled = told.askCeph(ctx, t, []string{first}) })
 	}
 	all.Wait()
+	w.states = w.seen.States
 	for _, name := range w.actors(avoid, away) {
 		if name != first || site == nil {
 			var err error

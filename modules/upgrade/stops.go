@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -35,8 +37,8 @@ wait
 echo end`
 
 // cephFacts are what a proof wants to know of Ceph: whether it bears that each of the nodes stops, together with those that are
-// away. What comes of nodes that are away does not count while there are any, or, with unsettled, something of them is still in place.
-func (w *world) cephFacts(ctx context.Context, t module.Target, nodes, away, accept []string, unsettled bool) *rolling.Ceph {
+// away.
+func (w *world) cephFacts(ctx context.Context, t module.Target, nodes, away []string) *rolling.Ceph {
 	if w.ceph == nil && w.silence == "" {
 		return nil
 	}
@@ -48,24 +50,10 @@ func (w *world) cephFacts(ctx context.Context, t module.Target, nodes, away, acc
 		if node := nodeOf(o); node != "" {
 			c.OSDs[node] = append(c.OSDs[node], o.ID)
 		}
-		if !o.Up && o.In { // Ceph does without one that is out; the placement groups say whether it has finished
-			c.Down = append(c.Down, o.ID)
-		}
-	}
-	unsettled = unsettled || len(away) > 0
-	if c.Dirty = w.ceph.Status.Clean(); unsettled {
-		c.Dirty = w.ceph.Status.Serving()
-	}
-	c.Complaints = slices.DeleteFunc(w.ceph.Status.Unmuted(), func(complaint ceph.Complaint) bool {
-		return gates.Harmless(complaint.Check, unsettled, accept)
-	})
-	if len(nodes) > 0 {
-		c.Complaints = append(c.Complaints, w.flagComplaints(ctx, t, away, accept)...)
 	}
 	var sets []string
 	var asked [][]string
-	for _, node := range nodes {
-		group := append([]string{node}, away...)
+	for _, group := range w.stopGroups(nodes, away) {
 		var osds, mons []string
 		for _, name := range group {
 			for _, id := range c.OSDs[name] {
@@ -83,33 +71,55 @@ func (w *world) cephFacts(ctx context.Context, t module.Target, nodes, away, acc
 	return c
 }
 
-// acceptedChecks are the health checks of Ceph that the arguments let pass.
-func (a drainArgs) acceptedChecks() []string {
-	if slices.Contains(a.Ignore, gates.CephFlags) {
-		return slices.Concat(a.Accept, []string{ceph.ClusterFlagsCheck, ceph.OSDFlagsCheck})
+// stopGroups are the sets of nodes that may be down together. The simulation counts on no node that is offline or in
+// maintenance, so Ceph must not either.
+func (w *world) stopGroups(nodes, away []string) (groups [][]string) {
+	offline := lists.Filter(w.Names(), func(name string) bool { return !w.Online(name) })
+	maintained := lists.Filter(w.Names(), w.maintains)
+	for _, node := range nodes {
+		group := lists.AppendNew([]string{node}, slices.Concat(away, offline)...)
+		if wider := lists.AppendNew(slices.Clone(group), maintained...); len(wider) > len(group) {
+			groups = append(groups, wider)
+		}
+		groups = append(groups, group)
 	}
-	return a.Accept
+	return groups
 }
 
-// flagComplaints are the flags that would close the gate of a drain, each under the name of its health check. A noout that a node's
-// ledger accounts for does not count; only nodes that have one are asked.
-func (w *world) flagComplaints(ctx context.Context, t module.Target, away, accept []string) (out []ceph.Complaint) {
-	var own []string
-	for _, node := range w.Names() {
-		switch buckets := w.buckets(node); {
-		case slices.Contains(away, node):
-			own = append(own, buckets...)
-		case slices.ContainsFunc(buckets, w.nooutSet):
+// cephBlocks are the problems of Ceph that would close the gates of any drain. Flags count only if a drain is to come.
+func (w *world) cephBlocks(
+	ctx context.Context, t module.Target, o gateOptions, unsettled []string, flags bool,
+) (blocks []rolling.Block) {
+	f := w.seen
+	f.Ceph = gates.CephOf(w.ceph.Status, w.ceph.Map, w.ceph.Conf)
+	verdicts := []gates.Verdict{f.CephHealth(gateOptions{Away: slices.Concat(o.Away, unsettled)})}
+	if flags {
+		o.Noout = w.recordedNoout(ctx, t, o.Away)
+		verdicts = append(verdicts, f.CephFlags(o))
+	}
+	for _, v := range gates.Decide("", o.Policy, verdicts...) {
+		if v.Stops() {
+			override, _ := permit.Of(v.Refusal("", ""))
+			blocks = append(blocks, rolling.Block{
+				Gate: rolling.CephGate, Problem: v.Problem, Override: override,
+				Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix,
+			})
+		} else if !v.OK && !module.Performing(t) { // in a run, each drain records it
+			t.Record("", v.Reading)
+		}
+	}
+	return blocks
+}
+
+// recordedNoout are the buckets whose noout a drain record accounts for. Only nodes that have the flag are asked.
+func (w *world) recordedNoout(ctx context.Context, t module.Target, away []string) (own []string) {
+	for _, node := range without(w.Names(), away) {
+		if slices.ContainsFunc(w.buckets(node), w.nooutSet) {
 			noout, _, _ := fromLedger(ctx, t, node)
 			own = append(own, noout...)
 		}
 	}
-	for _, flag := range ceph.MaintenanceFlags(w.ceph.Status, w.ceph.Map, own) {
-		if !slices.Contains(accept, flag.Check()) {
-			out = append(out, ceph.Complaint{Check: flag.Check(), Message: flag.String() + " flag(s) set"})
-		}
-	}
-	return out
+	return own
 }
 
 // awaitCeph waits for a Ceph that was silent. Until it answers, it is not known whether the node needs noout: even an empty node does
@@ -130,7 +140,7 @@ func (w *world) awaitCeph(ctx context.Context, t module.Target, node string, wai
 	}
 	return module.Refusals{{
 		Host: node, Gate: "drain " + node, Saw: "Ceph does not answer: " + why, Want: "an answer from Ceph: an unknown state is not safe",
-		Look: "ceph -s; ceph health detail", Fix: "bring its monitors back",
+		Look: "ceph -s; ceph health detail", Fix: "bring its monitors back", Problem: ceph.UnavailableProblem().Name(),
 	}}
 }
 

@@ -295,11 +295,11 @@ func TestSeveralNodesAtOnceAreRefused(t *testing.T) {
 		require.NoError(t, err, "a rolling block takes them one by one")
 
 		// In a cluster of two without a third vote, a corosync that restarts takes the quorum with it.
-		require.ErrorContains(t, tgt.Apply(changes), `ignore = ["quorum"]`)
+		require.ErrorContains(t, tgt.Apply(changes), "--accept corosync_restart:pve1")
 		require.NoError(t, writeLedger(t.Context(), tgt, ledger{Run: tgt.Run(), Node: "pve1"}))
 		err = tgt.Apply(changes)
 		require.ErrorContains(t, err, "quorum")
-		require.NotContains(t, err.Error(), `ignore = ["quorum"]`, "it would not get a drained node any further")
+		require.NotContains(t, err.Error(), "--accept", "it would not get a drained node any further")
 		require.NoError(t, dropLedger(t.Context(), tgt, "pve1"))
 		tgt.Converge(upgradePackages(), `ignore = ["quorum"]`)
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/expect"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -107,7 +107,7 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 			break
 		}
 	}
-	o := gateOptions{Gate: gate, Tolerate: a.Tolerate, Ignore: a.Ignore, NoCeph: true}
+	o := gateOptions{Gate: gate, Policy: gatePolicy(t, a.Tolerate, nil, a.Ignore), NoCeph: true}
 	if t.Block() != nil {
 		var others conc.WaitGroup
 		others.Go(func() { o = inBlock(ctx, t, host, o) })
@@ -129,12 +129,12 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 	j := gates.Look(ctx, t, host, o)
 	var mine []gates.Verdict
 	for _, v := range j.Verdicts {
-		if v.Gate == gates.Quorum && !v.OK && slices.Contains(a.Ignore, v.Gate) {
-			v.Reading.Override = `ignore = ["quorum"]`
-		}
-		// For a drained node that is no way on: drain and reboot have the same gate, without an override.
-		if v.Gate == gates.Quorum && !v.OK && v.Reading.Override == "" && !o.Empty {
-			v.Override = permit.List("ignore", "quorum").Then(": corosync stops on this node for only a few seconds")
+		if v.Gate == gates.Quorum && v.Stops() {
+			if !o.Empty { // corosync stops for only a few seconds, whereas a drained node is about to go down
+				v.Fault = checks.Problem{Check: "corosync_restart", Node: host}
+			}
+			v.Fault.Legacy = gates.Quorum
+			v = gates.Decide(host, o.Policy, v)[0]
 		}
 		t.Record(host, v.Reading)
 		mine = append(mine, v)

@@ -23,6 +23,8 @@ runbook "release_nodes" {
     task "node_healthy" "verify" {
       ignore       = arg.ignore_checks
       allow_failed = arg.allow_failed
+
+      only_out_of_service = true
     }
 
     task "release" "back" {

@@ -317,7 +317,7 @@ func TestNodesFinishWithoutTheController(t *testing.T) {
 func TestAHalfDoneStopIsNotForgotten(t *testing.T) {
 	onPlant(t, 2, nil, func(p *plant) {
 		id := p.fault(lab.Fault{Kind: "guest-lock", Target: "pve1", Value: "100"})
-		require.Contains(p.t, p.apply(engine.ExitRefused, "cluster_stop"), `--arg ignore='["guests"]'`)
+		require.Contains(p.t, p.apply(engine.ExitRefused, "cluster_stop"), "--accept shutdown:vm100")
 		require.NoError(p.t, p.lab.ClearFault(id))
 		p.gate("db", `fail("the primary is on " .. self.name)`, "")
 		require.Regexp(p.t, `"db" is closed: fail: the primary is on pve1(?s:.*)--arg ignore='\["gates"\]'`, p.apply(engine.ExitRefused, "cluster_stop"))

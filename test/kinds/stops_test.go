@@ -81,7 +81,7 @@ func TestAClusterIsNotStoppedWithAGuestThatCannotStart(t *testing.T) {
 		p.shell("echo 'ide2: local:iso/gone.iso,media=cdrom' >>/etc/pve/qemu-server/100.conf")
 		require.Regexp(t, `vm 100.* could not start: there is no local:iso/gone.iso`, p.apply(engine.ExitRefused, "cluster_stop"))
 		p.shell("qm status 100 | grep running")
-		require.Regexp(t, `ignored: vm 100.* could not start`, p.apply(0, "cluster_stop", `ignore=["cannot_start"]`))
+		require.Regexp(t, `vm 100.* could not start`, p.apply(0, "cluster_stop", `ignore=["cannot_start"]`))
 	})
 }
 

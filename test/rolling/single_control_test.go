@@ -108,7 +108,7 @@ var controlFaults = []single{
 	{
 		name: "another node's clock jumps while the first is out", shape: three(both),
 		what: when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "skew", Target: "pve3", Value: "11m"}) }),
-		code: partly, says: []string{"refused: drain pve2", "saw: the clock of pve3 is 11m ahead of that of pve", "chronyc tracking", `--arg ignore='["clocks"]'`, "pxrun resume"}, stands: "pve1 new",
+		code: partly, says: []string{"refused: drain pve2", "saw: the clock of pve3 is 11m ahead of that of pve", "chronyc tracking", "--accept time:pve3+apart", "pxrun resume"}, stands: "pve1 new",
 	},
 	{
 		name: "another node's clock jumps for a while", shape: three(both),

@@ -1,8 +1,6 @@
 package rolling_test
 
-import (
-	"github.com/pxrun/pxrun/lab"
-)
+import "github.com/pxrun/pxrun/lab"
 
 // nodeFaults are those of nodes, of their way back, and of what holds the cluster together.
 var nodeFaults = []single{
@@ -160,11 +158,11 @@ var cephFaults = []single{
 	{
 		name: "somebody had set noout", shape: three(withCeph),
 		what: strikes(lab.Fault{Kind: "ceph-flag", Value: "noout"}),
-		code: refused, says: []string{"noout flag(s) set", "look", "ceph health detail"}, stands: "noout",
+		code: refused, says: []string{"--accept ceph_flags:noout", "look", "ceph osd unset noout"}, stands: "noout",
 	},
 	{
 		name: "somebody sets noout while the first node is out", shape: three(both, withCeph),
 		what: when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "ceph-flag", Value: "noout"}) }),
-		code: partly, says: []string{"noout is set on the whole cluster outside this run, and stays", "saw: Ceph reports: OSDMAP_FLAGS: noout flag(s) set", "pxrun resume"}, stands: "noout, pve1 new",
+		code: partly, says: []string{"noout is set on the whole cluster outside this run, and stays", "saw: set: noout", "pxrun resume"}, stands: "noout, pve1 new",
 	},
 }

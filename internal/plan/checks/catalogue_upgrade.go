@@ -2,10 +2,21 @@ package checks
 
 // upgradeChecks are made only before or after the work on a node.
 var upgradeChecks = []Entry{
+	{Name: "votes", Forms: []string{"votes:NODE"}},
+	{Name: "corosync_restart", Forms: []string{"corosync_restart:NODE"}, Accept: ByFullName},
 	{Name: "ceph_stop", Forms: []string{"ceph_stop:NODE"}},
-	{Name: "busy", Forms: []string{"busy:NODE:TASK"}, Accept: ByPattern},
-	{Name: "migration_network", Forms: []string{"migration_network:NODE:TARGET"}, Accept: ByPattern},
+	{Name: "ceph_recovery", Forms: []string{"ceph_recovery"}},
+	{Name: "ceph_ports", Forms: []string{"ceph_ports:NODE"}},
+	{Name: "busy", Forms: []string{"busy:NODE:TASK"}, Accept: ByFullName},
+	{Name: "guest", Forms: []string{"guest:GUEST"}},
+	{Name: "drain", Forms: []string{"drain:NODE:REASON"}},
+	{Name: "apt", Forms: []string{"apt:NODE", "apt:NODE:TOPIC"}},
+	{Name: "migration_network", Forms: []string{"migration_network:NODE", "migration_network:NODE:TARGET"}, Accept: ByPattern},
 	{Name: "cannot_start", Forms: []string{"cannot_start:GUEST"}, Accept: ByPattern},
 	{Name: "network", Forms: []string{"network:NODE:INTERFACE"}, Accept: ByPattern},
-	{Name: "next_boot", Forms: []string{"next_boot:NODE:FINDING"}, Accept: ByPattern},
+	{Name: "next_boot", Forms: []string{"next_boot:NODE:FINDING"}, Accept: ByPattern, Levels: []string{"fatal"}, NeverFrom: 2},
+	{Name: "major_upgrade", Forms: []string{"major_upgrade:NODE:FINDING"}},
+	{Name: "upgraded", Forms: []string{"upgraded:NODE:PART"}, Accept: ByPattern},
+	{Name: "shutdown", Forms: []string{"shutdown:SUBJECT"}, Accept: ByFullName},
+	{Name: "unverified", Forms: []string{"unverified:NODE:GATE"}},
 }

@@ -21,6 +21,9 @@ type Overrides struct {
 	CephAccept, AllowFailed []string
 }
 
+// NoLegacy is the Legacy of a problem that no old override argument could excuse.
+const NoLegacy = "-"
+
 // With translates the old override arguments.
 func (p Policy) With(o Overrides) Policy {
 	each := func(argument string, words []string, matches func(word string, problem Problem) bool) {
@@ -46,6 +49,12 @@ func (p Policy) With(o Overrides) Policy {
 func isOnNode(node string, p Problem) bool { return cmp.Or(p.LegacyNode, p.Node) == node }
 
 func isAbsence(node string, p Problem) bool {
+	switch p.Check {
+	case "ceph", "ha": // tolerate never reached these consequences
+		return false
+	case "membership":
+		return p.LegacyNode == node
+	}
 	if p.Node == node && slices.Contains([]string{Offline, "reachable", "maintenance"}, p.Check) {
 		return true
 	}
@@ -55,10 +64,10 @@ func isAbsence(node string, p Problem) bool {
 func isCephCheck(name string, p Problem) bool {
 	check, _, hasSubject := strings.Cut(p.Subject, ":")
 	switch {
+	case p.Legacy == NoLegacy:
+		return false
 	case p.Check != "ceph_flags":
 		return (p.Check == "ceph" || p.Check == "ceph_unavailable") && check == name
-	case p.Legacy == "ceph_flags": // that gate never took ceph_accept
-		return false
 	case hasSubject:
 		return name == "OSD_FLAGS"
 	}

@@ -17,7 +17,11 @@ var Survey = major.Survey{Subject: "boot setup", Command: Probe, Judge: func(std
 	if err != nil {
 		return nil, err
 	}
-	return s.survey(), nil
+	found := s.survey()
+	for i := range found {
+		found[i].OfBoot = true
+	}
+	return found, nil
 }}
 
 func (s State) survey() []major.Finding {

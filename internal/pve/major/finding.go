@@ -30,6 +30,8 @@ type Finding struct {
 	Advice string
 	// Repair is set for a Fixable finding.
 	Repair *Repair
+	// OfBoot says that it comes from the survey of the next boot.
+	OfBoot bool
 }
 
 // Remedy is what a person does about it: the advice, or the script of its repair.

@@ -11,5 +11,6 @@ import (
 func (b Block) MarshalJSON() ([]byte, error) {
 	type plain Block
 	b.Override = cmp.Or(b.Override, permit.Text(b.Fix))
+	b.Problem = b.Name()
 	return json.Marshal(plain(b))
 }

@@ -12,7 +12,7 @@ func TestBlockJSONAlwaysHasOverride(t *testing.T) {
 	data, err := json.Marshal([]Block{{Fix: "f"}, {Fix: "f", Override: permit.Text("o")}})
 	require.NoError(t, err)
 	require.JSONEq(t, `[
-		{"gate": "", "saw": "", "want": "", "fix": "f", "override": "f"},
-		{"gate": "", "saw": "", "want": "", "fix": "f", "override": "o"}
+		{"gate": "", "problem": "drain", "saw": "", "want": "", "fix": "f", "override": "f"},
+		{"gate": "", "problem": "drain", "saw": "", "want": "", "fix": "f", "override": "o"}
 	]`, string(data))
 }

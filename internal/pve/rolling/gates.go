@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
@@ -61,14 +61,10 @@ func (m *sim) lacksNumber(one *Node) *Block {
 	if i := slices.IndexFunc(m.counted, func(name string) bool { return slices.Contains(m.s.Drained, name) }); i >= 0 {
 		fix = "a drain has left " + m.counted[i] + " out of service: resume or release that run (pxrun status names it)"
 	}
-	var override permit.Permission
-	if len(m.counted) > 0 {
-		override = permit.List("tolerate", m.counted...)
-	}
-	return &Block{
+	return m.nameAbsences(&Block{
 		Gate: AwayGate, Saw: strings.Join(saw, "; "), Want: fmt.Sprintf("at most %d out of service at a time", m.limit(one)),
-		Look: "pvecm nodes; ha-manager status", Fix: fix, Override: override,
-	}
+		Look: "pvecm nodes; ha-manager status", Fix: fix,
+	}, m.counted...)
 }
 
 // unready is why a node itself cannot go through with it; nil if it can.
@@ -76,8 +72,13 @@ func (m *sim) unready(p *place) *Block {
 	if p.unfit == "" || (p.maintained && p.fitAfterwards) {
 		return nil
 	}
-	return &Block{Gate: UnknownGate, Saw: p.unfit, Want: "a node that is online and reachable", Look: "pvecm nodes; ssh " + p.name,
-		Fix: "bring it back, or name the other nodes with --limit"}
+	b := &Block{Gate: UnknownGate, Saw: p.unfit, Want: "a node that is online and reachable",
+		Look: "pvecm nodes; ssh " + p.name,
+		Fix:  "bring it back, or name the other nodes with --limit"}
+	if m.s.Absent[p.name].Check == checks.Offline && !slices.Contains(m.s.Tolerated, p.name) {
+		return m.nameAbsences(b, p.name)
+	}
+	return b
 }
 
 // votes counts the votes while a set is out.
@@ -123,48 +124,16 @@ func (m *sim) lacksVotes(set []int) *Block {
 // cephAtLarge is what is wrong with Ceph whichever node goes.
 func (m *sim) cephAtLarge() []Block {
 	c := m.s.Ceph
-	if c == nil {
+	switch {
+	case c == nil:
 		return nil
+	case c.Unknown != "":
+		return []Block{{
+			Gate: CephGate, Problem: ceph.UnavailableProblem().Name(), Saw: "the state of Ceph is not known: " + c.Unknown,
+			Want: "an answer from its monitors", Look: "ceph -s", Fix: ceph.SilenceRemedy,
+		}}
 	}
-	var blocks []Block
-	add := func(saw, want, look, fix string) *Block {
-		blocks = append(blocks, Block{Gate: CephGate, Saw: saw, Want: want, Look: look, Fix: fix})
-		return &blocks[len(blocks)-1]
-	}
-	if c.Unknown != "" {
-		add("the state of Ceph is not known: "+c.Unknown, "an answer from its monitors", "ceph -s", ceph.SilenceRemedy)
-		return blocks
-	}
-	if c.Dirty != "" {
-		add(c.Dirty, "all placement groups active and clean", "ceph -s", "wait until they are")
-	}
-	for _, complaint := range c.Complaints {
-		override := permit.List("ceph_accept", ceph.AcceptWord(complaint.Check))
-		if i := slices.IndexFunc(blocks, func(b Block) bool { return b.Override == override }); i >= 0 {
-			blocks[i].Saw += "; " + complaint.String()
-			continue
-		}
-		add("Ceph reports: "+complaint.String(), "no health warning other than the accepted ones",
-			"ceph health detail", "resolve the health check").Override = override
-	}
-	out := slices.Concat(m.s.Away, m.s.Failed) // that their daemons are down is no news; whether Ceph bears one node more it says itself
-	down := slices.DeleteFunc(slices.Clone(c.Down), func(id int) bool {
-		return slices.ContainsFunc(out, func(name string) bool { return slices.Contains(c.OSDs[name], id) })
-	})
-	if len(down) > 0 {
-		add("down: osd."+strings.ReplaceAll(strings.Trim(fmt.Sprint(down), "[]"), " ", ", osd."),
-			"every OSD up, unless it is marked out", "ceph osd tree", "bring them back")
-	}
-	var silent []string
-	for _, mon := range c.Monitors {
-		if !slices.Contains(c.Quorum, mon) && !slices.Contains(out, mon) {
-			silent = append(silent, mon)
-		}
-	}
-	if len(silent) > 0 {
-		add("the monitors of "+strings.Join(silent, ", ")+" are not in the quorum", "all monitors in the quorum", "ceph quorum_status", "bring them back")
-	}
-	return blocks
+	return c.Unhealthy
 }
 
 // lacksCeph is what Ceph says of a set that is out: a sentence for people, and what is wrong; nil if nothing is.

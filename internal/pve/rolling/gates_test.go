@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/stretchr/testify/require"
 )
 
@@ -67,20 +66,10 @@ func TestCephWhileANodeIsAway(t *testing.T) {
 			c.Stop = append(c.Stop, StopAnswer{Nodes: []string{"pve2", "pve3"}, OK: true})
 		}, "no Ceph daemons", []string{"pve2: without pve2, only 1 of 2 monitors would be left, 1 short", "pve3: without pve3, only 1 of 2 monitors would be left, 1 short"}},
 		"nothing is known": {func(c *Ceph) { c.Unknown = "the monitors did not answer" }, "", []string{"the state of Ceph is not known: the monitors did not answer"}},
-		"not clean":        {func(c *Ceph) { c.Dirty = "placement groups: 3 active+undersized" }, "2 of 3 monitors left, may stop", []string{"placement groups: 3 active+undersized"}},
 		"it complains": {func(c *Ceph) {
-			c.Complaints = []ceph.Complaint{
-				{Check: "POOL_FULL", Message: "1 pool full"},
-			}
-		}, "2 of 3 monitors left, may stop", []string{"Ceph reports: POOL_FULL: 1 pool full"}},
-		"old keys": {func(c *Ceph) {
-			c.Complaints = []ceph.Complaint{
-				{Check: "AUTH_INSECURE_KEYS_ALLOWED", Message: "a"},
-				{Check: "AUTH_INSECURE_SERVICE_TICKETS", Message: "b"},
-			}
-		}, "2 of 3 monitors left, may stop", []string{"Ceph reports: AUTH_INSECURE_KEYS_ALLOWED: a; AUTH_INSECURE_SERVICE_TICKETS: b"}},
-		"OSDs are down":         {func(c *Ceph) { c.Down = []int{4, 5} }, "2 of 3 monitors left, may stop", []string{"down: osd.4, osd.5"}},
-		"a monitor is silent":   {func(c *Ceph) { c.Quorum = []string{"pve1", "pve2"} }, "without pve1, only 1 of 3 monitors would be left, 1 short", []string{"the monitors of pve3 are not in the quorum", "pve1: without pve1, only 1 of 3 monitors would be left, 1 short", "pve2: without pve2, only 1 of 3 monitors would be left, 1 short"}},
+			c.Unhealthy = []Block{{Gate: CephGate, Saw: "1 pool full", Want: "health", Look: "ceph -s"}}
+		}, "2 of 3 monitors left, may stop", []string{"1 pool full"}},
+		"a monitor is silent":   {func(c *Ceph) { c.Quorum = []string{"pve1", "pve2"} }, "without pve1, only 1 of 3 monitors would be left, 1 short", []string{"pve1: without pve1, only 1 of 3 monitors would be left, 1 short", "pve2: without pve2, only 1 of 3 monitors would be left, 1 short"}},
 		"it may not stop":       {func(c *Ceph) { c.Stop[0] = StopAnswer{[]string{"pve1"}, false, "12 PGs would become offline"} }, "Ceph cannot do without pve1: 12 PGs would become offline", []string{"pve1: Ceph cannot do without pve1: 12 PGs would become offline"}},
 		"it was not asked":      {func(c *Ceph) { c.Stop = c.Stop[1:] }, "Ceph cannot do without pve1: Ceph could not be asked whether it may stop", []string{"pve1: Ceph cannot do without pve1: Ceph could not be asked whether it may stop"}},
 		"one answer for all":    {func(c *Ceph) { c.Stop = []StopAnswer{{[]string{"pve1", "pve2", "pve3"}, true, ""}} }, "2 of 3 monitors left, may stop", nil},

@@ -174,6 +174,8 @@ type Block struct {
 	Gate  Gate   `json:"gate"`
 	Node  string `json:"node,omitempty"`  // in whose step
 	Guest string `json:"guest,omitempty"` // "vm 100 (web01)"
+	// Problem is the name of the problem, where it does not follow from the fields above. See Name.
+	Problem string `json:"problem,omitempty"`
 	// Code is guest.Code for what keeps a guest from moving.
 	Code     guest.Code        `json:"code,omitempty"`
 	Saw      string            `json:"saw"`

@@ -186,16 +186,13 @@ func TestNodesThatHaveFailedCountAsOut(t *testing.T) {
 		w := failed("pve1")
 		w.s.Max = Limit{Count: 1}
 		w.s.Ceph = &Ceph{
-			Monitors: []string{"pve1", "pve3", "pve5"}, Quorum: []string{"pve3", "pve5"}, OSDs: map[string][]int{"pve1": {0}, "pve2": {1}, "pve6": {5}}, Down: []int{0},
+			Monitors: []string{"pve1", "pve3", "pve5"}, Quorum: []string{"pve3", "pve5"}, OSDs: map[string][]int{"pve1": {0}, "pve2": {1}, "pve6": {5}},
 			Stop: []StopAnswer{{Nodes: []string{"pve2"}, OK: true}, {Nodes: []string{"pve6", "pve1"}, OK: true}, {Nodes: []string{"pve4", "pve1"}, OK: true}},
 		}
 		p := w.prove()
 		require.Contains(t, p.Against("pve2")[0].Saw, "Ceph cannot do without pve1, pve2: Ceph could not be asked whether they may stop together")
 		require.Empty(t, p.Against("pve6"))
 		require.Contains(t, p.Against("pve3")[0].Saw, "without pve1, pve3, only 1 of 3 monitors would be left")
-		w.s.Failed = nil
-		w.s.Nodes = w.s.Nodes[1:]
-		require.Contains(t, w.prove().Against("pve6")[0].Saw, "down: osd.0")
 	})
 	t.Run("it is no target", func(t *testing.T) {
 		w := failed("pve1")

@@ -1,8 +1,8 @@
 package rolling
 
 import (
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -27,8 +27,10 @@ type Situation struct {
 	Drained []string
 	// Tolerated are nodes that may be out without the run's doing: they do not count against its number.
 	Tolerated []string
-	Policies  Policies
-	Return    Return
+	// Absent names the problems of the nodes that are down or do not answer.
+	Absent   map[string]checks.Problem
+	Policies Policies
+	Return   Return
 	// Settings has an entry for every node of the run if their drains differ, and is empty otherwise.
 	Settings map[string]Settings
 	// Displaced maps guests that an earlier drain has moved to the node they came from, which is not released yet.
@@ -130,15 +132,12 @@ const (
 type Ceph struct {
 	// Unknown says why nothing is known; then no node may go that is part of it.
 	Unknown string
-	// Dirty is what keeps placement groups from being active and clean (ceph.Status.Clean), Complaints the health checks that
-	// are not accepted. Either stops everything.
-	Dirty      string
-	Complaints []ceph.Complaint
+	// Unhealthy are the problems of Ceph that nothing excuses. Each stops every node.
+	Unhealthy []Block
 	// Monitors are the nodes with a monitor in the monitor map, Quorum those whose monitor is in the quorum.
 	Monitors, Quorum []string
-	// OSDs are the OSDs by node; Down are those that are down and still in.
+	// OSDs are the OSDs by node.
 	OSDs map[string][]int
-	Down []int
 	// Stop are the answers of `ceph osd ok-to-stop` (and mon ok-to-stop) as they were read. A set of nodes with OSDs or a
 	// monitor may go only if an answer covers all of them; what was not asked counts as no.
 	Stop []StopAnswer

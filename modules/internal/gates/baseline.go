@@ -40,7 +40,7 @@ var optionalServices = []string{"pveproxy", "pvescheduler", "pve-ha-lrm", "pve-h
 
 // ParseBaseline reads the answers to BaselineScript or PreviewProbe.
 func ParseBaseline(answers frame.Answers) Baseline {
-	b := Baseline{state: pve.NodeOf("", answers), items: map[string][]string{WellUnits: failedUnits(answers.Text("well_failed"), nil)}}
+	b := Baseline{state: pve.NodeOf("", answers), items: map[string][]string{WellUnits: failedUnits(answers.Text("well_failed"))}}
 	_, b.items[WellNetwork], _ = interfacesOf(answers.Text("well_network"))
 	b.local = health.LocalOf("", answers)
 	b.unfinished, _ = major.ParseUnfinished(answers.Get(major.UnfinishedRead.Name))

@@ -2,19 +2,20 @@ package gates
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/major"
 )
 
 // BootRules say what may pass at a node's next boot.
 type BootRules struct {
-	// Decided are accepted findings by name, each with its reason.
-	Decided map[string]string
+	// Policy says which findings do not count.
+	Policy checks.Policy
 	// Repair says that the caller repairs what is safe to repair.
 	Repair bool
 }
@@ -26,6 +27,17 @@ type BootVerdict struct {
 	warnings []string
 	Repairs  []major.Finding
 	Refusals module.Refusals
+}
+
+// BootProblem names a finding about a node's next boot.
+func BootProblem(host string, f major.Finding) checks.Problem {
+	p := checks.Problem{Check: "next_boot", Node: host, Subject: f.Name}
+	if f.Kind == major.Blocker {
+		p.Level = pve.Worse
+	} else {
+		p.Legacy = f.Name
+	}
+	return p
 }
 
 // Judge sorts the findings. tried says, by name, what came of the repairs that were made already.
@@ -40,16 +52,16 @@ func (a BootRules) Judge(host string, proofs []boot.Proof, tried map[string]stri
 			}
 			holds = false
 			reading := module.Reading{Gate: gate, Saw: strings.TrimSuffix(f.Text+"; "+tried[f.Name], "; "), Want: p.Claim}
-			switch reason := strings.TrimSpace(a.Decided[f.Name]); {
-			case reason != "" && f.Kind != major.Blocker:
-				reading.Override = fmt.Sprintf("decided = { %q = %q }", f.Name, reason)
+			problem := BootProblem(host, f)
+			reading.Problem = problem.Name()
+			switch why, excused := a.Policy.Excuses(problem); {
+			case excused:
+				reading = accept.Excused(reading, problem, why)
 			case f.Kind == major.Fixable && a.Repair && tried[f.Name] == "":
 				v.Repairs = append(v.Repairs, f)
 			default:
-				r := v.Refusals.Add(&module.Refusal{Host: host, Gate: gate, Saw: reading.Saw, Want: p.Claim, Look: p.Look, Fix: f.Remedy()})
-				if f.Kind != major.Blocker {
-					permit.Offer(r, permit.Map("decided", f.Name, "your reason"))
-				}
+				r := &module.Refusal{Host: host, Gate: gate, Saw: reading.Saw, Want: p.Claim, Look: p.Look, Fix: f.Remedy()}
+				v.Refusals.Add(accept.Named(r, problem))
 			}
 			v.readings = append(v.readings, reading)
 		}
@@ -94,7 +106,7 @@ func JudgeBoot(t module.Target, host string, s boot.State, err error, decided ma
 	} else {
 		proofs = s.Restart(ahead)
 	}
-	v := BootRules{Decided: decided}.Judge(host, proofs, nil)
+	v := BootRules{Policy: PolicyOf(t, checks.Overrides{Decided: decided})}.Judge(host, proofs, nil)
 	for _, text := range v.warnings {
 		t.Warn(host, text)
 	}

@@ -1,7 +1,6 @@
 package gates
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -235,11 +234,7 @@ func ParseCeph(out []byte, exit int) CephFacts {
 		c.Silence = "Ceph's answer cannot be parsed: " + err.Error()
 		return c
 	}
-	for _, o := range c.Map.OSDs {
-		if node := cmp.Or(o.NodeName, o.Host); node != "" {
-			c.OSDs[node] = append(c.OSDs[node], o.ID)
-		}
-	}
+	c.groupOSDs()
 	c.Asked, c.AskedMons = strings.Fields(parts["asked osd"]), strings.Fields(parts["asked mon"])
 	c.OSDRefusal, c.MonRefusal = refusalIn(parts, "osd stop", c.Asked), refusalIn(parts, "mon stop", c.AskedMons)
 	return c

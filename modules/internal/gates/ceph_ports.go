@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -42,7 +43,8 @@ func TryCephPorts(ctx context.Context, t module.Target, nodes []CephNode, public
 				Host: from.Name, Gate: "Ceph's ports", Look: "pve-firewall status; cat /etc/pve/firewall/cluster.fw",
 				Saw: fmt.Sprintf("the firewall is on, and packets from %s to TCP port %d of %s get no answer, "+
 					"so a daemon that starts cannot join", from.Name, r.Ports[i], r.To),
-				Want: "TCP ports 3300, 6789 and 6800 to 7300 open between the nodes in Ceph's networks",
+				Problem: checks.Problem{Check: "ceph_ports", Node: from.Name}.Name(),
+				Want:    "TCP ports 3300, 6789 and 6800 to 7300 open between the nodes in Ceph's networks",
 				Fix: "apply a firewall task with allow_cluster = true first, " +
 					`or add the rule "IN Ceph(ACCEPT) -source NETWORK" for each of Ceph's networks`,
 			}}, nil

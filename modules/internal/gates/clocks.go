@@ -3,10 +3,11 @@ package gates
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
 )
 
 // apartMost is how far the clocks of two nodes may be apart. The HA manager reports a drift from there on, and leases and locks of HA are
@@ -41,14 +42,14 @@ func (f Facts) clocks(o Options) Verdict {
 		Span
 	}
 	var all []clock
-	var bad []string
+	var bad faults
 	for _, s := range f.States {
 		if s.Err != nil || slices.Contains(o.Away, s.Host) {
 			continue // told by another gate, or proved when it is back
 		}
 		span, told := f.Spans[s.Host]
 		if !told {
-			bad = append(bad, nameOf(s)+": its clock could not be read")
+			bad.add(checks.Problem{}, nameOf(s)+": its clock could not be read")
 			continue
 		}
 		all = append(all, clock{nameOf(s), span})
@@ -57,16 +58,25 @@ func (f Facts) clocks(o Options) Verdict {
 		sorted := slices.SortedStableFunc(slices.Values(all), func(a, b clock) int { return a.From.Compare(b.From) })
 		middle := sorted[(len(sorted)-1)/2]
 		for _, c := range all {
-			switch ahead := c.ahead(middle.Span).Round(100 * time.Millisecond); {
-			case ahead > apartMost:
-				bad = append(bad, fmt.Sprintf("the clock of %s is %s ahead of that of %s", c.name, humanize.Span(ahead), middle.name))
-			case ahead < -apartMost:
-				bad = append(bad, fmt.Sprintf("the clock of %s is %s behind that of %s", c.name, humanize.Span(-ahead), middle.name))
+			ahead := c.ahead(middle.Span).Round(100 * time.Millisecond)
+			if ahead.Abs() <= apartMost {
+				continue
 			}
+			p := pve.TimeProblem(f.hostOf(c.name), ahead)
+			if len(all) == 2 { // either may be the wrong one
+				p.Causes = []checks.Problem{pve.TimeProblem(f.hostOf(middle.name), ahead)}
+			}
+			side := "ahead of"
+			if ahead < 0 {
+				side = "behind"
+			}
+			saw := fmt.Sprintf("the clock of %s is %s %s that of %s", c.name, humanize.Span(ahead.Abs()), side, middle.name)
+			bad.add(p, saw).standing = true
 		}
 	}
 	if len(bad) > 0 {
-		return closed(Clocks, strings.Join(bad, ", "), want, look, "check that chrony runs and reaches its servers (module time_sync), then chronyc makestep")
+		return bad.closing(Clocks, want, look,
+			"check that chrony runs and reaches its servers (module time_sync), then chronyc makestep")
 	}
 	return open(Clocks, "they agree", want)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -25,6 +26,8 @@ type Facts struct {
 	Err     error
 	// States are what the nodes of the cluster say, the node itself included.
 	States []pve.NodeState
+	// Offline are nodes that are switched off, for a caller that has no States.
+	Offline []string
 	// Clocks are what the nodes' clocks said when they were asked, by the nodes' names in the cluster.
 	Clocks map[string]time.Time
 	// Spans are the same to be compared with each other, by host.
@@ -223,4 +226,30 @@ func (r *reader) elsewhere(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// ReadStates reads the brief state of each node in one round trip, and times the answers. With links, the facts and the
+// state of HA are enough for Preview.
+func ReadStates(
+	ctx context.Context, hosts []string, links bool, connect func(context.Context, string) (transport.Conn, error),
+) Facts {
+	f := Facts{Spans: map[string]Span{}, Clocks: map[string]time.Time{}}
+	var mu sync.Mutex
+	began := time.Now()
+	f.States = wait.All(hosts, 64, func(host string) pve.NodeState {
+		conn, err := connect(ctx, host)
+		if err != nil {
+			return pve.NodeState{Host: host, Err: err}
+		}
+		asked := time.Since(began)
+		s := pve.ReadNode(ctx, host, conn, pve.Options{Brief: true, Links: links})
+		mu.Lock()
+		defer mu.Unlock()
+		if !s.Time.IsZero() {
+			f.Spans[host] = spanOf(s.Time, asked, time.Since(began))
+			f.Clocks[nameOf(s)] = s.Time
+		}
+		return s
+	})
+	return f
 }

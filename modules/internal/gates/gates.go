@@ -12,10 +12,13 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// The gates, as they are named in readings and in Options.Ignore.
+// The gates, as they are named in readings and in the old argument ignore.
 const (
 	Quorum    = "quorum"     // votes left without the node
 	Others    = "others"     // no other node is down or in maintenance
@@ -35,7 +38,7 @@ const (
 	CannotStart      = "cannot_start"
 )
 
-// Ignorable are the gates that a person may open: those behind which inconvenience waits, not loss.
+// Ignorable are the gates that the old argument ignore takes.
 var Ignorable = []string{Others, Links, Clocks, HA, Tasks, CephFlags, MigrationNetwork, CannotStart}
 
 // Options say what is asked, and what is allowed.
@@ -46,12 +49,10 @@ type Options struct {
 	Away []string
 	// InBlock says that the node is part of a rolling block: others may begin while its gates are read.
 	InBlock bool
-	// Mending says that the node is rolled back: its own daemons may be down already.
-	Mending bool
+	// Policy says which problems do not count.
+	Policy checks.Policy
 	// Ours are nodes that an earlier process of the same run has left in maintenance: nobody else works on them.
 	Ours []string
-	// Tolerate are nodes that may be down or in maintenance although this run has nothing to do with it.
-	Tolerate []string
 	// Empty asks for a node without running guests, but for those in Stay ("vm:100").
 	Empty bool
 	Stay  []string
@@ -61,10 +62,6 @@ type Options struct {
 	Coming bool
 	// Noout are the hosts of the CRUSH map for which this run has set noout.
 	Noout []string
-	// CephAccept are health checks of Ceph, by name, that do not count.
-	CephAccept []string
-	// Ignore are gates that do not count.
-	Ignore []string
 	// QuorumLoss lets one of two nodes without a QDevice go down, unless HA could fence the other.
 	QuorumLoss bool
 	// StaysUp says that the node keeps its vote and its Ceph daemons, so nobody has to spare them.
@@ -87,6 +84,11 @@ type Verdict struct {
 	Lasting bool
 	// recheck says that Lasting counts only from the second reading on: what was seen may be about to end.
 	recheck bool
+	// Fault is the problem of a closed gate. A gate with several has faults instead, until Decide takes them apart.
+	Fault  checks.Problem
+	faults faults
+	// standing is that of the fault. firm says that the old argument ignore does not reach the gate.
+	standing, firm bool
 }
 
 // Judgement is what all gates of a node saw at one time.
@@ -141,8 +143,8 @@ func Check(ctx context.Context, t module.Target, node string, o Options) (refuse
 func StillClosed(verdicts []Verdict, cause error) error {
 	err := &module.ClosedGatesError{Cause: cause}
 	for _, v := range verdicts {
-		if !v.OK && v.Reading.Override == "" {
-			err.Gates = append(err.Gates, v.Gate)
+		if v.Stops() {
+			err.Gates = lists.AppendNew(err.Gates, v.Gate)
 		}
 	}
 	return err
@@ -161,14 +163,17 @@ func Judge(f Facts, o Options) Judgement {
 		if unasked || (o.StaysUp && v.Gate == CephStop) {
 			return
 		}
-		if !v.OK && v.Reading.Override == "" && slices.Contains(o.Ignore, v.Gate) && slices.Contains(Ignorable, v.Gate) {
-			v.Reading.Override, v.Lasting = fmt.Sprintf("ignore = [%q]", v.Gate), false
+		if v.Gate == Quorum {
+			v.Fault = rolling.VotesProblem(f.Node)
 		}
-		j.Verdicts = append(j.Verdicts, v)
+		v.firm = !slices.Contains(Ignorable, v.Gate)
+		j.Verdicts = append(j.Verdicts, Decide(f.Node, o.Policy, v)...)
 	}
+	lost := rolling.VotesProblem(f.Node)
+	lost.Repairable = true
 	if f.clustered() && f.conf() == nil {
 		add(closed(Quorum, "no node of the cluster could report its configuration", "quorum without the node", quorumLook, "bring the nodes back first"))
-	} else if f.clustered() && o.Mending && f.lostToItsPeer() {
+	} else if f.clustered() && o.Policy.Allows(lost) && f.lostToItsPeer() {
 		add(open(Quorum, "its only peer has lost quorum without it already", "no loss of votes"))
 	} else if f.clustered() {
 		if !o.StaysUp {
@@ -193,20 +198,28 @@ func Judge(f Facts, o Options) Judgement {
 	return j
 }
 
+// Preview is for a plan: the problems of the cluster that would close a node's gates, and that do not pass by themselves.
+// It needs only States, Spans, Clocks and HA. Votes and Ceph are left to the simulation.
+func Preview(f Facts, o Options) []Verdict {
+	if !f.clustered() || f.conf() == nil {
+		return nil
+	}
+	manager := f.ha(o)
+	for i, found := range manager.faults {
+		// A rollback starts stopped HA agents before it reads the gates.
+		manager.faults[i].problem.Repairable = found.problem.Repairable || found.problem.Subject == ""
+	}
+	all := Decide(f.Node, o.Policy, f.others(o), f.links(o), f.clocks(o), manager)
+	return lists.Filter(all, func(v Verdict) bool { return v.standing })
+}
+
 // Refusals are the gates that are closed and not overridden.
 func (j Judgement) Refusals(gate string) module.Refusals {
 	var out module.Refusals
 	for _, v := range j.Verdicts {
-		if v.OK || v.Reading.Override != "" {
-			continue
+		if v.Stops() {
+			out = append(out, v.Refusal(j.Node, gate))
 		}
-		override := v.Override
-		if slices.Contains(Ignorable, v.Gate) {
-			override = permit.Join("; or ", override, permit.List("ignore", v.Gate))
-		}
-		out = append(out, permit.With(&module.Refusal{
-			Host: j.Node, Gate: gate, Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix,
-		}, override))
 	}
 	return out
 }
@@ -232,9 +245,6 @@ func open(gate, saw, want string) Verdict {
 func closed(gate, saw, want, look, fix string) Verdict {
 	return Verdict{Reading: module.Reading{Gate: gate, Saw: saw, Want: want}, Look: look, Fix: fix}
 }
-
-// unless names the argument that would let a closed gate pass.
-func (v Verdict) unless(override permit.Permission) Verdict { v.Override = override; return v }
 
 // overridden is a closed gate that an argument lets pass.
 func overridden(v Verdict, argument string) Verdict { v.Reading.Override = argument; return v }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -127,7 +128,7 @@ func TestGates(t *testing.T) {
 		"five nodes, one under way": {cluster(5, 0, nil), away("pve3"), nil},
 		"five nodes, two under way": {cluster(5, 0, nil), away("pve3", "pve4"), map[string]string{Quorum: "2 of 5 votes are left without pve2, pve3, pve4, 3 are needed"}},
 		"five nodes, one is down":   {cluster(5, 0, func(f *Facts) { gone(f, 4) }), Options{}, map[string]string{Others: "pve4 is down"}},
-		"and may be":                {cluster(5, 0, func(f *Facts) { gone(f, 4) }), Options{Tolerate: []string{"pve4"}}, nil},
+		"and may be":                {cluster(5, 0, func(f *Facts) { gone(f, 4) }), Options{Policy: checks.Policy{}.With(checks.Overrides{Tolerate: []string{"pve4"}})}, nil},
 		"or is this run's":          {cluster(5, 0, func(f *Facts) { gone(f, 4) }), away("pve4"), nil},
 		"another is in maintenance": {cluster(5, 0, func(f *Facts) {
 			f.HA.Manager = &ha.Manager{Time: f.HA.Now, Nodes: map[string]string{"pve4": "maintenance", "pve2": "maintenance"}}
@@ -163,7 +164,7 @@ func TestGates(t *testing.T) {
 			f.States[2].Quorum.Total = 2
 			f.States[2].Quorum.Members = f.States[2].Quorum.Members[1:]
 		}), Options{}, map[string]string{Quorum: "pve1 counts 3 of 3 votes from 3 nodes, pve3 2 of 3 from 2"}},
-		"somebody lowered the votes": {cluster(3, 0, func(f *Facts) { gone(f, 3); f.States[0].Quorum.Expected, f.States[0].Quorum.Quorum = 1, 1 }), Options{Tolerate: []string{"pve3"}}, map[string]string{Quorum: "1 of 1 votes are left without pve2, 2 are needed"}},
+		"somebody lowered the votes": {cluster(3, 0, func(f *Facts) { gone(f, 3); f.States[0].Quorum.Expected, f.States[0].Quorum.Quorum = 1, 1 }), Options{Policy: checks.Policy{}.With(checks.Overrides{Tolerate: []string{"pve3"}})}, map[string]string{Quorum: "1 of 1 votes are left without pve2, 2 are needed"}},
 		"a link is down":             {cluster(3, 0, func(f *Facts) { f.States[0].Links[1].Connected = false }), Options{}, map[string]string{Links: "link 0 from pve1 to pve3 is down"}},
 		"its own link is down":       {cluster(3, 0, func(f *Facts) { f.States[0].Links[0].Connected = false }), Options{}, nil},
 		"links are not told":         {cluster(3, 0, func(f *Facts) { f.States[0].Links = nil }), Options{}, map[string]string{Links: "pve1 reports no links to pve3"}},
@@ -179,7 +180,7 @@ func TestGates(t *testing.T) {
 		"a clock is a little ahead":     {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(2*time.Second), 0, 0) }), Options{}, nil},
 		"an answer that took long":      {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(20*time.Second), 0, 25*time.Second) }), Options{}, nil},
 		"the clock of a node under way": {cluster(5, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(time.Hour), 0, 0) }), away("pve3"), nil},
-		"a clock that may be off":       {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(time.Hour), 0, 0) }), Options{Ignore: []string{Clocks}}, nil},
+		"a clock that may be off":       {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(time.Hour), 0, 0) }), Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{Clocks}})}, nil},
 		"a clock is not told":           {cluster(3, 0, func(f *Facts) { delete(f.Spans, "pve3") }), Options{}, map[string]string{Clocks: "pve3: its clock could not be read"}},
 		"HA is not known":               {cluster(3, 0, func(f *Facts) { f.HA = nil }), Options{}, map[string]string{HA: "no quorate node reported the HA state", Others: "no quorate node could report"}},
 		"a guest is recovered": {cluster(3, 0, func(f *Facts) {
@@ -212,11 +213,11 @@ func TestGates(t *testing.T) {
 		"a guest in error during a rollback": {cluster(3, 0, func(f *Facts) {
 			services := map[string]ha.Service{"vm:100": {Node: "pve3", State: "error"}}
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now, Services: services}
-		}), Options{Mending: true}, nil},
+		}), Options{Policy: checks.Policy{}.ForRollback()}, nil},
 		"a guest in recovery during a rollback": {cluster(3, 0, func(f *Facts) {
 			services := map[string]ha.Service{"vm:100": {Node: "pve3", State: "recovery"}}
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now, Services: services}
-		}), Options{Mending: true}, map[string]string{HA: "vm:100 is in state recovery"}},
+		}), Options{Policy: checks.Policy{}.ForRollback()}, map[string]string{HA: "vm:100 is in state recovery"}},
 		"a dead HA agent with guests": {cluster(3, 0, func(f *Facts) {
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now, Services: map[string]ha.Service{"vm:100": {Node: "pve3", State: "started"}}}
 			f.HA.LRMs["pve3"] = ha.LRM{State: "active", Mode: "active", Time: f.HA.Now.Add(-2 * time.Second)}
@@ -225,7 +226,7 @@ func TestGates(t *testing.T) {
 		"and that is ignored": {cluster(3, 0, func(f *Facts) {
 			f.HA.Resources = []ha.Resource{{SID: "vm:100"}}
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now.Add(-5 * time.Minute)}
-		}), Options{Ignore: []string{HA}}, nil},
+		}), Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{HA}})}, nil},
 		"tasks are not known":  {cluster(3, 0, func(f *Facts) { f.WorkersErr = fmt.Errorf("no answer") }), Options{}, map[string]string{Tasks: "no answer"}},
 		"a backup":             {cluster(3, 0, func(f *Facts) { f.Workers = []Worker{{Node: "pve2", Type: "vzdump", ID: "100"}} }), Options{}, map[string]string{Tasks: "in progress: vzdump 100 on pve2"}},
 		"a console":            {cluster(3, 0, func(f *Facts) { f.Workers = []Worker{{Node: "pve2", Type: "vncproxy", ID: "100"}} }), Options{}, nil},
@@ -237,7 +238,7 @@ func TestGates(t *testing.T) {
 				f.States[i] = pve.NodeState{Host: f.States[i].Host, Err: fmt.Errorf("away")}
 			}
 		}), Options{}, map[string]string{Quorum: "no node of the cluster could report"}},
-		"Ceph is silent": {cluster(3, 0, func(f *Facts) { f.Ceph = &CephFacts{Silence: "no answer within 15 s"} }), Options{Ignore: Ignorable}, map[string]string{Ceph: "no answer within 15 s"}},
+		"Ceph is silent": {cluster(3, 0, func(f *Facts) { f.Ceph = &CephFacts{Silence: "no answer within 15 s"} }), Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: Ignorable})}, map[string]string{Ceph: "no answer within 15 s"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -245,7 +246,7 @@ func TestGates(t *testing.T) {
 			got := map[string]string{}
 			for _, v := range j.Verdicts {
 				if !v.OK && v.Reading.Override == "" {
-					got[v.Gate] = v.Saw
+					got[v.Gate] += v.Saw
 					require.NotEmpty(t, v.Want, v.Gate)
 					require.NotEmpty(t, v.Look, v.Gate)
 				}
@@ -284,7 +285,7 @@ func cephSays(change func(parts map[string]string)) string {
 // An override is recorded where it was needed, and only there.
 func TestOverridesThatWereNeeded(t *testing.T) {
 	t.Parallel()
-	all := Options{Tolerate: []string{"pve4"}, CephAccept: []string{"POOL_FULL"}, Ignore: Ignorable}
+	all := Options{Policy: checks.Policy{}.With(checks.Overrides{Tolerate: []string{"pve4"}, CephAccept: []string{"POOL_FULL"}, Ignore: Ignorable})}
 	used := func(f Facts, o Options) map[string]string {
 		out := map[string]string{}
 		j := Judge(f, o)
@@ -338,7 +339,7 @@ func TestGatesOfCeph(t *testing.T) {
 		"well":               {out: cephSays(nil)},
 		"a harmless warning": {out: cephSays(check("PG_NOT_SCRUBBED", "3 pgs not scrubbed"))},
 		"another":            {out: cephSays(check("POOL_FULL", "1 pool(s) full")), want: map[string]string{Ceph: "POOL_FULL: 1 pool(s) full"}},
-		"that is accepted":   {out: cephSays(check("POOL_FULL", "1 pool(s) full")), o: Options{CephAccept: []string{"POOL_FULL"}}},
+		"that is accepted":   {out: cephSays(check("POOL_FULL", "1 pool(s) full")), o: Options{Policy: checks.Policy{}.With(checks.Overrides{CephAccept: []string{"POOL_FULL"}})}},
 		"not clean": {out: cephSays(func(p map[string]string) {
 			p["status"] = strings.Replace(p["status"], "active+clean", "active+recovering", 1)
 		}), want: map[string]string{Ceph: "33 active+recovering"}},
@@ -347,11 +348,11 @@ func TestGatesOfCeph(t *testing.T) {
 		}), want: map[string]string{Ceph: "no manager is active"}},
 		"a monitor is out":             {out: cephSays(func(p map[string]string) { p["status"] = strings.Replace(p["status"], `"pve2","pve3"]`, `"pve2"]`, 1) }), want: map[string]string{Ceph: "monitor pve3 is not in quorum"}},
 		"a node is down":               {out: cephSays(down), want: map[string]string{Ceph: "OSD_DOWN"}},
-		"while another is rolled back": {out: cephSays(down), o: Options{Mending: true}, want: map[string]string{Ceph: "OSD_DOWN"}},
+		"while another is rolled back": {out: cephSays(down), o: Options{Policy: checks.Policy{}.ForRollback()}, want: map[string]string{Ceph: "OSD_DOWN"}},
 		"the OSD of the one that is rolled back": {out: cephSays(func(p map[string]string) {
 			p["dump"] = strings.Replace(p["dump"], `{"osd":1,"up":1,`, `{"osd":1,"up":0,`, 1)
 			check("OSD_DOWN", "1 osds down")(p)
-		}), o: Options{Mending: true}},
+		}), o: Options{Policy: checks.Policy{}.ForRollback()}},
 		"which is under way": {out: cephSays(down), o: Options{Away: []string{"pve3"}}},
 		"which is under way, in a bucket of another name": {out: cephSays(func(p map[string]string) {
 			down(p)
@@ -417,7 +418,7 @@ func TestGatesOfCeph(t *testing.T) {
 			got := map[string]string{}
 			for _, v := range Judge(f, test.o).Verdicts {
 				if !v.OK && v.Reading.Override == "" {
-					got[v.Gate] = v.Saw
+					got[v.Gate] += v.Saw
 				}
 			}
 			require.Len(t, got, len(test.want), "%v", got)
@@ -434,7 +435,7 @@ func FuzzParseCeph(f *testing.F) {
 	f.Fuzz(func(t *testing.T, out []byte, exit int) {
 		c := ParseCeph(out, exit)
 		facts := cluster(3, 0, func(f *Facts) { f.Ceph = &c })
-		if exit != 0 && len(Judge(facts, Options{Ignore: Ignorable}).Refusals("x")) == 0 {
+		if exit != 0 && len(Judge(facts, Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: Ignorable})}).Refusals("x")) == 0 {
 			t.Error("a script that failed lets pass")
 		}
 		_ = Well(facts, WellOptions{})

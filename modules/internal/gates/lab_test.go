@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
@@ -90,7 +91,7 @@ func TestGatesOnALab(t *testing.T) {
 					becomes(t, tgt, "pve2", empty, map[string]string{gates.Quorum: "1 of 3 votes are left without pve2, 2 are needed", gates.Others: "pve3 is down"})
 					// That it is ours helps against the second gate only.
 					becomes(t, tgt, "pve2", gates.Options{Empty: true, Away: []string{"pve3"}}, map[string]string{gates.Quorum: "1 of 3 votes are left without pve2, pve3, 2 are needed"})
-					becomes(t, tgt, "pve2", gates.Options{Empty: true, Ignore: []string{gates.Others, gates.Quorum}}, map[string]string{gates.Quorum: "1 of 3 votes are left"})
+					becomes(t, tgt, "pve2", gates.Options{Empty: true, Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{gates.Others, gates.Quorum}})}, map[string]string{gates.Quorum: "1 of 3 votes are left"})
 					require.NoError(t, tgt.Lab.ClearFault(id))
 					becomes(t, tgt, "pve2", empty, all)
 				})
@@ -120,7 +121,7 @@ func guestsCount(t *testing.T, tgt *labkit.Target) {
 	becomes(t, tgt, "pve2", gates.Options{Empty: true}, map[string]string{gates.Guests: "vm:100 running on it"})
 	becomes(t, tgt, "pve2", gates.Options{}, all)
 	becomes(t, tgt, "pve2", gates.Options{Empty: true, Stay: []string{"vm:100"}}, all)
-	becomes(t, tgt, "pve2", gates.Options{Empty: true, Ignore: []string{gates.Guests}}, map[string]string{gates.Guests: "vm:100 running on it"})
+	becomes(t, tgt, "pve2", gates.Options{Empty: true, Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{gates.Guests}})}, map[string]string{gates.Guests: "vm:100 running on it"})
 	tgt.Must("pve2", "qm stop 100")
 	becomes(t, tgt, "pve2", gates.Options{Empty: true}, all)
 }
@@ -130,7 +131,7 @@ func tasksCount(t *testing.T, tgt *labkit.Target) {
 	id := fault(t, tgt, lab.Fault{Kind: "slow", Value: "6m", Phase: "migrate:locked"})
 	tgt.Must("pve2", "(qm migrate 101 pve1 >/dev/null 2>&1 &)")
 	becomes(t, tgt, "pve2", gates.Options{Empty: true}, map[string]string{gates.Tasks: "in progress: qmigrate 101 on pve2"})
-	becomes(t, tgt, "pve2", gates.Options{Empty: true, Ignore: []string{gates.Tasks}}, all)
+	becomes(t, tgt, "pve2", gates.Options{Empty: true, Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{gates.Tasks}})}, all)
 	becomes(t, tgt, "pve1", gates.Options{}, map[string]string{gates.Tasks: "in progress: qmigrate 101 on pve2 to pve1"})
 	becomes(t, tgt, "pve3", gates.Options{}, all)
 	require.NoError(t, tgt.Lab.ClearFault(id))
@@ -162,7 +163,7 @@ func TestGatesOfCephOnALab(t *testing.T) {
 			becomes(t, tgt, "pve2", gates.Options{Noout: []string{"pve2"}}, all)
 			tgt.Must("pve1", "ceph osd unset-group noout pve2; ceph osd set noout")
 			becomes(t, tgt, "pve2", gates.Options{Noout: []string{"pve2"}}, map[string]string{gates.CephFlags: "set: noout"})
-			becomes(t, tgt, "pve2", gates.Options{Ignore: []string{gates.CephFlags}}, all)
+			becomes(t, tgt, "pve2", gates.Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{gates.CephFlags}})}, all)
 			tgt.Must("pve1", "ceph osd unset noout")
 			becomes(t, tgt, "pve2", o, all)
 		})

@@ -5,6 +5,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
 // harmless are tasks that nothing is lost with: consoles, and the refresh of package lists.
@@ -16,14 +19,14 @@ func (f Facts) tasks() Verdict {
 	if f.WorkersErr != nil {
 		return closed(Tasks, f.WorkersErr.Error(), want, look, "")
 	}
-	var busy []string
+	var busy faults
 	for _, w := range f.Workers {
 		if !slices.Contains(harmless, w.Type) {
-			busy = append(busy, w.String())
+			busy.add(busyProblem(w), "in progress: "+w.String())
 		}
 	}
 	if len(busy) > 0 {
-		return closed(Tasks, "in progress: "+strings.Join(busy, ", "), want, look, "wait for it, or stop it")
+		return busy.closing(Tasks, want, look, "wait for it, or stop it")
 	}
 	return open(Tasks, "none", want)
 }
@@ -45,6 +48,7 @@ func (f Facts) guests(o Options) Verdict {
 	}
 	if len(here) > 0 {
 		v := closed(Guests, strings.Join(here, ", ")+" running on it", want, look, "move or stop them first")
+		v.Fault = rolling.GuestProblem(here[0])
 		if o.StayOverride != nil {
 			v.Override = o.StayOverride(here[0])
 		}
@@ -55,7 +59,8 @@ func (f Facts) guests(o Options) Verdict {
 		return lasting(v)
 	}
 	if coming := f.coming(o); o.Coming && coming != "" {
-		return closed(Guests, coming, want, "ha-manager status", "wait until they are gone again, or put the node into maintenance again")
+		return closed(Guests, coming, want, "ha-manager status", "wait until they are gone again, or put the node into maintenance again").
+			about(f.undrained())
 	}
 	saw := "none runs on it"
 	if len(allowed) > 0 {
@@ -92,6 +97,8 @@ func (f Facts) coming(o Options) string {
 		return ""
 	}
 	m := f.HA.Manager
+	dropped := f.undrained()
+	dropped.Repairable = slices.Contains([]string{"unknown", "gone"}, m.Nodes[f.Node]) // it gets no guests
 	var coming []string
 	for _, sid := range slices.Sorted(maps.Keys(m.Services)) {
 		if s := m.Services[sid]; s.Target == f.Node && s.Node != f.Node && (s.State == "migrate" || s.State == "relocate") {
@@ -102,11 +109,28 @@ func (f Facts) coming(o Options) string {
 	case len(coming) > 0:
 		return "the HA manager moves " + strings.Join(coming, ", ") + " to it"
 	case len(m.Services) == 0 || !slices.Contains(m.Maintenance, f.Node):
-	case o.Mending && slices.Contains([]string{"unknown", "gone"}, m.Nodes[f.Node]): // it gets nothing
+	case o.Policy.Allows(dropped):
 	case m.Nodes[f.Node] != "maintenance":
 		return "its maintenance is not in effect: the HA manager reports it as " + m.Nodes[f.Node] + ", and may bring guests back"
 	case agent != "maintenance":
 		return "its maintenance is not in effect: its HA agent is in mode " + agent + ", and the HA manager may bring guests back"
 	}
 	return ""
+}
+
+// undrained is a node to which the HA manager may bring guests.
+func (f Facts) undrained() checks.Problem {
+	return checks.Problem{Check: "drain", Node: f.Node, Subject: HA}
+}
+
+// InService reports whether the node is known to be neither in maintenance nor under noout.
+func (f Facts) InService() bool {
+	if f.Err != nil || f.HA == nil || unread(f.HA, "manager") != "" || f.inMaintenance(f.own()) {
+		return false
+	}
+	if f.Ceph == nil {
+		return true
+	}
+	noout := func(bucket string) bool { return f.Ceph.Map.HasOn(bucket, "noout") }
+	return f.Ceph.Silence == "" && !slices.ContainsFunc(f.Ceph.buckets([]string{f.own()}), noout)
 }

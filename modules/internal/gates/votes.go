@@ -9,7 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 )
@@ -224,103 +224,11 @@ func (f Facts) mute(staying []pve.NodeState, gone map[int]bool) string {
 	return ""
 }
 
-// others looks for nodes that are down or in maintenance without this run's doing.
-func (f Facts) others(o Options) Verdict {
-	const want = "no other node down or in maintenance, except those that this run is working on"
-	const look = "cat /etc/pve/.members; ha-manager status"
-	absent := map[string]string{}
-	for _, name := range f.down(o) {
-		absent[name] = "down"
-	}
-	for _, s := range f.States {
-		name := nameOf(s)
-		if s.Err != nil && s.Host != f.Node && absent[name] == "" {
-			absent[name] = "not answering"
-		}
-		if run, since, yes := s.GoingDown(); yes && s.Host != f.Node {
-			absent[name] = fmt.Sprintf("about to go down: run %s requested its restart %s ago", run, humanize.Span(since.Round(time.Second)))
-		}
-	}
-	if f.HA == nil {
-		return closed(Others, "no quorate node could report which nodes are in maintenance", want, look, "")
-	}
-	inMaintenance := map[string]bool{}
-	if m := f.HA.Manager; m != nil {
-		for name, status := range m.Nodes {
-			if status == "maintenance" || slices.Contains(m.Maintenance, name) {
-				absent[name], inMaintenance[name] = "in maintenance", true
-			}
-		}
-	}
-	if why := unread(f.HA, "manager"); why != "" {
-		return closed(Others, why, want, look, "")
-	}
-	away, tolerated, ours := f.namesIn(o.Away), f.namesIn(o.Tolerate), f.namesIn(o.Ours)
-	var found, borne, named []string
-	for _, name := range slices.Sorted(maps.Keys(absent)) {
-		switch {
-		case name == f.own(), slices.Contains(away, name), inMaintenance[name] && slices.Contains(ours, name):
-		case slices.Contains(tolerated, name):
-			borne, named = append(borne, name+" is "+absent[name]), append(named, name)
-		default:
-			found, named = append(found, name+" is "+absent[name]), append(named, name)
-		}
-	}
-	override := permit.List("tolerate", named...)
-	if len(found) > 0 {
-		return closed(Others, strings.Join(append(found, borne...), ", "), want, look, "bring it back").unless(override)
-	}
-	if len(borne) > 0 {
-		return overridden(closed(Others, strings.Join(borne, ", "), want, look, ""), override.String())
-	}
-	saw := "all other nodes are online"
-	if len(away) > 0 {
-		saw = "all other nodes but " + strings.Join(away, ", ") + " are online"
-	}
-	return open(Others, saw, want)
-}
-
 func unread(s *ha.State, name string) string {
 	if why := s.Unread[name]; why != "" {
 		return "the HA manager's " + name + " cannot be read: " + why
 	}
 	return ""
-}
-
-// links looks at corosync's links between the nodes that stay.
-func (f Facts) links(o Options) Verdict {
-	const want = "every corosync link connected between the remaining nodes"
-	conf, staying := f.conf(), f.witnesses(o)
-	peers := map[int]string{}
-	for _, s := range staying {
-		if n, ok := conf.Node(nameOf(s)); ok && s.Err == nil {
-			peers[n.ID] = n.Name
-		}
-	}
-	var bad []string
-	for _, s := range staying {
-		if s.Err != nil {
-			continue // told by another gate
-		}
-		self, _ := conf.Node(nameOf(s))
-		seen := map[int]bool{}
-		for _, l := range s.Links {
-			seen[l.NodeID] = true
-			if name := peers[l.NodeID]; name != "" && !l.Connected && l.NodeID != self.ID {
-				bad = append(bad, fmt.Sprintf("link %d from %s to %s is down", l.Link, s.Host, name))
-			}
-		}
-		for id, name := range peers {
-			if !seen[id] && id != self.ID {
-				bad = append(bad, fmt.Sprintf("%s reports no links to %s", s.Host, name))
-			}
-		}
-	}
-	if len(bad) > 0 {
-		slices.Sort(bad)
-		return closed(Links, strings.Join(bad, ", "), want, "corosync-cfgtool -n", "check the network of that link")
-	}
-	return open(Links, "all are connected", want)
 }
 
 // managerAge is the age from which the HA master counts as dead: it writes every ten seconds.
@@ -356,56 +264,63 @@ func (f Facts) ha(o Options) Verdict {
 	if f.HA == nil {
 		return closed(HA, "no quorate node reported the HA state", want, look, "")
 	}
-	var bad []string
+	var bad faults
 	for _, name := range []string{"manager", "resources"} {
 		if why := unread(f.HA, name); why != "" {
-			bad = append(bad, why)
+			bad.add(checks.Problem{}, why)
 		}
 	}
-	m := f.HA.Manager
-	switch {
-	case m == nil && len(f.HA.Resources) > 0:
-		bad = append(bad, "no HA master has written a status yet")
-	case m == nil:
-	default:
-		if why := silence(f.age(m.Master, m.Time), managerAge); len(f.HA.Resources) > 0 && why != "" {
-			bad = append(bad, "the HA master "+m.Master+" "+why)
-		}
-		bad = slices.Concat(bad, f.deadAgents(o), f.unstarted(o))
-		if m.Disarmed != "" {
-			bad = append(bad, "HA is disarmed ("+m.Disarmed+")")
-		}
-		for _, name := range slices.Sorted(maps.Keys(m.Nodes)) {
-			if m.Nodes[name] == "fence" {
-				bad = append(bad, name+" is being fenced")
-			}
-		}
-		for _, sid := range slices.Sorted(maps.Keys(m.Services)) {
-			s := m.Services[sid]
-			victim := o.Mending && s.State == "error" // it may be unable to start until the update is gone
-			if s.Troubled() && !victim {
-				bad = append(bad, fmt.Sprintf("%s is in state %s on %s", sid, s.State, s.Node))
-			}
-		}
+	if f.HA.Manager != nil {
+		bad = slices.Concat(bad, f.managerFaults(o), f.deadAgents(o), f.unstarted(o))
+	} else if len(f.HA.Resources) > 0 {
+		bad.add(pve.HAProblem("master"), "no HA master has written a status yet")
 	}
 	if len(bad) > 0 {
-		return closed(HA, strings.Join(bad, ", "), want, look, "resolve that first")
+		return bad.closing(HA, want, look, "resolve that first")
 	}
 	return open(HA, "it is idle", want)
 }
 
+// managerFaults are those that the status of the HA master shows.
+func (f Facts) managerFaults(o Options) (bad faults) {
+	m := f.HA.Manager
+	if why := silence(f.age(m.Master, m.Time), managerAge); len(f.HA.Resources) > 0 && why != "" {
+		_, answers := f.Clocks[m.Master] // otherwise another node is about to take over
+		present := answers && !slices.Contains(f.namesIn(o.Away), m.Master)
+		bad.add(pve.HAProblem("master"), "the HA master "+m.Master+" "+why).standing = present
+	}
+	if m.Disarmed != "" {
+		bad.add(pve.HAProblem("disarmed"), "HA is disarmed ("+m.Disarmed+")").standing = true
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Nodes)) {
+		if m.Nodes[name] == "fence" {
+			bad.add(pve.MembershipProblem(f.hostOf(name)), name+" is being fenced")
+		}
+	}
+	for _, sid := range slices.Sorted(maps.Keys(m.Services)) {
+		s := m.Services[sid]
+		if !s.Troubled() {
+			continue
+		}
+		p := pve.HAProblem(sid)
+		p.Repairable = s.State == "error" // it may be unable to start until the update is gone
+		p.Causes = ifOffline(f.Absent(o.Away)[s.Node])
+		bad.add(p, fmt.Sprintf("%s is in state %s on %s", sid, s.State, s.Node)).standing = s.State != "fence"
+	}
+	return bad
+}
+
 // deadAgents are the HA agents that have services on nodes that stay and do not write: their nodes are about to be fenced.
-func (f Facts) deadAgents(o Options) []string {
+func (f Facts) deadAgents(o Options) (out faults) {
 	busy := map[string]bool{}
 	for _, s := range f.HA.Manager.Services {
 		busy[s.Node] = true
 	}
-	var out []string
 	for _, s := range f.witnesses(o) {
 		lrm, known := f.HA.LRMs[nameOf(s)]
 		if name := nameOf(s); known && busy[name] && s.Err == nil {
 			if why := silence(f.age(name, lrm.Time), managerAge); why != "" {
-				out = append(out, "the HA agent of "+name+" "+why)
+				out.add(pve.LRMProblem(s.Host), "the HA agent of "+name+" "+why).standing = true
 			}
 		}
 	}

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -46,10 +48,8 @@ var WellChecks = slices.Concat(
 type WellOptions struct {
 	// Away are the other nodes that are under way: they need not see the node, and their OSDs explain what is not clean.
 	Away []string
-	// Tolerate are other nodes that may be down.
-	Tolerate []string
-	// Failed are names of units that may have failed, with * for any part.
-	Failed    []string
+	// Policy says which problems do not count.
+	Policy    checks.Policy
 	MaxOffset time.Duration
 	// Before is what was wrong with the node before it was drained.
 	Before Baseline
@@ -89,14 +89,22 @@ func systemReads() []frame.Read {
 // Well judges whether a node is a whole member of its cluster. Each check is a verdict, open or closed. One that finds only what was wrong before
 // stays closed, with that as its override.
 func Well(f Facts, o WellOptions) []Verdict {
-	verdicts := wellVerdicts(f, o)
-	local := localVerdicts(f, o.Before)
+	verdicts := Decide(f.Node, o.Policy, wellVerdicts(f, o)...)
+	local := Decide(f.Node, o.Policy, localVerdicts(f, o.Before)...)
 	o.Before = Baseline{}
-	for i, strict := range wellVerdicts(f, o) {
-		if !strict.OK && verdicts[i].OK {
-			verdicts[i] = overridden(strict, "no different before the drain")
+	for _, old := range Decide(f.Node, o.Policy, wellVerdicts(f, o)...) {
+		if old.OK || slices.ContainsFunc(verdicts, old.repeats) {
+			continue
 		}
+		if old.Stops() || old.Legacy {
+			old = overridden(old, "no different before the drain")
+			old.Legacy = false
+		}
+		verdicts = append(slices.DeleteFunc(verdicts, func(v Verdict) bool { return v.OK && v.Gate == old.Gate }), old)
 	}
+	slices.SortStableFunc(verdicts, func(a, b Verdict) int {
+		return slices.Index(WellChecks, a.Gate) - slices.Index(WellChecks, b.Gate)
+	})
 	return append(verdicts, local...)
 }
 
@@ -105,10 +113,10 @@ func localVerdicts(f Facts, before Baseline) (verdicts []Verdict) {
 	const want = "nothing severe, and nothing new since the drain"
 	stopping, tolerated := health.LocalOf(f.Node, f.Own).Since(before.local)
 	for _, found := range stopping {
-		verdicts = append(verdicts, closed(found.Check, found.Saw, want, found.Look, found.Remedy))
+		verdicts = append(verdicts, closed(found.Check, found.Saw, want, found.Look, found.Remedy).about(found.Problem()))
 	}
 	for _, found := range tolerated {
-		v := closed(found.Check, found.Saw, want, found.Look, found.Remedy)
+		v := closed(found.Check, found.Saw, want, found.Look, found.Remedy).about(found.Problem())
 		verdicts = append(verdicts, overridden(v, NotNew))
 	}
 	return verdicts
@@ -122,22 +130,22 @@ func wellVerdicts(f Facts, o WellOptions) []Verdict {
 		return []Verdict{closed(WellAnswers, f.Err.Error(), "an answer from the node", "ssh "+f.Node, "")}
 	}
 	w := well{f, o}
+	pmxcfs := checks.Problem{Check: "pmxcfs", Node: f.Node}
 	var out []Verdict
 	if f.clustered() && f.conf() == nil {
 		out = append(out, closed(WellPmxcfs, "no node has a corosync.conf that can be read", "/etc/pve mounted and writable", "stat /etc/pve/local", ""))
 	} else if f.clustered() {
-		out = append(out, w.pmxcfs(), w.membership(), w.links(), w.lrm())
+		out = append(out, w.pmxcfs().about(pmxcfs), w.membership(), w.links(), w.lrm().about(pve.LRMProblem(f.Node)))
 	} else if f.Proxmox {
-		out = append(out, w.pmxcfs())
+		out = append(out, w.pmxcfs().about(pmxcfs))
 	}
 	if f.Proxmox {
 		out = append(out, w.services(), w.storages())
 	}
-	out = append(out, w.network(), w.clock(), w.units(), w.packages())
+	out = append(out, w.network(), w.clock().about(w.timeProblem()), w.units(), w.packages())
 	if f.Ceph != nil {
 		out = append(out, w.ceph()...)
 	}
-	slices.SortStableFunc(out, func(a, b Verdict) int { return slices.Index(WellChecks, a.Gate) - slices.Index(WellChecks, b.Gate) })
 	return out
 }
 
@@ -178,9 +186,10 @@ func (w well) membership() Verdict {
 	const want, look = "the node online for all others, with the same configuration and votes", "cat /etc/pve/.members; corosync-quorumtool -s"
 	name, self, others := w.f.own(), w.self(), w.others()
 	var bad []string
+	var all faults
 	for _, gone := range w.f.down(Options{Away: w.o.Away}) {
-		if gone != name && !slices.Contains(w.f.namesIn(w.o.Away), gone) && !slices.Contains(w.f.namesIn(w.o.Tolerate), gone) {
-			bad = append(bad, gone+" is down")
+		if !slices.Contains(w.f.namesIn(w.o.Away), gone) {
+			all.add(w.f.Absent(w.o.Away)[gone], gone+" is down")
 		}
 	}
 	for _, s := range others {
@@ -204,47 +213,12 @@ func (w well) membership() Verdict {
 		bad = append(bad, "no other node can be asked")
 	}
 	if len(bad) > 0 {
-		return closed(WellMember, strings.Join(bad, ", "), want, look, "")
+		all.add(pve.MembershipProblem(w.f.Node), strings.Join(bad, ", "))
+	}
+	if len(all) > 0 {
+		return all.closing(WellMember, want, look, "")
 	}
 	return open(WellMember, fmt.Sprintf("%d nodes agree, configuration version %d", len(others)+1, self.Conf.Version), want)
-}
-
-// links looks at the node's links to the others, as both ends see them, and at those of the others.
-func (w well) links() Verdict {
-	const want, look = "every corosync link connected, on every node", "corosync-cfgtool -n"
-	conf := w.f.conf()
-	var bad []string
-	see := func(from pve.NodeState, to string, other int) {
-		peer, ok := conf.Node(to)
-		if !ok {
-			return
-		}
-		seen := false
-		for _, l := range from.Links {
-			if l.NodeID == peer.ID {
-				seen = true
-				if !l.Connected && !w.o.Before.linkDown(other, l.Link) {
-					bad = append(bad, fmt.Sprintf("link %d from %s to %s is down", l.Link, from.Host, to))
-				}
-			}
-		}
-		if !seen {
-			bad = append(bad, from.Host+" reports no links to "+to)
-		}
-	}
-	for _, s := range w.others() {
-		other, _ := conf.Node(nameOf(s))
-		see(s, w.f.own(), other.ID)
-		see(w.self(), nameOf(s), other.ID)
-	}
-	if between := w.f.links(Options{Away: w.o.Away}); !between.OK {
-		bad = append(bad, between.Saw)
-	}
-	if len(bad) > 0 {
-		slices.Sort(bad)
-		return closed(WellLinks, strings.Join(bad, ", "), want, look, "")
-	}
-	return open(WellLinks, "all are connected", want)
 }
 
 func (w well) services() Verdict {
@@ -257,18 +231,20 @@ func (w well) services() Verdict {
 	if c := w.f.conf(); c != nil && c.Device != nil {
 		services = append(services, "corosync-qdevice")
 	}
-	var bad, names []string
+	var bad faults
+	var names []string
 	for _, unit := range services {
 		if u := s.Units[unit]; !u.Running() && !w.o.Before.had(WellServices, unit) {
 			state := u.Active
 			if !u.Installed() {
 				state = "not installed"
 			}
-			bad, names = append(bad, unit+" is "+state), append(names, unit)
+			bad.add(pve.UnitProblem(w.f.Node, unit), unit+" is "+state)
+			names = append(names, unit)
 		}
 	}
 	if len(bad) > 0 {
-		return closed(WellServices, strings.Join(bad, ", "), want, "systemctl status "+strings.Join(names, " "), "")
+		return bad.closing(WellServices, want, "systemctl status "+strings.Join(names, " "), "")
 	}
 	return open(WellServices, strings.Join(services, ", "), want)
 }
@@ -303,8 +279,13 @@ func (w well) network() Verdict {
 	}
 	wanted, missing, there := interfacesOf(text)
 	missing = slices.DeleteFunc(missing, func(name string) bool { return w.o.Before.had(WellNetwork, name) })
-	if len(missing) > 0 {
-		return closed(WellNetwork, "missing: "+strings.Join(missing, ", ")+"; there: "+strings.Join(slices.Sorted(maps.Keys(there)), ", "), want, look, "check whether a network card was renamed: pve-network-interface-pinning")
+	var bad faults
+	for _, name := range missing {
+		saw := "missing: " + name + "; there: " + strings.Join(slices.Sorted(maps.Keys(there)), ", ")
+		bad.add(checks.Problem{Check: "network", Node: w.f.Node, Subject: name}, saw)
+	}
+	if len(bad) > 0 {
+		return bad.closing(WellNetwork, want, look, "check whether a network card was renamed: pve-network-interface-pinning")
 	}
 	return open(WellNetwork, fmt.Sprintf("all %d are there", len(wanted)), want)
 }
@@ -329,18 +310,27 @@ func interfacesOf(text []byte) (wanted, missing []string, there map[string]bool)
 	return wanted, missing, there
 }
 
+// hangingStorage is explained by the shares that do not answer, if there are any.
+func (w well) hangingStorage() checks.Problem {
+	p := pve.StorageProblem(w.f.Node, "unread")
+	found := lists.Map(health.LocalOf(w.f.Node, w.f.Own).Findings(), pve.Finding.Problem)
+	p.Parts = lists.Filter(found, func(part checks.Problem) bool { return part.Check == p.Check })
+	return p
+}
+
 func (w well) storages() Verdict {
 	const want, look = "every storage of the node active", "pvesm status"
 	a := w.f.Own.Get("well_storages")
 	if a.Hung() {
-		return closed(WellStorages, "pvesm status does not answer: a storage hangs", want, look, "fix the storage, or disable it")
+		return closed(WellStorages, "pvesm status does not answer: a storage hangs", want, look, "fix the storage, or disable it").
+			about(w.hangingStorage())
 	}
-	var bad []string
+	var bad faults
 	active := 0
 	states := storage.ParseStatus(a.Text)
 	if a.RC != 0 || len(states) == 0 {
 		said := strings.Split(strings.TrimSpace(string(a.Text)), "\n")
-		return closed(WellStorages, "pvesm status: "+said[len(said)-1], want, look, "")
+		return closed(WellStorages, "pvesm status: "+said[len(said)-1], want, look, "").about(pve.StorageProblem(w.f.Node, "unread"))
 	}
 	for _, s := range states {
 		switch s.Status {
@@ -349,14 +339,21 @@ func (w well) storages() Verdict {
 		case "disabled":
 		default:
 			if !w.o.InactiveStorages || !w.o.Before.had(WellStorages, s.ID) {
-				bad = append(bad, s.ID+" is "+s.Status)
+				bad.add(pve.StorageProblem(w.f.Node, s.ID), s.ID+" is "+s.Status)
 			}
 		}
 	}
 	if len(bad) > 0 {
-		return closed(WellStorages, strings.Join(bad, ", "), want, look, "fix the storage, or disable it")
+		return bad.closing(WellStorages, want, look, "fix the storage, or disable it")
 	}
 	return open(WellStorages, fmt.Sprintf("%d are active", active), want)
+}
+
+func (w well) timeProblem() checks.Problem {
+	if tracking := w.self().Tracking; tracking != nil {
+		return pve.TimeProblem(w.f.Node, tracking.Offset)
+	}
+	return pve.TimeProblem(w.f.Node, 0)
 }
 
 func (w well) clock() Verdict {
@@ -384,10 +381,13 @@ func (w well) units() Verdict {
 	if why != "" {
 		return closed(WellUnits, "the failed units cannot be read: "+why, want, "systemctl --failed", "")
 	}
-	bad := slices.DeleteFunc(failedUnits(text, w.o.Failed), func(unit string) bool { return w.o.Before.had(WellUnits, unit) })
+	failed := slices.DeleteFunc(failedUnits(text), func(unit string) bool { return w.o.Before.had(WellUnits, unit) })
+	var bad faults
+	for _, unit := range failed {
+		bad.add(pve.UnitProblem(w.f.Node, unit), "failed: "+unit)
+	}
 	if len(bad) > 0 {
-		return closed(WellUnits, "failed: "+strings.Join(bad, ", "), want, "systemctl status "+strings.Join(bad, " "),
-			"repair the unit").unless(permit.List("allow_failed", bad[0]))
+		return bad.closing(WellUnits, want, "systemctl status "+strings.Join(failed, " "), "repair the unit")
 	}
 	return open(WellUnits, "none failed", want)
 }
@@ -399,19 +399,19 @@ func (w well) packages() Verdict {
 		return closed(WellPackages, err.Error(), want, look, "")
 	}
 	if u = w.o.Before.Since(u); u.String() != "" {
-		return closed(WellPackages, u.String(), want, look, u.Remedy())
+		return closed(WellPackages, u.String(), want, look, u.Remedy()).about(checks.Problem{Check: "packages", Node: w.f.Node})
 	}
 	return open(WellPackages, "none is unfinished", want)
 }
 
-// failedUnits reads the list of systemctl, without those that are harmless or allowed.
-func failedUnits(text []byte, allowed []string) []string {
+// failedUnits reads the list of systemctl, without those that are harmless.
+func failedUnits(text []byte) []string {
 	return slices.DeleteFunc(health.FailedUnits(string(text)), func(unit string) bool {
 		may := func(pattern string) bool {
 			ok, _ := path.Match(pattern, unit)
-			return ok || pattern == strings.TrimSuffix(unit, ".service")
+			return ok
 		}
-		return slices.ContainsFunc(harmlessUnits, may) || slices.ContainsFunc(allowed, may)
+		return slices.ContainsFunc(harmlessUnits, may)
 	})
 }
 
@@ -420,12 +420,13 @@ func (w well) ceph() []Verdict {
 	const look = "ceph -s; ceph osd tree"
 	c := w.f.Ceph
 	if c.Silence != "" {
-		return []Verdict{closed(WellCeph, c.Silence, "an answer from Ceph", look, "")}
+		return []Verdict{closed(WellCeph, c.Silence, "an answer from Ceph", look, "").about(ceph.UnavailableProblem())}
 	}
 	out := []Verdict{open(WellCeph, "monitors in quorum: "+strings.Join(c.Status.QuorumNames, ", "), "the node's monitor in quorum")}
 	for _, m := range append([]string{w.f.own()}, w.f.Mons...) {
 		if slices.Contains(c.Mons, m) && !c.Status.InQuorum(m) {
 			out[0] = closed(WellCeph, "its monitor "+m+" is not in quorum", "the node's monitor in quorum", "ceph -s; systemctl status ceph-mon@"+m, "")
+			out[0].Fault = ceph.MonProblem(m)
 		}
 	}
 	return append(out, w.osds(), w.pgs())
@@ -433,7 +434,7 @@ func (w well) ceph() []Verdict {
 
 func (w well) osds() Verdict {
 	const want, look = "the node's OSDs up and in", "ceph osd tree"
-	var bad []string
+	var bad faults
 	own := slices.Clone(w.f.Ceph.OSDs[w.f.own()])
 	for _, id := range w.f.OSDs {
 		if _, known := w.f.Ceph.Map.OSD(id); known && !slices.Contains(own, id) {
@@ -443,16 +444,16 @@ func (w well) osds() Verdict {
 	for _, id := range own {
 		switch o, ok := w.f.Ceph.Map.OSD(id); {
 		case !ok:
-			bad = append(bad, fmt.Sprintf("osd.%d is not in the map", id))
+			bad.add(ceph.OSDProblem(id), fmt.Sprintf("osd.%d is not in the map", id))
 		case !o.In && w.o.Before.osdOut(id):
 		case !o.Up:
-			bad = append(bad, fmt.Sprintf("osd.%d is down", id))
+			bad.add(ceph.OSDProblem(id), fmt.Sprintf("osd.%d is down", id))
 		case !o.In:
-			bad = append(bad, fmt.Sprintf("osd.%d is out", id))
+			bad.add(ceph.OSDProblem(id), fmt.Sprintf("osd.%d is out", id))
 		}
 	}
 	if len(bad) > 0 {
-		return closed(WellOSDs, strings.Join(bad, ", "), want, look+"; journalctl -u ceph-osd@<id>", "repair or replace the disk")
+		return bad.closing(WellOSDs, want, look+"; journalctl -u ceph-osd@<id>", "repair or replace the disk")
 	}
 	return open(WellOSDs, fmt.Sprintf("%d are up and in", len(own)), want)
 }
@@ -461,15 +462,15 @@ func (w well) osds() Verdict {
 func (w well) pgs() Verdict {
 	const want, look = "all placement groups active and clean", "ceph -s; ceph pg dump_stuck"
 	s := w.f.Ceph.Status
-	unclean := s.Clean()
-	if unclean != "" && s.Serving() == "" && w.f.excused(Options{Away: w.o.Away}) {
-		return open(WellPGs, unclean+", as expected while nodes are out of service", want)
-	}
-	if unclean != "" {
+	if bad := w.f.outage(Options{Away: w.o.Away}).unclean(s); len(bad) > 0 {
+		bad[0].problem.Repairable = false // by now, a rollback has to have repaired it
 		if s.PGs.Degraded > 0 {
-			unclean += fmt.Sprintf("; %d objects lack copies", s.PGs.Degraded)
+			bad[0].saw += fmt.Sprintf("; %d objects lack copies", s.PGs.Degraded)
 		}
-		return closed(WellPGs, unclean, want, look, "")
+		return bad.closing(WellPGs, want, look, "")
+	}
+	if unclean := s.Clean(); unclean != "" {
+		return open(WellPGs, unclean+", as expected while nodes are out of service", want)
 	}
 	return open(WellPGs, fmt.Sprintf("all %d are", s.PGs.Total), want)
 }

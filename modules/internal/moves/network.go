@@ -7,7 +7,8 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/reach"
@@ -31,33 +32,49 @@ const insecurePort = 60000
 
 // TryRoutes refuses routes whose migration network does not carry a migration, which Proxmox VE would find out by
 // hanging for two minutes. Routes without such a network, and those to or from a node that was not read, are not tried.
-// Live migrations also need the target's sshd to forward. override names the argument that skips this.
+// Live migrations also need the target's sshd to forward.
 func TryRoutes(
-	ctx context.Context, t module.Target, site *guest.Site, routes []Route, override permit.Permission,
+	ctx context.Context, t module.Target, site *guest.Site, routes []Route, policy checks.Policy,
 ) (module.Refusals, error) {
 	if _, changes := forecast.Last[[]pve.DatacenterDiff](forecast.Of(t)); changes {
 		return nil, nil // the network may be another by then, and this is planned again
 	}
-	probes, refusals := routeProbes(site, routes)
+	probes, unaddressed := routeProbes(site, routes)
 	results, err := reach.Run(ctx, t.Conn, probes, reach.Pace{})
 	if err != nil {
 		return nil, err
 	}
+	var refusals module.Refusals
+	refuse := func(p checks.Problem, r *module.Refusal) {
+		r.Gate = "migration network"
+		p.Legacy = networkCheck
+		refusals = append(refusals, accept.RefuseProblem(t, policy, p, r)...)
+	}
+	for _, r := range unaddressed {
+		refuse(routeProblem(r.Host, ""), r)
+	}
 	for _, from := range site.Names() {
 		for _, r := range results[from] {
 			if refusal := judgeRoute(from, r); refusal != nil {
-				refusals = append(refusals, refusal)
+				refuse(routeProblem(from, r.Login), refusal)
 			}
 		}
 	}
-	if len(refusals) == 0 {
-		refusals = bySSHD(ctx, t, site, routes)
-	}
-	for _, r := range refusals {
-		r.Gate = "migration network"
-		permit.Offer(r, override)
+	for _, r := range bySSHD(ctx, t, site, routes) {
+		refuse(checks.Problem{Check: "sshd", Node: r.Host}, r)
 	}
 	return refusals, nil
+}
+
+const networkCheck = "migration_network"
+
+// routeProblem is a route that carries no migration; without a target, all routes of a node.
+func routeProblem(node, target string) checks.Problem {
+	p := checks.Problem{Check: networkCheck, Node: node, Subject: target}
+	if target != "" {
+		p.Causes = []checks.Problem{routeProblem(node, ""), routeProblem(target, "")}
+	}
+	return p
 }
 
 // routeProbes lists what each source has to try, once for each address. A target needs exactly one address in the

@@ -1,0 +1,92 @@
+package gates
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/stretchr/testify/assert"
+)
+
+func accepting(names ...string) Options {
+	return Options{Policy: checks.PolicyOf(checks.FromFlags(names), "")}
+}
+
+func stoppedBy(verdicts []Verdict) (names []string) {
+	for _, v := range lists.Filter(verdicts, Verdict.Stops) {
+		names = lists.AppendNew(names, v.Problem)
+	}
+	return names
+}
+
+// loseSecondLink gives all nodes a second link, which is dead on one.
+func loseSecondLink(f *Facts, id int) {
+	for i, s := range f.States {
+		for _, l := range s.Links {
+			l.Link, l.Connected = 1, l.NodeID != id && i+1 != id
+			f.States[i].Links = append(f.States[i].Links, l)
+		}
+	}
+}
+
+func TestAProblemIsPreviewedAndAcceptedByItsName(t *testing.T) {
+	for name, c := range map[string]struct {
+		cause   func(*Facts)
+		another string
+		passing bool
+	}{
+		"links:pve3:1": {cause: func(f *Facts) { loseSecondLink(f, 3) }, another: "links:pve4:1"},
+		"offline:pve4": {cause: func(f *Facts) {
+			gone(f, 4)
+			f.HA.Manager = &ha.Manager{Maintenance: []string{"pve4"}}
+		}, another: "*"},
+		"time:pve3+apart": {cause: func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(time.Hour), 0, 0) }, another: "time:pve3"},
+		"ha:vm100": {cause: func(f *Facts) {
+			f.HA.Manager = &ha.Manager{Services: map[string]ha.Service{"vm:100": {Node: "pve1", State: "error"}}}
+		}, another: "offline:pve1"},
+		"busy:pve2:vzdump": {
+			cause: func(f *Facts) { f.Workers = []Worker{{Node: "pve2", Type: "vzdump"}} }, another: "busy:pve1:vzdump", passing: true,
+		},
+	} {
+		f := cluster(5, 0, c.cause)
+		assert.Equal(t, []string{name}, stoppedBy(Judge(f, accepting(c.another)).Verdicts))
+		assert.Equal(t, !c.passing, slices.Contains(stoppedBy(Preview(f, Options{})), name), name)
+		assert.Empty(t, stoppedBy(Judge(f, accepting(name)).Verdicts), name)
+		assert.Empty(t, stoppedBy(Preview(f, accepting(name))), name)
+	}
+}
+
+func TestAnOfflineNodeHasNoVote(t *testing.T) {
+	f := cluster(3, 0, func(f *Facts) { gone(f, 3) })
+	assert.Equal(t, []string{"votes:pve2"}, stoppedBy(Judge(f, accepting("offline:pve3", "votes:pve2")).Verdicts))
+}
+
+func TestWhatAnOfflineNodeExplainsInCeph(t *testing.T) {
+	const resting = "active+undersized+degraded"
+	off := accepting("offline:pve3")
+	tolerated := Options{Policy: checks.Policy{}.With(checks.Overrides{Tolerate: []string{"pve3"}})}
+	for name, c := range map[string]struct {
+		o              Options
+		from, to, want string
+	}{
+		"not accepted":    {want: "offline:pve3"},
+		"only tolerated":  {o: tolerated, want: "offline:pve3"},
+		"accepted":        {o: off},
+		"its OSD is out":  {off, `"up":0,"in":1`, `"up":0,"in":0`, ""},
+		"another OSD":     {off, `"osd":0,"up":1`, `"osd":0,"up":0`, "ceph:OSD_DOWN:osd.0"},
+		"a recovery":      {off, resting, resting + "+recovering", "ceph_recovery"},
+		"inactive groups": {off, resting, "undersized+peered", "ceph_unavailable"},
+		"not ok to stop":  {off, "exit 0", "exit 16", "ceph_stop:pve2"},
+	} {
+		said := strings.NewReplacer(`"osd":2,"up":1`, `"osd":2,"up":0`, `"pve2","pve3"]`, `"pve2"]`, "active+clean", resting,
+			`"checks":{}`, `"checks":{"PG_DEGRADED":{},"MON_DOWN":{}}`).Replace(cephSays(nil))
+		facts := ParseCeph([]byte(strings.ReplaceAll(said, c.from, c.to)), 0)
+		f := cluster(5, 0, func(f *Facts) { gone(f, 3) })
+		f.Ceph = &facts
+		assert.Equal(t, c.want, strings.Join(stoppedBy(Judge(f, c.o).Verdicts), " "), name)
+	}
+}

@@ -1,0 +1,111 @@
+package gates
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
+)
+
+// hostOf is the inventory's name of a member.
+func (f Facts) hostOf(name string) string {
+	return cmp.Or(lists.First(f.States, func(s pve.NodeState) bool { return nameOf(s) == name }).Host, name)
+}
+
+func (f Facts) inMaintenance(name string) bool {
+	if f.HA == nil || f.HA.Manager == nil {
+		return false
+	}
+	return f.HA.Manager.Nodes[name] == "maintenance" || slices.Contains(f.HA.Manager.Maintenance, name)
+}
+
+// dropout is another node that runs, and has left the cluster or is about to.
+func dropout(host string) checks.Problem {
+	p := pve.MembershipProblem(host)
+	p.LegacyNode = host
+	return p
+}
+
+// Absent names the problems of the other members that are down or do not answer, by their names in the cluster.
+func (f Facts) Absent(away []string) map[string]checks.Problem {
+	absent := map[string]checks.Problem{}
+	for _, name := range slices.Concat(f.Offline, f.down(Options{Away: away})) {
+		absent[name] = pve.OfflineProblem(f.hostOf(name))
+	}
+	for _, s := range f.States {
+		_, down := absent[nameOf(s)]
+		switch {
+		case down && s.Err == nil:
+			absent[nameOf(s)] = dropout(s.Host)
+		case !down && s.Err != nil && s.Host != f.Node:
+			absent[nameOf(s)] = pve.ReachableProblem(s.Host)
+		}
+	}
+	return absent
+}
+
+// ifOffline is the cause of what a member lacks, if the member is switched off.
+func ifOffline(absence checks.Problem) []checks.Problem {
+	if absence.Check != checks.Offline {
+		return nil
+	}
+	return []checks.Problem{absence}
+}
+
+// absences has the worst that is true of each member: in maintenance, about to go down, or absent.
+func (f Facts) absences(o Options) map[string]fault {
+	all := map[string]fault{}
+	for _, name := range lists.Filter(f.conf().Names(), f.inMaintenance) {
+		all[name] = fault{problem: pve.MaintenanceProblem(f.hostOf(name)), saw: name + " is in maintenance", standing: true}
+	}
+	for name, p := range f.Absent(o.Away) {
+		saw := name + " is down"
+		if p.Check == pve.ReachableProblem(name).Check {
+			saw = name + " is not answering"
+		}
+		all[name] = fault{problem: p, saw: saw, standing: true}
+	}
+	for _, s := range f.States {
+		if run, since, yes := s.GoingDown(); yes {
+			ago := humanize.Span(since.Round(time.Second))
+			saw := fmt.Sprintf("%s is about to go down: run %s requested its restart %s ago", nameOf(s), run, ago)
+			all[nameOf(s)] = fault{problem: dropout(s.Host), saw: saw}
+		}
+	}
+	return all
+}
+
+// others looks for nodes that are down or in maintenance without this run's doing.
+func (f Facts) others(o Options) Verdict {
+	const want = "no other node down or in maintenance, except those that this run is working on"
+	const look = "cat /etc/pve/.members; ha-manager status"
+	if f.HA == nil {
+		return closed(Others, "no quorate node could report which nodes are in maintenance", want, look, "")
+	}
+	if why := unread(f.HA, "manager"); why != "" {
+		return closed(Others, why, want, look, "")
+	}
+	absent, away := f.absences(o), f.namesIn(o.Away)
+	var bad faults
+	for _, name := range slices.Sorted(maps.Keys(absent)) {
+		ours := f.inMaintenance(name) && slices.Contains(f.namesIn(o.Ours), name)
+		if name != f.own() && !slices.Contains(away, name) && !ours {
+			bad = append(bad, absent[name])
+		}
+	}
+	if len(bad) > 0 {
+		return bad.closing(Others, want, look, "bring it back")
+	}
+	saw := "all other nodes are online"
+	if len(away) > 0 {
+		saw = "all other nodes but " + strings.Join(away, ", ") + " are online"
+	}
+	return open(Others, saw, want)
+}

@@ -1,0 +1,76 @@
+package upgrade
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+)
+
+// maintains reports whether a node was put into HA's maintenance mode.
+func (w *world) maintains(node string) bool {
+	return w.HA != nil && w.HA.Manager != nil && slices.Contains(w.HA.Manager.Maintenance, node)
+}
+
+// addAbsences tells a simulation which nodes are absent, and which of them may be.
+func (w *world) addAbsences(s *rolling.Situation, policy checks.Policy) {
+	s.Absent = w.seen.Absent(s.Away)
+	s.Tolerated = lists.Filter(w.Names(), func(node string) bool { return policy.Allows(s.AbsenceOf(node)) })
+}
+
+// viewpoints is how many nodes' gates together see all problems of the cluster. A gate leaves out its own node, and a
+// link has two ends.
+const viewpoints = 3
+
+// previewGates refuses a plan for the lasting problems at which the gates of some nodes would stop the run.
+func (w *world) previewGates(t module.Target, r module.Roll, nodes []string) (refusals module.Refusals) {
+	f := w.seen
+	f.HA = w.HA
+	o := gateOptions{
+		Away:   slices.Concat(r.Away, r.Failed, slices.Collect(maps.Keys(w.ledgers))),
+		Ours:   nodes, // their own drain refuses a foreign maintenance
+		Policy: blockArgsOf(r.Hosts).gatePolicy(t, nodes),
+	}
+	mayChange := forecast.Of(t).Some(mayRepair)
+	reported := map[string]bool{}
+	for _, node := range nodes[:min(len(nodes), viewpoints)] {
+		f.Node = node
+		for _, v := range gates.Preview(f, o) {
+			switch {
+			case reported[v.Problem]:
+			case !v.Stops():
+				t.Record(v.Fault.Node, v.Reading)
+			case mayChange:
+				t.Warn(v.Fault.Node, v.Problem+": "+v.Saw+"; the run stops at this unless an earlier task fixes it")
+			default:
+				refusals = append(refusals, v.Refusal(node, "drain "+node))
+			}
+			reported[v.Problem] = true
+		}
+	}
+	return refusals
+}
+
+// mayRepair reports whether an earlier change can remove a problem of the cluster. The preparations of an upgrade cannot.
+func mayRepair(c forecast.Change) bool {
+	return !c.CacheOnly && !c.Imperative && !c.Does(forecast.Upgrades|forecast.NextRelease|forecast.RepairsBoot)
+}
+
+// oncePerProblem leaves out the refusals that offer the same acceptance as an earlier one.
+func oncePerProblem(all module.Refusals) module.Refusals {
+	offered := map[string]bool{}
+	return slices.DeleteFunc(all, func(r *module.Refusal) bool {
+		if p, _ := permit.Of(r); p != permit.Accept(r.Problem) {
+			return false
+		}
+		repeated := offered[r.Problem]
+		offered[r.Problem] = true
+		return repeated
+	})
+}

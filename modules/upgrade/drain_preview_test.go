@@ -1,0 +1,45 @@
+package upgrade
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/stretchr/testify/require"
+)
+
+func TestThePlanRefusesWhatTheGatesWouldStopAt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		problems := func() []string {
+			r := module.Roll{Planning: true, MaxUnavailable: 1, Hosts: []module.RollHost{{Name: "pve1"}, {Name: "pve2"}}}
+			c, err := drainer{nobody, nobody}.roll(t.Context(), tgt, r)
+			require.NoError(t, err)
+			return lists.Map(c.Refusals, func(r *module.Refusal) string { return r.Problem })
+		}
+		require.Empty(t, problems())
+		_, err := tgt.Lab.AddFault(lab.Fault{Kind: "skew", Target: "pve3", Value: "20s"})
+		require.NoError(t, err)
+		require.Equal(t, []string{"time:pve3+apart"}, problems())
+	})
+}
+
+func TestANodeInServiceNeedNotBeHealthyForARelease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		waits := func(arguments string) bool {
+			changes, err := tgt.Plan(nodeHealthy(), arguments)
+			require.NoError(t, err)
+			return len(changes) > 0
+		}
+		tgt.Must("pve2", "systemctl stop pvestatd")
+		require.True(t, waits(""))
+		require.False(t, waits("only_out_of_service = true"))
+		tgt.Must("pve2", "mkdir -p "+notesDir+"; echo {} >"+ledgerFile)
+		require.True(t, waits("only_out_of_service = true"))
+	})
+}
