@@ -25,6 +25,7 @@ type statusOptions struct {
 	site    siteOptions
 	network networkOptions
 	cluster controller.ClusterChoice
+	accept  []string
 
 	watch, prometheus bool
 	every, timeout    time.Duration
@@ -35,7 +36,7 @@ func newStatusCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status [PATH...]", Short: "Show cluster health, pending updates and missing backups",
 		Long: long(`Reads each node of a cluster. Shows membership, quorum and how many nodes may fail, links, services, HA,
-Ceph, storages, guests, and what runs left in place. Each problem comes with a command to inspect it and a fix. Nothing is
+Ceph, storages, guests, and what runs left in place. Each problem has a name, a command to inspect it and a fix. Nothing is
 changed. --json writes the report as one object, --prometheus writes metrics, and --watch refreshes until interrupted.
 
 It also shows upkeep: pending and security updates, reboots that are due, certificates and subscriptions that end, and missing backups.
@@ -43,7 +44,7 @@ A site with several clusters, or a folder whose subfolders are sites, gives one 
 names and patterns, such as 'prod-*' or '*,!test'.
 
 The exit status is 1 if a finding is critical (✗). Otherwise it is 7 if a node is out of service, maintenance is in effect, or any
-run has temporary changes in place. Other warnings and upkeep do not affect it. Neither does the list of what is
+run has temporary changes in place. Other warnings, upkeep and accepted problems do not affect it. Neither does the list of what is
 configured but not in effect, which comes from the last plan, apply or drift. With several clusters, the worst status counts.`, exitOK, exitFailed, exitUnreachable, exitLeft, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site.paths = args
@@ -66,6 +67,7 @@ configured but not in effect, which comes from the last plan, apply or drift. Wi
 	f.DurationVar(&o.every, "every", 5*time.Second, "the refresh interval of --watch, at least 1s")
 	f.BoolVar(&o.prometheus, "prometheus", false, "write metrics in the Prometheus text format")
 	clusterFlag(f, &o.cluster)
+	acceptFlag(f, &o.accept)
 	f.DurationVar(&o.timeout, "timeout", 0, "how long to wait for the nodes of a cluster (default "+overviewTimeout.String()+" for several clusters)")
 	return cmd
 }
@@ -75,6 +77,7 @@ func runStatus(ctx context.Context, a *app, o statusOptions) (err error) {
 	defer stop()
 	r := o.site.request(a)
 	r.Cluster, r.Lab = o.cluster.One(), o.network.lab
+	r.Accept = o.accept
 	sites := controller.FindSites(r)
 	s := statusReader{Monitor: a.controller(o.network).Monitor(sites...), cluster: strings.Join(o.cluster, ","), several: sites[0].Name != ""}
 	if r.Cluster == "" {
@@ -184,5 +187,8 @@ func (a *app) streamOverview(ctx context.Context, s statusReader) error {
 	writeErr := a.overview().Stream(a.Out, func(ready func(report.Cluster)) {
 		all, readErr = s.read(ctx, func(status controller.ClusterStatus) { ready(report.Cluster(status)) })
 	})
-	return cmp.Or(readErr, writeErr, exitWith(controller.StatusCode(all)))
+	staleErr := output.Masked(a.Out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error {
+		return report.StaleAcceptances(w, reportClusters(all), l)
+	})
+	return cmp.Or(readErr, writeErr, staleErr, exitWith(controller.StatusCode(all)))
 }

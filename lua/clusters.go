@@ -70,6 +70,8 @@ var (
 		{Name: "check", Type: typeText, Doc: "its short name"},
 		{Name: "saw", Type: typeText, Doc: "what was seen"},
 		{Name: "remedy", Type: typeText, Doc: "what to do about it"},
+		{Name: "problem", Type: typeText, Doc: "the name by which the problem is accepted"},
+		{Name: "accepted", Type: typeText, Doc: "why the run accepts the problem; empty if it does not"},
 	}
 )
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
@@ -107,4 +108,39 @@ func (s NodeState) deadLink(conf *CorosyncConf, link int, peers []NodeState) Dea
 func (s NodeState) linksTo(conf *CorosyncConf, peer NodeState) []PeerLink {
 	n, member := conf.Node(nameOf(peer))
 	return lists.Filter(s.Links, func(l PeerLink) bool { return member && l.NodeID == n.ID })
+}
+
+// LinkPair is a link between two nodes, as From has measured it.
+type LinkPair struct {
+	From, To string
+	Link     int
+}
+
+func (p LinkPair) has(node string) bool { return p.From == node || p.To == node }
+
+// Problem names a bad pair after the end that is in more of the pairs with the same fault.
+func (p LinkPair) Problem(alike []LinkPair, name func(node string, link int) checks.Problem) checks.Problem {
+	pairsOf := func(node string) int {
+		return len(lists.Filter(alike, func(other LinkPair) bool { return other.Link == p.Link && other.has(node) }))
+	}
+	ends := []string{p.From, p.To}
+	slices.SortFunc(ends, func(a, b string) int { return cmp.Or(pairsOf(b)-pairsOf(a), cmp.Compare(a, b)) })
+	problem := name(ends[0], p.Link)
+	problem.Parts = []checks.Problem{name(ends[1], p.Link)}
+	return problem
+}
+
+// SlowProblem is Problem for a long round trip. Accepting a very slow link also accepts a slow one.
+func (p LinkPair) SlowProblem(alike []LinkPair, rtt time.Duration) checks.Problem {
+	return p.Problem(alike, func(node string, link int) checks.Problem {
+		verySlow := LinkProblem(node, link)
+		verySlow.Subject += ":very_slow"
+		if rtt >= FailRTT {
+			return verySlow
+		}
+		slow := LinkProblem(node, link)
+		slow.Subject += ":slow"
+		slow.Causes = []checks.Problem{verySlow}
+		return slow
+	})
 }

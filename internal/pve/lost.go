@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -120,6 +122,27 @@ func stoppedOf(s NodeState) []string {
 	return stopped
 }
 
+// findings has one for each node that is off, since each is accepted by itself, or one for nodes that are cut off together.
+func (l Lost) findings(states []NodeState) []Finding {
+	together := l.finding()
+	if l.Answers {
+		together.Fault = MembershipProblem(l.host)
+		return []Finding{together}
+	}
+	return lists.Map(l.Names, func(name string) Finding {
+		state, _ := stateOf(states, name)
+		one := l
+		one.Names = []string{name}
+		one.host = HostOf(states, name)
+		one.err = state.Err
+		f := one.finding()
+		f.Fault = OfflineProblem(one.host)
+		f.Cause = together.Cause
+		f.Remedy = together.Remedy
+		return f
+	})
+}
+
 // finding is the one finding about lost nodes; what follows from it names it as its cause.
 func (l Lost) finding() Finding {
 	f := Finding{Severity: Critical, Check: "membership", Cause: l.cause(), Look: "pvecm nodes", Remedy: "check its power and its network: at its console, or through its management controller"}
@@ -166,9 +189,8 @@ func (l Lost) why() string {
 }
 
 // Fold shows what follows from something under its cause, as one finding. A finding whose cause is not among them stays as it is, so that
-// leaving a cause out hides nothing.
+// leaving a cause out hides nothing. So does one that accepting its cause would not settle.
 func Fold(findings []Finding) []Finding {
-	findings = Distinct(findings)
 	cause := map[string]int{}
 	for i, f := range findings {
 		if _, known := cause[f.Cause]; f.Cause != "" && !known {
@@ -179,7 +201,7 @@ func Fold(findings []Finding) []Finding {
 		at := i
 		for range findings {
 			next, there := cause[findings[at].Follows]
-			if findings[at].Follows == "" || !there {
+			if findings[at].Follows == "" || !there || !findings[at].sharesFate(findings[next]) {
 				return at
 			}
 			at = next
@@ -187,28 +209,29 @@ func Fold(findings []Finding) []Finding {
 		return i // they name each other as their causes
 	}
 	beneath := map[int][]string{}
+	folded := map[int][]checks.Problem{}
 	for i, f := range findings {
 		text := f.Brief
 		if text == "" {
 			text = f.Saw
 		}
-		if at := root(i); at != i && !slices.Contains(beneath[at], text) {
-			beneath[at] = append(beneath[at], text)
+		if at := root(i); at != i {
+			beneath[at] = lists.AppendNew(beneath[at], text)
+			folded[at] = append(folded[at], f.Problem())
 		}
 	}
 	var out []Finding
 	for i, f := range findings {
 		if root(i) == i {
 			f.Consequences = slices.Concat(f.Consequences, beneath[i])
+			f.Folded = slices.Concat(f.Folded, folded[i])
 			out = append(out, f)
 		}
 	}
 	return out
 }
 
-// Distinct leaves one of the findings that count the lost parts of one thing. They differ only in their Subject.
-func Distinct(findings []Finding) []Finding {
-	return slices.CompactFunc(slices.Clone(findings), func(a, b Finding) bool {
-		return a.Degraded && a.Node == b.Node && a.Check == b.Check && a.Saw == b.Saw
-	})
+func (f Finding) sharesFate(cause Finding) bool {
+	alike := (f.Accepted == "") == (cause.Accepted == "")
+	return alike && (f.Problem().Acceptable() || !cause.Problem().Acceptable())
 }

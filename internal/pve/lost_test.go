@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/stretchr/testify/require"
 )
@@ -43,7 +45,11 @@ func TestALostNodeIsOneFinding(t *testing.T) {
 	well := func(s *NodeState) { sees(t, names, "pve1", "pve2")(s); s.Links = down }
 	away := NodeState{Host: "pve3", Err: &transport.UnreachableError{Host: "pve3", Phase: "connect", Cause: errors.New("no route to host"), Hint: "give it power"}}
 	r := Status([]NodeState{changed(member("pve1", conf), well), changed(member("pve2", conf), well), away}, wanted(names...))
-	require.Greater(t, len(r.Findings), 4, "before folding each stands alone")
+	problems := lists.Map(WithCauses(r.Findings), func(f Finding) string {
+		require.True(t, checks.Acceptance{Name: "offline:pve3"}.Covers(f.Problem()))
+		return f.Problem().Name()
+	})
+	require.Equal(t, []string{"offline:pve3", "quorum:margin", "links:pve3:0", "links:pve3:1"}, problems)
 	require.Equal(t, []string{
 		"critical pve3 is down: it does not answer (connect: no route to host), and the others do not see it" +
 			" → 2 of 3 votes are present and 2 are needed: the next node that fails stops the cluster" +

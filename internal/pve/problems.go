@@ -21,7 +21,7 @@ func (f Finding) Problem() checks.Problem {
 	if p.Check == "" {
 		p.Check = f.Check
 		p.Node = f.Node
-		p.Subject = cmp.Or(p.Subject, f.Subject)
+		p.Subject = f.Subject
 	}
 	p.Legacy = f.Check
 	p.LegacyNode = f.Node
@@ -91,3 +91,89 @@ func HAProblem(subject string) checks.Problem {
 
 // LRMProblem is a node whose LRM does not report.
 func LRMProblem(node string) checks.Problem { return checks.Problem{Check: "ha", Node: node} }
+
+// Key is a guest as the names of problems have it: vm104 or ct200.
+func (g Guest) Key() string {
+	if g.Type == "lxc" {
+		return "ct" + g.ID
+	}
+	return "vm" + g.ID
+}
+
+// BackupsProblem is a guest, given by its Key, without a usable backup. A fault other than "" says what else is wrong.
+func BackupsProblem(guest, fault string) checks.Problem {
+	return checks.Problem{Check: "backups", Subject: strings.TrimSuffix(guest+":"+fault, ":")}
+}
+
+// Problem names a node that is not a full member.
+func (j JoinState) Problem(node string) checks.Problem {
+	switch j.Phase {
+	case PhaseUnknown:
+		return ReachableProblem(node)
+	case PhaseOffline, PhaseReinstalled:
+		return MembershipProblem(node)
+	case PhaseFresh:
+		return checks.Problem{Check: "join", Node: node, Subject: "fresh"}
+	default:
+		return checks.Problem{Check: "join", Node: node}
+	}
+}
+
+// HostOf is the inventory's name of a member, or its name in the cluster if it is not among the states.
+func HostOf(states []NodeState, name string) string {
+	s, _ := stateOf(states, name)
+	return cmp.Or(s.Host, name)
+}
+
+// Loss is a lost part as the stored marks of incidents count it. An empty Node is that of the finding.
+type Loss struct{ Node, Part string }
+
+// Distinct makes one finding of those that name the same problem. The worst one leads.
+func Distinct(findings []Finding) (out []Finding) {
+	index := map[string]int{}
+	for _, f := range findings {
+		name := f.Problem().Name()
+		if at, again := index[name]; again {
+			out[at] = out[at].mergedWith(f)
+			continue
+		}
+		index[name] = len(out)
+		out = append(out, f)
+	}
+	return out
+}
+
+func (f Finding) mergedWith(other Finding) Finding {
+	if severityRank[other.Severity] < severityRank[f.Severity] {
+		f, other = other, f
+	}
+	f.Fault = f.Problem()
+	f.Fault.Parts = slices.Concat(f.Fault.Parts, other.Fault.Parts)
+	f.Losses = slices.Concat(f.Losses, other.Losses)
+	f.Cause = cmp.Or(f.Cause, other.Cause)
+	if f.Check == "links" { // every peer says the same
+		return f
+	}
+	more := lists.Filter(append([]string{other.Saw}, other.Consequences...), func(text string) bool { return text != f.Saw })
+	f.Consequences = lists.AppendNew(slices.Clone(f.Consequences), more...)
+	if f.Node != other.Node && f.Severity == other.Severity {
+		f.Node = f.Fault.Node
+	}
+	return f
+}
+
+// WithCauses lets the acceptance of a cause reach what follows from it directly, unless that can never be accepted.
+func WithCauses(findings []Finding) []Finding {
+	causes := map[string][]checks.Problem{}
+	for _, f := range findings {
+		if f.Cause != "" {
+			causes[f.Cause] = append(causes[f.Cause], f.Problem())
+		}
+	}
+	return lists.Map(findings, func(f Finding) Finding {
+		if f.Problem().Acceptable() {
+			f.Fault.Causes = slices.Concat(f.Fault.Causes, causes[f.Follows])
+		}
+		return f
+	})
+}

@@ -50,9 +50,14 @@ type Finding struct {
 	Subject string `json:"-"`
 	// Degraded says that redundancy is lost: a disk of a mirror, a path, a member of a bond, a link.
 	Degraded bool `json:"-"`
-	// CephCheck is the name of Ceph's health check that it repeats, and Run the run that it is about, if any.
-	CephCheck string `json:"-"`
-	Run       string `json:"-"`
+	// Losses are the parts that are lost, or the nodes on which a storage is dead under guests.
+	Losses []Loss `json:"-"`
+	// Passing says that it usually ends by itself within minutes.
+	Passing bool `json:"-"`
+	// Group is the beginning of Saw that findings share which people read as one line. Their Subject is its end.
+	Group string `json:"-"`
+	// Run is the run that it is about, if any.
+	Run string `json:"-"`
 }
 
 // Report is the state of a cluster for people and for monitoring.
@@ -136,9 +141,10 @@ func Status(states []NodeState, w Wanted) Report {
 	r.versions(states, members)
 	for i, s := range states {
 		r.services(s, r.Nodes[i])
-		r.links(s, conf)
+		r.staleLinks(s)
 		r.clock(s)
 	}
+	r.links(states, conf)
 	r.sort()
 	return r
 }
@@ -247,7 +253,8 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 	case len(conf.Nodes) == 1 && members[0].Creating: // quorum comes when pvecm create ends
 	case !r.Quorate:
 		r.add(Finding{
-			Severity: Critical, Check: "quorum", Cause: CauseQuorum, Saw: "no node that answered is quorate: /etc/pve is read-only and nothing can be started or moved",
+			Severity: Critical, Check: "quorum", Cause: CauseQuorum, Fault: NoQuorumProblem(),
+			Saw:  "no node that answered is quorate: /etc/pve is read-only and nothing can be started or moved",
 			Look: "pvecm status", Remedy: "bring offline nodes or their network back; never lower the expected votes while another part of the cluster may be running",
 		})
 	case r.Votes.Bearable < 1 && len(conf.Nodes) > 1:
@@ -256,20 +263,22 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 			follows = r.Lost[0].cause()
 		}
 		r.add(Finding{
-			Severity: Warning, Check: "quorum", Follows: follows, Saw: fmt.Sprintf("%d of %d votes are present and %d are needed: the next node that fails stops the cluster", b.Total(), b.Expected(), b.Quorum()),
+			Severity: Warning, Check: "quorum", Subject: "margin", Follows: follows,
+			Saw:  fmt.Sprintf("%d of %d votes are present and %d are needed: the next node that fails stops the cluster", b.Total(), b.Expected(), b.Quorum()),
 			Look: "pvecm status", Remedy: "bring offline nodes back, or add a third node or a QDevice",
 		})
 	}
 	if conf.Device != nil && !casting {
 		r.add(Finding{
 			Severity: Warning, Check: "qdevice", Saw: "the QDevice on " + conf.Device.Host + " casts no vote",
-			Subject: conf.Device.Host, Degraded: true,
+			Degraded: true, Losses: []Loss{{Part: conf.Device.Host}},
 			Look: "corosync-qdevice-tool -s", Remedy: "check corosync-qnetd on the arbiter, TCP 5403 to it, and corosync-qdevice on every node",
 		})
 	}
 	if conf.Device == nil && len(conf.Nodes)%2 == 0 {
 		r.add(Finding{
-			Severity: Info, Check: "qdevice", Saw: fmt.Sprintf("%d nodes and no QDevice: a split in two halves stops both", len(conf.Nodes)),
+			Severity: Info, Check: "qdevice", Subject: "none",
+			Saw:  fmt.Sprintf("%d nodes and no QDevice: a split in two halves stops both", len(conf.Nodes)),
 			Look: "pvecm status", Remedy: "add a QDevice or another node",
 		})
 	}
@@ -277,7 +286,7 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 
 func (r *Report) membership(states, members, witnesses []NodeState, conf *CorosyncConf) {
 	for _, l := range r.Lost {
-		r.add(l.finding())
+		r.Findings = append(r.Findings, l.findings(states)...)
 	}
 	blind := map[string][]string{}
 	for _, name := range conf.Names() {
@@ -309,14 +318,17 @@ func (r *Report) membership(states, members, witnesses []NodeState, conf *Corosy
 		if d.Note != "" {
 			severity = Info
 		}
-		r.add(Finding{Severity: severity, Node: d.Node, Check: "inventory", Saw: d.String(), Look: "cat /etc/pve/corosync.conf", Remedy: "change the files, or the cluster by the procedure for corosync.conf"})
+		r.add(Finding{
+			Severity: severity, Node: d.Node, Check: "inventory", Subject: d.What, Saw: d.String(),
+			Look: "cat /etc/pve/corosync.conf", Remedy: "change the files, or the cluster by the procedure for corosync.conf",
+		})
 	}
 	r.strays(states, witnesses)
 	for _, m := range members {
 		if len(m.QDeviceNote) > 0 {
 			r.add(Finding{
 				Severity: Warning, Check: "leftover", Saw: "the QDevice was removed for joins and not restored", Look: "cat " + QDeviceNote,
-				Remedy: "apply the runbook with node_join again",
+				Remedy: "apply the runbook with node_join again", Fault: checks.Problem{Check: "qdevice", Subject: "removed"},
 			})
 			break
 		}
@@ -335,7 +347,7 @@ func (r *Report) withoutQuorum() string {
 func (r *Report) strays(states, witnesses []NodeState) {
 	for _, s := range states {
 		j := ClassifyJoin(r.Cluster, s, witnesses)
-		f := Finding{Node: s.Host, Check: "join", Saw: j.Saw, Look: j.Look, Remedy: j.Remedy}
+		f := Finding{Node: s.Host, Check: "join", Fault: j.Problem(s.Host), Saw: j.Saw, Look: j.Look, Remedy: j.Remedy}
 		cause := CauseOf(r.Lost, nameOf(s))
 		switch j.Phase {
 		case PhaseMember:
@@ -401,8 +413,14 @@ func (r *Report) versions(states, members []NodeState) {
 	if majors[8] && majors[9] {
 		remedy = "finish the runbook major_upgrade; until then, change neither the cluster's members nor its HA groups"
 	}
+	f := Finding{
+		Severity: Warning, Check: "release", Saw: "the nodes run different versions of pve-manager", Look: "pveversion", Remedy: remedy,
+	}
+	if len(majors) > 1 {
+		f.Subject = "majors"
+	}
 	if len(releases) > 1 {
-		r.add(Finding{Severity: Warning, Check: "release", Saw: "the nodes run different versions of pve-manager", Look: "pveversion", Remedy: remedy})
+		r.add(f)
 	}
 }
 
@@ -419,33 +437,29 @@ func (r *Report) services(s NodeState, n NodeReport) {
 	if s.Conf != nil && s.Conf.Device != nil && !s.Units["corosync-qdevice"].Running() {
 		down = append(down, "corosync-qdevice")
 	}
-	if len(down) == 0 {
-		return
-	}
 	slices.Sort(down)
-	severity := Critical
-	if !slices.ContainsFunc(down, func(unit string) bool { return !s.haSwitchedOff(unit) }) {
-		severity = Warning // with guests under HA, the check of HA is critical
+	for _, unit := range down {
+		severity := Critical
+		if s.haSwitchedOff(unit) {
+			severity = Warning // with guests under HA, the check of HA is critical
+		}
+		r.add(Finding{
+			Severity: severity, Node: s.Host, Check: "services", Fault: UnitProblem(s.Host, unit), Saw: unit + " not running",
+			Look: "systemctl status " + unit, Remedy: s.startCommands(unit),
+			Follows: CauseOf(r.Lost, nameOf(s)), Brief: unit + " not running on " + s.Host,
+		})
 	}
-	r.add(Finding{
-		Severity: severity, Node: s.Host, Check: "services", Saw: strings.Join(down, ", ") + " not running",
-		Look: "systemctl status " + strings.Join(down, " "), Remedy: s.startCommands(down),
-		Follows: CauseOf(r.Lost, nameOf(s)), Brief: strings.Join(down, ", ") + " not running on " + s.Host,
-	})
 }
 
-// startCommands starts units, and undoes what keeps them from starting now or at the next boot.
-func (s NodeState) startCommands(units []string) string {
-	var commands []string
-	for _, unit := range units {
-		switch s.Units[unit].Enabled {
-		case "masked":
-			commands = append(commands, "systemctl unmask "+unit, "systemctl enable "+unit)
-		case "disabled":
-			commands = append(commands, "systemctl enable "+unit)
-		}
+// startCommands starts a unit, and undoes what keeps it from starting now or at the next boot.
+func (s NodeState) startCommands(unit string) string {
+	switch s.Units[unit].Enabled {
+	case "masked":
+		return "systemctl unmask " + unit + "; systemctl enable --now " + unit
+	case "disabled":
+		return "systemctl enable --now " + unit
 	}
-	return strings.Join(append(commands, "systemctl start "+strings.Join(units, " ")), "; ")
+	return "systemctl start " + unit
 }
 
 // haSwitchedOff reports whether a unit belongs to HA and was disabled on purpose. watchdog-mux is started by the other two.
@@ -457,7 +471,7 @@ func (s NodeState) haSwitchedOff(unit string) bool {
 	return strings.HasPrefix(unit, "pve-ha-") && (state == "disabled" || state == "masked")
 }
 
-func (r *Report) links(s NodeState, conf *CorosyncConf) {
+func (r *Report) staleLinks(s NodeState) {
 	if s.ConfsEqual {
 		for _, l := range s.StaleLinks(s.Conf) {
 			if !slices.Contains(s.Conf.LinkNumbers(), l.Link) {
@@ -466,33 +480,8 @@ func (r *Report) links(s NodeState, conf *CorosyncConf) {
 			r.add(Finding{
 				Severity: Warning, Node: s.Host, Check: "links", Saw: l.Saw + ", unlike corosync.conf: the link is lost when a node restarts",
 				Look: "corosync-cfgtool -n; journalctl -u corosync", Remedy: "apply a corosync_link task, which removes the link and adds it again",
+				Fault: checks.Problem{Check: "configuration", Node: s.Host, Subject: fmt.Sprint("link", l.Link)},
 			})
-		}
-	}
-	for _, l := range s.Links {
-		peer := fmt.Sprintf("node %d", l.NodeID)
-		if i := slices.IndexFunc(conf.Nodes, func(n ConfNode) bool { return n.ID == l.NodeID }); i >= 0 {
-			peer = conf.Nodes[i].Name
-		}
-		switch {
-		case !l.Connected:
-			f := Finding{
-				Severity: Warning, Node: s.Host, Check: "links", Saw: fmt.Sprintf("link %d to %s is down", l.Link, peer),
-				Subject: fmt.Sprintf("%s/%d", peer, l.Link), Degraded: true,
-				Look: "corosync-cfgtool -n", Remedy: fmt.Sprintf("check the network of link %d and UDP port %d", l.Link, 5405+l.Link),
-			}
-			f.Follows, f.Brief = r.linkCause(nameOf(s), peer)
-			r.add(f)
-		case l.RTT >= WarnRTT:
-			f := Finding{
-				Severity: Warning, Node: s.Host, Check: "links", Saw: fmt.Sprintf("link %d to %s has a round-trip time of %s", l.Link, peer, l.RTT),
-				Subject: fmt.Sprintf("%s/%d/rtt", peer, l.Link),
-				Look:    "corosync-cmapctl -m stats", Remedy: "give corosync a dedicated network",
-			}
-			if l.RTT >= FailRTT {
-				f.Severity = Critical
-			}
-			r.add(f)
 		}
 	}
 }
@@ -514,15 +503,23 @@ func (r *Report) clock(s NodeState) {
 	switch t := s.Tracking; {
 	case t == nil:
 	case !t.Synced:
-		r.add(Finding{Severity: Warning, Node: s.Host, Check: "time", Saw: "the clock is not synchronised", Look: "chronyc tracking", Remedy: "check the time servers in /etc/chrony/chrony.conf"})
+		r.add(Finding{
+			Severity: Warning, Node: s.Host, Check: "time", Fault: TimeProblem(s.Host, t.Offset), Saw: "the clock is not synchronised",
+			Look: "chronyc tracking", Remedy: "check the time servers in /etc/chrony/chrony.conf",
+		})
 	case t.Offset.Abs() > maxOffset:
-		r.add(Finding{Severity: Warning, Node: s.Host, Check: "time", Saw: fmt.Sprintf("the clock is off by %s", humanize.Span(t.Offset)), Look: "chronyc tracking", Remedy: "wait for chrony, or chronyc makestep"})
+		r.add(Finding{
+			Severity: Warning, Node: s.Host, Check: "time", Fault: TimeProblem(s.Host, t.Offset),
+			Saw: "the clock is off by " + humanize.Span(t.Offset), Look: "chronyc tracking", Remedy: "wait for chrony, or chronyc makestep",
+		})
 	}
 }
 
+var severityRank = map[Severity]int{Critical: 0, Warning: 1, Info: 2}
+
 func (r *Report) sort() {
-	rank := map[Severity]int{Critical: 0, Warning: 1, Info: 2}
-	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return rank[a.Severity] - rank[b.Severity] })
+	r.Findings = Distinct(r.Findings)
+	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return severityRank[a.Severity] - severityRank[b.Severity] })
 }
 
 // Healthy reports whether nothing worse than information was found.

@@ -129,7 +129,7 @@ func TestStatusCountsTheViewOfQuorateNodes(t *testing.T) {
 	}, wanted("pve1", "pve2", "pve3"))
 	_, online = phases(r)
 	require.Equal(t, []bool{false, false, false}, online, "that a node sees itself is not that it is online")
-	require.Contains(t, find(r, "membership", "pve1")[0].Saw+find(r, "membership", "pve1")[1].Saw, "pve1 does not see pve2, pve3 online")
+	require.Contains(t, find(r, "membership", "pve1")[0].Saw, "pve1 does not see pve2, pve3 online")
 }
 
 func TestStatusTellsTheMargin(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -28,7 +28,7 @@ var healthDoc string
 type healthArgs struct {
 	FailOn    string             `hcl:"fail_on,optional" default:"critical" oneof:"critical warning never" doc:"The lowest severity that fails the task."`
 	Within    time.Duration      `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for transient findings to clear, such as a daemon that was just restarted."`
-	AskBefore bool               `hcl:"ask_before,optional" default:"false" doc:"Also check while planning, although earlier tasks will change the cluster: refuse full disks, full storages and expired certificates, and warn of whatever else would fail the task."`
+	AskBefore bool               `hcl:"ask_before,optional" default:"false" doc:"Also check while planning, although earlier tasks will change the cluster: refuse every lasting problem that would fail the task, and warn of those that may pass."`
 	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Nodes whose findings are ignored." example:"[cluster.lab.pve5]"`
 	Ignore    []string           `hcl:"ignore,optional" doc:"Checks to ignore: the words before the colon in the plan's warnings." example:"[\"kernel\", \"tasks\"]"`
 	Accept    []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
@@ -72,7 +72,10 @@ func healthModule() module.Module {
 			if r.Ceph != nil {
 				out.Ceph = r.Ceph.Health
 			}
-			for _, f := range pve.Distinct(r.Findings) {
+			for _, f := range r.Under(accept.PolicyOf(t)).Findings {
+				if f.Accepted != "" {
+					continue
+				}
 				switch f.Severity {
 				case pve.Critical:
 					out.Critical++
@@ -95,7 +98,7 @@ func healthLater() module.Change {
 
 // preview asks, with ask_before, what will be asked after the earlier tasks.
 func (a healthArgs) preview(ctx context.Context, t module.Target) error {
-	if !a.AskBefore || takeback.In(t) {
+	if !a.AskBefore {
 		return nil
 	}
 	r, err := judgeHealth(ctx, t)
@@ -106,20 +109,22 @@ func (a healthArgs) preview(ctx context.Context, t module.Target) error {
 		return nil // a node is out of service: the run that gives it back must be able to begin
 	}
 	var lasting module.Refusals
-	all, _ := a.gate(r)
+	policy := a.policy(t)
+	all, _ := a.gate(r, policy)
+	recordExcused(t, policy, r)
 	for _, f := range all {
 		_, freed := forecast.Last[packages.OldKernels](forecast.Of(t).On(f.Node))
 		if freed && f.Check == "disk" && f.Subject == "/boot" {
 			continue
 		}
 		one := refusalOfFinding(f)
-		switch f.Check {
-		case "certificate", "disk", "storage":
-			lasting = append(lasting, one)
-		default:
-			t.Warn(one.Host,
-				fmt.Sprintf("%s: %s; task %q will fail unless that is fixed first", f.Check, one.Saw, t.Task()))
+		problem := f.Problem()
+		problem.Repairable = problem.Check != "certificate"
+		if f.Passing || policy.Allows(problem) {
+			t.Warn(one.Host, fmt.Sprintf("%s (%s); task %q will fail unless that is fixed first", one.Saw, one.Problem, t.Task()))
+			continue
 		}
+		lasting = append(lasting, one)
 	}
 	if len(lasting) > 0 {
 		return lasting
@@ -150,13 +155,16 @@ func judgeHealth(ctx context.Context, t module.Target) (health.Report, error) {
 func (a healthArgs) look(ctx context.Context, t module.Target) error {
 	var refusals module.Refusals
 	var warnings []pve.Finding
+	var last health.Report
+	policy := a.policy(t)
 	check := func(ctx context.Context) error {
 		r, err := judgeHealth(ctx, t)
 		if err != nil {
 			return module.Fatal(err)
 		}
 		var closing []pve.Finding
-		closing, warnings = a.gate(r)
+		last = r
+		closing, warnings = a.gate(r, policy)
 		if refusals = lists.Map(closing, refusalOfFinding); len(refusals) > 0 {
 			return refusals
 		}
@@ -171,8 +179,9 @@ func (a healthArgs) look(ctx context.Context, t module.Target) error {
 	if fatal, ok := errors.AsType[*module.FatalError](err); ok {
 		err = fatal.Cause
 	}
+	recordExcused(t, policy, last)
 	for _, f := range warnings {
-		t.Warn(f.Node, f.Check+": "+f.Saw)
+		t.Warn(f.Node, f.Check+": "+f.Saw+" ("+f.Problem().Name()+")")
 	}
 	if err != nil && ctx.Err() == nil && len(refusals) > 0 {
 		return refusals // that it timed out is told by what is still wrong
@@ -180,15 +189,24 @@ func (a healthArgs) look(ctx context.Context, t module.Target) error {
 	return err
 }
 
-// gate refuses from the severity that the task names; what is less bad is a warning.
-func (a healthArgs) gate(r health.Report) (closing, warnings []pve.Finding) {
-	// What is left out explains nothing: what follows from it is found as it would be without it.
-	counted := slices.DeleteFunc(slices.Clone(r.Findings), func(f pve.Finding) bool {
-		if f.CephCheck != "" && ceph.Accepts(a.Accept, f.CephCheck) {
-			return true
+func (a healthArgs) policy(t module.Target) checks.Policy {
+	raised := lists.Filter(ceph.LegacyKeyChecks, func(check string) bool { return ceph.Accepts(a.Accept, check) })
+	return accept.PolicyOf(t).With(checks.Overrides{Ignore: a.Ignore, TolerateAll: a.Tolerate, CephAccept: slices.Concat(a.Accept, raised)})
+}
+
+// recordExcused keeps the problems visible that do not count.
+func recordExcused(t module.Target, policy checks.Policy, r health.Report) {
+	for _, f := range r.Under(policy).Folded().Findings {
+		if why, excused := policy.Excuses(f.Problem()); excused && f.Severity != pve.Info {
+			one := refusalOfFinding(f)
+			t.Record(f.Node, accept.Excused(module.Reading{Gate: one.Gate, Saw: f.Saw, Want: one.Want}, f.Problem(), why))
 		}
-		return slices.Contains(a.Ignore, f.Check) || f.Node != "" && slices.Contains(a.Tolerate, f.Node)
-	})
+	}
+}
+
+// gate refuses from the severity that the task names; what is less bad is a warning.
+func (a healthArgs) gate(r health.Report, policy checks.Policy) (closing, warnings []pve.Finding) {
+	counted := lists.Filter(r.Findings, func(f pve.Finding) bool { return !policy.Allows(f.Problem()) })
 	for _, f := range pve.Fold(counted) {
 		closed := a.FailOn != "never" && f.Severity == pve.Critical || a.FailOn == "warning" && f.Severity == pve.Warning
 		switch {
@@ -202,9 +220,9 @@ func (a healthArgs) gate(r health.Report) (closing, warnings []pve.Finding) {
 }
 
 func refusalOfFinding(f pve.Finding) *module.Refusal {
-	return permit.With(&module.Refusal{
+	return accept.Named(&module.Refusal{
 		Host: f.Node, Gate: "health: " + f.Check, Saw: strings.Join(append([]string{f.Saw}, f.Consequences...), "\n"),
 		Want: "no " + string(f.Severity) + " finding", Look: f.Look,
 		Fix: f.Remedy,
-	}, permit.List("ignore", f.Check))
+	}, f.Problem())
 }

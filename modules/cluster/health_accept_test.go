@@ -11,9 +11,9 @@ import (
 func TestHealthAcceptsOnlyChecksOfCeph(t *testing.T) {
 	var r health.Report
 	r.Findings = []pve.Finding{
-		{Severity: pve.Critical, Check: "ceph", CephCheck: "POOL_FULL", Saw: "a pool is full"},
+		{Severity: pve.Critical, Check: "ceph", Subject: "POOL_FULL", Saw: "a pool is full"},
 		{Severity: pve.Critical, Check: "storage", Saw: "POOL_FULL: a storage of that name is inactive"},
 	}
-	closing, _ := healthArgs{Accept: []string{"POOL_FULL", ""}}.gate(r)
+	closing, _ := healthArgs{}.gate(r, healthArgs{Accept: []string{"POOL_FULL", ""}}.policy(nil))
 	require.Equal(t, r.Findings[1:], closing)
 }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"fmt"
 	"testing"
 	"testing/synctest"
 
@@ -50,8 +49,7 @@ func TestHealthAsksBefore(t *testing.T) {
 		}
 		tgt.Must("pve1", "systemctl stop pveproxy")
 		_, err := tgt.Plan(healthModule(), "ask_before = true")
-		require.NoError(t, err)
-		require.Contains(t, fmt.Sprint(tgt.Warnings()), "pveproxy not running")
+		require.ErrorContains(t, err, "--accept services:pve1:pveproxy")
 
 		tgt.Fault(lab.Fault{Kind: "boot-full", Target: "pve1"})
 		_, err = tgt.Plan(healthModule(), "ask_before = true")

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -12,11 +11,11 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/offline"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -113,7 +112,7 @@ func preflight(now func() time.Time) module.Module {
 	}, module.Funcs[preflightArgs, preflightOut]{
 		Probes: preflightProbes,
 		Plan: func(ctx context.Context, t module.Target, args preflightArgs) ([]module.Change, error) {
-			return nil, planPreflight(ctx, t, args.inRecovery(t), now)
+			return nil, planPreflight(ctx, t, args, now)
 		},
 		Read: readPreflight,
 	})
@@ -124,11 +123,14 @@ type problem struct {
 	check, host           string
 	saw, want, look, cure string
 	warn                  bool
-	// override replaces the usual one. noOverride says that a later task would refuse in any case.
-	override   permit.Permission
+	// is names it. Without a Check, check, host and subject do.
+	is      checks.Problem
+	subject string
+	// pair and rtt are of a measured link.
+	pair pve.LinkPair
+	rtt  time.Duration
+	// noOverride says that a later task would refuse in any case.
 	noOverride bool
-	// shared says that nodes which see the same have one problem.
-	shared bool
 }
 
 func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now func() time.Time) error {
@@ -136,6 +138,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 		return errNoCluster
 	}
 	a := attend(readNodes(ctx, t, offline.Without(t, t.Cluster().Nodes)))
+	args, harmless := args.inRecovery(t)
 	if a.err != nil && args.For == "running" { // it is asked whether the cluster is whole
 		return depends.OnAll(a.err)
 	}
@@ -180,12 +183,13 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 		if err != nil {
 			return err
 		}
+		if len(network) > 0 {
+			nameLinks(network, site.wanted.Nodes[0].LinkCount())
+		}
 		found = append(found, network...)
 	}
-	if takeback.In(t) { // the update may be the cause, and the gates protect the other nodes
-		for i, p := range found {
-			found[i].warn = p.warn || !slices.Contains([]string{checkRoot, checkCount, checkMajor, checkBackups}, p.check)
-		}
+	for i, p := range found {
+		found[i].warn = p.warn || slices.Contains(harmless, p.check)
 	}
 	if args.For == "running" && !slices.ContainsFunc(found, func(p problem) bool { return p.check == checkMajor }) { // its advice is better
 		if refusals := installing(ctx, t, found); len(refusals) > 0 {
@@ -204,10 +208,11 @@ func installing(ctx context.Context, t module.Target, found []problem) module.Re
 	var out module.Refusals
 	asked := map[string]bool{}
 	for _, p := range found {
-		if p.warn || p.host == "" || asked[p.host] {
+		if p.warn || p.host == "" || asked[p.host] || accept.PolicyOf(t).Allows(p.named()) {
 			continue
 		}
 		asked[p.host] = true
+		name := checks.Problem{Check: "packages", Node: p.host}.Name()
 		unit := detach.Unit(p.host, "upgrade")
 		r, err := members.Try(ctx, t, p.host, transport.Command{Script: installingScript, Argv: []string{unit}, Timeout: 20 * time.Second})
 		state, unfinished, _ := strings.Cut(r.Out(), "\n")
@@ -216,12 +221,12 @@ func installing(ctx context.Context, t module.Target, found []problem) module.Re
 		case state != "active" && unfinished != "":
 			out = append(out, &module.Refusal{
 				Host: p.host, Gate: "preflight packages", Saw: "dpkg was interrupted, and packages are half installed", Want: "no half-installed packages",
-				Look: "dpkg --audit", Fix: "dpkg --configure -a, then pxrun resume",
+				Look: "dpkg --audit", Fix: "dpkg --configure -a, then pxrun resume", Problem: name,
 			})
 		case state == "active":
 			out = append(out, &module.Refusal{
 				Host: p.host, Gate: "preflight packages", Saw: "packages are being installed by an upgrade that an earlier run left running", Want: "no installation in progress",
-				Look: "systemctl status " + unit, Fix: "wait until it has ended, then pxrun resume",
+				Look: "systemctl status " + unit, Fix: "wait until it has ended, then pxrun resume", Problem: name,
 			})
 		}
 	}
@@ -231,18 +236,21 @@ func installing(ctx context.Context, t module.Target, found []problem) module.Re
 // judge turns problems into warnings and refusals, all of them at once.
 func judge(t module.Target, args preflightArgs, found []problem) error {
 	var refusals module.Refusals
-	for _, p := range found {
-		if p.warn || slices.Contains(args.Ignore, p.check) {
-			text := p.check + ": " + p.saw
-			if p.cure != "" {
-				text += "; " + p.cure
-			}
-			t.Warn(p.host, text)
-			continue
+	policy := accept.PolicyOf(t).With(checks.Overrides{Ignore: args.Ignore})
+	for _, p := range distinct(found) {
+		named := p.named()
+		why, excused := policy.Excuses(named)
+		r := &module.Refusal{Host: p.host, Gate: "preflight " + p.check, Saw: p.saw, Want: p.want, Look: p.look, Fix: p.cure}
+		if (p.warn || excused) && why.Acceptance == nil {
+			t.Warn(p.host, strings.TrimSuffix(p.check+": "+p.saw+"; "+p.cure, "; ")+" ("+named.Name()+")")
 		}
-		r := refusals.Add(&module.Refusal{Host: p.host, Gate: "preflight " + p.check, Saw: p.saw, Want: p.want, Look: p.look, Fix: p.cure})
-		if !p.noOverride {
-			permit.Offer(r, cmp.Or(p.override, permit.List("ignore", p.check)))
+		switch {
+		case p.warn && why.Acceptance == nil:
+		case p.noOverride && !excused:
+			r.Problem = named.Name()
+			refusals = append(refusals, r)
+		default:
+			refusals = append(refusals, accept.RefuseProblem(t, policy, named, r)...)
 		}
 	}
 	if len(refusals) > 0 {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -41,31 +41,50 @@ func (v siteView) node(s pve.NodeState, address string) []problem {
 	}
 	for _, name := range []string{"addr", "pmxcfs", "members", "guests", "conf", "localconf", "certs", "here", "quorum", "packages", "joining"} {
 		if why, unread := s.Unread[name]; unread {
-			add(problem{check: checkRead, saw: fmt.Sprintf("the read of %q failed: %s", name, why), want: "an answer: an unknown state is not safe", look: "systemctl status pve-cluster; timeout 5 ls /etc/pve"})
+			add(problem{
+				subject: name,
+				check:   checkRead, saw: fmt.Sprintf("the read of %q failed: %s", name, why),
+				want: "an answer: an unknown state is not safe", look: "systemctl status pve-cluster; timeout 5 ls /etc/pve",
+			})
 		}
 	}
 	if !s.IsPVE() {
-		add(problem{check: checkRelease, saw: "Proxmox VE is not installed", want: "the packages proxmox-ve and pve-manager", look: "dpkg-query -W pve-manager proxmox-ve"})
+		add(problem{
+			subject: "missing",
+			check:   checkRelease, saw: "Proxmox VE is not installed",
+			want: "the packages proxmox-ve and pve-manager", look: "dpkg-query -W pve-manager proxmox-ve",
+		})
 		return found
 	}
 	if s.Packages["proxmox-ve"] == "" {
-		add(problem{check: checkRelease, saw: "the package proxmox-ve is not installed", want: "the package, since upgrades depend on it", look: "dpkg-query -W proxmox-ve", warn: true})
+		add(problem{
+			subject: "proxmox-ve",
+			check:   checkRelease, saw: "the package proxmox-ve is not installed",
+			want: "the package, since upgrades depend on it", look: "dpkg-query -W proxmox-ve", warn: true,
+		})
 	}
 	if major := pve.Major(s.Version()); !slices.Contains(pve.KnownMajors, major) {
 		add(problem{check: checkRelease, saw: "Proxmox VE " + s.Version(), want: fmt.Sprintf("one of the releases %v", pve.KnownMajors), look: "pveversion"})
 	}
 	if s.Hostname != s.Host {
 		add(problem{
-			check: checkHostname, saw: fmt.Sprintf("the node's hostname is %q", s.Hostname), want: fmt.Sprintf("%q, as the inventory does: it becomes the name in the cluster", s.Host), look: "hostname",
+			subject: "inventory",
+			check:   checkHostname, saw: fmt.Sprintf("the node's hostname is %q", s.Hostname), want: fmt.Sprintf("%q, as the inventory does: it becomes the name in the cluster", s.Host), look: "hostname",
 			cure: "rename one of the two; a node in a cluster cannot be renamed",
 		})
 	}
 	if err := pve.CheckNodeName(s.Hostname); err != nil {
-		add(problem{check: checkHostname, saw: err.Error(), want: "a name that Proxmox VE accepts", look: "hostname"})
+		add(problem{
+			subject: "invalid",
+			check:   checkHostname, saw: err.Error(), want: "a name that Proxmox VE accepts", look: "hostname",
+		})
 	}
 	v.resolve(s, address, add)
 	if t := s.Tracking; t != nil && !t.Synced {
-		add(problem{check: checkTime, saw: "chrony is not synchronised", look: "chronyc sources", warn: true})
+		add(problem{
+			is:    pve.TimeProblem(s.Host, t.Offset),
+			check: checkTime, saw: "chrony is not synchronised", look: "chronyc sources", warn: true,
+		})
 	}
 	return found
 }
@@ -80,20 +99,32 @@ func (v siteView) resolve(s pve.NodeState, address string, add func(problem)) {
 	case loopback >= 0:
 		remove := fmt.Sprintf("remove %s from the line of %s in /etc/hosts", s.Hostname, s.HostnameAddrs[loopback])
 		p := problem{
-			check: checkHostname, saw: s.Hostname + " resolves to the loopback address",
+			subject: "loopback",
+			check:   checkHostname, saw: s.Hostname + " resolves to the loopback address",
 			want: "an address that other nodes can reach", look: look, cure: remove + ", and " + cure,
 		}
 		if ok && s.HasAddress(own) { // Proxmox VE skips the loopback address, other programs do not
-			p.cure, p.override = remove, permit.List("ignore", "hostname").Then(", if you cannot "+remove)
+			p.cure = remove
 		}
 		add(p)
 	case !ok:
-		add(problem{check: checkHostname, saw: s.Hostname + " does not resolve", want: "an address of the node", look: look, cure: cure})
+		add(problem{
+			subject: "unresolved",
+			check:   checkHostname, saw: s.Hostname + " does not resolve", want: "an address of the node", look: look, cure: cure,
+		})
 	case !s.HasAddress(own):
-		add(problem{check: checkHostname, saw: fmt.Sprintf("%s resolves to %s, which no interface has", s.Hostname, own), want: "an address of the node", look: look + "; ip addr", cure: cure})
+		add(problem{
+			subject: "foreign",
+			check:   checkHostname, saw: fmt.Sprintf("%s resolves to %s, which no interface has", s.Hostname, own),
+			want: "an address of the node", look: look + "; ip addr", cure: cure,
+		})
 	default:
 		if a, err := netip.ParseAddr(address); err == nil && a.Unmap() != own {
-			add(problem{check: checkHostname, saw: fmt.Sprintf("%s resolves to %s there, and the inventory reaches it by %s", s.Hostname, own, a), look: look, warn: true})
+			add(problem{
+				subject: "address",
+				check:   checkHostname, saw: fmt.Sprintf("%s resolves to %s there, and the inventory reaches it by %s", s.Hostname, own, a),
+				look: look, warn: true,
+			})
 		}
 	}
 }
@@ -109,13 +140,15 @@ func (v siteView) releases(mixed bool) []problem {
 	}
 	if len(byMajor) > 1 && mixed {
 		return []problem{{
-			check: checkRelease, saw: "the cluster runs Proxmox VE " + groups(byMajor), warn: true,
+			subject: "majors",
+			check:   checkRelease, saw: "the cluster runs Proxmox VE " + groups(byMajor), warn: true,
 			cure: "do not add or remove nodes, or change corosync.conf, until all are upgraded",
 		}}
 	}
 	if len(byMajor) > 1 {
 		return []problem{{
-			check: checkRelease, saw: "the nodes have different major releases: " + groups(byMajor), want: "one major release on all", look: "pveversion",
+			subject: "majors",
+			check:   checkRelease, saw: "the nodes have different major releases: " + groups(byMajor), want: "one major release on all", look: "pveversion",
 			cure: "upgrade the older nodes first; in a running cluster, with the runbook major_upgrade",
 		}}
 	}
@@ -146,7 +179,8 @@ func (v siteView) unique() []problem {
 			}
 			if other, taken := first[value]; taken {
 				found = append(found, problem{
-					check: checkUnique, host: s.Host, saw: fmt.Sprintf("the same %s as on %s", what, other), want: "a unique one on every node", look: look, cure: cure,
+					subject: strings.ToLower(what),
+					check:   checkUnique, host: s.Host, saw: fmt.Sprintf("the same %s as on %s", what, other), want: "a unique one on every node", look: look, cure: cure,
 				})
 				continue
 			}
@@ -180,11 +214,19 @@ func (v siteView) links(args preflightArgs) []problem {
 		want := v.wanted.Nodes[i]
 		add := func(p problem) { p.host = s.Host; found = append(found, p) }
 		if n := want.LinkCount(); n < args.MinLinks {
-			add(problem{check: checkLinks, saw: fmt.Sprintf("%d corosync links", n), want: fmt.Sprintf("at least %d", args.MinLinks), cure: "add addresses to links in the inventory"})
+			add(problem{
+				is:    linkSetupProblem(s.Host, "few"),
+				check: checkLinks, saw: fmt.Sprintf("%d corosync links", n),
+				want: fmt.Sprintf("at least %d", args.MinLinks), cure: "add addresses to links in the inventory",
+			})
 		}
 		if n, first := want.LinkCount(), v.wanted.Nodes[0].LinkCount(); n != first {
-			add(problem{check: checkLinks, saw: fmt.Sprintf("%d corosync links, and %d on %s", n, first, v.wanted.Nodes[0].Name), want: "as many on every node",
-				cure: "give every node its links in the inventory"})
+			add(problem{
+				is:    linkSetupProblem(s.Host, "unequal"),
+				check: checkLinks, saw: fmt.Sprintf("%d corosync links, and %d on %s", n, first, v.wanted.Nodes[0].Name),
+				want: "as many on every node",
+				cure: "give every node its links in the inventory",
+			})
 		}
 		for n, a := range want.Links {
 			if !a.IsValid() {
@@ -196,19 +238,32 @@ func (v siteView) links(args preflightArgs) []problem {
 				add(p)
 			}
 			if other, taken := owner[a]; taken {
-				add(problem{check: checkLinks, saw: fmt.Sprintf("link %d has the address %s of %s", n, a, other), want: "a unique address for every link"})
+				add(problem{
+					is:    linkSetupProblem(s.Host, fmt.Sprint("address", n)),
+					check: checkLinks, saw: fmt.Sprintf("link %d has the address %s of %s", n, a, other),
+					want: "a unique address for every link",
+				})
 			}
 			owner[a] = s.Host
 			iface, ok := pve.InterfaceOf(s.Interfaces, a)
 			switch {
 			case !ok:
-				add(problem{check: checkLinks, saw: fmt.Sprintf("no interface has %s of link %d", a, n), want: "the address on an interface", look: "ip addr", cure: "configure it, or correct links in the inventory"})
+				add(problem{
+					is:    lastIfAlone(pve.LinkProblem(s.Host, n), want.LinkCount()),
+					check: checkLinks, saw: fmt.Sprintf("no interface has %s of link %d", a, n),
+					want: "the address on an interface", look: "ip addr", cure: "configure it, or correct links in the inventory",
+				})
 				continue
 			case !iface.Up:
-				add(problem{check: checkLinks, saw: fmt.Sprintf("%s (%s, corosync link %d) is down", iface.Name, a, n), want: "an interface that is up", look: "ip link"})
+				add(problem{
+					is:    lastIfAlone(pve.LinkProblem(s.Host, n), want.LinkCount()),
+					check: checkLinks, saw: fmt.Sprintf("%s (%s, corosync link %d) is down", iface.Name, a, n),
+					want: "an interface that is up", look: "ip link",
+				})
 			}
 			if first, known := mtu[n]; known && first.MTU != iface.MTU {
 				add(problem{
+					is:    mtuProblem(s.Host, n),
 					check: checkMTU, saw: fmt.Sprintf("%s of link %d has MTU %d, and %s has %d", iface.Name, n, iface.MTU, mtuOf[n], first.MTU), want: "one MTU on all nodes of a link", look: "ip link",
 				})
 			} else if !known {
@@ -217,7 +272,11 @@ func (v siteView) links(args preflightArgs) []problem {
 		}
 	}
 	if len(v.wanted.Nodes) > 1 && len(v.wanted.Nodes[0].Links) > 0 && v.wanted.Nodes[0].LinkCount() == 1 {
-		found = append(found, problem{check: checkLinks, saw: "corosync has only one link, and quorum is lost if it fails", cure: "add a second link on a separate network", warn: true})
+		found = append(found, problem{
+			is:    linkSetupProblem("", "single"),
+			check: checkLinks, saw: "corosync has only one link, and quorum is lost if it fails",
+			cure: "add a second link on a separate network", warn: true,
+		})
 	}
 	return found
 }
@@ -241,17 +300,32 @@ func (v siteView) membership() []problem {
 			}
 			// The first node makes the cluster and keeps its guests; a node that joins loses their configuration.
 			if n := len(s.Guests); n > 0 && (len(members) > 0 || s.Host != founder(v.states[0].Host, v.states)) {
-				add(problem{check: checkGuests, saw: guestsText(s.Guests), want: "no guests on a node that joins: its /etc/pve is replaced", look: "qm list; pct list", cure: "back them up, remove them, and restore them after the join"})
+				add(problem{
+					is:    checks.Problem{Check: "join_guests", Node: s.Host},
+					check: checkGuests, saw: guestsText(s.Guests),
+					want: "no guests on a node that joins: its /etc/pve is replaced", look: "qm list; pct list", cure: "back them up, remove them, and restore them after the join",
+				})
 			}
 		case pve.PhaseOffline:
-			offline = append(offline, problem{check: checkCluster, host: s.Host, saw: j.Saw, want: "every member online and quorate", look: j.Look, cure: j.Remedy})
+			offline = append(offline, problem{
+				is:    j.Problem(s.Host),
+				check: checkCluster, host: s.Host, saw: j.Saw,
+				want: "every member online and quorate", look: j.Look, cure: j.Remedy,
+			})
 		case pve.PhaseOther:
-			add(problem{check: checkCluster, saw: j.Saw, want: fmt.Sprintf("no cluster, or %q", v.cluster), look: j.Look, cure: j.Remedy})
+			add(problem{
+				is:    j.Problem(s.Host),
+				check: checkCluster, saw: j.Saw, want: fmt.Sprintf("no cluster, or %q", v.cluster), look: j.Look, cure: j.Remedy,
+			})
 		default:
 			if j.Resumable {
 				pending[s.Hostname] = true
 			}
-			p := problem{check: checkHalf, saw: j.Saw, want: "a node that is in no cluster or a full member", look: j.Look, cure: j.Remedy, warn: j.Resumable}
+			p := problem{
+				is:    j.Problem(s.Host),
+				check: checkHalf, saw: j.Saw,
+				want: "a node that is in no cluster or a full member", look: j.Look, cure: j.Remedy, warn: j.Resumable,
+			}
 			if j.Resumable && j.Phase != pve.PhaseReinstalled {
 				p.cure = "node_join finishes it"
 				if j.Phase == pve.PhaseCreated {
@@ -280,25 +354,41 @@ func (v siteView) whole(members []pve.NodeState, pending map[string]bool) []prob
 	for _, m := range members {
 		add := func(p problem) { p.host = m.Host; p.check = checkCluster; found = append(found, p) }
 		if !m.Writable && !resuming {
-			add(problem{saw: "the cluster is not quorate here", want: "a quorate cluster", look: "pvecm status"})
+			add(problem{
+				is:  pve.MembershipProblem(m.Host),
+				saw: "the cluster is not quorate here", want: "a quorate cluster", look: "pvecm status",
+			})
 		}
 		if m.Conf.Version != conf.Version {
-			add(problem{saw: fmt.Sprintf("version %d of the cluster's configuration, and %d elsewhere", m.Conf.Version, conf.Version), want: "one version everywhere", look: "grep config_version /etc/pve/corosync.conf"})
+			add(problem{
+				is:   checks.Problem{Check: "configuration"},
+				saw:  fmt.Sprintf("version %d of the cluster's configuration, and %d elsewhere", m.Conf.Version, conf.Version),
+				want: "one version everywhere", look: "grep config_version /etc/pve/corosync.conf",
+			})
 		}
 		for _, name := range m.Unseen(members, conf) {
 			if !pending[name] && !slices.Contains(v.absent, name) {
-				add(problem{saw: "does not see " + name + " online", want: "every member online", look: "cat /etc/pve/.members"})
+				add(problem{
+					is:  v.unseenProblem(name),
+					saw: "does not see " + name + " online", want: "every member online", look: "cat /etc/pve/.members",
+				})
 			}
 		}
 	}
 	drift := pve.CompareMembership(v.wanted, conf.Resolved(members...))
 	for _, name := range drift.Foreign {
 		if !slices.Contains(v.absent, name) {
-			found = append(found, problem{check: checkCluster, host: name, saw: "a member that the inventory does not have", warn: true})
+			found = append(found, problem{
+				is:    checks.Problem{Check: "inventory", Node: name},
+				check: checkCluster, host: name, saw: "a member that the inventory does not have", warn: true,
+			})
 		}
 	}
 	for _, d := range drift.Differences {
-		found = append(found, problem{check: checkCluster, host: d.Node, saw: d.String(), cure: "the cluster keeps what it has", warn: true})
+		found = append(found, problem{
+			is:    checks.Problem{Check: "inventory", Node: d.Node, Subject: d.What},
+			check: checkCluster, host: d.Node, saw: d.String(), cure: "the cluster keeps what it has", warn: true,
+		})
 	}
 	return found
 }
@@ -312,7 +402,11 @@ func (v siteView) running(majorUpgrade bool) []problem {
 	var found []problem
 	for _, s := range v.states {
 		if j := pve.ClassifyJoin(v.cluster, s, members); j.Phase != pve.PhaseMember {
-			p := problem{check: checkCluster, host: s.Host, saw: j.Saw, want: fmt.Sprintf("a member of %q, online and quorate", v.cluster), look: j.Look, cure: j.Remedy}
+			p := problem{
+				is:    j.Problem(s.Host),
+				check: checkCluster, host: s.Host, saw: j.Saw,
+				want: fmt.Sprintf("a member of %q, online and quorate", v.cluster), look: j.Look, cure: j.Remedy,
+			}
 			if j.Phase == pve.PhaseFresh {
 				p.cure, p.noOverride = "join it to the cluster, or give it a cluster block of its own", majorUpgrade
 				if v.joining {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -84,9 +85,10 @@ func measure(ctx context.Context, t module.Target, asked map[string][]question, 
 	for _, host := range t.Cluster().Nodes {
 		for i, r := range results[host] {
 			for _, p := range asked[host][i].judge(r, args) {
-				if p.host = host; !slices.Contains(found, p) {
-					found = append(found, p)
-				}
+				p.host = host
+				p.pair = pve.LinkPair{From: host, To: asked[host][i].peerHost, Link: asked[host][i].link}
+				p.rtt = r.Trips.Average
+				found = append(found, p)
 			}
 		}
 	}
@@ -106,12 +108,17 @@ func (q question) judge(r reach.Result, args preflightArgs) []problem {
 		})
 	}
 	for _, port := range q.Ports {
+		closed := checks.Problem{Check: checkPorts, Node: q.peerHost, Subject: strconv.Itoa(port)}
 		switch r.TCP[port] {
 		case reach.Open:
 		case reach.Untried:
-			found = append(found, problem{check: checkPorts, saw: fmt.Sprintf("TCP port %d of %s could not be tried with bash", port, q.peerHost), warn: true})
+			found = append(found, problem{
+				is:    closed,
+				check: checkPorts, saw: fmt.Sprintf("TCP port %d of %s could not be tried with bash", port, q.peerHost), warn: true,
+			})
 		case reach.Refused, reach.Dropped:
 			found = append(found, problem{
+				is:    closed,
 				check: checkPorts, saw: fmt.Sprintf("TCP port %d of %s (%s) does not accept connections", port, q.peerHost, q.To), want: "SSH and the API open between the nodes",
 				look: fmt.Sprintf("nc -z -w 2 %s %d", q.To, port), cure: "open it in the firewall; on the node: systemctl status ssh pveproxy",
 			})
@@ -130,7 +137,10 @@ func (q question) judgeLink(r reach.Result, args preflightArgs) (problem, bool) 
 			want: "all nodes reach each other on every link", look: look, cure: r.Cure(),
 		}, true
 	case !r.Trips.Timed:
-		return problem{check: checkRTT, saw: r.Unmeasured(q.link), warn: true}, true
+		return problem{
+			is:    linkSetupProblem(q.peerHost, fmt.Sprint("unmeasured", q.link)),
+			check: checkRTT, saw: r.Unmeasured(q.link), warn: true,
+		}, true
 	case rtt >= args.FailRTT:
 		return problem{
 			check: checkRTT, saw: fmt.Sprintf("%s on link %d is %s away", q.peerHost, q.link, rtt), want: "less than " + args.FailRTT.String() + " round trip", look: look,
@@ -206,6 +216,7 @@ func compareClocks(clocks []clock, most time.Duration) []problem {
 			continue
 		}
 		found = append(found, problem{
+			is:    pve.TimeProblem(c.host, apart),
 			check: checkTime, host: c.host, saw: fmt.Sprintf("its clock differs by %s from that of %s", humanize.Span(apart.Round(time.Millisecond)), middle.host),
 			want: "at most " + humanize.Span(most), look: "chronyc tracking; date",
 			cure: "set the clock: chronyc makestep",

@@ -13,7 +13,9 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -50,6 +52,8 @@ type readyNode struct {
 	// members are the nodes of its cluster, and inactive those of them on which a storage is inactive, by storage.
 	members  []string
 	inactive map[string][]string
+	// users counts the nodes on which each storage is enabled.
+	users map[string]int
 }
 
 func preflightProbes(t module.Target, args preflightArgs) []module.Probe {
@@ -68,28 +72,63 @@ func preflightProbes(t module.Target, args preflightArgs) []module.Probe {
 func (v siteView) ready(ctx context.Context, t module.Target, args preflightArgs) []problem {
 	nodes := wait.All(v.states, 64, func(s pve.NodeState) readyNode { return readReady(ctx, t, s.Host) })
 	var found []problem
-	inactive := inactiveOn(nodes)
+	inactive, users := inactiveOn(nodes)
 	for _, n := range nodes {
 		n.members, n.inactive = pve.NewestConf(v.states).Names(), inactive
+		n.users = users
 		found = append(found, n.judge(args)...)
 	}
-	found = foldShared(found)
 	if args.Backups > 0 {
 		found = append(found, v.backups(ctx, t, nodes, args.Backups)...)
 	}
 	return found
 }
 
-func inactiveOn(nodes []readyNode) map[string][]string {
-	byStorage := map[string][]string{}
+func inactiveOn(nodes []readyNode) (byStorage map[string][]string, users map[string]int) {
+	byStorage = map[string][]string{}
+	users = map[string]int{}
 	for _, n := range nodes {
+		for _, id := range n.hanging() {
+			byStorage[id] = append(byStorage[id], n.host)
+			users[id]++
+		}
 		for _, s := range n.states {
+			if s.Status != "disabled" {
+				users[s.ID]++
+			}
 			if s.Status == "inactive" {
 				byStorage[s.ID] = append(byStorage[s.ID], n.host)
 			}
 		}
 	}
-	return byStorage
+	return byStorage, users
+}
+
+// hanging are the dead shares that keep pvesm status from answering.
+func (n readyNode) hanging() (ids []string) {
+	if _, late := errors.AsType[*transport.TimeoutError](n.unlisted); !late {
+		return nil
+	}
+	for _, f := range health.LocalOf(n.host, n.answers).Findings() {
+		if f.Check == health.CheckShares {
+			ids = append(ids, n.storageAt(f.Problem().Subject))
+		}
+	}
+	return ids
+}
+
+// storageAt is the ID of the storage at a mount point. Any other text stays as it is.
+func (n readyNode) storageAt(place string) string {
+	all := storage.ParseStorages(n.answers.Text("config"))
+	return cmp.Or(lists.First(all, func(s config.Section) bool { return s.Values["path"] == place }).ID, place)
+}
+
+// deadStorage names a storage that is dead on this node, and perhaps on all.
+func (n readyNode) deadStorage(id string) checks.Problem {
+	if all := pve.StorageProblems(id, n.inactive[id], n.users[id]); len(all) == 1 && all[0].Node == "" {
+		return all[0]
+	}
+	return pve.StorageProblem(n.host, id)
 }
 
 func readReady(ctx context.Context, t module.Target, host string) readyNode {
@@ -108,7 +147,11 @@ func readReady(ctx context.Context, t module.Target, host string) readyNode {
 
 func (n readyNode) judge(args preflightArgs) []problem {
 	if n.err != nil {
-		return []problem{{check: checkRead, host: n.host, saw: "its free space cannot be read: " + n.err.Error(), want: "an answer", look: "pvesm status; df -h"}}
+		return []problem{{
+			subject: "space",
+			check:   checkRead, host: n.host, saw: "its free space cannot be read: " + n.err.Error(),
+			want: "an answer", look: "pvesm status; df -h",
+		}}
 	}
 	return slices.Concat(n.storages(args.Full), n.room(args.OldKernels), n.findings(), n.fullPools(args.Full), n.majorUpgrade(args.Mixed))
 }
@@ -121,35 +164,52 @@ func (n readyNode) majorUpgrade(allowed bool) []problem {
 	case allowed, err == nil && u.Stage == major.Old:
 		return nil
 	case err != nil:
-		return []problem{{check: checkRead, host: n.host, saw: "its packages cannot be read: " + err.Error(), want: "an answer", look: major.UnfinishedLook}}
+		return []problem{{
+			subject: "packages",
+			check:   checkRead, host: n.host, saw: "its packages cannot be read: " + err.Error(),
+			want: "an answer", look: major.UnfinishedLook,
+		}}
 	}
-	return []problem{{check: checkMajor, host: n.host, saw: u.String(), want: "no unfinished major upgrade", look: major.UnfinishedLook, cure: u.Remedy()}}
+	return []problem{{
+		is:    checks.Problem{Check: "packages", Node: n.host},
+		check: checkMajor, host: n.host, saw: u.String(),
+		want: "no unfinished major upgrade", look: major.UnfinishedLook, cure: u.Remedy(),
+	}}
 }
 
 // storages wants every storage that is for the node active, and not full.
 func (n readyNode) storages(full int) []problem {
 	const look = "pvesm status"
-	bad := func(saw, want, cure string) problem {
-		return problem{check: checkStorages, host: n.host, saw: saw, want: want, look: look, cure: cure}
+	const repair = "fix the storage, or disable it"
+	const hangs = "pvesm status does not answer: a storage hangs"
+	bad := func(id, saw, cure string) problem {
+		return problem{
+			check: checkStorages, host: n.host, is: n.deadStorage(id),
+			saw: saw, want: "every storage of the node active", look: look, cure: cure,
+		}
 	}
 	switch _, late := errors.AsType[*transport.TimeoutError](n.unlisted); {
+	case len(n.hanging()) > 0:
+		return lists.Map(n.hanging(), func(id string) problem { return bad(id, hangs, repair) })
 	case late:
-		return []problem{bad("pvesm status does not answer: a storage hangs", "every storage of the node active", "fix the storage, or disable it")}
+		return []problem{bad("unread", hangs, repair)}
 	case n.unlisted != nil:
-		return []problem{bad(n.unlisted.Error(), "every storage of the node active", "")}
+		return []problem{bad("unread", n.unlisted.Error(), "")}
 	}
 	var found []problem
 	for _, s := range n.states {
+		entry, _ := config.FindSection(storage.ParseStorages(n.answers.Text("config")), s.ID)
 		switch {
 		case s.Status == "inactive":
-			entry, _ := config.FindSection(storage.ParseStorages(n.answers.Text("config")), s.ID)
-			remedy := cmp.Or(storage.RemedyForLack(entry, n.inactive[s.ID], n.members), "fix the storage, or disable it")
-			found = append(found, bad("storage "+s.ID+" is inactive", "every storage of the node active", remedy))
+			remedy := cmp.Or(storage.RemedyForLack(entry, n.inactive[s.ID], n.members), repair)
+			found = append(found, bad(s.ID, "storage "+s.ID+" is inactive", remedy))
 		case s.Status == "active" && s.Total > 0 && 100*s.Used >= int64(full)*s.Total:
-			p := bad(fmt.Sprintf("storage %s is %d %% full", s.ID, 100*s.Used/s.Total),
-				fmt.Sprintf("less than %d %%", full), "remove what is not needed, or make it larger")
-			p.shared = true
-			found = append(found, p)
+			use := health.StorageUse{Node: n.host, Total: s.Total, Used: s.Used}
+			found = append(found, problem{
+				check: checkStorages, host: n.host, is: use.Problem(s.ID, storage.Shared(entry)),
+				saw: fmt.Sprintf("storage %s is %d %% full", s.ID, use.Percent()), want: fmt.Sprintf("less than %d %%", full),
+				look: look, cure: "remove what is not needed, or make it larger",
+			})
 		}
 	}
 	return found
@@ -159,7 +219,10 @@ func (n readyNode) storages(full int) []problem {
 func (n readyNode) room(removesKernels bool) (found []problem) {
 	all, err := health.LocalOf(n.host, n.answers).FileSystems()
 	if err != nil {
-		return []problem{{check: checkSpace, host: n.host, saw: "df: " + err.Error(), want: "an answer", look: "df -h"}}
+		return []problem{{
+			is:    checks.Problem{Check: checkRead, Node: n.host, Subject: "space"},
+			check: checkSpace, host: n.host, saw: "df: " + err.Error(), want: "an answer", look: "df -h",
+		}}
 	}
 	needs := map[string]int64{"/": rootRoom, "/boot": bootRoom}
 	if removesKernels {
@@ -172,6 +235,7 @@ func (n readyNode) room(removesKernels bool) (found []problem) {
 		}
 		if fs.Free < needs[fs.Mount] {
 			found = append(found, problem{
+				is:    fs.Problem(n.host),
 				check: checkSpace, host: n.host, saw: fmt.Sprintf("%d MiB are free at %s", fs.Free>>20, fs.Mount),
 				want: fmt.Sprintf("%d MiB at least", needs[fs.Mount]>>20), look: "df -h " + fs.Mount,
 				cure: cure,
@@ -183,10 +247,13 @@ func (n readyNode) room(removesKernels bool) (found []problem) {
 
 // findings are those that status has of the node, judged by their severity.
 func (n readyNode) findings() (found []problem) {
-	for _, f := range pve.Distinct(health.LocalOf(n.host, n.answers).Findings()) {
+	for _, f := range health.LocalOf(n.host, n.answers).Findings() {
+		if f.Check == health.CheckShares {
+			f.Fault = n.deadStorage(n.storageAt(f.Problem().Subject))
+		}
 		if f.Severity != pve.Info {
 			found = append(found, problem{
-				check: f.Check, host: n.host, warn: !health.Severe(f),
+				check: f.Check, host: n.host, is: f.Problem(), warn: !health.Severe(f),
 				saw: f.Saw, want: "every ZFS pool ONLINE, and nothing critical", look: f.Look, cure: f.Remedy,
 			})
 		}
@@ -198,6 +265,7 @@ func (n readyNode) fullPools(full int) (found []problem) {
 	for _, p := range health.LocalOf(n.host, n.answers).Pools() {
 		if p.Percent >= int64(full) {
 			found = append(found, problem{
+				is:    p.FullProblem(n.host),
 				check: health.CheckZFS, host: n.host, saw: fmt.Sprintf("the pool %s is %d %% full", p.Name, p.Percent),
 				want: fmt.Sprintf("less than %d %%", full), look: "zpool list " + p.Name,
 				cure: "remove old snapshots and volumes",
@@ -207,21 +275,6 @@ func (n readyNode) fullPools(full int) (found []problem) {
 	return found
 }
 
-// foldShared says once what all nodes say of a storage that they share.
-func foldShared(found []problem) []problem {
-	var out []problem
-	for _, p := range found {
-		i := slices.IndexFunc(out, func(o problem) bool {
-			return o.shared && p.shared && o.saw == p.saw
-		})
-		if i >= 0 {
-			continue
-		}
-		out = append(out, p)
-	}
-	return out
-}
-
 // sharedTypes are the types of storages that all nodes see alike.
 var sharedTypes = []string{"nfs", "cifs", "pbs", "cephfs", "glusterfs"}
 
@@ -229,6 +282,7 @@ var sharedTypes = []string{"nfs", "cifs", "pbs", "cephfs", "glusterfs"}
 func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNode, limit time.Duration) []problem {
 	newest, found := map[string]time.Time{}, []problem{}
 	asked := map[string]bool{}
+	inactive, _ := inactiveOn(nodes)
 	for _, n := range nodes {
 		for _, id := range n.backupStorages() {
 			if asked[id.name] {
@@ -237,7 +291,15 @@ func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNod
 			asked[id.name] = id.shared
 			list, err := readBackups(ctx, t, n.host, id.name)
 			if err != nil {
-				found = append(found, problem{check: checkBackups, host: n.host, saw: fmt.Sprintf("the backups on %s cannot be read: %s", id.name, err), want: "a list of them", look: "pvesm list " + id.name + " --content backup"})
+				unread := checks.Problem{Check: checkRead, Node: n.host, Subject: "backups:" + id.name}
+				if slices.Contains(inactive[id.name], n.host) {
+					unread.Causes = []checks.Problem{pve.StorageProblem(n.host, id.name)}
+				}
+				found = append(found, problem{
+					is:    unread,
+					check: checkBackups, host: n.host, saw: fmt.Sprintf("the backups on %s cannot be read: %s", id.name, err),
+					want: "a list of them", look: "pvesm list " + id.name + " --content backup",
+				})
 			}
 			for vmid, at := range list {
 				if at.After(newest[vmid]) {
@@ -248,13 +310,17 @@ func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNod
 	}
 	now, err := nodeClock(ctx, t, v.states)
 	if err != nil {
-		return append(found, problem{check: checkBackups, saw: "the age of backups cannot be determined: " + err.Error(), want: "the time of a node", look: "date"})
+		return append(found, problem{
+			is:    checks.Problem{Check: checkRead, Subject: "clock"},
+			check: checkBackups, saw: "the age of backups cannot be determined: " + err.Error(),
+			want: "the time of a node", look: "date",
+		})
 	}
 	// Every node knows all guests, and of its own whether they are templates.
-	wanted := map[string]bool{}
+	wanted := map[string]string{}
 	for _, s := range v.states {
 		for _, g := range s.Guests {
-			wanted[g.ID] = true
+			wanted[g.ID] = g.Key()
 		}
 	}
 	for _, n := range nodes {
@@ -262,21 +328,21 @@ func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNod
 			delete(wanted, id)
 		}
 	}
-	var late []string
 	for _, id := range slices.Sorted(maps.Keys(wanted)) {
-		at, any := newest[id]
-		switch {
-		case !any:
-			late = append(late, id+" (none)")
-		case now.Sub(at) > limit:
-			late = append(late, fmt.Sprintf("%s (%s old)", id, humanize.Span(now.Sub(at).Round(time.Minute))))
+		p := problem{
+			check: checkBackups, is: pve.BackupsProblem(wanted[id], ""), saw: "guests without a recent backup: " + id + " (none)",
+			want: "a backup of every guest, at most " + humanize.Span(limit) + " old", look: "pvesm list <storage> --content backup",
+			cure: "back it up: vzdump " + id + " --storage <storage>",
 		}
-	}
-	if len(late) > 0 {
-		found = append(found, problem{
-			check: checkBackups, saw: "guests without a recent backup: " + strings.Join(late, ", "), want: "a backup of every guest, at most " + humanize.Span(limit) + " old", look: "pvesm list <storage> --content backup",
-			cure: "back them up: vzdump <id> --storage <storage>",
-		})
+		at, exists := newest[id]
+		if exists {
+			causes := []checks.Problem{p.is, pve.BackupsProblem(wanted[id], "failed"), pve.BackupsProblem(wanted[id], "overdue")}
+			p.is = checks.Problem{Check: "backup_age", Subject: wanted[id], Causes: causes}
+			p.saw = fmt.Sprintf("guests without a recent backup: %s (%s old)", id, humanize.Span(now.Sub(at).Round(time.Minute)))
+		}
+		if !exists || now.Sub(at) > limit {
+			found = append(found, p)
+		}
 	}
 	return found
 }

@@ -19,9 +19,9 @@ func TestWhatTheCheckOfARunningClusterMeansInARecovery(t *testing.T) {
 		"the site forms a cluster":  {canned.All(joins, canned.InRecovery), "forming", true},
 		"the site forms no cluster": {canned.InRecovery, "running", true},
 	} {
-		args := preflightArgs{For: "running"}.inRecovery(canned.New(t, c.given).Target)
+		args, harmless := preflightArgs{For: "running"}.inRecovery(canned.New(t, c.given).Target)
 		require.Equal(t, c.want, args.For, name)
-		require.Equal(t, c.lenient, slices.Contains(args.Ignore, checkStorages), name)
-		require.NotContains(t, args.Ignore, checkGuests, name)
+		require.Equal(t, c.lenient, slices.Contains(harmless, checkStorages), name)
+		require.NotContains(t, harmless, checkGuests, name)
 	}
 }

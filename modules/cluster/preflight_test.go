@@ -132,7 +132,7 @@ func TestPreflightRefusesEverythingAtOnce(t *testing.T) {
 	w.nodes["pve3"].machineID = w.nodes["pve1"].machineID
 	w.ports["192.0.2.11:22"] = true
 	_, err := testkit.TryPlan(t, preflight(time.Now), w.target(), ``)
-	require.Equal(t, []string{"pve3: preflight unique", "pve2: preflight guests", "pve2: preflight ports", "pve3: preflight ports"}, refusedAt(t, err))
+	require.Equal(t, []string{"pve3: preflight unique", "pve2: preflight guests", "pve2: preflight ports"}, refusedAt(t, err))
 }
 
 func TestFirstNodeKeepsItsGuests(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
-	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/testkit"
 )
 
@@ -32,6 +31,6 @@ func TestADrillNeedsGuestsThatHACanRecover(t *testing.T) {
 			LRMs:      map[string]ha.LRM{"pve2": {State: "active", Started: map[string]bool{sid: true}}},
 		}}
 		change(w.State)
-		testkit.Refused(t, w.drillGates("pve2", failoverDrillArgs{}, health.Report{}, ballot), want)
+		testkit.Refused(t, w.drillGates("pve2", failoverDrillArgs{}, ballot), want)
 	}
 }

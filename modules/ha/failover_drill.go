@@ -12,6 +12,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -131,7 +133,8 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 	}
 	snapshot := health.Read(ctx, t.Cluster().Nodes, t.Conn)
 	wanted := pve.WantedCluster(t.Cluster(), t.Site())
-	refusals := w.drillGates(node, args, health.Judge(snapshot, wanted), votesOf(snapshot.States(), wanted.Cluster))
+	refusals := refuseUnhealthy(t, node, args, health.Judge(snapshot, wanted))
+	refusals = append(refusals, w.drillGates(node, args, votesOf(snapshot.States(), wanted.Cluster))...)
 	if refusal := cephBears(ctx, t, w.actor, node); refusal != nil {
 		refusals = append(refusals, refusal)
 	}
@@ -217,19 +220,26 @@ func votesOf(states []pve.NodeState, cluster string) pve.Ballot {
 	return pve.BallotOf(conf, online, casting)
 }
 
+// refuseUnhealthy refuses the problems of the cluster that are not accepted.
+func refuseUnhealthy(t module.Target, node string, args failoverDrillArgs, r health.Report) (refusals module.Refusals) {
+	policy := accept.PolicyOf(t).With(checks.Overrides{Ignore: args.Ignore})
+	for _, f := range r.Findings {
+		severe := f.Severity == pve.Critical || (args.Findings == "warning" && f.Severity == pve.Warning)
+		if severe || (f.Check == "memory" && f.Node == node) {
+			refusals = append(refusals, accept.RefuseProblem(t, policy, f.Problem(), &module.Refusal{
+				Host: node, Gate: "cut " + node + " off", Saw: f.Saw, Want: "a healthy cluster", Look: f.Look, Fix: f.Remedy,
+			})...)
+		}
+	}
+	return refusals
+}
+
 // drillGates are the reasons not to cut a node off now: the drill may cost what it says, and no more.
-func (w *world) drillGates(node string, args failoverDrillArgs, r health.Report, b pve.Ballot) module.Refusals {
+func (w *world) drillGates(node string, args failoverDrillArgs, b pve.Ballot) module.Refusals {
 	var refusals module.Refusals
 	gate := "cut " + node + " off"
 	refuse := func(saw, want, look, fix string) *module.Listed {
 		return refusals.Add(&module.Refusal{Host: node, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
-	}
-	for _, f := range pve.Distinct(r.Findings) {
-		closed := f.Severity == pve.Critical || args.Findings == "warning" && f.Severity == pve.Warning || f.Check == "memory" && f.Node == node
-		if closed && !slices.Contains(args.Ignore, f.Check) {
-			refusal := refuse(f.Saw, "a healthy cluster", f.Look, f.Remedy)
-			permit.Offer(refusal, permit.List("ignore", f.Check))
-		}
 	}
 	if rest := b.Without(node); !rest.Quorate() {
 		refuse(fmt.Sprintf("without it %d of %d votes are left and %d are needed", rest.Total(), rest.Expected(), rest.Quorum()), "quorum without the node", "pvecm status", "add a node or a QDevice first")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -32,7 +33,7 @@ func (c *cluster) Name() string { return c.wanted.Name }
 // report reads and judges. A cluster of which nothing could be read is an error: a gate must not take silence for calm.
 func (c *cluster) report(ctx context.Context) (health.Report, error) {
 	r := health.Judge(health.Read(ctx, c.wanted.Nodes, c.connect), pve.WantedCluster(c.wanted, c.site))
-	r.Findings = pve.Distinct(r.Findings)
+	r = r.Under(accept.PolicyOf(c.target))
 	if err := ctx.Err(); err != nil {
 		return r, context.Cause(ctx)
 	}
@@ -115,6 +116,7 @@ func (c *cluster) Snapshot(ctx context.Context) (map[string]lua.Value, error) {
 	for _, f := range r.Findings {
 		findings = append(findings, map[string]lua.Value{
 			"severity": string(f.Severity), "node": f.Node, "check": f.Check, "saw": f.Saw, "remedy": f.Remedy,
+			"problem": f.Name, "accepted": f.Accepted,
 		})
 	}
 	all := map[string]lua.Value{"votes": votes(r), "nodes": nodes, "findings": findings}

@@ -14,7 +14,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/calls"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -243,6 +245,9 @@ func (o own) Secrets() *secret.Redactor { return module.SecretsOf(o.Target) }
 
 // Situation implements module.Situated.
 func (o own) Situation() module.Situation { return module.SituationOf(o.Target) }
+
+// AcceptPolicy implements accept.Informed.
+func (o own) AcceptPolicy() checks.Policy { return accept.PolicyOf(o.Target) }
 
 // WallTime implements module.WallClock.
 func (o own) WallTime() time.Time { return module.WallTime(o.Target) }

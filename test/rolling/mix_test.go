@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/sourcegraph/conc"
 	"github.com/stretchr/testify/require"
@@ -122,17 +123,17 @@ func (m *mix) run(r *rand.Rand) ended {
 
 var (
 	deadLock   = regexp.MustCompile(`no migration is running: the last one has died.*\s+next: .* then, on (\w+): (.*)`)
-	toAccept   = regexp.MustCompile(`override: --arg accept_incidents='(.*)'`)
+	toAccept   = regexp.MustCompile(`override: --accept (\S+)`)
 	onNewerOut = regexp.MustCompile(`fix: stop the machine until \w+ is finished.*\s+override: .*?"(\d+)\\?" ?= ?\\?"shutdown`)
 )
 
 // accept resumes with the override that a run has printed.
 func (m *mix) accept(refusal string) (int, string) {
-	names := toAccept.FindStringSubmatch(refusal)
+	names := toAccept.FindAllStringSubmatch(refusal, -1)
 	if names == nil {
 		return -1, ""
 	}
-	code, out := m.next.resume("--arg", "accept_incidents="+names[1])
+	code, out := m.next.resume(lists.Map(names, func(name []string) string { return "--accept=" + name[1] })...)
 	m.keep("accepted", code, out)
 	return code, out
 }
@@ -143,7 +144,7 @@ func (m *mix) followAdvice(out string) (did []string) {
 	if len(m.faults) == 0 {
 		return nil
 	}
-	if toAccept.MatchString(out) {
+	if strings.Contains(out, "an incident stops the update") {
 		_, out = m.accept(out)
 	}
 	for _, lock := range deadLock.FindAllStringSubmatch(out, -1) {

@@ -81,7 +81,7 @@ var nodeFaults = []single{
 	{
 		name: "the arbiter dies while the first node is emptied", shape: three(two),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "arbiter"}) }),
-		code: partly, says: []string{"redundancy:qdevice", "pxrun resume"},
+		code: partly, says: []string{"--accept qdevice", "pxrun resume"},
 	},
 	{
 		name: "the arbiter dies while the first node installs", shape: three(two),
@@ -91,7 +91,7 @@ var nodeFaults = []single{
 	},
 	{
 		name: "the arbiter dies while the first node is out", shape: three(two),
-		incident: "redundancy:qdevice",
+		incident: "qdevice",
 		what:     when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "arbiter"}) }),
 		code:     partly, says: []string{"QDevice", "pxrun resume"}, stands: "pve1 new",
 	},

@@ -64,7 +64,7 @@ func (c single) play(t *testing.T) {
 			m.keep("resumed", code, out)
 			if c.incident != "" {
 				m.equal("it is done without the override:", false, code == done)
-				m.says("the refusal", out, []string{`accept_incidents='["` + c.incident}, nil)
+				m.says("the refusal", out, []string{"--accept " + c.incident}, nil)
 				var more string
 				code, more = m.accept(out)
 				out += more

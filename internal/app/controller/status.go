@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/inventory"
@@ -32,9 +33,10 @@ type ClusterStatus struct {
 	Err error
 }
 
-// Code is the exit status. Upkeep has no part in it.
+// Code is the exit status. Upkeep and accepted problems have no part in it.
 func (s ClusterStatus) Code() int {
 	r := s.Report
+	r.Findings = lists.Filter(r.Findings, func(f pve.Finding) bool { return f.Accepted == "" })
 	switch {
 	case s.Err != nil:
 		return engine.ExitFailed // ExitInvalid would say that nothing was contacted
@@ -79,6 +81,7 @@ type monitoredSite struct {
 	clusters []*inventory.Cluster
 	net      Network
 	backups  sync.Map // of *health.BackupLists, by cluster
+	reports  sync.Map // the latest health.Report, by cluster
 }
 
 // Monitor reads nothing yet. A request's Cluster selects that cluster. The caller closes the monitor.
@@ -165,6 +168,13 @@ func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []Cluster
 		})
 	}
 	wg.Wait()
+	for i, s := range m.sites { // only now is every report of a site new
+		for j := range bySite[i] {
+			if r := &bySite[i][j].Report; s.doc != nil {
+				r.StaleAcceptances = m.staleAcceptances(s, r.Cluster)
+			}
+		}
+	}
 	return slices.Concat(bySite...)
 }
 
@@ -182,8 +192,11 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	if snapshot.Reserved = reservations(status.Left); len(snapshot.Reserved) > 0 { // only the records say why a node is off
 		report = health.Judge(snapshot, wanted)
 	}
-	status.Report = report.Folded()
-	status.Report.Findings, status.Report.Upkeep = append(status.Report.Findings, recorded...), upkeep
+	report.Findings = slices.Concat(report.Findings, recorded)
+	report.Upkeep = upkeep
+	s.reports.Store(cluster.Name, report)
+	status.Report = report.Under(m.policy(s, cluster.Name)).Folded()
+	status.Report.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
 	status.Report.Declared = m.declared(s, cluster, peekedBoard(cluster, &lookout))
 	return status
 }

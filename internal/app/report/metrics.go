@@ -66,6 +66,7 @@ func (m *metrics) cluster(c Cluster) {
 		return
 	}
 	m.votes(r)
+	m.problems(r)
 	for _, n := range r.Nodes {
 		m.node(n)
 	}
@@ -119,7 +120,7 @@ func (m *metrics) votes(r health.Report) {
 		m.set("qdevice_casting", "Whether the QDevice casts its vote.", truth(r.Votes.DeviceOnline))
 	}
 	counts := map[pve.Severity]int{pve.Critical: 0, pve.Warning: 0, pve.Info: 0}
-	for _, f := range r.Findings {
+	for _, f := range unaccepted(r.Findings) {
 		counts[f.Severity]++
 	}
 	for _, severity := range []pve.Severity{pve.Critical, pve.Warning, pve.Info} {

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
@@ -61,8 +63,8 @@ func (c Cluster) summary() (string, role) {
 	}
 	parts := []string{state}
 	for _, severity := range []pve.Severity{pve.Critical, pve.Warning} {
-		if checks := checksOf(r.Findings, severity); len(checks) > 0 {
-			parts = append(parts, string(severity)+": "+strings.Join(checks, ", "))
+		if names := namesOf(r.Findings, severity); len(names) > 0 {
+			parts = append(parts, string(severity)+": "+humanize.Few(names, 5))
 			if severity == pve.Critical {
 				level = bad
 			}
@@ -74,8 +76,14 @@ func (c Cluster) summary() (string, role) {
 	if len(c.Left) > 0 {
 		parts = append(parts, Count(len(c.Left), "temporary change"))
 	}
-	if level == good && (len(parts) > 1 || r.Upkeep != nil && len(checksOf(r.Upkeep.Findings, pve.Warning)) > 0) {
+	if n := len(r.StaleAcceptances); n > 0 {
+		parts = append(parts, Count(n, "acceptance")+" to review")
+	}
+	if level == good && (len(parts) > 1 || r.Upkeep != nil && len(namesOf(r.Upkeep.Findings, pve.Warning)) > 0) {
 		level = caution
+	}
+	for _, f := range acceptedFindings(r) {
+		parts = append(parts, f.Name+" "+f.Accepted)
 	}
 	if r.Upkeep != nil {
 		parts = append(parts, upkeepSummary(r.Upkeep.Totals())...)
@@ -83,17 +91,13 @@ func (c Cluster) summary() (string, role) {
 	return strings.Join(parts, "; "), level
 }
 
-func checksOf(findings []pve.Finding, severity pve.Severity) (checks []string) {
-	for _, f := range findings {
-		name := f.Check
-		if name == "reachable" { // "critical: reachable" would say the opposite
-			name = "unreachable"
-		}
-		if f.Severity == severity && !slices.Contains(checks, name) {
-			checks = append(checks, name)
+func namesOf(findings []pve.Finding, severity pve.Severity) (names []string) {
+	for _, f := range unaccepted(findings) {
+		if f.Severity == severity {
+			names = lists.AppendNew(names, f.Problem().Name())
 		}
 	}
-	return checks
+	return names
 }
 
 func upkeepSummary(t health.Totals) []string {

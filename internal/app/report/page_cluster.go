@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
@@ -13,6 +14,8 @@ type ClusterPage struct {
 	// State and Upkeep are pairs of a name and a text.
 	State, Upkeep [][2]string
 	Problems, Due []pve.Finding
+	// Accepted are the accepted problems of both, and Stale the acceptances to review.
+	Accepted, Stale []pve.Finding
 	// Verdict stands in place of Problems if there are none.
 	Verdict pageField
 	// Serious are the critical ones of both, and then the warnings.
@@ -26,13 +29,13 @@ type ClusterPage struct {
 func NewClusterPage(r health.Report) ClusterPage {
 	l := Look{Unicode: true}
 	r.Cluster = "" // the page has it in its title
-	p := ClusterPage{State: pagePairs(l.statusHead(r)), Upkeep: pagePairs(upkeepHead(r)), Problems: worstFirst(r.Findings)}
-	verdict := withoutFindings(r.Upkeep)
+	p := ClusterPage{State: pagePairs(l.statusHead(r)), Upkeep: pagePairs(upkeepHead(r)), Problems: worstFirst(unaccepted(r.Findings))}
+	verdict := withoutFindings(r)
 	p.Verdict = pageMarked(verdict.text, verdict.role.class())
-	if r.Upkeep != nil {
-		p.Due = mergedFindings(r.Upkeep)
-	}
-	p.Serious = slices.DeleteFunc(worstFirst(slices.Concat(p.Problems, p.Due)), func(f pve.Finding) bool { return f.Severity == pve.Info })
+	p.Due = dueFindings(r.Upkeep)
+	p.Accepted = acceptedFindings(r)
+	p.Stale = staleFindings(r.StaleAcceptances)
+	p.Serious = lists.Filter(worstFirst(slices.Concat(p.Problems, p.Stale, p.Due)), pve.Finding.Counts)
 	p.Nodes = l.nodes(r).section("", "").Tables[0].trimmed()
 	if len(r.Quorum.Rows) > 1 { // the state has the first
 		p.Sections = pageFilled(l.quorumGrid(r.Quorum).section("quorum", "Quorum"))

@@ -20,14 +20,16 @@ func Status(w io.Writer, r health.Report, l Look) error {
 	lines = append(lines, l.nodes(r).lines()...)
 	lines = append(lines, l.quorum(r.Quorum)...)
 	declared := l.declared(r.Declared)
-	if len(r.Findings) > 0 {
-		lines = append(lines, l.findings(r.Findings)...)
+	if open := unaccepted(r.Findings); len(open) > 0 {
+		lines = append(lines, l.findings(open)...)
 	} else if declared == nil {
-		verdict := withoutFindings(r.Upkeep)
+		verdict := withoutFindings(r)
 		lines = append(lines, "", l.paint(verdict.role, verdict.text))
 	}
 	lines = append(lines, declared...)
-	lines = append(lines, l.upkeepFindings(r.Upkeep)...)
+	lines = append(lines, l.findingsUnder("Accepted problems:", acceptedFindings(r))...)
+	lines = append(lines, l.findingsUnder(staleHeading, staleFindings(r.StaleAcceptances))...)
+	lines = append(lines, l.findingsUnder("Routine work that is due:", dueFindings(r.Upkeep))...)
 	return writeLines(w, lines)
 }
 
@@ -130,15 +132,17 @@ func runningGuests(r health.Report) string {
 }
 
 // withoutFindings is the verdict on a healthy cluster. It must not deny what the lines on upkeep say.
-func withoutFindings(u *health.Upkeep) cell {
+func withoutFindings(r health.Report) cell {
 	const healthy = "Healthy now, but "
-	switch {
+	switch u := r.Upkeep; {
+	case slices.ContainsFunc(r.Findings, isAccepted):
+		return cell{"No problems of health but the accepted ones.", good}
 	case u == nil:
 	case len(u.Recovery.Unrecoverable) > 0:
 		return cell{healthy + Count(len(u.Recovery.Unrecoverable), "guest") + " cannot be restored from a backup.", caution}
 	case slices.ContainsFunc(u.Findings, func(f pve.Finding) bool { return f.Check == health.CheckFailover }):
 		return cell{healthy + "HA may not work when a node fails.", caution}
-	case slices.ContainsFunc(u.Findings, func(f pve.Finding) bool { return f.Severity != pve.Info }):
+	case slices.ContainsFunc(u.Findings, pve.Finding.Counts):
 		return cell{healthy + "routine work is due.", caution}
 	}
 	return cell{"No problems found.", good}
@@ -318,6 +322,9 @@ func (l Look) findings(findings []pve.Finding) []string {
 	}
 	lines := []string{""}
 	for _, f := range findings {
+		if isAccepted(f) {
+			f.Severity = pve.Info
+		}
 		lines = append(lines, l.beside(marks[f.Severity]+" ", plain, withNode(f.Node, f.Saw))...)
 		for i, text := range f.Consequences {
 			label := "effect: "
@@ -336,6 +343,12 @@ func (l Look) findings(findings []pve.Finding) []string {
 		}
 		if f.Remedy != "" {
 			lines = append(lines, l.beside("    "+l.paint(dim, "fix:")+"    ", plain, l.Advice(f.Remedy))...)
+		}
+		if f.Name != "" {
+			lines = append(lines, l.beside("    "+l.paint(dim, "name:")+"   ", plain, f.Name)...)
+		}
+		if isAccepted(f) {
+			lines = append(lines, l.beside("    ", plain, f.Accepted)...)
 		}
 	}
 	return lines

@@ -186,24 +186,30 @@ func nodeUpdates(u *health.Upkeep, node string) cell {
 	return cell{"unknown", caution}
 }
 
-// upkeepFindings shows what several nodes have in common once.
-func (l Look) upkeepFindings(u *health.Upkeep) []string {
-	if u == nil || len(u.Findings) == 0 {
+func dueFindings(u *health.Upkeep) []pve.Finding {
+	if u == nil {
 		return nil
 	}
-	return append([]string{"", l.paint(strong, "Routine work that is due:")}, l.findings(mergedFindings(u))[1:]...)
+	return mergedFindings(unaccepted(u.Findings))
 }
 
-func mergedFindings(u *health.Upkeep) (merged []pve.Finding) {
-	nodes := map[string][]string{}
-	for _, f := range u.Findings {
-		if nodes[f.Saw] == nil {
+// mergedFindings shows what several nodes or guests have in common once.
+func mergedFindings(findings []pve.Finding) (merged []pve.Finding) {
+	key := func(f pve.Finding) [2]string { return [2]string{cmp.Or(f.Group, f.Saw), f.Accepted} }
+	alike := map[[2]string][]pve.Finding{}
+	for _, f := range findings {
+		if alike[key(f)] == nil {
 			merged = append(merged, f)
 		}
-		nodes[f.Saw] = append(nodes[f.Saw], f.Node)
+		alike[key(f)] = append(alike[key(f)], f)
 	}
 	for i, f := range merged {
-		merged[i].Node = hostList(nodes[f.Saw], 5)
+		column := func(of func(pve.Finding) string) []string { return slices.Compact(lists.Map(alike[key(f)], of)) }
+		merged[i].Node = hostList(column(func(f pve.Finding) string { return f.Node }), 5)
+		merged[i].Name = humanize.Few(column(func(f pve.Finding) string { return f.Name }), 5)
+		if f.Group != "" {
+			merged[i].Saw = f.Group + ": " + humanize.Few(column(func(f pve.Finding) string { return f.Subject }), 5)
+		}
 	}
 	return merged
 }

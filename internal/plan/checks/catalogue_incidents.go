@@ -4,12 +4,11 @@ package checks
 var incidentChecks = []Entry{
 	{Name: "boot", Forms: []string{"boot:NODE"}, Accept: ByPattern},
 	{Name: "crash", Forms: []string{"crash:NODE:GUEST"}, Accept: ByPattern},
-	{Name: "paused", Forms: []string{"paused:NODE:GUEST"}, Accept: ByPattern},
 	{Name: "start", Forms: []string{"start:NODE:GUEST"}, Accept: ByPattern},
 	{Name: "agent", Forms: []string{"agent:NODE:GUEST"}, Accept: ByPattern},
 	{Name: "daemon", Forms: []string{"daemon:NODE:SERVICE"}, Accept: ByPattern},
-	{Name: "kernel", Forms: []string{"kernel:NODE:FAULT"}, Accept: ByPattern},
+	{Name: "kernel", Forms: []string{"kernel:NODE"}, Accept: ByPattern},
 	{Name: "nic", Forms: []string{"nic:NODE:INTERFACE"}, Accept: ByPattern},
-	{Name: "backup", Forms: []string{"backup:NODE:GUEST"}, Accept: ByFullName},
+	{Name: "backup", Forms: []string{"backup:NODE", "backup:NODE:ID"}, Accept: ByFullName},
 	{Name: "unread", Forms: []string{"unread:NODE"}, Accept: ByPattern},
 }

@@ -5,8 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Overrides are the old override arguments of a task. Each keeps the reach that it was released with: it counts for that
@@ -80,4 +84,56 @@ func isFailedUnit(pattern string, p Problem) bool {
 	}
 	matched, _ := path.Match(pattern, p.Subject)
 	return p.Check == "units" && (matched || pattern == strings.TrimSuffix(p.Subject, ".service"))
+}
+
+// WithIncidents translates accept_incidents.
+func (p Policy) WithIncidents(names []string) Policy {
+	quoted := lists.Map(names, strconv.Quote)
+	excuse := Excuse{Text: "accept_incidents = [" + strings.Join(quoted, ", ") + "]", Legacy: true}
+	return p.with(excuse, func(problem Problem) bool { return isIncidentIn(names, problem) })
+}
+
+// isIncidentIn takes an incident's name, or patterns that together match all its former names.
+func isIncidentIn(names []string, p Problem) bool {
+	named := func(name string) bool {
+		return name == p.Name() || (!strings.HasPrefix(name, formerRedundancy) && covers(name, p))
+	}
+	unmatched := func(former string) bool {
+		untimed, _, _ := strings.Cut(former, "@")
+		return !slices.ContainsFunc(names, func(pattern string) bool {
+			once, _ := path.Match(pattern, former) // a malformed pattern accepts nothing
+			always, _ := path.Match(pattern, untimed)
+			return once || always
+		})
+	}
+	return len(p.Former) > 0 && (slices.ContainsFunc(names, named) || !slices.ContainsFunc(p.Former, unmatched))
+}
+
+// formerRedundancy began the name of every incident of a lost disk, path, link or daemon.
+const formerRedundancy = "redundancy:"
+
+// formerNames translate the rest of such a name. The first match counts.
+var formerNames = [][2]string{
+	{`^qdevice-[^:]*$|^qdevice-[0-9a-f]*:[0-9a-f:]*$`, "qdevice"},
+	{`^ceph-([A-Z_]+)-(\d+)$`, "ceph:$1+$2"},
+	{`^([^:]+):(zfs|raid|bonds)-(.+)-(\d+)$`, "$2:$1:$3+$4"},
+	{`^([^:]+):zfs-(.+)$`, "zfs:$1:$2:suspended"},
+	{`^([^:]+):multipath-(.+)-\d+$`, "multipath:$1:$2"},
+	{`^[^:]+:links-(.+)-(\d+)$`, "links:$1:$2"},
+	{`^([^:]+):(\d+:\d+)$`, "multipath:$1:$2"},
+	{`^([^:]+):(md\w+)$`, "raid:$1:$2"},
+}
+
+// presentName translates the former name of an incident, without its time. It leaves other names and patterns alone.
+func presentName(name string) string {
+	rest, former := strings.CutPrefix(name, formerRedundancy)
+	if !former || strings.Contains(rest, "*") {
+		return name
+	}
+	for _, row := range formerNames {
+		if re := regexp.MustCompile(row[0]); re.MatchString(rest) {
+			return re.ReplaceAllString(rest, row[1])
+		}
+	}
+	return name
 }

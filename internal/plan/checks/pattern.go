@@ -16,7 +16,7 @@ type pattern struct{ series, level, at string }
 
 func parsePattern(name string) (p pattern) {
 	name, p.at, _ = strings.Cut(name, "@")
-	p.series, p.level, _ = strings.Cut(name, "+")
+	p.series, p.level, _ = strings.Cut(presentName(name), "+")
 	return p
 }
 

@@ -27,6 +27,8 @@ type Problem struct {
 	Repairable bool
 	// Parts together explain this problem. Accepting all of them accepts it too.
 	Parts []Problem
+	// Former are the names by which accept_incidents knows an incident: one for each lost part.
+	Former []string
 	// LegacyNode is the node by which tolerate knows the problem, if that is not Node.
 	LegacyNode string
 	// Legacy is the word by which the old override arguments of the reporting task know the problem.
@@ -84,4 +86,17 @@ func (e Entry) levelOf(word string) (level int, ok bool) {
 	}
 	level, err := strconv.Atoi(word)
 	return level, err == nil && level > 0
+}
+
+// Parse gives the problem of a stored name, without its causes. node is the node that the name may have.
+func Parse(name, node string) Problem {
+	given := parsePattern(name)
+	p := Problem{At: given.at}
+	p.Check, p.Subject, _ = strings.Cut(given.series, ":")
+	if first, rest, _ := strings.Cut(p.Subject, ":"); first == node {
+		p.Node = node
+		p.Subject = rest
+	}
+	p.Level, _ = entryOf(p.Check).levelOf(given.level)
+	return p
 }

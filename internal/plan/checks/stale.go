@@ -17,7 +17,9 @@ func listed(table []Entry, check string) bool {
 func (a Acceptance) SeenByStatus() bool {
 	given := parsePattern(a.Name)
 	check := CheckOf(a.Name)
-	if given.at != "" || (check == "time" && given.level != "") {
+	clocksApart := check == "time" && given.level != ""
+	ofPreflight := strings.HasSuffix(given.series, ":unread") || (check == "release" && !slices.Contains(entryOf(check).Forms, given.series))
+	if given.at != "" || clocksApart || ofPreflight {
 		return false
 	}
 	return listed(healthChecks, check) || IsUpkeep(check)

@@ -51,6 +51,9 @@ func (s *Status) Problems(check string, m *OSDMap, mons []string) []checks.Probl
 	if slices.Contains(countedChecks, check) {
 		p.Level = raised.Summary.Count
 	}
+	if check == "OSD_DOWN" { // Ceph does not count those that are out
+		p.Level = s.OSDs.Total - s.OSDs.Up
+	}
 	if slices.Contains(followOSDs, check) {
 		p.Parts = m.downProblems()
 	}

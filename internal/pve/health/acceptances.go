@@ -1,7 +1,9 @@
 package health
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -55,7 +57,7 @@ func (r Report) mayHave(a checks.Acceptance) bool {
 	if r.Upkeep == nil && checks.IsUpkeep(checks.CheckOf(a.Name)) {
 		return true
 	}
-	unseen := slices.Clone(r.unseen)
+	unseen := slices.Concat(r.unseen, r.Upkeep.blindSpots())
 	for _, f := range r.Problems(checks.Policy{}) {
 		if a.Concerns(f.Problem()) || slices.ContainsFunc(f.Folded, a.Concerns) {
 			return true
@@ -65,12 +67,53 @@ func (r Report) mayHave(a checks.Acceptance) bool {
 		}
 	}
 	for _, n := range r.Nodes {
-		if n.Error != "" || n.Phase != pve.PhaseMember && !r.Standalone {
-			unseen = append(unseen, blindSpot{node: n.Name}, blindSpot{check: "links"})
+		if inside := n.Phase == pve.PhaseMember || r.Standalone; n.Error != "" || !inside {
+			unseen = append(unseen, blindSpot{node: n.Name}, blindSpot{check: "links"}, blindSpot{check: "release"})
 		}
+	}
+	for _, name := range r.Drift.Foreign {
+		unseen = append(unseen, blindSpot{node: name})
 	}
 	return slices.ContainsFunc(unseen, func(b blindSpot) bool { return a.MayName(b.check, b.node) })
 }
 
-// blindSpot is a check that could not be made on a node. An empty field stands for all.
+// blindSpot is a check that could not be made on a node. An empty field stands for all. For a name without
+// a node, node is its subject.
 type blindSpot struct{ check, node string }
+
+// quietReads are the reads whose failure is no finding, by the check that needs them.
+var quietReads = map[string]string{
+	"units": "h_failed", "services": "units", "disk": SpaceRead.Name, "certificate": "h_cert", "replication": "h_replication",
+	"time": "time", "links": "links", "tasks": "h_tasks", "jobs": "h_jobs", "out_of_service": "h_service",
+}
+
+func (s Snapshot) blindSpots() (all []blindSpot) {
+	if s.shared < 0 {
+		return []blindSpot{{}}
+	}
+	for _, n := range s.Nodes {
+		for _, check := range slices.Sorted(maps.Keys(quietReads)) {
+			if _, err := n.text(quietReads[check]); err != nil && !errors.Is(err, errAbsent) {
+				all = append(all, blindSpot{check, n.Host})
+			}
+		}
+	}
+	return all
+}
+
+func (u *Upkeep) blindSpots() []blindSpot {
+	switch {
+	case u == nil:
+		return []blindSpot{{check: "certificate"}} // some of them are upkeep
+	case u.Backups.Error != "", u.Recovery.Error != "", len(u.Backups.Unknown)+len(u.Recovery.Unknown) > 0:
+		return slices.Concat(u.unseen, []blindSpot{{check: "backups"}, {check: "recovery"}})
+	}
+	return u.unseen
+}
+
+// noteUnseen records checks that could not be made on a node, or with "" on any.
+func (r *Report) noteUnseen(node string, names ...string) {
+	for _, check := range names {
+		r.unseen = append(r.unseen, blindSpot{check, node})
+	}
+}

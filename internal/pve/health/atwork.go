@@ -46,7 +46,7 @@ func (r *Report) atWork(w atWork) {
 	}
 	if w.dead {
 		r.add(pve.Finding{
-			Severity: pve.Warning, Check: "run", Run: w.Run,
+			Severity: pve.Warning, Check: "run", Subject: w.Run, Run: w.Run,
 			Saw: fmt.Sprintf("run %s (%s) was interrupted: its process is gone. Other runs can start from %s",
 				w.Run, w.Owner.Runbook, time.Unix(w.Expires, 0).Format("15:04:05 MST")),
 			Look: "pxrun runs show " + w.Run, Remedy: fmt.Sprintf("pxrun resume %s continues it; pxrun release %s reverts what it can", w.Run, w.Run),
@@ -54,7 +54,7 @@ func (r *Report) atWork(w atWork) {
 		return
 	}
 	r.add(pve.Finding{
-		Severity: pve.Info, Check: "run", Run: w.Run,
+		Severity: pve.Info, Check: "run", Subject: w.Run, Run: w.Run,
 		Saw: fmt.Sprintf("run %s of %s (%s) has been running since %s",
 			w.Run, w.Owner.Controller, w.Owner.Runbook, w.Owner.Since.Local().Format("2006-01-02 15:04 MST")),
 		Look: "pxrun runs, on " + w.Owner.Controller, Remedy: "wait until it ends; if it was killed, other runs can start two minutes later",

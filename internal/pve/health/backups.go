@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -166,13 +167,14 @@ func (u *Upkeep) backups(s Snapshot) {
 	}
 	b.Unknown = append(b.Unknown, guestsApart(s, source)...)
 	const tasks = "pvenode task list --typefilter vzdump"
-	warn := func(ids []string, saw, look, remedy string) {
-		if len(ids) > 0 {
-			u.warn("", "backup", saw+": "+few(ids), look, remedy)
-		}
-	}
-	warn(b.Failed, "guests whose last backup failed", tasks+" --errors 1; grep ERROR /var/log/vzdump/*.log", "fix the cause, then run the job")
-	warn(b.Overdue, "guests whose backup is overdue", tasks, "check the job's storage and pvescheduler, then run the job")
+	u.warnOfBackups(b.Failed, "failed", pve.Finding{
+		Check: "backup", Group: "guests whose last backup failed",
+		Look: tasks + " --errors 1; grep ERROR /var/log/vzdump/*.log", Remedy: "fix the cause, then run the job",
+	})
+	u.warnOfBackups(b.Overdue, "overdue", pve.Finding{
+		Check: "backup", Group: "guests whose backup is overdue",
+		Look: tasks, Remedy: "check the job's storage and pvescheduler, then run the job",
+	})
 }
 
 // guestsApart are the guests of nodes that do not share the backup jobs of source.

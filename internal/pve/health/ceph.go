@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
@@ -32,7 +34,7 @@ type Ceph struct {
 
 // ceph judges what the monitors say. What the nodes that are lost explain follows from their loss.
 func (r *Report) ceph(n Node, all Snapshot) {
-	s, _, err := all.cephAnswer()
+	s, rest, err := all.cephAnswer()
 	if err != nil {
 		r.cephSilent(n, all, err)
 	}
@@ -44,13 +46,37 @@ func (r *Report) ceph(n Node, all Snapshot) {
 		Bytes: s.PGs.Bytes, Used: s.PGs.Used, Complains: s.Complaints(),
 	}
 	r.Ceph = c
-	why, half := r.explain(n, all, s), all.cephUpgrade()
-	down := map[string]int{monDown: c.Mons - c.InQuorum, osdDown: c.OSDs - c.Up}
+	why := r.explain(n, all, s)
+	_, dump, _ := strings.Cut(rest, osdMapMark)
+	osdMap, err := ceph.ParseDump([]byte(strings.TrimSpace(dump)))
+	if err != nil { // the OSDs are counted then
+		osdMap = nil
+	}
+	if osdMap == nil && c.Up < c.OSDs {
+		r.noteUnseen("", "ceph")
+	}
+	found := cephComplaints(s, osdMap, monitors(n), why, all.cephUpgrade())
+	for _, f := range slices.Concat(found, quietLosses(s, osdMap, monitors(n), why)) {
+		told := slices.ContainsFunc(r.Findings, func(other pve.Finding) bool { return other.Fault.Name() == f.Fault.Name() })
+		if !told {
+			f.Fault = r.explainCeph(f.Fault, all)
+			r.add(countDaemons(f, c))
+		}
+	}
+	if saw := s.Serving(); saw != "" {
+		r.add(pve.Finding{
+			Severity: pve.Critical, Check: "ceph", Fault: ceph.UnavailableProblem(), Cause: causeCeph, Follows: why.osds,
+			Saw: saw, Look: "ceph pg stat", Remedy: "bring the OSDs back: their data is unavailable",
+		})
+	}
+}
+
+func cephComplaints(s *ceph.Status, m *ceph.OSDMap, mons []string, why cephCauses, half ceph.Unfinished) (found []pve.Finding) {
 	for _, complaint := range s.Unmuted() {
 		remedy, maintenance := cephRemedy(complaint)
 		name := complaint.Check
 		f := pve.Finding{
-			Severity: pve.Warning, Check: "ceph", CephCheck: name,
+			Severity: pve.Warning, Check: "ceph", Subject: name,
 			Saw: complaint.String(), Look: "ceph health detail", Remedy: remedy,
 		}
 		if s.Health.Checks[name].Severity == "HEALTH_ERR" {
@@ -63,31 +89,53 @@ func (r *Report) ceph(n Node, all Snapshot) {
 			f.Remedy = "leave it set: " + half.String()
 		}
 		f.Follows, f.Brief = why.of(name, s)
-		f.Subject = name
-		if daemons, counted := down[name]; counted {
-			r.Findings = append(r.Findings, losses(f, max(daemons, 1))...)
-			delete(down, name)
-			continue
+		found = append(found, forEach(f, s.Problems(name, m, mons))...)
+	}
+	return found
+}
+
+// quietLosses are the daemons that are down. Ceph does not complain of what is muted, nor of an OSD that is out.
+func quietLosses(s *ceph.Status, m *ceph.OSDMap, mons []string, why cephCauses) (found []pve.Finding) {
+	if len(s.QuorumNames) < s.MonMap.NumMons {
+		f := pve.Finding{
+			Severity: pve.Warning, Check: "ceph", Subject: monDown, Follows: why.monitors,
+			Saw:  fmt.Sprintf("%d of %d monitors are in quorum", len(s.QuorumNames), s.MonMap.NumMons),
+			Look: "ceph quorum_status", Remedy: "start the monitor that is missing",
 		}
-		r.add(f)
+		if s.Health.Checks[monDown].Muted {
+			f.Severity = pve.Info
+		}
+		found = forEach(f, s.Problems(monDown, m, mons))
 	}
-	// Ceph does not complain of what is muted, nor of an OSD that it has marked out.
-	monitors := pve.Finding{
-		Severity: pve.Warning, Check: "ceph", Subject: monDown, Follows: why.monitors,
-		Saw:  fmt.Sprintf("%d of %d monitors are in quorum", c.InQuorum, c.Mons),
-		Look: "ceph quorum_status", Remedy: "start the monitor that is missing",
+	if s.OSDs.Up == s.OSDs.Total {
+		return found
 	}
-	if s.Health.Checks[monDown].Muted {
-		monitors.Severity = pve.Info
+	down := s.Problems(osdDown, nil, nil)
+	if m != nil {
+		stopped := lists.Filter(m.OSDs, func(o ceph.OSD) bool { return !o.Up })
+		down = lists.Map(stopped, func(o ceph.OSD) checks.Problem { return ceph.OSDProblem(o.ID) })
 	}
-	r.Findings = slices.Concat(r.Findings, losses(monitors, down[monDown]), losses(pve.Finding{
+	return append(found, forEach(pve.Finding{
 		Severity: pve.Info, Check: "ceph", Subject: osdDown, Follows: why.osds,
-		Saw:  fmt.Sprintf("Ceph: %d of %d OSDs are down", c.OSDs-c.Up, c.OSDs),
+		Saw:  fmt.Sprintf("Ceph: %d of %d OSDs are down", s.OSDs.Total-s.OSDs.Up, s.OSDs.Total),
 		Look: "ceph osd tree", Remedy: "start them, or replace their disks",
-	}, down[osdDown]))
-	if saw := s.Serving(); saw != "" {
-		r.add(pve.Finding{Severity: pve.Critical, Check: "ceph", Subject: "inactive", Cause: causeCeph, Follows: why.osds, Saw: saw, Look: "ceph pg stat", Remedy: "bring the OSDs back: their data is unavailable"})
+	}, down)...)
+}
+
+func forEach(f pve.Finding, problems []checks.Problem) []pve.Finding {
+	return lists.Map(problems, func(p checks.Problem) pve.Finding {
+		f.Fault = p
+		return f
+	})
+}
+
+// countDaemons marks a daemon that is down as lost redundancy.
+func countDaemons(f pve.Finding, c *Ceph) pve.Finding {
+	if down, counted := map[string]int{monDown: c.Mons - c.InQuorum, osdDown: c.OSDs - c.Up}[f.Subject]; counted {
+		f.Degraded = true
+		f.Losses = losses(f.Subject, max(down, 1))
 	}
+	return f
 }
 
 // versionsMark parts Ceph's status from the versions of its daemons. Both are asked for at once.
@@ -104,6 +152,7 @@ func (s Snapshot) cephUpgrade() ceph.Unfinished {
 			installed = append(installed, strings.TrimSpace(version))
 		}
 	}
-	_, versions, _ := s.cephAnswer() // its failure is a finding of health
+	_, rest, _ := s.cephAnswer() // its failure is a finding of health
+	versions, _, _ := strings.Cut(rest, osdMapMark)
 	return ceph.ParseVersions(versions).Unfinished(installed...)
 }

@@ -24,11 +24,19 @@ func cephRead(witness bool) frame.Read {
 	}
 	return frame.Read{Name: "h_ceph", Seconds: cephSeconds, Command: `sh -c 'set -- /var/lib/ceph/mon/ceph-*; ` + able + `
 ceph --connect-timeout 10 versions -f json 2>/dev/null |
-	{ ceph --connect-timeout 10 -s -f json </dev/null || exit; echo; echo "` + versionsMark + `"; cat; }'`}
+	{ s=$(ceph --connect-timeout 10 -s -f json </dev/null) || exit; printf "%s\n" "$s" "` + versionsMark + `"; cat
+	` + osdMapScript + `; }'`}
 }
 
+// osdMapScript adds the OSD map if the status $s has OSDs that are down or flagged, since it does not name them.
+const osdMapScript = `all=${s#*num_osds?:}; up=${s#*num_up_osds?:}
+	case $s in *OSD_FLAGS*) ;; *) [ "${all%%[!0-9]*}" != "${up%%[!0-9]*}" ] || exit 0;; esac
+	echo "` + osdMapMark + `"; timeout 4 ceph osd dump -f json 2>/dev/null </dev/null; exit 0`
+
+const osdMapMark = "#osdmap"
+
 // cephAnswer is the first answer that a node has got. Without Ceph there is neither a status nor an error.
-func (s Snapshot) cephAnswer() (status *ceph.Status, versions string, failure error) {
+func (s Snapshot) cephAnswer() (status *ceph.Status, rest string, failure error) {
 	source := s.Nodes[s.shared]
 	for i, n := range slices.Concat([]Node{source}, s.Nodes) {
 		text, err := n.text("h_ceph")
@@ -39,12 +47,12 @@ func (s Snapshot) cephAnswer() (status *ceph.Status, versions string, failure er
 		if hasNone || n.Err != nil || n.answers.Get("h_ceph").RC == cephElsewhere {
 			continue
 		}
-		text, versions, _ = strings.Cut(text, versionsMark)
+		text, rest, _ = strings.Cut(text, versionsMark)
 		if err == nil {
 			status, err = ceph.StatusOf([]byte(text))
 		}
 		if err == nil {
-			return status, versions, nil
+			return status, rest, nil
 		}
 		failure = cmp.Or(failure, err)
 	}
@@ -54,9 +62,11 @@ func (s Snapshot) cephAnswer() (status *ceph.Status, versions string, failure er
 // cephSilent reports a Ceph that no node can ask.
 func (r *Report) cephSilent(n Node, all Snapshot, err error) {
 	r.Ceph = &Ceph{Health: "unknown"}
+	r.noteUnseen("", "ceph", "ceph_flags")
 	f := pve.Finding{
 		Severity: pve.Critical, Node: n.Host, Check: "ceph", Cause: causeCeph, Follows: r.silence(n),
-		Saw: "Ceph does not answer: " + err.Error(), Look: "timeout 15 ceph --connect-timeout 10 -s",
+		Fault: ceph.UnavailableProblem(),
+		Saw:   "Ceph does not answer: " + err.Error(), Look: "timeout 15 ceph --connect-timeout 10 -s",
 		Remedy: "check the monitors: systemctl status 'ceph-mon@*' on their nodes",
 	}
 	entries, _ := config.ParseSections(n.answers.Text("h_storage"))

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
@@ -40,6 +42,31 @@ func (r *Report) explain(n Node, all Snapshot, s *ceph.Status) cephCauses {
 		c.osds = pve.CauseOf(r.Lost, r.Lost[0].Names[0])
 	}
 	return c
+}
+
+// explainCeph adds the switched-off node of a daemon or flag as its cause, also when something else is down too.
+func (r *Report) explainCeph(p checks.Problem, all Snapshot) checks.Problem {
+	p.Parts = lists.Map(p.Parts, func(part checks.Problem) checks.Problem { return r.explainCeph(part, all) })
+	check, subject, _ := strings.Cut(p.Subject, ":")
+	id, isOSD := strings.CutPrefix(subject, "osd.")
+	switch {
+	case check == monDown, check == "noout":
+		p.Causes = r.Offline(strings.TrimPrefix(subject, "mon."))
+	case check == osdDown && isOSD && !r.mayBeOnRunningNode(id, all):
+		for _, l := range r.Lost {
+			p.Causes = append(p.Causes, r.Offline(l.Names...)...)
+		}
+	}
+	return p
+}
+
+func (r *Report) mayBeOnRunningNode(osd string, all Snapshot) bool {
+	unasked := len(r.Offline(r.Drift.Foreign...)) < len(r.Drift.Foreign)
+	return unasked || slices.ContainsFunc(all.Nodes, func(n Node) bool {
+		_, known := osds(n)
+		has := slices.Contains(strings.Fields(string(n.answers.Text("h_osds"))), "ceph-"+osd)
+		return has || (!known && len(r.Offline(n.Host)) == 0)
+	})
 }
 
 // of is the cause of one of Ceph's health checks, and what it says briefly.

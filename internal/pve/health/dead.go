@@ -135,6 +135,7 @@ func (r *Report) deadStorages(source Node, nodes []Node, loads rrd) {
 			}
 			r.add(pve.Finding{
 				Severity: pve.Critical, Node: n.Host, Check: "storage", Subject: place, Follows: follows,
+				Fault: pve.StorageProblem(n.Host, place), Losses: []pve.Loss{{Node: n.Host, Part: place}},
 				Saw:  fmt.Sprintf("storage %s has failed under %s: %s", place, few(users[place]), why),
 				Look: "timeout 30 pvesm status", Remedy: "bring the storage back, then check these guests",
 			})
@@ -142,9 +143,9 @@ func (r *Report) deadStorages(source Node, nodes []Node, loads rrd) {
 	}
 }
 
-// IsDeadStorage reports whether a finding is of a storage that has failed under a guest. A full one names no node.
+// IsDeadStorage reports whether a finding is of a storage that has failed under a guest.
 func IsDeadStorage(f pve.Finding) bool {
-	return f.Check == "storage" && f.Severity == pve.Critical && f.Node != ""
+	return f.Problem().Check == "storage" && f.Severity == pve.Critical
 }
 
 // usersOn are the guests that run on a node, by the places of their disks. Those of unknown status count: a storage

@@ -9,6 +9,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
 )
 
 const (
@@ -85,15 +88,25 @@ func (u *Upkeep) certificates(n Node) {
 	u.addCertificate(n, Expiry{Node: n.Host, Name: "pve-ssl.pem", Ends: end}, err, certWarning) // its end is a finding of health
 	end, err = n.pemEnd(proxyCertRead.Name)
 	if !errors.Is(err, errAbsent) && u.addCertificate(n, Expiry{Node: n.Host, Name: "pveproxy-ssl.pem", Ends: end}, err, certWarning) {
-		u.warn(n.Host, "certificate", "the certificate of the web interface "+expires(end, n.Time), "pvenode cert info", "pvenode acme cert renew, or pvenode cert set")
+		u.warnOf(certificateProblem(n.Host, "web", end, n.Time), "the certificate of the web interface "+expires(end, n.Time),
+			"pvenode cert info", "pvenode acme cert renew, or pvenode cert set")
 	}
 }
 
 func (u *Upkeep) rootCertificate(n Node) {
 	end, err := n.pemEnd(rootCertRead.Name)
 	if u.addCertificate(n, Expiry{Name: "pve-root-ca.pem", Ends: end}, err, renewalWarning) {
-		u.warn("", "certificate", "the cluster's CA "+expires(end, n.Time), "pvenode cert info", "replace the CA, then run pvecm updatecerts --force 1 on each node")
+		u.warnOf(certificateProblem("", "ca", end, n.Time), "the cluster's CA "+expires(end, n.Time),
+			"pvenode cert info", "replace the CA, then run pvecm updatecerts --force 1 on each node")
 	}
+}
+
+func certificateProblem(node, which string, end, now time.Time) checks.Problem {
+	p := checks.Problem{Check: "certificate", Node: node, Subject: which}
+	if end.Before(now) {
+		p.Level = pve.Worse
+	}
+	return p
 }
 
 func expires(end, now time.Time) string {
@@ -121,15 +134,17 @@ func (u *Upkeep) subscription(n Node) {
 	if _, signed := fields["signature"]; signed {
 		maxAge = offlineKeyAge
 	}
+	invalid := checks.Problem{Check: e.Kind, Node: n.Host, Level: pve.Worse}
 	switch {
 	case e.Status == "":
 		e.Due = false
 		u.unreadable(n, e.Kind, "/etc/subscription", cmp.Or(err, errors.New("it contains no status")), look)
 	case e.Status != "active":
-		u.warn(n.Host, e.Kind, "the subscription is "+e.Status, look, renew)
+		u.warnOf(invalid, "the subscription is "+e.Status, look, renew)
 	case n.Time.Sub(time.Unix(checked, 0)) > maxAge:
 		e.Status = "invalid"
-		u.warn(n.Host, e.Kind, fmt.Sprintf("the subscription is invalid: it has not been checked for over %d days", maxAge/day), look, "pvesubscription update --force")
+		u.warnOf(invalid, fmt.Sprintf("the subscription is invalid: it has not been checked for over %d days", maxAge/day),
+			look, "pvesubscription update --force")
 	case !e.Ends.IsZero() && e.Ends.Sub(n.Time) < renewalWarning:
 		u.warn(n.Host, e.Kind, "the subscription "+expires(e.Ends, n.Time), look, renew)
 	default:

@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 )
@@ -25,7 +28,8 @@ func (u *Upkeep) failover(source Node, all []Node) {
 	nodes := source.Conf.Names()
 	for _, c := range ha.Conflicts(state.Rules, nodes) {
 		if !c.Kept {
-			u.warn("", CheckFailover, "HA ignores "+c.String(), "ha-manager rules config", "change or remove the rule")
+			p := checks.Problem{Check: CheckFailover, Subject: "rule:" + strings.Join(c.Rules, "/")}
+			u.warnOf(p, "HA ignores "+c.String(), "ha-manager rules config", "change or remove the rule")
 		}
 	}
 	hardware, err := source.text(guestsRead.Name, 1, 2)
@@ -38,7 +42,11 @@ func (u *Upkeep) failover(source Node, all []Node) {
 	}
 	failover := guest.ParseFailover(source.answers, source.answers.Text("h_storage"), hardware)
 	for _, gap := range failover.Gaps(state, nodes, state.Resources) {
-		u.warn("", CheckFailover, gap.String(), "", gap.Fix)
+		for _, sid := range gap.Guests {
+			one := gap
+			one.Guests = []string{sid}
+			u.warnOf(checks.Problem{Check: CheckFailover, Subject: pve.HAProblem(sid).Subject}, one.String(), "", gap.Fix)
+		}
 	}
 }
 
@@ -69,7 +77,7 @@ func (u *Upkeep) strandedGuests(source Node) {
 	}
 	for _, node := range slices.Sorted(maps.Keys(stranded)) {
 		dir := "/etc/pve/nodes/" + node
-		u.warn("", "guests",
+		u.warnOf(checks.Problem{Check: "stranded", Subject: node, Level: len(stranded[node]), Legacy: "guests"},
 			fmt.Sprintf("%s cannot be started or backed up: the config is in %s, and there is no such node", few(stranded[node]), dir),
 			"ls "+dir+"/qemu-server "+dir+"/lxc",
 			"make sure that the guest runs nowhere else, then move its config to the directory of the node that has its disks")

@@ -14,10 +14,17 @@ import (
 // stale is the age from which the word of an HA daemon counts as old: they write every ten seconds.
 const stale = 30 * time.Second
 
+// takeover is how long another CRM may need to become the master.
+const takeover = 3 * time.Minute
+
 // highAvailability judges what the HA manager does.
 func (r *Report) highAvailability(s *ha.State, members []pve.NodeState) {
 	for _, name := range slices.Sorted(maps.Keys(s.Unread)) {
-		r.add(pve.Finding{Severity: pve.Critical, Node: s.From, Check: "ha", Saw: fmt.Sprintf("reading %s failed: %s", name, s.Unread[name]), Look: "ls -l /etc/pve/ha", Remedy: "systemctl status pve-cluster"})
+		r.add(pve.Finding{
+			Severity: pve.Critical, Node: s.From, Check: "ha", Fault: pve.HAProblem(subjectUnread),
+			Saw:  fmt.Sprintf("reading %s failed: %s", name, s.Unread[name]),
+			Look: "ls -l /etc/pve/ha", Remedy: "systemctl status pve-cluster",
+		})
 	}
 	if len(s.Resources) == 0 && s.Manager == nil {
 		return
@@ -43,8 +50,8 @@ func (r *Report) haDaemons(s *ha.State, members []pve.NodeState) {
 	switch {
 	case s.Manager == nil:
 		r.add(pve.Finding{
-			Severity: pve.Critical, Check: "ha", Saw: "guests are under HA and no CRM has ever run", Look: "systemctl status pve-ha-crm",
-			Remedy: "systemctl enable --now pve-ha-crm pve-ha-lrm on the nodes",
+			Severity: pve.Critical, Check: "ha", Fault: pve.HAProblem("master"), Saw: "guests are under HA and no CRM has ever run",
+			Look: "systemctl status pve-ha-crm", Remedy: "systemctl enable --now pve-ha-crm pve-ha-lrm on the nodes",
 		})
 	case s.Now.Sub(s.Manager.Time) > stale:
 		follows := pve.CauseOf(r.Lost, s.Manager.Master)
@@ -54,6 +61,7 @@ func (r *Report) haDaemons(s *ha.State, members []pve.NodeState) {
 		r.add(pve.Finding{
 			Severity: pve.Critical, Node: s.Manager.Master, Check: "ha", Follows: follows, Saw: fmt.Sprintf("the HA master has not updated its status for %s", humanize.Span(s.Now.Sub(s.Manager.Time).Round(time.Second))),
 			Look: "ha-manager status; systemctl status pve-ha-crm", Remedy: "another node takes over within two minutes if the master is gone",
+			Fault: pve.HAProblem("master"), Passing: s.Now.Sub(s.Manager.Time) < takeover,
 		})
 	}
 	for _, m := range members {
@@ -67,7 +75,7 @@ func (r *Report) haDaemons(s *ha.State, members []pve.NodeState) {
 		}
 		r.add(pve.Finding{
 			Severity: pve.Critical, Node: m.Host, Check: "ha", Saw: saw, Look: "systemctl status pve-ha-lrm",
-			Remedy: "systemctl enable --now pve-ha-lrm; never stop watchdog-mux",
+			Remedy: "systemctl enable --now pve-ha-lrm; never stop watchdog-mux", Fault: pve.LRMProblem(m.Host),
 		})
 	}
 }
@@ -77,30 +85,30 @@ func (r *Report) haServices(s *ha.State, h *HA) {
 	if s.Manager == nil {
 		return
 	}
-	bad, nodes := map[string][]string{}, map[string][]string{}
-	for sid, v := range s.Manager.Services {
-		h.States[v.State]++
-		switch v.State {
-		case "error", "fence", "recovery", "freeze":
-			bad[v.State], nodes[v.State] = append(bad[v.State], sid+" on "+v.Node), append(nodes[v.State], v.Node)
-		}
-	}
 	remedies := map[string]string{
 		"error":    "fix the cause; ha-manager set <sid> --state disabled, wait until it is stopped, then --state started",
 		"fence":    "the node is being fenced: its guests start elsewhere in two or three minutes",
 		"recovery": "no node can take them: check the HA rules and the remaining nodes",
 		"freeze":   "they continue when their node's HA services are back",
 	}
-	for _, state := range slices.Sorted(maps.Keys(bad)) {
-		slices.Sort(bad[state])
-		follows := ""
-		if state == "fence" { // HA recovers them by itself; in another state they need somebody
-			follows = pve.CauseOf(r.Lost, nodes[state]...)
+	for _, sid := range slices.Sorted(maps.Keys(s.Manager.Services)) {
+		v := s.Manager.Services[sid]
+		h.States[v.State]++
+		if remedies[v.State] == "" {
+			continue
 		}
-		r.add(pve.Finding{
-			Severity: pve.Critical, Check: "ha", Subject: state, Follows: follows,
-			Saw: fmt.Sprintf("in state %s: %s", state, few(bad[state])), Look: "ha-manager status; journalctl -u pve-ha-crm", Remedy: remedies[state],
-		})
+		f := pve.Finding{
+			Severity: pve.Critical, Check: "ha", Fault: pve.HAProblem(sid), Saw: fmt.Sprintf("in state %s: %s on %s", v.State, sid, v.Node),
+			Look: "ha-manager status; journalctl -u pve-ha-crm", Remedy: remedies[v.State],
+		}
+		switch v.State {
+		case "fence": // HA recovers it by itself; in another state it needs somebody
+			f.Follows = pve.CauseOf(r.Lost, v.Node)
+			f.Passing = true
+		case "freeze", "recovery":
+			f.Fault.Causes = r.Offline(v.Node)
+		}
+		r.add(f)
 	}
 }
 
@@ -117,14 +125,17 @@ func (r *Report) haLeftovers(s *ha.State) {
 		if slices.ContainsFunc(r.Lost, func(l pve.Lost) bool { return l.ReservedBy != "" && l.Names[0] == node }) {
 			follows = pve.CauseOf(r.Lost, node)
 		}
+		fault := pve.MaintenanceProblem(r.host(node))
+		fault.Causes = r.Offline(node)
 		r.add(pve.Finding{
 			Severity: pve.Warning, Node: node, Check: "maintenance", Follows: follows, Saw: node + " is in maintenance: no HA guest runs there", Look: "ha-manager status",
-			Remedy: "ha-manager crm-command node-maintenance disable " + node + ", if no one is working on it",
+			Remedy: "ha-manager crm-command node-maintenance disable " + node + ", if no one is working on it", Fault: fault,
 		})
 	}
 	if s.Manager.Disarmed != "" {
 		r.add(pve.Finding{
 			Severity: pve.Warning, Check: "maintenance", Saw: "HA is disarmed (" + s.Manager.Disarmed + "): no guest is recovered", Look: "ha-manager status", Remedy: "ha-manager crm-command arm-ha, if no one is working on the network",
+			Fault: pve.HAProblem("disarmed"),
 		})
 	}
 }

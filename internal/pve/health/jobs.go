@@ -24,6 +24,7 @@ func (r *Report) jobs(n Node) {
 	for _, j := range list {
 		f := pve.Finding{Severity: pve.Info, Node: n.Host, Check: "jobs", Look: "systemctl status " + j.Unit, Remedy: "pxrun resume " + j.Run + " reattaches to it, if no run is attached"}
 		f.Run = j.Run
+		f.Subject = j.Unit
 		what := j.Name
 		if what == "" {
 			what = j.Unit

@@ -112,7 +112,7 @@ func (l Local) Since(before Local) (stopping, tolerated []pve.Finding) {
 		for _, f := range c.findings(l) {
 			stops := Severe(f)
 			if compared {
-				stops = f.Severity != pve.Info && !slices.ContainsFunc(old, sameSubject(f))
+				stops = f.Severity != pve.Info && !slices.ContainsFunc(old, asBad(f))
 			}
 			if stops {
 				stopping = append(stopping, f)
@@ -121,15 +121,18 @@ func (l Local) Since(before Local) (stopping, tolerated []pve.Finding) {
 			}
 		}
 	}
-	return pve.Distinct(stopping), pve.Distinct(tolerated)
+	return stopping, tolerated
 }
 
-func sameSubject(f pve.Finding) func(pve.Finding) bool {
-	return func(other pve.Finding) bool { return other.Subject == f.Subject }
+// asBad finds an earlier finding of the same subject that had all the losses of f.
+func asBad(f pve.Finding) func(pve.Finding) bool {
+	return func(old pve.Finding) bool {
+		return old.Subject == f.Subject && !slices.ContainsFunc(f.Losses, func(l pve.Loss) bool { return !slices.Contains(old.Losses, l) })
+	}
 }
 
-// subjectUnread is that of the finding that a check could not be made. No device has such a name.
-const subjectUnread = "(unread)"
+// subjectUnread is that of the finding that a check could not be made.
+const subjectUnread = "unread"
 
 // Severe reports whether a finding of Local keeps a run from beginning: it is critical, or a pool is not known to be whole.
 func Severe(f pve.Finding) bool {
@@ -153,19 +156,25 @@ func (c localCheck) findings(l Local) (found []pve.Finding) {
 		f.Node, f.Check = l.node.Host, c.name
 		f.Severity = cmp.Or(f.Severity, pve.Warning)
 		f.Look = cmp.Or(f.Look, c.look)
+		if c.name == CheckShares {
+			f.Fault = shareProblem(f.Node, f.Subject)
+		}
 	}
 	return found
 }
 
-// losses repeats a finding for each lost part, so that a further loss is a new finding. Parts are counted and not
-// named, since a boot may rename disks and cards.
-func losses(f pve.Finding, lost int) (all []pve.Finding) {
-	whole := f.Subject
+// degraded makes the number of lost parts a finding's level, so that a further loss is a new problem. Parts are counted
+// and not named, since a boot may rename disks and cards.
+func degraded(f pve.Finding, lost int) pve.Finding {
+	f.Degraded = true
 	f.Fault.Level = lost
-	f.Fault.Subject = whole
+	f.Losses = losses(f.Subject, lost)
+	return f
+}
+
+func losses(whole string, lost int) (all []pve.Loss) {
 	for i := range lost {
-		f.Subject, f.Degraded = fmt.Sprintf("%s/%d", whole, i+1), true
-		all = append(all, f)
+		all = append(all, pve.Loss{Part: fmt.Sprintf("%s/%d", whole, i+1)})
 	}
 	return all
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/stretchr/testify/require"
@@ -113,14 +114,9 @@ func TestCephIsToldByANodeThatCanAsk(t *testing.T) {
 	for _, first := range []string{"rc3|", "rc124|", "rc1|timed out"} {
 		r := judge(t, func(a, b map[string]string) { a["h_ceph"], b["h_ceph"] = first, twoOut })
 		require.Equal(t, "HEALTH_OK", r.Ceph.Health)
-		var lost []string
-		for _, f := range r.Findings {
-			if f.Degraded {
-				lost = append(lost, f.Subject)
-			}
-		}
-		require.Equal(t, []string{"OSD_DOWN/1", "OSD_DOWN/2"}, lost)
-		require.Len(t, r.Folded().Findings, len(r.Findings)-1, "people read it once")
+		lost := slices.DeleteFunc(r.Findings, func(f pve.Finding) bool { return !f.Degraded })
+		require.Len(t, lost, 1)
+		require.Equal(t, []pve.Loss{{Part: "OSD_DOWN/1"}, {Part: "OSD_DOWN/2"}}, lost[0].Losses)
 	}
 	r := judge(t, func(a, b map[string]string) { a["h_ceph"], b["h_ceph"] = "rc3|", "rc3|" })
 	require.Equal(t, "unknown", r.Ceph.Health)

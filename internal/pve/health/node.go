@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -64,7 +65,7 @@ func (r *Report) fileSystems(n Node, l *Load) {
 		}
 		if severity != "" {
 			r.add(pve.Finding{
-				Severity: severity, Node: n.Host, Check: "disk", Subject: fs.Mount,
+				Severity: severity, Node: n.Host, Check: "disk", Subject: fs.Mount, Fault: fs.Problem(n.Host),
 				Saw:  fmt.Sprintf("%s is %d %% full, %s free", fs.Mount, use.Percent(), size(fs.Free)),
 				Look: "df -h " + fs.Mount, Remedy: remedy,
 			})
@@ -111,7 +112,7 @@ func (r *Report) kernel(n Node, l *Load) {
 	}
 	r.add(pve.Finding{
 		Severity: pve.Info, Node: n.Host, Check: "kernel", Saw: fmt.Sprintf("runs %s, and the next boot uses %s", n.Kernel, next), Look: "uname -r; proxmox-boot-tool kernel list",
-		Remedy: remedy,
+		Remedy: remedy, Fault: checks.Problem{Check: "reboot", Node: n.Host, Subject: "kernel"},
 	})
 }
 
@@ -149,11 +150,13 @@ func (r *Report) failedUnits(n Node) {
 		r.add(pve.Finding{
 			Severity: pve.Warning, Node: n.Host, Check: "units", Saw: "failed: corosync-qdevice.service, which cannot run while no QDevice is configured",
 			Look: "systemctl status corosync-qdevice", Remedy: "systemctl disable corosync-qdevice; systemctl reset-failed corosync-qdevice",
+			Fault: pve.UnitProblem(n.Host, "corosync-qdevice.service"),
 		})
 	}
-	if len(failed) > 0 {
+	for _, unit := range failed {
 		r.add(pve.Finding{
-			Severity: pve.Warning, Node: n.Host, Check: "units", Saw: "failed: " + strings.Join(failed, ", "), Look: "systemctl status " + failed[0],
+			Severity: pve.Warning, Node: n.Host, Check: "units", Fault: pve.UnitProblem(n.Host, unit),
+			Saw: "failed: " + unit, Look: "systemctl status " + unit,
 			Remedy: "fix the cause, then systemctl restart, or systemctl reset-failed",
 		})
 	}
@@ -170,6 +173,7 @@ func (r *Report) certificate(n Node) {
 			Look: "openssl x509 -enddate -noout -in /etc/pve/local/pve-ssl.pem", Remedy: "pvecm updatecerts --force 1; systemctl reload pveproxy",
 		}
 		if left < 0 {
+			f.Fault.Level = pve.Worse
 			f.Severity, f.Saw = pve.Critical, fmt.Sprintf("the API certificate expired on %s", end.Format(time.DateOnly))
 		}
 		r.add(f)
@@ -190,16 +194,26 @@ func (r *Report) replication(n Node) {
 		return
 	}
 	for _, guest := range slices.Sorted(maps.Keys(guests)) {
+		f := pve.Finding{
+			Severity: pve.Warning, Node: n.Host, Check: "replication", Subject: guest, Look: "pvesr status",
+			Remedy: "fix the cause; an enabled job is retried within 30 minutes, or by pvesr schedule-now",
+		}
+		var saw, targets []string
 		for _, target := range slices.Sorted(maps.Keys(guests[guest])) {
 			if state := guests[guest][target]; state.FailCount > 0 {
-				r.add(pve.Finding{
-					Severity: pve.Warning, Node: n.Host, Check: "replication", Subject: guest + "/" + target,
-					Saw: fmt.Sprintf("replication of guest %s to %s has failed %d times: %s",
-						guest, target, state.FailCount, state.Error),
-					Look:   "pvesr status",
-					Remedy: "fix the cause; an enabled job is retried within 30 minutes, or by pvesr schedule-now",
-				})
+				targets = append(targets, strings.TrimPrefix(target, "local/"))
+				saw = append(saw, fmt.Sprintf("replication of guest %s to %s has failed %d times: %s",
+					guest, target, state.FailCount, state.Error))
 			}
+		}
+		off := r.Offline(targets...)
+		f.Saw = strings.Join(saw, "; ")
+		f.Fault.Level = len(targets) - len(off)
+		if f.Fault.Level == 0 {
+			f.Fault.Causes = off
+		}
+		if len(targets) > 0 {
+			r.add(f)
 		}
 	}
 }

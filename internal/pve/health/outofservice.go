@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -23,6 +24,7 @@ func (r *Report) outOfService(n Node, work atWork) {
 	f := pve.Finding{
 		Severity: pve.Warning, Node: n.Host, Check: "service", Cause: "service " + n.Host, Look: "cat " + OutOfService,
 		Remedy: "pxrun resume -i …, on any machine; or pxrun apply release_nodes -i … --limit " + n.Host,
+		Fault:  checks.Problem{Check: "out_of_service", Node: n.Host},
 	}
 	if n.unfinished().String() != "" {
 		f.Remedy = "pxrun resume: it is half upgraded"

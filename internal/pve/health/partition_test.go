@@ -143,13 +143,13 @@ func TestWithoutQuorumOldWordsAreCalledOld(t *testing.T) {
 	require.False(t, r.Quorate)
 	require.Equal(t, "a1", r.Stale)
 	require.Equal(t, "6m40s", r.HA.Age.String())
-	require.Len(t, r.Findings, 2, strings.Join(says(r), "\n"))
+	require.Len(t, r.Findings, 4, strings.Join(says(r), "\n"))
 	require.Equal(t, "quorum", r.Findings[0].Check)
 	consequences := strings.Join(r.Findings[0].Consequences, "\n")
 	require.Contains(t, consequences, "the HA master has not updated its status for 6m40s")
 	require.Contains(t, consequences, "Ceph does not answer")
 	require.Contains(t, consequences, "the HA, storage and guest data is what a1 had before quorum was lost")
-	require.Contains(t, r.Findings[1].Saw, "b1, b2, b3 are down")
+	require.Contains(t, r.Findings[1].Saw, "b1 is down")
 }
 
 func TestJobsThatNobodyTookAreTold(t *testing.T) {

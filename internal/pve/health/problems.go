@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -23,6 +24,33 @@ func (u StorageUse) Problem(storage string, shared bool) checks.Problem {
 		p.Node = u.Node
 	}
 	return p
+}
+
+// FullProblem names a pool that is too full.
+func (p Pool) FullProblem(node string) checks.Problem {
+	level := StorageUse{Total: 100, Used: p.Percent}.level()
+	return checks.Problem{Check: CheckZFS, Node: node, Subject: p.Name + ":full", Level: level}
+}
+
+func hostsByName(nodes []Node) map[string]string {
+	hosts := map[string]string{}
+	for _, n := range nodes {
+		hosts[cmp.Or(n.Hostname, n.Host)] = n.Host
+	}
+	return hosts
+}
+
+// host is the inventory's name of a member.
+func (r *Report) host(name string) string { return cmp.Or(r.hosts[name], name) }
+
+// Offline gives the problem of each of the named members that is switched off.
+func (r Report) Offline(names ...string) (all []checks.Problem) {
+	for _, name := range names {
+		if slices.ContainsFunc(r.Lost, func(l pve.Lost) bool { return !l.Answers && slices.Contains(l.Names, name) }) {
+			all = append(all, pve.OfflineProblem(r.host(name)))
+		}
+	}
+	return all
 }
 
 const checkStorageFull = "storage_full"

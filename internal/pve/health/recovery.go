@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -50,13 +51,13 @@ type RecoveryPoint struct {
 }
 
 // loss is why a guest could not be recovered.
-type loss struct{ why, remedy string }
+type loss struct{ fault, why, remedy string }
 
 var (
-	noJob     = loss{"are in no enabled backup job", "add them to a job, for example with the module backup_job"}
-	noStorage = loss{"have no backup outside the cluster", "back them up to a Backup Server or a share elsewhere"}
-	damaged   = loss{"have only damaged backups", "back them up again, and check the disks of the storage"}
-	noKey     = loss{"need a key that their storage lacks", "give the storage its old key, or back them up again"}
+	noJob     = loss{"", "are in no enabled backup job", "add them to a job, for example with the module backup_job"}
+	noStorage = loss{"", "have no backup outside the cluster", "back them up to a Backup Server or a share elsewhere"}
+	damaged   = loss{"damaged", "have only damaged backups", "back them up again, and check the disks of the storage"}
+	noKey     = loss{"key", "need a key that their storage lacks", "give the storage its old key, or back them up again"}
 )
 
 // recovery returns the unrecoverable guests by their reason.
@@ -95,7 +96,9 @@ func (u *Upkeep) recovery(s Snapshot, lists *BackupLists) map[loss][]string {
 	}
 	for _, st := range lists.storages {
 		if err := lists.byID[st.ID].err; err != nil && (!st.Is("disable") || len(r.Unknown) > 0) {
-			u.warn("", "recovery", "cannot list the backups on "+st.ID+": "+err.Error(), "pvesm list "+st.ID, "")
+			p := recoveryProblem("storage:" + st.ID)
+			p.Causes = []checks.Problem{pve.StorageProblem("", st.ID)}
+			u.warnOf(p, "cannot list the backups on "+st.ID+": "+err.Error(), "pvesm list "+st.ID, "")
 		}
 	}
 	r.Unknown = append(r.Unknown, guestsApart(s, source)...)
@@ -149,15 +152,13 @@ func (l *BackupLists) choose(s Snapshot) (chosen map[string][]storage.Backup, lo
 // warnOfLosses also names the guests that lack a job or its run, unless their loss has said so.
 func (u *Upkeep) warnOfLosses(by map[loss][]string) {
 	for _, l := range []loss{noKey, damaged, noStorage, noJob} {
-		if len(by[l]) > 0 {
-			u.warn("", "recovery", "guests that cannot be restored after a disaster, as they "+l.why+": "+few(by[l]), "", l.remedy)
-		}
+		u.warnOfBackups(by[l], l.fault, pve.Finding{
+			Check: "recovery", Group: "guests that cannot be restored after a disaster, as they " + l.why, Remedy: l.remedy,
+		})
 	}
 	others := func(ids []string, named loss, saw, look, remedy string) {
 		ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return slices.Contains(by[named], id) })
-		if len(ids) > 0 {
-			u.warn("", "backup", saw+": "+few(ids), look, remedy)
-		}
+		u.warnOfBackups(ids, "", pve.Finding{Check: "backup", Group: saw, Look: look, Remedy: remedy})
 	}
 	others(u.Backups.Never, noStorage, "guests in a backup job that have no backup on record",
 		"pvenode task list --typefilter vzdump", "run the job, or wait for its first run")
@@ -166,18 +167,20 @@ func (u *Upkeep) warnOfLosses(by map[loss][]string) {
 	for _, id := range slices.Sorted(maps.Keys(u.Recovery.LeftOut)) {
 		partly = append(partly, id+" ("+strings.Join(u.Recovery.LeftOut[id], " ")+")")
 	}
-	if len(partly) > 0 {
-		u.Findings = append(u.Findings, pve.Finding{
-			Severity: pve.Info, Check: "recovery", Saw: "guests with a disk or mount point outside their backups: " + few(partly),
-			Remedy: "set backup=1 where the data is needed; a bind mount needs a backup of its own",
-		})
-	}
+	u.warnOfBackups(partly, "partial", pve.Finding{
+		Severity: pve.Info, Check: "recovery", Group: "guests with a disk or mount point outside their backups",
+		Remedy: "set backup=1 where the data is needed; a bind mount needs a backup of its own",
+	})
+}
+
+func recoveryProblem(subject string) checks.Problem {
+	return checks.Problem{Check: "recovery", Subject: subject}
 }
 
 func (u *Upkeep) openRecovery(n Node) {
 	text, why := n.answers.Get("u_recovery").Found()
 	if why != "" {
-		u.warn("", "recovery", "cannot read whether a recovery is open: "+why, "cat "+RecoveryFile, "")
+		u.warnOf(recoveryProblem(subjectUnread), "cannot read whether a recovery is open: "+why, "cat "+RecoveryFile, "")
 	}
 	if text == nil {
 		return
@@ -192,11 +195,12 @@ func (u *Upkeep) openRecovery(n Node) {
 		u.Recovery.OpenSince = time.Unix(record.Since, 0).UTC()
 		saw += " since " + u.Recovery.OpenSince.Format("2006-01-02 15:04 MST")
 	}
-	u.warn("", "recovery", saw+": its guests get no backups", "cat "+RecoveryFile, "end it with pxrun apply recover_complete")
+	u.warnOf(recoveryProblem("open"), saw+": its guests get no backups", "cat "+RecoveryFile, "end it with pxrun apply recover_complete")
 	jobs, _ := backupJobs(n) // the check of backups reports an error
 	for _, job := range jobs {
 		if slices.ContainsFunc(job.guests, func(id int) bool { return slices.Contains(record.Guests, id) }) {
-			u.warn("", "recovery", "backup job "+job.id+" covers guests of the open recovery, and may prune their old backups",
+			u.warnOf(recoveryProblem("job:"+job.id),
+				"backup job "+job.id+" covers guests of the open recovery, and may prune their old backups",
 				"cat /etc/pve/jobs.cfg", "disable it, or run pxrun apply recover again")
 		}
 	}

@@ -25,29 +25,44 @@ exit 0`)
 
 	raidArray = lazy.Compile(`(?m)^(md\S+) : (\S+).*\n(.*)`)
 	raidDisks = lazy.Compile(`\[\d+/\d+\] \[([U_]+)\]`)
+	// mdadm numbers the arrays that its configuration does not name from 127 downwards.
+	unnamedArray = lazy.Compile(`^md1[0-2]\d$`)
 )
 
-// raid counts the losses of all arrays together: those that mdadm.conf does not name change their numbers with a boot.
-func (Local) raid(text string) []pve.Finding {
-	var saw []string
-	lost := 0
+// raid counts the losses of unnamed arrays together, as "md": their numbers change with a boot.
+func (Local) raid(text string) (found []pve.Finding) {
+	saw := map[string][]string{}
+	lost := map[string]int{}
+	total := 0
 	for _, array := range raidArray.FindAllStringSubmatch(text, -1) {
-		name, state, details := array[1], array[2], array[3]
-		isContainer := strings.Contains(details, "external:imsm") || strings.Contains(details, "external:ddf")
-		switch disks := raidDisks.FindStringSubmatch(details); {
-		case disks != nil && strings.Contains(disks[1], "_"):
-			missing := strings.Count(disks[1], "_")
-			lost += missing
-			saw = append(saw, fmt.Sprintf("%s is degraded: it lacks %d of %d disks", name, missing, len(disks[1])))
-		case state != "active" && !isContainer:
-			lost++
-			saw = append(saw, name+" is "+state)
+		if missing, how := raidLoss(array[2], array[3]); missing > 0 {
+			subject := unnamedArray.ReplaceAllString(array[1], "md")
+			saw[subject] = append(saw[subject], array[1]+" is "+how)
+			lost[subject] += missing
+			total += missing
 		}
 	}
-	return losses(pve.Finding{
-		Subject: "md", Saw: "the software RAID " + strings.Join(saw, "; "),
-		Remedy: "replace the disk that failed, add it with mdadm, and wait for the recovery",
-	}, lost)
+	for _, subject := range slices.Sorted(maps.Keys(lost)) {
+		f := degraded(pve.Finding{
+			Subject: subject, Saw: "the software RAID " + strings.Join(saw[subject], "; "),
+			Remedy: "replace the disk that failed, add it with mdadm, and wait for the recovery",
+		}, lost[subject])
+		f.Losses = losses("md", total)
+		found = append(found, f)
+	}
+	return found
+}
+
+func raidLoss(state, details string) (missing int, how string) {
+	isContainer := strings.Contains(details, "external:imsm") || strings.Contains(details, "external:ddf")
+	switch disks := raidDisks.FindStringSubmatch(details); {
+	case disks != nil && strings.Contains(disks[1], "_"):
+		missing = strings.Count(disks[1], "_")
+		return missing, fmt.Sprintf("degraded: it lacks %d of %d disks", missing, len(disks[1]))
+	case state != "active" && !isContainer:
+		return 1, state
+	}
+	return 0, ""
 }
 
 // lun counts the paths of a multipath map.
@@ -88,11 +103,15 @@ func (l Local) multipath(text string) (found []pve.Finding) {
 	luns := parseLUNs(text)
 	for _, wwid := range slices.Sorted(maps.Keys(luns)) {
 		working, expected := luns[wwid].working, max(luns[wwid].listed, l.paths[wwid], redundant)
-		all := losses(pve.Finding{
+		if working == expected {
+			continue
+		}
+		f := degraded(pve.Finding{
 			Subject: wwid, Saw: fmt.Sprintf("the multipath device %s has %d of %d paths", wwid, working, expected),
 			Remedy: "check the adapters, cables and portals that lead to it",
-		}, expected)
-		found = append(found, all[working:]...) // numbered by what is left, which holds when failed paths leave the list
+		}, expected-working)
+		f.Losses = losses(wwid, expected)[working:] // numbered by what is left, which holds when failed paths leave the list
+		found = append(found, f)
 	}
 	return found
 }
@@ -120,10 +139,13 @@ func (Local) bonds(text string) (found []pve.Finding) {
 		lost[b.Name] = lostMembers(b, declared[b.Name])
 	}
 	for _, bond := range slices.Sorted(maps.Keys(lost)) {
-		found = append(found, losses(pve.Finding{
+		if len(lost[bond]) == 0 {
+			continue
+		}
+		found = append(found, degraded(pve.Finding{
 			Subject: bond, Saw: "the bond " + bond + " is degraded: " + few(lost[bond]),
 			Remedy: "check the cable, the port of the switch, and the card's name and driver",
-		}, len(lost[bond]))...)
+		}, len(lost[bond])))
 	}
 	return found
 }

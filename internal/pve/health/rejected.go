@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -50,7 +51,8 @@ func (u *Upkeep) rejected(n Node, b packages.Boot) {
 	case next != b.Running && b.Rejected.HasKernel(next):
 		u.warn(n.Host, "rejected", "the next boot uses the rejected kernel "+next, look, upgradeRemedy)
 	case b.Stays() && b.Settled().Pin != b.Pin:
-		u.warn(n.Host, "rejected", "pxrun's pin on kernel "+b.Pin+" is no longer needed", look, upgradeRemedy)
+		u.warnOf(checks.Problem{Check: "rejected", Node: n.Host, Subject: "pin"},
+			"pxrun's pin on kernel "+b.Pin+" is no longer needed", look, upgradeRemedy)
 	}
 }
 
@@ -60,7 +62,7 @@ func (u *Upkeep) esps(n Node) {
 	for _, e := range all {
 		if e.Free >= 0 && e.Free < kernel+kernel/10 {
 			saw := fmt.Sprintf("the EFI system partition %s is too full for another kernel: %s free", e.UUID, size(e.Free))
-			u.warn(n.Host, "esp", saw, "proxmox-boot-tool status", packages.HowToRemoveKernels)
+			u.warnOf(checks.Problem{Check: "esp", Node: n.Host, Subject: e.UUID}, saw, "proxmox-boot-tool status", packages.HowToRemoveKernels)
 		}
 	}
 }

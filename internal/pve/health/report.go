@@ -38,6 +38,8 @@ type Report struct {
 	StaleAcceptances []StaleAcceptance `json:"stale_acceptances,omitempty"`
 
 	unseen []blindSpot
+	// hosts has the inventory's names of the nodes, by their names in the cluster.
+	hosts map[string]string
 }
 
 // Declared is what was not in effect when each runbook was last compared with the cluster.
@@ -125,6 +127,10 @@ type Storage struct {
 	Shared   bool     `json:"-"`
 	// Fullest is the node on which the largest share is used.
 	Fullest StorageUse `json:"-"`
+
+	// users counts the nodes that should report it now.
+	users int
+	path  string
 }
 
 // StorageUse is what a node reports of a storage, in bytes.
@@ -150,6 +156,8 @@ func (u StorageUse) Severity() pve.Severity {
 // Judge makes the report of a snapshot.
 func Judge(s Snapshot, w pve.Wanted) Report {
 	r := Report{Report: pve.Status(s.States(), w), OutOfService: map[string]bool{}}
+	r.hosts = hostsByName(s.Nodes)
+	r.unseen = s.blindSpots()
 	members := pve.MembersOf(s.States(), w.Cluster)
 	if conf := pve.NewestConf(members); conf != nil {
 		r.Quorum = quorumTable(conf, r.Votes)
@@ -173,7 +181,6 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 		rrd := readRRD(source)
 		r.highAvailability(state, members)
 		r.guests(source, state, rrd)
-		r.openIncidents(source)
 		r.ceph(source, s)
 		rrd.young = s.justStarted()
 		if r.Standalone { // it is a member of nothing
@@ -188,6 +195,13 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 			Severity: pve.Critical, Check: "pmxcfs", Saw: "no node that answers has /etc/pve: high availability, storages and guests could not be checked",
 			Look: "systemctl status pve-cluster", Remedy: "bring pve-cluster back on a node",
 		})
+	}
+	for _, storage := range r.Storages {
+		r.nameDeadStorage(storage)
+	}
+	r.Findings = pve.WithCauses(pve.Distinct(r.Findings))
+	if s.shared >= 0 {
+		r.openIncidents(s.Nodes[s.shared])
 	}
 	r.order()
 	return r

@@ -3,10 +3,13 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -21,7 +24,6 @@ func (r *Report) guests(n Node, s *ha.State, loads rrd) {
 			r.Guests.Running++
 		}
 	}
-	var locked []string
 	locks := map[string]string{}
 	for line := range strings.Lines(n.guestLines()) {
 		path, lock, ok := strings.Cut(strings.TrimSpace(line), ":lock:")
@@ -30,25 +32,35 @@ func (r *Report) guests(n Node, s *ha.State, loads rrd) {
 		}
 		id := strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".conf")
 		locks[id] = strings.TrimSpace(lock)
-		locked = append(locked, fmt.Sprintf("%s (%s)", id, locks[id]))
 	}
 	r.GuestList = listGuests(s, locks)
 	for _, g := range r.GuestList {
+		if g.Status == "unknown" {
+			r.noteUnseen(r.host(g.Node), "paused")
+		}
 		if g.PausedByError() {
 			r.add(pve.Finding{
 				Severity: pve.Warning, Node: g.Node, Check: "guests",
-				Saw:  fmt.Sprintf("vm %d is paused by an error: %s", g.ID, g.Status),
-				Look: fmt.Sprintf("qm status %d --verbose", g.ID), Remedy: "remove the cause, then resume or restart the VM",
+				Fault: checks.Problem{Check: "paused", Node: r.host(g.Node), Subject: fmt.Sprint(g.Type, g.ID)},
+				Saw:   fmt.Sprintf("vm %d is paused by an error: %s", g.ID, g.Status),
+				Look:  fmt.Sprintf("qm status %d --verbose", g.ID), Remedy: "remove the cause, then resume or restart the VM",
 			})
 		}
 	}
-	slices.Sort(locked)
-	if r.Guests.Locked = len(locked); len(locked) > 0 {
+	r.Guests.Locked = len(locks)
+	for _, id := range slices.Sorted(maps.Keys(locks)) {
 		r.add(pve.Finding{
-			Severity: pve.Info, Check: "guests", Saw: "locked: " + few(locked), Look: "grep ^lock: /etc/pve/nodes/*/*/*.conf",
+			Severity: pve.Info, Check: "guests", Fault: checks.Problem{Check: "locked", Subject: guestKey(n.Guests, id)},
+			Saw: fmt.Sprintf("locked: %s (%s)", id, locks[id]), Look: "grep ^lock: /etc/pve/nodes/*/*/*.conf",
 			Remedy: "wait for the task that holds the lock; use qm unlock only if that task is known to be dead",
 		})
 	}
+}
+
+func guestKey(all []pve.Guest, id string) string {
+	g := lists.First(all, func(g pve.Guest) bool { return g.ID == id })
+	g.ID = id
+	return g.Key()
 }
 
 func listGuests(s *ha.State, locks map[string]string) (all []Guest) {
@@ -76,23 +88,31 @@ func listGuests(s *ha.State, locks map[string]string) (all []Guest) {
 func (r *Report) storages(n Node, loads rrd, members []pve.NodeState) {
 	text, err := n.text("h_storage")
 	if err != nil || !loads.known {
+		r.noteUnseen("", "storage", checkStorageFull, "statistics", "memory")
 		return
 	}
 	sections, _ := config.ParseSections([]byte(text))
 	for _, s := range sections {
-		storage := Storage{ID: s.ID, Type: s.Type, Disabled: s.Is("disable"), Shared: pvestorage.Shared(s)}
+		storage := Storage{ID: s.ID, Type: s.Type, Disabled: s.Is("disable"), Shared: pvestorage.Shared(s), path: s.Values["path"]}
 		for _, m := range members {
 			told, fresh := loads.storages[s.ID][m.Hostname]
 			online := r.Standalone || n.Members.Online(m.Hostname) // a single node has no list of members
+			if loads.awaited(m.Hostname) {
+				r.noteUnseen("", "storage", checkStorageFull)
+			}
 			if storage.Disabled || loads.awaited(m.Hostname) || !online || !usedBy(s, m.Hostname) {
 				continue
 			}
+			storage.users++
 			if !fresh {
 				storage.Missing = append(storage.Missing, m.Hostname)
 				continue
 			}
 			if use := (StorageUse{m.Hostname, told.total, told.used}); storage.Fullest.Total == 0 || use.Percent() > storage.Fullest.Percent() {
 				storage.Fullest = use
+			}
+			if !storage.Shared {
+				r.fullStorage(storage, StorageUse{m.Host, told.total, told.used})
 			}
 			if told.total > storage.Total {
 				storage.Total, storage.Used = told.total, told.used
@@ -104,20 +124,30 @@ func (r *Report) storages(n Node, loads rrd, members []pve.NodeState) {
 }
 
 func (r *Report) storage(s Storage, follows, remedy string) {
-	if len(s.Missing) > 0 {
+	for _, name := range s.Missing {
+		by := name
+		if len(s.Missing) == s.users {
+			by = few(s.Missing)
+		}
+		r.unseen = append(r.unseen, blindSpot{checkStorageFull, r.host(name)}, blindSpot{checkStorageFull, s.ID})
 		r.add(pve.Finding{
-			Severity: pve.Warning, Check: "storage", Subject: s.ID, Follows: follows,
-			Saw:  fmt.Sprintf("%s (%s) is not reported active by %s", s.ID, s.Type, few(s.Missing)),
+			Severity: pve.Warning, Check: "storage", Subject: s.ID, Follows: follows, Fault: pve.StorageProblem(r.host(name), s.ID),
+			Saw:  fmt.Sprintf("%s (%s) is not reported active by %s", s.ID, s.Type, by),
 			Look: "pvesm status --storage " + s.ID, Remedy: cmp.Or(remedy, "check the server and the network path to it, or disable the storage"),
 		})
 	}
-	if s.Total == 0 {
-		return
+	if s.Shared {
+		r.fullStorage(s, StorageUse{Total: s.Total, Used: s.Used})
 	}
-	f := pve.Finding{Check: "storage", Saw: fmt.Sprintf("%s is %d %% full", s.ID, 100*s.Used/s.Total), Look: "pvesm status --storage " + s.ID, Remedy: "remove what is not needed, or make it larger"}
-	f.Subject = s.ID + "/full"
-	if f.Severity = (StorageUse{Total: s.Total, Used: s.Used}).Severity(); f.Severity != "" {
-		r.add(f)
+}
+
+func (r *Report) fullStorage(s Storage, use StorageUse) {
+	if use.Total > 0 && use.Severity() != "" {
+		r.add(pve.Finding{
+			Severity: use.Severity(), Check: "storage", Fault: use.Problem(s.ID, s.Shared),
+			Saw:  strings.TrimSuffix(fmt.Sprintf("%s is %d %% full on %s", s.ID, use.Percent(), use.Node), " on "),
+			Look: "pvesm status --storage " + s.ID, Remedy: "remove what is not needed, or make it larger",
+		})
 	}
 }
 

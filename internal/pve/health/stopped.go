@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/power"
 )
@@ -18,7 +19,8 @@ func (r *Report) stopped(nodes []Node) {
 	if since := record.Since(); since != "" {
 		r.add(pve.Finding{
 			Severity: pve.Warning, Check: "service", Cause: "cluster_stop", Look: "cat " + power.File, Remedy: "pxrun apply cluster_start",
-			Saw: fmt.Sprintf("the cluster was stopped at %s and cluster_start has not finished; guests on record: %d", since, len(record.Open(power.Ran))),
+			Fault: checks.Problem{Check: "out_of_service"},
+			Saw:   fmt.Sprintf("the cluster was stopped at %s and cluster_start has not finished; guests on record: %d", since, len(record.Open(power.Ran))),
 		})
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -18,19 +20,24 @@ func (r *Report) openIncidents(source Node) {
 	var update struct {
 		Open []struct {
 			Name    string `json:"name"`
+			Node    string `json:"node"`
 			What    string `json:"what"`
 			WayBack bool   `json:"way_back"`
 		} `json:"open"`
 	}
 	_ = json.Unmarshal(source.answers.Text(updateRead.Name), &update) // the upgrade reports a damaged record
 	for _, i := range update.Open {
+		problem := checks.Parse(i.Name, i.Node)
+		if f, lasts := lists.Find(r.Findings, func(f pve.Finding) bool { return f.Problem().Name() == problem.Name() }); lasts {
+			problem = f.Problem()
+		}
 		remedy := "find its cause; the plan of the upgrade says how to accept it"
 		if i.WayBack {
 			remedy += ". To take the update back: pxrun apply rollback"
 		}
 		r.add(pve.Finding{
-			Severity: pve.Warning, Check: "incidents", Subject: i.Name,
-			Saw:  fmt.Sprintf("the incident %s stops the update: %s", i.Name, i.What),
+			Severity: pve.Warning, Check: "incidents", Fault: problem,
+			Saw:  fmt.Sprintf("the incident %s stops the update: %s", problem.Name(), i.What),
 			Look: "cat " + UpdateFile, Remedy: remedy,
 		})
 	}

@@ -1,12 +1,14 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -28,6 +30,9 @@ type Upkeep struct {
 	Expiries []Expiry      `json:"expiries,omitempty"`
 	Findings []pve.Finding `json:"findings,omitempty"`
 	Rejected []Rejected    `json:"rejected,omitempty"`
+
+	unseen []blindSpot
+	guests []pve.Guest
 }
 
 // NodeUpkeep is what is due on a node. nil is unknown.
@@ -94,6 +99,7 @@ func judgeUpkeep(s Snapshot, cache UpdateCache, lists *BackupLists) *Upkeep {
 		u.certificates(n)
 	}
 	if s.shared >= 0 {
+		u.guests = s.Nodes[s.shared].Guests
 		u.rootCertificate(s.Nodes[s.shared])
 		u.strandedGuests(s.Nodes[s.shared])
 		u.failover(s.Nodes[s.shared], s.Nodes)
@@ -108,14 +114,42 @@ func judgeUpkeep(s Snapshot, cache UpdateCache, lists *BackupLists) *Upkeep {
 }
 
 func (u *Upkeep) warn(node, check, saw, look, remedy string) {
-	u.Findings = append(u.Findings, pve.Finding{Severity: pve.Warning, Node: node, Check: check, Saw: saw, Look: look, Remedy: remedy})
+	u.warnOf(checks.Problem{Check: check, Node: node}, saw, look, remedy)
 }
+
+func (u *Upkeep) warnOf(p checks.Problem, saw, look, remedy string) {
+	u.Findings = append(u.Findings, pve.Finding{
+		Severity: pve.Warning, Node: p.Node, Check: cmp.Or(p.Legacy, p.Check), Fault: p, Saw: saw, Look: look, Remedy: remedy,
+	})
+}
+
+// warnOfBackups adds a finding for each guest. They share the Group of f.
+func (u *Upkeep) warnOfBackups(ids []string, fault string, f pve.Finding) {
+	f.Severity = cmp.Or(f.Severity, pve.Warning)
+	for _, text := range ids {
+		id, _, _ := strings.Cut(text, " ")
+		f.Fault = pve.BackupsProblem(guestKey(u.guests, id), fault)
+		f.Subject = text
+		f.Saw = f.Group + ": " + text
+		u.Findings = append(u.Findings, f)
+	}
+}
+
+// dependents names, by a check whose read has failed, the other checks that need that read.
+var dependents = map[string][]string{"updates": {"security"}, "reboot": {"packages", "rejected", "esp"}}
 
 // unreadable reports a failed read. A node that does not answer at all is a finding of its health.
 func (u *Upkeep) unreadable(n Node, check, what string, err error, look string) {
 	if n.Err == nil {
 		text := err.Error()
-		u.warn(n.Host, check, "cannot read "+what+": "+text[strings.LastIndexByte(text, '\n')+1:], look, "")
+		p := checks.Problem{Check: check, Node: n.Host, Subject: subjectUnread, Legacy: check}
+		if check == "backup" { // that name is the incident's
+			p.Check = "backups"
+		}
+		for _, other := range append([]string{p.Check}, dependents[check]...) {
+			u.unseen = append(u.unseen, blindSpot{check: other})
+		}
+		u.warnOf(p, "cannot read "+what+": "+text[strings.LastIndexByte(text, '\n')+1:], look, "")
 	}
 }
 
@@ -151,7 +185,7 @@ func (u *Upkeep) nextBoot(n Node, kernels packages.Boot) {
 	for _, f := range found {
 		// Without any kernel, or in the middle of an installation, another finding says it better.
 		if !strings.HasPrefix(f.Name, "kernel:") || kernels.Next() != "" && n.unfinished().String() == "" {
-			u.warn(n.Host, "next_boot", f.Text+" ("+f.Name+")", "", f.Remedy())
+			u.warnOf(checks.Problem{Check: "next_boot", Node: n.Host, Subject: f.Name}, f.Text+" ("+f.Name+")", "", f.Remedy())
 		}
 	}
 }

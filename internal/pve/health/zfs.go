@@ -122,26 +122,30 @@ func (p Pool) findings() (found []pve.Finding) {
 	state := strings.TrimSuffix("is "+p.state+": "+few(lost), ": ")
 	switch {
 	case !p.serves():
-		f := about("", state, "bring its disks back, then "+reset)
+		f := about(":suspended", state, "bring its disks back, then "+reset)
 		f.Severity, f.Degraded = pve.Critical, true
+		f.Losses = []pve.Loss{{Part: p.Name}}
 		return []pve.Finding{f}
 	case p.state != poolOnline:
-		found = losses(about("", state, "replace the disk that failed, and wait for the resilver"), max(len(lost), 1))
+		found = append(found, degraded(about("", state, "replace the disk that failed, and wait for the resilver"), max(len(lost), 1)))
 	case len(lost) > 0: // a cache, which holds no copy
-		found = append(found, about("/cache", state, "replace the disk, or remove it from the pool"))
+		found = append(found, about(":cache", state, "replace the disk, or remove it from the pool"))
 	}
 	if p.resilvering {
-		found = append(found, about("/resilver", "is being resilvered", "wait for the resilver"))
+		found = append(found, about(":resilver", "is being resilvered", "wait for the resilver"))
 	}
 	if len(erred) > 0 {
-		found = append(found, about("/errors", "has had errors on "+few(erred), "check disks and cables, then "+reset))
+		f := about(":errors", "has had errors on "+few(erred), "check disks and cables, then "+reset)
+		f.Fault.Level = len(erred)
+		found = append(found, f)
 	}
 	if p.damaged {
-		found = append(found, about("/data", "has damaged data", "restore what zpool status -v lists, then scrub the pool"))
+		found = append(found, about(":data", "has damaged data", "restore what zpool status -v lists, then scrub the pool"))
 	}
 	if p.Percent >= fullWarning { // the storages on it have the warning
-		f := about("/full", fmt.Sprintf("is %d %% full", p.Percent), "remove old snapshots and volumes")
+		f := about(":full", fmt.Sprintf("is %d %% full", p.Percent), "remove old snapshots and volumes")
 		f.Severity = pve.Info
+		f.Fault.Level = p.FullProblem("").Level
 		found = append(found, f)
 	}
 	return found

@@ -1,12 +1,14 @@
 package incident
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
@@ -36,7 +38,7 @@ func Find(since Mark, now Reading, run Run) []Incident {
 	for _, n := range now.nodes {
 		all = append(all, s.onNode(n)...)
 	}
-	all = slices.Concat(all, s.pausedGuests(), s.findings())
+	all = slices.Concat(all, s.pausedGuests(), s.newFindings())
 	all = lists.Filter(all, func(i Incident) bool { return !slices.Contains(since.Known, i.trouble) })
 	slices.SortStableFunc(all, func(a, b Incident) int { return a.At.Compare(b.At) })
 	return lists.Map(merged(all), s.complete)
@@ -61,7 +63,8 @@ func (s search) unread(n node, what string) []Incident {
 	if n.silent != "" && slices.Contains(s.run.Out, n.host) {
 		return nil
 	}
-	return []Incident{{Kind: Unread, Node: n.host, At: s.now(), Seen: true, What: what}}
+	state := checks.Problem{Causes: s.Report.Offline(n.host)}
+	return []Incident{{Kind: Unread, Node: n.host, At: s.now(), Seen: true, What: what, state: state}}
 }
 
 // now is the latest time that a node tells, or has told.
@@ -97,16 +100,47 @@ func (s search) findings() []Incident {
 	var all []Incident
 	for _, f := range s.Report.Findings {
 		i := Incident{Node: f.Node, At: s.now(), Seen: true, What: f.Saw, Look: f.Look}
+		losses := f.Losses
+		if len(losses) == 0 {
+			losses = []pve.Loss{{Part: f.Subject}}
+		}
 		switch {
 		case f.Degraded && !s.followsFromOut(f):
-			i.Kind, i.subject = Redundancy, strings.TrimSuffix(f.Check+"-"+f.Subject, "-")
+			i.Kind = Redundancy
+			all = append(all, i.ofState(f.Problem(), f.Check+"-", losses...))
 		case health.IsDeadStorage(f):
-			i.Kind, i.subject = Storage, f.Subject
-		default:
-			continue
+			i.Kind = Storage
+			for _, l := range losses {
+				i.Node = cmp.Or(l.Node, f.Node)
+				all = append(all, i.ofState(pve.StorageProblem(i.Node, l.Part), "", l))
+			}
 		}
-		i.trouble = i.series()
-		all = append(all, i)
+	}
+	return all
+}
+
+// ofState names an incident after a finding's problem. Each loss was an incident once, with the prefix in its name.
+func (i Incident) ofState(p checks.Problem, prefix string, losses ...pve.Loss) Incident {
+	i.Former = lists.Map(losses, func(l pve.Loss) string {
+		return Incident{Kind: i.Kind, Node: cmp.Or(l.Node, i.Node), subject: prefix + l.Part}.series()
+	})
+	if !p.Acceptable() { // the record outlasts the state, and the gates refuse that while it lasts
+		p.Level = 0
+	}
+	i.state = p
+	i.Name = p.Name()
+	i.subject = i.Name
+	i.trouble = i.Name
+	return i
+}
+
+// newFindings are the findings with a loss that the mark does not know.
+func (s search) newFindings() (all []Incident) {
+	for _, i := range s.findings() {
+		i.Former = lists.Filter(i.Former, func(name string) bool { return !slices.Contains(s.mark.Known, name) })
+		if len(i.Former) > 0 {
+			all = append(all, i)
+		}
 	}
 	return all
 }
@@ -153,6 +187,10 @@ func (s search) complete(i Incident) Incident {
 		if !i.Seen {
 			i.Name += i.At.UTC().Format("@0102T150405")
 		}
+	}
+	if name := i.Problem().Name(); name != i.Name {
+		i.Former = []string{i.Name}
+		i.Name = name
 	}
 	if n, found := s.node(i.Node); found {
 		i.Packages = n.packagesBetween(s.updateBegan(n), i.At)

@@ -22,7 +22,7 @@ func tell(t *testing.T, stories []story) {
 		t.Run(s.name, func(t *testing.T) {
 			found, err := find(s.before, s.after)
 			require.NoError(t, err)
-			require.Equal(t, s.want, strings.Join(lists.Map(found, func(i Incident) string { return untimed(i.Name) }), " "))
+			require.Equal(t, s.want, strings.Join(lists.Map(found, func(i Incident) string { return strings.Split(i.Name, "@")[0] }), " "))
 			for _, i := range found {
 				require.NoError(t, CheckName(i.Name))
 				require.True(t, i.AcceptedBy([]string{i.Name}))
@@ -219,7 +219,7 @@ func TestFaultsOfNodes(t *testing.T) {
 		{name: "once before", want: "nic:pve1:eno1", before: func(w *world) { w.pve1.kernel(-9, hang) }, after: kernel(hang)},
 		{name: "only before", before: func(w *world) { w.pve1.kernel(-9, hang) }, after: func(*world) {}},
 		{name: "chronic", before: func(w *world) { w.pve1.kernel(-900, hang); w.pve1.kernel(-9, hang) }, after: kernel(hang)},
-		{name: "a path that has healed", want: "redundancy:pve1:8:16", after: kernel("device-mapper: multipath: 252:5: Failing path 8:16.")},
+		{name: "a path that has healed", want: "multipath:pve1:8:16", after: kernel("device-mapper: multipath: 252:5: Failing path 8:16.")},
 		{name: "silent", want: "unread:pve2", after: func(w *world) { w.pve2.Err = errors.New("no route") }},
 		{name: "tolerated", after: func(w *world) { w.pve2.Err, w.run.Out = errors.New("no route"), []string{"pve2"} }},
 		{name: "silent before", before: func(w *world) { w.pve2.Err = errors.New("no route") }, after: func(*world) {}},
@@ -262,8 +262,8 @@ func TestBackupsAndRedundancy(t *testing.T) {
 			before: func(w *world) { w.pve2.replicationFails(-9, "pve1", ssh) },
 			after:  func(w *world) { w.pve2.replicationFails(900, "pve1", ssh) },
 		},
-		{name: "a second disk", want: "redundancy:pve1:zfs-tank-sdb", before: lost, after: func(w *world) { w.degraded("zfs", "tank/sdb") }},
-		{name: "beside a node that is away", want: "redundancy:pve1:zfs-tank-sda", after: func(w *world) {
+		{name: "a second disk", want: "zfs:pve1:tank/sdb", before: lost, after: func(w *world) { w.degraded("zfs", "tank/sdb") }},
+		{name: "beside a node that is away", want: "zfs:pve1:tank/sda", after: func(w *world) {
 			w.run.Out = []string{"pve3"}
 			w.degraded("links", "pve3")
 			lost(w)

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
 )
 
-// Kind is the first part of an incident's name.
+// Kind is the check in an incident's name. Redundancy stands for several checks.
 type Kind string
 
 // The kinds of incidents.
@@ -35,7 +37,7 @@ const (
 
 // Incident is something that has happened since a mark, and that neither a run nor a person's task explains.
 type Incident struct {
-	// Name is KIND:NODE:SUBJECT, followed by @TIME if a trace tells the time.
+	// Name is that of its problem, with @TIME if a trace tells the time. An older record may have a former name.
 	Name string `json:"name"`
 	Kind Kind   `json:"kind"`
 	Node string `json:"node,omitempty"`
@@ -49,7 +51,11 @@ type Incident struct {
 	Packages []string `json:"packages,omitempty"`
 	// WayBack says that a rollback could take the update back.
 	WayBack bool `json:"way_back,omitempty"`
+	// Former are the names that accept_incidents knows it by, where they differ from Name.
+	Former []string `json:"former,omitempty"`
 
+	// state is the problem of the finding that it comes from. It is not stored.
+	state   checks.Problem
 	subject string
 	// trouble is what a mark remembers of it if it was there before.
 	trouble string
@@ -78,7 +84,22 @@ func (i Incident) String() string {
 // MayPass reports whether ordinary life looks the same for a while: an agent is silent while its guest reboots.
 func (i Incident) MayPass() bool { return i.Seen && i.Kind != Paused }
 
-// series is the name without the time.
+// Problem is the incident as the catalogue names it.
+func (i Incident) Problem() checks.Problem {
+	p := checks.Parse(i.Name, i.Node)
+	p.Causes = i.state.Causes
+	p.Parts = i.state.Parts
+	if i.Kind == Storage {
+		p = pve.StorageProblem(p.Node, p.Subject)
+	}
+	p.Former = i.Former
+	if len(p.Former) == 0 {
+		p.Former = []string{i.Name}
+	}
+	return p
+}
+
+// series is what marks know it by: KIND:NODE:SUBJECT.
 func (i Incident) series() string {
 	parts := lists.Filter([]string{string(i.Kind), i.Node, i.subject}, func(part string) bool { return part != "" })
 	return strings.Map(plain, strings.Join(parts, ":"))
@@ -104,31 +125,29 @@ func Open(all []Incident, accepted []string) []Incident {
 	return lists.Filter(all, func(i Incident) bool { return !i.AcceptedBy(accepted) })
 }
 
-// AcceptedBy reports whether one of the names accepts it. A name without its time accepts every repetition, and *
-// stands for any part of a name.
+// AcceptedBy reports whether the names of accept_incidents, or those that a record keeps, accept it.
 func (i Incident) AcceptedBy(names []string) bool {
-	return slices.ContainsFunc(names, func(pattern string) bool {
-		return matches(pattern, i.Name) || matches(pattern, untimed(i.Name))
-	})
+	return checks.Policy{}.WithIncidents(names).Allows(i.Problem())
 }
 
-// Repeats reports whether another incident is the same thing, at whatever time.
-func (i Incident) Repeats(other Incident) bool { return untimed(i.Name) == untimed(other.Name) }
-
-func untimed(name string) string {
-	series, _, _ := strings.Cut(name, "@")
-	return series
-}
-
-func matches(pattern, name string) bool {
-	ok, _ := path.Match(pattern, name) // a malformed pattern accepts nothing
-	return ok
+// Repeats reports whether another incident is the same thing, at whatever time. An event does not repeat a state.
+func (i Incident) Repeats(other Incident) bool {
+	if slices.Contains(i.Former, other.Name) || slices.Contains(other.Former, i.Name) {
+		return true
+	}
+	own, _, timed := strings.Cut(i.Problem().Name(), "@")
+	others, _, otherTimed := strings.Cut(other.Problem().Name(), "@")
+	return own == others && (timed == otherTimed || i.Kind != Redundancy)
 }
 
 // CheckName refuses what can be the name of no incident.
 func CheckName(name string) error {
 	kinds := []Kind{Boot, Crash, Paused, Start, Agent, Daemon, Kernel, NIC, Backup, Replication, Redundancy, Storage, Unread}
 	kind, rest, _ := strings.Cut(name, ":")
+	losses := []string{"zfs", "raid", "multipath", "bonds", "links", "ceph", "qdevice"}
+	if slices.Contains(losses, kind) {
+		return checks.Validate(name)
+	}
 	if _, err := path.Match(name, ""); err != nil || rest == "" || !slices.Contains(kinds, Kind(kind)) {
 		return fmt.Errorf(`%q is not the name of an incident: copy it from the refusal, such as "crash:pve1:vm104"`, name)
 	}

@@ -39,7 +39,7 @@ func (r Reading) Mark() Mark {
 		}
 	}
 	for _, i := range slices.Concat(s.pausedGuests(), s.findings()) {
-		m.Known = append(m.Known, i.trouble)
+		m.Known = slices.Concat(m.Known, i.Former, []string{i.trouble})
 	}
 	m.Known = sorted(slices.Concat(m.Known, chronic(r.Recent()), r.failingStarts(), r.failingBackups()))
 	return m

@@ -8,6 +8,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/shares"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -117,13 +118,16 @@ func Findings(byNode map[string]Processes, siteNodes int) (all []pve.Finding) {
 			return lists.Filter(byNode[node].EndedBy(kind.cure), func(p Process) bool { return p.Program == kind.program })
 		}
 		severity := pve.Info
+		subject := string(kind.cure) + ":libraries"
 		if kind.program {
 			severity = pve.Warning
+			subject = string(kind.cure)
 		}
 		nodes := lists.Filter(slices.Sorted(maps.Keys(byNode)), func(node string) bool { return len(of(node)) > 0 })
 		for _, node := range nodes {
 			all = append(all, pve.Finding{
 				Severity: severity, Node: node, Check: Check, Subject: string(kind.cure),
+				Fault:  checks.Problem{Check: Check, Node: node, Subject: subject},
 				Saw:    kind.text + ": " + strings.Join(of(node).Names(), ", "),
 				Remedy: kind.cure.Command(nodes...) + kind.cure.Permission(siteNodes),
 			})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -35,7 +36,7 @@ type record struct {
 
 // judge adds what was found to a record, and takes out what is accepted. Doubts are states that may pass; they become
 // incidents of the record once they have lasted.
-func (r record) judge(found []incident.Incident, accept []string, lasted bool) (next record, doubts []incident.Incident) {
+func (r record) judge(found []incident.Incident, policy checks.Policy, lasted bool) (next record, doubts []incident.Incident) {
 	all := slices.Clone(r.Open)
 	for _, i := range incident.Open(found, r.Accepted) {
 		if at := slices.IndexFunc(all, i.Repeats); at < 0 {
@@ -49,7 +50,7 @@ func (r record) judge(found []incident.Incident, accept []string, lasted bool) (
 	for _, i := range all {
 		certain := !i.MayPass() || lasted || slices.ContainsFunc(r.Open, i.Repeats)
 		switch {
-		case i.AcceptedBy(accept):
+		case policy.Allows(latest(i.Name, found, all).Problem()):
 			next.Accepted = append(next.Accepted, i.Name)
 		case certain && i.Kind != incident.Unread:
 			next.Open = append(next.Open, i)
@@ -58,6 +59,11 @@ func (r record) judge(found []incident.Incident, accept []string, lasted bool) (
 		}
 	}
 	return next, doubts
+}
+
+// latest prefers the incident as it was found: a stored one has lost its causes.
+func latest(name string, found, stored []incident.Incident) incident.Incident {
+	return lists.First(slices.Concat(found, stored), func(i incident.Incident) bool { return i.Name == name })
 }
 
 func (r record) sameIncidents(other record) bool {

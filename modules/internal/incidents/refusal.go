@@ -10,7 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
@@ -24,9 +24,9 @@ const (
 )
 
 // CheckNames validates the argument accept_incidents.
-func CheckNames(accept []string) error {
+func CheckNames(accepted []string) error {
 	var errs []error
-	for i, name := range accept {
+	for i, name := range accepted {
 		if err := incident.CheckName(name); err != nil {
 			errs = append(errs, schema.At(fmt.Sprintf("accept_incidents[%d]", i), err))
 		}
@@ -34,34 +34,27 @@ func CheckNames(accept []string) error {
 	return errors.Join(errs...)
 }
 
-// refusal is one for all incidents, so that one override accepts them. down names the guests that they have left
-// down, and updated has the packages by node.
-func refusal(open []incident.Incident, down []string, updated map[string][]string, accepted []string, fix string) error {
+// refusal has one for each incident. The first also names the guests that are left down, and each node's packages.
+func refusal(open []incident.Incident, down []string, updated map[string][]string, fix string) error {
 	if len(open) == 0 {
 		return nil
 	}
-	var looks []string
+	var all module.Refusals
 	got := map[string][]string{}
 	for _, i := range open {
 		if i.Node != "" && i.Kind != incident.Unread {
 			got[i.Node] = i.Packages
 		}
-		if i.Look != "" && len(looks) < 3 {
-			looks = lists.AppendNew(looks, strings.TrimPrefix("on "+i.Node+": "+i.Look, "on : "))
+		r := &module.Refusal{Gate: gate, Saw: i.Event(), Want: "no incident since the update began", Look: i.Look, Fix: fix}
+		if i.Look != "" && i.Node != "" {
+			r.Look = "on " + i.Node + ": " + i.Look
 		}
+		all = append(all, accept.Named(r, i.Problem()))
 	}
 	maps.Copy(got, updated)
-	events := slices.Compact(lists.Map(open, incident.Incident.Event))
-	return module.Refusals{permit.With(&module.Refusal{
-		Gate: gate,
-		Saw:  strings.Join(slices.Concat(events, down, whoGotWhat(got)), "\n"),
-		Want: "no incident since the update began",
-		Look: strings.Join(looks, "\n"),
-		Fix:  fix,
-	}, override(slices.Concat(accepted, names(open))))}
+	all[0].Saw = strings.Join(slices.Concat([]string{all[0].Saw}, down, whoGotWhat(got)), "\n")
+	return all
 }
-
-func override(accept []string) permit.Permission { return permit.List("accept_incidents", accept...) }
 
 // whoGotWhat has one line for the nodes that got the same packages.
 func whoGotWhat(got map[string][]string) []string {

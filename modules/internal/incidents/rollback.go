@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
@@ -41,7 +42,7 @@ func (w *Watch) beginRollback(ctx context.Context, t module.Target, earlier *rec
 	u := &update{Ahead: t.Cluster().Nodes}
 	if earlier != nil {
 		w.read(ctx, t, earlier.Mark)
-		judged, _ := earlier.judge(incident.Find(earlier.Mark, w.reading, incident.Run{Upgrading: true}), nil, false)
+		judged, _ := earlier.judge(incident.Find(earlier.Mark, w.reading, incident.Run{Upgrading: true}), checks.Policy{}, false)
 		u.Open, u.Ahead = judged.Open, slices.Sorted(maps.Keys(w.reading.Updated(earlier.Mark)))
 		for _, i := range u.Open {
 			if len(i.Packages) > 0 {
@@ -84,7 +85,7 @@ func (w *Watch) endRollback(ctx context.Context, t module.Target) error {
 		return remove(ctx, t)
 	}
 	for _, i := range left {
-		t.Warn("", "the incident "+i.Name+" stays open, since not all nodes went back: "+i.Event())
+		t.Warn("", "the incident "+i.Problem().Name()+" stays open, since not all nodes went back: "+i.Event())
 	}
 	w.record = &record{Format: format, Run: t.Run(), Mark: w.reading.Mark(), Open: left}
 	return w.store(ctx, t)
@@ -108,5 +109,5 @@ func (w *Watch) Remaining(ctx context.Context, t module.Target) error {
 	if r == nil {
 		return err
 	}
-	return refusal(r.Open, nil, nil, w.accept, fixRollback)
+	return refusal(r.Open, nil, nil, fixRollback)
 }

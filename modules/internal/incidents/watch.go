@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/watch"
@@ -50,8 +51,8 @@ type Watch struct {
 var _ watch.Watch = (*Watch)(nil)
 
 // New takes the names of the incidents to accept, and the nodes that may be down.
-func New(accept, tolerated []string) *Watch {
-	return &Watch{accept: accept, tolerated: tolerated, busy: make(chan struct{}, 1)}
+func New(accepted, tolerated []string) *Watch {
+	return &Watch{accept: accepted, tolerated: tolerated, busy: make(chan struct{}, 1)}
 }
 
 func (w *Watch) lock() (unlock func()) {
@@ -82,7 +83,7 @@ func (w *Watch) Plan(ctx context.Context, t module.Target) error {
 		return w.refuse(t, open)
 	}
 	for _, i := range w.record.Open {
-		t.Warn("", "no further node gets the update unless the incident "+i.Name+" is accepted: "+i.String())
+		t.Warn("", "no further node gets the update unless the incident "+i.Problem().Name()+" is accepted: "+i.String())
 	}
 	for _, i := range w.doubts {
 		t.Warn("", "no further node gets the update while this lasts: "+i.Event())
@@ -249,12 +250,12 @@ func (w *Watch) lookElsewhere(ctx context.Context, t module.Target) {
 func (w *Watch) judge(t module.Target, lasted bool) {
 	found := incident.Find(w.record.Mark, w.reading, incident.Run{Upgrading: true, Out: w.out(t)})
 	found = slices.Concat(w.withoutUpdates(found), lists.Filter(w.doubts, w.reading.LeavesOpen), w.elsewhere)
-	next, doubts := w.record.judge(found, w.accept, lasted)
+	policy := accept.PolicyOf(t).WithIncidents(w.accept)
+	next, doubts := w.record.judge(found, policy, lasted)
 	for _, name := range next.Accepted[len(w.record.Accepted):] {
-		i := lists.First(slices.Concat(w.record.Open, found), func(i incident.Incident) bool { return i.Name == name })
-		t.Record(i.Node, module.Reading{
-			Gate: "incidents", Saw: i.Event(), Want: "no incident", Override: override([]string{name}).String(),
-		})
+		i := latest(name, found, w.record.Open)
+		why, _ := policy.Excuses(i.Problem())
+		t.Record(i.Node, accept.Excused(module.Reading{Gate: "incidents", Saw: i.Event(), Want: "no incident"}, i.Problem(), why))
 	}
 	if len(doubts) == 0 {
 		next.Mark = next.Mark.Follow(w.reading)
@@ -315,5 +316,5 @@ func (w *Watch) refuse(t module.Target, open []incident.Incident) error {
 		fix = fixBack + takeback.Command
 	}
 	mark := w.record.Mark
-	return refusal(open, w.reading.LeftDown(mark, open), w.reading.Updated(mark), w.accept, fix)
+	return refusal(open, w.reading.LeftDown(mark, open), w.reading.Updated(mark), fix)
 }

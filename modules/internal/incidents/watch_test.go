@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -45,7 +46,7 @@ func TestWhatARecordKeeps(t *testing.T) {
 		"a doubt":                 {found: list{agent}, doubts: list{agent}},
 		"doubts that have lasted": {found: list{agent, silent}, lasted: true, want: record{Open: list{agent}}, doubts: list{silent}},
 	} {
-		next, doubts := c.before.judge(c.found, c.accept, c.lasted)
+		next, doubts := c.before.judge(c.found, checks.Policy{}.WithIncidents(c.accept), c.lasted)
 		require.Equal(t, c.want, next, name)
 		require.Equal(t, c.doubts, doubts, name)
 	}

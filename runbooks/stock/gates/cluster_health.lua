@@ -1,9 +1,10 @@
 -- The cluster is healthy: quorum, links, HA, Ceph, storages, time and guests.
 --
 -- The script runs the checks of `pxrun status`, and logs each problem with its fix. It waits until the problems are gone.
+-- Accepted problems do not count.
 --
 -- @arg severity the lowest severity that closes the gate: critical, warning or info; default: warning
--- @arg ignore   checks to ignore, as the log names them, comma-separated; default: release, because versions differ during an upgrade
+-- @arg ignore   checks to ignore, comma-separated; default: release, because versions differ during an upgrade
 local words = require("pxrun.words")
 
 local rank = {info = 1, warning = 2, critical = 3}
@@ -13,8 +14,10 @@ if not least then error("severity must be critical, warning or info, got " .. ar
 local state, counting = cluster():snapshot(), {}
 for _, finding in ipairs(state.findings) do
   local where = finding.node ~= "" and finding.node .. ": " or ""
-  log(string.format("%s: %s%s (%s)%s", finding.severity, where, finding.saw, finding.check, finding.remedy ~= "" and ": " .. finding.remedy or ""))
-  if rank[finding.severity] >= least and not ignore[finding.check] then counting[#counting + 1] = where .. finding.saw end
+  local text = string.format("%s%s (%s)", where, finding.saw, finding.problem)
+  local note = finding.accepted ~= "" and finding.accepted or finding.remedy
+  log(finding.severity .. ": " .. text .. (note ~= "" and ": " .. note or ""))
+  if rank[finding.severity] >= least and finding.accepted == "" and not ignore[finding.check] then counting[#counting + 1] = text end
 end
 
 local online = 0

@@ -1,12 +1,29 @@
 -- The ZFS pools of the host are online, without errors, and have free space.
 --
 -- The script waits while a pool is being resilvered. A host without any pool passes, unless `pools` names one.
+-- On a node of a cluster, a pool passes if all its problems are accepted.
 --
 -- @arg pools    pools that must be there, comma-separated
 -- @arg max_used how full a pool may be, in percent; default: 85
 local words = require("pxrun.words")
 
 local limit = words.number("max_used", 85)
+
+-- Gives the names of a pool's problems that are not accepted, and a reason if all of them are accepted.
+local function acceptance(pool, too_full)
+  local read, state = pcall(function() return cluster():snapshot() end) -- a host may be in no cluster
+  local name, open, reason, full_named = "zfs:" .. self.name .. ":" .. pool, {}, nil, false
+  for _, finding in ipairs(read and state.findings or {}) do
+    local rest = finding.problem:sub(1, #name) == name and finding.problem:sub(#name + 1)
+    local full = rest and rest:find("^:full") ~= nil
+    if rest and (rest == "" or rest:find("^[:+]")) and (too_full or not full) then
+      full_named = full_named or full
+      if finding.accepted == "" then open[#open + 1] = finding.problem else reason = finding.problem .. " is " .. finding.accepted end
+    end
+  end
+  return open, #open == 0 and too_full == full_named and reason
+end
+
 local missing, wrong, waiting, fine = words.set(args.pools), {}, {}, {}
 for line in self:run({"zpool", "list", "-Hpo", "name,health,capacity"}, {changes = false}).stdout:gmatch("[^\n]+") do
   local pool, health, used = line:match("^(%S+)\t(%S+)\t(%S+)$") -- a pool that cannot be opened has "-" for what is used
@@ -25,7 +42,12 @@ for line in self:run({"zpool", "list", "-Hpo", "name,health,capacity"}, {changes
   if errors ~= "No known data errors" then problems[#problems + 1] = "has damaged data: " .. errors end
   if (tonumber(used) or 0) > limit then problems[#problems + 1] = "is " .. used .. " % full" end
   local resilvering = status:find("resilver[^\n]* in progress") -- after zpool attach, the pool is ONLINE meanwhile
-  if resilvering and #problems == 0 then
+  local open, accepted = {}, nil
+  if resilvering or #problems > 0 then open, accepted = acceptance(pool, (tonumber(used) or 0) > limit) end
+  if #problems > 0 and #open > 0 then problems[#problems] = problems[#problems] .. " (" .. table.concat(open, ", ") .. ")" end
+  if accepted then
+    fine[#fine + 1] = accepted
+  elseif resilvering and #problems == 0 then
     waiting[#waiting + 1] = pool .. " is being resilvered"
   elseif #problems == 0 then
     fine[#fine + 1] = pool .. " is online and " .. used .. " % full"

@@ -65,7 +65,7 @@ func (d runData) Concerns() []pve.Finding {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(d.Reading.Report.Findings), func(f pve.Finding) bool {
-		return f.Severity == pve.Info || (f.Severity == pve.Warning && f.Run == d.ID)
+		return !f.Counts() || (f.Severity == pve.Warning && f.Run == d.ID)
 	})
 }
 

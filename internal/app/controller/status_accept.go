@@ -1,0 +1,26 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/health"
+)
+
+// policy is what the site and the command accept for a cluster now.
+func (m *Monitor) policy(s *monitoredSite, cluster string) checks.Policy {
+	all := slices.Concat(s.doc.Acceptances, checks.FromFlags(s.Request.Accept))
+	return checks.PolicyOf(checks.InForce(all, m.c.Now()), cluster)
+}
+
+// staleAcceptances are those that apply to a cluster, judged by the latest report of each cluster of the site.
+func (m *Monitor) staleAcceptances(s *monitoredSite, cluster string) []health.StaleAcceptance {
+	var reports []health.Report
+	for _, kept := range s.reports.Range {
+		report, _ := kept.(health.Report)
+		reports = append(reports, report)
+	}
+	own := lists.Filter(s.doc.Acceptances, func(a checks.Acceptance) bool { return a.Cluster == "" || a.Cluster == cluster })
+	return health.StaleAcceptances(own, clusterNames(s.doc.Site), reports, m.c.Now())
+}
