@@ -90,6 +90,9 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 	if err := s.c.View.Suspend(func() error { return s.c.check(problems) }); err != nil {
 		return nil, err
 	}
+	if err := s.refuseOlderUpgrade(plan); err != nil {
+		return nil, err
+	}
 	if !sitecode.Forbidden(ctx) { // status must not show the findings of a branch under review
 		s.remember(plan, plan.Findings)
 	}

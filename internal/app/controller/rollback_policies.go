@@ -2,12 +2,14 @@ package controller
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
@@ -19,6 +21,10 @@ func (s *session) inheritPolicies(ctx context.Context) error {
 		return nil
 	}
 	upgrade := s.findUpgrade(ctx)
+	s.upgrade = upgrade
+	if upgrade == nil || upgrade.Runbook != takeback.Upgrade { // the arguments of another runbook may mean something else
+		return nil
+	}
 	own := lists.Map(s.req.Arguments, assignedName)
 	inherited := lists.Filter(upgrade.Arguments, func(argument string) bool {
 		name := assignedName(argument)
@@ -41,33 +47,53 @@ func (s *session) inheritPolicies(ctx context.Context) error {
 	return nil
 }
 
-// findUpgrade returns the run that the argument run names, or else the last one that has installed something on the
-// cluster. It is empty if there is no record of it, or if it ran a runbook whose arguments may mean something else.
-func (s *session) findUpgrade(ctx context.Context) journal.Meta {
-	store, err := s.c.Store()
-	if err != nil {
-		return journal.Meta{}
-	}
-	word := ""
+// namedUpgrade is the rollback's argument run.
+func (s *session) namedUpgrade() (word string) {
 	for _, argument := range s.req.Arguments {
 		if assignedName(argument) == "run" {
 			_, word, _ = strings.Cut(argument, "=")
 		}
 	}
+	return word
+}
+
+// findUpgrade returns the named run, or else the last one that has installed something on the cluster; nil if there is
+// no record of it.
+func (s *session) findUpgrade(ctx context.Context) (record *journal.Record) {
+	store, err := s.c.Store()
+	if err != nil {
+		return nil
+	}
+	wanted := matching(s.namedUpgrade())
 	nodes := s.nodes()
 	nodes.Hosts = s.book.Cluster.Nodes
-	_ = s.pull(ctx, nodes, matching(word)) // a rollback must work without the records
-	files, _ := Absolute(s.req.Paths())    // the site was just read from them
-	found, ok := store.Latest(func(m journal.Meta) bool {
+	_ = s.pull(ctx, nodes, wanted)      // a rollback must work without the records
+	files, _ := Absolute(s.req.Paths()) // the site was just read from them
+	_, found := store.Latest(func(m journal.Meta) bool {
 		ofSite := m.Lab == s.req.Lab && siteRoot(m.Files) == siteRoot(files)
-		if !ofSite || m.Cluster != s.book.Cluster.Name || !matching(word)(m.ID) {
+		if !ofSite || m.Cluster != s.book.Cluster.Name || !wanted(m.ID) {
 			return false
 		}
-		record, err := store.Load(m.ID)
+		record, err = store.Load(m.ID)
 		return err == nil && m.Command == "apply" && len(record.History.Rollback.Installs) > 0
 	})
-	if !ok || found.Runbook != takeback.Upgrade {
-		return journal.Meta{}
+	if !found {
+		return nil
 	}
-	return found
+	return record
+}
+
+// refuseOlderUpgrade stops a rollback if the last upgrade has reached only nodes that are off. The other nodes would
+// take the upgrade before it for the last one.
+func (s *session) refuseOlderUpgrade(plan *engine.Plan) error {
+	if s.upgrade == nil || s.namedUpgrade() != "" {
+		return nil
+	}
+	for host := range s.upgrade.History.Rollback.Installs {
+		if !slices.ContainsFunc(plan.Offline, func(n offline.Skipped) bool { return n.Node == host }) {
+			return nil
+		}
+	}
+	return Fail(engine.ExitRefused, fmt.Errorf("the last upgrade, run %s, changed only nodes that are off.\n"+
+		"Switch them on, or name an earlier upgrade to roll back with --arg run=ID. See: pxrun runs", s.upgrade.ID))
 }

@@ -60,6 +60,9 @@ type session struct {
 	past         *event.History   // nil unless the run is resumed
 	plannedAt    time.Time        // as the script's preview saw it
 	shown        *shownChanges    // nil unless the script has had a preview
+
+	// upgrade is the run that a rollback rolls back; nil if that is not known.
+	upgrade *journal.Record
 }
 
 // connect prepares the connections of the run.
