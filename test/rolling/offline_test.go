@@ -125,6 +125,7 @@ func TestScenarioOfflineNodeAndCeph(t *testing.T) {
 		c := w.controller()
 		w.switchOff("pve1")
 		require.Contains(t, c.onSite(6, "plan maintenance --arg node=pve2"), "Ceph", "one of three monitors is off")
+		c.onSite(done, "apply --auto-approve --limit pve4 "+quickUpgrade) // it has no Ceph daemon
 		w.switchOn("pve1")
 		w.switchOff("pve5")
 		require.Contains(t, c.onSite(done, "schedule run night --auto-approve"), "pve5 is off and skipped")
@@ -138,5 +139,17 @@ func TestScenarioOfflineDoesNotCoverLostQuorumOrSSH(t *testing.T) {
 		require.NotContains(t, w.controller().onSite(6, "plan "+quickUpgrade), "is off and skipped")
 		w.switchOff("pve1")
 		require.Contains(t, w.controller().onSite(6, "plan "+quickUpgrade), "quorum")
+	})
+}
+
+func TestScenarioOfflineNodeDuringMaintenance(t *testing.T) {
+	s := sleepy(5, "pve2")
+	s.guests = three().guests
+	inWorkshop(t, s, func(t *testing.T, w workshop) {
+		w.switchOff("pve2")
+		ended := w.handOver("")
+		w.c.expect(done, "approve", "last")
+		require.Regexp(t, `(?s)^exit 0.*pve2 is off and skipped`, <-ended)
+		w.requireBack()
 	})
 }
