@@ -182,11 +182,11 @@ func runModulesShow(ctx context.Context, a *app, o siteOptions, name string) err
 	hidden := func(f *schema.Field) bool {
 		return a.global.verbose == 0 && sources[name] == "" && checks.IsOldArgument(name, f.Name)
 	}
-	describe(&b, "Arguments", slices.DeleteFunc(fieldsOf(m.Args()), hidden))
+	describe(&b, "Arguments", slices.DeleteFunc(allFields(m.Args()), hidden))
 	if slices.ContainsFunc(m.Args().Fields(), hidden) {
 		b.WriteString("\n" + oldArgumentsHint + "\n")
 	}
-	describe(&b, "Outputs", fieldsOf(m.Outputs()))
+	describe(&b, "Outputs", allFields(m.Outputs()))
 	_, err = fmt.Fprint(a.Out, a.look().Reflow(b.String()))
 	return err
 }
@@ -202,7 +202,7 @@ func writeModuleSchema(a *app, m module.Module, source string) error {
 	}{describeModule(m, source), text})
 }
 
-func fieldsOf(body *schema.Body) []*schema.Field { return slices.Concat(body.Fields(), body.Blocks()) }
+func allFields(body *schema.Body) []*schema.Field { return slices.Concat(body.Fields(), body.Blocks()) }
 
 // describe lists the attributes and blocks of a schema.
 func describe(b *strings.Builder, title string, fields []*schema.Field) {
@@ -218,7 +218,7 @@ func describeFields(b *strings.Builder, indent string, fields []*schema.Field) {
 	for _, f := range fields {
 		fmt.Fprintf(b, "%s%s  (%s)\n%s    %s\n", indent, f.Written(), strings.Join(notes(f), ", "), indent, f.Doc)
 		if f.Body != nil {
-			describeFields(b, indent+"    ", fieldsOf(f.Body))
+			describeFields(b, indent+"    ", allFields(f.Body))
 		}
 	}
 }
