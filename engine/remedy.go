@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 )
@@ -47,19 +48,26 @@ func (l *acceptedLog) list() []module.Reading {
 
 // warnOfUnmatched reports each --accept of this command that has covered nothing. Its subject may be misspelt.
 func (e *Engine) warnOfUnmatched(ctx context.Context) {
-	in := e.cfg.Invocation
-	for _, name := range in.Accept {
-		if _, matched := e.accepted.matched.Load(name); !matched && !slices.Contains(in.Recorded, name) {
-			e.tell(ctx, "", "", event.Warning{Text: "--accept " + name + " matched no problem; pxrun status shows the names"})
-		}
+	for _, name := range e.invocation().Unmatched {
+		e.tell(ctx, "", "", event.Warning{Text: "--accept " + name + " matched no problem; pxrun status shows the names"})
 	}
+}
+
+// invocation is that of the configuration, with the names that have matched nothing so far.
+func (e *Engine) invocation() remedy.Invocation {
+	in := e.cfg.Invocation
+	in.Unmatched = lists.Filter(in.Accept, func(name string) bool {
+		_, matched := e.accepted.matched.Load(name)
+		return !matched && !slices.Contains(in.Recorded, name)
+	})
+	return in
 }
 
 // addRemedy completes a plan with its accepted problems and its remedy.
 func (e *Engine) addRemedy(p *Plan) {
 	refused, failures := p.obstacles()
 	p.Accepted = e.accepted.list()
-	p.Remedy = remedy.Merge(refused, failures, e.cfg.Invocation)
+	p.Remedy = remedy.Merge(refused, failures, e.invocation())
 }
 
 // obstacles are the refusals and errors that block a plan, without those that follow from another.
@@ -111,7 +119,7 @@ func (e *Engine) remedyOfRun(s event.Summary, status event.Status, err error) *r
 			}
 		}
 	}
-	in := e.cfg.Invocation
+	in := e.invocation()
 	in.Again = ""
 	return remedy.Merge(slices.Concat(s.Refused, refusals(err)), failures, in)
 }

@@ -51,8 +51,9 @@ func TestOneRemedyCoversAllTasksOfAPlan(t *testing.T) {
 }
 
 func TestTheRemedyOfARunResumesIt(t *testing.T) {
-	s, _ := runWithDeadLinks(t, "links:*")
-	require.Equal(t, "resume --accept 'links:*' --accept time:a", s.Remedy.Command)
+	s, _ := runWithDeadLinks(t, "links:*", "time:x")
+	require.Equal(t, "resume --accept 'links:*' --accept time:x --accept time:a", s.Remedy.Command)
+	require.NotContains(t, s.Remedy.Site, "time:x")
 	require.Empty(t, s.Remedy.Obstacles)
 }
 

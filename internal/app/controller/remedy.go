@@ -23,7 +23,7 @@ func (s *session) acceptances() []checks.Acceptance {
 
 // describeInvocation is what the engine needs to word a remedy.
 func (s *session) describeInvocation(command string) remedy.Invocation {
-	in := remedy.Invocation{Accept: s.req.Accept, Today: s.c.Now()}
+	in := remedy.Invocation{Accept: s.req.Accept, Today: s.c.Now(), Script: s.script != nil}
 	if s.past != nil {
 		in.Recorded = s.run.Meta().Accept
 	}

@@ -3,9 +3,13 @@ package controller
 import (
 	"encoding/json"
 	"testing"
+	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/require"
 )
 
@@ -20,4 +24,19 @@ func TestStoredAcceptedNames(t *testing.T) {
 	require.NoError(t, json.Unmarshal(stored, &saved))
 	require.Equal(t, m.Accept, saved.Request(Request{}).Accept)
 	require.Equal(t, "Planned with: --accept links:pve2:1 --accept 'zfs:*'\n", saved.describe())
+}
+
+func TestAnAcceptanceLastsForTheRunThatBeganWithIt(t *testing.T) {
+	began := time.Date(2027, 2, 1, 23, 0, 0, 0, time.Local)
+	store := &journal.Store{Dir: t.TempDir(), Now: func() time.Time { return began }}
+	run, err := store.Create(journal.Meta{Command: "apply"})
+	require.NoError(t, err)
+	s := session{
+		c: &Controller{Now: func() time.Time { return began.Add(2 * time.Hour) }}, run: run, past: &event.History{},
+		doc: &runbooks.Document{Acceptances: []checks.Acceptance{{Name: "time:pve1", Until: "2027-02-01"}}},
+	}
+	require.Empty(t, s.acceptances())
+	s.past.Changes = 1
+	require.Len(t, s.acceptances(), 1)
+	require.NoError(t, run.Close())
 }

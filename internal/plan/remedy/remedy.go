@@ -47,6 +47,9 @@ func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy 
 	var choices []module.Choice
 	for _, refusal := range refused {
 		preferred := Preferred(refusal)
+		if in.Script {
+			preferred = nil
+		}
 		names := NamesToAccept(refusal)
 		choices = append(choices, preferred...)
 		r.Accept = lists.AppendNew(r.Accept, names...)

@@ -77,3 +77,9 @@ func TestSiteTextGoesWhereItTakesEffect(t *testing.T) {
 		require.Regexp(t, want, remedy.Merge(module.Refusals{offering("shutdown", "policy=shutdown")}, nil, in).Site)
 	}
 }
+
+func TestAScriptGetsNoArgumentsOfTheRunbooksThatItCalls(t *testing.T) {
+	r := remedy.Merge(module.Refusals{offering("shutdown", "policy=shutdown"), named("time:pve1")}, nil, remedy.Invocation{Script: true})
+	require.Equal(t, "--accept time:pve1", r.Flags)
+	require.Len(t, r.Obstacles, 1)
+}

@@ -24,6 +24,10 @@ type Invocation struct {
 	Again, Resume string
 	// Accept and Arguments are the values of --accept and --arg. Recorded are the names that a resumed run had already.
 	Accept, Arguments, Recorded []string
+	// Unmatched are the names in Accept that have covered no problem. The text for the site leaves them out.
+	Unmatched []string
+	// Script says that the runbook is a script. No flag reaches the arguments of the runbooks that it calls.
+	Script bool
 	// Cluster is empty if the site has only one.
 	Runbook, Cluster string
 	// BuiltIn says that the runbook takes a defaults block, and HasDefaults that the site has that block.
@@ -59,7 +63,8 @@ func (in Invocation) write(r *Remedy, needed arguments) {
 	} else if in.Resume != "" {
 		r.Command = in.Resume + " " + r.Flags
 	}
-	blocks := lists.Map(r.Accept, in.acceptBlock)
+	isUsed := func(name string) bool { return !slices.Contains(in.Unmatched, name) }
+	blocks := lists.Map(lists.Filter(r.Accept, isUsed), in.acceptBlock)
 	if len(overrides) > 0 {
 		blocks = append(blocks, in.argumentsText(overrides))
 	}
