@@ -13,6 +13,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/finding"
@@ -26,7 +27,6 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
-	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/incidents"
 )
 
@@ -143,7 +143,7 @@ func planRestart(ctx context.Context, t module.Target, a restartArgs) ([]module.
 		return nil, errNoCluster
 	}
 	seen := wait.All(t.Cluster().Nodes, 64, func(host string) glance { return a.glance(ctx, t, host) })
-	policy := gates.PolicyOf(t, checks.Overrides{Tolerate: a.Tolerate})
+	policy := accept.PolicyOf(t).With(checks.Overrides{Tolerate: a.Tolerate})
 	seen = slices.DeleteFunc(seen, func(g glance) bool { return g.err != nil && policy.Allows(pve.OfflineProblem(g.host)) })
 	unread := !a.Optional && slices.ContainsFunc(seen, func(g glance) bool { return g.err != nil })
 	unsure := slices.ContainsFunc(seen, func(g glance) bool { return g.unsure })

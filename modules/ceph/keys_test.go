@@ -5,13 +5,13 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	labceph "github.com/pxrun/pxrun/lab/ceph"
 	"github.com/pxrun/pxrun/modules/cluster"
-	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/stretchr/testify/require"
 )
 
@@ -61,7 +61,7 @@ func TestOldKeysAreAcceptedAndRotatedOnRequest(t *testing.T) {
 		require.Empty(t, raised(), "the leader was not restarted")
 		tgt.Must("pve1", restart)
 		require.Len(t, raised(), 6)
-		policy := gates.PolicyOf(tgt, checks.Overrides{CephAccept: []string{ceph.LegacyKeys}})
+		policy := accept.PolicyOf(tgt).With(checks.Overrides{CephAccept: []string{"legacy_keys"}})
 		for _, check := range raised() {
 			require.True(t, policy.Allows(ceph.Problem(check, "")), check)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -82,7 +83,7 @@ func (p *pointUpdate) survey(ctx context.Context, t module.Target) error {
 	p.upgrade = &upgrade{
 		world: w, gate: restartGate, admin: w.actor(), hostOf: map[string]string{},
 		args:   upgradeArgs{Within: max(p.Within, time.Minute)},
-		policy: gates.PolicyOf(t, checks.Overrides{CephAccept: p.Accept}),
+		policy: accept.PolicyOf(t).With(checks.Overrides{CephAccept: p.Accept}),
 		watch:  incidents.New(p.Incidents, p.Tolerate), replaced: p.stillOld,
 	}
 	if !w.answers(restartGate) {

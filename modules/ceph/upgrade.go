@@ -76,7 +76,7 @@ func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs, plan fu
 		return nil, err
 	}
 	u := &upgrade{world: w, args: args, step: step, gate: "upgrade Ceph to " + args.To, admin: w.firstMonitorHost(), hostOf: map[string]string{}}
-	u.policy = gates.PolicyOf(t, checks.Overrides{CephAccept: args.Accept})
+	u.policy = accept.PolicyOf(t).With(checks.Overrides{CephAccept: args.Accept})
 	w.coming = "" // the changes follow from what runs now; see blocked
 	if !u.reachable(t) {
 		return w.done(t, nil)

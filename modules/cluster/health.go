@@ -15,7 +15,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/inventory"
@@ -190,8 +189,7 @@ func (a healthArgs) look(ctx context.Context, t module.Target) error {
 }
 
 func (a healthArgs) policy(t module.Target) checks.Policy {
-	raised := lists.Filter(ceph.LegacyKeyChecks, func(check string) bool { return ceph.Accepts(a.Accept, check) })
-	return accept.PolicyOf(t).With(checks.Overrides{Ignore: a.Ignore, TolerateAll: a.Tolerate, CephAccept: slices.Concat(a.Accept, raised)})
+	return accept.PolicyOf(t).With(checks.Overrides{Ignore: a.Ignore, TolerateAll: a.Tolerate, CephAccept: a.Accept})
 }
 
 // recordExcused keeps the problems visible that do not count.

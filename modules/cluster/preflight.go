@@ -41,6 +41,8 @@ type preflightArgs struct {
 	Backups       time.Duration `hcl:"backups_within,optional" default:"0s" min:"0s" doc:"Maximum age of a guest's newest backup, for a running cluster; 0 disables the check." example:"\"26h\""`
 	MaxTimeOffset time.Duration `hcl:"max_time_offset,optional" default:"1s" min:"0s" doc:"How far the clocks of two nodes may be apart."`
 
+	Repairs inventory.NodeRefs `hcl:"maintenance_of,optional" doc:"Nodes that are about to be repaired. Their lost corosync links, disks, storage paths and bond ports do not refuse the run." example:"[cluster.lab.pve2]"`
+
 	OldKernels bool `hcl:"remove_old_kernels,optional" doc:"Leave the space at /boot to a later upgrade, which removes old kernels and then checks it."`
 }
 
@@ -176,7 +178,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	}
 	found = append(found, compareClocks(clocks, args.MaxTimeOffset)...)
 	if args.For == "running" {
-		found = append(found, site.ready(ctx, t, args)...)
+		found = slices.Concat(found, site.ready(ctx, t, args), site.stoppedServices(args.Repairs))
 	}
 	if args.For == "forming" {
 		network, err := measure(ctx, t, site.questions(), args)
@@ -237,6 +239,9 @@ func installing(ctx context.Context, t module.Target, found []problem) module.Re
 func judge(t module.Target, args preflightArgs, found []problem) error {
 	var refusals module.Refusals
 	policy := accept.PolicyOf(t).With(checks.Overrides{Ignore: args.Ignore})
+	for _, node := range args.Repairs {
+		policy = policy.ForRepairOf(node)
+	}
 	for _, p := range distinct(found) {
 		named := p.named()
 		why, excused := policy.Excuses(named)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/boot"
@@ -32,7 +33,7 @@ func (bootReadyArgs) Traits() traits.Traits {
 }
 
 func (a bootReadyArgs) rules(t module.Target) gates.BootRules {
-	return gates.BootRules{Policy: gates.PolicyOf(t, checks.Overrides{Decided: a.Decided}), Repair: a.Repair}
+	return gates.BootRules{Policy: accept.PolicyOf(t).With(checks.Overrides{Decided: a.Decided}), Repair: a.Repair}
 }
 
 func bootReady() module.Module {

@@ -100,7 +100,7 @@ func (a checkArgs) unmatched(nodes []surveyedNode) []string {
 // refuseBootFinding uses the name under which boot_ready and reboot know the finding.
 func (a checkArgs) refuseBootFinding(t module.Target, f major.Finding, r *module.Refusal) module.Refusals {
 	problem := gates.BootProblem(r.Host, f)
-	if why, excused := gates.PolicyOf(t, checks.Overrides{Decided: a.Decided}).Excuses(problem); excused {
+	if why, excused := accept.PolicyOf(t).With(checks.Overrides{Decided: a.Decided}).Excuses(problem); excused {
 		t.Record(r.Host, accept.Excused(module.Reading{Gate: f.Name, Saw: f.Text}, problem, why))
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
@@ -88,7 +89,7 @@ func whileDrained(refusals module.Refusals) error { return &blockwatch.DrainedEr
 
 // gatePolicy is what the gates of a task let pass.
 func gatePolicy(t module.Target, tolerate, cephAccept, ignore []string) checks.Policy {
-	return gates.PolicyOf(t, checks.Overrides{Tolerate: tolerate, CephAccept: cephAccept, Ignore: ignore})
+	return accept.PolicyOf(t).With(checks.Overrides{Tolerate: tolerate, CephAccept: cephAccept, Ignore: ignore})
 }
 
 func (a drainArgs) gatePolicy(t module.Target) checks.Policy {

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/offline"
@@ -152,7 +153,7 @@ func examine(ctx context.Context, t module.Target, host string, args nodeHealthy
 }
 
 func (a nodeHealthyArgs) policy(t module.Target) checks.Policy {
-	return gates.PolicyOf(t, checks.Overrides{Tolerate: a.Tolerate, AllowFailed: a.Failed, Ignore: a.Ignore})
+	return accept.PolicyOf(t).With(checks.Overrides{Tolerate: a.Tolerate, AllowFailed: a.Failed, Ignore: a.Ignore})
 }
 
 // outcomeProblem is a node that does not run what its upgrade was for.

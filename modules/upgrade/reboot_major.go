@@ -5,11 +5,11 @@ import (
 	"fmt"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
-	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -20,7 +20,7 @@ const rebootMajor = "major_upgrade"
 func decideReboot(ctx context.Context, t module.Target, s start, args rebootArgs) (decision, error) {
 	host := t.Host().Name
 	s.node = host
-	s, excused := s.under(gates.PolicyOf(t, checks.Overrides{Decided: args.Decided}))
+	s, excused := s.under(accept.PolicyOf(t).With(checks.Overrides{Decided: args.Decided}))
 	if excused != nil {
 		t.Record(host, *excused)
 	}

@@ -34,6 +34,7 @@ runbook "maintenance" {
   task "preflight" "cluster" {
     for            = "running"
     ignore         = arg.ignore_preflight
+    maintenance_of = [arg.node]
     backups_within = arg.backups_within
     max_nodes      = arg.max_nodes
   }

@@ -65,11 +65,19 @@ func isAbsence(node string, p Problem) bool {
 	return slices.ContainsFunc(p.Causes, func(cause Problem) bool { return isAbsence(node, cause) })
 }
 
+// legacyKeyChecks are the health checks that the word legacy_keys stands for.
+var legacyKeyChecks = []string{
+	"AUTH_INSECURE_SERVICE_KEY_TYPE", "AUTH_INSECURE_SERVICE_TICKETS", "AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE",
+	"AUTH_INSECURE_CLIENT_KEY_TYPE", "AUTH_INSECURE_KEYS_ALLOWED", "AUTH_INSECURE_KEYS_CREATABLE",
+}
+
 func isCephCheck(name string, p Problem) bool {
 	check, _, hasSubject := strings.Cut(p.Subject, ":")
 	switch {
 	case p.Legacy == NoLegacy:
 		return false
+	case name == "legacy_keys":
+		return p.Check == "ceph" && slices.Contains(legacyKeyChecks, check)
 	case p.Check != "ceph_flags":
 		return (p.Check == "ceph" || p.Check == "ceph_unavailable") && check == name
 	case hasSubject:

@@ -6,9 +6,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
-// LegacyKeys is the word in ceph_accept that accepts all of LegacyKeyChecks.
-const LegacyKeys = "legacy_keys"
-
 // KeyTool is Proxmox's program that moves keys to the new cipher.
 const KeyTool = "/usr/share/pve-manager/migrations/pve-cephx-rotate-service-keys"
 
@@ -21,19 +18,6 @@ var (
 	// LegacyKeyChecks are all of them. The last one expires a few hours after the rotation.
 	LegacyKeyChecks = slices.Concat(ServiceKeyChecks, ClientKeyChecks, []string{"AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE"})
 )
-
-// AcceptWord is the word to suggest for ceph_accept, so that a health check passes.
-func AcceptWord(check string) string {
-	if slices.Contains(LegacyKeyChecks, check) {
-		return LegacyKeys
-	}
-	return check
-}
-
-// Accepts reports whether a ceph_accept list covers a health check.
-func Accepts(accept []string, check string) bool {
-	return slices.Contains(accept, check) || slices.Contains(accept, LegacyKeys) && slices.Contains(LegacyKeyChecks, check)
-}
 
 // Raised returns those of the checks that Ceph reports, muted or not.
 func (s *Status) Raised(checks []string) []string {

@@ -106,7 +106,7 @@ func JudgeBoot(t module.Target, host string, s boot.State, err error, decided ma
 	} else {
 		proofs = s.Restart(ahead)
 	}
-	v := BootRules{Policy: PolicyOf(t, checks.Overrides{Decided: decided})}.Judge(host, proofs, nil)
+	v := BootRules{Policy: accept.PolicyOf(t).With(checks.Overrides{Decided: decided})}.Judge(host, proofs, nil)
 	for _, text := range v.warnings {
 		t.Warn(host, text)
 	}

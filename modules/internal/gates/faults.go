@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
 
 // fault is one problem that closes a gate.
@@ -49,14 +48,6 @@ func (v Verdict) Stops() bool { return !v.OK && v.Reading.Override == "" }
 func (v Verdict) Refusal(host, gate string) *module.Refusal {
 	r := &module.Refusal{Host: host, Gate: gate, Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix}
 	return accept.Named(permit.With(r, v.Override), v.Fault)
-}
-
-// PolicyOf is the policy of a task that has the old override arguments.
-func PolicyOf(t module.Target, old checks.Overrides) checks.Policy {
-	if slices.Contains(old.CephAccept, ceph.LegacyKeys) {
-		old.CephAccept = slices.Concat(old.CephAccept, ceph.LegacyKeyChecks)
-	}
-	return accept.PolicyOf(t).With(old)
 }
 
 // Decide makes one verdict for each problem of a node's closed gates, and applies the policy to it.
