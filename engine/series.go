@@ -45,6 +45,7 @@ type Series struct {
 	done    []Step
 	dropped map[string]string
 	steps   []event.StepSummary
+	refused module.Refusals
 	plan    Plan
 	planned []module.Planned // in a preview: what would have been done by now
 }
@@ -201,6 +202,7 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.steps = append(s.steps, sum.Steps...)
+	s.refused = append(s.refused, sum.Refused...)
 	maps.Copy(s.dropped, r.dropped)
 	return result, err
 }
@@ -413,6 +415,9 @@ func (s *Series) End(ctx context.Context, failed error) (event.Summary, error) {
 				status = worse(status, h.status())
 			}
 		}
+	}
+	if isFailure(status) {
+		sum.Refused = append(sum.Refused, s.refused...)
 	}
 	sum.Remedy = s.e.remedyOfRun(sum, status, err)
 	told := s.e.end(ctx, event.RunDone{Status: status, Summary: sum, Reason: endReason(err), Duration: s.e.cfg.Clock.Now().Sub(s.began)})

@@ -34,6 +34,10 @@ func (s *session) describeInvocation(command string) remedy.Invocation {
 	in.BuiltIn, in.HasDefaults = s.doc.TakesDefaults(in.Runbook)
 	if s.book.Cluster != nil && len(s.doc.Site.Clusters) > 1 {
 		in.Cluster = s.book.Cluster.Name
+		in.Accept = lists.Filter(in.Accept, func(name string) bool { // one command may cover several clusters
+			host, known := s.doc.Site.Host(checks.NodeOf(name))
+			return !known || host.Cluster == in.Cluster
+		})
 	}
 	sch := s.originSchedule()
 	in.Schedule = sch.Name

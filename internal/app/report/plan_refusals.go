@@ -22,12 +22,14 @@ func mergeGuests(refusals []*module.Refusal) []*module.Refusal {
 		if merged[i] = group[0]; len(group) == 1 {
 			continue
 		}
-		var hosts, guests []string
+		var hosts, guests, names []string
 		for _, r := range group {
 			hosts, guests = appendNew(hosts, r.Host), append(guests, r.Guest)
+			names = appendNew(names, r.Problem)
 		}
 		one, common := *group[0], withoutGuest(group[0])
 		one.Host = ""
+		one.Problem = strings.Join(names, ", ")
 		one.Saw = Count(len(guests), "guest") + " on " + hostList(hosts, 3) + ": " + strings.Join(guests, ", ") + eachOf(common.Saw)
 		one.Override = forAllGuests(one.Override, group)
 		if one.Choices != nil {

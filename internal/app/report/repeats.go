@@ -31,7 +31,7 @@ func withoutGuest(r *module.Refusal) module.Refusal {
 	}
 	mark := func(text string) string { return wordOf(refusedGuestID(r)).ReplaceAllString(text, guestMark) }
 	return module.Refusal{
-		Gate: r.Gate, Saw: strings.TrimPrefix(r.Saw, r.Guest), Want: r.Want, Problem: r.Problem,
+		Gate: r.Gate, Saw: strings.TrimPrefix(r.Saw, r.Guest), Want: r.Want,
 		Look: mark(r.Look), Fix: mark(r.Fix), Override: mark(r.Override),
 	}
 }
