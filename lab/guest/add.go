@@ -40,7 +40,7 @@ func (a *actor) add(ctx context.Context, s Spec, storages map[string]*storage) e
 	if err := a.view.MkdirAll(path[:strings.LastIndexByte(path, '/')], 0o755); err != nil {
 		return fmt.Errorf("guest %d: %s: %s", s.ID, path, machine.Reason(err))
 	}
-	conf := s.config(storages)
+	conf := s.config(storages, h.macFor(s.ID))
 	if err := a.view.WriteFile(path, []byte(conf.String()), 0o640); err != nil {
 		return fmt.Errorf("guest %d: %s: %s", s.ID, path, machine.Reason(err))
 	}
@@ -68,6 +68,16 @@ func (a *actor) add(ctx context.Context, s Spec, storages map[string]*storage) e
 		return h.enter(i)
 	}
 	return nil
+}
+
+// macFor derives the address from the ID only for the first guest that has it.
+func (h *Host) macFor(id int) string {
+	h.w.mu.Lock()
+	defer h.w.mu.Unlock()
+	if _, reused := h.w.deaf[id]; reused { // add makes an entry for each guest
+		return h.newMAC()
+	}
+	return mac(id)
 }
 
 // addFiles makes the guest's volumes that are files or on ZFS. The others exist wherever a config names them.

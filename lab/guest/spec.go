@@ -80,7 +80,7 @@ func (s Spec) Validate() error {
 }
 
 // config makes the guest's config file.
-func (s Spec) config(storages map[string]*storage) *Config {
+func (s Spec) config(storages map[string]*storage, address string) *Config {
 	if s.Config != "" {
 		return ParseConfig(s.Config)
 	}
@@ -96,10 +96,10 @@ func (s Spec) config(storages map[string]*storage) *Config {
 	}
 	if k == ct {
 		c.Values["arch"], c.Values["ostype"], c.Values["unprivileged"] = "amd64", "debian", "1"
-		c.Values["net0"] = fmt.Sprintf("name=eth0,bridge=vmbr0,hwaddr=%s,ip=dhcp,type=veth", mac(s.ID))
+		c.Values["net0"] = fmt.Sprintf("name=eth0,bridge=vmbr0,hwaddr=%s,ip=dhcp,type=veth", address)
 	} else {
 		c.Values["ostype"], c.Values["scsihw"] = "l26", "virtio-scsi-single"
-		c.Values["net0"] = fmt.Sprintf("virtio=%s,bridge=vmbr0,firewall=1", mac(s.ID))
+		c.Values["net0"] = fmt.Sprintf("virtio=%s,bridge=vmbr0,firewall=1", address)
 	}
 	for key, on := range map[string]bool{"template": s.Template, "onboot": s.OnBoot} {
 		if on {

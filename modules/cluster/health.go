@@ -189,7 +189,12 @@ func (a healthArgs) look(ctx context.Context, t module.Target) error {
 }
 
 func (a healthArgs) policy(t module.Target) checks.Policy {
-	return accept.PolicyOf(t).With(checks.Overrides{Ignore: a.Ignore, TolerateAll: a.Tolerate, CephAccept: a.Accept})
+	return accept.PolicyOf(t).With(a.HealthOverrides())
+}
+
+// HealthOverrides also apply when the waves judge the cluster after its run.
+func (a healthArgs) HealthOverrides() checks.Overrides {
+	return checks.Overrides{Ignore: a.Ignore, TolerateAll: a.Tolerate, CephAccept: a.Accept}
 }
 
 // recordExcused keeps the problems visible that do not count.

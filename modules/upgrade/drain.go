@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestpolicy"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -70,14 +71,12 @@ func (*drainArgs) Traits() traits.Traits {
 	return traits.Traits{Topic: traits.Steps, Rank: 3, Effects: forecast.Drains}
 }
 
-var guestPolicies = []string{"migrate", "migrate_with_disks", "shutdown", "restart_container", "leave", "block"}
-
 // Validate checks policies, ids, gates and the reserve.
 func (a *drainArgs) Validate() error {
 	errs := []error{incidents.CheckNames(a.Incidents)}
 	check := func(path, policy string) {
-		if !slices.Contains(guestPolicies, policy) {
-			errs = append(errs, schema.At(path, fmt.Errorf("unknown policy %q: use one of %s", policy, strings.Join(guestPolicies, ", "))))
+		if !slices.Contains(guestpolicy.Names, policy) {
+			errs = append(errs, schema.At(path, fmt.Errorf("unknown policy %q: use one of %s", policy, strings.Join(guestpolicy.Names, ", "))))
 		}
 	}
 	for _, tag := range slices.Sorted(maps.Keys(a.Tags)) {
@@ -154,7 +153,8 @@ func drain(ownBootID, ownMachine func() string) module.Module {
 func (d drainer) situation(w *world, args drainArgs, node string, away []string) rolling.Situation {
 	reserve, _ := reserveOf(args.Reserve) // validated
 	return rolling.Situation{
-		Site: w.Site, Ballot: w.ballot(), Nodes: []rolling.Node{{Name: node}}, Away: away, Policies: args.policies(), Return: rolling.Return(args.BringHome),
+		Site: w.Site, Ballot: w.ballot(), Nodes: []rolling.Node{{Name: node}}, Away: away,
+		Policies: w.successors.withhold(args.policies()), Return: rolling.Return(args.BringHome),
 		Reserve: reserve, Overcommit: args.Overcommit, Speeds: w.speeds(args),
 		Scheduler: w.Scheduler, Space: w.Space, Drained: slices.Sorted(maps.Keys(w.ledgers)),
 		DeferStops: args.DeferStops && w.small(), QuorumLoss: args.QuorumLoss,
@@ -222,6 +222,9 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		return e.inPlace(ctx, t)
 	}
 	policy := args.gatePolicy(t)
+	if b == nil {
+		w.successors.warnOfWithheld(t, args)
+	}
 	s := d.situation(w, args, node, away)
 	w.addAbsences(&s, policy)
 	s.Done, s.Failed, s.Suspended = done, failed, old.suspendedIDs(w.Site)
@@ -244,7 +247,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	w.addDowngrades(t, s.Nodes)
 	w.readMachines(ctx, t, s.Nodes)
 	plans := rolling.Targets(s, node, away)
-	if refusals := refusalsOf(rolling.BlocksOf(plans)); len(refusals) > 0 {
+	if refusals := w.successors.refuse(rolling.BlocksOf(plans)); len(refusals) > 0 {
 		return nil, false, refusals
 	}
 	if refusals, err := w.tryRoutes(ctx, t, policy, args.routes(plans)); err != nil {

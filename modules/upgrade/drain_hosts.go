@@ -52,7 +52,10 @@ func (b blockArgs) settings(w *world, hosts []string) map[string]rolling.Setting
 	for _, host := range hosts {
 		a := b.of(host)
 		reserve, _ := reserveOf(a.Reserve) // validated
-		out[host] = rolling.Settings{Policies: a.policies(), Return: rolling.Return(a.BringHome), Reserve: reserve, Overcommit: a.Overcommit, Speeds: w.speeds(a)}
+		out[host] = rolling.Settings{
+			Policies: w.successors.withhold(a.policies()), Return: rolling.Return(a.BringHome),
+			Reserve: reserve, Overcommit: a.Overcommit, Speeds: w.speeds(a),
+		}
 	}
 	return out
 }

@@ -36,6 +36,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	}
 	clean := leftOver(r)
 	if r.Planning {
+		w.successors.warnOfWithheld(t, blockArgsOf(r.Hosts).fallback)
 		r.Done = slices.Concat(r.Done, clean) // they are given back before any other goes
 		for _, name := range clean {
 			w.inService(name)
@@ -86,7 +87,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if !provesAll {
 		blocks = standing(p, len(r.Away) > 0)
 	}
-	c.Refusals = refusalsOf(blocks)
+	c.Refusals = w.successors.refuse(blocks)
 	if provesAll {
 		taken, err := foreign(ctx, t, w, r)
 		if err != nil {

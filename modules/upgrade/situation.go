@@ -38,6 +38,8 @@ type world struct {
 	ledgers map[string]*ledger
 	// latest also has the last closed ledger of the other nodes.
 	latest map[string]*ledger
+
+	successors successors
 }
 
 // look reads the cluster. Nodes that are away are asked nothing; the actor is another than avoid if there is one. Everything is
@@ -84,6 +86,7 @@ func lookThrough(
 		}
 		w.Site, w.actor = site, name
 		w.takeNodes(nodes)
+		w.findSuccessors(t)
 		w.askIdleMachines(ctx, t)
 		w.ReadFiles(ctx, t.Conn)
 		w.recordCensus(t)

@@ -116,6 +116,9 @@ func TestTheRemedyOfEachHoldWorksWhenItIsTyped(t *testing.T) {
 		"staging is unwell": {
 			"", fault("pveproxy-down", "staging1"), "is not healthy", "staging1", "anyway", "staging1 east1",
 		},
+		"staging is unwell, and that is accepted": {
+			"", fault("pveproxy-down", "staging1"), `accept "services:staging1:pveproxy"`, "staging1", "without a fix", all,
+		},
 		"paused": {
 			"", func(c *controller) { c.must("schedule", "pause", "weekly.east") },
 			"east is paused by ann", "staging1 west1", "without it", "staging1 west1 last1",
@@ -153,7 +156,7 @@ func TestAnIncidentStopsTheRunOfAnotherCluster(t *testing.T) {
 		require.Contains(t, out, "staging1: the kernel had an oops")
 		out = ann.stops("resume", "--auto-approve")
 		require.Len(t, n.having("9.1.9"), 2, out)
-		ann.must(append([]string{"resume", "--auto-approve"}, n.after("override", out)...)...)
+		ann.must("resume", "--auto-approve", "--accept", regexp.MustCompile(`--accept (\S+)`).FindStringSubmatch(out)[1])
 		require.Equal(t, n.hosts, n.having("9.1.9"))
 	})
 }

@@ -49,6 +49,8 @@ type Config struct {
 	// Cluster is "" for the board of schedules without one, which the site's first host keeps.
 	Cluster string
 	Open    func(ctx context.Context, h inventory.Host) (transport.Conn, error)
+	// MayBeOff says which nodes are asked last. May be nil.
+	MayBeOff func(inventory.Host) bool
 	// Owner names this controller, and Now is its clock.
 	Owner string
 	Now   func() time.Time
@@ -72,6 +74,10 @@ func New(cfg Config) *Store {
 		st.place = "cluster"
 	} else {
 		st.hosts = st.hosts[:min(1, len(st.hosts))]
+	}
+	if cfg.MayBeOff != nil {
+		last := lists.Filter(st.hosts, cfg.MayBeOff)
+		st.hosts = append(slices.DeleteFunc(st.hosts, cfg.MayBeOff), last...)
 	}
 	return st
 }

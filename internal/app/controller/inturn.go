@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -21,7 +22,7 @@ import (
 type relay struct {
 	c        *Controller
 	net      Network
-	accept   []string
+	policies map[string]checks.Policy
 	flags    string // that find the site
 	names    []string
 	clusters map[string]soak.Cluster
@@ -59,10 +60,11 @@ func (c *Controller) newRelay(ctx context.Context, parts []*Part) (*relay, error
 	if err != nil {
 		return nil, err
 	}
-	y := &relay{c: c, net: net, accept: accept, flags: c.Hint(r), clusters: map[string]soak.Cluster{}}
+	y := &relay{c: c, net: net, policies: map[string]checks.Policy{}, flags: c.Hint(r), clusters: map[string]soak.Cluster{}}
 	for _, p := range parts {
 		name := p.Request.Cluster
 		y.names = append(y.names, name)
+		y.policies[name] = c.Accepts(doc, p.Request).WithIncidents(accept)
 		y.clusters[name] = soak.Of(doc.Site, name, "@apply", c.Board(doc, net, name), net.Open)
 		if p.runs() || p.Code() != engine.ExitDone {
 			y.pending = append(y.pending, name)
@@ -110,7 +112,7 @@ func (y *relay) against(ctx context.Context, name, next string) []string {
 		}
 	case len(open) > 0:
 		lines := slices.Concat([]string{schedule.IncidentsOf(name, open).Reason}, soak.Details(open),
-			[]string{"If the update is not the cause, repeat this command with: " + soak.Flag(open, y.accept)})
+			[]string{"If the update is not the cause, repeat this command with: " + soak.Flags(open)})
 		if incident.WayBack(open) {
 			lines = append(lines, "If it is, take it back: "+takeback.Command+" --cluster "+name+y.flags)
 		}
@@ -128,13 +130,13 @@ func (y *relay) incidents(ctx context.Context, name, next string) ([]incident.In
 		return nil, err
 	}
 	if name == next {
-		found := cluster.Since(ctx, record.Mark)
+		found := soak.Open(cluster.Since(ctx, record.Mark), y.policies[name])
 		return nil, cluster.Update(ctx, func(r *soak.Record) { r.Remember(found, true) })
 	}
 	if !slices.Contains(record.For, next) {
 		record = soak.Record{Accepted: record.Accepted}
 	}
-	ofSoak, stopped, err := cluster.Holding(ctx, record, cluster.Since(ctx, record.Mark), y.accept, true)
+	ofSoak, stopped, err := cluster.Holding(ctx, record, cluster.Since(ctx, record.Mark), y.policies[name], true)
 	return slices.Concat(ofSoak, stopped), err
 }
 

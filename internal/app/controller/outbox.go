@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
@@ -21,7 +22,9 @@ import (
 // Board is the store of a cluster's board. It uses network only when it is read. The caller closes it.
 func (c *Controller) Board(doc *runbooks.Document, network Network, cluster string) *board.Store {
 	open := func(ctx context.Context, h inventory.Host) (transport.Conn, error) { return network.Open(ctx, h) }
-	return board.New(board.Config{Site: doc.Site, Cluster: cluster, Open: open, Owner: c.Owner, Now: c.Now})
+	policy := c.Accepts(doc, Request{Cluster: cluster})
+	mayBeOff := func(h inventory.Host) bool { return policy.Allows(pve.OfflineProblem(h.Name)) }
+	return board.New(board.Config{Site: doc.Site, Cluster: cluster, Open: open, MayBeOff: mayBeOff, Owner: c.Owner, Now: c.Now})
 }
 
 // Outbox keeps and sends the messages about a cluster of a site; "" stands for hosts without one. To send, doc must be

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/plan/checkout"
@@ -52,6 +53,7 @@ type session struct {
 	urgent    bool            // see hurry
 	// messages is the bus's sink for the notify blocks; nil if there is none.
 	messages event.Sink
+	problems runProblems
 	warnings *warningLog     // nil unless it only plans
 	reads    *checkout.Reads // nil unless a plan is saved to a file, or applied from one
 
@@ -127,7 +129,8 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	} else if s.req.Schedule != "" {
 		sinks = append(sinks, s.cancellable())
 	}
-	sinks = append(sinks, c.View.Report(run))
+	s.problems = runProblems{runbook: s.book.Name, hidden: map[string]module.Reading{}}
+	sinks = append(sinks, c.View.Report(run), &s.problems)
 	if s.messages = s.notifier(run, past); s.messages != nil {
 		sinks = append(sinks, s.messages)
 	}
@@ -283,6 +286,7 @@ func (s *session) Close() error {
 		err = errors.Join(err, s.bus.Close())
 	}
 	if s.net != nil {
+		s.afterRun()
 		err = errors.Join(err, s.net.Close())
 	}
 	return err

@@ -183,7 +183,9 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	if len(s.doc.Notifies) > 0 || slices.ContainsFunc(s.doc.Schedules, func(sch runbooks.Schedule) bool { return sch.Drift }) {
 		lookout.Also = append(lookout.Also, m.c.Board(s.doc, s.net, cluster.Name).Peek())
 	}
+	ofGuests := askAboutGuests(&lookout, s.doc.GuestPolicies(cluster.Name))
 	snapshot, upkeep := m.readHealth(ctx, s, cluster, lookout.Along(s.net.Conn))
+	upkeep.Findings = append(upkeep.Findings, ofGuests(cluster.Nodes)...)
 	wanted := pve.WantedCluster(cluster, s.doc.Site)
 	report := health.Judge(snapshot, wanted)
 	status := ClusterStatus{Site: s.Name, Report: report}

@@ -1,8 +1,6 @@
 package controller
 
 import (
-	"slices"
-
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -10,8 +8,7 @@ import (
 
 // policy is what the site and the command accept for a cluster now.
 func (m *Monitor) policy(s *monitoredSite, cluster string) checks.Policy {
-	all := slices.Concat(s.doc.Acceptances, checks.FromFlags(s.Request.Accept))
-	return checks.PolicyOf(checks.InForce(all, m.c.Now()), cluster)
+	return m.c.Accepts(s.doc, Request{Cluster: cluster, Accept: s.Request.Accept})
 }
 
 // staleAcceptances are those that apply to a cluster, judged by the latest report of each cluster of the site.

@@ -3,14 +3,21 @@ package controller
 import (
 	"context"
 
+	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// StatusOver reads one cluster of a site that is open.
+// StatusOver reads one cluster of a site that is open. The report is not folded, so another policy can judge it.
 func (c *Controller) StatusOver(ctx context.Context, net Network, doc *runbooks.Document, r Request) ClusterStatus {
 	cluster, err := ChooseCluster(doc, r.Cluster)
 	if err != nil {
 		return ClusterStatus{Err: err}
 	}
-	return c.Monitor().readCluster(ctx, &monitoredSite{Site: Site{Request: r}, doc: doc, net: net}, cluster)
+	site := &monitoredSite{Site: Site{Request: r}, doc: doc, net: net}
+	m := c.Monitor()
+	status := m.readCluster(ctx, site, cluster)
+	kept, _ := site.reports.Load(cluster.Name)
+	report, _ := kept.(health.Report)
+	status.Report = report.Under(m.policy(site, cluster.Name))
+	return status
 }

@@ -34,6 +34,8 @@ type Hold struct {
 	// By is the cluster that has the cause, and Of the one that waits.
 	By, Of    Schedule
 	Incidents []incident.Incident
+	// Accept are the problems of an unhealthy cluster, if accepting them ends the hold.
+	Accept []string
 }
 
 // Has reports whether the cluster has got the update of a round, so that nothing can keep it from that any more.
@@ -89,7 +91,7 @@ func (r Rollout) holdBy(round int, o, m Member, earlier bool) Hold {
 	case o.rejection() != "":
 		return Hold{Cause: Rejected, Reason: "the upgrade of " + cluster + " was " + o.rejection()}
 	case o.Unwell != "":
-		return Hold{Cause: Unhealthy, Reason: o.Unwell}
+		return Hold{Cause: Unhealthy, Reason: o.Unwell, Accept: o.Accept}
 	case o.Stale != "":
 		return Hold{Cause: Changed, Reason: o.Stale}
 	case stage == Waiting && !o.Enabled:
@@ -115,7 +117,7 @@ func (m Member) PauseHold() Hold {
 // IncidentsOf is the hold by the incidents of a cluster. Its reason stays the same while they do.
 func IncidentsOf(cluster string, open []incident.Incident) Hold {
 	const named = 3
-	names := lists.Map(open, func(i incident.Incident) string { return i.Name })
+	names := lists.Map(open, func(i incident.Incident) string { return i.Problem().Name() })
 	slices.Sort(names)
 	if len(names) > named {
 		names = append(names[:named], "and more")

@@ -48,6 +48,8 @@ type Member struct {
 	// Unwell is what is wrong with its health, and Stale why its versions do not count as tested. Only clusters
 	// that others wait for are examined.
 	Unwell, Stale string
+	// Accept are the problems behind Unwell, if all of them can be accepted.
+	Accept []string
 	// Incidents are those since its upgrade in round Soak. Stopped are those at which an update has stopped halfway.
 	Incidents, Stopped []incident.Incident
 	Soak               int
@@ -247,4 +249,19 @@ func (e *Entry) SettleSkip(o Outcome) (news bool) {
 	}
 	e.Settle(o)
 	return last.Reason != e.History[len(e.History)-1].Reason
+}
+
+// Repair records a successful run that was started outside the waves, if the last run in them did not end well.
+func (e *Entry) Repair(o Outcome, now time.Time) {
+	if e.OpenRun(now) == o.Run { // Amend covers a resumed run
+		return
+	}
+	if dead := e.Claim; dead != nil && dead.StartedBy != "" && !dead.Live(now) {
+		e.Settle(Outcome{Firing: dead.Firing, Ended: now, Status: Interrupted})
+	}
+	if e.Claim == nil && e.failedLast() {
+		o.Due = now
+		o.Ended = now
+		e.Settle(o)
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
@@ -21,7 +22,7 @@ func (s *Scheduler) Advice(r schedule.Rollout, h schedule.Hold) []string {
 	switch h.Cause {
 	case schedule.HasIncidents:
 		lines := append(soak.Details(h.Incidents),
-			"If the update is not the cause: "+s.again(h)+" "+soak.Flag(h.Incidents, s.accepted(h.Of)),
+			"If the update is not the cause: "+s.again(h)+" "+soak.Flags(h.Incidents),
 			"If it is, install the fixed version there before you accept it: "+s.apply(h.By, h.By.Cluster))
 		if incident.WayBack(h.Incidents) {
 			lines = append(lines, "Or take it back: "+s.rollback(h.By))
@@ -31,7 +32,8 @@ func (s *Scheduler) Advice(r schedule.Rollout, h schedule.Hold) []string {
 		silent := lists.First(r, func(m schedule.Member) bool { return m.Cluster == h.By.Cluster })
 		return []string{silent.Unread, "To see what to fix: " + s.command("status --cluster", h.By.Cluster), s.around(r, h)}
 	case schedule.Unhealthy:
-		return []string{"To see what to fix: " + s.command("status --cluster", h.By.Cluster), s.outOfTurn(h.Of)}
+		look := "To see what to fix: " + s.command("status --cluster", h.By.Cluster)
+		return slices.Concat([]string{look}, s.acceptance(h), []string{s.outOfTurn(h.Of)})
 	case schedule.Paused:
 		return []string{"To end the pause: " + s.command("schedule resume", h.By.Name), s.around(r, h)}
 	case schedule.Rejected, schedule.Changed:
@@ -43,6 +45,18 @@ func (s *Scheduler) Advice(r schedule.Rollout, h schedule.Hold) []string {
 	case schedule.NoHold:
 	}
 	return nil
+}
+
+// acceptance is the remedy for an unhealthy cluster, as a command and as text for the site.
+func (s *Scheduler) acceptance(h schedule.Hold) []string {
+	if len(h.Accept) == 0 {
+		return nil
+	}
+	lines := []string{
+		"To continue without a fix: " + s.again(h) + " " + permit.Accept(h.Accept...).String(),
+		"Or add this to the site, which also covers later runs:",
+	}
+	return append(lines, strings.Split(s.c.AcceptBlocks(s.doc.Site, h.By.Cluster, h.Accept...), "\n")...)
 }
 
 // again is the command that takes the round up, with the cluster that holds it.
@@ -101,12 +115,15 @@ func (s *Scheduler) rollback(sch schedule.Schedule) string {
 	return s.withVariables(words...)
 }
 
-// withVariables is command with the variables of this one. Their values are never printed, so a --var is left to the
-// reader.
+// withVariables is command with the variables and acceptances of this one. Values are never printed, so a --var is left
+// to the reader.
 func (s *Scheduler) withVariables(words ...string) string {
 	files, _ := controller.Absolute(s.site.VarFiles) // they were read
 	for _, file := range files {
 		words = append(words, "--var-file", shellescape.Quote(file))
+	}
+	for _, name := range s.site.Accept {
+		words = append(words, permit.AcceptFlag, shellescape.Quote(name))
 	}
 	return s.command(words...)
 }

@@ -78,7 +78,8 @@ func (w *worker) heed(ctx context.Context, first *worker, m schedule.Member) (so
 	if w.hasFollowed(ctx, w.sch, record) {
 		current = soak.Record{Accepted: record.Accepted}
 	}
-	ofSoak, stopped, err := first.soak().Holding(ctx, current, first.happened(ctx, m, current), w.accepted(w.sch), true)
+	policy := w.incidentPolicy(m.Cluster, w.sch)
+	ofSoak, stopped, err := first.soak().Holding(ctx, current, first.happened(ctx, m, current), policy, true)
 	if open := slices.Concat(ofSoak, stopped); len(open) > 0 {
 		w.hold = schedule.IncidentsOf(m.Cluster, open)
 		w.hold.By, w.hold.Of = first.sch, w.sch
@@ -246,6 +247,9 @@ func (s *Scheduler) readPackages(ctx context.Context, cluster string, before ...
 	for _, h := range s.hosts(cluster) {
 		p.Go(func() error {
 			state, err := s.packagesOf(ctx, h, before)
+			if s.isOff(h, err) {
+				return nil
+			}
 			if err != nil {
 				return fmt.Errorf("read the packages of %s: %w", h.Name, err)
 			}
@@ -255,7 +259,11 @@ func (s *Scheduler) readPackages(ctx context.Context, cluster string, before ...
 			return nil
 		})
 	}
-	return states, p.Wait()
+	err := p.Wait()
+	if err == nil && len(states) == 0 {
+		err = fmt.Errorf("no node of cluster %s answers", cluster)
+	}
+	return states, err
 }
 
 func (s *Scheduler) packagesOf(ctx context.Context, h inventory.Host, before []transport.Command) (packages.State, error) {

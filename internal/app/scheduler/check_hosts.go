@@ -26,6 +26,8 @@ func (s *Scheduler) checkLogin(ctx context.Context, h inventory.Host) Finding {
 	}
 	uid := strings.TrimSpace(string(r.Stdout))
 	switch {
+	case s.isOff(h, err):
+		return passed(subject, "it does not answer, and is accepted as offline")
 	case err != nil:
 		return Finding{CheckFailed, subject, strings.TrimPrefix(err.Error(), h.Name+": "), loginFix(err)}
 	case uid != "0" && h.Cluster != "":

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -149,7 +150,7 @@ func (w *worker) examineOwn(
 	if !r.Stage(*m).Done() || !slices.ContainsFunc(r[len(r.Before(*m)):], waitsBehind) {
 		return nil
 	}
-	m.Unwell = w.unwell(ctx, m.Schedule)
+	m.Unwell, m.Accept = w.unwell(ctx, m.Schedule)
 	if !r.First(*m) {
 		return nil
 	}
@@ -174,7 +175,7 @@ func (w *worker) findIncidents(
 		found = w.happened(ctx, *m, record)
 	}
 	m.Soak = record.Round
-	m.Incidents, m.Stopped, err = w.soak().Holding(ctx, record, found, w.accepted(m.Schedule), keep)
+	m.Incidents, m.Stopped, err = w.soak().Holding(ctx, record, found, w.incidentPolicy(m.Cluster, m.Schedule), keep)
 	return record, err
 }
 
@@ -216,22 +217,42 @@ func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, e
 }
 
 // unwell says what pxrun status finds wrong with a cluster. It leaves out readings, so that it stays the same while
-// the trouble does.
-func (s *Scheduler) unwell(ctx context.Context, sch schedule.Schedule) string {
+// the trouble does. accept are the problems to accept, if that is enough.
+func (s *Scheduler) unwell(ctx context.Context, sch schedule.Schedule) (reason string, accept []string) {
 	status := s.c.StatusOver(ctx, s.net, s.doc, s.Request(sch))
-	var checks []string
-	for _, f := range status.Report.Findings {
-		if f.Severity == pve.Critical {
-			checks = append(checks, strings.TrimSuffix(f.Check+" on "+f.Node, " on "))
+	if status.Code() == engine.ExitDone {
+		return "", nil
+	}
+	status.Report = status.Report.Under(s.healthPolicy(ctx, sch))
+	names, acceptable := holdingProblems(status.Report.Findings)
+	code := status.Code()
+	if acceptable && len(status.Left) == 0 && code != engine.ExitUnreachable {
+		accept = names
+	}
+	switch {
+	case code == engine.ExitDone:
+		return "", nil
+	case code == engine.ExitLeft && len(accept) == 0:
+		return "cluster " + sch.Cluster + " has a node out of service, or temporary changes of a run", nil
+	}
+	return fmt.Sprintf("cluster %s is not healthy (%s)", sch.Cluster, cmp.Or(strings.Join(names, ", "), "no connection")), accept
+}
+
+// holdingProblems names the findings that hold a wave, without those that another of them explains.
+func holdingProblems(findings []pve.Finding) (names []string, acceptable bool) {
+	open := lists.Filter(findings, func(f pve.Finding) bool {
+		left := f.Check == "service" || f.Check == "maintenance"
+		return f.Accepted == "" && (f.Severity == pve.Critical || left)
+	})
+	all := lists.Map(open, func(f pve.Finding) string { return f.Name })
+	acceptable = true
+	for _, f := range open {
+		explains := func(cause checks.Problem) bool { return cause.Name() != f.Name && slices.Contains(all, cause.Name()) }
+		if !slices.ContainsFunc(f.Problem().Causes, explains) {
+			names = lists.AppendNew(names, f.Name)
+			acceptable = acceptable && f.Problem().Acceptable()
 		}
 	}
-	slices.Sort(checks)
-	switch status.Code() {
-	case engine.ExitDone:
-		return ""
-	case engine.ExitLeft:
-		return "cluster " + sch.Cluster + " has a node out of service, or temporary changes of a run"
-	}
-	failed := cmp.Or(strings.Join(slices.Compact(checks), ", "), "connection")
-	return fmt.Sprintf("cluster %s is not healthy (failed checks: %s)", sch.Cluster, failed)
+	slices.Sort(names)
+	return names, acceptable
 }

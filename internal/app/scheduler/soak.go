@@ -10,7 +10,6 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/app/soak"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
@@ -101,7 +100,7 @@ func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
 	if !inWaves && !slices.ContainsFunc(w.followers(), lacks) {
 		return w.soak().Update(ctx, (*soak.Record).End)
 	}
-	found := w.happened(ctx, m, record)
+	found := soak.Open(w.happened(ctx, m, record), w.policy(w.sch.Cluster))
 	return w.soak().Update(ctx, func(stored *soak.Record) { stored.Remember(found, true) })
 }
 
@@ -121,16 +120,6 @@ func (s *Scheduler) hasFollowed(ctx context.Context, follower schedule.Schedule,
 	return err == nil && b.Entry(follower.Name).LastGood().Due.After(record.Since)
 }
 
-// accepted are the incidents that the command line or one of the schedules accepts.
-func (s *Scheduler) accepted(schedules ...schedule.Schedule) []string {
-	names, _ := soak.Accepted(s.site.Arguments) // Open has checked them
-	for _, sch := range schedules {
-		own, _ := soak.Accepted(sch.Arguments) // a wrong name accepts nothing, and the runbook reports it
-		names = lists.AppendNew(names, own...)
-	}
-	return names
-}
-
 // soaked reads the packages that have soaked on the cluster. stale says why they are not those that its upgrade left.
 func (w *worker) soaked(
 	ctx context.Context, green schedule.Green, record soak.Record,
@@ -144,6 +133,12 @@ func (w *worker) soaked(
 	}
 	stale = "the packages or running kernels of cluster " + w.sch.Cluster + " have changed since its upgrade"
 	if record.Fingerprint != green.Versions {
+		return nil, stale, nil
+	}
+	maps.DeleteFunc(states, func(node string, _ packages.State) bool { // it has missed the upgrade, and catches up later
+		return record.Installed.Kernels[node] == "" && w.mayBeOff(w.sch.Cluster, node)
+	})
+	if len(states) == 0 {
 		return nil, stale, nil
 	}
 	var now soak.Installed

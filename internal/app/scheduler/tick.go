@@ -153,14 +153,14 @@ func (s *Scheduler) refuseSensitiveVars() error {
 // first, so that clusters that do not answer keep nobody waiting; then the order is by due time, then that of the files.
 func (s *Scheduler) pending(dir string, now time.Time, running map[string]bool) (jobs []job, others int, err error) {
 	sweeps, err := s.dueSweeps(dir, now)
-	for _, sch := range slices.Concat(s.timed(), s.dueOutboxes(), sweeps) {
+	for _, sch := range slices.Concat(s.timed(), s.dueOutboxes(), sweeps, s.reviews()) {
 		c, failed := loadCursor(dir, sch, now)
 		if failed != nil {
 			err = errors.Join(err, failed)
 			continue
 		}
 		due, ok := now, true
-		if !isOutbox(sch) && !isSweep(sch) {
+		if !isOutbox(sch) && !isSweep(sch) && !isReview(sch) {
 			due, ok = c.pending(sch, now)
 		}
 		if !ok || running[sch.Name] {

@@ -71,7 +71,7 @@ const (
 
 // Work does what the pending firings of a schedule need now: ask, run, take over, report, or nothing.
 func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.Interrupts) (err error) {
-	all := slices.Concat(s.timed(), s.outboxes(), s.sweeps())
+	all := slices.Concat(s.timed(), s.outboxes(), s.sweeps(), s.reviews())
 	i := slices.IndexFunc(all, func(sch schedule.Schedule) bool { return sch.Name == name })
 	if i < 0 {
 		return controller.Invalid("the site has no schedule %q", name)
@@ -93,6 +93,9 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 	}
 	if isSweep(w.sch) {
 		return w.sweep(ctx, dir)
+	}
+	if isReview(w.sch) {
+		return w.review(ctx, dir)
 	}
 	follow := w.follow
 	if isDigest(w.sch) {

@@ -3,11 +3,11 @@ package soak
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
-	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
@@ -30,15 +30,17 @@ func Accepted(arguments []string) (names []string, err error) {
 	return names, nil
 }
 
-// Flag accepts the incidents on a command line, beside those that are accepted already.
-func Flag(open []incident.Incident, accepted []string) string {
-	names := lists.Map(lists.AppendNew(slices.Clone(accepted), Names(open)...), strconv.Quote)
-	return "--arg " + argument + "=" + shellescape.Quote("["+strings.Join(names, ",")+"]")
+// Flags accept the incidents on a command line.
+func Flags(open []incident.Incident) string { return permit.Accept(Names(open)...).String() }
+
+// Names are those of the incidents' problems.
+func Names(all []incident.Incident) []string {
+	return lists.Map(all, func(i incident.Incident) string { return i.Problem().Name() })
 }
 
-// Names are those of the incidents.
-func Names(all []incident.Incident) []string {
-	return lists.Map(all, func(i incident.Incident) string { return i.Name })
+// Open leaves out the incidents that the policy excuses.
+func Open(all []incident.Incident, policy checks.Policy) []incident.Incident {
+	return lists.Filter(all, func(i incident.Incident) bool { return !policy.Allows(i.Problem()) })
 }
 
 // Details say what happened, when and where, which packages those nodes got, and where to look.

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/board"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
@@ -161,9 +162,9 @@ func (c Cluster) Begin(ctx context.Context, u Upgrade) (stored Record, err error
 }
 
 // Holding lists the incidents of a record that hold other clusters, with those that were found since its mark and
-// those that have stopped a later update. With keep, the cluster remembers them and what the names accept.
+// those that have stopped a later update. With keep, the cluster remembers them and what the command accepts.
 func (c Cluster) Holding(
-	ctx context.Context, r Record, found []incident.Incident, accept []string, keep bool,
+	ctx context.Context, r Record, found []incident.Incident, policy checks.Policy, keep bool,
 ) (ofSoak, stopped []incident.Incident, err error) {
 	if stopped, err = c.Stopped(ctx); err != nil {
 		return nil, nil, err
@@ -172,8 +173,8 @@ func (c Cluster) Holding(
 	if all := slices.Concat(ofSoak, stopped); keep && len(all) > 0 {
 		err = c.Update(ctx, func(stored *Record) {
 			stored.Remember(found, false)
-			stored.Accept(all, accept)
+			stored.Accept(all, policy)
 		})
 	}
-	return incident.Open(ofSoak, accept), incident.Open(stopped, slices.Concat(accept, r.Accepted)), err
+	return Open(ofSoak, policy), Open(stopped, policy.WithIncidents(r.Accepted)), err
 }

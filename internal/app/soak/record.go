@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
@@ -75,10 +76,11 @@ func (r *Record) Remember(found []incident.Incident, last bool) {
 	}))
 }
 
-// Accept remembers which of the incidents the names accept.
-func (r *Record) Accept(all []incident.Incident, names []string) {
+// Accept remembers which of the incidents a command accepts. An accept block counts only while the site has it.
+func (r *Record) Accept(all []incident.Incident, policy checks.Policy) {
 	for _, i := range all {
-		if i.AcceptedBy(names) {
+		why, excused := policy.Excuses(i.Problem())
+		if bySite := why.Acceptance != nil && why.Acceptance.Place != ""; excused && !bySite {
 			r.Accepted = lists.AppendNew(r.Accepted, i.Name)
 			r.Open = lists.Filter(r.Open, func(open incident.Incident) bool { return !open.Repeats(i) })
 		}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/stretchr/testify/require"
 )
@@ -46,9 +47,10 @@ func TestAnAcceptedIncidentHoldsAgainWhenItRepeats(t *testing.T) {
 	once, again := []incident.Incident{{Name: "boot:pve1@1"}}, []incident.Incident{{Name: "boot:pve1@2"}}
 	var r Record
 	r.Remember(once, false)
-	r.Accept(once, []string{"boot:pve2"})
+	r.Accept(once, checks.Policy{}.WithIncidents([]string{"boot:pve2"}))
+	r.Accept(once, checks.PolicyOf([]checks.Acceptance{{Name: "boot:pve1", Place: "site.hcl:1"}}, ""))
 	require.Equal(t, once, r.With(once))
-	r.Accept(once, []string{"boot:pve1"})
+	r.Accept(once, checks.PolicyOf(checks.FromFlags([]string{"boot:pve1"}), ""))
 	require.Empty(t, r.With(once))
 	require.Equal(t, again, r.With(again))
 }

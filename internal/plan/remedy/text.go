@@ -71,6 +71,12 @@ func (in Invocation) write(r *Remedy, needed arguments) {
 	r.Site = string(hclwrite.Format([]byte(strings.Join(blocks, ""))))
 }
 
+// AcceptBlocks is the text for the site that accepts some problems.
+func (in Invocation) AcceptBlocks(names []string) string {
+	text := strings.Join(lists.Map(names, in.acceptBlock), "")
+	return strings.TrimSpace(string(hclwrite.Format([]byte(text))))
+}
+
 func (in Invocation) acceptBlock(name string) string {
 	until := in.Today.Local().AddDate(0, 0, suggestedDays).Format(time.DateOnly)
 	text := fmt.Sprintf("accept %s {\nreason = \"known problem\" # say why\nuntil = %q\n", source(cty.StringVal(name)), until)

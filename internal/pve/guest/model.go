@@ -202,6 +202,9 @@ type Node struct {
 
 // Site is the guests of a cluster and all that decides whether they can move.
 type Site struct {
+	// PolicyOwners is the text of PolicyOwnersFile. If there is one, Configs is the output of ConfigsCommand.
+	PolicyOwners, Configs string
+
 	From     string
 	Now      time.Time
 	Quorate  bool

@@ -23,6 +23,13 @@ const (
 	siteTimeout = (3*readSeconds + frame.GuestSeconds) * time.Second
 )
 
+const (
+	// PolicyOwnersFile is the record of package guestpolicy. It lies beside the board of the schedules.
+	PolicyOwnersFile = "pxrun-guest-policies.json"
+	// PolicyOwnersScript prints it, if it exists.
+	PolicyOwnersScript = `for d in /etc/pve/priv /var/lib/pxrun; do f=$d/` + PolicyOwnersFile + `; if [ -e "$f" ]; then cat "$f"; break; fi; done`
+)
+
 // reads are beside those of the HA manager, which bring the resources, the manager's status, .vmlist and .rrd.
 var reads = append(ha.Reads(),
 	frame.File("members", "/etc/pve/.members"),
@@ -31,6 +38,7 @@ var reads = append(ha.Reads(),
 	frame.File("replication", "/etc/pve/replication.cfg"),
 	frame.File("users", "/etc/pve/user.cfg"),
 	mappingsRead,
+	frame.Read{Name: "policy_owners", Seconds: readSeconds, Pmxcfs: true, Command: "sh -c '" + PolicyOwnersScript + "'"},
 	frame.Read{Name: "configs", Seconds: frame.GuestSeconds, Pmxcfs: true, Command: ConfigsCommand("")},
 )
 
@@ -69,6 +77,9 @@ func siteOf(node string, answers frame.Answers) *Site {
 	s.Pools = storage.ParsePools(answers.Text("users"))
 	s.Mappings, s.LiveMappings = parseMappings(string(answers.Text("mappings")))
 	s.Guests = ParseConfigs(answers.Text("configs"))
+	if s.PolicyOwners = string(answers.Text("policy_owners")); s.PolicyOwners != "" {
+		s.Configs = string(answers.Text("configs"))
+	}
 	s.Space = parseSpace(string(answers.Get("ha_rrd").Text))
 	s.join(storage.ParseJobs(answers.Text("replication")))
 	return s

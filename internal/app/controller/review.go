@@ -1,0 +1,129 @@
+package controller
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/board"
+	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+const (
+	// reviewWithin bounds a review, and reportWithin its reading of one cluster.
+	reviewWithin = 3 * time.Minute
+	reportWithin = 45 * time.Second
+)
+
+// review looks for the conditions of a cluster that are notified once. Its request names the cluster.
+type review struct {
+	c     *Controller
+	doc   *runbooks.Document
+	net   Network
+	req   Request
+	store *board.Store
+	// known are the conditions before the review, and reports the clusters that it has read.
+	known   schedule.Conditions
+	reports map[string]health.Report
+}
+
+// Accepts is what the site and a command accept for the command's cluster now.
+func (c *Controller) Accepts(doc *runbooks.Document, r Request) checks.Policy {
+	return checks.PolicyOf(checks.InForce(slices.Concat(doc.Acceptances, checks.FromFlags(r.Accept)), c.Now()), r.Cluster)
+}
+
+// Review notifies of the acceptances and guest policies of a cluster that have become stale.
+func (c *Controller) Review(ctx context.Context, net Network, doc *runbooks.Document, r Request) error {
+	return c.reviewAfter(ctx, net, doc, r, runProblems{})
+}
+
+func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks.Document, r Request, run runProblems) error {
+	ctx, cancel := context.WithTimeout(ctx, reviewWithin)
+	defer cancel()
+	v := review{c: c, doc: doc, net: net, req: r, store: c.Board(doc, net, r.Cluster), reports: map[string]health.Report{}}
+	defer v.store.Close()
+	b, _, err := v.store.Read(ctx)
+	if err != nil {
+		return err
+	}
+	v.known = b.Conditions()
+	ofGuests, err := v.followGuests(ctx)
+	if len(doc.Notifies) == 0 {
+		return err
+	}
+	return errors.Join(err, v.notifyOnce(ctx, slices.Concat(v.hiddenProblems(ctx, run), ofGuests, v.staleAcceptances(ctx))))
+}
+
+// notifyOnce stores the observations and the message about their changes in one write, and then sends the message.
+func (v review) notifyOnce(ctx context.Context, seen []schedule.Condition) error {
+	if len(seen) == 0 {
+		return nil
+	}
+	box := v.c.Outbox(v.doc, v.req, v.req.Cluster, v.store)
+	var news []string
+	err := v.store.Update(ctx, func(b *schedule.Board, now time.Time) error {
+		if news = b.Observe(seen, now); len(news) > 0 {
+			b.Outbox.Add(box.Items(v.message(news), notify.Recipients(box.Targets, event.MomentAttention))...)
+		}
+		return nil
+	})
+	if len(news) > 0 {
+		box.Watch()
+		box.Flush(ctx)
+	}
+	return err
+}
+
+// message takes its subject from the first line of the news.
+func (v review) message(news []string) notify.Message {
+	subject, _, _ := strings.Cut(news[0], "\n")
+	subject = "pxrun: cluster " + v.req.Cluster + ": " + subject
+	if len(news) > 1 {
+		subject += ", and more"
+	}
+	if v.req.Lab {
+		subject = "[lab] " + subject
+	}
+	body := strings.Join(news, "\n\n") + "\n\nSee: pxrun status" + v.c.Hint(v.req)
+	return notify.Message{ID: "conditions/" + rand.Text(), Moment: event.MomentAttention, Subject: subject, Body: body}
+}
+
+// holding are the known conditions with a prefix, without it.
+func (v review) holding(prefix string) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(v.known)) {
+		if rest, found := strings.CutPrefix(name, prefix); found && v.known[name].Holds {
+			names = append(names, rest)
+		}
+	}
+	return names
+}
+
+// report reads a cluster once.
+func (v review) report(ctx context.Context, cluster string) health.Report {
+	if _, read := v.reports[cluster]; !read {
+		ctx, cancel := context.WithTimeout(ctx, reportWithin)
+		defer cancel()
+		r := v.req
+		r.Cluster = cluster
+		v.reports[cluster] = v.c.StatusOver(ctx, v.net, v.doc, r).Report
+	}
+	return v.reports[cluster]
+}
+
+// isGone reports whether a cluster is known to have no problem of a name.
+func (v review) isGone(ctx context.Context, name, cluster string) bool {
+	a := checks.Acceptance{Name: name}
+	if !a.SeenByStatus() {
+		return false
+	}
+	return len(health.StaleAcceptances([]checks.Acceptance{a}, []string{cluster}, []health.Report{v.report(ctx, cluster)}, v.c.Now())) > 0
+}

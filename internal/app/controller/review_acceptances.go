@@ -1,0 +1,68 @@
+package controller
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// acceptanceCalm is longer than the cycle of a server that wakes once a month.
+const acceptanceCalm = 35 * 24 * time.Hour
+
+// clustersOf are those that can have the problem of an acceptance.
+func clustersOf(site *inventory.Site, a checks.Acceptance) []string {
+	if a.Cluster != "" {
+		return []string{a.Cluster}
+	}
+	if host, _ := site.Host(checks.NodeOf(a.Name)); host.Cluster != "" {
+		return []string{host.Cluster}
+	}
+	return clusterNames(site)
+}
+
+// ReviewedAcceptances are those that the review of a cluster covers. One for several clusters belongs to the first.
+func ReviewedAcceptances(doc *runbooks.Document, cluster string) []checks.Acceptance {
+	return lists.Filter(doc.Acceptances, func(a checks.Acceptance) bool {
+		return len(doc.Notifies) > 0 && slices.Index(clustersOf(doc.Site, a), cluster) == 0
+	})
+}
+
+func (v review) staleAcceptances(ctx context.Context) (seen []schedule.Condition) {
+	for _, a := range ReviewedAcceptances(v.doc, v.req.Cluster) {
+		if c, known := v.judgeAcceptance(ctx, a); known {
+			seen = append(seen, c)
+		}
+	}
+	return seen
+}
+
+func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c schedule.Condition, known bool) {
+	stale := health.StaleAcceptance{Acceptance: a, Expired: a.Expired(v.c.Now())}
+	c = schedule.Condition{Name: "expired " + a.Name + " " + a.Until, Holds: true, News: stale.String() + "\nTo do: " + stale.Remedy()}
+	if stale.Expired || !a.SeenByStatus() {
+		return c, stale.Expired
+	}
+	c.Name = fmt.Sprintf("gone %s %.4x", a.Name, sha256.Sum256([]byte(a.Reason))) // another reason is another acceptance
+	c.Calm = acceptanceCalm
+	cluster, possible := lists.Find(clustersOf(v.doc.Site, a), func(cluster string) bool { return !v.isGone(ctx, a.Name, cluster) })
+	if !possible {
+		return c, true
+	}
+	report := v.report(ctx, cluster)
+	f, present := lists.Find(report.Problems(checks.Policy{}), func(f pve.Finding) bool { return a.Covers(f.Problem()) })
+	c.Holds = false
+	c.News = fmt.Sprintf("the problem %s is back, and is still accepted (%s)\n%s\n"+
+		"To do: if this is a new fault, fix it and remove the accept block at %s.\n"+
+		"If it keeps coming and going, no further message is sent.", f.Problem().Name(), a.Reason, f.Saw, a.Place)
+	return c, present && len(report.OutOfService) == 0 // a run causes problems while it restarts a node
+}

@@ -1,0 +1,73 @@
+package controller
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/pxrun/pxrun/internal/app/board"
+	"github.com/pxrun/pxrun/internal/app/records"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestpolicy"
+)
+
+func policyIDs(entries []guestpolicy.Entry) (ids []int) {
+	for _, e := range entries {
+		ids = lists.AppendNew(ids, e.ID)
+	}
+	return ids
+}
+
+// askAboutGuests lets the read of the guests that have policies travel with the lookout. The result gives its findings.
+func askAboutGuests(lookout *records.Lookout, entries []guestpolicy.Entry) func(nodes []string) []pve.Finding {
+	place := len(lookout.Also)
+	if len(entries) > 0 {
+		lookout.Also = append(lookout.Also, guestpolicy.Command(policyIDs(entries)))
+	}
+	return func(nodes []string) []pve.Finding {
+		for _, node := range nodes {
+			if answers := lookout.Answers[node]; len(answers) > place && answers[place].Exit == 0 {
+				return guestpolicy.Parse(answers[place].Stdout, policyIDs(entries)).Findings(entries)
+			}
+		}
+		return nil
+	}
+}
+
+// followGuests records which guest each policy is for, and returns the policies whose guest is gone or replaced.
+func (v review) followGuests(ctx context.Context) ([]schedule.Condition, error) {
+	entries := v.doc.GuestPolicies(v.req.Cluster)
+	file := board.File[guestpolicy.Owners]{Store: v.store, Name: guest.PolicyOwnersFile}
+	recorded, err := file.Read(ctx)
+	ids := lists.AppendNew(policyIDs(entries), slices.Sorted(maps.Keys(recorded))...)
+	if err != nil || len(ids) == 0 {
+		return nil, err
+	}
+	answer, err := v.store.Run(ctx, guestpolicy.Command(ids))
+	if err != nil {
+		return nil, err
+	}
+	state := guestpolicy.Parse(answer.Stdout, ids)
+	policy := v.c.Accepts(v.doc, v.req)
+	err = file.Update(ctx, func(stored *guestpolicy.Owners) {
+		state.Recorded = *stored
+		state.Recorded = state.Next(entries, policy)
+		*stored = state.Recorded
+	})
+	var seen []schedule.Condition
+	for _, f := range state.Findings(entries) {
+		if name := f.Problem().Name(); !policy.Allows(f.Problem()) {
+			seen = append(seen, schedule.Condition{Name: name, Holds: true, News: f.Saw + "\nProblem: " + name + "\nTo do: " + f.Remedy})
+		}
+	}
+	for id, now := range state.Present {
+		if now.ID == id { // so that its next deletion is news
+			seen = append(seen, schedule.Condition{Name: guestpolicy.Check + ":" + strconv.Itoa(id)})
+		}
+	}
+	return seen, err
+}

@@ -1,0 +1,86 @@
+package schedule
+
+import (
+	"encoding/json"
+	"maps"
+	"time"
+)
+
+// Condition is one observation of a named state that is notified once. A state that could not be read has none.
+type Condition struct {
+	Name  string
+	Holds bool
+	// News is sent if the observation differs from the last one. If it is empty, the change is only recorded.
+	News string
+	// Calm is for a state that may come and go. After its second change, nothing is sent until it has lasted this long.
+	Calm time.Duration
+}
+
+// Conditions are the last observations, by name. A condition that is missing does not hold.
+type Conditions map[string]Observation
+
+// Observation is the stored state of a condition.
+type Observation struct {
+	Holds bool `json:"holds,omitempty"`
+	// Reported is the value of Holds that was last notified.
+	Reported bool `json:"reported,omitempty"`
+	// Since is the time of the last change, and Changes counts those since the condition was last calm.
+	Since   time.Time `json:"since"`
+	Changes int       `json:"changes,omitempty"`
+	// Seen is the day of the last observation.
+	Seen time.Time `json:"seen"`
+}
+
+const (
+	// conditionsEntry cannot be the name of a schedule.
+	conditionsEntry = "conditions@"
+	reportedChanges = 2
+	// keepConditions is long, since the controllers of a cluster may have different sites, and some run seldom.
+	keepConditions = 100 * 24 * time.Hour
+)
+
+// Conditions are stored as SetDrift stores its state, and for the same reason.
+func (b *Board) Conditions() Conditions {
+	var stored Conditions
+	if e := b.Schedules[conditionsEntry]; e != nil && e.Pause != nil {
+		_ = json.Unmarshal([]byte(e.Pause.Reason), &stored) // at worst a message is repeated
+	}
+	return stored
+}
+
+// Observe stores observations, and returns the news to send.
+func (b *Board) Observe(seen []Condition, now time.Time) (news []string) {
+	all := Conditions{}
+	maps.Copy(all, b.Conditions())
+	for _, c := range seen {
+		o := all[c.Name].after(c, now)
+		if o.Reported != all[c.Name].Reported && c.News != "" {
+			news = append(news, c.News)
+		}
+		all[c.Name] = o
+	}
+	maps.DeleteFunc(all, func(_ string, o Observation) bool {
+		return (!o.Holds && o.Changes == 0) || now.Sub(o.Seen) > keepConditions
+	})
+	delete(b.Schedules, conditionsEntry)
+	if text, err := json.Marshal(all); err == nil && len(all) > 0 {
+		b.Entry(conditionsEntry).Pause = &Pause{Reason: string(text)}
+	}
+	return news
+}
+
+func (o Observation) after(c Condition, now time.Time) Observation {
+	o.Seen = now.UTC().Truncate(24 * time.Hour)
+	if c.Holds != o.Holds {
+		o.Holds = c.Holds
+		o.Since = now.UTC()
+		o.Changes++
+	}
+	if now.Sub(o.Since) >= c.Calm {
+		o.Changes = 0
+	}
+	if o.Changes <= reportedChanges {
+		o.Reported = o.Holds
+	}
+	return o
+}

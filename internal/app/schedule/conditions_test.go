@@ -1,0 +1,39 @@
+package schedule
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/testkit/storedkit"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAConditionIsNotifiedOnce(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, c := range []struct {
+		calm       time.Duration
+		days, news string
+	}{
+		{0, "..XXX..X.X", "  X  . X.X"},
+		{3 * day, ".XX.X.X.XXXXX.", " X .       X ."},
+		{3 * day, "X.X.....X", "X.      X"},
+	} {
+		var b Board
+		now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+		got := ""
+		for _, state := range c.days {
+			now = now.Add(day)
+			news := b.Observe([]Condition{{Name: "a", Holds: state == 'X', News: string(state), Calm: c.calm}}, now)
+			got += append(news, " ")[0]
+		}
+		require.Equal(t, c.news, got, c.days)
+		b.Observe(nil, now.Add(2*keepConditions))
+		require.Empty(t, b.Schedules)
+	}
+}
+
+func TestStoredConditions(t *testing.T) {
+	const text = `{"a":{"holds":true,"reported":true,"since":"2027-01-01T02:00:00Z","changes":1,"seen":"2027-01-02T00:00:00Z"}}`
+	b := Board{Schedules: map[string]*Entry{"conditions@": {Pause: &Pause{Reason: text}}}}
+	storedkit.Kept(t, text, b.Conditions())
+}

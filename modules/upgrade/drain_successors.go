@@ -1,0 +1,62 @@
+package upgrade
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guestpolicy"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+)
+
+// successors are the guests, by ID, that have the ID of another guest's policy and are not confirmed for it.
+type successors map[int]pve.Finding
+
+func (w *world) findSuccessors(t module.Target) {
+	state := guestpolicy.Of(w.Site)
+	w.successors = successors{}
+	for id := range state.Present {
+		if f, replaced := state.Successor(id); replaced && !accept.PolicyOf(t).Allows(f.Problem()) {
+			w.successors[id] = f
+		}
+	}
+}
+
+// withhold removes their policies. The policy block stays: it stops no guest, and cannot go unnoticed.
+func (s successors) withhold(p rolling.Policies) rolling.Policies {
+	maps.DeleteFunc(p.Guests, func(id int, policy rolling.Policy) bool {
+		_, replaced := s[id]
+		return replaced && policy != rolling.Refuse
+	})
+	return p
+}
+
+func (s successors) warnOfWithheld(t module.Target, args drainArgs) {
+	for _, id := range slices.Sorted(maps.Keys(s)) {
+		if policy := args.policies().Guests[id]; policy != "" && policy != rolling.Refuse {
+			t.Warn("", s[id].Saw+"; to confirm it, add "+permit.Accept(s[id].Problem().Name()).String())
+		}
+	}
+}
+
+// refuse is refusalsOf, with the confirmation that an advised policy needs in order to apply.
+func (s successors) refuse(blocks []rolling.Block) module.Refusals {
+	all := refusalsOf(blocks)
+	var advised []permit.Setting
+	for _, b := range rolling.ByGuest(blocks) {
+		advised = append(advised, b.Override.Settings()...)
+	}
+	for _, id := range slices.Sorted(maps.Keys(s)) {
+		key := strconv.Quote(strconv.Itoa(id))
+		if slices.ContainsFunc(advised, func(a permit.Setting) bool { return a.Attribute == "guests" && strings.Contains(a.Value, key) }) {
+			refusal := &module.Refusal{Gate: "a policy was written for another guest", Saw: s[id].Saw, Want: "a confirmed policy", Look: s[id].Look}
+			all = append(all, accept.Named(refusal, s[id].Problem()))
+		}
+	}
+	return all
+}
