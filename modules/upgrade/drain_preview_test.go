@@ -38,8 +38,8 @@ func TestANodeInServiceNeedNotBeHealthyForARelease(t *testing.T) {
 		}
 		tgt.Must("pve2", "systemctl stop pvestatd")
 		require.True(t, waits(""))
-		require.False(t, waits("only_out_of_service = true"))
+		require.False(t, waits("only_drained = true"))
 		tgt.Must("pve2", "mkdir -p "+notesDir+"; echo {} >"+ledgerFile)
-		require.True(t, waits("only_out_of_service = true"))
+		require.True(t, waits("only_drained = true"))
 	})
 }

@@ -41,7 +41,7 @@ type nodeHealthyArgs struct {
 	UpgradedTo *int               `hcl:"upgraded_to,optional" min:"9" max:"9" doc:"The release that the node must run after a major upgrade. Adds the checks release, lxcfs and pve8to9." example:"9"`
 	Ignore     []string           `hcl:"ignore,optional" doc:"Checks to ignore: kernel, pmxcfs, membership, links, services, lrm, network, storages, clock, units, packages, ceph, osds, pgs, zfs, raid, multipath, bonds, shares, sshd, reloads, release, lxcfs, pve8to9." example:"[\"storages\"]"`
 
-	OnlyOut bool `hcl:"only_out_of_service,optional" doc:"Do not wait for a node that is in service: not drained, not in maintenance, without noout."`
+	OnlyDrained bool `hcl:"only_drained,optional" doc:"Do not wait for a node that is not drained, which release would leave unchanged."`
 }
 
 // Traits implements traits.Declarer.
@@ -95,6 +95,9 @@ func nodeHealthy() module.Module {
 // change the node, what it looks like now says nothing.
 func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]module.Change, error) {
 	host := t.Host().Name
+	if args.OnlyDrained && !forecast.Of(t).On(host).Will(forecast.Drains) && !mayBeDrained(ctx, t, host) {
+		return nil, nil
+	}
 	change := module.Change{
 		ID: host + "/verify", Host: host, Action: module.Run, Imperative: true, Summary: "check that " + host + " is healthy",
 		Apply:  func(ctx context.Context, t module.Target) error { return waitHealthy(ctx, t, host, args) },
@@ -132,9 +135,6 @@ func examine(ctx context.Context, t module.Target, host string, args nodeHealthy
 		reads = append(reads, upgradedReads...)
 	}
 	f := gates.Read(ctx, t, host, gates.ReadOptions{Away: away, Extra: reads, NoStop: true, NoGuests: true})
-	if args.OnlyOut && f.InService() && !mayBeDrained(ctx, t, host) {
-		return nil, nil, nil
-	}
 	policy := args.policy(t)
 	all = gates.Well(f, gates.WellOptions{
 		Away: away, Policy: policy, MaxOffset: args.MaxOffset,

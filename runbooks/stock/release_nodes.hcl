@@ -23,8 +23,7 @@ runbook "release_nodes" {
     task "node_healthy" "verify" {
       ignore       = arg.ignore_checks
       allow_failed = arg.allow_failed
-
-      only_out_of_service = true
+      only_drained = true
     }
 
     task "release" "back" {

@@ -122,15 +122,3 @@ func (f Facts) coming(o Options) string {
 func (f Facts) undrained() checks.Problem {
 	return checks.Problem{Check: "drain", Node: f.Node, Subject: HA}
 }
-
-// InService reports whether the node is known to be neither in maintenance nor under noout.
-func (f Facts) InService() bool {
-	if f.Err != nil || f.HA == nil || unread(f.HA, "manager") != "" || f.inMaintenance(f.own()) {
-		return false
-	}
-	if f.Ceph == nil {
-		return true
-	}
-	noout := func(bucket string) bool { return f.Ceph.Map.HasOn(bucket, "noout") }
-	return f.Ceph.Silence == "" && !slices.ContainsFunc(f.Ceph.buckets([]string{f.own()}), noout)
-}
