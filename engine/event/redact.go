@@ -169,6 +169,7 @@ func (s Summary) redacted(redact func(string) string) Summary {
 	}
 	s.Offline = slices.Clone(s.Offline)
 	for i, node := range s.Offline {
+		s.Offline[i].Problem = redact(node.Problem)
 		s.Offline[i].Override = redact(node.Override)
 	}
 	if p := s.Partial; p != nil {
