@@ -91,7 +91,6 @@ func (e *Engine) leaveOutOffline(ctx context.Context, b *book) {
 	for _, name := range finder.FindOffline(ctx, t, silent) {
 		o := offlineNode{name: name}
 		excuse, excused := policy.Excuses(o.problem())
-		needed := slices.Contains(b.hosts, name) && !b.dispensable(&transport.UnreachableError{Host: name})
 		switch {
 		case e.hasTakenDown(name), b.hasBlockOnlyFor(silent, name):
 		case excused:
@@ -99,11 +98,22 @@ func (e *Engine) leaveOutOffline(ctx context.Context, b *book) {
 			r := o.refusal()
 			t.Record(name, accept.Excused(module.Reading{Gate: r.Gate, Saw: r.Saw, Want: r.Want}, o.problem(), excuse))
 			found = append(found, o)
-		case rolls && needed:
+		case rolls && b.needs(name):
 			found = append(found, offlineNode{name: name, excuse: checks.Excuse{Text: assumedExcuse}, refused: true})
 		}
 	}
 	b.leaveOut(found)
+}
+
+// needs reports whether the plan fails without a node. The preflight check of a built-in runbook reads every node,
+// whatever --limit says.
+func (b *book) needs(name string) bool {
+	if slices.Contains(b.hosts, name) {
+		return !b.dispensable(&transport.UnreachableError{Host: name})
+	}
+	return slices.ContainsFunc(b.nodes, func(n *node) bool {
+		return n.left == "" && n.task.Procedure != "" && n.spec.Name == "preflight"
+	})
 }
 
 func (b *book) leaveOut(nodes []offlineNode) {
@@ -184,7 +194,10 @@ func (p *planner) refuseOffline(o offlineNode) {
 	hp := HostPlan{Host: o.name}
 	setFailure(&hp, p.b.byPath(task.Step).advise(module.Refusals{o.refusal()}))
 	// A runbook without a drain has no gate that refuses, and exits as for any unreachable host.
-	hp.Unreachable = !slices.ContainsFunc(p.plan.Blocks, func(b BlockPlan) bool { return b.Step != "" })
+	hp.Unreachable = !slices.ContainsFunc(p.b.nodes, func(n *node) bool {
+		_, drains := n.task.Module.(module.Roller)
+		return drains
+	})
 	task.Hosts = append(task.Hosts, hp)
 }
 

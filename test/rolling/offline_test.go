@@ -59,6 +59,7 @@ func TestScenarioOfflineNodeIsNamedOnceAndCatchesUp(t *testing.T) {
 		require.Contains(t, out, "--accept offline:pve1")
 		require.Contains(t, out, "restart_container")
 		require.Contains(t, c.onSite(4, "plan release_nodes"), "--accept offline:pve1")
+		require.NotContains(t, c.onSite(6, "plan rolling_reboot --limit pve3"), "no route to host")
 		c.onSite(6, "plan maintenance --arg node=pve1 --accept offline:pve1")
 		c.onSite(done, "plan "+quickUpgrade+` --arg tolerate=["pve1"]`)
 
