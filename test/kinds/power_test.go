@@ -320,7 +320,7 @@ func TestAHalfDoneStopIsNotForgotten(t *testing.T) {
 		require.Contains(p.t, p.apply(engine.ExitRefused, "cluster_stop"), "--accept shutdown:vm100")
 		require.NoError(p.t, p.lab.ClearFault(id))
 		p.gate("db", `fail("the primary is on " .. self.name)`, "")
-		require.Regexp(p.t, `"db" is closed: fail: the primary is on pve1(?s:.*)--arg ignore='\["gates"\]'`, p.apply(engine.ExitRefused, "cluster_stop"))
+		require.Regexp(p.t, `"db" is closed: fail: the primary is on pve1(?s:.*)--accept shutdown:gate:db:pve1`, p.apply(engine.ExitRefused, "cluster_stop"))
 		p.gate("db", `retry("behind")`, `within = "3s"`)
 		require.Contains(p.t, p.apply(engine.ExitRefused, "cluster_stop"), "says pass within 3s")
 		require.Equal(p.t, p.ran, p.lab.Guests().Places())
