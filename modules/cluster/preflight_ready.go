@@ -30,7 +30,7 @@ import (
 var readyProbe = transport.Command{Timeout: 90 * time.Second, Script: frame.Script(append(
 	health.LocalReads(),
 	major.UnfinishedRead,
-	frame.Read{Name: "config", Seconds: 10, Command: "cat /etc/pve/storage.cfg", Pmxcfs: true},
+	health.StorageConfigRead,
 	health.SpaceRead,
 	frame.Read{Name: "templates", Seconds: 10, Command: `sh -c 'grep -l "^template: 1" /etc/pve/local/qemu-server/*.conf /etc/pve/local/lxc/*.conf 2>/dev/null; true'`, Pmxcfs: true},
 )...)}
@@ -111,16 +111,10 @@ func (n readyNode) hanging() (ids []string) {
 	}
 	for _, f := range health.LocalOf(n.host, n.answers).Findings() {
 		if f.Check == health.CheckShares {
-			ids = append(ids, n.storageAt(f.Problem().Subject))
+			ids = append(ids, f.Problem().Subject)
 		}
 	}
 	return ids
-}
-
-// storageAt is the ID of the storage at a mount point. Any other text stays as it is.
-func (n readyNode) storageAt(place string) string {
-	all := storage.ParseStorages(n.answers.Text("config"))
-	return cmp.Or(lists.First(all, func(s config.Section) bool { return s.Values["path"] == place }).ID, place)
 }
 
 // deadStorage names a storage that is dead on this node, and perhaps on all.
@@ -139,7 +133,7 @@ func readReady(ctx context.Context, t module.Target, host string) readyNode {
 		return n
 	}
 	n.answers, n.err = frame.Ask(ctx, conn, readyProbe)
-	if text, why := n.answers.Get("config").Found(); n.err == nil && (text != nil || why != "") {
+	if text, why := n.answers.Get(health.StorageConfigRead.Name).Found(); n.err == nil && (text != nil || why != "") {
 		n.states, n.unlisted = storage.ReadStates(ctx, conn)
 	}
 	return n
@@ -198,7 +192,7 @@ func (n readyNode) storages(full int) []problem {
 	}
 	var found []problem
 	for _, s := range n.states {
-		entry, _ := config.FindSection(storage.ParseStorages(n.answers.Text("config")), s.ID)
+		entry, _ := config.FindSection(storage.ParseStorages(n.answers.Text(health.StorageConfigRead.Name)), s.ID)
 		switch {
 		case s.Status == "inactive":
 			remedy := cmp.Or(storage.RemedyForLack(entry, n.inactive[s.ID], n.members), repair)
@@ -249,7 +243,7 @@ func (n readyNode) room(removesKernels bool) (found []problem) {
 func (n readyNode) findings() (found []problem) {
 	for _, f := range health.LocalOf(n.host, n.answers).Findings() {
 		if f.Check == health.CheckShares {
-			f.Fault = n.deadStorage(n.storageAt(f.Problem().Subject))
+			f.Fault = n.deadStorage(f.Problem().Subject)
 		}
 		if f.Severity != pve.Info {
 			found = append(found, problem{
@@ -354,7 +348,7 @@ type backupStorage struct {
 
 // backupStorages are the active storages of a node that hold backups.
 func (n readyNode) backupStorages() []backupStorage {
-	text := n.answers.Text("config")
+	text := n.answers.Text(health.StorageConfigRead.Name)
 	sections, _ := config.ParseSections(text)
 	var out []backupStorage
 	for _, s := range n.states {

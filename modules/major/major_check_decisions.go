@@ -11,8 +11,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/major"
-	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
 func (a checkArgs) answer(name string) string { return strings.TrimSpace(a.Decided[name]) }
@@ -99,7 +99,7 @@ func (a checkArgs) unmatched(nodes []surveyedNode) []string {
 
 // refuseBootFinding uses the name under which boot_ready and reboot know the finding.
 func (a checkArgs) refuseBootFinding(t module.Target, f major.Finding, r *module.Refusal) module.Refusals {
-	problem := gates.BootProblem(r.Host, f)
+	problem := boot.Problem(r.Host, f)
 	if why, excused := accept.PolicyOf(t).With(checks.Overrides{Decided: a.Decided}).Excuses(problem); excused {
 		t.Record(r.Host, accept.Excused(module.Reading{Gate: f.Name, Saw: f.Text}, problem, why))
 		return nil

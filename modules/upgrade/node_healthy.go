@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -130,7 +131,7 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 // examine makes all checks of a node once. bad are those that are not fulfilled and not ignored; lacking is what Ceph lacks.
 func examine(ctx context.Context, t module.Target, host string, args nodeHealthyArgs) (all, bad []gates.Verdict, lacking *lacks) {
 	away := t.Block().Out()
-	reads := append(gates.WellReads(), sentRead, baselineRead)
+	reads := append(gates.WellReads(), sentRead, baselineRead, health.StorageConfigRead)
 	if args.UpgradedTo != nil {
 		reads = append(reads, upgradedReads...)
 	}

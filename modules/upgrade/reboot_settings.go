@@ -7,9 +7,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/pve/major"
-	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
 // missedSettings is the finding that a boot has not put the configured kernel settings into effect.
@@ -34,7 +34,7 @@ func refuseMissed(s start) error {
 }
 
 func missedProblem(host string) checks.Problem {
-	return gates.BootProblem(host, major.Finding{Name: missedSettings, Kind: major.Decision})
+	return boot.Problem(host, major.Finding{Name: missedSettings, Kind: major.Decision})
 }
 
 // under leaves out the missed kernel settings if a policy excuses them, and then returns the record of that.

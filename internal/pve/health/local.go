@@ -157,7 +157,7 @@ func (c localCheck) findings(l Local) (found []pve.Finding) {
 		f.Severity = cmp.Or(f.Severity, pve.Warning)
 		f.Look = cmp.Or(f.Look, c.look)
 		if c.name == CheckShares {
-			f.Fault = shareProblem(f.Node, f.Subject)
+			f.Fault = l.shareProblem(f.Subject)
 		}
 	}
 	return found

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/stretchr/testify/require"
 )
@@ -83,4 +84,12 @@ func TestAProblemIsGoneOnlyWhereItWouldBeSeen(t *testing.T) {
 		require.Equal(t, c.want == "", len(stale) == 0, name)
 		require.Contains(t, said, c.want, name)
 	}
+}
+
+func TestAShareIsNamedAsItsStorage(t *testing.T) {
+	found := health.LocalOf("pve1", frame.Of(map[string]frame.Answer{
+		"h_shares": {Text: []byte("137 /srv/a\n137 /srv/b\n")}, "h_storage": {Text: []byte("dir: archive\n\tpath /srv/a\n")},
+	})).Findings()
+	require.Equal(t, "storage:pve1:archive", found[0].Problem().Name())
+	require.Equal(t, "storage:pve1:/srv/b", found[1].Problem().Name())
 }

@@ -1,16 +1,23 @@
 package health
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
-// shareProblem names a share as its storage if Proxmox VE has mounted it, else by its mount point.
-func shareProblem(node, at string) checks.Problem {
-	return pve.StorageProblem(node, strings.TrimPrefix(at, "/mnt/pve/"))
+// StorageConfigRead lets Local name a share as its storage, wherever it is mounted.
+var StorageConfigRead = read("h_storage", `cat /etc/pve/storage.cfg`)
+
+// shareProblem names a share as its storage, or else by its mount point.
+func (l Local) shareProblem(at string) checks.Problem {
+	all, _ := config.ParseSections(l.node.answers.Text(StorageConfigRead.Name))
+	entry := lists.First(all, func(s config.Section) bool { return s.Values["path"] == at })
+	return pve.StorageProblem(l.node.Host, cmp.Or(entry.ID, strings.TrimPrefix(at, "/mnt/pve/")))
 }
 
 // nameDeadStorage gives the symptoms of a storage one name for each node, or one for all if it is dead on all.

@@ -185,7 +185,9 @@ func (u *Upkeep) nextBoot(n Node, kernels packages.Boot) {
 	for _, f := range found {
 		// Without any kernel, or in the middle of an installation, another finding says it better.
 		if !strings.HasPrefix(f.Name, "kernel:") || kernels.Next() != "" && n.unfinished().String() == "" {
-			u.warnOf(checks.Problem{Check: "next_boot", Node: n.Host, Subject: f.Name}, f.Text+" ("+f.Name+")", "", f.Remedy())
+			p := boot.Problem(n.Host, f)
+			p.Legacy = p.Check
+			u.warnOf(p, f.Text+" ("+f.Name+")", "", f.Remedy())
 		}
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/major"
 )
@@ -29,17 +28,6 @@ type BootVerdict struct {
 	Refusals module.Refusals
 }
 
-// BootProblem names a finding about a node's next boot.
-func BootProblem(host string, f major.Finding) checks.Problem {
-	p := checks.Problem{Check: "next_boot", Node: host, Subject: f.Name}
-	if f.Kind == major.Blocker {
-		p.Level = pve.Worse
-	} else {
-		p.Legacy = f.Name
-	}
-	return p
-}
-
 // Judge sorts the findings. tried says, by name, what came of the repairs that were made already.
 func (a BootRules) Judge(host string, proofs []boot.Proof, tried map[string]string) BootVerdict {
 	v := BootVerdict{host: host}
@@ -52,7 +40,7 @@ func (a BootRules) Judge(host string, proofs []boot.Proof, tried map[string]stri
 			}
 			holds = false
 			reading := module.Reading{Gate: gate, Saw: strings.TrimSuffix(f.Text+"; "+tried[f.Name], "; "), Want: p.Claim}
-			problem := BootProblem(host, f)
+			problem := boot.Problem(host, f)
 			reading.Problem = problem.Name()
 			switch why, excused := a.Policy.Excuses(problem); {
 			case excused:

@@ -1,0 +1,18 @@
+package boot
+
+import (
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/major"
+)
+
+// Problem names a finding about a node's next boot.
+func Problem(host string, f major.Finding) checks.Problem {
+	p := checks.Problem{Check: "next_boot", Node: host, Subject: f.Name}
+	if f.Kind == major.Blocker {
+		p.Level = pve.Worse
+	} else {
+		p.Legacy = f.Name
+	}
+	return p
+}
