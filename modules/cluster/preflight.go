@@ -247,7 +247,7 @@ func judge(t module.Target, args preflightArgs, found []problem) error {
 		why, excused := policy.Excuses(named)
 		r := &module.Refusal{Host: p.host, Gate: "preflight " + p.check, Saw: p.saw, Want: p.want, Look: p.look, Fix: p.cure}
 		if (p.warn || excused) && why.Acceptance == nil {
-			t.Warn(p.host, strings.TrimSuffix(p.check+": "+p.saw+"; "+p.cure, "; ")+" ("+named.Name()+")")
+			t.Warn(p.host, p.warning())
 		}
 		switch {
 		case p.warn && why.Acceptance == nil:

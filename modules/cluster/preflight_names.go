@@ -22,6 +22,14 @@ func (p problem) named() checks.Problem {
 	return named
 }
 
+func (p problem) warning() string {
+	text := p.check + ": " + p.saw
+	if p.cure != "" {
+		text += "; " + p.cure
+	}
+	return text + " (" + p.named().Name() + ")"
+}
+
 // distinct leaves one problem of each name, and prefers one that refuses.
 func distinct(found []problem) (out []problem) {
 	index := map[string]int{}
