@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -80,10 +81,10 @@ func (p *Plan) obstacles() (refused module.Refusals, failures []remedy.Obstacle)
 				refused = append(refused, h.Refused...)
 			case len(h.Away) > 0:
 				for _, away := range h.Away {
-					failures = append(failures, remedy.Obstacle{Host: away.Host, Saw: away.Error})
+					failures = append(failures, failureOn(away.Host, away.Error))
 				}
 			default:
-				failures = append(failures, remedy.Obstacle{Host: h.Host, Saw: h.Error})
+				failures = append(failures, failureOn(h.Host, h.Error))
 			}
 		}
 	}
@@ -93,7 +94,7 @@ func (p *Plan) obstacles() (refused module.Refusals, failures []remedy.Obstacle)
 		case len(b.Refused) > 0:
 			refused = append(refused, b.Refused...)
 		default:
-			failures = append(failures, remedy.Obstacle{Saw: b.Error})
+			failures = append(failures, failureOn("", b.Error))
 		}
 	}
 	return refused, failures
@@ -115,11 +116,17 @@ func (e *Engine) remedyOfRun(s event.Summary, status event.Status, err error) *r
 	for _, step := range s.Steps {
 		for _, h := range step.Hosts {
 			if h.Error != "" && (h.Status == event.Failed || h.Status == event.Unreachable) {
-				failures = append(failures, remedy.Obstacle{Host: h.Host, Saw: h.Error})
+				failures = append(failures, failureOn(h.Host, h.Error))
 			}
 		}
 	}
 	in := e.invocation()
 	in.Again = ""
 	return remedy.Merge(slices.Concat(s.Refused, refusals(err)), failures, in)
+}
+
+// failureOn keeps the first line of an error. The report has shown all of it.
+func failureOn(host, text string) remedy.Obstacle {
+	first, _, _ := strings.Cut(strings.TrimPrefix(text, host+": "), "\n")
+	return remedy.Obstacle{Host: host, Saw: first}
 }

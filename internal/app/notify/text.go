@@ -183,6 +183,8 @@ func fixes(refused module.Refusals, causes []string) (entries []string) {
 		}
 		if r.Fix != "" {
 			lines = append(lines, "Fix: "+gist(r.Fix))
+		} else if r.Problem != "" {
+			lines = append(lines, "How to fix it: pxrun explain "+r.Problem)
 		}
 		if len(lines) > 0 {
 			entries = lists.AppendNew(entries, strings.Join(lines, "\n"))

@@ -34,11 +34,8 @@ type Obstacle struct {
 }
 
 func (o Obstacle) String() string {
-	text, _, _ := strings.Cut(cmp.Or(o.Fix, o.Saw), "\n")
-	if subject := cmp.Or(o.Problem, o.Host); subject != "" {
-		return subject + ": " + strings.TrimPrefix(text, subject+": ")
-	}
-	return text
+	parts := lists.Filter([]string{cmp.Or(o.Problem, o.Host), cmp.Or(o.Fix, o.Saw)}, func(part string) bool { return part != "" })
+	return strings.Join(parts, ": ")
 }
 
 // Merge makes the remedy for some refusals and errors. It is nil if no refusal has an override that a remedy can use.
