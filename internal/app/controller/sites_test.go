@@ -50,7 +50,7 @@ func TestASilentClusterHoldsUpNoOther(t *testing.T) {
 	writeSites(t, map[string]string{"a/1.hcl": fmt.Sprintf(cluster, "slow", "silent", "192.0.2.1"), "a/2.hcl": fmt.Sprintf(cluster, "fast", "pve1", "192.0.2.2"), "b/s.hcl": "cluster {"})
 	synctest.Test(t, func(t *testing.T) {
 		c := &Controller{
-			StateDir: func() (string, error) { return "state", nil }, View: struct{ View }{},
+			StateDir: func() (string, error) { return "state", nil }, View: struct{ View }{}, Now: time.Now,
 			Connect: func(context.Context, *runbooks.Document, Request, func(string)) (Network, error) {
 				return deadNetwork{}, nil
 			},
