@@ -41,7 +41,7 @@ type preflightArgs struct {
 	Backups       time.Duration `hcl:"backups_within,optional" default:"0s" min:"0s" doc:"Maximum age of a guest's newest backup, for a running cluster; 0 disables the check." example:"\"26h\""`
 	MaxTimeOffset time.Duration `hcl:"max_time_offset,optional" default:"1s" min:"0s" doc:"How far the clocks of two nodes may be apart."`
 
-	Repairs inventory.NodeRefs `hcl:"maintenance_of,optional" doc:"Nodes that are about to be repaired. Their lost corosync links, disks, storage paths and bond ports do not refuse the run." example:"[cluster.lab.pve2]"`
+	Repairs []string `hcl:"maintenance_of,optional" doc:"Nodes that are about to be repaired. Their lost corosync links, disks, storage paths and bond ports do not refuse the run." example:"[\"pve2\"]"`
 
 	OldKernels bool `hcl:"remove_old_kernels,optional" doc:"Leave the space at /boot to a later upgrade, which removes old kernels and then checks it."`
 }

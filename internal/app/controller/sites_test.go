@@ -55,6 +55,7 @@ func TestASilentClusterHoldsUpNoOther(t *testing.T) {
 				return deadNetwork{}, nil
 			},
 		}
+		c.Now = time.Now
 		m, start := c.Monitor(FindSites(Request{Files: []string{"."}})...), time.Now()
 		m.Timeout = time.Minute
 		prompt := make(chan struct{}, 3)
