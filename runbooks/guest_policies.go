@@ -11,17 +11,17 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/pve/guestpolicy"
+	"github.com/pxrun/pxrun/internal/plan/guestrule"
 	"github.com/zclconf/go-cty/cty"
 )
 
 const policiesArgument = "guests"
 
 // GuestPolicies are the policies by guest ID that the site's defaults, schedules and tasks have for a cluster.
-func (d *Document) GuestPolicies(cluster string) (all []guestpolicy.Entry) {
+func (d *Document) GuestPolicies(cluster string) (all []guestrule.Entry) {
 	add := func(v cty.Value, place string, shared bool) {
 		for _, id := range policyIDs(v) {
-			e := guestpolicy.Entry{ID: id, Place: place}
+			e := guestrule.Entry{ID: id, Place: place}
 			if !shared || len(d.Site.Clusters) == 1 {
 				e.Cluster = cluster
 			}
@@ -38,7 +38,7 @@ func (d *Document) GuestPolicies(cluster string) (all []guestpolicy.Entry) {
 			add(s.policies(), "the schedule at "+place(s.Range), s.Family != "")
 		}
 	}
-	known := lists.Map(all, func(e guestpolicy.Entry) int { return e.ID })
+	known := lists.Map(all, func(e guestrule.Entry) int { return e.ID })
 	declared := len(all)
 	for _, rb := range d.Builds() {
 		if info := d.infoOf(rb.Name); !info.BuiltIn && rb.Cluster != nil && rb.Cluster.Name == cluster {
@@ -48,7 +48,7 @@ func (d *Document) GuestPolicies(cluster string) (all []guestpolicy.Entry) {
 		}
 	}
 	// A task may have got its policies from the defaults or a schedule.
-	own := lists.Filter(all[declared:], func(e guestpolicy.Entry) bool { return !slices.Contains(known, e.ID) })
+	own := lists.Filter(all[declared:], func(e guestrule.Entry) bool { return !slices.Contains(known, e.ID) })
 	return slices.Concat(all[:declared], own)
 }
 
@@ -90,7 +90,7 @@ func policyIDs(v cty.Value) (ids []int) {
 			continue
 		}
 		_, number, _ := strings.Cut(value.AsString(), ":")
-		if key.Type() == cty.String && slices.Contains(guestpolicy.Names, value.AsString()) {
+		if key.Type() == cty.String && slices.Contains(guestrule.Names, value.AsString()) {
 			number = key.AsString()
 		}
 		if id, err := strconv.Atoi(number); err == nil {

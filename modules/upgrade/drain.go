@@ -14,12 +14,12 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/guestrule"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/guest"
-	"github.com/pxrun/pxrun/internal/pve/guestpolicy"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -75,8 +75,8 @@ func (*drainArgs) Traits() traits.Traits {
 func (a *drainArgs) Validate() error {
 	errs := []error{incidents.CheckNames(a.Incidents)}
 	check := func(path, policy string) {
-		if !slices.Contains(guestpolicy.Names, policy) {
-			errs = append(errs, schema.At(path, fmt.Errorf("unknown policy %q: use one of %s", policy, strings.Join(guestpolicy.Names, ", "))))
+		if !slices.Contains(guestrule.Names, policy) {
+			errs = append(errs, schema.At(path, fmt.Errorf("unknown policy %q: use one of %s", policy, strings.Join(guestrule.Names, ", "))))
 		}
 	}
 	for _, tag := range slices.Sorted(maps.Keys(a.Tags)) {

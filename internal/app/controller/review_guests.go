@@ -10,12 +10,13 @@ import (
 	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/guestrule"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestpolicy"
 )
 
-func policyIDs(entries []guestpolicy.Entry) (ids []int) {
+func policyIDs(entries []guestrule.Entry) (ids []int) {
 	for _, e := range entries {
 		ids = lists.AppendNew(ids, e.ID)
 	}
@@ -23,7 +24,7 @@ func policyIDs(entries []guestpolicy.Entry) (ids []int) {
 }
 
 // askAboutGuests lets the read of the guests that have policies travel with the lookout. The result gives its findings.
-func askAboutGuests(lookout *records.Lookout, entries []guestpolicy.Entry) func(nodes []string) []pve.Finding {
+func askAboutGuests(lookout *records.Lookout, entries []guestrule.Entry) func(nodes []string) []pve.Finding {
 	place := len(lookout.Also)
 	if len(entries) > 0 {
 		lookout.Also = append(lookout.Also, guestpolicy.Command(policyIDs(entries)))

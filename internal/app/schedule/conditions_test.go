@@ -14,16 +14,16 @@ func TestAConditionIsNotifiedOnce(t *testing.T) {
 		calm       time.Duration
 		days, news string
 	}{
-		{0, "..XXX..X.X", "  X  . X.X"},
-		{3 * day, ".XX.X.X.XXXXX.", " X .       X ."},
-		{3 * day, "X.X.....X", "X.      X"},
+		{0, "..###..#.#", "  #  . #.#"},
+		{3 * day, ".##.#.#.#####.", " # .       # ."},
+		{3 * day, "#.#.....#", "#.      #"},
 	} {
 		var b Board
 		now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 		got := ""
 		for _, state := range c.days {
 			now = now.Add(day)
-			news := b.Observe([]Condition{{Name: "a", Holds: state == 'X', News: string(state), Calm: c.calm}}, now)
+			news := b.Observe([]Condition{{Name: "a", Holds: state == '#', News: string(state), Calm: c.calm}}, now)
 			got += append(news, " ")[0]
 		}
 		require.Equal(t, c.news, got, c.days)

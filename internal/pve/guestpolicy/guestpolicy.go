@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/guestrule"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -18,18 +19,6 @@ import (
 
 // Check is the name in the catalogue.
 const Check = "guest_policy"
-
-// Names are the policies that a guest can have.
-var Names = []string{"migrate", "migrate_with_disks", "shutdown", "restart_container", "leave", "block"}
-
-// Entry is a policy for one guest ID in a site.
-type Entry struct {
-	ID int
-	// Cluster is empty if the policy applies to several clusters, of which most will not have the guest.
-	Cluster string
-	// Place names the block that has the policy.
-	Place string
-}
 
 // Owner is a guestconf.Identity as it is stored. The zero value says that no guest had the ID.
 type Owner struct {
@@ -80,7 +69,7 @@ func finding(subject, saw string) pve.Finding {
 }
 
 // Findings are the policies whose guest is gone or replaced.
-func (s State) Findings(entries []Entry) (all []pve.Finding) {
+func (s State) Findings(entries []guestrule.Entry) (all []pve.Finding) {
 	places := map[int]string{}
 	for _, e := range entries {
 		if e.Cluster == "" && !s.Recorded[e.ID].exists() && !s.Present[e.ID].exists() {
@@ -106,14 +95,14 @@ func (s State) Findings(entries []Entry) (all []pve.Finding) {
 }
 
 // Next is the record after a reading. A guest that is gone keeps its policy, since it may be restored.
-func (s State) Next(entries []Entry, policy checks.Policy) Owners {
+func (s State) Next(entries []guestrule.Entry, policy checks.Policy) Owners {
 	next := Owners{}
 	maps.Copy(next, s.Recorded)
 	for id, now := range s.Present {
 		_, recorded := s.Recorded[id]
 		f, replaced := s.Successor(id)
 		same := now.exists() && !replaced
-		named := slices.ContainsFunc(entries, func(e Entry) bool { return e.ID == id })
+		named := slices.ContainsFunc(entries, func(e guestrule.Entry) bool { return e.ID == id })
 		switch {
 		case !named && !same:
 			delete(next, id)

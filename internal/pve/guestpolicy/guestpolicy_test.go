@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/guestrule"
 	"github.com/pxrun/pxrun/internal/testkit/storedkit"
 	"github.com/stretchr/testify/require"
 )
@@ -15,7 +16,7 @@ const (
 	nic    = "net0: virtio=BC:24:11:00:00:01,bridge=vmbr0\n"
 )
 
-var entries = []Entry{{ID: 106, Place: "here"}, {ID: 107, Place: "here"}}
+var entries = []guestrule.Entry{{ID: 106, Place: "here"}, {ID: 107, Place: "here"}}
 
 func stateOf(text string) State { return Parse([]byte(record+text), []int{106, 107}) }
 
