@@ -123,7 +123,7 @@ func (m *mix) run(r *rand.Rand) ended {
 
 var (
 	deadLock   = regexp.MustCompile(`no migration is running: the last one has died.*\s+next: .* then, on (\w+): (.*)`)
-	toAccept   = regexp.MustCompile(`override: --accept (\S+)`)
+	toAccept   = regexp.MustCompile(`--accept ([\w:.+@/-]+)`)
 	onNewerOut = regexp.MustCompile(`fix: stop the machine until \w+ is finished.*\s+override: .*?"(\d+)\\?" ?= ?\\?"shutdown`)
 )
 
