@@ -19,7 +19,7 @@ func commands(a *app) []commandGroup {
 		{"Every day", false, []*cobra.Command{
 			newModulesCommand(a), newRunbooksCommand(a), newDriftCommand(a), newRehearseCommand(a), newMaintenanceCommand(a),
 			newRunsCommand(a), newResumeCommand(a), newReleaseCommand(a), newScheduleCommand(a), newServeCommand(a),
-			newShowCommand(a),
+			newShowCommand(a), newExplainCommand(a),
 		}},
 		{"Operation", true, []*cobra.Command{
 			newApproveCommand(a), newReportCommand(a), newExecCommand(a), newNotifyCommand(a), newSnapshotCommand(a),

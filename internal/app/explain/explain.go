@@ -1,0 +1,105 @@
+// Package explain has the text of each check in the catalogue, for pxrun explain and the troubleshooting reference.
+package explain
+
+import (
+	"embed"
+	"fmt"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+)
+
+//go:embed pages
+var pages embed.FS
+
+// Page explains one check.
+type Page struct {
+	Check       string   `json:"check"`
+	Summary     string   `json:"summary"`
+	Details     string   `json:"details,omitempty"`
+	Names       []string `json:"names"`
+	Acceptable  bool     `json:"acceptable"`
+	ByWildcard  bool     `json:"acceptable_by_wildcard"`
+	Investigate string   `json:"investigate"`
+	Fix         string   `json:"fix"`
+	Risk        string   `json:"risk"`
+}
+
+// Of reads the page of a check.
+func Of(e checks.Entry) Page {
+	file, _ := pages.ReadFile("pages/" + e.Name + ".md") // a test requires a page for each check
+	rest := string(file)
+	upTo := func(separator string) (part string) {
+		part, rest, _ = strings.Cut(rest, separator)
+		return strings.TrimSpace(part)
+	}
+	p := Page{Check: e.Name, Names: e.Forms, Acceptable: e.Accept != checks.Never, ByWildcard: e.Accept == checks.ByPattern}
+	p.Summary = upTo("\n")
+	p.Details = upTo("## Investigate\n")
+	p.Investigate = upTo("## Fix\n")
+	p.Fix = upTo("## Risk of accepting\n")
+	p.Risk = strings.TrimSpace(rest)
+	return p
+}
+
+// All has the pages in the order of their names.
+func All() []Page { return lists.Map(checks.All(), Of) }
+
+type section struct{ title, text string }
+
+func (p Page) sections() []section {
+	risk := section{"Risk of accepting", p.Risk}
+	switch {
+	case !p.Acceptable:
+		risk.title = "Why it cannot be accepted"
+	case !p.ByWildcard:
+		risk.text += "\n\nOnly the full name accepts such a problem; a wildcard does not."
+	}
+	return []section{{"Names", "`" + strings.Join(p.Names, "`, `") + "`"}, {"Investigate", p.Investigate}, {"Fix", p.Fix}, risk}
+}
+
+func (p Page) meaning() string { return strings.TrimSpace(p.Summary + "\n\n" + p.Details) }
+
+// Text is the page for a terminal.
+func (p Page) Text() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s: %s\n", p.Check, p.meaning())
+	for _, s := range p.sections() {
+		fmt.Fprintf(&b, "\n%s: %s\n", s.title, ownLine(s.text))
+	}
+	return strings.ReplaceAll(b.String(), " \n", "\n")
+}
+
+// ownLine starts a list, a table or a block of code below its title.
+func ownLine(text string) string {
+	for _, start := range []string{"- ", "|", "```"} {
+		if strings.HasPrefix(text, start) {
+			return "\n\n" + text
+		}
+	}
+	return text
+}
+
+const referenceHead = `<!-- Generated from the catalogue of checks; do not edit. Run: make generate -->
+# Troubleshooting
+
+The name of a problem begins with its check. This page says what each check means, and what to do about it.
+[Known problems](accept.md) shows how to continue while a problem remains.
+
+| check | what it finds |
+|---|---|
+`
+
+// Reference is docs/troubleshooting.md.
+func Reference() string {
+	var index, body strings.Builder
+	for _, p := range All() {
+		fmt.Fprintf(&index, "| [`%s`](#%[1]s) | %s |\n", p.Check, p.Summary)
+		fmt.Fprintf(&body, "\n## %s\n\n%s\n", p.Check, p.meaning())
+		for _, s := range p.sections() {
+			fmt.Fprintf(&body, "\n**%s:** %s\n", s.title, ownLine(s.text))
+		}
+	}
+	return referenceHead + index.String() + strings.ReplaceAll(body.String(), " \n", "\n")
+}
