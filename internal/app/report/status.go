@@ -136,7 +136,7 @@ func withoutFindings(r health.Report) cell {
 	const healthy = "Healthy now, but "
 	switch u := r.Upkeep; {
 	case slices.ContainsFunc(r.Findings, isAccepted):
-		return cell{"No problems of health but the accepted ones.", good}
+		return cell{"All problems that were found are accepted.", good}
 	case u == nil:
 	case len(u.Recovery.Unrecoverable) > 0:
 		return cell{healthy + Count(len(u.Recovery.Unrecoverable), "guest") + " cannot be restored from a backup.", caution}
