@@ -44,7 +44,24 @@ func (l *acceptedLog) noteMatch(a checks.Acceptance) { l.matched.Store(a.Name, t
 func (l *acceptedLog) list() []module.Reading {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.SortedFunc(maps.Values(l.byName), func(a, b module.Reading) int { return cmp.Compare(a.Problem, b.Problem) })
+	all := slices.SortedFunc(maps.Values(l.byName), func(a, b module.Reading) int { return cmp.Compare(a.Problem, b.Problem) })
+	return slices.DeleteFunc(all, func(r module.Reading) bool {
+		_, implied := l.byName[checks.ClusterWide(r.Problem)]
+		return implied
+	})
+}
+
+// withRunbookArgument lets the record of an old override quote the runbook's argument in place of the task's.
+func (n *node) withRunbookArgument(record module.Record) module.Record {
+	r, ok := record.(module.Reading)
+	if !ok || !r.Legacy || n.task.Choices == nil {
+		return record
+	}
+	// The first choice is the translated text. Others follow only if an argument sets the attribute.
+	if choices := n.task.Choices(&module.Refusal{Override: r.Override}); len(choices) > 1 {
+		r.Override = choices[0].Text
+	}
+	return r
 }
 
 // warnOfUnmatched reports each --accept of this command that has covered nothing. Its subject may be misspelt.

@@ -177,6 +177,7 @@ func (t *target) Record(host string, r module.Record) {
 	if reading, ok := r.(module.Reading); ok && reading.Override == assumedExcuse {
 		return
 	}
+	r = t.n.withRunbookArgument(r)
 	t.e.censuses.add(r)
 	t.e.accepted.add(r)
 	t.e.rollbacks.add(host, r)

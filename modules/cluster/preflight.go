@@ -178,7 +178,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	}
 	found = append(found, compareClocks(clocks, args.MaxTimeOffset)...)
 	if args.For == "running" {
-		found = slices.Concat(found, site.ready(ctx, t, args), site.stoppedServices(args.Repairs))
+		found = append(found, site.ready(ctx, t, args)...)
 	}
 	if args.For == "forming" {
 		network, err := measure(ctx, t, site.questions(), args)

@@ -396,18 +396,3 @@ func nodeClock(ctx context.Context, t module.Target, states []pve.NodeState) (ti
 	}
 	return time.Time{}, last
 }
-
-// stoppedServices warns of the services without which a node does not return from its maintenance.
-func (v siteView) stoppedServices(nodes []string) (found []problem) {
-	for _, s := range lists.Filter(v.states, func(s pve.NodeState) bool { return slices.Contains(nodes, s.Host) }) {
-		for _, name := range []string{"pvedaemon", "pvestatd"} {
-			if unit := s.Units[name]; unit.Installed() && !unit.Running() {
-				found = append(found, problem{
-					check: "services", host: s.Host, is: pve.UnitProblem(s.Host, name), warn: true,
-					saw: name + " is not running", cure: "start it before you end the maintenance",
-				})
-			}
-		}
-	}
-	return found
-}

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/offline"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/wayback"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -71,7 +71,8 @@ func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own way
 	if t.Cluster() == nil || !slices.Contains(t.Cluster().Nodes, host) {
 		return []wayback.Host{own}, nil
 	}
-	away := slices.Concat([]string(a.Tolerate), t.Block().Out())
+	away := t.Block().Out()
+	policy := gatePolicy(t, a.Tolerate, nil, nil)
 	read := func(node *string) (wayback.Host, error) {
 		if *node == host {
 			return own, nil
@@ -80,10 +81,14 @@ func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own way
 		if err == nil || a.Run != "" || slices.Contains(away, *node) {
 			return h, nil
 		}
-		return h, permit.With(&module.Refusal{
+		refusals := accept.RefuseProblem(t, policy, pve.ReachableProblem(*node), &module.Refusal{
 			Host: host, Gate: rollbackGate, Saw: fmt.Sprintf("the upgrades of %s cannot be read: %v", *node, err),
 			Want: "to know the cluster's last upgrade", Look: "pxrun runs", Fix: "name the upgrade with the argument run",
-		}, permit.List("tolerate", lists.AppendNew(slices.Clone(a.Tolerate), *node)...))
+		})
+		if len(refusals) > 0 {
+			return h, refusals[0]
+		}
+		return h, nil
 	}
 	return iter.Mapper[string, wayback.Host]{MaxGoroutines: 64}.MapErr(offline.Without(t, t.Cluster().Nodes), read)
 }

@@ -37,24 +37,36 @@ func (w *world) previewGates(t module.Target, r module.Roll, nodes []string) (re
 		Ours:   nodes, // their own drain refuses a foreign maintenance
 		Policy: blockArgsOf(r.Hosts).gatePolicy(t, nodes),
 	}
-	mayChange := forecast.Of(t).Some(mayRepair)
+	doubt := ""
+	if forecast.Of(t).Some(mayRepair) {
+		doubt = unlessRepaired
+	}
 	reported := map[string]bool{}
 	for _, node := range nodes[:min(len(nodes), viewpoints)] {
 		f.Node = node
 		for _, v := range gates.Preview(f, o) {
-			switch {
-			case reported[v.Problem]:
-			case !v.Stops():
-				t.Record(v.Fault.Node, v.Reading)
-			case mayChange:
-				t.Warn(v.Fault.Node, v.Problem+": "+v.Saw+"; the run stops at this unless an earlier task fixes it")
-			default:
-				refusals = append(refusals, v.Refusal(node, "drain "+node))
+			if !reported[v.Problem] {
+				refusals = append(refusals, reportPreview(t, v, node, "drain "+node, doubt)...)
 			}
 			reported[v.Problem] = true
 		}
 	}
 	return refusals
+}
+
+const unlessRepaired = "unless an earlier task fixes it"
+
+// reportPreview records an excused problem, and refuses any other. With a doubt that the run will meet it, it only warns.
+func reportPreview(t module.Target, v gates.Verdict, node, gate, doubt string) module.Refusals {
+	switch {
+	case !v.Stops():
+		t.Record(v.Fault.Node, v.Reading)
+	case doubt != "":
+		t.Warn(v.Fault.Node, v.Problem+": "+v.Saw+"; the run stops at this "+doubt)
+	default:
+		return module.Refusals{v.Refusal(node, gate)}
+	}
+	return nil
 }
 
 // mayRepair reports whether an earlier change can remove a problem of the cluster. The preparations of an upgrade cannot.

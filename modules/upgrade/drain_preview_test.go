@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 
@@ -41,5 +42,20 @@ func TestANodeInServiceNeedNotBeHealthyForARelease(t *testing.T) {
 		require.False(t, waits("only_drained = true"))
 		tgt.Must("pve2", "mkdir -p "+notesDir+"; echo {} >"+ledgerFile)
 		require.True(t, waits("only_drained = true"))
+	})
+}
+
+func TestReleaseSaysHowToEndAForeignMaintenance(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		tgt.Must("pve2", "qm create 900 && ha-manager add vm:900 --state stopped")
+		tgt.Eventually("pve2", "ha-manager status | grep -q master")
+		tgt.Must("pve2", "ha-manager crm-command node-maintenance enable pve2")
+		tgt.Eventually("pve2", "ha-manager status | grep -q maintenance")
+		changes, err := tgt.Plan(nodeHealthy(), "only_drained = true")
+		require.NoError(t, err)
+		require.Empty(t, changes)
+		require.Contains(t, fmt.Sprint(tgt.Warnings()), "node-maintenance disable pve2")
 	})
 }

@@ -97,6 +97,7 @@ func nodeHealthy() module.Module {
 func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]module.Change, error) {
 	host := t.Host().Name
 	if args.OnlyDrained && !forecast.Of(t).On(host).Will(forecast.Drains) && !mayBeDrained(ctx, t, host) {
+		warnOfForeignMaintenance(ctx, t, host)
 		return nil, nil
 	}
 	change := module.Change{
@@ -105,6 +106,9 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 		Impact: module.Impact{Routine: true},
 	}
 	if forecast.Of(t).On(host).Any() {
+		if err := refuseStoppedServices(ctx, t, args); err != nil {
+			return nil, err
+		}
 		change.Predicted = "earlier tasks change the node first"
 		return []module.Change{change}, nil
 	}
@@ -139,7 +143,7 @@ func examine(ctx context.Context, t module.Target, host string, args nodeHealthy
 	policy := args.policy(t)
 	all = gates.Well(f, gates.WellOptions{
 		Away: away, Policy: policy, MaxOffset: args.MaxOffset,
-		Before: gates.ParseBaseline(frame.Stored(f.Own.Get(baselineRead.Name))), InactiveStorages: args.Inactive,
+		Before: gates.ParseBaseline(frame.Stored(f.Own.Get(baselineRead.Name))),
 	})
 	if args.UpgradedTo != nil && f.Err == nil {
 		all = append(all, decideOutcome(host, policy, upgradedVerdicts(f.Own)...)...)
@@ -154,7 +158,9 @@ func examine(ctx context.Context, t module.Target, host string, args nodeHealthy
 }
 
 func (a nodeHealthyArgs) policy(t module.Target) checks.Policy {
-	return accept.PolicyOf(t).With(checks.Overrides{Tolerate: a.Tolerate, AllowFailed: a.Failed, Ignore: a.Ignore})
+	return accept.PolicyOf(t).With(checks.Overrides{
+		Tolerate: a.Tolerate, AllowFailed: a.Failed, Ignore: a.Ignore, InactiveStorages: a.Inactive,
+	})
 }
 
 // outcomeProblem is a node that does not run what its upgrade was for.

@@ -204,6 +204,8 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 		}
 		if next.predicted == "" && len(refusals) == 0 && !tended(ctx, t, host) {
 			refusals = gates.Look(ctx, t, host, gateOptionsOf(ctx, t, host, args)).Refusals("restart " + host)
+		} else if len(refusals) == 0 {
+			refusals = previewReboot(ctx, t, args, next.expected)
 		}
 		if args.Mode != rebootMajor { // which has major_check and boot_ready, and their repairs, before it
 			refusals = append(refusals, planNextBoot(ctx, t, host, args.Decided)...)

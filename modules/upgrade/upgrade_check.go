@@ -92,8 +92,10 @@ func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, er
 		}
 		n.State = minorUpgrade.Bind(t, h.Name, afterHousekeeping(t, h.Name, n.State))
 		preview, _ := frame.Split(r[1]) // it only adds a warning
-		if known := gates.ParseBaseline(preview).Problems(); len(known) > 0 && !module.Performing(t) {
-			t.Warn(h.Name, strings.Join(known, "; ")+": a problem that exists before the drain does not keep the node out of service afterwards")
+		before := gates.ParseBaseline(preview)
+		if known := before.Problems(); len(known) > 0 && !module.Performing(t) {
+			t.Warn(h.Name, fmt.Sprintf("%s: a problem that exists before the drain does not keep the node out of service afterwards (%s)",
+				strings.Join(known, "; "), strings.Join(before.Names(h.Name), ", ")))
 		}
 		return n, nil
 	})

@@ -109,6 +109,7 @@ func TestScenarioOfflineNodesOnResumeAndOneWakes(t *testing.T) {
 		code, out := wait()
 		require.Equal(t, done, code)
 		require.Contains(t, out, "pve7 is off and skipped")
+		require.NotContains(t, out, "files of ended jobs")
 		require.Equal(t, old, w.version("pve1", "pve-manager"))
 	})
 }

@@ -124,6 +124,7 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 	s.signals.SetWorking(true)
 	summary, err := s.engine.Apply(ctx, s.book, plan)
 	s.remember(plan, summary.Findings)
+	s.skipped = summary.Offline
 	if err == nil && s.whole() {
 		s.clearOutdatedJobs(ctx)
 	}

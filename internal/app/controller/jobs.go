@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -159,6 +160,9 @@ func (s *session) clearOwnJobs(ctx context.Context, runs ...string) {
 	hosts := s.req.Limit
 	if len(hosts) == 0 && s.book.Cluster != nil {
 		hosts = s.book.Cluster.Nodes
+	}
+	for _, off := range s.skipped {
+		hosts = lists.Filter(hosts, func(host string) bool { return host != off.Node })
 	}
 	if _, err := s.c.clearJobs(ctx, s.net, hosts, func(j detach.Left) bool { return slices.Contains(runs, j.Run) }); err != nil {
 		s.c.View.Warn("files of ended jobs stay in /run/pxrun: " + err.Error())

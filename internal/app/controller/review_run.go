@@ -56,7 +56,11 @@ func (*runProblems) Close() error { return nil }
 func (v review) hiddenProblems(ctx context.Context, run runProblems) (seen []schedule.Condition) {
 	prefix := "problem " + run.runbook + " "
 	for _, name := range slices.Sorted(maps.Keys(run.hidden)) {
-		seen = append(seen, schedule.Condition{Name: prefix + name, Holds: true, News: v.hiddenNews(run.runbook, run.hidden[name])})
+		c := schedule.Condition{Name: prefix + name, Holds: true}
+		if _, implied := run.hidden[checks.ClusterWide(name)]; !implied {
+			c.News = v.hiddenNews(run.runbook, run.hidden[name])
+		}
+		seen = append(seen, c)
 	}
 	for _, name := range run.refused { // the run has reported these
 		seen = append(seen, schedule.Condition{Name: prefix + name, Holds: true})
@@ -75,7 +79,7 @@ func (v review) hiddenProblems(ctx context.Context, run runProblems) (seen []sch
 }
 
 func (v review) hiddenNews(runbook string, r module.Reading) string {
-	text := fmt.Sprintf("an old override hides the new problem %s\n%s\nRunbook %s did not stop for it, because a task has %s.\n"+
+	text := fmt.Sprintf("an old override hides the new problem %s\n%s\nRunbook %s did not stop for it, because of %s.\n"+
 		"To do: fix the problem, and remove the override, which will hide the next one too.", r.Problem, r.Saw, runbook, r.Override)
 	if checks.Validate(r.Problem) != nil {
 		return text

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/plan/checkout"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/lease"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -54,6 +55,8 @@ type session struct {
 	// messages is the bus's sink for the notify blocks; nil if there is none.
 	messages event.Sink
 	problems runProblems
+	// skipped are the nodes that were off during the run.
+	skipped  []offline.Skipped
 	warnings *warningLog     // nil unless it only plans
 	reads    *checkout.Reads // nil unless a plan is saved to a file, or applied from one
 

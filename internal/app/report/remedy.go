@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 )
@@ -100,7 +101,8 @@ func (p *Page) acceptedSection() pageSection {
 	t := pageTable{Columns: pageColumns("problem", "saw", "reason", "first at")}
 	var names []string
 	for _, r := range p.Gates {
-		if r.Problem != "" && r.Override != "" && !slices.Contains(names, r.Problem) {
+		listed := slices.Contains(names, r.Problem) || slices.Contains(names, checks.ClusterWide(r.Problem))
+		if r.Problem != "" && r.Override != "" && !listed {
 			names = append(names, r.Problem)
 			t.add(r.Problem, pageMarked(r.Saw, "warn"), r.Override, p.clock(r.At))
 		}

@@ -22,10 +22,10 @@ func PolicyOf(t module.Target) (policy checks.Policy) {
 	return policy
 }
 
-// Named gives a refusal the name of its problem, and offers to accept the problem if that is possible.
+// Named gives a refusal the name of its problem, and offers to accept the problem if that lets the run finish.
 func Named(r *module.Refusal, p checks.Problem) *module.Refusal {
 	r.Problem = p.Name()
-	if p.Acceptable() {
+	if p.Advisable() {
 		permit.Offer(r, permit.Accept(r.Problem))
 	}
 	return r

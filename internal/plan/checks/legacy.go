@@ -23,6 +23,8 @@ type Overrides struct {
 	Tolerate, TolerateAll []string
 	// CephAccept are health checks of Ceph, and AllowFailed patterns of units.
 	CephAccept, AllowFailed []string
+	// InactiveStorages excuses the storages that were inactive before the drain.
+	InactiveStorages bool
 }
 
 // NoLegacy is the Legacy of a problem that no old override argument could excuse.
@@ -41,6 +43,10 @@ func (p Policy) With(o Overrides) Policy {
 	each("ceph_accept", o.CephAccept, isCephCheck)
 	each("allow_failed", o.AllowFailed, isFailedUnit)
 	each("ignore", o.Ignore, func(word string, problem Problem) bool { return problem.Legacy == word })
+	if o.InactiveStorages {
+		excuse := Excuse{Text: "allow_inactive_storages", Legacy: true}
+		p = p.with(excuse, func(problem Problem) bool { return problem.Check == "storage" && problem.BeforeDrain })
+	}
 	for _, name := range slices.Sorted(maps.Keys(o.Decided)) {
 		if reason := strings.TrimSpace(o.Decided[name]); reason != "" && name != "" {
 			excuse := Excuse{Text: fmt.Sprintf("decided = { %q = %q }", name, reason), Legacy: true}

@@ -25,6 +25,8 @@ type Problem struct {
 	// Repairable says that a bad update may have caused the problem, and that the reporting task is safe in spite of it.
 	// A rollback tolerates such a problem.
 	Repairable bool
+	// BeforeDrain says that the node had the problem before it was drained.
+	BeforeDrain bool
 	// Parts together explain this problem. Accepting all of them accepts it too.
 	Parts []Problem
 	// Former are the names by which accept_incidents knows an incident: one for each lost part.
@@ -67,6 +69,29 @@ func safeRune(r rune) rune {
 func (p Problem) Acceptable() bool {
 	e := entryOf(p.Check)
 	return e.Accept != Never && (e.NeverFrom == 0 || p.Level < e.NeverFrom)
+}
+
+// Advisable reports whether a remedy may offer to accept the problem. It may not if the plan would pass, and the node's
+// drain or reboot would then fail.
+func (p Problem) Advisable() bool {
+	if p.Node != "" {
+		p.Node = "NODE"
+	}
+	return p.Acceptable() && !slices.Contains(failLater, p.series())
+}
+
+var failLater = []string{
+	"sshd:NODE", "ha:NODE", "failover:NODE", "migration_network:NODE", "hostname:NODE:loopback", "next_boot:NODE:network:service",
+}
+
+// ClusterWide is the name that a node's dead storage has if it is dead on all nodes; "" for any other name.
+func ClusterWide(name string) string {
+	p := Parse(name, NodeOf(name))
+	if p.Check != "storage" || p.Node == "" {
+		return ""
+	}
+	p.Node = ""
+	return p.Name()
 }
 
 // firstNamedLevel is the level that Entry.Levels begins with.

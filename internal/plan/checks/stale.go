@@ -13,13 +13,12 @@ func listed(table []Entry, check string) bool {
 }
 
 // SeenByStatus reports whether pxrun status looks for every problem that the acceptance can name. It does not look for
-// past events, and does not compare the clocks of nodes.
+// past events.
 func (a Acceptance) SeenByStatus() bool {
 	given := parsePattern(a.Name)
 	check := CheckOf(a.Name)
-	clocksApart := check == "time" && given.level != ""
 	ofPreflight := strings.HasSuffix(given.series, ":unread") || (check == "release" && !slices.Contains(entryOf(check).Forms, given.series))
-	if given.at != "" || clocksApart || ofPreflight {
+	if given.at != "" || ofPreflight {
 		return false
 	}
 	return listed(healthChecks, check) || IsUpkeep(check)

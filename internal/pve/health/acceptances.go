@@ -92,6 +92,10 @@ func (s Snapshot) blindSpots() (all []blindSpot) {
 		return []blindSpot{{}}
 	}
 	for _, n := range s.Nodes {
+		// Clocks may be apart although chrony is content. Only preflight can tell that from a late answer.
+		if !n.Time.IsZero() && n.Time.Sub(s.Nodes[s.shared].Time).Abs() > time.Second {
+			all = append(all, blindSpot{check: "time"})
+		}
 		for _, check := range slices.Sorted(maps.Keys(quietReads)) {
 			if _, err := n.text(quietReads[check]); err != nil && !errors.Is(err, errAbsent) {
 				all = append(all, blindSpot{check, n.Host})

@@ -69,6 +69,7 @@ func TestAProblemIsGoneOnlyWhereItWouldBeSeen(t *testing.T) {
 		want     string
 	}{
 		"repaired":          {checks.Acceptance{Name: "zfs:pve2:tank"}, well, "lab", "is gone"},
+		"clocks agree":      {checks.Acceptance{Name: "time:pve2+apart"}, well, "lab", "is gone"},
 		"worse":             {checks.Acceptance{Name: "zfs:pve2:tank"}, zfs(zpool("DEGRADED", "a REMOVED", "b REMOVED")), "lab", ""},
 		"the read hangs":    {checks.Acceptance{Name: "zfs:pve2:tank"}, zfs("rc124|"), "lab", ""},
 		"the node is off":   {checks.Acceptance{Name: "units:a*"}, silent, "lab", ""},

@@ -78,6 +78,7 @@ func (m *sim) unready(p *place) *Block {
 	if m.s.Absent[p.name].Check == checks.Offline && !slices.Contains(m.s.Tolerated, p.name) {
 		return m.nameAbsences(b, p.name)
 	}
+	b.Problem = m.s.Absent[p.name].Name()
 	return b
 }
 

@@ -69,10 +69,8 @@ func (p Proof) Summary() []string {
 	if p.Again > 0 {
 		out = append(out, "That includes "+count(p.Again, "second move")+", for lack of a finished node with capacity.")
 	}
-	if n := len(ByGuest(p.Blocks)); n == 1 {
-		out = append(out, "1 problem blocks the run.")
-	} else if n > 1 {
-		out = append(out, fmt.Sprintf("%d problems block the run.", n))
+	if len(p.Blocks) > 0 { // no number, since other tasks may add refusals
+		out = append(out, "The run is blocked.")
 	}
 	return out
 }

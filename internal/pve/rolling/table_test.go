@@ -56,7 +56,7 @@ warn: ct 101 (g101) | 8 GiB | comes back from pve2: is shut down, moved and star
 Guests that stop
 warn: ct 101 (g101) | pve1 | is shut down, moved and started | 28 s | restart_container | upgraded already; 46 GiB stay free there
 warn: ct 101 (g101) | pve1 | is shut down, moved and started | 28 s | restart_container | it returns`, strings.Join(got, "\n\n"))
-	require.Equal(t, []string{"3 nodes in 3 rounds, about 30 min: 8 migrations and 2 guest shutdowns.", "1 problem blocks the run."}, p.Summary())
+	require.Equal(t, []string{"3 nodes in 3 rounds, about 30 min: 8 migrations and 2 guest shutdowns.", "The run is blocked."}, p.Summary())
 }
 
 func TestTheSummaryOfNothing(t *testing.T) {

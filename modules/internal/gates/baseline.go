@@ -5,9 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -121,4 +124,40 @@ func (b Baseline) Problems() []string {
 		out = append(out, "chrony does not synchronise the clock")
 	}
 	return out
+}
+
+// Names are those of the Problems of a node.
+func (b Baseline) Names(node string) (names []string) {
+	for _, unit := range slices.Concat(b.items[WellServices], b.items[WellUnits]) {
+		names = lists.AppendNew(names, pve.UnitProblem(node, unit).Name())
+	}
+	for _, name := range b.items[WellNetwork] {
+		names = append(names, checks.Problem{Check: "network", Node: node, Subject: name}.Name())
+	}
+	if b.unsynced() {
+		names = append(names, pve.TimeProblem(node, 0).Name())
+	}
+	return names
+}
+
+// StoppedServices are those that Well will hold against a node, although they were stopped before its drain.
+func (b Baseline) StoppedServices(node string, policy checks.Policy) []Verdict {
+	var verdicts []Verdict
+	for _, name := range []string{"pvedaemon", "pvestatd"} {
+		if stopped(b.state.Units[name]) {
+			v := closed(WellServices, name+" is not running", "a running service", "systemctl status "+name, "systemctl start "+name)
+			verdicts = append(verdicts, v.about(pve.UnitProblem(node, name)))
+		}
+	}
+	return Decide(node, policy, verdicts...)
+}
+
+// DisabledLRM finds an LRM that runs now, and that Well will miss after a reboot.
+func (b Baseline) DisabledLRM(node string, policy checks.Policy) []Verdict {
+	if lrm := b.state.Units[ha.UnitLRM]; !lrm.Running() || lrm.Enabled != "disabled" {
+		return nil
+	}
+	v := closed(WellServices, ha.UnitLRM+" is disabled, and would not run after the reboot", "an enabled service",
+		"systemctl is-enabled "+ha.UnitLRM, "systemctl enable "+ha.UnitLRM+" "+ha.UnitCRM)
+	return Decide(node, policy, v.about(checks.Problem{Check: health.CheckFailover, Node: node, Repairable: true}))
 }

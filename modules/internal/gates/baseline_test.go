@@ -3,6 +3,8 @@ package gates
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/stretchr/testify/require"
 )
@@ -16,8 +18,8 @@ func TestBaselineOfStoragesAndOSDs(t *testing.T) {
 		Ceph: &CephFacts{Map: before.osds}, OSDs: []int{0, 1},
 	}, WellOptions{Before: before}}
 	require.Equal(t, "nas is inactive, pbs is inactive", w.storages().Saw)
-	w.o.InactiveStorages = true
-	require.Equal(t, "pbs is inactive", w.storages().Saw)
+	decided := Decide("pve1", checks.Policy{}.With(checks.Overrides{InactiveStorages: true}), w.storages())
+	require.Equal(t, []bool{false, true}, lists.Map(decided, Verdict.Stops))
 	require.Equal(t, "osd.1 is down", w.osds().Saw, "Ceph still counts on one that is in")
 }
 

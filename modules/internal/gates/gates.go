@@ -213,6 +213,13 @@ func Preview(f Facts, o Options) []Verdict {
 	return lists.Filter(all, func(v Verdict) bool { return v.standing })
 }
 
+// PreviewUndrained is Preview with votes and Ceph, for a node that no simulation covers. It needs the facts of Read.
+func PreviewUndrained(f Facts, o Options) []Verdict {
+	o.Only = []string{Quorum, Ceph, CephFlags, CephStop}
+	stays := func(v Verdict) bool { return !v.OK && (v.Lasting || v.Gate == Quorum) }
+	return append(Preview(f, o), lists.Filter(Judge(f, o).Verdicts, stays)...)
+}
+
 // Refusals are the gates that are closed and not overridden.
 func (j Judgement) Refusals(gate string) module.Refusals {
 	var out module.Refusals

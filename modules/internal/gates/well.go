@@ -53,8 +53,6 @@ type WellOptions struct {
 	MaxOffset time.Duration
 	// Before is what was wrong with the node before it was drained.
 	Before Baseline
-	// InactiveStorages lets Before excuse storages too, although guests that come back may need them.
-	InactiveStorages bool
 }
 
 // harmlessUnits fail on many hosts and say nothing about a node.
@@ -93,7 +91,7 @@ func Well(f Facts, o WellOptions) []Verdict {
 	local := Decide(f.Node, o.Policy, localVerdicts(f, o.Before)...)
 	o.Before = Baseline{}
 	for _, old := range Decide(f.Node, o.Policy, wellVerdicts(f, o)...) {
-		if old.OK || slices.ContainsFunc(verdicts, old.repeats) {
+		if old.OK || old.Gate == WellStorages || slices.ContainsFunc(verdicts, old.repeats) {
 			continue
 		}
 		if old.Stops() || old.Legacy {
@@ -338,9 +336,9 @@ func (w well) storages() Verdict {
 			active++
 		case "disabled":
 		default:
-			if !w.o.InactiveStorages || !w.o.Before.had(WellStorages, s.ID) {
-				bad.add(pve.StorageProblem(w.f.Node, s.ID), s.ID+" is "+s.Status)
-			}
+			p := pve.StorageProblem(w.f.Node, s.ID)
+			p.BeforeDrain = w.o.Before.had(WellStorages, s.ID) // that alone is no excuse: returning guests may need it
+			bad.add(p, s.ID+" is "+s.Status)
 		}
 	}
 	if len(bad) > 0 {

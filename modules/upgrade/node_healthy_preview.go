@@ -1,0 +1,63 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
+)
+
+// refuseStoppedServices keeps a run from draining a node that would lack a service when it is to return.
+func refuseStoppedServices(ctx context.Context, t module.Target, args nodeHealthyArgs) error {
+	host := t.Host().Name
+	earlier := forecast.Of(t).On(host)
+	manualWork := earlier.Changes(HoldID(host))
+	reboot, found := forecast.Last[expect.Reboot](earlier)
+	reboots := found && reboot.Likelihood == expect.Certain
+	if module.Performing(t) || (!manualWork && !reboots) {
+		return nil
+	}
+	// A node that is down for its maintenance gives no answer, and so no verdict.
+	result, _ := members.Try(ctx, t, host, gates.PreviewProbe)
+	answers, _ := frame.Split(result)
+	now := gates.ParseBaseline(answers)
+	judge := now.DisabledLRM
+	if manualWork { // in an upgrade, the preview of the final health check finds these
+		judge = now.StoppedServices
+	}
+	verdicts := judge(host, args.policy(t))
+	if len(verdicts) == 0 || mayBeDrained(ctx, t, host) {
+		return nil
+	}
+	var refusals module.Refusals
+	for _, v := range verdicts {
+		refusals = append(refusals, reportPreview(t, v, host, "return "+host+" to service", "")...)
+	}
+	if len(refusals) > 0 {
+		return refusals
+	}
+	return nil
+}
+
+// warnOfForeignMaintenance explains why a node without a drain record stays in maintenance. A failed read only costs
+// that hint.
+func warnOfForeignMaintenance(ctx context.Context, t module.Target, node string) {
+	conn, err := t.Conn(ctx, node)
+	if err != nil {
+		return
+	}
+	state, err := ha.Read(ctx, node, conn)
+	if err != nil || state.Manager == nil || !slices.Contains(state.Manager.Maintenance, node) {
+		return
+	}
+	t.Warn(node, fmt.Sprintf("it stays in a maintenance that pxrun did not begin (%s). To end that, run on any node: "+
+		"ha-manager crm-command node-maintenance disable %s", pve.MaintenanceProblem(node).Name(), node))
+}
