@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/lab/ceph"
 	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/lab/hardware"
 	"github.com/pxrun/pxrun/lab/storage"
 )
 
@@ -23,6 +24,7 @@ type shape struct {
 	lone    bool   // one node, in no cluster
 	ceph    bool   // on the first three nodes
 	zfs     bool   // each node has the pool and storage tank
+	twins   bool   // each node has a bond of two NICs, and two paths to a LUN
 	rules   bool   // HA rules (groups in Proxmox VE 8) for the HA guests
 	prefer  string // nodes of a node affinity for the HA guests in Proxmox VE 9, instead of all
 	guests  []placed
@@ -60,6 +62,7 @@ const (
 	eight, eightNext     = "8.4.1", "8.4.14"
 	lastEight, firstNine = "8.4.21", "9.3.1" // of a major upgrade
 	subscription         = "pve1c-0123456789"
+	lunID                = "360000000000000000e00000000010001"
 )
 
 // major reports whether the cluster goes from 8 to 9.
@@ -110,6 +113,10 @@ func (s shape) spec(seed uint64) lab.Spec {
 		}
 		if s.zfs {
 			h.Pools = []string{"tank"}
+		}
+		if s.twins {
+			h.Bonds = []hardware.Bond{{Name: "bond0", Mode: "802.3ad", Members: []string{"eno1", "eno2"}}}
+			h.Disks = []disk.Spec{{LUN: lunID}, {LUN: lunID}}
 		}
 		if s.ceph && i <= 3 {
 			h.Disks = []disk.Spec{{ID: fmt.Sprintf("ata-ACME_SSD_%d", i)}}

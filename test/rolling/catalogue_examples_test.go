@@ -1,0 +1,192 @@
+package rolling_test
+
+import (
+	"os"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/stretchr/testify/require"
+)
+
+var examples = []example{
+	{name: "offline:pve#", story: stopsThePlan, cause: allOf(byFault("power-off", ""), byWaiting(3*time.Minute)), shape: withSpareNodes},
+	{name: "links:pve#:1", story: stopsThePlan, cause: byFault("link-down", "10.0.2.#")},
+	{name: "time:pve#+apart", story: stopsThePlan, cause: byFault("skew", "#0s"), shape: withSpareNodes},
+	{name: "services:pve#:pvestatd", story: stopsThePlan, cause: byCommand("systemctl disable --now pvestatd")},
+	{name: "maintenance:pve#", story: stopsThePlan, cause: byCommand("ha-manager crm-command node-maintenance enable pve#"), shape: withSpareNodes},
+	{name: "zfs:pve#:tank", story: stopsThePlan, cause: byFault("zfs-pool", "tank:degraded"), shape: withTank},
+	{name: "storage:pve#:usb#", story: stopsThePlan, cause: byCommand(addMissingStorage)},
+	{name: "disk:pve#:/boot", story: stopsThePlan, cause: byFault("boot-full", "190"), alsoNamed: "apt:pve2:space"},
+	{name: "ceph:POOL_APP_NOT_ENABLED", story: stopsThePlan, cause: byCommand("ceph osd pool create spare#"), shape: withCeph},
+	{name: "storage_full:san+critical", story: stopsThePlan, cause: byLab(lab.Fault{Kind: "storage-full", Target: "nas"})},
+	{name: "cannot_start:vm20#", story: passesOnlyThePlan, cause: unstartableVM, shape: withArgument("policy=shutdown"), planOnly: true},
+	{name: "ceph_flags:noout:pve#", story: stopsThePlan, cause: byFault("ceph-flag", "noout=pve#"), shape: withCeph},
+	{name: "guest:vm20#", story: stopsThePlan, cause: byFault("guests", "20# running=1 hostpci0=0000:01:00.0"), planOnly: true},
+	{name: "next_boot:pve#:network:pending", story: stopsThePlan, cause: byCommand(stageSpareNIC), planOnly: true},
+	{name: "count", story: stopsThePlan, cause: allOf(), shape: withArgument("max_nodes=2"), planOnly: true},
+	{name: "unique:pve#:machine-id", story: stopsThePlan, cause: copyMachineID, planOnly: true},
+	{name: "configuration:pve#", story: stopsThePlan, cause: byCommand("sed -i 's/debug: off/debug: on/' /etc/corosync/corosync.conf")},
+
+	{name: "ha:pve#", story: mustBeFixed, cause: byFault("ha-hang", "lrm")},
+	{name: "failover:pve#", story: mustBeFixed, cause: byCommand("systemctl disable pve-ha-lrm")},
+	{name: "hostname:pve#:loopback", story: mustBeFixed, cause: byCommand("echo '127.0.1.1 pve#' >/etc/hosts"), planOnly: true},
+	{name: "next_boot:pve#:network:service", story: mustBeFixed, cause: byFault("networking-disabled", ""), planOnly: true},
+	{name: "migration_network:pve#", story: mustBeFixed, cause: deadMigrationNetwork, planOnly: true},
+	{name: "sshd:pve#", story: mustBeFixed, cause: byFault("no-forwarding", "")},
+	{name: "reachable:pve#", story: mustBeFixed, cause: byFault("sshd-refuse", ""), shape: withoutGuests, alsoNamed: "votes:pve1 votes:pve3"},
+
+	{name: "release", story: onlyInforms, cause: byFault("version", nine), shape: withoutGuests},
+	{name: "qdevice", story: onlyInforms, cause: byLab(lab.Fault{Kind: "power-off", Target: "arbiter"}), shape: withQDevice},
+	informTogether([]example{
+		{name: "multipath:pve#:" + lunID, cause: allOf(byCommand(addMultipath), byFault("lun-path", ""))},
+		{name: "bonds:pve#:bond0", cause: byFault("bond-member", "eno2")},
+		{name: "raid:pve#:md0", cause: byFault("raid-member", "")},
+		{name: "reboot:pve#:kernel", cause: byCommand("apt-get -y dist-upgrade")},
+		{name: "units:pve#:spiceproxy.service", cause: failingUnit},
+		{name: "backups:vm20#", cause: newVM},
+		{name: "paused:pve#:vm20#", cause: byFault("guest-io-error", "20#")},
+		{name: "locked:vm21#", cause: byFault("guests", "21# lock=snapshot")},
+		{name: "tasks:pve#", cause: byCommand("qm create 22# --net0 virtio,bridge=vmbr9; ! qm start 22#")},
+		{name: "replication:pve#:23#", cause: failingReplication},
+		{name: "stranded:old#", cause: byCommand(addStrandedGuest)},
+		{name: "inventory:pve#:link-1", cause: declareOtherLink},
+		{name: "updates:pve#", cause: byCommand("rm -r /var/lib/apt/lists/*")},
+		{name: "packages:pve#", cause: byFault("dpkg-interrupted", "")},
+	}),
+
+	{name: "membership:pve#", story: cannotBeAccepted, cause: byFault("corosync-down", ""), shape: noHA},
+	{name: "quorum+lost", story: cannotBeAccepted, cause: byLab(lab.Fault{Kind: "partition", Value: "pve1|pve2|pve3"}), shape: noHA},
+	{name: "votes:pve1", story: cannotBeAccepted, cause: byFault("power-off", ""), shape: noHA, planOnly: true},
+	{name: "apt:pve#:sources", story: cannotBeAccepted, cause: byFault("version", eight), planOnly: true},
+	{name: "ceph_stop:pve1", story: cannotBeAccepted, cause: byCommand("ceph osd pool set vm min_size 3"), shape: withCeph, planOnly: true},
+	{name: "ceph_recovery", story: cannotBeAccepted, cause: byFault("pg-stuck", "vm"), shape: withCeph, planOnly: true},
+	{name: "ceph_unavailable", story: cannotBeAccepted, cause: stopTwoMonitors, shape: withCeph},
+
+	{name: "kernel:pve#", story: stopsTheRun, cause: afterBoot("kernel-oops", "")},
+	{name: "nic:pve#:eno1", story: stopsTheRun, cause: afterBoot("nic-hang", "")},
+	{name: "daemon:pve#:pvedaemon", story: stopsTheRun, cause: afterBoot("daemon-crash", "pvedaemon")},
+	{name: "boot:pve#", story: stopsTheRun, cause: afterBoot("reset", ""), shape: withoutGuests},
+}
+
+// withoutExample lists the remaining checks by the reason why they have no example.
+var withoutExample = map[string]string{
+	"an upgrade does not make this check":                             "join_guests mtu ports shutdown major_upgrade",
+	"it reports on pxrun's own runs and records":                      "jobs run out_of_service records question outbox rejected recovery ceph_upgrade guest_policy",
+	"it needs days or years of the lab's time":                        "certificate subscription backup_age",
+	"it stands for a failed read, not for a fault":                    "read unread unverified",
+	"it shows as another check: reachable, quorum, services or guest": "pmxcfs stale statistics memory drain",
+	"the run waits for its end":                                       "busy",
+	"the plan names it apt:NODE:space, and min_free_boot decides":     "esp",
+	"it needs another site than this test builds":                     "root join link_setup corosync_restart ceph_ports",
+	"it needs another update than this test publishes":                "security old_code reloads network upgraded",
+	"TestScenarioBadUpdates causes it in the guests of a run":         "crash agent start backup",
+}
+
+// informTogether lets problems that stop nothing share one upgrade.
+func informTogether(all []example) example {
+	return example{
+		name:  strings.Join(lists.Map(all, func(e example) string { return e.name }), " "),
+		cause: allOf(lists.Map(all, func(e example) cause { return e.cause })...),
+		story: onlyInforms,
+		shape: func(s *shape) {
+			s.zfs = true
+			s.twins = true
+			s.guests = nil
+		},
+	}
+}
+
+const (
+	addMissingStorage = `printf '\ndir: usb#\n\tpath /mnt/usb\n\tis_mountpoint 1\n\tcontent iso\n\tnodes pve#\n' >>/etc/pve/storage.cfg`
+	addStrandedGuest  = `d=/etc/pve/nodes/old#/qemu-server; mkdir -p $d && echo 'memory: 512' >$d/24#.conf`
+	stageSpareNIC     = `cd /etc/network; { cat interfaces; echo 'iface eno9 inet manual'; } >interfaces.new`
+	addMultipath      = "apt-get install -y multipath-tools && multipath -a " + lunID + " && multipathd reconfigure"
+)
+
+// cause brings a problem about on the node with a number.
+type cause func(w *world, number string)
+
+var (
+	newVM                = byFault("guests", "20# running=1 memory=512")
+	unstartableVM        = allOf(newVM, byCommand("printf 'hostpci0: 0000:01:00.0\\nnet1: virtio,bridge=vmbr9\\n' >>/etc/pve/qemu-server/20#.conf"))
+	deadMigrationNetwork = allOf(
+		byCommand("echo 'migration: secure,network=10.0.3.0/24' >/etc/pve/datacenter.cfg"),
+		byFault("link-down", "10.0.3.#"),
+	)
+	failingUnit        = allOf(byFault("unit-fails", "spiceproxy.service"), byCommand("! systemctl restart spiceproxy"))
+	failingReplication = allOf(
+		byLab(lab.Fault{Kind: "fail", Target: "pve#", Phase: "replication:sync", Value: "out of space", Every: true}),
+		byCommand("qm create 23# --scsi0 tank:1 && pvesr create-local-job 23#-0 pve1 --schedule '*/1'"),
+		byWaiting(time.Minute),
+	)
+)
+
+func byLab(template lab.Fault) cause {
+	return func(w *world, number string) {
+		f := template
+		f.Target = numbered(f.Target, number)
+		f.Value = numbered(f.Value, number)
+		_, err := w.lab.AddFault(f)
+		require.NoError(w.t, err)
+	}
+}
+
+func byFault(kind, value string) cause {
+	return byLab(lab.Fault{Kind: kind, Target: "pve#", Value: value})
+}
+
+func afterBoot(kind, value string) cause {
+	return byLab(lab.Fault{Kind: kind, Target: "pve#", Value: value, Phase: "boot:done", After: 5 * time.Second})
+}
+
+func byCommand(script string) cause {
+	return func(w *world, number string) { w.must("pve"+number, numbered(script, number)) }
+}
+
+func byWaiting(d time.Duration) cause { return func(w *world, _ string) { w.pass(d) } }
+
+func allOf(steps ...cause) cause {
+	return func(w *world, number string) {
+		for _, step := range steps {
+			step(w, number)
+		}
+	}
+}
+
+func copyMachineID(w *world, number string) {
+	w.must("pve"+number, "echo >/etc/machine-id "+w.must("pve1", "cat /etc/machine-id"))
+}
+
+func declareOtherLink(w *world, number string) {
+	site, err := os.ReadFile(w.path("site.hcl"))
+	require.NoError(w.t, err)
+	w.write("site.hcl", strings.Replace(string(site), "10.0.2."+number, "10.0.3."+number, 1))
+}
+
+func stopTwoMonitors(w *world, _ string) {
+	w.must("pve2", "systemctl stop ceph-mon@pve2")
+	w.must("pve3", "systemctl stop ceph-mon@pve3")
+}
+
+func withTank(s *shape) { s.zfs = true }
+
+func withoutGuests(s *shape) { s.guests = nil }
+
+// withSpareNodes lets pve2 and pve3 be out of service.
+func withSpareNodes(s *shape) {
+	s.nodes = 5
+	s.out = 3
+	s.prefer = ""
+	s.guests = s.guests[:2]
+}
+
+func withQDevice(s *shape) {
+	s.nodes = 4
+	s.arbiter = true
+}
+
+func withArgument(assignment string) func(*shape) {
+	return func(s *shape) { s.args = append(s.args, assignment) }
+}
