@@ -271,6 +271,6 @@ func TestHAThatIsDisabledIsOnlyAWarning(t *testing.T) {
 			a["units"] = "Id=pve-ha-lrm.service\nLoadState=loaded\nActiveState=inactive\nUnitFileState=" + state + "\n"
 		})
 		require.Contains(t, says(r), severity+" services pve1: pve-ha-lrm not running")
-		require.Equal(t, state == "disabled", strings.Contains(fmt.Sprint(r.Findings), "systemctl enable pve-ha-lrm; systemctl start"))
+		require.Equal(t, state == "disabled", strings.Contains(fmt.Sprint(r.Findings), "systemctl enable --now pve-ha-lrm"))
 	}
 }
