@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/pxrun/pxrun/lab/admin"
 	"github.com/pxrun/pxrun/lab/bmc"
@@ -85,6 +86,9 @@ func (l *Lab) addHost(number int, spec HostSpec) error {
 	}
 	options.Scripts, options.Keys = &l.common.scripts, &l.common.keys
 	options.NotTried = func(what string) { l.untried.add(spec.Name, what) }
+	if spec.Guest != 0 {
+		options.BootTime = cmp.Or(spec.BootTime, time.Millisecond) // a guest has no firmware to wait for
+	}
 	h.machine = machine.New(options)
 	l.put(h)
 	if spec.Guest != 0 {

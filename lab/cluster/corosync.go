@@ -140,7 +140,12 @@ func (n *Node) tally() tally {
 		}
 		votes += entry.Votes
 	}
-	return count([]int{votes}, n.deviceCast(), n.coro.expected)
+	t := count([]int{votes}, n.deviceCast(), n.coro.expected)
+	if t.twoNode, t.waitForAll = n.coro.conf.twoNode(); t.twoNode {
+		t.quorum = 1
+		t.quorate = votes > 0 && (!t.waitForAll || len(n.coro.joins) > 1)
+	}
+	return t
 }
 
 // setExpected is what `corosync-quorumtool -e` does: it changes the whole partition.

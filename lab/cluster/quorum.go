@@ -28,6 +28,7 @@ func (f voterFlags) String() string {
 type tally struct {
 	expected, total, quorum int
 	quorate                 bool
+	twoNode, waitForAll     bool
 }
 
 // count adds up a partition. Votes of the device count when it casts them there.
@@ -77,4 +78,14 @@ func better(a, b splitCandidate) bool {
 	default:
 		return a.nodes[0] < b.nodes[0]
 	}
+}
+
+// twoNode reports whether the option two_node is in effect, and wait_for_all, which it implies (votequorum(5)).
+func (c *Conf) twoNode() (on, waitForAll bool) {
+	if c == nil || len(c.root.subs["quorum"]) == 0 {
+		return false, false
+	}
+	q := c.root.sub("quorum")
+	on = q.keys["two_node"] == "1" && len(q.subs["device"]) == 0 && len(c.Nodes()) == 2
+	return on, on && q.keys["wait_for_all"] != "0"
 }

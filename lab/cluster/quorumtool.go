@@ -91,6 +91,12 @@ func (s quorumStatus) writeStatus(w io.Writer, d display) {
 	if !s.tally.quorate {
 		quorate, blocked, flags = "No", "Activity blocked", ""
 	}
+	if s.tally.twoNode {
+		flags = "2Node " + flags
+	}
+	if s.tally.waitForAll {
+		flags += "WaitForAll "
+	}
 	if s.deviceSeen {
 		flags += "Qdevice "
 	}

@@ -27,7 +27,7 @@ func (w *World) Answers(id int, address string) bool {
 
 // plug shows the system inside a guest the MAC addresses of the guest's network devices.
 func (w *World) plug(i *instance) error {
-	m := w.inside(i.id)
+	m := w.systemOf(i.id)
 	if m == nil {
 		return nil
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // Systems lets guests have a system inside: find returns a machine of the lab by the name that a Spec gives. Such a machine is
-// also a host of its own, and its power is its own affair.
+// also a host of its own, which goes down and boots with the guest.
 func (w *World) Systems(find func(name string) *machine.Machine) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -25,13 +25,7 @@ func (w *World) Systems(find func(name string) *machine.Machine) {
 
 // inside is the system in a guest, or nil when it has none or is down.
 func (w *World) inside(id int) *machine.Machine {
-	w.mu.Lock()
-	find, name := w.find, w.systems[id]
-	w.mu.Unlock()
-	if name == "" || find == nil {
-		return nil
-	}
-	if m := find(name); m != nil && m.Up() {
+	if m := w.systemOf(id); m != nil && m.Up() {
 		return m
 	}
 	return nil
@@ -48,6 +42,7 @@ func execute(ctx context.Context, c *call) int {
 	if len(c.args) == 0 {
 		return c.fail(fmt.Errorf("missing command"))
 	}
+	c.w.awaitSystem(ctx, c.id)
 	m := c.w.inside(c.id)
 	if m == nil || !has(ctx, m, c.args[0]) {
 		return pvetool.Die(c.p, 127, "lxc-attach: %d: ../src/lxc/attach.c: lxc_attach_run_command: 1841 No such file or directory - Failed to exec \"%s\"", c.id, c.args[0])

@@ -99,6 +99,7 @@ func (h *Host) enter(i *instance) error {
 		h.w.boots[i.id]++
 	}
 	h.w.mu.Unlock()
+	h.w.switchSystem(i.id)
 	if err := h.w.plug(i); err != nil {
 		return err
 	}
@@ -143,6 +144,9 @@ func (h *Host) forget(i *instance) bool {
 	h.w.mu.Unlock()
 	if ran && i.k == vm {
 		_ = h.m.FS.Remove(i.group()) // systemd removes an empty scope; a container's cgroup is removed by lxc-start
+	}
+	if ran {
+		h.w.switchSystem(i.id)
 	}
 	return ran
 }

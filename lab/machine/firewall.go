@@ -71,10 +71,18 @@ func (p *Proc) ipNeighbour(args []string) int {
 			continue
 		}
 		if other, _, _, path := p.Machine.reach(args[2]); other != nil && path.Reachable && other.Up() {
-			p.Printf("%s dev %s lladdr %s REACHABLE \n", addr, l.Name, other.mac(l))
+			p.Printf("%s dev %s lladdr %s REACHABLE \n", addr, l.Name, other.answeringMAC(l))
 		} else {
 			p.Printf("%s dev %s FAILED \n", addr, l.Name)
 		}
 	}
 	return 0
+}
+
+// answeringMAC is the address that neighbours see. A machine inside a guest has that of the guest's first card.
+func (m *Machine) answeringMAC(l link) string {
+	if card, err := m.FS.ReadFile("/sys/class/net/eth0/address"); err == nil {
+		return strings.TrimSpace(string(card))
+	}
+	return m.mac(l)
 }
