@@ -32,6 +32,8 @@ type Cluster struct {
 	Nodes []string // host names in the files' order
 	SSH   SSH      // defaults for its nodes
 	Range diag.Range
+	// Infrastructure lists by guest ID what the cluster gets from a guest, such as "qdevice" or "storage:tank".
+	Infrastructure map[int][]string `json:",omitempty"`
 }
 
 // Group is a named list of hosts.

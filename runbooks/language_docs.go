@@ -181,6 +181,8 @@ var languageDocs = map[string]string{
 	"accept.until":   "The last day on which the problem is accepted, as YYYY-MM-DD.",
 	"accept.cluster": "The only cluster for which the problem is accepted: cluster.NAME.",
 
+	"cluster.infrastructure": "Guests that the cluster depends on and that pxrun cannot find: a list of roles for each guest ID.",
+
 	"pxrun":                  "Settings for pxrun itself.",
 	"pxrun.required_version": "The versions that can read these files: \">= 1.0\".",
 }

@@ -292,7 +292,10 @@ func (l *loader) assemble() *inventory.Site {
 		site.Vars[v.Name] = v.Value
 	}
 	for _, c := range l.skeleton.clusters {
-		site.Clusters = append(site.Clusters, &inventory.Cluster{Name: c.name, Nodes: c.nodeNames(), SSH: l.clusterSSH[c.name], Range: c.block.DefRange})
+		site.Clusters = append(site.Clusters, &inventory.Cluster{
+			Name: c.name, Nodes: c.nodeNames(), SSH: l.clusterSSH[c.name], Range: c.block.DefRange,
+			Infrastructure: l.infrastructureOf(c),
+		})
 	}
 	byHost := map[string][]*groupDecl{}
 	for _, g := range l.skeleton.groups {

@@ -13,7 +13,7 @@ var (
 	sshBlock = hcl.BlockHeaderSchema{Type: "ssh"}
 
 	clusterSchema = &hcl.BodySchema{
-		Attributes: []hcl.AttributeSchema{{Name: "vars"}},
+		Attributes: []hcl.AttributeSchema{{Name: "vars"}, {Name: "infrastructure"}},
 		Blocks:     []hcl.BlockHeaderSchema{sshBlock, {Type: "node", LabelNames: []string{"name"}}},
 	}
 	hostSchema = &hcl.BodySchema{

@@ -21,11 +21,13 @@ type Ballot struct {
 	// Device is the number of votes of the QDevice, 0 without one. It votes with the nodes while DeviceOnline.
 	Device       int
 	DeviceOnline bool
+	// twoNode is corosync's option two_node, which counts only for a Pair.
+	twoNode bool
 }
 
 // BallotOf counts the votes that a corosync.conf gives out. online says which nodes are there.
 func BallotOf(conf *CorosyncConf, online func(name string) bool, deviceOnline bool) Ballot {
-	b := Ballot{}
+	b := Ballot{twoNode: conf.Root.Sub("quorum").Get("two_node") == "1"}
 	for _, n := range conf.Nodes {
 		b.Nodes = append(b.Nodes, Voter{Name: n.Name, Votes: n.Votes, Online: online(n.Name)})
 	}
@@ -63,7 +65,12 @@ func (b Ballot) Total() int {
 }
 
 // Quorum is the number of votes that are needed.
-func (b Ballot) Quorum() int { return Quorum(b.Expected()) }
+func (b Ballot) Quorum() int {
+	if b.twoNode && b.Pair() {
+		return 1
+	}
+	return Quorum(b.Expected())
+}
 
 // Quorate reports whether the votes that are there suffice.
 func (b Ballot) Quorate() bool { return b.Total() >= b.Quorum() }

@@ -135,6 +135,7 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 	wanted := pve.WantedCluster(t.Cluster(), t.Site())
 	refusals := refuseUnhealthy(t, node, args, health.Judge(snapshot, wanted))
 	refusals = append(refusals, w.drillGates(node, args, votesOf(snapshot.States(), wanted.Cluster))...)
+	refusals = append(refusals, refuseLostServers(ctx, t, node, "cut "+node+" off", snapshot.States())...)
 	if refusal := cephBears(ctx, t, w.actor, node); refusal != nil {
 		refusals = append(refusals, refusal)
 	}

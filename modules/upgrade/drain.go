@@ -157,7 +157,7 @@ func (d drainer) situation(w *world, args drainArgs, node string, away []string)
 		Policies: w.successors.withhold(args.policies()), Return: rolling.Return(args.BringHome),
 		Reserve: reserve, Overcommit: args.Overcommit, Speeds: w.speeds(args),
 		Scheduler: w.Scheduler, Space: w.Space, Drained: slices.Sorted(maps.Keys(w.ledgers)),
-		DeferStops: args.DeferStops && w.small(), QuorumLoss: args.QuorumLoss,
+		DeferStops: args.DeferStops && w.small(), QuorumLoss: args.QuorumLoss, Servers: w.servers,
 	}
 }
 
@@ -266,7 +266,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		return nil, false, refusals
 	}
 	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{
-		Gate: "drain " + node, Away: away, Policy: policy,
+		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.outage(plans),
 		Noout: old.noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(module.Performing(t)),
 	})
 	if err != nil {
@@ -281,7 +281,16 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 // gateWait is how long closed gates are read again. The task that has locked a guest closes a gate too, and gets as long as the lock,
 // except in a plan.
 func (e emptying) gateWait(performing bool) time.Duration {
-	if performing && slices.ContainsFunc(e.w.Guests, func(g guest.Guest) bool { return g.Node == e.node && g.Lock != "" && g.Lock != "suspended" }) && e.args.Wait > 0 {
+	holdsBackups := slices.ContainsFunc(e.w.servers.Guests(), func(g guest.Guest) bool {
+		return g.Node == e.node && e.w.servers.HoldsBackups(g.ID)
+	})
+	locked := func(g guest.Guest) bool {
+		if g.Node != e.node {
+			return holdsBackups && g.Lock == "backup"
+		}
+		return g.Lock != "" && g.Lock != hibernated
+	}
+	if performing && slices.ContainsFunc(e.w.Guests, locked) && e.args.Wait > 0 {
 		return max(e.args.Wait, e.args.Lock)
 	}
 	return e.args.Wait
@@ -305,6 +314,7 @@ var gateTitles = map[rolling.Gate]string{
 	rolling.GuestGate:   "a guest cannot leave its node",
 	rolling.SingleGate:  "the guests have no other node",
 	rolling.HAGate:      "HA cannot handle a guest",
+	rolling.ServerGate:  "the cluster depends on a guest",
 	rolling.OwnGate:     "pxrun would stop itself",
 	rolling.AwayGate:    "too many nodes would be out of service",
 	rolling.UnknownGate: "the state is not known",

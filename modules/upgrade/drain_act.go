@@ -129,6 +129,10 @@ func (m *mover) stall(ctx context.Context, t module.Target, stalled *moves.Stall
 		}
 		return fmt.Errorf("%w\n  next: give it a longer move_timeout, or guests = { \"%d\" = \"shutdown\" }, or on_stall = \"shutdown\"", stalled, m.guest.ID)
 	}
+	if len(m.w.servers.Roles[m.guest.ID]) > 0 {
+		return fmt.Errorf("%w\n  next: on_stall does not shut down a guest that provides %s; give it a longer move_timeout",
+			stalled, m.w.servers.Provides(m.guest.ID))
+	}
 	t.Warn(m.node, fmt.Sprintf("%s dirties memory faster than the network transfers it: shutting it down instead (on_stall)", m.guest))
 	l, err := readLedger(ctx, t, m.node)
 	if err != nil {

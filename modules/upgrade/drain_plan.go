@@ -77,6 +77,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 			continue
 		}
 		d := ledgerGuest{SID: g.SID(), Guest: g.String(), To: p.To, State: cmp.Or(ignored[g.SID()], g.Managed.State)}
+		d.Serves = e.w.servers.Roles[g.ID]
 		switch {
 		case g.ByHA() && g.Managed.State != "started" && g.Managed.Service.State != "error":
 			d.Fate, following = fateHA, true // the HA manager is stopping it already
@@ -97,7 +98,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 			d.Fate, following = fateHA, true
 		default:
 			d.Fate = fateMoved
-			moving = append(moving, e.move(g, p, t.Block() != nil))
+			moving = append(moving, e.awaitingRestarts(e.move(g, p, t.Block() != nil), p))
 		}
 		// A service in state error is not active, and its state cannot be set.
 		if (d.Fate == fateLeft || d.Fate == fateStopped) && g.Managed.State == "started" && g.Managed.Service.State != "error" {
@@ -109,7 +110,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 	}
 	acts = append(acts, early...)
 	if enter || maintenance && following {
-		acts = append(acts, e.maintain(plans, enter, len(moving) > 0))
+		acts = append(acts, e.awaitingRestarts(e.maintain(plans, enter, len(moving) > 0), plans...))
 	}
 	l = l.with(decided)
 	acts = append(acts, moving...)

@@ -20,6 +20,7 @@ func (w *world) maintains(node string) bool {
 
 // addAbsences tells a simulation which nodes are absent, and which of them may be.
 func (w *world) addAbsences(s *rolling.Situation, policy checks.Policy) {
+	s.Accepted = policy
 	s.Absent = w.seen.Absent(s.Away)
 	s.Tolerated = lists.Filter(w.Names(), func(node string) bool { return policy.Allows(s.AbsenceOf(node)) })
 }

@@ -3,6 +3,8 @@ package upgrade
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -36,6 +38,7 @@ func lookWithLedgers(ctx context.Context, t module.Target, avoid string, away []
 		return nil, err
 	}
 	w.ledgers, w.latest = ledgers, latest
+	w.recallServers(slices.Collect(maps.Values(ledgers))...)
 	for node, err := range errs {
 		if n := w.Nodes[node]; n != nil && n.Err == nil {
 			n.Err = err // it may be out, so it neither goes nor gets guests

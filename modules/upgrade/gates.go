@@ -23,7 +23,10 @@ type gateOptions = gates.Options
 // was closed at first.
 func mayGoDown(ctx context.Context, t module.Target, node string, o gateOptions) (refused module.Refusals, waited bool, err error) {
 	o.Coming = o.Empty
-	refused, waited, err = gates.Check(ctx, t, node, inBlock(ctx, t, node, o))
+	if o, err = withOutage(ctx, t, node, inBlock(ctx, t, node, o)); err != nil {
+		return nil, false, err
+	}
+	refused, waited, err = gates.Check(ctx, t, node, o)
 	if err == nil && len(refused) == 0 {
 		err = module.GoOn(ctx, t, node) // it may have waited
 	}
@@ -71,17 +74,20 @@ func leftOut(ctx context.Context, t module.Target, but []string) []string {
 
 // fromLedger takes what the gates must know of it: where this run, or one before it that was cut off, has set noout for the node's
 // OSDs, which guests were left running there by their policy, and whether quorum may be lost.
-func fromLedger(ctx context.Context, t module.Target, node string) (noout, left []string, quorumLoss bool) {
+func fromLedger(ctx context.Context, t module.Target, node string) (o gateOptions) {
 	l, err := readLedger(ctx, t, node)
 	if err != nil || l == nil {
-		return nil, nil, false
+		return o
 	}
 	for _, g := range l.Guests {
 		if g.goesDown() && l.Run == t.Run() { // what an earlier run allowed is not allowed now
-			left = append(left, g.SID)
+			o.Stay = append(o.Stay, g.SID)
 		}
 	}
-	return l.noouts(), left, l.QuorumLoss && l.Run == t.Run()
+	o.Noout = l.noouts()
+	o.QuorumLoss = l.QuorumLoss && l.Run == t.Run()
+	o.Outage.Arbiter = l.stoppedArbiter()
+	return o
 }
 
 // whileDrained is the error of gates that want a drained node to be empty still.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -60,6 +61,8 @@ type ledgerGuest struct {
 	State string `json:"state,omitempty"`
 	// AtReboot is the policy of a guest that runs on until the node reboots: shutdown or block.
 	AtReboot rolling.Policy `json:"at_reboot,omitempty"`
+	// Serves is what the cluster gets from the guest.
+	Serves []infra.Role `json:"serves,omitempty"`
 }
 
 // mayRun reports whether the guest may run on the node while packages are installed.

@@ -186,7 +186,10 @@ func waitHealthy(ctx context.Context, t module.Target, host string, args nodeHea
 		startDaemons(ctx, t, host)
 	}
 	w := waiting{t: t, host: host, args: args}
-	err = w.within(ctx, args.Within, func(v gates.Verdict) bool { return v.Gate != gates.WellPGs })
+	err = w.startServers(ctx)
+	if err == nil {
+		err = w.within(ctx, args.Within, func(v gates.Verdict) bool { return v.Gate != gates.WellPGs })
+	}
 	if err == nil {
 		err = w.whole(ctx)
 	}

@@ -43,7 +43,9 @@ func (e emptying) suspendOnboot(l *ledger) []module.Change {
 	var out []module.Change
 	for _, g := range e.heldBack(l) {
 		why := "it was stopped outside this run"
-		if _, ran := l.find(g.SID()); ran {
+		if e.startsAfterServer(l, g) {
+			why = "it starts when its server is ready"
+		} else if _, ran := l.find(g.SID()); ran {
 			why = "it starts after a guest without onboot"
 		} else if e.w.small() {
 			why = "it is stopped, and stays so"

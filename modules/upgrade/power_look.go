@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -94,7 +95,8 @@ type powerView struct {
 	why      error // of those that are away
 	record   power.Record
 	// site is that of a quorate node if there is one. It is empty if no node can read /etc/pve.
-	site *guest.Site
+	site    *guest.Site
+	servers infra.Servers
 }
 
 // lookAtNodes asks nodes, each for a limited time.

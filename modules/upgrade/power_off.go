@@ -83,10 +83,12 @@ type stopping struct {
 
 // look reads the cluster and lays out the stop.
 func (s *stopping) look(ctx context.Context, t module.Target, within time.Duration) {
-	s.powerView = lookAtCluster(ctx, t, s.all, within)
-	last := func(g guest.Guest) bool { return slices.Contains(s.args.Last, g.ID) || isOwn(g, s.ownIDs) }
+	s.powerView = lookWithServers(ctx, t, s.all, within)
+	needed, servers := s.lastGuests()
+	last := func(g guest.Guest) bool { return slices.Contains(needed, g.ID) || slices.Contains(servers, g.ID) }
 	s.Stop = power.Stop{ID: module.WallTime(t).Unix(), HA: s.site.HA.Armed() != ""}
 	s.Last = s.guests(func(g guest.Guest) bool { return s.runs(g) && last(g) })
+	s.LastServers = s.guests(func(g guest.Guest) bool { return s.runs(g) && slices.Contains(servers, g.ID) })
 	s.Stages = power.Stages(s.guests(func(g guest.Guest) bool { return s.runs(g) && !last(g) }))
 	if slices.Reverse(s.Stages); len(s.Stages) == 0 {
 		s.Stages = [][]guest.Guest{nil}
@@ -150,6 +152,9 @@ func (s *stopping) entries() power.Record {
 	for _, g := range s.guests(onlyForBackup) { // done outweighs what its node notes
 		r[power.Entry{Stop: s.ID, Kind: power.Ran, Name: g.SID()}] = true
 	}
+	for _, name := range s.servesEntries() {
+		add(power.Serves, name)
+	}
 	onboots, resources := s.holds()
 	for _, g := range onboots {
 		add(power.Onboot, g.SID())
@@ -186,7 +191,9 @@ func (s *stopping) plan(ctx context.Context, t module.Target) ([]module.Change, 
 	if len(refusals) > 0 {
 		return nil, refusals
 	}
-	return s.steps(c), nil
+	steps := s.steps(c)
+	steps[0].Impact.Warnings = s.servers.Notes()
+	return steps, nil
 }
 
 // cannotStart refuses the guests that cluster_start would not bring back. Without quorum their configs may be stale.

@@ -94,7 +94,7 @@ func (s *stopping) closed(c *ceph.Cluster, silence error, policy checks.Policy) 
 			}
 		}
 	}
-	return gates.Decide("", policy, all...)
+	return gates.Decide("", policy, append(all, s.serverVerdicts()...)...)
 }
 
 // siteGates are the gate blocks to ask, for the nodes that answer. A stop that is half done would close them itself.

@@ -77,6 +77,7 @@ func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArg
 		}
 	}
 	r.recall(t)
+	r.orderServers(t, nil)
 	return r.steps(), nil
 }
 
@@ -236,6 +237,9 @@ func (r restoring) close(ctx context.Context, t module.Target) error {
 	}
 	if r.record.Has(power.Flag, "noout") && len(r.cephNodes()) > 0 {
 		leave("noout", "Ceph's noout is still set", power.Flag)
+	}
+	for _, name := range r.record.Open(power.Serves) { // the next attempt needs the order too
+		open[power.Entry{Kind: power.Serves, Name: name}] = len(left) > 0
 	}
 	if err := r.settle(ctx, t, func(e power.Entry) bool { return !open[power.Entry{Kind: e.Kind, Name: e.Name}] }); err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -49,6 +50,11 @@ func (r restoring) start(ctx context.Context, t module.Target, stage []guest.Gue
 }
 
 func (r restoring) startOne(ctx context.Context, t module.Target, g guest.Guest) error {
+	if storages := r.servers.StoragesOf(g); r.usable(g.Node) {
+		if err := awaitTests(ctx, t, g.Node, "the storages of "+g.String(), lists.Map(storages, storageTest)); err != nil {
+			return err
+		}
+	}
 	if g.ByHA() && g.Lock == "backup" && r.usable(g.Node) {
 		unlock := transport.Command{Argv: []string{g.Kind.Tool(), "unlock", strconv.Itoa(g.ID)}, Mutates: true, Timeout: time.Minute}
 		if err := runOn(ctx, t, g.Node, "unlock "+g.String(), unlock); err != nil {

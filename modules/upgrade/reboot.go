@@ -203,7 +203,7 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 			refusals = append(refusals, own)
 		}
 		if next.predicted == "" && len(refusals) == 0 && !tended(ctx, t, host) {
-			refusals = gates.Look(ctx, t, host, gateOptionsOf(ctx, t, host, args)).Refusals("restart " + host)
+			refusals = previewRestart(ctx, t, host, args)
 		} else if len(refusals) == 0 {
 			refusals = previewReboot(ctx, t, args, next.expected)
 		}
@@ -388,9 +388,10 @@ func gateOptionsOf(ctx context.Context, t module.Target, host string, args reboo
 	o := gateOptions{Gate: "restart " + host, Empty: true, Policy: gatePolicy(t, args.Tolerate, args.Accept, args.Ignore)}
 	var others conc.WaitGroup
 	others.Go(func() { o = inBlock(ctx, t, host, o) })
-	noout, left, quorumLoss := fromLedger(ctx, t, host)
+	drained := fromLedger(ctx, t, host)
 	others.Wait()
-	o.Noout, o.Stay, o.QuorumLoss = noout, append(left, args.Guests...), quorumLoss
+	o.Noout, o.QuorumLoss, o.Outage = drained.Noout, drained.QuorumLoss, drained.Outage
+	o.Stay = slices.Concat(drained.Stay, args.Guests)
 	if t.Block() == nil { // in a block, the drain decides which guests stay
 		o.StayOverride = func(sid string) permit.Permission {
 			return permit.List("guests", sid).After("name each guest that may be shut down with the node: ")

@@ -81,6 +81,7 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 	if err != nil {
 		return nil, err
 	}
+	w.recallServers(l)
 	f := filling{node: node, args: args, w: w, l: *l, stopped: map[string]bool{}, going: map[string]bool{}}
 	if n := w.Nodes[node]; n == nil || n.Err != nil || !w.Online(node) {
 		return nil, module.Refusals{{
@@ -376,6 +377,9 @@ func (f filling) forget(stay []string) module.Change {
 				return err
 			}
 			if err := f.prove(ctx, t); err != nil {
+				return err
+			}
+			if err := f.awaitServers(ctx, t); err != nil {
 				return err
 			}
 			f.recordAutostarts(ctx, t, f.l.Guests...)

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -40,6 +41,7 @@ type world struct {
 	latest map[string]*ledger
 
 	successors successors
+	servers    infra.Servers
 }
 
 // look reads the cluster. Nodes that are away are asked nothing; the actor is another than avoid if there is one. Everything is
@@ -64,11 +66,12 @@ func lookThrough(
 	var nodes map[string]*guest.Node
 	var told world // what Ceph told
 	settled := false
+	located := &locator{t: t}
 	var all conc.WaitGroup
 	all.Go(func() { w.seen = gates.ReadStates(ctx, asked, links, states) })
 	all.Go(func() {
 		all := guest.Site{Nodes: map[string]*guest.Node{}}
-		all.ReadNodes(ctx, asked, t.Conn)
+		all.ReadNodes(ctx, asked, located.connect)
 		nodes = all.Nodes
 	})
 	if first != "" {
@@ -88,6 +91,7 @@ func lookThrough(
 		w.takeNodes(nodes)
 		w.findSuccessors(t)
 		w.askIdleMachines(ctx, t)
+		w.findServers(located)
 		w.ReadFiles(ctx, t.Conn)
 		w.recordCensus(t)
 		if w.ceph, w.silence = told.ceph, told.silence; name != first || !settled {

@@ -7,7 +7,9 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -16,6 +18,9 @@ func (w *world) small() bool { return len(w.Names()) == 1 || w.ballot().Pair() }
 
 // stage names the group of changes for guests with the same startup order.
 func stage(group string, g guest.Guest) string {
+	if lead := g.Startup.Lead; lead > 0 {
+		return fmt.Sprintf("%s/%d-%d", group, g.Startup.Rank(), lead)
+	}
 	if !g.Startup.Ordered {
 		return group
 	}
@@ -24,7 +29,7 @@ func stage(group string, g guest.Guest) string {
 
 // goDown shuts guests down as stopall does, but never by force, and turns off onboot where a boot must not start a guest.
 func (e emptying) goDown(l *ledger, guests []guest.Guest) []module.Change {
-	if e.w.small() || slices.ContainsFunc(guests, func(g guest.Guest) bool { return g.Startup.Ordered }) {
+	if e.w.small() || slices.ContainsFunc(guests, func(g guest.Guest) bool { return g.Startup.Ordered || g.Startup.Lead > 0 }) {
 		slices.SortFunc(guests, func(a, b guest.Guest) int { return guest.StartOrder(b, a) })
 	}
 	locked := slices.DeleteFunc(slices.Clone(guests), func(g guest.Guest) bool { return g.Lock == "" })
@@ -48,9 +53,20 @@ func (e emptying) goDown(l *ledger, guests []guest.Guest) []module.Change {
 	return append(out, e.suspendOnboot(l)...)
 }
 
-// heldBack are the guests that the node's boot must not start. On a small site these are all that did not run, and
-// those that come after a guest which only release will start.
+// heldBack are the guests that the node's boot must not start. pxrun may need one to reach the node at all.
 func (e emptying) heldBack(l *ledger) []guest.Guest {
+	byOrder := lists.Map(e.heldByOrder(l), guest.Guest.SID)
+	return lists.Filter(e.w.Guests, func(g guest.Guest) bool {
+		if _, ran := l.find(g.SID()); ran && e.w.servers.Has(g.ID, infra.Access, infra.Names) {
+			return false
+		}
+		return slices.Contains(byOrder, g.SID()) || e.startsAfterServer(l, g)
+	})
+}
+
+// heldByOrder are those that are held back whatever they depend on. On a small site these are all that did not run, and
+// those that come after a guest which only release will start.
+func (e emptying) heldByOrder(l *ledger) []guest.Guest {
 	if !e.w.small() {
 		return e.keepStopped
 	}
@@ -69,7 +85,12 @@ func (e emptying) heldBack(l *ledger) []guest.Guest {
 // inOrder makes the command that starts a guest keep the start order: it follows the guests that the boot starts, and
 // waits the guest's delay afterwards.
 func (w *world) inOrder(g guest.Guest, c transport.Command) transport.Command {
-	if w.small() || g.Startup.Ordered {
+	if storages := w.servers.StoragesOf(g); len(storages) > 0 {
+		c.Script = awaitScript(lists.Map(storages, storageTest)) + c.Script
+		c.Timeout += serverWaitLimit
+	}
+	related := len(w.servers.Roles[g.ID]) > 0 || len(w.servers.Behind(g)) > 0
+	if w.small() || g.Startup.Ordered || related {
 		c.Script, c.Timeout = awaitBootScript+c.Script, c.Timeout+awaitBootLimit
 	}
 	if up := g.Startup.Up; up > 0 {
@@ -92,7 +113,7 @@ func (f filling) inStartOrder() []ledgerGuest {
 // starters is how many guests start at once in the stage of a guest. A start delay holds up the next guest.
 func (f filling) starters(g guest.Guest) int {
 	if slices.ContainsFunc(f.w.Guests, func(o guest.Guest) bool {
-		return o.Node == f.node && o.Startup.Up > 0 && o.Startup.Rank() == g.Startup.Rank()
+		return o.Node == f.node && o.Startup.Up > 0 && o.Startup.Compare(g.Startup) == 0
 	}) {
 		return 1
 	}

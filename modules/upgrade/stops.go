@@ -115,8 +115,7 @@ func (w *world) cephBlocks(
 func (w *world) recordedNoout(ctx context.Context, t module.Target, away []string) (own []string) {
 	for _, node := range without(w.Names(), away) {
 		if slices.ContainsFunc(w.buckets(node), w.nooutSet) {
-			noout, _, _ := fromLedger(ctx, t, node)
-			own = append(own, noout...)
+			own = append(own, fromLedger(ctx, t, node).Noout...)
 		}
 	}
 	return own

@@ -122,6 +122,7 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 		o.StaysUp = drained != nil && drained.InPlace && drained.Run == t.Run()
 		if drained != nil && drained.Run == t.Run() && !drained.InPlace {
 			o.Empty, o.Stay, o.QuorumLoss = true, drained.staying(), drained.QuorumLoss
+			o.Outage.Arbiter = drained.stoppedArbiter()
 			want = append(want, gates.Guests)
 		}
 	}

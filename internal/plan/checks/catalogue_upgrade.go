@@ -9,6 +9,7 @@ var upgradeChecks = []Entry{
 	{Name: "ceph_ports", Forms: []string{"ceph_ports:NODE"}},
 	{Name: "busy", Forms: []string{"busy:NODE:TASK"}, Accept: ByFullName},
 	{Name: "guest", Forms: []string{"guest:GUEST"}},
+	{Name: "infrastructure", Forms: []string{"infrastructure:GUEST:REASON"}, Accept: ByFullName},
 	{Name: "drain", Forms: []string{"drain:NODE:REASON"}},
 	{Name: "apt", Forms: []string{"apt:NODE", "apt:NODE:TOPIC"}},
 	{Name: "migration_network", Forms: []string{"migration_network:NODE", "migration_network:NODE:TARGET"}, Accept: ByPattern},

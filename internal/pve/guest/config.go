@@ -31,6 +31,7 @@ func Parse(kind Kind, id int, node, text string) Guest {
 		g.hardware(c.current)
 	}
 	g.volumes(c.current, c.snapshots)
+	g.Cards = cardsOf(c.current)
 	g.ties(c)
 	return g
 }

@@ -67,6 +67,7 @@ type Guest struct {
 	UUID string
 	// MACs are the hardware addresses of a container, in lower case.
 	MACs    []string
+	Cards   []Card
 	Bridges []string
 	Volumes []Volume
 	// Devices are local devices that keep a machine on its node; Mapped are those that a resource mapping provides.

@@ -39,7 +39,7 @@ var reads = append(ha.Reads(),
 	frame.File("users", "/etc/pve/user.cfg"),
 	mappingsRead,
 	frame.Read{Name: "policy_owners", Seconds: readSeconds, Pmxcfs: true, Command: "sh -c '" + PolicyOwnersScript + "'"},
-	frame.Read{Name: "configs", Seconds: frame.GuestSeconds, Pmxcfs: true, Command: ConfigsCommand("")},
+	frame.Read{Name: "configs", Seconds: frame.GuestSeconds, Pmxcfs: true, Command: ConfigsCommand(cloudAddressKeys)},
 )
 
 var mappingsRead = frame.Read{

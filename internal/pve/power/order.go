@@ -29,7 +29,7 @@ var functions string
 // Stages groups guests by their startup order, in the order in which they start.
 func Stages(guests []guest.Guest) (stages [][]guest.Guest) {
 	for _, g := range slices.SortedFunc(slices.Values(guests), guest.StartOrder) {
-		if n := len(stages); n == 0 || stages[n-1][0].Startup.Rank() != g.Startup.Rank() {
+		if n := len(stages); n == 0 || stages[n-1][0].Startup.Compare(g.Startup) != 0 {
 			stages = append(stages, nil)
 		}
 		stages[len(stages)-1] = append(stages[len(stages)-1], g)
@@ -45,6 +45,8 @@ type Stop struct {
 	Stages [][]guest.Guest
 	// Last are the guests that run until the run has ended.
 	Last []guest.Guest
+	// LastServers are those of Last that the others of Last depend on.
+	LastServers []guest.Guest
 	// Waves are the nodes, in the order in which they power off.
 	Waves [][]string
 	// HA says that the HA services are to be stopped.
@@ -69,6 +71,9 @@ const WithoutQuorum = 40 * time.Second
 func (s Stop) tail(wave int) (until, all time.Duration) {
 	until = runEnds
 	if len(s.Last) > 0 {
+		until += lastGuests
+	}
+	if len(s.LastServers) > 0 {
 		until += lastGuests
 	}
 	return until + time.Duration(wave)*waveGap, until + time.Duration(len(s.Waves)-1)*waveGap + powerOff
@@ -156,7 +161,12 @@ func (s Stop) Order(node string, spent time.Duration) transport.Command {
 	}
 	wave := slices.IndexFunc(s.Waves, func(nodes []string) bool { return slices.Contains(nodes, node) })
 	lines = append(lines, from,
-		fmt.Sprintf("keep_down $((from + %d)) %s", seconds(s.shrunk(runEnds)), s.keep(len(s.Stages)-1)),
+		fmt.Sprintf("keep_down $((from + %d)) %s", seconds(s.shrunk(runEnds)), s.keep(len(s.Stages)-1)))
+	if len(s.LastServers) > 0 {
+		servers := shellescape.Quote(strings.Join(lists.Map(s.LastServers, guest.Guest.SID), " "))
+		lines = append(lines, fmt.Sprintf("down $((from + %d)) soft %s", seconds(s.shrunk(runEnds+lastGuests)), servers))
+	}
+	lines = append(lines,
 		fmt.Sprintf("down $((from + %d)) hard ''", seconds(s.Delay(0))),
 		fmt.Sprintf("await never $((from + %d))", seconds(s.Delay(wave))),
 		fmt.Sprintf("await_dpkg %d", seconds(s.Within-s.shrunk(powerOff)-spent)), // not without a deadline

@@ -22,6 +22,7 @@ const (
 	Onboot  = "onboot"  // a guest's onboot is turned off
 	HAState = "ha"      // an HA resource is set from started to stopped
 	HAOff   = "ha-off"  // a node's HA services are stopped
+	Serves  = "serves"  // a guest has a role of package infra: "200=storage:tank"
 	Flag    = "flag"    // a flag of Ceph is set
 )
 

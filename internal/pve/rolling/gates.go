@@ -88,6 +88,7 @@ func (m *sim) votes(set []int) Votes {
 		return Votes{}
 	}
 	rest := m.s.Ballot.Without(m.without(set)...)
+	rest.DeviceOnline = (rest.DeviceOnline || m.arbiterBack) && m.lostArbiter() == ""
 	v := Votes{Left: rest.Total(), Needed: rest.Quorum()}
 	if rest.DeviceOnline && v.Left > 0 {
 		v.Device = rest.Device
@@ -111,12 +112,17 @@ func (m *sim) lacksVotes(set []int) *Block {
 	if m.s.Ballot.Device > 0 && !m.s.Ballot.DeviceOnline {
 		device, look, fix = "; the QDevice does not vote", "corosync-qdevice-tool -s", "bring the QDevice back: corosync-qnetd on its host, corosync-qdevice on all nodes"
 	}
+	arbiter := m.lostArbiter()
+	if arbiter != "" {
+		device, fix = "; the QDevice goes down with "+arbiter, ArbiterRemedy
+	}
 	b := &Block{
 		Gate: VotesGate, ShortVotes: v.Needed - v.Left,
 		Saw:  fmt.Sprintf("without %s, only %d of %d votes would be left, %d short%s", strings.Join(m.without(set), ", "), v.Left, m.s.Ballot.Expected(), v.Needed-v.Left, device),
 		Want: fmt.Sprintf("%d votes for quorum", v.Needed), Look: look, Fix: fix,
 	}
-	if m.s.Ballot.Pair() && len(m.without(set)) == 1 {
+	pair := m.s.Ballot.Pair() || (len(m.s.Ballot.Nodes) == 2 && arbiter != "")
+	if pair && len(m.without(set)) == 1 {
 		return m.lacksPartner(b)
 	}
 	return b

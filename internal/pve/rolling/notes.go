@@ -11,7 +11,7 @@ import (
 
 // warnings are worth knowing and stop nothing.
 func (m *sim) warnings(p *Proof) []string {
-	var out []string
+	out := m.s.Servers.Notes()
 	if m.s.Ceph != nil {
 		out = append(out, m.s.Ceph.Warnings...)
 	}

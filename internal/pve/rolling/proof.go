@@ -164,6 +164,7 @@ const (
 	GuestGate   Gate = "guest"
 	SingleGate  Gate = "single node" // guests have no other node to go to
 	HAGate      Gate = "ha"
+	ServerGate  Gate = "infrastructure"
 	OwnGate     Gate = "own"
 	AwayGate    Gate = "away" // too many nodes are out already
 	UnknownGate Gate = "unknown"

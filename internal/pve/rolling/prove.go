@@ -56,7 +56,7 @@ func prove(s *Situation) *Proof {
 		p.Next = p.Rounds[0].Nodes
 	}
 	p.sum()
-	p.LosesQuorum = m.s.Ballot.Pair() && m.s.QuorumLoss && m.s.Only == nil &&
+	p.LosesQuorum = len(m.s.Ballot.Nodes) == 2 && m.s.QuorumLoss && m.s.Only == nil &&
 		slices.ContainsFunc(p.Rounds, func(r Round) bool { return r.Votes.Left < r.Votes.Needed })
 	p.Warnings = m.warnings(p)
 	p.MayChange = m.mayChange(p)

@@ -65,6 +65,9 @@ func (m *sim) canaries(number int) bool { return number < m.s.Canary }
 
 // wrong is what votes or Ceph say against a set; nil if nothing.
 func (m *sim) wrong(nodes []int) *Block {
+	if b := m.sharedOutage(nodes); b != nil {
+		return b
+	}
 	if b := m.lacksVotes(nodes); b != nil {
 		return b
 	}
@@ -183,8 +186,11 @@ func (m *sim) waiting(left []int) (sum int64) {
 // round goes through with a set: what is left while it is out, what is done on each node, and who comes home.
 func (m *sim) round(s set) (Round, []Block) {
 	down := m.emptied(s.nodes)
+	outage := m.outage(s)
+	m.arbiter = outage.Arbiter
+	defer func() { m.arbiter = "" }()
 	r := Round{Why: s.why, Votes: m.votes(down)}
-	var blocks []Block
+	blocks := m.harmBlocks(s, outage.Harms)
 	if b := m.lacksNumber(m.places[s.nodes[0]].node); b != nil {
 		blocks = append(blocks, *b)
 	}

@@ -34,6 +34,10 @@ type sim struct {
 	counted []string
 	// departed maps guests that are migrating to the place they leave, where the HA manager still counts them.
 	departed map[int]int
+	// arbiter names the guest that provides the QDevice during a round that takes it down.
+	arbiter string
+	// arbiterBack says that a release has started that guest, which was stopped when the votes were read.
+	arbiterBack bool
 }
 
 // place is a node of the cluster.
@@ -248,6 +252,9 @@ func (r *resident) flip(from, to string) {
 // finish says that a node is through.
 func (m *sim) finish(at int) {
 	p := &m.places[at]
+	if p.drained {
+		m.restartArbiter(at)
+	}
 	p.out, p.drained, p.back, p.upgraded = false, false, true, true
 	_, started := m.autostarted(at)
 	p.free -= started

@@ -4,6 +4,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 )
 
 // Situation is all that a proof rests on.
@@ -13,6 +14,9 @@ type Situation struct {
 	Site *guest.Site
 	// Ballot is who votes. DeviceOnline is true only for a QDevice that is alive and votes.
 	Ballot pve.Ballot
+	// Servers are the guests that the cluster depends on. Accepted says which harms of their outage do not count.
+	Servers  infra.Servers
+	Accepted checks.Policy
 	// Ceph is nil on a cluster without.
 	Ceph *Ceph
 	// Nodes are those that the run goes over and that are not done yet. Other nodes of the site take guests and stay as they are.

@@ -86,17 +86,22 @@ func BlocksOf(plans []Plan) (out []Block) {
 	return out
 }
 
-// lacksPartner completes the block for one of two nodes without a QDevice; nil if the loss of quorum is allowed.
+// lacksPartner completes the block for one of two nodes without a QDevice that stays up; nil if the loss of quorum is allowed.
 func (m *sim) lacksPartner(b *Block) *Block {
 	if why := m.s.Site.HA.Armed(); why != "" {
 		b.Saw += "; " + why + ", so the other node could fence itself"
-		b.Look, b.Fix = "ha-manager status", ha.Disarm
+		if m.s.Ballot.Pair() {
+			b.Look, b.Fix = "ha-manager status", ha.Disarm
+		}
 		return b
 	}
 	if m.s.QuorumLoss {
 		return nil
 	}
 	b.Saw += "; " + pve.QuorumLossCost
-	b.Fix, b.Override = "set up a QDevice", permit.Set("allow_quorum_loss", true)
+	if m.s.Ballot.Pair() {
+		b.Fix = "set up a QDevice"
+	}
+	b.Override = permit.Set("allow_quorum_loss", true)
 	return b
 }

@@ -57,6 +57,8 @@ type ReadOptions struct {
 	Extra []frame.Read
 	// NoStop leaves out the question whether Ceph bears a stop, NoGuests that for running guests and tasks, NoCeph all of Ceph.
 	NoStop, NoGuests, NoCeph bool
+	// AllBackups counts the backups of the other nodes among the node's tasks.
+	AllBackups bool
 }
 
 const (

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
@@ -64,6 +65,8 @@ type Options struct {
 	Noout []string
 	// QuorumLoss lets one of two nodes without a QDevice go down, unless HA could fence the other.
 	QuorumLoss bool
+	// Outage is what the cluster loses with the node's guests.
+	Outage infra.Outage
 	// StaysUp says that the node keeps its vote and its Ceph daemons, so nobody has to spare them.
 	StaysUp bool
 	// NoCeph says that Ceph is not asked, and not judged: what is done lets its daemons be.
@@ -152,7 +155,7 @@ func StillClosed(verdicts []Verdict, cause error) error {
 
 // Look reads and judges once, and records nothing.
 func Look(ctx context.Context, t module.Target, node string, o Options) Judgement {
-	return Judge(Read(ctx, t, node, ReadOptions{Away: o.Away, NoCeph: o.NoCeph}), o)
+	return Judge(Read(ctx, t, node, ReadOptions{Away: o.Away, NoCeph: o.NoCeph, AllBackups: o.Outage.Backups}), o)
 }
 
 // Judge decides on what was read.
@@ -185,6 +188,9 @@ func Judge(f Facts, o Options) Judgement {
 		add(f.links(o))
 		add(f.clocks(o))
 		add(f.ha(o))
+	}
+	for _, h := range o.Outage.Harms {
+		add(HarmVerdict(h))
 	}
 	for _, v := range f.ceph(o) {
 		add(v)

@@ -76,7 +76,9 @@ func (r *reader) tasks() {
 			r.f.WorkersErr = err
 		}
 		for _, w := range append(list, more...) {
-			if s.Host == r.node || w.To == own || w.To == "" && w.migrates() || w.disturbsCeph() {
+			arrives := w.To == own || (w.To == "" && w.migrates())
+			losesServer := r.o.AllBackups && w.Type == "vzdump"
+			if s.Host == r.node || arrives || losesServer || w.disturbsCeph() {
 				r.f.Workers = append(r.f.Workers, w)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
 // conf is the newest corosync.conf that a node has; nil outside of a cluster.
@@ -147,7 +148,9 @@ func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
 		}
 	}
 	device := 0
-	if q.Device != nil {
+	if q.Device != nil && o.Outage.Arbiter != "" {
+		mute = "it goes down with " + o.Outage.Arbiter
+	} else if q.Device != nil {
 		if mute = f.mute(staying, gone); mute == "" {
 			device = q.Device.Votes
 		}
@@ -155,7 +158,7 @@ func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
 	needed := q.Quorum
 	if !slices.Contains(q.Flags, "2Node") {
 		// Somebody may have lowered the expected votes; what counts is the cluster as it is configured.
-		needed = max(needed, pve.BallotOf(conf, func(string) bool { return true }, true).Quorum())
+		needed = max(needed, pve.Quorum(pve.BallotOf(conf, func(string) bool { return true }, true).Expected()))
 	}
 	votes := VotesOf(q)
 	votes.Needed = needed
@@ -168,7 +171,12 @@ func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
 	}
 	v := closed(Quorum, saw, want, quorumLook, "bring offline nodes back, or add a node or a QDevice")
 	v.Lasting = mute == "" && len(f.down(o)) == 0
-	if o.QuorumLoss && len(conf.Nodes) == 2 && conf.Device == nil && len(q.Members) == 2 && len(o.Away) == 0 {
+	if o.Outage.Arbiter != "" {
+		v.Fix = rolling.ArbiterRemedy
+		v.Lasting = len(f.down(o)) == 0
+	}
+	noDevice := conf.Device == nil || o.Outage.Arbiter != ""
+	if o.QuorumLoss && len(conf.Nodes) == 2 && noDevice && len(q.Members) == 2 && len(o.Away) == 0 {
 		why := f.HA.Armed()
 		if why == "" {
 			return overridden(v, "allow_quorum_loss = true"), votes

@@ -1,0 +1,115 @@
+package infra
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/stretchr/testify/require"
+)
+
+const storages = "nfs: tank\n\tserver nas.lan\n\niscsi: lun\n\tportal [2001:db8::6]:3260\n\nlvm: vg\n\tbase lun:0.0.0\n\n" +
+	"dir: sub\n\tpath /mnt/pve/tank/sub\n"
+
+// siteOf has running guests from 100 on.
+func siteOf(configs ...string) *guest.Site {
+	site := &guest.Site{Storages: storage.ParseStorages([]byte(storages))}
+	for i, text := range configs {
+		kind := guest.VM
+		if strings.HasPrefix(text, "hostname") {
+			kind = guest.CT
+		}
+		g := guest.Parse(kind, 100+i, "pve1", text)
+		g.Status = "running"
+		site.Guests = append(site.Guests, g)
+	}
+	return site
+}
+
+func found(t *testing.T, answer string) Roles {
+	locations, err := Parse(transport.Result{Stdout: []byte(answer)})
+	require.NoError(t, err)
+	return Find(siteOf(
+		"name: nas\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0",
+		"net1: e1000=BC:24:11:00:00:02,bridge=vmbr0\nipconfig1: ip6=2001:DB8:0::6/64",
+		"hostname: dns\nnet0: bridge=vmbr0,hwaddr=BC:24:11:00:00:03,ip=192.0.2.53/24",
+	), locations, false)
+}
+
+func TestFind(t *testing.T) {
+	for answer, want := range map[string]Roles{
+		"server nas.lan -":                      {100: {"storage:tank"}},
+		"server nas.lan 192.0.2.9":              {},
+		"server [2001:db8::6]:3260 2001:db8::6": {101: {"storage:lun"}},
+		"dns - 192.0.2.53":                      {102: {DNS}},
+
+		"dns - 192.0.2.53 192.0.2.53 dev vmbr0 lladdr bc:24:11:00:00:01 STALE": {100: {DNS}},
+		"dns - 192.0.2.53 192.0.2.53 dev vmbr7 lladdr 02:00:00:00:00:09 STALE": {},
+	} {
+		require.Equal(t, want, found(t, answer), answer)
+	}
+}
+
+func TestTheProbeInARealShell(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"grep":   "printf '%s\\n' 'nameserver 192.0.2.53' '  host: 198.51.100.5' '" + storages + "'",
+		"getent": "echo '192.0.2.60      STREAM nas.lan'",
+		"ip": `case $* in
+"-6 route show default") echo "default via fe80::1 dev vmbr0 proto ra";;
+"route get 198.51.100."*) echo "$3 via 192.0.2.1 dev vmbr0";;
+"neigh show to 192.0.2.60") echo "$4 dev vmbr0 lladdr bc:24:11:00:00:01 STALE";;
+"neigh show to "*[.:]1) echo "$4 dev vmbr0 lladdr bc:24:11:00:00:03 router STALE";;
+esac`,
+	} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+text), 0o755))
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	t.Setenv("SSH_CONNECTION", "198.51.100.7 50000 192.0.2.11 22")
+	out, err := exec.Command(Probe.Argv[0], Probe.Argv[1:]...).Output()
+	require.NoError(t, err)
+	require.Equal(t, Roles{100: {"storage:tank"}, 101: {"storage:lun"}, 102: {Access, DNS, Gateway, QDevice}}, found(t, string(out)))
+}
+
+func TestOrderFollowsAChainAndKeepsTheRest(t *testing.T) {
+	site := siteOf("scsi0: sub:a\nstartup: 2", "scsi0: vg:b", "startup: 9", "startup: 1", "", "")
+	New(site, Roles{101: {"storage:tank"}, 102: {"storage:lun"}, 105: {Gateway}}).Order()
+	slices.SortFunc(site.Guests, guest.StartOrder)
+	require.Equal(t, []int{105, 103, 102, 101, 100, 104}, lists.Map(site.Guests, func(g guest.Guest) int { return g.ID }))
+}
+
+func TestJudge(t *testing.T) {
+	const disk, iso, tank = "scsi0: tank:a", "ide2: tank:iso/a.iso,media=cdrom", "storage:tank"
+	for name, c := range map[string]struct {
+		role           Role
+		server, client string
+		fates          []Fate
+		want           string
+	}{
+		"live migration":       {tank, "", disk, []Fate{Runs, Runs}, ""},
+		"running client":       {tank, "", disk, []Fate{Stops, Runs}, "vm100:clients"},
+		"bind mount":           {tank, "", "hostname: a\nmp0: /mnt/pve/tank/a,mp=/a", []Fate{Stops, Runs}, "vm100:clients"},
+		"only an image":        {tank, "", iso, []Fate{Stops, Runs}, ""},
+		"both stop":            {tank, "", disk, []Fate{Stops, Stops}, ""},
+		"restart":              {tank, "", disk, []Fate{Restarts, Stops}, "vm100:clients"},
+		"left without order":   {tank, "", disk, []Fate{WithNode, WithNode}, "vm100:clients"},
+		"left in order":        {tank, "startup: 1", disk, []Fate{WithNode, WithNode}, ""},
+		"its own client":       {tank, iso, "", []Fate{Stops, Runs}, "vm100:cycle"},
+		"DNS":                  {DNS, "", "", []Fate{Stops, Runs}, ""},
+		"names without onboot": {Names, "", "", []Fate{Stops, Runs}, "vm100:access"},
+		"router stops":         {Access, "onboot: 1", "", []Fate{Stops, Runs}, "vm100:access"},
+		"router is left":       {Access, "onboot: 1", "", []Fate{WithNode, Runs}, ""},
+	} {
+		s := New(siteOf(c.server, c.client), Roles{100: {c.role}})
+		s.Order()
+		harms := s.Judge(func(g guest.Guest) Fate { return c.fates[g.ID-100] }).Harms
+		require.Equal(t, c.want, strings.Join(lists.Map(harms, func(h Harm) string { return h.Problem.Subject }), " "), name)
+	}
+}

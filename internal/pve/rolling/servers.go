@@ -1,0 +1,149 @@
+package rolling
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+)
+
+// Interruption is what a plan means for the clients of a running guest.
+func (p Plan) Interruption(reboots bool) infra.Fate {
+	switch {
+	case p.Fate == Blocked:
+		return p.advisedInterruption()
+	case p.Fate == StopsIt:
+		return infra.Stops
+	case p.Fate == Moves && p.Way == guest.Restart:
+		return infra.Restarts
+	case p.Fate == Stays && reboots:
+		return infra.WithNode
+	}
+	return infra.Runs
+}
+
+// advisedInterruption assumes the policy that a blocked guest is offered, so that one refusal shows its consequences too.
+func (p Plan) advisedInterruption() infra.Fate {
+	fate := infra.Runs
+	for _, b := range p.Blocks {
+		mustStay := b.offeredMove() == "" && !b.stay.IsZero()
+		switch {
+		case mustStay, b.Gate == SingleGate:
+			return infra.Stops
+		case b.offeredMove() == RestartContainer:
+			fate = infra.Restarts
+		}
+	}
+	return fate
+}
+
+// resident finds a guest by its ID; nil if it is on no member.
+func (m *sim) resident(id int) *resident {
+	i, found := slices.BinarySearchFunc(m.guests, id, func(r resident, id int) int { return r.ID - id })
+	if !found {
+		return nil
+	}
+	return &m.guests[i]
+}
+
+// outage is what the cluster loses while a drained set is out.
+func (m *sim) outage(s set) infra.Outage {
+	return m.s.Servers.Judge(func(g guest.Guest) infra.Fate {
+		if r := m.resident(g.ID); r == nil || !r.takes() {
+			return infra.Off
+		}
+		p, leaves := s.planOf(g.ID)
+		if !leaves {
+			return infra.Runs
+		}
+		return p.Interruption(m.places[m.at[p.From]].node.Work.Reboot != No)
+	})
+}
+
+func (s set) planOf(id int) (Plan, bool) {
+	for k := range s.guests {
+		if s.guests[k].plan.ID == id {
+			return s.guests[k].plan, true
+		}
+	}
+	return Plan{}, false
+}
+
+// harmBlocks are the harms that are not accepted. Clients on the server's own node only need a policy.
+func (m *sim) harmBlocks(s set, harms []infra.Harm) (blocks []Block) {
+	for _, h := range harms {
+		if m.s.Accepted.Allows(h.Problem) {
+			continue
+		}
+		b := Block{
+			Gate: ServerGate, Problem: h.Problem.Name(), Override: permit.Accept(h.Problem.Name()),
+			Saw: h.Saw, Want: h.Want, Look: h.Look, Fix: h.Fix,
+		}
+		apart := slices.ContainsFunc(h.Clients, func(g guest.Guest) bool { return g.Node != h.Server.Node })
+		switch {
+		case len(h.Clients) == 0:
+		case m.s.Policies.Permanent:
+			b.Fix = "shut the clients down yourself, and start them when their server has moved"
+		case !apart:
+			ids := lists.Map(h.Clients, func(g guest.Guest) int { return g.ID })
+			if p, _ := s.planOf(h.Server.ID); p.Fate != Stays {
+				ids = append(ids, p.ID)
+			}
+			b.Override = policyFor(ids, Shutdown, m.named)
+		}
+		blocks = append(blocks, b)
+	}
+	return blocks
+}
+
+// sharedOutage keeps a node from going beside others if a server may go down with it. The others would need that server
+// for their votes, their checks or their guests.
+func (m *sim) sharedOutage(nodes []int) *Block {
+	if len(nodes)+len(m.away) < 2 {
+		return nil
+	}
+	for _, g := range m.s.Servers.Guests() {
+		r := m.resident(g.ID)
+		if r == nil || !slices.Contains(m.without(nodes), r.Node) || slices.Contains(m.foreign, r.Node) {
+			continue
+		}
+		policy := r.policy
+		if own, differs := m.s.Settings[r.Node]; differs {
+			policy, _ = own.Policies.of(&r.Guest)
+		}
+		if slices.Contains([]Policy{Shutdown, Leave, RestartContainer}, policy) {
+			return &Block{Gate: ServerGate, Saw: r.Node + " goes alone: the cluster depends on " + g.String()}
+		}
+	}
+	return nil
+}
+
+// lostArbiter names the guest that provides the QDevice, if it goes down in this round or is on a node that is out.
+func (m *sim) lostArbiter() string {
+	for _, g := range m.s.Servers.Guests() {
+		r := m.resident(g.ID)
+		if r == nil || !m.s.Servers.Has(g.ID, infra.QDevice) {
+			continue
+		}
+		stoppedByDrain := m.places[r.at].drained && !r.running
+		if stoppedByDrain || slices.Contains(m.without(nil), r.Node) {
+			return g.String()
+		}
+	}
+	return m.arbiter
+}
+
+// ArbiterRemedy is for a QDevice that is a guest, and would go down with a node.
+const ArbiterRemedy = "let that guest migrate (policy restart_container or migrate_with_disks), " +
+	"or move the QDevice to a machine outside the cluster"
+
+// restartArbiter brings the QDevice back if an earlier drain of a node has stopped it.
+func (m *sim) restartArbiter(at int) {
+	for _, i := range m.places[at].here {
+		if r := &m.guests[i]; !r.running && m.s.Servers.Has(r.ID, infra.QDevice) {
+			m.arbiterBack = true
+		}
+	}
+}

@@ -1,0 +1,32 @@
+package rolling_test
+
+import (
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/internal/pve/rolling/synthetic"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAServerGoesDownWithItsNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes  int
+		role   infra.Role
+		policy rolling.Policy
+		want   []string
+	}{
+		"the arbiter migrates": {2, infra.QDevice, rolling.Migrate, nil},
+		"the arbiter is left":  {2, infra.QDevice, rolling.Leave, []string{"votes:pve1"}},
+		"one vote of five":     {4, infra.QDevice, rolling.Shutdown, nil},
+		"a client elsewhere":   {2, "guest:101", rolling.Shutdown, []string{"infrastructure:vm100:clients"}},
+	} {
+		s := synthetic.Cluster(c.nodes, 2)
+		s.Ballot.Device, s.Ballot.DeviceOnline = 1, true
+		s.Max.Count = 2
+		s.Policies.Guests = map[int]rolling.Policy{100: c.policy}
+		s.Servers = infra.New(s.Site, infra.Roles{100: {c.role}})
+		require.Equal(t, c.want, lists.Map(rolling.Prove(s).Blocks, rolling.Block.Name), name)
+	}
+}

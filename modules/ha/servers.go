@@ -1,0 +1,60 @@
+package ha
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/moves"
+)
+
+// refuseLostServers refuses to cut a node off while the others depend on its guests. A node that has left the cluster
+// may always be fenced.
+func refuseLostServers(ctx context.Context, t module.Target, node, gate string, states []pve.NodeState) module.Refusals {
+	witnesses := lists.Filter(states, func(s pve.NodeState) bool { return s.Host != node && s.Writable && s.Members.Online(node) })
+	if len(witnesses) == 0 {
+		return nil
+	}
+	servers, err := readServers(ctx, t, lists.Map(witnesses, func(s pve.NodeState) string { return s.Host }))
+	if err != nil {
+		return module.Refusals{accept.Named(&module.Refusal{
+			Host: node, Gate: gate, Saw: err.Error(), Want: "to know which guests the cluster depends on",
+			Look: "pxrun status", Fix: "plan again when the other nodes answer",
+		}, checks.Problem{Check: "unverified", Node: node, Subject: infra.Check})}
+	}
+	outage := servers.Without(node, func(guest.Guest) infra.Fate { return infra.Dies })
+	var refusals module.Refusals
+	for _, h := range outage.Harms {
+		refusals = append(refusals, accept.RefuseProblem(t, accept.PolicyOf(t), h.Problem, &module.Refusal{
+			Host: node, Gate: gate, Saw: h.Saw, Want: h.Want, Look: h.Look, Fix: "move " + h.Server.String() + " to another node first",
+		})...)
+	}
+	rest := votesOf(states, t.Cluster().Name).Without(node)
+	withDevice := rest.Quorate()
+	rest.DeviceOnline = false
+	if outage.Arbiter != "" && withDevice && !rest.Quorate() {
+		refusals = append(refusals, accept.Named(&module.Refusal{
+			Host: node, Gate: gate, Want: "quorum without the node", Look: "pvecm status", Fix: "move that guest to another node first",
+			Saw: fmt.Sprintf("the QDevice goes down with %s, so %d of %d votes are left and %d are needed",
+				outage.Arbiter, rest.Total(), rest.Expected(), rest.Quorum()),
+		}, rolling.VotesProblem(node)))
+	}
+	return refusals
+}
+
+func readServers(ctx context.Context, t module.Target, nodes []string) (infra.Servers, error) {
+	site, err := moves.Read(ctx, t, nodes[0])
+	if err != nil {
+		return infra.Servers{}, err
+	}
+	locations, err := gates.Locate(ctx, t, nodes)
+	return infra.New(site, gates.ServerRoles(t, site, locations)), err
+}

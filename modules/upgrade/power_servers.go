@@ -1,0 +1,91 @@
+package upgrade
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/power"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/sourcegraph/conc"
+)
+
+// lookWithServers is lookAtCluster with the guests that the cluster depends on.
+func lookWithServers(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
+	var locations []infra.Location
+	var unread error
+	var beside conc.WaitGroup
+	beside.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, within)
+		defer cancel()
+		locations, unread = gates.Locate(ctx, t, nodes)
+	})
+	v := lookAtCluster(ctx, t, nodes, within)
+	beside.Wait()
+	if unread != nil && len(v.up) > 0 {
+		t.Warn("", "servers among the guests may stop before their clients: "+unread.Error())
+	}
+	v.orderServers(t, locations)
+	return v
+}
+
+// orderServers puts the servers that are found, declared or on record ahead of their clients.
+func (v *powerView) orderServers(t module.Target, locations []infra.Location) {
+	now := *v.site
+	now.Nodes = map[string]*guest.Node{} // the status in the cluster is some seconds old
+	for _, node := range v.up {
+		now.Nodes[node] = &guest.Node{Running: map[int]guest.Kind{}}
+	}
+	for _, g := range v.guests(v.runs) {
+		if n := now.Nodes[g.Node]; n != nil {
+			n.Running[g.ID] = g.Kind
+		}
+	}
+	roles := gates.ServerRoles(t, &now, locations)
+	for _, entry := range v.record.Open(power.Serves) {
+		number, role, _ := strings.Cut(entry, "=")
+		if id, err := strconv.Atoi(number); err == nil {
+			roles.Add(id, infra.Role(role))
+		}
+	}
+	v.servers = infra.New(v.site, roles)
+	v.servers.Order()
+}
+
+// servesEntries are the names of the entries that orderServers reads.
+func (v *powerView) servesEntries() (names []string) {
+	for id, roles := range v.servers.Roles {
+		for _, role := range roles {
+			names = append(names, strconv.Itoa(id)+"="+string(role))
+		}
+	}
+	return names
+}
+
+// lastGuests are the IDs of the guests that run until the run has ended, and of the servers that these need.
+func (s *stopping) lastGuests() (last, servers []int) {
+	for _, g := range s.guests(s.runs) {
+		neededVote := len(s.away) > 0 && s.servers.Has(g.ID, infra.QDevice)
+		neededByRun := neededVote || isOwn(g, s.ownIDs) || s.servers.Has(g.ID, infra.Access, infra.Names)
+		if neededByRun || slices.Contains(s.args.Last, g.ID) {
+			last = append(last, g.ID)
+			servers = append(servers, s.servers.Behind(g)...)
+		}
+	}
+	return last, servers
+}
+
+// serverVerdicts are for the servers that cluster_start could not start.
+func (s *stopping) serverVerdicts() (all []gates.Verdict) {
+	for _, g := range s.servers.Guests() {
+		if s.runs(g) && s.servers.Circular(g) {
+			all = append(all, gates.HarmVerdict(s.servers.Cycle(g)))
+		}
+	}
+	return all
+}

@@ -1,0 +1,152 @@
+package upgrade
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+)
+
+// locator collects where the nodes find their servers.
+type locator struct {
+	t  module.Target
+	mu sync.Mutex
+
+	locations []infra.Location
+	complete  bool
+	failure   error
+}
+
+// connect returns a connection that asks for the servers in the round trip of another read.
+func (l *locator) connect(ctx context.Context, node string) (transport.Conn, error) {
+	conn, err := l.t.Conn(ctx, node)
+	return locatingConn{conn, l}, err
+}
+
+type locatingConn struct {
+	transport.Conn
+	into *locator
+}
+
+func (c locatingConn) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
+	results, err := c.Batch(ctx, []transport.Command{infra.Probe, command})
+	if err != nil {
+		return transport.Result{}, err
+	}
+	c.into.add(infra.Parse(results[0]))
+	return results[1], nil
+}
+
+func (l *locator) add(found []infra.Location, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.locations = append(l.locations, found...)
+	l.complete = l.complete || err == nil
+	l.failure = err
+}
+
+// findServers finds the running guests that the cluster depends on.
+func (w *world) findServers(l *locator) {
+	if !l.complete && l.failure != nil {
+		w.Unread["the neighbour tables"] = l.failure.Error()
+	}
+	w.servers.Roles = gates.ServerRoles(l.t, w.Site, l.locations)
+	w.recallServers()
+}
+
+// recallServers adds the servers of drain records, which cannot be found while they are stopped, and sets the start order.
+func (w *world) recallServers(records ...*ledger) {
+	roles := infra.Roles{}
+	maps.Copy(roles, w.servers.Roles)
+	for _, l := range records {
+		for _, d := range l.servers() {
+			if g, exists := lists.Find(w.Guests, func(g guest.Guest) bool { return g.SID() == d.SID }); exists {
+				roles.Add(g.ID, d.Serves...)
+			}
+		}
+	}
+	w.servers = infra.New(w.Site, roles)
+	w.servers.Order()
+}
+
+// servers are the guests of the record that the cluster depends on.
+func (l *ledger) servers() []ledgerGuest {
+	if l == nil {
+		return nil
+	}
+	return lists.Filter(l.Guests, func(d ledgerGuest) bool { return len(d.Serves) > 0 })
+}
+
+// stoppedArbiter names the guest that provides the QDevice, if the drain has shut it down.
+func (l *ledger) stoppedArbiter() string {
+	return lists.First(l.servers(), func(d ledgerGuest) bool {
+		return d.Fate == fateStopped && slices.Contains(d.Serves, infra.QDevice)
+	}).Guest
+}
+
+// outage is what the drain itself takes down. The gates of the reboot judge the guests that stay.
+func (e emptying) outage(plans []rolling.Plan) infra.Outage {
+	return e.w.outage(e.node, func(g guest.Guest) infra.Fate {
+		return lists.First(plans, func(p rolling.Plan) bool { return p.ID == g.ID }).Interruption(false)
+	})
+}
+
+func (w *world) outage(node string, fate func(guest.Guest) infra.Fate) infra.Outage {
+	o := w.servers.Without(node, fate)
+	if o.Arbiter == "" {
+		o.Arbiter = w.ledgers[node].stoppedArbiter()
+	}
+	return o
+}
+
+// withOutage reads what the cluster would lose with the guests that stay on a node that goes down.
+func withOutage(ctx context.Context, t module.Target, node string, o gateOptions) (gateOptions, error) {
+	inCluster := t.Cluster() != nil && slices.Contains(t.Cluster().Nodes, node)
+	if !inCluster || !o.Empty || len(o.Stay) == 0 {
+		return o, nil
+	}
+	w, err := lookWithLedgers(ctx, t, node, o.Away)
+	if err != nil && takeback.In(t) { // the reboot may bring the quorum back
+		return o, nil
+	}
+	if err != nil {
+		return o, err
+	}
+	o.Outage = w.outage(node, func(g guest.Guest) infra.Fate {
+		if d, _ := w.ledgers[node].find(g.SID()); d.AtReboot == rolling.Shutdown {
+			return infra.Stops
+		}
+		return infra.WithNode
+	})
+	return o, nil
+}
+
+// startsAfterServer reports whether the node's boot would start a guest before a server on that node is ready.
+func (e emptying) startsAfterServer(l *ledger, g guest.Guest) bool {
+	d, _ := l.find(g.SID())
+	if d.Fate != fateStopped || !g.OnBoot || g.Node != e.node {
+		return false
+	}
+	return slices.ContainsFunc(e.w.servers.Guests(), func(server guest.Guest) bool {
+		s, _ := l.find(server.SID())
+		return s.downWithNode() && e.w.servers.NeedsToStart(g, server.ID)
+	})
+}
+
+// downWithNode reports whether the guest is down while its node is.
+func (g ledgerGuest) downWithNode() bool { return g.Fate == fateStopped || g.Fate == fateLeft }
+
+// previewRestart reads the gates of a reboot once, for a plan.
+func previewRestart(ctx context.Context, t module.Target, node string, args rebootArgs) module.Refusals {
+	o, _ := withOutage(ctx, t, node, gateOptionsOf(ctx, t, node, args)) // the gates refuse a cluster that cannot be read
+	return gates.Look(ctx, t, node, o).Refusals(o.Gate)
+}

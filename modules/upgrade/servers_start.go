@@ -1,0 +1,129 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+)
+
+const (
+	// serverBoot is how long a server that was started may take until it serves.
+	serverBoot = 10 * time.Minute
+	// serverWaitLimit bounds awaitScript.
+	serverWaitLimit = serverBoot + 2*time.Minute
+
+	votingTest = `corosync-quorumtool -s | grep -q ' A,V,.*(local)'`
+)
+
+func storageTest(id string) string {
+	return "timeout -s KILL 30 pvesm status --storage " + shellescape.Quote(id) + " 2>/dev/null | grep -q ' active '"
+}
+
+// awaitScript waits until all tests pass. Its status says whether they did.
+func awaitScript(tests []string) string {
+	return fmt.Sprintf(`(
+	end=$(($(date +%%s) + %d))
+	until %s; do
+		[ "$(date +%%s)" -lt "$end" ] || { echo "no answer in time" >&2; exit 1; }
+		sleep 3
+	done
+)
+`, int(serverBoot.Seconds()), strings.Join(tests, " && "))
+}
+
+// awaitTests only warns if a service stays away: a start or a gate that needs it fails with a better message.
+func awaitTests(ctx context.Context, t module.Target, node, what string, tests []string) error {
+	if len(tests) == 0 {
+		return nil
+	}
+	c := transport.Command{Script: awaitScript(tests), Timeout: serverWaitLimit}
+	_, err := outputOf(ctx, t, node, "wait for "+what, c)
+	return onlyWarn(ctx, t, err)
+}
+
+// awaitServer waits until a node has the storages and the vote that a guest provides.
+func (w *world) awaitServer(ctx context.Context, t module.Target, node string, id int) error {
+	tests := lists.Map(w.servers.Storages(id, node), storageTest)
+	if w.servers.Has(id, infra.QDevice) && w.ballot().Device > 0 {
+		tests = append(tests, votingTest)
+	}
+	return awaitTests(ctx, t, node, w.servers.Provides(id), tests)
+}
+
+// awaitingRestarts makes a change that migrates guests wait for the servers that it restarts.
+func (e emptying) awaitingRestarts(c module.Change, plans ...rolling.Plan) module.Change {
+	migrate := c.Apply
+	c.Apply = func(ctx context.Context, t module.Target) error {
+		err := migrate(ctx, t)
+		for _, p := range plans {
+			if err == nil && p.Interruption(false) == infra.Restarts {
+				err = e.w.awaitServer(ctx, t, p.To, p.ID)
+			}
+		}
+		return err
+	}
+	return c
+}
+
+// awaitServers keeps the next node from beginning while a server of this one still boots.
+func (f filling) awaitServers(ctx context.Context, t module.Target) error {
+	for _, d := range f.l.servers() {
+		if g, exists := f.guest(d.SID); exists && !f.stopped[d.SID] && (d.downWithNode() || g.Kind == guest.CT) {
+			if err := f.w.awaitServer(ctx, t, f.node, g.ID); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// basicChecks pass on a node that can start guests. The others may need a guest: storages, mounts and the clock.
+var basicChecks = []string{checkKernel, gates.WellAnswers, gates.WellPmxcfs, gates.WellMember, gates.WellServices, gates.WellNetwork}
+
+// startServers starts the servers that went down for the node ahead of its release, because its checks need them.
+func (w *waiting) startServers(ctx context.Context) error {
+	l, _ := readLedger(ctx, w.t, w.host) // the checks report a node that does not answer
+	if !slices.ContainsFunc(l.servers(), ledgerGuest.downWithNode) || (l.Run != w.t.Run() && !w.args.OnlyDrained) {
+		return nil
+	}
+	if err := w.within(ctx, w.args.Within, func(v gates.Verdict) bool { return slices.Contains(basicChecks, v.Gate) }); err != nil {
+		return err
+	}
+	now, err := lookWithLedgers(ctx, w.t, w.host, w.t.Block().Out())
+	if err != nil {
+		return err
+	}
+	f := filling{node: w.host, w: now, l: *l, args: releaseArgs{Start: startLimit, Move: w.args.Within}}
+	f.l.Ignored = nil // HA stays suspended until the maintenance ends
+	for _, d := range f.inStartOrder() {
+		if err := f.startServer(ctx, w.t, d); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f filling) startServer(ctx context.Context, t module.Target, d ledgerGuest) error {
+	g, down := f.down(d)
+	if !down || len(d.Serves) == 0 || !d.downWithNode() || g.Node != f.node {
+		return nil
+	}
+	if d.Fate == fateLeft {
+		if byHand, err := stoppedByHand(ctx, t, g, f.l.Since); byHand || err != nil {
+			return err
+		}
+	}
+	t.Log(f.node, fmt.Sprintf("starting %s, which provides %s", g, f.w.servers.Provides(g.ID)))
+	return f.start(ctx, t, g, d)
+}

@@ -1,0 +1,160 @@
+package rolling_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/stretchr/testify/require"
+)
+
+func onStorage(storage string, g guest.Spec) placed {
+	g.Running = true
+	g.Disks = []guest.Disk{{Storage: storage, SizeGiB: 1}}
+	return placed{node: "pve1", Spec: g, mayStop: true}
+}
+
+// nasSite has the NAS in VM 200, without onboot, and its client 100, which Proxmox VE would start first.
+func nasSite(nodes int) shape {
+	return shape{nodes: nodes, pve: nine, args: []string{`guests={"100"="shutdown","200"="shutdown"}`}, guests: []placed{
+		onStorage("local-lvm", guest.Spec{ID: 200, System: "nas"}),
+		onStorage("san", guest.Spec{ID: 100, OnBoot: true, Options: map[string]string{"startup": "order=1"}}),
+	}}
+}
+
+const clientsFirst = "shutdown 100, shutdown 200, start 200, start 100"
+
+func (c *controller) applies(runbook string, more ...string) string {
+	c.w.t.Helper()
+	code, out := c.run(append([]string{"apply", runbook, "-i", c.w.path("site.hcl"), "--auto-approve"}, more...)...)
+	require.Zero(c.w.t, code, out)
+	return out
+}
+
+func TestScenarioServersOutlastTheirClients(t *testing.T) {
+	underHA := nasSite(3)
+	underHA.guests[1].ha = true
+	for name, s := range map[string]shape{"one node": nasSite(1), "three nodes and HA": underHA} {
+		t.Run(name, func(t *testing.T) {
+			onSmallSite(t, s, func(w *world, c *controller) {
+				code, out := c.upgrade()
+				require.Zero(w.t, code, out)
+				require.Contains(w.t, out, "depends on vm 200")
+				require.Equal(w.t, clientsFirst, w.powerTasks(), out)
+				w.requireAsBefore()
+
+				out = c.applies("rollback")
+				require.Equal(w.t, clientsFirst+", "+clientsFirst, w.powerTasks(), out)
+				w.requireAsBefore()
+			})
+		})
+	}
+}
+
+func TestScenarioServersStartFirstAfterAFailure(t *testing.T) {
+	for _, next := range []string{"resume", "release"} {
+		t.Run(next, func(t *testing.T) {
+			s := nasSite(3)
+			s.current = 2
+			onSmallSite(t, s, func(w *world, c *controller) {
+				_, err := w.lab.AddFault(lab.Fault{Kind: "die", Phase: "apt:setup"})
+				require.NoError(w.t, err)
+				code, out := c.upgrade()
+				require.NotZero(w.t, code, out)
+				w.must("pve1", "dpkg --configure -a")
+				code, out = c.run(next, "-i", w.path("site.hcl"), "--auto-approve")
+				require.Zero(w.t, code, out)
+				require.Equal(w.t, clientsFirst, w.powerTasks(), out)
+				w.requireAsBefore()
+			})
+		})
+	}
+}
+
+func TestScenarioServersInAClusterStop(t *testing.T) {
+	onSmallSite(t, nasSite(1), func(w *world, c *controller) {
+		require.Contains(w.t, c.applies("cluster_stop"), "depends on vm 200")
+		out := c.applies("cluster_start")
+		require.Equal(w.t, clientsFirst, w.powerTasks(), out)
+		w.requireAsBefore()
+	})
+}
+
+func arbiterSite(nodes int, args ...string) shape {
+	arbiter := onStorage("local-lvm", guest.Spec{ID: 200, Type: "lxc", System: "arbiter"})
+	return shape{nodes: nodes, pve: nine, arbiter: true, args: args, guests: []placed{arbiter}}
+}
+
+func TestScenarioServersThatVote(t *testing.T) {
+	for name, s := range map[string]shape{
+		"it moves":           arbiterSite(2, "containers=restart_container", "bring_home=moved"),
+		"quorum may be lost": arbiterSite(2, "containers=shutdown", "allow_quorum_loss=true"),
+		"three votes remain": arbiterSite(4, "containers=leave"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSmallSite(t, s, func(w *world, c *controller) {
+				code, out := c.upgrade()
+				require.Zero(w.t, code, out)
+				w.requireAsBefore()
+			})
+		})
+	}
+}
+
+func TestServersCloseTheGatesOutsideOfARollingBlock(t *testing.T) {
+	s := arbiterSite(2)
+	s.guests = append(s.guests, onStorage("san", guest.Spec{ID: 100}))
+	s.guests[1].node = "pve2"
+	s.more = `
+runbook "boot" {
+  cluster = cluster.lab
+  hosts   = [cluster.lab.pve1]
+  task "reboot" "now" {
+    mode   = "always"
+    guests = ["ct:200"]
+  }
+}
+runbook "empty" {
+  cluster = cluster.lab
+  hosts   = [cluster.lab.pve1]
+  task "drain" "now" { containers = "shutdown" }
+}
+runbook "drill" {
+  cluster = cluster.lab
+  task "failover_drill" "now" {
+    node    = cluster.lab.pve1
+    confirm = "pve1"
+    guests  = "lose"
+  }
+}`
+	onSmallSite(t, s, func(w *world, c *controller) {
+		site, err := os.ReadFile(w.path("site.hcl"))
+		require.NoError(w.t, err)
+		declare := func(role string) {
+			const head = "cluster \"lab\" {\n"
+			w.write("site.hcl", strings.Replace(string(site), head, head+`infrastructure = { 200 = ["`+role+"\"] }\n", 1))
+		}
+		declare("nas")
+		_, out := c.runbook("plan")
+		require.Contains(w.t, out, "unknown role")
+
+		declare("guest:100")
+		for _, runbook := range []string{"boot", "empty", "drill"} {
+			code, out := c.run("plan", runbook, "-i", w.path("site.hcl"))
+			require.Equal(w.t, refused, code, out)
+			require.Regexp(w.t, `goes\s+down\s+with\s+ct\s+200`, out)
+			require.Contains(w.t, out, "infrastructure:ct200:clients")
+		}
+	})
+}
+
+func TestScenarioTwoNodeKeepsQuorum(t *testing.T) {
+	onSmallSite(t, shape{nodes: 2, pve: nine}, func(w *world, c *controller) {
+		w.must("pve1", `cd /etc/pve && sed 's/config_version: .*/config_version: 99/; s/provider: .*/&\n  two_node: 1/' corosync.conf >new &&
+			mv new corosync.conf && sleep 5`)
+		code, out := c.upgrade()
+		require.Zero(w.t, code, out)
+	})
+}
