@@ -37,6 +37,8 @@ type importOptions struct {
 	keepAddress bool
 	// knownHosts names the file with a node's host key, or "" for the usual ones; may be nil.
 	knownHosts func(node string) string
+	// whileConnected gets the imported site before the network is closed; may be nil.
+	whileConnected func(net *network, site []byte) error
 }
 
 func newImportCommand(a *app) *cobra.Command {
@@ -157,6 +159,9 @@ func importCluster(ctx context.Context, a *app, o importOptions) (result importe
 		}
 	}
 	text, more, err := siteimport.Write(ctx, found, login, a.importPlanner(o, net))
+	if err == nil && o.whileConnected != nil {
+		err = o.whileConnected(net, text)
+	}
 	if err != nil {
 		return result, err
 	}

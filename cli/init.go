@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/examples"
+	"github.com/pxrun/pxrun/internal/app/firstnight"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/scaffold"
 	"github.com/pxrun/pxrun/internal/app/siteimport"
@@ -33,6 +35,9 @@ func newInitCommand(a *app) *cobra.Command {
 With a HOST it reads that node and its cluster, with the flags of "pxrun import", and changes nothing there. On a node it needs no
 HOST: it reads this node, and the site logs in with root's key and the host keys in /etc/pve. On any other machine it writes a
 short site for you to fill in. With --lab the HOST belongs to the lab of the site in -i.
+
+For each guest that cannot migrate live, it proposes the least disruptive upgrade policy. On a terminal it asks. Otherwise it
+takes its proposals, and lists them.
 
 Examples for --example:
 `+exampleList(), exitOK, exitFailed, exitInvalid, exitUnreachable, exitInterrupted),
@@ -153,17 +158,23 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 		return site, invalid("--guests needs a node to read: pxrun init root@NODE --guests")
 	} else if o.host == "" {
 		return newSite{
-			files: scaffold.Files{scaffold.SiteFile: scaffold.Blank + scaffold.Defaults},
+			files: scaffold.Files{scaffold.SiteFile: scaffold.Blank + firstnight.Settings{}.HCL()},
 			lead:  "Put your nodes' names and addresses into it, then run pxrun status. To try it on simulated nodes first:",
 			next:  []string{"pxrun plan --lab"},
 		}, nil
+	}
+	var settings firstnight.Settings
+	var chosen []string
+	o.whileConnected = func(net *network, text []byte) (err error) {
+		settings, chosen, err = a.chooseSettings(ctx, o.network, net, text)
+		return err
 	}
 	found, err := o.read(ctx, a)
 	if err != nil {
 		return site, err
 	}
 	site = newSite{
-		notes: found.Notes,
+		notes: slices.Concat(found.Notes, chosen),
 		lead:  "It has " + report.Count(found.Nodes, "node") + ". See health and pending updates:",
 		next:  []string{a.look().Advice("pxrun status")},
 	}
@@ -172,7 +183,7 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 	}
 	site.files, err = o.files(a, found, scaffold.SiteFile, true)
 	if err == nil && !o.ansible {
-		site.files[scaffold.SiteFile] += scaffold.Defaults
+		site.files[scaffold.SiteFile] += settings.HCL()
 	}
 	return site, err
 }

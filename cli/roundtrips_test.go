@@ -42,7 +42,7 @@ func TestStatusTakesTwoRoundTripsOnceItIsLoggedIn(t *testing.T) {
 func countTripsOfStatus(t *testing.T, f *faraway) {
 	t.Helper()
 	const rtt = 5 * time.Millisecond
-	status := []string{"status", f.path("site.hcl"), "--watch", "--every", "1s"}
+	status := []string{"status", f.path("site.hcl"), "--no-readiness", "--watch", "--every", "1s"}
 	code, out, near := f.pxrun(0, 2*time.Second, status...)
 	require.Zero(t, code, out)
 	code, out, far := f.pxrun(rtt, 2*time.Second, status...)
@@ -59,9 +59,16 @@ func countTripsOfStatus(t *testing.T, f *faraway) {
 		}
 	}
 
-	_, _, near = f.pxrun(0, 0, status[:2]...)
-	_, _, far = f.pxrun(rtt, 0, status[:2]...)
+	_, _, near = f.pxrun(0, 0, status[:3]...)
+	_, _, far = f.pxrun(rtt, 0, status[:3]...)
 	require.Equal(t, (tripsToConnect+tripsToLogIn+tripsToRead)*rtt, far.took("all", "")[0]-near.took("all", "")[0], "from nothing to the report")
+
+	_, _, near = f.pxrun(0, 0, status[:2]...)
+	_, out, far = f.pxrun(rtt, 0, status[:2]...)
+	require.Contains(t, out, "would be refused: guest:ct")
+	trips := (far.took("all", "")[0]-near.took("all", "")[0])/rtt - tripsToConnect - tripsToLogIn
+	t.Logf("readiness: %d round trips, %s of simulated work", trips, near.took("all", "")[0])
+	require.Len(t, far.took("connect", "pve1"), 1, "the plan uses the connection of the report")
 }
 
 // countExchangesOfUpgradePlan guards the reads that an upgrade repeats before each node. A new one should travel with another.

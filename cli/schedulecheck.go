@@ -19,7 +19,7 @@ func newScheduleCheckCommand(a *app, run *runOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "check", Short: "Check that the schedules can run unattended", Args: checked(cobra.NoArgs),
 		Long: long(`Reads the files and secrets, logs in to the hosts, tests the state here and on the clusters, and plans each enabled schedule. It applies
-nothing and sends no message.
+nothing and sends no message. It warns if an update with a reboot would be refused now, even if none is pending.
 
 It also tries the site's gates and hooks on each of their nodes, even if no updates are waiting. An error in one fails the check, and a closed
 gate is a warning. A hook is tried up to its first change. Whatever could not be tried to its end is listed as skipped, with the reason.

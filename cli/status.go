@@ -27,6 +27,7 @@ type statusOptions struct {
 	cluster controller.ClusterChoice
 	accept  []string
 
+	noReadiness       bool
 	watch, prometheus bool
 	every, timeout    time.Duration
 }
@@ -40,11 +41,12 @@ Ceph, storages, guests, and what runs left in place. Each problem has a name, a 
 changed. --json writes the report as one object, --prometheus writes metrics, and --watch refreshes until interrupted.
 
 It also shows upkeep: pending and security updates, reboots that are due, certificates and subscriptions that end, and missing backups.
+It ends with the readiness: whether an update with a reboot could run now, even if none is pending.
 A site with several clusters, or a folder whose subfolders are sites, gives one line for each cluster. --cluster takes
 names and patterns, such as 'prod-*' or '*,!test'.
 
 The exit status is 1 if a finding is critical (✗). Otherwise it is 7 if a node is out of service, maintenance is in effect, or any
-run has temporary changes in place. Other warnings, upkeep and accepted problems do not affect it. Neither does the list of what is
+run has temporary changes in place. Other warnings, upkeep, readiness and accepted problems do not affect it. Neither does the list of what is
 configured but not in effect, which comes from the last plan, apply or drift. With several clusters, the worst status counts.`, exitOK, exitFailed, exitUnreachable, exitLeft, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site.paths = args
@@ -66,6 +68,7 @@ configured but not in effect, which comes from the last plan, apply or drift. Wi
 	f.BoolVarP(&o.watch, "watch", "w", false, "refresh until interrupted")
 	f.DurationVar(&o.every, "every", 5*time.Second, "the refresh interval of --watch, at least 1s")
 	f.BoolVar(&o.prometheus, "prometheus", false, "write metrics in the Prometheus text format")
+	f.BoolVar(&o.noReadiness, "no-readiness", false, "do not check whether an update with a reboot could run; each node then gets one request")
 	clusterFlag(f, &o.cluster)
 	acceptFlag(f, &o.accept)
 	f.DurationVar(&o.timeout, "timeout", 0, "how long to wait for the nodes of a cluster (default "+overviewTimeout.String()+" for several clusters)")
@@ -80,6 +83,7 @@ func runStatus(ctx context.Context, a *app, o statusOptions) (err error) {
 	r.Accept = o.accept
 	sites := controller.FindSites(r)
 	s := statusReader{Monitor: a.controller(o.network).Monitor(sites...), cluster: strings.Join(o.cluster, ","), several: sites[0].Name != ""}
+	s.Readiness = !o.noReadiness
 	if r.Cluster == "" {
 		s.Clusters = o.cluster
 	}
@@ -100,20 +104,43 @@ func runStatus(ctx context.Context, a *app, o statusOptions) (err error) {
 	if s.several && !o.prometheus && !a.global.json {
 		return a.streamOverview(ctx, s)
 	}
+	if !o.prometheus && !a.global.json {
+		return a.streamStatus(ctx, s)
+	}
 	all, err := s.read(ctx, nil)
 	if err != nil {
 		return err
 	}
 	out := a.secrets.Writer(a.Out)
-	switch {
-	case o.prometheus:
+	if o.prometheus {
 		err = report.Metrics(out, reportClusters(all)...)
-	case a.global.json:
+	} else {
 		err = writeStatusObjects(out, all)
-	default:
-		err = a.writeStatus(out, all[0].Report, all[0].Left)
 	}
 	return cmp.Or(errors.Join(err, out.Close()), exitWith(controller.StatusCode(all)))
+}
+
+// streamStatus writes the health of one cluster without waiting for its readiness.
+func (a *app) streamStatus(ctx context.Context, s statusReader) error {
+	var writeErr error
+	s.BeforeReadiness = func(status controller.ClusterStatus) {
+		if status.Err == nil {
+			out := a.secrets.Writer(a.Out)
+			writeErr = errors.Join(a.writeStatus(out, status.Report, status.Left), out.Close())
+		}
+	}
+	all, err := s.read(ctx, nil)
+	if err != nil {
+		return err
+	}
+	if !s.Readiness {
+		s.BeforeReadiness(all[0])
+	}
+	return cmp.Or(writeErr, a.writeReadiness(a.Out, all[0].Report), exitWith(controller.StatusCode(all)))
+}
+
+func (a *app) writeReadiness(out io.Writer, r health.Report) error {
+	return output.Masked(out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error { return report.Readiness(w, r.Readiness, l) })
 }
 
 // statusReader is the monitor of a command line.
@@ -165,7 +192,7 @@ func (a *app) writeStatus(out io.Writer, r health.Report, left []event.Pending) 
 		}
 		_, _ = fmt.Fprintln(out, a.look().Hang(fmt.Sprintf("  %s  %s (run %s)", p.Subject(), report.Clean(p.Undo.Describe()), p.Run)))
 	}
-	return err
+	return cmp.Or(err, a.writeReadiness(out, r))
 }
 
 func reportClusters(all []controller.ClusterStatus) []report.Cluster {

@@ -35,6 +35,11 @@ func runAptCache(_ context.Context, p *Proc) int {
 		for _, name := range args[1:] {
 			for _, v := range a.index.versions[name] {
 				p.Printf("%10s | %10s | %s %s/%s amd64 Packages\n", name, v.Version, v.from.uri, v.from.suite, v.from.components)
+				for _, s := range p.Machine.sources(a.dirs) {
+					if v.Security && strings.HasSuffix(s.suite, "-security") {
+						p.Printf("%10s | %10s | %s %s/main amd64 Packages\n", name, v.Version, s.uri, s.suite)
+					}
+				}
 			}
 		}
 	case "search":

@@ -20,7 +20,7 @@ import (
 
 const (
 	// reviewWithin bounds a review, and reportWithin its reading of one cluster.
-	reviewWithin = 3 * time.Minute
+	reviewWithin = 5 * time.Minute
 	reportWithin = 45 * time.Second
 )
 
@@ -41,7 +41,8 @@ func (c *Controller) Accepts(doc *runbooks.Document, r Request) checks.Policy {
 	return checks.PolicyOf(checks.InForce(slices.Concat(doc.Acceptances, checks.FromFlags(r.Accept)), c.Now()), r.Cluster)
 }
 
-// Review notifies of the acceptances and guest policies of a cluster that have become stale.
+// Review notifies of the acceptances and guest policies of a cluster that have become stale, of changes in its
+// readiness for a scheduled upgrade, and of security updates that are held back.
 func (c *Controller) Review(ctx context.Context, net Network, doc *runbooks.Document, r Request) error {
 	return c.reviewAfter(ctx, net, doc, r, runProblems{})
 }
@@ -51,7 +52,8 @@ func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks
 	defer cancel()
 	v := review{c: c, doc: doc, net: net, req: r, store: c.Board(doc, net, r.Cluster), reports: map[string]health.Report{}}
 	defer v.store.Close()
-	b, _, err := v.store.Read(ctx)
+	v.net = &dialingOnce{Network: net}
+	b, now, err := v.store.Read(ctx)
 	if err != nil {
 		return err
 	}
@@ -60,7 +62,11 @@ func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks
 	if len(doc.Notifies) == 0 {
 		return err
 	}
-	return errors.Join(err, v.notifyOnce(ctx, slices.Concat(v.hiddenProblems(ctx, run), ofGuests, v.staleAcceptances(ctx))))
+	seen := slices.Concat(v.hiddenProblems(ctx, run), ofGuests, v.staleAcceptances(ctx))
+	if run.status == "" { // only the timer's review plans, so that no run ends later
+		seen = append(seen, v.upgradeConditions(ctx, now)...)
+	}
+	return errors.Join(err, v.notifyOnce(ctx, seen))
 }
 
 // notifyOnce stores the observations and the message about their changes in one write, and then sends the message.

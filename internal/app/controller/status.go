@@ -70,6 +70,10 @@ type Monitor struct {
 	Clusters ClusterChoice
 	// Pending replaces the store's Pending, which reads every run. Its giver keeps the store up to date. May be nil.
 	Pending func() ([]event.Pending, error)
+	// Readiness adds to each report whether an update with a reboot could run. BeforeReadiness, unless nil, gets the
+	// status before the wait for a new answer.
+	Readiness       bool
+	BeforeReadiness func(ClusterStatus)
 
 	c     *Controller
 	sites []*monitoredSite
@@ -77,11 +81,12 @@ type Monitor struct {
 
 type monitoredSite struct {
 	Site
-	doc      *runbooks.Document // nil until it is open
-	clusters []*inventory.Cluster
-	net      Network
-	backups  sync.Map // of *health.BackupLists, by cluster
-	reports  sync.Map // the latest health.Report, by cluster
+	doc       *runbooks.Document // nil until it is open
+	clusters  []*inventory.Cluster
+	net       Network
+	backups   sync.Map // of *health.BackupLists, by cluster
+	reports   sync.Map // the latest health.Report, by cluster
+	readiness sync.Map // of *keptReadiness, by cluster
 }
 
 // Monitor reads nothing yet. A request's Cluster selects that cluster. The caller closes the monitor.
@@ -162,8 +167,10 @@ func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []Cluster
 				return
 			}
 			bySite[i] = make([]ClusterStatus, len(s.clusters))
+			planner := *m.c
+			planner.shared = runbooks.Shared(ctx)
 			for j, cluster := range s.clusters {
-				wg.Go(func() { bySite[i][j] = done(m.readCluster(ctx, s, cluster)) })
+				wg.Go(func() { bySite[i][j] = done(m.readWithReadiness(ctx, &planner, s, cluster)) })
 			}
 		})
 	}
@@ -178,13 +185,13 @@ func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []Cluster
 	return slices.Concat(bySite...)
 }
 
-func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
+func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) ClusterStatus {
 	var lookout records.Lookout
 	if len(s.doc.Notifies) > 0 || slices.ContainsFunc(s.doc.Schedules, func(sch runbooks.Schedule) bool { return sch.Drift }) {
 		lookout.Also = append(lookout.Also, m.c.Board(s.doc, s.net, cluster.Name).Peek())
 	}
 	ofGuests := askAboutGuests(&lookout, s.doc.GuestPolicies(cluster.Name))
-	snapshot, upkeep := m.readHealth(ctx, s, cluster, lookout.Along(s.net.Conn))
+	snapshot, upkeep := m.readHealth(ctx, s, cluster, lookout.Along(connect))
 	upkeep.Findings = append(upkeep.Findings, ofGuests(cluster.Nodes)...)
 	wanted := pve.WantedCluster(cluster, s.doc.Site)
 	report := health.Judge(snapshot, wanted)
@@ -203,12 +210,16 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	return status
 }
 
-func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) (health.Snapshot, *health.Upkeep) {
-	if m.Timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no answer within %s", humanize.Span(m.Timeout)))
-		defer cancel()
+func (m *Monitor) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if m.Timeout == 0 {
+		return context.WithCancel(ctx)
 	}
+	return context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no answer within %s", humanize.Span(m.Timeout)))
+}
+
+func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) (health.Snapshot, *health.Upkeep) {
+	ctx, cancel := m.withTimeout(ctx)
+	defer cancel()
 	cache, save := aptCache[health.UpdateCache](m.c, s.Request, "updates", cluster.Name)
 	kept, _ := s.backups.LoadOrStore(cluster.Name, &health.BackupLists{})
 	lists, _ := kept.(*health.BackupLists)

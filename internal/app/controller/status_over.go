@@ -15,7 +15,7 @@ func (c *Controller) StatusOver(ctx context.Context, net Network, doc *runbooks.
 	}
 	site := &monitoredSite{Site: Site{Request: r}, doc: doc, net: net}
 	m := c.Monitor()
-	status := m.readCluster(ctx, site, cluster)
+	status := m.readCluster(ctx, site, cluster, net.Conn)
 	kept, _ := site.reports.Load(cluster.Name)
 	report, _ := kept.(health.Report)
 	status.Report = report.Under(m.policy(site, cluster.Name))

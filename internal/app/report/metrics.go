@@ -67,6 +67,7 @@ func (m *metrics) cluster(c Cluster) {
 	}
 	m.votes(r)
 	m.problems(r)
+	m.readiness(r.Readiness)
 	for _, n := range r.Nodes {
 		m.node(n)
 	}

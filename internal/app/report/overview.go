@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
@@ -87,6 +88,9 @@ func (c Cluster) summary() (string, role) {
 	}
 	if r.Upkeep != nil {
 		parts = append(parts, upkeepSummary(r.Upkeep.Totals())...)
+	}
+	if a, found := lists.Find(r.Readiness, func(a readiness.Readiness) bool { return a.State == readiness.Blocked }); found {
+		parts = append(parts, "not ready to reboot: "+humanize.Few(a.Names(), 2))
 	}
 	return strings.Join(parts, "; "), level
 }

@@ -21,8 +21,9 @@ type ClusterPage struct {
 	// Serious are the critical ones of both, and then the warnings.
 	Serious []pve.Finding
 	// Nodes is a table whose rows begin with a node's name.
-	Nodes    pageTable
-	Sections []pageSection
+	Nodes     pageTable
+	Sections  []pageSection
+	Readiness []pageReadiness
 }
 
 // NewClusterPage lays out the status of a cluster.
@@ -34,6 +35,7 @@ func NewClusterPage(r health.Report) ClusterPage {
 	p.Verdict = pageMarked(verdict.text, verdict.role.class())
 	p.Due = dueFindings(r.Upkeep)
 	p.Accepted = acceptedFindings(r)
+	p.Readiness = lists.Map(r.Readiness, newPageReadiness)
 	p.Stale = staleFindings(r.StaleAcceptances)
 	p.Serious = lists.Filter(worstFirst(slices.Concat(p.Problems, p.Stale, p.Due)), pve.Finding.Counts)
 	p.Nodes = l.nodes(r).section("", "").Tables[0].trimmed()

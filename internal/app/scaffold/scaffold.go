@@ -20,14 +20,6 @@ import (
 //go:embed blank.hcl
 var Blank string
 
-// Defaults ends every site that init writes.
-const Defaults = `
-# Guests move only when an update needs that.
-defaults "rolling_upgrade" {
-  drain = "auto"
-}
-`
-
 // SiteFile is the name of a site that is one file.
 const SiteFile = "site.hcl"
 

@@ -3,6 +3,7 @@ package schedule
 import (
 	"encoding/json"
 	"maps"
+	"slices"
 	"time"
 )
 
@@ -48,13 +49,13 @@ func (b *Board) Conditions() Conditions {
 	return stored
 }
 
-// Observe stores observations, and returns the news to send.
+// Observe stores observations, and returns the news to send, each text once.
 func (b *Board) Observe(seen []Condition, now time.Time) (news []string) {
 	all := Conditions{}
 	maps.Copy(all, b.Conditions())
 	for _, c := range seen {
 		o := all[c.Name].after(c, now)
-		if o.Reported != all[c.Name].Reported && c.News != "" {
+		if o.Reported != all[c.Name].Reported && c.News != "" && !slices.Contains(news, c.News) {
 			news = append(news, c.News)
 		}
 		all[c.Name] = o

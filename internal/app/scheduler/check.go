@@ -17,8 +17,10 @@ import (
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc/iter"
 )
 
@@ -35,7 +37,7 @@ const (
 	CheckOK      = "ok"
 	CheckWarning = "warning"
 	CheckFailed  = "failed"
-	// CheckSkipped is a gate or hook that could not be tried to its end.
+	// CheckSkipped is a gate, a hook or a plan that could not be tried to its end.
 	CheckSkipped = "skipped"
 )
 
@@ -59,10 +61,12 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 	}
 	enabled, _ := s.Schedules() // no name, so no unknown one
 	if len(enabled) == 0 {
-		return nil, controller.Invalid("the site has no schedule block.\nSee docs/schedules.md, or an example, in an empty folder: pxrun init --example nightly-upgrade")
+		return s.checkUnscheduled(ctx),
+			controller.Invalid("the site has no schedule block.\nSee docs/schedules.md, or an example, in an empty folder: pxrun init --example nightly-upgrade")
 	}
 	all = []Finding{passed("files", strings.Join(site.Paths(), ", ")), s.checkState()}
 	if enabled = slices.DeleteFunc(enabled, func(sch schedule.Schedule) bool { return !sch.Enabled }); len(enabled) == 0 {
+		all = append(all, s.checkUnscheduled(ctx)...)
 		return append(all, Finding{CheckWarning, "schedules", "none is enabled", "check again when one is"}), nil
 	}
 	strict := site
@@ -87,6 +91,10 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 			all = append(all, f)
 		}
 	}
+	loggedIn := func(cluster *inventory.Cluster) bool { // a refused login is not repeated
+		return slices.ContainsFunc(cluster.Nodes, func(node string) bool { return k.logins[node]().Status != CheckFailed })
+	}
+	all = append(all, s.checkReadiness(ctx, lists.Filter(s.doc.Site.Clusters, loggedIn))...)
 	return all, errors.Join(context.Cause(ctx), s.Close())
 }
 

@@ -22,21 +22,33 @@ const (
 
 func isReview(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, reviewPrefix) }
 
-// reviews stand for controller.Review on each cluster with acceptances or guest policies. They have no firings. Their
-// timing is a digest of what they review, so an edit or an expiry resets the cursor and makes them due.
+// reviews stand for controller.Review on each cluster with acceptances, guest policies or a scheduled upgrade. They have
+// no firings. Their timing is a digest of what they review, so an edit or an expiry resets the cursor and makes them due.
 func (s *Scheduler) reviews() (all []schedule.Schedule) {
 	for _, cluster := range s.doc.Site.Clusters {
 		accepted := controller.ReviewedAcceptances(s.doc, cluster.Name)
 		policies := s.doc.GuestPolicies(cluster.Name)
-		if len(accepted)+len(policies) == 0 {
+		upgrades := s.reviewedUpgrades(cluster.Name)
+		if len(accepted)+len(policies)+len(upgrades) == 0 {
 			continue
 		}
-		digest := sha256.Sum256(fmt.Appendf(nil, "%#v %d %v", accepted, len(checks.InForce(accepted, s.c.Now())), policies))
+		digest := sha256.Sum256(fmt.Appendf(nil, "%#v %d %v %q", accepted, len(checks.InForce(accepted, s.c.Now())), policies, upgrades))
 		all = append(all, schedule.Schedule{
 			Name: reviewPrefix + cluster.Name, Cluster: cluster.Name, Cron: fmt.Sprintf("%.8x", digest), Location: time.UTC,
 		})
 	}
 	return all
+}
+
+// reviewedUpgrades are the names and arguments of the schedules whose readiness is notified.
+func (s *Scheduler) reviewedUpgrades(cluster string) (words []string) {
+	if len(s.doc.Notifies) == 0 {
+		return nil
+	}
+	for _, sch := range controller.UpgradeSchedules(s.doc, cluster) {
+		words = append(append(words, sch.Name), sch.Arguments...)
+	}
+	return words
 }
 
 // review does not fail for a cluster that is off: its schedules report that.
@@ -46,7 +58,7 @@ func (w *worker) review(ctx context.Context, dir string) error {
 		return err
 	}
 	if err := w.c.Review(ctx, w.net, w.doc, w.Request(w.sch)); err != nil {
-		w.c.View.Warn("acceptances and guest policies were not checked: " + transport.Explain(err))
+		w.c.View.Warn("readiness, acceptances and guest policies were not checked: " + transport.Explain(err))
 	}
 	c.NotBefore = w.c.Now().Add(reviewEvery)
 	return c.save(dir, w.sch.Name)

@@ -12,6 +12,7 @@ var upgradeChecks = []Entry{
 	{Name: "infrastructure", Forms: []string{"infrastructure:GUEST:REASON"}, Accept: ByFullName},
 	{Name: "drain", Forms: []string{"drain:NODE:REASON"}},
 	{Name: "apt", Forms: []string{"apt:NODE", "apt:NODE:TOPIC"}},
+	{Name: "held_back", Forms: []string{"held_back:PACKAGE"}, Accept: ByPattern},
 	{Name: "migration_network", Forms: []string{"migration_network:NODE", "migration_network:NODE:TARGET"}, Accept: ByPattern},
 	{Name: "cannot_start", Forms: []string{"cannot_start:GUEST"}, Accept: ByPattern},
 	{Name: "network", Forms: []string{"network:NODE:INTERFACE"}, Accept: ByPattern},

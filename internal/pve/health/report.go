@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/remote/detach"
@@ -36,6 +37,8 @@ type Report struct {
 	Declared *Declared `json:"declared,omitempty"`
 	// StaleAcceptances are set likewise.
 	StaleAcceptances []StaleAcceptance `json:"stale_acceptances,omitempty"`
+	// Readiness is set likewise. It has an entry for each upgrade of the cluster.
+	Readiness []readiness.Readiness `json:"readiness,omitempty"`
 
 	unseen []blindSpot
 	// hosts has the inventory's names of the nodes, by their names in the cluster.

@@ -63,6 +63,8 @@ func (f *Fleet) refreshEvery(ctx context.Context, s *site, interval func() time.
 func (f *Fleet) watchClusters(ctx context.Context, s *site) {
 	m := f.controller().Monitor(controller.Site{Name: s.info.Name, Request: s.request})
 	m.Timeout, m.Pending = readWithin, f.pending
+	m.Readiness = true
+	m.BeforeReadiness = func(status controller.ClusterStatus) { f.setCluster(s, status) }
 	defer func() { _ = m.Close() }() // it has only read
 	interval := func() time.Duration {
 		if time.Since(time.Unix(0, s.worked.Load())) < settleTime {
@@ -72,7 +74,7 @@ func (f *Fleet) watchClusters(ctx context.Context, s *site) {
 	}
 	f.refreshEvery(ctx, s, interval, func() {
 		err := within(ctx, 2*readWithin, func(ctx context.Context) error { // the first reading also runs the commands for secrets
-			m.Read(ctx, func(status controller.ClusterStatus) { f.setCluster(s, status) })
+			m.Read(ctx, m.BeforeReadiness)
 			return ctx.Err()
 		})
 		if err != nil && ctx.Err() == nil {

@@ -1,0 +1,169 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// Readiness says whether each upgrade of the request's cluster could install a kernel now. It only reads, and runs no
+// code of the site. The answers are not redacted.
+func (c *Controller) Readiness(ctx context.Context, net Network, doc *runbooks.Document, r Request) []readiness.Readiness {
+	ctx, cancel := context.WithTimeout(ctx, reviewWithin)
+	defer cancel()
+	return review{c: c, doc: doc, net: &dialingOnce{Network: net}, req: r, reports: map[string]health.Report{}}.readiness(ctx)
+}
+
+// upgradeRequests are those of the cluster's schedules, or else that of an upgrade with the site's defaults.
+func upgradeRequests(doc *runbooks.Document, r Request) (all []Request) {
+	r.Runbook, r.Arguments = usualUpgrade, nil
+	r.ArgumentsInFile, r.ArgumentsOf = true, ""
+	for _, sch := range UpgradeSchedules(doc, r.Cluster) {
+		r.Runbook, r.Arguments = sch.Runbook, sch.Arguments
+		r.ArgumentsOf = sch.Name
+		all = append(all, r)
+	}
+	if len(all) == 0 {
+		return []Request{r}
+	}
+	return all
+}
+
+// whyUnplannable is the reason why a plan would say nothing about the next upgrade, or "".
+func whyUnplannable(r health.Report) string {
+	run, running := lists.Find(r.Findings, func(f pve.Finding) bool { return f.Check == "run" })
+	switch {
+	case !slices.ContainsFunc(r.Nodes, func(n pve.NodeReport) bool { return n.Error == "" }):
+		return "no node answers"
+	case running:
+		return "run " + run.Run + " has not ended"
+	case !r.Formed && !r.Standalone:
+		return "the cluster was not found"
+	case slices.ContainsFunc(r.Findings, func(f pve.Finding) bool { return f.Passing }):
+		return "HA is changing its state"
+	}
+	return ""
+}
+
+func unknownReadiness(requests []Request, reason string) []readiness.Readiness {
+	return lists.Map(requests, func(r Request) readiness.Readiness {
+		return readiness.Readiness{Runbook: r.Runbook, Schedule: r.ArgumentsOf, State: readiness.Unknown, Reason: reason}
+	})
+}
+
+// planReadiness works over the connections of a site that is open.
+func (c *Controller) planReadiness(ctx context.Context, connect engine.Connect, site *inventory.Site, requests []Request) []readiness.Readiness {
+	answers := unknownReadiness(requests, "")
+	for i, r := range requests {
+		s, err := c.loadUpgrade(ctx, r)
+		if err == nil {
+			err = s.planAssumedUpdate(ctx, connect, site, &answers[i])
+		}
+		if err != nil {
+			answers[i].Reason = cmp.Or(context.Cause(ctx), err).Error()
+		}
+	}
+	return answers
+}
+
+// loadUpgrade reads no secrets. For a Lua runbook, it loads the upgrade that the script calls.
+func (c *Controller) loadUpgrade(ctx context.Context, r Request) (*session, error) {
+	doc, problems, err := c.Read(ctx, r, false)
+	if err := cmp.Or(err, firstError(problems)); err != nil {
+		return nil, err
+	}
+	book, problems := doc.Runbook(r.Runbook)
+	if err := firstError(problems); err != nil {
+		return nil, err
+	}
+	s := &session{c: c, doc: doc, req: r, book: book}
+	call, scripted := upgradeCall(doc, r.Runbook)
+	if !scripted {
+		return s, nil
+	}
+	if len(call.Args) > 1 && !isSpelledOut(call.Args[1]) {
+		return nil, errors.New("the script computes the arguments of its upgrade")
+	}
+	called := s.requestOfCall(calledName(call), call)
+	called.ArgumentsOf = ""
+	return c.loadUpgrade(ctx, called)
+}
+
+// planAssumedUpdate completes answer. Unlike the session's own site, site has its secrets.
+func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect, site *inventory.Site, answer *readiness.Readiness) error {
+	var assumed assumption
+	book := *s.book
+	book.Site = site
+	book.Steps = assumed.rewrite(book.Steps)
+	dial := func(ctx context.Context, h inventory.Host) (transport.Conn, error) {
+		conn, err := connect(ctx, h.Name)
+		return borrowedConn{conn}, err
+	}
+	bus := event.NewBus(event.BusConfig{Now: s.c.Now, Redact: s.c.Secrets.Redact})
+	s.start(engine.Config{Command: "plan", Dial: dial}, bus, NewInterrupts())
+	defer func() { _ = s.Close() }() // it has only read
+	plan, problems := s.engine.Plan(ctx, &book)
+	if err := firstError(problems); err != nil {
+		return err
+	}
+	answer.Holds = assumed.holds
+	answer.Problems, answer.Reason = lastingObstacles(plan)
+	s.req.beforeApply = true
+	answer.Remedy = remedy.Merge(answer.Problems, nil, s.describeInvocation("plan"))
+	if len(answer.Problems) > 0 {
+		answer.State = readiness.Blocked
+	} else if answer.Reason == "" {
+		answer.State = readiness.Ready
+	}
+	return nil
+}
+
+// lastingObstacles are the refusals of a plan that do not pass by themselves. unplanned is its first other error.
+func lastingObstacles(plan *engine.Plan) (refused module.Refusals, unplanned string) {
+	for _, t := range lists.Filter(plan.Tasks, func(t engine.TaskPlan) bool { return !t.Continue }) {
+		for _, h := range t.Hosts {
+			switch {
+			case h.Follows != "":
+			case len(h.Refused)+len(h.Away) > 0:
+				refused = slices.Concat(refused, h.Refused, lists.Map(h.Away, refuseUnreachable))
+			case t.Module == "drain":
+				unplanned = cmp.Or(unplanned, h.Error, h.Deferred)
+			default:
+				unplanned = cmp.Or(unplanned, h.Error)
+			}
+		}
+	}
+	for _, b := range plan.Blocks {
+		if refused = append(refused, b.Refused...); len(b.Refused) == 0 {
+			unplanned = cmp.Or(unplanned, b.Error)
+		}
+	}
+	unplanned, _, _ = strings.Cut(unplanned, "\n")
+	return readiness.Lasting(refused), unplanned
+}
+
+func refuseUnreachable(away engine.Away) *module.Refusal {
+	name := checks.Problem{Check: "reachable", Node: away.Host}.Name()
+	return &module.Refusal{Host: away.Host, Gate: "connect", Saw: away.Error, Problem: name}
+}
+
+// borrowedConn leaves closing to the network.
+type borrowedConn struct{ transport.Conn }
+
+// Close implements transport.Conn.
+func (borrowedConn) Close() error { return nil }

@@ -1,0 +1,113 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/pxrun/pxrun/lua"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+const usualUpgrade = "rolling_upgrade"
+
+// UpgradeSchedules are the enabled schedules that install updates on a cluster.
+func UpgradeSchedules(doc *runbooks.Document, cluster string) []runbooks.Schedule {
+	return lists.Filter(doc.Schedules, func(sch runbooks.Schedule) bool {
+		if !sch.Enabled || sch.Drift || sch.Cluster != cluster {
+			return false
+		}
+		_, calls := upgradeCall(doc, sch.Runbook)
+		return calls || rollsUpdates(doc, sch.Runbook)
+	})
+}
+
+// rollsUpdates reports whether the tasks of a runbook drain nodes and upgrade them.
+func rollsUpdates(doc *runbooks.Document, name string) bool {
+	book, _ := doc.Runbook(name)
+	if book == nil { // it is built only when it is named
+		return name == usualUpgrade || slices.Contains(infoOf(doc, name).Uses, usualUpgrade)
+	}
+	modules := lists.Map(book.Tasks(), func(t *engine.Task) string { return t.Module.Spec().Name })
+	return slices.Contains(modules, "drain") && slices.Contains(modules, "upgrade")
+}
+
+// upgradeCall finds the place where a Lua runbook calls an upgrade by name.
+func upgradeCall(doc *runbooks.Document, name string) (lua.Use, bool) {
+	script := doc.ScriptOf(name)
+	if script == nil || script.Code == nil {
+		return lua.Use{}, false
+	}
+	return lists.Find(script.Code.Uses(), func(u lua.Use) bool { return u.Name == "task" && rollsUpdates(doc, calledName(u)) })
+}
+
+// assumption turns the steps of an upgrade into those of an assumed kernel update.
+type assumption struct {
+	mu    sync.Mutex
+	holds []string
+}
+
+// decidingModules can refuse an upgrade whatever its packages are. None of them asks apt or runs code of the site.
+var decidingModules = []string{"preflight", "drain", "reboot", "node_healthy", "release"}
+
+// rewrite copies the steps, since documents share them.
+func (a *assumption) rewrite(steps []engine.Step) (kept []engine.Step) {
+	for _, step := range steps {
+		switch s := step.(type) {
+		case *engine.Task:
+			kept = append(kept, a.rewriteTask(*s))
+		case *engine.Parallel:
+			kept = append(kept, a.rewrite(s.Steps)...)
+		case *engine.Rolling:
+			block := *s
+			block.Steps = a.rewrite(s.Steps)
+			block.Between = a.rewrite(s.Between)
+			block.Hours = nil // the answer must not depend on the time of day
+			kept = append(kept, &block)
+		}
+	}
+	return kept
+}
+
+func (a *assumption) rewriteTask(t engine.Task) *engine.Task {
+	t.Checks, t.Gates = nil, nil
+	t.Before, t.After = nil, nil
+	_, installs := t.Module.NewArgs().(readiness.Assumer)
+	decides := installs || slices.Contains(decidingModules, t.Module.Spec().Name)
+	switch {
+	case t.Point != nil || !decides: // it stays in the list, since other tasks may refer to it
+		t.When = func(engine.Scope) (bool, *engine.Unknown, diag.List) { return false, nil, nil }
+		t.Hosts, t.Items = nil, nil
+		t.Follows, t.Point = nil, nil
+		t.DelegateTo = ""
+	case t.Refers != nil && len(t.Refers(nil)) > 0: // its condition may depend on a task that is left out
+		t.When = nil
+	}
+	if installs {
+		t.Module = assumingModule{t.Module, a}
+	}
+	return &t
+}
+
+// assumingModule plans a kernel update in place of the pending updates.
+type assumingModule struct {
+	module.Module
+	shared *assumption
+}
+
+// Probes implements module.Module.
+func (assumingModule) Probes(module.Target, any) []module.Probe { return nil }
+
+// Plan implements module.Module.
+func (m assumingModule) Plan(_ context.Context, t module.Target, args any) ([]module.Change, error) {
+	assumer, _ := args.(readiness.Assumer)
+	m.shared.mu.Lock()
+	defer m.shared.mu.Unlock()
+	m.shared.holds = lists.AppendNew(m.shared.holds, assumer.HeldPackages()...)
+	return assumer.AssumeKernelUpdate(t.Host().Name), nil
+}

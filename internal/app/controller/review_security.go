@@ -1,0 +1,96 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+const (
+	heldBackFor = 14 * 24 * time.Hour
+	// upgradeEndsWithin is the time that a scheduled run gets to install an update.
+	upgradeEndsWithin = 24 * time.Hour
+	// The first condition dates a missing update, and the second records that it was reported.
+	missingPrefix  = "security missing "
+	heldBackPrefix = "security held "
+)
+
+// heldBackConditions reports the security updates that have been left out for two weeks.
+func (v review) heldBackConditions(ctx context.Context, holds []string, now time.Time) (seen []schedule.Condition) {
+	missing, complete := v.readMissingFixes(ctx)
+	policy := v.c.Accepts(v.doc, v.req)
+	schedules := UpgradeSchedules(v.doc, v.req.Cluster)
+	var overdue []health.MissingFix
+	for _, fix := range missing {
+		seen = append(seen, schedule.Condition{Name: missingPrefix + fix.Key(), Holds: true})
+		fix.HeldByArgument = slices.Contains(holds, fix.Package)
+		first := v.known[missingPrefix+fix.Key()]
+		if first.Holds && isOverdue(fix, first.Since, now, schedules) && !policy.Allows(heldBackProblem(fix)) {
+			overdue = append(overdue, fix)
+		}
+	}
+	news := heldBackNews(overdue)
+	for _, fix := range overdue {
+		seen = append(seen, schedule.Condition{Name: heldBackPrefix + fix.Key(), Holds: true, News: news})
+	}
+	keys := lists.Map(missing, health.MissingFix.Key)
+	for _, key := range v.holding(missingPrefix) {
+		if complete && !slices.Contains(keys, key) {
+			seen = append(seen, schedule.Condition{Name: missingPrefix + key}, schedule.Condition{Name: heldBackPrefix + key})
+		}
+	}
+	return seen
+}
+
+// isOverdue spares an update that only waits for a schedule with a long interval.
+func isOverdue(fix health.MissingFix, since, now time.Time, schedules []runbooks.Schedule) bool {
+	passedOver := slices.ContainsFunc(schedules, func(sch runbooks.Schedule) bool { return now.Sub(sch.Next(since)) > upgradeEndsWithin })
+	return now.Sub(since) > heldBackFor && (fix.Blocked() || passedOver)
+}
+
+func heldBackProblem(fix health.MissingFix) checks.Problem {
+	return checks.Problem{Check: "held_back", Subject: fix.Package, Causes: []checks.Problem{{Check: "security", Node: fix.Node}}}
+}
+
+func heldBackNews(overdue []health.MissingFix) string {
+	const mostNames = 5
+	var names, lines []string
+	for _, fix := range overdue {
+		alike := lists.Filter(overdue, func(o health.MissingFix) bool { return o.Package == fix.Package && o.Advice() == fix.Advice() })
+		nodes := lists.Map(alike, func(o health.MissingFix) string { return o.Node })
+		names = lists.AppendNew(names, fix.Package)
+		lines = lists.AppendNew(lines, "- "+heldBackProblem(fix).Name()+" on "+strings.Join(nodes, ", ")+": "+fix.Advice())
+	}
+	return "security updates have been held back for more than two weeks: " + humanize.Few(names, mostNames) + "\n" + strings.Join(lines, "\n")
+}
+
+// readMissingFixes asks the nodes that answer. complete says that all did.
+func (v review) readMissingFixes(ctx context.Context) (all []health.MissingFix, complete bool) {
+	const nodesAtOnce = 16
+	report := v.report(ctx, v.req.Cluster)
+	if report.Upkeep == nil || whyUnplannable(report) != "" {
+		return nil, false
+	}
+	type answer struct {
+		fixes []health.MissingFix
+		err   error
+	}
+	complete = true
+	for _, a := range wait.All(report.Upkeep.Nodes, nodesAtOnce, func(n health.NodeUpkeep) answer {
+		fixes, err := health.ReadMissingFixes(ctx, v.net.Conn, n, report.Upkeep.Rejected)
+		return answer{fixes, err}
+	}) {
+		all = append(all, a.fixes...)
+		complete = complete && a.err == nil
+	}
+	return all, complete
+}

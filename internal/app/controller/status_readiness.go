@@ -1,0 +1,84 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+const (
+	// readinessWithin bounds the plans of one reading, unless the monitor has a timeout.
+	readinessWithin = 30 * time.Second
+	// readinessFor is how long repeated readings reuse an answer, while the cluster's problems and guests stay the same.
+	readinessFor = 5 * time.Minute
+)
+
+var errReadinessLate = errors.New("the plan took too long; pxrun schedule check waits longer")
+
+// keptReadiness is a monitor's last answer for a cluster.
+type keptReadiness struct {
+	answers []readiness.Readiness
+	basis   string
+	until   time.Time
+}
+
+func readinessBasis(r health.Report) string {
+	return fmt.Sprint(r.Guests.Total, r.Guests.Running, lists.Map(r.Findings, func(f pve.Finding) string { return f.Name }))
+}
+
+// readWithReadiness plans beside the reading of health, over the same connections. planner loads the site for that.
+func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
+	if !m.Readiness {
+		return m.readCluster(ctx, s, cluster, s.net.Conn)
+	}
+	r := s.Request
+	r.Cluster = cluster.Name
+	requests := upgradeRequests(s.doc, r)
+	connect := (&dialingOnce{Network: s.net}).Conn
+	var beside sync.WaitGroup
+	defer beside.Wait()
+	planning, cancel := context.WithTimeoutCause(ctx, cmp.Or(m.Timeout, readinessWithin), errReadinessLate)
+	defer cancel()
+	dialing, stop := m.withTimeout(ctx) // the plan's own limit must not end a login that the reading waits for
+	defer stop()
+	borrow := func(_ context.Context, host string) (transport.Conn, error) { return connect(dialing, host) }
+	var planned []readiness.Readiness
+	plan := func() { planned = planner.planReadiness(planning, borrow, s.doc.Site, requests) }
+
+	stored, _ := s.readiness.LoadOrStore(cluster.Name, &keptReadiness{})
+	kept, _ := stored.(*keptReadiness)
+	expired := !m.c.Now().Before(kept.until)
+	if expired {
+		beside.Go(plan)
+	}
+	status := m.readCluster(ctx, s, cluster, connect)
+	status.Report.Readiness = kept.answers
+	basis := readinessBasis(status.Report)
+	if !expired && basis == kept.basis {
+		return status
+	}
+	if m.BeforeReadiness != nil && ctx.Err() == nil {
+		m.BeforeReadiness(status)
+	}
+	if reason := whyUnplannable(status.Report); reason != "" {
+		status.Report.Readiness = unknownReadiness(requests, reason)
+	} else {
+		if !expired {
+			plan()
+		}
+		beside.Wait()
+		status.Report.Readiness = planned
+	}
+	*kept = keptReadiness{answers: status.Report.Readiness, basis: basis, until: m.c.Now().Add(readinessFor)}
+	return status
+}

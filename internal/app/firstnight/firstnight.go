@@ -1,0 +1,172 @@
+// Package firstnight chooses the upgrade settings of a new site, so that its first update with a reboot can run.
+package firstnight
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
+)
+
+// Ask returns a person's answer in lower case.
+type Ask func(question string) (string, error)
+
+const (
+	// mostPlans bounds the search: a policy for one guest can uncover the next problem.
+	mostPlans  = 12
+	quorumLoss = "allow_quorum_loss"
+	block      = "block"
+	shutdown   = "shutdown"
+)
+
+var effects = map[string]string{
+	"restart_container":  "restarts on another node, and again when it returns",
+	"migrate_with_disks": "keeps running while its disks are copied to another node and back",
+	shutdown:             "is shut down until its node is back",
+	"leave":              "goes down with its node, and is started afterwards",
+	block:                "stops every update that needs a drain or a reboot",
+}
+
+var guestLabel = lazy.Compile(`(?:vm|ct) ([0-9]+)(?: \([^)]*\))?`)
+
+type chooser struct {
+	Settings
+	ask Ask
+	// tried are the policies that each guest has had, and notes the latest decision, both by label.
+	tried  map[string][]string
+	notes  map[string]string
+	labels []string
+}
+
+// Choose adds settings until check finds no obstacle that a policy removes. It never accepts a problem. If ask is nil, every
+// proposal is taken. The notes say what was chosen, and what is still in the way.
+func Choose(check func(Settings) readiness.Readiness, ask Ask) (Settings, []string, error) {
+	c := chooser{ask: ask, tried: map[string][]string{}, notes: map[string]string{}}
+	c.Settings = Settings{general: map[string]string{}, guests: map[int]guestPolicy{}}
+	answer := check(c.Settings)
+	for range mostPlans {
+		before := c.HCL()
+		if err := c.decide(answer.Problems); err != nil {
+			return Settings{}, nil, err
+		}
+		if c.HCL() == before {
+			break
+		}
+		answer = check(c.Settings)
+	}
+	notes := lists.Map(c.labels, func(label string) string { return c.notes[label] })
+	if answer.State != readiness.Ready {
+		notes = append(notes, strings.Split(answer.Text(), "\n")...)
+	}
+	return c.Settings, notes, nil
+}
+
+func (c *chooser) decide(problems module.Refusals) error {
+	decided := map[string]bool{}
+	for _, r := range problems {
+		if slices.ContainsFunc(remedy.Preferred(r), func(o module.Choice) bool { return o.Kind == quorumLoss }) {
+			if err := c.decideQuorum(); err != nil {
+				return err
+			}
+		}
+		for _, match := range guestLabel.FindAllStringSubmatch(r.Guest, -1) {
+			if decided[match[0]] {
+				continue
+			}
+			decided[match[0]] = true
+			id, _ := strconv.Atoi(match[1]) // only digits
+			if err := c.decideGuest(r, match[0], id); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// policiesFor are those that a refusal offers, the least disruptive first. A guest that fits on no other node can be shut down.
+func policiesFor(r *module.Refusal) (policies []string) {
+	for _, o := range slices.Concat(remedy.Preferred(r), *cmp.Or(r.Choices, new([]module.Choice))) {
+		if remedy.IsGuestPolicy(o.Kind) {
+			policies = lists.AppendNew(policies, o.Kind)
+		} else if o.Kind == "overcommit" {
+			policies = lists.AppendNew(policies, shutdown)
+		}
+	}
+	return policies
+}
+
+func (c *chooser) decideGuest(r *module.Refusal, label string, id int) error {
+	offered := lists.Filter(policiesFor(r), func(p string) bool { return !slices.Contains(c.tried[label], p) })
+	if len(offered) == 0 || slices.Contains(c.tried[label], block) {
+		return nil
+	}
+	offered = append(offered, block)
+	cause := strings.TrimPrefix(r.Saw, r.Guest+": ")
+	policy, err := c.pick(label+" cannot migrate live: "+cause, offered, effects)
+	if err != nil {
+		return err
+	}
+	argument := "policy"
+	if strings.HasPrefix(label, "ct") {
+		argument = "containers"
+	}
+	forAll := slices.ContainsFunc(remedy.Preferred(r), func(o module.Choice) bool { return o.Text == argument && o.Kind == policy })
+	if forAll && len(c.tried[label]) == 0 && cmp.Or(c.general[argument], policy) == policy {
+		c.general[argument] = policy
+	} else {
+		c.guests[id] = guestPolicy{policy: policy, comment: label + ": " + cause}
+	}
+	c.tried[label] = append(c.tried[label], policy)
+	c.addNote(label, fmt.Sprintf("upgrade policy of %s: %s. The guest %s", label, policy, effects[policy]))
+	return nil
+}
+
+func (c *chooser) decideQuorum() error {
+	if c.notes[quorumLoss] != "" {
+		return nil
+	}
+	outcomes := map[string]string{
+		"allow": "while one node reboots, the other keeps its guests running, but cannot start or change any",
+		block:   "no node is rebooted until you set up a QDevice",
+	}
+	answer, err := c.pick("Two nodes without a QDevice lose quorum when one of them reboots", []string{"allow", block}, outcomes)
+	c.quorumLoss = answer == "allow"
+	c.addNote(quorumLoss, fmt.Sprintf("%s = %t: %s", quorumLoss, c.quorumLoss, outcomes[answer]))
+	return err
+}
+
+func (c *chooser) addNote(label, text string) {
+	c.labels = lists.AppendNew(c.labels, label)
+	c.notes[label] = text
+}
+
+// pick proposes the first option.
+func (c *chooser) pick(subject string, options []string, meanings map[string]string) (string, error) {
+	lines := []string{"", subject}
+	for i, option := range options {
+		lines = append(lines, fmt.Sprintf("  %d  %s: %s", i+1, option, meanings[option]))
+	}
+	prompt := fmt.Sprintf("Choose 1 to %d, or a to take all proposals [1]:", len(options))
+	for question := strings.Join(append(lines, prompt), "\n"); c.ask != nil; question = prompt {
+		answer, err := c.ask(question)
+		n, _ := strconv.Atoi(cmp.Or(answer, "1"))
+		switch {
+		case err != nil:
+			return "", err
+		case answer == "a":
+			c.ask = nil
+		case slices.Contains(options, answer):
+			return answer, nil
+		case n >= 1 && n <= len(options):
+			return options[n-1], nil
+		}
+	}
+	return options[0], nil
+}

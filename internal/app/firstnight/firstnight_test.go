@@ -1,0 +1,41 @@
+package firstnight
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/stretchr/testify/require"
+)
+
+// withContainer is a cluster that is ready once its container has a policy.
+func withContainer(s Settings) readiness.Readiness {
+	if strings.Contains(s.HCL(), "restart_container") || strings.Contains(s.HCL(), shutdown) {
+		return readiness.Readiness{State: readiness.Ready}
+	}
+	choices := []module.Choice{{Text: "containers", Kind: "restart_container", Preferred: true}, {Text: "guests", Kind: shutdown}}
+	return readiness.Readiness{State: readiness.Blocked, Problems: module.Refusals{{Guest: "ct 108 (dns)", Problem: "guest:ct108", Choices: &choices}}}
+}
+
+func TestTheAnswerDecidesThePolicy(t *testing.T) {
+	for typed, want := range map[string]string{
+		"": `containers = "restart_container"`, "a": `containers = "restart_container"`,
+		"9,what,2": `"108" = "shutdown"`, "block": `(?s)"108" = "block".*would be refused: guest:ct108`,
+	} {
+		answers := strings.Split(typed, ",")
+		settings, notes, err := Choose(withContainer, func(string) (string, error) {
+			next := answers[0]
+			answers = answers[1:]
+			return next, nil
+		})
+		require.NoError(t, err)
+		require.Regexp(t, want, settings.HCL()+strings.Join(notes, "\n"))
+	}
+}
+
+func TestAClosedTerminalIsNoConsent(t *testing.T) {
+	_, _, err := Choose(withContainer, func(string) (string, error) { return "", io.EOF })
+	require.ErrorIs(t, err, io.EOF)
+}

@@ -1,0 +1,51 @@
+package firstnight
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2/hclwrite"
+)
+
+// Settings are the defaults of rolling_upgrade in a new site. The zero value has no policies.
+type Settings struct {
+	// general has the arguments policy and containers.
+	general    map[string]string
+	guests     map[int]guestPolicy
+	quorumLoss bool
+}
+
+type guestPolicy struct{ policy, comment string }
+
+const usualSettings = `
+# Guests move only when an update needs that, and then return to their node. Old kernels do not fill /boot.
+defaults "rolling_upgrade" {
+drain = "auto"
+bring_home = "moved"
+remove_old_kernels = true
+`
+
+// HCL is the block that ends the site.
+func (s Settings) HCL() string {
+	var b strings.Builder
+	b.WriteString(usualSettings)
+	if s.quorumLoss {
+		b.WriteString("\n# Remove this setting when the cluster has a QDevice or a third node.\n" + quorumLoss + " = true\n")
+	}
+	if len(s.general)+len(s.guests) > 0 {
+		b.WriteString("\n# Policies for the guests that cannot migrate live.\n")
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.general)) {
+		fmt.Fprintf(&b, "%s = %q\n", name, s.general[name])
+	}
+	if len(s.guests) > 0 {
+		b.WriteString("guests = {\n")
+		for _, id := range slices.Sorted(maps.Keys(s.guests)) {
+			fmt.Fprintf(&b, "# %s\n\"%d\" = %q\n", strings.Join(strings.Fields(s.guests[id].comment), " "), id, s.guests[id].policy)
+		}
+		b.WriteString("}\n")
+	}
+	return string(hclwrite.Format([]byte(b.String() + "}\n")))
+}

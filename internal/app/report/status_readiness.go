@@ -1,0 +1,62 @@
+package report
+
+import (
+	"cmp"
+	"io"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/pxrun/pxrun/internal/pve"
+)
+
+var readinessRoles = map[string]role{readiness.Ready: good, readiness.Blocked: caution, readiness.Unknown: dim}
+
+// Readiness follows Status. It shows whether an update with a reboot could run now.
+func Readiness(w io.Writer, answers []readiness.Readiness, l Look) error {
+	var lines []string
+	for _, a := range answers {
+		lines = append(lines, "")
+		lines = append(lines, l.beside(l.paint(strong, "Readiness:")+" ", readinessRoles[a.State], a.Summary())...)
+		lines = append(lines, l.findings(obstacleFindings(a))[1:]...)
+		for line := range strings.Lines(a.SiteRemedy()) {
+			lines = append(lines, Clean(strings.TrimSuffix(line, "\n")))
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return writeLines(w, lines)
+}
+
+// obstacleFindings lays out the first problems like findings. The remedy covers all of them.
+func obstacleFindings(a readiness.Readiness) []pve.Finding {
+	const most = 10
+	all := lists.Map(a.Problems, func(p *module.Refusal) pve.Finding {
+		return pve.Finding{Severity: pve.Warning, Node: p.Host, Saw: cmp.Or(p.Saw, p.Gate), Remedy: p.Fix, Name: p.Problem}
+	})
+	if len(all) <= most {
+		return all
+	}
+	return append(all[:most], pve.Finding{Severity: pve.Info, Saw: Count(len(all)-most, "more problem") + "; pxrun status --json lists all"})
+}
+
+// pageReadiness is one answer on the page of a cluster.
+type pageReadiness struct {
+	Verdict  pageField
+	Problems []pve.Finding
+	Remedy   string
+}
+
+func newPageReadiness(a readiness.Readiness) pageReadiness {
+	return pageReadiness{Verdict: pageMarked(a.Summary(), readinessRoles[a.State].class()), Problems: obstacleFindings(a), Remedy: a.SiteRemedy()}
+}
+
+func (m *metrics) readiness(answers []readiness.Readiness) {
+	for _, a := range answers {
+		if a.State != readiness.Unknown {
+			m.set("upgrade_ready", "Whether an update with a reboot could run now.", truth(a.State == readiness.Ready), "schedule", a.Schedule)
+		}
+	}
+}

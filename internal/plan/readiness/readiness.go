@@ -1,0 +1,110 @@
+// Package readiness describes whether an update that needs a reboot could run now. The answer comes from the plan of an
+// assumed kernel update.
+package readiness
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
+)
+
+// Assumer is implemented by the arguments of a module that installs updates.
+type Assumer interface {
+	// AssumeKernelUpdate plans the installation of a new kernel, without reading the host.
+	AssumeKernelUpdate(host string) []module.Change
+	// HeldPackages are those that the task does not upgrade.
+	HeldPackages() []string
+}
+
+// The states of a Readiness.
+const (
+	Ready   = "ready"
+	Blocked = "blocked"
+	Unknown = "unknown"
+)
+
+// Readiness is the answer for one upgrade of a cluster.
+type Readiness struct {
+	Runbook string `json:"runbook"`
+	// Schedule has supplied the arguments. It is empty if no schedule upgrades the cluster.
+	Schedule string `json:"schedule,omitempty"`
+	State    string `json:"state"`
+	// Reason says why the state is unknown, or why Problems may be incomplete.
+	Reason   string          `json:"reason,omitempty"`
+	Problems module.Refusals `json:"problems,omitempty"`
+	Remedy   *remedy.Remedy  `json:"remedy,omitempty"`
+	// Holds are the packages that the upgrade's arguments hold.
+	Holds []string `json:"-"`
+}
+
+// passing are the checks whose problems end by themselves.
+var passing = []string{"busy", "locked", "ceph_recovery"}
+
+// Lasting leaves out the refusals that end by themselves.
+func Lasting(refused module.Refusals) module.Refusals {
+	return lists.Filter(refused, func(r *module.Refusal) bool { return !slices.Contains(passing, checks.CheckOf(r.Problem)) })
+}
+
+// Names identify the problems, each once.
+func (r Readiness) Names() (names []string) {
+	for _, p := range r.Problems {
+		names = lists.AppendNew(names, cmp.Or(p.Problem, p.Gate))
+	}
+	return names
+}
+
+// Complete reports whether every node was planned, so that a problem which is not listed is gone.
+func (r Readiness) Complete() bool {
+	absent := func(p *module.Refusal) bool {
+		return slices.Contains([]string{checks.Offline, "reachable"}, checks.CheckOf(p.Problem))
+	}
+	return r.Reason == "" && !slices.ContainsFunc(r.Problems, absent)
+}
+
+// Summary is the answer in one line.
+func (r Readiness) Summary() string {
+	const mostNames = 5
+	subject := "an update with a reboot"
+	if r.Schedule != "" {
+		subject += " (schedule " + r.Schedule + ")"
+	}
+	switch r.State {
+	case Ready:
+		return subject + " could run now"
+	case Blocked:
+		return subject + " would be refused: " + humanize.Few(r.Names(), mostNames)
+	}
+	return subject + " was not checked: " + r.Reason
+}
+
+// SiteRemedy is the text for the site that lets the upgrade pass, or "".
+func (r Readiness) SiteRemedy() string {
+	if r.Remedy == nil {
+		return ""
+	}
+	lead := "Remedy: fix these problems, or add this to the site:"
+	if len(r.Remedy.Obstacles) > 0 {
+		names := lists.Map(r.Remedy.Obstacles, func(o remedy.Obstacle) string { return cmp.Or(o.Problem, o.Saw) })
+		lead = "Remedy: fix " + strings.Join(names, ", ") + ". For the other problems, add this to the site:"
+	}
+	return lead + "\n  " + strings.ReplaceAll(strings.TrimSpace(r.Remedy.Site), "\n", "\n  ")
+}
+
+// Text is the summary, the problems and the remedy.
+func (r Readiness) Text() string {
+	lines := []string{r.Summary()}
+	for _, p := range r.Problems {
+		line := "- " + cmp.Or(p.Problem, p.Gate) + ": " + p.Saw
+		if p.Fix != "" {
+			line += "\n  fix: " + p.Fix
+		}
+		lines = lists.AppendNew(lines, line)
+	}
+	return strings.TrimSpace(strings.Join(append(lines, r.SiteRemedy()), "\n"))
+}

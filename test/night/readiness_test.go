@@ -1,0 +1,88 @@
+package night_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/lab"
+	"github.com/stretchr/testify/require"
+)
+
+// reviewAfter lets time pass, ticks once, and expects these messages.
+func (c *controller) reviewAfter(d time.Duration, want ...string) {
+	c.n.t.Helper()
+	<-time.After(d)
+	c.tickFor(2 * time.Minute)
+	c.n.received("pager", want...)
+}
+
+func TestAChangeOfReadinessIsNotifiedOnce(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.container = true
+		n.release = "9.1.8"
+		n.threeNodes()
+		n.schedule("yearly", "rolling_upgrade", "0 2 1 12 *", `arguments = { drain = "auto" }`)
+		ann, bob := n.laptop("ann"), n.laptop("bob")
+		ann.reviewAfter(0, `(?s)would be refused: guest:ct200.*containers = "restart_container"`)
+		bob.reviewAfter(0)
+		require.Contains(t, ann.must("status", "--prometheus"), `pxrun_upgrade_ready{cluster="pve",schedule="yearly"} 0`)
+		require.Regexp(t, `warning +readiness of pve: .*guest:ct200`, ann.must("schedule", "check", "--here"))
+		ann.ask("pve1", "pct stop 200")
+		ann.reviewAfter(time.Hour, "ready again")
+		n.fault(lab.Fault{Kind: "guest-lock", Target: "pve2", Value: "102"})
+		ann.reviewAfter(time.Hour)
+		require.Contains(t, ann.must("status"), "could run now")
+	})
+}
+
+func TestReadinessTakesTheArgumentsOfTheSiteAndRunsNoneOfItsCode(t *testing.T) {
+	const own = `runbook "up" {
+  cluster = cluster.east
+  task "command" "first" {
+    run    = "true"
+    unless = "touch /root/ran"
+  }
+  task "rolling_upgrade" "all" {
+    containers = "block"
+  }
+}
+defaults "rolling_upgrade" { containers = "shutdown" }
+`
+	for want, enabled := range map[string]string{"would be refused": "true", "could run now": "false"} {
+		t.Run(want, func(t *testing.T) {
+			at(t, sunday, func(t *testing.T, n *night) {
+				n.container = true
+				n.cluster("east", 1)
+				n.site += own
+				n.nightly("up", "enabled = "+enabled)
+				require.Contains(t, n.laptop("ann").must("status"), want)
+				n.laptop("bob").ask("east1", "test ! -e /root/ran")
+			})
+		})
+	}
+}
+
+func TestASecurityUpdateThatIsHeldBackIsNotifiedOnce(t *testing.T) {
+	const backdate = `sed -i 's/2027-01-10T/2026-12-26T/g' $(grep -l conditions@ /etc/pve/priv/pxrun*)`
+	for cause, holdBack := range map[string]func(*controller){
+		"apt holds it": func(c *controller) { c.ask("east1", "apt-get update && apt-mark hold libc6") },
+		"rejected after a rollback": func(c *controller) {
+			c.must("apply", "rolling_upgrade", "--auto-approve")
+			c.must("apply", "rollback", "--auto-approve")
+		},
+	} {
+		t.Run(cause, func(t *testing.T) {
+			at(t, sunday, func(t *testing.T, n *night) {
+				n.cluster("east", 1, "libc6=2.41-99")
+				n.schedule("yearly", "rolling_upgrade", "0 2 1 12 *")
+				ann := n.laptop("ann")
+				holdBack(ann)
+				ann.reviewAfter(0)
+				ann.reviewAfter(time.Hour)
+				ann.ask("east1", backdate)
+				ann.reviewAfter(time.Hour, "held_back:libc6 on east1: .*"+cause)
+				ann.reviewAfter(time.Hour)
+			})
+		})
+	}
+}
