@@ -179,6 +179,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	found = append(found, compareClocks(clocks, args.MaxTimeOffset)...)
 	if args.For == "running" {
 		found = append(found, site.ready(ctx, t, args)...)
+		excuseStoppedServers(ctx, t, names, found)
 	}
 	if args.For == "forming" {
 		network, err := measure(ctx, t, site.questions(), args)

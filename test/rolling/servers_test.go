@@ -54,8 +54,8 @@ func TestScenarioServersOutlastTheirClients(t *testing.T) {
 }
 
 func TestScenarioServersStartFirstAfterAFailure(t *testing.T) {
-	for _, next := range []string{"resume", "release"} {
-		t.Run(next, func(t *testing.T) {
+	for _, next := range [][]string{{"resume", "--auto-approve"}, {"release", "pve1"}, {"apply", "rollback", "--auto-approve"}} {
+		t.Run(next[0], func(t *testing.T) {
 			s := nasSite(3)
 			s.current = 2
 			onSmallSite(t, s, func(w *world, c *controller) {
@@ -64,7 +64,7 @@ func TestScenarioServersStartFirstAfterAFailure(t *testing.T) {
 				code, out := c.upgrade()
 				require.NotZero(w.t, code, out)
 				w.must("pve1", "dpkg --configure -a")
-				code, out = c.run(next, "-i", w.path("site.hcl"), "--auto-approve")
+				code, out = c.run(append(next, "-i", w.path("site.hcl"))...)
 				require.Zero(w.t, code, out)
 				require.Equal(w.t, clientsFirst, w.powerTasks(), out)
 				w.requireAsBefore()
@@ -79,6 +79,17 @@ func TestScenarioServersInAClusterStop(t *testing.T) {
 		out := c.applies("cluster_start")
 		require.Equal(w.t, clientsFirst, w.powerTasks(), out)
 		w.requireAsBefore()
+	})
+}
+
+func TestScenarioServersInAMajorUpgrade(t *testing.T) {
+	s := nasSite(1)
+	s.pve = lastEight
+	s.args = append(s.args, `decided={console="ok",backups="ok","cluster:votes"="ok"}`)
+	onSmallSite(t, s, func(w *world, c *controller) {
+		code, out := c.upgrade()
+		require.Zero(w.t, code, out)
+		require.Equal(w.t, clientsFirst, w.powerTasks(), out)
 	})
 }
 

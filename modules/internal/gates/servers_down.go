@@ -1,0 +1,79 @@
+package gates
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+)
+
+var drainRecordRead = frame.Read{Name: "drain_record", Seconds: readSeconds, Command: "cat " + health.OutOfService}
+
+// DownForDrains is what an unfinished drain has taken down with some guests.
+type DownForDrains struct {
+	roles []infra.Role
+	// Storages include those that are built on another.
+	Storages []string
+}
+
+// ReadDownForDrains reads the drain records of some nodes. A record that cannot be read explains nothing.
+func ReadDownForDrains(ctx context.Context, t module.Target, nodes []string) (down DownForDrains) {
+	all := wait.All(nodes, 64, func(node string) (answers frame.Answers) {
+		if conn, err := t.Conn(ctx, node); err == nil {
+			answers, _ = frame.Ask(ctx, conn, probe([]frame.Read{drainRecordRead, health.StorageConfigRead}))
+		}
+		return answers
+	})
+	for _, answers := range all {
+		roles := rolesDown(answers.Text(drainRecordRead.Name))
+		site := &guest.Site{Storages: storage.ParseStorages(answers.Text(health.StorageConfigRead.Name))}
+		together := infra.New(site, infra.Roles{0: roles})
+		down.roles = append(down.roles, roles...)
+		for _, node := range nodes {
+			down.Storages = append(down.Storages, together.Storages(0, node)...)
+		}
+	}
+	return down
+}
+
+func rolesDown(drainRecord []byte) (roles []infra.Role) {
+	var record struct {
+		Guests []struct {
+			Fate   string
+			Serves []infra.Role
+		}
+	}
+	_ = json.Unmarshal(drainRecord, &record) // most nodes have none
+	for _, g := range record.Guests {
+		if g.Fate == "stopped" || g.Fate == "left" {
+			roles = append(roles, g.Serves...)
+		}
+	}
+	return roles
+}
+
+// FollowsFromServers reports whether the outage of a guest can cause a problem.
+func FollowsFromServers(p checks.Problem) bool {
+	return slices.Contains([]string{"storage", "qdevice", "time"}, p.Check)
+}
+
+// Explains reports whether a problem lasts only until the drained node is back.
+func (d DownForDrains) Explains(p checks.Problem) bool {
+	switch p.Check {
+	case "storage":
+		return slices.Contains(d.Storages, p.Subject) || (p.Subject == "unread" && len(d.Storages) > 0)
+	case "qdevice":
+		return slices.Contains(d.roles, infra.QDevice)
+	case "time":
+		return p.Level <= 1 && (slices.Contains(d.roles, infra.Gateway) || slices.Contains(d.roles, infra.DNS))
+	}
+	return slices.ContainsFunc(p.Causes, d.Explains)
+}
