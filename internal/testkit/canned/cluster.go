@@ -16,6 +16,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
@@ -128,6 +129,7 @@ func (c conn) answer(cmd transport.Command, text string) transport.Result {
 	}
 	switch {
 	case cmd.Mutates:
+	case slices.Equal(cmd.Argv, infra.Probe.Argv): // no server is a guest
 	case cmd.Script == reach.Script:
 		return transport.Result{Stdout: c.probed(string(cmd.Stdin))}
 	case strings.HasPrefix(cmd.Script, "running_guests"):
