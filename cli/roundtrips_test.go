@@ -67,7 +67,7 @@ func countTripsOfStatus(t *testing.T, f *faraway) {
 	_, out, far = f.pxrun(rtt, 0, status[:2]...)
 	require.Contains(t, out, "would be refused: guest:ct")
 	trips := (far.took("all", "")[0]-near.took("all", "")[0])/rtt - tripsToConnect - tripsToLogIn
-	t.Logf("readiness: %d round trips, %s of simulated work", trips, near.took("all", "")[0])
+	t.Logf("readiness follows %d round trips after the login", trips)
 	require.Len(t, far.took("connect", "pve1"), 1, "the plan uses the connection of the report")
 }
 

@@ -108,8 +108,7 @@ func (c *chooser) decideGuest(r *module.Refusal, label string, id int) error {
 		return nil
 	}
 	offered = append(offered, block)
-	cause := strings.TrimPrefix(r.Saw, r.Guest+": ")
-	policy, err := c.pick(label+" cannot migrate live: "+cause, offered, effects)
+	policy, err := c.pick(r.Saw+"\nUpgrade policy for "+label+":", offered, effects)
 	if err != nil {
 		return err
 	}
@@ -121,7 +120,7 @@ func (c *chooser) decideGuest(r *module.Refusal, label string, id int) error {
 	if forAll && len(c.tried[label]) == 0 && cmp.Or(c.general[argument], policy) == policy {
 		c.general[argument] = policy
 	} else {
-		c.guests[id] = guestPolicy{policy: policy, comment: label + ": " + cause}
+		c.guests[id] = guestPolicy{policy: policy, comment: r.Saw}
 	}
 	c.tried[label] = append(c.tried[label], policy)
 	c.addNote(label, fmt.Sprintf("upgrade policy of %s: %s. The guest %s", label, policy, effects[policy]))

@@ -13,6 +13,7 @@ import (
 
 func TestBrokenFilesAreReportedOnceADay(t *testing.T) {
 	ticker := fleet(t, 1)
+	ticker.Spawn = func(string, string) (func() error, error) { return func() error { return nil }, nil } // the review
 	c, dir := ticker.Controller, filepath.Dir(ticker.Site.Files[0])
 	file := filepath.Join(dir, "notify.hcl")
 	good := []byte("secret \"hook\" { env = \"HOOK\" }\nnotify \"ops\" { url = secret.hook }\n")
