@@ -31,6 +31,8 @@ type Exposure struct {
 	Loaded map[string][]string
 	// HA says that the cluster has HA resources, or that this is not known.
 	HA bool
+	// nftables says that the node has chosen proxmox-firewall, or that this is not known.
+	nftables bool
 }
 
 // standalone reports whether pmxcfs was seen to run without corosync and HA, as it does on a node in no cluster.
@@ -46,10 +48,11 @@ var exposureRead = frame.Read{Name: "exposure", Seconds: 10, Command: `sh -c 'fo
 l=$(sed -n "s|^.* /usr\(/.*\.so[^ ]*\)$|\1|p" /proc/$p/maps | sort -u)
 echo "$n" $([ -z "$l" ] || grep -slxF -e "$l" -e "$(echo "$l" | sed s,^,/usr,)" /var/lib/dpkg/info/*lib*.list)
 done; done
+if [ -e /etc/pve/local/host.fw ] && grep -qiE "^ *nftables: *1" /etc/pve/local/host.fw; then echo nftables; fi
 grep -qsE "^(vm|ct):" /etc/pve/ha/resources.cfg || [ ! -e /etc/pve/local ] || echo no-ha'`}
 
 func parseExposure(a frame.Answer) Exposure {
-	e := Exposure{Loaded: map[string][]string{}, HA: true}
+	e := Exposure{Loaded: map[string][]string{}, HA: true, nftables: a.RC != 0}
 	text := string(a.Text)
 	if a.RC != 0 {
 		text = strings.Join(staleDaemons, "\n")
@@ -58,6 +61,9 @@ func parseExposure(a frame.Answer) Exposure {
 		daemon, files, _ := strings.Cut(strings.TrimSpace(line), " ")
 		if daemon == "no-ha" {
 			e.HA = false
+		}
+		if daemon == "nftables" {
+			e.nftables = true
 		}
 		if !slices.Contains(staleDaemons, daemon) {
 			continue
@@ -85,6 +91,10 @@ func (s State) Demand(sim Simulation) (d Demand) {
 			}
 		case needsDrainWithHA:
 			if s.Exposure.HA {
+				d.Drain = lists.AppendNew(d.Drain, r.why)
+			}
+		case needsDrainWithNftables:
+			if s.Exposure.nftables {
 				d.Drain = lists.AppendNew(d.Drain, r.why)
 			}
 		case needsReboot:

@@ -9,7 +9,7 @@ import (
 
 // Touch is something of a node that an upgrade disturbs or leaves half done.
 type Touch struct {
-	// Code is corosync, pmxcfs, ha, qemu, ceph, kernel, microcode, libc or network.
+	// Code is corosync, pmxcfs, ha, qemu, ceph, kernel, microcode, libc, network or firewall.
 	Code string `json:"code"`
 	Text string `json:"text"`
 	// Disruptive says that something stops for a while; otherwise only what comes later changes.
@@ -24,6 +24,7 @@ const (
 	needsCephRestart
 	needsDrainWithHA
 	needsDrainInCluster
+	needsDrainWithNftables
 	needsDrain
 	needsRebootIfNewest
 	needsReboot
@@ -45,6 +46,7 @@ var (
 	touchCorosync = Touch{"corosync", "corosync restarts: the node leaves the cluster for some seconds", true}
 	touchPmxcfs   = Touch{"pmxcfs", "pve-cluster restarts: /etc/pve is unavailable for a few seconds", true}
 	touchNetwork  = Touch{"network", "the network may be reconfigured", true}
+	touchFirewall = Touch{"firewall", "proxmox-firewall restarts: its rules are missing for a moment", true}
 	touchLibc     = Touch{"libc", "daemons use the old libraries until they are restarted", true}
 )
 
@@ -78,6 +80,8 @@ var rules = []rule{
 	{names: []string{"openvswitch-switch="}, need: needsDrain, why: "Open vSwitch restarts", touch: touchNetwork},
 	// Its prerm stops it, with the routes of EVPN zones and meshes.
 	{names: []string{"frr="}, need: needsDrain, why: "FRR restarts", touch: touchNetwork},
+	// Its postinst restarts the daemon, which deletes its tables when it stops. Guests would be unfiltered meanwhile.
+	{names: []string{"proxmox-firewall="}, need: needsDrainWithNftables, why: "the firewall restarts", touch: touchFirewall},
 	// Their postinsts restart the daemons that keep the paths to the guests' disks.
 	{names: []string{"open-iscsi="}, need: needsDrain, why: "iscsid restarts"},
 	{names: []string{"multipath-tools="}, need: needsDrain, why: "multipathd restarts"},
@@ -89,7 +93,7 @@ var rules = []rule{
 	// systemd executes itself anew, and its units run on.
 	{names: []string{"libc-bin=", "systemd="}, touch: touchLibc},
 	{
-		names: []string{"pve-qemu-kvm=", "qemu-server="},
+		names: []string{"pve-qemu-kvm="},
 		touch: Touch{"qemu", "running virtual machines keep the old QEMU until they are migrated or restarted", false},
 	},
 	{
@@ -133,7 +137,10 @@ func (s Simulation) Touches() (out []Touch) {
 // Effects are the texts of those touches that hold for this node.
 func (s State) Effects() (texts []string) {
 	for _, touch := range s.Upgrade.Touches() {
-		if touch != touchCorosync || !s.Exposure.standalone() {
+		switch {
+		case touch == touchCorosync && s.Exposure.standalone():
+		case touch == touchFirewall && !s.Exposure.nftables:
+		default:
 			texts = append(texts, touch.Text)
 		}
 	}
