@@ -80,6 +80,10 @@ func old(age time.Duration) string {
 		return fmt.Sprintf("%d days old", int(age.Hours()/24))
 	case age > 2*time.Hour:
 		return fmt.Sprintf("%d hours old", int(age.Hours()))
+	case age < time.Minute:
+		return "less than a minute old"
+	case age < 2*time.Minute:
+		return "1 minute old"
 	}
 	return fmt.Sprintf("%d minutes old", int(age.Minutes()))
 }

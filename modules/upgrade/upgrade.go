@@ -150,6 +150,7 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 		}
 	}
 	if len(changes) == 0 {
+		reportListAge(t, s)
 		pin()
 		t.Record(host, module.RebootCheck{Reasons: packages.Texts(s.Boot.Reasons())})
 		return nil, nil
@@ -170,6 +171,13 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 	}
 	pin()
 	return changes, nil
+}
+
+// reportListAge says how old the lists are in which a plan has found no update.
+func reportListAge(t module.Target, s packages.State) {
+	if !module.Performing(t) && !s.Terms.Pinned && !module.SituationOf(t).Comparing {
+		module.Tell(t, t.Host().Name, "no updates to install; the package lists are "+old(s.ListAge))
+	}
 }
 
 // together refuses a task that would upgrade several nodes of a cluster at once: packages restart corosync and pmxcfs.

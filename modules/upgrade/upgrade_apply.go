@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -80,8 +81,8 @@ func (a upgradeArgs) upgrade(ctx context.Context, t module.Target) error {
 			t.Log(host, "nothing to upgrade")
 			return nil
 		}
-		for _, touch := range s.Upgrade.Touches() {
-			t.Log(host, touch.Text)
+		for _, effect := range s.Effects() {
+			t.Log(host, effect)
 		}
 	}
 	recordInstalling(ctx, t, host)
@@ -123,7 +124,7 @@ func followJob(ctx context.Context, t module.Target, c transport.Command) (trans
 	}
 	var r transport.Result
 	err := members.WhileSeen(ctx, t, others, host, func(ctx context.Context) (err error) {
-		r, err = t.Detach(ctx, host, module.Job{Name: Job, ByName: true, Command: c, Timeout: limit})
+		r, err = t.Detach(detach.Unhurried(ctx), host, module.Job{Name: Job, ByName: true, Command: c, Timeout: limit})
 		return err
 	})
 	return r, err

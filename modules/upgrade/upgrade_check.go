@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
@@ -160,7 +159,7 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 }
 
 // freshLists is the default of max_age.
-const freshLists = time.Hour
+const freshLists = packages.FreshLists
 
 // upgradedAlready marks a refresh that is not expected: the others only catch up with the node. No upgrade is planned for it.
 const upgradedAlready = "it is upgraded already: only if the other nodes find still newer packages, which then need a new plan"

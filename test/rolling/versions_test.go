@@ -132,7 +132,10 @@ runbook "own" {
 					require.NoError(t, w.lab.AddUpdates(nil, "pve-manager=9.2.50"))
 					w.must("pve2", "touch /var/lib/apt/lists") // the lab ages the lists when it publishes
 				}
-				wait := w.controller().start("apply", "own")
+				ann := w.controller()
+				saved := t.TempDir() + "/own.plan" // without it, apply would refresh the lists first
+				ann.run("plan", "own", "-i", w.path("site.hcl"), "--out", saved)
+				wait := ann.start("apply", saved)
 				w.until(w.has("pve1", "/root/through"))
 				w.publishMore("pve1", "pve2", "pve3")
 				w.must("pve1", "touch /root/go")
@@ -151,7 +154,9 @@ func TestAVersionThatIsGoneIsRefusedBeforeTheFirstDrain(t *testing.T) {
 			w.must(node, "touch /var/lib/apt/lists")
 		}
 		ann := w.controller()
-		code, out := ann.upgrade("--arg", "soak=1s")
+		saved := t.TempDir() + "/upgrade.plan" // without it, apply would refresh the lists first
+		ann.runbook("plan", "--arg", "soak=1s", "--out", saved)
+		code, out := ann.run("apply", saved, "-i", w.path("site.hcl"))
 		require.Equal(t, refused, code, out)
 		require.Contains(t, out, "libc6 2.41-12+deb13u1 is not available, apt would install 2.41-12+deb13u2")
 		require.Contains(t, out, "allow_other_versions")

@@ -228,10 +228,7 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 	if !parts[0].Request.AutoApprove && c.Prompter == nil {
 		return errNoApproval
 	}
-	for _, p := range parts {
-		p.Request.beforeApply = true
-	}
-	if err := c.PlanMany(ctx, parts, signals); err != nil {
+	if err := c.PlanManyToApply(ctx, parts, signals); err != nil {
 		return err
 	}
 	if err := c.AgreeMany(ctx, parts); err != nil {

@@ -78,7 +78,7 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 	}
 	cluster := cmp.Or(s.book.Cluster, &inventory.Cluster{}).Name
 	earlier, save := aptCache[packages.Solutions](s.c, s.req, "simulations", cluster)
-	memo := &packages.Memo{Version: s.c.Version, Earlier: earlier, Applying: s.recorded}
+	memo := &packages.Memo{Version: s.c.Version, Earlier: earlier, Applying: s.recorded, Refresher: s.listRefresher()}
 	s.signals.SetWorking(true)
 	plan, problems := s.engine.Plan(memo.In(ctx), s.book)
 	s.signals.SetWorking(false)

@@ -113,6 +113,9 @@ func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, keep
 			u.parts = append(u.parts, u.part(ctx, r, m, leaders))
 		}
 	}
+	if keep {
+		return u.s.c.PlanManyToApply(ctx, u.parts, signals)
+	}
 	return u.s.c.PlanMany(ctx, u.parts, signals)
 }
 

@@ -89,24 +89,6 @@ curl:
 	}
 }
 
-func TestARunAsksAptAgainWhenItsInputsChange(t *testing.T) {
-	t.Parallel()
-	h := newAptRoot(t)
-	conn := Memoize("pve1", h)
-	probe := func(solverRuns int) string {
-		r, err := conn.Run(t.Context(), Probe())
-		require.NoError(t, err)
-		require.Equal(t, solverRuns, h.solverRuns())
-		return outlook(t, r)
-	}
-	first := probe(2)
-	require.Equal(t, first, probe(0))
-	h.write("var/cache/apt/archives/two_2.0_all.deb", "1234")
-	require.NotEqual(t, first, probe(2))
-	h.write(statusOfRoot, have("two", "2.0", "install"))
-	require.NotContains(t, probe(2), "fetch")
-}
-
 func TestCorosyncDisturbsNoNodeWithoutACluster(t *testing.T) {
 	for seen, want := range map[string]int{"pmxcfs\nno-ha": 0, "pmxcfs": 1, "pmxcfs\ncorosync\nno-ha": 1, "no-ha": 1} {
 		s := State{Exposure: parseExposure(frame.Answer{Text: []byte(seen)})}

@@ -7,7 +7,7 @@ paths=$(apt-config shell status Dir::State::status/f marks Dir::State::extended_
 	pins_d Dir::Etc::preferencesparts/d archives Dir::Cache::archives/d)
 eval "$paths"
 set -- "$(command -v apt-get)"
-for f in "$marks" "$sources" "$sources_d"* "$pins" "$pins_d"*; do
+for f in "${status%/*}"/updates/[0-9]* "$marks" "$sources" "$sources_d"* "$pins" "$pins_d"*; do
 	if [ -f "$f" ]; then set -- "$@" "$f"; fi
 done
 # Ubuntu phases its updates by the machine's ID.

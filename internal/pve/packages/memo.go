@@ -24,6 +24,9 @@ type Memo struct {
 	Earlier Solutions
 	// Applying says that a run follows the plan. It ends at once if there is nothing to do, so each host must say that.
 	Applying bool
+	// Refresher is nil for a plan that must not write. If it is set, each host asks its own apt, and the run reuses
+	// that answer.
+	Refresher *Refresher
 
 	mu    sync.Mutex
 	first map[string]*sync.Once
@@ -154,10 +157,20 @@ func (c memoized) Batch(ctx context.Context, cs []transport.Command) ([]transpor
 	m, planning := ctx.Value(memoKey{}).(*Memo)
 	at := slices.IndexFunc(cs, isProbe)
 	if !planning && at >= 0 {
-		return c.batchInRun(ctx, cs, at)
+		return c.batchInRun(cs, at, func(cs []transport.Command) ([]transport.Result, error) {
+			return c.Conn.Batch(ctx, cs)
+		})
 	}
 	if at < 0 || slices.ContainsFunc(cs, func(c transport.Command) bool { return c.Mutates }) {
 		return c.Conn.Batch(ctx, cs)
+	}
+	if m.Refresher != nil {
+		if err := m.Refresher.refreshOnce(ctx, c.host, c.Conn); err != nil {
+			return nil, err
+		}
+		return c.batchInRun(cs, at, func(cs []transport.Command) ([]transport.Result, error) {
+			return c.batchShared(ctx, m, cs)
+		})
 	}
 	r, err := c.Conn.Run(ctx, inputsCommand)
 	if err != nil {
@@ -175,9 +188,7 @@ func (c memoized) Batch(ctx context.Context, cs []transport.Command) ([]transpor
 	for _, r := range aptReads() {
 		others[at].Script, _ = frame.Without(others[at].Script, r)
 	}
-	m.offerSettled(c.host, others)
-	results, err := frame.Batch(ctx, c.Conn, others, slices.Concat(pve.NodeReads(), BootReads(), ESPReads()))
-	m.keepSettled(c.host, results)
+	results, err := c.batchShared(ctx, m, others)
 	solving.Wait()
 	switch {
 	case len(results) <= at:
@@ -192,12 +203,22 @@ func (c memoized) Batch(ctx context.Context, cs []transport.Command) ([]transpor
 	return results, err
 }
 
+// batchShared makes each read once that several commands of a plan have. It modifies cs.
+func (c memoized) batchShared(ctx context.Context, m *Memo, cs []transport.Command) ([]transport.Result, error) {
+	m.offerSettled(c.host, cs)
+	results, err := frame.Batch(ctx, c.Conn, cs, slices.Concat(pve.NodeReads(), BootReads(), ESPReads()))
+	m.keepSettled(c.host, results)
+	return results, err
+}
+
 // batchInRun spares the probe at an index what the host has answered to the last one.
-func (c memoized) batchInRun(ctx context.Context, cs []transport.Command, at int) ([]transport.Result, error) {
+func (c memoized) batchInRun(
+	cs []transport.Command, at int, send func([]transport.Command) ([]transport.Result, error),
+) ([]transport.Result, error) {
 	last := cmp.Or(c.last.Load(), &recent{})
 	cs = slices.Clone(cs)
 	cs[at] = last.guard(cs[at])
-	results, err := c.Conn.Batch(ctx, cs)
+	results, err := send(cs)
 	if len(results) > at {
 		results[at], last = last.complete(results[at])
 		c.last.Store(last)

@@ -203,5 +203,5 @@ func TestHostsWithTheSameInputsShareASimulationOnlyInAPlan(t *testing.T) {
 
 	_, err := Memoize("pve1", h).Run(t.Context(), Probe())
 	require.NoError(t, err)
-	require.Equal(t, 2, h.solverRuns())
+	require.Equal(t, 1, h.solverRuns())
 }

@@ -208,11 +208,7 @@ func Parse(frames frame.Answers) (State, error) {
 	if s.Free, err = parseDF(text("df")); err != nil {
 		return s, err
 	}
-	for line := range strings.Lines(text("busy")) {
-		if f := strings.Fields(line); len(f) > 2 {
-			s.Busy = append(s.Busy, fmt.Sprintf("%s (process %s)", f[1], f[0]))
-		}
-	}
+	s.Busy = parseBusy(text("busy"))
 	u := text("unattended")
 	s.Unattended = strings.Contains(u, `"1"`) && strings.Contains(u, "\ninstalled")
 	s.Offered = strings.Fields(text("offered"))
@@ -224,6 +220,17 @@ func Parse(frames frame.Answers) (State, error) {
 	s.Exposure = parseExposure(frames.Get("exposure"))
 	s.Jobs = detach.ParseList(text("jobs"))
 	return s, nil
+}
+
+// parseBusy names the package managers in a list of processes. unattended-upgrades has a daemon with the same process
+// name, which only waits for the shutdown.
+func parseBusy(text string) (busy []string) {
+	for line := range strings.Lines(text) {
+		if f := strings.Fields(line); len(f) > 2 && !strings.Contains(line, "/unattended-upgrade-shutdown") {
+			busy = append(busy, fmt.Sprintf("%s (process %s)", f[1], f[0]))
+		}
+	}
+	return busy
 }
 
 // simulation takes what apt would do, or its complaint.
@@ -299,6 +306,19 @@ func (s State) Running(name string) (detach.Left, bool) {
 		}
 	}
 	return detach.Left{}, false
+}
+
+// AllMissing returns the archives of some packages, if each of them is known to be missing.
+func (s State) AllMissing(installs []Change) (missing []Archive, known bool) {
+	for _, c := range installs {
+		file := c.File()
+		i := slices.IndexFunc(s.Missing, func(a Archive) bool { return a.File == file })
+		if i < 0 {
+			return nil, false
+		}
+		missing = append(missing, s.Missing[i])
+	}
+	return missing, true
 }
 
 // Download is how many bytes are still to be fetched.

@@ -103,8 +103,24 @@ func (j *job) follow(ctx, limited context.Context, c transport.Conn) (transport.
 		}
 		waited += pause
 		silent += pause
-		pause = pauseAfter(waited, silent)
+		pause = max(pauseAfter(waited, silent), leastPause(ctx, waited))
 	}
+}
+
+type unhurriedKey struct{}
+
+// Unhurried makes jobs under the returned context be polled less often. Each poll starts programs on the host.
+func Unhurried(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unhurriedKey{}, true)
+}
+
+// leastPause is the shortest pause between two polls of an unhurried job, and 0 for any other.
+func leastPause(ctx context.Context, waited time.Duration) time.Duration {
+	const share, most = 4, 500 * time.Millisecond
+	if ctx.Value(unhurriedKey{}) == nil {
+		return 0
+	}
+	return min(waited/share, most)
 }
 
 // pauseAfter is how long to leave a job alone that has been followed for a while and has said nothing for a part of that.

@@ -17,3 +17,9 @@ func TestPausesStayShortThroughASmallMigration(t *testing.T) {
 		require.Equal(t, c.want, pauseAfter(c.waited, c.silent), "%+v", c)
 	}
 }
+
+func TestOnlyAnUnhurriedJobHasLongerPauses(t *testing.T) {
+	require.Zero(t, leastPause(t.Context(), time.Minute))
+	require.Equal(t, 250*time.Millisecond, leastPause(Unhurried(t.Context()), time.Second))
+	require.Equal(t, 500*time.Millisecond, leastPause(Unhurried(t.Context()), time.Minute))
+}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -38,15 +39,19 @@ func Get(args ...string) transport.Command {
 
 // Job runs apt detached, to its end, and turns its last complaint into the error.
 func Job(ctx context.Context, t module.Target, host, name string, c transport.Command) (transport.Result, error) {
-	limit := jobLimit
-	if _, bounded := ctx.Deadline(); bounded {
-		limit = 24 * time.Hour // as long as the task
-	}
-	r, err := t.Detach(ctx, host, module.Job{Name: name, Command: c, Timeout: limit})
+	r, err := t.Detach(detach.Unhurried(ctx), host, module.Job{Name: name, Command: c, Timeout: limitOf(ctx)})
 	if err != nil {
 		return r, err
 	}
 	return r, Error(r, c)
+}
+
+// limitOf is how long a job is followed.
+func limitOf(ctx context.Context) time.Duration {
+	if _, bounded := ctx.Deadline(); bounded {
+		return 24 * time.Hour // as long as the task
+	}
+	return jobLimit
 }
 
 // Error prefers apt's own lines that begin with E: over the last line, which is often an afterthought, and names the

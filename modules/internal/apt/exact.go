@@ -96,8 +96,11 @@ var StockLists = []string{
 	"-o", "Dir::Cache::pkgcache=", "-o", "Dir::Cache::srcpkgcache=",
 }
 
+// cachedLists are StockLists with a binary cache in the stock. apt writes that file, so a plan must not use them.
+var cachedLists = slices.Concat(StockLists, []string{"-o", "Dir::Cache::pkgcache=" + packages.StockDir + "/pkgcache.bin"})
+
 // FromStock are the options with which dist-upgrade installs the set that Stock.Fill has returned.
-var FromStock = slices.Concat(StockLists, []string{"-o", "Dir::Cache::archives=" + packages.StockDir + "/archives"})
+var FromStock = slices.Concat(cachedLists, []string{"-o", "Dir::Cache::archives=" + packages.StockDir + "/archives"})
 
 // DropStock is the command that removes the stock.
 const DropStock = "rm -rf " + packages.StockDir
@@ -152,8 +155,7 @@ func (k Stock) fill(ctx context.Context, t module.Target, host string, s package
 	}
 	if len(next.Missing) > 0 {
 		t.Log(host, fmt.Sprintf("%s to download, %s", packages.Count(len(next.Missing)), packages.Bytes(next.Download())))
-		download := slices.Concat(k.Options, StockLists, []string{"-y", "-q", "-o", lockTimeout, "--download-only", "dist-upgrade"})
-		if _, err := Job(ctx, t, host, k.Job, Get(download...)); err != nil {
+		if err := k.downloadArchives(ctx, t, host, s); err != nil {
 			return s, err
 		}
 	}
@@ -167,13 +169,26 @@ func (k Stock) fill(ctx context.Context, t module.Target, host string, s package
 	return next, err
 }
 
+// downloadArchives first waits for a download that is still running. An older pxrun may have started it with other options.
+func (k Stock) downloadArchives(ctx context.Context, t module.Target, host string, s packages.State) error {
+	options := []string{"-y", "-q", "-o", lockTimeout, "--download-only", "dist-upgrade"}
+	c := Get(slices.Concat(k.Options, cachedLists, options)...)
+	if _, running := s.Running(k.Job); running {
+		if _, err := t.Detach(ctx, host, module.Job{Name: k.Job, ByName: true, Command: c, Timeout: limitOf(ctx)}); err != nil {
+			return err
+		}
+	}
+	_, err := Job(ctx, t, host, k.Job, c)
+	return err
+}
+
 // resolve asks apt what it would do under the pins.
 func (k Stock) resolve(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
 	pins := s.Pins(k.Hold)
 	if _, err := members.Exec(ctx, t, host, k.putPins(pins, s.Stocked())); err != nil {
 		return s, fmt.Errorf("keep the package lists of the run: %w\n  no package is left half installed; look: df -h %s", err, path.Dir(packages.StockDir))
 	}
-	c := k.simulation(s.Stocked())
+	c := k.simulation()
 	r, err := members.Exec(ctx, t, host, c)
 	if err != nil {
 		return s, fmt.Errorf("simulate the upgrade with the versions of the run: %w", cmp.Or(Error(r, c), err))
@@ -186,18 +201,22 @@ func (k Stock) resolve(ctx context.Context, t module.Target, host string, s pack
 		return s, err
 	}
 	next := s.Resolved(sim)
-	next.Missing = packages.ParseURIs(string(r.Stdout))
+	if next.Missing, err = k.listMissing(ctx, t, host, s, sim); err != nil {
+		return s, err
+	}
 	k.warn(t, host, s, sim)
 	return next, nil
 }
 
 // putPins writes the pins, before the host's own. A stock that has another set is begun anew, with a copy of the lists.
+// Translated descriptions are left out: they decide nothing, and slow down the building of the cache.
 func (k Stock) putPins(pins packages.Pins, stocked bool) transport.Command {
 	script := "# pin the versions of the run\nset -e\numask 022\n"
 	if !stocked {
 		script += DropStock + `
 mkdir -p ` + packages.StockDir + `/lists/partial ` + packages.StockDir + `/archives/partial
 for f in ` + shellescape.Quote(cmp.Or(k.Lists, listsDir)) + `/*_*; do
+	case $f in *_i18n_Translation-*) continue ;; esac
 	if [ -f "$f" ]; then cp -p "$f" ` + packages.StockDir + `/lists/; fi
 done
 `
@@ -206,14 +225,38 @@ done
 	return transport.Command{Script: script, Stdin: []byte(pins.String()), Mutates: true, Timeout: simulateLimit}
 }
 
-// simulation also lists the archives that are missing, unless they are in stock.
-func (k Stock) simulation(stocked bool) transport.Command {
-	get := shellescape.QuoteCommand(slices.Concat([]string{"apt-get", "-o", "Debug::NoLocking=1"}, k.Options, StockLists))
-	script := get + " -s -q dist-upgrade"
-	if !stocked {
-		script += " && " + get + " -y -qq --print-uris dist-upgrade"
+// query is an apt-get on the stock's lists that takes no lock.
+func (k Stock) query(args ...string) transport.Command {
+	c := Get(slices.Concat([]string{"-o", "Debug::NoLocking=1"}, k.Options, cachedLists, args)...)
+	c.Timeout = 2 * simulateLimit
+	return c
+}
+
+// simulation reuses apt's last answer if no input has changed. Options may name inputs that the digest does not cover.
+func (k Stock) simulation() transport.Command {
+	c := k.query("-s", "-q", "-o", "Dir::Log::Planner=", "dist-upgrade")
+	if len(k.Options) == 0 {
+		c.Script, c.Argv = packages.Remembered(packages.StockDir, shellescape.QuoteCommand(c.Argv)), nil
 	}
-	return transport.Command{Env: Get().Env, Script: script, Timeout: 2 * simulateLimit}
+	return c
+}
+
+// listMissing returns the archives that a simulated upgrade has to download. It asks apt only if the state does not say.
+func (k Stock) listMissing(
+	ctx context.Context, t module.Target, host string, s packages.State, sim packages.Simulation,
+) ([]packages.Archive, error) {
+	if s.Stocked() {
+		return nil, nil
+	}
+	if missing, known := s.AllMissing(sim.Installs); known {
+		return missing, nil
+	}
+	c := k.query("-y", "-qq", "--print-uris", "dist-upgrade")
+	r, err := members.Exec(ctx, t, host, c)
+	if err != nil {
+		return nil, fmt.Errorf("list the archives of the run: %w", cmp.Or(Error(r, c), err))
+	}
+	return packages.ParseURIs(string(r.Stdout)), nil
 }
 
 // keepArchives links the archives into the stock. Those of a repository in a local folder are not in the cache.
