@@ -22,7 +22,7 @@ locate() {
 	esac
 	case $host in
 	*:*) ;;
-	*[!0-9.]*) host=$(timeout 3 getent ahosts -- "$host" | sed -n 's/ *STREAM.*//p') ;;
+	*[!0-9.]*) host=$(timeout -s KILL 3 getent ahosts -- "$host" | sed -n 's/ *STREAM.*//p') ;;
 	esac
 	[ -n "$host" ] || printf '%s\n' "$1 $2 -"
 	for address in $host; do
