@@ -2,6 +2,7 @@ package boot
 
 import (
 	"cmp"
+	_ "embed"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,21 +16,9 @@ import (
 //
 // The name that net_setup_link prints proves nothing: the policy "keep" repeats the present name of every NIC that was renamed
 // at boot. And before systemd 256 the test applies the file's settings, unless the action is "change".
-const cardsScript = `a=add; [ "$(udevadm --version)" -ge 256 ] || a=change
-for d in /sys/class/net/*; do
-[ -e "$d/device" ] || continue
-echo "card ${d##*/}"
-for k in address addr_assign_type name_assign_type bonding_slave/perm_hwaddr; do echo "${k#*/} $(cat "$d/$k" 2>/dev/null)"; done
-if [ -e "$d/device/physfn" ]; then echo virtual; fi
-ip -o link show dev "${d##*/}" 2>/dev/null | grep -o 'permaddr [^ \\]*'
-udevadm info -q property "$d" 2>/dev/null | sed -n '/^ID_NET_NAME_FROM_DATABASE=/s/=/ /p'
-udevadm test-builtin net_id "$d" 2>/dev/null | sed 's/=/ /'
-l=$(udevadm test-builtin --action=$a net_setup_link "$d" 2>/dev/null | sed -n 's/^ID_NET_LINK_FILE=//p')
-[ -f "$l" ] || continue
-echo "link $l"; echo "action $a"
-grep -hsE '^[[:space:]]*Name(Policy)? *=' "$l" "$l".d/*.conf "/etc/systemd/network/${l##*/}".d/*.conf | sed 's/=/ /'
-for i in /boot/initrd.img-*; do if [ "$l" -nt "$i" ]; then echo "newer ${i#/boot/initrd.img-}"; fi; done
-done`
+//
+//go:embed cards.sh
+var cardsScript string
 
 const linkDir = "/etc/systemd/network/"
 
@@ -43,7 +32,7 @@ func parseCards(text string) []card {
 	var all []card
 	for _, block := range strings.Split("\n"+text, "\ncard ")[1:] {
 		name, rest, _ := strings.Cut(block, "\n")
-		all = append(all, card{name, parseFacts(rest)})
+		all = append(all, card{name, parseFacts(rest)}.atBoot())
 	}
 	return all
 }
@@ -93,6 +82,9 @@ func (s State) usedCards() []string {
 // pinnable reports whether only the default rules name a NIC, and its address identifies it. The kernel's own names cannot be
 // pinned: another NIC may have taken them.
 func (s State) pinnable(c card) bool {
+	if c.has("shadowed") {
+		return false // udev could not confirm the pin
+	}
 	return strings.HasSuffix(c.last("link"), "/lib/systemd/network/99-default.link") && plainName.MatchString(c.name) && !kernelName.MatchString(c.name) &&
 		c.mac() != "" && !slices.ContainsFunc(s.cards, func(o card) bool { return o.name != c.name && o.mac() == c.mac() })
 }
@@ -127,11 +119,13 @@ func (s State) cardFindings(newSeries bool) (f findings) {
 	return f
 }
 
+func (c card) pinFile() string { return "50-pxrun-" + c.name + ".link" }
+
 // pin fixes the present name, so that no configuration has to change. It matches the permanent address, which bonds, bridges and
 // VLANs do not inherit, and takes itself back unless udev chooses it. It has no AlternativeNamesPolicy: an alternative
 // name under a new kernel can be the pinned name of another NIC, which then cannot get it.
 func (c card) pin() major.Repair {
-	file := linkDir + "50-pxrun-" + c.name + ".link"
+	file := linkDir + c.pinFile()
 	r := major.Repair{
 		Summary: "pin the name " + c.name + " to " + c.mac(),
 		Script: fmt.Sprintf(`f=%s; mkdir -p "${f%%/*}"

@@ -1,0 +1,34 @@
+a=add; [ "$(udevadm --version)" -ge 256 ] || a=change
+# link_files prints all .link files and their drop-ins. Of files with one name, the last counts.
+link_files() {
+	set --
+	for r in /usr/lib /usr/local/lib /run /etc; do
+		for f in "$r"/systemd/network/*.link "$r"/systemd/network/*.link.d/*.conf; do
+			[ -e "$f" ] || continue
+			echo "file $f"
+			set -- "$@" "$f"
+			for i in /boot/initrd.img-*; do if [ "$f" -nt "$i" ]; then echo "after $f:${i#/boot/initrd.img-}"; fi; done
+		done
+	done
+	grep -sv '^#' /dev/null "$@" | sed 's/^/line /'
+}
+for d in /sys/class/net/*; do
+	[ -e "$d/device" ] || continue
+	echo "card ${d##*/}"
+	for k in address addr_assign_type name_assign_type bonding_slave/perm_hwaddr; do
+		v=
+		{ read -r v <"$d/$k"; } 2>/dev/null
+		echo "${k#*/} $v"
+	done
+	if [ -e "$d/device/physfn" ]; then echo virtual; fi
+	if ip -o link show dev "${d##*/}" 2>/dev/null | grep -o 'permaddr [^ \\]*' || [ -e "$d/bonding_slave" ]; then
+		link_files
+	fi
+	udevadm info -q property "$d" 2>/dev/null | sed 's/^ID_NET_NAME_FROM_DATABASE=/ID_NET_NAME_FROM_DATABASE /; s/^[^ ]*=/property &/'
+	udevadm test-builtin net_id "$d" 2>/dev/null | sed 's/=/ /'
+	l=$(udevadm test-builtin --action=$a net_setup_link "$d" 2>/dev/null | sed -n 's/^ID_NET_LINK_FILE=//p')
+	[ -f "$l" ] || continue
+	echo "link $l"; echo "action $a"
+	grep -hsE '^[[:space:]]*Name(Policy)? *=' "$l" "$l".d/*.conf "/etc/systemd/network/${l##*/}".d/*.conf | sed 's/=/ /'
+	for i in /boot/initrd.img-*; do if [ "$l" -nt "$i" ]; then echo "newer ${i#/boot/initrd.img-}"; fi; done
+done
