@@ -68,12 +68,26 @@ func (r *run) conclude(ctx context.Context, failure error) error {
 	if _, cutOff := errors.AsType[*transport.UnreachableError](failure); cutOff && answer {
 		failure = errors.New(failure.Error()) // the node answers again, and must not count as unreachable
 	}
+	failure = r.withRestart(failure)
 	if err != nil {
 		return fmt.Errorf("the %s change failed: %w\nThe revert could not be verified: %w\nLook on the node's console: sh %s/%s/guard status",
 			r.Name, failure, err, root, r.id)
 	}
 	failure = fmt.Errorf("the %s change failed and was reverted, and the old state is back: %w", r.Name, failure)
 	return module.Untouched(&module.RevertedError{Cause: failure})
+}
+
+// whyRestarted is the reason that a guard records when it reverts at boot.
+const whyRestarted = "the node restarted"
+
+// withRestart adds that reason to a failure. If the boot outlasts the wait, the run itself has only seen a silent node.
+func (r *run) withRestart(failure error) error {
+	for _, n := range r.nodes {
+		if n.status.Why == whyRestarted && !strings.Contains(failure.Error(), whyRestarted) {
+			return fmt.Errorf("%s: %s: %w", n.name, whyRestarted, failure)
+		}
+	}
+	return failure
 }
 
 // reconnect replaces the run's own connections where the trial has broken them.
