@@ -42,7 +42,7 @@ by_ha() {
 	[ "$status" = running ] || [ "$(ha_state "$sid")" != started ] ||
 		down "the HA manager does not get it to run on $at (look: ha-manager status)"
 }
-order_on() { tasks=$(on "$1" "$task_log") && printf '%s\n' "$tasks" | last_order "$id" "${since:-0}"; }
+order_on() { tasks=$(on "$1" "$(tasks_of "$id" "${since:-0}")") && printf '%s\n' "$tasks" | last_order "$id" "${since:-0}"; }
 wanted_stopped() {
 	[ -n "$since" ] || since=$(on "$home" "cat @ledger@" 2>/dev/null | sed -n 's/.*"since":\([0-9]*\).*/\1/p')
 	order=$(order_on "$at") || down "does not run on $at, whose tasks cannot be read"

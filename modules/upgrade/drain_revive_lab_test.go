@@ -145,7 +145,7 @@ func TestOrdinaryLifeFailsNeitherDrainNorRelease(t *testing.T) {
 		"qm stop 100; qm destroy 100":                   false,
 		"qm migrate 100 pve3 --online 1":                true,
 		"qm reboot 100; sleep 5":                        true,
-		"kill $(cat /run/qemu-server/100.pid); sleep 5": true, // no task, as after a shutdown from within
+		"kill $(cat /run/qemu-server/100.pid); sleep 5": true, // a signal is not a power-off from inside
 	} {
 		for _, moment := range []string{"in the drain", "between", "in the release"} {
 			t.Run(script+" "+moment, func(t *testing.T) {
@@ -264,10 +264,19 @@ func TestAGuestThatRebootsOnItsWayHomeArrives(t *testing.T) {
 func TestAVMThatEndsOnItsWayHomeIsStartedWhereItIs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		tgt, err := returnBeside(t, "echo system_powerdown | qm monitor 100; sleep 8", "migration status error: failed")
+		tgt, err := returnBeside(t, "kill -9 $(cat /run/qemu-server/100.pid); sleep 8", "migration status error: failed")
 		require.NoError(t, err)
 		require.Contains(t, fmt.Sprint(tgt.Warnings()), "has stopped during its migration")
 		require.Len(t, tgt.Lab.Guests().Where(100), 1)
+	})
+}
+
+func TestAVMThatPowersOffBeforeItsWayHomeStaysOff(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt, err := returnBeside(t, "echo system_powerdown | qm monitor 100; sleep 8", "migration status error: failed")
+		require.NoError(t, err)
+		require.Empty(t, tgt.Lab.Guests().Where(100))
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -20,9 +21,16 @@ import (
 // ordersScript defines last_order, which reads a node's task log and prints the last order for a guest since a time. A
 // stop between stopall and the node's boot is part of a reboot. The log is rotated at 50 kB (libpve-common-perl 9,
 // RESTEnvironment.pm, active_workers).
-//
+var ordersScript = "task_log=" + shellescape.Quote(tasksFile) + "\n" + ordersFile
+
 //go:embed guest_orders.sh
-var ordersScript string
+var ordersFile string
+
+// tasksFile tells a power-off from a crash by the traces that package incident describes. It is shell because undos
+// need it too. An end that the journal does not explain counts as a crash.
+//
+//go:embed guest_tasks.sh
+var tasksFile string
 
 // What last_order prints, besides nothing.
 const (
@@ -33,13 +41,13 @@ const (
 
 func lastOrder(ctx context.Context, t module.Target, node string, id int, since int64) (string, error) {
 	r, err := members.Try(ctx, t, node, transport.Command{
-		Script: ordersScript + `sh -c "$task_log" | last_order "$1" "$2"`,
+		Script: ordersScript + `sh -c "$(tasks_of "$1" "$2")" | last_order "$1" "$2"`,
 		Argv:   []string{strconv.Itoa(id), strconv.FormatInt(since, 10)}, Timeout: 20 * time.Second,
 	})
 	return r.Out(), err
 }
 
-// stoppedByHand reports whether somebody has stopped a guest since a time: it is meant to be stopped then. That may have
+// stoppedByHand reports whether somebody has stopped a guest since a time, by a task or from inside. That may have
 // been on one of the earlier nodes, before it was moved.
 func stoppedByHand(ctx context.Context, t module.Target, g guest.Guest, since int64, earlier ...string) (bool, error) {
 	if g.ByHA() { // the tasks of the HA manager look like a person's

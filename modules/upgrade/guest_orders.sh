@@ -1,8 +1,8 @@
-task_log='printf "UPID::0:0:%08X:boot::\n" $(($(date +%s) - $(cut -d. -f1 /proc/uptime)))
-cd /var/log/pve/tasks && { cat index.1 index active 2>/dev/null || :; }'
+# tasks_of ID SINCE prints the command whose output last_order reads.
+tasks_of() { printf 'id=%d since=%d\n%s' "$1" "$2" "${task_log:?}"; }
 # last_order ID SINCE
 last_order() {
-	grep -E ":((qm|vz)(start|stop|shutdown|suspend|resume)|qmigrate|vzmigrate):$1:|:(stopall|boot):" |
+	grep -E ":((qm|vz)(start|stop|shutdown|suspend|resume)|qmigrate|vzmigrate|poweroff):$1:|:(stopall|boot):" |
 		sed 's/^UPID:[^:]*:\([^:]*\):\([^:]*\):\([^:]*\):\([^:]*\):.*/\3 \2 \1 \4/' | LC_ALL=C sort -u | {
 		last= bulk= with_node=
 		while read -r at _ _ task; do

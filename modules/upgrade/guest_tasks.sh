@@ -1,0 +1,32 @@
+# Prints the node's tasks. Its boot, and a power-off from inside guest $id since $since, are printed as tasks too.
+now=$(date +%s)
+printf 'UPID::0:0:%08X:boot::\n' $((now - $(cut -d. -f1 /proc/uptime)))
+cd /var/log/pve/tasks || exit
+tasks=$(cat index.1 index active 2>/dev/null)
+printf '%s\n' "$tasks"
+[ "${since:-0}" -gt 10 ] || since=$((now - 86400))
+off=$(timeout 10 journalctl -q --no-pager -o short-unix --since "@$((since - 10))" "UNIT=${id:?}.scope" \
+	"UNIT=pve-container@$id.service" + "_SYSTEMD_UNIT=$id.scope" + SYSLOG_IDENTIFIER=qmeventd + _TRANSPORT=kernel 2>/dev/null |
+	awk -v id="$id" '
+	function near(at, seconds) { return at - ended <= seconds && ended - at <= seconds }
+	/: Started ([0-9]+\.scope|pve-container@)/ { began = $1; ended = forced = unplugged = quit = 0 }
+	/: Stopping ([0-9]+\.scope|pve-container@)|: Failed with result|load of migration failed/ { forced = 1 }
+	/terminating on signal/ && !/qmeventd/ { forced = 1 }
+	$0 ~ ("oom-kill:.*task_memcg=/lxc/" id "[/,]") { starved = $1 }
+	$0 ~ (": tap" id "i[0-9]+: left ") { unplugged = $1 }
+	$0 ~ (": tap" id "i[0-9]+ .unregistering.: left ") { torn = $1 }
+	/read: Connection reset by peer/ && (!ended || near($1, 2)) { quit = $1 }
+	/: Deactivated successfully/ { ended = $1; container = index($0, "pve-container@") }
+	END {
+		if (container) orderly = !near(began, 10) && !near(starved, 5)
+		else orderly = !(torn > began && near(torn, 30)) && (near(unplugged, 30) || near(quit, 2))
+		if (ended && orderly && !forced) printf "%d", ended
+	}')
+[ -n "$off" ] || exit 0
+# A task that ran at that time may have ended the guest. The x makes awk compare texts.
+printf '%s\n' "$tasks" | awk -v id="$id" -v at="$(printf %08X "$off")" -v early="$(printf x%08X $((off - 3)))" '
+	{ split($1, upid, ":"); last = length($2) == 8 ? $2 : $3 }
+	("x" upid[5]) > ("x" at) || (last != "" && ("x" last) < early) { next }
+	upid[6] ~ /^(vzdump|qmstart)$/ && $NF == "OK" { next }
+	upid[6] ~ /^(qm|vz|stopall)/ && (upid[7] == id || upid[7] == "") { asked = 1 }
+	END { if (!asked) print "UPID::0:0:" at ":poweroff:" id ":" }'
