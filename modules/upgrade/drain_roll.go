@@ -210,6 +210,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 	}
 	w.keepVersions(s.Nodes)
 	alike(s.Nodes)
+	w.expectCurrentVersions(s.Nodes)
 	w.readMachines(ctx, t, s.Nodes)
 	w.addEarlierDrains(&s, asked)
 	if r.Planning || (args.fallback.Mode == drainAuto && !w.begun(t.Run())) {

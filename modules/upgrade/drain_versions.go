@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 
@@ -46,6 +47,27 @@ func (w *world) addDowngrades(t module.Target, nodes []rolling.Node) {
 			work := &nodes[i].Work
 			work.QEMU, work.Server, work.Manager = later.QEMU, later.Server, later.Manager
 		}
+	}
+}
+
+// expectCurrentVersions fills in the versions of nodes with old package lists from a node that is known to have
+// nothing to install. They are going to catch up with that node, and not to overtake it.
+func (w *world) expectCurrentVersions(nodes []rolling.Node) {
+	var current guest.Versions
+	for _, n := range nodes {
+		upToDate := n.Work.Packages == 0 && !n.Work.Unsure
+		if now := w.Nodes[n.Name]; now != nil && upToDate {
+			current.QEMU = newest(current.QEMU, now.QEMU)
+			current.Manager = newest(current.Manager, now.Manager)
+		}
+	}
+	for i, n := range nodes {
+		now := w.Nodes[n.Name]
+		if now == nil || n.Work.Packages == 0 || current.Behind(now.Versions()) {
+			continue
+		}
+		nodes[i].Work.QEMU = cmp.Or(n.Work.QEMU, current.QEMU)
+		nodes[i].Work.Manager = cmp.Or(n.Work.Manager, current.Manager)
 	}
 }
 

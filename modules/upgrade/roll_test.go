@@ -69,3 +69,12 @@ func TestVersionsThatAnUpgradeLeavesAreNotTakenForNewer(t *testing.T) {
 		require.NotContains(t, n.Work.String(), "\n")
 	}
 }
+
+func TestOldListsDoNotOvertakeACurrentNode(t *testing.T) {
+	for current, want := range map[string]string{"10.1": "10.1", "10.0": "10.0", "9.2": ""} {
+		nodes := []rolling.Node{{Name: "pve1"}, {Name: "pve2", Work: rolling.Work{Packages: 1, Unsure: true}}}
+		w := &world{Site: &guest.Site{Nodes: map[string]*guest.Node{"pve1": {QEMU: current}, "pve2": {QEMU: "10.0"}}}}
+		w.expectCurrentVersions(nodes)
+		require.Equal(t, want, nodes[1].Work.QEMU)
+	}
+}
