@@ -173,7 +173,8 @@ func (s State) jumps() Objections {
 		if have == "" || to == "" {
 			continue
 		}
-		release := name == "pve-manager" || name == "proxmox-ve" || strings.HasPrefix(name, "ceph-")
+		ofCephServer := strings.HasPrefix(name, "ceph-") && s.hasCephDaemons()
+		release := name == "pve-manager" || name == "proxmox-ve" || ofCephServer
 		switch from, next := pve.Major(withoutEpoch(have)), pve.Major(withoutEpoch(to)); {
 		case release && from != next && from > 0:
 			kind := 0
@@ -196,6 +197,11 @@ func (s State) jumps() Objections {
 		}
 	}
 	return out
+}
+
+// hasCephDaemons is false on a node that has only Ceph's client, which QEMU depends on.
+func (s State) hasCephDaemons() bool {
+	return cmp.Or(s.Installed["ceph-mon"], s.Installed["ceph-mgr"], s.Installed["ceph-osd"], s.Installed["ceph-mds"]) != ""
 }
 
 // LeavesRelease reports whether a change of version takes Proxmox VE or Ceph to another major release.
@@ -242,7 +248,7 @@ func (s State) removals(l Limits) Objections {
 			kernels = append(kernels, c.Name)
 		case slices.Contains(nodePackages, c.Name) && s.IsNode(), s.Boot.Running != "" && strings.Contains(c.Name, s.Boot.Running):
 			vital = append(vital, c.Name)
-		case !slices.Contains(l.Removals, c.Name):
+		case !slices.Contains(l.Removals, c.Name) && !s.replacesLibrary(c.Name):
 			others = append(others, c.Name)
 		}
 	}
@@ -265,6 +271,9 @@ func (s State) removals(l Limits) Objections {
 func (s State) holds(l Limits) Objections {
 	var wrong []string
 	for _, name := range s.Held {
+		if strings.HasSuffix(strings.TrimSuffix(name, "-signed"), "-pve") {
+			continue // one kernel or its headers: the next has another name
+		}
 		if (slices.Contains(nodePackages, name) || strings.HasPrefix(name, "pve-") || strings.HasPrefix(name, "proxmox-")) && !slices.Contains(l.Holds, name) {
 			wrong = append(wrong, name)
 		}
