@@ -133,6 +133,8 @@ type problem struct {
 	rtt  time.Duration
 	// noOverride says that a later task would refuse in any case.
 	noOverride bool
+	// onlyJoins says that a running cluster works in spite of it.
+	onlyJoins bool
 }
 
 func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now func() time.Time) error {

@@ -26,6 +26,9 @@ func (v siteView) check(args preflightArgs) []problem {
 	found = append(found, v.unique()...)
 	found = append(found, v.links(args)...)
 	if args.For == "running" {
+		for i, p := range found {
+			found[i].warn = p.warn || p.onlyJoins
+		}
 		return append(found, v.running(args.Mixed)...)
 	}
 	return append(found, v.membership()...)
@@ -105,6 +108,7 @@ func (v siteView) resolve(s pve.NodeState, address string, add func(problem)) {
 		}
 		if ok && s.HasAddress(own) { // Proxmox VE skips the loopback address, other programs do not
 			p.cure = remove
+			p.onlyJoins = true
 		}
 		add(p)
 	case !ok:
@@ -169,6 +173,7 @@ func groups(byMajor map[int][]string) string {
 
 // unique checks that what must be a node's own is: cloned machines share ids and host keys.
 func (v siteView) unique() []problem {
+	const machineID, hostKey = "machine id", "SSH host key"
 	var found []problem
 	twice := func(what, look, cure string, of func(pve.NodeState) string) {
 		first := map[string]string{}
@@ -179,8 +184,8 @@ func (v siteView) unique() []problem {
 			}
 			if other, taken := first[value]; taken {
 				found = append(found, problem{
-					subject: strings.ToLower(what),
-					check:   checkUnique, host: s.Host, saw: fmt.Sprintf("the same %s as on %s", what, other), want: "a unique one on every node", look: look, cure: cure,
+					subject: strings.ToLower(what), onlyJoins: what == machineID || what == hostKey,
+					check: checkUnique, host: s.Host, saw: fmt.Sprintf("the same %s as on %s", what, other), want: "a unique one on every node", look: look, cure: cure,
 				})
 				continue
 			}
@@ -188,8 +193,8 @@ func (v siteView) unique() []problem {
 		}
 	}
 	twice("hostname", "hostname", "rename one of them", func(s pve.NodeState) string { return s.Hostname })
-	twice("machine id", "cat /etc/machine-id", "rm /etc/machine-id && systemd-machine-id-setup on the clone, then reboot it", func(s pve.NodeState) string { return s.MachineID })
-	twice("SSH host key", "cat /etc/ssh/ssh_host_*_key.pub", "rm /etc/ssh/ssh_host_* && dpkg-reconfigure openssh-server on the clone", func(s pve.NodeState) string {
+	twice(machineID, "cat /etc/machine-id", "rm /etc/machine-id && systemd-machine-id-setup on the clone, then reboot it", func(s pve.NodeState) string { return s.MachineID })
+	twice(hostKey, "cat /etc/ssh/ssh_host_*_key.pub", "rm /etc/ssh/ssh_host_* && dpkg-reconfigure openssh-server on the clone", func(s pve.NodeState) string {
 		if len(s.HostKeys) == 0 {
 			return ""
 		}
@@ -263,7 +268,7 @@ func (v siteView) links(args preflightArgs) []problem {
 			}
 			if first, known := mtu[n]; known && first.MTU != iface.MTU {
 				add(problem{
-					is:    mtuProblem(s.Host, n),
+					is: mtuProblem(s.Host, n), onlyJoins: true, // corosync has found the MTU of the path
 					check: checkMTU, saw: fmt.Sprintf("%s of link %d has MTU %d, and %s has %d", iface.Name, n, iface.MTU, mtuOf[n], first.MTU), want: "one MTU on all nodes of a link", look: "ip link",
 				})
 			} else if !known {

@@ -197,10 +197,11 @@ func (n readyNode) storages(full int) []problem {
 		case s.Status == "inactive":
 			remedy := cmp.Or(storage.RemedyForLack(entry, n.inactive[s.ID], n.members), repair)
 			found = append(found, bad(s.ID, "storage "+s.ID+" is inactive", remedy))
+		case storage.Preallocates(s.Type):
 		case s.Status == "active" && s.Total > 0 && 100*s.Used >= int64(full)*s.Total:
 			use := health.StorageUse{Node: n.host, Total: s.Total, Used: s.Used}
 			found = append(found, problem{
-				check: checkStorages, host: n.host, is: use.Problem(s.ID, storage.Shared(entry)),
+				check: checkStorages, host: n.host, is: use.Problem(s.ID, storage.Shared(entry)), warn: !storage.HoldsDisks(entry),
 				saw: fmt.Sprintf("storage %s is %d %% full", s.ID, use.Percent()), want: fmt.Sprintf("less than %d %%", full),
 				look: look, cure: "remove what is not needed, or make it larger",
 			})

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -46,6 +47,36 @@ func TestRoomOfANode(t *testing.T) {
 			require.Equal(t, test.want, got)
 		})
 	}
+}
+
+func TestThickLVMMayBeFullyAllocated(t *testing.T) {
+	for kind, problems := range map[string]int{"lvm": 0, "lvmthin": 1} {
+		n := readyNode{states: []storage.State{{ID: "san", Type: kind, Status: "active", Total: 100, Used: 100}}}
+		require.Len(t, n.storages(95), problems, kind)
+	}
+}
+
+func TestAFullStorageWithoutDisksOnlyWarns(t *testing.T) {
+	for content, warns := range map[string]bool{"backup,iso": true, "backup,images": false} {
+		n := readyNode{
+			states:  []storage.State{{ID: "nas", Status: "active", Total: 100, Used: 99}},
+			answers: frame.Of(map[string]frame.Answer{"h_storage": {Text: []byte("nfs: nas\n\tcontent " + content + "\n")}}),
+		}
+		require.Equal(t, warns, n.storages(95)[0].warn, content)
+	}
+}
+
+func TestARunningClusterMayHaveClones(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		target := newLab(t, 2, nil)
+		target.form()
+		for _, node := range []string{"pve1", "pve2"} {
+			target.on(node, `printf '%032d\n' 1 >/etc/machine-id; echo "127.0.1.1 $(hostname)" >>/etc/hosts`)
+		}
+		_, err := target.Plan(preflight(time.Now), `for = "running"`)
+		require.NoError(t, err)
+	})
 }
 
 // answering gives one answer to every command.

@@ -142,7 +142,7 @@ func (r *Report) storage(s Storage, follows, remedy string) {
 }
 
 func (r *Report) fullStorage(s Storage, use StorageUse) {
-	if use.Total > 0 && use.Severity() != "" {
+	if use.Total > 0 && use.Severity() != "" && !pvestorage.Preallocates(s.Type) {
 		r.add(pve.Finding{
 			Severity: use.Severity(), Check: "storage", Fault: use.Problem(s.ID, s.Shared),
 			Saw:  strings.TrimSuffix(fmt.Sprintf("%s is %d %% full on %s", s.ID, use.Percent(), use.Node), " on "),
