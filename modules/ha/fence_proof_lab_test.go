@@ -95,9 +95,10 @@ func TestLabFenceCycleIsProved(t *testing.T) {
 		target := controlled(t)
 		three := on(target, "pve3")
 		fence := labkit.Only(t, ha.All(), "fence_device")
+		decided := ""
 		cycle := func() error {
 			t.Helper()
-			changes, err := three.Plan(fence, cutThree+"power = \"cycle\"\nreturn_within = \"5m\"")
+			changes, err := three.Plan(fence, cutThree+"power = \"cycle\"\nreturn_within = \"5m\""+decided)
 			require.NoError(t, err)
 			require.Equal(t, []string{"switch the power of pve3 off and on again, and wait until it rejoins the cluster"}, testkit.Summaries(changes))
 			return three.Apply(changes)
@@ -117,6 +118,7 @@ func TestLabFenceCycleIsProved(t *testing.T) {
 
 		// It restarts and is no member any more: that is not done.
 		target.Must("pve3", "systemctl disable corosync")
+		decided = "\n" + `decided = { "service:corosync" = "a test" }`
 		err = cycle()
 		require.ErrorContains(t, err, "pve3 has restarted and is in the cluster again")
 		require.ErrorContains(t, err, "pve1: does not see pve3 online")

@@ -2,10 +2,12 @@ package upgrade
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -18,7 +20,12 @@ func planNextBoot(ctx context.Context, t module.Target, host string, decided map
 	if earlier.Will(forecast.RepairsBoot) || module.Performing(t) && t.Block() != nil {
 		return nil
 	}
-	return gates.NextBoot(ctx, t, host, decided, aheadOf(earlier))
+	ahead := aheadOf(earlier)
+	if ahead.Packages && takeback.In(t) { // it returns to a kernel that has run
+		ahead.Drivers = true
+		ahead.Unsure = false
+	}
+	return gates.NextBoot(ctx, t, host, decided, ahead)
 }
 
 // aheadOf is what planned changes will install on a host.
@@ -28,12 +35,26 @@ func aheadOf(earlier forecast.Earlier) (ahead boot.Ahead) {
 		if !c.Does(forecast.Upgrades) {
 			continue
 		}
+		if c.ID == c.Host+"/"+Job && !slices.Contains([]string{"", afterDownload, onceRebooted}, c.Predicted) {
+			ahead.Unsure = true
+		}
 		for name := range versions {
 			ahead.Grub = ahead.Grub || strings.HasPrefix(name, "grub-")
 			ahead.Kernel = ahead.Kernel || kernelPackage.MatchString(name)
+			ahead.Drivers = ahead.Drivers || driverPackage.MatchString(name)
+			if m := imagePackage.FindStringSubmatch(name); m != nil {
+				ahead.Image = newest(ahead.Image, m[1])
+			}
+		}
+		if _, arrive := versions["proxmox-headers-"+ahead.Image]; arrive {
+			ahead.Headers = true
 		}
 	}
 	return ahead
 }
 
-var kernelPackage = lazy.Compile(`^(proxmox|pve)-kernel-[0-9]`)
+var (
+	kernelPackage = lazy.Compile(`^(proxmox|pve)-kernel-[0-9]`)
+	imagePackage  = lazy.Compile(`^proxmox-kernel-([0-9].*-pve)(?:-signed)?$`)
+	driverPackage = lazy.Compile(`^(proxmox|pve)-headers-|-dkms$`)
+)

@@ -1,16 +1,28 @@
 package boot
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/major"
 )
 
-const dkmsScript = `if command -v dkms >/dev/null; then dkms status; fi`
+// dkmsScript also names the modules that are loaded, and those that DKMS does not build for a new kernel by itself.
+// The flag O tells a loaded module from the kernel's own of that name.
+const dkmsScript = `command -v dkms >/dev/null || exit 0
+dkms status || exit
+loaded=$(awk '$NF ~ /^\(.*O/ { gsub(/_/, "[-_]", $1); print $1 }' /proc/modules 2>/dev/null)
+for d in /var/lib/dkms/*; do
+	conf=$(grep -hsv '^ *#' "$d"/*/source/dkms.conf "/etc/dkms/${d##*/}.conf")
+	[ -n "$conf" ] || continue
+	printf '%s\n' "$conf" | grep -qE 'AUTOINSTALL=.?[yY$]' || echo "manual ${d##*/}"
+	if [ -n "$loaded" ] && printf '%s\n' "${d##*/}" "$conf" | grep -qwE "$loaded"; then echo "loaded ${d##*/}"; fi
+done`
 
 // driver is a DKMS module.
 type driver struct {
@@ -58,6 +70,11 @@ func (s State) proveDrivers() (f findings) {
 		if slices.Contains(d.kernels, next) {
 			continue
 		}
+		if !s.usesDriver(d) {
+			f.add(major.Note, "dkms:"+d.name+":unused", "the DKMS module "+d.name+" is not installed for the running kernel or the next",
+				"if it is not needed: dkms remove --all "+d.name+"/"+d.version)
+			continue
+		}
 		r := major.Repair{
 			Summary: "build " + d.name + " for kernel " + next,
 			Script:  shellescape.QuoteCommand([]string{"dkms", "install", "--force", d.name + "/" + d.version, "-k", next}) + " && " + s.rebuildInitramfs(),
@@ -68,4 +85,50 @@ func (s State) proveDrivers() (f findings) {
 		f.repair("dkms:"+d.name+":missing", "the DKMS module "+d.name+" is not installed for kernel "+next, r)
 	}
 	return f
+}
+
+// usesDriver reports whether the running kernel has a module. An upgrade of its package removes the files of a module
+// that stays loaded, and so does the removal of the kernel.
+func (s State) usesDriver(d driver) bool {
+	return slices.Contains(d.kernels, s.Running) || slices.Contains(s.system["loaded"], d.name)
+}
+
+// bootsNewKernel reports whether the kernel of the next boot is yet to be installed.
+func (s State) bootsNewKernel(ahead Ahead) bool {
+	newest := ahead.Image == "" || pve.CompareVersions(ahead.Image, s.Next()) > 0
+	return ahead.Kernel && newest && !s.Fixed()
+}
+
+// foreseeDrivers finds the modules that DKMS will not build for a new kernel.
+func (s State) foreseeDrivers(ahead Ahead) (f findings) {
+	ahead.Kernel = ahead.Kernel || ahead.Unsure
+	if !s.bootsNewKernel(ahead) {
+		return nil
+	}
+	headers := s.missingHeaders(ahead)
+	for _, d := range lists.Filter(s.drivers, s.usesDriver) {
+		name := "dkms:" + d.name + ":missing"
+		switch {
+		case headers != "":
+			f.repair(name, "nothing installs the new kernel's headers, so it would lack the DKMS module "+d.name, install(headers))
+		case slices.Contains(s.system["manual"], d.name):
+			f.add(major.Decision, name, "the DKMS module "+d.name+" has no AUTOINSTALL, so the new kernel would lack it",
+				"echo AUTOINSTALL=yes >>/etc/dkms/"+d.name+".conf")
+		}
+	}
+	return f
+}
+
+// missingHeaders is the package that would bring the new kernel's headers; "" if they come anyway.
+func (s State) missingHeaders(ahead Ahead) string {
+	follows := slices.ContainsFunc(slices.Collect(maps.Keys(s.installed)), headersPackage.MatchString)
+	switch {
+	case ahead.Headers, slices.Contains(s.system["headers"], ahead.Image):
+		return ""
+	case !follows:
+		return "proxmox-default-headers"
+	case ahead.Image == "":
+		return ""
+	}
+	return "proxmox-headers-" + series(ahead.Image)
 }

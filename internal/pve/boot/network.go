@@ -60,5 +60,5 @@ func (n network) findings() (f findings) {
 	case n.has("differs"):
 		f.add(major.Note, "network:differs", "the running state of "+list(n.facts["differs"])+" differs from the configuration that the restart applies", "compare them with ifquery -c -a")
 	}
-	return f
+	return append(f, n.madeByHand()...)
 }

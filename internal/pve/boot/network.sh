@@ -34,7 +34,13 @@ elif ! checked=$(ifquery -c -a 2>/dev/null) || ! passed=$(printf '%s\n' "$checke
 	if expanded=$(ifquery -a 2>&1); then k=conf; else k=broken; fi
 	printf '%s\n' "$expanded" | sed "s/^/$k /"
 	printf '%s\n' "$checked" | awk '$1 == "iface" && /\[fail\]/ { print "differs", $2 }'
-	loses "$expanded"
+	loses "$expanded" | while read -r _ a; do
+		echo "loses $a"
+		grep -qswF "$a" /etc/corosync/corosync.conf || continue
+		device=$(ip -o addr show | awk -v a="$a/" 'index($4, a) == 1 { print $2; exit }')
+		grep -qswF -e "$a" -e "$device" /etc/udev/rules.d/* /etc/wireguard/* /etc/systemd/network/*.network \
+			/etc/systemd/system/*.service /etc/rc.local || echo "ring $a $device"
+	done
 elif [ -n "$digest" ]; then
 	echo "settled $digest"
 fi

@@ -1,6 +1,8 @@
 package boot
 
 import (
+	"strings"
+
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -13,6 +15,9 @@ func Problem(host string, f major.Finding) checks.Problem {
 		p.Level = pve.Worse
 	} else {
 		p.Legacy = f.Name
+	}
+	if unit, ok := strings.CutPrefix(f.Name, "service:"); ok { // a site may do without the service
+		p.Causes = []checks.Problem{pve.UnitProblem(host, unit)}
 	}
 	return p
 }

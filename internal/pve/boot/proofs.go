@@ -33,7 +33,8 @@ func (s State) Proofs() []Proof {
 		{"NIC names", "udev keeps the names of the NICs in use (" + cmp.Or(list(s.usedCards()), "none") + ")", "udevadm test-builtin net_id /sys/class/net/NAME; ls /etc/systemd/network",
 			append(s.cardFindings(series(next) != series(s.Running)), s.proveLinkFiles()...)},
 		{"networking", "the network comes up with the configuration that is in use", "systemctl is-enabled networking; ifquery -c -a", network},
-		{"system", "the devices of /etc/fstab exist, the host name stays, and sshd starts", "findmnt --verify; cat /etc/hostname; sshd -t", s.proveSystem()},
+		{"system", "mounts and services come back, and the host name stays",
+			"findmnt --verify; systemctl list-unit-files; cat /etc/hostname; sshd -t", s.proveSystem()},
 	}
 	if len(s.drivers) > 0 {
 		proofs = append(proofs, Proof{"DKMS", "all DKMS modules are installed for kernel " + next, "dkms status", s.proveDrivers()})

@@ -1,7 +1,6 @@
 package boot
 
 import (
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -14,13 +13,22 @@ import (
 )
 
 // Ahead is what will be installed before the restart.
-type Ahead struct{ Packages, Kernel, Grub bool }
+type Ahead struct {
+	Packages, Kernel, Grub bool
+	// Image is the newest kernel among the packages, if that is known. Headers says that its headers are among them.
+	Image   string
+	Headers bool
+	// Drivers says that the packages may change the DKMS modules of the next boot in another way.
+	Drivers bool
+	// Unsure says that newer package lists may add a kernel.
+	Unsure bool
+}
 
 var (
 	// anyHost are the findings that hold on a host without Proxmox VE too.
 	anyHost = lazy.Compile(`^(kernel:|fstab:|ssh:|nic:.*:renamed$|network:(pending|unapplied)$)`)
 	// reinstalled are the findings that an installation makes or removes.
-	reinstalled = lazy.Compile(`^(dpkg$|boot:(menu|grub)$|dkms:|crypttab:|initramfs:)`)
+	reinstalled = lazy.Compile(`^(dpkg$|boot:(menu|grub)$|crypttab:|initramfs:)`)
 	// unchanged are the findings with which the node has booted before, or which name a risk that nothing can test.
 	unchanged = lazy.Compile(`^(boot:(loader|esp|systemd-boot)|network:manager|initramfs:links|nic:[^:]*)$`)
 
@@ -40,6 +48,8 @@ func (s State) Restart(ahead Ahead) []Proof {
 			case ahead.Packages && reinstalled.MatchString(f.Name):
 				continue
 			case ahead.Packages && strings.HasPrefix(f.Name, "kernel:") && s.Pin+s.OneShotPin == "":
+				continue
+			case strings.HasPrefix(f.Name, "dkms:") && (ahead.Drivers || s.bootsNewKernel(ahead)):
 				continue
 			case s.bootsAnyway(f.Name):
 				f.Kind = major.Note
@@ -70,13 +80,7 @@ func (s State) bootsAnyway(finding string) bool {
 
 // foresee finds, under the same names, what the proofs would find only after the installation.
 func (s State) foresee(ahead Ahead) (f findings) {
-	headers := slices.ContainsFunc(slices.Collect(maps.Keys(s.installed)), headersPackage.MatchString)
-	if ahead.Kernel && !headers && !s.Fixed() {
-		for _, d := range s.drivers {
-			f.repair("dkms:"+d.name+":missing", "nothing installs the new kernel's headers, so it would lack the DKMS module "+d.name,
-				install("proxmox-default-headers"))
-		}
-	}
+	f = s.foreseeDrivers(ahead)
 	if !ahead.Grub || !s.has("pve-manager") {
 		return f
 	}

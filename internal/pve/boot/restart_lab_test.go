@@ -15,6 +15,7 @@ import (
 func TestEditsThatWaitForTheNextBoot(t *testing.T) {
 	const (
 		hook  = "printf '#!/bin/sh\\nsystemctl restart frr\\n' >$f; chmod +x $f; "
+		mount = "mkdir -p /mnt/a; mount -t tmpfs none /mnt/a; pvesm add dir usb --path /mnt/a/pve --content images; "
 		moved = "s/192.0.2.11/192.0.2.99/"
 	)
 	for _, c := range []struct {
@@ -33,6 +34,16 @@ func TestEditsThatWaitForTheNextBoot(t *testing.T) {
 		{"echo 'UUID=12ab /mnt/a xfs defaults 0 2' >>/etc/fstab", "fstab:/mnt/a", true, true},
 		{"echo '/dev/sdz1 /mnt/b ext4 ro' >>/etc/fstab", "fstab:/mnt/b", true, true},
 		{"printf '/dev/sdz1 /b ext4 ro,nofail\\n#/dev/sdz2 /c ext4 ro\\nnas:/d /d nfs ro\\n' >>/etc/fstab", "", false, false},
+		{"systemctl disable pvescheduler", "service:pvescheduler", true, false},
+		{"systemctl disable --now pvescheduler", "", false, false},
+		{"systemctl stop pvestatd; systemctl mask pvestatd", "service:pvestatd", true, false},
+		{mount + "echo 'none /mnt/a tmpfs noauto' >>/etc/fstab", "storage:usb", true, false},
+		{mount + "echo 'none /mnt/a/ tmpfs nofail' >>/etc/fstab", "", false, false},
+		{mount + "echo 'mount -t tmpfs none /mnt/a' >/etc/rc.local", "", false, false},
+		{mount + "pvesm set usb --disable 1", "", false, false},
+		{"qm create 100 --net0 virtio,bridge=vmbr0; qm start 100", "", false, false},
+		{"qm create 100 --net0 virtio,bridge=vmbr0; qm start 100; sed -i s/vmbr0/vmbr7/ /etc/pve/qemu-server/100.conf",
+			"network:bridge:vmbr7", false, false},
 		{"echo other >/etc/hostname", "hostname", true, false},
 		{"systemctl disable ssh", "ssh:service", true, true},
 		{"echo 6.1.1-1-pve >/etc/kernel/proxmox-boot-pin", "kernel:missing", true, false},

@@ -106,3 +106,44 @@ func TestWaitsForFRR(t *testing.T) {
 func TestPinGivesNoAlternativeNames(t *testing.T) {
 	require.NotContains(t, parseCards(onboard)[0].pin().Script, "AlternativeName")
 }
+
+func TestThePlanFindsDriversThatWillBeMissing(t *testing.T) {
+	const missing = "fix dkms:a:missing"
+	bare := Ahead{Packages: true, Kernel: true, Image: "7.2.1"}
+	complete := bare
+	complete.Headers = true
+	for name, c := range map[string]struct {
+		ahead                  Ahead
+		builtFor, system, want string
+	}{
+		"only added":                {Ahead{}, "", "", "note dkms:a:unused"},
+		"of an old kernel":          {bare, "6.8", "", ""},
+		"removed and still loaded":  {Ahead{}, "", "loaded a", missing},
+		"no package rebuilds it":    {Ahead{Packages: true}, "", "loaded a", missing},
+		"headers of another series": {bare, "7.0", "", missing},
+		"headers are there":         {bare, "7.0", "headers 7.2.1", ""},
+		"old package lists":         {Ahead{Unsure: true}, "7.0", "manual a", "decide dkms:a:missing"},
+		"headers arrive":            {complete, "7.0", "", ""},
+		"no AUTOINSTALL":            {complete, "7.0", "manual a", "decide dkms:a:missing"},
+	} {
+		require.Equal(t, c.want, restartFindings(c.ahead, func(s *State) {
+			s.drivers = []driver{{"a", "1", []string{c.builtFor}}}
+			s.system = parseFacts(c.system)
+			s.installed["proxmox-headers-7.0"] = "7.0"
+		}), name)
+	}
+}
+
+func TestInterfacesMadeByHand(t *testing.T) {
+	for text, want := range map[string]string{
+		"bridge vmbr0":                               "",
+		"bridge vmbr1\nconf auto vmbr1.20":           "",
+		"bridge vmbr1\nbridge vmbr1":                 "decide network:bridge:vmbr1",
+		"bridge vmbr1\nconf iface vmbr1 inet static": "decide network:bridge:vmbr1",
+		"ring 10.0.0.1 nic1":                         "decide network:address:nic1",
+		"ring 10.0.0.1 tailscale0":                   "",
+		"ring 10.0.0.1 en5\nconf allow-hotplug en5":  "",
+	} {
+		require.Equal(t, want, brief(network{parseFacts("unit enabled\nconf auto vmbr0\n" + text)}.findings()), text)
+	}
+}

@@ -2,6 +2,7 @@ package boot
 
 import (
 	_ "embed"
+	"slices"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
@@ -19,15 +20,15 @@ edited() { for t in $(stat -c %Z "$@" 2>/dev/null); do [ "$t" -le "${booted:-0}"
 const interfaceFiles = "/etc/network/interfaces /etc/network/interfaces.d /etc/network/interfaces.d/*"
 
 // stagedScript finds settings that only a boot puts into effect. It starts no interpreter: status runs it too.
-var stagedScript = editedFunc + shellfile.Fill(stagedFile, "interfaceFiles", interfaceFiles)
+var stagedScript = editedFunc + servicesScript + shellfile.Fill(stagedFile, "interfaceFiles", interfaceFiles)
 
 //go:embed staged.sh
 var stagedFile string
 
-// sharedRead finds what pve-firewall-commit and pve-sdn-commit would activate. Comparing times spares five calls of
-// pvesh; an edit that was rolled back counts too.
+// sharedRead runs mountsScript, and finds what pve-firewall-commit and pve-sdn-commit would activate.
+// Comparing times spares five calls of pvesh; an edit that was rolled back counts too.
 var sharedRead = frame.Read{Name: "boot_shared", Seconds: 10, Pmxcfs: true, Command: "sh -c " + shellescape.Quote(
-	`if [ -e /etc/pve/local/host.fw.new ]; then echo firewall; fi
+	editedFunc+mountsScript+`if [ -e /etc/pve/local/host.fw.new ]; then echo firewall; fi
 r=/etc/pve/sdn/.running-config
 for k in zones vnets subnets controllers fabrics prefix-lists route-maps; do
 	f=/etc/pve/sdn/$k.cfg
@@ -70,5 +71,5 @@ func (s State) proveSystem() (f findings) {
 		f.add(major.Decision, "ssh:config", "sshd would not start with its edited configuration: "+s.system.last("sshd"),
 			"correct it until sshd -t passes")
 	}
-	return f
+	return slices.Concat(f, s.proveServices(), s.proveMounts())
 }

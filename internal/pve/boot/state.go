@@ -80,7 +80,7 @@ dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`),
 
 // Probe is the command whose output Read takes.
 var Probe = transport.Command{Timeout: 8 * time.Minute, Script: frame.Script(slices.Concat(
-	required, []frame.Read{cephRead}, packages.ESPReads(),
+	required, []frame.Read{cephRead, bridgesRead}, packages.ESPReads(),
 	packages.QuickBootReads(),
 )...)}
 
@@ -117,11 +117,11 @@ func parse(frames frame.Answers, needed []frame.Read) (State, error) {
 			return State{}, fmt.Errorf("reading %q failed (exit %d): %s", r.Name, a.RC, said[strings.LastIndexByte(said, '\n')+1:])
 		}
 	}
-	staged := text("boot_staged") + text(sharedRead.Name)
+	staged := text("boot_staged") + text(sharedRead.Name) + text(bridgesRead.Name)
 	s := State{
 		installed: pve.ParsePackages(frames.Get("boot_packages").Text), loader: parseLoader(text("boot_loader")),
 		network: network{parseFacts(staged + text("boot_network") + text("boot_hooks"))}, cards: parseCards(text("boot_cards")),
-		drivers: parseDrivers(text("boot_dkms")), system: parseFacts(staged + text("boot_system")),
+		drivers: parseDrivers(text("boot_dkms")), system: parseFacts(staged + text("boot_system") + text("boot_dkms")),
 		cephVersions: ceph.ParseVersions(text(cephRead.Name)),
 	}
 	for line := range strings.Lines(text("boot_packages")) {

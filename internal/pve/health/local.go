@@ -131,6 +131,11 @@ func asBad(f pve.Finding) func(pve.Finding) bool {
 	}
 }
 
+// KnowsPools reports whether the ZFS pools were read, even if there are none.
+func (l Local) KnowsPools() bool {
+	return l.node.answers.Has(zfsRead.Name) && l.node.answers.Get(zfsRead.Name).RC == 0
+}
+
 // subjectUnread is that of the finding that a check could not be made.
 const subjectUnread = "unread"
 

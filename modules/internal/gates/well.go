@@ -57,7 +57,9 @@ type WellOptions struct {
 
 // harmlessUnits fail on many hosts and say nothing about a node.
 var harmlessUnits = []string{
-	"apt-daily*.service", "e2scrub*", "fstrim.service", "logrotate.service", "man-db.service", "pve-daily-update.service", "smartmontools.service", "systemd-networkd-wait-online.service",
+	"apt-daily*.service", "e2scrub*", "fstrim.service", "logrotate.service", "man-db.service", "pve-daily-update.service", "smartmontools.service", "*-wait-online.service",
+	"dpkg-db-backup.service", "fwupd-refresh.service", "motd-news.service", "systemd-udev-settle.service",
+	"session-*.scope", "user@*.service",
 	"pxrun-schedule-*.service", // a tick fails while its node has no quorum, as after each boot
 }
 
@@ -133,7 +135,8 @@ func wellVerdicts(f Facts, o WellOptions) []Verdict {
 	if f.clustered() && f.conf() == nil {
 		out = append(out, closed(WellPmxcfs, "no node has a corosync.conf that can be read", "/etc/pve mounted and writable", "stat /etc/pve/local", ""))
 	} else if f.clustered() {
-		out = append(out, w.pmxcfs().about(pmxcfs), w.membership(), w.links(), w.lrm().about(pve.LRMProblem(f.Node)))
+		lrm := w.foreseen(pve.LRMProblem(f.Node), "service:pve-ha-lrm")
+		out = append(out, w.pmxcfs().about(pmxcfs), w.membership(), w.links(), w.lrm().about(lrm))
 	} else if f.Proxmox {
 		out = append(out, w.pmxcfs().about(pmxcfs))
 	}
@@ -229,6 +232,9 @@ func (w well) services() Verdict {
 	if c := w.f.conf(); c != nil && c.Device != nil {
 		services = append(services, "corosync-qdevice")
 	}
+	if stopped(s.Units["pve-ha-lrm"]) && stopped(s.Units["pve-ha-crm"]) { // only they start it, and need it
+		services = slices.DeleteFunc(services, func(u string) bool { return u == "watchdog-mux" })
+	}
 	var bad faults
 	var names []string
 	for _, unit := range services {
@@ -237,7 +243,7 @@ func (w well) services() Verdict {
 			if !u.Installed() {
 				state = "not installed"
 			}
-			bad.add(pve.UnitProblem(w.f.Node, unit), unit+" is "+state)
+			bad.add(w.foreseen(pve.UnitProblem(w.f.Node, unit), "service:"+unit), unit+" is "+state)
 			names = append(names, unit)
 		}
 	}
@@ -336,7 +342,7 @@ func (w well) storages() Verdict {
 			active++
 		case "disabled":
 		default:
-			p := pve.StorageProblem(w.f.Node, s.ID)
+			p := w.foreseen(pve.StorageProblem(w.f.Node, s.ID), "storage:"+s.ID)
 			p.BeforeDrain = w.o.Before.had(WellStorages, s.ID) // that alone is no excuse: returning guests may need it
 			bad.add(p, s.ID+" is "+s.Status)
 		}
@@ -351,7 +357,7 @@ func (w well) timeProblem() checks.Problem {
 	if tracking := w.self().Tracking; tracking != nil {
 		return pve.TimeProblem(w.f.Node, tracking.Offset)
 	}
-	return pve.TimeProblem(w.f.Node, 0)
+	return w.foreseen(pve.TimeProblem(w.f.Node, 0), "service:chrony")
 }
 
 func (w well) clock() Verdict {
@@ -379,7 +385,9 @@ func (w well) units() Verdict {
 	if why != "" {
 		return closed(WellUnits, "the failed units cannot be read: "+why, want, "systemctl --failed", "")
 	}
-	failed := slices.DeleteFunc(failedUnits(text), func(unit string) bool { return w.o.Before.had(WellUnits, unit) })
+	failed := slices.DeleteFunc(failedUnits(text), func(unit string) bool {
+		return w.o.Before.had(WellUnits, unit) || w.importedAnyway(unit)
+	})
 	var bad faults
 	for _, unit := range failed {
 		bad.add(pve.UnitProblem(w.f.Node, unit), "failed: "+unit)

@@ -1,0 +1,112 @@
+package boot
+
+// What was started, mounted or created by hand works now, and is gone after the boot.
+
+import (
+	_ "embed"
+	"slices"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/major"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+)
+
+var (
+	//go:embed services.sh
+	servicesFile string
+	//go:embed mounts.sh
+	mountsScript string
+
+	servicesScript = shellfile.Fill(servicesFile, "services", strings.Join(pve.Services, " ")) + "\n"
+)
+
+// bridgesRead names the bridges of the running guests, without those of snapshots.
+var bridgesRead = frame.Read{Name: "boot_bridges", Seconds: 20, Pmxcfs: true, Command: "sh -c " + shellescape.Quote(
+	guest.RunningFunc+`cd /etc/pve/local 2>/dev/null || exit 0
+grep -sE '^(\[|net[0-9]+:)' /dev/null $(running_guests | sed 's,^vm:,qemu-server/,; s,^ct:,lxc/,; s,$,.conf,') |
+	awk -F: '$2 ~ /^\[/ { past[$1] = 1 } !($1 in past) && sub(/.*[ ,]bridge=/, "") { sub(/,.*/, ""); print "bridge", $0 }'`)}
+
+func (s State) proveServices() (f findings) {
+	for _, line := range s.system["unstarted"] {
+		unit, state, _ := strings.Cut(line, " ")
+		remedy := "systemctl enable " + unit
+		if state == "masked" {
+			remedy = "systemctl unmask " + unit + "; " + remedy
+		}
+		f.add(major.Decision, "service:"+unit, unit+" is "+state+", and would not start after the restart", remedy)
+	}
+	return f
+}
+
+func (s State) proveMounts() (f findings) {
+	text := ""
+	for _, line := range s.system.withPrefix("storage", "|") {
+		if strings.TrimSpace(line) == line { // a section begins
+			text += "\n"
+		}
+		text += line + "\n"
+	}
+	node, _, _ := strings.Cut(s.system.last("hostname"), ".")
+	seen := map[string]bool{}
+	for _, entry := range storage.ParseStorages([]byte(text)) {
+		at := lists.First(s.system["unmounted"], func(at string) bool { return strings.HasPrefix(entry.Values["path"]+"/", at+"/") })
+		if at == "" || seen[entry.ID] || !enabledOn(entry, node) {
+			continue
+		}
+		seen[entry.ID] = true
+		kind := major.Note
+		if needsItsMount(entry) {
+			kind = major.Decision
+		}
+		f.add(kind, "storage:"+entry.ID, "the storage "+entry.ID+" is on "+at+", which nothing mounts at boot",
+			"add "+at+" to /etc/fstab, with the option nofail and without noauto")
+	}
+	return f
+}
+
+func enabledOn(entry config.Section, node string) bool {
+	nodes := entry.List("nodes")
+	return !entry.Is("disable") && (len(nodes) == 0 || slices.Contains(nodes, node))
+}
+
+// needsItsMount reports whether a storage would be inactive without its mount, or guests would lack their disks.
+func needsItsMount(entry config.Section) bool {
+	return storage.HoldsDisks(entry) || !slices.Contains([]string{"", "0", "no", "off", "false"}, entry.Values["is_mountpoint"])
+}
+
+// ofAService matches the interfaces that VPNs and container engines create for themselves.
+var ofAService = lazy.Compile(`^(wg|wt|tailscale|zt|tun|nebula|docker|br-|virbr|lxcbr)`)
+
+// madeByHand finds the guests' bridges and corosync's addresses that the configuration does not bring up.
+func (n network) madeByHand() (f findings) {
+	if n.has("broken") || !n.has("conf") {
+		return nil
+	}
+	// A stanza alone brings nothing up.
+	started := network{facts{"conf": lists.Filter(n.facts["conf"], func(line string) bool { return !strings.HasPrefix(line, "iface") })}}
+	for _, bridge := range lists.AppendNew([]string{}, n.facts["bridge"]...) {
+		if !started.uses(bridge) && !ofAService.MatchString(bridge) {
+			f.add(major.Decision, "network:bridge:"+bridge, "running guests use the bridge "+bridge+", which nothing creates at boot",
+				"add it to /etc/network/interfaces, with the line: auto "+bridge)
+		}
+	}
+	if slices.Contains(n.facts["edited"], "network") {
+		return f // network:unapplied names the addresses
+	}
+	for _, line := range n.facts["ring"] {
+		address, device, _ := strings.Cut(line, " ")
+		if !ofAService.MatchString(device) && !slices.Contains(n.facts["conf"], "allow-hotplug "+device) {
+			f.add(major.Decision, "network:address:"+device, "corosync uses "+address+" on "+device+", which nothing sets at boot",
+				"add the address to /etc/network/interfaces, with the line: auto "+device)
+		}
+	}
+	return f
+}

@@ -1,0 +1,34 @@
+# Prints the mounts under storages that nothing is known to repeat at boot. ZFS, autofs and Proxmox VE mount their own.
+grep -s '' /etc/pve/storage.cfg /etc/fstab /proc/mounts | awk '
+	function under(path, at) { return index(path "/", at "/") == 1 }
+	BEGIN { paths["/var/lib/vz"] = 1 }
+	sub(/^\/etc\/pve\/storage.cfg:/, "") {
+		if ($1 ~ /:$/) folder = $1 == "dir:" || $1 == "btrfs:"
+		if ($1 == "path" && folder) paths[$2] = 1
+		if ($1 == "path" && !folder) known[$2] = 1
+		next
+	}
+	sub(/^\/etc\/fstab:/, "") {
+		sub(/\/+$/, "", $2)
+		if ($1 !~ /^#/ && ($4 !~ /(^|,)noauto(,|$)/ || $4 ~ /x-systemd\.(automount|wanted-by|required-by)/)) known[$2] = 1
+		next
+	}
+	$3 == "autofs" { automatic[$2] = 1 }
+	$3 != "zfs" && !($2 in known) {
+		for (at in automatic) if (under($2, at)) next
+		for (path in paths) if (under(path, $2)) { print $2; next }
+	}' | while read -r at; do
+	word="$at/?([^-[:alnum:]_./]|\$)"
+	units=$(grep -lsE "$word" /etc/systemd/system/*mount /etc/systemd/system/*.service)
+	for unit in $units; do
+		if [ "$(systemctl is-enabled "${unit##*/}" 2>/dev/null)" = enabled ]; then at=; fi
+	done
+	[ -n "$at" ] || continue
+	if grep -hsE '^@reboot|^[^#]*mount ' /etc/rc.local /etc/crontab /etc/cron.d/* /var/spool/cron/crontabs/root |
+		grep -qE "$word"; then continue; fi
+	# What was mounted in the first two minutes comes from some script of the boot.
+	micros=$(systemctl show -p ActiveEnterTimestampMonotonic --value "$at" 2>/dev/null)
+	if [ -z "$units" ] && [ "${micros:-0}" -gt 0 ] && [ "$micros" -lt 120000000 ] && ! edited /etc/fstab; then continue; fi
+	echo "unmounted $at"
+	grep -E '^[a-z]|^[[:space:]]+(path|content|nodes|disable|is_mountpoint)' /etc/pve/storage.cfg | sed 's/^/storage |/'
+done

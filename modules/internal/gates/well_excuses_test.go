@@ -1,0 +1,48 @@
+package gates
+
+import (
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAFailedImportCountsOnlyIfAPoolIsMissing(t *testing.T) {
+	answers := func(pool, failed string) frame.Answers {
+		all := map[string]frame.Answer{"well_failed": {Text: []byte(failed)}}
+		if pool != "" {
+			all["h_zfs"] = frame.Answer{Text: []byte("  pool: " + pool + "\n state: ONLINE\n#list\n" + pool + "\t1\n")}
+		}
+		return frame.Of(all)
+	}
+	for _, c := range []struct {
+		unit, before, now string
+		ok                bool
+	}{
+		{`zfs-import@my\x2dtank`, "", "my-tank", true},
+		{"zfs-import@destroyed", "tank", "tank", true},
+		{"zfs-import-cache", "tank", "tank", true},
+		{"zfs-import-cache", "tank", "rpool", false},
+		{"zfs-import@tank", "tank", "rpool", false},
+		{"zfs-import@tank", "", "rpool", false},
+		{"zfs-mount", "tank", "tank", false},
+	} {
+		w := well{Facts{Own: answers(c.now, c.unit+".service")}, WellOptions{Before: ParseBaseline(answers(c.before, ""))}}
+		require.Equal(t, c.ok, w.units().OK, c)
+	}
+}
+
+func TestOnlyHANeedsTheWatchdog(t *testing.T) {
+	units := map[string]pve.Unit{}
+	for _, name := range pve.Services {
+		units[name] = pve.Unit{Load: "loaded", Active: "active"}
+	}
+	off := pve.Unit{Load: "loaded", Active: "inactive"}
+	before := Baseline{items: map[string][]string{WellServices: {"pve-ha-lrm", "pve-ha-crm"}}}
+	w := well{Facts{States: []pve.NodeState{{Units: units}}}, WellOptions{Before: before}}
+	units["watchdog-mux"] = off
+	require.False(t, w.services().OK)
+	units["pve-ha-lrm"], units["pve-ha-crm"] = off, off
+	require.True(t, w.services().OK)
+}
