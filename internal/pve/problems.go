@@ -177,3 +177,17 @@ func WithCauses(findings []Finding) []Finding {
 		return f
 	})
 }
+
+// Foreseen lets the acceptance of a finding about a node's next boot cover the problem that it predicts.
+func Foreseen(p checks.Problem, finding string) checks.Problem {
+	p.Causes = append(slices.Clone(p.Causes), checks.Problem{Check: "next_boot", Node: p.Node, Subject: finding})
+	return p
+}
+
+// ForeseenIfOff is Foreseen for a problem that a disabled or masked unit explains. The failure of an enabled one is new.
+func ForeseenIfOff(p checks.Problem, s NodeState, unit string) checks.Problem {
+	if state := s.Units[unit].Enabled; state != "disabled" && state != "masked" {
+		return p
+	}
+	return Foreseen(p, "service:"+unit)
+}

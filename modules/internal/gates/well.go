@@ -135,7 +135,7 @@ func wellVerdicts(f Facts, o WellOptions) []Verdict {
 	if f.clustered() && f.conf() == nil {
 		out = append(out, closed(WellPmxcfs, "no node has a corosync.conf that can be read", "/etc/pve mounted and writable", "stat /etc/pve/local", ""))
 	} else if f.clustered() {
-		lrm := w.foreseen(pve.LRMProblem(f.Node), "service:pve-ha-lrm")
+		lrm := pve.ForeseenIfOff(pve.LRMProblem(f.Node), w.self(), "pve-ha-lrm")
 		out = append(out, w.pmxcfs().about(pmxcfs), w.membership(), w.links(), w.lrm().about(lrm))
 	} else if f.Proxmox {
 		out = append(out, w.pmxcfs().about(pmxcfs))
@@ -243,7 +243,7 @@ func (w well) services() Verdict {
 			if !u.Installed() {
 				state = "not installed"
 			}
-			bad.add(w.foreseen(pve.UnitProblem(w.f.Node, unit), "service:"+unit), unit+" is "+state)
+			bad.add(pve.ForeseenIfOff(pve.UnitProblem(w.f.Node, unit), s, unit), unit+" is "+state)
 			names = append(names, unit)
 		}
 	}
@@ -342,7 +342,7 @@ func (w well) storages() Verdict {
 			active++
 		case "disabled":
 		default:
-			p := w.foreseen(pve.StorageProblem(w.f.Node, s.ID), "storage:"+s.ID)
+			p := w.inactiveProblem(s)
 			p.BeforeDrain = w.o.Before.had(WellStorages, s.ID) // that alone is no excuse: returning guests may need it
 			bad.add(p, s.ID+" is "+s.Status)
 		}
@@ -357,7 +357,7 @@ func (w well) timeProblem() checks.Problem {
 	if tracking := w.self().Tracking; tracking != nil {
 		return pve.TimeProblem(w.f.Node, tracking.Offset)
 	}
-	return w.foreseen(pve.TimeProblem(w.f.Node, 0), "service:chrony")
+	return pve.ForeseenIfOff(pve.TimeProblem(w.f.Node, 0), w.self(), "chrony")
 }
 
 func (w well) clock() Verdict {

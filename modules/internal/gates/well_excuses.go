@@ -1,17 +1,21 @@
 package gates
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
-// foreseen lets the acceptance of a finding about the next boot cover the problem that it predicts.
-func (w well) foreseen(p checks.Problem, finding string) checks.Problem {
-	p.Causes = append(slices.Clone(p.Causes), checks.Problem{Check: "next_boot", Node: w.f.Node, Subject: finding})
-	return p
+// inactiveProblem names an inactive storage. One that is a folder may have been mounted by hand.
+func (w well) inactiveProblem(s storage.State) checks.Problem {
+	p := pve.StorageProblem(w.f.Node, s.ID)
+	if s.Type != "dir" && s.Type != "btrfs" {
+		return p
+	}
+	return pve.Foreseen(p, "storage:"+s.ID)
 }
 
 // importedAnyway reports whether a failed unit only imports ZFS pools, and no pool is missing. Several units race to

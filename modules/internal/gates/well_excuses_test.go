@@ -3,6 +3,7 @@ package gates
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/stretchr/testify/require"
@@ -45,4 +46,12 @@ func TestOnlyHANeedsTheWatchdog(t *testing.T) {
 	require.False(t, w.services().OK)
 	units["pve-ha-lrm"], units["pve-ha-crm"] = off, off
 	require.True(t, w.services().OK)
+}
+
+func TestAnAcceptedNextBootCoversOnlyAServiceThatIsOff(t *testing.T) {
+	for state, covered := range map[string]bool{"disabled": true, "masked": true, "enabled": false} {
+		s := pve.NodeState{Units: map[string]pve.Unit{"pvescheduler": {Enabled: state}}}
+		p := pve.ForeseenIfOff(pve.UnitProblem("pve1", "pvescheduler"), s, "pvescheduler")
+		require.Equal(t, covered, checks.Acceptance{Name: "next_boot:pve1:*"}.Covers(p), state)
+	}
 }
