@@ -71,6 +71,7 @@ func TestARunningClusterMayHaveClones(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := newLab(t, 2, nil)
 		target.form()
+		target.Converge(nodeJoin(), ``)
 		for _, node := range []string{"pve1", "pve2"} {
 			target.on(node, `printf '%032d\n' 1 >/etc/machine-id; echo "127.0.1.1 $(hostname)" >>/etc/hosts`)
 		}

@@ -5,7 +5,7 @@ cd /var/log/pve/tasks || exit
 tasks=$(cat index.1 index active 2>/dev/null)
 printf '%s\n' "$tasks"
 [ "${since:-0}" -gt 10 ] || since=$((now - 86400))
-off=$(timeout 10 journalctl -q --no-pager -o short-unix --since "@$((since - 10))" "UNIT=${id:?}.scope" \
+off=$(timeout -k 1 10 journalctl -q --no-pager -o short-unix --since "@$((since - 10))" "UNIT=${id:?}.scope" \
 	"UNIT=pve-container@$id.service" + "_SYSTEMD_UNIT=$id.scope" + SYSLOG_IDENTIFIER=qmeventd + _TRANSPORT=kernel 2>/dev/null |
 	awk -v id="$id" '
 	function near(at, seconds) { return at - ended <= seconds && ended - at <= seconds }
