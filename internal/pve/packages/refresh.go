@@ -20,7 +20,7 @@ var refreshCommand = transport.Command{
 age=$(` + listAge + `)
 [ "$age" -le "$1" ] || exit 0
 fetched=$(stat -c %Y ` + listsDir + `)
-if LC_ALL=C timeout 120 apt-get -q -o APT::Update::Error-Mode=any update >/dev/null; then
+if LC_ALL=C timeout -s KILL 120 apt-get -q -o APT::Update::Error-Mode=any update >/dev/null; then
 	exec touch -c ` + listsDir + `
 fi
 touch -c -d "@$fetched" ` + listsDir + `
