@@ -29,6 +29,7 @@ func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary
 	}
 	r := e.newRun(b, newStopper(), e.newState())
 	r.plan, r.approved = p, approve(p)
+	r.courses = p.Blocks
 	err := p.Blocked()
 	if blocked, ok := errors.AsType[*BlockedError](err); ok && r.rollback.startForBlockedPlan(ctx, p) {
 		r.fail(blocked.Status, reason(err)) // no step of that plan begins
@@ -87,6 +88,7 @@ type run struct {
 	b        *book
 	plan     *Plan // nil in a Series
 	approved approved
+	courses  []BlockPlan // as they were approved
 	results  results
 	fresh    freshChanges
 	records  []*record

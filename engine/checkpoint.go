@@ -92,6 +92,7 @@ func (r *run) secondPlan(ctx context.Context, c *Checkpoint) error {
 	e.links.anew()
 	maps.DeleteFunc(r.approved, func(_ approvedKey, h *HostPlan) bool { return h.Deferred == SecondPlan })
 	maps.Copy(r.approved, approve(p.plan))
+	r.courses = p.plan.Blocks
 	copy(r.plan.Tasks[len(r.plan.Tasks)-len(p.plan.Tasks):], p.plan.Tasks)
 	r.plan.until = p.plan.until
 	return nil

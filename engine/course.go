@@ -179,6 +179,8 @@ func (p *planner) course(ctx context.Context, block *Rolling, bp *BlockPlan, hos
 		return
 	}
 	bp.Impact, bp.Rounds = course.Impact, course.Rounds
+	bp.limitTo(course.AtOnce)
+	bp.limitTo(earlierLimit(p.e.earlierTerms(), block.Name))
 	bp.TrialTime = block.trialTime(course.Order, course.Trials)
 	n, _ := p.b.roller(block)
 	if !p.e.cfg.mustFinish(block, hosts...) {

@@ -86,6 +86,8 @@ type BlockPlan struct {
 	// Takes is about how long each host takes.
 	Takes   map[string]time.Duration `json:"takes_ns,omitempty"`
 	Showing *module.Showing          `json:"showing,omitempty"`
+	// Limit is the most hosts that the course takes out at once, if that is fewer than the block allows; otherwise 0.
+	Limit int `json:"limit,omitempty"`
 	// Impact and Rounds are those of the course. AtOnce is the most hosts that may be under way, and Late the number of
 	// those for which the time does not suffice. They are for the summary of the plan, and are not saved.
 	Impact               module.Impact `json:"-"`

@@ -194,6 +194,7 @@ func (k *rollback) planSteps(ctx context.Context, rb *Runbook) (*run, error) {
 	}
 	back := e.newRun(b, r.stopper, r.state)
 	back.plan, back.approved, back.crew, back.lease = p.plan, approve(p.plan), r.crew, r.lease
+	back.courses = p.plan.Blocks
 	return back, cmp.Or(r.goOn(ctx), p.plan.Blocked())
 }
 

@@ -27,6 +27,7 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 		r: r, b: b, hosts: order, w: newWindow(order, b), began: r.e.cfg.Clock.Now(), total: len(order),
 		works: map[string]*hostWork{}, seen: map[string]time.Time{},
 	}
+	roll.w.max = cmp.Or(limitOf(r.courses, b.Name), roll.w.max)
 	concerned := order
 	if cl := r.b.rb.Cluster; cl != nil { // a rejection also binds a run that is limited to other nodes
 		concerned = slices.Concat(order, cl.Nodes)
@@ -336,7 +337,9 @@ func (g *rolling) next(ctx context.Context) (string, bool) {
 		g.count++
 		g.openTrialBefore(host, v.trialLimit)
 		takes += cmp.Or(v.trialLimit, trialBefore(g.trials, host).Wait)
-		g.record(ctx, host, event.NodeStarted{Block: g.b.Name, Index: g.count, Of: g.total, Takes: takes, First: v.first})
+		g.record(ctx, host, event.NodeStarted{
+			Block: g.b.Name, Index: g.count, Of: g.total, Takes: takes, First: v.first, Limit: limitOf(g.r.courses, g.b.Name),
+		})
 		return host, true
 	}
 	return "", false

@@ -162,6 +162,9 @@ func (p *Plan) Same(now *Plan) error {
 	if err := p.sameChanges(now); err != nil {
 		return err
 	}
+	if err := p.sameLimits(now); err != nil {
+		return err
+	}
 	return p.sameCalls(now)
 }
 

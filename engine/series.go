@@ -290,6 +290,7 @@ func (s *Series) perform(going context.Context, r *run, p *Plan, found TaskResul
 		r.lease, r.unlock = lease, func() func() error { return s.unlock(going, r) }
 	}
 	r.approved = approve(p)
+	r.courses = p.Blocks
 	s.e.approvePackages(s.work, r.b)
 	forgetPlannedHosts(r.b.nodes)
 	r.steps(s.work, r.b.rb.Steps, nil)

@@ -199,6 +199,8 @@ type (
 		Takes time.Duration `json:"takes_ns,omitempty"` // about, if that is known
 		// First says that the other hosts need an approval after this one.
 		First bool `json:"first,omitempty"`
+		// Limit is the most hosts that the plan takes out at once, if that is fewer than the block allows.
+		Limit int `json:"limit,omitempty"`
 	}
 	// NodeDone is a host that is through a rolling block, or out of it.
 	NodeDone struct {

@@ -43,6 +43,8 @@ type HostTerms struct {
 // Attempt is what happened to a host since the run began, or was last resumed after an end.
 type Attempt struct {
 	StartedAt time.Time
+	// Limit is that of NodeStarted.
+	Limit int
 	// Failed and Rejected end the block.
 	Failed, Rejected bool
 	// Question is the open question about the host, asked at AskedAt; nil if there is none.
@@ -168,6 +170,7 @@ func (t *Terms) started(e Event, b NodeStarted) {
 	h.Started, h.Open, h.First = true, true, h.First || b.First
 	h.SoakSince, h.Soaked = time.Time{}, false
 	if h.Attempt.StartedAt.IsZero() {
+		h.Attempt.Limit = b.Limit
 		h.Attempt.StartedAt = e.Time
 	}
 }

@@ -65,6 +65,8 @@ type Course struct {
 	Takes map[string]time.Duration
 	// Rounds is how many times hosts are begun: as many as there are hosts, unless several go at once. 0 is unknown.
 	Rounds int
+	// AtOnce is the number of hosts in the largest round; 0 is unknown. A run never exceeds the number of its plan.
+	AtOnce int
 	// Impact is that of the whole block: how long it takes, and every guest that stops in it.
 	Impact Impact
 	// Restarts names the machine that pxrun runs on, if the next turn may restart it without notice: see Restartable.

@@ -61,6 +61,10 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	deferBlocks(&p, s.Nodes)
 	c := module.Course{Order: p.Order, Next: p.Next, Why: p.Why, Takes: map[string]time.Duration{}, Showing: showingOf(p)}
 	c.Rounds, c.Impact = len(p.Rounds), impactOf(p, s.Nodes)
+	c.AtOnce = 1
+	for _, round := range p.Rounds {
+		c.AtOnce = max(c.AtOnce, len(round.Nodes))
+	}
 	c.Trials, c.Favor = w.trialsOf(p), p.Favor
 	if len(p.Trials) > 0 && len(c.Next) > 1 {
 		c.Next = c.Next[:1] // the others would not wait for the trial

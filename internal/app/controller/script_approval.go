@@ -16,6 +16,9 @@ import (
 func (s *scriptRun) look(ctx context.Context, p *engine.Plan, call *replay.Call) error {
 	s.asking.Lock()
 	defer s.asking.Unlock()
+	if s.shown != nil {
+		s.shown.limitBlocks(p)
+	}
 	if s.all || s.req.approvesUnseen() {
 		return nil
 	}
@@ -53,6 +56,7 @@ func (r Request) approvesUnseen() bool { return r.AutoApprove && (r.Saved == nil
 // shownChanges are the parts of a script's approved plan that its run has not come to yet.
 type shownChanges struct {
 	left       []hostChanges
+	blocks     []engine.BlockPlan
 	incomplete bool
 	// readings are the times that the script has read in the plan. The run gets the same.
 	readings []replay.Entry
@@ -83,7 +87,18 @@ func changesByHost(p *engine.Plan, stemOf func(path string) string) (all []hostC
 }
 
 func newShownChanges(p *engine.Plan, stemOf func(string) string, readings []replay.Entry) *shownChanges {
-	return &shownChanges{left: changesByHost(p, stemOf), incomplete: len(p.Incomplete) > 0, readings: readings}
+	return &shownChanges{left: changesByHost(p, stemOf), blocks: p.Blocks, incomplete: len(p.Incomplete) > 0, readings: readings}
+}
+
+// limitBlocks keeps rolling blocks, which are planned again when the script comes to them, to the hosts at once that were shown.
+func (s *shownChanges) limitBlocks(p *engine.Plan) {
+	for i, now := range p.Blocks {
+		for _, shown := range s.blocks {
+			if shown.Name == now.Name && shown.Limit > 0 {
+				p.Blocks[i].Limit = min(shown.Limit, now.AtOnce)
+			}
+		}
+	}
 }
 
 // withCall is a copy of a plan whose tasks have the digest of a call.

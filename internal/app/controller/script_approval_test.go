@@ -70,3 +70,11 @@ func TestAnErrorInACompletePreviewKeepsTheRunFromStarting(t *testing.T) {
 	assert.True(t, runsDespite(&verdictError{}, &engine.Plan{}, true), "a check that prints its report and then fails")
 	assert.True(t, runsDespite(mistake, &engine.Plan{Incomplete: []preview.Gap{{Line: 3}}}, false))
 }
+
+func TestAScriptTakesNoMoreHostsOutThanItsPlanShowed(t *testing.T) {
+	s := (&session{c: &Controller{}, req: Request{AutoApprove: true}}).newScriptRun(nil)
+	s.shown = newShownChanges(&engine.Plan{Blocks: []engine.BlockPlan{{Name: "nodes", AtOnce: 1, Limit: 1}}}, s.stemOf, nil)
+	now := &engine.Plan{Blocks: []engine.BlockPlan{{Name: "nodes", AtOnce: 2}}}
+	assert.NoError(t, s.look(t.Context(), now, nil))
+	assert.Equal(t, 1, now.Blocks[0].Limit)
+}

@@ -24,7 +24,7 @@ const longHostList = 60
 // the names of modules.
 type outlook struct {
 	order           []string // of the rolling blocks
-	atOnce          bool     // several hosts may be under way together
+	atOnce          int      // the most hosts that may be out together
 	late            int      // hosts for which the time does not suffice
 	packages, moves int
 	reboots         int
@@ -60,7 +60,9 @@ func outlookOf(p *engine.Plan) outlook {
 			continue
 		}
 		o.order, o.late, o.worthAttention = append(o.order, b.Order...), o.late+b.Late, true
-		o.atOnce = o.atOnce || b.AtOnce > 1 && len(b.Order) > 1 && b.Rounds < len(b.Order)
+		if b.Rounds < len(b.Order) {
+			o.atOnce = max(o.atOnce, min(b.AtOnce, len(b.Order)))
+		}
 		o.placed, timed[b.Name] = o.placed || b.Rounds > 0, b.Impact.Takes > 0
 		o.work += b.Impact.Takes
 		o.soak += b.Soak * time.Duration(cmp.Or(b.Rounds, (len(b.Order)-1)/max(b.AtOnce, 1)+1)-1)
@@ -213,8 +215,8 @@ func (o outlook) sequence() string {
 	switch {
 	case len(o.order) == 1:
 		return o.order[0] + " only"
-	case o.atOnce:
-		return o.hosts(o.order, 4) + ", several at a time"
+	case o.atOnce > 1:
+		return fmt.Sprintf("%s, up to %d at a time", o.hosts(o.order, 4), o.atOnce)
 	}
 	return o.hosts(o.order, 4) + ", one at a time"
 }

@@ -1,0 +1,39 @@
+package engine
+
+import (
+	"fmt"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// limitTo lowers the number of hosts that may be out at once; 0 changes nothing. A Roller decides again before each host,
+// and could otherwise take out more hosts than were approved.
+func (b *BlockPlan) limitTo(hosts int) {
+	if hosts > 0 && hosts < b.AtOnce {
+		b.AtOnce = hosts
+		b.Limit = hosts
+	}
+}
+
+// limitOf is the Limit of a block; 0 if it has none.
+func limitOf(blocks []BlockPlan, name string) int {
+	return lists.First(blocks, func(b BlockPlan) bool { return b.Name == name }).Limit
+}
+
+// earlierLimit binds a process that takes a run over, since nobody approves its plan.
+func earlierLimit(terms event.Terms, block string) int {
+	first, _ := terms.Find(func(h event.HostTerms) bool { return h.Block == block && h.Attempt.Limit > 0 })
+	return first.Attempt.Limit
+}
+
+// sameLimits refuses a plan that takes more hosts out at once than the saved one.
+func (p *Plan) sameLimits(now *Plan) error {
+	for _, b := range now.Blocks {
+		if saved := limitOf(p.Blocks, b.Name); saved > 0 && b.AtOnce > saved {
+			difference := fmt.Sprintf("%d hosts would be out of service at once, and the saved plan showed %d", b.AtOnce, saved)
+			return &StaleError{Differences: []string{difference}}
+		}
+	}
+	return nil
+}
