@@ -2,8 +2,8 @@
 # What takes long: whole upgrades with mixes of faults that nobody has seen yet, the tests of every package, most with the race detector, all chains of kills
 # among them, fuzzing, and a build for macOS. `make soak` calls it.
 #
-#   tools/soak.sh        everything: 3,000 mixes, 2,000 updates, all cuts of a run, 1,000 drawn sites, 5,000 runbooks, 100,000 Lua programs, all mutants, all packages, a minute for each fuzz target. It takes hours.
-#   tools/soak.sh 30m    a seventh of the time each for mixes, bad updates, cuts and drawn sites, then recoveries, runbooks, Lua programs, mutants, tests in a new order each time, then fuzz targets
+#   tools/soak.sh        everything: 3,000 mixes, 2,000 updates, all cuts of a run, 50 years, 1,000 drawn sites, 5,000 runbooks, 100,000 Lua programs, all mutants, all packages, a minute for each fuzz target. It takes hours.
+#   tools/soak.sh 30m    a seventh of the time each for mixes, bad updates, cuts and drawn sites, then years, recoveries, runbooks, Lua programs, mutants, tests in a new order each time, then fuzz targets
 #
 # A part that has begun is finished. What failed is listed at the end, with the command that repeats it.
 set -uo pipefail
@@ -41,6 +41,7 @@ if [[ -n $total ]]; then
   run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioMixes -first $first -for $((total / 7))s
   run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioBadUpdates -first $first -for $((total / 7))s
   run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioCutAnywhere -seed $first -for $((total / 7))s
+  run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioYear -seed $first -years 1000 -for $((total / 20))s
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -for $((total / 7))s
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestScenarioRoundTrip -seed $first -for $((total / 10))s
   run $plain "$go" test -vet=off -timeout 0 ./test/programs -run TestScenarioGeneratedPrograms -seed $first -programs 100000 -for $((total / 20))s
@@ -48,6 +49,7 @@ else
   run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioMixes -first $first -mixes 3000
   run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioBadUpdates -first $first -mixes 2000
   run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioCutAnywhere -seed $first
+  run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioYear -seed $first -years 50
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -draws 1000
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestScenarioRoundTrip -seed $first -trips 100
   run $plain "$go" test -vet=off -timeout 0 ./test/programs -run TestScenarioGeneratedPrograms -seed $first -programs 5000
@@ -67,7 +69,7 @@ tests() {
   for name in $(env $plain "$go" test -vet=off -list . "$1" | grep -E '^(Test|Fuzz|Example)'); do
     if [[ -v scripts[$name] ]]; then
       for script in "$1/${scripts[$name]}"/*.txtar; do echo "^$name\$/^$(basename "$script" .txtar)\$"; done
-    elif [[ ! $name =~ ^TestScenario(Mixes|BadUpdates|CutAnywhere|RoundTrip|GeneratedPrograms)$ ]]; then # they have had their time
+    elif [[ ! $name =~ ^TestScenario(Mixes|BadUpdates|CutAnywhere|Year|RoundTrip|GeneratedPrograms)$ ]]; then # they have had their time
       echo "^$name\$"
     fi
   done

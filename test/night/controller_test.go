@@ -43,9 +43,10 @@ type controller struct {
 	n                 *night
 	user, site, state string
 	timer             bool
-	flags             []string     // of its ticks
-	onLine            func(string) // sees the output of its processes; may be nil
-	on                *computer    // nil outside the cluster
+	flags             []string           // of its ticks
+	onLine            func(string)       // sees the output of its processes; may be nil
+	on                *computer          // nil outside the cluster
+	adapt             func(*cli.Streams) // may be nil
 
 	mu         sync.Mutex
 	dead, mute bool
@@ -106,6 +107,9 @@ func (c *controller) main(args []string, out io.Writer) int {
 	}
 	if m := c.on; m != nil {
 		streams.Modules, streams.Boot, streams.Hostname = registryWith(upgrade.AllOn(m.read)), booter{m, c}, m.name
+	}
+	if c.adapt != nil {
+		c.adapt(&streams)
 	}
 	if !slices.Contains(args, "serve") {
 		defer labkit.Limit(c.n.t)()

@@ -18,9 +18,9 @@ import (
 )
 
 var (
-	seedFlag = flag.Uint64("seed", 1, "the seed of the order of the cuts, and of what happens meanwhile")
+	seedFlag = flag.Uint64("seed", 1, "the seed of the order of the cuts, and of what happens meanwhile; or that of the first year")
 	cutsFlag = flag.Int("cuts", 0, "how many cuts of each runbook are tried; 0 is all")
-	forFlag  = flag.Duration("for", 0, "begin no further cut after this time")
+	forFlag  = flag.Duration("for", 0, "begin no further cut or year after this time")
 )
 
 const (

@@ -1,0 +1,111 @@
+package night_test
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/stretchr/testify/require"
+	"github.com/zclconf/go-cty/cty"
+)
+
+var (
+	problemName    = regexp.MustCompile(`\b[a-z_]+(:[a-z][\w+-]*)+`)
+	siteRemedy     = regexp.MustCompile(`add this to the site.*:\n((?:  .*\n?)+)`)
+	needlessAccept = regexp.MustCompile(`the accepted problem (\S+) is gone`)
+	expiredAccept  = regexp.MustCompile(`the acceptance of (\S+) expired`)
+)
+
+// letter is a notification that the admin has not acted on yet.
+type letter struct {
+	text string
+	due  time.Time
+}
+
+// collectMail returns the new notifications. The admin acts on each after one to six days, in their order.
+func (y *year) collectMail() []string {
+	y.mu.Lock()
+	texts := y.inbox["pager"]
+	clear(y.inbox)
+	y.mu.Unlock()
+	for _, text := range texts {
+		y.count("notifications", text)
+		y.unread = append(y.unread, letter{text, time.Now().AddDate(0, 0, 1+y.delays.IntN(6))})
+	}
+	return texts
+}
+
+// warnedOf are the problems that wait for the admin. Once its remedy is applied, a notification explains nothing.
+func (y *year) warnedOf() (names []string) {
+	for _, l := range y.unread {
+		names = append(names, problemName.FindAllString(l.text, -1)...)
+	}
+	return names
+}
+
+// answerMail acts on the notifications that are due, and reports whether that has changed anything.
+func (y *year) answerMail() (acted bool) {
+	for len(y.unread) > 0 && y.unread[0].due.Before(time.Now()) {
+		text := y.unread[0].text
+		y.unread = y.unread[1:]
+		if y.repair(text) || y.editSite(text) {
+			acted = true
+		}
+	}
+	return acted
+}
+
+// repair ends the real fault if the notification is about its node.
+func (y *year) repair(text string) bool {
+	if y.broken == nil || !strings.Contains(text, y.broken.Target) || strings.Contains(text, "guest:") {
+		return false
+	}
+	require.NoError(y.t, y.lab.ClearFault(y.broken.ID))
+	y.broken = nil
+	y.count("admin: repairs")
+	return true
+}
+
+// editSite copies a notification's remedy into the site, and removes or extends the acceptances that it names.
+func (y *year) editSite(text string) bool {
+	before, err := os.ReadFile(y.timer.site)
+	require.NoError(y.t, err)
+	file := y.parse(string(before))
+	site := file.Body()
+	for _, match := range needlessAccept.FindAllStringSubmatch(text, -1) {
+		site.RemoveBlock(site.FirstMatchingBlock("accept", match[1:]))
+	}
+	for _, match := range expiredAccept.FindAllStringSubmatch(text, -1) {
+		if block := site.FirstMatchingBlock("accept", match[1:]); block != nil {
+			block.Body().SetAttributeValue("until", cty.StringVal(time.Now().AddDate(0, 3, 0).Format(time.DateOnly)))
+		}
+	}
+	for _, match := range siteRemedy.FindAllStringSubmatch(text, -1) {
+		remedy := y.parse(match[1] + "\n").Body()
+		for _, block := range remedy.Blocks() {
+			site.RemoveBlock(site.FirstMatchingBlock(block.Type(), block.Labels()))
+			site.AppendBlock(block)
+		}
+		defaults := lists.First(site.Blocks(), func(b *hclwrite.Block) bool { return b.Type() == "defaults" })
+		for name, value := range remedy.Attributes() {
+			defaults.Body().SetAttributeRaw(name, value.Expr().BuildTokens(nil))
+		}
+	}
+	if slices.Equal(file.Bytes(), hclwrite.Format(before)) {
+		return false
+	}
+	require.NoError(y.t, os.WriteFile(y.timer.site, file.Bytes(), 0o600))
+	y.count("admin: edits of the site")
+	return true
+}
+
+func (y *year) parse(text string) *hclwrite.File {
+	file, problems := hclwrite.ParseConfig([]byte(text), "site.hcl", hcl.InitialPos)
+	require.Empty(y.t, problems, text)
+	return file
+}

@@ -1,0 +1,99 @@
+package night_test
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// watchPower counts the boots of each node, and fails the test if the NAS goes down under a client.
+func (y *year) watchPower() {
+	for _, node := range y.hosts {
+		boots := new(atomic.Int32)
+		y.boots[node] = boots
+		y.lab.Machine(node).OnPower(func(up bool) {
+			if up {
+				boots.Add(1)
+			}
+		})
+	}
+	if !y.shared {
+		return
+	}
+	y.lab.Machine("nas").OnPower(func(up bool) {
+		if up || y.over.Load() { // the lab starts no guest without its storage
+			return
+		}
+		for id, nodes := range y.lab.Guests().Places() {
+			assert.False(y.t, len(nodes) > 0 && y.guests[id].onSharedStorage(), "guest %d runs without its storage", id)
+		}
+	})
+}
+
+func (y *year) awake() []string {
+	return lists.Filter(y.hosts, func(node string) bool { return node != y.sleeper || !y.asleep })
+}
+
+// requireUnharmed holds after every night, however it has ended.
+func (y *year) requireUnharmed() {
+	for _, node := range y.awake() {
+		require.True(y.t, y.lab.Machine(node).Up(), "%s is down", node)
+		for back := range y.boots[node].Swap(0) {
+			end := y.shell(node, fmt.Sprintf("journalctl -b -%d -n 20", back+1))
+			require.Contains(y.t, end, "Journal stopped", "%s was fenced or reset", node)
+			y.count("boots", node)
+		}
+	}
+	for id, r := range y.guests {
+		require.Equal(y.t, r.Running, len(y.lab.Guests().Where(id)) == 1, "whether guest %d runs", id)
+	}
+}
+
+// undone lists what the nodes lack.
+func (y *year) undone() (left []string) {
+	for _, node := range y.awake() {
+		m := y.lab.Machine(node)
+		for name, version := range y.versions {
+			if p, _ := m.Installed(name); p.Version != version {
+				left = append(left, fmt.Sprintf("%s has %s %s", node, name, p.Version))
+			}
+		}
+		if m.Kernel() != y.kernel+"-pve" {
+			left = append(left, node+" runs "+m.Kernel())
+		}
+	}
+	if strings.Contains(y.file("pve1", "/etc/pve/ha/manager_status"), `"maintenance"`) {
+		left = append(left, "a node is in maintenance")
+	}
+	return left
+}
+
+// judgeNight requires that the night is done or explained. warned are the problems that were notified before it.
+func (y *year) judgeNight(began time.Time, warned, mail []string) {
+	y.count("nights")
+	y.requireUnharmed()
+	left := y.undone()
+	history := y.entry("weekly").History
+	if len(history) == 0 || history[len(history)-1].Ended.Before(began) {
+		left = append(left, "no outcome is recorded")
+	} else if last := history[len(history)-1]; !last.Succeeded() {
+		left = append(left, fmt.Sprint(last.Status, ": ", last.Reason))
+	}
+	switch {
+	case len(left) == 0:
+		y.count("nights done")
+	case y.broken != nil:
+		require.NotEmpty(y.t, mail, "nobody hears of this: %s", left)
+		y.count("nights explained by a real fault", left)
+	default:
+		named := problemName.FindAllString(strings.Join(mail, "\n"), -1)
+		require.NotEmpty(y.t, named, "no problem is named: %s", left)
+		require.Subset(y.t, warned, named, "no earlier notification explains this: %s", left)
+		y.count("nights explained by an earlier notification", left)
+	}
+}

@@ -1,0 +1,201 @@
+package night_test
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/cli"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/modules"
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	yearsFlag = flag.Int("years", 0, "how many years are played, each with the next seed; 0 is one short year")
+	weeksFlag = flag.Int("weeks", 0, "how many weeks a year has; 0 is 52, or 13 in a short year")
+	diaryFlag = flag.Bool("diary", false, "print the events and notifications of a year that passes, too")
+)
+
+// weeklyUpgrade is all that the admin adds to the site of pxrun init.
+const weeklyUpgrade = `
+secret "pager" { env = "PAGER_URL" }
+notify "pager" { url = secret.pager }
+schedule "weekly" {
+  runbook  = runbook.rolling_upgrade
+  cron     = "0 2 * * SUN"
+  timezone = "` + zone + `"
+  window   = "4h"
+}
+`
+
+// year is a drawn cluster that upgrades itself every Sunday.
+type year struct {
+	*night
+	lab   *lab.Lab
+	timer *controller
+	// The admin's delays are drawn apart, so that a further notification does not change the rest of a year.
+	random, delays *rand.Rand
+
+	workers        []string // the nodes that are always on
+	sleeper        string   // "" if there is none
+	asleep, shared bool
+	guests         map[int]*resident
+	created        int
+	versions       map[string]string // the newest of each package
+	kernel         string
+	broken         *lab.Fault
+	unread         []letter
+
+	boots         map[string]*atomic.Int32 // since the last check
+	over          atomic.Bool
+	counts, peaks map[string]int
+	diary         strings.Builder
+}
+
+// The years are played one after the other, since pxrun init writes to the current folder.
+func TestScenarioYear(t *testing.T) {
+	weeks := cmp.Or(*weeksFlag, 52)
+	if *yearsFlag == 0 {
+		weeks = cmp.Or(*weeksFlag, 13)
+	}
+	counts, peaks := map[string]int{}, map[string]int{}
+	began := time.Now()
+	for i := range max(*yearsFlag, 1) {
+		if *forFlag > 0 && time.Since(began) > *forFlag {
+			break
+		}
+		seed := *seedFlag + uint64(i)
+		y := &year{
+			random: rand.New(rand.NewPCG(seed, 1)), delays: rand.New(rand.NewPCG(seed, 2)), counts: counts, peaks: peaks,
+			guests: map[int]*resident{}, versions: map[string]string{}, boots: map[string]*atomic.Int32{},
+		}
+		passed := t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			simulate(t, "2027-01-04 12:00", func(_ *testing.T, n *night) { y.play(n, weeks) })
+		})
+		if !passed {
+			counts["years that failed"]++
+			t.Logf("again: go test ./test/night -run TestScenarioYear -seed %d -years 1 -weeks %d", seed, weeks)
+		}
+	}
+	t.Logf("counts:\n%s\npeaks:\n%s", listCounts(counts), listCounts(peaks))
+}
+
+func listCounts(counts map[string]int) (text string) {
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		text += fmt.Sprintf("%7d %s\n", counts[name], name)
+	}
+	return text
+}
+
+func (y *year) play(n *night, weeks int) {
+	y.night = n
+	defer func() {
+		y.over.Store(true)
+		if y.t.Failed() || *diaryFlag {
+			y.t.Log(&y.diary)
+		}
+	}()
+	y.count("years")
+	y.prepare = y.drawCluster
+	y.cluster("pve", pickOne(y, 1, 1, 2, 2, 2, 3, 3, 3, 4, 5))
+	y.lab = y.labs[0]
+	y.watchPower()
+	y.initSite()
+	if y.sleeper != "" {
+		y.switchSleeper()
+	}
+	y.tick()
+	for week := 1; week <= weeks && !y.t.Failed(); week++ {
+		y.playWeek(week)
+	}
+}
+
+// playWeek ticks only after a change, and for the upgrade. A real timer's other ticks would find nothing new.
+func (y *year) playWeek(week int) {
+	y.log = testkit.Transcript{}
+	y.lab.ResetWrites()
+	y.idleUntil(week, -5, "12:00")
+	answered := y.answerMail()
+	if lived := week > 1 && y.live(); lived || answered {
+		y.tick()
+	}
+	y.idleUntil(week, -1, "18:00")
+	if y.answerMail() {
+		y.tick()
+	}
+	if y.sleeper != "" { // its acceptance may have expired
+		y.idleUntil(week, 0, "01:30")
+		y.tick()
+	}
+	y.idleUntil(week, 0, "02:00")
+	y.publishUpdates(week)
+	y.breakSomething()
+	began, warned := time.Now(), y.warnedOf()
+	y.judgeNight(began, warned, y.tick())
+	y.requireBounded()
+}
+
+// initSite runs pxrun init without a terminal, and adds the schedule.
+func (y *year) initSite() {
+	home := y.t.TempDir()
+	require.NoError(y.t, os.Mkdir(filepath.Join(home, ".ssh"), 0o700))
+	require.NoError(y.t, os.WriteFile(filepath.Join(home, ".ssh", "id_ed25519"), y.lab.ClientKey(), 0o600))
+	all := module.NewRegistry(modules.All()...)
+	c := y.laptop("ann")
+	c.adapt = func(s *cli.Streams) {
+		s.Home = home
+		s.Modules = all
+	}
+	y.timer = c
+	require.NoError(y.t, os.Remove(c.site))
+	y.t.Chdir(filepath.Dir(c.site))
+	require.Zero(y.t, c.main([]string{"init", "root@" + subnet + "11", "--host-keys", "accept_new"}, c))
+	site, err := os.ReadFile(c.site)
+	require.NoError(y.t, err)
+	fmt.Fprintf(&y.diary, "%s\n", y.parse(string(site)).Body().FirstMatchingBlock("defaults", []string{"rolling_upgrade"}).BuildTokens(nil).Bytes())
+	require.NoError(y.t, os.WriteFile(c.site, append(site, weeklyUpgrade...), 0o600))
+}
+
+// idleUntil skips to a day before a week's Sunday. The lab's daemons almost stand still meanwhile, so idle days cost nothing.
+func (y *year) idleUntil(week, days int, clock string) {
+	day := time.Date(2027, time.January, 3+7*week+days, 0, 0, 0, 0, time.UTC)
+	y.lab.SetSpeed(1e-4)
+	y.skipTo(day.Format(time.DateOnly) + " " + clock)
+	y.lab.SetSpeed(1)
+	<-time.After(15 * time.Second) // every daemon reports again
+}
+
+// tick returns the notifications of one tick. Its exit status is not judged: the lab is.
+func (y *year) tick() []string {
+	y.timer.run("schedule", "tick", "--wait")
+	y.timer.Cut("") // frees the buffers of the closed connections
+	y.timer.Reconnect()
+	return y.collectMail()
+}
+
+// shell runs a command on a node, without pxrun.
+func (y *year) shell(node, script string) string {
+	var out testkit.Transcript
+	code := y.lab.Machine(node).Exec(y.t.Context(), machine.Proc{Argv: []string{"sh", "-c", script}, Dir: "/", Stdout: &out, Stderr: &out})
+	require.Zero(y.t, code, "%s: %s: %s", node, script, &out)
+	return out.String()
+}
+
+// count counts an event, and writes it into the diary.
+func (y *year) count(event string, details ...any) {
+	y.counts[event]++
+	fmt.Fprint(&y.diary, time.Now().UTC().Format("Mon Jan 2 15:04 "), event, " ", fmt.Sprintln(details...))
+}
