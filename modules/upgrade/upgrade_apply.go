@@ -30,10 +30,14 @@ func upgradeCommand(options ...string) transport.Command {
 	return transport.Command{Env: apt.Get().Env, Script: loggedScript("upgrade all packages", distUpgrade(options), apt.DropStock)}
 }
 
+// dropDownloads removes the archives of the stock from apt's cache, where apt-get would keep them forever.
+const dropDownloads = `(set --; for f in ` + packages.StockDir + `/archives/*.deb; do ` +
+	`set -- "$@" "/var/cache/apt/archives/${f##*/}"; done; rm -f -- "$@")`
+
 // recordedUpgradeCommand is upgradeCommand from the stock, for a run whose upgrade can be taken back.
 func recordedUpgradeCommand(run string) transport.Command {
 	command := wayback.Begin(run) + "\n" + distUpgrade(apt.FromStock)
-	script := loggedScript("upgrade all packages", command, apt.DropStock+"; "+wayback.End)
+	script := loggedScript("upgrade all packages", command, dropDownloads+"; "+apt.DropStock+"; "+wayback.End)
 	return transport.Command{Env: apt.Get().Env, Script: script}
 }
 

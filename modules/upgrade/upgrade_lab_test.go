@@ -73,6 +73,7 @@ func TestDownloadThenUpgrade(t *testing.T) {
 				require.Equal(t, []string{"kernel " + c.kernel + " → " + c.next}, out.RebootReasons)
 				require.Equal(t, c.manager, out.Upgraded["pve-manager"])
 				require.Zero(t, out.Pending)
+				require.NotContains(t, tgt.Must("pve1", "ls /var/cache/apt/archives"), ".deb")
 				require.Empty(t, out.KeptFiles)
 				require.Contains(t, tgt.Records(), module.Version{Package: "pve-manager", Before: c.pve, After: c.manager})
 				require.Contains(t, tgt.Records(), module.Version{Package: "proxmox-kernel-" + c.next + "-signed", After: strings.TrimSuffix(c.next, "-pve")})
