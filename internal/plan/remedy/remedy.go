@@ -80,10 +80,13 @@ func Preferred(r *module.Refusal) []module.Choice {
 	return lists.Filter(*r.Choices, func(c module.Choice) bool { return c.Preferred })
 }
 
+// certainHarm begins the problems whose acceptance lets the run itself take a server away from those who need it.
+const certainHarm = "infrastructure:"
+
 // NamesToAccept are the problems that a refusal adds to the remedy.
 func NamesToAccept(r *module.Refusal) (names []string) {
 	p, _ := r.Permission.(permit.Permission) // permit.Of would refuse a text that was rewritten for a built-in runbook
-	if r.Override == "" {
+	if r.Override == "" || strings.HasPrefix(r.Problem, certainHarm) {
 		return nil
 	}
 	hasArguments := len(Preferred(r)) > 0

@@ -83,3 +83,9 @@ func TestAScriptGetsNoArgumentsOfTheRunbooksThatItCalls(t *testing.T) {
 	require.Equal(t, "--accept time:pve1", r.Flags)
 	require.Len(t, r.Obstacles, 1)
 }
+
+func TestARemedyNeverTakesAServerFromItsClients(t *testing.T) {
+	r := remedy.Merge(module.Refusals{named("infrastructure:vm100:clients"), named("offline:pve3")}, nil, remedy.Invocation{})
+	require.Equal(t, []string{"offline:pve3"}, r.Accept)
+	require.Len(t, r.Obstacles, 1)
+}
