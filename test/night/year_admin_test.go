@@ -18,6 +18,7 @@ var (
 	problemName    = regexp.MustCompile(`\b[a-z_]+(:[a-z][\w+-]*)+`)
 	siteRemedy     = regexp.MustCompile(`add this to the site.*:\n((?:  .*\n?)+)`)
 	needlessAccept = regexp.MustCompile(`the accepted problem (\S+) is gone`)
+	needlessPolicy = regexp.MustCompile(`To do: remove (\d+) from guests`)
 	expiredAccept  = regexp.MustCompile(`the acceptance of (\S+) expired`)
 )
 
@@ -53,11 +54,27 @@ func (y *year) answerMail() (acted bool) {
 	for len(y.unread) > 0 && y.unread[0].due.Before(time.Now()) {
 		text := y.unread[0].text
 		y.unread = y.unread[1:]
-		if y.repair(text) || y.editSite(text) {
+		stopped := y.stopClients(text)
+		if y.repair(text) || y.editSite(text) || stopped {
 			acted = true
 		}
 	}
 	return acted
+}
+
+// stopClients follows the fix for a NAS that must go down with its node.
+func (y *year) stopClients(text string) bool {
+	if !strings.Contains(text, "shut the clients down yourself") {
+		return false
+	}
+	for _, r := range y.guests {
+		if r.Running && r.onSharedStorage() {
+			y.switchGuest(r)
+			y.count("admin: clients of a NAS shut down", r.ID)
+		}
+	}
+	<-time.After(time.Minute) // HA only takes a request
+	return true
 }
 
 // repair ends the real fault if the notification is about its node.
@@ -71,11 +88,15 @@ func (y *year) repair(text string) bool {
 	return true
 }
 
-// editSite copies a notification's remedy into the site, and removes or extends the acceptances that it names.
+// editSite copies a notification's remedy into the site, and follows its advice on old policies and acceptances.
 func (y *year) editSite(text string) bool {
 	before, err := os.ReadFile(y.timer.site)
 	require.NoError(y.t, err)
-	file := y.parse(string(before))
+	edited := before
+	for _, match := range needlessPolicy.FindAllStringSubmatch(text, -1) {
+		edited = regexp.MustCompile(`"?\b`+match[1]+`"? *= *"\w+",?`).ReplaceAll(edited, nil)
+	}
+	file := y.parse(string(edited))
 	site := file.Body()
 	for _, match := range needlessAccept.FindAllStringSubmatch(text, -1) {
 		site.RemoveBlock(site.FirstMatchingBlock("accept", match[1:]))

@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// publishUpdates gives a year about six kernels, and other updates in about fifteen further weeks.
+// publishUpdates gives a year about six kernels, and other updates in about twelve further weeks.
 func (y *year) publishUpdates(week int) {
 	kernel := y.chance(10) || week == 1
-	if !kernel && !y.chance(33) {
+	if !kernel && !y.chance(25) {
 		return
 	}
 	name := pickOne(y, "pve-manager", "pve-manager", "pve-container", "qemu-server", "pve-qemu-kvm", "libc6", "pve-docs")
@@ -55,16 +55,20 @@ func (y *year) live() bool {
 		delete(y.guests, id)
 	case roll < 22:
 		r := y.guests[pickOne(y, ids...)]
-		r.Running = !r.Running
-		verb := map[bool]string{true: "start", false: "stop"}[r.Running]
-		y.count("guests started or stopped", verb, r.ID)
-		y.shell(y.nodeOf(r.ID), fmt.Sprintf("%[1]s set %[2]d --onboot 0 && %[1]s %[3]s %[2]d", r.tool(), r.ID, verb))
+		y.switchGuest(r)
 	case roll < 32 && y.sleeper != "":
 		y.switchSleeper()
 	default:
 		return false
 	}
 	return true
+}
+
+func (y *year) switchGuest(r *resident) {
+	r.Running = !r.Running
+	verb := map[bool]string{true: "start", false: "stop"}[r.Running]
+	y.count("guests started or stopped", verb, r.ID)
+	y.shell(y.nodeOf(r.ID), fmt.Sprintf("%[1]s set %[2]d --onboot 0 && %[1]s %[3]s %[2]d", r.tool(), r.ID, verb))
 }
 
 func (y *year) nodeOf(id int) string {

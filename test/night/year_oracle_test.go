@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -73,15 +74,18 @@ func (y *year) undone() (left []string) {
 	return left
 }
 
+func (y *year) outcomeSince(began time.Time) (schedule.Outcome, bool) {
+	return lists.Find(y.entry("weekly").History, func(o schedule.Outcome) bool { return o.Due.After(began.Add(-time.Hour)) })
+}
+
 // judgeNight requires that the night is done or explained. warned are the problems that were notified before it.
 func (y *year) judgeNight(began time.Time, warned, mail []string) {
 	y.count("nights")
 	y.requireUnharmed()
 	left := y.undone()
-	history := y.entry("weekly").History
-	if len(history) == 0 || history[len(history)-1].Ended.Before(began) {
+	if last, ended := y.outcomeSince(began); !ended {
 		left = append(left, "no outcome is recorded")
-	} else if last := history[len(history)-1]; !last.Succeeded() {
+	} else if !last.Succeeded() {
 		left = append(left, fmt.Sprint(last.Status, ": ", last.Reason))
 	}
 	switch {
@@ -91,9 +95,20 @@ func (y *year) judgeNight(began time.Time, warned, mail []string) {
 		require.NotEmpty(y.t, mail, "nobody hears of this: %s", left)
 		y.count("nights explained by a real fault", left)
 	default:
-		named := problemName.FindAllString(strings.Join(mail, "\n"), -1)
+		named := causesOfRun(mail)
 		require.NotEmpty(y.t, named, "no problem is named: %s", left)
 		require.Subset(y.t, warned, named, "no earlier notification explains this: %s", left)
 		y.count("nights explained by an earlier notification", left)
 	}
+}
+
+// causesOfRun are the problems in the run's own notification, without the accepted ones.
+func causesOfRun(mail []string) (names []string) {
+	text := lists.First(mail, func(text string) bool { return strings.Contains(text, "Started by schedule") })
+	for line := range strings.Lines(text) {
+		if !strings.Contains(line, "(accepted") {
+			names = append(names, problemName.FindAllString(line, -1)...)
+		}
+	}
+	return names
 }

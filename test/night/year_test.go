@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/modules"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -44,8 +46,9 @@ schedule "weekly" {
 // year is a drawn cluster that upgrades itself every Sunday.
 type year struct {
 	*night
-	lab   *lab.Lab
-	timer *controller
+	lab       *lab.Lab
+	timer     *controller
+	processes sync.WaitGroup // that a tick has started
 	// The admin's delays are drawn apart, so that a further notification does not change the rest of a year.
 	random, delays *rand.Rand
 
@@ -128,15 +131,15 @@ func (y *year) playWeek(week int) {
 	y.log = testkit.Transcript{}
 	y.lab.ResetWrites()
 	y.idleUntil(week, -5, "12:00")
-	answered := y.answerMail()
-	if lived := week > 1 && y.live(); lived || answered {
-		y.tick()
-	}
-	y.idleUntil(week, -1, "18:00")
 	if y.answerMail() {
 		y.tick()
 	}
-	if y.sleeper != "" { // its acceptance may have expired
+	y.idleUntil(week, -3, "12:00")
+	if week > 1 && y.live() {
+		y.tick()
+	}
+	y.idleUntil(week, -1, "18:00")
+	if y.answerMail() || y.sleeper != "" { // its acceptance may have expired
 		y.idleUntil(week, 0, "01:30")
 		y.tick()
 	}
@@ -144,8 +147,15 @@ func (y *year) playWeek(week int) {
 	y.publishUpdates(week)
 	y.breakSomething()
 	began, warned := time.Now(), y.warnedOf()
-	y.judgeNight(began, warned, y.tick())
-	y.requireBounded()
+	homes := y.lab.Guests().Places()
+	mail := y.tick()
+	if _, ended := y.outcomeSince(began); !ended { // the timer tries again until the window closes
+		y.idleUntil(week, 0, "07:30")
+		mail = append(mail, y.tick()...)
+	}
+	y.judgeNight(began, warned, mail)
+	assert.Equal(y.t, homes, y.lab.Guests().Places(), "guests that do not return pile up on other nodes")
+	y.checkGrowth(week)
 }
 
 // initSite runs pxrun init without a terminal, and adds the schedule.
@@ -158,6 +168,12 @@ func (y *year) initSite() {
 	c.adapt = func(s *cli.Streams) {
 		s.Home = home
 		s.Modules = all
+		s.Spawn = func(args []string, log string) (func() error, error) {
+			wait, err := c.spawn(args, log)
+			wait = sync.OnceValue(wait)
+			y.processes.Go(func() { _ = wait() })
+			return wait, err
+		}
 	}
 	y.timer = c
 	require.NoError(y.t, os.Remove(c.site))
@@ -180,7 +196,8 @@ func (y *year) idleUntil(week, days int, clock string) {
 
 // tick returns the notifications of one tick. Its exit status is not judged: the lab is.
 func (y *year) tick() []string {
-	y.timer.run("schedule", "tick", "--wait")
+	y.timer.run("schedule", "tick")
+	y.processes.Wait()
 	y.timer.Cut("") // frees the buffers of the closed connections
 	y.timer.Reconnect()
 	return y.collectMail()
