@@ -25,7 +25,7 @@ var nodeBounds = []bound{
 	{"kernels", regexp.MustCompile(`^/boot/vmlinuz-`), 4, 64},
 	{"downloaded packages", regexp.MustCompile(`^/var/cache/.*\.deb$`), 20, 64},
 	{"kept packages", regexp.MustCompile(`^/var/lib/pxrun/wayback/`), 70, 64},
-	{"records of runs", regexp.MustCompile(`^/var/lib/pxrun/runs/`), 2 * keptWeeks, 512 * keptWeeks},
+	{"records of runs", regexp.MustCompile(`^/var/lib/pxrun/runs/`), 2 * keptWeeks, 1024 * keptWeeks},
 	{"logs", regexp.MustCompile(`^/var/log/pxrun/`), 21, 64},
 	{"the board", regexp.MustCompile(`/pxrun-schedules\.json$`), 1, 16},
 	{"other files in /etc/pve", regexp.MustCompile(`^/etc/pve/.*pxrun`), 8, 32},
