@@ -131,15 +131,18 @@ func (y *year) playWeek(week int) {
 	y.log = testkit.Transcript{}
 	y.lab.ResetWrites()
 	y.idleUntil(week, -5, "12:00")
-	if y.answerMail() {
+	answered := y.answerMail()
+	if answered {
 		y.tick()
 	}
 	y.idleUntil(week, -3, "12:00")
-	if week > 1 && y.live() {
+	lived := week > 1 && y.live()
+	if lived {
 		y.tick()
 	}
 	y.idleUntil(week, -1, "18:00")
-	if y.answerMail() || y.sleeper != "" { // its acceptance may have expired
+	changed := y.answerMail() || answered || lived
+	if changed || y.sleeper != "" { // a repeated problem is notified once it has lasted, and an acceptance may have expired
 		y.idleUntil(week, 0, "01:30")
 		y.tick()
 	}
