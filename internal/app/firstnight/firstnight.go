@@ -43,12 +43,17 @@ type chooser struct {
 	tried  map[string][]string
 	notes  map[string]string
 	labels []string
+
+	labelOf map[int]string
+	// declined are the problems whose proposal was not taken.
+	declined map[string]bool
 }
 
 // Choose adds settings until check finds no obstacle that a policy removes. It never accepts a problem. If ask is nil, every
 // proposal is taken. The notes say what was chosen, and what is still in the way.
 func Choose(check func(Settings) readiness.Readiness, ask Ask) (Settings, []string, error) {
 	c := chooser{ask: ask, tried: map[string][]string{}, notes: map[string]string{}}
+	c.labelOf, c.declined = map[int]string{}, map[string]bool{}
 	c.Settings = Settings{general: map[string]string{}, guests: map[int]guestPolicy{}}
 	answer := check(c.Settings)
 	for range mostPlans {
@@ -69,6 +74,7 @@ func Choose(check func(Settings) readiness.Readiness, ask Ask) (Settings, []stri
 }
 
 func (c *chooser) decide(problems module.Refusals) error {
+	before := c.HCL()
 	decided := map[string]bool{}
 	for _, r := range problems {
 		if slices.ContainsFunc(remedy.Preferred(r), func(o module.Choice) bool { return o.Kind == quorumLoss }) {
@@ -85,6 +91,14 @@ func (c *chooser) decide(problems module.Refusals) error {
 			if err := c.decideGuest(r, match[0], id); err != nil {
 				return err
 			}
+		}
+	}
+	if c.HCL() != before { // the new policies decide which servers go down
+		return nil
+	}
+	for _, r := range problems {
+		if err := c.decideClients(r); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -122,9 +136,14 @@ func (c *chooser) decideGuest(r *module.Refusal, label string, id int) error {
 	} else {
 		c.guests[id] = guestPolicy{policy: policy, comment: r.Saw}
 	}
+	c.labelOf[id] = label
+	c.recordPolicy(label, policy)
+	return nil
+}
+
+func (c *chooser) recordPolicy(label, policy string) {
 	c.tried[label] = append(c.tried[label], policy)
 	c.addNote(label, fmt.Sprintf("upgrade policy of %s: %s. The guest %s", label, policy, effects[policy]))
-	return nil
 }
 
 func (c *chooser) decideQuorum() error {

@@ -39,3 +39,33 @@ func TestAClosedTerminalIsNoConsent(t *testing.T) {
 	_, _, err := Choose(withContainer, func(string) (string, error) { return "", io.EOF })
 	require.ErrorIs(t, err, io.EOF)
 }
+
+// withServer is a cluster whose container serves the storage of vm 201.
+func withServer(s Settings) readiness.Readiness {
+	answer := withContainer(s)
+	if s.guests[108].policy == shutdown && s.guests[201].policy == shutdown {
+		return answer
+	}
+	choices := []module.Choice{{
+		Text: "guests", Kind: shutdown, Preferred: true, Arguments: `guests={ "201" = "shutdown", "108" = "shutdown" }`,
+	}}
+	answer.State = readiness.Blocked
+	answer.Problems = append(answer.Problems, &module.Refusal{Problem: "infrastructure:ct108:clients", Choices: &choices})
+	return answer
+}
+
+func TestClientsStopWithTheirServerUnlessDeclined(t *testing.T) {
+	for typed, want := range map[string]string{
+		"a": readiness.Ready, "2,1": readiness.Ready, "1,block": readiness.Blocked, "block": readiness.Blocked,
+	} {
+		answers := strings.Split(typed, ",")
+		settings, notes, err := Choose(withServer, func(string) (string, error) {
+			next := answers[0]
+			answers = answers[1:]
+			return next, nil
+		})
+		require.NoError(t, err)
+		require.Equal(t, want, withServer(settings).State, typed)
+		require.Equal(t, 1, strings.Count(strings.Join(notes, "\n"), "policy of ct 108"), typed)
+	}
+}
