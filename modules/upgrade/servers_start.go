@@ -124,6 +124,6 @@ func (f filling) startServer(ctx context.Context, t module.Target, d ledgerGuest
 			return err
 		}
 	}
-	t.Log(f.node, fmt.Sprintf("starting %s, which provides %s", g, f.w.servers.Provides(g.ID)))
+	module.Tell(t, f.node, fmt.Sprintf("starting %s, which provides %s", g, f.w.servers.Provides(g.ID)))
 	return f.start(ctx, t, g, d)
 }
