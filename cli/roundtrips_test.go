@@ -19,6 +19,14 @@ const (
 	tripsToReread  = 1 // in a session that is open
 )
 
+// Readiness adds what cannot travel in its first batch.
+const (
+	tripsToCallAPI  = 7 // a ticket, a tunnel and TLS; the batch is answered meanwhile
+	tripsForClocks  = 2 // preflight and the gates each time an answer
+	tripsToAskCeph  = 1 // whether the OSDs that the batch has listed may stop
+	tripsToCheckVMs = 3 // whether the VMs that it has listed can migrate, over further tunnels
+)
+
 func TestStatusTakesTwoRoundTripsOnceItIsLoggedIn(t *testing.T) {
 	for _, size := range []farSize{{nodes: 3, osds: 6, guests: 9, updates: true}, {nodes: 32, osds: 200, guests: 1000}} {
 		t.Run(fmt.Sprintf("%d nodes", size.nodes), func(t *testing.T) {
@@ -32,6 +40,7 @@ func TestStatusTakesTwoRoundTripsOnceItIsLoggedIn(t *testing.T) {
 				f := newFaraway(t, size)
 				countTripsOfStatus(t, f)
 				if size.nodes == 3 {
+					countTripsOfReadiness(t, f)
 					countExchangesOfUpgradePlan(t, f)
 				}
 			})
@@ -62,12 +71,17 @@ func countTripsOfStatus(t *testing.T, f *faraway) {
 	_, _, near = f.pxrun(0, 0, status[:3]...)
 	_, _, far = f.pxrun(rtt, 0, status[:3]...)
 	require.Equal(t, (tripsToConnect+tripsToLogIn+tripsToRead)*rtt, far.took("all", "")[0]-near.took("all", "")[0], "from nothing to the report")
+}
 
-	_, _, near = f.pxrun(0, 0, status[:2]...)
-	_, out, far = f.pxrun(rtt, 0, status[:2]...)
+// countTripsOfReadiness compares two long distances, at which no round trip hides behind the work of a node.
+func countTripsOfReadiness(t *testing.T, f *faraway) {
+	t.Helper()
+	const rtt = 200 * time.Millisecond
+	_, _, near := f.pxrun(rtt, 0, "status", f.path("site.hcl"))
+	_, out, far := f.pxrun(2*rtt, 0, "status", f.path("site.hcl"))
 	require.Contains(t, out, "would be refused: guest:ct")
-	trips := (far.took("all", "")[0]-near.took("all", "")[0])/rtt - tripsToConnect - tripsToLogIn
-	t.Logf("readiness follows %d round trips after the login", trips)
+	trips := int((far.took("all", "")[0]-near.took("all", "")[0]).Round(rtt)/rtt) - tripsToConnect - tripsToLogIn
+	require.LessOrEqual(t, trips, tripsToCallAPI+tripsForClocks+tripsToAskCeph+tripsToCheckVMs)
 	require.Len(t, far.took("connect", "pve1"), 1, "the plan uses the connection of the report")
 }
 

@@ -5,9 +5,15 @@ import (
 	"errors"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
 var _ readiness.Assumer = (*upgradeArgs)(nil)
@@ -24,6 +30,17 @@ func (*upgradeArgs) AssumeKernelUpdate(host string) []module.Change {
 	}
 	forecast.Add(&c, packages.Demand{Reboot: []string{"a new kernel"}})
 	return []module.Change{c}
+}
+
+// AssumedProbes implements readiness.Assumer. The modules do not announce these reads themselves, because a run needs fresh
+// answers. The node's state is not among them: the gates compare clocks by the time of its answer.
+func (*upgradeArgs) AssumedProbes(t module.Target) []module.Probe {
+	host := t.Host().Name
+	reads := []transport.Command{gates.PreviewProbe, ledgerProbe, infra.Probe, guest.NodeProbe()}
+	if t.Cluster() != nil && host == likely(t.Cluster().Nodes, "") {
+		reads = append(reads, guest.Probe(), ceph.ProbeCluster())
+	}
+	return lists.Map(reads, func(c transport.Command) module.Probe { return module.Probe{Host: host, Command: c} })
 }
 
 // HeldPackages implements readiness.Assumer.

@@ -101,7 +101,10 @@ type assumingModule struct {
 }
 
 // Probes implements module.Module.
-func (assumingModule) Probes(module.Target, any) []module.Probe { return nil }
+func (assumingModule) Probes(t module.Target, args any) []module.Probe {
+	assumer, _ := args.(readiness.Assumer)
+	return assumer.AssumedProbes(t)
+}
 
 // Plan implements module.Module.
 func (m assumingModule) Plan(_ context.Context, t module.Target, args any) ([]module.Change, error) {

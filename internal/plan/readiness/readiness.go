@@ -18,6 +18,8 @@ import (
 type Assumer interface {
 	// AssumeKernelUpdate plans the installation of a new kernel, without reading the host.
 	AssumeKernelUpdate(host string) []module.Change
+	// AssumedProbes are the reads that the rest of that plan makes on the target's host.
+	AssumedProbes(t module.Target) []module.Probe
 	// HeldPackages are those that the task does not upgrade.
 	HeldPackages() []string
 }
