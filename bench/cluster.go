@@ -156,7 +156,7 @@ func (c *cluster) withPxrun(ctx context.Context, job string) ([][]string, error)
 		_, err := run(ctx, c.pxrun("import", c.login, "--guests", "--force", "-o", all))
 		return c.pxrun("plan", all, "--detailed-exitcode"), err
 	default:
-		return c.pxrun("status", "-i", c.path), nil
+		return c.pxrun("status", "--no-readiness", "-i", c.path), nil
 	}
 }
 

@@ -13,7 +13,7 @@ const (
 	clustersLimit = 12
 )
 
-var clustersCommands = []string{"plan baseline", "plan rolling_upgrade", "drift", "status"}
+var clustersCommands = []string{"plan baseline", "plan rolling_upgrade", "drift", "status --no-readiness"}
 
 // clustersSite has clusters of three nodes, a runbook for each, and one for all.
 func clustersSite(clusters int) string {

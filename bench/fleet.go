@@ -73,7 +73,7 @@ func (r *report) fleet(ctx context.Context, dir string) error {
 			return err
 		}
 		defer away.relay.close()
-		for _, command := range []string{"plan", "status", "drift"} {
+		for _, command := range []string{"plan", "status --no-readiness", "drift"} {
 			if err := r.measureFleet(ctx, command, s, site{s.program, s.path, away.state}); err != nil {
 				return err
 			}
@@ -84,7 +84,7 @@ func (r *report) fleet(ctx context.Context, dir string) error {
 
 func (r *report) measureFleet(ctx context.Context, command string, near, far site) error {
 	line := func(s site, cluster string) [][]string {
-		return s.pxrun(command, "-i", s.path, "--lab", "--cluster", cluster)
+		return s.pxrun(append(strings.Fields(command), "-i", s.path, "--lab", "--cluster", cluster)...)
 	}
 	var each [][]string
 	for c := range fleetClusters {

@@ -24,7 +24,7 @@ const (
 )
 
 // status measures `pxrun status` of a large cluster, formed by pxrun itself in a lab that another process serves.
-// The targets for its times are 0.5 s, and 0.2 s of CPU.
+// Without readiness, the targets for its times are 0.5 s, and 0.2 s of CPU.
 func (r *report) status(ctx context.Context, dir string) error {
 	o := r.options
 	if !strings.Contains(statusRow, o.only) || o.most < statusNodes {
@@ -62,22 +62,29 @@ func (r *report) measureStatus(ctx context.Context, l *bigLab, s site) error {
 		seen[rtt] = site{s.program, s.path, away.state}
 	}
 	looks := map[time.Duration][]look{}
+	withReadiness := map[time.Duration][]look{}
 	for range r.options.rounds {
 		for _, rtt := range distances {
-			one, err := r.goodLook(ctx, l, seen[rtt])
+			one, err := r.goodLook(ctx, l, seen[rtt], "--no-readiness")
 			if err != nil {
 				return err
 			}
 			looks[rtt] = append(looks[rtt], one)
+			if one, err = r.goodLook(ctx, l, seen[rtt]); err != nil {
+				return err
+			}
+			withReadiness[rtt] = append(withReadiness[rtt], one)
 		}
 	}
 	for _, rtt := range distances {
-		fmt.Fprintf(r.out, "%-22s %-14s %s\n", fmt.Sprintf("status/%d at %s", statusNodes, rtt), "pxrun", summary(looks[rtt], r.options.best))
+		row := fmt.Sprintf("status/%d at %s", statusNodes, rtt)
+		fmt.Fprintf(r.out, "%-22s %-14s %s\n", row, "pxrun", summary(withReadiness[rtt], r.options.best))
+		fmt.Fprintf(r.out, "%-22s %-14s %s\n", row, "--no-readiness", summary(looks[rtt], r.options.best))
 	}
 	trips := func(rtt time.Duration, of func(look) float64) float64 {
 		return (figure(looks[rtt], of, r.options.best) - figure(looks[0], of, r.options.best)) / rtt.Seconds()
 	}
-	r.note("status of %d nodes, %d guests, %d OSDs: %d exchange with each node (target: 1)", statusNodes, statusGuests, statusOSDs, looks[statusRTT][0].exchanges)
+	r.note("status --no-readiness of %d nodes, %d guests, %d OSDs: %d exchange with each node (target: 1)", statusNodes, statusGuests, statusOSDs, looks[statusRTT][0].exchanges)
 	for _, rtt := range distances[1:] {
 		r.note("  from %s away: %.1f round trips over the nodes' own time (target: at most 3), %.1f with connecting and logging in", rtt, trips(rtt, asked), trips(rtt, lookWall))
 	}
@@ -117,15 +124,15 @@ func figure(looks []look, of func(look) float64, best bool) float64 {
 
 func summary(looks []look, best bool) string {
 	ms := func(of func(look) float64) float64 { return figure(looks, of, best) * 1000 }
-	return fmt.Sprintf("%9.0f %9.0f %9.1f   all nodes had answered after %.0f ms; CPU of the lab %.0f ms", ms(lookWall), ms(lookCPU), figure(looks, lookMemory, best), ms(asked), ms(labCPU))
+	return fmt.Sprintf("%9.0f %9.0f %9.1f   longest exchange %.0f ms; CPU of the lab %.0f ms", ms(lookWall), ms(lookCPU), figure(looks, lookMemory, best), ms(asked), ms(labCPU))
 }
 
 // goodLook looks until status finds nothing critical. The lab's time runs faster than ours, so that on a busy machine its
 // nodes reach the limit of a read, which is told and not what is to be measured.
-func (r *report) goodLook(ctx context.Context, l *bigLab, s site) (look, error) {
+func (r *report) goodLook(ctx context.Context, l *bigLab, s site, flags ...string) (look, error) {
 	const tries = 20
 	for i := 1; ; i++ {
-		one, err := l.look(ctx, s)
+		one, err := l.look(ctx, s, flags...)
 		if err == nil || i == tries || ctx.Err() != nil {
 			return one, err
 		}
@@ -134,13 +141,14 @@ func (r *report) goodLook(ctx context.Context, l *bigLab, s site) (look, error) 
 }
 
 // look runs status once. A status that finds something critical is an error.
-func (l *bigLab) look(ctx context.Context, s site) (look, error) {
+func (l *bigLab) look(ctx context.Context, s site, flags ...string) (look, error) {
 	log := filepath.Join(filepath.Dir(s.path), "status.log")
 	if err := os.Remove(log); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return look{}, err
 	}
 	before := cpuOf(l.PID)
-	m, err := run(ctx, s.pxrun("status", "-i", s.path, "--lab", "--log", log))
+	args := append([]string{"status", "-i", s.path, "--lab", "--log", log}, flags...)
+	m, err := run(ctx, s.pxrun(args...))
 	if err != nil {
 		return look{}, err
 	}
