@@ -66,9 +66,7 @@ var neverShown = map[string]string{
 	"packages_download":     "allow_removals min_free_boot",
 	"ceph_upgrade_packages": "hold min_free_boot min_free_root",
 	"major_download":        "hold",
-	"major_install":         "hold ceph_accept allow_quorum_loss",
-	"upgrade":               "ceph_accept allow_quorum_loss",
-	"downgrade":             "ceph_accept allow_quorum_loss",
+	"major_install":         "hold",
 	"upgrade_check":         "allow_other_versions",
 	// Only for a configured QDevice, and for migrations that pxrun makes itself.
 	"node_join": "ensure", "node_remove": "ensure", "ha_group": "restart overcommit " + ofMigrations,
@@ -90,19 +88,14 @@ var neverShown = map[string]string{
 	// Their objects are never removed, and have no fixed field.
 	"node_options": "ensure", "ceph_config": "ensure",
 	// Not in a rolling block, or not in this mode.
-	"handover":               "guests allow_quorum_loss",
+	"handover":               "guests",
 	"maintenance/handover":   `guests=["X"]`,
 	"rolling_upgrade/reboot": "guests",
 	"rolling_reboot/reboot":  "guests",
 	"rollback/reboot":        "guests fallback_kernel",
 	"major_upgrade/reboot":   "guests mode",
-	// Here and above, allow_quorum_loss is the drain's. The gate only reports that it was used.
-	"reboot": "allow_quorum_loss",
 	// Its containers never move, and it sets allow_quorum_loss itself.
 	"rolling_restart/drain": "containers allow_quorum_loss",
-	// Not for a drained node.
-	"rolling_upgrade/upgrade": `ignore=["quorum"]`, "major_upgrade/major_install": `ignore=["quorum"]`,
-	"rollback/downgrade": `ignore=["quorum"]`,
 }
 
 func TestAdviceCanBeFollowed(t *testing.T) {

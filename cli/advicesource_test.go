@@ -292,10 +292,25 @@ func (s *goSource) formatted(args []ast.Expr, unknown func(ast.Expr)) string {
 	})
 }
 
+// notAdvice are fields that say what was found, or which override was used. They share formatters and names with advice.
+var notAdvice = []struct{ pkg, typ, field string }{
+	{"engine/module", "Refusal", "Gate"},
+	{"engine/module", "Refusal", "Saw"},
+	{"engine/module", "Reading", "Gate"},
+	{"engine/module", "Reading", "Saw"},
+	{"engine/module", "Reading", "Override"},
+	{"internal/plan/checks", "Excuse", "Text"},
+	{"internal/pve/infra", "Harm", "Saw"},
+}
+
 // advice finds all text that reaches a field, variable, parameter or function whose name matches.
 func (s *goSource) advice(names *regexp.Regexp) []adviceText {
 	var all []adviceText
 	seen := map[types.Object]bool{nil: true}
+	for _, at := range notAdvice {
+		field, _, _ := types.LookupFieldOrMethod(s.packages[ownPath+at.pkg].Scope().Lookup(at.typ).Type(), true, nil, at.field)
+		seen[field] = true
+	}
 	var follow func(types.Object)
 	var read func(ownedExpr)
 	read = func(e ownedExpr) {
@@ -358,6 +373,9 @@ func (s *goSource) reach(module string) map[types.Object]bool {
 		}
 	}
 	for _, spec := range s.specs {
+		if spec.owner.Pkg() == s.packages[ownPath+"engine"] { // it names a stand-in after the runbook
+			continue
+		}
 		// A function that makes several modules gets the name as a parameter.
 		for _, name := range append([]ownedExpr{spec}, s.values[s.object(spec.Expr)]...) {
 			if s.text(name.Expr, func(ast.Expr) {}) == module {

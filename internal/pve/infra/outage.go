@@ -140,7 +140,7 @@ func (s Servers) lockout(server guest.Guest) Harm {
 	h.Want = "a guest that comes back without pxrun"
 	h.Fix = "set onboot for it, or give the nodes' IP addresses in the site"
 	if s.Has(server.ID, Access) {
-		h.Fix = "set onboot for it and give it the policy leave, or run pxrun in the nodes' own network"
+		h.Fix = "set onboot for it and give it the policy leave, or run pxrun on a host in the nodes' own network"
 	}
 	return h
 }

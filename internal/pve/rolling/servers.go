@@ -136,7 +136,7 @@ func (m *sim) lostArbiter() string {
 }
 
 // ArbiterRemedy is for a QDevice that is a guest, and would go down with a node.
-const ArbiterRemedy = "let that guest migrate (policy restart_container or migrate_with_disks), " +
+const ArbiterRemedy = `let that guest migrate (policy "restart_container" or "migrate_with_disks"), ` +
 	"or move the QDevice to a machine outside the cluster"
 
 // restartArbiter brings the QDevice back if an earlier drain of a node has stopped it.
