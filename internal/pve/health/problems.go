@@ -17,6 +17,11 @@ func (fs FileSystem) Problem(node string) checks.Problem {
 	return checks.Problem{Check: "disk", Node: node, Subject: fs.Mount, Level: level}
 }
 
+// ESPProblem names an EFI system partition that is too full for another kernel.
+func ESPProblem(node, uuid string) checks.Problem {
+	return checks.Problem{Check: "esp", Node: node, Subject: uuid}
+}
+
 // Problem names a storage that is too full. The name of a shared one has no node.
 func (u StorageUse) Problem(storage string, shared bool) checks.Problem {
 	p := checks.Problem{Check: checkStorageFull, Subject: storage, Level: u.level()}

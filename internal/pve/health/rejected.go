@@ -62,7 +62,7 @@ func (u *Upkeep) esps(n Node) {
 	for _, e := range all {
 		if e.Free >= 0 && e.Free < kernel+kernel/10 {
 			saw := fmt.Sprintf("the EFI system partition %s is too full for another kernel: %s free", e.UUID, size(e.Free))
-			u.warnOf(checks.Problem{Check: "esp", Node: n.Host, Subject: e.UUID}, saw, "proxmox-boot-tool status", packages.HowToRemoveKernels)
+			u.warnOf(ESPProblem(n.Host, e.UUID), saw, "proxmox-boot-tool status", packages.HowToRemoveKernels)
 		}
 	}
 }

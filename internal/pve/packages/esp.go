@@ -84,7 +84,7 @@ func (s State) espSpace(l Limits) Objections {
 		if e.Free >= 0 && e.Free < need {
 			out = append(out, s.makeRoom(Objection{
 				About: "space", Saw: fmt.Sprintf("%s free on the EFI system partition %s", Bytes(e.Free), e.UUID), Want: Bytes(need) + " for the new kernel and its initramfs",
-				Look: "proxmox-boot-tool status; proxmox-boot-tool kernel list",
+				Look: "proxmox-boot-tool status; proxmox-boot-tool kernel list", ESP: e.UUID,
 			}, l, e.Free))
 		}
 	}

@@ -33,6 +33,9 @@ type Objection struct {
 	About                string
 	Saw, Want, Look, Fix string
 	Override             permit.Permission
+	// Disk is the file system that lacks space, and ESP the UUID of such an EFI system partition.
+	Disk Space
+	ESP  string
 }
 
 // Objections are all that is said against an upgrade.
@@ -300,17 +303,20 @@ func (s State) space(l Limits) Objections {
 		need += s.Download()
 	} else if a, ok := s.Free[archives]; ok && a.Free < s.Download() {
 		out = append(out, Objection{
+			Disk:  a,
 			About: "space", Saw: fmt.Sprintf("%s free at %s", Bytes(a.Free), archives), Want: Bytes(s.Download()) + " for the packages that are to be fetched", Look: "df -h " + archives, Fix: "free up space: apt-get clean",
 		})
 	}
 	if root.Free < need {
 		out = append(out, Objection{
+			Disk:  root,
 			About: "space", Saw: fmt.Sprintf("%s free at /", Bytes(root.Free)), Want: Bytes(need), Look: "df -h /", Fix: s.spaceAdvice(l),
 			Override: permit.Set("min_free_root", limitFor(root.Free-(need-l.FreeRoot))),
 		})
 	}
 	if need := max(l.FreeBoot, s.kernelSpace(l)); boot.Mount != "" && boot.Free < need {
 		out = append(out, s.makeRoom(Objection{
+			Disk:  boot,
 			About: "space", Saw: fmt.Sprintf("%s free at /boot", Bytes(boot.Free)), Want: Bytes(need) + " for a kernel and its initramfs", Look: "df -h /boot; ls /boot",
 		}, l, boot.Free))
 	}

@@ -101,7 +101,8 @@ func (s State) Without(old OldKernels) State {
 	s.Free = maps.Clone(s.Free)
 	for path, space := range s.Free {
 		if space.Mount == s.Free["/boot"].Mount {
-			s.Free[path] = Space{Mount: space.Mount, Free: space.Free + freed}
+			space.Free += freed
+			s.Free[path] = space
 		}
 	}
 	s.ESPs = lists.Map(s.ESPs, func(e ESP) ESP {
@@ -116,6 +117,9 @@ func (s State) Without(old OldKernels) State {
 // makeRoom adds the ways on to an objection against a full /boot or EFI system partition.
 func (s State) makeRoom(o Objection, l Limits, free int64) Objection {
 	o.Override = permit.Set("min_free_boot", bootLimitFor(free))
+	if free < s.KernelSize { // the installation would probably fail, so no remedy gets a value
+		o.Override = permit.Attribute("min_free_boot").After("a lower ")
+	}
 	old := s.OldKernels().Names()
 	if len(old) > 0 && !l.RemovesKernels {
 		o.Fix = "remove the old kernels (" + strings.Join(old, ", ") + "): " + HowToRemoveKernels

@@ -75,7 +75,7 @@ func TestURIsPoliciesAndSpace(t *testing.T) {
 		ParsePolicy("pve-manager:\n  Installed: 9.1.8\n  Candidate: 9.1.9\n  Version table:\n     9.1.9 500\nceph-mon:\n  Installed: (none)\n  Candidate: 19.2.3-pve2\n"))
 	free, err := parseDF("at /\nFilesystem 1-blocks Used Available Capacity Mounted on\n/dev/mapper/pve-root 100 60 40 60% /\nat /boot\nFilesystem 1-blocks Used Available Capacity Mounted on\n/dev/sda2 100 90 10 90% /boot\n")
 	require.NoError(t, err)
-	require.Equal(t, map[string]Space{"/": {"/", 40}, "/boot": {"/boot", 10}}, free)
+	require.Equal(t, map[string]Space{"/": {"/", 40, 60}, "/boot": {"/boot", 10, 90}}, free)
 	_, err = parseDF("df: /: Input/output error\n")
 	require.Error(t, err)
 }
@@ -90,7 +90,7 @@ func node() State {
 			"/etc/apt/sources.list.d/ceph.sources": "Types: deb\nURIs: http://download.proxmox.com/debian/ceph-squid\nSuites: trixie\nComponents: no-subscription\n",
 		},
 		Upgrade: Simulation{Installs: []Change{{Name: "pve-manager", From: "9.1.8", To: "9.1.9"}}},
-		Free:    map[string]Space{"/": {"/", 10 << 30}, "/boot": {"/boot", 400 << 20}, archives: {"/", 10 << 30}},
+		Free:    map[string]Space{"/": {Mount: "/", Free: 10 << 30}, "/boot": {Mount: "/boot", Free: 400 << 20}, archives: {Mount: "/", Free: 10 << 30}},
 		Boot:    Boot{Running: "6.17.2-1-pve", Kernels: []string{"6.17.2-1-pve"}, Initramfs: []string{"6.17.2-1-pve"}},
 	}
 }
@@ -117,9 +117,9 @@ func TestObjections(t *testing.T) {
 		"removal of this kernel":     {func(s *State) { s.Upgrade.Removes = []Change{{Name: "proxmox-kernel-6.17.2-1-pve-signed"}} }, []string{"apt would remove proxmox-kernel-6.17.2-1-pve-signed"}},
 		"removal of something":       {func(s *State) { s.Upgrade.Removes = []Change{{Name: "libfoo1"}} }, []string{`allow_removals = ["libfoo1"]`}},
 		"a key package on hold":      {func(s *State) { s.Held = []string{"pve-qemu-kvm", "vim"} }, []string{"on hold: pve-qemu-kvm"}},
-		"little room":                {func(s *State) { s.Free["/"] = Space{"/", 1 << 30} }, []string{"1.0 GiB free at /"}},
+		"little room":                {func(s *State) { s.Free["/"] = Space{Mount: "/", Free: 1 << 30} }, []string{"1.0 GiB free at /"}},
 		"little room and a download": {func(s *State) { s.Missing = []Archive{{Bytes: 9 << 30}} }, []string{"10.0 GiB free at /"}},
-		"little room in /boot":       {func(s *State) { s.Free["/boot"] = Space{"/boot", 10 << 20} }, []string{"10 MiB free at /boot"}},
+		"little room in /boot":       {func(s *State) { s.Free["/boot"] = Space{Mount: "/boot", Free: 10 << 20} }, []string{"10 MiB free at /boot"}},
 		"the next Debian, renamed":   {func(s *State) { s.Upgrade.Installs = []Change{{Name: "base-files", From: "13.8+deb13u1", To: "14"}} }, []string{"another Debian release"}},
 		"a full ESP, no new kernel":  {func(s *State) { s.ESPs = []ESP{{"3C2A-91F4", 0}} }, nil},
 		"pinned to a missing kernel": {func(s *State) { s.Boot.Pin = "6.8.12-1-pve" }, []string{"which is not in /boot"}},

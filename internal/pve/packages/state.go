@@ -76,6 +76,8 @@ type State struct {
 type Space struct {
 	Mount string
 	Free  int64
+	// Percent is how full it was when it was read.
+	Percent int64
 }
 
 // tracked are the packages whose versions matter to decisions.
@@ -287,7 +289,7 @@ func parseDF(text string) (map[string]Space, error) {
 		if len(f) < 6 || f[0] == "Filesystem" {
 			continue
 		}
-		free[at] = Space{Mount: strings.Join(f[5:], " "), Free: number(f[3])}
+		free[at] = Space{Mount: strings.Join(f[5:], " "), Free: number(f[3]), Percent: 100 * number(f[2]) / max(number(f[1]), 1)}
 	}
 	if _, ok := free["/"]; !ok {
 		return free, errors.New("inspect the packages: cannot parse the free space")

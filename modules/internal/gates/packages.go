@@ -4,13 +4,25 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
-// RefuseObjection refuses an installation. The problem cannot be accepted: its override is a choice of packages or a limit.
+// RefuseObjection refuses an installation. No acceptance lifts that: its override is a choice of packages or a limit.
 func RefuseObjection(host, gate string, o packages.Objection) *module.Refusal {
 	return permit.With(&module.Refusal{
 		Host: host, Gate: gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Fix: o.Fix,
-		Problem: checks.Problem{Check: "apt", Node: host, Subject: o.About}.Name(),
+		Problem: objectionProblem(host, o).Name(),
 	}, o.Override)
+}
+
+// objectionProblem gives a lack of space the name that status has for it.
+func objectionProblem(host string, o packages.Objection) checks.Problem {
+	switch {
+	case o.ESP != "":
+		return health.ESPProblem(host, o.ESP)
+	case o.Disk.Mount != "":
+		return health.FileSystem{Mount: o.Disk.Mount, Total: 100, Used: o.Disk.Percent}.Problem(host)
+	}
+	return checks.Problem{Check: "apt", Node: host, Subject: o.About}
 }
