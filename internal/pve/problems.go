@@ -100,6 +100,11 @@ func (g Guest) Key() string {
 	return "vm" + g.ID
 }
 
+// CannotStartProblem is a guest, given by its Key, that would not start again after a shutdown.
+func CannotStartProblem(guest string) checks.Problem {
+	return checks.Problem{Check: "cannot_start", Subject: guest}
+}
+
 // BackupsProblem is a guest, given by its Key, without a usable backup. A fault other than "" says what else is wrong.
 func BackupsProblem(guest, fault string) checks.Problem {
 	return checks.Problem{Check: "backups", Subject: strings.TrimSuffix(guest+":"+fault, ":")}

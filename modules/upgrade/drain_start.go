@@ -9,6 +9,8 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/provision"
@@ -45,9 +47,20 @@ func refuseToStop(ctx context.Context, t module.Target, policy checks.Policy, id
 func refuseUnstartable(t module.Target, policy checks.Policy, gate string, found module.Refusals) (refusals module.Refusals) {
 	for _, r := range found {
 		_, subject, _ := strings.Cut(r.Problem, ":")
-		p := checks.Problem{Check: gates.CannotStart, Subject: cmp.Or(subject, "unknown"), Legacy: gates.CannotStart}
+		p := pve.CannotStartProblem(cmp.Or(subject, "unknown"))
+		p.Legacy = gates.CannotStart
 		r.Gate = gate
 		refusals = append(refusals, accept.RefuseProblem(t, policy, p, r)...)
 	}
 	return refusals
 }
+
+// mayStayDown reports whether the run has taken a guest down, and accepts that it does not start again.
+func (l ledger) mayStayDown(t module.Target, g guest.Guest) bool {
+	was, _ := l.find(g.SID())
+	takenDown := was.Fate == fateStopped || was.Fate == fateLeft
+	return takenDown && !g.ByHA() && accept.PolicyOf(t).Allows(pve.CannotStartProblem(problemSubject(g)))
+}
+
+// problemSubject is a guest as the names of problems have it.
+func problemSubject(g guest.Guest) string { return rolling.GuestProblem(g.SID()).Subject }

@@ -143,6 +143,7 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 		case byHand:
 			t.Log(g.Node, d.saw+": stopped outside this run")
 			continue
+		case c.ran.mayStayDown(t, g): // the release has tried to start it
 		case c.ran.ours[g.SID()]:
 			lost.cause = "the run had stopped or moved it"
 		case h != nil && h.lostWithNode && h.node == g.Node && t.Selected(g.Node):

@@ -150,6 +150,10 @@ func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d le
 	if failed := f.restoreHA(ctx, t, g); failed != nil {
 		return errors.Join(err, failed)
 	}
+	if err != nil && ctx.Err() == nil && f.l.mayStayDown(t, g) {
+		t.Warn(f.node, g.String()+" stays down, as accepted: "+moves.FirstLine(err))
+		return nil
+	}
 	if runs := f.upAgain(ctx, t, g, err); runs != nil {
 		return runs
 	}

@@ -110,14 +110,14 @@ func (f filling) prove(ctx context.Context, t module.Target) error {
 	return f.judgeDead(t, dead)
 }
 
-// explained reports whether a guest is down because a person has stopped it, or a running task has.
+// explained reports whether a guest is down because a person or a running task has stopped it, or as accepted.
 func (f filling) explained(ctx context.Context, t module.Target, d deadGuest) bool {
 	if !d.stopped {
 		return false
 	}
 	was, _ := f.l.find(d.guest.SID())
 	byHand, _ := stoppedByHand(ctx, t, d.guest, f.l.Since, f.node, was.To) // in doubt it has to run
-	return byHand || heldByTask(ctx, t, d.guest)
+	return byHand || f.l.mayStayDown(t, d.guest) || heldByTask(ctx, t, d.guest)
 }
 
 // startLate starts the guests that have stopped since the release was planned, as it does those that had before. It

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
 
@@ -56,10 +58,19 @@ func (s search) failedStarts(n node) []Incident {
 			all = append(all, Incident{
 				Kind: Start, Node: n.host, At: t.End, subject: t.guest(), trouble: "start:" + t.guest(),
 				What: s.describe(t.guest()) + " failed to start: " + t.Result, Look: t.look(),
+				state: checks.Problem{Causes: s.startCauses(t)},
 			})
 		}
 	}
 	return all
+}
+
+// startCauses lets the acceptance of a guest that cannot start cover its failed start, but not a failed migration.
+func (s search) startCauses(start task) []checks.Problem {
+	if s.arrives(start) {
+		return nil
+	}
+	return []checks.Problem{pve.CannotStartProblem(start.guest())}
 }
 
 // arrives reports whether a start is part of a live migration. The clocks of two nodes may differ a little.

@@ -52,3 +52,14 @@ func TestAFurtherDiskIsANewIncidentUnderBothNames(t *testing.T) {
 		require.Equal(t, accepts, stored.AcceptedBy([]string{name}), name)
 	}
 }
+
+func TestAGuestThatCannotStartExcusesNoFailedMigration(t *testing.T) {
+	for other, covered := range map[string]bool{"qmshutdown": true, "qmigrate": false} {
+		n := node{host: "pve1", tasks: parseTasks("UPID:pve1:00000001:00000001:60000000:qmstart:100:root@pam: 60000001 start failed\n" +
+			"UPID:pve1:00000002:00000001:60000000:" + other + ":100:root@pam: 60000001 OK\n")}
+		s := search{Reading: Reading{nodes: []node{n}}}
+		found := s.failedStarts(n)
+		require.Len(t, found, 1)
+		require.Equal(t, covered, checks.Acceptance{Name: "cannot_start:vm100"}.Covers(s.complete(found[0]).Problem()), other)
+	}
+}
