@@ -45,7 +45,7 @@ type abilities interface {
 	// Other tasks.
 	traits.Deferrer  // the effects of earlier tasks that cannot be planned yet
 	depends.Declarer // the arguments of the runbook's tasks
-	expect.Lookahead // whether a later task uses a module
+	expect.Lookahead // whether an unplanned task uses a module
 	rights.Informed  // the tasks of the site's other runbooks
 	claim.Keeper     // what each task manages, to find conflicts
 

@@ -33,10 +33,20 @@ func (t *target) KeptInPlace(node string) bool {
 	return slices.Contains(t.e.packages.inPlace, t.inPlace(node))
 }
 
-// RunsLater serves expect.RunsLater. A condition that is not known yet may hold.
+// RunsLater serves expect.RunsLater.
 func (t *target) RunsLater(name, host string) bool {
+	return t.mayRun(name, host, func(n *node) bool { return n.index > t.n.index })
+}
+
+// RunsEarlierInBlock serves expect.RunsEarlierInBlock.
+func (t *target) RunsEarlierInBlock(name, host string) bool {
+	return t.n.block != nil && t.mayRun(name, host, func(n *node) bool { return n.block == t.n.block && n.index < t.n.index })
+}
+
+// mayRun looks for a module among some tasks. A condition that is not known yet may hold.
+func (t *target) mayRun(name, host string, among func(*node) bool) bool {
 	return slices.ContainsFunc(t.b.nodes, func(n *node) bool {
-		if n.index <= t.n.index || n.spec.Name != name || n.left != "" {
+		if !among(n) || n.spec.Name != name || n.left != "" {
 			return false
 		}
 		if n.task.When == nil {

@@ -32,3 +32,15 @@ func TestWhetherATaskRunsLater(t *testing.T) {
 		require.Equal(t, tt.runs, expect.RunsLater(asking, "restart", "a"), name)
 	}
 }
+
+func TestWhetherATaskRunsEarlierInTheBlock(t *testing.T) {
+	own := &Rolling{}
+	for name, other := range map[string]*node{
+		"earlier": {block: own}, "later": {block: own, index: 2}, "another block": {block: &Rolling{}}, "no block": {},
+	} {
+		other.spec.Name = "drain"
+		other.task = &Task{}
+		asking := &target{b: &book{nodes: []*node{other}}, n: &node{block: own, index: 1}}
+		require.Equal(t, name == "earlier", expect.RunsEarlierInBlock(asking, "drain", "a"), name)
+	}
+}

@@ -18,8 +18,8 @@ func previewReboot(ctx context.Context, t module.Target, args rebootArgs, expect
 		return nil
 	}
 	earlier := forecast.Of(t)
-	// A block plans its work before its drain, so only the later release shows that there is one.
-	if expect.RunsLater(t, "release", host) || earlier.May(forecast.Drains|forecast.Joins) || mayBeDrained(ctx, t, host) {
+	// A block plans its work before its drain, so the forecast lacks that drain.
+	if expect.RunsEarlierInBlock(t, "drain", host) || earlier.May(forecast.Drains|forecast.Joins) || mayBeDrained(ctx, t, host) {
 		return nil
 	}
 	doubt := ""

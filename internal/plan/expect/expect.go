@@ -49,8 +49,17 @@ func KeptInPlace(t module.Target, node string) bool {
 	return ok && k.KeptInPlace(node)
 }
 
-// Lookahead is a target that knows the tasks after its own.
-type Lookahead interface{ RunsLater(name, node string) bool }
+// Lookahead is a target that knows the tasks that are planned after its own.
+type Lookahead interface {
+	RunsLater(name, node string) bool
+	RunsEarlierInBlock(name, node string) bool
+}
+
+// RunsEarlierInBlock is RunsLater for the earlier tasks of the same rolling block.
+func RunsEarlierInBlock(t module.Target, name, node string) bool {
+	ahead, ok := t.(Lookahead)
+	return ok && ahead.RunsEarlierInBlock(name, node)
+}
 
 // RunsLater reports whether a later task with a module may run, as far as the selection and its condition tell.
 func RunsLater(t module.Target, name, node string) bool {
