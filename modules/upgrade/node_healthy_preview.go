@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -18,22 +17,14 @@ import (
 // refuseStoppedServices keeps a run from draining a node that would lack a service when it is to return.
 func refuseStoppedServices(ctx context.Context, t module.Target, args nodeHealthyArgs) error {
 	host := t.Host().Name
-	earlier := forecast.Of(t).On(host)
-	manualWork := earlier.Changes(HoldID(host))
-	reboot, found := forecast.Last[expect.Reboot](earlier)
-	reboots := found && reboot.Likelihood == expect.Certain
-	if module.Performing(t) || (!manualWork && !reboots) {
+	manualWork := forecast.Of(t).On(host).Changes(HoldID(host))
+	if module.Performing(t) || !manualWork { // in an upgrade, the preview of the final health check finds them
 		return nil
 	}
 	// A node that is down for its maintenance gives no answer, and so no verdict.
 	result, _ := members.Try(ctx, t, host, gates.PreviewProbe)
 	answers, _ := frame.Split(result)
-	now := gates.ParseBaseline(answers)
-	judge := now.DisabledLRM
-	if manualWork { // in an upgrade, the preview of the final health check finds these
-		judge = now.StoppedServices
-	}
-	verdicts := judge(host, args.policy(t))
+	verdicts := gates.ParseBaseline(answers).StoppedServices(host, args.policy(t))
 	if len(verdicts) == 0 || mayBeDrained(ctx, t, host) {
 		return nil
 	}

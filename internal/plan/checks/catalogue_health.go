@@ -55,7 +55,7 @@ var upkeepChecks = []Entry{
 	{Name: "old_code", Forms: []string{"old_code:NODE:CURE", "old_code:NODE:CURE:libraries"}, Accept: ByPattern},
 	{Name: "subscription", Forms: []string{"subscription:NODE"}, Accept: ByPattern, Levels: []string{"invalid"}},
 	{Name: "ceph_upgrade", Forms: []string{"ceph_upgrade"}, Accept: ByPattern},
-	{Name: "failover", Forms: []string{"failover:GUEST", "failover:NODE", "failover:rule:RULE"}, Accept: ByPattern},
+	{Name: "failover", Forms: []string{"failover:GUEST", "failover:rule:RULE"}, Accept: ByPattern},
 	{Name: "stranded", Forms: []string{"stranded:DIRECTORY"}, Accept: ByFullName},
 	{Name: "backups", Forms: []string{"backups:GUEST", "backups:GUEST:FAULT"}, Accept: ByFullName},
 	{Name: "recovery", Forms: []string{"recovery:open", "recovery:job:JOB", "recovery:storage:STORAGE"}, Accept: ByFullName},

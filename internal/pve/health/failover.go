@@ -17,12 +17,9 @@ import (
 // maintenance, so they stop no upgrade.
 const CheckFailover = "failover"
 
-func (u *Upkeep) failover(source Node, all []Node) {
+func (u *Upkeep) failover(source Node) {
 	if source.Conf == nil || len(ha.ParseResources(source.answers.Text("ha_resources"))) == 0 {
 		return
-	}
-	for _, n := range all {
-		u.disabledHA(n)
 	}
 	state := ha.Of(source.Hostname, source.answers)
 	nodes := source.Conf.Names()
@@ -47,14 +44,6 @@ func (u *Upkeep) failover(source Node, all []Node) {
 			one.Guests = []string{sid}
 			u.warnOf(checks.Problem{Check: CheckFailover, Subject: pve.HAProblem(sid).Subject}, one.String(), "", gap.Fix)
 		}
-	}
-}
-
-// disabledHA reports HA services that run only until the next boot. Those that do not run are a finding of health.
-func (u *Upkeep) disabledHA(n Node) {
-	if lrm := n.Units[ha.UnitLRM]; lrm.Running() && lrm.Enabled == "disabled" { // the LRM's unit starts the other two
-		u.warn(n.Host, CheckFailover, ha.UnitLRM+" is disabled: HA will be off on the node after its next boot", "",
-			"systemctl enable "+ha.UnitLRM+" "+ha.UnitCRM)
 	}
 }
 

@@ -16,7 +16,6 @@ func TestUpkeepNamesHAThatCannotWork(t *testing.T) {
 		"binds its guests":           {"ha_rules": "node-affinity: a\n\tnodes pve1\n\tresources vm:100\n\tstrict 1\n"},
 		"HA ignores rule a":          {"ha_rules": "resource-affinity: a\n\taffinity negative\n\tresources vm:100,vm:101,vm:102\n"},
 		"cannot read":                {"replication": "rc1|Input/output error"},
-		"pve-ha-lrm is disabled":     {"units": "Id=pve-ha-lrm.service\nLoadState=loaded\nActiveState=active\nUnitFileState=disabled\n"},
 		"guest 100.*/pve/nodes/old,": {"guests": `{"version":1,"ids":{"100":{"node":"old","type":"qemu","version":1}}}`},
 	} {
 		saw := ""

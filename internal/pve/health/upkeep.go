@@ -102,7 +102,7 @@ func judgeUpkeep(s Snapshot, cache UpdateCache, lists *BackupLists) *Upkeep {
 		u.guests = s.Nodes[s.shared].Guests
 		u.rootCertificate(s.Nodes[s.shared])
 		u.strandedGuests(s.Nodes[s.shared])
-		u.failover(s.Nodes[s.shared], s.Nodes)
+		u.failover(s.Nodes[s.shared])
 	}
 	if half := s.cephUpgrade(); half.To != "" {
 		u.warn("", "ceph_upgrade", half.String(), "ceph versions", half.Remedy())

@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
-	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -150,14 +149,4 @@ func (b Baseline) StoppedServices(node string, policy checks.Policy) []Verdict {
 		}
 	}
 	return Decide(node, policy, verdicts...)
-}
-
-// DisabledLRM finds an LRM that runs now, and that Well will miss after a reboot.
-func (b Baseline) DisabledLRM(node string, policy checks.Policy) []Verdict {
-	if lrm := b.state.Units[ha.UnitLRM]; !lrm.Running() || lrm.Enabled != "disabled" {
-		return nil
-	}
-	v := closed(WellServices, ha.UnitLRM+" is disabled, and would not run after the reboot", "an enabled service",
-		"systemctl is-enabled "+ha.UnitLRM, "systemctl enable "+ha.UnitLRM+" "+ha.UnitCRM)
-	return Decide(node, policy, v.about(checks.Problem{Check: health.CheckFailover, Node: node, Repairable: true}))
 }
