@@ -5,11 +5,16 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
@@ -64,4 +69,54 @@ func orphanedLock(ctx context.Context, t module.Target, g guest.Guest) error {
 	}
 	return fmt.Errorf("%s is locked (migrate), and no migration is running: the last one has died%s\n"+
 		"  next: check that it runs on no other node; then, on %s: %s\n  then: pxrun resume", g, saw, g.Node, cure)
+}
+
+// lockedGuests are those whose locks the drains of a run would wait for.
+func lockedGuests(p rolling.Proof) (ids []int) {
+	for _, step := range p.Steps() {
+		for _, g := range step.Guests {
+			untouched := g.Fate == rolling.Stays || (g.Deferred && step.Reboot == rolling.No)
+			if g.Locked != "" && !untouched {
+				ids = lists.AppendNew(ids, g.ID)
+			}
+		}
+	}
+	return ids
+}
+
+// refuseStaleLocks refuses the locks that no task will remove. A drain that has begun deals with its own guests.
+func (w *world) refuseStaleLocks(ctx context.Context, t module.Target, ids []int) (refusals module.Refusals) {
+	for _, id := range ids {
+		g, _ := w.Guest(id)
+		if w.ledgers[g.Node] != nil || !w.hasStaleLock(ctx, t, g) {
+			continue
+		}
+		p := checks.Problem{Check: "locked", Subject: problemSubject(g)}
+		refusals = append(refusals, accept.RefuseProblem(t, accept.PolicyOf(t), p, &module.Refusal{
+			Host: g.Node, Gate: gateTitles[rolling.GuestGate],
+			Saw:  fmt.Sprintf("%s is locked (%s), and no task is running for it", g, g.Lock),
+			Want: "no lock, or a task that will remove it",
+			Look: fmt.Sprintf("pvenode task list --vmid %d", g.ID),
+			Fix:  fmt.Sprintf("check what its last task has left behind; then, on %s: %s unlock %d", g.Node, g.Kind.Tool(), g.ID),
+		})...)
+	}
+	return refusals
+}
+
+// hasStaleLock is false in doubt. It reads the lock again, because the task may have ended after the first read.
+func (w *world) hasStaleLock(ctx context.Context, t module.Target, g guest.Guest) bool {
+	f := gates.Read(ctx, t, g.Node, gates.ReadOptions{NoCeph: true, NoGuests: true})
+	mayHold := func(task gates.Worker) bool {
+		concerns := task.ID == "" || strings.Contains(task.ID, strconv.Itoa(g.ID)) // a job for several guests names none
+		return concerns && !task.Harmless()
+	}
+	if f.WorkersErr != nil || slices.ContainsFunc(f.Workers, mayHold) {
+		return false
+	}
+	site, err := moves.Read(ctx, t, w.actor)
+	if err != nil {
+		return false
+	}
+	now, _ := site.Guest(g.ID)
+	return now.Node == g.Node && now.Lock == g.Lock
 }

@@ -59,3 +59,22 @@ func TestReleaseSaysHowToEndAForeignMaintenance(t *testing.T) {
 		require.Contains(t, fmt.Sprint(tgt.Warnings()), "node-maintenance disable pve2")
 	})
 }
+
+func TestThePlanRefusesOnlyALockWithoutATask(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		addGuest(t, tgt, "pve2", onSAN(100))
+		addGuest(t, tgt, "pve2", onSAN(101))
+		tgt.Fault(lab.Fault{Kind: "hang", Target: "pve2", Phase: "backup:run"})
+		tgt.Must("pve2", "systemd-run -q vzdump 100 --storage local")
+		tgt.Eventually("pve2", "qm config 100 | grep -q ^lock")
+		require.Empty(t, blockRefusals(t, tgt, drainArgs{}))
+
+		tgt.Fault(lab.Fault{Kind: "guest-lock", Target: "pve2", Value: "101:snapshot"})
+		refusals := blockRefusals(t, tgt, drainArgs{})
+		require.Len(t, refusals, 1)
+		require.Equal(t, "locked:vm101", refusals[0].Problem)
+		require.Empty(t, refusals[0].Override)
+	})
+}

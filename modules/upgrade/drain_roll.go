@@ -106,7 +106,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		c.Refusals = slices.Concat(c.Refusals, taken, closed, stuck)
 	}
 	if r.Planning {
-		c.Refusals = append(c.Refusals, w.previewGates(t, r, p.Order)...)
+		c.Refusals = slices.Concat(c.Refusals, w.previewGates(t, r, p.Order), w.refuseStaleLocks(ctx, t, lockedGuests(p)))
 	}
 	c.Refusals = oncePerProblem(c.Refusals)
 	if len(c.Refusals) > 0 && !r.Planning && len(r.Away) > 0 {

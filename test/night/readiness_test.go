@@ -29,9 +29,12 @@ func TestAChangeOfReadinessIsNotifiedOnce(t *testing.T) {
 		require.Regexp(t, `warning +readiness of pve: .*guest:ct200`, ann.must("schedule", "check", "--here"))
 		ann.ask("pve1", "pct stop 200")
 		ann.reviewAfter(time.Hour, "ready again")
-		n.fault(lab.Fault{Kind: "guest-lock", Target: "pve2", Value: "102"})
+		n.fault(lab.Fault{Kind: "hang", Target: "pve2", Phase: "backup:run"})
+		ann.ask("pve2", "systemd-run -q vzdump 102 --storage local")
 		ann.reviewAfter(time.Hour)
 		require.Contains(t, ann.must("status"), "could run now")
+		n.fault(lab.Fault{Kind: "guest-lock", Target: "pve1", Value: "101:snapshot"})
+		ann.reviewAfter(time.Hour, "would be refused: locked:vm101")
 	})
 }
 

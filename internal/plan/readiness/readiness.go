@@ -46,7 +46,7 @@ type Readiness struct {
 }
 
 // passing are the checks whose problems end by themselves.
-var passing = []string{"busy", "locked", "ceph_recovery"}
+var passing = []string{"busy", "ceph_recovery"}
 
 // Lasting leaves out the refusals that end by themselves.
 func Lasting(refused module.Refusals) module.Refusals {

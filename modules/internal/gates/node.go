@@ -21,7 +21,7 @@ func (f Facts) tasks() Verdict {
 	}
 	var busy faults
 	for _, w := range f.Workers {
-		if !slices.Contains(harmless, w.Type) {
+		if !w.Harmless() {
 			busy.add(busyProblem(w), "in progress: "+w.String())
 		}
 	}
@@ -73,7 +73,7 @@ func (f Facts) guests(o Options) Verdict {
 func (f Facts) withoutTask(sid string) bool {
 	_, id, _ := strings.Cut(sid, ":")
 	return !slices.ContainsFunc(f.Workers, func(w Worker) bool {
-		own := w.Node == f.Node && (w.ID == "" || w.ID == id) && !slices.Contains(harmless, w.Type)
+		own := w.Node == f.Node && (w.ID == "" || w.ID == id) && !w.Harmless()
 		arriving := w.migrates() && w.ID == id // a drain can take it away only when it is there
 		return own || arriving
 	})

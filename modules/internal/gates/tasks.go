@@ -3,6 +3,7 @@ package gates
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -25,6 +26,9 @@ func (w Worker) String() string {
 	}
 	return text
 }
+
+// Harmless reports whether the task changes no guest, as a console does not.
+func (w Worker) Harmless() bool { return slices.Contains(harmless, w.Type) }
 
 func (w Worker) migrates() bool { return w.Type == "qmigrate" || w.Type == "vzmigrate" }
 
