@@ -83,12 +83,12 @@ func stopsThePlan(r exampleRun) {
 	}
 }
 
-// passesOnlyThePlan is the story of a problem whose acceptance says that the run may leave a guest down.
-func passesOnlyThePlan(r exampleRun) {
-	remedy := r.printedRemedy(r.requireRefusal(r.causeProblem("2")))
-	code, out := r.c.runbook("plan", remedy...)
+// onlyWarnsInThePlan is the story of a problem that matters only when a node joins.
+func onlyWarnsInThePlan(r exampleRun) {
+	name := r.causeProblem("2")
+	code, out := r.c.runbook("plan")
 	require.Equal(r.t, done, code, out)
-	r.requireRefusal(r.causeProblem("3"), remedy...)
+	require.Contains(r.t, out, name)
 }
 
 // mustBeFixed is the story of a problem that can be accepted, but with which its own node cannot be upgraded.
@@ -132,8 +132,10 @@ func stopsTheRun(r exampleRun) {
 		r.t.Log(out)
 		require.NotEqual(r.t, done, code)
 		require.Contains(r.t, namesIn(out), numbered(r.name, number))
-		require.Contains(r.t, namesIn(r.status()), numbered(r.name, number))
-		code, out = r.c.resume(r.printedRemedy(out)...)
+		if !r.planOnly {
+			require.Contains(r.t, namesIn(r.status()), numbered(r.name, number))
+		}
+		code, out = r.c.resume(r.printedFlags(resumeCommand, out)...)
 	}
 	require.Equal(r.t, done, code, out)
 }
@@ -181,13 +183,17 @@ func (r exampleRun) requireUpgrade(nodes string, flags ...string) {
 
 var (
 	remedyCommand = regexp.MustCompile(`(?m)^Remedy: .*\n +(pxrun .*)`)
+	// resumeCommand may follow a task that the incident has failed.
+	resumeCommand = regexp.MustCompile(`(?m)^(?:Remedy:|Then,) .*\n +(pxrun .*)`)
 	remedyFlag    = regexp.MustCompile(`(--accept|--arg) ('[^']*'|\S+)`)
 	namesLine     = regexp.MustCompile(`(?m)^ +(?:name|problem): +(.*)`)
 )
 
 // printedRemedy takes the flags from the command that a refusal ends with.
-func (r exampleRun) printedRemedy(out string) (flags []string) {
-	command := remedyCommand.FindAllStringSubmatch(out, -1)
+func (r exampleRun) printedRemedy(out string) []string { return r.printedFlags(remedyCommand, out) }
+
+func (r exampleRun) printedFlags(line *regexp.Regexp, out string) (flags []string) {
+	command := line.FindAllStringSubmatch(out, -1)
 	require.Len(r.t, command, 1, "one remedy")
 	for _, flag := range remedyFlag.FindAllStringSubmatch(command[0][1], -1) {
 		flags = append(flags, flag[1], strings.Trim(flag[2], "'"))
@@ -200,7 +206,7 @@ func namesIn(out string) (names []string) {
 	for _, line := range namesLine.FindAllStringSubmatch(out, -1) {
 		for name := range strings.FieldsSeq(line[1]) {
 			name, _, _ = strings.Cut(strings.TrimSuffix(name, ","), "@")
-			names = append(names, name)
+			names = lists.AppendNew(names, name)
 		}
 	}
 	return names
