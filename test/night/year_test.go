@@ -191,8 +191,12 @@ func (y *year) initSite() {
 // idleUntil skips to a day before a week's Sunday. The lab's daemons almost stand still meanwhile, so idle days cost nothing.
 func (y *year) idleUntil(week, days int, clock string) {
 	day := time.Date(2027, time.January, 3+7*week+days, 0, 0, 0, 0, time.UTC)
+	at, err := time.Parse("15:04", clock)
+	require.NoError(y.t, err)
 	y.lab.SetSpeed(1e-4)
-	y.skipTo(day.Format(time.DateOnly) + " " + clock)
+	// 02:00 occurs twice when summer time ends. Schedules use the first, which follows 01:59.
+	y.skipTo(day.Format(time.DateOnly) + at.Add(-time.Minute).Format(" 15:04"))
+	<-time.After(time.Minute)
 	y.lab.SetSpeed(1)
 	<-time.After(15 * time.Second) // every daemon reports again
 }
