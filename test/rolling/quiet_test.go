@@ -2,10 +2,12 @@ package rolling_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
 
@@ -45,7 +47,12 @@ func TestWhatOnlyLooksWritesNothing(t *testing.T) {
 			code, out := c.asked(look.answer, look.args...)
 			require.Equal(t, look.code, code, "%v\n%s", look.args, out)
 			require.Contains(t, out, look.says, "%v", look.args)
-			require.Empty(t, w.lab.Writes(), "%v\n%s", look.args, out)
+			writes := w.lab.Writes()
+			w.lab.ResetWrites()
+			if look.args[0] == "apply" { // an upgrade that a person starts refreshes the package lists first (ADR 76)
+				writes = slices.DeleteFunc(writes, func(write lab.Write) bool { return write.Path == "/var/lib/apt/lists" })
+			}
+			require.Empty(t, writes, "%v\n%s", look.args, out)
 			require.Equal(t, before, w.touchable(), "%v\n%s", look.args, out)
 		}
 		w.must("pve1", "echo here > /root/here")
