@@ -402,7 +402,8 @@ func (e *Engine) finishPlan(ctx context.Context, p *Plan, start time.Time) {
 		done.Status, done.Summary.Findings, done.Summary.Partial = event.OK, p.Findings, p.Partial
 		done.Summary.Offline = p.Offline
 		done.Summary.Incomplete = p.Incomplete
-		if done.Summary.Remedy = p.Remedy; p.Blocked() != nil {
+		done.Summary.Remedy = p.Remedy
+		if p.Blocked() != nil {
 			done.Summary.Refused, _ = p.obstacles()
 		}
 		for _, t := range p.Tasks {

@@ -24,7 +24,7 @@ type entryUpdate struct {
 // apply changes the key of a Backup Server last, once the storage works with its other settings.
 func (u entryUpdate) apply(ctx context.Context, t module.Target, a storageArgs) error {
 	addsKeyAndMore := u.key.writes && len(u.diffs) > 0
-	if a.Type != "pbs" || !u.key.loses && !addsKeyAndMore {
+	if a.Type != "pbs" || (!u.key.loses && !addsKeyAndMore) {
 		return u.trySettings(ctx, t, a)
 	}
 	keyless := a

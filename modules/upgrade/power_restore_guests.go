@@ -50,7 +50,8 @@ func (r restoring) start(ctx context.Context, t module.Target, stage []guest.Gue
 }
 
 func (r restoring) startOne(ctx context.Context, t module.Target, g guest.Guest) error {
-	if storages := r.servers.StoragesOf(g); r.usable(g.Node) {
+	storages := r.servers.StoragesOf(g)
+	if r.usable(g.Node) {
 		if err := awaitTests(ctx, t, g.Node, "the storages of "+g.String(), lists.Map(storages, storageTest)); err != nil {
 			return err
 		}

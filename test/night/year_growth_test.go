@@ -65,7 +65,8 @@ func (y *year) checkGrowth(nights int) {
 func (y *year) addSizes(sizes map[string]int64, node, dir string) {
 	entries, _ := y.lab.Machine(node).FS.ReadDir(dir) // a daemon may have removed it
 	for _, e := range entries {
-		if name := path.Join(dir, e.Name); e.Mode.IsDir() {
+		name := path.Join(dir, e.Name)
+		if e.Mode.IsDir() {
 			y.addSizes(sizes, node, name)
 		} else {
 			sizes[name] = e.Size

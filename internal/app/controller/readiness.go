@@ -149,7 +149,8 @@ func lastingObstacles(plan *engine.Plan) (refused module.Refusals, unplanned str
 		}
 	}
 	for _, b := range plan.Blocks {
-		if refused = append(refused, b.Refused...); len(b.Refused) == 0 {
+		refused = append(refused, b.Refused...)
+		if len(b.Refused) == 0 {
 			unplanned = cmp.Or(unplanned, b.Error)
 		}
 	}

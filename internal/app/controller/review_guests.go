@@ -61,7 +61,8 @@ func (v review) followGuests(ctx context.Context) ([]schedule.Condition, error) 
 	})
 	var seen []schedule.Condition
 	for _, f := range state.Findings(entries) {
-		if name := f.Problem().Name(); !policy.Allows(f.Problem()) {
+		name := f.Problem().Name()
+		if !policy.Allows(f.Problem()) {
 			seen = append(seen, schedule.Condition{Name: name, Holds: true, News: f.Saw + "\nProblem: " + name + "\nTo do: " + f.Remedy})
 		}
 	}

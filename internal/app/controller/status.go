@@ -177,7 +177,8 @@ func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []Cluster
 	wg.Wait()
 	for i, s := range m.sites { // only now is every report of a site new
 		for j := range bySite[i] {
-			if r := &bySite[i][j].Report; s.doc != nil {
+			r := &bySite[i][j].Report
+			if s.doc != nil {
 				r.StaleAcceptances = m.staleAcceptances(s, r.Cluster)
 			}
 		}

@@ -80,7 +80,8 @@ func (c Cluster) summary() (string, role) {
 	if n := len(r.StaleAcceptances); n > 0 {
 		parts = append(parts, Count(n, "acceptance")+" to review")
 	}
-	if level == good && (len(parts) > 1 || r.Upkeep != nil && len(namesOf(r.Upkeep.Findings, pve.Warning)) > 0) {
+	workIsDue := r.Upkeep != nil && len(namesOf(r.Upkeep.Findings, pve.Warning)) > 0
+	if level == good && (len(parts) > 1 || workIsDue) {
 		level = caution
 	}
 	for _, f := range acceptedFindings(r) {

@@ -48,7 +48,8 @@ func (r *Refresher) refreshOnce(ctx context.Context, host string, conn transport
 		r.done[host] = refresh
 	}
 	r.mu.Unlock()
-	if err := refresh(); !known {
+	err := refresh()
+	if !known {
 		return err
 	}
 	return nil // a read that is repeated after a lost connection must not fail again
