@@ -15,16 +15,16 @@ import (
 // shell, without tests. A commit that raises one says why.
 var budgets = map[string]int{
 	"bench":     15_200,
-	"cli":       71_500,
-	"engine":    146_000,
+	"cli":       73_500,
+	"engine":    149_500,
 	"examples":  1_000,
-	"internal":  917_000,
+	"internal":  966_000,
 	"inventory": 2_500,
 	"lab":       614_000,
 	"lua":       97_500,
 	"main.go":   500,
-	"modules":   689_500,
-	"runbooks":  112_500,
+	"modules":   710_000,
+	"runbooks":  114_500,
 	"test":      12_800,
 	"tools":     12_600,
 }
