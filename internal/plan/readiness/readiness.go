@@ -48,8 +48,11 @@ type Readiness struct {
 // passing are the checks whose problems end by themselves.
 var passing = []string{"busy", "ceph_recovery"}
 
-// Lasting leaves out the refusals that end by themselves.
+// Lasting leaves out the refusals that end by themselves, or that may end as soon as every node can be read.
 func Lasting(refused module.Refusals) module.Refusals {
+	if unread := lists.Filter(refused, remedy.IsUnreadNode); len(unread) > 0 {
+		return unread
+	}
 	return lists.Filter(refused, func(r *module.Refusal) bool { return !slices.Contains(passing, checks.CheckOf(r.Problem)) })
 }
 

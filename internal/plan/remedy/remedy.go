@@ -40,6 +40,9 @@ func (o Obstacle) String() string {
 
 // Merge makes the remedy for some refusals and errors. It is nil if no refusal has an override that a remedy can use.
 func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy {
+	if slices.ContainsFunc(refused, IsUnreadNode) {
+		return nil
+	}
 	var r Remedy
 	var choices []module.Choice
 	for _, refusal := range refused {
@@ -64,6 +67,10 @@ func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy 
 	in.write(&r, mergeChoices(choices))
 	return &r
 }
+
+// IsUnreadNode reports whether a refusal is for a node that runs, but cannot be read. The other refusals may then only be
+// consequences: no guest can migrate to or from that node, but none needs the policy shutdown.
+func IsUnreadNode(r *module.Refusal) bool { return strings.HasPrefix(r.Problem, "reachable:") }
 
 func (r *Remedy) addObstacle(o Obstacle) {
 	sameName := func(known Obstacle) bool { return o.Problem != "" && known.Problem == o.Problem }

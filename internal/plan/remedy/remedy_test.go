@@ -89,3 +89,9 @@ func TestARemedyNeverTakesAServerFromItsClients(t *testing.T) {
 	require.Equal(t, []string{"offline:pve3"}, r.Accept)
 	require.Len(t, r.Obstacles, 1)
 }
+
+func TestAnUnreadNodeLeadsToNoGuestPolicy(t *testing.T) {
+	refused := module.Refusals{offering("shutdown", `guests={ "200" = "shutdown" }`), named("reachable:pve2")}
+	require.NotNil(t, remedy.Merge(refused[:1], nil, remedy.Invocation{}))
+	require.Nil(t, remedy.Merge(refused, nil, remedy.Invocation{}))
+}
