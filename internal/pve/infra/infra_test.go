@@ -73,7 +73,7 @@ esac`,
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	t.Setenv("SSH_CONNECTION", "198.51.100.7 50000 192.0.2.11 22")
-	out, err := exec.Command(Probe.Argv[0], Probe.Argv[1:]...).Output()
+	out, err := exec.Command("sh", "-c", Probe.Script).Output()
 	require.NoError(t, err)
 	require.Equal(t, Roles{100: {"storage:tank"}, 101: {"storage:lun"}, 102: {Access, DNS, Gateway, QDevice}}, found(t, string(out)))
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -19,7 +20,8 @@ var locateScript string
 
 // Probe asks a node where its servers are. It sends no packet but those that resolve their names.
 var Probe = transport.Command{
-	Argv: []string{"timeout", "-s", "KILL", "10", "sh", "-c", locateScript}, Timeout: 30 * time.Second,
+	Script:  "# locate the servers of the node\ntimeout -s KILL 10 sh -c " + shellescape.Quote(locateScript),
+	Timeout: 30 * time.Second,
 }
 
 // Location is where a node finds a server, or the router on the way to it.

@@ -129,7 +129,7 @@ func (c conn) answer(cmd transport.Command, text string) transport.Result {
 	}
 	switch {
 	case cmd.Mutates:
-	case slices.Equal(cmd.Argv, infra.Probe.Argv): // no server is a guest
+	case cmd.Script == infra.Probe.Script: // no server is a guest
 	case cmd.Script == reach.Script:
 		return transport.Result{Stdout: c.probed(string(cmd.Stdin))}
 	case strings.HasPrefix(cmd.Script, "running_guests"):
