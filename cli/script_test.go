@@ -189,9 +189,10 @@ func secretless(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 // writes forgets what was written in the labs, or fails if anything was since: writes forget, writes none.
+// writes lists allows only a refresh of the package lists.
 func writes(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 1 || args[0] != "forget" && args[0] != "none" {
-		ts.Fatalf("usage: writes forget|none")
+	if neg || len(args) != 1 || !slices.Contains([]string{"forget", "none", "lists"}, args[0]) {
+		ts.Fatalf("usage: writes forget|none|lists")
 	}
 	files, err := filepath.Glob(filepath.Join(ts.Getenv("PXRUN_STATE_DIR"), "lab", "*", "lab.json"))
 	ts.Check(err)
@@ -201,7 +202,10 @@ func writes(ts *testscript.TestScript, neg bool, args []string) {
 		made, err := access.Writes(context.Background(), args[0] == "forget")
 		ts.Check(err)
 		made = slices.DeleteFunc(made, func(w lab.Write) bool { return w.User == "" }) // daemons write all the time
-		if args[0] == "none" && len(made) > 0 {
+		if args[0] == "lists" {
+			made = slices.DeleteFunc(made, func(w lab.Write) bool { return w.Path == "/var/lib/apt/lists" })
+		}
+		if args[0] != "forget" && len(made) > 0 {
 			ts.Fatalf("written: %+v", made)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
@@ -119,6 +120,8 @@ func TestReplicasOfPostgreSQL(t *testing.T) {
 		expect(t, pve, "postgresql_replicas", "", "retry", "db1 does not answer: No QEMU guest agent configured")
 
 		// The same servers as hosts of the site, by SSH.
+		pve.Must("pve2", "qm start 102")
+		<-time.After(time.Minute) // their systems boot
 		for i := range pve.Whole.Hosts {
 			if h := &pve.Whole.Hosts[i]; strings.HasPrefix(h.Name, "db") {
 				h.Groups = []string{"postgresql"}
