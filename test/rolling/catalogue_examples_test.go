@@ -39,7 +39,7 @@ var examples = []example{
 	{name: "count", story: stopsThePlan, cause: allOf(), shape: withArgument("max_nodes=2"), planOnly: true},
 	{name: "certificate:pve#+expired", story: stopsThePlan, cause: expireCertificate},
 	{name: "backup_age:vm20#", story: stopsThePlan, cause: backedUpVM, shape: withFreshBackups, planOnly: true},
-	{name: "infrastructure:vm20#:clients", story: stopsThePlan, cause: pinnedServer, shape: withArgument("policy=shutdown"), planOnly: true},
+	{name: "infrastructure:vm20#:clients", story: mustBeFixed, cause: pinnedServer, shape: withArgument("policy=shutdown"), planOnly: true},
 	{name: "configuration:pve#", story: stopsThePlan, cause: byCommand("sed -i 's/debug: off/debug: on/' /etc/corosync/corosync.conf")},
 
 	{name: "ha:pve#", story: mustBeFixed, cause: byFault("ha-hang", "lrm")},
