@@ -46,7 +46,8 @@ A site with several clusters, or a folder whose subfolders are sites, gives one 
 names and patterns, such as 'prod-*' or '*,!test'.
 
 The exit status is 1 if a finding is critical (✗). Otherwise it is 7 if a node is out of service, maintenance is in effect, or any
-run has temporary changes in place. Other warnings, upkeep, readiness and accepted problems do not affect it. Neither does the list of what is
+run has temporary changes in place. Other warnings, routine work that is due, readiness and accepted problems do not
+affect the exit status. Neither does the list of what is
 configured but not in effect, which comes from the last plan, apply or drift. With several clusters, the worst status counts.`, exitOK, exitFailed, exitUnreachable, exitLeft, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site.paths = args
