@@ -25,6 +25,9 @@ func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question 
 	if err != nil {
 		return "", q, err
 	}
+	if err := store.AwaitAnnouncedQuestions(ctx); err != nil {
+		return "", q, err
+	}
 	id, err = waitingRun(store, word)
 	if err == nil {
 		if err := c.keepToLab(r, store, id); err != nil {

@@ -12,7 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/base/wait"
 )
 
 // Question is what a run waits for: somebody must approve before it goes on.
@@ -64,6 +66,9 @@ const (
 	answerFile   = "answer.json"
 	// answerPause is waited between two looks for an answer.
 	answerPause = 500 * time.Millisecond
+	// askWithin limits the wait for an announced question, and askPause is the time between two checks.
+	askWithin = 2 * time.Second
+	askPause  = 50 * time.Millisecond
 )
 
 // Ask writes down a question, waits for its answer by way of Store.Answer, and returns it. It ends with ctx.
@@ -89,6 +94,37 @@ func (r *Run) Ask(ctx context.Context, q Question, sleep func(context.Context, t
 			return Answer{}, err
 		}
 	}
+}
+
+// AwaitAnnouncedQuestions waits briefly for local runs that have announced a question, but have not called Ask yet.
+// A program that reacts to the announcement can be that fast.
+func (s *Store) AwaitAnnouncedQuestions(ctx context.Context) error {
+	runs, err := s.List()
+	if err != nil {
+		return err
+	}
+	deadline := time.Now().Add(askWithin)
+	for _, run := range runs {
+		for run.State == Running && s.isAboutToAsk(run.ID) && time.Now().Before(deadline) {
+			if err := wait.Sleep(ctx, askPause); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// isAboutToAsk reports whether a running process has logged a question that cannot be answered yet.
+func (s *Store) isAboutToAsk(id string) bool {
+	if _, waits := s.Waiting(id); waits || !s.busy(id) {
+		return false
+	}
+	record, err := s.Load(id)
+	if err != nil {
+		return false // a damaged journal must not delay the answer to another run
+	}
+	_, open := record.History.Terms.Find(func(h event.HostTerms) bool { return h.Attempt.Question != nil })
+	return open
 }
 
 // AnswerOnly answers the question with an ID; "" stands for any. A run that waits for none is a NoQuestionError.
