@@ -32,7 +32,7 @@ var nodeBounds = []bound{
 	{"other files on a node", regexp.MustCompile(`pxrun|/tmp/`), 40, 256},
 }
 
-// stateBounds allow one journal for each night: pxrun keeps the history of runs until its user empties the archive.
+// stateBounds allow one journal for each night. A year does not reach the archive's limit, which package journal tests.
 func stateBounds(nights int) []bound {
 	return []bound{
 		{"state: output", regexp.MustCompile(`^(runs|archive)/\w+/hosts/`), 5 * keptWeeks, 2048 * keptWeeks},
@@ -59,6 +59,9 @@ func (y *year) checkGrowth(nights int) {
 		sizes[name] = info.Size()
 		return nil
 	}))
+	if _, err := os.Stat(path.Join(y.timer.state, "runs")); err == nil {
+		require.Contains(y.t, sizes, "archive-limit")
+	}
 	y.checkBounds(stateBounds(nights), sizes)
 }
 

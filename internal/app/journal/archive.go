@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// archive holds the old runs that no other run depends on. Starting a run never reads it.
+// archive holds the old runs that no other run depends on. Starting a run opens none of them.
 func (s *Store) archive() *Store { return &Store{Dir: filepath.Join(s.Dir, "archive"), Now: s.Now} }
 
 func (s *Store) has(id string) bool {

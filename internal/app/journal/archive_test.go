@@ -49,6 +49,55 @@ func TestOldOutputGoesAndSummariesStay(t *testing.T) {
 	require.NoError(t, again.Close())
 }
 
+func TestTheArchiveOfANewStateFolderIsBounded(t *testing.T) {
+	s := newStore(t)
+	s.Policy = journal.Policy{Count: 2, Age: time.Hour}
+	pending := create(t, s)
+	emit(t, pending, "a", registered("a/m"), event.RunDone{Status: event.Failed})
+	require.NoError(t, pending.Close())
+	for i := range uint64(1100) {
+		require.NoError(t, os.MkdirAll(filepath.Join(s.Dir, "archive", "runs", ulid.MustNew(i, nil).String()), 0o700))
+	}
+	recent := runDaily(t, s, 6)
+
+	ids, err := s.IDs()
+	require.NoError(t, err)
+	require.Len(t, ids, 1000+2+1)
+	require.Subset(t, ids, append(recent, pending.ID()))
+}
+
+func TestStoredArchiveLimit(t *testing.T) {
+	const noFile = "" // the state folder of an earlier version
+	for text, kept := range map[string]int{"2\n": 3, noFile: 6, "0\n": 6, "2 GB\n": 6} {
+		s := newStore(t)
+		s.Policy = journal.Policy{Count: 1, Age: time.Hour}
+		file := filepath.Join(s.Dir, "archive-limit")
+		require.NoError(t, os.MkdirAll(filepath.Join(s.Dir, "runs"), 0o700))
+		all := runDaily(t, s, 1)
+		require.NoFileExists(t, file)
+		if text != noFile {
+			require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+		}
+		all = append(all, runDaily(t, s, 5)...)
+
+		ids, err := s.IDs()
+		require.NoError(t, err)
+		require.Equal(t, all[len(all)-kept:], ids, text)
+	}
+}
+
+func runDaily(t *testing.T, s *journal.Store, days int) (ids []string) {
+	t.Helper()
+	for range days {
+		s.Now = (&clock{s.Now().AddDate(0, 0, 1)}).now
+		r := create(t, s)
+		emit(t, r, "a", event.RunDone{Status: event.Failed})
+		require.NoError(t, r.Close())
+		ids = append(ids, r.ID())
+	}
+	return ids
+}
+
 // BenchmarkStart starts a run beside 10,000 old ones: archived, or still to be.
 func BenchmarkStart(b *testing.B) {
 	for _, folder := range []string{"archive/runs", "runs"} {

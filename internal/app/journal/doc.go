@@ -9,6 +9,7 @@
 //	runs/<id>/kept/<name>    values that were shown only once, mode 0600
 //	runs/<id>/lock           held by the process that is at it
 //	archive/runs/<id>/       an old run, without host logs and plan
+//	archive-limit            how many runs the archive keeps
 //
 // A journal is the truth about a run and never about a cluster: resume reads the cluster again.
 package journal

@@ -27,7 +27,7 @@ var DefaultPolicy = Policy{Count: 200, Age: 90 * 24 * time.Hour}
 // pruneBatch bounds the runs that one Prune changes, so that a backlog does not delay the run that is starting.
 const pruneBatch = 32
 
-// Prune removes the output of old runs, and returns the ids of those that it moved to the archive.
+// Prune removes the output of old runs, trims the archive, and returns the ids of those that it moved to the archive.
 func (s *Store) Prune(p Policy) ([]string, error) {
 	ids, err := s.ids()
 	if err != nil {
@@ -71,6 +71,9 @@ func (s *Store) Prune(p Policy) ([]string, error) {
 		if archive {
 			archived = append(archived, id)
 		}
+	}
+	if len(archived) > 0 {
+		failed = append(failed, s.trimArchive())
 	}
 	return archived, errors.Join(failed...)
 }

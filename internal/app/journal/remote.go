@@ -52,7 +52,7 @@ func (s *Store) Import(m Meta, lines []byte, h event.History) (err error) {
 		return fmt.Errorf("journal: invalid run id %q", m.ID)
 	}
 	dir := s.folder(m.ID)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := errors.Join(s.createRunsFolder(), os.MkdirAll(dir, 0o700)); err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
 	lock, err := s.claim(m.ID)

@@ -192,7 +192,7 @@ func (s *Store) Create(m Meta) (*Run, error) {
 		return nil, fmt.Errorf("journal: make an id: %w", err)
 	}
 	m.ID = id.String()
-	if err := os.MkdirAll(s.runs(), 0o700); err != nil {
+	if err := s.createRunsFolder(); err != nil {
 		return nil, fmt.Errorf("journal: %w", err)
 	}
 	if err := os.Mkdir(s.folder(m.ID), 0o700); err != nil {
