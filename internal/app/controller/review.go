@@ -57,7 +57,9 @@ func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks
 	if err != nil {
 		return err
 	}
-	v.known = b.Conditions()
+	if v.known, err = b.Conditions(); err != nil {
+		c.View.Warn(err.Error())
+	}
 	ofGuests, err := v.followGuests(ctx)
 	if len(doc.Notifies) == 0 {
 		return err

@@ -32,7 +32,9 @@ func TestOnlyANewObstacleAndTheEndOfTheLastAreNews(t *testing.T) {
 			answer.State = readiness.Blocked
 		}
 		now = now.Add(time.Hour)
-		news := b.Observe(obstacleConditions(answer, b.Conditions()), now)
+		known, err := b.Conditions()
+		require.NoError(t, err)
+		news := b.Observe(obstacleConditions(answer, known), now)
 		require.Len(t, news, min(len(hour.news), 1), hour)
 		require.Contains(t, strings.Join(news, ""), hour.news)
 	}

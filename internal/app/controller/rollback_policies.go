@@ -62,12 +62,13 @@ func (s *session) namedUpgrade() (word string) {
 func (s *session) findUpgrade(ctx context.Context) (record *journal.Record) {
 	store, err := s.c.Store()
 	if err != nil {
+		s.warnOfUnreadRecords(err)
 		return nil
 	}
 	wanted := matching(s.namedUpgrade())
 	nodes := s.nodes()
 	nodes.Hosts = s.book.Cluster.Nodes
-	_ = s.pull(ctx, nodes, wanted)      // a rollback must work without the records
+	s.warnOfUnreadRecords(s.pull(ctx, nodes, wanted))
 	files, _ := Absolute(s.req.Paths()) // the site was just read from them
 	_, found := store.Latest(func(m journal.Meta) bool {
 		ofSite := m.Lab == s.req.Lab && siteRoot(m.Files) == siteRoot(files)
@@ -75,12 +76,20 @@ func (s *session) findUpgrade(ctx context.Context) (record *journal.Record) {
 			return false
 		}
 		record, err = store.Load(m.ID)
+		s.warnOfUnreadRecords(err)
 		return err == nil && m.Command == "apply" && len(record.History.Rollback.Installs) > 0
 	})
 	if !found {
 		return nil
 	}
 	return record
+}
+
+// warnOfUnreadRecords only warns, since a rollback must work without the records.
+func (s *session) warnOfUnreadRecords(err error) {
+	if err != nil {
+		s.note("the rollback may lack the guest policies of the upgrade, because records of runs cannot be read: " + err.Error())
+	}
 }
 
 // refuseOlderUpgrade stops a rollback if the last upgrade has reached only nodes that are off. The other nodes would

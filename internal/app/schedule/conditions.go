@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -41,24 +42,30 @@ const (
 )
 
 // Conditions are stored as SetDrift stores its state, and for the same reason.
-func (b *Board) Conditions() Conditions {
+func (b *Board) Conditions() (Conditions, error) {
 	var stored Conditions
 	if e := b.Schedules[conditionsEntry]; e != nil && e.Pause != nil {
-		_ = json.Unmarshal([]byte(e.Pause.Reason), &stored) // at worst a message is repeated
+		if err := json.Unmarshal([]byte(e.Pause.Reason), &stored); err != nil {
+			return nil, fmt.Errorf("the record of notified problems is damaged, so a notification may be repeated or missed: %w", err)
+		}
 	}
-	return stored
+	return stored, nil
 }
 
-// Observe stores observations, and returns the news to send, each text once.
+// Observe stores observations, and returns the news to send, each text once. A damaged record is replaced, which is news too.
 func (b *Board) Observe(seen []Condition, now time.Time) (news []string) {
 	all := Conditions{}
-	maps.Copy(all, b.Conditions())
+	stored, damage := b.Conditions()
+	maps.Copy(all, stored)
 	for _, c := range seen {
 		o := all[c.Name].after(c, now)
 		if o.Reported != all[c.Name].Reported && c.News != "" && !slices.Contains(news, c.News) {
 			news = append(news, c.News)
 		}
 		all[c.Name] = o
+	}
+	if damage != nil {
+		news = append(news, damage.Error())
 	}
 	maps.DeleteFunc(all, func(_ string, o Observation) bool {
 		return (!o.Holds && o.Changes == 0) || now.Sub(o.Seen) > keepConditions

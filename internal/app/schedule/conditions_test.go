@@ -35,5 +35,16 @@ func TestAConditionIsNotifiedOnce(t *testing.T) {
 func TestStoredConditions(t *testing.T) {
 	const text = `{"a":{"holds":true,"reported":true,"since":"2027-01-01T02:00:00Z","changes":1,"seen":"2027-01-02T00:00:00Z"}}`
 	b := Board{Schedules: map[string]*Entry{"conditions@": {Pause: &Pause{Reason: text}}}}
-	storedkit.Kept(t, text, b.Conditions())
+	stored, err := b.Conditions()
+	require.NoError(t, err)
+	storedkit.Kept(t, text, stored)
+}
+
+func TestDamagedConditionsAreReportedOnce(t *testing.T) {
+	b := Board{Schedules: map[string]*Entry{"conditions@": {Pause: &Pause{Reason: `{"a":`}}}}
+	seen := []Condition{{Name: "a", Holds: true, News: "a holds"}}
+	news := b.Observe(seen, time.Now())
+	require.Len(t, news, 2)
+	require.Contains(t, news[1], "is damaged")
+	require.Empty(t, b.Observe(seen, time.Now()))
 }

@@ -3,6 +3,8 @@ package gates
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -24,7 +26,7 @@ type DownForDrains struct {
 	Storages []string
 }
 
-// ReadDownForDrains reads the drain records of some nodes. A record that cannot be read explains nothing.
+// ReadDownForDrains reads the drain records of some nodes. A record that cannot be read explains nothing, and causes a warning.
 func ReadDownForDrains(ctx context.Context, t module.Target, nodes []string) (down DownForDrains) {
 	all := wait.All(nodes, 64, func(node string) (answers frame.Answers) {
 		if conn, err := t.Conn(ctx, node); err == nil {
@@ -32,8 +34,14 @@ func ReadDownForDrains(ctx context.Context, t module.Target, nodes []string) (do
 		}
 		return answers
 	})
-	for _, answers := range all {
-		roles := rolesDown(answers.Text(drainRecordRead.Name))
+	for i, answers := range all {
+		if !answers.Has(drainRecordRead.Name) {
+			continue // a node that does not answer is a problem of its own
+		}
+		roles, err := rolesDown(answers.Get(drainRecordRead.Name))
+		if err != nil {
+			t.Warn(nodes[i], fmt.Sprintf("cannot tell whether a drain has stopped a server: read %s: %v", health.OutOfService, err))
+		}
 		site := &guest.Site{Storages: storage.ParseStorages(answers.Text(health.StorageConfigRead.Name))}
 		together := infra.New(site, infra.Roles{0: roles})
 		down.roles = append(down.roles, roles...)
@@ -44,20 +52,29 @@ func ReadDownForDrains(ctx context.Context, t module.Target, nodes []string) (do
 	return down
 }
 
-func rolesDown(drainRecord []byte) (roles []infra.Role) {
+func rolesDown(drainRecord frame.Answer) (roles []infra.Role, _ error) {
+	text, why := drainRecord.Found()
+	if why != "" {
+		return nil, errors.New(why)
+	}
+	if drainRecord.RC != 0 {
+		return nil, nil // the node is not drained
+	}
 	var record struct {
 		Guests []struct {
 			Fate   string
 			Serves []infra.Role
 		}
 	}
-	_ = json.Unmarshal(drainRecord, &record) // most nodes have none
+	if err := json.Unmarshal(text, &record); err != nil {
+		return nil, err
+	}
 	for _, g := range record.Guests {
 		if g.Fate == "stopped" || g.Fate == "left" {
 			roles = append(roles, g.Serves...)
 		}
 	}
-	return roles
+	return roles, nil
 }
 
 // FollowsFromServers reports whether the outage of a guest can cause a problem.
