@@ -51,6 +51,9 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 		l.takeOver(t.Run())
 		l.Home, l.InPlace = e.args.BringHome, false
 	}
+	if e.old == nil || e.old.InPlace {
+		l.Load = e.w.LoadOf(e.node)
+	}
 	ignored := map[string]string{}
 	maps.Copy(ignored, l.Ignored)
 	l.Ignored = ignored

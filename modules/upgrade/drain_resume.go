@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -71,10 +72,14 @@ func (w withLedger) Run(ctx context.Context, c transport.Command) (transport.Res
 // addEarlierDrains tells a proof what earlier drains of these nodes have done to guests.
 func (w *world) addEarlierDrains(s *rolling.Situation, nodes []string) {
 	s.Displaced = map[int]string{}
+	s.Loads = map[string]guest.Load{}
 	for _, node := range nodes {
 		l := w.ledgers[node]
 		if l == nil {
 			continue
+		}
+		if !l.InPlace {
+			s.Loads[node] = l.Load
 		}
 		s.Suspended = append(s.Suspended, l.suspendedIDs(w.Site)...)
 		for _, g := range w.Guests {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -48,6 +49,8 @@ type ledger struct {
 	InPlace bool `json:"in_place,omitempty"`
 	// Deferred is set if the drain has left the shutdown of guests to the reboot.
 	Deferred *deferral `json:"deferred,omitempty"`
+	// Load is what the node ran before the drain.
+	Load guest.Load `json:"load,omitzero"`
 }
 
 // ledgerGuest is a guest that ran on the node, and what was decided for it.

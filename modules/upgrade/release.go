@@ -307,6 +307,8 @@ func (w *world) inService(node string) {
 
 // homecomers are the guests that drain has moved and that come home by policy. Those that stay are told why.
 func (f filling) homecomers() (home []module.Change, stay []string) {
+	options := f.returnOptions()
+	options.Allowance -= f.awaitedMemory()
 	for _, d := range f.l.Guests {
 		if d.Fate != fateMoved || f.l.Home == string(rolling.ReturnNever) || f.l.Home == "" {
 			continue
@@ -328,13 +330,32 @@ func (f filling) homecomers() (home []module.Change, stay []string) {
 		case f.l.Home == string(rolling.ReturnBalanced) && f.w.Committed(g.Node) <= f.w.Committed(f.node)+g.Memory:
 			continue // it is as well off where it is
 		}
-		if m := guest.CanMove(f.w.Site, g, f.node, guest.Options{LocalDisks: true, Restart: true, Returning: true}); !m.Can() {
+		if m := guest.CanMove(f.w.Site, g, f.node, options); !m.Can() {
 			stay = append(stay, fmt.Sprintf("%s stays on %s: %s", g, g.Node, m.Reasons[0]))
 			continue
 		}
+		options.Promised += g.Memory
 		home = append(home, f.comeHome(g))
 	}
 	return home, stay
+}
+
+func (f filling) returnOptions() guest.Options {
+	return guest.Options{LocalDisks: true, Restart: true, Returning: true, Allowance: f.l.Load.Allowance(f.w.Nodes[f.node])}
+}
+
+// awaitedMemory is that of the guests that are yet to start on the node, or to be returned by the HA manager.
+func (f filling) awaitedMemory() (sum int64) {
+	for _, d := range f.l.Guests {
+		g, _ := f.guest(d.SID)
+		runs, _ := f.w.Runs(g)
+		starts := g.Node == f.node && !runs && !f.stopped[d.SID]
+		returns := g.Node != f.node && g.Managed.Service.MaintenanceNode == f.node
+		if starts || returns {
+			sum += g.Memory
+		}
+	}
+	return sum
 }
 
 func (f filling) comeHome(g guest.Guest) module.Change {

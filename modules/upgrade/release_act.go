@@ -198,7 +198,7 @@ func (f filling) stoppedAt(ctx context.Context, t module.Target, sid string) int
 // bringHome moves a guest back. One that somebody else has got to first is a warning.
 func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) error {
 	j := &moves.Move{
-		Guest: g, Move: guest.Move{Target: f.node}, Actor: f.w.actor, Options: guest.Options{LocalDisks: true, Restart: true, Returning: true},
+		Guest: g, Move: guest.Move{Target: f.node}, Actor: f.w.actor, Options: f.returnOptions(),
 		Shutdown: f.args.Shutdown, Timeout: f.args.Move, EndStalled: true, OnlyRunning: true,
 	}
 	move := func() error { return j.Run(ctx, t) }

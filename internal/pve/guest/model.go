@@ -197,6 +197,7 @@ type Node struct {
 	StockSSHD bool
 	Err       error
 
+	merged    int64           // bytes that KSM saves
 	signature string          // family and model number of the processors
 	qemuFlags map[string]bool // by flagKey; empty if unknown
 }

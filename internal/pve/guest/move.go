@@ -96,6 +96,8 @@ type Options struct {
 	Ignore []string
 	// Returning says that the guest goes back to its own node, so an option that binds it to one is no reason.
 	Returning bool
+	// Allowance is the memory that may be committed on the target even if it has less, in bytes.
+	Allowance int64
 	// Mine says that the guest's lock, if it is a migration's, belongs to the one who asks: a move that an earlier run began.
 	Mine bool
 	// Promised is the memory that is on its way to the target already, in bytes.

@@ -22,8 +22,11 @@ const (
 	ARM = "aarch64"
 )
 
-// memory tells what the node has, and what its OSDs and the cache of ZFS take of it.
-const memory = `sh -c '` + pve.MemoryScript + `; ps -C ceph-osd -o rss= | while read -r k; do echo "osd: $k kB"; done; :' 2>/dev/null`
+// memory tells what the node has, what its OSDs and the cache of ZFS take of it, and how many pages KSM saves.
+const memory = `sh -c '` + pve.MemoryScript + `; ps -C ceph-osd -o rss= | while read -r k; do echo "osd: $k kB"; done; ` +
+	`read -r k </sys/kernel/mm/ksm/pages_sharing && echo "ksm: $k"; :' 2>/dev/null`
+
+const pageBytes = 4096
 
 var nodeProbe = nodeProbeWith(listRunning)
 
@@ -105,9 +108,12 @@ func ParseNode(name string, answers frame.Answers) *Node {
 	n.Running, n.Err = parseRunning(name, answers.Get("running").Text, answers.Get("running").RC)
 	n.Memory, n.Available, n.ARC = pve.ParseMemory(string(answers.Get("memory").Text))
 	fields(answers.Get("memory").Text, ":", func(key, value string) {
-		if key == "osd" {
+		switch key {
+		case "ksm":
+			n.merged = int64(number(value, 0)) * pageBytes
+		case "osd":
 			n.OSDs, n.OSDMemory = n.OSDs+1, max(n.OSDMemory, int64(number(strings.TrimSuffix(value, " kB"), 0))<<10)
-		} else if key == "SwapTotal" {
+		case "SwapTotal":
 			n.Swap = int64(number(strings.TrimSuffix(value, " kB"), 0)) << 10
 		}
 	})

@@ -230,8 +230,9 @@ func (d *decision) hardware() {
 				"create the bridge").orElsewhere()
 		}
 	}
-	if free := to.Memory - to.Kept - d.committed(d.to) - d.o.Promised; d.g.Memory > free && !d.o.Overcommit {
-		d.no(MemoryShort, fmt.Sprintf("%s has %s of %s left beside the guests that it runs, %s short", d.to, FormatBytes(max(free, 0)), FormatBytes(to.Memory-to.Kept), FormatBytes(d.g.Memory-max(free, 0))),
+	capacity := max(to.Memory-to.Kept, d.o.Allowance)
+	if free := capacity - d.committed(d.to) - d.o.Promised; d.g.Memory > free && !d.o.Overcommit {
+		d.no(MemoryShort, fmt.Sprintf("%s has %s of %s left beside the guests that it runs, %s short", d.to, FormatBytes(max(free, 0)), FormatBytes(capacity), FormatBytes(d.g.Memory-max(free, 0))),
 			"its configured memory, "+FormatBytes(d.g.Memory), "pvesh get /cluster/resources --type vm",
 			"free memory there").orElsewhere().Override = permit.Set("overcommit", true)
 	}

@@ -92,6 +92,9 @@ func (m *sim) comeBack(i, at int) (p Plan, told bool) {
 func (m *sim) cannotReturn(l *leaving, at int, move guest.Move) bool {
 	home := &m.places[at]
 	short := m.guests[l.i].Memory - home.free
+	if short > 0 {
+		short -= max(m.allowance(home.name)-home.capacity, 0)
+	}
 	switch {
 	case !move.Can() && l.ha:
 		for _, reason := range move.Reasons {
@@ -110,4 +113,13 @@ func (m *sim) cannotReturn(l *leaving, at int, move guest.Move) bool {
 		return false
 	}
 	return true
+}
+
+// allowance is the memory that a node's guests had before its drain, and may have again.
+func (m *sim) allowance(node string) int64 {
+	load, drained := m.s.Loads[node]
+	if !drained {
+		load = m.s.Site.LoadOf(node)
+	}
+	return load.Allowance(m.s.Site.Nodes[node])
 }

@@ -60,6 +60,11 @@ func TestWhoCannotComeHomeIsTold(t *testing.T) {
 	w.node("pve1").Canary, w.s.Return = true, ReturnMoved
 	p = w.prove()
 	s, _ = p.Step("pve1")
+	require.Equal(t, []Fate{Moves, Moves}, []Fate{s.Home[0].Fate, s.Home[1].Fate}, "it ran both before")
+
+	w.s.Loads = map[string]guest.Load{"pve1": {Committed: 80 * gib, Memory: 128 * gib}}
+	p = w.prove()
+	s, _ = p.Step("pve1")
 	require.Equal(t, []Fate{Moves, Stays}, []Fate{s.Home[0].Fate, s.Home[1].Fate})
 	require.Equal(t, "it cannot return: pve1 is 16 GiB short of its memory", s.Home[1].Why)
 	require.Equal(t, []string{"the memory of pve1 is overcommitted by 16 GiB, counting its running guests and the reserve"}, p.Warnings)
@@ -82,6 +87,7 @@ func TestWhatGoesThereAndBackIsCopiedTwice(t *testing.T) {
 
 func TestGuestsUnderHAComeHomeBeforeTheOthers(t *testing.T) {
 	w := newWorld("pve1", "pve2", "pve3")
+	w.s.Loads = map[string]guest.Load{"pve1": {}} // so it cannot be overcommitted again
 	w.guest(100, "pve1", 50*gib).guest(101, "pve1", 20*gib).managed(101)
 	w.node("pve1").Canary, w.s.Return = true, ReturnMoved
 	w.s.Site.HA.Manager.Master = "pve3"

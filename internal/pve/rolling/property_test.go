@@ -226,7 +226,9 @@ func (r *replay) round(t *rapid.T, round Round, away []string, number int, block
 		}
 	}
 	for _, g := range home {
-		require.True(t, g.ByHA || r.left(g.To) >= 0, "%s takes %s back", g.To, g.Guest)
+		memory := r.w.s.Site.Nodes[g.To].Memory
+		leftBefore := memory - memory*int64(r.w.s.Reserve.Percent)/100 - r.w.s.Site.Committed(g.To)
+		require.True(t, g.ByHA || r.left(g.To) >= min(leftBefore, 0), "%s takes %s back", g.To, g.Guest)
 	}
 }
 

@@ -39,6 +39,8 @@ type Situation struct {
 	Settings map[string]Settings
 	// Displaced maps guests that an earlier drain has moved to the node they came from, which is not released yet.
 	Displaced map[int]string
+	// Loads are what those nodes ran before that drain.
+	Loads map[string]guest.Load
 	// Suspended are guests, by id, that an earlier drain has set to the HA state "ignored". Their HA rules still hold, so they do not move.
 	Suspended []int
 	// Max is how many nodes may be out at once, Canary how many of those that are yet to go go alone. Nodes that are offline or
