@@ -15,7 +15,6 @@ import (
 )
 
 var (
-	problemName    = regexp.MustCompile(`\b[a-z_]+(:[a-z][\w+-]*)+`)
 	siteRemedy     = regexp.MustCompile(`add this to the site.*:\n((?:  .*\n?)+)`)
 	needlessAccept = regexp.MustCompile(`the accepted problem (\S+) is gone`)
 	needlessPolicy = regexp.MustCompile(`To do: remove (\d+) from guests`)
@@ -44,7 +43,7 @@ func (y *year) collectMail() []string {
 // warnedOf are the problems that wait for the admin. Once its remedy is applied, a notification explains nothing.
 func (y *year) warnedOf() (names []string) {
 	for _, l := range y.unread {
-		names = append(names, problemName.FindAllString(l.text, -1)...)
+		names = append(names, problemsIn(l.text)...)
 	}
 	return names
 }
@@ -77,9 +76,9 @@ func (y *year) stopClients(text string) bool {
 	return true
 }
 
-// repair ends the real fault if the notification is about its node.
+// repair ends the real fault if the notification describes it.
 func (y *year) repair(text string) bool {
-	if y.broken == nil || !strings.Contains(text, y.broken.Target) || strings.Contains(text, "guest:") {
+	if !showsFault(text, y.broken) {
 		return false
 	}
 	require.NoError(y.t, y.lab.ClearFault(y.broken.ID))

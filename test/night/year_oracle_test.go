@@ -83,32 +83,25 @@ func (y *year) judgeNight(began time.Time, warned, mail []string) {
 	y.count("nights")
 	y.requireUnharmed()
 	left := y.undone()
-	if last, ended := y.outcomeSince(began); !ended {
+	last, ended := y.outcomeSince(began)
+	if !ended {
 		left = append(left, "no outcome is recorded")
 	} else if !last.Succeeded() {
 		left = append(left, fmt.Sprint(last.Status, ": ", last.Reason))
 	}
-	switch {
-	case len(left) == 0:
+	if len(left) == 0 {
 		y.count("nights done")
-	case y.broken != nil:
-		require.NotEmpty(y.t, mail, "nobody hears of this: %s", left)
+		return
+	}
+	require.False(y.t, ended && last.Succeeded(), "the run claims success: %s", left)
+	report := lists.First(mail, func(text string) bool {
+		return strings.Contains(text, "Started by schedule") || (!ended && strings.Contains(text, "may have been missed"))
+	})
+	known := excuses{fault: y.broken, warned: warned, nodes: len(y.hosts), nodeOf: y.nodeOf}
+	require.Empty(y.t, known.unexplained(report), "neither a real fault nor an earlier notification explains this: %s", left)
+	if showsFault(report, y.broken) {
 		y.count("nights explained by a real fault", left)
-	default:
-		named := causesOfRun(mail)
-		require.NotEmpty(y.t, named, "no problem is named: %s", left)
-		require.Subset(y.t, warned, named, "no earlier notification explains this: %s", left)
+	} else {
 		y.count("nights explained by an earlier notification", left)
 	}
-}
-
-// causesOfRun are the problems in the run's own notification, without the accepted ones.
-func causesOfRun(mail []string) (names []string) {
-	text := lists.First(mail, func(text string) bool { return strings.Contains(text, "Started by schedule") })
-	for line := range strings.Lines(text) {
-		if !strings.Contains(line, "(accepted") {
-			names = append(names, problemName.FindAllString(line, -1)...)
-		}
-	}
-	return names
 }
