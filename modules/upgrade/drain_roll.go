@@ -102,7 +102,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		if err != nil {
 			return module.Course{}, err
 		}
-		stuck := refuseToStop(ctx, t, accept.PolicyOf(t), blockArgsOf(r.Hosts).stopping(p))
+		stuck := w.refuseToStop(ctx, t, accept.PolicyOf(t), blockArgsOf(r.Hosts).stopping(p))
 		c.Refusals = slices.Concat(c.Refusals, taken, closed, stuck)
 	}
 	if r.Planning {

@@ -32,6 +32,12 @@ type Entry struct {
 	Levels []string
 	// NeverFrom, if set, is the lowest level that cannot be accepted.
 	NeverFrom int
+	// FailsLater are patterns of the problems with which a plan would pass, and the run would then fail.
+	FailsLater []string
+	// Transient says that its problems end by themselves.
+	Transient bool
+	// Unread says that its problem is a node that runs, but cannot be read.
+	Unread bool
 }
 
 var catalogue = sync.OnceValue(func() map[string]Entry {
@@ -44,6 +50,9 @@ var catalogue = sync.OnceValue(func() map[string]Entry {
 
 // entryOf gives an entry that accepts nothing for a check that is not in the catalogue.
 func entryOf(check string) Entry { return catalogue()[check] }
+
+// EntryFor is the entry for the name of a problem.
+func EntryFor(name string) Entry { return entryOf(CheckOf(name)) }
 
 // All lists the checks by name.
 func All() []Entry {

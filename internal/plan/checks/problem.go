@@ -77,12 +77,8 @@ func (p Problem) Advisable() bool {
 	if p.Node != "" {
 		p.Node = "NODE"
 	}
-	return p.Acceptable() && !slices.Contains(failLater, p.series()) && !slices.Contains(failLater, p.Check)
-}
-
-var failLater = []string{
-	"sshd:NODE", "ha:NODE", "locked", "migration_network:NODE", "hostname:NODE:loopback",
-	"next_boot:NODE:network:service", "next_boot:NODE:service:pve-ha-lrm",
+	matches := func(pattern string) bool { return glob(pattern, p.series()) }
+	return p.Acceptable() && !slices.ContainsFunc(entryOf(p.Check).FailsLater, matches)
 }
 
 // ClusterWide is the name that a node's dead storage has if it is dead on all nodes; "" for any other name.

@@ -8,7 +8,7 @@ import (
 
 func TestNoRemedyOffersWhatFailsLater(t *testing.T) {
 	for name, want := range map[string]bool{
-		"ha:vm100": true, "ha:pve2": false, "votes:pve2": false,
+		"ha:vm100": true, "ha:pve2": false, "votes:pve2": false, "infrastructure:vm100:clients": false,
 		"next_boot:pve2:network:pending": true, "next_boot:pve2:network:service": false,
 	} {
 		assert.Equal(t, want, Parse(name, "pve2").Advisable(), name)

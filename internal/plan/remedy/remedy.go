@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
@@ -70,7 +71,7 @@ func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy 
 
 // IsUnreadNode reports whether a refusal is for a node that runs, but cannot be read. The other refusals may then only be
 // consequences: no guest can migrate to or from that node, but none needs the policy shutdown.
-func IsUnreadNode(r *module.Refusal) bool { return strings.HasPrefix(r.Problem, "reachable:") }
+func IsUnreadNode(r *module.Refusal) bool { return checks.EntryFor(r.Problem).Unread }
 
 func (r *Remedy) addObstacle(o Obstacle) {
 	sameName := func(known Obstacle) bool { return o.Problem != "" && known.Problem == o.Problem }
@@ -87,13 +88,10 @@ func Preferred(r *module.Refusal) []module.Choice {
 	return lists.Filter(*r.Choices, func(c module.Choice) bool { return c.Preferred })
 }
 
-// certainHarm begins the problems whose acceptance lets the run itself take a server away from those who need it.
-const certainHarm = "infrastructure:"
-
 // NamesToAccept are the problems that a refusal adds to the remedy.
 func NamesToAccept(r *module.Refusal) (names []string) {
 	p, _ := r.Permission.(permit.Permission) // permit.Of would refuse a text that was rewritten for a built-in runbook
-	if r.Override == "" || strings.HasPrefix(r.Problem, certainHarm) {
+	if r.Override == "" {
 		return nil
 	}
 	hasArguments := len(Preferred(r)) > 0

@@ -84,12 +84,6 @@ func TestAScriptGetsNoArgumentsOfTheRunbooksThatItCalls(t *testing.T) {
 	require.Len(t, r.Obstacles, 1)
 }
 
-func TestARemedyNeverTakesAServerFromItsClients(t *testing.T) {
-	r := remedy.Merge(module.Refusals{named("infrastructure:vm100:clients"), named("offline:pve3")}, nil, remedy.Invocation{})
-	require.Equal(t, []string{"offline:pve3"}, r.Accept)
-	require.Len(t, r.Obstacles, 1)
-}
-
 func TestAnUnreadNodeLeadsToNoGuestPolicy(t *testing.T) {
 	refused := module.Refusals{offering("shutdown", `guests={ "200" = "shutdown" }`), named("reachable:pve2")}
 	require.NotNil(t, remedy.Merge(refused[:1], nil, remedy.Invocation{}))

@@ -30,6 +30,8 @@ type Harm struct {
 	Server  guest.Guest
 	Clients []guest.Guest
 	Problem checks.Problem
+	// MustStay says that there is no harm if the server goes down with its node, whose boot starts it.
+	MustStay bool
 
 	Saw, Want, Look, Fix string
 }
@@ -140,6 +142,7 @@ func (s Servers) lockout(server guest.Guest) Harm {
 	h.Want = "a guest that comes back without pxrun"
 	h.Fix = "set onboot for it, or give the nodes' IP addresses in the site"
 	if s.Has(server.ID, Access) {
+		h.MustStay = server.Autostarts()
 		h.Fix = "set onboot for it and give it the policy leave, or run pxrun on a host in the nodes' own network"
 	}
 	return h

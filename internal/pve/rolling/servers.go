@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 )
@@ -78,11 +77,14 @@ func (m *sim) harmBlocks(s set, harms []infra.Harm) (blocks []Block) {
 			continue
 		}
 		b := Block{
-			Gate: ServerGate, Problem: h.Problem.Name(), Override: permit.Accept(h.Problem.Name()),
+			Gate: ServerGate, Problem: h.Problem.Name(),
 			Saw: h.Saw, Want: h.Want, Look: h.Look, Fix: h.Fix,
 		}
 		apart := slices.ContainsFunc(h.Clients, func(g guest.Guest) bool { return g.Node != h.Server.Node })
 		switch {
+		case h.MustStay && !m.s.Policies.Permanent:
+			b.Fix = "give it the policy leave, or run pxrun on a host in the nodes' own network"
+			b.Override = policyFor([]int{h.Server.ID}, Leave, m.named)
 		case len(h.Clients) == 0:
 		case m.s.Policies.Permanent:
 			b.Fix = "shut the clients down yourself, and start them when their server has moved"

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/pve/rolling/synthetic"
@@ -28,5 +29,20 @@ func TestAServerGoesDownWithItsNode(t *testing.T) {
 		s.Policies.Guests = map[int]rolling.Policy{100: c.policy}
 		s.Servers = infra.New(s.Site, infra.Roles{100: {c.role}})
 		require.Equal(t, c.want, lists.Map(rolling.Prove(s).Blocks, rolling.Block.Name), name)
+	}
+}
+
+func TestAServerIsOfferedOnlyWhatWorks(t *testing.T) {
+	for _, c := range []struct {
+		role   infra.Role
+		onboot bool
+		want   string
+	}{{infra.Access, true, `100.*leave`}, {infra.Access, false, `^$`}, {"guest:101", true, `^$`}} {
+		s := synthetic.Cluster(3, 3)
+		s.Site.Guests[0].OnBoot = c.onboot
+		s.Site.Guests[0].Managed = guest.Managed{}
+		s.Policies.Guests = map[int]rolling.Policy{100: rolling.Shutdown}
+		s.Servers = infra.New(s.Site, infra.Roles{100: {c.role}})
+		require.Regexp(t, c.want, rolling.Prove(s).Blocks[0].Override.String(), c)
 	}
 }
