@@ -333,6 +333,14 @@ func (p *Proc) ipRoute(args []string, asJSON, six bool) int {
 			return p.quit(1, "Error: inet prefix is expected rather than \"%s\".", args[1])
 		}
 		from := p.Machine.sourceFor(to)
+		if via, device := p.Machine.staticRoute(to); via.IsValid() {
+			from = p.Machine.sourceFor(via)
+			if asJSON {
+				return p.printJSON([]route{{Dst: to.String(), Gw: via.String(), Dev: device, Source: from.String()}})
+			}
+			p.Printf("%s via %s dev %s src %s uid %d \n    cache \n", to, via, device, from, p.UID)
+			return 0
+		}
 		for _, i := range p.Machine.Interfaces() {
 			for _, a := range i.Addrs {
 				if a.Addr() != from {
@@ -392,4 +400,24 @@ func (p *Proc) ipRoute(args []string, asJSON, six bool) int {
 
 func isListVerb(word string) bool {
 	return word == "ls" || strings.HasPrefix("show", word) || strings.HasPrefix("list", word)
+}
+
+// staticRoute is the next hop to an address if a static route is its longest match.
+func (m *Machine) staticRoute(to netip.Addr) (via netip.Addr, device string) {
+	longest := 0
+	consider := func(network netip.Prefix, hop netip.Addr, l link) {
+		if !l.Down && network.Contains(to) && network.Bits() > longest {
+			longest = network.Bits()
+			via, device = hop, l.Name
+		}
+	}
+	for _, l := range m.links(false) {
+		for _, a := range l.Addrs {
+			consider(a, netip.Addr{}, l)
+		}
+		for _, r := range l.Routes {
+			consider(r.To, r.Via, l)
+		}
+	}
+	return via, device
 }

@@ -1,8 +1,6 @@
 package firstnight
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,7 +38,7 @@ func (c *chooser) decideClients(r *module.Refusal) error {
 	if len(ids) == 0 || blocked || c.declined[r.Problem] {
 		return nil
 	}
-	labels := lists.Map(ids, func(id int) string { return cmp.Or(c.labelOf[id], fmt.Sprint("guest ", id)) })
+	labels := lists.Map(ids, c.label)
 	policy, err := c.pick(r.Saw+"\nUpgrade policy for "+strings.Join(labels, ", ")+":", []string{shutdown, block}, effects)
 	if policy != shutdown {
 		c.declined[r.Problem] = true

@@ -4,6 +4,7 @@ package firstnight
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,13 +25,14 @@ const (
 	quorumLoss = "allow_quorum_loss"
 	block      = "block"
 	shutdown   = "shutdown"
+	leave      = "leave"
 )
 
 var effects = map[string]string{
 	"restart_container":  "restarts on another node, and again when it returns",
 	"migrate_with_disks": "keeps running while its disks are copied to another node and back",
 	shutdown:             "is shut down until its node is back",
-	"leave":              "goes down with its node, and is started afterwards",
+	leave:                "goes down with its node, and is started afterwards",
 	block:                "stops every update that needs a drain or a reboot",
 }
 
@@ -76,6 +78,7 @@ func Choose(check func(Settings) readiness.Readiness, ask Ask) (Settings, []stri
 func (c *chooser) decide(problems module.Refusals) error {
 	before := c.HCL()
 	decided := map[string]bool{}
+	routers := routerRefusals(problems)
 	for _, r := range problems {
 		if slices.ContainsFunc(remedy.Preferred(r), func(o module.Choice) bool { return o.Kind == quorumLoss }) {
 			if err := c.decideQuorum(); err != nil {
@@ -88,13 +91,18 @@ func (c *chooser) decide(problems module.Refusals) error {
 			}
 			decided[match[0]] = true
 			id, _ := strconv.Atoi(match[1]) // only digits
-			if err := c.decideGuest(r, match[0], id); err != nil {
+			if err := c.decideGuest(cmp.Or(routers[id], r), match[0], id); err != nil {
 				return err
 			}
 		}
 	}
 	if c.HCL() != before { // the new policies decide which servers go down
 		return nil
+	}
+	for _, id := range slices.Sorted(maps.Keys(routers)) {
+		if err := c.decideGuest(routers[id], c.label(id), id); err != nil {
+			return err
+		}
 	}
 	for _, r := range problems {
 		if err := c.decideClients(r); err != nil {
@@ -140,6 +148,8 @@ func (c *chooser) decideGuest(r *module.Refusal, label string, id int) error {
 	c.recordPolicy(label, policy)
 	return nil
 }
+
+func (c *chooser) label(id int) string { return cmp.Or(c.labelOf[id], fmt.Sprint("guest ", id)) }
 
 func (c *chooser) recordPolicy(label, policy string) {
 	c.tried[label] = append(c.tried[label], policy)

@@ -69,3 +69,23 @@ func TestClientsStopWithTheirServerUnlessDeclined(t *testing.T) {
 		require.Equal(t, 1, strings.Count(strings.Join(notes, "\n"), "policy of ct 108"), typed)
 	}
 }
+
+func TestARouterGoesDownWithItsNode(t *testing.T) {
+	choices := []module.Choice{{Text: "guests", Kind: leave, Preferred: true}}
+	lockout := &module.Refusal{Problem: "infrastructure:ct108:access", Choices: &choices}
+	for _, knownAtOnce := range []bool{true, false} {
+		settings, notes, err := Choose(func(s Settings) readiness.Readiness {
+			if s.guests[108].policy == leave {
+				return readiness.Readiness{State: readiness.Ready}
+			}
+			problems := withContainer(s).Problems
+			if knownAtOnce || len(problems) == 0 {
+				problems = append(problems, lockout)
+			}
+			return readiness.Readiness{State: readiness.Blocked, Problems: problems}
+		}, nil)
+		require.NoError(t, err)
+		require.Contains(t, settings.HCL(), `"108" = "leave"`)
+		require.Len(t, notes, 1)
+	}
+}
