@@ -28,6 +28,7 @@ type shape struct {
 	rules   bool   // HA rules (groups in Proxmox VE 8) for the HA guests
 	prefer  string // nodes of a node affinity for the HA guests in Proxmox VE 9, instead of all
 	guests  []placed
+	hosts   []lab.HostSpec
 	args    []string // of the runbook: NAME=VALUE
 	out     int      // how many nodes may be out at once
 	current int      // how many nodes, the last ones, have nothing to do
@@ -124,6 +125,7 @@ func (s shape) spec(seed uint64) lab.Spec {
 		spec.Hosts = append(spec.Hosts, h)
 	}
 	spec.Hosts = append(spec.Hosts, lab.HostSpec{Name: "nas", Address: "192.0.2.90", Exports: []storage.Export{{Kind: "nfs", Name: "/srv/san"}}})
+	spec.Hosts = append(spec.Hosts, s.hosts...)
 	if s.arbiter {
 		spec.Hosts = append(spec.Hosts, lab.HostSpec{Name: "arbiter", Address: "192.0.2.91", Packages: []string{"corosync-qnetd"}})
 	}

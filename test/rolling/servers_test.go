@@ -4,6 +4,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
@@ -168,4 +169,53 @@ func TestScenarioTwoNodeKeepsQuorum(t *testing.T) {
 		code, out := c.upgrade()
 		require.Zero(w.t, code, out)
 	})
+}
+
+func TestScenarioServersStartAfterAResumeElsewhere(t *testing.T) {
+	for name, isTime := range map[string]func(*world) bool{
+		"in the drain":  func(w *world) bool { return len(w.lab.Guests().Where(200)) == 0 },
+		"in the reboot": func(w *world) bool { return !w.lab.Machine("pve1").Accepting() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := nasSite(3)
+			onSmallSite(t, s, func(w *world, c *controller) {
+				wait := c.start("apply", "rolling_upgrade", "--limit", "pve1", "--arg", s.args[0])
+				w.until(func() bool { return isTime(w) })
+				c.kill()
+				wait()
+				w.pass(5 * time.Minute)
+				w.controller().expect(done, "resume", "--auto-approve", "-i", w.elsewhere())
+				require.Equal(w.t, clientsFirst, w.powerTasks())
+				w.requireAsBefore()
+			})
+		})
+	}
+}
+
+func TestScenarioServersOfTheNetwork(t *testing.T) {
+	for _, policy := range []string{"shutdown", "leave"} {
+		s := shape{nodes: 3, pve: nine, more: `defaults "rolling_upgrade" { guests = { 200 = "` + policy + `", 201 = "shutdown" } }`}
+		s.hosts = []lab.HostSpec{{Name: "router", Address: "192.0.2.1"}, {Name: "dns", Address: "192.0.2.53"}}
+		s.guests = []placed{
+			onStorage("local-lvm", guest.Spec{ID: 200, System: "router", OnBoot: true}),
+			onStorage("local-lvm", guest.Spec{ID: 201, System: "dns", Type: "lxc"}),
+		}
+		t.Run(policy, func(t *testing.T) {
+			onSmallSite(t, s, func(w *world, c *controller) {
+				out := c.applies("rolling_reboot", "--arg", "reboot=always")
+				require.Regexp(w.t, `(?s)depends on vm 200.*gateway.*depends on ct 201`, out)
+				w.requireAsBefore()
+
+				wait := c.start("maintenance", "pve1")
+				w.until(w.has("pve1", "/var/lib/pxrun/handover"))
+				w.pass(time.Minute)
+				w.lab.Machine("pve1").Reboot()
+				w.pass(10 * time.Second)
+				c.expect(done, "approve")
+				code, _ := wait()
+				require.Zero(w.t, code)
+				w.requireAsBefore()
+			})
+		})
+	}
 }
