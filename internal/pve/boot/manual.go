@@ -24,6 +24,9 @@ var (
 	servicesFile string
 	//go:embed mounts.sh
 	mountsScript string
+	// keysScript uses the functions of mountsScript.
+	//go:embed keys.sh
+	keysScript string
 
 	servicesScript = shellfile.Fill(servicesFile, "services", strings.Join(pve.Services, " ")) + "\n"
 )
@@ -58,7 +61,8 @@ func (s State) proveMounts() (f findings) {
 	seen := map[string]bool{}
 	for _, entry := range storage.ParseStorages([]byte(text)) {
 		at := lists.First(s.system["unmounted"], func(at string) bool { return strings.HasPrefix(entry.Values["path"]+"/", at+"/") })
-		if at == "" || seen[entry.ID] || !enabledOn(entry, node) {
+		root := s.lockedRoot(entry)
+		if at+root == "" || seen[entry.ID] || !enabledOn(entry, node) {
 			continue
 		}
 		seen[entry.ID] = true
@@ -66,10 +70,28 @@ func (s State) proveMounts() (f findings) {
 		if needsItsMount(entry) {
 			kind = major.Decision
 		}
+		if root != "" {
+			f.add(kind, "storage:"+entry.ID, "the storage "+entry.ID+" needs the ZFS key of "+root+", which nothing loads at boot",
+				"set keylocation to a file or URL, and enable a unit that runs zfs load-key "+root+" before zfs-mount.service")
+			continue
+		}
 		f.add(kind, "storage:"+entry.ID, "the storage "+entry.ID+" is on "+at+", which nothing mounts at boot",
 			"add "+at+" to /etc/fstab, with the option nofail and without noauto")
 	}
 	return f
+}
+
+// lockedRoot is the encryption root under a storage if its key was loaded by hand, or "".
+func (s State) lockedRoot(entry config.Section) string {
+	for _, line := range s.system["locked"] {
+		dataset, rest, _ := strings.Cut(line, " ")
+		root, at, _ := strings.Cut(rest, " ")
+		isPool := entry.Type == "zfspool" && entry.Values["pool"] == dataset
+		if isPool || strings.HasPrefix(entry.Values["path"]+"/", at+"/") {
+			return root
+		}
+	}
+	return ""
 }
 
 func enabledOn(entry config.Section, node string) bool {

@@ -1,3 +1,11 @@
+# What was mounted in the first two minutes comes from some script of the boot.
+mounted_early() {
+	micros=$(systemctl show -p ActiveEnterTimestampMonotonic --value "$1" 2>/dev/null)
+	[ "${micros:-0}" -gt 0 ] && [ "$micros" -lt 120000000 ]
+}
+print_storages() {
+	grep -E '^[a-z]|^[[:space:]]+(path|pool|content|nodes|disable|is_mountpoint)' /etc/pve/storage.cfg | sed 's/^/storage |/'
+}
 # Prints the mounts under storages that nothing is known to repeat at boot. ZFS, autofs and Proxmox VE mount their own.
 grep -s '' /etc/pve/storage.cfg /etc/fstab /proc/mounts | awk '
 	function under(path, at) { return index(path "/", at "/") == 1 }
@@ -26,9 +34,7 @@ grep -s '' /etc/pve/storage.cfg /etc/fstab /proc/mounts | awk '
 	[ -n "$at" ] || continue
 	if grep -hsE '^@reboot|^[^#]*mount ' /etc/rc.local /etc/crontab /etc/cron.d/* /var/spool/cron/crontabs/root |
 		grep -qE "$word"; then continue; fi
-	# What was mounted in the first two minutes comes from some script of the boot.
-	micros=$(systemctl show -p ActiveEnterTimestampMonotonic --value "$at" 2>/dev/null)
-	if [ -z "$units" ] && [ "${micros:-0}" -gt 0 ] && [ "$micros" -lt 120000000 ] && ! edited /etc/fstab; then continue; fi
+	if [ -z "$units" ] && mounted_early "$at" && ! edited /etc/fstab; then continue; fi
 	echo "unmounted $at"
-	grep -E '^[a-z]|^[[:space:]]+(path|content|nodes|disable|is_mountpoint)' /etc/pve/storage.cfg | sed 's/^/storage |/'
+	print_storages
 done
