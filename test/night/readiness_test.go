@@ -1,6 +1,7 @@
 package night_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -88,4 +89,15 @@ func TestASecurityUpdateThatIsHeldBackIsNotifiedOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestScheduleCheckDescribesARefusalOnce(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.container = true
+		n.threeNodes()
+		n.nightly("rolling_upgrade", `arguments = { reboot = "always" }`)
+		out := n.laptop("ann").must("schedule", "check", "--here")
+		require.Contains(t, out, "a run would be refused now: guest:ct200")
+		require.Equal(t, 1, strings.Count(out, "running container"), out)
+	})
 }

@@ -85,16 +85,18 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 	for _, h := range s.doc.Site.Hosts {
 		k.logins[h.Name] = sync.OnceValue(func() Finding { return s.checkLogin(ctx, h) })
 	}
+	loggedIn := func(cluster *inventory.Cluster) bool { // a refused login is not repeated
+		return slices.ContainsFunc(cluster.Nodes, func(node string) bool { return k.logins[node]().Status != CheckFailed })
+	}
+	ready, explained := s.checkReadiness(ctx, lists.Filter(s.doc.Site.Clusters, loggedIn))
+	k.explained = explained
 	found := iter.Mapper[schedule.Schedule, []Finding]{MaxGoroutines: checkAtOnce}.Map(enabled, func(sch *schedule.Schedule) []Finding { return k.checkSchedule(ctx, *sch) })
 	for _, f := range slices.Concat(found...) {
 		if !slices.Contains(all, f) { // schedules share hosts and boards
 			all = append(all, f)
 		}
 	}
-	loggedIn := func(cluster *inventory.Cluster) bool { // a refused login is not repeated
-		return slices.ContainsFunc(cluster.Nodes, func(node string) bool { return k.logins[node]().Status != CheckFailed })
-	}
-	all = append(all, s.checkReadiness(ctx, lists.Filter(s.doc.Site.Clusters, loggedIn))...)
+	all = append(all, ready...)
 	return all, errors.Join(context.Cause(ctx), s.Close())
 }
 
@@ -142,6 +144,8 @@ func (s *Scheduler) checkNotifies() (all []Finding) {
 type checker struct {
 	*Scheduler
 	logins map[string]func() Finding
+	// explained are the problems that the findings of readiness describe, by cluster.
+	explained map[string][]string
 }
 
 func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Finding {
@@ -169,7 +173,7 @@ func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Fin
 	next := sch.Next(k.c.Now())
 	switch blocked := plan.Blocked(); {
 	case blocked != nil && plan.ExitCode(false) == engine.ExitRefused: // gates may be open by then
-		return append(all, Finding{CheckWarning, subject, "a run would be refused now: " + blocked.Error(), see})
+		return append(all, Finding{CheckWarning, subject, "a run would be refused now: " + describeRefusals(plan, k.explained[sch.Cluster]), see})
 	case blocked != nil:
 		return append(all, Finding{CheckFailed, subject, blocked.Error(), see})
 	case next.IsZero():

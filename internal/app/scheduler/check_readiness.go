@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
@@ -13,15 +16,50 @@ import (
 )
 
 // checkReadiness never fails the check: updates without a reboot may still work, and an obstacle may be gone by the night.
-func (s *Scheduler) checkReadiness(ctx context.Context, clusters []*inventory.Cluster) []Finding {
-	return slices.Concat(wait.All(clusters, checkAtOnce, func(cluster *inventory.Cluster) []Finding {
+// explained are the names of the problems that it describes, by cluster.
+func (s *Scheduler) checkReadiness(ctx context.Context, clusters []*inventory.Cluster) (found []Finding, explained map[string][]string) {
+	answers := wait.All(clusters, checkAtOnce, func(cluster *inventory.Cluster) []readiness.Readiness {
 		r := s.site
 		r.Cluster = cluster.Name
-		return lists.Map(s.c.Readiness(ctx, s.net, s.doc, r), func(a readiness.Readiness) Finding {
-			status := map[string]string{readiness.Ready: CheckOK, readiness.Blocked: CheckWarning, readiness.Unknown: CheckSkipped}
-			return Finding{Status: status[a.State], Subject: "readiness of " + cluster.Name, Detail: a.Text()}
-		})
-	})...)
+		return s.c.Readiness(ctx, s.net, s.doc, r)
+	})
+	status := map[string]string{readiness.Ready: CheckOK, readiness.Blocked: CheckWarning, readiness.Unknown: CheckSkipped}
+	explained = map[string][]string{}
+	for i, cluster := range clusters {
+		for _, a := range answers[i] {
+			found = append(found, Finding{Status: status[a.State], Subject: "readiness of " + cluster.Name, Detail: a.Text()})
+			explained[cluster.Name] = append(explained[cluster.Name], a.Names()...)
+		}
+	}
+	return found, explained
+}
+
+// describeRefusals lists each refusal of a blocked plan once, and only names those that are explained elsewhere.
+func describeRefusals(plan *engine.Plan, explained []string) string {
+	var lines []string
+	add := func(failure string, refused module.Refusals) {
+		if failure != "" && len(refused) == 0 {
+			lines = lists.AppendNew(lines, failure)
+		}
+		for _, r := range refused {
+			line := r.Error()
+			if slices.Contains(explained, r.Problem) {
+				line = r.Problem + " (see readiness)"
+			}
+			lines = lists.AppendNew(lines, line)
+		}
+	}
+	for _, t := range plan.Tasks {
+		for _, h := range t.Hosts {
+			if !t.Continue && h.Follows == "" {
+				add(h.Error, h.Refused)
+			}
+		}
+	}
+	for _, b := range plan.Blocks {
+		add(b.Error, b.Refused)
+	}
+	return strings.Join(lines, "\n")
 }
 
 // checkUnscheduled is the readiness of a site that has no enabled schedule.
@@ -33,7 +71,7 @@ func (s *Scheduler) checkUnscheduled(ctx context.Context) (found []Finding) {
 	quiet.View = quietView{s.c.View}
 	opened, err := Open(ctx, &quiet, s.site)
 	if err == nil {
-		found = opened.checkReadiness(ctx, opened.doc.Site.Clusters)
+		found, _ = opened.checkReadiness(ctx, opened.doc.Site.Clusters)
 		err = opened.Close()
 	}
 	if invalid, ok := errors.AsType[*controller.ProblemsError](err); ok {
