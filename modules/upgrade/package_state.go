@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/wayback"
@@ -146,7 +147,8 @@ func unsubscribed(host, gate string, s packages.State, l packages.Limits) module
 	return module.Refusals{permit.With(&module.Refusal{
 		Host: host, Gate: gate, Saw: "there is no subscription key, so apt would get 401 Unauthorized from " + strings.Join(uris, ", "),
 		Want: "repositories that answer", Look: "pvesubscription get",
-		Fix: "enter a subscription, or enable repositories that need none with the module repository: " + free(uris),
+		Problem: checks.Problem{Check: "apt", Node: host, Subject: "subscription"}.Name(),
+		Fix:     "enter a subscription, or enable repositories that need none with the module repository: " + free(uris),
 	}, permit.List("allow_repositories", allowed...).Then(": if a proxy supplies the credentials"))}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 var _ readiness.Assumer = (*upgradeArgs)(nil)
@@ -36,11 +37,30 @@ func (*upgradeArgs) AssumeKernelUpdate(host string) []module.Change {
 // answers. The node's state is not among them: the gates compare clocks by the time of its answer.
 func (*upgradeArgs) AssumedProbes(t module.Target) []module.Probe {
 	host := t.Host().Name
-	reads := []transport.Command{gates.PreviewProbe, ledgerProbe, infra.Probe, guest.NodeProbe()}
+	reads := []transport.Command{gates.PreviewProbe, ledgerProbe, infra.Probe, guest.NodeProbe(), packages.StandingProbe()}
 	if t.Cluster() != nil && host == likely(t.Cluster().Nodes, "") {
 		reads = append(reads, guest.Probe(), ceph.ProbeCluster())
 	}
 	return lists.Map(reads, func(c transport.Command) module.Probe { return module.Probe{Host: host, Command: c} })
+}
+
+// StandingRefusals implements readiness.Assumer.
+func (a *upgradeArgs) StandingRefusals(ctx context.Context, t module.Target, sourcesChange bool) (module.Refusals, error) {
+	host := t.Host().Name
+	r, err := members.Try(ctx, t, host, packages.StandingProbe())
+	if err != nil {
+		return nil, err
+	}
+	s, err := packages.ReadStanding(r)
+	if err != nil {
+		return nil, err
+	}
+	gate := "upgrade " + host
+	objections := packages.StandingObjections(s, a.limits())
+	if sourcesChange {
+		return refused(host, gate, objections.Except("sources")), nil
+	}
+	return append(refused(host, gate, objections), unsubscribed(host, gate, s, a.limits())...), nil
 }
 
 // HeldPackages implements readiness.Assumer.

@@ -106,7 +106,7 @@ func (c *Controller) loadUpgrade(ctx context.Context, r Request) (*session, erro
 
 // planAssumedUpdate completes answer. Unlike the session's own site, site has its secrets.
 func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect, site *inventory.Site, answer *readiness.Readiness) error {
-	var assumed assumption
+	assumed := assumption{refused: map[string]module.Refusals{}}
 	book := *s.book
 	book.Site = site
 	book.Steps = assumed.rewrite(book.Steps)
@@ -123,6 +123,7 @@ func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect,
 	}
 	answer.Holds = assumed.holds
 	answer.Problems, answer.Reason = lastingObstacles(plan)
+	answer.Problems = append(answer.Problems, assumed.packageRefusals()...)
 	s.req.beforeApply = true
 	answer.Remedy = remedy.Merge(answer.Problems, nil, s.describeInvocation("plan"))
 	if len(answer.Problems) > 0 {

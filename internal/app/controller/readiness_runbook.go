@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 
@@ -50,6 +51,17 @@ func upgradeCall(doc *runbooks.Document, name string) (lua.Use, bool) {
 type assumption struct {
 	mu    sync.Mutex
 	holds []string
+	// refused are the package faults by host. They stay out of the plan, where they would hide the drain and the reboot.
+	refused map[string]module.Refusals
+	// setsSources says that a task which is left out sets the repositories.
+	setsSources bool
+}
+
+func (a *assumption) packageRefusals() (all module.Refusals) {
+	for _, host := range slices.Sorted(maps.Keys(a.refused)) {
+		all = append(all, a.refused[host]...)
+	}
+	return all
 }
 
 // decidingModules can refuse an upgrade whatever its packages are. None of them asks apt or runs code of the site.
@@ -77,6 +89,7 @@ func (a *assumption) rewrite(steps []engine.Step) (kept []engine.Step) {
 func (a *assumption) rewriteTask(t engine.Task) *engine.Task {
 	t.Checks, t.Gates = nil, nil
 	t.Before, t.After = nil, nil
+	a.setsSources = a.setsSources || t.Module.Spec().Name == "repository"
 	_, installs := t.Module.NewArgs().(readiness.Assumer)
 	decides := installs || slices.Contains(decidingModules, t.Module.Spec().Name)
 	switch {
@@ -107,10 +120,15 @@ func (assumingModule) Probes(t module.Target, args any) []module.Probe {
 }
 
 // Plan implements module.Module.
-func (m assumingModule) Plan(_ context.Context, t module.Target, args any) ([]module.Change, error) {
+func (m assumingModule) Plan(ctx context.Context, t module.Target, args any) ([]module.Change, error) {
 	assumer, _ := args.(readiness.Assumer)
+	refused, err := assumer.StandingRefusals(ctx, t, m.shared.setsSources)
+	if err != nil {
+		return nil, err
+	}
 	m.shared.mu.Lock()
 	defer m.shared.mu.Unlock()
+	m.shared.refused[t.Host().Name] = refused
 	m.shared.holds = lists.AppendNew(m.shared.holds, assumer.HeldPackages()...)
 	return assumer.AssumeKernelUpdate(t.Host().Name), nil
 }

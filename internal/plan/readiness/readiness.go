@@ -4,6 +4,7 @@ package readiness
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 
@@ -20,6 +21,9 @@ type Assumer interface {
 	AssumeKernelUpdate(host string) []module.Change
 	// AssumedProbes are the reads that the rest of that plan makes on the target's host.
 	AssumedProbes(t module.Target) []module.Probe
+	// StandingRefusals are the package faults of the target's host that refuse any update. sourcesChange says that an
+	// earlier task sets the repositories.
+	StandingRefusals(ctx context.Context, t module.Target, sourcesChange bool) (module.Refusals, error)
 	// HeldPackages are those that the task does not upgrade.
 	HeldPackages() []string
 }
@@ -45,15 +49,12 @@ type Readiness struct {
 	Holds []string `json:"-"`
 }
 
-// passing are the checks whose problems end by themselves.
-var passing = []string{"busy", "ceph_recovery"}
-
 // Lasting leaves out the refusals that end by themselves, or that may end as soon as every node can be read.
 func Lasting(refused module.Refusals) module.Refusals {
 	if unread := lists.Filter(refused, remedy.IsUnreadNode); len(unread) > 0 {
 		return unread
 	}
-	return lists.Filter(refused, func(r *module.Refusal) bool { return !slices.Contains(passing, checks.CheckOf(r.Problem)) })
+	return lists.Filter(refused, func(r *module.Refusal) bool { return !checks.EntryFor(r.Problem).Transient })
 }
 
 // Names identify the problems, each once.
@@ -67,7 +68,7 @@ func (r Readiness) Names() (names []string) {
 // Complete reports whether every node was planned, so that a problem which is not listed is gone.
 func (r Readiness) Complete() bool {
 	absent := func(p *module.Refusal) bool {
-		return slices.Contains([]string{checks.Offline, "reachable"}, checks.CheckOf(p.Problem))
+		return checks.CheckOf(p.Problem) == checks.Offline || remedy.IsUnreadNode(p)
 	}
 	return r.Reason == "" && !slices.ContainsFunc(r.Problems, absent)
 }

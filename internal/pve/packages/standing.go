@@ -1,0 +1,69 @@
+package packages
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+func standingReads() []frame.Read {
+	names := []string{"os", "files", "subscription", "audit", "busy"}
+	return append(lists.Filter(Reads(), func(r frame.Read) bool { return slices.Contains(names, r.Name) }), frame.Read{
+		Name: "selections", Seconds: 20,
+		Command: `sh -c 'dpkg-query -W -f "\${db:Status-Want} \${Package} \${Version}\n" | grep -E "^hold |^install pve-manager "; true'`,
+	})
+}
+
+// StandingProbe reads what can refuse every upgrade of a node. It does not start apt.
+func StandingProbe() transport.Command {
+	return transport.Command{Script: frame.Script(standingReads()...), Timeout: 2 * time.Minute}
+}
+
+// ReadStanding reads the output of StandingProbe. The state serves only StandingObjections and Unsubscribed.
+func ReadStanding(result transport.Result) (State, error) {
+	frames, err := frame.Split(result)
+	if err != nil {
+		return State{}, fmt.Errorf("inspect the packages: %w", err)
+	}
+	text := func(name string) string { return string(frames.Get(name).Text) }
+	for _, name := range []string{"os", "files", "subscription", "selections"} {
+		if frames.Get(name).RC != 0 {
+			return State{}, fmt.Errorf("inspect the packages: reading %q failed: %s", name, complaint(text(name)))
+		}
+	}
+	s := State{
+		OS: pve.ParseOSRelease(frames.Text("os")), Files: pve.ParseSourceFiles(frames.Text("files")),
+		Subscribed: strings.TrimSpace(text("subscription")) == "yes",
+		Unfinished: ParseAudit(text("audit")), Busy: parseBusy(text("busy")), Installed: map[string]string{},
+	}
+	for line := range strings.Lines(text("selections")) {
+		if f := strings.Fields(line); len(f) == 3 {
+			s.Installed[f[1]] = f[2]
+			if f[0] == "hold" {
+				s.Held = append(s.Held, f[1])
+			}
+		}
+	}
+	return s, nil
+}
+
+// StandingObjections are the Objections that hold whatever apt's lists contain.
+func StandingObjections(s State, l Limits) Objections {
+	l.Repositories = slices.Concat(l.Repositories, lists.Map(lists.Filter(s.enabled(), needsLists), pve.Source.Address))
+	found := slices.Concat(s.sources(l), s.holds(l))
+	if len(s.Busy) > 0 { // packages are half-installed while dpkg runs
+		return found
+	}
+	return append(found, s.dpkg()...)
+}
+
+// needsLists reports whether only apt's lists tell the product or the release of a repository.
+func needsLists(e pve.Source) bool {
+	return !e.Official() || slices.ContainsFunc(e.Suites, func(suite string) bool { return strings.Contains(suite, "stable") })
+}
