@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/tasklog"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/iter"
 )
@@ -24,11 +25,7 @@ if [ -e /usr/sbin/dnsmasq ] && [ -e /lib/systemd/system/dnsmasq.service ] || ins
 if [ -d /etc/frr ] || installed frr-pythontools; then echo frr; fi`
 
 // lastReloadScript prints "UPID END STATUS" of the last finished network reload, and then its log.
-const lastReloadScript = `d=/var/log/pve/tasks
-task=$(cat $d/index.1 $d/index 2>/dev/null | grep -aF :srvreload:networking: | tail -n 1)
-[ -n "$task" ] || exit 0
-printf '%s\n' "$task"
-cat $d/?/"${task%% *}" 2>/dev/null | tail -n 500`
+const lastReloadScript = tasklog.LastFunc + "last_task srvreload networking 500"
 
 var (
 	errUnconfigured = errors.New("SDN has never been applied")
@@ -79,9 +76,8 @@ func readSDNNode(ctx context.Context, t module.Target, node string) (sdnNode, er
 	n.dnsmasq = slices.Contains(setup, "dnsmasq")
 	n.unconfigured = slices.Contains(setup, "unconfigured")
 	n.frr = slices.Contains(setup, "frr")
-	task, log, _ := strings.Cut(string(answers.Text("sdn_reload")), "\n")
-	if fields := strings.SplitN(task, " ", 3); len(fields) == 3 {
-		n.reload, n.status, n.log = fields[0], fields[2], log
+	if task, log := tasklog.ParseLast(string(answers.Text("sdn_reload"))); task.Ended() {
+		n.reload, n.status, n.log = task.UPID, task.Result, log
 	}
 	return n, nil
 }

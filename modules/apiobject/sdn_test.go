@@ -43,7 +43,7 @@ var workingSDN = canned.All(
 	canned.Says(`pve./sdn/zones`, `[{"zone":"here","status":"available"}]`),
 	canned.Read("sdn_links", "lo\nlan"),
 	canned.Read("sdn_setup", "includes"),
-	canned.Read("sdn_reload", "UPID:old 1 OK"),
+	canned.Read("sdn_reload", oldReload+" 65000001 OK"),
 )
 
 const includeZone = `include_pending = ["/cluster/sdn/zones/here", "/cluster/sdn/fabrics/fabric/f", "/cluster/sdn/fabrics/node/f/pve2"]`
@@ -53,7 +53,7 @@ func TestWhatSDNNeedsOfTheNodes(t *testing.T) {
 	equipped := canned.Read("sdn_setup", "includes dnsmasq frr")
 	fabric := canned.Says(`fabrics/all`, `{"fabrics":[{"state":"new","pending":{"id":"f"}}],`+
 		`"nodes":[{"state":"new","pending":{"fabric_id":"f","node_id":"pve2","interfaces":["name=a,ip=b"]}}]}`)
-	skippedFRR := canned.All(zoneWith(`"type":"evpn"`), canned.Read("sdn_reload@pve3", "UPID:old 1 OK\nfrr is not installed"))
+	skippedFRR := canned.All(zoneWith(`"type":"evpn"`), canned.Read("sdn_reload@pve3", oldReload+" 65000001 OK\nfrr is not installed"))
 	canned.Table{
 		"in effect":       {Plans: canned.Nothing},
 		"no dnsmasq":      {Given: dhcp, Refused: "pve1 lacks the package dnsmasq"},
@@ -71,13 +71,13 @@ func TestWhatSDNNeedsOfTheNodes(t *testing.T) {
 				canned.Read("sdn_setup", "includes frr unconfigured")),
 			Plans: "bring SDN to pve3,",
 		},
-		"a failed reload": {Given: canned.Read("sdn_reload@pve2", "UPID:old 1 it broke"), Plans: "bring SDN to pve2,"},
+		"a failed reload": {Given: canned.Read("sdn_reload@pve2", oldReload+" 65000001 it broke"), Plans: "bring SDN to pve2,"},
 	}.Run(t, sdnApply(), includeZone, workingSDN)
 }
 
 func TestAnAvailableZoneDoesNotProveTheReload(t *testing.T) {
 	ends := func(result string) canned.Fact {
-		return canned.After("set /cluster/sdn", canned.Read("sdn_reload", "UPID:new 2 "+result))
+		return canned.After("set /cluster/sdn", canned.Read("sdn_reload", newReload+" 65000002 "+result))
 	}
 	canned.Table{
 		"succeeds":     {Given: ends("OK"), Does: "set /cluster/sdn"},
@@ -100,3 +100,8 @@ func TestAnSDNObjectIsReadTogetherWithItsPendingState(t *testing.T) {
 		require.Equal(t, 2, counted.Stats().Trips, "one for the node's state, and one for %s", path)
 	}
 }
+
+const (
+	oldReload = "UPID:pve1:000004D2:0001E240:65000001:srvreload:networking:root@pam:"
+	newReload = "UPID:pve1:000004D3:0001E241:65000002:srvreload:networking:root@pam:"
+)

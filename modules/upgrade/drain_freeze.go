@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/tasklog"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -16,10 +17,8 @@ import (
 type haMigration struct{ sid, guest, from, to string }
 
 // freezeScript prints, for each VM (vm:100), for how many milliseconds its last migration off this node froze it; 0 if no task log says.
-const freezeScript = `for sid in "$@"; do
-	id=$(cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index 2>/dev/null | grep ":qmigrate:${sid#vm:}:" | tail -n 1 | cut -d' ' -f1)
-	start=$(echo "$id" | cut -d: -f5)
-	ms=$(grep -so 'downtime [0-9]* ms' "/var/log/pve/tasks/${start#"${start%?}"}/$id" | tail -n 1 | tr -cd 0-9)
+const freezeScript = tasklog.LastFunc + `for sid in "$@"; do
+	ms=$(last_task qmigrate "${sid#vm:}" 500 | grep -ao 'downtime [0-9]* ms' | tail -n 1 | tr -cd 0-9)
 	echo "${ms:-0}"
 done`
 

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/pve/tasklog"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -23,11 +24,11 @@ func (c Call) Task(r transport.Result) (Task, bool) {
 	if data, err := c.Answer(r); err != nil || json.Unmarshal(data, &upid) != nil {
 		return Task{}, false
 	}
-	fields := strings.Split(upid, ":") // UPID, node, pid, its start, the task's start, type, object, user, nothing
-	if len(fields) < 9 || fields[0] != "UPID" {
+	task, valid := tasklog.ParseUPID(upid)
+	if !valid {
 		return Task{}, false
 	}
-	return Task{UPID: upid, Node: fields[1], call: c}, true
+	return Task{UPID: upid, Node: task.Node, call: c}, true
 }
 
 // TaskStatus is the state of a task.
@@ -47,11 +48,12 @@ func (t Task) Status(ctx context.Context, conn transport.Conn) (s TaskStatus, er
 
 // Progress gives what holds at the task's end, and a function that says how far it is. A restore's log tells that.
 func (t Task) Progress(conn transport.Conn) (end string, progress func(context.Context) string) {
-	read, last, fields := 0, "it is still running", strings.Split(t.UPID, ":")
-	if len(fields) < 7 || !strings.HasSuffix(fields[5], "restore") {
+	read, last := 0, "it is still running"
+	task, _ := tasklog.ParseUPID(t.UPID)
+	if !strings.HasSuffix(task.Kind, "restore") {
 		return "the task " + t.UPID + " has ended", func(context.Context) string { return last }
 	}
-	return fmt.Sprintf("guest %s is restored on %s", fields[6], t.Node), func(ctx context.Context) string {
+	return fmt.Sprintf("guest %s is restored on %s", task.ID, t.Node), func(ctx context.Context) string {
 		var log []struct {
 			N int
 			T string

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/tasklog"
 )
 
 // Limits of a node's own checks (reference §12.3).
@@ -225,18 +226,10 @@ func (r *Report) tasks(n Node) {
 		return
 	}
 	count, last := 0, ""
-	for line := range strings.Lines(text) {
-		f := strings.Fields(line)
-		if len(f) < 3 || f[2] == "OK" || strings.HasPrefix(f[2], "WARNINGS") {
-			continue
-		}
-		ended, err := strconv.ParseInt(f[1], 16, 64)
-		if err != nil || n.Time.Sub(time.Unix(ended, 0)) > taskAge {
-			continue
-		}
-		if part := strings.Split(f[0], ":"); len(part) > 6 {
+	for _, task := range tasklog.Parse(text) {
+		if task.Failed() && n.Time.Sub(task.End) <= taskAge {
 			count++
-			last = strings.TrimSpace(part[5]+" "+part[6]) + ": " + strings.Join(f[2:], " ")
+			last = strings.TrimSpace(task.Kind+" "+task.ID) + ": " + task.Result
 		}
 	}
 	if count > 0 {

@@ -12,6 +12,9 @@ import (
 type Task struct {
 	// UPID names the task. Kind is its type, such as "qmstart", and ID what it works on, such as "100".
 	UPID, Kind, ID string
+	// Node runs the task. ProcessStart is the start time of its process, as /proc/PID/stat gives it.
+	Node         string
+	ProcessStart uint64
 	// End is zero and Result is empty while it runs, or if a crash has ended it.
 	Start, End time.Time
 	Result     string
@@ -40,13 +43,21 @@ func Parse(text string) []Task {
 	return all
 }
 
-func parseLine(line string) (t Task, ok bool) {
-	upid, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+// ParseUPID reads what the ID of a task says about it.
+func ParseUPID(upid string) (Task, bool) {
 	part := strings.Split(upid, ":") // UPID, node, pid, its start, the task's start, type, object, user
 	if len(part) < 8 || part[0] != "UPID" {
+		return Task{}, false
+	}
+	processStart, _ := strconv.ParseUint(part[3], 16, 64) // a damaged number matches no worker
+	return Task{UPID: upid, Node: part[1], ProcessStart: processStart, Start: hexTime(part[4]), Kind: part[5], ID: part[6]}, true
+}
+
+func parseLine(line string) (t Task, ok bool) {
+	upid, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+	if t, ok = ParseUPID(upid); !ok {
 		return t, false
 	}
-	t = Task{UPID: upid, Kind: part[5], ID: part[6], Start: hexTime(part[4])}
 	words := strings.Fields(rest)
 	if len(words) > 0 && len(words[0]) == 1 {
 		words = words[1:]

@@ -25,7 +25,10 @@ func TestALineOfEitherList(t *testing.T) {
 		"failed":          {rest: " 00000020 start failed: 1", result: "start failed: 1", end: time.Unix(32, 0), failed: true},
 		"a damaged end":   {rest: " ?? OK", result: "OK", end: time.Unix(0, 0)},
 	} {
-		want := Task{UPID: upid("00000010"), Kind: "qmstart", ID: "100", Start: time.Unix(16, 0), End: c.end, Result: c.result}
+		want := Task{
+			UPID: upid("00000010"), Kind: "qmstart", ID: "100", Node: "pve1", ProcessStart: 123456,
+			Start: time.Unix(16, 0), End: c.end, Result: c.result,
+		}
 		require.Equal(t, []Task{want}, Parse(want.UPID+c.rest+"\n"), name)
 		require.Equal(t, c.failed, want.Failed(), name)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/pve/tasklog"
 )
 
 // Worker is a running task.
@@ -57,7 +58,7 @@ while read -r upid rest; do
 	read -r stat <"/proc/$((0x$3))/stat" || continue
 	echo "$upid ${stat##*) }"
 	case $6 in qmigrate|vzmigrate) ;; *) continue;; esac
-	d=${5%?}; grep -m 1 -o "to node .[A-Za-z0-9-]*" "/var/log/pve/tasks/${5#"$d"}/$upid"
+	grep -m 1 -o "to node .[A-Za-z0-9-]*" /var/log/pve/tasks/?/"$upid"
 done <"$f" 2>/dev/null; exit 0'`
 
 var taskReads = []frame.Read{
@@ -123,15 +124,15 @@ func parseWorkers(host string, a frame.Answer) ([]Worker, error) {
 			continue
 		}
 		current = -1
-		if len(f) < 21 || !strings.HasPrefix(f[0], "UPID:") {
+		if len(f) < 21 {
 			continue
 		}
-		part := strings.Split(f[0], ":")
+		task, valid := tasklog.ParseUPID(f[0])
 		// Of a process with that number: state is its third field, the time of its start the 22nd.
-		if start, err := strconv.ParseUint(part[3], 16, 64); err != nil || strconv.FormatUint(start, 10) != f[20] {
+		if !valid || strconv.FormatUint(task.ProcessStart, 10) != f[20] {
 			continue // the number is another process's by now
 		}
-		out = append(out, Worker{Node: host, Type: part[5], ID: part[6]})
+		out = append(out, Worker{Node: host, Type: task.Kind, ID: task.ID})
 		current = len(out) - 1
 	}
 	return out, nil

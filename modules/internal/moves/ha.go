@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/tasklog"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -186,17 +187,15 @@ func (f *following) task(ctx context.Context, t module.Target) string {
 	if err != nil {
 		return ""
 	}
-	const script = `id=$(grep -E ":($2):$1:" /var/log/pve/tasks/index | tail -n 1 | cut -d' ' -f1)
-[ -n "$id" ] || exit 0
-start=$(echo "$id" | cut -d: -f5)
-tail -n 60 "/var/log/pve/tasks/${start#"${start%?}"}/$id"`
+	const script = tasklog.LastFunc + `last_task "$2" "$1" 60`
 	args := []string{strconv.Itoa(f.m.Guest.ID), map[string]string{"": "qmigrate|vzmigrate", "start": "qmstart|vzstart"}[f.work]}
 	r, err := conn.Run(ctx, transport.Command{Script: script, Argv: args})
-	if err != nil || r.Exit != 0 || strings.Contains(string(r.Stdout), "TASK OK") || len(r.Stdout) == 0 {
+	task, log := tasklog.ParseLast(string(r.Stdout))
+	if err != nil || !task.Failed() || log == "" {
 		return ""
 	}
 	var lines Tail
-	lines.Add(string(r.Stdout))
+	lines.Add(log)
 	if f.work != "" {
 		return Because(lines.Text()) // the last line has the cause
 	}
