@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -74,7 +75,7 @@ func (r *replacing) note(ctx context.Context, t module.Target, change func(*repl
 		return err
 	}
 	path := replaceRecordPath(r.node)
-	write := transport.Command{Script: "# write a record\ncat >\"$1.new\" && mv \"$1.new\" \"$1\"", Argv: []string{path}, Stdin: text, Mutates: true}
+	write := transport.Command{Script: "# write a record\n" + safefile.WriteRecord(text), Argv: []string{path}, Stdin: text, Mutates: true}
 	if _, err := act(ctx, t, r.from, write); err != nil {
 		return fmt.Errorf("%s: write %s: %w", r.from, path, err)
 	}

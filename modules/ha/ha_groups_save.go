@@ -8,6 +8,7 @@ import (
 	"reflect"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -97,8 +98,9 @@ func saveGroups(ctx context.Context, t module.Target, host string, groups []save
 		if err != nil {
 			return err
 		}
-		// A lost connection looks like the end of the input, so the last line is checked.
-		c.Script, c.Stdin = `cat >"$1.new" && grep -qx ']' "$1.new" && mv "$1.new" "$1"`, append(text, '\n')
+		text = append(text, '\n')
+		c.Script = safefile.WriteRecord(text)
+		c.Stdin = text
 	}
 	_, err := onSavedGroups(ctx, t, host, c)
 	return err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -104,11 +105,11 @@ func readShared[T any](ctx context.Context, t module.Target, node, pattern strin
 func writeShared(ctx context.Context, t module.Target, node, path string, value any) (err error) {
 	c := transport.Command{Argv: []string{"rm", "-f", path, path + ".new"}}
 	if value != nil {
-		c = transport.Command{Script: `cat >"$1.new" && [ "$(wc -c <"$1.new")" -eq "$2" ] && mv "$1.new" "$1"`}
 		if c.Stdin, err = json.Marshal(value); err != nil {
 			return err
 		}
-		c.Argv = []string{path, strconv.Itoa(len(c.Stdin))}
+		c.Script = safefile.WriteRecord(c.Stdin)
+		c.Argv = []string{path}
 	}
 	_, err = members.Run(ctx, t, node, "update "+path, c)
 	return err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -55,11 +56,12 @@ func writeConfirmation(ctx context.Context, t module.Target, host string) error 
 	return writeRunID(ctx, t, host, confirmedFile)
 }
 
-// writeRunID syncs after the rename as well: the power may be cut right afterwards.
+// writeRunID stores the ID of the run in a file that survives a power cut.
 func writeRunID(ctx context.Context, t module.Target, host, file string) error {
+	id := []byte(t.Run() + "\n")
 	return runOn(ctx, t, host, "write "+file, transport.Command{
-		Script: `umask 077; mkdir -p ` + notesDir + ` && echo "$2" >"$1.new" && sync -f "$1.new" && mv "$1.new" "$1" && sync -f "$1"`,
-		Argv:   []string{file, t.Run()}, Mutates: true, Timeout: time.Minute,
+		Script: "umask 077\nmkdir -p " + notesDir + "\n" + safefile.WriteRecord(id),
+		Argv:   []string{file}, Stdin: id, Mutates: true, Timeout: time.Minute,
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/infra"
@@ -177,19 +178,22 @@ const claimFiles = notesDir + "/drain-"
 const claimedScript = `claimed() { set -- ` + claimFiles + `*; [ -e "$1" ]; }
 `
 
-// writeLedgerScript writes the ledger ($1) for a claim ($2). A ledger without claims was written by an older version.
-const writeLedgerScript = claimedScript + `umask 077
+// claimLedgerScript adds a claim ($2) to the ledger ($1). A ledger without claims was written by an older version.
+const claimLedgerScript = claimedScript + `umask 077
 mkdir -p ` + notesDir + ` || exit 1
 if [ -e "$1" ]; then claimed || : >` + claimFiles + `0; else rm -f ` + claimFiles + `*; fi
-: >"` + claimFiles + `$2" && cat >"$1.new" && sync -f "$1.new" && mv "$1.new" "$1" && sync ` + notesDir
+: >"` + claimFiles + `$2" || exit 1
+`
 
 func writeLedger(ctx context.Context, t module.Target, l ledger) error {
 	data, err := json.Marshal(l)
 	if err != nil {
 		return err
 	}
+	data = append(data, '\n')
+	script := withBaseline(claimLedgerScript + safefile.WriteRecord(data))
 	return runOn(ctx, t, l.Node, "record the guest placement", transport.Command{
-		Script: withBaseline(writeLedgerScript), Argv: []string{ledgerFile, l.claim()}, Stdin: append(data, '\n'), Mutates: true, Timeout: 30 * time.Second,
+		Script: script, Argv: []string{ledgerFile, l.claim()}, Stdin: data, Mutates: true, Timeout: 30 * time.Second,
 	})
 }
 

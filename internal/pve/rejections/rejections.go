@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -58,21 +59,19 @@ func (n *Node) Share(ctx context.Context) error {
 	return n.write(ctx, "rejected_shared", packages.RejectedShared, n.Boot.Rejected.Text())
 }
 
-// writeScript replaces a file. apt passes over names that end in .bak, and pmxcfs needs no sync.
-const writeScript = `# write the rejected versions
-set -e
+// prepareWrite names a temporary file that apt ignores, and that no other node uses.
+const prepareWrite = `# write the rejected versions
 umask 022
-new=$1.$(hostname).$$.bak
-case $1 in
-/etc/pve/*) cat >"$new"; mv "$new" "$1" ;;
-*) mkdir -p "${1%/*}"; cat >"$new"; sync "$new"; mv "$new" "$1"; sync "${1%/*}" ;;
-esac`
+record_tmp=$1.$(hostname).$$.bak
+case $1 in /etc/pve/*) ;; *) mkdir -p "${1%/*}" ;; esac
+`
 
 func (n *Node) write(ctx context.Context, read, path, text string) error {
 	if strings.TrimSpace(string(n.files.Text(read))) == strings.TrimSpace(text) {
 		return nil
 	}
-	c := transport.Command{Script: writeScript, Argv: []string{path}, Stdin: []byte(text), Timeout: 30 * time.Second}
+	data := []byte(text)
+	c := transport.Command{Script: prepareWrite + safefile.WriteRecord(data), Argv: []string{path}, Stdin: data, Timeout: 30 * time.Second}
 	if text == "" {
 		c.Script, c.Stdin = `rm -f "$1"`, nil
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
@@ -105,13 +106,10 @@ func parse(text []byte) (*record, error) {
 	return nil, module.Refusals{refusal}
 }
 
-// saveScript counts the bytes, since a cut connection looks like the end of the input.
-const saveScript = `cat >"$1.new" && [ "$(wc -c <"$1.new")" -eq %d ] && mv "$1.new" "$1" || { rm -f "$1.new"; exit 1; }`
-
 func save(ctx context.Context, t module.Target, r record) error {
 	text, err := json.Marshal(r)
 	if err == nil {
-		_, err = onQuorateNode(ctx, t, transport.Command{Script: fmt.Sprintf(saveScript, len(text)), Stdin: text, Mutates: true})
+		_, err = onQuorateNode(ctx, t, transport.Command{Script: safefile.WriteRecord(text), Stdin: text, Mutates: true})
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", file, err)
