@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/diskkey"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -22,7 +23,7 @@ online=$(grep '"online": 1' /etc/pve/.members)
 for d in /etc/pve/nodes/*; do
 	name=${d##*/}
 	case $online in *'"'"$name"'"'*) continue;; esac
-	grep -asHE '^(ide|sata|scsi|virtio|efidisk|tpmstate|rootfs|mp)[0-9]*:' "$d"/qemu-server/*.conf "$d"/lxc/*.conf
+	grep -asHE '^(` + diskkey.Attached + `)[0-9]*:' "$d"/qemu-server/*.conf "$d"/lxc/*.conf
 done | grep -v media=cdrom
 exit 0`
 

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/diskkey"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -52,11 +52,9 @@ func (*moveDiskArgs) Traits() traits.Traits {
 	}
 }
 
-var diskForm = lazy.Compile(`^(?:ide|sata|scsi|virtio|mp|unused)\d+$|^(?:efidisk|tpmstate)0$|^rootfs$`)
-
 // Validate checks the disk's name.
 func (a *moveDiskArgs) Validate() error {
-	if !diskForm.MatchString(a.Disk) {
+	if !diskkey.Is(a.Disk) {
 		return schema.At("disk", fmt.Errorf("%q is not a valid disk: write its key in the guest's config, like scsi0 or rootfs", a.Disk))
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/diskkey"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
@@ -37,7 +38,6 @@ var (
 	drillKeptAs = lazy.Compile(`^(serial\d+: socket$|rng0: (.*[,=])?/dev/u?random(,|$)|` +
 		`vga: (type=)?(std|cirrus|vmware|qxl\d?|serial\d|virtio|none|memory=\d+)(,|$))`)
 	drillOption = lazy.Compile(`(?m)^[ \t]*([a-z][\w.-]*)[ \t]*[:=][ \t]*(.*?)[ \t\r]*$`)
-	drillDisk   = lazy.Compile(`^((ide|sata|scsi|virtio|efidisk|tpmstate|mp)\d+|rootfs)$`)
 	drillNIC    = lazy.Compile(`^net(\d+)$`)
 )
 
@@ -61,7 +61,7 @@ func (b *drillBackup) read(text string) {
 		switch {
 		case key == "agent":
 			b.agent = config.Bool(config.ParseProperties(value, "enabled")["enabled"])
-		case drillHarmless(key, value), drillDisk.MatchString(key) && drillCloudInit.MatchString(volume):
+		case drillHarmless(key, value), diskkey.IsAttached(key) && drillCloudInit.MatchString(volume):
 		case b.restores(text, key, volume):
 			if guest.ParseSize(properties["size"]) == 0 { // size=0T is a volume without a limit
 				b.unsized = append(b.unsized, key)
@@ -88,7 +88,7 @@ func drillHarmless(key, value string) bool {
 // restores reports whether a restore makes a new volume for an option. Any other disk would stay the original's.
 func (b *drillBackup) restores(text, key, volume string) bool {
 	if b.kind == guest.CT {
-		return drillDisk.MatchString(key) && !strings.HasPrefix(volume, "/")
+		return diskkey.IsAttached(key) && !strings.HasPrefix(volume, "/")
 	}
 	return strings.Contains("\n"+text, "\n#qmdump#map:"+key+":")
 }
@@ -134,7 +134,7 @@ func (c drillCopy) ties(text string) (keys []string) {
 	for _, option := range drillOption.FindAllStringSubmatch(text, -1) {
 		key, value := option[1], option[2]
 		volume, _ := diskOf(value)
-		if !drillHarmless(key, value) && (!drillDisk.MatchString(key) || !own.MatchString(volume)) {
+		if !drillHarmless(key, value) && (!diskkey.IsAttached(key) || !own.MatchString(volume)) {
 			keys = append(keys, key)
 		}
 	}

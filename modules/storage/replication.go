@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/diskkey"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -258,7 +259,7 @@ func (w *world) gates(a replicationArgs, d decision) *module.Refusal {
 		return &module.Refusal{
 			Gate: a.gate(), Saw: fmt.Sprintf("guest %d cannot be replicated: %s", a.Guest, why),
 			Want: "every local disk on ZFS (zfspool), or marked replicate=0",
-			Look: fmt.Sprintf("grep -E '^(scsi|virtio|sata|ide|efidisk|tpmstate|rootfs|mp|unused)[0-9]*:' "+
+			Look: fmt.Sprintf("grep -E '^("+diskkey.All+")[0-9]*:' "+
 				"/etc/pve/nodes/%s/*/%d.conf", d.source, a.Guest),
 			Fix: "move its disks to a storage of type zfspool, or set replicate=0 on them; remove unused ones",
 		}

@@ -9,13 +9,12 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/diskkey"
 )
 
 var (
-	machineDrive   = lazy.Compile(`^(?:ide|sata|scsi|virtio|unused)\d+$|^(?:efidisk|tpmstate)0$`)
-	containerDrive = lazy.Compile(`^rootfs$|^(?:mp|unused)\d+$`)
-	netKey         = lazy.Compile(`^net\d+$`)
-	deviceKey      = lazy.Compile(`^(usb|hostpci|serial|parallel|virtiofs)\d+$`)
+	netKey    = lazy.Compile(`^net\d+$`)
+	deviceKey = lazy.Compile(`^(usb|hostpci|serial|parallel|virtiofs)\d+$`)
 )
 
 // Parse reads a guest's config. Pending changes count only where a move applies them or takes their volumes along.
@@ -238,11 +237,11 @@ func (g *Guest) volumes(current map[string]string, snapshots map[string]map[stri
 
 // volume reads one drive or mount point. A drive without a medium is none.
 func (g *Guest) volume(key, value string) (Volume, bool) {
-	form, bare := machineDrive, "file"
+	isDrive, bare := diskkey.OfVM, "file"
 	if g.Kind == CT {
-		form, bare = containerDrive, "volume"
+		isDrive, bare = diskkey.OfContainer, "volume"
 	}
-	if !form.MatchString(key) {
+	if !isDrive(key) {
 		return Volume{}, false
 	}
 	options := config.ParseProperties(value, bare)

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/diskkey"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -17,8 +18,8 @@ import (
 // HardwareScript prints the locks, disks and devices of all guests in one pass, since pmxcfs serves their files one at
 // a time. It exits with 2 if there are no VMs, or no containers.
 const HardwareScript = `cd /etc/pve/nodes &&
-grep -aHsE '^\[|^(lock|rootfs|lxc\.mount\.entry|` +
-	`(ide|sata|scsi|virtio|efidisk|tpmstate|mp|hostpci|usb|serial|parallel|virtiofs|dev)[0-9]+) ?[:=]' ` +
+grep -aHsE '^\[|^(lock|lxc\.mount\.entry|` +
+	`(` + diskkey.Attached + `|hostpci|usb|serial|parallel|virtiofs|dev)[0-9]*) ?[:=]' ` +
 	`*/qemu-server/*.conf */lxc/*.conf`
 
 // FailoverReads are what ParseFailover needs besides storage.cfg and HardwareScript.
@@ -209,9 +210,4 @@ func (f *Failover) replicas(g Guest) (nodes []string) {
 		}
 	}
 	return nodes
-}
-
-// HoldsVolume reports whether an option of a VM or container is a drive or a mount point.
-func HoldsVolume(key string) bool {
-	return machineDrive.MatchString(key) || containerDrive.MatchString(key)
 }

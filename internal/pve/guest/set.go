@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/diskkey"
 )
 
 // Set wants options to have these values, now or pending. An empty value wants the option absent.
@@ -27,7 +28,7 @@ func (s Set) Decide(d Detail) (*Step, error) {
 	step := &Step{Argv: d.command("set"), Before: map[string]string{}, After: map[string]string{}}
 	var changed, removed []string
 	for _, key := range slices.Sorted(maps.Keys(s)) {
-		isDrive := machineDrive.MatchString(key) || containerDrive.MatchString(key)
+		isDrive := diskkey.Is(key)
 		switch {
 		case !optionName.MatchString(key):
 			return nil, fmt.Errorf("invalid option name %q", key)

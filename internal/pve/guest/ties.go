@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/diskkey"
 )
 
 // Tie is what one option asks of the node that runs the guest, beyond volumes, bridges and mapped devices.
@@ -77,7 +78,7 @@ func (g *Guest) ties(c sections) {
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.pending)) {
-		if g.Kind == VM && machineDrive.MatchString(key) {
+		if g.Kind == VM && diskkey.OfVM(key) {
 			g.judge(key, c.pending[key], true)
 		}
 	}

@@ -11,15 +11,19 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/diskkey"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
-const (
-	vmDisks  = "scsi virtio sata ide efidisk tpmstate"
-	ctDisks  = "rootfs mp"
+var (
+	vmDisks  = strings.ReplaceAll(diskkey.VM, "|", " ")
+	ctDisks  = strings.ReplaceAll(diskkey.Container, "|", " ")
 	allDisks = vmDisks + " " + ctDisks
-	// blockStorages keep no files, and foreignStorages have only the volumes that another system gives them.
+)
+
+// blockStorages keep no files, and foreignStorages have only the volumes that another system gives them.
+const (
 	blockStorages   = "lvm lvmthin zfspool zfs rbd"
 	foreignStorages = "iscsi iscsidirect"
 )

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/diskkey"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
@@ -36,7 +37,7 @@ func guestDisks(lines string) map[int][]string {
 			inSnapshot = file
 		}
 		key, value, _ := strings.Cut(option, ":")
-		if file == inSnapshot || !guest.HoldsVolume(key) || strings.Contains(value, "media=cdrom") {
+		if file == inSnapshot || !diskkey.Is(key) || strings.Contains(value, "media=cdrom") {
 			continue
 		}
 		id := int(number(path.Base(file)))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/diskkey"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -53,7 +54,7 @@ var probe = transport.Command{Timeout: probeTimeout + frame.GuestSeconds*time.Se
 	frame.File("users", "/etc/pve/user.cfg"),
 	KeysRead,
 	frame.Read{Name: "drives", Seconds: frame.GuestSeconds, Pmxcfs: true, Command: frame.Grep(
-		`-E '^ *(ide|sata|scsi|virtio|efidisk|tpmstate|unused|rootfs|mp|vmstate)[0-9]*:'`,
+		`-E '^ *(`+diskkey.All+`|vmstate)[0-9]*:'`,
 		"/etc/pve/nodes/*/qemu-server/*.conf /etc/pve/nodes/*/lxc/*.conf",
 	)},
 )}

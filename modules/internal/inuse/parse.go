@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/diskkey"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
@@ -159,7 +160,7 @@ func (h *Host) addAccounts(text string) {
 }
 
 var (
-	guestDevice = lazy.Compile(`^((mp|dev|ide|sata|scsi|virtio|efidisk|tpmstate|unused)\d+|rootfs|args|lxc\.mount\.entry)$`)
+	guestDevice = lazy.Compile(`^((` + diskkey.All + `|dev)\d*|args|lxc\.mount\.entry)$`)
 	guestPath   = lazy.Compile(`(?:^|\b(?:file|filename|volume|path)=)(/[^,]*)`)
 )
 
