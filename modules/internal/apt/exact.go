@@ -185,15 +185,19 @@ func (k Stock) downloadArchives(ctx context.Context, t module.Target, host strin
 // resolve asks apt what it would do under the pins.
 func (k Stock) resolve(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
 	pins := s.Pins(k.Hold)
-	if _, err := members.Exec(ctx, t, host, k.putPins(pins, s.Stocked())); err != nil {
+	put, err := members.Exec(ctx, t, host, k.putPins(pins, s))
+	if err != nil {
 		return s, fmt.Errorf("keep the package lists of the run: %w\n  no package is left half installed; look: df -h %s", err, path.Dir(packages.StockDir))
 	}
-	c := k.simulation()
-	r, err := members.Exec(ctx, t, host, c)
-	if err != nil {
-		return s, fmt.Errorf("simulate the upgrade with the versions of the run: %w", cmp.Or(Error(r, c), err))
+	sim, err := k.simulate(ctx, t, host)
+	trimmed := strings.Contains(string(put.Stdout), "trimmed")
+	if trimmed && (err != nil || !k.confirms(s, sim)) {
+		restore := transport.Command{Script: restoreLists(packages.StockDir), Mutates: true}
+		if _, err := members.Exec(ctx, t, host, restore); err != nil {
+			return s, fmt.Errorf("restore the package lists of the run: %w", err)
+		}
+		sim, err = k.simulate(ctx, t, host)
 	}
-	sim, err := packages.ParseSimulation(string(r.Stdout))
 	if err != nil {
 		return s, err
 	}
@@ -208,11 +212,20 @@ func (k Stock) resolve(ctx context.Context, t module.Target, host string, s pack
 	return next, nil
 }
 
+func (k Stock) simulate(ctx context.Context, t module.Target, host string) (packages.Simulation, error) {
+	c := k.simulation()
+	r, err := members.Exec(ctx, t, host, c)
+	if err != nil {
+		return packages.Simulation{}, fmt.Errorf("simulate the upgrade with the versions of the run: %w", cmp.Or(Error(r, c), err))
+	}
+	return packages.ParseSimulation(string(r.Stdout))
+}
+
 // putPins writes the pins, before the host's own. A stock that has another set is begun anew, with a copy of the lists.
 // Translated descriptions are left out: they decide nothing, and slow down the building of the cache.
-func (k Stock) putPins(pins packages.Pins, stocked bool) transport.Command {
+func (k Stock) putPins(pins packages.Pins, s packages.State) transport.Command {
 	script := "# pin the versions of the run\nset -e\numask 022\n"
-	if !stocked {
+	if !s.Stocked() {
 		script += DropStock + `
 mkdir -p ` + packages.StockDir + `/lists/partial ` + packages.StockDir + `/archives/partial
 for f in ` + shellescape.Quote(cmp.Or(k.Lists, listsDir)) + `/*_*; do
@@ -220,7 +233,12 @@ for f in ` + shellescape.Quote(cmp.Or(k.Lists, listsDir)) + `/*_*; do
 	if [ -f "$f" ]; then cp -p "$f" ` + packages.StockDir + `/lists/; fi
 done
 `
+		if k.trimmable(s) {
+			script += "set -- " + shellescape.QuoteCommand(newPackages(s)) + "\n"
+			script += trimLists(packages.StockDir, "/var/lib/dpkg/status")
+		}
 	}
+	script += reportTrimmed(packages.StockDir)
 	script += "cat >" + pinsFile + "\nif [ -f /etc/apt/preferences ]; then cat /etc/apt/preferences >>" + pinsFile + "; fi\n"
 	return transport.Command{Script: script, Stdin: []byte(pins.String()), Mutates: true, Timeout: simulateLimit}
 }
