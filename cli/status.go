@@ -188,7 +188,10 @@ func (a *app) writeStatus(out io.Writer, r health.Report, left []event.Pending) 
 	err := output.Masked(out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error { return report.Status(w, r, l) })
 	for i, p := range left {
 		if i == 0 {
-			const heading = "\nTemporary changes (if their run has ended, revert them with pxrun release):"
+			heading := "\nTemporary changes (if their run has ended, revert them with pxrun release):"
+			if !r.States.Releasable("") {
+				heading = "\nTemporary changes:"
+			}
 			_, _ = fmt.Fprintln(out, a.look().Advice(heading))
 		}
 		_, _ = fmt.Fprintln(out, a.look().Hang(fmt.Sprintf("  %s  %s (run %s)", p.Subject(), report.Clean(p.Undo.Describe()), p.Run)))

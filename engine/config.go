@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/rights"
@@ -58,6 +59,8 @@ type Config struct {
 	Tags, SkipTags []string
 	// Accepted are the known problems that do not stop this run.
 	Accepted []checks.Acceptance
+	// NodeStates reads Summary.Nodes when the run ends. It may be nil.
+	NodeStates func(ctx context.Context, status event.Status) nodestate.Nodes
 	// Invocation words the remedy for refusals.
 	Invocation remedy.Invocation
 	// BeginBy ends the time for rolling blocks: a host that would not be through by then is not begun. The zero time sets no limit.

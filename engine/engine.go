@@ -91,6 +91,7 @@ func (e *Engine) end(ctx context.Context, done event.RunDone) error {
 		return e.handOver(ctx)
 	}
 	done.Summary.Accepted = e.accepted.list()
+	e.addNodeStates(ctx, &done)
 	if done.Status != event.Cancelled {
 		e.warnOfUnmatched(ctx)
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -42,6 +44,18 @@ func (r *run) summary(p *Plan, why error) event.Summary {
 		}
 	}
 	return s
+}
+
+// addNodeStates completes the summary. A node that another run has rolled back needs no further rollback.
+func (e *Engine) addNodeStates(ctx context.Context, done *event.RunDone) {
+	if e.cfg.NodeStates == nil {
+		return
+	}
+	nodes := e.cfg.NodeStates(ctx, done.Status)
+	done.Summary.Nodes = nodes
+	if back := done.Summary.Rollback; back != nil {
+		back.Ahead = slices.DeleteFunc(back.Ahead, func(host string) bool { return nodes.Of(host).State == nodestate.RolledBack })
+	}
 }
 
 // refusals are those of a task, in its plan or in the run. Each has a host.

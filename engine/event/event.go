@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/preview"
@@ -336,6 +337,8 @@ type Summary struct {
 	LeftOut []outside.Entry `json:"left_out,omitempty"`
 	// Left are temporary changes that are still in place.
 	Left []module.Undo `json:"left,omitempty"`
+	// Nodes are the states at the end of the run, for each cluster in which it has drained a node.
+	Nodes nodestate.Nodes `json:"node_states,omitempty"`
 	// Findings are declared and not in effect.
 	Findings []finding.Finding `json:"findings,omitempty"`
 	// Undeclared is the access beyond the site, as the plan of the run has it.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
@@ -106,6 +107,8 @@ type History struct {
 	// BeforeRestart are the imperative changes that were completed before the run restarted its own machine. It is empty
 	// once the run has ended.
 	BeforeRestart []Completed
+	// Nodes says how far the work on each drained node has come.
+	Nodes nodestate.Progress
 	// Progress says how far each task has come on each host.
 	Progress []progress.Entry
 	// Calls has what the calls of a script have returned, and what has happened to their work since.
@@ -165,6 +168,7 @@ func (f *Folding) Add(e Event) {
 	h.Step = cmp.Or(e.Step, h.Step)
 	h.Terms.Add(e)
 	f.addProgress(e)
+	f.addNodes(e)
 	f.addCalls(e)
 	h.Rollback = h.Rollback.With(e.Host, e.Body)
 	switch b := e.Body.(type) {
@@ -304,6 +308,7 @@ func (f *Folding) undone(e Event, b UndoDone) {
 func (f *Folding) History() History {
 	h := f.h
 	h.Progress = slices.Clip(h.Progress)
+	h.Nodes = h.Nodes.Clone()
 	h.Calls = slices.Clip(h.Calls)
 	h.Hooks, h.Terms = f.hookStates(), h.Terms.Clone()
 	h.Undone, h.GoesOn, h.Stages = slices.Clone(h.Undone), slices.Clone(h.GoesOn), maps.Clone(f.stages)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/traits"
-	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -57,7 +57,7 @@ func TestHealthAsksBefore(t *testing.T) {
 		_, err = tgt.Plan(healthModule(), "")
 		require.NoError(t, err)
 
-		tgt.Must("pve2", "mkdir -p /var/lib/pxrun; echo {} >"+health.OutOfService)
+		tgt.Must("pve2", "mkdir -p /var/lib/pxrun; echo {} >"+drainrecord.File)
 		_, err = tgt.Plan(healthModule(), "ask_before = true")
 		require.NoError(t, err, "a run that is resumed may begin")
 	})

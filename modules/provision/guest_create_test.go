@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/guest"
-	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/testkit/canned"
 	"github.com/pxrun/pxrun/modules/internal/held"
 )
@@ -83,7 +83,7 @@ func TestANewGuestNeedsACluster(t *testing.T) {
 	}.Run(t, vmModule(), "id = 200", idle)
 }
 
-var drained = inProgress(health.OutOfService, `{"run":"r1","onboot_off":["vm:200"]}`)
+var drained = inProgress(drainrecord.File, `{"run":"r1","onboot_off":["vm:200"]}`)
 
 func TestWhereANewGuestGoes(t *testing.T) {
 	const cd = `cdrom "ide2" { image = "local:iso/a.iso" }`
@@ -425,7 +425,7 @@ func TestACreationTouchesOnlyItsOwnGuest(t *testing.T) {
 }
 
 func TestNoGuestIsCreatedOnANodeThatIsOutOfService(t *testing.T) {
-	drained := canned.Says("read what is in progress", "\x00"+health.OutOfService+"\n"+`{"run":"other"}`)
+	drained := canned.Says("read what is in progress", "\x00"+drainrecord.File+"\n"+`{"run":"other"}`)
 	canned.Table{
 		"running": {Refused: "pve2 out of service"},
 		"stopped": {Args: `state = "stopped"`, Refused: "pve2 out of service"},

@@ -177,9 +177,9 @@ func (d drainer) plan(ctx context.Context, t module.Target, args drainArgs) ([]m
 // decide reads the cluster and the gates. waited says that the gates were closed at first.
 func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (changes []module.Change, waited bool, err error) {
 	node, b := t.Host().Name, t.Block()
-	var away, later, done, failed []string
+	var away, later []string
 	if b != nil {
-		away, later, done, failed = b.Out(), b.Later, b.Done, b.Failed
+		away, later = b.Out(), b.Later
 	}
 	w, err := lookAfterStarts(ctx, t, node, away)
 	if err != nil {
@@ -222,38 +222,9 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		return e.inPlace(ctx, t)
 	}
 	policy := args.gatePolicy(t)
-	if b == nil {
-		w.successors.warnOfWithheld(t, args)
-	}
-	s := d.situation(w, args, node, away)
-	w.addAbsences(&s, policy)
-	s.Done, s.Failed, s.Suspended = done, failed, old.suspendedIDs(w.Site)
-	s.Preconditions = w.consult(ctx, t, []string{node})
-	if s.DeferStops = s.DeferStops && b != nil; s.DeferStops {
-		s.Nodes[0].Work.Reboot = rolling.No // what a reboot needs is left to that task
-	}
-	e.deferring = s.DeferStops
-	if b != nil {
-		s.Favor, e.inTrial = b.Favor, b.InTrial
-	}
-	for _, name := range later {
-		h, _ := blockwatch.RollOf(t).Find(name)
-		work := rolling.Work{InPlace: args.work(t, h, w.ledgers[name]).InPlace}
-		s.Nodes = append(s.Nodes, rolling.Node{Name: name, Work: work}) // so that room is left for what must leave them
-	}
-	if s.Only, err = args.concerned(ctx, t, append([]string{node}, later...)...); err != nil {
+	plans, err := d.chooseTargets(ctx, t, &e)
+	if err != nil {
 		return nil, false, err
-	}
-	w.addDowngrades(t, s.Nodes)
-	w.readMachines(ctx, t, s.Nodes)
-	plans := rolling.Targets(s, node, away)
-	if refusals := w.successors.refuse(rolling.BlocksOf(plans)); len(refusals) > 0 {
-		return nil, false, refusals
-	}
-	if refusals, err := w.tryRoutes(ctx, t, policy, args.routes(plans)); err != nil {
-		return nil, false, err
-	} else if len(refusals) > 0 {
-		return nil, false, refusals
 	}
 	if e.keepStopped, err = e.stoppedMeanwhile(ctx, t); err != nil {
 		return nil, false, err
@@ -267,7 +238,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	}
 	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{
 		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.outage(plans),
-		Noout: old.noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(module.Performing(t)),
+		Noout: old.Noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(module.Performing(t)),
 	})
 	if err != nil {
 		return nil, false, err
@@ -276,6 +247,51 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		return nil, waited, refusals
 	}
 	return changes, waited || silent, nil
+}
+
+// chooseTargets decides what happens to each guest of the node, and notes in e which shutdowns have to wait.
+func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying) ([]rolling.Plan, error) {
+	node, args, w, b := e.node, e.args, e.w, t.Block()
+	policy := args.gatePolicy(t)
+	var away, later, done, failed []string
+	if b != nil {
+		away, later, done, failed = b.Out(), b.Later, b.Done, b.Failed
+	}
+	if b == nil {
+		w.successors.warnOfWithheld(t, args)
+	}
+	s := d.situation(w, args, node, away)
+	w.addAbsences(&s, policy)
+	s.Done, s.Failed, s.Suspended = done, failed, e.old.SuspendedIDs(w.Site)
+	s.Preconditions = w.consult(ctx, t, []string{node})
+	if s.DeferStops = s.DeferStops && b != nil; s.DeferStops {
+		s.Nodes[0].Work.Reboot = rolling.No // what a reboot needs is left to that task
+	}
+	e.deferring = s.DeferStops
+	if b != nil {
+		s.Favor, e.inTrial = b.Favor, b.InTrial
+	}
+	for _, name := range later {
+		h, _ := blockwatch.RollOf(t).Find(name)
+		work := rolling.Work{InPlace: args.work(t, h, w.ledgers[name]).InPlace}
+		s.Nodes = append(s.Nodes, rolling.Node{Name: name, Work: work}) // so that room is left for what must leave them
+	}
+	var err error
+	if s.Only, err = args.concerned(ctx, t, append([]string{node}, later...)...); err != nil {
+		return nil, err
+	}
+	w.addDowngrades(t, s.Nodes)
+	w.readMachines(ctx, t, s.Nodes)
+	plans := rolling.Targets(s, node, away)
+	if refusals := w.successors.refuse(rolling.BlocksOf(plans)); len(refusals) > 0 {
+		return nil, refusals
+	}
+	if refusals, err := w.tryRoutes(ctx, t, policy, args.routes(plans)); err != nil {
+		return nil, err
+	} else if len(refusals) > 0 {
+		return nil, refusals
+	}
+	return plans, nil
 }
 
 // gateWait is how long closed gates are read again. The task that has locked a guest closes a gate too, and gets as long as the lock,
@@ -353,7 +369,7 @@ func readDrain(ctx context.Context, t module.Target, _ drainArgs) (drainOut, err
 	out := drainOut{Empty: true, Left: []string{}}
 	for _, id := range slices.Sorted(maps.Keys(n.Running)) {
 		sid := fmt.Sprintf("%s:%d", n.Running[id], id)
-		if g, ok := l.find(sid); ok && g.mayRun() {
+		if g, ok := l.Find(sid); ok && g.MayRun() {
 			out.Left = append(out.Left, sid)
 			continue
 		}

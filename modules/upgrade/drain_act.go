@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -141,7 +142,7 @@ func (m *mover) stall(ctx context.Context, t module.Target, stalled *moves.Stall
 	if l == nil {
 		return errors.New(m.node + ": " + ledgerFile + " is gone")
 	}
-	next := l.with([]ledgerGuest{{SID: m.guest.SID(), Guest: m.guest.String(), Fate: fateStopped}})
+	next := l.With([]ledgerGuest{{SID: m.guest.SID(), Guest: m.guest.String(), Fate: rolling.StopsIt}})
 	if err := writeLedger(ctx, t, next); err != nil {
 		return err
 	}

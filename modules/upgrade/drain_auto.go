@@ -119,16 +119,16 @@ func (e emptying) inPlace(ctx context.Context, t module.Target) (_ []module.Chan
 	l := ledger{Run: t.Run(), Node: e.node, Since: e.w.Now.Unix(), InPlace: true}
 	if e.old != nil {
 		l = *e.old
-		l.takeOver(t.Run())
+		l.TakeOver(t.Run())
 	}
 	l.Elsewhere = e.elsewhere()
 	var staying []ledgerGuest
 	for _, g := range e.w.Guests {
 		if runs, known := e.w.Runs(g); g.Node == e.node && known && runs {
-			staying = append(staying, ledgerGuest{SID: g.SID(), Guest: g.String(), Fate: fateKept})
+			staying = append(staying, ledgerGuest{SID: g.SID(), Guest: g.String(), Fate: rolling.Stays, InPlace: true})
 		}
 	}
-	c := e.note(l.with(staying))
+	c := e.note(l.With(staying))
 	c.Summary, c.Impact.Routine = "leave the guests of "+e.node+" running: its update needs no drain", false
 	c.Undo.Summary, c.Undo.State = "delete the upgrade record of "+e.node, e.node+" has a record of an unfinished upgrade"
 	return []module.Change{c}, waited, nil

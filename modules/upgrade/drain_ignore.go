@@ -79,26 +79,11 @@ func (e emptying) ignore(g guest.Guest) module.Change {
 	}
 }
 
-// suspended reports whether a guest is ignored by HA because of a drain.
-func (l *ledger) suspended(g guest.Guest) bool {
-	return l != nil && l.Ignored[g.SID()] != "" && g.Managed.State == haIgnored
-}
-
-// suspendedIDs lists the guests that are ignored by HA because of a drain.
-func (l *ledger) suspendedIDs(site *guest.Site) (ids []int) {
-	for _, g := range site.Guests {
-		if l.suspended(g) {
-			ids = append(ids, g.ID)
-		}
-	}
-	return ids
-}
-
 // resumeHA hands suspended guests back to the HA manager, except those whose start does that.
 func (f filling) resumeHA(starts []module.Change) (out []module.Change) {
 	for _, g := range f.w.Guests {
 		id := ignoreID(f.node, g.SID())
-		if !f.l.suspended(g) || slices.ContainsFunc(starts, func(c module.Change) bool { return slices.Contains(c.Undoes, id) }) {
+		if !f.l.Suspended(g) || slices.ContainsFunc(starts, func(c module.Change) bool { return slices.Contains(c.Undoes, id) }) {
 			continue
 		}
 		out = append(out, module.Change{
@@ -112,7 +97,7 @@ func (f filling) resumeHA(starts []module.Change) (out []module.Change) {
 }
 
 func (f filling) restoreHA(ctx context.Context, t module.Target, g guest.Guest) error {
-	if !f.l.suspended(g) {
+	if !f.l.Suspended(g) {
 		return nil
 	}
 	return runOn(ctx, t, f.node, "resume HA for "+g.String(), restoreHACommand(g.SID(), f.l.Ignored[g.SID()]))

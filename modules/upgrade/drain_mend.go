@@ -150,7 +150,7 @@ func blindDrain(ctx context.Context, t module.Target, args drainArgs, unread err
 	if l.Run == t.Run() {
 		return nil, nil
 	}
-	l.takeOver(t.Run())
+	l.TakeOver(t.Run())
 	l.QuorumLoss = args.QuorumLoss
 	return []module.Change{emptying{node: l.Node}.note(*l)}, nil
 }

@@ -14,7 +14,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -41,26 +43,7 @@ type emptying struct {
 
 // changes are what is left to do until the node is empty: nothing if it is.
 func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change {
-	l := ledger{Run: t.Run(), Node: e.node, Since: e.w.Now.Unix(), Home: e.args.BringHome, Guests: e.stranded(t.Run())}
-	if e.old != nil {
-		l = *e.old
-		if l.Run != t.Run() {
-			// What another run allowed to stay is allowed anew, or not.
-			l.Guests = slices.DeleteFunc(slices.Clone(l.Guests), func(g ledgerGuest) bool { return g.goesDown() })
-		}
-		l.takeOver(t.Run())
-		l.Home, l.InPlace = e.args.BringHome, false
-	}
-	if e.old == nil || e.old.InPlace {
-		l.Load = e.w.LoadOf(e.node)
-	}
-	ignored := map[string]string{}
-	maps.Copy(ignored, l.Ignored)
-	l.Ignored = ignored
-	l.Elsewhere, l.QuorumLoss, l.Deferred = e.elsewhere(), e.args.QuorumLoss, nil
-	if e.deferring {
-		l.Deferred = &deferral{Shutdown: e.args.Shutdown, Lock: e.args.Lock, Workers: e.workers}
-	}
+	l := e.nextRecord(t)
 	e.doubts = &doubts{}
 	var acts []module.Change
 	if unset := e.wantsNoout(); len(unset) > 0 {
@@ -79,56 +62,97 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 		if running, known := e.w.Runs(g); !ok || known && !running {
 			continue
 		}
-		d := ledgerGuest{SID: g.SID(), Guest: g.String(), To: p.To, State: cmp.Or(ignored[g.SID()], g.Managed.State)}
-		d.Serves = e.w.servers.Roles[g.ID]
+		d := e.recordOf(g, p, l.Ignored[g.SID()])
 		switch {
-		case g.ByHA() && g.Managed.State != "started" && g.Managed.Service.State != "error":
-			d.Fate, following = fateHA, true // the HA manager is stopping it already
-			if was, _ := e.old.find(d.SID); was.Fate == fateStopped {
-				d = was // an older version of pxrun asked for that, and release must start it
-			}
-		case p.Deferred:
-			d.Fate, d.To, d.AtReboot = fateLeft, "", p.Policy
-			if was, _ := e.old.find(d.SID); was.Fate == fateStopped {
-				d.Fate = fateStopped // it may be shutting down
-			}
-		case p.Fate == rolling.Stays:
-			d.Fate, d.To = fateLeft, ""
-		case p.Fate == rolling.StopsIt:
-			d.Fate, d.To = fateStopped, ""
-			stopping = append(stopping, g)
-		case p.ByHA:
-			d.Fate, following = fateHA, true
-		default:
-			d.Fate = fateMoved
+		case stoppingByHA(g), d.ByHA:
+			following = true
+		case d.Fate == rolling.Moves:
 			moving = append(moving, e.awaitingRestarts(e.move(g, p, t.Block() != nil), p))
+		case d.Fate == rolling.StopsIt && !p.Deferred:
+			stopping = append(stopping, g)
 		}
 		// A service in state error is not active, and its state cannot be set.
-		if (d.Fate == fateLeft || d.Fate == fateStopped) && g.Managed.State == "started" && g.Managed.Service.State != "error" {
-			ignored[d.SID], following = g.Managed.State, true
+		if d.DownWithNode() && g.Managed.State == "started" && g.Managed.Service.State != "error" {
+			l.Ignored[d.SID], following = g.Managed.State, true
 			early = append(early, e.ignore(g))
 		}
-		following = following || e.old.suspended(g) && g.Managed.Known // the HA manager has yet to drop it
+		following = following || (e.old.Suspended(g) && g.Managed.Known) // the HA manager has yet to drop it
 		decided = append(decided, d)
 	}
 	acts = append(acts, early...)
 	if enter || maintenance && following {
 		acts = append(acts, e.awaitingRestarts(e.maintain(plans, enter, len(moving) > 0), plans...))
 	}
-	l = l.with(decided)
+	l = l.With(decided)
 	acts = append(acts, moving...)
 	if !e.inTrial {
 		acts = append(acts, e.goDown(&l, stopping)...)
 	}
-	ours := e.old == nil || (t.Run() == "" || e.old.Run == t.Run()) && e.old.QuorumLoss == l.QuorumLoss
-	if e.old != nil && e.old.InPlace {
-		ours = false
-	}
-	// In a rolling block an empty node gets a ledger too: its gates are read and its baseline is recorded before the work begins.
-	if len(acts) == 0 && ours && (e.old != nil && e.noted(decided) || len(decided) == 0 && t.Block() == nil) {
+	if len(acts) == 0 && e.recorded(t, decided) {
 		return nil
 	}
 	return append([]module.Change{e.note(l)}, acts...)
+}
+
+// nextRecord continues the record of an earlier attempt, or begins one.
+func (e emptying) nextRecord(t module.Target) ledger {
+	l := ledger{Run: t.Run(), Node: e.node, Since: e.w.Now.Unix(), Home: e.args.BringHome, Guests: e.stranded(t.Run())}
+	if e.old != nil {
+		l = *e.old
+		if l.Run != t.Run() {
+			// What another run allowed to stay is allowed anew, or not.
+			l.Guests = slices.DeleteFunc(slices.Clone(l.Guests), func(g ledgerGuest) bool { return g.GoesDown() })
+		}
+		l.TakeOver(t.Run())
+		l.Home, l.InPlace = e.args.BringHome, false
+	}
+	if e.old == nil || e.old.InPlace {
+		l.Load = e.w.LoadOf(e.node)
+	}
+	ignored := map[string]string{}
+	maps.Copy(ignored, l.Ignored)
+	l.Ignored = ignored
+	l.Elsewhere, l.QuorumLoss, l.Deferred = e.elsewhere(), e.args.QuorumLoss, nil
+	if e.deferring {
+		l.Deferred = &drainrecord.Deferral{Shutdown: e.args.Shutdown, Lock: e.args.Lock, Workers: e.workers}
+	}
+	return l
+}
+
+// stoppingByHA reports whether the HA manager is already stopping a running guest.
+func stoppingByHA(g guest.Guest) bool {
+	return g.ByHA() && g.Managed.State != "started" && g.Managed.Service.State != "error"
+}
+
+// recordOf is the record's entry for a guest. formerState is its HA state from before a drain suspended it, if one has.
+func (e emptying) recordOf(g guest.Guest, p rolling.Plan, formerState string) ledgerGuest {
+	d := ledgerGuest{SID: g.SID(), Guest: g.String(), State: cmp.Or(formerState, g.Managed.State), Serves: e.w.servers.Roles[g.ID]}
+	was, _ := e.old.Find(d.SID)
+	switch {
+	case stoppingByHA(g) && was.Fate == rolling.StopsIt:
+		return was // an older version of pxrun asked for that, and release must start it
+	case stoppingByHA(g):
+		d.Fate, d.To, d.ByHA = rolling.Moves, p.To, true
+	case p.Deferred && was.Fate == rolling.StopsIt: // it may be shutting down
+		d.Fate, d.AtReboot = rolling.StopsIt, p.Policy
+	case p.Deferred:
+		d.Fate, d.AtReboot = rolling.Stays, p.Policy
+	case p.Fate == rolling.Stays, p.Fate == rolling.StopsIt:
+		d.Fate = p.Fate
+	default:
+		d.Fate, d.To, d.ByHA = rolling.Moves, p.To, p.ByHA
+	}
+	return d
+}
+
+// recorded reports whether the node needs no new record for these decisions.
+func (e emptying) recorded(t module.Target, decided []ledgerGuest) bool {
+	if e.old == nil {
+		// In a rolling block an empty node gets a ledger too: its gates are read and its baseline is recorded before the work begins.
+		return len(decided) == 0 && t.Block() == nil
+	}
+	ours := t.Run() == "" || e.old.Run == t.Run()
+	return ours && !e.old.InPlace && e.old.QuorumLoss == e.args.QuorumLoss && e.noted(decided)
 }
 
 // elsewhere are the guests that run on other nodes.
@@ -145,8 +169,8 @@ func (e emptying) elsewhere() []string {
 // noted reports whether the ledger has these guests as decided.
 func (e emptying) noted(decided []ledgerGuest) bool {
 	return !slices.ContainsFunc(decided, func(d ledgerGuest) bool {
-		was, ok := e.old.find(d.SID)
-		return !ok || was.Fate != d.Fate || was.AtReboot != d.AtReboot
+		was, ok := e.old.Find(d.SID)
+		return !ok || was.StoredFate() != d.StoredFate() || was.AtReboot != d.AtReboot
 	})
 }
 
@@ -154,17 +178,17 @@ func (e emptying) noted(decided []ledgerGuest) bool {
 func (e emptying) note(l ledger) module.Change {
 	var left []string
 	for _, g := range l.Guests {
-		if g.goesDown() && !e.args.OnlyOld {
+		if g.GoesDown() && !e.args.OnlyOld {
 			left = append(left, g.Guest)
 		}
 	}
 	return module.Change{
-		ID: e.node + "/ledger", Host: e.node, Action: module.Create, Summary: fmt.Sprintf("record the guests of %s and their targets", e.node) + listed("left running until the node goes down", left),
+		ID: nodestate.DrainID(e.node), Host: e.node, Action: module.Create, Summary: fmt.Sprintf("record the guests of %s and their targets", e.node) + listed("left running until the node goes down", left),
 		Facts:      []any{left},
 		Impact:     module.Impact{Routine: len(left) == 0},
 		Imperative: true, // it is written anew when something is decided otherwise
 		Undo: &module.Undo{Host: e.node, Summary: "delete the drain record of " + e.node, State: e.node + " has a record of an unfinished drain", Minor: true, Command: transport.Command{
-			Script: revertLedgerScript, Argv: []string{l.claim(), e.node}, Mutates: true, Timeout: reviveLimit,
+			Script: revertLedgerScript, Argv: []string{l.Claim(), e.node}, Mutates: true, Timeout: reviveLimit,
 		}},
 		Apply: func(ctx context.Context, t module.Target) error { return writeLedger(ctx, t, l) },
 	}
@@ -348,7 +372,7 @@ const startLimit = 5 * time.Minute
 
 // startScript starts a guest ($2, with the program $1) that was shut down for the node, or was left to go down with it ($5), unless it runs. One that the
 // HA manager has stopped ($3, wanted in state $4) is started by it. A shutdown that is still at work, in the unit $6, is waited for: the guest goes down yet.
-const startScript = endedScript + haStateScript + `[ -e "` + stoppedNotes + `$3" ] || [ "$5" = ` + fateLeft + ` ] || exit 0
+const startScript = endedScript + haStateScript + `[ -e "` + stoppedNotes + `$3" ] || [ "$5" = ` + drainrecord.StoredStays + ` ] || exit 0
 if [ -n "$4" ] && [ "$4" != ignored ]; then
 	ha-manager set "$3" --state "$4" || exit 1
 else

@@ -81,9 +81,9 @@ func (w *world) addEarlierDrains(s *rolling.Situation, nodes []string) {
 		if !l.InPlace {
 			s.Loads[node] = l.Load
 		}
-		s.Suspended = append(s.Suspended, l.suspendedIDs(w.Site)...)
+		s.Suspended = append(s.Suspended, l.SuspendedIDs(w.Site)...)
 		for _, g := range w.Guests {
-			if d, ok := l.find(g.SID()); ok && (d.Fate == fateMoved && d.To == g.Node || g.Managed.Service.MaintenanceNode == node) {
+			if d, ok := l.Find(g.SID()); ok && ((d.MovesWithoutHA() && d.To == g.Node) || g.Managed.Service.MaintenanceNode == node) {
 				s.Displaced[g.ID] = node
 			}
 		}

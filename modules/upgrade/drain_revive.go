@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -33,7 +34,7 @@ const reviveLimit = time.Hour
 // but it is not reached if another has failed.
 const reviveHAScript = `
 if up; then
-	lost=$(on "$1" "cat ` + ledgerFile + `" 2>/dev/null | revive_all "$1" ` + fateHA + `) ||
+	lost=$(on "$1" "cat ` + ledgerFile + `" 2>/dev/null | revive_all "$1" ` + drainrecord.StoredMovesByHA + `) ||
 		echo "` + module.UndoCaveat + `$lost"
 fi`
 

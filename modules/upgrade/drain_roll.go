@@ -59,22 +59,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	p := rolling.Prove(s)
 	p.ReleaseOnly = clean
 	deferBlocks(&p, s.Nodes)
-	c := module.Course{Order: p.Order, Next: p.Next, Why: p.Why, Takes: map[string]time.Duration{}, Showing: showingOf(p)}
-	c.Rounds, c.Impact = len(p.Rounds), impactOf(p, s.Nodes)
-	c.AtOnce = 1
-	for _, round := range p.Rounds {
-		c.AtOnce = max(c.AtOnce, len(round.Nodes))
-	}
-	c.Trials, c.Favor = w.trialsOf(p), p.Favor
-	if len(p.Trials) > 0 && len(c.Next) > 1 {
-		c.Next = c.Next[:1] // the others would not wait for the trial
-	}
-	if p.Retry {
-		c.Retry = drainRetry
-	}
-	for node, seconds := range p.Takes() {
-		c.Takes[node] = rolling.Duration(seconds)
-	}
+	c := w.courseOf(p, s)
 	c.Order = slices.Concat(clean, c.Order)
 	announceOwn(&c, s.Own, r)
 	if !r.Planning && len(clean) > 0 {
@@ -93,22 +78,57 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	}
 	c.Refusals = w.successors.refuse(blocks)
 	if provesAll {
-		taken, err := foreign(ctx, t, w, r)
-		if err != nil {
-			return module.Course{}, err
-		}
 		p = certainPart(p, s.Nodes)
-		closed, err := w.tryRoutes(ctx, t, accept.PolicyOf(t), blockArgsOf(r.Hosts).routes(p))
+		refusals, err := w.checkAllNodes(ctx, t, r, p)
 		if err != nil {
 			return module.Course{}, err
 		}
-		stuck := w.refuseToStop(ctx, t, accept.PolicyOf(t), blockArgsOf(r.Hosts).stopping(p))
-		c.Refusals = slices.Concat(c.Refusals, taken, closed, stuck)
+		c.Refusals = slices.Concat(c.Refusals, refusals)
 	}
 	if r.Planning {
 		c.Refusals = slices.Concat(c.Refusals, w.previewGates(t, r, p.Order), w.refuseStaleLocks(ctx, t, lockedGuests(p)))
 	}
 	c.Refusals = oncePerProblem(c.Refusals)
+	return withReason(c, r, p), nil
+}
+
+// courseOf is the order and the estimates of a proof.
+func (w *world) courseOf(p rolling.Proof, s rolling.Situation) module.Course {
+	c := module.Course{Order: p.Order, Next: p.Next, Why: p.Why, Takes: map[string]time.Duration{}, Showing: showingOf(p)}
+	c.Rounds, c.Impact = len(p.Rounds), impactOf(p, s.Nodes)
+	c.AtOnce = 1
+	for _, round := range p.Rounds {
+		c.AtOnce = max(c.AtOnce, len(round.Nodes))
+	}
+	c.Trials, c.Favor = w.trialsOf(p), p.Favor
+	if len(p.Trials) > 0 && len(c.Next) > 1 {
+		c.Next = c.Next[:1] // the others would not wait for the trial
+	}
+	if p.Retry {
+		c.Retry = drainRetry
+	}
+	for node, seconds := range p.Takes() {
+		c.Takes[node] = rolling.Duration(seconds)
+	}
+	return c
+}
+
+// checkAllNodes finds what would stop a later drain: foreign maintenance, closed routes, and guests that could not start again.
+func (w *world) checkAllNodes(ctx context.Context, t module.Target, r module.Roll, p rolling.Proof) (module.Refusals, error) {
+	taken, err := foreign(ctx, t, w, r)
+	if err != nil {
+		return nil, err
+	}
+	closed, err := w.tryRoutes(ctx, t, accept.PolicyOf(t), blockArgsOf(r.Hosts).routes(p))
+	if err != nil {
+		return nil, err
+	}
+	stuck := w.refuseToStop(ctx, t, accept.PolicyOf(t), blockArgsOf(r.Hosts).stopping(p))
+	return slices.Concat(taken, closed, stuck), nil
+}
+
+// withReason says why no node starts, if none does.
+func withReason(c module.Course, r module.Roll, p rolling.Proof) module.Course {
 	if len(c.Refusals) > 0 && !r.Planning && len(r.Away) > 0 {
 		// What is under way goes on to its end; it is read again then.
 		c.Why, c.Next, c.Refusals = c.Refusals.Error(), nil, nil
@@ -116,7 +136,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if len(c.Next) == 0 && c.Why == "" {
 		c.Why = "no node can start: " + strings.Join(p.Summary(), " ")
 	}
-	return c, nil
+	return c
 }
 
 // foreign refuses nodes that are to go and that somebody else has in maintenance, as their drain would.

@@ -67,9 +67,9 @@ func refuseUnstartable(t module.Target, policy checks.Policy, gate string, found
 }
 
 // mayStayDown reports whether the run has taken a guest down, and accepts that it does not start again.
-func (l ledger) mayStayDown(t module.Target, g guest.Guest) bool {
-	was, _ := l.find(g.SID())
-	takenDown := was.Fate == fateStopped || was.Fate == fateLeft
+func mayStayDown(t module.Target, l ledger, g guest.Guest) bool {
+	was, _ := l.Find(g.SID())
+	takenDown := was.DownWithNode()
 	return takenDown && !g.ByHA() && accept.PolicyOf(t).Allows(pve.CannotStartProblem(problemSubject(g)))
 }
 

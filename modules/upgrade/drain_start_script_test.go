@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/require"
@@ -23,7 +24,7 @@ esac
 		qm := filepath.Join(t.TempDir(), "qm")
 		require.NoError(t, os.WriteFile(qm, []byte(program), 0o700)) //nolint:gosec // it is run
 		require.NoError(t, os.WriteFile(qm+".status", []byte("status: "+status+"\n"), 0o600))
-		c := transport.Command{Script: startScript, Argv: []string{qm, "100", "vm:100", "", fateLeft, "none"}}
+		c := transport.Command{Script: startScript, Argv: []string{qm, "100", "vm:100", "", drainrecord.StoredStays, "none"}}
 		r, err := testkit.NewLocal(t).Run(t.Context(), c)
 		require.NoError(t, err)
 		require.Zero(t, r.Exit, status)

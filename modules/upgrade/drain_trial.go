@@ -113,8 +113,8 @@ func witnessesOf(u guest.Uptimes, site *guest.Site, turn *ledger) (all []rolling
 		if !known {
 			g = guest.Guest{ID: id, Kind: u.Running[id]}
 		}
-		d, _ := turn.find(g.SID())
-		ranOn := d.mayRun() && u.Now.Add(-u.Ages[id]).Unix() <= turn.Since
+		d, _ := turn.Find(g.SID())
+		ranOn := d.MayRun() && u.Now.Add(-u.Ages[id]).Unix() <= turn.Since
 		if !ranOn && !g.Paused() {
 			all = append(all, rolling.Witness{Guest: g.String(), Kind: g.Kind, Seconds: u.Ages[id].Seconds()})
 		}

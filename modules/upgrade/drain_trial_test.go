@@ -38,7 +38,7 @@ func TestWhichNodeIsYetToBeProved(t *testing.T) {
 func TestGuestsThatRanOnOrArePausedProveNothing(t *testing.T) {
 	t.Parallel()
 	site := &guest.Site{Guests: []guest.Guest{{ID: 102, Kind: guest.VM, Status: "paused"}}}
-	turn := &ledger{Since: 9000, Guests: []ledgerGuest{{SID: "vm:100", Fate: fateLeft}, {SID: "ct:101", Fate: fateLeft}}}
+	turn := &ledger{Since: 9000, Guests: []ledgerGuest{{SID: "vm:100", Fate: rolling.Stays}, {SID: "ct:101", Fate: rolling.Stays}}}
 	u := guest.Uptimes{
 		Now:     time.Unix(10000, 0),
 		Running: map[int]guest.Kind{100: guest.VM, 101: guest.CT, 102: guest.VM},

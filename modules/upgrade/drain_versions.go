@@ -27,8 +27,8 @@ func (e emptying) stranded(run string) []ledgerGuest {
 		return out
 	}
 	for _, g := range e.w.Guests {
-		d, _ := e.closed.find(g.SID())
-		if runs, known := e.w.Runs(g); d.Fate == fateMoved && d.To == g.Node && known && runs {
+		d, _ := e.closed.Find(g.SID())
+		if runs, known := e.w.Runs(g); d.MovesWithoutHA() && d.To == g.Node && known && runs {
 			out = append(out, d)
 		}
 	}

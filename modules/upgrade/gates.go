@@ -80,13 +80,13 @@ func fromLedger(ctx context.Context, t module.Target, node string) (o gateOption
 		return o
 	}
 	for _, g := range l.Guests {
-		if g.goesDown() && l.Run == t.Run() { // what an earlier run allowed is not allowed now
+		if g.GoesDown() && l.Run == t.Run() { // what an earlier run allowed is not allowed now
 			o.Stay = append(o.Stay, g.SID)
 		}
 	}
-	o.Noout = l.noouts()
+	o.Noout = l.Noouts()
 	o.QuorumLoss = l.QuorumLoss && l.Run == t.Run()
-	o.Outage.Arbiter = l.stoppedArbiter()
+	o.Outage.Arbiter = l.StoppedArbiter()
 	return o
 }
 

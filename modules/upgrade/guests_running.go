@@ -131,7 +131,7 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 	}
 	c.guests, c.histories = w.Guests, historiesOf(t)
 	c.ran.include(c.guests, c.histories)
-	for _, d := range c.ran.dead(w.Site) {
+	for _, d := range deadGuests(c.ran.ledger, w.Site) {
 		g, h := d.guest, c.histories[d.guest.ID]
 		if slices.Contains(a.MayStop, strconv.Itoa(g.ID)) {
 			continue
@@ -143,7 +143,7 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 		case byHand:
 			t.Log(g.Node, d.saw+": stopped outside this run")
 			continue
-		case c.ran.mayStayDown(t, g): // the release has tried to start it
+		case mayStayDown(t, c.ran.ledger, g): // the release has tried to start it
 		case c.ran.ours[g.SID()]:
 			lost.cause = "the run had stopped or moved it"
 		case h != nil && h.lostWithNode && h.node == g.Node && t.Selected(g.Node):
@@ -209,7 +209,7 @@ func (c comparison) report(t module.Target) {
 		if h.afterBoot && h.running && g.Autostarts() {
 			t.Warn(g.Node, g.String()+" was stopped when the run began, and runs after the restart of its node: it has onboot set")
 		}
-		if d, _ := c.ran.find(g.SID()); d.Fate == fateLeft {
+		if d, _ := c.ran.Find(g.SID()); d.StaysOnDrainedNode() {
 			continue // it went down with its node as planned
 		}
 		for _, o := range h.outages {

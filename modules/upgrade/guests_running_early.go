@@ -31,7 +31,7 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 			continue
 		}
 		for _, o := range h.outages {
-			if d, _ := ran().find(g.SID()); d.Fate != fateLeft {
+			if d, _ := ran().Find(g.SID()); !d.StaysOnDrainedNode() {
 				t.Warn(o.node, o.describe(g))
 			}
 		}

@@ -22,7 +22,7 @@ func (e emptying) stoppedMeanwhile(ctx context.Context, t module.Target) ([]gues
 		if g.Node != e.node || !g.Autostarts() || h == nil || h.running {
 			continue
 		}
-		if d, _ := e.old.find(g.SID()); d.Fate == fateStopped || d.Fate == fateLeft {
+		if d, _ := e.old.Find(g.SID()); d.DownWithNode() {
 			continue // stopped for this drain
 		}
 		byHand, err := stoppedByHand(ctx, t, g, h.since, h.node)
@@ -45,7 +45,7 @@ func (e emptying) suspendOnboot(l *ledger) []module.Change {
 		why := "it was stopped outside this run"
 		if e.startsAfterServer(l, g) {
 			why = "it starts when its server is ready"
-		} else if _, ran := l.find(g.SID()); ran {
+		} else if _, ran := l.Find(g.SID()); ran {
 			why = "it starts after a guest without onboot"
 		} else if e.w.small() {
 			why = "it is stopped, and stays so"

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -14,13 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
-
-// deferral holds the arguments of a drain that has left the shutdown of guests to the reboot.
-type deferral struct {
-	Shutdown time.Duration `json:"shutdown_ns"`
-	Lock     time.Duration `json:"lock_ns"`
-	Workers  int           `json:"workers"`
-}
 
 // deferredStops are the changes that a drain with defer_stops has left for the moment before a reboot.
 func deferredStops(ctx context.Context, t module.Target, node string, args rebootArgs) ([]module.Change, error) {
@@ -50,13 +42,13 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 	var decided []ledgerGuest
 	var running []string
 	for _, g := range w.Guests {
-		d, _ := l.find(g.SID())
+		d, _ := l.Find(g.SID())
 		if runs, _ := w.Runs(g); runs && g.Node == node && d.AtReboot == rolling.Shutdown {
-			d.Fate = fateStopped
+			d.Fate = rolling.StopsIt
 			stopping, decided, running = append(stopping, g), append(decided, d), append(running, d.SID)
 		}
 	}
-	next := l.with(decided)
+	next := l.With(decided)
 	changes := e.goDown(&next, stopping)
 	if len(changes) == 0 {
 		return nil, nil

@@ -99,18 +99,8 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 	if leaving := f.leaving(ctx, t); leaving != nil && !drained {
 		return nil, leaving
 	}
-	for _, d := range l.Guests {
-		// The stop of a guest that the drain has shut down is pxrun's own.
-		if g, down := f.down(d); down && d.Fate != fateStopped {
-			if f.stopped[d.SID], err = stoppedByHand(ctx, t, g, l.Since, node, d.To); err != nil {
-				return nil, err
-			}
-		}
-		if g, ok := f.guest(d.SID); ok && d.Fate == fateStopped && !g.ByHA() {
-			if runs, _ := w.Runs(g); runs {
-				f.going[d.SID] = f.stoppedAt(ctx, t, d.SID) > 0
-			}
-		}
+	if err := f.readStops(ctx, t); err != nil {
+		return nil, err
 	}
 	if l.Home != "" && l.Home != string(rolling.ReturnNever) {
 		ahead := func(name string) bool { return w.Nodes[node].Versions().Behind(w.Nodes[name].Versions()) }
@@ -119,11 +109,29 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 	return append(w.endHold(node), f.changes()...), nil
 }
 
+// readStops fills f.stopped and f.going.
+func (f filling) readStops(ctx context.Context, t module.Target) (err error) {
+	for _, d := range f.l.Guests {
+		// The stop of a guest that the drain has shut down is pxrun's own.
+		if g, down := f.down(d); down && d.Fate != rolling.StopsIt {
+			if f.stopped[d.SID], err = stoppedByHand(ctx, t, g, f.l.Since, f.node, d.To); err != nil {
+				return err
+			}
+		}
+		if g, ok := f.guest(d.SID); ok && d.Fate == rolling.StopsIt && !g.ByHA() {
+			if runs, _ := f.w.Runs(g); runs {
+				f.going[d.SID] = f.stoppedAt(ctx, t, d.SID) > 0
+			}
+		}
+	}
+	return nil
+}
+
 // leaving refuses to take guests for back that have yet to arrive elsewhere: a run that was cut off has left their moves at work.
 func (f filling) leaving(ctx context.Context, t module.Target) error {
 	var still []guest.Guest
 	for _, d := range f.l.Guests {
-		if g, ok := f.guest(d.SID); ok && d.Fate == fateMoved && g.Node == f.node {
+		if g, ok := f.guest(d.SID); ok && d.MovesWithoutHA() && g.Node == f.node {
 			still = append(still, g)
 		}
 	}
@@ -182,7 +190,7 @@ type filling struct {
 // changes are what is left to do until nothing of drain is left. The ledger goes last: as long as it is there, release is not done.
 func (f filling) changes() []module.Change {
 	var out []module.Change
-	if set := slices.DeleteFunc(slices.Clone(f.l.noouts()), func(b string) bool { return !f.w.nooutSet(b) }); len(set) > 0 && f.w.ceph != nil {
+	if set := slices.DeleteFunc(slices.Clone(f.l.Noouts()), func(b string) bool { return !f.w.nooutSet(b) }); len(set) > 0 && f.w.ceph != nil {
 		out = append(out, f.unsetNoout(set))
 	}
 	if f.inMaintenance() {
@@ -229,7 +237,7 @@ func (f filling) starts() (out []module.Change, away []string) {
 			})
 			continue
 		}
-		if d.Fate != fateStopped && d.Fate != fateLeft {
+		if !d.DownWithNode() {
 			continue
 		}
 		g, ok := f.guest(d.SID)
@@ -265,7 +273,7 @@ func (f filling) starts() (out []module.Change, away []string) {
 func (f filling) died(d ledgerGuest) (guest.Guest, bool) {
 	g, down := f.down(d)
 	wanted := f.stopped[d.SID] || slices.Contains(f.args.MayStop, strconv.Itoa(g.ID))
-	return g, down && !wanted && d.Fate == fateMoved && g.Lock == ""
+	return g, down && !wanted && d.MovesWithoutHA() && g.Lock == ""
 }
 
 // down finds a guest of the ledger that is not under HA and does not run.
@@ -310,7 +318,7 @@ func (f filling) homecomers() (home []module.Change, stay []string) {
 	options := f.returnOptions()
 	options.Allowance -= f.awaitedMemory()
 	for _, d := range f.l.Guests {
-		if d.Fate != fateMoved || f.l.Home == string(rolling.ReturnNever) || f.l.Home == "" {
+		if !d.MovesWithoutHA() || f.l.Home == string(rolling.ReturnNever) || f.l.Home == "" {
 			continue
 		}
 		g, ok := f.guest(d.SID)

@@ -64,12 +64,7 @@ func (f filling) leaveMaintenance(ctx context.Context, t module.Target) error {
 func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, before *ha.State) error {
 	var waiting, staying []string
 	tries := moves.Attempts{}
-	from, started := map[string]string{}, map[string]time.Time{}
-	for sid, svc := range before.Manager.Services {
-		if svc.MaintenanceNode == f.node && svc.Node != f.node {
-			from[sid] = svc.Node
-		}
-	}
+	from, started := f.awayForMaintenance(before), map[string]time.Time{}
 	err := t.WaitFor(ctx, module.Condition{Name: "the HA guests of " + f.node + " are back", Timeout: max(f.args.Settle, time.Second), Every: haEvery, Check: func(ctx context.Context) error {
 		s, err := v.read(ctx, t)
 		if err != nil {
@@ -88,12 +83,7 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 				if set.IsZero() {
 					set = before.Now // it came between two looks
 				}
-				t.Record(f.node, module.Moved{Guest: v.name(s, sid), From: from[sid], To: f.node, Way: "ha", Why: "return", Took: s.Now.Sub(set)})
-				if strings.HasPrefix(sid, "ct:") {
-					t.Record(f.node, module.Downtime{Guest: v.name(s, sid), How: "restarted", Took: s.Now.Sub(set)})
-				} else {
-					v.migrated = append(v.migrated, haMigration{sid: sid, guest: v.name(s, sid), from: from[sid], to: f.node})
-				}
+				f.recordReturn(t, v, haMigration{sid: sid, guest: v.name(s, sid), from: from[sid], to: f.node}, s.Now.Sub(set))
 				delete(from, sid)
 			}
 			switch where := sid + " " + svc.State + " on " + svc.Node; {
@@ -122,6 +112,27 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 	return err
 }
 
+// awayForMaintenance maps the HA guests that left the node for its maintenance to their present nodes.
+func (f filling) awayForMaintenance(s *ha.State) map[string]string {
+	from := map[string]string{}
+	for sid, svc := range s.Manager.Services {
+		if svc.MaintenanceNode == f.node && svc.Node != f.node {
+			from[sid] = svc.Node
+		}
+	}
+	return from
+}
+
+// recordReturn reports an HA guest that has returned.
+func (f filling) recordReturn(t module.Target, v *evacuation, m haMigration, took time.Duration) {
+	t.Record(f.node, module.Moved{Guest: m.guest, From: m.from, To: m.to, Way: "ha", Why: "return", Took: took})
+	if strings.HasPrefix(m.sid, "ct:") {
+		t.Record(f.node, module.Downtime{Guest: m.guest, How: "restarted", Took: took})
+	} else {
+		v.migrated = append(v.migrated, m)
+	}
+}
+
 // failsBack reports whether a resource is configured to return to a node that is back.
 func failsBack(s *ha.State, sid string) bool {
 	r, _ := s.Resource(sid)
@@ -144,13 +155,13 @@ func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d le
 		d.State = "" // it is started in place: the HA manager might move it first (ha-rebalance-on-start)
 	}
 	err := runOn(ctx, t, f.node, "start "+g.String(), f.w.inOrder(g, transport.Command{
-		Script: startScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), d.SID, d.State, d.Fate, shutDownUnit(f.node, g)}, Mutates: true,
+		Script: startScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), d.SID, d.State, d.StoredFate(), shutDownUnit(f.node, g)}, Mutates: true,
 		Timeout: shutdownLimit(g, f.args.Shutdown) + f.args.Start, // it may be shutting down still
 	}))
 	if failed := f.restoreHA(ctx, t, g); failed != nil {
 		return errors.Join(err, failed)
 	}
-	if err != nil && ctx.Err() == nil && f.l.mayStayDown(t, g) {
+	if err != nil && ctx.Err() == nil && mayStayDown(t, f.l, g) {
 		t.Warn(f.node, g.String()+" stays down, as accepted: "+moves.FirstLine(err))
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/pve/tasklog"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -27,7 +28,7 @@ done`
 func (f filling) recordAutostarts(ctx context.Context, t module.Target, guests ...ledgerGuest) bool {
 	c := transport.Command{Script: startsScript, Timeout: 20 * time.Second}
 	for _, d := range guests {
-		if d.Fate == fateStopped {
+		if d.Fate == rolling.StopsIt {
 			c.Argv = append(c.Argv, d.SID)
 		}
 	}

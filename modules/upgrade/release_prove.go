@@ -28,9 +28,9 @@ type deadGuest struct {
 // startable reports whether the guest is down, and neither the HA manager nor a lock has it.
 func (d deadGuest) startable() bool { return d.stopped && !d.guest.ByHA() && d.guest.Lock == "" }
 
-// dead are the guests of a ledger that do not run, wherever they are. Guests that are gone, and those that somebody has told the HA
+// deadGuests are the guests of a ledger that do not run, wherever they are. Guests that are gone, and those that somebody has told the HA
 // manager to stop, are as somebody wants them.
-func (l ledger) dead(site *guest.Site) []deadGuest {
+func deadGuests(l ledger, site *guest.Site) []deadGuest {
 	var out []deadGuest
 	for _, d := range l.Guests {
 		i := slices.IndexFunc(site.Guests, func(g guest.Guest) bool { return g.SID() == d.SID })
@@ -84,7 +84,7 @@ func (f filling) prove(ctx context.Context, t module.Target) error {
 			}
 		}
 		moves.AskNodes(ctx, t, site, nodes)
-		dead = slices.DeleteFunc(f.l.dead(site), func(d deadGuest) bool { return f.explained(ctx, t, d) })
+		dead = slices.DeleteFunc(deadGuests(f.l, site), func(d deadGuest) bool { return f.explained(ctx, t, d) })
 		if len(dead) == 0 {
 			return nil
 		}
@@ -115,9 +115,9 @@ func (f filling) explained(ctx context.Context, t module.Target, d deadGuest) bo
 	if !d.stopped {
 		return false
 	}
-	was, _ := f.l.find(d.guest.SID())
+	was, _ := f.l.Find(d.guest.SID())
 	byHand, _ := stoppedByHand(ctx, t, d.guest, f.l.Since, f.node, was.To) // in doubt it has to run
-	return byHand || f.l.mayStayDown(t, d.guest) || heldByTask(ctx, t, d.guest)
+	return byHand || mayStayDown(t, f.l, d.guest) || heldByTask(ctx, t, d.guest)
 }
 
 // startLate starts the guests that have stopped since the release was planned, as it does those that had before. It

@@ -5,12 +5,13 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/stretchr/testify/require"
 )
 
 func TestGuestsThatDoNotRunAnyMore(t *testing.T) {
 	t.Parallel()
-	l := ledger{Node: "pve1", Guests: []ledgerGuest{{SID: "vm:100", Fate: fateHA, State: "started"}}}
+	l := ledger{Node: "pve1", Guests: []ledgerGuest{{SID: "vm:100", Fate: rolling.Moves, ByHA: true, State: "started"}}}
 	for name, test := range map[string]struct {
 		wanted, state string // as the HA manager is told, and has it
 		runs          bool
@@ -35,7 +36,7 @@ func TestGuestsThatDoNotRunAnyMore(t *testing.T) {
 				site.Nodes["pve2"].Running[100] = guest.VM
 			}
 			site.Guests = []guest.Guest{g}
-			dead := l.dead(site)
+			dead := deadGuests(l, site)
 			if test.want == "" {
 				require.Empty(t, dead)
 				return

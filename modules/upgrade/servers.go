@@ -68,7 +68,7 @@ func (w *world) recallServers(records ...*ledger) {
 	roles := infra.Roles{}
 	maps.Copy(roles, w.servers.Roles)
 	for _, l := range records {
-		for _, d := range l.servers() {
+		for _, d := range l.Servers() {
 			if g, exists := lists.Find(w.Guests, func(g guest.Guest) bool { return g.SID() == d.SID }); exists {
 				roles.Add(g.ID, d.Serves...)
 			}
@@ -76,21 +76,6 @@ func (w *world) recallServers(records ...*ledger) {
 	}
 	w.servers = infra.New(w.Site, roles)
 	w.servers.Order()
-}
-
-// servers are the guests of the record that the cluster depends on.
-func (l *ledger) servers() []ledgerGuest {
-	if l == nil {
-		return nil
-	}
-	return lists.Filter(l.Guests, func(d ledgerGuest) bool { return len(d.Serves) > 0 })
-}
-
-// stoppedArbiter names the guest that provides the QDevice, if the drain has shut it down.
-func (l *ledger) stoppedArbiter() string {
-	return lists.First(l.servers(), func(d ledgerGuest) bool {
-		return d.Fate == fateStopped && slices.Contains(d.Serves, infra.QDevice)
-	}).Guest
 }
 
 // outage is what the drain itself takes down. The gates of the reboot judge the guests that stay.
@@ -103,7 +88,7 @@ func (e emptying) outage(plans []rolling.Plan) infra.Outage {
 func (w *world) outage(node string, fate func(guest.Guest) infra.Fate) infra.Outage {
 	o := w.servers.Without(node, fate)
 	if o.Arbiter == "" {
-		o.Arbiter = w.ledgers[node].stoppedArbiter()
+		o.Arbiter = w.ledgers[node].StoppedArbiter()
 	}
 	return o
 }
@@ -122,7 +107,7 @@ func withOutage(ctx context.Context, t module.Target, node string, o gateOptions
 		return o, err
 	}
 	o.Outage = w.outage(node, func(g guest.Guest) infra.Fate {
-		if d, _ := w.ledgers[node].find(g.SID()); d.AtReboot == rolling.Shutdown {
+		if d, _ := w.ledgers[node].Find(g.SID()); d.AtReboot == rolling.Shutdown {
 			return infra.Stops
 		}
 		return infra.WithNode
@@ -132,18 +117,15 @@ func withOutage(ctx context.Context, t module.Target, node string, o gateOptions
 
 // startsAfterServer reports whether the node's boot would start a guest before a server on that node is ready.
 func (e emptying) startsAfterServer(l *ledger, g guest.Guest) bool {
-	d, _ := l.find(g.SID())
-	if d.Fate != fateStopped || !g.OnBoot || g.Node != e.node {
+	d, _ := l.Find(g.SID())
+	if d.Fate != rolling.StopsIt || !g.OnBoot || g.Node != e.node {
 		return false
 	}
 	return slices.ContainsFunc(e.w.servers.Guests(), func(server guest.Guest) bool {
-		s, _ := l.find(server.SID())
-		return s.downWithNode() && e.w.servers.NeedsToStart(g, server.ID)
+		s, _ := l.Find(server.SID())
+		return s.DownWithNode() && e.w.servers.NeedsToStart(g, server.ID)
 	})
 }
-
-// downWithNode reports whether the guest is down while its node is.
-func (g ledgerGuest) downWithNode() bool { return g.Fate == fateStopped || g.Fate == fateLeft }
 
 // previewRestart reads the gates of a reboot once, for a plan.
 func previewRestart(ctx context.Context, t module.Target, node string, args rebootArgs) module.Refusals {

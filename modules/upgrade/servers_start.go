@@ -78,8 +78,8 @@ func (e emptying) awaitingRestarts(c module.Change, plans ...rolling.Plan) modul
 
 // awaitServers keeps the next node from beginning while a server of this one still boots.
 func (f filling) awaitServers(ctx context.Context, t module.Target) error {
-	for _, d := range f.l.servers() {
-		if g, exists := f.guest(d.SID); exists && !f.stopped[d.SID] && (d.downWithNode() || g.Kind == guest.CT) {
+	for _, d := range f.l.Servers() {
+		if g, exists := f.guest(d.SID); exists && !f.stopped[d.SID] && (d.DownWithNode() || g.Kind == guest.CT) {
 			if err := f.w.awaitServer(ctx, t, f.node, g.ID); err != nil {
 				return err
 			}
@@ -94,7 +94,7 @@ var basicChecks = []string{checkKernel, gates.WellAnswers, gates.WellPmxcfs, gat
 // startServers starts the servers that went down for the node ahead of its release, because its checks need them.
 func (w *waiting) startServers(ctx context.Context) error {
 	l, _ := readLedger(ctx, w.t, w.host) // the checks report a node that does not answer
-	if !slices.ContainsFunc(l.servers(), ledgerGuest.downWithNode) || (l.Run != w.t.Run() && !w.args.OnlyDrained) {
+	if !slices.ContainsFunc(l.Servers(), ledgerGuest.DownWithNode) || (l.Run != w.t.Run() && !w.args.OnlyDrained) {
 		return nil
 	}
 	if err := w.within(ctx, w.args.Within, func(v gates.Verdict) bool { return slices.Contains(basicChecks, v.Gate) }); err != nil {
@@ -116,10 +116,10 @@ func (w *waiting) startServers(ctx context.Context) error {
 
 func (f filling) startServer(ctx context.Context, t module.Target, d ledgerGuest) error {
 	g, down := f.down(d)
-	if !down || len(d.Serves) == 0 || !d.downWithNode() || g.Node != f.node {
+	if !down || len(d.Serves) == 0 || !d.DownWithNode() || g.Node != f.node {
 		return nil
 	}
-	if d.Fate == fateLeft {
+	if d.StaysOnDrainedNode() {
 		if byHand, err := stoppedByHand(ctx, t, g, f.l.Since); byHand || err != nil {
 			return err
 		}

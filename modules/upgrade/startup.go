@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -57,7 +58,7 @@ func (e emptying) goDown(l *ledger, guests []guest.Guest) []module.Change {
 func (e emptying) heldBack(l *ledger) []guest.Guest {
 	byOrder := lists.Map(e.heldByOrder(l), guest.Guest.SID)
 	return lists.Filter(e.w.Guests, func(g guest.Guest) bool {
-		if _, ran := l.find(g.SID()); ran && e.w.servers.Has(g.ID, infra.Access, infra.Names) {
+		if _, ran := l.Find(g.SID()); ran && e.w.servers.Has(g.ID, infra.Access, infra.Names) {
 			return false
 		}
 		return slices.Contains(byOrder, g.SID()) || e.startsAfterServer(l, g)
@@ -72,13 +73,13 @@ func (e emptying) heldByOrder(l *ledger) []guest.Guest {
 	}
 	firstByRelease := math.MaxInt
 	for _, g := range e.w.Guests {
-		if d, _ := l.find(g.SID()); d.Fate == fateStopped && !g.OnBoot {
+		if d, _ := l.Find(g.SID()); d.Fate == rolling.StopsIt && !g.OnBoot {
 			firstByRelease = min(firstByRelease, g.Startup.Rank())
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(e.w.Guests), func(g guest.Guest) bool {
-		d, ran := l.find(g.SID())
-		return g.Node != e.node || !g.Autostarts() || ran && (d.Fate != fateStopped || g.Startup.Rank() <= firstByRelease)
+		d, ran := l.Find(g.SID())
+		return g.Node != e.node || !g.Autostarts() || (ran && (d.Fate != rolling.StopsIt || g.Startup.Rank() <= firstByRelease))
 	})
 }
 

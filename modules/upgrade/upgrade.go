@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/wayback"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -106,7 +107,7 @@ func (a upgradeArgs) limits() packages.Limits {
 // The names of the jobs on a node, by which a later run finds them again. Job is that of the upgrade itself, and of its change.
 const (
 	Job          = packages.UpgradeJob
-	configureJob = "dpkg-configure"
+	configureJob = drainrecord.ConfigureJob
 )
 
 func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs) ([]module.Change, error) {

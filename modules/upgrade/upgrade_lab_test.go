@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
@@ -437,7 +438,7 @@ func TestAGuestThatCameBackToADrainedNodeStopsItsUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tgt := upgradeLab(t, "9.1.8", func(h *lab.HostSpec) { h.Guests = []labguest.Spec{{ID: 100, Running: true}, {ID: 101, Running: true}} })
 		tgt.Rolls = &module.Block{Name: "nodes"}
-		drained := ledger{Run: tgt.RunID, Node: "pve1", Guests: []ledgerGuest{{SID: "vm:101", Fate: fateLeft}}}
+		drained := ledger{Run: tgt.RunID, Node: "pve1", Guests: []ledgerGuest{{SID: "vm:101", Fate: rolling.Stays}}}
 		require.NoError(t, writeLedger(t.Context(), tgt, drained))
 		changes, err := tgt.Plan(upgradePackages(), "")
 		require.NoError(t, err)

@@ -121,8 +121,8 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 		}
 		o.StaysUp = drained != nil && drained.InPlace && drained.Run == t.Run()
 		if drained != nil && drained.Run == t.Run() && !drained.InPlace {
-			o.Empty, o.Stay, o.QuorumLoss = true, drained.staying(), drained.QuorumLoss
-			o.Outage.Arbiter = drained.stoppedArbiter()
+			o.Empty, o.Stay, o.QuorumLoss = true, drained.Staying(), drained.QuorumLoss
+			o.Outage.Arbiter = drained.StoppedArbiter()
 			want = append(want, gates.Guests)
 		}
 	}
@@ -161,15 +161,4 @@ func becomesEmpty(ctx context.Context, t module.Target, host string, o gateOptio
 	o.Only, o.Settle = []string{gates.Guests}, guestsSettle
 	refusals, _, err := gates.Check(ctx, t, host, o)
 	return err == nil && len(refusals) == 0
-}
-
-// staying are the guests that drain was told to leave on the node.
-func (l *ledger) staying() []string {
-	var out []string
-	for _, g := range l.Guests {
-		if g.mayRun() {
-			out = append(out, g.SID)
-		}
-	}
-	return out
 }

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -230,7 +230,7 @@ func TestASiteLeavesAloneWhatAProcedureHolds(t *testing.T) {
 				"until pxrun apply cluster_start", "status: stopped 0 1",
 			},
 			{
-				health.OutOfService, `{"run":"r1","node":"pve1","onboot_off":["vm:210"]}`, "qm stop 210; qm set 210 --onboot 0",
+				drainrecord.File, `{"run":"r1","node":"pve1","onboot_off":["vm:210"]}`, "qm stop 210; qm set 210 --onboot 0",
 				"run r1 has pve1 out of service", "status: stopped 0 1",
 			},
 			{

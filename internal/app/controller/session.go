@@ -209,6 +209,7 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	s.bus, s.signals = bus, signals
 	cfg.Bus, cfg.Interrupts, cfg.Shutdown, cfg.Source = bus, signals.C, signals.shutdown, s.source
 	cfg.DueHooks = sync.OnceValue(s.dueHooks)
+	cfg.NodeStates = s.readNodeStates
 	cfg.Declaring = s.declaring
 	cfg.RecordedHere = s.c.recordedHere
 	cfg.OutputsOfRun = s.c.outputsOfRun

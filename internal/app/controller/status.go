@@ -199,10 +199,13 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	status := ClusterStatus{Site: s.Name, Report: report}
 	m.readRecords(ctx, s, cluster, &lookout, &status)
 	recorded := status.Report.Findings[len(report.Findings):]
-	if snapshot.Reserved = reservations(status.Left); len(snapshot.Reserved) > 0 { // only the records say why a node is off
+	snapshot.Reserved = reservations(status.Left)
+	snapshot.LastKnown = m.lastKnownStates(report.States, status.Left)
+	if len(snapshot.Reserved)+len(snapshot.LastKnown) > 0 { // only the records say why a node is off
 		report = health.Judge(snapshot, wanted)
 	}
 	report.Findings = slices.Concat(report.Findings, recorded)
+	report.FitRemedies(upkeep.Findings)
 	report.Upkeep = upkeep
 	s.reports.Store(cluster.Name, report)
 	status.Report = report.Under(m.policy(s, cluster.Name)).Folded()

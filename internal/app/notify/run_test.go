@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/stretchr/testify/require"
 )
 
@@ -99,6 +100,17 @@ func TestACauseOfSeveralTasksIsListedOnce(t *testing.T) {
 	heard := hear(t, notify.Run{}, attempt(done), "refused")
 	require.Len(t, heard, 1)
 	require.Contains(t, heard[0], " / a on pve3: no route / d on pve3: disk full / Not done")
+}
+
+func TestAMessageAdvisesNoReleaseOfAHalfInstalledNode(t *testing.T) {
+	done := event.RunDone{Status: event.Failed, Summary: event.Summary{
+		Left:  []module.Undo{{Host: "pve2", State: "pve2 is in maintenance"}},
+		Nodes: nodestate.Nodes{{Name: "pve2", State: nodestate.HalfInstalled, OutOfService: true, Run: "01RUN"}},
+	}}
+	heard := hear(t, notify.Run{}, attempt(event.ChangeStarted{}, done), "failed")
+	require.Len(t, heard, 1)
+	require.Contains(t, heard[0], "Nodes: pve2: half installed, out of service.")
+	require.NotContains(t, heard[0], "pxrun release")
 }
 
 func TestAFailureIsOneMessageThatSaysWhatToDo(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
@@ -89,7 +90,7 @@ func (t *tracker) ended(b event.RunDone) Message {
 	switch {
 	case b.Summary.Rollback.Outcome() != "":
 		what, lines = t.rolledBack(b)
-		return t.message("", what, slices.Concat(lines, capped(left))...)
+		return t.message("", what, slices.Concat(lines, nodeStates(b.Summary.Nodes), capped(left))...)
 	case !succeeded(b.Status):
 		what, lines = t.stopped(b)
 	case len(left) > 0:
@@ -104,7 +105,14 @@ func (t *tracker) ended(b event.RunDone) Message {
 		what, lines = "succeeded", []string{"The run succeeded. No action needed."}
 	}
 	accepted := lists.Map(b.Summary.Accepted, report.AcceptedText)
-	return t.message("", what, slices.Concat(lines, capped(t.results), capped(left), capped(chores), capped(accepted), t.progress(b))...)
+	return t.message("", what, slices.Concat(lines, nodeStates(b.Summary.Nodes), capped(t.results), capped(left), capped(chores), capped(accepted), t.progress(b))...)
+}
+
+func nodeStates(nodes nodestate.Nodes) []string {
+	if len(nodes) == 0 {
+		return nil
+	}
+	return append([]string{"Nodes: " + nodes.Text() + "."}, capped(nodes.Cautions())...)
 }
 
 // stopped explains a run that did not do everything.
@@ -160,7 +168,7 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 		lines = append(lines, "Guests: "+strings.Join(r.Counts(), ", ")+".")
 	}
 	lines = append(lines, t.ways(b)[1:]...) // the first is to resume
-	if len(b.Summary.Left) > 0 && t.resumable() {
+	if len(b.Summary.Left) > 0 && t.resumable() && b.Summary.Nodes.Releasable(t.id) {
 		lines = append(lines, "To revert the temporary changes instead: pxrun release "+t.id+t.SharedFlags)
 	}
 	return what + "; " + action, lines

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
@@ -18,6 +19,7 @@ func Status(w io.Writer, r health.Report, l Look) error {
 	lines[0] += l.labRemark()
 	lines = append(lines, "")
 	lines = append(lines, l.nodes(r).lines()...)
+	lines = append(lines, l.statesOfNodes(r)...)
 	lines = append(lines, l.quorum(r.Quorum)...)
 	declared := l.declared(r.Declared)
 	if open := unaccepted(r.Findings); len(open) > 0 {
@@ -198,6 +200,19 @@ func (l Look) nodes(r health.Report) *grid {
 		)
 	}
 	return &table
+}
+
+// statesOfNodes has one line for each state.
+func (l Look) statesOfNodes(r health.Report) []string {
+	known := slices.ContainsFunc(r.States, func(n nodestate.Node) bool { return n.State != nodestate.Unknown })
+	if !known || (!r.Formed && !r.Standalone && !r.Unknown()) {
+		return nil
+	}
+	lines := []string{""}
+	for _, line := range r.States.Lines() {
+		lines = append(lines, l.beside("  ", plain, line)...)
+	}
+	return lines
 }
 
 func cpuLoad(n health.Load) cell {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
@@ -76,7 +77,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 		return []string{"", t.paint(good, "Done.") + " " + Count(t.restored, "temporary change") + " reverted." + t.paint(dim, fmt.Sprintf("  %s, run %s", Duration(b.Duration), e.Run))}
 	}
 	if b.Status == event.Deferred {
-		return slices.Concat(t.hang("", t.verdict(b, tallies)), wrap(Clean(b.Reason), t.Width), t.left(b.Summary), t.next(b))
+		return slices.Concat(t.hang("", t.verdict(b, tallies)), wrap(Clean(b.Reason), t.Width), t.nodeStates(b.Summary.Nodes), t.left(b.Summary), t.next(b))
 	}
 	if !t.acted && (b.Status == event.OK || b.Status == event.Changed) {
 		return slices.Concat(t.hang(t.verdict(b, tallies)), t.partial(b.Summary.Partial), t.offline(b.Summary.Offline),
@@ -97,6 +98,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	lines = append(lines, t.hang(t.notDone(b.Summary)...)...)
 	lines = append(lines, t.undeclaredAfter(b.Summary.Undeclared)...)
 	lines = append(lines, t.notInEffect(b.Summary.Findings, "")...)
+	lines = append(lines, t.nodeStates(b.Summary.Nodes)...)
 	lines = append(lines, t.left(b.Summary)...)
 	lines = append(lines, t.recovery(b.Summary.Recovery)...)
 	if t.acted || t.Replay || t.scripted() { // otherwise the plan has just shown them
@@ -301,6 +303,17 @@ func notDoneTexts(h event.HostSummary) []string {
 	return nil
 }
 
+func (t transcript) nodeStates(nodes nodestate.Nodes) []string {
+	if len(nodes) == 0 {
+		return nil
+	}
+	lines := []string{"", "Nodes:"}
+	for _, line := range slices.Concat(nodes.Lines(), nodes.Cautions()) {
+		lines = append(lines, t.hang("  "+Clean(line))...)
+	}
+	return lines
+}
+
 func (t transcript) left(s event.Summary) []string {
 	if len(s.Left) == 0 {
 		return nil
@@ -310,6 +323,9 @@ func (t transcript) left(s event.Summary) []string {
 		lines = append(lines, t.hang(fmt.Sprintf("  %s  %s", cmp.Or(undo.About, undo.Host), Clean(undo.Describe())))...)
 	}
 	if t.start.Command == "" || t.start.Command == rehearsal { // those of a release are other runs'
+		return lines
+	}
+	if !s.Nodes.Releasable(t.run) {
 		return lines
 	}
 	return append(lines, t.suggest("  To revert:", "pxrun release "+t.run+t.Flags)...)

@@ -45,11 +45,15 @@ func (r *Report) atWork(w atWork) {
 		return
 	}
 	if w.dead {
+		remedy := "pxrun resume " + w.Run + " continues it"
+		if r.States.Releasable(w.Run) {
+			remedy += "; pxrun release " + w.Run + " reverts what it can"
+		}
 		r.add(pve.Finding{
 			Severity: pve.Warning, Check: "run", Subject: w.Run, Run: w.Run,
 			Saw: fmt.Sprintf("run %s (%s) was interrupted: its process is gone. Other runs can start from %s",
 				w.Run, w.Owner.Runbook, time.Unix(w.Expires, 0).Format("15:04:05 MST")),
-			Look: "pxrun runs show " + w.Run, Remedy: fmt.Sprintf("pxrun resume %s continues it; pxrun release %s reverts what it can", w.Run, w.Run),
+			Look: "pxrun runs show " + w.Run, Remedy: remedy,
 		})
 		return
 	}

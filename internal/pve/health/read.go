@@ -11,12 +11,13 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/power"
-	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/pool"
 )
@@ -45,8 +46,8 @@ var nodeReads = []frame.Read{
 	read("h_watchdog", `sh -c 'cat /sys/class/watchdog/watchdog0/identity; ls /run/watchdog-mux.active'`),
 	read("h_osds", `ls /var/lib/ceph/osd`),
 	read("h_ceph_installed", "sh -c "+shellescape.Quote(ceph.IfDaemons+`dpkg-query -W -f '${Version}' ceph-base`)),
-	read("h_jobs", detach.ListCommand("")),
-	read("h_service", `sh -c 'if [ -e "$1" ]; then cat "$1"; fi' sh `+OutOfService),
+	drainrecord.JobsRead,
+	drainrecord.RecordRead,
 	read("h_stop", "cat "+power.File),
 }
 
@@ -112,6 +113,8 @@ type Snapshot struct {
 	Dead func(run, controller string) bool
 	// Reserved names, by host, the run that has handed it over for manual work. A node that is off cannot say so itself.
 	Reserved map[string]string
+	// LastKnown is what the journals say about nodes that cannot be read.
+	LastKnown nodestate.Nodes
 }
 
 // Read reads nodes at once, each in one round trip. If none of the first two could tell what all have alike, or both have lost the quorum that

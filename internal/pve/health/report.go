@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -24,6 +25,8 @@ type Report struct {
 	GuestList []Guest `json:"-"`
 	// OutOfService has the nodes that a run has drained and not released.
 	OutOfService map[string]bool `json:"-"`
+	// States has the state of each node.
+	States nodestate.Nodes `json:"node_states,omitempty"`
 	// Storages are those of storage.cfg.
 	Storages []Storage `json:"storages,omitempty"`
 	// Stale is the node whose memory HA, storages and guests are told from, because no node that answered is quorate; "" while one is. What it
@@ -166,6 +169,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 		r.Quorum = quorumTable(conf, r.Votes)
 	}
 	work := s.work()
+	r.States = s.nodeStates(work)
 	r.atWork(work)
 	paths := mostPaths(s.Nodes)
 	for _, n := range s.Nodes {
@@ -206,6 +210,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 	if s.shared >= 0 {
 		r.openIncidents(s.Nodes[s.shared])
 	}
+	r.FitRemedies(r.Findings)
 	r.order()
 	return r
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -63,7 +64,7 @@ func ReadWithUpkeep(ctx context.Context, hosts []string, connect Connector, cach
 	s := readAll(ctx, hosts, connect, func(host string, shared bool) transport.Command {
 		reads := slices.Concat(kernels, boot.PendingReads(), []frame.Read{
 			packages.UpgradableRead("u_updates", cache[host]), major.UnfinishedRead, subscriptionRead, proxyCertRead,
-			backupLogsRead, backupTasksRead, oldcode.Read,
+			backupLogsRead, backupTasksRead, oldcode.Read, drainrecord.StateRead,
 		})
 		if shared {
 			reads = slices.Concat(reads, backupJobReads, []frame.Read{rootCertRead}, recoveryReads, guest.FailoverReads())

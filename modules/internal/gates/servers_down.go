@@ -2,7 +2,6 @@ package gates
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -17,7 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
-var drainRecordRead = frame.Read{Name: "drain_record", Seconds: readSeconds, Command: "cat " + health.OutOfService}
+var drainRecordRead = frame.Read{Name: "drain_record", Seconds: readSeconds, Command: "cat " + drainrecord.File}
 
 // DownForDrains is what an unfinished drain has taken down with some guests.
 type DownForDrains struct {
@@ -40,7 +40,7 @@ func ReadDownForDrains(ctx context.Context, t module.Target, nodes []string) (do
 		}
 		roles, err := rolesDown(answers.Get(drainRecordRead.Name))
 		if err != nil {
-			t.Warn(nodes[i], fmt.Sprintf("cannot tell whether a drain has stopped a server: read %s: %v", health.OutOfService, err))
+			t.Warn(nodes[i], fmt.Sprintf("cannot tell whether a drain has stopped a server: read %s: %v", drainrecord.File, err))
 		}
 		site := &guest.Site{Storages: storage.ParseStorages(answers.Text(health.StorageConfigRead.Name))}
 		together := infra.New(site, infra.Roles{0: roles})
@@ -60,17 +60,12 @@ func rolesDown(drainRecord frame.Answer) (roles []infra.Role, _ error) {
 	if drainRecord.RC != 0 {
 		return nil, nil // the node is not drained
 	}
-	var record struct {
-		Guests []struct {
-			Fate   string
-			Serves []infra.Role
-		}
-	}
-	if err := json.Unmarshal(text, &record); err != nil {
+	record, err := drainrecord.Parse(text)
+	if err != nil {
 		return nil, err
 	}
 	for _, g := range record.Guests {
-		if g.Fate == "stopped" || g.Fate == "left" {
+		if g.DownWithNode() {
 			roles = append(roles, g.Serves...)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
-	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/iter"
@@ -79,7 +79,7 @@ func By(ctx context.Context, t module.Target, things ...Thing) (string, error) {
 }
 
 // probe prints each record after a zero byte and its path.
-var probe = transport.Command{Timeout: 20 * time.Second, Argv: []string{power.File, health.OutOfService}, Script: `# read what is in progress
+var probe = transport.Command{Timeout: 20 * time.Second, Argv: []string{power.File, drainrecord.File}, Script: `# read what is in progress
 for f in "$1" "$2" /etc/pve/priv/pxrun-replace-*.json ` + RecoveryFile + `; do
 	if [ -e "$f" ]; then printf '\000%s\n' "$f"; cat "$f" || exit; fi
 done`}
@@ -125,14 +125,10 @@ func (h holders) add(node, file, content, run string) error {
 	if file == RecoveryFile {
 		return h.addRecovery(content)
 	}
+	if file == drainrecord.File {
+		return h.addDrain(node, content, run)
+	}
 	var r struct {
-		Run        string
-		Runs       []string
-		Ignored    map[string]string
-		Noout      bool
-		NooutHosts []string `json:"noout_hosts"`
-		OnbootOff  []string `json:"onboot_off"`
-
 		Admitted bool
 		Entries  map[string]string `json:"ha_entries"`
 		Jobs     []string          `json:"replication_jobs"`
@@ -141,30 +137,37 @@ func (h holders) add(node, file, content, run string) error {
 		return err
 	}
 	// The site that a replacement applies once it has admitted the new machine may put things back.
-	if r.Admitted || run != "" && (r.Run == run || slices.Contains(r.Runs, run)) {
+	if r.Admitted {
 		return nil
 	}
 	by := "the replacement of " + strings.TrimSuffix(strings.TrimPrefix(path.Base(file), "pxrun-replace-"), ".json") + " is not finished"
-	if file == health.OutOfService {
-		by = fmt.Sprintf("run %s has %s out of service, until it ends or pxrun apply release_nodes", r.Run, node)
-		h[Node(node)] = by
+	for entry := range r.Entries {
+		h[HANodes(path.Base(entry))] = by
 	}
+	for _, id := range r.Jobs {
+		h[Replication(id)] = by
+	}
+	return nil
+}
+
+func (h holders) addDrain(node, content, run string) error {
+	r, err := drainrecord.Parse([]byte(content))
+	if err != nil {
+		return err
+	}
+	if run != "" && (r.Run == run || slices.Contains(r.Runs, run)) {
+		return nil
+	}
+	by := fmt.Sprintf("run %s has %s out of service (pxrun status says how to continue)", r.Run, node)
+	h[Node(node)] = by
 	for sid := range r.Ignored {
 		h[HAState(sid)] = by
 	}
 	for _, sid := range r.OnbootOff {
 		h[Onboot(sid)] = by
 	}
-	for _, host := range r.NooutHosts {
-		if r.Noout {
-			h[Flag("noout", host)] = by
-		}
-	}
-	for entry := range r.Entries {
-		h[HANodes(path.Base(entry))] = by
-	}
-	for _, id := range r.Jobs {
-		h[Replication(id)] = by
+	for _, host := range r.Noouts() {
+		h[Flag("noout", host)] = by
 	}
 	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/inventory"
@@ -37,18 +37,18 @@ func TestWhatAProcedureHolds(t *testing.T) {
 	}{
 		"no record": {free: []Thing{Node("pve1"), Node("pve2")}},
 		"a maintenance": {
-			record: record(health.OutOfService,
+			record: record(drainrecord.File,
 				`{"run":"r","ignored":{"vm:100":"started"},"onboot_off":["ct:200"],"noout":true,"noout_hosts":["pve2"]}`),
 			by:   "run r has pve2 out of service",
 			held: []Thing{Node("pve2"), HAState("vm:100"), Onboot("ct:200"), Flag("noout", "pve2")},
 			free: []Thing{Node("pve1"), HAState("ct:200"), Onboot("vm:100"), Flag("noout", "")},
 		},
 		"a flag that it has not set": {
-			record: record(health.OutOfService, `{"run":"r","noout_hosts":["pve2"]}`), free: []Thing{Flag("noout", "pve2")},
+			record: record(drainrecord.File, `{"run":"r","noout_hosts":["pve2"]}`), free: []Thing{Flag("noout", "pve2")},
 		},
-		"this run's maintenance": {record: record(health.OutOfService, `{"run":"mine"}`), free: []Thing{Node("pve2")}},
+		"this run's maintenance": {record: record(drainrecord.File, `{"run":"mine"}`), free: []Thing{Node("pve2")}},
 		"one that it has joined": {
-			record: record(health.OutOfService, `{"run":"r","runs":["mine"]}`), free: []Thing{Node("pve2")},
+			record: record(drainrecord.File, `{"run":"r","runs":["mine"]}`), free: []Thing{Node("pve2")},
 		},
 		"a replacement": {
 			record: record(replacement, `{"ha_entries":{"rules/db":"pve3"},"replication_jobs":["100-0"]}`),
@@ -82,10 +82,10 @@ func TestWhatAProcedureHolds(t *testing.T) {
 
 func TestAnUnreadableRecordIsAnError(t *testing.T) {
 	for want, reply := range map[string]testkit.Reply{
-		health.OutOfService + " is damaged": record(health.OutOfService, `{"run":`),
-		RecoveryFile + " is damaged":        record(RecoveryFile, ""),
-		"Input/output error":                {Exit: 1, Stderr: "Input/output error"},
-		"connection lost":                   {Err: errors.New("connection lost")},
+		drainrecord.File + " is damaged": record(drainrecord.File, `{"run":`),
+		RecoveryFile + " is damaged":     record(RecoveryFile, ""),
+		"Input/output error":             {Exit: 1, Stderr: "Input/output error"},
+		"connection lost":                {Err: errors.New("connection lost")},
 	} {
 		_, err := Back(t.Context(), answering(t, reply), "start vm 100", Node("pve2"))
 		assert.ErrorContains(t, err, want)

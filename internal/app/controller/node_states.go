@@ -1,0 +1,63 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
+)
+
+// statesWithin is how long the end of a run waits for a node's state.
+const statesWithin = 10 * time.Second
+
+// readNodeStates returns the states of the clusters in which the run has drained a node. The journal is enough after a
+// success. After a failure only the nodes know how far a change has come.
+func (s *session) readNodeStates(ctx context.Context, status event.Status) (all nodestate.Nodes) {
+	if s.run == nil {
+		return nil
+	}
+	progress := s.run.History().Nodes
+	for _, cluster := range s.doc.Site.Clusters {
+		states := progress.List(cluster.Nodes)
+		unfinished := !wentWell(status) || slices.ContainsFunc(states, func(n nodestate.Node) bool { return n.Run != "" })
+		if len(states) > 0 && unfinished && ctx.Err() == nil {
+			states = s.refreshNodeStates(ctx, states)
+		}
+		all = append(all, states...)
+	}
+	return all
+}
+
+func (s *session) refreshNodeStates(ctx context.Context, lastKnown nodestate.Nodes) nodestate.Nodes {
+	bounded, cancel := context.WithTimeout(ctx, statesWithin)
+	defer cancel()
+	facts := wait.All(lastKnown, 64, func(n nodestate.Node) drainrecord.Facts {
+		return drainrecord.ReadFacts(bounded, n.Name, s.net.Conn)
+	})
+	if ctx.Err() != nil {
+		return lastKnown
+	}
+	return drainrecord.States(facts, lastKnown, s.run.ID())
+}
+
+// lastKnownStates asks the journals about the drained nodes that cannot be read. The newest drain comes first.
+func (m *Monitor) lastKnownStates(read nodestate.Nodes, left []event.Pending) (known nodestate.Nodes) {
+	for _, p := range slices.Backward(left) {
+		node := p.Undo.Host
+		if p.ID != nodestate.DrainID(node) || read.Of(node).State != nodestate.Unknown {
+			continue
+		}
+		store, err := m.c.Store()
+		if err != nil {
+			break // the state stays unknown
+		}
+		if record, err := store.Load(p.Run); err == nil {
+			known = append(known, record.History.Nodes.List([]string{node})...)
+		}
+	}
+	return known
+}

@@ -1,0 +1,95 @@
+package nodestate
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/takeback"
+)
+
+// Command is a way to go on after a run has stopped.
+type Command int
+
+// The commands.
+const (
+	Resume Command = iota
+	Release
+	Rollback
+)
+
+// Fits reports whether a message may advise a command for the node.
+func (n Node) Fits(c Command) bool {
+	switch {
+	case n.Running:
+		return false
+	case c == Resume:
+		return n.Run != ""
+	case n.Manual:
+		return false
+	case c == Release:
+		unsafe := slices.Contains([]State{Installing, HalfInstalled, Rebooting, Unknown}, n.State)
+		return n.Run != "" && !n.Silent && !unsafe
+	default:
+		return n.Rollback != ""
+	}
+}
+
+// Releasable reports whether a release fits every node that a run has left unfinished. The run "" stands for all runs.
+func (all Nodes) Releasable(run string) bool {
+	return !slices.ContainsFunc(all, func(n Node) bool {
+		concerned := n.Run != "" && (run == "" || n.Run == run)
+		return concerned && !n.Fits(Release)
+	})
+}
+
+// NextStep says how to finish the work on the node; "" if no work is unfinished.
+func (n Node) NextStep() string {
+	resume := "pxrun resume " + n.Run
+	switch {
+	case n.Run == "":
+		return ""
+	case n.Manual && n.Running:
+		return "when the manual work on it is done: pxrun approve " + n.Run
+	case n.Manual:
+		return "when the manual work on it is done: " + resume
+	case n.Running:
+		return "wait: the run returns it to service"
+	case n.Silent, n.State == Rebooting:
+		return "when the node is back, continue the run: " + resume
+	case n.State == Installing:
+		return "do not restart the node; to wait for the installation and continue: " + resume
+	case n.State == HalfInstalled:
+		return "do not restart the node; to finish the installation: " + resume
+	default:
+		return "to continue the run: " + resume
+	}
+}
+
+// Advice is NextStep with the other commands that fit.
+func (n Node) Advice() string {
+	if n.Run == "" {
+		return ""
+	}
+	ways := []string{n.NextStep()}
+	if n.Fits(Rollback) {
+		ways = append(ways, "to roll the update back: "+takeback.Command+" --arg run="+n.Rollback)
+	}
+	if n.Fits(Release) {
+		ways = append(ways, "to return the node to service as it is: pxrun release "+n.Name)
+	}
+	return strings.Join(ways, "; ")
+}
+
+// Cautions say what a person must know before continuing a run that has stopped.
+func (all Nodes) Cautions() (sentences []string) {
+	for _, n := range all {
+		switch {
+		case n.Run == "" || n.Manual:
+		case n.Silent:
+			sentences = append(sentences, n.Name+" must answer over SSH before you continue or roll back.")
+		case n.State == Installing, n.State == HalfInstalled:
+			sentences = append(sentences, "Do not restart "+n.Name+" or move guests to it before its installation has finished.")
+		}
+	}
+	return sentences
+}
