@@ -70,6 +70,16 @@ func (n *night) staged(more ...string) *controller {
 
 var upgradeAll = []string{"apply", "up", "--auto-approve"}
 
+func TestASoakLogsADismissedEventOnce(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		ann := n.staged()
+		n.labOf("staging1").Machine("staging1").LogKernel(3, "I/O error, dev sr0, sector 0")
+		ann.must(upgradeAll...)
+		record := n.file("staging1", "/etc/pve/priv/pxrun-soak-weekly.staging.json")
+		require.Equal(t, 1, strings.Count(record, "dismissed by rule removable-media: staging1: "), record)
+	})
+}
+
 func TestAnIncidentInTheSoakOutlastsARoundThatInstallsNothing(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		n.fleet()

@@ -84,6 +84,7 @@ var examples = []example{
 	{name: "ceph_unavailable", story: cannotBeAccepted, cause: stopTwoMonitors, shape: withCeph},
 
 	{name: "kernel:pve#", story: stopsTheRun, cause: afterBoot("kernel-oops", "")},
+	{name: "storage_error:pve#:ata3", story: stopsTheRun, cause: byCommand(linkResetAtBoot)},
 	{name: "nic:pve#:eno1", story: stopsTheRun, cause: afterBoot("nic-hang", "")},
 	{name: "daemon:pve#:pvedaemon", story: stopsTheRun, cause: afterBoot("daemon-crash", "pvedaemon")},
 	{name: "crash:pve#:vm20#", story: stopsTheRun, cause: allOf(newVM, afterReturn("guest-crash")), shape: withoutGuests},
@@ -164,6 +165,10 @@ func byLab(template lab.Fault) cause {
 func byFault(kind, value string) cause {
 	return byLab(lab.Fault{Kind: kind, Target: "pve#", Value: value})
 }
+
+const linkResetAtBoot = `printf '%s\n' '[Service]' Type=oneshot RemainAfterExit=yes \
+	'ExecStart=/usr/bin/logger -t kernel ata3: hard resetting link' '[Install]' WantedBy=multi-user.target \
+	>/etc/systemd/system/link-reset.service && systemctl daemon-reload && systemctl enable link-reset.service`
 
 func afterBoot(kind, value string) cause {
 	return byLab(lab.Fault{Kind: kind, Target: "pve#", Value: value, Phase: "boot:done", After: 5 * time.Second})

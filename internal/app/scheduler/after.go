@@ -79,7 +79,7 @@ func (w *worker) heed(ctx context.Context, first *worker, m schedule.Member) (so
 		current = soak.Record{Accepted: record.Accepted}
 	}
 	policy := w.incidentPolicy(m.Cluster, w.sch)
-	ofSoak, stopped, err := first.soak().Holding(ctx, current, first.happened(ctx, m, current), policy, true)
+	ofSoak, stopped, err := first.soak().Holding(ctx, current, first.happened(ctx, m, current, true), policy, true)
 	if open := slices.Concat(ofSoak, stopped); len(open) > 0 {
 		w.hold = schedule.IncidentsOf(m.Cluster, open)
 		w.hold.By, w.hold.Of = first.sch, w.sch

@@ -172,7 +172,7 @@ func (w *worker) findIncidents(
 	}
 	var found []incident.Incident
 	if r.Awaited(*m, record.Round) {
-		found = w.happened(ctx, *m, record)
+		found = w.happened(ctx, *m, record, keep)
 	}
 	m.Soak = record.Round
 	m.Incidents, m.Stopped, err = w.soak().Holding(ctx, record, found, w.incidentPolicy(m.Cluster, m.Schedule), keep)

@@ -100,16 +100,16 @@ func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
 	if !inWaves && !slices.ContainsFunc(w.followers(), lacks) {
 		return w.soak().Update(ctx, (*soak.Record).End)
 	}
-	found := soak.Open(w.happened(ctx, m, record), w.policy(w.sch.Cluster))
+	found := soak.Open(w.happened(ctx, m, record, true), w.policy(w.sch.Cluster))
 	return w.soak().Update(ctx, func(stored *soak.Record) { stored.Remember(found, true) })
 }
 
 // happened is nothing once a further run has begun: that run explains what it does, and watches for the rest.
-func (w *worker) happened(ctx context.Context, m schedule.Member, record soak.Record) []incident.Incident {
+func (w *worker) happened(ctx context.Context, m schedule.Member, record soak.Record, keep bool) []incident.Incident {
 	if m.Green == nil {
 		return nil
 	}
-	return w.soak().Since(ctx, record.Mark)
+	return w.soak().Since(ctx, record, keep)
 }
 
 // hasFollowed reports whether a schedule has succeeded since another cluster got its packages.

@@ -82,6 +82,14 @@ func TestStoredRound(t *testing.T) {
 	require.Equal(t, want, b.Round("weekly"))
 }
 
+func TestStoredDismissedEventsOfASoak(t *testing.T) {
+	const text = `{"run":"01RUN","dismissed":["dismissed by rule vm-poweroff: pve1: vm 100 ended"],"logged":{"0a1b2c3d4e5f":1772330500}}`
+	store := storeWith(t, "pxrun-soak-weekly.json", `{"format":1,"revision":"R","value":`+text+`}`)
+	record, err := soak.Of(&inventory.Site{}, "lab", "weekly", store, nil).Read(t.Context())
+	require.NoError(t, err)
+	storedkit.Kept(t, text, record)
+}
+
 // As 60c9fba9 stores it.
 func TestStoredSoak(t *testing.T) {
 	const text = `{"run":"01RUN","ended":"2026-11-22T01:02:03Z","round":3,"for":["prod"],

@@ -85,12 +85,17 @@ func (c Cluster) MarkAt(ctx context.Context, at time.Time) (m incident.Mark) {
 	return m
 }
 
-// Since finds the incidents since a mark.
-func (c Cluster) Since(ctx context.Context, mark incident.Mark) []incident.Incident {
-	if mark.IsZero() {
+// Since finds the incidents since the mark of a record. With keep, the stored record logs the dismissed events.
+func (c Cluster) Since(ctx context.Context, r Record, keep bool) []incident.Incident {
+	if r.Mark.IsZero() {
 		return nil
 	}
-	return incident.Find(mark, c.look(ctx, mark), incident.Run{})
+	found, dismissed := incident.Examine(r.Mark, c.look(ctx, r.Mark), incident.Run{})
+	incident.ReportDismissed(ctx, dismissed)
+	if _, lines := r.Logged.Add(dismissed); keep && len(lines) > 0 {
+		_ = c.Update(ctx, func(stored *Record) { stored.logDismissed(dismissed) }) // the next reading tries again
+	}
+	return found
 }
 
 // Stopped are the incidents at which an update of the cluster has stopped halfway.

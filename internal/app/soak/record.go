@@ -36,6 +36,19 @@ type Record struct {
 	Accepted []string            `json:"accepted,omitempty"`
 	// Began has the last round that each cluster has begun. The first wave keeps it, for when one does not answer.
 	Began map[string]int `json:"began,omitempty"`
+	// Dismissed is the log of the events that a rule has dismissed, since a soak has no journal. It outlasts the soak.
+	Dismissed []string        `json:"dismissed,omitempty"`
+	Logged    incident.Logged `json:"logged,omitempty"`
+}
+
+// maxDismissed keeps the record far below the size limit of a file in /etc/pve.
+const maxDismissed = 200
+
+func (r *Record) logDismissed(events []incident.Dismissed) {
+	var lines []string
+	r.Logged, lines = r.Logged.Add(events)
+	all := slices.Concat(r.Dismissed, lines)
+	r.Dismissed = all[max(0, len(all)-maxDismissed):]
 }
 
 // Follow takes in the next upgrade. One that has changed nothing goes on with the soak. An open incident stays while
@@ -46,6 +59,7 @@ func (r *Record) Follow(next Upgrade) {
 			return len(i.Packages) == 0 || slices.ContainsFunc(i.Packages, next.Installed.runs)
 		})
 		r.Upgrade, r.Since, r.Accepted = next, next.Ended, nil
+		r.Logged = nil
 		return
 	}
 	sameBoot := func(a, b incident.NodeMark) bool { return a.Boot == b.Boot }

@@ -5,27 +5,29 @@ import (
 	"strconv"
 )
 
-// silentAgents are those of the VMs that have come to a node, or were started there, since their agent answered.
-func (s search) silentAgents(n node) []Incident {
-	var all []Incident
+// silentAgents are those of the running VMs whose agent has answered before.
+func (s search) silentAgents(n node) (all []candidate) {
 	for _, key := range sorted(n.running) {
 		from, answered := s.mark.agentOn(key)
-		if !answered || slices.Contains(n.agents, key) {
-			continue
-		}
-		arrived := slices.ContainsFunc(n.tasks, func(t task) bool {
-			return t.starts() && t.guest() == key && s.afterMark(n, t.Start)
-		})
-		moved := from != n.host
-		if s.canAnswer(n, key) && (arrived || moved) {
-			all = append(all, Incident{
+		if answered && !slices.Contains(n.agents, key) {
+			all = append(all, candidate{node: &n, Incident: Incident{
 				Kind: Agent, Node: n.host, At: n.now, Seen: true, subject: key,
 				What: "the guest agent of " + s.describe(key) + " answered on " + from + " before, and is silent now",
 				Look: "qm guest cmd " + strconv.Itoa(s.guest(key).ID) + " ping",
-			})
+			}})
 		}
 	}
 	return all
+}
+
+func (s search) agentBusy(c candidate) bool { return !s.canAnswer(*c.node, c.subject) }
+
+func (s search) vmUntouched(c candidate) bool {
+	from, _ := s.mark.agentOn(c.subject)
+	started := slices.ContainsFunc(c.node.tasks, func(t task) bool {
+		return t.starts() && t.guest() == c.subject && s.afterMark(*c.node, t.Start)
+	})
+	return from == c.Node && !started
 }
 
 func (m Mark) agentOn(guest string) (host string, answered bool) {

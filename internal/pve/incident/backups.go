@@ -4,77 +4,111 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
-// backupErrorsScript reads the log of each guest's last backup on the node. A job's task only says "job errors".
-const backupErrorsScript = `grep -ahs 'ERROR: Backup of VM' /var/log/vzdump/*.log; exit 0`
+// backupsScript reads the log of each guest's last backup on the node. A job's task only says "job errors". Only a new
+// mark needs the successes.
+func backupsScript(successes bool) string {
+	patterns := `-e 'ERROR: Backup of VM'`
+	if successes {
+		patterns += ` -e 'INFO: Finished Backup of VM'`
+	}
+	return `date +%z; grep -ahs ` + patterns + ` /var/log/vzdump/*.log; exit 0`
+}
+
+const jobErrors = "job errors"
 
 var (
-	backupError   = lazy.Compile(`ERROR: Backup of VM ([0-9]+) failed - (.*)`)
+	backupResult  = lazy.Compile(`(?m)^(.*?) ?(?:ERROR:|INFO: Finished) Backup of VM ([0-9]+) (?:failed - (.*)|\()`)
 	noSuchStorage = lazy.Compile(`storage '[^']*' does not exist`)
 	withoutQuorum = lazy.Compile(`no quorum|unable to open file '/etc/pve/[^']*' - Permission denied`)
 	number        = lazy.Compile(`[0-9]+`)
 )
 
-func parseBackupErrors(text string) map[string]string {
-	all := map[string]string{}
-	for _, m := range backupError.FindAllStringSubmatch(text, -1) {
-		all[m[1]] = strings.TrimSpace(m[2])
+// backupLog is the end of a guest's last backup on one node. The log stays there when the guest moves away.
+type backupLog struct {
+	at time.Time
+	// failure is "" after a success.
+	failure string
+}
+
+func parseBackupLogs(text string) map[string]backupLog {
+	zone, lines, _ := strings.Cut(text, "\n")
+	all := map[string]backupLog{}
+	for _, m := range backupResult.FindAllStringSubmatch(lines, -1) {
+		at, _ := time.Parse(time.DateTime+" -0700", m[1]+" "+zone) // a line without a time counts as old
+		if !at.Before(all[m[2]].at) {
+			all[m[2]] = backupLog{at: at, failure: strings.TrimSpace(m[3])}
+		}
 	}
 	return all
 }
 
-// backupFailures takes a failed task apart by guests, as far as their logs tell.
-func (n node) backupFailures(t task) []Incident {
-	reasons := map[string]string{}
-	for id, why := range n.backupErrors {
-		if t.Result == "job errors" && (t.ID == "" || t.ID == id) {
-			reasons[id] = why
+// backupReasons takes a failed task apart by guests. If no error was logged during the task, a later backup has
+// replaced the log, or daylight saving time has shifted it by an hour.
+func (n node) backupReasons(t task) map[string]string {
+	during, near := map[string]string{}, map[string]string{}
+	for id, log := range n.backupLogs {
+		covered := t.Result == jobErrors && (t.ID == "" || t.ID == id)
+		if !covered || log.failure == "" || log.at.Before(t.Start.Add(-time.Hour)) {
+			continue
+		}
+		near[id] = log.failure
+		if !log.at.Before(t.Start) && !log.at.After(t.End) {
+			during[id] = log.failure
 		}
 	}
-	if len(reasons) == 0 {
-		reasons[t.ID] = t.Result
+	switch {
+	case len(during) > 0:
+		return during
+	case len(near) > 0:
+		return near
 	}
-	var all []Incident
+	return map[string]string{t.ID: t.Result}
+}
+
+func (r Reading) backupFailures(n node, t task) (all []candidate) {
+	reasons := n.backupReasons(t)
 	for _, id := range slices.Sorted(maps.Keys(reasons)) {
-		booting := !t.Start.Before(n.booted) && t.Start.Sub(n.booted) < settlesWithin
-		beforeQuorum := booting && withoutQuorum.MatchString(reasons[id])
-		if notTried(reasons[id]) || beforeQuorum {
-			continue
-		}
-		i := Incident{Kind: Backup, Node: n.host, At: t.End, subject: id, trouble: "backup:" + id, Look: t.look()}
-		i.What = "the backup of guest " + id + " failed: " + reasons[id]
+		c := candidate{node: &n, task: t, reason: reasons[id]}
+		c.Incident = Incident{Kind: Backup, Node: n.host, At: t.End, subject: id, trouble: "backup:" + id, Look: t.look()}
+		c.What = "the backup of guest " + id + " failed: " + c.reason
 		if id == "" {
-			i.What = "a backup job failed: " + t.Result
+			c.What = "a backup job failed: " + t.Result
 		}
-		if t.Result != "job errors" { // it failed before any guest, such as on its storage
-			i.trouble = "backup:" + number.ReplaceAllString(t.Result, "N")
+		if t.Result != jobErrors { // it failed before any guest, such as on its storage
+			c.trouble = "backup:" + number.ReplaceAllString(t.Result, "N")
 		}
-		all = append(all, i)
+		if c.reason != jobErrors {
+			c.fault = r.gist(c.reason)
+		}
+		all = append(all, c)
 	}
 	return all
 }
 
-func (s search) failedBackups(n node) []Incident {
-	var all []Incident
+func (s search) failedBackups(n node) (all []candidate) {
 	for _, t := range n.tasks {
-		if t.Kind != "vzdump" || !t.Failed() || s.mistyped(t) || s.metALock(n, t) {
-			continue
-		}
-		if s.afterMark(n, t.Start) && s.upgraded(n, t.Start) {
-			all = append(all, n.backupFailures(t)...)
+		if t.Kind == "vzdump" && t.Failed() && s.afterMark(n, t.Start) {
+			all = append(all, s.backupFailures(n, t)...)
 		}
 	}
 	return all
 }
 
-// metALock is for a guest's backup whose log a later one has replaced. It reports whether another task held the guest's
+func (search) beforeQuorum(c candidate) bool {
+	uptime := c.task.Start.Sub(c.node.booted)
+	return uptime >= 0 && uptime < settlesWithin && withoutQuorum.MatchString(c.reason)
+}
+
+// guestLocked is for a guest's backup whose log a later one has replaced. It reports whether another task held the guest's
 // lock when that backup began.
-func (s search) metALock(n node, t task) bool {
-	_, logged := n.backupErrors[t.ID]
-	if logged || t.ID == "" || t.Result != "job errors" {
+func (s search) guestLocked(c candidate) bool {
+	t := c.task
+	if t.ID == "" || c.reason != jobErrors {
 		return false
 	}
 	holds := func(other task) bool {
@@ -85,34 +119,47 @@ func (s search) metALock(n node, t task) bool {
 	return s.anyTask(holds)
 }
 
-// mistyped reports whether a backup names a storage or a guest that the cluster does not have.
-func (s search) mistyped(t task) bool {
+// invalidBackup reports whether a backup names a storage or a guest that the cluster does not have.
+func (s search) invalidBackup(c candidate) bool {
+	t := c.task
 	listed := s.guest("vm"+t.ID).ID != 0 || s.guest("ct"+t.ID).ID != 0
 	noSuchGuest := t.ID != "" && len(s.Report.GuestList) > 0 && !listed
 	return noSuchGuest || noSuchStorage.MatchString(t.Result)
 }
 
-// failingBackups is the trouble of the last backups on any node: it moves with the guests. Jobs cannot be told apart
-// in the task log, so one that failed within the last day counts although another has succeeded since.
-func (r Reading) failingBackups() []string {
-	var known []string
+// failingBackups are the failures that no success of the same guest has followed, on any node.
+func (r Reading) failingBackups() []candidate {
+	var failed []candidate
+	succeeded := map[string]time.Time{}
 	for _, n := range r.nodes {
-		for id := range n.backupErrors {
-			known = append(known, "backup:"+id)
-		}
-		later := map[string]bool{}
-		for _, t := range slices.Backward(n.tasks) {
-			if t.Kind != "vzdump" || t.End.IsZero() {
-				continue
+		failed = append(failed, r.lastFailedBackups(n)...)
+		for id, log := range n.backupLogs {
+			switch {
+			case log.at.After(n.now): // the mark is for a past moment
+			case log.failure != "":
+				i := Incident{At: log.at, subject: id, trouble: "backup:" + id}
+				failed = append(failed, candidate{Incident: i, reason: log.failure, fault: r.gist(log.failure)})
+			case log.at.After(succeeded[id]):
+				succeeded[id] = log.at
 			}
-			recentJob := t.ID == "" && n.now.Sub(t.End) < lookBack
-			if t.Failed() && (recentJob || !later[t.ID]) {
-				for _, i := range n.backupFailures(t) {
-					known = append(known, i.trouble)
-				}
-			}
-			later[t.ID] = true
 		}
 	}
-	return known
+	return slices.DeleteFunc(failed, func(c candidate) bool { return notTried(c.reason) || succeeded[c.subject].After(c.At) })
+}
+
+// lastFailedBackups reads the task log. Jobs cannot be told apart there, so a job that failed within the last day
+// counts although another has succeeded since.
+func (r Reading) lastFailedBackups(n node) (failed []candidate) {
+	later := map[string]bool{}
+	for _, t := range slices.Backward(n.tasks) {
+		if t.Kind != "vzdump" || t.End.IsZero() {
+			continue
+		}
+		recentJob := t.ID == "" && n.now.Sub(t.End) < lookBack
+		if t.Failed() && (recentJob || !later[t.ID]) {
+			failed = append(failed, r.backupFailures(n, t)...)
+		}
+		later[t.ID] = true
+	}
+	return failed
 }

@@ -35,27 +35,37 @@ func (n node) bootsFrom(mark NodeMark) []boot {
 	return all
 }
 
-// boots are those that nobody asked for. During an upgrade, a task or a person may restart a node without guests.
-func (s search) boots(n node) []Incident {
-	var found []Incident
+// reboot is the step from one boot to the next.
+type reboot struct{ ended, next boot }
+
+// boots are all boots since the mark.
+func (s search) boots(n node) (found []candidate) {
 	all := n.bootsFrom(s.mark.Nodes[n.host])
 	for k, next := range all[1:] {
 		ended := all[k]
-		i := Incident{Kind: Boot, Node: n.host, At: next.began, Look: "journalctl -n 50 -b " + ended.id}
+		c := candidate{node: &n, reboot: reboot{ended, next}}
+		c.Incident = Incident{Kind: Boot, Node: n.host, At: next.began, Look: "journalctl -n 50 -b " + ended.id}
 		switch {
-		case ended.id == bootID(n.restart.BootID):
-			continue
+		case s.plannedReboot(c):
+			c.What = "pxrun rebooted the node"
 		case ended.ending.IsZero():
-			i.What = "it booted without a shutdown: it was fenced, crashed or lost power"
-		case s.run.Upgrading && !n.stoppedGuests(ended.ending, next.began):
-			continue
+			c.What = "it booted without a shutdown: it was fenced, crashed or lost power"
 		default:
-			i.What = "it was shut down outside pxrun, and booted"
+			c.What = "it was shut down outside pxrun, and booted"
 		}
-		i.Name = i.series() + "@" + next.id[:min(len(next.id), 8)] // a time from the uptime differs between readings
-		found = append(found, i)
+		c.Name = c.series() + "@" + next.id[:min(len(next.id), 8)] // a time from the uptime differs between readings
+		found = append(found, c)
 	}
 	return found
+}
+
+func (search) plannedReboot(c candidate) bool {
+	return c.reboot.ended.id == bootID(c.node.restart.BootID)
+}
+
+func (s search) emptyNodeReboot(c candidate) bool {
+	shutdown := c.reboot.ended.ending
+	return s.run.Upgrading && !shutdown.IsZero() && !c.node.stoppedGuests(shutdown, c.reboot.next.began)
 }
 
 func (n node) stoppedGuests(from, until time.Time) bool {

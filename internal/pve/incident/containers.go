@@ -1,12 +1,10 @@
 package incident
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // lxc-start exits well whether a container's init has died or powered off. Only the circumstances tell them apart.
@@ -19,7 +17,7 @@ const (
 
 var containerUnit = lazy.Compile(`^pve-container@([0-9]+)\.service$`)
 
-// containerEnds leaves out a reboot from inside, after which systemd starts the unit again at once.
+// containerEnds recognizes a reboot from inside, after which systemd starts the unit again at once.
 func containerEnds(journal []entry, tasks []task) []end {
 	var ends []end
 	started := map[string]entry{}
@@ -28,7 +26,7 @@ func containerEnds(journal []entry, tasks []task) []end {
 		if m == nil {
 			continue
 		}
-		now := end{guest: "ct" + m[1], at: e.at()}
+		now := end{guest: "ct" + m[1], at: e.at(), entry: e}
 		switch e.ID {
 		case unitFailed:
 			now.how = "its unit failed (" + e.Result + ")"
@@ -41,7 +39,9 @@ func containerEnds(journal []entry, tasks []task) []end {
 		case unitStarted:
 			started[now.guest] = e
 			if !slices.ContainsFunc(tasks, now.duringStart) {
-				ends = slices.DeleteFunc(ends, now.reboots)
+				for i, earlier := range ends {
+					ends[i].rebooted = earlier.rebooted || now.reboots(earlier)
+				}
 			}
 		}
 	}
@@ -57,24 +57,15 @@ func (e end) duringStart(t task) bool {
 	return t.starts() && t.guest() == e.guest && !e.at.Before(t.Start) && running
 }
 
-// suspectEnds picks from the quiet ends that no task explains those that do not look like a poweroff.
-func (s search) suspectEnds(n node, quiet []end) []end {
-	quiet = lists.Filter(quiet, func(e end) bool {
-		return s.mark.ran(e.guest) && s.upgraded(n, e.at) && !slices.ContainsFunc(n.tasks, e.duringBackup)
-	})
-	var suspect []end
-	count := map[string]int{}
-	for _, e := range quiet {
-		count[e.guest]++
-		switch {
-		case e.early:
-			e.how = "it ended right after its start"
-		case count[e.guest] >= tooManyEnds:
-			e.how = fmt.Sprintf("it has ended by itself %d times", count[e.guest])
-		default:
-			continue
-		}
-		suspect = append(suspect, e)
-	}
-	return suspect
+// counts reports whether the update could have caused a container's quiet end.
+func (s search) counts(c candidate) bool {
+	explained := c.end.requested || c.end.rebooted || c.entry.inShutdown || s.stoppedByBackup(c)
+	return c.end.quiet && !explained && s.mark.ran(c.end.guest) && s.upgraded(*c.node, c.end.at)
 }
+
+func (search) containerPoweroff(c candidate) bool {
+	return c.end.quiet && !c.end.rebooted && !c.end.suspect()
+}
+
+// suspect reports whether a quiet end does not look like a poweroff.
+func (e end) suspect() bool { return e.count >= tooManyEnds || (e.count > 0 && e.early) }

@@ -1,6 +1,7 @@
 package incident
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -35,6 +36,28 @@ type end struct {
 	how string
 	// quiet says that the traces do not tell how a container ended, and early that it had only just started.
 	quiet, early bool
+	// requested says that a task has ended the guest, and rebooted that a container has started again by itself.
+	requested, rebooted bool
+	// count numbers the quiet ends of a container that nothing explains. It is 0 for other ends.
+	count int
+	entry entry
+}
+
+// orderly reports whether a VM's QEMU has quit.
+func (e end) orderly() bool { return e.how == "" && !e.quiet }
+
+func (e end) describe() string {
+	switch {
+	case e.requested:
+		return "was stopped by a task"
+	case e.how != "":
+		return "crashed: " + e.how
+	case !e.suspect():
+		return "ended"
+	case e.early:
+		return "crashed: it ended right after its start"
+	}
+	return fmt.Sprintf("crashed: it has ended by itself %d times", e.count)
 }
 
 // witness is a trace of how a VM has ended.
@@ -79,7 +102,7 @@ func vmEnds(journal []entry, tasks []task) []end {
 			quits = quits[1:]
 		}
 		delete(named, m[1])
-		ends = append(ends, end{guest: "vm" + m[1], at: e.at(), how: how})
+		ends = append(ends, end{guest: "vm" + m[1], at: e.at(), how: how, entry: e})
 	}
 	return ends
 }
@@ -99,29 +122,34 @@ func (e entry) witness() (id, how string, tells bool) {
 	return m[1], died, true
 }
 
-// crashes are the ends of guests that were not in good order, and that no task has asked for. A task explains one end.
-func (s search) crashes(n node) []Incident {
-	var crashed, quiet []end
-	tasks, journal := slices.Clone(n.tasks), n.inService()
-	for _, e := range slices.Concat(vmEnds(journal, tasks), containerEnds(journal, tasks)) {
+// guestEnds are all ends of guests. A task explains one end.
+func (s search) guestEnds(n node) (all []candidate) {
+	tasks := slices.Clone(n.tasks)
+	counts := map[string]int{}
+	for _, e := range slices.Concat(vmEnds(n.journal, tasks), containerEnds(n.journal, tasks)) {
 		asked := slices.IndexFunc(tasks, func(t task) bool { return e.askedBy(t) && !e.ranAgainAfter(t, n.tasks) })
-		// The backup of a stopped VM starts a QEMU, and ends it.
-		forBackup := !s.mark.ran(e.guest) && slices.ContainsFunc(tasks, e.duringBackup)
-		switch {
-		case asked >= 0:
+		if asked >= 0 && !e.rebooted {
+			e.requested = true
 			tasks = slices.Delete(tasks, asked, asked+1)
-		case e.quiet:
-			quiet = append(quiet, e)
-		case e.how != "" && !forBackup:
-			crashed = append(crashed, e)
 		}
-	}
-	return lists.Map(append(crashed, s.suspectEnds(n, quiet)...), func(e end) Incident {
-		return Incident{
+		c := candidate{node: &n, entry: e.entry, end: e, fault: e.how}
+		if s.counts(c) {
+			counts[e.guest]++
+			c.end.count = counts[e.guest]
+		}
+		c.Incident = Incident{
 			Kind: Crash, Node: n.host, At: e.at, subject: e.guest, trouble: "crash:" + e.guest,
-			What: s.describe(e.guest) + " crashed: " + e.how, Look: around(e.at),
+			What: s.describe(e.guest) + " " + c.end.describe(), Look: around(e.at),
 		}
-	})
+		all = append(all, c)
+	}
+	return all
+}
+
+// The backup of a stopped VM starts a QEMU, and ends it. A backup in stop mode shuts a container down.
+func (s search) stoppedByBackup(c candidate) bool {
+	plausible := c.end.quiet || !s.mark.ran(c.end.guest)
+	return plausible && slices.ContainsFunc(c.node.tasks, c.end.duringBackup)
 }
 
 // endingTasks lacks qmigrate: a VM that has moved away leaves no end to explain.

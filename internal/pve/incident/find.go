@@ -19,6 +19,12 @@ type Run struct {
 	Upgrading bool
 	// Out are the nodes that may be down.
 	Out []string
+	// Doubts are the states of the previous reading that may pass.
+	Doubts []Incident
+	// OfUpdate is set during a rollback. It reports whether the update explains an incident on a node that has it.
+	OfUpdate func(Incident) bool
+	// Abandoned says that the update was left unfinished too long ago to be the likely cause.
+	Abandoned bool
 }
 
 // search is a reading with what it is held against.
@@ -30,41 +36,72 @@ type search struct {
 
 // Find lists the incidents between a mark and a reading, oldest first. Repetitions are one incident, with the last time.
 func Find(since Mark, now Reading, run Run) []Incident {
-	if since.IsZero() {
-		return nil
-	}
-	s := search{Reading: now, mark: since, run: run}
-	var all []Incident
-	for _, n := range now.nodes {
-		all = append(all, s.onNode(n)...)
-	}
-	all = slices.Concat(all, s.pausedGuests(), s.newFindings())
-	all = lists.Filter(all, func(i Incident) bool { return !slices.Contains(since.Known, i.trouble) })
-	slices.SortStableFunc(all, func(a, b Incident) int { return a.At.Compare(b.At) })
-	return lists.Map(merged(all), s.complete)
+	found, _ := Examine(since, now, run)
+	return found
 }
 
-func (s search) onNode(n node) []Incident {
-	mark, marked := s.mark.Nodes[n.host]
-	if !marked {
-		return nil
+// Examine is like Find, and also returns the events that a rule has dismissed, for the caller to log.
+func Examine(since Mark, now Reading, run Run) ([]Incident, []Dismissed) {
+	if since.IsZero() {
+		return nil, nil
 	}
+	return search{Reading: now, mark: since, run: run}.withFaults().judge(rules)
+}
+
+func (s search) judge(table []rule) ([]Incident, []Dismissed) {
+	var found []Incident
+	dismissed := dismissals{index: map[string]int{}}
+	for _, c := range s.candidates() {
+		if name := s.ruleFor(c, table); name != "" {
+			dismissed.add(c, name)
+		} else {
+			found = append(found, c.Incident)
+		}
+	}
+	for i, d := range dismissed.all {
+		if d.Rule == RuleRollback { // it remains an incident of the update
+			dismissed.all[i].Incident = s.complete(d.Incident)
+		}
+	}
+	return lists.Map(merged(found), s.complete), dismissed.all
+}
+
+// candidates are all events since the mark, oldest first.
+func (s search) candidates() (all []candidate) {
+	for _, n := range s.nodes {
+		all = append(all, s.onNode(n)...)
+	}
+	all = slices.Concat(all, s.pausedGuests(), s.findings())
+	for _, doubt := range s.run.Doubts {
+		lasts := slices.ContainsFunc(all, func(c candidate) bool { return c.series() == doubt.series() })
+		n, _ := s.node(doubt.Node)
+		unknown := n.silent != "" || len(n.unread) > 0 || s.LeavesOpen(doubt)
+		if !lasts && !unknown {
+			all = append(all, candidate{Incident: doubt, node: &n, passed: true})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b candidate) int { return a.At.Compare(b.At) })
+	return all
+}
+
+func (s search) onNode(n node) []candidate {
 	if n.silent != "" {
 		return s.unread(n, "it does not answer: "+n.silent)
 	}
 	if len(n.unread) > 0 { // half of the traces would make a crash of a shutdown
 		return s.unread(n, "its traces cannot be read: "+strings.Join(n.unread, "; "))
 	}
-	logged := lists.Filter(slices.Concat(s.crashes(n), n.faults()), func(i Incident) bool { return i.At.After(mark.At) })
+	mark, marked := s.mark.Nodes[n.host]
+	if !marked { // its mark is this reading
+		return nil
+	}
+	logged := lists.Filter(slices.Concat(s.guestEnds(n), s.faults(n)), func(c candidate) bool { return c.At.After(mark.At) })
 	return slices.Concat(s.boots(n), logged, s.failedStarts(n), s.failedBackups(n), s.failedReplication(n), s.silentAgents(n))
 }
 
-func (s search) unread(n node, what string) []Incident {
-	if n.silent != "" && slices.Contains(s.run.Out, n.host) {
-		return nil
-	}
+func (s search) unread(n node, what string) []candidate {
 	state := checks.Problem{Causes: s.Report.Offline(n.host)}
-	return []Incident{{Kind: Unread, Node: n.host, At: s.now(), Seen: true, What: what, state: state}}
+	return []candidate{{node: &n, Incident: Incident{Kind: Unread, Node: n.host, At: s.now(), Seen: true, What: what, state: state}}}
 }
 
 // now is the latest time that a node tells, or has told.
@@ -96,8 +133,7 @@ func (s search) upgraded(n node, at time.Time) bool {
 }
 
 // findings are lost redundancy and dead storages.
-func (s search) findings() []Incident {
-	var all []Incident
+func (s search) findings() (all []candidate) {
 	for _, f := range s.Report.Findings {
 		i := Incident{Node: f.Node, At: s.now(), Seen: true, What: f.Saw, Look: f.Look}
 		losses := f.Losses
@@ -105,14 +141,14 @@ func (s search) findings() []Incident {
 			losses = []pve.Loss{{Part: f.Subject}}
 		}
 		switch {
-		case f.Degraded && !s.followsFromOut(f):
+		case f.Degraded:
 			i.Kind = Redundancy
-			all = append(all, i.ofState(f.Problem(), f.Check+"-", losses...))
+			all = append(all, candidate{Incident: i.ofState(f.Problem(), f.Check+"-", losses...), shared: !health.OfOwnNode(f)})
 		case health.IsDeadStorage(f):
 			i.Kind = Storage
 			for _, l := range losses {
 				i.Node = cmp.Or(l.Node, f.Node)
-				all = append(all, i.ofState(pve.StorageProblem(i.Node, l.Part), "", l))
+				all = append(all, candidate{Incident: i.ofState(pve.StorageProblem(i.Node, l.Part), "", l)})
 			}
 		}
 	}
@@ -132,32 +168,6 @@ func (i Incident) ofState(p checks.Problem, prefix string, losses ...pve.Loss) I
 	i.subject = i.Name
 	i.trouble = i.Name
 	return i
-}
-
-// newFindings are the findings with a loss that the mark does not know.
-func (s search) newFindings() (all []Incident) {
-	for _, i := range s.findings() {
-		i.Former = lists.Filter(i.Former, func(name string) bool { return !slices.Contains(s.mark.Known, name) })
-		if len(i.Former) > 0 {
-			all = append(all, i)
-		}
-	}
-	return all
-}
-
-// followsFromOut reports whether a node that is down, or may be, can explain lost redundancy. It cannot for a node's
-// own disks.
-func (s search) followsFromOut(f pve.Finding) bool {
-	out := slices.ContainsFunc(s.run.Out, func(host string) bool {
-		_, asked := s.node(host)
-		return !asked || s.Report.OutOfService[host]
-	})
-	fallenSilent := slices.ContainsFunc(s.nodes, func(n node) bool {
-		_, marked := s.mark.Nodes[n.host]
-		return marked && n.silent != ""
-	})
-	down := out || fallenSilent
-	return down && !health.OfOwnNode(f)
 }
 
 // merged makes one incident of each series.
@@ -182,6 +192,7 @@ func merged(all []Incident) []Incident {
 
 // complete adds the name and the packages.
 func (s search) complete(i Incident) Incident {
+	i.Former = s.newLosses(i)
 	if i.Name == "" {
 		i.Name = i.series()
 		if !i.Seen {

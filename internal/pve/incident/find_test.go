@@ -307,6 +307,8 @@ func TestASoakBlamesOnlyTheLastUpdateBeforeTheIncident(t *testing.T) {
 func FuzzTraces(f *testing.F) {
 	p := newWorld().pve1
 	p.cleanup(9, 100)
+	p.kernel(9, readError("sda"))
+	f.Add(disk("sda", "ata1", "naa.1"))
 	p.backupFails(9, 100, "no space")
 	p.replicationFails(9, "pve2", "no space")
 	for _, text := range p.text {
@@ -316,7 +318,7 @@ func FuzzTraces(f *testing.F) {
 		w := newWorld()
 		mark := w.read(0).Mark()
 		answers := map[string]frame.Answer{}
-		for _, read := range reads(epoch) {
+		for _, read := range reads(NodeMark{At: epoch}, true) {
 			answers[read.Name] = frame.Answer{Text: []byte(text)}
 		}
 		r := Reading{nodes: []node{nodeOf(w.pve1.NodeState, frame.Of(answers))}}

@@ -28,41 +28,40 @@ func (r Reading) describe(key string) string {
 }
 
 // pausedGuests are the VMs that QEMU has stopped.
-func (s search) pausedGuests() []Incident {
-	var all []Incident
+func (s search) pausedGuests() (all []candidate) {
 	for _, g := range s.Report.GuestList {
 		if g.PausedByError() {
-			all = append(all, Incident{
+			all = append(all, candidate{fault: g.Status, Incident: Incident{
 				Kind: Paused, Node: g.Node, At: s.now(), Seen: true, subject: keyOf(g), trouble: "paused:" + keyOf(g),
 				What: s.describe(keyOf(g)) + " is paused by an error: " + g.Status,
 				Look: "qm status " + strconv.Itoa(g.ID) + " --verbose",
-			})
+			}})
 		}
 	}
 	return all
 }
 
-// failedStarts counts a guest that did not run at the mark only on an upgraded node, and only if it lacks nothing.
-func (s search) failedStarts(n node) []Incident {
-	var all []Incident
+func (s search) failedStarts(n node) (all []candidate) {
 	for _, t := range n.tasks {
-		if !t.starts() || !t.Failed() || notTried(t.Result) || !s.afterMark(n, t.End) {
-			continue
-		}
-		if strings.Contains(t.Result, "is too old to run machine type") && s.arrives(t) { // it stays where it runs
-			continue
-		}
-		broke := containsAny(t.Result, "fail", "timeout", ".pm line ") // else Proxmox VE has refused its configuration
-		suspect := s.upgraded(n, t.End) && broke && !strings.Contains(t.Result, "does not exist")
-		if suspect || s.mark.ran(t.guest()) {
-			all = append(all, Incident{
+		if t.starts() && t.Failed() && s.afterMark(n, t.End) {
+			all = append(all, candidate{node: &n, task: t, reason: t.Result, fault: s.gist(t.Result), Incident: Incident{
 				Kind: Start, Node: n.host, At: t.End, subject: t.guest(), trouble: "start:" + t.guest(),
 				What: s.describe(t.guest()) + " failed to start: " + t.Result, Look: t.look(),
 				state: checks.Problem{Causes: s.startCauses(t)},
-			})
+			}})
 		}
 	}
 	return all
+}
+
+// After such a failed migration, the VM stays where it runs.
+func (s search) olderQEMU(c candidate) bool {
+	return strings.Contains(c.reason, "is too old to run machine type") && s.arrives(c.task)
+}
+
+func (s search) invalidGuest(c candidate) bool {
+	broke := containsAny(c.reason, "fail", "timeout", ".pm line ") // else Proxmox VE has refused its configuration
+	return !s.mark.ran(c.subject) && (!broke || strings.Contains(c.reason, "does not exist"))
 }
 
 // startCauses lets the acceptance of a guest that cannot start cover its failed start, but not a failed migration.
@@ -83,10 +82,10 @@ func (s search) arrives(start task) bool {
 	})
 }
 
-// failingStarts is the trouble of the guests that do not run, and whose last start has failed.
-func (r Reading) failingStarts() []string {
+// failingStarts are the guests that do not run, and whose last start has failed.
+func (r Reading) failingStarts() (failing []candidate) {
 	last := map[string]task{}
-	var running, known []string
+	var running []string
 	for _, n := range r.nodes {
 		running = append(running, n.running...)
 		for _, t := range n.tasks {
@@ -97,10 +96,10 @@ func (r Reading) failingStarts() []string {
 	}
 	for guest, t := range last {
 		if t.Failed() && !slices.Contains(running, guest) {
-			known = append(known, "start:"+guest)
+			failing = append(failing, candidate{Incident: Incident{trouble: "start:" + guest}, fault: r.gist(t.Result)})
 		}
 	}
-	return known
+	return failing
 }
 
 // LeftDown names the guests that ran at a mark and do not run now, on the nodes that an incident has restarted.

@@ -31,6 +31,8 @@ const (
 	Replication Kind = "replication"
 	Redundancy  Kind = "redundancy"
 	Storage     Kind = "storage"
+	// StorageError is a message of the kernel about a controller, a disk or a file system.
+	StorageError Kind = "storage_error"
 	// Unread is a node whose traces cannot be read. It ends when they can.
 	Unread Kind = "unread"
 )
@@ -142,7 +144,7 @@ func (i Incident) Repeats(other Incident) bool {
 
 // CheckName refuses what can be the name of no incident.
 func CheckName(name string) error {
-	kinds := []Kind{Boot, Crash, Paused, Start, Agent, Daemon, Kernel, NIC, Backup, Replication, Redundancy, Storage, Unread}
+	kinds := []Kind{Boot, Crash, Paused, Start, Agent, Daemon, Kernel, NIC, Backup, Replication, Redundancy, Storage, StorageError, Unread}
 	kind, rest, _ := strings.Cut(name, ":")
 	losses := []string{"zfs", "raid", "multipath", "bonds", "links", "ceph", "qdevice"}
 	if slices.Contains(losses, kind) {

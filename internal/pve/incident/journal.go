@@ -1,9 +1,11 @@
 package incident
 
 import (
+	"bytes"
 	"encoding/json"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
@@ -30,6 +32,8 @@ type entry struct {
 	Transport string `json:"_TRANSPORT"`
 	Unit      string `json:"UNIT"`
 	Result    string `json:"UNIT_RESULT"`
+
+	inShutdown bool
 }
 
 func (e entry) at() time.Time { return time.UnixMicro(e.Micros) }
@@ -42,18 +46,23 @@ type selection struct{ name, matches, pattern string }
 
 const fromKernel = "_TRANSPORT=kernel"
 
-var selections = []selection{
-	{"i_boots", "MESSAGE_ID=" + journalStarted + " MESSAGE_ID=" + shutdownBegins, ""},
-	{"i_units", "MESSAGE_ID=" + unitFailed, `^(` + daemons + `|pve-container|[0-9]+)[@.]`},
-	{"i_containers", "MESSAGE_ID=" + unitStarted + " MESSAGE_ID=" + unitEnded, `pve-container@`},
-	{"i_ends", "SYSLOG_IDENTIFIER=qmeventd + " + fromKernel, vmEnded + "|" + vmQuit + "|" + tapLeft},
-	{"i_kernel", fromKernel, oops + "|" + segfault + "|" + memberFailed},
-	{"i_nics", fromKernel, nicHangs},
-}
+var selections = sync.OnceValue(func() []selection {
+	return []selection{
+		{"i_boots", "MESSAGE_ID=" + journalStarted + " MESSAGE_ID=" + shutdownBegins, ""},
+		{"i_units", "MESSAGE_ID=" + unitFailed, `^(` + daemons + `|pve-container|[0-9]+)[@.]`},
+		{"i_containers", "MESSAGE_ID=" + unitStarted + " MESSAGE_ID=" + unitEnded, `pve-container@`},
+		{"i_ends", "SYSLOG_IDENTIFIER=qmeventd + " + fromKernel, vmEnded + "|" + vmQuit + "|" + tapLeft},
+		{"i_kernel", fromKernel, oops + "|" + segfault + "|" + memberFailed},
+		{"i_nics", fromKernel, nicHangs},
+		{"i_controllers", fromKernel, anyOf(deviceMessages, anyDisk) + "|" + hostAdded + "|" + diskAdded},
+		{"i_requests", fromKernel, anyOf(slices.Concat(requestMessages, poolMessages), otherDisks)},
+		{"i_noise", fromKernel, anyOf(slices.Concat(requestMessages, correctedMessages), virtualDisks) + "|" + oopsPlace},
+	}
+})
 
 // journalReads read from a time, which is a shell word.
 func journalReads(from string) []frame.Read {
-	return lists.Map(selections, func(s selection) frame.Read {
+	return lists.Map(selections(), func(s selection) frame.Read {
 		script := "exec journalctl -q --no-pager -r -n 2000 --since @" + from +
 			" -o json --output-fields=MESSAGE,MESSAGE_ID,_TRANSPORT,UNIT,UNIT_RESULT "
 		if s.pattern != "" {
@@ -63,22 +72,47 @@ func journalReads(from string) []frame.Read {
 	})
 }
 
+// bootErrorsRead reads the first storage errors of a boot, however long ago it was. Without an ID it reads the present
+// boot, and only its first day: that bounds the search, and allows for a clock that was set after the boot.
+func bootErrorsRead(id string) frame.Read {
+	which := `0 --until @$(($(date +%s) - $(cut -d . -f 1 /proc/uptime) + 86400))`
+	if id != "" {
+		which = shellescape.Quote(id)
+	}
+	pattern := anyOf(slices.Concat(deviceMessages, requestMessages, poolMessages), otherDisks)
+	return shell("i_boot_errors", "journalctl -q --no-pager -b "+which+" -o json --output-fields=MESSAGE,_TRANSPORT -g "+
+		shellescape.Quote(pattern)+" "+fromKernel+" | head -n 2000")
+}
+
+func parseEntries(text []byte) (all []entry) {
+	for line := range bytes.Lines(text) {
+		var e entry
+		if json.Unmarshal(line, &e) == nil { // else a warning, or a message that is no text
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
 // readJournal puts the selections together, oldest first.
 func (n *node) readJournal(answers frame.Answers) {
-	for _, s := range selections {
+	for _, s := range selections() {
 		a := answers.Get(s.name)
 		if a.RC != 0 && !noMatch(a) {
 			n.cannotRead("the journal", a)
 			break
 		}
-		for _, line := range slices.Backward(strings.Split(string(a.Text), "\n")) {
-			var e entry
-			if json.Unmarshal([]byte(line), &e) == nil { // else a warning, or a message that is no text
-				n.journal = append(n.journal, e)
-			}
-		}
+		entries := parseEntries(a.Text)
+		slices.Reverse(entries)
+		n.journal = append(n.journal, entries...)
 	}
 	slices.SortStableFunc(n.journal, func(a, b entry) int { return a.at().Compare(b.at()) })
+	ending := map[string]bool{}
+	for i, e := range n.journal {
+		ending[e.Boot] = ending[e.Boot] || e.ID == shutdownBegins
+		n.journal[i].inShutdown = ending[e.Boot]
+	}
+	n.bootErrors = parseEntries(answers.Text("i_boot_errors")) // without them, fewer errors are excused
 }
 
 // noMatch reports whether journalctl has failed only because its pattern matches nothing. It warns for good of a
@@ -90,22 +124,6 @@ func noMatch(a frame.Answer) bool {
 		}
 	}
 	return a.RC == 1
-}
-
-// inService leaves out what the node has logged while it shut down, when daemons are killed and paths go away.
-// No shutdown explains an oops, a segfault or a NIC that hangs.
-func (n node) inService() []entry {
-	ending := map[string]bool{}
-	return lists.Filter(n.journal, func(e entry) bool {
-		if e.ID == shutdownBegins {
-			ending[e.Boot] = true
-		}
-		return !ending[e.Boot] || e.tellsOfCrash()
-	})
-}
-
-func (e entry) tellsOfCrash() bool {
-	return e.Transport == "kernel" && slices.Contains([]Kind{Daemon, Kernel, NIC}, kernelFault(e.Text).Kind)
 }
 
 // around is the command that shows the journal up to a moment.

@@ -14,6 +14,8 @@ type Mark struct {
 	Nodes map[string]NodeMark `json:"nodes,omitempty"`
 	// Known is the trouble that the cluster had already.
 	Known []string `json:"known,omitempty"`
+	// Faults has the fingerprints of each subject's known faults. It is nil in a mark of an older version.
+	Faults map[string][]string `json:"faults,omitzero"`
 }
 
 // NodeMark is a node's part of a mark.
@@ -24,6 +26,8 @@ type NodeMark struct {
 	// Running are its guests, as "vm100", and Agents those whose agent answered.
 	Running []string `json:"running,omitempty"`
 	Agents  []string `json:"agents,omitempty"`
+	// Devices are by boot ID and the kernel's name.
+	Devices map[string]map[string]Device `json:"devices,omitempty"`
 }
 
 // IsZero reports whether the mark has no node.
@@ -33,25 +37,35 @@ func (m Mark) IsZero() bool { return len(m.Nodes) == 0 }
 func (r Reading) Mark() Mark {
 	m := Mark{}.Follow(r)
 	s := search{mark: m, Reading: r}
+	faults := slices.Concat(s.loggedFaults(), s.pausedGuests(), r.failingStarts(), r.failingBackups())
 	for _, n := range r.nodes {
 		for _, job := range n.replication {
-			m.Known = append(m.Known, job.trouble())
+			faults = append(faults, candidate{Incident: Incident{trouble: job.trouble()}, fault: r.gist(job.why)})
 		}
 	}
-	for _, i := range slices.Concat(s.pausedGuests(), s.findings()) {
-		m.Known = slices.Concat(m.Known, i.Former, []string{i.trouble})
+	for _, c := range slices.Concat(faults, s.findings()) {
+		m.Known = append(append(m.Known, c.trouble), c.Former...)
 	}
-	m.Known = sorted(slices.Concat(m.Known, chronic(r.Recent()), r.failingStarts(), r.failingBackups()))
+	m.Known = sorted(m.Known)
+	m.Faults = fingerprints(faults)
 	return m
 }
 
 // Recent are the crashes and faults in a reading's traces, whenever they were.
-func (r Reading) Recent() (events []Incident) {
+func (r Reading) Recent() []Incident {
 	s := search{mark: Mark{}.Follow(r), Reading: r}
-	for _, n := range r.nodes {
-		events = slices.Concat(events, s.crashes(n), n.faults())
+	return lists.Map(s.recent(), func(c candidate) Incident { return c.Incident })
+}
+
+func (s search) recent() (events []candidate) {
+	for _, n := range s.nodes {
+		events = slices.Concat(events, s.guestEnds(n), s.faults(n))
 	}
-	return events
+	return s.undismissed(events)
+}
+
+func (s search) undismissed(all []candidate) []candidate {
+	return lists.Filter(all, func(c candidate) bool { return s.ruleFor(c, rules) == "" })
 }
 
 // Crashed reports whether a guest, such as "vm100", has crashed since a time.
@@ -87,6 +101,7 @@ func (m Mark) Follow(r Reading) Mark {
 		}
 		untold := lists.Filter(own.Agents, func(key string) bool { return !r.tellsOfAgent(key) })
 		own.Agents = sorted(slices.Concat(n.agents, untold))
+		own.Devices = n.rememberDevices(own.Devices)
 		nodes[n.host] = own
 	}
 	m.Nodes = nodes
@@ -114,23 +129,6 @@ func (m Mark) ran(guest string) bool {
 		}
 	}
 	return false
-}
-
-// oneEvent is how far apart the lines of one event may be.
-const oneEvent = 3 * time.Second
-
-// chronic is the trouble that has come more than once. What has happened once excuses nothing.
-func chronic(events []Incident) []string {
-	var known []string
-	first := map[string]time.Time{}
-	for _, i := range events {
-		if at, again := first[i.trouble]; !again {
-			first[i.trouble] = i.At
-		} else if i.At.Sub(at).Abs() > oneEvent {
-			known = append(known, i.trouble)
-		}
-	}
-	return known
 }
 
 func sorted(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }

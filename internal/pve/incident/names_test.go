@@ -60,6 +60,6 @@ func TestAGuestThatCannotStartExcusesNoFailedMigration(t *testing.T) {
 		s := search{Reading: Reading{nodes: []node{n}}}
 		found := s.failedStarts(n)
 		require.Len(t, found, 1)
-		require.Equal(t, covered, checks.Acceptance{Name: "cannot_start:vm100"}.Covers(s.complete(found[0]).Problem()), other)
+		require.Equal(t, covered, checks.Acceptance{Name: "cannot_start:vm100"}.Covers(s.complete(found[0].Incident).Problem()), other)
 	}
 }

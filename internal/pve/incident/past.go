@@ -24,7 +24,8 @@ func MarkAt(ctx context.Context, hosts []string, connect health.Connector, w pve
 // asOf leaves out what has happened after a time.
 func (n node) asOf(at time.Time) node {
 	n.now = at
-	n.journal = lists.Filter(n.journal, func(e entry) bool { return !e.at().After(at) })
+	n.journal = lists.Filter(n.journal, func(e entry) bool { return !e.at().After(at) && at.Sub(e.at()) <= lookBack })
+	n.bootErrors = lists.Filter(n.bootErrors, func(e entry) bool { return !e.at().After(at) })
 	n.tasks = lists.Filter(n.tasks, func(t task) bool { return !t.Start.After(at) })
 	switch {
 	case len(n.journal) > 0:

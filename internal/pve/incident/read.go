@@ -38,13 +38,15 @@ type node struct {
 	restart     pve.Restart
 
 	journal     []entry
+	bootErrors  []entry
+	devices     map[string]Device
 	tasks       []task
 	installed   []installation
 	waysBack    []string // when upgrades began that can be taken back, in seconds
 	replication []replica
-	// running and agents have guests as "vm100". backupErrors has the error of each guest's last backup here.
+	// running and agents have guests as "vm100". backupLogs has them by ID.
 	running, agents []string
-	backupErrors    map[string]string
+	backupLogs      map[string]backupLog
 }
 
 // lookBack is how far a reading goes behind its mark: for trouble that was there before, and for tasks under way.
@@ -54,7 +56,7 @@ const lookBack = 24 * time.Hour
 // reads what a new mark needs.
 func Look(ctx context.Context, hosts []string, connect health.Connector, w pve.Wanted, since Mark) Reading {
 	snapshot := health.ReadWith(ctx, hosts, connect, func(host string) []frame.Read {
-		return reads(since.Nodes[host].At)
+		return reads(since.Nodes[host], since.Faults == nil)
 	})
 	r := Reading{Report: health.Judge(snapshot, w)}
 	for _, n := range snapshot.Nodes {
@@ -74,7 +76,9 @@ const pingAgents = `for s in /run/qemu-server/[1-9]*.qga; do
 done
 wait`
 
-func reads(mark time.Time) []frame.Read {
+// reads are those of one node. With oldFaults they include the history from which Mark.Faults is made.
+func reads(since NodeMark, oldFaults bool) []frame.Read {
+	mark := since.At
 	// A new mark reads all tasks, since a weekly backup may have failed days ago.
 	early, tasksFrom := fmt.Sprintf("$(($(date +%%s) - %.0f))", lookBack.Seconds()), int64(0)
 	from := early
@@ -82,13 +86,18 @@ func reads(mark time.Time) []frame.Read {
 		tasksFrom = mark.Add(-lookBack).Unix()
 		early, from = fmt.Sprint(tasksFrom), fmt.Sprint(mark.Add(-endsWithin).Unix())
 	}
-	return append(journalReads(from),
+	journal := journalReads(from)
+	if oldFaults {
+		journal = append(journalReads(early), bootErrorsRead(since.Boot))
+	}
+	return append(journal,
+		shell("i_devices", devicesScript),
 		shell("i_tasks", tasksScript(tasksFrom)),
 		shell("i_packages", packagesScript(early)),
 		shell("i_wayback", waysBackScript),
 		shell("i_running", guest.RunningFunc+"running_guests"),
 		shell("i_agents", pingAgents),
-		shell("i_backups", backupErrorsScript),
+		shell("i_backups", backupsScript(oldFaults)),
 		shell("i_replication", replicationScript),
 		shell("i_uptime", "cat /proc/uptime"),
 	)
@@ -122,7 +131,8 @@ func nodeOf(state pve.NodeState, answers frame.Answers) node {
 	n.waysBack = strings.Fields(string(answers.Text("i_wayback")))
 	n.running = strings.Fields(strings.ReplaceAll(text("i_running", "the running guests"), ":", ""))
 	n.agents = strings.Fields(text("i_agents", "the guest agents"))
-	n.backupErrors = parseBackupErrors(text("i_backups", "the logs of backups"))
+	n.devices = parseDevices(string(answers.Text("i_devices")))
+	n.backupLogs = parseBackupLogs(text("i_backups", "the logs of backups"))
 	n.replication = parseReplication(text("i_replication", "the state of replication"))
 	seconds, _, _ := strings.Cut(text("i_uptime", "the uptime"), " ")
 	uptime, _ := time.ParseDuration(seconds + "s") // without it, a boot is dated now

@@ -47,32 +47,35 @@ func parseReplication(text string) []replica {
 	return all
 }
 
-// failedReplication leaves out the tries that met a node in its reboot.
-func (s search) failedReplication(n node) []Incident {
-	var all []Incident
+func (s search) failedReplication(n node) (all []candidate) {
 	for _, job := range n.replication {
-		target, asked := s.node(job.target)
-		if !asked || target.silent != "" || notTried(job.why) || !s.afterMark(n, job.tried) {
+		if !s.afterMark(n, job.tried) {
 			continue
 		}
-		var settles time.Duration
-		if containsAny(job.why, "exit code 255", "no quorum") { // of ssh
-			settles = settlesWithin
+		i := Incident{
+			Kind: Replication, Node: n.host, At: job.tried, subject: job.guest, trouble: job.trouble(),
+			What: fmt.Sprintf("the replication of guest %s to %s failed: %s", job.guest, job.target, job.why),
+			Look: "pvesr status",
 		}
-		bothUp := s.upDuring(n, job, 0) && s.upDuring(target, job, settles)
-		if bothUp && (s.upgraded(n, job.tried) || s.upgraded(target, job.tried)) {
-			i := Incident{
-				Kind: Replication, Node: n.host, At: job.tried, subject: job.guest, trouble: job.trouble(),
-				What: fmt.Sprintf("the replication of guest %s to %s failed: %s", job.guest, job.target, job.why),
-				Look: "pvesr status",
-			}
-			i.Name = i.series() // it is tried again every few minutes
-			// Before a reboot come the packages, which restart what a try needs. The next try tells.
-			i.Seen = job.retrying || job.tried.Before(n.booted) || job.tried.Before(target.booted)
-			all = append(all, i)
-		}
+		i.Name = i.series() // it is tried again every few minutes
+		// Before a reboot come the packages, which restart what a try needs. The next try tells.
+		target, _ := s.node(job.target)
+		i.Seen = job.retrying || job.tried.Before(n.booted) || job.tried.Before(target.booted)
+		all = append(all, candidate{Incident: i, node: &n, replica: job, reason: job.why, fault: s.gist(job.why)})
 	}
 	return all
+}
+
+func (s search) replicationOutage(c candidate) bool {
+	target, asked := s.node(c.replica.target)
+	if !asked || target.silent != "" {
+		return true
+	}
+	var settles time.Duration
+	if containsAny(c.reason, "exit code 255", "no quorum") { // of ssh
+		settles = settlesWithin
+	}
+	return !s.upDuring(*c.node, c.replica, 0) || !s.upDuring(target, c.replica, settles)
 }
 
 // upDuring reports whether a try lay within one life of a node: after it had settled, and before its shutdown.

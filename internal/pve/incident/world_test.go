@@ -35,7 +35,7 @@ func newWorld() *world {
 	node := func(name, running string) *printer {
 		return &printer{
 			NodeState: pve.NodeState{Host: name, Hostname: name, BootID: "0-" + name}, booted: -1e6,
-			text: map[string]string{"i_running": running, "i_packages": "+0100\n"}, exit: map[string]int{},
+			text: map[string]string{"i_running": running, "i_packages": "+0100\n", "i_backups": "+0100\n"}, exit: map[string]int{},
 		}
 	}
 	w := &world{pve1: node("pve1", "vm:100\nvm:102\nct:200\n"), pve2: node("pve2", "vm:101\n"), run: Run{Upgrading: true}}
@@ -52,7 +52,7 @@ func (w *world) read(at int) Reading {
 	for _, p := range []*printer{w.pve1, w.pve2} {
 		p.Time, p.text["i_uptime"] = second(at), fmt.Sprintf("%d.00 1.00\n", at-p.booted)
 		answers := map[string]frame.Answer{}
-		for _, read := range reads(epoch) {
+		for _, read := range reads(NodeMark{At: epoch}, true) {
 			answers[read.Name] = frame.Answer{Text: []byte(p.text[read.Name]), RC: p.exit[read.Name]}
 		}
 		r.nodes = append(r.nodes, nodeOf(p.NodeState, frame.Of(answers)))
@@ -60,22 +60,27 @@ func (w *world) read(at int) Reading {
 	return r
 }
 
-// find lets things happen before and after a mark, which goes through its stored form.
 func find(before, after func(*world)) ([]Incident, error) {
+	s, err := play(before, after)
+	return Find(s.mark, s.Reading, s.run), err
+}
+
+// play lets things happen before and after a mark, which goes through its stored form.
+func play(before, after func(*world)) (search, error) {
 	w := newWorld()
 	if before != nil {
 		before(w)
 	}
 	stored, err := json.Marshal(w.read(0).Mark())
 	if err != nil {
-		return nil, err
+		return search{}, err
 	}
 	var mark Mark
 	err = json.Unmarshal(stored, &mark)
 	w.pve1.text["i_packages"] += "2026-03-01 03:01:00 upgrade bash:amd64 5.2-1 5.2-2\n" +
 		"2026-03-01 03:01:02 upgrade pve-qemu-kvm:amd64 10.0.2-4 10.1.2-1\n"
 	after(w)
-	return Find(mark, w.read(3600), w.run), err
+	return search{mark: mark, Reading: w.read(3600), run: w.run}, err
 }
 
 // log adds a line to the selections that journalctl would give it to. The first field is the one to match.
@@ -86,7 +91,7 @@ func (p *printer) log(at int, text string, fields ...string) {
 		name, value, _ := strings.Cut(field, "=")
 		line += fmt.Sprintf(",%q:%q", name, value)
 	}
-	for _, s := range selections {
+	for _, s := range selections() {
 		if strings.Contains(s.matches, fields[0]) && regexp.MustCompile(s.pattern).MatchString(text) {
 			p.text[s.name] = line + "}\n" + p.text[s.name]
 		}
@@ -125,7 +130,11 @@ func (p *printer) task(at int, what, result string) {
 
 func (p *printer) backupFails(at, id int, why string) {
 	p.task(at, "vzdump:", "job errors")
-	p.text["i_backups"] += fmt.Sprintf("2026-03-01 03:00:00 ERROR: Backup of VM %d failed - %s\n", id, why)
+	p.backupLog(at+4, fmt.Sprintf("ERROR: Backup of VM %d failed - %s", id, why))
+}
+
+func (p *printer) backupLog(at int, line string) {
+	p.text["i_backups"] += second(at).Add(time.Hour).Format(time.DateTime) + " " + line + "\n"
 }
 
 func (p *printer) replicationFails(at int, to, why string) {

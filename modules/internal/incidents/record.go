@@ -31,6 +31,8 @@ type record struct {
 	// Open outlasts the traces, and states that have healed. Accepted has whole names.
 	Open     []incident.Incident `json:"open,omitempty"`
 	Accepted []string            `json:"accepted,omitempty"`
+	// Logged keeps a later run from logging the same dismissed events again.
+	Logged incident.Logged `json:"logged,omitempty"`
 	// Update is set while a rollback is under way. The rest is then about that rollback.
 	Update *update `json:"update,omitempty"`
 }

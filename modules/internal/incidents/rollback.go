@@ -42,7 +42,8 @@ func (w *Watch) beginRollback(ctx context.Context, t module.Target, earlier *rec
 	u := &update{Ahead: t.Cluster().Nodes}
 	if earlier != nil {
 		w.read(ctx, t, earlier.Mark)
-		judged, _ := earlier.judge(incident.Find(earlier.Mark, w.reading, incident.Run{Upgrading: true}), checks.Policy{}, false)
+		found := w.find(earlier, incident.Run{Upgrading: true})
+		judged, _ := earlier.judge(found, checks.Policy{}, false)
 		u.Open, u.Ahead = judged.Open, slices.Sorted(maps.Keys(w.reading.Updated(earlier.Mark)))
 		for _, i := range u.Open {
 			if len(i.Packages) > 0 {
@@ -59,16 +60,13 @@ func (w *Watch) beginRollback(ctx context.Context, t module.Target, earlier *rec
 	w.stored, w.outdated, w.finish = false, true, u.Out
 }
 
-// withoutUpdates moves the incidents that the update explains to its list, and returns the others.
-func (w *Watch) withoutUpdates(found []incident.Incident) []incident.Incident {
-	u := w.record.Update
-	return slices.DeleteFunc(found, func(i incident.Incident) bool {
-		old := u != nil && u.explains(i) && w.reading.Precedes(w.record.Mark, i)
-		if old && !i.MayPass() && !slices.ContainsFunc(u.Open, i.Repeats) {
-			u.Open = append(u.Open, i)
+// adopt adds the incidents that the update explains to its list.
+func (u *update) adopt(dismissed []incident.Dismissed) {
+	for _, d := range dismissed {
+		if d.Rule == incident.RuleRollback && !d.MayPass() && !slices.ContainsFunc(u.Open, d.Repeats) {
+			u.Open = append(u.Open, d.Incident)
 		}
-		return old
-	})
+	}
 }
 
 // endRollback lets the incidents go that the rollback has settled. Those of nodes that keep the update stay.

@@ -42,7 +42,11 @@ type Watch struct {
 	reading          incident.Reading
 	doubts           []incident.Incident
 	// elsewhere are the incidents of other clusters. They go into the record, so that they bind any resume.
-	elsewhere []incident.Incident
+	elsewhere          []incident.Incident
+	dismissedElsewhere []incident.Dismissed
+	// unlogged are lines about dismissed events. loggedMore says that the stored record does not know all logged lines.
+	unlogged   []string
+	loggedMore bool
 	// finish are the nodes that an earlier process has left out of service with the update.
 	finish  []string
 	refused bool
@@ -142,6 +146,7 @@ func (w *Watch) End(ctx context.Context, t module.Target, how watch.Ending) erro
 		return w.endRollback(ctx, t)
 	}
 	if err != nil || !w.stored || w.record.Update != nil || !w.over(t, how) {
+		w.storeLogged(ctx, t)
 		return err
 	}
 	return remove(ctx, t)
@@ -180,6 +185,7 @@ func (w *Watch) begin(ctx context.Context, t module.Target, earlier *record) {
 		if len(earlier.Open) > 0 || earlier.Update != nil || earlier.Mark.Age(w.reading) < abandonedAfter {
 			return
 		}
+		w.find(earlier, incident.Run{Upgrading: true, Abandoned: true})
 	}
 	w.read(ctx, t, incident.Mark{})
 	w.record, w.outdated = &record{Format: format, Run: t.Run(), Mark: w.reading.Mark()}, true
@@ -220,6 +226,7 @@ func (w *Watch) look(ctx context.Context, t module.Target) error {
 		return errors.New("look for incidents: no node answers")
 	}
 	w.judge(t, false)
+	w.logDismissed(t)
 	return nil
 }
 
@@ -239,17 +246,19 @@ func (w *Watch) lookElsewhere(ctx context.Context, t module.Target) {
 	if takeback.In(t) {
 		return
 	}
-	found, err := incident.Elsewhere(ctx)
+	found, dismissed, err := incident.Elsewhere(ctx)
 	if err != nil {
 		t.Warn("", "an incident on another cluster would not be seen: "+err.Error())
 	}
 	w.elsewhere = found
+	w.dismissedElsewhere = dismissed
 }
 
 // judge brings the record up to the last reading.
 func (w *Watch) judge(t module.Target, lasted bool) {
-	found := incident.Find(w.record.Mark, w.reading, incident.Run{Upgrading: true, Out: w.out(t)})
-	found = slices.Concat(w.withoutUpdates(found), lists.Filter(w.doubts, w.reading.LeavesOpen), w.elsewhere)
+	own := lists.Filter(w.doubts, func(i incident.Incident) bool { return !slices.ContainsFunc(w.elsewhere, i.Repeats) })
+	found := w.find(w.record, incident.Run{Upgrading: true, Out: w.out(t), Doubts: own})
+	found = slices.Concat(found, lists.Filter(w.doubts, w.reading.LeavesOpen), w.elsewhere)
 	policy := accept.PolicyOf(t).WithIncidents(w.accept)
 	next, doubts := w.record.judge(found, policy, lasted)
 	for _, name := range next.Accepted[len(w.record.Accepted):] {
@@ -302,6 +311,7 @@ func (w *Watch) store(ctx context.Context, t module.Target) error {
 		return err
 	}
 	w.stored, w.outdated = true, false
+	w.loggedMore = false
 	return nil
 }
 
