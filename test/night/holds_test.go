@@ -75,7 +75,7 @@ func TestASoakLogsADismissedEventOnce(t *testing.T) {
 		ann := n.staged()
 		n.labOf("staging1").Machine("staging1").LogKernel(3, "I/O error, dev sr0, sector 0")
 		ann.must(upgradeAll...)
-		record := n.file("staging1", "/etc/pve/priv/pxrun-soak-weekly.staging.json")
+		record := n.file("staging1", "/var/lib/pxrun/pxrun-soak-weekly.staging.json")
 		require.Equal(t, 1, strings.Count(record, "dismissed by rule removable-media: staging1: "), record)
 	})
 }

@@ -73,17 +73,17 @@ func (n node) backupReasons(t task) map[string]string {
 func (r Reading) backupFailures(n node, t task) (all []candidate) {
 	reasons := n.backupReasons(t)
 	for _, id := range slices.Sorted(maps.Keys(reasons)) {
-		c := candidate{node: &n, task: t, reason: reasons[id]}
+		c := candidate{node: &n, task: t, failure: reasons[id]}
 		c.Incident = Incident{Kind: Backup, Node: n.host, At: t.End, subject: id, trouble: "backup:" + id, Look: t.look()}
-		c.What = "the backup of guest " + id + " failed: " + c.reason
+		c.What = "the backup of guest " + id + " failed: " + c.failure
 		if id == "" {
 			c.What = "a backup job failed: " + t.Result
 		}
 		if t.Result != jobErrors { // it failed before any guest, such as on its storage
 			c.trouble = "backup:" + number.ReplaceAllString(t.Result, "N")
 		}
-		if c.reason != jobErrors {
-			c.fault = r.gist(c.reason)
+		if c.failure != jobErrors {
+			c.fault = r.gist(c.failure)
 		}
 		all = append(all, c)
 	}
@@ -101,14 +101,14 @@ func (s search) failedBackups(n node) (all []candidate) {
 
 func (search) beforeQuorum(c candidate) bool {
 	uptime := c.task.Start.Sub(c.node.booted)
-	return uptime >= 0 && uptime < settlesWithin && withoutQuorum.MatchString(c.reason)
+	return uptime >= 0 && uptime < settlesWithin && withoutQuorum.MatchString(c.failure)
 }
 
 // guestLocked is for a guest's backup whose log a later one has replaced. It reports whether another task held the guest's
 // lock when that backup began.
 func (s search) guestLocked(c candidate) bool {
 	t := c.task
-	if t.ID == "" || c.reason != jobErrors {
+	if t.ID == "" || c.failure != jobErrors {
 		return false
 	}
 	holds := func(other task) bool {
@@ -138,13 +138,13 @@ func (r Reading) failingBackups() []candidate {
 			case log.at.After(n.now): // the mark is for a past moment
 			case log.failure != "":
 				i := Incident{At: log.at, subject: id, trouble: "backup:" + id}
-				failed = append(failed, candidate{Incident: i, reason: log.failure, fault: r.gist(log.failure)})
+				failed = append(failed, candidate{Incident: i, failure: log.failure, fault: r.gist(log.failure)})
 			case log.at.After(succeeded[id]):
 				succeeded[id] = log.at
 			}
 		}
 	}
-	return slices.DeleteFunc(failed, func(c candidate) bool { return notTried(c.reason) || succeeded[c.subject].After(c.At) })
+	return slices.DeleteFunc(failed, func(c candidate) bool { return notTried(c.failure) || succeeded[c.subject].After(c.At) })
 }
 
 // lastFailedBackups reads the task log. Jobs cannot be told apart there, so a job that failed within the last day

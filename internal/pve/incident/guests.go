@@ -44,7 +44,7 @@ func (s search) pausedGuests() (all []candidate) {
 func (s search) failedStarts(n node) (all []candidate) {
 	for _, t := range n.tasks {
 		if t.starts() && t.Failed() && s.afterMark(n, t.End) {
-			all = append(all, candidate{node: &n, task: t, reason: t.Result, fault: s.gist(t.Result), Incident: Incident{
+			all = append(all, candidate{node: &n, task: t, failure: t.Result, fault: s.gist(t.Result), Incident: Incident{
 				Kind: Start, Node: n.host, At: t.End, subject: t.guest(), trouble: "start:" + t.guest(),
 				What: s.describe(t.guest()) + " failed to start: " + t.Result, Look: t.look(),
 				state: checks.Problem{Causes: s.startCauses(t)},
@@ -56,12 +56,12 @@ func (s search) failedStarts(n node) (all []candidate) {
 
 // After such a failed migration, the VM stays where it runs.
 func (s search) olderQEMU(c candidate) bool {
-	return strings.Contains(c.reason, "is too old to run machine type") && s.arrives(c.task)
+	return strings.Contains(c.failure, "is too old to run machine type") && s.arrives(c.task)
 }
 
 func (s search) invalidGuest(c candidate) bool {
-	broke := containsAny(c.reason, "fail", "timeout", ".pm line ") // else Proxmox VE has refused its configuration
-	return !s.mark.ran(c.subject) && (!broke || strings.Contains(c.reason, "does not exist"))
+	broke := containsAny(c.failure, "fail", "timeout", ".pm line ") // else Proxmox VE has refused its configuration
+	return !s.mark.ran(c.subject) && (!broke || strings.Contains(c.failure, "does not exist"))
 }
 
 // startCauses lets the acceptance of a guest that cannot start cover its failed start, but not a failed migration.

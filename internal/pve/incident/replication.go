@@ -61,7 +61,7 @@ func (s search) failedReplication(n node) (all []candidate) {
 		// Before a reboot come the packages, which restart what a try needs. The next try tells.
 		target, _ := s.node(job.target)
 		i.Seen = job.retrying || job.tried.Before(n.booted) || job.tried.Before(target.booted)
-		all = append(all, candidate{Incident: i, node: &n, replica: job, reason: job.why, fault: s.gist(job.why)})
+		all = append(all, candidate{Incident: i, node: &n, replica: job, failure: job.why, fault: s.gist(job.why)})
 	}
 	return all
 }
@@ -72,7 +72,7 @@ func (s search) replicationOutage(c candidate) bool {
 		return true
 	}
 	var settles time.Duration
-	if containsAny(c.reason, "exit code 255", "no quorum") { // of ssh
+	if containsAny(c.failure, "exit code 255", "no quorum") { // of ssh
 		settles = settlesWithin
 	}
 	return !s.upDuring(*c.node, c.replica, 0) || !s.upDuring(target, c.replica, settles)

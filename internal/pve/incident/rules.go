@@ -19,8 +19,8 @@ type candidate struct {
 	replica replica
 	reboot  reboot
 	disk    diskError
-	// reason is the error message of a start, backup or replication.
-	reason string
+	// failure is the error message of Proxmox VE for a start, backup or replication.
+	failure string
 	// shared says that another node's outage can cause this loss of redundancy.
 	shared bool
 	// passed says that the previous reading had this state, and the present reading has not.
@@ -73,7 +73,7 @@ var rules = []rule{
 	{"agent-busy", []Kind{Agent}, search.agentBusy},
 	{"vm-untouched", []Kind{Agent}, search.vmUntouched},
 
-	{"not-attempted", []Kind{Start, Backup, Replication}, func(_ search, c candidate) bool { return notTried(c.reason) }},
+	{"not-attempted", []Kind{Start, Backup, Replication}, func(_ search, c candidate) bool { return notTried(c.failure) }},
 	{"older-qemu", []Kind{Start}, search.olderQEMU},
 	{"invalid-guest", []Kind{Start}, search.invalidGuest},
 	{"invalid-backup", []Kind{Backup}, search.invalidBackup},
