@@ -78,13 +78,18 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	}
 	t.Record(host, module.Phase{Name: "reboot", Took: took})
 	recordDowntime(ctx, t, host, stopping, took)
+	return checkBootedKernel(t, host, s.Running, expect, now)
+}
+
+// checkBootedKernel compares the kernel that runs after a reboot with the expected one.
+func checkBootedKernel(t module.Target, host, before, expect string, now start) error {
 	if now.fellBack() {
 		return nil // the next change rejects the kernel, and fails
 	}
 	if now.passedOver() && now.Running != expect {
 		return fmt.Errorf("%s came back on kernel %s instead of %s: %s", host, now.Running, expect, untriedHelp)
 	}
-	return cameBack(t, host, s.Running, expect, now.Running)
+	return cameBack(t, host, before, expect, now.Running)
 }
 
 // cameBack judges the kernel of a node that has been restarted.
