@@ -159,6 +159,19 @@ func (v *view) Plans(parts []*controller.Part) error {
 	return write()
 }
 
+// rolledBack reports whether a run has rolled its update back, so that it cannot be resumed.
+func (v *view) rolledBack(run string) bool {
+	if run == "" {
+		return false
+	}
+	store, err := v.store()
+	if err != nil {
+		return false
+	}
+	info, err := store.Info(run)
+	return err == nil && info.Ended != nil && info.Ended.RolledBack
+}
+
 func (v *view) Outcome(parts []*controller.Part) error {
 	if !v.global.json && !slices.ContainsFunc(parts, func(p *controller.Part) bool { return p.Plan == nil && !p.Skip || p.Began || p.Ready() }) {
 		return nil // the plan has said it all
@@ -170,6 +183,8 @@ func (v *view) Outcome(parts []*controller.Part) error {
 		case p.Request.Rehearsal:
 		case p.Ready():
 			row.Result, row.Next = "not started", "repeat this command"
+		case p.Code() != exitOK && v.rolledBack(p.Run):
+			row.Next = "pxrun runs show " + p.Run + v.stateFlag()
 		case p.Run != "" && (p.Code() == exitPartly || p.Code() == exitInterrupted):
 			row.Next = "pxrun resume " + p.Run + v.stateFlag()
 		case p.Code() != exitOK || p.Held != "":

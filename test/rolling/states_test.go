@@ -40,7 +40,7 @@ func TestScenarioTheAdviceForEachStateWorks(t *testing.T) {
 		},
 		"installing":     {fault: fault("hang", "apt:setup:pve-manager"), killed: true, advised: []string{resume, rollback}},
 		"half installed": {fault: fault("fail", "apt:setup:pve-manager"), advised: []string{resume, rollback}},
-		"rebooting":      {fault: fault("power-off", "boot:done"), advised: []string{resume}},
+		"rebooting":      {fault: fault("sshd-refuse", "boot:done"), advised: []string{resume}},
 		"upgraded":       {hooks: failing, advised: []string{resume, rollback, release}},
 		"rolled back": {
 			hooks: failing + stoppingHook("rollback", "after_reboot", "false"), rolledBack: true, advised: []string{resume, release},
@@ -59,7 +59,10 @@ func TestScenarioTheAdviceForEachStateWorks(t *testing.T) {
 
 // follow stops an upgrade, removes the cause, and types one command as status prints it.
 func (s stoppedState) follow(t *testing.T, state, verb string) {
-	w := newWorld(t, three(func(shape *shape) { shape.more = s.hooks }), 1)
+	cluster := three()
+	cluster.more = s.hooks
+	cluster.current = 0
+	w := newWorld(t, cluster, 1)
 	w.watch.end() // other tests watch the cluster
 	if s.fault.Kind != "" {
 		(&mix{t: t, w: w, ctx: t.Context()}).fault(s.fault)
@@ -86,14 +89,13 @@ func (s stoppedState) follow(t *testing.T, state, verb string) {
 	}
 	if !s.killed {
 		require.Contains(t, summary, shown)
-		require.Equal(t, slices.Contains(s.advised, "release"), strings.Contains(summary, "To revert: pxrun release"))
+		require.Equal(t, slices.Contains(s.advised, "release"), strings.Contains(summary, ": pxrun release"))
 	}
 
 	require.NoError(t, w.lab.ClearFault(0))
-	if s.fault.Kind == "power-off" {
-		w.switchOn("pve1")
+	for _, node := range []string{"pve1", "pve2", "pve3"} {
+		w.must(node, "touch /root/fixed")
 	}
-	w.must("pve1", "touch /root/fixed")
 	words := strings.Fields(regexp.MustCompile(`pxrun ` + verb + ` (--arg )?[\w=]+`).FindString(status))[1:]
 	if verb != "release" {
 		words = append(words, "--auto-approve")

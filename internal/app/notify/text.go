@@ -168,7 +168,7 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 		lines = append(lines, "Guests: "+strings.Join(r.Counts(), ", ")+".")
 	}
 	lines = append(lines, t.ways(b)[1:]...) // the first is to resume
-	if len(b.Summary.Left) > 0 && t.resumable() && b.Summary.Nodes.Releasable(t.id) {
+	if len(b.Summary.Left) > 0 && t.resumable() && b.Summary.Nodes.Releasable("") {
 		lines = append(lines, "To revert the temporary changes instead: pxrun release "+t.id+t.SharedFlags)
 	}
 	return what + "; " + action, lines

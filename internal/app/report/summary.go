@@ -325,10 +325,14 @@ func (t transcript) left(s event.Summary) []string {
 	if t.start.Command == "" || t.start.Command == rehearsal { // those of a release are other runs'
 		return lines
 	}
-	if !s.Nodes.Releasable(t.run) {
+	if !s.Nodes.Releasable("") { // a later run may have taken over a node of this one
 		return lines
 	}
-	return append(lines, t.suggest("  To revert:", "pxrun release "+t.run+t.Flags)...)
+	lead := "  To revert:"
+	if slices.ContainsFunc(s.Nodes, func(n nodestate.Node) bool { return n.Run == t.run && n.State == nodestate.Upgraded }) {
+		lead = "  To revert these and keep the update:"
+	}
+	return append(lines, t.suggest(lead, "pxrun release "+t.run+t.Flags)...)
 }
 
 // abandoned reports whether a run ended before its first task: its plan could not be made, was stale, or nobody wanted
