@@ -75,6 +75,14 @@ func (n *network) Follow(book *engine.Runbook) *engine.Runbook {
 	return n.lab.access.Follow(book)
 }
 
+// LabID identifies the lab; "" for real hosts.
+func (n *network) LabID() string {
+	if n.lab == nil {
+		return ""
+	}
+	return n.lab.access.ID()
+}
+
 // LastWarnings is for event.BusConfig.
 func (n *network) LastWarnings(ctx context.Context, status event.Status) (lines []string) {
 	l := n.lab

@@ -147,5 +147,6 @@ func (a *app) page(word string) (*report.Page, error) {
 		Running: record.State == journal.Running, Damaged: record.Damaged, Released: released, Location: time.Local, Flags: a.stateFlag(),
 		Site:          controller.SiteFlags(record.Meta),
 		OutputRemoved: record.OutputRemoved,
+		Rollbacks:     record.Rollbacks,
 	}, record.Events), nil
 }

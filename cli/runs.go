@@ -91,6 +91,9 @@ func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
 				status = "waits for a confirmation"
 			}
 		}
+		if label := r.RollbackLabel(); label != "" {
+			status += ", " + label
+		}
 		if r.OutputRemoved {
 			status += " (output removed)"
 		}
@@ -124,7 +127,9 @@ func runRunsShow(ctx context.Context, a *app, o runOptions, word string) error {
 	if a.global.json {
 		sink = report.NewJSON(a.Out)
 	} else {
-		sink = report.NewPlain(a.Out, a.replayOptions())
+		options := a.replayOptions()
+		options.RolledBack = record.Rollbacks.ByOthers(id)
+		sink = report.NewPlain(a.Out, options)
 	}
 	for _, e := range record.Events {
 		if err := sink.Handle(ctx, e); err != nil {
@@ -148,7 +153,7 @@ func (a *app) aboutRun(r *journal.Record) error {
 		text = "The run is still running.\n"
 	case journal.Interrupted:
 		text = fmt.Sprintf("The run was interrupted.\n%s", unknownOutcomes(r.History))
-		if r.Command != "rehearse" && !r.Urgent {
+		if r.Command != "rehearse" && !r.Urgent && len(r.Rollbacks) == 0 {
 			text += "To continue: pxrun resume " + r.ID + a.stateFlag() + "\n"
 		}
 	}
@@ -166,6 +171,9 @@ func (a *app) aboutRun(r *journal.Record) error {
 	}
 	if r.Damaged > 0 {
 		text += fmt.Sprintf("%s of the journal could not be read.\n", report.Count(r.Damaged, "line"))
+	}
+	if r.Rollbacks.ByOthers(r.ID) {
+		text += "\nAfterwards, " + report.Clean(controller.DescribeRollbacks(r.Info, a.stateFlag())) + "\n"
 	}
 	_, err := fmt.Fprint(a.Out, text)
 	return err

@@ -26,7 +26,7 @@ var kinds = []Body{
 	StageStarted{}, StageDone{}, replay.Batch{},
 	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{}, module.NodeDown{},
 	module.PackageSet{}, module.TestedPackages{}, module.VersionCheck{}, takeback.Installing{}, takeback.Report{},
-	expect.InPlace{},
+	takeback.Restoring{}, expect.InPlace{},
 	Interrupted{}, HandedOver{}, RunDone{},
 }
 

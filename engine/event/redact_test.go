@@ -18,7 +18,8 @@ var identifiers = strings.Fields(`ID Host Hosts Node Order About Of Block Step S
 	Outside Entry.Kind Origin.Kind Origin.Key Origin.Task Origin.Item Origin.Steps Node.Name Node.State Node.Run Node.Rollback
 	Group Undoes By RejectedBy Releases Who Guest From To Way Why How BootID RunStarted.Command Phase.Name Version.Package Version.Before Version.After
 	PackageSet.Task InPlace.Task TestedPackages.Kernels TestedPackages.Repositories HandedOver.Restart Finding.State Finding.Severity Finding.Task
-	Report.State Report.Ahead Guest.State ChangeStarted.For Entry.Scope Entry.Key Entry.File Entry.Tasks Origin.Limit Use.Role`)
+	Report.State Report.Ahead Guest.State ChangeStarted.For Entry.Scope Entry.Key Entry.File Entry.Tasks Origin.Limit Use.Role
+	Restoring.Upgrades`)
 
 // eachString visits every text of a value, and creates what is empty on the way.
 func eachString(v reflect.Value, field string, visit func(field string, v reflect.Value)) {

@@ -28,6 +28,7 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 		return module.Untouched(err)
 	}
 	if !b.Nothing() {
+		b.recordRestoring(t)
 		if err := rejected.Record(ctx, t, host, b.Rejected()); err != nil {
 			return module.Untouched(err)
 		}

@@ -26,6 +26,17 @@ func recordInstalling(ctx context.Context, t module.Target, host string) {
 	t.Record(host, takeback.Installing{WayBack: err == nil && r.Exit == 0 && t.Cluster() != nil})
 }
 
+// recordRestoring records which runs lose their update on the node.
+func (b rollback) recordRestoring(t module.Target) {
+	r := takeback.Restoring{Partial: b.request.KernelOnly || len(b.request.Packages) > 0}
+	for _, record := range b.records {
+		for _, start := range record.Starts {
+			r.Upgrades = lists.AppendNew(r.Upgrades, start.Run)
+		}
+	}
+	t.Record(t.Host().Name, r)
+}
+
 // startDaemonsScript starts the daemons of Proxmox VE that are enabled and down, and those of Ceph that have failed.
 // It leaves a booting node alone.
 var startDaemonsScript = `case $(systemctl is-system-running) in initializing | starting) exit 0 ;; esac

@@ -109,8 +109,11 @@ func TestScenarioAColleagueTypesTheAdvisedRollback(t *testing.T) {
 		code, out = w.controller().run(append(words, "--auto-approve", "-i", w.path("site.hcl"))...)
 		t.Log(out)
 		require.Equal(t, done, code)
-		_, out = c.run("resume", "--auto-approve") // it must not bring the update again
-		t.Log(out)
+		code, out = c.run("resume", "--auto-approve")
+		require.Equal(t, nothingToGo, code, out)
+		require.Contains(t, out, "rolled back the update on pve1")
+		_, out = c.run("runs")
+		require.Contains(t, out, "failed, rolled back")
 		if strings.HasSuffix(t.Name(), "/crashed") { // this rollback has never seen it run
 			w.on("pve1", "qm start 100")
 		}

@@ -28,5 +28,5 @@ func (s *session) readDueHooks() (map[event.Owed]string, error) {
 
 // sameMachines reports whether host names mean the same machines in two runs.
 func sameMachines(a, b journal.Meta) bool {
-	return shareFiles(a.Files, b.Files) && a.Cluster == b.Cluster && a.Lab == b.Lab
+	return shareFiles(a.Files, b.Files) && a.Cluster == b.Cluster && a.Lab == b.Lab && !otherLab(a.LabID, b.LabID)
 }

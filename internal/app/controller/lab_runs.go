@@ -23,3 +23,19 @@ func (c *Controller) keepToLab(r Request, store *journal.Store, id string) error
 	return Invalid("run %s works on real hosts, which --lab does not reach: name a run of the lab\nSee: pxrun runs%s",
 		id, c.Flags)
 }
+
+// labNetwork is a network that may lead to a lab.
+type labNetwork interface {
+	// LabID differs for each start of a lab. It is "" for real hosts.
+	LabID() string
+}
+
+func labOf(net Network) string {
+	if lab, ok := net.(labNetwork); ok {
+		return lab.LabID()
+	}
+	return ""
+}
+
+// otherLab reports whether two IDs are known to mean different labs.
+func otherLab(a, b string) bool { return a != "" && b != "" && a != b }

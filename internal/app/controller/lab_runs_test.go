@@ -20,3 +20,12 @@ func TestTheLabApprovesNoRealRun(t *testing.T) {
 	require.False(t, c.FollowsLab(Request{Lab: true}, ""))
 	require.NoError(t, run.Close())
 }
+
+func TestANewLabHasOtherMachines(t *testing.T) {
+	in := func(lab string) journal.Meta {
+		return journal.Meta{Files: []string{"/site.hcl"}, Lab: true, LabID: lab}
+	}
+	require.False(t, sameMachines(in("a"), in("b")))
+	require.True(t, sameMachines(in("a"), in("a")))
+	require.True(t, sameMachines(in(""), in("a")), "an older record")
+}

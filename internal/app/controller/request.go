@@ -158,7 +158,7 @@ func (s *session) meta(command string) (journal.Meta, error) {
 	m := journal.Meta{
 		Command: command, Schedule: s.req.Schedule, Files: files, Folder: folder, Runbook: s.book.Name, VarFiles: varFiles, Limit: s.req.Limit, Tags: s.req.Tags,
 		SkipTags: s.req.SkipTags, Arguments: s.publicArguments(), Withheld: s.withheld(), Version: s.c.Version, Controller: s.c.Owner, Lab: s.req.Lab, Vars: map[string]string{},
-		Only: s.req.Only, Accept: s.req.Accept,
+		Only: s.req.Only, Accept: s.req.Accept, LabID: labOf(s.net),
 	}
 	if m.Urgent = s.urgent; s.book.Cluster != nil {
 		m.Cluster = s.book.Cluster.Name

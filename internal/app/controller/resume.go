@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/journal"
@@ -48,7 +49,20 @@ func Incomplete(run journal.Info, hasPlan bool) bool {
 	return !wentWell(run.Ended.Status) && (run.Ended.Began || run.Waited)
 }
 
-func rolledBack(run journal.Info) bool { return run.Ended != nil && run.Ended.RolledBack }
+func rolledBack(run journal.Info) bool { return len(run.Rollbacks) > 0 }
+
+func (c *Controller) refuseRolledBack(run journal.Info) error {
+	return Invalid("run %s cannot be resumed: %s", run.ID, DescribeRollbacks(run, c.Flags))
+}
+
+// DescribeRollbacks says what became of a run's update, and lists the commands that fit now. flags follow each command.
+func DescribeRollbacks(run journal.Info, flags string) string {
+	lines := []string{run.Rollbacks.Text(run.ID) + "."}
+	for _, way := range run.Rollbacks.Ways(run.ID, run.Runbook, run.Cluster, run.Upgraded(), SiteFlags(run.Meta)+flags) {
+		lines = append(lines, way.Lead+" "+way.Command)
+	}
+	return strings.Join(lines, "\n")
+}
 
 // resumable refuses runs that cannot be resumed as r asks.
 func (c *Controller) resumable(run journal.Info, r Request) error {
@@ -56,8 +70,7 @@ func (c *Controller) resumable(run journal.Info, r Request) error {
 	case run.State == journal.Running && run.Remote == nil:
 		return RecordError(&journal.BusyError{ID: run.ID})
 	case rolledBack(run):
-		return Invalid("run %s has rolled its update back, so there is nothing to resume.\n"+
-			"A new run leaves those versions out: pxrun apply %s", run.ID, run.Runbook)
+		return c.refuseRolledBack(run)
 	case run.Command == "release":
 		return Invalid("run %s was a release and cannot be resumed. To list what is still in place: pxrun release", run.ID)
 	case run.Command == "rehearse":
@@ -133,9 +146,14 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	if err := s.connect(ctx); err != nil {
 		return err
 	}
+	if otherLab(known.LabID, labOf(s.net)) {
+		return Invalid("run %s was made in a lab that no longer runs; the running lab has new nodes", id)
+	}
 	switch newest, err := s.catchUp(ctx, store, id); {
 	case err != nil || c.finishedElsewhere(newest):
 		return err
+	case rolledBack(newest):
+		return c.refuseRolledBack(newest)
 	case newest.Generation != known.Generation:
 		return errOutdated
 	}

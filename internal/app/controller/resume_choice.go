@@ -158,7 +158,7 @@ func nothingToResume(runs []journal.Info) error {
 	}
 	switch {
 	case n == 0 && slices.ContainsFunc(runs, rolledBack):
-		return Invalid("there is no run to resume; every run has succeeded, or has rolled its update back.\nSee: pxrun runs")
+		return Invalid("there is no run to resume; every run has succeeded, or was rolled back.\nSee: pxrun runs")
 	case n == 0:
 		return Invalid("there is no run to resume; every run has succeeded.\nSee: pxrun runs")
 	case n > most:

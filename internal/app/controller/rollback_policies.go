@@ -3,11 +3,14 @@ package controller
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
@@ -47,6 +50,40 @@ func (s *session) inheritPolicies(ctx context.Context) error {
 	return nil
 }
 
+// RollbackArguments are those of the rollback that an upgrade advises: its ID, its guest policies and its overrides.
+func RollbackArguments(upgrade *journal.Record) []string {
+	given := advisedArguments(upgrade)
+	if upgrade.Runbook == takeback.Upgrade { // an interrupted run has no summary
+		given = append(given, upgrade.Arguments...)
+	}
+	byName := map[string]string{}
+	for _, argument := range given {
+		if name := assignedName(argument); takeback.Advised(name) {
+			byName[name] = argument
+		}
+	}
+	return append([]string{"run=" + upgrade.ID}, slices.Sorted(maps.Values(byName))...)
+}
+
+// advisedArguments reads the command in a run's summary. It also has the policies that a site's own runbook has set.
+func advisedArguments(upgrade *journal.Record) (arguments []string) {
+	flags := ""
+	for _, e := range upgrade.Events {
+		if done, ok := e.Body.(event.RunDone); ok && done.Summary.Rollback != nil {
+			flags = done.Summary.Rollback.Flags
+		}
+	}
+	for _, found := range advisedArgument.FindAllStringSubmatch(flags, -1) {
+		argument := found[1] + strings.ReplaceAll(found[2], `'\''`, "'") + found[3]
+		if upgrade.Holder == "" || !risky.MatchString(argument) { // see localized
+			arguments = append(arguments, argument)
+		}
+	}
+	return arguments
+}
+
+var advisedArgument = lazy.Compile(` --arg (\w+=)(?:'((?:'\\''|[^'])*)'|(\S+))`)
+
 // namedUpgrade is the rollback's argument run.
 func (s *session) namedUpgrade() (word string) {
 	for _, argument := range s.req.Arguments {
@@ -71,7 +108,7 @@ func (s *session) findUpgrade(ctx context.Context) (record *journal.Record) {
 	s.warnOfUnreadRecords(s.pull(ctx, nodes, wanted))
 	files, _ := Absolute(s.req.Paths()) // the site was just read from them
 	_, found := store.Latest(func(m journal.Meta) bool {
-		ofSite := m.Lab == s.req.Lab && siteRoot(m.Files) == siteRoot(files)
+		ofSite := m.Lab == s.req.Lab && !otherLab(m.LabID, labOf(s.net)) && siteRoot(m.Files) == siteRoot(files)
 		if !ofSite || m.Cluster != s.book.Cluster.Name || !wanted(m.ID) {
 			return false
 		}

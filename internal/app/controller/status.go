@@ -254,7 +254,7 @@ func (m *Monitor) leftInCluster(site *monitoredSite, cluster *inventory.Cluster)
 			return true
 		}
 		run, err := store.Info(p.Run)
-		return err == nil && ranElsewhere(run.Meta, own[0], cluster.Name)
+		return err == nil && (ranElsewhere(run.Meta, own[0], cluster.Name) || otherLab(run.LabID, labOf(site.net)))
 	}), err
 }
 

@@ -8,7 +8,9 @@ import (
 )
 
 // archive holds the old runs that no other run depends on. Starting a run opens none of them.
-func (s *Store) archive() *Store { return &Store{Dir: filepath.Join(s.Dir, "archive"), Now: s.Now} }
+func (s *Store) archive() *Store {
+	return &Store{Dir: filepath.Join(s.Dir, "archive"), Now: s.Now, parent: s}
+}
 
 func (s *Store) has(id string) bool {
 	_, err := os.Stat(s.folder(id))

@@ -50,7 +50,7 @@ func (s *Store) trimArchive() error {
 	ids, err := archive.ids()
 	surplus := max(len(ids)-limit, 0)
 	for _, id := range ids[:min(surplus, 2*pruneBatch)] { // more than one Prune adds, so a backlog shrinks
-		err = errors.Join(err, os.RemoveAll(archive.folder(id)))
+		err = errors.Join(err, os.RemoveAll(archive.folder(id)), os.RemoveAll(s.rollbacksOf(id)))
 	}
 	return err
 }

@@ -10,14 +10,14 @@ import (
 )
 
 // Revision changes when a file does, and costs no more than a stat. It is zero for a file that cannot be found.
-type Revision struct{ modified, size int64 }
+type Revision struct{ modified, size, rolledBack int64 }
 
 func revisionOf(path string) Revision {
 	info, err := os.Stat(path)
 	if err != nil {
 		return Revision{}
 	}
-	return Revision{info.ModTime().UnixNano(), info.Size()}
+	return Revision{modified: info.ModTime().UnixNano(), size: info.Size()}
 }
 
 // IDs lists all runs, with those of the archive, the oldest first.
@@ -28,12 +28,13 @@ func (s *Store) ListRevision() [2]Revision {
 	return [2]Revision{revisionOf(s.runs()), revisionOf(s.archive().runs())}
 }
 
-// Revision is that of a run's Meta. It also changes when Import replaces the journal.
+// Revision is that of a run's Meta. It also changes when Import replaces the journal, and with each rollback of the run.
 func (s *Store) Revision(id string) Revision {
 	if !ValidID(id) {
 		return Revision{}
 	}
 	if r := revisionOf(filepath.Join(s.folder(id), "meta.json")); r != (Revision{}) {
+		r.rolledBack = revisionOf(s.rollbacksOf(id)).modified
 		return r
 	}
 	return revisionOf(filepath.Join(s.archive().folder(id), "meta.json"))

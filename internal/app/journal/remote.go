@@ -80,6 +80,9 @@ func (s *Store) Import(m Meta, lines []byte, h event.History) (err error) {
 	if err := safefile.WriteFile(file, lines, 0o600); err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}
+	if err := s.indexRollbacks(m.ID, h); err != nil {
+		return err
+	}
 	if h.Ended {
 		m.Ended = endOf(h)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // Run is a run that this process is at. It is an event.Sink and an event.Syncer.
@@ -173,6 +174,9 @@ func (r *Run) Handle(_ context.Context, e event.Event) error {
 	}
 	r.hosts.write(e)
 	r.story.Add(e)
+	if _, restoring := e.Body.(takeback.Restoring); restoring {
+		_ = r.store.indexRollbacks(r.id, r.story.History()) // Close tries again, and reports a failure
+	}
 	if !r.waits.admit(e) {
 		_ = r.writePending() // the next event of the journal reports a failure
 		return nil
@@ -277,7 +281,9 @@ func (r *Run) Close() error {
 	unwritten := r.writePending()
 	r.mu.Unlock()
 	err := errors.Join(unwritten, r.file.Sync(), r.file.Close())
-	if h := r.story.History(); h.Ended {
+	h := r.story.History()
+	err = errors.Join(err, r.store.indexRollbacks(r.id, h))
+	if h.Ended {
 		r.meta.Ended = endOf(h)
 		r.meta.Ended.Exit = r.exit
 		err = errors.Join(err, r.saveMeta())
@@ -292,11 +298,15 @@ func (r *Run) Close() error {
 }
 
 func endOf(h event.History) *Ended {
-	return &Ended{
+	end := &Ended{
 		At: h.Last, Status: h.Status, Changes: h.Changes, Began: h.Began, Hosts: len(h.Hosts), Duration: h.Duration,
-		RolledBack: h.Rollback.Last.State.Over(),
-		Elapsed:    h.Elapsed, Pending: h.Pending, Undone: h.Undone, Hooks: h.Hooks,
+		RolledBack: h.Rollback.Last.State.Over(), Upgraded: h.Rollback.Ahead(),
+		Elapsed: h.Elapsed, Pending: h.Pending, Undone: h.Undone, Hooks: h.Hooks,
 	}
+	if end.RolledBack {
+		end.RolledBackOn = h.Rollback.Last.Hosts
+	}
+	return end
 }
 
 // fileName makes a name that stays inside its folder.

@@ -18,6 +18,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // Store is the state folder's collection of runs.
@@ -30,6 +31,8 @@ type Store struct {
 	Random io.Reader
 	// Policy says which runs are kept when a new one begins; the zero value means DefaultPolicy.
 	Policy Policy
+
+	parent *Store // of an archive
 }
 
 // Meta is the invocation of a run, from which it can be resumed, and how it ended.
@@ -52,6 +55,8 @@ type Meta struct {
 	Version    string            `json:"version,omitempty"`
 	Controller string            `json:"controller,omitempty"` // user@host
 	Lab        bool              `json:"lab,omitempty"`
+	// LabID tells the labs of one site apart; "" for real hosts, and in older records.
+	LabID string `json:"lab_id,omitempty"`
 	// Schedule names the schedule that started the run; "" if the person in Controller did.
 	Schedule string `json:"schedule,omitempty"`
 	// Urgent says that the run had to beat a power failure. It is resumed only by its ID.
@@ -107,7 +112,10 @@ type Ended struct {
 	Undone   []event.Undone    `json:"undone,omitempty"`
 	Hooks    []event.HookState `json:"hooks,omitempty"`
 	// RolledBack says that the run has taken its failed nodes back, which leaves nothing to resume.
-	RolledBack bool `json:"rolled_back,omitempty"`
+	RolledBack   bool     `json:"rolled_back,omitempty"`
+	RolledBackOn []string `json:"rolled_back_on,omitempty"`
+	// Upgraded are the hosts that have the run's update, and can roll it back.
+	Upgraded []string `json:"upgraded,omitempty"`
 	// Exit is the exit code of the process; 0 also if that is not known.
 	Exit int `json:"exit,omitempty"`
 }
@@ -126,6 +134,8 @@ const (
 type Info struct {
 	Meta
 	State State `json:"state"`
+	// Rollbacks are those of the run's update, by itself or by later runs.
+	Rollbacks takeback.Fate `json:"rollbacks,omitempty"`
 	// Waited marks a run that was approved and then cancelled before its first task: while it waited for its window or for a lease.
 	Waited bool `json:"-"`
 }
@@ -297,7 +307,7 @@ func (s *Store) info(id string) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	info := Info{Meta: m, State: Over}
+	info := Info{Meta: m, State: Over, Rollbacks: s.readFate(m)}
 	if m.Ended == nil {
 		info.State = Interrupted
 	}

@@ -14,7 +14,7 @@ const storedID = "01JD8X3V5E7QK2M9T4B6N0PRWZ"
 
 // The files are named after the release that stores events so. They are never rewritten.
 func TestStoredEvents(t *testing.T) {
-	for _, release := range []string{"c28e260", "60c9fba9", "rollback", "in-place", "node-states", "conditional"} {
+	for _, release := range []string{"c28e260", "60c9fba9", "rollback", "restoring", "in-place", "node-states", "conditional"} {
 		text, err := os.ReadFile("testdata/stored/" + release + ".jsonl")
 		require.NoError(t, err)
 		s := &Store{Dir: storedkit.Folder(t, storedkit.Files{
@@ -73,4 +73,23 @@ func TestStoredQuestion(t *testing.T) {
 	q, waits := s.Waiting(storedID)
 	require.True(t, waits)
 	storedkit.Kept(t, text, q)
+}
+
+func TestStoredRollbacks(t *testing.T) {
+	const later = "01JD8X3V5E7QK2M9T4B6N0PRX0"
+	const meta = `{"id":"01JD8X3V5E7QK2M9T4B6N0PRWZ","created":"2026-11-22T01:02:03Z","command":"apply","lab_id":"0a1b",
+		"ended":{"at":"2026-11-22T01:02:03Z","status":"failed","changes":1,"hosts":1,"duration_ns":5,
+		"rolled_back":true,"rolled_back_on":["pve2"],"upgraded":["pve1"]}}`
+	const rollback = `{"run":"` + later + `","hosts":["pve1"],"partial":true,"finished":true}`
+	s := &Store{Dir: storedkit.Folder(t, storedkit.Files{
+		"archive/runs/" + storedID + "/meta.json":       meta,
+		"rollbacks/" + storedID + "/" + later + ".json": rollback,
+	})}
+	info, err := s.Info(storedID)
+	require.NoError(t, err)
+	require.Equal(t, "the run itself rolled back the update on pve2; run "+later+" rolled back a part of the update on pve1",
+		info.Rollbacks.Text(storedID))
+	require.Equal(t, "partly rolled back", info.RollbackLabel())
+	storedkit.Kept(t, meta, info)
+	storedkit.Kept(t, rollback, info.Rollbacks[1])
 }

@@ -52,6 +52,16 @@ func (l *Access) DialContext(ctx context.Context, network, addr string) (net.Con
 	return conn, err
 }
 
+// ID differs for each start of a lab, because each lab generates its own login key. It is "" if the lab is gone.
+func (l *Access) ID() string {
+	key, err := os.ReadFile(l.IdentityFile)
+	if err != nil {
+		return ""
+	}
+	sum := sha256.Sum256(key)
+	return hex.EncodeToString(sum[:8])
+}
+
 // wantedAddr is an address that is only shown.
 type wantedAddr string
 

@@ -4,6 +4,6 @@
 // Each process of a run appends to a file of its own, so a controller that was replaced cannot overwrite its successor:
 //
 //	/var/lib/pxrun/runs/<id>/<version>.log         the invocation and the whole journal; its time is the heartbeat
-//	/var/lib/pxrun/runs/<id>/<version>.settled     the run has ended, and has no bearing on temporary changes
+//	/var/lib/pxrun/runs/<id>/<version>.settled     the run has ended, and has no bearing on temporary changes or other runs
 //	/var/lib/pxrun/runs/<id>/<version>.<n>.answer  the answer to its nth question
 package records

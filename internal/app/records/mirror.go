@@ -191,7 +191,7 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 		if m.started() {
 			m.barrier = m.due
 		}
-	case module.PackageSet, module.VersionCheck, takeback.Installing, expect.InPlace, replay.Batch:
+	case module.PackageSet, module.VersionCheck, takeback.Installing, takeback.Restoring, expect.InPlace, replay.Batch:
 		m.soon()
 	}
 	return nil
@@ -285,7 +285,8 @@ func (m *Mirror) Close() error {
 		return nil
 	}
 	h := m.cfg.Run.History()
-	m.settled = h.Ended && len(h.Pending)+len(h.Undone)+len(h.Terms.Owed()) == 0
+	rolledBack := len(takeback.RollbacksIn(h.Rollback)) > 0 // every machine that knows the upgrade must learn of it
+	m.settled = h.Ended && !rolledBack && len(h.Pending)+len(h.Undone)+len(h.Terms.Owed()) == 0
 	m.header.Revision++
 	m.header.Final = m.cfg.Run.Size()
 	hosts := slices.Concat(m.reachableTargets(), m.holders())

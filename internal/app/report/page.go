@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
@@ -24,6 +25,8 @@ type PageOf struct {
 	OutputRemoved bool
 	// Released are temporary changes of this run that others have taken back since.
 	Released []event.Undone
+	// Rollbacks are those of the run's update.
+	Rollbacks takeback.Fate
 	// Location is where times are shown in; nil means UTC.
 	Location *time.Location
 	// Flags follow the commands that the report suggests. Site precedes them where one names no run.
@@ -72,6 +75,12 @@ type Page struct {
 	Versions      []PageVersion  `json:"versions,omitempty"`
 	Kept          []PageKept     `json:"kept_files,omitempty"`
 
+	// Nodes are the states at the run's end, corrected by later releases and by Rollbacks.
+	Nodes     nodestate.Nodes `json:"node_states,omitempty"`
+	Rollbacks takeback.Fate   `json:"rollbacks,omitempty"`
+
+	update      takeback.History
+	superseded  bool            // see WithoutAdvice
 	changed     map[string]bool // hosts on which something was changed
 	location    *time.Location
 	touched     bool // a change has failed after it may have changed something
@@ -136,7 +145,7 @@ type (
 		// About is the host that it belongs to; Host reverts it.
 		About string `json:"about"`
 		State string `json:"state"`
-		// Command takes it back.
+		// Command reverts it; "" if a release does not fit the state of a node.
 		Command string `json:"command"`
 		// Released says that another run has taken it back since.
 		Released bool `json:"released,omitempty"`

@@ -144,10 +144,12 @@ func (p *Page) mark() string {
 	case p.Running:
 		return ""
 	case p.well() || p.Status == event.Skipped:
-		if len(p.down())+len(p.inPlace()) > 0 {
+		if len(p.down())+len(p.inPlace())+len(p.Rollbacks) > 0 {
 			return "warn"
 		}
 		return "ok"
+	case p.HasIncident():
+		return "bad"
 	case p.Status == event.Cancelled || p.onlyRefused() || p.Status == event.Deferred:
 		return "warn"
 	}

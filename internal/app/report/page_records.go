@@ -158,6 +158,7 @@ func (m *pageMaker) page() *Page {
 	m.foldGuests()
 	m.left()
 	m.notDone()
+	m.foldUpgrade()
 	m.planned()
 	for i, t := range p.Tasks {
 		p.Tasks[i].Module = m.modules[t.Step]
@@ -247,6 +248,9 @@ func (m *pageMaker) planned() {
 
 // verdict says in one sentence how the run ended.
 func (p *Page) verdict() string {
+	if p.isBadNight() {
+		return p.upgradeVerdict()
+	}
 	done := "nothing was changed"
 	if p.Changes > 0 {
 		done = Count(p.Changes, "change") + " on " + Count(len(p.changed), "host")

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // pageSection is a chapter of a page, the same in HTML and in Markdown.
@@ -192,20 +191,26 @@ func (p *Page) errorsSection() pageSection {
 		s.Tables = append(s.Tables, t)
 	}
 	switch {
-	case p.Running || p.Run == "" || p.well() || p.Command == rehearsal:
+	case p.Running || p.Run == "" || p.well() || p.Command == rehearsal || p.superseded:
 	case p.hurried:
 		s.Notes, s.Commands = []string{afterUrgent}, []string{startCluster + p.flags}
+	case p.Rollbacks.ByOthers(p.Run):
+		s.always = true
+		s.Notes = []string{pageClean("Afterwards, " + p.Rollbacks.Text(p.Run) + ".")}
+		for _, way := range p.Rollbacks.Ways(p.Run, p.Runbook, p.Cluster, p.update.Ahead(), p.site+p.flags) {
+			s.Commands = append(s.Commands, "# "+way.Lead, way.Command)
+		}
 	case p.rollback != nil:
 		s.always = true // an incident is the error of no task
 		if outcome := p.rollback.Outcome(); outcome != "" {
 			s.Notes = []string{strings.TrimSpace("The upgrade failed; " + outcome + ". " + p.rollback.Problem)}
 		}
-		resume := takeback.Way{Lead: "Fix the cause, then continue the run:", Command: "pxrun resume " + p.Run + p.flags}
-		for _, way := range p.rollback.Ways(p.Run, p.site+p.flags, resume) {
+		for _, way := range p.rollback.Ways(p.Run, p.site+p.flags, p.wayToResume()) {
 			s.Commands = append(s.Commands, "# "+way.Lead, way.Command)
 		}
 	case len(p.Errors)+len(p.Unknown) > 0:
-		s.Notes, s.Commands = []string{"Fix the cause, then continue the run:"}, []string{"pxrun resume " + p.Run + p.flags}
+		way := p.wayToResume()
+		s.Notes, s.Commands = []string{way.Lead}, []string{way.Command}
 	}
 	return s
 }
@@ -235,7 +240,7 @@ func (p *Page) leftSection() pageSection {
 		state := pageMarked("in place", "warn")
 		if l.Released {
 			state = pageMarked("reverted by a later run", "dim")
-		} else if !commands[l.Command] && p.Command != rehearsal {
+		} else if l.Command != "" && !p.superseded && !commands[l.Command] && p.Command != rehearsal {
 			commands[l.Command] = true
 			s.Commands = append(s.Commands, l.Command)
 		}

@@ -93,6 +93,9 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	}
 	lines = append(lines, t.againstPlan(b)...)
 	lines = append(lines, t.table(tallies)...)
+	if t.RolledBack {
+		return lines
+	}
 	lines = append(lines, t.partial(b.Summary.Partial)...)
 	lines = append(lines, t.offline(b.Summary.Offline)...)
 	lines = append(lines, t.hang(t.notDone(b.Summary)...)...)
@@ -360,6 +363,8 @@ func (t transcript) next(b event.RunDone) []string {
 		lead, command = afterUrgent, startCluster+t.Flags
 	case b.Status == event.Cancelled, b.Status == event.Deferred:
 		lead = "To continue:"
+	case slices.ContainsFunc(b.Summary.Refused, isIncident) && b.Summary.Remedy != nil && b.Summary.Remedy.Command != "":
+		lead, command = acceptIncident, b.Summary.Remedy.Command // a plain resume would be refused
 	}
 	lines, back := []string{""}, b.Summary.Rollback
 	if outcome := back.Outcome(); outcome != "" {

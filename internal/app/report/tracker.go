@@ -35,6 +35,8 @@ type Options struct {
 	Site string
 	// Replay is set for a recorded run: no plan or error is shown beside its events, so the summary gives the reason.
 	Replay bool
+	// RolledBack says that a later run has rolled the recorded run back, so the advice of its summary is out of date.
+	RolledBack bool
 	// Started is when a resumed run first began, if the events of its earlier attempts are not shown.
 	Started time.Time
 }

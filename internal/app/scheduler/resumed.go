@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -24,14 +25,28 @@ func (s *Scheduler) openRun(ctx context.Context, sch schedule.Schedule, e *sched
 	return record
 }
 
-// resumedEnd is how a run ended that a person has resumed; ok is false if none has, or it has not ended.
+// resumedEnd is how a run ended that a person has resumed, or that was rolled back; ok is false for all other runs.
 func resumedEnd(record *journal.Record) (o schedule.Outcome, ok bool) {
+	if isRolledBack(record) {
+		return rolledBackEnd(record), true
+	}
 	if record == nil || record.State != journal.Over || len(record.Resumed) == 0 {
 		return o, false
 	}
 	last := record.Resumed[len(record.Resumed)-1]
 	o.Run, o.Status, o.Ended, o.Reason = record.ID, record.History.Status, record.History.Last, "resumed by "+last.Controller
 	return o, last.Schedule == ""
+}
+
+func isRolledBack(record *journal.Record) bool {
+	return record != nil && record.State != journal.Running && len(record.Rollbacks) > 0
+}
+
+func rolledBackEnd(record *journal.Record) schedule.Outcome {
+	return schedule.Outcome{
+		Firing: schedule.Firing{Run: record.ID}, Status: event.Failed, Ended: record.History.Last,
+		Reason: record.Rollbacks.Text(record.ID),
+	}
 }
 
 // unchangedSince fails on a node whose packages were changed after a time: they are not what a run has left then.

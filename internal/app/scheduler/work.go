@@ -224,6 +224,9 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 		case record != nil && record.State == journal.Over:
 			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: record.History.Status, Versions: versions}
 			b.Outbox.Add(w.c.OwedBy(record, w.request(dead), w.outbox)...) // its controller may have died before it could tell
+		case isRolledBack(record):
+			settled = new(rolledBackEnd(record))
+			settled.Firing = dead.Firing
 		case reason != "":
 			stopped := dead.Controller
 			if dead.Failure != "" { // the claim is that of a successor, which lives

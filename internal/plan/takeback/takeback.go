@@ -124,6 +124,7 @@ func (Report) Kind() string { return "rollback" }
 type History struct {
 	Installs map[string]Installing // by host
 	Last     Report
+	restored map[string]Rollback
 }
 
 // With is the history after an event.
@@ -134,6 +135,8 @@ func (h History) With(host string, body any) History {
 		maps.Copy(all, h.Installs)
 		all[host] = Installing{WayBack: b.WayBack || all[host].WayBack}
 		h.Installs = all
+	case Restoring:
+		return h.withRestoring(host, b)
 	case Report:
 		h.Last = b
 	}

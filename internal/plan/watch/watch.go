@@ -7,6 +7,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
+// Gate is the gate of every refusal that reports an incident. Journals store it.
+const Gate = "an incident stops the update"
+
 // Keeper is a Roller that watches its block.
 type Keeper interface {
 	// Watch gets the arguments of the Roller's task on each host. It is nil if the block spreads no update.

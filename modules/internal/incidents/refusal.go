@@ -11,10 +11,11 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
-const gate = "an incident stops the update"
+const gate = watch.Gate
 
 const (
 	fixForward = "find out whether the update is the cause. If so, wait for a fixed version and apply anew: " +
