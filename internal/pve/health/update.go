@@ -3,6 +3,7 @@ package health
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
@@ -36,7 +37,7 @@ func (r *Report) openIncidents(source Node) {
 			remedy += ". To take the update back: pxrun apply rollback"
 		}
 		r.add(pve.Finding{
-			Severity: pve.Warning, Check: "incidents", Fault: problem,
+			Severity: pve.Warning, Check: "incidents", Fault: problem, Brief: strings.TrimPrefix(i.Node+": "+i.What, ": "),
 			Saw:  fmt.Sprintf("the incident %s stops the update: %s", problem.Name(), i.What),
 			Look: "cat " + UpdateFile, Remedy: remedy,
 		})

@@ -22,6 +22,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/app/server/fleet/fleettest"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/stretchr/testify/assert"
@@ -92,6 +93,11 @@ func TestEveryOperationAnswersAsTheSchemaSays(t *testing.T) {
 			assert.Contains(t, c.get(subject+"/changelogs"), "report")
 		}
 		operateSchedule(t, c)
+		upgrade := c.Begin()
+		upgrade.Emit("", "pve1", takeback.Installing{WayBack: true})
+		c.call("POST /runs/"+upgrade.ID()+"/rollback", "", 409)
+		upgrade.End(event.Failed)
+		c.call("POST /runs/"+upgrade.ID()+"/rollback", "", 202)
 		require.NoError(t, c.audit.Record(access.Entry{Act: "run.cancel", Outcome: access.Done, Person: access.Person{Name: "ada", Role: access.Operate}}))
 		assert.Len(t, c.get("/audit")["entries"], 1)
 		assert.Contains(t, c.get("/sites/north/clusters/prod"), "report")

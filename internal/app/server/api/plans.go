@@ -22,6 +22,13 @@ func (h handlers) planOperations() []operation {
 		typed(post("/plans", "createPlan", "plan.create",
 			"Start to plan a runbook or a schedule. Arguments (NAME=VALUE) and accepted problems need the role administer.").async(),
 			h.createPlan),
+		typed(post("/runs/{run}/rollback", "planRollback", "plan.create",
+			"Start to plan the rollback of a run's update, with that run's policies.").async(),
+			func(r *http.Request, _ none) (fleet.Plan, error) {
+				plan, err := h.Fleet.PlanRollback(caller(r), r.PathValue("run"))
+				notePlan(r.Context(), plan)
+				return plan, err
+			}),
 		typed(get("/plans/{plan}", "getPlan", "A plan with its changes and its evacuation."), h.readPlan),
 		typed(post("/plans/{plan}/changelogs", "readPlanChangelogs", "plan.changelogs",
 			"Start to read the changelogs of a plan's package updates.").async(), h.readChangelogs),

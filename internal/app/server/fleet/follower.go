@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 const (
@@ -51,6 +52,7 @@ type follower struct {
 	next        int64
 	live        *report.Live
 	hasPackages bool
+	update      takeback.History
 	reason      string
 	damaged     int
 	// latest has all events. They are only appended to, so subscribers share them without a lock.
@@ -131,6 +133,7 @@ func (w *follower) readJournal() (grown bool, err error) {
 	}
 	if anew {
 		w.live, w.latest.Events, w.damaged = report.NewLive(), nil, 0
+		w.update = takeback.History{}
 	} else if w.latest.Run.Remote && len(tail.Events) > 0 {
 		return false, nil // it is being replaced, and the revision follows
 	}
@@ -139,6 +142,7 @@ func (w *follower) readJournal() (grown bool, err error) {
 	w.latest.Events = append(w.latest.Events, tail.Events...)
 	for _, e := range tail.Events {
 		w.live.Add(e)
+		w.update = w.update.With(e.Host, e.Body)
 		switch b := e.Body.(type) {
 		case event.RunStarted:
 			w.reason = ""
@@ -158,6 +162,7 @@ func (w *follower) detail(run Run) RunDetail {
 		CanCancel: run.State == journal.Running && w.info.Detached && w.info.Remote == nil,
 	}
 	d.HasPackages = w.hasPackages
+	d.CanRollBack = w.f.canRollBack(run, w.update)
 	// Resuming asks nobody, so it must not be a way to apply what was never approved. A script is approved task by task.
 	d.CanResume = run.Site != "" && run.Command == "apply" && !w.info.Urgent &&
 		controller.Incomplete(w.info, d.HasPlan) && !w.f.store.Archived(w.id)
@@ -187,7 +192,7 @@ func (f *Fleet) Report(id string) (*report.Page, error) {
 	of := report.PageOf{
 		Run: id, Command: m.Command, Runbook: m.Runbook, Cluster: m.Cluster, By: m.By(), Version: m.Version, Lab: m.Lab,
 		Running: running, Damaged: w.damaged, Location: time.Local, Flags: f.cfg.Controller.Flags, OutputRemoved: m.OutputRemoved,
-		Site: controller.SiteFlags(w.info.Meta),
+		Site: controller.SiteFlags(w.info.Meta), Rollbacks: m.Rollbacks,
 	}
 	if !running {
 		var err error

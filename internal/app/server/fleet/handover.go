@@ -39,6 +39,9 @@ func (f *Fleet) resumeOrder(id string) (background.Order, error) {
 	if err != nil {
 		return background.Order{}, err
 	}
+	if len(run.Rollbacks) > 0 {
+		return background.Order{}, fail(ErrConflict, "run %s cannot be resumed: %s", id, run.Rollbacks.Text(id))
+	}
 	s, err := f.sites.find(run.Site)
 	if err != nil || !run.CanResume {
 		return background.Order{}, fail(ErrConflict,

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/background"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 const (
@@ -153,6 +154,9 @@ func (f *Fleet) makePlan(c *controller.Controller, p *heldPlan, r controller.Req
 		plan, r.Saved, err = c.PlanInMemory(ctx, r)
 		return err
 	})
+	if err == nil { // a rollback has inherited arguments, which its run needs too
+		r.Arguments = lists.AppendNew(r.Arguments, r.Saved.Args...)
+	}
 	f.changePlans(func() {
 		p.Expires = f.now().Add(planLifetime)
 		switch {

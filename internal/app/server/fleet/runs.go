@@ -50,6 +50,9 @@ func (f *Fleet) runOf(info journal.Info) Run {
 		ID: info.ID, Site: f.sites.of(info.Files, info.Lab), Cluster: info.Cluster, Runbook: info.Runbook, Command: info.Command, Schedule: info.Schedule,
 		By: info.By(), State: info.State, Status: info.Status(), Created: info.Created, Lab: info.Lab, Remote: info.Remote != nil && !info.Remote.Diverged,
 	}
+	r.Rollbacks = info.Rollbacks
+	r.Rollback = info.RollbackLabel()
+	r.Upgraded = info.Rollbacks.Remaining(info.Upgraded())
 	if info.Ended != nil {
 		r.Duration, r.Elapsed, r.Changes = info.Ended.Duration, info.Elapsed(), info.Ended.Changes
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/rights"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve/changelog"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
@@ -133,6 +134,11 @@ type Run struct {
 	// Remote marks another controller's run. Its host logs and its plan are only there.
 	Remote   bool      `json:"remote,omitempty"`
 	Question *Question `json:"question,omitempty"`
+	// Rollbacks are those of its update. Rollback sums them up: rolled back, partly rolled back or rollback unfinished.
+	Rollbacks takeback.Fate `json:"rollbacks,omitempty"`
+	Rollback  string        `json:"rollback,omitempty"`
+	// Upgraded are the nodes that still have the update of a run that has ended, and can roll it back.
+	Upgraded []string `json:"upgraded,omitempty"`
 }
 
 // StatusWaiting is the status of a run with a question.
@@ -189,6 +195,7 @@ type RunDetail struct {
 	HasPackages   bool   `json:"-"`
 	CanCancel     bool   `json:"can_cancel"`
 	CanResume     bool   `json:"can_resume"`
+	CanRollBack   bool   `json:"can_roll_back"`
 	OutputRemoved bool   `json:"output_removed,omitempty"`
 	// Offset is that of its last event.
 	Offset string `json:"offset,omitempty"`

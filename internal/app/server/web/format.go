@@ -21,6 +21,7 @@ func templateFuncs(a assets, lab bool) template.FuncMap {
 		"count": report.Count, "duration": report.Duration, "clean": report.Clean, "quote": drift.Quote,
 		"clusterPage": report.NewClusterPage, "planPage": report.NewPlanPage, "changelogPage": report.NewChangelogPage,
 		"lab": func() bool { return lab }, "advice": report.Look{Lab: lab}.Advice,
+		"nodeTone": nodeTone,
 		"blank":    blank.FindString,
 		"relative": func(t time.Time) string { return relative(time.Until(t)) },
 		"date":     func(t time.Time) string { return date(t.Local(), time.Now()) },

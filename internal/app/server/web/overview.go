@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // shortList is the length of a list that is not the subject of its page.
@@ -18,6 +19,8 @@ const shortList = 8
 const interruptedFor = 7 * 24 * time.Hour
 
 type overviewData struct {
+	// Troubled are the clusters with an open incident, and then those with a stopped upgrade.
+	Troubled []situation
 	// Attention counts Waiting, Interrupted, Asking, Plans and the Rollouts that are held.
 	Attention            int
 	Waiting, Interrupted fleet.RunPage
@@ -36,7 +39,11 @@ func (p *Pages) overview(*http.Request) (view, error) {
 		Plans:       slices.DeleteFunc(p.fleet.Plans(), func(plan fleet.Plan) bool { return plan.State != fleet.PlanReady }),
 		Sites:       p.fleet.Sites(), Clusters: worstFirst(p.fleet.Clusters()), Runs: p.recentRuns(fleet.RunQuery{}),
 	}
-	d.Interrupted.Runs = slices.DeleteFunc(d.Interrupted.Runs, func(r fleet.Run) bool { return time.Since(r.Created) > interruptedFor })
+	d.Troubled = lists.Filter(lists.Map(d.Clusters, p.situationOf), situation.needsAttention)
+	slices.SortStableFunc(d.Troubled, func(a, b situation) int { return cmp.Compare(len(b.Incidents()), len(a.Incidents())) })
+	d.Interrupted.Runs = slices.DeleteFunc(d.Interrupted.Runs, func(r fleet.Run) bool {
+		return time.Since(r.Created) > interruptedFor || len(r.Rollbacks) > 0
+	})
 	for _, s := range p.fleet.Schedules() {
 		if s.State == fleet.StatusWaiting {
 			d.Asking = append(d.Asking, s)
@@ -47,8 +54,8 @@ func (p *Pages) overview(*http.Request) (view, error) {
 	slices.SortStableFunc(d.Upcoming, func(a, b fleet.Schedule) int { return a.Next.Compare(b.Next) })
 	d.Upcoming = d.Upcoming[:min(len(d.Upcoming), shortList)]
 	title, questions := "Overview", d.Waiting.Total+len(d.Asking)
-	if questions > 0 {
-		title = fmt.Sprintf("(%d) %s", questions, title)
+	if urgent := questions + len(d.Troubled); urgent > 0 {
+		title = fmt.Sprintf("(%d) %s", urgent, title)
 	}
 	d.Attention = questions + len(d.Interrupted.Runs) + len(d.Plans)
 	for _, r := range d.Rollouts {

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -57,6 +58,10 @@ type runData struct {
 	Output fleet.Output
 	// Reading is the last of its cluster, which an approval should take into account.
 	Reading *fleet.Cluster
+	Choices choices
+	// Nodes are the states to show. NodesNow says that they are from Reading, and not from the journal.
+	Nodes    nodestate.Nodes
+	NodesNow bool
 }
 
 // Concerns are the problems of Reading, but for notes and for what only tells of this run.
@@ -91,8 +96,22 @@ func (p *Pages) run(r *http.Request) (view, error) {
 	}
 	logs, err := p.fleet.Logs(run.ID)
 	d := runData{RunDetail: run, Report: page.LiveView(), Logs: logs, Output: output}
-	if c, err := p.fleet.Cluster(run.Site, run.Cluster); err == nil && !c.Checked.IsZero() {
-		d.Reading = &c
+	var now situation
+	if c, err := p.fleet.Cluster(run.Site, run.Cluster); err == nil {
+		now = p.situationOf(c)
+	}
+	if !now.Checked.IsZero() {
+		d.Reading = &now.Cluster
+	}
+	d.Choices = now.choicesFor(run)
+	d.Nodes = page.Nodes
+	open := now.Stopped().ID == run.ID || run.Rollbacks.Unfinished() != "" || d.Choices.Instead.State == journal.Running
+	d.NodesNow = open && now.Nodes() != nil && now.Read.After(page.Ended) && run.State != journal.Running
+	if d.NodesNow {
+		d.Nodes = now.Nodes()
+	}
+	if d.Choices.Instead.ID != "" {
+		d.Report = page.WithoutAdvice().LiveView()
 	}
 	v := view{template: "run", Tab: "runs", Title: run.Status + ": " + d.Report.Title, Data: d}
 	if run.State == journal.Running {
@@ -137,4 +156,13 @@ func (p *Pages) resumeRun(r *http.Request, person string) (destination, error) {
 	}
 	started, err := p.fleet.Resume(r.Context(), person, r.PathValue("run"), more)
 	return afterStart(r, started, pathOf("runs", r.PathValue("run"))), err
+}
+
+func (p *Pages) planRollback(r *http.Request, person string) (destination, error) {
+	plan, err := p.fleet.PlanRollback(person, r.PathValue("run"))
+	if err != nil {
+		return destination{path: pathOf("runs", r.PathValue("run"))}, err
+	}
+	access.Note(r.Context(), "plan", plan.ID)
+	return destination{path: pathOf("plans", plan.ID)}, nil
 }

@@ -85,6 +85,7 @@ func (p *Pages) Routes() []access.Route {
 	accept("/runs/{run}/answer", "run.answer", access.Operate, p.answerRun)
 	accept("/runs/{run}/cancel", "run.cancel", access.Operate, p.cancelRun)
 	accept("/runs/{run}/resume", "run.resume", access.Operate, p.resumeRun)
+	accept("/runs/{run}/rollback", "plan.create", access.Operate, p.planRollback)
 	accept("/clusters/{site}/{name}/compare", "site.compare", access.Operate, p.compare)
 	accept("/plans", "plan.create", access.Operate, p.createPlan)
 	accept("/plans/{plan}", "plan.create", access.Administer, p.planAgain)
