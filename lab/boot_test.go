@@ -48,6 +48,8 @@ func TestKernelAfterABoot(t *testing.T) {
 		"the newest, by number":                {prepare: "touch /boot/vmlinuz-6.17.10-1-pve; " + install, want: []string{"6.17.10-1-pve"}},
 		"a pin":                                {prepare: install + "; proxmox-boot-tool kernel pin " + oldKernel, want: []string{oldKernel, oldKernel}},
 		"a pin that was taken back":            {prepare: install + "; proxmox-boot-tool kernel pin " + oldKernel + "; proxmox-boot-tool kernel unpin", want: []string{newKernel}},
+		"only the pin's file":                  {prepare: install + "; echo " + oldKernel + " >/etc/kernel/proxmox-boot-pin; update-grub", want: []string{newKernel}},
+		"next_entry":                           {prepare: install + `; printf '# GRUB Environment Block\nnext_entry=` + oldKernel + `\n%0975d' 0 | tr 0 '#' >/boot/grub/grubenv`, want: []string{oldKernel, newKernel}},
 		"a pin for one start":                  {prepare: install + "; " + pinBoth, want: []string{newKernel, oldKernel}},
 		"pins without refresh":                 {prepare: install + "; " + pinBoth, esp: true, want: []string{newKernel, oldKernel}},
 		"an old pin without refresh":           {prepare: install + "; proxmox-boot-tool kernel pin " + oldKernel, esp: true, want: []string{newKernel}},

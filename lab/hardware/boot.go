@@ -25,7 +25,7 @@ type Loader struct {
 	disk      *vfs.Tree
 
 	mu sync.Mutex
-	// pinned is the kernel that the loader's own configuration on the ESPs names, as of the last refresh.
+	// pinned is the kernel that the loader's own configuration names, as of the last refresh. Without ESPs, pin and unpin set it.
 	pinned string
 	// stale: the loader was never told of newer kernels. hang is the kernel that hangs; any but sound does if it is "*". late
 	// says that it does so once the first units have run.
@@ -91,7 +91,7 @@ func (l *Loader) next() string {
 	l.mu.Unlock()
 	kernels := l.kernels()
 	if !l.esp() {
-		pinned = l.wanted()
+		pinned = l.takeDefault()
 	}
 	switch {
 	case stale || len(kernels) == 0:
@@ -100,6 +100,20 @@ func (l *Loader) next() string {
 		return pinned
 	}
 	return kernels[len(kernels)-1]
+}
+
+// takeDefault is the entry that GRUB on the root file system starts. GRUB clears next_entry when it uses it.
+func (l *Loader) takeDefault() string {
+	const environment = "/boot/grub/grubenv"
+	g := grubRun{esp: l.m.FS}
+	if block, once, _ := g.stored(environment, "next_entry"); once != "" {
+		block = strings.Replace(block, "next_entry="+once, "next_entry=", 1) + strings.Repeat("#", len(once))
+		_ = l.m.FS.WriteFile(environment, []byte(block), 0o644) // GRUB boots even if it cannot write
+		return once
+	}
+	_, saved, _ := g.stored(environment, "saved_entry")
+	chosen := strings.Trim(strings.TrimPrefix(l.first("/boot/grub/grub.cfg"), "set default="), `"`)
+	return strings.ReplaceAll(chosen, "${saved_entry}", saved)
 }
 
 // listed are the kernels that the boot loader knows of.
@@ -193,7 +207,7 @@ func (l *Loader) cleanUp() {
 	}
 }
 
-// refresh tells the boot loader on the ESPs what the pins say.
+// refresh tells the boot loader what the pins say.
 func (l *Loader) refresh() {
 	wanted := l.wanted()
 	l.mu.Lock()
@@ -290,6 +304,7 @@ func (l *Loader) pin(p *machine.Proc, version string, once bool) int {
 		fmt.Fprintf(p.Stdout, "Set kernel '%s' in %s. Use the 'refresh' command to update the ESPs.\n", version, file)
 	} else {
 		fmt.Fprintf(p.Stdout, "Setting '%s' as grub default entry and running update-grub.\n", l.wanted())
+		l.refresh()
 		l.updateGrub(p)
 	}
 	if once {
@@ -312,6 +327,7 @@ func (l *Loader) unpin(p *machine.Proc, once bool) int {
 	switch {
 	case !l.esp():
 		fmt.Fprintln(p.Stdout, "Reset default grub entry and running update-grub.")
+		l.refresh()
 		l.updateGrub(p)
 	case last != "":
 		fmt.Fprintf(p.Stdout, "Unpinned kernel '%s'. Use the 'refresh' command to update the ESPs.\n", last)

@@ -42,7 +42,7 @@ func (*fat) UUID() string { return path.Base(espDevice) }
 // mountESPAt mounts the partition with the menu that proxmox-boot-tool keeps there.
 func (s *Startup) mountESPAt(dir string) (err error) {
 	if s.loader.esp() {
-		menu := []byte(s.loader.espMenu())
+		menu := []byte(s.loader.currentMenu())
 		err = errors.Join(s.disk.MkdirAll("/grub", 0o755), s.disk.WriteFile("/grub/grub.cfg", menu, 0o644))
 	}
 	return errors.Join(err, s.m.FS.Mount(dir, s.esp))

@@ -120,19 +120,25 @@ func (l *Loader) menu(pinned string) string {
 }
 
 func (l *Loader) writeMenu() error {
-	return errors.Join(l.m.FS.MkdirAll("/boot/grub", 0o755), l.m.FS.WriteFile("/boot/grub/grub.cfg", []byte(l.menu(l.wanted())), 0o644))
+	return errors.Join(l.m.FS.MkdirAll("/boot/grub", 0o755), l.m.FS.WriteFile("/boot/grub/grub.cfg", []byte(l.currentMenu()), 0o644))
 }
 
-// readESP is grub-fstest. The ESP has a menu, as of the last refresh, and nothing else.
+// readESP is grub-fstest. The menu on the ESP is that of the last refresh.
 func (l *Loader) readESP(_ context.Context, p *machine.Proc) int {
-	if args := p.Args(); len(args) != 3 || args[1] != "cat" || args[2] != "/grub/grub.cfg" {
-		return p.Fail(1, "not simulated: anything but DEVICE cat /grub/grub.cfg")
+	args := p.Args()
+	if len(args) != 3 || args[1] != "cat" {
+		return p.Fail(1, "not simulated: anything but DEVICE cat FILE")
 	}
-	p.Printf("%s", l.espMenu())
-	return 0
+	if args[2] == "/grub/grub.cfg" {
+		p.Printf("%s", l.currentMenu())
+		return 0
+	}
+	text, err := l.disk.ReadFile(args[2])
+	p.Printf("%s", text)
+	return exit(p, err)
 }
 
-func (l *Loader) espMenu() string {
+func (l *Loader) currentMenu() string {
 	l.mu.Lock()
 	pinned := l.pinned
 	l.mu.Unlock()

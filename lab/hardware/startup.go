@@ -50,6 +50,7 @@ func InstallStartup(ctx context.Context, m *machine.Machine, l *Loader) (*Startu
 	s := &Startup{m: m, loader: l, esp: l.partition}
 	s.disk, s.around.Bonds = l.disk, &Bonds{m: m}
 	s.adopt()
+	l.refresh() // the node may come with pins
 	for name, program := range map[string]machine.Program{
 		"/usr/sbin/grub-install": s.grubInstall, "/usr/sbin/update-grub": s.updateGrub, "/usr/sbin/update-initramfs": s.updateInitramfs,
 		"/usr/sbin/ifquery": s.ifquery, "/usr/sbin/bridge": s.bridge,

@@ -119,6 +119,9 @@ func (n *Node) addKernel(ctx context.Context, kernel string) error {
 	if err := n.syncESPs(kernel, say); err != nil {
 		return err
 	}
+	if len(n.esps()) > 0 { // the same hook writes the pins to the ESPs
+		m.Exec(ctx, machine.Proc{Argv: []string{"/usr/sbin/proxmox-boot-tool", "refresh"}, Dir: "/"})
+	}
 	say("run-parts: executing /etc/kernel/postinst.d/zz-update-grub %s %s", kernel, image)
 	if m.Exec(ctx, machine.Proc{Argv: []string{"/usr/sbin/update-grub"}, Dir: "/", Stdout: out, Stderr: out}) != 0 {
 		return machine.ErrScript

@@ -73,7 +73,7 @@ func planHandover(ctx context.Context, t module.Target, args handoverArgs) ([]mo
 	}
 	h := &handing{host: host, args: args, resumed: heldBy != ""}
 	if !h.resumed {
-		if refusals := planNextBoot(ctx, t, host, args.Decided); len(refusals) > 0 {
+		if refusals := planNextBoot(ctx, t, host, args.Decided, false); len(refusals) > 0 {
 			return nil, refusals
 		}
 	}

@@ -121,9 +121,10 @@ func removeKernels(host string, s packages.State, old packages.OldKernels) modul
 	}
 }
 
-// settleAfter ends the pins that a change of packages has made needless. before is the state that it began with.
+// settleAfter ends the pins that a change of packages has made needless, and restores a pin that an update of the boot
+// loader has dropped. before is the state that it began with.
 func settleAfter(ctx context.Context, t module.Target, before packages.State) error {
-	if len(before.Boot.Rejected) == 0 {
+	if len(before.Boot.Rejected) == 0 && !before.Boot.Fixed() {
 		return nil
 	}
 	return rejected.Settle(ctx, t, t.Host().Name)

@@ -34,7 +34,8 @@ func TestWhenANodeIsNotReleased(t *testing.T) {
 		"a move goes on":    {Given: job("active"), Refused: "vm 100 is still migrating away"},
 		"a move is unknown": {Given: job(""), Broken: "is not known"},
 		"a move has ended":  {Given: job("inactive"), Plans: "pve1"},
-	}.Run(t, release(), "", drainedWith(`"guests":[]`))
+		"kernels unknown":   {Given: canned.Unread("boot_files"), Refused: "inspect the kernels"},
+	}.Run(t, release(), "", drainedWith(`"guests":[]`), canned.Says(pinsFile, ""), canned.Read("boot_kernel", "6.17.2-1-pve id"))
 }
 
 func TestANodeIsReservedForTheRunThatHandedItOver(t *testing.T) {

@@ -185,6 +185,9 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootArgs, s start) ([]module.Change, error) {
 	host := t.Host().Name
 	t.Record(host, module.RebootCheck{Reasons: packages.Texts(s.Reasons())})
+	if s.Next() != s.Intended() {
+		t.Warn(host, s.Deviation())
+	}
 	next, err := decideReboot(ctx, t, s, args)
 	if err != nil || !next.restart && !next.unpin {
 		return nil, withHost(host, err)
@@ -208,7 +211,7 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 			refusals = previewReboot(ctx, t, args, next.expected)
 		}
 		if args.Mode != rebootMajor { // which has major_check and boot_ready, and their repairs, before it
-			refusals = append(refusals, planNextBoot(ctx, t, host, args.Decided)...)
+			refusals = append(refusals, planNextBoot(ctx, t, host, args.Decided, true)...)
 		}
 		if len(refusals) > 0 {
 			return nil, refusals

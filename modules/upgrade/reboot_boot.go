@@ -14,13 +14,14 @@ import (
 )
 
 // planNextBoot refuses, in the plan, a node that would not come back as it is. While a block is carried out, the
-// check is left to the moment before the node goes down.
-func planNextBoot(ctx context.Context, t module.Target, host string, decided map[string]string) module.Refusals {
+// check is left to the moment before the node goes down. repin says that the task repairs the boot loader's default.
+func planNextBoot(ctx context.Context, t module.Target, host string, decided map[string]string, repin bool) module.Refusals {
 	earlier := forecast.Of(t).On(host)
 	if earlier.Will(forecast.RepairsBoot) || module.Performing(t) && t.Block() != nil {
 		return nil
 	}
 	ahead := aheadOf(earlier)
+	ahead.Repin = repin
 	if ahead.Packages && takeback.In(t) { // it returns to a kernel that has run
 		ahead.Drivers = true
 		ahead.Unsure = false

@@ -31,6 +31,8 @@ type releaseArgs struct {
 	Shutdown time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a container may take to shut down before it migrates back."`
 	MayStop  []string      `hcl:"may_stop,optional" doc:"Guests, by id, that may be stopped in the end although they ran before." example:"[\"104\"]"`
 	Settle   time.Duration `hcl:"settle,optional" default:"10m" min:"0s" doc:"How long to wait for HA guests to return automatically. One that does not return causes a warning."`
+
+	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, as in the module reboot." example:"{ \"dkms:nvidia:missing\" = \"not needed\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -54,10 +56,24 @@ func release() module.Module {
 
 func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]module.Change, error) {
 	node := t.Host().Name
-	l, err := readLedger(ctx, t, node)
+	next, err := readForRelease(ctx, t, node)
 	if err != nil {
 		return nil, err
 	}
+	changes, err := planReturn(ctx, t, args, next.drain)
+	if err != nil {
+		return nil, err
+	}
+	repair, err := next.plan(t, args.Decided)
+	if err != nil {
+		return nil, err
+	}
+	return append(repair, changes...), nil
+}
+
+// planReturn reverts what the drain record lists.
+func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledger) ([]module.Change, error) {
+	node := t.Host().Name
 	b := t.Block()
 	drained := forecast.Of(t).On(node).Will(forecast.Drains)
 	planning := b != nil && b.Planning

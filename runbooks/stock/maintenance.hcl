@@ -85,6 +85,7 @@ runbook "maintenance" {
 
     task "release" "back" {
       timeout  = arg.release_within
+      decided  = arg.decided
       may_stop = arg.may_stop
     }
   }

@@ -48,6 +48,23 @@ func TestANetworkStagedDuringTheDrainStopsTheReboot(t *testing.T) {
 	})
 }
 
+func TestScenarioNoCommandReleasesANodeWhoseNextKernelLacksADriver(t *testing.T) {
+	inWorld(t, three(), func(t *testing.T, w *world) {
+		const problem = "next_boot:pve1:dkms:r8125:missing"
+		c, site := w.controller(), w.path("site.hcl")
+		_, err := w.lab.AddFault(lab.Fault{Kind: "dkms-broken", Target: "pve1"})
+		require.NoError(t, err)
+		code, out := c.upgrade("--arg", "reboot=never")
+		require.Equal(t, partly, code, out)
+		require.Contains(t, out, problem)
+		for _, command := range [][]string{{"resume", "--auto-approve"}, {"apply", "release_nodes", "--auto-approve"}, {"release", "--all"}} {
+			require.Contains(t, c.expect(refused, append(command, "-i", site)...), problem)
+		}
+		w.must("pve2", "ha-manager status | grep 'pve1.*maintenance'")
+		c.expect(done, "release", "--all", "-i", site, "--accept", problem)
+	})
+}
+
 func TestAHalfUpgradedNodeThatIsOffStaysOut(t *testing.T) {
 	inWorld(t, three(), func(t *testing.T, w *world) {
 		c := w.controller()

@@ -158,6 +158,8 @@ func (c *Controller) takeBack(ctx context.Context, store *journal.Store, r Reque
 		settle = (*engine.Engine).Forget
 	} else if err := s.refuseUnfinished(ctx, store, chosen, o.Unfinished); err != nil {
 		return err
+	} else if err := s.secureNextBoots(ctx, chosen); err != nil {
+		return err
 	}
 	meta := journal.Meta{Command: "release", Runbook: "release", Cluster: clusterOfPending(doc.Site, chosen), Version: c.Version, Controller: c.Owner, Lab: r.Lab}
 	if _, err := s.begin(meta, &Interrupts{}); err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/major"
 )
 
@@ -85,6 +86,19 @@ func (s State) proveDrivers() (f findings) {
 		f.repair("dkms:"+d.name+":missing", "the DKMS module "+d.name+" is not installed for kernel "+next, r)
 	}
 	return f
+}
+
+// DriverReads are the reads of MissingDrivers.
+func DriverReads() []frame.Read {
+	return []frame.Read{script("boot_dkms", dkmsScript), script("boot_system", systemScript)}
+}
+
+// MissingDrivers finds the DKMS modules that the running kernel uses and another kernel lacks.
+func MissingDrivers(answers frame.Answers, running, other string) ([]major.Finding, error) {
+	s, err := parse(answers, DriverReads())
+	s.Running = running
+	s.Pin = other
+	return lists.Filter(s.proveDrivers(), func(f major.Finding) bool { return f.Kind != major.Note }), err
 }
 
 // usesDriver reports whether the running kernel has a module. An upgrade of its package removes the files of a module

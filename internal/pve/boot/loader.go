@@ -46,6 +46,7 @@ func (s State) systemdBoot() (f findings) {
 	case !s.loader.needsSystemdBoot():
 	case s.loader.has("esp") && s.has("systemd-boot-tools"):
 		r.Script = "apt-mark manual systemd-boot-efi systemd-boot-tools && " + r.Script + " && proxmox-boot-tool reinit"
+		r.Script += " && proxmox-boot-tool refresh" // reinit drops the pin
 	default:
 		return nil
 	}

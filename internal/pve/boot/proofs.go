@@ -67,10 +67,24 @@ func (s State) proveKernel() (f findings) {
 	case !slices.Contains(s.Initramfs, next) || slices.Contains(s.system["empty"], next):
 		word := shellescape.Quote(next)
 		f.repair("kernel:initramfs", "kernel "+next+" has no initramfs", major.Repair{Summary: "build the initramfs of " + next, Script: "update-initramfs -c -k " + word})
+	case s.LoaderOutdated():
+		f.repair("kernel:default", s.Deviation(), major.Repair{Summary: "update the boot loader's default", Script: s.repinScript()})
 	case !slices.Contains(s.Kernels, s.Running):
 		f.add(major.Note, "kernel:fallback", "the running kernel "+s.Running+" is no longer in /boot, so the node cannot fall back to it", "")
 	}
 	return f
+}
+
+// repinScript writes the pin to the boot loader. Without EFI system partitions, refresh alone does nothing.
+func (s State) repinScript() string {
+	const pin, refresh = "proxmox-boot-tool kernel pin ", "proxmox-boot-tool refresh"
+	switch {
+	case s.OneShotPin != "":
+		return pin + shellescape.Quote(s.OneShotPin) + " --next-boot && " + refresh
+	case s.Pin != "":
+		return pin + shellescape.Quote(s.Pin) + " && " + refresh
+	}
+	return refresh
 }
 
 func (s State) rebuildInitramfs() string {

@@ -22,6 +22,8 @@ type Ahead struct {
 	Drivers bool
 	// Unsure says that newer package lists may add a kernel.
 	Unsure bool
+	// Repin says that an outdated default of the boot loader is repaired before the restart.
+	Repin bool
 }
 
 var (
@@ -38,6 +40,9 @@ var (
 // Restart judges an ordinary restart. It has the proofs of the major upgrade, but only what will be different at this
 // boot stands against it, and everything can be decided.
 func (s State) Restart(ahead Ahead) []Proof {
+	if ahead.Repin && s.LoaderOutdated() {
+		s.Boot = s.Repinned()
+	}
 	proofs := s.Proofs()
 	for i, p := range proofs {
 		proofs[i].Findings = nil

@@ -50,7 +50,7 @@ nodelist {
 			"Membership information\n----------------------\n    Nodeid      Votes Name\n0x00000001          1 10.0.0.1 (local)\n0x00000002          1 10.0.0.2\n",
 		"here":   "/etc/corosync/authkey\n/var/lib/pve-cluster/config.db\n",
 		"h_load": "1000.5 900.1\n0.50 0.40 0.30 1/200 999\n", "h_df": "Filesystem 1-blocks Used Available Capacity Mounted on\n/dev/a 100000000000 20000000000 80000000000 20% /\n",
-		"h_failed": "", "h_kernels": "/boot/vmlinuz-6.17.2-1-pve\n", "h_cert": "notAfter=Nov 20 12:00:00 2027 GMT\n", "h_tasks": "", "h_watchdog": "Software Watchdog\n/run/watchdog-mux.active\n",
+		"h_failed": "", "boot_files": "/boot/vmlinuz-6.17.2-1-pve\n", "h_cert": "notAfter=Nov 20 12:00:00 2027 GMT\n", "h_tasks": "", "h_watchdog": "Software Watchdog\n/run/watchdog-mux.active\n",
 		"h_rrd":     "pve-node-9.0/pve1:1::2\npve-node-9.0/pve2:1::2\npve-vm-9.0/100:10:web:running:0:1:4:0.1:4294967296:1\npve-storage-9.0/pve1/local:1:100:20\npve-storage-9.0/pve2/local:1:100:20\n",
 		"h_storage": "dir: local\n\tpath /var/lib/vz\n\tcontent iso\n", "h_locks": "", "h_ceph": "",
 		"ha_time": fmt.Sprint(now), "ha_quorate": "755\n", "ha_resources": "vm: 100\n\tstate started\n",
@@ -140,7 +140,7 @@ func TestFindings(t *testing.T) {
 		"full root":        {func(a, _ map[string]string) { a["h_df"] = "x\n/dev/a 100 96 4 96% /\n" }, "critical disk pve1: / is 96 % full, 4 B free"},
 		"filling root":     {func(a, _ map[string]string) { a["h_df"] = "x\n/dev/a 100 86 14 86% /\n" }, "warning disk pve1: / is 86 % full"},
 		"small boot":       {func(a, _ map[string]string) { a["h_df"] = "x\n/dev/a 500000000 400000000 100000000 80% /boot\n" }, "warning disk pve1: /boot is 80 % full"},
-		"another kernel":   {func(_, b map[string]string) { b["h_kernels"] = "/boot/vmlinuz-6.17.4-1-pve\n" }, "info kernel pve2: runs 6.17.2-1-pve, and the next boot uses 6.17.4-1-pve"},
+		"another kernel":   {func(_, b map[string]string) { b["boot_files"] = "/boot/vmlinuz-6.17.4-1-pve\n" }, "info kernel pve2: runs 6.17.2-1-pve, and the next boot uses 6.17.4-1-pve"},
 		"failed unit":      {func(_, b map[string]string) { b["h_failed"] = "● backup.service loaded failed failed x\n" }, "warning units pve2: failed: backup.service"},
 		"old certificate":  {func(_, b map[string]string) { b["h_cert"] = "notAfter=Nov 25 12:00:00 2026 GMT\n" }, "warning certificate pve2: the API certificate expires on 2026-11-25"},
 		"dead certificate": {func(_, b map[string]string) { b["h_cert"] = "notAfter=Nov  1 12:00:00 2026 GMT\n" }, "critical certificate pve2: the API certificate expired on 2026-11-01"},
@@ -258,10 +258,8 @@ func FuzzParseNode(f *testing.F) {
 	})
 }
 
-func TestAnErrorOfLsIsNotAKernel(t *testing.T) {
-	r := judge(t, func(a, _ map[string]string) {
-		a["h_kernels"] = "ls: cannot access '/boot/vmlinuz-*-pve': No such file or directory\n"
-	})
+func TestAnEmptyBootFolderHasNoPendingKernel(t *testing.T) {
+	r := judge(t, func(a, _ map[string]string) { a["boot_files"] = "" })
 	require.Empty(t, r.Loads[0].PendingKernel)
 }
 

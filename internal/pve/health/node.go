@@ -86,25 +86,16 @@ func size(bytes int64) string {
 	return strconv.FormatFloat(value, 'f', map[bool]int{true: 0, false: 1}[unit == 0], 64) + " " + units[unit]
 }
 
-// kernel compares the running kernel with the one that the next boot takes: a pin counts, else the newest (reference §7.4).
+// kernel compares the running kernel with the one that the next boot takes (reference §7.4).
 func (r *Report) kernel(n Node, l *Load) {
-	text, err := n.text("h_kernels", 1, 2)
-	if err != nil {
-		return
-	}
-	next := ""
-	for line := range strings.Lines(text) {
-		line = strings.TrimSpace(line)
-		if pin, ok := strings.CutPrefix(line, "pin "); ok {
-			next = pin
-			break
-		}
-		if version, ok := strings.CutPrefix(line, "/boot/vmlinuz-"); ok {
-			next = version
-		}
-	}
+	kernels := packages.ParseNextBoot(n.answers)
+	next := kernels.Next()
 	if next == "" || next == n.Kernel {
 		return
+	}
+	saw := fmt.Sprintf("runs %s, and the next boot uses %s", n.Kernel, next)
+	if deviation := kernels.Deviation(); deviation != "" {
+		saw = fmt.Sprintf("runs %s, and %s", n.Kernel, deviation)
 	}
 	l.PendingKernel = next
 	remedy := oldcode.KernelCommand(n.siteNodes())
@@ -112,7 +103,7 @@ func (r *Report) kernel(n Node, l *Load) {
 		remedy = half.Remedy()
 	}
 	r.add(pve.Finding{
-		Severity: pve.Info, Node: n.Host, Check: "kernel", Saw: fmt.Sprintf("runs %s, and the next boot uses %s", n.Kernel, next), Look: "uname -r; proxmox-boot-tool kernel list",
+		Severity: pve.Info, Node: n.Host, Check: "kernel", Saw: saw, Look: "uname -r; proxmox-boot-tool kernel list",
 		Remedy: remedy, Fault: checks.Problem{Check: "reboot", Node: n.Host, Subject: "kernel"},
 	})
 }

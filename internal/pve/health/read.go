@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/pool"
@@ -39,7 +41,6 @@ var nodeReads = []frame.Read{
 	read("h_started", `grep -m 1 starttime /etc/pve/.version`),
 	SpaceRead,
 	read("h_failed", FailedUnitsCommand),
-	read("h_kernels", `sh -c 'for p in next-boot-pin proxmox-boot-pin; do if [ -s /etc/kernel/$p ]; then echo "pin $(cat /etc/kernel/$p)"; break; fi; done; ls /boot/vmlinuz-*-pve 2>/dev/null | sort -V | tail -n 1'`),
 	read("h_replication", `cat /var/lib/pve-manager/pve-replication-state.json`),
 	read("h_cert", `openssl x509 -enddate -noout -in /etc/pve/local/pve-ssl.pem`),
 	read("h_tasks", `tail -n 30 /var/log/pve/tasks/index`),
@@ -65,6 +66,7 @@ var sharedReads = []frame.Read{
 var nodeProbe, sharedProbe = probeWith(false), probeWith(true)
 
 func probeWith(shared bool, more ...frame.Read) transport.Command {
+	more = lists.AppendNew(slices.Clone(more), packages.NextBootReads()...)
 	more = slices.Concat(LocalReads(), []frame.Read{cephRead(shared)}, more)
 	reads := slices.Concat(ownReads(), nodeReads, more)
 	if shared {

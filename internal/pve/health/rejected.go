@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -47,9 +48,10 @@ func (u *Upkeep) rejected(n Node, b packages.Boot) {
 		}
 	}
 	const look = "proxmox-boot-tool kernel list"
-	switch next := b.Next(); {
-	case next != b.Running && b.Rejected.HasKernel(next):
-		u.warn(n.Host, "rejected", "the next boot uses the rejected kernel "+next, look, upgradeRemedy)
+	switch bad := b.RejectedNext(); {
+	case bad != "":
+		override, _ := b.Overriding(bad)
+		u.warn(n.Host, "rejected", "the next boot uses the rejected kernel "+bad, look, cmp.Or(override.Fix, upgradeRemedy))
 	case b.Stays() && b.Settled().Pin != b.Pin:
 		u.warnOf(checks.Problem{Check: "rejected", Node: n.Host, Subject: "pin"},
 			"pxrun's pin on kernel "+b.Pin+" is no longer needed", look, upgradeRemedy)

@@ -8,7 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // entry is an entry of a boot loader's menu.
@@ -25,8 +26,12 @@ type start struct {
 	entry
 	where  string
 	values Values
-	// chooser is what selects the entry in place of the generated configuration.
-	chooser string
+	// chooser is what selects the entry in place of the generated configuration. fix removes it.
+	chooser, fix string
+	// menu has the kernels of all entries.
+	menu []string
+	// attempt says that the entries of a reboot with a fallback kernel take precedence.
+	attempt bool
 }
 
 // starts has one start for each place from which the node can boot. It has no kernel if nothing could be read.
@@ -54,29 +59,51 @@ func (st start) take(e entry, pinned bool) start {
 
 func kernelOf(image string) string { return strings.TrimPrefix(path.Base(image), "vmlinuz-") }
 
-// grubStart reads grub.cfg, followed by grubenv.
+// customHeading precedes custom.cfg in the output of loader.sh.
+const customHeading = "### BEGIN custom.cfg ###\n"
+
+var (
+	attemptBlock = lazy.Compile(`(?ms)^# BEGIN pxrun$.*?^# END pxrun$`)
+	setsDefault  = lazy.Compile(`(?m)^\s*(set )?default=`)
+)
+
+// grubStart reads grub.cfg, followed by custom.cfg and grubenv.
 func grubStart(text string) start {
+	st := start{values: Values{}}
+	generated, rest, _ := strings.Cut(text, customHeading)
+	custom, environment, _ := strings.Cut(rest, "# GRUB Environment Block")
+	if !strings.Contains(generated, "/custom.cfg") {
+		custom = ""
+	}
+	st.attempt = attemptBlock.MatchString(custom)
+	custom = attemptBlock.ReplaceAllString(custom, "")
+	text = generated + "\n" + customHeading + custom + environment
 	set := map[string]string{}
 	for line := range strings.Lines(text) {
 		line = strings.Replace(strings.TrimSpace(line), "terminal_output ", "terminal=", 1)
 		name, value, _ := strings.Cut(strings.TrimPrefix(line, "set "), "=")
 		// The last plain value counts. The script also resets and copies the variables that it has read from grubenv.
-		if value = strings.Trim(value, `"`); value == "${saved_entry}" || value != "" && !strings.Contains(value, "$") {
+		if value = strings.Trim(value, `"'`); value == "${saved_entry}" || value != "" && !strings.Contains(value, "$") {
 			set[name] = value
 		}
 	}
-	st := start{values: Values{}}
 	for name := range menuForms {
 		st.values[Setting{Menu, name}] = set[name]
 	}
 	chosen := strings.ReplaceAll(set["default"], "${saved_entry}", set["saved_entry"])
-	if set["next_entry"] != "" {
+	switch {
+	case setsDefault.MatchString(custom):
+		st.chooser = "the default in GRUB's custom.cfg"
+		st.fix = "remove the default from /boot/grub/custom.cfg"
+	case set["next_entry"] != "":
 		chosen, st.chooser = set["next_entry"], "next_entry in GRUB's grubenv"
+		st.fix = "grub-editenv /boot/grub/grubenv unset next_entry"
 	}
 	entries := grubEntries(text)
 	if len(entries) == 0 {
 		return st
 	}
+	st.menu = lists.Map(entries, func(e entry) string { return e.kernel })
 	at := slices.IndexFunc(entries, func(e entry) bool {
 		return slices.EqualFunc(e.names, strings.Split(chosen, ">"), slices.Contains[[]string])
 	})
@@ -108,43 +135,6 @@ func grubEntries(text string) (entries []entry) {
 		}
 	}
 	return entries
-}
-
-// systemdStart reads loader.conf, the choices that the firmware keeps, and the entries.
-func systemdStart(text string) start {
-	st, chosen, entries := start{values: Values{}}, "*", []entry{{}}
-	for line := range strings.Lines(text) {
-		key := append(strings.Fields(line), "")[0]
-		switch value, e := strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(line), key)), &entries[len(entries)-1]; {
-		case key == "default":
-			chosen = value
-		case key == "firmware" && value != "":
-			chosen, st.chooser = value, "the default entry that systemd-boot keeps in the firmware"
-		case key == "oneshot" && value != "":
-			chosen, st.chooser = value, "the entry that systemd-boot takes once (bootctl set-oneshot)"
-		case key == "saved" && chosen == "@saved":
-			chosen = value
-		case key == "entry":
-			entries = append(entries, entry{names: [][]string{{value}}})
-		case key == "linux":
-			e.kernel = kernelOf(value)
-		case key == "options":
-			e.arguments += " " + value
-		}
-	}
-	if entries = slices.DeleteFunc(entries[1:], func(e entry) bool { return e.kernel == "" }); len(entries) == 0 {
-		return st
-	}
-	slices.SortFunc(entries, func(a, b entry) int { return pve.CompareVersions(b.kernel, a.kernel) })
-	at := slices.IndexFunc(entries, func(e entry) bool {
-		matches, err := path.Match(strings.TrimSuffix(chosen, ".conf")+".conf", e.names[0][0])
-		return matches && err == nil
-	})
-	e := entries[max(at, 0)]
-	if name := e.names[0][0]; !strings.HasPrefix(name, "proxmox-") {
-		e.foreign = "systemd-boot's default entry " + name
-	}
-	return st.take(e, at >= 0 && !strings.Contains(chosen, "*"))
 }
 
 // lacking finds a start that does not have a setting of the boot loader.

@@ -42,7 +42,7 @@ var askScript string
 
 // Read is the read that Parse takes. It also looks at some modules that the files may not name yet.
 func Read(modules ...string) frame.Read {
-	words := append([]string{"sh", "-c", script + askScript, "sh"}, modules...)
+	words := append([]string{"sh", "-c", script + loaderScript + askScript, "sh"}, modules...)
 	return frame.Read{Name: "boot_settings", Seconds: 20, Command: shellescape.QuoteCommand(words)}
 }
 
@@ -62,7 +62,7 @@ type State struct {
 	facts map[string][]string
 	// files are in the order in which their programs read them.
 	files []File
-	// asked are the answers of ask.sh.
+	// asked are the answers of loader.sh and ask.sh.
 	asked []File
 	// parameters are those that loaded modules show, by "module.name".
 	parameters map[string]string

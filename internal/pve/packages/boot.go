@@ -21,6 +21,8 @@ type Boot struct {
 	Initramfs []string
 	// OneShotPin and Pin are kernels that proxmox-boot-tool was told to take: for the next start only, and for all. "" if none.
 	OneShotPin, Pin string
+	// Choices are what the boot loader will start, from each place that could be read.
+	Choices []kernel.Choice
 	// Rejected are the versions that the cluster has taken back. Stay says whether Pin is there because of them.
 	Rejected Rejections
 	Stay     Stay
@@ -81,17 +83,14 @@ func kernelReads() []frame.Read {
 	for i, p := range bootPackages {
 		info[i] = "/var/lib/dpkg/info/" + p + ".list"
 	}
-	return []frame.Read{
+	return append(NextBootReads(), []frame.Read{
 		{Name: "boot_kernel", Seconds: 5, Command: `sh -c 'uname -r; cat /proc/sys/kernel/random/boot_id'`},
-		{Name: "boot_pins", Seconds: 5, Command: `sh -c 'for p in next-boot-pin proxmox-boot-pin; do if [ -s /etc/kernel/$p ]; then echo "$p $(head -n 1 /etc/kernel/$p)"; fi; done; ` +
-			armedKernel + `; true'`},
-		{Name: "boot_files", Seconds: 5, Command: `sh -c 'ls /boot/vmlinuz-* /boot/initrd.img-* 2>/dev/null; true'`},
 		{Name: "boot_since", Seconds: 5, Command: `sh -c 'grep ^btime /proc/stat; stat -c "%Y %n" ` + strings.Join(info, " ") + ` 2>/dev/null; true'`},
 		{Name: "boot_maps", Seconds: 10, Command: `sh -c 'for n in ` + strings.Join(staleDaemons, " ") + `; do for p in $(pidof $n); do sed -n "s|^.* \(/.*\.so[^ ]*\) (deleted)$|$n \1|p" /proc/$p/maps 2>/dev/null; done; done; true'`},
 		{Name: "boot_flag", Seconds: 5, Command: `sh -c 'if [ -e /var/run/reboot-required ]; then echo required; cat /var/run/reboot-required.pkgs 2>/dev/null; fi; true'`},
 		kernel.NotedRead(),
 		{Name: "boot_needrestart", Seconds: 60, Command: `sh -c 'if command -v needrestart >/dev/null; then exec needrestart -b -r l; fi'`},
-	}
+	}...)
 }
 
 // BootProbe is the one command whose output ReadBoot takes.
@@ -110,10 +109,10 @@ func ReadBoot(result transport.Result) (Boot, error) {
 
 // ParseBoot takes what BootReads brought. What could not be read is an error: it must not pass for "no restart needed".
 func ParseBoot(frames frame.Answers) (Boot, error) {
-	b := Boot{}
+	b := ParseNextBoot(frames)
 	for _, r := range kernelReads() {
 		a := frames.Get(r.Name)
-		if r.Name == "boot_needrestart" {
+		if r.Name == "boot_needrestart" || r.Name == kernel.ChoiceRead.Name {
 			continue // an extra
 		}
 		if a.RC != 0 {
@@ -126,15 +125,6 @@ func ParseBoot(frames frame.Answers) (Boot, error) {
 		return b, fmt.Errorf("inspect the kernels: cannot parse the running version: %q", strings.TrimSpace(text("boot_kernel")))
 	}
 	b.Running, b.BootID = id[0], id[1]
-	for line := range strings.Lines(text("boot_pins")) {
-		switch kind, version, _ := strings.Cut(strings.TrimSpace(line), " "); kind {
-		case "next-boot-pin":
-			b.OneShotPin = strings.TrimSpace(version)
-		case "proxmox-boot-pin":
-			b.Pin = strings.TrimSpace(version)
-		}
-	}
-	b.Kernels, b.Initramfs = kernelsOf(text("boot_files"), "/vmlinuz-"), kernelsOf(text("boot_files"), "/initrd.img-")
 	b.Since = since(text("boot_since"))
 	b.Stale = stale(text("boot_maps"))
 	if lines := strings.Fields(text("boot_flag")); len(lines) > 0 {
@@ -240,18 +230,4 @@ func ParseNeedrestart(text string) *Needrestart {
 		}
 	}
 	return n
-}
-
-// Next is the kernel that the next start will take: the one-shot pin, the pin, or the newest (reference §7.4). "" if that
-// cannot be told.
-func (b Boot) Next() string {
-	switch {
-	case b.OneShotPin != "":
-		return b.OneShotPin
-	case b.Pin != "":
-		return b.Pin
-	case len(b.Kernels) > 0:
-		return b.Kernels[len(b.Kernels)-1]
-	}
-	return ""
 }

@@ -20,6 +20,8 @@ func (b Boot) Needs(kernel string) string {
 	case !slices.Contains(b.Kernels, kernel):
 	case kernel == b.Pin || kernel == b.OneShotPin || kernel == b.Stay.Before:
 		return "is pinned"
+	case kernel != b.Intended() && b.Selects(kernel) && !b.Rejected.HasKernel(kernel):
+		return "is the boot loader's default"
 	case kernel == b.WayBack:
 		return "is the way back from an upgrade"
 	}

@@ -65,6 +65,8 @@ func (b Boot) isStale(service string) bool {
 
 func (b Boot) because() string {
 	switch {
+	case b.Next() != b.Intended():
+		return ", because " + b.Deviation()
 	case b.OneShotPin != "":
 		return ", to which it is pinned once"
 	case b.Pin != "":

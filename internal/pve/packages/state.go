@@ -164,7 +164,7 @@ func Parse(frames frame.Answers) (State, error) {
 		a := frames.Get(r.Name)
 		switch r.Name {
 		case "simulation", "uris", "boot_needrestart", "unattended", "offered", "nics", "jobs", "audit", "esps",
-			"kernel_sizes", "summary", "stock", "built_from", "wayback", "exposure":
+			"kernel_sizes", "summary", "stock", "built_from", "wayback", "exposure", "boot_choice":
 			continue // judged below, or an extra
 		case "boot_notes", "rejected", "rejected_shared", "rejected_pins":
 			continue // most nodes lack them

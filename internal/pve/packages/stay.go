@@ -82,9 +82,18 @@ func parseRejected(frames frame.Answers) (all Rejections, _ error) {
 // Stays reports whether Pin is pxrun's lasting pin.
 func (b Boot) Stays() bool { return slices.Contains(b.Stay.Kernels, b.Pin) }
 
-// Settled is the state once the lasting pin agrees with the rejections. A node is kept off a rejected kernel that it
-// would boot, on the newest other one. One that runs it already is left there until it is rolled back.
+// Settled is the state once the lasting pin agrees with the rejections, and the boot loader with the pins.
 func (b Boot) Settled() Boot {
+	next := b.withLastingPin()
+	if next.Pin != b.Pin || next.LoaderOutdated() {
+		return next.Repinned()
+	}
+	return next
+}
+
+// withLastingPin keeps a node off a rejected kernel that it would boot, on the newest other one. A node that runs the
+// rejected kernel already is left there until it is rolled back.
+func (b Boot) withLastingPin() Boot {
 	if b.Stay.Trial {
 		return b
 	}
@@ -118,7 +127,10 @@ func (b Boot) Settled() Boot {
 // Fixed reports whether a pin keeps a new kernel from being booted. pxrun's own ends when one comes.
 func (b Boot) Fixed() bool { return b.OneShotPin != "" || (b.Pin != "" && !b.Stays()) }
 
-// SamePin reports whether two states agree in the pin and its note.
+// SamePin reports whether two states agree in the pin, its note and its effect on the boot loader.
 func (b Boot) SamePin(other Boot) bool {
+	if b.LoaderOutdated() != other.LoaderOutdated() {
+		return false
+	}
 	return b.Pin == other.Pin && b.Stay.Done == other.Stay.Done && slices.Equal(b.Stay.Kernels, other.Stay.Kernels)
 }

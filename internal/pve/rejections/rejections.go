@@ -105,10 +105,24 @@ func (n *Node) Pin(ctx context.Context, want packages.Boot) error {
 	}
 	ours := lists.AppendNew(slices.Clone(want.Stay.Kernels), n.Boot.Stay.Kernels...)
 	before := cmp.Or(want.Stay.Before, n.Boot.Stay.Before)
-	return n.do(ctx, "change the kernel pin", transport.Command{
+	err := n.do(ctx, "change the kernel pin", transport.Command{
 		Script: pinScript, Timeout: 5 * time.Minute,
 		Argv: []string{want.Pin, strings.Join(ours, " "), before, fmt.Sprint(want.Stays()), want.OneShotPin},
 	})
+	if err != nil {
+		return err
+	}
+	return n.verifyPin(ctx)
+}
+
+// verifyPin asks the boot loader, because proxmox-boot-tool succeeds even if it has skipped a partition.
+func (n *Node) verifyPin(ctx context.Context) error {
+	now, err := Read(ctx, n.conn)
+	if err != nil || !now.Boot.LoaderOutdated() {
+		return err
+	}
+	return fmt.Errorf("the kernel pin has no effect: %s\n  look: the warnings of proxmox-boot-tool refresh; "+
+		"with GRUB, a pin does not work if GRUB_DISABLE_SUBMENU is set", now.Boot.Deviation())
 }
 
 func (n *Node) do(ctx context.Context, what string, c transport.Command) error {

@@ -36,6 +36,8 @@ func Plan(host string, b packages.Boot, misinformed bool, words []string) []modu
 	}
 	switch {
 	case b.SamePin(next):
+	case b.Pin == next.Pin && b.LoaderOutdated():
+		parts = append(parts, "update the boot loader's default, because "+b.Deviation())
 	case next.Stays():
 		parts = append(parts, "pin kernel "+next.Pin+", since the newer one is rejected")
 	default:
@@ -64,20 +66,37 @@ func BeforeReboot(t module.Target, host string, b packages.Boot) (packages.Boot,
 	return b.Settled(), Plan(host, b, false, nil)
 }
 
-// RefuseBoot refuses a reboot into a rejected kernel that the admin has pinned. pxrun does not move that pin.
+// RefuseBoot refuses a reboot into a rejected kernel that the admin has selected. pxrun does not change that selection.
+// b is the settled state.
 func RefuseBoot(host string, b packages.Boot) module.Refusals {
-	next := b.Next()
-	byAdmin := next == b.OneShotPin || (next == b.Pin && !b.Stays())
-	if !byAdmin || b.Stay.Trial || next == b.Running || !b.Rejected.HasKernel(next) {
+	bad := b.RejectedNext()
+	_, overridden := b.Overriding(bad)
+	pinned := bad == b.OneShotPin || (bad == b.Pin && !b.Stays())
+	byAdmin := overridden || pinned || bad != b.Intended()
+	if bad == "" || b.Stay.Trial || !byAdmin {
 		return nil
 	}
-	return module.Refusals{{
-		Host: host, Gate: "restart " + host,
-		Saw:  "the next boot is pinned to kernel " + next + ", which is rejected",
+	return module.Refusals{BootRefusal(host, "restart "+host, b, bad)}
+}
+
+// BootRefusal says what selects a rejected kernel for the next boot, and how to change that.
+func BootRefusal(host, gate string, b packages.Boot, bad string) *module.Refusal {
+	saw := "the boot loader selects"
+	fix := "select another kernel with proxmox-boot-tool kernel pin VERSION && proxmox-boot-tool refresh"
+	if c, overridden := b.Overriding(bad); overridden {
+		saw = c.Override + " selects"
+		fix = c.Fix
+	} else if bad == b.OneShotPin || bad == b.Pin {
+		saw = "the next boot is pinned to"
+		fix = "remove the pin with proxmox-boot-tool kernel unpin"
+	}
+	return &module.Refusal{
+		Host: host, Gate: gate,
+		Saw:  saw + " kernel " + bad + ", which is rejected",
 		Want: "a kernel that was not taken back",
 		Look: "proxmox-boot-tool kernel list",
-		Fix:  "remove the pin with proxmox-boot-tool kernel unpin, or allow the kernel: " + packages.HowToAllow("kernel"),
-	}}
+		Fix:  fix + ", or allow the kernel: " + packages.HowToAllow("kernel"),
+	}
 }
 
 // Report says what an upgrade leaves out, and which of the words that are to allow something never meant anything.

@@ -76,7 +76,7 @@ func stayingOn(b packages.Boot, good string) packages.Boot {
 	}
 	if b.Pin != "" && !b.Stays() {
 		if !b.Rejected.HasKernel(b.Pin) {
-			return b
+			return b.Settled()
 		}
 		b.Stay.Before = b.Pin
 	}

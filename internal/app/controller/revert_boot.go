@@ -1,0 +1,43 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/modules/upgrade"
+)
+
+// secureNextBoots keeps a drained node out of service while its next boot uses a kernel that is known to be bad.
+// A node that does not answer keeps its drain record, so the next release checks it.
+func (s *session) secureNextBoots(ctx context.Context, chosen []event.Pending) error {
+	var refusals module.Refusals
+	for _, h := range s.doc.Site.Hosts {
+		if h.Node == nil || !slices.Contains(subjectsOf(chosen), h.Name) {
+			continue
+		}
+		conn, err := s.net.Conn(ctx, h.Name)
+		if err != nil {
+			continue
+		}
+		policy := s.c.Accepts(s.doc, Request{Cluster: h.Cluster, Accept: s.req.Accept})
+		accepted := func(problem string) bool {
+			_, excused := policy.Excuses(checks.Parse(problem, h.Name))
+			return excused
+		}
+		err = upgrade.SecureNextBoot(ctx, conn, h.Name, accepted, func(text string) { s.c.View.Info(h.Name + ": " + text) })
+		own, refused := errors.AsType[module.Refusals](err)
+		if err != nil && !refused {
+			return err
+		}
+		refusals = append(refusals, own...)
+	}
+	if len(refusals) > 0 {
+		return Fail(engine.ExitRefused, refusals)
+	}
+	return nil
+}

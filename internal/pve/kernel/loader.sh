@@ -1,0 +1,36 @@
+# Print what the boot loader will read. Each answer is printed as a file whose name begins with @.
+show() { echo "file @$1"; sed 's/^/|/'; echo; }
+# grub-fstest reads an EFI system partition without mounting it, and so without writing to it.
+# The device of a mounted partition lags behind its files.
+on_esp() {
+	if [ -n "$mounted" ]; then "$1" "$mounted$2"; else grub-fstest "/dev/disk/by-uuid/$u" "$@"; fi 2>/dev/null
+	echo
+}
+on_boot() { if [ -f "/boot$2" ]; then "$1" "/boot$2" 2>/dev/null; echo; fi; }
+grub_files() {
+	"$1" cat /grub/grub.cfg
+	echo '### BEGIN custom.cfg ###'
+	"$1" cat /grub/custom.cfg
+	"$1" cat /grub/grubenv
+}
+variable() { cat "/sys/firmware/efi/efivars/LoaderEntry$1"-* 2>/dev/null | tr -cd 'A-Za-z0-9.*?@_+~-'; }
+uuids=
+if [ -s /etc/kernel/proxmox-boot-uuids ]; then
+	uuids=$(cat /etc/kernel/proxmox-boot-uuids)
+else
+	grub_files on_boot | show "loader /boot/grub/grub.cfg"
+fi
+for u in $uuids; do
+	if [ ! -e "/dev/disk/by-uuid/$u" ]; then echo "lost $u"; continue; fi
+	device=$(readlink -f "/dev/disk/by-uuid/$u")
+	mounted=$(awk -v d="$device" '$1 == d && ($2 == "/boot/efi" || $2 == "/efi") { print $2; exit }' /proc/mounts)
+	if grep -q '^BOOT_IMAGE=' /proc/cmdline; then
+		grub_files on_esp
+	else
+		on_esp cat /loader/loader.conf
+		echo "firmware $(variable Default)"
+		echo "oneshot $(variable OneShot)"
+		echo "saved $(variable LastBooted)"
+		for e in $(on_esp ls /loader/entries/); do echo "entry $e"; on_esp cat "/loader/entries/$e"; done
+	fi | show "loader the EFI system partition $u"
+done

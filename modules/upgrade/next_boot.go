@@ -1,0 +1,272 @@
+package upgrade
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/boot"
+	"github.com/pxrun/pxrun/internal/pve/fallback"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/major"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/rejections"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/rejected"
+)
+
+// nextBoot is what decides whether a drained node may return to service with the kernel of its next boot.
+type nextBoot struct {
+	start
+	// drain is nil if the node is in service, or if its record is damaged.
+	drain   *ledger
+	damaged error
+	answers frame.Answers
+	unread  error
+}
+
+// bootHazard is a reason to expect that a node's next boot fails.
+type bootHazard struct {
+	problem checks.Problem
+	refusal *module.Refusal
+}
+
+// rollbackRead prints a line if a rollback has begun to install packages since the node was drained.
+var rollbackRead = frame.Read{Name: "rollback", Seconds: 5, Command: `sh -c 'for f in ` + packages.WayBackDir +
+	`/*/back; do if [ -e "$f" ] && [ ! ` + baselineFile + ` -nt "$f" ]; then echo begun; fi; done'`}
+
+var nextBootProbe = transport.Command{
+	Script: "[ -e " + ledgerFile + " ] || exit 0\n" +
+		frame.Script(slices.Concat(packages.QuickBootReads(), boot.DriverReads(), []frame.Read{rollbackRead})...),
+	Timeout: 4 * time.Minute,
+}
+
+// restorePinScript is for the automatic revert, which has only a shell. That revert follows no installation, so at most
+// an earlier update of the boot loader has dropped pxrun's pin.
+const restorePinScript = `if [ -e ` + packages.StayFile + ` ] && [ ! -e ` + pinsFile + ` ] && [ -s /etc/kernel/proxmox-boot-uuids ]; then
+	proxmox-boot-tool refresh >/dev/null 2>&1 ||
+		echo "` + module.UndoCaveat + `proxmox-boot-tool refresh has failed, so the next boot may use a rejected kernel"
+fi
+`
+
+// readNextBoot reads the drain record and the next boot in one round trip.
+func readNextBoot(ctx context.Context, conn transport.Conn, node string) (n nextBoot, _ error) {
+	results, err := conn.Batch(ctx, []transport.Command{ledgerProbe, nextBootProbe, notesProbe})
+	if err != nil {
+		return n, fmt.Errorf("%s: read %s: %w", node, ledgerFile, err)
+	}
+	if n.drain, _, n.damaged = parseLedgers(node, results[0]); n.drain == nil && n.damaged == nil {
+		return n, nil
+	}
+	n.node = node
+	n.sent, n.pinned = parseNotes(results[2].Out())
+	if n.answers, n.unread = frame.Split(results[1]); n.unread == nil {
+		n.Boot, n.unread = packages.ParseBoot(n.answers)
+	}
+	return n, nil
+}
+
+// readForRelease returns only the drain record if the node is in service, or if earlier tasks will change its next boot.
+func readForRelease(ctx context.Context, t module.Target, node string) (nextBoot, error) {
+	if !module.Performing(t) {
+		l, err := readLedger(ctx, t, node)
+		if l == nil || forecast.Of(t).On(node).Will(forecast.Upgrades|forecast.Reboots|forecast.RepairsBoot) {
+			return nextBoot{drain: l}, err
+		}
+	}
+	conn, err := t.Conn(ctx, node)
+	if err != nil {
+		return nextBoot{}, fmt.Errorf("%s: read %s: %w", node, ledgerFile, err)
+	}
+	n, err := readNextBoot(ctx, conn, node)
+	return n, cmp.Or(err, n.damaged)
+}
+
+func (n nextBoot) gate() string { return "return " + n.node + " to service" }
+
+func (n nextBoot) hazards() (all []bootHazard) {
+	if n.unread != nil {
+		return []bootHazard{n.unreadable(n.unread)}
+	}
+	if n.pinned != nil && !n.fellBack() { // the end of the attempt makes its kernel the default
+		n.OneShotPin = n.pinned.New
+	}
+	problem := checks.Problem{Check: "rejected", Node: n.node}
+	if bad := n.RejectedNext(); bad != "" {
+		return []bootHazard{{problem, rejected.BootRefusal(n.node, n.gate(), n.Boot, bad)}}
+	}
+	if n.halfRolledBack() {
+		refusal := rejected.BootRefusal(n.node, n.gate(), n.Boot, n.Running)
+		refusal.Fix = "finish the rollback: pxrun apply rollback"
+		return []bootHazard{{problem, refusal}}
+	}
+	for _, kernel := range n.MayBoot() {
+		if kernel == n.Running || !slices.Contains(n.Kernels, kernel) {
+			continue
+		}
+		findings, err := boot.MissingDrivers(n.answers, n.Running, kernel)
+		if err != nil {
+			return []bootHazard{n.unreadable(err)}
+		}
+		if n.failedToBoot(kernel) {
+			findings = append(findings, major.Finding{
+				Name: "kernel:failed", Kind: major.Decision,
+				Text:   "the node came back on " + n.Running + " from its reboot into kernel " + kernel,
+				Advice: "fix the cause and reboot the drained node",
+			})
+		}
+		for _, f := range findings {
+			all = append(all, n.hazard(f, f.Text+", which the next boot uses", f.Remedy()+"; or "+n.howToAvoid(kernel)))
+		}
+	}
+	return all
+}
+
+// failedToBoot reports whether the node was rebooted into a kernel during this drain, and runs another one.
+func (n nextBoot) failedToBoot(kernel string) bool {
+	if n.sent == nil || n.sent.BootID == n.BootID || n.sent.Expect != kernel {
+		return false
+	}
+	return n.drainedBy(n.sent.Run) && n.Selects(kernel)
+}
+
+// halfRolledBack reports whether a rollback has rejected the running kernel, and stopped before it pinned the old one.
+func (n nextBoot) halfRolledBack() bool {
+	running := packages.RejectKernel("", n.Running)
+	rejection, found := n.Rejected.Find(running.Package, running.Version)
+	begun := bytes.Contains(n.answers.Text(rollbackRead.Name), []byte("begun"))
+	return found && begun && n.drainedBy(rejection.Run) && slices.Contains(n.MayBoot(), n.Running)
+}
+
+func (n nextBoot) drainedBy(run string) bool {
+	return n.drain != nil && (run == n.drain.Run || slices.Contains(n.drain.Runs, run))
+}
+
+func (n nextBoot) howToAvoid(kernel string) string {
+	commands := "proxmox-boot-tool kernel pin " + n.Running + " && proxmox-boot-tool refresh"
+	if n.OneShotPin != "" {
+		commands = "proxmox-boot-tool kernel unpin --next-boot && " + commands
+	}
+	if choice, overridden := n.Overriding(kernel); overridden {
+		commands = choice.Fix + "; " + commands
+	}
+	return "keep the running kernel: " + commands
+}
+
+func (n nextBoot) unreadable(err error) bootHazard {
+	return n.hazard(major.Finding{Name: "boot:unreadable", Kind: major.Decision}, err.Error(), "fix the cause and try again")
+}
+
+func (n nextBoot) hazard(f major.Finding, saw, fix string) bootHazard {
+	return bootHazard{boot.Problem(n.node, f), &module.Refusal{
+		Host: n.node, Gate: n.gate(), Saw: saw, Want: "a working kernel for the next boot",
+		Look: "uname -r; proxmox-boot-tool kernel list", Fix: fix,
+	}}
+}
+
+func (n nextBoot) refusals(accepted func(checks.Problem) bool) (all module.Refusals) {
+	for _, h := range n.hazards() {
+		if !accepted(h.problem) {
+			all = append(all, accept.Named(h.refusal, h.problem))
+		}
+	}
+	return all
+}
+
+// mustEndAttempt reports whether an open attempt with a fallback kernel would undo the remedy of a hazard.
+func (n nextBoot) mustEndAttempt() bool {
+	return n.unread == nil && n.pinned != nil && len(n.hazards()) > 0
+}
+
+// mustPin reports whether a pin that is already decided is missing from the node or its boot loader.
+func (n nextBoot) mustPin() bool {
+	settled := n.Settled()
+	return n.unread == nil && !n.SamePin(settled) && (settled.Stays() || n.LoaderOutdated())
+}
+
+// plan returns the repair of the next boot, or refuses a hazard that only the admin can remove.
+func (n nextBoot) plan(t module.Target, decided map[string]string) ([]module.Change, error) {
+	policy := accept.PolicyOf(t).With(checks.Overrides{Decided: decided})
+	if n.Stays() && n.pinned == nil && len(n.Choices) == 0 {
+		t.Warn(n.node, "the boot loader cannot be read, so the pin on kernel "+n.Pin+" is not verified")
+	}
+	summary := "end the attempt to boot a new kernel on " + n.node
+	repairs := n.mustEndAttempt() || n.mustPin()
+	if n.mustPin() {
+		n.Boot = n.Settled()
+		summary = "make kernel " + n.Intended() + " the boot loader's default on " + n.node
+	}
+	var refusals module.Refusals
+	if !n.mustEndAttempt() {
+		for _, h := range n.hazards() {
+			refusals = append(refusals, accept.RefuseProblem(t, policy, h.problem, h.refusal)...)
+		}
+	}
+	if len(refusals) > 0 || !repairs {
+		return nil, asError(refusals)
+	}
+	return []module.Change{{
+		ID: n.node + "/next-boot", Host: n.node, Action: module.Update, Summary: summary, Implied: true,
+		Facts: []any{n.Intended()},
+		Apply: func(ctx context.Context, t module.Target) error {
+			conn, err := t.Conn(ctx, n.node)
+			if err != nil {
+				return err
+			}
+			accepted := func(p checks.Problem) bool {
+				_, excused := policy.Excuses(p)
+				return excused
+			}
+			return secureNextBoot(ctx, conn, n.node, accepted, func(text string) { t.Log(n.node, text) })
+		},
+	}}, nil
+}
+
+// SecureNextBoot repairs the kernel pin of a drained node. It returns module.Refusals if the next boot still uses a
+// kernel that is known to be bad.
+func SecureNextBoot(ctx context.Context, conn transport.Conn, node string, accepted func(problem string) bool, log func(string)) error {
+	return secureNextBoot(ctx, conn, node, func(p checks.Problem) bool { return accepted(p.Name()) }, log)
+}
+
+func secureNextBoot(ctx context.Context, conn transport.Conn, node string, accepted func(checks.Problem) bool, log func(string)) error {
+	n, err := readNextBoot(ctx, conn, node)
+	if err == nil && n.mustEndAttempt() {
+		log("ending the attempt to boot kernel " + n.pinned.New)
+		n, err = n.endAttempt(ctx, conn)
+	}
+	if err == nil && n.mustPin() {
+		log("making kernel " + n.Settled().Intended() + " the boot loader's default")
+		n, err = n.writePin(ctx, conn)
+	}
+	if err != nil {
+		return err
+	}
+	return asError(n.refusals(accepted))
+}
+
+func (n nextBoot) endAttempt(ctx context.Context, conn transport.Conn) (nextBoot, error) {
+	end := fallback.Undo(rejected.KernelScript(n.Boot, n.pinned.Old, n.pinned.New))
+	r, err := conn.Run(ctx, end)
+	if err := cmp.Or(err, r.Err(end)); err != nil {
+		return n, fmt.Errorf("%s: remove the kernel pins: %w", n.node, err)
+	}
+	return readNextBoot(ctx, conn, n.node)
+}
+
+func (n nextBoot) writePin(ctx context.Context, conn transport.Conn) (nextBoot, error) {
+	records, err := rejections.Read(ctx, conn)
+	if err == nil {
+		err = records.Pin(ctx, records.Boot.Settled())
+	}
+	if err != nil {
+		return n, fmt.Errorf("%s: %w", n.node, err)
+	}
+	return readNextBoot(ctx, conn, n.node)
+}
