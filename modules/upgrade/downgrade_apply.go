@@ -127,6 +127,9 @@ func (b rollback) report(t module.Target, after rollback, r transport.Result) (m
 	for _, script := range wayback.SetAside(r.Out()) {
 		t.Warn(host, "skipped "+script+" of the new version, because it fails")
 	}
+	for _, text := range b.StayForSecureBoot().Texts() {
+		t.Warn(host, "not taken back: "+text)
+	}
 	reportKept(t, b.state, after.state, r)
 	if took, ok := duration(r.Out()); ok {
 		t.Record(host, module.Phase{Name: "upgrade", Took: took})

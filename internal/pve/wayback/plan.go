@@ -85,7 +85,8 @@ type planner struct {
 	first     Record
 	steps     map[string]step // of the packages that are not as they were
 	resumed   []string
-	brought   string // the newest kernel after the upgrades
+	loaders   []string // stay because of Secure Boot
+	brought   string   // the newest kernel after the upgrades
 	obstacles map[string]obstacle
 }
 
@@ -104,6 +105,7 @@ func (h Host) Plan(s packages.State, records []Record, r Request) Plan {
 	if w.whole() {
 		p.unreached = lists.Filter(unchanged, func(s step) bool { return !h.installed[s.Name].held && !h.isCeph(s.Entry) })
 	}
+	w.loaders = w.signedLoaders()
 	possible := w.possible()
 	asked := w.asked()
 	going := w.closure(asked, possible)
@@ -185,7 +187,13 @@ func (w *planner) named(name string) bool {
 func (w *planner) oldKernel() string { return w.first.Starts[0].Kernel }
 
 func (w *planner) bootsNewer() bool {
-	return w.state.IsNode() && pve.CompareVersions(w.state.Boot.Next(), w.oldKernel()) > 0
+	return w.state.IsNode() && pve.CompareVersions(w.newestToBoot(), w.oldKernel()) > 0
+}
+
+// newestToBoot is the newest installed kernel that the next boot may use.
+func (w *planner) newestToBoot() string {
+	boot := w.state.Boot
+	return newest(boot.Next(), newest(lists.Filter(boot.Kernels, boot.Selects)...))
 }
 
 // asked are the packages of the request, and those without which apt would not work.
@@ -210,6 +218,8 @@ func (w *planner) against(s step) obstacle {
 	switch {
 	case w.isCeph(s.Entry):
 		return obstacle{why: cephReason}
+	case slices.Contains(w.loaders, s.Name):
+		return obstacle{why: secureBootReason}
 	case !slices.Contains(s.versions, now.Version) && !w.named(s.Name):
 		return obstacle{why: "changed since the upgrade; name it in packages to take it back"}
 	case needsArchive && s.archive == "":
@@ -231,6 +241,7 @@ func (w *planner) against(s step) obstacle {
 
 func (w *planner) againstKernel() obstacle {
 	boot, old := w.state.Boot, w.oldKernel()
+	choice, overridden := boot.Overriding(w.newestToBoot())
 	switch {
 	case pve.CompareVersions(boot.Next(), w.brought) > 0:
 		return obstacle{why: "kernel " + boot.Next() + " was installed since the upgrade"}
@@ -243,6 +254,8 @@ func (w *planner) againstKernel() obstacle {
 		return obstacle{}
 	case !w.state.IsNode():
 		return obstacle{why: "boot kernel " + old + " first: pxrun chooses the kernel only on Proxmox VE"}
+	case overridden && w.bootsNewer():
+		return obstacle{choice.Override + " selects kernel " + choice.Kernel, "proxmox-boot-tool status", choice.Fix}
 	}
 	return w.againstZFS("kernel "+old, w.first.ModuleFeatures)
 }

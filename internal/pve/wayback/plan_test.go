@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/stretchr/testify/require"
 )
@@ -54,6 +55,14 @@ func (s *scene) newCeph() {
 	s.upgraded("lib", Package{Version: "1"}, Package{Version: "2"})
 }
 
+func (s *scene) newLoaders() {
+	one, two := Package{Version: "1"}, Package{Version: "2"}
+	s.upgraded("shim-signed", one, Package{Version: "2", Depends: "mok (= 2), tool"})
+	s.upgraded("mok", one, two)
+	s.upgraded("grub-efi-amd64-signed", one, two)
+	s.upgraded("grub2-common", one, two)
+}
+
 func TestPlan(t *testing.T) {
 	one, two := Package{Version: "1"}, Package{Version: "2"}
 	for name, c := range map[string]struct {
@@ -95,7 +104,24 @@ func TestPlan(t *testing.T) {
 		"a kernel by hand": {does: "tool=9", stays: "was installed since", given: func(s *scene) {
 			s.state.Boot.Kernels = []string{oldKernel, "7.0.2-1-pve"}
 		}},
-		"Ceph": {does: "tool=9", stays: "lib (ceph-osd 2 needs lib (>= 2))", given: (*scene).newCeph},
+		"Ceph":    {does: "tool=9", stays: "lib (ceph-osd 2 needs lib (>= 2))", given: (*scene).newCeph},
+		"loaders": {does: "grub-efi-amd64-signed=1 grub2-common=1 mok=1 shim-signed=1 tool=9", given: (*scene).newLoaders},
+		"loaders under Secure Boot": {does: "tool=9", stays: "shim-signed (Secure Boot", given: func(s *scene) {
+			s.newLoaders()
+			s.secureBoot = true
+		}},
+		"shim's dependency by name": {refuses: "Secure Boot", given: func(s *scene) {
+			s.newLoaders()
+			s.secureBoot, s.Packages = true, []string{"mok"}
+		}},
+		"the boot loader has lost the pin": {does: meta + "=1 tool=9 " + oldKernel, given: func(s *scene) {
+			s.newKernel()
+			s.state.Boot.Pin, s.state.Boot.Choices = oldKernel, []kernel.Choice{{Kernel: oldKernel}, {Kernel: newKernel}}
+		}},
+		"the firmware overrides pins": {refuses: "the firmware selects", given: func(s *scene) {
+			s.newKernel()
+			s.state.Boot.Choices = []kernel.Choice{{Kernel: newKernel, Override: "the firmware", Fix: "bootctl"}}
+		}},
 		"Ceph by name": {refuses: "Ceph's daemons", given: func(s *scene) {
 			s.newCeph()
 			s.Packages = []string{"ceph-osd", "tool"}

@@ -103,6 +103,8 @@ type Host struct {
 	zfs       zfs
 	lastRun   string // the last one that has installed anything, with a record or without
 	lastAt    int64
+
+	secureBoot bool
 }
 
 const packageFormat = `${Package}\t${Architecture}\t${Version}\t${Status}\t${source:Package}\t${Installed-Size}\t` +
@@ -133,10 +135,10 @@ func Probe() transport.Command {
 	return transport.Command{Script: frame.Script(reads()...), Timeout: 2 * time.Minute}
 }
 
-// FullProbe also reads apt's marks and ZFS, as Secure's command and Plan need them.
+// FullProbe also reads apt's marks, ZFS and Secure Boot, as Secure's command and Plan need them.
 func FullProbe() transport.Command {
 	marks := frame.Read{Name: "auto", Seconds: 60, Command: "apt-mark showauto"}
-	all := slices.Concat(reads(), zfsReads, []frame.Read{marks})
+	all := slices.Concat(reads(), zfsReads, []frame.Read{marks, secureBootRead})
 	return transport.Command{Script: frame.Script(all...), Timeout: 5 * time.Minute}
 }
 
@@ -152,7 +154,7 @@ func Read(result transport.Result) (Host, error) {
 		}
 	}
 	text := func(name string) string { return string(answers.Text(name)) }
-	h := Host{arch: strings.TrimSpace(text("arch")), zfs: parseZFS(answers)}
+	h := Host{arch: strings.TrimSpace(text("arch")), zfs: parseZFS(answers), secureBoot: parseSecureBoot(answers)}
 	h.parsePackages(text("packages"), strings.Fields(text("auto")))
 	h.Records = parseRecords(text("records"), text("files"))
 	_, row, _ := strings.Cut(text("free"), "\n")
