@@ -83,7 +83,7 @@ func (p *planner) unlessIdle(ctx context.Context, n *node, s *subject, item *Ite
 	parts, _ := p.b.partsOf(n.block)
 	if n.spec.Serves && slices.Contains(parts.after, n) {
 		then := p.item(ctx, n, s, item)
-		if due(then.Changes) {
+		if then.needsCleanUp() {
 			return then
 		}
 		hp.spared, hp.looked = allOf([]HostPlan{then})

@@ -103,7 +103,7 @@ func (p *planner) findUnfinished(ctx context.Context, block *Rolling, works map[
 		outOfService := func() bool {
 			scratch := p.e.newScratchPlanner(p.b, p.results.view())
 			return slices.ContainsFunc(parts.after, func(n *node) bool {
-				return n.spec.Serves && slices.ContainsFunc(scratch.planAlone(ctx, n, host, nil), func(h HostPlan) bool { return due(h.Changes) })
+				return n.spec.Serves && slices.ContainsFunc(scratch.planAlone(ctx, n, host, nil), func(h HostPlan) bool { return h.needsCleanUp() })
 			})
 		}
 		if tasks := p.e.unfinishedTasks(p.b, parts, host, outOfService); len(tasks) > 0 {

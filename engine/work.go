@@ -101,6 +101,12 @@ func due(changes []module.Change) bool {
 	return slices.ContainsFunc(changes, func(c module.Change) bool { return c.Predicted == "" && !c.Imperative })
 }
 
+// needsCleanUp reports whether a task that returns an idle host to service has work to do, or is kept from that work by
+// a named problem.
+func (h *HostPlan) needsCleanUp() bool {
+	return due(h.Changes) || slices.ContainsFunc(h.Refused, func(r *module.Refusal) bool { return r.Problem != "" })
+}
+
 // acts are the changes that are more than a question.
 func acts(changes []module.Change) []module.Change {
 	return slices.DeleteFunc(slices.Clone(changes), func(c module.Change) bool { return c.Asks })
@@ -208,7 +214,7 @@ func (r *run) work1(ctx context.Context, p parts, host string, finished bool) *h
 	}
 	for _, n := range p.after {
 		for _, h := range plan(n) {
-			w.cleanUp = w.cleanUp || n.spec.Serves && due(h.Changes)
+			w.cleanUp = w.cleanUp || n.spec.Serves && h.needsCleanUp()
 		}
 	}
 	w.unfinished = r.e.unfinishedTasks(r.b, p, host, func() bool { return w.cleanUp })
