@@ -21,6 +21,10 @@ func addNodeOptionPaths(node *cluster.Node, onNode func(pvetool.Route)) {
 		}
 		return ""
 	}}
+	onNode(pvetool.Route{Verb: "get", Path: "/hosts", Do: func(_ context.Context, r pvetool.Request) (any, error) {
+		text, err := readOptional(r, "/etc/hosts")
+		return pvetool.Object{"data": text}, err
+	}})
 	onNode(pvetool.Route{Verb: "get", Path: "/dns", Do: getDNS})
 	onNode(pvetool.Route{
 		Verb: "set", Path: "/dns", Do: setDNS, Required: []string{"search"},

@@ -145,6 +145,10 @@ func (n *Node) rrdLines() string {
 	memory := n.memory
 	used := memory / 4
 	now := n.now().Unix()
+	if n.storageRound != nil { // a pvestatd that is stopped, or waits for a storage, sends no new row
+		at, _ := n.storageRound()
+		now = at.Unix()
+	}
 	uptime := int(n.m.ShownUptime().Seconds())
 	if n.release.Major() < 9 {
 		return fmt.Sprintf("pve2-node/%s:%d::%d:0.12:%d:0.0125:0.0002:%d:%d:0:0:%d:%d:1234:5678\n",

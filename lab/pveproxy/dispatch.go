@@ -74,7 +74,7 @@ func (s *Server) handle(ctx context.Context, p *machine.Proc, c call, early func
 	}
 	rest, onNode := strings.CutPrefix(c.path, "/nodes/")
 	if onNode || c.method != http.MethodGet { // roughly the calls that go to pvedaemon or to another node
-		defer s.afterPassTimeout(func() { early(&response{status: statusNoAnswer, reason: "Connection timed out"}) })()
+		defer s.afterBoth(passTimeout, passPatience, func() { early(&response{status: statusNoAnswer, reason: "Connection timed out"}) })()
 	}
 	if name, _, _ := strings.Cut(rest, "/"); onNode && name != "localhost" && name != s.node.Name() {
 		return s.passOn(ctx, name, c)
@@ -115,8 +115,8 @@ func (s *Server) occupyWorker(ctx context.Context) error {
 	}
 }
 
-// afterPassTimeout calls f when both passTimeout and passPatience are over, unless stop is called before.
-func (s *Server) afterPassTimeout(f func()) (stop func()) {
+// afterBoth calls f when both a span of lab time and one of real time are over, unless stop is called before.
+func (s *Server) afterBoth(labTime, realTime time.Duration, f func()) (stop func()) {
 	first := make(chan struct{}, 1)
 	over := func() {
 		select {
@@ -125,7 +125,7 @@ func (s *Server) afterPassTimeout(f func()) (stop func()) {
 			f()
 		}
 	}
-	stopLab, timer := s.m.Clock().AfterFunc(passTimeout, over), time.AfterFunc(passPatience, over)
+	stopLab, timer := s.m.Clock().AfterFunc(labTime, over), time.AfterFunc(realTime, over)
 	return func() {
 		stopLab()
 		timer.Stop()

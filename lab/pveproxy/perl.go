@@ -23,6 +23,10 @@ func (s *Server) perl(ctx context.Context, p *machine.Proc) int {
 		script = args[i+1]
 	}
 	switch {
+	case strings.HasPrefix(script, "# try requests through pveproxy"):
+		return tryEach(p, func(paths []string) string { return s.tryRequests(ctx, p, paths) })
+	case strings.HasPrefix(script, "# try the tools"):
+		return tryEach(p, func(argv []string) string { return tryTool(ctx, p, argv) })
 	case strings.Contains(script, "assemble_ticket"):
 		return s.printTicket(ctx, p)
 	case strings.Contains(script, "load_current_config") && strings.Contains(script, "vm_commandline"):

@@ -79,6 +79,7 @@ func Install(node *cluster.Node, o Options) *Server {
 	unit.OnReload = func(context.Context) error { s.reload(); return nil }
 	unit.OnStop = func(context.Context) error { s.dropAll(); return nil }
 	s.m.AddUnit(unit)
+	s.installPages()
 	s.m.Register("perl", s.perl)
 	s.load()
 	return s

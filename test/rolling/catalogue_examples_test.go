@@ -87,6 +87,10 @@ var examples = []example{
 	{name: "storage_error:pve#:ata3", story: stopsTheRun, cause: byCommand(linkResetAtBoot)},
 	{name: "nic:pve#:eno1", story: stopsTheRun, cause: afterBoot("nic-hang", "")},
 	{name: "daemon:pve#:pvedaemon", story: stopsTheRun, cause: afterBoot("daemon-crash", "pvedaemon")},
+	{
+		name: "function:pve#:firewall", story: stopsTheRun, shape: withoutGuests,
+		cause: byLab(lab.Fault{Kind: "fail", Target: "pve#", Package: updatedPackage, Match: "^pve-firewall compile", Every: true}),
+	},
 	{name: "crash:pve#:vm20#", story: stopsTheRun, cause: allOf(newVM, afterReturn("guest-crash")), shape: withoutGuests},
 	{name: "agent:pve#:vm20#", story: stopsTheRun, cause: allOf(vmWithAgent, afterReturn(silentAgent)), shape: withoutGuests},
 	{name: "start:pve#:vm20#", story: stopsTheRun, cause: allOf(newVM, failsAfterUpdate("guest:start:vm")), shape: withoutGuests},

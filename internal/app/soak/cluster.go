@@ -69,7 +69,8 @@ func (c Cluster) connected(ctx context.Context, read func(context.Context, healt
 
 func (c Cluster) look(ctx context.Context, since incident.Mark) (r incident.Reading) {
 	c.connected(ctx, func(ctx context.Context, connect health.Connector) {
-		r = incident.Look(ctx, c.cluster.Nodes, connect, pve.WantedCluster(c.cluster, c.site), since)
+		trial := incident.Trial{Scope: incident.DuringSoak}
+		r = incident.LookAndTry(ctx, c.cluster.Nodes, connect, pve.WantedCluster(c.cluster, c.site), since, trial)
 	})
 	return r
 }

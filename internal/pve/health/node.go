@@ -40,6 +40,7 @@ func (r *Report) node(n Node, work atWork) {
 	r.kernel(n, &l)
 	r.watchdog(n, &l)
 	r.failedUnits(n)
+	r.deadAPI(n)
 	r.certificate(n)
 	r.replication(n)
 	r.tasks(n)

@@ -137,6 +137,16 @@ type Storage struct {
 	// users counts the nodes that should report it now.
 	users int
 	path  string
+	// nodes are those that it is restricted to, if any.
+	nodes []string
+}
+
+// Enables reports whether storage.cfg enables a storage on a member.
+func (r Report) Enables(member, id string) bool {
+	return slices.ContainsFunc(r.Storages, func(s Storage) bool {
+		onMember := len(s.nodes) == 0 || slices.Contains(s.nodes, member)
+		return s.ID == id && !s.Disabled && onMember
+	})
 }
 
 // StorageUse is what a node reports of a storage, in bytes.

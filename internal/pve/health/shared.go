@@ -94,6 +94,7 @@ func (r *Report) storages(n Node, loads rrd, members []pve.NodeState) {
 	sections, _ := config.ParseSections([]byte(text))
 	for _, s := range sections {
 		storage := Storage{ID: s.ID, Type: s.Type, Disabled: s.Is("disable"), Shared: pvestorage.Shared(s), path: s.Values["path"]}
+		storage.nodes = s.List("nodes")
 		for _, m := range members {
 			told, fresh := loads.storages[s.ID][m.Hostname]
 			online := r.Standalone || n.Members.Online(m.Hostname) // a single node has no list of members

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/function"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
@@ -58,6 +59,7 @@ type Reboot struct {
 // nil, up to date.
 func ReadWithUpkeep(ctx context.Context, hosts []string, connect Connector, cache UpdateCache, lists *BackupLists) (Snapshot, *Upkeep) {
 	kernels := slices.Concat(packages.QuickBootReads(), packages.ESPReads(), []frame.Read{versionsRead})
+	api := function.Reads(function.API)
 	if time.Now().After(lists.until) {
 		lists.byID = nil
 	}
@@ -70,9 +72,9 @@ func ReadWithUpkeep(ctx context.Context, hosts []string, connect Connector, cach
 			reads = slices.Concat(reads, backupJobReads, []frame.Read{rootCertRead}, recoveryReads, guest.FailoverReads())
 		}
 		if host == hosts[0] && lists.byID == nil {
-			return untilDeadline(ctx, withLists(probeWith(shared, append(reads, listsRead)...), "$(remote 2>/dev/null)"))
+			return untilDeadline(ctx, withLists(probeWith(shared, slices.Concat(reads, []frame.Read{listsRead}, api)...), "$(remote 2>/dev/null)"))
 		}
-		return untilDeadline(ctx, probeWith(shared, reads...))
+		return untilDeadline(ctx, probeWith(shared, append(reads, api...)...))
 	})
 	lists.complete(ctx, s, connect)
 	return s, judgeUpkeep(s, cache, lists)

@@ -96,7 +96,7 @@ func (s search) onNode(n node) []candidate {
 		return nil
 	}
 	logged := lists.Filter(slices.Concat(s.guestEnds(n), s.faults(n)), func(c candidate) bool { return c.At.After(mark.At) })
-	return slices.Concat(s.boots(n), logged, s.failedStarts(n), s.failedBackups(n), s.failedReplication(n), s.silentAgents(n))
+	return slices.Concat(s.boots(n), logged, s.failedStarts(n), s.failedBackups(n), s.failedReplication(n), s.silentAgents(n), n.failedFunctions())
 }
 
 func (s search) unread(n node, what string) []candidate {

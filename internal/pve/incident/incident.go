@@ -24,6 +24,7 @@ const (
 	Paused      Kind = "paused"
 	Start       Kind = "start"
 	Agent       Kind = "agent"
+	Function    Kind = "function"
 	Daemon      Kind = "daemon"
 	Kernel      Kind = "kernel"
 	NIC         Kind = "nic"
@@ -49,6 +50,9 @@ type Incident struct {
 	Seen bool   `json:"seen,omitempty"`
 	What string `json:"what"`
 	Look string `json:"look,omitempty"`
+	// Function names the function that has failed, if that is the incident. lasting says that it has had time to start.
+	Function string `json:"function,omitempty"`
+	lasting  bool
 	// Packages are those that the node got, as "NAME VERSION", the likeliest causes first.
 	Packages []string `json:"packages,omitempty"`
 	// WayBack says that a rollback could take the update back.
@@ -84,7 +88,7 @@ func (i Incident) String() string {
 }
 
 // MayPass reports whether ordinary life looks the same for a while: an agent is silent while its guest reboots.
-func (i Incident) MayPass() bool { return i.Seen && i.Kind != Paused }
+func (i Incident) MayPass() bool { return i.Seen && i.Kind != Paused && !i.lasting }
 
 // Problem is the incident as the catalogue names it.
 func (i Incident) Problem() checks.Problem {
@@ -144,7 +148,7 @@ func (i Incident) Repeats(other Incident) bool {
 
 // CheckName refuses what can be the name of no incident.
 func CheckName(name string) error {
-	kinds := []Kind{Boot, Crash, Paused, Start, Agent, Daemon, Kernel, NIC, Backup, Replication, Redundancy, Storage, StorageError, Unread}
+	kinds := []Kind{Boot, Crash, Paused, Start, Agent, Function, Daemon, Kernel, NIC, Backup, Replication, Redundancy, Storage, StorageError, Unread}
 	kind, rest, _ := strings.Cut(name, ":")
 	losses := []string{"zfs", "raid", "multipath", "bonds", "links", "ceph", "qdevice"}
 	if slices.Contains(losses, kind) {

@@ -28,6 +28,10 @@ type NodeMark struct {
 	Agents  []string `json:"agents,omitempty"`
 	// Devices are by boot ID and the kernel's name.
 	Devices map[string]map[string]Device `json:"devices,omitempty"`
+	// Tried is the time of the baseline of its functions. Works has those that worked then, each with the Unix time up to
+	// which the node's changes have been checked.
+	Tried time.Time        `json:"tried,omitzero"`
+	Works map[string]int64 `json:"works,omitempty"`
 }
 
 // IsZero reports whether the mark has no node.
@@ -35,7 +39,7 @@ func (m Mark) IsZero() bool { return len(m.Nodes) == 0 }
 
 // Mark is the moment of the reading.
 func (r Reading) Mark() Mark {
-	m := Mark{}.Follow(r)
+	m := Mark{}.Follow(r).WithResults(r, nil)
 	s := search{mark: m, Reading: r}
 	faults := slices.Concat(s.loggedFaults(), s.pausedGuests(), r.failingStarts(), r.failingBackups())
 	for _, n := range r.nodes {

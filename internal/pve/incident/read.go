@@ -10,6 +10,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/function"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -36,6 +37,8 @@ type node struct {
 	now, booted time.Time
 	boot        string
 	restart     pve.Restart
+	units       map[string]pve.Unit
+	tried       tried
 
 	journal     []entry
 	bootErrors  []entry
@@ -55,12 +58,22 @@ const lookBack = 24 * time.Hour
 // Look reads the health of a cluster and its traces since a mark, each node in one round trip. With the zero Mark it
 // reads what a new mark needs.
 func Look(ctx context.Context, hosts []string, connect health.Connector, w pve.Wanted, since Mark) Reading {
+	return lookWith(ctx, hosts, connect, w, since, func(string) []string { return nil })
+}
+
+// lookWith also tries some functions of each host.
+func lookWith(ctx context.Context, hosts []string, connect health.Connector, w pve.Wanted, since Mark, try func(host string) []string) Reading {
 	snapshot := health.ReadWith(ctx, hosts, connect, func(host string) []frame.Read {
-		return reads(since.Nodes[host], since.Faults == nil)
+		return append(reads(since.Nodes[host], since.Faults == nil), function.Reads(try(host)...)...)
 	})
 	r := Reading{Report: health.Judge(snapshot, w)}
 	for _, n := range snapshot.Nodes {
-		r.nodes = append(r.nodes, nodeOf(n.NodeState, n.Answers()))
+		one := nodeOf(n.NodeState, n.Answers())
+		one.units = n.Units
+		if one.silent == "" {
+			one.addResults(since.Nodes[n.Host], try(n.Host), n.Answers())
+		}
+		r.nodes = append(r.nodes, one)
 	}
 	return r
 }

@@ -82,6 +82,11 @@ var rules = []rule{
 	{"replication-outage", []Kind{Replication}, search.replicationOutage},
 	{"not-upgraded", []Kind{Start, Backup, Replication}, search.notUpgraded},
 
+	{"failed-before", []Kind{Function, Storage}, search.failedBefore},
+	{"service-stopped", []Kind{Function}, search.stoppedInSoak},
+	{"hanging-share", []Kind{Function, Storage}, search.waitsForShare},
+	{"storage-off", []Kind{Storage}, search.storageIsOff},
+
 	{"old-fault", nil, search.oldFault},
 	{RuleRollback, nil, search.rolledBackUpdate},
 	{"abandoned-update", nil, func(s search, _ candidate) bool { return s.run.Abandoned }},

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/function"
 	"github.com/stretchr/testify/require"
 )
 
@@ -37,6 +39,16 @@ func runs(at int, what, result string) func(*world) {
 
 func unitFails(at int, unit, result string) func(*world) {
 	return func(w *world) { w.pve1.fails(at, unit, result) }
+}
+
+func works(name string) func(*world) {
+	return func(w *world) { w.pve1.tried = tried{baseline: true, results: map[string]function.Result{name: {}}} }
+}
+
+func doesNotWork(name string) func(*world) {
+	return func(w *world) {
+		w.pve1.tried = tried{results: map[string]function.Result{name: {Failure: "no answer"}}}
+	}
 }
 
 // reboots lets pve1 boot at second 160.
@@ -100,6 +112,13 @@ var examples = map[string]story{
 	"guest-locked":   {after: inOrder(runs(97, "qmigrate:101", "OK"), runs(99, "vzdump:101", jobErrors))},
 	"before-quorum":  {after: inOrder(reboots, func(w *world) { w.pve1.backupFails(170, 100, "no quorum") })},
 	"not-upgraded":   {after: func(w *world) { w.pve2.backupFails(99, 101, "got timeout") }},
+
+	"failed-before":   {after: doesNotWork("qm")},
+	"service-stopped": {before: works("api"), after: inOrder(doesNotWork("api"), func(w *world) { w.run.Upgrading = false })},
+	"storage-off":     {before: works("storage:nas"), after: doesNotWork("storage:nas")},
+	"hanging-share": {before: works("statistics"), after: inOrder(doesNotWork("statistics"), func(w *world) {
+		w.report.Findings = []pve.Finding{{Node: "pve1", Check: "shares"}}
+	})},
 
 	"replication-outage": {after: inOrder(reboots, func(w *world) { w.pve2.replicationFails(130, "pve1", "exit code 255") })},
 	"old-fault":          {before: twice(nullPointer), after: logs(99, nullPointer)},

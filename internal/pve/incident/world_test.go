@@ -21,6 +21,7 @@ func second(s int) time.Time { return epoch.Add(time.Duration(s) * time.Second) 
 type printer struct {
 	pve.NodeState
 	booted int
+	tried  tried
 	text   map[string]string
 	exit   map[string]int
 }
@@ -55,7 +56,10 @@ func (w *world) read(at int) Reading {
 		for _, read := range reads(NodeMark{At: epoch}, true) {
 			answers[read.Name] = frame.Answer{Text: []byte(p.text[read.Name]), RC: p.exit[read.Name]}
 		}
-		r.nodes = append(r.nodes, nodeOf(p.NodeState, frame.Of(answers)))
+		n := nodeOf(p.NodeState, frame.Of(answers))
+		n.tried = p.tried
+		n.units = map[string]pve.Unit{"pvestatd": {Active: "active"}}
+		r.nodes = append(r.nodes, n)
 	}
 	return r
 }

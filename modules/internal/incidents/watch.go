@@ -41,6 +41,11 @@ type Watch struct {
 	stored, outdated bool
 	reading          incident.Reading
 	doubts           []incident.Incident
+	// scope selects the functions to try. begun has the hosts that BeforeChange has seen, and unfinished is such a
+	// host during a further call.
+	scope      incident.Scope
+	begun      map[string]bool
+	unfinished []string
 	// elsewhere are the incidents of other clusters. They go into the record, so that they bind any resume.
 	elsewhere          []incident.Incident
 	dismissedElsewhere []incident.Dismissed
@@ -56,7 +61,7 @@ var _ watch.Watch = (*Watch)(nil)
 
 // New takes the names of the incidents to accept, and the nodes that may be down.
 func New(accepted, tolerated []string) *Watch {
-	return &Watch{accept: accepted, tolerated: tolerated, busy: make(chan struct{}, 1)}
+	return &Watch{accept: accepted, tolerated: tolerated, busy: make(chan struct{}, 1), scope: incident.DuringUpdate, begun: map[string]bool{}}
 }
 
 func (w *Watch) lock() (unlock func()) {
@@ -73,6 +78,7 @@ func (w *Watch) Unfinished() bool {
 // Plan implements watch.Watch. A node that is out of service may still be finished, so then it only warns.
 func (w *Watch) Plan(ctx context.Context, t module.Target) error {
 	defer w.lock()()
+	defer w.useScope(incident.OnlyPending)()
 	earlier, err := load(ctx, t)
 	if _, damaged := errors.AsType[*module.Refusal](err); damaged {
 		return err
@@ -110,6 +116,7 @@ func (w *Watch) BeforeTurn(ctx context.Context, t module.Target) ([]string, erro
 // BeforeChange implements watch.Watch. The record is on the cluster before the first change.
 func (w *Watch) BeforeChange(ctx context.Context, t module.Target, host string) error {
 	defer w.lock()()
+	defer w.leaveUntried(host)()
 	if t.Block() != nil && slices.Contains(w.finish, host) {
 		if !w.stored {
 			_ = w.store(ctx, t) // a rollback mends a node also without quorum
@@ -130,6 +137,7 @@ func (w *Watch) BeforeChange(ctx context.Context, t module.Target, host string) 
 // End implements watch.Watch.
 func (w *Watch) End(ctx context.Context, t module.Target, how watch.Ending) error {
 	defer w.lock()()
+	defer w.useScope(scopeAt(how))()
 	if how == watch.Failed && (w.refused || !w.stored) {
 		return nil
 	}
@@ -192,7 +200,7 @@ func (w *Watch) begin(ctx context.Context, t module.Target, earlier *record) {
 }
 
 func (w *Watch) read(ctx context.Context, t module.Target, since incident.Mark) {
-	w.reading = incident.Look(ctx, readable(ctx, t), t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), since)
+	w.reading = incident.LookAndTry(ctx, readable(ctx, t), t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), since, w.trial(t))
 }
 
 // readable leaves out the nodes that do not answer in their turn. They may be restarting, and nobody waits for them.
@@ -260,15 +268,18 @@ func (w *Watch) judge(t module.Target, lasted bool) {
 	found := w.find(w.record, incident.Run{Upgrading: true, Out: w.out(t), Doubts: own})
 	found = slices.Concat(found, lists.Filter(w.doubts, w.reading.LeavesOpen), w.elsewhere)
 	policy := accept.PolicyOf(t).WithIncidents(w.accept)
+	w.closeRepaired(t)
 	next, doubts := w.record.judge(found, policy, lasted)
 	for _, name := range next.Accepted[len(w.record.Accepted):] {
 		i := latest(name, found, w.record.Open)
 		why, _ := policy.Excuses(i.Problem())
 		t.Record(i.Node, accept.Excused(module.Reading{Gate: "incidents", Saw: i.Event(), Want: "no incident"}, i.Problem(), why))
 	}
+	w.outdated = w.outdated || w.reading.HasBaselines()
 	if len(doubts) == 0 {
 		next.Mark = next.Mark.Follow(w.reading)
 	}
+	next.Mark = next.Mark.WithResults(w.reading, slices.Concat(next.Open, doubts))
 	w.outdated = w.outdated || !next.sameIncidents(*w.record)
 	w.record, w.doubts = &next, doubts
 }
