@@ -399,7 +399,9 @@ func (m *Move) settle(ctx context.Context, t module.Target, failed error) error 
 			if err != nil {
 				return err
 			}
-			last = m.judge(w)
+			if now := m.judge(w); !now.unread || !last.down { // the deadline may cut a read, which then refutes nothing
+				last = now
+			}
 			if last.final {
 				same++
 			}
@@ -434,9 +436,10 @@ func (m *Move) settle(ctx context.Context, t module.Target, failed error) error 
 type verdict struct {
 	done bool
 	// final says that waiting will not change it once the task has ended.
-	final bool
-	down  bool // on the target
-	text  string
+	final  bool
+	down   bool // on the target
+	unread bool // the target did not answer
+	text   string
 }
 
 // judge reads a verdict off the state.
@@ -459,7 +462,7 @@ func (m *Move) judge(s *guest.Site) verdict {
 	case g.Node == m.Target && g.Lock == "migrate":
 		return verdict{text: fmt.Sprintf("%s is on %s and still locked (migrate). If no migration is running: %s unlock %d on %s", g, m.Target, g.Kind.Tool(), g.ID, m.Target)}
 	case g.Node == m.Target && !hereKnown:
-		return verdict{text: fmt.Sprintf("%s is on %s, which does not say whether it runs there", g, m.Target)}
+		return verdict{unread: true, text: fmt.Sprintf("%s is on %s, which does not say whether it runs there", g, m.Target)}
 	case g.Node == m.Target && m.running && !here:
 		return verdict{down: true, text: fmt.Sprintf("%s is on %s and does not run there", g, m.Target)}
 	case g.Node == m.Target && stillThere:
