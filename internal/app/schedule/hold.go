@@ -80,7 +80,7 @@ func (r Rollout) holdBy(round int, o, m Member, earlier bool) Hold {
 	switch {
 	case stage == Unknown && !earlier && nothingNew:
 	case stage == Unknown:
-		return Hold{Cause: Unreadable, Reason: cluster + " cannot be read"}
+		return UnreadableHold(o.Cluster)
 	case len(incidents) > 0:
 		return IncidentsOf(o.Cluster, incidents)
 	case stage == Failed && (earlier || m.Round.Number != round):
@@ -112,6 +112,11 @@ func (m Member) Against(other Member) []incident.Incident {
 func (m Member) PauseHold() Hold {
 	reason := "cluster " + m.Cluster + " is " + m.Pause.Describe(m.Schedule)
 	return Hold{Cause: Paused, Reason: reason, By: m.Schedule, Of: m.Schedule}
+}
+
+// UnreadableHold is the hold by a cluster that does not answer.
+func UnreadableHold(cluster string) Hold {
+	return Hold{Cause: Unreadable, Reason: "cluster " + cluster + " cannot be read"}
 }
 
 // IncidentsOf is the hold by the incidents of a cluster. Its reason stays the same while they do.

@@ -13,7 +13,7 @@ const (
 	bootWithin = 15 * time.Minute
 	// turnEvery paces the wait for other clusters, and examineEvery the looks at those that soak.
 	turnEvery    = 30 * time.Second
-	examineEvery = 2 * time.Minute
+	examineEvery = time.Minute
 )
 
 // Patience decides how long a cluster waits for its turn.

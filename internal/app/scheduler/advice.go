@@ -164,11 +164,14 @@ func (w *worker) heldMessage(o schedule.Outcome) notify.Message {
 	lines := slices.Concat(
 		[]string{"Wave " + w.sch.Wave.Name + " and those after it wait: " + o.Reason + "."},
 		w.Advice(w.passed.rollout, w.passed.Hold),
-		[]string{"When the hold ends, they start at their next scheduled time."},
-		[]string{"See: " + w.command("schedule list", w.sch.Family)},
 	)
+	name := w.sch.Family
+	if slices.Contains(w.Families(), name) { // pxrun apply needs no schedule
+		lines = append(lines, "When the hold ends, they start at their next scheduled time.", "See: "+w.command("schedule list", name))
+		name = "schedule " + name
+	}
 	return notify.Message{
 		ID: w.firingID(o.Due) + "/held", Moment: event.MomentAttention, Body: w.c.Secrets.Redact(strings.Join(lines, "\n")),
-		Subject: "pxrun: the waves of schedule " + w.sch.Family + " are held",
+		Subject: "pxrun: the waves of " + name + " are held",
 	}
 }

@@ -30,6 +30,8 @@ type cursor struct {
 	// Orphan says that the timing changed while a firing was pending, or that this machine began to follow the schedule soon
 	// after one. Its run may still need a takeover.
 	Orphan bool `json:"orphan,omitempty"`
+	// Soak is the state of a monitor.
+	Soak monitored `json:"soak,omitzero"`
 }
 
 // firstLookBack lets the first tick of a schedule see a firing of the same minute.

@@ -66,6 +66,7 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 	}
 	if o.Succeeded() && !w.sch.Drift {
 		o.Versions = w.beginSoak(ctx, o.Run)
+		defer w.wakeMonitor()
 	}
 	o.Reason = w.c.Secrets.Redact(o.Reason)
 	report := moment != "" && claim.StartedBy == ""
@@ -76,7 +77,9 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 		}
 		o.Ended = now
 		if w.passed != nil {
-			if news := e.SettleSkip(o); news && w.passed.speaks && claim.StartedBy == "" {
+			news := e.SettleSkip(o) && !hasMessage(b, soakAlertID(w.passed.Hold))
+			unattended := claim.StartedBy == "" || w.passed.endedSoak
+			if news && w.passed.speaks && unattended {
 				post(w.heldMessage(o))
 			}
 		} else {
@@ -92,6 +95,9 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 	})
 	if report && err != nil && !errors.Is(err, errClaimLost) {
 		w.postHere(w.outcome(o, moment))
+	}
+	if w.passed != nil && w.passed.endedSoak {
+		w.outbox.Flush(ctx)
 	}
 	return cmp.Or(failure, err)
 }

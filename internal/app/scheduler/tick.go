@@ -153,14 +153,14 @@ func (s *Scheduler) refuseSensitiveVars() error {
 // first, so that clusters that do not answer keep nobody waiting; then the order is by due time, then that of the files.
 func (s *Scheduler) pending(dir string, now time.Time, running map[string]bool) (jobs []job, others int, err error) {
 	sweeps, err := s.dueSweeps(dir, now)
-	for _, sch := range slices.Concat(s.timed(), s.dueOutboxes(), sweeps, s.reviews()) {
+	for _, sch := range slices.Concat(s.timed(), s.dueOutboxes(), sweeps, s.reviews(), s.monitors()) {
 		c, failed := loadCursor(dir, sch, now)
 		if failed != nil {
 			err = errors.Join(err, failed)
 			continue
 		}
 		due, ok := now, true
-		if !isOutbox(sch) && !isSweep(sch) && !isReview(sch) {
+		if hasFirings(sch) {
 			due, ok = c.pending(sch, now)
 		}
 		if !ok || running[sch.Name] {
@@ -180,6 +180,10 @@ func (s *Scheduler) pending(dir string, now time.Time, running map[string]bool) 
 		return cmp.Or(a.cursor.NotBefore.Compare(b.cursor.NotBefore), a.due.Compare(b.due))
 	})
 	return jobs, others, err
+}
+
+func hasFirings(sch schedule.Schedule) bool {
+	return !isOutbox(sch) && !isSweep(sch) && !isReview(sch) && !isMonitor(sch)
 }
 
 // timed is everything that a tick looks at: the schedules and the digests.

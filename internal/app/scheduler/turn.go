@@ -17,6 +17,8 @@ type passedOver struct {
 	rollout schedule.Rollout
 	// speaks says that this is the one cluster that reports the hold.
 	speaks bool
+	// endedSoak says that the hold came while this process was waiting for a soak.
+	endedSoak bool
 }
 
 // place is that of the worker's cluster in a rollout.
@@ -31,6 +33,7 @@ func (w *worker) awaitTurn(ctx context.Context, claim schedule.Claim) error {
 	// Each cluster has its own pace, so that two which gave way to each other do not meet again.
 	offset := time.Duration(w.place()+1) * time.Second
 	shown := ""
+	soaking := false
 	for {
 		r := w.readRollout(ctx, w.members)
 		turn, err := w.tryTurn(ctx, r, claim.Deadline, shown)
@@ -40,8 +43,10 @@ func (w *worker) awaitTurn(ctx context.Context, claim schedule.Claim) error {
 		pause := patience.Pause(turn, w.c.Now())
 		if pause == 0 {
 			w.passed = w.passOver(r, turn, claim.Deadline)
+			w.passed.endedSoak = soaking && turn.Held()
 			return nil
 		}
+		soaking = soaking || !turn.Until.IsZero()
 		if turn.Reason != shown {
 			w.c.View.Info(w.sch.Cluster + " waits: " + turn.Reason)
 			shown = turn.Reason

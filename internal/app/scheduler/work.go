@@ -71,7 +71,7 @@ const (
 
 // Work does what the pending firings of a schedule need now: ask, run, take over, report, or nothing.
 func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.Interrupts) (err error) {
-	all := slices.Concat(s.timed(), s.outboxes(), s.sweeps(), s.reviews())
+	all := slices.Concat(s.timed(), s.outboxes(), s.sweeps(), s.reviews(), s.monitors())
 	i := slices.IndexFunc(all, func(sch schedule.Schedule) bool { return sch.Name == name })
 	if i < 0 {
 		return controller.Invalid("the site has no schedule %q", name)
@@ -97,6 +97,10 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 	if isReview(w.sch) {
 		return w.review(ctx, dir)
 	}
+	if isMonitor(w.sch) {
+		return s.monitorSoak(ctx, dir, w.sch)
+	}
+	defer w.wakeMonitor() // another controller may have done the run
 	follow := w.follow
 	if isDigest(w.sch) {
 		follow = w.digest

@@ -1,0 +1,191 @@
+package scheduler
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/app/soak"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+const (
+	// monitorPrefix cannot begin the name of a schedule.
+	monitorPrefix = "soak@"
+	// confirmAfter is the time between two checks that must both find a fault that may pass.
+	confirmAfter = 20 * time.Second
+	// routineFor is how long a routine fault, such as a silent guest agent, is not notified.
+	routineFor = 5 * time.Minute
+)
+
+// monitored is what a monitor remembers between ticks.
+type monitored struct {
+	// Until is the end of the soak. It is needed when the cluster falls silent.
+	Until time.Time `json:"until,omitzero"`
+	// RoutineSince is since when every check has found a routine fault.
+	RoutineSince time.Time `json:"routine_since,omitzero"`
+	// Message is the ID of the last notification, which is on the board of schedule Board. Final says that its fault cannot pass.
+	Message string `json:"message,omitempty"`
+	Board   string `json:"board,omitempty"`
+	Final   bool   `json:"final,omitempty"`
+}
+
+func isMonitor(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, monitorPrefix) }
+
+// monitorOf is the job that notifies incidents during the soak of a schedule's cluster. It has no firings. It decides
+// nothing: a cluster that is about to start checks for itself.
+func monitorOf(sch schedule.Schedule) schedule.Schedule {
+	return schedule.Schedule{Name: monitorPrefix + sch.Name, Cluster: sch.Cluster, Location: time.UTC}
+}
+
+func (s *Scheduler) monitors() (all []schedule.Schedule) {
+	for _, d := range s.doc.Schedules {
+		if s.isMonitored(d.Schedule) {
+			all = append(all, monitorOf(d.Schedule))
+		}
+	}
+	return all
+}
+
+func (s *Scheduler) isMonitored(sch schedule.Schedule) bool {
+	return len(s.doc.Notifies) > 0 && len(s.awaitingSoak(sch)) > 0
+}
+
+// awaitingSoak are the schedules that wait for the soak of another.
+func (s *Scheduler) awaitingSoak(sch schedule.Schedule) (all []schedule.Schedule) {
+	passed := false // the schedules of a family are in the order of their waves
+	for _, d := range s.doc.Schedules {
+		passed = passed || (d.Name == sch.Name && sch.Wave != nil)
+		laterWave := passed && d.Family == sch.Family && d.Wave != sch.Wave
+		if (laterWave && sch.Wave.Soak > 0) || heeds(d.Schedule, sch) {
+			all = append(all, d.Schedule)
+		}
+	}
+	return all
+}
+
+// soakEnd is when the last schedule that waits for a cluster may start; zero if the cluster has nothing to soak.
+func (s *Scheduler) soakEnd(m schedule.Member) time.Time {
+	if m.Green == nil || (m.Claim != nil && m.Claim.Run != "") {
+		return time.Time{}
+	}
+	ends := []time.Time{{}}
+	for _, next := range s.awaitingSoak(m.Schedule) {
+		if heeds(next, m.Schedule) {
+			ends = append(ends, next.Ready(*m.Green))
+		} else {
+			ends = append(ends, m.Soaked())
+		}
+	}
+	return slices.MaxFunc(ends, time.Time.Compare)
+}
+
+// wakeMonitor lets the next tick check whether a soak has begun.
+func (w *worker) wakeMonitor() {
+	if !w.isMonitored(w.sch) {
+		return
+	}
+	dir, err := w.folder()
+	if err != nil {
+		return // no tick works without that folder
+	}
+	job := monitorOf(w.sch)
+	c, err := loadCursor(dir, job, w.c.Now())
+	c.NotBefore = time.Time{}
+	if err := errors.Join(err, c.save(dir, job.Name)); err != nil {
+		w.c.View.Warn("the checks of the soak may begin an hour late: " + err.Error())
+	}
+}
+
+// monitorSoak runs with every tick during a soak. Otherwise it runs hourly, for a soak that another machine has begun.
+func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Schedule) error {
+	sch, err := s.find(strings.TrimPrefix(job.Name, monitorPrefix))
+	if err != nil {
+		return err
+	}
+	c, err := loadCursor(dir, job, s.c.Now())
+	if err != nil {
+		return err
+	}
+	w := s.worker(sch, nil)
+	defer w.board.close()
+	began := s.c.Now()
+	m := w.checkSoak(ctx, &c.Soak)
+	if hasFault(m) && !hasFinalFault(m) && c.Soak.Message == "" {
+		if err := wait.Sleep(ctx, confirmAfter-s.c.Now().Sub(began)); err != nil {
+			return err
+		}
+		m = w.checkSoak(ctx, &c.Soak)
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	soaking := m.Now.Before(c.Soak.Until)
+	if soaking {
+		w.updateSoakAlert(ctx, m, &c.Soak)
+	}
+	pause := reviewEvery
+	if soaking || m.Claim.Live(m.Now) {
+		pause = watchEvery // the next tick
+	}
+	c.NotBefore = s.c.Now().Add(pause)
+	return c.save(dir, job.Name)
+}
+
+func hasFault(m schedule.Member) bool { return m.Unread != "" || len(m.Incidents) > 0 }
+
+func hasFinalFault(m schedule.Member) bool {
+	return slices.ContainsFunc(m.Incidents, func(i incident.Incident) bool { return !i.MayPass() })
+}
+
+// checkSoak reads the worker's cluster and no other. Outside a soak it reads only the board, and finds no fault.
+func (w *worker) checkSoak(ctx context.Context, state *monitored) schedule.Member {
+	m := w.member(ctx)
+	if end := w.soakEnd(m); m.Unread == "" && !end.Equal(state.Until) {
+		w.clearSoakAlert(ctx, state)
+		*state = monitored{Until: end}
+	}
+	if !m.Now.Before(state.Until) {
+		m.Unread = ""
+		return m
+	}
+	if m.Unread != "" {
+		return m
+	}
+	open, err := w.openIncidents(ctx, m)
+	if err != nil {
+		m.Unread = oneLine(transport.Explain(err))
+		return m
+	}
+	if !slices.ContainsFunc(open, incident.Incident.Routine) {
+		state.RoutineSince = time.Time{}
+	} else if state.RoutineSince.IsZero() {
+		state.RoutineSince = m.Now
+	}
+	lasted := m.Now.Sub(state.RoutineSince) >= routineFor
+	m.Incidents = lists.Filter(open, func(i incident.Incident) bool { return lasted || !i.Routine() })
+	return m
+}
+
+// openIncidents also stores them on the cluster, so that the hold outlasts a fault without a trace, such as a paused VM.
+func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incident.Incident, error) {
+	record, err := w.soakOf(ctx, m, true)
+	if err != nil {
+		return nil, err
+	}
+	found := soak.Open(w.happened(ctx, m, record), w.policy(m.Cluster))
+	if len(found) > 0 {
+		err = w.soak().Update(ctx, func(stored *soak.Record) {
+			if stored.Run == record.Run {
+				stored.Remember(found, false)
+			}
+		})
+	}
+	return soak.Open(record.With(found), w.incidentPolicy(m.Cluster, w.awaitingSoak(w.sch)[0])), err
+}
