@@ -92,7 +92,8 @@ type run struct {
 	results  results
 	fresh    freshChanges
 	records  []*record
-	crew     *crew // may be nil
+	crew     *crew    // may be nil
+	activity sync.Map // watch.Activity by host
 	*stopper
 	*state
 

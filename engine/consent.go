@@ -69,6 +69,7 @@ func (g *rolling) decide(host string, takes time.Duration) verdict {
 	return position{
 		block: g.b, terms: g.currentTerms(), now: cfg.Clock.Now(), began: g.began, beginBy: cfg.BeginBy, unattended: cfg.FinishBegun,
 		left: g.w.left, idle: g.unclosed, away: g.w.away, host: host, takes: takes, trial: trialBefore(g.trials, host),
+		incident: g.monitor.incident() != nil,
 	}.decide()
 }
 
@@ -139,11 +140,9 @@ func (g *rolling) endSoak(ctx context.Context, host string) {
 	}
 	clock := g.r.e.cfg.Clock
 	began := clock.Now()
-	waiting, stop := g.r.untilStopped(ctx)
-	defer stop()
 	waited := event.Waited{For: event.SoakOver}
-	if err := clock.Sleep(waiting, g.b.Soak-served); err != nil {
-		waited.Error = cause(waiting, err).Error()
+	if err := g.monitor.sleep(ctx, g.b.Soak-served); err != nil {
+		waited.Error = err.Error()
 	}
 	waited.Duration = served + clock.Now().Sub(began)
 	g.record(ctx, host, waited)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -97,6 +98,8 @@ func (g *rolling) watchedCourse(ctx context.Context, t *target) (*module.Course,
 		err = course.Refusals
 	}
 	beside.Wait() // also after a refusal: a node that is down may be about to boot, which the end of the block reports
+
+	incidents = cmp.Or(incidents, g.monitor.incident()) // a silent node may be back, but the soak was not served
 	if err != nil || incidents == nil {
 		return course, err
 	}
@@ -127,11 +130,15 @@ func (r *run) passWatch(ctx context.Context, n *node, host string, changes []mod
 	if !first && !n.spec.PinsPackages {
 		return nil
 	}
-	err := w.ask(ctx, r.watching(w, host), func(t module.Target) error { return w.BeforeChange(ctx, t, host) })
+	err := r.askBeforeChange(ctx, w, host)
 	if err == nil && first {
 		w.changing.Store(host, true)
 	}
 	return err
+}
+
+func (r *run) askBeforeChange(ctx context.Context, w *blockWatch, host string) error {
+	return w.ask(ctx, r.watching(w, host), func(t module.Target) error { return w.BeforeChange(ctx, t, host) })
 }
 
 // endWatch makes a block fail after an incident, whatever else it has come to.
@@ -149,6 +156,9 @@ func (g *rolling) endWatch(ctx context.Context) {
 		how = watch.Postponed
 	}
 	err := r.endWatch(ctx, g.watch, how)
+	if how == watch.Complete {
+		err = cmp.Or(err, g.monitor.incident())
+	}
 	if err == nil {
 		return
 	}

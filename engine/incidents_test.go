@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
@@ -39,6 +40,7 @@ func (w *watcher) Suspects() map[string]string                            { retu
 func (w *watcher) Remaining(context.Context, module.Target) error         { return w.remaining }
 func (w *watcher) Unfinished() bool                                       { return true }
 func (w *watcher) Plan(context.Context, module.Target) error              { return w.look() }
+func (w *watcher) Poll(context.Context, module.Target) error              { return w.look() }
 func (w *watcher) End(context.Context, module.Target, watch.Ending) error { return w.look() }
 func (w *watcher) BeforeTurn(context.Context, module.Target) ([]string, error) {
 	return w.finish, w.look()
@@ -82,6 +84,21 @@ func TestNoHostIsWorkedOnAfterAnIncident(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAnIncidentEndsASoak(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newTurns(2)
+		b := f.upgrade(backwards, nil)
+		b.Soak = 24 * time.Hour
+		drain := b.Steps[0].(*engine.Task)
+		drain.Module = watchedRoller{drain.Module.(module.Roller), &watcher{from: 5}} // the second poll
+		began := time.Now()
+		_, err := f.engine(t).apply(t, f.runbook(b))
+		require.ErrorContains(t, err, "an incident")
+		require.WithinRange(t, time.Now(), began.Add(time.Minute), began.Add(2*time.Minute))
+		require.NotContains(t, f.turns(), "h00 out=1")
+	})
 }
 
 func TestAHostThatIsOccupiedAgainIsDrainedAgain(t *testing.T) {

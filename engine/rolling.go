@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/sourcegraph/conc"
 )
 
@@ -34,8 +35,9 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	}
 	roll.terms = termsOf(r.e.earlierTerms(), b.Name, concerned, r.e.cfg.FinishBegun)
 	roll.watch = r.e.watchOf(r.b, b, order, r.results.view())
-	watch := roll.watch
-	r.watches.Store(b, watch)
+	watched := roll.watch
+	roll.monitor = newSoakMonitor(r, b, watched)
+	r.watches.Store(b, watched)
 	r.putPastResults(b, order)
 	roll.through(ctx)
 	r.passed.Store(b, roll.began)
@@ -78,7 +80,7 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	if w.refused {
 		r.e.tell(ctx, "", "", event.Warning{Text: w.reason})
 	}
-	r.rollback.startForFailedHosts(ctx, b, watch, w.out(), w.reason)
+	r.rollback.startForFailedHosts(ctx, b, watched, w.out(), w.reason)
 	r.fail(status, fmt.Sprintf("rolling %q ended early: %s", b.Name, w.reason))
 	return false
 }
@@ -99,6 +101,7 @@ type rolling struct {
 	ends     chan turn     // how turns have ended
 	retry    time.Duration // Course.Retry of the last course
 	watch    *blockWatch   // nil if it has none
+	monitor  *soakMonitor
 	// trials and favor are those of the last course. trial is the one that is open.
 	trials []module.Trial
 	favor  map[string]string
@@ -187,6 +190,7 @@ func (g *rolling) ended(end turn) {
 	}
 	g.w.ended(end.host, end.ok)
 	if g.trial != nil && g.trial.Second == end.host {
+		g.trial.stopChecks()
 		g.trial = nil
 	}
 	if end.asItWas {
@@ -236,7 +240,9 @@ func (g *rolling) stepsFor(host string) []Step {
 func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial module.Trial) turn {
 	r, start := g.r, g.r.e.cfg.Clock.Now()
 	orphans := r.e.orphans(r.b, g.b, host, r.undos.inPlace())
+	endWork := r.beginActivity(host, watch.Working)
 	ok := r.steps(ctx, steps, []string{host})
+	endWork()
 	if _, out := r.droppedAt(host); out || r.cutShort(g.b, host) {
 		ok = false
 	}
@@ -246,16 +252,7 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial mod
 	}
 	unfinished := false
 	if ok && len(r.blockOf(g.b, host).Later) > 0 {
-		if g.b.Soak > 0 {
-			g.beginSoak(ctx, host)
-		}
-		if !g.b.soaksDuring(trial) {
-			g.endSoak(ctx, host)
-		}
-		if unfinished = r.blocked() != nil; !unfinished {
-			ok = r.steps(ctx, g.b.Between, []string{host})
-			unfinished = r.cutShort(g.b, host)
-		}
+		ok, unfinished = g.soakHost(ctx, host, trial)
 	} else if ok {
 		for _, step := range g.b.Between { // it is between nothing any more
 			all := r.b.under(step)
@@ -335,7 +332,7 @@ func (g *rolling) next(ctx context.Context) (string, bool) {
 			continue
 		}
 		g.count++
-		g.openTrialBefore(host, v.trialLimit)
+		g.openTrialBefore(ctx, host, v.trialLimit)
 		takes += cmp.Or(v.trialLimit, trialBefore(g.trials, host).Wait)
 		g.record(ctx, host, event.NodeStarted{
 			Block: g.b.Name, Index: g.count, Of: g.total, Takes: takes, First: v.first, Limit: limitOf(g.r.courses, g.b.Name),

@@ -27,6 +27,8 @@ type position struct {
 	host  string
 	takes time.Duration
 	trial module.Trial // that the candidate has to wait for
+	// incident says that an incident has ended the soaks. Only hosts that have the update are candidates then.
+	incident bool
 }
 
 // action is what a block does next.
@@ -76,7 +78,7 @@ func (p position) decide() verdict {
 	if p.host == "" {
 		return verdict{}
 	}
-	if h, found := p.terms.Find(p.soaking); found {
+	if h, found := p.terms.Find(p.soaking); found && !p.incident {
 		return verdict{action: awaitSoak, host: h.Host}
 	}
 	if h, found := p.terms.Find(p.stillAsked); found && p.needsApproval(own) {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -91,15 +92,17 @@ type openTrial struct {
 	g      *rolling
 	limit  time.Duration // of the wait; 0 is none
 	passed chan struct{}
+	// stopChecks ends the checks for incidents. They begin with the second host's drain, during which the first soaks.
+	stopChecks func()
 }
 
 // openTrialBefore opens the trial that a host has to wait for, if there is one.
-func (g *rolling) openTrialBefore(host string, limit time.Duration) {
+func (g *rolling) openTrialBefore(ctx context.Context, host string, limit time.Duration) {
 	t := trialBefore(g.trials, host)
 	if t.Await == nil {
 		return
 	}
-	g.trial = &openTrial{Trial: t, g: g, limit: limit, passed: make(chan struct{})}
+	g.trial = &openTrial{Trial: t, g: g, limit: limit, passed: make(chan struct{}), stopChecks: g.monitor.start(ctx)}
 	n, _ := g.r.b.roller(g.b)
 	g.r.records[n.index].trial.Store(g.trial)
 }
@@ -127,11 +130,14 @@ func (t *openTrial) await(ctx context.Context, look *target) error {
 	err := guard(look.n.spec.Name, func() error {
 		return t.Await(ctx, look, func(until string, d time.Duration) error { return t.sleep(ctx, look, until, d) })
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		t.g.endSoak(ctx, t.First)
 	}
-	t.g.endSoak(ctx, t.First)
-	if err := r.stopped(); err != nil {
+	t.stopChecks()
+	if incident := t.g.monitor.incident(); incident != nil {
+		return cmp.Or(r.askBeforeChange(ctx, t.g.monitor.watch, t.Second), incident)
+	}
+	if err := cmp.Or(err, r.stopped()); err != nil {
 		return err
 	}
 	r.e.links.forget(everyHost)
@@ -150,10 +156,8 @@ func (t *openTrial) sleep(ctx context.Context, look *target, until string, d tim
 		e.tell(ctx, step, t.Second, event.Note{Text: "waiting until " + until, Result: true})
 	}
 	e.tell(ctx, step, t.Second, event.Waiting{For: until, Saw: t.First + " soaks with guests", Limit: d})
-	waiting, stop := t.g.r.untilStopped(ctx)
-	defer stop()
 	began := e.cfg.Clock.Now()
-	err := cause(waiting, e.cfg.Clock.Sleep(waiting, d))
+	err := t.g.monitor.sleep(ctx, d)
 	waited := event.Waited{For: until, Duration: e.cfg.Clock.Now().Sub(began)}
 	if err != nil {
 		waited.Error = err.Error()
@@ -179,8 +183,7 @@ func (r *run) convergeLate(
 	n, host := look.n, look.key.host
 	value, _ := r.watches.Load(n.block)
 	if w, _ := value.(*blockWatch); w != nil { // no guest is shut down for a host that will not be changed
-		err := w.ask(ctx, r.watching(w, host), func(t module.Target) error { return w.BeforeChange(ctx, t, host) })
-		if err != nil {
+		if err := r.askBeforeChange(ctx, w, host); err != nil {
 			return err
 		}
 	}

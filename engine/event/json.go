@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/undo"
+	"github.com/pxrun/pxrun/internal/plan/watch"
 )
 
 // kinds are all bodies, in the order in which docs/events.md tells them.
@@ -26,7 +27,7 @@ var kinds = []Body{
 	StageStarted{}, StageDone{}, replay.Batch{},
 	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{}, module.NodeDown{},
 	module.PackageSet{}, module.TestedPackages{}, module.VersionCheck{}, takeback.Installing{}, takeback.Report{},
-	takeback.Restoring{}, expect.InPlace{},
+	takeback.Restoring{}, expect.InPlace{}, watch.Alert{},
 	Interrupted{}, HandedOver{}, RunDone{},
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -110,6 +111,10 @@ func redactBody(body Body, redact func(string) string) Body {
 			differ[redact(name)] = redact(versions)
 		}
 		b.Differ = differ
+		return b
+	case watch.Alert:
+		b.Names = redactAll(b.Names, redact)
+		b.Saw = redactAll(b.Saw, redact)
 		return b
 	case takeback.Report:
 		return redactRollback(b, redact)

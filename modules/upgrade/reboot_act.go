@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -154,6 +155,8 @@ type watch struct {
 func waitForStart(
 	ctx context.Context, t module.Target, host, before string, limit time.Duration, breaker *powercycle.Switch,
 ) (time.Duration, error) {
+	endReboot := blockwatch.ExpectReboot(t, host)
+	defer endReboot()
 	var w watch
 	var took time.Duration
 	err := t.WaitFor(ctx, module.Condition{

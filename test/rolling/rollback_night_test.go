@@ -90,8 +90,15 @@ func TestScenarioANightRollsItsFailedNodeBack(t *testing.T) {
 		code, sent := c.notified(append(upgradeWords(w), "--auto-approve", "--arg", "on_node_failure=rollback",
 			"-i", w.path("site.hcl"), "-i", w.path("pager.hcl"))...)
 		require.Equal(t, partly, code)
-		require.Len(t, sent["to://pager"], 1)
-		require.Regexp(t, `failed: the update was rolled back on pve1, and the cluster is whole\n.*\nCause: .*pve1`, sent["to://pager"][0])
+		paged := sent["to://pager"]
+		require.NotEmpty(t, paged)
+		for _, early := range paged[:len(paged)-1] {
+			require.Regexp(t, "has an incident|is on hold", early)
+		}
+		if strings.HasSuffix(t.Name(), "/crashed") {
+			require.Len(t, paged, 2, "the incident is notified before the rollback")
+		}
+		require.Regexp(t, `failed: the update was rolled back on pve1, and the cluster is whole\n.*\nCause: .*pve1`, paged[len(paged)-1])
 		require.Empty(t, c.pending())
 		code, out := c.run("resume", "--auto-approve")
 		require.Equal(t, nothingToGo, code, out)

@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/watch"
 )
 
 // Run is what the messages of a run need to know beside its events.
@@ -233,6 +234,8 @@ func (t *tracker) messages(e event.Event, targets []Target) []Message {
 			}
 			return []Message{m}
 		}
+	case watch.Alert:
+		return t.alerted(b)
 	case event.HandedOver:
 		if !t.scheduled() && t.shared() && b.Restart == "" { // no other controller looks for it
 			m := t.handedOver()

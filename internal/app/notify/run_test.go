@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/require"
 )
 
@@ -175,4 +176,14 @@ func TestAControllerThatWasReplacedDoesNotReportItsFailure(t *testing.T) {
 		}), event.RunDone{Status: event.Failed})
 		require.Len(t, b.sent, want)
 	}
+}
+
+func TestTheEndOfARunReplacesTheMessageOfARecentIncident(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		events := attempt(watch.Alert{Names: []string{"crash:pve2:vm100"}}, event.RunDone{Status: event.Refused, Reason: "crash:pve2:vm100"})
+		sent := hear(t, notify.Run{}, events, "failed", "refused")
+		require.Len(t, sent, 2)
+		require.Contains(t, sent[0], "has an incident: crash:pve2:vm100")
+		require.NotContains(t, sent[1], "has an incident")
+	})
 }

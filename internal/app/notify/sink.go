@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/outbox"
+	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/sourcegraph/conc"
 )
 
@@ -79,6 +80,10 @@ func (s *Sink) Handle(_ context.Context, e event.Event) error {
 		s.end, s.failed = alternatives, Failure(done.Status)
 		return nil
 	}
+	if a, ok := e.Body.(watch.Alert); ok && !a.MayPass {
+		s.sending.Go(func() { s.postUnlessEnded(a, alternatives) })
+		return nil
+	}
 	s.post(alternatives)
 	return nil
 }
@@ -131,7 +136,7 @@ func (s *Sink) Close() error {
 }
 
 // Replay gives the messages of a run that is over and whose controller may have died before it sent them. r.Past are all
-// its events. Questions are left out. Add the items to the shared box, which drops those that were delivered.
+// its events. Questions and alerts are left out. Add the items to the shared box, which drops those that were delivered.
 func (o *Outbox) Replay(r Run) []outbox.Item {
 	last := 0
 	for i, e := range r.Past {
@@ -146,7 +151,7 @@ func (o *Outbox) Replay(r Run) []outbox.Item {
 	for _, e := range events {
 		alternatives := t.messages(e, o.Targets)
 		switch e.Body.(type) {
-		case event.Paused:
+		case event.Paused, watch.Alert:
 		case event.RunDone:
 			items = append(items, o.route(alternatives)...)
 		default:

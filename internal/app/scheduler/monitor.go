@@ -179,7 +179,7 @@ func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incide
 	if err != nil {
 		return nil, err
 	}
-	found := soak.Open(w.happened(ctx, m, record), w.policy(m.Cluster))
+	found := soak.Open(w.happened(ctx, m, record, true), w.policy(m.Cluster))
 	if len(found) > 0 {
 		err = w.soak().Update(ctx, func(stored *soak.Record) {
 			if stored.Run == record.Run {

@@ -27,6 +27,8 @@ type Watch interface {
 	BeforeTurn(ctx context.Context, t module.Target) (finish []string, err error)
 	// BeforeChange is called before a host gets the update.
 	BeforeChange(ctx context.Context, t module.Target, host string) error
+	// Poll is called repeatedly during a soak. It waits for a fault that may pass, as the calls above do.
+	Poll(ctx context.Context, t module.Target) error
 	// End is called after the last turn, unless the run was interrupted.
 	End(ctx context.Context, t module.Target, how Ending) error
 	// Suspects has the first open incident of each node, as of the last call.

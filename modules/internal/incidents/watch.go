@@ -4,28 +4,24 @@ package incidents
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/incident"
-	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 const (
 	// patience is how long a doubt may last, such as the silence of an agent whose guest reboots.
 	patience  = 5 * time.Minute
 	lookEvery = 15 * time.Second
-	// answersWithin is how long a look waits for a node in its turn.
-	answersWithin = 5 * time.Second
 	// abandonedAfter ends an unfinished update without an open incident. What happens later says little about it.
 	abandonedAfter = 14 * 24 * time.Hour
 )
@@ -55,6 +51,11 @@ type Watch struct {
 	// finish are the nodes that an earlier process has left out of service with the update.
 	finish  []string
 	refused bool
+	// polling is set during Poll. waited is how long the doubts have been waited for, in all calls.
+	polling bool
+	waited  time.Duration
+	// announced are the incidents that the run has been alerted to, and announcedDoubts the doubts.
+	announced, announcedDoubts []incident.Incident
 }
 
 var _ watch.Watch = (*Watch)(nil)
@@ -200,21 +201,8 @@ func (w *Watch) begin(ctx context.Context, t module.Target, earlier *record) {
 }
 
 func (w *Watch) read(ctx context.Context, t module.Target, since incident.Mark) {
-	w.reading = incident.LookAndTry(ctx, readable(ctx, t), t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), since, w.trial(t))
-}
-
-// readable leaves out the nodes that do not answer in their turn. They may be restarting, and nobody waits for them.
-func readable(ctx context.Context, t module.Target) []string {
-	ctx, cancel := context.WithTimeout(ctx, answersWithin)
-	defer cancel()
-	nodes, idle := t.Cluster().Nodes, present(t)
-	answering := wait.All(nodes, len(nodes), func(node string) string {
-		if slices.Contains(idle, node) || members.Do(ctx, t, node, transport.Command{Argv: []string{"true"}}) == nil {
-			return node
-		}
-		return ""
-	})
-	return lists.Filter(answering, func(node string) bool { return node != "" })
+	nodes, connect := w.readable(ctx, t)
+	w.reading = incident.LookAndTry(ctx, nodes, connect, pve.WantedCluster(t.Cluster(), t.Site()), since, w.trial(t))
 }
 
 func (w *Watch) look(ctx context.Context, t module.Target) error {
@@ -265,7 +253,7 @@ func (w *Watch) lookElsewhere(ctx context.Context, t module.Target) {
 // judge brings the record up to the last reading.
 func (w *Watch) judge(t module.Target, lasted bool) {
 	own := lists.Filter(w.doubts, func(i incident.Incident) bool { return !slices.ContainsFunc(w.elsewhere, i.Repeats) })
-	found := w.find(w.record, incident.Run{Upgrading: true, Out: w.out(t), Doubts: own})
+	found := w.find(w.record, incident.Run{Upgrading: true, Out: w.excused(t), Doubts: own})
 	found = slices.Concat(found, lists.Filter(w.doubts, w.reading.LeavesOpen), w.elsewhere)
 	policy := accept.PolicyOf(t).WithIncidents(w.accept)
 	w.closeRepaired(t)
@@ -281,22 +269,31 @@ func (w *Watch) judge(t module.Target, lasted bool) {
 	}
 	next.Mark = next.Mark.WithResults(w.reading, slices.Concat(next.Open, doubts))
 	w.outdated = w.outdated || !next.sameIncidents(*w.record)
+	if len(newAmong(doubts, w.doubts)) == len(doubts) {
+		w.waited = 0
+	}
 	w.record, w.doubts = &next, doubts
 }
 
 // settle waits until the doubts have passed or have lasted, unless there is an incident anyway.
 func (w *Watch) settle(ctx context.Context, t module.Target) error {
-	for waited := time.Duration(0); len(w.doubts) > 0 && len(w.record.Open) == 0; waited += lookEvery {
-		if waited == 0 {
-			t.Warn("", "waiting up to 5 minutes for this to pass: "+w.doubts[0].Event())
+	began := time.Now()
+	for len(w.doubts) > 0 && len(w.record.Open) == 0 {
+		limit := w.waitLimit(t)
+		if w.waited == 0 {
+			t.Warn("", fmt.Sprintf("waiting up to %.0f minutes for this to pass: %s", limit.Minutes(), w.doubts[0].Event()))
 		}
-		if waited >= patience {
+		if max(w.waited, time.Since(began)) >= announceAfter { // reading a silent node takes time too
+			w.announceDoubts(t)
+		}
+		if w.waited >= limit {
 			w.judge(t, true)
 			break
 		}
 		if err := t.Sleep(ctx, lookEvery); err != nil {
 			return err
 		}
+		w.waited += lookEvery
 		if len(w.elsewhere) > 0 {
 			w.lookElsewhere(ctx, t)
 		}
@@ -309,6 +306,7 @@ func (w *Watch) settle(ctx context.Context, t module.Target) error {
 
 // conclude stores what has changed, and refuses the open incidents and the given doubts.
 func (w *Watch) conclude(ctx context.Context, t module.Target, doubts []incident.Incident) error {
+	w.announceIncidents(t)
 	var unsaved error
 	binds := w.stored || len(w.elsewhere) > 0
 	if binds && w.outdated {

@@ -1,0 +1,53 @@
+package notify
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/outbox"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/watch"
+)
+
+// alertDelay is how long the message of an incident waits for the end of the run, whose message says more.
+const alertDelay = 15 * time.Second
+
+// alerted gives the alternatives for an incident that the run has just found. The run may end as failed or as refused.
+func (t *tracker) alerted(a watch.Alert) (all []Message) {
+	if len(a.Names) == 0 {
+		return nil
+	}
+	what := "has an incident: "
+	first := "No further node starts. The run finishes or reverts the work that it has begun, and then reports its result."
+	moments := []string{string(event.Failed), string(event.Refused)}
+	if a.MayPass {
+		what = "is on hold: "
+		first = "No further node starts while this fault lasts. The run continues if the fault passes soon, and stops otherwise."
+		moments = []string{event.MomentAttention}
+	}
+	for _, moment := range moments {
+		m := t.message(moment, what+humanize.Few(a.Names, 3), slices.Concat([]string{first}, capped(a.Saw))...)
+		m.ID = t.id + "/incident/" + moments[0] + "/" + a.Names[0]
+		all = append(all, m)
+	}
+	return all
+}
+
+// postUnlessEnded sends a message after alertDelay. If the run ends first, it leaves out the targets whose last message
+// names the incident.
+func (s *Sink) postUnlessEnded(a watch.Alert, alternatives []Message) {
+	items := s.o.Outbox.route(alternatives)
+	select {
+	case <-time.After(alertDelay):
+	case <-s.closed:
+		for _, end := range s.o.Outbox.route(s.end) {
+			items = slices.DeleteFunc(items, func(i outbox.Item) bool { return i.To == end.To && strings.Contains(end.Body, a.Names[0]) })
+		}
+	}
+	if len(items) > 0 {
+		s.o.Outbox.Post(items...)
+		s.flush()
+	}
+}
