@@ -36,10 +36,11 @@ run() {
 # docs/install.md offers macOS.
 run $plain GOOS=darwin GOARCH=arm64 "$go" build -o /dev/null .
 
+# With -C instead of a package, go test also shows the output of a test that passes: the use of each exception.
 first=$((RANDOM * 32768 + RANDOM + 1000))
 if [[ -n $total ]]; then
   run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioMixes -first $first -for $((total / 7))s
-  run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioBadUpdates -first $first -for $((total / 7))s
+  run $plain "$go" test -C test/rolling -vet=off -timeout 0 -run TestScenarioBadUpdates -first $first -for $((total / 7))s
   run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioCutAnywhere -seed $first -for $((total / 7))s
   run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioYear -seed $first -years 1000 -for $((total / 20))s
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -for $((total / 7))s
@@ -47,7 +48,7 @@ if [[ -n $total ]]; then
   run $plain "$go" test -vet=off -timeout 0 ./test/programs -run TestScenarioGeneratedPrograms -seed $first -programs 100000 -for $((total / 20))s
 else
   run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioMixes -first $first -mixes 3000
-  run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioBadUpdates -first $first -mixes 2000
+  run $plain "$go" test -C test/rolling -vet=off -timeout 0 -run TestScenarioBadUpdates -first $first -mixes 2000
   run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioCutAnywhere -seed $first
   run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioYear -seed $first -years 50
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -draws 1000

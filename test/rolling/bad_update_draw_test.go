@@ -57,6 +57,15 @@ type symptom struct {
 
 func (s symptom) pauses() bool { return s.latency > 0 }
 
+func (s symptom) kills() bool {
+	return slices.Contains([]string{"guest-crash", "guest-kill", "guest-oom"}, s.kind)
+}
+
+func (s symptom) failsStarts() bool { return strings.HasPrefix(s.phase, "guest:start") }
+
+// persists reports whether the symptom strikes at once, each time that its phase comes.
+func (s symptom) persists() bool { return s.kind == "fail" || s.kind == silentAgent }
+
 const statusRound = 10 * time.Second // of pvestatd
 
 const silentAgent = "guest-agent-silent"
@@ -98,10 +107,8 @@ func (n *night) drawUpdate(r *rand.Rand) symptom {
 		Package: oneOf(r, "pve-manager="+n.shape.next(), "qemu-server"),
 		Phase:   cmp.Or(s.phase, oneOf(r, "", "boot:done", "guest:arrived")),
 	}
-	switch s.kind {
-	case "fail", silentAgent:
-		f.Every = true
-	default:
+	f.Every = s.persists()
+	if !f.Every {
 		f.After = time.Duration(oneOf(r, 0, r.IntN(30), r.IntN(300))) * time.Second
 	}
 	n.fault(f)
@@ -151,50 +158,62 @@ func (n *night) drawLife(r *rand.Rand) {
 }
 
 // sometimes plans a deed with some guest.
-func (n *night) sometimes(r *rand.Rand, deed string) {
+func (n *night) sometimes(r *rand.Rand, text string) {
 	g := oneOf(r, lists.Filter(n.shape.guests, func(g placed) bool { return !g.Template })...)
 	tool, live := "qm", "--online"
 	if g.Type == "lxc" {
 		tool, live = "pct", "--restart"
 	}
 	if g.ha { // Proxmox VE always refuses that
-		deed = strings.TrimSuffix(deed, " --mode stop")
+		text = strings.TrimSuffix(text, " --mode stop")
 	}
-	id, fresh := strconv.Itoa(g.ID), strconv.Itoa(firstNew+r.IntN(800))
-	words := strings.NewReplacer("TOOL", tool, "ID", id, "OTHER", anyNode(r, n.shape), "LIVE", live, "NEW", fresh)
+	id, fresh := strconv.Itoa(g.ID), firstNew+r.IntN(800)
+	words := strings.NewReplacer("TOOL", tool, "ID", id, "OTHER", anyNode(r, n.shape), "LIVE", live, "NEW", strconv.Itoa(fresh))
 	n.later(sometime(r, n.shape), func() {
 		state, found := lists.Find(n.w.lab.Guests().List(), func(s guest.State) bool { return s.ID == g.ID })
 		if !found || !n.w.lab.Machine(state.Node).Accepting() {
 			return
 		}
-		n.oracle.beforeDeed(deed, state.Node, g.ID)
-		down := len(state.Runs) == 0
-		locksHAOut := g.ha && down && strings.HasPrefix(deed, "vzdump") // between its move and its start
-		takesOver := !g.ha && down && strings.Contains(deed, "migrate") // pxrun starts no guest that others have moved
-		if slices.Contains(stops, deed) || locksHAOut || takesOver {
-			n.oracle.mayStayDown(g.ID)
-		} else if strings.Contains(deed, "reboot") || strings.Contains(deed, "stop") {
-			n.w.watch.allowStop(g.ID)
+		d := deed{placed: g, text: text, wasDown: len(state.Runs) == 0}
+		d.node = state.Node
+		if d.has("NEW") {
+			d.ID = fresh
 		}
-		if strings.HasPrefix(deed, "guest-") {
-			n.happen(lab.Fault{Kind: deed, Target: state.Node, Value: id})
-			return
+		n.oracle.beforeDeed(d)
+		if strings.HasPrefix(text, "guest-") {
+			n.happen(lab.Fault{Kind: text, Target: d.node, Value: id})
+		} else if out, ok := n.command(d.node, words.Replace(text)); !ok {
+			d.output = out
+			d.failedDown = len(n.w.lab.Guests().Where(g.ID)) == 0
 		}
-		cutShort := !n.command(state.Node, words.Replace(deed)) && len(n.w.lab.Guests().Where(g.ID)) == 0
-		if cutShort && g.Type == "lxc" && !g.ha && strings.Contains(deed, "migrate") { // the person has stopped it, and knows
-			n.oracle.mayStayDown(g.ID)
-		}
+		n.oracle.afterDeed(d)
 	})
 }
 
+// deed is what a user, or the guest itself, does to one guest.
+type deed struct {
+	placed
+	text    string // one of deeds
+	wasDown bool
+	// output is that of a failed command. failedDown says that the guest was down after the failure.
+	output     string
+	failedDown bool
+}
+
+func (d deed) has(word string) bool { return strings.Contains(d.text, word) }
+
+func (d deed) interrupts() bool {
+	return slices.Contains(stops, d.text) || d.has("reboot") || d.has("stop")
+}
+
 // command is a person's. It may be refused, as when the guest is locked.
-func (n *night) command(node, script string) (ok bool) {
+func (n *night) command(node, script string) (out string, ok bool) {
 	n.log("on %s: %s", node, script)
 	out, code := n.w.on(node, script)
 	if code != 0 {
 		n.log("%s: exit %d: %q", script, code, out[max(0, len(out)-160):])
 	}
-	return code == 0
+	return out, code == 0
 }
 
 // happen lets an event happen if it can.

@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -19,8 +18,12 @@ import (
 // reaction is how long after a symptom a node may still begin: the way from pxrun's last look to dpkg's first package.
 const reaction = 5 * time.Second
 
-// never is when a symptom without a trace can be seen.
-const never = 100 * endless
+// trace is what one hit of the symptom has left for pxrun to find.
+type trace struct {
+	guest   int    // 0 if the symptom is not that of a running guest
+	node    string // where the guest was hit
+	visible time.Duration
+}
 
 // oracle reads from the lab when a symptom shows and when each node begins to install.
 type oracle struct {
@@ -31,10 +34,9 @@ type oracle struct {
 	mu      sync.Mutex
 	hits    int            // of the symptom
 	agents  []int          // the VMs whose agent answered before the update
-	paused  map[int]string // where the symptom has paused an HA guest
 	home    map[int]string // where each guest has run all the time
-	visible time.Duration  // from when the traces of the first symptom can be read
-	erased  bool           // a person or HA has ended a pause or a silence of a VM, which leaves no trace
+	traces  []trace
+	deeds   []deed
 	begun   map[string]bool
 	stopped map[int]bool          // guests that people or they themselves have stopped
 	ran     map[int]time.Duration // when each guest was last seen running
@@ -42,8 +44,8 @@ type oracle struct {
 
 func newOracle(n *night) *oracle {
 	return &oracle{
-		n: n, visible: never, begun: map[string]bool{}, stopped: map[int]bool{}, ran: map[int]time.Duration{},
-		home: map[int]string{}, paused: map[int]string{},
+		n: n, begun: map[string]bool{}, stopped: map[int]bool{}, ran: map[int]time.Duration{},
+		home: map[int]string{},
 	}
 }
 
@@ -76,31 +78,40 @@ func (o *oracle) lookAtSymptom() {
 		return
 	}
 	s := o.symptom
-	for _, g := range o.n.shape.guests {
-		o.n.w.watch.addExcuse(g.ID, "the update is bad") // requireRunningOrNamed takes over
+	victims := lists.Filter(o.n.w.lab.Guests().List(), o.isVictim)
+	if len(victims) == 0 && s.kind != silentAgent { // a VM without an agent has none to silence
+		victims = []guest.State{{}}
 	}
-	if !o.leftATrace() {
-		o.n.log("the symptom leaves no trace: %s %s", s.kind, s.phase)
-		return
-	}
-	o.n.log("the symptom shows: %s %s", s.kind, s.phase)
-	o.mu.Lock()
-	o.visible = min(o.visible, o.n.now()+s.latency)
-	o.mu.Unlock()
-	if s.pauses() {
-		o.notePausedHAGuests()
+	for _, g := range victims {
+		if s.kind != silentAgent {
+			o.n.w.watch.addExcuse(g.ID, "the symptom has hit it") // requireRunningOrNamed takes over
+		}
+		if o.n.except(g.ID, func(e *exception) bool { return e.hidesHit != nil && e.hidesHit(o, g.ID) }) {
+			continue
+		}
+		o.n.log("the symptom shows: %s %s, guest %d", s.kind, s.phase, g.ID)
+		o.mu.Lock()
+		o.traces = append(o.traces, trace{guest: g.ID, node: g.Node, visible: o.n.now() + s.latency})
+		o.mu.Unlock()
 	}
 }
 
-func (o *oracle) notePausedHAGuests() {
-	for _, g := range lists.Filter(o.n.shape.guests, func(g placed) bool { return g.ha }) {
-		node := lists.First(o.n.w.lab.Guests().List(), func(s guest.State) bool { return s.ID == g.ID }).Node
-		if node != "" && o.isPaused(node, g.ID) {
-			o.mu.Lock()
-			o.paused[g.ID] = node
-			o.mu.Unlock()
-		}
+// isVictim reports whether the symptom has just hit a guest.
+func (o *oracle) isVictim(g guest.State) bool {
+	s := o.symptom
+	o.mu.Lock()
+	justRan := o.n.now()-o.ran[g.ID] < guestHolds
+	o.mu.Unlock()
+	switch {
+	case s.pauses():
+		return o.isPaused(g.Node, g.ID)
+	case s.kind == silentAgent:
+		return len(g.Runs) > 0 && o.isSilent(g.Runs[0], g.ID)
+	case s.kills(), s.failsStarts():
+		starting := slices.Contains(o.atWorkOn(g.Node, lastStart), g.ID)
+		return len(g.Runs) == 0 && (justRan || starting)
 	}
+	return false
 }
 
 func (o *oracle) isPaused(node string, id int) bool {
@@ -108,7 +119,7 @@ func (o *oracle) isPaused(node string, id int) bool {
 	return code == 0
 }
 
-// struckAgain notes where the guests run, and reports a new hit of a symptom that could not be seen so far.
+// struckAgain notes where the guests run, and reports a new hit of the symptom.
 func (o *oracle) struckAgain() bool {
 	hits := lists.First(o.n.w.lab.Faults(), func(f lab.Fault) bool { return f.Package != "" }).Hits
 	places := o.n.w.lab.Guests().Places()
@@ -118,43 +129,29 @@ func (o *oracle) struckAgain() bool {
 		o.ran[id] = o.n.now()
 	}
 	maps.DeleteFunc(o.home, func(id int, node string) bool { return !slices.Contains(places[id], node) })
-	for id, node := range o.paused { // a live migration resumes it
-		o.erased = o.erased || slices.ContainsFunc(places[id], func(now string) bool { return now != node })
-	}
+	o.traces = slices.DeleteFunc(o.traces, func(t trace) bool {
+		moved := slices.ContainsFunc(places[t.guest], func(node string) bool { return node != t.node })
+		byHA := slices.ContainsFunc(o.n.shape.guests, func(g placed) bool { return g.ID == t.guest && g.ha })
+		resumed := o.symptom.pauses() && moved && byHA
+		if resumed {
+			o.n.use(resumedByMigration, t.guest)
+		}
+		return resumed
+	})
 	again := hits > o.hits
-	o.hits = hits
-	return again && o.visible == never
+	o.hits = max(hits, o.hits)
+	return again
 }
 
-// leftATrace knows the hits that nobody can tell from a good night (docs/incidents.md): a reset that only cuts pxrun's
-// own reboot short, a replication that meets a reboot, the end of a guest that a task is stopping, a pause in the middle
-// of a migration, and the silence of an agent that never answered, or whose VM has neither moved nor restarted.
-func (o *oracle) leftATrace() bool {
-	if o.symptom.phase == "replication:sync" {
-		return !o.n.w.watch.rebooting()
-	}
-	if o.symptom.pauses() {
-		return !slices.ContainsFunc(o.n.shape.names(), o.pausedInItsMove)
-	}
-	switch o.symptom.kind {
-	case "reset":
-		return !o.n.w.watch.restarting()
-	case "guest-crash", "guest-kill", "guest-oom":
-		return !slices.ContainsFunc(o.n.shape.names(), o.endedInItsStop)
-	case silentAgent:
-		return slices.ContainsFunc(o.agents, func(id int) bool {
-			o.mu.Lock()
-			_, stayed := o.home[id]
-			o.mu.Unlock()
-			where := o.n.w.lab.Guests().Where(id)
-			return !stayed && len(where) > 0 && o.isSilent(where[0], id)
-		})
-	}
-	return true
+func (o *oracle) hasStayed(id int) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.home[id] != ""
 }
 
 var (
 	runningStop = regexp.MustCompile(`(?m):(?:qm|vz)(?:stop|shutdown|reboot):(\d+):\S+ 0$`)
+	lastStart   = regexp.MustCompile(`\A(?:.* 0\n)*?.*:(?:qm|vz)start:(\d+):`) // running tasks are listed first
 	runningMove = regexp.MustCompile(`(?m):qmigrate:(\d+):\S+ 0$`)
 )
 
@@ -167,15 +164,15 @@ func (o *oracle) atWorkOn(node string, running *regexp.Regexp) []int {
 	})
 }
 
-// endedInItsStop reports whether a guest is gone while the task that stops it is still at work.
-func (o *oracle) endedInItsStop(node string) bool {
-	gone := func(id int) bool { return len(o.n.w.lab.Guests().Where(id)) == 0 }
-	return slices.ContainsFunc(o.atWorkOn(node, runningStop), gone)
+func (o *oracle) isBeingStopped(id int) bool {
+	return slices.ContainsFunc(o.n.shape.names(), func(node string) bool { return slices.Contains(o.atWorkOn(node, runningStop), id) })
 }
 
 // pausedInItsMove reports whether a paused VM is leaving its node. The target resumes it before pvestatd has looked.
-func (o *oracle) pausedInItsMove(node string) bool {
-	return slices.ContainsFunc(o.atWorkOn(node, runningMove), func(id int) bool { return o.isPaused(node, id) })
+func (o *oracle) pausedInItsMove(id int) bool {
+	return slices.ContainsFunc(o.n.shape.names(), func(node string) bool {
+		return slices.Contains(o.atWorkOn(node, runningMove), id) && o.isPaused(node, id)
+	})
 }
 
 func (o *oracle) isSilent(node string, id int) bool {
@@ -207,31 +204,47 @@ func (o *oracle) hasShown() bool {
 func (o *oracle) shownBy(at time.Duration) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return !o.erased && o.visible+reaction < at
+	return slices.ContainsFunc(o.traces, func(t trace) bool { return t.visible+reaction < at })
 }
 
-// beforeDeed notes that a person is about to end the pause of a VM, or the silence of its agent.
-func (o *oracle) beforeDeed(deed, node string, id int) {
-	restarts := slices.Contains(stops, deed) || strings.Contains(deed, "reboot") || strings.Contains(deed, "stop")
-	var afflicted bool
-	switch {
-	case !o.hasShown():
-	case o.symptom.pauses() && (restarts || strings.Contains(deed, "migrate")):
-		afflicted = o.isPaused(node, id)
-	case o.symptom.kind == silentAgent && restarts:
-		afflicted = o.isSilent(node, id)
+// beforeDeed applies the exceptions of a deed that is about to be done.
+func (o *oracle) beforeDeed(d deed) {
+	if o.hasShown() && o.n.except(d.ID, func(e *exception) bool { return e.endsTrace != nil && e.endsTrace(o, d) }) {
+		o.mu.Lock()
+		o.traces = slices.DeleteFunc(o.traces, func(t trace) bool { return t.guest == d.ID })
+		o.mu.Unlock()
+	}
+	if o.n.except(d.ID, func(e *exception) bool { return e.restarts != nil && e.restarts(d) }) {
+		o.n.w.watch.allowStop(d.ID)
+	}
+	o.excuseStoppedGuest(d)
+}
+
+func (o *oracle) afterDeed(d deed) {
+	if d.failedDown {
+		o.excuseStoppedGuest(d)
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.erased = o.erased || afflicted
+	o.deeds = append(o.deeds, d)
 }
 
-// mayStayDown notes that a guest is stopped on purpose.
-func (o *oracle) mayStayDown(id int) {
-	o.n.w.watch.addExcuse(id, "it was stopped on purpose")
+func (o *oracle) excuseStoppedGuest(d deed) {
+	if !o.n.except(d.ID, func(e *exception) bool { return e.leavesDown != nil && e.leavesDown(d) }) {
+		return
+	}
+	o.n.w.watch.addExcuse(d.ID, "it was stopped on purpose")
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.stopped[id] = true
+	o.stopped[d.ID] = true
+}
+
+// excusesStop reports whether a failure names a guest whose deed may stop a good update. All deeds must be over.
+func (o *oracle) excusesStop(out string) bool {
+	return slices.ContainsFunc(o.deeds, func(d deed) bool {
+		applies := func(e *exception) bool { return e.stopsRun != nil && e.stopsRun(o.n.shape, d, out) }
+		return failureNames(out, d.ID) && o.n.except(d.ID, applies)
+	})
 }
 
 // down lists the guests that ran in the beginning and should run now, but can be seen not to.
@@ -251,13 +264,14 @@ var firstError = regexp.MustCompile(`(?ms)(^(Error|Failed|Stopped|Refused|Blocke
 
 // requireRunningOrNamed wants each guest that was down when the run failed to run by now, or to be named by the failure.
 func (o *oracle) requireRunningOrNamed(down []int, out string) {
-	if strings.Contains(out, "no reachable node is quorate") { // then nobody can list the guests
-		return
-	}
+	hides := func(e *exception) bool { return e.hidesGuests != nil && e.hidesGuests(o.symptom, out) }
 	for _, id := range o.down() {
-		named := regexp.MustCompile(fmt.Sprintf(`(\b|vm|ct)%d\b`, id)).MatchString(firstError.FindString(out))
-		if slices.Contains(down, id) && !named {
+		if slices.Contains(down, id) && !failureNames(out, id) && !o.n.except(id, hides) {
 			o.n.fail("guest %d ran, is down after the revert, and the run does not name it", id)
 		}
 	}
+}
+
+func failureNames(out string, id int) bool {
+	return regexp.MustCompile(fmt.Sprintf(`(\b|vm|ct)%d\b`, id)).MatchString(firstError.FindString(out))
 }

@@ -4,33 +4,52 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 )
 
-// TestScenarioBadUpdates draws a cluster, an update that may be bad, ordinary life and a cut. One of them again:
+// TestScenarioBadUpdates plays each symptom once without an exception. Then it draws nights: a cluster, an update that
+// may be bad, ordinary life and a cut. To repeat a drawn night:
 //
 //	go test ./test/rolling -run TestScenarioBadUpdates -seed N
-func TestScenarioBadUpdates(t *testing.T) { eachSeed(t, 16, nightOf) }
+func TestScenarioBadUpdates(t *testing.T) {
+	if *seedFlag == 0 && !raceDetector() {
+		t.Run("symptoms", playEachSymptom)
+	}
+	var nights atomic.Int64
+	t.Cleanup(func() { printExceptions(os.Stdout, nights.Load()) })
+	eachSeed(t, 8, func(t *testing.T, seed uint64) {
+		nights.Add(1)
+		r := rand.New(rand.NewPCG(seed, 3))
+		playNight(t, drawBusy(r), seed, func(n *night) { n.play(r) })
+	})
+}
 
 // night is one upgrade of a cluster that people go on using.
 type night struct {
 	mix
 	oracle *oracle
 	events []string // guarded by mu
+	used   sync.Map // exceptions
+	strict bool     // no exception may be used
 }
 
-func nightOf(t *testing.T, seed uint64) {
-	r := rand.New(rand.NewPCG(seed, 3))
-	s := drawBusy(r)
+func playNight(t *testing.T, s shape, seed uint64, play func(*night)) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &night{mix: mix{t: t, w: newWorld(t, s, seed), shape: s}}
-		n.play(r)
+		play(n)
 		n.oracle.close()
+		n.w.watch.end()
+		for _, id := range n.w.watch.doubled {
+			n.use(unfencedCopy, id)
+		}
 		story := n.describe() + "\n    " + strings.Join(n.events, "\n    ")
-		if broken := n.w.watch.end(); len(broken) > 0 {
+		if broken := n.w.watch.broken; len(broken) > 0 {
 			t.Errorf("seed %d:\n  %s\n%s\n%s", seed, strings.Join(broken, "\n  "), story, strings.Join(n.outputs, "\n"))
 		} else {
 			t.Log(story)
@@ -59,40 +78,31 @@ func (n *night) play(r *rand.Rand) {
 	n.log("the run ends with %d", code)
 	morning()
 	n.acts.Wait()
-	switch {
-	case code == done && shown:
-		n.fail("the run ends as done after a symptom")
-	case code == done:
-		n.w.pass(10 * time.Second) // qm reboot returns before its VM runs again
-		if left := n.clean(); left != "" && !n.oracle.hasShown() {
-			n.fail("the run ends as done, but: %s", left)
-		}
-	case !n.oracle.hasShown() && n.mustStop(out):
-		n.log("ordinary life has left no safe way on")
-	case !n.oracle.hasShown():
+	if code == done {
+		n.afterSuccess(shown)
+		return
+	}
+	bad := n.oracle.hasShown()
+	if !bad && !n.oracle.excusesStop(out) {
 		n.fail("the run ends with %d, although no symptom has shown", code)
-	default:
-		n.afterTheStop(r, out, down)
+	}
+	n.afterTheStop(out, down)
+	if bad {
+		n.tryAgain(r)
 	}
 }
 
-// mustStop knows the deeds that stop a good update (docs/incidents.md). A VM that has come to run on the only
-// upgraded node cannot leave it live, and a container that powers off as it starts looks like one that died.
-// A person's migration that fails on a drained node leaves a lock, which only they can judge. A VM that
-// was stopped when its node's turn began may find the only node that can take it in a turn too. A guest that powers
-// off during its migration looks like one that has not survived it.
-func (n *night) mustStop(out string) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	done := strings.Join(n.events, "\n")
-	cannotLeave := strings.Contains(out, "running on it") || strings.Contains(out, "cannot leave its node")
-	stranded := strings.Contains(done, "start ") && cannotLeave && onNewerOut.MatchString(out)
-	shortLived := strings.Contains(done, "guest-poweroff") && strings.Contains(out, "ended right after its start")
-	saysUnlock := strings.Contains(out, "qm unlock") || strings.Contains(out, "pct unlock")
-	leftLocked := strings.Contains(done, "migration finished with problems") && saysUnlock
-	targetOut := n.shape.out > 1 && strings.Contains(done, "qm start") && strings.Contains(out, "it is replicated to")
-	lostInMove := strings.Contains(done, "guest-poweroff") && strings.Contains(out, "and does not run there")
-	return stranded || shortLived || leftLocked || targetOut || lostInMove
+func (n *night) afterSuccess(shown bool) {
+	if shown {
+		n.fail("the run ends as done after a symptom")
+	}
+	n.w.pass(10 * time.Second) // qm reboot returns before its VM runs again
+	if n.oracle.hasShown() && n.clean() != "" {
+		n.w.pass(settles) // a node that has just been reset cannot be asked
+	}
+	if left := n.clean(); left != "" {
+		n.fail("the run ends as done, but: %s", left)
+	}
 }
 
 // upgradeWithCut runs the upgrade to its end: if it is cut off, it is resumed or taken over once.
@@ -141,24 +151,56 @@ func (n *night) goOn(c *controller) (int, string) {
 	return code, out
 }
 
-// afterTheStop checks the guests after the run's revert, and that trying again does not carry the update further.
-func (n *night) afterTheStop(r *rand.Rand, out string, down []int) {
+// afterTheStop releases the nodes of a failed run, and checks the guests. Only a failed release may leave undos pending.
+func (n *night) afterTheStop(out string, down []int) {
 	n.w.pass(settles)
 	if len(n.next.pending()) > 0 {
+		n.requireRecorded(n.next)
 		code, more := n.next.run("release", "--all", "-i", n.w.path("site.hcl"))
 		n.keep("released", code, more)
 		if code != done {
 			out += more
+		} else if left := n.next.pending(); len(left) > 0 {
+			n.fail("the release ends as done, but the undo %s is pending", left[0].ID)
 		}
 		n.w.pass(settles)
 	}
+	n.requireRecorded(n.next)
 	n.oracle.requireRunningOrNamed(down, out)
+}
+
+// requireRecorded wants a pending undo for each node that is in maintenance mode or has noout.
+func (n *night) requireRecorded(by ...*controller) {
+	pending := map[string]bool{}
+	for _, c := range by {
+		for _, p := range c.pending() {
+			pending[p.ID] = true
+		}
+	}
+	state := n.state()
+	for _, node := range n.shape.names() {
+		if n.requested(node) && !pending[node+"/maintenance"] {
+			n.fail("%s is in maintenance mode without a pending undo", node)
+		}
+		if strings.Contains(state, "noout "+node+"\n") && !pending[node+"/noout"] {
+			n.fail("%s has noout without a pending undo", node)
+		}
+	}
+}
+
+// tryAgain must not carry the update further, which the oracle would see.
+func (n *night) tryAgain(r *rand.Rand) {
+	other := n.w.controller()
 	switch r.IntN(3) {
 	case 0:
 		n.goOn(n.next)
 	case 1:
-		n.goOn(n.w.controller())
+		n.goOn(other)
 	default:
-		n.said("the next night", n.w.controller())
+		n.said("the next night", other)
+	}
+	if n.state() != "" {
+		n.w.pass(settles)
+		n.requireRecorded(n.next, other)
 	}
 }

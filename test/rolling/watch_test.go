@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/lab"
 )
 
@@ -46,6 +47,7 @@ type watch struct {
 	excused map[int]string // guests that a fault stopped
 	missing map[int]string // guests that nothing excuses so far
 	paused  map[int]bool   // VMs that a hanging pmxcfs has caught at their switch-over; they must run again in the end
+	doubled []int          // guests that ran twice because a node was not fenced
 	drained bool           // whether any node was ever out
 	reboots map[string]int // that pxrun asked for
 	must    map[int]placed // guests that ran in the beginning
@@ -193,7 +195,9 @@ func (v *watch) nodes() []string {
 func (v *watch) guests() {
 	for _, g := range v.w.shape.guests {
 		where := v.now[g.ID]
-		if len(where) > 1 && !slices.ContainsFunc(where, v.unfenced) {
+		if len(where) > 1 && slices.ContainsFunc(where, v.unfenced) {
+			v.doubled = lists.AppendNew(v.doubled, g.ID)
+		} else if len(where) > 1 {
 			v.breach("guest %d runs on %s at once", g.ID, strings.Join(where, " and "))
 		}
 		was, must := v.must[g.ID]

@@ -1,0 +1,120 @@
+package rolling_test
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync/atomic"
+)
+
+// exception suspends one check of a night, for one guest or for one occurrence of the symptom. No exception covers
+// maintenance mode, noout or pending undos. Add one only for a limit that docs/incidents.md names.
+type exception struct {
+	name string
+	// Each row has one of these conditions.
+	hidesHit    func(o *oracle, id int) bool           // the hit leaves no trace; id is the guest that was hit, or 0
+	endsTrace   func(o *oracle, d deed) bool           // the deed removes the symptom from its guest
+	restarts    func(d deed) bool                      // the deed's guest may be down for a while
+	leavesDown  func(d deed) bool                      // the deed's guest may stay down
+	stopsRun    func(s shape, d deed, out string) bool // the deed's guest may stop a good update
+	hidesGuests func(s symptom, out string) bool       // the failure need not name a guest that is down
+
+	nights atomic.Int64 // in which it was used
+}
+
+// The oracle and the watch observe these two themselves.
+var (
+	resumedByMigration = &exception{name: "migration-resumes-paused-vm"}
+	unfencedCopy       = &exception{name: "corosync-crash-before-watchdog-is-armed"}
+)
+
+var exceptions = []*exception{
+	resumedByMigration,
+	unfencedCopy,
+	{name: "reset-during-planned-reboot", hidesHit: func(o *oracle, _ int) bool {
+		return o.symptom.kind == "reset" && o.n.w.watch.restarting()
+	}},
+	{name: "replication-fails-during-reboot", hidesHit: func(o *oracle, _ int) bool {
+		return o.symptom.phase == "replication:sync" && o.n.w.watch.rebooting()
+	}},
+	{name: "vm-pauses-during-its-migration", hidesHit: func(o *oracle, id int) bool {
+		return o.symptom.pauses() && o.pausedInItsMove(id)
+	}},
+	{name: "guest-dies-during-its-stop", hidesHit: func(o *oracle, id int) bool {
+		return o.symptom.kills() && o.isBeingStopped(id)
+	}},
+	{name: "agent-never-answered", hidesHit: func(o *oracle, id int) bool {
+		return o.symptom.kind == silentAgent && !slices.Contains(o.agents, id)
+	}},
+	{name: "agent-of-vm-that-stayed", hidesHit: func(o *oracle, id int) bool {
+		return o.symptom.kind == silentAgent && o.hasStayed(id)
+	}},
+
+	{name: "user-ends-pause", endsTrace: func(o *oracle, d deed) bool {
+		return o.symptom.pauses() && (d.interrupts() || d.has("migrate")) && o.isPaused(d.node, d.ID)
+	}},
+	{name: "user-restarts-silent-agent", endsTrace: func(o *oracle, d deed) bool {
+		return o.symptom.kind == silentAgent && d.interrupts() && o.isSilent(d.node, d.ID)
+	}},
+
+	{name: "user-restarts-guest", restarts: func(d deed) bool { return d.interrupts() && !slices.Contains(stops, d.text) }},
+	{name: "user-stops-guest", leavesDown: func(d deed) bool { return slices.Contains(stops, d.text) }},
+	{name: "backup-blocks-ha-start", leavesDown: func(d deed) bool { return d.ha && d.wasDown && d.has("vzdump") }},
+	{name: "user-moves-stopped-guest", leavesDown: func(d deed) bool { return !d.ha && d.wasDown && d.has("migrate") }},
+	{name: "users-container-migration-fails", leavesDown: func(d deed) bool {
+		return d.Type == "lxc" && !d.ha && d.has("migrate") && d.failedDown
+	}},
+
+	{name: "vm-started-on-only-upgraded-node", stopsRun: func(_ shape, d deed, out string) bool {
+		cannotLeave := strings.Contains(out, "running on it") || strings.Contains(out, "cannot leave its node")
+		return d.has("start ") && cannotLeave && onNewerOut.MatchString(out)
+	}},
+	{name: "container-powers-off-at-its-start", stopsRun: func(_ shape, d deed, out string) bool {
+		return d.has("guest-poweroff") && strings.Contains(out, "ended right after its start")
+	}},
+	{name: "users-migration-leaves-lock", stopsRun: func(_ shape, d deed, out string) bool {
+		return strings.Contains(d.output, "migration finished with problems") && strings.Contains(out, " unlock ")
+	}},
+	{name: "only-target-is-being-upgraded", stopsRun: func(s shape, d deed, out string) bool {
+		return s.out > 1 && d.has("TOOL start") && strings.Contains(out, "it is replicated to")
+	}},
+	{name: "guest-powers-off-during-its-migration", stopsRun: func(_ shape, d deed, out string) bool {
+		return d.has("guest-poweroff") && strings.Contains(out, "and does not run there")
+	}},
+
+	{name: "no-quorum-to-list-guests", hidesGuests: func(s symptom, out string) bool {
+		costsVote := s.kind == "reset" || s.value == "corosync" || s.value == "pve-cluster"
+		return costsVote && strings.Contains(out, "no reachable node is quorate")
+	}},
+}
+
+// except uses the first exception that applies to a guest, or with 0 to the symptom. It reports whether there is one.
+func (n *night) except(id int, applies func(*exception) bool) bool {
+	i := slices.IndexFunc(exceptions, applies)
+	if i >= 0 {
+		n.use(exceptions[i], id)
+	}
+	return i >= 0
+}
+
+func (n *night) use(e *exception, id int) {
+	subject := "the symptom"
+	if id != 0 {
+		subject = fmt.Sprint("guest ", id)
+	}
+	n.log("exception %s for %s", e.name, subject)
+	if _, again := n.used.Swap(e, true); !again {
+		e.nights.Add(1)
+	}
+	if n.strict {
+		n.fail("the exception %s was needed for %s", e.name, subject)
+	}
+}
+
+func printExceptions(w io.Writer, nights int64) {
+	fmt.Fprintf(w, "Nights that used each exception, of %d drawn:\n", nights)
+	for _, e := range exceptions {
+		fmt.Fprintf(w, "%6d  %s\n", e.nights.Swap(0), e.name)
+	}
+}
