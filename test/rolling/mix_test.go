@@ -1,6 +1,7 @@
 package rolling_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -234,7 +235,11 @@ func (m *mix) accounted() {
 // requested reports whether somebody has asked for the maintenance of a node and nobody for its end. The HA manager shows it for longer
 // where the node itself is down.
 func (m *mix) requested(node string) bool {
-	fs, enough := m.w.files(m.shape.names()[0])
+	quorate := lists.First(m.shape.names(), func(name string) bool { // the copy of another node may be old
+		view, _ := m.w.lab.Node(name)
+		return view.Quorate
+	})
+	fs, enough := m.w.files(cmp.Or(quorate, m.shape.names()[0]))
 	defer enough()
 	var manager struct {
 		Requests map[string]struct{ Maintenance int } `json:"node_request"`

@@ -48,11 +48,13 @@ func (b *inbox) first() (string, time.Duration) {
 
 func TestScenarioAFaultEndsTheSoakOfANode(t *testing.T) {
 	for name, c := range map[string]struct {
-		fault, says string
-		resumed     bool
+		fault   lab.Fault
+		says    string
+		resumed bool
 	}{
-		"an oops after a takeover": {"kernel-oops", "pve1: the kernel", true},
-		"a silent node":            {"power-off", "pve1: it does not answer", false},
+		"an oops after a takeover": {lab.Fault{Kind: "kernel-oops"}, "pve1: the kernel", true},
+		"a silent node":            {lab.Fault{Kind: "power-off"}, "pve1: it does not answer", false},
+		"a dead API":               {lab.Fault{Kind: "fail", Match: "^pvesh ", Every: true}, "function:pve1:api", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := bare("")
@@ -73,7 +75,8 @@ func TestScenarioAFaultEndsTheSoakOfANode(t *testing.T) {
 					w.pass(time.Minute)
 				}
 				began := time.Now()
-				(&mix{t: t, w: w}).fault(lab.Fault{Kind: c.fault, Target: "pve1"})
+				c.fault.Target = "pve1"
+				(&mix{t: t, w: w}).fault(c.fault)
 				w.pass(2 * time.Minute)
 				text, _ := pages.first()
 				require.Contains(t, text, c.says)

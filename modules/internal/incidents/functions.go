@@ -16,7 +16,8 @@ func (w *Watch) trial(t module.Target) incident.Trial {
 		trial.Pending = slices.Concat(w.record.Open, w.doubts)
 	}
 	if block := t.Block(); block != nil {
-		trial.Busy = slices.Concat(block.Away, w.unfinished)
+		working := func(node string) bool { return watch.ActivityOf(t, node) != watch.Idle } // a node that soaks is tried
+		trial.Busy = slices.Concat(lists.Filter(block.Away, working), w.unfinished)
 	}
 	return trial
 }
