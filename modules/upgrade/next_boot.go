@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -42,11 +43,13 @@ type bootHazard struct {
 var rollbackRead = frame.Read{Name: "rollback", Seconds: 5, Command: `sh -c 'for f in ` + packages.WayBackDir +
 	`/*/back; do if [ -e "$f" ] && [ ! ` + baselineFile + ` -nt "$f" ]; then echo begun; fi; done'`}
 
-var nextBootProbe = transport.Command{
-	Script: "[ -e " + ledgerFile + " ] || exit 0\n" +
-		frame.Script(slices.Concat(packages.QuickBootReads(), boot.DriverReads(), []frame.Read{rollbackRead})...),
-	Timeout: 4 * time.Minute,
-}
+var nextBootProbe = sync.OnceValue(func() transport.Command {
+	return transport.Command{
+		Script: "[ -e " + ledgerFile + " ] || exit 0\n" +
+			frame.Script(slices.Concat(packages.QuickBootReads(), boot.DriverReads(), []frame.Read{rollbackRead})...),
+		Timeout: 4 * time.Minute,
+	}
+})
 
 // restorePinScript is for the automatic revert, which has only a shell. That revert follows no installation, so at most
 // an earlier update of the boot loader has dropped pxrun's pin.
@@ -58,7 +61,7 @@ fi
 
 // readNextBoot reads the drain record and the next boot in one round trip.
 func readNextBoot(ctx context.Context, conn transport.Conn, node string) (n nextBoot, _ error) {
-	results, err := conn.Batch(ctx, []transport.Command{ledgerProbe, nextBootProbe, notesProbe})
+	results, err := conn.Batch(ctx, []transport.Command{ledgerProbe, nextBootProbe(), notesProbe})
 	if err != nil {
 		return n, fmt.Errorf("%s: read %s: %w", node, ledgerFile, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
@@ -63,7 +64,10 @@ var sharedReads = []frame.Read{
 	read("h_mons", `grep "^\[mon\." /etc/pve/ceph.conf`),
 }
 
-var nodeProbe, sharedProbe = probeWith(false), probeWith(true)
+var (
+	nodeProbe   = sync.OnceValue(func() transport.Command { return probeWith(false) })
+	sharedProbe = sync.OnceValue(func() transport.Command { return probeWith(true) })
+)
 
 func probeWith(shared bool, more ...frame.Read) transport.Command {
 	more = lists.AppendNew(slices.Clone(more), packages.NextBootReads()...)
@@ -95,9 +99,9 @@ const witnesses = 2
 // Probe is what Read runs on the i-th node of a cluster.
 func Probe(i int) transport.Command {
 	if i < witnesses {
-		return sharedProbe
+		return sharedProbe()
 	}
-	return nodeProbe
+	return nodeProbe()
 }
 
 // Node is what one node says.
@@ -124,9 +128,9 @@ type Snapshot struct {
 func Read(ctx context.Context, hosts []string, connect func(ctx context.Context, host string) (transport.Conn, error)) Snapshot {
 	return readAll(ctx, hosts, connect, func(_ string, shared bool) transport.Command {
 		if shared {
-			return sharedProbe
+			return sharedProbe()
 		}
-		return nodeProbe
+		return nodeProbe()
 	})
 }
 
