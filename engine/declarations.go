@@ -41,7 +41,10 @@ func scopesOf(t *Task, s Scope) (all []Scope) {
 	if t.Items == nil {
 		return []Scope{s}
 	}
-	items, _, _ := t.Items(Scope{Results: s.Results})
+	items, unknown, _ := t.Items(Scope{Results: s.Results})
+	if unknown != nil { // they may depend on the host
+		items, _, _ = t.Items(s)
+	}
 	for i := range items {
 		s.Item = &items[i]
 		all = append(all, s)

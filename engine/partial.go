@@ -25,7 +25,8 @@ func (b *book) narrow(n *node) {
 		narrowed.Items = func(scope Scope) ([]Item, *Unknown, diag.List) {
 			all, unknown, problems := t.Items(scope)
 			for _, r := range s.asked {
-				if r.Path == t.Path && unknown == nil && !problems.HasErrors() && !slices.ContainsFunc(all, hasKey(r.Key)) {
+				missing := r.Path == t.Path && unknown == nil && !problems.HasErrors() && !slices.ContainsFunc(all, hasKey(r.Key))
+				if missing && !b.otherHostMayHave(t, scope, r.Key) {
 					problems = diag.Error("Unknown item", fmt.Sprintf("%s: %v", s.flag(r), noItem(r.Key, all)), t.Range)
 				}
 			}

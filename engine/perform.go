@@ -137,7 +137,7 @@ func (r *run) inTurn(ctx context.Context, n *node, hosts []string, ended map[str
 			}
 		default:
 			o := &outcome{status: event.NotRun, err: fmt.Errorf("%s failed earlier in the run", failed)}
-			items, _ := n.fixedItems()
+			items, _ := n.inventoryItems(r.b.host(h))
 			for _, item := range items {
 				o.notDone = append(o.notDone, r.promised(n, h, item)...)
 			}
@@ -187,6 +187,9 @@ func (r *run) perHost(ctx context.Context, n *node, subject string) *outcome {
 
 // host performs all items of a task for one subject.
 func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.Host) *outcome {
+	if n.itemsMayUseFacts() {
+		r.gatherFacts(ctx, n, subject)
+	}
 	items, unknown, problems := r.e.itemsOf(r.b, n, subject, r.results.view())
 	switch {
 	case problems.HasErrors():

@@ -37,7 +37,12 @@ func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPl
 		hp.result = &HostResult{Status: event.NotRun}
 		return []HostPlan{hp}
 	}
-	items, unknown, problems := p.e.itemsOf(p.b, n, s.name, p.results.view())
+	items, unknown, problems := p.itemsOf(ctx, n, s.name)
+	if unknown != nil && n.itemsMayUseFacts() && p.unreachable(s.name) {
+		if hp := p.item(ctx, n, s, nil); hp.Error != "" {
+			return []HostPlan{hp}
+		}
+	}
 	switch {
 	case problems.HasErrors():
 		p.collect(problems)
@@ -100,9 +105,7 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 		return hp
 	}
 	if n.task.NeedsFacts {
-		if k, err := p.e.links.of(p.b.rb.Site, s.name); err == nil && !p.unreachable(s.name) {
-			_ = p.e.gather(ctx, k) // told as a warning; the expression that needs them fails
-		}
+		p.gatherFacts(ctx, s.name)
 	}
 	t := p.newTarget(n, s, hp.Item)
 	hp.sheet = t.sheet

@@ -82,7 +82,7 @@ func (w *pastWork) changesOf(n *node, host string, wanted func(item string) bool
 	if w.b.host(host) == nil {
 		return nil
 	}
-	items, fixed := n.fixedItems()
+	items, fixed := n.inventoryItems(w.b.host(host))
 	if !fixed {
 		items = []*Item{nil}
 	}

@@ -19,7 +19,7 @@ func (w *pastWork) needsOutput(n *node, host string) bool {
 			return false
 		}
 		hosts, unknown, _ := w.e.hostsOf(w.b, user, Scope{})
-		if _, fixed := user.fixedItems(); !fixed || unknown != nil || w.b.repeatsOnResume(user) || w.Temporary[user.task.Path] {
+		if _, fixed := user.inventoryItems(w.b.host(host)); !fixed || unknown != nil || w.b.repeatsOnResume(user) || w.Temporary[user.task.Path] {
 			return true
 		}
 		if perHost := n.owner(host) != "" && user.owner(host) != ""; perHost && slices.Contains(hosts, host) {

@@ -94,6 +94,7 @@ func (s siteUndo) evaluateOrigin(ctx context.Context, n *node, h *Hook, o undo.O
 	if hosts, _, _ := r.e.hostsOf(r.b, n, Scope{}); n.whole() && len(hosts) > 0 {
 		subject = hosts[0]
 	}
+	r.gatherFacts(ctx, n, subject)
 	var item *Item
 	if n.task.Items != nil {
 		items, _, _ := r.e.itemsOf(r.b, n, subject, r.results.view())
@@ -103,7 +104,6 @@ func (s siteUndo) evaluateOrigin(ctx context.Context, n *node, h *Hook, o undo.O
 		}
 		item = items[i]
 	}
-	r.gatherFacts(ctx, n, subject)
 	evaluate := n.task.Args
 	if h != nil {
 		evaluate = h.Args

@@ -73,7 +73,7 @@ func (a *arguments) read(s engine.Scope) (cty.Value, locator, diag.List) {
 	v, more := hcldec.Decode(body, a.spec, ctx)
 	return x.withUnknown(v), func(e *schema.Error) *hcl.Diagnostic {
 		return appliesTo(diag.Error(e.Summary, a.detail(e), a.module.Args().RangeOf(body, e.Path)), x.elementAt(e.Path))[0]
-	}, a.explain(a.env.explainMissingOutputs(append(diags, more...), s, a.uses))
+	}, a.explain(a.env.explainMissingOutputs(withRejection(append(diags, more...), ctx), s, a.uses))
 }
 
 func (a *arguments) decode(s engine.Scope) (any, *engine.Unknown, diag.List) {
@@ -161,12 +161,12 @@ func (bu *builder) when(t *engine.Task, content *hcl.BodyContent, sc scope, p po
 		t.When = func(engine.Scope) (bool, *engine.Unknown, diag.List) { return false, nil, wrong }
 		return condition{}
 	}
-	u, at := usesIn(t.Name, p.rolling, attr.Expr), attr.Expr.Range()
+	u, at := bu.env.usesIn(t.Name, p.rolling, attr.Expr), attr.Expr.Range()
 	t.Condition = bu.l.src.excerpt(at)
 	t.When = func(m moment) (bool, *engine.Unknown, diag.List) {
-		v, diags := attr.Expr.Value(bu.env.context(m, u))
+		v, diags := bu.env.value(attr.Expr, m, u)
 		if diags.HasErrors() {
-			return false, nil, clean(bu.env.explainMissingOutputs(diags, m, u))
+			return false, nil, diags
 		}
 		v, _ = v.Unmark()
 		b, err := convert.Convert(v, cty.Bool)
@@ -190,14 +190,16 @@ func (bu *builder) itemsFunc(attr *hcl.Attribute, sc scope, p position) func(eng
 		bu.l.report(wrong)
 		return func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) { return nil, nil, wrong }
 	}
-	u, at := usesIn(sc.tasks.current, p.rolling, attr.Expr), attr.Expr.Range()
+	u, at := bu.env.usesIn(sc.tasks.current, p.rolling, attr.Expr), attr.Expr.Range()
 	return func(m moment) ([]engine.Item, *engine.Unknown, diag.List) {
-		v, diags := attr.Expr.Value(bu.env.context(m, u))
+		v, diags := bu.env.value(attr.Expr, m, u)
 		if diags.HasErrors() {
-			return nil, nil, clean(bu.env.explainMissingOutputs(diags, m, u))
+			return nil, nil, diags
 		}
 		v, marks := v.Unmark()
-		if !v.IsKnown() {
+		lacksHost := (u.self && m.Host == nil) || (u.facts && !hasFacts(m.Facts))
+		lacksKeys := !v.IsKnown() || (v.Type().IsSetType() && !v.IsWhollyKnown())
+		if lacksKeys || (lacksHost && !v.IsWhollyKnown()) {
 			return nil, bu.env.unknown(m, u), nil
 		}
 		if _, hidden := marks[secret.Mark]; hidden {
@@ -205,7 +207,7 @@ func (bu *builder) itemsFunc(attr *hcl.Attribute, sc scope, p position) func(eng
 				"Iterate over values that are not secret, and look the secret up by each.key.", at)
 		}
 		items, diags := itemsOf(v, marks, at)
-		if u.reading.takesAllItems {
+		if u.takesAllItems() {
 			items = inListOrder(items)
 		}
 		return items, nil, diags
@@ -252,23 +254,31 @@ func (bu *builder) dryRun(t *engine.Task, a *arguments, when condition) {
 	if len(hosts) == 0 && a.block != nil {
 		hosts, _, _ = a.block.Over(engine.Scope{})
 	}
-	items := []*engine.Item{nil}
-	check := conditionCheck{when: when, find: bu.l.site.Host, hosts: hosts, items: items}
-	if t.Items != nil {
-		list, _, diags := t.Items(engine.Scope{})
-		if diags.HasErrors() && !check.mayRun(engine.Scope{}, uses{}) {
-			t.Items = func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) { return nil, nil, nil }
-			diags = nil
-		}
-		bu.l.report(diags)
-		for i := range list {
-			items = append(items, &list[i])
-		}
-		if len(list) > 0 {
-			items = items[1:]
-		}
+	if t.Items == nil {
+		bu.dryRunItems(a, when, hosts, nil)
+		return
 	}
-	check.items = items
+	list, unknown, diags := t.Items(engine.Scope{})
+	if unknown != nil {
+		bu.dryRunEachHost(t, a, when, hosts)
+		return
+	}
+	check := conditionCheck{when: when, find: bu.l.site.Host, hosts: hosts, items: []*engine.Item{nil}}
+	if diags.HasErrors() && !check.mayRun(engine.Scope{}, uses{}) {
+		t.Items = func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) { return nil, nil, nil }
+		diags = nil
+	}
+	bu.l.report(diags)
+	bu.dryRunItems(a, when, hosts, list)
+}
+
+// dryRunItems is dryRun for hosts that have the same items. list is empty if there are none, or they are not known.
+func (bu *builder) dryRunItems(a *arguments, when condition, hosts []string, list []engine.Item) {
+	items := []*engine.Item{nil}
+	if len(list) > 0 {
+		items = valuesOf(list, func(item engine.Item) *engine.Item { return &item })
+	}
+	check := conditionCheck{when: when, find: bu.l.site.Host, hosts: hosts, items: items}
 	bu.l.report(firstWrong(bu.l.site.Host, hosts[:min(len(hosts), 1)], items, a.uses, func(s engine.Scope) diag.List {
 		diags := bu.checkCalls(a, s)
 		if diags.HasErrors() && !check.mayRun(s, a.uses) {

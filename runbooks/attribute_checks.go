@@ -175,6 +175,8 @@ func (c *attributeCheck) root(t hcl.Traversal, locals map[string]*shape) (*shape
 		} else if ok && attr != "name" && attr != "vars" {
 			return hostShape(), 3
 		}
+	case root == "local" && named:
+		return c.localShape(name), 2
 	case root == "host" && named:
 		return hostShape(), 2
 	case root == "group" && named:

@@ -67,6 +67,9 @@ func (l *loader) giveArguments(declared []*Variable, values map[string]given, at
 			}
 		}
 		parts[v.Name] = cty.DynamicVal
+		if !g.value.IsKnown() {
+			continue
+		}
 		if diags := v.accept(g, l.functions(v.Range.Filename)); diags.HasErrors() {
 			if g.from == "--arg" {
 				blame(v.Name, diags)
@@ -188,10 +191,11 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	inner.env = l.newEnvironment(called.DefRange.Filename, bu.cluster)
 	inner.passed = bu.passedBy(b)
 	inner.chooseHosts(bu, content)
-	values, missing := bu.givenTo(b, declared)
+	values, missing := bu.givenTo(b, declared, p)
 	call := callSite{values: values, at: b.DefRange}
 	defer l.relocate(len(l.diags), call)
 	inner.bind(declared, values, missing, called.Labels[0])
+	inner.declareLocals(content)
 	if refused := bu.allowCall(inner, called, b); refused != nil {
 		l.report(refused)
 		return nil, wrong
@@ -223,7 +227,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 
 // givenTo reads the attributes of a task that uses a runbook. missing is where to say that one is missing: nowhere if a name was
 // not understood, which may have been meant to be it.
-func (bu *builder) givenTo(b *hcl.Block, declared []*Variable) (values map[string]given, missing hcl.Range) {
+func (bu *builder) givenTo(b *hcl.Block, declared []*Variable, p position) (values map[string]given, missing hcl.Range) {
 	schema := &hcl.BodySchema{}
 	for _, v := range declared {
 		schema.Attributes = append(schema.Attributes, hcl.AttributeSchema{Name: v.Name})
@@ -234,10 +238,9 @@ func (bu *builder) givenTo(b *hcl.Block, declared []*Variable) (values map[strin
 		missing = b.DefRange
 	}
 	values = map[string]given{}
-	a := bu.attributes(content)
-	for name, attr := range content.Attributes {
-		if v, at, ok := a.value(name); ok {
-			values[name] = given{value: v, from: "the task", at: at, wider: refersToObject(attr.Expr)}
+	for _, v := range declared {
+		if g, ok := bu.giveArgument(v, content, bu.scope(p, b.Labels[1])); ok {
+			values[v.Name] = g
 		}
 	}
 	return values, missing
@@ -245,7 +248,9 @@ func (bu *builder) givenTo(b *hcl.Block, declared []*Variable) (values map[strin
 
 // bind makes arg.<name> known to the runbook's expressions.
 func (bu *builder) bind(declared []*Variable, values map[string]given, at hcl.Range, runbook string) {
+	var defaults map[string]given
 	if !bu.noDefaults {
+		defaults = bu.l.defaults[runbook]
 		values = bu.l.defaults.under(values, runbook)
 		bu.inheritPolicies(values, declared, runbook)
 	}
@@ -260,6 +265,7 @@ func (bu *builder) bind(declared []*Variable, values map[string]given, at hcl.Ra
 	}
 	bu.env.base.Variables = maps.Clone(bu.env.base.Variables)
 	bu.env.base.Variables["arg"] = bu.l.giveArguments(declared, values, at, runbook)
+	bu.bindLateArguments(declared, values, defaults)
 }
 
 // plainNames reports whether the runbooks that b uses name their objects as they do when they run alone.

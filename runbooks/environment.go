@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
@@ -25,7 +26,8 @@ type environment struct {
 	objects *sync.Map
 	hostNames
 	// tasks are all tasks of the runbook that exist so far.
-	tasks map[string]*taskShape
+	tasks    map[string]*taskShape
+	bindings bindings
 }
 
 // taskShape is what is known of a task's result before there is one.
@@ -49,11 +51,12 @@ func (l *loader) newEnvironment(filename string, cluster *clusterDecl) *environm
 		values["cluster"] = l.clustersSeenFrom(cluster)
 	}
 	e := &environment{
-		secrets: l.opts.Redactor,
-		base:    &hcl.EvalContext{Variables: values, Functions: l.functions(filename)},
-		site:    l.site,
-		objects: l.selves,
-		tasks:   map[string]*taskShape{},
+		secrets:  l.opts.Redactor,
+		base:     &hcl.EvalContext{Variables: values, Functions: l.functions(filename)},
+		site:     l.site,
+		objects:  l.selves,
+		tasks:    map[string]*taskShape{},
+		bindings: bindings{},
 	}
 	e.hosts = l.skeleton.hostNames()
 	if cluster != nil {
@@ -87,10 +90,27 @@ type moment = engine.Scope
 
 // context makes the evaluation context for expressions with the given uses.
 func (e *environment) context(m moment, u uses) *hcl.EvalContext {
+	return e.withMoment(e.withBindings(m, u, nil), m, u)
+}
+
+// value evaluates an expression with the given uses.
+func (e *environment) value(expr hcl.Expression, m moment, u uses) (cty.Value, diag.List) {
+	ctx := e.context(m, u)
+	v, diags := expr.Value(ctx)
+	return v, clean(e.explainMissingOutputs(withRejection(diags, ctx), m, u))
+}
+
+// fixedContext is the context of some references before the run. It has no self, each or task.
+func (e *environment) fixedContext(traversals []hcl.Traversal) *hcl.EvalContext {
+	return e.withBindings(moment{}, e.usesOf(traversals), nil)
+}
+
+// withMoment adds self, each and task to a context.
+func (e *environment) withMoment(base *hcl.EvalContext, m moment, u uses) *hcl.EvalContext {
 	if u.constant() {
-		return e.base
+		return base
 	}
-	ctx := e.base.NewChild()
+	ctx := base.NewChild()
 	ctx.Variables = make(map[string]cty.Value, 3)
 	if u.self {
 		ctx.Variables["self"] = e.selfValue(m, u.facts)
@@ -134,7 +154,7 @@ func (e *environment) selfValue(m moment, facts bool) cty.Value {
 func hasFacts(v cty.Value) bool { return v != cty.NilVal && !v.IsNull() }
 
 func (e *environment) taskValues(m moment, u uses) cty.Value {
-	wanted := u.tasks
+	wanted := lists.Filter(u.tasks, func(t taskUse) bool { return !t.indirect })
 	values := map[string]cty.Value{}
 	for _, t := range wanted {
 		if t.name != "" {
@@ -153,11 +173,11 @@ func (e *environment) taskValues(m moment, u uses) cty.Value {
 }
 
 // known reports whether the result that a reference asks for is there.
-func (e *environment) known(m moment, t taskUse) bool {
+func (t taskUse) known(m moment) bool {
 	if t.name == "" {
 		return false
 	}
-	shape := e.tasks[t.name]
+	shape := t.env.tasks[t.name]
 	return shape != nil && !slices.ContainsFunc(shape.all(), func(part *taskShape) bool { return !part.known(m, t) })
 }
 
@@ -172,6 +192,6 @@ func (s *taskShape) known(m moment, t taskUse) bool {
 
 // eval evaluates an expression that depends on nothing but the files.
 func (e *environment) eval(expr hcl.Expression) (cty.Value, diag.List) {
-	v, diags := expr.Value(e.base)
+	v, diags := expr.Value(e.fixedContext(expr.Variables()))
 	return v, clean(diags)
 }

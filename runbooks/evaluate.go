@@ -3,6 +3,7 @@ package runbooks
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
@@ -158,14 +159,8 @@ func (l *loader) get(r ref, at hcl.Range) cty.Value {
 	if v, ok := l.evaluation.done[r]; ok {
 		return v
 	}
-	for i, busy := range l.evaluation.busy {
-		if busy == r {
-			l.report(cycle(append(l.evaluation.busy[i:len(l.evaluation.busy):len(l.evaluation.busy)], r), at))
-			return cty.DynamicVal
-		}
-	}
-	if len(l.evaluation.busy) >= maxReferenceChain {
-		l.report(diag.Error("Reference chain too long", fmt.Sprintf("%s depends on a chain of more than %d values. Shorten the chain.", l.evaluation.busy[0], maxReferenceChain), at))
+	if diags := checkChain(l.evaluation.busy, r, at); diags != nil {
+		l.report(diags)
 		return cty.DynamicVal
 	}
 	l.evaluation.busy = append(l.evaluation.busy, r)
@@ -173,6 +168,17 @@ func (l *loader) get(r ref, at hcl.Range) cty.Value {
 	l.evaluation.busy = l.evaluation.busy[:len(l.evaluation.busy)-1]
 	l.evaluation.done[r] = v
 	return v
+}
+
+// checkChain refuses a further reference that closes a cycle, or makes a chain too long.
+func checkChain(chain []ref, next ref, at hcl.Range) diag.List {
+	if i := slices.Index(chain, next); i >= 0 {
+		return cycle(append(slices.Clone(chain[i:]), next), at)
+	}
+	if len(chain) >= maxReferenceChain {
+		return diag.Error("Reference chain too long", fmt.Sprintf("%s depends on a chain of more than %d values. Shorten the chain.", chain[0], maxReferenceChain), at)
+	}
+	return nil
 }
 
 func cycle(path []ref, at hcl.Range) diag.List {

@@ -174,7 +174,11 @@ func (w *sourceWalk) read(content []byte, node hclsyntax.Node) []byte {
 		}
 		content = append(content, n.Type+" "+strings.Join(n.Labels, "\x00")+"{"...)
 		for _, name := range slices.Sorted(maps.Keys(n.Body.Attributes)) {
-			content = w.read(content, n.Body.Attributes[name])
+			attr := *n.Body.Attributes[name]
+			if n.Type == "locals" {
+				attr.Name = "local." + name // it is not an SSH setting, whatever its name
+			}
+			content = w.read(content, &attr)
 		}
 		for _, inner := range n.Body.Blocks {
 			content = w.read(content, inner)

@@ -47,11 +47,11 @@ func (bu *builder) askedIn(body *hclsyntax.Body, q question, iterator string, so
 	return paths
 }
 
-// resultsIn are the references of an expression to tasks, also through iterators, whose own are in sources.
+// resultsIn are the references of an expression that may lead to tasks, also through iterators, whose own are in sources.
 func resultsIn(expr hcl.Expression, sources map[string][]hcl.Traversal) (used []hcl.Traversal) {
 	seen := map[string]bool{}
 	for _, t := range expr.Variables() {
-		if root := t.RootName(); root == "task" {
+		if root := t.RootName(); root == "task" || (sources[root] == nil && (root == "local" || root == "arg")) {
 			used = append(used, t)
 		} else if !seen[root] {
 			used, seen[root] = append(used, sources[root]...), true
@@ -72,22 +72,21 @@ func (bu *builder) followOver(r *engine.Rolling, over hcl.Expression, p position
 
 // askedBy are the paths of the tasks of which an expression asks a question, also through iterators.
 func (bu *builder) askedBy(expr hclsyntax.Expression, q question, sources map[string][]hcl.Traversal) (paths []string) {
-	if !q.isAskedBy(expr) {
-		return nil
-	}
-	for _, t := range resultsIn(expr, sources) {
-		wanted, named := step(t, 1)
-		part, _ := step(t, 2)
-		if !slices.Contains([]string{"", "results", "items"}, part) && !slices.Contains(q, part) {
+	asks := q.isAskedBy(expr)
+	for _, t := range bu.env.usesOf(resultsIn(expr, sources)).tasks {
+		answers := slices.Contains([]string{"", "results", "items"}, t.attr) || slices.Contains(q, t.attr)
+		if !answers || !(asks || q.isAskedInBinding(t)) {
 			continue
 		}
-		for name, shape := range bu.env.tasks {
-			if !named || name == wanted {
-				paths = append(paths, valuesOf(shape.all(), func(s *taskShape) string { return s.task.Path })...)
-			}
+		for _, shape := range t.shapes() {
+			paths = append(paths, valuesOf(shape.all(), func(s *taskShape) string { return s.task.Path })...)
 		}
 	}
 	return paths
+}
+
+func (q question) isAskedInBinding(t taskUse) bool {
+	return (t.asksChange && slices.Equal(q, aboutChange)) || (t.asksFailure && slices.Equal(q, aboutFailure))
 }
 
 // isAskedBy reports whether an expression takes one of the attributes of any value, also of a loop's variable.

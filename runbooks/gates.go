@@ -104,6 +104,7 @@ func (bu *builder) forGate(b *hcl.Block) *builder {
 	own := *bu
 	own.env, own.args = bu.l.newEnvironment(b.DefRange.Filename, bu.cluster), nil
 	own.hosts, own.hostsOwner, own.defaultHosts = nil, nil, nil
+	own.inGate = true
 	return &own
 }
 

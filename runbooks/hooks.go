@@ -44,6 +44,7 @@ func (bu *builder) hooked(p position, points ...string) ([]engine.Step, map[stri
 			own := *bu
 			env := *bu.l.newEnvironment(b.DefRange.Filename, bu.cluster)
 			env.tasks, env.base.Variables["arg"] = bu.env.tasks, bu.env.base.Variables["arg"]
+			env.bindings["arg"] = bu.env.bindings["arg"]
 			own.env = &env
 			more, done := own.steps(content.Blocks, p)
 			bu.checks = own.checks

@@ -129,8 +129,16 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 // is checked.
 func (bu *builder) forEach(attr *hclsyntax.Attribute, p position, build func(item *engine.Item, each cty.Value)) {
 	l := bu.l
-	items, _, diags := bu.itemsFunc(attr.AsHCLAttribute(), bu.scope(p, ""), p)(engine.Scope{})
-	if l.report(diags); !diags.HasErrors() && len(usesOf(attr.Expr.Variables()).tasks) > 0 {
+	sc, u := bu.scope(p, ""), bu.env.usesOf(attr.Expr.Variables())
+	sc.self = true
+	items, _, diags := bu.itemsFunc(attr.AsHCLAttribute(), sc, p)(engine.Scope{})
+	l.report(diags)
+	if !diags.HasErrors() && u.self {
+		items = nil
+		l.report(diag.Error("Items depend on the host", "for_each cannot depend on self here, because the items decide the steps, "+
+			"hosts or settings of the run. Use each only in a module's arguments and in when. For a runbook, pass the list "+
+			"as an argument, and put for_each on its tasks.", attr.Expr.Range()))
+	} else if !diags.HasErrors() && len(u.tasks) > 0 {
 		items = nil
 		l.report(diag.Error("Items not known before the run", "for_each cannot use a task's result here, because the items "+
 			"decide the steps, hosts or settings of the run. Iterate over a variable or local value, and look the result "+
@@ -173,7 +181,8 @@ func (bu *builder) withCommonBlocks(body *hclsyntax.Body, common *hcl.BodySchema
 		}
 		d, diags := readDynamic(b, common.Blocks[i])
 		if d != nil {
-			sc := scope{cluster: bu.cluster, args: bu.args, each: each != cty.NilVal}
+			sc := bu.fixedScope()
+			sc.each = each != cty.NilVal
 			diags = bu.l.check(d.forEach, sc)
 			for _, label := range d.labels {
 				diags = append(diags, bu.l.check(label, d.inside(bu.l, sc))...)
@@ -183,7 +192,8 @@ func (bu *builder) withCommonBlocks(body *hclsyntax.Body, common *hcl.BodySchema
 			continue
 		}
 		x := &expansion{evaluate: bu.l.src.budget.Together()}
-		all, _, diags := x.generate(d, withName(bu.env.base, "each", each)) // only a secret that was not read is unknown
+		ctx := bu.env.fixedContext(bodyVariables(b.Body))
+		all, _, diags := x.generate(d, withName(ctx, "each", each)) // only a secret that was not read is unknown
 		bu.l.report(diags)
 		for _, g := range all {
 			g.block.Body = rewritten(d.content, func(attr *hclsyntax.Attribute) hclsyntax.Expression {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
@@ -28,7 +29,8 @@ func (l *loader) failWithoutSecret(t *engine.Task) {
 		return
 	}
 	var problems diag.List
-	for _, name := range slices.Sorted(maps.Keys(maps.Collect(l.secretsIn(a.body)))) {
+	direct := slices.Sorted(maps.Keys(maps.Collect(l.secretsIn(a.body))))
+	for _, name := range lists.AppendNew(direct, a.uses.secrets...) {
 		problems = append(problems, l.unread[name]...)
 	}
 	needsNoRun := len(a.uses.tasks) == 0 && !a.uses.facts

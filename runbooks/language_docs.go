@@ -72,7 +72,7 @@ var languageDocs = map[string]string{
 	"validation":               "A condition that the value must meet.",
 	"validation.condition":     "An expression with the value, such as length(var.name) < 80.",
 	"validation.error_message": "The error message if the condition is false.",
-	"locals":                   "Names for values: local.NAME.",
+	"locals":                   "Names for values: local.NAME. In a runbook, they can use self, arg and the results of earlier tasks.",
 
 	"secret":             "A value that is never shown: secret.NAME. It has one source: env, file, command or age_file.",
 	"secret.env":         "The environment variable that holds it.",

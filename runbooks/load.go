@@ -184,6 +184,7 @@ func (l *loader) report(diags diag.List) {
 
 func clean(diags diag.List) diag.List {
 	for _, d := range diags {
+		explainFailedBinding(d)
 		explainItemKey(d)
 		explainMissingKey(d)
 		d.Expression, d.EvalContext = nil, nil

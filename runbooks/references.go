@@ -24,6 +24,8 @@ type scope struct {
 	constant bool
 	// args are the arguments of the runbook.
 	args []string
+	// bindings are its local values, and the arguments that are not constant.
+	bindings bindings
 	// iterators are those of the dynamic blocks around.
 	iterators map[string]*shape
 }
@@ -82,15 +84,21 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 	if sc.constant && (root == "cluster" || root == "host" || root == "group") {
 		return diag.Error("Reference not allowed here", fmt.Sprintf("Only var, local and secret can be used here, not %s.", root), at)
 	}
+	if len(sc.bindings.find(refOf(t))) > 0 {
+		return l.checkBindings(t, sc)
+	}
 	name, _ := step(t, 1)
 	switch root {
 	case "var":
+		if _, declared := l.decls.variables.get(name); declared {
+			return nil
+		}
 		return l.checkStep(t, "variable", l.decls.variables.order)
 	case "local":
 		if l.decls.locals[name] != nil {
 			return nil
 		}
-		return l.checkStep(t, "local value", l.decls.localNames)
+		return l.checkStep(t, "local value", append(slices.Sorted(maps.Keys(sc.bindings["local"])), l.decls.localNames...))
 	case "secret":
 		return l.checkStep(t, "secret", l.decls.secrets.order)
 	case "group":
@@ -107,7 +115,7 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 		return l.checkCluster(t, sc)
 	case "self":
 		if !sc.self {
-			return diag.Error("No current host here", "self is the host that a task runs on. It exists in a task's own arguments and in when, not here.", at)
+			return diag.Error("No current host here", "self is the host that a task runs on. It exists in a task's own arguments, when and for_each, and in a runbook's locals, not here.", at)
 		}
 		return l.checkAttribute(t, 1, "self", selfAttributes)
 	case "each":
@@ -225,7 +233,7 @@ func (l *loader) checkTask(t hcl.Traversal, sc scope) diag.List {
 	}
 	sc.tasks.refer(t)
 	name, ok := step(t, 1)
-	if !ok {
+	if !ok || sc.tasks.unordered {
 		return nil
 	}
 	at := t[:2].SourceRange()
@@ -298,6 +306,8 @@ type taskNames struct {
 	current   string
 	built     map[string]*taskShape
 	namesakes namesakes
+	// unordered allows every name. It is for a local value, whose tasks are checked where it is used.
+	unordered bool
 }
 
 // taskInfo is what is known of a task before it runs.

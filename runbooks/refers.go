@@ -15,6 +15,7 @@ import (
 // refer adds the references in a task's body, or in the hosts of its block, to Task.Refers.
 func (bu *builder) refer(t *engine.Task, node hclsyntax.Node, p position) {
 	before, env := t.Refers, bu.env
+	indirect := env.refsInBindings(node)
 	t.Refers = func(item *engine.Item) (refs []engine.Ref) {
 		if before != nil {
 			refs = before(item)
@@ -33,9 +34,10 @@ func (bu *builder) refer(t *engine.Task, node hclsyntax.Node, p position) {
 					break
 				}
 				key, used := env.itemKey(n.Traversal, keys[n.Range()], item)
-				names := p.visible.names()
-				if name, named := step(n.Traversal, 1); named {
-					names = []string{name}
+				name, named := step(n.Traversal, 1)
+				names := []string{name}
+				if !named {
+					names = p.visible.names()
 				}
 				for _, name := range names {
 					if shape := env.tasks[name]; used && shape != nil {
@@ -45,8 +47,32 @@ func (bu *builder) refer(t *engine.Task, node hclsyntax.Node, p position) {
 			}
 			return nil
 		})
-		return slices.Compact(refs)
+		return slices.Compact(append(refs, indirect...))
 	}
+}
+
+// refsInBindings are the tasks that a body or an expression refers to through local values and arguments.
+func (e *environment) refsInBindings(node hclsyntax.Node) (refs []engine.Ref) {
+	if len(e.bindings) == 0 {
+		return nil
+	}
+	var traversals []hcl.Traversal
+	switch node := node.(type) {
+	case *hclsyntax.Body:
+		traversals = bodyVariables(node)
+	case hclsyntax.Expression:
+		traversals = node.Variables()
+	}
+	slices.SortFunc(traversals, func(a, b hcl.Traversal) int { return a.SourceRange().Start.Byte - b.SourceRange().Start.Byte })
+	for _, t := range e.usesOf(traversals).tasks {
+		if !t.indirect {
+			continue
+		}
+		for _, shape := range t.shapes() {
+			refs = append(refs, shape.refs(t.item)...)
+		}
+	}
+	return refs
 }
 
 // refs are the references to an item of a task, or for "" to all of it.
@@ -84,7 +110,7 @@ func (e *environment) itemKey(t hcl.Traversal, index hcl.Expression, item *engin
 			v = at.Key
 		}
 	} else if index != nil {
-		if computed, diags := index.Value(e.context(moment{Item: item}, usesOf(index.Variables()))); !diags.HasErrors() {
+		if computed, diags := index.Value(e.context(moment{Item: item}, e.usesOf(index.Variables()))); !diags.HasErrors() {
 			v = computed
 		}
 	}

@@ -141,22 +141,22 @@ func (e *environment) explainMissingOutputs(diags diag.List, m moment, u uses) d
 		if !result.Type().IsObjectType() || !result.Type().HasAttribute("changed") {
 			continue
 		}
-		if name := e.sourceOf(d, u, output); name != "" {
+		if source := e.sourceOf(d, u, output); source.name != "" {
 			d.Summary = "Missing output"
-			d.Detail = e.missingOutput(m, u.reading.task, name, output, result)
+			d.Detail = source.env.missingOutput(m, u.reading.task, source.name, output, result)
 		}
 	}
 	return diags
 }
 
-// sourceOf is the name of the task whose output a diagnostic misses, or "".
-func (e *environment) sourceOf(d *hcl.Diagnostic, u uses, output string) string {
-	for _, t := range slices.Concat(usesOf(d.Expression.Variables()).tasks, u.tasks) {
-		if shape := e.tasks[t.name]; shape != nil && slices.Contains(shape.all()[0].outputs, output) {
-			return t.name
+// sourceOf is the task whose output a diagnostic misses. It has no name if there is none.
+func (e *environment) sourceOf(d *hcl.Diagnostic, u uses, output string) taskUse {
+	for _, t := range slices.Concat(e.usesOf(d.Expression.Variables()).tasks, u.tasks) {
+		if shape := t.env.tasks[t.name]; shape != nil && slices.Contains(shape.all()[0].outputs, output) {
+			return t
 		}
 	}
-	return ""
+	return taskUse{}
 }
 
 func (e *environment) missingOutput(m moment, user, source, output string, result cty.Value) string {

@@ -40,6 +40,10 @@ func (bu *builder) wayBack(r *engine.Rolling, b *hcl.Block, content *hcl.BodyCon
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		value := &hclsyntax.LiteralValueExpr{Val: given[name], SrcRange: b.DefRange}
 		attributes[name] = &hclsyntax.Attribute{Name: name, Expr: value, SrcRange: b.DefRange, NameRange: b.DefRange}
+		if bu.env.bindings["arg"][name] != nil { // each host keeps its own value
+			reference := hcl.Traversal{hcl.TraverseRoot{Name: "arg", SrcRange: b.DefRange}, hcl.TraverseAttr{Name: name, SrcRange: b.DefRange}}
+			attributes[name].Expr = &hclsyntax.ScopeTraversalExpr{Traversal: reference, SrcRange: b.DefRange}
+		}
 		// A value that is secret or unknown has no JSON.
 		if text, err := (ctyjson.SimpleJSONValue{Value: given[name]}).MarshalJSON(); err == nil && takeback.Advised(name) {
 			r.RollbackFlags += " --arg " + name + "=" + flagValue(string(text))

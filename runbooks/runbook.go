@@ -27,7 +27,7 @@ var (
 			{Name: "cluster"}, {Name: "clusters"}, {Name: "description"}, {Name: "hosts"}, {Name: "drift"}, {Name: "plain_names"},
 			{Name: "script"}, {Name: "http"}, {Name: "timeout"},
 		},
-		Blocks: append([]hcl.BlockHeaderSchema{{Type: "argument", LabelNames: []string{"name"}}}, stepBlocks...),
+		Blocks: append([]hcl.BlockHeaderSchema{{Type: "argument", LabelNames: []string{"name"}}, {Type: "locals"}}, stepBlocks...),
 	}
 	parallelSchema = &hcl.BodySchema{Blocks: stepBlocks}
 )
@@ -45,6 +45,8 @@ type builder struct {
 	own ownCluster
 	// noDefaults leaves the site's defaults blocks out.
 	noDefaults bool
+	// inGate says that it builds a gate block, whose items are the same for all hosts.
+	inGate bool
 	// many are all clusters of the runbook or of its caller, if cluster is one of several.
 	many []string
 	// hosts is the runbook's hosts attribute, or else that of the caller hostsOwner; nil without one.
@@ -207,6 +209,7 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	values := l.directArguments(declared, rb.Name, b.DefRange)
 	defer l.relocate(first, callSite{values: values})
 	bu.bind(declared, values, at, rb.Name)
+	bu.declareLocals(content)
 	info.known = at != hcl.Range{}
 	info.script = bu.script(b)
 	bu.collectTasks(content.Blocks)
@@ -346,7 +349,7 @@ func (bu *builder) steps(blocks hcl.Blocks, p position) ([]engine.Step, map[stri
 		}
 	}
 	for _, b := range blocks {
-		if b.Type == "argument" {
+		if !isStep(b) {
 			continue
 		}
 		b = bu.namesakes.rename(b)
@@ -369,6 +372,9 @@ func (bu *builder) steps(blocks hcl.Blocks, p position) ([]engine.Step, map[stri
 	}
 	return steps, made
 }
+
+// isStep tells the steps of a runbook from its declarations.
+func isStep(b *hcl.Block) bool { return b.Type != "argument" && b.Type != "locals" }
 
 // calledBy is the runbook that a task uses as its module, if it does.
 func (bu *builder) calledBy(b *hcl.Block) (*hcl.Block, bool) {
@@ -442,7 +448,7 @@ func (bu *builder) tasksIn(b *hcl.Block) []string {
 // attributes reads a block of a runbook, whose expressions may use cluster.nodes.
 func (bu *builder) attributes(c *hcl.BodyContent) attributes {
 	return attributes{c.Attributes, func(expr hcl.Expression) cty.Value {
-		if wrong := bu.l.check(expr, scope{cluster: bu.cluster, args: bu.args}); wrong.HasErrors() {
+		if wrong := bu.l.check(expr, bu.fixedScope()); wrong.HasErrors() {
 			bu.l.report(wrong)
 			return cty.DynamicVal
 		}

@@ -119,7 +119,7 @@ func (bu *builder) mixedBody() (wrong diag.List) {
 	if drift := bu.info.Drift; drift != nil && *drift {
 		wrong = diag.Error("Script cannot be compared", scriptHasNoState, attributes["drift"].Range)
 	}
-	if i := slices.IndexFunc(bu.content.Blocks, func(b *hcl.Block) bool { return b.Type != "argument" }); i >= 0 {
+	if i := slices.IndexFunc(bu.content.Blocks, isStep); i >= 0 {
 		const detail = "A runbook has a script or steps, not both. Call task(…) in the script, which can also run another runbook."
 		wrong = append(wrong, diag.Error("Steps beside a script", detail, bu.content.Blocks[i].DefRange)...)
 	}

@@ -108,7 +108,7 @@ func itemsOn(t *engine.Task, host engine.Scope) (all rights.Tasks) {
 	blank := rights.Task{Module: t.Module.Spec().Name, Label: cmp.Or(t.Label, t.Name), Opaque: true}
 	scopes := []engine.Scope{host}
 	if t.Items != nil {
-		items, unknown, problems := t.Items(engine.Scope{Results: host.Results})
+		items, unknown, problems := t.Items(host)
 		if unknown != nil || problems.HasErrors() {
 			return rights.Tasks{blank}
 		}

@@ -129,11 +129,16 @@ func (bu *builder) withoutInvalidSettings(b *hcl.Block, each cty.Value) (valid *
 	if each == cty.NilVal {
 		each = cty.DynamicVal
 	}
-	ctx := bu.env.base.NewChild()
-	ctx.Variables = map[string]cty.Value{"self": cty.DynamicVal, "task": cty.DynamicVal, "each": each}
-	if _, own := m.Args().Field("when"); own || !isFalse(body.Attributes["when"].Expr, ctx) {
+	context := func(traversals []hcl.Traversal) *hcl.EvalContext {
+		ctx := bu.env.fixedContext(traversals).NewChild()
+		ctx.Variables = map[string]cty.Value{"self": cty.DynamicVal, "task": cty.DynamicVal, "each": each}
+		return ctx
+	}
+	when := body.Attributes["when"].Expr
+	if _, own := m.Args().Field("when"); own || !isFalse(when, context(when.Variables())) {
 		return b, false
 	}
+	ctx := context(bodyVariables(body))
 	common := commonSchema(m)
 	settings := withSettings(body, common, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 		if bu.isValidSetting(attr, ctx) {

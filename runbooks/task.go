@@ -71,6 +71,8 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	t.Hosts = bu.taskHosts(t, content, p)
 	bu.keepToCluster(t, p.rolling)
 	if forEach, ok := content.Attributes["for_each"]; ok {
+		sc.self = !bu.inGate
+		t.NeedsFacts = bu.env.usesOf(forEach.Expr.Variables()).facts
 		t.Items, t.ItemsOf = bu.itemsFunc(forEach, sc, p), bu.itemsSource(forEach.Expr)
 		sc.each, shape.items = true, !slices.Contains(shape.outputs, "items")
 	}
@@ -79,7 +81,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	args := bu.arguments(t, b, rest, sc, p)
 	t.Args, t.KnownArgs, bu.l.argumentsOf[t] = args.evaluate, args.known, args
 	t.Values = args.values
-	t.NeedsFacts = when.facts || args.uses.facts
+	t.NeedsFacts = t.NeedsFacts || when.facts || args.uses.facts
 	t.Follows = bu.askedOf(b.Body, aboutChange)
 	t.Handles = bu.askedOf(b.Body, aboutFailure)
 	if body, ok := b.Body.(*hclsyntax.Body); ok {
@@ -87,6 +89,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	}
 	bu.around(t, content.Blocks, when, sc, p)
 	bu.gated(t, p)
+	skipInvalidItems(t, when.uses)
 	bu.checks = append(bu.checks, func() { bu.dryRun(t, args, when) })
 	bu.env.tasks[b.Labels[1]] = shape
 	return t
@@ -117,7 +120,14 @@ func (bu *builder) module(b *hcl.Block) (module.Module, bool) {
 
 func (bu *builder) scope(p position, current string) scope {
 	tasks := &taskNames{all: bu.all, visible: p.visible, beside: p.beside, current: current, built: bu.env.tasks, namesakes: bu.namesakes}
-	return scope{cluster: bu.cluster, args: bu.args, tasks: tasks}
+	sc := bu.fixedScope()
+	sc.tasks = tasks
+	return sc
+}
+
+// fixedScope is the scope of the values that are needed before the run.
+func (bu *builder) fixedScope() scope {
+	return scope{cluster: bu.cluster, args: bu.args, bindings: bu.env.bindings}
 }
 
 var tagForm = lazy.Compile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
@@ -207,12 +217,12 @@ func (bu *builder) hostsFunc(attr *hcl.Attribute, p position, task string) func(
 		bu.l.report(wrong)
 		return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nil, nil, wrong }
 	}
-	u, places := usesIn(task, p.rolling, attr.Expr), placesIn(attr.Expr)
+	u, places := bu.env.usesIn(task, p.rolling, attr.Expr), placesIn(attr.Expr)
 	evaluate := func(m moment) ([]string, *engine.Unknown, diag.List) {
 		m.Host = nil // hosts are those of the whole task
-		v, diags := attr.Expr.Value(bu.env.context(m, u))
+		v, diags := bu.env.value(attr.Expr, m, u)
 		if diags.HasErrors() {
-			return nil, nil, clean(bu.env.explainMissingOutputs(diags, m, u))
+			return nil, nil, diags
 		}
 		if !namesKnown(v) && !v.IsWhollyKnown() {
 			return nil, bu.env.unknown(m, u), nil
@@ -265,7 +275,7 @@ func namesKnown(v cty.Value) bool {
 }
 
 func (e *environment) unknown(m moment, u uses) *engine.Unknown {
-	return &engine.Unknown{Reason: u.reason(func(t taskUse) bool { return e.known(m, t) }, hasFacts(m.Facts))}
+	return &engine.Unknown{Reason: u.reason(func(t taskUse) bool { return t.known(m) }, hasFacts(m.Facts))}
 }
 
 // arguments prepares the evaluation of what belongs to the module.
@@ -277,7 +287,7 @@ func (bu *builder) arguments(t *engine.Task, b *hcl.Block, rest hcl.Body, sc sco
 	}
 	if body, ok := rest.(*hclsyntax.Body); ok {
 		a.dynamics, a.budget = map[*hclsyntax.Block]*dynamic{}, bu.l.src.budget
-		a.uses = usesOf(a.survey(bu.l, body, t.Module.Args(), sc))
+		a.uses = bu.env.usesOf(a.survey(bu.l, body, t.Module.Args(), sc))
 		if len(a.uses.tasks) > 0 {
 			a.uses.reading = readingOf(t.Name, p.rolling, ownPart(body, t.Module))
 		}

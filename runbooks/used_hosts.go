@@ -16,6 +16,7 @@ import (
 func (bu *builder) runbookHosts(task string) func(engine.Scope) ([]string, *engine.Unknown, diag.List) {
 	owner := cmp.Or(bu.hostsOwner, bu)
 	if owner.defaultHosts == nil {
+		owner.checkHostsAreFixed()
 		own := owner.hostsFunc(owner.hosts, position{}, task)
 		owner.defaultHosts = func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
 			names, unknown, diags := own(s)
@@ -63,7 +64,7 @@ func (bu *builder) limitOwnHosts(inner *builder, content *hcl.BodyContent, task 
 	if !inner.hasOwnHosts() || !tasksWithoutHosts(content.Blocks) {
 		return
 	}
-	usesArgument := slices.ContainsFunc(inner.hosts.Expr.Variables(), func(t hcl.Traversal) bool { return t.RootName() == "arg" })
+	usesArgument := inner.env.usesOf(inner.hosts.Expr.Variables()).arguments
 	if usesArgument || (bu.hosts != nil && bu.hosts.Range == inner.hosts.Range) { // the latter is apply_runbook
 		return
 	}

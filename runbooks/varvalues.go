@@ -20,6 +20,8 @@ type given struct {
 	from  string
 	at    diag.Range
 	wider bool // it may have more attributes than the type
+	// late is set for an argument that depends on the host or on a result. value is then unknown.
+	late *binding
 }
 
 // environPrefix is what the name of an environment variable that sets a variable begins with.

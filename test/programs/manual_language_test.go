@@ -129,6 +129,14 @@ runbook "site" {
 		shared:  "cat /etc/app.key",
 	},
 	{
+		head:    `runbook "apps"`,
+		start:   webHosts,
+		prepare: "mkdir -p /srv/apps",
+		differ:  [3]string{"mkdir /srv/apps/a /srv/apps/b", "mkdir /srv/apps/c", ""},
+		inspect: "cat /srv/apps/*/OWNER 2>/dev/null",
+		want:    [3]string{"web1 web1", "web2", ""},
+	},
+	{
 		head: `runbook "database"`,
 		start: cluster{name: "lab", guests: map[string][]guest.Spec{
 			"pve1": {{ID: 100, Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 4}}}},

@@ -30,7 +30,7 @@ func Declaration(names Names, folder string, src []byte, offset int) (at hcl.Ran
 		runbook = p.Blocks[0].Labels[0] + " "
 	}
 	for chain, more := p.Word, true; more; { // of host.web1.address the host is declared
-		for _, name := range []string{chain, runbook + chain} {
+		for _, name := range []string{runbook + chain, chain} {
 			if at, known = names.Places[name]; known {
 				return at, true
 			}

@@ -15,6 +15,8 @@ type Names struct {
 	Of map[string][]string
 	// Nodes are those of each cluster, Tasks those of each runbook.
 	Nodes, Tasks map[string][]string
+	// locals are those of each runbook.
+	locals map[string][]string
 	// Places are where they are declared, by what expressions call them: "host.web1", "cluster.lab.pve1". What only a runbook knows has
 	// its name before that: "all task.announce", "all arg.size".
 	Places map[string]hcl.Range
@@ -28,6 +30,7 @@ var roots = map[string]string{
 // NamesIn collects the names that files declare.
 func NamesIn(files map[string]*hcl.File) Names {
 	n := Names{Of: map[string][]string{}, Nodes: map[string][]string{}, Tasks: map[string][]string{}, Places: map[string]hcl.Range{}}
+	n.locals = map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		body, ok := files[name].Body.(*hclsyntax.Body)
 		if !ok {
@@ -60,7 +63,32 @@ func (n Names) add(b *hclsyntax.Block) {
 	case "runbook":
 		n.Tasks[name] = n.labelsOf(b.Body, "task", 1, name+" task.")
 		n.labelsOf(b.Body, "argument", 0, name+" arg.")
+		n.addLocals(name, b.Body)
 	}
+}
+
+func (n Names) addLocals(runbook string, body *hclsyntax.Body) {
+	for _, b := range body.Blocks {
+		if b.Type != "locals" {
+			continue
+		}
+		for _, name := range slices.Sorted(maps.Keys(b.Body.Attributes)) {
+			n.locals[runbook] = append(n.locals[runbook], name)
+			n.Places[runbook+" local."+name] = b.Body.Attributes[name].NameRange
+		}
+	}
+}
+
+// seenFrom adds the local values of the runbook around a place.
+func (n Names) seenFrom(p Place) Names {
+	if len(p.Blocks) == 0 || p.Blocks[0].Type != "runbook" || len(p.Blocks[0].Labels) == 0 {
+		return n
+	}
+	if own := n.locals[p.Blocks[0].Labels[0]]; len(own) > 0 {
+		n.Of = maps.Clone(n.Of)
+		n.Of["local"] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(own, n.Of["local"]))))
+	}
+	return n
 }
 
 // labelsOf are the labels of the blocks of a type in a body, however deep. Their places are kept under the label, behind some words.
@@ -88,6 +116,7 @@ var selfFields = []string{"name", "address", "vars", "cluster", "links", "osds",
 
 // references are what an expression can go on with: the next name of a chain.
 func (n Names) references(p Place) []Item {
+	n = n.seenFrom(p)
 	at := strings.LastIndexByte(p.Word, '.')
 	if at < 0 {
 		var items []Item

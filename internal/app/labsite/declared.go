@@ -27,12 +27,12 @@ func declarations(doc *runbooks.Document, modules ...string) (all []declared) {
 	for _, rb := range doc.Builds() {
 		for _, kind := range modules {
 			for _, task := range tasksOf(kind, rb.Steps) {
-				hosts, scopes := hostsOf(task, rb), scopesOf(task)
+				hosts := hostsOf(task, rb)
 				if task.Module.Spec().Scope == module.PerCluster {
 					hosts = hosts[:min(1, len(hosts))]
 				}
 				for _, host := range hosts {
-					for _, scope := range scopes {
+					for _, scope := range scopesOn(task, &rb.Site.Hosts[host]) {
 						scope.Host = &rb.Site.Hosts[host]
 						if args, _ := knownArguments(doc, task, scope); args != nil {
 							d := declared{module: kind, label: cmp.Or(task.Label, task.Name), host: scope.Host.Name, cluster: scope.Host.Cluster}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -30,7 +31,7 @@ func onHosts[A any](doc *runbooks.Document, module string) (all []onNode[A]) {
 	for _, rb := range doc.Builds() {
 		for _, task := range tasksOf(module, rb.Steps) {
 			for _, host := range hostsOf(task, rb) {
-				for _, scope := range scopesOf(task) {
+				for _, scope := range scopesOn(task, &rb.Site.Hosts[host]) {
 					scope.Host = &rb.Site.Hosts[host]
 					if one := (onNode[A]{host: host, task: cmp.Or(task.Label, task.Name)}); one.evaluate(doc, task, scope) {
 						all = append(all, one)
@@ -99,11 +100,14 @@ func tasksOf(module string, steps []engine.Step) []*engine.Task {
 }
 
 // scopesOf are the items of a task with for_each, or one empty scope.
-func scopesOf(task *engine.Task) []engine.Scope {
+func scopesOf(task *engine.Task) []engine.Scope { return scopesOn(task, nil) }
+
+// scopesOn is scopesOf for the items of one host.
+func scopesOn(task *engine.Task, host *inventory.Host) []engine.Scope {
 	if task.Items == nil {
 		return []engine.Scope{{}}
 	}
-	items, unknown, problems := task.Items(engine.Scope{})
+	items, unknown, problems := task.Items(engine.Scope{Host: host})
 	if problems.HasErrors() || unknown != nil {
 		return nil
 	}

@@ -1,0 +1,78 @@
+package engine
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// This file handles a for_each that depends on the host.
+
+// inventoryItems gives the items of a task for a host, if they depend on neither facts nor results.
+func (n *node) inventoryItems(host *inventory.Host) (items []*Item, known bool) {
+	if items, fixed := n.fixedItems(); fixed {
+		return items, true
+	}
+	items, unknown, problems := n.evaluateItems(Scope{Host: host})
+	partly := slices.ContainsFunc(items, func(item *Item) bool { return !item.Value.IsWhollyKnown() })
+	if unknown != nil || problems.HasErrors() || partly {
+		return nil, false
+	}
+	return items, true
+}
+
+// itemsMayUseFacts reports whether the facts of a host must be read before its items are evaluated.
+func (n *node) itemsMayUseFacts() bool {
+	_, fixed := n.fixedItems()
+	return !fixed && n.task.NeedsFacts
+}
+
+func (p *planner) gatherFacts(ctx context.Context, host string) {
+	if k, err := p.e.links.of(p.b.rb.Site, host); err == nil && !p.unreachable(host) {
+		_ = p.e.gather(ctx, k) // reported as a warning; the expression that needs them fails
+	}
+}
+
+// itemsOf gives the items of a task for a host. They are unknown if they use facts that an earlier task may change.
+func (p *planner) itemsOf(ctx context.Context, n *node, host string) ([]*Item, *Unknown, diag.List) {
+	if !n.itemsMayUseFacts() {
+		return p.e.itemsOf(p.b, n, host, p.results.view())
+	}
+	p.gatherFacts(ctx, host)
+	scope := p.e.scope(p.b, n, p.b.host(host), nil, p.results.view())
+	items, unknown, problems := n.evaluateItems(scope)
+	if unknown != nil || !p.plan.Conditional {
+		return items, unknown, problems
+	}
+	cause := p.changed.Affecting(certainty.Facts(host), p.comesBefore(n, host))
+	scope.Facts = cty.NilVal
+	if _, needsFacts, _ := n.evaluateItems(scope); needsFacts != nil && cause != nil {
+		return nil, &Unknown{Reason: "uses self.facts, which are read again after task " + p.b.nodes[cause.Task].task.Name}, nil
+	}
+	return items, nil, problems
+}
+
+// otherHostMayHave reports whether a task may have an item on another host than that of the scope.
+func (b *book) otherHostMayHave(t *Task, s Scope, key string) bool {
+	if s.Host == nil || s.AllHosts {
+		return false
+	}
+	var hosts []string
+	if t.Hosts != nil {
+		hosts, _, _ = t.Hosts(Scope{Results: s.Results})
+	}
+	if hosts == nil {
+		hosts = b.hosts
+	}
+	return slices.ContainsFunc(hosts, func(host string) bool {
+		if host == s.Host.Name {
+			return false
+		}
+		items, unknown, _ := t.Items(Scope{Host: b.host(host), Results: s.Results})
+		return unknown != nil || slices.ContainsFunc(items, hasKey(key))
+	})
+}

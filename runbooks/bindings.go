@@ -1,0 +1,125 @@
+package runbooks
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// binding is a named expression that is evaluated only when it is used, in the environment where it was written.
+// It is a local value of a runbook, or an argument that depends on the host or on a result.
+type binding struct {
+	ref
+	expr hcl.Expression
+	env  *environment
+	// uses includes what the expression uses through other bindings.
+	uses uses
+	// results are uses.tasks as the users of the binding see them, without repetitions.
+	results []taskUse
+	// accept converts and validates the value of an argument. It is nil for a local value.
+	accept func(cty.Value) (cty.Value, diag.List)
+	// invalid says that an error in the expression has been reported. The value is then unknown.
+	invalid bool
+
+	shape    *shape
+	hasShape bool
+	// cache holds the values that were computed without facts and results, by host name.
+	cache sync.Map
+}
+
+// bindings are those of one use of a runbook, by "local" or "arg" and then by name.
+type bindings map[string]map[string]*binding
+
+func (all bindings) add(b *binding) {
+	if all[b.kind] == nil {
+		all[b.kind] = map[string]*binding{}
+	}
+	all[b.kind][b.name] = b
+}
+
+// refOf gives the first two steps of a reference. The name is "" if the reference takes the whole object.
+func refOf(t hcl.Traversal) ref {
+	name, _ := step(t, 1)
+	return ref{t.RootName(), name}
+}
+
+// find returns the bindings that a reference may read.
+func (all bindings) find(r ref) []*binding {
+	byName := all[r.kind]
+	if r.name == "" {
+		return valuesOf(slices.Sorted(maps.Keys(byName)), func(name string) *binding { return byName[name] })
+	}
+	if b := byName[r.name]; b != nil {
+		return []*binding{b}
+	}
+	return nil
+}
+
+// collectUses sets uses and results. Those of the bindings that the expression refers to must be set already.
+func (b *binding) collectUses() {
+	b.uses = b.env.usesIn("", nil, b.expr)
+	syntax, ok := b.expr.(hclsyntax.Expression)
+	if !ok || len(b.uses.tasks) == 0 {
+		return
+	}
+	asksChange := aboutChange.isAskedBy(syntax)
+	asksFailure := aboutFailure.isAskedBy(syntax)
+	seen := map[taskUse]bool{}
+	for _, t := range b.uses.tasks {
+		t.indirect = true
+		t.asksChange = t.asksChange || asksChange
+		t.asksFailure = t.asksFailure || asksFailure
+		anywhere := t
+		anywhere.reference = nil
+		if !seen[anywhere] {
+			seen[anywhere] = true
+			b.results = append(b.results, t)
+		}
+	}
+}
+
+// checkBindings reports the bindings in a reference that need a host or a result which the scope does not have.
+func (l *loader) checkBindings(t hcl.Traversal, sc scope) diag.List {
+	at := t.SourceRange()
+	for _, b := range sc.bindings.find(refOf(t)) {
+		switch {
+		case b.uses.self && !sc.self:
+			return diag.Error("No current host here", fmt.Sprintf("%s depends on self (%s), but this value must be the same for all hosts.",
+				b.ref, place(b.expr.Range())), at)
+		case len(b.results) > 0 && sc.tasks == nil:
+			return b.results[0].neededEarly(b.String(), at)
+		case b.kind == "local":
+			if diags := l.checkResultsOf(b, sc, at); diags != nil {
+				return diags
+			}
+		}
+	}
+	return nil
+}
+
+// neededEarly is the error for a value that uses the result although it is needed before the run.
+func (t taskUse) neededEarly(user string, at hcl.Range) diag.List {
+	return diag.Error("No tasks here", fmt.Sprintf("%s depends on %s (%s), but this value is needed before any task runs.",
+		user, t.written, place(t.reference.SourceRange())), at)
+}
+
+// checkResultsOf checks that the tasks which a local value uses have ended at the place where it is used.
+func (l *loader) checkResultsOf(b *binding, sc scope, at hcl.Range) diag.List {
+	for _, t := range b.results {
+		if t.env != b.env {
+			continue // it comes from an argument, which was checked in the caller
+		}
+		diags := l.checkTask(*t.reference, sc)
+		if diags != nil && sc.tasks.later(t.name) { // checkTaskNames reports a task that does not exist
+			return diag.Error(diags[0].Summary, fmt.Sprintf("%s depends on %s (%s). %s",
+				b.ref, t.written, place(t.reference.SourceRange()), diags[0].Detail), at)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,183 @@
+package runbooks
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// HCL has no lazy variables. So the bindings that an expression refers to are evaluated first, and one that fails is
+// left out of its object. The reference then fails as the binding's own expression would: try() catches the error, and
+// a branch that is not taken ignores it. explainFailedBinding restores the original message.
+
+// boundValue is the outcome of evaluating a binding.
+type boundValue struct {
+	value   cty.Value
+	failure *hcl.Diagnostic
+	// rejection says that an argument violates its declaration. try() does not catch that.
+	rejection *hcl.Diagnostic
+}
+
+// bindingFailures are kept in an evaluation context, under a name that no expression can write.
+type bindingFailures struct {
+	byRef     map[ref]*hcl.Diagnostic
+	rejection *hcl.Diagnostic
+}
+
+const failuresVariable = "#"
+
+var failuresType = cty.Capsule("failures", reflect.TypeFor[bindingFailures]())
+
+func failuresIn(ctx *hcl.EvalContext) bindingFailures {
+	for ; ctx != nil; ctx = ctx.Parent() {
+		if v, found := ctx.Variables[failuresVariable]; found {
+			return *v.EncapsulatedValue().(*bindingFailures)
+		}
+	}
+	return bindingFailures{}
+}
+
+// withBindings is the base context with the local values and arguments that u refers to. done has those that were
+// evaluated for this moment already; it may be nil.
+func (e *environment) withBindings(m moment, u uses, done map[*binding]boundValue) *hcl.EvalContext {
+	if len(u.named) == 0 {
+		return e.base
+	}
+	if done == nil {
+		done = map[*binding]boundValue{}
+	}
+	objects := e.fixedValues(u.named)
+	failures := &bindingFailures{byRef: map[ref]*hcl.Diagnostic{}}
+	for _, r := range u.named {
+		for _, b := range e.bindings.find(r) {
+			v := b.value(m, u.reading, done)
+			objects[b.kind][b.name] = v.value
+			failures.rejection = cmp.Or(failures.rejection, v.rejection)
+			if v.failure != nil {
+				delete(objects[b.kind], b.name)
+				failures.byRef[r] = v.failure
+			}
+		}
+	}
+	variables := maps.Clone(e.base.Variables)
+	variables[failuresVariable] = cty.CapsuleVal(failuresType, failures)
+	for kind, values := range objects {
+		variables[kind] = cty.ObjectVal(values)
+		if failures.byRef[ref{kind: kind}] != nil { // the whole object is used, and must not silently lack a name
+			delete(variables, kind)
+		}
+	}
+	return &hcl.EvalContext{Variables: variables, Functions: e.base.Functions}
+}
+
+// fixedValues picks the site's local values and the constant arguments that some references read.
+func (e *environment) fixedValues(refs []ref) map[string]map[string]cty.Value {
+	objects := map[string]map[string]cty.Value{}
+	for _, r := range refs {
+		if objects[r.kind] == nil {
+			objects[r.kind] = map[string]cty.Value{}
+		}
+		if all := e.base.Variables[r.kind]; r.name == "" {
+			maps.Copy(objects[r.kind], valueMap(all))
+		} else if all.Type().HasAttribute(r.name) {
+			objects[r.kind][r.name] = all.GetAttr(r.name)
+		}
+	}
+	return objects
+}
+
+// value evaluates the binding, unless its value is in done or in the cache.
+func (b *binding) value(m moment, user reading, done map[*binding]boundValue) boundValue {
+	if b.invalid {
+		return boundValue{value: cty.DynamicVal}
+	}
+	if v, found := done[b]; found {
+		return v
+	}
+	host := ""
+	if b.uses.self && m.Host != nil {
+		host = m.Host.Name
+	}
+	seesResults := len(b.results) > 0 && len(m.Results) > 0
+	mayChange := seesResults || (b.uses.facts && hasFacts(m.Facts))
+	if cached, found := b.cache.Load(host); found && !mayChange {
+		return cached.(boundValue)
+	}
+	u := b.uses
+	u.reading.task = user.task
+	u.reading.block = user.block
+	if seesResults && b.isAlias() {
+		u.reading = u.reading.continuedBy(user, b.name)
+		return b.evaluate(m, u, done)
+	}
+	v := b.evaluate(m, u, done)
+	done[b] = v
+	if !mayChange && v.failure == nil {
+		b.cache.Store(host, v)
+	}
+	return v
+}
+
+// isAlias reports whether the binding is just another name for one value, such as task.NAME.stdout.
+func (b *binding) isAlias() bool {
+	t, diags := hcl.AbsTraversalForExpr(b.expr)
+	return !diags.HasErrors() && len(t) > 1
+}
+
+// continuedBy is the reading of an alias, whose user decides which attributes are taken and which are tested for null.
+func (how reading) continuedBy(user reading, alias string) reading {
+	how.nullable = maps.Clone(user.nullable)
+	if user.nullable[alias] {
+		maps.Copy(how.nullable, how.names)
+	}
+	how.names = maps.Clone(how.names)
+	maps.Copy(how.names, user.names)
+	return how
+}
+
+func (b *binding) evaluate(m moment, u uses, done map[*binding]boundValue) boundValue {
+	ctx := b.env.withMoment(b.env.withBindings(m, u, done), m, u)
+	value, diags := b.expr.Value(ctx)
+	v := boundValue{value: value, rejection: failuresIn(ctx).rejection}
+	v.failure = firstError(b.env.explainMissingOutputs(diags, m, u))
+	if v.failure == nil && b.accept != nil {
+		v.value, diags = b.accept(value)
+		v.failure = firstError(diags)
+		v.rejection = cmp.Or(v.rejection, v.failure)
+	}
+	return v
+}
+
+func firstError(diags diag.List) *hcl.Diagnostic {
+	for _, d := range clean(diags) {
+		if d.Severity == hcl.DiagError {
+			return d
+		}
+	}
+	return nil
+}
+
+// explainFailedBinding replaces the error of a reference to a binding with the reason why the binding has no value.
+func explainFailedBinding(d *hcl.Diagnostic) {
+	reference, ok := d.Expression.(*hclsyntax.ScopeTraversalExpr)
+	if !ok {
+		return
+	}
+	r, failures := refOf(reference.Traversal), failuresIn(d.EvalContext).byRef
+	if cause := cmp.Or(failures[r], failures[ref{kind: r.kind}]); cause != nil {
+		*d = *cause
+	}
+}
+
+// withRejection adds the error of an invalid argument to an evaluation that has caught or avoided it.
+func withRejection(diags diag.List, ctx *hcl.EvalContext) diag.List {
+	if rejection := failuresIn(ctx).rejection; rejection != nil && !diags.HasErrors() {
+		return append(diags, new(*rejection))
+	}
+	return diags
+}
