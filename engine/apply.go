@@ -91,6 +91,7 @@ type run struct {
 	courses  []BlockPlan // as they were approved
 	results  results
 	fresh    freshChanges
+	failures blockFailures
 	records  []*record
 	crew     *crew    // may be nil
 	activity sync.Map // watch.Activity by host
@@ -314,6 +315,9 @@ func (r *run) step(ctx context.Context, s Step, only []string) bool {
 		}
 		return r.task(ctx, n, only) && (!n.spec.Wakes || r.relock())
 	case *Parallel:
+		if s.Block != nil {
+			return r.performBlock(ctx, s, only)
+		}
 		goesOn := wait.All(s.Steps, len(s.Steps), func(child Step) bool { return r.step(ctx, child, only) })
 		return !slices.Contains(goesOn, false)
 	case *Rolling:

@@ -39,7 +39,7 @@ func (a approved) of(step, host, item string) *HostPlan {
 	if h, ok := a[approvedKey{step, host, item}]; ok {
 		return h
 	}
-	if h := a[approvedKey{step, host, ""}]; h != nil && h.itemsUnknown {
+	if h := a[approvedKey{step, host, ""}]; h != nil && (h.itemsUnknown || h.standsBy) {
 		return h
 	}
 	return a[approvedKey{step: step}]
@@ -53,7 +53,7 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 	if h == nil {
 		h = &HostPlan{}
 	}
-	if h.argumentsUnknown || (h.Deferred != "" && h.Deferred != SecondPlan) {
+	if h.argumentsUnknown || (h.Deferred != "" && h.Deferred != SecondPlan && !h.failsNow) {
 		return nil
 	}
 	known := map[string]*module.Change{}
@@ -66,7 +66,7 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 		was, why := known[c.ID], ""
 		switch {
 		case h.showsDeletion() && c.Action == module.Delete:
-		case forecast || h.Condition != "":
+		case forecast || h.Condition != "" || h.failsNow:
 			why = h.beyondForecast(was, c)
 		case was == nil:
 			why = "was not planned"

@@ -95,7 +95,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	}
 	if err := r.passWatch(ctx, n, subject, changes); err != nil {
 		o.notDone = promises(changes)
-		return err
+		return safeguardError{err}
 	}
 	if len(changes) > 0 && (hp == nil || len(hp.Changes) == 0 || hp.Condition != "" || hp.Changes[0].Predicted != "") {
 		r.e.tell(ctx, n.task.Path, subject, event.StepPlanned{Changes: n.shown(changes, r.e.cfg.Secrets)})

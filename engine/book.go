@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/flow"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -28,6 +29,8 @@ type book struct {
 	before int      // tasks that came before those of this book: see Series
 	// scripted says that the tasks come from a script, which is resumed from its beginning.
 	scripted bool
+	// sections has the blocks with a rescue or always section.
+	sections map[*Parallel]*flow.Block
 
 	offline  []offlineNode
 	proposed proposedPackages
@@ -48,6 +51,7 @@ type node struct {
 	narrowed bool
 	// repaired says that a later task of its rolling block handles its failure.
 	repaired bool
+	nesting
 
 	mu    sync.Mutex
 	hosts []string // once known; nil before
@@ -120,6 +124,7 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 		return nil, problems
 	}
 	b.findRepairs()
+	b.findRescues()
 	b.past = e.readPastWork(b)
 	used := map[string]bool{}
 	for _, n := range b.nodes {
@@ -183,7 +188,7 @@ func (b *book) flatten(steps []Step, block *Rolling) {
 			b.nodes = append(b.nodes, n)
 			b.byTask[s] = n
 		case *Parallel:
-			b.flatten(s.Steps, block)
+			b.flattenParallel(s, block)
 		case *Rolling:
 			b.flatten(slices.Concat(s.Steps, s.Between), s)
 		}

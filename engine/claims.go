@@ -186,7 +186,7 @@ func atOnce(steps []Step, a, b *Task) bool {
 		case *Rolling:
 			return atOnce(slices.Concat(s.Steps, s.Between), a, b)
 		case *Parallel:
-			return !slices.ContainsFunc(s.Steps, holdsBoth) || atOnce(s.Steps, a, b)
+			return (s.Block == nil && !slices.ContainsFunc(s.Steps, holdsBoth)) || atOnce(s.Steps, a, b)
 		}
 	}
 	return false

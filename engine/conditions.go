@@ -29,6 +29,7 @@ type prediction struct {
 	itemsUnknown bool
 	// replaysFailure says that the error is that of an earlier process of the run.
 	replaysFailure bool
+	blockPrediction
 }
 
 // isOpen reports whether the plan cannot tell later tasks what this one will do.
@@ -156,6 +157,9 @@ func (p *planner) failsNow(cause *certainty.Change, err error) string {
 
 // noteChanges records what a task may change for a host and item, for the tasks and items after it.
 func (p *planner) noteChanges(n *node, s *subject, hp *HostPlan, item *Item) {
+	if hp.failsForCertain() {
+		return
+	}
 	if len(acts(hp.Changes)) > 0 || hp.Deferred != "" {
 		p.fresh.add(n, s.name)
 	}

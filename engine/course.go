@@ -45,7 +45,7 @@ func (e *Engine) course(ctx context.Context, b *book, t *target, a asked, result
 		if w := a.state; w != nil && slices.Contains(w.restored, host) {
 			h.Idle, h.Unknown, h.CleanUp = "it failed, and its temporary changes were reverted", "", false
 		}
-		c := n.callOf(e.scope(b, n, b.host(host), nil, results))
+		c := n.callIfItRuns(e.scope(b, n, b.host(host), nil, results), roll.Planning && n.conditionPrecedesBlock(b))
 		switch {
 		case c.problems.HasErrors():
 			return nil, c.problems

@@ -134,6 +134,8 @@ func (b *book) open(n *node, host, item string) []owed.Note {
 		perHost := source == n || n.block != nil && source.block == n.block
 		switch {
 		case perHost && debt.Host != "" && debt.Host != subject, source == n && debt.Item != item:
+		case n.task.Procedure != "" && n.task.Procedure != source.task.Procedure: // it is due whole until all of it has succeeded
+			open = append(open, debt)
 		case !d.paid[payment{debt.Token, n.task.Path, n.owner(subject), item}]:
 			open = append(open, debt)
 		}
@@ -237,6 +239,6 @@ func (r *run) endedWell(n *node) bool {
 	defer rec.mu.Unlock()
 	return !slices.ContainsFunc(hosts, func(host string) bool {
 		o := rec.outcomes[host]
-		return o == nil || severity[o.status] > severity[event.Changed]
+		return o == nil || o.bypassed || severity[o.status] > severity[event.Changed]
 	})
 }

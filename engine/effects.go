@@ -24,6 +24,9 @@ func (d deferredModules) with(m module.Module) deferredModules {
 
 // noteDeferred tells the later tasks of a plan that the changes of a task, or of its hooks, are not known yet.
 func (p *planner) noteDeferred(n *node, tp TaskPlan) {
+	if n.mayReplayInBlock() {
+		tp.Hosts = slices.DeleteFunc(slices.Clone(tp.Hosts), HostPlan.failsForCertain)
+	}
 	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, HostPlan.isOpen) {
 		p.deferred = p.deferred.with(n.task.Module)
 		p.unsure = p.unsure || n.whole()

@@ -103,6 +103,9 @@ func (p *planner) willFail(n *node, s *subject, hp *HostPlan) bool {
 	if !n.isGeneral() || n.spec.Purpose != module.State || hp.argumentsUnknown || hp.footprint.Reads == traits.Anything {
 		return false
 	}
+	if n.place.RescueOf() != nil {
+		return false
+	}
 	reader := hp.reader
 	reader.Reach = traits.System
 	return n.task.OnFailure == Stop && p.changed.Affecting(reader, p.comesBefore(n, s.name)) == nil
@@ -110,6 +113,17 @@ func (p *planner) willFail(n *node, s *subject, hp *HostPlan) bool {
 
 // conditionText is the task's condition as a plan shows it.
 func (n *node) conditionText() string {
+	block := n.place.RescueOf()
+	switch {
+	case block == nil:
+		return n.ownConditionText()
+	case n.task.When == nil:
+		return rescueCondition(block)
+	}
+	return rescueCondition(block) + ", and " + n.ownConditionText()
+}
+
+func (n *node) ownConditionText() string {
 	if n.task.Condition == "" || n.task.Sensitive {
 		return "if its condition holds"
 	}

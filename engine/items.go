@@ -44,7 +44,11 @@ func (r *run) items(ctx context.Context, n *node, subject string, on []inventory
 			i++
 		}
 	}
-	return r.joinItems(n, subject, items, parts)
+	joined := r.joinItems(n, subject, items, parts)
+	if n.task.Items != nil && n.mayReplayInBlock() { // it tells a resume that the records of the items are complete
+		r.saveFailure(n, subject, nil, joined)
+	}
+	return joined
 }
 
 // besideEachOther calls do for items until one fails. An item that would only queue for a slot lets others overtake it.
@@ -118,7 +122,7 @@ func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome
 		}
 		o.status, results[i] = worse(o.status, part.status), part.result
 		o.done, o.notDone = append(o.done, part.done...), append(o.notDone, part.notDone...)
-		severalMayFail := n.itemsAtOnce() || (n.keepsGoing() && items[i] != nil)
+		severalMayFail := n.itemsAtOnce() || ((n.keepsGoing() || n.task.OnFailure == Ignore) && items[i] != nil)
 		switch {
 		case part.err == nil:
 		case severalMayFail && isFailure(statusOf(part.err)):

@@ -226,7 +226,7 @@ func (r *run) tryItem(n *node, subject string, item *Item, do func() error) erro
 		if len(planned.Refused) > 0 {
 			return planned.Refused
 		}
-		return errors.New(planned.Error)
+		return safeguardError{errors.New(planned.Error)}
 	}
 	if !n.keepsGoing() {
 		return do()
@@ -236,7 +236,7 @@ func (r *run) tryItem(n *node, subject string, item *Item, do func() error) erro
 	if err == nil {
 		err = do()
 	}
-	if isFailure(statusOf(err)) && !isPartial(err) {
+	if isFailure(statusOf(err)) && !isPartial(err) && !n.handles(err) {
 		r.b.setBack(n, scope, statusOf(err), gist(refusals(err), transport.Explain(err)))
 	}
 	return err
@@ -244,6 +244,9 @@ func (r *run) tryItem(n *node, subject string, item *Item, do func() error) erro
 
 // goesOnAfter reports whether a task's other items and hosts are tried after an error.
 func (n *node) goesOnAfter(err error) bool {
+	if n.task.OnFailure == Ignore {
+		return n.handles(err)
+	}
 	return n.keepsGoing() && (n.block == nil || n.repaired) && isFailure(statusOf(err))
 }
 

@@ -158,6 +158,9 @@ func (s *selection) find(given string) ([]*node, error) {
 			return []*node{n}, nil
 		}
 		if nodes := where(func(n *node) bool {
+			if slices.Contains(n.task.Blocks, full) {
+				return true
+			}
 			return strings.HasPrefix(n.task.Path, full+"/") || n.block != nil && path.Dir(n.task.Path)+"/"+path.Base(n.block.Name) == full
 		}); len(nodes) > 0 {
 			return nodes, nil
@@ -269,7 +272,11 @@ func (t *Task) refers(item *Item) []Ref {
 
 // protects reports whether a selected task must not run without n: in a rolling block its checks, hooks, drain and
 // release; elsewhere a gate before it, in its runbook, in a caller, or in a runbook of nothing but gates.
+// The rescue and always sections of its blocks belong to it too.
 func (s *selection) protects(n *node) bool {
+	if len(n.place) > 0 && s.any(n.cleansUpAfter) {
+		return true
+	}
 	if n.block != nil {
 		return (n.yields() || n.spec.Purpose == module.Check) && s.any(func(o *node) bool { return o.block == n.block })
 	}

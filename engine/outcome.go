@@ -42,6 +42,9 @@ type outcome struct {
 	err     error
 	took    time.Duration
 	result  HostResult
+	// handled is event.Ignored or event.Rescued for such a failure. bypassed says that a failure in its block skips the task.
+	handled  event.Status
+	bypassed bool
 }
 
 // made is a change for the summary.

@@ -45,7 +45,9 @@ func (r *run) task(ctx context.Context, n *node, only []string) bool {
 	}
 	goesOn := r.conclude(ctx, n, ended, err, only != nil)
 	if goesOn && n.task.Point != nil && len(only) == 1 {
-		r.undos.recordHookTask(ctx, n, only[0])
+		if !r.hasLeftHook(n, only[0]) {
+			r.undos.recordHookTask(ctx, n, only[0])
+		}
 	}
 	return goesOn
 }
@@ -56,6 +58,8 @@ func (r *run) prepare(n *node) (hosts []string, skip string, err error) {
 	switch {
 	case n.left != "":
 		return hosts, n.left, nil
+	case problems.HasErrors() && r.skipsEverywhere(n):
+		return nil, noHosts, nil
 	case problems.HasErrors():
 		return nil, "", problems
 	case unknown != nil:
@@ -129,7 +133,7 @@ func (r *run) inTurn(ctx context.Context, n *node, hosts []string, ended map[str
 		case ended[h] != nil:
 		case failed == "":
 			ended[h] = r.perHost(ctx, n, h)
-			if isFailure(ended[h].status) && !n.goesOnAfter(ended[h].err) {
+			if isFailure(ended[h].status) && !n.goesOnAfter(ended[h].err) && !n.handles(ended[h].err) {
 				failed = h
 			}
 			if len(ended[h].done) > 0 {
@@ -164,14 +168,17 @@ func (r *run) doubtOthers(n *node, subjects []string, ended map[string]*outcome)
 
 // outBefore is the outcome on a host that does not take part: it failed in an earlier task, or when this one was planned.
 func (r *run) outBefore(n *node, host string) *outcome {
-	if step, out := r.droppedAt(host); out {
+	if step, out := r.droppedAt(host); out && !r.staysForBlock(n, host, step) {
 		return &outcome{status: event.NotRun, err: fmt.Errorf("it failed before, in %s", step), result: HostResult{Status: event.NotRun}}
+	}
+	if o := r.skipInBlock(n, host); o != nil {
+		return o
 	}
 	hp := r.plannedFailure(n, host)
 	if hp == nil || hp.replaysFailure || (n.whole() && !hp.Unreachable) {
 		return nil
 	}
-	o := &outcome{status: hp.status(), err: errors.New(hp.Error), result: HostResult{Status: hp.status(), Failed: true, Error: hp.Error}}
+	o := &outcome{status: hp.status(), err: safeguardError{errors.New(hp.Error)}, result: HostResult{Status: hp.status(), Failed: true, Error: hp.Error}}
 	r.saveFailure(n, host, nil, o)
 	return o
 }
@@ -219,7 +226,7 @@ func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.
 
 // failItems is the outcome on a host for which the task's for_each cannot be evaluated.
 func (r *run) failItems(n *node, subject string, err error) *outcome {
-	if n.keepsGoing() {
+	if n.keepsGoing() && !n.handles(err) {
 		r.b.setBack(n, Scope{Host: r.b.host(subject)}, event.Failed, gist(nil, err.Error()))
 	}
 	o := &outcome{}
@@ -233,6 +240,7 @@ func (r *run) conclude(ctx context.Context, n *node, ended map[string]*outcome, 
 	results := make(map[string]HostResult, len(ended))
 	status := event.Skipped
 	var failed []string
+	r.noteFailures(n, ended)
 	for host, o := range ended {
 		o.done = lists.Filter(o.done, func(m made) bool { return !m.waited })
 		if o.status == event.Changed && n.spec.Purpose == module.Check && !rec.acted.Load() {
@@ -245,11 +253,14 @@ func (r *run) conclude(ctx context.Context, n *node, ended map[string]*outcome, 
 		results[host] = o.result
 		status = worse(status, o.status)
 		if o.status != event.NotRun && !r.e.continuesAfterRestart(o.status) {
-			done := event.HostDone{Status: o.status, Changed: len(o.done), Duration: o.took}
+			done := event.HostDone{Status: o.status, Changed: len(o.done), Duration: o.took, Handled: o.handled}
 			if o.err != nil {
 				done.Error = transport.Explain(o.err)
 			}
 			r.e.tell(ctx, n.task.Path, host, done)
+		}
+		if o.handled != "" {
+			continue
 		}
 		if isFailure(o.status) && (inBlock || !isPartial(o.err)) {
 			failed = append(failed, host)
@@ -262,7 +273,7 @@ func (r *run) conclude(ctx context.Context, n *node, ended map[string]*outcome, 
 	if !inBlock {
 		r.stepDone(ctx, rec)
 	}
-	if len(failed) == 0 && whole == nil {
+	if whole == nil && (len(failed) == 0 || len(n.place) > 0) { // a block applies on_failure at its end
 		return true
 	}
 	if inBlock {

@@ -32,12 +32,19 @@ type subject struct {
 
 // host plans one task for one subject and all of its items.
 func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPlan) {
-	if step := p.dropped[s.name]; step != "" && !n.whole() {
+	if step := p.leftAt(n, s.name); step != "" && !n.whole() {
 		hp := HostPlan{Host: s.name, Skipped: "the host fails in " + step}
 		hp.result = &HostResult{Status: event.NotRun}
 		return []HostPlan{hp}
 	}
+	if skipped := p.planSkipInBlock(n, s.name); skipped != nil {
+		return skipped
+	}
 	items, unknown, problems := p.itemsOf(ctx, n, s.name)
+	if problems.HasErrors() && (n.handling() != "" || n.place.RescueOf() != nil) {
+		unknown = &Unknown{Reason: "its for_each fails now: " + gist(nil, problems.Error())}
+		problems = nil
+	}
 	if unknown != nil && n.itemsMayUseFacts() && p.unreachable(s.name) {
 		if hp := p.item(ctx, n, s, nil); hp.Error != "" {
 			return []HostPlan{hp}
@@ -64,6 +71,7 @@ func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPl
 		if s.assumption != "" && len(hp.Changes) == 0 {
 			continue
 		}
+		p.fitToBlock(n, &hp)
 		p.noteChanges(n, s, &hp, item)
 		plans = append(plans, hp)
 		if item != nil && !hp.guessed {
@@ -139,8 +147,11 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 		setFailure(&hp, t.resumed.problem)
 		return hp
 	}
+	c = p.asRescue(n, c)
 	evidence := p.evidenceOf(n, s, c, &hp)
 	switch {
+	case c.problems.HasErrors() && evidence.Cause == nil && p.leavesFailureToRun(n, s.name, c.problems):
+		setFailure(&hp, c.problems)
 	case c.problems.HasErrors() && evidence.Cause == nil:
 		// A task that may fail does not stop the plan with a problem of one host's results.
 		if usesResults := len(n.task.refers(item)) > 0; !n.keepsGoing() && (n.task.OnFailure != Continue || !usesResults) {
@@ -256,7 +267,13 @@ func (p *planner) changes(ctx context.Context, n *node, t *target, c *call) ([]m
 
 // predictOutputs reads the result of a task that has nothing to do.
 func (p *planner) predictOutputs(ctx context.Context, t *target, c *call, hp *HostPlan) {
+	if t.n.mayReplayInBlock() {
+		t.output = &commandOutput{}
+	}
 	outputs, err := t.readOutputs(ctx, c.args)
+	if err != nil && t.output != nil && t.output.value != nil {
+		hp.failedOutputs = t.n.encode(t.output.value)
+	}
 	switch {
 	case errors.Is(err, sitecode.ErrSkipped):
 		hp.Deferred = sitecode.ErrSkipped.Error()

@@ -94,7 +94,7 @@ func (n *node) joinPredictions(plans []HostPlan) (certain, likely HostResult) {
 	}
 	certain = joinResults(items, certains)
 	likely = joinResults(items, likelies)
-	if i := slices.IndexFunc(plans, func(h HostPlan) bool { return h.replaysFailure }); i >= 0 {
+	if i := slices.IndexFunc(plans, func(h HostPlan) bool { return h.replaysFailure || h.failsForCertain() }); i >= 0 {
 		return withFailure(certain, certains[i]), withFailure(likely, certains[i])
 	}
 	return certain, likely

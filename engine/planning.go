@@ -69,9 +69,10 @@ type planner struct {
 	// results have what is certain. In likely, every planned change is taken as made.
 	results, likely results
 	// changed has what the tasks so far may change, and dropped the hosts that leave the run, with the task that fails there.
-	changed certainty.Changes
-	dropped map[string]string
-	fresh   freshChanges
+	changed  certainty.Changes
+	dropped  map[string]string
+	fresh    freshChanges
+	failures plannedFailures
 	// doubtful has the paths of the tasks whose likely result is a poor guess: the earlier changes are probably meant to alter it.
 	doubtful sync.Map
 	told     causes
@@ -129,6 +130,10 @@ func (p *planner) steps(ctx context.Context, steps []Step, planned []module.Plan
 				planned = append(planned, p.task(ctx, n, planned)...)
 			}
 		case *Parallel:
+			if s.Block != nil {
+				planned = p.steps(ctx, s.Steps, planned, wanted)
+				continue
+			}
 			before, outer := slices.Clip(planned), p.beside
 			first := len(p.plan.Tasks)
 			for _, child := range s.Steps {
@@ -167,6 +172,7 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 		p.putSkipped(n, hosts)
 	case tp.Deferred != "":
 		tp.Hosts = p.guessHosts(ctx, n, planned)
+		p.noteUnknownHosts(n)
 	case len(hosts) > 0:
 		tp.Hosts = p.hosts(ctx, n, hosts, planned, "")
 		p.own(ctx, n, tp.Hosts)
@@ -175,6 +181,7 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 		p.warnOfOldReading(ctx, n, tp.Hosts)
 		p.warnOfDelegate(ctx, n, tp.Hosts)
 		p.dropFailedHosts(n, hosts, tp.Hosts)
+		p.noteBlockFailures(n, hosts, tp.Hosts)
 		tp.sumUpItems()
 	}
 	p.noteDeferred(n, tp)
@@ -263,7 +270,7 @@ func (p *planner) hosts(ctx context.Context, n *node, hosts []string, planned []
 // targetHosts are the machines that a task acts on for its subjects.
 func (p *planner) targetHosts(n *node, subjects []string) []inventory.Host {
 	if n.whole() {
-		subjects = lists.Filter(subjects, func(host string) bool { return p.dropped[host] == "" })
+		subjects = lists.Filter(subjects, func(host string) bool { return p.leftAt(n, host) == "" })
 		if n.task.OnFailure == Continue {
 			subjects = slices.DeleteFunc(slices.Clone(subjects), p.unreachable)
 		}
@@ -305,6 +312,7 @@ func (p *planner) collect(problems diag.List) {
 func setFailure(hp *HostPlan, err error) {
 	hp.Error = transport.Explain(err)
 	hp.Refused = refusals(err)
+	hp.cause = err
 	away := awayOf(err)
 	hp.Unreachable, hp.needsAll = len(away) > 0, depends.IsOnAll(err)
 	if slices.ContainsFunc(away, func(a Away) bool { return a.Host != hp.Host }) {

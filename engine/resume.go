@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
+	"github.com/pxrun/pxrun/internal/plan/flow"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/zclconf/go-cty/cty"
@@ -35,16 +36,19 @@ type pastWork struct {
 	unneeded sync.Map
 	// rolledBack has the hosts on which another run has rolled this run's upgrade back.
 	rolledBack sync.Map
+	// blocks has the tasks of each outermost block.
+	blocks map[*flow.Block][]*node
 }
 
 func (e *Engine) readPastWork(b *book) *pastWork {
 	if e.cfg.Past == nil {
 		return nil
 	}
-	w := &pastWork{e: e, b: b, Index: progress.NewIndex(e.cfg.Past.Progress), failed: map[string]bool{}, hostsOf: map[string][]string{}}
+	w := &pastWork{e: e, b: b, blocks: b.tasksByBlock(), failed: map[string]bool{}, hostsOf: map[string][]string{}}
+	w.Index = progress.NewIndex(w.withoutFailedBlocks(e.cfg.Past.Progress))
 	for key, t := range w.Tasks {
 		w.hostsOf[key.Step] = append(w.hostsOf[key.Step], key.Host)
-		if t.Ending == progress.Failed {
+		if t.Ending == progress.Failed && !t.Handled {
 			w.failed[key.Host] = true
 		}
 	}
@@ -64,7 +68,7 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 
 func (w *pastWork) isRetried(n *node) bool {
 	hasFailed := func(host string) bool {
-		return w.Tasks[progress.Key{Step: n.task.Path, Host: host}].Ending == progress.Failed
+		return w.Tasks[progress.Key{Step: n.task.Path, Host: host}].Ending == progress.Failed && !w.holdsInBlock(n, host)
 	}
 	if n.task.OnFailure != Stop && slices.ContainsFunc(w.hostsOf[n.task.Path], hasFailed) {
 		return true
@@ -149,6 +153,9 @@ func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r
 	}
 	if result, applies := w.resultWithoutOutput(n, c); applies {
 		return resumption{superseded: true, result: result}
+	}
+	if inBlock, applies := w.resumeInBlock(n, c, s, fresh); applies {
+		return inBlock
 	}
 	if !n.isGeneral() || w.b.repeatsOnResume(n) || w.Temporary[n.task.Path] {
 		return r
@@ -316,6 +323,10 @@ func (w *pastWork) endingOf(n *node, host string) (HostResult, bool) {
 
 // resultOf is the result of a task on a host that this process leaves alone: the one that it had, or else "skipped".
 func (w *pastWork) resultOf(n *node, host string) HostResult {
+	if text := w.handledFailure(n, host); text != "" {
+		stored := cmp.Or(w.loadFailure(n, host, ""), &replayedError{Status: event.Failed})
+		return HostResult{Status: stored.Status, Failed: true, Error: text, Outputs: stored.outputs()}
+	}
 	if w != nil && !w.e.cfg.Edited && n.task.Items == nil {
 		if subject, t := w.taskOn(n, host); t.IsDone() {
 			return w.itemResult(n, subject, &call{}, t)

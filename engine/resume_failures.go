@@ -23,6 +23,8 @@ type replayedError struct {
 	Status  event.Status    `json:"status"`
 	Text    string          `json:"error"`
 	Outputs json.RawMessage `json:"outputs,omitempty"`
+	// unhandled says that the failure was of a kind that is neither ignored nor rescued.
+	unhandled bool
 }
 
 func (f *replayedError) Error() string { return f.Text }
@@ -42,7 +44,8 @@ func (n *node) failureKey(host, item string) string {
 // saveFailure stores how an item has failed, or removes the failure of an earlier process.
 func (r *run) saveFailure(n *node, host string, item *Item, o *outcome) {
 	store := r.e.cfg.Outputs
-	if store == nil || !n.keepsGoing() || !n.isGeneral() || r.b.scripted {
+	mayReplay := n.mayReplayInBlock() || (n.keepsGoing() && n.isGeneral())
+	if store == nil || !mayReplay || r.b.scripted {
 		return
 	}
 	key := n.failureKey(host, cmp.Or(item, &Item{}).Key)
@@ -55,7 +58,8 @@ func (r *run) saveFailure(n *node, host string, item *Item, o *outcome) {
 // encodeFailure gives nil if a resume must not replay the outcome.
 func (r *run) encodeFailure(n *node, o *outcome) []byte {
 	status := o.result.Status
-	if !n.goesOnAfter(o.err) || status == event.Unreachable || errors.As(o.err, new(*transport.LostError)) {
+	goesOn := n.goesOnAfter(o.err) || (len(n.place) > 0 && isFailure(statusOf(o.err)))
+	if !goesOn || status == event.Unreachable || errors.As(o.err, new(*transport.LostError)) {
 		return nil
 	}
 	f := replayedError{Status: status, Text: o.err.Error()}
@@ -87,7 +91,7 @@ func (w *pastWork) failureHolds(n *node, host string) bool {
 			unfinished = unfinished || (begun && !t.IsDone() && !repair.keepsGoing() && repair.spec.Purpose != module.Check)
 		}
 	}
-	return unfinished || w.FailedBeforeKill(key)
+	return unfinished || w.FailedBeforeKill(key) || w.holdsInBlock(n, host)
 }
 
 // revertsForRetry reports whether a change belongs to the repair of a failure that this resume retries, and the failed
@@ -111,18 +115,13 @@ func (w *pastWork) failureToReplay(n *node, c *call) *replayedError {
 	if !c.known() || c.skip != "" || !slices.ContainsFunc(w.hostsOf[n.task.Path], hasFailed) {
 		return nil
 	}
-	data, _ := w.e.cfg.Outputs.LoadOutputs(n.failureKey(c.host, c.item))
-	var f replayedError
-	_ = json.Unmarshal(data, &f) // a missing or torn record has no status
-	if !isFailure(f.Status) {
-		return nil
-	}
-	return &f
+	return w.loadFailure(n, c.host, c.item)
 }
 
 // setPastFailure makes a plan show a failure that the run will replay.
 func setPastFailure(hp *HostPlan, f *replayedError) {
 	hp.Error = "it failed earlier in this run, and another resume tries it again: " + f.Text
 	hp.replaysFailure = true
+	hp.cause = f
 	hp.result = &HostResult{Status: f.Status, Failed: true, Error: f.Text, Outputs: f.outputs()}
 }

@@ -66,7 +66,7 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	}
 	for _, rec := range r.recordsOf(b) {
 		for _, o := range rec.outcomes {
-			if isFailure(o.status) && !rec.n.repaired {
+			if isFailure(o.status) && !rec.n.repaired && o.handled == "" {
 				status = o.status
 			}
 		}

@@ -367,7 +367,7 @@ func (r *run) failed() error {
 		rec.mu.Lock()
 		for _, host := range slices.Sorted(maps.Keys(rec.outcomes)) {
 			o := rec.outcomes[host]
-			if o.err == nil || o.status == event.NotRun {
+			if o.err == nil || o.status == event.NotRun || o.handled != "" {
 				continue
 			}
 			if hosts[o.err.Error()] == nil {

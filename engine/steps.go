@@ -31,6 +31,8 @@ type Step interface{ step() }
 type Parallel struct {
 	Steps []Step
 	Range diag.Range
+	// Block, if set, makes the steps run in order instead.
+	Block *Block
 }
 
 // Rolling runs its steps host by host, or batch by batch.
@@ -144,6 +146,8 @@ type Task struct {
 	ItemsOf string
 	// Procedure is the path of the built-in runbook that the task is part of, or "". That runs whole or not at all.
 	Procedure string
+	// Blocks are the paths of the blocks around the task, by which it can be selected.
+	Blocks []string
 	// NeedsFacts says that an expression uses self.facts.
 	NeedsFacts bool
 	// ShowsReads says that no expression uses what the task reads, so that it cannot become a secret later and may be shown.
@@ -191,6 +195,8 @@ const (
 	Continue OnFailure = "continue"
 	// KeepGoing tries the task's other items, and keeps the host in the run. The run ends as failed.
 	KeepGoing OnFailure = "keep_going"
+	// Ignore goes on as if the task had succeeded. Its result is still that of a failure.
+	Ignore OnFailure = "ignore"
 )
 
 // Item is one element of for_each.

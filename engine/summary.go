@@ -73,7 +73,9 @@ func (rec *record) refusals(tp TaskPlan) (all module.Refusals) {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	for _, host := range slices.Sorted(maps.Keys(rec.outcomes)) {
-		add(host, refusals(rec.outcomes[host].err))
+		if o := rec.outcomes[host]; o.handled == "" {
+			add(host, refusals(o.err))
+		}
 	}
 	return all
 }
@@ -103,7 +105,7 @@ func (r *run) stepSummary(rec *record, tp TaskPlan, why error) event.StepSummary
 			}
 			h.NotDone = announced(n, tp, host)
 		}
-		step.Status = stepStatus(step.Status, h.Status)
+		step.Status = stepStatus(step.Status, r.summarizeHandled(n, o, &h))
 		step.Hosts = append(step.Hosts, h)
 	}
 	rec.addElsewhere(&step)

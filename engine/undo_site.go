@@ -170,10 +170,8 @@ func (s siteUndo) runCounterpart(ctx context.Context, opener *node, host string)
 	if _, ran := s.r.e.counterparts.Load(key); ran {
 		return nil
 	}
-	for _, n := range tasks {
-		if err := s.performTask(ctx, n, host); err != nil {
-			return s.resolveOwnUndos(ctx, fmt.Errorf("task %s: %w", n.task.Path, err))
-		}
+	if err := s.performTasks(ctx, tasks, host); err != nil {
+		return s.resolveOwnUndos(ctx, err)
 	}
 	s.r.e.counterparts.Store(key, true)
 	return s.resolveOwnUndos(ctx, nil)

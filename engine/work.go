@@ -114,6 +114,9 @@ func acts(changes []module.Change) []module.Change {
 
 // add counts what one task would do on the host.
 func (w *hostWork) add(n *node, h HostPlan) {
+	if h.handled && (h.replaysFailure || n.spec.Purpose == module.Check || isRead(h.footprint)) {
+		return
+	}
 	if h.guessed {
 		w.unknown = fmt.Sprintf("%s: it runs %s", n.task.Name, h.Condition)
 		return
@@ -243,6 +246,7 @@ func (p *planner) planAlone(ctx context.Context, n *node, host string, planned [
 	on := []inventory.Host{*n.actsOn(p.b, host)} // readBook has seen to it that there is one
 	plans := p.host(ctx, n, &subject{name: host, on: on, planned: slices.Clip(planned)})
 	p.putResults(n, []string{host}, plans)
+	p.noteBlockFailures(n, []string{host}, plans)
 	return plans
 }
 

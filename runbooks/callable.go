@@ -154,6 +154,7 @@ const maxExpandedTasks = 20000
 func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine.Step, map[string]taskInfo) {
 	l, label := bu.l, b.Labels[1]
 	wrong := map[string]taskInfo{label: {any: true}}
+	bu.env.tasks[label] = usedShape(nil)
 	switch {
 	case l.taskCount > maxExpandedTasks, l.stopped(), l.hasTooManyErrors():
 		return nil, wrong
@@ -174,6 +175,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	content, diags := contentOf(called, runbookSchema)
 	l.report(diags)
 	declared := l.declareArguments(content)
+	b, inherits := bu.inheritFromCall(b, declared, p)
 	inner := &builder{
 		l: l, name: bu.name + "/" + label, prefix: bu.prefix + label + ".", content: bu.content, cluster: bu.cluster,
 		hooksOf: called.Labels[0], calls: append(slices.Clone(bu.calls), called.Labels[0]),
@@ -183,6 +185,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	}
 	if bu.procedure == "" && l.isBuiltIn(called.DefRange.Filename) {
 		inner.procedure = inner.name
+		inherits = bu.forBuiltIn(inherits, b)
 	}
 	inner.objectPrefix, inner.plainNames = bu.objectPrefix, l.plainNames(called, content)
 	if bu.plainNames == nil || !*bu.plainNames {
@@ -200,7 +203,10 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		l.report(refused)
 		return nil, wrong
 	}
-	bu.limitOwnHosts(inner, content, b)
+	if !inherits.replacesHosts {
+		bu.limitOwnHosts(inner, content, b)
+	}
+	inherits.replacesHosts = inherits.replacesHosts && !inner.hasOwnHosts()
 	inner.collectTasks(content.Blocks)
 	l.taskCount += l.usedOnce[called] // the size of the files bounds the first use
 	l.usedOnce[called] = len(inner.all)
@@ -208,7 +214,8 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		l.report(diag.Error("Too many tasks", fmt.Sprintf("Runbooks that are used as tasks add more than %d tasks to the site. Use for_each to repeat a task.", maxExpandedTasks), b.DefRange))
 		return nil, wrong
 	}
-	steps, _ := inner.steps(content.Blocks, position{})
+	steps, _ := inner.steps(content.Blocks, position{inherited: inherits})
+	bu.env.tasks[label] = usedShape(inner.env.tasks)
 	inner.hooksDone()
 	bu.warnOfPrefix(b, steps)
 	bu.checks = append(bu.checks, func() {

@@ -61,6 +61,7 @@ func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]
 		l.keepGoing(steps)
 	}
 	if part != "" {
+		delete(bu.env.tasks, b.Labels[1]) // its tasks run later
 		bu.parts = l.inParts(steps)
 		return append(bu.parts[traits.BeforeRestore], &engine.Checkpoint{Name: "the recovery of the guests"}), made
 	}

@@ -168,6 +168,7 @@ var homes = map[string]string{
 	"node": "inside a cluster block", "validation": "inside a variable or argument block", "become": "inside an ssh block",
 	"task": "inside a runbook block", "parallel": "inside a runbook block", "rolling": "inside a runbook block",
 	"between": "inside a rolling block", "argument": "inside a runbook block", "hook": atTop, "gate": atTop,
+	"block": "inside a runbook block", "rescue": `inside block "NAME"`, "always": `inside block "NAME"`,
 	"defaults": atTop,
 	"retry":    "inside a task block", "ssh": "at the top of a file, or inside a cluster, node or host block",
 	"cluster": atTop, "host": atTop, "group": atTop, "variable": atTop, "secret": atTop, "runbook": atTop,

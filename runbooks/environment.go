@@ -42,6 +42,9 @@ type taskShape struct {
 	// parts are set, and nothing else but their path without the key, if the task was built for each item.
 	parts []*taskShape
 	path  string
+	// usesRunbook says that parts are the tasks of a used runbook. byItem has them for each item of the use.
+	usesRunbook bool
+	byItem      map[string]*taskShape
 }
 
 func (l *loader) newEnvironment(filename string, cluster *clusterDecl) *environment {

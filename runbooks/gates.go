@@ -78,14 +78,14 @@ func inPlaceOf(b *hcl.Block, kind, name string) *hcl.Block {
 
 // bound builds what the gate blocks of the files ask in a rolling block: before a host is begun, and before another one is. They
 // are about guests, so a runbook without a cluster has none.
-func (bu *builder) bound(r *engine.Rolling) (before, between []engine.Step) {
+func (bu *builder) bound(r *engine.Rolling, in inherited) (before, between []engine.Step) {
 	if bu.cluster == nil {
 		return nil, nil
 	}
 	for _, name := range bu.l.decls.gates.order {
 		b := bu.l.decls.gates.byName[name]
 		own := bu.forGate(b)
-		at := position{rolling: r, hook: true}
+		at := position{rolling: r, hook: true, inherited: in}
 		if t := own.task(inPlaceOf(b, gateModule, r.Name+"/"+name), at, cty.NilVal); t != nil {
 			before = append(before, t)
 		}

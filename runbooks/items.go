@@ -113,6 +113,7 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 	if !isSyntax || own || body.Attributes["for_each"] == nil {
 		return bu.expand(called, b, p)
 	}
+	byItem := map[string]*taskShape{}
 	bu.forEach(body.Attributes["for_each"], p, func(item *engine.Item, each cty.Value) {
 		one, given := *b, rewritten(body, bindEach(each))
 		delete(given.Attributes, "for_each")
@@ -120,8 +121,12 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 		one.Body, one.Labels = given, []string{b.Labels[0], b.Labels[1] + "[" + key + "]"}
 		if more, _ := bu.expand(called, &one, p); item != nil {
 			steps = append(steps, more...)
+			byItem[key] = bu.env.tasks[one.Labels[1]]
 		}
+		delete(bu.env.tasks, one.Labels[1])
 	})
+	bu.env.tasks[b.Labels[1]] = usedShape(byItem)
+	bu.env.tasks[b.Labels[1]].byItem = byItem
 	return steps, map[string]taskInfo{b.Labels[1]: {any: true}}
 }
 

@@ -13,7 +13,7 @@ import (
 // keepGoing lets a recovery go on without any task of the site, except one on which all others rest (ADR 117).
 func (l *loader) keepGoing(steps []engine.Step) {
 	for _, t := range tasksIn(steps...) {
-		if !traits.Of(t.Module).CarriesAll {
+		if !traits.Of(t.Module).CarriesAll && t.OnFailure != engine.Ignore {
 			t.OnFailure = engine.KeepGoing
 		}
 		if len(l.unread) > 0 {

@@ -70,6 +70,7 @@ func inside() map[string]*hcl.BodySchema {
 		"ssh": sshSchema, "become": becomeSchema, "cluster": clusterSchema, "node": nodeSchema, "host": hostSchema, "group": groupSchema,
 		"variable": variableSchema, "argument": argumentSchema, "validation": validationSchema, "secret": secretSchema,
 		"runbook": runbookSchema, "parallel": parallelSchema, "rolling": rollingSchema, "between": parallelSchema, "hook": hookStepsSchema,
+		"block": blockSchema, "rescue": parallelSchema, "always": parallelSchema,
 		"retry": retrySchema, "before": hookSchema, "check": hookSchema, "after": hookSchema, "gate": hookSchema,
 		"module": moduleSchema, "schedule": scheduleSchema, "notify": notifySchema, "accept": acceptSchema, "pxrun": settingsSchema,
 		"blackout": blackoutSchema, "approval": approvalSchema, "schedule.after": afterSchema, "wave": waveSchema,

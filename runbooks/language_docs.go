@@ -94,13 +94,14 @@ var languageDocs = map[string]string{
 	"runbook.timeout":     "How long its script may run. The default is 24 hours.",
 	"runbook.hosts":       "The hosts of tasks that name none.",
 
-	"task":             "A step: a module or another runbook, with a name and its arguments.",
-	"task.hosts":       "Where it runs; otherwise on the runbook's hosts.",
-	"task.when":        "A condition, decided for each host.",
-	"task.for_each":    "A list or map: the task runs once for each each.key, each.value.",
-	"task.timeout":     "How long it may take on one host.",
-	"task.tags":        "Words for --tags and --skip-tags.",
-	"task.on_failure":  "stop: the run ends before the next task. continue: it continues without the hosts that failed. keep_going: it continues with them.",
+	"task":          "A step: a module or another runbook, with a name and its arguments.",
+	"task.hosts":    "Where it runs; otherwise on the runbook's hosts.",
+	"task.when":     "A condition, decided for each host.",
+	"task.for_each": "A list or map: the task runs once for each each.key, each.value.",
+	"task.timeout":  "How long it may take on one host.",
+	"task.tags":     "Words for --tags and --skip-tags.",
+	"task.on_failure": "stop: the run ends before the next task. continue: it continues without the hosts that failed. keep_going: it continues with them. " +
+		"ignore: the failure is listed, and does not fail the run.",
 	"task.sensitive":   "Whether output and differences are hidden.",
 	"task.delegate_to": "Another host that acts instead.",
 	"task.run_once":    "Whether the task runs on one host on behalf of all.",
@@ -122,6 +123,13 @@ var languageDocs = map[string]string{
 	"check.timeout":  "How long it may take.",
 	"after":          "A Lua script that runs afterwards.",
 	"after.timeout":  "How long it may take.",
+
+	"block":       "Steps that share a condition, hosts and tags, and may have rescue and always.",
+	"block.when":  "A condition for each of its tasks and hosts.",
+	"block.hosts": "The hosts of its tasks.",
+	"block.tags":  "Tags for each of its tasks.",
+	"rescue":      "Steps for the hosts on which a task of the block has failed. If they succeed, the run goes on.",
+	"always":      "Steps that end the block, whether it has failed or not.",
 
 	"parallel":                    "Steps that run at once.",
 	"rolling":                     "Steps that run host by host.",
@@ -191,6 +199,6 @@ var languageDocs = map[string]string{
 var languageWords = map[string][]string{
 	"schedule.action": {"apply", "drift"},
 	"schedule.missed": {"skip", "run"},
-	"ssh.host_keys":   {"strict", "accept_new"}, "task.on_failure": {"stop", "continue", "keep_going"}, "rolling.max_unavailable_per": {"cluster", "site"},
+	"ssh.host_keys":   {"strict", "accept_new"}, "task.on_failure": {"stop", "continue", "keep_going", "ignore"}, "rolling.max_unavailable_per": {"cluster", "site"},
 	"rolling.pause": {"never", "before_node", "after_first"}, "rolling.on_node_failure": {"stop", "skip"},
 }

@@ -137,5 +137,5 @@ func (bu *builder) allowCall(inner *builder, called, task *hcl.Block) diag.List 
 
 // leavesToCaller reports whether a runbook uses the hosts or the cluster that it is given.
 func leavesToCaller(runbook *hcl.Block, content *hcl.BodyContent) bool {
-	return tasksWithoutHosts(content.Blocks) || usesOwnCluster(runbook.Body) || len(content.Blocks.OfType("rolling")) > 0
+	return tasksWithoutHosts(content.Blocks) || usesOwnCluster(runbook.Body) || len(withoutBlocks(content.Blocks).OfType("rolling")) > 0
 }

@@ -77,6 +77,9 @@ func (e *environment) refsInBindings(node hclsyntax.Node) (refs []engine.Ref) {
 
 // refs are the references to an item of a task, or for "" to all of it.
 func (s *taskShape) refs(key string) (refs []engine.Ref) {
+	if s.usesRunbook && key != "" {
+		return cmp.Or(s.byItem[key], s).refs("")
+	}
 	if s.items {
 		return []engine.Ref{{Path: s.task.Path, Key: key}}
 	}
@@ -132,7 +135,7 @@ func (bu *builder) itemsSource(forEach hcl.Expression) string {
 	}
 	name, _ := step(t, 1)
 	if part, _ := step(t, 2); part == "items" && bu.env.tasks[name] != nil {
-		if shape := bu.env.tasks[name]; shape.all()[0].items {
+		if shape := bu.env.tasks[name]; !shape.usesRunbook && shape.all()[0].items {
 			return cmp.Or(shape.path, shape.all()[0].task.Path)
 		}
 	}

@@ -48,6 +48,9 @@ func (s *taskShape) here(m moment) *engine.HostResult {
 
 // value is task.NAME. Its results by host are made only if byHost asks for them.
 func (s *taskShape) value(m moment, how reading, byHost bool) cty.Value {
+	if s.usesRunbook {
+		return s.usedValue(m, how, byHost)
+	}
 	if s.parts != nil {
 		return s.joined(m, how, byHost)
 	}

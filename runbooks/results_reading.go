@@ -152,7 +152,7 @@ func (e *environment) explainMissingOutputs(diags diag.List, m moment, u uses) d
 // sourceOf is the task whose output a diagnostic misses. It has no name if there is none.
 func (e *environment) sourceOf(d *hcl.Diagnostic, u uses, output string) taskUse {
 	for _, t := range slices.Concat(e.usesOf(d.Expression.Variables()).tasks, u.tasks) {
-		if shape := t.env.tasks[t.name]; shape != nil && slices.Contains(shape.all()[0].outputs, output) {
+		if shape := t.env.tasks[t.name]; shape != nil && !shape.usesRunbook && slices.Contains(shape.all()[0].outputs, output) {
 			return t
 		}
 	}

@@ -62,6 +62,7 @@ func (bu *builder) wayBack(r *engine.Rolling, b *hcl.Block, content *hcl.BodyCon
 		DefRange: b.DefRange, LabelRanges: []hcl.Range{b.DefRange, b.DefRange},
 	}, position{})
 	bu.checks = caller.checks
+	delete(bu.env.tasks, takeback.Runbook) // it is no step, and has no result
 }
 
 var rollbackArguments = sync.OnceValue(func() []Argument { return BuiltInArguments(takeback.Runbook) })

@@ -55,6 +55,7 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	} else {
 		r.Over = func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nil, nil, nil }
 	}
+	bu.limitRolling(r, p.inherited)
 	inner := p
 	inner.rolling = r
 	var checks, steps, between hcl.Blocks
@@ -71,7 +72,7 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	aside := inner
 	aside.hook = true
 	asked, passed := bu.steps(checks, aside)
-	held, released := bu.bound(r)
+	held, released := bu.bound(r, p.inherited)
 	done, made := bu.steps(steps, inner.with(passed))
 	pairHooks(bu.l.placedHooks[r])
 	r.Steps = slices.Concat(held, asked, done)
@@ -83,6 +84,11 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	r.Between = append(r.Between, released...)
 	r.Notes = bu.notes
 	bu.wayBack(r, b, content)
+	if outer := p.inherited.settings; outer != nil { // the tags that select an upgrade select its rollback
+		for _, t := range (&engine.Runbook{Steps: r.Rollback}).Tasks() {
+			t.Tags = append(t.Tags, outer.Tags...)
+		}
+	}
 	return r, made
 }
 

@@ -17,6 +17,7 @@ import (
 
 var stepBlocks = []hcl.BlockHeaderSchema{
 	{Type: "task", LabelNames: []string{"module", "name"}},
+	{Type: "block", LabelNames: []string{"name"}},
 	{Type: "parallel"},
 	{Type: "rolling", LabelNames: []string{"name"}},
 }
@@ -257,9 +258,9 @@ func usesOwnCluster(body hcl.Body) bool {
 func tasksWithoutHosts(blocks hcl.Blocks) bool {
 	for _, b := range blocks {
 		switch b.Type {
-		case "parallel":
-			inner, _, _ := b.Body.PartialContent(parallelSchema)
-			if tasksWithoutHosts(inner.Blocks) {
+		case "parallel", "block", "rescue", "always":
+			inner, _, _ := b.Body.PartialContent(blockSchema)
+			if inner.Attributes["hosts"] == nil && tasksWithoutHosts(inner.Blocks) {
 				return true
 			}
 		case "task":
@@ -289,7 +290,7 @@ func (l *loader) clusterReference(attr *hcl.Attribute) *clusterDecl {
 
 // collectTasks lists all tasks first, so that a reference to a later one can be told from one to none at all.
 func (bu *builder) collectTasks(blocks hcl.Blocks) {
-	for _, b := range blocks {
+	for _, b := range withoutBlocks(blocks) {
 		switch b.Type {
 		case "task":
 			if _, called := bu.calledBy(b); !called && !bu.applies(b) { // the name of those precedes that of objects
@@ -324,11 +325,12 @@ func (bu *builder) define(b *hcl.Block) {
 
 // position is where a step stands: what it can see, and what it is inside of.
 type position struct {
-	visible  visibleTasks
-	beside   *otherBranches
-	rolling  *engine.Rolling
-	parallel bool
-	hook     bool // inside of a hook
+	visible   visibleTasks
+	beside    *otherBranches
+	rolling   *engine.Rolling
+	parallel  bool
+	hook      bool // inside of a hook
+	inherited inherited
 }
 
 // with is the position after some tasks.
@@ -387,12 +389,17 @@ func (bu *builder) calledBy(b *hcl.Block) (*hcl.Block, bool) {
 
 func (bu *builder) step(b *hcl.Block, p position) ([]engine.Step, map[string]taskInfo) {
 	switch b.Type {
+	case "block":
+		return bu.block(b, p)
 	case "parallel":
 		s, made := bu.parallel(b, p)
 		return []engine.Step{s}, made
 	case "rolling":
 		s, made := bu.rolling(b, p)
 		return []engine.Step{s}, made
+	}
+	if p.inherited.off {
+		b = bu.switchOff(b)
 	}
 	tasks := bu.tasks(b, p)
 	if len(tasks) == 0 {
@@ -437,7 +444,7 @@ func (bu *builder) tasksIn(b *hcl.Block) []string {
 	if b.Type == "task" {
 		return []string{bu.namesakes.rename(b).Labels[1]}
 	}
-	content, _, _ := b.Body.PartialContent(parallelSchema)
+	content, _, _ := b.Body.PartialContent(blockSchema)
 	var names []string
 	for _, inner := range content.Blocks {
 		names = append(names, bu.tasksIn(inner)...)

@@ -68,7 +68,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	for _, f := range m.Outputs().Fields() {
 		shape.outputs = append(shape.outputs, f.Name)
 	}
-	t.Hosts = bu.taskHosts(t, content, p)
+	t.Hosts = bu.limitHosts(p.inherited, bu.taskHosts(t, content, p), b.DefRange)
 	bu.keepToCluster(t, p.rolling)
 	if forEach, ok := content.Attributes["for_each"]; ok {
 		sc.self = !bu.inGate
@@ -86,6 +86,10 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	t.Handles = bu.askedOf(b.Body, aboutFailure)
 	if body, ok := b.Body.(*hclsyntax.Body); ok {
 		bu.refer(t, body, p)
+	}
+	when = p.inherited.passTo(t, when)
+	if t.OnFailure == engine.Ignore {
+		bu.checkMayFail(t, p.rolling)
 	}
 	bu.around(t, content.Blocks, when, sc, p)
 	bu.gated(t, p)
@@ -139,7 +143,7 @@ func (bu *builder) constants(t *engine.Task, content *hcl.BodyContent) {
 	a.flag("sensitive", &t.Sensitive)
 	a.flag("run_once", &t.RunOnce)
 	var onFailure string
-	a.oneOf("on_failure", &onFailure, string(engine.Stop), string(engine.Continue), string(engine.KeepGoing))
+	a.oneOf("on_failure", &onFailure, string(engine.Stop), string(engine.Continue), string(engine.KeepGoing), string(engine.Ignore))
 	if onFailure != "" {
 		t.OnFailure = engine.OnFailure(onFailure)
 	}
@@ -191,7 +195,7 @@ func (bu *builder) taskHosts(t *engine.Task, content *hcl.BodyContent, p positio
 	switch {
 	case own:
 		return bu.hostsFunc(attr, p, t.Name)
-	case p.rolling != nil:
+	case p.rolling != nil, p.inherited.replacesHosts:
 		return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nil, nil, nil }
 	case bu.hosts != nil:
 		return bu.runbookHosts(t.Name)

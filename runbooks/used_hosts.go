@@ -97,7 +97,7 @@ func (bu *builder) getsHostsFromCaller() bool {
 	return slices.ContainsFunc(bu.l.decls.runbooks.order, func(name string) bool {
 		caller, _ := bu.l.decls.runbooks.get(name)
 		content, _, _ := caller.Body.PartialContent(runbookSchema)
-		return name != bu.name && slices.ContainsFunc(content.Blocks.OfType("task"), func(task *hcl.Block) bool { return task.Labels[0] == bu.name })
+		return name != bu.name && slices.ContainsFunc(withoutBlocks(content.Blocks).OfType("task"), func(task *hcl.Block) bool { return task.Labels[0] == bu.name })
 	})
 }
 
@@ -115,7 +115,7 @@ func summarizeHosts(names []string) string {
 // clusterOfUsed finds a cluster for a runbook that has none: that of a used runbook which runs on its own hosts.
 // Those hosts may be cluster.nodes, and the run needs the lease of that cluster. It returns nil if there is none.
 func (l *loader) clusterOfUsed(content *hcl.BodyContent, visited map[*hcl.Block]bool) (found *clusterDecl) {
-	for _, task := range content.Blocks.OfType("task") {
+	for _, task := range withoutBlocks(content.Blocks).OfType("task") {
 		called, ok := l.decls.runbooks.get(task.Labels[0])
 		if !ok || visited[called] {
 			continue

@@ -106,6 +106,8 @@ type (
 		Changed  int           `json:"changed"`
 		Error    string        `json:"error,omitempty"`
 		Duration time.Duration `json:"duration_ns"`
+		// Handled is Ignored or Rescued if the runbook handles the failure. The rescue is yet to run.
+		Handled Status `json:"handled,omitempty"`
 	}
 	// Progress counts the items of a task that run at once on a host. It comes before the first, and after each.
 	Progress struct {
@@ -326,6 +328,9 @@ const (
 	Deferred    Status = "deferred"
 	Cancelled   Status = "cancelled"
 	NotRun      Status = "not_run"
+	// Ignored and Rescued are failures that do not fail the run. Only hosts in a summary have them as their status.
+	Ignored Status = "ignored"
+	Rescued Status = "rescued"
 )
 
 // Summary says exactly what was and was not done.

@@ -35,6 +35,10 @@ func (f *Folding) addProgress(e Event) {
 			return
 		}
 		entry.Kind = endingOf(b.Status)
+		if b.Status == Failed || b.Status == Refused {
+			entry.Failure = b.Error
+			entry.Handled = b.Handled != ""
+		}
 	default:
 		return
 	}

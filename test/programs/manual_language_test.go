@@ -67,6 +67,14 @@ func guestHosts(t *testing.T) (*site, []string, string) {
 // languageExamples are those of docs/language.md.
 var languageExamples = []example{
 	{
+		head:    `runbook "reload"`,
+		start:   webHosts,
+		prepare: installNginx,
+		differ:  [3]string{1: "touch /root/broken"},
+		inspect: "grep -c reload /root/calls; ls /run | grep reloading; " + ifRestarted("nginx"),
+		want:    [3]string{"1", "1 restarted", "0"},
+	},
+	{
 		head:  `pxrun`,
 		start: inventoryHosts,
 		site: `%s

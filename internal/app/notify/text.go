@@ -105,6 +105,7 @@ func (t *tracker) ended(b event.RunDone) Message {
 		what, lines = "succeeded", []string{"The run succeeded. No action needed."}
 	}
 	accepted := lists.Map(b.Summary.Accepted, report.AcceptedText)
+	lines = append(lines, capped(report.HandledFailures(b.Summary, ""))...)
 	return t.message("", what, slices.Concat(lines, nodeStates(b.Summary.Nodes), capped(t.results), capped(left), capped(chores), capped(accepted), t.progress(b))...)
 }
 
@@ -120,7 +121,7 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 	var hosts, causes, silent []string
 	for _, step := range b.Summary.Steps {
 		for _, h := range step.Hosts {
-			if h.Error != "" {
+			if h.Error != "" && !report.IsHandled(h.Status) {
 				if hosts = lists.AppendNew(hosts, h.Host); h.Status == event.Unreachable && b.Status != event.Unreachable {
 					silent = lists.AppendNew(silent, h.Host)
 				}

@@ -219,7 +219,11 @@ func (m *pageMaker) hostDone(e event.Event, b event.HostDone) {
 		c.Before = append(c.Before, c.Status)
 	}
 	c.Status, c.Changed, c.Took = b.Status, c.Changed+b.Changed, c.Took+max(b.Duration, 0)
-	m.failure(e, b.Error)
+	if b.Handled == "" {
+		m.failure(e, b.Error)
+	} else if b.Error != "" {
+		m.p.Warnings = m.message(m.p.Warnings, "w", e, string(b.Handled)+": "+b.Error)
+	}
 	if b.Status == event.Skipped || b.Status == event.NotRun {
 		return
 	}

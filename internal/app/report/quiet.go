@@ -39,7 +39,7 @@ func (q *quietSink) Handle(_ context.Context, e event.Event) error {
 		if b.Status != event.OK && b.Status != event.Changed {
 			lines = q.t.lines(e, s)
 		} else {
-			lines = q.t.leftOut(b.Summary.LeftOut)
+			lines = append(q.t.handledFailures(b.Summary), q.t.leftOut(b.Summary.LeftOut)...)
 		}
 	}
 	return writeLines(q.w, lines)

@@ -82,7 +82,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	if !t.acted && (b.Status == event.OK || b.Status == event.Changed) {
 		return slices.Concat(t.hang(t.verdict(b, tallies)), t.partial(b.Summary.Partial), t.offline(b.Summary.Offline),
 			t.undeclaredAfter(b.Summary.Undeclared), t.notInEffect(b.Summary.Findings, ""),
-			t.recovery(b.Summary.Recovery), t.acceptedLines(b.Summary.Accepted))
+			t.recovery(b.Summary.Recovery), t.acceptedLines(b.Summary.Accepted), t.handledFailures(b.Summary))
 	}
 	lines := t.hang("", t.verdict(b, tallies))
 	if why := recordedReason(b); t.Replay && why != "" {
@@ -93,6 +93,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	}
 	lines = append(lines, t.againstPlan(b)...)
 	lines = append(lines, t.table(tallies)...)
+	lines = append(lines, t.handledFailures(b.Summary)...)
 	if t.RolledBack {
 		return lines
 	}
@@ -116,7 +117,7 @@ func recordedReason(b event.RunDone) string {
 	reason := ""
 	for _, step := range b.Summary.Steps {
 		for _, h := range step.Hosts {
-			if h.Error != "" {
+			if h.Error != "" && !IsHandled(h.Status) {
 				return cmp.Or(b.Reason, h.Error)
 			}
 		}
@@ -168,6 +169,9 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 		if done == 0 && sent != "" {
 			return t.paint(good, "Done.") + " " + sent + "." + tail
 		}
+		if done == 0 && len(HandledFailures(b.Summary, "")) > 0 {
+			return t.paint(good, "Done.") + " No change was completed." + tail
+		}
 		if done == 0 && t.scripted() {
 			return t.paint(good, "Done.") + " Nothing was changed." + tail
 		}
@@ -189,7 +193,7 @@ func (t transcript) table(tallies []hostTally) []string {
 	if len(tallies) == 0 {
 		return nil
 	}
-	columns := []event.Status{event.Skipped, event.Failed, event.Refused, event.Unreachable, event.Cancelled, event.NotRun}
+	columns := []event.Status{event.Skipped, event.Rescued, event.Ignored, event.Failed, event.Refused, event.Unreachable, event.Cancelled, event.NotRun}
 	columns = slices.DeleteFunc(columns, func(s event.Status) bool {
 		return !slices.ContainsFunc(tallies, func(h hostTally) bool { return h.counts[s] > 0 })
 	})

@@ -24,6 +24,9 @@ const (
 type Entry struct {
 	Kind               Kind
 	Step, Host, Change string
+	// Failure is the error of a task that has failed or was refused. Handled says that it is ignored or rescued.
+	Failure string
+	Handled bool
 }
 
 // Task is the progress of one task on one host. Its numbers are positions in the journal, counted from 1; 0 means never.
@@ -31,6 +34,9 @@ type Task struct {
 	// LastChange is when the task last began a change, and End when it last ended, with the kind Ending.
 	LastChange, End int
 	Ending          Kind
+	// Failure and Handled are those of the last end, unless a change was begun since.
+	Failure string
+	Handled bool
 	// Made has the changes that succeeded and were not begun again, by their IDs.
 	Made map[string]int
 	// BegunItems and ChangedItems have the keys of the items that began a change, and that made one. The key "" is any item.
@@ -84,6 +90,8 @@ func NewIndex(entries []Entry) Index {
 		case Began:
 			open[change] = true
 			t.LastChange = i + 1
+			t.Failure = ""
+			t.Handled = false
 			delete(t.Made, e.Change)
 			addItems(t.BegunItems, e.Change)
 		case Made:
@@ -92,6 +100,8 @@ func NewIndex(entries []Entry) Index {
 		default:
 			t.End = i + 1
 			t.Ending = e.Kind
+			t.Failure = e.Failure
+			t.Handled = e.Handled
 		}
 		x.Tasks[key] = t
 	}
@@ -99,6 +109,23 @@ func NewIndex(entries []Entry) Index {
 		addItems(x.Tasks[Key{change.Step, change.Host}].ChangedItems, change.Change)
 	}
 	return x
+}
+
+// Rewind opens tasks again: their failures no longer hold, and they were never skipped. Where the value is true, their
+// completed work is forgotten too.
+func Rewind(entries []Entry, tasks map[Key]bool) (kept []Entry) {
+	for _, e := range entries {
+		void, reopened := tasks[Key{e.Step, e.Host}]
+		switch {
+		case !reopened || e.Kind == Temporary:
+			kept = append(kept, e)
+		case e.Kind == Failed:
+			kept = append(kept, Entry{Kind: Failed, Step: e.Step, Host: e.Host})
+		case e.Kind != Skipped && !void:
+			kept = append(kept, e)
+		}
+	}
+	return kept
 }
 
 // addItems adds the key with which the ID of an item's change ends, in brackets. A key may itself contain a bracket, so

@@ -1,0 +1,194 @@
+package engine
+
+import (
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/flow"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// This file has what the plan, the run and the resume share about blocks and ignored failures. See ADR 130.
+
+// Block turns the steps of a Parallel into a sequence: the body, then the rescue section, then the always section.
+type Block struct {
+	Name string
+	// Rescue and Always count the steps of those sections.
+	Rescue, Always int
+}
+
+// sectionOf is the section of a block's step.
+func (s *Parallel) sectionOf(step int) flow.Section {
+	switch left := len(s.Steps) - step; {
+	case left <= s.Block.Always:
+		return flow.Always
+	case left <= s.Block.Always+s.Block.Rescue:
+		return flow.Rescue
+	}
+	return flow.Body
+}
+
+func (s *Parallel) hasSections() bool { return s.Block != nil && s.Block.Rescue+s.Block.Always > 0 }
+
+// nesting is where a task stands among blocks with sections, and among parallel steps.
+type nesting struct {
+	// enclosing has all blocks around the task. place lacks those around its rolling block or built-in runbook, which
+	// handle failures themselves.
+	enclosing, place flow.Place
+	// branches has the index of the task's branch in each Parallel around it.
+	branches map[*Parallel]int
+}
+
+// flattenParallel adds the tasks of a Parallel, and tells them where they stand in it.
+func (b *book) flattenParallel(s *Parallel, rolling *Rolling) {
+	if s.hasSections() {
+		if b.sections == nil {
+			b.sections = map[*Parallel]*flow.Block{}
+		}
+		b.sections[s] = &flow.Block{Name: s.Block.Name}
+	}
+	for i := range s.Steps {
+		first := len(b.nodes)
+		b.flatten(s.Steps[i:i+1], rolling)
+		for _, n := range b.nodes[first:] {
+			switch {
+			case s.hasSections():
+				n.enclose(flow.Frame{Block: b.sections[s], Section: s.sectionOf(i)}, rolling)
+			case s.Block != nil:
+			case n.branches == nil:
+				n.branches = map[*Parallel]int{s: i}
+			default:
+				n.branches[s] = i
+			}
+		}
+	}
+}
+
+func (n *node) enclose(outer flow.Frame, rolling *Rolling) {
+	n.enclosing = slices.Insert(n.enclosing, 0, outer)
+	if n.block == rolling && (rolling != nil || n.task.Procedure == "") {
+		n.place = slices.Insert(n.place, 0, outer)
+	}
+}
+
+// findRescues marks the blocks that rescue. One whose rescue tasks are all left out by tags does not.
+func (b *book) findRescues() {
+	for _, n := range b.nodes {
+		for _, frame := range n.place {
+			if frame.Section == flow.Rescue && n.left == "" {
+				frame.Block.Rescues = true
+			}
+		}
+	}
+}
+
+// comesAfter reports whether a task starts only when an earlier one has ended on its host.
+func (n *node) comesAfter(earlier *node) bool {
+	for parallel, branch := range n.branches {
+		if theirs, inside := earlier.branches[parallel]; inside && theirs != branch {
+			return false
+		}
+	}
+	return earlier.index < n.index
+}
+
+// cleansUpAfter reports whether a task is in the rescue or always section of a block around an earlier task.
+func (n *node) cleansUpAfter(earlier *node) bool {
+	_, follows := n.enclosing.After(earlier.enclosing)
+	return follows
+}
+
+// handling is event.Ignored or event.Rescued if the runbook handles failures of the task, and otherwise "".
+func (n *node) handling() event.Status {
+	switch {
+	case n.task.OnFailure == Ignore:
+		return event.Ignored
+	case n.place.Rescuer() != nil:
+		return event.Rescued
+	}
+	return ""
+}
+
+// mayReplayInBlock reports whether the rules of blocks_resume.go apply to the task.
+func (n *node) mayReplayInBlock() bool { return len(n.place) > 0 || n.task.OnFailure == Ignore }
+
+// safeguardError is the objection of a safeguard that is not part of the task, such as the watch for incidents.
+type safeguardError struct{ error }
+
+func (e safeguardError) Unwrap() error { return e.error }
+
+// handles reports whether an error of the task is ignored or rescued.
+func (n *node) handles(err error) bool {
+	if replayed, ok := errors.AsType[*replayedError](err); ok && replayed.unhandled {
+		return false
+	}
+	if n.handling() == "" || !isFailure(statusOf(err)) {
+		return false
+	}
+	for _, kind := range []any{
+		new(*transport.UnreachableError), new(*transport.LostError), new(*StaleError), new(*LockedError), new(*PanicError), new(safeguardError),
+	} {
+		if errors.As(err, kind) {
+			return false
+		}
+	}
+	return len(n.task.Gates) == 0 || !isRefusal(err)
+}
+
+// blockFailure is a failure of a task in a block.
+type blockFailure struct {
+	n       *node
+	host    string
+	status  event.Status
+	rescued bool
+}
+
+// blockFailures are the failures so far, by their outermost block.
+type blockFailures struct {
+	mu  sync.Mutex
+	all map[*flow.Block][]blockFailure
+}
+
+func (l *blockFailures) add(f blockFailure) {
+	block := f.n.place.Outermost()
+	if block == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.all == nil {
+		l.all = map[*flow.Block][]blockFailure{}
+	}
+	l.all[block] = append(l.all[block], f)
+}
+
+func (l *blockFailures) in(block *flow.Block) []blockFailure {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clip(l.all[block])
+}
+
+// before lists the failures that decide on a task for a host. A task for a whole cluster follows all of its hosts.
+func (l *blockFailures) before(n *node, host string) (found []flow.Failure) {
+	if len(n.place) == 0 {
+		return nil
+	}
+	for _, f := range l.in(n.place.Outermost()) {
+		concerns := f.host == host || (n.whole() && n.includes(f.host))
+		if !concerns || !n.comesAfter(f.n) {
+			continue
+		}
+		one := flow.Failure{Place: f.n.place}
+		if f.rescued {
+			one.Rescuer = f.n.place.Rescuer()
+		}
+		found = append(found, one)
+	}
+	return found
+}
+
+func (l *blockFailures) decide(n *node, host string) flow.Verdict {
+	return flow.Decide(n.place, l.before(n, host))
+}

@@ -1,0 +1,188 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/flow"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// plannedFailures are the failures in blocks that a plan is sure of, and those that the run may have. The latter
+// include the former.
+type plannedFailures struct{ certain, possible blockFailures }
+
+// blockPrediction is the part of a HostPlan that is about blocks and ignored failures.
+type blockPrediction struct {
+	// cause is the error behind HostPlan.Error, and failedOutputs the outputs that the task has with it.
+	cause         error
+	failedOutputs cty.Value
+	// failsNow says that the failure is left to the run, and handled that the runbook ignores or rescues it.
+	failsNow, handled bool
+	// standsBy marks the plan of a rescue task for which no failure is in sight. It stands for all items.
+	standsBy bool
+	// passedOver says that the block skips the task on this host.
+	passedOver bool
+}
+
+// failsForCertain reports whether the plan expects the run to meet the same failure.
+func (h HostPlan) failsForCertain() bool { return h.failsNow && h.result != nil }
+
+func rescueCondition(block *flow.Block) string { return "if block " + block.Name + " fails" }
+
+// planSkipInBlock is the plan of a task that its block skips on a host; nil if the task may run.
+func (p *planner) planSkipInBlock(n *node, host string) []HostPlan {
+	if len(n.place) == 0 {
+		return nil
+	}
+	hp := HostPlan{Host: host}
+	switch {
+	case p.failures.certain.decide(n, host) == flow.Bypassed:
+		hp.Skipped = "an earlier task of its block fails"
+	case !flow.IsNeeded(n.place, p.failures.possible.before(n, host)):
+		hp.Skipped = "there is no failure to rescue"
+		hp.Condition = rescueCondition(n.place.RescueOf())
+		hp.standsBy = true
+	default:
+		return nil
+	}
+	hp.passedOver = true
+	hp.result = &HostResult{Status: event.Skipped}
+	return []HostPlan{hp}
+}
+
+// asRescue makes the call of a rescue task one whose condition only the run knows.
+func (p *planner) asRescue(n *node, c *call) *call {
+	block := n.place.RescueOf()
+	if block == nil || c.skip != "" {
+		return c
+	}
+	if !p.guesses() && p.failures.certain.decide(n, c.host) == flow.Runs {
+		return c
+	}
+	return &call{host: c.host, item: c.item, facts: c.facts, unknown: "it runs " + rescueCondition(block), unknownCondition: true}
+}
+
+// leavesFailureToRun reports whether an error of a task does not refuse the plan. A resume has to finish a block that
+// it is in the middle of, whatever fails there.
+func (p *planner) leavesFailureToRun(n *node, host string, err error) bool {
+	if err == nil || !n.mayReplayInBlock() {
+		return false
+	}
+	return n.handles(err) || (statusOf(err) != event.Unreachable && p.b.past.isInsideBlock(n, host))
+}
+
+// fitToBlock completes the plan of a task whose failure is handled, or that an earlier failure may bypass.
+func (p *planner) fitToBlock(n *node, hp *HostPlan) {
+	if hp.Error != "" && (p.leavesFailureToRun(n, hp.Host, hp.cause) || (hp.replaysFailure && len(n.place) > 0)) {
+		p.deferFailure(n, hp)
+	}
+	hp.cause = nil
+	hp.failedOutputs = cty.NilVal
+	failure, mayBeBypassed := lists.Find(p.failures.possible.before(n, hp.Host), func(f flow.Failure) bool { return f.Bypasses(n.place) })
+	if !mayBeBypassed || hp.Skipped != "" || hp.Error != "" {
+		return
+	}
+	if len(hp.Changes) > 0 {
+		hp.Condition = cmp.Or(hp.Condition, "unless block "+cmp.Or(failure.Rescuer, failure.Place.Outermost()).Name+" has failed")
+	}
+	if hp.result != nil && !hp.result.Forecast {
+		hp.found = hp.result
+		hp.result = nil
+	}
+}
+
+// deferFailure turns a failed plan into one that leaves the task to the run.
+func (p *planner) deferFailure(n *node, hp *HostPlan) {
+	hp.failsNow = true
+	hp.handled = n.handles(hp.cause)
+	concurrent := !p.weighs && (n.block != nil || n.branches != nil)
+	isOpen := concurrent || hp.guessed || p.changed.Affecting(hp.reader, p.comesBefore(n, hp.Host)) != nil
+	if !hp.replaysFailure && !isOpen {
+		hp.result = &HostResult{Status: hp.status(), Failed: true, Error: hp.Error, Outputs: hp.failedOutputs}
+	}
+	text := "it fails now"
+	why := gist(hp.Refused, hp.Error)
+	if hp.replaysFailure {
+		text = "it failed earlier in this run"
+		why = gist(nil, hp.result.Error)
+	}
+	if hp.handled {
+		text += fmt.Sprintf(", which is %s", n.handling())
+	}
+	if p.e.cfg.Compare && n.works() {
+		hp.Skipped = text
+	} else {
+		hp.Deferred = text + ": " + why
+	}
+	hp.Error = ""
+	hp.Refused = nil
+	hp.args = nil
+}
+
+// noteBlockFailures records how a task may fail, for the later tasks of its block.
+func (p *planner) noteBlockFailures(n *node, hosts []string, plans []HostPlan) {
+	if len(n.place) == 0 || n.task.OnFailure == Ignore {
+		return
+	}
+	for _, h := range plans {
+		goesOn := n.task.OnFailure == Continue || n.keepsGoing()
+		certain := h.failsForCertain() || (h.Error != "" && goesOn)
+		isOpen := len(h.Changes) > 0 || h.Deferred != "" || h.Condition != ""
+		possible := isOpen && !h.passedOver && !p.e.cfg.Compare && (n.handling() != "" || goesOn)
+		concerned := []string{h.Host}
+		if (n.whole() || n.once()) && !h.Unreachable {
+			concerned = hosts
+		}
+		for _, host := range concerned {
+			f := blockFailure{n: n, host: host, rescued: h.handled || !certain}
+			if certain {
+				p.failures.certain.add(f)
+			}
+			if certain || possible {
+				p.failures.possible.add(f)
+			}
+			if h.failsForCertain() && !h.handled && !n.keepsGoing() && n.block == nil {
+				p.dropped[host] = cmp.Or(p.dropped[host], n.task.Path)
+			}
+		}
+	}
+}
+
+// noteUnknownHosts records that a task whose hosts only the run knows may fail on any host.
+func (p *planner) noteUnknownHosts(n *node) {
+	p.noteBlockFailures(n, p.b.hosts, lists.Map(p.b.hosts, func(host string) HostPlan { return HostPlan{Host: host, Deferred: noHosts} }))
+}
+
+// leftAt is the path of the task in which a host leaves the run before n; "" if it takes part in n.
+func (p *planner) leftAt(n *node, host string) string {
+	step := p.dropped[host]
+	if step != "" && len(n.place) > 0 && n.sharesBlockWith(p.b.byPath(step)) && !p.unreachable(host) {
+		return ""
+	}
+	return step
+}
+
+// callIfItRuns is callOf. With assume, a condition that only the run knows is taken to hold.
+func (n *node) callIfItRuns(s Scope, assume bool) *call {
+	c := n.callOf(s)
+	if c.unknownCondition && assume {
+		return n.evaluate(s, nil)
+	}
+	return c
+}
+
+// conditionPrecedesBlock reports whether the run can evaluate a task when its rolling block begins.
+func (n *node) conditionPrecedesBlock(b *book) bool {
+	return !slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool {
+		source := b.byPath(r.Path)
+		return source != nil && source.block == n.block
+	})
+}
+
+func isPassedOver(plans []HostPlan) bool {
+	return slices.ContainsFunc(plans, func(h HostPlan) bool { return h.passedOver })
+}

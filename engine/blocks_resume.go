@@ -1,0 +1,192 @@
+package engine
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/flow"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// A resume replays the failures in a block, so that each host continues in the section in which it was cut off. Only
+// after a block has ended a run as failed is it tried again.
+
+// tasksByBlock lists the tasks that the run includes of each outermost block.
+func (b *book) tasksByBlock() map[*flow.Block][]*node {
+	all := map[*flow.Block][]*node{}
+	for _, n := range b.nodes {
+		if block := n.place.Outermost(); block != nil && n.left == "" {
+			all[block] = append(all[block], n)
+		}
+	}
+	return all
+}
+
+// withoutFailedBlocks removes from a journal the work that a resume has to repeat because its block has failed.
+func (w *pastWork) withoutFailedBlocks(entries []progress.Entry) (kept []progress.Entry) {
+	if len(w.blocks) == 0 {
+		return entries
+	}
+	for _, entry := range entries {
+		if entry.Kind == progress.RunEnded {
+			kept = progress.Rewind(kept, w.findRetries(progress.NewIndex(kept)))
+		}
+		kept = append(kept, entry)
+	}
+	return kept
+}
+
+// findRetries gives the tasks that are open again after a run has ended. The value says that their completed work is
+// void too, because a rescue or always section may have reverted it.
+func (w *pastWork) findRetries(x progress.Index) map[progress.Key]bool {
+	retries := map[progress.Key]bool{}
+	for block, all := range w.blocks {
+		cutShort := w.endedAroundProcedure(x, block, all[len(all)-1])
+		for _, host := range w.b.rb.Site.Hosts {
+			on := func(n *node) progress.Task { return x.Tasks[progress.Key{Step: n.task.Path, Host: host.Name}] }
+			tasks := lists.Filter(all, func(n *node) bool { return on(n).End > 0 || w.isKnownHost(n, host.Name) })
+			failed := slices.IndexFunc(tasks, func(n *node) bool { return on(n).Failure != "" && !on(n).Handled })
+			if len(tasks) == 0 || (failed < 0 && !cutShort) {
+				continue
+			}
+			cause := tasks[max(failed, 0)]
+			last := on(tasks[len(tasks)-1])
+			if last.End < on(cause).End || (!last.IsDone() && last.Failure == "") {
+				continue
+			}
+			cleansUp := func(n *node) bool { return n.place.RescueOf() != nil || n.cleansUpAfter(cause) }
+			void := slices.ContainsFunc(tasks, func(n *node) bool { return (cutShort || cleansUp(n)) && len(on(n).Made) > 0 })
+			if !cutShort && cause.place[0].Section == flow.Always {
+				tasks = tasks[failed:]
+				void = false
+			}
+			for _, n := range tasks {
+				retries[progress.Key{Step: n.task.Path, Host: host.Name}] = void
+			}
+		}
+	}
+	return retries
+}
+
+func (w *pastWork) isKnownHost(n *node, host string) bool {
+	hosts, _, _ := w.e.hostsOf(w.b, n, Scope{})
+	return slices.Contains(hosts, host)
+}
+
+// endedAroundProcedure reports whether a block contains a rolling block or a built-in runbook, and the run has got no further.
+func (w *pastWork) endedAroundProcedure(x progress.Index, block *flow.Block, last *node) bool {
+	inProcedure := func(n *node) bool { return n.enclosing.Outermost() == block && n.place.Outermost() != block }
+	if !slices.ContainsFunc(w.b.nodes, inProcedure) {
+		return false
+	}
+	for key := range x.Tasks {
+		if n := w.b.byPath(key.Step); n != nil && n.index > last.index {
+			return false
+		}
+	}
+	return true
+}
+
+func (w *pastWork) progressOf(n *node, host string) progress.Task {
+	return w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
+}
+
+// isInsideBlock reports whether the run has changed a host in the block of a task.
+func (w *pastWork) isInsideBlock(n *node, host string) bool {
+	return w != nil && slices.ContainsFunc(w.blocks[n.place.Outermost()], func(m *node) bool { return w.hasChanged(m, host) })
+}
+
+// handledFailure is the error with which a task was ignored or rescued before the resume, or "".
+func (w *pastWork) handledFailure(n *node, host string) string {
+	if w == nil || n.handling() == "" || !w.progressOf(n, host).Handled {
+		return ""
+	}
+	return w.progressOf(n, host).Failure
+}
+
+// holdsInBlock reports whether a task fails again without being tried. An ignored failure is tried again if a check of
+// its result has ended the run.
+func (w *pastWork) holdsInBlock(n *node, host string) bool {
+	t := w.progressOf(n, host)
+	if t.Failure == "" || w.e.cfg.Edited || (!t.Handled && len(n.place) == 0) {
+		return false
+	}
+	return n.task.OnFailure != Ignore || !slices.ContainsFunc(w.b.usersOf(n), func(user *node) bool {
+		key := progress.Key{Step: user.task.Path, Host: host}
+		hasFailed := w.Tasks[key].Ending == progress.Failed && !w.Tasks[key].Handled
+		return user.spec.Purpose == module.Check && hasFailed && !w.FailedBeforeKill(key)
+	})
+}
+
+// resumeInBlock decides on a task that is in a block, or whose failure is ignored. It reports false if the usual rules apply.
+func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges) (resumption, bool) {
+	if !n.mayReplayInBlock() || w.b.repeatsOnResume(n) || w.Temporary[n.task.Path] || w.e.cfg.Edited {
+		return resumption{}, false
+	}
+	host, t := w.taskOn(n, c.host)
+	failedOn, hasFailed := lists.Find(w.hostsOf[n.task.Path], func(h string) bool { return (h == host || n.whole()) && w.holdsInBlock(n, h) })
+	isDueAgain := fresh.precedes(w.b, n, host, s) || !w.stands(n, host, t.End)
+	switch {
+	case hasFailed && (n.task.OnFailure != Ignore || !isDueAgain):
+		return w.replayFailure(n, c, failedOn)
+	case t.Ending == progress.Skipped && t.LastChange == 0: // the block decides anew
+		return resumption{}, len(n.place) > 0 && !n.task.NeedsFacts && !n.once()
+	case !t.IsDone() || isDueAgain || !w.mayBeReverted(n, host):
+		return resumption{}, false
+	}
+	result := w.itemResult(n, host, c, t)
+	return resumption{superseded: true, result: result}, !n.outputsUsed() || result.Outputs != cty.NilVal
+}
+
+// mayBeReverted reports whether a rescue or always section has begun to change a host after a task.
+func (w *pastWork) mayBeReverted(n *node, host string) bool {
+	return slices.ContainsFunc(w.blocks[n.place.Outermost()], func(m *node) bool {
+		return m.cleansUpAfter(n) && w.progressOf(m, host).LastChange > w.progressOf(n, host).LastChange
+	})
+}
+
+// replayFailure gives an item of a failed task the end that it had. On another machine only the journal is known.
+func (w *pastWork) replayFailure(n *node, c *call, host string) (resumption, bool) {
+	t := w.progressOf(n, host)
+	f := w.loadFailure(n, c.host, c.item)
+	if f == nil && n.task.Items != nil {
+		anotherHasFailed := w.loadFailure(n, c.host, "") != nil
+		if anotherHasFailed || t.ChangedItems[c.item] || c.skip != "" {
+			return resumption{superseded: true, result: w.itemResult(n, host, c, t)}, true
+		}
+	}
+	if f == nil {
+		if w.needsOutputOfFailure(n, host) {
+			return resumption{}, false
+		}
+		f = &replayedError{Status: event.Failed, Text: t.Failure}
+	}
+	f.unhandled = !t.Handled
+	return resumption{failure: f}, true
+}
+
+// needsOutputOfFailure reports whether a task that runs after a failure may use the output of the failed task.
+func (w *pastWork) needsOutputOfFailure(n *node, host string) bool {
+	failure := flow.Failure{Place: n.place, Rescuer: n.place.Rescuer()}
+	return n.isGeneral() && n.outputsUsed() && slices.ContainsFunc(w.b.usersOf(n), func(user *node) bool {
+		return user.includes(host) && (n.task.OnFailure == Ignore || !failure.Bypasses(user.place))
+	})
+}
+
+// loadFailure gives what saveFailure has stored, or nil.
+func (w *pastWork) loadFailure(n *node, host, item string) *replayedError {
+	if w.e.cfg.Outputs == nil {
+		return nil
+	}
+	data, _ := w.e.cfg.Outputs.LoadOutputs(n.failureKey(host, item))
+	var f replayedError
+	_ = json.Unmarshal(data, &f) // a missing or torn record has no status
+	if !isFailure(f.Status) {
+		return nil
+	}
+	return &f
+}

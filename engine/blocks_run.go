@@ -1,0 +1,272 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/flow"
+)
+
+// performBlock runs the steps of a block in order, and reports whether the run may go on. A task's failure ends the run
+// only after the outermost block. If anything else ends it, such as a rolling block, only the always section still runs.
+func (r *run) performBlock(ctx context.Context, s *Parallel, only []string) bool {
+	if !s.hasSections() {
+		return r.steps(ctx, s.Steps, only)
+	}
+	goesOn := true
+	endedIn := flow.Body
+	for i, step := range s.Steps {
+		if r.stopped() != nil || ctx.Err() != nil {
+			return false
+		}
+		section := s.sectionOf(i)
+		isDue := goesOn || (section == flow.Always && endedIn != flow.Always)
+		if isDue && !(r.mayBeginInBlock(step, only) && r.step(ctx, step, only)) {
+			goesOn = false
+			endedIn = section
+			r.markProcedureFailed(step)
+		}
+		if !goesOn {
+			r.completeStep(step, only)
+		}
+	}
+	return r.leaveBlock(s, only) && goesOn
+}
+
+func (b *book) nodesOf(step Step) []*node {
+	return lists.Map((&Runbook{Steps: []Step{step}}).Tasks(), func(t *Task) *node { return b.byTask[t] })
+}
+
+// mayBeginInBlock keeps a rolling block or a built-in runbook from starting after a failure whose host is still in the
+// run, or that is about to stop it.
+func (r *run) mayBeginInBlock(step Step, only []string) bool {
+	if inner, ok := step.(*Parallel); only != nil || (ok && inner.hasSections()) {
+		return true
+	}
+	for _, n := range r.b.nodesOf(step) {
+		outside := n.enclosing.Outermost()
+		if n.left == "" && outside != n.place.Outermost() {
+			return r.stopForFailures(outside, func(failed *node) bool { return failed.task.OnFailure != Continue })
+		}
+	}
+	return true
+}
+
+// markProcedureFailed lets the always section see that a built-in runbook has failed, even if none of its tasks has.
+func (r *run) markProcedureFailed(step Step) {
+	r.mu.Lock()
+	postponed := r.failure != nil && r.failure.postponed
+	r.mu.Unlock()
+	nodes := r.b.nodesOf(step)
+	if _, rolls := step.(*Rolling); !rolls || postponed || len(nodes) == 0 || nodes[0].task.Procedure == "" {
+		return
+	}
+	failed := map[string]HostResult{}
+	for _, host := range r.b.hosts {
+		failed[host] = HostResult{Status: event.Failed, Failed: true}
+	}
+	r.results.put(nodes[len(nodes)-1].task, failed)
+}
+
+// completeStep gives a result to the tasks of a step that have not run, since the always section may ask for it.
+func (r *run) completeStep(step Step, only []string) {
+	if only == nil {
+		only = r.b.hosts
+	}
+	for _, n := range r.b.nodesOf(step) {
+		r.completeResults(n, only)
+	}
+}
+
+// leaveBlock applies on_failure to the failures that an outermost block has not rescued.
+func (r *run) leaveBlock(s *Parallel, only []string) bool {
+	block := r.b.sections[s]
+	if only == nil {
+		return r.stopForFailures(block, func(n *node) bool { return n.task.OnFailure != Continue && !n.keepsGoing() })
+	}
+	return !slices.ContainsFunc(r.failures.in(block), func(f blockFailure) bool {
+		return !f.rescued && !f.n.repaired && slices.Contains(only, f.host)
+	})
+}
+
+// stopForFailures ends the run if a task of a block has a failure that stops it, and reports whether the run goes on.
+func (r *run) stopForFailures(block *flow.Block, stops func(*node) bool) bool {
+	open := lists.Filter(r.failures.in(block), func(f blockFailure) bool { return !f.rescued && stops(f.n) })
+	if len(open) == 0 {
+		return true
+	}
+	var hosts []string
+	status := event.Unreachable
+	for _, f := range open {
+		status = worse(status, f.status)
+		if f.n == open[0].n {
+			hosts = append(hosts, f.host)
+		}
+	}
+	slices.Sort(hosts)
+	r.fail(status, fmt.Sprintf("the run ended after %s failed on %s", open[0].n.task.Path, strings.Join(hosts, ", ")))
+	return false
+}
+
+// staysForBlock reports whether a host that has left the run in a task still goes through n, to finish their block.
+func (r *run) staysForBlock(n *node, host, failedIn string) bool {
+	if len(n.place) == 0 {
+		return false
+	}
+	failed := r.b.byPath(failedIn)
+	if failed == nil || !n.sharesBlockWith(failed) {
+		return false
+	}
+	o := r.records[failed.index].outcomeOf(host)
+	return o != nil && o.status != event.Unreachable
+}
+
+// sharesBlockWith reports whether the outermost block of a task contains an earlier one, or runs at the same time.
+func (n *node) sharesBlockWith(earlier *node) bool {
+	block := n.place.Outermost()
+	inside := slices.ContainsFunc(earlier.enclosing, func(f flow.Frame) bool { return f.Block == block })
+	if inside && earlier.place.Outermost() != block { // it has failed in a rolling block
+		return n.cleansUpAfter(earlier)
+	}
+	return inside || (block != nil && !n.comesAfter(earlier))
+}
+
+func (rec *record) outcomeOf(host string) *outcome {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	return rec.outcomes[host]
+}
+
+// skipInBlock is the outcome of a task that its block skips on a host; nil if the task runs.
+func (r *run) skipInBlock(n *node, host string) *outcome {
+	verdict := r.failures.decide(n, host)
+	if verdict == flow.Runs {
+		return nil
+	}
+	o := &outcome{status: event.Skipped, result: HostResult{Status: event.Skipped}, bypassed: verdict == flow.Bypassed}
+	if _, out := r.droppedAt(host); out && o.bypassed && n.place.RescueOf() == nil {
+		items, _ := n.fixedItems()
+		for _, item := range items {
+			o.notDone = append(o.notDone, r.promised(n, host, item)...)
+		}
+	}
+	return o
+}
+
+// skipsEverywhere reports whether no host gets to a task, so that its hosts need not be valid.
+func (r *run) skipsEverywhere(n *node) bool {
+	runs := func(host string) bool { return r.failures.decide(n, host) == flow.Runs }
+	return len(n.place) > 0 && !slices.ContainsFunc(r.b.hosts, runs)
+}
+
+// noteFailures marks the failures of a task that are ignored or rescued, and records those that its block must follow.
+func (r *run) noteFailures(n *node, ended map[string]*outcome) {
+	if !n.mayReplayInBlock() {
+		return
+	}
+	var shared *outcome // a task for a whole cluster fails for all of its hosts
+	for _, o := range ended {
+		if n.whole() && isFailure(o.status) && o.status != event.Unreachable {
+			shared = o
+		}
+	}
+	for host, o := range ended {
+		cause := o
+		if shared != nil && o.err == nil {
+			cause = shared
+		}
+		if !isFailure(cause.status) {
+			continue
+		}
+		if cause.status != event.Unreachable && n.handles(cause.err) {
+			o.handled = n.handling()
+		}
+		goesOn := o.handled == event.Ignored || (o.handled == "" && n.block == nil && isPartial(cause.err))
+		if !goesOn {
+			r.failures.add(blockFailure{n: n, host: host, status: cause.status, rescued: o.handled == event.Rescued})
+		}
+	}
+}
+
+// summarizeHandled gives a failure that was ignored, or whose rescue has succeeded, that status. It returns the status
+// that counts for the task. o may be nil.
+func (r *run) summarizeHandled(n *node, o *outcome, h *event.HostSummary) event.Status {
+	past := r.b.past.handledFailure(n, h.Host)
+	switch {
+	case past != "" && n.block != nil && h.Status == event.Skipped: // the host had finished before the resume
+		h.Error = past
+	case o == nil || o.handled == "":
+		return h.Status
+	case o.handled == event.Rescued && !r.hasRescued(n, h.Host):
+		return h.Status
+	}
+	h.Status = n.handling()
+	h.NotDone = nil
+	if len(h.Done) > 0 {
+		return event.Changed
+	}
+	return event.OK
+}
+
+// hasRescued reports whether a host has completed the rescue section for a failure of n.
+func (r *run) hasRescued(n *node, host string) bool {
+	section := flow.Frame{Block: n.place.Rescuer(), Section: flow.Rescue}
+	return !slices.ContainsFunc(r.records[n.index+1:], func(rec *record) bool {
+		if !slices.Contains(rec.n.place, section) || rec.n.left != "" || rec.skipped || !rec.n.includes(host) {
+			return false
+		}
+		o := rec.outcomeOf(host)
+		return o == nil || (o.handled == "" && severity[o.status] > severity[event.Changed])
+	})
+}
+
+// performTasks performs the tasks of a hook outside their rolling block, and follows the blocks among them.
+func (s siteUndo) performTasks(ctx context.Context, tasks []*node, host string) (first error) {
+	var failures blockFailures
+	var failed *node
+	for _, n := range tasks {
+		inHook := slices.DeleteFunc(slices.Clone(n.place), func(f flow.Frame) bool { return s.r.b.reachesBeyond(f.Block, n.task.Point) })
+		alone := &node{task: n.task, spec: n.spec, index: n.index, block: n.block, nesting: nesting{place: inHook}}
+		if failures.decide(alone, host) != flow.Runs || (failed != nil && !n.cleansUpAfter(failed)) {
+			s.r.results.put(n.task, map[string]HostResult{host: {Status: event.Skipped}})
+			continue
+		}
+		err := s.performTask(ctx, n, host)
+		switch {
+		case err == nil:
+		case alone.handles(err):
+			s.r.e.tell(ctx, n.task.Path, host, event.Warning{Text: fmt.Sprintf("%s: %v", alone.handling(), err)})
+			if alone.handling() == event.Rescued {
+				failures.add(blockFailure{n: alone, host: host, rescued: true})
+			}
+		default:
+			failures.add(blockFailure{n: alone, host: host})
+			failed = n
+			first = cmp.Or(first, fmt.Errorf("task %s: %w", n.task.Path, err))
+		}
+	}
+	return first
+}
+
+// hasLeftHook reports whether a host has a failure that keeps it from completing the hook of a task.
+func (r *run) hasLeftHook(n *node, host string) bool {
+	return slices.ContainsFunc(r.failures.in(n.place.Outermost()), func(f blockFailure) bool {
+		if f.host != host || !f.rescued {
+			return f.host == host
+		}
+		failure := flow.Failure{Place: f.n.place, Rescuer: f.n.place.Rescuer()}
+		return failure.Bypasses(n.place) && r.b.reachesBeyond(failure.Rescuer, n.task.Point)
+	})
+}
+
+// reachesBeyond reports whether a block has tasks outside a hook.
+func (b *book) reachesBeyond(block *flow.Block, hook *HookPoint) bool {
+	return slices.ContainsFunc(b.nodes, func(n *node) bool {
+		return n.task.Point != hook && slices.ContainsFunc(n.place, func(f flow.Frame) bool { return f.Block == block })
+	})
+}

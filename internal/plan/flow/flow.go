@@ -1,0 +1,129 @@
+// Package flow decides which tasks of a block with rescue or always run on a host, from the failures before them (ADR 130).
+package flow
+
+import "slices"
+
+// Section is a part of a block.
+type Section int
+
+// The sections, in the order in which they run.
+const (
+	Body Section = iota
+	Rescue
+	Always
+)
+
+// Block identifies a block by its address.
+type Block struct {
+	Name string
+	// Rescues says that the run includes a task of its rescue section.
+	Rescues bool
+}
+
+// Frame is one section of one block.
+type Frame struct {
+	Block   *Block
+	Section Section
+}
+
+// Place lists the sections that enclose a task, the outermost first.
+type Place []Frame
+
+// Outermost is nil outside of all blocks.
+func (p Place) Outermost() *Block {
+	if len(p) == 0 {
+		return nil
+	}
+	return p[0].Block
+}
+
+// Rescuer is the block that rescues a failure at p, or nil.
+func (p Place) Rescuer() *Block {
+	for _, f := range slices.Backward(p) {
+		if f.Section == Body && f.Block.Rescues {
+			return f.Block
+		}
+	}
+	return nil
+}
+
+// RescueOf is the innermost block whose rescue section contains p, or nil.
+func (p Place) RescueOf() *Block {
+	for _, f := range slices.Backward(p) {
+		if f.Section == Rescue {
+			return f.Block
+		}
+	}
+	return nil
+}
+
+// After gives the section of p in the innermost block that also contains the earlier place. It reports whether that
+// section follows the one of the earlier place.
+func (p Place) After(earlier Place) (Section, bool) {
+	depth := p.sharedDepth(earlier)
+	if depth < 0 {
+		return Body, false
+	}
+	return p[depth].Section, p[depth].Section > earlier[depth].Section
+}
+
+// sharedDepth is the index of the innermost block that contains both places, or -1.
+func (p Place) sharedDepth(other Place) int {
+	depth := 0
+	for depth < min(len(p), len(other)) && p[depth].Block == other[depth].Block {
+		depth++
+	}
+	return depth - 1
+}
+
+// Failure is a task that has failed on a host.
+type Failure struct {
+	Place Place
+	// Rescuer is the block at which the failure ends. If it is nil, the failure leaves all blocks.
+	Rescuer *Block
+}
+
+// Bypasses reports whether the host skips a later task at p because of the failure.
+func (f Failure) Bypasses(p Place) bool {
+	depth := p.sharedDepth(f.Place)
+	endsInside := slices.ContainsFunc(f.Place[depth+1:], func(inner Frame) bool { return inner.Block == f.Rescuer })
+	if depth < 0 || endsInside {
+		return false
+	}
+	section, follows := p.After(f.Place)
+	return !follows || (section == Rescue && p[depth].Block != f.Rescuer)
+}
+
+// Verdict says whether a task runs on a host.
+type Verdict int
+
+// The verdicts.
+const (
+	Runs Verdict = iota
+	// Bypassed is a task that the host skips after a failure.
+	Bypassed
+	// Unneeded is a task of a rescue section whose block has not failed.
+	Unneeded
+)
+
+// Decide judges a task at p, given the failures before it on its host.
+func Decide(p Place, failures []Failure) Verdict {
+	if slices.ContainsFunc(failures, func(f Failure) bool { return f.Bypasses(p) }) {
+		return Bypassed
+	}
+	if !IsNeeded(p, failures) {
+		return Unneeded
+	}
+	return Runs
+}
+
+// IsNeeded reports whether each rescue section around p has a failure to rescue.
+func IsNeeded(p Place, failures []Failure) bool {
+	for _, frame := range p {
+		endsHere := func(f Failure) bool { return f.Rescuer == frame.Block }
+		if frame.Section == Rescue && !slices.ContainsFunc(failures, endsHere) {
+			return false
+		}
+	}
+	return true
+}

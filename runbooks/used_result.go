@@ -1,0 +1,69 @@
+package runbooks
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// usedShape is the shape of a task that uses a runbook, from the shapes of that runbook's tasks or of the task's items.
+func usedShape(inner map[string]*taskShape) *taskShape {
+	s := &taskShape{usesRunbook: true, parts: []*taskShape{}}
+	for _, name := range slices.Sorted(maps.Keys(inner)) {
+		s.parts = append(s.parts, inner[name].all()...)
+	}
+	return s
+}
+
+// usedValue is task.NAME of such a task. It has changed or failed where any of the runbook's tasks has.
+func (s *taskShape) usedValue(m moment, how reading, byHost bool) cty.Value {
+	summed := m
+	summed.Results = nil
+	if result, ran := s.sumOfParts(m); ran {
+		summed.Results = map[string]engine.TaskResult{"": result}
+	}
+	v := (&taskShape{}).value(summed, how, byHost)
+	if s.byItem == nil {
+		return v
+	}
+	all := items{}
+	for key, item := range s.byItem {
+		all[key] = item.usedValue(m, how, false).AsValueMap()
+	}
+	attrs := v.AsValueMap()
+	attrs["items"] = how.collect(all)
+	return cty.ObjectVal(attrs)
+}
+
+// sumOfParts reports false while a task of the runbook has no result.
+func (s *taskShape) sumOfParts(m moment) (engine.TaskResult, bool) {
+	hosts := map[string]engine.HostResult{}
+	all := engine.HostResult{Status: event.Skipped}
+	for _, part := range s.parts {
+		result, ran := m.Results[part.name]
+		if !ran {
+			return engine.TaskResult{}, false
+		}
+		for host, r := range result.Hosts {
+			hosts[host] = addResult(hosts[host], r)
+			all = addResult(all, r)
+		}
+	}
+	return engine.TaskResult{Status: all.Status, Changed: all.Changed, Failed: all.Failed, Forecast: all.Forecast, Hosts: hosts}, true
+}
+
+func addResult(sum, r engine.HostResult) engine.HostResult {
+	order := []event.Status{"", event.Skipped, event.NotRun, event.OK, event.Changed}
+	if r.Failed || (!sum.Failed && slices.Index(order, r.Status) > slices.Index(order, sum.Status)) {
+		sum.Status = r.Status
+	}
+	sum.Changed = sum.Changed || r.Changed
+	sum.Failed = sum.Failed || r.Failed
+	sum.Forecast = sum.Forecast || r.Forecast
+	sum.Error = cmp.Or(sum.Error, r.Error)
+	return sum
+}
