@@ -139,6 +139,7 @@ type loader struct {
 	accepted  []checks.Acceptance
 
 	placedHooks map[*engine.Rolling][]placedHook
+	usedAsTask  map[string]bool // the runbooks and modules that the tasks of other runbooks name
 }
 
 func newLoader(ctx context.Context, o Options, src *sources) *loader {
@@ -235,6 +236,7 @@ func (l *loader) load(buildRunbooks func()) {
 	l.checkGates()
 	l.loadWaves()
 	l.prepareRunbooks()
+	l.findUsedRunbooks()
 	buildRunbooks()
 	l.loadSchedules()
 	l.loadNotifies()

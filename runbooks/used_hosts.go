@@ -91,14 +91,21 @@ func (bu *builder) limitOwnHosts(inner *builder, content *hcl.BodyContent, task 
 
 // getsHostsFromCaller reports whether a runbook without hosts is only checked by itself, and is there to be used by others.
 func (bu *builder) getsHostsFromCaller() bool {
-	if bu.name != bu.hooksOf || bu.l.opts.Runbook == bu.name {
-		return false
-	}
-	return slices.ContainsFunc(bu.l.decls.runbooks.order, func(name string) bool {
-		caller, _ := bu.l.decls.runbooks.get(name)
+	outermost, _, _ := strings.Cut(bu.name, "/")
+	return bu.l.opts.Runbook != outermost && bu.l.usedAsTask[outermost]
+}
+
+// findUsedRunbooks fills loader.usedAsTask.
+func (l *loader) findUsedRunbooks() {
+	l.usedAsTask = map[string]bool{}
+	for name, caller := range l.decls.runbooks.byName {
 		content, _, _ := caller.Body.PartialContent(runbookSchema)
-		return name != bu.name && slices.ContainsFunc(withoutBlocks(content.Blocks).OfType("task"), func(task *hcl.Block) bool { return task.Labels[0] == bu.name })
-	})
+		for _, task := range withoutBlocks(content.Blocks).OfType("task") {
+			if task.Labels[0] != name {
+				l.usedAsTask[task.Labels[0]] = true
+			}
+		}
+	}
 }
 
 func summarizeHosts(names []string) string {
