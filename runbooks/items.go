@@ -114,17 +114,26 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 		return bu.expand(called, b, p)
 	}
 	byItem := map[string]*taskShape{}
-	bu.forEach(body.Attributes["for_each"], p, func(item *engine.Item, each cty.Value) {
-		one, given := *b, rewritten(body, bindEach(each))
-		delete(given.Attributes, "for_each")
+	byHost := bu.itemsByHost(called, b, body, p)
+	build := func(item *engine.Item, each cty.Value) {
 		key := cmp.Or(item, &engine.Item{Key: "0"}).Key
-		one.Body, one.Labels = given, []string{b.Labels[0], b.Labels[1] + "[" + key + "]"}
-		if more, _ := bu.expand(called, &one, p); item != nil {
+		bind, at := bindEach(each), p
+		if byHost != nil {
+			bind = byHost.bindEach(key)
+			at = bu.onlyHostsWith(byHost, key, p)
+		}
+		one := callForItem(b, rewritten(body, bind), key)
+		if more, _ := bu.expand(called, one, at); item != nil {
 			steps = append(steps, more...)
 			byItem[key] = bu.env.tasks[one.Labels[1]]
 		}
 		delete(bu.env.tasks, one.Labels[1])
-	})
+	}
+	if byHost != nil {
+		bu.buildEach(byHost.keys(), byHost.forEach, build)
+	} else {
+		bu.forEach(body.Attributes["for_each"], p, build)
+	}
 	bu.env.tasks[b.Labels[1]] = usedShape(byItem)
 	bu.env.tasks[b.Labels[1]].byItem = byItem
 	return steps, map[string]taskInfo{b.Labels[1]: {any: true}}
@@ -140,15 +149,21 @@ func (bu *builder) forEach(attr *hclsyntax.Attribute, p position, build func(ite
 	l.report(diags)
 	if !diags.HasErrors() && u.self {
 		items = nil
-		l.report(diag.Error("Items depend on the host", "for_each cannot depend on self here, because the items decide the steps, "+
-			"hosts or settings of the run. Use each only in a module's arguments and in when. For a runbook, pass the list "+
-			"as an argument, and put for_each on its tasks.", attr.Expr.Range()))
+		l.report(diag.Error("Items depend on the host", "The items decide the steps, hosts or settings of the run here. "+
+			"With a module, use each only in its arguments and in when. With a runbook, for_each can use self.vars, but neither "+
+			"facts nor results: pass those as an argument, and put for_each on the runbook's tasks.", attr.Expr.Range()))
 	} else if !diags.HasErrors() && len(u.tasks) > 0 {
 		items = nil
 		l.report(diag.Error("Items not known before the run", "for_each cannot use a task's result here, because the items "+
 			"decide the steps, hosts or settings of the run. Iterate over a variable or local value, and look the result "+
 			"up with task.<name>.items[each.key].", attr.Expr.Range()))
 	}
+	bu.buildEach(items, attr, build)
+}
+
+// buildEach is forEach for items that are evaluated already.
+func (bu *builder) buildEach(items []engine.Item, attr *hclsyntax.Attribute, build func(item *engine.Item, each cty.Value)) {
+	l := bu.l
 	if l.taskCount += len(items); l.taskCount > maxExpandedTasks && len(items) > 0 {
 		items = nil
 		l.report(diag.Error("Too many tasks", fmt.Sprintf("The items add more than %d tasks to the site. "+

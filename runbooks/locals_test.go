@@ -32,8 +32,11 @@ locals {
   n      = 0
   domain = "example"
 }
+runbook "caller" {
+  hosts = host.a
+  task "outer" "use" { text = "x" }
+}
 runbook "outer" {
-  hosts = [host.a, host.b]
   argument "text" {}
   locals { own = arg.text }
   task "command" "first" { run = "x" }
@@ -128,7 +131,10 @@ func TestMistakesInLocalsAndArguments(t *testing.T) {
 		{"x = task.first.stdout", "command", "run = self.name\ntimeout = local.x", "needed before any task runs"},
 		{"", "command", "run = self.name\nfor_each = self.vars.list", "This applies to a."},
 		{"", "command", "run = self.name\nfor_each = [5 * local.n]\ncount = each.value", "This applies to b."},
-		{"", "inner", "text = 1\nfor_each = [local.n]", "Items depend on the host"},
+		{"", "inner", "text = 1\nfor_each = self.facts.addresses", "Items depend on the host"},
+		{"", "inner", "text = 1\nfor_each = { a = [1] }[self.name]", "This applies to b."},
+		{"", "inner", "text = 1\nfor_each = [local.n]\ncount = each.value", "Not two."},
+		{"", "command", "run = self.name\nfor_each = [local.n]\ntimeout = each.value", "Items depend on the host"},
 		{"", "inner", "text = 1\nwait = self.name", "arg.wait depends on self"},
 		{"", "inner", "text = 1\ncount = local.n", `Not two. (argument "count", from the task) This applies to b.`},
 		{"", "inner", "text = [self.name]", "does not match the type string"},
@@ -170,6 +176,27 @@ func TestItemsNeedNotBeValidWhereATaskIsSkipped(t *testing.T) {
 			require.Nil(t, unknown, body)
 			require.Len(t, items, count, body)
 		}
+	}
+}
+
+func TestAUsedRunbookLoopsOverTheItemsOfEachHost(t *testing.T) {
+	for body, want := range map[string][]string{
+		`for_each = { a = ["x"], b = ["y", "z"] }[self.name]`:                         {"a x", "b y", "b z"},
+		"for_each = { b = [1, 2] }[self.name]\nwhen = local.n == 2 && each.value > 1": {"b 2"},
+		"for_each = { b = { k = 1 } }[self.name]\nhosts = host.b":                     {"b 1"},
+		"for_each = try(self.vars.list, [])":                                          nil,
+	} {
+		rb := runbookOf(t, withLocals("", "inner", "text = each.value\n"+body))
+		var got []string
+		tasks := rb.Tasks()
+		for _, task := range tasks[1 : len(tasks)-1] {
+			for _, host := range []string{"a", "b"} {
+				if runs, _, _ := task.When(scopeOf(t, rb, host, nil)); runs {
+					got = append(got, host+" "+argsOf[commandArgs](t, rb, task.Name, host, nil).Run)
+				}
+			}
+		}
+		assert.Equal(t, want, got, body)
 	}
 }
 

@@ -16,8 +16,9 @@ type evaluation = func(hcl.Expression, *hcl.EvalContext) (cty.Value, diag.List)
 // replaced is an expression that is evaluated in another way. Its place and its parts stay as the user wrote them.
 type replaced struct {
 	hclsyntax.ParenthesesExpr
-	value evaluation
-	bound string // a name that value provides
+	value   evaluation
+	bound   string          // a name that value provides
+	implied []hcl.Traversal // references that value needs besides the written ones
 }
 
 func replace(expr hclsyntax.Expression, value evaluation) *replaced {
@@ -31,7 +32,8 @@ func (r *replaced) Value(ctx *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
 }
 
 func (r *replaced) Variables() []hcl.Traversal {
-	return slices.DeleteFunc(r.Expression.Variables(), func(t hcl.Traversal) bool { return t.RootName() == r.bound })
+	all := slices.DeleteFunc(r.Expression.Variables(), func(t hcl.Traversal) bool { return t.RootName() == r.bound })
+	return append(all, r.implied...)
 }
 
 // fixed is an expression whose value is known already.

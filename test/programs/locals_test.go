@@ -24,6 +24,10 @@ runbook "site" {
     run      = "echo ${each.key} >>/root/log"
   }
   task "append" "output" { words = local.words }
+  task "append" "loop" {
+    for_each = { (self.name) = ["end-${self.name}"] }
+    words    = each.value
+  }
 }
 runbook "append" {
   argument "words" { type = list(string) }
@@ -54,7 +58,7 @@ func TestEachHostHasItsOwnItems(t *testing.T) {
 		s.pxrun(s.t.TempDir(), "plan", "-i", s.path("site.hcl"), "--out", s.path("saved.plan"))
 		return s.pxrun(s.t.TempDir(), apply(s, s.path("saved.plan"))...)
 	}
-	const whole = "all web1 os-web1 out out-web1 | all web2 os-web2 out out-web2"
+	const whole = "all web1 os-web1 out out-web1 end-web1 | all web2 os-web2 out out-web2 end-web2"
 	for name, c := range map[string]struct {
 		run  func(*site) *process
 		want string

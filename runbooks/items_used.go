@@ -1,0 +1,153 @@
+package runbooks
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// A task that uses a runbook can loop over values that the inventory has for each host. Each key of any host then becomes
+// a use of the runbook, which the hosts without that key skip.
+
+// hostItems are the items of such a task.
+type hostItems struct {
+	forEach *hclsyntax.Attribute
+	// each has the value of each, by key and then by host.
+	each map[string]map[string]cty.Value
+	// invalid says why for_each has no value for a host that the run may or may not select.
+	invalid map[string]diag.List
+}
+
+// itemsByHost evaluates for_each for each host of a task that uses a runbook. It returns nil unless for_each depends on
+// the host, and on nothing that only a run knows.
+func (bu *builder) itemsByHost(called, b *hcl.Block, body *hclsyntax.Body, p position) *hostItems {
+	attr := body.Attributes["for_each"]
+	if u := bu.env.usesOf(attr.Expr.Variables()); !u.self || u.facts || len(u.tasks) > 0 {
+		return nil
+	}
+	all := &hostItems{forEach: attr, each: map[string]map[string]cty.Value{}, invalid: map[string]diag.List{}}
+	before := bu.l.errors
+	sc := bu.scope(p, "")
+	sc.self = true
+	evaluate := bu.itemsFunc(attr.AsHCLAttribute(), sc, p)
+	steps := bu.stepsOfAnyItem(called, b, body, p)
+	hosts, certain := bu.l.possibleHosts(steps)
+	for _, name := range hosts {
+		host, _ := bu.l.site.Host(name)
+		on := engine.Scope{Host: &host}
+		if bu.l.errors > before || !slices.ContainsFunc(tasksIn(steps...), func(t *engine.Task) bool { return !switchedOff(t, on) }) {
+			continue
+		}
+		items, _, diags := evaluate(on)
+		diags = appliesTo(diags, name)
+		if certain {
+			bu.l.report(diags)
+		} else {
+			all.invalid[name] = diags
+		}
+		for _, item := range items {
+			if all.each[item.Key] == nil {
+				all.each[item.Key] = map[string]cty.Value{}
+			}
+			all.each[item.Key][name] = eachOf(&item)
+		}
+	}
+	for _, name := range hosts {
+		if len(all.each) == 0 && bu.l.errors == before { // there is no step that could fail in the run
+			bu.l.report(all.invalid[name])
+		}
+	}
+	return all
+}
+
+// stepsOfAnyItem builds the runbook for an unknown item, without adding it to the caller.
+func (bu *builder) stepsOfAnyItem(called, b *hcl.Block, body *hclsyntax.Body, p position) []engine.Step {
+	caller := *bu
+	caller.info = &RunbookInfo{}
+	caller.blockNames = map[string]bool{}
+	caller.checks = nil
+	steps, _ := caller.expand(called, callForItem(b, rewritten(body, bindEach(cty.DynamicVal)), "0"), p)
+	delete(bu.env.tasks, b.Labels[1]+"[0]")
+	return steps
+}
+
+// callForItem is the task that uses a runbook for one item. It removes for_each from body.
+func callForItem(b *hcl.Block, body *hclsyntax.Body, key string) *hcl.Block {
+	delete(body.Attributes, "for_each")
+	one := *b
+	one.Body = body
+	one.Labels = []string{b.Labels[0], b.Labels[1] + "[" + key + "]"}
+	return &one
+}
+
+// possibleHosts are the hosts of some steps. If results decide on them, they are all hosts of the site.
+func (l *loader) possibleHosts(steps []engine.Step) (hosts []string, certain bool) {
+	selectors := valuesOf(tasksIn(steps...), func(t *engine.Task) hostSelector { return t.Hosts })
+	for _, block := range engine.RollingBlocks(steps) {
+		selectors = append(selectors, block.Over)
+	}
+	for _, selector := range selectors {
+		names, unknown, _ := selector(engine.Scope{})
+		if unknown != nil {
+			return l.skeleton.hostNames(), false
+		}
+		hosts = append(hosts, names...)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(hosts))), true
+}
+
+// keys are the items of all hosts in their order, without values.
+func (h *hostItems) keys() []engine.Item {
+	return inListOrder(valuesOf(slices.Sorted(maps.Keys(h.each)), func(key string) engine.Item {
+		return engine.Item{Key: key, Value: cty.DynamicVal}
+	}))
+}
+
+// bindEach gives each the value that the current host has for a key.
+func (h *hostItems) bindEach(key string) func(*hclsyntax.Attribute) hclsyntax.Expression {
+	return func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+		if !slices.ContainsFunc(attr.Expr.Variables(), isEach) {
+			return attr.Expr
+		}
+		return dependingOnHost(attr.Expr, func(host string, ctx *hcl.EvalContext) (cty.Value, diag.List) {
+			each, has := h.each[key][host]
+			if !has {
+				each = cty.DynamicVal
+			}
+			return attr.Expr.Value(withName(ctx, "each", each))
+		})
+	}
+}
+
+// onlyHostsWith is the position of steps that run only on the hosts that have a key.
+func (bu *builder) onlyHostsWith(h *hostItems, key string, p position) position {
+	when := h.forEach.AsHCLAttribute()
+	when.Expr = dependingOnHost(h.forEach.Expr, func(host string, _ *hcl.EvalContext) (cty.Value, diag.List) {
+		_, has := h.each[key][host]
+		diags := valuesOf(h.invalid[host], func(d *hcl.Diagnostic) *hcl.Diagnostic { return new(*d) })
+		return knownUnless(host == "", cty.BoolVal(has)), diags
+	})
+	p.inherited = bu.inherit(hcl.Attributes{"when": when}, p, "")
+	p.inherited.settings.Condition += fmt.Sprintf(" has the key %q", key)
+	return p
+}
+
+// dependingOnHost evaluates an expression with the name of the current host, which is "" if there is none.
+func dependingOnHost(expr hclsyntax.Expression, value func(string, *hcl.EvalContext) (cty.Value, diag.List)) hclsyntax.Expression {
+	name := hcl.Traversal{hcl.TraverseRoot{Name: "self", SrcRange: expr.Range()}, hcl.TraverseAttr{Name: "name", SrcRange: expr.Range()}}
+	r := replace(expr, func(_ hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
+		if host, _ := name.TraverseAbs(ctx); host.IsKnown() {
+			return value(host.AsString(), ctx)
+		}
+		return value("", ctx)
+	})
+	r.bound = "each"
+	r.implied = []hcl.Traversal{name}
+	return r
+}
