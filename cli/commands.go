@@ -25,7 +25,7 @@ func commands(a *app) []commandGroup {
 			newApproveCommand(a), newReportCommand(a), newExecCommand(a), newNotifyCommand(a), newSnapshotCommand(a),
 		}},
 		{"Site files", true, []*cobra.Command{
-			newImportCommand(a), newInventoryCommand(a), newFmtCommand(a), newSchemaCommand(a), newLSPCommand(a),
+			newImportCommand(a), newFetchCommand(a), newInventoryCommand(a), newFmtCommand(a), newSchemaCommand(a), newLSPCommand(a),
 		}},
 		{"Lua", true, []*cobra.Command{newRunCommand(a), newGateCommand(a), newReplCommand(a), newTestCommand(a), newLuaCommand(a)}},
 		{"Setup", true, []*cobra.Command{newDoctorCommand(a), newVersionCommand(a), newCompletionCommand(a)}},

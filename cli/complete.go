@@ -72,6 +72,9 @@ func (c complete) runbooks(cmd *cobra.Command, args []string) []string {
 		for _, name := range doc.RunbookNames() {
 			names = append(names, name+"\trunbook")
 		}
+		for _, r := range doc.LibraryRunbooks {
+			names = append(names, r.Name+"\trunbook of a library")
+		}
 	}
 	for _, name := range stock.Names() {
 		names = append(names, name+"\tbuilt-in runbook")

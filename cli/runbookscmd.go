@@ -76,7 +76,7 @@ func (a *app) listedRunbooks(ctx context.Context, o siteOptions) ([]stockObject,
 	var all []stockObject
 	var site *runbooks.Document
 	named := len(a.global.inventory) > 0
-	if own, _ := runbooks.Peek(o.files(a)); named || len(own) > 0 {
+	if own, _ := runbooks.Peek(o.files(a)); named || len(own) > 0 || a.hasLibraries(ctx, o) {
 		doc, problems, err := a.read(ctx, o, false)
 		if err == nil && named {
 			err = a.tell(problems)
@@ -85,10 +85,11 @@ func (a *app) listedRunbooks(ctx context.Context, o siteOptions) ([]stockObject,
 			return nil, err
 		}
 		site = doc
+		doc = cmp.Or(doc, &runbooks.Document{})
 		loaded := map[string]runbooks.RunbookInfo{}
-		for _, r := range cmp.Or(doc, &runbooks.Document{}).Runbooks {
+		for _, r := range slices.Concat(doc.Runbooks, doc.LibraryRunbooks) {
 			if loaded[r.Name] = r; !r.BuiltIn && !slices.Contains(own, r.Name) {
-				own = append(own, r.Name) // it came through a pipe
+				own = append(own, r.Name) // it came through a pipe, or from a library
 			}
 		}
 		for _, name := range own {

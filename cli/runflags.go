@@ -61,7 +61,7 @@ func (o *runOptions) arguments(a *app, args []string) error {
 		switch {
 		case exists(arg):
 			o.site.paths = append(o.site.paths, arg)
-		case o.Runbook == "" && !looksLikePath(arg) && !strings.Contains(arg, "."): // no runbook has a dot in its name
+		case o.Runbook == "" && !looksLikePath(arg) && (!strings.Contains(arg, ".") || a.startsWithLibrary(arg, args)):
 			o.Runbook = arg
 		default:
 			return invalid("%s: no such file or folder\n"+

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/checkout"
+	"github.com/pxrun/pxrun/internal/plan/library"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
@@ -34,6 +35,9 @@ type arguments struct {
 	seen   *filesSeen
 	reads  *checkout.Reads // may be nil
 	wrong  diag.List       // what is wrong whatever the host
+
+	libraries library.Set
+	library   *library.Library // nil for a task of the site
 
 	dynamics  map[*hclsyntax.Block]*dynamic
 	budget    *budget.Budget
@@ -89,7 +93,7 @@ func (a *arguments) decode(s engine.Scope) (any, *engine.Unknown, diag.List) {
 	}
 	a.env.secrets.AddComposed(v)
 	args := a.module.NewArgs()
-	if wrong := a.module.Args().DecodeIn(a.dir, v, args); len(wrong) > 0 {
+	if wrong := a.decodeInto(v, args); len(wrong) > 0 {
 		return args, nil, append(diags, valuesOf(wrong[:min(len(wrong), maxProblems)], locate)...)
 	}
 	a.reads.Arguments(args)
@@ -101,7 +105,7 @@ func (a *arguments) decode(s engine.Scope) (any, *engine.Unknown, diag.List) {
 func (a *arguments) preview(s engine.Scope) diag.List {
 	v, locate, diags := a.read(s)
 	args := a.module.NewArgs()
-	wrong := slices.DeleteFunc(a.module.Args().DecodeIn(a.dir, v, args), func(e *schema.Error) bool {
+	wrong := slices.DeleteFunc(a.decodeInto(v, args), func(e *schema.Error) bool {
 		return e.Summary == schema.NotKnown
 	})
 	for _, e := range wrong[:min(len(wrong), maxProblems)] {

@@ -78,6 +78,7 @@ func (l *loader) giveArguments(declared []*Variable, values map[string]given, at
 			continue
 		}
 		parts[v.Name] = v.Value
+		l.libraries.grantPaths(v, g)
 		if v.Sensitive {
 			l.hidden.add(v.Value)
 		}

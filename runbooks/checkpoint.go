@@ -19,7 +19,7 @@ const applyRunbook = "apply_runbook"
 
 // applies reports whether a block is that task. A site's own module or runbook of the same name comes first in its files.
 func (bu *builder) applies(b *hcl.Block) bool {
-	return b.Type == "task" && b.Labels[0] == applyRunbook && (!bu.l.shadows(applyRunbook) || bu.l.isBuiltIn(b.DefRange.Filename))
+	return b.Type == "task" && b.Labels[0] == applyRunbook && (!bu.l.shadows(applyRunbook) || bu.l.isBuiltIn(b.DefRange.Filename) || bu.l.leavesLibrary(b))
 }
 
 func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]taskInfo) {
@@ -39,6 +39,9 @@ func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]
 		return nil, nil
 	case i > 0: // the first part has built its steps
 		return bu.parts[traits.BeforeRestore+traits.Part(i)], map[string]taskInfo{b.Labels[1]: {any: true}}
+	}
+	if lib := l.libraries.byFile[b.DefRange.Filename]; lib != nil {
+		name = lib.Name + "." + name
 	}
 	called, found := l.decls.runbooks.get(name)
 	if !found {

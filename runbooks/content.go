@@ -174,7 +174,7 @@ var homes = map[string]string{
 	"cluster": atTop, "host": atTop, "group": atTop, "variable": atTop, "secret": atTop, "runbook": atTop,
 	"locals": "at the top of a file, or directly inside a runbook block",
 	"wave":   atTop,
-	"accept": atTop,
+	"accept": atTop, "library": atTop,
 	"module": atTop, "schedule": atTop, "notify": atTop, "pxrun": atTop, "blackout": "inside a schedule block", "approval": "inside a schedule block",
 }
 

@@ -23,6 +23,7 @@ var topLevel = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 	{Type: "defaults", LabelNames: []string{"runbook"}},
 	{Type: "gate", LabelNames: []string{"name"}},
 	{Type: "module", LabelNames: []string{"name"}},
+	{Type: "library", LabelNames: []string{"name"}},
 	{Type: "schedule", LabelNames: []string{"name"}},
 	{Type: "wave", LabelNames: []string{"name"}},
 	{Type: "notify", LabelNames: []string{"name"}},
@@ -34,7 +35,7 @@ var topLevel = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 // declarations are the top-level blocks by kind and name, not evaluated yet.
 type declarations struct {
 	variables, secrets, clusters, groups, runbooks, modules, schedules, notifies, gates named
-	waves, defaults                                                                     named
+	waves, defaults, libraries                                                          named
 	locals                                                                              map[string]*hcl.Attribute
 	localNames                                                                          []string
 	ssh                                                                                 []*hcl.Block
@@ -92,7 +93,7 @@ func (d *declarations) add(b *hcl.Block) diag.List {
 	kinds := map[string]*named{
 		"variable": &d.variables, "secret": &d.secrets, "cluster": &d.clusters, "group": &d.groups,
 		"runbook": &d.runbooks, "module": &d.modules, "schedule": &d.schedules, "notify": &d.notifies, "gate": &d.gates,
-		"wave": &d.waves, "defaults": &d.defaults,
+		"wave": &d.waves, "defaults": &d.defaults, "library": &d.libraries,
 	}
 	switch b.Type {
 	case "locals":

@@ -18,7 +18,7 @@ func (l *loader) loadDefaults() {
 	l.defaults = siteDefaults{}
 	for _, name := range l.decls.defaults.order {
 		b, _ := l.decls.defaults.get(name)
-		if _, own := l.decls.runbooks.get(name); own {
+		if _, own := l.decls.runbooks.get(name); own && !slices.Contains(l.libraries.runbooks, name) {
 			detail := fmt.Sprintf("The site declares the runbook %q itself. Set default in its argument blocks.", name)
 			l.report(diag.Warning("Defaults without effect", detail, b.LabelRanges[0]))
 			continue

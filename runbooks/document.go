@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/library"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -42,6 +43,10 @@ type Document struct {
 	// ModuleDecls are the modules that the files declare, Modules all that tasks can be.
 	ModuleDecls []ModuleDecl
 	Modules     module.Registry
+	// Libraries are those of the library blocks. LibraryRunbooks have the names, descriptions and arguments of their runbooks.
+	// Such a runbook is among Runbooks only if it is Options.Runbook.
+	Libraries       library.Set
+	LibraryRunbooks []RunbookInfo
 
 	built    []*engine.Runbook
 	further  map[string][]*engine.Runbook // see Builds
@@ -54,7 +59,8 @@ type Document struct {
 	late       func(ctx context.Context, name string) (secret.String, error) // reads one that the files declare
 	guard      func(t *engine.Task, cluster string) diag.List
 	seen       *filesSeen
-	texts      *sync.Map // see hashOfTexts
+	texts      *sync.Map                   // see hashOfTexts
+	libraryOf  map[string]*library.Library // by HCL file
 }
 
 // RunbookInfo describes a runbook for lists.
@@ -90,6 +96,7 @@ func (l *loader) document() *Document {
 		defaults: l.defaults,
 		reads:    l.around.seen.snapshot(), inputs: l.around.inputs.snapshot(), secretText: l.secretText, base: l.src.base, late: l.secretByName(),
 		Waves: l.waves, further: l.further, guard: l.guard, seen: l.around.seen, texts: l.texts,
+		Libraries: l.libraries.all, LibraryRunbooks: l.libraryInfos, libraryOf: l.libraries.byFile,
 	}
 }
 
@@ -105,7 +112,7 @@ func (d *Document) KnownArguments(t *engine.Task, s engine.Scope) any {
 func (a *arguments) known(s engine.Scope) any {
 	v, _, _ := a.read(s)
 	args := a.module.NewArgs()
-	a.module.Args().DecodeIn(a.dir, v, args)
+	a.decodeInto(v, args)
 	return args
 }
 
@@ -142,8 +149,9 @@ func (d *Document) Builds() (all []*engine.Runbook) {
 func (d *Document) Runbook(name string) (*engine.Runbook, diag.List) {
 	i := slices.IndexFunc(d.built, func(rb *engine.Runbook) bool { return rb.Name == name })
 	if i < 0 {
+		shared := valuesOf(d.LibraryRunbooks, func(r RunbookInfo) string { return r.Name })
 		return nil, diag.Error(diag.Unknown("runbook"), fmt.Sprintf("There is no runbook %q.%s", name,
-			suggestion(name, append(d.RunbookNames(), stockNames()...))), diag.Range{})
+			suggestion(name, slices.Concat(d.RunbookNames(), shared, stockNames()))), diag.Range{})
 	}
 	info := lists.First(d.Runbooks, func(r RunbookInfo) bool { return r.Name == name })
 	for _, a := range info.Arguments {

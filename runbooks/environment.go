@@ -50,6 +50,7 @@ type taskShape struct {
 func (l *loader) newEnvironment(filename string, cluster *clusterDecl) *environment {
 	values := maps.Clone(l.values)
 	values["secret"] = l.secretObject()
+	l.hideSiteValues(values, filename)
 	if cluster != nil {
 		values["cluster"] = l.clustersSeenFrom(cluster)
 	}

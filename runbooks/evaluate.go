@@ -33,7 +33,9 @@ func (l *loader) functions(filename string) map[string]function.Function {
 	dir := filepath.Dir(l.src.open(filename))
 	all, ok := l.functionsIn[dir]
 	if !ok {
-		all = l.around.in(dir)
+		around := l.around
+		around.library = l.libraries.byFile[filename]
+		all = around.in(dir)
 		l.functionsIn[dir] = all
 	}
 	return all
@@ -84,19 +86,19 @@ func (l *loader) variablesFor(traversals []hcl.Traversal) map[string]cty.Value {
 				}
 			}
 			continue
-		case "var", "local", "secret", "host", "group":
+		case "var", "local", "secret", "host", "group", "library":
 		default:
 			continue
 		}
 		names := []string{name}
 		if !named {
-			names = l.namesUnder(root)
+			names = l.namesUnder(root, at.Filename)
 		}
 		if _, exists := roots[root]; !exists {
 			roots[root] = map[string]cty.Value{}
 		}
 		for _, n := range names {
-			put(root, n, l.get(ref{root, n}, at))
+			put(root, n, l.get(ref{l.kindAt(root, at.Filename), n}, at))
 		}
 	}
 	for name, parts := range clusters {
@@ -136,12 +138,14 @@ func (l *loader) clusterParts(c *clusterDecl, t hcl.Traversal, into map[string]m
 	parts["nodes"] = cty.TupleVal(nodes)
 }
 
-func (l *loader) namesUnder(root string) []string {
+func (l *loader) namesUnder(root, filename string) []string {
 	switch root {
 	case "var":
 		return l.decls.variables.order
 	case "local":
-		return l.decls.localNames
+		return l.declaredFor(filename).localNames
+	case "library":
+		return l.decls.libraries.order
 	case "secret":
 		return l.decls.secrets.order
 	case "host":
@@ -213,6 +217,8 @@ func (l *loader) compute(r ref) cty.Value {
 		if g, ok := l.skeleton.groupBy[r.name]; ok {
 			return l.evalGroup(g)
 		}
+	default:
+		return l.computeLibraryValue(r)
 	}
 	return cty.DynamicVal
 }

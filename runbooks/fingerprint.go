@@ -45,6 +45,7 @@ func (d *Document) Sources(rb *engine.Runbook, salt string) map[string]string {
 			w.reach("group." + g.Name)
 		}
 	}
+	w.reachLibraries(rb)
 	w.reachFiles()
 	prints := make(map[string]string, len(w.found))
 	for name, content := range w.found {
@@ -82,18 +83,20 @@ func hostsOfSteps(steps []engine.Step) (hosts []string) {
 // runbook count as the runbook.
 func (d *Document) parts() map[string][]hclsyntax.Node {
 	parts := map[string][]hclsyntax.Node{}
-	for _, file := range d.Names {
+	for _, file := range d.filesWithLibraries() {
 		body, ok := d.Files[file].Body.(*hclsyntax.Body)
 		if !ok {
 			continue
 		}
 		for _, b := range body.Blocks {
 			switch {
+			case b.Type == "locals" && d.libraryOf[file] != nil:
+				parts["library."+d.libraryOf[file].Name] = append(parts["library."+d.libraryOf[file].Name], b)
 			case b.Type == "locals":
 				for name, a := range b.Body.Attributes {
 					parts["local."+name] = []hclsyntax.Node{a}
 				}
-			case len(b.Labels) == 0:
+			case len(b.Labels) == 0, b.Type == "library":
 			case b.Type == "hook", b.Type == "defaults":
 				parts["runbook."+b.Labels[0]] = append(parts["runbook."+b.Labels[0]], b)
 			default:
@@ -117,7 +120,10 @@ func (w *sourceWalk) reach(name string) {
 	if _, seen := w.found[name]; seen || kind == "secret" {
 		return
 	}
+	w.reachLibraryOf(kind, label)
 	switch {
+	case kind == "library":
+		w.reachLibrary(label)
 	case kind == "var":
 		for _, v := range w.d.Variables {
 			if (!named || v.Name == label) && !secret.Is(v.Value) {
@@ -201,6 +207,9 @@ func (w *sourceWalk) read(content []byte, node hclsyntax.Node) []byte {
 
 func (w *sourceWalk) follow(expr hclsyntax.Expression) {
 	for _, t := range expr.Variables() {
+		if t.RootName() == "local" && w.d.libraryOf[t.SourceRange().Filename] != nil {
+			continue // reachLibrary takes in its locals
+		}
 		if label, ok := step(t, 1); ok {
 			w.reach(t.RootName() + "." + label)
 		} else {
@@ -234,7 +243,11 @@ func (w *sourceWalk) reachFiles() {
 	}
 	for path, sum := range w.d.reads {
 		names := func(text []byte) bool { return bytes.Contains(text, []byte(filepath.Base(path))) }
-		if slices.ContainsFunc(own, names) || !slices.ContainsFunc(others, names) {
+		named := slices.ContainsFunc(own, names)
+		if w.leavesToLibrary(path, named) {
+			continue
+		}
+		if named || !slices.ContainsFunc(others, names) {
 			w.found[relative(w.d.folder(), w.d.locate(path))] = sum[:]
 			if w.d.seen.readsVariables(path) {
 				w.reach("var")

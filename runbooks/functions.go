@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/hcl/v2/ext/tryfunc"
 	"github.com/pxrun/pxrun/internal/base/budget"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/library"
 	ctyyaml "github.com/zclconf/go-cty-yaml"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
@@ -80,12 +81,14 @@ type surroundings struct {
 	hidden func(cty.Value)
 	// secrets learns what expressions make of secrets; it may be nil.
 	secrets *secret.Redactor
+	// library limits the functions to its files; nil for the site.
+	library *library.Library
 }
 
 // in returns all functions for the expressions of a file in a folder, to which relative paths refer.
 func (s surroundings) in(dir string) map[string]function.Function {
 	all := maps.Clone(pureFunctions)
-	files := fileReader{dir: dir, home: s.home, seen: s.seen}
+	files := fileReader{dir: dir, home: s.home, seen: s.seen, library: s.library}
 	all["abspath"] = pathFunc(files.absolute)
 	all["pathexpand"] = pathFunc(files.expand)
 	all["file"] = files.fileFunc()
@@ -101,6 +104,9 @@ func (s surroundings) in(dir string) map[string]function.Function {
 		return inner
 	})
 	all["env"] = envFunc(s.env, s.inputs)
+	if s.library != nil {
+		all["env"] = libraryEnvFunc(s.library)
+	}
 	all["sensitive"] = sensitiveFunc(s.hidden)
 	all["timestamp"] = timestampFunc(s.now)
 	return s.secrets.Watch(all)

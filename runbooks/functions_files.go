@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/library"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
 )
@@ -86,6 +87,7 @@ func (s *filesSeen) snapshot() map[string][sha256.Size]byte {
 type fileReader struct {
 	dir, home string
 	seen      *filesSeen
+	library   *library.Library // nil for the site
 }
 
 func pathFunc(do func(string) string) function.Function {
@@ -123,6 +125,9 @@ func (r fileReader) absolute(p string) string {
 
 func (r fileReader) read(p string, decode func([]byte) ([]byte, error)) (string, error) {
 	name := r.locate(p)
+	if err := r.library.CheckPath(name); err != nil {
+		return "", err
+	}
 	text, err := readText(name)
 	if err != nil {
 		return "", err
@@ -170,6 +175,9 @@ func (r fileReader) readFunc(decode func([]byte) ([]byte, error)) function.Funct
 
 func (r fileReader) existsFunc() function.Function {
 	return stringFunc(cty.Bool, []string{"path"}, func(a []string) (cty.Value, error) {
+		if err := r.library.CheckPath(r.locate(a[0])); err != nil {
+			return cty.NilVal, function.NewArgError(0, err)
+		}
 		info, err := os.Stat(r.locate(a[0]))
 		switch {
 		case errors.Is(err, fs.ErrNotExist):

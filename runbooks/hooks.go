@@ -122,8 +122,8 @@ func (bu *builder) warnOfSkippedHooks() {
 // checked where they are used, and by checkUnused.
 func (l *loader) checkHooks() {
 	for _, b := range l.decls.hooks {
-		if _, ok := l.callable(b.Labels[0]); !ok {
-			known := append(slices.Clone(l.decls.runbooks.order), stockNames()...)
+		if _, ok := l.callable(b.Labels[0]); !ok && !l.inUnusableLibrary(b.Labels[0]) {
+			known := slices.Concat(l.decls.runbooks.order, l.libraries.runbooks, stockNames())
 			l.report(diag.Error(diag.Unknown("runbook"), fmt.Sprintf("There is no runbook %q.%s", b.Labels[0],
 				suggestion(b.Labels[0], known)), b.LabelRanges[0]))
 		}

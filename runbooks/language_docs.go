@@ -148,6 +148,10 @@ var languageDocs = map[string]string{
 	"defaults":                    "The site's defaults for the arguments of a built-in runbook.",
 	"hook":                        "Steps at a point of a runbook: before_ or after_ a task of a rolling block, or between_nodes.",
 
+	"library":           "Runbooks, modules, gates and files that sites share. A task uses one as NAME.RUNBOOK; its folder is library.NAME.path.",
+	"library.source":    "A folder, or the URL of a git repository. pxrun fetch downloads the latter.",
+	"library.commit":    "The full ID of the commit to use. A git repository needs it.",
+	"library.folder":    "The folder of the library inside the source. Default: the top.",
 	"module":            "A module of the site, written in Lua.",
 	"module.source":     "The Lua file.",
 	"wave":              "Clusters that are upgraded before those of the next wave block.",

@@ -41,7 +41,7 @@ func (bu *builder) bindLateArguments(declared []*Variable, values, defaults map[
 		if g.late == nil {
 			continue
 		}
-		a := lateArgument{declared: *v, given: g, functions: bu.l.functions(v.Range.Filename), hidden: bu.l.hidden}
+		a := lateArgument{declared: *v, given: g, functions: bu.l.functions(v.Range.Filename), hidden: bu.l.hidden, libraries: bu.l.libraries}
 		if fallback, set := defaults[v.Name]; set {
 			a.declared.Default = fallback.value
 		}
@@ -56,11 +56,13 @@ type lateArgument struct {
 	given     given
 	functions map[string]function.Function
 	hidden    *hiddenTexts
+	libraries libraries
 }
 
 // accept is binding.accept. It changes only its own copy of the receiver, so hosts can call it at once.
 func (a lateArgument) accept(value cty.Value) (cty.Value, diag.List) {
 	v := &a.declared
+	a.libraries.grantPaths(v, given{value: value, at: a.given.at})
 	if value.IsNull() {
 		if v.Default == cty.NilVal {
 			return cty.DynamicVal, diag.Error("Value is null", fmt.Sprintf("The argument %q has no default, and the task sets it to null.", v.Name), a.given.at)

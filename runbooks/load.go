@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/library"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
@@ -114,6 +115,10 @@ type loader struct {
 	clusterSSH  map[string]inventory.SSH
 	stock       map[string]*hcl.Block // built-in runbooks that were asked for
 
+	libraries     libraries
+	libraryLocals map[*library.Library]cty.Value
+	libraryInfos  []RunbookInfo
+
 	argumentsOf map[*engine.Task]*arguments
 
 	bareSite  *inventory.Site            // see namesOnly
@@ -210,9 +215,10 @@ func interpolationHint(detail string) string {
 // load goes from names to values to steps. Each stage goes on with what the one before could make sense of, so that
 // all problems are found at once.
 func (l *loader) load(buildRunbooks func()) {
-	l.report(l.src.diags)
 	var diags diag.List
 	l.decls, diags = declare(l.src.bodies())
+	l.readLibraries()
+	l.report(l.src.diags)
 	l.report(diags)
 	if l.decls.blocks == 0 && !l.src.diags.HasErrors() && !diags.HasErrors() {
 		l.report(diag.Warning("Empty site", "The files declare nothing at all. To start a site, in a folder without them: pxrun init", diag.Range{}))
@@ -229,12 +235,14 @@ func (l *loader) load(buildRunbooks func()) {
 		l.get(ref{"local", name}, l.decls.locals[name].NameRange)
 	}
 	l.loadSite()
+	l.evaluateLibraries()
 	l.src.budget.StopCounting()
 	l.declareModules()
 	l.loadDefaults()
 	l.checkHooks()
 	l.checkGates()
 	l.loadWaves()
+	l.describeLibraryRunbooks()
 	l.prepareRunbooks()
 	l.findUsedRunbooks()
 	buildRunbooks()
@@ -244,6 +252,7 @@ func (l *loader) load(buildRunbooks func()) {
 	l.loadBMCs()
 	if l.opts.CheckUnused {
 		l.checkUnused()
+		l.checkScheduledLibraries()
 	}
 	l.report(l.around.seen.jinja.takeWarnings())
 }

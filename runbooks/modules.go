@@ -2,7 +2,6 @@ package runbooks
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
@@ -35,7 +34,7 @@ func (l *loader) declareModules() {
 			l.report(diag.Error("Duplicate module", fmt.Sprintf("%q is the name of a %s.", name, taken), b.LabelRanges[0]))
 			continue
 		}
-		source, at := "modules/"+name+".lua", b.LabelRanges[0]
+		source, at := "modules/"+withoutLibrary(name)+".lua", b.LabelRanges[0]
 		if attr, given := content.Attributes["source"]; given {
 			at = attr.Expr.Range()
 			if _, ok := l.attributes(content, scope{constant: true}).text("source", &source); !ok {
@@ -58,6 +57,9 @@ func (l *loader) shadows(name string) bool {
 // resolve finds the module, or else the runbook, that a task's first label names; neither if there is none.
 func (bu *builder) resolve(task *hcl.Block) (module.Module, *hcl.Block) {
 	l, name := bu.l, task.Labels[0]
+	if l.leavesLibrary(task) {
+		return l.resolveBuiltIn(name)
+	}
 	builtIn, isBuiltIn := l.opts.Modules.Get(name)
 	if l.shadows(name) && l.isBuiltIn(task.DefRange.Filename) {
 		if isBuiltIn {
@@ -94,7 +96,7 @@ func (l *loader) taken(name string) string {
 
 // scripted reads the file of a module; nil if something is wrong with it. That is told in the file, or at the block if it has no place there.
 func (l *loader) scripted(name, source string, b *hcl.Block, at hcl.Range) module.Module {
-	files := fileReader{dir: filepath.Dir(l.src.open(b.DefRange.Filename)), home: l.around.home, seen: l.around.seen}
+	files := l.readerFor(b.DefRange.Filename)
 	path := files.locate(source)
 	l.modules = append(l.modules, ModuleDecl{Name: name, Source: path, Range: b.DefRange})
 	text, err := files.read(source, input.Foreign)
@@ -106,7 +108,7 @@ func (l *loader) scripted(name, source string, b *hcl.Block, at hcl.Range) modul
 		l.report(diag.Error("Lua not available", fmt.Sprintf("The module %q is written in Lua, which is not available here.", name), at))
 		return nil
 	}
-	m, wrong := l.opts.Scripted(l.ctx, module.Script{Module: name, Path: path, Text: Normalize([]byte(text)), Uses: l.around.seen.add})
+	m, wrong := l.optionsFor(path).Scripted(l.ctx, module.Script{Module: name, Path: path, Text: Normalize([]byte(text)), Uses: l.around.seen.add})
 	for _, d := range wrong {
 		if d.Subject == nil {
 			d.Subject = &at

@@ -19,13 +19,13 @@ func (n namesakes) rename(b *hcl.Block) *hcl.Block {
 		return b
 	}
 	renamed := *b
-	renamed.Labels = []string{b.Labels[0], b.Labels[1] + "-" + b.Labels[0]}
+	renamed.Labels = []string{b.Labels[0], b.Labels[1] + "-" + strings.ReplaceAll(b.Labels[0], ".", "-")}
 	return &renamed
 }
 
 // written undoes rename.
 func (n namesakes) written(b *hcl.Block) string {
-	if name := strings.TrimSuffix(b.Labels[1], "-"+b.Labels[0]); n.isLater(b, name) {
+	if name := strings.TrimSuffix(b.Labels[1], "-"+strings.ReplaceAll(b.Labels[0], ".", "-")); n.isLater(b, name) {
 		return name
 	}
 	return b.Labels[1]

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/library"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -30,6 +31,8 @@ type Options struct {
 	Scripted func(ctx context.Context, file module.Script) (module.Module, diag.List)
 	// Compile reads the script of a runbook. Without it such a runbook is not checked, and cannot run.
 	Compile func(file module.Script) (*lua.Script, diag.List)
+	// InLibrary replaces Scripted and Compile for the Lua files of the library in a folder.
+	InLibrary func(root string) library.Compiler
 	// Facts is the type of self.facts. cty.NilType stands for anything.
 	Facts cty.Type
 	// ResolveSecrets reads the secrets that the files use. Without it they are unknown, which is enough to validate.

@@ -87,18 +87,23 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 	if len(sc.bindings.find(refOf(t))) > 0 {
 		return l.checkBindings(t, sc)
 	}
+	if wrong := l.checkLibraryReference(t); wrong != nil {
+		return wrong
+	}
 	name, _ := step(t, 1)
 	switch root {
+	case "library":
+		return append(l.checkStep(t, "library", l.decls.libraries.order), l.checkAttribute(t, 2, "library", []string{"path"})...)
 	case "var":
 		if _, declared := l.decls.variables.get(name); declared {
 			return nil
 		}
 		return l.checkStep(t, "variable", l.decls.variables.order)
 	case "local":
-		if l.decls.locals[name] != nil {
+		if l.declaredFor(at.Filename).locals[name] != nil {
 			return nil
 		}
-		return l.checkStep(t, "local value", append(slices.Sorted(maps.Keys(sc.bindings["local"])), l.decls.localNames...))
+		return l.checkStep(t, "local value", append(slices.Sorted(maps.Keys(sc.bindings["local"])), l.declaredFor(at.Filename).localNames...))
 	case "secret":
 		return l.checkStep(t, "secret", l.decls.secrets.order)
 	case "group":

@@ -62,7 +62,7 @@ func (l scheduleLoader) schedule(name string, b *hcl.Block) []Schedule {
 	l.report(diags)
 	s := Schedule{Schedule: schedule.Schedule{Name: name, Enabled: true}, Range: b.DefRange}
 	if attr, ok := content.Attributes["runbook"]; ok {
-		s.Runbook = l.nameReference(attr.Expr, "runbook", slices.Concat(l.decls.runbooks.order, stockNames()), "The runbook of a schedule is written runbook = runbook.<name>.")
+		s.Runbook = l.scheduledRunbook(attr.Expr)
 	}
 	if clusters, several := l.clusters(s, content); several {
 		return l.members(s, content, clusters)

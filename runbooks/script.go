@@ -2,7 +2,6 @@ package runbooks
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -63,7 +62,7 @@ func (l *loader) compileScript(runbook *hcl.Block) *lua.Script {
 		l.report(diag.Error("Invalid script", "script must be the path of a Lua file.", attr.Range))
 		return nil
 	}
-	files := fileReader{dir: filepath.Dir(l.src.open(runbook.DefRange.Filename)), home: l.around.home, seen: l.around.seen}
+	files := l.readerFor(runbook.DefRange.Filename)
 	text, err := files.read(name, input.Foreign)
 	if err != nil {
 		l.report(diag.Error("Unreadable script", fmt.Sprintf("The script cannot be read: %v.", err), attr.Expr.Range()))
@@ -72,7 +71,8 @@ func (l *loader) compileScript(runbook *hcl.Block) *lua.Script {
 	if l.opts.Compile == nil {
 		return nil
 	}
-	code, problems := l.opts.Compile(module.Script{Path: files.locate(name), Text: Normalize([]byte(text)), Uses: l.around.seen.add})
+	path := files.locate(name)
+	code, problems := l.optionsFor(path).Compile(module.Script{Path: path, Text: Normalize([]byte(text)), Uses: l.around.seen.add})
 	l.report(problems)
 	return code
 }
@@ -89,7 +89,7 @@ func (bu *builder) script(runbook *hcl.Block) *Script {
 	for name, v := range args {
 		args[name] = secret.Spread(v)
 	}
-	s := &Script{Code: file.code, Args: cty.ObjectVal(args), Installs: l.upgrades(bu.name), tasks: calls.Tasks(file.uses)}
+	s := &Script{Code: file.code, Args: cty.ObjectVal(args), Installs: l.upgrades(bu.name), tasks: l.calledTasks(file)}
 	a := bu.attributes(bu.content)
 	a.flag("http", &s.HTTP)
 	a.duration("timeout", &s.Timeout)

@@ -21,9 +21,9 @@ func (bu *builder) placeOfRunbook(s *Script) calls.Place {
 	place.HTTP = s.HTTP
 	place.Secrets = calls.KeysOf(l.secretBy)
 	place.Arguments = append(calls.Names{}, bu.args...)
-	place.Tasks = slices.Concat(l.tasks.Names(), l.decls.runbooks.order, stockNames())
+	place.Tasks = slices.Concat(l.tasks.Names(), l.decls.runbooks.order, l.libraries.runbooks, stockNames())
 	place.ArgumentsOf = l.argumentsInLua
-	return place
+	return l.placeInLibrary(place, s)
 }
 
 // argumentsInLua are those that a script can give a module or a runbook.

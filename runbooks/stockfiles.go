@@ -2,6 +2,7 @@ package runbooks
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
@@ -40,6 +41,9 @@ func stockNames() []string { return stock.Names() }
 func (l *loader) wanted() []string {
 	names := l.decls.runbooks.order
 	if name := l.opts.Runbook; name != "" {
+		if slices.Contains(l.libraries.runbooks, name) {
+			return append(slices.Clip(names), name)
+		}
 		if _, own := l.decls.runbooks.get(name); !own {
 			if _, ok := l.stockRunbook(name); ok && l.hasItsCluster(name) {
 				return append(names[:len(names):len(names)], name)

@@ -104,6 +104,9 @@ func (bu *builder) module(b *hcl.Block) (module.Module, bool) {
 	if m, _ := bu.resolve(b); m != nil {
 		return m, true
 	}
+	if bu.l.explainLibraryTask(b) {
+		return nil, false
+	}
 	if _, declared := bu.l.decls.modules.get(name); declared {
 		return nil, false // what is wrong with it was said at its block
 	}
@@ -203,7 +206,9 @@ func (bu *builder) taskHosts(t *engine.Task, content *hcl.BodyContent, p positio
 		nodes := bu.cluster.nodeNames()
 		return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nodes, nil, nil }
 	}
-	if !bu.clusterIsWrong() && !bu.getsHostsFromCaller() {
+	if slices.Contains(bu.l.libraries.runbooks, bu.name) && !bu.clusterIsWrong() {
+		bu.l.report(bu.l.libraryRunbookWithoutHosts(bu.name))
+	} else if !bu.clusterIsWrong() && !bu.getsHostsFromCaller() {
 		bu.l.report(diag.Error("Task without hosts", "This task has no hosts. Add hosts = … to it or to the runbook, or cluster = cluster.<name> to the runbook.", t.Range))
 	}
 	return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nil, nil, nil }
@@ -288,6 +293,7 @@ func (bu *builder) arguments(t *engine.Task, b *hcl.Block, rest hcl.Body, sc sco
 	a := &arguments{
 		env: bu.env, module: t.Module, body: rest, spec: spec, block: p.rolling, task: t.Label, label: b.LabelRanges[len(b.LabelRanges)-1],
 		dir: filepath.Dir(bu.l.src.open(b.DefRange.Filename)), seen: bu.l.around.seen, reads: checkout.Of(bu.l.ctx),
+		libraries: bu.l.libraries.all, library: bu.l.libraries.byFile[b.DefRange.Filename],
 	}
 	if body, ok := rest.(*hclsyntax.Body); ok {
 		a.dynamics, a.budget = map[*hclsyntax.Block]*dynamic{}, bu.l.src.budget

@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/plan/calls"
 )
 
 var waveSchema = &hcl.BodySchema{
@@ -48,7 +47,7 @@ func (l *loader) upgrades(runbook string) bool {
 			return false
 		}
 		seen[b] = true
-		return in(b.Body) || slices.ContainsFunc(calls.Tasks(l.scriptOf(b).uses), installs)
+		return in(b.Body) || slices.ContainsFunc(l.calledTasks(l.scriptOf(b)), installs)
 	}
 	installs = func(task string) bool {
 		m, isModule := l.tasks.Get(task)

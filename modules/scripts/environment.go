@@ -17,6 +17,7 @@ import (
 
 // access is what a task allows its script.
 type access struct {
+	origin  origin
 	secrets map[string]secret.String
 	http    bool // it may ask servers
 	changes bool // it may change hosts, where the run may
@@ -48,6 +49,7 @@ func environment(t module.Target, a access) lua.Environment {
 			return secret.String{}, fmt.Errorf("the task gives the script no secret %q: write secrets = { %s = secret.%s }", name, name, name)
 		},
 	}
+	a.origin.hideVariables(&env)
 	if a.http {
 		allowRequests(&env, t, a.posts)
 	}

@@ -31,6 +31,8 @@ type gateArgs struct {
 
 	Guests   *guarded `hcl:"guests,optional" doc:"Check only hosts that have a guest with this tag. The script's global guests lists all guests with the tag." example:"tag(\"postgres\")"`
 	Anywhere bool     `hcl:"anywhere,optional" doc:"With guests: also check while they are on other nodes."`
+
+	origin origin `hcl:"-"`
 }
 
 // Traits implements traits.Declarer.
@@ -43,12 +45,12 @@ func (a gateArgs) Validate() error { return checkBuiltIn(a.Script, a.Args) }
 
 // CheckScripts reads the script and what it can require.
 func (a gateArgs) CheckScripts(uses func(path string, text []byte)) *schema.Error {
-	return checkOwn(a.Script, uses)
+	return a.origin.checkOwn(a.Script, uses)
 }
 
 // ScriptWarnings are the likely mistakes in the script.
 func (a gateArgs) ScriptWarnings() []*schema.Error {
-	return unsetGlobals(a.Script, "args", "self", "guests")
+	return a.origin.unsetGlobals(a.Script, "args", "self", "guests")
 }
 
 func newGate() module.Module {
@@ -61,7 +63,7 @@ func newGate() module.Module {
 
 // planGate asks while a task is performed, too: then a gate that is closed for now is asked again.
 func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change, error) {
-	script, err := compile(a.Script)
+	script, err := a.origin.compile(a.Script)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +126,7 @@ type question struct {
 func newQuestion(t module.Target, a gateArgs, script *lua.Script) *question {
 	g := &question{args: a, script: script, host: t.Host().Name, task: t.Task()}
 	g.posts.planning = !module.Performing(t)
-	g.call = newCall(t, access{secrets: a.Secrets, http: a.HTTP, posts: &g.posts}, a.Args, a.Limit)
+	g.call = newCall(t, access{origin: a.origin, secrets: a.Secrets, http: a.HTTP, posts: &g.posts}, a.Args, a.Limit)
 	return g
 }
 

@@ -24,6 +24,8 @@ type luaArgs struct {
 	Args    map[string]string        `hcl:"args,optional" doc:"Values for the script's global args."`
 	HTTP    bool                     `hcl:"http,optional" doc:"Allow HTTP requests. They are sent from the machine that runs pxrun."`
 	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secrets that the script can read with secret(name)."`
+
+	origin origin `hcl:"-"`
 }
 
 // Traits implements traits.Declarer.
@@ -39,11 +41,13 @@ func (a luaArgs) Validate() error { return checkBuiltIn(a.Script, a.Args) }
 
 // CheckScripts reads the script and what it can require.
 func (a luaArgs) CheckScripts(uses func(path string, text []byte)) *schema.Error {
-	return checkOwn(a.Script, uses)
+	return a.origin.checkOwn(a.Script, uses)
 }
 
 // ScriptWarnings are the likely mistakes in the script.
-func (a luaArgs) ScriptWarnings() []*schema.Error { return unsetGlobals(a.Script, "args", "self") }
+func (a luaArgs) ScriptWarnings() []*schema.Error {
+	return a.origin.unsetGlobals(a.Script, "args", "self")
+}
 
 func newLua() module.Module {
 	return module.Define(module.Spec{
@@ -54,7 +58,7 @@ func newLua() module.Module {
 
 // planLua reads the script and does not run it: what it would do, nobody knows beforehand.
 func planLua(ctx context.Context, t module.Target, a luaArgs) ([]module.Change, error) {
-	script, err := compile(a.Script)
+	script, err := a.origin.compile(a.Script)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +87,7 @@ func (a luaArgs) call(ctx context.Context, t module.Target, undos lua.Undos) lua
 	if _, bounded := ctx.Deadline(); bounded {
 		limit = lastingScript
 	}
-	return newCall(t, access{secrets: a.Secrets, http: a.HTTP, changes: true, undos: undos}, a.Args, limit)
+	return newCall(t, access{origin: a.origin, secrets: a.Secrets, http: a.HTTP, changes: true, undos: undos}, a.Args, limit)
 }
 
 func (a luaArgs) run(ctx context.Context, t module.Target, script *lua.Script, undos lua.Undos) error {

@@ -32,7 +32,12 @@ var declaring = lua.Limits{Time: 5 * time.Second, Steps: 5_000_000}
 // Scripted makes a module of a Lua file. It runs the file, without any host, for what it declares; its functions are called
 // when a task is planned or performed. The list is all that is wrong with it; with warnings alone there is a module.
 func Scripted(ctx context.Context, file module.Script) (module.Module, diag.List) {
-	libraries := readLibraries(folderOf(schema.Path(file.Path)), file.Uses)
+	return ofSite.Module(ctx, file)
+}
+
+// Module implements library.Compiler.
+func (o origin) Module(ctx context.Context, file module.Script) (module.Module, diag.List) {
+	libraries := readLibraries(o.folderOf(schema.Path(file.Path)), file.Uses)
 	script, problems := lua.New(requirable{libraries}).Compile(file.Path, file.Text)
 	if problems.HasErrors() {
 		return nil, problems
@@ -44,7 +49,7 @@ func Scripted(ctx context.Context, file module.Script) (module.Module, diag.List
 		r.failed(err)
 		return nil, r.wrong
 	}
-	m := &scripted{file: file, script: script, declared: r.declaration()}
+	m := &scripted{origin: o, file: file, script: script, declared: r.declaration()}
 	if len(r.wrong) == 0 { // what follows from a mistake would only hide it
 		m.args, m.outputs = r.body(m.declared.Args, "args"), r.outputs(m.declared.Outputs)
 	}
@@ -57,6 +62,7 @@ func Scripted(ctx context.Context, file module.Script) (module.Module, diag.List
 
 // scripted is a module that a Lua file declares.
 type scripted struct {
+	origin        origin
 	file          module.Script
 	declared      declaration
 	script        *lua.Script
@@ -166,7 +172,7 @@ func (m *scripted) failed(function, message string) error {
 // gets hosts that can be changed.
 func (m *scripted) call(ctx context.Context, t module.Target, function string, args any, change map[string]lua.Value) ([]lua.Value, error) {
 	posts := &postGuard{planning: change == nil && !module.Performing(t)}
-	may := access{http: m.declared.HTTP, changes: function == "apply", posts: posts}
+	may := access{origin: m.origin, http: m.declared.HTTP, changes: function == "apply", posts: posts}
 	env := environment(own{t, outside.DoorOf(t)}, may)
 	env.Secret = func(context.Context, string) (secret.String, error) {
 		return secret.String{}, errors.New("a module gets its secrets as arguments: declare one of the type secret")

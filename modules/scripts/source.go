@@ -29,12 +29,12 @@ func lookAt(script schema.Path) string {
 }
 
 // compile finds and compiles a script.
-func compile(script schema.Path) (*lua.Script, error) {
+func (o origin) compile(script schema.Path) (*lua.Script, error) {
 	path, src, err := source(script)
 	if err != nil {
 		return nil, fmt.Errorf("script: %w", err)
 	}
-	compiled, problems := lua.New(Modules(string(script))).Compile(path, src)
+	compiled, problems := lua.New(requirable{lua.Folder(o.folderOf(script))}).Compile(path, src)
 	if problems.HasErrors() {
 		return nil, fmt.Errorf("script: %w", problems)
 	}
@@ -94,7 +94,7 @@ func builtInScript(name string) (stock.Script, error) {
 }
 
 // checkOwn reads a script of the site, and tells of it and of what it can require. Built-in ones are right.
-func checkOwn(script schema.Path, uses func(path string, text []byte)) *schema.Error {
+func (o origin) checkOwn(script schema.Path, uses func(path string, text []byte)) *schema.Error {
 	if strings.HasPrefix(string(script), schema.BuiltIn) {
 		return nil
 	}
@@ -107,16 +107,16 @@ func checkOwn(script schema.Path, uses func(path string, text []byte)) *schema.E
 		return &schema.Error{Path: at, Summary: "Broken script", Detail: problems.Error() + "."}
 	}
 	uses(path, src)
-	readLibraries(folderOf(script), uses)
+	readLibraries(o.folderOf(script), uses)
 	return nil
 }
 
 // unsetGlobals warns of the globals that a script of the site reads and nothing sets. What cannot be compiled, checkOwn reports.
-func unsetGlobals(script schema.Path, given ...string) []*schema.Error {
+func (o origin) unsetGlobals(script schema.Path, given ...string) []*schema.Error {
 	if script == "" || strings.HasPrefix(string(script), schema.BuiltIn) {
 		return nil
 	}
-	compiled, err := compile(script)
+	compiled, err := o.compile(script)
 	if err != nil {
 		return nil
 	}

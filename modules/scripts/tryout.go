@@ -20,7 +20,7 @@ import (
 func (g *question) try(ctx context.Context, t module.Target) tryout.Answer {
 	ctx, stop := stoppable(ctx)
 	defer stop("has ended") //nolint:errcheck // it only releases the context
-	may := access{secrets: g.args.Secrets, http: g.args.HTTP, posts: &g.posts, sleep: briefSleep(t, stop)}
+	may := access{origin: g.args.origin, secrets: g.args.Secrets, http: g.args.HTTP, posts: &g.posts, sleep: briefSleep(t, stop)}
 	g.call = newCall(t, may, g.args.Args, g.args.Limit)
 	printed := collectPrints(&g.call)
 	v, err := g.ask(ctx, t)
@@ -35,7 +35,7 @@ func (g *question) try(ctx context.Context, t module.Target) tryout.Answer {
 
 // lacksGuests reports whether the script reads the global guests, although the gate selects none.
 func (g *question) lacksGuests() bool {
-	script, err := compile(g.args.Script)
+	script, err := g.args.origin.compile(g.args.Script)
 	if err != nil || g.args.Guests != nil {
 		return false
 	}
@@ -83,7 +83,7 @@ func (a luaArgs) try(ctx context.Context, t module.Target, script *lua.Script) t
 	ctx, stop := stoppable(ctx)
 	defer stop("has ended") //nolint:errcheck // it only releases the context
 	posts := &postGuard{planning: true}
-	may := access{secrets: a.Secrets, http: a.HTTP, posts: posts, undos: discardedUndos{}, stop: stop, sleep: briefSleep(t, stop)}
+	may := access{origin: a.origin, secrets: a.Secrets, http: a.HTTP, posts: posts, undos: discardedUndos{}, stop: stop, sleep: briefSleep(t, stop)}
 	call := newCall(t, may, a.Args, 0)
 	printed := collectPrints(&call)
 	result, err := script.Run(ctx, call)

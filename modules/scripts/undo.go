@@ -204,7 +204,7 @@ func listedValues(values map[string]lua.Value) string {
 
 // PayUndo calls a function of the task's script, with the task's arguments, secrets and permissions.
 func (a luaArgs) PayUndo(ctx context.Context, t module.Target, o undo.Origin) error {
-	script, err := compile(a.Script)
+	script, err := a.origin.compile(a.Script)
 	if err != nil {
 		return err
 	}
@@ -218,11 +218,13 @@ type Body struct {
 	HTTP    bool
 	Own     func(lua.Host) bool
 	Secret  func(ctx context.Context, name string) (secret.String, error)
+	// Library is the folder of the library that the script belongs to, or "".
+	Library string
 }
 
 // PayUndo calls a function of the script. Like that of a task it acts directly: it was approved when it was registered.
 func (b Body) PayUndo(ctx context.Context, t module.Target, o undo.Origin) error {
-	env := environment(t, access{http: b.HTTP, changes: true})
+	env := environment(t, access{origin: origin(b.Library), http: b.HTTP, changes: true})
 	env.Secret, env.Own = b.Secret, b.Own
 	if o.Limit != nil {
 		excluded := func(h lua.Host) bool { return !slices.Contains(o.Limit, h.Name()) }

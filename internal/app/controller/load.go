@@ -47,7 +47,7 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 		VarFiles: r.VarFiles, Runbook: r.Runbook, Cluster: r.Cluster, Unsaved: r.Unsaved, ResolveSecrets: secrets, SecretsOf: r.SecretsOf, Scripted: scripts.Scripted, Facts: pve.FactsType(),
 		Environ: c.Environ, Home: c.Home, Modules: c.Modules, Now: c.Now, Version: c.Release, Prompt: c.AskSecret, Redactor: c.Secrets,
 		CommandLine: !r.ArgumentsInFile && r.Schedule == "", CheckUnused: r.CheckUnused, OptionalNotify: r.optionalNotify,
-		WithoutGates: r.withoutGates, Compile: scripts.CompileRunbook,
+		WithoutGates: r.withoutGates, Compile: scripts.CompileRunbook, InLibrary: scripts.InLibrary,
 	}
 	if c.Loads != nil {
 		opts.Kept, opts.Now = &c.Loads.secrets, func() time.Time { return c.Loads.Time }

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/library"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
@@ -190,6 +191,9 @@ func (s *scriptRun) environment() lua.Environment {
 		env.Sleep = s.clock.Sleep(env.Sleep)
 	}
 	env.Secret = s.secret
+	if s.libraryOf(s.current) != nil {
+		env.Variable, env.Secret = library.NoVariable, library.NoSecret
+	}
 	if s.prefix != "" {
 		env.Undos = calledUndos{env.Undos, s}
 	}

@@ -21,7 +21,6 @@ import (
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/pxrun/pxrun/runbooks"
-	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -29,10 +28,9 @@ var _ scripts.Hands = (*scriptRun)(nil)
 
 // Task performs what a script calls task("module", {…}).
 func (s *scriptRun) Task(ctx context.Context, name string, args map[string]lua.Value) (map[string]lua.Value, error) {
-	known := s.doc.Modules
+	name, known, books := s.resolveCall(s.current, name)
 	m, ok := known.Get(name)
 	if !ok {
-		books := append(s.doc.RunbookNames(), stock.Names()...)
 		if slices.Contains(books, name) {
 			return s.runbook(ctx, name, args)
 		}
@@ -48,6 +46,9 @@ func (s *scriptRun) Task(ctx context.Context, name string, args map[string]lua.V
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	decoded, err := runbooks.Given{Module: m, Site: s.doc.Site, Cluster: s.book.Cluster, Dir: s.folder(), Value: value}.Decode()
+	if wrong := s.doc.Libraries.Bind(s.libraryOf(s.current), m.Args(), decoded); len(wrong) > 0 {
+		return nil, fmt.Errorf("%s: %s", name, wrong[0].Detail)
+	}
 	s.reads.Arguments(decoded)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, inLua(err))

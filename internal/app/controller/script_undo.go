@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/library"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/scripts"
 )
@@ -37,6 +38,9 @@ func (s *session) undoBook(host string) (*engine.Runbook, error) {
 	}
 	run := s.newScriptRun(nil)
 	body := scripts.Body{Script: s.script.Code, HTTP: s.script.HTTP, Secret: s.secret, Globals: run.globals()}
+	if lib := s.libraryOf(s.script); lib != nil {
+		body.Library, body.Secret = lib.Root, library.NoSecret
+	}
 	if run.declared() {
 		body.Own = func(h lua.Host) bool { return run.isFor(h.Name()) }
 	}

@@ -65,5 +65,5 @@ func siteFolders(path string) []string {
 			folders = append(folders, folder)
 		}
 	}
-	return folders
+	return withoutLibraries(folders)
 }

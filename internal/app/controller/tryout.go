@@ -83,9 +83,9 @@ func (s *session) tryCalledRunbooks(ctx context.Context, wanted func(tryout.Subj
 		results = append(results, tryout.Result{Subject: tryout.Subject{Path: path}, Answer: tryout.Answer{Outcome: tryout.Skipped, Reading: reason}})
 	}
 	for _, call := range s.taskCalls() {
-		name := calledName(call)
-		isRunbook := slices.Contains(s.doc.RunbookNames(), name) || runbooks.IsBuiltIn(name)
-		_, isModule := s.doc.Modules.Get(name)
+		name, modules, books := s.resolveCall(s.script, calledName(call))
+		isRunbook := slices.Contains(books, name)
+		_, isModule := modules.Get(name)
 		switch {
 		case name == "":
 			skip(call.At.String(), "the script computes the name of this task")

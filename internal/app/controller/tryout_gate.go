@@ -87,7 +87,11 @@ func (g SiteGate) matches(s tryout.Subject) bool {
 
 // SiteGates lists the gates of the site's files, without evaluating anything.
 func SiteGates(doc *runbooks.Document) (gates []SiteGate) {
-	for _, name := range doc.Names {
+	files := doc.Names
+	for _, lib := range doc.Libraries {
+		files = slices.Concat(files, lib.Files)
+	}
+	for _, name := range files {
 		file := doc.Files[name]
 		if file == nil {
 			continue

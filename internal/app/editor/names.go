@@ -25,6 +25,7 @@ type Names struct {
 // roots are the words that references to blocks begin with, by the blocks' types.
 var roots = map[string]string{
 	"variable": "var", "secret": "secret", "host": "host", "cluster": "cluster", "group": "group", "runbook": "runbook",
+	"library": "library",
 }
 
 // NamesIn collects the names that files declare.
@@ -148,6 +149,8 @@ func (n Names) references(p Place) []Item {
 		}
 	case len(chain) == 2 && chain[0] == "cluster":
 		next = append(slices.Clone(n.Nodes[chain[1]]), "nodes", "name")
+	case len(chain) == 2 && chain[0] == "library":
+		next = []string{"path"}
 	case len(chain) == 2 && chain[0] == "group":
 		next = []string{"hosts", "name", "vars"}
 	}

@@ -30,6 +30,8 @@ type languageServer struct {
 	told  map[string]bool
 	names editor.Names
 	own   bool // language has modules of the site
+	// libraryUser is the last site that had libraries.
+	libraryUser []string
 }
 
 const wholeTexts = 1 // how changes are sent: all of the text
@@ -90,7 +92,10 @@ func (s *languageServer) check(ctx context.Context, path string) error {
 	}
 	site := s.site
 	covers := func(p string) bool { return absolutePath(p) == path || absolutePath(p) == filepath.Dir(path) }
-	if _, open := s.open[path]; len(site.Files) == 0 {
+	_, open := s.open[path]
+	if user := s.siteOfLibrary(ctx, path); user != nil {
+		site.Files = user
+	} else if len(site.Files) == 0 {
 		site.Files = []string{filepath.Dir(path)}
 	} else if open && !slices.ContainsFunc(site.Files, covers) {
 		site.Files = slices.Concat([]string{path}, site.Files)
@@ -101,7 +106,10 @@ func (s *languageServer) check(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	s.names = editor.NamesIn(doc.Files)
+	if len(doc.Libraries) > 0 {
+		s.libraryUser = site.Files
+	}
+	s.names = namesSeenFrom(doc, path)
 	for _, m := range doc.ModuleDecls {
 		s.names.Places["module."+m.Name] = hcl.Range{Filename: m.Source}
 	}

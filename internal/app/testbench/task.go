@@ -42,7 +42,7 @@ func (l *testLab) Task(ctx context.Context, t luatest.Task) (luatest.Outcome, er
 // taskFile writes the runbook of a task. Without hosts it is for the cluster of the site, or for all hosts where there is none.
 // Paths of local files are made whole by place.
 func taskFile(doc *runbooks.Document, t luatest.Task, place func(string) string) ([]byte, error) {
-	if !hclsyntax.ValidIdentifier(t.Module) {
+	if !hclsyntax.ValidIdentifier(strings.Replace(t.Module, ".", "_", 1)) { // a library's name may precede it
 		return nil, fmt.Errorf("invalid module name %q", t.Module)
 	}
 	site, file := doc.Site, hclwrite.NewEmptyFile()

@@ -84,7 +84,7 @@ func (f *Fleet) loadSite(ctx context.Context, found controller.Site, stamp strin
 	for _, d := range doc.Schedules {
 		s.schedules = append(s.schedules, scheduleState{Status: scheduler.Status{Schedule: d.Schedule, Err: errNotRead}})
 	}
-	for _, r := range doc.Runbooks {
+	for _, r := range slices.Concat(doc.Runbooks, doc.LibraryRunbooks) {
 		s.info.Runbooks = append(s.info.Runbooks, f.runbookOf(r))
 	}
 	for _, name := range stock.Names() {

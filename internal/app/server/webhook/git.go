@@ -1,20 +1,14 @@
 package webhook
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
-	"syscall"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/git"
 )
 
 const gitTimeout = 2 * time.Minute
@@ -35,7 +29,7 @@ func openCheckout(ctx context.Context, path string, environ []string) (*checkout
 	if err != nil {
 		return nil, err
 	}
-	c := &checkout{root: path, environ: gitEnviron(environ)}
+	c := &checkout{root: path, environ: git.Environ(environ)}
 	if info, err := os.Stat(path); err == nil && !info.IsDir() {
 		c.root = filepath.Dir(path)
 	}
@@ -49,38 +43,9 @@ func openCheckout(ctx context.Context, path string, environ []string) (*checkout
 	return c, err
 }
 
-// gitEnviron turns prompts off, and drops what would point git at another repository.
-func gitEnviron(environ []string) []string {
-	kept := slices.DeleteFunc(slices.Clone(environ), func(variable string) bool {
-		name, _, _ := strings.Cut(variable, "=")
-		return slices.Contains([]string{"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_COMMON_DIR", "GIT_OBJECT_DIRECTORY"}, name)
-	})
-	return append(kept, "GIT_TERMINAL_PROMPT=0", "GIT_ASKPASS=", "SSH_ASKPASS_REQUIRE=never", "GCM_INTERACTIVE=never", "GIT_OPTIONAL_LOCKS=0", "LC_ALL=C")
-}
-
 func (c *checkout) git(ctx context.Context, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, gitTimeout, fmt.Errorf("timed out after %s", humanize.Span(gitTimeout)))
-	defer cancel()
-	var stderr strings.Builder
-	cmd := exec.CommandContext(ctx, "git", append([]string{"--literal-pathspecs", "-c", "core.hooksPath=/dev/null", "-c", "gc.autoDetach=false"}, args...)...)
-	cmd.Dir, cmd.Env, cmd.Stderr, cmd.WaitDelay = c.root, c.environ, &stderr, 2*time.Second
-	// In its own session, ssh has no terminal to ask on, and ends with git. On SIGTERM git removes its lock files.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
-	out, err := cmd.Output()
-	if err != nil && !errors.Is(err, exec.ErrWaitDelay) { // a persistent ssh master may hold the pipes open
-		if err = cmp.Or(context.Cause(ctx), err); stderr.Len() > 0 {
-			err = fmt.Errorf("%w: %s", err, excerpt(stderr.String()))
-		}
-		return "", fmt.Errorf("git %s: %w", args[0], err)
-	}
-	return strings.TrimSpace(string(out)), nil
-}
-
-// excerpt makes git's output one short line, without the credentials of a URL.
-func excerpt(output string) string {
-	output = regexp.MustCompile(`://\S*@`).ReplaceAllString(output, "://")
-	return humanize.Shorten(strings.Join(strings.Fields(output), " "), 400)
+	out, err := git.Command{Dir: c.root, Environ: c.environ, Timeout: gitTimeout}.Run(ctx, args...)
+	return strings.TrimSpace(string(out)), err
 }
 
 func (c *checkout) readUpstream(ctx context.Context) (upstream, error) {
@@ -120,7 +85,7 @@ func (c *checkout) cleanHead(ctx context.Context) (string, error) {
 	if changes, err := c.git(ctx, "status", "--porcelain", "--untracked-files=normal", "--ignore-submodules=none"); err != nil {
 		return "", err
 	} else if changes != "" {
-		return "", fmt.Errorf("the checkout has local changes (%s); remove them, then deliver the push again", excerpt(changes))
+		return "", fmt.Errorf("the checkout has local changes (%s); remove them, then deliver the push again", git.Excerpt(changes))
 	}
 	return c.git(ctx, "rev-parse", "HEAD")
 }

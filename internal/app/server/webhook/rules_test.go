@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/git"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -131,5 +132,5 @@ func TestAStartThatWasCutOffIsNotRepeated(t *testing.T) {
 }
 
 func TestGitOutputLosesCredentials(t *testing.T) {
-	assert.Equal(t, "no access to 'https://git.example.org/x' today", excerpt("no access to 'https://ada:p@ss@git.example.org/x'\ntoday\n"))
+	assert.Equal(t, "no access to 'https://git.example.org/x' today", git.Excerpt("no access to 'https://ada:p@ss@git.example.org/x'\ntoday\n"))
 }

@@ -1,0 +1,70 @@
+package controller
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/budget"
+	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/plan/library"
+	"github.com/pxrun/pxrun/runbooks"
+	"github.com/pxrun/pxrun/runbooks/stock"
+)
+
+// libraryOf is the library that a script belongs to, or nil.
+func (s *session) libraryOf(script *runbooks.Script) *library.Library {
+	if script.Code == nil {
+		return nil
+	}
+	return s.doc.Libraries.Holding(script.Code.Name)
+}
+
+// resolveCall finds what a script's task(written) can mean: the site's name for it, and the modules and runbooks to look in.
+func (s *session) resolveCall(script *runbooks.Script, written string) (name string, modules module.Registry, books []string) {
+	lib := s.libraryOf(script)
+	name = lib.Qualify(written)
+	if lib != nil && name == written {
+		return name, s.c.Modules, stock.Names()
+	}
+	books = append(s.doc.RunbookNames(), stock.Names()...)
+	for _, info := range s.doc.LibraryRunbooks {
+		books = append(books, info.Name)
+	}
+	return name, s.doc.Modules, books
+}
+
+// withoutLibraries leaves out the folders that another of them names as a library.
+func withoutLibraries(folders []string) []string {
+	var libraries []os.FileInfo
+	for _, folder := range folders {
+		sources, _ := runbooks.LibrarySources(context.Background(), filesThatMentionLibraries(folder), "") // loading reports the problems
+		for _, source := range sources {
+			if info, err := os.Stat(source.Dir()); err == nil && source.Dir() != folder {
+				libraries = append(libraries, info)
+			}
+		}
+	}
+	return slices.DeleteFunc(folders, func(folder string) bool {
+		info, err := os.Stat(folder)
+		return err == nil && slices.ContainsFunc(libraries, func(lib os.FileInfo) bool { return os.SameFile(lib, info) })
+	})
+}
+
+// filesThatMentionLibraries spares the server parsing all of its sites whenever it looks for new ones.
+func filesThatMentionLibraries(folder string) (files []string) {
+	entries, _ := os.ReadDir(folder)
+	for _, e := range entries {
+		path := filepath.Join(folder, e.Name())
+		if info, err := os.Stat(path); err != nil || !runbooks.IsSource(e) || !info.Mode().IsRegular() {
+			continue
+		}
+		if text, _ := input.ReadFile(path, budget.MaxFileSize); bytes.Contains(text, []byte("library")) {
+			files = append(files, path)
+		}
+	}
+	return files
+}

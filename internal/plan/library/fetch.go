@@ -1,0 +1,170 @@
+package library
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/git"
+)
+
+const (
+	fetchTimeout = 5 * time.Minute
+	maxFetched   = 256 << 20
+)
+
+// Outcome is what Fetch has done.
+type Outcome string
+
+// The outcomes.
+const (
+	Local    Outcome = "local"
+	Verified Outcome = "verified"
+	Fetched  Outcome = "fetched"
+	Restored Outcome = "restored"
+)
+
+// Fetch downloads a library, unless its files are there and match the commit.
+func Fetch(ctx context.Context, s Source, environ []string) (Outcome, error) {
+	outcome := Fetched
+	switch _, err := Open(s); {
+	case s.Commit == "":
+		return Local, err
+	case errors.Is(err, ErrAltered):
+		outcome = Restored
+	case !errors.Is(err, ErrNotFetched):
+		return Verified, err
+	}
+	dir, err := os.MkdirTemp("", "pxrun-library-")
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	d := &download{Source: s, git: git.Command{Dir: dir, Environ: append(git.Environ(environ), "GIT_DIR=."), Timeout: fetchTimeout}}
+	for _, step := range []func(context.Context) error{d.fetchCommit, d.readTrees, d.readBlobs} {
+		if err := step(ctx); err != nil {
+			return "", err
+		}
+	}
+	if err := d.writeFiles(); err != nil {
+		return "", err
+	}
+	_, err = Open(s)
+	return outcome, err
+}
+
+// download takes the files from a temporary repository. A checkout would apply the user's filters and line ends.
+type download struct {
+	Source
+	git   git.Command
+	proof []byte
+	files map[string]file
+	blobs map[objectKey][]byte
+}
+
+func (d *download) fetchCommit(ctx context.Context) error {
+	format := "sha1"
+	if len(d.Commit) == 2*sha256.Size {
+		format = "sha256"
+	}
+	if _, err := d.git.Run(ctx, "init", "--quiet", "--bare", "--template=", "--object-format="+format); err != nil {
+		return err
+	}
+	_, err := d.git.Run(ctx, "fetch", "--quiet", "--no-tags", "--depth=1", "--", d.repository(), d.Commit)
+	if err == nil || errors.Is(err, git.ErrTimeout) {
+		return err
+	}
+	// Some servers send only whole branches and tags.
+	_, err = d.git.Run(ctx, "fetch", "--quiet", "--tags", "--", d.repository(), "+refs/heads/*:refs/remotes/origin/*")
+	return err
+}
+
+func (d *download) catFile(ctx context.Context, option, ids string) ([]byte, error) {
+	command := d.git
+	command.Stdin = ids
+	return command.Run(ctx, "cat-file", option)
+}
+
+func (d *download) readTrees(ctx context.Context) (err error) {
+	d.files, err = d.listFiles(func(key objectKey) ([]byte, error) {
+		batch, err := d.catFile(ctx, "--batch", key.id+"\n")
+		if err != nil {
+			return nil, err
+		}
+		d.proof = append(d.proof, batch...)
+		objects := parseObjects(d.Commit, batch)
+		if objects[objectKey{"tag", key.id}] != nil {
+			return nil, fmt.Errorf("%s is the ID of a tag. Use that of its commit, which git ls-remote lists as TAG^{}", key.id)
+		}
+		content, found := objects[key]
+		if !found {
+			return nil, fmt.Errorf("%s has no %s %s. Check the ID, and that it has been pushed", git.Excerpt(d.Location), key.kind, key.id)
+		}
+		return content, nil
+	})
+	return err
+}
+
+func (d *download) readBlobs(ctx context.Context) error {
+	var ids strings.Builder
+	for _, f := range d.files {
+		fmt.Fprintln(&ids, f.id)
+	}
+	sizes, err := d.catFile(ctx, "--batch-check=%(objectsize)", ids.String())
+	if err != nil {
+		return err
+	}
+	total := 0
+	for text := range strings.FieldsSeq(string(sizes)) {
+		size, _ := strconv.Atoi(text) // a missing object fails the verification
+		total += size
+	}
+	if total > maxFetched {
+		return fmt.Errorf("its files are larger than %d MiB. Set folder to the part that is the library", maxFetched>>20)
+	}
+	batch, err := d.catFile(ctx, "--batch", ids.String())
+	d.blobs = parseObjects(d.Commit, batch)
+	return err
+}
+
+// writeFiles writes in place, because /etc/pve cannot rename a folder that has files. Until the proof is written, the
+// library counts as not fetched.
+//
+//nolint:gosec // the user of a timer or server must be able to read the files
+func (d *download) writeFiles() error {
+	if err := errors.Join(os.RemoveAll(d.proofFile()), os.RemoveAll(d.Dir()), os.MkdirAll(d.Dir(), 0o755)); err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(d.Dir())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = root.Close() }()
+	for name, f := range d.files {
+		if err := writeFile(root, name, f, d.blobs[objectKey{"blob", f.id}]); err != nil {
+			return fmt.Errorf("write to %s: %w", d.Dir(), err)
+		}
+	}
+	return os.WriteFile(d.proofFile(), d.proof, 0o644)
+}
+
+func writeFile(root *os.Root, name string, f file, content []byte) error {
+	if err := root.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+		return err
+	}
+	if f.link {
+		return root.Symlink(string(content), name)
+	}
+	mode := fs.FileMode(0o644)
+	if f.executable {
+		mode = 0o755
+	}
+	return root.WriteFile(name, content, mode)
+}

@@ -1,0 +1,135 @@
+// Package library finds, fetches and verifies the folders that sites share (ADR 131), and says which files and names
+// belong to each. It knows no HCL.
+package library
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/lua"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// Library is a folder whose contents have been read. For Qualify and CheckPath, nil stands for the site.
+type Library struct {
+	Name string
+	// Root is absolute.
+	Root string
+	// Digest identifies the contents, wherever they lie.
+	Digest []byte
+	// Files are its HCL files, and Tasks its runbooks and modules without the prefix. The loader sets both.
+	Files []string
+	Tasks map[string]bool
+
+	excluded []string // absolute paths below Root that are not part of the library
+	granted  sync.Map
+}
+
+// Qualify returns the site's name for a runbook or module that the library names.
+func (l *Library) Qualify(name string) string {
+	if l != nil && l.Tasks[name] {
+		return l.Name + "." + name
+	}
+	return name
+}
+
+// Grant lets the library use a path that the site has passed as an argument.
+func (l *Library) Grant(path string) { l.granted.Store(filepath.Clean(path), true) }
+
+// CheckPath refuses a local path that leaves the library.
+func (l *Library) CheckPath(path string) error {
+	if l == nil {
+		return nil
+	}
+	_, granted := l.granted.Load(filepath.Clean(path))
+	climbs := filepath.IsAbs(path) && strings.Contains(path, "/../") // after a link, .. is not the folder that it seems to be
+	if granted || (l.holds(absolute(path)) && !climbs) {
+		return nil
+	}
+	return fmt.Errorf("%q is outside the library %q. A library uses only its own files, and absolute paths that the site passes as arguments",
+		path, l.Name)
+}
+
+func (l *Library) holds(path string) bool {
+	return inside(l.Root, path) && !slices.ContainsFunc(l.excluded, func(folder string) bool { return inside(folder, path) })
+}
+
+// Set is the libraries of a site.
+type Set []*Library
+
+// Holding returns the innermost library that a file belongs to, or nil.
+func (s Set) Holding(path string) (found *Library) {
+	if len(s) == 0 || !isLocalFile(path) {
+		return nil
+	}
+	path = absolute(path)
+	for _, l := range s {
+		if l.holds(path) && (found == nil || len(l.Root) > len(found.Root)) {
+			found = l
+		}
+	}
+	return found
+}
+
+// Scripted is implemented by the arguments of modules that run a Lua file.
+type Scripted interface {
+	// LocateScript notes which library the script belongs to.
+	LocateScript(Set)
+}
+
+// Bind completes the decoded arguments of a task that stands in the library user, or in the site if user is nil.
+// It returns the paths that the task may not use.
+func (s Set) Bind(user *Library, body *schema.Body, args any) (wrong []*schema.Error) {
+	if scripted, ok := args.(Scripted); ok {
+		scripted.LocateScript(s)
+	}
+	if user == nil {
+		return nil
+	}
+	schema.Walk(body, args, func(at cty.Path, path schema.Path) {
+		if !isLocalFile(string(path)) {
+			return
+		}
+		if err := user.CheckPath(string(path)); err != nil {
+			wrong = append(wrong, &schema.Error{Path: slices.Clone(at), Summary: "Path leaves the library", Detail: err.Error() + "."})
+		}
+	})
+	return wrong
+}
+
+// Compiler reads the Lua files of one library.
+type Compiler interface {
+	Module(ctx context.Context, file module.Script) (module.Module, diag.List)
+	Runbook(file module.Script) (*lua.Script, diag.List)
+}
+
+func isLocalFile(path string) bool { return path != "" && !strings.HasPrefix(path, schema.BuiltIn) }
+
+func inside(folder, path string) bool {
+	return path == folder || strings.HasPrefix(path, folder+string(filepath.Separator))
+}
+
+func absolute(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		return abs
+	}
+	return path
+}
+
+// NoVariable is lua.Environment.Variable for the script of a library.
+func NoVariable(name string) (lua.Value, error) {
+	return nil, fmt.Errorf("a library cannot read the site's variable %q: pass it as an argument", name)
+}
+
+// NoSecret is lua.Environment.Secret for a library's runbook.
+func NoSecret(_ context.Context, name string) (secret.String, error) {
+	return secret.String{}, fmt.Errorf("a library cannot read the site's secret %q: pass it as a sensitive argument", name)
+}

@@ -1,0 +1,158 @@
+package library
+
+import (
+	"encoding/pem"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/git"
+	"github.com/stretchr/testify/require"
+)
+
+func environ(more ...string) []string {
+	return append(more, "PATH="+os.Getenv("PATH"), "GIT_CONFIG_NOSYSTEM=1")
+}
+
+func put(t *testing.T, dir, name, text string) {
+	t.Helper()
+	require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o755))
+}
+
+func runGit(t *testing.T, dir string, args ...string) string {
+	t.Helper()
+	args = append([]string{"-c", "user.name=Ada", "-c", "user.email=ada@example.org"}, args...)
+	out, err := git.Command{Dir: dir, Environ: environ(), Timeout: time.Minute}.Run(t.Context(), args...)
+	require.NoError(t, err)
+	return strings.TrimSpace(string(out))
+}
+
+// published pins the folder a/lib at the first of a repository's two commits.
+func published(t *testing.T, format string) Source {
+	t.Helper()
+	repo := t.TempDir()
+	runGit(t, repo, "init", "--object-format="+format)
+	put(t, repo, "a/lib/files/one two", "first\n")
+	put(t, repo, "a/lib/empty", "")
+	put(t, repo, "a/library/other", "")
+	require.NoError(t, os.Symlink("files/one two", filepath.Join(repo, "a/lib/link")))
+	runGit(t, repo, "add", ".")
+	runGit(t, repo, "commit", "-m", "first")
+	s := Source{Name: "base", Location: repo, Commit: runGit(t, repo, "rev-parse", "HEAD"), Folder: "./a/lib/", Base: t.TempDir()}
+	put(t, repo, "a/lib/files/one two", "second\n")
+	runGit(t, repo, "commit", "-am", "second")
+	return s
+}
+
+func requireFetch(t *testing.T, s Source, want Outcome, env ...string) {
+	t.Helper()
+	outcome, err := Fetch(t.Context(), s, environ(env...))
+	require.NoError(t, err)
+	require.Equal(t, want, outcome)
+}
+
+func TestFetchTakesThePinnedCommitAndThenNeedsNoRepository(t *testing.T) {
+	tools := t.TempDir()
+	put(t, tools, "ssh", "#!/bin/sh\nfor word; do :; done\nexec sh -c \"$word\"\n") // runs the remote command here
+	ssh := []string{"GIT_SSH=" + tools + "/ssh", "GIT_SSH_VARIANT=simple"}          // with git's old protocol, which sends only branches
+	for prefix, format := range map[string]string{"": "sha256", "file://": "sha1", "ssh://git.invalid": "sha1", "git@git.invalid:": "sha1"} {
+		s := published(t, format)
+		repo := s.Location
+		s.Location = prefix + repo
+		require.NoError(t, s.Validate())
+		_, err := Open(s)
+		require.ErrorIs(t, err, ErrNotFetched)
+		requireFetch(t, s, Fetched, ssh...)
+		require.NoError(t, os.RemoveAll(repo))
+		requireFetch(t, s, Verified, ssh...)
+		text, err := os.ReadFile(filepath.Join(s.Dir(), "link"))
+		require.NoError(t, err)
+		require.Equal(t, "first\n", string(text))
+	}
+}
+
+func TestFetchOverHTTPS(t *testing.T) {
+	s := published(t, "sha1")
+	runGit(t, s.Location, "update-server-info")
+	server := httptest.NewTLSServer(http.FileServer(http.Dir(s.Location)))
+	defer server.Close()
+	put(t, s.Base, "ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	trust := "GIT_SSL_CAINFO=" + s.Base + "/ca.pem"
+	s.Location = strings.Replace(server.URL, "//", "//ada:hunter2@", 1) + "/.git"
+	requireFetch(t, s, Fetched, trust)
+	s.Commit = strings.Repeat("1", 40)
+	_, err := Fetch(t.Context(), s, environ(trust))
+	require.ErrorContains(t, err, "has no commit 1111")
+	require.NotContains(t, err.Error(), "hunter2")
+}
+
+func TestAlteredFilesAreRefusedAndRestored(t *testing.T) {
+	s := published(t, "sha1")
+	requireFetch(t, s, Fetched)
+	later := s
+	later.Commit = runGit(t, s.Location, "rev-parse", "HEAD")
+	requireFetch(t, later, Fetched)
+	for want, alter := range map[string]func(){
+		"files/one two has changed": func() { put(t, s.Dir(), "files/one two", "First\n") },
+		"more.hcl was added":        func() { put(t, s.Dir(), "more.hcl", "") },
+		"empty is missing":          func() { require.NoError(t, os.Remove(s.Dir()+"/empty")) },
+		"belongs to another commit": func() {
+			put(t, s.Dir(), "files/one two", "second\n")
+			proof, err := os.ReadFile(later.proofFile())
+			require.NoError(t, err)
+			put(t, "", s.proofFile(), strings.Replace(string(proof), later.Commit, s.Commit, 1))
+		},
+	} {
+		alter()
+		_, err := Open(s)
+		require.ErrorIs(t, err, ErrAltered)
+		require.ErrorContains(t, err, want)
+		requireFetch(t, s, Restored)
+	}
+}
+
+func TestFetchNamesWhatIsMissing(t *testing.T) {
+	good := published(t, "sha1")
+	runGit(t, good.Location, "tag", "-m", "one", "v1")
+	for want, change := range map[string]func(*Source){
+		"no files in the folder": func(s *Source) { s.Folder = "a/li" },
+		"is the ID of a tag":     func(s *Source) { s.Commit = runGit(t, s.Location, "rev-parse", "v1") },
+		"to be a git repository": func(s *Source) { s.Location += "/gone" },
+	} {
+		s := good
+		change(&s)
+		_, err := Fetch(t.Context(), s, environ())
+		require.ErrorContains(t, err, want)
+		require.NoDirExists(t, s.Dir())
+	}
+}
+
+func TestLinksMustStayInTheLibrary(t *testing.T) {
+	for _, target := range []string{"../private", "..", ".git/config", "gone"} {
+		s := Source{Name: "base", Location: "lib", Base: t.TempDir()}
+		put(t, s.Base, "private", "")
+		put(t, s.Dir(), ".git/config", "")
+		require.NoError(t, os.Symlink(target, s.Dir()+"/link"))
+		_, err := Open(s)
+		require.ErrorContains(t, err, "does not lead to a file inside the library", target)
+	}
+}
+
+func TestAFolderDoesNotIncludeToolFilesOrItsSite(t *testing.T) {
+	root := t.TempDir()
+	s := Source{Name: "base", Location: "..", Base: root + "/tests"}
+	before, err := Open(s)
+	require.NoError(t, err)
+	for _, name := range []string{".git/HEAD", ".a.hcl.swp", "tests/saved.plan"} {
+		put(t, root, name, "x")
+		after, err := Open(s)
+		require.NoError(t, err)
+		require.Equal(t, before.Digest, after.Digest, name)
+		require.Error(t, after.CheckPath(filepath.Join(root, name)))
+	}
+}

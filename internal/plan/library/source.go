@@ -1,0 +1,85 @@
+package library
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
+)
+
+// Source is what a library block says.
+type Source struct {
+	Name string
+	// Location is a folder or a git repository. Commit is set for a repository, and Folder may name a part of either.
+	Location, Commit, Folder string
+	// Base is the folder of the file that has the block.
+	Base string
+}
+
+// The reasons why a library cannot be used.
+var (
+	ErrUnpinned   = errors.New("a git source needs a full commit ID")
+	ErrMissing    = errors.New("there is no folder")
+	ErrNotFetched = errors.New("its commit has not been fetched")
+	ErrAltered    = errors.New("the fetched files do not match the commit")
+)
+
+var (
+	commitID = lazy.Compile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
+	// As for git, a colon before the first slash makes a URL, or the form of scp.
+	remoteForm    = lazy.Compile(`^[^/]+:`)
+	terraformForm = lazy.Compile(`^[\w+.-]+::|[?&]ref=|\.git//`)
+)
+
+// Validate checks the form of a source. Its errors do not repeat a URL, which may contain a password.
+func (s Source) Validate() error {
+	scheme, _, isURL := strings.Cut(s.Location, "://")
+	isGit := s.Commit != "" || remoteForm.MatchString(s.Location) || strings.HasSuffix(s.Location, ".git")
+	switch {
+	case s.Location == "" || strings.HasPrefix(s.Location, "-"):
+		return errors.New("source must be a folder or the URL of a git repository")
+	case terraformForm.MatchString(s.Location):
+		return errors.New(`write source as git clone takes it, without "git::", "?ref=" or "//". Set commit and folder instead`)
+	case isURL && !slices.Contains([]string{"https", "http", "ssh", "git", "file"}, scheme):
+		return errors.New("the URL of a git repository starts with https://, http://, ssh://, git:// or file://")
+	case s.Folder != "" && !filepath.IsLocal(s.Folder):
+		return fmt.Errorf("folder must be a relative path inside the source, not %q", s.Folder)
+	case isGit && !commitID.MatchString(s.Commit):
+		return fmt.Errorf(`%w, as in commit = "<40 hex digits>". Branches, tags and short IDs can change. To see the IDs: git ls-remote URL`, ErrUnpinned)
+	}
+	return nil
+}
+
+// Dir is the folder with the library's files. The source must be valid.
+func (s Source) Dir() string {
+	if s.Commit == "" {
+		return filepath.Join(s.localPath(), s.Folder)
+	}
+	name := s.Name + "-" + s.Commit[:12]
+	if folder := path.Clean(s.Folder); folder != "." {
+		name += fmt.Sprintf("-%.3x", sha256.Sum256([]byte(folder)))
+	}
+	return filepath.Join(s.Base, ".pxrun", "libraries", name)
+}
+
+// proofFile has the git objects that lead from the commit to the IDs of the files.
+func (s Source) proofFile() string { return s.Dir() + ".objects" }
+
+func (s Source) localPath() string {
+	if filepath.IsAbs(s.Location) {
+		return s.Location
+	}
+	return filepath.Join(s.Base, s.Location)
+}
+
+func (s Source) repository() string {
+	if remoteForm.MatchString(s.Location) {
+		return s.Location
+	}
+	return absolute(s.localPath())
+}
