@@ -40,8 +40,9 @@ func InstallChrony(ctx context.Context, m *machine.Machine) (*Chrony, error) {
 	p := machine.Package{
 		Name: "chrony", Version: "4.6.1-3", Section: "net", Origin: "Debian", Description: "Versatile implementation of the Network Time Protocol",
 		Files: map[string]string{
-			chronyConf:               "# Welcome to the chrony configuration file.\nconfdir /etc/chrony/conf.d\npool 2.debian.pool.ntp.org iburst\nsourcedir /run/chrony-dhcp\nsourcedir /etc/chrony/sources.d\nkeyfile /etc/chrony/chrony.keys\ndriftfile /var/lib/chrony/chrony.drift\nmakestep 1 3\nrtcsync\n",
-			chronyFolder + "/README": "# Files *.sources in this folder name servers.\n",
+			chronyConf:                  "# Welcome to the chrony configuration file.\nconfdir /etc/chrony/conf.d\npool 2.debian.pool.ntp.org iburst\nsourcedir /run/chrony-dhcp\nsourcedir /etc/chrony/sources.d\nkeyfile /etc/chrony/chrony.keys\ndriftfile /var/lib/chrony/chrony.drift\nmakestep 1 3\nrtcsync\n",
+			"/etc/chrony/conf.d/README": "# Files *.conf in this folder extend the configuration.\n",
+			chronyFolder + "/README":    "# Files *.sources in this folder name servers.\n",
 		},
 		Units: []machine.Unit{{
 			Name: "chrony.service", Description: "chrony, an NTP client/server", Enabled: true, Command: "/usr/sbin/chronyd -F 1",
