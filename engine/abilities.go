@@ -55,13 +55,14 @@ type abilities interface {
 	ability.LateChecker   // checks that run together after all tasks are planned
 
 	// Output.
-	module.Teller       // results for the user
-	module.Echoer       // the output of read-only commands
-	traits.OutputKeeper // the output of a command, for later tasks
-	module.WaitReporter // the progress of a wait that the module polls itself
-	finding.Collector   // what is declared but not in effect
-	module.SecretHolder // the redactor, which must learn new secrets
-	secret.Task         // whether all output of the task is secret
+	module.Teller            // results for the user
+	module.Echoer            // the output of read-only commands
+	traits.OutputKeeper      // the output of a command, for later tasks
+	traits.UnchangedReporter // that a command has changed nothing
+	module.WaitReporter      // the progress of a wait that the module polls itself
+	finding.Collector        // what is declared but not in effect
+	module.SecretHolder      // the redactor, which must learn new secrets
+	secret.Task              // whether all output of the task is secret
 
 	// People, connections and other services.
 	module.Attended    // waiting for work that a person does

@@ -164,6 +164,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	r.e.tellUnknown(ctx)
 	if p.Empty() && len(r.undos.ofScripts()) == 0 {
 		r.nothing(ctx, p)
+		r.printPlannedValues(ctx, p)
 		r.clearDebts(work)
 		r.recovery.readReport(work)
 		if err := r.endUnfinished(ctx, work); err != nil {

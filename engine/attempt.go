@@ -121,6 +121,10 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		o.notDone = append(o.notDone, promises(after)...)
 		return err
 	}
+	if act.output.unchanged { // the command comes last, after the before script
+		changes = changes[:len(changes)-1]
+		o.done = o.done[:len(o.done)-1]
+	}
 	if err := r.changes(ctx, n, c, act, after, o); err != nil {
 		return err
 	}
@@ -213,6 +217,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	}
 	over()
 	done := event.ChangeDone{ID: c.ID, Duration: r.e.cfg.Clock.Now().Sub(start), Waited: n.onlyWaits(c)}
+	done.Unchanged = r.discountChange(ctx, act, c)
 	if err != nil {
 		done.Error, done.GoesOn = err.Error(), ctx.Err() != nil || errors.Is(err, ErrInterrupted)
 		if _, untouched := errors.AsType[*module.UntouchedError](err); untouched && c.Undo == nil {
@@ -317,6 +322,7 @@ func (r *run) result(ctx context.Context, n *node, look *target, args any, chang
 	if err != nil {
 		return fmt.Errorf("its results cannot be read: %w", err)
 	}
+	r.printValue(ctx, look.key, look.printed(args))
 	status := event.OK
 	if changed {
 		status = event.Changed

@@ -116,6 +116,7 @@ func (p *planner) makeConditional(n *node, hp *HostPlan, cause *certainty.Change
 	earlier := p.b.nodes[cause.Task]
 	hp.Condition = "if needed after task " + earlier.task.Name
 	hp.result = nil
+	hp.Printed = ""
 	if len(hp.Changes) > 0 {
 		return
 	}

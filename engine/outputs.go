@@ -13,7 +13,11 @@ import (
 )
 
 // commandOutput holds the outputs that a module has handed over during one attempt.
-type commandOutput struct{ value any }
+type commandOutput struct {
+	value any
+	// unchanged says that the command does not count as a change.
+	unchanged bool
+}
 
 // KeepOutputs implements traits.OutputKeeper.
 func (t *target) KeepOutputs(outputs any) {

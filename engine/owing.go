@@ -69,7 +69,7 @@ func (t *target) hookDue(asked *call, host string) bool {
 // borrow notes on the hosts what changes will owe. If the hosts refuse that note, the changes are not made.
 func (r *run) borrow(ctx context.Context, n *node, asked *call, changes []module.Change) error {
 	d, path := r.b.debts, n.task.Path
-	if len(d.followers[path]) == 0 {
+	if len(d.followers[path]) == 0 || n.neverChanges(asked) {
 		return nil
 	}
 	var noted []string

@@ -112,6 +112,8 @@ type HostPlan struct {
 	// Condition, if set, says that the run decides on the changes, and on what: "if task.conf.changed". Without changes,
 	// the task has nothing to do now and is checked again in the run.
 	Condition string `json:"condition,omitempty"`
+	// Printed is the value that a debug task shows, if the plan knows it. It is no part of what is approved.
+	Printed string `json:"printed,omitempty"`
 	// Error is a failed or refused plan; an apply of such a plan does not start.
 	Error   string          `json:"error,omitempty"`
 	Refused module.Refusals `json:"refused,omitempty"`

@@ -222,6 +222,12 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 	if !hp.guessed {
 		t.findDebts(len(hp.Changes) > 0)
 	}
+	if !conditional {
+		hp.Printed = t.printed(c.args)
+	}
+	if len(hp.Changes) > 0 && hp.footprint.ChangedWhen != nil {
+		p.doubtful.Store(n.task.Path, true)
+	}
 	switch {
 	case len(hp.Changes) > 0:
 		hp.result = cmp.Or(p.asFound(ctx, n, t, c.args, hp.Changes), n.forecast(t, c.args))

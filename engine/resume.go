@@ -130,6 +130,8 @@ type resumption struct {
 	doubt      *certainty.Change
 	// made reports whether a change that cannot be read back was made and must not be repeated. It may be nil.
 	made func(id string) bool
+	// ranUnchanged says that the command has run, and did not count as a change.
+	ranUnchanged bool
 	// failure is set if the task fails as it did before, and is not tried again.
 	failure *replayedError
 	// problem is why the run cannot be resumed by this process.
@@ -144,7 +146,9 @@ func (r resumption) covers(changes []module.Change) bool {
 }
 
 // changedBefore reports whether later tasks see the task as changed, because of an earlier process of the run.
-func (t *target) changedBefore() bool { return t.madeBefore || t.resumed.result.Changed }
+func (t *target) changedBefore() bool {
+	return t.resumed.result.Changed || (t.madeBefore && !t.resumed.ranUnchanged)
+}
 
 // resumption decides on a task, given its call and what the present process changes before it.
 func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r resumption) {
@@ -179,10 +183,12 @@ func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r
 	if fresh.precedes(w.b, n, host, s) || w.failedCheckUses(n, host) || w.hasNewArguments(n, host, c, t) {
 		return r
 	}
-	hadOutputs := r.result.Status != event.Skipped && (r.result.Changed || !footprint.OutputsOfChange)
+	r.ranUnchanged = t.UnchangedItems[c.item]
+	ran := r.result.Changed || r.ranUnchanged
+	hadOutputs := r.result.Status != event.Skipped && (ran || !footprint.OutputsOfChange)
 	outputsLost := n.outputsUsed() && hadOutputs && r.result.Outputs == cty.NilVal
 	superseded, doubt := w.isSuperseded(n, host, c, t)
-	runsForOutput := outputsLost && (superseded || r.result.Changed)
+	runsForOutput := outputsLost && (superseded || ran)
 	if runsForOutput && !w.e.cfg.Edited && t.IsDone() && !w.needsOutput(n, host) {
 		w.unneeded.Store(n.task.Path, true)
 		r.superseded = true
@@ -235,7 +241,7 @@ func (w *pastWork) changeID(n *node, id, now, then string) string {
 func (w *pastWork) itemResult(n *node, host string, c *call, t progress.Task) HostResult {
 	r := HostResult{Status: event.OK, Outputs: w.e.loadOutputs(n, approvedKey{n.task.Path, host, c.item}, c.args)}
 	switch {
-	case t.ChangedItems[c.item] && n.spec.Purpose != module.Check:
+	case t.ChangedItems[c.item] && n.spec.Purpose != module.Check && !n.neverChanges(c):
 		r.Status = event.Changed
 		r.Changed = true
 	case t.Ending == progress.Skipped || c.skip != "":

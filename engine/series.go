@@ -274,6 +274,7 @@ func (s *Series) look(going context.Context, b *book, earlier []module.Planned) 
 
 func (s *Series) perform(going context.Context, r *run, p *Plan, found TaskResult, look Look) (TaskResult, error) {
 	if p.Empty() && len(found.Hosts) > 0 {
+		r.printPlannedValues(s.work, p)
 		r.asWanted(s.work, r.b.nodes[0], found)
 		return found, nil
 	}

@@ -42,6 +42,8 @@ type Group struct {
 	Hosts []string
 	Vars  map[string]cty.Value
 	Range diag.Range
+	// Tag is set if the group selects guests by a tag. Hosts has them only in a command that uses the group.
+	Tag string `json:",omitempty"`
 }
 
 // Host is one machine that pxrun can reach.

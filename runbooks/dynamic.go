@@ -92,7 +92,7 @@ func (a *arguments) survey(l *loader, body *hclsyntax.Body, known *schema.Body, 
 	}
 	for _, f := range known.Fields() {
 		if attr := body.Attributes[f.Name]; attr != nil {
-			refer(attr.Expr, sc)
+			refer(attr.Expr, sc.forArgument(f))
 		}
 	}
 	for _, b := range body.Blocks {

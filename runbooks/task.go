@@ -296,6 +296,7 @@ func (bu *builder) arguments(t *engine.Task, b *hcl.Block, rest hcl.Body, sc sco
 		libraries: bu.l.libraries.all, library: bu.l.libraries.byFile[b.DefRange.Filename],
 	}
 	if body, ok := rest.(*hclsyntax.Body); ok {
+		a.body = bu.l.withResultConditions(body, t.Module.Args())
 		a.dynamics, a.budget = map[*hclsyntax.Block]*dynamic{}, bu.l.src.budget
 		a.uses = bu.env.usesOf(a.survey(bu.l, body, t.Module.Args(), sc))
 		if len(a.uses.tasks) > 0 {

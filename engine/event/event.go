@@ -97,6 +97,8 @@ type (
 		Untouched bool `json:"untouched,omitempty"`
 		// Waited says that it was only the wait of a check. No figure counts it as a change.
 		Waited bool `json:"waited,omitempty"`
+		// Unchanged says that it was a command whose changed_when is false. No figure counts it as a change.
+		Unchanged bool `json:"unchanged,omitempty"`
 		// Outside is that of its ChangeStarted.
 		Outside outside.Kind `json:"outside,omitempty"`
 	}
@@ -160,6 +162,9 @@ type (
 		Text string `json:"text"`
 		// Result marks what the task was run for: it is shown like the changes, not only to who asks for more.
 		Result bool `json:"result,omitempty"`
+		// Printed marks the value of a debug task, whose layout must be kept. Item is its key in for_each.
+		Printed bool   `json:"printed,omitempty"`
+		Item    string `json:"item,omitempty"`
 		// Address is where the host may be from now on, since a change moves it.
 		Address string `json:"address,omitempty"`
 	}

@@ -226,7 +226,7 @@ func (f *Folding) Add(e Event) {
 		switch {
 		case b.Error != "":
 			delete(f.takings, key)
-		case b.Outside.Informs(), b.Waited: // it leaves nothing to resume
+		case b.Outside.Informs(), b.Waited, b.Unchanged: // it leaves nothing to resume
 		case takes:
 			t.Done = true
 			f.takings[key] = t

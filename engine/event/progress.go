@@ -29,6 +29,8 @@ func (f *Folding) addProgress(e Event) {
 		delete(f.subjects, key)
 		if b.Error != "" {
 			entry.Kind = progress.NotMade
+		} else if b.Unchanged {
+			entry.Kind = progress.Unchanged
 		}
 	case HostDone:
 		if f.planning { // a plan that fails says nothing about the work that was done before it

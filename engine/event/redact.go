@@ -59,6 +59,7 @@ func redactBody(body Body, redact func(string) string) Body {
 		return b
 	case Note:
 		b.Text, b.Address = redact(b.Text), redact(b.Address)
+		b.Item = redact(b.Item)
 		return b
 	case Warning:
 		b.Text = redact(b.Text)

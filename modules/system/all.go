@@ -8,6 +8,6 @@ import "github.com/pxrun/pxrun/engine/module"
 func All() []module.Module {
 	return []module.Module{
 		newAssert(), newCommand(), newFile(), newPackage(), newPause(), newRepository(), newScript(), newService(), newTemplate(), newWaitFor(),
-		newAccount(), newAccountsComplete(), newAptRepository(), newLine(), newMount(), newSysctl(), newSyslog(),
+		newAccount(), newAccountsComplete(), newAptRepository(), newLine(), newMount(), newSysctl(), newSyslog(), newDebug(),
 	}
 }

@@ -46,6 +46,7 @@ type commandArgs struct {
 	ReadOnly bool              `hcl:"read_only,optional" doc:"The command changes nothing: it is run for its output, and never counts as a change." default:"false"`
 	Detach   bool              `hcl:"detach,optional" doc:"Run it as a systemd unit that survives a lost connection and is found again by a later run." default:"false"`
 	guards
+	conditions
 }
 
 // Traits implements traits.Declarer.
@@ -85,6 +86,9 @@ func (a commandArgs) Validate() error {
 	if a.ReadOnly && (a.Detach || a.guards != (guards{})) {
 		errs = append(errs, schema.At("read_only", errors.New("a command that changes nothing takes neither detach nor guards")))
 	}
+	if a.ReadOnly && a.ChangedWhen != nil && !a.ChangedWhen.IsFalse() {
+		errs = append(errs, schema.At("changed_when", errors.New("a read_only command never counts as changed; remove read_only or changed_when")))
+	}
 	return errors.Join(errs...)
 }
 
@@ -113,7 +117,7 @@ func planCommand(ctx context.Context, t module.Target, a commandArgs) ([]module.
 		Facts: []any{a.name(), map[string]any{"run": a.Run, "argv": a.Argv, "env": a.Env, "dir": a.Dir}}, // name may be cut short
 		Shown: a.shown(), Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
-			return perform(ctx, t, a.command(), a.name(), a.Detach, a.OKExit)
+			return a.perform(ctx, t, a.command(), a.name(), a.Detach, a.OKExit)
 		},
 	}}, nil
 }
@@ -139,11 +143,11 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 		}
 		echoer.Echo(t.Host().Name, shown.Stdout, shown.Stderr)
 	}
-	if slices.Contains(a.OKExit, r.Exit) {
+	if err = a.judge(t, r, a.name(), a.OKExit); err == nil {
 		return commandResult{Stdout: r.Out(), Exit: r.Exit}, nil
 	}
 	keepOutputs(t, r) // for a task that handles the failure
-	if err = failed(r, a.name()); (r.Exit == 127 || lacksSomething.MatchString(string(r.Stderr))) &&
+	if (r.Exit == 127 || lacksSomething.MatchString(string(r.Stderr))) &&
 		forecast.Of(t).On(t.Host().Name).May(forecast.Opaque|forecast.Installs|forecast.Files) {
 		err = depends.Later(err)
 	}
@@ -229,9 +233,9 @@ func (a commandArgs) command() transport.Command {
 }
 
 // perform runs a command that changes things, attached or as a job. Errors call it by the name.
-func perform(ctx context.Context, t module.Target, c transport.Command, name string, detach bool, ok []int) error {
+func (cs conditions) perform(ctx context.Context, t module.Target, c transport.Command, name string, detach bool, ok []int) error {
 	c.Mutates, c.Abridge, c.Timeout = true, true, limit(ctx, attachedLimit)
-	if keeper, ok := t.(traits.OutputKeeper); ok && keeper.OutputsUsed() {
+	if keeper, ok := t.(traits.OutputKeeper); cs.useOutput() || (ok && keeper.OutputsUsed()) {
 		c.Keep = transport.AnswerLimit
 	}
 	var r transport.Result
@@ -247,10 +251,7 @@ func perform(ctx context.Context, t module.Target, c transport.Command, name str
 		return err
 	}
 	keepOutputs(t, r)
-	if !slices.Contains(ok, r.Exit) {
-		return failed(r, name)
-	}
-	return nil
+	return cs.judge(t, r, name, ok)
 }
 
 // keepOutputs makes what a command printed the result of its task. An output of which a part is missing is no result.

@@ -65,7 +65,7 @@ func (a commandArgs) Footprint() traits.Footprint {
 		code := a.Run + " " + strings.Join(a.Argv, " ")
 		return traits.Footprint{Reads: traits.Anything, Code: code, Volatile: volatileCode.MatchString(code)}
 	}
-	return a.guards.footprint()
+	return a.guards.footprint(a.ChangedWhen)
 }
 
 // volatileCode matches the usual ways in which a command gets the time or random data.
@@ -73,11 +73,11 @@ var volatileCode = lazy.Compile(
 	`(?:^|[\s;&|(]|bin/)(?:date|mktemp|uuidgen|shuf|pwgen|openssl rand)(?:$|[\s;&|)])|/u?random\b|\$RANDOM\b`)
 
 // Footprint implements traits.Footprinter.
-func (a scriptArgs) Footprint() traits.Footprint { return a.guards.footprint() }
+func (a scriptArgs) Footprint() traits.Footprint { return a.guards.footprint(a.ChangedWhen) }
 
 // footprint is that of a command with these guards. Without any, it runs whatever the state is.
-func (g guards) footprint() traits.Footprint {
-	f := traits.Footprint{Writes: traits.Anything, OutputsOfChange: true}
+func (g guards) footprint(changedWhen *traits.Condition) traits.Footprint {
+	f := traits.Footprint{Writes: traits.Anything, OutputsOfChange: true, ChangedWhen: changedWhen}
 	for _, pattern := range []string{g.Creates, g.Removes} {
 		if pattern != "" {
 			f.Reads = traits.System

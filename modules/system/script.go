@@ -35,6 +35,7 @@ type scriptArgs struct {
 	OKExit      []int             `hcl:"ok_exit,optional" doc:"The exit statuses that mean success." default:"[0]" min:"1"`
 	Detach      bool              `hcl:"detach,optional" doc:"Run it as a systemd unit that survives a lost connection and is found again by a later run." default:"false"`
 	guards
+	conditions
 }
 
 // Traits implements traits.Declarer.
@@ -89,7 +90,7 @@ func planScript(ctx context.Context, t module.Target, a scriptArgs) ([]module.Ch
 		Facts: []any{a.name(), map[string]any{"args": a.Args, "interpreter": public.Interpreter, "env": a.Env, "dir": a.Dir}},
 		Shown: public.shown(text), Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
-			return perform(ctx, t, a.command(text), a.name(), a.Detach, a.OKExit)
+			return a.perform(ctx, t, a.command(text), a.name(), a.Detach, a.OKExit)
 		},
 	}}, nil
 }

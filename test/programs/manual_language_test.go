@@ -145,6 +145,14 @@ runbook "site" {
 		want:    [3]string{"web1 web1", "web2", ""},
 	},
 	{
+		head:    `runbook "migrate"`,
+		start:   webHosts,
+		prepare: "echo 'echo ran >>/srv/log' >/srv/migrate.sh",
+		differ:  [3]string{"", "echo 'exit 1' >>/srv/migrate.sh", "echo 'echo up to date' >>/srv/migrate.sh"},
+		inspect: "cat /srv/log",
+		want:    [3]string{"ran", "ran", "ran"},
+	},
+	{
 		head: `runbook "database"`,
 		start: cluster{name: "lab", guests: map[string][]guest.Spec{
 			"pve1": {{ID: 100, Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 4}}}},

@@ -169,7 +169,7 @@ func (t *tracker) observe(e event.Event) {
 		slight := b.Change.Asks || b.Change.CacheOnly || b.Outside.Informs()
 		t.changed = t.changed || !slight
 	case event.ChangeDone:
-		if b.Error == "" && !b.Waited {
+		if b.Error == "" && !b.Waited && !b.Unchanged {
 			t.current.changes++
 		}
 	case event.Note:

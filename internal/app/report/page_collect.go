@@ -192,7 +192,7 @@ func (m *pageMaker) step(e event.Event) {
 		case b.Error != "":
 			m.broken[[2]string{e.Step, e.Host}] = e
 			m.p.touched = m.p.touched || !b.Untouched
-		case !b.Waited:
+		case !b.Waited && !b.Unchanged:
 			m.p.Changes++
 			m.p.changed[e.Host] = true
 		}

@@ -157,6 +157,9 @@ func (v *planView) task(t engine.TaskPlan) {
 	}
 	changes := taskChanges(t)
 	switch {
+	case hasPrinted(t) && !hasErrors(t):
+		heading(v.paint(good, v.pick("✓", "=")), v.paint(dim, "prints"))
+		v.writePrinted(t)
 	case hasOnlyChecks(t):
 		v.hanging(v.paint(caution, "?")+" "+pad(title+"  ", v.column), dim, checkRemark(t))
 		asked := v.gates(t)

@@ -137,7 +137,7 @@ const unknownTime = time.Duration(math.MaxInt64)
 
 // task adds a task. timed says that the estimate of its block covers it.
 func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
-	if t.Module == "assert" { // it changes nothing, and takes no time
+	if t.Module == "assert" || t.Module == "debug" { // it changes nothing, and takes no time
 		return
 	}
 	if t.Deferred != "" || len(deferredHosts(t)) > 0 {

@@ -51,7 +51,7 @@ func (v *planView) shortTasks() {
 		case isOnlyDoneBefore(t), v.sharesCheckLine(t) && len(remarks(t)) == 0:
 		case t.Skipped != "":
 			skipped = append(skipped, name)
-		case t.Deferred != "" || hasErrors(t) || len(deferredHosts(t)) > 0 || hasClosedGate(t):
+		case t.Deferred != "" || hasErrors(t) || len(deferredHosts(t)) > 0 || hasClosedGate(t), hasPrinted(t):
 			v.task(t)
 		case len(changes) == 0 && len(remarks(t)) == 0:
 			done = append(done, name)

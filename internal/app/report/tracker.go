@@ -157,7 +157,7 @@ func (t *tracker) see(e event.Event) *stepState {
 			s.items[e.Host] = b
 		}
 	case event.ChangeDone:
-		if b.Error != "" && !b.Untouched {
+		if b.Error != "" && !b.Untouched && !b.Unchanged {
 			t.broken++
 		}
 		if s != nil {
@@ -213,7 +213,7 @@ func (s *stepState) changeDone(e event.Event, b event.ChangeDone) {
 	if c.Host == "" {
 		c.Host = e.Host
 	}
-	if b.Error == "" {
+	if b.Error == "" && !b.Unchanged {
 		s.made = append(s.made, c)
 	}
 	s.host(e.Host).doing = ""

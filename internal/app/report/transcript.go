@@ -37,6 +37,9 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 			return t.remark(e, caution, b.Text)
 		}
 	case event.Note:
+		if b.Printed {
+			return t.printed(e, b)
+		}
 		if b.Result && e.Step == "" { // what a script prints stays as it is
 			return strings.Split(Clean(b.Text), "\n")
 		}

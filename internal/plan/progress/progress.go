@@ -18,6 +18,8 @@ const (
 	Temporary
 	// RunEnded says that a process has reported the end of the run, and so was not killed.
 	RunEnded
+	// Unchanged is Made for a command that does not count as a change.
+	Unchanged
 )
 
 // Entry is one event of the journal. Host is the host for which the task acted, and Change the ID of a change.
@@ -42,6 +44,8 @@ type Task struct {
 	// BegunItems and ChangedItems have the keys of the items that began a change, and that made one. The key "" is any item.
 	// A change whose outcome is unknown counts as made.
 	BegunItems, ChangedItems map[string]bool
+	// UnchangedItems has the keys of the items whose command has run and did not count as a change.
+	UnchangedItems map[string]bool
 }
 
 // IsDone reports whether the task has ended without a failure, and has begun no change since.
@@ -81,7 +85,7 @@ func NewIndex(entries []Entry) Index {
 		key := Key{e.Step, e.Host}
 		t, known := x.Tasks[key]
 		if !known {
-			t = Task{Made: map[string]int{}, BegunItems: map[string]bool{}, ChangedItems: map[string]bool{}}
+			t = Task{Made: map[string]int{}, BegunItems: map[string]bool{}, ChangedItems: map[string]bool{}, UnchangedItems: map[string]bool{}}
 		}
 		change := Entry{Step: e.Step, Host: e.Host, Change: e.Change}
 		switch e.Kind {
@@ -94,6 +98,10 @@ func NewIndex(entries []Entry) Index {
 			t.Handled = false
 			delete(t.Made, e.Change)
 			addItems(t.BegunItems, e.Change)
+		case Unchanged:
+			delete(open, change)
+			t.Made[e.Change] = i + 1
+			addItems(t.UnchangedItems, e.Change)
 		case Made:
 			t.Made[e.Change] = i + 1
 			addItems(t.ChangedItems, e.Change)

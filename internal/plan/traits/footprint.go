@@ -38,6 +38,8 @@ type Footprint struct {
 	Deletion string
 	// OutputsOfChange says that the outputs come from the change itself, so a task that made no change has none.
 	OutputsOfChange bool
+	// ChangedWhen, if set, decides whether the task's command counts as a change.
+	ChangedWhen *Condition
 }
 
 // Footprinter is implemented by the arguments of the general modules. An argument that is not known yet has its zero value.
@@ -49,4 +51,16 @@ type OutputKeeper interface {
 	KeepOutputs(outputs any)
 	// OutputsUsed reports whether a later task may use the outputs, so that they must be complete.
 	OutputsUsed() bool
+}
+
+// UnchangedReporter is a target that can leave a command out of the run's changes.
+type UnchangedReporter interface {
+	// ReportUnchanged says that the command which has just run does not count as a change.
+	ReportUnchanged()
+}
+
+// Printer is implemented by the arguments of a task that shows a value.
+type Printer interface {
+	// Printed is the value as text. redact masks the known secrets in a string.
+	Printed(redact func(string) string) string
 }

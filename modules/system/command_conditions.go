@@ -1,0 +1,46 @@
+package system
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// conditions judge the result of a command or script. omitempty keeps the digests that older versions have stored.
+type conditions struct {
+	FailedWhen  *traits.Condition `hcl:"failed_when,optional" json:",omitempty" doc:"Whether the task has failed, in place of ok_exit. It can use result.exit, result.stdout and result.stderr."`
+	ChangedWhen *traits.Condition `hcl:"changed_when,optional" json:",omitempty" doc:"Whether the task counts as changed once it has run. It can use result too."`
+}
+
+func (cs conditions) useOutput() bool {
+	uses := func(one *traits.Condition) bool { return one != nil && one.UsesOutput }
+	return uses(cs.FailedWhen) || uses(cs.ChangedWhen)
+}
+
+// judge returns the failure of a command, and tells the target if the command does not count as a change.
+func (cs conditions) judge(t module.Target, r transport.Result, name string, okExit []int) error {
+	if r.Dropped > 0 && cs.useOutput() {
+		return errors.New("the command printed too much for failed_when or changed_when; filter its output")
+	}
+	result := traits.CommandResult{Exit: r.Exit, Stdout: r.Out(), Stderr: strings.TrimRight(string(r.Stderr), "\r\n")}
+	changed, changedErr := cs.ChangedWhen.Holds(result, true)
+	if reporter, ok := t.(traits.UnchangedReporter); ok && changedErr == nil && !changed {
+		reporter.ReportUnchanged()
+	}
+	hasFailed, err := cs.FailedWhen.Holds(result, !slices.Contains(okExit, r.Exit))
+	exit := &transport.ExitError{Command: name, Exit: r.Exit, Stdout: string(r.Stdout), Stderr: string(r.Stderr)}
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w\n%w", err, exit)
+	case !hasFailed:
+		return changedErr
+	case cs.FailedWhen == nil:
+		return failed(r, name)
+	}
+	return fmt.Errorf("failed_when is true: %w", exit)
+}

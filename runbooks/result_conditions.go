@@ -1,0 +1,100 @@
+package runbooks
+
+import (
+	"fmt"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/convert"
+)
+
+// This file evaluates failed_when and changed_when, which see the result of their own command.
+
+const resultName = "result"
+
+func commandResultValue(r traits.CommandResult) cty.Value {
+	return cty.ObjectVal(map[string]cty.Value{
+		"exit": cty.NumberIntVal(int64(r.Exit)), "stdout": cty.StringVal(r.Stdout), "stderr": cty.StringVal(r.Stderr),
+	})
+}
+
+func commandResultType() cty.Type { return commandResultValue(traits.CommandResult{}).Type() }
+
+// forArgument is the scope of one argument of a module.
+func (sc scope) forArgument(f *schema.Field) scope {
+	if f.Type == traits.ConditionType {
+		sc.iterators = map[string]*shape{resultName: shapeOf(commandResultType())}
+	}
+	return sc
+}
+
+// withResultConditions returns a body whose conditions evaluate to a traits.Condition.
+func (l *loader) withResultConditions(body *hclsyntax.Body, known *schema.Body) *hclsyntax.Body {
+	for name := range body.Attributes {
+		if f, own := known.Field(name); !own || f.Type != traits.ConditionType {
+			continue
+		}
+		body = rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+			if attr.Name != name {
+				return attr.Expr
+			}
+			return &resultCondition{Expression: attr.Expr, name: name, source: l.src.excerpt(attr.Expr.Range())}
+		})
+	}
+	return body
+}
+
+// resultCondition is an expression whose evaluation waits for the result of a command.
+type resultCondition struct {
+	hclsyntax.Expression
+	name, source string
+}
+
+// Value binds the expression to everything but the result. It is unknown until all of that is known.
+func (c *resultCondition) Value(ctx *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
+	v, diags := c.evaluate(ctx, cty.UnknownVal(commandResultType()))
+	if diags.HasErrors() || v.IsKnown() {
+		return v, diags
+	}
+	bound := &traits.Condition{Source: c.source, Evaluate: func(r traits.CommandResult) (bool, error) { return c.decide(ctx, r) }}
+	for _, t := range c.Variables() {
+		if t.RootName() == resultName {
+			attr, _ := step(t, 1)
+			bound.UsesOutput = bound.UsesOutput || attr != "exit"
+		} else if used, missing := t.TraverseAbs(ctx); !missing.HasErrors() && !used.IsWhollyKnown() {
+			return cty.DynamicVal, nil
+		}
+	}
+	return bound.Value(), nil
+}
+
+func (c *resultCondition) evaluate(outer *hcl.EvalContext, result cty.Value) (cty.Value, diag.List) {
+	ctx := outer.NewChild()
+	ctx.Variables = map[string]cty.Value{resultName: result}
+	v, diags := c.Expression.Value(ctx)
+	if diags.HasErrors() {
+		return cty.DynamicVal, diags
+	}
+	v, _ = v.Unmark()
+	answer, err := convert.Convert(v, cty.Bool)
+	if err != nil {
+		detail := fmt.Sprintf("%s must be true or false, and it is %s. Write one expression without quotes, such as result.exit > 1.", c.name, describe(v))
+		return cty.DynamicVal, diag.Error("Invalid condition", detail, c.Range())
+	}
+	return answer, nil
+}
+
+func (c *resultCondition) decide(ctx *hcl.EvalContext, r traits.CommandResult) (bool, error) {
+	v, diags := c.evaluate(ctx, commandResultValue(r))
+	switch {
+	case diags.HasErrors(): // as text: this is a failure of the task, not an invalid site
+		return false, fmt.Errorf("%s cannot be evaluated: %s", c.name, clean(diags).Error())
+	case v.IsNull() || !v.IsKnown():
+		return false, fmt.Errorf("%s is neither true nor false", c.name)
+	}
+	return v.True(), nil
+}
