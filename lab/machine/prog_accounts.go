@@ -56,6 +56,18 @@ func runGroups(_ context.Context, p *Proc) int {
 	return 0
 }
 
+// freeID is the first ID without a name. System IDs count down from 999.
+func freeID(name func(int) string, id int, system bool) int {
+	step := 1
+	if system {
+		id, step = 999, -1
+	}
+	for name(id) != strconv.Itoa(id) {
+		id += step
+	}
+	return id
+}
+
 func runUseradd(_ context.Context, p *Proc) int {
 	opts, names, ok := p.getopt("mMrs:d:u:g:G:c:UN", "create-home=m", "system=r", "shell=s", "home-dir=d", "uid=u", "gid=g", "groups=G", "comment=c")
 	if !ok || len(names) != 1 {
@@ -69,17 +81,28 @@ func runUseradd(_ context.Context, p *Proc) int {
 	}
 	uid, err := strconv.Atoi(opts.last("u"))
 	if err != nil {
-		for uid = 1000; ; uid++ {
-			if _, taken := p.Machine.UserByID(uid); !taken {
-				break
-			}
-		}
+		uid = freeID(p.Machine.userName, 1000, opts.has("r"))
 	}
-	u := User{Name: names[0], UID: uid, Home: opts.last("d"), Shell: cmp.Or(opts.last("s"), "/bin/sh"), SkipCreate: !opts.has("m")}
+	if _, taken := p.Machine.UserByID(uid); taken {
+		return p.Fail(4, "UID %d is not unique", uid)
+	}
+	gid, exists := p.Machine.groupID(cmp.Or(opts.last("g"), names[0]))
+	switch {
+	case opts.has("g") && !exists:
+		return p.Fail(6, "group '%s' does not exist", opts.last("g"))
+	case opts.has("g"):
+	case exists:
+		return p.Fail(9, "group %s exists - if you want to add this user to that group, use -g.", names[0])
+	case p.Machine.groupName(uid) == strconv.Itoa(uid):
+		gid = uid
+	default:
+		gid = freeID(p.Machine.groupName, 1000, opts.has("r"))
+	}
+	u := User{Name: names[0], UID: uid, GID: gid, Home: opts.last("d"), Shell: cmp.Or(opts.last("s"), "/bin/sh"), SkipCreate: !opts.has("m")}
 	if g := opts.last("G"); g != "" {
 		u.Groups = strings.Split(g, ",")
 	}
-	if err := p.Machine.AddUser(u); err != nil {
+	if err := p.Machine.addUser(u, !opts.has("g")); err != nil {
 		return p.Fail(1, "%v", err)
 	}
 	return 0
@@ -96,11 +119,10 @@ func runGroupadd(_ context.Context, p *Proc) int {
 		}
 		return p.Fail(9, "group '%s' already exists", names[0])
 	}
-	free := 3000
-	for p.Machine.groupName(free) != strconv.Itoa(free) {
-		free++
+	gid := cmp.Or(opts.last("g"), strconv.Itoa(freeID(p.Machine.groupName, 3000, opts.has("r"))))
+	if p.Machine.record("/etc/group", func(f []string) bool { return f[2] == gid }) != nil {
+		return p.Fail(4, "GID '%s' already exists", gid)
 	}
-	gid := cmp.Or(opts.last("g"), strconv.Itoa(free))
 	if err := p.Machine.setRecord("/etc/group", names[0], names[0]+":x:"+gid+":"); err != nil {
 		return p.Fail(1, "%v", err)
 	}

@@ -150,7 +150,7 @@ func (f *finder) primary(word string, args []string) (findTest, []string, error)
 			}
 			return i.Size == 0
 		}, args, nil
-	case "-depth", "-xdev", "-mount", "-follow", "-noleaf":
+	case "-depth", "-xdev", "-mount", "-follow", "-noleaf", "-ignore_readdir_race":
 		f.depth = f.depth || word == "-depth"
 		f.xdev = f.xdev || word == "-xdev" || word == "-mount"
 		return nil, args, nil
@@ -240,7 +240,8 @@ func (f *finder) valueTest(word, v string) (findTest, error) {
 		return func(path string, i vfs.Info) bool {
 			text, _ := echoEscapes(v)
 			io.WriteString(f.p.Stdout, strings.NewReplacer("%p", path, "%f", lastName(path), "%s", strconv.FormatInt(i.Size, 10), "%m", strconv.FormatUint(uint64(modeBits(i.Mode)), 8),
-				"%u", f.p.Machine.userName(i.UID), "%g", f.p.Machine.groupName(i.GID), "%y", modeText(i.Mode)[:1], "%l", i.Target, "%h", parentOf(path)).Replace(text))
+				"%u", f.p.Machine.userName(i.UID), "%g", f.p.Machine.groupName(i.GID), "%U", strconv.Itoa(i.UID), "%G", strconv.Itoa(i.GID),
+				"%y", strings.Replace(modeText(i.Mode)[:1], "-", "f", 1), "%l", i.Target, "%h", parentOf(path)).Replace(text))
 			return true
 		}, nil
 	}

@@ -65,6 +65,10 @@ func sumProgram(newHash func() hash.Hash) Program {
 				status = p.Fail(1, "%s: %s", path, Reason(err))
 				continue
 			}
+			if strings.ContainsAny(path, "\\\n\r") {
+				path = strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`).Replace(path)
+				p.Printf(`\`)
+			}
 			p.Printf("%s  %s\n", hex.EncodeToString(h.Sum(nil)), path)
 		}
 		return status

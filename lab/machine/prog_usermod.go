@@ -1,16 +1,18 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
-// runUsermod changes the shell and the groups. Locking and comments have no effect in the lab.
-func runUsermod(_ context.Context, p *Proc) int {
-	opts, names, ok := p.getopt("aG:s:c:LU", "append=a", "groups=G", "shell=s", "comment=c", "lock=L", "unlock=U")
+// runUsermod changes the IDs, the home, the shell and the groups. Locking and comments have no effect in the lab.
+func runUsermod(ctx context.Context, p *Proc) int {
+	opts, names, ok := p.getopt("aG:s:c:LUu:g:d:", "uid=u", "gid=g", "home=d", "append=a", "groups=G", "shell=s", "comment=c", "lock=L", "unlock=U")
 	if !ok || len(names) != 1 {
 		return 2
 	}
@@ -28,11 +30,23 @@ func runUsermod(_ context.Context, p *Proc) int {
 			return p.Fail(6, "group '%s' does not exist", group)
 		}
 	}
-	var err error
-	if opts.has("s") {
-		f[6] = opts.last("s")
-		err = m.setRecord("/etc/passwd", name, strings.Join(f, ":"))
+	if opts.has("g") {
+		gid, exists := m.groupID(opts.last("g"))
+		if !exists {
+			return p.Fail(6, "group '%s' does not exist", opts.last("g"))
+		}
+		f[3] = strconv.Itoa(gid)
 	}
+	if other, taken := m.UserByID(opts.number("u", -1)); taken && other.Name != name {
+		return p.Fail(4, "UID '%d' already exists", other.UID)
+	}
+	f[2] = cmp.Or(opts.last("u"), f[2])
+	f[5] = cmp.Or(opts.last("d"), f[5])
+	f[6] = cmp.Or(opts.last("s"), f[6])
+	if home, err := p.view.Stat(f[5]); err == nil && opts.has("u", "g") && m.userName(home.UID) == name {
+		p.Run(ctx, "find", f[5], "-user", name, "-exec", "chown", "-h", f[2]+":"+f[3], "{}", "+")
+	}
+	err := m.setRecord("/etc/passwd", name, strings.Join(f, ":"))
 	if opts.has("G") && !opts.has("a") {
 		err = errors.Join(err, m.leaveGroups(name))
 	}

@@ -42,10 +42,12 @@ func hashPassword(password string) string {
 }
 
 // AddUser makes an account with its home folder, or changes an existing one.
-func (m *Machine) AddUser(u User) error {
+func (m *Machine) AddUser(u User) error { return m.addUser(u, true) }
+
+func (m *Machine) addUser(u User, ownGroup bool) error {
 	u.Shell = cmp.Or(u.Shell, "/bin/bash")
 	u.Home = cmp.Or(u.Home, "/home/"+u.Name)
-	if u.GID == 0 && u.UID != 0 {
+	if ownGroup && u.GID == 0 && u.UID != 0 {
 		u.GID = u.UID
 	}
 	hash := "*"
@@ -61,6 +63,9 @@ func (m *Machine) AddUser(u User) error {
 		{"/etc/group", fmt.Sprintf("%s:x:%d:", u.Name, u.GID), 0o644},
 	}
 	for _, l := range lines {
+		if l.path == "/etc/group" && !ownGroup {
+			continue
+		}
 		if err := m.setRecord(l.path, u.Name, l.line); err != nil {
 			return err
 		}
@@ -75,6 +80,9 @@ func (m *Machine) AddUser(u User) error {
 	}
 	if u.SkipCreate {
 		return nil
+	}
+	if err := m.FS.MkdirAll(parentOf(u.Home), 0o755); err != nil {
+		return err
 	}
 	if err := m.FS.MkdirAll(u.Home, 0o700); err != nil {
 		return err
