@@ -30,7 +30,7 @@ type fileArgs struct {
 	Path      string      `hcl:"path" doc:"The absolute path on the host."`
 	State     string      `hcl:"state,optional" doc:"The desired state of the path." default:"file" oneof:"file directory link absent"`
 	Content   secret.Text `hcl:"content,optional" doc:"The file's whole content; may be secret, and is then never shown."`
-	Source    schema.Path `hcl:"source,optional" doc:"A local file whose content the file must have."`
+	Source    schema.Path `hcl:"source,optional" doc:"A local file whose content the file must have, or a local directory whose contents are copied into path."`
 	Target    string      `hcl:"target,optional" doc:"What a link points at."`
 	Mode      fs.FileMode `hcl:"mode,optional" doc:"The permissions; left alone when not given. New files with secret content get 0600." example:"0644"`
 	Owner     string      `hcl:"owner,optional" doc:"The user that owns it; left alone when not given."`
@@ -39,6 +39,10 @@ type fileArgs struct {
 	Backup    bool        `hcl:"backup,optional" doc:"Keep a file that is overwritten or removed beside it, with the ending .pxrun~." default:"false"`
 	Force     bool        `hcl:"force,optional" doc:"Replace a link by a file, or a file by a link. A directory is never replaced." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
+
+	// A resume compares the JSON of the arguments with that of older versions, hence omitzero.
+	DirectoryMode fs.FileMode `hcl:"directory_mode,optional" json:",omitzero" doc:"The permissions of the directories of a copied tree; mode is then for its files." example:"0755"`
+	Recursive     bool        `hcl:"recursive,optional" json:",omitzero" doc:"With the state absent, remove a directory and everything in it." default:"false"`
 
 	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task may take away: pxrun's own, those between the nodes, or only their use for live migration."`
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the path that do not keep it from being removed or replaced, as the refusal names them." example:"[\"account www-data\"]"`
@@ -71,11 +75,21 @@ func (a fileArgs) Validate() error {
 	switch {
 	case a.Content.Given() && a.Source != "":
 		wrong("source", "give either content or source")
+	case a.Source != "" && a.State == "directory": // the plan checks that the source is one
 	case hasText && a.State != "file":
 		wrong("state", "only a file has content, not a %s one", a.State)
 	}
 	if a.Validator != "" && (!hasText || !strings.Contains(a.Validator, "%s")) {
 		wrong("validate", "it needs content or source, and must contain %%s, the file to check")
+	}
+	if a.Recursive && a.State != "absent" {
+		wrong("recursive", `it belongs to state = "absent"; a source that is a directory is always copied whole`)
+	}
+	if a.Recursive && a.Backup {
+		wrong("backup", "a removed tree cannot be kept: leave out backup or recursive")
+	}
+	if a.DirectoryMode != 0 && a.Source == "" {
+		wrong("directory_mode", "it needs a source that is a directory; use mode for a single directory")
 	}
 	if (a.State == "link") != (a.Target != "") {
 		wrong("target", "it belongs to state = \"link\", and is required there")
@@ -89,7 +103,7 @@ func (a fileArgs) Validate() error {
 		}
 	}
 	if onPmxcfs(a.Path) {
-		if a.Mode != 0 || a.Owner != "" || a.Group != "" {
+		if a.Mode != 0 || a.DirectoryMode != 0 || a.Owner != "" || a.Group != "" {
 			wrong("path", "/etc/pve sets modes and owners itself: leave out mode, owner and group")
 		}
 		if a.State == "link" {
@@ -123,13 +137,6 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if err != nil {
 		return nil, err
 	}
-	facts := map[string]string{"state": a.State}
-	if a.Validator != "" {
-		facts["validate"] = a.Validator
-		if want.size > validateLimit {
-			return nil, fmt.Errorf("%s is too large for validate, which takes up to 1 MiB: leave validate out", a.Path)
-		}
-	}
 	logins, err := login.New(ctx, t, a.AllowLost)
 	if err != nil {
 		return nil, err
@@ -141,7 +148,26 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if r := refuseFile(t.Host().Name, fileArgs{Path: have.path, State: a.State}); r != nil {
 		return nil, r
 	}
+	if a.copiesTree() {
+		return a.planCopy(ctx, t, logins, have)
+	}
 	a.claim(t, have.path, want)
+	if a.Recursive {
+		a.Path = path.Clean(a.Path)
+		return a.planRemoval(ctx, t, logins, have)
+	}
+	return a.planPath(ctx, t, logins, have, want)
+}
+
+// planPath plans the change of one path, whose present state is have.
+func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.Guard, have state, want content) (_ []module.Change, err error) {
+	facts := map[string]string{"state": a.State}
+	if a.Validator != "" {
+		facts["validate"] = a.Validator
+		if want.size > validateLimit {
+			return nil, fmt.Errorf("%s is too large for validate, which takes up to 1 MiB: leave validate out", a.Path)
+		}
+	}
 	if have, err = a.foresee(ctx, t, have, want); err != nil {
 		return nil, err
 	}

@@ -26,6 +26,9 @@ type content struct {
 // content works out digest and size. A file that is being written while it is read is noticed when it is sent.
 func (a fileArgs) content() (content, error) {
 	switch {
+	case a.copiesTree(): // each of its files has a content
+	case a.Source != "" && a.State == "directory":
+		return content{}, fmt.Errorf("source: %s is not a directory", a.Source)
 	case a.Source != "":
 		return localContent(string(a.Source))
 	case a.Content.Given():
@@ -45,9 +48,6 @@ func localContent(name string) (content, error) {
 		return content{}, fmt.Errorf("source: %w", err)
 	}
 	defer f.Close() //nolint:errcheck // only read
-	if info, err := f.Stat(); err == nil && info.IsDir() {
-		return content{}, fmt.Errorf("source: %s is a directory", name)
-	}
 	head, err := io.ReadAll(io.LimitReader(f, diffLimit+1))
 	if err != nil {
 		return content{}, fmt.Errorf("source: %w", err)

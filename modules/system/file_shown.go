@@ -95,9 +95,13 @@ type oldFile struct {
 	private string
 }
 
+func oldProbe(path string, withText bool) transport.Command {
+	return transport.Command{Script: readOldFile, Argv: []string{path, yes(withText)}, Timeout: probeLimit}
+}
+
 // readOld inspects a file, and reads its text if that is wanted. One that does not exist has nothing private.
 func readOld(ctx context.Context, t module.Target, path string, withText bool) (oldFile, error) {
-	c := transport.Command{Script: readOldFile, Argv: []string{path, yes(withText)}, Timeout: probeLimit}
+	c := oldProbe(path, withText)
 	r, err := lookAtPath(ctx, t, c)
 	if err == nil {
 		err = r.Err(c)

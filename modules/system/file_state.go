@@ -62,6 +62,9 @@ func (a fileArgs) probe() transport.Command {
 		sum = "yes"
 	}
 	c := transport.Command{Script: readFileState, Argv: []string{a.Path, sum}}
+	if a.Recursive || a.copiesTree() { // a final slash would follow a link
+		c.Argv[0] = path.Clean(a.Path)
+	}
 	if onPmxcfs(a.Path) {
 		c.Timeout = 10 * time.Second
 	}

@@ -160,7 +160,7 @@ func TestFileFromALargeLocalOneIsStreamedAndShownAsADigest(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, large == string(text))
 
-	for _, source := range []string{"/nonexistent/x", dir} {
+	for _, source := range []string{"/nonexistent/x", filepath.Join(dir, "source", "x")} {
 		_, err = testkit.TryPlan(t, get(t, "file"), target, fmt.Sprintf("path = \"/tmp/x\"\nsource = %q", source))
 		require.ErrorContains(t, err, "source: ")
 	}

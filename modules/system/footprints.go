@@ -50,6 +50,17 @@ func (a fileArgs) Footprint() traits.Footprint {
 	if a.State == "absent" && a.Path != "" {
 		f.Deletion = "remove " + a.Path
 	}
+	if a.Recursive && a.Path != "" {
+		f.Deletion = removalOfTree(a.Path)
+	}
+	copies := a.copiesTree()
+	if copies || a.Recursive {
+		f.ReadPaths = []string{cleanPath(a.Path), cleanPath(a.Path) + "/"}
+	}
+	if copies { // as with a link, an update may change any path below, and may bring directories
+		f.Link = true
+		f.Parents = true
+	}
 	return f
 }
 

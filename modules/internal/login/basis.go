@@ -106,6 +106,7 @@ type Guard struct {
 	byPassword bool
 	answered   bool   // the login took a password or a code, with or without a key
 	config     string // the lines of sshd's configuration, PAM and .bashrc that name files
+	foreseen   bool   // config includes the edits of earlier tasks
 	links      [][2]string
 }
 

@@ -23,14 +23,29 @@ type File struct {
 	Holds bool
 }
 
-// File judges the change of a path, and puts it under the guard if a login rests on that path.
-func (g *Guard) File(ctx context.Context, c *module.Change, file File) error {
+// Concerns reports whether a login rests on a path.
+func (g *Guard) Concerns(file File) bool {
+	g.addPlannedConfig()
+	return g.roleOf(file.Names, file.Holds) != unrelated
+}
+
+// addPlannedConfig adds what earlier tasks write into sshd's configuration, once.
+func (g *Guard) addPlannedConfig() {
+	if g.foreseen {
+		return
+	}
+	g.foreseen = true
 	for p := range forecast.Touching(g.t, path.Dir(sshd.Main)) { // its edits may name further files
 		if e, is := editOf(p); is && strings.HasPrefix(e.Names[0], sshd.Main) {
 			added, _ := e.Change("") // one that fails adds nothing
 			g.config += added + "\n"
 		}
 	}
+}
+
+// File judges the change of a path, and puts it under the guard if a login rests on that path.
+func (g *Guard) File(ctx context.Context, c *module.Change, file File) error {
+	g.addPlannedConfig()
 	r := g.roleOf(file.Names, file.Holds)
 	if r == unrelated {
 		return nil
