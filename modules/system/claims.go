@@ -50,6 +50,10 @@ func (a fileArgs) claim(t module.Target, path string, want content) {
 // replace or remove.
 func (a lineArgs) claim(t module.Target, path string) {
 	o, line := pathOf(t, path), a.Line.Reveal()
+	if a.Replace.Given() {
+		a.claimReplacement(o)
+		return
+	}
 	part, value := "a line", line
 	if a.Marker != "" {
 		part, value = "block "+a.Marker, strings.TrimSuffix(a.Block.Reveal(), "\n")

@@ -15,6 +15,7 @@ func TestLineEdits(t *testing.T) {
 	const block = "# BEGIN pxrun m\nx\ny\n# END pxrun m\n"
 	set := lineArgs{Line: secret.Plain("k=1"), Match: "^#?k="}
 	guest := lineArgs{Path: "/etc/pve/lxc/100.conf", Line: set.Line, Match: set.Match}
+	replace := func(match, text string) lineArgs { return lineArgs{Match: match, Replace: secret.Plain(text)} }
 	marked := lineArgs{Block: secret.Plain("x\ny\n"), Marker: "m"}
 	for name, tt := range map[string]struct {
 		args                lineArgs
@@ -30,6 +31,13 @@ func TestLineEdits(t *testing.T) {
 		"ambiguous":             {args: set, before: "k=1\na\nk=2\n", fail: "lines 1 and 3"},
 		"line does not match":   {args: lineArgs{Line: secret.Plain("on"), Match: "^off$"}, before: "off\n", after: "on\n"},
 		"inserted before":       {args: lineArgs{Line: secret.Plain("x"), Before: "^M"}, before: "a\nM 1\nM 2\n", after: "a\nx\nM 1\nM 2\n"},
+		"inserted after":        {args: lineArgs{Line: secret.Plain("x"), After: "^M"}, before: "M 1\nM 2\na", after: "M 1\nM 2\nx\na"},
+		"after no match":        {args: lineArgs{Line: secret.Plain("x"), After: "^M"}, before: "a\n", after: "a\nx\n"},
+		"every match":           {args: replace(`a(\d)`, `\1x$1\\`), before: "a1 a2\na3", after: "1x$1\\ 2x$1\\\n3x$1\\"},
+		"replaced with CRLF":    {args: replace(`^#(?P<k>.*)$`, `\g<k>0\nz`), before: "#a\r\nb\r\n", after: "a0\r\nz\r\nb\r\n"},
+		"CR removed":            {args: replace(`\r$`, ""), before: "a\r\n", after: "a\n"},
+		"keeps growing":         {args: replace(`(a)`, `\1b`), before: "a\n", fail: "also matches the new text"},
+		"replaced in a guest":   {args: lineArgs{Path: guest.Path, Match: "k=0", Replace: set.Line}, before: "k=0\n\n[s]\nk=0\n", after: "k=1\n\n[s]\nk=0\n"},
 		"all removed":           {args: lineArgs{Match: "^k", Ensure: "absent"}, before: "k1\n\nk2\nb", after: "\nb"},
 		"new block":             {args: marked, before: "a\n", after: "a\n" + block},
 		"changed block":         {args: marked, before: "# BEGIN pxrun m\nz\n# END pxrun m\nb\n", after: block + "b\n"},

@@ -82,14 +82,19 @@ func slotOf(host, file string, shared bool) map[string]int {
 	return map[string]int{"file " + host + ":" + file: 1}
 }
 
+// lineEnd is CRLF if all lines of a text end with that, and else LF.
+func lineEnd(text string) string {
+	if n := strings.Count(text, "\r\n"); n > 0 && n == strings.Count(text, "\n") {
+		return "\r\n"
+	}
+	return "\n"
+}
+
 // byLines makes an edit of a function on lines. The kind of line end and a missing last newline are kept.
 // In a file with mixed line ends, lines keep their carriage return.
 func byLines(change func(lines []string) ([]string, error)) func(string) (string, error) {
 	return func(text string) (string, error) {
-		end := "\n"
-		if n := strings.Count(text, "\r\n"); n > 0 && n == strings.Count(text, "\n") {
-			end = "\r\n"
-		}
+		end := lineEnd(text)
 		body, closed := strings.CutSuffix(text, end)
 		var lines []string
 		if text != "" {

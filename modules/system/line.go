@@ -24,10 +24,12 @@ var lineDoc string
 type lineArgs struct {
 	Path      string      `hcl:"path" doc:"The absolute path of the file. A symbolic link is followed."`
 	Line      secret.Text `hcl:"line,optional" doc:"The exact line; may be secret."`
-	Match     string      `hcl:"match,optional" doc:"A regular expression for the line to replace, or for the lines to remove."`
+	Match     string      `hcl:"match,optional" doc:"A regular expression for the line or text to replace, or for the lines to remove."`
+	Replace   secret.Text `hcl:"replace,optional" json:",omitzero" doc:"The text that replaces every match, with \\1 for the first group; may be empty or secret."`
 	Block     secret.Text `hcl:"block,optional" doc:"Lines to keep between two marker comments; may be secret."`
 	Marker    string      `hcl:"marker,optional" doc:"The name of the block, unique in the file."`
 	Before    string      `hcl:"insert_before,optional" doc:"A regular expression. New text goes before the first line that matches, else at the end."`
+	After     string      `hcl:"insert_after,optional" json:",omitzero" doc:"A regular expression. New text goes after the last line that matches, else at the end."`
 	Ensure    string      `hcl:"ensure,optional" doc:"Whether the line or block must be there." default:"present" oneof:"present absent"`
 	Create    bool        `hcl:"create,optional" doc:"Create the file if it is missing." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
@@ -45,11 +47,17 @@ func (lineArgs) Traits() traits.Traits {
 func (a lineArgs) Validate() error {
 	var errs problems
 	errs.add(!plainPath(a.Path), "path", "it must be an absolute path below /, without . and .. and extra slashes")
-	for _, re := range [][2]string{{"match", a.Match}, {"insert_before", a.Before}} {
+	for _, re := range [][2]string{{"match", a.Match}, {"insert_before", a.Before}, {"insert_after", a.After}} {
 		if _, err := regexp.Compile(re[1]); err != nil {
 			errs.add(true, re[0], err.Error())
 		}
 	}
+	errs.add(a.Validator != "" && !strings.Contains(a.Validator, "%s"), "validate", "it must contain %s, the file to check")
+	if a.Replace.Given() {
+		a.validateReplace(&errs)
+		return errors.Join(errs...)
+	}
+	errs.add(a.Before != "" && a.After != "", "insert_after", "give either insert_before or insert_after")
 	present, block := a.Ensure != "absent", a.Marker != "" || a.Block.Given()
 	errs.add(block && (a.Line.Given() || a.Match != ""), "block", "give either line and match, or block and marker")
 	errs.add(block && (a.Marker == "" || strings.TrimSpace(a.Marker) != a.Marker || strings.ContainsAny(a.Marker, "\r\n")),
@@ -58,7 +66,6 @@ func (a lineArgs) Validate() error {
 	errs.add(!block && a.Line.Empty() && (present || a.Match == ""), "line", "give a line, or a block with its marker")
 	errs.add(strings.ContainsAny(a.Line.Reveal(), "\r\n"), "line", "it must be one line, without a newline; use block for several")
 	errs.add(block && guestConfig.MatchString(a.Path), "block", "Proxmox VE moves the markers into the guest's notes: use line")
-	errs.add(a.Validator != "" && !strings.Contains(a.Validator, "%s"), "validate", "it must contain %s, the file to check")
 	return errors.Join(errs...)
 }
 
@@ -90,10 +97,14 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 	if then, _ := have.afterPlanned(t); !then.exists {
 		coming = cmp.Or(coming, mayBring(t, a.Path), mayBring(t, have.path))
 		if coming == "" && have.unmounted == "" && !a.Create && a.Ensure != "absent" {
-			return nil, permit.With(&module.Refusal{
+			r := &module.Refusal{
 				Host: host, Gate: e.summary, Saw: "the file does not exist", Want: "an existing file",
 				Fix: "correct the path",
-			}, permit.Set("create", true))
+			}
+			if !a.Replace.Given() {
+				permit.Offer(r, permit.Set("create", true))
+			}
+			return nil, r
 		}
 	}
 	warnings, err := a.awaitStart(ctx, t, &e, have.path)
@@ -114,7 +125,7 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 	}
 	if err == nil && len(changes) > 0 {
 		changes[0].Impact.Warnings = warnings
-		err = withholdLines(ctx, t, &changes[0], have.path, a.Line.Reveal())
+		err = a.withhold(ctx, t, &changes[0], have.path)
 	}
 	if err == nil && len(changes) == 0 && coming != "" {
 		changes = []module.Change{{ID: host + "/" + a.Path, Host: host, Summary: e.summary, Action: module.Update, Apply: e.apply}}
@@ -129,6 +140,9 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 var placeholder = strings.NewReplacer(`'%s'`, `"$1"`, `"%s"`, `"$1"`, `%s`, `"$1"`)
 
 func (a lineArgs) edit(host string) edit {
+	if a.Replace.Given() {
+		return a.replacement(host)
+	}
 	what, change := "a line", a.editLine
 	if a.Marker != "" {
 		what, change = "a block", a.editBlock
@@ -232,5 +246,8 @@ func (a lineArgs) editBlock(lines []string) ([]string, *module.Refusal) {
 }
 
 func (a lineArgs) insert(lines []string, added ...string) []string {
+	if found := find(lines, "", a.After); len(found) > 0 {
+		return slices.Insert(lines, found[len(found)-1]+1, added...)
+	}
 	return slices.Insert(lines, append(find(lines, "", a.Before), len(lines))[0], added...)
 }
