@@ -30,14 +30,21 @@ var accountDoc string
 type accountArgs struct {
 	Name         string   `hcl:"name" doc:"The Linux user." example:"ann"`
 	Groups       []string `hcl:"groups,optional" doc:"All its supplementary groups; left alone when not given."`
-	CreateGroups bool     `hcl:"create_groups,optional" doc:"Create those of groups that do not exist." default:"false"`
-	Shell        string   `hcl:"shell,optional" doc:"The login shell; left alone when not given. New accounts get /bin/bash."`
+	CreateGroups bool     `hcl:"create_groups,optional" doc:"Create those of group and groups that do not exist." default:"false"`
+	Shell        string   `hcl:"shell,optional" doc:"The login shell; left alone when not given. New accounts get /bin/bash, system accounts /usr/sbin/nologin."`
 	SSHKeys      []string `hcl:"ssh_keys,optional" doc:"Public keys that may log in, as lines of authorized_keys."`
 	RevokedKeys  []string `hcl:"revoked_keys,optional" doc:"Public keys to remove."`
 	OtherKeys    string   `hcl:"other_keys,optional" doc:"What happens to keys that are not in ssh_keys." default:"keep" oneof:"keep remove"`
 	Sudo         *bool    `hcl:"sudo,optional" doc:"Whether it may run any command as root without a password; left alone when not given."`
 	Ensure       string   `hcl:"ensure,optional" doc:"Whether the account exists." default:"present" oneof:"present absent"`
 	RemoveHome   bool     `hcl:"remove_home,optional" doc:"Delete the home directory together with the account." default:"false"`
+
+	System     bool   `hcl:"system,optional" json:",omitzero" doc:"Create it and its missing groups with IDs below 1000. Required to remove a system account." default:"false"`
+	UID        *int   `hcl:"uid,optional" json:",omitzero" doc:"The user ID; left to the host when not given."`
+	Group      string `hcl:"group,optional" json:",omitzero" doc:"The primary group; left alone when not given. New accounts get a group of their own name."`
+	GID        *int   `hcl:"gid,optional" json:",omitzero" doc:"The ID of the primary group, which is created if it is missing."`
+	Home       string `hcl:"home,optional" json:",omitzero" doc:"The home directory; left alone when not given. New accounts get /home/NAME."`
+	CreateHome *bool  `hcl:"create_home,optional" json:",omitzero" doc:"Whether a missing home directory is created; it is when not given."`
 
 	SudoRules []sudoRule `hcl:"sudo_rule,block" doc:"Commands that it may run with sudo, instead of all."`
 
@@ -79,6 +86,7 @@ func (a accountArgs) Validate() error {
 		errs.add(!hash.Sensitive() || !passwordHash.MatchString(hash.Reveal()), "password_hash",
 			`it must be a secret that holds a hash, such as that of openssl passwd -6, or "*"`)
 	}
+	a.validateIdentity(&errs)
 	seen := map[string]bool{}
 	for n, line := range slices.Concat(a.SSHKeys, a.RevokedKeys) {
 		at := fmt.Sprintf("ssh_keys[%d]", n)
@@ -111,7 +119,7 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 		} else {
 			o.Arguments(a, "sudo")
 		}
-		o.Arguments(a, "groups", "shell")
+		o.Arguments(a, "groups", "shell", "uid", "group", "gid", "home")
 		if o.Hidden = true; a.OtherKeys == "remove" {
 			o.Arguments(a, "ssh_keys")
 		}
@@ -126,7 +134,7 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 	}
 	s.logins = logins
 	host := t.Host().Name
-	if r := a.refuse(s); r != nil {
+	if r := cmp.Or(a.refuseIdentity(s), a.refuse(s)); r != nil {
 		r.Host, r.Gate, r.Look = host, "change the account "+a.Name, "id "+a.Name
 		return nil, r
 	}
@@ -148,7 +156,7 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 	if err != nil {
 		return nil, err
 	}
-	mounting, err := needMount(t, "create the account "+a.Name, a.newHome(s)+"/", s.facts["unmounted"])
+	doubt, err := a.checkIdentity(t, s)
 	if err != nil {
 		return nil, err
 	}
@@ -161,15 +169,7 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 		return nil, err
 	}
 	keys, err := a.planKeys(ctx, t, s)
-	return slices.Concat(groups, predict(user, cmp.Or(coming, mounting)), password, keys, sudo), err
-}
-
-// newHome is the directory that useradd makes; "" if the account exists.
-func (a accountArgs) newHome(s accountState) string {
-	if s.exists {
-		return ""
-	}
-	return "/home/" + a.Name
+	return slices.Concat(groups, predict(user, cmp.Or(coming, doubt)), a.planHome(host, s), password, keys, sudo), err
 }
 
 // planNeeds creates the missing groups, if it may. For what else is missing, coming is the reason for a forecast.
@@ -190,16 +190,12 @@ func (a accountArgs) planNeeds(t module.Target, s accountState) (changes []modul
 			return nil, "", refuse(shell, permit.Permission{})
 		}
 	}
-	for group := range strings.FieldsSeq(s.facts["missing_groups"]) {
+	for _, group := range a.missingGroups(s) {
 		id := host + "/group " + group
 		switch {
 		case forecast.Of(t).Changes(id):
-		case a.CreateGroups:
-			changes = append(changes, module.Change{
-				ID: id, Host: host, Summary: "create the group " + group, Action: module.Create,
-				Intent: newGroup(group),
-				Apply:  func(ctx context.Context, t module.Target) error { return mutate(ctx, t, "groupadd", "-f", group) },
-			})
+		case a.mayCreateGroup(group):
+			changes = append(changes, a.groupCreation(host, group))
 		default:
 			if coming = mayBringName(t, forecast.Services, "group", group); coming == "" {
 				return nil, "", refuse("the group "+group, permit.Set("create_groups", true))
@@ -209,21 +205,21 @@ func (a accountArgs) planNeeds(t module.Target, s accountState) (changes []modul
 	return changes, coming, nil
 }
 
-// planUser creates the user, or corrects its shell and groups.
+// planUser creates the user, or corrects its IDs, home, shell and groups.
 func (a accountArgs) planUser(host string, s accountState) []module.Change {
 	before, after := map[string]any{}, map[string]any{}
 	c := module.Change{ID: host + "/account", Host: host, Summary: "change the account " + a.Name, Action: module.Update, Intent: edit{}}
 	argv, shell := []string{"usermod"}, a.Shell
 	if !s.exists {
-		argv, shell = []string{"useradd", "-m"}, cmp.Or(shell, "/bin/bash")
+		argv, shell = []string{"useradd"}, cmp.Or(shell, a.defaultShell())
 	}
-	if s.facts["group"] != "" {
-		argv = append(argv, "-g", a.Name)
-	}
+	argv = append(argv, a.identityOptions(s, before, after)...)
+	regroups := s.exists && a.changesGroup(s) // the old primary group may also list the user
+	s.primary = cmp.Or(a.primaryGroup(), s.primary)
 	if shell != "" && shell != s.shell {
 		before["shell"], after["shell"], argv = s.shell, shell, append(argv, "-s", shell)
 	}
-	if groups := s.supplementary(a.Groups); a.Groups != nil && !slices.Equal(groups, s.groups) {
+	if groups := s.supplementary(a.Groups); a.Groups != nil && (regroups || !slices.Equal(groups, s.groups)) {
 		before["groups"], after["groups"], argv = s.groups, groups, append(argv, "-G", strings.Join(groups, ","))
 	}
 	if len(after) == 0 {
@@ -231,7 +227,15 @@ func (a accountArgs) planUser(host string, s accountState) []module.Change {
 	}
 	if c.Before, c.After = before, after; !s.exists {
 		c.Summary, c.Action, c.Before, c.Intent = "create the account "+a.Name, module.Create, nil, account(a.Name)
-		forecast.Add(&c, forecast.Home(a.newHome(s)))
+		if home := a.newHome(s); home != "" {
+			forecast.Add(&c, forecast.Home(home))
+		}
+	}
+	if a.changesUID(s) {
+		forecast.Add(&c, assignedID{"user", a.Name, idText(a.UID)})
+	}
+	if s.exists && a.changesUID(s) {
+		c.Impact.Warnings = []string{fmt.Sprintf("files of %s outside its home directory keep the user ID %d", a.Name, s.uid)}
 	}
 	c.Facts, c.Impact.Access = []any{a.Name}, []string{"*"}
 	c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, append(argv, a.Name)...) }
@@ -240,7 +244,7 @@ func (a accountArgs) planUser(host string, s accountState) []module.Change {
 
 // checkHome refuses to delete a home directory that holds what others need: userdel -r stops at nothing.
 func (a accountArgs) checkHome(ctx context.Context, t module.Target, s accountState) (clearance, error) {
-	if !s.exists || !a.RemoveHome {
+	if !s.exists || !a.RemoveHome || s.home == noHome {
 		return clearance{}, nil
 	}
 	home := path.Clean("/" + s.home)
@@ -259,7 +263,7 @@ func (a accountArgs) removal(host string, s accountState) []module.Change {
 	}
 	argv := []string{"userdel", a.Name}
 	c.Impact.Permanent = "the removal of the account " + a.Name + " with its password and user ID"
-	if a.RemoveHome {
+	if a.RemoveHome && s.home != noHome {
 		c.Summary, c.Risk = fmt.Sprintf("remove the account %s, and delete %s", a.Name, s.home), module.RiskDestructive
 		argv = []string{"userdel", "-r", a.Name}
 		c.Impact.Permanent += ", and of " + s.home

@@ -8,12 +8,19 @@ if [ -n "$entry" ]; then
 	if [ "${day:--1}" -ge 0 ] && [ $((day * 86400)) -le "$(date +%s)" ]; then echo "expired yes"; fi
 else
 	if getent group "$1" >/dev/null; then echo "group exists"; fi
-	if [ -e "/home/$1" ]; then echo "home exists"; fi
-	note "/home/$1"
 fi
+if [ -z "$entry" ] || [ -n "$3" ]; then
+	home=${3:-/home/$1}
+	if [ -e "$home" ]; then echo "home $(stat -L -c %u "$home")"; fi
+	if [ -e "$home/.ssh" ]; then echo "home_keys exist"; fi
+	note "$home"
+fi
+if [ -n "$4" ]; then echo "uid_holder $(getent passwd "$4" | cut -d : -f 1)"; fi
+if [ -n "$5" ]; then echo "gid $(getent group "$5" | cut -d : -f 3)"; fi
+if [ -n "$6" ]; then echo "gid_holder $(getent group "$6" | cut -d : -f 1)"; fi
 if [ -n "$2" ] && [ ! -x "$2" ]; then echo "missing the shell $2"; fi
-user=$1
-shift 2
+primary=${5:-$1}
+shift 6
 groups=
-for g in "$@"; do [ "$g" = "$user" ] || getent group "$g" >/dev/null || groups="$groups $g"; done
+for g in "$@"; do [ "$g" = "$primary" ] || getent group "$g" >/dev/null || groups="$groups $g"; done
 echo "missing_groups $groups"

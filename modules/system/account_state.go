@@ -20,6 +20,7 @@ type accountState struct {
 	exists      bool
 	uid         int
 	home, shell string
+	oldHome     string // differs from home if the task changes that
 	primary     string
 	groups      []string // supplementary, sorted
 	// login says that pxrun logs in as this user, or that its user is unknown. loginKey is "" if its key is unknown.
@@ -30,7 +31,8 @@ type accountState struct {
 	logins     *login.Guard
 }
 
-// readUser prints facts about the user $1, the shell $2 and the groups that follow. The connection sets PXRUN_LOGIN.
+// readUser prints facts about the user $1, the shell $2, the home $3, the user ID $4, the primary group $5, its ID $6,
+// and the groups that follow. The connection sets PXRUN_LOGIN.
 var readUser = "# read an account\n" + noteUnmounted + readUserFile
 
 //go:embed account_read.sh
@@ -38,6 +40,9 @@ var readUserFile string
 
 // usualHome is where the keys are looked for in the first round trip.
 func (a accountArgs) usualHome() string {
+	if a.Home != "" {
+		return path.Clean(a.Home)
+	}
 	if a.Name == "root" {
 		return "/root"
 	}
@@ -51,8 +56,9 @@ func (a accountArgs) hasKeys() bool {
 }
 
 func (a accountArgs) reads() []transport.Command {
+	argv := []string{a.Name, a.Shell, a.Home, idText(a.UID), a.primaryGroup(), idText(a.GID)}
 	cs := []transport.Command{
-		{Script: readUser, Argv: append([]string{a.Name, a.Shell}, a.Groups...), Timeout: probeLimit},
+		{Script: readUser, Argv: append(argv, a.Groups...), Timeout: probeLimit},
 		textProbe(a.sudoFile()),
 	}
 	if a.hasKeys() {
@@ -95,6 +101,10 @@ func (a accountArgs) parseAccount(out string) (accountState, error) {
 	}
 	uid, err := strconv.Atoi(f[2])
 	s.exists, s.uid, s.home, s.shell, s.primary = true, uid, f[5], f[6], s.facts["primary"]
+	s.oldHome = s.home
+	if a.Ensure != "absent" && a.changesHome(s) {
+		s.home = a.usualHome()
+	}
 	s.groups = s.supplementary(strings.Fields(s.facts["groups"]))
 	return s, err
 }
@@ -112,14 +122,14 @@ const firstUserID, lastUserID = 1000, 60000
 func (a accountArgs) refuseNew(s accountState) *module.Refusal {
 	switch {
 	case a.Ensure == "absent":
-	case s.facts["home"] != "":
+	case !a.mayAdoptHome(s):
 		return &module.Refusal{
 			Saw: s.home + " exists already, and the new account would get its keys and might not own it",
-			Fix: "move the directory away, or create the account with useradd -u and the user ID of its owner",
+			Fix: "move the directory away, or set uid to the user ID of its owner",
 		}
-	case s.facts["group"] != "" && !slices.Contains(a.Groups, a.Name):
+	case s.facts["group"] != "" && a.primaryGroup() == "" && !slices.Contains(a.Groups, a.Name):
 		return &module.Refusal{
-			Saw: "a group " + a.Name + " exists already", Fix: "choose another name, or list it in groups to make it the primary group",
+			Saw: "a group " + a.Name + " exists already", Fix: "choose another name, or name it in group to make it the primary group",
 		}
 	}
 	return nil
@@ -127,11 +137,14 @@ func (a accountArgs) refuseNew(s accountState) *module.Refusal {
 
 // refuse keeps the accounts that the host and pxrun need.
 func (a accountArgs) refuse(s accountState) *module.Refusal {
+	person := s.uid >= firstUserID && s.uid <= lastUserID
 	switch {
 	case !s.exists:
 		return a.refuseNew(s)
-	case a.Ensure == "absent" && (s.uid < firstUserID || s.uid > lastUserID):
+	case a.Ensure == "absent" && !person && a.isEssential(s):
 		return &module.Refusal{Saw: "it is a system account", Fix: "remove the package that it belongs to"}
+	case a.Ensure == "absent" && !person && !a.System:
+		return &module.Refusal{Saw: "it is a system account", Fix: "remove the package that it belongs to, or set system = true if it is yours"}
 	case s.uid == 0 && a.Shell != "" && a.Shell != s.shell && path.Base(a.Shell) != "bash":
 		return &module.Refusal{Saw: "logins and migrations need root's shell", Want: "bash", Fix: "leave out shell"}
 	case !s.login || s.uid == 0:
@@ -152,6 +165,8 @@ func (a accountArgs) loss(s accountState) string {
 		return "remove it"
 	case a.Shell != "" && a.Shell != s.shell && !slices.Contains([]string{"bash", "sh", "dash"}, path.Base(a.Shell)):
 		return "change its shell"
+	case a.changesIdentity(s):
+		return "change its user ID, primary group or home directory"
 	case a.limitsSudo(s.sudo.text):
 		return "limit its sudo rule"
 	case a.Sudo != nil && !*a.Sudo && len(a.SudoRules) == 0 && s.sudo.exists:

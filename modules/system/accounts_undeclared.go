@@ -262,7 +262,9 @@ func (a *accountAudit) memberships() {
 	}
 	stay := []string{}
 	for _, group := range a.groups {
-		v := a.judge(func(t rights.Task) bool { return t.Has("groups", group) || (t.Running && t.Gives("groups")) }, "groups")
+		v := a.judge(func(t rights.Task) bool {
+			return t.Has("groups", group) || t.Has("group", group) || (t.Running && t.Gives("groups"))
+		}, "groups", "group")
 		r := rights.Right{Grave: slices.Contains(rootGroups, group), Doubt: v.Doubt, Stays: a.guarded()}
 		if v.Declared || !a.add("/groups/"+group, "is in the group "+group, r) {
 			stay = append(stay, group)

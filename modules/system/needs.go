@@ -84,6 +84,11 @@ func (a fileArgs) mayAppear(t module.Target, have state) string {
 			return "an earlier task may create " + a.Path
 		}
 	}
+	for _, home := range forecast.Each[forecast.Home](earlier) {
+		if isBelow(a.Path+"/", string(home)) {
+			return "an earlier task may create " + a.Path
+		}
+	}
 	return earlier.MayBring(forecast.Installs, a.Path)
 }
 

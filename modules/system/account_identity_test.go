@@ -1,0 +1,43 @@
+package system_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestSystemAccounts(t *testing.T) {
+	s := simulatedScratch(t)
+	for _, step := range []struct{ args, look, want string }{
+		{`name = "a" | system = true | create_home = false`, "getent passwd a; ls /home", "/home/a:/usr/sbin/nologin"},
+		{`name = "b" | uid = 480 | group = "apps" | gid = 481 | home = "@/x/b"`, "stat -c %u:%g:%G x/b", "480:481:apps"},
+		{`name = "b" | uid = 482 | group = "b" | home = "@/b"`, "stat -c %u:%G b", "482:b"},
+		{`name = "c" | home = "@/x" | group = "apps"`, "stat -c %U x", "root"},
+		{`name = "b" | system = true | ensure = "absent"`, "getent passwd b || echo gone", "gone"},
+	} {
+		s.runTask("account " + step.args + ` | allow_lost_logins = ["pxrun"]`) // this connection does not name its user
+		require.Regexp(t, step.want+`\s*$`, s.sh(step.look), step.args)
+	}
+}
+
+func TestWhichIdentitiesAreRefused(t *testing.T) {
+	s := simulatedScratch(t)
+	s.sh("useradd -u 480 old; mkdir -p h/.ssh")
+	for args, problem := range map[string]string{
+		`name = "a" | uid = 480`:                            "belongs to the user old",
+		`name = "a" | uid = 0`:                              "belongs to the user root",
+		`name = "a" | uid = 470`:                            "belongs to the user first",
+		`name = "a" | gid = 480`:                            "belongs to the group old",
+		`name = "a" | group = "old" | gid = 481`:            "has the ID 480",
+		`name = "a" | group = "typo"`:                       "the group typo does not exist",
+		`name = "a" | home = "@/h"`:                         "would get its keys",
+		`name = "old" | home = "@/h"`:                       "would get its keys",
+		`name = "old" | home = "@/new"`:                     "pxrun logs in with this account",
+		`name = "old" | ensure = "absent"`:                  "it is a system account",
+		`name = "root" | home = "@/new"`:                    "the system depends",
+		`name = "root" | system = true | ensure = "absent"`: "it is a system account",
+	} {
+		_, err := s.planAll(`account name = "first" | uid = 470`, "account "+args)
+		requireRefusal(t, err, problem)
+	}
+}
