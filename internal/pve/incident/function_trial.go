@@ -70,6 +70,9 @@ func LookAndTry(ctx context.Context, hosts []string, connect health.Connector, w
 		if t.Scope == DuringUpdate || t.Scope == EndOfUpdate {
 			n.tryDue(ctx, connect, mark)
 		}
+		if t.Scope == DuringSoak {
+			n.acceptRecentReports()
+		}
 		return n
 	})
 	return r
@@ -182,6 +185,16 @@ func (n *node) addResults(mark NodeMark, names []string, answers frame.Answers) 
 			n.tried.results[name] = n.tried.reports.Result(n.hostname, name, n.reportsCountFrom(mark, name))
 		} else {
 			n.tried.results[name] = function.ResultOf(name, answers)
+		}
+	}
+}
+
+// acceptRecentReports also counts the reports from just before an installation. A soak does not wait for the next
+// report: if none comes, a later reading finds that.
+func (n *node) acceptRecentReports() {
+	for name := range n.tried.results {
+		if function.IsReported(name) {
+			n.tried.results[name] = n.tried.reports.Result(n.hostname, name, time.Time{})
 		}
 	}
 }
