@@ -24,7 +24,7 @@ const runtimeMinimum = 4 << 20
 // tickPercent lets a tick read a large site without a collection. It runs every minute and keeps nothing.
 const tickPercent = 800
 
-// importPercent keeps the collector's share of an import the same at each size. An import holds a whole site, and ends soon.
+// importPercent keeps the collector's share of an import or a validation the same at each size. Both hold a whole site, and end soon.
 const importPercent = 200
 
 // Tune suits the collector to the command.
@@ -33,7 +33,7 @@ func Tune(args []string) {
 		debug.SetGCPercent(tickPercent)
 		return
 	}
-	if len(args) > 0 && (args[0] == "import" || args[0] == "init") {
+	if len(args) > 0 && slices.Contains([]string{"import", "init", "validate"}, args[0]) {
 		debug.SetGCPercent(importPercent)
 		return
 	}
