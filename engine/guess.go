@@ -36,6 +36,9 @@ func (p *planner) guess(ctx context.Context, t *target, s *subject, scope Scope,
 	likely := p.likelyScope(n, s, scope.Item)
 	if !asked.known() {
 		deferred.Deferred = cmp.Or(asked.unknown, deferred.Deferred)
+		if n.place.RescueOf() != nil && asked.unknown != "" {
+			deferred.Deferred = c.unknown + ", and " + asked.unknown
+		}
 		hp.Condition = cmp.Or(hp.Condition, n.assumption())
 		asked = n.evaluate(likely, nil)
 	}

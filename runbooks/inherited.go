@@ -140,7 +140,7 @@ func emptyWhereOff[T any](
 	}
 	return func(s engine.Scope) ([]T, *engine.Unknown, diag.List) {
 		all, unknown, diags := list(s)
-		if diags.HasErrors() && in.isFalse(s) {
+		if (diags.HasErrors() && in.isFalse(s)) || (unknown != nil && in.off) {
 			return []T{}, nil, nil
 		}
 		return all, unknown, diags
@@ -226,9 +226,13 @@ func (bu *builder) inheritFromCall(b *hcl.Block, declared []*Variable, p positio
 			delete(rest.Attributes, attr.Name)
 		}
 	}
+	in := bu.inherit(attrs, p, b.Labels[1])
+	if in.off { // its arguments need not be valid
+		rest = withUnknownAttributes(rest)
+	}
 	call := *b
 	call.Body = rest
-	return &call, bu.inherit(attrs, p, b.Labels[1])
+	return &call, in
 }
 
 // forBuiltIn makes the inherited condition the same for all hosts, since a built-in runbook runs whole or not at all.

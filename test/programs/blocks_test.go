@@ -111,6 +111,15 @@ var blockCases = map[string]blockCase{
 			`; log e when = task.u.items["web1"].changed && !task.u.changed`,
 		others: `runbook "part" {; log a; }`, logs: "a||e",
 	},
+	"used runbook without valid arguments": {
+		steps: `task "part" "u" {; when = local.none != null; x = local.none.x; }; task "part" "v" {; when = can(self.vars.x); x = self.vars.x; }` +
+			`; log e when = !task.u.changed && task.v.status == "skipped"`,
+		others: `locals { none = null }; runbook "part" {; argument "x" {}; log a for_each = arg.x; log b when = arg.x != ""; }`, logs: "e|e|e",
+	},
+	"unreachable host": {
+		steps:  `block "b" {; hosts = ["gone"]; log a on_failure = "ignore"; rescue {; log r; }; }`,
+		others: `host "gone" { address = "198.51.100.29" }`, logs: "||", exit: 4,
+	},
 	"argument named when": {
 		steps: `task "part" "u" { when = false }`, others: `runbook "part" {; argument "when" {}; log a when = !arg.when; }`, logs: "a|a|a",
 	},

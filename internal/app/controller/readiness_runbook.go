@@ -74,7 +74,12 @@ func (a *assumption) rewrite(steps []engine.Step) (kept []engine.Step) {
 		case *engine.Task:
 			kept = append(kept, a.rewriteTask(*s))
 		case *engine.Parallel:
-			kept = append(kept, a.rewrite(s.Steps)...)
+			steps := s.Steps
+			if s.Block != nil { // readiness assumes that nothing fails
+				always := len(steps) - s.Block.Always
+				steps = slices.Concat(steps[:always-s.Block.Rescue], steps[always:])
+			}
+			kept = append(kept, a.rewrite(steps)...)
 		case *engine.Rolling:
 			block := *s
 			block.Steps = a.rewrite(s.Steps)
