@@ -93,7 +93,7 @@ func TestCompletion(t *testing.T) {
 		task + "script = \"x\"\n    scr‸":                                 {},
 		task + "script = \"pxrun:z‸":                                      {"pxrun:zfs_health"},
 		task + "http = t‸":                                                {"true", "task"},
-		task + "on_failure = \"‸":                                         {"stop", "continue", "keep_going"},
+		task + "on_failure = \"‸":                                         {"stop", "continue", "keep_going", "ignore"},
 		task + "hosts = cluster.‸":                                        {"cluster.lab", "cluster.nodes", "cluster.name"},
 		task + "hosts = [host.web1, cluster.lab.p‸":                       {"cluster.lab.pve1"},
 		task + "args = { net = var.‸":                                     {"var.ceph_network"},
