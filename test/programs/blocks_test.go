@@ -78,12 +78,6 @@ var blockCases = map[string]blockCase{
 		steps: `block "b" {; try f; rolling "all" {; over = group.web.hosts; log c; }; always {; log y; }; }`,
 		logs:  "f y|f y|f y", exit: 5,
 	},
-	"in a hook that reverts a host": {
-		steps: `log p; rolling "all" {; over = group.web.hosts; read f; }`,
-		others: `hook "site" "before_f" {; log a; }; hook "site" "after_f" {; block "b" {; log c; rescue {; log never; }; }` +
-			`; block "d" {; try g; rescue {; log r; }; }; }`,
-		logs: "p a c g|p a c g r|p", exit: 5,
-	},
 	"in parallel": {
 		steps: `parallel {; block "b" {; hosts = ["web1", "web2"]; try f; log c; rescue {; log r; }; }; log p hosts = ["web3"]; }`,
 		logs:  "f c|f r|p", handled: "rescued f",
@@ -307,4 +301,18 @@ func TestBlocksThatCannotBeSafe(t *testing.T) {
 			assert.Contains(t, s.log.String(), want)
 		})
 	}
+}
+
+func TestBlocksInAHookThatAReleaseRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := blockCase{
+			steps: `rolling "all" {; over = group.web.hosts; try f; }`,
+			others: `hook "site" "before_f" {; log a; }; hook "site" "after_f" {; block "b" {; log c; rescue {; log never; }; }` +
+				`; block "d" {; try g; rescue {; log r; }; }; }`,
+		}.start(t)
+		p := s.pxrun(t.TempDir(), s.apply...)
+		require.Equal(t, "a f c g|a f|", s.takeLogs())
+		require.Zero(t, s.pxrun(p.state, "release", p.events[0].Run, "-i", s.path("site.hcl")).exit)
+		assert.Equal(t, "|c g r|", s.takeLogs())
+	})
 }
