@@ -85,7 +85,9 @@ func runExec(ctx context.Context, a *app, o execOptions) error {
 	ctx, stop := interruptible(ctx, a.Streams)
 	defer stop()
 	o.site.secretsOf = []string{} // none but the inventory's must be there
-	doc, err := a.load(ctx, o.site, true)
+	r := o.site.request(a)
+	r.Lab = o.network.lab
+	doc, err := a.controller(o.network).LoadForHosts(ctx, r, o.patterns)
 	if err != nil {
 		return err
 	}

@@ -153,6 +153,9 @@ func siteTree(site *inventory.Site, l report.Look) string {
 	}
 	for _, g := range site.Groups {
 		b := branch{text: "group " + g.Name}
+		if g.Tag != "" {
+			b.below = append(b.below, branch{text: "the guests with the tag " + g.Tag})
+		}
 		for _, name := range g.Hosts {
 			b.below = append(b.below, branch{text: name})
 		}

@@ -91,15 +91,15 @@ func (l *Lab) addHost(number int, spec HostSpec) error {
 	}
 	h.machine = machine.New(options)
 	l.put(h)
-	if spec.Guest != 0 {
-		l.guests.SetSystem(spec.Guest, spec.Name)
-	}
 	l.net.change(func(n *network) {
 		n.hosts[spec.Name] = h
 		for _, addr := range spec.addresses() {
 			n.hosts[addr] = h
 		}
 	})
+	if spec.Guest != 0 {
+		l.guests.SetSystem(spec.Guest, spec.Name)
+	}
 	h.server = sshd.New(h.machine, sshd.Options{Dial: h.forward, Outside: h.outside})
 	h.codename = options.Codename
 	h.server.SetPenalties(h.penalises(h.codename))

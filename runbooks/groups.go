@@ -11,10 +11,15 @@ import (
 )
 
 func (l *loader) evalGroup(g *groupDecl) cty.Value {
-	g.group = inventory.Group{Name: g.name, Range: g.block.DefRange}
+	g.group = inventory.Group{Name: g.name, Range: g.block.DefRange, Tag: g.tag}
 	a := l.attributes(g.content, scope{})
 	a.object("vars", &g.group.Vars)
-	if v, _, ok := a.value("hosts"); ok {
+	v, _, ok := a.value("hosts")
+	if pending := l.skeleton.pendingGroups(); len(pending) > 0 && g.content.Attributes["hosts"] != nil {
+		known := namesKnown(v) || v.IsWhollyKnown()
+		g.pending = g.pending || !known || pending.affect(v)
+	}
+	if ok {
 		// Groups of groups are written with references, so that circles among them are found.
 		hosts, diags := selectHosts(l.namesOnly(), v, placesIn(g.content.Attributes["hosts"].Expr))
 		l.report(diags)
@@ -23,7 +28,7 @@ func (l *loader) evalGroup(g *groupDecl) cty.Value {
 		g.group.Hosts = slices.DeleteFunc(hosts, func(name string) bool { return slices.Contains(g.guests, name) })
 	}
 	g.group.Hosts = append(g.group.Hosts, g.guests...)
-	return groupObject(g.group, func(name string) cty.Value { return l.get(ref{"host", name}, g.block.DefRange) })
+	return g.object(func(name string) cty.Value { return l.get(ref{"host", name}, g.block.DefRange) })
 }
 
 // namesOnly is the site from which groups select their hosts.
@@ -103,6 +108,8 @@ func selectHosts(site *inventory.Site, v cty.Value, places placesOf) ([]string, 
 				}
 				collect(item)
 			}
+		case t == cty.String && isEmptyTagGroup(site, v.AsString()):
+			chosen.Include()
 		case t == cty.String:
 			if err := chosen.Add(site, v.AsString()); err != nil {
 				diags = append(diags, diag.Error(diag.NoSuchHost, sentence(err.Error()), at)...)

@@ -27,6 +27,10 @@ func (l *loader) declareGuests() {
 			continue
 		}
 		ids, cluster := l.guestIDs(attr), l.guestCluster(g)
+		if tag, found := tagIn(ids, attr.Expr); found {
+			l.declareTag(g, cluster, tag, attr.Expr.Range())
+			continue
+		}
 		for _, name := range slices.Sorted(maps.Keys(ids)) {
 			id, diags := wholeNumber("The ID of "+name, ids[name], firstGuestID, lastGuestID, attr.Expr.Range())
 			guest := inventory.Guest{Cluster: cluster, ID: id}
@@ -37,6 +41,7 @@ func (l *loader) declareGuests() {
 			l.report(append(diags, l.skeleton.addGuest(g, name, guest, attr.Expr.Range())...))
 		}
 	}
+	l.declareTaggedGuests(taken)
 }
 
 func (l *loader) checkPlainGroup(g *groupDecl) {
@@ -61,7 +66,7 @@ func (l *loader) guestIDs(attr *hcl.Attribute) map[string]cty.Value {
 		return nil // reported where it comes from
 	}
 	if t := v.Type(); v.IsNull() || v.ContainsMarked() || !t.IsObjectType() && !t.IsMapType() {
-		l.report(wrongType("guests", "a map of names to IDs that is not secret, such as { web1 = 101 }", v, at))
+		l.report(wrongType("guests", "tag(…) or a map of names to IDs that is not secret, such as { web1 = 101 }", v, at))
 		return nil
 	}
 	return v.AsValueMap()

@@ -25,7 +25,7 @@ var languageDocs = map[string]string{
 
 	"group":         "Hosts and nodes under one name.",
 	"group.hosts":   "The hosts and nodes: [host.web1, host.web2].",
-	"group.guests":  "VMs and containers that are hosts, as names with their IDs: { web1 = 101 }.",
+	"group.guests":  "VMs and containers that are hosts, as names with their IDs or by their tag: { web1 = 101 }, tag(\"web\").",
 	"group.cluster": "The cluster of the guests, if the site has several.",
 	"group.vars":    "Variables for the hosts that do not set them themselves.",
 

@@ -143,6 +143,7 @@ type loader struct {
 	notifies  []Notify
 	accepted  []checks.Acceptance
 
+	pending     pendingGroups
 	placedHooks map[*engine.Rolling][]placedHook
 	usedAsTask  map[string]bool // the runbooks and modules that the tasks of other runbooks name
 }
@@ -294,6 +295,7 @@ func (l *loader) loadSite() {
 		l.checkNodes(c)
 	}
 	l.site = l.assemble()
+	l.pending = l.skeleton.pendingGroups()
 	l.values = l.staticValues()
 }
 
@@ -348,7 +350,7 @@ func (l *loader) staticValues() map[string]cty.Value {
 	}
 	groups := map[string]cty.Value{}
 	for _, g := range l.site.Groups {
-		groups[g.Name] = groupObject(g, func(name string) cty.Value { return hosts[name] })
+		groups[g.Name] = l.skeleton.groupBy[g.Name].object(func(name string) cty.Value { return hosts[name] })
 	}
 	clusters := map[string]cty.Value{}
 	for _, c := range l.site.Clusters {

@@ -52,6 +52,8 @@ type Options struct {
 	Prompt func(ctx context.Context, question string) (string, error)
 	// Runbook is the runbook that is to be run. A built-in one is part of the document only if it is named here or a task uses it.
 	Runbook string
+	// TaggedGuests has the names of the guests that tags have selected, by cluster, tag and ID: see Document.TagsToSelect.
+	TaggedGuests map[string]map[string]map[int]string
 	// CheckUnused also checks the hooks and gates that only built-in runbooks outside the document would use.
 	CheckUnused bool
 	// Cluster is the cluster that it is run on; "" for its own.

@@ -40,7 +40,7 @@ func (s *shared) load(ctx context.Context, paths []string, o Options) (*Document
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := fmt.Sprintf("%q %q %q %q", o.BaseDir, paths, o.Vars, o.VarFiles) +
-		fmt.Sprint(o.ResolveSecrets, o.notifyIsOptional(), o.WithoutGates, o.CommandLine)
+		fmt.Sprint(o.ResolveSecrets, o.notifyIsOptional(), o.WithoutGates, o.CommandLine, o.TaggedGuests)
 	for _, site := range s.sites[key] {
 		if slices.Equal(site.lacking(o), site.lacking(site.base.opts)) {
 			return site.document(o)

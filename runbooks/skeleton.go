@@ -78,6 +78,9 @@ type groupDecl struct {
 	content *hcl.BodyContent
 	group   inventory.Group
 	guests  []string
+	// tag selects the guests in cluster. pending says that the group lacks guests which a tag has yet to select.
+	tag, cluster string
+	pending      bool
 	// subgroups are the groups that it contains, at any depth.
 	subgroups map[string]bool
 }

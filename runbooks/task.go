@@ -236,6 +236,9 @@ func (bu *builder) hostsFunc(attr *hcl.Attribute, p position, task string) func(
 		if !namesKnown(v) && !v.IsWhollyKnown() {
 			return nil, bu.env.unknown(m, u), nil
 		}
+		if bu.l.pending.affect(v) {
+			return nil, awaitsGuests, nil
+		}
 		names, diags := selectHosts(bu.l.site, v, places)
 		if names == nil {
 			names = []string{} // none; nil would leave it to a rolling block

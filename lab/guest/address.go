@@ -8,8 +8,13 @@ import (
 // SetSystem makes a machine the system inside the guest with an ID, which need not exist yet.
 func (w *World) SetSystem(id int, name string) {
 	w.mu.Lock()
-	defer w.mu.Unlock()
 	w.systems[id] = name
+	w.mu.Unlock()
+	for _, node := range w.Where(id) {
+		if i := w.Host(node).instanceOf(id); i != nil {
+			_ = w.plug(i) // if it fails, a login reports the missing MAC address
+		}
+	}
 }
 
 // Answers reports whether a guest runs and its configuration gives it an address.

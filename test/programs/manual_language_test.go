@@ -104,6 +104,13 @@ runbook "site" {
 		want:    [3]string{"admin vm1", "admin vm2", "root old"},
 	},
 	{
+		head:    `group "web"`,
+		start:   taggedGuests,
+		site:    "%s" + onWebGroup,
+		inspect: "cat /tmp/names 2>/dev/null",
+		want:    [3]string{"vm1", "vm2", ""},
+	},
+	{
 		head:  `variable "motd"`,
 		start: webHosts,
 		site: `%s

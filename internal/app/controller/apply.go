@@ -101,6 +101,7 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 	}
 	if err := run.Update(func(m *journal.Meta) {
 		m.Accept = s.req.Accept
+		s.req.guests.recordIn(m)
 		if s.req.Script.File == "" {
 			m.Arguments, m.Withheld, m.Sources = s.publicArguments(), s.withheld(), s.doc.Sources(s.book, m.ID)
 		}

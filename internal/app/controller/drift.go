@@ -64,11 +64,15 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 	if len(r.Only) > 0 {
 		r.Runbook = r.SecretsOf[0]
 	}
+	r.keptSecrets = &runbooks.KeptSecrets{}
 	s := &session{c: c, req: r, signals: signals, compared: r.SecretsOf}
 	if r.Runbook != "" {
 		s.compared = []string{r.Runbook}
 	}
 	if s.doc, err = c.Load(ctx, r, true); err != nil {
+		return nil, err
+	}
+	if err := s.selectGuests(ctx, r.SecretsOf...); err != nil {
 		return nil, err
 	}
 	if err := checkTagsOf(s.doc, r.SecretsOf, slices.Concat(r.Tags, r.SkipTags)); err != nil {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -48,6 +49,7 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 		Environ: c.Environ, Home: c.Home, Modules: c.Modules, Now: c.Now, Version: c.Release, Prompt: c.AskSecret, Redactor: c.Secrets,
 		CommandLine: !r.ArgumentsInFile && r.Schedule == "", CheckUnused: r.CheckUnused, OptionalNotify: r.optionalNotify,
 		WithoutGates: r.withoutGates, Compile: scripts.CompileRunbook, InLibrary: scripts.InLibrary,
+		TaggedGuests: r.guests, Kept: r.keptSecrets,
 	}
 	if c.Loads != nil {
 		opts.Kept, opts.Now = &c.Loads.secrets, func() time.Time { return c.Loads.Time }
@@ -99,6 +101,7 @@ func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
 	if r.Runbook != "" {
 		r.SecretsOf = []string{r.Runbook}
 	}
+	r.keptSecrets = &runbooks.KeptSecrets{}
 	doc, err := c.loadToRun(ctx, r)
 	if err != nil {
 		return nil, err
@@ -107,6 +110,10 @@ func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
 		return nil, Invalid("--arg is for a runbook that is named: pxrun apply RUNBOOK --arg NAME=VALUE")
 	}
 	s := &session{c: c, doc: doc, req: r, reads: checkout.Of(ctx)}
+	if err := s.selectGuests(ctx, cmp.Or(r.Runbook, doc.DefaultRunbook())); err != nil {
+		return nil, err
+	}
+	doc = s.doc
 	s.reads.Loaded()
 	if s.book, err = c.chooseRunbook(doc, r.Runbook); err != nil {
 		return nil, err

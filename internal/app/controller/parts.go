@@ -182,6 +182,9 @@ func skipOutside(parts []*Part, site *inventory.Site, limit []string) error {
 		return nil
 	}
 	hosts, err := SelectHosts(site, limit)
+	if err != nil && slices.ContainsFunc(site.Groups, func(g inventory.Group) bool { return g.Tag != "" }) {
+		return nil //nolint:nilerr // each part checks the limit once it has selected its guests
+	}
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/runbooks"
 )
 
 // Request says what to do, and on which site. The journal keeps it, without sensitive values, so that a run can be resumed.
@@ -37,6 +38,9 @@ type Request struct {
 	SecretsOf []string
 	// optionalNotify and withoutGates are those of runbooks.Options.
 	optionalNotify, withoutGates bool
+	// guests are those that tags have selected. The site is loaded again for them, and keptSecrets spares it a second prompt.
+	guests      taggedGuests
+	keptSecrets *runbooks.KeptSecrets
 
 	// Runbook may be "" if the site has only one, or one named site.
 	Runbook               string
@@ -118,6 +122,7 @@ func (r Request) onSite(m journal.Meta) Request {
 	vars := lists.Map(slices.Sorted(maps.Keys(m.Vars)), func(name string) string { return name + "=" + m.Vars[name] })
 	r.Files, r.VarFiles, r.Vars, r.Lab = slices.Concat(m.Files, r.Files), slices.Concat(m.VarFiles, r.VarFiles), append(vars, r.Vars...), m.Lab
 	r.Accept = lists.AppendNew(slices.Clone(m.Accept), r.Accept...)
+	r.guests = recordedGuests(m)
 	return r
 }
 
@@ -160,6 +165,7 @@ func (s *session) meta(command string) (journal.Meta, error) {
 		SkipTags: s.req.SkipTags, Arguments: s.publicArguments(), Withheld: s.withheld(), Version: s.c.Version, Controller: s.c.Owner, Lab: s.req.Lab, Vars: map[string]string{},
 		Only: s.req.Only, Accept: s.req.Accept, LabID: labOf(s.net),
 	}
+	s.req.guests.recordIn(&m)
 	if m.Urgent = s.urgent; s.book.Cluster != nil {
 		m.Cluster = s.book.Cluster.Name
 	}

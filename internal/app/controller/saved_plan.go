@@ -39,6 +39,8 @@ type SavedPlan struct {
 	Lab         bool     `json:"lab,omitempty"`
 	Args        []string `json:"args,omitempty"`
 	Parallelism int      `json:"parallelism,omitempty"`
+	// Guests are those that the tags of groups have selected.
+	Guests taggedGuests `json:"guests,omitempty"`
 	// Inputs are those of runbooks.Document; nil in plans of versions that did not record them.
 	Inputs map[string]string `json:"inputs"`
 	Plan   json.RawMessage   `json:"plan"`
@@ -55,6 +57,7 @@ func (p *SavedPlan) Request(r Request) Request {
 	r.Cluster = cmp.Or(p.Cluster, r.Cluster)
 	r.Files, r.Limit, r.Tags, r.SkipTags, r.Only = p.Paths, p.Limit, p.Tags, p.SkipTags, p.Only
 	r.Accept = p.Accept
+	r.guests = p.Guests
 	r.VarFiles, r.Vars, r.Arguments = slices.Concat(p.VarFiles, r.VarFiles), slices.Concat(p.Vars, r.Vars), slices.Concat(p.Args, r.Arguments)
 	return r
 }
@@ -102,7 +105,7 @@ func (s *session) saved(plan *engine.Plan) (*SavedPlan, error) {
 	saved := &SavedPlan{
 		Type: savedPlanType, Cluster: s.req.Cluster, Limit: s.req.Limit, Tags: s.req.Tags, SkipTags: s.req.SkipTags, Only: s.req.Only,
 		Lab: s.req.Lab, Plan: text.Bytes(), Args: s.publicArguments(), Parallelism: s.req.Parallelism, Inputs: s.doc.Inputs(key),
-		Accept: s.req.Accept,
+		Accept: s.req.Accept, Guests: s.req.guests,
 	}
 	for _, v := range s.req.Vars {
 		if !sensitive(s.doc, v) {

@@ -60,6 +60,7 @@ func (c *Controller) prepareFile(ctx context.Context, r Request) (*session, erro
 // prepareSite loads the site and chooses the cluster. name is that of the runbook that it will be for.
 func (c *Controller) prepareSite(ctx context.Context, r Request, name string) (*session, error) {
 	r.SecretsOf = []string{} // none but the inventory's must be there; the script asks for those that it needs
+	r.keptSecrets = &runbooks.KeptSecrets{}
 	doc, err := c.Load(ctx, r, true)
 	if err != nil {
 		return nil, err
@@ -71,6 +72,10 @@ func (c *Controller) prepareSite(ctx context.Context, r Request, name string) (*
 		}
 	}
 	s := &session{c: c, doc: doc, book: book, req: r, script: &runbooks.Script{HTTP: r.Script.HTTP, Timeout: r.Script.Timeout}}
+	if err := s.selectGuests(ctx); err != nil {
+		return nil, err
+	}
+	book.Site = s.doc.Site
 	return s, s.limitTo(r.Limit)
 }
 
@@ -95,6 +100,7 @@ func (s *session) fileMeta() (journal.Meta, error) {
 	words, withheld := recordedWords(s.req.Script.Words, s.c.Secrets.RedactCommand)
 	m.Arguments, m.Withheld = words, append(m.Withheld, withheld...)
 	m.Extra = map[string]string{extraScript: file, extraHTTP: strconv.FormatBool(s.req.Script.HTTP), extraTime: s.req.Script.Timeout.String(), extraDigest: s.scriptDigest}
+	s.req.guests.recordIn(&m)
 	return m, nil
 }
 

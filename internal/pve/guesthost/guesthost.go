@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/guestname"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -103,8 +104,9 @@ func (n Network) locate(ctx context.Context, h inventory.Host) (d guest.Detail, 
 		return d, nil, err
 	}
 	label, _, _ := strings.Cut(d.Name, ".")
+	names := append(guestname.Candidates(d.Name, h.Guest.ID, h.Guest.Cluster), label)
 	switch {
-	case !strings.EqualFold(d.Name, h.Name) && !strings.EqualFold(label, h.Name):
+	case !slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, h.Name) }):
 		err = module.Fatal(fmt.Errorf("it is named %q, not %q", d.Name, h.Name))
 	case !d.Running():
 		err = stoppedError{}

@@ -1,0 +1,107 @@
+package runbooks
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/guestname"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// A group with guests = tag(…) is pending until Options.TaggedGuests has its guests. Its hosts are unknown until then.
+
+// guestTagForm matches the tags that Proxmox VE accepts.
+var guestTagForm = lazy.Compile(`^\w[\w+.-]*$`)
+
+// tagIn returns the tag if guests is the result of tag(). Unless expr is that call, { tag = "101" } is a guest named "tag".
+func tagIn(guests map[string]cty.Value, expr hcl.Expression) (tag string, found bool) {
+	v, found := guests["tag"]
+	if !found || len(guests) > 1 || v.IsNull() || v.Type() != cty.String {
+		return "", false
+	}
+	call, _ := hcl.ExprCall(expr)
+	_, notAnID := wholeNumber("", v, firstGuestID, lastGuestID, expr.Range())
+	return v.AsString(), notAnID.HasErrors() || (call != nil && call.Name == "tag")
+}
+
+func (l *loader) declareTag(g *groupDecl, cluster, tag string, at hcl.Range) {
+	if !guestTagForm.MatchString(tag) {
+		l.report(diag.Error("Invalid tag", "Give one tag. It consists of letters, digits and the characters _ - + and a dot.", at))
+	}
+	g.tag = tag
+	g.cluster = cluster
+	g.pending = l.opts.TaggedGuests[cluster][tag] == nil
+}
+
+// declareTaggedGuests adds the selected guests to their groups. A guest that is a host already keeps its name and login.
+func (l *loader) declareTaggedGuests(taken map[inventory.Guest]string) {
+	bearers := l.countGuestNames()
+	for _, g := range l.skeleton.groups {
+		selected := l.opts.TaggedGuests[g.cluster][g.tag]
+		for _, id := range slices.Sorted(maps.Keys(selected)) {
+			guest := inventory.Guest{Cluster: g.cluster, ID: id}
+			if name, isHost := taken[guest]; isHost {
+				g.guests = append(g.guests, name)
+				l.skeleton.shareLogin(g, name)
+				continue
+			}
+			names := guestname.Candidates(selected[id], id, g.cluster)
+			for len(names) > 1 && (bearers[strings.ToLower(names[0])] > 1 || checkName("host", names[0], hcl.Range{}) != nil) {
+				names = names[1:]
+			}
+			taken[guest] = names[0]
+			l.report(l.skeleton.addGuest(g, names[0], guest, g.block.DefRange))
+		}
+	}
+}
+
+// shareLogin gives a guest the ssh block of a further group, if only tags have selected it and it has none yet.
+func (s *skeleton) shareLogin(g *groupDecl, name string) {
+	if h := s.hostBy[name]; h != nil && len(h.content.Blocks) == 0 && s.groupBy[h.block.Labels[0]].tag != "" {
+		h.content.Blocks = g.content.Blocks
+	}
+}
+
+// countGuestNames counts who has or may get each name, in lower case.
+func (l *loader) countGuestNames() map[string]int {
+	if len(l.opts.TaggedGuests) == 0 {
+		return nil
+	}
+	names := slices.Concat(l.skeleton.hostNames(), l.skeleton.groupNames(), l.skeleton.clusterNames())
+	for cluster, byTag := range l.opts.TaggedGuests {
+		guests := map[int]string{}
+		for _, selected := range byTag {
+			maps.Copy(guests, selected)
+		}
+		for id, name := range guests {
+			names = append(names, guestname.Candidates(name, id, cluster)...)
+		}
+	}
+	counts := map[string]int{}
+	for _, name := range names {
+		counts[strings.ToLower(name)]++
+	}
+	return counts
+}
+
+// object is the group in expressions.
+func (g *groupDecl) object(host func(name string) cty.Value) cty.Value {
+	v := groupObject(g.group, host)
+	if !g.pending {
+		return v
+	}
+	parts := v.AsValueMap()
+	parts["hosts"] = cty.DynamicVal
+	return cty.ObjectVal(parts)
+}
+
+// isEmptyTagGroup reports whether a pattern is the name of a group whose tag no guest has.
+func isEmptyTagGroup(site *inventory.Site, pattern string) bool {
+	g, _ := site.Group(strings.TrimPrefix(pattern, "group:"))
+	return g.Tag != "" && len(g.Hosts) == 0
+}
