@@ -244,8 +244,10 @@ func (l *loader) checkTask(t hcl.Traversal, sc scope) diag.List {
 	at := t[:2].SourceRange()
 	if _, visible := sc.tasks.visible.get(name); !visible {
 		switch {
+		case name == sc.tasks.current && sc.iterators[resultName] != nil:
+			return diag.Error("Self-reference", "A command's own result is result.exit, result.stdout and result.stderr.", at)
 		case name == sc.tasks.current:
-			return diag.Error("Self-reference", fmt.Sprintf("The task %q cannot use its own result. In failed_when and changed_when, that is result.", name), at)
+			return diag.Error("Self-reference", fmt.Sprintf("The task %q cannot use its own result.", name), at)
 		case sc.tasks.beside.has(name):
 			return diag.Error("Task runs at the same time", fmt.Sprintf("The task %q is in the same parallel block, so it runs at the same time and its result is not known yet. "+
 				"Move one of the two out of the block.", name), at)

@@ -188,6 +188,7 @@ func (m *pageMaker) step(e event.Event) {
 			m.open[k] = e.Time
 		}
 	case event.ChangeDone:
+		m.p.raw.discount(b)
 		switch {
 		case b.Error != "":
 			m.broken[[2]string{e.Step, e.Host}] = e

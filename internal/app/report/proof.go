@@ -15,6 +15,13 @@ func (n *rawChanges) add(started event.ChangeStarted) {
 	}
 }
 
+// discount leaves out a command that turned out not to be a change.
+func (n *rawChanges) discount(done event.ChangeDone) {
+	if done.Unchanged {
+		*n--
+	}
+}
+
 // proof ends the sentence that counts the changes of a successful run.
 func (n rawChanges) proof(changes int) string {
 	switch {

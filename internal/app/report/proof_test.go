@@ -14,4 +14,6 @@ func TestARunWithARawCommandIsNotCalledChecked(t *testing.T) {
 	raw.add(event.ChangeStarted{Raw: true})
 	assert.Equal(t, ", not verified (your own commands)", raw.proof(1))
 	assert.Equal(t, ", 1 of them not verified (your own commands)", raw.proof(2))
+	raw.discount(event.ChangeDone{Unchanged: true})
+	assert.Equal(t, ", checked", raw.proof(1))
 }

@@ -157,6 +157,7 @@ func (t *tracker) see(e event.Event) *stepState {
 			s.items[e.Host] = b
 		}
 	case event.ChangeDone:
+		t.raw.discount(b)
 		if b.Error != "" && !b.Untouched && !b.Unchanged {
 			t.broken++
 		}
