@@ -89,7 +89,8 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 // showsDeletion reports whether the plan announces that the task deletes what it names, in whatever state it is by then.
 func (h *HostPlan) showsDeletion() bool {
 	deletes := func(c module.Change) bool { return c.Action == module.Delete }
-	return h.Condition != "" && h.footprint.Deletion != "" && slices.ContainsFunc(h.Changes, deletes)
+	mayGrow := h.Condition != "" && h.Condition != unlessDoneElsewhere
+	return mayGrow && h.footprint.Deletion != "" && slices.ContainsFunc(h.Changes, deletes)
 }
 
 // beyondForecast says why a forecast or a conditional plan does not cover a change; "" if it does. Both cover whatever

@@ -201,6 +201,9 @@ func (b *book) changeOf(n *node, subject, host string, f traits.Footprint) certa
 	}
 }
 
+// unlessDoneElsewhere is the condition of a task whose hosts can only leave each other less to do.
+const unlessDoneElsewhere = "unless another host has done so"
+
 // markSharedPaths makes a task conditional whose hosts change the same shared file at the same time.
 func (p *planner) markSharedPaths(n *node, plans []HostPlan) {
 	for i := range plans {
@@ -210,7 +213,7 @@ func (p *planner) markSharedPaths(n *node, plans []HostPlan) {
 		}
 		others := func(c *certainty.Change) bool { return c.Task == n.index && c.Subject != h.Host }
 		if p.changed.Affecting(h.reader, others) != nil {
-			h.Condition = "unless another host has done so"
+			h.Condition = unlessDoneElsewhere
 			h.result = nil
 		}
 	}

@@ -38,10 +38,14 @@ func (n *node) deletionOf(arguments cty.Value) string {
 	if text("state") != "absent" && text("ensure") != "absent" {
 		return ""
 	}
-	if name := cmp.Or(text("path"), text("id"), text("name")); name != "" && !n.task.Sensitive && isWhollyKnown(values, "path", "id", "name") {
-		return "delete " + n.spec.Name + " " + name
+	extent := ""
+	if text("recursive") == "true" && n.isGeneral() {
+		extent = ", and everything in it"
 	}
-	return fmt.Sprintf("delete the %s that task %s names", n.spec.Name, n.task.Name)
+	if name := cmp.Or(text("path"), text("id"), text("name")); name != "" && !n.task.Sensitive && isWhollyKnown(values, "path", "id", "name") {
+		return "delete " + n.spec.Name + " " + name + extent
+	}
+	return fmt.Sprintf("delete the %s that task %s names", n.spec.Name, n.task.Name) + extent
 }
 
 func isWhollyKnown(values map[string]cty.Value, names ...string) bool {
