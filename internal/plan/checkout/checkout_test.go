@@ -108,3 +108,10 @@ func TestFindFromAnyFolderOfACheckout(t *testing.T) {
 	}
 	require.Equal(t, top+"b/pve/prod", m.Find(top+"elsewhere", top+"b/out/p"))
 }
+
+func TestANamedTreeIsComparedByItsContents(t *testing.T) {
+	dir, moved := folder(t, "a/b"), t.TempDir()
+	require.NoError(t, os.CopyFS(moved, os.DirFS(dir)))
+	require.Equal(t, contentOf(dir), contentOf(moved))
+	require.NotEqual(t, contentOf(dir), contentOf(folder(t, "a/b")))
+}

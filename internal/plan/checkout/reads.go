@@ -5,6 +5,7 @@ package checkout
 import (
 	"context"
 	"crypto/sha256"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -142,6 +143,9 @@ const (
 
 func contentOf(path string) string {
 	info, err := os.Stat(path)
+	if err == nil && info.IsDir() {
+		return digestOfTree(path)
+	}
 	if err != nil || !info.Mode().IsRegular() {
 		return unreadable
 	}
@@ -165,6 +169,24 @@ func contentOf(path string) string {
 		return string(sum.Sum(nil))
 	}
 	return string(head)
+}
+
+// digestOfTree covers the names, contents and links below a directory.
+func digestOfTree(dir string) string {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return unreadable
+	}
+	sum := sha256.New()
+	for _, entry := range entries {
+		path := filepath.Join(dir, entry.Name())
+		content, err := os.Readlink(path)
+		if err != nil {
+			content = contentOf(path)
+		}
+		fmt.Fprintf(sum, "%q %s %d\n%s", entry.Name(), entry.Type(), len(content), content)
+	}
+	return string(sum.Sum(nil))
 }
 
 func absolute(path string) string {
