@@ -166,6 +166,8 @@ func oldText(ctx context.Context, t module.Target, have state, a fileArgs, text 
 		return oldFile{}, nil
 	case have.rewritten:
 		return oldFile{text: []byte(earlierContent + "\n")}, nil
+	case have.old != nil:
+		return *have.old, nil
 	case have.size > compareLimit:
 		return oldFile{}, nil
 	}

@@ -27,7 +27,7 @@ type content struct {
 func (a fileArgs) content() (content, error) {
 	switch {
 	case a.copiesTree(): // each of its files has a content
-	case a.Source != "" && a.State == "directory":
+	case a.Source != "" && (a.State == "directory" || a.DirectoryMode != 0):
 		return content{}, fmt.Errorf("source: %s is not a directory", a.Source)
 	case a.Source != "":
 		return localContent(string(a.Source))

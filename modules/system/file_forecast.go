@@ -105,6 +105,7 @@ func leftBy(c forecast.Change, s state) state {
 func (s state) with(thing state) state {
 	thing.path, thing.unmounted, thing.hasCopy, thing.shared = s.path, s.unmounted, s.hasCopy, s.shared
 	thing.noFolder = s.noFolder && thing.kind == "absent"
+	thing.ownersChecked = s.ownersChecked
 	return thing
 }
 

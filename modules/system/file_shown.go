@@ -109,8 +109,12 @@ func readOld(ctx context.Context, t module.Target, path string, withText bool) (
 	if err != nil {
 		return oldFile{}, fmt.Errorf("read %s for the diff: %w", path, err)
 	}
+	return parseOld(r), nil
+}
+
+func parseOld(r transport.Result) oldFile {
 	if len(r.Stdout) == 0 {
-		return oldFile{}, nil
+		return oldFile{}
 	}
 	resolved, rest, _ := strings.Cut(string(r.Stdout), "\n")
 	modes, text, found := strings.Cut(rest, "\n")
@@ -124,7 +128,7 @@ func readOld(ctx context.Context, t module.Target, path string, withText bool) (
 	if found && isText([]byte(text)) {
 		old.text = append([]byte{}, text...)
 	}
-	return old, nil
+	return old
 }
 
 func isText(text []byte) bool { return utf8.Valid(text) && !bytes.ContainsRune(text, 0) }

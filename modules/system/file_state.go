@@ -34,6 +34,10 @@ type state struct {
 	mayBeKey     bool   // see noteKeys
 	shared       bool   // other hosts may see the same path
 
+	// These spare each path of a tree reads of its own.
+	old           *oldFile // its text, if that has been read
+	ownersChecked bool     // the task's owner and group are known to exist in time
+
 	// The rest is set where the state is that after earlier tasks. A mode, owner or digest is then empty if it is not known.
 	rewritten bool   // the content is not that on the host now
 	doubt     string // why the run may find another state

@@ -109,6 +109,9 @@ func (a fileArgs) planCopy(ctx context.Context, t module.Target, logins *login.G
 		if err != nil {
 			return nil, err
 		}
+		if len(changes) > 0 && changes[0].Predicted != "" { // a plan lists each different reason
+			changes[0].Predicted = "an earlier task may change what is in " + top.Path
+		}
 		all = append(all, changes...)
 	}
 	return all, nil
@@ -137,6 +140,7 @@ func inspectEntries(ctx context.Context, t module.Target, root state, entries []
 		}
 		e.have = states[e.name]
 		e.have.path = path.Join(root.path, e.name)
+		e.have.ownersChecked = true // the top directory has the same
 		e.have.shared = root.shared || forecast.MayBeShared(e.have.path)
 		todo, _ := compareFile(e.have, e.args, e.want) // the entry's plan reports an obstacle
 		if !todo.nothing() {
@@ -173,7 +177,7 @@ func inspectMounts(ctx context.Context, t module.Target, entries []*treeEntry) e
 	return nil
 }
 
-// inspectContents notes which of the files that get new content are keys, and prefetches the old texts for their diffs.
+// inspectContents notes which of the files that get new content are keys, and reads the old texts for their diffs.
 func inspectContents(ctx context.Context, t module.Target, root state, entries []*treeEntry) error {
 	if len(entries) == 0 {
 		return nil
@@ -183,14 +187,24 @@ func inspectContents(ctx context.Context, t module.Target, root state, entries [
 		return err
 	}
 	var reads []transport.Command
+	var texts []*treeEntry
 	for _, e := range entries {
 		e.have.mayBeKey = len(users.OfKey(e.have.path)) > 0
 		if e.have.size <= compareLimit && e.want.whole() != nil {
 			reads = append(reads, oldProbe(e.args.Path, true))
+			texts = append(texts, e)
 		}
 	}
-	_, err = lookAll(ctx, t, reads)
-	return err
+	results, err := lookAll(ctx, t, reads)
+	if err != nil {
+		return err
+	}
+	for i, r := range results {
+		if r.Exit == 0 { // else the entry's plan reads again
+			texts[i].have.old = new(parseOld(r))
+		}
+	}
+	return nil
 }
 
 func (e *treeEntry) plan(ctx context.Context, t module.Target, logins *login.Guard, batcher *treeBatcher) ([]module.Change, error) {

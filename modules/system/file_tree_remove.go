@@ -105,10 +105,10 @@ func (a fileArgs) planDeletion(ctx context.Context, t module.Target, logins *log
 		return nil, err
 	}
 	c := module.Change{
-		ID: host + "/" + one.Path, Host: host, Summary: todo.summary(one), Action: module.Delete, Risk: todo.risk,
+		ID: host + "/" + one.Path, Host: host, Summary: todo.summary(one), Action: module.Delete,
 		Facts: []any{have.size, map[string]string{"state": have.kind}}, Intent: one.intent(have, todo, content{}),
 	}
-	if name == "." {
+	if name == "." { // it stands for the whole tree among what cannot be undone
 		c.Summary = removalOfTree(a.Path)
 		c.Risk = module.RiskDestructive
 	}

@@ -1,11 +1,13 @@
 package system_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/stretchr/testify/require"
@@ -58,6 +60,31 @@ func TestATreeTakesFewCommands(t *testing.T) {
 	require.Len(t, s.runTask(fileAt("d", sourceTree(t, "for n in $(seq 600); do echo $n >$n; done"))), 601)
 	require.Len(t, s.runTask(removeTree("d")), 601)
 	require.Less(t, len(conn.Calls()), 30)
+}
+
+// tripCounter counts the round trips to a machine of the lab.
+type tripCounter struct {
+	simulated
+	trips int
+}
+
+func (c *tripCounter) Run(ctx context.Context, cmd transport.Command) (transport.Result, error) {
+	c.trips++
+	return c.simulated.Run(ctx, cmd)
+}
+
+func (c *tripCounter) Batch(ctx context.Context, cs []transport.Command) ([]transport.Result, error) {
+	c.trips++
+	return c.simulated.Batch(ctx, cs)
+}
+
+func TestRewritingATreeTakesFewRoundTrips(t *testing.T) {
+	s := simulatedScratch(t)
+	s.sh("useradd ann; mkdir d; for n in $(seq 100); do echo old >d/$n; done")
+	conn := &tripCounter{simulated: s.Conns["pve1"].(simulated)}
+	s.Conns["pve1"] = conn
+	require.Len(t, s.runTask(fileAt("d", `owner = "ann" | `+sourceTree(t, "for n in $(seq 100); do echo $n >$n; done"))), 101)
+	require.Less(t, conn.trips, 20)
 }
 
 func TestPlansBuildOnTrees(t *testing.T) {

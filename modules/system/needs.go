@@ -104,6 +104,9 @@ func (a fileArgs) checkNeeds(ctx context.Context, t module.Target, have state, t
 		permit.Offer(r, permit.Set("parents", true))
 		return r
 	}
+	if have.ownersChecked {
+		return nil
+	}
 	for _, n := range []struct{ noun, database, name string }{{"user", "passwd", a.Owner}, {"group", "group", a.Group}} {
 		if n.name == "root" || numeric(n.name) || !todo.replace && !todo.owner ||
 			mayBringName(t, forecast.Services, n.noun, n.name) != "" {
