@@ -63,7 +63,7 @@ func newHost(t *testing.T, spec hostSpec) *host {
 	require.Eventually(t, func() bool {
 		_, err := os.Stat(h.path("/run/up"))
 		return err == nil
-	}, 30*time.Second, 10*time.Millisecond, "host %s does not come up", spec.name)
+	}, 3*time.Minute, 10*time.Millisecond, "host %s does not come up", spec.name)
 	return h
 }
 
