@@ -99,6 +99,7 @@ func TestFreshMachine(t *testing.T) {
 			{"hostname; hostname -f; hostname -I; uname -rm", "pve1\npve1.example.com\n10.0.0.1 \n6.17.2-1-pve x86_64\n", 0},
 			{"getent ahostsv4 pve1 | head -n 1; getent passwd root; getent hosts nobody", "10.0.0.1        STREAM pve1.example.com\nroot:x:0:0:root:/root:/bin/bash\n", 2},
 			{"test -L /bin && test -d /etc/ssh && test -s /etc/machine-id && cat /proc/sys/kernel/random/boot_id | wc -c", "37\n", 0},
+			{"echo 10 >/proc/sys/vm/swappiness && sysctl -n vm.swappiness", "10\n", 0},
 			{"cat /proc/sys/kernel/random/uuid >/tmp/a; cat /proc/sys/kernel/random/uuid >/tmp/b; cmp -s /tmp/a /tmp/b", "", 1},
 			{". /etc/os-release; echo $VERSION_CODENAME $ID", "trixie debian\n", 0},
 			{"ip -j addr | grep -o '\"local\":\"10[^\"]*\"'", "\"local\":\"10.0.0.1\"\n", 0},

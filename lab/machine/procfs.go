@@ -208,6 +208,8 @@ func (p *procFS) Lstat(path string) (vfs.Info, error) {
 	p.mu.RUnlock()
 	name, now := path[strings.LastIndexByte(path, '/')+1:], p.m.Now()
 	switch {
+	case isTunable(path):
+		return vfs.Info{Name: name, Mode: 0o644, ModTime: now}, nil
 	case file:
 		return vfs.Info{Name: name, Mode: 0o444, ModTime: now}, nil
 	case dir:
@@ -242,6 +244,9 @@ func (p *procFS) Open(path string, flag int, _ fs.FileMode) (vfs.File, error) {
 		return nil, err
 	}
 	if flag&(os.O_WRONLY|os.O_RDWR) != 0 {
+		if isTunable(path) {
+			return &tunableFile{File: vfs.NewStaticFile(info.Name, info.Mode, info.ModTime, nil), proc: p, path: path}, nil
+		}
 		return nil, syscall.EACCES
 	}
 	if info.Mode.IsDir() {
