@@ -101,10 +101,11 @@ func due(changes []module.Change) bool {
 	return slices.ContainsFunc(changes, func(c module.Change) bool { return c.Predicted == "" && !c.Imperative })
 }
 
-// needsCleanUp reports whether a task that returns an idle host to service has work to do, or is kept from that work by
-// a named problem.
+// needsCleanUp reports whether a task that returns an idle host to service has work to do, or cannot tell. A host that
+// does not answer is left to the checks of the block, since it may be allowed to be offline.
 func (h *HostPlan) needsCleanUp() bool {
-	return due(h.Changes) || slices.ContainsFunc(h.Refused, func(r *module.Refusal) bool { return r.Problem != "" })
+	silent := h.Unreachable && len(h.Away)+len(h.Refused) == 0
+	return due(h.Changes) || (h.Error != "" && !silent)
 }
 
 // acts are the changes that are more than a question.
