@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/require"
@@ -94,7 +95,9 @@ func TestAnIncidentEndsASoak(t *testing.T) {
 		drain := b.Steps[0].(*engine.Task)
 		drain.Module = watchedRoller{drain.Module.(module.Roller), &watcher{from: 5}} // the second poll
 		began := time.Now()
-		_, err := f.engine(t).apply(t, f.runbook(b))
+		g := f.engine(t)
+		_, err := g.apply(t, f.runbook(b))
+		require.Equal(t, "an incident ended its soak", bodies[event.NodeDone](g.rec)[0].Reason)
 		require.ErrorContains(t, err, "an incident")
 		require.WithinRange(t, time.Now(), began.Add(time.Minute), began.Add(2*time.Minute))
 		require.NotContains(t, f.turns(), "h00 out=1")
@@ -135,6 +138,19 @@ func TestAHostThatIsOccupiedAgainIsDrainedAgain(t *testing.T) {
 				require.Equal(t, c.done, err == nil, err)
 				require.Equal(t, c.drains, strings.Count(strings.Join(f.turns(), " "), "out=1"))
 			})
+		})
+	}
+}
+
+func TestAnIdleHostThatCannotBeReleasedFailsTheRun(t *testing.T) {
+	for cause, release := range map[string]kv{"no ceph": {Key: "out", Gate: "ceph"}, "out of cheese": {Key: "out", Crash: true}} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newTurns(1)
+			f.machines["h00"].put("work", "1")
+			b := f.upgrade(nil, nil)
+			b.Steps[2] = task("release", release, func(t *engine.Task) { t.Module = servingKV })
+			_, err := f.engine(t).apply(t, f.runbook(b))
+			require.Error(t, err, cause)
 		})
 	}
 }

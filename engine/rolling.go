@@ -264,6 +264,9 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial mod
 	}
 	asItWas := !ok && r.undos.revertHost(ctx, g.b, host)
 	done := event.NodeDone{Block: g.b.Name, Status: event.OK, Duration: r.e.cfg.Clock.Now().Sub(start), Unfinished: unfinished}
+	if unfinished && g.monitor.incident() != nil {
+		done.Reason = "an incident ended its soak"
+	}
 	if !ok {
 		done.Status = event.Failed
 		if r.stopped() != nil {

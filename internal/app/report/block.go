@@ -31,6 +31,9 @@ func (t transcript) turn(e event.Event) []string {
 		return t.marked(t.paint(r, mark), headline(Clean(b.Change.Text())))
 	case event.NodeDone:
 		text := fmt.Sprintf("%s %s %s", t.statusSymbol(b.Status), t.paint(strong, e.Host), statusWord(b.Status))
+		if b.Status == event.OK && b.Unfinished && b.Reason != "" {
+			text = fmt.Sprintf("%s %s unfinished", t.statusSymbol(event.Cancelled), t.paint(strong, e.Host))
+		}
 		if b.Reason != "" {
 			text += ": " + Clean(b.Reason)
 		}

@@ -44,6 +44,7 @@ func TestTurnsOfARollingBlock(t *testing.T) {
 		{Host: "pve2", Body: module.Moved{Guest: "vm 102", From: "pve2", To: "pve1", Error: "it is locked"}},
 		{Host: "pve2", Body: event.NodeDone{Block: "nodes", Status: event.OK, Duration: 12 * time.Minute}},
 		{Host: "pve3", Body: event.NodeDone{Block: "nodes", Status: event.Skipped, Reason: "nothing to do"}},
+		{Host: "pve4", Body: event.NodeDone{Block: "nodes", Status: event.OK, Unfinished: true, Reason: "an incident ended its soak"}},
 		{Host: "pve1", Body: event.Paused{Block: "nodes", Reason: "an approval is needed before pve1", Answer: "pxrun approve 01RUN"}},
 		{Host: "pve1", Body: event.Continued{Block: "nodes", By: "ann@desk"}},
 		{Host: "pve1", Body: event.NodeDone{Block: "nodes", Status: event.Failed, Reason: "in weekly/evacuate"}},
