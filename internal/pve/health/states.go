@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 
@@ -47,6 +48,8 @@ func (r *Report) FitRemedies(findings []pve.Finding) {
 		n := r.States.Of(f.Node)
 		check := f.Problem().Check
 		switch {
+		case check == "release" && f.Node == "" && f.Subject == "":
+			findings[i].Remedy = cmp.Or(r.versionsRemedy(), f.Remedy)
 		case n.Run == "":
 		case slices.Contains([]string{"reboot", "security", "old_code", "jobs"}, check):
 			findings[i].Remedy = n.NextStep()
@@ -60,4 +63,19 @@ func (r *Report) FitRemedies(findings []pve.Finding) {
 			findings[i].Remedy += "; " + n.NextStep()
 		}
 	}
+}
+
+// versionsRemedy is the advice for different versions where a new upgrade does not fit; "" where it does.
+func (r *Report) versionsRemedy() string {
+	unfinished := lists.First(r.States, func(n nodestate.Node) bool { return n.Run != "" })
+	rolledBack := lists.First(r.States, func(n nodestate.Node) bool { return n.State == nodestate.RolledBack })
+	switch {
+	case unfinished.Name != "":
+		return "the work on " + unfinished.Name + " is unfinished; " + unfinished.NextStep()
+	case rolledBack.Name != "":
+		return rolledBack.Name + " was rolled back; roll the other nodes back too, or wait for a newer update"
+	case slices.ContainsFunc(r.Findings, func(f pve.Finding) bool { return f.Check == "incidents" }):
+		return "an incident has stopped the update; roll the update back, or accept the incident and continue"
+	}
+	return ""
 }
