@@ -103,3 +103,21 @@ func (s stoppedState) follow(t *testing.T, state, verb string) {
 	c.expect(done, append(words, "-i", site)...)
 	require.NotContains(t, c.expect(done, "status", "--no-readiness", "-i", site), "out of service")
 }
+
+func TestScenarioANewRunFinishesAFailedRollback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := three()
+		cluster.more = stoppingHook("rolling_upgrade", "after_reboot", "false") + stoppingHook("rollback", "after_release", "false")
+		cluster.current = 0
+		w := newWorld(t, cluster, 1)
+		w.watch.end()
+		c := w.controller()
+		c.start(upgradeWords(w)...)()
+		c.start("apply", "rollback")()
+		require.Contains(t, c.expect(done, "runs", "list"), "rollback unfinished")
+
+		w.must("pve1", "touch /root/fixed")
+		c.expect(done, "apply", "rollback", "--auto-approve", "-i", w.path("site.hcl"))
+		require.Contains(t, c.expect(done, "runs", "list"), "failed, rolled back")
+	})
+}

@@ -116,6 +116,7 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		}
 	}
 	s.inherit(ctx, run)
+	s.adoptRollback(ctx, plan)
 	if plan.Script {
 		return s.runScript(ctx, plan.Blocked())
 	}

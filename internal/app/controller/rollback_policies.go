@@ -19,8 +19,7 @@ import (
 // inheritPolicies gives a rollback the guest policies of the run that it rolls back. They become arguments of the
 // request, so a saved plan and a resume keep them. The session must be connected.
 func (s *session) inheritPolicies(ctx context.Context) error {
-	builtIn := s.book.Name == takeback.Runbook && infoOf(s.doc, takeback.Runbook).BuiltIn
-	if !builtIn || s.req.Saved != nil || s.book.Cluster == nil {
+	if !s.isRollback() || s.req.Saved != nil {
 		return nil
 	}
 	upgrade := s.findUpgrade(ctx)

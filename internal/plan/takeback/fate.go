@@ -88,9 +88,13 @@ func (f Fate) Label(upgraded []string) string {
 	return "rolled back"
 }
 
-// Text has a clause for each rollback of an upgrade.
+// Text has a clause for each rollback of an upgrade, except an unfinished one that later runs have taken over.
 func (f Fate) Text(upgrade string) string {
-	return strings.Join(lists.Map(f, func(r Rollback) string { return r.text(upgrade) }), "; ")
+	current := lists.Filter(f, func(r Rollback) bool {
+		stillLast := slices.ContainsFunc(r.Hosts, func(host string) bool { return f.On(host).Run == r.Run })
+		return r.Finished || stillLast || len(r.Hosts) == 0
+	})
+	return strings.Join(lists.Map(current, func(r Rollback) string { return r.text(upgrade) }), "; ")
 }
 
 func (r Rollback) text(upgrade string) string {

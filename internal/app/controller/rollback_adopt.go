@@ -1,0 +1,65 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/offline"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
+)
+
+// adoptRollback records that this run continues the unfinished rollback of another run. The module downgrade records
+// only the nodes on which it still has packages to change.
+func (s *session) adoptRollback(ctx context.Context, plan *engine.Plan) {
+	allTasks := len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
+	if !s.isRollback() || !allTasks || plan.Blocked() != nil {
+		return
+	}
+	upgrade := s.upgrade
+	if upgrade == nil { // a saved plan or a resume has not looked for it
+		upgrade = s.findUpgrade(ctx)
+	}
+	if upgrade == nil {
+		return
+	}
+	restoring := takeback.Restoring{Upgrades: []string{upgrade.ID}, Partial: slices.ContainsFunc(s.req.Arguments, narrowsRollback)}
+	for _, host := range rollbackHosts(plan) {
+		if hasUnfinishedRollback(upgrade, host) {
+			_ = s.bus.Emit(ctx, "", host, restoring) // the run's next event reports a journal that cannot be written
+		}
+	}
+}
+
+func (s *session) isRollback() bool {
+	return s.book.Name == takeback.Runbook && infoOf(s.doc, takeback.Runbook).BuiltIn && s.book.Cluster != nil
+}
+
+// narrowsRollback reports whether an argument limits a rollback to a part of the update.
+func narrowsRollback(argument string) bool {
+	_, value, _ := strings.Cut(argument, "=")
+	narrows := slices.Contains([]string{"kernel_only", "packages"}, assignedName(argument))
+	return narrows && !slices.Contains([]string{"", "false", "[]"}, value)
+}
+
+// rollbackHosts are the nodes that a plan rolls back, or finds rolled back.
+func rollbackHosts(plan *engine.Plan) (hosts []string) {
+	task := lists.First(plan.Tasks, func(t engine.TaskPlan) bool { return t.Module == "downgrade" })
+	for _, h := range task.Hosts {
+		if !slices.ContainsFunc(plan.Offline, func(n offline.Skipped) bool { return n.Node == h.Host }) {
+			hosts = append(hosts, h.Host)
+		}
+	}
+	return hosts
+}
+
+func hasUnfinishedRollback(upgrade *journal.Record, host string) bool {
+	if last := upgrade.Rollbacks.On(host); last.Run != "" {
+		return !last.Finished
+	}
+	own := takeback.RollbacksIn(upgrade.History.Rollback)[upgrade.ID]
+	return slices.Contains(own.Hosts, host)
+}
