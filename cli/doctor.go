@@ -27,6 +27,7 @@ For a site, use "pxrun validate", "pxrun status" and "pxrun schedule check".`, e
 			}
 			found := doctor.Installation{
 				Program: program, Version: buildInfo().Version, Path: a.Env("PATH"), Home: a.Home, Agent: a.Env("SSH_AUTH_SOCK"), StateDir: state, Flags: a.stateFlag(),
+				Labs: a.labIDs,
 			}.Check(cmd.Context())
 			for _, f := range found {
 				if a.global.quiet && f.Status == scheduler.CheckOK {

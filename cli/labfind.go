@@ -86,6 +86,14 @@ func (a *app) labRuns(ctx context.Context, doc *runbooks.Document) bool {
 	return err == nil
 }
 
+func (a *app) labIDs() []string {
+	state, err := a.stateDir()
+	if err != nil || a.practice != nil { // the lab of a test is in no state folder
+		return nil
+	}
+	return labsite.IDs(state)
+}
+
 // foundLab is the running lab, as it was last found for an inventory.
 type foundLab struct {
 	mu     sync.Mutex

@@ -43,6 +43,8 @@ type Controller struct {
 	ExpectKeys func(hosts []string)
 	// LabRuns reports whether the lab of a site is still there.
 	LabRuns func(ctx context.Context, doc *runbooks.Document) bool
+	// Labs lists the IDs of the labs that run now. It may be nil.
+	Labs func() []string
 
 	// Send delivers notifications and pings; nil means notify.Send and notify.Ping.
 	Send notify.Sender
@@ -155,5 +157,5 @@ func (c *Controller) Store() (*journal.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &journal.Store{Dir: dir, Now: c.Now}, nil
+	return &journal.Store{Dir: dir, Now: c.Now, Labs: c.Labs}, nil
 }

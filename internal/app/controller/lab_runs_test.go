@@ -3,6 +3,7 @@ package controller
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/stretchr/testify/require"
 )
@@ -28,4 +29,25 @@ func TestANewLabHasOtherMachines(t *testing.T) {
 	require.False(t, sameMachines(in("a"), in("b")))
 	require.True(t, sameMachines(in("a"), in("a")))
 	require.True(t, sameMachines(in(""), in("a")), "an older record")
+}
+
+func TestNothingOfAnEarlierLabIsReleased(t *testing.T) {
+	dir := t.TempDir()
+	running := "old"
+	c := &Controller{StateDir: func() (string, error) { return dir, nil }, Labs: func() []string { return []string{running} }}
+	store, err := c.Store()
+	require.NoError(t, err)
+	run, err := store.Create(journal.Meta{Command: "apply", Lab: true, LabID: "old"})
+	require.NoError(t, err)
+	require.NoError(t, run.Handle(t.Context(), event.Event{Run: run.ID(), Host: "pve1", Body: event.UndoRegistered{ID: "pve1/noout"}}))
+	require.NoError(t, run.Close())
+	pending, err := store.Pending()
+	require.NoError(t, err)
+	require.Len(t, pending, 1)
+
+	running = "new"
+	pending, err = store.Pending()
+	require.NoError(t, err)
+	require.Empty(t, pending)
+	require.ErrorContains(t, c.Revert(t.Context(), Request{}, Selection{Words: []string{run.ID()}}), "no longer runs")
 }

@@ -41,7 +41,7 @@ var errOutdated = Fail(engine.ExitRefused, errors.New("another controller has re
 // Incomplete reports whether a run was approved, and stopped before it had done everything.
 func Incomplete(run journal.Info, hasPlan bool) bool {
 	switch {
-	case run.State == journal.Running, rolledBack(run):
+	case run.State == journal.Running, rolledBack(run), run.OldLab:
 		return false
 	case run.Ended == nil:
 		return hasPlan || run.Holder != "" // nodes have only approved runs

@@ -127,7 +127,11 @@ func (c *Controller) releaseParts(store *journal.Store, req Request, o Selection
 		add(byID[p.Run], p)
 	}
 	for _, word := range o.Words { // a run that was killed may have left its lease and its jobs
-		if id, err := store.Find(word); err == nil && (byID[id].State == journal.Interrupted && len(byID[id].Files) > 0 || len(req.Files) > 0) {
+		id, err := store.Find(word)
+		if byID[id].OldLab {
+			return nil, Invalid("run %s was made in a lab that no longer runs, so it has left nothing to revert", id)
+		}
+		if err == nil && (byID[id].State == journal.Interrupted && len(byID[id].Files) > 0 || len(req.Files) > 0) {
 			add(byID[id])
 		}
 	}

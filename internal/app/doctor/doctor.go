@@ -17,7 +17,8 @@ type Installation struct {
 	Home             string
 	Agent            string // the socket of the SSH agent
 	StateDir         string
-	Flags            string // what a suggested command needs to find StateDir
+	Flags            string          // what a suggested command needs to find StateDir
+	Labs             func() []string // see journal.Store
 }
 
 // Finding has the form of the results of "schedule check".

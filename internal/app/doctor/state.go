@@ -68,7 +68,7 @@ func runsWritable(state string) error {
 }
 
 func (i Installation) checkRuns() (all []Finding) {
-	store := journal.Store{Dir: i.StateDir}
+	store := journal.Store{Dir: i.StateDir, Labs: i.Labs}
 	runs, err := store.List()
 	pending, failed := store.Pending()
 	if err = cmp.Or(err, failed); err != nil {

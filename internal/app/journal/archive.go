@@ -9,7 +9,7 @@ import (
 
 // archive holds the old runs that no other run depends on. Starting a run opens none of them.
 func (s *Store) archive() *Store {
-	return &Store{Dir: filepath.Join(s.Dir, "archive"), Now: s.Now, parent: s}
+	return &Store{Dir: filepath.Join(s.Dir, "archive"), Now: s.Now, Labs: s.Labs, parent: s}
 }
 
 func (s *Store) has(id string) bool {

@@ -31,6 +31,8 @@ type Store struct {
 	Random io.Reader
 	// Policy says which runs are kept when a new one begins; the zero value means DefaultPolicy.
 	Policy Policy
+	// Labs lists the IDs of the labs that run now; it may be nil.
+	Labs func() []string
 
 	parent *Store // of an archive
 }
@@ -136,6 +138,8 @@ type Info struct {
 	State State `json:"state"`
 	// Rollbacks are those of the run's update, by itself or by later runs.
 	Rollbacks takeback.Fate `json:"rollbacks,omitempty"`
+	// OldLab marks a run of a lab that has ended, while another lab runs. Nothing of such a run is left to resume or revert.
+	OldLab bool `json:"-"`
 	// Waited marks a run that was approved and then cancelled before its first task: while it waited for its window or for a lease.
 	Waited bool `json:"-"`
 }
@@ -307,7 +311,7 @@ func (s *Store) info(id string) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	info := Info{Meta: m, State: Over, Rollbacks: s.readFate(m)}
+	info := Info{Meta: m, State: Over, Rollbacks: s.readFate(m), OldLab: s.inOldLab(m)}
 	if m.Ended == nil {
 		info.State = Interrupted
 	}
@@ -319,6 +323,14 @@ func (s *Store) info(id string) (Info, error) {
 		info.State = Running
 	}
 	return info, nil
+}
+
+func (s *Store) inOldLab(m Meta) bool {
+	if m.LabID == "" || s.Labs == nil {
+		return false
+	}
+	running := s.Labs()
+	return len(running) > 0 && !slices.Contains(running, m.LabID) && !s.busy(m.ID) // a temporary lab is not listed
 }
 
 // busy reports whether a process holds the run.
@@ -413,6 +425,9 @@ func (s *Store) leftBy(id string) (event.History, error) {
 	m, err := s.readMeta(id)
 	if err != nil {
 		return event.History{}, nil //nolint:nilerr // half made: it cannot have changed anything
+	}
+	if s.inOldLab(m) {
+		return event.History{}, nil
 	}
 	if m.Ended != nil {
 		return event.History{Pending: m.Ended.Pending, Undone: m.Ended.Undone, Hooks: m.Ended.Hooks, Last: m.Ended.At}, nil

@@ -53,8 +53,22 @@ func (l *Access) DialContext(ctx context.Context, network, addr string) (net.Con
 }
 
 // ID differs for each start of a lab, because each lab generates its own login key. It is "" if the lab is gone.
-func (l *Access) ID() string {
-	key, err := os.ReadFile(l.IdentityFile)
+func (l *Access) ID() string { return idOf(l.IdentityFile) }
+
+// IDs are those of the labs in a state folder.
+func IDs(state string) (ids []string) {
+	labs := filepath.Join(state, "lab")
+	folders, _ := os.ReadDir(labs) // it is missing until the first lab starts
+	for _, folder := range folders {
+		if access, err := lab.LoadAccess(filepath.Join(labs, folder.Name())); err == nil {
+			ids = append(ids, idOf(access.IdentityFile))
+		}
+	}
+	return ids
+}
+
+func idOf(identityFile string) string {
+	key, err := os.ReadFile(identityFile)
 	if err != nil {
 		return ""
 	}

@@ -30,9 +30,9 @@ type LogEntry struct {
 	Text   string
 }
 
-func (f *Fleet) logOf(events []event.Event, rolledBack bool) (log []LogEntry) {
+func (f *Fleet) logOf(events []event.Event, withoutAdvice bool) (log []LogEntry) {
 	var lines strings.Builder
-	sink := report.NewPlain(&lines, report.Options{RolledBack: rolledBack, Now: f.now, Replay: true})
+	sink := report.NewPlain(&lines, report.Options{RolledBack: withoutAdvice, Now: f.now, Replay: true})
 	for i, e := range events {
 		lines.Reset()
 		_ = sink.Handle(f.ctx, e) // a Builder takes every write
@@ -54,7 +54,7 @@ func (f *Fleet) Output(id string) (Output, error) {
 	}
 	run := w.snapshot()
 	out := printed(run.Events, run.Run.Runbook)
-	out.Log = f.logOf(run.Events, run.Run.Rollbacks.ByOthers(id))
+	out.Log = f.logOf(run.Events, run.Run.Rollbacks.ByOthers(id) || run.Run.OldLab)
 	logs, err := f.Logs(id)
 	if err != nil {
 		return Output{}, err

@@ -12,7 +12,7 @@ func (f *Fleet) canRollBack(run Run, update takeback.History) bool {
 	book, _ := site.Runbook(takeback.Runbook)
 	own := update.Last.State
 	switch {
-	case !book.BuiltIn, run.State == journal.Running, run.Command == "rehearse":
+	case !book.BuiltIn, run.State == journal.Running, run.Command == "rehearse", run.OldLab:
 		return false
 	case run.Rollbacks.Unfinished() != "", own.Binds() && !own.Over() && len(run.Rollbacks) == 0:
 		return false

@@ -50,6 +50,7 @@ func (f *Fleet) runOf(info journal.Info) Run {
 		ID: info.ID, Site: f.sites.of(info.Files, info.Lab), Cluster: info.Cluster, Runbook: info.Runbook, Command: info.Command, Schedule: info.Schedule,
 		By: info.By(), State: info.State, Status: info.Status(), Created: info.Created, Lab: info.Lab, Remote: info.Remote != nil && !info.Remote.Diverged,
 	}
+	r.OldLab = info.OldLab
 	r.Rollbacks = info.Rollbacks
 	r.Rollback = info.RollbackLabel()
 	r.Upgraded = info.Rollbacks.Remaining(info.Upgraded())

@@ -131,6 +131,8 @@ type Run struct {
 	Elapsed time.Duration `json:"elapsed_ns,omitempty"`
 	Changes int           `json:"changes"`
 	Lab     bool          `json:"lab,omitempty"`
+	// OldLab marks a run of a lab that has ended.
+	OldLab bool `json:"-"`
 	// Remote marks another controller's run. Its host logs and its plan are only there.
 	Remote   bool      `json:"remote,omitempty"`
 	Question *Question `json:"question,omitempty"`

@@ -42,7 +42,7 @@ func (p *Pages) overview(*http.Request) (view, error) {
 	d.Troubled = lists.Filter(lists.Map(d.Clusters, p.situationOf), situation.needsAttention)
 	slices.SortStableFunc(d.Troubled, func(a, b situation) int { return cmp.Compare(len(b.Incidents()), len(a.Incidents())) })
 	d.Interrupted.Runs = slices.DeleteFunc(d.Interrupted.Runs, func(r fleet.Run) bool {
-		return time.Since(r.Created) > interruptedFor || len(r.Rollbacks) > 0
+		return time.Since(r.Created) > interruptedFor || len(r.Rollbacks) > 0 || r.OldLab
 	})
 	for _, s := range p.fleet.Schedules() {
 		if s.State == fleet.StatusWaiting {

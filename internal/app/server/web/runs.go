@@ -97,7 +97,7 @@ func (p *Pages) run(r *http.Request) (view, error) {
 	logs, err := p.fleet.Logs(run.ID)
 	d := runData{RunDetail: run, Report: page.LiveView(), Logs: logs, Output: output}
 	var now situation
-	if c, err := p.fleet.Cluster(run.Site, run.Cluster); err == nil {
+	if c, err := p.fleet.Cluster(run.Site, run.Cluster); err == nil && !run.OldLab {
 		now = p.situationOf(c)
 	}
 	if !now.Checked.IsZero() {
@@ -110,7 +110,7 @@ func (p *Pages) run(r *http.Request) (view, error) {
 	if d.NodesNow {
 		d.Nodes = now.Nodes()
 	}
-	if d.Choices.Instead.ID != "" {
+	if d.Choices.Instead.ID != "" || run.OldLab {
 		d.Report = page.WithoutAdvice().LiveView()
 	}
 	v := view{template: "run", Tab: "runs", Title: run.Status + ": " + d.Report.Title, Data: d}

@@ -24,7 +24,7 @@ type situation struct {
 
 func (p *Pages) situationOf(c fleet.Cluster) situation {
 	runs := p.fleet.Runs(fleet.RunQuery{Site: c.Site, Cluster: c.Name}).Runs
-	return situation{c, lists.Filter(runs, func(r fleet.Run) bool { return r.Command != "rehearse" })}
+	return situation{c, lists.Filter(runs, func(r fleet.Run) bool { return r.Command != "rehearse" && !r.OldLab })}
 }
 
 // Incidents are the headlines of the open incidents that the site has not accepted.

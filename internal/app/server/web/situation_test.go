@@ -20,9 +20,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func (w *world) addStoppedUpgrade() (id string) {
+func (w *world) addStoppedUpgrade(lab string) (id string) {
 	run := w.Begin(func(m *journal.Meta) {
 		m.Runbook = takeback.Upgrade
+		m.LabID = lab
 		m.Arguments = []string{"policy=shutdown", "soak=1h"}
 	})
 	run.Emit("", "pve3", takeback.Installing{WayBack: true})
@@ -38,7 +39,7 @@ func (w *world) addStoppedUpgrade() (id string) {
 
 func TestPagesLeadThroughABadNight(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		id := w.addStoppedUpgrade()
+		id := w.addStoppedUpgrade("new")
 		path := "/runs/" + id
 		assert.Contains(t, w.get("/"), path+`">Review the run`)
 		assert.Contains(t, w.get(path),
@@ -95,4 +96,13 @@ func TestChoicesFitTheSituation(t *testing.T) {
 		require.Equal(t, c.want, s.choicesFor(fleet.RunDetail{Run: c.runs[len(c.runs)-1], CanResume: true, CanRollBack: true}), name)
 		require.Equal(t, c.attention, s.needsAttention(), name)
 	}
+}
+
+func TestARunOfAnEarlierLabNeedsNoDecision(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		path := "/runs/" + w.addStoppedUpgrade("old")
+		assert.NotContains(t, w.get("/"), "Review the run")
+		assert.Contains(t, w.get(path), "in an earlier lab")
+		assert.NotRegexp(t, `id="(rollback|resume|remedy)"|pxrun resume|apply rollback`, w.get(path))
+	})
 }

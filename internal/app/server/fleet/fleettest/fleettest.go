@@ -77,6 +77,7 @@ func New(t testing.TB, options ...func(*fleet.Config)) *World {
 		Controller: &controller.Controller{
 			StateDir: func() (string, error) { return w.Store.Dir, nil }, Modules: registry(), Secrets: &secret.Redactor{},
 			Owner: "pxrun@server", Now: time.Now, Sandboxed: true,
+			Labs: func() []string { return []string{"new"} },
 			Send: func(context.Context, secret.String, string, string) error { return nil },
 		},
 	}
