@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/function"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -188,7 +189,9 @@ func (n readyNode) storages(full int) []problem {
 	case late:
 		return []problem{bad("unread", hangs, repair)}
 	case n.unlisted != nil:
-		return []problem{bad("unread", n.unlisted.Error(), "")}
+		unread := bad("unread", n.unlisted.Error(), "")
+		unread.is.Causes = append(unread.is.Causes, checks.Problem{Check: function.Check, Node: n.host, Subject: function.API})
+		return []problem{unread}
 	}
 	var found []problem
 	for _, s := range n.states {

@@ -2,11 +2,13 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -142,4 +144,10 @@ func TestPreflightOfARunningCluster(t *testing.T) {
 		tgt.Must("pve2", "pvesm set local --content iso,vztmpl,backup; vzdump 100 --storage local")
 		require.Empty(t, plan(`backups_within = "26h"`))
 	})
+}
+
+func TestAnAcceptedDeadAPICoversItsListOfStorages(t *testing.T) {
+	unread := readyNode{host: "pve1", unlisted: errors.New("HTTP 500")}.storages(95)[0].named()
+	require.True(t, checks.Acceptance{Name: "function:pve1:api"}.Covers(unread))
+	require.False(t, checks.Acceptance{Name: "function:pve2:api"}.Covers(unread))
 }
