@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/inventory"
@@ -83,4 +84,12 @@ func TestNewPinsAreNoNewLists(t *testing.T) {
 		s.Boot.Rejected = packages.Rejections{packages.Reject("pve-docs", "2", "3")}
 		require.Equal(t, tt.bounded, bounded(c, s), name)
 	}
+}
+
+func TestARollbackDoesNotAnnounceTheKernelThatItRemoves(t *testing.T) {
+	d := decision{
+		restart: true, predicted: "a downgrade comes first", reasons: []string{"kernel 1 → 2"},
+		expected: expect.Reboot{Likelihood: expect.Unexpected},
+	}
+	require.NotContains(t, changesOf("n", start{}, rebootArgs{}, d)[0].Summary, "kernel")
 }

@@ -362,7 +362,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 			if d.predicted == comingSettings {
 				c.Summary = "reboot " + host + " for its new kernel settings"
 			}
-			if len(d.reasons) > 0 {
+			if len(d.reasons) > 0 && d.expected.Likelihood != expect.Unexpected { // a downgrade may remove the reasons
 				c.Summary = "reboot " + host + ": " + strings.Join(d.reasons, "; ")
 			}
 		}
