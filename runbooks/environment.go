@@ -71,13 +71,19 @@ func (l *loader) newEnvironment(filename string, cluster *clusterDecl) *environm
 
 // secretObject holds the secrets that were asked for so far.
 func (l *loader) secretObject() cty.Value {
+	e := &l.evaluation
+	if e.secrets != cty.NilVal && e.secretsAt == len(e.done) {
+		return e.secrets
+	}
 	values := map[string]cty.Value{}
 	for _, name := range l.decls.secrets.order {
-		if v, used := l.evaluation.done[ref{"secret", name}]; used {
+		if v, used := e.done[ref{"secret", name}]; used {
 			values[name] = v
 		}
 	}
-	return cty.ObjectVal(values)
+	e.secretsAt = len(e.done)
+	e.secrets = cty.ObjectVal(values)
+	return e.secrets
 }
 
 func selfParts(h inventory.Host) map[string]cty.Value {

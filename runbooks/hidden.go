@@ -1,7 +1,6 @@
 package runbooks
 
 import (
-	"slices"
 	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/secret"
@@ -17,13 +16,18 @@ const minHidden = 4
 type hiddenTexts struct {
 	mu       sync.Mutex
 	texts    []string
+	known    map[string]bool
 	redactor *secret.Redactor // may be nil
 }
 
 func (h *hiddenTexts) addText(text string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if text != "" && !slices.Contains(h.texts, text) {
+	if h.known == nil {
+		h.known = map[string]bool{}
+	}
+	if text != "" && !h.known[text] {
+		h.known[text] = true
 		h.texts = append(h.texts, text)
 		if h.redactor != nil {
 			h.redactor.Add(secret.New(text))

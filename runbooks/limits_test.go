@@ -65,6 +65,14 @@ var growingSites = map[string]func(n int) string{
 	"parallel": func(n int) string {
 		return withTasks("parallel {\n" + numbered(n, "task \"command\" \"t#\" { run = \"true\" }\n") + "}")
 	},
+	"between": func(n int) string {
+		const task = "task \"command\" \"t#\" { run = \"true\" }\n"
+		return withTasks(numbered(n, "task \"command\" \"u#\" { run = \"true\" }\nrolling \"r#\" {\nover = \"all\"\nbetween {\n"+task+"}\n}\n"))
+	},
+	"runbooks": func(n int) string {
+		return withTasks(numbered(n, "task \"r#\" \"t#\" {}\n")) + numbered(n, "secret \"s#\" { env = \"S\" }\n"+
+			"runbook \"r#\" {\ntask \"command\" \"t\" {\nrun = \"true\"\ntoken = secret.s#\n}\n}\n")
+	},
 	"hosts": func(n int) string {
 		return numbered(n, "host \"h#\" { address = \"h#.example\" }\n") + `group "g" { hosts = [` + numbered(n, "host.h#, ") + "] }\n" +
 			"runbook \"r\" {\nhosts = group.g\ntask \"command\" \"t\" { run = \"echo ${self.name}\" }\n}\n"

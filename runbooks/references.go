@@ -105,6 +105,9 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 		}
 		return l.checkStep(t, "local value", append(slices.Sorted(maps.Keys(sc.bindings["local"])), l.declaredFor(at.Filename).localNames...))
 	case "secret":
+		if _, declared := l.decls.secrets.get(name); declared {
+			return nil
+		}
 		return l.checkStep(t, "secret", l.decls.secrets.order)
 	case "group":
 		if l.skeleton.groupBy[name] != nil {

@@ -113,6 +113,7 @@ func (bu *builder) control(a attributes, r *engine.Rolling) {
 // between builds what is done between two hosts: the block of that name, then the hooks.
 func (bu *builder) between(r *engine.Rolling, blocks hcl.Blocks, p position) {
 	p.hook = true
+	p.visible = p.visible.branch()
 	for i, b := range blocks {
 		if i > 0 {
 			bu.l.report(diag.Error("Duplicate between block", "There can be only one between block.", b.DefRange))

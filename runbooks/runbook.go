@@ -425,6 +425,7 @@ func (bu *builder) parallel(b *hcl.Block, p position) (engine.Step, map[string]t
 	for i, inner := range content.Blocks {
 		branch := p
 		branch.parallel = true
+		branch.visible = p.visible.branch()
 		branch.beside = &otherBranches{branchOf: branchOf, own: i, outer: p.beside}
 		if called, ok := bu.calledBy(inner); ok {
 			_, _ = bu.expand(called, inner, branch) // which says that it cannot stand here

@@ -7,6 +7,8 @@ import "slices"
 type visibleTasks struct {
 	log   *taskLog
 	count int
+	// outer is the set from which a branch began; nil outside of branches.
+	outer *visibleTasks
 }
 
 type taskLog struct {
@@ -28,15 +30,25 @@ func (v visibleTasks) get(name string) (taskInfo, bool) {
 			return v.log.infos[i], true
 		}
 	}
+	if v.outer != nil {
+		return v.outer.get(name)
+	}
 	return taskInfo{}, false
 }
 
-func (v visibleTasks) names() []string {
-	if v.log == nil {
-		return nil
+func (v visibleTasks) names() (all []string) {
+	if v.outer != nil {
+		all = v.outer.names()
 	}
-	return slices.Clone(v.log.names[:v.count])
+	if v.log != nil {
+		all = append(all, v.log.names[:v.count]...)
+	}
+	return all
 }
+
+// branch returns the same set with a log of its own. It is for tasks that the next step must not see, which would
+// otherwise have to copy the log.
+func (v visibleTasks) branch() visibleTasks { return visibleTasks{outer: &v} }
 
 // with returns the set that also holds some more tasks.
 func (v visibleTasks) with(done map[string]taskInfo) visibleTasks {
@@ -51,7 +63,7 @@ func (v visibleTasks) with(done map[string]taskInfo) visibleTasks {
 	for name, info := range done {
 		log.add(name, info)
 	}
-	return visibleTasks{log, len(log.names)}
+	return visibleTasks{log, len(log.names), v.outer}
 }
 
 // otherBranches are the tasks that run at the same time as one branch of a parallel block. It is nil outside of such blocks.

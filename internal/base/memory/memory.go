@@ -27,6 +27,10 @@ const tickPercent = 800
 // importPercent keeps the collector's share of an import or a validation the same at each size. Both hold a whole site, and end soon.
 const importPercent = 200
 
+// validateGarbage is how far the garbage of validate may grow with its heap. With a fixed amount, the number of collections
+// and the cost of each would both grow with the site.
+const validateGarbage = 40 << 20
+
 // Tune suits the collector to the command.
 func Tune(args []string) {
 	if slices.Contains(args, "schedule") && slices.Contains(args, "tick") {
@@ -37,21 +41,25 @@ func Tune(args []string) {
 		debug.SetGCPercent(importPercent)
 		return
 	}
-	keepSmall()
+	if slices.Contains(args, "validate") {
+		keepSmall(percentForValidate)
+		return
+	}
+	keepSmall(percentFor)
 }
 
 // keepSmall sets the collector's percentage, and again after every collection.
-func keepSmall() {
-	debug.SetGCPercent(percentFor(0, 0))
-	afterCollection(0)
+func keepSmall(percent func(scanned, collections uint64) int) {
+	debug.SetGCPercent(percent(0, 0))
+	afterCollection(0, percent)
 }
 
 // afterCollection adjusts the percentage when the next collection has ended: an object that nobody holds is gone then.
-func afterCollection(collections uint64) {
+func afterCollection(collections uint64, percent func(scanned, collections uint64) int) {
 	type canary struct{ _ *byte }
 	runtime.AddCleanup(&canary{}, func(struct{}) {
-		debug.SetGCPercent(percentFor(scanned(), collections))
-		afterCollection(collections + 1)
+		debug.SetGCPercent(percent(scanned(), collections))
+		afterCollection(collections+1, percent)
 	}, struct{}{})
 }
 
@@ -63,6 +71,11 @@ func scanned() (bytes uint64) {
 		bytes += s.Value.Uint64()
 	}
 	return bytes
+}
+
+// percentForValidate is percentFor with up to validateGarbage.
+func percentForValidate(scanned, collections uint64) int {
+	return max(percentFor(scanned, collections), min(importPercent, int(validateGarbage*100/max(scanned, runtimeMinimum))))
 }
 
 // percentFor is the percentage of the scanned bytes that allows the garbage due after so many collections.
