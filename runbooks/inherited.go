@@ -131,7 +131,7 @@ func (c condition) isFalse(s engine.Scope) bool {
 
 func (in inherited) isFalse(s engine.Scope) bool { return in.when.isFalse(s) }
 
-// emptyWhereOff lets a list be invalid where the inherited condition is false.
+// emptyWhereOff lets a list be invalid or unknown where the inherited condition is false.
 func emptyWhereOff[T any](
 	in inherited, list func(engine.Scope) ([]T, *engine.Unknown, diag.List),
 ) func(engine.Scope) ([]T, *engine.Unknown, diag.List) {
@@ -140,7 +140,7 @@ func emptyWhereOff[T any](
 	}
 	return func(s engine.Scope) ([]T, *engine.Unknown, diag.List) {
 		all, unknown, diags := list(s)
-		if (diags.HasErrors() && in.isFalse(s)) || (unknown != nil && in.off) {
+		if (diags.HasErrors() && in.isFalse(s)) || (unknown != nil && in.isFalse(engine.Scope{Host: s.Host})) {
 			return []T{}, nil, nil
 		}
 		return all, unknown, diags
