@@ -149,7 +149,14 @@ func (s search) guestEnds(n node) (all []candidate) {
 // The backup of a stopped VM starts a QEMU, and ends it. A backup in stop mode shuts a container down.
 func (s search) stoppedByBackup(c candidate) bool {
 	plausible := c.end.quiet || !s.mark.ran(c.end.guest)
-	return plausible && slices.ContainsFunc(c.node.tasks, c.end.duringBackup)
+	return plausible && slices.ContainsFunc(c.node.tasks, func(t task) bool {
+		// A failed backup is judged as such. It explains only the end of a QEMU that ran no guest.
+		return c.end.duringBackup(t) && (!t.Failed() || s.neverRan(c.end.guest))
+	})
+}
+
+func (s search) neverRan(guest string) bool {
+	return !s.mark.ran(guest) && !s.anyTask(func(t task) bool { return t.starts() && t.guest() == guest })
 }
 
 // endingTasks lacks qmigrate: a VM that has moved away leaves no end to explain.
@@ -181,7 +188,7 @@ func (e end) ranAgainAfter(earlier task, all []task) bool {
 	})
 }
 
-func (e end) duringBackup(t task) bool { return t.Kind == "vzdump" && !t.Failed() && e.during(t) }
+func (e end) duringBackup(t task) bool { return t.Kind == "vzdump" && e.during(t) }
 
 func (e end) during(t task) bool {
 	return !e.at.Before(t.Start) && (t.End.IsZero() || e.at.Sub(t.End) <= endsWithin)

@@ -102,6 +102,9 @@ func TestEndsOfGuests(t *testing.T) {
 		}},
 		{name: "killed in a backup", want: crash, after: func(w *world) { w.pve1.task(95, "vzdump:", ""); w.pve1.cleanup(99, 100) }},
 		{name: "a stopped VM is backed up", after: func(w *world) { w.pve1.task(95, "vzdump:", ""); w.pve1.cleanup(99, 300) }},
+		{name: "a stopped VM in a failed backup", want: "backup:pve1", after: inOrder(
+			runs(98, "vzdump:", "could not activate storage"), func(w *world) { w.pve1.cleanup(99, 300) },
+		)},
 		{name: "a container is killed", want: "crash:pve1:ct200", after: func(w *world) { w.pve1.fails(99, "pve-container@200.service", "signal") }},
 		{name: "a container is stopped", after: func(w *world) {
 			w.pve1.task(98, "vzstop:200", "OK")
