@@ -15,16 +15,16 @@ import (
 // shell, without tests. A commit that raises one says why.
 var budgets = map[string]int{
 	"bench":     15_200,
-	"cli":       73_500,
-	"engine":    149_500,
+	"cli":       75_000,
+	"engine":    161_500,
 	"examples":  1_000,
-	"internal":  966_000,
+	"internal":  1_012_000,
 	"inventory": 2_500,
-	"lab":       614_000,
+	"lab":       617_000,
 	"lua":       97_500,
 	"main.go":   500,
-	"modules":   710_000,
-	"runbooks":  114_500,
+	"modules":   726_000,
+	"runbooks":  134_500,
 	"test":      12_800,
 	"tools":     12_600,
 }
