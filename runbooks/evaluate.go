@@ -27,8 +27,8 @@ type evaluator struct {
 	done map[ref]cty.Value
 	busy []ref
 	// secrets caches secretObject while done has secretsAt entries. Copies of the loader share done.
-	secrets cty.Value
-secretsAt int
+	secrets   cty.Value
+	secretsAt int
 }
 
 // functions are those for the expressions of a file.
