@@ -218,7 +218,7 @@ func (r *run) work1(ctx context.Context, p parts, host string, finished bool) *h
 	}
 	for _, n := range p.after {
 		for _, h := range plan(n) {
-			w.cleanUp = w.cleanUp || n.spec.Serves && h.needsCleanUp()
+			w.cleanUp = w.cleanUp || (n.spec.Serves && h.needsCleanUp())
 		}
 	}
 	w.unfinished = r.e.unfinishedTasks(r.b, p, host, func() bool { return w.cleanUp })

@@ -82,7 +82,8 @@ func (e *environment) fixedValues(refs []ref) map[string]map[string]cty.Value {
 		if objects[r.kind] == nil {
 			objects[r.kind] = map[string]cty.Value{}
 		}
-		if all := e.base.Variables[r.kind]; r.name == "" {
+		all := e.base.Variables[r.kind]
+		if r.name == "" {
 			maps.Copy(objects[r.kind], valueMap(all))
 		} else if all.Type().HasAttribute(r.name) {
 			objects[r.kind][r.name] = all.GetAttr(r.name)

@@ -123,7 +123,8 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 			at = bu.onlyHostsWith(byHost, key, p)
 		}
 		one := callForItem(b, rewritten(body, bind), key)
-		if more, _ := bu.expand(called, one, at); item != nil {
+		more, _ := bu.expand(called, one, at)
+		if item != nil {
 			steps = append(steps, more...)
 			byItem[key] = bu.env.tasks[one.Labels[1]]
 		}

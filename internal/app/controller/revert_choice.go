@@ -131,7 +131,8 @@ func (c *Controller) releaseParts(store *journal.Store, req Request, o Selection
 		if byID[id].OldLab {
 			return nil, Invalid("run %s was made in a lab that no longer runs, so it has left nothing to revert", id)
 		}
-		if err == nil && (byID[id].State == journal.Interrupted && len(byID[id].Files) > 0 || len(req.Files) > 0) {
+		namesItsSite := byID[id].State == journal.Interrupted && len(byID[id].Files) > 0
+		if err == nil && (namesItsSite || len(req.Files) > 0) {
 			add(byID[id])
 		}
 	}

@@ -83,7 +83,7 @@ func grubStart(text string) start {
 		line = strings.Replace(strings.TrimSpace(line), "terminal_output ", "terminal=", 1)
 		name, value, _ := strings.Cut(strings.TrimPrefix(line, "set "), "=")
 		// The last plain value counts. The script also resets and copies the variables that it has read from grubenv.
-		if value = strings.Trim(value, `"'`); value == "${saved_entry}" || value != "" && !strings.Contains(value, "$") {
+		if value = strings.Trim(value, `"'`); value == "${saved_entry}" || (value != "" && !strings.Contains(value, "$")) {
 			set[name] = value
 		}
 	}
