@@ -24,7 +24,7 @@ const runtimeMinimum = 4 << 20
 // tickPercent lets a tick read a large site without a collection. It runs every minute and keeps nothing.
 const tickPercent = 800
 
-// importPercent keeps the collector's share of an import or a validation the same at each size. Both hold a whole site, and end soon.
+// importPercent keeps the collector's share of an import the same at each size. It holds a whole site, and ends soon.
 const importPercent = 200
 
 // validateGarbage is how far the garbage of validate may grow with its heap. With a fixed amount, the number of collections
@@ -37,7 +37,7 @@ func Tune(args []string) {
 		debug.SetGCPercent(tickPercent)
 		return
 	}
-	if len(args) > 0 && slices.Contains([]string{"import", "init", "validate"}, args[0]) {
+	if len(args) > 0 && slices.Contains([]string{"import", "init"}, args[0]) {
 		debug.SetGCPercent(importPercent)
 		return
 	}
