@@ -36,8 +36,8 @@ ssh_args = -F /dev/null -i %[1]s/.ssh/id_ed25519 -o UserKnownHostsFile=%[1]s/.ss
 control_path_dir = %[2]s
 `
 
-// ansibleFailure finds a host with a failed or an ignored task in the recap of a playbook.
-var ansibleFailure = regexp.MustCompile(`(failed|ignored)=[1-9]`)
+// ansibleFailure finds a host with a failed task in the recap of a playbook.
+var ansibleFailure = regexp.MustCompile(`failed=[1-9]`)
 
 // ansibleResult is how a playbook has ended.
 type ansibleResult struct {
@@ -45,23 +45,39 @@ type ansibleResult struct {
 	Output string
 }
 
-func (r ansibleResult) failed() bool { return ansibleFailure.MatchString(r.Output) }
+// failed reports whether a host has failed, or a task that keeps going.
+func (r ansibleResult) failed(p *generator.Program) bool {
+	keepsGoing := func(t *generator.Task) bool { return t.OnFailure == generator.KeepGoing }
+	return ansibleFailure.MatchString(r.Output) || slices.ContainsFunc(r.failedTasks(p), keepsGoing)
+}
+
+// failedTasks leaves out the tasks whose failure is ignored or rescued.
+func (r ansibleResult) failedTasks(p *generator.Program) []*generator.Task {
+	var failed []*generator.Task
+	for _, section := range strings.Split(r.Output, "TASK [")[1:] {
+		name, report, _ := strings.Cut(section, "]")
+		hasFailed := strings.Contains(report, "\nfatal: ") || strings.Contains(report, "\nfailed: ")
+		if task := p.Task(name); hasFailed && task != nil && !p.Handles(task) {
+			failed = append(failed, task)
+		}
+	}
+	return failed
+}
 
 // failedBy reports whether a task has failed, or an earlier task that does not keep going.
 func (r ansibleResult) failedBy(p *generator.Program, last *generator.Task) bool {
-	for _, section := range strings.Split(r.Output, "TASK [")[1:] {
-		name, report, _ := strings.Cut(section, "]")
-		task := p.Task(name)
-		hasFailed := strings.Contains(report, "\nfatal: ") || strings.Contains(report, "\nfailed: ")
-		if hasFailed && task == last {
-			return true
-		}
+	return slices.ContainsFunc(r.failedTasks(p), func(task *generator.Task) bool {
 		isEarlier := slices.Index(p.Tasks, task) < slices.Index(p.Tasks, last)
-		if hasFailed && isEarlier && task.OnFailure != generator.KeepGoing {
-			return true
-		}
+		return task == last || (isEarlier && task.OnFailure != generator.KeepGoing)
+	})
+}
+
+func writeSources(t *testing.T, a *admin) {
+	t.Helper()
+	for path, content := range generator.Sources {
+		require.NoError(t, os.MkdirAll(filepath.Dir(a.path(path)), 0o755))
+		require.NoError(t, os.WriteFile(a.path(path), []byte(content), 0o644))
 	}
-	return false
 }
 
 // newAnsible makes an admin who has Ansible's configuration and inventory.
@@ -72,6 +88,7 @@ func newAnsible(t *testing.T, hosts []*host) *admin {
 	for _, h := range hosts {
 		inventory += fmt.Sprintf("%s ansible_host=%s\n", h.name, h.address)
 	}
+	writeSources(t, a)
 	a.write("hosts.ini", inventory)
 	a.write("ansible.cfg", fmt.Sprintf(ansibleConfig, a.home, land.dir))
 	return a
@@ -85,7 +102,7 @@ func askAnsible(t *testing.T, a *admin, hosts []*host, p *generator.Program) ans
 	if *ansibleCache == "" {
 		return runPlaybook(t, a, hosts, p, playbook)
 	}
-	digest := sha256.Sum256(fmt.Append(nil, playbook, p.Flags(), p.Setup, generator.Inspect))
+	digest := sha256.Sum256(fmt.Append(nil, playbook, p.Flags(), p.Setup, generator.Inspect, generator.Sources))
 	file := filepath.Join(*ansibleCache, fmt.Sprintf("%x.json", digest))
 	var result ansibleResult
 	if data, err := os.ReadFile(file); err == nil && json.Unmarshal(data, &result) == nil {

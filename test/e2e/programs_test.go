@@ -3,9 +3,11 @@
 package e2e
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/test/internal/generator"
@@ -14,8 +16,22 @@ import (
 
 var (
 	firstSeed    = flag.Uint64("seed", 1, "the seed of the first generated program")
-	programCount = flag.Uint64("programs", 6, "how many generated programs are compared with Ansible")
+	programCount = flag.Uint64("programs", 0, "how many generated programs are compared with Ansible, instead of the usual ones")
 )
+
+// usualSeeds draw a few programs that together play each feature. A change of the generator may call for others.
+var usualSeeds = []uint64{1}
+
+func chosenSeeds() []uint64 {
+	if *programCount == 0 {
+		return usualSeeds
+	}
+	var seeds []uint64
+	for i := range *programCount {
+		seeds = append(seeds, *firstSeed+i)
+	}
+	return seeds
+}
 
 // How a comparison can end. docs/from-ansible.md lists the differences.
 const (
@@ -35,14 +51,17 @@ func TestGeneratedProgramsAgreeWithAnsible(t *testing.T) {
 	t.Parallel()
 	hosts := newHosts(t, generator.Hosts...)
 	ansible := newAnsible(t, hosts)
-	counts := map[string]int{}
-	for seed := *firstSeed; seed < *firstSeed+*programCount; seed++ {
+	counts, played := map[string]int{}, generator.Played{}
+	for _, seed := range chosenSeeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			counts[compareWithAnsible(t, ansible, hostsOf(t, hosts), generator.Draw(seed))]++
+			counts[compareWithAnsible(t, ansible, hostsOf(t, hosts), generator.Draw(seed), played)]++
 		})
 	}
 	t.Log(counts)
 	require.LessOrEqual(t, counts[knownFailure]+counts[contradiction], 2+int(*programCount)/8, "too few programs have run")
+	if *programCount == 0 {
+		require.Empty(t, played.Missing())
+	}
 }
 
 // hostsOf gives the hosts to a subtest, so that their errors end that test.
@@ -54,13 +73,14 @@ func hostsOf(t *testing.T, hosts []*host) []*host {
 	return own
 }
 
-func compareWithAnsible(t *testing.T, ansible *admin, hosts []*host, p *generator.Program) string {
+func compareWithAnsible(t *testing.T, ansible *admin, hosts []*host, p *generator.Program, played generator.Played) string {
 	t.Helper()
 	a := newAdmin(t, hosts...)
 	want := askAnsible(t, ansible, hosts, p)
 
 	resetHosts(hosts, p)
 	before := inspectHosts(hosts)
+	writeSources(t, a)
 	a.site(hosts, p.Runbook())
 	run := a.pxrun(append([]string{"apply", "site.hcl", "--auto-approve", "--json"}, p.Flags()...)...)
 	after := inspectHosts(hosts)
@@ -77,7 +97,14 @@ func compareWithAnsible(t *testing.T, ansible *admin, hosts []*host, p *generato
 		return judgeRefusal(t, p, failures, want)
 	}
 	require.Equal(t, want.States, after)
-	require.Equal(t, want.failed(), run.exit != 0, "whether the run has failed")
+	require.Equal(t, want.failed(p), run.exit != 0, "whether the run has failed")
+	executed := afterPlanning(run)
+	require.Equal(t, generator.DebugValues(want.Output), generator.DebugValues(executed.stdout))
+	for _, e := range only(executed.events(), "host_done") {
+		if task := p.Task(e.Step); task != nil {
+			played.Add(p, task, e.Status)
+		}
+	}
 	for _, failure := range failures {
 		switch task := p.Task(failure.Step); {
 		case task.LeavesGuardOpen:
@@ -86,10 +113,22 @@ func compareWithAnsible(t *testing.T, ansible *admin, hosts []*host, p *generato
 			return folderNotEmpty
 		}
 	}
-	if want.failed() {
+	if want.failed(p) {
 		return bothFail
 	}
 	return bothSucceed
+}
+
+// afterPlanning keeps the output from the first task of a run on.
+func afterPlanning(run result) result {
+	for line := range strings.Lines(run.stdout) {
+		var e event
+		if json.Unmarshal([]byte(line), &e) == nil && e.Type == "step_started" && !e.Planning {
+			break
+		}
+		run.stdout = run.stdout[len(line):]
+	}
+	return run
 }
 
 // readRun says whether a run got past its plan, and which tasks failed in either.

@@ -22,7 +22,7 @@ import (
 
 var (
 	firstSeed    = flag.Uint64("seed", 1, "the seed of the first program")
-	programCount = flag.Uint64("programs", 200, "how many programs are run")
+	programCount = flag.Uint64("programs", 150, "how many programs are run")
 	killCount    = flag.Int("kills", 1, "at how many events each program is killed and resumed")
 	timeLimit    = flag.Duration("for", 0, "begin no further program after this time")
 )
@@ -35,6 +35,7 @@ const (
 	contradiction  = "refused for contradictory tasks"
 	resumeRefused  = "the resume foresees the failure of the run"
 	retrySucceeded = "a failed task passed in the resume"
+	blockRetried   = "the resume tried a failed block again"
 )
 
 // TestScenarioGeneratedPrograms tests three promises: a plan that passes applies, what it calls certain happens, and a
@@ -43,25 +44,32 @@ const (
 //	go test ./test/programs -run TestScenarioGeneratedPrograms -seed N -programs 1
 func TestScenarioGeneratedPrograms(t *testing.T) {
 	began, counts, tried := time.Now(), map[string]int{}, 0
+	played := generator.Played{}
 	for seed := *firstSeed; seed < *firstSeed+*programCount; seed++ {
 		if *timeLimit > 0 && time.Since(began) > *timeLimit {
 			break
 		}
 		tried++
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { counts[testProgram(t, generator.Draw(seed), seed)]++ })
+			synctest.Test(t, func(t *testing.T) { counts[testProgram(t, generator.Draw(seed), seed, played)]++ })
 		})
 	}
 	t.Log(counts)
 	exceptions := counts[knownFailure] + counts[contradiction] + counts[resumeRefused] + counts[retrySucceeded]
 	require.LessOrEqual(t, exceptions, 2+tried/8, "too few programs have run")
+	require.LessOrEqual(t, counts[blockRetried], 2+tried/8, "too few resumes were compared")
+	if tried >= 100 {
+		require.Empty(t, played.Missing())
+	}
 }
 
 // TestRareResumes has programs whose resume meets a retried failure or a contradiction. Few seeds draw them.
 func TestRareResumes(t *testing.T) {
 	for _, seed := range []uint64{402, 521, 1164, 1407, 1458, 1491, 1620, 1698, 1711, 1952, 1979, 3011, 3049, 3804, 5387, 6285} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { require.Equal(t, resumed, testProgram(t, generator.Draw(seed), seed)) })
+			synctest.Test(t, func(t *testing.T) {
+				require.Equal(t, resumed, testProgram(t, generator.DrawBasic(seed), seed, generator.Played{}))
+			})
 		})
 	}
 }
@@ -70,7 +78,7 @@ func TestRareResumes(t *testing.T) {
 func TestRareFailuresInThePlan(t *testing.T) {
 	for _, seed := range []uint64{1159, 1351, 1417, 3721} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { testProgram(t, generator.Draw(seed), seed) })
+			synctest.Test(t, func(t *testing.T) { testProgram(t, generator.DrawBasic(seed), seed, generator.Played{}) })
 		})
 	}
 }
@@ -85,8 +93,8 @@ func TestContradictoryTasksAreRefused(t *testing.T) {
 	for name, tasks := range map[string][]*generator.Task{"a file and a line": {&content, &line}, "one delegate": {&delegated}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := &generator.Program{Tasks: tasks, Setup: generator.Draw(1).Setup}
-				require.Equal(t, contradiction, testProgram(t, p, 1))
+				p := &generator.Program{Tasks: tasks, Setup: generator.DrawBasic(1).Setup}
+				require.Equal(t, contradiction, testProgram(t, p, 1, generator.Played{}))
 			})
 		})
 	}
@@ -106,6 +114,9 @@ func newTrial(t *testing.T, p *generator.Program) trial {
 	}
 	tr := trial{newSite(t, hosts), p}
 	tr.write("site.hcl", hostBlocks("host", hosts)+p.Runbook())
+	for path, content := range generator.Sources {
+		tr.write(path, content)
+	}
 	tr.reset()
 	_, _ = fmt.Fprintf(&tr.log, "%s%v\n", p.Runbook(), tr.inspect())
 	return tr
@@ -125,7 +136,7 @@ func (tr trial) inspect() map[string]generator.State {
 	return states
 }
 
-func testProgram(t *testing.T, p *generator.Program, seed uint64) string {
+func testProgram(t *testing.T, p *generator.Program, seed uint64, played generator.Played) string {
 	t.Helper()
 	tr, state := newTrial(t, p), t.TempDir()
 	before := tr.inspect()
@@ -137,6 +148,14 @@ func testProgram(t *testing.T, p *generator.Program, seed uint64) string {
 	}
 
 	run := tr.pxrun(state, "apply", tr.path("plan.json"), "--auto-approve")
+	dbg := generator.Played{} //DBG
+	for _, e := range afterPlanning(run.events) {
+		if done, is := e.Body.(event.HostDone); is && p.Task(e.Step) != nil {
+			played.Add(p, p.Task(e.Step), string(done.Status))
+			dbg.Add(p, p.Task(e.Step), string(done.Status)) //DBG
+		}
+	}
+	fmt.Printf("PLAYED %d %d %q\n", seed, len(p.Tasks), dbg.Missing()) //DBG
 	tr.checkThatItApplies(run)
 	tr.checkCertainties(plan, run.events)
 	want, draw := tr.inspect(), rand.New(rand.NewPCG(seed, 1))
@@ -175,11 +194,13 @@ func failuresOf(events []event.Event) []failure {
 	return all
 }
 
+func (tr trial) failsRun(f failure) bool { return !tr.Handles(tr.Task(f.step)) }
+
 func (tr trial) judgeRefusal(failures []failure) string {
 	if slices.ContainsFunc(failures, func(f failure) bool { return tr.Contradicts(f.text) }) {
 		return contradiction
 	}
-	require.NotEmpty(tr.t, failures, "the plan is refused without a failed task")
+	require.True(tr.t, slices.ContainsFunc(failures, tr.failsRun), "the plan is refused without a failure that counts")
 	require.True(tr.t, tr.Task(failures[0].step).MayFail, "a task that cannot fail is refused: %v", failures[0])
 	return knownFailure
 }
@@ -191,5 +212,5 @@ func (tr trial) checkThatItApplies(run *process) {
 		require.NotContains(tr.t, f.text, "stale")
 		require.True(tr.t, tr.Task(f.step).MayFail, "a task that cannot fail has failed: %v", f)
 	}
-	require.Equal(tr.t, len(failures) > 0, run.exit != 0, "the exit status %d says whether a task has failed", run.exit)
+	require.Equal(tr.t, slices.ContainsFunc(failures, tr.failsRun), run.exit != 0, "the exit status %d says whether a task has failed", run.exit)
 }

@@ -61,6 +61,9 @@ func (tr trial) checkResume(whole *process, want map[string]generator.State, dra
 	if p.exit != 0 && afterPlanning(p.events) == nil {
 		return tr.judgeRefusedResume(p, whole)
 	}
+	if tr.retriesBlock(slices.Concat(written, afterPlanning(p.events))) {
+		return blockRetried
+	}
 	if tr.retrySucceeded(slices.Concat(written, afterPlanning(p.events))) {
 		return retrySucceeded
 	}
@@ -110,7 +113,21 @@ func (tr trial) retrySucceeded(events []event.Event) bool {
 	for i := range events {
 		for _, f := range failuresOf(events[i : i+1]) {
 			status := runOf(f.step, events[i+1:]).status[f.host]
-			if task := tr.Task(f.step); task.FailsOn == "" && (status == event.OK || status == event.Changed) {
+			if task := tr.Task(f.step); task.FailsOn == "" && tr.failsRun(f) && (status == event.OK || status == event.Changed) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// retriesBlock reports whether a task in a block with rescue or always has failed the run on a host, and ended there again.
+// The manual says that such a block starts over, so its commands are repeated on another state.
+func (tr trial) retriesBlock(events []event.Event) bool {
+	events = afterPlanning(events)
+	for i := range events {
+		for _, f := range failuresOf(events[i : i+1]) {
+			if tr.Task(f.step).Catcher() != "" && tr.failsRun(f) && runOf(f.step, events[i+1:]).status[f.host] != "" {
 				return true
 			}
 		}
@@ -122,7 +139,7 @@ var loggedAction = regexp.MustCompile(`^run echo (.*?) >>`)
 
 // repeatableActions are the log lines, by host, of the commands that a journal shows as started and not as succeeded.
 // A command that leaves its guard open never succeeds. One that builds on a failed task is retried with that task, unless
-// the run has gone on with keep_going.
+// the run has gone on with keep_going, ignore or a rescue.
 func (tr trial) repeatableActions(journal []event.Event) map[string][]string {
 	type key struct{ step, id string }
 	open := map[key][]event.Event{}
@@ -141,7 +158,7 @@ func (tr trial) repeatableActions(journal []event.Event) map[string][]string {
 			}
 		case event.HostDone:
 			hasFailed := b.Status == event.Failed || b.Status == event.Refused
-			if hasFailed && tr.Task(e.Step).OnFailure != generator.KeepGoing {
+			if hasFailed && tr.Task(e.Step).OnFailure != generator.KeepGoing && !tr.Handles(tr.Task(e.Step)) {
 				failed = append(failed, tr.Task(e.Step))
 			}
 		}
@@ -150,7 +167,9 @@ func (tr trial) repeatableActions(journal []event.Event) map[string][]string {
 	for _, events := range open {
 		for _, e := range events {
 			change := e.Body.(event.ChangeStarted).Change
-			if found := loggedAction.FindStringSubmatch(change.Summary); found != nil {
+			if task := tr.Task(e.Step); task.Script {
+				lines[change.Host] = append(lines[change.Host], task.Name+" "+change.Host+" "+generator.ScriptWord)
+			} else if found := loggedAction.FindStringSubmatch(change.Summary); found != nil {
 				lines[change.Host] = append(lines[change.Host], found[1])
 			}
 		}

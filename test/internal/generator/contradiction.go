@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-var claimant = regexp.MustCompile(`task site/(?:\w+/)?(\w+)\S* \(\S+\) wants`)
+var claimant = regexp.MustCompile(`task site/(?:\w+/)*(\w+)\S* \(\S+\) wants`)
 
 // Contradicts reports whether a refusal names two tasks that may declare different values for one path. They are a file
 // task and a line task with no unconditional command between them, or one task that several hosts delegate.
@@ -19,6 +19,6 @@ func (p *Program) Contradicts(refusal string) bool {
 		return first.Delegate != ""
 	}
 	between := p.Tasks[slices.Index(p.Tasks, first):slices.Index(p.Tasks, second)]
-	separates := func(t *Task) bool { return t.Kind == Command && !t.When.isSet() && p.selects(t) }
+	separates := func(t *Task) bool { return t.Kind == Command && !t.isConditional() && p.selects(t) }
 	return first.Kind.Module() != second.Kind.Module() && !slices.ContainsFunc(between, separates)
 }

@@ -10,7 +10,11 @@ import (
 type drawer struct {
 	*rand.Rand
 	*Program
+	// basic leaves out groups, locals, loops that differ by host, and the tasks of drawExtra.
+	basic bool
 	block string
+	// places are around the next task, from the outermost one.
+	places []place
 	// declared has the module that manages each path since the last command.
 	declared map[string]string
 	// folderMade says that a task has declared the folder, and that none has removed it since.
@@ -18,8 +22,14 @@ type drawer struct {
 }
 
 // Draw makes the program of a seed.
-func Draw(seed uint64) *Program {
+func Draw(seed uint64) *Program { return draw(seed, false) }
+
+// DrawBasic makes a program of plain tasks and rolling blocks. Tests rely on the program of a seed staying the same.
+func DrawBasic(seed uint64) *Program { return draw(seed, true) }
+
+func draw(seed uint64, basic bool) *Program {
 	d := &drawer{
+		basic:    basic,
 		Rand:     rand.New(rand.NewPCG(seed, 0)), //nolint:gosec // a seed has to repeat its program
 		Program:  &Program{Setup: map[string]string{}},
 		declared: map[string]string{},
@@ -31,13 +41,16 @@ func Draw(seed uint64) *Program {
 	// A read at the end would have no effect.
 	for size := 7 + d.IntN(5); len(d.Tasks) < size || d.Tasks[len(d.Tasks)-1].Kind == Read; {
 		d.drawBlock()
-		d.drawTask()
+		d.drawStep()
 	}
 	d.dropUnknownTags()
 	return d.Program
 }
 
 func (d *drawer) chance(percent int) bool { return d.IntN(100) < percent }
+
+// extra is a chance that a basic program never takes, and for which it draws no number.
+func (d *drawer) extra(percent int) bool { return !d.basic && d.chance(percent) }
 
 func pick[T any](d *drawer, from []T) T { return from[d.IntN(len(from))] }
 
@@ -61,7 +74,7 @@ func (d *drawer) drawSelection() {
 // dropUnknownTags removes the tags that no task has from the selection, because pxrun takes them for typing errors.
 func (d *drawer) dropUnknownTags() {
 	unknown := func(tag string) bool {
-		return !slices.ContainsFunc(d.Tasks, func(t *Task) bool { return slices.Contains(t.Tags, tag) })
+		return !slices.ContainsFunc(d.Tasks, func(t *Task) bool { return t.hasTag(tag) })
 	}
 	d.Tags = slices.DeleteFunc(d.Tags, unknown)
 	d.SkipTags = slices.DeleteFunc(d.SkipTags, unknown)
@@ -88,12 +101,14 @@ func (d *drawer) drawBlock() {
 
 // newTask draws where a task runs.
 func (d *drawer) newTask() *Task {
-	t := &Task{Name: fmt.Sprint("t", len(d.Tasks)+1), Block: d.block, OnFailure: Stop, Tags: d.drawTags()}
+	t := &Task{Name: fmt.Sprint("t", len(d.Tasks)+1), Block: d.block, OnFailure: Stop, Tags: d.drawTags(), places: d.places}
+	// The playbook has conditions for both, which Ansible would evaluate for the first host alone.
+	selectsHosts := func(in place) bool { return in.when.isSet() || in.hosts != nil }
 	switch {
 	case d.chance(12):
-		t.Once = true
+		t.Once = !slices.ContainsFunc(d.places, selectsHosts)
 	case d.block == "" && d.chance(10):
-		t.Hosts = d.someHosts()
+		t.Hosts = d.hostsFor(t)
 	}
 	if d.chance(11) {
 		t.Delegate = pick(d, Hosts)
@@ -112,6 +127,8 @@ func (d *drawer) drawTask() {
 	switch {
 	case isRead:
 		d.drawRead(t)
+	case d.extra(42):
+		d.drawExtra(t)
 	case n < 37:
 		d.drawFile(t)
 	case n < 42:
@@ -125,12 +142,29 @@ func (d *drawer) drawTask() {
 	default:
 		d.drawAssert(t)
 	}
+	d.addTask(t)
+}
+
+func (d *drawer) drawOnFailure(t *Task) {
 	if t.MayFail && t.FailsOn == "" && d.chance(50) {
 		t.OnFailure = Continue
 	}
 	if t.LeavesGuardOpen || t.RemovesFolder() {
 		t.OnFailure = Stop
 	}
+	catcher := catcherOf(t.places)
+	switch {
+	case !t.MayFail:
+	case d.extra(22), catcher != nil && t.Once: // in Ansible, a failure with run_once also fails hosts that have left the block
+		t.OnFailure = Ignore
+	case catcher != nil:
+		t.OnFailure = catcher.onFailure
+	}
+}
+
+// addTask adds a task, and sometimes one that uses its result.
+func (d *drawer) addTask(t *Task) {
+	d.drawOnFailure(t)
 	d.Tasks = append(d.Tasks, t)
 	switch {
 	case t.FailsOn != "" && t.OnFailure != Stop:

@@ -2,16 +2,25 @@ package generator
 
 import "slices"
 
-// runsEverywhere reports whether a task gives a result to every host that gets past it.
+// runsEverywhere reports whether a task gives a result to every host that gets to the next task.
 func (d *drawer) runsEverywhere(t *Task) bool {
+	bypassed := func(in place) bool { return in.maySkip() && !slices.Contains(d.places, in) }
+	if t.OnFailure == Ignore || slices.ContainsFunc(t.places, bypassed) {
+		return false
+	}
 	return d.selects(t) && !t.When.isSet() && t.Hosts == nil && t.Guard == ""
+}
+
+// reachesEveryHost reports whether a task runs everywhere, and each host does the work itself.
+func (d *drawer) reachesEveryHost(t *Task) bool {
+	return d.runsEverywhere(t) && t.Delegate == "" && !t.Once
 }
 
 // earlier draws an earlier task that fits, and prefers recent ones. It is nil if none fits.
 func (d *drawer) earlier(fits func(*Task) bool) *Task {
 	var found *Task
 	for _, t := range slices.Backward(d.Tasks) {
-		if !fits(t) {
+		if runbookOf(t.places) != runbookOf(d.places) || !fits(t) {
 			continue
 		}
 		found = t
@@ -26,7 +35,7 @@ func (d *drawer) earlier(fits func(*Task) bool) *Task {
 func (t *Task) prints() bool {
 	isCommand := t.Kind == Command || t.Kind == Read
 	onceInBlock := t.Once && t.Block != ""
-	return isCommand && !t.Tests && !t.Loop.isSet() && t.FailsOn == "" && !onceInBlock
+	return isCommand && !t.Tests && !t.lists && !t.Loop.isSet() && t.FailsOn == "" && !onceInBlock
 }
 
 // printer draws an earlier task whose stdout every host has.
@@ -36,6 +45,12 @@ func (d *drawer) printer() *Task {
 
 // word draws a text without spaces, often from the output of an earlier task.
 func (d *drawer) word(user *Task) Expr {
+	if d.extra(20) {
+		return inText(d.newLocal(both("%s-%s", inText(self), d.word(user))))
+	}
+	if runbook := runbookOf(d.places); runbook != nil && d.chance(60) {
+		return inText(argumentOf(runbook))
+	}
 	if d.chance(55) {
 		if output := d.output(user); output.isSet() {
 			return both("saw-%s", inText(output))
@@ -50,7 +65,7 @@ func (d *drawer) word(user *Task) Expr {
 // output draws a use of an earlier task's stdout, and may add the condition that makes it safe.
 func (d *drawer) output(user *Task) Expr {
 	conditional := d.earlier(func(t *Task) bool {
-		ownResult := !t.Once && !user.Once && t.Hosts == nil
+		ownResult := !t.Once && !user.Once && t.hosts() == nil
 		return t.Kind == Command && t.prints() && ownResult && !d.runsEverywhere(t)
 	})
 	switch {
@@ -76,12 +91,15 @@ func (d *drawer) output(user *Task) Expr {
 func (d *drawer) hasRunOnAllHosts(t *Task) bool {
 	dropsHosts := slices.ContainsFunc(d.Tasks, func(t *Task) bool { return t.OnFailure == Continue })
 	stillRolling := t.Block != "" && t.Block == d.block
-	return d.Limit == nil && !dropsHosts && !stillRolling && !t.Once
+	return d.Limit == nil && !dropsHosts && !stillRolling && !t.Once && !t.isConditional()
 }
 
 // condition draws a condition for a task.
 func (d *drawer) condition(user *Task) Expr {
 	first := d.simpleCondition(user)
+	if d.extra(15) {
+		first = spell("%s", "(%s | bool)", d.newLocal(inText(first)))
+	}
 	switch d.IntN(10) {
 	case 0:
 		return and(first, d.simpleCondition(user))
@@ -94,6 +112,11 @@ func (d *drawer) condition(user *Task) Expr {
 }
 
 func (d *drawer) simpleCondition(user *Task) Expr {
+	if d.extra(35) {
+		if handled := d.earlier(func(t *Task) bool { return t.MayFail && d.Handles(t) }); handled != nil {
+			return ended(handled, user, "failed")
+		}
+	}
 	tester := d.earlier(func(t *Task) bool { return t.Tests && d.runsEverywhere(t) && (!t.Once || t.Block == "") })
 	if tester != nil && d.chance(50) {
 		return both("%s == 0", exit(tester))

@@ -17,6 +17,10 @@ func (t *Task) loopOver(items []string) {
 func (d *drawer) drawPath(t *Task) (path Expr, names []string) {
 	names = slices.Clone(files)
 	d.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	if !t.Loop.isSet() && !t.Once && d.extra(18) {
+		t.Loop = d.drawOwnFiles(t)
+		return both(root+"%s", inText(item)), names
+	}
 	if t.Loop.isSet() || !d.chance(14) {
 		return both(root + names[0]), names[:1]
 	}
@@ -34,7 +38,7 @@ func (d *drawer) declare(t *Task) {
 	}
 	contested := func(name string) bool { return d.declared[name] != "" && d.declared[name] != t.Kind.Module() }
 	if slices.ContainsFunc(names, contested) && d.chance(95) {
-		between := &Task{Name: t.Name + "_before", Kind: Command, Block: t.Block, Tags: []string{"always"}, OnFailure: Stop}
+		between := d.helperFor(t, "before", Command)
 		between.Text = logAction(between, both("between"))
 		d.Tasks = append(d.Tasks, between)
 		clear(d.declared)
@@ -78,7 +82,7 @@ func (d *drawer) drawFolder(t *Task) {
 	}
 	t.Kind = Directory
 	t.Mode = pick(d, folderModes)
-	if d.runsEverywhere(t) && t.Delegate == "" && !t.Once {
+	if d.reachesEveryHost(t) {
 		d.folderMade = true
 	}
 }
@@ -136,7 +140,7 @@ func (d *drawer) drawCommand(t *Task) {
 		word = both("%s-%s", word, inText(item))
 	}
 	t.Text = both("%s; %s; %s", logAction(t, word), effect, d.probe())
-	if !t.When.isSet() && d.selects(t) {
+	if !t.isConditional() && d.selects(t) {
 		clear(d.declared)
 	}
 }
@@ -238,6 +242,9 @@ func (d *drawer) drawRescue(failed *Task) {
 		t.When = pick(d, []Expr{t.When, ended(failed, t, "failed"), ended(failed, t, "failed"), hasStatus(failed, t, "failed")})
 		t.OnFailure = pick(d, []string{Stop, KeepGoing})
 	}
+	if failed.OnFailure == Ignore {
+		t.When = ended(failed, t, "failed")
+	}
 	t.Kind = Command
 	t.Text = both("%s; echo rescued", logAction(t, both("rescue")))
 	d.Tasks = append(d.Tasks, t)
@@ -245,7 +252,7 @@ func (d *drawer) drawRescue(failed *Task) {
 
 // hasItemResults reports whether each host has its own result for each item of a task.
 func (d *drawer) hasItemResults(t *Task) bool {
-	return t.Items != nil && t.Hosts == nil && !t.Once && t.FailsOn == "" && d.selects(t)
+	return t.Items != nil && t.Hosts == nil && !t.Once && t.FailsOn == "" && t.OnFailure != Ignore && d.selects(t)
 }
 
 // drawItemHandler adds a command that runs for each item that a task has changed.

@@ -12,6 +12,7 @@ var (
 	self      = Expr{"self.name", "inventory_hostname"}
 	item      = Expr{"each.value", "item"}
 	itemIndex = Expr{"each.key", "index"}
+	ownFiles  = Expr{"self.vars.files", "files[inventory_hostname]"}
 )
 
 func (e Expr) isSet() bool { return e != Expr{} }
@@ -72,8 +73,8 @@ func ended(source, user *Task, status string) Expr {
 	switch {
 	case source.Once || user.Once:
 		return Expr{hcl, anywhere}
-	case source.Hosts != nil:
-		return Expr{hcl, fmt.Sprintf("(%s if inventory_hostname in %s else %s)", here, list(source.Hosts), anywhere)}
+	case source.hosts() != nil:
+		return Expr{hcl, fmt.Sprintf("(%s if inventory_hostname in %s else %s)", here, list(source.hosts()), anywhere)}
 	}
 	return Expr{hcl, here}
 }
@@ -110,4 +111,22 @@ func changedItemsOf(source *Task) Expr {
 // itemChanged says, in a loop over the same list, whether a task has changed the current item.
 func itemChanged(source *Task) Expr {
 	return spell("task.%s.items[each.key].changed", "%s.results[index] is changed", source.Name)
+}
+
+func stdoutLines(source *Task) Expr {
+	return spell(`compact(split("\n", task.%s.stdout))`, "%s.stdout_lines | default([])", source.Name)
+}
+
+// argumentName ends in a word, so that no name is the beginning of another.
+func argumentName(runbook *group) string { return runbook.name + "_word" }
+
+func argumentOf(runbook *group) Expr { return spell("arg.%s", "%s", argumentName(runbook)) }
+
+// runbookEnded is changed or failed of the task that uses a runbook.
+func runbookEnded(runbook *group, tasks []*Task, status string) Expr {
+	var terms []string
+	for _, t := range tasks {
+		terms = append(terms, hasEnded(status)(t.Name))
+	}
+	return Expr{"task." + runbook.name + "." + status, strings.Join(terms, " or ")}
 }

@@ -14,14 +14,12 @@ const guardExit = 77
 // Playbook is the program in Ansible's YAML. A rolling block is a play of its own.
 func (p *Program) Playbook() (string, error) {
 	var plays []mapping
+	vars := mapping{"files": filesOf}
+	for _, l := range p.locals {
+		vars[l.name] = l.value.Jinja
+	}
 	for _, section := range p.sections() {
-		var tasks []mapping
-		for _, t := range section {
-			task := t.action()
-			t.addKeywords(task)
-			tasks = append(tasks, task)
-		}
-		play := mapping{"hosts": "all", "gather_facts": false, "tasks": tasks}
+		play := mapping{"hosts": "all", "gather_facts": false, "vars": vars, "tasks": p.yamlSteps(section, 0)}
 		if section[0].Block != "" {
 			play["serial"] = 1
 		}
@@ -31,12 +29,63 @@ func (p *Program) Playbook() (string, error) {
 	return string(text), err
 }
 
+// yamlSteps writes tasks that are within depth groups.
+func (p *Program) yamlSteps(tasks []*Task, depth int) []mapping {
+	var all []mapping
+	for _, s := range stepsOf(tasks, depth) {
+		switch {
+		case s.task != nil:
+			task := s.task.action()
+			s.task.addKeywords(task)
+			all = append(all, task)
+		case s.group == catcherOf(p.tasksIn(s.group, body)[0].places):
+			all = append(all, failAfter(s.group, p.yamlGroup(s.group, depth+1))...)
+		default:
+			all = append(all, p.yamlGroup(s.group, depth+1))
+		}
+	}
+	return all
+}
+
+// yamlGroup writes a block. A used runbook is a block with variables, which is what import_tasks makes.
+func (p *Program) yamlGroup(g *group, depth int) mapping {
+	block := mapping{}
+	for _, part := range g.parts {
+		block[string(part)] = p.yamlSteps(p.tasksIn(g, part), depth)
+	}
+	var conditions []string
+	if g.hosts != nil {
+		conditions = append(conditions, "inventory_hostname in "+list(g.hosts))
+	}
+	if g.when.isSet() {
+		conditions = append(conditions, g.when.Jinja)
+	}
+	block["when"] = conditions
+	block["tags"] = g.tags
+	if g.isRunbook() {
+		block["vars"] = mapping{argumentName(g): g.argument.Jinja}
+	}
+	return block
+}
+
+// failAfter applies on_failure when all hosts have ended a block. Within the block, any_errors_fatal would fail them all.
+func failAfter(g *group, block mapping) []mapping {
+	failed, tags := g.name+"_failed", []string{"always"}
+	return []mapping{
+		{"block": []mapping{block}, "rescue": []mapping{{"set_fact": mapping{failed: true}, "tags": tags}}},
+		{"fail": mapping{}, "when": failed + " is defined", "tags": tags, "any_errors_fatal": g.onFailure == Stop},
+	}
+}
+
 // action is the module call of a task. Commands use raw where they can, because it starts no Python on the host.
 func (t *Task) action() mapping {
 	path, text := t.Path.Jinja, t.Text.Jinja
 	switch t.Kind {
-	case Content:
+	case Content, Tree:
 		args := mapping{"dest": path, "content": text}
+		if t.Kind == Tree {
+			args = mapping{"dest": path + "/", "src": text + "/"}
+		}
 		if t.Mode != "" {
 			args["mode"] = t.Mode
 		}
@@ -57,7 +106,21 @@ func (t *Task) action() mapping {
 		if t.Match != "" {
 			args["regexp"] = t.Match
 		}
+		if t.InsertAfter != "" {
+			args["insertafter"] = t.InsertAfter
+		}
 		return mapping{"lineinfile": args}
+	case Replace:
+		return mapping{"replace": mapping{"path": path, "regexp": t.Match, "replace": text}}
+	case NoTree:
+		return mapping{"file": mapping{"path": path, "state": "absent"}}
+	case Account:
+		return mapping{"user": mapping{
+			"name": accountName, "system": true, "shell": accountShell,
+			"uid": t.account.uid, "home": t.account.home, "create_home": t.account.createHome, "groups": t.account.groups,
+		}}
+	case Debug:
+		return mapping{"debug": mapping{"msg": text}}
 	case NoLine:
 		return mapping{"lineinfile": mapping{"path": path, "line": text, "state": "absent"}}
 	case Assert:
@@ -105,6 +168,12 @@ func (t *Task) addKeywords(task mapping) {
 	if conditions := t.conditions(); conditions != nil {
 		task["when"] = conditions
 	}
+	if t.FailedWhen.isSet() {
+		task["failed_when"] = t.FailedWhen.Jinja
+	}
+	if t.ChangedWhen.isSet() {
+		task["changed_when"] = t.ChangedWhen.Jinja
+	}
 	if t.Loop.isSet() {
 		task["loop"] = inText(t.Loop).Jinja
 		task["loop_control"] = mapping{"index_var": itemIndex.Jinja}
@@ -121,8 +190,8 @@ func (t *Task) addKeywords(task mapping) {
 	}
 	switch t.OnFailure {
 	case Stop:
-		task["any_errors_fatal"] = true
-	case KeepGoing:
+		task["any_errors_fatal"] = t.Catcher() == ""
+	case KeepGoing, Ignore:
 		task["ignore_errors"] = true
 	}
 }
@@ -137,7 +206,7 @@ func (t *Task) conditions() []string {
 		hasRun := func(result string) string { return fmt.Sprintf("(%[1]s is defined and %[1]s is not skipped)", result) }
 		all = append(all, "not "+onAnyHost(t, hasRun))
 	}
-	stopsAtFailure := t.MayFail && t.Loop.isSet() && t.OnFailure != KeepGoing
+	stopsAtFailure := t.MayFail && t.Loop.isSet() && t.OnFailure != KeepGoing && t.OnFailure != Ignore
 	if stopsAtFailure { // Ansible would go on. Within a loop, the registered result is that of the previous item.
 		all = append(all, fmt.Sprintf("%[1]s is not defined or not (%[1]s is failed or %[1]s is skipped)", t.Name))
 	}

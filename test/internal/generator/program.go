@@ -16,6 +16,9 @@ type Program struct {
 	Tags, SkipTags, Limit []string
 	// Setup has a shell script for each host, which creates its initial state.
 	Setup map[string]string
+
+	groups []*group
+	locals []local
 }
 
 // Kind is what a task does.
@@ -32,12 +35,21 @@ const (
 	Command               // the shell runs Text, if Guard allows it
 	Read                  // the shell runs Text, which changes nothing
 	Assert                // the condition Text holds
+	Replace               // Path has Text in place of everything that Match finds
+	Tree                  // Path has the files of the folder Text of Sources, with Mode if that is set
+	NoTree                // Path does not exist, whatever it contained
+	Account               // the system account exists
+	Debug                 // Text is printed
 )
 
 // Module is the name of pxrun's module for the kind.
 func (k Kind) Module() string {
 	switch k {
-	case Line, NoLine:
+	case Account:
+		return "account"
+	case Debug:
+		return "debug"
+	case Line, NoLine, Replace:
 		return "line"
 	case Command, Read:
 		return "command"
@@ -53,7 +65,19 @@ const (
 	Stop      = "stop"
 	Continue  = "continue"
 	KeepGoing = "keep_going"
+	Ignore    = "ignore"
 )
+
+// ScriptWord is the word that every script logs.
+const ScriptWord = "judged"
+
+// account is the desired state of the system account.
+type account struct {
+	uid        int
+	home       string
+	createHome bool
+	groups     []string
+}
 
 // Task is one task. Fields that do not apply to its kind are empty.
 type Task struct {
@@ -61,6 +85,11 @@ type Task struct {
 	Kind        Kind
 	Path, Text  Expr
 	Mode, Match string
+	InsertAfter string
+	account     account
+	// Script makes a Command use the script module.
+	Script                  bool
+	FailedWhen, ChangedWhen Expr
 	// Create lets a Line create its file.
 	Create bool
 	// Guard is creates, removes, unless or only_if, and GuardArg is its path or shell text.
@@ -68,6 +97,8 @@ type Task struct {
 	GuardArg Expr
 	// Tests marks a Read that may exit with 1.
 	Tests bool
+	// lists marks a Read that prints several lines.
+	lists bool
 
 	When, Loop  Expr
 	Items       []string // of a Loop over a literal list
@@ -77,6 +108,8 @@ type Task struct {
 	// Block names the rolling block. The tasks of a block are adjacent.
 	Block     string
 	OnFailure string
+	// places are around the task, from the outermost one.
+	places []place
 
 	// FailsOn is the host for which a command always fails. In a loop it fails for one item.
 	FailsOn string
@@ -112,14 +145,35 @@ func (p *Program) Task(step string) *Task {
 // BuildsOn reports whether a task uses the result of another one, directly or through further tasks.
 func (p *Program) BuildsOn(t, source *Task) bool {
 	expressions := t.When.HCL + t.Loop.HCL + t.Text.HCL + t.GuardArg.HCL
+	for _, in := range t.places {
+		expressions += in.when.HCL
+	}
+	expressions = p.withDefinitions(expressions)
+	mentions := func(name string) bool { return strings.Contains(expressions, "task."+name+".") }
 	return slices.ContainsFunc(p.Tasks, func(used *Task) bool {
-		return strings.Contains(expressions, "task."+used.Name+".") && (used == source || p.BuildsOn(used, source))
+		isUsed := mentions(used.Name) || slices.ContainsFunc(used.places, func(in place) bool { return mentions(in.name) })
+		return isUsed && (used == source || p.BuildsOn(used, source))
 	})
+}
+
+// withDefinitions appends the values of the locals and arguments that HCL uses, directly or not.
+func (p *Program) withDefinitions(hcl string) string {
+	for _, l := range slices.Backward(p.locals) {
+		if strings.Contains(hcl, l.name) {
+			hcl += l.value.HCL
+		}
+	}
+	for _, g := range slices.Backward(p.groups) {
+		if strings.Contains(hcl, argumentName(g)) {
+			hcl += g.argument.HCL
+		}
+	}
+	return hcl
 }
 
 // selects reports whether the tags of the selection let a task run.
 func (p *Program) selects(t *Task) bool {
-	has := func(tag string) bool { return slices.Contains(t.Tags, tag) }
+	has := t.hasTag
 	switch {
 	case slices.ContainsFunc(p.SkipTags, has):
 		return false

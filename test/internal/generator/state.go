@@ -2,6 +2,8 @@ package generator
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -14,7 +16,19 @@ const (
 	actionLog = "/srv/actions"
 )
 
+// The system account of a program.
+const (
+	accountName  = "svc"
+	accountShell = "/usr/sbin/nologin"
+)
+
+// Sources are the files that have to be beside the runbook and the playbook, by path.
+var Sources = map[string]string{"deep/x": "red\n", "deep/sub/y": "green\n", "flat/x": "blue\n"}
+
 var (
+	homes = []string{"/srv/home1", "/srv/home2"}
+	// filesOf is a variable of each host.
+	filesOf     = map[string][]string{"h1": {"b"}, "h2": {"c", "a"}, "h3": {"a", "b"}}
 	files       = []string{"a", "b", "c"}
 	words       = []string{"red", "green", "blue"}
 	fileModes   = []string{"0644", "0600", "0755"}
@@ -37,6 +51,13 @@ func (d *drawer) setup() string {
 			lines = append(lines, "echo red >"+inFolder)
 		}
 	}
+	if d.extra(30) {
+		lines = append(lines, "mkdir -p "+folder+"/sub", "echo old >"+folder+"/sub/"+pick(d, []string{"y", "z"}))
+	}
+	lines = append(lines, fmt.Sprintf("if id %[1]s; then userdel %[1]s; fi", accountName), "rm -rf "+strings.Join(homes, " "))
+	if d.extra(25) {
+		lines = append(lines, fmt.Sprintf("useradd -r -u 901 -M -d %s -s /bin/sh -G adm %s", homes[0], accountName))
+	}
 	return strings.Join(lines, "\n")
 }
 
@@ -45,12 +66,14 @@ const Inspect = `for p in $(find ` + root + ` -mindepth 1 | sort); do
   stat -c '%n %a %F' "$p"
   if [ -f "$p" ]; then sed 's/^/    /' "$p"; fi
 done
+getent passwd ` + accountName + ` && id ` + accountName + `
+stat -c '%n %u %g' /srv/home? 2>/dev/null
 echo ==
 cat ` + actionLog
 
 // State is what a program can change on a host.
 type State struct {
-	// Files lists each path with its mode, type and content.
+	// Files lists each path with its mode, type and content, and then the system account.
 	Files string
 	// Actions are the lines of the action log.
 	Actions []string
@@ -64,4 +87,13 @@ func ParseState(output string) State {
 		state.Actions = append(state.Actions, strings.TrimSpace(line))
 	}
 	return state
+}
+
+var debugValue = regexp.MustCompile(`debug:[\w:=-]+:end`)
+
+// DebugValues finds what debug tasks have printed, sorted and without repeats.
+func DebugValues(output string) []string {
+	values := debugValue.FindAllString(output, -1)
+	slices.Sort(values)
+	return slices.Compact(values)
 }
