@@ -74,6 +74,11 @@ type node struct {
 		once sync.Once
 		all  []*node
 	}
+	// resultArguments caches book.argumentsUseResults.
+	resultArguments struct {
+		once sync.Once
+		used bool
+	}
 	encoded *encoded // the outputs that were last made a value
 	told    []string // warnings given, each with its host
 }

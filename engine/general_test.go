@@ -71,6 +71,15 @@ func (a getArgs) Footprint() traits.Footprint {
 	return traits.Footprint{Reads: traits.Anything, Code: "get " + a.Key, Volatile: a.Key == "clock"}
 }
 
+// installArgs stand for those of package, service and account.
+type installArgs struct {
+	Value string `hcl:"value" doc:"The value."`
+}
+
+func (installArgs) Footprint() traits.Footprint {
+	return traits.Footprint{Reads: traits.System, Writes: traits.System}
+}
+
 type checkArgs struct {
 	That bool `hcl:"that" doc:"What must be true."`
 }
@@ -155,6 +164,11 @@ func (w *world) modules() module.Registry {
 	return module.NewRegistry(
 		module.Define(module.Spec{Name: "put"}, module.Funcs[putArgs, struct{}]{Plan: planPut}),
 		module.Define(module.Spec{Name: "exec"}, module.Funcs[execArgs, kvOut]{Plan: planExec}),
+		module.Define(module.Spec{Name: "install"}, module.Funcs[installArgs, struct{}]{
+			Plan: func(ctx context.Context, t module.Target, a installArgs) ([]module.Change, error) {
+				return planPut(ctx, t, putArgs{Key: "installed", Value: a.Value})
+			},
+		}),
 		module.Define(module.Spec{Name: "get"}, module.Funcs[getArgs, kvOut]{
 			Plan: nothing,
 			Read: func(ctx context.Context, t module.Target, a getArgs) (kvOut, error) {

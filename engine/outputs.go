@@ -114,7 +114,7 @@ func (r *run) mayBeSecret(n *node, args any, outputs cty.Value) bool {
 		}
 	}
 	// The output of a change is in the host's log anyway. That of a read must not go to a task that treats it as a secret.
-	return !footprintOf(args).OutputsOfChange && slices.ContainsFunc(r.b.usersOf(n), (*node).takesSecrets)
+	return !footprintOf(args).OutputsOfChange && slices.ContainsFunc(r.b.usersOf(n), r.b.takesSecrets)
 }
 
 func (r *run) looksSecret(text string) bool {
@@ -122,9 +122,28 @@ func (r *run) looksSecret(text string) bool {
 	return secret.InText(text) || (known != nil && known.Redact(text) != text)
 }
 
-// takesSecrets reports whether a value may become a secret by being an argument of the task.
-func (n *node) takesSecrets() bool {
-	return n.task.Sensitive || !n.isGeneral() || n.footprint(nil).Writes == traits.System
+// takesSecrets reports whether a result may become a secret by being an argument of the task.
+func (b *book) takesSecrets(n *node) bool {
+	if n.task.Sensitive || !n.isGeneral() {
+		return true
+	}
+	return n.footprint(nil).Writes == traits.System && b.argumentsUseResults(n)
+}
+
+// argumentsUseResults is false if at most the condition of a task uses results.
+func (b *book) argumentsUseResults(n *node) bool {
+	onHost := func(name string) bool {
+		items, known := n.inventoryItems(b.host(name))
+		return !known || slices.ContainsFunc(items, func(item *Item) bool {
+			_, unknown, problems := n.task.Args(Scope{Host: b.host(name), Item: item})
+			return unknown != nil || problems.HasErrors()
+		})
+	}
+	n.resultArguments.once.Do(func() {
+		hasScripts := len(n.task.Checks) > 0 || n.task.Before != nil || n.task.After != nil
+		n.resultArguments.used = hasScripts || n.task.Args == nil || slices.ContainsFunc(b.hosts, onHost)
+	})
+	return n.resultArguments.used
 }
 
 // usersOf are the tasks whose expressions use the result of n.

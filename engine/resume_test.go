@@ -236,6 +236,22 @@ func TestAResumeWithoutTheOutputRunsTheTaskAgainAndSaysSo(t *testing.T) {
 	}
 }
 
+func TestAReadIsKeptUnlessItMayBecomeASecretArgument(t *testing.T) {
+	for use, want := range map[string]string{
+		`value = "yes"; when = task.read.value == "old"`:   "yes,,",
+		`value = try(task.read.value, "none")`:             "new,,",
+		`value = each.value; for_each = [task.read.value]`: "new,,",
+	} {
+		s := siteOf(t, `task "get" "read" {{ hosts = ["a"]; key = "state" }}
+			task "exec" "change" {{ hosts = ["a"]; key = "state"; value = "new" }}
+			task "exec" "cut" {{ hosts = ["a"]; key = "cut" }}
+			task "install" "use" {{ hosts = ["a"]; `+use+` }}`, "a state=old")
+		s.start().runUntil("a", "run cut=1")
+		require.NoError(t, s.start().run())
+		assert.Equal(t, want, s.values("installed"), use)
+	}
+}
+
 func TestANewSecretReachesAllHosts(t *testing.T) {
 	s := siteOf(t, `task "exec" "generate" {{ key = "secret"; run_once = true; sensitive = true }}
 		task "exec" "install" {{ key = "installed"; when = task.generate.value != "" }}
