@@ -20,7 +20,7 @@ var (
 )
 
 // usualSeeds draw a few programs that together play each feature. A change of the generator may call for others.
-var usualSeeds = []uint64{1}
+var usualSeeds = []uint64{26, 34, 39, 63, 64}
 
 func chosenSeeds() []uint64 {
 	if *programCount == 0 {

@@ -95,14 +95,25 @@ func covers(task *generator.Task, h engine.HostPlan, c module.Change) bool {
 	return sameHost && (h.Item == "" || strings.HasSuffix(c.ID, "["+h.Item+"]"))
 }
 
-// checkDeletions demands that the plan showed each deletion, whether as certain or not.
+// checkDeletions demands that the plan showed each deletion, whether as certain or not. If only the run knows the
+// items, the plan has to show that the task deletes something on the host.
 func (tr trial) checkDeletions(task *generator.Task, tp engine.TaskPlan, run taskRun) {
 	for _, made := range run.changes {
 		if made.Action != module.Delete {
 			continue
 		}
-		same := func(c module.Change) bool { return c.Action == module.Delete && c.Summary == made.Summary }
-		shows := func(h engine.HostPlan) bool { return covers(task, h, made) && slices.ContainsFunc(h.Changes, same) }
+		itemsUnknown := tr.LoopsOverOutput(task) && !slices.ContainsFunc(tp.Hosts, func(h engine.HostPlan) bool {
+			return task.Delegate == "" && h.Host == made.Host && isCertain(h)
+		})
+		same := func(c module.Change) bool {
+			return c.Action == module.Delete && (itemsUnknown || c.Summary == made.Summary)
+		}
+		shows := func(h engine.HostPlan) bool {
+			if itemsUnknown {
+				h.Item = ""
+			}
+			return covers(task, h, made) && slices.ContainsFunc(h.Changes, same)
+		}
 		require.True(tr.t, slices.ContainsFunc(tp.Hosts, shows), "%s: the plan did not show %s", tp.Step, shown(made))
 	}
 }

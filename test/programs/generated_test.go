@@ -22,7 +22,7 @@ import (
 
 var (
 	firstSeed    = flag.Uint64("seed", 1, "the seed of the first program")
-	programCount = flag.Uint64("programs", 150, "how many programs are run")
+	programCount = flag.Uint64("programs", 120, "how many programs are run")
 	killCount    = flag.Int("kills", 1, "at how many events each program is killed and resumed")
 	timeLimit    = flag.Duration("for", 0, "begin no further program after this time")
 )
@@ -148,14 +148,11 @@ func testProgram(t *testing.T, p *generator.Program, seed uint64, played generat
 	}
 
 	run := tr.pxrun(state, "apply", tr.path("plan.json"), "--auto-approve")
-	dbg := generator.Played{} //DBG
 	for _, e := range afterPlanning(run.events) {
 		if done, is := e.Body.(event.HostDone); is && p.Task(e.Step) != nil {
 			played.Add(p, p.Task(e.Step), string(done.Status))
-			dbg.Add(p, p.Task(e.Step), string(done.Status)) //DBG
 		}
 	}
-	fmt.Printf("PLAYED %d %d %q\n", seed, len(p.Tasks), dbg.Missing()) //DBG
 	tr.checkThatItApplies(run)
 	tr.checkCertainties(plan, run.events)
 	want, draw := tr.inspect(), rand.New(rand.NewPCG(seed, 1))

@@ -43,7 +43,7 @@ func (p *Program) features(t *Task, status string) map[string]bool {
 		"result of a runbook": strings.Contains(t.When.HCL, "task.g"),
 		"local":               strings.Contains(t.Text.HCL, "local."),
 		"loop over variables": changed && strings.Contains(loop, "self.vars"),
-		"loop over output":    changed && strings.Contains(loop, ".stdout"),
+		"loop over output":    changed && p.LoopsOverOutput(t),
 		"failed_when":         t.FailedWhen.isSet(),
 		"changed_when":        t.ChangedWhen.isSet(),
 		"script":              t.Script,
@@ -54,4 +54,9 @@ func (p *Program) features(t *Task, status string) map[string]bool {
 		"copy of a tree":      changed && t.Kind == Tree,
 		"removal of a tree":   changed && t.Kind == NoTree,
 	}
+}
+
+// LoopsOverOutput reports whether the items of a task come from the output of another one.
+func (p *Program) LoopsOverOutput(t *Task) bool {
+	return strings.Contains(p.withDefinitions(t.Loop.HCL), ".stdout")
 }
