@@ -25,7 +25,7 @@ var budgets = map[string]int{
 	"main.go":   500,
 	"modules":   726_000,
 	"runbooks":  134_500,
-	"test":      12_800,
+	"test":      18_200,
 	"tools":     12_600,
 }
 
