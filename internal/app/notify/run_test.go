@@ -187,3 +187,14 @@ func TestTheEndOfARunReplacesTheMessageOfARecentIncident(t *testing.T) {
 		require.NotContains(t, sent[1], "has an incident")
 	})
 }
+
+func TestAHostWithAHandledFailureIsDone(t *testing.T) {
+	for _, status := range []event.Status{event.Rescued, event.Ignored} {
+		step := event.StepSummary{Step: "try", Hosts: []event.HostSummary{{Host: "pve2", Status: status, Error: "exit 1"}}}
+		done := event.RunDone{Status: event.OK, Summary: event.Summary{Steps: []event.StepSummary{step}}}
+		heard := hear(t, notify.Run{}, attempt(done), "ok")
+		require.Len(t, heard, 1)
+		require.Contains(t, heard[0], string(status)+": try on pve2: exit 1")
+		require.NotContains(t, heard[0], "Not done")
+	}
+}

@@ -359,7 +359,8 @@ func (t *tracker) progress(b event.RunDone) (lines []string) {
 	var open []string
 	for _, step := range b.Summary.Steps {
 		for _, h := range step.Hosts {
-			if !succeeded(h.Status) && !slices.Contains(t.nodesDone, h.Host) {
+			finished := succeeded(h.Status) || report.IsHandled(h.Status)
+			if !finished && !slices.Contains(t.nodesDone, h.Host) {
 				open = lists.AppendNew(open, h.Host)
 			}
 		}

@@ -54,19 +54,24 @@ func (t transcript) againstPlan(b event.RunDone) []string {
 	if !countable || b.Status != event.Changed || len(t.planned) == 0 {
 		return nil
 	}
-	var planned, more, fewer, unneeded int
-	var grown, shrunk, spared []string
+	var planned, more, fewer, unneeded, unfinished int
+	var grown, shrunk, spared, handled []string
 	for _, step := range b.Summary.Steps {
 		count := t.planned[step.Step]
 		planned += count.all
 		difference := -count.all
+		hasFailure := false
 		for _, h := range step.Hosts {
 			difference += len(h.Done)
+			hasFailure = hasFailure || IsHandled(h.Status)
 		}
 		switch name := stepName(step.Step, t.start.Runbook); {
 		case difference > 0:
 			more += difference
 			grown = append(grown, name)
+		case difference < 0 && hasFailure:
+			unfinished -= difference
+			handled = append(handled, name)
 		case difference < 0 && -difference <= count.conditional:
 			unneeded -= difference
 			spared = append(spared, name)
@@ -75,7 +80,7 @@ func (t transcript) againstPlan(b event.RunDone) []string {
 			shrunk = append(shrunk, name)
 		}
 	}
-	if more == fewer+unneeded {
+	if more == fewer+unneeded+unfinished {
 		return nil
 	}
 	parts := []string{fmt.Sprintf("%d planned", planned)}
@@ -87,6 +92,9 @@ func (t transcript) againstPlan(b event.RunDone) []string {
 	}
 	if unneeded > 0 {
 		parts = append(parts, fmt.Sprintf("minus %s not needed (%s)", Count(unneeded, "conditional change"), hostList(spared, manyTasks)))
+	}
+	if unfinished > 0 {
+		parts = append(parts, fmt.Sprintf("minus %d in %s with a failure (%s)", unfinished, Count(len(handled), "task"), hostList(handled, manyTasks)))
 	}
 	return t.beside("  ", dim, "That is "+strings.Join(parts, ", ")+".")
 }

@@ -93,3 +93,12 @@ func TestTheWaitOfACheckIsNoChange(t *testing.T) {
 	require.Equal(t, 1, NewPage(PageOf{}, events).Changes)
 	require.Equal(t, 1, event.Fold(events).Changes)
 }
+
+func TestAFailedChangeIsNotCalledUnneeded(t *testing.T) {
+	for status, count := range map[event.Status]plannedCount{event.Ignored: {all: 2}, event.Rescued: {all: 2, conditional: 2}} {
+		run := transcript{tracker: &tracker{planned: map[string]plannedCount{"edit": count}}}
+		step := event.StepSummary{Step: "edit", Hosts: []event.HostSummary{{Status: status}, {Done: []string{"a"}}}}
+		done := event.RunDone{Status: event.Changed, Summary: event.Summary{Steps: []event.StepSummary{step}}}
+		require.Equal(t, []string{"  That is 2 planned, minus 1 in 1 task with a failure (edit)."}, run.againstPlan(done))
+	}
+}
