@@ -52,7 +52,7 @@ func (n Network) Dial(ctx context.Context, h inventory.Host) (transport.Conn, er
 	if err != nil {
 		return nil, &transport.UnreachableError{
 			Host: h.Name, Phase: fmt.Sprintf("find guest %d", h.Guest.ID), Cause: err,
-			Hint: "check the ID in the group's guests, and that the guest runs, or that an earlier task creates or starts it",
+			Hint: missingGuestHint(d, err),
 		}
 	}
 	h.Address = address.String()
@@ -148,4 +148,12 @@ func hostKey(ctx context.Context, node transport.Conn, d guest.Detail) (string, 
 		return "", err
 	}
 	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key))), nil
+}
+
+// missingGuestHint says what to do about a guest whose address was not found.
+func missingGuestHint(d guest.Detail, cause error) string {
+	if errors.Is(cause, errNoAgent) {
+		return fmt.Sprintf("if qemu-guest-agent is installed in the VM, enable it and restart the VM, on %s: qm set %d --agent 1 && qm reboot %[2]d", d.Node, d.ID)
+	}
+	return "check the ID in the group's guests, and that the guest runs, or that an earlier task creates or starts it"
 }
