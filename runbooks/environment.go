@@ -28,6 +28,8 @@ type environment struct {
 	// tasks are all tasks of the runbook that exist so far.
 	tasks    map[string]*taskShape
 	bindings bindings
+	// unresolved names the tasks whose module was not found. Using their results causes no further error.
+	unresolved []string
 }
 
 // taskShape is what is known of a task's result before there is one.
@@ -172,6 +174,8 @@ func (e *environment) taskValues(m moment, u uses) cty.Value {
 				// One expression may ask for the whole and for a part; the whole serves both.
 				all := slices.ContainsFunc(wanted, func(o taskUse) bool { return o.results && (o.name == t.name || o.name == "") })
 				values[t.name] = shape.value(m, u.reading, all)
+			} else if slices.Contains(e.unresolved, t.name) {
+				values[t.name] = cty.DynamicVal
 			}
 			continue
 		}

@@ -94,6 +94,7 @@ func (l *loader) explainLibraryTask(task *hcl.Block) bool {
 	name := task.Labels[0]
 	prefix, short, _ := strings.Cut(name, ".")
 	declared := l.decls.modules.byName[name] != nil || l.decls.runbooks.byName[name] != nil
+	qualified := l.qualifiedName(name)
 	var detail string
 	switch lib := l.libraries.byName[prefix]; {
 	case l.inUnusableLibrary(name):
@@ -104,11 +105,23 @@ func (l *loader) explainLibraryTask(task *hcl.Block) bool {
 		detail = fmt.Sprintf("The library %q has no runbook or module %q.%s", prefix, short, suggestion(short, slices.Sorted(maps.Keys(lib.Tasks))))
 	case !declared && short != "" && !strings.Contains(short, "."):
 		detail = fmt.Sprintf("%q is not a module, and there is no library %q.%s", name, prefix, diag.DidYouMean(prefix, l.decls.libraries.order))
+	case !declared && qualified != "" && !l.leavesLibrary(task):
+		detail = fmt.Sprintf("%q is not a module. Did you mean %q?", name, qualified)
 	default:
 		return false
 	}
 	l.report(diag.Error(diag.Unknown("module"), detail, task.LabelRanges[0]))
 	return true
+}
+
+// qualifiedName is LIBRARY.NAME for the first library that has such a runbook or module; "" if none has.
+func (l *loader) qualifiedName(name string) string {
+	for _, lib := range l.libraries.all {
+		if _, found := lib.Tasks[name]; found {
+			return lib.Qualify(name)
+		}
+	}
+	return ""
 }
 
 // scheduledRunbook reads runbook.NAME or runbook.LIBRARY.NAME; "" if it is wrong.

@@ -142,7 +142,8 @@ func TestAnUnusableSourceGetsOneError(t *testing.T) {
 		`source = "."`:                                     "the site's own folder",
 	} {
 		_, problems := loadLibraries(t, map[string]string{"more.hcl": "library \"z\" {\n" + body + "\n}\n" +
-			runbookText("more", `hosts = host.a`, `task "z.main" "z" {}`, `task "upload" "u" { source = "${library.z.path}/a" }`) +
+			runbookText("more", `hosts = host.a`, `task "z.main" "z" {}`, `task "upload" "u" { source = "${library.z.path}/a" }`,
+				`task "command" "c" { run = "echo ${task.z.changed}" }`) +
 			"schedule \"s\" {\nrunbook = runbook.z.main\ncron = \"0 2 * * *\"\n}\n"})
 		require.Len(t, problems, 1, body)
 		require.ErrorContains(t, problems, want, body)
@@ -190,4 +191,9 @@ func BenchmarkLoadLibraries(b *testing.B) {
 			}
 		})
 	}
+}
+
+func TestAForgottenLibraryNameIsSuggested(t *testing.T) {
+	_, problems := loadLibraries(t, map[string]string{"more.hcl": runbookText("more", `hosts = host.a`, `task "say" "s" {}`)})
+	require.ErrorContains(t, problems, `Did you mean "x.say"?`)
 }

@@ -47,6 +47,7 @@ func commonSchema(m module.Module) *hcl.BodySchema {
 func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	m, ok := bu.module(b)
 	if !ok {
+		bu.env.unresolved = append(bu.env.unresolved, b.Labels[1])
 		return nil
 	}
 	common := commonSchema(m)
