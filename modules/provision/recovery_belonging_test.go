@@ -224,14 +224,14 @@ func TestARecoveryKeepsItsTerms(t *testing.T) {
 	foundLost := func(c *canned.Cluster) { module.Note(c.Target, mayRestore) }
 	fresh := canned.Members("pve1")
 	canned.Table{
-		"before the cluster exists": {Args: before, Given: fresh, Does: "pve1: cat.*pve2: cat.*pve3: cat"},
+		"before the cluster exists": {Args: before, Given: fresh, Does: "pve1: record_tmp.*pve2: record_tmp.*pve3: record_tmp"},
 		"only one node has them": {
 			Given: canned.All(fresh, withTerms("pve3", `"before":"2026-02-25"`)),
-			Does:  `pve1: cat.*"before"`,
+			Does:  `pve1: record_tmp.*"before"`,
 		},
 		"there are none":     {Given: fresh, Plans: canned.Nothing},
 		"nothing is lost":    {Args: before, Plans: canned.Nothing},
-		"a guest is lost":    {Args: before, Given: foundLost, Does: `pve1: cat.*"before"`, Never: "pve2: cat"},
+		"a guest is lost":    {Args: before, Given: foundLost, Does: `pve1: record_tmp.*"before"`, Never: "pve2: record_tmp"},
 		"a recovery is open": {Args: before, Given: finished, Does: `"before"`},
 		"they change":        {Args: "except = [200]", Given: early, Does: `"before".*"except"`},
 	}.Run(t, recoveryModule(), `step = "terms"`, idle)
