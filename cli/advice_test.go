@@ -82,7 +82,7 @@ var neverShown = map[string]string{
 	"recover_drill/recovery":    `overcommit reused_addresses except guests except=["X"] guests=["X"] ` + ofWithheld,
 	// They only revoke. revoked_keys is for the account task of root, as the advice says.
 	"access_complete":   "allow_missing expires ensure secret_file replace_file rotate id",
-	"accounts_complete": "create_groups revoked_keys allow_in_use",
+	"accounts_complete": "create_groups revoked_keys allow_in_use gid system",
 	// It is an attribute of the node, as the advice says.
 	"network": "previous_address",
 	// Their objects are never removed, and have no fixed field.
@@ -232,7 +232,7 @@ func (c adviceCheck) attributes(m module.Module, a adviceText) {
 var commonAttributes = strings.Fields("hosts max_unavailable window become votes arguments")
 
 // foreignWords belong to other programs.
-var foreignWords = strings.Fields(`quorum_votes quorum_status config_version lrm_status min_size key public_addr
+var foreignWords = strings.Fields(`quorum_votes quorum_status config_version lrm_status min_size key public_addr next_entry
 	require_osd_release max_mds allow_standby_replay`)
 
 func (c adviceCheck) isModuleOrRunbook(word string) bool {
