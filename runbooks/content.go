@@ -14,7 +14,11 @@ import (
 // contentOf reads a block by its schema. What does not fit is told in the words of this language.
 func contentOf(b *hcl.Block, schema *hcl.BodySchema) (*hcl.BodyContent, diag.List) {
 	content, diags := b.Body.Content(schema)
-	place := bodyPlace{what: "The " + b.Type + " block", body: b.Body, schema: schema, at: b.DefRange, words: words.In(b.Type, nil)}
+	what := "The " + b.Type + " block"
+	if b.Type == "block" {
+		what = "The block"
+	}
+	place := bodyPlace{what: what, body: b.Body, schema: schema, at: b.DefRange, words: words.In(b.Type, nil)}
 	return content, place.explain(diags)
 }
 
