@@ -2,6 +2,7 @@ package programs_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -104,9 +105,9 @@ runbook "site" {
 		want:    [3]string{"admin vm1", "admin vm2", "root old"},
 	},
 	{
-		head:    `group "web"`,
+		head:    `group "web_vms"`,
 		start:   taggedGuests,
-		site:    "%s" + onWebGroup,
+		site:    "%s" + strings.Replace(onWebGroup, "group.web", "group.web_vms", 1),
 		inspect: "cat /tmp/names 2>/dev/null",
 		want:    [3]string{"vm1", "vm2", ""},
 	},
