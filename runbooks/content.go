@@ -14,11 +14,7 @@ import (
 // contentOf reads a block by its schema. What does not fit is told in the words of this language.
 func contentOf(b *hcl.Block, schema *hcl.BodySchema) (*hcl.BodyContent, diag.List) {
 	content, diags := b.Body.Content(schema)
-	what := "The " + b.Type + " block"
-	if b.Type == "block" {
-		what = "The block"
-	}
-	place := bodyPlace{what: what, body: b.Body, schema: schema, at: b.DefRange, words: words.In(b.Type, nil)}
+	place := bodyPlace{what: "The " + blockNoun(b.Type), body: b.Body, schema: schema, at: b.DefRange, words: words.In(b.Type, nil)}
 	return content, place.explain(diags)
 }
 
@@ -164,7 +160,7 @@ func (p bodyPlace) labels(d *hcl.Diagnostic) *hcl.Diagnostic {
 		what = "There is an extra label."
 	}
 	what += p.contents(*d.Subject)
-	return diag.Error("Wrong number of labels", fmt.Sprintf("A %s block is written %s. %s", name, p.header(name), what), *d.Subject)[0]
+	return diag.Error("Wrong number of labels", fmt.Sprintf("A %s is written %s. %s", blockNoun(name), p.header(name), what), *d.Subject)[0]
 }
 
 // homes say where the blocks stand that may be found in the wrong place.
@@ -189,4 +185,12 @@ func between(text, left, right string) string {
 	_, rest, _ := strings.Cut(text, left)
 	inside, _, _ := strings.Cut(rest, right)
 	return inside
+}
+
+// blockNoun names a type of block in a sentence.
+func blockNoun(kind string) string {
+	if kind == "block" {
+		return kind
+	}
+	return kind + " block"
 }
