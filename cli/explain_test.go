@@ -13,13 +13,13 @@ import (
 
 func TestReferenceOfChecksIsCurrent(t *testing.T) {
 	want := docwidth.Fit(checkdocs.Reference())
-	path := filepath.Join("..", "docs", "troubleshooting.md")
+	path := filepath.Join("..", "docs", "reference", "troubleshooting.md")
 	if *update {
 		require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
 	}
 	have, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Equal(t, want, string(have), "docs/troubleshooting.md is stale: make generate")
+	require.Equal(t, want, string(have), "docs/reference/troubleshooting.md is stale: make generate")
 }
 
 func TestExplainOffersAnAcceptanceOnlyWhereOneWorks(t *testing.T) {

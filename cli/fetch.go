@@ -21,7 +21,7 @@ func newFetchCommand(a *app) *cobra.Command {
 		Use: "fetch [PATH...]", Short: "Download the site's libraries from git",
 		Long: long(`Downloads the commit of each library block with the git program, into .pxrun/libraries beside the file that has the block.
 A library that is already there is verified, and restored if its files were changed. No other command downloads a library.
-A PATH is a file or a folder; without one, those of -i are read, else the current folder. See docs/libraries.md.`, exitOK, exitFailed, exitInterrupted),
+A PATH is a file or a folder; without one, those of -i are read, else the current folder. See docs/guides/libraries.md.`, exitOK, exitFailed, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runFetch(cmd.Context(), a, siteOptions{paths: args})
 		},

@@ -50,7 +50,7 @@ func newImportCommand(a *app) *cobra.Command {
 
 The site has the nodes, and a runbook with their configuration: datacenter options, storages, Ceph, HA, backup and
 replication jobs, users and permissions, firewall, networks, certificates and notifications. --guests adds the VMs and
-containers. Passwords, keys, SDN and packages are not imported. See docs/import.md.
+containers. Passwords, keys, SDN and packages are not imported. See docs/guides/import.md.
 
 pxrun plans the site before it writes it. A task that would fail or change something is written as a comment.
 Everything that is left out is listed on standard error. With --out FOLDER/, a large site is split into files by topic.

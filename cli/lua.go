@@ -17,7 +17,7 @@ import (
 func newLuaCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "lua", Short: "Show built-in Lua scripts and type definitions",
-		Long: long(`Tools for writing Lua scripts: see docs/lua.md. A script runs as a gate, a hook, a module, or a runbook ("pxrun run"). "pxrun lua
+		Long: long(`Tools for writing Lua scripts: see docs/reference/lua.md. A script runs as a gate, a hook, a module, or a runbook ("pxrun run"). "pxrun lua
 list" shows the built-in ones.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },

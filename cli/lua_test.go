@@ -11,16 +11,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestReferenceOfLuaIsCurrent compares docs/lua.md with the declarations. Run with -update to rewrite it.
+// TestReferenceOfLuaIsCurrent compares docs/reference/lua.md with the declarations. Run with -update to rewrite it.
 func TestReferenceOfLuaIsCurrent(t *testing.T) {
 	want := docwidth.Fit(lua.Declare(lua.Environment{}).Markdown())
-	path := filepath.Join("..", "docs", "lua.md")
+	path := filepath.Join("..", "docs", "reference", "lua.md")
 	if *update {
 		require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
 	}
 	have, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Equal(t, want, string(have), "docs/lua.md is stale: make generate")
+	require.Equal(t, want, string(have), "docs/reference/lua.md is stale: make generate")
 }
 
 func TestTypesNameEveryFunction(t *testing.T) {
@@ -41,20 +41,20 @@ func TestTypesNameEveryFunction(t *testing.T) {
 	require.Contains(t, out.String(), "---@field args? table<string, module.args> Its arguments by their names.")
 }
 
-// TestReferenceOfScriptsIsCurrent compares docs/scripts.md with the heads of the built-in scripts. Run with -update to rewrite it.
+// TestReferenceOfScriptsIsCurrent compares docs/reference/scripts.md with the heads of the built-in scripts. Run with -update to rewrite it.
 func TestReferenceOfScriptsIsCurrent(t *testing.T) {
-	path := filepath.Join("..", "docs", "scripts.md")
+	path := filepath.Join("..", "docs", "reference", "scripts.md")
 	if *update {
 		require.NoError(t, os.WriteFile(path, []byte(docwidth.Fit(stock.Markdown())), 0o644))
 	}
 	have, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Equal(t, docwidth.Fit(stock.Markdown()), string(have), "docs/scripts.md is stale: make generate")
+	require.Equal(t, docwidth.Fit(stock.Markdown()), string(have), "docs/reference/scripts.md is stale: make generate")
 }
 
 // TestDocumentedRunbookRuns runs the first runbook of the page against a lab.
 func TestDocumentedRunbookRuns(t *testing.T) {
-	blocks := fenced(t, "../docs/lua-runbooks.md", "lua")
+	blocks := fenced(t, "../docs/guides/lua-runbooks.md", "lua")
 	require.NotEmpty(t, blocks)
 	folder := t.TempDir()
 	script, site := filepath.Join(folder, "restart.lua"), filepath.Join(folder, "site.hcl")

@@ -21,7 +21,7 @@ func typed(t *testing.T, line string) string {
 }
 
 func TestScenarioComingFromAnsible(t *testing.T) {
-	const page = "../docs/from-ansible.md"
+	const page = "../docs/guides/from-ansible.md"
 	commands, tasks := fenced(t, page, "sh")[0], fenced(t, page, "hcl")
 	require.Len(t, tasks, 10)
 	t.Chdir(t.TempDir())
@@ -38,7 +38,7 @@ func TestScenarioComingFromAnsible(t *testing.T) {
 
 func TestComingFromTerraform(t *testing.T) {
 	site := filepath.Join(t.TempDir(), "site.hcl")
-	require.NoError(t, os.WriteFile(site, []byte(fenced(t, "../docs/from-terraform.md", "hcl")[0]), 0o600))
+	require.NoError(t, os.WriteFile(site, []byte(fenced(t, "../docs/guides/from-terraform.md", "hcl")[0]), 0o600))
 	require.Contains(t, typed(t, "pxrun apply --lab --auto-approve "+site), "web: changed")
 }
 
@@ -46,7 +46,7 @@ func TestComingFromTerraform(t *testing.T) {
 func manual(t *testing.T) map[string]string {
 	t.Helper()
 	pages := map[string]string{}
-	for _, pattern := range []string{"../*.md", "../docs/*.md", "../docs/*/*.md"} {
+	for _, pattern := range []string{"../*.md", "../docs/*.md", "../docs/*/*.md", "../docs/*/*/*.md"} {
 		paths, err := filepath.Glob(pattern)
 		require.NoError(t, err)
 		for _, path := range paths {

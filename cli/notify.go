@@ -12,7 +12,7 @@ func newNotifyCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
 		Use: "notify", Short: "Test the site's notifications",
-		Long: long(`A notify block says who gets messages about runs and schedules. See docs/notifications.md.`, exitOK),
+		Long: long(`A notify block says who gets messages about runs and schedules. See docs/guides/notifications.md.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}

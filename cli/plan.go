@@ -28,7 +28,7 @@ default is -i, or else the current folder. RUNBOOK is needed if the files have s
 It may also be a Lua file.
 
 A plan runs the site's secret commands here, and its guards, gates and Lua against the hosts. --no-site-code skips them.
-Read docs/review.md before you plan files that you do not trust.
+Read docs/guides/review.md before you plan files that you do not trust.
 
 `+clustersHelp+`
 Changes that several clusters share are shown once.

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/cli.md")
+var update = flag.Bool("update", false, "rewrite docs/reference/cli.md")
 
 // quietStreams are streams of nobody: no terminal, no environment but what is needed.
 func quietStreams(t *testing.T, environ ...string) (Streams, *bytes.Buffer, *bytes.Buffer) {
@@ -57,7 +57,7 @@ func TestEveryCommandDocumentsItsExitStatus(t *testing.T) {
 	})
 }
 
-// TestReferenceIsCurrent compares docs/cli.md with the commands. Run with -update to rewrite it.
+// TestReferenceIsCurrent compares docs/reference/cli.md with the commands. Run with -update to rewrite it.
 func TestReferenceIsCurrent(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("<!-- Generated from the commands; do not edit. Run: make docs -->\n\n# Commands\n")
@@ -74,13 +74,13 @@ func TestReferenceIsCurrent(t *testing.T) {
 		}
 		b.WriteString("```\n")
 	})
-	path := filepath.Join("..", "docs", "cli.md")
+	path := filepath.Join("..", "docs", "reference", "cli.md")
 	if *update {
 		require.NoError(t, os.WriteFile(path, []byte(b.String()), 0o644))
 	}
 	have, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Equal(t, b.String(), string(have), "docs/cli.md is stale: make generate")
+	require.Equal(t, b.String(), string(have), "docs/reference/cli.md is stale: make generate")
 }
 
 // fenced finds the code blocks of a language in a Markdown text.
@@ -97,7 +97,7 @@ func fenced(t *testing.T, file, language string) []string {
 
 // TestDocumentedSitesAreValid checks the HCL of the pages: all blocks of a page are one site.
 func TestDocumentedSitesAreValid(t *testing.T) {
-	for _, page := range []string{"../README.md", "../docs/language.md"} {
+	for _, page := range []string{"../README.md", "../docs/reference/language.md"} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			blocks := fenced(t, page, "hcl")
 			require.NotEmpty(t, blocks)

@@ -65,7 +65,7 @@ func newRehearseCommand(a *app) *cobra.Command {
 The cluster is that of the site in -i, of the node USER@HOST, or of a file from "pxrun snapshot". It is not changed. RUNBOOK is a
 built-in one or one of the site; the default is rolling_upgrade, or with --only the site's own runbook.
 
-A fault is KIND:HOST[:VALUE], optionally followed by a trigger. "pxrun lab fault list" shows the kinds, and docs/rehearse.md the
+A fault is KIND:HOST[:VALUE], optionally followed by a trigger. "pxrun lab fault list" shows the kinds, and docs/guides/rehearse.md the
 triggers. Rehearsals are recorded apart from real runs. Each begins with a list of what a simulation cannot show.
 
 `+clustersHelp+`
@@ -404,7 +404,7 @@ func (a *app) parseFaults(texts []string) ([]askedFault, error) {
 	for _, text := range texts {
 		f, err := labsite.ParseFault(text)
 		if err != nil {
-			return nil, invalid("--fault %s: %w\nWrite KIND:HOST[:VALUE][:after=5m][:match=PROGRAM][:phase=POINT][:nth=2][:every]; see docs/rehearse.md", text, err)
+			return nil, invalid("--fault %s: %w\nWrite KIND:HOST[:VALUE][:after=5m][:match=PROGRAM][:phase=POINT][:nth=2][:every]; see docs/guides/rehearse.md", text, err)
 		}
 		if err := labsite.CheckFault(&f, a.global.inventory); err != nil {
 			return nil, err

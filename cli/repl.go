@@ -23,7 +23,7 @@ func newReplCommand(a *app) *cobra.Command {
 	changes := false
 	cmd := &cobra.Command{
 		Use: "repl -i PATH", Short: "Try Lua on the hosts of a site, line by line",
-		Long: long(`Opens a Lua prompt with all functions of a runbook: see docs/lua-runbooks.md. An incomplete statement continues on the next line.
+		Long: long(`Opens a Lua prompt with all functions of a runbook: see docs/guides/lua-runbooks.md. An incomplete statement continues on the next line.
 Local variables stay defined.
 
 The prompt is read-only: a task shows what it would change. With --changes it asks and then makes each change. It is then recorded

@@ -33,7 +33,7 @@ package versions, gate readings, and what was left in place. RUN is an id, or it
 resumed run has one report. With -i, runs of other machines are found on the nodes.
 
 The format is Markdown unless a flag or the extension of FILE (.html, .md, .json) selects another. The HTML report is one file
-that needs no network. See docs/reports.md.
+that needs no network. See docs/guides/reports.md.
 
   pxrun report --html -o night.html
   pxrun report 01K9 --json`, exitOK, exitFailed),

@@ -22,7 +22,7 @@ The run keeps its pending approvals, rejections, remaining soak time and package
 changed, resume says which. After a crash or the end of a window, --auto-approve then also needs --accept-changes.
 
 With -i the run may be from another machine: its record is read from the nodes. It is taken over only if the pxrun
-process that ran it is dead, which takes up to two minutes to establish. See docs/records.md.
+process that ran it is dead, which takes up to two minutes to establish. See docs/reference/records.md.
 
 Sensitive variables and arguments are not recorded. resume asks for them, or takes them from --var, --var-file, the environment or
 --arg.`,

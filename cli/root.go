@@ -156,7 +156,7 @@ func (a *app) globalFlags(root *cobra.Command) {
 	f.BoolVar(&a.global.noColor, "no-color", false, "no colours; the environment variable NO_COLOR does the same")
 	f.BoolVarP(&a.global.quiet, "quiet", "q", false, "show only warnings and failures")
 	f.CountVarP(&a.global.verbose, "verbose", "v", "show all details and what remote commands print; -vv shows every remote command with its time")
-	f.BoolVar(&a.global.json, "json", false, "write JSON for programs: one object a line (see docs/events.md)")
+	f.BoolVar(&a.global.json, "json", false, "write JSON for programs: one object a line (see docs/reference/events.md)")
 	f.StringVar(&a.global.stateDir, "state-dir", "", "`FOLDER` of journals, locks and labs (default $PXRUN_STATE_DIR, else $XDG_STATE_HOME/pxrun)")
 	f.StringVar(&a.global.log, "log", "", "write the debug log of pxrun itself to this `FILE`")
 }

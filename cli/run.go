@@ -15,7 +15,7 @@ func newRunCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "run FILE.lua -i PATH [-- ARGUMENT...]", Short: "Run a runbook that is written in Lua",
 		Long: long(`Runs a Lua script against a site. The script reads hosts, runs tasks of any module, and decides what comes next: see
-docs/lua-runbooks.md. Words after -- go into its table args: name=value by name, the others in order.
+docs/guides/lua-runbooks.md. Words after -- go into its table args: name=value by name, the others in order.
 
 A task or command that may change a host is shown first and needs approval. Without a terminal, such as in CI, use --auto-approve.
 --check shows what would change and changes nothing.

@@ -14,7 +14,7 @@ func newScheduleCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "schedule", Short: "Run runbooks unattended, at the times that the site sets",
 		Long: long(`Works on the schedule blocks of a site. A timer calls "pxrun schedule tick" every minute; no daemon is needed. Several machines may
-have the same files and timer: they agree through the cluster, so each scheduled run (a firing) happens once. See docs/unattended.md.
+have the same files and timer: they agree through the cluster, so each scheduled run (a firing) happens once. See docs/guides/unattended.md.
 
   pxrun schedule install -i site.hcl
   pxrun schedule list -i site.hcl

@@ -18,7 +18,7 @@ func newServeCommand(a *app) *cobra.Command {
 their own: they continue when the server stops.
 
 By default it listens on loopback and prints a link that signs you in. Beyond loopback it needs TLS, its own or that of a declared
-proxy, and a way to sign in: tokens or OpenID Connect. Every action goes to an audit log. See docs/serve.md.
+proxy, and a way to sign in: tokens or OpenID Connect. Every action goes to an audit log. See docs/guides/serve.md.
 
   pxrun serve -i sites/
   pxrun serve token create ada --role operate

@@ -58,7 +58,7 @@ func newSnapshotCommand(a *app) *cobra.Command {
 corosync, HA, storages, guests, Ceph, pending updates and repositories. The cluster is that of the site in -i, or that of the node USER@HOST.
 On Proxmox VE 8 it also runs pve8to9 and the other checks of major_upgrade.
 Nothing is changed on the cluster. Only known, harmless options are copied from configuration files: passwords, keys, comments and notes are never in the file.
-See docs/rehearse.md. With --lab the cluster is the one in the lab of the site in -i.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
+See docs/guides/rehearse.md. With --lab the cluster is the one in the lab of the site in -i.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
 		Example: "  pxrun snapshot -i site.hcl -o tonight.json\n  pxrun snapshot root@192.0.2.11 -o tonight.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.arguments(args); err != nil {

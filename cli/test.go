@@ -40,7 +40,7 @@ func newTestCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "test [PATH...]", Short: "Run the tests of a site on simulated clusters",
 		Long: long(`Runs Lua tests. A test builds a cluster in memory, injects faults, runs runbooks, modules and gates, and checks the result: see
-docs/testing.md. PATH is a test file, or a folder that is searched for *_test.lua. The default is the folder of the site in -i, or
+docs/reference/testing.md. PATH is a test file, or a folder that is searched for *_test.lua. The default is the folder of the site in -i, or
 else the current one. No test reaches a real host.
 
 A failure shows the file and line, the actual and expected values, and the output of the last run.

@@ -11,15 +11,15 @@ import (
 	"go.uber.org/goleak"
 )
 
-// TestReferenceOfTestsIsCurrent compares docs/testing.md with the declarations. Run with -update to rewrite it.
+// TestReferenceOfTestsIsCurrent compares docs/reference/testing.md with the declarations. Run with -update to rewrite it.
 func TestReferenceOfTestsIsCurrent(t *testing.T) {
-	path := filepath.Join("..", "docs", "testing.md")
+	path := filepath.Join("..", "docs", "reference", "testing.md")
 	if *update {
 		require.NoError(t, os.WriteFile(path, []byte(docwidth.Fit(luatest.Markdown())), 0o644))
 	}
 	have, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Equal(t, docwidth.Fit(luatest.Markdown()), string(have), "docs/testing.md is stale: make generate")
+	require.Equal(t, docwidth.Fit(luatest.Markdown()), string(have), "docs/reference/testing.md is stale: make generate")
 }
 
 // TestTestsLeaveNothingBehind ends tests in every way: well, with a failure, at their deadline while a command hangs.

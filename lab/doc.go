@@ -4,7 +4,7 @@
 //
 // The lab knows nothing of pxrun: it imports none of its packages, so that the two cannot share their mistakes.
 //
-// docs/lab.md says what users can rely on. Go tests can also add disks and LUNs (HostSpec.Disks) and count the cost of
+// docs/guides/lab.md says what users can rely on. Go tests can also add disks and LUNs (HostSpec.Disks) and count the cost of
 // calls (Lab.PerlStarts, Lab.APIRequests). These quirks of real nodes are modelled on purpose:
 //
 //   - pveproxy shows the certificate that it read at its start. While it is down, other nodes answer for it with 595.

@@ -10,7 +10,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// API is what scripts have beside Lua's own functions, as data: the bindings, the checks of arguments, docs/lua.md and the
+// API is what scripts have beside Lua's own functions, as data: the bindings, the checks of arguments, docs/reference/lua.md and the
 // annotations for editors all come from it. Declare makes the one there is.
 type API struct {
 	Funcs   []Func

@@ -12,7 +12,7 @@ import (
 //go:embed differences.txt
 var differences string
 
-// Markdown is the reference page of an API: docs/lua.md.
+// Markdown is the reference page of an API: docs/reference/lua.md.
 func (a *API) Markdown() string {
 	var b strings.Builder
 	b.WriteString("<!-- Generated from the declarations of package lua; do not edit. Run: make docs -->\n\n")
@@ -50,8 +50,8 @@ Scripts are Lua 5.1. They run inside pxrun, each in a new interpreter. They run
 
 - as gates, which say whether the run may continue: tasks of the module [` + "`gate`" + `](modules/gate.md), and ` + "`check`" + ` and ` + "`gate`" + ` blocks. A gate is read-only. [Some are built in](scripts.md);
 - as hooks, ` + "`before` and `after`" + ` the changes of a task, and as tasks of the module [` + "`lua`" + `](modules/lua.md). They may change hosts;
-- as [modules](lua-modules.md), which tasks use like the built-in ones;
-- as [runbooks](lua-runbooks.md) that perform tasks themselves, by ` + "`pxrun run`" + `.
+- as [modules](../guides/lua-modules.md), which tasks use like the built-in ones;
+- as [runbooks](../guides/lua-runbooks.md) that perform tasks themselves, by ` + "`pxrun run`" + `.
 
 [The language](language.md#scripts-around-tasks-and-nodes) says when each runs. A script gets its host as ` + "`self`" + `, its arguments as ` + "`args`" + `, and a gate for certain guests gets those as ` + "`guests`" + `.
 ` + "`pxrun lua types > pxrun.d.lua`" + ` writes the functions for editors.

@@ -51,7 +51,7 @@ func undoFuncs(env Environment) []Func {
 	id := []Param{{Name: "id", Type: typeText, Doc: "what undo.drop takes"}}
 	return []Func{
 		{
-			Name: "undo.run", Doc: "Registers a command that takes the next change back. See [hooks and undo](undo.md).",
+			Name: "undo.run", Doc: "Registers a command that takes the next change back. See [hooks and undo](../guides/undo.md).",
 			Params: []Param{
 				{Name: "host", Type: "host", Doc: "where it runs"},
 				{Name: "command", Type: typeText + "|" + typeTexts, Doc: "as for host:run; it must be safe to run twice"},

@@ -185,7 +185,7 @@ var languageDocs = map[string]string{
 	"schedule.after.days":          "For how many calendar days it must have been green.",
 	"schedule.after.same_versions": "Whether this cluster may only install the versions that the other one runs. Default true.",
 	"notify":                       "Sends notifications about runs.",
-	"notify.url":                   "The URL of the service, as docs/notifications.md shows it: a secret.",
+	"notify.url":                   "The URL of the service, as docs/guides/notifications.md shows it: a secret.",
 	"notify.on":                    "The events that are reported.",
 
 	"accept":         "Accepts a known problem, so that it stops no run. pxrun status shows the names of problems.",

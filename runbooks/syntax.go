@@ -58,9 +58,9 @@ func hintAt(src []byte, at *hcl.Range) string {
 	case bytes.HasPrefix(rest, []byte("/*")):
 		return " This comment has no end: */ is missing."
 	case bytes.HasPrefix(rest, []byte("---")), bytes.HasPrefix(rest, []byte("- ")):
-		return " This looks like YAML, and pxrun reads HCL: see docs/language.md."
+		return " This looks like YAML, and pxrun reads HCL: see docs/reference/language.md."
 	case bytes.HasPrefix(rest, []byte("{")) && at.Start.Byte == 0:
-		return " This looks like JSON, and pxrun reads HCL: see docs/language.md."
+		return " This looks like JSON, and pxrun reads HCL: see docs/reference/language.md."
 	}
 	return ""
 }

@@ -33,7 +33,7 @@ run() {
   env "$@" || failures+=("${*@Q}")
 }
 
-# docs/install.md offers macOS.
+# docs/guides/install.md offers macOS.
 run $plain GOOS=darwin GOARCH=arm64 "$go" build -o /dev/null .
 
 # With -C instead of a package, go test also shows the output of a test that passes: the use of each exception.

@@ -18,7 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
-// Event is one thing that happened. Its JSON form is the stable output of --json: see docs/events.md.
+// Event is one thing that happened. Its JSON form is the stable output of --json: see docs/reference/events.md.
 type Event struct {
 	Seq  uint64    `json:"seq"`
 	Time time.Time `json:"time"`

@@ -134,9 +134,9 @@ func TestEventsOfALaterVersionAreKept(t *testing.T) {
 	require.JSONEq(t, line, string(again))
 }
 
-// docs/events.md is written by hand; it must name every type and field that exists.
+// docs/reference/events.md is written by hand; it must name every type and field that exists.
 func TestDocsNameEveryTypeAndField(t *testing.T) {
-	text, err := os.ReadFile("../../docs/events.md")
+	text, err := os.ReadFile("../../docs/reference/events.md")
 	require.NoError(t, err)
 	for _, e := range every() {
 		kind := e.Body.Kind()
@@ -146,7 +146,7 @@ func TestDocsNameEveryTypeAndField(t *testing.T) {
 				row = line
 			}
 		}
-		require.NotEmpty(t, row, "docs/events.md has no row for %q", kind)
+		require.NotEmpty(t, row, "docs/reference/events.md has no row for %q", kind)
 		for _, f := range fields(reflect.TypeOf(e.Body)) {
 			require.Contains(t, row, "`"+f+"`", "type %q", kind)
 		}

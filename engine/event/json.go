@@ -17,7 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/watch"
 )
 
-// kinds are all bodies, in the order in which docs/events.md tells them.
+// kinds are all bodies, in the order in which docs/reference/events.md tells them.
 var kinds = []Body{
 	RunStarted{}, HostConnected{}, StepStarted{}, StepPlanned{}, ChangeStarted{}, ChangeDone{}, HostDone{}, StepDone{},
 	Progress{},

@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/lua"
 )
 
-// Declare are the functions that only tests have, as data: docs/testing.md and the annotations for editors come from it.
+// Declare are the functions that only tests have, as data: docs/reference/testing.md and the annotations for editors come from it.
 func Declare() *lua.API { return (&running{}).own() }
 
 // API is everything that a test file has, for checks that run nothing.

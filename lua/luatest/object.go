@@ -35,7 +35,7 @@ func (f *faultObject) String() string { return f.kind }
 
 // outcome is what commands return.
 var outcome = []lua.Param{{Name: "result", Type: "table", Doc: "the result", Fields: []lua.Param{
-	{Name: "exit", Type: "number", Doc: "its exit status: see docs/cli.md"},
+	{Name: "exit", Type: "number", Doc: "its exit status: see docs/reference/cli.md"},
 	{Name: "output", Type: "string", Doc: "what it printed"},
 	{Name: "changes", Type: "string[]", Doc: "the changes that a run has made, or that a plan has: \"pve1: create file /etc/motd\""},
 	{Name: "gates", Type: "table[]", Doc: "what gates saw, pxrun's own included", Fields: []lua.Param{
@@ -89,7 +89,7 @@ func labClass() lua.Class {
 		},
 	}, lua.Func{
 		Name: "host", Doc: "A machine of the lab, over SSH as pxrun has it.",
-		Params: []lua.Param{{Name: "name", Type: "string", Doc: "its name"}}, Returns: []lua.Param{{Name: "host", Type: "host", Doc: "the host, as in docs/lua.md"}},
+		Params: []lua.Param{{Name: "name", Type: "string", Doc: "its name"}}, Returns: []lua.Param{{Name: "host", Type: "host", Doc: "the host, as in docs/reference/lua.md"}},
 		Errors: "there is none", Example: `local text = lab {nodes = 3}:host("pve1"):run("uname -r").stdout`,
 		Call: func(_ context.Context, args []lua.Value) ([]lua.Value, error) {
 			hosts := labOf(args).Environment().Hosts
@@ -101,7 +101,7 @@ func labClass() lua.Class {
 			return nil, unknown(args[1].(string), hosts)
 		},
 	}, lua.Func{
-		Name: "cluster", Doc: "The cluster of the lab.", Returns: []lua.Param{{Name: "cluster", Type: "cluster", Doc: "the cluster, as in docs/lua.md"}},
+		Name: "cluster", Doc: "The cluster of the lab.", Returns: []lua.Param{{Name: "cluster", Type: "cluster", Doc: "the cluster, as in docs/reference/lua.md"}},
 		Errors: "the site has none, or several", Example: `expect.equal(lab {nodes = 3}:cluster():votes().total, 3)`,
 		Call: func(ctx context.Context, args []lua.Value) ([]lua.Value, error) {
 			return call(ctx, labOf(args).Environment(), "cluster", nil)

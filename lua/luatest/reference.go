@@ -8,7 +8,7 @@ import (
 //go:embed introduction.txt
 var introduction string
 
-// Markdown is the page about tests: docs/testing.md.
+// Markdown is the page about tests: docs/reference/testing.md.
 func Markdown() string {
 	return "<!-- Generated from package lua/luatest; do not edit. Run: make docs -->\n\n" + strings.TrimSpace(introduction) + "\n" + Declare().Reference()
 }

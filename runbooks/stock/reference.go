@@ -29,7 +29,7 @@ You can use a script in three places:
 - As a task of a runbook. A script that checks a host runs on each of the task's ` + "`hosts`" + `.
   For one that checks the cluster, set ` + "`run_once = true`" + `.
 - In a ` + "`rolling`" + ` block, before the tasks that it protects. It then runs for each host.
-- In a hook of the [rolling upgrade](rolling-upgrade.md):
+- In a hook of the [rolling upgrade](../guides/rolling-upgrade.md):
 
 ` + "```hcl" + `
 hook "rolling_upgrade" "before_drain" {

@@ -13,7 +13,7 @@ var pveMixed = cluster{name: "pve", change: func(node *lab.HostSpec) {
 	}
 }}
 
-// ansibleExamples are those of docs/from-ansible.md.
+// ansibleExamples are those of docs/guides/from-ansible.md.
 var ansibleExamples = []example{
 	{
 		head:  `task "package" "chrony"`,

@@ -65,7 +65,7 @@ func guestHosts(t *testing.T) (*site, []string, string) {
 	return s, namesOf(c.others), inventory
 }
 
-// languageExamples are those of docs/language.md.
+// languageExamples are those of docs/reference/language.md.
 var languageExamples = []example{
 	{
 		head:    `runbook "reload"`,

@@ -44,7 +44,7 @@ var (
 
 // TestExamplesOfTheManual applies each HCL example of two pages, and fails for one that has no case here.
 func TestExamplesOfTheManual(t *testing.T) {
-	for page, cases := range map[string][]example{"language.md": languageExamples, "from-ansible.md": ansibleExamples} {
+	for page, cases := range map[string][]example{"reference/language.md": languageExamples, "guides/from-ansible.md": ansibleExamples} {
 		texts := examplesOf(t, page)
 		for head := range texts {
 			hasCase := slices.ContainsFunc(cases, func(e example) bool { return e.head == head })

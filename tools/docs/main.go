@@ -1,6 +1,6 @@
 // Command docs writes the reference page of every module from its declaration.
 //
-//	go run ./tools/docs docs/modules
+//	go run ./tools/docs docs/reference/modules
 package main
 
 import (
@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/modules"
 )
 
-//go:generate go run . ../../docs/modules
+//go:generate go run . ../../docs/reference/modules
 
 func main() {
 	if len(os.Args) != 2 {

@@ -14,13 +14,13 @@ import (
 const header = "<!-- Generated from the declarations of the modules; do not edit. Run: make docs -->\n"
 
 // pageOfManual is how a module's text, which a terminal shows too, names another page.
-var pageOfManual = regexp.MustCompile("`docs/([a-z-]+\\.md)`")
+var pageOfManual = regexp.MustCompile("`docs/([a-z/-]+\\.md)`")
 
 // pages are all files of the reference, by name.
 func pages(all []module.Module) map[string]string {
 	files := map[string]string{"README.md": docwidth.Fit(index(all))}
 	for _, m := range all {
-		files[m.Spec().Name+".md"] = docwidth.Fit(pageOfManual.ReplaceAllString(page(m), "[$0](../$1)"))
+		files[m.Spec().Name+".md"] = docwidth.Fit(pageOfManual.ReplaceAllString(page(m), "[$0](../../$1)"))
 	}
 	return files
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const dir = "../../docs/modules"
+const dir = "../../docs/reference/modules"
 
 func TestReferencePagesAreCurrent(t *testing.T) {
 	want := pages(modules.All())

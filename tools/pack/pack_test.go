@@ -46,7 +46,7 @@ func TestManPagesKeepExamples(t *testing.T) {
 }
 
 func TestDocsNameThePackagedTimer(t *testing.T) {
-	page, err := os.ReadFile("../../docs/install.md")
+	page, err := os.ReadFile("../../docs/guides/install.md")
 	require.NoError(t, err)
 	require.Contains(t, string(page), service.Packaged().Timer().Name)
 }

@@ -115,7 +115,7 @@ func (c *Controller) NotifyTest(ctx context.Context, r Request, names []string) 
 		return nil, err
 	}
 	if len(to) == 0 {
-		return nil, Invalid("the site has no notify block.\nSee: docs/notifications.md")
+		return nil, Invalid("the site has no notify block.\nSee: docs/guides/notifications.md")
 	}
 	all, _ := notifyTargets(doc, nil) // no name, so no unknown one
 	return iter.Mapper[notify.Target, Delivery]{MaxGoroutines: len(to)}.Map(to, func(t *notify.Target) Delivery {

@@ -85,13 +85,13 @@ const referenceHead = `<!-- Generated from the catalogue of checks; do not edit.
 # Troubleshooting
 
 The name of a problem begins with its check. This page says what each check means, and what to do about it.
-[Known problems](accept.md) shows how to continue while a problem remains.
+[Known problems](../guides/accept.md) shows how to continue while a problem remains.
 
 | check | what it finds |
 |---|---|
 `
 
-// Reference is docs/troubleshooting.md.
+// Reference is docs/reference/troubleshooting.md.
 func Reference() string {
 	var index, body strings.Builder
 	for _, p := range All() {

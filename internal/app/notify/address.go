@@ -106,7 +106,7 @@ func formFor(address string) string {
 			return "Write it as " + s.form
 		}
 	}
-	return "Put generic+ before it for a plain webhook, write " + services["ntfy"].form + " for ntfy, or see docs/notifications.md"
+	return "Put generic+ before it for a plain webhook, write " + services["ntfy"].form + " for ntfy, or see docs/guides/notifications.md"
 }
 
 // initialize lets a service of shoutrrr read its URL. That of Matrix would also log in, and must not be given.

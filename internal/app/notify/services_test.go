@@ -298,7 +298,7 @@ func FuzzValidate(f *testing.F) {
 }
 
 func TestTheManualShowsEveryURL(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/notifications.md")
+	manual, err := os.ReadFile("../../../docs/guides/notifications.md")
 	require.NoError(t, err)
 	require.Len(t, notify.Forms(), 12)
 	filled := strings.NewReplacer("BOTID", "1", "TEAM-BOT-TOKEN", "T00000000-B00000000-"+token, "/KEY", "/"+token, "@ID", "@1")

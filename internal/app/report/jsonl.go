@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// jsonSink writes every event as one JSON object a line: see docs/events.md.
+// jsonSink writes every event as one JSON object a line: see docs/reference/events.md.
 type jsonSink struct {
 	w      io.Writer
 	buffer *bufio.Writer

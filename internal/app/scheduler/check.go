@@ -62,7 +62,7 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 	enabled, _ := s.Schedules() // no name, so no unknown one
 	if len(enabled) == 0 {
 		return s.checkUnscheduled(ctx),
-			controller.Invalid("the site has no schedule block.\nSee docs/schedules.md, or an example, in an empty folder: pxrun init --example nightly-upgrade")
+			controller.Invalid("the site has no schedule block.\nSee docs/reference/schedules.md, or an example, in an empty folder: pxrun init --example nightly-upgrade")
 	}
 	all = []Finding{passed("files", strings.Join(site.Paths(), ", ")), s.checkState()}
 	if enabled = slices.DeleteFunc(enabled, func(sch schedule.Schedule) bool { return !sch.Enabled }); len(enabled) == 0 {
@@ -120,7 +120,7 @@ func (s *Scheduler) checkNotifies() (all []Finding) {
 	for _, n := range s.doc.Notifies {
 		f := passed("notify "+n.Name, "the URL is valid; pxrun notify test sends a message")
 		if err := (notify.Target{URL: n.URL}).Validate(); err != nil {
-			f = Finding{CheckFailed, f.Subject, err.Error(), "docs/notifications.md shows the URL of each service"}
+			f = Finding{CheckFailed, f.Subject, err.Error(), "docs/guides/notifications.md shows the URL of each service"}
 		}
 		all, heard = append(all, f), heard || slices.Contains(n.On, string(event.Failed))
 	}

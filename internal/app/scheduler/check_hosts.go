@@ -47,7 +47,7 @@ func loginFix(err error) string {
 	case ok && e.Hint != "":
 		return e.Hint
 	}
-	return "correct the host's ssh block; see docs/ssh.md"
+	return "correct the host's ssh block; see docs/guides/ssh.md"
 }
 
 func (k checker) checkHosts(names []string) []Finding {

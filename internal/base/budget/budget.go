@@ -22,7 +22,7 @@ type Limits struct {
 	Time   time.Duration // one evaluation of one expression
 }
 
-// Default returns the limits that docs/language.md states.
+// Default returns the limits that docs/reference/language.md states.
 func Default() Limits { return Limits{Memory: 64 << 20, Total: 256 << 20, Time: 30 * time.Second} }
 
 // Budget applies limits to the expressions of one site. It is safe for concurrent use.

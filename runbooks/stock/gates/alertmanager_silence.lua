@@ -13,7 +13,7 @@
 -- }
 -- ```
 --
--- The silence is removed when the turn ends, whether it succeeds or fails: see [hooks and undo](undo.md). Until then it is
+-- The silence is removed when the turn ends, whether it succeeds or fails: see [hooks and undo](../guides/undo.md). Until then it is
 -- renewed after each third of `minutes`. If the controller dies, it expires by itself. The task's secret `token`, if it has
 -- one, is sent as a bearer token, and its secret `authorization` as the whole header.
 --
