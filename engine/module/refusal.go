@@ -69,7 +69,7 @@ func (r *Refusal) Error() string {
 	}
 	b.WriteString("refused: " + r.Gate)
 	parts := [][2]string{
-		{"saw", r.Saw}, {"wanted", r.Want}, {"look", r.Look}, {"fix", r.Fix}, {"override", r.Override}, {"problem", r.Problem},
+		{"saw", r.Saw}, {"wanted", r.Want}, {"check", r.Look}, {"fix", r.Fix}, {"override", r.Override}, {"problem", r.Problem},
 	}
 	for _, part := range parts {
 		if part[1] != "" {

@@ -170,7 +170,7 @@ func ReadDatacenter(ctx context.Context, node string, conn transport.Conn) (Data
 	text, why := a.Found()
 	switch {
 	case a.Hung():
-		return nil, fmt.Errorf("%s: /etc/pve does not respond (look: timeout 5 cat /etc/pve/datacenter.cfg)", node)
+		return nil, fmt.Errorf("%s: /etc/pve does not respond (check: timeout 5 cat /etc/pve/datacenter.cfg)", node)
 	case why != "":
 		return nil, fmt.Errorf("%s: /etc/pve/datacenter.cfg could not be read: %s", node, why)
 	}

@@ -268,7 +268,7 @@ func read(ctx context.Context, s *reconcile.Session, a args) (object.Objects, er
 		}
 		break
 	}
-	return nil, errors.Join(fmt.Errorf("cannot tell whether %s exists (look: pvesh usage %s)", a.Path, path.Dir(a.Path)), failure)
+	return nil, errors.Join(fmt.Errorf("cannot tell whether %s exists (check: pvesh usage %s)", a.Path, path.Dir(a.Path)), failure)
 }
 
 // lists reports whether an entry of a list has a name: in its key if that is known, else in any field that may be one.

@@ -288,7 +288,7 @@ func applySDN(ctx context.Context, t module.Target, actor string, nodes []string
 			var problems []error
 			for i, n := range after {
 				if n.reload == before[i].reload {
-					problems = append(problems, fmt.Errorf("%s has not reloaded its network (look: pvenode task list)", n.name))
+					problems = append(problems, fmt.Errorf("%s has not reloaded its network (check: pvenode task list)", n.name))
 					continue
 				}
 				problems = append(problems, verifyNode(ctx, conn, n, conf))
@@ -326,6 +326,6 @@ func zonesWork(ctx context.Context, conn transport.Conn, node string, conf sdnCo
 type zoneError struct{ zone, status, node string }
 
 func (e *zoneError) Error() string {
-	return fmt.Sprintf("SDN zone %s has the status %q on %s (look: pvesh get %s)", e.zone, e.status, e.node,
+	return fmt.Sprintf("SDN zone %s has the status %q on %s (check: pvesh get %s)", e.zone, e.status, e.node,
 		api.Join("/nodes", e.node, "sdn", "zones", e.zone, "content"))
 }

@@ -94,13 +94,13 @@ func (n sdnNode) failedReload(conf sdnConfig) error {
 	if why == "" {
 		return nil
 	}
-	return fmt.Errorf("%w on %s: %s (look: pvenode task log %s)", errReload, n.name, why, shellescape.Quote(n.reload))
+	return fmt.Errorf("%w on %s: %s (check: pvenode task log %s)", errReload, n.name, why, shellescape.Quote(n.reload))
 }
 
 func (n sdnNode) missingBridge(conf sdnConfig) error {
 	for _, vnet := range conf.vnetsOn(n.name) {
 		if !slices.Contains(n.links, vnet) {
-			return fmt.Errorf("%s has no bridge for VNet %s (look: ifquery -c %[2]s; fix: ifreload -a)", n.name, vnet)
+			return fmt.Errorf("%s has no bridge for VNet %s (check: ifquery -c %[2]s; fix: ifreload -a)", n.name, vnet)
 		}
 	}
 	return nil

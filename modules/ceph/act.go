@@ -92,7 +92,7 @@ func readCluster(ctx context.Context, t module.Target, host string) (*ceph.Clust
 		return nil, err
 	}
 	if !c.Answers {
-		return nil, fmt.Errorf("%s: %s (look: timeout 15 ceph --connect-timeout 10 -s)", host, c.Silence)
+		return nil, fmt.Errorf("%s: %s (check: timeout 15 ceph --connect-timeout 10 -s)", host, c.Silence)
 	}
 	return c, nil
 }
@@ -141,7 +141,7 @@ func awaitHealth(ctx context.Context, t module.Target, host string, timeout time
 			return err
 		}
 		if why := missing(s); why != "" {
-			return fmt.Errorf("%s (look: ceph -s; ceph health detail)", why)
+			return fmt.Errorf("%s (check: ceph -s; ceph health detail)", why)
 		}
 		return nil
 	}})

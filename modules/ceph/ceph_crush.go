@@ -224,7 +224,7 @@ func (p placement) move(ctx context.Context, t module.Target, actor string) erro
 	err = await(ctx, t, "the hosts are in their places", actor, quickTimeout, func(c *ceph.Cluster) string {
 		for _, host := range p.hosts {
 			if now := c.Map.Under(host, p.kind); now != p.to[host] {
-				return fmt.Sprintf("%s is in %s %q (look: ceph osd tree)", host, p.kind, now)
+				return fmt.Sprintf("%s is in %s %q (check: ceph osd tree)", host, p.kind, now)
 			}
 		}
 		return ""

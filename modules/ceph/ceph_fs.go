@@ -174,7 +174,7 @@ func makeFS(ctx context.Context, t module.Target, actor, name string, argv []str
 		if failed != nil {
 			printed = failed.Error()
 		}
-		return fmt.Errorf("%s: pveceph fs create: there is no CephFS %s afterwards: %s (look: ceph fs ls)", actor, name, printed)
+		return fmt.Errorf("%s: pveceph fs create: there is no CephFS %s afterwards: %s (check: ceph fs ls)", actor, name, printed)
 	}
 	for _, part := range f.Pools() {
 		if p, _ := c.Map.Pool(part); len(want.Compare(p, nil)) > 0 {
@@ -191,7 +191,7 @@ func makeFS(ctx context.Context, t module.Target, actor, name string, argv []str
 			}
 		}
 		if active < len(c.Filesystems) {
-			return fmt.Sprintf("%d of %d file systems have an active metadata server (look: ceph fs status)", active, len(c.Filesystems))
+			return fmt.Sprintf("%d of %d file systems have an active metadata server (check: ceph fs status)", active, len(c.Filesystems))
 		}
 		return c.Status.Serving()
 	})

@@ -173,7 +173,7 @@ func (w *world) complain() {
 	if !w.Answers || w.Status.Health.Status == "HEALTH_OK" {
 		return
 	}
-	const says = "Ceph says %s: %s (look: ceph health detail)"
+	const says = "Ceph says %s: %s (check: ceph health detail)"
 	if status, what := w.Status.Health.Status, strings.Join(w.Status.Complaints(), "; "); status == "HEALTH_ERR" {
 		w.find("", "Ceph", finding.Failing, says, status, what)
 	} else {

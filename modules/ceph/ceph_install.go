@@ -261,7 +261,7 @@ func (s software) install(ctx context.Context, t module.Target, host string) err
 
 func (s software) rightRelease(n *ceph.Node) error {
 	if have := n.Release(); have != s.Version {
-		return fmt.Errorf("%s: Ceph %s is installed, wanted %s (look: ceph-mon --version)", n.Host, have, s.Version)
+		return fmt.Errorf("%s: Ceph %s is installed, wanted %s (check: ceph-mon --version)", n.Host, have, s.Version)
 	}
 	return nil
 }
@@ -276,7 +276,7 @@ func (s software) awaitOther(ctx context.Context, t module.Target, host string) 
 				return err
 			}
 			if n.Installing {
-				return errors.New("pveceph install is still running (look: pgrep -af 'pveceph install')")
+				return errors.New("pveceph install is still running (check: pgrep -af 'pveceph install')")
 			}
 			return nil
 		},

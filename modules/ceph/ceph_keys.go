@@ -85,7 +85,7 @@ func (w *world) keys(a keysArgs) []module.Change {
 	case expected:
 		w.warn("", "from 19.2.6 and 20.2.4 on, an upgraded Ceph reports HEALTH_ERR until the keys of its daemons are rotated, which this run does not do; storage keeps working")
 	case len(w.Status.Raised(ceph.ClientKeyChecks)) > 0:
-		w.warn("", "Ceph warns until its clients have new keys and the old cipher is banned. Every kernel client needs Linux 7.0 first (look: pveceph auth status)")
+		w.warn("", "Ceph warns until its clients have new keys and the old cipher is banned. Every kernel client needs Linux 7.0 first (check: pveceph auth status)")
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func (a keysArgs) rotation(host string) module.Change {
 				if _, failures, ok := strings.Cut("\n"+r.Out(), "\nFAIL: "); ok {
 					why = oneLine(failures)
 				}
-				return fmt.Errorf("%s: %s: %s (look: %s)", host, keysGate, why, keysPreview)
+				return fmt.Errorf("%s: %s: %s (check: %s)", host, keysGate, why, keysPreview)
 			}
 			return await(ctx, t, "Ceph reports no old keys of daemons", host, daemonTimeout, func(now *ceph.Cluster) string {
 				return strings.Join(now.Status.Raised(ceph.ServiceKeyChecks), ", ")

@@ -135,7 +135,7 @@ func (w *world) lacksMonitor(host string) bool {
 		d, _ := w.local[host].Daemon("mon", id)
 		if w.Answers && !member && d.Unit.Running() {
 			w.find(host, "monitor "+id, finding.Failing,
-				"monitor %s runs and is not in the quorum (look: journalctl -u ceph-mon@%s -n 50)", id, id)
+				"monitor %s runs and is not in the quorum (check: journalctl -u ceph-mon@%s -n 50)", id, id)
 		}
 	case listed && w.hasLost(host, "mon"):
 		return true
@@ -227,7 +227,7 @@ func makeMonitor(ctx context.Context, t module.Target, host string, argv []strin
 	err := t.WaitFor(ctx, module.Condition{Name: "monitor " + host + " is in the quorum", Timeout: limit, Check: func(ctx context.Context) error {
 		s, err := status(ctx, t, host)
 		if err == nil && !s.InQuorum(host) {
-			err = fmt.Errorf("the quorum is %s (look: journalctl -u ceph-mon@%s -n 50)", strings.Join(s.QuorumNames, ", "), host)
+			err = fmt.Errorf("the quorum is %s (check: journalctl -u ceph-mon@%s -n 50)", strings.Join(s.QuorumNames, ", "), host)
 		}
 		return err
 	}})

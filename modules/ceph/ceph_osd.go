@@ -349,7 +349,7 @@ func (w *world) strays() {
 	}
 	for _, o := range w.Map.OSDs {
 		if o.Host == "" && !o.Up {
-			w.warn("", "osd.%d is allocated and belongs to no host: a creation was interrupted, or is under way (look: ceph osd tree; if it is not needed: ceph_osd with ensure = \"absent\" and ids = [%d])", o.ID, o.ID)
+			w.warn("", "osd.%d is allocated and belongs to no host: a creation was interrupted, or is under way (check: ceph osd tree; if it is not needed: ceph_osd with ensure = \"absent\" and ids = [%d])", o.ID, o.ID)
 		}
 	}
 }

@@ -146,11 +146,11 @@ func (u *upgrade) awaitTurn(ctx context.Context, t module.Target, batch []ceph.P
 	kind := batch[0].Kind
 	err = u.until(ctx, t, kind, listed(batch)+" may restart", u.args.Within, func(r *ceph.Running) error {
 		if kind != "mon" && r.MonRelease != u.step.To {
-			return fmt.Errorf("min_mon_release is still %s (look: ceph mon dump)", r.MonRelease)
+			return fmt.Errorf("min_mon_release is still %s (check: ceph mon dump)", r.MonRelease)
 		}
 		for _, fs := range r.Filesystems {
 			if kind == "mds" && len(fs.Servers) > 0 && !fs.Single() {
-				return fmt.Errorf("%s is not served by one active metadata server alone (look: ceph fs status)", fs.Name)
+				return fmt.Errorf("%s is not served by one active metadata server alone (check: ceph fs status)", fs.Name)
 			}
 		}
 		due = slices.DeleteFunc(slices.Clone(batch), func(p ceph.Process) bool { return r.Runs(p, u.step.To) })
@@ -171,7 +171,7 @@ func (u *upgrade) restartNow(ctx context.Context, t module.Target, host string, 
 	// Ceph's units allow few starts in half an hour; reset-failed clears that count.
 	restart := transport.Command{Script: `systemctl reset-failed "$@"; systemctl restart "$@"`, Argv: units, Mutates: true, Timeout: daemonTimeout}
 	if _, err := members.Exec(ctx, t, host, restart); err != nil {
-		return fmt.Errorf("%s: restart %s: %s (look: journalctl -u %s)", host, listed(batch), said(err), strings.Join(units, " -u "))
+		return fmt.Errorf("%s: restart %s: %s (check: journalctl -u %s)", host, listed(batch), said(err), strings.Join(units, " -u "))
 	}
 	back := func(r *ceph.Running) error {
 		for _, p := range batch {
@@ -198,7 +198,7 @@ func (u *upgrade) restartNow(ctx context.Context, t module.Target, host string, 
 		Script: `for unit in "$@"; do systemctl is-active "$unit" || exit; done`, Argv: units, Timeout: quickTimeout,
 	}
 	if _, err := members.Exec(ctx, t, host, alive); err != nil {
-		return fmt.Errorf("%s: %s after the restart: %s (look: journalctl -u %s)",
+		return fmt.Errorf("%s: %s after the restart: %s (check: journalctl -u %s)",
 			host, listed(batch), said(err), strings.Join(units, " -u "))
 	}
 	return u.awaitHealthy(ctx, t)

@@ -69,7 +69,7 @@ func (u *upgrade) warnOfOtherDaemons() {
 	for _, kind := range slices.Sorted(maps.Keys(u.running.Versions)) {
 		outdated := slices.ContainsFunc(slices.Collect(maps.Keys(u.running.Versions[kind])), func(banner string) bool { return !strings.Contains(banner, u.step.To) })
 		if outdated && kind != "overall" && !slices.Contains(ceph.RestartOrder, kind) {
-			u.warn("", "%s daemons run an older release; upgrade and restart them yourself, after the others (look: ceph versions)", kind)
+			u.warn("", "%s daemons run an older release; upgrade and restart them yourself, after the others (check: ceph versions)", kind)
 		}
 	}
 }

@@ -334,7 +334,7 @@ func (in installer) warnOfStorages(ctx context.Context, t module.Target, host st
 	}
 	for _, id := range in.storagesOf("rbd", "cephfs") {
 		if err := inactive(ctx, t, host, id); err != nil {
-			in.warn(host, "storage %s does not work with the new client: %v (look: pvesm status)", id, err)
+			in.warn(host, "storage %s does not work with the new client: %v (check: pvesm status)", id, err)
 		}
 	}
 }
@@ -347,7 +347,7 @@ func awaitStorages(ctx context.Context, t module.Target, host string, ids []stri
 			Check: func(ctx context.Context) error { return inactive(ctx, t, host, id) },
 		})
 		if err != nil {
-			return fmt.Errorf("%w (look: pvesm status; install the node's updates, then resume)", err)
+			return fmt.Errorf("%w (check: pvesm status; install the node's updates, then resume)", err)
 		}
 	}
 	return nil

@@ -141,7 +141,7 @@ func editMap(ctx context.Context, t module.Target, actor string, want ceph.Rule)
 			return nil
 		}
 		if !strings.Contains(err.Error(), "prior_version") || n == tries {
-			return fmt.Errorf("%s: write CRUSH rule %s into the map: %s (look: ceph osd getcrushmap -o /tmp/map; crushtool -d /tmp/map)", actor, want.Name, said(err))
+			return fmt.Errorf("%s: write CRUSH rule %s into the map: %s (check: ceph osd getcrushmap -o /tmp/map; crushtool -d /tmp/map)", actor, want.Name, said(err))
 		}
 	}
 }

@@ -32,7 +32,7 @@ func startDaemon(ctx context.Context, t module.Target, host, kind, id string) er
 		}
 	}
 	if err := run(ctx, t, host, "systemctl", "start", unit); err != nil {
-		return fmt.Errorf("%s: start %s: %s (look: journalctl -u %s -n 50)", host, unit, said(err), unit)
+		return fmt.Errorf("%s: start %s: %s (check: journalctl -u %s -n 50)", host, unit, said(err), unit)
 	}
 	return awaitUnit(ctx, t, host, kind, id)
 }
@@ -49,7 +49,7 @@ func awaitUnit(ctx context.Context, t module.Target, host, kind, id string) erro
 		case !there:
 			return fmt.Errorf("the node has no /var/lib/ceph/%s/ceph-%s", kind, id)
 		case !d.Unit.Running():
-			return fmt.Errorf("it is %s (look: journalctl -u %s -n 50)", orUnknown(d.Unit.Active), unit)
+			return fmt.Errorf("it is %s (check: journalctl -u %s -n 50)", orUnknown(d.Unit.Active), unit)
 		}
 		return nil
 	}})

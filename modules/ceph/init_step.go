@@ -165,7 +165,7 @@ func makeCluster(ctx context.Context, t module.Target, host string, argv []strin
 	case err != nil:
 		return err
 	case !after.Conf.Inited() || !after.Keyring:
-		return fmt.Errorf("%s: pveceph init succeeded, but /etc/pve/ceph.conf or the administrator's key does not exist (look: ls /etc/pve/ceph.conf /etc/pve/priv/ceph.client.admin.keyring)", host)
+		return fmt.Errorf("%s: pveceph init succeeded, but /etc/pve/ceph.conf or the administrator's key does not exist (check: ls /etc/pve/ceph.conf /etc/pve/priv/ceph.client.admin.keyring)", host)
 	}
 	return nil
 }

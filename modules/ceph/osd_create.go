@@ -258,14 +258,14 @@ func (m making) await(ctx context.Context, t module.Target) error {
 			}
 			found := ceph.MatchDisk(n, c.Map, c.Conf.FSID, m.Device)
 			if found.Found == ceph.Free {
-				return errors.New("pveceph succeeded, but the disk is empty (look: ceph-volume lvm list)")
+				return errors.New("pveceph succeeded, but the disk is empty (check: ceph-volume lvm list)")
 			}
 			if found.Found != ceph.HasOSD && found.Found != ceph.Cut {
 				return errors.New(found.Saw)
 			}
 			o, _ := c.Map.OSD(found.OSD)
 			if !o.Up {
-				return fmt.Errorf("osd.%d is down (look: journalctl -u ceph-osd@%d -n 50)", found.OSD, found.OSD)
+				return fmt.Errorf("osd.%d is down (check: journalctl -u ceph-osd@%d -n 50)", found.OSD, found.OSD)
 			}
 			return nil
 		},

@@ -19,7 +19,7 @@ func (w *world) mend(d disk, id int, startStopped bool) []module.Change {
 	switch {
 	case !o.Up && here && why != "" && !startStopped:
 		w.find(d.host, name, finding.Stopped, "osd.%d is down and left so: %s. To start it: start_stopped = true in the task, or "+
-			"systemctl start ceph-osd@%d (look: systemctl status ceph-osd@%d; ceph osd tree)", id, why, id, id)
+			"systemctl start ceph-osd@%d (check: systemctl status ceph-osd@%d; ceph osd tree)", id, why, id, id)
 	case !o.Up && w.heldDown(o) != "":
 		w.find(d.host, name, finding.Stopped, "osd.%d is down and cannot come up: %s", id, w.heldDown(o))
 	case !o.Up && here && (daemon.Unit.Active == "failed" || daemon.Unit.Active == "inactive" || o.Host == "" && o.NeverIn()):
@@ -28,7 +28,7 @@ func (w *world) mend(d disk, id int, startStopped bool) []module.Change {
 		changes = w.activateOSD(d.host, o)
 	case !o.Up:
 		w.find(d.host, name, finding.Stopped,
-			"osd.%d is down (look: systemctl status ceph-osd@%d; journalctl -u ceph-osd@%d -n 50)", id, id, id)
+			"osd.%d is down (check: systemctl status ceph-osd@%d; journalctl -u ceph-osd@%d -n 50)", id, id, id)
 	case !o.In:
 		w.find(d.host, name, finding.Disabled,
 			"osd.%d is out: it gets no data. It is not changed; ceph osd in %d marks it in", id, id)
@@ -86,7 +86,7 @@ func (w *world) startOSD(host string, id int) module.Change {
 func awaitOSD(ctx context.Context, t module.Target, host string, id int) error {
 	return await(ctx, t, fmt.Sprintf("osd.%d is up", id), host, daemonTimeout, func(c *ceph.Cluster) string {
 		if o, _ := c.Map.OSD(id); !o.Up {
-			return fmt.Sprintf("osd.%d is down (look: journalctl -u ceph-osd@%d -n 50)", id, id)
+			return fmt.Sprintf("osd.%d is down (check: journalctl -u ceph-osd@%d -n 50)", id, id)
 		}
 		return ""
 	})

@@ -102,7 +102,7 @@ func removeOSD(ctx context.Context, t module.Target, host, actor string, id int,
 	}
 	err = t.WaitFor(ctx, module.Condition{Name: name + " is safe to destroy", Timeout: args.Drain, Check: func(ctx context.Context) error {
 		if err := ask(ctx, t, actor, "osd", "safe-to-destroy", fmt.Sprint(id)); err != nil {
-			return fmt.Errorf("%s (look: ceph osd safe-to-destroy %d; ceph -s)", said(err), id)
+			return fmt.Errorf("%s (check: ceph osd safe-to-destroy %d; ceph -s)", said(err), id)
 		}
 		return nil
 	}})
@@ -141,7 +141,7 @@ func gone(ctx context.Context, t module.Target, actor string, id int, failed err
 		if failed != nil {
 			why = said(failed)
 		}
-		return fmt.Errorf("remove osd.%d: %s (look: ceph osd tree)", id, why)
+		return fmt.Errorf("remove osd.%d: %s (check: ceph osd tree)", id, why)
 	}
 	return nil
 }

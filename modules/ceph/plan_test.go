@@ -140,7 +140,7 @@ func TestRefusals(t *testing.T) {
 			s.nodes["pve3"].down = errors.New("no route to host")
 		}, []string{"no route to host"}},
 		{"key without init", cephInit(), whole, func(s *site) { s.keyring = false }, []string{"ceph.client.admin.keyring is missing, and there are monitors"}},
-		{"a silent cluster", cephInit(), whole, func(s *site) { s.silent = true; s.nodes["pve1"].daemons["mon.pve1"] = "failed" }, []string{"the monitors did not answer", "ceph-mon@pve1 on pve1 is not running", "look: timeout 15 ceph"}},
+		{"a silent cluster", cephInit(), whole, func(s *site) { s.silent = true; s.nodes["pve1"].daemons["mon.pve1"] = "failed" }, []string{"the monitors did not answer", "ceph-mon@pve1 on pve1 is not running", "check: timeout 15 ceph"}},
 		{"a silent cluster and a pool", cephPool(), "", func(s *site) { s.silent = true }, []string{"a quorum of monitors that answers within 10 s"}},
 		{"no Ceph at all", cephPool(), "", free, []string{"this cluster has no Ceph", "put ceph_init before this task"}},
 		{"another release", cephInstall(), `version = "tentacle"`, nil, []string{"Ceph squid (19.2.3-pve2) is installed", "wanted: Ceph tentacle"}},

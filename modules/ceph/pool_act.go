@@ -152,7 +152,7 @@ func makePool(ctx context.Context, t module.Target, actor, name string, argv []s
 			if failed != nil {
 				why = failed.Error()
 			}
-			return fmt.Errorf("%s: pveceph pool create %s: there is no pool %s afterwards: %s (look: ceph osd pool ls)", actor, name, part, why)
+			return fmt.Errorf("%s: pveceph pool create %s: there is no pool %s afterwards: %s (check: ceph osd pool ls)", actor, name, part, why)
 		}
 	}
 	if failed != nil {

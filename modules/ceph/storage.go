@@ -87,7 +87,7 @@ func (w *world) storage(id, kind, key string, want map[string]string, order []st
 				if failed != nil {
 					why = said(failed)
 				}
-				return fmt.Errorf("%s: %s: %s (look: cat /etc/pve/storage.cfg)", actor, strings.Join(argv, " "), why)
+				return fmt.Errorf("%s: %s: %s (check: cat /etc/pve/storage.cfg)", actor, strings.Join(argv, " "), why)
 			}
 			return nil
 		},

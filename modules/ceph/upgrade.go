@@ -220,7 +220,7 @@ func (u *upgrade) awaitHealthy(ctx context.Context, t module.Target, spare ...ce
 			return err
 		}
 		if why := u.unhealthy(now); why != "" {
-			return fmt.Errorf("%s (look: %s)", why, healthLook)
+			return fmt.Errorf("%s (check: %s)", why, healthLook)
 		}
 		return u.okToStop(ctx, t, spare)
 	}})

@@ -170,7 +170,7 @@ func findDownLinks(t module.Target, conf *pve.CorosyncConf, members []pve.NodeSt
 			subject := fmt.Sprint("corosync's link ", link)
 			finding.Report(t, finding.Finding{
 				Subject: subject, State: finding.Unreachable,
-				Text: subject + " is down between " + strings.Join(slices.Compact(pairs), ", ") + " (look: corosync-cfgtool -n)",
+				Text: subject + " is down between " + strings.Join(slices.Compact(pairs), ", ") + " (check: corosync-cfgtool -n)",
 			})
 		}
 	}

@@ -278,7 +278,7 @@ func setDatacenter(ctx context.Context, t module.Target, host string, a datacent
 	if failed != nil {
 		return failed
 	}
-	return fmt.Errorf("%s: the call succeeded, but %s of the datacenter is %q, wanted %q (look: cat /etc/pve/datacenter.cfg)", host, diffs[0].Option, secret.MaskURL(diffs[0].Have), secret.MaskURL(diffs[0].Want))
+	return fmt.Errorf("%s: the call succeeded, but %s of the datacenter is %q, wanted %q (check: cat /etc/pve/datacenter.cfg)", host, diffs[0].Option, secret.MaskURL(diffs[0].Have), secret.MaskURL(diffs[0].Want))
 }
 
 // optionsCall sets and removes options.

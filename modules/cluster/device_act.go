@@ -136,7 +136,7 @@ func (r *deviceRun) whole(ctx context.Context, t module.Target, host string) ([]
 	members := pve.MembersOf(states, r.cluster)
 	conf := pve.NewestConf(members)
 	if conf == nil {
-		return nil, nil, fmt.Errorf("%s: it is not a member of a cluster %q (look: pvecm status)", host, r.cluster)
+		return nil, nil, fmt.Errorf("%s: it is not a member of a cluster %q (check: pvecm status)", host, r.cluster)
 	}
 	return members, conf, nil
 }
@@ -220,19 +220,19 @@ func (r *deviceRun) votes(ctx context.Context, t module.Target) error {
 // voteOf says why the QDevice does not count on a node, nil if it does.
 func voteOf(s pve.NodeState) error {
 	if s.Quorum == nil {
-		return fmt.Errorf("%s: corosync does not answer (look: systemctl status corosync)", s.Host)
+		return fmt.Errorf("%s: corosync does not answer (check: systemctl status corosync)", s.Host)
 	}
 	for _, m := range s.Quorum.Members {
 		if m.Local && !m.Casting() {
 			flags := strings.Join(m.QDevice, ",")
-			return fmt.Errorf("%s: its QDevice daemon does not vote, it shows %q (look: systemctl status corosync-qdevice; corosync-qdevice-tool -sv)", s.Host, flags)
+			return fmt.Errorf("%s: its QDevice daemon does not vote, it shows %q (check: systemctl status corosync-qdevice; corosync-qdevice-tool -sv)", s.Host, flags)
 		}
 	}
 	if s.Quorum.Device == nil || s.Quorum.Device.Votes == 0 {
-		return fmt.Errorf("%s: the QDevice casts no vote (look: corosync-qdevice-tool -s)", s.Host)
+		return fmt.Errorf("%s: the QDevice casts no vote (check: corosync-qdevice-tool -s)", s.Host)
 	}
 	if want := pve.BallotOf(s.Conf, func(string) bool { return true }, true).Expected(); s.Quorum.Expected != want {
-		return fmt.Errorf("%s: %d votes are expected, with the QDevice it should be %d (look: corosync-quorumtool -s)", s.Host, s.Quorum.Expected, want)
+		return fmt.Errorf("%s: %d votes are expected, with the QDevice it should be %d (check: corosync-quorumtool -s)", s.Host, s.Quorum.Expected, want)
 	}
 	return nil
 }

@@ -133,7 +133,7 @@ func trustArbiter(ctx context.Context, t module.Target, node, arbiter, address s
 		return r
 	}
 	if len(a.HostKeys) == 0 {
-		return fmt.Errorf("%s: its SSH host keys could not be read (look: ls /etc/ssh/ssh_host_*_key.pub)", arbiter)
+		return fmt.Errorf("%s: its SSH host keys could not be read (check: ls /etc/ssh/ssh_host_*_key.pub)", arbiter)
 	}
 	own, err := act(ctx, t, node, transport.Command{Script: ownKeyScript, Mutates: true})
 	if err != nil {
@@ -141,7 +141,7 @@ func trustArbiter(ctx context.Context, t module.Target, node, arbiter, address s
 	}
 	keys := pve.KeyLines([]byte(own))
 	if len(keys) != 1 || keyBlob(keys[0]) == "" {
-		return fmt.Errorf("%s: /root/.ssh/id_rsa.pub holds no key (look: cat /root/.ssh/id_rsa.pub)", node)
+		return fmt.Errorf("%s: /root/.ssh/id_rsa.pub holds no key (check: cat /root/.ssh/id_rsa.pub)", node)
 	}
 	if _, err := act(ctx, t, arbiter, transport.Command{Script: admitScript, Argv: []string{keyBlob(keys[0])}, Stdin: []byte(keys[0] + "\n"), Mutates: true}); err != nil {
 		return fmt.Errorf("%s: add the key of %s to root's authorized_keys: %w", arbiter, node, err)
@@ -194,5 +194,5 @@ func memberAddr(s pve.NodeState) (netip.Addr, error) {
 			return a, nil
 		}
 	}
-	return netip.Addr{}, fmt.Errorf("%s: .members has no address of it (look: cat /etc/pve/.members)", s.Host)
+	return netip.Addr{}, fmt.Errorf("%s: .members has no address of it (check: cat /etc/pve/.members)", s.Host)
 }

@@ -67,7 +67,7 @@ func (r *joinRun) prepare(ctx context.Context, t module.Target, node, via pve.No
 		return nil
 	}
 	if len(via.HostKeys) == 0 {
-		return fmt.Errorf("%s: its SSH host keys could not be read (look: ls /etc/ssh/ssh_host_*_key.pub)", via.Host)
+		return fmt.Errorf("%s: its SSH host keys could not be read (check: ls /etc/ssh/ssh_host_*_key.pub)", via.Host)
 	}
 	return trust(ctx, t, node.Host, via.Host, addr, via.HostKeys)
 }
@@ -80,7 +80,7 @@ func trust(ctx context.Context, t module.Target, node, other, addr string, hostK
 	})
 	c := transport.Command{Script: trustScript, Argv: []string{addr}, Stdin: []byte(strings.Join(known, "\n")), Mutates: true}
 	if _, err := act(ctx, t, node, c); err != nil {
-		return fmt.Errorf("%s: log in to %s as root at %s with /root/.ssh/id_rsa (look: ssh -o BatchMode=yes root@%s true): %w", node, other, addr, addr, err)
+		return fmt.Errorf("%s: log in to %s as root at %s with /root/.ssh/id_rsa (check: ssh -o BatchMode=yes root@%s true): %w", node, other, addr, addr, err)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (r *joinRun) join(ctx context.Context, t module.Target, host string) error 
 			return err
 		}
 	}
-	return fmt.Errorf("%s: its join does not finish (look: journalctl -u corosync -u pve-cluster -n 50)", host)
+	return fmt.Errorf("%s: its join does not finish (check: journalctl -u corosync -u pve-cluster -n 50)", host)
 }
 
 // look reads the joining node and the members. The connections that are made here are the ones that the join is
@@ -68,7 +68,7 @@ func (r *joinRun) look(ctx context.Context, t module.Target, host string) (pve.N
 		}
 	}
 	if len(members) == 0 && node.Conf == nil {
-		return node, nil, fmt.Errorf("no node is a member of cluster %q (look: pvecm status)", r.cluster)
+		return node, nil, fmt.Errorf("no node is a member of cluster %q (check: pvecm status)", r.cluster)
 	}
 	return node, members, nil
 }
@@ -85,9 +85,9 @@ func (r *joinRun) member(members []pve.NodeState, joiner string) (pve.NodeState,
 		}
 	}
 	if named {
-		return pve.NodeState{}, fmt.Errorf("%s is not a working member of cluster %q (look: pvecm status)", r.args.Via[0], r.cluster)
+		return pve.NodeState{}, fmt.Errorf("%s is not a working member of cluster %q (check: pvecm status)", r.args.Via[0], r.cluster)
 	}
-	return pve.NodeState{}, fmt.Errorf("no member of cluster %q works (look: pvecm status)", r.cluster)
+	return pve.NodeState{}, fmt.Errorf("no member of cluster %q works (check: pvecm status)", r.cluster)
 }
 
 // add joins a node by pvecm add.
@@ -225,7 +225,7 @@ func (r *joinRun) explain(ctx context.Context, t module.Target, host string, cau
 	}
 	state := pve.ClassifyJoin(r.cluster, node, members)
 	text := "state: " + state.Saw
-	for _, part := range [][2]string{{"look", state.Look}, {"what to do", state.Remedy}} {
+	for _, part := range [][2]string{{"check", state.Look}, {"what to do", state.Remedy}} {
 		if part[1] != "" {
 			text += "; " + part[0] + ": " + part[1]
 		}
@@ -244,7 +244,7 @@ func (r *joinRun) awaitEnd(ctx context.Context, t module.Target, host string) er
 		Check: func(ctx context.Context) error {
 			s := readBrief(ctx, t, []string{host})[0]
 			if s.Err == nil && s.Joining {
-				return errors.New("pvecm add is still running (look: pgrep -af 'pvecm add')")
+				return errors.New("pvecm add is still running (check: pgrep -af 'pvecm add')")
 			}
 			return s.Err
 		},

@@ -38,7 +38,7 @@ func applyLink(ctx context.Context, t module.Target, args corosyncLinkArgs, w li
 		return err
 	}
 	if v.conf == nil {
-		return fmt.Errorf("no node is a member of cluster %q any more (look: pvecm status)", v.cluster)
+		return fmt.Errorf("no node is a member of cluster %q any more (check: pvecm status)", v.cluster)
 	}
 	if !v.still(w) {
 		return v.settle(ctx, t, v.conf, "")

@@ -337,7 +337,7 @@ func (s deviceStep) change(run *deviceRun, args qdeviceArgs) module.Change {
 func startUnit(ctx context.Context, t module.Target, host, unit string) error {
 	c := transport.Command{Script: shares.Systemctl("enable", "--now", unit), Mutates: true, Timeout: time.Minute}
 	if _, err := act(ctx, t, host, c); err != nil {
-		return fmt.Errorf("%s: start %s (look: systemctl status %s): %w", host, unit, unit, err)
+		return fmt.Errorf("%s: start %s (check: systemctl status %s): %w", host, unit, unit, err)
 	}
 	return nil
 }
@@ -345,7 +345,7 @@ func startUnit(ctx context.Context, t module.Target, host, unit string) error {
 func stopUnit(ctx context.Context, t module.Target, host, unit string) error {
 	c := transport.Command{Script: shares.Systemctl("disable", "--now", unit), Mutates: true, Timeout: time.Minute}
 	if _, err := act(ctx, t, host, c); err != nil {
-		return fmt.Errorf("%s: stop %s (look: systemctl status %s): %w", host, unit, unit, err)
+		return fmt.Errorf("%s: stop %s (check: systemctl status %s): %w", host, unit, unit, err)
 	}
 	return nil
 }

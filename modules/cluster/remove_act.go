@@ -77,7 +77,7 @@ func (v *removal) proved(ctx context.Context, t module.Target) error {
 				case m.Conf.Version != conf.Version || !m.ConfsEqual:
 					return fmt.Errorf("%s: its configuration is not yet the newest", m.Host)
 				case !m.Writable || m.Quorum == nil || !m.Quorum.Quorate:
-					return fmt.Errorf("%s: not quorate (look: pvecm status)", m.Host)
+					return fmt.Errorf("%s: not quorate (check: pvecm status)", m.Host)
 				}
 			}
 			return nil
@@ -157,7 +157,7 @@ func (v *removal) cleaning(actor string, l pve.Leftover) module.Change {
 func (v *removal) still(ctx context.Context, t module.Target, actor string, l pve.Leftover) (pve.Leftover, bool, error) {
 	now := viewRemoval(v.args, v.cluster, remaining(ctx, t, v.args.Node))
 	if now.conf == nil || now.listed {
-		return l, false, fmt.Errorf("%s is a member of the cluster: references to it are kept (look: pvecm nodes)", v.args.Node)
+		return l, false, fmt.Errorf("%s is a member of the cluster: references to it are kept (check: pvecm nodes)", v.args.Node)
 	}
 	left, err := readLeftovers(ctx, t, actor, v.args.Node, v.addrs)
 	if err != nil {

@@ -184,7 +184,7 @@ func (r *replacing) awaitHA(guests []string) module.Change {
 		Apply: func(ctx context.Context, t module.Target) error {
 			err := r.awaitGone(ctx, t, "HA has recovered the guests of "+r.node, offWithin, guest.Guest.ByHA)
 			if err != nil && ctx.Err() == nil {
-				err = fmt.Errorf("%w (look: ha-manager status; if HA cannot recover it: ha-manager set SID --state ignored)", err)
+				err = fmt.Errorf("%w (check: ha-manager status; if HA cannot recover it: ha-manager set SID --state ignored)", err)
 			}
 			return module.Untouched(err)
 		},

@@ -141,7 +141,7 @@ func (r *replacing) planRestore(ctx context.Context, t module.Target) (changes [
 		return t.WaitFor(ctx, module.Condition{Name: r.node + " is out of maintenance", Timeout: 5 * time.Minute, Check: func(ctx context.Context) error {
 			in, err := r.inMaintenance(ctx, t)
 			if in {
-				return errors.New("the HA master has not taken the request up (look: ha-manager status)")
+				return errors.New("the HA master has not taken the request up (check: ha-manager status)")
 			}
 			return err
 		}})

@@ -65,7 +65,7 @@ func checkVersions(ctx context.Context, t module.Target, node string, members, a
 		versions := pve.ParsePackages(answers.Get("packages").Text)
 		versions[runningKernel] = strings.TrimSpace(string(answers.Text(runningKernel)))
 		if versions["pve-manager"] == "" || versions[runningKernel] == "" {
-			return nil, fmt.Errorf("%s: its versions cannot be read (look: pveversion -v)", *host)
+			return nil, fmt.Errorf("%s: its versions cannot be read (check: pveversion -v)", *host)
 		}
 		return versions, nil
 	})

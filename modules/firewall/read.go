@@ -101,7 +101,7 @@ func readFiles(ctx context.Context, node string, conn transport.Conn, p place, p
 		err = errors.New(why)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: the firewall's files cannot be read (look: ls -l /etc/pve/firewall): %w", node, err)
+		return nil, fmt.Errorf("%s: the firewall's files cannot be read (check: ls -l /etc/pve/firewall): %w", node, err)
 	}
 	if delete(files, p.path()); answers.Get("own").RC == 0 {
 		files[p.path()] = string(own)

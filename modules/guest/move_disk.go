@@ -294,7 +294,7 @@ func (w *world) startContainer(ctx context.Context, t module.Target, g guest.Gue
 			return err
 		}
 		if running, known := now.Runs(g); !known || !running {
-			return errors.New("not yet (look: pct status " + strconv.Itoa(g.ID) + ")")
+			return errors.New("not yet (check: pct status " + strconv.Itoa(g.ID) + ")")
 		}
 		return nil
 	}})

@@ -67,7 +67,7 @@ func (m *diskMover) move(ctx context.Context, t module.Target) error {
 	var failed error
 	switch {
 	case err != nil:
-		failed = fmt.Errorf("%w\nA running copy is not cancelled. Look: %s config %d on %s", err, m.guest.Kind.Tool(), m.guest.ID, m.guest.Node)
+		failed = fmt.Errorf("%w\nA running copy is not cancelled. Check: %s config %d on %s", err, m.guest.Kind.Tool(), m.guest.ID, m.guest.Node)
 	case r.Exit != 0:
 		failed = fmt.Errorf("%s: exit %d: %s", strings.Join(c.Argv[:3], " "), r.Exit, moves.Because(lines.Text()))
 	}
@@ -91,7 +91,7 @@ func (m *diskMover) settle(ctx context.Context, t module.Target, failed error) e
 		case failed != nil && g.Lock == "":
 			return module.Fatal(fmt.Errorf("%s is still %s", m.args.Disk, v.File))
 		case g.Lock != "":
-			return fmt.Errorf("%s is locked (%s); look: %s config %d", g, g.Lock, g.Kind.Tool(), g.ID)
+			return fmt.Errorf("%s is locked (%s); check: %s config %d", g, g.Lock, g.Kind.Tool(), g.ID)
 		}
 		return fmt.Errorf("%s is still %s", m.args.Disk, v.File)
 	}})
@@ -138,7 +138,7 @@ func (m *diskMover) oldVolume(ctx context.Context, t module.Target, now guest.Gu
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("the disk has moved, and the old volume %s could not be deleted: %w\nLook: %s config %d", m.volume.File, err, m.guest.Kind.Tool(), m.guest.ID)
+		return fmt.Errorf("the disk has moved, and the old volume %s could not be deleted: %w\nCheck: %s config %d", m.volume.File, err, m.guest.Kind.Tool(), m.guest.ID)
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func awaitNodes(ctx context.Context, t module.Target, host string, timeout time.
 				return err
 			}
 			if s.Manager == nil {
-				return errors.New("no CRM has run yet (look: ha-manager status)")
+				return errors.New("no CRM has run yet (check: ha-manager status)")
 			}
 			for _, name := range t.Cluster().Nodes {
 				if _, known := s.Manager.Nodes[name]; !known && slices.Contains(sortedLRMs(s), name) {

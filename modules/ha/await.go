@@ -73,7 +73,7 @@ func await(ctx context.Context, t module.Target, host string, goals []goal, time
 		if err = errors.Join(missing...); err == nil {
 			return nil
 		}
-		if err = fmt.Errorf("%w (look: ha-manager status)", err); errors.Is(err, errServiceFailed) {
+		if err = fmt.Errorf("%w (check: ha-manager status)", err); errors.Is(err, errServiceFailed) {
 			return module.Fatal(err)
 		}
 		return err

@@ -195,7 +195,7 @@ func (d *drill) back(ctx context.Context, t module.Target) error {
 	}
 	if now == d.boot && len(d.took) > 0 {
 		// Its guests were started elsewhere and nothing has ended them here: two of each write to the same disks.
-		return module.Fatal(fmt.Errorf("%s has not restarted, although %s run elsewhere: they may run on it too. Stop them there at once (look: qm list, pct list, ps; cut its power if in doubt), then: systemctl start corosync", d.node, names(slices.Sorted(maps.Keys(d.took)))))
+		return module.Fatal(fmt.Errorf("%s has not restarted, although %s run elsewhere: they may run on it too. Stop them there at once (check: qm list, pct list, ps; cut its power if in doubt), then: systemctl start corosync", d.node, names(slices.Sorted(maps.Keys(d.took)))))
 	}
 	// Harmless on a node that has restarted: the unit is started at boot.
 	start := transport.Command{Argv: []string{"systemctl", "start", "corosync"}, Mutates: true, Timeout: time.Minute}

@@ -67,7 +67,7 @@ func (s *turns) try(mine *turn) error {
 		s.turns[mine.key] = mine
 		return nil
 	case other.ended:
-		return module.Fatal(fmt.Errorf("%s stays as it is: this run has cut %s, which is not proved back (look: pvecm status)", mine.node, other.node))
+		return module.Fatal(fmt.Errorf("%s stays as it is: this run has cut %s, which is not proved back (check: pvecm status)", mine.node, other.node))
 	default:
 		return fmt.Errorf("%s is being cut", other.node)
 	}

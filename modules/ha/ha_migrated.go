@@ -152,7 +152,7 @@ func awaitConversion(ctx context.Context, t module.Target, host string, timeout 
 				return nil
 			}
 			reasons := append([]string{"groups.cfg still holds groups"}, conversionDelays(w.State)...)
-			return fmt.Errorf("%s: every node must be online, on version 9, and none in maintenance (look: journalctl -u pve-ha-crm, ha-manager status)", strings.Join(reasons, "; "))
+			return fmt.Errorf("%s: every node must be online, on version 9, and none in maintenance (check: journalctl -u pve-ha-crm, ha-manager status)", strings.Join(reasons, "; "))
 		},
 	})
 	return w.State, err

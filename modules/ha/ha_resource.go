@@ -157,11 +157,11 @@ func (w *world) findUnprotected(t module.Target, args haResourceArgs) {
 			finding.Intended(t, f.Subject, "")
 			continue
 		case service.State == "error":
-			f.State, f.Text = finding.Stopped, f.Subject+" is in state error (look: ha-manager status)"
+			f.State, f.Text = finding.Stopped, f.Subject+" is in state error (check: ha-manager status)"
 		case args.State == "keep" && slices.Contains(off, have.State):
 			f.Text, f.Fix = f.Subject+" is "+have.State, "set state in its task"
 		case w.Manager != nil && w.Manager.Disarmed != "":
-			f.Subject, f.Text = "HA", "HA is disarmed, and recovers no guest (look: ha-manager status)"
+			f.Subject, f.Text = "HA", "HA is disarmed, and recovers no guest (check: ha-manager status)"
 		default:
 			continue
 		}

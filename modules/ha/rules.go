@@ -169,9 +169,9 @@ func inUse(ctx context.Context, t module.Target, host string, want ha.Rule) erro
 		}
 		if len(why) > 0 {
 			slices.Sort(why)
-			return fmt.Errorf("HA rule %s is stored and ignored: %s (look: ha-manager rules config)", want.ID, strings.Join(why, "; "))
+			return fmt.Errorf("HA rule %s is stored and ignored: %s (check: ha-manager rules config)", want.ID, strings.Join(why, "; "))
 		}
 		return nil
 	}
-	return fmt.Errorf("HA rule %s does not exist after it was created (look: ha-manager rules config)", want.ID)
+	return fmt.Errorf("HA rule %s does not exist after it was created (check: ha-manager rules config)", want.ID)
 }

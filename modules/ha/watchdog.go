@@ -119,7 +119,7 @@ func watchdogOn(ctx context.Context, t module.Target, host string) (watchState, 
 func watchOf(answers frame.Answers) (watchState, error) {
 	w := watchState{configured: defaultWatchdog}
 	if answers.Get("units").RC != 0 {
-		return w, errors.New("the state of watchdog-mux cannot be read (look: systemctl status watchdog-mux)")
+		return w, errors.New("the state of watchdog-mux cannot be read (check: systemctl status watchdog-mux)")
 	}
 	w.units = pve.ParseUnits(answers.Get("units").Text)
 	w.device, w.armed = answers.Get("device").RC == 0, answers.Get("armed").RC == 0

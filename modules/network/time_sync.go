@@ -235,7 +235,7 @@ func planTime(ctx context.Context, t module.Target, a timeSyncArgs) ([]module.Ch
 			if source.reach == "0" && slices.Contains(a.Servers, source.name) {
 				finding.Report(t, finding.Finding{
 					Subject: "time server " + source.name, Host: host, State: finding.Unreachable, Severity: finding.Warning,
-					Text: "time server " + source.name + " has not answered (look: chronyc sources)",
+					Text: "time server " + source.name + " has not answered (check: chronyc sources)",
 				})
 			}
 		}
@@ -323,7 +323,7 @@ func (a timeSyncArgs) settle(ctx context.Context, t module.Target) error {
 				return fmt.Errorf("chrony does not ask %s", strings.Join(missing, ", "))
 			}
 			if why := a.off(s); why != nil {
-				return errors.New(why.Saw + " (look: " + why.Look + ")")
+				return errors.New(why.Saw + " (check: " + why.Look + ")")
 			}
 			return nil
 		},

@@ -207,7 +207,7 @@ func (l *lifecycle) discard(ctx context.Context, t module.Target, g observed) er
 	if err := cmp.Or(err, r.Err(c)); err != nil {
 		return fmt.Errorf("remove the half-made %s: %w", g, err)
 	}
-	t.Warn(g.Node, fmt.Sprintf("removed the half-made %s. A volume that was being copied may be left; look: pvesm list STORAGE --vmid %s", g, id))
+	t.Warn(g.Node, fmt.Sprintf("removed the half-made %s. A volume that was being copied may be left; check: pvesm list STORAGE --vmid %s", g, id))
 	return nil
 }
 

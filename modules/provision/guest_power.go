@@ -173,9 +173,9 @@ func (l *lifecycle) switchTo(ctx context.Context, t module.Target, d guest.Detai
 		case left == nil:
 			return nil
 		case step.HAState == "": // its task is over
-			return module.Fatal(fmt.Errorf("it is %s again; look: pvenode task list --vmid %d", now.Status, d.ID))
+			return module.Fatal(fmt.Errorf("it is %s again; check: pvenode task list --vmid %d", now.Status, d.ID))
 		}
-		return watch(errors.New("the HA manager has not done it yet; look: ha-manager status"))
+		return watch(errors.New("the HA manager has not done it yet; check: ha-manager status"))
 	})
 }
 

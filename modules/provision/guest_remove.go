@@ -106,7 +106,7 @@ func removingReplicas(g guest.Guest, jobs []guest.Job) module.Change {
 			Check: func(ctx context.Context) error {
 				left, err := fetchList[struct{ ID string }](ctx, t, []string{g.Node}, api.Get("/cluster/replication", nil))
 				if i := slices.IndexFunc(left, func(j struct{ ID string }) bool { return targets[j.ID] != "" }); i >= 0 {
-					return fmt.Errorf("the scheduler on %s has not removed job %s; look: pvesr status", g.Node, left[i].ID)
+					return fmt.Errorf("the scheduler on %s has not removed job %s; check: pvesr status", g.Node, left[i].ID)
 				}
 				return err
 			},

@@ -347,7 +347,7 @@ func destroyVolume(ctx context.Context, t module.Target, id int, v guestconf.Vol
 	c := now.config()
 	key := c.Unused(v.ID)
 	if key == "" {
-		return fmt.Errorf("%s is not an unused disk of %s, and is not destroyed; look: %s pending %d", v.ID, now, now.Kind.Tool(), id)
+		return fmt.Errorf("%s is not an unused disk of %s, and is not destroyed; check: %s pending %d", v.ID, now, now.Kind.Tool(), id)
 	}
 	return callPatiently(ctx, t, now.Node, configCall(now.Guest, url.Values{"delete": {key}, "digest": {c.Digest}}))
 }
@@ -372,7 +372,7 @@ func (l *lifecycle) restart(ctx context.Context, t module.Target, env guestconf.
 			return err
 		}
 		if edit, _ := guestconf.Compare(now.config(), l.want, env); !now.Running() || len(edit.Pending) > 0 {
-			return watch(fmt.Errorf("it has not started with its changes; look: pvenode task list --vmid %d", l.ID))
+			return watch(fmt.Errorf("it has not started with its changes; check: pvenode task list --vmid %d", l.ID))
 		}
 		return nil
 	}

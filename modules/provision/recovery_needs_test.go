@@ -102,5 +102,5 @@ func TestTheStubsOfARestore(t *testing.T) {
 func TestTheTableHasTheCauseOfAFailure(t *testing.T) {
 	const logged = "pve2: the task failed: command 'a | b' failed: exit code 1; log: one; two; b: read failed; an error again"
 	require.Equal(t, "b: read failed", causeIn(logged))
-	require.Equal(t, "no answer", causeIn("no answer\n  look: pvecm status"))
+	require.Equal(t, "no answer", causeIn("no answer\n  check: pvecm status"))
 }

@@ -86,7 +86,7 @@ func parseDrillNode(node, text string) (n drillNode, err error) {
 			n.claims = append(n.claims, rest)
 		}
 		if err != nil {
-			return n, fmt.Errorf("unexpected line %q (look: ls -R %s): %w", line, drillRecords, err)
+			return n, fmt.Errorf("unexpected line %q (check: ls -R %s): %w", line, drillRecords, err)
 		}
 	}
 	return n, nil

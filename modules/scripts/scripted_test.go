@@ -143,7 +143,7 @@ func TestWhatAPlanReturnsIsChecked(t *testing.T) {
 		`retry("later")`:                             "plan: pass and retry are for gates",
 		`secret("x")`:                                "a module gets its secrets as arguments",
 		`http.get("http://192.0.2.1")`:               "this script may not make requests",
-		`fail("there is no room")`:                   "pve1: refused: the task room\n  saw: there is no room\n  look: read m.lua",
+		`fail("there is no room")`:                   "pve1: refused: the task room\n  saw: there is no room\n  check: read m.lua",
 		`{summary = "x", undo = {run = "y"}}`:        `The argument "summary" is required`,
 		`{summary = "x", undoes = "y"}`:              `write a list of texts: { "a", "b" }`,
 		`{summary = "x", id = "a", risk = "x"}`:      `"x" is not one of disruptive, destructive`,

@@ -129,7 +129,7 @@ func TestStorageTypes(t *testing.T) {
 		require.NoError(t, refused, "Proxmox VE does not activate it")
 		for src, want := range map[string]string{
 			"id = \"gone\"\ntype = \"nfs\"\nserver = \"192.0.2.9\"\nexport = \"/export/nope\"":                                    "reason given by server: No such file or directory",
-			"id = \"gone\"\ntype = \"nfs\"\nserver = \"192.0.2.77\"\nexport = \"/export/nope\"":                                   "storage 'gone' is not online (look: timeout 10 showmount -e 192.0.2.77)",
+			"id = \"gone\"\ntype = \"nfs\"\nserver = \"192.0.2.77\"\nexport = \"/export/nope\"":                                   "storage 'gone' is not online (check: timeout 10 showmount -e 192.0.2.77)",
 			"id = \"gone\"\ntype = \"cifs\"\nserver = \"192.0.2.9\"\nshare = \"backup\"\nusername = \"u\"\npassword = secret.bad": "Permission denied",
 		} {
 			changes, err := target.Plan(m, src)
@@ -185,7 +185,7 @@ func TestThePlanTellsOfAStorageThatDoesNotWork(t *testing.T) {
 		target.Fault(lab.Fault{Kind: "storage-hang", Target: "nas", Value: "/export/pve"})
 		require.Empty(t, target.Converge(m, nas+`nodes = ["pve1"]`))
 		told := target.Warnings()
-		require.Equal(t, "pve1: storage nas does not respond here: looking at /mnt/pve/nas took more than 4 s (look: timeout 30 pvesm status; timeout 10 showmount -e 192.0.2.9)", told[0])
+		require.Equal(t, "pve1: storage nas does not respond here: looking at /mnt/pve/nas took more than 4 s (check: timeout 30 pvesm status; timeout 10 showmount -e 192.0.2.9)", told[0])
 
 		// The node's other storages are held up by it in pvestatd, which is told once it is known.
 		target.Eventually("pve1", "! grep -q storage-9.0/pve1/files /etc/pve/.rrd")
@@ -193,7 +193,7 @@ func TestThePlanTellsOfAStorageThatDoesNotWork(t *testing.T) {
 		require.Equal(t, told, target.Warnings(), "what was just changed is given a moment")
 		target.Must("pve1", "touch -d '10 minutes ago' /etc/pve/storage.cfg")
 		require.Empty(t, target.Converge(m, files))
-		require.Equal(t, "pve1: storage files has not been active here for five minutes (look: timeout 30 pvesm status; systemctl status pvestatd)", target.Warnings()[len(told)])
+		require.Equal(t, "pve1: storage files has not been active here for five minutes (check: timeout 30 pvesm status; systemctl status pvestatd)", target.Warnings()[len(told)])
 	})
 }
 

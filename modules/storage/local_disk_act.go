@@ -178,7 +178,7 @@ func (v *verdict) work(ctx context.Context, t module.Target, job string, c trans
 		// What a failed job leaves on the disks is for the next plan to judge: a wipe does not remove the cause.
 		_, refused := errors.AsType[module.Refusals](err)
 		if refused || (err == nil && !done(now)) {
-			err = errors.New("the disks do not show it (look: lsblk -f)")
+			err = errors.New("the disks do not show it (check: lsblk -f)")
 		}
 		return err
 	}})

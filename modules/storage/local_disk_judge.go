@@ -82,7 +82,7 @@ func (v *verdict) findZFS(n *nodeDisks) {
 			"a pool is never rebuilt: correct raid and disks, or use another name")
 	}
 	if pool.state != "ONLINE" {
-		v.find(finding.Failing, fmt.Sprintf("pool %s is %s (look: zpool status %s)", name, pool.state, name))
+		v.find(finding.Failing, fmt.Sprintf("pool %s is %s (check: zpool status %s)", name, pool.state, name))
 	}
 	v.compareDisks(n, pool.devices, "zpool status "+name)
 }
@@ -122,7 +122,7 @@ func (v *verdict) compareDisks(n *nodeDisks, devices []string, look string) {
 		same = same && found && slices.ContainsFunc(devices, func(device string) bool { return holds(d, device) })
 	}
 	if !same {
-		v.find(finding.Overruled, fmt.Sprintf("pool %s is on %s, which differs from disks; it is left as it is (look: %s)",
+		v.find(finding.Overruled, fmt.Sprintf("pool %s is on %s, which differs from disks; it is left as it is (check: %s)",
 			v.args.Pool, strings.Join(devices, ", "), look))
 	}
 }

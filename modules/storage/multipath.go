@@ -168,7 +168,7 @@ func activateMultipath(ctx context.Context, t module.Target, a multipathArgs) er
 				return err
 			}
 			if lacks := n.multipathLacks(a); len(lacks) > 0 {
-				return fmt.Errorf("%s (look: multipath -ll; iscsiadm -m session)", strings.Join(lacks, "; "))
+				return fmt.Errorf("%s (check: multipath -ll; iscsiadm -m session)", strings.Join(lacks, "; "))
 			}
 			return nil
 		},

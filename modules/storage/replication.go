@@ -421,7 +421,7 @@ func (w *world) warnReplication(ctx context.Context, t module.Target, a replicat
 	if sync.Failures > 0 {
 		finding.Report(t, finding.Finding{
 			Subject: "replication job " + d.job.ID, Host: d.source, State: finding.Failing,
-			Text: fmt.Sprintf("replication job %s has failed %d times: %s (look: pvesr status; cat /var/log/pve/replicate/%[1]s)",
+			Text: fmt.Sprintf("replication job %s has failed %d times: %s (check: pvesr status; cat /var/log/pve/replicate/%[1]s)",
 				d.job.ID, sync.Failures, sync.Error),
 		})
 	}

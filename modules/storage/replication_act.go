@@ -80,11 +80,11 @@ func awaitFirstSync(ctx context.Context, t module.Target, a replicationArgs, d d
 			case sync.LastSync > 0:
 				return nil
 			case sync.Failures > 0:
-				return module.Fatal(fmt.Errorf("%s: replication job %s failed: %s (look: pvesr status; cat /var/log/pve/replicate/%s). Proxmox VE retries: after 5, 10, 15, then every 30 minutes", d.source, d.job.ID, sync.Error, d.job.ID))
+				return module.Fatal(fmt.Errorf("%s: replication job %s failed: %s (check: pvesr status; cat /var/log/pve/replicate/%s). Proxmox VE retries: after 5, 10, 15, then every 30 minutes", d.source, d.job.ID, sync.Error, d.job.ID))
 			case sync.Running:
-				return errors.New("it is being copied (look: pvesr status)")
+				return errors.New("it is being copied (check: pvesr status)")
 			}
-			return errors.New("the scheduler has not started the job (look: systemctl status pvescheduler)")
+			return errors.New("the scheduler has not started the job (check: systemctl status pvescheduler)")
 		},
 	})
 }
@@ -173,7 +173,7 @@ func removeReplication(ctx context.Context, t module.Target, a replicationArgs, 
 				return err
 			}
 			if slices.ContainsFunc(w.Jobs, func(j storage.Job) bool { return j.ID == job.ID }) {
-				return fmt.Errorf("it is still in /etc/pve/replication.cfg: the scheduler on %s removes it (look: pvesr status; systemctl status pvescheduler)", strings.TrimSpace(job.Source))
+				return fmt.Errorf("it is still in /etc/pve/replication.cfg: the scheduler on %s removes it (check: pvesr status; systemctl status pvescheduler)", strings.TrimSpace(job.Source))
 			}
 			return nil
 		},

@@ -51,7 +51,7 @@ func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, 
 		if saw != "" {
 			finding.Report(t, finding.Finding{
 				Subject: "storage " + have.ID, Host: node, State: finding.Unreachable,
-				Text: fmt.Sprintf("storage %s %s (look: timeout 30 pvesm status; %s)", have.ID, saw, lookFurther(a)),
+				Text: fmt.Sprintf("storage %s %s (check: timeout 30 pvesm status; %s)", have.ID, saw, lookFurther(a)),
 			})
 		}
 	}

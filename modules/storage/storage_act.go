@@ -112,7 +112,7 @@ func (a *storageArgs) secretsForPvesm() map[string]secret.String {
 func run(ctx context.Context, t module.Target, host, name string, a storageArgs, c transport.Command) error {
 	_, err := members.Run(ctx, t, host, name, c)
 	if _, killed := errors.AsType[*transport.TimeoutError](err); killed {
-		err = fmt.Errorf("%w: its server or another storage does not respond (look: %s)", err, lookAt(a))
+		err = fmt.Errorf("%w: its server or another storage does not respond (check: %s)", err, lookAt(a))
 	}
 	return err
 }
@@ -167,7 +167,7 @@ func create(ctx context.Context, t module.Target, host string, a storageArgs, ke
 	}
 	c := command([]string{"add", a.Type, a.ID}, a.wanted(), nil, a.secretsForPvesm())
 	if err := run(ctx, t, host, "pvesm add "+a.Type+" "+a.ID, a, c); err != nil {
-		return fmt.Errorf("%w (look: %s)", err, lookAt(a))
+		return fmt.Errorf("%w (check: %s)", err, lookAt(a))
 	}
 	return prove(ctx, t, host, a)
 }

@@ -260,7 +260,7 @@ func updateDataset(ctx context.Context, s *reconcile.Session, step reconcile.Ste
 	}
 	saw := fmt.Sprintf("ZFS could not mount %s on %s", lost, expected[lost][mountedAt])
 	if err := moveBack(ctx, s, step, before.sets, moved); err != nil {
-		return errors.Join(failure, fmt.Errorf("%s, nor put it back (look: zfs mount %s): %w", saw, lost, err))
+		return errors.Join(failure, fmt.Errorf("%s, nor put it back (check: zfs mount %s): %w", saw, lost, err))
 	}
 	return errors.Join(failure, fmt.Errorf("%s, so it is back on %s", saw, before.sets[lost][mountedAt]))
 }

@@ -112,7 +112,7 @@ func (a accountArgs) unlisted(ctx context.Context, t module.Target) (string, err
 	return "", err
 }
 
-const unlistedFix = "/etc/sudoers needs the line @includedir /etc/sudoers.d, and the file must belong to root; look: visudo -c"
+const unlistedFix = "/etc/sudoers needs the line @includedir /etc/sudoers.d, and the file must belong to root; check: visudo -c"
 
 func (a accountArgs) planSudo(ctx context.Context, t module.Target, s accountState) ([]module.Change, error) {
 	text, managed := a.sudoers()

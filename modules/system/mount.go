@@ -159,7 +159,7 @@ func (a mountArgs) changes(t module.Target, s mountState) ([]module.Change, erro
 		} else if how := a.otherwise(s); mounted && how != "" {
 			finding.Report(t, finding.Finding{
 				Subject: "mount " + a.Path, Host: host, State: finding.Overruled,
-				Text: a.Path + " is mounted " + how, Fix: "mount it again (look: findmnt " + a.Path + "; dmesg)",
+				Text: a.Path + " is mounted " + how, Fix: "mount it again (check: findmnt " + a.Path + "; dmesg)",
 			})
 		}
 		return listed, nil

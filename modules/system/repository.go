@@ -337,7 +337,7 @@ func refreshAndProve(ctx context.Context, t module.Target) error {
 	r, err := apt.Refresh(ctx, t, host)
 	switch {
 	case err != nil && strings.Contains(err.Error(), "401") && strings.Contains(err.Error(), "enterprise.proxmox.com"):
-		return fmt.Errorf("an enterprise repository answers 401: the node has no valid subscription for it (look: pvesubscription get): %w", err)
+		return fmt.Errorf("an enterprise repository answers 401: the node has no valid subscription for it (check: pvesubscription get): %w", err)
 	case err != nil:
 		return err
 	}

@@ -108,7 +108,7 @@ func (b rollback) install(ctx context.Context, t module.Target) (rollback, error
 		err = fmt.Errorf("apt-get succeeded, but these are not as before the upgrade: %s", strings.Join(missing, ", "))
 	}
 	if err != nil {
-		return b, fmt.Errorf("%w\n  look: dpkg --audit; the output is in %s\n  next: fix the cause and run this again",
+		return b, fmt.Errorf("%w\n  check: dpkg --audit; the output is in %s\n  next: fix the cause and run this again",
 			err, logDir)
 	}
 	return after, nil

@@ -241,7 +241,7 @@ func (e emptying) shutDown(ctx context.Context, t module.Target, g guest.Guest) 
 		case failed != nil:
 			return failed
 		case runs && err != nil:
-			return module.Fatal(fmt.Errorf("%w; it still runs, and pxrun never forces a stop\n  look: %s status %d: it was asked to shut down, and may yet do so; start it then\n  next: shut it down by hand, or give it another policy", err, g.Kind.Tool(), g.ID))
+			return module.Fatal(fmt.Errorf("%w; it still runs, and pxrun never forces a stop\n  check: %s status %d: it was asked to shut down, and may yet do so; start it then\n  next: shut it down by hand, or give it another policy", err, g.Kind.Tool(), g.ID))
 		case runs:
 			return errors.New(g.String() + " still runs")
 		}

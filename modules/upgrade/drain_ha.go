@@ -171,7 +171,7 @@ func (f *evacuation) thaw(ctx context.Context, t module.Target, s *ha.State) err
 			return err
 		}
 		if frozen := f.frozenOn(s); len(frozen) > 0 {
-			return fmt.Errorf("%s: its LRM is in mode %s (look: systemctl status pve-ha-lrm on %s)", strings.Join(frozen, ", "), s.LRMs[f.node].Mode, f.node)
+			return fmt.Errorf("%s: its LRM is in mode %s (check: systemctl status pve-ha-lrm on %s)", strings.Join(frozen, ", "), s.LRMs[f.node].Mode, f.node)
 		}
 		return nil
 	}})
@@ -216,7 +216,7 @@ func (f *evacuation) readFrom(ctx context.Context, t module.Target, from string,
 		}
 	}
 	if s.Manager == nil {
-		return nil, errors.New("no HA master has written a status yet (look: ha-manager status)")
+		return nil, errors.New("no HA master has written a status yet (check: ha-manager status)")
 	}
 	return s, nil
 }
@@ -234,14 +234,14 @@ func (f *evacuation) entered(s *ha.State) error {
 	lrm := s.LRMs[f.node]
 	switch {
 	case pendingMaintenance(s, f.node):
-		return errors.New("the command still waits for the HA master (look: ha-manager status)")
+		return errors.New("the command still waits for the HA master (check: ha-manager status)")
 	case !slices.Contains(s.Manager.Maintenance, f.node) && s.Manager.Nodes[f.node] != "maintenance":
-		return fmt.Errorf("the HA master accepted the command but has not acted: it reports %s as %s (look: ha-manager status; journalctl -u pve-ha-crm on %s)", f.node, s.Manager.Nodes[f.node], s.Manager.Master)
+		return fmt.Errorf("the HA master accepted the command but has not acted: it reports %s as %s (check: ha-manager status; journalctl -u pve-ha-crm on %s)", f.node, s.Manager.Nodes[f.node], s.Manager.Master)
 	case s.Manager.Nodes[f.node] == "maintenance":
 		return nil
 	case len(s.Manager.Services) > 0 || lrm.Mode != "maintenance":
 		// That its agent has the mode already is not enough: before the manager has it, no guest is taken away.
-		return fmt.Errorf("maintenance was requested, but the HA manager reports %s as %s, its agent in mode %s (look: ha-manager status)", f.node, s.Manager.Nodes[f.node], lrm.Mode)
+		return fmt.Errorf("maintenance was requested, but the HA manager reports %s as %s, its agent in mode %s (check: ha-manager status)", f.node, s.Manager.Nodes[f.node], lrm.Mode)
 	}
 	return nil
 }
@@ -279,7 +279,7 @@ func (f *evacuation) left(ctx context.Context, t module.Target, s *ha.State) err
 		return err // an agent that is restarted gives the node back for a moment
 	}
 	if len(here) > 0 {
-		return fmt.Errorf("still on it: %s (look: ha-manager status)", strings.Join(here, ", "))
+		return fmt.Errorf("still on it: %s (check: ha-manager status)", strings.Join(here, ", "))
 	}
 	if err := f.restarted(ctx, t, s); err != nil {
 		return err
@@ -327,7 +327,7 @@ func (f *evacuation) restarted(ctx context.Context, t module.Target, s *ha.State
 		}
 		maps.Copy(f.running, running)
 		if running[g.ID] == "" {
-			return fmt.Errorf("%s has not started on %s yet (look: ha-manager status)", g, g.Node)
+			return fmt.Errorf("%s has not started on %s yet (check: ha-manager status)", g, g.Node)
 		}
 	}
 	return nil
@@ -335,7 +335,7 @@ func (f *evacuation) restarted(ctx context.Context, t module.Target, s *ha.State
 
 // writes reports whether the node's LRM lives: whether what it has written is young by the clock of its own node.
 func (f *evacuation) writes(ctx context.Context, t module.Target, s *ha.State) error {
-	const look = "(look: systemctl status pve-ha-lrm on %s)"
+	const look = "(check: systemctl status pve-ha-lrm on %s)"
 	now := nodeTime(ctx, t, f.node)
 	if now == 0 {
 		return fmt.Errorf("the state of its LRM is unknown: the node's clock could not be read "+look, f.node)
@@ -428,7 +428,7 @@ func (f *evacuation) explain(ctx context.Context, t module.Target, since int64, 
 		said = said[len(said)-most:]
 	}
 	if len(said) == 0 {
-		return fmt.Errorf("%w\n  look: ha-manager status; journalctl -u pve-ha-crm -u pve-ha-lrm", err)
+		return fmt.Errorf("%w\n  check: ha-manager status; journalctl -u pve-ha-crm -u pve-ha-lrm", err)
 	}
 	return fmt.Errorf("%w\n  the HA manager says:\n  %s", err, strings.Join(said, "\n  "))
 }

@@ -186,7 +186,7 @@ func TestAGuestThatDied(t *testing.T) {
 		require.NoError(t, err)
 		err = tgt.Apply(changes)
 		require.ErrorContains(t, err, "saw: vm 100 (guest100) does not run on "+at[0])
-		require.ErrorContains(t, err, "look: qm status 100")
+		require.ErrorContains(t, err, "check: qm status 100")
 		require.ErrorContains(t, err, `may_stop = ["100"]`)
 		changes, err = tgt.Plan(release, `may_stop = ["100"]`)
 		require.NoError(t, err)

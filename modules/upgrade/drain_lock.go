@@ -41,7 +41,7 @@ func (e emptying) unlocked(ctx context.Context, t module.Target, which guest.Gue
 		if orphaned == orphanLooks {
 			return module.Fatal(orphanedLock(ctx, t, g))
 		}
-		return fmt.Errorf("%s is locked (%s); look: %s config %d; pvenode task list --source active", g, g.Lock, g.Kind.Tool(), g.ID)
+		return fmt.Errorf("%s is locked (%s); check: %s config %d; pvenode task list --source active", g, g.Lock, g.Kind.Tool(), g.ID)
 	}
 	return members.WhileSeen(ctx, t, nil, e.node, func(ctx context.Context) error {
 		return t.WaitFor(ctx, module.Condition{

@@ -270,7 +270,7 @@ func (a guestsRunningArgs) changes(t module.Target, lost []lostGuest) []module.C
 	for _, l := range lost {
 		g := l.guest
 		if l.cause == "" || !l.startable() {
-			t.Warn(g.Node, fmt.Sprintf("%s, and ran before (look: %s status %d)", l.saw, g.Kind.Tool(), g.ID))
+			t.Warn(g.Node, fmt.Sprintf("%s, and ran before (check: %s status %d)", l.saw, g.Kind.Tool(), g.ID))
 			continue
 		}
 		out = append(out, module.Change{
@@ -299,6 +299,6 @@ func startAgain(ctx context.Context, t module.Target, g guest.Guest, within time
 		if failed == nil && (running[g.ID] != "" || takenOver(ctx, t, g, since)) {
 			return nil
 		}
-		return errors.Join(err, failed, fmt.Errorf("%s does not run (look: %s status %d)", g, g.Kind.Tool(), g.ID))
+		return errors.Join(err, failed, fmt.Errorf("%s does not run (check: %s status %d)", g, g.Kind.Tool(), g.ID))
 	}})
 }

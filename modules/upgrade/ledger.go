@@ -59,7 +59,7 @@ func parseLedgers(node string, r transport.Result) (open, closed *ledger, err er
 	}
 	l, err := drainrecord.Parse(r.Stdout)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %s cannot be parsed: %w\n  look: cat %s\n  next: see what a run has left (pxrun status), then remove the file", node, ledgerFile, err, ledgerFile)
+		return nil, nil, fmt.Errorf("%s: %s cannot be parsed: %w\n  check: cat %s\n  next: see what a run has left (pxrun status), then remove the file", node, ledgerFile, err, ledgerFile)
 	}
 	return &l, nil, nil
 }

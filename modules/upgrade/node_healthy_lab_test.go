@@ -84,9 +84,9 @@ func TestWhatIsWrongWithANodeThatCameBack(t *testing.T) {
 		want   []string
 		ignore string
 	}{
-		"without a link":        {lab.Fault{Kind: "link-down"}, []string{"is healthy within 1m: links", "--accept links:pve2:1", "look: corosync-cfgtool -n"}, `"links"`},
+		"without a link":        {lab.Fault{Kind: "link-down"}, []string{"is healthy within 1m: links", "--accept links:pve2:1", "check: corosync-cfgtool -n"}, `"links"`},
 		"a card got a new name": {lab.Fault{Kind: "nic-renamed", Value: "vmbr2=enp5s0"}, []string{": network", "missing: vmbr2; there: enp5s0, lo, vmbr0, vmbr1", "link 1 from pve2"}, `"links", "network"`},
-		"a service fails":       {lab.Fault{Kind: "unit-fails", Value: "pvestatd"}, []string{": services", "pvestatd is failed", "look: systemctl status pvestatd", ": units", "failed: pvestatd.service"}, `"services", "units", "storages"`},
+		"a service fails":       {lab.Fault{Kind: "unit-fails", Value: "pvestatd"}, []string{": services", "pvestatd is failed", "check: systemctl status pvestatd", ": units", "failed: pvestatd.service"}, `"services", "units", "storages"`},
 		"any unit fails":        {lab.Fault{Kind: "unit-fails", Value: "cron"}, []string{": units", "failed: cron.service", "--accept units:pve2:cron.service"}, `"units"`},
 		"pmxcfs does not mount": {lab.Fault{Kind: "unit-fails", Value: "pve-cluster"}, []string{": pmxcfs", "it is not mounted", "pve-cluster is failed"}, ""},
 		"the clock is off":      {lab.Fault{Kind: "skew", Value: "3s"}, []string{": clock", "3s off", "wanted: a clock in sync, no more than 50ms off"}, `"clock"`},

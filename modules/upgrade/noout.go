@@ -91,7 +91,7 @@ func foreignNoout(where []string) string {
 	if len(where) == 0 {
 		return ""
 	}
-	return "noout is set on " + strings.Join(where, ", ") + " outside this run, and stays set (look: ceph osd dump | grep flags)"
+	return "noout is set on " + strings.Join(where, ", ") + " outside this run, and stays set (check: ceph osd dump | grep flags)"
 }
 
 // foreignFlags are the places where noout is set for the node's OSDs and not by this run: hosts of the CRUSH map, or the whole cluster.

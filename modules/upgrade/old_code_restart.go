@@ -88,7 +88,7 @@ func restartService(host string, p oldcode.Process) module.Change {
 func runsNewCode(ctx context.Context, t module.Target, host, service string) error {
 	old, err := oldcode.Ask(ctx, host, t.Conn)
 	if slices.Contains(old.Names(), service) {
-		return fmt.Errorf("it still runs old code (look: journalctl -u %s)", service)
+		return fmt.Errorf("it still runs old code (check: journalctl -u %s)", service)
 	}
 	if err != nil || service == oldcode.Manager {
 		return err

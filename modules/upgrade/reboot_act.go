@@ -99,7 +99,7 @@ func cameBack(t module.Target, host, before, expect, running string) error {
 		t.Record(host, module.Version{Package: "kernel", Before: before, After: running})
 	}
 	if expect != "" && expect != running {
-		return fmt.Errorf("%s came back, and runs kernel %s instead of %s\n  look: uname -r; proxmox-boot-tool kernel list; proxmox-boot-tool status; journalctl -b -1 -e\n  next: if it hung on %s and was switched off and on, find out why (its console, journalctl -b -1); else %s", host, running, expect, expect, bootLoaderHelp)
+		return fmt.Errorf("%s came back, and runs kernel %s instead of %s\n  check: uname -r; proxmox-boot-tool kernel list; proxmox-boot-tool status; journalctl -b -1 -e\n  next: if it hung on %s and was switched off and on, find out why (its console, journalctl -b -1); else %s", host, running, expect, expect, bootLoaderHelp)
 	}
 	module.Tell(t, host, "it is up again, with kernel "+running)
 	return nil
@@ -263,7 +263,7 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 	var b strings.Builder
 	if !w.down {
 		fmt.Fprintf(&b, "%s received the restart command and has not shut down within %s", host, humanize.Span(limit))
-		b.WriteString("\n  look: systemctl list-jobs; journalctl -e; ha-manager status: a guest that does not shut down, or the HA policy \"migrate\", holds it up")
+		b.WriteString("\n  check: systemctl list-jobs; journalctl -e; ha-manager status: a guest that does not shut down, or the HA policy \"migrate\", holds it up")
 		b.WriteString("\n  next: stop what blocks the shutdown; the restart then continues")
 		return errors.New(b.String())
 	}
@@ -284,7 +284,7 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 	for _, line := range seen {
 		b.WriteString("\n  saw: " + line)
 	}
-	fmt.Fprintf(&b, "\n  look: %s\n  next: %s. Then: pxrun resume, or pxrun release %s", look, next, host)
+	fmt.Fprintf(&b, "\n  check: %s\n  next: %s. Then: pxrun resume, or pxrun release %s", look, next, host)
 	b.WriteString("\n  left: what this run has set for the node (maintenance, noout, kernel pins, stopped guests) stays until then: pxrun status")
 	return errors.New(b.String())
 }

@@ -167,7 +167,7 @@ func (e fellBackError) what() string {
 
 func (e fellBackError) Error() string {
 	return e.what() +
-		"\n  look: journalctl --list-boots; journalctl -b -1 -e. An early failure shows only on the console" +
+		"\n  check: journalctl --list-boots; journalctl -b -1 -e. An early failure shows only on the console" +
 		"\n  next: pxrun apply rollback takes the upgrade back; pxrun resume continues without that kernel; " +
 		"pxrun release returns the node to service as it is"
 }

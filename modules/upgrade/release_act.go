@@ -46,9 +46,9 @@ func (f filling) leaveMaintenance(ctx context.Context, t module.Target) error {
 		lrm := s.LRMs[f.node]
 		switch {
 		case slices.Contains(s.Manager.Maintenance, f.node) || s.Manager.Nodes[f.node] != "online":
-			return fmt.Errorf("the HA manager reports it as %s (look: ha-manager status)", s.Manager.Nodes[f.node])
+			return fmt.Errorf("the HA manager reports it as %s (check: ha-manager status)", s.Manager.Nodes[f.node])
 		case lrm.Mode != "active":
-			return fmt.Errorf("its LRM is in mode %s (look: systemctl status pve-ha-lrm)", lrm.Mode)
+			return fmt.Errorf("its LRM is in mode %s (check: systemctl status pve-ha-lrm)", lrm.Mode)
 		}
 		return v.writes(ctx, t, s)
 	}})
@@ -106,7 +106,7 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 	case ctx.Err() != nil:
 		return err
 	case len(waiting)+len(staying) > 0:
-		t.Warn(f.node, "the HA manager has not migrated all guests back, possibly because of its rules: "+strings.Join(slices.Concat(waiting, staying), ", ")+" (look: ha-manager status)")
+		t.Warn(f.node, "the HA manager has not migrated all guests back, possibly because of its rules: "+strings.Join(slices.Concat(waiting, staying), ", ")+" (check: ha-manager status)")
 		return nil
 	}
 	return err
@@ -190,7 +190,7 @@ func (f filling) upAgain(ctx context.Context, t module.Target, g guest.Guest, er
 		}
 		moves.AskNodes(ctx, t, site, []string{f.node, at.Node})
 		if up, known := site.Runs(at); !known || !up {
-			return errors.Join(err, fmt.Errorf("%s does not run (look: %s status %d)", g, g.Kind.Tool(), g.ID))
+			return errors.Join(err, fmt.Errorf("%s does not run (check: %s status %d)", g, g.Kind.Tool(), g.ID))
 		}
 		return nil
 	}})

@@ -95,13 +95,13 @@ func nextStep(after packages.State, out string) string {
 	var b strings.Builder
 	for line := range strings.Lines(out) {
 		if strings.Contains(line, "No space left on device") {
-			fmt.Fprintf(&b, "\n  saw: %s\n  look: df -h / /boot; free up space, then run again", strings.TrimSpace(line))
+			fmt.Fprintf(&b, "\n  saw: %s\n  check: df -h / /boot; free up space, then run again", strings.TrimSpace(line))
 			break
 		}
 	}
 	switch {
 	case len(after.Unfinished) > 0 || after.Interrupted:
-		fmt.Fprintf(&b, "\n  left behind: packages that dpkg has not finished with: %s\n  look: dpkg --audit; the output is in %s\n  next: fix the cause and run this again: it begins with dpkg --configure -a", names(after.Unfinished), logDir)
+		fmt.Fprintf(&b, "\n  left behind: packages that dpkg has not finished with: %s\n  check: dpkg --audit; the output is in %s\n  next: fix the cause and run this again: it begins with dpkg --configure -a", names(after.Unfinished), logDir)
 	default:
 		b.WriteString("\n  no package is left half installed; the output is in " + logDir)
 	}

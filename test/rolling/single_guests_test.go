@@ -124,7 +124,7 @@ var guestFaults = []single{
 	{
 		name: "a guest dies that the run has nothing to do with", shape: three(mayStop(103)),
 		what: mended(when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-crash", Target: "pve2", Value: "103"}) }), func(m *mix) { m.w.must("pve2", "qm start 103") }),
-		says: []string{"vm 103 (guest103) does not run on pve2, and ran before (look: qm status 103)"},
+		says: []string{"vm 103 (guest103) does not run on pve2, and ran before (check: qm status 103)"},
 		code: partly, stands: "100 on pve3, 103 stopped",
 	},
 	{
@@ -224,7 +224,7 @@ var guestFaults = []single{
 	{
 		name: "a backup begins on the node, and does not end", shape: three(with("unlocked_within=5m")),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-lock", Target: "pve1", Value: "100:backup"}) }),
-		code: partly, says: []string{"vm 100 (guest100) is locked (backup)", "look: qm config 100", "pve1 failed", "pxrun resume"}, stands: asBefore,
+		code: partly, says: []string{"vm 100 (guest100) is locked (backup)", "check: qm config 100", "pve1 failed", "pxrun resume"}, stands: asBefore,
 	},
 	{
 		name: "an HA guest is to be shut down", shape: three(with(`guests={"101"="shutdown"}`), mayStop(101)),

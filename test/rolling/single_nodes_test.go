@@ -12,7 +12,7 @@ var nodeFaults = []single{
 	{
 		name: "a node never returns", shape: three(both),
 		what: strikes(lab.Fault{Kind: "power-off", Phase: "boot:start", Target: "pve1"}),
-		code: partly, says: []string{"pve1 has not come back within 8m", "from pve2: the cluster does not see it", "look: its console", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
+		code: partly, says: []string{"pve1 has not come back within 8m", "from pve2: the cluster does not see it", "check: its console", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
 	},
 	{
 		name: "a node's new kernel hangs", shape: three(),
@@ -50,12 +50,12 @@ var nodeFaults = []single{
 	{
 		name: "pmxcfs hangs when a node is back", shape: three(),
 		what: strikes(lab.Fault{Kind: "pmxcfs-hang", Target: "pve1", Phase: "boot:start"}),
-		code: partly, says: []string{"pve1 has not come back within 8m", "from pve2: the cluster does not see it", "look: its console", "pxrun resume"}, stands: "100 on pve3, 101 on pve2, 102 on pve3, pve1 new, pve1 out", knows: emptiedKnown,
+		code: partly, says: []string{"pve1 has not come back within 8m", "from pve2: the cluster does not see it", "check: its console", "pxrun resume"}, stands: "100 on pve3, 101 on pve2, 102 on pve3, pve1 new, pve1 out", knows: emptiedKnown,
 	},
 	{
 		name: "pmxcfs hangs on the node that is to be emptied", shape: three(noHA),
 		what: mended(when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "pmxcfs-hang", Target: "pve1"}) }), restarts("pve1")),
-		code: partly, says: []string{"/etc/pve has not answered on pve1 for 2m", "look: systemctl status pve-cluster", "pve1 failed", "pxrun resume"}, stands: asBefore,
+		code: partly, says: []string{"/etc/pve has not answered on pve1 for 2m", "check: systemctl status pve-cluster", "pve1 failed", "pxrun resume"}, stands: asBefore,
 	},
 	{
 		// Its HA agent cannot write any more, and the watchdog restarts the node into the same.
@@ -99,7 +99,7 @@ var nodeFaults = []single{
 		name: "a second node dies while the first is out", shape: three(both),
 		incident: "boot:pve3",
 		what:     when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "pve3"}) }),
-		code:     partly, says: []string{"saw: pve3 is down", "vm 100 (guest100) last ran on pve3", "look: cat /etc/pve/.members", "pve1 failed", "pxrun resume"},
+		code:     partly, says: []string{"saw: pve3 is down", "vm 100 (guest100) last ran on pve3", "check: cat /etc/pve/.members", "pve1 failed", "pxrun resume"},
 		stands: "100 stopped, 101 on pve2, 102 stopped, pve1 maintenance, pve1 new, pve1 out, pve3 down", knows: emptiedKnown,
 	},
 }
@@ -144,7 +144,7 @@ var cephFaults = []single{
 	{
 		name: "Ceph's commands hang on the node that is to be emptied", shape: three(withCeph),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "ceph-hang", Target: "pve1"}) }),
-		code: partly, says: []string{"saw: vm is inactive", "look: pvesm status", "pve1 failed", "pxrun resume"}, stands: nooutOut, knows: emptiedKnown + " pve1/noout",
+		code: partly, says: []string{"saw: vm is inactive", "check: pvesm status", "pve1 failed", "pxrun resume"}, stands: nooutOut, knows: emptiedKnown + " pve1/noout",
 	},
 	{
 		name: "Ceph's commands hang everywhere", shape: three(withCeph),

@@ -114,7 +114,7 @@ func (s *session) awaitJobsOn(ctx context.Context, host string, conn transport.C
 	if running == nil {
 		return Fail(engine.ExitRefused, fmt.Errorf("%s: its jobs could not be listed within %s, so nothing was reverted", host, humanize.Duration(within)))
 	}
-	return Fail(engine.ExitRefused, fmt.Errorf("%s: the job %q of run %s did not end within %s, so nothing was reverted\nLook: systemctl status %s, on %s",
+	return Fail(engine.ExitRefused, fmt.Errorf("%s: the job %q of run %s did not end within %s, so nothing was reverted\nCheck: systemctl status %s, on %s",
 		host, running.Name, running.Run, humanize.Duration(within), running.Unit, host))
 
 }

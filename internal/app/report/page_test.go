@@ -117,7 +117,7 @@ func upgradedNight() []event.Event {
 	n.tell(0, "evacuate", "", course("pve2", "pve1"))
 	n.tell(0, "", "pve3", event.NodeDone{Block: "nodes", Status: event.Skipped, Reason: "nothing to do"})
 	n.tell(0, "", "pve2", event.NodeStarted{Block: "nodes", Index: 1, Of: 2, Takes: 5 * time.Minute})
-	n.tell(2*time.Minute, "restart", "pve2", event.HostDone{Status: event.Failed, Duration: 2 * time.Minute, Error: "pve2: it did not come back\n  look: its console"})
+	n.tell(2*time.Minute, "restart", "pve2", event.HostDone{Status: event.Failed, Duration: 2 * time.Minute, Error: "pve2: it did not come back\n  check: its console"})
 	n.tell(0, "", "pve2", event.NodeDone{Block: "nodes", Status: event.Failed, Reason: "in rolling_upgrade/restart", Duration: 2 * time.Minute})
 	n.tell(0, "", "", event.RunDone{Status: event.Failed, Duration: 3 * time.Minute, Summary: event.Summary{Steps: []event.StepSummary{
 		{Step: "rolling_upgrade/restart", Module: "reboot", Status: event.Failed, Hosts: []event.HostSummary{

@@ -72,7 +72,7 @@ func halfJoined() []event.Event {
 	s.tell("site/members", "pve3", event.ChangeDone{ID: "pve3/join", Duration: 9 * time.Second, Error: "pvecm add exited 0, but pve3 is not a member"})
 	s.tell("site/members", "pve1", event.HostDone{Status: event.OK, Duration: 100 * time.Millisecond})
 	s.tell("site/members", "pve2", event.HostDone{Status: event.Changed, Changed: 1, Duration: 4 * time.Second})
-	s.tell("site/members", "pve3", event.HostDone{Status: event.Failed, Error: "pve3: join cluster lab: pvecm add exited 0, but pve3 is not a member\nlook: pvecm status", Duration: 9 * time.Second})
+	s.tell("site/members", "pve3", event.HostDone{Status: event.Failed, Error: "pve3: join cluster lab: pvecm add exited 0, but pve3 is not a member\ncheck: pvecm status", Duration: 9 * time.Second})
 	s.tell("site/members", "", event.StepDone{Status: event.Failed, Duration: 13 * time.Second})
 	s.tell("", "", event.RunDone{Status: event.Failed, Duration: 14500 * time.Millisecond, Summary: event.Summary{Steps: []event.StepSummary{
 		{Step: "site/ready", Module: "preflight", Status: event.OK, Hosts: []event.HostSummary{{Host: "pve1", Status: event.OK}, {Host: "pve2", Status: event.OK}, {Host: "pve3", Status: event.OK}}},

@@ -25,7 +25,7 @@ func FindLocal(root string) (*Local, error) {
 	if _, missing := os.Stat(filepath.Join(root, "usr/bin/pveversion")); errors.Is(missing, fs.ErrNotExist) {
 		return nil, nil
 	}
-	return nil, fmt.Errorf("this is a Proxmox VE node, but /etc/pve cannot be read: %w (look: systemctl status pve-cluster)", err)
+	return nil, fmt.Errorf("this is a Proxmox VE node, but /etc/pve cannot be read: %w (check: systemctl status pve-cluster)", err)
 }
 
 // KnownHosts is the file with a member's host key. It is "" for a member older than Proxmox VE 8.2, whose key is in

@@ -58,9 +58,9 @@ func Read(
 	case s.Err != nil:
 		return nil, nil, s.Err
 	case !s.IsPVE():
-		return nil, nil, fmt.Errorf("%s is not a Proxmox VE node (look: pveversion)", host)
+		return nil, nil, fmt.Errorf("%s is not a Proxmox VE node (check: pveversion)", host)
 	case !s.Mounted:
-		return nil, nil, fmt.Errorf("%s has no /etc/pve now (look: systemctl status pve-cluster)", host)
+		return nil, nil, fmt.Errorf("%s has no /etc/pve now (check: systemctl status pve-cluster)", host)
 	case s.Conf == nil && s.LocalConf != nil, s.Conf != nil && (s.Conf.ClusterName == "" || len(s.Conf.Nodes) == 0):
 		return nil, nil, fmt.Errorf("%s: /etc/pve/corosync.conf is missing, empty or incomplete; compare it with /etc/corosync/corosync.conf and repair it before importing", host)
 	}
@@ -93,7 +93,7 @@ func Read(
 
 // guestsUnread fails an import: guests are read only on request, so a site without them is not what was asked for.
 func guestsUnread(why string) error {
-	return fmt.Errorf("the guests could not be read, so nothing was written: %s (look: ls /etc/pve/nodes/*/*); "+
+	return fmt.Errorf("the guests could not be read, so nothing was written: %s (check: ls /etc/pve/nodes/*/*); "+
 		"try again, or leave out --guests", why)
 }
 
@@ -109,11 +109,11 @@ func (f *Found) shared(ctx context.Context, node string, conn transport.Conn) er
 	// A file without what could not be read would look whole.
 	for _, name := range []string{"resources", "groups", "rules"} {
 		if why, bad := f.HA.Unread[name]; bad {
-			return fmt.Errorf("%s: reading HA's %s failed: %s (look: ls -l /etc/pve/ha; systemctl status pve-cluster)", node, name, why)
+			return fmt.Errorf("%s: reading HA's %s failed: %s (check: ls -l /etc/pve/ha; systemctl status pve-cluster)", node, name, why)
 		}
 	}
 	if why := f.Storage.Missing("storages", "replication", "jobs", "guests"); why != "" {
-		return fmt.Errorf("%s: %s (look: ls -l /etc/pve; systemctl status pve-cluster)", node, why)
+		return fmt.Errorf("%s: %s (check: ls -l /etc/pve; systemctl status pve-cluster)", node, why)
 	}
 	options := transport.Command{Argv: []string{"timeout", "10", "cat", "/etc/pve/datacenter.cfg"}, Timeout: 30 * time.Second}
 	r, err := conn.Run(ctx, options)

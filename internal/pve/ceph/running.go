@@ -106,7 +106,7 @@ func (a *answerReader) decode(name string, into any) {
 	case !found:
 		a.err = fmt.Errorf("ceph: the answer %q is missing", name)
 	case status == "124" || status == "137": // the body may be a whole answer that came too late
-		a.err = fmt.Errorf("ceph: the answer %q did not come within its time limit (look: ceph -s; uptime)", name)
+		a.err = fmt.Errorf("ceph: the answer %q did not come within its time limit (check: ceph -s; uptime)", name)
 	case status != "0":
 		a.err = fmt.Errorf("ceph failed (exit %s): %s", status, cmp.Or(lastLine([]byte(body)), "the monitors did not answer"))
 	default:

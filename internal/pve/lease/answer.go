@@ -56,7 +56,7 @@ func (l *Locker) verdict(host, verb string, r transport.Result) (said answer, er
 			return said, fmt.Errorf("%s: the guard of %s is still held: another run is active there, or one was killed; a left-over guard expires within two minutes", host, file)
 		case "away":
 			if place == "local" {
-				return said, fmt.Errorf("%s: %s cannot be written, or its folder is not owned by pxrun's user (look: ls -ld %s; df %s; if an unexpected user owns it, remove it as root: rm -r %s)", host, file, l.cfg.Local, l.cfg.Local, l.cfg.Local)
+				return said, fmt.Errorf("%s: %s cannot be written, or its folder is not owned by pxrun's user (check: ls -ld %s; df %s; if an unexpected user owns it, remove it as root: rm -r %s)", host, file, l.cfg.Local, l.cfg.Local, l.cfg.Local)
 			}
 		case "later":
 			said.later = true

@@ -181,7 +181,7 @@ func TestFolderOfSomebodyElseIsNotUsed(t *testing.T) {
 	require.NoError(t, os.Symlink(w.path("theirs"), w.path("lock-pve1")))
 	_, err := w.acquire("run1", "pve1")
 	require.ErrorContains(t, err, "its folder is not owned by pxrun's user")
-	require.ErrorContains(t, err, "look: ls -ld /run/lock/pxrun")
+	require.ErrorContains(t, err, "check: ls -ld /run/lock/pxrun")
 	kept, err := os.ReadFile(w.path("precious"))
 	require.NoError(t, err)
 	require.Equal(t, "kept", string(kept))

@@ -57,5 +57,5 @@ func (s State) nicWarning() string {
 		return ""
 	}
 	return "a new kernel will be installed, and nothing pins the names of " + strings.Join(s.Loose, ", ") + " to their cards: if it renames them, the node comes back without its network " +
-		"(look: ls /etc/systemd/network /usr/local/lib/systemd/network; pin them with pve-network-interface-pinning, or a .link file each)"
+		"(check: ls /etc/systemd/network /usr/local/lib/systemd/network; pin them with pve-network-interface-pinning, or a .link file each)"
 }

@@ -121,7 +121,7 @@ func (n *Node) verifyPin(ctx context.Context) error {
 	if err != nil || !now.Boot.LoaderOutdated() {
 		return err
 	}
-	return fmt.Errorf("the kernel pin has no effect: %s\n  look: the warnings of proxmox-boot-tool refresh; "+
+	return fmt.Errorf("the kernel pin has no effect: %s\n  check: the warnings of proxmox-boot-tool refresh; "+
 		"with GRUB, a pin does not work if GRUB_DISABLE_SUBMENU is set", now.Boot.Deviation())
 }
 

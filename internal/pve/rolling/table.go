@@ -260,7 +260,7 @@ func (p Proof) Stopping() Table {
 
 // Obstacles lists what stands against the run.
 func (p Proof) Obstacles() Table {
-	t := Table{Title: "Blocking problems", Columns: headings("node", "guest", "saw", "wanted", "look", "fix", "override")}
+	t := Table{Title: "Blocking problems", Columns: headings("node", "guest", "saw", "wanted", "check", "fix", "override")}
 	for _, b := range p.Blocks {
 		t.add("block", cmp.Or(b.Node, "-"), cmp.Or(b.Guest, "-"), b.Saw, b.Want,
 			cmp.Or(b.Look, "-"), cmp.Or(b.Fix, "-"), cmp.Or(b.Override.String(), "-"))

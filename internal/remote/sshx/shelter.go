@@ -125,7 +125,7 @@ func (c *conn) awaitInstallations(ctx context.Context, next transport.Command) e
 			}
 			return nil
 		case time.Now().After(deadline):
-			return fmt.Errorf("%s: %w (%s) has not ended within %s; look: ps -ef --forest",
+			return fmt.Errorf("%s: %w (%s) has not ended within %s; check: ps -ef --forest",
 				hostName(c.host), transport.ErrInstalling, installer, humanize.Span(limit))
 		case !told:
 			warn(next, fmt.Sprintf("an earlier package installation is still running (%s): waiting for it to end", installer))

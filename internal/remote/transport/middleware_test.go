@@ -334,7 +334,7 @@ func TestExplainEndsWithWhatToDoNext(t *testing.T) {
 		want string
 	}{
 		{errors.New("exit 1"), "exit 1"},
-		{fmt.Errorf("look: %w", away), "look: pve1: host key: not known\ncompare the fingerprint"},
+		{fmt.Errorf("check: %w", away), "check: pve1: host key: not known\ncompare the fingerprint"},
 		{&transport.UnreachableError{Host: "pve1", Phase: "connect", Cause: errors.New("refused")}, "pve1: connect: refused"},
 	} {
 		if got := transport.Explain(test.err); got != test.want {

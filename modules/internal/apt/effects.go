@@ -49,7 +49,7 @@ func checkNames(names []string, simulation string) error {
 	for _, name := range names {
 		if !taken[name] {
 			return fmt.Errorf("the package lists have no package named %q, and apt would take it for a pattern, a removal "+
-				"or a virtual package: give the exact name (look: apt-get -s install %[1]s)", name)
+				"or a virtual package: give the exact name (check: apt-get -s install %[1]s)", name)
 		}
 	}
 	return nil

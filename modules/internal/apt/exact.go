@@ -187,7 +187,7 @@ func (k Stock) resolve(ctx context.Context, t module.Target, host string, s pack
 	pins := s.Pins(k.Hold)
 	put, err := members.Exec(ctx, t, host, k.putPins(pins, s))
 	if err != nil {
-		return s, fmt.Errorf("keep the package lists of the run: %w\n  no package is left half installed; look: df -h %s", err, path.Dir(packages.StockDir))
+		return s, fmt.Errorf("keep the package lists of the run: %w\n  no package is left half installed; check: df -h %s", err, path.Dir(packages.StockDir))
 	}
 	sim, err := k.simulate(ctx, t, host)
 	trimmed := strings.Contains(string(put.Stdout), "trimmed")

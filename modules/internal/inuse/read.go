@@ -151,7 +151,7 @@ func (h *Host) resolve(ctx context.Context, conn transport.Conn, name string) er
 	c := transport.Command{Script: linksScript, Argv: argv, Timeout: readSeconds * time.Second}
 	r, err := conn.Run(ctx, c)
 	if err != nil {
-		return fmt.Errorf("%w; it may be on a share that does not answer (look: findmnt)", err)
+		return fmt.Errorf("%w; it may be on a share that does not answer (check: findmnt)", err)
 	}
 	lines := strings.Split(string(r.Stdout), "\n")
 	if r.Exit != 0 || len(lines)%2 == 0 {

@@ -105,7 +105,7 @@ func (f *following) takenUp(ctx context.Context, t module.Target) error {
 	case f.arrived || f.moving:
 		return nil
 	case slices.ContainsFunc(w.HA.Pending, func(line string) bool { return strings.Contains(line, g.SID()+" ") }):
-		return errors.New("the command still waits for the HA manager's master (look: ha-manager status)")
+		return errors.New("the command still waits for the HA manager's master (check: ha-manager status)")
 	}
 	if refused := f.journal(ctx, t, isRefusal); len(refused) > 0 {
 		return module.Fatal(fmt.Errorf("the HA manager rejected the command: %s", strings.Join(refused, "; ")))
@@ -130,7 +130,7 @@ func (f *following) there(ctx context.Context, t module.Target) error {
 	case Migrating(service) && f.tries.Failed(g.SID()) > 0:
 		return module.Fatal(fmt.Errorf("the HA manager tried and failed, and keeps trying: %s is still on %s", g, service.Node))
 	default:
-		return fmt.Errorf("%s is in state %s on %s (look: ha-manager status)", g, service.State, service.Node)
+		return fmt.Errorf("%s is in state %s on %s (check: ha-manager status)", g, service.State, service.Node)
 	}
 }
 
@@ -144,7 +144,7 @@ func (f *following) explain(ctx context.Context, t module.Target, err error) err
 		said = append(said, "the "+cmp.Or(f.work, "migration")+"'s task: "+task)
 	}
 	if len(said) == 0 {
-		return fmt.Errorf("%w\nLook: ha-manager status; journalctl -u pve-ha-crm on %s", err, f.master)
+		return fmt.Errorf("%w\nCheck: ha-manager status; journalctl -u pve-ha-crm on %s", err, f.master)
 	}
 	return fmt.Errorf("%w\nThe HA manager says (journalctl -u pve-ha-crm on %s):\n  %s", err, f.master, strings.Join(said, "\n  "))
 }

@@ -83,7 +83,7 @@ func handBack(ctx context.Context, t module.Target, g guest.Guest, after, state 
 		if v.State == "stopped" || v.State == "started" && v.Running {
 			return nil
 		}
-		if err = fmt.Errorf("its HA state is %q (look: ha-manager status)", v.State); v.State == "error" {
+		if err = fmt.Errorf("its HA state is %q (check: ha-manager status)", v.State); v.State == "error" {
 			return module.Fatal(err)
 		}
 		return err

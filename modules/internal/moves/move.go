@@ -204,7 +204,7 @@ func (m *Move) follow(ctx context.Context, t module.Target) error {
 	err := t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("the migration of %s has ended", source), Timeout: m.Timeout, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		active, err := JobActive(ctx, t, source)
 		if err == nil && active {
-			err = errors.New("it is running (look: " + m.look() + ")")
+			err = errors.New("it is running (check: " + m.look() + ")")
 		}
 		return err
 	}})
@@ -296,7 +296,7 @@ func (m *Move) byHand(ctx context.Context, t module.Target) error {
 		}
 		failed = err // it ended by itself meanwhile
 	case err != nil:
-		failed = fmt.Errorf("%w\nA running migration is not cancelled. Look: %s; systemctl status 'pxrun-*' on %s", err, m.look(), m.Guest.Node)
+		failed = fmt.Errorf("%w\nA running migration is not cancelled. Check: %s; systemctl status 'pxrun-*' on %s", err, m.look(), m.Guest.Node)
 	case r.Exit != 0:
 		m.lockedOut = slices.ContainsFunc(lines.Text(), lockTimeout.MatchString)
 		failed = fmt.Errorf("%s: exit %d: %s", strings.Join(c.Argv[:2], " "), r.Exit, Because(lines.Text()))
@@ -337,7 +337,7 @@ func (m *Move) end(ctx context.Context, t module.Target, lines []string) error {
 	var last verdict
 	err := t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("the migration of %s has ended", m.Guest), Timeout: endTime, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		if active, err := JobActive(ctx, t, m.Guest); err != nil || active {
-			return errors.Join(err, errors.New("it is running (look: "+m.look()+")"))
+			return errors.Join(err, errors.New("it is running (check: "+m.look()+")"))
 		}
 		site, err := Again(ctx, t, m.Actor, m.Guest.Node, m.Target)
 		if err != nil {
@@ -489,7 +489,7 @@ func (m *Move) paused(ctx context.Context, t module.Target) error {
 	}
 	state, err := QEMUState(ctx, t, m.Target, m.Guest.ID)
 	if err == nil && state != "running" {
-		return fmt.Errorf("QEMU says %s (look: qm status %d --verbose; to continue: qm resume %d)", state, m.Guest.ID, m.Guest.ID)
+		return fmt.Errorf("QEMU says %s (check: qm status %d --verbose; to continue: qm resume %d)", state, m.Guest.ID, m.Guest.ID)
 	}
 	return err
 }

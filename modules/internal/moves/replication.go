@@ -40,7 +40,7 @@ func AwaitSync(ctx context.Context, t module.Target, g guest.Guest, limit time.D
 		Name: "the replication of " + g.String() + " has ended", Timeout: limit, Every: 2 * time.Second,
 		Check: func(ctx context.Context) error {
 			if Syncing(ctx, t, g) {
-				return errors.New("it is running (look: pvesr status on " + g.Node + ")")
+				return errors.New("it is running (check: pvesr status on " + g.Node + ")")
 			}
 			return nil
 		},

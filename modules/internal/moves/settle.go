@@ -67,7 +67,7 @@ func (s *settling) await(ctx context.Context, t module.Target) error {
 			left = append(left, arrived(ctx, t, state, sid))
 		}
 		if err = errors.Join(left...); err != nil && state.Now.Sub(s.acted) > s.timeout {
-			return module.Fatal(fmt.Errorf("the HA manager has been idle for %s: %w (look: ha-manager status)", humanize.Span(s.timeout), err))
+			return module.Fatal(fmt.Errorf("the HA manager has been idle for %s: %w (check: ha-manager status)", humanize.Span(s.timeout), err))
 		}
 		return err
 	}

@@ -41,7 +41,7 @@ func Fencing(ctx context.Context, t module.Target, node string, everywhere bool)
 		return nil, err
 	}
 	if answers.Get("totem").Hung() {
-		return nil, fmt.Errorf("%s: corosync does not answer (look: systemctl status corosync)", node)
+		return nil, fmt.Errorf("%s: corosync does not answer (check: systemctl status corosync)", node)
 	}
 	var loss time.Duration // stays 0 without corosync
 	for _, m := range lossTimes.FindAllSubmatch(answers.Get("totem").Text, -1) {
