@@ -11,20 +11,27 @@ func newApplyCommand(a *app) *cobra.Command {
 	var o runOptions
 	var detach detachOptions
 	cmd := &cobra.Command{
-		Use: "apply [RUNBOOK] [PATH...] | PLAN", Short: "Show the plan, ask, and apply it; also runs rolling_upgrade",
-		Long: long(`Plans, shows the plan, asks for approval, and applies it. A second run changes nothing. PATH and RUNBOOK are as for plan. PLAN is
-a file from "pxrun plan --out". It is refused if the cluster, the files, the variables or the arguments have changed since.
-It applies in any checkout of the same files: the one of the current folder, or the one that -i names.
+		Use: "apply [RUNBOOK] [PATH...] | PLAN", Short: "Plan and apply a runbook, such as rolling_upgrade",
+		Long: long(`Shows the plan of a runbook, asks for your approval, and applies the changes. Applying the same files again changes
+nothing. PATH and RUNBOOK have the same meaning as in "pxrun plan".
 
-Without a terminal, such as in CI, apply needs --auto-approve or a PLAN. The first interrupt (Ctrl-C) finishes the running
-changes, reverts what is safe to revert, and stops. The second stops at once. Continue an unfinished run with "pxrun resume".
+PLAN is a saved plan from "pxrun plan --out". pxrun refuses a saved plan if the cluster, the files, the variables or the
+arguments have changed since it was saved. You can apply it from any checkout of the same files, in the current folder
+or with -i.
 
-With --detach the approved run continues in the background and survives the terminal: see "pxrun runs follow" and "pxrun runs cancel".
+Without a terminal, such as in CI, apply needs --auto-approve or a PLAN.
+
+If you press Ctrl-C, pxrun finishes the changes in progress, reverts temporary changes where that is safe, and stops. A
+second Ctrl-C stops pxrun immediately. Continue an unfinished run with "pxrun resume".
+
+With --detach, the approved run continues in the background, even if you close the terminal. Watch the run with
+"pxrun runs follow", and stop it with "pxrun runs cancel".
 
 `+clustersHelp+`
-One approval covers all clusters. Each then gets its own run, which keeps to its plan. They go in the order of the
-site's waves, or else one at a time. After a failure or an interrupt no further cluster begins. A cluster that cannot be
-planned is left out, and later waves do not start.
+
+One approval covers all clusters. Each cluster then gets its own run, which follows the approved plan. The clusters are
+processed in the order of the site's waves, or one at a time if the site has no waves. After a failure or an interrupt,
+no more runs start. If a cluster cannot be planned, pxrun skips that cluster and does not start later waves.
 
   pxrun apply site.hcl
   pxrun apply site.hcl --lab --auto-approve
@@ -54,7 +61,7 @@ planned is left out, and later waves do not start.
 	}
 	o.flags(cmd.Flags())
 	o.changelogsFlag(cmd.Flags())
-	cmd.Flags().BoolVar(&o.AutoApprove, "auto-approve", false, "apply without asking")
+	cmd.Flags().BoolVar(&o.AutoApprove, "auto-approve", false, "apply without asking for approval")
 	detach.flags(cmd.Flags())
 	return cmd
 }
@@ -63,7 +70,7 @@ planned is left out, and later waves do not start.
 func (a *app) applyDetached(cmd *cobra.Command, o runOptions, r controller.Request) error {
 	if len(o.split.Clusters) > 0 {
 		if o.split.Clusters.One() == "" {
-			return invalid("--detach starts one run: name one cluster with --cluster, or do without --detach")
+			return invalid("--detach starts only one run: select one cluster with --cluster, or omit --detach")
 		}
 		parts, err := a.controller(o.network).Parts(cmd.Context(), r, o.split)
 		if err != nil {
@@ -89,11 +96,11 @@ func (o *runOptions) applyRequest(a *app, cmd *cobra.Command, args []string) (r 
 		return o.request(a), err
 	}
 	if a.labByVariable && !saved.Lab {
-		return r, invalid("%s was planned on the real hosts, which --lab does not reach", args[0])
+		return r, invalid("%s was planned on the real hosts, so it cannot be applied with --lab", args[0])
 	}
 	for _, flag := range []string{"cluster", "limit", "tags", "skip-tags", "only", "accept"} {
 		if cmd.Flags().Changed(flag) {
-			return r, invalid("--%s is part of the saved plan and cannot be given with it", flag)
+			return r, invalid("--%s is part of the saved plan and cannot be specified again", flag)
 		}
 	}
 	if err := saved.Locate(args[0], o.request(a)); err != nil {

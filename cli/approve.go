@@ -15,10 +15,11 @@ func newApproveCommand(a *app) *cobra.Command {
 	var o runOptions
 	cmd := &cobra.Command{
 		Use: "approve [RUN]", Short: "Approve a run that is waiting",
-		Long: long(`Approves the next host of a rolling block with pause = "before_node" or "after_first", or confirms that the work of "pxrun maintenance"
-is done. RUN is an id, or its beginning or end; the
-default is the waiting run. The journal records who approved. With -i the run may be on another machine: the answer reaches it
-through the nodes.
+		Long: long(`Lets a waiting run continue. Use this command to approve the next host of a rolling block with pause = "before_node" or
+"after_first", or to confirm that your work during "pxrun maintenance" is done. The journal records who approved.
+
+RUN is a run ID, or the first or last characters of an ID. The default is the run that is waiting. With -i, you can also
+approve a run on another controller. pxrun then sends the approval through the nodes.
 
   pxrun approve
   pxrun approve 01K9 --reject`, exitOK),
@@ -27,7 +28,7 @@ through the nodes.
 			return runApprove(cmd.Context(), a, o, optional(args), !reject)
 		},
 	}
-	cmd.Flags().BoolVar(&reject, "reject", false, "end the run instead; completed work stays")
+	cmd.Flags().BoolVar(&reject, "reject", false, "stop the run instead of approving it; completed changes are kept")
 	o.recordFlags(cmd.Flags())
 	return cmd
 }
@@ -52,15 +53,15 @@ func runApprove(ctx context.Context, a *app, o runOptions, word string, yes bool
 func effectOfAnswer(q journal.Question, yes bool) string {
 	switch {
 	case q.Asks != "" && yes:
-		return "continues. You said yes to \"" + report.Clean(strings.TrimSpace(q.Asks)) + "\""
+		return "continues. You confirmed \"" + report.Clean(strings.TrimSpace(q.Asks)) + "\""
 	case q.Asks != "":
-		return "ends; it asks again when it is resumed"
+		return "stops, and will ask again when you resume it"
 	case q.Handover && yes:
 		return "verifies " + q.Host + " and returns it to service"
 	case q.Handover:
-		return "ends; " + q.Host + " stays out of service"
+		return "stops; " + q.Host + " stays out of service"
 	case yes:
 		return "continues with " + q.Hosts()
 	}
-	return "ends before " + q.Host
+	return "stops before " + q.Host
 }

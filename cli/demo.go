@@ -13,11 +13,12 @@ import (
 func newDemoCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "demo", Short: "Watch an upgrade of a simulated cluster", Args: checked(cobra.NoArgs),
-		Long: long(`Simulates three nodes with guests, and upgrades them one at a time while the guests run. It takes about half a minute.
-It contacts no real host, uses none of your sites, labs or state, and leaves nothing behind.`, exitOK, exitFailed, exitInterrupted),
+		Long: long(`Simulates three nodes with guests, and upgrades the nodes one at a time while the guests keep running. The demo takes
+about 30 seconds. It does not contact real hosts, does not use your sites, labs or state folder, and leaves no files
+behind.`, exitOK, exitFailed, exitInterrupted),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if a.global.json {
-				return invalid("the demo has no JSON form\nRun: pxrun demo")
+				return invalid("the demo does not support --json\nRun: pxrun demo")
 			}
 			ctx, stop := interruptible(cmd.Context(), a.Streams)
 			defer stop()

@@ -21,8 +21,8 @@ import (
 type detachOptions struct{ start, worker bool }
 
 func (o *detachOptions) flags(f *pflag.FlagSet) {
-	f.BoolVar(&o.start, "detach", false, "once the plan is approved and the run has begun, continue in the background")
-	f.BoolVar(&o.worker, background.WorkerFlag, false, "be the process of a detached run")
+	f.BoolVar(&o.start, "detach", false, "continue the run in the background after the plan is approved")
+	f.BoolVar(&o.worker, background.WorkerFlag, false, "internal: run as the background process of a detached run")
 	f.Lookup(background.WorkerFlag).Hidden = true
 }
 
@@ -37,7 +37,7 @@ func workerFlags(f *pflag.FlagSet) (flags []string) {
 }
 
 // errReported is the failure of a worker, which has written it to this command's streams.
-var errReported = errors.New("the run did not begin")
+var errReported = errors.New("the run did not start")
 
 // startDetached lends the terminal to a worker until its run has begun.
 func (a *app) startDetached(cmd *cobra.Command, order background.Order) error {
@@ -45,7 +45,7 @@ func (a *app) startDetached(cmd *cobra.Command, order background.Order) error {
 		return invalid("--detach is not available inside a test")
 	}
 	if !order.Request.Lab && a.Env("SSH_CONNECTION") != "" && a.Env("SSH_AUTH_SOCK") != "" {
-		a.note("If your SSH agent is forwarded, it ends with this session, and the run cannot use it to reconnect to a restarted node. Use a key or an agent on this machine.")
+		a.note("A forwarded SSH agent stops working when you log out. The run then cannot reconnect to a rebooted node. Use a key or an agent on this machine.")
 	}
 	ctx, stop := interruptible(cmd.Context(), a.Streams)
 	defer stop()

@@ -16,12 +16,17 @@ func newDriftCommand(a *app) *cobra.Command {
 	var undeclared bool
 	cmd := &cobra.Command{
 		Use: "drift [RUNBOOK] [PATH...]", Short: "Show how the cluster differs from the files",
-		Long: long(`Compares the hosts with what the tasks declare, field by field. It changes nothing and does not lock the cluster.
-Gates, checks, and commands that run every time do not count as drift. What cannot be read is shown as unknown. What
-is configured but not in effect, such as a disabled job or a stopped firewall, is reported as a finding.
+		Long: long(`Compares the hosts with the settings that your tasks declare, field by field. It changes nothing and does not lock the
+cluster.
 
-Without RUNBOOK it compares every runbook of the files, except procedures such as upgrades, those that need an
-argument, and those with drift = false. A difference or finding gives exit status 2, even if other parts are unknown.
+Gates, checks, and commands that run every time do not count as drift. Settings that cannot be read are shown as
+unknown. Settings that are configured but not in effect, such as a disabled job or a stopped firewall, are reported as
+findings.
+
+Without RUNBOOK, pxrun compares all runbooks of the site. It skips procedures such as upgrades, runbooks that require an
+argument, and runbooks with drift = false.
+
+The exit status is 2 if there is a difference or a finding, even if some settings are unknown.
 
 `+clustersHelp+`
 
@@ -49,7 +54,7 @@ argument, and those with drift = false. A difference or finding gives exit statu
 		},
 	}
 	o.flags(cmd.Flags())
-	cmd.Flags().BoolVar(&undeclared, "undeclared", false, "also list the objects that exist and that no task declares")
+	cmd.Flags().BoolVar(&undeclared, "undeclared", false, "also list existing objects that no task declares")
 	return cmd
 }
 

@@ -19,13 +19,13 @@ import (
 func readHidden(fd int, prompt func() error) (line string, err error) {
 	before, err := unix.IoctlGetTermios(fd, getTermios)
 	if err != nil {
-		return "", fmt.Errorf("read the terminal's settings: %w", err)
+		return "", fmt.Errorf("cannot read the terminal settings: %w", err)
 	}
 	hidden := *before
 	hidden.Lflag = hidden.Lflag&^unix.ECHO | unix.ICANON | unix.ISIG
 	hidden.Iflag |= unix.ICRNL
 	if err := unix.IoctlSetTermios(fd, setTermios, &hidden); err != nil {
-		return "", fmt.Errorf("turn the echo off: %w", err)
+		return "", fmt.Errorf("cannot turn off terminal echo: %w", err)
 	}
 	defer func() { err = errors.Join(err, unix.IoctlSetTermios(fd, setTermios, before)) }()
 	defer onContinue(func() { _ = unix.IoctlSetTermios(fd, setTermios, &hidden) })() // the shell turns the echo on after Ctrl-Z
@@ -79,7 +79,7 @@ func awaitLine(ctx context.Context, in io.Reader) error {
 func discardTyped(fd int) error {
 	settings, err := unix.IoctlGetTermios(fd, getTermios)
 	if err != nil {
-		return fmt.Errorf("read the terminal's settings: %w", err)
+		return fmt.Errorf("cannot read the terminal settings: %w", err)
 	}
 	return unix.IoctlSetTermios(fd, setTermiosFlush, settings)
 }

@@ -34,11 +34,12 @@ func newExecCommand(a *app) *cobra.Command {
 	var o execOptions
 	cmd := &cobra.Command{
 		Use: "exec -i PATH HOSTS... -- COMMAND [ARGUMENT...]", Short: "Run a command on hosts of a site",
-		Long: long(`Runs one command on several hosts at once and shows its output, grouping hosts with the same output. HOSTS are names of hosts,
-clusters or groups, "all", or patterns such as 'pve*'. A leading ! excludes hosts.
+		Long: long(`Runs a command on several hosts in parallel and shows the output. Hosts with identical output are grouped. HOSTS are
+names of hosts, clusters or groups, "all", or patterns such as 'pve*'. A leading ! excludes hosts.
 
-Everything after -- is the command. A single argument is a shell command line. Several are a program and its arguments, passed
-unchanged. exec is not recorded and takes no lock.
+Everything after -- is the command. A single argument is run as a shell command line. With several arguments, the first
+is the program, and the others are passed to it unchanged. The command is not recorded as a run and does not lock the
+cluster.
 
   pxrun exec -i site.hcl lab -- uptime
   pxrun exec -i site.hcl 'pve*,!pve3' -- 'systemctl is-active corosync || true'`, exitOK, exitFailed, exitUnreachable, exitPartly, exitInterrupted),
@@ -54,9 +55,9 @@ unchanged. exec is not recorded and takes no lock.
 	f := cmd.Flags()
 	o.site.flags(f)
 	o.network.flags(f)
-	f.DurationVar(&o.timeout, "timeout", 10*time.Minute, "give up on a host after this `TIME`")
-	f.IntVar(&o.parallelism, "parallelism", 64, "how many hosts run the command at once")
-	f.BoolVar(&o.stdin, "stdin", false, "give pxrun's standard input to the command on every host")
+	f.DurationVar(&o.timeout, "timeout", 10*time.Minute, "maximum `TIME` to wait for each host")
+	f.IntVar(&o.parallelism, "parallelism", 64, "maximum number of hosts that run the command in parallel")
+	f.BoolVar(&o.stdin, "stdin", false, "pass pxrun's standard input to the command on every host")
 	return cmd
 }
 
@@ -258,7 +259,7 @@ func outcomeText(r transport.Result, redact func(string) string) string {
 		}
 	}
 	if r.Dropped > 0 {
-		fmt.Fprintf(&b, "  (%d bytes in the middle were left out)\n", r.Dropped)
+		fmt.Fprintf(&b, "  (%d bytes in the middle were omitted)\n", r.Dropped)
 	}
 	return b.String()
 }

@@ -13,8 +13,9 @@ import (
 func newExplainCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "explain [NAME]", Short: "Explain a problem, its fix, and the risk of accepting it",
-		Long: long(`Says what a check means, how to investigate and fix its problems, and what accepting one risks. NAME is a check, or
-the name of a problem from pxrun status or from a refusal. Without NAME, it lists all checks.
+		Long: long(`Explains a check: what it means, how to investigate and fix the problems that it finds, and the risk of accepting them.
+NAME is the name of a check, or a problem name from "pxrun status" or from a refusal. Without NAME, the command lists
+all checks.
 
   pxrun explain zfs:pve2:tank`, exitOK),
 		Args: checked(cobra.MaximumNArgs(1)),
@@ -51,8 +52,8 @@ func explainProblem(a *app, name string) error {
 	text := a.look().Reflow(page.Text())
 	if checks.Validate(name) == nil {
 		text += fmt.Sprintf(`
-To accept it for one command, add: --accept '%s'
-To accept it everywhere, add this block to the site:
+To accept this problem for one command, add: --accept '%s'
+To accept it for all commands, add this block to the site:
 
   accept %[1]q {
     reason = "why it can wait"

@@ -19,9 +19,12 @@ import (
 func newFetchCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "fetch [PATH...]", Short: "Download the site's libraries from git",
-		Long: long(`Downloads the commit of each library block with the git program, into .pxrun/libraries beside the file that has the block.
-A library that is already there is verified, and restored if its files were changed. No other command downloads a library.
-A PATH is a file or a folder; without one, those of -i are read, else the current folder. See docs/guides/libraries.md.`, exitOK, exitFailed, exitInterrupted),
+		Long: long(`Uses git to download the commit that each library block specifies. Libraries are stored in .pxrun/libraries, next to the
+file that contains the block. If a library was already downloaded, pxrun verifies it and restores any modified files. No
+other command downloads libraries.
+
+PATH is a file or folder of the site. The default is the value of -i, or the current folder. See
+docs/guides/libraries.md.`, exitOK, exitFailed, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runFetch(cmd.Context(), a, siteOptions{paths: args})
 		},

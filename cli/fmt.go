@@ -31,16 +31,19 @@ func newFmtCommand(a *app) *cobra.Command {
 	var o fmtOptions
 	cmd := &cobra.Command{
 		Use: "fmt [PATH...]", Short: "Format .hcl files in place",
-		Long: long(`Brings .hcl files into the canonical form: indentation, spaces, aligned equals signs. A PATH is a file, a folder with all below
-it, or "-" for standard input to standard output; the default is the current folder. The names of changed files are printed.
-With --check nothing is written and the exit status is 1 if a file would change.`, exitOK, exitFailed),
+		Long: long(`Rewrites .hcl files with standard indentation, spacing and alignment, and prints the names of the changed files.
+
+PATH is a file, or a folder including its subfolders. The default is the current folder. With "-" as PATH, pxrun reads
+standard input and writes to standard output.
+
+With --check, no file is written, and the exit status is 1 if a file would change.`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.paths = args
 			return runFmt(cmd.Context(), a, o)
 		},
 	}
-	cmd.Flags().BoolVar(&o.check, "check", false, "write nothing; exit 1 if a file would change")
-	cmd.Flags().BoolVar(&o.diff, "diff", false, "write nothing; show the differences")
+	cmd.Flags().BoolVar(&o.check, "check", false, "do not write files; exit with status 1 if a file would change")
+	cmd.Flags().BoolVar(&o.diff, "diff", false, "show the differences instead of writing files")
 	return cmd
 }
 

@@ -19,9 +19,12 @@ import (
 func newFollowCommand(a *app, o *runOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "follow [RUN]", Short: "Watch a run until it ends",
-		Long: long(`Shows a run as apply does, from its start or its last resume, and exits with the run's exit code. RUN is an id, or its beginning
-or end; the default is the run that is running, or else the last. Ctrl-C only stops following. With -i the run may be on another
-machine: its record is read from the nodes.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
+		Long: long(`Shows the progress of a run from its start or its last resume, and exits with the run's exit status. Ctrl-C stops only
+the display, not the run.
+
+RUN is a run ID, or the first or last characters of an ID. The default is the run in progress, or the last run if no run
+is in progress. With -i, you can also follow a run on another controller. pxrun then reads the run record from the
+nodes.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.onLab.Store(a.controller(o.network).FollowsLab(o.request(a), optional(args)))
@@ -52,9 +55,11 @@ func newCancelCommand(a *app, o *runOptions) *cobra.Command {
 	var now bool
 	cmd := &cobra.Command{
 		Use: "cancel [RUN]", Short: "Stop a detached or scheduled run",
-		Long: long(`Stops a run that was started on this machine with --detach, as Ctrl-C would: it finishes the running changes and reverts what is
-safe to revert. cancel waits for the end and shows the summary. The default for RUN is the run that is running. The journal records
-who cancelled. Continue the run with "pxrun resume".`, exitOK, exitRefused, exitInterrupted),
+		Long: long(`Stops a detached or scheduled run on this machine. As after Ctrl-C, the run finishes the changes in progress and reverts
+temporary changes where that is safe. The command waits until the run has stopped, and shows the summary.
+
+The default for RUN is the run in progress. The journal records who cancelled the run. You can continue the run later
+with "pxrun resume".`, exitOK, exitRefused, exitInterrupted),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			recent := &recentReport{since: a.Now(), out: a.Out}
@@ -69,7 +74,7 @@ who cancelled. Continue the run with "pxrun resume".`, exitOK, exitRefused, exit
 			case a.global.quiet:
 				recent.out = io.Discard
 			case !now:
-				_, _ = fmt.Fprintf(a.Out, "Waiting for the run to stop. To stop it at once: pxrun runs cancel %s --now%s\n", id, a.stateFlag())
+				_, _ = fmt.Fprintf(a.Out, "Waiting for the run to stop. To stop it immediately: pxrun runs cancel %s --now%s\n", id, a.stateFlag())
 			}
 			run, err := a.follow(cmd.Context(), o.network, controller.Request{}, id, recent)
 			if run.Killed {
@@ -78,16 +83,18 @@ who cancelled. Continue the run with "pxrun resume".`, exitOK, exitRefused, exit
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&now, "now", false, "stop at once, without finishing or reverting anything")
+	cmd.Flags().BoolVar(&now, "now", false, "stop immediately, without finishing or reverting anything")
 	return cmd
 }
 
 func newHandOverCommand(a *app, o *runOptions) *cobra.Command {
 	return &cobra.Command{
-		Use: "hand-over", Short: "Stop this machine's runs so that another can continue them", Args: checked(cobra.NoArgs),
-		Long: long(`Stops all detached and scheduled runs of the state folder before this machine shuts down, and waits for that. Nothing
-is reverted, and the runs do not end: another controller takes a scheduled one over at its next tick, and "pxrun resume"
-continues any other at once. The packaged services do this by themselves.`, exitOK, exitFailed),
+		Use: "hand-over", Short: "Stop this machine's runs so that another controller can continue them", Args: checked(cobra.NoArgs),
+		Long: long(`Stops all detached and scheduled runs in the state folder, and waits until they have stopped. Use this command before
+you shut down the controller. The systemd services that come with pxrun do this automatically.
+
+Nothing is reverted, and the runs remain unfinished. Another controller takes over a scheduled run at its next tick. You
+can continue other runs immediately with "pxrun resume".`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ids, err := scheduler.HandOver(cmd.Context(), a.controller(o.network))
 			if a.global.json {

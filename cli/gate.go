@@ -20,12 +20,14 @@ func newGateCommand(a *app) *cobra.Command {
 	var g controller.GateRequest
 	cmd := &cobra.Command{
 		Use: "gate GATE NODE", Short: "Run one gate against a node", Args: checked(cobra.ExactArgs(2)),
-		Long: long(`Runs a gate once, and shows what it printed, its verdict and its reading. It changes nothing, and does not wait if the gate says retry.
+		Long: long(`Runs a gate once, and shows its output, its result and the value that it measured. The command changes nothing, and does
+not wait if the gate returns retry.
 
-GATE is a Lua file, a built-in script, or the name of a gate block, check block or gate task of the site. A gate of the site gets its own
-args and secrets. If several runbooks have a gate of that name, write RUNBOOK/NAME.
+GATE is a Lua file, a built-in script, or the name of a gate block, check block or gate task in the site. A gate from
+the site runs with the args and secrets that are declared there. If several runbooks have a gate with the same name, use
+RUNBOOK/NAME.
 
-The exit status is that of a refusal if the gate is closed, and that of a failure if the script has an error or cannot be tried.
+In the exit status, a closed gate counts as a refusal. A script that has an error or cannot be run counts as a failure.
 
   pxrun gate replicas pve1
   pxrun gate gates/load.lua pve2 --arg max=4
@@ -48,8 +50,8 @@ The exit status is that of a refusal if the gate is closed, and that of a failur
 	}
 	o.site.flags(cmd.Flags())
 	o.network.flags(cmd.Flags())
-	cmd.Flags().StringArrayVar(&g.Args, "arg", nil, "an argument of the script, or of the runbook that has the named gate: `NAME=VALUE`; may be given more than once")
-	cmd.Flags().BoolVar(&g.HTTP, "http", false, "allow the script to send HTTP requests that only read")
+	cmd.Flags().StringArrayVar(&g.Args, "arg", nil, "set an argument of the script, or of the runbook that contains the gate: `NAME=VALUE`; may be given more than once")
+	cmd.Flags().BoolVar(&g.HTTP, "http", false, "allow the script to send read-only HTTP requests")
 	return cmd
 }
 

@@ -28,11 +28,12 @@ func overview(root *cobra.Command, groups []commandGroup) string {
 		}
 	}
 	return root.Short + ".\n\nUsage: pxrun COMMAND [flags]\n\n" + listing(append(full, folded("More commands", brief))) + `
-Your .hcl files are the "site". It is read from the current folder, or from
+Your .hcl files are the "site". pxrun reads them from the current folder or
 -i PATH. With --lab or PXRUN_LAB=1, commands work on simulated nodes instead.
+The docs/... pages that pxrun refers to are in /usr/share/doc/pxrun/docs.
 
   pxrun COMMAND --help   what a command does, with its flags and examples
-  pxrun help all         every command, and the flags that all of them take
+  pxrun help all         all commands and the global flags
   pxrun help exit-codes  what each exit status means
 `
 }
@@ -56,8 +57,8 @@ func (a *app) addHelp(root *cobra.Command, groups []commandGroup) {
 func newHelpCommand(a *app, group string) *cobra.Command {
 	return &cobra.Command{
 		Use: "help [COMMAND | all | exit-codes]", Short: "Show the help of a command", GroupID: group,
-		Long: long(`Shows the help of a command, the same as COMMAND --help. "pxrun help all" lists every command and the
-flags that all of them take. "pxrun help exit-codes" explains each exit status.`, exitOK),
+		Long: long(`Shows the help of a command, the same as COMMAND --help. "pxrun help all" lists all commands and the global flags.
+"pxrun help exit-codes" explains each exit status.`, exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			topics := map[string]string{"all": cmd.Root().UsageString(), "exit-codes": exitHelp() + "\n"}
 			if text, ok := topics[strings.Join(args, " ")]; ok {

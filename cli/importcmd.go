@@ -48,16 +48,18 @@ func newImportCommand(a *app) *cobra.Command {
 		Args: checked(cobra.ExactArgs(1)),
 		Long: long(`Reads the cluster that HOST belongs to, and writes a site for it. Nothing on the cluster is changed.
 
-The site has the nodes, and a runbook with their configuration: datacenter options, storages, Ceph, HA, backup and
+The site contains the nodes, and a runbook with their configuration: datacenter options, storages, Ceph, HA, backup and
 replication jobs, users and permissions, firewall, networks, certificates and notifications. --guests adds the VMs and
 containers. Passwords, keys, SDN and packages are not imported. See docs/guides/import.md.
 
-pxrun plans the site before it writes it. A task that would fail or change something is written as a comment.
-Everything that is left out is listed on standard error. With --out FOLDER/, a large site is split into files by topic.
-With --out FILE, it is split only if one file would be too large to load. With --lab, HOST is a node of your site's lab.
+pxrun plans the site before writing it. A task that would fail or change something is written as a comment. Everything
+that is not imported is listed on standard error.
 
-With --ansible it reads an inventory in INI or YAML instead, with the group_vars and host_vars beside it and the login
-settings of ansible.cfg, and connects to nothing.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
+With --out FOLDER/, a large site is split into files by topic. With --out FILE, the site is split only if a single file
+would be too large to load. With --lab, HOST is a node in your site's lab.
+
+With --ansible, pxrun reads an Ansible inventory in INI or YAML format and does not connect to any host. It also reads
+the group_vars and host_vars next to the inventory, and the login settings in ansible.cfg.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
 		Example: "  pxrun import root@192.0.2.11 -o site.hcl\n  pxrun plan site.hcl\n  pxrun import --ansible hosts.ini --cluster pve -o site.hcl",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.host, o.keepAddress = args[0], true
@@ -75,7 +77,7 @@ func (o *importOptions) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	o.site.flags(f)
 	o.network.flags(f)
-	f.BoolVar(&o.ansible, "ansible", false, "the argument is an Ansible inventory: a file or a folder")
+	f.BoolVar(&o.ansible, "ansible", false, "import an Ansible inventory file or folder instead of a cluster")
 	f.StringArrayVar(&o.clusters, "cluster", nil, "with --ansible: a `GROUP` whose hosts form a cluster, or GROUP=NAME; may be given more than once")
 	f.BoolVar(&o.guests, "guests", false, "also write a task for each VM and container")
 	f.StringVar(&o.identity, "identity", "", "log in with the key in this `FILE`")
@@ -178,7 +180,7 @@ func importAnsible(ctx context.Context, a *app, o importOptions) (result importe
 		return result, invalid("%s: %w", o.host, err)
 	}
 	if site.Nodes == 0 {
-		site.Notes = append(site.Notes, "the site has no cluster; --cluster GROUP makes one of a group of Proxmox VE nodes")
+		site.Notes = append(site.Notes, "the site has no cluster; use --cluster GROUP to declare a group of Proxmox VE nodes as a cluster")
 	}
 	return importedObject{Nodes: site.Nodes, Hosts: site.Hosts, HCL: string(site.HCL), Notes: site.Notes}, nil
 }
@@ -207,7 +209,7 @@ func writeImported(a *app, o importOptions, result importedObject, inFolder bool
 	}
 	files, err := o.files(a, result, main, inFolder)
 	if err == nil && len(files) > 1 && filepath.Ext(result.File) != ".hcl" {
-		err = errors.New("the site is too large for one file, so nothing was written; give it a folder: -o FOLDER/")
+		err = errors.New("the site is too large for one file, so nothing was written; specify a folder: -o FOLDER/")
 	}
 	if err == nil {
 		const folderMode = 0o755
@@ -239,7 +241,7 @@ func writeImported(a *app, o importOptions, result importedObject, inFolder bool
 			summary = report.Count(result.Hosts, "host") + ". Check it with: pxrun inventory -i"
 		}
 		if place = written; len(files) > 1 {
-			written, place = written+" and "+report.Count(len(files)-1, "file")+" beside it", filepath.Dir(written)
+			written, place = written+" and "+report.Count(len(files)-1, "file")+" next to it", filepath.Dir(written)
 		}
 		result.HCL, text = "", fmt.Sprintf("Wrote %s: %s %s\n", written, summary, place)
 		if o.network.lab {

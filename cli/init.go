@@ -30,14 +30,17 @@ func newInitCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "init [[USER@]HOST[:PORT]]", Short: "Write site.hcl from your cluster: pxrun init root@NODE",
 		Args: checked(cobra.MaximumNArgs(1)), ValidArgsFunction: cobra.NoFileCompletions,
-		Long: long(`Writes a site into the current folder, and shows the next command. It never overwrites, and refuses a folder that has a site.
+		Long: long(`Creates a site in the current folder, and shows which command to run next. It never overwrites files, and refuses to run
+in a folder that already has a site.
 
-With a HOST it reads that node and its cluster, with the flags of "pxrun import", and changes nothing there. On a node it needs no
-HOST: it reads this node, and the site logs in with root's key and the host keys in /etc/pve. On any other machine it writes a
-short site for you to fill in. With --lab the HOST belongs to the lab of the site in -i.
+With HOST, pxrun reads that node and its cluster without changing them. The flags of "pxrun import" also work here. With
+--lab, HOST is a node in the lab of the site that -i specifies.
 
-For each guest that cannot migrate live, it proposes the least disruptive upgrade policy. On a terminal it asks. Otherwise it
-takes its proposals, and lists them.
+On a Proxmox VE node, you can omit HOST. pxrun then reads the local node, and the site uses root's SSH key and the host
+keys in /etc/pve. On any other machine, init without HOST writes a short template for you to fill in.
+
+For each guest that cannot migrate live, pxrun proposes the least disruptive upgrade policy. On a terminal, you are
+asked to confirm the policies. Without a terminal, pxrun uses the proposed policies and lists them.
 
 Examples for --example:
 `+exampleList(), exitOK, exitFailed, exitInvalid, exitUnreachable, exitInterrupted),
@@ -52,7 +55,7 @@ Examples for --example:
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.example, "example", "", "write the example with this `NAME`")
-	f.BoolVar(&o.blank, "blank", false, "write the site to fill in, even on a Proxmox VE node")
+	f.BoolVar(&o.blank, "blank", false, "write a template to fill in, even on a Proxmox VE node")
 	o.flags(cmd)
 	return cmd
 }
@@ -69,13 +72,13 @@ func (o initOptions) check(a *app, cmd *cobra.Command, args []string) error {
 		return invalid("there is no example %q.%s\n%s\nChoose one: pxrun init --example NAME",
 			o.example, diag.DidYouMean(o.example, names), exampleList())
 	case o.guests && (fromExample || o.blank), (o.ansible || len(o.clusters) > 0) && len(args) == 0:
-		return invalid("--guests needs a HOST, and --ansible the path of an inventory\nSee: pxrun init --help")
+		return invalid("--guests needs a HOST, and --ansible needs the path of an inventory\nSee: pxrun init --help")
 	case o.ansible:
 	case hostIsExample:
-		return invalid("%[1]s is an example; for a host of that name write root@%[1]s\nRun: pxrun init --example %[1]s", o.host)
+		return invalid("%[1]s is the name of an example; for a host with that name, use root@%[1]s\nRun: pxrun init --example %[1]s", o.host)
 	case len(args) > 0 && !strings.Contains(o.host, "@") && (o.host == "" || looksLikePath(o.host) || exists(o.host)),
 		len(a.global.inventory) > 0 && !o.network.lab:
-		return invalid("init takes a node as root@NODE, and no path: it writes to the current folder\nChange to the folder, then run: pxrun init")
+		return invalid("init takes a node as root@NODE, not a path, and always writes to the current folder\nChange to the folder, then run: pxrun init")
 	case o.network.lab && (len(args) == 0 || len(a.global.inventory) == 0):
 		return invalid("--lab reads a node of another site's lab: pxrun init root@NODE --lab -i SITE\n" +
 			"To start without hardware: pxrun init --example three-nodes")
@@ -151,7 +154,7 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 	}
 	if o.host == "" && !o.blank && a.Root != "" {
 		if err := o.useLocalNode(a.Root); err != nil {
-			return site, invalid("%w\nFor a site to fill in yourself: pxrun init --blank", err)
+			return site, invalid("%w\nTo write a template instead: pxrun init --blank", err)
 		}
 	}
 	if o.host == "" && o.guests {
@@ -159,7 +162,7 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 	} else if o.host == "" {
 		return newSite{
 			files: scaffold.Files{scaffold.SiteFile: scaffold.Blank + firstnight.Settings{}.HCL()},
-			lead:  "Put your nodes' names and addresses into it, then run pxrun status. To try it on simulated nodes first:",
+			lead:  "Enter your nodes' names and addresses in the file, then run pxrun status. To try it on simulated nodes first:",
 			next:  []string{"pxrun plan --lab"},
 		}, nil
 	}
@@ -196,7 +199,7 @@ func (o *initOptions) useLocalNode(root string) error {
 	}
 	if o.identity == "" {
 		if _, err := os.Stat(node.IdentityFile); err != nil {
-			return fmt.Errorf("on a node, init logs in with root's key: %w\nRun it as root, or name another key with --identity", err)
+			return fmt.Errorf("on a node, init logs in with root's key: %w\nRun it as root, or specify another key with --identity", err)
 		}
 		o.identity = node.IdentityFile
 	}

@@ -31,7 +31,7 @@ func (a *app) chooseSettings(ctx context.Context, o networkOptions, net *network
 		}
 		doc, err := c.Load(ctx, r, false)
 		if err != nil || len(doc.Site.Clusters) == 0 {
-			return readiness.Readiness{State: readiness.Unknown, Reason: "the site has no cluster that loads"}
+			return readiness.Readiness{State: readiness.Unknown, Reason: "cannot load a cluster from the site"}
 		}
 		r.Cluster, r.Lab = doc.Site.Clusters[0].Name, o.lab
 		nodes.imported = doc.Site

@@ -108,7 +108,7 @@ func (s Streams) offerToQuit(signals <-chan os.Signal, over <-chan struct{}) {
 		select {
 		case <-offer:
 			offer = nil
-			telling.Go(func() { s.remark("Interrupted: cleaning up. Interrupt again to quit at once.") }) // the output may be stalled
+			telling.Go(func() { s.remark("Interrupted: cleaning up. Interrupt again to quit immediately.") }) // the output may be stalled
 		case sig := <-signals:
 			if offer == nil && sig == os.Interrupt {
 				s.quit()

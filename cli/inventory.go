@@ -21,8 +21,9 @@ func newInventoryCommand(a *app) *cobra.Command {
 	var o inventoryOptions
 	cmd := &cobra.Command{
 		Use: "inventory [PATH...]", Short: "Show the hosts, clusters and groups of a site",
-		Long: long(`Shows the hosts that the files declare, as a table or with "graph" as a tree. It connects to nothing. A PATH is a file or a
-folder; the default is -i. With --json it writes one object for each host, cluster and group.`, exitOK),
+		Long: long(`Shows the hosts that the site declares, without connecting to them. The output is a table, or a tree with
+"pxrun inventory graph". PATH is a file or folder of the site. The default is the value of -i. With --json, the output
+is one object for each host, cluster and group.`, exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site.paths = args
 			return runInventory(cmd.Context(), a, o)
@@ -30,7 +31,7 @@ folder; the default is -i. With --json it writes one object for each host, clust
 	}
 	list := &cobra.Command{
 		Use: "list [PATH...]", Short: "Show the hosts of a site as a table",
-		Long: long("Shows the hosts of a site as a table, the same as inventory alone.", exitOK),
+		Long: long("Shows the hosts of a site as a table. This is the same as \"pxrun inventory\".", exitOK),
 		RunE: cmd.RunE,
 	}
 	graph := &cobra.Command{

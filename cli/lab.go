@@ -27,8 +27,11 @@ func newLabCommand(a *app) *cobra.Command {
 	var site siteOptions
 	cmd := &cobra.Command{
 		Use: "lab", Short: "Start and control simulated nodes, to try things safely",
-		Long: long(`A lab is a simulated Proxmox VE cluster, made from the inventory of a site. Every machine has a real SSH server on a loopback port.
-While a lab runs, --lab on plan, apply, status and exec uses it; without one, --lab makes a lab for that command alone.
+		Long: long(`A lab is a simulated Proxmox VE cluster that pxrun builds from the inventory of a site. Each simulated host has a real
+SSH server on a loopback port.
+
+To use the running lab, add --lab to plan, apply, status or exec. If no lab is running, --lab starts a temporary lab for
+that one command.
 
   pxrun lab up -i site.hcl --detach
   pxrun apply site.hcl --lab
@@ -60,11 +63,13 @@ func newLabUpCommand(a *app, site *siteOptions) *cobra.Command {
 	var o labUpOptions
 	cmd := &cobra.Command{
 		Use: "up [PATH...]", Short: "Start the lab of a site",
-		Long: long(`Starts a lab and serves it until it is interrupted or stopped; with --detach in the background. Cluster nodes start as fresh
-Proxmox VE nodes. They are already joined only if the site has no task that forms their cluster. Other hosts are plain Debian.
---speed sets how fast the lab's time runs.
+		Long: long(`Starts a lab, which runs until you press Ctrl-C or run "pxrun lab down". With --detach, the lab runs in the background.
+--speed sets how fast time passes in the lab.
 
-With --formed each cluster is already in service, with shared storage, a few guests and updates waiting.
+Cluster nodes start as fresh Proxmox VE installations, and other hosts as plain Debian. If the site has a task that
+forms the cluster, the nodes start as standalone nodes. Otherwise they are already cluster members.
+
+With --formed, each cluster starts in service, with shared storage, a few guests and pending updates.
 
   pxrun lab up site.hcl --formed --detach
   pxrun apply rolling_upgrade site.hcl --lab`, exitOK, exitFailed),
@@ -79,20 +84,20 @@ With --formed each cluster is already in service, with shared storage, a few gue
 			}
 			if o.ready > 0 {
 				if err := json.NewDecoder(a.In).Decode(&o.site.vars); err != nil {
-					return fmt.Errorf("read the variables from the parent process: %w", err)
+					return fmt.Errorf("cannot read the variables from the parent process: %w", err)
 				}
 			}
 			return runLabUp(cmd.Context(), a, o)
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&o.detach, "detach", false, "serve it in the background")
+	f.BoolVar(&o.detach, "detach", false, "run the lab in the background")
 	f.BoolVar(&o.formed, "formed", false, "start with a cluster, shared storage, guests and pending updates")
 	f.Float64Var(&o.speed, "speed", labsite.DefaultSpeed, "how many times faster than real time the lab runs")
 	f.StringVar(&o.release, "pve", labsite.DefaultRelease, "version of Proxmox VE on the nodes")
-	f.Uint64Var(&o.seed, "seed", 1, "the same seed makes the same ids")
-	f.StringSliceVar(&o.updates, "updates", nil, "updates to offer; `WHAT` is release, kernel and so on: see lab updates add")
-	f.StringVar(&o.copyOf, "snapshot", "", "copy the cluster in this snapshot `FILE` instead of making fresh nodes")
+	f.Uint64Var(&o.seed, "seed", 1, "random seed; the same seed produces the same IDs")
+	f.StringSliceVar(&o.updates, "updates", nil, "updates to make available; `WHAT` is a kind such as release or kernel (see pxrun lab updates add --help)")
+	f.StringVar(&o.copyOf, "snapshot", "", "copy the cluster in this snapshot `FILE` instead of creating fresh nodes")
 	f.IntVar(&o.ready, "ready-fd", 0, "close this file descriptor when the lab is ready")
 	_ = f.MarkHidden("ready-fd")
 	return cmd
@@ -106,7 +111,7 @@ func runLabUp(ctx context.Context, a *app, o labUpOptions) error {
 		return err
 	}
 	if a.labRuns(ctx, doc) {
-		return invalid("the lab of this site is running already\nSee: pxrun lab status")
+		return invalid("the lab of this site is already running\nSee: pxrun lab status")
 	}
 	dir, err := a.labDir(doc)
 	if err != nil {
@@ -132,7 +137,7 @@ func runLabUp(ctx context.Context, a *app, o labUpOptions) error {
 			return err
 		}
 	} else if !a.global.json && !a.global.quiet {
-		if _, err := fmt.Fprintln(a.Out, "\nServing until you press Ctrl-C."); err != nil {
+		if _, err := fmt.Fprintln(a.Out, "\nThe lab runs until you press Ctrl-C."); err != nil {
 			return err
 		}
 	}
@@ -172,7 +177,7 @@ func runLabDetached(ctx context.Context, a *app, o labUpOptions) error {
 		return err
 	}
 	if a.labRuns(ctx, doc) {
-		return invalid("the lab of this site is running already\nSee: pxrun lab status")
+		return invalid("the lab of this site is already running\nSee: pxrun lab status")
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -272,7 +277,7 @@ func (a *app) showLab(access lab.Access) error {
 	for _, h := range access.Spec.Hosts {
 		rows = append(rows, []string{h.Name, h.Address, access.Listen[h.Name], labKind(h)})
 	}
-	if err := report.Table(a.Out, []string{"host", "address", "listens on", "what it is"}, rows, a.look()); err != nil {
+	if err := report.Table(a.Out, []string{"host", "address", "listens on", "system"}, rows, a.look()); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(a.Out, "\nLog in with: ssh -F %s %s\n", access.SSHConfig, access.Spec.Hosts[0].Name)
@@ -289,7 +294,7 @@ func labKind(h lab.HostSpec) string {
 func newLabDownCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "down [PATH...]", Short: "Stop the lab of a site",
-		Long: long("Ends the running lab of a site and removes its files. Everything in it is lost.", exitOK),
+		Long: long("Stops the running lab of a site and removes its files. All data in the lab is lost.", exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			site.paths = args
 			access, err := a.labIn(cmd.Context(), site.files(a)[0])
@@ -299,7 +304,11 @@ func newLabDownCommand(a *app, site *siteOptions) *cobra.Command {
 			if _, err := access.Ask(cmd.Context(), lab.Request{Op: "down"}); err != nil {
 				return err
 			}
-			return awaitEnd(cmd.Context(), access)
+			if err := awaitEnd(cmd.Context(), access); err != nil {
+				return err
+			}
+			(&view{app: a}).Info("Stopped the lab and removed its files.")
+			return nil
 		},
 	}
 }
@@ -345,8 +354,8 @@ func noLab() error { return invalid("no lab of this site is running\nStart it wi
 func newLabStatusCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "status [PATH...]", Short: "Show the lab of a site",
-		Long: long(`Shows the machines of the running lab as the simulation knows them, and planned faults. "pxrun status --lab" shows the cluster as it
-looks from outside.`, exitOK),
+		Long: long(`Shows the internal state of the running lab: its hosts and the injected faults. To check the simulated cluster in the
+same way as a real cluster, use "pxrun status --lab".`, exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			access, err := a.openLab(cmd.Context(), *site, args)
 			if err != nil {
@@ -382,7 +391,7 @@ func (a *app) showLabStatus(access lab.Access, s *lab.Status) error {
 	if err := report.Table(a.Out, []string{"host", "address", "listens on", "power", "cluster"}, rows, a.look()); err != nil {
 		return err
 	}
-	if _, err := fmt.Fprintf(a.Out, "\nModel time %s at speed %g, process %d\n", report.Duration(s.Elapsed), s.Speed, access.PID); err != nil {
+	if _, err := fmt.Fprintf(a.Out, "\nLab time %s at speed %g, process %d\n", report.Duration(s.Elapsed), s.Speed, access.PID); err != nil {
 		return err
 	}
 	for _, line := range labsite.NotTriedNotes(s.NotTried) {
@@ -398,8 +407,8 @@ func (a *app) showLabStatus(access lab.Access, s *lab.Status) error {
 
 func newLabSSHCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
-		Use: "ssh HOST [-- COMMAND...]", Short: "Log in to a machine of the lab",
-		Long: long(`Runs OpenSSH's client with the lab's key and known hosts. Its exit status is that of the command.`, exitOK),
+		Use: "ssh HOST [-- COMMAND...]", Short: "Log in to a host in the lab",
+		Long: long(`Runs the OpenSSH client with the lab's key and known hosts. The exit status is the exit status of the remote command.`, exitOK),
 		Args: checked(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			access, err := a.openLab(cmd.Context(), *site, nil)
@@ -418,7 +427,7 @@ func newLabSSHCommand(a *app, site *siteOptions) *cobra.Command {
 func (a *app) ssh(ctx context.Context, access lab.Access, args []string) error {
 	client, err := exec.LookPath("ssh")
 	if err != nil {
-		return fmt.Errorf("OpenSSH's client is not installed; use any other with %s", access.SSHConfig)
+		return fmt.Errorf("the OpenSSH client is not installed; to use another client, see the settings in %s", access.SSHConfig)
 	}
 	child := exec.CommandContext(ctx, client, append([]string{"-F", access.SSHConfig}, args...)...)
 	child.Stdin, child.Stdout, child.Stderr, child.Env = a.In, output.Bare(a.Out), output.Bare(a.Err), a.Environ

@@ -59,7 +59,7 @@ func hasLabFlag(arg string) bool {
 func (a *app) noteUnusedLab(ctx context.Context, doc *runbooks.Document) {
 	switch {
 	case a.labBehindDash && a.labRuns(ctx, doc):
-		a.warn("--lab stands behind --, so it is only passed on: this command connects to the REAL hosts.")
+		a.warn("--lab comes after --, so pxrun passes it on as an argument. This command connects to the REAL hosts.")
 		a.warn("To use the running lab, put --lab before --, or set " + labVariable + "=1.")
 	case a.ErrTerminal && a.labRuns(ctx, doc):
 		a.note("A lab of this site is running, but without --lab this command connects to the real hosts.")

@@ -16,7 +16,8 @@ import (
 func newLabFaultCommand(a *app, site *siteOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "fault", Short: "Inject faults into the lab",
-		Long: long(`Injects faults into a running lab, now or on a trigger. "pxrun lab fault list" shows the kinds.`, exitOK),
+		Long: long(`Injects faults into a running lab, immediately or when a trigger occurs. "pxrun lab fault list" shows the available
+kinds of faults.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -28,8 +29,8 @@ func newFaultAddCommand(a *app, site *siteOptions) *cobra.Command {
 	var f lab.Fault
 	cmd := &cobra.Command{
 		Use: "add KIND [HOST]", Short: "Inject a fault, now or on a trigger",
-		Long: long(`Injects a fault at once, or when --match, --phase, --package or --after triggers it.
-HOST is the machine; some kinds need none.
+		Long: long(`Injects a fault immediately, or when --match, --phase, --package or --after triggers it. HOST is the affected host. Some
+kinds of faults do not need a HOST.
 
   pxrun lab fault add -i site.hcl power-off pve3
   pxrun lab fault add -i site.hcl guest-crash --package pve-qemu-kvm --phase guest:arrived:vm --after 20s
@@ -47,8 +48,8 @@ HOST is the machine; some kinds need none.
 	flags := cmd.Flags()
 	flags.StringVar(&f.Value, "value", "", "the fault's parameter: see lab fault list")
 	flags.StringVar(&f.Match, "match", "", "trigger when a program starts whose command line matches this regular `EXPRESSION`")
-	flags.StringVar(&f.Phase, "phase", "", "trigger at this point inside a long program, such as join:added")
-	flags.StringVar(&f.Package, "package", "", "trigger on each node that gets this update: `NAME` or NAME=VERSION")
+	flags.StringVar(&f.Phase, "phase", "", "trigger at this phase of a long-running program, such as join:added")
+	flags.StringVar(&f.Package, "package", "", "trigger on each node that installs this update: `NAME` or NAME=VERSION")
 	flags.IntVar(&f.Nth, "nth", 0, "trigger at the n-th matching call")
 	flags.BoolVar(&f.Every, "every", false, "trigger at each matching call")
 	flags.DurationVar(&f.After, "after", 0, "trigger after this much lab time")
@@ -77,7 +78,7 @@ func runFaultAdd(ctx context.Context, a *app, site siteOptions, f lab.Fault) err
 func newFaultListCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List injected faults and the available kinds",
-		Long: long("Lists the available kinds of faults, and with -i those injected into the site's running lab.", exitOK),
+		Long: long("Lists the available kinds of faults. With -i, it also lists the faults that were injected into the site's running lab.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runFaultList(cmd.Context(), a, *site) },
 	}

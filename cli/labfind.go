@@ -140,7 +140,7 @@ func (a *app) labFor(ctx context.Context, doc *runbooks.Document, release string
 func (a *app) withNewHosts(ctx context.Context, running lab.Access, doc *runbooks.Document) (lab.Access, error) {
 	running, added, err := labsite.AddHosts(ctx, running, doc)
 	if len(added) > 0 && !a.global.quiet {
-		a.note("New in the lab, freshly installed: " + strings.Join(added, ", "))
+		a.note("Added to the lab as freshly installed hosts: " + strings.Join(added, ", "))
 	}
 	return running, err
 }

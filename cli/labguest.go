@@ -14,7 +14,7 @@ import (
 
 func newLabGuestCommand(a *app, site *siteOptions) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "guest", Short: "Put guests into the lab",
+		Use: "guest", Short: "Add, list and remove guests in the lab",
 		Long: long(`Adds virtual machines and containers to a running lab, and lists them.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -26,16 +26,17 @@ func newLabGuestCommand(a *app, site *siteOptions) *cobra.Command {
 func newGuestAddCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "add NODE ID [KEY=VALUE...]", Short: "Add a guest to a node of the lab",
-		Long: long(`Adds a guest. The node must be able to write to /etc/pve; a node that holds guests cannot join a cluster.
+		Long: long(`Adds a guest to a node in the lab. The node must be able to write to /etc/pve. A node that has guests cannot join a
+cluster.
 
-  type=lxc        a container; a virtual machine without
+  type=lxc        create a container instead of a VM
   name=, memory=, cores=, tags=a;b, pool=, lock=
-  disk=STORAGE:GiB, snapshot=NAME     several times
+  disk=STORAGE:GiB, snapshot=NAME     can be repeated
   running=1, onboot=1, template=1
-  dirty=1         writes memory faster than it can be moved
-  deaf=1          does not react to a shutdown
-  system=HOST     a host of the site is the system inside: qm guest exec and pct exec run there
-Every other key is a line of its config.
+  dirty=1         the VM writes memory too fast for a live migration
+  deaf=1          the guest ignores shutdown requests
+  system=HOST     qm guest exec and pct exec run on this host of the site
+Any other key becomes a line in the guest's configuration.
 
   pxrun lab guest add -i site.hcl pve1 100 name=web01 memory=4096 disk=local-lvm:32 running=1
   pxrun lab guest add -i site.hcl pve1 101 running=1 hostpci0=0000:01:00.0`, exitOK),
@@ -53,7 +54,7 @@ Every other key is a line of its config.
 func newGuestRemoveCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "remove NODE ID", Short: "Remove a guest from the lab",
-		Long: long(`Removes a guest with its config, whether it runs or not.`, exitOK),
+		Long: long(`Removes a guest and its configuration, even if the guest is running.`, exitOK),
 		Args: checked(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := strconv.Atoi(args[1])

@@ -20,7 +20,7 @@ func (a *app) noteTemporaryLab(doc *runbooks.Document) {
 	for _, file := range doc.Names {
 		command += " " + shellescape.Quote(file)
 	}
-	a.note("No lab is running: using a temporary one with fresh hosts, which ends with this command.")
+	a.note("No lab is running. Using a temporary lab with fresh hosts, which is removed when this command exits.")
 	hint := "To keep a lab: " + command + a.stateFlag()
 	if len(doc.Site.Clusters) > 0 {
 		hint += " (add --formed for a cluster with guests)"
@@ -46,7 +46,7 @@ type labNotes struct {
 // expect tells a lab what is about to run. It returns nil for a lab that cannot be told.
 func (a *app) expect(ctx context.Context, doc *runbooks.Document, o networkOptions, access *labsite.Access, running bool) *labNotes {
 	if err := access.Expect(ctx, doc, o.cluster, o.scripted); err != nil {
-		a.note("The lab fails at what it cannot simulate (" + err.Error() + "). Start it again: pxrun lab down, pxrun lab up")
+		a.note("Tasks that the lab cannot simulate will fail (" + err.Error() + "). Restart the lab: pxrun lab down, pxrun lab up")
 		return nil
 	}
 	return &labNotes{a, doc, access, running}
@@ -93,7 +93,7 @@ func (n *network) LastWarnings(ctx context.Context, status event.Status) (lines 
 		lines = append(lines, labsite.AssumedNote(l.access.Assumed))
 	}
 	if l.running && (status == event.Refused || status == event.Failed) && l.access.Outgrown(l.doc) {
-		lines = append(lines, "The site has changed since the lab got its hardware. To rebuild it: pxrun lab down, pxrun lab up")
+		lines = append(lines, "The site has changed since the lab was built. To rebuild the lab: pxrun lab down, pxrun lab up")
 	}
 	return append(lines, l.notTried(ctx)...)
 }

@@ -12,9 +12,10 @@ import (
 
 func newLabUpdatesCommand(a *app, site *siteOptions) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "updates", Short: "Put newer packages into the lab's repositories",
-		Long: long(`Adds and lists updates in the repositories of a running lab. Hosts see them after apt-get update. As on real nodes, the enterprise
-repository refuses that without a subscription: see the module repository.`, exitOK),
+		Use: "updates", Short: "Add package updates to the lab's repositories",
+		Long: long(`Adds and lists updates in the repositories of a running lab. The updates become available on a host after apt-get
+update. As on real nodes, the enterprise repository requires a subscription. To switch repositories, see
+"pxrun modules show repository".`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -26,16 +27,16 @@ func newUpdatesAddCommand(a *app, site *siteOptions) *cobra.Command {
 	var nodes []string
 	cmd := &cobra.Command{
 		Use: "add WHAT...", Short: "Add updates",
-		Long: long(`Adds updates, on all hosts or on those that --node names. WHAT is one of
+		Long: long(`Adds updates for all hosts, or only for the hosts in --node. WHAT is one of:
 
   release     the next minor release of Proxmox VE, with a new kernel and QEMU
-  kernel      a new kernel alone
-  qemu        a new QEMU alone
+  kernel      only a new kernel
+  qemu        only a new QEMU
   corosync    corosync and its libraries
   libc        the C library, which every daemon uses
-  microcode   microcode of the processors
+  microcode   CPU microcode
   ceph        a point release of Ceph
-or a package and its version.
+or a single package, as NAME=VERSION.
 
   pxrun lab updates add -i site.hcl release
   pxrun lab updates add -i site.hcl --node pve1 libc pve-manager=9.1.9`, exitOK),
@@ -47,14 +48,14 @@ or a package and its version.
 			return askLab(cmd.Context(), a, *site, lab.Request{Op: "updates-add", Nodes: nodes, Updates: args})
 		},
 	}
-	cmd.Flags().StringSliceVar(&nodes, "node", nil, "only on these `HOSTS`")
+	cmd.Flags().StringSliceVar(&nodes, "node", nil, "add the updates only for these `HOSTS`")
 	return cmd
 }
 
 func newUpdatesListCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the updates that the repositories have",
-		Long: long("Lists what the repositories of each host have that is newer than what is installed there.", exitOK),
+		Use: "list", Short: "List the available updates",
+		Long: long("Lists the package updates that are available for each host in the lab.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runUpdatesList(cmd.Context(), a, *site) },
 	}

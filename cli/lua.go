@@ -17,15 +17,15 @@ import (
 func newLuaCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "lua", Short: "Show built-in Lua scripts and type definitions",
-		Long: long(`Tools for writing Lua scripts: see docs/reference/lua.md. A script runs as a gate, a hook, a module, or a runbook ("pxrun run"). "pxrun lua
-list" shows the built-in ones.`, exitOK),
+		Long: long(`Tools for writing Lua scripts. A script can run as a gate, a hook, a module, or a runbook ("pxrun run").
+"pxrun lua list" shows the built-in scripts. See docs/reference/lua.md.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use: "types", Short: "Write Lua type definitions for editors",
-		Long: long("Writes the functions that Lua scripts and tests of pxrun have, with their arguments and results, as annotations that the Lua language\n"+
-			"server (LuaLS, EmmyLua) reads.\n\n  pxrun lua types > pxrun.d.lua", exitOK),
+		Long: long("Prints type annotations for the functions that pxrun provides to Lua scripts and tests. Use them with a Lua language\n"+
+			"server (LuaLS, EmmyLua).\n\n  pxrun lua types > pxrun.d.lua", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			all, tests := lua.Declare(lua.Environment{}), luatest.Declare()
@@ -41,11 +41,11 @@ list" shows the built-in ones.`, exitOK),
 func newLuaListCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the built-in scripts",
-		Long: long(`Lists the built-in scripts, with one sentence each. A task names them without a file:
+		Long: long(`Lists the built-in scripts with a short description. A task refers to a built-in script by name:
 
   task "gate" "zfs" { script = "pxrun:zfs_health" }
 
-Those whose names begin with pxrun. are modules that every script can require.`, exitOK),
+Scripts whose names start with "pxrun." are Lua modules, which any script can load with require.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error { return runLuaList(a) },
 	}
@@ -54,7 +54,8 @@ Those whose names begin with pxrun. are modules that every script can require.`,
 func newLuaShowCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "show NAME", Short: "Print a built-in script",
-		Long: long(`Prints a built-in script. Its first comment describes it and its arguments. To change it, copy it into your site:
+		Long: long(`Prints a built-in script. The comment at the top describes the script and its arguments. To customize a script, copy it
+into your site:
 
   pxrun lua show zfs_health > gates/zfs.lua`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),

@@ -10,11 +10,14 @@ func newMaintenanceCommand(a *app) *cobra.Command {
 	var detach detachOptions
 	var notifyAfter string
 	cmd := &cobra.Command{
-		Use: "maintenance NODE [PATH...]", Short: "Drain a node, wait for your work, and put it back in service",
-		Long: long(`Shows a plan, drains the node, verifies that the cluster can do without it, and waits. You may then reboot the node or power it off.
-When the work is done, type "done" or run "pxrun approve": the node is checked and put back in service.
+		Use: "maintenance NODE [PATH...]", Short: "Drain a node, wait for your work, and return it to service",
+		Long: long(`Takes a node out of service for manual work. pxrun shows a plan, drains the node, verifies that the cluster can run
+without the node, and waits. You can then reboot the node or power it off. When your work is done, type "done" or run
+"pxrun approve". pxrun then checks the node and returns it to service.
 
-The node never returns to service by itself. After Ctrl-C or a closed terminal it stays out of service; continue with "pxrun resume".
+The node never returns to service automatically. If you press Ctrl-C or close the terminal, the node stays out of
+service. Continue with "pxrun resume".
+
 For guest policies and other arguments, see "pxrun runbooks args maintenance".
 
   pxrun maintenance pve2 -i site.hcl
@@ -44,7 +47,7 @@ For guest policies and other arguments, see "pxrun runbooks args maintenance".
 	o.argFlag(f)
 	acceptFlag(f, &o.Accept)
 	detach.flags(f)
-	f.StringVar(&notifyAfter, "notify-after", "", "notify each time the node has been out for this `DURATION` (default 4h; 0s is never)")
-	f.BoolVar(&o.AutoApprove, "auto-approve", false, "drain without asking; the end of the work must still be confirmed")
+	f.StringVar(&notifyAfter, "notify-after", "", "send a reminder every `DURATION` while the node is out of service (default 4h; 0s disables reminders)")
+	f.BoolVar(&o.AutoApprove, "auto-approve", false, "drain without asking for approval; you must still confirm when your work is done")
 	return cmd
 }

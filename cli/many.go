@@ -11,11 +11,11 @@ import (
 )
 
 // clustersHelp is the paragraph about --cluster in the help of commands.
-const clustersHelp = `--cluster takes names and patterns, such as 'prod-*' or '*,!test'. Without it, a runbook with clusters = [...] runs on
-all that it lists. The clusters are read in parallel and shown in one table. The exit status is the worst of theirs.`
+const clustersHelp = `--cluster takes names and patterns, such as 'prod-*' or '*,!test'. Without --cluster, a runbook with clusters = [...] runs on
+all listed clusters. The clusters are read in parallel and shown in one table. The worst result sets the exit status.`
 
 func clusterFlag(f *pflag.FlagSet, to *controller.ClusterChoice) {
-	f.StringSliceVar((*[]string)(to), "cluster", nil, "only these `CLUSTERS`: names or patterns such as 'prod-*', separated by commas")
+	f.StringSliceVar((*[]string)(to), "cluster", nil, "select only these `CLUSTERS`: names or patterns such as 'prod-*', separated by commas")
 }
 
 // across does a command's work for one cluster or for several, as --cluster and the runbook say.

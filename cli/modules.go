@@ -22,9 +22,9 @@ import (
 func newModulesCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
-		Use: "modules", Short: "List what tasks can do, by topic, or show one module",
-		Long: long(`Lists the modules by topic. A module is what a task does, such as vm or storage. The site's own modules
-come first, and the steps of the built-in runbooks last.
+		Use: "modules", Short: "List the modules (task types), or show one module",
+		Long: long(`Lists the modules by topic. A module is a type of task, such as vm or storage. The site's own modules are listed first.
+The modules that implement the steps of built-in runbooks are listed last.
 
   pxrun modules show vm`, exitOK),
 		Args: checked(cobra.NoArgs),
@@ -32,14 +32,14 @@ come first, and the steps of the built-in runbooks last.
 	}
 	list := &cobra.Command{
 		Use: "list", Short: "List the modules",
-		Long: long("Lists the modules of the site and the built-in ones by topic, with one sentence each.", exitOK),
+		Long: long("Lists the site's own modules and the built-in modules by topic, each with a short description.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runModulesList(cmd.Context(), a, o) },
 	}
 	show := &cobra.Command{
 		Use: "show NAME", Short: "Show a module's arguments, outputs and an example",
-		Long: long(`Shows the documentation of a built-in module or of one of the site. With --json it prints the JSON
-schema of its arguments.`, exitOK),
+		Long: long(`Shows the documentation of a built-in module or a module of the site. With --json, it prints the JSON schema of the
+module's arguments.`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),
 		ValidArgsFunction: func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 			return complete{a}.modules(cmd), cobra.ShellCompDirectiveNoFileComp
@@ -153,7 +153,7 @@ func runModulesShow(ctx context.Context, a *app, o siteOptions, name string) err
 		m, ok = a.Modules.Get(name)
 	}
 	if _, builtIn := a.Modules.Get(name); builtIn && !ok {
-		return invalid("In this site, %q is a runbook. See the built-in module without -i: pxrun modules show %s", name, name)
+		return invalid("In this site, %q is a runbook. To see the built-in module, omit -i: pxrun modules show %s", name, name)
 	}
 	if _, isRunbook := stock.Source(name); isRunbook && !ok {
 		return invalid("%q is a runbook, not a module.\nSee: pxrun runbooks args %[1]s", name)

@@ -43,7 +43,7 @@ type networkOptions struct {
 }
 
 func (o *networkOptions) flags(f *pflag.FlagSet) {
-	f.BoolVar(&o.lab, "lab", false, "use a simulated cluster: the running lab (pxrun lab up), or else a temporary one; also PXRUN_LAB=1")
+	f.BoolVar(&o.lab, "lab", false, "use the running lab (pxrun lab up) or a temporary lab instead of the real hosts; same as PXRUN_LAB=1")
 	f.Float64Var(&o.speed, "lab-speed", labsite.DefaultSpeed, "how many times faster than real time a temporary lab runs")
 	f.StringVar(&o.release, "lab-pve", labsite.DefaultRelease, "the Proxmox VE version of a temporary lab")
 }
@@ -71,7 +71,7 @@ type network struct {
 func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOptions, note func(string)) (*network, error) {
 	n := &network{site: doc.Site, conns: map[string]transport.Conn{}, trace: a.tracer(), sandbox: a.practice, reinstall: o.reinstall}
 	n.slow = func(host string, why error) {
-		text := host + ": API calls use pvesh, which takes a second each: " + why.Error()
+		text := host + ": API calls use pvesh, which takes about a second per call: " + why.Error()
 		if a.logger.Debug(text); a.level() >= report.Verbose {
 			note(text)
 		}

@@ -12,14 +12,16 @@ func newNotifyCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
 		Use: "notify", Short: "Test the site's notifications",
-		Long: long(`A notify block says who gets messages about runs and schedules. See docs/guides/notifications.md.`, exitOK),
+		Long: long(`Commands for the site's notify blocks. A notify block defines who receives messages about runs and schedules. See
+docs/guides/notifications.md.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	test := &cobra.Command{
 		Use: "test [NAME...]", Short: "Send a test message to each notify block",
-		Long: long(`Sends a test message to the named notify blocks, or to all, whichever events they subscribe to, and says for each whether its service
-accepted it. It fails unless all did. No host is contacted.
+		Long: long(`Sends a test message to each notify block that you specify, regardless of the events that the block subscribes to.
+Without NAME, all blocks are tested. The command shows the result for each block, and fails if any message was not
+accepted. It does not contact your hosts.
 
   pxrun notify test -i site.hcl
   pxrun notify test pager -i site.hcl --json`, exitOK, exitFailed),

@@ -23,11 +23,13 @@ func newPlanCommand(a *app) *cobra.Command {
 	var o planOptions
 	cmd := &cobra.Command{
 		Use: "plan [RUNBOOK] [PATH...]", Short: "Show what would change, without changing anything",
-		Long: long(`Connects to the hosts and shows what would change. The connections are read-only. A PATH is a file or folder of the site; the
-default is -i, or else the current folder. RUNBOOK is needed if the files have several, and none is named site.
-It may also be a Lua file.
+		Long: long(`Connects to the hosts and shows what would change. The connections are read-only.
 
-A plan runs the site's secret commands here, and its guards, gates and Lua against the hosts. --no-site-code skips them.
+PATH is a file or folder of the site. The default is the value of -i, or the current folder. RUNBOOK is the name of a
+runbook, or a Lua file. You can omit RUNBOOK if the site has only one runbook, or a runbook named "site".
+
+Planning runs code from the site. Commands that fetch secrets run on this machine. Conditions, gates and Lua scripts run
+against the hosts. Use --no-site-code to skip this code.
 Read docs/guides/review.md before you plan files that you do not trust.
 
 `+clustersHelp+`
@@ -59,9 +61,9 @@ Changes that several clusters share are shown once.
 	f := cmd.Flags()
 	o.flags(f)
 	o.changelogsFlag(f)
-	f.StringVarP(&o.out, "out", "o", "", "save the plan to this `FILE`, for show and apply")
-	f.BoolVar(&o.noSiteCode, "no-site-code", false, "run no command or script of the site, and mark what is unknown then")
-	f.BoolVar(&o.detailed, "detailed-exitcode", false, "exit 2 when there is something to do")
+	f.StringVarP(&o.out, "out", "o", "", "save the plan to this `FILE`, for pxrun show and pxrun apply")
+	f.BoolVar(&o.noSiteCode, "no-site-code", false, "do not run the site's commands or scripts; results that depend on them are shown as unknown")
+	f.BoolVar(&o.detailed, "detailed-exitcode", false, "exit with status 2 if the plan has changes")
 	return cmd
 }
 
@@ -76,7 +78,7 @@ func runPlan(ctx context.Context, a *app, o planOptions) error {
 		return exitWith(plan.ExitCode(o.detailed))
 	}, func(c *controller.Controller, parts []*controller.Part) error {
 		if o.out != "" {
-			return invalid("--out saves the plan of one cluster: name it with --cluster")
+			return invalid("--out saves the plan of one cluster: select the cluster with --cluster")
 		}
 		err := a.inWaves(ctx, c, parts, func(u *scheduler.Upgrade) (err error) {
 			parts, err = u.Plan(ctx, signals)

@@ -21,7 +21,7 @@ const (
 )
 
 // errNobody is the answer to a question when no person is there.
-var errNobody = errors.New("cannot ask: standard input is not a terminal")
+var errNobody = errors.New("cannot ask for input: standard input is not a terminal")
 
 // confirm asks a yes/no question. Anything but yes is no.
 func (a *app) confirm(ctx context.Context, question string) (bool, error) {

@@ -56,7 +56,7 @@ func (p prompter) ApproveTask(ctx context.Context, plan *engine.Plan) (all bool,
 	if err := p.writePlan(plan); err != nil {
 		return false, err
 	}
-	answer, err := p.askAboutTask(ctx, p.question("\nApply this?")+" [y/N, a for all that follows]")
+	answer, err := p.askAboutTask(ctx, p.question("\nApply this?")+" [y/N, a for all remaining changes]")
 	switch answer {
 	case "a", "all":
 		return true, err
@@ -75,7 +75,7 @@ func (p prompter) ChooseRun(ctx context.Context, open []journal.Info) (string, e
 		}
 		fmt.Fprintf(&question, "  %d  %s  %s  %s  %s  %s\n", i+1, r.ID, r.Created.Local().Format(time.DateTime), r.Runbook, r.Cluster, r.Status())
 	}
-	answer, err := p.ask(ctx, question.String()+"Resume which? [1]")
+	answer, err := p.ask(ctx, question.String()+"Which run do you want to resume? [1]")
 	if err != nil {
 		return "", err
 	}

@@ -17,17 +17,17 @@ func (a *app) rehearsedParts(ctx context.Context, o rehearseOptions, doc *runboo
 	chosen := len(o.run.split.Clusters) > 0
 	switch {
 	case doc == nil && chosen:
-		return nil, invalid("--cluster chooses among the clusters of a site: name its files with -i")
+		return nil, invalid("--cluster needs a site: specify the site files with -i")
 	case doc == nil || !chosen && len(doc.Site.Clusters) < 2:
 		return nil, nil
 	case !chosen && o.run.Runbook != "" && !slices.ContainsFunc(doc.Runbooks, func(r runbooks.RunbookInfo) bool {
 		return r.Name == o.run.Runbook && !r.BuiltIn && r.Cluster != ""
 	}):
-		return nil, invalid("the site has %d clusters: choose with --cluster NAME, or take all with --cluster '*'", len(doc.Site.Clusters))
+		return nil, invalid("the site has %d clusters: select one with --cluster NAME, or all with --cluster '*'", len(doc.Site.Clusters))
 	}
 	parts, err := a.controller(o.source.network).Parts(ctx, o.run.request(a), o.run.split)
 	if err == nil && len(parts) > 1 && o.file+o.source.host+o.report != "" {
-		err = invalid("--snapshot, --report and USER@HOST are for one cluster: name it with --cluster")
+		err = invalid("--snapshot, --report and USER@HOST support only one cluster: select the cluster with --cluster")
 	}
 	return parts, a.offerRunbooks(err, o.run)
 }

@@ -24,9 +24,9 @@ type lossesObject struct {
 
 // listLosses completes a rehearsed recovery, and prints how its cluster differs from the real one.
 func (a *app) listLosses(ctx context.Context, o rehearseOptions, old *snapshot.Snapshot, doc *runbooks.Document) error {
-	const noList = "There is no list of what a recovery would lose: "
+	const noList = "Cannot list what a recovery would lose: "
 	if old.Census == nil {
-		a.note(noList + "the snapshot lacks the settings. Take one while all nodes answer: pxrun snapshot --backups")
+		a.note(noList + "the snapshot does not contain the settings. Take a new snapshot while all nodes are reachable: pxrun snapshot --backups")
 		return nil
 	}
 	result := lossesObject{Type: "losses", Losses: []snapshot.Loss{}, Uncompared: snapshot.Uncounted}

@@ -29,14 +29,14 @@ func (a *app) stopLab(ctx context.Context, made *lab.Lab, o runOptions, clock en
 	r := o.request(a)
 	r.Runbook, r.Arguments = "cluster_stop", []string{"force=true", `ignore=["nodes","quorum","guests","ceph","gates"]`}
 	c := a.controller(o.network)
-	c.View.Info("The copy is stopped first.")
+	c.View.Info("Stopping the simulated cluster first.")
 	if _, err := c.Apply(ctx, r, signals); err != nil {
 		return err
 	}
 	const patience = 600 // seconds
 	for waited := 0; slices.ContainsFunc(on, func(name string) bool { return made.Machine(name).Powered() }); waited++ {
 		if waited == patience {
-			return fmt.Errorf("the nodes of the copy did not power off within %d seconds", patience)
+			return fmt.Errorf("the simulated nodes did not power off within %d seconds", patience)
 		}
 		if err := clock.Sleep(ctx, time.Second); err != nil {
 			return err
@@ -45,6 +45,6 @@ func (a *app) stopLab(ctx context.Context, made *lab.Lab, o runOptions, clock en
 	for _, name := range on {
 		made.Machine(name).PowerOn()
 	}
-	c.View.Info("The nodes of the copy went off, and have been switched on again.")
+	c.View.Info("The simulated nodes were powered off and on again.")
 	return nil
 }

@@ -61,15 +61,20 @@ func newRehearseCommand(a *app) *cobra.Command {
 	var faults []string
 	cmd := &cobra.Command{
 		Use: "rehearse [RUNBOOK] [USER@HOST | PATH...]", Short: "Try an upgrade or other runbook on a simulated copy of a cluster",
-		Long: long(`Builds a lab from a cluster and runs the runbook there, as "pxrun apply --auto-approve" would, with the faults that you choose.
-The cluster is that of the site in -i, of the node USER@HOST, or of a file from "pxrun snapshot". It is not changed. RUNBOOK is a
-built-in one or one of the site; the default is rolling_upgrade, or with --only the site's own runbook.
+		Long: long(`Builds a simulated copy of a cluster and applies a runbook to the copy, without asking for approval. The real cluster is
+not changed. To select the cluster, specify a site with -i, a node as USER@HOST, or a file from "pxrun snapshot" with
+--snapshot.
 
-A fault is KIND:HOST[:VALUE], optionally followed by a trigger. "pxrun lab fault list" shows the kinds, and docs/guides/rehearse.md the
-triggers. Rehearsals are recorded apart from real runs. Each begins with a list of what a simulation cannot show.
+RUNBOOK is a built-in runbook or a runbook of the site. The default is rolling_upgrade. With --only, the default is the
+site's own runbook.
+
+Use --fault to inject faults. A fault has the form KIND:HOST[:VALUE], optionally followed by a trigger.
+"pxrun lab fault list" shows the kinds. For the triggers, see docs/guides/rehearse.md.
+
+Rehearsals are recorded separately from real runs. Each rehearsal starts with a list of the simulation's limitations.
 
 `+clustersHelp+`
-Each cluster is rehearsed on a copy of its own, one after the other.
+Each cluster is rehearsed on its own copy, one after the other.
 
   pxrun rehearse -i site.hcl
   pxrun rehearse major_upgrade -i site.hcl
@@ -94,9 +99,9 @@ Each cluster is rehearsed on a copy of its own, one after the other.
 	f.StringVar(&o.file, "snapshot", "", "read the cluster from this snapshot `FILE`")
 	f.StringArrayVar(&o.run.Arguments, "arg", nil, "set an argument of the runbook: `NAME=VALUE`; may be given more than once")
 	f.StringArrayVar(&faults, "fault", nil, "inject a fault: `KIND:HOST[:VALUE][:WHEN]`; may be given more than once")
-	f.Uint64Var(&o.seed, "seed", 1, "the same seed gives the same ids and the same random faults")
-	f.Float64Var(&o.speed, "speed", 0, "how many times faster than real time the rehearsal goes (default 60, with more than three nodes 180 divided by their number)")
-	f.StringSliceVar(&o.updates, "updates", nil, "more updates to offer; `WHAT` is release, kernel and so on: see lab updates add")
+	f.Uint64Var(&o.seed, "seed", 1, "random seed; the same seed produces the same IDs and random faults")
+	f.Float64Var(&o.speed, "speed", 0, "how many times faster than real time the rehearsal runs (default 60, or 180 divided by the node count for more than three nodes)")
+	f.StringSliceVar(&o.updates, "updates", nil, "additional updates to simulate; `WHAT` is a kind such as release or kernel (see pxrun lab updates add --help)")
 	f.StringVar(&o.report, "report", "", "write the report of the run to this `FILE`: .html, .md or .json")
 	return cmd
 }
@@ -123,7 +128,7 @@ func (o *rehearseOptions) arguments(args []string) error {
 		return invalid("invalid --speed %g: it must be above 0", o.speed)
 	}
 	if o.file != "" && strings.Contains(strings.Join(places, " "), "@") {
-		return invalid("--snapshot and USER@HOST both name a cluster: use only one")
+		return invalid("--snapshot and USER@HOST both specify a cluster: use only one")
 	}
 	return o.source.arguments(places)
 }
@@ -266,7 +271,7 @@ func (o *rehearseOptions) losesCluster(s *snapshot.Snapshot, doc *runbooks.Docum
 	case o.source.backups && s.Backups == nil:
 		return false, invalid("%s has no backups. Take the snapshot again: pxrun snapshot --backups", o.file)
 	case name == recovery && doc == nil:
-		return false, invalid("a recovery builds the cluster from the site: name its files with -i, or write them with pxrun import")
+		return false, invalid("a recovery builds the cluster from the site: specify the site files with -i, or create them with pxrun import")
 	}
 	return o.run.Runbook == recovery, nil
 }
@@ -299,24 +304,24 @@ func (a *app) otherWays(doc *runbooks.Document, o rehearseOptions, failed error)
 		words = append(words, "-i", file)
 	}
 	_, err := fmt.Fprintf(a.Out, `
-The refusal may be false: a snapshot lacks what these tasks compare with: %s.
-Do not change your files for it. Instead:
+This refusal may not occur on the real cluster. A cluster snapshot does not contain the settings for these tasks: %s.
+Do not change your files because of this refusal. Instead:
   see what would change on your cluster:  pxrun plan %[2]s
   try the runbook on fresh nodes:         pxrun apply %[2]s --lab
 `, strings.Join(modules, ", "), shellescape.QuoteCommand(words))
 	return err
 }
 
-const uncopiedLimit = "your network files, firewall, users, certificates and notifications: check tasks for them with pxrun plan"
+const uncopiedLimit = "your network files, firewall, users, certificates and notifications: check tasks that change them with pxrun plan"
 
 // limits are what no simulation shows; it is said before every rehearsal.
 var limits = []string{
 	"how long your disks, network and packages really take: durations are estimated from sizes",
-	"faults of the new software itself: the packages of the simulation have versions and scripts, no programs",
+	"bugs in the new software: simulated packages have versions and scripts, but contain no programs",
 	"what happens inside guests: only whether they run is simulated",
 	"hardware: firmware, drivers, a disk that fails under load",
 	uncopiedLimit,
-	"whatever changes on the cluster after the snapshot",
+	"changes to the cluster after the snapshot was taken",
 }
 
 // announce says what is about to happen.
@@ -337,18 +342,20 @@ func (a *app) announce(o rehearseOptions, r rehearsal, notes []string, lost bool
 		return nil
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "Rehearsal on a simulation of cluster %q, built from what %s said on %s: %s.\nYour cluster is not touched.", s.Cluster, from, s.Taken.Local().Format("2006-01-02 15:04:05"), contents(s))
+	fmt.Fprintf(&b,
+		"Rehearsal on a simulation of cluster %q, built from data read from %s on %s: %s.\nYour cluster is not touched.",
+		s.Cluster, from, s.Taken.Local().Format("2006-01-02 15:04:05"), contents(s))
 	if lost {
-		b.WriteString(" In the simulation it is gone: there are new machines of its size, your site and the backups.")
+		b.WriteString(" The simulation assumes that the cluster is lost. It starts with new nodes of the same size, your site and the backups.")
 	}
 	if faults > 0 {
-		fmt.Fprintf(&b, " %s will go wrong.", report.Count(faults, "thing"))
+		fmt.Fprintf(&b, " %s will be injected.", report.Count(faults, "fault"))
 	}
 	if b.WriteString("\n"); !o.announced {
 		b.WriteString("\nA simulation cannot show\n  - " + strings.Join(limits, "\n  - ") + "\n")
 	}
 	if len(notes) > 0 {
-		b.WriteString("\nThe simulation of this cluster lacks\n")
+		b.WriteString("\nThe simulation of this cluster does not include\n")
 		for _, text := range notes {
 			b.WriteString("  - " + report.Clean(text) + "\n")
 		}
@@ -375,7 +382,8 @@ func (a *app) closeRehearsal(id, file string) error {
 		return nil
 	}
 	if !a.global.json && !a.global.quiet {
-		if _, err := fmt.Fprintf(a.Out, "\nThis was a rehearsal. Its run is kept apart: pxrun --state-dir %s runs show %s\n", a.global.stateDir, id); err != nil {
+		if _, err := fmt.Fprintf(a.Out,
+			"\nThis was a rehearsal. It is recorded separately from real runs: pxrun --state-dir %s runs show %s\n", a.global.stateDir, id); err != nil {
 			return err
 		}
 	}

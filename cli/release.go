@@ -16,17 +16,22 @@ func newReleaseCommand(a *app) *cobra.Command {
 	var all, forget bool
 	var unfinished []string
 	cmd := &cobra.Command{
-		Use: "release [RUN|HOST...]", Short: "List or revert what failed runs left set, such as noout",
-		Long: long(`A run that ends early may leave temporary changes in place, such as maintenance mode. Without arguments, release lists them. With
-runs, hosts or --all it reverts them, newest first, and removes the files of those runs' finished jobs. It connects with the run's
-files, or with those of -i. The exit status is 0 if there was nothing to revert.
+		Use: "release [RUN|HOST...]", Short: "List or revert temporary changes of failed runs, such as noout",
+		Long: long(`A run that stops early can leave temporary changes in place, such as maintenance mode. Without arguments, release lists
+these changes.
 
-Release is refused while another run is working on the same cluster, and for a node that is half upgraded: guests would return to it.
-It frees the cluster's lock (the lease) of a run that was killed on this machine, so the next run need not wait. With -i, runs of other
-machines are found on the nodes.
+If you specify runs, hosts or --all, pxrun reverts the changes, newest first. It also removes the files of those runs'
+finished jobs. The exit status is 0 if there was nothing to revert.
 
-Release also pays the undos of hooks and scripts, and runs a hook that must still follow another, such as after_release. It reads their
-scripts and secrets from the site. If you have done that work by hand, --forget takes it off the list.
+pxrun connects with the site files that the run used, or with the files in -i. With -i, it also finds the runs of other
+controllers on the nodes.
+
+The command is refused while another run is working on the same cluster. It is also refused for a partly upgraded node,
+because guests would return to that node. If a run was killed on this machine, the command frees the run's lock on the
+cluster (the lease), so that the next run does not have to wait.
+
+The command also runs the pending undos of hooks and scripts, and pending hooks such as after_release. It reads their
+scripts and secrets from the site. If you have already done that work manually, use --forget to remove it from the list.
 
   pxrun release
   pxrun release pve3 -i site.hcl`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
@@ -46,11 +51,11 @@ scripts and secrets from the site. If you have done that work by hand, --forget 
 	o.site.flags(f)
 	o.network.flags(f)
 	acceptFlag(f, &o.Accept)
-	f.BoolVar(&all, "all", false, "revert everything that is listed")
-	f.StringSliceVar(&unfinished, "allow-unfinished", nil, "return these `HOSTS` to service although an installation on them has not finished")
-	f.BoolVar(&forget, "forget", false, "take what hooks and scripts have left off the list, and revert nothing")
-	f.StringArrayVar(&o.Arguments, "arg", nil, "give an argument of the run that its record lacks: `NAME=VALUE`; may be given more than once")
-	f.StringVar(&o.Script.File, "script", "", "where the run's Lua runbook is on this machine: a `FILE`")
+	f.BoolVar(&all, "all", false, "revert all listed changes")
+	f.StringSliceVar(&unfinished, "allow-unfinished", nil, "return these `HOSTS` to service even if a package installation on them is unfinished")
+	f.BoolVar(&forget, "forget", false, "remove the pending undos of hooks and scripts from the list without running them")
+	f.StringArrayVar(&o.Arguments, "arg", nil, "set an argument that is missing from the run record: `NAME=VALUE`; may be given more than once")
+	f.StringVar(&o.Script.File, "script", "", "path of the run's Lua runbook `FILE` on this machine")
 	return cmd
 }
 
@@ -82,5 +87,5 @@ func (a *app) listPending(ctx context.Context, o runOptions) error {
 	for i, p := range pending {
 		rows[i] = []string{p.Subject(), report.Clean(p.Undo.Summary), p.Run, p.Since.Local().Format(time.DateTime)}
 	}
-	return report.Table(a.Out, []string{"host", "to be done", "left by run", "since"}, rows, a.look())
+	return report.Table(a.Out, []string{"host", "pending undo", "left by run", "since"}, rows, a.look())
 }

@@ -26,11 +26,11 @@ func newReplCommand(a *app) *cobra.Command {
 		Long: long(`Opens a Lua prompt with all functions of a runbook: see docs/guides/lua-runbooks.md. An incomplete statement continues on the next line.
 Local variables stay defined.
 
-The prompt is read-only: a task shows what it would change. With --changes it asks and then makes each change. It is then recorded
-and takes the lease, like any other run.
+By default the prompt is read-only, and a task only shows what it would change. With --changes, pxrun makes each change
+after you approve it. The session is then recorded and locks the cluster, like any other run.
 
-Tab completes, the arrow keys recall earlier lines, and ?hosts explains a function. Ctrl-C stops the running line, and Ctrl-D
-exits.`, exitOK, exitFailed, exitInterrupted),
+Press Tab to complete names, and the arrow keys to recall earlier lines. For help on a function, type ? and its name,
+such as ?hosts. Ctrl-C stops the running statement, and Ctrl-D exits.`, exitOK, exitFailed, exitInterrupted),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runRepl(cmd.Context(), a, o, changes)
@@ -38,13 +38,13 @@ exits.`, exitOK, exitFailed, exitInterrupted),
 	}
 	o.scriptFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&changes, "changes", false, "allow changes to hosts")
-	cmd.Flags().DurationVar(&o.Script.Timeout, "timeout", controller.ScriptTime, "end a line after this `TIME`")
+	cmd.Flags().DurationVar(&o.Script.Timeout, "timeout", controller.ScriptTime, "stop a statement after this `TIME`")
 	return cmd
 }
 
 func runRepl(ctx context.Context, a *app, o runOptions, changes bool) error {
 	if a.global.json {
-		return invalid("repl is interactive and has no JSON form; use: pxrun run FILE --json")
+		return invalid("repl is interactive and does not support --json; use: pxrun run FILE --json")
 	}
 	a.still = true
 	r := &repl{app: a, check: !changes, signals: controller.NewInterrupts()}
@@ -142,9 +142,9 @@ func (r *repl) greet() {
 	}
 	how := "Read-only; --changes allows changes."
 	if !r.check {
-		how = "It asks before each change."
+		how = "Each change needs your approval."
 	}
-	r.say(r.app.Err, r.app.look().Fold(fmt.Sprintf("Lua on %s. %s Tab completes, ?hosts explains, Ctrl-D ends.", where, how)))
+	r.say(r.app.Err, r.app.look().Fold(fmt.Sprintf("Lua on %s. %s Tab completes, ?hosts shows help, Ctrl-D exits.", where, how)))
 }
 
 // say writes a text, without secrets and control characters.
@@ -170,7 +170,7 @@ func (r *repl) explain(name string) {
 	for i := range r.API.Funcs {
 		all = append(all, r.API.Funcs[i].Name)
 	}
-	r.say(r.app.Out, r.app.look().Fold("Write ? and a function, such as ?host:run or one of "+list(all)+"."))
+	r.say(r.app.Out, r.app.look().Fold("Type ? and a function name, such as ?host:run or one of "+list(all)+"."))
 }
 
 // run runs what was written, and shows its values.
@@ -200,7 +200,7 @@ func (r *repl) hear() (line context.Context, over func()) {
 					continue
 				}
 				if n++; n == 1 && !r.check {
-					r.say(r.app.Err, "\nInterrupted: what is under way is finished first. Interrupt again to stop at once and end the prompt.")
+					r.say(r.app.Err, "\nInterrupted: finishing the changes in progress. Interrupt again to stop immediately and exit.")
 				}
 				cancel(errInterrupted)
 			case <-done:

@@ -28,12 +28,15 @@ func newReportCommand(a *app) *cobra.Command {
 	var o reportOptions
 	cmd := &cobra.Command{
 		Use: "report [RUN]", Short: "Write a report of a run",
-		Long: long(`Writes a report from a run's journal: the result, a timeline, the tasks on each host, guest migrations and downtime, votes,
-package versions, gate readings, and what was left in place. RUN is an id, or its beginning or end; the default is the last run. A
-resumed run has one report. With -i, runs of other machines are found on the nodes.
+		Long: long(`Writes a report from a run's journal. The report contains the result, a timeline, the tasks on each host, guest
+migrations and downtime, quorum votes, package versions, gate results, and any remaining temporary changes. A single
+report covers a run and all its resumes.
 
-The format is Markdown unless a flag or the extension of FILE (.html, .md, .json) selects another. The HTML report is one file
-that needs no network. See docs/guides/reports.md.
+RUN is a run ID, or the first or last characters of an ID. The default is the last run. With -i, pxrun also finds the
+runs of other controllers on the nodes.
+
+The default format is Markdown. Select another format with a flag or with the extension of the output file (.html, .md,
+.json). The HTML report is a single file that works offline. See docs/guides/reports.md.
 
   pxrun report --html -o night.html
   pxrun report 01K9 --json`, exitOK, exitFailed),
@@ -67,7 +70,7 @@ func (o reportOptions) form(json bool) (string, error) {
 	switch {
 	case len(asked) > 1:
 		slices.Sort(asked)
-		return "", invalid("a report has one format: use one of --%s", strings.Join(asked, ", --"))
+		return "", invalid("a report can have only one format: use one of --%s", strings.Join(asked, ", --"))
 	case len(asked) == 1:
 		return asked[0], nil
 	case o.out == "":
@@ -81,7 +84,7 @@ func (o reportOptions) form(json bool) (string, error) {
 	case ".json":
 		return "json", nil
 	default:
-		return "", invalid("cannot tell the format of %s: end it in .html, .md or .json, or add --html, --markdown or --json", o.out)
+		return "", invalid("cannot determine the format of %s: use the extension .html, .md or .json, or add --html, --markdown or --json", o.out)
 	}
 }
 

@@ -11,21 +11,24 @@ func newResumeCommand(a *app) *cobra.Command {
 	var afterBoot bool
 	cmd := &cobra.Command{
 		Use: "resume [RUN]", Short: "Continue an interrupted or failed run",
-		Long: long(`Continues RUN (an id, or its beginning or end), or else the last unfinished run. A run that ended before its first task must be
-named. If several are unfinished, resume asks which; with --auto-approve it takes the newest. --arg changes an argument of the
-runbook for the rest of the run, and --accept adds to the problems that the run accepts.
+		Long: long(`Continues a run after an interrupt, a failure, a crash or kill -9. pxrun reads the journal and checks the hosts again,
+so completed work is not repeated. As with apply, it shows the plan and asks for approval.
 
-The journal says what was to be done, and the hosts are read again, so completed work is not repeated. This works after an
-interrupt, a failure, a crash and kill -9. The plan is shown and approved as with apply.
+RUN is a run ID, or the first or last characters of an ID. The default is the last unfinished run. If several runs are
+unfinished, pxrun asks you to choose. With --auto-approve, it resumes the newest run. To resume a run that stopped
+before its first task, you must specify RUN.
 
-The run keeps its pending approvals, rejections, remaining soak time and package versions. If its files have
-changed, resume says which. After a crash or the end of a window, --auto-approve then also needs --accept-changes.
+The run keeps its pending approvals, rejections, remaining soak time and package versions. --arg changes a runbook
+argument for the rest of the run. --accept accepts an additional problem.
 
-With -i the run may be from another machine: its record is read from the nodes. It is taken over only if the pxrun
-process that ran it is dead, which takes up to two minutes to establish. See docs/reference/records.md.
+If site files have changed since the approval, pxrun lists them. In that case, --auto-approve also needs
+--accept-changes if the run had crashed or its window had ended.
 
-Sensitive variables and arguments are not recorded. resume asks for them, or takes them from --var, --var-file, the environment or
---arg.`,
+With -i, you can resume a run from another controller. pxrun reads the run record from the nodes, and takes over only if
+the original pxrun process has stopped. This check takes up to two minutes. See docs/reference/records.md.
+
+Sensitive variables and arguments are not recorded. Set them again with --var, --var-file, --arg or the environment, or
+enter them when pxrun asks.`,
 			exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitRestarting, exitInterrupted),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -45,13 +48,13 @@ Sensitive variables and arguments are not recorded. resume asks for them, or tak
 	}
 	f := cmd.Flags()
 	o.recordFlags(f)
-	f.StringVar(&o.Script.File, "script", "", "where the run's Lua runbook is on this machine: a `FILE`")
+	f.StringVar(&o.Script.File, "script", "", "path of the run's Lua runbook `FILE` on this machine")
 	f.StringArrayVar(&o.Arguments, "arg", nil, "change an argument of the runbook: `NAME=VALUE`; may be given more than once")
 	acceptFlag(f, &o.Accept)
-	f.BoolVar(&o.AutoApprove, "auto-approve", false, "continue without asking")
-	f.BoolVar(&o.AcceptChanges, "accept-changes", false, "with --auto-approve: continue although the site has changed since the approval")
-	f.IntVar(&o.Parallelism, "parallelism", 32, "how many hosts are worked on at once")
-	f.BoolVar(&afterBoot, afterBootFlag, false, "be the process that continues a run after it has restarted this machine")
+	f.BoolVar(&o.AutoApprove, "auto-approve", false, "continue without asking for approval")
+	f.BoolVar(&o.AcceptChanges, "accept-changes", false, "with --auto-approve: continue even if the site has changed since the approval")
+	f.IntVar(&o.Parallelism, "parallelism", 32, "maximum number of hosts to work on in parallel")
+	f.BoolVar(&afterBoot, afterBootFlag, false, "internal: continue a run after it has rebooted this machine")
 	f.Lookup(afterBootFlag).Hidden = true
 	detach.flags(f)
 	return cmd

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -92,6 +93,9 @@ func (a *app) main(ctx context.Context, args []string) int {
 	cmd, err := root.ExecuteContextC(ctx)
 	if err = cmp.Or(err, a.helpErr); err != nil {
 		a.global.json = a.global.json || wantsJSON(args)
+		if cmd == root && slices.Contains(args, "--lab") {
+			a.onLab.Store(true) // the hint for an unknown command must not lead to the real hosts
+		}
 		a.fail(cmd, err)
 	}
 	if a.logFile != nil {
@@ -118,14 +122,14 @@ func newRootCommand(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "pxrun",
 		Short: "Set up, check and upgrade Proxmox VE clusters from HCL files, over SSH",
-		Long: `pxrun reads HCL files that say which Proxmox VE nodes exist and what must be true of them, connects over SSH, shows what
-it would change, changes it, and proves that it holds. Nothing is installed on the nodes.
+		Long: `pxrun reads HCL files that describe your Proxmox VE nodes and their configuration. It connects over SSH, shows the
+planned changes, applies them, and verifies the result. Nothing is installed on the nodes.
 
   pxrun init root@NODE          write site.hcl from a node or cluster
-  pxrun plan  site.hcl          what would change; reads only
-  pxrun apply site.hcl          apply it; a second run changes nothing
+  pxrun plan  site.hcl          show what would change
+  pxrun apply site.hcl          apply the changes; a second run changes nothing
   pxrun apply site.hcl --lab    the same, against a simulated cluster
-  pxrun status -i site.hcl      the cluster's health
+  pxrun status -i site.hcl      show the cluster's health
 
 ` + exitHelp(),
 		SilenceErrors: true, SilenceUsage: true,
@@ -153,12 +157,12 @@ it would change, changes it, and proves that it holds. Nothing is installed on t
 func (a *app) globalFlags(root *cobra.Command) {
 	f := root.PersistentFlags()
 	f.StringArrayVarP(&a.global.inventory, "inventory", "i", nil, "`PATH` of a file or folder with the site; may be given more than once")
-	f.BoolVar(&a.global.noColor, "no-color", false, "no colours; the environment variable NO_COLOR does the same")
+	f.BoolVar(&a.global.noColor, "no-color", false, "disable coloured output; same as setting NO_COLOR")
 	f.BoolVarP(&a.global.quiet, "quiet", "q", false, "show only warnings and failures")
-	f.CountVarP(&a.global.verbose, "verbose", "v", "show all details and what remote commands print; -vv shows every remote command with its time")
-	f.BoolVar(&a.global.json, "json", false, "write JSON for programs: one object a line (see docs/reference/events.md)")
-	f.StringVar(&a.global.stateDir, "state-dir", "", "`FOLDER` of journals, locks and labs (default $PXRUN_STATE_DIR, else $XDG_STATE_HOME/pxrun)")
-	f.StringVar(&a.global.log, "log", "", "write the debug log of pxrun itself to this `FILE`")
+	f.CountVarP(&a.global.verbose, "verbose", "v", "show all details and the output of remote commands; -vv also shows each remote command and its duration")
+	f.BoolVar(&a.global.json, "json", false, "print JSON, one object per line (see docs/reference/events.md)")
+	f.StringVar(&a.global.stateDir, "state-dir", "", "`FOLDER` for journals, locks and labs (default $PXRUN_STATE_DIR, else $XDG_STATE_HOME/pxrun)")
+	f.StringVar(&a.global.log, "log", "", "write pxrun's debug log to this `FILE`")
 }
 
 // stateDir is where journals, locks and labs are kept.
@@ -172,7 +176,7 @@ func (a *app) stateDir() (string, error) {
 		return filepath.Join(dir, "pxrun"), nil
 	}
 	if a.Home == "" {
-		return "", invalid("there is no home folder to keep state in; name one with --state-dir")
+		return "", invalid("cannot find a home folder for pxrun's state; specify a state folder with --state-dir")
 	}
 	return filepath.Join(a.Home, ".local", "state", "pxrun"), nil
 }

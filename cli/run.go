@@ -14,8 +14,11 @@ func newRunCommand(a *app) *cobra.Command {
 	var check bool
 	cmd := &cobra.Command{
 		Use: "run FILE.lua -i PATH [-- ARGUMENT...]", Short: "Run a runbook that is written in Lua",
-		Long: long(`Runs a Lua script against a site. The script reads hosts, runs tasks of any module, and decides what comes next: see
-docs/guides/lua-runbooks.md. Words after -- go into its table args: name=value by name, the others in order.
+		Long: long(`Runs a Lua script against a site. The script can read hosts, run tasks of any module, and act on the results. See
+docs/guides/lua-runbooks.md.
+
+Arguments after -- are passed to the script in the table args. An argument of the form name=value is stored under its
+name. Other arguments are stored by position.
 
 A task or command that may change a host is shown first and needs approval. Without a terminal, such as in CI, use --auto-approve.
 --check shows what would change and changes nothing.
@@ -46,9 +49,9 @@ To schedule or rehearse the script, or to run it on several clusters, declare it
 		},
 	}
 	o.scriptFlags(cmd.Flags())
-	cmd.Flags().BoolVar(&check, "check", false, "only show what would change; exit 2 if anything would")
-	cmd.Flags().BoolVar(&o.AutoApprove, "auto-approve", false, "make changes without asking")
-	cmd.Flags().DurationVar(&o.Script.Timeout, "timeout", controller.ScriptTime, "end the script after this `TIME`")
+	cmd.Flags().BoolVar(&check, "check", false, "only show what would change; exit with status 2 if there are changes")
+	cmd.Flags().BoolVar(&o.AutoApprove, "auto-approve", false, "make changes without asking for approval")
+	cmd.Flags().DurationVar(&o.Script.Timeout, "timeout", controller.ScriptTime, "stop the script after this `TIME`")
 	return cmd
 }
 
@@ -69,7 +72,7 @@ func (o *runOptions) takeScript(words []string) ([]string, error) {
 	cluster := o.split.Clusters.One()
 	switch {
 	case len(o.Only)+len(o.Tags)+len(o.SkipTags) > 0:
-		return nil, invalid("%s is a script, so --only, --tags and --skip-tags have no tasks to choose from", words[0])
+		return nil, invalid("%s is a script, so --only, --tags and --skip-tags cannot be used", words[0])
 	case cluster == "" && len(o.split.Clusters) > 0:
 		return nil, needsDeclaration("a run on several clusters", words[0])
 	}
@@ -80,7 +83,7 @@ func (o *runOptions) takeScript(words []string) ([]string, error) {
 }
 
 func needsDeclaration(what, file string) error {
-	return invalid("%s needs a runbook of the site.\nDeclare the script, and use that name: runbook \"NAME\" { script = %q }", what, file)
+	return invalid("%s needs a runbook that is declared in the site.\nDeclare the script, and use that name: runbook \"NAME\" { script = %q }", what, file)
 }
 
 // oneDash lets --check be written with one dash.

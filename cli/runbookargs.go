@@ -46,7 +46,7 @@ func runRunbooksArgs(ctx context.Context, a *app, o siteOptions, name string) er
 	if a.global.verbose == 0 {
 		arguments = lists.Filter(arguments, func(arg fleet.Argument) bool { return arg.Group != checks.OldGroup })
 	}
-	text := "It takes no arguments.\n"
+	text := "This runbook takes no arguments.\n"
 	if len(arguments) > 0 {
 		fold := a.OutTerminal && a.global.verbose == 0 && len(arguments) > screenOfArguments
 		text = listing(argumentSections(arguments, fold)) + "\nSet one with: pxrun apply " + name + " --arg NAME=VALUE\n"

@@ -18,8 +18,8 @@ func newRunbooksCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
 		Use: "runbooks", Short: "List the runbooks and their arguments",
-		Long: long(`Lists the runbooks of the site, then the built-in ones. Run one by its name, or use it as a task in
-a runbook of your own.
+		Long: long(`Lists the runbooks of the site, followed by the built-in runbooks. You can run a runbook with "pxrun apply NAME", or use
+it as a task in your own runbook.
 
   pxrun runbooks args rolling_upgrade
   pxrun apply rolling_upgrade --arg containers=restart_container`, exitOK),
@@ -28,22 +28,22 @@ a runbook of your own.
 	}
 	list := &cobra.Command{
 		Use: "list", Short: "List the runbooks",
-		Long: long("Lists the runbooks of the site in -i or the current folder, then the built-in ones.", exitOK),
+		Long: long("Lists the runbooks of the site in -i or the current folder, followed by the built-in runbooks.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRunbooksList(cmd.Context(), a, o) },
 	}
 	args := &cobra.Command{
-		Use: "args NAME", Short: "List a runbook's arguments, the usual ones first",
-		Long: long(`Lists the arguments of a built-in runbook or of one of the site: the required ones, the usual ones, then
-the others by topic. On a terminal, a long list only names those others; -v describes them too, and adds
-the old override arguments.`, exitOK),
+		Use: "args NAME", Short: "List the arguments of a runbook",
+		Long: long(`Lists the arguments of a built-in runbook or a runbook of the site. Required and commonly used arguments come first,
+followed by the remaining arguments by topic. On a terminal, a long list shows only the names of the remaining
+arguments. Add -v to see all descriptions and the old override arguments.`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error { return runRunbooksArgs(cmd.Context(), a, o, args[0]) },
 	}
 	show := &cobra.Command{
 		Use: "show NAME", Short: "Print the source of a built-in runbook",
-		Long: long(`Prints the source of a built-in runbook. Copy it into your site to change it. For its arguments
-alone, use "pxrun runbooks args NAME". -v includes the old override arguments.`, exitOK),
+		Long: long(`Prints the source of a built-in runbook. To customize the runbook, copy the source into your site. -v includes the old
+override arguments. To see only the arguments, use "pxrun runbooks args NAME".`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return stock.Names(), cobra.ShellCompDirectiveNoFileComp
@@ -134,7 +134,7 @@ func runRunbooksList(ctx context.Context, a *app, o siteOptions) error {
 		}
 	}
 	if a.OutTerminal && !a.global.json {
-		_, err = fmt.Fprintln(a.Out, "\nList the arguments of one with: pxrun runbooks args NAME")
+		_, err = fmt.Fprintln(a.Out, "\nList a runbook's arguments with: pxrun runbooks args NAME")
 	}
 	return err
 }
@@ -142,7 +142,7 @@ func runRunbooksList(ctx context.Context, a *app, o siteOptions) error {
 func runRunbooksShow(a *app, name string) error {
 	text, ok := stock.Source(name)
 	if !ok {
-		return invalid("%q is not a built-in runbook.%s\nThe source of your own is in your .hcl files. See: pxrun runbooks",
+		return invalid("%q is not a built-in runbook.%s\nYour own runbooks are in your .hcl files. See: pxrun runbooks",
 			name, diag.DidYouMean(name, stock.Names()))
 	}
 	if a.global.json {

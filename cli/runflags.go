@@ -34,9 +34,9 @@ func (o *runOptions) flags(f *pflag.FlagSet) {
 	o.limitFlag(f)
 	o.onlyFlag(f)
 	acceptFlag(f, &o.Accept)
-	f.StringSliceVar(&o.Tags, "tags", nil, "only tasks that have one of these `TAGS`")
-	f.StringSliceVar(&o.SkipTags, "skip-tags", nil, "leave out tasks that have one of these `TAGS`")
-	f.IntVar(&o.Parallelism, "parallelism", 32, "how many hosts are worked on at once")
+	f.StringSliceVar(&o.Tags, "tags", nil, "select only tasks that have one of these `TAGS`")
+	f.StringSliceVar(&o.SkipTags, "skip-tags", nil, "skip tasks that have one of these `TAGS`")
+	f.IntVar(&o.Parallelism, "parallelism", 32, "maximum number of hosts to work on in parallel")
 }
 
 func (o *runOptions) argFlag(f *pflag.FlagSet) {
@@ -44,11 +44,11 @@ func (o *runOptions) argFlag(f *pflag.FlagSet) {
 }
 
 func (o *runOptions) onlyFlag(f *pflag.FlagSet) {
-	f.StringArrayVar(&o.Only, "only", nil, "only this `TASK` or 'TASK[KEY]', with what it refers to; may be given more than once")
+	f.StringArrayVar(&o.Only, "only", nil, "select only this `TASK` or 'TASK[KEY]', and the tasks that it refers to; may be given more than once")
 }
 
 func (o *runOptions) limitFlag(f *pflag.FlagSet) {
-	f.StringSliceVar(&o.Limit, "limit", nil, "only these `HOSTS`: names, groups, clusters or patterns such as 'pve*', separated by commas")
+	f.StringSliceVar(&o.Limit, "limit", nil, "select only these `HOSTS`: names, groups, clusters or patterns such as 'pve*', separated by commas")
 }
 
 // arguments sorts "RUNBOOK", "PATH" and "RUNBOOK PATH…" apart: what exists as a file or folder is a path.
@@ -86,7 +86,7 @@ func (a *app) offerRunbooks(err error, o runOptions) error {
 	}
 	if errors.Is(err, controller.ErrNoRunbook) {
 		builtIn := []string{"health_check", "rolling_upgrade"}
-		return invalid("%w; name a built-in one (pxrun runbooks lists them all):%s", err, a.commandsWith(builtIn, o))
+		return invalid("%w; specify a built-in runbook (pxrun runbooks lists them all):%s", err, a.commandsWith(builtIn, o))
 	}
 	return err
 }

@@ -19,20 +19,23 @@ func newRunsCommand(a *app) *cobra.Command {
 	var o runOptions
 	cmd := &cobra.Command{
 		Use: "runs", Short: "List, show, follow or cancel runs",
-		Long: long(`Lists the runs in the state folder, newest first; with -i also those on the site's nodes. "pxrun runs show RUN" shows one.`, exitOK),
+		Long: long(`Lists the runs in the state folder, newest first. With -i, it also lists the runs that are recorded on the site's nodes.
+For the details of a run, use "pxrun runs show RUN".`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRunsList(cmd.Context(), a, o, most) },
 	}
 	list := &cobra.Command{
 		Use: "list", Short: "List runs",
-		Long: long("Lists the runs that the state folder records, the newest first; with -i also those on the site's nodes.", exitOK),
+		Long: long("Lists the runs in the state folder, newest first. With -i, it also lists the runs that are recorded on the site's nodes.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: cmd.RunE,
 	}
 	show := &cobra.Command{
 		Use: "show [RUN]", Short: "Show a run",
-		Long: long(`Shows a run from its journal: what changed, what failed, what was left in place, and its package versions. RUN is an id, or its beginning or end; the
-default is the last run. With --json it writes the run's events. Command output is in the run's folder, in one log for each host.`, exitOK),
+		Long: long(`Shows the changes, failures, remaining temporary changes and package versions of a run. With --json, it prints the run's
+events. The output of remote commands is in the run's folder, in one log file per host.
+
+RUN is a run ID, or the first or last characters of an ID. The default is the last run.`, exitOK),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			word := "last"
@@ -42,7 +45,7 @@ default is the last run. With --json it writes the run's events. Command output 
 			return runRunsShow(cmd.Context(), a, o, word)
 		},
 	}
-	cmd.PersistentFlags().IntVar(&most, "limit", 20, "how many runs are listed; 0 for all")
+	cmd.PersistentFlags().IntVar(&most, "limit", 20, "maximum number of runs to list; 0 lists all runs")
 	o.recordFlags(cmd.PersistentFlags())
 	cmd.AddCommand(list, show, newFollowCommand(a, &o), newCancelCommand(a, &o), newHandOverCommand(a, &o))
 	return cmd
@@ -158,7 +161,7 @@ func (a *app) aboutRun(r *journal.Record) error {
 		}
 	}
 	if r.OutputRemoved {
-		text += "The output of its commands was removed because of its age.\n"
+		text += "The command output was removed because the run is old.\n"
 	}
 	if by := r.By(); by != "" {
 		text = "Started by " + by + ".\n" + text

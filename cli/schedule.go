@@ -12,9 +12,11 @@ import (
 func newScheduleCommand(a *app) *cobra.Command {
 	o := &runOptions{}
 	cmd := &cobra.Command{
-		Use: "schedule", Short: "Run runbooks unattended, at the times that the site sets",
-		Long: long(`Works on the schedule blocks of a site. A timer calls "pxrun schedule tick" every minute; no daemon is needed. Several machines may
-have the same files and timer: they agree through the cluster, so each scheduled run (a firing) happens once. See docs/guides/unattended.md.
+		Use: "schedule", Short: "Run runbooks unattended at scheduled times",
+		Long: long(`Manages the schedules of a site. A timer runs "pxrun schedule tick" every minute, so no daemon is needed.
+
+Several controllers can have the same site and timer. They coordinate through the cluster, so each scheduled run starts
+only once. See docs/guides/unattended.md.
 
   pxrun schedule install -i site.hcl
   pxrun schedule list -i site.hcl
@@ -68,7 +70,7 @@ func newSchedulePlanCommand(a *app, o *runOptions) *cobra.Command {
 				return cmp.Or(err, exitWith(controller.Worst(parts)))
 			}
 			if found[0].Name != args[0] {
-				return invalid("schedule %s has several clusters. Name one: %s", args[0], found[0].Name)
+				return invalid("schedule %s has several clusters. Specify one, such as: %s", args[0], found[0].Name)
 			}
 			if found[0].Drift {
 				return a.showDrift(ctx, o.network, s.Request(found[0]), found[0].Undeclared, signals)
@@ -89,9 +91,11 @@ func newScheduleRunCommand(a *app, o *runOptions) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: "run NAME", Short: "Run a schedule now", Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Runs a schedule now, in your name, with a window that begins now. It shows the plan and asks, as apply does. The next firing still
-runs. An --arg wins over the schedule's own. Incidents of other clusters that it accepts stay accepted,
-also if you then answer no.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
+		Long: long(`Runs a schedule immediately, with a window that starts now. As with apply, pxrun shows the plan and asks for approval.
+The run is recorded under your name. The next scheduled run still takes place.
+
+--arg overrides an argument of the schedule. If you accept incidents of other clusters with this command, they stay
+accepted even if you then reject the plan.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
 			if u := s.UpgradeOf(args[0]); u != nil && !force {
 				return u.Apply(ctx, signals)
@@ -99,10 +103,10 @@ also if you then answer no.`, exitOK, exitFailed, exitUnreachable, exitPartly, e
 			return s.Run(ctx, args[0], force, signals)
 		}),
 	}
-	cmd.Flags().BoolVar(&o.AutoApprove, "auto-approve", false, "run without asking")
+	cmd.Flags().BoolVar(&o.AutoApprove, "auto-approve", false, "run without asking for approval")
 	o.argFlag(cmd.Flags())
 	acceptFlag(cmd.Flags(), &o.Accept)
-	cmd.Flags().BoolVar(&force, "force", false, "run despite a blackout, a pause, an after block or the waves")
+	cmd.Flags().BoolVar(&force, "force", false, "ignore blackouts, pauses, after blocks and the order of waves")
 	return cmd
 }
 
@@ -110,7 +114,8 @@ func newSchedulePauseCommand(a *app, o *runOptions) *cobra.Command {
 	var until, reason string
 	cmd := &cobra.Command{
 		Use: "pause NAME", Short: "Pause a schedule: its runs are skipped", Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Skips the firings of a schedule, on all controllers, until a time or until "pxrun schedule resume". A run that is under way goes on.`, exitOK, exitFailed, exitUnreachable),
+		Long: long(`Pauses a schedule on all controllers. Its runs are skipped until the time in --until, or until you run
+"pxrun schedule resume". A run that is already in progress continues.`, exitOK, exitFailed, exitUnreachable),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, _ *controller.Interrupts) error {
 			return a.showEdited(s.Each(args[0], func(name string) (scheduler.Status, error) {
 				return s.Pause(ctx, name, until, reason)
@@ -118,14 +123,14 @@ func newSchedulePauseCommand(a *app, o *runOptions) *cobra.Command {
 		}),
 	}
 	cmd.Flags().StringVar(&until, "until", "", "`WHEN` the pause ends, in the schedule's time zone: 2027-01-06 (at 00:00), '2027-01-06 18:00', 36h or 14d")
-	cmd.Flags().StringVar(&reason, "reason", "", "a `TEXT` for your colleagues")
+	cmd.Flags().StringVar(&reason, "reason", "", "`TEXT` that explains the pause to your colleagues")
 	return cmd
 }
 
 func newScheduleResumeCommand(a *app, o *runOptions) *cobra.Command {
 	return &cobra.Command{
-		Use: "resume NAME", Short: "End the pause of a schedule", Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Ends the pause of a schedule. Firings that were skipped do not run.`, exitOK, exitFailed, exitUnreachable),
+		Use: "resume NAME", Short: "Resume a paused schedule", Args: checked(cobra.ExactArgs(1)),
+		Long: long(`Resumes a paused schedule. Runs that were skipped during the pause are not started later.`, exitOK, exitFailed, exitUnreachable),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, _ *controller.Interrupts) error {
 			return a.showEdited(s.Each(args[0], func(name string) (scheduler.Status, error) { return s.Resume(ctx, name) }))
 		}),
@@ -136,14 +141,14 @@ func newScheduleApproveCommand(a *app, o *runOptions) *cobra.Command {
 	var reject bool
 	cmd := &cobra.Command{
 		Use: "approve NAME", Short: "Approve a scheduled run that waits for approval", Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Approves, in your name, the next run of a schedule that has an approval block. The run starts at its time, or at the next tick if that has
-passed.`, exitOK, exitFailed, exitUnreachable, exitRefused),
+		Long: long(`Approves the next run of a schedule that has an approval block. The approval is recorded under your name. The run starts
+at its scheduled time, or at the next tick if that time has passed.`, exitOK, exitFailed, exitUnreachable, exitRefused),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, _ *controller.Interrupts) error {
 			return a.showEdited(s.Each(args[0], func(name string) (scheduler.Status, error) {
 				return s.Approve(ctx, name, !reject)
 			}))
 		}),
 	}
-	cmd.Flags().BoolVar(&reject, "reject", false, "skip this firing instead")
+	cmd.Flags().BoolVar(&reject, "reject", false, "skip this scheduled run instead of approving it")
 	return cmd
 }

@@ -18,14 +18,17 @@ func newScheduleCheckCommand(a *app, run *runOptions) *cobra.Command {
 	var here bool
 	cmd := &cobra.Command{
 		Use: "check", Short: "Check that the schedules can run unattended", Args: checked(cobra.NoArgs),
-		Long: long(`Reads the files and secrets, logs in to the hosts, tests the state here and on the clusters, and plans each enabled schedule. It applies
-nothing and sends no message. It warns if an update with a reboot would be refused now, even if none is pending.
+		Long: long(`Reads the files and secrets, logs in to the hosts, tests the stored state on this machine and on the clusters, and plans
+each enabled schedule. Nothing is applied, and no notification is sent. The check warns if an update that needs a reboot
+would be refused now, even if no update is pending.
 
-It also tries the site's gates and hooks on each of their nodes, even if no updates are waiting. An error in one fails the check, and a closed
-gate is a warning. A hook is tried up to its first change. Whatever could not be tried to its end is listed as skipped, with the reason.
+The site's gates and hooks are also tested on each of their nodes, even if no update is pending. An error in a gate or
+hook fails the check. A closed gate is only a warning. A hook is tested up to its first change. Gates and hooks that
+could not be tested completely are listed as skipped, with the reason.
 
-It runs without your terminal, agent and environment: in a copy of the site's systemd service, which needs root, or as a cron job would.
-The flags of "pxrun schedule install" try out other settings.`, exitOK, exitFailed),
+The check runs without your terminal, SSH agent and environment. It runs in a copy of the site's systemd service, which
+requires root, or in the environment of a cron job. To test other settings, use the same flags as for
+"pxrun schedule install".`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := interruptible(cmd.Context(), a.Streams)
 			defer stop()
@@ -50,7 +53,7 @@ The flags of "pxrun schedule install" try out other settings.`, exitOK, exitFail
 		},
 	}
 	o.flags(cmd.Flags())
-	cmd.Flags().BoolVar(&here, "here", false, "check this process as it is, with its agent and environment: for a timer of your own")
+	cmd.Flags().BoolVar(&here, "here", false, "check with the current SSH agent and environment; use this if you have set up your own timer")
 	for _, flag := range []string{"user", "credential", "encrypted-credential", "env-file", "cron"} {
 		cmd.MarkFlagsMutuallyExclusive("here", flag)
 	}

@@ -29,11 +29,12 @@ type serviceObject struct {
 func newScheduleInstallCommand(a *app, run *runOptions) *cobra.Command {
 	var o installOptions
 	cmd := &cobra.Command{
-		Use: "install", Short: "Let this machine run the site's schedules", Args: checked(cobra.NoArgs),
+		Use: "install", Short: "Install the timer that runs the site's schedules", Args: checked(cobra.NoArgs),
 		Long: long(`Runs "pxrun schedule check", then installs a hardened systemd service and a timer for the site, and starts the timer. This needs root.
 Without systemd, or with --cron, it prints the line for the user's crontab.
 
-It can be repeated, also during a run, and keeps the settings that are not given again. Edits to the site need no new install.`, exitOK, exitFailed),
+You can repeat this command at any time, even during a run. Settings that you do not specify again are kept. You do not
+need to repeat the command after editing the site.`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := interruptible(cmd.Context(), a.Streams)
 			defer stop()
@@ -42,9 +43,9 @@ It can be repeated, also during a run, and keeps the settings that are not given
 		},
 	}
 	o.flags(cmd.Flags())
-	cmd.Flags().BoolVar(&o.print, "print", false, "only print the units, or with --cron the line; check and install nothing")
-	cmd.Flags().BoolVar(&o.noCheck, "no-check", false, "install without the check")
-	cmd.Flags().UintVar(&o.maxRuns, "max-runs", 0, "as for tick: the `NUMBER` of schedules that this machine works on at once")
+	cmd.Flags().BoolVar(&o.print, "print", false, "print the systemd units (or the crontab line, with --cron) without checking or installing anything")
+	cmd.Flags().BoolVar(&o.noCheck, "no-check", false, "install without running pxrun schedule check first")
+	cmd.Flags().UintVar(&o.maxRuns, "max-runs", 0, "maximum `NUMBER` of schedules that this machine runs in parallel")
 	return cmd
 }
 
@@ -105,7 +106,8 @@ func (a *app) installService(ctx context.Context, site controller.Request, o ins
 func newScheduleUninstallCommand(a *app, run *runOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "uninstall", Short: "Remove the site's service and timer", Args: checked(cobra.NoArgs),
-		Long: long(`Stops the site's timer and removes its units. The state folder and your drop-ins stay. During a run it only stops the timer, and fails.`, exitOK, exitFailed),
+		Long: long(`Stops the site's timer and removes its systemd units. The state folder and your drop-in files are kept. If a run is in
+progress, the command only stops the timer and exits with an error.`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, found, err := a.installedService(run.request(a))
 			switch {
@@ -114,7 +116,7 @@ func newScheduleUninstallCommand(a *app, run *runOptions) *cobra.Command {
 			case !found:
 				a.note("this site has no systemd service here; remove a cron line with: crontab -e")
 				for _, other := range service.Installed() {
-					a.note("there is one for " + list(other.Files))
+					a.note("a service is installed for " + list(other.Files))
 				}
 			case os.Geteuid() != 0:
 				return invalid("removing a systemd service needs root: use sudo")
@@ -122,7 +124,7 @@ func newScheduleUninstallCommand(a *app, run *runOptions) *cobra.Command {
 				if err := service.Uninstall(cmd.Context(), s); err != nil {
 					return err
 				}
-				(&view{app: a}).Info("Removed " + s.Name + ". Its runs stay in " + s.StateDir + ".")
+				(&view{app: a}).Info("Removed " + s.Name + ". Its run history is kept in " + s.StateDir + ".")
 			}
 			if a.global.json {
 				return report.WriteObject(a.Out, serviceObject{Type: "service", User: s.User.Name})

@@ -20,15 +20,15 @@ import (
 func newScheduleListCommand(a *app, o *runOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "list [NAME...]", Short: "Show the state of the schedules",
-		Long: long(`Shows each schedule with its state, its last firing and its next run, as its cluster knows them. For a schedule that is named it shows
-the recent firings too. Messages that have not been delivered are shown with the first schedule of their cluster.`, exitOK, exitFailed, exitUnreachable),
+		Long: long(`Shows the state, the last run and the next run of each schedule, as recorded in its cluster. With NAME, it also shows
+the recent runs of that schedule. Undelivered notifications are listed under the first schedule of their cluster.`, exitOK, exitFailed, exitUnreachable),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, names []string, _ *controller.Interrupts) error {
 			all, err := s.List(ctx, names...)
 			if err != nil {
 				return err
 			}
 			if len(all) == 0 {
-				a.note("the site has no schedule block. See an example, in an empty folder: pxrun init --example nightly-upgrade")
+				a.note("the site has no schedule block. To create an example, run in an empty folder: pxrun init --example nightly-upgrade")
 			}
 			s.AddHolds(ctx, all)
 			code, shown := exitOK, map[string]bool{}
@@ -111,7 +111,7 @@ func (a *app) showSchedule(s scheduler.Status, history bool) error {
 		}
 	}
 	if s.Conflict != nil {
-		lines = append(lines, "  note  the controllers differ in this schedule:\n        "+strings.ReplaceAll(s.Conflict.Text, "\n", "\n        "))
+		lines = append(lines, "  note  the controllers have different definitions of this schedule:\n        "+strings.ReplaceAll(s.Conflict.Text, "\n", "\n        "))
 	}
 	for _, item := range s.Undelivered {
 		lines = append(lines, "  note  not delivered "+item.Describe())
@@ -133,7 +133,8 @@ func newScheduleNextCommand(a *app, o *runOptions) *cobra.Command {
 	var count uint16
 	cmd := &cobra.Command{
 		Use: "next [NAME...]", Short: "Show when the schedules run next",
-		Long: long(`Shows the next firings of the enabled schedules, with their windows and blackouts. It reads only the files, so it does not know of pauses.`, exitOK),
+		Long: long(`Shows the next runs of the enabled schedules, with their windows and blackouts. The command reads only the site files,
+so it does not take pauses into account.`, exitOK),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			s, err := scheduler.Load(cmd.Context(), a.controller(o.network), o.request(a))
 			if err != nil {
@@ -146,7 +147,7 @@ func newScheduleNextCommand(a *app, o *runOptions) *cobra.Command {
 			return a.showFirings(nextFirings(schedules, a.Now(), int(count)))
 		},
 	}
-	cmd.Flags().Uint16VarP(&count, "count", "n", 5, "show this `NUMBER` of firings for each schedule")
+	cmd.Flags().Uint16VarP(&count, "count", "n", 5, "show this `NUMBER` of runs for each schedule")
 	return cmd
 }
 

@@ -25,11 +25,11 @@ type serviceOptions struct {
 }
 
 func (o *serviceOptions) flags(f *pflag.FlagSet) {
-	f.StringVar(&o.user, "user", "", "the `USER` who runs the schedules (default: you, also under sudo)")
+	f.StringVar(&o.user, "user", "", "the `USER` who runs the schedules (default: your own user, even with sudo)")
 	f.StringArrayVar(&o.credentials, "credential", nil, "a systemd credential, `NAME=FILE`; NAME is ssh-key, age-identity or secret.NAME; may be given more than once")
-	f.StringArrayVar(&o.encrypted, "encrypted-credential", nil, "as --credential, `NAME=FILE`, for a file of systemd-creds encrypt")
+	f.StringArrayVar(&o.encrypted, "encrypted-credential", nil, "like --credential `NAME=FILE`, for a file that was created with systemd-creds encrypt")
 	f.StringVar(&o.envFile, "env-file", "", "a `FILE` with environment variables for the service")
-	f.BoolVar(&o.cron, "cron", false, "use cron, although the machine has systemd")
+	f.BoolVar(&o.cron, "cron", false, "use cron even if this machine has systemd")
 }
 
 // installedService finds the service of a site. Without one, it returns one that has only a name and files.
@@ -105,7 +105,7 @@ func (a *app) setServiceVars(ctx context.Context, s *service.Spec, site controll
 	for _, text := range site.Vars {
 		name, _, _ := strings.Cut(text, "=")
 		if !slices.ContainsFunc(doc.Variables, func(v *runbooks.Variable) bool { return v.Name == strings.TrimSpace(name) && !v.Sensitive }) {
-			return invalid("variable %q is sensitive or not declared, and everybody can read the command of a timer: use --var-file", name)
+			return invalid("variable %q is sensitive or not declared, and all users can read the timer's command line: use --var-file", name)
 		}
 	}
 	s.Vars = site.Vars
@@ -119,7 +119,7 @@ func (o serviceOptions) setCredentials(s *service.Spec) (err error) {
 	for i, text := range slices.Concat(o.credentials, o.encrypted) {
 		name, file, _ := strings.Cut(text, "=")
 		if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) { // not quoted: it may be the secret itself
-			return errors.New("the file of a credential does not exist: write NAME=FILE, such as ssh-key=/etc/pxrun/id_ed25519")
+			return errors.New("the credential file does not exist: use NAME=FILE, such as ssh-key=/etc/pxrun/id_ed25519")
 		}
 		if file, err = filepath.Abs(file); err != nil {
 			return err

@@ -13,12 +13,14 @@ func newScheduleTickCommand(a *app, o *runOptions) *cobra.Command {
 	var wait bool
 	var t scheduler.Ticker
 	cmd := &cobra.Command{
-		Use: "tick", Short: "Start what is due; a timer calls this every minute", Args: checked(cobra.NoArgs),
-		Long: long(`Starts a process for each schedule that is due, or whose run may need a takeover, and one for messages that wait in the outbox,
-and returns. When nothing is due it connects to nothing. The processes write to files under "schedules" in the state folder.
+		Use: "tick", Short: "Start the schedules that are due; a timer runs this every minute", Args: checked(cobra.NoArgs),
+		Long: long(`Starts a background process for each schedule that is due or whose run may need a takeover, and exits. Another process
+delivers the notifications in the outbox. If nothing is due, pxrun does not connect to any host. The processes write
+their logs to the "schedules" folder in the state folder.
 
-With --wait they write to tick's own output, and tick stays until they have ended, looking again every minute. A systemd service needs
-that: its processes and credentials end with it.`, exitOK, exitFailed),
+With --wait, the command shows the output of the processes and waits until they have finished. Meanwhile it checks for
+due schedules every minute. A systemd service needs --wait, because systemd stops the processes and removes the
+credentials when the service exits.`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if t.MaxRuns < 1 {
 				return invalid("--max-runs must be at least 1")
@@ -42,8 +44,8 @@ that: its processes and credentials end with it.`, exitOK, exitFailed),
 			return t.Supervise(ctx)
 		},
 	}
-	cmd.Flags().BoolVar(&wait, "wait", false, "stay until everything that was started has ended")
-	cmd.Flags().IntVar(&t.MaxRuns, "max-runs", scheduler.DefaultMaxRuns, "how many schedules this machine works on at once")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all started processes have finished")
+	cmd.Flags().IntVar(&t.MaxRuns, "max-runs", scheduler.DefaultMaxRuns, "maximum number of schedules that this machine runs in parallel")
 	return cmd
 }
 
@@ -67,8 +69,8 @@ func inheritedFlags(cmd *cobra.Command) (words []string) {
 // newScheduleWorkCommand is what a tick starts. A tick of an older pxrun may start it, so its words must not change.
 func newScheduleWorkCommand(a *app, o *runOptions) *cobra.Command {
 	return &cobra.Command{
-		Use: "work NAME", Short: "Carry out a schedule that is due; tick starts this", Hidden: true, Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Carries out a schedule that is due. "pxrun schedule tick" starts this command; you need not.`, exitOK, exitFailed),
+		Use: "work NAME", Short: "Run a schedule that is due (internal)", Hidden: true, Args: checked(cobra.ExactArgs(1)),
+		Long: long(`Runs a schedule that is due. "pxrun schedule tick" starts this command. You do not need to run it yourself.`, exitOK, exitFailed),
 		RunE: a.withOpened(scheduler.OpenOrOffline, o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
 			a.still = true // several share one output
 			signals.HandsOver.Store(true)

@@ -9,9 +9,10 @@ import (
 
 func newSchemaCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "schema", Short: "Write the JSON schema of the files, for editors",
-		Long: long(`Writes a JSON schema (2020-12) of inventories and runbooks: every block, and every argument of every module, with what it is. It describes
-files in HCL's JSON syntax, which is how editors, linters and generators look at HCL. "pxrun lsp" is for editors that know language servers.
+		Use: "schema", Short: "Print the JSON schema of site files, for editors",
+		Long: long(`Prints a JSON schema (2020-12) for inventories and runbooks, for use in editors, linters and generators. The schema
+describes every block and every module argument in HCL's JSON syntax. If your editor supports language servers, use
+"pxrun lsp".
 
   pxrun schema > pxrun.schema.json`, exitOK),
 		Args: checked(cobra.NoArgs),

@@ -14,11 +14,12 @@ func newServeCommand(a *app) *cobra.Command {
 	var o serveOptions
 	cmd := &cobra.Command{
 		Use: "serve", Short: "Show clusters, runs, approvals and schedules in a browser", Args: checked(cobra.NoArgs),
-		Long: long(`Serves web pages and a JSON API for a site, or for a folder of sites, and starts schedules that are due. Runs are processes of
-their own: they continue when the server stops.
+		Long: long(`Serves a web interface and a JSON API for a site or a folder of sites, and starts schedules that are due. Each run is a
+separate process, which continues if the server stops.
 
-By default it listens on loopback and prints a link that signs you in. Beyond loopback it needs TLS, its own or that of a declared
-proxy, and a way to sign in: tokens or OpenID Connect. Every action goes to an audit log. See docs/guides/serve.md.
+By default, the server listens on the loopback address and prints a sign-in link. On any other address, it requires TLS
+and a sign-in method (tokens or OpenID Connect). TLS can be provided by the server or by a trusted proxy. Every action
+is recorded in an audit log. See docs/guides/serve.md.
 
   pxrun serve -i sites/
   pxrun serve token create ada --role operate

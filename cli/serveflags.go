@@ -27,22 +27,23 @@ func (o *serveOptions) flags(f *pflag.FlagSet) {
 	o.site.flags(f)
 	o.network.flags(f)
 	f.BoolVar(&o.noSchedules, "no-schedules", false, "do not start schedules when they are due")
-	f.StringArrayVar(&o.webhooks, "webhook", nil, "plan a site on a signed push, with the `SETTINGS` site=NAME,runbook=NAME,secret-file=FILE; add action=apply to apply it; once for each site")
+	f.StringArrayVar(&o.webhooks, "webhook", nil,
+		"plan a site after a signed git push; `SETTINGS` is site=NAME,runbook=NAME,secret-file=FILE; add action=apply to also apply the plan; use once per site")
 
 	c := &o.server
 	f.StringVar(&c.Listen, "listen", server.DefaultListen, "the `ADDRESS:PORT` to listen on")
 	f.StringVar(&c.PublicURL, "public-url", "", "the `URL` that browsers use; needed with a proxy and for OpenID Connect")
 	f.StringVar(&c.CertFile, "tls-cert", "", "PEM `FILE` with the certificate chain; read again when it is renewed")
 	f.StringVar(&c.KeyFile, "tls-key", "", "PEM `FILE` with the certificate's private key")
-	f.StringSliceVar(&c.Proxies, "trusted-proxy", nil, "serve only the reverse proxies at these `ADDRESSES` or networks, which provide TLS")
+	f.StringSliceVar(&c.Proxies, "trusted-proxy", nil, "accept requests only from reverse proxies at these `ADDRESSES` or networks; the proxies must provide TLS")
 	f.DurationVar(&c.SessionLifetime, "session-lifetime", server.DefaultSessionLifetime, "how long a browser stays signed in")
-	f.BoolVar(&o.noLink, "no-link", false, "print no sign-in link; use it when the output goes to a log")
+	f.BoolVar(&o.noLink, "no-link", false, "do not print a sign-in link; use this if the output is logged")
 
 	f.StringVar(&c.OIDC.Issuer, "oidc-issuer", "", "the issuer `URL` of an OpenID Connect provider")
 	f.StringVar(&c.OIDC.ClientID, "oidc-client-id", "", "the client `ID` at the provider")
 	f.StringVar(&o.clientSecretFile, "oidc-client-secret-file", "", "`FILE` with the client secret; omit it for a public client")
-	f.StringArrayVar(&o.roleRules, "oidc-role", nil, "a `RULE` that gives a role: ROLE=group:NAME or ROLE=email:ADDRESS; may be given more than once")
-	f.StringSliceVar(&c.OIDC.Scopes, "oidc-scope", nil, "`SCOPES` to request besides openid, profile and email")
+	f.StringArrayVar(&o.roleRules, "oidc-role", nil, "a `RULE` that assigns a role: ROLE=group:NAME or ROLE=email:ADDRESS; may be given more than once")
+	f.StringSliceVar(&c.OIDC.Scopes, "oidc-scope", nil, "`SCOPES` to request in addition to openid, profile and email")
 	f.StringVar(&c.OIDC.GroupsClaim, "oidc-groups-claim", "groups", "the `CLAIM` that lists a person's groups")
 }
 

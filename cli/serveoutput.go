@@ -52,7 +52,7 @@ func (o *serveOutput) warn(text string) {
 func (o *serveOutput) brokenSites(sites []fleet.Site) {
 	for _, site := range sites {
 		if site.Error != "" {
-			o.warn("site " + site.Name + " does not load: " + site.Error)
+			o.warn("site " + site.Name + " cannot be loaded: " + site.Error)
 		}
 	}
 }

@@ -21,8 +21,8 @@ type tokenObject struct {
 func newTokenCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "token", Short: "Create, list and revoke the server's tokens", Args: checked(cobra.NoArgs),
-		Long: long(`A token signs a person in to the pages, or a program in to the API. Run these commands as the server's user and with its state
-folder. A running server follows them at once.`, exitOK),
+		Long: long(`Tokens authenticate people in the web interface, and programs in the API. Run these commands as the user who runs the
+server, and with the same state folder. Changes take effect immediately, without a server restart.`, exitOK),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(newTokenCreateCommand(a), &cobra.Command{
@@ -31,7 +31,8 @@ folder. A running server follows them at once.`, exitOK),
 		RunE: func(*cobra.Command, []string) error { return a.listTokens() },
 	}, &cobra.Command{
 		Use: "revoke ID|PERSON", Short: "Revoke a token, or all tokens of a person", Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Revokes a token, or all tokens of a person. Their sessions and live views end. Runs that they started continue.`, exitOK, exitFailed),
+		Long: long(`Revokes a token, or all tokens of a person. The sessions and live views that use these tokens are closed. Runs that were
+already started continue.`, exitOK, exitFailed),
 		RunE: func(_ *cobra.Command, args []string) error { return a.revokeTokens(args[0]) },
 	})
 	return cmd
@@ -42,10 +43,11 @@ func newTokenCreateCommand(a *app) *cobra.Command {
 	var lifetime time.Duration
 	cmd := &cobra.Command{
 		Use: "create PERSON", Short: "Create a token and print it once", Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Prints a new token to standard output. Only its hash is stored. What is done with it is recorded under the name PERSON.
+		Long: long(`Creates a token and prints it to standard output. Only a hash of the token is stored. All actions with the token are
+recorded under the name PERSON. The roles are:
 
-  look          reads everything but the audit log
-  operate       also plans, answers approvals, controls schedules, resumes and cancels runs
+  look          reads everything except the audit log
+  operate       also plans, approves or rejects runs, controls schedules, resumes and cancels runs
   administer    also applies plans, passes arguments, forces schedules and reads the audit log`, exitOK, exitFailed),
 		RunE: func(_ *cobra.Command, args []string) error {
 			role, err := access.ParseRole(roleName)
@@ -78,7 +80,7 @@ func (a *app) createToken(t access.Token) error {
 		return report.WriteObject(a.Out, tokenObject{"token", t, text})
 	}
 	if !a.global.quiet {
-		fmt.Fprintf(a.Err, "Token %s lets %s %s until %s. It is shown only once.\n", t.ID, t.Person, t.Role, tokenTime(t.Expires))
+		fmt.Fprintf(a.Err, "Token %s gives %s the role %s until %s. It is shown only once.\n", t.ID, t.Person, t.Role, tokenTime(t.Expires))
 	}
 	_, err = fmt.Fprintln(a.Out, text)
 	return err

@@ -19,17 +19,18 @@ func newShowCommand(a *app) *cobra.Command {
 	var markdown bool
 	cmd := &cobra.Command{
 		Use: "show PLAN", Short: "Show a saved plan, also as Markdown for a pull request",
-		Long: long(`Shows a file from "pxrun plan --out" with all its changes; -q shows only the summary. It reads no site,
-needs no secret and connects to nothing. The Markdown is cut to the size of a comment, unless you add -v.
+		Long: long(`Shows all changes in a plan that was saved with "pxrun plan --out". With -q, it shows only the summary. The command does
+not need the site, secrets or a connection. Markdown output is shortened to fit into a pull request comment, unless you
+add -v.
 
   pxrun show site.plan
   pxrun show site.plan --markdown > plan.md`, exitOK),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return invalid("name one saved plan.\n" + howToSave)
+				return invalid("specify one saved plan.\n" + howToSave)
 			}
 			if markdown && a.global.json {
-				return invalid("--markdown and --json are two formats: use one of them")
+				return invalid("--markdown cannot be combined with --json")
 			}
 			return a.showSaved(args[0], markdown)
 		},

@@ -53,12 +53,16 @@ type snapshotOptions struct {
 func newSnapshotCommand(a *app) *cobra.Command {
 	var o snapshotOptions
 	cmd := &cobra.Command{
-		Use: "snapshot [USER@HOST[:PORT] | PATH...]", Short: "Save a description of a cluster to a file, for rehearse",
-		Long: long(`Reads what "pxrun rehearse" needs to build a copy of a cluster: nodes with versions, kernels, memory, processors, networks and disks,
-corosync, HA, storages, guests, Ceph, pending updates and repositories. The cluster is that of the site in -i, or that of the node USER@HOST.
-On Proxmox VE 8 it also runs pve8to9 and the other checks of major_upgrade.
-Nothing is changed on the cluster. Only known, harmless options are copied from configuration files: passwords, keys, comments and notes are never in the file.
-See docs/guides/rehearse.md. With --lab the cluster is the one in the lab of the site in -i.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
+		Use: "snapshot [USER@HOST[:PORT] | PATH...]", Short: "Save a description of a cluster to a file, for rehearsals",
+		Long: long(`Saves the data that "pxrun rehearse" needs to simulate a cluster. For each node, the snapshot contains versions,
+kernels, memory, CPUs, networks and disks. It also describes corosync, HA, storages, guests, Ceph, pending updates and
+repositories. On Proxmox VE 8, the command also runs pve8to9 and the other checks of major_upgrade.
+
+To select the cluster, specify a site with -i, or a node as USER@HOST. With --lab, pxrun reads the cluster in the site's
+lab.
+
+Nothing is changed on the cluster. Only known, non-sensitive options are copied from configuration files. The snapshot
+never contains passwords, keys, comments or notes. See docs/guides/rehearse.md.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
 		Example: "  pxrun snapshot -i site.hcl -o tonight.json\n  pxrun snapshot root@192.0.2.11 -o tonight.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.arguments(args); err != nil {
@@ -70,7 +74,7 @@ See docs/guides/rehearse.md. With --lab the cluster is the one in the lab of the
 	f := cmd.Flags()
 	o.flags(f)
 	f.StringVarP(&o.out, "out", "o", "", "write to this `FILE` instead of standard output")
-	f.BoolVar(&o.backups, "backups", false, "read the newest backups of each guest too, for a rehearsal of a recovery or a drill")
+	f.BoolVar(&o.backups, "backups", false, "also record the list of each guest's newest backups, to rehearse a recovery or a recovery drill")
 	f.BoolVar(&o.force, "force", false, "overwrite an existing file")
 	return cmd
 }
@@ -117,7 +121,7 @@ func runSnapshot(ctx context.Context, a *app, o snapshotOptions) error {
 	if a.global.quiet || a.global.json {
 		return nil
 	}
-	_, err = fmt.Fprintf(a.Out, "Wrote %s: %s. Rehearse on it: pxrun rehearse --snapshot %s\n", o.out, contents(s), o.out)
+	_, err = fmt.Fprintf(a.Out, "Wrote %s: %s. To start a rehearsal: pxrun rehearse --snapshot %s\n", o.out, contents(s), o.out)
 	return err
 }
 
@@ -157,11 +161,11 @@ func (a *app) observe(ctx context.Context, o sourceOptions, doc *runbooks.Docume
 	case ok:
 		names, o.network.cluster = chosen.Nodes, chosen.Name
 	case len(doc.Site.Clusters) == 0:
-		return nil, "", invalid("the site has no cluster: name a node of one: pxrun %s USER@HOST", a.command)
+		return nil, "", invalid("the site has no cluster. Specify a cluster node: pxrun %s USER@HOST", a.command)
 	case len(doc.Site.Clusters) == 1:
 		names = doc.Site.Clusters[0].Nodes
 	default:
-		return nil, "", invalid("the site has %d clusters: name a node of one: pxrun %s USER@HOST", len(doc.Site.Clusters), a.command)
+		return nil, "", invalid("the site has %d clusters. Specify a node to select its cluster: pxrun %s USER@HOST", len(doc.Site.Clusters), a.command)
 	}
 	net, err := a.network(ctx, doc, o.network, a.note)
 	if err != nil {

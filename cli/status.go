@@ -36,26 +36,32 @@ func newStatusCommand(a *app) *cobra.Command {
 	var o statusOptions
 	cmd := &cobra.Command{
 		Use: "status [PATH...]", Short: "Show cluster health, pending updates and missing backups",
-		Long: long(`Reads each node of a cluster. Shows membership, quorum and how many nodes may fail, links, services, HA,
-Ceph, storages, guests, and what runs left in place. Each problem has a name, a command to inspect it and a fix. Nothing is
-changed. --json writes the report as one object, --prometheus writes metrics, and --watch refreshes until interrupted.
+		Long: long(`Shows the health of a cluster without changing anything. The report covers membership, quorum, the number of node
+failures that the cluster tolerates, links, services, HA, Ceph, storages, guests, and temporary changes made by runs.
+Each problem has a name, a command to inspect it, and a fix.
 
-It also shows upkeep: pending and security updates, reboots that are due, certificates and subscriptions that end, and missing backups.
-It ends with the readiness: whether an update with a reboot could run now, even if none is pending.
-A site with several clusters, or a folder whose subfolders are sites, gives one line for each cluster. --cluster takes
-names and patterns, such as 'prod-*' or '*,!test'.
+The report also lists routine maintenance: pending and security updates, required reboots, expiring certificates and
+subscriptions, and missing backups. The last section shows the readiness: whether an update that needs a reboot could
+run now, even if no update is pending.
 
-The exit status is 1 if a finding is critical (✗). Otherwise it is 7 if a node is out of service, maintenance is in effect, or any
-run has temporary changes in place. Other warnings, routine work that is due, readiness and accepted problems do not
-affect the exit status. Neither does the list of what is
-configured but not in effect, which comes from the last plan, apply or drift. With several clusters, the worst status counts.`, exitOK, exitFailed, exitUnreachable, exitLeft, exitInterrupted),
+--json prints the report as one object, --prometheus prints metrics, and --watch refreshes the report until you press
+Ctrl-C.
+
+For a site with several clusters, or a folder whose subfolders are sites, pxrun shows one line per cluster. --cluster
+takes names and patterns, such as 'prod-*' or '*,!test'.
+
+The exit status is 1 if a finding is critical (✗). Otherwise it is 7 if a node is out of service, maintenance is in
+effect, or any run has temporary changes in place. With several clusters, the worst result sets the exit status.
+
+Other warnings, routine maintenance, readiness and accepted problems do not affect the exit status. Settings that the
+last plan, apply or drift reported as "configured but not in effect" do not affect it either.`, exitOK, exitFailed, exitUnreachable, exitLeft, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site.paths = args
 			if o.watch && (o.prometheus || a.global.json) {
 				return invalid("--watch cannot be combined with --json or --prometheus")
 			}
 			if o.prometheus && a.global.json {
-				return invalid("--json and --prometheus exclude each other")
+				return invalid("--json cannot be combined with --prometheus")
 			}
 			if o.timeout < 0 {
 				return invalid("--timeout must not be negative")
@@ -69,7 +75,7 @@ configured but not in effect, which comes from the last plan, apply or drift. Wi
 	f.BoolVarP(&o.watch, "watch", "w", false, "refresh until interrupted")
 	f.DurationVar(&o.every, "every", 5*time.Second, "the refresh interval of --watch, at least 1s")
 	f.BoolVar(&o.prometheus, "prometheus", false, "write metrics in the Prometheus text format")
-	f.BoolVar(&o.noReadiness, "no-readiness", false, "do not check whether an update with a reboot could run; each node then gets one request")
+	f.BoolVar(&o.noReadiness, "no-readiness", false, "skip the readiness check for updates that need a reboot; pxrun then sends only one request to each node")
 	clusterFlag(f, &o.cluster)
 	acceptFlag(f, &o.accept)
 	f.DurationVar(&o.timeout, "timeout", 0, "how long to wait for the nodes of a cluster (default "+overviewTimeout.String()+" for several clusters)")

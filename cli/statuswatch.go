@@ -19,7 +19,7 @@ const minWatch = time.Second
 // they follow each other under the time. An interrupt is how it ends: the exit status is that of the last look.
 func (a *app) watchStatus(ctx context.Context, s statusReader, o statusOptions) error {
 	if o.every < minWatch {
-		return invalid("--every %s is too short: at least %s", o.every, minWatch)
+		return invalid("--every %s is too short: the minimum is %s", o.every, minWatch)
 	}
 	code := exitOK
 	for {

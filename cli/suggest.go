@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -83,6 +85,18 @@ func commandNames(cmd *cobra.Command) []string {
 	return names
 }
 
+// runbookHint shows how to run the built-in runbook that a word names or means. It is empty for other words.
+func runbookHint(word string) string {
+	name := strings.ReplaceAll(word, "-", "_")
+	if name == "upgrade" || name == "update" {
+		name = "rolling_upgrade"
+	}
+	if !slices.Contains(stock.Names(), name) {
+		return ""
+	}
+	return fmt.Sprintf("\nDid you mean the built-in runbook %[1]s?\nTo see its plan: pxrun plan %[1]s\nTo run it: pxrun apply %[1]s", name)
+}
+
 // unknownCommand explains a word that is no command.
 func unknownCommand(root *cobra.Command, args []string) error {
 	if len(args) == 0 {
@@ -91,11 +105,17 @@ func unknownCommand(root *cobra.Command, args []string) error {
 	if input.HasSuffix(args[0], ".hcl") {
 		return invalid("unknown command %q\nDid you mean: pxrun apply %s", args[0], args[0])
 	}
+	if hint := runbookHint(args[0]); hint != "" {
+		return invalid("unknown command %q%s", args[0], hint)
+	}
 	return invalid("unknown command %q%s\nSee: pxrun --help", args[0], didYouMean(args[0], commandNames(root)))
 }
 
 // flagError explains a flag that a command does not have, or a value that it does not take.
 func flagError(cmd *cobra.Command, err error) error {
+	if words := cmd.Flags().Args(); !cmd.HasParent() && len(words) > 0 && runbookHint(words[0]) != "" {
+		return unknownCommand(cmd, words) // "pxrun upgrade --lab": the command is the mistake, not the flag
+	}
 	hint := ""
 	if given, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok {
 		var names []string

@@ -39,9 +39,11 @@ func newTestCommand(a *app) *cobra.Command {
 	var o testOptions
 	cmd := &cobra.Command{
 		Use: "test [PATH...]", Short: "Run the tests of a site on simulated clusters",
-		Long: long(`Runs Lua tests. A test builds a cluster in memory, injects faults, runs runbooks, modules and gates, and checks the result: see
-docs/reference/testing.md. PATH is a test file, or a folder that is searched for *_test.lua. The default is the folder of the site in -i, or
-else the current one. No test reaches a real host.
+		Long: long(`Runs Lua tests. A test builds a cluster in memory, injects faults, runs runbooks, modules and gates, and checks the
+result. Tests never contact real hosts. See docs/reference/testing.md.
+
+PATH is a test file, or a folder that is searched for *_test.lua files. The default is the folder of the site in -i, or
+the current folder.
 
 A failure shows the file and line, the actual and expected values, and the output of the last run.
 
@@ -57,12 +59,12 @@ A failure shows the file and line, the actual and expected values, and the outpu
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.run, "run", "", "only tests whose name matches this regular `EXPRESSION`")
-	f.DurationVar(&o.timeout, "timeout", 2*time.Minute, "how long one test may take")
-	f.IntVar(&o.parallel, "parallel", 0, "how many tests run at once (default the number of processors)")
-	f.Float64Var(&o.speed, "speed", testbench.DefaultSpeed, "how many times faster than real time a lab goes while a command runs against it")
-	f.StringVar(&o.format, "format", testsForPeople, "how results are written: text, tap or junit")
-	f.StringVarP(&o.out, "output", "o", "", "write the results to this `FILE`; the terminal still gets the text form")
+	f.StringVar(&o.run, "run", "", "run only tests whose name matches this regular `EXPRESSION`")
+	f.DurationVar(&o.timeout, "timeout", 2*time.Minute, "time limit for each test")
+	f.IntVar(&o.parallel, "parallel", 0, "number of tests to run in parallel (default: the number of CPUs)")
+	f.Float64Var(&o.speed, "speed", testbench.DefaultSpeed, "how many times faster than real time a test's lab runs during a command")
+	f.StringVar(&o.format, "format", testsForPeople, "output format: text, tap or junit")
+	f.StringVarP(&o.out, "output", "o", "", "write the results to this `FILE`; the terminal still shows them as text")
 	formats := []string{testsForPeople, testsAsTAP, testsAsJUnit}
 	_ = cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp)) // it fails only for a flag that is not there
 	return cmd

@@ -19,10 +19,11 @@ func newValidateCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
 		Use: "validate [PATH...]", Short: "Check your files without connecting to a node",
-		Long: long(`Reads all files and reports everything that can be found wrong without a connection: syntax, names, types, references, arguments
-of modules, addresses. Secrets are not read. It shows the next two firings of each schedule. A PATH is a file or a folder;
-without one, those of -i are read, else the current folder. If all PATHs are Lua files, they are checked for syntax errors and
-undefined globals.`, exitOK),
+		Long: long(`Checks the site files without connecting to a host or reading secrets. It finds errors in syntax, names, types,
+references, module arguments and addresses. It also shows the next two runs of each schedule.
+
+PATH is a file or folder of the site. The default is the value of -i, or the current folder. If all PATHs are Lua files,
+they are checked for syntax errors and undefined globals.`, exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.paths = args
 			return runValidate(cmd.Context(), a, o)
@@ -47,7 +48,7 @@ func runValidate(ctx context.Context, a *app, o siteOptions) error {
 	names := append([]string{}, doc.RunbookNames()...)
 	idle := a.notInstalled(ctx, doc)
 	if len(idle) > 0 {
-		a.note(fmt.Sprintf("no timer was found on this machine for %s (%s). Unless another machine has one, run: pxrun schedule install%s",
+		a.note(fmt.Sprintf("no timer was found on this machine for %s (%s). Unless another controller has a timer, run: pxrun schedule install%s",
 			report.Count(len(idle), "schedule"), list(idle), a.controller(networkOptions{}).Hint(o.request(a))))
 	}
 	firings := outlooks(doc.Schedules, a.Now())

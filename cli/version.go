@@ -15,7 +15,7 @@ var Version = ""
 
 func newVersionCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Show the version and how it was built",
+		Use: "version", Short: "Show version and build information",
 		Long: long("Shows pxrun's version, the revision it was built from, and the Go version and platform.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error { return runVersion(a) },

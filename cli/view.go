@@ -173,6 +173,6 @@ func (a *app) surviveLostOutput(run *journal.Run) {
 	}
 	path := filepath.Join(run.Dir(), outputLog)
 	a.Out = &output.Fallback{Out: a.Out, Path: path, Strict: run.Meta().Command == "run", Announce: func(cause error) {
-		_, _ = fmt.Fprintf(a.Err, "! %v; the rest goes to %s\n  The run continues. See: pxrun runs show %s%s\n", cause, path, run.ID(), a.stateFlag())
+		_, _ = fmt.Fprintf(a.Err, "! %v; the remaining output is written to %s\n  The run continues. See: pxrun runs show %s%s\n", cause, path, run.ID(), a.stateFlag())
 	}}
 }

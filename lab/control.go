@@ -227,7 +227,7 @@ func (a Access) Ask(ctx context.Context, r Request) (Response, error) {
 	}
 	var response Response
 	if err := json.NewDecoder(conn).Decode(&response); err != nil {
-		return Response{}, fmt.Errorf("the lab's answer to %s: %w", r.Op, err)
+		return Response{}, fmt.Errorf("cannot read the lab's response to %s: %w", r.Op, err)
 	}
 	if response.Error != "" {
 		return response, errors.New(response.Error)
@@ -242,7 +242,7 @@ func (a Access) Status(ctx context.Context) (Status, error) {
 		return Status{}, err
 	}
 	if r.Status == nil {
-		return Status{}, errors.New("the lab answered without a status")
+		return Status{}, errors.New("the lab's response contains no status")
 	}
 	return *r.Status, nil
 }

@@ -36,7 +36,8 @@ func (h *host) boot(ctx context.Context) (machine.Boot, error) {
 // bootFaults are those of a node's start.
 func bootFaults(add addKind) {
 	add("old-kernel", "the boot loader was not updated: the node boots its previous kernel", "", true, oldKernel)
-	add("kernel-hang", "a kernel hangs at boot until a power cycle, which boots the boot loader's next choice", "kernel, with :late to hang after the first units (default: any but the running one)", true, hangKernel)
+	add("kernel-hang", "a kernel hangs at boot until a power cycle, which boots the boot loader's next choice",
+		"kernel, with :late to hang after the first units (default: all except the running kernel)", true, hangKernel)
 	kernelFaults(add)
 	add("unit-fails", "a systemd unit fails to start", "unit", true, failUnit)
 	add("nic-renamed", "a NIC is renamed: it is down and has no address", "name or address, and new name: vmbr1=enp5s0 (default: the last NIC)", true, renameNIC)

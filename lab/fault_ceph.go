@@ -13,7 +13,7 @@ import (
 func cephFaults(add addKind) {
 	add("ceph-hang", "Ceph commands on the node hang: no monitor is reachable", "", true, hangCeph)
 	add("ceph-version", "Ceph has another version: packages, repositories and daemons", "version (default: "+oldCeph+")", false, setCephVersion)
-	add("ceph-remains", "an abandoned Ceph left its packages and configuration behind", "", true, abandonCeph)
+	add("ceph-remains", "packages and configuration remain from an unused Ceph installation", "", true, abandonCeph)
 	add("osd-crash", "an OSD crashes and systemd restarts it", "OSD ID", false, crashOSD)
 	add("osd-down", "an OSD stays down: its disk is broken", "OSD ID", false, breakOSD)
 	add("ceph-flag", "a Ceph flag is set", "flag and optional host: noout=pve1 (default: noout)", false, setCephFlag)

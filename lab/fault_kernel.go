@@ -20,8 +20,8 @@ const (
 type kernelFlaw struct{ kind, bad, sound string }
 
 func kernelFaults(add addKind) {
-	const value = "kernel (default: any but the running one)"
-	add(kernelPanic, "a kernel panics at boot; the node resets only with the argument panic=", value, true, flawKernel)
+	const value = "kernel (default: all except the running kernel)"
+	add(kernelPanic, "a kernel panics at boot; the node resets only with the kernel argument panic=", value, true, flawKernel)
 	add(kernelNoRoot, "a kernel finds no root file system; the node resets only with panic=", value, true, flawKernel)
 	add(kernelNoNetwork, "a kernel boots with all its interfaces down", value, true, flawKernel)
 }

@@ -28,14 +28,15 @@ func legacyFaults(add addKind) {
 			return strike(ctx, l, h, f)
 		})
 	}
-	onNode("storage-plugin", "a storage needs a third-party plugin that does not load on 9", "storage (default: all but local)", storagePlugin)
-	onNode("storage-patched", "a storage needs a patch to Proxmox's files, which the upgrade to 9 replaces", "storage (default: all but local)", storagePatch)
-	onNode("passthrough-driver", "a VM uses a vGPU whose driver does not work with the kernels of 9", "VM on the node", passthroughDriver)
-	onNode("migration-mtu", "qemu-server is old and a VM is on a jumbo bridge: its live migration to 9 fails", "VM on the node", migrationMTU)
-	onNode("sysctl-conf", "/etc/sysctl.conf has a setting, which 9 does not read", "", sysctlConf)
-	onNode("maxfiles", "a storage limits its backups with maxfiles, which 9 ignores", "storage (default: local)", maxfiles)
-	onNode("thin-check", "lvm.conf overrides thin_check_options: thin pools stay inactive after booting 9", "", thinCheck)
-	add("container-systemd", "a container runs systemd; below 232 it does not start on 9", "container and version: 200:252 (default version: 219)", false, containerSystemd)
+	onNode("storage-plugin", "a storage needs a third-party plugin that does not load on Proxmox VE 9", "storage (default: all but local)", storagePlugin)
+	onNode("storage-patched", "a storage needs a patch to Proxmox's files, which the upgrade to Proxmox VE 9 replaces", "storage (default: all but local)", storagePatch)
+	onNode("passthrough-driver", "a VM uses a vGPU whose driver does not work with the kernels of Proxmox VE 9", "VM on the node", passthroughDriver)
+	onNode("migration-mtu", "qemu-server is old and a VM is on a jumbo bridge: its live migration to Proxmox VE 9 fails", "VM on the node", migrationMTU)
+	onNode("sysctl-conf", "/etc/sysctl.conf has a setting, which Proxmox VE 9 does not read", "", sysctlConf)
+	onNode("maxfiles", "a storage limits its backups with maxfiles, which Proxmox VE 9 ignores", "storage (default: local)", maxfiles)
+	onNode("thin-check", "lvm.conf overrides thin_check_options: thin pools stay inactive after booting Proxmox VE 9", "", thinCheck)
+	add("container-systemd",
+		"a container runs systemd; versions below 232 do not start on Proxmox VE 9", "container and version: 200:252 (default version: 219)", false, containerSystemd)
 	add("cpg-hang", "/etc/pve hangs on every node until its corosync restarts; nodes with HA services reset themselves", "", false, hangProcessGroups)
 }
 

@@ -21,16 +21,16 @@ func symptomFaults(add addKind) {
 		{"guest-kill", "a guest's process gets SIGKILL", anyGuest, guest.Killed},
 		{"guest-oom", "the node runs out of memory and kills a VM", anyVM, guest.OutOfMemory},
 		{"guest-io-error", "QEMU pauses a VM after a failed write", anyVM, guest.IOError},
-		{"guest-internal-error", "QEMU pauses a VM after an error of KVM", anyVM, guest.InternalError},
-		{"guest-agent-silent", "a VM's agent stops answering until the VM boots again", anyVM, guest.AgentHangs},
+		{"guest-internal-error", "QEMU pauses a VM after a KVM error", anyVM, guest.InternalError},
+		{"guest-agent-silent", "a VM's agent stops responding until the VM boots again", anyVM, guest.AgentHangs},
 		{"guest-poweroff", "a guest shuts itself down", anyGuest, guest.PowersOff},
 		{"guest-reboot", "a guest reboots itself", anyGuest, guest.Reboots},
 	} {
 		add(k.name, k.summary, k.value, true, guestEvent(k.event))
 	}
-	add("daemon-crash", "a daemon crashes; systemd restarts it if its unit says so",
+	add("daemon-crash", "a daemon crashes; systemd restarts it if its unit is configured to restart",
 		"unit, such as pveproxy or ceph-mon (default: pvedaemon)", true, whileUp(crashDaemon))
-	add("kernel-oops", "the kernel logs an oops and goes on", "", true, whileUp(oops))
+	add("kernel-oops", "the kernel logs an oops and keeps running", "", true, whileUp(oops))
 	add("nic-hang", "a NIC's transmit queue hangs and its driver resets it", "NIC (default: eno1)", true, whileUp(hangNIC))
 	add("reset", "the node resets without a shutdown, as after a panic or a fence", "", true, whileUp(reset))
 }

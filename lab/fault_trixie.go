@@ -20,7 +20,7 @@ func trixieFaults(add addKind) {
 	on8 := func(name, summary, value string, strike func(e *aptEdits, value string)) {
 		add(name, summary, value, true, func(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
 			if h.machine.Debian() != "bookworm" {
-				return nil, fmt.Errorf("%s is not a node of Proxmox VE 8", h.spec.Name)
+				return nil, fmt.Errorf("%s is not a Proxmox VE 8 node", h.spec.Name)
 			}
 			e := &aptEdits{h: h}
 			if strike(e, f.Value); e.err != nil {
@@ -30,12 +30,12 @@ func trixieFaults(add addKind) {
 		})
 	}
 	on8("apt-forgotten", "only Debian's sources were switched to trixie: apt would remove proxmox-ve", "", (*aptEdits).forgetProxmox)
-	on8("apt-incomplete", "the repositories of trixie lack a package", "package (default: pve-cluster)", (*aptEdits).withhold)
-	on8("apt-firmware", "a firmware package of Debian conflicts with the pve-firmware of 9", "", (*aptEdits).addFirmware)
-	on8("apt-foreign", "a third-party repository has no suite for trixie, and a key that its apt rejects", "", (*aptEdits).addForeign)
+	on8("apt-incomplete", "a package is missing from the trixie repositories", "package (default: pve-cluster)", (*aptEdits).withhold)
+	on8("apt-firmware", "a Debian firmware package conflicts with pve-firmware in Proxmox VE 9", "", (*aptEdits).addFirmware)
+	on8("apt-foreign", "a third-party repository has no suite for trixie, and apt in trixie rejects its key", "", (*aptEdits).addForeign)
 	on8("apt-manual", "a manually installed package needs the Python of bookworm: the upgrade removes it", "package (default: raid-tool)", (*aptEdits).addManual)
 	on8("apt-pin", "a package is pinned to its installed version", "package (default: pve-manager)", (*aptEdits).pin)
-	on8("apt-unsubscribed", "the node has no subscription: the enterprise repository that 9 enables returns 401", "", (*aptEdits).unsubscribe)
+	on8("apt-unsubscribed", "the node has no subscription: the enterprise repository that Proxmox VE 9 enables returns 401", "", (*aptEdits).unsubscribe)
 	on8("openssh-old", "sshd accepts no logins between the unpacking and the setup of trixie's version", "", (*aptEdits).ageOpenSSH)
 	on8("lvm-filter", "lvm.conf has the admin's own global_filter, which is lost if the file is replaced", "", (*aptEdits).filterLVM)
 }

@@ -171,7 +171,7 @@ func (l *Lab) settleHA(ctx context.Context, first *host, f Formed) error {
 			return nil
 		}
 		if l.clock.Elapsed() > end {
-			return errors.New("the HA manager of the lab does not settle")
+			return errors.New("the lab's HA manager did not reach a stable state")
 		}
 		if err := l.clock.Sleep(ctx, time.Second); err != nil {
 			return err

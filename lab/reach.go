@@ -68,7 +68,7 @@ func (a Access) reach(ctx context.Context, networkName, addr string) error {
 	}
 	switch {
 	case err != nil:
-		return fail(fmt.Errorf("the lab does not answer: %w", err))
+		return fail(fmt.Errorf("the lab is not responding: %w", err))
 	case answer.Reach == reachNoRoute:
 		return fail(os.NewSyscallError("connect", syscall.EHOSTUNREACH))
 	case answer.Reach == reachDropped:

@@ -179,7 +179,7 @@ func slowRepository(_ context.Context, _ *Lab, h *host, f Fault) (func() error, 
 
 func breakPackage(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
 	if f.Value == "" {
-		return nil, errors.New("which package?")
+		return nil, errors.New("apt-broken needs the name of a package")
 	}
 	return changeFaults(h.machine,
 		func(a *machine.AptFaults) { a.Broken = append(a.Broken, f.Value) },

@@ -16,10 +16,10 @@ import (
 
 type accountArgs struct {
 	Account     string        `hcl:"account,optional" pve:"name,key" doc:"The name of the account. The default is the name of the task."`
-	Directory   string        `hcl:"directory,optional" pve:"directory,fixed" doc:"The URL of the CA's ACME directory. Without it the account must exist." example:"\"https://ca.example.com/acme/directory\""`
-	Contact     []string      `hcl:"contact,optional" pve:"contact,set" doc:"The account's email addresses. A new account needs one."`
+	Directory   string        `hcl:"directory,optional" pve:"directory,fixed" doc:"The URL of the CA's ACME directory. If omitted, the account must already exist." example:"\"https://ca.example.com/acme/directory\""`
+	Contact     []string      `hcl:"contact,optional" pve:"contact,set" doc:"The account's email addresses. A new account requires at least one address."`
 	AcceptTerms bool          `hcl:"accept_terms,optional" doc:"Whether you accept the CA's terms of service. The plan shows their URL."`
-	EABKeyID    string        `hcl:"eab_key_id,optional" pve:"eab-kid" doc:"The key ID for external account binding. Only a new account uses it."`
+	EABKeyID    string        `hcl:"eab_key_id,optional" pve:"eab-kid" doc:"The key ID for external account binding. Used only to register a new account."`
 	EABKey      secret.String `hcl:"eab_key,optional" pve:"eab-hmac-key" doc:"The HMAC key for external account binding."`
 	object.Presence
 }
@@ -51,10 +51,10 @@ var accounts = reconcile.NewPlanner(reconcile.Kind[registration]{
 	Check: func(_ context.Context, s *reconcile.Session, a registration, step reconcile.Step) error {
 		switch {
 		case step.Have != nil && step.Have["location"] == "":
-			return s.Refuse("its registration has not ended", "a registered account",
-				"wait for the task acmeregister; if none runs, delete /etc/pve/priv/acme/"+step.Want.Key)
+			return s.Refuse("the account registration has not finished", "a registered account",
+				"wait for the Proxmox VE task acmeregister; if it is not running, delete /etc/pve/priv/acme/"+step.Want.Key)
 		case step.Action == module.Create && (a.Directory == "" || len(a.Contact) == 0):
-			return s.Refuse("it does not exist", "directory and contact to register it", "set both, or correct account")
+			return s.Refuse("the account does not exist", "directory and contact to register it", "set directory and contact, or correct the account name")
 		}
 		return nil
 	},
@@ -92,15 +92,15 @@ func planAccount(ctx context.Context, s *reconcile.Session, a accountArgs) ([]mo
 	err = s.Get(ctx, "/cluster/acme/meta", url.Values{"directory": {a.Directory}}, &meta)
 	switch terms := meta["termsOfService"]; {
 	case err != nil && forecast.Of(s.Target).Any():
-		changes[0].Predicted = "the CA does not answer yet, which an earlier task may change"
+		changes[0].Predicted = "the CA is not reachable yet, but an earlier task may fix that"
 		return changes, nil
 	case err != nil:
-		return nil, s.Refuse(fmt.Sprintf("the CA cannot be asked: %v", err), "an ACME directory at "+a.Directory,
-			"correct directory; the nodes must reach the CA and trust its TLS certificate")
+		return nil, s.Refuse(fmt.Sprintf("cannot query the CA: %v", err), "an ACME directory at "+a.Directory,
+			"correct the directory argument; the nodes must reach the CA and trust its TLS certificate")
 	case terms != "" && !a.AcceptTerms:
-		return nil, s.Refuse("the CA has terms of service: "+terms, "your agreement", "read them, and set accept_terms = true")
+		return nil, s.Refuse("the CA has terms of service: "+terms, "your agreement", "read the terms, and set accept_terms = true")
 	case meta["externalAccountRequired"] == "1" && a.EABKeyID == "":
-		return nil, s.Refuse("the CA requires external account binding", "its credentials", "set eab_key_id and eab_key")
+		return nil, s.Refuse("the CA requires external account binding", "credentials for the binding", "set eab_key_id and eab_key")
 	default:
 		return accounts.Plan(ctx, s, registration{accountArgs: a, Terms: terms})
 	}

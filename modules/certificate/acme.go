@@ -29,11 +29,11 @@ var acmeDoc string
 
 type acmeArgs struct {
 	accountArgs
-	Plugin  *pluginArgs         `hcl:"plugin,optional" doc:"The DNS plugin that validates the domains. Without one they are validated over HTTP."`
-	Domains map[string][]string `hcl:"domains,optional" doc:"All domains of each node that is listed. An empty list removes them." example:"{ pve1 = [\"pve1.example.com\"] }"`
-	Issuer  string              `hcl:"issuer,optional" doc:"A text that the issuer of each certificate must contain." example:"\"Let's Encrypt\""`
+	Plugin  *pluginArgs         `hcl:"plugin,optional" doc:"The DNS plugin that validates the domains. If omitted, the domains are validated over HTTP."`
+	Domains map[string][]string `hcl:"domains,optional" doc:"The complete list of domains for each node, by node name. An empty list removes the node's domains." example:"{ pve1 = [\"pve1.example.com\"] }"`
+	Issuer  string              `hcl:"issuer,optional" doc:"A string that the issuer of each certificate must contain." example:"\"Let's Encrypt\""`
 	Order   bool                `hcl:"order,optional" default:"true" doc:"Whether to order the certificates that are needed."`
-	Allow   []string            `hcl:"allow,optional" doc:"Refusals to let pass: no_plugin_data, unverified."`
+	Allow   []string            `hcl:"allow,optional" doc:"Refusals to override: no_plugin_data, unverified."`
 }
 
 // Traits implements traits.Declarer.
@@ -70,7 +70,7 @@ func (a *acmeArgs) Validate() error {
 	case (a.EABKeyID == "") != a.EABKey.Empty():
 		return schema.At("eab_key_id", errors.New("external account binding needs both eab_key_id and eab_key"))
 	case a.Plugin != nil && (!configID.MatchString(a.Plugin.ID) || a.Plugin.ID == standalone):
-		return schema.At("plugin", fmt.Errorf("%q cannot name a plugin: %s, and not standalone", a.Plugin.ID, idRule))
+		return schema.At("plugin", fmt.Errorf("%q is not a valid plugin name: use %s; the name standalone is reserved", a.Plugin.ID, idRule))
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ const idRule = "two or more letters, digits, - and _, starting with a letter"
 // ValidateTask checks the name of the account.
 func (a *acmeArgs) ValidateTask(name string) error {
 	if name = cmp.Or(a.Account, name); !configID.MatchString(name) {
-		return fmt.Errorf("%q cannot name an ACME account: set account to %s", name, idRule)
+		return fmt.Errorf("%q is not a valid ACME account name: set account to %s", name, idRule)
 	}
 	return nil
 }
@@ -206,7 +206,7 @@ func unused(ctx context.Context, s *reconcile.Session, a acmeArgs, removals []mo
 			if i := slices.IndexFunc(config.domains, uses); i >= 0 {
 				return &module.Refusal{
 					Gate: c.Summary, Saw: fmt.Sprintf("%s needs it to renew %s", name, config.domains[i].name),
-					Want: "no node that uses it", Fix: fmt.Sprintf("add %s = [] to domains, or give the node another first", name),
+					Want: "no node that uses it", Fix: fmt.Sprintf("add %s = [] to domains, or first switch the node to another account or plugin", name),
 				}
 			}
 		}
@@ -260,8 +260,8 @@ func (n *node) planACME(ctx context.Context, t module.Target, a acmeArgs) (chang
 		return changes, nil
 	}
 	if n.keyFile != customKey {
-		return nil, n.refuse(flaw{"", "pveproxy takes its key from " + n.keyFile + ", and an order makes a new key",
-			"no TLS_KEY_FILE", "remove it from /etc/default/pveproxy"})
+		return nil, n.refuse(flaw{"", "pveproxy reads its key from " + n.keyFile + ", but an order creates a new key",
+			"no TLS_KEY_FILE", "remove TLS_KEY_FILE from /etc/default/pveproxy"})
 	}
 	return append(changes, n.orderChange(a, want, why, use.limit)), nil
 }

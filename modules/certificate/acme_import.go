@@ -86,7 +86,7 @@ func declareAccount(name string, have object.Values, nodes map[string]files) obj
 		}
 		domains[node], task.IDs = object.Texts(f.acme.texts()), append(task.IDs, domainsID(node))
 		if why := f.whyOrder(f.acme, ""); why != "" {
-			order, task.Notes = false, append(task.Notes, node+" would get a certificate without order = false: "+why)
+			order, task.Notes = false, append(task.Notes, node+" would get a new certificate, so the task has order = false: "+why)
 		}
 	}
 	if len(domains) > 0 {

@@ -30,8 +30,8 @@ var certificateDoc string
 
 type certificateArgs struct {
 	Chain string        `hcl:"chain,optional" doc:"The node's certificate in PEM format, followed by its issuers." example:"file(\"pve1.pem\")"`
-	Key   secret.String `hcl:"key,optional" doc:"The private key in PEM format. It can be left out if the node has it."`
-	Allow []string      `hcl:"allow,optional" doc:"Refusals to let pass: expired, not_yet_valid, chain_order, other_name, acme_domains, unverified."`
+	Key   secret.String `hcl:"key,optional" doc:"The private key in PEM format. You can omit it if the node already has the key."`
+	Allow []string      `hcl:"allow,optional" doc:"Refusals to override: expired, not_yet_valid, chain_order, other_name, acme_domains, unverified."`
 	object.Presence
 }
 
@@ -53,7 +53,7 @@ func (a *certificateArgs) Validate() error {
 	}
 	switch {
 	case strings.Contains(a.Chain, "PRIVATE KEY-----"):
-		return schema.At("chain", errors.New("the chain contains a private key: remove it, and give it as a secret in key"))
+		return schema.At("chain", errors.New("the chain contains a private key: remove the key from chain, and set the key argument to a secret"))
 	case a.Chain == "" && a.Ensure != "absent":
 		return schema.At("chain", errors.New("a certificate needs a chain"))
 	}
@@ -158,7 +158,7 @@ func (n *node) keyFor(want chain, given secret.String) (key secret.String, err e
 	switch {
 	case want.hasKey(n.key):
 	case n.keyFile != customKey:
-		err = n.refuse(flaw{"", "pveproxy takes its key from " + n.keyFile + ", which does not match " + want.String(),
+		err = n.refuse(flaw{"", "pveproxy reads its key from " + n.keyFile + ", which does not match " + want.String(),
 			"a matching key", "replace that file, or remove TLS_KEY_FILE from /etc/default/pveproxy"})
 	case given.Empty():
 		err = n.refuse(flaw{"", "the node does not have the key of " + want.String(), "its private key", "set key to a secret"})
@@ -172,7 +172,7 @@ func (n *node) flaws(c chain, now time.Time, address string) []flaw {
 		flaws = append(flaws, flaw{"acme_domains",
 			"the node has the ACME domains " + strings.Join(n.acme.names(), ", ") +
 				": its daily job replaces the certificate 30 days before it expires", "no ACME domains",
-			fmt.Sprintf("put an acme task with domains = { %s = [] } before this one", n.name)})
+			fmt.Sprintf("put an acme task with domains = { %s = [] } before this task", n.name)})
 	}
 	return flaws
 }

@@ -47,7 +47,7 @@ func parseChain(text string) (c chain, err error) {
 	}
 	switch begun := strings.Count(text, "-----BEGIN CERTIFICATE-----"); {
 	case begun == 0:
-		return nil, errors.New("it has no certificate in PEM format")
+		return nil, errors.New("no certificate in PEM format was found")
 	case begun != len(c):
 		return nil, fmt.Errorf("only %d of its %d certificates are complete PEM blocks", len(c), begun)
 	}
@@ -170,7 +170,7 @@ func (c chain) flaws(now time.Time, names []string) (flaws []flaw) {
 		}
 		if i > 0 && !issued(cert, c[i-1]) {
 			flaws = append(flaws, flaw{"chain_order", which + " has not issued the one before it",
-				"the node's certificate first, then each issuer in turn", "reorder the chain, and drop what is not part of it"})
+				"the node's certificate first, then each issuer in turn", "reorder the chain, and remove unrelated certificates"})
 		}
 	}
 	if !slices.ContainsFunc(names, func(name string) bool { return c[0].VerifyHostname(name) == nil }) {

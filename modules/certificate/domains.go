@@ -62,7 +62,7 @@ func checkDomains(texts []string, plugin string) error {
 		case len(others) > 0 || parts != strings.Count(text, ",")+1:
 			return fmt.Errorf("%q is not of the form NAME or NAME,plugin=ID,alias=NAME", text)
 		case !domainName.MatchString(d.name) || notIP == nil:
-			return fmt.Errorf("%q is not a full domain name in ASCII; Proxmox VE orders no wildcards or addresses", d.name)
+			return fmt.Errorf("%q is not a full domain name in ASCII; Proxmox VE cannot order certificates for wildcards or IP addresses", d.name)
 		case !configID.MatchString(d.plugin):
 			return fmt.Errorf("%q is not a valid name for a plugin", d.plugin)
 		case d.alias != "" && (!aliasName.MatchString(d.alias) || d.plugin == standalone):
@@ -75,7 +75,7 @@ func checkDomains(texts []string, plugin string) error {
 		seen[d.name] = true
 	}
 	if overDNS > domainSlots {
-		return fmt.Errorf("a node can have %d domains with a DNS plugin, not %d", domainSlots, overDNS)
+		return fmt.Errorf("a node can have at most %d domains with a DNS plugin, not %d", domainSlots, overDNS)
 	}
 	return nil
 }
@@ -169,7 +169,7 @@ func readCluster(ctx context.Context, conn transport.Conn) (map[string]files, er
 		NodeList map[string]any
 	}
 	if err := cmp.Or(r.Err(c), json.Unmarshal(r.Stdout, &cluster)); err != nil {
-		return nil, fmt.Errorf("read the members of the cluster: %w", err)
+		return nil, fmt.Errorf("cannot read the cluster members: %w", err)
 	}
 	names := slices.Collect(maps.Keys(cluster.NodeList))
 	if names == nil {

@@ -57,7 +57,7 @@ func readFiles(ctx context.Context, conn transport.Conn, node string) (f files, 
 	}
 	for i, r := range rs {
 		if r.Exit != 0 && (i == 0 || !strings.Contains(string(r.Stderr), "No such file")) {
-			return f, fmt.Errorf("%s: read the certificates, which needs a running pve-cluster: %w", node, r.Err(cs[i]))
+			return f, fmt.Errorf("%s: cannot read the certificates (pve-cluster must be running): %w", node, r.Err(cs[i]))
 		}
 	}
 	f.hasCustom, f.acme, f.outdated = rs[1].Exit == 0, parseACME(rs[3].Out()), rs[4].Out()
@@ -164,7 +164,7 @@ func (n *node) onlyTask(t module.Target) error {
 		return nil
 	}
 	return n.refuse(flaw{"", "an earlier task changes the node's certificate too", "one task for each node",
-		"remove one of them, or leave the node out of it"})
+		"remove one of the tasks, or exclude the node from one of them"})
 }
 
 func (n *node) handshake(ctx context.Context) (chain, error) {
@@ -191,7 +191,7 @@ func (n *node) unverifiable(allow []string) *module.Refusal {
 		return nil
 	}
 	r := n.refuse(flaw{"unverified", "pveproxy runs, but a TLS handshake with " + n.address + " fails on the node",
-		"to see which certificate it serves", "let /etc/default/pveproxy allow the node's own connections"})
+		"a connection to verify the served certificate", "allow connections from the node itself in /etc/default/pveproxy"})
 	r.Look = n.look()
 	return r
 }
@@ -248,7 +248,7 @@ func (n *node) await(ctx context.Context, t module.Target, want chain, allow []s
 				case err != nil:
 					return err
 				case !now.serves(want, allow):
-					return fmt.Errorf("it serves %s; see journalctl -u pveproxy", now.served)
+					return fmt.Errorf("pveproxy serves %s; see journalctl -u pveproxy", now.served)
 				case left == 1 || n.followed:
 					return nil
 				}
@@ -270,7 +270,7 @@ func (n *node) readAgain(ctx context.Context, t module.Target) (files, error) {
 }
 
 func (n *node) changedMeanwhile(what string) error {
-	return n.refuse(flaw{"", "somebody else has changed " + what + " meanwhile", "what the plan was made for",
+	return n.refuse(flaw{"", "somebody else has changed " + what + " meanwhile", "no change since the plan was created",
 		"plan and apply again"})
 }
 

@@ -122,7 +122,7 @@ func (n *node) order(ctx context.Context, t module.Target, a acmeArgs, want acme
 		return err
 	}
 	if why := now.whyOrder(want, a.Issuer); why != "" {
-		return fmt.Errorf("%s: the order has ended, but %s: correct the task, or each run will order again", n.name, why)
+		return fmt.Errorf("%s: the order has finished, but %s: correct the task, or each run will order again", n.name, why)
 	}
 	if now.outdated == "" {
 		return nil

@@ -21,7 +21,7 @@ type pluginArgs struct {
 	ID    string        `hcl:"id" pve:"id,key" doc:"The name of the plugin."`
 	API   string        `hcl:"api,optional" pve:"api" doc:"The DNS provider, by its name in acme.sh." example:"\"cf\""`
 	Data  secret.String `hcl:"data,optional" pve:"data" doc:"The provider's credentials, as lines of NAME=VALUE."`
-	Delay *int          `hcl:"validation_delay,optional" pve:"validation-delay,unset=30" min:"0" max:"172800" doc:"Seconds to wait for a DNS record to spread."`
+	Delay *int          `hcl:"validation_delay,optional" pve:"validation-delay,unset=30" min:"0" max:"172800" doc:"Seconds to wait for a DNS record to propagate."`
 }
 
 // plugin is a plugin with what its task says about it.
@@ -99,7 +99,7 @@ func checkPlugin(ctx context.Context, s *reconcile.Session, p plugin, step recon
 	}
 	emptied := slices.Contains(step.Secrets, "data") || step.Action == module.Create
 	if len(lines) == 0 && emptied && !slices.Contains(p.Allow, "no_plugin_data") {
-		r := s.Refuse("the task has no data for it", "the DNS provider's credentials", "set data in plugin to a secret")
+		r := s.Refuse("the task has no data for the plugin", "the DNS provider's credentials", "set data in plugin to a secret")
 		permit.Offer(r, permit.List("allow", "no_plugin_data"))
 		return r
 	}
@@ -117,7 +117,7 @@ func checkPlugin(ctx context.Context, s *reconcile.Session, p plugin, step recon
 	if slices.Contains(known, p.API) {
 		return nil
 	}
-	r := s.Refuse(fmt.Sprintf("%s knows no DNS provider %q.%s", s.Node, p.API, diag.DidYouMean(p.API, known)),
+	r := s.Refuse(fmt.Sprintf("%s does not support the DNS provider %q.%s", s.Node, p.API, diag.DidYouMean(p.API, known)),
 		"a provider's name in acme.sh, without dns_", "correct api in plugin")
 	r.Look = "pvesh get /cluster/acme/challenge-schema"
 	return r

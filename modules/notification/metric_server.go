@@ -24,18 +24,18 @@ import (
 var metricServerDoc string
 
 type metricArgs struct {
-	Name         string                   `hcl:"name,optional" pve:"id,key" doc:"The name of the entry (default: the task's)."`
-	Type         string                   `hcl:"type,optional" pve:"type,fixed" oneof:"graphite influxdb opentelemetry" doc:"The kind of server. Required unless it is absent."`
-	Server       string                   `hcl:"server,optional" pve:"server,always" doc:"Its name or address. A new entry needs it."`
-	Port         *int                     `hcl:"port,optional" pve:"port,always" min:"1" max:"65535" doc:"Its port. A new entry needs it."`
-	Protocol     string                   `hcl:"protocol,optional" pve:"protocol" oneof:"udp tcp http https" doc:"For graphite udp or tcp, for influxdb udp, http or https, for opentelemetry https or http. The first is Proxmox VE's default."`
-	Path         *string                  `hcl:"path,optional" pve:"path" doc:"For graphite: the root of the metrics' names. For influxdb: a prefix of the API's path. For opentelemetry: the endpoint's path."`
+	Name         string                   `hcl:"name,optional" pve:"id,key" doc:"The name of the metric server. The default is the task name."`
+	Type         string                   `hcl:"type,optional" pve:"type,fixed" oneof:"graphite influxdb opentelemetry" doc:"The type of server. Required unless you remove the server."`
+	Server       string                   `hcl:"server,optional" pve:"server,always" doc:"The server's host name or IP address. Required for a new entry."`
+	Port         *int                     `hcl:"port,optional" pve:"port,always" min:"1" max:"65535" doc:"The server's port. Required for a new entry."`
+	Protocol     string                   `hcl:"protocol,optional" pve:"protocol" oneof:"udp tcp http https" doc:"For graphite: udp or tcp. For influxdb: udp, http or https. For opentelemetry: https or http. Proxmox VE defaults to the first value."`
+	Path         *string                  `hcl:"path,optional" pve:"path" doc:"For graphite: the prefix of the metric names. For influxdb: the API path prefix. For opentelemetry: the endpoint path."`
 	Organization *string                  `hcl:"organization,optional" pve:"organization" doc:"For influxdb: the organization."`
 	Bucket       *string                  `hcl:"bucket,optional" pve:"bucket" doc:"For influxdb: the bucket or database."`
 	Token        secret.String            `hcl:"token,optional" pve:"token,raw" doc:"For influxdb: the access token, or USER:PASSWORD for version 1.8."`
-	Headers      map[string]secret.String `hcl:"headers,optional" doc:"For opentelemetry: all further HTTP headers. They count as secrets."`
+	Headers      map[string]secret.String `hcl:"headers,optional" doc:"For opentelemetry: all additional HTTP headers. They are treated as secrets."`
 	Verify       *bool                    `hcl:"verify_certificate,optional" pve:"verify,unset=1" doc:"For https: whether the server's certificate is checked."`
-	Disabled     *bool                    `hcl:"disabled,optional" pve:"disable,unset=0" doc:"Whether it is switched off."`
+	Disabled     *bool                    `hcl:"disabled,optional" pve:"disable,unset=0" doc:"Whether the metric server is disabled."`
 	object.Common
 }
 
@@ -84,9 +84,9 @@ func (a *metricArgs) Validate() error {
 	case a.Type == "":
 		return errors.New("type is required")
 	case a.Protocol != "" && !slices.Contains(protocols, a.Protocol):
-		return schema.At("protocol", fmt.Errorf("%s takes %s", a.Type, strings.Join(protocols, " or ")))
+		return schema.At("protocol", fmt.Errorf("%s supports only %s", a.Type, strings.Join(protocols, " or ")))
 	case slices.ContainsFunc(a.Remove, func(name string) bool { return name == "token" || name == "server" || name == "port" }):
-		return schema.At("remove", errors.New("server, port and token go only with the whole entry"))
+		return schema.At("remove", errors.New("server, port and token cannot be removed individually; remove the whole entry instead"))
 	case a.Type == "graphite":
 		err = schema.At("path", graphitePath.check(o.Values["path"]))
 	}
@@ -160,11 +160,11 @@ func checkMetricServer(ctx context.Context, s *reconcile.Session, a metricArgs, 
 	switch v := resulting(step); {
 	case step.Action == "" || step.Want.Absent:
 	case v["server"] == "" || v["port"] == "":
-		return s.Refuse("server or port is missing", "both of them", "add them to the task")
+		return s.Refuse("server or port is missing", "both server and port", "add them to the task")
 	case notASCII.MatchString(a.Token.Reveal() + step.Want.Values["bucket"] + step.Want.Values["organization"]):
-		return s.Refuse("token, bucket or organization is not ASCII", "ASCII: Proxmox VE does not store UTF-8 here", "use another")
+		return s.Refuse("token, bucket or organization is not ASCII", "ASCII: Proxmox VE does not store UTF-8 here", "use only ASCII characters")
 	case step.Want.Secrets["token"] != nil && !strings.HasPrefix(v["influxdbproto"], "http"):
-		return s.Refuse("it has a token, but would send by UDP, which uses none", "HTTP or HTTPS", `add protocol = "https" or "http"`)
+		return s.Refuse("a token is set, but the protocol is UDP, which does not use tokens", "HTTP or HTTPS", `add protocol = "https" or "http"`)
 	case a.Type == "opentelemetry":
 		var version object.Values
 		if err := s.Get(ctx, "/version", nil, &version); err != nil || !strings.HasPrefix(version["version"], "8.") {

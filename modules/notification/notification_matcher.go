@@ -23,15 +23,15 @@ import (
 var matcherDoc string
 
 type matcherArgs struct {
-	Name     string   `hcl:"name,optional" pve:"name,key" doc:"The name of the matcher (default: the task's)."`
-	Targets  []string `hcl:"targets,optional" pve:"target,array,set" doc:"The targets that get what matches." example:"[\"mail-to-root\"]"`
+	Name     string   `hcl:"name,optional" pve:"name,key" doc:"The name of the matcher. The default is the task name."`
+	Targets  []string `hcl:"targets,optional" pve:"target,array,set" doc:"The targets that receive matching notifications." example:"[\"mail-to-root\"]"`
 	Severity []string `hcl:"match_severity,optional" pve:"match-severity,set" doc:"One rule that matches any of these severities: info, notice, warning, error, unknown."`
-	Field    []string `hcl:"match_field,optional" pve:"match-field,array,set" doc:"Rules on a notification's fields: exact:FIELD=VALUE,VALUE or regex:FIELD=PATTERN." example:"[\"exact:type=vzdump\"]"`
-	Calendar []string `hcl:"match_calendar,optional" pve:"match-calendar,array,set" doc:"Rules on the node's local time." example:"[\"mon..fri 8:00-17:00\"]"`
-	Mode     string   `hcl:"mode,optional" pve:"mode,unset=all" oneof:"all any" doc:"Whether all rules must match, which is Proxmox VE's default, or any."`
-	Invert   *bool    `hcl:"invert_match,optional" pve:"invert-match,unset=0" doc:"Send what the rules do not match."`
+	Field    []string `hcl:"match_field,optional" pve:"match-field,array,set" doc:"Rules that match a notification's fields: exact:FIELD=VALUE,VALUE or regex:FIELD=PATTERN." example:"[\"exact:type=vzdump\"]"`
+	Calendar []string `hcl:"match_calendar,optional" pve:"match-calendar,array,set" doc:"Rules that match the node's local time." example:"[\"mon..fri 8:00-17:00\"]"`
+	Mode     string   `hcl:"mode,optional" pve:"mode,unset=all" oneof:"all any" doc:"Whether all rules or at least one rule must match. Proxmox VE's default is all."`
+	Invert   *bool    `hcl:"invert_match,optional" pve:"invert-match,unset=0" doc:"Send the notifications that do not match the rules."`
 	Comment  *string  `hcl:"comment,optional" pve:"comment" doc:"A note."`
-	Disabled *bool    `hcl:"disabled,optional" pve:"disable,unset=0" doc:"Whether it is switched off."`
+	Disabled *bool    `hcl:"disabled,optional" pve:"disable,unset=0" doc:"Whether the matcher is disabled."`
 	object.Common
 }
 
@@ -84,7 +84,7 @@ func (a *matcherArgs) Validate() error {
 func checkCalendar(rule string) error {
 	m := calendar.FindStringSubmatch(rule)
 	if m == nil {
-		return fmt.Errorf("%q is not a span of time like 8-17, sat,sun 0:00-23:59 or mon..fri 8:00-17:30", rule)
+		return fmt.Errorf("%q is not a time range like 8-17, sat,sun 0:00-23:59 or mon..fri 8:00-17:30", rule)
 	}
 	minutes := func(hour, minute string) int {
 		h, _ := strconv.Atoi(hour)
@@ -92,7 +92,7 @@ func checkCalendar(rule string) error {
 		return h*60 + n
 	}
 	if minutes(m[1], m[2]) > minutes(m[3], m[4]) {
-		return fmt.Errorf(`%q ends before it starts: for a night, use two rules with mode = "any", or invert_match`, rule)
+		return fmt.Errorf(`%q ends before it starts: for a range across midnight, use two rules with mode = "any", or invert_match`, rule)
 	}
 	return nil
 }

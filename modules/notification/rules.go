@@ -104,7 +104,7 @@ func builtin(_ string, have object.Values) bool { return have["origin"] == "buil
 // checkEntry has the rules that targets and matchers share. other is the other of the two kinds.
 func checkEntry(ctx context.Context, s *reconcile.Session, step reconcile.Step, other *reconcile.Collection) error {
 	if step.Action == module.Delete && step.Have["origin"] == "modified-builtin" {
-		return s.Refuse("it is built in: removing it would only reset it to its defaults", "an entry that can be removed",
+		return s.Refuse("the entry is built in: removing it would only reset it to its defaults", "an entry that can be removed",
 			`use disabled = true instead of ensure = "absent"`)
 	}
 	if step.Action != module.Create {

@@ -85,7 +85,7 @@ func checkTarget(ctx context.Context, s *reconcile.Session, a targetArgs, step r
 		existing, err := s.List(ctx, matchers)
 		if names := usedBy(step.Want.Key, existing, forecast.Of(s.Target)); names != nil {
 			return s.Refuse("matchers still send to it: "+strings.Join(names, ", "), "a target that no matcher uses",
-				"change or remove these matchers in a task before this one")
+				"change or remove these matchers in an earlier task")
 		}
 		return err
 	}
@@ -96,7 +96,7 @@ func checkTarget(ctx context.Context, s *reconcile.Session, a targetArgs, step r
 		return s.Refuse(err.Error(), "a target that can send messages", "correct the task")
 	}
 	if slices.Contains(a.Remove, "password") && resulting(step)["username"] != "" {
-		s.Target.Warn(s.Node, "notification target "+step.Want.Key+" keeps its username; to send mail without a login, remove that too")
+		s.Target.Warn(s.Node, "notification target "+step.Want.Key+" keeps its username; to send mail without a login, also remove username")
 	}
 	return s.Needs(ctx, users, added(step, "mailto-user")...)
 }
@@ -109,7 +109,7 @@ func targetProblem(a targetArgs, step reconcile.Step) error {
 	}
 	for name, values := range step.Want.Secrets {
 		if text := values[0].Reveal(); text == "" || text != strings.TrimSpace(text) || strings.ContainsFunc(text, unicode.IsControl) {
-			return fmt.Errorf("%s is empty, or has a line break or surrounding blanks, which Proxmox VE cannot store", name)
+			return fmt.Errorf("%s is empty, or has a line break or leading or trailing spaces, which Proxmox VE cannot store", name)
 		}
 	}
 	switch kind := v["type"]; {
@@ -120,7 +120,7 @@ func targetProblem(a targetArgs, step reconcile.Step) error {
 	case kind != "sendmail" && kind != "smtp":
 		return nil
 	case v["mailto"]+v["mailto-user"] == "":
-		return errors.New("it has no recipient in mailto or mailto_user")
+		return errors.New("the target has no recipient in mailto or mailto_user")
 	case kind == "sendmail":
 		return nil
 	case creates && (v["username"] == "") != (step.Want.Secrets["password"] == nil):
@@ -132,7 +132,7 @@ func targetProblem(a targetArgs, step reconcile.Step) error {
 // parameterProblem finds a parameter that is missing, or that belongs to another type.
 func parameterProblem(v object.Values, step reconcile.Step) error {
 	if v["type"] == "" {
-		return errors.New("a new target needs type")
+		return errors.New("a new target needs the type argument")
 	}
 	rules, known := targetTypes[v["type"]]
 	own := slices.Concat(rules.required, rules.optional, []string{"type", "comment", "disable"})

@@ -120,7 +120,7 @@ func omitFromWebhook(key string, have object.Values) (notes []string) {
 	for _, name := range webhookTexts {
 		why := "cannot be written as an argument"
 		if hasCredential(have[name]) {
-			why = "seems to hold a secret"
+			why = "seems to contain a secret"
 		} else if !strings.Contains(have[name], notBase64) && (name != "header" || headerArgument(have[name]) != nil) {
 			continue
 		}

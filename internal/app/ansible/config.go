@@ -77,13 +77,13 @@ func (inv *Inventory) readConfig(path, folder string) error {
 		taken = append(taken, key[strings.Index(key, ".")+1:])
 	}
 	if len(taken) > 0 {
-		inv.notes = append(inv.notes, fmt.Sprintf("taken from %s: %s", path, strings.Join(taken, ", ")))
+		inv.notes = append(inv.notes, fmt.Sprintf("imported from %s: %s", path, strings.Join(taken, ", ")))
 	}
 	for _, name := range []string{"group_vars", "host_vars"} {
 		other := filepath.Join(filepath.Dir(path), name)
 		read, _ := os.Stat(filepath.Join(folder, name)) // nil if there is none
 		if info, err := os.Stat(other); err == nil && !os.SameFile(info, read) {
-			inv.notes = append(inv.notes, other+" is not beside the inventory and was not read")
+			inv.notes = append(inv.notes, other+" was not read, because it is not in the inventory's folder")
 		}
 	}
 	return nil

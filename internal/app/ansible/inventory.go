@@ -121,7 +121,7 @@ func (inv *Inventory) addHosts(g *group, pattern string, vars variables) error {
 func (inv *Inventory) skipHosts(g *group, pattern string, why error) {
 	names, _, err := expand(pattern, maxHosts-len(inv.hosts))
 	if err != nil || inv.addHosts(g, pattern, nil) != nil {
-		inv.notes = append(inv.notes, "a host is left out: "+why.Error())
+		inv.notes = append(inv.notes, "a host is not imported: "+why.Error())
 		return
 	}
 	for _, name := range names {

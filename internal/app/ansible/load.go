@@ -54,7 +54,7 @@ func Load(path string, env Env) (*Inventory, error) {
 		for _, err := range inv.readVars(filepath.Join(folder, "group_vars"), &g.member) {
 			inv.incomplete = true
 			inv.notes = append(inv.notes, fmt.Sprintf(
-				"variables of the group %s are left out, so check the addresses and logins of its hosts: %v", g.name, err))
+				"variables of the group %s are not imported, so check the addresses and logins of its hosts: %v", g.name, err))
 		}
 	}
 	for _, h := range inv.hosts {
@@ -68,7 +68,7 @@ func Load(path string, env Env) (*Inventory, error) {
 // readSourceOfFolder skips a file that is no static inventory, as Ansible skips one that it cannot parse.
 func (inv *Inventory) readSourceOfFolder(path string, text []byte) error {
 	if err := newInventory().readSource(path, text); err != nil {
-		inv.notes = append(inv.notes, fmt.Sprintf("%s is left out: %v", path, err))
+		inv.notes = append(inv.notes, fmt.Sprintf("%s is not imported: %v", path, err))
 		return nil
 	}
 	return inv.readSource(path, text)

@@ -75,7 +75,7 @@ func (w *writer) connection(h *host, sc scope) (address string, l login, err err
 	optional := func(names ...string) string {
 		text, err := s.text(names...)
 		if err != nil {
-			w.noteHost(h, "a setting is left out: %v", err)
+			w.noteHost(h, "a setting is not imported: %v", err)
 		}
 		return text
 	}
@@ -93,23 +93,23 @@ func (w *writer) connection(h *host, sc scope) (address string, l login, err err
 	_, password = s.raw("sudo_pass", "become_pass", "become_password")
 	switch {
 	case l.user == "" && become:
-		w.noteHost(h, "become is left out: without a user, pxrun logs in as root, unless ~/.ssh/config names another")
+		w.noteHost(h, "become is not imported, because no user is set: pxrun logs in as root, unless ~/.ssh/config sets another user")
 	case l.user == "":
-		w.noteHost(h, "no user is set: pxrun logs in as root, unless ~/.ssh/config names another")
+		w.noteHost(h, "no user is set: pxrun logs in as root, unless ~/.ssh/config sets another user")
 	case !become && l.user != "root":
-		w.noteHost(h, "become is not set in the inventory: where tasks need root, add become to the ssh block")
+		w.noteHost(h, "become is not set in the inventory: if tasks need root, add become to the ssh block")
 	case !become, l.user == user: // Ansible does not become the user that it is, and Proxmox VE comes without sudo
 	case strings.HasSuffix(method, "sudo") && user == "root":
 		l.sudo, l.becomePassword = true, w.secret("sudo_password", password, h, sc)
 	default:
-		w.noteHost(h, "becoming %s by %s is left out: pxrun becomes only root, by sudo", user, method)
+		w.noteHost(h, "become with user %s and method %s is not imported: pxrun supports only root and sudo", user, method)
 	}
 	if password != nil && !l.sudo {
-		w.noteHost(h, "the password for become is left out")
+		w.noteHost(h, "the password for become is not imported")
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.unused)) {
 		if strings.HasPrefix(name, settingPrefix) {
-			w.note("the setting %s is left out", name)
+			w.note("the setting %s is not imported", name)
 		}
 	}
 	return address, l, nil
@@ -172,7 +172,7 @@ func (w *writer) sshOptions(h *host, s *settings, l *login) (err error) {
 		if _, raw := s.raw(name); err != nil && routeOption.MatchString(s.scope.follow(textOf(raw))) {
 			return err
 		} else if err != nil {
-			w.noteHost(h, "a setting is left out: %v", err)
+			w.noteHost(h, "a setting is not imported: %v", err)
 		}
 		options += " " + text
 	}
@@ -185,14 +185,14 @@ func (w *writer) sshOptions(h *host, s *settings, l *login) (err error) {
 	}
 	options = needlessOption.ReplaceAllString(proxyJump.ReplaceAllString(options, ""), "")
 	if routeOption.MatchString(options) {
-		w.noteHost(h, "ProxyCommand is left out: put it into ~/.ssh/config before you connect")
+		w.noteHost(h, "ProxyCommand is not imported: put it into ~/.ssh/config before you connect")
 		return nil
 	}
 	if m := portOption.FindStringSubmatch(options); m != nil {
 		l.port, err = parsePort(m[1])
 	}
 	if strings.TrimSpace(portOption.ReplaceAllString(options, "")) != "" {
-		w.noteHost(h, "SSH options other than ProxyJump are left out: put them into ~/.ssh/config")
+		w.noteHost(h, "SSH options other than ProxyJump are not imported: put them into ~/.ssh/config")
 	}
 	return err
 }

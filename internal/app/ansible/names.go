@@ -43,7 +43,7 @@ func (w *writer) nameCluster(spec string) error {
 	}
 	if !renamed && slices.ContainsFunc(w.entries, isNode) {
 		name = fmt.Sprintf("%.7s-cluster", name)
-		w.note("the cluster %s is named %s, because a node has its name", source, name)
+		w.note("the cluster %s is renamed to %s, because a node has the same name", source, name)
 	}
 	if !runbooks.ValidName("cluster", name) || w.unique(name) != name {
 		return fmt.Errorf("%q cannot be the name of a cluster: use %s=NAME, with up to 15 letters, digits and hyphens", name, source)
@@ -55,11 +55,11 @@ func (w *writer) nameCluster(spec string) error {
 		}
 		short, _, _ := strings.Cut(e.name, ".")
 		if _, err := netip.ParseAddr(e.name); err == nil || !runbooks.ValidName("node", short) {
-			w.note("%s is not a node of %s: list it by its host name, with ansible_host=%s", e.name, name, e.address)
+			w.note("%s is not imported as a node of %s: list it by its host name, with ansible_host=%s", e.name, name, e.address)
 			continue
 		}
 		if w.taken[short] {
-			w.note("%s is not a node of %s: the name %s is taken; import each cluster into a site of its own", e.name, name, short)
+			w.note("%s is not imported as a node of %s: the name %s is already in use; import each cluster into a separate site", e.name, name, short)
 			continue
 		}
 		e.cluster, w.names[&e.member] = name, w.unique(short)
@@ -67,7 +67,7 @@ func (w *writer) nameCluster(spec string) error {
 	}
 	if nodes == 0 {
 		delete(w.taken, name)
-		w.note("the cluster %s is left out: the group %s has no hosts that can be nodes", name, source)
+		w.note("the cluster %s is not imported: the group %s has no hosts that can be nodes", name, source)
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func (w *writer) nameOthers() {
 				wanted += "_" + kind
 			}
 			w.names[m] = w.unique(wanted)
-			w.note("the %s %s is named %s", kind, m.name, w.names[m])
+			w.note("the %s %s is renamed to %s", kind, m.name, w.names[m])
 		})
 	}
 	for _, e := range w.entries {

@@ -69,7 +69,7 @@ func (inv *Inventory) Site(ctx context.Context, clusters []string, load Loader) 
 			}
 		}
 		if len(invalid) == before {
-			return Site{}, fmt.Errorf("the imported site does not load, so nothing was written: %w", problems)
+			return Site{}, fmt.Errorf("the imported site cannot be loaded, so nothing was written: %w", problems)
 		}
 	}
 }
@@ -92,12 +92,12 @@ func (inv *Inventory) collect(clusters []string, invalid map[*host]error) (*writ
 			err = w.collectHost(h, scopes[h])
 		}
 		if err != nil {
-			w.note("%s is left out: %v", h.name, err)
+			w.note("%s is not imported: %v", h.name, err)
 		}
 	}
 	w.dropSecondNames(clusters)
 	if len(w.entries) == 0 {
-		return w, errors.New("no host is reached over SSH")
+		return w, errors.New("the inventory has no host that uses SSH")
 	}
 	for _, spec := range clusters {
 		if err := w.nameCluster(spec); err != nil {
@@ -165,7 +165,7 @@ func (w *writer) collectGroups() {
 			case why == nil:
 				vars[name] = value
 			case len(g.hosts)+len(g.children) == 0: // else its hosts decide
-				w.note("the variable %s is left out: %v", name, why)
+				w.note("the variable %s is not imported: %v", name, why)
 			}
 		}
 		if len(vars) > 0 || !g.implicit() || len(g.parents) > 0 {
@@ -190,7 +190,7 @@ func (w *writer) collectHost(h *host, sc scope) (err error) {
 		}
 		value, why := sc.resolve(name, effective[name])
 		if why != nil {
-			w.note("the variable %s is left out: %v", name, why)
+			w.note("the variable %s is not imported: %v", name, why)
 		}
 		// A value that is left out is null: it hides a group's value, which would be wrong for this host.
 		if _, isOwn := own[name]; isOwn && why == nil || !reflect.DeepEqual(value, inherited[name]) {
@@ -218,7 +218,7 @@ func (w *writer) dropSecondNames(clusters []string) {
 	w.entries = slices.DeleteFunc(w.entries, func(e *entry) bool {
 		other := kept[machine(e)]
 		if other != e {
-			w.note("%s is left out, also from its groups: it has the address of %s, %s, and a site has one name for a machine",
+			w.note("%s is not imported or added to its groups: it has the same address as %s (%s), and a host can have only one name",
 				e.name, other.name, e.address)
 		}
 		return other != e

@@ -20,7 +20,7 @@ func parseYAML(text []byte) (*yaml.Node, error) {
 	if err := yaml.Unmarshal(text, &document); err != nil {
 		if at := indentingTab.FindIndex(text); at != nil {
 			line := 1 + bytes.Count(text[:at[0]], []byte("\n"))
-			return nil, fmt.Errorf("%w; line %d is indented with a tab, and YAML takes only spaces", err, line)
+			return nil, fmt.Errorf("%w; line %d is indented with a tab, and YAML allows only spaces", err, line)
 		}
 		return nil, err
 	}
@@ -145,7 +145,7 @@ func (inv *Inventory) readGroup(path string, g *group, body *yaml.Node) error {
 				return inv.readGroup(path, child, body)
 			})
 		}
-		inv.notes = append(inv.notes, fmt.Sprintf("%s: line %d is left out, as in Ansible: the group %q can have only hosts, children and vars",
+		inv.notes = append(inv.notes, fmt.Sprintf("%s: line %d is ignored, as in Ansible: the group %q can have only hosts, children and vars",
 			path, key.Line, g.name))
 		return nil
 	})

@@ -22,7 +22,7 @@ func (s *session) awaitCeph(ctx context.Context, past event.History) error {
 	for _, u := range append(goesOn(past), past.Rebooted...) {
 		if h, known := s.doc.Site.Host(u.Change.Host); known && h.Cluster != "" && u.Change.Action == module.Reboot {
 			limit := min(recoverWithin, u.Since.Add(restartWithin).Sub(s.c.Now()))
-			return s.awaitNode(ctx, h, limit, "was being restarted", u.Since, s.recovering)
+			return s.awaitNode(ctx, h, limit, "was rebooting", u.Since, s.recovering)
 		}
 	}
 	return nil

@@ -45,7 +45,7 @@ func (s *session) awaitNodes(ctx context.Context, runs []string, cut []event.Unf
 		var err error
 		switch {
 		case u.Change.Action == module.Reboot:
-			err = s.awaitNode(ctx, h, limit, "was being restarted", u.Since, s.notBack)
+			err = s.awaitNode(ctx, h, limit, "was rebooting", u.Since, s.notBack)
 		case u.Change.ID == h.Name+"/"+upgrade.Job:
 			err = s.awaitNode(ctx, h, limit, "was being upgraded", u.Since, s.installing)
 		case reforms:
@@ -67,7 +67,7 @@ func (s *session) awaitNode(ctx context.Context, h inventory.Host, limit time.Du
 			return context.Cause(ctx)
 		}
 		if !told {
-			text := fmt.Sprintf("%s %s when the run was cut off, %s ago, and %s: waiting for that", h.Name, what, humanize.Duration(s.c.Now().Sub(since)), why)
+			text := fmt.Sprintf("%s %s when the run was interrupted %s ago, and %s. Waiting.", h.Name, what, humanize.Duration(s.c.Now().Sub(since)), why)
 			s.c.View.Info(text)
 		}
 		_ = wait.Sleep(waiting, restartEvery) // the loop looks at the context
@@ -126,17 +126,17 @@ func stillAway(states []pve.NodeState, host string) string {
 	_, _, going := node.GoingDown()
 	switch {
 	case node.Err != nil:
-		return "does not answer yet"
+		return "is not responding yet"
 	case going:
-		return "has not gone down yet"
+		return "has not shut down yet"
 	case node.Conf == nil && node.LocalConf == nil:
 		return ""
 	case !node.Writable || node.Quorum == nil || !node.Quorum.Quorate:
-		return "is not in its cluster yet"
+		return "has not rejoined its cluster yet"
 	}
 	for _, s := range states {
 		if s.Err == nil && s.Writable && s.ClusterName() == node.ClusterName() && !s.Members.Online(node.Hostname) {
-			return "is not in its cluster yet"
+			return "has not rejoined its cluster yet"
 		}
 	}
 	return ""

@@ -29,7 +29,7 @@ func (s *session) cycleHung(ctx context.Context, run string, cut []event.Unfinis
 		if power == nil {
 			continue
 		}
-		if err := s.awaitNode(ctx, h, max(due, lookWithin), "was being restarted", u.Since, s.notBack); err != nil {
+		if err := s.awaitNode(ctx, h, max(due, lookWithin), "was rebooting", u.Since, s.notBack); err != nil {
 			return done, err
 		}
 		if _, err := hosts.Conn(ctx, h.Name); err == nil {
@@ -37,11 +37,11 @@ func (s *session) cycleHung(ctx context.Context, run string, cut []event.Unfinis
 			continue
 		}
 		if err := power.Cycle(ctx, hosts); err != nil {
-			s.note(h.Name + ": no power cycle: " + err.Error())
+			s.note(h.Name + ": cannot power-cycle the node: " + err.Error())
 			continue
 		}
 		s.c.View.Info("Cycling the power of " + h.Name + ".")
-		done = append(done, h.Name+": no sign of life since its reboot: its power was cycled at "+power.Address())
+		done = append(done, h.Name+": did not respond after its reboot, so it was power-cycled through "+power.Address())
 		cut[i].Since = s.c.Now()
 	}
 	return done, nil

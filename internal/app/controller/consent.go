@@ -36,7 +36,7 @@ func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question 
 		q, err = store.AnswerOnly(id, question, yes, c.Owner)
 	}
 	if _, elsewhere := store.Waiting(id); err != nil && len(r.Files) == 0 && elsewhere && q.Number == 0 {
-		return id, q, Invalid("run %s waits on another machine: name its site with -i", id)
+		return id, q, Invalid("run %s is waiting on another controller: specify its site with -i", id)
 	}
 	if err != nil && len(r.Files) > 0 {
 		r.Lab = r.Lab || isLabRun(store, id)
@@ -91,7 +91,7 @@ func openQuestion(store *journal.Store, id, flags string) error {
 	if _, open := record.History.Terms.Find(func(h event.HostTerms) bool { return h.Attempt.Question != nil }); !open {
 		return nil
 	}
-	return Invalid("run %s was interrupted while it waited, so the answer was not recorded. Nothing starts without one.\n"+
+	return Invalid("run %s was interrupted while it waited, so your answer was not recorded. The run will not continue without an answer.\n"+
 		"Answer again when a controller has taken the run over, or continue here: pxrun resume %[1]s%s", id, flags)
 }
 
@@ -135,7 +135,7 @@ func waitingRun(store *journal.Store, word string) (string, error) {
 	case 1:
 		return waiting[0], nil
 	}
-	return "", Invalid("%d runs wait; name one: %s", len(waiting), strings.Join(waiting, ", "))
+	return "", Invalid("%d runs are waiting; specify one: %s", len(waiting), strings.Join(waiting, ", "))
 }
 
 // consent waits until somebody lets the run go on: at its own terminal, or by `pxrun approve`.
@@ -174,9 +174,9 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 					}
 					ask, confirm := fmt.Sprintf("Start %s?", q.Hosts()), s.c.Prompter.Confirm
 					if p.Question != "" {
-						ask, confirm = "Confirm that?", s.c.Prompter.ConfirmShown
+						ask, confirm = "Do you confirm?", s.c.Prompter.ConfirmShown
 					}
-					yes, err := confirm(ctx, ask+" (or elsewhere: pxrun approve)")
+					yes, err := confirm(ctx, ask+" (or in another terminal: pxrun approve)")
 					replies <- reply{journal.Answer{Yes: yes, By: s.c.Owner}, err}
 					return nil
 				})

@@ -52,7 +52,7 @@ func (c *Controller) Drift(ctx context.Context, r Request, undeclared bool, sign
 // DriftOfOne is Drift, but returns a *SeveralError where a runbook has to be loaded for each of its clusters.
 func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool, signals *Interrupts) (_ *drift.Report, err error) {
 	if len(r.Arguments) > 0 && r.Runbook == "" {
-		return nil, Invalid("--arg is for a runbook that is named: pxrun drift RUNBOOK --arg NAME=VALUE")
+		return nil, Invalid("--arg requires a runbook name: pxrun drift RUNBOOK --arg NAME=VALUE")
 	}
 	if len(r.Only) > 0 && undeclared {
 		return nil, Invalid("--undeclared needs all tasks, so it cannot be combined with --only")
@@ -95,7 +95,7 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 	if undeclared {
 		s.findUndeclared(ctx, report, all)
 	} else if report.Tasks == 0 && len(report.Unknown) == 0 {
-		return nil, Invalid("no task of %s declares a state, so nothing was compared", strings.Join(report.Runbooks, ", "))
+		return nil, Invalid("no task of %s declares a desired state, so nothing was compared", strings.Join(report.Runbooks, ", "))
 	}
 	if ctx.Err() != nil {
 		return nil, Exit(engine.ExitInterrupted)
@@ -119,7 +119,7 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 			return nil, nil, err
 		}
 		if doc.ScriptOf(book.Name) != nil {
-			return nil, nil, Invalid("runbook %q is a script, which declares no state.\nTo see what it would change: pxrun plan %[1]s", book.Name)
+			return nil, nil, Invalid("runbook %q is a script, so it declares no desired state to compare.\nTo see what it would change: pxrun plan %[1]s", book.Name)
 		}
 		if err := needsChoice(doc, book.Name, r.Cluster); err != nil {
 			return nil, nil, err
@@ -146,7 +146,7 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 	}
 	if len(names) == 0 && (!undeclared || len(doc.Site.Clusters) == 0) {
 		lines := slices.Concat([]string{"the files have no runbook to compare the cluster with."}, leftOut)
-		return nil, nil, Invalid("%s\nName a runbook, or write one from the cluster: pxrun import root@NODE", strings.Join(lines, "\n  "))
+		return nil, nil, Invalid("%s\nSpecify a runbook, or create one from the cluster: pxrun import root@NODE", strings.Join(lines, "\n  "))
 	}
 	return names, leftOut, nil
 }
@@ -164,7 +164,7 @@ func notDeclaring(doc *runbooks.Document, info runbooks.RunbookInfo) string {
 		return "it is a script"
 	}
 	if info.Drift != nil && !*info.Drift {
-		return "it says drift = false"
+		return "it sets drift = false"
 	}
 	for _, a := range info.Arguments {
 		if a.Default == cty.NilVal {

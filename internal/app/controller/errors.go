@@ -116,5 +116,7 @@ func RecordError(err error) error {
 
 // stateError explains a state folder that cannot be written before a run starts.
 func stateError(err error) error {
-	return fmt.Errorf("cannot write to the state folder, so nothing was changed: %w\nFix: free space or correct its permissions, or choose another with --state-dir", err)
+	return fmt.Errorf(
+		"cannot write to the state folder, so nothing was changed: %w\n"+
+			"Fix: free up disk space, correct the folder's permissions, or choose another folder with --state-dir", err)
 }

@@ -73,7 +73,7 @@ func currentRun(store *journal.Store, word string) (journal.Info, error) {
 			}
 		}
 		if len(running) > 1 {
-			return journal.Info{}, Invalid("%d runs are running; name one:\n  %s", len(running), strings.Join(running, "\n  "))
+			return journal.Info{}, Invalid("%d runs are in progress; specify one:\n  %s", len(running), strings.Join(running, "\n  "))
 		}
 	}
 	id, err := store.Find(word)
@@ -102,7 +102,7 @@ func (f *follower) follow(ctx context.Context, word string) error {
 		return err
 	}
 	if f.ID = run.ID; onOtherController(run) && f.pull == nil {
-		return Invalid("run %s is on another controller, %s: name its site with -i", run.ID, run.LastBy())
+		return Invalid("run %s is on another controller, %s: specify its site with -i", run.ID, run.LastBy())
 	}
 	for {
 		var unread error // nodes restart during a run, so this matters only once the last heartbeat has expired
@@ -119,7 +119,7 @@ func (f *follower) follow(ctx context.Context, word string) error {
 		switch {
 		case run.State == journal.Running, f.awaitsRestart(run):
 		case f.done == nil && unread != nil:
-			return Fail(engine.ExitUnreachable, fmt.Errorf("cannot tell whether run %s is still running: %w", run.ID, unread))
+			return Fail(engine.ExitUnreachable, fmt.Errorf("cannot determine whether run %s is still running: %w", run.ID, unread))
 		default:
 			f.Result, f.Killed = f.result(run), f.done == nil
 			return nil
@@ -196,7 +196,7 @@ func (f *follower) result(run journal.Info) error {
 	if !run.Urgent && f.c.resumable(run, Request{}) == nil {
 		advice += "\nTo continue: pxrun resume " + run.ID
 	}
-	return Fail(code, fmt.Errorf("run %s ended without a result: its process was killed, or its machine is down or cut off%s", run.ID, advice))
+	return Fail(code, fmt.Errorf("run %s ended without a result: its process was killed, or its controller is down or unreachable%s", run.ID, advice))
 }
 
 // recordedExit derives the exit code of a run whose record has none: one of another controller, or of an older version.

@@ -28,7 +28,7 @@ func (c *Controller) HandOver(ctx context.Context) (ids []string, err error) {
 		switch {
 		case run.State != journal.Running || run.Remote != nil:
 		case !run.Detached:
-			c.View.Warn(fmt.Sprintf("run %s of %s is in a terminal or still planning, and goes on", run.ID, run.LastBy()))
+			c.View.Warn(fmt.Sprintf("run %s of %s was not handed over, because it runs in a terminal or is still planning", run.ID, run.LastBy()))
 		default:
 			ids = append(ids, run.ID)
 			err = errors.Join(err, store.Cancel(run.ID, journal.Cancellation{By: c.Owner, HandOver: true}))

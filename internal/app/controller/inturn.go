@@ -107,14 +107,14 @@ func (y *relay) against(ctx context.Context, name, next string) []string {
 	case err != nil && slices.Contains(y.pending, name): // it cannot be planned, and is left out
 	case err != nil:
 		return []string{
-			"cluster " + name + " has the update, and cannot be read", transport.Explain(err),
-			"To go on without it, repeat this command with: --cluster '!" + name + "'",
+			"cluster " + name + " has installed the update, but cannot be read", transport.Explain(err),
+			"To continue without that cluster, repeat this command with: --cluster '!" + name + "'",
 		}
 	case len(open) > 0:
 		lines := slices.Concat([]string{schedule.IncidentsOf(name, open).Reason}, soak.Details(open),
 			[]string{"If the update is not the cause, repeat this command with: " + soak.Flags(open)})
 		if incident.WayBack(open) {
-			lines = append(lines, "If it is, take it back: "+takeback.Command+" --cluster "+name+y.flags)
+			lines = append(lines, "If the update is the cause, roll it back: "+takeback.Command+" --cluster "+name+y.flags)
 		}
 		return lines
 	}
@@ -152,7 +152,7 @@ func (y *relay) passed(ctx context.Context, p *Part) {
 	y.pending = lists.Filter(y.pending, other)
 	if len(y.pending) > 0 {
 		if _, err := y.clusters[done].Begin(ctx, soak.Upgrade{Run: p.Run, Ended: y.c.Now(), For: y.pending}); err != nil {
-			y.c.View.Warn("later incidents on cluster " + done + " cannot be told from earlier ones: " + err.Error())
+			y.c.View.Warn("new incidents on cluster " + done + " cannot be distinguished from earlier incidents: " + err.Error())
 		}
 	}
 	wait.All(y.names, len(y.names), func(name string) error { // a record that stays as it is only holds more

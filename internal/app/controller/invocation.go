@@ -172,14 +172,14 @@ func (c *Controller) complete(ctx context.Context, r Request, m journal.Meta) (R
 		inEnviron := slices.ContainsFunc(c.Environ, func(v string) bool { return assignedName(v) == "PXRUN_VAR_"+name })
 		switch {
 		case entry == secretWords:
-			return r, Invalid("the script of run %s was given a secret, which is not recorded: run it again", m.ID)
+			return r, Invalid("the script of run %s was given a secret, which is not recorded: start the script again instead of resuming", m.ID)
 		case r.gives(entry), isVar && inEnviron:
 			continue
 		case isVar && (len(r.VarFiles) > 0 || c.AskSecret == nil): // loading reports a variable without a value
 			c.View.Warn(fmt.Sprintf("run %s was given %s, which is sensitive and not recorded: its value now comes from a variable file or its default", m.ID, entry))
 			continue
 		case c.AskSecret == nil:
-			return r, Invalid("run %s was given a sensitive argument, which is not recorded.\nGive it again: %s=...", m.ID, entry)
+			return r, Invalid("run %s was given a sensitive argument, which is not recorded.\nSpecify the argument again: %s=...", m.ID, entry)
 		}
 		value, err := c.AskSecret(ctx, fmt.Sprintf("Value of %s (sensitive, not recorded): ", entry))
 		if err != nil {
@@ -200,10 +200,12 @@ func unconfirmed(m journal.Meta, entries []string) error {
 		flag, value, _ := strings.Cut(entry, " ")
 		text.WriteString("\n  " + flag + " " + shellescape.Quote(value))
 		if flag+" " == flagScript {
-			fmt.Fprintf(&text, "  (it gets the words %q; HTTP allowed: %t)", m.Arguments, m.Extra[extraHTTP] == "true")
+			fmt.Fprintf(&text, "  (script arguments: %q; HTTP allowed: %t)", m.Arguments, m.Extra[extraHTTP] == "true")
 		}
 	}
-	return Invalid("the record of run %s comes from the nodes, which may not choose files or programs on this machine.\nCheck these, and add them to the command:%s", m.ID, text.String())
+	return Invalid(
+		"the record of run %s was read from the nodes. For security, it cannot select files or programs on this machine.\n"+
+			"Check these options, and add them to the command:%s", m.ID, text.String())
 }
 
 // withheld lists the sensitive values of the command line.

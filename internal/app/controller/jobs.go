@@ -38,7 +38,7 @@ func (c *Controller) clearJobs(ctx context.Context, net Network, hosts []string,
 				errs = append(errs, err)
 			}
 			for _, j := range jobs {
-				c.View.Info(fmt.Sprintf("%s: removed the job %q of run %s, which had ended with exit %d", host, j.Name, j.Run, j.Exit))
+				c.View.Info(fmt.Sprintf("%s: removed the job %q of run %s, which had exited with status %d", host, j.Name, j.Run, j.Exit))
 			}
 		})
 	}
@@ -102,7 +102,7 @@ func (s *session) awaitJobsOn(ctx context.Context, host string, conn transport.C
 			return nil // if the host cannot be read at all, what is to be reverted there says so
 		default:
 			if running == nil {
-				s.c.View.Info(fmt.Sprintf("%s: the job %q of run %s is still running: waiting for that", host, jobs[i].Name, jobs[i].Run))
+				s.c.View.Info(fmt.Sprintf("%s: the job %q of run %s is still running: waiting for it to finish", host, jobs[i].Name, jobs[i].Run))
 			}
 			running = &jobs[i]
 		}
@@ -112,9 +112,9 @@ func (s *session) awaitJobsOn(ctx context.Context, host string, conn transport.C
 		return context.Cause(ctx)
 	}
 	if running == nil {
-		return Fail(engine.ExitRefused, fmt.Errorf("%s: its jobs could not be listed within %s, so nothing was reverted", host, humanize.Duration(within)))
+		return Fail(engine.ExitRefused, fmt.Errorf("%s: the background jobs could not be listed within %s, so nothing was reverted", host, humanize.Duration(within)))
 	}
-	return Fail(engine.ExitRefused, fmt.Errorf("%s: the job %q of run %s did not end within %s, so nothing was reverted\nCheck: systemctl status %s, on %s",
+	return Fail(engine.ExitRefused, fmt.Errorf("%s: the job %q of run %s did not finish within %s, so nothing was reverted\nCheck: systemctl status %s, on %s",
 		host, running.Name, running.Run, humanize.Duration(within), running.Unit, host))
 
 }
@@ -165,6 +165,6 @@ func (s *session) clearOwnJobs(ctx context.Context, runs ...string) {
 		hosts = lists.Filter(hosts, func(host string) bool { return host != off.Node })
 	}
 	if _, err := s.c.clearJobs(ctx, s.net, hosts, func(j detach.Left) bool { return slices.Contains(runs, j.Run) }); err != nil {
-		s.c.View.Warn("files of ended jobs stay in /run/pxrun: " + err.Error())
+		s.c.View.Warn("cannot remove the files of finished jobs from /run/pxrun: " + err.Error())
 	}
 }

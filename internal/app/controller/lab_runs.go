@@ -20,7 +20,7 @@ func (c *Controller) keepToLab(r Request, store *journal.Store, id string) error
 	if !r.Lab || c.Sandboxed || isLabRun(store, id) {
 		return nil
 	}
-	return Invalid("run %s works on real hosts, which --lab does not reach: name a run of the lab\nSee: pxrun runs%s",
+	return Invalid("run %s works on real hosts, so --lab cannot be used: specify a run from the lab\nSee: pxrun runs%s",
 		id, c.Flags)
 }
 

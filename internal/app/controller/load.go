@@ -107,7 +107,7 @@ func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
 		return nil, err
 	}
 	if len(r.Arguments) > 0 && r.Runbook == "" {
-		return nil, Invalid("--arg is for a runbook that is named: pxrun apply RUNBOOK --arg NAME=VALUE")
+		return nil, Invalid("--arg requires a runbook name: pxrun apply RUNBOOK --arg NAME=VALUE")
 	}
 	s := &session{c: c, doc: doc, req: r, reads: checkout.Of(ctx)}
 	if err := s.selectGuests(ctx, cmp.Or(r.Runbook, doc.DefaultRunbook())); err != nil {
@@ -120,8 +120,8 @@ func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
 	}
 	s.script = doc.ScriptOf(s.book.Name)
 	if s.script != nil && len(r.Only)+len(r.Tags)+len(r.SkipTags) > 0 {
-		return nil, Invalid("runbook %q is a script, so --only, --tags and --skip-tags have no tasks to choose from.\n"+
-			"Use --limit, or give it an argument", s.book.Name)
+		return nil, Invalid("runbook %q is a script, so --only, --tags and --skip-tags cannot be used.\n"+
+			"Use --limit, or pass an argument to the script", s.book.Name)
 	}
 	if err := checkTags(doc, s.book.Name, slices.Concat(r.Tags, r.SkipTags)); err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ func checkTags(doc *runbooks.Document, runbook string, wanted []string) error {
 		}
 		known := "No task has tags."
 		if len(tags) > 0 {
-			known = "There is " + strings.Join(tags, ", ") + "."
+			known = "Available tags: " + strings.Join(tags, ", ") + "."
 		}
 		return Invalid("no task of runbook %q has the tag %q.%s\n%s", runbook, tag, diag.DidYouMean(tag, tags), known)
 	}
@@ -195,7 +195,7 @@ func runbookName(doc *runbooks.Document, name string) (string, error) {
 	case name != "":
 		return name, nil
 	case len(names) == 0 && len(doc.Site.Clusters) == 0:
-		return "", Invalid("the files contain no runbook and no cluster.\nSee an example, in an empty folder: pxrun init")
+		return "", Invalid("the files contain no runbook and no cluster.\nTo create an example, run in an empty folder: pxrun init")
 	case len(names) == 0:
 		return "", Fail(engine.ExitInvalid, ErrNoRunbook)
 	case len(names) > 1 && doc.DefaultRunbook() != runbooks.SiteRunbook:

@@ -170,7 +170,7 @@ func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Inter
 			continue
 		}
 		if i := slices.IndexFunc(parts, func(q *Part) bool { return q.Wave < p.Wave && q.Code() != engine.ExitDone }); i >= 0 {
-			p.Held = cmp.Or(p.Held, fmt.Sprintf("held by %s, of an earlier wave", parts[i].Request.Cluster))
+			p.Held = cmp.Or(p.Held, fmt.Sprintf("held by %s, which is in an earlier wave", parts[i].Request.Cluster))
 		}
 	}
 	if v, ok := c.View.(ManyView); ok {

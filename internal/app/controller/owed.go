@@ -31,7 +31,7 @@ func (s *session) planUnderTerms(ctx context.Context) (*engine.Plan, error) {
 	case err != nil || tasksOf == "":
 		return plan, err
 	case s.req.Saved != nil:
-		return nil, Fail(engine.ExitRefused, fmt.Errorf("run %s has left tasks between hosts undone, which a saved plan does not cover\n"+
+		return nil, Fail(engine.ExitRefused, fmt.Errorf("run %s has unfinished tasks that run between hosts, and a saved plan does not include them\n"+
 			"Fix: pxrun resume %[1]s%s, or apply the runbook without a saved plan", tasksOf, s.c.Hint(s.req)))
 	}
 	return s.plan(ctx)
@@ -56,7 +56,7 @@ func (s *session) noteBlocks(blocks []*engine.Rolling) error {
 func (s *session) inheritTerms(ctx context.Context, blocks []*engine.Rolling) (tasksOf string, err error) {
 	all, err := s.readOwed(ctx, blocks)
 	if err != nil {
-		return "", fmt.Errorf("read which tasks the previous run left undone: %w", err)
+		return "", fmt.Errorf("cannot read the unfinished tasks of the previous run: %w", err)
 	}
 	for i, owed := range all {
 		if len(owed.Terms) == 0 {

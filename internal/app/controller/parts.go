@@ -24,8 +24,8 @@ type SeveralError struct {
 }
 
 func (e *SeveralError) Error() string {
-	return fmt.Sprintf("runbook %q is for %d clusters (%s), and this runs on only one.\n"+
-		"Choose it with --cluster NAME, or run on them all: pxrun apply %[1]s",
+	return fmt.Sprintf("runbook %q is for %d clusters (%s), but this command supports only one.\n"+
+		"Select a cluster with --cluster NAME, or run on all clusters: pxrun apply %[1]s",
 		e.Runbook, len(e.Clusters), strings.Join(e.Clusters, ", "))
 }
 
@@ -79,11 +79,11 @@ func matchCluster(term, cluster string) (without, matches bool) {
 func (s ClusterChoice) Check(names []string, whose string) error {
 	for _, term := range s {
 		if !slices.ContainsFunc(names, func(name string) bool { _, ok := matchCluster(term, name); return ok }) {
-			return Invalid("no cluster of %s matches %q.%s\nThere is: %s", whose, term, diag.DidYouMean(term, names), strings.Join(names, ", "))
+			return Invalid("no cluster of %s matches %q.%s\nAvailable clusters: %s", whose, term, diag.DidYouMean(term, names), strings.Join(names, ", "))
 		}
 	}
 	if !slices.ContainsFunc(names, s.Has) {
-		return Invalid("--cluster %s leaves no cluster", strings.Join(s, ","))
+		return Invalid("--cluster %s excludes all clusters", strings.Join(s, ","))
 	}
 	return nil
 }
@@ -197,7 +197,7 @@ func skipOutside(parts []*Part, site *inventory.Site, limit []string) error {
 		if has[""] {
 			return nil
 		}
-		return Invalid("--limit %s has no node of the selected clusters", strings.Join(limit, ","))
+		return Invalid("--limit %s matches no node of the selected clusters", strings.Join(limit, ","))
 	}
 	for _, p := range parts {
 		if !has[p.Request.Cluster] {

@@ -49,9 +49,9 @@ func whyUnplannable(r health.Report) string {
 	run, running := lists.Find(r.Findings, func(f pve.Finding) bool { return f.Check == "run" })
 	switch {
 	case !slices.ContainsFunc(r.Nodes, func(n pve.NodeReport) bool { return n.Error == "" }):
-		return "no node answers"
+		return "no node is reachable"
 	case running:
-		return "run " + run.Run + " has not ended"
+		return "run " + run.Run + " has not finished"
 	case !r.Formed && !r.Standalone:
 		return "the cluster was not found"
 	case slices.ContainsFunc(r.Findings, func(f pve.Finding) bool { return f.Passing }):
@@ -97,7 +97,7 @@ func (c *Controller) loadUpgrade(ctx context.Context, r Request) (*session, erro
 		return s, nil
 	}
 	if len(call.Args) > 1 && !isSpelledOut(call.Args[1]) {
-		return nil, errors.New("the script computes the arguments of its upgrade")
+		return nil, errors.New("the script computes the upgrade arguments at run time")
 	}
 	called := s.requestOfCall(calledName(call), call)
 	called.ArgumentsOf = ""

@@ -42,7 +42,7 @@ func (c *Controller) reclaim(ctx context.Context, net Network, store *journal.St
 	}
 	dead, err := lease.New(lease.Config{}).Reclaim(ctx, hosts, net.Conn, over)
 	for _, o := range dead {
-		c.View.Info(fmt.Sprintf("released the lease of run %s (%s), which ended without doing so", o.Run, o.Runbook))
+		c.View.Info(fmt.Sprintf("released the lease of run %s (%s), which stopped without releasing it", o.Run, o.Runbook))
 	}
 	return err
 }

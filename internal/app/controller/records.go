@@ -194,7 +194,7 @@ func (s *session) catchUp(ctx context.Context, store *journal.Store, id string) 
 		}
 		if first == nil {
 			first = info.Remote
-			s.c.View.Info(fmt.Sprintf("run %s of %s was alive a moment ago: waiting up to %s to see whether it still is", id, info.LastBy(),
+			s.c.View.Info(fmt.Sprintf("run %s of %s was active a moment ago: waiting up to %s to check whether it is still running", id, info.LastBy(),
 				humanize.Duration(first.LiveUntil.Sub(s.c.Now()))))
 		}
 		if info.Remote.LiveUntil.Sub(first.LiveUntil) > heartbeatJitter {

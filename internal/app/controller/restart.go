@@ -68,16 +68,16 @@ func (k *restarter) try(ctx context.Context) error {
 	case m.Command == replName:
 		return module.ErrNoRestart
 	case automaticResumes(m) > 2*len(s.doc.Site.Hosts)+3: // a container may move twice for each node
-		return fmt.Errorf("it was resumed automatically %d times already", automaticResumes(m))
+		return fmt.Errorf("the run was already resumed automatically %d times", automaticResumes(m))
 	case k.supervised():
 		return nil
 	case s.c.Boot == nil:
 		return module.ErrNoRestart
 	case len(withheld) > 0:
-		return fmt.Errorf("%s is sensitive and not recorded: give it in a --var-file or as a secret", withheld[0])
+		return fmt.Errorf("%s is sensitive and not recorded: set it in a --var-file or as a secret", withheld[0])
 	case len(s.c.environmentArguments()) > 0:
 		name := assignedName(s.c.environmentArguments()[0])
-		return fmt.Errorf("%s%s is gone after the boot: use --arg", runbooks.ArgumentPrefix, name)
+		return fmt.Errorf("%s%s will not be set after the reboot: use --arg", runbooks.ArgumentPrefix, name)
 	}
 	if err := s.c.Boot.Check(m); err != nil {
 		return err
@@ -107,7 +107,7 @@ func (s *session) tryAs(ctx context.Context, later *Controller, r Request) error
 		}
 	}
 	if problems.HasErrors() {
-		return fmt.Errorf("the site does not load %s: %v", without, firstError(problems)) //nolint:errorlint // it is no invalid input
+		return fmt.Errorf("the site cannot be loaded %s: %v", without, firstError(problems)) //nolint:errorlint // it is no invalid input
 	}
 	network, err := later.Connect(ctx, doc, r, func(string) {})
 	if err != nil {
@@ -124,7 +124,7 @@ func (s *session) tryAs(ctx context.Context, later *Controller, r Request) error
 			return nil //nolint:nilerr // a host that is down is for the gates
 		}
 		cause, _, _ := strings.Cut(transport.Explain(err), "\n")
-		return fmt.Errorf("it cannot log in %s: %s", without, cause)
+		return fmt.Errorf("pxrun cannot log in %s: %s", without, cause)
 	})
 	if i := slices.IndexFunc(failures, func(err error) bool { return err != nil }); i >= 0 {
 		return failures[i]
@@ -154,7 +154,7 @@ func (k *restarter) Prepare(ctx context.Context) error {
 		return err
 	}
 	s, unit := k.s, !k.supervised()
-	if s.engine.LeaveOut("", "the unit that continues the run after a restart of this machine") {
+	if s.engine.LeaveOut("", "the unit that continues the run after a reboot of this machine") {
 		return nil
 	}
 	k.prepared = true // so that finish removes what a failure leaves

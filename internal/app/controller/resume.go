@@ -72,19 +72,19 @@ func (c *Controller) resumable(run journal.Info, r Request) error {
 	case rolledBack(run):
 		return c.refuseRolledBack(run)
 	case run.Command == "release":
-		return Invalid("run %s was a release and cannot be resumed. To list what is still in place: pxrun release", run.ID)
+		return Invalid("run %s was started by the release command and cannot be resumed. To list the remaining temporary changes: pxrun release", run.ID)
 	case run.Command == "rehearse":
 		return Invalid("run %s was a rehearsal, and its simulation has ended. Rehearse again instead", run.ID)
 	case run.Command == "run" && c.Detach != nil && !r.AutoApprove:
 		return Invalid("run %s is a script, which asks before each change: --detach needs --auto-approve", run.ID)
 	case run.Command == replName:
-		return Invalid("run %s was typed at a prompt and cannot be resumed. To list what is still in place: pxrun release", run.ID)
+		return Invalid("run %s was an interactive Lua session and cannot be resumed. To list the remaining temporary changes: pxrun release", run.ID)
 	case run.Command == "run" && !onlyWithheld(r.Arguments, run.Withheld):
 		return Invalid("run %s is a script, which takes no --arg", run.ID)
 	case run.Command != "run" && r.Script.File != "":
-		return Invalid("run %s is not a script of pxrun run: leave --script out", run.ID)
+		return Invalid("run %s was not started with pxrun run: omit --script", run.ID)
 	case r.Lab && !run.Lab && !c.Sandboxed:
-		return Invalid("run %s changed real hosts, which --lab does not reach", run.ID)
+		return Invalid("run %s changed real hosts, so it cannot be resumed with --lab", run.ID)
 	}
 	return nil
 }
@@ -141,13 +141,13 @@ func (c *Controller) finishedElsewhere(run journal.Info) bool {
 func (s *session) takeOver(ctx context.Context, store *journal.Store, known journal.Info, signals *Interrupts) (err error) {
 	c, id := s.c, known.ID
 	if s.req.Lab && !c.LabRuns(ctx, s.doc) {
-		return Invalid("run %s was made in a lab that no longer runs; there is nothing to resume", id)
+		return Invalid("run %s was started in a lab that no longer runs; there is nothing to resume", id)
 	}
 	if err := s.connect(ctx); err != nil {
 		return err
 	}
 	if otherLab(known.LabID, labOf(s.net)) {
-		return Invalid("run %s was made in a lab that no longer runs; the running lab has new nodes", id)
+		return Invalid("run %s was started in a lab that no longer runs; the running lab has new nodes", id)
 	}
 	switch newest, err := s.catchUp(ctx, store, id); {
 	case err != nil || c.finishedElsewhere(newest):
@@ -195,7 +195,7 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 		s.note(text)
 	}
 	if run.Meta().Extra[extraDigest] != s.scriptDigest {
-		s.note(s.book.Name + " has changed since the run began; completed steps keep their results")
+		s.note(s.book.Name + " has changed since the run started; completed steps keep their results")
 	}
 	if err := s.perform(ctx, run); err != nil {
 		return err

@@ -43,7 +43,7 @@ func (c *Controller) ResumeAfterBoot(ctx context.Context, id string, signals *In
 		return RecordError(err)
 	}
 	if !waits(record.Info) {
-		c.View.Info(fmt.Sprintf("Run %s does not wait for this boot.", id))
+		c.View.Info(fmt.Sprintf("Run %s is not waiting for this reboot.", id))
 		return nil
 	}
 	began := c.Now()
@@ -71,7 +71,7 @@ func requestAfterBoot(record *journal.Record, now time.Time) (Request, error) {
 		return r, nil
 	}
 	if away > finishWithin || record.History.HandedOver == nil { // without a handover, this may be any later boot
-		return r, Fail(engine.ExitRefused, fmt.Errorf("it stopped %s ago", humanize.Duration(away)))
+		return r, Fail(engine.ExitRefused, fmt.Errorf("the run stopped %s ago", humanize.Duration(away)))
 	}
 	r.BeginBy = now
 	return r, nil
@@ -109,5 +109,5 @@ func (s *session) awaitController(ctx context.Context, m journal.Meta, past even
 	if !s.req.unattended() || awaited || !known || m.Cluster == "" || h.Cluster != m.Cluster {
 		return nil
 	}
-	return s.awaitNode(ctx, h, controllerWithin, "held the run", past.Last, s.notBack)
+	return s.awaitNode(ctx, h, controllerWithin, "was the controller", past.Last, s.notBack)
 }

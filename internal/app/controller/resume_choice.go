@@ -83,7 +83,8 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 	newest := open[0]
 	for _, r := range runs { // one that waits for its window holds no lease that would refuse
 		if r.State == journal.Running && r.ID > newest.ID && r.Cluster != "" && r.Cluster == newest.Cluster && r.Lab == newest.Lab {
-			return "", Fail(engine.ExitRefused, fmt.Errorf("a newer run of cluster %s is still running: %s\nTo continue the older one anyway: pxrun resume %s%s", r.Cluster, r.ID, newest.ID, c.Flags))
+			return "", Fail(engine.ExitRefused, fmt.Errorf(
+				"a newer run of cluster %s is still running: %s\nTo continue the older run anyway: pxrun resume %s%s", r.Cluster, r.ID, newest.ID, c.Flags))
 		}
 	}
 	if len(open) == 1 {
@@ -164,8 +165,8 @@ func nothingToResume(runs []journal.Info) error {
 	case n > most:
 		fmt.Fprintf(&text, "\n  and %d more", n-most)
 	}
-	return Invalid("there is no run to resume: these ended before their first task and changed nothing:%s\n"+
-		"Apply again, or name one: pxrun resume %s", text.String(), newest)
+	return Invalid("there is no run to resume: these runs stopped before their first task and changed nothing:%s\n"+
+		"Apply again, or specify a run: pxrun resume %s", text.String(), newest)
 }
 
 func wentWell(s event.Status) bool { return s == event.OK || s == event.Changed || s == event.Skipped }

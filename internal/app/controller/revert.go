@@ -168,7 +168,7 @@ func (c *Controller) takeBack(ctx context.Context, store *journal.Store, r Reque
 	began := c.Now()
 	kept, err := settle(s.engine, ctx, doc.Site, chosen)
 	if len(kept) > 0 && !o.Forget && !slices.ContainsFunc(kept, builtIn) {
-		err = fmt.Errorf("%w\nFix the cause and release again. Or do it by hand, and then: pxrun release --forget %s%s",
+		err = fmt.Errorf("%w\nFix the cause and repeat this command. Or revert the change manually, and then run: pxrun release --forget %s%s",
 			err, strings.Join(subjectsOf(kept), " "), c.Hint(r))
 	}
 	done := event.RunDone{Status: event.Changed, Duration: c.Now().Sub(began)}
@@ -230,7 +230,7 @@ func nodesOf(site *inventory.Site) (names []string) {
 
 func (c *Controller) nothingLeft(o Selection) {
 	if o.Forget {
-		c.View.Info("No hook or script has left anything to forget there.")
+		c.View.Info("Nothing to forget: no hook or script has a matching pending undo.")
 		return
 	}
 	if o.All {

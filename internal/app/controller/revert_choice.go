@@ -21,10 +21,10 @@ func (o Selection) known(store *journal.Store, pending []event.Pending, site *in
 			continue
 		}
 		if site == nil {
-			return Invalid("nothing is left in place by %s, and no run has that id. If it is a host: name the site's files with -i\nSee: pxrun release", word)
+			return Invalid("nothing is left in place by %s, and no run has that ID. If it is a host, specify the site's files with -i\nSee: pxrun release", word)
 		}
 		if _, ok := site.Host(word); !ok {
-			return Invalid("%s is neither a run nor a host of the files\nSee: pxrun release", word)
+			return Invalid("%s is neither a run nor a host of the site\nSee: pxrun release", word)
 		}
 	}
 	return nil
@@ -122,14 +122,14 @@ func (c *Controller) releaseParts(store *journal.Store, req Request, o Selection
 	}
 	for _, p := range slices.Backward(chosen) { // the site with the newest change comes first
 		if req.Lab && !byID[p.Run].Lab && !c.Sandboxed {
-			return nil, Invalid("run %s changed real hosts, which --lab does not reach: leave --lab out, or name the lab's runs\nSee: pxrun release", p.Run)
+			return nil, Invalid("run %s changed real hosts, so --lab cannot be used: omit --lab, or specify runs from the lab\nSee: pxrun release", p.Run)
 		}
 		add(byID[p.Run], p)
 	}
 	for _, word := range o.Words { // a run that was killed may have left its lease and its jobs
 		id, err := store.Find(word)
 		if byID[id].OldLab {
-			return nil, Invalid("run %s was made in a lab that no longer runs, so it has left nothing to revert", id)
+			return nil, Invalid("run %s was started in a lab that no longer runs, so there is nothing to revert", id)
 		}
 		namesItsSite := byID[id].State == journal.Interrupted && len(byID[id].Files) > 0
 		if err == nil && (namesItsSite || len(req.Files) > 0) {

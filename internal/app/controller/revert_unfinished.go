@@ -40,13 +40,13 @@ func (s *session) refuseUnfinished(ctx context.Context, store *journal.Store, ch
 			if run == "" {
 				return nil
 			}
-			r.Saw = "it does not answer, and its installation in run " + run + " is not known to have ended"
-			r.Look, r.Fix = "pxrun runs show "+run, "bring the node back, then: pxrun resume "+run
+			r.Saw = "the node is not responding, and its package installation in run " + run + " may not have finished"
+			r.Look, r.Fix = "pxrun runs show "+run, "bring the node back online, then: pxrun resume "+run
 			return r
 		}
 		u, err := upgrade.Unfinished(ctx, conn)
 		if r.Saw, r.Fix = u.String(), u.Remedy(); err != nil {
-			r.Saw = "its packages cannot be read: " + err.Error()
+			r.Saw = "cannot read the node's packages: " + err.Error()
 		}
 		if r.Saw == "" {
 			return nil

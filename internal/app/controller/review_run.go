@@ -79,8 +79,8 @@ func (v review) hiddenProblems(ctx context.Context, run runProblems) (seen []sch
 }
 
 func (v review) hiddenNews(runbook string, r module.Reading) string {
-	text := fmt.Sprintf("an old override hides the new problem %s\n%s\nRunbook %s did not stop for it, because of %s.\n"+
-		"To do: fix the problem, and remove the override, which will hide the next one too.", r.Problem, r.Saw, runbook, r.Override)
+	text := fmt.Sprintf("an old override hides the new problem %s\n%s\nRunbook %s did not stop for this problem, because of %s.\n"+
+		"To do: fix the problem, and remove the override. It would also hide future problems.", r.Problem, r.Saw, runbook, r.Override)
 	if checks.Validate(r.Problem) != nil {
 		return text
 	}
@@ -98,7 +98,7 @@ func (s *session) afterRun() {
 	r.Cluster = s.book.Cluster.Name
 	s.problems.whole = s.whole() && s.past == nil
 	if err := s.endFailedTurn(context.Background()); err != nil {
-		s.c.View.Warn("an earlier failure of this cluster may still hold its wave: " + transport.Explain(err))
+		s.c.View.Warn("an earlier failure of this cluster may still block its wave: " + transport.Explain(err))
 	}
 	if !s.needsReview() {
 		return

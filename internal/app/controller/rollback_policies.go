@@ -124,7 +124,7 @@ func (s *session) findUpgrade(ctx context.Context) (record *journal.Record) {
 // warnOfUnreadRecords only warns, since a rollback must work without the records.
 func (s *session) warnOfUnreadRecords(err error) {
 	if err != nil {
-		s.note("the rollback may lack the guest policies of the upgrade, because records of runs cannot be read: " + err.Error())
+		s.note("the rollback may not use the upgrade's guest policies, because the run records cannot be read: " + err.Error())
 	}
 }
 
@@ -139,6 +139,6 @@ func (s *session) refuseOlderUpgrade(plan *engine.Plan) error {
 			return nil
 		}
 	}
-	return Fail(engine.ExitRefused, fmt.Errorf("the last upgrade, run %s, changed only nodes that are off.\n"+
-		"Switch them on, or name an earlier upgrade to roll back with --arg run=ID. See: pxrun runs", s.upgrade.ID))
+	return Fail(engine.ExitRefused, fmt.Errorf("the last upgrade, run %s, changed only nodes that are powered off.\n"+
+		"Power on these nodes, or specify an earlier upgrade to roll back with --arg run=ID. See: pxrun runs", s.upgrade.ID))
 }

@@ -51,8 +51,8 @@ func (s *session) checkCheckout(planned bool) error {
 	}
 	differences = slices.Insert(differences, 0, "the files or variables have changed")
 	if at.Root != m.Root {
-		differences = append(differences, fmt.Sprintf("It was made in %s, and compared with %s.", m.Root, at.Root),
-			"To apply it in another checkout, name that with -i.")
+		differences = append(differences, fmt.Sprintf("The plan was created in %s, and compared with %s.", m.Root, at.Root),
+			"To apply the plan in another checkout, specify that checkout with -i.")
 	}
 	return &engine.StaleError{Differences: differences}
 }
@@ -60,11 +60,11 @@ func (s *session) checkCheckout(planned bool) error {
 // Locate points a plan that was read from file at the checkout to apply it in. r has the user's -i and --var-file.
 func (p *SavedPlan) Locate(file string, r Request) error {
 	if len(p.Review.NotRun) > 0 {
-		return Fail(engine.ExitRefused, fmt.Errorf("%s was made with --no-site-code, so it does not show all that a "+
+		return Fail(engine.ExitRefused, fmt.Errorf("%s was created with --no-site-code, so it does not show everything that a "+
 			"run would do.\nFix: once you trust the files, plan again without that flag", file))
 	}
 	if len(p.Paths) == 0 {
-		return Invalid("the saved plan %s names no files.\nFix: make a new one with pxrun plan --out", file)
+		return Invalid("the saved plan %s lists no site files.\nFix: create a new plan with pxrun plan --out", file)
 	}
 	paths, err := Absolute(append([]string{".", file}, r.Files...))
 	if err != nil {
@@ -76,7 +76,7 @@ func (p *SavedPlan) Locate(file string, r Request) error {
 		p.locate(paths[0], paths[1], paths[2:])
 	}
 	if len(r.Files) == 0 && missing(p.Paths[0]) {
-		return Invalid("the site of %s is not at %s.\nFix: change to its checkout, or name that with -i", file, p.Paths[0])
+		return Invalid("the site of %s is not at %s.\nFix: change to the site's folder, or specify the folder with -i", file, p.Paths[0])
 	}
 	if len(r.VarFiles) > 0 { // they may replace a temporary file; the values are compared
 		p.VarFiles = slices.DeleteFunc(p.VarFiles, missing)

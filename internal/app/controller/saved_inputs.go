@@ -98,7 +98,7 @@ func (s *session) checkInputs(saved SavedPlan) error {
 	}
 	if saved.Inputs == nil {
 		if slices.ContainsFunc(s.doc.Runbooks, func(rb runbooks.RunbookInfo) bool { return rb.Name == s.book.Name && len(rb.Arguments) > 0 }) {
-			c.View.Warn("this plan was saved by an older pxrun, which did not record --arg: arguments that are not given again have their defaults")
+			c.View.Warn("this plan was saved by an older pxrun, which did not record --arg. Arguments that you do not specify again use their defaults")
 		}
 		return nil
 	}
@@ -119,7 +119,7 @@ func changedInputs(planned, now map[string]string) []string {
 		case !set:
 			differences = append(differences, name+" was set for the plan and is missing now")
 		case is != was:
-			differences = append(differences, name+" has another value")
+			differences = append(differences, name+" has a different value")
 		}
 	}
 	for name := range now {

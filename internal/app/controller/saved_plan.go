@@ -83,9 +83,9 @@ func (s *session) savePlan(ctx context.Context, plan *engine.Plan, file string) 
 		return err
 	}
 	if err := safefile.WriteFile(file, append(content, '\n'), 0o600); err != nil {
-		return fmt.Errorf("save the plan: %w", err)
+		return fmt.Errorf("cannot save the plan: %w", err)
 	}
-	next := "Saved. Apply exactly this with: pxrun apply " + s.applyWords(file)
+	next := "Saved. Apply exactly this plan with: pxrun apply " + s.applyWords(file)
 	if len(saved.Review.NotRun) > 0 {
 		next = "Saved for review only. Show it with: pxrun show " + shellescape.Quote(file)
 	}
@@ -129,7 +129,7 @@ func (c *Controller) withholdPlan(file string) error {
 	text := "the plan cannot be applied, so it was not saved"
 	if _, isPlan, _ := OpenPlan(file); isPlan { // a damaged one goes too
 		if err := os.Remove(file); err != nil {
-			return fmt.Errorf("remove the older plan: %w", err)
+			return fmt.Errorf("cannot remove the older plan: %w", err)
 		}
 		text += "; the older plan in " + file + " was removed"
 	}
@@ -154,7 +154,7 @@ func OpenPlan(file string) (saved *SavedPlan, ok bool, err error) {
 	}
 	raw, err := input.ReadFile(file, input.MaxFile)
 	if err == nil && len(raw) == 0 && filepath.Ext(file) != ".hcl" {
-		return nil, true, Invalid("%s is empty; if it is a saved plan, copy it again or make a new one with pxrun plan --out", file)
+		return nil, true, Invalid("%s is empty; if it is a saved plan, copy it again or create a new plan with pxrun plan --out", file)
 	}
 	if err := input.RejectWide(raw); err != nil {
 		return nil, true, Invalid("%s: %w", file, err)
@@ -167,7 +167,7 @@ func OpenPlan(file string) (saved *SavedPlan, ok bool, err error) {
 		err = json.Unmarshal(text, &saved)
 	}
 	if err != nil {
-		return nil, true, Invalid("the saved plan %s is truncated or damaged: %w\nFix: copy it again, or make a new one with pxrun plan --out", file, err)
+		return nil, true, Invalid("the saved plan %s is truncated or damaged: %w\nFix: copy the file again, or create a new plan with pxrun plan --out", file, err)
 	}
 	if saved.Type != savedPlanType {
 		return nil, false, nil
@@ -201,7 +201,7 @@ func (c *Controller) planKey() ([]byte, error) {
 	}
 	key, err := digestKey(filepath.Join(dir, "plan.key"))
 	if err != nil {
-		return nil, fmt.Errorf("key for plans: %w", err)
+		return nil, fmt.Errorf("cannot load the key for saved plans: %w", err)
 	}
 	return key, nil
 }

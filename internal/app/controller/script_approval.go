@@ -42,7 +42,7 @@ func (s *scriptRun) look(ctx context.Context, p *engine.Plan, call *replay.Call)
 
 func (s *scriptRun) ask(ctx context.Context, p *engine.Plan) error {
 	if s.shown != nil {
-		s.note("the script has come to a change that its plan did not show")
+		s.note("the script is about to make a change that was not in its plan")
 	}
 	return s.c.View.Suspend(func() (err error) {
 		s.all, err = s.c.Prompter.ApproveTask(ctx, p)

@@ -37,7 +37,8 @@ func (n scriptNotes) warnings(failed error) []string {
 		all = append(all, fmt.Sprintf("hosts() did not return %s because --limit excludes it; add it to --limit, or skip hosts that are not found", n.excluded))
 	}
 	if n.skipped != "" {
-		all = append(all, fmt.Sprintf("calls that may change something were skipped and returned empty output (last: %s); pass {changes = false} to those that only read", n.skipped))
+		all = append(all, fmt.Sprintf(
+			"calls that may change something were skipped and returned empty output (last: %s); pass {changes = false} to calls that only read", n.skipped))
 	}
 	return all
 }

@@ -43,7 +43,7 @@ func earlierFailures(lines []string) error {
 	if len(lines) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s failed before the run was interrupted. Another resume tries that again", humanize.Few(slices.Compact(lines), 3))
+	return fmt.Errorf("%s failed before the run was interrupted. Resume again to retry", humanize.Few(slices.Compact(lines), 3))
 }
 
 // noteCall remembers which call of the script has asked for tasks, for the plan.

@@ -89,7 +89,7 @@ func (s *scriptRun) sendMessage(ctx context.Context, subject, body string, only 
 		to = notify.Recipients(to, event.MomentAttention)
 	}
 	if len(to) == 0 && !s.c.Sandboxed {
-		return s.bus.Emit(ctx, "", "", event.Warning{Text: `not sent, because no notify block gets "attention": ` + subject})
+		return s.bus.Emit(ctx, "", "", event.Warning{Text: `not sent, because no notify block subscribes to "attention": ` + subject})
 	}
 	m := notify.Message{Moment: event.MomentAttention, Subject: "pxrun: " + subject, Body: cmp.Or(body, subject)}
 	if s.book.Cluster != nil {

@@ -22,8 +22,8 @@ type calledUndos struct {
 // Register gives the steps the names that the journal has for them.
 func (c calledUndos) Register(ctx context.Context, u lua.Undo) error {
 	if u.Function != "" {
-		return errors.New("the arguments of a runbook that a script calls are not on record, so its function could not be " +
-			"called again: use undo.run, or register the undo in the calling script")
+		return errors.New("cannot register an undo function in a runbook that a script calls, because the runbook's arguments are not " +
+			"recorded: use undo.run, or register the undo in the calling script")
 	}
 	u.Steps = lists.Map(u.Steps, func(step string) string { return c.run.prefix + step })
 	u.Steps = append(u.Steps, c.run.calledIn...)
@@ -34,7 +34,7 @@ func (c calledUndos) Register(ctx context.Context, u lua.Undo) error {
 func (s *session) undoBook(host string) (*engine.Runbook, error) {
 	m, known := s.c.Modules.Get("lua")
 	if !known || s.script == nil || s.script.Code == nil {
-		return nil, fmt.Errorf("%s is no script any more", s.book.Name)
+		return nil, fmt.Errorf("%s is no longer a script", s.book.Name)
 	}
 	run := s.newScriptRun(nil)
 	body := scripts.Body{Script: s.script.Code, HTTP: s.script.HTTP, Secret: s.secret, Globals: run.globals()}

@@ -300,7 +300,7 @@ func (s *session) Close() error {
 func closing(s *session, err error) error {
 	if s.restarter.finish() {
 		err = Exit(engine.ExitRestarting)
-		defer s.c.View.Info(fmt.Sprintf("To follow it once this machine is back: pxrun runs follow %s%s", s.run.ID(), s.c.Hint(s.req)))
+		defer s.c.View.Info(fmt.Sprintf("To follow the run after this machine has rebooted: pxrun runs follow %s%s", s.run.ID(), s.c.Hint(s.req)))
 	}
 	if s.run != nil {
 		s.run.SetExit(ExitCode(err))

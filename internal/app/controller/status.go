@@ -218,7 +218,7 @@ func (m *Monitor) withTimeout(ctx context.Context) (context.Context, context.Can
 	if m.Timeout == 0 {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no answer within %s", humanize.Span(m.Timeout)))
+	return context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no response within %s", humanize.Span(m.Timeout)))
 }
 
 func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) (health.Snapshot, *health.Upkeep) {

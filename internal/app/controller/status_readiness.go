@@ -23,7 +23,7 @@ const (
 	readinessFor = 5 * time.Minute
 )
 
-var errReadinessLate = errors.New("the plan took too long; pxrun schedule check waits longer")
+var errReadinessLate = errors.New("planning timed out; use pxrun schedule check, which has a longer timeout")
 
 // keptReadiness is a monitor's last answer for a cluster.
 type keptReadiness struct {

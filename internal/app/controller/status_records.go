@@ -36,7 +36,7 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 		if news := seen.News(store); len(news)+len(status.Left) > 0 {
 			visit := &session{c: m.c, doc: s.doc, req: s.Request}
 			if err := visit.pull(ctx, records.Nodes{Site: s.doc.Site, Hosts: up, Connect: s.net.Conn}, only(news...)); err != nil {
-				warn(pve.Finding{Check: "records", Saw: "runs of other machines may be missing here: " + err.Error(), Look: "pxrun runs"})
+				warn(pve.Finding{Check: "records", Saw: "runs of other controllers may be missing here: " + err.Error(), Look: "pxrun runs"})
 			}
 			status.Left, status.Err = m.leftInCluster(s, cluster)
 		}
@@ -45,7 +45,7 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 		if asks := m.c.Asks(id); asks != "" {
 			warn(pve.Finding{
 				Check: "question", Subject: id, Run: id, Saw: "run " + id + " waits: " + asks, Look: "pxrun runs show " + id,
-				Remedy: "answer it: pxrun approve " + id + m.c.Hint(s.Request),
+				Remedy: "approve or reject the run: pxrun approve " + id + m.c.Hint(s.Request),
 			})
 		}
 	}
@@ -53,7 +53,7 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 		warn(pve.Finding{
 			Check: "outbox", Look: "pxrun notify test " + waiting[0].To,
 			Saw:    fmt.Sprintf("messages that have not been delivered: %d; the oldest is %s", len(waiting), waiting[0].Describe()),
-			Remedy: "fix the service or its URL; the next tick, the server or the next run sends them",
+			Remedy: "fix the notification service or its URL; delivery is retried by the next tick, the server or the next run",
 		})
 	}
 }

@@ -71,7 +71,7 @@ func (s *session) selectGuests(ctx context.Context, names ...string) error {
 	}
 	// A script may use any group. It may also be what starts the cluster.
 	if err := s.selectTags(ctx, s.doc.TagsToSelect(nil, []string{"all"})); err != nil {
-		s.c.View.Warn("the script sees no guests in groups with a tag: " + err.Error())
+		s.c.View.Warn("groups that select guests by tag will be empty in the script: " + err.Error())
 	}
 	return nil
 }
@@ -110,7 +110,7 @@ func (s *session) readTaggedGuests(ctx context.Context, tags map[string][]string
 		cluster, _ := s.doc.Site.Cluster(name) // the loader has checked it
 		all, err := readClusterGuests(ctx, net, cluster)
 		if err != nil {
-			return nil, fmt.Errorf("select the guests of cluster %s by their tags: %w", name, err)
+			return nil, fmt.Errorf("cannot select the guests of cluster %s by their tags: %w", name, err)
 		}
 		selected[name] = map[string]map[int]string{}
 		for _, tag := range tags[name] {
@@ -124,7 +124,7 @@ func (s *session) readTaggedGuests(ctx context.Context, tags map[string][]string
 func (s *session) chooseTagged(all []guest.Guest, cluster, tag string) map[int]string {
 	running, stopped := guesthost.WithTag(all, tag)
 	if len(stopped) > 0 {
-		s.c.View.Warn(fmt.Sprintf("stopped guests with the tag %q are left out: %s", tag, strings.Join(lists.Map(stopped, guest.Guest.String), ", ")))
+		s.c.View.Warn(fmt.Sprintf("stopped guests with the tag %q are skipped: %s", tag, strings.Join(lists.Map(stopped, guest.Guest.String), ", ")))
 	} else if len(running) == 0 {
 		s.c.View.Warn(fmt.Sprintf("no guest of cluster %s has the tag %q", cluster, tag))
 	}
@@ -164,7 +164,7 @@ func readNodeGuests(ctx context.Context, net Network, node string) (*guest.Site,
 	}
 	site, err := guest.Read(ctx, node, conn)
 	if err == nil && site.Unread["configs"] != "" {
-		return nil, fmt.Errorf("read guests from %s: %s", node, site.Unread["configs"])
+		return nil, fmt.Errorf("cannot read guests from %s: %s", node, site.Unread["configs"])
 	}
 	return site, err
 }

@@ -50,9 +50,9 @@ func (s *session) checkSources(run journal.Info, asked Request) error {
 	}
 	text := fmt.Sprintf("changed since run %s was approved: %s", run.ID, strings.Join(changed, ", "))
 	if mayAcceptChanges(asked, run) {
-		s.c.View.Warn(text + ". The plan below is made from the files as they are now. Commands without a guard run again.")
+		s.c.View.Warn(text + ". The plan below uses the current files. Commands without a condition run again.")
 		return nil
 	}
-	return Fail(engine.ExitRefused, fmt.Errorf("%s\nFix: restore that, or review and approve a new plan: pxrun resume %s%s\n"+
+	return Fail(engine.ExitRefused, fmt.Errorf("%s\nFix: revert these changes, or review and approve a new plan: pxrun resume %s%s\n"+
 		"Override: pxrun resume --auto-approve --accept-changes", text, run.ID, s.c.Hint(s.req)))
 }

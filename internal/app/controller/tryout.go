@@ -90,11 +90,11 @@ func (s *session) tryCalledRunbooks(ctx context.Context, wanted func(tryout.Subj
 		case name == "":
 			skip(call.At.String(), "the script computes the name of this task")
 		case name == "gate" || name == "lua":
-			skip(call.At.String(), "the script decides on the arguments of this "+name+" task")
+			skip(call.At.String(), "the script computes the arguments of this "+name+" task")
 		case isRunbook && !isModule && !slices.Contains(callers, name):
 			found, err := s.c.tryRunbook(ctx, s.requestOfCall(name, call), wanted, callers)
 			if err != nil {
-				skip(name, "the runbook does not load with the arguments that are written in the script: "+err.Error())
+				skip(name, "the runbook cannot be loaded with the arguments that are written in the script: "+err.Error())
 			}
 			results = append(results, found...)
 		}

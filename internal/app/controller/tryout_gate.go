@@ -138,12 +138,12 @@ func (r Request) withSiteGate(g GateRequest, host inventory.Host, all []SiteGate
 	switch {
 	case len(found) == 0:
 		names := lists.Map(all, func(s SiteGate) string { return s.Name })
-		return r, nil, Invalid("the site has no gate %q.%s\nTo run a script, name its .lua file, or pxrun:NAME from: pxrun lua list",
+		return r, nil, Invalid("the site has no gate %q.%s\nTo run a script, specify its .lua file, or pxrun:NAME from: pxrun lua list",
 			g.Gate, diag.DidYouMean(g.Gate, names))
 	case len(fullNames) > 1:
 		return r, nil, Invalid("several runbooks have a gate %q. Use one of these names: %s", g.Gate, strings.Join(fullNames, ", "))
 	case g.HTTP:
-		return r, nil, Invalid("--http is for a script. A gate of the site has its own http argument")
+		return r, nil, Invalid("--http applies only to script files. For a gate of the site, set its http argument")
 	}
 	wanted := func(s tryout.Subject) bool {
 		return slices.ContainsFunc(found, func(gate SiteGate) bool { return gate.matches(s) })
@@ -154,9 +154,9 @@ func (r Request) withSiteGate(g GateRequest, host inventory.Host, all []SiteGate
 	}
 	switch {
 	case len(g.Args) > 0:
-		return r, nil, Invalid("the gate %q has its arguments in the site. To give others, name its script file", g.Gate)
+		return r, nil, Invalid("the arguments of gate %q are set in the site. To use other arguments, specify the gate's script file", g.Gate)
 	case host.Cluster == "":
-		return r, nil, Invalid("the gate %q is for the nodes of a cluster, and %s is not one", g.Gate, host.Name)
+		return r, nil, Invalid("the gate %q applies only to cluster nodes, and %s is not a cluster node", g.Gate, host.Name)
 	}
 	r, err := r.withTask(host, hclwrite.NewBlock("task", []string{"drain", "gates"})) // a drain has all gate blocks
 	return r, wanted, err

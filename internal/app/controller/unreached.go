@@ -32,9 +32,9 @@ func (s *session) wayAround(plan *engine.Plan) string {
 		!slices.ContainsFunc(plan.Tasks, func(t engine.TaskPlan) bool { return slices.ContainsFunc(t.On, answers) }):
 		return ""
 	case len(needy) > 0:
-		return fmt.Sprintf("Task %s cannot do without %s, whatever --limit says.", path.Base(needy[0]), names)
+		return fmt.Sprintf("Task %s requires %s, even with --limit.", path.Base(needy[0]), names)
 	}
-	way := fmt.Sprintf("To apply what does not need %s, add --limit '!%s'", names, strings.Join(away, ",!"))
+	way := fmt.Sprintf("To apply only the changes that do not need %s, add --limit '!%s'", names, strings.Join(away, ",!"))
 	if more {
 		return way + ", and fix the other problems or undo the edits that cause them."
 	}

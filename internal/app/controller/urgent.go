@@ -53,7 +53,7 @@ func (c *Controller) ensureState() {
 			continue
 		}
 		if spare, failed := os.MkdirTemp(parent, "pxrun-state-"); failed == nil {
-			c.View.Warn("going on with the journal in " + spare + ": " + err.Error())
+			c.View.Warn("continuing with the journal in " + spare + ": " + err.Error())
 			c.StateDir = func() (string, error) { return spare, nil }
 			return
 		}
@@ -83,7 +83,7 @@ func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Docume
 		r.optionalNotify = true
 		for _, lost := range []string{"some notifications", "the site's gates, and perhaps some notifications"} {
 			if less := c.loadUrgent(ctx, r); less != nil {
-				c.View.Warn("going on without " + lost + ": " + problems.Error())
+				c.View.Warn("continuing without " + lost + ": " + problems.Error())
 				return less, nil
 			}
 			r.withoutGates = true

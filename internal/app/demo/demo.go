@@ -34,7 +34,7 @@ const (
 func Run(ctx context.Context, out io.Writer, command Command) (err error) {
 	dir, err := os.MkdirTemp("", "pxrun-demo-")
 	if err != nil {
-		return fmt.Errorf("%w\nName a writable folder: TMPDIR=FOLDER pxrun demo", err)
+		return fmt.Errorf("%w\nSpecify a writable folder: TMPDIR=FOLDER pxrun demo", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	site, _ := examples.Find(example)
@@ -87,8 +87,8 @@ func (d demo) play(ctx context.Context) error {
 		return fmt.Errorf("the demo failed: %w", err)
 	}
 	fmt.Fprintf(d.out, `
-The lab confirms: no update is left, all %d running guests still run, and none was restarted.
-For your own cluster, type pxrun init root@NODE. To repeat this by hand, in an empty folder:
+The lab confirms: all updates are installed, all %d running guests still run, and none was restarted.
+For your own cluster, type pxrun init root@NODE. To repeat this manually, run in an empty folder:
   pxrun init --example %s
   pxrun %s --detach
   pxrun %s
@@ -166,7 +166,7 @@ func verify(before, after []guest, left []updates) (running int, err error) {
 	}
 	for _, u := range left {
 		if len(u.Packages) > 0 {
-			return 0, fmt.Errorf("%s has updates left: %s", u.Host, strings.Join(u.Packages, ", "))
+			return 0, fmt.Errorf("%s still has pending updates: %s", u.Host, strings.Join(u.Packages, ", "))
 		}
 	}
 	if running == 0 {

@@ -40,8 +40,8 @@ func failure(subject, detail, fix string) Finding {
 func (i Installation) Check(ctx context.Context) []Finding {
 	all := slices.Concat(i.checkProgram(), i.checkState(), i.checkSSH(ctx), i.checkServices(ctx))
 	if _, err := os.Stat("/etc/pve/local"); err == nil {
-		all = append(all, warning("machine", "this is a Proxmox VE node, and pxrun refuses to restart the node that it runs on",
-			"upgrade this cluster from outside, or from a VM that can migrate"))
+		all = append(all, warning("machine", "this is a Proxmox VE node, and pxrun refuses to reboot the node that it runs on",
+			"upgrade this cluster from another machine, or from a VM that can migrate"))
 	}
 	return all
 }
@@ -57,7 +57,7 @@ func (i Installation) checkProgram() []Finding {
 	}
 	switch {
 	case len(copies) == 0:
-		all = append(all, warning("PATH", "it has no pxrun", "add "+filepath.Dir(i.Program)+" to PATH"))
+		all = append(all, warning("PATH", "pxrun was not found", "add "+filepath.Dir(i.Program)+" to PATH"))
 	case len(copies) > 1:
 		all = append(all, warning("PATH", copies[0]+" hides "+copies[1], "remove the copy that you do not upgrade"))
 	case !sameFile(copies[0], i.Program):

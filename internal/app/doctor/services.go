@@ -17,7 +17,7 @@ func (i Installation) checkServices(ctx context.Context) (all []Finding) {
 		all = append(all, i.checkService(s, service.Ticking(ctx, s), service.LastTickFailed(ctx, s)))
 	}
 	if len(all) == 0 {
-		return []Finding{ok("services", "none; pxrun schedule install sets one up for a site")}
+		return []Finding{ok("services", "none installed; to install a service for a site, run pxrun schedule install")}
 	}
 	return all
 }
@@ -39,17 +39,17 @@ func (i Installation) checkService(s service.Spec, ticking, tickFailed bool) Fin
 	slices.Sort(gone)
 	switch {
 	case len(gone) > 0:
-		return failure(subject, "missing: "+strings.Join(gone, ", "), "restore it, or run: sudo pxrun schedule uninstall"+site)
+		return failure(subject, "missing: "+strings.Join(gone, ", "), "restore the missing files, or run: sudo pxrun schedule uninstall"+site)
 	case missing(s.Program):
 		return failure(subject, "its program "+s.Program+" is missing", install)
 	case !ticking:
-		return warning(subject, "its timer is off, so no schedule runs", install)
+		return warning(subject, "its timer is not active, so no schedule runs", install)
 	case tickFailed:
 		return failure(subject, "its last tick failed", "see journalctl -u "+s.Name)
 	case !sameFile(s.Program, i.Program):
 		return warning(subject, "it runs another copy of pxrun, "+s.Program, install)
 	}
-	return ok(subject, s.Timer().Name+" is on, for user "+s.User.Name)
+	return ok(subject, s.Timer().Name+" is active for user "+s.User.Name)
 }
 
 // missing is false for a file that this user may not look at: the service may.

@@ -22,9 +22,9 @@ func (i Installation) checkSSH(ctx context.Context) (all []Finding) {
 	if i.Agent != "" {
 		switch keys, err := agentKeys(ctx, i.Agent); {
 		case err != nil:
-			all = append(all, warning("SSH agent", "it does not answer: "+err.Error(), "start one, or unset SSH_AUTH_SOCK"))
+			all = append(all, warning("SSH agent", "not responding: "+err.Error(), "start an agent, or unset SSH_AUTH_SOCK"))
 		case len(keys) == 0:
-			all = append(all, warning("SSH agent", "it has no keys", "ssh-add"))
+			all = append(all, warning("SSH agent", "no keys loaded", "ssh-add"))
 		default:
 			all = append(all, ok("SSH agent", fmt.Sprintf("keys loaded: %d", len(keys))))
 		}
@@ -37,7 +37,7 @@ func (i Installation) checkSSH(ctx context.Context) (all []Finding) {
 		}
 	}
 	if len(all) == 0 {
-		all = append(all, warning("SSH", "no agent, and no key "+dir+"/id_*", "run ssh-keygen, unless the site or ssh_config names a key. The lab needs none"))
+		all = append(all, warning("SSH", "no agent, and no key "+dir+"/id_*", "run ssh-keygen, unless the site or ssh_config specifies a key. The lab does not need a key"))
 	}
 	return all
 }
@@ -58,7 +58,7 @@ func checkKey(file string) Finding {
 	const subject = "SSH key"
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return warning(subject, err.Error(), "let this user read it")
+		return warning(subject, err.Error(), "make the file readable for this user")
 	}
 	if info, err := os.Stat(file); err == nil && info.Mode()&0o077 != 0 {
 		return warning(subject, "other users have access to "+file, "chmod 600 "+shellescape.Quote(file))
@@ -68,7 +68,7 @@ func checkKey(file string) Finding {
 		return ok(subject, file+" (has a passphrase, so schedules cannot use it)")
 	}
 	if err != nil {
-		return warning(subject, "pxrun cannot use "+file+": "+err.Error(), "replace it; the key of a hardware token works through an agent")
+		return warning(subject, "pxrun cannot use "+file+": "+err.Error(), "replace the key; to use a hardware token, load its key into an SSH agent")
 	}
 	return ok(subject, file)
 }

@@ -20,7 +20,7 @@ func (i Installation) checkState() []Finding {
 	dir := nearestExisting(i.StateDir)
 	var disk unix.Statfs_t
 	if err := cmp.Or(writable(dir), runsWritable(i.StateDir), unix.Statfs(dir, &disk)); err != nil {
-		return []Finding{failure(subject, err.Error(), "make it a folder that this user owns throughout (chown -R), or name another one with --state-dir")}
+		return []Finding{failure(subject, err.Error(), "make sure that this user owns the folder and its contents (chown -R), or specify another folder with --state-dir")}
 	}
 	free := uint64(disk.Bavail) * uint64(disk.Bsize) >> 20
 	f := ok(subject, i.StateDir)

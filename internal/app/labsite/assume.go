@@ -80,7 +80,7 @@ func (c *copied) assumeUnseen(doc *runbooks.Document) {
 		}
 	}
 	if added := slices.Compact(slices.Sorted(slices.Values(c.spec.Assumed))); len(added) > 0 {
-		c.note("the real devices and data sets, so their tasks show changes. It has stand-ins for: %s", byKind(added))
+		c.note("the real devices and data sets, so their tasks show changes. The lab uses placeholders for: %s", byKind(added))
 	}
 	c.spec.Assumed = nil
 }
@@ -496,7 +496,7 @@ func serves(h lab.HostSpec, server string) bool {
 
 // AssumedNote says what a lab has only because the site assumes it.
 func AssumedNote(assumed []string) string {
-	return "The lab has added what your files expect the real nodes to have: " + byKind(assumed)
+	return "The lab added these items, which your files expect on the real nodes: " + byKind(assumed)
 }
 
 // Outgrown reports whether a lab that is started now would get something that this one has not.

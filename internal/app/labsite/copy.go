@@ -54,7 +54,7 @@ func copyOf(s *snapshot.Snapshot, site *inventory.Site, speed float64, seed uint
 	}
 	i := slices.IndexFunc(s.Nodes, func(n snapshot.Node) bool { return n.Online && n.Version != "" })
 	if i < 0 {
-		return nil, controller.Invalid("the snapshot has no node that was read")
+		return nil, controller.Invalid("the snapshot contains no data for any node")
 	}
 	for _, n := range s.Nodes {
 		c.node(n, s.Nodes[i], conf)
@@ -84,7 +84,7 @@ func copyOf(s *snapshot.Snapshot, site *inventory.Site, speed float64, seed uint
 // node makes a machine. Of one that was away not more is known than that it is a node: it is like another one, and off.
 func (c *copied) node(n, like snapshot.Node, conf *pve.CorosyncConf) {
 	if !n.Online || n.Version == "" {
-		c.note("%s could not be read: in the rehearsal it is like %s, and off", n.Name, like.Name)
+		c.note("%s could not be read: in the rehearsal it is a powered-off copy of %s", n.Name, like.Name)
 		c.formed.Off = append(c.formed.Off, n.Name)
 		n = copyAs(like, n)
 	}
@@ -204,15 +204,15 @@ func (c *copied) packages(h *lab.HostSpec, n snapshot.Node) {
 		h.Files = files
 	}
 	if n.Unknown != "" {
-		c.note("%s: apt cannot list its updates (%s), so the rehearsal has none there", n.Name, n.Unknown)
+		c.note("%s: apt cannot list its updates (%s), so the rehearsal has no updates for this node", n.Name, n.Unknown)
 	}
 	image := regexp.MustCompile(`^proxmox-kernel-.*-pve(-signed)?$`)
 	for _, u := range n.Updates {
 		switch {
 		case u.To == "":
-			c.note("%s: the upgrade removes %s, which the rehearsal does not", n.Name, u.Name)
+			c.note("%s: the upgrade removes %s, but the rehearsal keeps it", n.Name, u.Name)
 		case u.From == "" && !image.MatchString(u.Name):
-			c.note("%s: the upgrade brings the new package %s, which the rehearsal does not", n.Name, u.Name)
+			c.note("%s: the upgrade installs the new package %s, but the rehearsal does not", n.Name, u.Name)
 		case u.From != "":
 			h.Updates = append(h.Updates, u.Name+"="+u.To)
 		}
@@ -220,7 +220,8 @@ func (c *copied) packages(h *lab.HostSpec, n snapshot.Node) {
 	c.formed.Lists[n.Name] = time.Duration(n.Lists) * time.Second
 	const long = 2 * 24 * time.Hour
 	if n.Lists == snapshot.NoLists || c.formed.Lists[n.Name] > long {
-		c.note("the package lists of %s are old, so the rehearsal lacks newer updates (run apt-get update and take the snapshot again, or add some with --updates)", n.Name)
+		c.note(
+			"the package lists of %s are old, so the rehearsal is missing newer updates (run apt-get update and take the snapshot again, or add some with --updates)", n.Name)
 	}
 }
 
@@ -339,7 +340,7 @@ func (c *copied) storage(s *snapshot.Snapshot, one *config.Section) bool {
 			h.Groups = added(added(h.Groups, v["vgname"]), v["vgname"]+"/"+v["thinpool"])
 		})
 	default:
-		c.note("storage %s is of the type %s, which cannot be simulated: it is not there in the rehearsal", one.ID, one.Type)
+		c.note("storage %s is missing from the rehearsal, because its type %s cannot be simulated", one.ID, one.Type)
 		return false
 	}
 	return true
@@ -393,7 +394,7 @@ func (c *copied) ceph(s *snapshot.Snapshot) *labceph.Formed {
 			o.Device = c.inventDisk(o)
 		}
 		if o.Device == "" {
-			c.note("osd.%d is not in the rehearsal: it runs on no node of the cluster", o.ID)
+			c.note("osd.%d is not in the rehearsal: it does not run on a cluster node", o.ID)
 			continue
 		}
 		c.addPartitions(o)

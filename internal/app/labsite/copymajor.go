@@ -42,7 +42,7 @@ func (c *copied) copyUpgrade(ctx context.Context, made *lab.Lab) error {
 	defer made.SetSpeed(made.Spec().Speed)
 	differences, err := iter.MapErr(nodes, func(n *snapshot.Node) ([]string, error) {
 		if n.Upgrade == nil {
-			return []string{"the snapshot has no findings for major_upgrade (take it again)"}, nil
+			return []string{"the snapshot has no check results for major_upgrade (take a new snapshot)"}, nil
 		}
 		return matchFindings(ctx, made.Machine(n.Name), n.Upgrade)
 	})

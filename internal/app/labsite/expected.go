@@ -115,7 +115,7 @@ func concerning(doc *runbooks.Document, cluster string) *runbooks.Document {
 func (l *Access) NotTried(ctx context.Context) []string {
 	answer, err := l.lab.Ask(ctx, lab.Request{Op: "not-tried", Since: l.mark})
 	if err != nil {
-		return []string{"the lab cannot tell what it has not tried: " + err.Error()}
+		return []string{"cannot determine which steps the lab skipped: " + err.Error()}
 	}
 	l.mark = answer.Mark
 	lines := NotTriedNotes(slices.DeleteFunc(answer.NotTried, func(u lab.Untried) bool { return slices.Contains(l.expected.Others, u.Host) }))

@@ -23,7 +23,7 @@ func ParseFault(text string) (lab.Fault, error) {
 	words := strings.Split(text, ":")
 	f := lab.Fault{Kind: words[0]}
 	if f.Kind == "" {
-		return f, fmt.Errorf("the kind is missing")
+		return f, fmt.Errorf("the fault kind is missing")
 	}
 	var parts []string
 	for i, word := range words[1:] {
@@ -40,7 +40,7 @@ func ParseFault(text string) (lab.Fault, error) {
 		key, value, _ := strings.Cut(part, "=")
 		if !faultPart.MatchString(part) {
 			if i > 0 || f.Value != "" {
-				return f, fmt.Errorf("%q is not understood", part)
+				return f, fmt.Errorf("invalid option %q", part)
 			}
 			key, value = "value", part
 		}
@@ -73,7 +73,7 @@ func setFault(f *lab.Fault, key, value string) (err error) {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%s=%s is not understood", key, value)
+		return fmt.Errorf("invalid option %s=%s", key, value)
 	}
 	return nil
 }
@@ -102,7 +102,8 @@ func CheckFault(f *lab.Fault, sitePaths []string) error {
 		for _, p := range sitePaths {
 			files += " -i " + shellescape.Quote(p)
 		}
-		return controller.Invalid("partition takes groups of hosts with | between them as its value\nWrite: pxrun lab fault add%s partition --value %s", files, shellescape.Quote(groups))
+		return controller.Invalid(
+			"partition needs a value with groups of hosts, separated by |\nWrite: pxrun lab fault add%s partition --value %s", files, shellescape.Quote(groups))
 	}
 	return nil
 }

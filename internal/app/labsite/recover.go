@@ -44,7 +44,7 @@ func Lost(ctx context.Context, s *snapshot.Snapshot, doc *runbooks.Document, o O
 		if n, ok := s.Node(h.Name); ok && n.Version != "" {
 			c.likeOld(h, n)
 		} else if h.PVE != "" {
-			c.note("the size of %s: the snapshot does not have it", h.Name)
+			c.note("the size of %s, which is missing from the snapshot", h.Name)
 		}
 	}
 	for _, one := range old {
@@ -131,7 +131,7 @@ func (c *copied) addBackups(s *snapshot.Snapshot, doc *runbooks.Document) {
 	if s.Backups == nil {
 		return
 	}
-	c.note("the firewall rules in backups, and all backups but each guest's newest %d on shared storages",
+	c.note("the firewall rules in backups, and all backups except each guest's newest %d on shared storages",
 		snapshot.KeptBackups)
 	sections, _ := config.ParseSections([]byte(s.Files["storage.cfg"])) // the snapshot has written it
 	snippets, bytes := snippetNames(doc), map[int]int64{}
@@ -180,7 +180,7 @@ func (c *copied) addBackups(s *snapshot.Snapshot, doc *runbooks.Document) {
 	}
 	if total/longest > usualSpeed {
 		c.spec.DiskSpeed = int(total / longest)
-		c.note("the time of copies: its disks write %d MiB a second, to keep the rehearsal short", c.spec.DiskSpeed)
+		c.note("realistic copy times: simulated disks write %d MiB per second, to keep the rehearsal short", c.spec.DiskSpeed)
 	}
 }
 

@@ -155,7 +155,7 @@ func (c *copied) cableAsDeclared(o Options) []wiring {
 	if o.Cabling == nil {
 		return nil
 	}
-	c.note("the firewall, users, certificates and other settings: the site's plan creates them again, so it is longer than the real one")
+	c.note("the firewall, users, certificates and other settings: the site's plan creates them again, so the plan is longer than on the real cluster")
 	declared, wirings := siteSpec(o.Cabling, o, false)
 	for _, d := range declared.Hosts {
 		i := slices.IndexFunc(c.spec.Hosts, func(h lab.HostSpec) bool { return h.Name == d.Name })
@@ -163,7 +163,7 @@ func (c *copied) cableAsDeclared(o Options) []wiring {
 			h := &c.spec.Hosts[i]
 			h.Interfaces, h.NICs, h.Links, h.Bridges, h.MTU = nil, d.NICs, d.Links, d.Bridges, d.MTU
 			c.spec.MTU = max(c.spec.MTU, declared.MTU)
-			c.note("the network of %s: it has the one that the site declares", d.Name)
+			c.note("the real network of %s: the simulation uses the network that the site declares", d.Name)
 		}
 	}
 	return wirings

@@ -106,7 +106,7 @@ func (u usage) addTo(w *lab.Wanted, module string) {
 
 // StandInNote says what a lab only stands in for, given the list of Lab.StandIns.
 func StandInNote(standIns []string) string {
-	return "The lab has empty stand-ins for these, and cannot tell whether real hosts have them: " + byKind(standIns)
+	return "The lab uses empty placeholders for these items, and cannot check whether they exist on the real hosts: " + byKind(standIns)
 }
 
 // byKind joins sorted names, and says the kind before them once.

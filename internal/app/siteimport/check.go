@@ -45,13 +45,13 @@ func (w *writer) check(ctx context.Context, text []byte, try Planner) ([]byte, e
 		var out []omission
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("plan the imported site: %w", err)
+			return nil, fmt.Errorf("cannot plan the imported site: %w", err)
 		case problems.HasErrors():
 			if out = invalidIn(partsOf(text), problems); len(out) == 0 {
-				return nil, fmt.Errorf("the imported site does not load, so nothing was written: %w", problems)
+				return nil, fmt.Errorf("the imported site cannot be loaded, so nothing was written: %w", problems)
 			}
 		case w.Members != nil && w.Members.Cluster != nil && !bool(w.Members.Cluster.Quorate):
-			w.note("the cluster has no quorum, so the site is not checked by a plan; run pxrun plan once it has")
+			w.note("the cluster has no quorum, so the site is not checked by a plan; run pxrun plan when quorum is restored")
 			return text, nil
 		case unreadIn(plan) != "":
 			return nil, guestsUnread(unreadIn(plan))
@@ -129,7 +129,7 @@ func unwritableIn(text []byte) (out []omission) {
 		source := string(p.lines.SliceBytes(text))
 		switch {
 		case p.task != "" && len(source) > maxTaskSize:
-			out = append(out, omission{part: p, why: "it is too large for a file of a site", erased: true})
+			out = append(out, omission{part: p, why: "it is too large for a site file", erased: true})
 		case len(out) > 0 && p.lines.Overlaps(out[len(out)-1].lines):
 		case slices.ContainsFunc(strings.Split(source, "\n"), isSecret):
 			out = append(out, omission{part: p, why: "it seems to contain a secret", erased: true})
@@ -225,7 +225,7 @@ func (w *writer) omit(text []byte, out []omission) []byte {
 		}
 		done[o.lines] = true
 		why := strings.Join(strings.Fields(o.why), " ")
-		w.note("%s is left out: %s", o.name, why)
+		w.note("%s is not imported: %s", o.name, why)
 		first := o.lines.Start.Line - 1
 		indent := len(lines[first]) - len(bytes.TrimLeft(lines[first], " "))
 		for i := first; i < o.lines.End.Line; i++ {

@@ -24,13 +24,13 @@ func (w *writer) datacenter() {
 		attribute, value := strings.ReplaceAll(name, "-", "_"), options[name]
 		switch {
 		case !known:
-			w.note("option %s of the datacenter is not known to pxrun; it is left alone", name)
+			w.note("datacenter option %s is not imported, because pxrun does not support it", name)
 		case len(option.Parts) > 0:
 			parts := map[string]cty.Value{}
 			found := option.CanonicalParts(config.ParseProperties(value, option.Bare))
 			for _, part := range slices.Sorted(maps.Keys(found)) {
 				if err := option.CheckPart(part, found[part]); err != nil {
-					w.note("%s.%s of the datacenter is left alone: %v", name, part, err)
+					w.note("datacenter option %s.%s is not imported: %v", name, part, err)
 					continue
 				}
 				parts[part] = cty.StringVal(found[part])
@@ -39,27 +39,29 @@ func (w *writer) datacenter() {
 		case name == "consent-text":
 			text, encoded := pve.DecodeConsent(value)
 			if !encoded {
-				w.note("consent-text of the datacenter is not base64, so the web interface cannot show it; applying the site fixes that")
+				w.note("datacenter option consent-text is not base64, so the web interface cannot show it; applying the site fixes that")
 			} else if pve.EncodeConsent(text) != value {
 				text = value // the text itself looks like base64
 			}
 			set(b, attribute, text)
 		case name == "console" && value == "applet":
-			w.note("console of the datacenter is applet, which Proxmox VE reads as html5; it is left alone")
+			w.note("datacenter option console is not imported: its value is applet, which Proxmox VE treats as html5")
 		case name == "http_proxy" && secret.MaskURL(value) != value:
 			const variable = "PVE_HTTP_PROXY"
 			w.env = append(w.env, variable+"="+value)
 			w.root.AppendNewline()
 			set(w.root.AppendNewBlock("secret", []string{name}).Body(), "env", variable)
 			b.SetAttributeTraversal(attribute, traversal("secret", name))
-			w.note("http_proxy of the datacenter contains a password, so the site reads it from $%s; set that to the URL in /etc/pve/datacenter.cfg: %s", variable, secret.MaskURL(value))
+			w.note(
+				"datacenter option http_proxy contains a password, so the site reads it from $%s; "+
+					"set that variable to the URL in /etc/pve/datacenter.cfg: %s", variable, secret.MaskURL(value))
 		case name == "registered-tags":
 			setList(b, attribute, config.SplitList(value))
 		case name == "max_workers":
 			if n, err := strconv.Atoi(value); err == nil {
 				setInt(b, attribute, n)
 			} else {
-				w.note("max_workers of the datacenter is not a number; it is left alone")
+				w.note("datacenter option max_workers is not imported, because it is not a number")
 			}
 		default:
 			set(b, attribute, value)

@@ -27,7 +27,7 @@ func (w *writer) highAvailability() {
 	}
 	for _, r := range w.HA.Resources {
 		if why := w.unusable(r, guests); why != "" { // it would take all others of its task with it
-			w.note("HA resource %s is left out: %s", r.SID, why)
+			w.note("HA resource %s is not imported: %s", r.SID, why)
 			continue
 		}
 		k := likeness{r.State, r.Comment, r.MaxRestart, r.MaxRelocate, r.Failback, r.NoRebalance}
@@ -77,7 +77,7 @@ func (w *writer) unusable(r ha.Resource, guests map[string]bool) string {
 	case !guests[id]:
 		return "there is no such guest"
 	case w.HA.Manager != nil && w.HA.Manager.Services[r.SID].State == "error":
-		return "it is in the state error"
+		return "it is in the error state"
 	}
 	return ""
 }
@@ -143,7 +143,7 @@ func (w *writer) rule(r ha.Rule) {
 func (w *writer) namesRemovedNode(kind, id string, nodes ha.Nodes) bool {
 	for _, name := range nodes.Names() {
 		if w.Conf != nil && !slices.Contains(w.Conf.Names(), name) {
-			w.note("HA %s %s is left out: its node %s is not in the cluster", kind, id, name)
+			w.note("HA %s %s is not imported: its node %s is not in the cluster", kind, id, name)
 			return true
 		}
 	}

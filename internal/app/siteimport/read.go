@@ -60,7 +60,7 @@ func Read(
 	case !s.IsPVE():
 		return nil, nil, fmt.Errorf("%s is not a Proxmox VE node (check: pveversion)", host)
 	case !s.Mounted:
-		return nil, nil, fmt.Errorf("%s has no /etc/pve now (check: systemctl status pve-cluster)", host)
+		return nil, nil, fmt.Errorf("%s does not have /etc/pve mounted (check: systemctl status pve-cluster)", host)
 	case s.Conf == nil && s.LocalConf != nil, s.Conf != nil && (s.Conf.ClusterName == "" || len(s.Conf.Nodes) == 0):
 		return nil, nil, fmt.Errorf("%s: /etc/pve/corosync.conf is missing, empty or incomplete; compare it with /etc/corosync/corosync.conf and repair it before importing", host)
 	}
@@ -94,7 +94,7 @@ func Read(
 // guestsUnread fails an import: guests are read only on request, so a site without them is not what was asked for.
 func guestsUnread(why string) error {
 	return fmt.Errorf("the guests could not be read, so nothing was written: %s (check: ls /etc/pve/nodes/*/*); "+
-		"try again, or leave out --guests", why)
+		"try again, or omit --guests", why)
 }
 
 // shared reads what every node has alike.
@@ -124,10 +124,10 @@ func (f *Found) shared(ctx context.Context, node string, conn transport.Conn) er
 	case r.Exit == 0:
 		f.Options = r.Stdout
 	case !strings.Contains(string(r.Stderr), "No such file or directory"):
-		return fmt.Errorf("%s: read the options of the datacenter: %w", node, r.Err(options))
+		return fmt.Errorf("%s: cannot read the datacenter options: %w", node, r.Err(options))
 	}
 	if f.Rest, err = readRest(ctx, conn); err != nil {
-		return fmt.Errorf("%s: list the files of /etc/pve: %w", node, err)
+		return fmt.Errorf("%s: cannot list the files in /etc/pve: %w", node, err)
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func (f *Found) askCeph(ctx context.Context) error {
 	if cluster.Conf.Inited() && cluster.Answers {
 		f.Ceph = cluster
 	} else if cluster.Conf.Inited() {
-		f.CephProblem = "it is set up but does not answer: " + cluster.Silence
+		f.CephProblem = "it is set up but is not responding: " + cluster.Silence
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ var otherFiles = []struct{ patterns, holds string }{
 	{"sdn/*", "SDN"},
 	{"virtual-guest/*", "custom CPU models"},
 	{"ha/fence.cfg", "fence devices"},
-	{"priv/acme/*", "keys of ACME accounts, data of ACME plugins, and those that no node uses"},
+	{"priv/acme/*", "keys of ACME accounts, data of ACME plugins, and accounts and plugins that no node uses"},
 	{"nodes/*/pveproxy-ssl.key", "keys of certificates"},
 	{"corosync.conf* datacenter.cfg storage.cfg jobs.cfg replication.cfg user.cfg vzdump.cron ceph.conf ceph/* ha/*", ""},
 	{"authkey.* pve-root-ca.pem pve-www.key priv/* priv/*/* nodes/*/* local/* lxc/* qemu-server/* openvz/*", ""},
@@ -76,7 +76,7 @@ func otherLines(ctx context.Context, n existing.Node, first bool) (notes []strin
 	}
 	answers, err := frame.Ask(ctx, n.Conn, transport.Command{Script: frame.Script(reads...), Timeout: 30 * time.Second})
 	if err != nil {
-		return []string{fmt.Sprintf("reading the files of %s failed, so more may be left out than is named here: %v", n.Name, err)}
+		return []string{fmt.Sprintf("reading the files of %s failed, so this list of omitted settings may be incomplete: %v", n.Name, err)}
 	}
 	for _, f := range lineFiles {
 		known := regexp.MustCompile(`^(#|$|` + strings.ReplaceAll(f.known, "NODE", regexp.QuoteMeta(n.Name)) + `)`)
@@ -126,7 +126,7 @@ func (w *writer) rest() {
 	for _, name := range slices.Sorted(maps.Keys(maps.Collect(w.Rest.All()))) {
 		var why string
 		if text[name], why = w.Rest.Get(name).Found(); why != "" {
-			w.note("reading %s in /etc/pve failed, so more may be left out than is named here: %s", name, why)
+			w.note("reading %s in /etc/pve failed, so this list of omitted settings may be incomplete: %s", name, why)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(sectionKeys)) {
@@ -141,14 +141,14 @@ func (w *writer) rest() {
 	w.restOfFiles(string(text[fileList]))
 	asked := slices.ContainsFunc(w.Objects, func(l existing.Listing) bool { return makesGuests(l.Module) })
 	if n := len(w.Storage.Guests); n > 0 && !asked {
-		w.note("not imported: guests (%d); --guests writes them", n)
+		w.note("not imported: guests (%d); use --guests to import them", n)
 	} else if n > 0 {
 		w.note("not imported: the guests' data and UUIDs, and the storages of their cloud-init drives")
 	}
 	if w.Ceph != nil {
-		w.note("not imported: Ceph's users and further options, and CRUSH rules that no pool uses")
+		w.note("not imported: Ceph's users and additional options, and CRUSH rules that no pool uses")
 	}
-	w.note("not imported: further settings of the nodes, such as packages and files, and tuning in corosync.conf")
+	w.note("not imported: other node settings, such as packages and files, and tuning in corosync.conf")
 }
 
 func (w *writer) restOfSections(file string, text []byte) {
@@ -159,7 +159,7 @@ func (w *writer) restOfSections(file string, text []byte) {
 	}
 	for _, s := range sections {
 		if file == "jobs.cfg" && s.Type != "vzdump" {
-			w.note("job %s is of type %s, which pxrun does not know", s.ID, s.Type)
+			w.note("job %s is of type %s, which pxrun does not support", s.ID, s.Type)
 		}
 		for _, key := range sorted(s, sectionKeys[file]...) {
 			if sectionKeys[file] != nil {

@@ -23,7 +23,7 @@ var plain = []string{
 func (w *writer) storages() {
 	for _, s := range w.Storage.Storages {
 		if _, known := storage.KindOf(s.Type); !known {
-			w.note("storage %s is of type %s, which pxrun does not know; it is left alone", s.ID, s.Type)
+			w.note("storage %s is not imported, because pxrun does not support its type %s", s.ID, s.Type)
 			continue
 		}
 		w.storage(s)
@@ -39,7 +39,7 @@ func (w *writer) storage(s config.Section) {
 		value := s.Value(key)
 		switch {
 		case slices.Contains([]string{"password", "keyring", "encryption-key", "master-pubkey"}, key):
-			w.note("%s of storage %s is left out: keys and passwords are not copied, and stay as they are", key, s.ID)
+			w.note("%s of storage %s is not imported: keys and passwords stay unchanged on the cluster", key, s.ID)
 		case attributes[key] != "":
 			set(b, attributes[key], value)
 		case slices.Contains(plain, key):
@@ -56,7 +56,7 @@ func (w *writer) storage(s config.Section) {
 	}
 	if hosts := s.List("monhost"); len(hosts) > 0 {
 		setList(b, "monhost", hosts)
-		w.note("keyring of storage %s is left out: keys and passwords are not copied, and stay as they are", s.ID)
+		w.note("keyring of storage %s is not imported: keys and passwords stay unchanged on the cluster", s.ID)
 	}
 	for _, key := range []string{"shared", "disable"} {
 		if _, there := s.Values[key]; there {
@@ -67,7 +67,7 @@ func (w *writer) storage(s config.Section) {
 		b.SetAttributeValue("options", cty.ObjectVal(more))
 	}
 	if user := s.Values["username"]; user != "" && (s.Type == "cifs" || s.Type == "pbs") {
-		w.note("the password of storage %s cannot be read: it stays as it is until the task names one", s.ID)
+		w.note("the password of storage %s cannot be read: it stays unchanged until you set a password in the task", s.ID)
 	}
 }
 
@@ -75,7 +75,7 @@ func (w *writer) storage(s config.Section) {
 func (w *writer) replication() {
 	for _, j := range w.Storage.Jobs {
 		if j.Removing != "" {
-			w.note("replication job %s is being removed and left out", j.ID)
+			w.note("replication job %s is not imported, because it is being removed", j.ID)
 			continue
 		}
 		b := w.task("replication", "replicate_"+j.ID)

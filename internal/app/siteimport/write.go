@@ -61,7 +61,7 @@ func Write(ctx context.Context, f *Found, l Login, try Planner) (text []byte, no
 	file := hclwrite.NewEmptyFile()
 	w := &writer{Found: f, root: file.Body(), tasks: map[string]int{}}
 	w.nameCluster()
-	w.comment(w.root, "Written by pxrun import. Planning it changes nothing; from here on it is yours.")
+	w.comment(w.root, "Written by pxrun import. It matches the current cluster, so its plan has no changes. You can edit this file.")
 	w.inventory(l)
 	w.arbiter()
 	w.root.AppendNewline()
@@ -92,7 +92,7 @@ func (w *writer) nameCluster() {
 		w.cluster = "cluster"
 	}
 	if w.cluster = w.unused(w.cluster); w.cluster != own && w.Conf != nil {
-		w.note("a site cannot name a cluster %s, which is invalid or also a node's name; it is written as %s, "+
+		w.note("the cluster name %s is invalid in a site, or is also a node name. The site uses the name %s, "+
 			"so tasks that check the cluster's name are refused", own, w.cluster)
 	}
 }
@@ -225,8 +225,8 @@ func (w *writer) reachedAt(node string, l Login) string {
 		return known
 	}
 	if len(w.Conf.Nodes) > 1 {
-		w.note("%s keeps the address %s, at which it was reached; the cluster knows it as %s. "+
-			"The other nodes have the addresses that the cluster knows: change them if you reach those nodes another way",
+		w.note("%s keeps the address %s, which pxrun connected to; its address in the cluster is %s. "+
+			"The other nodes use their cluster addresses. Change these addresses if you connect to the nodes differently",
 			node, l.Address, known)
 	}
 	return l.Address
@@ -239,7 +239,7 @@ func (w *writer) links(node *hclwrite.Body, links map[int]string) {
 	for _, n := range numbers {
 		address := links[n]
 		if _, err := netip.ParseAddr(address); err != nil {
-			w.note("link %d of a node is %q, a name: the inventory takes addresses only", n, address)
+			w.note("link %d of a node is the host name %q, but the inventory accepts only IP addresses", n, address)
 			return
 		}
 		if p := w.Conf.LinkPriorities[n]; p != 0 {
@@ -249,7 +249,7 @@ func (w *writer) links(node *hclwrite.Body, links map[int]string) {
 		list = append(list, cty.StringVal(address))
 	}
 	if len(numbers) > 0 && numbers[len(numbers)-1] != len(numbers)-1 {
-		w.note("the cluster's links are not numbered consecutively from 0, as they are in the inventory")
+		w.note("the cluster's links are not numbered consecutively from 0, but the inventory numbers them that way")
 	}
 	node.SetAttributeValue("links", cty.TupleVal(list))
 }
@@ -274,7 +274,7 @@ func (w *writer) arbiter() {
 // forming writes what made the cluster, beginning with the network that its links are on.
 func (w *writer) forming() {
 	if w.Conf == nil {
-		w.note("the node is in no cluster: there is an inventory and a runbook that checks it")
+		w.note("the node is not in a cluster, so the site contains an inventory and a runbook that checks the node")
 		set(w.task("preflight", "ready"), "for", "forming")
 		w.writeObjects(false, w.makesNetwork)
 		return

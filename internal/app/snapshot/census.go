@@ -72,7 +72,7 @@ func (l Loss) clauses() (all []string) {
 			all = append(all, text)
 		}
 	}
-	add(l.Missing, "does not come back")
+	add(l.Missing, "is not restored")
 	add(l.New, "is added")
 	add(l.Node != "", "is on "+l.Node)
 	add(l.Status != "", "is "+l.Status)

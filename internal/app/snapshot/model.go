@@ -171,22 +171,22 @@ func (s *Snapshot) Write(w io.Writer) error {
 func Parse(text []byte) (*Snapshot, error) {
 	s := &Snapshot{}
 	if err := json.Unmarshal(text, s); err != nil {
-		return nil, fmt.Errorf("it is not a snapshot: %w", err)
+		return nil, fmt.Errorf("the file is not a snapshot: %w", err)
 	}
 	switch {
 	case s.Format == 0:
-		return nil, errors.New(`it is not a snapshot: "pxrun_snapshot" is missing (write one: pxrun snapshot -o FILE)`)
+		return nil, errors.New(`the file is not a snapshot: "pxrun_snapshot" is missing (write one: pxrun snapshot -o FILE)`)
 	case s.Format > Format:
-		return nil, fmt.Errorf("it has format %d, and this pxrun knows formats up to %d: take it again, or use a newer pxrun", s.Format, Format)
+		return nil, fmt.Errorf("the snapshot has format %d, but this pxrun supports formats up to %d: take a new snapshot, or use a newer pxrun", s.Format, Format)
 	case len(s.Nodes) == 0:
-		return nil, errors.New("it has no nodes")
+		return nil, errors.New("the snapshot has no nodes")
 	}
 	if _, err := s.Conf(); err != nil {
 		return nil, err
 	}
 	for _, g := range s.Guests {
 		if g.Kind != "vm" && g.Kind != "ct" {
-			return nil, fmt.Errorf("guest %d is of the kind %q: vm or ct", g.ID, g.Kind)
+			return nil, fmt.Errorf("guest %d has the invalid kind %q: must be vm or ct", g.ID, g.Kind)
 		}
 		if _, ok := s.Node(g.Node); !ok {
 			return nil, fmt.Errorf("guest %d is on %q, which is not a node of the snapshot", g.ID, g.Node)

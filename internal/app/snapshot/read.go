@@ -79,9 +79,9 @@ func Read(ctx context.Context, host string, conn transport.Conn, connect Connect
 	case !first.IsPVE():
 		return nil, fmt.Errorf("%s is not a Proxmox VE node (check: pveversion)", host)
 	case !first.Mounted:
-		return nil, fmt.Errorf("%s has no /etc/pve now (check: systemctl status pve-cluster)", host)
+		return nil, fmt.Errorf("%s does not have /etc/pve mounted (check: systemctl status pve-cluster)", host)
 	case !first.Writable:
-		return nil, fmt.Errorf("%s is not quorate, so that what it has of the cluster may be old: ask a node of the other part (check: pvecm status)", host)
+		return nil, fmt.Errorf("%s is not quorate, so its cluster data may be outdated: use a node that has quorum (check: pvecm status)", host)
 	}
 	r := &reader{
 		Snapshot: &Snapshot{Format: Format, From: first.Hostname, Files: map[string]string{}}, connect: connect, surveys: surveys,
@@ -99,7 +99,7 @@ func Read(ctx context.Context, host string, conn transport.Conn, connect Connect
 	}
 	r.guests(guests)
 	if len(r.Guests) < len(first.Guests) {
-		return nil, fmt.Errorf("%s: the cluster has %d guests, and the configs of %d were read: try again (check: ls /etc/pve/nodes/*/*)",
+		return nil, fmt.Errorf("%s: the cluster has %d guests, but only %d guest configurations were read: try again (check: ls /etc/pve/nodes/*/*)",
 			host, len(first.Guests), len(r.Guests))
 	}
 	r.guestFiles(ctx, guests)
@@ -114,12 +114,12 @@ func (r *reader) note(format string, args ...any) {
 func (r *reader) shared(ctx context.Context, conn transport.Conn) ([]byte, error) {
 	answers, err := frame.Ask(ctx, conn, sharedProbe)
 	if err != nil {
-		return nil, fmt.Errorf("read the cluster from %s: %w", r.From, err)
+		return nil, fmt.Errorf("cannot read the cluster from %s: %w", r.From, err)
 	}
 	for name, file := range files {
 		text, why := answers.Get(name).Found()
 		if why != "" {
-			return nil, fmt.Errorf("%s: the read of /etc/pve/%s failed: %s (check: ls -l /etc/pve; systemctl status pve-cluster)", r.From, file, why)
+			return nil, fmt.Errorf("%s: cannot read /etc/pve/%s: %s (check: ls -l /etc/pve; systemctl status pve-cluster)", r.From, file, why)
 		}
 		if kept := keep(file, text); strings.TrimSpace(kept) != "" {
 			r.Files[file] = kept
@@ -269,7 +269,7 @@ func (r *reader) askCeph(ctx context.Context, conn transport.Conn) error {
 	case !c.Conf.Inited():
 		delete(r.Files, "ceph.conf")
 	case !c.Answers:
-		return fmt.Errorf("Ceph is set up and does not answer, so that a copy without it would not be the cluster: %s (check: ceph -s)", c.Silence) //nolint:staticcheck // a name
+		return fmt.Errorf("Ceph is set up but is not responding, so the snapshot would be incomplete: %s (check: ceph -s)", c.Silence) //nolint:staticcheck // a name
 	default:
 		r.Ceph = cephOf(c, r.ceph, activeManager(ctx, conns[c.From]))
 		for _, o := range r.Ceph.OSDs {

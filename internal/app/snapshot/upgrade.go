@@ -144,16 +144,16 @@ func (u *Upgrade) Differences(copied *Upgrade) []string {
 		out = append(out, fmt.Sprintf("the %s could not be examined, which stops the real upgrade", subject))
 	}
 	for _, subject := range copied.Unread {
-		out = append(out, fmt.Sprintf("the %s of the copy could not be examined", subject))
+		out = append(out, fmt.Sprintf("the %s of the simulated node could not be examined", subject))
 	}
 	for _, f := range u.Findings {
 		if !slices.Contains(copied.Findings, f) {
-			out = append(out, fmt.Sprintf("the %s %q is in the real plan, but could not be copied", f.Kind, f.Name))
+			out = append(out, fmt.Sprintf("the %s %q is in the real plan, but could not be simulated", f.Kind, f.Name))
 		}
 	}
 	for _, f := range copied.Findings {
 		if !slices.Contains(u.Findings, f) {
-			out = append(out, fmt.Sprintf("the %s %q was found only on the copy", f.Kind, f.Name))
+			out = append(out, fmt.Sprintf("the %s %q was found only in the simulation", f.Kind, f.Name))
 		}
 	}
 	return out

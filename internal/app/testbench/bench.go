@@ -181,7 +181,7 @@ func (l *testLab) Environment() lua.Environment { return l.env }
 // Command runs a command line as the program does, kept to the lab. Files are looked for beside the test.
 func (l *testLab) Command(ctx context.Context, words []string) (luatest.Outcome, error) {
 	if len(words) == 0 {
-		return luatest.Outcome{}, errors.New("there is no command")
+		return luatest.Outcome{}, errors.New("no command was specified")
 	}
 	line := words[:1:1]
 	for _, path := range l.paths {
@@ -251,7 +251,7 @@ func (l *testLab) AddGuest(ctx context.Context, t map[string]lua.Value) error {
 		return err
 	}
 	if g.HA != nil {
-		return fmt.Errorf("%d: the HA manager learns of it by ha-manager add, or by the module ha_resource", g.Spec.ID)
+		return fmt.Errorf("%d: to add this guest to HA, use ha-manager add or the module ha_resource", g.Spec.ID)
 	}
 	return l.made.AddGuest(ctx, g.Node, g.Spec)
 }

@@ -51,7 +51,9 @@ func Files(paths, sites []string) ([]string, error) {
 	}
 	slices.Sort(files)
 	if files = slices.Compact(files); len(files) == 0 {
-		return nil, controller.Invalid("there is no file *%s in %s\nSee docs/reference/testing.md, or an example, in an empty folder: pxrun init --example tested-gate", luafile.TestSuffix, strings.Join(paths, ", "))
+		return nil, controller.Invalid(
+			"there is no file *%s in %s\nSee docs/reference/testing.md, or create an example in an empty folder: pxrun init --example tested-gate",
+			luafile.TestSuffix, strings.Join(paths, ", "))
 	}
 	return files, nil
 }

@@ -72,7 +72,7 @@ func (r *Runner) Collect(
 			broken(err.Error())
 			continue
 		case len(found) == 0:
-			broken(file + ": there is no test in it; write test(\"…\", function() … end)")
+			broken(file + ": the file contains no test; write test(\"…\", function() … end)")
 			continue
 		}
 		tests += len(found)

@@ -170,5 +170,5 @@ func (w taskWriter) value(field *schema.Field, v lua.Value) (cty.Value, error) {
 		}
 		return cty.ObjectVal(items), nil
 	}
-	return cty.NilVal, fmt.Errorf("%s cannot be written into a task", luatest.Word(v))
+	return cty.NilVal, fmt.Errorf("%s cannot be used as a task argument", luatest.Word(v))
 }

@@ -69,7 +69,7 @@ func (r *Runner) Run(ctx context.Context, c transport.Conn, host, run string, j 
 	defer cancel()
 	began, err := job.start(ctx, limited, c)
 	if err != nil {
-		return transport.Result{}, fmt.Errorf("%s: start job %q: %w", host, j.Name, err)
+		return transport.Result{}, fmt.Errorf("%s: cannot start job %q: %w", host, j.Name, err)
 	}
 	job.nonce = began.nonce
 	if began.found && j.Command.Output != nil {
@@ -80,7 +80,7 @@ func (r *Runner) Run(ctx context.Context, c transport.Conn, host, run string, j 
 		return result, fmt.Errorf("%s: job %q: %w", host, j.Name, err)
 	}
 	if err := job.clear(ctx, c); err != nil {
-		return result, fmt.Errorf("%s: job %q ended with exit %d, and its files could not be removed: %w", host, j.Name, result.Exit, err)
+		return result, fmt.Errorf("%s: job %q exited with status %d, but its files could not be removed: %w", host, j.Name, result.Exit, err)
 	}
 	if err := result.Whole(j.Command); err != nil {
 		return transport.Result{}, fmt.Errorf("%s: job %q: %w", host, j.Name, err)

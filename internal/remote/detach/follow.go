@@ -53,7 +53,7 @@ func (j *job) look(ctx context.Context, c transport.Conn, out, err *stream) (loo
 	l := look{state: state, out: rest, err: res.Stderr}
 	if state == "done" {
 		if l.exit, failed = strconv.Atoi(status); failed != nil {
-			return look{}, fmt.Errorf("its exit status is %q", status)
+			return look{}, fmt.Errorf("invalid exit status %q", status)
 		}
 	}
 	return l, nil
@@ -84,11 +84,11 @@ func (j *job) follow(ctx, limited context.Context, c transport.Conn) (transport.
 				r.Exit = l.exit
 				return r, nil
 			case l.state == "replaced":
-				return result(), fmt.Errorf("its files are gone: the node was restarted, or somebody removed %s", j.dir)
+				return result(), fmt.Errorf("the job's files are gone: the node was rebooted, or somebody removed %s", j.dir)
 			case l.state == "gone":
 				// It may have ended between the two questions of one look; twice is no chance.
 				if gone++; gone > 1 && !news {
-					return result(), fmt.Errorf("it ended without leaving an exit status, so it was killed: see `journalctl -u %s` on the node", j.unit)
+					return result(), fmt.Errorf("the job was killed before it wrote an exit status: see `journalctl -u %s` on the node", j.unit)
 				}
 			}
 			if news {
@@ -148,7 +148,7 @@ type LeftError struct {
 }
 
 func (e *LeftError) Error() string {
-	return fmt.Sprintf("%v; it was left running: check with `systemctl status %s; tail %s/out %s/err` on the node", e.Cause, e.Unit, e.Folder, e.Folder)
+	return fmt.Sprintf("%v; the job was left running: check with `systemctl status %s; tail %s/out %s/err` on the node", e.Cause, e.Unit, e.Folder, e.Folder)
 }
 
 // Unwrap gives the reason.

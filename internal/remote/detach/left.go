@@ -56,7 +56,7 @@ func (r *Runner) List(ctx context.Context, c transport.Conn) ([]Left, error) {
 		err = said.Err(list)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list the jobs: %w", err)
+		return nil, fmt.Errorf("cannot list the jobs: %w", err)
 	}
 	return ParseList(string(said.Stdout)), nil
 }
@@ -122,7 +122,7 @@ func (r *Runner) Clear(ctx context.Context, c transport.Conn, units ...string) (
 		err = res.Err(cmd)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("remove job files: %w", err)
+		return nil, fmt.Errorf("cannot remove job files: %w", err)
 	}
 	return strings.Fields(res.Out()), nil
 }

@@ -75,7 +75,7 @@ func (l *link) sudoRefused(said string) error {
 // explainSudo says what to do about sudo's refusal.
 func explainSudo(said string) string {
 	for _, known := range []struct{ text, hint string }{
-		{"a password is required", "set become { password = … }, or allow the user to run sudo without one (NOPASSWD)"},
+		{"a password is required", "set become { password = … }, or allow the user to run sudo without a password (NOPASSWD)"},
 		{"try again", wrongSudoPassword},
 		{"incorrect password", wrongSudoPassword},
 		{"not in the sudoers file", "add the user to the group sudo on the host"},

@@ -97,7 +97,7 @@ type handshake struct {
 }
 
 // errSlow is why a connection attempt is given up.
-var errSlow = errors.New("no answer in time")
+var errSlow = errors.New("no response in time")
 
 // errTurnedAway is a server that hangs up before it says anything.
 var errTurnedAway = errors.New("the server closed the connection before the key exchange")
@@ -116,7 +116,7 @@ func (h *handshake) bound(parent context.Context) (context.Context, func()) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if h.pauses > 0 {
-			cancel(&unansweredError{errors.New("none came within two minutes")})
+			cancel(&unansweredError{errors.New("no input within two minutes")})
 		}
 		cancel(errSlow)
 	})
@@ -165,7 +165,7 @@ func (h *handshake) question() ask {
 func (h *handshake) login(ctx context.Context, wire *wireConn) (*peer, error) {
 	keys, err := h.dialer.hostKeys(h.ep)
 	if err != nil {
-		return nil, h.unreachable(phaseHostKey, err, "correct the file or the inventory")
+		return nil, h.unreachable(phaseHostKey, err, "correct the known hosts file or the inventory")
 	}
 	if err := h.askKnownHosts(ctx, keys, nil); err != nil {
 		return nil, h.explain(ctx, &keySourceError{err}, keys, nil)
@@ -259,7 +259,7 @@ func (h *handshake) unreachable(phase string, cause error, hint string) error {
 
 // explainProxy reports a ProxyCommand that delivered nothing. That is a failure of the network, not a refused login.
 func (h *handshake) explainProxy(ctx context.Context, proxy *proxyConn) error {
-	cause := errors.New("it ended without a connection")
+	cause := errors.New("the command exited without establishing a connection")
 	if errors.Is(context.Cause(ctx), errSlow) {
 		cause = fmt.Errorf("%w (%s)", errSlow, humanize.Span(h.ep.timeout))
 	} else if ctx.Err() != nil {
@@ -276,11 +276,12 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 	}
 	if ctx.Err() != nil {
 		if none, ok := errors.AsType[*unansweredError](context.Cause(ctx)); ok {
-			return h.unreachable(phaseAuthenticate, fmt.Errorf("the login as %s needs an answer at the terminal: %w", h.ep.user, none.error),
-				"run the command again, or log in with a key that the agent holds")
+			return h.unreachable(phaseAuthenticate, fmt.Errorf("the login as %s needs input at the terminal: %w", h.ep.user, none.error),
+				"run the command again, or log in with a key from the SSH agent")
 		}
 		if errors.Is(context.Cause(ctx), errSlow) {
-			return h.unreachable(phase, fmt.Errorf("%w (%s)", errSlow, humanize.Span(h.ep.timeout)), "the host accepts connections but its SSH server does not answer: check its load and its sshd")
+			return h.unreachable(phase, fmt.Errorf("%w (%s)", errSlow, humanize.Span(h.ep.timeout)),
+				"the host accepts connections but its SSH server does not respond: check its load and its sshd")
 		}
 		return ctx.Err()
 	}
@@ -297,16 +298,16 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 	switch {
 	case phase == phaseAuthenticate && try.withheld:
 		return h.unreachable(phase, fmt.Errorf("login as %s refused; offered: %s", h.ep.user, try.tried()),
-			"this login has worked before, so no password is asked for. A node refuses keys until pve-cluster runs: "+
-				"check that on its console, or set password in the host's ssh block")
+			"this login has worked before, so pxrun does not ask for a password. A node refuses keys until pve-cluster runs: "+
+				"check that service on the node's console, or set password in the host's ssh block")
 	// Without PAM, sshd offers keyboard-interactive and answers it with a failure (51) that x/crypto does not expect.
 	case phase == phaseAuthenticate && (strings.Contains(text, "unable to authenticate") || strings.Contains(text, "unexpected message type 51")):
 		return h.unreachable(phase, fmt.Errorf("login as %s refused; offered: %s", h.ep.user, try.tried()),
 			fmt.Sprintf("check whether `ssh -p %d %s@%s` works, and that the key is in the user's authorized_keys", h.ep.port, h.ep.user, h.ep.address)+
-				". On a node, root's is gone while pve-cluster is down: set password in the host's ssh block")
+				". On a node, root's authorized_keys is unavailable while pve-cluster is down: set password in the host's ssh block")
 	case phase == phaseAuthenticate && strings.Contains(strings.ToLower(text), "too many authentication failures"):
 		return h.unreachable(phase, fmt.Errorf("login as %s refused: too many authentication failures (MaxAuthTries) with %d keys to offer", h.ep.user, len(try.offers)),
-			"name the right key with identity_file in the site or IdentityFile in ssh_config; for a key in the agent, name its .pub file")
+			"specify the correct key with identity_file in the site or IdentityFile in ssh_config; for a key in the agent, specify its .pub file")
 	case phase == phaseAuthenticate && try.answered && errors.Is(err, io.EOF):
 		return h.unreachable(phase, errors.New("the server closed the connection during the login"),
 			"answer within sshd's LoginGraceTime, or check the sshd log on the host")
@@ -314,7 +315,7 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 		return h.unreachable(phase, errors.New(text), "check the sshd log on the host")
 	case errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET):
 		return h.unreachable(phase, fmt.Errorf("%w (%s)", errTurnedAway, text),
-			"sshd does so after refused logins (PerSourcePenalties) and when too many log in at once (MaxStartups): wait a minute")
+			"sshd closes connections after failed logins (PerSourcePenalties) or too many parallel logins (MaxStartups): wait a minute and try again")
 	case strings.Contains(text, "no common algorithm"):
 		return h.unreachable(phase, errors.New(text), "the host's SSH server offers only algorithms that are no longer safe: update it")
 	default:
@@ -326,7 +327,7 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 func connectAdvice(ep endpoint, err error) string {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return "the host is up and nothing listens there: check whether sshd runs and on which port"
+		return "the host is up, but nothing listens on that port: check whether sshd runs and on which port"
 	case errors.Is(err, syscall.EHOSTUNREACH):
 		return "no response from that address: check whether the host has power (its console or management controller) and is on its network"
 	case errors.Is(err, syscall.ENETUNREACH):

@@ -50,11 +50,11 @@ func (c *cutter) feed(p []byte, emit func([]byte)) (rest []byte, status int, don
 		return nil, 0, false, nil
 	}
 	if n < 0 || n > maxStatus {
-		return nil, 0, false, fmt.Errorf("the shell's answer is garbled: no status after the marker")
+		return nil, 0, false, fmt.Errorf("invalid response from the shell: no status after the marker")
 	}
 	status, err = strconv.Atoi(string(tail[:n]))
 	if err != nil || status < 0 {
-		return nil, 0, false, fmt.Errorf("the shell's answer is garbled: status %q", tail[:n])
+		return nil, 0, false, fmt.Errorf("invalid response from the shell: status %q", tail[:n])
 	}
 	return tail[n+1:], status, true, nil
 }

@@ -219,9 +219,10 @@ func (c *hostKeyCheck) hint(e *HostKeyError) string {
 		name := knownhosts.Normalize(c.name)
 		file, _, _ := strings.Cut(e.Known[0].Place, ":")
 		if file == commandSource {
-			return "either the host was reinstalled or the connection is intercepted. If it is the host, update its key where KnownHostsCommand looks it up"
+			return "either the host was reinstalled or the connection is intercepted. If the host was reinstalled, update the key that KnownHostsCommand returns"
 		}
-		return fmt.Sprintf("either the host was reinstalled or the connection is intercepted; find out which. If it is the host, remove the old key: ssh-keygen -f %s -R %s", quote(file), quote(name))
+		return fmt.Sprintf("either the host was reinstalled or the connection is intercepted. "+
+			"If you have verified that the host was reinstalled, remove the old key: ssh-keygen -f %s -R %s", quote(file), quote(name))
 	case "revoked":
 		return "the key must not be used any more: generate new host keys on the host (ssh-keygen -A after removing the old ones)"
 	default:
@@ -250,18 +251,18 @@ func (d *Dialer) accept(file, name string, key ssh.PublicKey) error {
 	d.accepting.Lock()
 	defer d.accepting.Unlock()
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-		return fmt.Errorf("save the host key: %w", err)
+		return fmt.Errorf("cannot save the host key: %w", err)
 	}
 	lock := flock.New(file, flock.SetFlag(os.O_CREATE|os.O_RDWR), flock.SetPermissions(0o600))
 	within, done := context.WithTimeout(d.ctx, lockPatience)
 	defer done()
 	if _, err := lock.TryLockContext(within, 10*time.Millisecond); err != nil {
-		return fmt.Errorf("save the host key: lock %s: %w", file, err)
+		return fmt.Errorf("cannot save the host key: lock %s: %w", file, err)
 	}
 	defer func() { _ = lock.Unlock() }()
 	data, err := os.ReadFile(file)
 	if err != nil {
-		return fmt.Errorf("save the host key: %w", err)
+		return fmt.Errorf("cannot save the host key: %w", err)
 	}
 	now := find(parseKnownHosts(file, input.Normalize(data)), name)
 	if has(now.keys, key) {
@@ -276,14 +277,14 @@ func (d *Dialer) accept(file, name string, key ssh.PublicKey) error {
 	}
 	out, err := os.OpenFile(file, os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
-		return fmt.Errorf("save the host key: %w", err)
+		return fmt.Errorf("cannot save the host key: %w", err)
 	}
 	_, err = out.WriteString(line) // one write: a reader sees the whole line or none
 	if closing := out.Close(); err == nil {
 		err = closing
 	}
 	if err != nil {
-		return fmt.Errorf("save the host key: %w", err)
+		return fmt.Errorf("cannot save the host key: %w", err)
 	}
 	d.known.forget(file)
 	d.note(fmt.Sprintf("%s: new host key %s %s written to %s", name, key.Type(), ssh.FingerprintSHA256(key), file))

@@ -259,7 +259,7 @@ func (d *Dialer) fileSigner(key *lockedKey, path string, inAgent []ssh.Signer) (
 		public, signer = file.state()
 		d.warnIfExposed(path)
 	} else if public = readPublic(path); public != nil {
-		err = fmt.Errorf("%s is a public key, and no SSH agent holds its private key: load it with ssh-add, or name the private key", path)
+		err = fmt.Errorf("%s is a public key, and no SSH agent holds its private key: load it with ssh-add, or specify the private key", path)
 	} else {
 		public = readPublic(path + ".pub") // the private half may live in the agent alone
 	}

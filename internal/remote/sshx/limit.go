@@ -43,7 +43,7 @@ func (c *conn) unsent(ctx context.Context, command transport.Command, phase stri
 	if err != context.DeadlineExceeded || ctx.Err() != nil { //nolint:errorlint // a wrapped deadline has its explanation
 		return err
 	}
-	hint := "check whether the host is up and its SSH server answers"
+	hint := "check whether the host is up and its SSH server responds"
 	if phase != phaseConnect {
 		hint = "the host is overloaded or hangs, or long commands occupy all sessions: raise sessions in its ssh block"
 	}

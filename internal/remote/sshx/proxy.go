@@ -50,7 +50,7 @@ func startProxy(ctx context.Context, command string, environ []string) (net.Conn
 	})
 	if err := cmd.Start(); err != nil {
 		_ = c.stop()
-		return nil, fmt.Errorf("start ProxyCommand: %w", err)
+		return nil, fmt.Errorf("cannot start ProxyCommand: %w", err)
 	}
 	return c, nil
 }

@@ -84,7 +84,7 @@ func (d *Dialer) TrustHostKey(ctx context.Context, h inventory.Host, shown trans
 	add := knownhosts.Line(names, key) + "\n"
 	for _, file := range files {
 		if err := replaceKeys(file, append(slices.Clone(names), c.otherName), add); err != nil {
-			return fmt.Errorf("save the host key in %s: %w", file, err)
+			return fmt.Errorf("cannot save the host key in %s: %w", file, err)
 		}
 		d.known.forget(file)
 		add = ""

@@ -82,7 +82,7 @@ func (c *clientConfig) queryKRL(ctx context.Context, krl string, key ssh.PublicK
 	case err != nil:
 		return false, fmt.Errorf("ssh-keygen -Q: %w", err)
 	case !strings.HasSuffix(out, ": ok\n"):
-		return false, errors.New("ssh-keygen -Q gave no verdict")
+		return false, errors.New("ssh-keygen -Q returned no result")
 	}
 	return false, nil
 }

@@ -54,7 +54,7 @@ func (l *link) spare(ctx context.Context, c transport.Command, shell int) error 
 	var reason string
 	switch {
 	case found:
-		reason = fmt.Sprintf("the package installation goes on (%s), so the command was left running", installer)
+		reason = fmt.Sprintf("the package installation is still in progress (%s), so the command was left running", installer)
 	case err != nil && c.Sheltered && begun:
 		reason = fmt.Sprintf("the command was left running, since it may be installing packages (%v)", err)
 	default:
@@ -89,7 +89,7 @@ func (l *link) processes(ctx context.Context) (installing.Table, error) {
 	look := transport.Command{Script: installing.Script()}
 	s, err := l.startSolo(ctx, look, streams{})
 	if err != nil {
-		return nil, fmt.Errorf("list the processes: %w", err)
+		return nil, fmt.Errorf("cannot list the processes: %w", err)
 	}
 	select {
 	case <-s.ended:
@@ -99,7 +99,7 @@ func (l *link) processes(ctx context.Context) (installing.Table, error) {
 	}
 	r, err := s.outcome(0)
 	if err != nil {
-		return nil, fmt.Errorf("list the processes: %w", err)
+		return nil, fmt.Errorf("cannot list the processes: %w", err)
 	}
 	return installing.Parse(r.Out()), r.Err(look)
 }
@@ -125,10 +125,10 @@ func (c *conn) awaitInstallations(ctx context.Context, next transport.Command) e
 			}
 			return nil
 		case time.Now().After(deadline):
-			return fmt.Errorf("%s: %w (%s) has not ended within %s; check: ps -ef --forest",
+			return fmt.Errorf("%s: %w (%s) has not finished within %s; check: ps -ef --forest",
 				hostName(c.host), transport.ErrInstalling, installer, humanize.Span(limit))
 		case !told:
-			warn(next, fmt.Sprintf("an earlier package installation is still running (%s): waiting for it to end", installer))
+			warn(next, fmt.Sprintf("an earlier package installation is still running (%s): waiting for it to finish", installer))
 		}
 		if err := wait.Sleep(ctx, installationPause); err != nil {
 			return err

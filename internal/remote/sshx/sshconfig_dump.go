@@ -21,7 +21,7 @@ func parseDump(text string) (dump, error) {
 		}
 	}
 	if d["hostname"] == nil || d["user"] == nil || d["port"] == nil {
-		return nil, errors.New("its output lacks hostname, user or port")
+		return nil, errors.New("hostname, user or port is missing from the output")
 	}
 	return d, nil
 }

@@ -42,7 +42,7 @@ type CutError struct {
 }
 
 func (e *CutError) Error() string {
-	return fmt.Sprintf("%s: it ended with exit %d, but its output is longer than %d MiB, and a cut answer is not used",
+	return fmt.Sprintf("%s: exited with status %d, but its output exceeds the limit of %d MiB and cannot be used",
 		e.Command, e.Exit, e.Limit>>20)
 }
 
