@@ -32,10 +32,10 @@ import (
 var configDoc string
 
 type configArgs struct {
-	Who      string                   `hcl:"who,optional" default:"global" doc:"Whom the settings are for: global, a type such as osd, or a daemon such as osd.3. Masks may follow." example:"\"osd/class:ssd\""`
-	Settings map[string]config.Scalar `hcl:"settings,optional" doc:"Settings by their names in Ceph. Others stay as they are." example:"{ osd_memory_target = \"6G\" }"`
+	Who      string                   `hcl:"who,optional" default:"global" doc:"The target of the settings: global, a daemon type such as osd, or a daemon such as osd.3. Masks can be appended." example:"\"osd/class:ssd\""`
+	Settings map[string]config.Scalar `hcl:"settings,optional" doc:"The settings, as a map from Ceph option name to value. Other settings are not changed." example:"{ osd_memory_target = \"6G\" }"`
 	Secrets  map[string]secret.String `hcl:"secrets,optional" doc:"Settings whose values are secret."`
-	Remove   []string                 `hcl:"remove,optional" doc:"Settings that must not be set for who."`
+	Remove   []string                 `hcl:"remove,optional" doc:"Names of the settings to remove from the target."`
 }
 
 // Traits implements traits.Declarer.
@@ -102,23 +102,23 @@ func (a configArgs) objects() (all []object.Object) {
 // Validate checks the forms.
 func (a configArgs) Validate() error {
 	if !whoForm.MatchString(a.who()) {
-		return schema.At("who", fmt.Errorf("%q is not a target such as global, osd, osd.3 or osd/host:pve1", a.Who))
+		return schema.At("who", fmt.Errorf("%q is not a valid target: use a form such as global, osd, osd.3 or osd/host:pve1", a.Who))
 	}
 	all := a.objects()
 	for i, o := range all {
 		switch _, name, _ := strings.Cut(o.Key, " "); {
 		case !settingName.MatchString(name):
-			return fmt.Errorf("%q is not the name of a setting", name)
+			return fmt.Errorf("%q is not a valid setting name", name)
 		case i > 0 && all[i-1].Key == o.Key:
 			return fmt.Errorf("%s is given twice", name)
 		case o.Values != nil && o.Values["value"] == "":
-			return fmt.Errorf("%s is empty: list it in remove", name)
+			return fmt.Errorf("%s is empty: to unset the setting, list it in remove", name)
 		case strings.HasPrefix(name, "mgr/") && !o.Absent && !strings.HasPrefix(a.Who, "mgr") && a.Who != "global":
-			return fmt.Errorf(`only managers read %s: write who = "mgr"`, name)
+			return fmt.Errorf(`only managers read %s: set who = "mgr"`, name)
 		}
 	}
 	if len(all) == 0 {
-		return errors.New("it needs settings, secrets or remove")
+		return errors.New("at least one of settings, secrets or remove is required")
 	}
 	return nil
 }
@@ -206,7 +206,7 @@ func (w *world) resolveSetting(ctx context.Context, s *reconcile.Session, have o
 		value = want.Secrets["value"][0].Reveal()
 	}
 	if !open && strings.Contains(value, "\n") {
-		return false, s.Refuse("the secret has several lines", "one line", "correct it")
+		return false, s.Refuse("the secret has several lines", "one line", "remove the line breaks from the secret")
 	}
 	inFile := w.Conf.Overruling(section, name)
 	if !w.Answers || have["value"] == value && len(inFile) == 0 {
@@ -221,10 +221,10 @@ func (w *world) resolveSetting(ctx context.Context, s *reconcile.Session, have o
 		return false, err
 	}
 	if slices.Contains(o.Flags, "no_mon_update") {
-		return false, s.Refuse("the monitors cannot store it", "a setting of their database", "put it into /etc/pve/ceph.conf")
+		return false, s.Refuse("this setting cannot be stored in the configuration database", "a setting that the monitors can store", "add the setting to /etc/pve/ceph.conf")
 	}
 	if value, err = o.Normal(value); err != nil {
-		return false, s.Refuse(err.Error(), "a valid value", "correct it: ceph config help "+name+" describes it")
+		return false, s.Refuse(err.Error(), "a valid value", "correct the value: ceph config help "+name+" describes the setting")
 	}
 	if open {
 		want.Values["value"] = value
@@ -234,8 +234,8 @@ func (w *world) resolveSetting(ctx context.Context, s *reconcile.Session, have o
 	for _, other := range slices.Sorted(maps.Keys(inFile)) {
 		if normal, _ := o.Normal(inFile[other]); normal != value { // an invalid one differs too
 			finding.Report(s.Target, finding.Finding{
-				Subject: "Ceph setting " + want.Key, State: finding.Overruled, Fix: "remove it there, and restart the daemons",
-				Text: fmt.Sprintf("%s for %s is overruled by [%s] of /etc/pve/ceph.conf", name, who, other),
+				Subject: "Ceph setting " + want.Key, State: finding.Overruled, Fix: "remove the setting from /etc/pve/ceph.conf, and restart the daemons",
+				Text: fmt.Sprintf("%s for %s is overridden by section [%s] of /etc/pve/ceph.conf", name, who, other),
 			})
 		}
 	}
@@ -243,20 +243,20 @@ func (w *world) resolveSetting(ctx context.Context, s *reconcile.Session, have o
 }
 
 func unknownSetting(ctx context.Context, s *reconcile.Session, name string) error {
-	fix := "correct the name: ceph config ls lists all"
+	fix := "correct the name: ceph config ls lists all settings"
 	if strings.HasPrefix(name, "mgr/") {
 		if s.Forecast = forecast.Of(s.Target).MayBring(forecast.Installs, "the setting "+name); s.Forecast != "" ||
 			s.Planned(mgrModules, strings.Split(name, "/")[1]) != nil {
-			s.Forecast = cmp.Or(s.Forecast, "an earlier task enables its module")
+			s.Forecast = cmp.Or(s.Forecast, "an earlier task enables the manager module that has this setting")
 			return nil
 		}
-		fix = "correct the name, or put a ceph_mgr_module task for its module first"
+		fix = "correct the name, or enable the setting's module with an earlier ceph_mgr_module task"
 	}
 	var names []string
 	if err := askJSON(ctx, s, &names, "config", "ls"); err != nil {
 		return err
 	}
-	return s.Refuse("Ceph has no setting "+name+"."+diag.DidYouMean(name, names), "a setting that Ceph knows", fix)
+	return s.Refuse("Ceph has no setting "+name+"."+diag.DidYouMean(name, names), "a valid Ceph setting", fix)
 }
 
 func writeSetting(ctx context.Context, s *reconcile.Session, step reconcile.Step) error {

@@ -23,7 +23,7 @@ var crushDoc string
 // crushSettings say where hosts stand, in ceph_crush and in the crush block of ceph_init.
 type crushSettings struct {
 	Kind  string                   `hcl:"kind,optional" default:"datacenter" oneof:"chassis rack row pdu pod room datacenter zone region" doc:"The type of the buckets that contain the hosts."`
-	Hosts map[inventory.Ref]string `hcl:"locations" min:"1" doc:"The name of the bucket by host. Hosts that are left out stay where they are." example:"{ pve1 = \"north\", pve2 = \"south\" }"`
+	Hosts map[inventory.Ref]string `hcl:"locations" min:"1" doc:"A map from host to bucket name. Hosts that are not listed are not moved." example:"{ pve1 = \"north\", pve2 = \"south\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -152,12 +152,14 @@ func (w *world) bucketFor(p *placement, name, gate string) bool {
 	case !there:
 		p.make = append(p.make, name)
 	case b.Kind != p.kind:
-		w.refuse("", gate, fmt.Sprintf("there is a %s %s in the CRUSH map", b.Kind, name), "a "+p.kind+" of that name, or none", "ceph osd tree", "choose another name")
+		w.refuse("", gate, fmt.Sprintf("the CRUSH map already has a %s named %s", b.Kind, name),
+			"a "+p.kind+" of that name, or an unused name", "ceph osd tree", "choose another name")
 		return false
 	case b.Parent == "":
 		p.hang = append(p.hang, name)
 	case w.Map.Under(name, "root") != "default":
-		w.refuse("", gate, fmt.Sprintf("%s %s is below %s", b.Kind, name, w.placeOf(b)), "one below the root default, where rules look", "ceph osd tree", "ceph osd crush move "+name+" root=default, if that is intended")
+		w.refuse("", gate, fmt.Sprintf("%s %s is below %s", b.Kind, name, w.placeOf(b)), "a bucket under the root default, which the CRUSH rules use",
+			"ceph osd tree", "ceph osd crush move "+name+" root=default, if that is intended")
 		return false
 	}
 	return true
@@ -173,21 +175,22 @@ func (w *world) beside(a crushSettings) {
 	}
 	if len(out) > 0 {
 		slices.Sort(out)
-		w.warn("", "%s: OSDs there are in no %s, so that rules over a %s never use them", strings.Join(out, ", "), a.Kind, a.Kind)
+		w.warn("", "%s: the OSDs of these hosts are not in any %s, so rules with the failure domain %s never use them", strings.Join(out, ", "), a.Kind, a.Kind)
 	}
 }
 
 // mayMove judges a move of hosts that have OSDs already: data goes after them.
 func (w *world) mayMove(c *module.Change, p placement, gate string) bool {
 	if why := w.LostByMoving(p.to, p.kind); why != "" {
-		w.refuse("", gate, why, "places for every copy", "ceph osd tree; ceph osd pool ls detail", "place the hosts otherwise, or give these pools another rule first")
+		w.refuse("", gate, why, "enough failure domains for all replicas", "ceph osd tree; ceph osd pool ls detail",
+			"choose other locations, or assign another rule to these pools first")
 		return false
 	}
 	if !slices.ContainsFunc(w.Map.Pools, func(p ceph.Pool) bool { return !strings.HasPrefix(p.Name, ".") }) {
 		return true
 	}
 	c.Risk = module.RiskDisruptive
-	w.warn("", "hosts that move in the CRUSH map take data with them: most copies get other places and are copied over Ceph's network, %s are used. Guests keep running, more slowly; ceph -s shows the progress",
+	w.warn("", "moving hosts in the CRUSH map copies most replicas over the Ceph network (%s in use). Guests keep running, but more slowly; ceph -s shows the progress",
 		ceph.Bytes(w.Status.PGs.Used))
 	if why := w.Status.Clean(); why != "" {
 		w.warn("", "Ceph is not clean: %s. Let it recover before moving hosts", why)
@@ -221,7 +224,7 @@ func (p placement) move(ctx context.Context, t module.Target, actor string) erro
 			return err
 		}
 	}
-	err = await(ctx, t, "the hosts are in their places", actor, quickTimeout, func(c *ceph.Cluster) string {
+	err = await(ctx, t, "the hosts are in their CRUSH locations", actor, quickTimeout, func(c *ceph.Cluster) string {
 		for _, host := range p.hosts {
 			if now := c.Map.Under(host, p.kind); now != p.to[host] {
 				return fmt.Sprintf("%s is in %s %q (check: ceph osd tree)", host, p.kind, now)

@@ -26,10 +26,10 @@ var flagDoc string
 var hostFlags = []string{"noout", "noin", "noup", "nodown"}
 
 type flagArgs struct {
-	Flag      string         `hcl:"flag,optional" default:"noout" oneof:"noout noin noup nodown norebalance norecover nobackfill noscrub nodeep-scrub notieragent pause" doc:"The flag."`
-	Node      inventory.Refs `hcl:"node,optional" doc:"The one node whose OSDs it is for (default: the whole cluster). Possible for noout, noin, noup and nodown." example:"cluster.lab.pve1"`
+	Flag      string         `hcl:"flag,optional" default:"noout" oneof:"noout noin noup nodown norebalance norecover nobackfill noscrub nodeep-scrub notieragent pause" doc:"The OSD flag to set or unset."`
+	Node      inventory.Refs `hcl:"node,optional" doc:"Apply the flag only to the OSDs of this node (default: the whole cluster). Supported for noout, noin, noup and nodown." example:"cluster.lab.pve1"`
 	Ensure    string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the flag should be set or not."`
-	Temporary bool           `hcl:"temporary,optional" doc:"Whether the flag is temporary: it is unset when the run is aborted, and by pxrun release. A flag that was set before is left alone."`
+	Temporary bool           `hcl:"temporary,optional" doc:"Unset the flag when the run is aborted, or when you run pxrun release. A flag that was already set is not changed."`
 }
 
 // Traits implements traits.Declarer.
@@ -47,11 +47,11 @@ func (*flagArgs) Traits() traits.Traits {
 func (a *flagArgs) Validate() error {
 	switch {
 	case len(a.Node) > 1:
-		return schema.At("node", fmt.Errorf("one node, or none for the whole cluster; %d are given", len(a.Node)))
+		return schema.At("node", fmt.Errorf("specify one node (got %d), or omit node for the whole cluster", len(a.Node)))
 	case len(a.Node) == 1 && !slices.Contains(hostFlags, a.Flag):
-		return schema.At("node", fmt.Errorf("%s is for the whole cluster; per-node flags are %s", a.Flag, strings.Join(hostFlags, ", ")))
+		return schema.At("node", fmt.Errorf("%s can only be set for the whole cluster; per-node flags are %s", a.Flag, strings.Join(hostFlags, ", ")))
 	case a.Temporary && a.Ensure == "absent":
-		return schema.At("temporary", errors.New("only a flag that is set can be temporary"))
+		return schema.At("temporary", errors.New("temporary requires ensure = \"present\""))
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func (w *world) bucket(host, gate string) bool {
 		return true
 	}
 	if !slices.ContainsFunc(w.Map.OSDs, func(o ceph.OSD) bool { return o.Host == host }) {
-		w.refuse(host, gate, "the CRUSH map has no OSDs on a host "+host, "a host of the CRUSH map", "ceph osd tree", "leave node out for the whole cluster")
+		w.refuse(host, gate, "the CRUSH map has no OSDs on host "+host, "a host of the CRUSH map", "ceph osd tree", "omit node to apply the flag to the whole cluster")
 		return false
 	}
 	return true

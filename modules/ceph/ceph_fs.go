@@ -21,14 +21,14 @@ import (
 var fsDoc string
 
 type fsSettings struct {
-	PGNum         *int          `hcl:"pg_num,optional" min:"8" max:"32768" doc:"Placement groups of the data pool to begin with (default: 32, and 128 without autoscale)."`
+	PGNum         *int          `hcl:"pg_num,optional" min:"8" max:"32768" doc:"The initial number of placement groups of the data pool (default: 32, or 128 without autoscale)."`
 	Autoscale     string        `hcl:"autoscale,optional" oneof:"on off warn" doc:"Whether Ceph chooses the number of placement groups of both pools (new file systems: on)."`
-	Storage       bool          `hcl:"storage,optional" doc:"Whether Proxmox VE should have a storage of the same name on it, for backups, ISO images and templates."`
-	HealthTimeout time.Duration `hcl:"health_timeout,optional" default:"10m" min:"10s" doc:"How long the file system may take until a metadata server serves it."`
+	Storage       bool          `hcl:"storage,optional" doc:"Add a Proxmox VE storage with the name of the file system, for backups, ISO images and templates."`
+	HealthTimeout time.Duration `hcl:"health_timeout,optional" default:"10m" min:"10s" doc:"How long to wait for the file system to get an active metadata server."`
 }
 
 type fsArgs struct {
-	Name string `hcl:"name,optional" doc:"The file system's name (default: the task's)." example:"\"cephfs\""`
+	Name string `hcl:"name,optional" doc:"The file system's name (default: the task's name)." example:"\"cephfs\""`
 	fsSettings
 }
 
@@ -110,15 +110,18 @@ func (w *world) createFS(gate, name string, s fsSettings) (module.Change, bool) 
 		standby += w.Status.FS.Standby
 	}
 	if needed := len(w.will.filesystems) + 1; standby < needed {
-		w.refuse("", gate, fmt.Sprintf("%d metadata servers stand by", standby), "one for the file system, and preferably a standby", "ceph fs status", "put ceph_mds before this task, on two nodes")
+		w.refuse("", gate, fmt.Sprintf("%d standby metadata servers", standby), "one metadata server for the new file system, and preferably a second as standby",
+			"ceph fs status", "put ceph_mds before this task, on two nodes")
 		return module.Change{}, false
 	} else if standby == needed && !w.single() {
-		w.warn("", "CephFS %s has one metadata server: while it restarts, the file system stops; make one on a second node", name)
+		w.warn("", "CephFS %s has one metadata server and is unavailable while that server restarts. Create a standby on a second node", name)
 	}
 	for _, pool := range []string{name + "_data", name + "_metadata"} {
 		if _, there := w.Map.Pool(pool); there {
-			w.refuse("", gate, "there is a pool "+pool+" and no file system: a creation was interrupted, or the pool is something else's", "neither", "ceph osd pool ls detail; ceph fs ls",
-				fmt.Sprintf("if nothing is in them: destroy the pools %s_data and %s_metadata, or finish by ceph fs new %s %s_metadata %s_data; then apply again", name, name, name, name, name))
+			w.refuse("", gate, "pool "+pool+" exists without a file system: a creation was interrupted, or the pool has another purpose",
+				"no existing pool with that name", "ceph osd pool ls detail; ceph fs ls",
+				fmt.Sprintf("if the pools are empty, destroy %s_data and %s_metadata, or finish the creation with ceph fs new %s %s_metadata %s_data; then apply again",
+					name, name, name, name, name))
 			return module.Change{}, false
 		}
 	}
@@ -174,7 +177,7 @@ func makeFS(ctx context.Context, t module.Target, actor, name string, argv []str
 		if failed != nil {
 			printed = failed.Error()
 		}
-		return fmt.Errorf("%s: pveceph fs create: there is no CephFS %s afterwards: %s (check: ceph fs ls)", actor, name, printed)
+		return fmt.Errorf("%s: pveceph fs create: CephFS %s was not created: %s (check: ceph fs ls)", actor, name, printed)
 	}
 	for _, part := range f.Pools() {
 		if p, _ := c.Map.Pool(part); len(want.Compare(p, nil)) > 0 {

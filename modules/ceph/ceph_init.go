@@ -35,15 +35,15 @@ type initArgs struct {
 	networks
 	software
 	Mons      inventory.Refs        `hcl:"mons,optional" doc:"The nodes with a monitor (default: the first three of the task's hosts)." example:"cluster.lab.nodes"`
-	Addresses map[string]netip.Addr `hcl:"mon_addresses,optional" doc:"The monitor's address by node, where a node has several in the public network." example:"{ pve1 = \"10.0.3.1\" }"`
-	Mgrs      inventory.Refs        `hcl:"mgrs,optional" doc:"The nodes with a manager (default: those with a monitor)."`
-	MDS       inventory.Refs        `hcl:"mds,optional" doc:"The nodes with a metadata server (default: with an fs block, as many of the monitors' nodes as there are file systems, and one more)."`
-	Disks     []diskBlock           `hcl:"disk,block" doc:"A disk that should be an OSD (default: those that the inventory names)."`
-	Crush     *crushSettings        `hcl:"crush,block" doc:"The location of the hosts, for pools that keep copies on several sites or in several racks."`
+	Addresses map[string]netip.Addr `hcl:"mon_addresses,optional" doc:"A map from node to monitor address, for nodes with several addresses in the public network." example:"{ pve1 = \"10.0.3.1\" }"`
+	Mgrs      inventory.Refs        `hcl:"mgrs,optional" doc:"The nodes with a manager (default: the nodes with a monitor)."`
+	MDS       inventory.Refs        `hcl:"mds,optional" doc:"The nodes with a metadata server (default with an fs block: one monitor node per file system, plus one as standby)."`
+	Disks     []diskBlock           `hcl:"disk,block" doc:"A disk to use as an OSD (default: the disks in the inventory)."`
+	Crush     *crushSettings        `hcl:"crush,block" doc:"The CRUSH locations of the hosts, for pools that spread replicas over several sites or racks."`
 	Pools     []poolBlock           `hcl:"pool,block" doc:"A pool."`
 	FS        []fsBlock             `hcl:"fs,block" doc:"A CephFS."`
 	Start     bool                  `hcl:"start_stopped,optional" doc:"Whether to start an OSD that was stopped manually. Otherwise it is only reported."`
-	UpWait    time.Duration         `hcl:"up_timeout,optional" default:"5m" min:"30s" doc:"How long a new OSD may take until it is up."`
+	UpWait    time.Duration         `hcl:"up_timeout,optional" default:"5m" min:"30s" doc:"How long to wait for a new OSD to be up."`
 }
 
 // Traits implements traits.Declarer.
@@ -75,7 +75,7 @@ func (a *initArgs) Validate() error {
 		at := fmt.Sprintf("pool[%d].", i)
 		errs = append(errs, schema.At(at+"name", checkPoolName(p.Name)), p.poolSettings.validate(at))
 		if seen[p.Name] {
-			errs = append(errs, schema.At(at+"name", fmt.Errorf("there are two pools %q", p.Name)))
+			errs = append(errs, schema.At(at+"name", fmt.Errorf("pool %q is declared twice", p.Name)))
 		}
 		seen[p.Name] = true
 	}
@@ -173,7 +173,7 @@ func (w *world) complain() {
 	if !w.Answers || w.Status.Health.Status == "HEALTH_OK" {
 		return
 	}
-	const says = "Ceph says %s: %s (check: ceph health detail)"
+	const says = "Ceph reports %s: %s (check: ceph health detail)"
 	if status, what := w.Status.Health.Status, strings.Join(w.Status.Complaints(), "; "); status == "HEALTH_ERR" {
 		w.find("", "Ceph", finding.Failing, says, status, what)
 	} else {

@@ -24,8 +24,8 @@ var installDoc string
 
 // software is what to install, for ceph_install and ceph_init.
 type software struct {
-	Version        string        `hcl:"version,optional" doc:"The release of Ceph: quincy, reef or squid on Proxmox VE 8, squid or tentacle on 9. Without it, the release that the cluster has, else the one that another task names, else the default of Proxmox VE." example:"\"squid\""`
-	Repository     string        `hcl:"repository,optional" default:"enterprise" oneof:"enterprise no-subscription test manual" doc:"Where the packages come from. The enterprise repository needs a subscription on every node; manual leaves the sources alone."`
+	Version        string        `hcl:"version,optional" doc:"The Ceph release: quincy, reef or squid on Proxmox VE 8, squid or tentacle on 9. Defaults to the cluster's release, then to a release set in another task, then to the Proxmox VE default." example:"\"squid\""`
+	Repository     string        `hcl:"repository,optional" default:"enterprise" oneof:"enterprise no-subscription test manual" doc:"The package repository. enterprise requires a subscription on every node. manual does not change the APT sources."`
 	Experimental   bool          `hcl:"experimental,optional" doc:"Whether a release that Proxmox calls a technology preview may be installed."`
 	InstallTimeout time.Duration `hcl:"install_timeout,optional" default:"30m" min:"1m" doc:"How long the installation may take on a node."`
 }
@@ -61,7 +61,7 @@ func (a *installArgs) Validate() error { return a.validate() }
 
 func cephInstall() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_install", Summary: "Install Ceph on nodes, all at once", Doc: installDoc, Scope: module.PerCluster,
+		Name: "ceph_install", Summary: "Install Ceph on nodes in parallel", Doc: installDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, installing(func(ctx context.Context, t module.Target, w *world, args installArgs) ([]module.Change, error) {
 		return w.done(t, w.install(t, hostsOf(t), args.software))
@@ -83,7 +83,7 @@ func (w *world) install(t module.Target, hosts []string, s software) []module.Ch
 		if n.Installed() {
 			planned, _ := forecast.Last[forecast.CephRepository](w.earlier.On(host))
 			if have := cmp.Or(string(planned), n.Repository); s.Repository != "manual" && have != "" && have != s.Repository {
-				w.warn(host, "Ceph's repository is %s, wanted %s; it is not changed (a repository task does)", have, s.Repository)
+				w.warn(host, "Ceph's repository is %s instead of %s. This task does not change it: use a repository task", have, s.Repository)
 			}
 			continue
 		}
@@ -112,7 +112,8 @@ func (w *world) needInstall(host, gate string) bool {
 	case s.Err != nil:
 		w.fail(s.Err)
 	case n.Unread["packages"] != "" || n.Unread["here"] != "" || n.Unread["installing"] != "":
-		w.refuse(host, gate, fmt.Sprintf("what is installed could not be read: %s%s%s", n.Unread["packages"], n.Unread["here"], n.Unread["installing"]), "a node that answers", "dpkg -l 'ceph*'", "")
+		w.refuse(host, gate, fmt.Sprintf("cannot determine which packages are installed: %s%s%s", n.Unread["packages"], n.Unread["here"], n.Unread["installing"]),
+			"a node that responds", "dpkg -l 'ceph*'", "")
 	case !s.IsPVE():
 		w.refuse(host, gate, "Proxmox VE is not installed", "a Proxmox VE node", "pveversion", "")
 	default:
@@ -125,12 +126,13 @@ func (w *world) needInstall(host, gate string) bool {
 func (w *world) offers(host, gate string, s software) bool {
 	version, installed := w.states[host].Version(), w.states[host].Packages
 	if s.Version == "" {
-		w.refuse(host, gate, "the nodes have a release of Ceph that pxrun does not know", "a known release",
+		w.refuse(host, gate, "the nodes have a Ceph release that pxrun does not support", "a supported release",
 			"dpkg-query -W ceph-common", "update pxrun, or run pveceph install on the node")
 		return false
 	}
 	if offered := ceph.Offered(pve.Major(version), w.states[host].Arch); !slices.Contains(offered, s.Version) {
-		w.refuse(host, gate, fmt.Sprintf("Ceph %s on Proxmox VE %s", s.Version, version), "one of "+strings.Join(offered, ", "), "pveversion", "set version")
+		w.refuse(host, gate, fmt.Sprintf("Ceph %s on Proxmox VE %s", s.Version, version),
+			"one of "+strings.Join(offered, ", "), "pveversion", "set version to a supported release")
 		return false
 	}
 	has := func(f pve.Feature, what, otherwise string) bool {
@@ -140,11 +142,11 @@ func (w *world) offers(host, gate string, s software) bool {
 		w.refuse(host, gate, what+" in "+f.Saw(installed), f.Want(), f.Look(), "upgrade the node, or "+otherwise)
 		return false
 	}
-	if !has(ceph.Installable[s.Version], "Ceph "+s.Version+" is unknown", "set another version") {
+	if !has(ceph.Installable[s.Version], "Ceph "+s.Version+" is not supported", "set another version") {
 		return false
 	}
 	if s.Repository == "manual" {
-		return has(ceph.ManualRepository, `repository = "manual" is unknown`, "set another repository")
+		return has(ceph.ManualRepository, `repository = "manual" is not supported`, "set another repository")
 	}
 	return s.Experimental || has(ceph.Stable[s.Version], "Ceph "+s.Version+" is a technology preview", "set experimental = true")
 }
@@ -158,7 +160,7 @@ func (w *world) installable(host, gate string, s software) bool {
 	have := n.Release()
 	if n.Installed() && have != s.Version {
 		w.refuse(host, gate, fmt.Sprintf("Ceph %s (%s) is installed", have, n.Packages["ceph-mon"]), "Ceph "+s.Version, "ceph-mon --version",
-			"change the release with the runbook ceph_upgrade; or set version to the installed one")
+			"change the release with the runbook ceph_upgrade; or set version to the installed release")
 		return false
 	}
 	for _, other := range w.nodes {
@@ -166,14 +168,14 @@ func (w *world) installable(host, gate string, s software) bool {
 		version := o.Packages["ceph-mon"]
 		unlike := n.Installed() && pve.Major(version) != pve.Major(n.Packages["ceph-mon"]) // also for unknown releases
 		if other != host && o.Err == nil && o.Installed() && (unlike || o.Release() != s.Version) {
-			w.refuse(host, gate, fmt.Sprintf("%s has Ceph %s", other, cmp.Or(o.Release(), version)), "one release on all nodes",
-				"ceph-mon --version", "set version to the installed one")
+			w.refuse(host, gate, fmt.Sprintf("%s has Ceph %s", other, cmp.Or(o.Release(), version)), "the same release on all nodes",
+				"ceph-mon --version", "set version to the installed release")
 			return false
 		}
 	}
 	if n.Flag && !n.Installing && n.Audit != "" {
 		w.refuse(host, gate, "an installation was interrupted, and packages are half configured: "+oneLine(n.Audit), "a consistent package database", "dpkg --audit",
-			"dpkg --configure -a, once you know what was interrupted; then apply again")
+			"dpkg --configure -a, after you have checked which installation was interrupted; then apply again")
 		return false
 	}
 	return true
@@ -192,16 +194,16 @@ func (w *world) installChange(host string, s software) module.Change {
 		c.Before = map[string]any{"state": "pveceph install is running"}
 	case n.Flag:
 		c.Summary = fmt.Sprintf("finish the installation of Ceph %s on %s", s.Version, host)
-		c.Before = map[string]any{"state": ceph.InstallFlag + " was left behind by an installation that was cut off"}
+		c.Before = map[string]any{"state": ceph.InstallFlag + " was left behind by an installation that was interrupted"}
 		c.Prose = []string{"state"}
 	}
 	enabled, _ := w.supplies[host].Newest("")
 	if s.Repository != "manual" && (pve.RepoWish{Product: "ceph-" + enabled, Kind: n.Repository}).Mirrored(n.Sources) {
-		remedy := `repository = "manual" keeps it`
+		remedy := `set repository = "manual" to keep the mirror`
 		if !ceph.ManualRepository.In(w.states[host].Packages) {
-			remedy = "to keep it, install Ceph's packages with apt first"
+			remedy = "to keep the mirror, install Ceph's packages with apt first"
 		}
-		w.warn(host, "Ceph's repository is a mirror, which pveceph replaces with Proxmox's own; %s", remedy)
+		w.warn(host, "Ceph's repository is a mirror, which pveceph replaces with the Proxmox repository; %s", remedy)
 	}
 	return c
 }
@@ -222,7 +224,7 @@ func (s software) install(ctx context.Context, t module.Target, host string) err
 		return err
 	}
 	if n.Installing {
-		t.Log(host, "pveceph install is running already: waiting for its end")
+		t.Log(host, "pveceph install is already running: waiting for it to finish")
 		if n, err = s.awaitOther(ctx, t, host); err != nil {
 			return err
 		}
@@ -235,7 +237,7 @@ func (s software) install(ctx context.Context, t module.Target, host string) err
 			return &module.Refusal{Host: host, Gate: "finish the installation of Ceph", Saw: oneLine(n.Audit), Want: "a consistent package database", Look: "dpkg --audit", Fix: "dpkg --configure -a"}
 		}
 		if err := run(ctx, t, host, "rm", "-f", ceph.InstallFlag); err != nil {
-			return fmt.Errorf("%s: remove %s: %w", host, ceph.InstallFlag, err)
+			return fmt.Errorf("%s: cannot remove %s: %w", host, ceph.InstallFlag, err)
 		}
 	}
 	args := []string{"--version", s.Version, "--repository", s.Repository}
@@ -269,7 +271,7 @@ func (s software) rightRelease(n *ceph.Node) error {
 func (s software) awaitOther(ctx context.Context, t module.Target, host string) (*ceph.Node, error) {
 	var n *ceph.Node
 	err := t.WaitFor(ctx, module.Condition{
-		Name: "the installation that runs on " + host + " ends", Timeout: s.InstallTimeout, Every: 5 * time.Second,
+		Name: "the installation on " + host + " finishes", Timeout: s.InstallTimeout, Every: 5 * time.Second,
 		Check: func(ctx context.Context) error {
 			var err error
 			if n, err = readNode(ctx, t, host); err != nil {
@@ -293,7 +295,7 @@ func whyNot(out, repository string) string {
 		case line == "":
 			continue
 		case strings.Contains(line, "401"):
-			return line + ": the " + repository + ` repository needs a subscription; set repository = "no-subscription", or give the node one`
+			return line + ": the " + repository + ` repository needs a subscription; set repository = "no-subscription", or add a subscription to the node`
 		case strings.HasPrefix(line, "E: ") && told == "":
 			told = strings.TrimPrefix(line, "E: ")
 		case strings.HasPrefix(line, "W: Failed to fetch") && told == "":

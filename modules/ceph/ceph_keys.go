@@ -18,7 +18,7 @@ import (
 var keysDoc string
 
 type keysArgs struct {
-	Rotate bool          `hcl:"rotate,optional" doc:"Rotate the keys of Ceph's own daemons. Without it the task only reports what is left to do."`
+	Rotate bool          `hcl:"rotate,optional" doc:"Rotate the keys of the Ceph daemons. Otherwise the task only reports the remaining steps."`
 	Within time.Duration `hcl:"within,optional" default:"6h" min:"1m" doc:"How long the rotation may take."`
 }
 
@@ -81,11 +81,13 @@ func (w *world) keys(a keysArgs) []module.Change {
 	case a.Rotate && (len(raised) > 0 || expected):
 		return []module.Change{a.rotation(w.firstMonitorHost())}
 	case len(raised) > 0:
-		w.warn("", "Ceph reports HEALTH_ERR until the keys of its daemons are rotated; storage keeps working. Once all nodes are upgraded, run %s on one, then again with --apply", keysPreview)
+		w.warn("", "Ceph reports HEALTH_ERR until the keys of its daemons are rotated; storage keeps working. "+
+			"Once all nodes are upgraded, run %s on one node, then again with --apply", keysPreview)
 	case expected:
-		w.warn("", "from 19.2.6 and 20.2.4 on, an upgraded Ceph reports HEALTH_ERR until the keys of its daemons are rotated, which this run does not do; storage keeps working")
+		w.warn("", "after an upgrade to 19.2.6, 20.2.4 or later, Ceph reports HEALTH_ERR until the daemon keys are rotated. "+
+			"This run does not rotate them; storage keeps working")
 	case len(w.Status.Raised(ceph.ClientKeyChecks)) > 0:
-		w.warn("", "Ceph warns until its clients have new keys and the old cipher is banned. Every kernel client needs Linux 7.0 first (check: pveceph auth status)")
+		w.warn("", "Ceph warns until its clients have new keys and the old cipher is disabled. Every kernel client needs Linux 7.0 first (check: pveceph auth status)")
 	}
 	return nil
 }
@@ -107,7 +109,7 @@ func (a keysArgs) rotation(host string) module.Change {
 				}
 				return fmt.Errorf("%s: %s: %s (check: %s)", host, keysGate, why, keysPreview)
 			}
-			return await(ctx, t, "Ceph reports no old keys of daemons", host, daemonTimeout, func(now *ceph.Cluster) string {
+			return await(ctx, t, "Ceph reports no insecure daemon keys", host, daemonTimeout, func(now *ceph.Cluster) string {
 				return strings.Join(now.Status.Raised(ceph.ServiceKeyChecks), ", ")
 			})
 		},

@@ -17,8 +17,8 @@ import (
 var mdsDoc string
 
 type mdsArgs struct {
-	Nodes  inventory.Refs `hcl:"nodes,optional" doc:"The nodes that should have a metadata server (default: the hosts of the task). A CephFS needs one, and one that stands by." example:"cluster.lab.nodes"`
-	Ensure string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the metadata servers should exist. One that a file system needs is never removed."`
+	Nodes  inventory.Refs `hcl:"nodes,optional" doc:"The nodes that should have a metadata server (default: the hosts of the task). A CephFS needs one active server and one standby." example:"cluster.lab.nodes"`
+	Ensure string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the metadata servers should exist. A server that a file system needs is never removed."`
 }
 
 // Traits implements traits.Declarer.
@@ -38,7 +38,7 @@ func (a *mdsArgs) Validate() error { return checkMDS("nodes", a.Nodes) }
 func checkMDS(argument string, nodes inventory.Refs) error {
 	for _, name := range nodes {
 		if name != "" && name[0] >= '0' && name[0] <= '9' {
-			return schema.At(argument, errors.New("the name of a metadata server is that of its node, and "+name+" begins with a digit, which Ceph refuses"))
+			return schema.At(argument, errors.New("a metadata server is named after its node, but "+name+" begins with a digit, which Ceph does not allow"))
 		}
 	}
 	return nil
@@ -65,7 +65,7 @@ func (w *world) metadataServers(hosts []string) []module.Change {
 func (w *world) withoutMDS(named inventory.Refs, hosts []string) []module.Change {
 	const gate = "remove metadata servers"
 	if len(named) == 0 {
-		w.refuse("", gate, "no nodes are named", "the nodes whose metadata servers should be removed", "", "set nodes = [...]")
+		w.refuse("", gate, "no nodes are specified", "the nodes whose metadata servers should be removed", "", "set nodes = [...]")
 		return nil
 	}
 	if !w.answers(gate) {
@@ -82,11 +82,12 @@ func (w *world) withoutMDS(named inventory.Refs, hosts []string) []module.Change
 			running--
 		}
 		if running < len(w.Filesystems) {
-			w.refuse(host, gate, fmt.Sprintf("%d metadata servers would be left for %d file systems", running, len(w.Filesystems)), "one for each", "ceph fs status", "create another one elsewhere first")
+			w.refuse(host, gate, fmt.Sprintf("%d metadata servers would be left for %d file systems", running, len(w.Filesystems)),
+				"one metadata server for each file system", "ceph fs status", "create a metadata server on another node first")
 			continue
 		}
 		if running == len(w.Filesystems) && running > 0 {
-			w.warn(host, "no metadata server will stand by: while one restarts, its file system stops")
+			w.warn(host, "no standby metadata server will remain: a file system is unavailable while its metadata server restarts")
 		}
 		changes = append(changes, module.Change{
 			ID: host + "/" + kindMDS, Host: host, Action: module.Delete, Risk: module.RiskDestructive, Summary: "remove metadata server " + id,
@@ -99,7 +100,8 @@ func (w *world) withoutMDS(named inventory.Refs, hosts []string) []module.Change
 
 func removeMDS(ctx context.Context, t module.Target, host, id string) error {
 	if err := ask(ctx, t, host, "mds", "ok-to-stop", id); err != nil {
-		return &module.Refusal{Host: host, Gate: "remove metadata server " + id, Saw: said(err), Want: "file systems that keep working without it", Look: "ceph mds ok-to-stop " + id}
+		return &module.Refusal{Host: host, Gate: "remove metadata server " + id, Saw: said(err),
+			Want: "file systems that keep working without this metadata server", Look: "ceph mds ok-to-stop " + id}
 	}
 	return removeDaemon(ctx, t, host, "mds", id)
 }

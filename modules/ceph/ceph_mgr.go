@@ -24,8 +24,8 @@ import (
 var mgrDoc string
 
 type mgrArgs struct {
-	Nodes   inventory.Refs `hcl:"nodes,optional" doc:"Nodes with a manager (default: the task's hosts; in ceph_init those with a monitor). One is active, others stand by." example:"cluster.lab.nodes"`
-	Modules []string       `hcl:"modules,optional" doc:"Modules of the manager to enable. Others stay as they are." example:"[\"prometheus\"]"`
+	Nodes   inventory.Refs `hcl:"nodes,optional" doc:"The nodes with a manager (default: the task's hosts, or the monitor nodes in ceph_init). One manager is active, and the others are standbys." example:"cluster.lab.nodes"`
+	Modules []string       `hcl:"modules,optional" doc:"Manager modules to enable. Other modules are not changed." example:"[\"prometheus\"]"`
 	Ensure  string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the managers should exist. The last one is never removed."`
 }
 
@@ -50,11 +50,11 @@ func (a mgrArgs) Validate() error {
 	for _, name := range a.Modules {
 		switch {
 		case a.Ensure == "absent":
-			return schema.At("modules", errors.New(`it does not go with ensure = "absent". Leave it out`))
+			return schema.At("modules", errors.New(`modules cannot be used with ensure = "absent"`))
 		case !mgrModuleName.MatchString(name):
-			return schema.At("modules", fmt.Errorf("%q is not the name of a module. ceph mgr module ls lists them", name))
+			return schema.At("modules", fmt.Errorf("%q is not a valid module name. ceph mgr module ls lists the modules", name))
 		case slices.Contains(alwaysOn, name):
-			return schema.At("modules", fmt.Errorf("%s is always on. Leave it out", name))
+			return schema.At("modules", fmt.Errorf("%s is always on. Remove it from modules", name))
 		}
 	}
 	return nil
@@ -115,7 +115,7 @@ func (w *world) managerModules(names []string) (changes []module.Change) {
 func (w *world) withoutManagers(named inventory.Refs, hosts []string) []module.Change {
 	const gate = "remove managers"
 	if len(named) == 0 {
-		w.refuse("", gate, "no nodes are named", "the nodes whose managers should be removed", "", "set nodes = [...]")
+		w.refuse("", gate, "no nodes are specified", "the nodes whose managers should be removed", "", "set nodes = [...]")
 		return nil
 	}
 	if !w.answers(gate) {
@@ -139,7 +139,7 @@ func (w *world) withoutManagers(named inventory.Refs, hosts []string) []module.C
 			left--
 		}
 		if left < 1 {
-			w.refuse(host, gate, "no manager would run any more", "at least one", "ceph -s", "create another one elsewhere first")
+			w.refuse(host, gate, "no running manager would remain", "at least one running manager", "ceph -s", "create a manager on another node first")
 			continue
 		}
 		changes = append(changes, module.Change{

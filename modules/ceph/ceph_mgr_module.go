@@ -23,7 +23,7 @@ var mgrModuleDoc string
 
 type mgrModuleArgs struct {
 	Name   string `hcl:"name,optional" pve:"name,key" doc:"The module, as ceph mgr module ls lists it (default: the task's name)."`
-	Ensure string `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it is enabled."`
+	Ensure string `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the module is enabled."`
 }
 
 // Traits implements traits.Declarer.
@@ -40,7 +40,7 @@ func (mgrModuleArgs) Traits() traits.Traits {
 // ValidateTask checks the name.
 func (a mgrModuleArgs) ValidateTask(task string) error {
 	if name := cmp.Or(a.Name, task); !mgrModuleName.MatchString(name) {
-		return fmt.Errorf("%q is not the name of a module. ceph mgr module ls lists them", name)
+		return fmt.Errorf("%q is not a valid module name. ceph mgr module ls lists the modules", name)
 	}
 	return nil
 }
@@ -126,15 +126,15 @@ func (w *world) checkModule(ctx context.Context, s *reconcile.Session, _ mgrModu
 	case err != nil:
 		return err
 	case always && step.Want.Absent && !slices.Contains(list.Forced, name):
-		return s.Refuse("it is always on", "a module that can be disabled", "switch its work off with a ceph_config task, if it has a setting for that")
+		return s.Refuse("the module is always on", "a module that can be disabled", "if the module has a setting that turns it off, set it with a ceph_config task")
 	case always || step.Action != module.Create:
 		return nil
 	}
 	var known, lacking []string
-	saw, fix := "", "install what it needs with an earlier package task, and restart the managers"
+	saw, fix := "", "install the module's dependencies with an earlier package task, and restart the managers"
 	for _, m := range list.Disabled {
 		if known = append(known, m.Name); m.Name == name && m.Error != "" {
-			saw = "it cannot run: " + m.Error
+			saw = "the module cannot run: " + m.Error
 		}
 	}
 	for _, host := range w.managerHosts() {
@@ -146,7 +146,7 @@ func (w *world) checkModule(ctx context.Context, s *reconcile.Session, _ mgrModu
 		}
 	}
 	if lacking != nil {
-		saw = "it is not installed on " + strings.Join(lacking, ", ") + "." + diag.DidYouMean(name, slices.DeleteFunc(known, func(k string) bool { return k == name }))
+		saw = "the module is not installed on " + strings.Join(lacking, ", ") + "." + diag.DidYouMean(name, slices.DeleteFunc(known, func(k string) bool { return k == name }))
 		fix = "correct the name, or install ceph-mgr-" + strings.ReplaceAll(name, "_", "-") + " on each node with a manager, with an earlier package task"
 	}
 	if s.Forecast = forecast.Of(s.Target).MayBring(forecast.Installs, "the module "+name); saw == "" || s.Forecast != "" {
@@ -167,5 +167,5 @@ func (w *world) enableModule(ctx context.Context, t module.Target, name string) 
 			return err
 		}
 	}
-	return t.WaitFor(ctx, module.Condition{Name: "the managers take the module " + name, Timeout: 2 * quickTimeout, Check: enable})
+	return t.WaitFor(ctx, module.Condition{Name: "the managers accept the module " + name, Timeout: 2 * quickTimeout, Check: enable})
 }

@@ -24,7 +24,7 @@ const fewestMons = 3
 
 type monArgs struct {
 	Nodes     inventory.Refs        `hcl:"nodes,optional" doc:"The nodes that should have a monitor (default: the hosts of the task; in ceph_init the first three)." example:"cluster.lab.nodes"`
-	Addresses map[string]netip.Addr `hcl:"addresses,optional" doc:"The monitor's address by node, where a node has several in the public network." example:"{ pve1 = \"10.0.3.1\" }"`
+	Addresses map[string]netip.Addr `hcl:"addresses,optional" doc:"A map from node to monitor address, for nodes with several addresses in the public network." example:"{ pve1 = \"10.0.3.1\" }"`
 	Ensure    string                `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the monitors should exist. Removal never leaves fewer than three."`
 }
 
@@ -104,7 +104,7 @@ func (w *world) startMonitors(hosts []string) []module.Change {
 			if err := start(ctx, t); err != nil {
 				return err
 			}
-			return t.WaitFor(ctx, module.Condition{Name: "the monitors answer", Timeout: daemonTimeout, Check: func(ctx context.Context) error {
+			return t.WaitFor(ctx, module.Condition{Name: "the monitors respond", Timeout: daemonTimeout, Check: func(ctx context.Context) error {
 				_, err := status(ctx, t, host)
 				return err
 			}})
@@ -130,24 +130,27 @@ func (w *world) lacksMonitor(host string) bool {
 	switch {
 	case listed && folder:
 		if id != host {
-			w.warn(host, "its monitor is called %s", id)
+			w.warn(host, "the node's monitor is named %s", id)
 		}
 		d, _ := w.local[host].Daemon("mon", id)
 		if w.Answers && !member && d.Unit.Running() {
 			w.find(host, "monitor "+id, finding.Failing,
-				"monitor %s runs and is not in the quorum (check: journalctl -u ceph-mon@%s -n 50)", id, id)
+				"monitor %s is running but is not in the quorum (check: journalctl -u ceph-mon@%s -n 50)", id, id)
 		}
 	case listed && w.hasLost(host, "mon"):
 		return true
 	case listed:
-		w.refuse(host, gate, fmt.Sprintf("/etc/pve/ceph.conf lists a monitor %s, and the node has no %s", id, dir), "both or neither", "cat /etc/pve/ceph.conf; ls /var/lib/ceph/mon",
-			fmt.Sprintf("if its disk was lost: ceph mon remove %s, take [mon.%s] and its address out of /etc/pve/ceph.conf, then apply again", id, id))
+		w.refuse(host, gate, fmt.Sprintf("/etc/pve/ceph.conf lists a monitor %s, but the node has no %s", id, dir),
+			"a data directory for each monitor in ceph.conf", "cat /etc/pve/ceph.conf; ls /var/lib/ceph/mon",
+			fmt.Sprintf("if the monitor's disk was lost: ceph mon remove %s, delete [mon.%s] and its address from /etc/pve/ceph.conf, then apply again", id, id))
 	case folder && member:
-		w.refuse(host, gate, fmt.Sprintf("monitor %s is in the quorum, and /etc/pve/ceph.conf does not list it", id), "a monitor that is listed", "ceph mon dump; cat /etc/pve/ceph.conf",
-			fmt.Sprintf("write [mon.%s] with its public_addr into /etc/pve/ceph.conf", id))
+		w.refuse(host, gate, fmt.Sprintf("monitor %s is in the quorum, but /etc/pve/ceph.conf does not list it", id),
+			"a monitor that is listed in ceph.conf", "ceph mon dump; cat /etc/pve/ceph.conf",
+			fmt.Sprintf("add [mon.%s] with its public_addr to /etc/pve/ceph.conf", id))
 	case folder:
-		w.refuse(host, gate, dir+" is there, and /etc/pve/ceph.conf does not list a monitor "+id+": its creation, or its removal, was interrupted", "neither", "ls "+dir+"; ceph mon dump",
-			fmt.Sprintf("if ceph mon dump does not list it: systemctl disable --now ceph-mon@%s; mv %s /root/; then apply again", id, dir))
+		w.refuse(host, gate, dir+" exists, but /etc/pve/ceph.conf does not list a monitor "+id+": its creation or removal was interrupted",
+			"no leftover monitor directory", "ls "+dir+"; ceph mon dump",
+			fmt.Sprintf("if ceph mon dump does not list the monitor: systemctl disable --now ceph-mon@%s; mv %s /root/; then apply again", id, dir))
 	default:
 		return true
 	}
@@ -164,7 +167,8 @@ func (w *world) monitor(host string, address netip.Addr, n *networks) (module.Ch
 	after := map[string]any{"monitor": host}
 	if address.IsValid() {
 		if !w.states[host].HasAddress(address) {
-			w.refuse(host, gate, fmt.Sprintf("no interface has %s", address), "the monitor's address on the node", "ip addr", "correct addresses")
+			w.refuse(host, gate, fmt.Sprintf("no interface has the address %s", address),
+				"the monitor's address on the node", "ip addr", "correct the monitor's address in the task")
 			return module.Change{}, false
 		}
 		if inside := w.choices(host, public); len(public) > 0 && !slices.Contains(inside, address.String()) {
@@ -197,7 +201,7 @@ func (w *world) hasOneAddressInEach(host, gate string, public []netip.Prefix) bo
 		}
 		fix := fmt.Sprintf(`set addresses = { %s = "%s" } in a ceph_mon task, or mon_addresses in a ceph_init task`,
 			host, w.choices(host, public)[0])
-		w.refuse(host, gate, saw, "one that is the monitor's", "ip addr", fix)
+		w.refuse(host, gate, saw, "exactly one address for the monitor", "ip addr", fix)
 		return false
 	}
 	return true
@@ -253,7 +257,7 @@ func (w *world) countMons() int {
 func (w *world) withoutMonitors(named inventory.Refs, hosts []string) []module.Change {
 	const gate = "remove monitors"
 	if len(named) == 0 {
-		w.refuse("", gate, "no nodes are named", "the nodes whose monitors should be removed", "", "set nodes = [...]")
+		w.refuse("", gate, "no nodes are specified", "the nodes whose monitors should be removed", "", "set nodes = [...]")
 		return nil
 	}
 	if !w.answers(gate) {
@@ -273,10 +277,12 @@ func (w *world) withoutMonitors(named inventory.Refs, hosts []string) []module.C
 		up := slices.DeleteFunc(slices.Clone(rest), func(m string) bool { return !w.Status.InQuorum(m) })
 		switch {
 		case len(rest) < fewestMons:
-			w.refuse(host, gate, fmt.Sprintf("%d monitors would be left", len(rest)), fmt.Sprintf("at least %d", fewestMons), "ceph quorum_status", "create another one elsewhere first")
+			w.refuse(host, gate, fmt.Sprintf("%d monitors would be left", len(rest)), fmt.Sprintf("at least %d", fewestMons),
+				"ceph quorum_status", "create a monitor on another node first")
 			continue
 		case len(up) <= len(rest)/2:
-			w.refuse(host, gate, fmt.Sprintf("of the %d monitors that would be left %d are in the quorum", len(rest), len(up)), "more than half", "ceph quorum_status", "bring the others back first")
+			w.refuse(host, gate, fmt.Sprintf("%d monitors would remain, with only %d in the quorum", len(rest), len(up)),
+				"more than half", "ceph quorum_status", "start the other monitors first")
 			continue
 		}
 		left = rest
@@ -305,20 +311,22 @@ func removeMonitor(ctx context.Context, t module.Target, host, actor, id string)
 		return err
 	}
 	if s.MonMap.NumMons <= fewestMons {
-		return &module.Refusal{Host: host, Gate: "remove monitor " + id, Saw: fmt.Sprintf("there are %d monitors", s.MonMap.NumMons), Want: fmt.Sprintf("at least %d that stay", fewestMons), Look: "ceph mon dump"}
+		return &module.Refusal{Host: host, Gate: "remove monitor " + id, Saw: fmt.Sprintf("there are %d monitors", s.MonMap.NumMons),
+			Want: fmt.Sprintf("at least %d remaining monitors", fewestMons), Look: "ceph mon dump"}
 	}
 	if s.InQuorum(id) {
 		if err := ask(ctx, t, actor, "mon", "ok-to-stop", id); err != nil {
-			return &module.Refusal{Host: host, Gate: "remove monitor " + id, Saw: said(err), Want: "a quorum without it", Look: "ceph mon ok-to-stop " + id, Fix: "bring the other monitors back first"}
+			return &module.Refusal{Host: host, Gate: "remove monitor " + id, Saw: said(err), Want: "a quorum without this monitor",
+				Look: "ceph mon ok-to-stop " + id, Fix: "start the other monitors first"}
 		}
 	}
 	failed := work(ctx, t, host, tool("ceph-mon-destroy", daemonTimeout, "pveceph", "mon", "destroy", id))
-	err = await(ctx, t, "monitor "+id+" is gone", actor, daemonTimeout, func(c *ceph.Cluster) string {
+	err = await(ctx, t, "monitor "+id+" is removed", actor, daemonTimeout, func(c *ceph.Cluster) string {
 		switch {
 		case c.Conf.Has("mon", id):
-			return "/etc/pve/ceph.conf still lists it"
+			return "/etc/pve/ceph.conf still lists the monitor"
 		case c.Status.InQuorum(id):
-			return "it is still in the quorum"
+			return "the monitor is still in the quorum"
 		}
 		return ""
 	})

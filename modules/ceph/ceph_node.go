@@ -26,7 +26,7 @@ var nodeDoc string
 type nodeArgs struct {
 	Node   inventory.NodeRef `hcl:"node" doc:"The node whose machine is replaced." example:"cluster.lab.pve2"`
 	Step   string            `hcl:"step" oneof:"remove wipe verify" doc:"The step of the replacement."`
-	Wipe   bool              `hcl:"wipe,optional" doc:"Whether the disks of the removed OSDs may be erased without a question. The step remove needs it for encrypted OSDs."`
+	Wipe   bool              `hcl:"wipe,optional" doc:"Erase the disks of the removed OSDs without asking. Required in the remove step if an OSD is encrypted."`
 	Within time.Duration     `hcl:"within,optional" default:"24h" min:"1m" doc:"How long Ceph may take to copy the data."`
 }
 
@@ -100,8 +100,8 @@ func (w *world) verifyNode(node string, within time.Duration, earlier forecast.E
 	}
 	if !earlier.Will(forecast.Ceph) {
 		if why := w.Lost(nil); why != "" && len(w.OSDsOn(node)) == 0 {
-			w.refuse(node, "replace "+node+" in Ceph", "it has no OSD, and "+why, "a place for every replica", "ceph osd tree",
-				"declare its disks in the site, for a ceph_init or ceph_osd task")
+			w.refuse(node, "replace "+node+" in Ceph", "the node has no OSD, and "+why, "enough failure domains for all replicas", "ceph osd tree",
+				"declare the node's disks in the site, for a ceph_init or ceph_osd task")
 		}
 		if advice := ceph.MonAdvice(w.Status.MonMap.NumMons); advice != "" {
 			w.warn("", "Ceph has %s", advice)
@@ -114,7 +114,7 @@ func (w *world) verifyNode(node string, within time.Duration, earlier forecast.E
 		ID: node + "/ceph-whole", Host: w.From, Action: module.Run, Summary: "wait until Ceph has every replica and every monitor again",
 		Impact: module.Impact{Excludes: []string{"Ceph's recovery"}},
 		Apply: func(ctx context.Context, t module.Target) error {
-			return await(ctx, t, "Ceph is whole", w.From, within, missing)
+			return await(ctx, t, "Ceph is healthy", w.From, within, missing)
 		},
 	}}
 }
@@ -150,7 +150,7 @@ func (w *world) wipeOld(ctx context.Context, t module.Target, node string, permi
 			groups, err = staleGroups(r.Stdout, w.Conf.FSID, w.Map)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s: look for the volumes of removed OSDs: %w", node, err)
+			return nil, fmt.Errorf("%s: cannot list the volumes of removed OSDs: %w", node, err)
 		}
 		if len(groups) == 0 {
 			return nil, nil
@@ -164,7 +164,7 @@ func (w *world) wipeOld(ctx context.Context, t module.Target, node string, permi
 				err = person.Confirm(ctx, node, fmt.Sprintf("%s still has the data of its removed OSDs: %s. Erase these disks?", node, what))
 			}
 			if err != nil {
-				return module.Untouched(fmt.Errorf("the disks are not erased, so they cannot become OSDs: %w", err))
+				return module.Untouched(fmt.Errorf("the disks were not erased, so they cannot become OSDs: %w", err))
 			}
 		}
 		t.Log(node, "erasing "+what)

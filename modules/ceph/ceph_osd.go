@@ -35,17 +35,17 @@ type diskBlock struct {
 	WALSize   float64        `hcl:"wal_size,optional" min:"0.5" doc:"Size of the log in GiB (default: bluestore_block_wal_size, else a hundredth of the disk)."`
 	Class     string         `hcl:"class,optional" doc:"The device class for CRUSH, such as ssd, nvme or hdd (default: detected by Ceph)."`
 	Encrypted bool           `hcl:"encrypted,optional" doc:"Whether the OSD is encrypted with a key that the monitors keep."`
-	Wipe      string         `hcl:"wipe,optional" doc:"Permission to wipe this disk: the token that the plan prints for its content. It permits nothing if the content differs." example:"\"ext4-3f9a1c2e\""`
+	Wipe      string         `hcl:"wipe,optional" doc:"The wipe token that the plan prints for this disk. It allows pxrun to wipe the disk, and becomes invalid if the disk's contents change." example:"\"ext4-3f9a1c2e\""`
 }
 
 type osdArgs struct {
-	Disks   []diskBlock   `hcl:"disk,block" doc:"A disk that should be an OSD (default: those that the inventory names for the task's hosts)."`
-	Ensure  string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether to create OSDs, or remove those in ids."`
-	IDs     []int         `hcl:"ids,optional" doc:"With ensure = \"absent\": the ids of the OSDs that should be removed. Their data moves to the others first." example:"[3]"`
+	Disks   []diskBlock   `hcl:"disk,block" doc:"A disk to use as an OSD (default: the disks of the task's hosts in the inventory)."`
+	Ensure  string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether to create OSDs, or remove the OSDs listed in ids."`
+	IDs     []int         `hcl:"ids,optional" doc:"With ensure = \"absent\": the ids of the OSDs that should be removed. Their data moves to the other OSDs first." example:"[3]"`
 	Cleanup bool          `hcl:"cleanup,optional" doc:"With ensure = \"absent\": whether the volumes are removed too, so that the disk can be used again."`
 	KeyLoss bool          `hcl:"allow_key_loss,optional" doc:"With ensure = \"absent\": permission to remove encrypted OSDs. A copy of each key stays in /etc/pve/priv/pxrun-keys."`
 	Start   bool          `hcl:"start_stopped,optional" doc:"Whether to start an OSD that was stopped manually. Otherwise it is only reported."`
-	UpWait  time.Duration `hcl:"up_timeout,optional" default:"5m" min:"30s" doc:"How long a new OSD may take until it is up."`
+	UpWait  time.Duration `hcl:"up_timeout,optional" default:"5m" min:"30s" doc:"How long to wait for a new OSD to be up."`
 	Drain   time.Duration `hcl:"drain_timeout,optional" default:"12h" min:"1m" doc:"With ensure = \"absent\": how long the data may take to move away from an OSD."`
 }
 
@@ -64,15 +64,15 @@ func (*osdArgs) Traits() traits.Traits {
 func (a *osdArgs) Validate() error {
 	switch {
 	case a.Ensure == "absent" && len(a.IDs) == 0:
-		return schema.At("ids", errors.New(`name the OSDs that should be removed: ids = [3]`))
+		return schema.At("ids", errors.New(`specify the OSDs to remove, for example ids = [3]`))
 	case a.Ensure == "absent" && len(a.Disks) > 0:
 		return schema.At("disk", errors.New("OSDs are removed by their ids, not by their disks"))
 	case a.Ensure == "absent" && a.Start:
-		return schema.At("start_stopped", errors.New(`it applies only when OSDs are created`))
+		return schema.At("start_stopped", errors.New(`start_stopped applies only when OSDs are created`))
 	case a.Ensure != "absent" && (len(a.IDs) > 0 || a.Cleanup):
-		return schema.At("ids", errors.New(`ids and cleanup are for ensure = "absent"`))
+		return schema.At("ids", errors.New(`ids and cleanup require ensure = "absent"`))
 	case slices.ContainsFunc(a.IDs, func(id int) bool { return id < 0 }):
-		return schema.At("ids", errors.New("an OSD's id is 0 or more"))
+		return schema.At("ids", errors.New("an OSD ID must be 0 or greater"))
 	}
 	return checkDisks(a.Disks)
 }
@@ -83,7 +83,7 @@ func checkDisks(disks []diskBlock) error {
 	for i, d := range disks {
 		at := fmt.Sprintf("disk[%d]", i)
 		if len(d.Node) != 1 {
-			errs = append(errs, schema.At(at+".node", errors.New("a disk is in one node")))
+			errs = append(errs, schema.At(at+".node", errors.New("specify exactly one node for a disk")))
 			continue
 		}
 		for name, path := range map[string]string{"device": d.Device, "db_device": d.DBDevice, "wal_device": d.WALDevice} {
@@ -99,10 +99,11 @@ func checkDisks(disks []diskBlock) error {
 		}
 		seen[d.Node[0]+d.Device] = true
 		if d.WALDevice != "" && d.WALDevice == d.DBDevice {
-			errs = append(errs, schema.At(at+".wal_device", errors.New("the log is stored with the database by default: leave wal_device out")))
+			errs = append(errs, schema.At(at+".wal_device", errors.New("the log is stored with the database by default: omit wal_device")))
 		}
 		if d.Device == d.DBDevice || d.Device == d.WALDevice {
-			errs = append(errs, schema.At(at+".device", errors.New("an OSD's database or log on its own disk is the default: leave it out")))
+			errs = append(errs, schema.At(at+".device", errors.New("the database and log are stored on the OSD's "+
+				"disk by default: do not repeat that disk in db_device or wal_device")))
 		}
 	}
 	return errors.Join(errs...)
@@ -164,7 +165,7 @@ type osdWishes struct {
 func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Change {
 	const gate = "create OSDs"
 	if len(disks) == 0 {
-		w.warn("", "no disks are named: neither in the inventory (osds = [...]) nor in the task")
+		w.warn("", "no disks are specified in the inventory (osds = [...]) or in the task")
 		return nil
 	}
 	if !w.answers(gate) {
@@ -191,7 +192,7 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		}
 		m := ceph.MatchDisk(w.local[d.host], w.Map, fsid, d.Device)
 		if first := data[d.host+deviceOf(m)]; m.Disk != nil && first != d.Device {
-			w.refuse(d.host, gate, fmt.Sprintf("it is the same disk as %s: %s", first, m.Disk.Path), "each disk once", "ls -l "+byID, "remove one of the names")
+			w.refuse(d.host, gate, fmt.Sprintf("this is the same disk as %s: %s", first, m.Disk.Path), "each disk listed only once", "ls -l "+byID, "remove one of the names")
 			continue
 		}
 		switch {
@@ -254,12 +255,12 @@ func (w *world) unused(host, gate string, d *ceph.Disk) bool {
 	}
 	saw, fix := inuse.Tell(h.OfDisk(d))
 	if group := h.SpanningGroup(d); saw == "" && group != "" && d.IsPartition() {
-		saw = "it belongs to the volume group " + group + ", which has other devices"
+		saw = "the disk belongs to the volume group " + group + ", which has other devices"
 		fix = fmt.Sprintf("pvmove %s; vgreduce %s %[1]s", d.Path, group)
 	}
 	if saw != "" {
-		w.refuse(host, gate, fmt.Sprintf("%s (%s): %s", d.Path, d.Describe(), saw), "a disk that nothing needs",
-			"lsblk -f "+d.Path, "name another disk, or take this one out of use first: "+fix)
+		w.refuse(host, gate, fmt.Sprintf("%s (%s): %s", d.Path, d.Describe(), saw), "a disk that is not in use",
+			"lsblk -f "+d.Path, "specify another disk, or stop using this disk first: "+fix)
 	}
 	return saw == ""
 }
@@ -272,8 +273,8 @@ func mayWipe(m ceph.Match, word string) bool {
 
 // permission is the word to write, after what the runbook has for another state of the disk.
 func permission(m ceph.Match, given string) permit.Permission {
-	condition := blockdev.Outdated(given) + "if nothing on it is needed: "
-	return permit.Set("wipe", m.Disk.Word()).After(condition).Then(" on this very disk")
+	condition := blockdev.Outdated(given) + "if you do not need the data on the disk: "
+	return permit.Set("wipe", m.Disk.Word()).After(condition).Then(" for this disk")
 }
 
 // dataDisks are the names under which disks are to be OSDs, by node and device. A disk can have several names.
@@ -302,36 +303,36 @@ func deviceOf(m ceph.Match) string {
 func (w *world) suggest(host, device string) string {
 	n := w.local[host]
 	if d, ok := n.Device(device); ok && len(n.Names(d)) > 0 {
-		return "at this moment it is " + n.Names(d)[0]
+		return "this device is currently " + n.Names(d)[0]
 	}
 	return ""
 }
 
 // refuseDisk says why a disk is left alone.
 func (w *world) refuseDisk(d disk, m ceph.Match, gate string) {
-	want, fix := "a disk with nothing on it, or with an OSD of this cluster", ""
+	want, fix := "an empty disk, or a disk with an OSD of this cluster", ""
 	var override permit.Permission
 	switch m.Found {
 	case ceph.Carries:
 		if busy := m.Disk.Busy(); len(busy) > 0 {
-			fix = "take it out of use first: " + strings.Join(busy, "; ")
+			fix = "stop using the disk first: " + strings.Join(busy, "; ")
 		} else {
 			override = permission(m, d.Wipe)
 		}
 	case ceph.Missing:
-		want = "the disk that the runbook names"
-		fix = "if the disk was replaced: remove the old OSD (ceph_osd with ensure = \"absent\"), and write the new disk's name"
+		want = "the disk that the runbook specifies"
+		fix = "if the disk was replaced: remove the old OSD (ceph_osd with ensure = \"absent\"), and specify the new disk's name"
 	case ceph.NoPartition:
-		want, fix = "the partition that the runbook names", "create it first, as with sgdisk --new, or name another"
+		want, fix = "the partition that the runbook specifies", "create the partition first, for example with sgdisk --new, or specify another partition"
 	case ceph.Swapped:
-		want = "the disk that the cluster knows"
-		fix = "find out which disk this is; a disk that replaces another one needs a new OSD"
+		want = "the disk that Ceph has recorded for the OSD"
+		fix = "find out which disk this is; a replacement disk needs a new OSD"
 	case ceph.Cut:
 		want = "a complete OSD, or an empty disk"
-		fix = fmt.Sprintf("wait while pveceph osd create runs. Otherwise: systemctl start ceph-osd@%d; if it does not come up: "+
+		fix = fmt.Sprintf("wait if pveceph osd create is still running. Otherwise: systemctl start ceph-osd@%d; if it does not come up: "+
 			"ceph osd purge %[1]d --yes-i-really-mean-it, and %s", m.OSD, permission(m, d.Wipe))
 	case ceph.Serves:
-		want, fix = "a disk that no OSD of this cluster needs", "remove these OSDs first (ceph_osd with ensure = \"absent\"), or name another disk"
+		want, fix = "a disk that no OSD of this cluster needs", "remove these OSDs first (ceph_osd with ensure = \"absent\"), or specify another disk"
 	case ceph.Unmatched, ceph.Free, ceph.HasOSD:
 	}
 	saw := m.Saw
@@ -349,7 +350,8 @@ func (w *world) strays() {
 	}
 	for _, o := range w.Map.OSDs {
 		if o.Host == "" && !o.Up {
-			w.warn("", "osd.%d is allocated and belongs to no host: a creation was interrupted, or is under way (check: ceph osd tree; if it is not needed: ceph_osd with ensure = \"absent\" and ids = [%d])", o.ID, o.ID)
+			w.warn("", "osd.%d is allocated but belongs to no host: a creation was interrupted, "+
+				"or is in progress (check: ceph osd tree; if it is not needed: ceph_osd with ensure = \"absent\" and ids = [%d])", o.ID, o.ID)
 		}
 	}
 }

@@ -27,22 +27,22 @@ var poolDoc string
 // poolSettings are what a pool can be told, in ceph_pool and in the pool blocks of ceph_init. What is left out keeps its
 // value on a pool that exists.
 type poolSettings struct {
-	Size          *int          `hcl:"size,optional" min:"1" max:"7" doc:"Number of replicas (new pools: 3). For an erasure coded pool, that of its metadata pool."`
+	Size          *int          `hcl:"size,optional" min:"1" max:"7" doc:"Number of replicas (new pools: 3). For an erasure coded pool, this applies to the metadata pool."`
 	MinSize       *int          `hcl:"min_size,optional" min:"1" max:"7" doc:"Minimum replicas for the pool to accept writes (new pools: 2)."`
-	Lower         []string      `hcl:"lower,optional" doc:"Settings that may be made less safe than they are: size, min_size. Without it that is refused." example:"[\"size\"]"`
+	Lower         []string      `hcl:"lower,optional" doc:"The settings that may be lowered: size, min_size. By default, pxrun refuses to reduce redundancy." example:"[\"size\"]"`
 	Autoscale     string        `hcl:"autoscale,optional" oneof:"on off warn" doc:"Whether Ceph chooses the number of placement groups (new pools: on)."`
-	PGNum         *int          `hcl:"pg_num,optional" min:"1" max:"32768" doc:"Placement groups; with autoscale on only what the pool begins with (default: 32, and 128 without autoscale)."`
-	PGNumMin      *int          `hcl:"pg_num_min,optional" min:"1" max:"32768" doc:"The number of placement groups below which autoscale does not go."`
-	TargetSize    string        `hcl:"target_size,optional" doc:"How much the pool is going to hold, for autoscale." example:"\"2T\""`
-	TargetRatio   *float64      `hcl:"target_size_ratio,optional" min:"0" doc:"What part of the cluster the pool is going to use, relative to other pools, for autoscale."`
-	CrushRule     string        `hcl:"crush_rule,optional" doc:"The CRUSH rule that places the copies. One that does not exist is made when device_class or failure_domain say how." example:"\"fast\""`
-	DeviceClass   string        `hcl:"device_class,optional" doc:"For a new CRUSH rule: the class of the OSDs that it takes." example:"\"nvme\""`
+	PGNum         *int          `hcl:"pg_num,optional" min:"1" max:"32768" doc:"The number of placement groups (default: 32, or 128 without autoscale). With autoscale on, this is only the initial number."`
+	PGNumMin      *int          `hcl:"pg_num_min,optional" min:"1" max:"32768" doc:"The minimum number of placement groups for the autoscaler."`
+	TargetSize    string        `hcl:"target_size,optional" doc:"The expected amount of data in the pool, for the autoscaler." example:"\"2T\""`
+	TargetRatio   *float64      `hcl:"target_size_ratio,optional" min:"0" doc:"The pool's expected share of the cluster's capacity relative to other pools, for the autoscaler."`
+	CrushRule     string        `hcl:"crush_rule,optional" doc:"The CRUSH rule that places the replicas. A missing rule is created if device_class or failure_domain is set." example:"\"fast\""`
+	DeviceClass   string        `hcl:"device_class,optional" doc:"For a new CRUSH rule: the device class of the OSDs to use." example:"\"nvme\""`
 	FailureDomain string        `hcl:"failure_domain,optional" doc:"For a new CRUSH rule: the failure domain (default: host; osd on a single node)." example:"\"host\""`
-	PerDomain     *int          `hcl:"copies_per_domain,optional" min:"2" max:"4" doc:"How many copies each failure_domain above hosts gets in a new CRUSH rule, each on another host. With 2, each of two sites has two of four copies." example:"2"`
-	Application   string        `hcl:"application,optional" oneof:"rbd cephfs rgw" doc:"What uses the pool (new pools: rbd)."`
-	Storage       bool          `hcl:"storage,optional" doc:"Whether Proxmox VE should have a storage of the pool's name on it, for disks of guests."`
-	Erasure       *erasureBlock `hcl:"erasure_coding,block" doc:"Makes the data erasure coded: two pools, <name>-data and <name>-metadata. It cannot be changed later."`
-	HealthTimeout time.Duration `hcl:"health_timeout,optional" default:"10m" min:"10s" doc:"How long the placement groups of a new pool may take until they are clean."`
+	PerDomain     *int          `hcl:"copies_per_domain,optional" min:"2" max:"4" doc:"For a new CRUSH rule whose failure_domain is larger than a host: the number of replicas in each failure domain, on separate hosts. Use 2 for four replicas on two sites." example:"2"`
+	Application   string        `hcl:"application,optional" oneof:"rbd cephfs rgw" doc:"The application that uses the pool (new pools: rbd)."`
+	Storage       bool          `hcl:"storage,optional" doc:"Add a Proxmox VE storage with the name of the pool, for guest disks."`
+	Erasure       *erasureBlock `hcl:"erasure_coding,block" doc:"Use erasure coding. This creates two pools, <name>-data and <name>-metadata, and cannot be changed later."`
+	HealthTimeout time.Duration `hcl:"health_timeout,optional" default:"10m" min:"10s" doc:"How long to wait for the placement groups of a new pool to become clean."`
 }
 
 type erasureBlock struct {
@@ -53,9 +53,9 @@ type erasureBlock struct {
 }
 
 type poolArgs struct {
-	Name    string `hcl:"name,optional" doc:"The pool's name (default: the task's)." example:"\"vm\""`
+	Name    string `hcl:"name,optional" doc:"The pool's name (default: the task's name)." example:"\"vm\""`
 	Ensure  string `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the pool should exist."`
-	Destroy string `hcl:"destroy,optional" doc:"With ensure = \"absent\": the pool's name once more. Everything in it is lost."`
+	Destroy string `hcl:"destroy,optional" doc:"With ensure = \"absent\": repeat the pool's name to confirm. All data in the pool is lost."`
 	poolSettings
 }
 
@@ -79,7 +79,7 @@ func (a *poolArgs) Validate() error {
 		}
 	}
 	if a.Ensure != "absent" && a.Destroy != "" {
-		return schema.At("destroy", errors.New(`it is for ensure = "absent"`))
+		return schema.At("destroy", errors.New(`destroy requires ensure = "absent"`))
 	}
 	return a.poolSettings.validate("")
 }
@@ -99,7 +99,7 @@ func checkTaskName(name, task string) error {
 
 func checkPoolName(name string) error {
 	if !poolName.MatchString(name) {
-		return fmt.Errorf("%q is not a valid name for a pool: letters, digits, dots, _ and -, not beginning with -", name)
+		return fmt.Errorf("%q is not a valid name for a pool: use letters, digits, dots, _ and -, and do not start with -", name)
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (s *poolSettings) validate(at string) error {
 	case s.Size != nil && s.MinSize != nil && *s.MinSize > *s.Size:
 		return schema.At(at+"min_size", fmt.Errorf("min_size %d is more than size %d", *s.MinSize, *s.Size))
 	case s.CrushRule == "" && (s.DeviceClass != "" || s.FailureDomain != "" || s.PerDomain != nil):
-		return schema.At(at+"crush_rule", errors.New("device_class, failure_domain and copies_per_domain describe a CRUSH rule: give it a name"))
+		return schema.At(at+"crush_rule", errors.New("device_class, failure_domain and copies_per_domain describe a CRUSH rule: set crush_rule to the rule's name"))
 	case s.CrushRule != "" && checkCrushName(s.CrushRule) != nil:
 		return schema.At(at+"crush_rule", checkCrushName(s.CrushRule))
 	case s.DeviceClass != "" && checkCrushName(s.DeviceClass) != nil:
@@ -117,9 +117,9 @@ func (s *poolSettings) validate(at string) error {
 	case s.FailureDomain != "" && s.FailureDomain != "osd" && !slices.Contains(ceph.Kinds, s.FailureDomain):
 		return schema.At(at+"failure_domain", fmt.Errorf("%q is not one of osd, %s", s.FailureDomain, strings.Join(ceph.Kinds, ", ")))
 	case s.PerDomain != nil && (s.FailureDomain == "" || s.FailureDomain == "osd" || s.FailureDomain == "host" || s.FailureDomain == "root"):
-		return schema.At(at+"copies_per_domain", errors.New("it is for a failure_domain that has several hosts, such as datacenter"))
+		return schema.At(at+"copies_per_domain", errors.New("copies_per_domain requires a failure_domain that has several hosts, such as datacenter"))
 	case s.PerDomain != nil && s.Size != nil && *s.Size%*s.PerDomain != 0:
-		return schema.At(at+"copies_per_domain", fmt.Errorf("%d copies are not a multiple of %d for each %s", *s.Size, *s.PerDomain, s.FailureDomain))
+		return schema.At(at+"copies_per_domain", fmt.Errorf("size %d is not a multiple of the %d replicas per %s", *s.Size, *s.PerDomain, s.FailureDomain))
 	}
 	for i, name := range s.Lower {
 		if name != "size" && name != "min_size" {
@@ -136,7 +136,7 @@ func (s *poolSettings) validate(at string) error {
 
 func cephPool() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_pool", Summary: "Create a Ceph pool and keep its settings", Doc: poolDoc, Scope: module.PerCluster,
+		Name: "ceph_pool", Summary: "Create a Ceph pool and manage its settings", Doc: poolDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, funcs(func(ctx context.Context, t module.Target, args poolArgs) ([]module.Change, error) {
 		name := args.Name
@@ -210,14 +210,15 @@ func (w *world) pool(name string, s poolSettings) []module.Change {
 	case there == len(parts):
 		changes = append(changes, w.settings(name, s)...)
 	case there > 0:
-		w.refuse("", gate, fmt.Sprintf("of the pools %v only one exists: a creation was interrupted", parts), "both or neither", "ceph osd pool ls detail",
-			"if nothing is in it: pveceph pool destroy of the one that is there, then apply again")
+		w.refuse("", gate, fmt.Sprintf("only one of the pools %v exists: a creation was interrupted", parts), "both pools or neither", "ceph osd pool ls detail",
+			"if the existing pool is empty, remove it with pveceph pool destroy, then apply again")
 		return nil
 	case w.will.pools[name]:
 	default:
 		if s.Erasure == nil {
 			if other, ok := w.Map.Pool(name + "-data"); ok && other.Erasure {
-				w.refuse("", gate, fmt.Sprintf("there is an erasure coded pool %s-data", name), "a pool of another name, or the erasure_coding block", "ceph osd pool ls detail", "")
+				w.refuse("", gate, fmt.Sprintf("an erasure coded pool %s-data already exists", name),
+					"another pool name, or an erasure_coding block in the task", "ceph osd pool ls detail", "")
 				return nil
 			}
 		}
@@ -252,7 +253,7 @@ func (w *world) settings(name string, s poolSettings) []module.Change {
 		for _, d := range diff {
 			if d.Lowered && !slices.Contains(s.Lower, d.Option) {
 				refusal := w.refuse("", fmt.Sprintf("change pool %s", part),
-					fmt.Sprintf("%s is %v, and the runbook says %v", d.Option, d.Before, d.After),
+					fmt.Sprintf("%s is %v, but the runbook specifies %v", d.Option, d.Before, d.After),
 					"no reduction in redundancy", "ceph osd pool ls detail", "")
 				permit.Offer(refusal, permit.List("lower", d.Option).Then(" in the pool"))
 			}
@@ -277,14 +278,15 @@ func (w *world) settings(name string, s poolSettings) []module.Change {
 func (w *world) sameCode(name string, data ceph.Pool, e erasureBlock) bool {
 	gate := "change pool " + name
 	if !data.Erasure {
-		w.refuse("", gate, name+"-data is a replicated pool", "an erasure coded one", "ceph osd pool ls detail", "choose another name")
+		w.refuse("", gate, name+"-data is a replicated pool", "an erasure coded pool", "ceph osd pool ls detail", "choose another name")
 		return false
 	}
 	profile := w.Map.Profiles[data.Profile]
 	k, m := profile["k"], profile["m"]
 	if profile != nil && (k != fmt.Sprint(e.K) || m != fmt.Sprint(e.M)) {
-		w.refuse("", gate, fmt.Sprintf("its code is k=%s, m=%s, and the runbook says k=%d, m=%d", k, m, e.K, e.M), "the code that it was made with", "ceph osd erasure-code-profile get "+data.Profile,
-			"a pool's code cannot be changed: make another pool and move the data")
+		w.refuse("", gate, fmt.Sprintf("the pool's erasure code is k=%s, m=%s, but the runbook specifies k=%d, m=%d", k, m, e.K, e.M),
+			"the erasure code that the pool was created with", "ceph osd erasure-code-profile get "+data.Profile,
+			"a pool's erasure code cannot be changed: create another pool and move the data")
 		return false
 	}
 	return true
@@ -298,11 +300,11 @@ func (w *world) advise(name string, s poolSettings) {
 	}
 	if e := s.Erasure; e != nil {
 		if domain := cmp.Or(e.FailureDomain, "host"); domain == "host" && len(hosts) < e.K+e.M {
-			w.warn("", "pool %s needs %d hosts with OSDs for k=%d, m=%d, and there are %d: it never becomes clean", name, e.K+e.M, e.K, e.M, len(hosts))
+			w.warn("", "pool %s needs %d hosts with OSDs for k=%d, m=%d, but the cluster has %d, so the pool never becomes clean", name, e.K+e.M, e.K, e.M, len(hosts))
 		}
 	}
 	if e := s.Erasure; e != nil && e.M == 1 {
-		w.warn("", "pool %s tolerates the loss of one %s (m = 1), and until that is back a second one loses data: use m = 2", name, cmp.Or(e.FailureDomain, "host"))
+		w.warn("", "pool %s tolerates the loss of one %s (m = 1). A second failure before recovery loses data: use m = 2", name, cmp.Or(e.FailureDomain, "host"))
 	}
 	size, minSize := w.sizes(name, s)
 	rule, exists := w.ruleOf(name, s)
@@ -345,12 +347,12 @@ func (w *world) hasPlaces(gate, name string, s poolSettings) bool {
 			continue
 		}
 		saw := fmt.Sprintf("no host with OSDs is in a %s", r.Domain)
-		fix := "place hosts by ceph_crush before this task, or name another failure_domain"
+		fix := "set the host locations with an earlier ceph_crush task, or specify another failure_domain"
 		if r.Class != "" && w.Map.Places(ceph.Rule{Domain: "osd", Class: r.Class}, func(ceph.OSD) bool { return true }) == 0 {
-			saw = fmt.Sprintf("no OSD is of class %s; there are %s", r.Class, strings.Join(w.classes(), ", "))
-			fix = "name another device_class, or give OSDs this one (class of a disk in ceph_osd)"
+			saw = fmt.Sprintf("no OSD is of class %s; available classes: %s", r.Class, strings.Join(w.classes(), ", "))
+			fix = "specify another device_class, or assign this class to disks with the class argument in ceph_osd"
 		}
-		w.refuse("", gate, saw, "OSDs that can take the copies", "ceph osd tree", fix)
+		w.refuse("", gate, saw, "OSDs that can store the replicas", "ceph osd tree", fix)
 		return false
 	}
 	return true

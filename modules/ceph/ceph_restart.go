@@ -34,14 +34,14 @@ import (
 var restartDoc string
 
 type restartArgs struct {
-	Libraries bool `hcl:"libraries,optional" doc:"Also restart daemons of which only a library was replaced."`
-	Optional  bool `hcl:"optional,optional" doc:"What keeps the restarts from beginning is a finding, and not a refusal."`
+	Libraries bool `hcl:"libraries,optional" doc:"Also restart a daemon if only one of its libraries was replaced."`
+	Optional  bool `hcl:"optional,optional" doc:"If the restarts cannot start, report a finding instead of refusing the run."`
 
 	Accept    []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
-	Within    time.Duration      `hcl:"healthy_within,optional" default:"1h" doc:"How long each wait for a healthy Ceph may take; at least a minute is allowed."`
+	Within    time.Duration      `hcl:"healthy_within,optional" default:"1h" doc:"How long to wait each time for Ceph to become healthy. Values below one minute count as one minute."`
 	Start     time.Duration      `hcl:"start_within,optional" default:"20m" min:"1m" doc:"How long a restarted daemon may take to join the cluster."`
 	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Nodes that may be down, if Ceph is healthy without them." example:"[cluster.lab.pve5]"`
-	Incidents []string           `hcl:"accept_incidents,optional" doc:"Incidents, by name, that do not stop the restarts." example:"[\"daemon:pve1:ceph-osd-3\"]"`
+	Incidents []string           `hcl:"accept_incidents,optional" doc:"Names of incidents that do not stop the restarts." example:"[\"daemon:pve1:ceph-osd-3\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -56,7 +56,7 @@ const restartGate = "restart Ceph's daemons"
 
 func cephRestart() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_restart", Summary: "Restart the Ceph daemons that run replaced code, in order", Doc: restartDoc,
+		Name: "ceph_restart", Summary: "Restart outdated Ceph daemons in a safe order", Doc: restartDoc,
 		Scope: module.PerCluster, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
@@ -177,7 +177,7 @@ func possibleRestarts(t module.Target, condition string) []module.Change {
 	}
 	return []module.Change{{
 		ID: "ceph-restart", Action: module.Update, Risk: module.RiskDisruptive,
-		Summary: restartGate + " " + condition, Predicted: "known after the last node",
+		Summary: restartGate + " " + condition, Predicted: "known after the last node is upgraded",
 		Apply: func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
 	}}
 }

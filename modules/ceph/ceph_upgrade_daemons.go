@@ -77,7 +77,7 @@ func (u *upgrade) inOrder(start time.Duration) []module.Change {
 
 func (u *upgrade) warnIfSingle() {
 	if u.single() {
-		u.warn("", "one node: guests on Ceph cannot read or write while its daemons restart")
+		u.warn("", "this cluster has one node: guests on Ceph cannot read or write while the Ceph daemons restart")
 	}
 }
 
@@ -144,13 +144,13 @@ func (u *upgrade) awaitTurn(ctx context.Context, t module.Target, batch []ceph.P
 		return nil, err
 	}
 	kind := batch[0].Kind
-	err = u.until(ctx, t, kind, listed(batch)+" may restart", u.args.Within, func(r *ceph.Running) error {
+	err = u.until(ctx, t, kind, listed(batch)+" can restart safely", u.args.Within, func(r *ceph.Running) error {
 		if kind != "mon" && r.MonRelease != u.step.To {
 			return fmt.Errorf("min_mon_release is still %s (check: ceph mon dump)", r.MonRelease)
 		}
 		for _, fs := range r.Filesystems {
 			if kind == "mds" && len(fs.Servers) > 0 && !fs.Single() {
-				return fmt.Errorf("%s is not served by one active metadata server alone (check: ceph fs status)", fs.Name)
+				return fmt.Errorf("%s is not yet reduced to a single active metadata server (check: ceph fs status)", fs.Name)
 			}
 		}
 		due = slices.DeleteFunc(slices.Clone(batch), func(p ceph.Process) bool { return r.Runs(p, u.step.To) })
@@ -171,23 +171,23 @@ func (u *upgrade) restartNow(ctx context.Context, t module.Target, host string, 
 	// Ceph's units allow few starts in half an hour; reset-failed clears that count.
 	restart := transport.Command{Script: `systemctl reset-failed "$@"; systemctl restart "$@"`, Argv: units, Mutates: true, Timeout: daemonTimeout}
 	if _, err := members.Exec(ctx, t, host, restart); err != nil {
-		return fmt.Errorf("%s: restart %s: %s (check: journalctl -u %s)", host, listed(batch), said(err), strings.Join(units, " -u "))
+		return fmt.Errorf("%s: cannot restart %s: %s (check: journalctl -u %s)", host, listed(batch), said(err), strings.Join(units, " -u "))
 	}
 	back := func(r *ceph.Running) error {
 		for _, p := range batch {
 			if !r.Runs(p, u.step.To) {
-				return fmt.Errorf("%s is not up on %s (look on %s: journalctl -u %s)", p, u.step.To, host, p.Unit())
+				return fmt.Errorf("%s is not running release %s (check on %s: journalctl -u %s)", p, u.step.To, host, p.Unit())
 			}
 		}
 		return nil
 	}
-	name := "Ceph sees " + listed(batch) + " on " + u.step.To
+	name := "Ceph reports " + listed(batch) + " on " + u.step.To
 	if err := u.until(ctx, t, batch[0].Kind, name, start, back); err != nil {
 		return err
 	}
 	pause := transport.Command{Argv: []string{"sleep", statsDelay}, Timeout: quickTimeout}
 	if _, err := members.Exec(ctx, t, host, pause); err != nil {
-		return fmt.Errorf("%s: wait for the reports of %s: %w", host, listed(batch), err)
+		return fmt.Errorf("%s: failed while waiting for status reports from %s: %w", host, listed(batch), err)
 	}
 	// A standby that dies right after joining raises no health check.
 	if err := u.until(ctx, t, batch[0].Kind, name, start, back); err != nil {

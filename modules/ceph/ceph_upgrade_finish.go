@@ -18,7 +18,7 @@ var upgradeFinishDoc string
 
 func cephUpgradeFinish() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_upgrade_finish", Summary: "Require Ceph's new release of all OSDs, once every daemon runs it", Doc: upgradeFinishDoc, Scope: module.PerCluster,
+		Name: "ceph_upgrade_finish", Summary: "Set require_osd_release after all daemons run the new Ceph release", Doc: upgradeFinishDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
 	}, funcs(func(ctx context.Context, t module.Target, args upgradeArgs) ([]module.Change, error) {
@@ -69,7 +69,7 @@ func (u *upgrade) warnOfOtherDaemons() {
 	for _, kind := range slices.Sorted(maps.Keys(u.running.Versions)) {
 		outdated := slices.ContainsFunc(slices.Collect(maps.Keys(u.running.Versions[kind])), func(banner string) bool { return !strings.Contains(banner, u.step.To) })
 		if outdated && kind != "overall" && !slices.Contains(ceph.RestartOrder, kind) {
-			u.warn("", "%s daemons run an older release; upgrade and restart them yourself, after the others (check: ceph versions)", kind)
+			u.warn("", "%s daemons run an older release; upgrade and restart them manually, after the other daemons (check: ceph versions)", kind)
 		}
 	}
 }

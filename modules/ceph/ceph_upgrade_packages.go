@@ -27,8 +27,8 @@ var upgradePackagesDoc string
 type upgradePackagesArgs struct {
 	upgradeArgs
 	Removals     []string `hcl:"allow_removals,optional" doc:"Packages that the installation may remove." example:"[\"ceph-mgr-rook\"]"`
-	Other        []string `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one is no longer available." example:"[\"libc6\"]"`
-	Repositories []string `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite and origin are not checked." example:"[\"http://mirror.example.com/pve\"]"`
+	Other        []string `hcl:"allow_other_versions,optional" doc:"Packages that may be installed in another version if the version shown by the run, or tested on staging, is no longer available." example:"[\"libc6\"]"`
+	Repositories []string `hcl:"allow_repositories,optional" doc:"URLs of repositories whose suite and origin are not checked." example:"[\"http://mirror.example.com/pve\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -84,7 +84,7 @@ type installer struct {
 func readPackages(ctx context.Context, t module.Target, host string) (packages.State, error) {
 	r, err := members.Exec(ctx, t, host, packages.Probe())
 	if err != nil {
-		return packages.State{}, fmt.Errorf("%s: inspect the packages: %w", host, err)
+		return packages.State{}, fmt.Errorf("%s: cannot inspect the packages: %w", host, err)
 	}
 	return packages.Read(r)
 }
@@ -107,9 +107,10 @@ func (in installer) changes(ctx context.Context, t module.Target) []module.Chang
 		case len(in.step.Missing(s.Installed)) == 0:
 			in.warnOfStorages(ctx, t, host)
 		case len(sources) == 0 && len(in.local[host].Daemons) == 0:
-			in.warn(host, "it has no repository of Ceph, so its client stays at %s", s.Installed["ceph-common"])
+			in.warn(host, "the node has no Ceph repository, so its Ceph client stays at %s", s.Installed["ceph-common"])
 		case len(sources) == 0:
-			in.refuse(host, in.gate, "no repository of Ceph is enabled", "one, of "+in.step.From+" or "+in.step.To, "apt-cache policy ceph-common", "enable it with the module repository")
+			in.refuse(host, in.gate, "no Ceph repository is enabled", "a repository for Ceph "+in.step.From+" or "+in.step.To,
+				"apt-cache policy ceph-common", "enable the Ceph repository with a repository task")
 		default:
 			in.object(host, in.step.JudgeNode(s.Installed))
 			in.refusals = append(in.refusals, in.objections(host, s, "sources", "space")...)
@@ -150,7 +151,7 @@ func (in installer) selection(ctx context.Context, t module.Target, host string,
 		s.Upgrade, err = packages.ParseSimulation(string(r.Stdout))
 	}
 	if err != nil {
-		return s.Upgrade, fmt.Errorf("%s: simulate the installation: %w", host, err)
+		return s.Upgrade, fmt.Errorf("%s: cannot simulate the installation: %w", host, err)
 	}
 	return s.Upgrade, in.judge(host, s)
 }
@@ -229,7 +230,7 @@ func (in installer) download(host string, sources []pve.Source) module.Change {
 		Facts: []any{in.step.To},
 		Apply: func(ctx context.Context, t module.Target) error {
 			if _, err := members.Exec(ctx, t, host, switchRepositories(renames)); err != nil {
-				return fmt.Errorf("%s: switch Ceph's repository: %s", host, said(err))
+				return fmt.Errorf("%s: cannot switch Ceph's repository: %s", host, said(err))
 			}
 			return in.fetch(ctx, t, host)
 		},
@@ -245,7 +246,7 @@ func refresh(ctx context.Context, t module.Target, host string) error {
 	r, err := apt.Refresh(ctx, t, host)
 	switch lost := apt.Unfetched(r); {
 	case err != nil && strings.Contains(err.Error(), "Unauthorized"):
-		return fmt.Errorf("%s: %w (each release of Ceph has its own login: pvesubscription update --force)", host, err)
+		return fmt.Errorf("%s: %w (each Ceph release has its own repository credentials: pvesubscription update --force)", host, err)
 	case err != nil:
 		return fmt.Errorf("%s: %w", host, err)
 	case len(lost) > 0:
@@ -305,7 +306,7 @@ func (in installer) installOn(ctx context.Context, t module.Target, host string)
 	c.Script = keepRepositories + ` && "$@" && ` + apt.DropStock
 	r, err := t.Detach(ctx, host, module.Job{Name: upgradeJob, ByName: true, Command: c, Timeout: time.Hour})
 	if err != nil {
-		return fmt.Errorf("%s: install Ceph %s: %w", host, in.step.To, err)
+		return fmt.Errorf("%s: cannot install Ceph %s: %w", host, in.step.To, err)
 	}
 	if err := apt.Error(r, c); err != nil {
 		return err

@@ -20,7 +20,7 @@ var crushName = lazy.Compile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
 // checkCrushName accepts what Ceph takes as names in CRUSH maps.
 func checkCrushName(name string) error {
 	if !crushName.MatchString(name) {
-		return fmt.Errorf("%q is not a valid name in a CRUSH map: letters, digits, _, . and -", name)
+		return fmt.Errorf("%q is not a valid name in a CRUSH map: use letters, digits, _, . and -", name)
 	}
 	return nil
 }
@@ -48,8 +48,9 @@ func (w *world) rule(gate string, s poolSettings) []module.Change {
 	want := s.ruleWanted(w.usualDomain())
 	if r, ok := w.Rule(s.CrushRule); ok {
 		if s.DeviceClass != "" && r.Class != want.Class || s.FailureDomain != "" && (r.Domain != want.Domain || r.Per != want.Per) {
-			w.refuse("", gate, fmt.Sprintf("CRUSH rule %s takes class %q over %s", r.Name, r.Class, r.Over()), fmt.Sprintf("class %q over %s", want.Class, want.Over()), "ceph osd crush rule dump "+r.Name,
-				"name another rule; an existing one is not changed, since all its pools would move")
+			w.refuse("", gate, fmt.Sprintf("CRUSH rule %s uses device class %q and failure domain %s", r.Name, r.Class, r.Over()),
+				fmt.Sprintf("device class %q and failure domain %s", want.Class, want.Over()), "ceph osd crush rule dump "+r.Name,
+				"specify another rule name. pxrun does not change an existing rule, because the data of all its pools would move")
 		}
 		return nil
 	}
@@ -61,8 +62,9 @@ func (w *world) rule(gate string, s poolSettings) []module.Change {
 		for i, r := range w.Rules {
 			names[i] = r.Name
 		}
-		w.refuse("", gate, fmt.Sprintf("there is no CRUSH rule %q; there are %s", s.CrushRule, strings.Join(names, ", ")), "a rule that exists", "ceph osd crush rule ls",
-			"set device_class or failure_domain to create it")
+		w.refuse("", gate, fmt.Sprintf("there is no CRUSH rule %q; available rules: %s", s.CrushRule, strings.Join(names, ", ")),
+			"a rule that exists", "ceph osd crush rule ls",
+			"set device_class or failure_domain to create the rule")
 		return nil
 	}
 	actor := w.actor()
@@ -84,12 +86,12 @@ func makeRule(ctx context.Context, t module.Target, actor string, want ceph.Rule
 	if err := writeRule(ctx, t, actor, want); err != nil {
 		return err
 	}
-	return await(ctx, t, "CRUSH rule "+want.Name+" is there", actor, quickTimeout, func(c *ceph.Cluster) string {
+	return await(ctx, t, "CRUSH rule "+want.Name+" exists", actor, quickTimeout, func(c *ceph.Cluster) string {
 		switch r, ok := c.Rule(want.Name); {
 		case !ok:
-			return "ceph osd crush rule ls does not list it"
+			return "ceph osd crush rule ls does not list the rule"
 		case r.Class != want.Class || r.Domain != want.Domain || r.Per != want.Per:
-			return fmt.Sprintf("it takes class %q over %s", r.Class, r.Over())
+			return fmt.Sprintf("the rule uses device class %q and failure domain %s", r.Class, r.Over())
 		}
 		return ""
 	})
@@ -141,7 +143,7 @@ func editMap(ctx context.Context, t module.Target, actor string, want ceph.Rule)
 			return nil
 		}
 		if !strings.Contains(err.Error(), "prior_version") || n == tries {
-			return fmt.Errorf("%s: write CRUSH rule %s into the map: %s (check: ceph osd getcrushmap -o /tmp/map; crushtool -d /tmp/map)", actor, want.Name, said(err))
+			return fmt.Errorf("%s: cannot write CRUSH rule %s into the map: %s (check: ceph osd getcrushmap -o /tmp/map; crushtool -d /tmp/map)", actor, want.Name, said(err))
 		}
 	}
 }

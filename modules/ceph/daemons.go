@@ -32,7 +32,7 @@ func startDaemon(ctx context.Context, t module.Target, host, kind, id string) er
 		}
 	}
 	if err := run(ctx, t, host, "systemctl", "start", unit); err != nil {
-		return fmt.Errorf("%s: start %s: %s (check: journalctl -u %s -n 50)", host, unit, said(err), unit)
+		return fmt.Errorf("%s: cannot start %s: %s (check: journalctl -u %s -n 50)", host, unit, said(err), unit)
 	}
 	return awaitUnit(ctx, t, host, kind, id)
 }
@@ -49,7 +49,7 @@ func awaitUnit(ctx context.Context, t module.Target, host, kind, id string) erro
 		case !there:
 			return fmt.Errorf("the node has no /var/lib/ceph/%s/ceph-%s", kind, id)
 		case !d.Unit.Running():
-			return fmt.Errorf("it is %s (check: journalctl -u %s -n 50)", orUnknown(d.Unit.Active), unit)
+			return fmt.Errorf("the service is %s (check: journalctl -u %s -n 50)", orUnknown(d.Unit.Active), unit)
 		}
 		return nil
 	}})
@@ -74,8 +74,9 @@ func (w *world) daemons(kind string, hosts []string, coming func(host string) bo
 			continue
 		}
 		if kind == "mds" && w.Conf.Has("mds", host) && !w.hasLost(host, kind) {
-			w.refuse(host, gate, fmt.Sprintf("/etc/pve/ceph.conf lists a metadata server %s, and the node has no /var/lib/ceph/mds/ceph-%s", host, host), "both or neither",
-				"cat /etc/pve/ceph.conf; ls /var/lib/ceph/mds", "if it was lost with its disk: take its section out of /etc/pve/ceph.conf, then apply again")
+			w.refuse(host, gate, fmt.Sprintf("/etc/pve/ceph.conf lists a metadata server %s, but the node has no /var/lib/ceph/mds/ceph-%s", host, host),
+				"a data directory for each metadata server in ceph.conf",
+				"cat /etc/pve/ceph.conf; ls /var/lib/ceph/mds", "if the metadata server's disk was lost, delete its section from /etc/pve/ceph.conf, then apply again")
 			continue
 		}
 		option := map[string]string{"mgr": "--id", "mds": "--name"}[kind]
@@ -126,7 +127,7 @@ func removeDaemon(ctx context.Context, t module.Target, host, kind, id string) e
 		return err
 	}
 	if _, there := n.Daemon(kind, id); there {
-		why := "its folder is still there"
+		why := "the daemon's data directory still exists"
 		if failed != nil {
 			why = said(failed)
 		}

@@ -18,8 +18,8 @@ import (
 
 // networks are what pveceph init writes down for good.
 type networks struct {
-	Network        netip.Prefix  `hcl:"network" doc:"The network on which clients and monitors talk. It is fixed once the cluster is made." example:"\"10.0.3.0/24\""`
-	ClusterNetwork *netip.Prefix `hcl:"cluster_network,optional" doc:"A network of its own for the copies between OSDs (default: the same). It is fixed once the cluster is made."`
+	Network        netip.Prefix  `hcl:"network" doc:"Ceph's public network, which clients and monitors use. It cannot be changed after the cluster is created." example:"\"10.0.3.0/24\""`
+	ClusterNetwork *netip.Prefix `hcl:"cluster_network,optional" doc:"A separate network for OSD replication (default: the public network). It cannot be changed after the cluster is created."`
 	Size           *int          `hcl:"size,optional" min:"1" max:"7" doc:"Number of replicas of new pools (default: 3, or 2 on a single node with two disks)."`
 	MinSize        *int          `hcl:"min_size,optional" min:"1" max:"7" doc:"Minimum replicas for new pools to accept writes (default: 2)."`
 }
@@ -36,7 +36,7 @@ func (n networks) validate() error {
 func (w *world) initialise(n networks, mons []string) []module.Change {
 	const gate = "create the Ceph cluster"
 	if why, bad := w.Unread["conf"]; bad {
-		w.refuse(w.From, gate, "/etc/pve/ceph.conf could not be read: "+why, "a node whose /etc/pve answers", "timeout 5 cat /etc/pve/ceph.conf", "")
+		w.refuse(w.From, gate, "/etc/pve/ceph.conf could not be read: "+why, "a node on which /etc/pve is readable", "timeout 5 cat /etc/pve/ceph.conf", "")
 		return nil
 	}
 	if w.Conf.Inited() {
@@ -46,7 +46,7 @@ func (w *world) initialise(n networks, mons []string) []module.Change {
 	}
 	if w.will.inited || len(mons) == 0 {
 		if len(mons) == 0 {
-			w.refuse("", gate, "none of the nodes for monitors is in this run", "a node on which the cluster is made", "", "run without --limit")
+			w.refuse("", gate, "none of the monitor nodes is in this run", "a node on which to create the cluster", "", "run without --limit")
 		}
 		return nil
 	}
@@ -99,8 +99,9 @@ func (w *world) noRemains(gate string) bool {
 			why = text
 		}
 		if why != "" {
-			w.refuse(host, gate, "there is no Ceph cluster in /etc/pve/ceph.conf, and whether the node has remains of one could not be read: "+why,
-				"every node read, and none with monitors or OSDs", "ls -d /var/lib/ceph/mon/* /var/lib/ceph/osd/*", "bring the node back, or take it out of the inventory")
+			w.refuse(host, gate, "/etc/pve/ceph.conf defines no Ceph cluster, and the node cannot be checked for leftovers of an earlier cluster: "+why,
+				"all nodes reachable, and no leftover monitors or OSDs", "ls -d /var/lib/ceph/mon/* /var/lib/ceph/osd/*",
+				"bring the node back online, or remove it from the inventory")
 			return false
 		}
 		for _, name := range slices.Sorted(keys(n.Daemons)) {
@@ -123,23 +124,25 @@ func (w *world) noRemains(gate string) bool {
 		saw = append(saw[:most:most], fmt.Sprintf("%d more", more))
 	}
 	look, restore := remainsHelp(where)
-	w.refuse("", gate, "/etc/pve/ceph.conf names no cluster, and there are remains of one: "+strings.Join(saw, ", "), "/etc/pve/ceph.conf of that cluster, or no remains", look,
-		restore+"; only if all that the old cluster held is given up: move these folders and the key away on every node, then apply again")
+	w.refuse("", gate, "/etc/pve/ceph.conf defines no cluster, but an earlier cluster has left files: "+strings.Join(saw, ", "),
+		"/etc/pve/ceph.conf of that cluster, or no leftover files", look,
+		restore+". Only if you no longer need any data of the old cluster: move these folders and the key away on every node, then apply again")
 	return false
 }
 
 // remainsHelp says how to look at what is left of a cluster, and how its ceph.conf is written again from it: a monitor's map
 // has the cluster's id and the monitors' addresses, an OSD at least the id.
 func remainsHelp(where string) (look, restore string) {
-	const conf = "write /etc/pve/ceph.conf again ([global] with fsid, mon_host, public_network and the auth_… lines, a section for each monitor)"
+	const conf = "recreate /etc/pve/ceph.conf ([global] with fsid, mon_host, public_network and the auth_… lines, a section for each monitor)"
 	kind, rest, _ := strings.Cut(where, " ")
 	id, host, _ := strings.Cut(rest, " ")
 	switch kind {
 	case "mon":
 		return fmt.Sprintf("ls /var/lib/ceph/mon /var/lib/ceph/osd; on %s, while its monitor is stopped: ceph-mon -i %s --extract-monmap /tmp/monmap && monmaptool --print /tmp/monmap", host, id),
-			conf + " from what monmaptool prints, or take it from a backup of /etc/pve"
+			conf + " from the output of monmaptool, or restore it from a backup of /etc/pve"
 	case "osd":
-		return fmt.Sprintf("ls /var/lib/ceph/mon /var/lib/ceph/osd; on %s: cat /var/lib/ceph/osd/ceph-%s/ceph_fsid", host, id), conf + " with the id of the cluster from there, or take it from a backup of /etc/pve"
+		return fmt.Sprintf("ls /var/lib/ceph/mon /var/lib/ceph/osd; on %s: cat /var/lib/ceph/osd/ceph-%s/ceph_fsid", host, id),
+			conf + " with the fsid from the ceph_fsid file, or restore it from a backup of /etc/pve"
 	}
 	return "ls -l /etc/pve/priv/ceph.client.admin.keyring; ls /var/lib/ceph/mon /var/lib/ceph/osd", conf + " from a backup of /etc/pve"
 }
@@ -155,7 +158,8 @@ func makeCluster(ctx context.Context, t module.Target, host string, argv []strin
 		return err
 	}
 	if before.Conf.Inited() && len(argv) > 2 {
-		return &module.Refusal{Host: host, Gate: "create the Ceph cluster", Saw: "a cluster " + before.Conf.FSID + " has appeared", Want: "none", Look: "cat /etc/pve/ceph.conf", Fix: "plan again"}
+		return &module.Refusal{Host: host, Gate: "create the Ceph cluster", Saw: "a cluster " + before.Conf.FSID + " was created after the plan",
+			Want: "no existing Ceph cluster", Look: "cat /etc/pve/ceph.conf", Fix: "plan again"}
 	}
 	if err := run(ctx, t, host, argv...); err != nil {
 		return fmt.Errorf("%s: pveceph init: %s", host, said(err))
@@ -178,8 +182,8 @@ func (w *world) finishInit() []module.Change {
 	}
 	const gate = "finish creating the Ceph cluster"
 	if mons := w.Conf.Daemons("mon"); len(mons) > 0 {
-		w.refuse("", gate, "/etc/pve/priv/ceph.client.admin.keyring is missing, and there are monitors: "+strings.Join(mons, ", "), "the administrator's key",
-			"ls -l /etc/pve/priv", "take the key from a monitor: ceph -n mon. -k /var/lib/ceph/mon/ceph-<id>/keyring auth get client.admin")
+		w.refuse("", gate, "/etc/pve/priv/ceph.client.admin.keyring is missing, but monitors exist: "+strings.Join(mons, ", "), "the administrator's key",
+			"ls -l /etc/pve/priv", "get the key from a monitor: ceph -n mon. -k /var/lib/ceph/mon/ceph-<id>/keyring auth get client.admin")
 		return nil
 	}
 	host := w.From
@@ -188,7 +192,7 @@ func (w *world) finishInit() []module.Change {
 	}
 	return []module.Change{{
 		ID: host + "/" + kindInit, Host: host, Action: module.Update, Summary: "finish creating the Ceph cluster: write the administrator's key",
-		Before: map[string]any{"state": "/etc/pve/ceph.conf is there, the key is not: pveceph init was cut off"},
+		Before: map[string]any{"state": "/etc/pve/ceph.conf exists, but the key is missing: pveceph init was interrupted"},
 		Prose:  []string{"state"},
 		Apply: func(ctx context.Context, t module.Target) error {
 			return makeCluster(ctx, t, host, []string{"pveceph", "init"})
@@ -205,8 +209,9 @@ func (w *world) sameNetworks(n networks) {
 		if have == "" {
 			have = "none"
 		}
-		w.refuse("", "create the Ceph cluster", fmt.Sprintf("its %s is %s, and the runbook says %s", what, have, want.Masked()), "the network that the cluster was made with", look,
-			"correct the runbook: pxrun never changes the networks of a running cluster, since init would overwrite them under running daemons")
+		w.refuse("", "create the Ceph cluster", fmt.Sprintf("Ceph's %s is %s, but the runbook specifies %s", what, have, want.Masked()),
+			"the network that the cluster was created with", look,
+			"correct the runbook: pxrun never changes the networks of a running cluster, because pveceph init would overwrite them while the daemons are running")
 	}
 	differ("public network", n.Network, w.Conf.PublicNetwork)
 	if n.ClusterNetwork != nil {
@@ -226,7 +231,7 @@ func (w *world) sameDefaults(n networks) {
 	}{{"size", n.Size, w.Conf.Size}, {"min_size", n.MinSize, w.Conf.MinSize}} {
 		if d.want != nil && d.have != 0 && *d.want != d.have {
 			w.find("", d.what+" of new pools", finding.Overruled,
-				"%s of new pools is %d in /etc/pve/ceph.conf, wanted %d; it is not changed, pools name their own", d.what, d.have, *d.want)
+				"%s of new pools is %d in /etc/pve/ceph.conf instead of %d. This default is not changed, because each pool has its own setting", d.what, d.have, *d.want)
 		}
 	}
 }
@@ -284,6 +289,7 @@ func (w *world) reaches(host, gate, what string, networks []netip.Prefix) bool {
 	for i, p := range networks {
 		names[i] = p.String()
 	}
-	w.refuse(host, gate, "no interface has an address in Ceph's "+what+" "+strings.Join(names, ", "), "an address in it", "ip addr", "give the node one, or fix the network")
+	w.refuse(host, gate, "no interface has an address in Ceph's "+what+" "+strings.Join(names, ", "), "an address in that network",
+		"ip addr", "configure an address in that network on the node, or correct the network setting")
 	return false
 }

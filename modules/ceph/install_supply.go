@@ -55,7 +55,7 @@ func (w *world) readSupplies(ctx context.Context, t module.Target) {
 	w.supplies = map[string]ceph.Supply{}
 	for i, r := range results {
 		if r.err != nil {
-			w.fail(fmt.Errorf("%s: inspect the repositories: %w", hosts[i], r.err))
+			w.fail(fmt.Errorf("%s: cannot inspect the repositories: %w", hosts[i], r.err))
 			continue
 		}
 		w.supplies[hosts[i]] = ceph.ParseSupply(r.answers)
@@ -117,7 +117,7 @@ func (w *world) checkSupply(t module.Target, host, gate string, s software) {
 			return
 		}
 		w.refuse(host, gate, "the repository is enterprise, and there is no subscription (status: "+supply.Subscription+")",
-			"an active subscription: without it the repository answers 401", "pvesubscription get",
+			"an active subscription: otherwise the repository returns HTTP 401", "pvesubscription get",
 			`set repository = "no-subscription" in this task, or run pvesubscription set KEY`)
 		return
 	}

@@ -41,7 +41,7 @@ func (w *world) replacingLost(c module.Change, kind string) module.Change {
 	c.Before = map[string]any{"lost": kind + "." + c.Host}
 	c.Apply = func(ctx context.Context, t module.Target) error {
 		if err := w.forgetDaemon(ctx, t, c.Host, kind); err != nil {
-			return fmt.Errorf("%s: remove the lost %s.%[1]s: %[3]w", c.Host, kind, err)
+			return fmt.Errorf("%s: cannot remove the lost %s.%[1]s: %[3]w", c.Host, kind, err)
 		}
 		return create(ctx, t)
 	}
@@ -115,7 +115,7 @@ func (w *world) reportLostOSDs(disks []disk, matched map[int]bool) {
 		if o.Up || here || matched[o.ID] || !slices.ContainsFunc(disks, func(d disk) bool { return d.host == host }) {
 			continue
 		}
-		w.find(host, fmt.Sprint("osd.", o.ID), finding.Stopped, "osd.%d is down, and none of the task's disks has it. "+
+		w.find(host, fmt.Sprint("osd.", o.ID), finding.Stopped, "osd.%d is down, and is not on any of the task's disks. "+
 			`If its disk is gone, remove it with a ceph_osd task: ensure = "absent", ids = [%[1]d]`, o.ID)
 	}
 }

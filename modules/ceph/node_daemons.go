@@ -83,7 +83,7 @@ func replaceConf(ctx context.Context, t module.Target, host string, before []byt
 func dropDaemons(ctx context.Context, t module.Target, actor, node string, mons map[string]netip.Addr) error {
 	r, err := members.Exec(ctx, t, actor, transport.Command{Argv: []string{"cat", "/etc/pve/ceph.conf"}, Timeout: quickTimeout})
 	if err != nil {
-		return fmt.Errorf("%s: read ceph.conf: %s", actor, said(err))
+		return fmt.Errorf("%s: cannot read ceph.conf: %s", actor, said(err))
 	}
 	keys := []string{"mgr." + node}
 	for _, id := range ceph.ParseConf(r.Stdout).DaemonsOn("mds", node) {
@@ -96,7 +96,7 @@ func dropDaemons(ctx context.Context, t module.Target, actor, node string, mons 
 	}
 	after := ceph.ConfWithout(string(r.Stdout), node, mons, "mgr", "mds")
 	if err := replaceConf(ctx, t, actor, r.Stdout, after); err != nil {
-		return fmt.Errorf("%s: remove %s from ceph.conf: %s", actor, node, said(err))
+		return fmt.Errorf("%s: cannot remove %s from ceph.conf: %s", actor, node, said(err))
 	}
 	for _, id := range slices.Sorted(maps.Keys(mons)) {
 		if err := tell(ctx, t, actor, "mon", "remove", id); err != nil {

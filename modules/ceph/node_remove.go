@@ -15,7 +15,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
-const fromSite = "; only the site brings it back"
+const fromSite = "; only the site's tasks can add the host again"
 
 // withoutNode plans to remove all that Ceph has of a node. The node is off by then, so all is done from another one.
 func (w *world) withoutNode(ctx context.Context, t module.Target, args nodeArgs) ([]module.Change, error) {
@@ -37,9 +37,9 @@ func (w *world) withoutNode(ctx context.Context, t module.Target, args nodeArgs)
 	if len(own) > 0 {
 		when := "once the other hosts hold every replica"
 		if w.Lost(ceph.IDs(own)) != "" {
-			when = "while the other hosts serve all data with one replica less"
+			when = "while the other hosts serve all data with one fewer replica"
 		}
-		add("osds", fmt.Sprintf("purge osd.%s of %s, %s; only the site brings OSDs back", strings.Join(idWords(own), ", osd."), node, when),
+		add("osds", fmt.Sprintf("purge osd.%s of %s, %s; only the site's tasks can create new OSDs", strings.Join(idWords(own), ", osd."), node, when),
 			func(ctx context.Context, t module.Target) error { return purgeAll(ctx, t, w.From, node, args.Within) })
 		changes[0].Facts = []any{idWords(own)}
 		changes[0] = w.guardKeys(changes[0], "wipe", args.Wipe, own...)
@@ -53,7 +53,7 @@ func (w *world) withoutNode(ctx context.Context, t module.Target, args nodeArgs)
 		})
 	}
 	if len(mons)+len(own)+len(w.Conf.DaemonsOn("mds", node)) > 0 {
-		add("daemons", "remove any monitor, manager and metadata server of "+node+"; only the site brings them back",
+		add("daemons", "remove any monitor, manager and metadata server of "+node+"; only the site's tasks can recreate them",
 			func(ctx context.Context, t module.Target) error { return dropDaemons(ctx, t, w.From, node, mons) })
 	}
 	return changes, nil
@@ -69,14 +69,14 @@ func (w *world) gateNode(node string, own []ceph.OSD, mons map[string]netip.Addr
 	stops := earlier.Changes(node + "/power-off")
 	for _, m := range w.members {
 		if m.Members.Online(node) && !stops {
-			w.refuse(node, gate, m.Host+" sees it online", "a node that is off", "pvecm nodes", "power it off")
+			w.refuse(node, gate, m.Host+" reports the node as online", "a node that is powered off", "pvecm nodes", "power off the node")
 			return
 		}
 	}
 	staying := slices.DeleteFunc(slices.Clone(w.Status.QuorumNames), func(id string) bool { _, goes := mons[id]; return goes })
 	if all := w.Status.MonMap.NumMons; len(staying) <= all/2 {
-		w.refuse(node, gate, fmt.Sprintf("without it %d of %d monitors are in the quorum", len(staying), all), "more than half",
-			"ceph mon stat", "start the other monitors, or add one on another node")
+		w.refuse(node, gate, fmt.Sprintf("without this node, only %d of %d monitors are in the quorum", len(staying), all), "more than half",
+			"ceph mon stat", "start the other monitors, or add a monitor on another node")
 	}
 	running := map[string]int{}
 	for _, n := range w.local {
@@ -87,11 +87,11 @@ func (w *world) gateNode(node string, own []ceph.OSD, mons map[string]netip.Addr
 		}
 	}
 	if running["mgr"] == 0 {
-		w.refuse(node, gate, "no other node runs a manager", "a manager", "ceph mgr stat", "create one on another node, with ceph_mgr")
+		w.refuse(node, gate, "no other node runs a manager", "a manager", "ceph mgr stat", "create a manager on another node, with ceph_mgr")
 	}
 	if running["mds"] < len(w.Filesystems) {
-		w.refuse(node, gate, fmt.Sprintf("the other nodes run %d metadata servers", running["mds"]), "one for each file system",
-			"ceph fs status", "create one on another node, with ceph_mds")
+		w.refuse(node, gate, fmt.Sprintf("the other nodes run %d metadata servers", running["mds"]), "one metadata server for each file system",
+			"ceph fs status", "create a metadata server on another node, with ceph_mds")
 	}
 	why := w.AtRisk(own)
 	if why == "" && stops && len(own) > 0 && w.Status.PGs.Degraded > 0 { // what is degraded may be whole on this node alone
@@ -99,7 +99,7 @@ func (w *world) gateNode(node string, own []ceph.OSD, mons map[string]netip.Addr
 	}
 	if why != "" {
 		w.refuse(node, gate, why, "enough replicas of all data on the other hosts", "ceph health detail; ceph osd tree",
-			"bring the other OSDs back, add some, or mark its own out and wait; do not erase the disks of "+node+" before that")
+			"start the other OSDs, add OSDs, or mark this node's OSDs out and wait. Do not erase the disks of "+node+" before that")
 	}
 }
 
@@ -138,7 +138,7 @@ func purgeAll(ctx context.Context, t module.Target, actor, node string, within t
 			return err
 		}
 	}
-	err = await(ctx, t, "no data needs the OSDs of "+node, actor, within, func(c *ceph.Cluster) string {
+	err = await(ctx, t, "Ceph no longer needs the OSDs of "+node, actor, within, func(c *ceph.Cluster) string {
 		if why := c.AtRisk(own); why != "" {
 			return why
 		}

@@ -36,7 +36,8 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 		}
 		on, ok := w.part(d, part.word, part.device, gate)
 		if ok && data[d.host+on.Path] != "" {
-			w.refuse(d.host, gate, fmt.Sprintf("%s, for the OSD's %s, is to be an OSD itself", part.device, part.word), "a disk for databases alone", "ls -l "+byID, "name another disk")
+			w.refuse(d.host, gate, fmt.Sprintf("%s is specified both as the OSD's %s device and as an OSD disk", part.device, part.word),
+				"a disk that is used only for DB and WAL volumes", "ls -l "+byID, "specify another disk")
 			continue
 		}
 		if ok {
@@ -107,12 +108,13 @@ func (w *world) part(d disk, word, device, gate string) (*ceph.Disk, bool) {
 	}
 	on, why := ceph.MatchPart(w.local[d.host], device)
 	if why != "" {
-		w.refuse(d.host, gate, fmt.Sprintf("%s, for the OSD's %s: %s", device, word, why), "a disk with nothing on it, or with databases of other OSDs",
-			"lsblk -f; ls -l "+byID, "name another disk, or an empty partition; disks for databases are never wiped")
+		w.refuse(d.host, gate, fmt.Sprintf("%s, for the OSD's %s: %s", device, word, why), "an empty disk, or a disk with the DB or WAL volumes of other OSDs",
+			"lsblk -f; ls -l "+byID, "specify another disk, or an empty partition; DB and WAL devices are never wiped")
 		return nil, false
 	}
 	if own, ok := w.local[d.host].Device(d.Device); ok && own.Path == on.Path {
-		w.refuse(d.host, gate, fmt.Sprintf("%s and %s are the same disk, %s", d.Device, device, on.Path), "two disks", "ls -l "+byID, "leave the "+word+" out: it is then stored on the disk itself")
+		w.refuse(d.host, gate, fmt.Sprintf("%s and %s are the same disk, %s", d.Device, device, on.Path), "two different disks",
+			"ls -l "+byID, "omit the "+word+" device to store that data on the OSD's own disk")
 		return nil, false
 	}
 	return on, w.unused(d.host, gate, on)
@@ -176,7 +178,7 @@ func (m making) make(ctx context.Context, t module.Target) error {
 		return m.await(ctx, t) // somebody else has made it, or an earlier run of this program
 	case found.Found == ceph.Free:
 	case !m.wipe || !mayWipe(found, m.Wipe):
-		return &module.Refusal{Host: m.host, Gate: gate, Saw: found.Saw, Want: "the disk as it was planned", Look: found.Look, Fix: "plan again"}
+		return &module.Refusal{Host: m.host, Gate: gate, Saw: found.Saw, Want: "a disk that has not changed since the plan", Look: found.Look, Fix: "plan again"}
 	}
 	wipe := "no"
 	if m.wipe && found.Found != ceph.Free {
@@ -209,13 +211,14 @@ func (m making) make(ctx context.Context, t module.Target) error {
 func leftovers(m ceph.Match) string {
 	switch {
 	case m.Found == ceph.Free || m.Disk == nil:
-		return "\n  the disk is still empty; look at ceph osd tree for an id without a host"
+		return "\n  the disk is still empty; check ceph osd tree for an OSD without a host"
 	case m.Disk.IsPartition(): // ceph-volume would delete the partition itself
-		return "\n  on the partition now: " + m.Saw + "; the next plan says how to clean up"
+		return "\n  current state of the partition: " + m.Saw + "; the next plan shows how to clean up"
 	case m.Found == ceph.Cut:
 		return fmt.Sprintf("\n  %s; clean up with: ceph osd purge %d --yes-i-really-mean-it; ceph-volume lvm zap --destroy %s", m.Saw, m.OSD, m.Disk.Path)
 	}
-	return fmt.Sprintf("\n  on the disk now: %s; clean up with: ceph-volume lvm zap --destroy %s; look at ceph osd tree for an id without a host", strings.Join(contents(m), "; "), m.Disk.Path)
+	return fmt.Sprintf("\n  the disk now contains: %s; clean up with: ceph-volume lvm zap --destroy %s; check ceph osd tree for an OSD without a host",
+		strings.Join(contents(m), "; "), m.Disk.Path)
 }
 
 // match compares the disk with the present.
@@ -241,7 +244,7 @@ func (m making) cluster(ctx context.Context, t module.Target) (*ceph.Cluster, er
 		}
 		errs = append(errs, err)
 	}
-	return nil, fmt.Errorf("no monitor answers: %w", errs[0])
+	return nil, fmt.Errorf("no monitor responds: %w", errs[0])
 }
 
 func (m making) await(ctx context.Context, t module.Target) error {

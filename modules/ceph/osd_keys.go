@@ -43,9 +43,9 @@ func (w *world) guardKeys(c module.Change, argument string, permitted bool, osds
 		export.Argv = append(export.Argv, o.KeyName(), key.Path)
 		discard = append(discard, key.Path)
 		if !permitted {
-			refusal := w.refuse("", "remove "+name, "this change would give up "+key.Name,
+			refusal := w.refuse("", "remove "+name, "this change would delete "+key.Name,
 				"permission, because the disk cannot be read without the key", "ceph config-key exists "+o.KeyName(), "")
-			permit.Offer(refusal, permit.Set(argument, true).Then(", and a copy stays in "+keycopy.ClusterFolder))
+			permit.Offer(refusal, permit.Set(argument, true).Then(", which keeps a copy in "+keycopy.ClusterFolder))
 		}
 	}
 	if len(lost) == 0 {

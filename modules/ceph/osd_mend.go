@@ -18,7 +18,7 @@ func (w *world) mend(d disk, id int, startStopped bool) []module.Change {
 	why, name := w.stoppedBy(o, daemon), fmt.Sprint("osd.", id)
 	switch {
 	case !o.Up && here && why != "" && !startStopped:
-		w.find(d.host, name, finding.Stopped, "osd.%d is down and left so: %s. To start it: start_stopped = true in the task, or "+
+		w.find(d.host, name, finding.Stopped, "osd.%d is down and will not be started: %s. To start it: start_stopped = true in the task, or "+
 			"systemctl start ceph-osd@%d (check: systemctl status ceph-osd@%d; ceph osd tree)", id, why, id, id)
 	case !o.Up && w.heldDown(o) != "":
 		w.find(d.host, name, finding.Stopped, "osd.%d is down and cannot come up: %s", id, w.heldDown(o))
@@ -31,7 +31,7 @@ func (w *world) mend(d disk, id int, startStopped bool) []module.Change {
 			"osd.%d is down (check: systemctl status ceph-osd@%d; journalctl -u ceph-osd@%d -n 50)", id, id, id)
 	case !o.In:
 		w.find(d.host, name, finding.Disabled,
-			"osd.%d is out: it gets no data. It is not changed; ceph osd in %d marks it in", id, id)
+			"osd.%d is marked out and receives no data. To mark it in, run ceph osd in %d", id, id)
 	}
 	if d.Class != "" && o.Class != d.Class {
 		changes = append(changes, w.classChange(d.host, o, d.Class))
@@ -51,9 +51,9 @@ func (w *world) stoppedBy(o ceph.OSD, d ceph.Daemon) string {
 	case d.Unit.Enabled == "disabled":
 		return unit + " is disabled"
 	case d.Unit.Active == "inactive":
-		return unit + " was stopped, it did not fail"
+		return unit + " was stopped manually and did not fail"
 	case !o.In && !slices.Contains(o.State, "autoout"):
-		return "it was marked out manually, not by Ceph"
+		return "the OSD was marked out manually, not by Ceph"
 	}
 	return ""
 }
@@ -66,7 +66,7 @@ func (w *world) heldDown(o ceph.OSD) string {
 	case w.Map.HasOn(o.Host, "noup"):
 		return fmt.Sprintf("noup is set on %s (ceph osd unset-group noup %s unsets it)", o.Host, o.Host)
 	case slices.Contains(o.State, "noup"):
-		return fmt.Sprintf("noup is set on it (ceph osd rm-noup %d unsets it)", o.ID)
+		return fmt.Sprintf("noup is set on the OSD (ceph osd rm-noup %d unsets it)", o.ID)
 	}
 	return ""
 }
@@ -108,9 +108,9 @@ func (w *world) classChange(host string, o ceph.OSD, class string) module.Change
 			if err := tell(ctx, t, actor, "osd", "crush", "set-device-class", class, id); err != nil {
 				return err
 			}
-			return await(ctx, t, id+" has its class", actor, quickTimeout, func(c *ceph.Cluster) string {
+			return await(ctx, t, id+" has the new device class", actor, quickTimeout, func(c *ceph.Cluster) string {
 				if now, _ := c.Map.OSD(o.ID); now.Class != class {
-					return "its class is " + now.Class
+					return "the device class is " + now.Class
 				}
 				return ""
 			})

@@ -71,10 +71,10 @@ func (w *world) promise(host, gate string, on *ceph.Disk, s side) {
 	}
 	needed := s.taken()
 	if needed > free {
-		saw := fmt.Sprintf("the OSD's %s takes %s, and %s has %s left",
+		saw := fmt.Sprintf("the OSD's %s needs %s, but %s has only %s free",
 			s.word, ceph.Bytes(s.size), s.device, ceph.Bytes(max(free, 0)))
-		w.refuse(host, gate, saw, "space for it", "lsblk "+on.Path,
-			"name a larger device, or set a smaller "+s.argument+" in the task's disk blocks")
+		w.refuse(host, gate, saw, "enough free space on the device", "lsblk "+on.Path,
+			"specify a larger device, or set a smaller "+s.argument+" in the task's disk blocks")
 		return
 	}
 	w.promised[on] += needed
@@ -85,7 +85,7 @@ func (w *world) apart(host, gate string, whole *ceph.Disk, disks []disk) bool {
 	for _, other := range disks {
 		for _, name := range []string{other.Device, other.DBDevice, other.WALDevice} {
 			if on, ok := w.local[host].Device(name); ok && other.host == host && on.Whole == whole.Path {
-				w.refuse(host, gate, "its partition "+name+" is named too", "a disk or its partitions, not both",
+				w.refuse(host, gate, "the disk's partition "+name+" is also listed", "a disk or its partitions, not both",
 					"lsblk "+whole.Path, "remove one of the names")
 				return false
 			}

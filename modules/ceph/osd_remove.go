@@ -30,7 +30,8 @@ func (w *world) withoutOSDs(args osdArgs) []module.Change {
 		return nil
 	}
 	if why := w.Lost(there); why != "" {
-		w.refuse("", gate, why, "places and space for every copy without them", "ceph osd df tree; ceph osd pool ls detail", "add OSDs first, or remove fewer")
+		w.refuse("", gate, why, "enough failure domains and free space for all replicas without these OSDs",
+			"ceph osd df tree; ceph osd pool ls detail", "add OSDs first, or remove fewer")
 		return nil
 	}
 	var changes []module.Change
@@ -111,11 +112,11 @@ func removeOSD(ctx context.Context, t module.Target, host, actor string, id int,
 	}
 	if o.Up {
 		if err := run(ctx, t, host, "systemctl", "stop", fmt.Sprintf("ceph-osd@%d", id)); err != nil {
-			return fmt.Errorf("%s: stop %s: %s", host, name, said(err))
+			return fmt.Errorf("%s: cannot stop %s: %s", host, name, said(err))
 		}
 		err := await(ctx, t, name+" is down", actor, daemonTimeout, func(c *ceph.Cluster) string {
 			if o, _ := c.Map.OSD(id); o.Up {
-				return "the cluster still has it up"
+				return "Ceph still reports the OSD as up"
 			}
 			return ""
 		})
@@ -137,11 +138,11 @@ func gone(ctx context.Context, t module.Target, actor string, id int, failed err
 		return errors.Join(failed, err)
 	}
 	if _, there := c.Map.OSD(id); there {
-		why := "the cluster still has it"
+		why := "the OSD still exists"
 		if failed != nil {
 			why = said(failed)
 		}
-		return fmt.Errorf("remove osd.%d: %s (check: ceph osd tree)", id, why)
+		return fmt.Errorf("cannot remove osd.%d: %s (check: ceph osd tree)", id, why)
 	}
 	return nil
 }
@@ -164,11 +165,12 @@ func (w *world) purge(o ceph.OSD) module.Change {
 			case !there:
 				return nil
 			case now.Up || now.Host != "":
-				refusal.Saw, refusal.Fix = "it runs, or is part of a host by now", "plan again"
+				refusal.Saw, refusal.Fix = "the OSD is now running or belongs to a host", "plan again"
 				return refusal
 			case !now.NeverIn():
 				if err := ask(ctx, t, actor, "osd", "safe-to-destroy", fmt.Sprint(o.ID)); err != nil {
-					refusal.Saw, refusal.Fix = "it was in before: "+said(err), "start it, if its disk is there, and let the data move away"
+					refusal.Saw, refusal.Fix = "the OSD was once marked in and may contain data: "+said(err),
+						"if the disk still exists, start the OSD and wait until its data has moved to other OSDs"
 					return refusal
 				}
 			}

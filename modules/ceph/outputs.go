@@ -8,13 +8,13 @@ import (
 
 // cephOut is what every module of this family tells later tasks.
 type cephOut struct {
-	FSID   string   `hcl:"fsid" doc:"The id of the Ceph cluster; empty without one."`
-	Health string   `hcl:"health" doc:"HEALTH_OK, HEALTH_WARN or HEALTH_ERR; empty while no monitor answers."`
+	FSID   string   `hcl:"fsid" doc:"The ID of the Ceph cluster. Empty if there is no Ceph cluster."`
+	Health string   `hcl:"health" doc:"HEALTH_OK, HEALTH_WARN or HEALTH_ERR; empty while no monitor responds."`
 	Checks []string `hcl:"checks" doc:"Ceph's health warnings and errors."`
 	Clean  bool     `hcl:"clean" doc:"Whether all placement groups are active and clean."`
 	Mons   []string `hcl:"mons" doc:"The monitors in the quorum."`
 	OSDs   int      `hcl:"osds" doc:"The number of OSDs."`
-	OSDsUp int      `hcl:"osds_up" doc:"How many of them are up."`
+	OSDsUp int      `hcl:"osds_up" doc:"The number of OSDs that are up."`
 	Pools  []string `hcl:"pools" doc:"The names of the pools."`
 	Flags  []string `hcl:"flags" doc:"The flags that are set on the whole cluster, such as noout."`
 }

@@ -56,7 +56,7 @@ func (p *pointUpdate) plan(ctx context.Context, t module.Target) ([]module.Chang
 		return p.done(t, nil)
 	}
 	if ahead(t) {
-		p.coming = "after the last node, unless a reboot has restarted it"
+		p.coming = "runs after the last node's upgrade, unless a reboot has already restarted the daemon"
 	} else if len(p.outdated) > 0 {
 		p.judgeNow(ctx, t)
 	}
@@ -72,7 +72,7 @@ func (p *pointUpdate) plan(ctx context.Context, t module.Target) ([]module.Chang
 func (p *pointUpdate) survey(ctx context.Context, t module.Target) error {
 	for _, g := range p.seen {
 		if g.err != nil {
-			return fmt.Errorf("%s: look for old code: %w", g.host, g.err)
+			return fmt.Errorf("%s: cannot check for outdated processes: %w", g.host, g.err)
 		}
 	}
 	w, err := look(ctx, t)
@@ -144,17 +144,17 @@ func judgePoint(all []hosted, release string, unasked bool) *ceph.Obstacle {
 		case d.installed != all[0].installed:
 			return &ceph.Obstacle{
 				Saw:  fmt.Sprintf("%s has Ceph %s, and %s has %s", all[0].host, all[0].installed, d.host, d.installed),
-				Want: "one version on all nodes with daemons", Look: look,
+				Want: "the same version on all nodes with daemons", Look: look,
 				Fix: "upgrade all nodes, without a hold on Ceph: pxrun apply rolling_upgrade",
 			}
 		case d.old && !d.selected:
 			return &ceph.Obstacle{
-				Saw: d.host + " is not part of this run", Want: "all nodes with outdated daemons: they restart in one order",
+				Saw: d.host + " is not part of this run", Want: "a run that includes all nodes with outdated daemons, because the restart order is cluster-wide",
 				Look: look, Fix: "without --limit: " + oldcode.Ceph.Command(),
 			}
 		case unasked && pve.CompareVersions(d.installed, d.Version) < 0:
 			return &ceph.Obstacle{
-				Saw: fmt.Sprintf("%s would go back from %s to %s", d, d.Version, d.installed), Want: "a newer version",
+				Saw: fmt.Sprintf("%s would be downgraded from %s to %s", d, d.Version, d.installed), Want: "a newer version",
 				Look: look, Fix: "if that is intended: " + oldcode.Ceph.Command(),
 			}
 		}
@@ -200,7 +200,7 @@ func (p *pointUpdate) warnOfCosts() {
 	host := p.hostOf[first.String()]
 	next := cmp.Or(p.of(host).coming, p.local[host].Packages["ceph-"+first.Kind])
 	if ceph.HasNewCipher(next) && !ceph.HasNewCipher(first.Version) {
-		p.warn("", "Ceph %s reports the present keys as insecure, which is HEALTH_ERR until they are rotated: "+
+		p.warn("", "Ceph %s reports the current keys as insecure, which causes HEALTH_ERR until they are rotated: "+
 			"pxrun apply ceph_upgrade --arg to=%s --arg rotate_ceph_keys=true", next, p.step.To)
 	}
 }

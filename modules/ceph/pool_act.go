@@ -152,14 +152,14 @@ func makePool(ctx context.Context, t module.Target, actor, name string, argv []s
 			if failed != nil {
 				why = failed.Error()
 			}
-			return fmt.Errorf("%s: pveceph pool create %s: there is no pool %s afterwards: %s (check: ceph osd pool ls)", actor, name, part, why)
+			return fmt.Errorf("%s: pveceph pool create %s: pool %s was not created: %s (check: ceph osd pool ls)", actor, name, part, why)
 		}
 	}
 	if failed != nil {
 		return fmt.Errorf("%s: pveceph pool create %s: %w", actor, name, failed)
 	}
 	if strings.Contains(printed, "Could not set") {
-		t.Warn(actor, printed+"; what the runbook names is set by the next run")
+		t.Warn(actor, printed+"; the next run applies the declared settings")
 	}
 	// Whether all copies find a place is known from the map; without one the wait for clean would never end. Nor is it this
 	// pool's business when others were being copied before.
@@ -195,7 +195,8 @@ func appeared(ctx context.Context, t module.Target, actor, name string, parts []
 	case err != nil && differs == "":
 		return false, err
 	case err != nil:
-		return false, &module.Refusal{Host: actor, Gate: "create pool " + name, Saw: differs, Want: "none, or one as the runbook has it", Look: "ceph osd pool ls detail", Fix: "plan again: what differs is shown then"}
+		return false, &module.Refusal{Host: actor, Gate: "create pool " + name, Saw: differs, Want: "no existing pool, or a pool with the declared settings",
+			Look: "ceph osd pool ls detail", Fix: "plan again to see the differences"}
 	}
 	return differs == "none", nil
 }
@@ -289,7 +290,7 @@ func applySettings(ctx context.Context, t module.Target, actor, name string, arg
 	err = await(ctx, t, "pool "+name+" has its settings", actor, quickTimeout, func(c *ceph.Cluster) string {
 		p, there := c.Map.Pool(name)
 		if !there {
-			return "the pool is gone"
+			return "the pool no longer exists"
 		}
 		for _, d := range want.Compare(p, c.Rules) {
 			return fmt.Sprintf("%s is %v", d.Option, d.Before)
@@ -297,7 +298,7 @@ func applySettings(ctx context.Context, t module.Target, actor, name string, arg
 		return ""
 	})
 	if err != nil {
-		return fmt.Errorf("%s: pveceph pool set %s said %q: %w", actor, name, printed, err)
+		return fmt.Errorf("%s: pveceph pool set %s printed %q: %w", actor, name, printed, err)
 	}
 	return nil
 }
@@ -319,13 +320,13 @@ func (w *world) withoutPool(name string, args poolArgs) []module.Change {
 			continue
 		}
 		if args.Destroy != name {
-			refusal := w.refuse("", gate, fmt.Sprintf("the pool is there, and destroy is %q", args.Destroy),
-				"the pool's name in destroy: everything in it is lost", "ceph df; rbd -p "+part+" ls", "")
+			refusal := w.refuse("", gate, fmt.Sprintf("the pool exists, and destroy is %q", args.Destroy),
+				"destroy set to the pool's name, to confirm the loss of all its data", "ceph df; rbd -p "+part+" ls", "")
 			permit.Offer(refusal, permit.Set("destroy", name))
 			return nil
 		}
 		if user := w.usedBy(part, name); user != "" {
-			w.refuse("", gate, user, "a pool that nothing uses", "cat /etc/pve/storage.cfg; ceph fs ls", "remove that first")
+			w.refuse("", gate, user, "a pool that is not in use", "cat /etc/pve/storage.cfg; ceph fs ls", "first remove the storage or file system that uses the pool")
 			return nil
 		}
 		changes = append(changes, w.destroyPool(p))
@@ -344,12 +345,12 @@ func (w *world) usedBy(part, name string) string {
 		}
 		pool := s.Values["pool"]
 		if s.Type == "rbd" && (cmp.Or(pool, "rbd") == part || s.Values["data-pool"] == part || pool == name) {
-			return "storage " + s.ID + " uses it"
+			return "storage " + s.ID + " uses the pool"
 		}
 	}
 	for _, f := range w.Filesystems {
 		if f.Metadata == part || slices.Contains(f.DataPools, part) {
-			return "CephFS " + f.Name + " uses it"
+			return "CephFS " + f.Name + " uses the pool"
 		}
 	}
 	return ""
@@ -371,7 +372,7 @@ func (w *world) destroyPool(p ceph.Pool) module.Change {
 				return err
 			}
 			if _, there := c.Map.Pool(p.Name); there {
-				return fmt.Errorf("%s: pveceph pool destroy %s: it is still there: %s", actor, p.Name, lastWords(string(r.Stdout), string(r.Stderr)))
+				return fmt.Errorf("%s: pveceph pool destroy %s: the pool still exists: %s", actor, p.Name, lastWords(string(r.Stdout), string(r.Stderr)))
 			}
 			return nil
 		},

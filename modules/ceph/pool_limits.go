@@ -93,13 +93,13 @@ func (w *world) admitsSettings(p ceph.Pool, diff []ceph.Setting, rule ceph.Rule)
 	}
 	if guard := guardAgainst(p, after); guard != "" {
 		w.refuse("", gate, "the pool has "+guard, "a pool that allows the change", "ceph osd pool get "+p.Name+" all",
-			"lift that with ceph osd pool set, or keep the pool's values")
+			"remove the restriction with ceph osd pool set, or keep the pool's values")
 		return after, false
 	}
 	newUse := slices.ContainsFunc(diff, func(d ceph.Setting) bool { return d.Option == "application" })
 	if newUse && len(p.Applications) > 0 {
-		w.refuse("", gate, "its application is "+strings.Join(p.Applications, ", "), "a pool without another application",
-			"ceph osd pool application get "+p.Name, "correct application, or choose another name")
+		w.refuse("", gate, "the pool's application is "+strings.Join(p.Applications, ", "), "a pool without another application",
+			"ceph osd pool application get "+p.Name, "correct the application argument, or choose another pool name")
 		return after, false
 	}
 	return after, w.admitsSize(gate, p.Size, after.size) && w.bears(gate, steps...)
@@ -120,7 +120,7 @@ func guardAgainst(p ceph.Pool, after load) string {
 }
 
 func (w *world) refuseTooFew(gate string, pgs, least int) {
-	w.refuse("", gate, fmt.Sprintf("pg_num would be %d, and pg_num_min %d", pgs, least), "a pg_num of at least pg_num_min",
+	w.refuse("", gate, fmt.Sprintf("pg_num would be %d, but pg_num_min would be %d", pgs, least), "a pg_num of at least pg_num_min",
 		"ceph osd pool ls detail", "raise pg_num, or lower pg_num_min")
 }
 
@@ -130,7 +130,7 @@ func (w *world) admitsSize(gate string, before, after int) bool {
 		return true
 	}
 	w.refuse("", gate, fmt.Sprintf("size would go from %d to 1, which pveceph cannot set", before), "at least two replicas",
-		"ceph config help mon_allow_pool_size_one", "raise size, or set it by hand with ceph osd pool set")
+		"ceph config help mon_allow_pool_size_one", "raise size, or set it manually with ceph osd pool set")
 	return false
 }
 
@@ -158,7 +158,7 @@ func (w *world) bears(gate string, steps ...load) bool {
 		if each <= limit {
 			continue
 		}
-		room := fmt.Sprintf("room for its placement groups (%d on each OSD, of at most %d)", each, limit)
+		room := fmt.Sprintf("capacity for the pool's placement groups (%d on each OSD, the limit is %d)", each, limit)
 		if hope := w.earlier.MayAdd(forecast.Ceph, room, forecast.Need{}); hope != "" {
 			w.coming = hope // no other reason for a forecast matters as much
 			return true
@@ -234,7 +234,7 @@ func (w *world) readLimit(ctx context.Context, t module.Target) (int, error) {
 	normal, _ := ceph.Option{Type: "uint"}.Normal(cmp.Or(text, strconv.Itoa(usualLimit))) // what is no number stays none
 	limit, err := strconv.Atoi(normal)
 	if err != nil {
-		return 0, fmt.Errorf("%s is %q, which is no number", limitSetting, text)
+		return 0, fmt.Errorf("%s is %q, which is not a number", limitSetting, text)
 	}
 	return limit, nil
 }

@@ -34,17 +34,17 @@ func (w *world) hasAtLeast(gate string, needed int, rule ceph.Rule) bool {
 		w.coming = hope
 		return true
 	}
-	saw := fmt.Sprintf("the pool would never become active: its copies have %d places (failure domain: %s)", places, rule.Domain)
+	saw := fmt.Sprintf("the pool would never become active: only %d of its replicas can be placed (failure domain: %s)", places, rule.Domain)
 	fix := "create OSDs on more nodes first, from disks in the inventory or with a ceph_osd task"
 	switch {
 	case w.lacksBuckets(rule):
-		fix = "place the hosts with a crush block or an earlier ceph_crush task, or name another failure_domain in a ceph_pool task"
+		fix = "place the hosts with a crush block or an earlier ceph_crush task, or specify another failure_domain in a ceph_pool task"
 	case rule.Class != "":
 		saw += " on OSDs of class " + rule.Class
-		fix = fmt.Sprintf("name another device_class in the ceph_pool task, or set class = %q on more disks of the inventory "+
+		fix = fmt.Sprintf("specify another device_class in the ceph_pool task, or set class = %q on more disks of the inventory "+
 			"or a ceph_osd task; Ceph detects only hdd and ssd", rule.Class)
 	}
-	w.refuse("", gate, saw, fmt.Sprintf("at least %d, its min_size", needed), "ceph osd tree", fix)
+	w.refuse("", gate, saw, fmt.Sprintf("at least %d, the pool's min_size", needed), "ceph osd tree", fix)
 	return false
 }
 

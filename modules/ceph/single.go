@@ -37,12 +37,12 @@ func (w *world) overOSDs(first module.Change) module.Change {
 	if !w.single() || w.countMons() > 0 || confOf(w).LeafType != "" {
 		return first
 	}
-	w.warn(first.Host, "one node: pools keep their copies on different OSDs, not hosts; OSDs on partitions of one disk "+
-		"fail together. If more nodes are to follow, list them in the inventory first")
+	w.warn(first.Host, "this cluster has one node: pools spread their replicas over OSDs instead of hosts. OSDs on partitions of one disk "+
+		"fail together. If you plan to add nodes, list them in the inventory first")
 	create := first.Apply
 	first.Apply = func(ctx context.Context, t module.Target) error {
 		if err := writeLeafType(ctx, t, first.Host); err != nil {
-			return fmt.Errorf("%s: set %s in ceph.conf: %s", first.Host, ceph.LeafOption, said(err))
+			return fmt.Errorf("%s: cannot set %s in ceph.conf: %s", first.Host, ceph.LeafOption, said(err))
 		}
 		return create(ctx, t)
 	}
@@ -94,7 +94,7 @@ func (w *world) outgrown() {
 	}
 	for _, p := range w.Map.Pools {
 		if rule := w.RuleOf(p); rule.Name == defaultRule && rule.Domain == "osd" {
-			w.warn("", "pool %s may keep all copies on one host. With %d hosts: ceph osd crush rule create-replicated "+
+			w.warn("", "pool %s may keep all replicas on one host. When the cluster has %d hosts, run: ceph osd crush rule create-replicated "+
 				"hosts default host; ceph osd pool set %[1]s crush_rule hosts", p.Name, p.Size)
 		}
 	}

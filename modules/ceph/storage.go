@@ -33,7 +33,8 @@ func (w *world) fsStorage(name string) []module.Change {
 func (w *world) storage(id, kind, key string, want map[string]string, order []string) []module.Change {
 	gate := "register storage " + id
 	if !storageName.MatchString(id) {
-		w.refuse("", gate, fmt.Sprintf("%q is not a valid name for a storage", id), "a letter first, then letters, digits, dots, _ and -, at least two characters", "", "choose another name, or storage = false")
+		w.refuse("", gate, fmt.Sprintf("%q is not a valid name for a storage", id),
+			"a letter first, then letters, digits, dots, _ and -, at least two characters", "", "choose another name, or set storage = false")
 		return nil
 	}
 	if have, there := w.Storage(id); there {
@@ -43,7 +44,8 @@ func (w *world) storage(id, kind, key string, want map[string]string, order []st
 		}
 		sameFS := kind == "cephfs" && value == ""
 		if have.Type != kind || value != want[key] && !sameFS {
-			w.refuse("", gate, fmt.Sprintf("there is a storage %s of type %s on %q", id, have.Type, value), fmt.Sprintf("type %s on %q, or none", kind, want[key]), "cat /etc/pve/storage.cfg", "choose another name")
+			w.refuse("", gate, fmt.Sprintf("storage %s already exists with type %s on %q", id, have.Type, value),
+				fmt.Sprintf("type %s on %q, or an unused storage name", kind, want[key]), "cat /etc/pve/storage.cfg", "choose another name")
 		}
 		return nil
 	}
@@ -51,7 +53,7 @@ func (w *world) storage(id, kind, key string, want map[string]string, order []st
 		return nil
 	}
 	if why, bad := w.Unread["storages"]; bad {
-		w.refuse(w.From, gate, "/etc/pve/storage.cfg could not be read: "+why, "a node whose /etc/pve answers", "timeout 5 cat /etc/pve/storage.cfg", "")
+		w.refuse(w.From, gate, "/etc/pve/storage.cfg could not be read: "+why, "a node on which /etc/pve is readable", "timeout 5 cat /etc/pve/storage.cfg", "")
 		return nil
 	}
 	actor := w.actor()

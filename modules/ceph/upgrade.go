@@ -25,11 +25,11 @@ import (
 
 // upgradeArgs are shared by the three modules of a release upgrade.
 type upgradeArgs struct {
-	To     string        `hcl:"to" oneof:"reef squid tentacle" doc:"The release after the one that the cluster runs." example:"\"squid\""`
+	To     string        `hcl:"to" oneof:"reef squid tentacle" doc:"The Ceph release to upgrade to. It must directly follow the cluster's current release." example:"\"squid\""`
 	Accept []string      `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
-	Within time.Duration `hcl:"healthy_within,optional" default:"1h" min:"1m" doc:"How long each wait for a healthy Ceph may take."`
+	Within time.Duration `hcl:"healthy_within,optional" default:"1h" min:"1m" doc:"How long to wait each time for Ceph to become healthy."`
 
-	Incidents []string `hcl:"accept_incidents,optional" doc:"Incidents, by name, that do not stop the update." example:"[\"daemon:pve1:ceph-osd-3\"]"`
+	Incidents []string `hcl:"accept_incidents,optional" doc:"Names of incidents that do not stop the upgrade." example:"[\"daemon:pve1:ceph-osd-3\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -69,7 +69,7 @@ type upgrade struct {
 func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs, plan func(*upgrade) []module.Change) ([]module.Change, error) {
 	step, ok := ceph.StepTo(args.To)
 	if !ok {
-		return nil, fmt.Errorf("no upgrade leads to Ceph %q", args.To)
+		return nil, fmt.Errorf("there is no supported upgrade to Ceph %q", args.To)
 	}
 	w, err := look(ctx, t)
 	if err != nil {
@@ -106,9 +106,9 @@ func (u *upgrade) reachable(t module.Target) bool {
 		switch {
 		case !u.need(host, u.gate):
 		case !t.Selected(host) || !slices.Contains(hostsOf(t), host):
-			u.refuse("", u.gate, host+" is not part of this run", "all nodes: Ceph changes its release as a whole", "", "run it without --limit")
+			u.refuse("", u.gate, host+" is not part of this run", "a run that includes all nodes, because a Ceph upgrade is cluster-wide", "", "run without --limit")
 		case u.local[host].Unread["daemons"]+u.local[host].Unread["packages"] != "":
-			u.refuse(host, u.gate, "its daemons or packages could not be read", "a node that answers", "systemctl list-units 'ceph*'; dpkg -l 'ceph*'", "")
+			u.refuse(host, u.gate, "the node's daemons or packages could not be read", "a node that responds", "systemctl list-units 'ceph*'; dpkg -l 'ceph*'", "")
 		}
 	}
 	switch {
@@ -116,8 +116,9 @@ func (u *upgrade) reachable(t module.Target) bool {
 	case u.absent():
 		u.refuse("", u.gate, "this cluster has no Ceph", "a Ceph cluster", "cat /etc/pve/ceph.conf", "")
 	case !u.Answers && u.Conf != nil && !slices.ContainsFunc(u.nodes, func(host string) bool { return len(u.local[host].Daemons) > 0 }):
-		u.refuse("", u.gate, "Ceph is configured, but does not answer and has no daemon on any node", "a Ceph cluster in use", "cat /etc/pve/ceph.conf; pvesm status",
-			"if it was abandoned and no storage uses it, remove it: pveceph purge, then its server packages. Keep ceph-common and the libraries: QEMU depends on them")
+		u.refuse("", u.gate, "Ceph is configured, but does not respond and has no daemon on any node", "a Ceph cluster in use", "cat /etc/pve/ceph.conf; pvesm status",
+			"if Ceph is no longer needed and no storage uses it, run pveceph purge, then remove the Ceph server packages. "+
+				"Keep ceph-common and the libraries: QEMU depends on them")
 	default:
 		return u.answers(u.gate)
 	}
@@ -135,8 +136,8 @@ func (u *upgrade) locate() {
 	}
 	for _, p := range u.outdated {
 		if u.hostOf[p.String()] == "" {
-			u.refuse("", u.gate, p.String()+" is on none of the cluster's nodes", "daemons that pxrun can restart", "ceph "+p.Kind+" metadata "+p.ID,
-				"add its node to the inventory, or upgrade it by hand")
+			u.refuse("", u.gate, p.String()+" is not on any of the cluster's nodes", "daemons that pxrun can restart", "ceph "+p.Kind+" metadata "+p.ID,
+				"add the daemon's host to the inventory, or upgrade the daemon manually")
 		}
 	}
 }
@@ -162,7 +163,7 @@ func (u *upgrade) noWayBack() string {
 func (u *upgrade) read(ctx context.Context, t module.Target) (*ceph.Running, error) {
 	r, err := members.Exec(ctx, t, u.admin, ceph.ProbeRunning())
 	if err != nil {
-		return nil, fmt.Errorf("%s: read the versions of Ceph's daemons: %w", u.admin, err)
+		return nil, fmt.Errorf("%s: cannot read the versions of Ceph's daemons: %w", u.admin, err)
 	}
 	return ceph.ParseRunning(r.Stdout)
 }
@@ -172,7 +173,7 @@ func (u *upgrade) until(ctx context.Context, t module.Target, kind, name string,
 	return t.WaitFor(ctx, module.Condition{Name: name, Timeout: limit, Every: upgradePoll, Check: func(ctx context.Context) error {
 		out, err := members.Exec(ctx, t, u.admin, ceph.ProbeKind(kind))
 		if err != nil {
-			return fmt.Errorf("%s: read the versions of Ceph's daemons: %w", u.admin, err)
+			return fmt.Errorf("%s: cannot read the versions of Ceph's daemons: %w", u.admin, err)
 		}
 		r, err := ceph.ParseKind(out.Stdout, kind)
 		if err != nil {
@@ -294,7 +295,7 @@ func (u *upgrade) refuseUnready(ctx context.Context, t module.Target, now *gates
 		switch err := u.okToStop(ctx, t, batch); {
 		case errors.Is(err, errNeeded):
 			u.refusals.Add(accept.Named(&module.Refusal{
-				Gate: u.gate, Saw: err.Error(), Want: "a Ceph that keeps serving while the daemons of one node restart",
+				Gate: u.gate, Saw: err.Error(), Want: "a Ceph cluster that stays available while the daemons of one node restart",
 				Look: "ceph mon stat; ceph osd pool ls detail",
 				Fix:  "use three monitors, and pools of size 3 and min_size 2 over three hosts",
 			}, rolling.CephStopProblem(u.hostOf[batch[0].String()])))

@@ -193,9 +193,11 @@ func (w *world) need(host, gate string) bool {
 	case w.states[host].Err != nil:
 		w.fail(w.states[host].Err)
 	case !w.isMember(host) && !w.will.members[host] && w.states[host].Unread["conf"] != "":
-		w.refuse(host, gate, fmt.Sprintf("the read of /etc/pve/corosync.conf on it failed: %s", w.states[host].Unread["conf"]), "a member of the cluster", "timeout 5 cat /etc/pve/corosync.conf", "find out why the node does not answer, then try again")
+		w.refuse(host, gate, fmt.Sprintf("cannot read /etc/pve/corosync.conf on the node: %s", w.states[host].Unread["conf"]), "a member of the cluster",
+			"timeout 5 cat /etc/pve/corosync.conf", "find out why the node does not respond, then try again")
 	case !w.isMember(host) && !w.will.members[host]:
-		w.refuse(host, gate, fmt.Sprintf("it is not a member of cluster %q", w.name), "a member of the cluster", "pvecm status", "add it to the cluster first, with the modules cluster_create and node_join")
+		w.refuse(host, gate, fmt.Sprintf("the node is not a member of cluster %q", w.name), "a member of the cluster",
+			"pvecm status", "add the node to the cluster first, with the modules cluster_create and node_join")
 	default:
 		return true
 	}
@@ -214,7 +216,7 @@ func (w *world) writable(host, gate string) bool {
 	if len(w.will.members) > 0 || w.states[host].Writable {
 		return true
 	}
-	w.refuse(host, gate, "/etc/pve cannot be written: the cluster is not quorate here", "quorum", "pvecm status", "bring offline nodes back")
+	w.refuse(host, gate, "/etc/pve cannot be written: the cluster is not quorate on this node", "quorum", "pvecm status", "bring the offline nodes back online")
 	return false
 }
 
@@ -224,15 +226,15 @@ func (w *world) answers(gate string) bool {
 		return true
 	}
 	if why, bad := w.Unread["conf"]; bad {
-		w.refuse(w.From, gate, "/etc/pve/ceph.conf could not be read: "+why, "a node whose /etc/pve answers", "timeout 5 cat /etc/pve/ceph.conf", "")
+		w.refuse(w.From, gate, "/etc/pve/ceph.conf could not be read: "+why, "a node on which /etc/pve is readable", "timeout 5 cat /etc/pve/ceph.conf", "")
 		return false
 	}
 	if !w.Conf.Inited() {
-		w.refuse("", gate, "this cluster has no Ceph: /etc/pve/ceph.conf names none", "a Ceph cluster", "cat /etc/pve/ceph.conf", "put ceph_init before this task")
+		w.refuse("", gate, "this cluster has no Ceph: /etc/pve/ceph.conf defines no cluster", "a Ceph cluster", "cat /etc/pve/ceph.conf", "put ceph_init before this task")
 		return false
 	}
 	if len(w.Conf.Daemons("mon")) == 0 {
-		w.refuse("", gate, "there is no monitor yet", "a monitor that answers", "cat /etc/pve/ceph.conf", "put ceph_mon before this task")
+		w.refuse("", gate, "there is no monitor yet", "a monitor that responds", "cat /etc/pve/ceph.conf", "put ceph_mon before this task")
 		return false
 	}
 	var stopped []string
@@ -250,8 +252,8 @@ func (w *world) answers(gate string) bool {
 	if len(stopped) > 0 {
 		saw += "; " + strings.Join(stopped, ", ")
 	}
-	w.refuse(w.From, gate, saw, "a quorum of monitors that answers within 10 s", "timeout 15 ceph --connect-timeout 10 -s",
-		"start the monitors (a ceph_mon task does), or bring their nodes back")
+	w.refuse(w.From, gate, saw, "a quorum of monitors that responds within 10 s", "timeout 15 ceph --connect-timeout 10 -s",
+		"start the monitors (for example with a ceph_mon task), or bring their nodes back online")
 	return false
 }
 
@@ -307,9 +309,9 @@ func (w *world) installed(host, gate string) bool {
 	}
 	saw := "Ceph is not installed"
 	if n.Flag {
-		saw = ceph.InstallFlag + " is there: an installation runs or was interrupted"
+		saw = ceph.InstallFlag + " exists: an installation is running or was interrupted"
 	}
-	w.refuse(host, gate, saw, "an installed Ceph", "ls /usr/bin/ceph-mon "+ceph.InstallFlag, "put ceph_install before this task")
+	w.refuse(host, gate, saw, "a complete Ceph installation", "ls /usr/bin/ceph-mon "+ceph.InstallFlag, "put ceph_install before this task")
 	return false
 }
 
@@ -319,7 +321,8 @@ func (w *world) linked(host, gate string) bool {
 	case "", "/etc/pve/ceph.conf":
 		return true
 	case "file":
-		w.refuse(host, gate, "/etc/ceph/ceph.conf is a regular file", "a link to /etc/pve/ceph.conf, or nothing", "ls -l /etc/ceph/ceph.conf", "move it away, if no other Ceph cluster is used from here")
+		w.refuse(host, gate, "/etc/ceph/ceph.conf is a regular file", "a link to /etc/pve/ceph.conf, or no such file",
+			"ls -l /etc/ceph/ceph.conf", "move the file away, unless this node uses it for another Ceph cluster")
 	default:
 		w.refuse(host, gate, "/etc/ceph/ceph.conf points to "+link, "a link to /etc/pve/ceph.conf", "ls -l /etc/ceph/ceph.conf", "")
 	}

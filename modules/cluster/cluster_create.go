@@ -28,9 +28,9 @@ var tokenCoefficient = pve.Feature{Package: "pve-cluster", Since: "9.1.0"}
 
 type clusterCreateArgs struct {
 	Name             string             `hcl:"name,optional" doc:"The name of the cluster, at most 15 characters (default: the name in the inventory)." example:"\"lab\""`
-	Node             inventory.NodeRefs `hcl:"node,optional" doc:"The first node, which creates the cluster and may hold guests (default: the first in the inventory; of two nodes, the one with guests)." example:"cluster.lab.pve1"`
-	TokenCoefficient *int               `hcl:"token_coefficient,optional" min:"0" doc:"Milliseconds that the token timeout grows with each node beyond two (needs pve-cluster 9.1.0, whose default is 125)."`
-	QuorumTimeout    time.Duration      `hcl:"quorum_timeout,optional" default:"90s" min:"5s" doc:"How long to wait until the new cluster can be written to."`
+	Node             inventory.NodeRefs `hcl:"node,optional" doc:"The node that creates the cluster. It may have guests (default: the first node in the inventory or, with two nodes, the node that has guests)." example:"cluster.lab.pve1"`
+	TokenCoefficient *int               `hcl:"token_coefficient,optional" min:"0" doc:"Milliseconds added to the token timeout for each node beyond two (needs pve-cluster 9.1.0, whose default is 125)."`
+	QuorumTimeout    time.Duration      `hcl:"quorum_timeout,optional" default:"90s" min:"5s" doc:"How long to wait until the new cluster is quorate and /etc/pve is writable."`
 }
 
 // Traits implements traits.Declarer.
@@ -54,16 +54,16 @@ func (a *clusterCreateArgs) Validate() error {
 		}
 	}
 	if len(a.Node) > 1 {
-		return schema.At("node", fmt.Errorf("only one node can create the cluster, %d are given", len(a.Node)))
+		return schema.At("node", fmt.Errorf("only one node can create the cluster, but %d are specified", len(a.Node)))
 	}
 	return nil
 }
 
 type clusterOut struct {
 	Cluster string   `hcl:"cluster" doc:"The name of the cluster."`
-	Members []string `hcl:"members" doc:"The names of its nodes."`
-	Votes   int      `hcl:"votes" doc:"The votes present."`
-	Quorum  int      `hcl:"quorum" doc:"The votes that are needed."`
+	Members []string `hcl:"members" doc:"The names of the cluster's nodes."`
+	Votes   int      `hcl:"votes" doc:"The current number of votes."`
+	Quorum  int      `hcl:"quorum" doc:"The number of votes required for quorum."`
 }
 
 func clusterCreate() module.Module {
@@ -164,17 +164,18 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 	if !slices.ContainsFunc(t.Hosts(), func(h inventory.Host) bool { return h.Name == first }) {
 		return nil, module.Refusals{{
 			Host: first, Gate: "create cluster " + name, Saw: "the first node is not among the hosts of this run", Want: "the node on which the cluster is created",
-			Fix: "run without --limit, or name another node in the task",
+			Fix: "run without --limit, or specify another node in the task",
 		}}
 	}
 	refusals := checkOwnName(t, state, "create cluster "+name)
 	if args.TokenCoefficient != nil && state.Packages[tokenCoefficient.Package] != "" && !tokenCoefficient.In(state.Packages) {
 		saw := tokenCoefficient.Saw(state.Packages) + ", whose pvecm create has no --token-coefficient"
 		if forecast.Of(t).On(first).May(changesPackages) {
-			t.Warn(first, saw+"; this task is refused unless an earlier one upgrades it")
+			t.Warn(first, saw+"; this task is refused unless an earlier task upgrades the node")
 		} else {
 			refusals = append(refusals, &module.Refusal{
-				Host: first, Gate: "create cluster " + name, Saw: saw, Want: tokenCoefficient.Want(), Look: tokenCoefficient.Look(), Fix: "upgrade the node, or leave token_coefficient out",
+				Host: first, Gate: "create cluster " + name, Saw: saw, Want: tokenCoefficient.Want(),
+				Look: tokenCoefficient.Look(), Fix: "upgrade the node, or omit token_coefficient",
 			})
 		}
 	}
@@ -212,7 +213,7 @@ func decideCreate(name string, first pve.NodeState, states []pve.NodeState, want
 		return createDecision{refused: &module.Refusal{Host: first.Host, Gate: fmt.Sprintf("create cluster %q", name), Saw: saw, Want: must, Look: look, Fix: fix}}
 	}
 	if why, unread := first.Unread["guests"]; unread {
-		return refuse("/etc/pve/.vmlist could not be read: "+why, "a node that answers", "timeout 5 ls /etc/pve", "")
+		return refuse("/etc/pve/.vmlist could not be read: "+why, "a node that responds", "timeout 5 ls /etc/pve", "")
 	}
 	members := pve.MembersOf(states, name)
 	j := pve.ClassifyJoin(name, first, members)
@@ -224,25 +225,28 @@ func decideCreate(name string, first pve.NodeState, states []pve.NodeState, want
 	}
 	switch {
 	case j.Phase == pve.PhaseRunning:
-		return refuse("pvecm is running on "+first.Host, "a node on which nothing else forms a cluster", j.Look, "wait until it ends")
+		return refuse("pvecm is running on "+first.Host, "no other cluster operation running on the node", j.Look, "wait until pvecm finishes")
 	case j.Phase != pve.PhaseFresh:
-		return refuse(j.Saw, "a node that is in no cluster", j.Look, j.Remedy)
+		return refuse(j.Saw, "a node that is not in a cluster", j.Look, j.Remedy)
 	case first.UID != 0:
 		return refuse(fmt.Sprintf("commands run with user id %d", first.UID), "root", "id", `set ssh.user = "root", or become = "sudo"`)
 	case !first.IsPVE():
 		return refuse("Proxmox VE is not installed", "a Proxmox VE node", "pveversion", "")
 	case first.Hostname != first.Host:
-		return refuse(fmt.Sprintf("the node's hostname is %q", first.Hostname), fmt.Sprintf("%q, its name in the inventory", first.Host), "hostname", "rename one of the two")
+		return refuse(fmt.Sprintf("the node's hostname is %q", first.Hostname), fmt.Sprintf("%q, its name in the inventory", first.Host),
+			"hostname", "change the hostname or the name in the inventory")
 	case !first.Mounted || !first.Writable:
 		return refuse("/etc/pve is not mounted or cannot be written", "a running pve-cluster service", "systemctl status pve-cluster", "")
 	}
 	if want.Votes < 1 {
-		return refuse(fmt.Sprintf("%s is configured with %d votes", first.Host, want.Votes), "at least one vote on the first node", "", "set votes in the inventory, or name another first node")
+		return refuse(fmt.Sprintf("%s is configured with %d votes", first.Host, want.Votes), "at least one vote on the first node",
+			"", "set votes in the inventory, or specify another first node")
 	}
 	for i, a := range want.Links {
 		// pvecm create does not check this, and a cluster with a wrong address cannot be joined.
 		if !first.HasAddress(a) {
-			return refuse(fmt.Sprintf("no interface of %s has %s of link %d", first.Host, a, i), "every link's address on the node", "ip addr", "correct links in the inventory")
+			return refuse(fmt.Sprintf("no interface of %s has the address %s of link %d", first.Host, a, i),
+				"every link's address on the node", "ip addr", "correct the links in the inventory")
 		}
 	}
 	return createDecision{}
@@ -324,14 +328,14 @@ func finishCreate(ctx context.Context, t module.Target, name, first string, args
 		err = r.Err(transport.Command{Argv: []string{"systemctl", "restart", "corosync", "pve-cluster"}})
 	}
 	if err != nil {
-		return fmt.Errorf("%s: start the cluster: %w", first, err)
+		return fmt.Errorf("%s: cannot start the cluster: %w", first, err)
 	}
 	return awaitCluster(ctx, t, name, first, args.QuorumTimeout)
 }
 
 func awaitCluster(ctx context.Context, t module.Target, name, first string, timeout time.Duration) error {
 	return t.WaitFor(ctx, module.Condition{
-		Name: fmt.Sprintf("cluster %q on %s is quorate and can be written to", name, first), Timeout: timeout, Every: time.Second,
+		Name: fmt.Sprintf("cluster %q on %s is quorate and writable", name, first), Timeout: timeout, Every: time.Second,
 		Check: func(ctx context.Context) error {
 			s := readBrief(ctx, t, []string{first})[0]
 			switch {

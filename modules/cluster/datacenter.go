@@ -34,14 +34,14 @@ var datacenterDoc string
 type parts = map[string]config.Scalar
 
 type datacenterArgs struct {
-	HA             parts       `hcl:"ha,optional" pve:"ha,props" doc:"What happens to HA guests when a node shuts down: shutdown_policy (conditional, freeze, failover, migrate)." example:"{ shutdown_policy = \"migrate\" }"`
+	HA             parts       `hcl:"ha,optional" pve:"ha,props" doc:"How HA guests are handled when a node shuts down: shutdown_policy (conditional, freeze, failover, migrate)." example:"{ shutdown_policy = \"migrate\" }"`
 	Migration      parts       `hcl:"migration,optional" pve:"migration,props=type" doc:"How guests migrate: type (secure, insecure) and network." example:"{ type = \"secure\", network = \"10.9.0.0/24\" }"`
-	Replication    parts       `hcl:"replication,optional" pve:"replication,props=type" doc:"How replication data is sent, as for migration (pve-cluster 9.0.1)."`
+	Replication    parts       `hcl:"replication,optional" pve:"replication,props=type" doc:"How replication data is sent, with the same keys as migration (requires pve-cluster 9.0.1)."`
 	CRS            parts       `hcl:"crs,optional" pve:"crs,props" doc:"How nodes are chosen for HA guests: ha (basic, static, dynamic), ha-rebalance-on-start and more." example:"{ ha = \"static\" }"`
 	Fencing        string      `hcl:"fencing,optional" oneof:"watchdog hardware both" doc:"How HA fences nodes."`
-	MaxWorkers     int         `hcl:"max_workers,optional" min:"1" doc:"How many guests a node starts, stops or migrates at once."`
+	MaxWorkers     int         `hcl:"max_workers,optional" min:"1" doc:"How many guests a node starts, stops or migrates in parallel."`
 	BWLimit        parts       `hcl:"bwlimit,optional" pve:"bwlimit,props" doc:"Limits in KiB/s: clone, default, migration, move, restore." example:"{ migration = 500000 }"`
-	NextID         parts       `hcl:"next_id,optional" pve:"next-id,props" doc:"The range that new guests' ids are taken from: lower, upper."`
+	NextID         parts       `hcl:"next_id,optional" pve:"next-id,props" doc:"The range of IDs for new guests: lower, upper."`
 	MACPrefix      string      `hcl:"mac_prefix,optional" doc:"The prefix of guests' MAC addresses." example:"\"BC:24:11\""`
 	Keyboard       string      `hcl:"keyboard,optional" doc:"The keyboard layout of consoles." example:"\"en-us\""`
 	Language       string      `hcl:"language,optional" doc:"The language of the web interface."`
@@ -52,12 +52,12 @@ type datacenterArgs struct {
 	TagStyle       parts       `hcl:"tag_style,optional" doc:"How tags are shown: shape, color-map, ordering, case-sensitive."`
 	UserTagAccess  parts       `hcl:"user_tag_access,optional" doc:"Which tags users may set: user-allow, user-allow-list."`
 	RegisteredTags []string    `hcl:"registered_tags,optional" pve:"registered-tags" doc:"Tags that only administrators may set."`
-	WebAuthn       parts       `hcl:"webauthn,optional" doc:"The relying party of WebAuthn: rp, origin, id, allow-subdomains."`
-	U2F            parts       `hcl:"u2f,optional" doc:"The application of U2F: appid, origin."`
-	Location       parts       `hcl:"location,optional" doc:"Where the cluster is: latitude, longitude, name (pve-cluster 9.1.4)."`
+	WebAuthn       parts       `hcl:"webauthn,optional" doc:"The WebAuthn relying party: rp, origin, id, allow-subdomains."`
+	U2F            parts       `hcl:"u2f,optional" doc:"The U2F settings: appid, origin."`
+	Location       parts       `hcl:"location,optional" doc:"The location of the cluster: latitude, longitude, name (requires pve-cluster 9.1.4)."`
 	Description    string      `hcl:"description,optional" doc:"The notes of the datacenter."`
-	ConsentText    string      `hcl:"consent_text,optional" doc:"What users agree to before they log in, as Markdown (pve-cluster 8.1.0)."`
-	Remove         []string    `hcl:"remove,optional" doc:"Options that must not be set, by their names in Proxmox VE, and parts of them." example:"[\"http_proxy\", \"migration.network\"]"`
+	ConsentText    string      `hcl:"consent_text,optional" doc:"The text that users must accept before they log in, as Markdown (requires pve-cluster 8.1.0)."`
+	Remove         []string    `hcl:"remove,optional" doc:"Options or single keys of options to remove. Use the Proxmox VE names." example:"[\"http_proxy\", \"migration.network\"]"`
 	flows.Override
 }
 
@@ -115,7 +115,7 @@ func (a *datacenterArgs) Validate() error {
 	}
 	for name, value := range plain {
 		if name != "description" && strings.ContainsAny(value, "\n\r") {
-			errs = append(errs, schema.At(strings.ReplaceAll(name, "-", "_"), errors.New("it must be a single line")))
+			errs = append(errs, schema.At(strings.ReplaceAll(name, "-", "_"), errors.New("the value must be a single line")))
 		}
 	}
 	for _, name := range a.Remove {
@@ -126,7 +126,7 @@ func (a *datacenterArgs) Validate() error {
 		_, isWanted := wanted[option][part]
 		switch {
 		case !ok:
-			errs = append(errs, schema.At("remove", fmt.Errorf("there is no option %q; there are %s", option, strings.Join(pve.DatacenterOptions(), ", "))))
+			errs = append(errs, schema.At("remove", fmt.Errorf("there is no option %q; valid options: %s", option, strings.Join(pve.DatacenterOptions(), ", "))))
 		case ofPart && !hasPart:
 			errs = append(errs, schema.At("remove", known.CheckPart(part, "")))
 		case !ofPart && (isPlain || wanted[option] != nil), ofPart && isWanted:
@@ -137,7 +137,7 @@ func (a *datacenterArgs) Validate() error {
 }
 
 type datacenterOut struct {
-	Options map[string]string `hcl:"options" doc:"All options that are set, as they are written."`
+	Options map[string]string `hcl:"options" doc:"All options that are set, in the format of datacenter.cfg."`
 }
 
 func datacenter() module.Module {
@@ -183,7 +183,8 @@ func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]m
 	host := v.Actors[0]
 	have, err := readDatacenter(ctx, t, host)
 	if err != nil {
-		return nil, module.Refusals{{Host: host, Gate: datacenterGate, Saw: err.Error(), Want: "a node whose /etc/pve answers", Look: "timeout 5 cat /etc/pve/datacenter.cfg"}}
+		return nil, module.Refusals{{Host: host, Gate: datacenterGate, Saw: err.Error(),
+			Want: "a node on which /etc/pve is readable", Look: "timeout 5 cat /etc/pve/datacenter.cfg"}}
 	}
 	gate := flows.Gate{Name: datacenterGate, Host: host, Allowed: a.AllowClosed}.Read(ctx, t)
 	diffs := pve.MergeDatacenter(have, a.plain(), a.partsByName(), a.Remove)
@@ -239,14 +240,15 @@ func unsupported(v *members.View, diffs []pve.DatacenterDiff) module.Refusals {
 	var out module.Refusals
 	for _, d := range diffs {
 		if err := d.Incomplete(); err != nil {
-			out = append(out, &module.Refusal{Gate: datacenterGate, Saw: err.Error(), Want: "all parts that Proxmox VE requires", Look: "man datacenter.cfg", Fix: "add the part to the task"})
+			out = append(out, &module.Refusal{Gate: datacenterGate, Saw: err.Error(), Want: "all keys that Proxmox VE requires",
+				Look: "man datacenter.cfg", Fix: "add the missing key to the task"})
 		}
 		what, feature := d.Needs()
 		for _, s := range v.States {
 			if what != "" && slices.Contains(v.Nodes, s.Host) && s.Packages[feature.Package] != "" && !feature.In(s.Packages) {
 				out = append(out, &module.Refusal{
 					Host: s.Host, Gate: datacenterGate, Saw: fmt.Sprintf("%s has %s, which does not support %s", s.Host, feature.Saw(s.Packages), what),
-					Want: feature.Want() + " on every node", Look: feature.Look(), Fix: "leave the option out until the upgrade",
+					Want: feature.Want() + " on every node", Look: feature.Look(), Fix: "omit the option until all nodes are upgraded",
 				})
 			}
 		}

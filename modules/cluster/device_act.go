@@ -57,7 +57,7 @@ func (r *deviceRun) note(ctx context.Context, t module.Target, host, device stri
 		return err
 	}
 	if _, err := act(ctx, t, host, transport.Command{Script: noteScript, Argv: []string{pve.QDeviceNote}, Stdin: note, Mutates: true}); err != nil {
-		return fmt.Errorf("%s: record the QDevice: %w", host, err)
+		return fmt.Errorf("%s: cannot record the QDevice: %w", host, err)
 	}
 	return nil
 }
@@ -79,12 +79,12 @@ func (r *deviceRun) off(ctx context.Context, t module.Target, host string) error
 			err = result.Err(transport.Command{Argv: []string{"pvecm", "qdevice", "remove"}})
 		}
 		if err != nil {
-			return fmt.Errorf("%s: remove the QDevice: %w", host, err)
+			return fmt.Errorf("%s: cannot remove the QDevice: %w", host, err)
 		}
 	}
 	// The flags still speak of a QDevice afterwards: only the configuration tells (reference §3.8).
 	failed := map[string]bool{}
-	err = r.await(ctx, t, "the QDevice is off on every node", pve.Options{}, func(s pve.NodeState) error {
+	err = r.await(ctx, t, "the QDevice is removed on every node", pve.Options{}, func(s pve.NodeState) error {
 		failed[s.Host] = daemonFailed(s)
 		if s.Conf.Device != nil {
 			return fmt.Errorf("%s: the QDevice is still configured", s.Host)
@@ -105,7 +105,7 @@ func daemonFailed(s pve.NodeState) bool { return s.Units["corosync-qdevice"].Act
 // on one node after the other (pve-cluster 8.1.3 and 9.1.6, CLI/pvecm.pm); meanwhile systemd restarts it until it gives up.
 func resetDaemon(ctx context.Context, t module.Target, host string) error {
 	if _, err := act(ctx, t, host, transport.Command{Argv: []string{"systemctl", "reset-failed", "corosync-qdevice"}, Mutates: true}); err != nil {
-		return fmt.Errorf("%s: reset the failed state of corosync-qdevice: %w", host, err)
+		return fmt.Errorf("%s: cannot reset the failed state of corosync-qdevice: %w", host, err)
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (r *deviceRun) whole(ctx context.Context, t module.Target, host string) ([]
 	members := pve.MembersOf(states, r.cluster)
 	conf := pve.NewestConf(members)
 	if conf == nil {
-		return nil, nil, fmt.Errorf("%s: it is not a member of a cluster %q (check: pvecm status)", host, r.cluster)
+		return nil, nil, fmt.Errorf("%s: the node is not a member of cluster %q (check: pvecm status)", host, r.cluster)
 	}
 	return members, conf, nil
 }
@@ -166,7 +166,8 @@ func (r *deviceRun) setUp(ctx context.Context, t module.Target, members []pve.No
 		err = result.Err(transport.Command{Argv: []string{"pvecm", "qdevice", "setup", device}})
 	}
 	if err != nil {
-		return fmt.Errorf("%s: set the QDevice up: %w%s\n  what it left on the nodes is removed when the runbook is run again", from, err, lastStep(string(result.Stdout)))
+		return fmt.Errorf("%s: cannot set up the QDevice: %w%s\n  run the runbook again to clean up the incomplete setup on the nodes",
+			from, err, lastStep(string(result.Stdout)))
 	}
 	return nil
 }
@@ -182,7 +183,7 @@ func lastStep(out string) string {
 	if step == "" {
 		return ""
 	}
-	return fmt.Sprintf("\n  it ended at: %s", step)
+	return fmt.Sprintf("\n  the setup stopped at: %s", step)
 }
 
 // cleanStore removes the certificates of an earlier QDevice. On any node they make a new set-up fail half-way, or
@@ -190,7 +191,7 @@ func lastStep(out string) string {
 func cleanStore(ctx context.Context, t module.Target, host string) error {
 	_, err := act(ctx, t, host, transport.Command{Script: cleanScript, Mutates: true})
 	if err != nil {
-		return fmt.Errorf("%s: remove certificates of an earlier QDevice: %w", host, err)
+		return fmt.Errorf("%s: cannot remove certificates of an earlier QDevice: %w", host, err)
 	}
 	return nil
 }
@@ -220,19 +221,19 @@ func (r *deviceRun) votes(ctx context.Context, t module.Target) error {
 // voteOf says why the QDevice does not count on a node, nil if it does.
 func voteOf(s pve.NodeState) error {
 	if s.Quorum == nil {
-		return fmt.Errorf("%s: corosync does not answer (check: systemctl status corosync)", s.Host)
+		return fmt.Errorf("%s: corosync does not respond (check: systemctl status corosync)", s.Host)
 	}
 	for _, m := range s.Quorum.Members {
 		if m.Local && !m.Casting() {
 			flags := strings.Join(m.QDevice, ",")
-			return fmt.Errorf("%s: its QDevice daemon does not vote, it shows %q (check: systemctl status corosync-qdevice; corosync-qdevice-tool -sv)", s.Host, flags)
+			return fmt.Errorf("%s: the QDevice daemon does not vote and has the flags %q (check: systemctl status corosync-qdevice; corosync-qdevice-tool -sv)", s.Host, flags)
 		}
 	}
 	if s.Quorum.Device == nil || s.Quorum.Device.Votes == 0 {
 		return fmt.Errorf("%s: the QDevice casts no vote (check: corosync-qdevice-tool -s)", s.Host)
 	}
 	if want := pve.BallotOf(s.Conf, func(string) bool { return true }, true).Expected(); s.Quorum.Expected != want {
-		return fmt.Errorf("%s: %d votes are expected, with the QDevice it should be %d (check: corosync-quorumtool -s)", s.Host, s.Quorum.Expected, want)
+		return fmt.Errorf("%s: the number of expected votes is %d, but should be %d with the QDevice (check: corosync-quorumtool -s)", s.Host, s.Quorum.Expected, want)
 	}
 	return nil
 }
@@ -270,18 +271,18 @@ func (r *deviceRun) await(ctx context.Context, t module.Target, name string, o p
 		Check: func(ctx context.Context) error {
 			members := pve.MembersOf(pve.ReadCluster(ctx, r.hosts(t), o, t.Conn), r.cluster)
 			if len(members) == 0 {
-				return fmt.Errorf("no member of cluster %q answers", r.cluster)
+				return fmt.Errorf("no member of cluster %q responds", r.cluster)
 			}
 			conf := pve.NewestConf(members)
 			if len(members) < len(conf.Nodes) && r.gone == "" {
-				return fmt.Errorf("only %d of %d members answer", len(members), len(conf.Nodes))
+				return fmt.Errorf("only %d of %d members respond", len(members), len(conf.Nodes))
 			}
 			for _, m := range members {
 				if err := holds(m); err != nil {
 					return err
 				}
 				if m.Conf.Version != conf.Version || !m.ConfsEqual {
-					return fmt.Errorf("%s: its configuration is not yet the newest", m.Host)
+					return fmt.Errorf("%s: the node does not have the latest corosync configuration yet", m.Host)
 				}
 			}
 			return nil
@@ -292,7 +293,7 @@ func (r *deviceRun) await(ctx context.Context, t module.Target, name string, o p
 // forgetDevice removes the note of a QDevice.
 func forgetDevice(ctx context.Context, t module.Target, host string) error {
 	if _, err := act(ctx, t, host, transport.Command{Argv: []string{"rm", "-f", pve.QDeviceNote}, Mutates: true}); err != nil {
-		return fmt.Errorf("%s: remove the record of the QDevice: %w", host, err)
+		return fmt.Errorf("%s: cannot remove the record of the QDevice: %w", host, err)
 	}
 	return nil
 }

@@ -62,10 +62,11 @@ func (v *deviceView) refuse(host, gate, saw, want, look, fix string) *module.Lis
 func oddNodes(n int, configured bool) *module.Refusal {
 	r := &module.Refusal{
 		Gate: "set the QDevice up", Saw: fmt.Sprintf("%d nodes, an odd number", n), Want: "an even number of nodes", Look: "pvecm nodes",
-		Fix: fmt.Sprintf("use no QDevice with an odd number of nodes: Proxmox VE would give the arbiter %d votes (algorithm lms), so that when it fails the next failed node stops the cluster", n-1),
+		Fix: fmt.Sprintf("do not use a QDevice with an odd number of nodes. The arbiter would get %d votes (algorithm lms), "+
+			"so the cluster would lose quorum if the arbiter and one node failed", n-1),
 	}
 	if configured {
-		r.Fix += `; ensure = "absent" removes the configured one, and ` +
+		r.Fix += `; ensure = "absent" removes the existing QDevice, and ` +
 			`ensure = length(cluster.nodes) % 2 == 0 ? "present" : "absent" follows the number of nodes`
 	}
 	return r
@@ -79,22 +80,25 @@ func deviceGates(gate string, members []pve.NodeState, conf *pve.CorosyncConf) m
 	}
 	for _, name := range conf.Names() {
 		if !slices.ContainsFunc(members, func(m pve.NodeState) bool { return m.Hostname == name }) {
-			refuse("", name+" is a member and was not read", "every member of the cluster in the inventory", "pvecm nodes", "add "+name+" to the inventory, or remove it from the cluster")
+			refuse("", name+" is a cluster member, but its state was not read", "every member of the cluster in the inventory",
+				"pvecm nodes", "add "+name+" to the inventory, or remove it from the cluster")
 		}
 	}
 	for _, m := range members {
 		if why := m.Missing("pmxcfs", "members", "conf", "localconf", "quorum", "here"); why != "" {
-			refuse(m.Host, why, "a member that answers", "timeout 5 ls /etc/pve", "")
+			refuse(m.Host, why, "a member that responds", "timeout 5 ls /etc/pve", "")
 			continue
 		}
 		if !m.Writable {
-			refuse(m.Host, "the cluster is not quorate here", "quorum", "pvecm status", "bring offline nodes back; pxrun never lowers the expected votes")
+			refuse(m.Host, "the cluster is not quorate on this node", "quorum", "pvecm status", "bring the offline nodes back online; pxrun never lowers the expected votes")
 		}
 		if m.Conf.Version != conf.Version || !m.ConfsEqual {
-			refuse(m.Host, fmt.Sprintf("version %d of the configuration, and %d elsewhere, or another in /etc/corosync", m.Conf.Version, conf.Version), "one configuration on all members", "grep config_version /etc/pve/corosync.conf /etc/corosync/corosync.conf", "")
+			refuse(m.Host, fmt.Sprintf("the copies of corosync.conf differ between nodes or from /etc/corosync (version %d on this node, newest version %d)",
+				m.Conf.Version, conf.Version), "the same configuration on all members", "grep config_version /etc/pve/corosync.conf /etc/corosync/corosync.conf", "")
 		}
 		for _, name := range m.Unseen(members, conf) {
-			refuse(m.Host, "does not see "+name+" online", "every node online: the change must reach all of them", "cat /etc/pve/.members", "bring "+name+" back, or remove it from the cluster")
+			refuse(m.Host, "this node does not see "+name+" online", "every node online: the change must reach all of them",
+				"cat /etc/pve/.members", "bring "+name+" back online, or remove it from the cluster")
 		}
 	}
 	return out
@@ -117,7 +121,7 @@ func (v *deviceView) wanted() []deviceStep {
 	wrong := ""
 	switch {
 	case have.Host != want:
-		wrong = fmt.Sprintf("the QDevice that is configured is on %s", have.Host)
+		wrong = fmt.Sprintf("the configured QDevice is on %s", have.Host)
 	case have.Algorithm != "ffsplit" || have.Votes != 1 || have.Model != "net":
 		wrong = fmt.Sprintf("the QDevice has the algorithm %s and %s", orNothing(have.Algorithm), votesText(have.Votes))
 	case v.renew:
@@ -128,7 +132,7 @@ func (v *deviceView) wanted() []deviceStep {
 			refusal := v.refuse("", "set the QDevice up", wrong,
 				fmt.Sprintf("the arbiter %s, the algorithm ffsplit and one vote", want),
 				"cat /etc/pve/corosync.conf", "")
-			permit.Offer(refusal, permit.Set("replace", true).Then(" removes it and sets it up again"))
+			permit.Offer(refusal, permit.Set("replace", true).Then(" removes the QDevice and sets it up again"))
 			return nil
 		}
 		v.refusals = append(v.refusals, deviceGates("replace the QDevice", v.members, v.conf)...)
@@ -158,12 +162,12 @@ func (v *deviceView) forget() []deviceStep {
 	return []deviceStep{{kind: stepForget, host: v.members[0].Host}}
 }
 
-func orNothing(s string) string { return cmp.Or(s, "of no name") }
+func orNothing(s string) string { return cmp.Or(s, "(not set)") }
 
 func votesText(n int) string {
 	switch n {
 	case 0:
-		return "votes for all nodes but one"
+		return "one vote fewer than the number of nodes"
 	case 1:
 		return "one vote"
 	}
@@ -282,7 +286,7 @@ func deviceAddress(t module.Target, args qdeviceArgs) (string, error) {
 	}
 	a, err := netip.ParseAddr(text)
 	if err != nil {
-		return "", fmt.Errorf("%s: the inventory reaches it by %q, and pvecm qdevice setup needs an IP address: set address in the task", args.Arbiter[0], text)
+		return "", fmt.Errorf("%s: the address in the inventory is %q, but pvecm qdevice setup needs an IP address: set address in the task", args.Arbiter[0], text)
 	}
 	return a.Unmap().String(), nil
 }
@@ -292,7 +296,7 @@ func (v *deviceView) readTrust(ctx context.Context, t module.Target) error {
 	owner := v.owner()
 	r, err := members.Try(ctx, t, owner, loginTo(v.address))
 	if err != nil {
-		return fmt.Errorf("%s: log in to the arbiter: %w", owner, err)
+		return fmt.Errorf("%s: cannot log in to the arbiter: %w", owner, err)
 	}
 	v.trusted = r.Exit == 0
 	if !v.trusted {
@@ -307,7 +311,8 @@ func (v *deviceView) readTrust(ctx context.Context, t module.Target) error {
 	}
 	for _, m := range v.members {
 		if why, is := broken[m.Hostname]; is {
-			v.refuse(owner, "set the QDevice up", fmt.Sprintf("root cannot log in to %s: %s", m.Hostname, why), "root's login by key from node to node, which pvecm uses for every step",
+			v.refuse(owner, "set the QDevice up", fmt.Sprintf("root cannot log in to %s: %s", m.Hostname, why),
+				"key-based root SSH login between the nodes, which pvecm uses for every step",
 				fmt.Sprintf("ssh -o BatchMode=yes -o HostKeyAlias=%s -o UserKnownHostsFile=/etc/pve/nodes/%s/ssh_known_hosts root@%s true", m.Hostname, m.Hostname, m.Hostname), "pvecm updatecerts on "+m.Hostname+" and on "+owner)
 		}
 	}

@@ -30,10 +30,10 @@ func (v *deviceView) checkPort(t module.Target, node, stderr string) {
 	saw := node + " cannot connect to " + strings.TrimSpace(failure)
 	switch {
 	case unreachable && mayFixNetwork(forecast.Of(t).On(node, host.Name)):
-		v.warnings = append(v.warnings, saw+"; this task is refused unless an earlier one fixes that: "+fix)
+		v.warnings = append(v.warnings, saw+"; this task is refused unless an earlier task fixes the problem: "+fix)
 	case unreachable:
 		v.refuse(node, "set the QDevice up", saw, "root's SSH login from the node to the arbiter", "ssh root@"+v.address+" true", fix)
 	case otherPort:
-		v.warnings = append(v.warnings, fmt.Sprintf("%s is reached at SSH port %d; %s", host.Name, port, fix))
+		v.warnings = append(v.warnings, fmt.Sprintf("%s uses SSH port %d; %s", host.Name, port, fix))
 	}
 }

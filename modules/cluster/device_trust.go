@@ -39,7 +39,7 @@ var arbiterScript = frame.Script(
 func readArbiter(ctx context.Context, t module.Target, host string) (arbiterState, error) {
 	r, err := members.Try(ctx, t, host, transport.Command{Script: arbiterScript, Env: map[string]string{"PATH": sbinPath}, Timeout: 45 * time.Second})
 	if err != nil {
-		return arbiterState{}, fmt.Errorf("%s: inspect the arbiter: %w", host, err)
+		return arbiterState{}, fmt.Errorf("%s: cannot inspect the arbiter: %w", host, err)
 	}
 	return parseArbiter(host, r)
 }
@@ -50,7 +50,7 @@ const sbinPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 func parseArbiter(host string, result transport.Result) (arbiterState, error) {
 	frames, err := frame.Split(result)
 	if err != nil {
-		return arbiterState{}, fmt.Errorf("%s: inspect the arbiter: %w", host, err)
+		return arbiterState{}, fmt.Errorf("%s: cannot inspect the arbiter: %w", host, err)
 	}
 	a := arbiterState{
 		Host: host, UID: strings.TrimSpace(string(frames.Get("uid").Text)),
@@ -82,7 +82,7 @@ func parseArbiter(host string, result transport.Result) (arbiterState, error) {
 // loginRefusal says why a node's root will not get in to the arbiter, whatever keys there are; nil if it may.
 func (a arbiterState) loginRefusal() *module.Refusal {
 	r := &module.Refusal{
-		Host: a.Host, Gate: "set the QDevice up", Want: "root's login by key from a node, which pvecm qdevice setup requires",
+		Host: a.Host, Gate: "set the QDevice up", Want: "key-based root SSH login from a node, which pvecm qdevice setup requires",
 		Look: "sshd -T | grep -E 'permitrootlogin|pubkeyauthentication'",
 	}
 	switch {
@@ -90,10 +90,10 @@ func (a arbiterState) loginRefusal() *module.Refusal {
 		r.Saw, r.Want, r.Look = "commands run with user id "+a.UID, "root, to install corosync-qnetd and to authorize a node's key", "id"
 		r.Fix = `set ssh.user = "root", or become = "sudo"`
 	case a.RootBy == "no" || a.RootBy == "forced-commands-only":
-		r.Saw = "sshd says PermitRootLogin " + a.RootBy
-		r.Fix = `PermitRootLogin prohibit-password in a file of /etc/ssh/sshd_config.d, for the addresses of the nodes (Match Address) if you like; then systemctl reload ssh`
+		r.Saw = "sshd is configured with PermitRootLogin " + a.RootBy
+		r.Fix = `set PermitRootLogin prohibit-password in a file in /etc/ssh/sshd_config.d, optionally only for the nodes (Match Address), then run systemctl reload ssh`
 	case a.Keys == "no":
-		r.Saw, r.Fix = "sshd says PubkeyAuthentication no", "allow it, then systemctl reload ssh"
+		r.Saw, r.Fix = "sshd is configured with PubkeyAuthentication no", "set PubkeyAuthentication yes, then run systemctl reload ssh"
 	default:
 		return nil
 	}
@@ -133,18 +133,18 @@ func trustArbiter(ctx context.Context, t module.Target, node, arbiter, address s
 		return r
 	}
 	if len(a.HostKeys) == 0 {
-		return fmt.Errorf("%s: its SSH host keys could not be read (check: ls /etc/ssh/ssh_host_*_key.pub)", arbiter)
+		return fmt.Errorf("%s: cannot read the SSH host keys (check: ls /etc/ssh/ssh_host_*_key.pub)", arbiter)
 	}
 	own, err := act(ctx, t, node, transport.Command{Script: ownKeyScript, Mutates: true})
 	if err != nil {
-		return fmt.Errorf("%s: make root's SSH key: %w", node, err)
+		return fmt.Errorf("%s: cannot create root's SSH key: %w", node, err)
 	}
 	keys := pve.KeyLines([]byte(own))
 	if len(keys) != 1 || keyBlob(keys[0]) == "" {
-		return fmt.Errorf("%s: /root/.ssh/id_rsa.pub holds no key (check: cat /root/.ssh/id_rsa.pub)", node)
+		return fmt.Errorf("%s: /root/.ssh/id_rsa.pub contains no key (check: cat /root/.ssh/id_rsa.pub)", node)
 	}
 	if _, err := act(ctx, t, arbiter, transport.Command{Script: admitScript, Argv: []string{keyBlob(keys[0])}, Stdin: []byte(keys[0] + "\n"), Mutates: true}); err != nil {
-		return fmt.Errorf("%s: add the key of %s to root's authorized_keys: %w", arbiter, node, err)
+		return fmt.Errorf("%s: cannot add the key of %s to root's authorized_keys: %w", arbiter, node, err)
 	}
 	return trust(ctx, t, node, arbiter, address, a.HostKeys)
 }
@@ -171,11 +171,11 @@ func trustAmong(ctx context.Context, t module.Target, from string, members []pve
 	}
 	out, err := act(ctx, t, from, transport.Command{Script: amongScript, Stdin: []byte(lines.String()), Timeout: 45 * time.Second})
 	if err != nil {
-		return nil, fmt.Errorf("%s: log in to the other members: %w", from, err)
+		return nil, fmt.Errorf("%s: cannot log in to the other members: %w", from, err)
 	}
 	broken := map[string]string{}
 	for _, m := range members {
-		broken[m.Hostname] = "no answer"
+		broken[m.Hostname] = "no response"
 	}
 	for line := range strings.Lines(out) {
 		name, why, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -194,5 +194,5 @@ func memberAddr(s pve.NodeState) (netip.Addr, error) {
 			return a, nil
 		}
 	}
-	return netip.Addr{}, fmt.Errorf("%s: .members has no address of it (check: cat /etc/pve/.members)", s.Host)
+	return netip.Addr{}, fmt.Errorf("%s: /etc/pve/.members has no address for this node (check: cat /etc/pve/.members)", s.Host)
 }

@@ -27,9 +27,9 @@ var healthDoc string
 type healthArgs struct {
 	FailOn    string             `hcl:"fail_on,optional" default:"critical" oneof:"critical warning never" doc:"The lowest severity that fails the task."`
 	Within    time.Duration      `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for transient findings to clear, such as a daemon that was just restarted."`
-	AskBefore bool               `hcl:"ask_before,optional" default:"false" doc:"Also check while planning, although earlier tasks will change the cluster: refuse every lasting problem that would fail the task, and warn of those that may pass."`
+	AskBefore bool               `hcl:"ask_before,optional" default:"false" doc:"Also check during planning, even if earlier tasks will change the cluster. The plan refuses persistent problems that would fail the task, and warns about transient problems."`
 	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Nodes whose findings are ignored." example:"[cluster.lab.pve5]"`
-	Ignore    []string           `hcl:"ignore,optional" doc:"Checks to ignore: the words before the colon in the plan's warnings." example:"[\"kernel\", \"tasks\"]"`
+	Ignore    []string           `hcl:"ignore,optional" doc:"Names of checks to ignore. Each warning in the plan shows the name before the colon." example:"[\"kernel\", \"tasks\"]"`
 	Accept    []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
 }
 
@@ -40,7 +40,7 @@ func (healthArgs) Traits() traits.Traits {
 
 type healthOut struct {
 	Quorate  bool   `hcl:"quorate" doc:"Whether the cluster has quorum."`
-	Bearable int    `hcl:"bearable_failures" doc:"How many more nodes may fail, whichever they are; -1 without quorum."`
+	Bearable int    `hcl:"bearable_failures" doc:"How many more node failures the cluster tolerates in the worst case; -1 without quorum."`
 	Ceph     string `hcl:"ceph" doc:"Ceph's health status; empty without Ceph."`
 	Critical int    `hcl:"critical" doc:"How many findings are critical."`
 	Warnings int    `hcl:"warnings" doc:"How many findings are warnings."`

@@ -90,7 +90,7 @@ func (j *joining) readInheritances(ctx context.Context, t module.Target) map[str
 	return byHost
 }
 
-const storagesUnchecked = "its storages could not be checked for the join: "
+const storagesUnchecked = "the node's storages could not be checked for the join: "
 
 // checkInheritance names the storages, guests and Ceph daemons that the cluster expects on a joining node, and that
 // the node lacks.

@@ -21,17 +21,17 @@ func checkOwnName(t module.Target, s pve.NodeState, gate string) module.Refusals
 	case !ok:
 		saw = fmt.Sprintf("%s resolves only to %s", s.Hostname, s.HostnameAddrs[0])
 	case !s.HasAddress(own):
-		saw = fmt.Sprintf("%s resolves to %s, which no interface has", s.Hostname, own)
+		saw = fmt.Sprintf("%s resolves to %s, which is not configured on any interface", s.Hostname, own)
 	default:
 		return nil
 	}
 	if mayFixNetwork(forecast.Of(t).On(s.Host)) {
-		t.Warn(s.Host, saw+"; this task is refused unless an earlier one fixes that")
+		t.Warn(s.Host, saw+"; this task is refused unless an earlier task fixes the problem")
 		return nil
 	}
 	return module.Refusals{{
 		Host: s.Host, Gate: gate, Saw: saw, Want: "a name that resolves to an address of the node", Look: "getent ahosts " + s.Hostname,
-		Fix: "let its /etc/hosts have one line for its name, with an address of the node",
+		Fix: "make sure that /etc/hosts on the node has exactly one line for the hostname, with an address of the node",
 	}}
 }
 
@@ -67,7 +67,7 @@ func misplacedLink(s pve.NodeState, own []netip.Addr, members map[int][]netip.Ad
 			continue
 		}
 		if peer := members[link][0]; peer.Is4() != a.Is4() {
-			return fmt.Sprintf("%s of link %d is of another IP version than a member's %s", a, link, peer)
+			return fmt.Sprintf("address %s of link %d has a different IP version than a member's address %s", a, link, peer)
 		}
 		for other := range own {
 			if shares(a, other) && !shares(own[other], other) {

@@ -73,11 +73,11 @@ func (p *nodePast) addCeph(cluster frame.Answers) {
 func (p nodePast) guestWarnings() (warnings []string) {
 	if len(p.lost) > 0 {
 		warnings = append(warnings, "these guests had local disks before the node was reinstalled: "+strings.Join(p.lost, ", ")+
-			". The join brings back only their configuration. Import pools that were kept (zpool import -f), "+
+			". The join restores only their configuration. Import pools that were kept (zpool import -f), "+
 			"or restore the guests from backups after the join (qmrestore or pct restore, with --force)")
 	}
 	if len(p.kept) > 0 {
-		warnings = append(warnings, "these guests of its earlier installation have no local disks, and can be started after the join: "+
+		warnings = append(warnings, "these guests from the node's previous installation have no local disks, and can be started after the join: "+
 			strings.Join(p.kept, ", "))
 	}
 	return warnings
@@ -88,13 +88,13 @@ func (p nodePast) cephRefusal() *module.Refusal {
 	if len(p.daemons) == 0 {
 		return nil
 	}
-	saw := "it was reinstalled, and a join does not bring back its Ceph daemons " + strings.Join(p.daemons, ", ")
+	saw := "the node was reinstalled, and a join does not restore its Ceph daemons " + strings.Join(p.daemons, ", ")
 	if p.cephSilent {
 		saw += ", nor any OSDs that it had"
 	}
 	manual := "after the join, install Ceph on the node and run ceph-volume lvm activate --all there"
 	if p.inCephConf {
-		manual = fmt.Sprintf("run ceph mon remove %s if it had a monitor, and delete its sections and its mon_host address "+
+		manual = fmt.Sprintf("run ceph mon remove %s if the node had a monitor, and delete its sections and its mon_host address "+
 			"from /etc/pve/ceph.conf; %s", p.node, manual)
 	}
 	return &module.Refusal{

@@ -71,7 +71,8 @@ func (j *joining) decide() ([]joinStep, module.Refusals) {
 		if others := j.elsewhere(); others != "" {
 			j.refuse(others, "join cluster "+j.cluster, others+" is in another cluster", fmt.Sprintf("a cluster %q to join", j.cluster), "cat /etc/pve/corosync.conf", "")
 		}
-		j.refuse("", "join cluster "+j.cluster, fmt.Sprintf("no node is a member of a cluster %q", j.cluster), "a cluster to join", "pvecm status", "put a cluster_create task before this one")
+		j.refuse("", "join cluster "+j.cluster, fmt.Sprintf("no node is a member of a cluster named %q", j.cluster),
+			"a cluster to join", "pvecm status", "put a cluster_create task before this one")
 		return nil, j.refusals
 	}
 	var unfinished, fresh []joinStep
@@ -102,7 +103,7 @@ func (j *joining) decide() ([]joinStep, module.Refusals) {
 			unfinished = append(unfinished, joinStep{kind: stepJoin, host: name, phase: state.Phase, saw: state.Saw})
 		default:
 			refuse := func() {
-				j.refuse(name, "join "+name, state.Saw, "a node that is in no cluster, or a full member", state.Look, state.Remedy)
+				j.refuse(name, "join "+name, state.Saw, "a node that is not in a cluster, or a full member", state.Look, state.Remedy)
 			}
 			if state.Phase == pve.PhaseOffline {
 				offline = append(offline, refuse)
@@ -168,18 +169,21 @@ func (j *joining) clusterReady(members []pve.NodeState, conf *pve.CorosyncConf, 
 			continue
 		}
 		if why := m.Missing("pmxcfs", "members", "conf", "quorum"); why != "" {
-			j.refuse(m.Host, gate, why, "a member that answers", "timeout 5 ls /etc/pve", "")
+			j.refuse(m.Host, gate, why, "a member that responds", "timeout 5 ls /etc/pve", "")
 			continue
 		}
 		if !m.Writable && len(pending) == 0 {
-			j.refuse(m.Host, gate, "the cluster is not quorate here", "quorum before anything joins", "pvecm status", "bring offline nodes back; pxrun never lowers the expected votes")
+			j.refuse(m.Host, gate, "the cluster is not quorate on this node", "quorum before a node joins", "pvecm status",
+				"bring the offline nodes back online; pxrun never lowers the expected votes")
 		}
 		if m.Conf.Version != conf.Version {
-			j.refuse(m.Host, gate, fmt.Sprintf("version %d of the configuration, and %d elsewhere", m.Conf.Version, conf.Version), "one version on all members", "grep config_version /etc/pve/corosync.conf", "")
+			j.refuse(m.Host, gate, fmt.Sprintf("corosync.conf has version %d on this node, but %d on another node", m.Conf.Version, conf.Version),
+				"the same version on all members", "grep config_version /etc/pve/corosync.conf", "")
 		}
 		for _, name := range m.Unseen(members, conf) {
 			if !pending[name] {
-				j.refuse(m.Host, gate, "does not see "+name+" online", "every member online before anything joins", "cat /etc/pve/.members", "bring "+name+" back, or remove it from the cluster")
+				j.refuse(m.Host, gate, "this node does not see "+name+" online", "every member online before a node joins",
+					"cat /etc/pve/.members", "bring "+name+" back online, or remove it from the cluster")
 			}
 		}
 	}
@@ -191,7 +195,7 @@ func (j *joining) mayJoin(s pve.NodeState, members []pve.NodeState, conf *pve.Co
 	gate := "join " + s.Host
 	refuse := func(saw, want, look, fix string) { j.refuse(s.Host, gate, saw, want, look, fix) }
 	if why := s.Missing("guests", "addr", "packages"); why != "" {
-		refuse(why, "a node that answers", "timeout 5 ls /etc/pve", "")
+		refuse(why, "a node that responds", "timeout 5 ls /etc/pve", "")
 		return false
 	}
 	if s.UID != 0 {
@@ -201,20 +205,22 @@ func (j *joining) mayJoin(s pve.NodeState, members []pve.NodeState, conf *pve.Co
 		refuse("Proxmox VE is not installed", "a Proxmox VE node", "pveversion", "")
 	}
 	if s.Hostname != s.Host {
-		refuse(fmt.Sprintf("the node's hostname is %q", s.Hostname), fmt.Sprintf("%q, its name in the inventory", s.Host), "hostname", "rename one of the two")
+		refuse(fmt.Sprintf("the node's hostname is %q", s.Hostname), fmt.Sprintf("%q, its name in the inventory", s.Host),
+			"hostname", "change the hostname or the name in the inventory")
 	}
 	if n := len(s.Guests); n > 0 {
-		refuse(guestsText(s.Guests), "no guests: the node's /etc/pve with their configuration is replaced", "qm list; pct list", "back them up, remove them, join, restore them; this is never forced")
+		refuse(guestsText(s.Guests), "no guests, because the join replaces /etc/pve, which contains their configuration", "qm list; pct list",
+			"back up and remove the guests, join the node, then restore the guests. There is no override")
 	}
 	if s.Quorum != nil {
-		refuse("corosync is running, in no cluster that is known", "a node without corosync running", "systemctl status corosync", "")
+		refuse("corosync is running, but the node is not in any known cluster", "a node without corosync running", "systemctl status corosync", "")
 	}
 	if !s.Mounted || !s.Writable {
 		refuse("/etc/pve is not mounted or cannot be written", "a running pve-cluster service", "systemctl status pve-cluster", "")
 	}
 	for _, m := range members {
 		if s.IsPVE() && pve.Major(m.Version()) != pve.Major(s.Version()) && m.IsPVE() {
-			refuse(fmt.Sprintf("Proxmox VE %s, and %s on %s", s.Version(), m.Version(), m.Host), "the same major release", "pveversion", "upgrade the older one first")
+			refuse(fmt.Sprintf("Proxmox VE %s, and %s on %s", s.Version(), m.Version(), m.Host), "the same major release", "pveversion", "upgrade the older node first")
 			break
 		}
 	}
@@ -222,7 +228,7 @@ func (j *joining) mayJoin(s pve.NodeState, members []pve.NodeState, conf *pve.Co
 	if want, _ := j.wanted.Node(s.Host); want.Votes == 0 && !listed {
 		// pve-cluster 9.1.6, API2/ClusterConfig.pm, addnode: quorum_votes is written only if it is not 0.
 		refuse("votes = 0, which pvecm add does not record: the node would get one vote", "at least one vote", "man votequorum",
-			"join it with one vote; for none, then set quorum_votes: 0 in corosync.conf and votes = 0 in the inventory")
+			"join the node with one vote. To remove the vote afterwards, set quorum_votes: 0 in corosync.conf and votes = 0 in the inventory")
 	}
 	j.linksFit(s, conf.Resolved(members...), refuse)
 	return len(j.refusals) == before
@@ -238,21 +244,23 @@ func (j *joining) linksFit(s pve.NodeState, conf *pve.CorosyncConf, refuse func(
 		have = creator.LinkCount()
 	}
 	if want.Adopted == 0 && len(want.Links) != have && (len(want.Links) > 0 || have > 1) {
-		refuse(fmt.Sprintf("%d corosync links in the inventory, and the cluster has %d", len(want.Links), have), "an address for each of the cluster's links", "corosync-cfgtool -s", "correct links in the inventory")
+		refuse(fmt.Sprintf("%d corosync links in the inventory, but the cluster has %d", len(want.Links), have),
+			"an address for each of the cluster's links", "corosync-cfgtool -s", "correct the links in the inventory")
 	}
 	if saw := misplacedLink(s, want.Links, j.memberLinks(conf)); saw != "" {
 		refuse(saw, "the same network for each link number on all nodes", "ip addr; corosync-cfgtool -s on a member", "list links in the cluster's order in the inventory")
 	}
 	for i, a := range want.Links {
 		if a.IsValid() && !s.HasAddress(a) {
-			refuse(fmt.Sprintf("no interface has %s of link %d", a, i), "the address on the node", "ip addr", "configure it, or correct links in the inventory")
+			refuse(fmt.Sprintf("no interface has the address %s of link %d", a, i), "the address on the node",
+				"ip addr", "configure the address, or correct the links in the inventory")
 		}
 		if conf == nil {
 			continue
 		}
 		for _, n := range conf.Nodes {
 			if other, err := netip.ParseAddr(n.Links[i]); err == nil && other.Unmap() == a && n.Name != s.Hostname {
-				refuse(fmt.Sprintf("%s already has %s on link %d", n.Name, a, i), "a unique address", "cat /etc/pve/corosync.conf", "correct links in the inventory")
+				refuse(fmt.Sprintf("%s already has %s on link %d", n.Name, a, i), "a unique address", "cat /etc/pve/corosync.conf", "correct the links in the inventory")
 			}
 		}
 	}
@@ -261,7 +269,7 @@ func (j *joining) linksFit(s pve.NodeState, conf *pve.CorosyncConf, refuse func(
 	}
 	for _, n := range conf.Nodes {
 		if n.ID == want.ID && n.Name != s.Hostname {
-			refuse(fmt.Sprintf("%s already has node id %d", n.Name, want.ID), "a free node id", "pvecm nodes", "choose another id, or leave it out")
+			refuse(fmt.Sprintf("%s already has node id %d", n.Name, want.ID), "a free node id", "pvecm nodes", "choose another node ID, or omit the ID")
 		}
 	}
 }
@@ -289,9 +297,9 @@ func (j *joining) withDevice(members []pve.NodeState, conf *pve.CorosyncConf, jo
 	case device == "":
 		return steps
 	case j.args.QDevice == "leave_off":
-		j.warn("the QDevice %s stays off, as the task says", device)
+		j.warn("the QDevice %s stays off, because the task sets qdevice = \"leave_off\"", device)
 	case !even:
-		j.warn("with %d nodes the QDevice %s stays off: Proxmox VE supports one for even numbers only", len(conf.Nodes)+added, device)
+		j.warn("with %d nodes the QDevice %s stays off: Proxmox VE supports a QDevice only with an even number of nodes", len(conf.Nodes)+added, device)
 	default:
 		return append(steps, joinStep{kind: stepDeviceOn, host: owner, device: device})
 	}
@@ -304,7 +312,7 @@ func (j *joining) deviceFits(conf *pve.CorosyncConf, joins []joinStep, even bool
 		return
 	}
 	if _, err := netip.ParseAddr(conf.Device.Host); err != nil {
-		refusal := j.refuse("", "remove the QDevice", fmt.Sprintf("its host is %q", conf.Device.Host),
+		refusal := j.refuse("", "remove the QDevice", fmt.Sprintf("the QDevice host is %q", conf.Device.Host),
 			"an IP address, which pvecm qdevice setup needs", "cat /etc/pve/corosync.conf", "")
 		permit.Offer(refusal, permit.Set("qdevice", "leave_off"))
 	}
@@ -312,9 +320,9 @@ func (j *joining) deviceFits(conf *pve.CorosyncConf, joins []joinStep, even bool
 		if s, ok := stateOf(j.states, step.host); ok && s.Packages["corosync-qdevice"] == "" &&
 			!j.earlier.On(step.host).May(forecast.Installs|forecast.Opaque) {
 			refusal := j.refuse(step.host, "remove the QDevice",
-				"the package corosync-qdevice is not installed, so that it could not be set up again",
+				"the package corosync-qdevice is not installed, so the QDevice could not be set up again",
 				"the package on every node",
-				"dpkg-query -W corosync-qdevice", "install it with a package task before this one")
+				"dpkg-query -W corosync-qdevice", "install corosync-qdevice with a package task before this one")
 			permit.Offer(refusal, permit.Set("qdevice", "leave_off"))
 		}
 	}

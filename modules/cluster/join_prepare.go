@@ -53,7 +53,7 @@ func (r *joinRun) prepare(ctx context.Context, t module.Target, node, via pve.No
 	if r.args.Method != "api" {
 		own, err := act(ctx, t, node.Host, transport.Command{Script: ownKeyScript, Mutates: true})
 		if err != nil {
-			return fmt.Errorf("%s: make root's SSH key: %w", node.Host, err)
+			return fmt.Errorf("%s: cannot create root's SSH key: %w", node.Host, err)
 		}
 		keys = append(keys[:len(keys):len(keys)], pve.KeyLines([]byte(own))...)
 	}
@@ -67,7 +67,7 @@ func (r *joinRun) prepare(ctx context.Context, t module.Target, node, via pve.No
 		return nil
 	}
 	if len(via.HostKeys) == 0 {
-		return fmt.Errorf("%s: its SSH host keys could not be read (check: ls /etc/ssh/ssh_host_*_key.pub)", via.Host)
+		return fmt.Errorf("%s: cannot read the SSH host keys (check: ls /etc/ssh/ssh_host_*_key.pub)", via.Host)
 	}
 	return trust(ctx, t, node.Host, via.Host, addr, via.HostKeys)
 }
@@ -80,7 +80,7 @@ func trust(ctx context.Context, t module.Target, node, other, addr string, hostK
 	})
 	c := transport.Command{Script: trustScript, Argv: []string{addr}, Stdin: []byte(strings.Join(known, "\n")), Mutates: true}
 	if _, err := act(ctx, t, node, c); err != nil {
-		return fmt.Errorf("%s: log in to %s as root at %s with /root/.ssh/id_rsa (check: ssh -o BatchMode=yes root@%s true): %w", node, other, addr, addr, err)
+		return fmt.Errorf("%s: cannot log in to %s as root at %s with /root/.ssh/id_rsa (check: ssh -o BatchMode=yes root@%s true): %w", node, other, addr, addr, err)
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func readFingerprint(ctx context.Context, t module.Target, host string) (string,
 		Script: "# read the fingerprint of the API's certificate\nf=/etc/pve/local/pveproxy-ssl.pem; [ -f $f ] || f=/etc/pve/local/pve-ssl.pem\nopenssl x509 -noout -fingerprint -sha256 -in $f",
 	})
 	if err != nil {
-		return "", fmt.Errorf("%s: read the fingerprint of its certificate: %w", host, err)
+		return "", fmt.Errorf("%s: cannot read the certificate fingerprint: %w", host, err)
 	}
 	_, fingerprint, _ := strings.Cut(out, "=")
 	fingerprint = strings.ToUpper(strings.TrimSpace(fingerprint))

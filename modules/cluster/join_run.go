@@ -32,7 +32,8 @@ func (r *joinRun) join(ctx context.Context, t module.Target, host string) error 
 		case state.Phase == pve.PhaseFresh || state.Phase == pve.PhaseAdded:
 			return r.add(ctx, t, node, members)
 		case !state.Resumable || !r.args.resumes():
-			return &module.Refusal{Host: host, Gate: "join " + host, Saw: state.Saw, Want: "a node that is in no cluster, or a full member", Look: state.Look, Fix: state.Remedy}
+			return &module.Refusal{Host: host, Gate: "join " + host, Saw: state.Saw,
+				Want: "a node that is not in a cluster, or a full member", Look: state.Look, Fix: state.Remedy}
 		case state.Phase == pve.PhaseReinstalled:
 			return r.add(ctx, t, node, members)
 		case state.Phase == pve.PhaseNoCert:
@@ -46,7 +47,7 @@ func (r *joinRun) join(ctx context.Context, t module.Target, host string) error 
 			return err
 		}
 	}
-	return fmt.Errorf("%s: its join does not finish (check: journalctl -u corosync -u pve-cluster -n 50)", host)
+	return fmt.Errorf("%s: the join did not finish (check: journalctl -u corosync -u pve-cluster -n 50)", host)
 }
 
 // look reads the joining node and the members. The connections that are made here are the ones that the join is
@@ -87,7 +88,7 @@ func (r *joinRun) member(members []pve.NodeState, joiner string) (pve.NodeState,
 	if named {
 		return pve.NodeState{}, fmt.Errorf("%s is not a working member of cluster %q (check: pvecm status)", r.args.Via[0], r.cluster)
 	}
-	return pve.NodeState{}, fmt.Errorf("no member of cluster %q works (check: pvecm status)", r.cluster)
+	return pve.NodeState{}, fmt.Errorf("cluster %q has no working member (check: pvecm status)", r.cluster)
 }
 
 // add joins a node by pvecm add.
@@ -113,7 +114,7 @@ func (r *joinRun) add(ctx context.Context, t module.Target, node pve.NodeState, 
 	}
 	job := detached("join-"+r.cluster, argv...)
 	job.Command.Stdin, job.Timeout = stdin, r.args.QuorumTimeout
-	t.Log(node.Host, "joining by "+strings.Join(argv, " "))
+	t.Log(node.Host, "joining with "+strings.Join(argv, " "))
 	result, err := t.Detach(ctx, node.Host, job)
 	if err != nil {
 		return r.explain(ctx, t, node.Host, fmt.Errorf("%s: pvecm add: %w", node.Host, err))
@@ -132,26 +133,27 @@ func (r *joinRun) gate(node pve.NodeState, members []pve.NodeState) error {
 		return &module.Refusal{Host: host, Gate: "join " + node.Host, Saw: saw, Want: want, Look: look}
 	}
 	if len(node.Guests) > 0 {
-		return refuse(node.Host, guestsText(node.Guests), "no guests: the node's /etc/pve with their configuration is replaced", "qm list; pct list")
+		return refuse(node.Host, guestsText(node.Guests), "no guests, because the join replaces /etc/pve, which contains their configuration", "qm list; pct list")
 	}
 	if conf == nil {
-		return refuse(node.Host, "no member answers", "a quorate cluster", "pvecm status")
+		return refuse(node.Host, "no member responds", "a quorate cluster", "pvecm status")
 	}
 	if conf.Device != nil {
 		if _, listed := conf.Node(node.Hostname); !listed {
-			return refuse(node.Host, "the QDevice "+conf.Device.Host+" is configured", "none while the number of nodes changes", "pvecm status")
+			return refuse(node.Host, "the QDevice "+conf.Device.Host+" is configured", "no QDevice while the number of nodes changes", "pvecm status")
 		}
 	}
 	for _, m := range members {
 		switch {
 		case !m.Mounted || !m.Writable:
-			return refuse(m.Host, "the cluster is not quorate here", "quorum before anything joins", "pvecm status")
+			return refuse(m.Host, "the cluster is not quorate on this node", "quorum before a node joins", "pvecm status")
 		case m.Conf.Version != conf.Version:
-			return refuse(m.Host, fmt.Sprintf("version %d of the configuration, and %d elsewhere", m.Conf.Version, conf.Version), "one version on all members", "grep config_version /etc/pve/corosync.conf")
+			return refuse(m.Host, fmt.Sprintf("corosync.conf has version %d on this node, but %d on another node", m.Conf.Version, conf.Version),
+				"the same version on all members", "grep config_version /etc/pve/corosync.conf")
 		}
 		for _, name := range conf.Names() {
 			if name != node.Hostname && !m.Members.Online(name) && !slices.Contains(r.returning, name) {
-				return refuse(m.Host, "does not see "+name+" online", "every member online before anything joins", "cat /etc/pve/.members")
+				return refuse(m.Host, "this node does not see "+name+" online", "every member online before a node joins", "cat /etc/pve/.members")
 			}
 		}
 	}
@@ -221,7 +223,7 @@ func (r *joinRun) explain(ctx context.Context, t module.Target, host string, cau
 	}
 	node, members, err := r.look(ctx, t, host)
 	if err != nil {
-		return fmt.Errorf("%w; its state could not be read afterwards: %w", cause, err)
+		return fmt.Errorf("%w; the node's state could not be read afterwards: %w", cause, err)
 	}
 	state := pve.ClassifyJoin(r.cluster, node, members)
 	text := "state: " + state.Saw
@@ -238,9 +240,9 @@ func (r *joinRun) explain(ctx context.Context, t module.Target, host string, cau
 
 // awaitEnd waits for a pvecm add that an earlier run began.
 func (r *joinRun) awaitEnd(ctx context.Context, t module.Target, host string) error {
-	t.Log(host, "pvecm add of an earlier run is still running: waiting for its end")
+	t.Log(host, "pvecm add of an earlier run is still running: waiting for it to finish")
 	return t.WaitFor(ctx, module.Condition{
-		Name: "the join that runs on " + host + " ends", Timeout: r.args.QuorumTimeout,
+		Name: "the join of " + host + " finishes", Timeout: r.args.QuorumTimeout,
 		Check: func(ctx context.Context) error {
 			s := readBrief(ctx, t, []string{host})[0]
 			if s.Err == nil && s.Joining {
@@ -284,7 +286,7 @@ func (r *joinRun) certify(ctx context.Context, t module.Target, host string) err
 		err = result.Err(job.Command)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: create its certificate: %w", host, err)
+		return fmt.Errorf("%s: cannot create the node's certificate: %w", host, err)
 	}
 	return nil
 }

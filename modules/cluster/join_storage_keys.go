@@ -17,7 +17,7 @@ func (j *joining) checkKeys(own, cluster inheritance) (refusals module.Refusals)
 	gate, read := "join "+own.host, storage.KeysRead.Name
 	if why := cmp.Or(own.unread, own.answers.Missing(read)); why != "" {
 		return module.Refusals{{
-			Host: own.host, Gate: gate, Saw: why, Want: "to know which keys the node would lose",
+			Host: own.host, Gate: gate, Saw: why, Want: "a readable list of the storage keys that the node would lose",
 			Look: "timeout 5 ls /etc/pve/priv/storage", Fix: "start or repair pve-cluster.service",
 		}}
 	}

@@ -124,7 +124,7 @@ func (n inheritance) warnOfOwnStorages(t module.Target, cluster []config.Section
 		if s.Is("sparse") {
 			command = append(command, "--sparse 1")
 		}
-		t.Warn(n.host, fmt.Sprintf("the join drops its own storage %s; to add it again afterwards: %s --nodes %s",
+		t.Warn(n.host, fmt.Sprintf("the join removes the node's own storage %s; to add it again afterwards: %s --nodes %s",
 			s.ID, strings.Join(command, " "), n.host))
 	}
 }

@@ -81,7 +81,7 @@ func letIn(ctx context.Context, t module.Target, host string, keys []string) err
 	c := transport.Command{Script: letInScript, Stdin: []byte(lines.String()), Mutates: true}
 	_, err := members.Exec(ctx, t, host, c)
 	if err != nil {
-		return fmt.Errorf("%s: add keys to /etc/pve/priv/authorized_keys: %w", host, err)
+		return fmt.Errorf("%s: cannot add keys to /etc/pve/priv/authorized_keys: %w", host, err)
 	}
 	return nil
 }

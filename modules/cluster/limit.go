@@ -15,7 +15,7 @@ func leftOut(t module.Target, gate string, hosts []string) *module.Refusal {
 		return nil
 	}
 	return &module.Refusal{
-		Gate: gate, Saw: strings.Join(out, ", ") + " left out by --limit", Want: "every host that this changes in the run: " + strings.Join(hosts, ", "),
-		Fix: "run it without --limit, or leave this task out with --skip-tags",
+		Gate: gate, Saw: strings.Join(out, ", ") + " excluded by --limit", Want: "a run that includes all affected hosts: " + strings.Join(hosts, ", "),
+		Fix: "run without --limit, or skip this task with --skip-tags",
 	}
 }

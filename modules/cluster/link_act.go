@@ -63,7 +63,7 @@ func applyLink(ctx context.Context, t module.Target, args corosyncLinkArgs, w li
 	for i, next := range edits {
 		if err := v.activate(ctx, t, sum, next); err != nil {
 			if i > 0 {
-				return fmt.Errorf("link %d was removed and is not back yet; fix the cause and apply again: %w", w.edit.Link, err)
+				return fmt.Errorf("link %d was removed and has not been added again; fix the cause and apply again: %w", w.edit.Link, err)
 			}
 			return err
 		}
@@ -84,7 +84,8 @@ func (v *linkView) activate(ctx context.Context, t module.Target, oldSum string,
 	if err := replaceConf(ctx, t, host, oldSum, next.Text(), backup, next.Version); err != nil {
 		return err
 	}
-	return v.settle(ctx, t, next, fmt.Sprintf("the old file is %s on %s; to go back: copy it to /etc/pve/corosync.conf.new, set config_version to %d there, and mv it to /etc/pve/corosync.conf", backup, host, next.Version+1))
+	return v.settle(ctx, t, next, fmt.Sprintf("the old file is %s on %s; to revert: copy it to /etc/pve/corosync.conf.new, "+
+		"set config_version to %d there, and mv it to /etc/pve/corosync.conf", backup, host, next.Version+1))
 }
 
 // still reports whether the work has not been done in the meantime.
@@ -106,7 +107,7 @@ func replaceConf(ctx context.Context, t module.Target, host, oldSum, text, backu
 		err = fmt.Errorf("exit %d: %s", result.Exit, strings.TrimSpace(string(result.Stderr)))
 	}
 	if err != nil {
-		return fmt.Errorf("%s: replace /etc/pve/corosync.conf: %w; the old configuration is in place", host, err)
+		return fmt.Errorf("%s: cannot replace /etc/pve/corosync.conf: %w; the old configuration is unchanged", host, err)
 	}
 	return nil
 }

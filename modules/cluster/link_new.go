@@ -53,15 +53,16 @@ func (v *linkView) checkNew(ctx context.Context, t module.Target, next string) e
 	c := transport.Command{Script: newScript, Argv: []string{keptNew}, Stdin: []byte(next), Timeout: 20 * time.Second}
 	r, err := members.Try(ctx, t, host, c)
 	if err != nil {
-		return fmt.Errorf("%s: inspect /etc/pve/corosync.conf.new: %w", host, err)
+		return fmt.Errorf("%s: cannot inspect /etc/pve/corosync.conf.new: %w", host, err)
 	}
 	switch r.Exit {
 	case 0:
 		return nil
 	case 3:
-		v.refuse(host, "/etc/pve/corosync.conf.new exists and is not from an earlier run: someone else is changing the configuration. It differs from the one in force:\n"+strings.TrimRight(r.Out(), "\n"),
-			"no such file", "diff -u /etc/pve/corosync.conf /etc/pve/corosync.conf.new", "finish that change, with mv, or discard it: rm /etc/pve/corosync.conf.new")
+		v.refuse(host, "/etc/pve/corosync.conf.new exists and is not from an earlier run: someone else is changing the configuration. "+
+			"It differs from the active configuration:\n"+strings.TrimRight(r.Out(), "\n"),
+			"no such file", "diff -u /etc/pve/corosync.conf /etc/pve/corosync.conf.new", "activate that change with mv, or discard it: rm /etc/pve/corosync.conf.new")
 		return nil
 	}
-	return fmt.Errorf("%s: inspect /etc/pve/corosync.conf.new: %w", host, r.Err(c))
+	return fmt.Errorf("%s: cannot inspect /etc/pve/corosync.conf.new: %w", host, r.Err(c))
 }

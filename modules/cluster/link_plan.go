@@ -89,7 +89,7 @@ func (v *linkView) work() []linkWork {
 			w.kind = linkChange
 			if n == 0 && len(v.conf.Nodes) > 2 {
 				// corosync 3.1.10, exec/totemconfig.c: token_coefficient is multiplied by the members of link 0.
-				v.warnings = append(v.warnings, "while link 0 is removed, corosync may use the shorter token timeout of a cluster of two nodes: choose a quiet time")
+				v.warnings = append(v.warnings, "while link 0 is removed, corosync may use the shorter token timeout of a two-node cluster: apply this change when the load is low")
 			}
 			w.after["steps"] = "remove the link on all nodes, then add it again"
 		case old.Priority != want.Priority:
@@ -104,7 +104,7 @@ func (v *linkView) work() []linkWork {
 			continue
 		}
 		if !v.args.Remove {
-			v.warnings = append(v.warnings, fmt.Sprintf("link %d is in the cluster and not in the inventory; remove = true removes it", n))
+			v.warnings = append(v.warnings, fmt.Sprintf("link %d is in the cluster but not in the inventory; remove = true removes it", n))
 			continue
 		}
 		work = append(work, linkWork{kind: linkRemove, edit: pve.LinkEdit{Link: n}, before: map[string]any{"addresses": addressesOf(v.conf, n)}})
@@ -123,11 +123,13 @@ func (v *linkView) wantedLinks() map[int]pve.LinkEdit {
 	for _, name := range v.conf.Names() {
 		want, ok := v.wanted.Node(name)
 		if !ok {
-			v.refuse("", name+" is a member that the inventory does not have", "every member in the inventory: a link needs an address on each", "pvecm nodes", "add "+name+" to the inventory")
+			v.refuse("", name+" is a cluster member but is not in the inventory",
+				"every member in the inventory: a link needs an address on each node", "pvecm nodes", "add "+name+" to the inventory")
 			return nil
 		}
 		if count >= 0 && len(want.Links) != count {
-			v.refuse(name, fmt.Sprintf("%d links in the inventory, and %d on %s", len(want.Links), count, v.conf.Names()[0]), "as many on every node", "", "correct links in the inventory")
+			v.refuse(name, fmt.Sprintf("%d links in the inventory for this node, but %d for %s", len(want.Links), count, v.conf.Names()[0]),
+				"the same number of links on every node", "", "correct the links in the inventory")
 			return nil
 		}
 		count = len(want.Links)
@@ -137,7 +139,8 @@ func (v *linkView) wantedLinks() map[int]pve.LinkEdit {
 				l = pve.LinkEdit{Link: i, Addrs: map[string]string{}, Priority: want.Priorities[i]}
 			}
 			if l.Priority != want.Priorities[i] {
-				v.refuse(name, fmt.Sprintf("priority %d of link %d, and %d on another node", want.Priorities[i], i, l.Priority), "one priority for each link of the cluster", "", "correct links in the inventory")
+				v.refuse(name, fmt.Sprintf("this node sets priority %d for link %d, but another node sets %d", want.Priorities[i], i, l.Priority),
+					"the same link priority on all nodes", "", "correct the links in the inventory")
 				return nil
 			}
 			l.Addrs[name] = a.String()
@@ -145,7 +148,7 @@ func (v *linkView) wantedLinks() map[int]pve.LinkEdit {
 		}
 	}
 	if count == 0 {
-		v.refuse("", "the inventory has no links", "an address for each link", "", "write links in the inventory")
+		v.refuse("", "the inventory has no links", "an address for each link", "", "set links in the inventory")
 	}
 	return links
 }
@@ -191,22 +194,24 @@ func (v *linkView) gate(w linkWork) {
 		return
 	}
 	if transport := v.conf.Root.Sub("totem").Get("transport"); transport != "" && transport != "knet" {
-		v.refuse("", "corosync's transport is "+transport, "knet, whose links can be changed while it runs", "grep transport /etc/pve/corosync.conf", "")
+		v.refuse("", "corosync's transport is "+transport, "knet, whose links can be changed while corosync is running", "grep transport /etc/pve/corosync.conf", "")
 	}
 	others := slices.DeleteFunc(v.conf.LinkNumbers(), func(n int) bool { return n == w.edit.Link })
 	if len(others) == 0 {
-		v.refuse("", fmt.Sprintf("link %d is the only one", w.edit.Link), "another link that carries the cluster meanwhile", "corosync-cfgtool -n", "add a second link first, in a run of its own")
+		v.refuse("", fmt.Sprintf("link %d is the only link", w.edit.Link), "another link that carries the cluster traffic during the change",
+			"corosync-cfgtool -n", "add a second link first, in a separate run")
 		return
 	}
 	for _, m := range v.members {
 		if why := m.Missing("links", "stats", "addr"); why != "" || m.Quorum == nil {
-			v.refuse(m.Host, cmp.Or(why, "corosync does not answer"), "a member that answers", "corosync-cfgtool -n", "")
+			v.refuse(m.Host, cmp.Or(why, "corosync does not respond"), "a member that responds", "corosync-cfgtool -n", "")
 			continue
 		}
 		for _, l := range m.StaleLinks(v.conf) {
 			if l.Link != w.edit.Link || w.kind == linkAdd {
-				v.refuse(m.Host, l.Saw+", unlike corosync.conf", "a corosync that runs its configuration: it may reject the next one too", "corosync-cfgtool -n; journalctl -u corosync",
-					fmt.Sprintf("apply links = [%d] first; if that is refused too, put the addresses in use back into corosync.conf", l.Link))
+				v.refuse(m.Host, l.Saw+", which differs from corosync.conf",
+					"active links that match corosync.conf, because corosync may otherwise reject the next change too", "corosync-cfgtool -n; journalctl -u corosync",
+					fmt.Sprintf("apply links = [%d] first; if that is refused too, restore the currently used addresses in corosync.conf", l.Link))
 			}
 		}
 		for _, problem := range unconnected(m, v.conf, others) {
@@ -242,20 +247,22 @@ func (v *linkView) fits(w linkWork) {
 		}
 		a, err := netip.ParseAddr(text)
 		if err != nil {
-			v.refuse(m.Host, fmt.Sprintf("%q is not a valid address", text), "an IP address", "", "correct links in the inventory")
+			v.refuse(m.Host, fmt.Sprintf("%q is not a valid address", text), "an IP address", "", "correct the links in the inventory")
 			continue
 		}
 		iface, ok := pve.InterfaceOf(m.Interfaces, a)
 		switch {
 		case !ok:
-			v.refuse(m.Host, fmt.Sprintf("no interface has %s of link %d", a, w.edit.Link), "the address on the node", "ip addr", "configure it, or correct links in the inventory")
+			v.refuse(m.Host, fmt.Sprintf("no interface has the address %s of link %d", a, w.edit.Link), "the address on the node",
+				"ip addr", "configure the address, or correct the links in the inventory")
 		case !iface.Up:
 			v.refuse(m.Host, fmt.Sprintf("%s (%s, corosync link %d) is down", iface.Name, a, w.edit.Link), "an interface that is up", "ip link", "")
 		}
 		for _, n := range resolved.Nodes {
 			for link, used := range n.Links {
 				if other, err := netip.ParseAddr(used); err == nil && other.Unmap() == a && (link != w.edit.Link || n.Name != m.Hostname) {
-					v.refuse(m.Host, fmt.Sprintf("%s of link %d is already that of %s on link %d", a, w.edit.Link, n.Name, link), "a unique address for every link of every node", "cat /etc/pve/corosync.conf", "correct links in the inventory")
+					v.refuse(m.Host, fmt.Sprintf("%s of link %d is already used by %s on link %d", a, w.edit.Link, n.Name, link),
+						"a unique address for every link of every node", "cat /etc/pve/corosync.conf", "correct the links in the inventory")
 				}
 			}
 		}
@@ -298,10 +305,10 @@ func settledLinks(members []pve.NodeState, conf *pve.CorosyncConf) []string {
 			missing = append(missing, m.Err.Error())
 			continue
 		case m.Conf == nil || m.Conf.Version != conf.Version || !m.ConfsEqual:
-			missing = append(missing, m.Host+": its configuration is not yet the newest")
+			missing = append(missing, m.Host+": the node does not have the latest corosync configuration yet")
 			continue
 		case m.Members == nil || m.Members.Cluster == nil || m.Members.Cluster.Version != conf.Version:
-			missing = append(missing, m.Host+": .members shows another version")
+			missing = append(missing, m.Host+": /etc/pve/.members shows another configuration version")
 		case !m.Writable || m.Quorum == nil || !m.Quorum.Quorate:
 			missing = append(missing, m.Host+": not quorate")
 		}

@@ -26,14 +26,14 @@ var nodeJoinDoc string
 
 type nodeJoinArgs struct {
 	Nodes         inventory.NodeRefs `hcl:"nodes,optional" doc:"The nodes that should be members, in the order in which they join (default: the hosts of the task)." example:"cluster.lab.nodes"`
-	Cluster       string             `hcl:"cluster,optional" doc:"The name of the cluster, where cluster_create gave it another one than the inventory." example:"\"lab\""`
-	Via           inventory.NodeRefs `hcl:"via,optional" doc:"The member through which the others join (default: the first that is online)." example:"cluster.lab.pve1"`
-	Method        string             `hcl:"method,optional" default:"ssh" oneof:"ssh api" doc:"How pvecm talks to the member: over SSH with keys that are prepared for it, or over the API with root's password."`
+	Cluster       string             `hcl:"cluster,optional" doc:"The name of the cluster, if the name set in cluster_create differs from the name in the inventory." example:"\"lab\""`
+	Via           inventory.NodeRefs `hcl:"via,optional" doc:"The member through which the other nodes join (default: the first online member)." example:"cluster.lab.pve1"`
+	Method        string             `hcl:"method,optional" default:"ssh" oneof:"ssh api" doc:"How pvecm connects to the member: over SSH with keys that pxrun sets up, or over the API with the root password."`
 	Password      secret.String      `hcl:"password,optional" doc:"The password of root@pam on the member, for the API method." example:"secret.root_password"`
-	Resume        *bool              `hcl:"resume,optional" doc:"Whether joins that were interrupted are finished where that is known to be safe (default: true)."`
-	QDevice       string             `hcl:"qdevice,optional" default:"restore" oneof:"restore leave_off" doc:"What happens to a QDevice, which must be removed while nodes join: set up again when the number of nodes is even, or left off."`
-	QuorumTimeout time.Duration      `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long a node may take to join and to be seen by all."`
-	AllowKeyLoss  bool               `hcl:"allow_key_loss,optional" doc:"Let a node join although it has keys of storages that the cluster lacks. Copies stay in /var/lib/pxrun-keys on the node."`
+	Resume        *bool              `hcl:"resume,optional" doc:"Finish interrupted joins if it is safe to do so (default: true)."`
+	QDevice       string             `hcl:"qdevice,optional" default:"restore" oneof:"restore leave_off" doc:"A QDevice must be removed while nodes join. restore sets it up again if the number of nodes is even. leave_off does not set it up again."`
+	QuorumTimeout time.Duration      `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long to wait for a node to join and for all members to see it online."`
+	AllowKeyLoss  bool               `hcl:"allow_key_loss,optional" doc:"Allow a node to join even if it loses storage keys that the cluster does not have. Copies are kept in /var/lib/pxrun-keys on the node."`
 	flows.Override
 }
 
@@ -58,7 +58,7 @@ func (a *nodeJoinArgs) Validate() error {
 	case a.Method != "api" && !a.Password.Empty():
 		return schema.At("password", errors.New(`a password is only used with method = "api"`))
 	case len(a.Via) > 1:
-		return schema.At("via", fmt.Errorf("nodes join through only one member, %d are given", len(a.Via)))
+		return schema.At("via", fmt.Errorf("nodes join through only one member, but %d are specified", len(a.Via)))
 	case a.Cluster != "" && pve.CheckClusterName(a.Cluster) != nil:
 		return schema.At("cluster", pve.CheckClusterName(a.Cluster))
 	}
@@ -69,7 +69,7 @@ func (a *nodeJoinArgs) resumes() bool { return a.Resume == nil || *a.Resume }
 
 func nodeJoin() module.Module {
 	return module.Define(module.Spec{
-		Name: "node_join", Summary: "Make nodes members of the cluster, one after the other", Doc: nodeJoinDoc, Scope: module.PerCluster,
+		Name: "node_join", Summary: "Join nodes to the cluster, one at a time", Doc: nodeJoinDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[nodeJoinArgs, clusterOut]{
 		Probes: func(t module.Target, _ nodeJoinArgs) []module.Probe {

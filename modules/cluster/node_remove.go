@@ -21,15 +21,15 @@ import (
 var nodeRemoveDoc string
 
 type nodeRemoveArgs struct {
-	Node          string        `hcl:"node" doc:"The name of the node that leaves. The inventory need not have it." example:"\"pve4\""`
-	Confirm       string        `hcl:"confirm" doc:"The same name again: the node is permanently off and will never be started on this network with its old configuration." example:"\"pve4\""`
-	Clean         bool          `hcl:"clean,optional" default:"false" doc:"Whether what the node left behind is removed too: its name in HA groups, rules and storages, replication jobs to it, its keys and its folder, unless that holds guests."`
-	Cluster       string        `hcl:"cluster,optional" doc:"The name of the cluster, where cluster_create gave it another one than the inventory." example:"\"lab\""`
-	QuorumTimeout time.Duration `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long the others may take to agree that the node is gone."`
-	Reused        []netip.Addr  `hcl:"reused_addresses,optional" doc:"Addresses of the node that another machine answers for now. They are not probed." example:"[\"192.0.2.14\"]"`
-	AbandonOSDs   []int         `hcl:"abandon_osds,optional" doc:"OSDs of the node that are given up although Ceph may need their data." example:"[3]"`
-	Allow         []string      `hcl:"allow,optional" oneof:"ceph_unknown" doc:"Refusals to let pass. ceph_unknown removes the node although Ceph does not answer."`
-	Fence         *removeFence  `hcl:"fence,block" doc:"The node's management controller, which must report that the power is off. It is only read."`
+	Node          string        `hcl:"node" doc:"The name of the node to remove. The node does not have to be in the inventory." example:"\"pve4\""`
+	Confirm       string        `hcl:"confirm" doc:"Repeat the name to confirm that the node is permanently powered off and will never be started on this network with its old configuration." example:"\"pve4\""`
+	Clean         bool          `hcl:"clean,optional" default:"false" doc:"Also remove the node from HA groups, HA rules and storages, and delete replication jobs to it, its keys and its folder. A folder with guest configurations is kept."`
+	Cluster       string        `hcl:"cluster,optional" doc:"The name of the cluster, if the name set in cluster_create differs from the name in the inventory." example:"\"lab\""`
+	QuorumTimeout time.Duration `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long to wait until no member lists the node."`
+	Reused        []netip.Addr  `hcl:"reused_addresses,optional" doc:"Former addresses of the node that another machine now uses. pxrun does not probe them." example:"[\"192.0.2.14\"]"`
+	AbandonOSDs   []int         `hcl:"abandon_osds,optional" doc:"IDs of the node's OSDs to abandon, even though Ceph may still need their data." example:"[3]"`
+	Allow         []string      `hcl:"allow,optional" oneof:"ceph_unknown" doc:"Refusals to override. ceph_unknown removes the node even if Ceph does not respond."`
+	Fence         *removeFence  `hcl:"fence,block" doc:"The node's management controller, which must report that the power is off. pxrun only reads the power state."`
 }
 
 // Traits implements traits.Declarer.
@@ -43,7 +43,7 @@ func (a *nodeRemoveArgs) Validate() error {
 	case pve.CheckNodeName(a.Node) != nil:
 		return schema.At("node", pve.CheckNodeName(a.Node))
 	case a.Confirm != a.Node:
-		return schema.At("confirm", fmt.Errorf("write confirm = %q to confirm that %s is permanently off", a.Node, a.Node))
+		return schema.At("confirm", fmt.Errorf("set confirm = %q to confirm that %s is permanently off", a.Node, a.Node))
 	case a.Cluster != "" && pve.CheckClusterName(a.Cluster) != nil:
 		return schema.At("cluster", pve.CheckClusterName(a.Cluster))
 	}
@@ -98,7 +98,7 @@ func readRemove(ctx context.Context, t module.Target, args nodeRemoveArgs) (node
 func readLeftovers(ctx context.Context, t module.Target, from, node string, addrs []string) ([]pve.Leftover, error) {
 	r, err := members.Try(ctx, t, from, transport.Command{Script: pve.LeftoversScript, Argv: []string{node}, Timeout: 45 * time.Second})
 	if err != nil {
-		return nil, fmt.Errorf("%s: look for what %s left behind: %w", from, node, err)
+		return nil, fmt.Errorf("%s: cannot check for remaining references to %s: %w", from, node, err)
 	}
 	return pve.ParseLeftovers(node, addrs, r)
 }
@@ -117,7 +117,8 @@ func planRemove(ctx context.Context, t module.Target, args nodeRemoveArgs) ([]mo
 		if _, why := growth(t, nil); why != "" {
 			return nil, nil // a cluster that is being made has no node to lose
 		}
-		return nil, module.Refusals{{Gate: "remove " + args.Node, Saw: fmt.Sprintf("no other node is a member of a cluster %q", v.cluster), Want: "a cluster", Look: "pvecm status"}}
+		return nil, module.Refusals{{Gate: "remove " + args.Node, Saw: fmt.Sprintf("no other node is a member of a cluster named %q", v.cluster),
+			Want: "a cluster", Look: "pvecm status"}}
 	}
 	actor, ok := v.actor()
 	if v.listed {
@@ -219,11 +220,12 @@ func (v *removal) warn(inventory []string) []string {
 	}
 	for _, name := range v.others() {
 		if !v.online(name) {
-			warnings = append(warnings, name+" is offline too: it learns of the change when it comes back")
+			warnings = append(warnings, name+" is offline too: it receives the new configuration when it is back online")
 		}
 	}
 	if v.conf.Device != nil && len(v.others())%2 != 0 {
-		warnings = append(warnings, fmt.Sprintf("with %d nodes the QDevice %s stays off: Proxmox VE supports one for even numbers only", len(v.others()), v.conf.Device.Host))
+		warnings = append(warnings, fmt.Sprintf("with %d nodes the QDevice %s stays off: Proxmox VE supports a QDevice only with an even number of nodes",
+			len(v.others()), v.conf.Device.Host))
 	}
 	for _, l := range v.left {
 		switch {

@@ -30,7 +30,7 @@ import (
 var preflightDoc string
 
 type preflightArgs struct {
-	For           string        `hcl:"for,optional" default:"forming" oneof:"forming running" doc:"What the nodes are checked for: forming or growing a cluster, or working on one that runs."`
+	For           string        `hcl:"for,optional" default:"forming" oneof:"forming running" doc:"The purpose of the checks: forming to create a cluster or add nodes, running to work on an existing cluster."`
 	Ignore        []string      `hcl:"ignore,optional" doc:"Names of checks that only warn: read, count, root, release, hostname, unique, links, mtu, rtt, ports, time, pmxcfs, half_done, guests, cluster, storages, space, zfs, raid, multipath, bonds, shares, sshd, reloads, major_upgrade or backups." example:"[\"rtt\"]"`
 	Mixed         bool          `hcl:"allow_mixed,optional" default:"false" doc:"Accept Proxmox VE 8 and 9 side by side in a running cluster, as during a major upgrade."`
 	MaxNodes      int           `hcl:"max_nodes,optional" default:"32" min:"1" doc:"How many nodes a cluster may have."`
@@ -39,11 +39,11 @@ type preflightArgs struct {
 	FailRTT       time.Duration `hcl:"fail_rtt,optional" default:"5ms" min:"0s" doc:"Round-trip time on a link that causes a refusal."`
 	Full          int           `hcl:"full,optional" default:"95" min:"1" max:"100" doc:"Usage in percent at which a storage or ZFS pool counts as full, for a running cluster."`
 	Backups       time.Duration `hcl:"backups_within,optional" default:"0s" min:"0s" doc:"Maximum age of a guest's newest backup, for a running cluster; 0 disables the check." example:"\"26h\""`
-	MaxTimeOffset time.Duration `hcl:"max_time_offset,optional" default:"1s" min:"0s" doc:"How far the clocks of two nodes may be apart."`
+	MaxTimeOffset time.Duration `hcl:"max_time_offset,optional" default:"1s" min:"0s" doc:"The maximum clock difference between two nodes."`
 
-	Repairs []string `hcl:"maintenance_of,optional" doc:"Nodes that are about to be repaired. Their lost corosync links, disks, storage paths and bond ports do not refuse the run." example:"[\"pve2\"]"`
+	Repairs []string `hcl:"maintenance_of,optional" doc:"Nodes that are about to be repaired. Failed corosync links, disks, storage paths and bond ports on these nodes do not stop the run." example:"[\"pve2\"]"`
 
-	OldKernels bool `hcl:"remove_old_kernels,optional" doc:"Leave the space at /boot to a later upgrade, which removes old kernels and then checks it."`
+	OldKernels bool `hcl:"remove_old_kernels,optional" doc:"Skip the free space check of /boot, because a later upgrade task removes old kernels and then checks the space."`
 }
 
 // Traits implements traits.Declarer.
@@ -88,7 +88,7 @@ var checkNames = append([]string{
 // Validate refuses names of checks that do not exist.
 func (a *preflightArgs) Validate() error {
 	if a.Mixed && a.For != "running" {
-		return schema.At("allow_mixed", errors.New(`needs for = "running": no node may join a cluster of two major releases`))
+		return schema.At("allow_mixed", errors.New(`requires for = "running": nodes cannot join a cluster that runs two major releases`))
 	}
 	for _, name := range a.Ignore {
 		if !slices.Contains(checkNames, name) {
@@ -100,7 +100,7 @@ func (a *preflightArgs) Validate() error {
 
 type preflightOut struct {
 	Members []string `hcl:"members" doc:"The nodes that are in the cluster already."`
-	Fresh   []string `hcl:"fresh" doc:"The nodes that are in no cluster."`
+	Fresh   []string `hcl:"fresh" doc:"The nodes that are not in a cluster."`
 	Release string   `hcl:"release" doc:"The lowest version of pve-manager on the nodes."`
 }
 
@@ -162,7 +162,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	site.wanted.Nodes = slices.DeleteFunc(site.wanted.Nodes, func(n pve.WantedNode) bool { return slices.Contains(unchecked, n.Name) })
 	for _, name := range a.absent {
 		if !salvage.Of(t).Without(name) && !offline.Skips(t, name) { // the engine reports those
-			t.Warn(name, "not checked: it does not answer, and --limit leaves it out")
+			t.Warn(name, "not checked: the node does not respond and is excluded by --limit")
 		}
 	}
 	site.joining = joining
@@ -231,7 +231,7 @@ func installing(ctx context.Context, t module.Target, found []problem) module.Re
 		case state == "active":
 			out = append(out, &module.Refusal{
 				Host: p.host, Gate: "preflight packages", Saw: "packages are being installed by an upgrade that an earlier run left running", Want: "no installation in progress",
-				Look: "systemctl status " + unit, Fix: "wait until it has ended, then pxrun resume", Problem: name,
+				Look: "systemctl status " + unit, Fix: "wait until the installation has finished, then run pxrun resume", Problem: name,
 			})
 		}
 	}
@@ -306,4 +306,4 @@ type clock struct {
 	within time.Duration // how exact that is: half of the time that asking took
 }
 
-var errBadClock = errors.New("date gave no time")
+var errBadClock = errors.New("the date command did not print a valid time")

@@ -16,7 +16,7 @@ func (v siteView) check(args preflightArgs) []problem {
 	if n := len(v.states); n > args.MaxNodes {
 		found = append(found, problem{
 			check: checkCount, saw: fmt.Sprintf("the cluster would have %d nodes", n), want: fmt.Sprintf("at most %d", args.MaxNodes),
-			cure: "raise max_nodes, after reading what large clusters need of the network",
+			cure: "check the network requirements for large clusters, then raise max_nodes",
 		})
 	}
 	for i, s := range v.states {
@@ -46,8 +46,8 @@ func (v siteView) node(s pve.NodeState, address string) []problem {
 		if why, unread := s.Unread[name]; unread {
 			add(problem{
 				subject: name,
-				check:   checkRead, saw: fmt.Sprintf("the read of %q failed: %s", name, why),
-				want: "an answer: an unknown state is not safe", look: "systemctl status pve-cluster; timeout 5 ls /etc/pve",
+				check:   checkRead, saw: fmt.Sprintf("cannot read %q: %s", name, why),
+				want: "a readable node state, because it is not safe to continue otherwise", look: "systemctl status pve-cluster; timeout 5 ls /etc/pve",
 			})
 		}
 	}
@@ -63,7 +63,7 @@ func (v siteView) node(s pve.NodeState, address string) []problem {
 		add(problem{
 			subject: "proxmox-ve",
 			check:   checkRelease, saw: "the package proxmox-ve is not installed",
-			want: "the package, since upgrades depend on it", look: "dpkg-query -W proxmox-ve", warn: true,
+			want: "proxmox-ve installed, because upgrades depend on it", look: "dpkg-query -W proxmox-ve", warn: true,
 		})
 	}
 	if major := pve.Major(s.Version()); !slices.Contains(pve.KnownMajors, major) {
@@ -72,8 +72,9 @@ func (v siteView) node(s pve.NodeState, address string) []problem {
 	if s.Hostname != s.Host {
 		add(problem{
 			subject: "inventory",
-			check:   checkHostname, saw: fmt.Sprintf("the node's hostname is %q", s.Hostname), want: fmt.Sprintf("%q, as the inventory does: it becomes the name in the cluster", s.Host), look: "hostname",
-			cure: "rename one of the two; a node in a cluster cannot be renamed",
+			check:   checkHostname, saw: fmt.Sprintf("the node's hostname is %q", s.Hostname),
+			want: fmt.Sprintf("%q, as in the inventory, because the hostname becomes the node name in the cluster", s.Host), look: "hostname",
+			cure: "change the hostname or the name in the inventory; a node in a cluster cannot be renamed",
 		})
 	}
 	if err := pve.CheckNodeName(s.Hostname); err != nil {
@@ -95,7 +96,7 @@ func (v siteView) node(s pve.NodeState, address string) []problem {
 // resolve checks what the node's own name stands for: pmxcfs takes the address from there.
 func (v siteView) resolve(s pve.NodeState, address string, add func(problem)) {
 	look := "getent ahosts " + s.Hostname
-	cure := fmt.Sprintf("let /etc/hosts have one line for %s, with an address of the node", s.Hostname)
+	cure := fmt.Sprintf("make sure that /etc/hosts has exactly one line for %s, with an address of the node", s.Hostname)
 	loopback := slices.IndexFunc(s.HostnameAddrs, netip.Addr.IsLoopback)
 	own, ok := s.HostnameAddr()
 	switch {
@@ -119,14 +120,14 @@ func (v siteView) resolve(s pve.NodeState, address string, add func(problem)) {
 	case !s.HasAddress(own):
 		add(problem{
 			subject: "foreign",
-			check:   checkHostname, saw: fmt.Sprintf("%s resolves to %s, which no interface has", s.Hostname, own),
+			check:   checkHostname, saw: fmt.Sprintf("%s resolves to %s, which is not configured on any interface", s.Hostname, own),
 			want: "an address of the node", look: look + "; ip addr", cure: cure,
 		})
 	default:
 		if a, err := netip.ParseAddr(address); err == nil && a.Unmap() != own {
 			add(problem{
 				subject: "address",
-				check:   checkHostname, saw: fmt.Sprintf("%s resolves to %s there, and the inventory reaches it by %s", s.Hostname, own, a),
+				check:   checkHostname, saw: fmt.Sprintf("%s resolves to %s on the node, but its address in the inventory is %s", s.Hostname, own, a),
 				look: look, warn: true,
 			})
 		}
@@ -152,7 +153,7 @@ func (v siteView) releases(mixed bool) []problem {
 	if len(byMajor) > 1 {
 		return []problem{{
 			subject: "majors",
-			check:   checkRelease, saw: "the nodes have different major releases: " + groups(byMajor), want: "one major release on all", look: "pveversion",
+			check:   checkRelease, saw: "the nodes have different major releases: " + groups(byMajor), want: "the same major release on all nodes", look: "pveversion",
 			cure: "upgrade the older nodes first; in a running cluster, with the runbook major_upgrade",
 		}}
 	}
@@ -185,14 +186,14 @@ func (v siteView) unique() []problem {
 			if other, taken := first[value]; taken {
 				found = append(found, problem{
 					subject: strings.ToLower(what), onlyJoins: what == machineID || what == hostKey,
-					check: checkUnique, host: s.Host, saw: fmt.Sprintf("the same %s as on %s", what, other), want: "a unique one on every node", look: look, cure: cure,
+					check: checkUnique, host: s.Host, saw: fmt.Sprintf("the same %s as on %s", what, other), want: "a unique value on every node", look: look, cure: cure,
 				})
 				continue
 			}
 			first[value] = s.Host
 		}
 	}
-	twice("hostname", "hostname", "rename one of them", func(s pve.NodeState) string { return s.Hostname })
+	twice("hostname", "hostname", "rename one of the nodes", func(s pve.NodeState) string { return s.Hostname })
 	twice(machineID, "cat /etc/machine-id", "rm /etc/machine-id && systemd-machine-id-setup on the clone, then reboot it", func(s pve.NodeState) string { return s.MachineID })
 	twice(hostKey, "cat /etc/ssh/ssh_host_*_key.pub", "rm /etc/ssh/ssh_host_* && dpkg-reconfigure openssh-server on the clone", func(s pve.NodeState) string {
 		if len(s.HostKeys) == 0 {
@@ -200,7 +201,7 @@ func (v siteView) unique() []problem {
 		}
 		return keyBlob(s.HostKeys[0])
 	})
-	twice("address", "ip addr", "change one of them", func(s pve.NodeState) string {
+	twice("address", "ip addr", "change the address of one of the nodes", func(s pve.NodeState) string {
 		if a, ok := s.HostnameAddr(); ok {
 			return a.String()
 		}
@@ -228,9 +229,9 @@ func (v siteView) links(args preflightArgs) []problem {
 		if n, first := want.LinkCount(), v.wanted.Nodes[0].LinkCount(); n != first {
 			add(problem{
 				is:    linkSetupProblem(s.Host, "unequal"),
-				check: checkLinks, saw: fmt.Sprintf("%d corosync links, and %d on %s", n, first, v.wanted.Nodes[0].Name),
-				want: "as many on every node",
-				cure: "give every node its links in the inventory",
+				check: checkLinks, saw: fmt.Sprintf("%d corosync links on this node, but %d on %s", n, first, v.wanted.Nodes[0].Name),
+				want: "the same number of links on every node",
+				cure: "set links for every node in the inventory",
 			})
 		}
 		for n, a := range want.Links {
@@ -245,7 +246,7 @@ func (v siteView) links(args preflightArgs) []problem {
 			if other, taken := owner[a]; taken {
 				add(problem{
 					is:    linkSetupProblem(s.Host, fmt.Sprint("address", n)),
-					check: checkLinks, saw: fmt.Sprintf("link %d has the address %s of %s", n, a, other),
+					check: checkLinks, saw: fmt.Sprintf("link %d has the address %s, which is also used by %s", n, a, other),
 					want: "a unique address for every link",
 				})
 			}
@@ -255,8 +256,8 @@ func (v siteView) links(args preflightArgs) []problem {
 			case !ok:
 				add(problem{
 					is:    lastIfAlone(pve.LinkProblem(s.Host, n), want.LinkCount()),
-					check: checkLinks, saw: fmt.Sprintf("no interface has %s of link %d", a, n),
-					want: "the address on an interface", look: "ip addr", cure: "configure it, or correct links in the inventory",
+					check: checkLinks, saw: fmt.Sprintf("no interface has the address %s of link %d", a, n),
+					want: "the address on an interface", look: "ip addr", cure: "configure the address, or correct the links in the inventory",
 				})
 				continue
 			case !iface.Up:
@@ -269,7 +270,8 @@ func (v siteView) links(args preflightArgs) []problem {
 			if first, known := mtu[n]; known && first.MTU != iface.MTU {
 				add(problem{
 					is: mtuProblem(s.Host, n), onlyJoins: true, // corosync has found the MTU of the path
-					check: checkMTU, saw: fmt.Sprintf("%s of link %d has MTU %d, and %s has %d", iface.Name, n, iface.MTU, mtuOf[n], first.MTU), want: "one MTU on all nodes of a link", look: "ip link",
+					check: checkMTU, saw: fmt.Sprintf("%s of link %d has MTU %d, but %s has %d", iface.Name, n, iface.MTU, mtuOf[n], first.MTU),
+					want: "the same MTU on all nodes of a link", look: "ip link",
 				})
 			} else if !known {
 				mtu[n], mtuOf[n] = iface, s.Host
@@ -308,7 +310,7 @@ func (v siteView) membership() []problem {
 				add(problem{
 					is:    checks.Problem{Check: "join_guests", Node: s.Host},
 					check: checkGuests, saw: guestsText(s.Guests),
-					want: "no guests on a node that joins: its /etc/pve is replaced", look: "qm list; pct list", cure: "back them up, remove them, and restore them after the join",
+					want: "no guests on a node that joins: its /etc/pve is replaced", look: "qm list; pct list", cure: "back up and remove the guests, and restore them after the join",
 				})
 			}
 		case pve.PhaseOffline:
@@ -329,12 +331,12 @@ func (v siteView) membership() []problem {
 			p := problem{
 				is:    j.Problem(s.Host),
 				check: checkHalf, saw: j.Saw,
-				want: "a node that is in no cluster or a full member", look: j.Look, cure: j.Remedy, warn: j.Resumable,
+				want: "a node that is not in a cluster, or a full member", look: j.Look, cure: j.Remedy, warn: j.Resumable,
 			}
 			if j.Resumable && j.Phase != pve.PhaseReinstalled {
-				p.cure = "node_join finishes it"
+				p.cure = "a node_join task finishes the join"
 				if j.Phase == pve.PhaseCreated {
-					p.cure = "cluster_create finishes it"
+					p.cure = "a cluster_create task finishes creating the cluster"
 				}
 			}
 			add(p)
@@ -361,21 +363,21 @@ func (v siteView) whole(members []pve.NodeState, pending map[string]bool) []prob
 		if !m.Writable && !resuming {
 			add(problem{
 				is:  pve.MembershipProblem(m.Host),
-				saw: "the cluster is not quorate here", want: "a quorate cluster", look: "pvecm status",
+				saw: "the cluster is not quorate on this node", want: "a quorate cluster", look: "pvecm status",
 			})
 		}
 		if m.Conf.Version != conf.Version {
 			add(problem{
 				is:   checks.Problem{Check: "configuration"},
-				saw:  fmt.Sprintf("version %d of the cluster's configuration, and %d elsewhere", m.Conf.Version, conf.Version),
-				want: "one version everywhere", look: "grep config_version /etc/pve/corosync.conf",
+				saw:  fmt.Sprintf("corosync.conf has version %d on this node, but %d on another node", m.Conf.Version, conf.Version),
+				want: "the same version on all members", look: "grep config_version /etc/pve/corosync.conf",
 			})
 		}
 		for _, name := range m.Unseen(members, conf) {
 			if !pending[name] && !slices.Contains(v.absent, name) {
 				add(problem{
 					is:  v.unseenProblem(name),
-					saw: "does not see " + name + " online", want: "every member online", look: "cat /etc/pve/.members",
+					saw: "this node does not see " + name + " online", want: "every member online", look: "cat /etc/pve/.members",
 				})
 			}
 		}
@@ -385,14 +387,14 @@ func (v siteView) whole(members []pve.NodeState, pending map[string]bool) []prob
 		if !slices.Contains(v.absent, name) {
 			found = append(found, problem{
 				is:    checks.Problem{Check: "inventory", Node: name},
-				check: checkCluster, host: name, saw: "a member that the inventory does not have", warn: true,
+				check: checkCluster, host: name, saw: "this cluster member is not in the inventory", warn: true,
 			})
 		}
 	}
 	for _, d := range drift.Differences {
 		found = append(found, problem{
 			is:    checks.Problem{Check: "inventory", Node: d.Node, Subject: d.What},
-			check: checkCluster, host: d.Node, saw: d.String(), cure: "the cluster keeps what it has", warn: true,
+			check: checkCluster, host: d.Node, saw: d.String(), cure: "the cluster's configuration is not changed", warn: true,
 		})
 	}
 	return found
@@ -413,9 +415,9 @@ func (v siteView) running(majorUpgrade bool) []problem {
 				want: fmt.Sprintf("a member of %q, online and quorate", v.cluster), look: j.Look, cure: j.Remedy,
 			}
 			if j.Phase == pve.PhaseFresh {
-				p.cure, p.noOverride = "join it to the cluster, or give it a cluster block of its own", majorUpgrade
+				p.cure, p.noOverride = "join the node to the cluster, or declare it in a separate cluster block", majorUpgrade
 				if v.joining {
-					p.cure = "this check needs the cluster that earlier tasks have yet to form: put its task in a runbook of its own"
+					p.cure = "move this task to a separate runbook: the check needs a cluster that the earlier tasks have not created yet"
 				}
 			}
 			found = append(found, p)

@@ -102,7 +102,7 @@ func (q question) judge(r reach.Result, args preflightArgs) []problem {
 	}
 	if r.TooBig && r.Answer != "" {
 		found = append(found, problem{
-			check: checkMTU, saw: fmt.Sprintf("packets of %d bytes do not get from %s to %s unfragmented", q.Size, q.From, q.To),
+			check: checkMTU, saw: fmt.Sprintf("packets of %d bytes cannot be sent from %s to %s without fragmentation", q.Size, q.From, q.To),
 			want: "the interface's MTU on the whole path", look: fmt.Sprintf("ping -M do -s %d -I %s %s", q.Payload(), q.From, q.To),
 			cure: "set the same MTU on the switch ports and interfaces of this network",
 		})
@@ -114,13 +114,13 @@ func (q question) judge(r reach.Result, args preflightArgs) []problem {
 		case reach.Untried:
 			found = append(found, problem{
 				is:    closed,
-				check: checkPorts, saw: fmt.Sprintf("TCP port %d of %s could not be tried with bash", port, q.peerHost), warn: true,
+				check: checkPorts, saw: fmt.Sprintf("TCP port %d of %s could not be tested with bash", port, q.peerHost), warn: true,
 			})
 		case reach.Refused, reach.Dropped:
 			found = append(found, problem{
 				is:    closed,
 				check: checkPorts, saw: fmt.Sprintf("TCP port %d of %s (%s) does not accept connections", port, q.peerHost, q.To), want: "SSH and the API open between the nodes",
-				look: fmt.Sprintf("nc -z -w 2 %s %d", q.To, port), cure: "open it in the firewall; on the node: systemctl status ssh pveproxy",
+				look: fmt.Sprintf("nc -z -w 2 %s %d", q.To, port), cure: "open the port in the firewall; on the node: systemctl status ssh pveproxy",
 			})
 		}
 	}
@@ -133,7 +133,7 @@ func (q question) judgeLink(r reach.Result, args preflightArgs) (problem, bool) 
 	switch {
 	case r.Answer == "":
 		return problem{
-			check: checkLinks, saw: fmt.Sprintf("%s on link %d (%s) does not answer from %s: %s", q.peerHost, q.link, q.To, q.From, r.Silence()),
+			check: checkLinks, saw: fmt.Sprintf("%s on link %d (%s) is unreachable from %s: %s", q.peerHost, q.link, q.To, q.From, r.Silence()),
 			want: "all nodes reach each other on every link", look: look, cure: r.Cure(),
 		}, true
 	case !r.Trips.Timed:
@@ -143,13 +143,15 @@ func (q question) judgeLink(r reach.Result, args preflightArgs) (problem, bool) 
 		}, true
 	case rtt >= args.FailRTT:
 		return problem{
-			check: checkRTT, saw: fmt.Sprintf("%s on link %d is %s away", q.peerHost, q.link, rtt), want: "less than " + args.FailRTT.String() + " round trip", look: look,
+			check: checkRTT, saw: fmt.Sprintf("the round-trip time to %s on link %d is %s", q.peerHost, q.link, rtt),
+			want: "less than " + args.FailRTT.String() + " round trip", look: look,
 			cure: "corosync needs a network with the latency of a LAN",
 		}, true
 	case rtt >= args.WarnRTT:
-		return problem{check: checkRTT, saw: fmt.Sprintf("%s on link %d is %s away", q.peerHost, q.link, rtt), warn: true}, true
+		return problem{check: checkRTT, saw: fmt.Sprintf("the round-trip time to %s on link %d is %s", q.peerHost, q.link, rtt), warn: true}, true
 	case received < sent:
-		return problem{check: checkRTT, saw: fmt.Sprintf("%d of %d packets to %s on link %d were lost", sent-received, sent, q.peerHost, q.link), cure: "corosync suffers from lost packets", warn: true}, true
+		return problem{check: checkRTT, saw: fmt.Sprintf("%d of %d packets to %s on link %d were lost", sent-received, sent, q.peerHost, q.link),
+			cure: "check the network, because corosync is sensitive to packet loss", warn: true}, true
 	}
 	return problem{}, false
 }
@@ -179,7 +181,7 @@ func readClock(ctx context.Context, t module.Target, host string, now func() tim
 	r, err := conn.Run(ctx, transport.Command{Argv: []string{"date", "+%s.%N"}, Timeout: 10 * time.Second})
 	took := now().Sub(before)
 	if err != nil {
-		return clock{}, fmt.Errorf("%s: read the clock: %w", host, err)
+		return clock{}, fmt.Errorf("%s: cannot read the clock: %w", host, err)
 	}
 	said, err := unixTime(r.Out())
 	if err != nil {
@@ -217,7 +219,7 @@ func compareClocks(clocks []clock, most time.Duration) []problem {
 		}
 		found = append(found, problem{
 			is:    pve.TimeProblem(c.host, apart),
-			check: checkTime, host: c.host, saw: fmt.Sprintf("its clock differs by %s from that of %s", humanize.Span(apart.Round(time.Millisecond)), middle.host),
+			check: checkTime, host: c.host, saw: fmt.Sprintf("the node's clock differs by %s from the clock of %s", humanize.Span(apart.Round(time.Millisecond)), middle.host),
 			want: "at most " + humanize.Span(most), look: "chronyc tracking; date",
 			cure: "set the clock: chronyc makestep",
 		})

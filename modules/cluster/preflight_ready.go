@@ -144,8 +144,8 @@ func (n readyNode) judge(args preflightArgs) []problem {
 	if n.err != nil {
 		return []problem{{
 			subject: "space",
-			check:   checkRead, host: n.host, saw: "its free space cannot be read: " + n.err.Error(),
-			want: "an answer", look: "pvesm status; df -h",
+			check:   checkRead, host: n.host, saw: "the node's free space cannot be read: " + n.err.Error(),
+			want: "readable storage and disk usage", look: "pvesm status; df -h",
 		}}
 	}
 	return slices.Concat(n.storages(args.Full), n.room(args.OldKernels), n.findings(), n.fullPools(args.Full), n.majorUpgrade(args.Mixed))
@@ -161,8 +161,8 @@ func (n readyNode) majorUpgrade(allowed bool) []problem {
 	case err != nil:
 		return []problem{{
 			subject: "packages",
-			check:   checkRead, host: n.host, saw: "its packages cannot be read: " + err.Error(),
-			want: "an answer", look: major.UnfinishedLook,
+			check:   checkRead, host: n.host, saw: "the node's package list cannot be read: " + err.Error(),
+			want: "a readable package list", look: major.UnfinishedLook,
 		}}
 	}
 	return []problem{{
@@ -176,7 +176,7 @@ func (n readyNode) majorUpgrade(allowed bool) []problem {
 func (n readyNode) storages(full int) []problem {
 	const look = "pvesm status"
 	const repair = "fix the storage, or disable it"
-	const hangs = "pvesm status does not answer: a storage hangs"
+	const hangs = "pvesm status does not respond: a storage hangs"
 	bad := func(id, saw, cure string) problem {
 		return problem{
 			check: checkStorages, host: n.host, is: n.deadStorage(id),
@@ -206,7 +206,7 @@ func (n readyNode) storages(full int) []problem {
 			found = append(found, problem{
 				check: checkStorages, host: n.host, is: use.Problem(s.ID, storage.Shared(entry)), warn: !storage.HoldsDisks(entry),
 				saw: fmt.Sprintf("storage %s is %d %% full", s.ID, use.Percent()), want: fmt.Sprintf("less than %d %%", full),
-				look: look, cure: "remove what is not needed, or make it larger",
+				look: look, cure: "delete unneeded data, or enlarge the storage",
 			})
 		}
 	}
@@ -219,7 +219,7 @@ func (n readyNode) room(removesKernels bool) (found []problem) {
 	if err != nil {
 		return []problem{{
 			is:    checks.Problem{Check: checkRead, Node: n.host, Subject: "space"},
-			check: checkSpace, host: n.host, saw: "df: " + err.Error(), want: "an answer", look: "df -h",
+			check: checkSpace, host: n.host, saw: "df: " + err.Error(), want: "readable disk usage", look: "df -h",
 		}}
 	}
 	needs := map[string]int64{"/": rootRoom, "/boot": bootRoom}
@@ -235,7 +235,7 @@ func (n readyNode) room(removesKernels bool) (found []problem) {
 			found = append(found, problem{
 				is:    fs.Problem(n.host),
 				check: checkSpace, host: n.host, saw: fmt.Sprintf("%d MiB are free at %s", fs.Free>>20, fs.Mount),
-				want: fmt.Sprintf("%d MiB at least", needs[fs.Mount]>>20), look: "df -h " + fs.Mount,
+				want: fmt.Sprintf("at least %d MiB", needs[fs.Mount]>>20), look: "df -h " + fs.Mount,
 				cure: cure,
 			})
 		}
@@ -252,7 +252,7 @@ func (n readyNode) findings() (found []problem) {
 		if f.Severity != pve.Info {
 			found = append(found, problem{
 				check: f.Check, host: n.host, is: f.Problem(), warn: !health.Severe(f),
-				saw: f.Saw, want: "every ZFS pool ONLINE, and nothing critical", look: f.Look, cure: f.Remedy,
+				saw: f.Saw, want: "every ZFS pool ONLINE, and no critical finding", look: f.Look, cure: f.Remedy,
 			})
 		}
 	}
@@ -296,7 +296,7 @@ func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNod
 				found = append(found, problem{
 					is:    unread,
 					check: checkBackups, host: n.host, saw: fmt.Sprintf("the backups on %s cannot be read: %s", id.name, err),
-					want: "a list of them", look: "pvesm list " + id.name + " --content backup",
+					want: "a readable backup list", look: "pvesm list " + id.name + " --content backup",
 				})
 			}
 			for vmid, at := range list {
@@ -311,7 +311,7 @@ func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNod
 		return append(found, problem{
 			is:    checks.Problem{Check: checkRead, Subject: "clock"},
 			check: checkBackups, saw: "the age of backups cannot be determined: " + err.Error(),
-			want: "the time of a node", look: "date",
+			want: "a node whose clock can be read", look: "date",
 		})
 	}
 	// Every node knows all guests, and of its own whether they are templates.
@@ -330,7 +330,7 @@ func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNod
 		p := problem{
 			check: checkBackups, is: pve.BackupsProblem(wanted[id], ""), saw: "guests without a recent backup: " + id + " (none)",
 			want: "a backup of every guest, at most " + humanize.Span(limit) + " old", look: "pvesm list <storage> --content backup",
-			cure: "back it up: vzdump " + id + " --storage <storage>",
+			cure: "back up the guest: vzdump " + id + " --storage <storage>",
 		}
 		at, exists := newest[id]
 		if exists {

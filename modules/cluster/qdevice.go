@@ -26,12 +26,12 @@ import (
 var qdeviceDoc string
 
 type qdeviceArgs struct {
-	Arbiter       inventory.Refs `hcl:"arbiter,optional" doc:"The host that runs corosync-qnetd: one of the inventory that is not a node of the cluster." example:"host.arbiter"`
+	Arbiter       inventory.Refs `hcl:"arbiter,optional" doc:"The host that runs corosync-qnetd. It must be in the inventory and must not be a node of the cluster." example:"host.arbiter"`
 	Ensure        string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the cluster has a QDevice."`
 	Address       string         `hcl:"address,optional" doc:"The IP address by which the nodes reach the arbiter (default: its address in the inventory)." example:"\"192.0.2.50\""`
-	Cluster       string         `hcl:"cluster,optional" doc:"The name of the cluster, where cluster_create gave it another one than the inventory." example:"\"lab\""`
+	Cluster       string         `hcl:"cluster,optional" doc:"The name of the cluster, if the name set in cluster_create differs from the name in the inventory." example:"\"lab\""`
 	Replace       bool           `hcl:"replace,optional" doc:"Recreate a QDevice that has another arbiter or algorithm, or that does not vote although all its daemons run." default:"false"`
-	QuorumTimeout time.Duration  `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long the QDevice may take to vote on every node."`
+	QuorumTimeout time.Duration  `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long to wait until every node receives the QDevice's vote."`
 	flows.Override
 }
 
@@ -49,7 +49,7 @@ func (*qdeviceArgs) Traits() traits.Traits {
 func (a *qdeviceArgs) Validate() error {
 	switch {
 	case a.Ensure == "present" && len(a.Arbiter) != 1:
-		return schema.At("arbiter", fmt.Errorf("a QDevice has one arbiter, %d are given", len(a.Arbiter)))
+		return schema.At("arbiter", fmt.Errorf("a QDevice has one arbiter, but %d are specified", len(a.Arbiter)))
 	case a.Ensure == "absent" && (a.Replace || a.Address != ""):
 		return errors.New(`address and replace require ensure = "present"`)
 	case a.Cluster != "" && pve.CheckClusterName(a.Cluster) != nil:
@@ -65,10 +65,10 @@ func (a *qdeviceArgs) Validate() error {
 
 type qdeviceOut struct {
 	Device    string `hcl:"device" doc:"The address of the arbiter, empty without a QDevice."`
-	Algorithm string `hcl:"algorithm" doc:"The algorithm that decides who gets its vote."`
-	Votes     int    `hcl:"votes" doc:"The votes present, including the QDevice's."`
-	Expected  int    `hcl:"expected" doc:"The votes that are expected."`
-	Quorum    int    `hcl:"quorum" doc:"The votes that are needed."`
+	Algorithm string `hcl:"algorithm" doc:"The algorithm that decides which partition gets the QDevice's vote."`
+	Votes     int    `hcl:"votes" doc:"The current number of votes, including the QDevice's vote."`
+	Expected  int    `hcl:"expected" doc:"The number of expected votes."`
+	Quorum    int    `hcl:"quorum" doc:"The number of votes required for quorum."`
 }
 
 func qdevice() module.Module {
@@ -122,7 +122,8 @@ func deviceChanges(ctx context.Context, t module.Target, args qdeviceArgs, state
 		return nil, v.refusals
 	}
 	if v.conf == nil && v.growing == "" && args.Ensure == "present" {
-		return nil, module.Refusals{{Gate: "set the QDevice up", Saw: fmt.Sprintf("no node is a member of a cluster %q", v.cluster), Want: "a cluster", Look: "pvecm status", Fix: "put a cluster_create task before this one"}}
+		return nil, module.Refusals{{Gate: "set the QDevice up", Saw: fmt.Sprintf("no node is a member of a cluster named %q", v.cluster),
+			Want: "a cluster", Look: "pvecm status", Fix: "put a cluster_create task before this one"}}
 	}
 	var steps []deviceStep
 	if args.Ensure == "absent" {
@@ -157,7 +158,7 @@ func deviceChanges(ctx context.Context, t module.Target, args qdeviceArgs, state
 // present reads what deciding about a wanted device needs beside the nodes' states: nothing while it is there and votes.
 func (v *deviceView) present(ctx context.Context, t module.Target) ([]deviceStep, error) {
 	if slices.Contains(t.Cluster().Nodes, v.args.Arbiter[0]) {
-		return nil, fmt.Errorf("%s is a node of the cluster: an arbiter must be independent of it", v.args.Arbiter[0])
+		return nil, fmt.Errorf("%s is a node of the cluster: an arbiter must be outside the cluster", v.args.Arbiter[0])
 	}
 	address, err := deviceAddress(t, v.args)
 	if err != nil {
@@ -200,7 +201,7 @@ func refusedReads(states []pve.NodeState) module.Refusals {
 	var out module.Refusals
 	for _, m := range states {
 		if why := m.Missing("id", "pmxcfs", "conf", "localconf", "here", "quorum", "units", "packages"); why != "" {
-			out = append(out, &module.Refusal{Host: m.Host, Gate: "look at the QDevice", Saw: why, Want: "a member that answers", Look: "timeout 5 ls /etc/pve"})
+			out = append(out, &module.Refusal{Host: m.Host, Gate: "look at the QDevice", Saw: why, Want: "a member that responds", Look: "timeout 5 ls /etc/pve"})
 		}
 	}
 	return out
@@ -221,9 +222,9 @@ func votingAll(members []pve.NodeState) bool {
 // arbiterAway says what an arbiter that cannot be asked means.
 func (v *deviceView) arbiterAway(err error) error {
 	if v.conf == nil || v.conf.Device == nil {
-		return fmt.Errorf("the arbiter must answer to be set up: %w", err)
+		return fmt.Errorf("cannot set up the arbiter, because it does not respond: %w", err)
 	}
-	return fmt.Errorf("the QDevice casts no vote and its arbiter does not answer; %s: %w", v.bears(), err)
+	return fmt.Errorf("the QDevice casts no vote and its arbiter does not respond; %s: %w", v.bears(), err)
 }
 
 // bears says what the cluster bears as it is.
@@ -232,7 +233,7 @@ func (v *deviceView) bears() string {
 		return slices.ContainsFunc(pve.Witnesses(v.members), func(m pve.NodeState) bool { return m.Members.Online(name) })
 	}, false)
 	if n := b.Bearable(); n >= 0 {
-		return fmt.Sprintf("without it the cluster tolerates the loss of %d nodes", n)
+		return fmt.Sprintf("without the QDevice, the cluster tolerates the loss of %d nodes", n)
 	}
 	return "the cluster has no quorum"
 }
@@ -252,7 +253,8 @@ func (v *deviceView) silent() []deviceStep {
 		v.renew = true
 	default:
 		// Daemons that have just started need some seconds. If it takes longer, something is wrong.
-		v.warnings = append(v.warnings, fmt.Sprintf("the QDevice %s casts no vote although all its daemons run; if that lasts, replace = true sets it up again; %s", v.address, v.bears()))
+		v.warnings = append(v.warnings, fmt.Sprintf("the QDevice %s casts no vote although all its daemons run; "+
+			"if this persists, replace = true sets the QDevice up again; %s", v.address, v.bears()))
 		return []deviceStep{prove}
 	}
 	return nil
@@ -337,7 +339,7 @@ func (s deviceStep) change(run *deviceRun, args qdeviceArgs) module.Change {
 func startUnit(ctx context.Context, t module.Target, host, unit string) error {
 	c := transport.Command{Script: shares.Systemctl("enable", "--now", unit), Mutates: true, Timeout: time.Minute}
 	if _, err := act(ctx, t, host, c); err != nil {
-		return fmt.Errorf("%s: start %s (check: systemctl status %s): %w", host, unit, unit, err)
+		return fmt.Errorf("%s: cannot start %s (check: systemctl status %s): %w", host, unit, unit, err)
 	}
 	return nil
 }
@@ -345,7 +347,7 @@ func startUnit(ctx context.Context, t module.Target, host, unit string) error {
 func stopUnit(ctx context.Context, t module.Target, host, unit string) error {
 	c := transport.Command{Script: shares.Systemctl("disable", "--now", unit), Mutates: true, Timeout: time.Minute}
 	if _, err := act(ctx, t, host, c); err != nil {
-		return fmt.Errorf("%s: stop %s (check: systemctl status %s): %w", host, unit, unit, err)
+		return fmt.Errorf("%s: cannot stop %s (check: systemctl status %s): %w", host, unit, unit, err)
 	}
 	return nil
 }

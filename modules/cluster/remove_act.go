@@ -26,7 +26,7 @@ func (v *removal) remove(ctx context.Context, t module.Target, device *deviceRun
 		return err
 	}
 	if now.conf == nil {
-		return fmt.Errorf("no member of cluster %q answers", v.cluster)
+		return fmt.Errorf("no member of cluster %q responds", v.cluster)
 	}
 	if !now.listed {
 		return now.proved(ctx, t)
@@ -53,7 +53,7 @@ func (v *removal) remove(ctx context.Context, t module.Target, device *deviceRun
 		err = result.Err(transport.Command{Argv: []string{"pvecm", "delnode", node}})
 	}
 	if err != nil {
-		return fmt.Errorf("%s: remove %s: %w", actor.Host, node, err)
+		return fmt.Errorf("%s: cannot remove %s: %w", actor.Host, node, err)
 	}
 	return now.proved(ctx, t)
 }
@@ -66,7 +66,7 @@ func (v *removal) proved(ctx context.Context, t module.Target) error {
 		Check: func(ctx context.Context) error {
 			members := pve.MembersOf(readBrief(ctx, t, hostsOf(v.members)), v.cluster)
 			if len(members) < len(v.members) {
-				return fmt.Errorf("only %d of %d members answer", len(members), len(v.members))
+				return fmt.Errorf("only %d of %d members respond", len(members), len(v.members))
 			}
 			conf := pve.NewestConf(members)
 			for _, m := range members {
@@ -75,7 +75,7 @@ func (v *removal) proved(ctx context.Context, t module.Target) error {
 				case listed:
 					return fmt.Errorf("%s: /etc/pve/corosync.conf still has %s", m.Host, node)
 				case m.Conf.Version != conf.Version || !m.ConfsEqual:
-					return fmt.Errorf("%s: its configuration is not yet the newest", m.Host)
+					return fmt.Errorf("%s: the node does not have the latest corosync configuration yet", m.Host)
 				case !m.Writable || m.Quorum == nil || !m.Quorum.Quorate:
 					return fmt.Errorf("%s: not quorate (check: pvecm status)", m.Host)
 				}
@@ -189,7 +189,7 @@ mv "$t" "$1"
 func dropLines(ctx context.Context, t module.Target, host, path string, lines []string) error {
 	_, err := act(ctx, t, host, transport.Command{Script: dropScript, Argv: []string{path}, Stdin: []byte(strings.Join(lines, "\n") + "\n"), Mutates: true})
 	if err != nil {
-		return fmt.Errorf("%s: remove lines from %s: %w", host, path, err)
+		return fmt.Errorf("%s: cannot remove lines from %s: %w", host, path, err)
 	}
 	return nil
 }
@@ -208,7 +208,7 @@ done
 
 func dropFolder(ctx context.Context, t module.Target, host, node, keep string) error {
 	if _, err := act(ctx, t, host, transport.Command{Script: folderScript, Argv: []string{node, keep}, Mutates: true}); err != nil {
-		return fmt.Errorf("%s: remove /etc/pve/nodes/%s: %w", host, node, err)
+		return fmt.Errorf("%s: cannot remove /etc/pve/nodes/%s: %w", host, node, err)
 	}
 	return nil
 }

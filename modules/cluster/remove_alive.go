@@ -21,7 +21,7 @@ import (
 // removeFence is the management controller of the node that leaves.
 type removeFence struct {
 	Address   netip.Addr    `hcl:"address" doc:"The address of the node's management controller."`
-	User      string        `hcl:"user" doc:"The user name on the controller."`
+	User      string        `hcl:"user" doc:"The user name on the management controller."`
 	Password  secret.String `hcl:"password" doc:"The password."`
 	Interface string        `hcl:"interface,optional" default:"lanplus" oneof:"lanplus lan" doc:"IPMI 2.0 (lanplus) or 1.5 (lan)."`
 }
@@ -71,7 +71,7 @@ func (v *removal) lookForLife(ctx context.Context, t module.Target, actor string
 	}
 	all.Wait()
 	if err != nil {
-		return fmt.Errorf("see whether %s is off: %w", v.args.Node, err)
+		return fmt.Errorf("cannot check whether %s is powered off: %w", v.args.Node, err)
 	}
 	return nil
 }
@@ -99,27 +99,27 @@ func (f *removeFence) power(ctx context.Context, t module.Target, from string) (
 	}
 	state, ok := ipmi.ParsePower(out)
 	if !ok {
-		return "", fmt.Errorf("ipmitool on %s prints %q", from, out)
+		return "", fmt.Errorf("unexpected output from ipmitool on %s: %q", from, out)
 	}
 	return state, nil
 }
 
 // justOff is the advice for signs of life that outlast a power cut.
-const justOff = "if it has just lost power, plan again in a minute"
+const justOff = "if the node has just lost power, plan again in a minute"
 
 // alive refuses a node that shows any sign of life, or that could not be asked for one.
 func (v *removal) alive() *module.Refusal {
 	r := &module.Refusal{
-		Host: v.args.Node, Gate: "remove " + v.args.Node, Fix: "power it off",
-		Want: "a node that is powered off: one that only lost its cluster may still run guests",
+		Host: v.args.Node, Gate: "remove " + v.args.Node, Fix: "power off the node",
+		Want: "a node that is powered off, because a node that is only disconnected from the cluster may still run guests",
 	}
 	if f := v.args.Fence; f != nil && v.life.power != "off" {
 		r.Look = fmt.Sprintf("ipmitool -I %s -H %s -U %s -a chassis power status", f.Interface, f.Address, f.User)
-		r.Saw = fmt.Sprintf("its management controller %s reports that the power is on", f.Address)
+		r.Saw = fmt.Sprintf("the node's management controller %s reports that the power is on", f.Address)
 		if v.life.powerErr != nil {
-			r.Saw = fmt.Sprintf("its management controller %s cannot be read: %v", f.Address, v.life.powerErr)
-			r.Fix = "check the controller's address, user and network"
-			permit.Offer(r, permit.Text("no fence block, if the controller is lost too"))
+			r.Saw = fmt.Sprintf("the node's management controller %s cannot be read: %v", f.Address, v.life.powerErr)
+			r.Fix = "check the management controller's address, user and network"
+			permit.Offer(r, permit.Text("remove the fence block, if the management controller has failed too"))
 		}
 		return r
 	}
@@ -131,27 +131,27 @@ func (v *removal) alive() *module.Refusal {
 			if found.Answer == "" || addsNothing {
 				continue
 			}
-			r.Saw, r.Fix = fmt.Sprintf("%s answers %s from %s", found.To, found.Answer, m.Host), "power it off"
+			r.Saw, r.Fix = fmt.Sprintf("%s responds to %s from %s", found.To, found.Answer, m.Host), "power off the node"
 			r.Look = fmt.Sprintf("on %s: ping -c 3 %[2]s; ip neigh show to %[2]s", m.Host, found.To)
 			permit.Offer(r, permit.List("reused_addresses", found.To.String()).
 				Then(", if another machine has that address now"))
 			if !found.Remembered() {
 				return r
 			}
-			r.Saw += ", or did so within the last 45 s: the kernel remembers an answer that long"
+			r.Saw += ", or did so within the last 45 s (the kernel caches responses for that long)"
 			r.Fix = justOff + "; otherwise power it off"
 		}
 	}
 	switch {
 	case v.life.loggedIn:
-		r.Saw, r.Look = "it is running: pxrun logs in to it, although the other nodes do not reach it", "on "+v.args.Node+": qm list; pct list"
-		r.Fix = "power it off"
-		permit.Offer(r, permit.Text("an inventory without it, if this is a new machine of the same name"))
+		r.Saw, r.Look = "the node is running: pxrun can log in to it, although the other nodes cannot reach it", "on "+v.args.Node+": qm list; pct list"
+		r.Fix = "power off the node"
+		permit.Offer(r, permit.Text("remove the node from the inventory, if this is a new machine of the same name"))
 	case r.Saw != "":
 	case v.life.power != "off" && len(all) > 0 && !slices.ContainsFunc(all, reach.Result.Asked):
-		r.Saw, r.Look = fmt.Sprintf("none of its addresses could be asked; %s: %s", all[0].To, all[0].Silence()), "ip route get "+all[0].To.String()
+		r.Saw, r.Look = fmt.Sprintf("none of the node's addresses could be probed; %s: %s", all[0].To, all[0].Silence()), "ip route get "+all[0].To.String()
 		r.Fix = "bring the nodes' networks up"
-		permit.Offer(r, permit.Text("a fence block, to ask its management controller"))
+		permit.Offer(r, permit.Text("add a fence block to query the node's management controller"))
 	default:
 		return nil
 	}
@@ -167,6 +167,6 @@ func (v *removal) unproved() string {
 	for _, found := range v.life.probed[v.members[0].Host] {
 		asked += fmt.Sprintf("; %s: %s", found.To, found.Silence())
 	}
-	return fmt.Sprintf("%[1]s is silent (corosync does not see it%[2]s). A running node that is cut off looks the same, so only "+
-		"confirm = %[1]q says that it is off: check its power, or let a fence block do so", v.args.Node, asked)
+	return fmt.Sprintf("%[1]s does not respond (corosync does not see it%[2]s). It may still be running without a network connection. pxrun relies only on "+
+		"confirm = %[1]q: check that the node is powered off, or add a fence block to check automatically", v.args.Node, asked)
 }

@@ -59,34 +59,34 @@ func (v *removal) judgeCeph(c *cephView, err error) (left []pve.Leftover, refusa
 	node := v.args.Node
 	add := func(saw, keep string) { left = append(left, pve.Leftover{Kind: pve.LeftCeph, Saw: saw, Keep: keep}) }
 	if err != nil {
-		add(fmt.Sprintf("perhaps OSDs with the only copy of data: Ceph cannot be asked (%v)", err), "keep its disks until ceph -s is healthy")
+		add(fmt.Sprintf("the node may have OSDs with the only copy of data: cannot query Ceph (%v)", err), "keep the node's disks until ceph -s is healthy")
 	}
 	if err != nil && v.listed && len(v.args.Allow) == 0 {
 		return left, permit.With(&module.Refusal{
-			Host: node, Gate: "remove " + node, Saw: left[0].Saw, Want: "Ceph's word that the other hosts have all data",
-			Look: "ceph -s", Fix: "bring Ceph's monitors back first",
-		}, permit.List("allow", "ceph_unknown").Then(", and keep its disks"))
+			Host: node, Gate: "remove " + node, Saw: left[0].Saw, Want: "confirmation from Ceph that the other hosts have all data",
+			Look: "ceph -s", Fix: "start the Ceph monitors first",
+		}, permit.List("allow", "ceph_unknown").Then(", and keep the node's disks"))
 	}
 	if err != nil || !c.Answers {
 		return left, nil //nolint:nilerr // it is among the leftovers
 	}
 	own := c.OSDsOn(node)
 	for _, o := range own {
-		add(fmt.Sprintf("osd.%d is in Ceph's maps", o.ID), fmt.Sprintf("when ceph osd safe-to-destroy %d agrees: ceph osd purge %[1]d", o.ID))
+		add(fmt.Sprintf("osd.%d is still in Ceph's maps", o.ID), fmt.Sprintf("when ceph osd safe-to-destroy %d succeeds: ceph osd purge %[1]d", o.ID))
 	}
 	if _, there := c.Map.Bucket(node); there {
-		add("the CRUSH map has the host "+node, "after its OSDs: ceph osd crush remove "+node)
+		add("the CRUSH map has the host "+node, "after removing its OSDs: ceph osd crush remove "+node)
 	}
 	for _, d := range [][2]string{{"mon", "ceph mon remove "}, {"mgr", "ceph auth rm mgr."}, {"mds", "ceph auth rm mds."}} {
 		for _, id := range c.daemons[d[0]][node] {
-			add(fmt.Sprintf("Ceph knows %s.%v", d[0], id), fmt.Sprint(d[1], id))
+			add(fmt.Sprintf("Ceph still lists %s.%v", d[0], id), fmt.Sprint(d[1], id))
 		}
 	}
 	why := c.AtRisk(own)
 	if why == "" {
 		return left, nil
 	}
-	add("perhaps the only copy of Ceph's data: "+why, "keep its disks")
+	add("the node may have the only copy of Ceph's data: "+why, "keep the node's disks")
 	if v.listed && slices.ContainsFunc(own, func(o ceph.OSD) bool { return !slices.Contains(v.args.AbandonOSDs, o.ID) }) {
 		refusal = permit.With(&module.Refusal{
 			Host: node, Gate: "remove " + node, Saw: why, Want: "enough replicas of all data on the other hosts",

@@ -54,7 +54,7 @@ func (c copies) list(ctx context.Context, node, id string) (all []stored, ok boo
 			err = api.Do(ctx, conn, api.Get(api.Join("/nodes", node, "storage", id, "content"), nil), &all)
 		}
 		if err != nil {
-			c.t.Warn(c.args.Node, fmt.Sprintf("it may hold the only copy of data on storage %s, which %s cannot list: %v", id, node, err))
+			c.t.Warn(c.args.Node, fmt.Sprintf("the node may hold the only copy of data on storage %s, which %s cannot list: %v", id, node, err))
 			return nil, nil //nolint:nilnil // the failure is remembered too
 		}
 		return &all, nil
@@ -80,7 +80,7 @@ func (c copies) synced(ctx context.Context, node string, v guest.Volume) (newest
 		const script = `all=$(zfs list -H -t snapshot -o name) || exit; printf '%s\n' "$all" | grep -F @__replicate_; :`
 		names, err := act(ctx, c.t, node, transport.Command{Script: script, Timeout: removeTimeout})
 		if err != nil {
-			c.t.Warn(node, fmt.Sprintf("its replicas cannot be listed, so none counts. Fix that before you give up a guest: %v", err))
+			c.t.Warn(node, fmt.Sprintf("cannot list the replicas on this node, so they are ignored. Fix this before you abandon a guest: %v", err))
 		}
 		return names, nil // the failure is remembered too
 	})
@@ -176,7 +176,7 @@ func (c copies) replicaOn(ctx context.Context, node string, g guest.Guest) strin
 	if oldest.IsZero() {
 		return ""
 	}
-	return fmt.Sprintf("its replica on %s, of %s", node, oldest.UTC().Format("2006-01-02 15:04 MST"))
+	return fmt.Sprintf("its replica on %s from %s", node, oldest.UTC().Format("2006-01-02 15:04 MST"))
 }
 
 // elsewhere reports whether another node sees a volume of a storage that is claimed to be shared.
@@ -188,7 +188,7 @@ func (c copies) elsewhere(ctx context.Context, s config.Section, v guest.Volume)
 func (c copies) ownStorages() (own []config.Section) {
 	for _, s := range c.site.Storages {
 		if c.serves(s) {
-			c.t.Warn(c.args.Node, fmt.Sprintf("it is the server of storage %s: the only copy of all that is stored there goes with it", s.ID))
+			c.t.Warn(c.args.Node, fmt.Sprintf("the node is the server of storage %s: removing the node loses the only copy of all data on that storage", s.ID))
 		} else if (storage.NodeLocal(s) || claimedShared(s)) && len(storage.NodesOf(s, []string{c.args.Node})) > 0 {
 			own = append(own, s)
 		}
@@ -216,7 +216,7 @@ func (c copies) warnOfLiving(ctx context.Context) {
 			if more := len(names) - shown; more > 0 {
 				names = append(names[:shown], fmt.Sprintf("and %d more (pvesm list %s --content %s)", more, s.ID, content))
 			}
-			c.t.Warn(c.args.Node, "nothing moves these, and it may hold their only copy: "+strings.Join(names, ", "))
+			c.t.Warn(c.args.Node, "these volumes are not moved, and the node may hold their only copy: "+strings.Join(names, ", "))
 		}
 	}
 }
@@ -231,7 +231,7 @@ func (c copies) warnOfDead(ctx context.Context) {
 			local = append(local, s.ID)
 		}
 	}
-	c.t.Warn(node, "its storages cannot be read, and may hold the only copy of backups and volumes: "+strings.Join(local, ", "))
+	c.t.Warn(node, "the node's storages cannot be read, and may hold the only copy of backups and volumes: "+strings.Join(local, ", "))
 	for _, g := range c.site.Guests {
 		if g.Node == node || !c.online(g.Node) {
 			continue
@@ -242,7 +242,7 @@ func (c copies) warnOfDead(ctx context.Context) {
 			unshared := (suspect && !claimedShared(s)) || v.Storage == ""
 			unproved := failed && unshared && c.synced(ctx, g.Node, v).IsZero()
 			if unproved || (suspect && !c.lists(ctx, g.Node, v)) {
-				c.t.Warn(node, fmt.Sprintf("%s may lack its %s on %s. If it came from this node, the only copy of %s is still here",
+				c.t.Warn(node, fmt.Sprintf("%s may be missing its %s on %s. If the guest came from this node, the only copy of %s is still on this node",
 					g, v.Key, g.Node, v.File))
 			}
 		}
@@ -255,6 +255,6 @@ func (c copies) warnOfDead(ctx context.Context) {
 
 func (c copies) warnOfReplica(ctx context.Context, on string, g guest.Guest) {
 	if replica := c.replicaOn(ctx, on, g); replica != "" {
-		c.t.Warn(c.args.Node, fmt.Sprintf("%s has %s: it holds the only copy of whatever the guest wrote here since", g, replica))
+		c.t.Warn(c.args.Node, fmt.Sprintf("%s has %s. This node holds the only copy of any data that the guest wrote here after that time", g, replica))
 	}
 }

@@ -97,40 +97,45 @@ func (v *removal) gate() module.Refusals {
 		out = append(out, &module.Refusal{Host: host, Gate: "remove " + node, Saw: saw, Want: want, Look: look, Fix: fix})
 	}
 	if _, ok := v.actor(); !ok {
-		refuse("", "no member that answers is quorate", "quorum without "+node, "pvecm status", "bring offline nodes back; pxrun never lowers the expected votes")
+		refuse("", "no reachable member is quorate", "quorum without "+node, "pvecm status", "bring the offline nodes back online; pxrun never lowers the expected votes")
 		return out
 	}
 	var seen []string
 	for _, m := range v.members {
 		if why := m.Missing("pmxcfs", "members", "guests", "conf", "quorum"); why != "" {
-			refuse(m.Host, why, "a member that answers", "timeout 5 ls /etc/pve", "")
+			refuse(m.Host, why, "a member that responds", "timeout 5 ls /etc/pve", "")
 			continue
 		}
 		if m.Members.Online(node) {
 			seen = append(seen, m.Host)
 		}
 		if m.Conf.Version != v.conf.Version || !m.ConfsEqual {
-			refuse(m.Host, fmt.Sprintf("version %d of the configuration, and %d elsewhere, or another in /etc/corosync", m.Conf.Version, v.conf.Version), "one configuration on all members that are online", "grep config_version /etc/pve/corosync.conf /etc/corosync/corosync.conf", "")
+			refuse(m.Host, fmt.Sprintf("the copies of corosync.conf differ between nodes or from /etc/corosync (version %d on this node, newest version %d)",
+				m.Conf.Version, v.conf.Version), "the same configuration on all members that are online",
+				"grep config_version /etc/pve/corosync.conf /etc/corosync/corosync.conf", "")
 		}
 	}
 	switch alive := v.alive(); {
 	case len(seen) > 0:
-		refuse(node, node+" is online, seen by "+strings.Join(seen, ", "), "a node that is permanently off: drained, its Ceph daemons and replication jobs removed, then powered off", "cat /etc/pve/.members",
-			"power it off first: removing a running node takes its corosync down and may cost the cluster its quorum")
+		refuse(node, node+" is online, seen by "+strings.Join(seen, ", "),
+			"a node that is permanently powered off, after it was drained and its Ceph daemons and replication jobs were removed", "cat /etc/pve/.members",
+			"power off the node first: removing a running node stops its corosync, and the cluster may lose quorum")
 	case alive != nil:
 		out = append(out, alive)
 	}
 	if guests := v.guests(); len(guests) > 0 {
-		refuse(node, guestsText(guests)+" on it", "no guests: their configuration goes with the node", "grep -l . /etc/pve/nodes/"+node+"/*/*.conf",
-			"start the node once more and migrate them, or, when it is lost and its disks are elsewhere, move each configuration by hand")
+		refuse(node, "the node has "+guestsText(guests), "no guests, because their configuration is removed with the node", "grep -l . /etc/pve/nodes/"+node+"/*/*.conf",
+			"start the node and migrate the guests. If the node has failed and the disks are stored elsewhere, move each configuration file manually")
 	}
 	for _, name := range v.others() {
 		if v.conf.Device != nil && !v.online(name) {
-			refuse("", name+" is offline too, and a QDevice is configured", "every other node online: pvecm changes a QDevice on all of them", "pvecm nodes", "bring "+name+" back first")
+			refuse("", name+" is offline too, and a QDevice is configured", "every other node online: pvecm changes a QDevice on all of them",
+				"pvecm nodes", "bring "+name+" back online first")
 		}
 	}
 	if rest := v.ballot(v.others()); !rest.Quorate() {
-		refuse("", fmt.Sprintf("without %s, only %d of %d votes would be left and %d needed", node, rest.Total(), rest.Expected(), rest.Quorum()), "quorum after the removal", "pvecm status", "bring offline nodes back first")
+		refuse("", fmt.Sprintf("without %s, only %d of %d votes would remain, but quorum requires %d", node, rest.Total(), rest.Expected(), rest.Quorum()),
+			"quorum after the removal", "pvecm status", "bring the offline nodes back online first")
 	}
 	return out
 }

@@ -34,22 +34,22 @@ func (r *replacing) planAwait(ctx context.Context, t module.Target) ([]module.Ch
 	}
 	return []module.Change{{
 		ID: r.node + "/await", Host: r.node, Action: module.Run, Apply: r.await, Undoes: []string{module.EverythingOn(r.node)},
-		Summary: "wait for the reinstalled " + r.node + ", have its host key confirmed, and trust that instead of the old one",
+		Summary: "wait for the reinstalled " + r.node + ", verify its new host key, and replace the old key",
 		Impact:  module.Impact{Excludes: []string{"the installation"}},
 	}}, nil
 }
 
 func (r *replacing) lostAgain() error {
-	return r.replacedAlready("a new machine has joined the cluster for it, and that one does not answer")
+	return r.replacedAlready("a replacement machine has already joined the cluster, but does not respond")
 }
 
 func (r *replacing) await(ctx context.Context, t module.Target) (err error) {
 	if !r.record.Admitted {
 		h, _ := t.Site().Host(r.node)
-		module.Tell(t, r.node, fmt.Sprintf("install Proxmox VE on it now, with the name %s and the address %s, and give root the key that pxrun logs in with. "+
+		module.Tell(t, r.node, fmt.Sprintf("install Proxmox VE on the new machine now, with the name %s and the address %s, and authorize pxrun's SSH key for root. "+
 			"Never start the old system on this network. You may interrupt the run and resume it later", r.node, h.Address))
 	}
-	saw, end := module.ReportWait(ctx, t, "the reinstalled "+r.node+" answers", r.given.Within)
+	saw, end := module.ReportWait(ctx, t, "the reinstalled "+r.node+" responds", r.given.Within)
 	defer func() { end(err) }()
 	for began := module.WallTime(t); ; {
 		notYet, err := r.admit(ctx, t, saw)
@@ -57,7 +57,7 @@ func (r *replacing) await(ctx context.Context, t module.Target) (err error) {
 			return err
 		}
 		if r.given.Within > 0 && module.WallTime(t).Sub(began) >= r.given.Within {
-			return fmt.Errorf("%s is not back after %s: %w", r.node, humanize.Span(r.given.Within), notYet)
+			return fmt.Errorf("%s is still not available after %s: %w", r.node, humanize.Span(r.given.Within), notYet)
 		}
 		saw(notYet)
 		if err := errors.Join(module.GoOn(ctx, t, r.from), t.Sleep(ctx, knockEvery)); err != nil {
@@ -73,7 +73,7 @@ func (r *replacing) admit(ctx context.Context, t module.Target, saw func(error))
 	case errors.Is(silent, errors.ErrUnsupported):
 		return nil, silent
 	case silent != nil:
-		return errors.New("no SSH server answers at the address of " + r.node), nil
+		return errors.New("no SSH server responds at the address of " + r.node), nil
 	case key.Fingerprint == r.record.NewKey, key.Fingerprint == want:
 	case r.record.isOld(key.Fingerprint):
 		return errors.New("the machine has the old host key, so it is the old system: power it off and reinstall it"), nil
@@ -81,7 +81,7 @@ func (r *replacing) admit(ctx context.Context, t module.Target, saw func(error))
 		return fmt.Errorf("the machine has the host key %s, not %s: compare it on the console, and resume with the right fingerprint",
 			key.Fingerprint, want), nil
 	default:
-		saw(errors.New("a machine answers, and its host key is not confirmed yet"))
+		saw(errors.New("a machine responds, but its host key is not confirmed yet"))
 	}
 	if err := r.trust(ctx, t, key); err != nil {
 		return nil, err
@@ -89,16 +89,16 @@ func (r *replacing) admit(ctx context.Context, t module.Target, saw func(error))
 	s := pve.ReadCluster(ctx, []string{r.node}, pve.Options{}, t.Conn)[0]
 	switch {
 	case s.Err != nil:
-		return fmt.Errorf("no login: on its console, add pxrun's public key to /root/.ssh/authorized_keys (%w)", s.Err), nil
+		return fmt.Errorf("cannot log in: on the machine's console, add pxrun's public key to /root/.ssh/authorized_keys (%w)", s.Err), nil
 	case r.record.Admitted:
 		return nil, nil //nolint:nilnil // nothing is missing
 	case !s.Mounted:
-		return errors.New("/etc/pve is not mounted there"), nil
+		return errors.New("/etc/pve is not mounted on the new machine"), nil
 	case !r.listed && inCluster(s):
-		return nil, r.refuse("the machine has a new host key, and the configuration of a cluster", "a new installation",
+		return nil, r.refuse("the machine has a new host key, but already has a cluster configuration", "a new installation",
 			"ls /etc/corosync", "power it off and reinstall it; do not restore /etc/corosync or /var/lib/pve-cluster")
 	case s.Hostname != r.node:
-		return nil, r.refuse(fmt.Sprintf("the machine's name is %q", s.Hostname), "its name in the site", "hostname", "reinstall it as "+r.node)
+		return nil, r.refuse(fmt.Sprintf("the machine's hostname is %q", s.Hostname), "the node's name in the site", "hostname", "reinstall it as "+r.node)
 	}
 	return nil, r.note(ctx, t, func(rec *replaceRecord) { rec.Admitted = true })
 }
@@ -112,7 +112,7 @@ func (r *replacing) trust(ctx context.Context, t module.Target, key transport.Ho
 		}
 		if key.Fingerprint != r.given.Fingerprint {
 			kind, _, _ := strings.Cut(strings.TrimPrefix(key.Kind, "ssh-"), "-")
-			question := fmt.Sprintf("%s has the new host key %s. Does ssh-keygen -lf /etc/ssh/ssh_host_%s_key.pub print the same on its console?",
+			question := fmt.Sprintf("%s has the new host key %s. Does ssh-keygen -lf /etc/ssh/ssh_host_%s_key.pub print the same fingerprint on its console?",
 				r.node, key.Fingerprint, kind)
 			if err := replacer.Confirm(ctx, r.node, question); err != nil {
 				return module.Untouched(fmt.Errorf("the host key %s is not confirmed: %w", key.Fingerprint, err))

@@ -70,12 +70,12 @@ func (r *replacing) stranded(ctx context.Context, data copies) (refusals module.
 			switch s, _ := config.FindSection(data.site.Storages, v.Storage); {
 			case runs && data.serves(s):
 				refusals = append(refusals, r.refuse(fmt.Sprintf("%s runs from %s, which this node serves", g, v.File),
-					"no running guest that needs it", "cat /etc/pve/storage.cfg",
-					"move the disk, or the server's address if it floats; or shut the guest down")...)
+					"no running guest that depends on this node", "cat /etc/pve/storage.cfg",
+					"move the disk, move the server's floating IP address to another host, or shut down the guest")...)
 			case g.Node != r.node || slices.Contains(r.given.Abandon, g.ID):
 			case claimedShared(s) && data.lists(ctx, r.node, v) && !data.elsewhere(ctx, s, v):
 				refusals = append(refusals, r.stuck(g, fmt.Sprintf("%s is marked as shared, but no other node has %s", s.ID, v.File),
-					"mount it on the other nodes, or: pvesm set "+s.ID+" --shared 0")...)
+					"mount the storage on the other nodes, or: pvesm set "+s.ID+" --shared 0")...)
 			}
 		}
 	}
@@ -99,13 +99,13 @@ func (r *replacing) unrecoverable(ctx context.Context, data copies, g guest.Gues
 }
 
 func (r *replacing) barred(g guest.Guest, by string) module.Refusals {
-	return r.refuse(fmt.Sprintf("%s: HA %s leaves it no other node", g, by), "a guest that another node can take",
-		"cat /etc/pve/ha/*.cfg", "let "+by+" allow another node")
+	return r.refuse(fmt.Sprintf("%s: HA %s does not allow any other node", g, by), "a guest that can run on another node",
+		"cat /etc/pve/ha/*.cfg", "add another node to HA "+by)
 }
 
 func (r *replacing) stuck(g guest.Guest, saw, fix string) module.Refusals {
-	refusals := r.refuse(g.String()+": "+saw, "a guest that another node can take", "cat "+r.configOf(g, r.node), fix)
-	override := permit.List("abandon", g.ID).Then(", to give the guest up and keep only its config")
+	refusals := r.refuse(g.String()+": "+saw, "a guest that can run on another node", "cat "+r.configOf(g, r.node), fix)
+	override := permit.List("abandon", g.ID).Then(", to abandon the guest and keep only its config")
 	if g.ByHA() {
 		override = override.Then("; first: ha-manager remove " + g.SID())
 	}
@@ -134,7 +134,7 @@ func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Chan
 			case guest.LocalDisk:
 				why.Fix = `to copy its disks, use the argument policy = "migrate_with_disks"`
 			case guest.StorageMissing, guest.StorageContent:
-				why.Fix = "migrate it yourself, to a storage that the other node has"
+				why.Fix = "migrate the guest manually to a storage that the other node has"
 			default:
 			}
 			continue
@@ -171,7 +171,7 @@ func (r *replacing) awaitGone(ctx context.Context, t module.Target, name string,
 			return err
 		}
 		if i := slices.IndexFunc(site.Guests, func(g guest.Guest) bool { return g.Node == r.node && which(g) }); i >= 0 {
-			return fmt.Errorf("%s is still there", site.Guests[i])
+			return fmt.Errorf("%s is still on the node", site.Guests[i])
 		}
 		return nil
 	}})
@@ -184,7 +184,7 @@ func (r *replacing) awaitHA(guests []string) module.Change {
 		Apply: func(ctx context.Context, t module.Target) error {
 			err := r.awaitGone(ctx, t, "HA has recovered the guests of "+r.node, offWithin, guest.Guest.ByHA)
 			if err != nil && ctx.Err() == nil {
-				err = fmt.Errorf("%w (check: ha-manager status; if HA cannot recover it: ha-manager set SID --state ignored)", err)
+				err = fmt.Errorf("%w (check: ha-manager status; if HA cannot recover the guest: ha-manager set SID --state ignored)", err)
 			}
 			return module.Untouched(err)
 		},
@@ -217,7 +217,7 @@ func (r *replacing) rescue(ctx context.Context, data copies, g guest.Guest) stri
 				replica, missing, r.configOf(g, r.node), r.configOf(g, to))
 		}
 	}
-	return "bring the node back; or give the guest up, and restore it from a backup afterwards"
+	return "bring the node back online, or abandon the guest and restore it from a backup afterwards"
 }
 
 func (r *replacing) keepConfig(g guest.Guest) module.Change {
@@ -225,7 +225,7 @@ func (r *replacing) keepConfig(g guest.Guest) module.Change {
 	c := r.configChange(g, `if [ -e "$2" ] && ! cmp -s "$1" "$2"; then echo "$2 is of an earlier guest: move it away" >&2; exit 1; fi
 cat "$1" >"$2" && rm "$1"`, kept)
 	c.Action, c.Risk = module.Delete, module.RiskDestructive
-	c.Summary = fmt.Sprintf("give up %s with its local disks; its config is kept as %s", g, kept)
+	c.Summary = fmt.Sprintf("abandon %s with its local disks; its config is kept as %s", g, kept)
 	return c
 }
 

@@ -46,7 +46,7 @@ ls /etc/pve/priv >/dev/null || exit
 func readClusterFile(ctx context.Context, t module.Target, from, path string) ([]byte, error) {
 	out, err := act(ctx, t, from, transport.Command{Script: readIfThere, Argv: []string{path}, Timeout: removeTimeout})
 	if err != nil {
-		return nil, fmt.Errorf("%s: read %s: %w", from, path, err)
+		return nil, fmt.Errorf("%s: cannot read %s: %w", from, path, err)
 	}
 	return []byte(out), nil
 }
@@ -61,7 +61,7 @@ func readReplaceRecord(ctx context.Context, t module.Target, from, node string) 
 		return rec, fmt.Errorf("%s: %s is damaged; remove it only if the old machine is still the member: %w", from, path, err)
 	}
 	if rec.Format != replaceFormat {
-		return rec, fmt.Errorf("%s: %s has format %d: use the pxrun that wrote it", from, path, rec.Format)
+		return rec, fmt.Errorf("%s: %s has format %d: use the pxrun version that wrote it", from, path, rec.Format)
 	}
 	return rec, nil
 }
@@ -77,7 +77,7 @@ func (r *replacing) note(ctx context.Context, t module.Target, change func(*repl
 	path := replaceRecordPath(r.node)
 	write := transport.Command{Script: "# write a record\n" + safefile.WriteRecord(text), Argv: []string{path}, Stdin: text, Mutates: true}
 	if _, err := act(ctx, t, r.from, write); err != nil {
-		return fmt.Errorf("%s: write %s: %w", r.from, path, err)
+		return fmt.Errorf("%s: cannot write %s: %w", r.from, path, err)
 	}
 	return nil
 }

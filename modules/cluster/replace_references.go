@@ -60,7 +60,7 @@ func (r *replacing) planRemoval(ctx context.Context, t module.Target) ([]module.
 	}
 	var changes []module.Change
 	if len(entries)+len(ids) > len(r.record.Entries)+len(r.record.Jobs) {
-		changes = append(changes, r.noting("references", "record what names "+r.node+" in HA and replication, to put it back",
+		changes = append(changes, r.noting("references", "record the references to "+r.node+" in HA and replication, to restore them later",
 			func(rec *replaceRecord) { rec.Entries, rec.Jobs = entries, ids }))
 	}
 	for _, j := range jobs {
@@ -68,7 +68,7 @@ func (r *replacing) planRemoval(ctx context.Context, t module.Target) ([]module.
 	}
 	for _, c := range r.changes(r.from) {
 		if c.ID == c.Host+"/"+string(stepDeviceOff) && c.Undo == nil {
-			c.Summary += "; only a qdevice task of the site brings it back"
+			c.Summary += "; only a qdevice task of the site can set it up again"
 		}
 		changes = append(changes, c)
 	}
@@ -111,8 +111,8 @@ func (r *replacing) planRestore(ctx context.Context, t module.Target) (changes [
 	named := !module.Performing(t) && module.Noted(t, toJoin+r.node)
 	joins := named || forecast.Of(t).On(r.node).May(forecast.Joins)
 	if !r.online(r.node) && !joins {
-		return nil, r.refuse("it is not a member that is online, and the site's runbook does not join it", "a member", "pvecm nodes",
-			"name it in the nodes of a node_join task")
+		return nil, r.refuse("the node is not an online member, and the site's runbook does not join it", "an online cluster member", "pvecm nodes",
+			"add the node to the nodes argument of a node_join task")
 	}
 	if r.online(r.node) && !r.leaving && !forecast.Of(t).Any() { // it may have been joined by hand, and Ceph came after the join
 		if err := checkVersions(ctx, t, r.node, hostsOf(r.members), r.record.AllowOlder); err != nil {
@@ -141,7 +141,7 @@ func (r *replacing) planRestore(ctx context.Context, t module.Target) (changes [
 		return t.WaitFor(ctx, module.Condition{Name: r.node + " is out of maintenance", Timeout: 5 * time.Minute, Check: func(ctx context.Context) error {
 			in, err := r.inMaintenance(ctx, t)
 			if in {
-				return errors.New("the HA master has not taken the request up (check: ha-manager status)")
+				return errors.New("the HA master has not processed the request yet (check: ha-manager status)")
 			}
 			return err
 		}})

@@ -45,7 +45,7 @@ func (r *replacing) planStop(ctx context.Context, t module.Target) ([]module.Cha
 		switch runs, _ := site.Runs(g); {
 		case g.Node != r.node, running && runs && t.Block() != nil && t.Block().Planning:
 		case running && runs:
-			refusals = append(refusals, r.refuse(g.String()+" still runs on it", "a drained node", "qm list; pct list", "migrate it, or shut it down")...)
+			refusals = append(refusals, r.refuse(g.String()+" still runs on the node", "a drained node", "qm list; pct list", "migrate or shut down the guest")...)
 		case slices.Contains(r.given.Abandon, g.ID) && !g.ByHA():
 			after = append(after, r.keepConfig(g))
 		case running:
@@ -84,8 +84,8 @@ func (v *removal) guestsOn(ctx context.Context, t module.Target, from string) (*
 	}
 	if why := site.Missing("configs", "storages", "members", "ha resources", "replication"); why != "" {
 		return nil, module.Refusals{{
-			Host: v.args.Node, Gate: "remove " + v.args.Node, Saw: why, Want: "the configs of its guests",
-			Look: "timeout 5 ls /etc/pve/nodes/" + v.args.Node, Fix: "find out why " + from + " does not answer",
+			Host: v.args.Node, Gate: "remove " + v.args.Node, Saw: why, Want: "readable configurations of the node's guests",
+			Look: "timeout 5 ls /etc/pve/nodes/" + v.args.Node, Fix: "find out why " + from + " does not respond",
 		}}
 	}
 	moves.AskPlugins(ctx, t, site)
@@ -124,7 +124,7 @@ func (r *replacing) powerOff(ctx context.Context, t module.Target, running bool)
 					return err
 				}
 			}
-			return t.WaitFor(ctx, module.Condition{Name: r.node + " is off", Timeout: offWithin, Every: 5 * time.Second, Check: func(ctx context.Context) error {
+			return t.WaitFor(ctx, module.Condition{Name: r.node + " is powered off", Timeout: offWithin, Every: 5 * time.Second, Check: func(ctx context.Context) error {
 				r.removal = viewRemoval(r.args, r.cluster, remaining(ctx, t, r.node))
 				r.byInventory(t)
 				return r.isOff(ctx, t)
@@ -140,14 +140,14 @@ func (r *replacing) mayPowerOff(ctx context.Context, t module.Target) error {
 		return err
 	}
 	if !now.leaving || !now.online(r.node) {
-		return errors.New(r.node + " is no longer as it was planned: resume the run")
+		return errors.New(r.node + " has changed since the plan: resume the run")
 	}
 	if err := now.checkRunning(); err != nil {
 		return err
 	}
 	for _, g := range now.guests() {
 		if !slices.ContainsFunc(r.given.Abandon, func(id int) bool { return strconv.Itoa(id) == g.ID }) {
-			return r.refuse("guest "+g.ID+" has come to it", "a node without guests", "qm list; pct list", "resume the run, which moves it")
+			return r.refuse("guest "+g.ID+" is now on the node", "a node without guests", "qm list; pct list", "resume the run to migrate the guest")
 		}
 	}
 	if v := gates.CephBears(ctx, t, now.from, r.node); !v.OK {
@@ -158,7 +158,7 @@ func (r *replacing) mayPowerOff(ctx context.Context, t module.Target) error {
 
 func (r *replacing) isOff(ctx context.Context, t module.Target) error {
 	if r.conf == nil || r.online(r.node) {
-		return errors.New("the other nodes still see it")
+		return errors.New("the other nodes still report the node as online")
 	}
 	alive, err := r.signsOfLife(ctx, t)
 	if alive != nil {

@@ -65,7 +65,7 @@ func checkVersions(ctx context.Context, t module.Target, node string, members, a
 		versions := pve.ParsePackages(answers.Get("packages").Text)
 		versions[runningKernel] = strings.TrimSpace(string(answers.Text(runningKernel)))
 		if versions["pve-manager"] == "" || versions[runningKernel] == "" {
-			return nil, fmt.Errorf("%s: its versions cannot be read (check: pveversion -v)", *host)
+			return nil, fmt.Errorf("%s: cannot read the package versions (check: pveversion -v)", *host)
 		}
 		return versions, nil
 	})
@@ -80,15 +80,15 @@ func checkVersions(ctx context.Context, t module.Target, node string, members, a
 		}
 	}
 	if qemu := newer["pve-qemu-kvm"]; qemu != "" {
-		t.Warn(node, "its QEMU is newer than the "+qemu+" of the other nodes: upgrade them, or its VMs may not migrate there")
+		t.Warn(node, "this node's QEMU is newer than "+qemu+" on the other nodes. Upgrade the other nodes, or VMs may fail to migrate to them")
 	}
 	if len(saw) == 0 {
 		return nil
 	}
 	return module.Refusals{{
-		Host: node, Gate: "return " + node + " to service", Saw: "it has " + strings.Join(saw, ", "),
-		Want: "the versions of the other nodes, or guests may not return", Look: "pveversion -v",
-		Fix:      "upgrade and reboot it, by hand or with upgrade and reboot tasks before node_join; then resume",
+		Host: node, Gate: "return " + node + " to service", Saw: "the node has " + strings.Join(saw, ", "),
+		Want: "the same versions as on the other nodes, so that guests can migrate back", Look: "pveversion -v",
+		Fix:      "upgrade and reboot the node, manually or with upgrade and reboot tasks before node_join; then resume",
 		Override: fmt.Sprintf(`run replace_node with allow_older = ["%s"]`, strings.Join(slices.Concat(allowed, names), `","`)),
 	}}
 }

@@ -29,12 +29,12 @@ var replacementDoc string
 type replacementArgs struct {
 	Node        inventory.NodeRef `hcl:"node" doc:"The node whose machine is replaced." example:"cluster.lab.pve2"`
 	Step        string            `hcl:"step" oneof:"check stop remove await restore finish" doc:"The step of the replacement."`
-	Abandon     []int             `hcl:"abandon,optional" each_min:"100" doc:"Stopped guests whose local disks are given up with the node. Their configs are kept." example:"[104]"`
+	Abandon     []int             `hcl:"abandon,optional" each_min:"100" doc:"IDs of stopped guests to abandon. Their local disks are lost with the node, and their configurations are kept." example:"[104]"`
 	LocalDisks  bool              `hcl:"with_local_disks,optional" doc:"Whether the local disks of stopped guests may be copied to another node."`
-	Fingerprint string            `hcl:"fingerprint,optional" doc:"The fingerprint of the new machine's host key, from its console. Without it a person is asked."`
-	Again       string            `hcl:"again,optional" doc:"The fingerprint of the machine that an earlier replacement brought, to replace that one."`
-	Reused      []netip.Addr      `hcl:"reused_addresses,optional" doc:"Addresses of the node that another machine answers for now. They are not probed."`
-	AllowOlder  []string          `hcl:"allow_older,optional" doc:"Packages, or kernel, that may be older on the new machine than on the other nodes." example:"[\"kernel\"]"`
+	Fingerprint string            `hcl:"fingerprint,optional" doc:"The fingerprint of the new machine's host key, from its console. If omitted, pxrun asks you to confirm the key."`
+	Again       string            `hcl:"again,optional" doc:"To replace a node again: the host key fingerprint of the machine that the previous replacement added."`
+	Reused      []netip.Addr      `hcl:"reused_addresses,optional" doc:"Former addresses of the node that another machine now uses. pxrun does not probe them."`
+	AllowOlder  []string          `hcl:"allow_older,optional" doc:"Packages that may be older on the new machine than on the other nodes. Use the name kernel for the running kernel." example:"[\"kernel\"]"`
 	Within      time.Duration     `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for the new machine; 0s means no limit."`
 }
 
@@ -49,20 +49,20 @@ var keyFingerprint = lazy.Compile(`^(SHA256:[A-Za-z0-9+/]{43})?$`)
 func (a *replacementArgs) Validate() error {
 	for _, f := range [][2]string{{"fingerprint", a.Fingerprint}, {"again", a.Again}} {
 		if !keyFingerprint.MatchString(f[1]) {
-			return schema.At(f[0], fmt.Errorf("%q is not a fingerprint: write SHA256: and 43 characters, as ssh-keygen -l prints it", f[1]))
+			return schema.At(f[0], fmt.Errorf("%q is not a valid fingerprint: must be SHA256: followed by 43 characters, as printed by ssh-keygen -l", f[1]))
 		}
 	}
 	return nil
 }
 
 type replacementOut struct {
-	Leaving bool `hcl:"leaving" doc:"Whether the old machine is still to be taken out."`
-	Running bool `hcl:"running" doc:"Whether it runs, and is a member that the others see."`
+	Leaving bool `hcl:"leaving" doc:"Whether the old machine still has to be removed."`
+	Running bool `hcl:"running" doc:"Whether the old machine is running and is an online cluster member."`
 }
 
 func replacement(readOwn func(name string) ([]byte, error)) module.Module {
 	return module.Define(module.Spec{
-		Name: "replacement", Summary: "Do one step of replacing the machine of a node", Doc: replacementDoc,
+		Name: "replacement", Summary: "Run one step of a node replacement", Doc: replacementDoc,
 		Scope: module.PerCluster, Risk: module.RiskDestructive, MayBeAway: true, ExplicitFacts: true, Purpose: module.Procedure,
 	}, module.Funcs[replacementArgs, replacementOut]{
 		Plan: func(ctx context.Context, t module.Target, args replacementArgs) ([]module.Change, error) {
@@ -113,8 +113,8 @@ func survey(ctx context.Context, t module.Target, args replacementArgs) (*replac
 		return nil, err
 	}
 	if r.conf == nil {
-		return nil, r.refuse(fmt.Sprintf("no other node is a member of a cluster %q", r.cluster), "a cluster that goes on without it",
-			"pvecm status", "reinstall it, apply the site's runbook, and restore its guests from backups")
+		return nil, r.refuse(fmt.Sprintf("no other node is a member of a cluster named %q", r.cluster), "a cluster that keeps running without this node",
+			"pvecm status", "reinstall the node, apply the site's runbook, and restore its guests from backups")
 	}
 	r.from = r.members[0].Host
 	if actor, ok := r.actor(); ok {
@@ -142,7 +142,7 @@ func (r *replacing) refuse(saw, want, look, fix string) module.Refusals {
 
 // replacedAlready is the refusal that keeps a second apply from taking the new machine out.
 func (r *replacing) replacedAlready(saw string) module.Refusals {
-	refusals := r.refuse(saw, "a machine that is to be replaced", "cat "+replaceRecordPath(r.node), "")
+	refusals := r.refuse(saw, "a node that has not been replaced yet", "cat "+replaceRecordPath(r.node), "")
 	permit.Offer(refusals[0], permit.Set("again", r.record.NewKey).Then(", to replace that machine too"))
 	return refusals
 }
@@ -153,7 +153,7 @@ func (r *replacing) check(ctx context.Context, t module.Target, readOwn func(str
 		return module.Refusals{left}
 	}
 	if by := r.record.FinishedBy; by != "" && by != t.Run() {
-		return r.replacedAlready("run " + by + " has replaced it already")
+		return r.replacedAlready("run " + by + " has already replaced this node")
 	}
 	if !r.leaving {
 		return nil
@@ -166,7 +166,7 @@ func (r *replacing) check(ctx context.Context, t module.Target, readOwn func(str
 	}
 	own, _ := readOwn("/proc/sys/kernel/random/boot_id") // only Linux has it, and every node is Linux
 	if r.self.BootID != "" && r.self.BootID == strings.TrimSpace(string(own)) {
-		return r.refuse("pxrun runs on it", "a controller that stays on", "hostname", "run pxrun on another node, or outside the cluster")
+		return r.refuse("pxrun runs on this node", "a controller that keeps running during the replacement", "hostname", "run pxrun on another node, or outside the cluster")
 	}
 	return r.checkRunning()
 }
@@ -175,14 +175,14 @@ func (r *replacing) check(ctx context.Context, t module.Target, readOwn func(str
 func (r *replacing) checkRunning() error {
 	switch rest := r.ballot(r.conf.Names()).Without(r.node); {
 	case r.self.Err != nil:
-		return r.refuse(fmt.Sprintf("the other nodes see it online, and pxrun cannot read it: %v", r.self.Err),
-			"a node that pxrun can drain, or one that is off", "pvecm nodes", justOff+"; otherwise repair its SSH access, or power it off")
+		return r.refuse(fmt.Sprintf("the other nodes report this node as online, but pxrun cannot read its state: %v", r.self.Err),
+			"a node that pxrun can drain, or a node that is powered off", "pvecm nodes", justOff+"; otherwise repair its SSH access, or power it off")
 	case r.self.Hostname != r.node:
-		return r.refuse(fmt.Sprintf("its address in the site leads to the machine %q", r.self.Hostname), "the machine "+r.node,
+		return r.refuse(fmt.Sprintf("the node's address in the site belongs to the machine %q", r.self.Hostname), "the machine "+r.node,
 			"hostname", "correct the address in the site")
 	case !rest.Quorate():
-		return r.refuse(fmt.Sprintf("while it is off, %d of %d votes are left and %d are needed", rest.Total(), rest.Expected(), rest.Quorum()),
-			"quorum without it", "pvecm status", "bring offline nodes back; with two nodes, add a QDevice first")
+		return r.refuse(fmt.Sprintf("while the node is powered off, only %d of %d votes remain, but quorum requires %d", rest.Total(), rest.Expected(), rest.Quorum()),
+			"quorum without this node", "pvecm status", "bring the offline nodes back online; with two nodes, add a QDevice first")
 	}
 	return nil
 }
@@ -202,11 +202,11 @@ func (r *replacing) checkOff(ctx context.Context, t module.Target) error {
 		alive.Gate = "replace " + r.node
 		if key, err := r.shownKey(ctx, t); err == nil && !key.Trusted {
 			permit.Offer(alive, permit.Set("fingerprint", key.Fingerprint).
-				Then(", if its console shows that key and it has been reinstalled already"))
+				Then(", if the node is already reinstalled and its console shows that key"))
 		}
 		return module.Refusals{alive}
 	}
-	t.Warn(r.node, "it is silent, and so is a running node that is cut off: check that its power is off before you approve")
+	t.Warn(r.node, "the node does not respond, but may still be running without a network connection. Check that it is powered off before you approve")
 	return nil
 }
 
@@ -257,7 +257,7 @@ func (r *replacing) plan(ctx context.Context, t module.Target) (changes []module
 	case step == "await":
 		changes, err = r.planAwait(ctx, t)
 		if allowed := r.given.AllowOlder; !slices.Equal(allowed, r.record.AllowOlder) { // node_join reads it there
-			changes = append(changes, r.noting("allow-older", fmt.Sprintf("record what may be older on %s: %q", r.node, allowed),
+			changes = append(changes, r.noting("allow-older", fmt.Sprintf("record which packages may be older on %s: %q", r.node, allowed),
 				func(rec *replaceRecord) { rec.AllowOlder = allowed }))
 		}
 	case step == "restore" && r.record.FinishedBy == "":

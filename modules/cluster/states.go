@@ -71,7 +71,7 @@ func clusterAddr(s pve.NodeState, h inventory.Host) (string, error) {
 	if a, err := netip.ParseAddr(h.Address); err == nil {
 		return a.String(), nil
 	}
-	return "", fmt.Errorf("%s: its name %q does not resolve (check: getent ahosts %s)", s.Host, s.Hostname, s.Hostname)
+	return "", fmt.Errorf("%s: the hostname %q does not resolve (check: getent ahosts %s)", s.Host, s.Hostname, s.Hostname)
 }
 
 // detached is a job that runs a Proxmox tool from a working directory outside of /etc/pve, which may be unmounted

@@ -22,8 +22,8 @@ const askAtOnce = `q() { k=$1; shift; o=$(` + Concurrent + ` "$@" -f json 2>&1 <
 
 // SilenceRemedy is the way on where no monitor answers. pxrun does not choose: monitors that are down look much like
 // monitors that are gone.
-const SilenceRemedy = "bring Ceph's monitors back; or, if Ceph is abandoned and has no OSD and no storage, " +
-	"on one node: mv /etc/pve/ceph.conf /root/ceph.conf.abandoned"
+const SilenceRemedy = "start the Ceph monitors. If Ceph is no longer used and has no OSDs or storages, " +
+	"run this on one node: mv /etc/pve/ceph.conf /root/ceph.conf.abandoned"
 
 // IfAble ends a script with the status 3 on a node that cannot ask the cluster's Ceph. One that only computes has no
 // /etc/ceph/ceph.conf, or a file for another Ceph.

@@ -66,7 +66,7 @@ func ProbeCluster() transport.Command { return clusterProbe }
 func ReadCluster(ctx context.Context, host string, conn transport.Conn) (*Cluster, error) {
 	answers, err := frame.Ask(ctx, conn, clusterProbe)
 	if err != nil {
-		return nil, fmt.Errorf("read Ceph's state from %s: %w", host, err)
+		return nil, fmt.Errorf("cannot read Ceph's state from %s: %w", host, err)
 	}
 	return ParseCluster(host, answers), nil
 }
@@ -77,7 +77,7 @@ func ReadAny(
 	ctx context.Context, hosts []string, connect func(context.Context, string) (transport.Conn, error),
 ) (*Cluster, error) {
 	var best *Cluster
-	failure := errors.New("there is no node to ask for Ceph's state")
+	failure := errors.New("no node is available to query Ceph's state")
 	tries := 0
 	for _, host := range hosts {
 		var c *Cluster
@@ -131,12 +131,12 @@ func (c *Cluster) conversation(a frame.Answer) {
 		c.unable = true
 		return
 	case a.Hung():
-		c.Silence = "the monitors did not answer"
+		c.Silence = "the monitors did not respond"
 		return
 	case a.RC != 0 || !ended:
 		c.Silence = fmt.Sprintf("ceph failed (exit %d): %s", a.RC, lastLine(a.Text))
 		if a.RC == 1 && strings.Contains(string(a.Text), "timed out") {
-			c.Silence = "the monitors did not answer within 10 s"
+			c.Silence = "the monitors did not respond within 10 s"
 		}
 		return
 	}
@@ -167,7 +167,7 @@ func (c *Cluster) conversation(a frame.Answer) {
 		fail(e)
 	}
 	if err != nil {
-		c.Silence = "the monitors' answer makes no sense: " + err.Error()
+		c.Silence = "invalid response from the monitors: " + err.Error()
 		return
 	}
 	c.store = parseStore(parts["store"])

@@ -210,7 +210,7 @@ func (d *Disk) Busy() []string {
 		}
 		switch {
 		case strings.HasPrefix(b.Type, "raid"), b.Type == "mpath", b.FS == "linux_raid_member":
-			out = append(out, b.Name+" is part of a RAID or of multipath")
+			out = append(out, b.Name+" is part of a RAID or multipath device")
 		case b.FS == "zfs_member":
 			out = append(out, b.Name+" is part of a ZFS pool")
 		}

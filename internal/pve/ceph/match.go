@@ -62,7 +62,7 @@ func MatchDisk(n *Node, m *OSDMap, fsid, byID string) Match {
 			}
 		}
 		slices.Sort(users)
-		found.Saw = "it holds " + strings.Join(users, ", ")
+		found.Saw = "the disk contains " + strings.Join(users, ", ")
 		return found
 	}
 	if what := d.obstacles(); len(what) > 0 {
@@ -114,7 +114,7 @@ func (n *Node) missing(m *OSDMap, byID string) Match {
 	}
 	saw := fmt.Sprintf("the node has no %s", byID)
 	if o, ok := n.lastOn(m, disk); ok {
-		saw += fmt.Sprintf("; osd.%d was on it and is %s", o.ID, upDown(o.Up))
+		saw += fmt.Sprintf("; osd.%d was on that disk and is %s", o.ID, upDown(o.Up))
 	}
 	var free []string
 	for i := range n.Disks {
@@ -124,7 +124,7 @@ func (n *Node) missing(m *OSDMap, byID string) Match {
 		}
 	}
 	if len(free) > 0 {
-		saw += "; disks with nothing on them: " + strings.Join(free, ", ")
+		saw += "; empty disks: " + strings.Join(free, ", ")
 	}
 	return Match{Found: Missing, Saw: saw, Look: "ls -l /dev/disk/by-id"}
 }
@@ -165,11 +165,11 @@ func (n *Node) matchOSD(m *OSDMap, fsid string, d *Disk, id int) Match {
 		}
 	}
 	if fsid == "" {
-		found.Found, found.Saw = Carries, fmt.Sprintf("osd.%d of a Ceph cluster that this one knows nothing of", id)
+		found.Found, found.Saw = Carries, fmt.Sprintf("osd.%d of an unknown Ceph cluster", id)
 		return found
 	}
 	if m == nil {
-		found.Found, found.Saw = Unmatched, fmt.Sprintf("osd.%d, and the monitors cannot be asked about it", id)
+		found.Found, found.Saw = Unmatched, fmt.Sprintf("the disk contains osd.%d, which cannot be verified because the monitors do not respond", id)
 		return found
 	}
 	o, known := m.OSD(id)
@@ -178,17 +178,17 @@ func (n *Node) matchOSD(m *OSDMap, fsid string, d *Disk, id int) Match {
 		found.Found, found.Saw = Carries, fmt.Sprintf("osd.%d, which the cluster does not know: it was removed, or belongs to another cluster", id)
 	case o.NodeName != "" && o.NodeName != n.Host:
 		found.Found = Swapped
-		found.Saw = fmt.Sprintf("the disk says osd.%d, and osd.%d last ran on %s (it is %s)", id, id, o.NodeName, upDown(o.Up))
+		found.Saw = fmt.Sprintf("the disk contains osd.%d, but osd.%d last ran on %s (the OSD is %s)", id, id, o.NodeName, upDown(o.Up))
 	case !o.sameDisk(d):
 		found.Found = Swapped
-		found.Saw = fmt.Sprintf("osd.%d last ran on the disk %s, and is on one with serial %s now", id, strings.Join(o.disks(), " and "), d.Serial)
+		found.Saw = fmt.Sprintf("osd.%d last ran on the disk %s, but is now on the disk with serial number %s", id, strings.Join(o.disks(), " and "), d.Serial)
 	case o.Host == "" && !o.Up && !o.NeverIn():
 		// It was taken out of the CRUSH map, or hangs elsewhere in it: it may hold the only copy of something.
 		found.Found = Unmatched
-		found.Saw = fmt.Sprintf("osd.%d is on it, down, and part of no host, and it has held data before", id)
+		found.Saw = fmt.Sprintf("the disk contains osd.%d, which is down and belongs to no host, but has stored data before", id)
 	case o.Host == "" && !o.Up && !n.Daemons[fmt.Sprint("osd.", id)].Unit.Running(): // else it starts for the first time
 		found.Found = Cut
-		found.Saw = fmt.Sprintf("osd.%d is on it, down, and part of no host: its creation was cut off, or is under way", id)
+		found.Saw = fmt.Sprintf("the disk contains osd.%d, which is down and belongs to no host: its creation was interrupted or is in progress", id)
 	default:
 		found.Found = HasOSD
 	}

@@ -82,7 +82,7 @@ func ProbeNode() transport.Command { return nodeProbe }
 func ReadNode(ctx context.Context, host string, conn transport.Conn) *Node {
 	answers, err := frame.Ask(ctx, conn, nodeProbe)
 	if err != nil {
-		return &Node{Host: host, Err: fmt.Errorf("read Ceph on %s: %w", host, err)}
+		return &Node{Host: host, Err: fmt.Errorf("cannot read Ceph's state on %s: %w", host, err)}
 	}
 	return ParseNode(host, answers)
 }
@@ -106,7 +106,7 @@ func ParseNode(host string, answers frame.Answers) *Node {
 		if a.RC != 0 && !slices.Contains(okay, a.RC) {
 			n.Unread[name] = "exit " + strconv.Itoa(a.RC) + ": " + strings.TrimSpace(string(a.Text))
 			if a.Hung() {
-				n.Unread[name] = "no answer within its time limit"
+				n.Unread[name] = "no response within the time limit"
 			}
 			return nil
 		}

@@ -41,10 +41,10 @@ var (
 func (o Option) Normal(value string) (string, error) {
 	normal, ok := o.normal(value)
 	if !ok {
-		return value, fmt.Errorf("it takes a value of the type %s", o.Type)
+		return value, fmt.Errorf("the value must be of type %s", o.Type)
 	}
 	if len(o.Values) > 0 && !slices.Contains(o.Values, normal) {
-		return value, fmt.Errorf("it takes one of %s", strings.Join(o.Values, ", "))
+		return value, fmt.Errorf("the value must be one of %s", strings.Join(o.Values, ", "))
 	}
 	number := func(v any) float64 {
 		if n, err := strconv.ParseFloat(fmt.Sprint(v), 64); err == nil {
@@ -53,9 +53,9 @@ func (o Option) Normal(value string) (string, error) {
 		return math.NaN()
 	}
 	if n := number(normal); n < number(o.Min) {
-		return value, fmt.Errorf("its minimum is %v", o.Min)
+		return value, fmt.Errorf("the minimum is %v", o.Min)
 	} else if n > number(o.Max) {
-		return value, fmt.Errorf("its maximum is %v", o.Max)
+		return value, fmt.Errorf("the maximum is %v", o.Max)
 	}
 	return normal, nil
 }

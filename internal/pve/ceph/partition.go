@@ -45,13 +45,13 @@ func (d *Disk) adoptPartitions() {
 func (d *Disk) boundPartition() []string {
 	var out []string
 	if use := partitionUses[d.PartType]; use != "" && use != forZFS {
-		out = append(out, d.Name+" is for "+use)
+		out = append(out, d.Name+" is reserved for "+use)
 	}
 	if d.inArray {
-		out = append(out, d.Whole+" is part of a RAID or of multipath")
+		out = append(out, d.Whole+" is part of a RAID or multipath device")
 	}
 	if d.IsPartition() && slices.ContainsFunc(d.Below, func(b Disk) bool { return b.Type != "lvm" }) {
-		out = append(out, d.Name+" is held by "+d.Below[0].Name)
+		out = append(out, d.Name+" is in use by "+d.Below[0].Name)
 	}
 	return out
 }

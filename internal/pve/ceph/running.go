@@ -104,16 +104,16 @@ func (a *answerReader) decode(name string, into any) {
 	switch {
 	case a.err != nil:
 	case !found:
-		a.err = fmt.Errorf("ceph: the answer %q is missing", name)
+		a.err = fmt.Errorf("ceph: the output of query %q is missing", name)
 	case status == "124" || status == "137": // the body may be a whole answer that came too late
-		a.err = fmt.Errorf("ceph: the answer %q did not come within its time limit (check: ceph -s; uptime)", name)
+		a.err = fmt.Errorf("ceph: query %q timed out (check: ceph -s; uptime)", name)
 	case status != "0":
-		a.err = fmt.Errorf("ceph failed (exit %s): %s", status, cmp.Or(lastLine([]byte(body)), "the monitors did not answer"))
+		a.err = fmt.Errorf("ceph failed (exit %s): %s", status, cmp.Or(lastLine([]byte(body)), "the monitors did not respond"))
 	default:
 		// Some answers span lines whatever the format.
 		start := max(0, strings.Index(body, "\n"+string(JSONOf(body))))
 		if err := json.NewDecoder(strings.NewReader(body[start:])).Decode(into); err != nil {
-			a.err = fmt.Errorf("ceph: invalid answer %q: %w", name, err)
+			a.err = fmt.Errorf("ceph: invalid output of query %q: %w", name, err)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func (c *Cluster) Lost(ids []int) string {
 	for _, p := range c.Map.Pools {
 		rule := c.RuleOf(p)
 		if places := c.Map.Places(rule, func(o OSD) bool { return !gone(o) }); places < p.Size {
-			why = append(why, fmt.Sprintf("pool %s keeps %d copies and would find %d places (%s)", p.Name, p.Size, places, rule.Over()))
+			why = append(why, fmt.Sprintf("pool %s has %d replicas, but only %d could be placed (failure domain: %s)", p.Name, p.Size, places, rule.Over()))
 		}
 	}
 	if w := c.space(gone); w != "" {
@@ -56,7 +56,7 @@ func (c *Cluster) LostByMoving(to map[string]string, kind string) string {
 			continue
 		}
 		if places := moved.Places(c.Rules[i], all); places < p.Size && c.Map.Places(c.Rules[i], all) >= p.Size {
-			why = append(why, fmt.Sprintf("pool %s keeps %d copies and would find %d places (%s)", p.Name, p.Size, places, c.Rules[i].Over()))
+			why = append(why, fmt.Sprintf("pool %s has %d replicas, but only %d could be placed (failure domain: %s)", p.Name, p.Size, places, c.Rules[i].Over()))
 		}
 	}
 	return strings.Join(why, "; ")
@@ -78,7 +78,7 @@ func (c *Cluster) space(gone func(OSD) bool) string {
 	}
 	rest := float64(c.Status.PGs.Bytes) * left / all
 	if used := float64(c.Status.PGs.Used); used > fullest*rest {
-		return fmt.Sprintf("%s are used, and %s would be left", Bytes(c.Status.PGs.Used), Bytes(int64(rest)))
+		return fmt.Sprintf("%s are in use, and the remaining capacity would be %s", Bytes(c.Status.PGs.Used), Bytes(int64(rest)))
 	}
 	return ""
 }
@@ -87,9 +87,9 @@ func (c *Cluster) space(gone func(OSD) bool) string {
 func MonAdvice(n int) string {
 	switch {
 	case n == 1:
-		return "one monitor: when its node is down, so is all storage; three are the usual number"
+		return "one monitor: all Ceph storage is unavailable while that node is down. Three monitors are recommended"
 	case n == 2:
-		return "two monitors: when either node is down, so is all storage, which is worse than with one; use three"
+		return "two monitors: all Ceph storage is unavailable while either node is down, which is worse than one monitor. Use three monitors"
 	case n > 0 && n%2 == 0:
 		return fmt.Sprintf("%d monitors tolerate no more failures than %d: use an odd number", n, n-1)
 	}
@@ -102,22 +102,22 @@ func PoolAdvice(name string, size, minSize, places int, rule Rule) []string {
 	var out []string
 	switch {
 	case size == 1:
-		out = append(out, fmt.Sprintf("pool %s keeps a single copy: the first disk that fails takes data with it", name))
+		out = append(out, fmt.Sprintf("pool %s has a single replica: any disk failure loses data", name))
 	case size == 2:
-		out = append(out, fmt.Sprintf("pool %s keeps two copies: while a node restarts there is one left, and a second failure loses data; use size 3", name))
+		out = append(out, fmt.Sprintf("pool %s has two replicas: only one remains while a node reboots, and a failure at that time loses data. Use size 3", name))
 	}
 	if minSize == 1 && size > 1 {
-		out = append(out, fmt.Sprintf("pool %s takes writes with one copy (min_size 1): a failure at that time loses data; use min_size 2", name))
+		out = append(out, fmt.Sprintf("pool %s accepts writes with one replica (min_size 1): a failure at that time loses data; use min_size 2", name))
 	}
 	if size > 1 && minSize > size-max(1, rule.Per) {
-		out = append(out, fmt.Sprintf("pool %s stops when a single %s is down: %d of its %d copies must be available (min_size)", name, domain, minSize, size))
+		out = append(out, fmt.Sprintf("pool %s blocks I/O when a single %s is down: %d of its %d replicas must be available (min_size)", name, domain, minSize, size))
 	}
 	switch {
 	case places >= size:
 	case rule.Per > 0:
-		out = append(out, fmt.Sprintf("pool %s keeps %d copies on %s, and there are places for %d: it never becomes clean", name, size, rule.Over(), places))
+		out = append(out, fmt.Sprintf("pool %s needs %d replicas on %s, but only %d can be placed, so it never becomes clean", name, size, rule.Over(), places))
 	default:
-		out = append(out, fmt.Sprintf("pool %s keeps %d copies, each on a %s of its own, and there are %d: it never becomes clean", name, size, domain, places))
+		out = append(out, fmt.Sprintf("pool %s needs %d replicas, each on a separate %s, but only %d can be placed, so it never becomes clean", name, size, domain, places))
 	}
 	return out
 }
@@ -154,7 +154,7 @@ func (c *Cluster) AtRisk(own []OSD) string {
 			left = min(left, max(p.Size-places(true), 0))
 		}
 		if need := max(2, p.MinSize); left < need {
-			return fmt.Sprintf("pool %s would be left with %d of its %d replicas, and needs %d", p.Name, left, p.Size, need)
+			return fmt.Sprintf("pool %s would be left with %d of its %d replicas, but needs %d", p.Name, left, p.Size, need)
 		}
 	}
 	if why := c.Status.Serving(); why != "" {

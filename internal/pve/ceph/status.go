@@ -75,7 +75,7 @@ func ParseStatus(text []byte) (*Status, error) {
 		return nil, fmt.Errorf("ceph -s: %w", err)
 	}
 	if s.Health.Status == "" {
-		return nil, fmt.Errorf("ceph -s: no health in the answer")
+		return nil, fmt.Errorf("ceph -s: the output has no health status")
 	}
 	return &s, nil
 }
@@ -105,7 +105,7 @@ func (s *Status) Clean() string {
 	case len(dirty) > 0:
 		return "placement groups: " + strings.Join(dirty, ", ")
 	case sum != s.PGs.Total:
-		return fmt.Sprintf("%d of %d placement groups have a state", sum, s.PGs.Total)
+		return fmt.Sprintf("only %d of %d placement groups have reported their state", sum, s.PGs.Total)
 	}
 	return ""
 }

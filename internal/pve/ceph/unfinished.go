@@ -71,5 +71,5 @@ func (u Unfinished) String() string {
 
 // Remedy says how to finish it.
 func (u Unfinished) Remedy() string {
-	return "restart no node; finish the upgrade with pxrun resume, or pxrun apply ceph_upgrade --arg to=" + u.To
+	return "do not reboot any node; finish the upgrade with pxrun resume, or pxrun apply ceph_upgrade --arg to=" + u.To
 }

@@ -49,7 +49,7 @@ func (s Step) JudgeCluster(r *Running) *Obstacle {
 		if release := ReleaseOf(p.Version); release != s.From && release != s.To {
 			fix := "upgrade one release at a time: to " + s.From + " first"
 			if release > s.To {
-				fix = "name a later release: Ceph cannot be downgraded"
+				fix = "specify a later release: Ceph cannot be downgraded"
 			}
 			return &Obstacle{fmt.Sprintf("%s runs %s", p, cmp.Or(p.Version, "an unknown version")), "all daemons on " + s.From + " or " + s.To, "ceph versions", fix}
 		}
@@ -62,7 +62,7 @@ func (s Step) JudgeCluster(r *Running) *Obstacle {
 	}
 	if len(r.FileStore) > 0 { // Ceph's own warning can be muted
 		return &Obstacle{
-			"FileStore is in use by " + strings.Join(r.FileStore, ", "), "only BlueStore OSDs: from reef on, no other starts",
+			"FileStore is in use by " + strings.Join(r.FileStore, ", "), "only BlueStore OSDs: reef and later do not support FileStore",
 			"ceph osd count-metadata osd_objectstore", "destroy these OSDs and create them again, one at a time",
 		}
 	}
@@ -72,7 +72,8 @@ func (s Step) JudgeCluster(r *Running) *Obstacle {
 	// restful is enabled by default, and serves only once it has a certificate.
 	for _, name := range r.Modules {
 		if name == "zabbix" || name == "restful" && r.Services[name] != "" {
-			return &Obstacle{"the manager module " + name + " is in use", "no use of modules that tentacle lacks", "ceph mgr module ls; ceph mgr services", "replace it, then: ceph mgr module disable " + name}
+			return &Obstacle{"the manager module " + name + " is in use", "no modules that were removed in tentacle",
+				"ceph mgr module ls; ceph mgr services", "switch to an alternative, then run: ceph mgr module disable " + name}
 		}
 	}
 	return nil
@@ -84,7 +85,8 @@ func (s Step) JudgeNode(installed map[string]string) *Obstacle {
 	manager, have := installed["pve-manager"], installed["ceph-base"]
 	switch needs := Installable[s.To]; {
 	case !slices.Contains(Offered(pve.Major(manager), ""), s.To):
-		return &Obstacle{"Proxmox VE " + manager + " has no Ceph " + s.To, "a release of Proxmox VE that offers it", "pveversion", "upgrade Proxmox VE first: pxrun apply major_upgrade"}
+		return &Obstacle{"Proxmox VE " + manager + " does not support Ceph " + s.To, "a Proxmox VE release that supports this Ceph release",
+			"pveversion", "upgrade Proxmox VE first: pxrun apply major_upgrade"}
 	case !needs.In(installed):
 		return &Obstacle{needs.Saw(installed), needs.Want(), needs.Look(), update}
 	case have != "" && pve.CompareVersions(have, s.Oldest) < 0:
@@ -103,7 +105,7 @@ func JudgeLibrary(installed map[string]string, offered string) *Obstacle {
 	}
 	return &Obstacle{
 		fmt.Sprintf("libpve-storage-perl %s cannot use RBD storages with the client of Ceph %s", library, offered), "a libpve-storage-perl newer than " + lastBroken,
-		"apt-cache policy libpve-storage-perl", "pxrun release; check that the repository of Proxmox VE is current; then pxrun apply rolling_upgrade",
+		"apt-cache policy libpve-storage-perl", "pxrun release; check that the Proxmox VE repository is up to date; then pxrun apply rolling_upgrade",
 	}
 }
 
@@ -111,8 +113,8 @@ func JudgeLibrary(installed map[string]string, offered string) *Obstacle {
 func (s Step) JudgeOffer(have, offered string) *Obstacle {
 	if HasNewCipher(have) && !HasNewCipher(offered) {
 		return &Obstacle{
-			fmt.Sprintf("the repository offers %s, which lacks the cipher that %s has introduced: its daemons would fail", offered, have),
-			"Ceph " + newCipherSince[s.To] + " or newer", "apt-cache policy ceph-common", "update the mirror, or wait until the repository has it",
+			fmt.Sprintf("the repository offers %s, whose daemons would fail because it lacks the cipher introduced in %s", offered, have),
+			"Ceph " + newCipherSince[s.To] + " or newer", "apt-cache policy ceph-common", "update the mirror, or wait until the repository has that version",
 		}
 	}
 	return nil

@@ -37,13 +37,13 @@ func Ask[T any](ctx context.Context, nodes []string, read func(ctx context.Conte
 	defer reads.Wait()
 	defer cancel()
 	answers := make(chan answer, len(nodes))
-	failed := errors.New("there is no node to ask")
+	failed := errors.New("no node is available to query")
 	for asked, ended := 0, 0; ; {
 		var slow <-chan time.Time
 		if asked < len(nodes) && (asked == 0 || ctx.Err() == nil) {
 			node := nodes[asked]
 			reads.Go(func() {
-				a := answer{node: node, err: errors.New("the read has panicked")}
+				a := answer{node: node, err: errors.New("internal error: the query panicked")}
 				defer func() { answers <- a }()
 				a.value, a.err = read(ctx, node)
 			})

@@ -81,7 +81,7 @@ func WaitForWork(ctx context.Context, t module.Target, name string, limit time.D
 		if _, working := errors.AsType[Working](err); working {
 			seen = now
 		} else if err != nil && now-seen > taskWait {
-			return module.Fatal(fmt.Errorf("no answer for %s: %w\n  check: pvecm status\n  next: bring the node back, then pxrun resume",
+			return module.Fatal(fmt.Errorf("no response for %s: %w\n  check: pvecm status\n  next: bring the node back, then pxrun resume",
 				humanize.Span(taskWait), err))
 		}
 		return err

@@ -76,8 +76,8 @@ func (g Guests) Refuse(gate string, ids ...int) *module.Refusal {
 	for _, id := range ids {
 		if g.Removed[id] {
 			return &module.Refusal{
-				Gate: gate, Saw: fmt.Sprintf("an earlier task destroys guest %d", id), Want: "a guest that stays",
-				Fix: "take the guest out of this task, or keep it",
+				Gate: gate, Saw: fmt.Sprintf("an earlier task destroys guest %d", id), Want: "a guest that still exists when this task runs",
+				Fix: "remove the guest from this task, or do not destroy the guest",
 			}
 		}
 	}

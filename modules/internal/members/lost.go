@@ -25,14 +25,17 @@ const (
 type LostError struct{ Node string }
 
 func (e *LostError) Error() string {
-	return fmt.Sprintf("the cluster has not seen %s for %s: it is down or cut off\n  check: pvecm status; the console of %s\n  next: bring %s back, then pxrun resume", e.Node, humanize.Span(lostAfter), e.Node, e.Node)
+	return fmt.Sprintf("the cluster has not seen %s for %s: the node is down or disconnected\n  check: pvecm status; "+
+		"the console of %s\n  next: bring %s back, then pxrun resume", e.Node, humanize.Span(lostAfter), e.Node, e.Node)
 }
 
 // HungError says that /etc/pve does not answer on a node that has a part in some work, which hangs for as long.
 type HungError struct{ Node string }
 
 func (e *HungError) Error() string {
-	return fmt.Sprintf("/etc/pve has not answered on %[1]s for %[2]s: commands there hang\n  check: systemctl status pve-cluster; journalctl -u pve-cluster on %[1]s\n  next: systemctl restart pve-cluster on %[1]s, or restart %[1]s if that hangs too; then pxrun resume", e.Node, humanize.Span(lostAfter))
+	return fmt.Sprintf("/etc/pve has not responded on %[1]s for %[2]s: commands there hang\n  check: systemctl status pve-cluster; "+
+		"journalctl -u pve-cluster on %[1]s\n  next: systemctl restart pve-cluster on %[1]s, or reboot %[1]s if that hangs too; then pxrun resume",
+		e.Node, humanize.Span(lostAfter))
 }
 
 // sign is one by which a wait for work is given up.
@@ -78,7 +81,7 @@ func while(ctx context.Context, t module.Target, do func(context.Context) error,
 	err := do(within)
 	if why := context.Cause(within); err != nil && ctx.Err() == nil && why != nil {
 		if lost, ok := errors.AsType[*LostError](why); ok {
-			t.Record(lost.Node, module.NodeDown{Saw: "the cluster has not seen it for " + humanize.Span(lostAfter)})
+			t.Record(lost.Node, module.NodeDown{Saw: "the cluster has not seen the node for " + humanize.Span(lostAfter)})
 		}
 		return why
 	}

@@ -69,7 +69,7 @@ func Look(ctx context.Context, t module.Target, gate string) (*View, error) {
 		v.Nodes, v.Actors = t.Cluster().Nodes, writable(v.States) // a node for itself is all there is
 	default:
 		return nil, module.Refusals{{
-			Gate: gate, Saw: fmt.Sprintf("no node is a member of a cluster %q", v.Cluster), Want: "a cluster", Look: "pvecm status",
+			Gate: gate, Saw: fmt.Sprintf("no node is a member of a cluster named %q", v.Cluster), Want: "a cluster", Look: "pvecm status",
 			Fix: "create the cluster first, with the modules cluster_create and node_join",
 		}}
 	}
@@ -85,7 +85,7 @@ func Look(ctx context.Context, t module.Target, gate string) (*View, error) {
 	if len(v.Actors) == 0 && len(planned) > 0 { // the making of the cluster was cut off, and an earlier task finishes it
 		v.Actors = planned[:1]
 		if v.Coming == "" {
-			v.Coming = "the cluster is finished by an earlier task"
+			v.Coming = "an earlier task finishes creating the cluster"
 		}
 	}
 	allowed := slices.DeleteFunc(slices.Clone(v.Actors), func(name string) bool { return !t.Selected(name) })
@@ -95,8 +95,8 @@ func Look(ctx context.Context, t module.Target, gate string) (*View, error) {
 	v.Actors = allowed
 	if len(v.Actors) == 0 {
 		return nil, module.Refusals{{
-			Gate: gate, Saw: errors.Join(append(failed, errors.New("no member that answers is quorate"))...).Error(), Want: "a quorate member",
-			Look: "pvecm status", Fix: "bring offline nodes back",
+			Gate: gate, Saw: errors.Join(append(failed, errors.New("no reachable member is quorate"))...).Error(), Want: "a quorate member",
+			Look: "pvecm status", Fix: "bring the offline nodes back online",
 		}}
 	}
 	return v, nil
@@ -115,8 +115,8 @@ func Recent(ctx context.Context, t module.Target, gate string) (*View, error) {
 // LeftOut refuses what any of some nodes could do while --limit leaves all of them out.
 func LeftOut(gate string, nodes []string) module.Refusals {
 	return module.Refusals{{
-		Gate: gate, Saw: strings.Join(nodes, ", ") + " left out by --limit, and no node in the run is a quorate member", Want: "a quorate member that may be acted on",
-		Look: "pvecm status", Fix: "add one of them to --limit",
+		Gate: gate, Saw: strings.Join(nodes, ", ") + " excluded by --limit, and no node in the run is a quorate member", Want: "a quorate member that is included in the run",
+		Look: "pvecm status", Fix: "add one of these nodes to --limit",
 	}}
 }
 
