@@ -77,7 +77,7 @@ func (r *run) verdict(ctx context.Context, s event.Summary, err error) (event.St
 		return worse(status, ended.Status), ended
 	}
 	if severity[status] > severity[event.Deferred] {
-		err = &RunError{Status: status, Reason: "the run did not do everything: see the summary"}
+		err = &RunError{Status: status, Reason: "the run did not complete all tasks: see the summary"}
 	}
 	return status, err
 }
@@ -239,11 +239,11 @@ func (e *Engine) tellUnknown(ctx context.Context) {
 		return
 	}
 	for _, u := range e.cfg.Past.Unknown {
-		next := "so it is read again from the host"
+		next := "so pxrun checks the host again"
 		if u.Change.Imperative {
-			next = "and the host cannot tell, so it may be done a second time"
+			next = "and cannot be checked on the host, so the change may be made twice"
 		}
-		e.tell(ctx, u.Step, u.Change.Host, event.Warning{Text: fmt.Sprintf("outcome was unknown when the run ended, %s: %s", next, u.Change.Summary)})
+		e.tell(ctx, u.Step, u.Change.Host, event.Warning{Text: fmt.Sprintf("a change's outcome was unknown when the run ended, %s: %s", next, u.Change.Summary)})
 	}
 }
 
@@ -339,7 +339,7 @@ func (r *run) step(ctx context.Context, s Step, only []string) bool {
 // announce writes down what is about to happen. Without that on disk nothing may happen.
 func (r *run) announce(ctx context.Context, n *node, host string, body event.Body) error {
 	if err := r.e.cfg.Bus.Emit(ctx, n.task.Path, host, body); err != nil {
-		err = fmt.Errorf("the journal cannot be written, so nothing more is changed: %w", err)
+		err = fmt.Errorf("the journal cannot be written, so no more changes are made: %w", err)
 		r.stop(err)
 		return err
 	}

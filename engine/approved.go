@@ -69,9 +69,9 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 		case forecast || h.Condition != "" || h.failsNow:
 			why = h.beyondForecast(was, c)
 		case was == nil:
-			why = "was not planned"
+			why = "this change was not planned"
 		case was.Action != c.Action || was.Risk != c.Risk || was.Final == "" && c.Final != "":
-			why = fmt.Sprintf("was planned as %q", was.Summary)
+			why = fmt.Sprintf("this change was planned as %q", was.Summary)
 		}
 		if fields := h.unplannedFields(was, c); why == "" && h.Condition == "" && len(fields) > 0 {
 			why = "the plan showed no change of " + strings.Join(fields, ", ")
@@ -104,11 +104,11 @@ func (h *HostPlan) beyondForecast(was *module.Change, c module.Change) string {
 	}
 	switch {
 	case final(c) && !slices.ContainsFunc(h.Changes, final):
-		return "is final, and was not planned"
+		return "this change cannot be undone, and was not planned"
 	case c.Action == module.Delete && was.Action != module.Delete && c.Undo == nil && !c.Implied:
-		return "is a deletion, and was not planned"
+		return "this change is a deletion, and was not planned"
 	case c.Risk == module.RiskDestructive && was.Risk != c.Risk && !slices.ContainsFunc(h.Changes, placeholder):
-		return "is destructive, and was not planned"
+		return "this change is destructive, and was not planned"
 	}
 	return ""
 }

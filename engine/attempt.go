@@ -161,7 +161,7 @@ func (r *run) evaluate(ctx context.Context, n *node, subject string, item *Item)
 	case c.problems.HasErrors():
 		return c, c.problems
 	case c.unknown != "":
-		return c, fmt.Errorf("a result that it needs is missing: %s", c.unknown)
+		return c, fmt.Errorf("a result that the task needs is missing: %s", c.unknown)
 	}
 	return c, nil
 }
@@ -257,7 +257,7 @@ func (n *node) made(c module.Change) made { return made{c.Host, c.Summary, n.onl
 func (r *run) prove(ctx context.Context, n *node, look *target, made, left []module.Change, o *outcome) error {
 	left = slices.DeleteFunc(left, func(c module.Change) bool { return c.Imperative })
 	if len(left) > 0 && look.Incomplete() {
-		look.LeaveOut("the proof that it took effect")
+		look.LeaveOut("the check that the change took effect")
 	} else if len(left) > 0 {
 		for _, c := range left {
 			r.undos.recordFailure(c.Host)
@@ -302,14 +302,14 @@ func holdError(name string, made, left []module.Change) error {
 	var all []error
 	for _, l := range left {
 		i := slices.IndexFunc(made, func(c module.Change) bool { return c.ID == l.ID })
-		why := fmt.Sprintf("module %s wants it only after its own changes, so it is not idempotent", name)
+		why := fmt.Sprintf("module %s plans this change only after its other changes, so the module is not idempotent", name)
 		switch {
 		case i >= 0 && reflect.DeepEqual(made[i].Before, l.Before) && reflect.DeepEqual(made[i].After, l.After):
 			why = "the host reported success, but its state did not change"
 		case i >= 0 && reflect.DeepEqual(made[i].After, l.After):
-			why = fmt.Sprintf("the state of the host changed, and is still not what module %s wants", name)
+			why = fmt.Sprintf("the state of the host changed, but module %s still finds a difference", name)
 		case i >= 0:
-			why = fmt.Sprintf("module %s now wants something else, so it is not idempotent", name)
+			why = fmt.Sprintf("module %s now plans a different change, so the module is not idempotent", name)
 		}
 		all = append(all, &HoldError{Module: name, Summary: l.Summary, Why: why})
 	}
@@ -320,7 +320,7 @@ func holdError(name string, made, left []module.Change) error {
 func (r *run) result(ctx context.Context, n *node, look *target, args any, changed bool, o *outcome) error {
 	outputs, err := look.readOutputs(ctx, args)
 	if err != nil {
-		return fmt.Errorf("its results cannot be read: %w", err)
+		return fmt.Errorf("cannot read the task's results: %w", err)
 	}
 	r.printValue(ctx, look.key, look.printed(args))
 	status := event.OK

@@ -104,14 +104,14 @@ func (p *planner) deferFailure(n *node, hp *HostPlan) {
 	if !hp.replaysFailure && !isOpen {
 		hp.result = &HostResult{Status: hp.status(), Failed: true, Error: hp.Error, Outputs: hp.failedOutputs}
 	}
-	text := "it fails now"
+	text := "the task currently fails"
 	why := gist(hp.Refused, hp.Error)
 	if hp.replaysFailure {
-		text = "it failed earlier in this run"
+		text = "the task failed earlier in this run"
 		why = gist(nil, hp.result.Error)
 	}
 	if hp.handled {
-		text += fmt.Sprintf(", which is %s", n.handling())
+		text += fmt.Sprintf(", and the failure is %s", n.handling())
 	}
 	if p.e.cfg.Compare && n.works() {
 		hp.Skipped = text

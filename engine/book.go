@@ -122,7 +122,7 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 	}
 	for _, name := range e.cfg.Limit {
 		if b.host(name) == nil {
-			problems = append(problems, diag.Error("Unknown host", fmt.Sprintf("The selection names %q, which is not a host of this site.", name), diag.Range{})...)
+			problems = append(problems, diag.Error("Unknown host", fmt.Sprintf("The selection includes %q, which is not a host of this site.", name), diag.Range{})...)
 		}
 	}
 	if problems.HasErrors() {
@@ -245,7 +245,8 @@ func (e *Engine) selectHosts(b *book, n *node, s Scope) ([]string, *Unknown, dia
 	hosts := []string{}
 	for _, name := range names {
 		if b.host(name) == nil {
-			problems = append(problems, diag.Error("Unknown host", fmt.Sprintf("Task %q is to run on %q, which is not a host of this site.", n.task.Path, name), n.task.Range)...)
+			problems = append(problems, diag.Error("Unknown host",
+				fmt.Sprintf("Task %q is set to run on %q, which is not a host of this site.", n.task.Path, name), n.task.Range)...)
 			continue
 		}
 		if !slices.Contains(hosts, name) && e.limitAllows(name) && !b.leavesOut(name) {

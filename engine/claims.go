@@ -134,9 +134,9 @@ func (o *owners) enter(by owner, sheet *claim.Sheet) (pairs [][2]owned) {
 func wishes(was, now owned) string {
 	wish := func(o owned) string {
 		if was.by.n == now.by.n && was.by.host != now.by.host {
-			return fmt.Sprintf("task %s wants %s for %s", o.by, o.Claim, o.by.host)
+			return fmt.Sprintf("task %s requires %s for %s", o.by, o.Claim, o.by.host)
 		}
-		return fmt.Sprintf("task %s wants %s", o.by, o.Claim)
+		return fmt.Sprintf("task %s requires %s", o.by, o.Claim)
 	}
 	return wish(was) + "\n" + wish(now)
 }
@@ -150,18 +150,18 @@ func (b *book) contest(was, now owned) string {
 	case was.Fix != "":
 		return was.Fix
 	case first == second && was.by.host != now.by.host:
-		return "the hosts share it: give all the same value, or set run_once = true"
+		return "the hosts share this setting: use the same value for all hosts, or set run_once = true"
 	case first == second:
-		return "give each item its own object, or declare all of it in one task without for_each"
+		return "give each item its own object, or declare the whole object in one task without for_each"
 	case atOnce(b.rb.Steps, first.task, second.task):
-		return "the tasks run at the same time: keep the value in one of them"
+		return "the tasks run at the same time: set the value in only one task"
 	case oneModule && !now.Sole, slices.ContainsFunc(b.nodes[first.index+1:second.index], needsFirst):
 		return ""
 	case was.Advice != "" || now.Advice != "":
 		return cmp.Or(was.Advice, now.Advice)
 	}
-	return "keep it in one of the tasks. If the first value is meant for a while, put the command, pause or other work " +
-		"that needs it between them"
+	return "set the value in only one task. If the first value is temporary, put the command, pause or other work " +
+		"that needs this value between the two tasks"
 }
 
 // works reports whether a task does something else than to declare a state.
@@ -197,7 +197,7 @@ func (p *planner) nameTwins(ctx context.Context) {
 	o := &p.owners
 	removed := func(id string) bool { return slices.ContainsFunc(o.claims[id], owned.Removes) }
 	for _, twin := range claim.Twins(o.naturals, removed) {
-		original := twin.Original.Name + ", which exists and stays"
+		original := twin.Original.Name + ", which already exists"
 		if claims := o.claims[twin.Original.ID]; len(claims) > 0 {
 			original = twin.Original.Name + " of task " + claims[0].by.String()
 		}

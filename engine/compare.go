@@ -12,7 +12,7 @@ import (
 // since later tasks may use its outputs.
 func (n *node) notCompared() string {
 	if n.spec.Purpose == module.Procedure || n.task.Aside || n.spec.Purpose == module.Check && n.block != nil {
-		return "it declares no state"
+		return "the task declares no state"
 	}
 	return ""
 }

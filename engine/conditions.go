@@ -152,7 +152,7 @@ func (p *planner) mayBeFixed(n *node, hp *HostPlan, cause *certainty.Change, err
 }
 
 func (p *planner) failsNow(cause *certainty.Change, err error) string {
-	return fmt.Sprintf("it would fail now, and is checked again after task %s: %s",
+	return fmt.Sprintf("the task would fail now, and is checked again after task %s: %s",
 		p.b.nodes[cause.Task].task.Name, gist(refusals(err), transport.Explain(err)))
 }
 

@@ -175,7 +175,7 @@ func (g *rolling) awaitWindow(ctx context.Context, until time.Time) {
 func (g *rolling) ask(ctx context.Context, host string, q event.Paused) error {
 	e := g.r.e
 	if e.cfg.Consent == nil {
-		return errors.New("it needs approval, and there is no way to ask for it")
+		return errors.New("approval is required, but this run cannot prompt for it")
 	}
 	waiting, stop := g.r.untilStopped(ctx)
 	defer stop()

@@ -39,11 +39,11 @@ func (e *Engine) course(ctx context.Context, b *book, t *target, a asked, result
 		if w := a.works[host]; w != nil {
 			h.Work, h.Unknown, h.Idle = w.changes, w.unknown, w.idle
 			if w.cleanUp {
-				h.Idle, h.Unknown, h.CleanUp = "", "it has temporary changes in place", true
+				h.Idle, h.Unknown, h.CleanUp = "", "the host has temporary changes in place", true
 			}
 		}
 		if w := a.state; w != nil && slices.Contains(w.restored, host) {
-			h.Idle, h.Unknown, h.CleanUp = "it failed, and its temporary changes were reverted", "", false
+			h.Idle, h.Unknown, h.CleanUp = "the host failed, and its temporary changes were reverted", "", false
 		}
 		c := n.callIfItRuns(e.scope(b, n, b.host(host), nil, results), roll.Planning && n.conditionPrecedesBlock(b))
 		switch {
@@ -172,7 +172,7 @@ func (p *planner) course(ctx context.Context, block *Rolling, bp *BlockPlan, hos
 		bp.Error, bp.Refused = err.Error(), refusals(err)
 		return
 	case course == nil && block.PerSite:
-		bp.Error = "max_unavailable_per = \"site\" needs a task in the block that knows the sites of its hosts, such as drain"
+		bp.Error = "max_unavailable_per = \"site\" needs a task in the block that can determine each host's site, such as drain"
 		return
 	case course == nil:
 		bp.Order = slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return bp.Idle[h] != "" })

@@ -32,13 +32,15 @@ func (e *BlockedError) Error() string {
 type StaleError struct{ Differences []string }
 
 func (e *StaleError) Error() string {
-	return "the plan is stale, plan again: " + strings.Join(e.Differences, "\n")
+	return "the plan is stale: the cluster or the files have changed since the plan was created. Create a new plan.\n" + strings.Join(e.Differences, "\n")
 }
 
 // HoldError is a change that was made and did not hold: the plan made after it still has something to do.
 type HoldError struct{ Module, Summary, Why string }
 
-func (e *HoldError) Error() string { return fmt.Sprintf("did not hold: %s: %s", e.Summary, e.Why) }
+func (e *HoldError) Error() string {
+	return fmt.Sprintf("the change did not take effect: %s: %s", e.Summary, e.Why)
+}
 
 // RunError is a run that did not do everything. The summary of the run tells what it did.
 type RunError struct {

@@ -76,7 +76,7 @@ func (r *run) confirm(ctx context.Context, host string) error {
 		return gone
 	}
 	if err != nil && ctx.Err() == nil {
-		err = fmt.Errorf("the lease could not be confirmed, so it was not started: %w", err)
+		err = fmt.Errorf("the lease could not be confirmed, so the change was not started: %w", err)
 	}
 	return cause(ctx, err)
 }
@@ -172,11 +172,12 @@ func (e *Engine) await(ctx context.Context, take func() (Lease, error)) (Lease, 
 
 // waitsFor says for what a run waits, and how that can be cut short.
 func waitsFor(other *LockedError, gone bool) string {
-	why := "and it has not been renewed recently"
+	why := "and the lease has not been renewed recently"
 	if gone {
-		why = "and its process is gone"
+		why = "but that run's process has exited"
 	}
-	return fmt.Sprintf("%s is locked by run %s of %s (%s) until %s, %s: waiting for that\nTo continue that run instead: pxrun resume %s. To free the hosts now: pxrun release %s",
+	return fmt.Sprintf("%s is locked by run %s of %s (%s) until %s, %s: waiting for the lease to expire\n"+
+		"To continue that run instead: pxrun resume %s. To free the hosts now: pxrun release %s",
 		other.Host, other.Owner.Run, other.Owner.Controller, other.Owner.Runbook, other.Expires.Format(time.TimeOnly), why, other.Owner.Run, other.Owner.Run)
 }
 

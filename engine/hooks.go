@@ -199,7 +199,7 @@ func (r *run) owes(n *node) func(host string) bool {
 func (e *Engine) owedBefore(n *node) func(host string) bool {
 	return func(host string) bool {
 		if run := e.hookLeftBy(n, host); run != "" {
-			e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "the after hook is still due: run " + run + " did not complete it"})
+			e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "the after hook is still pending: run " + run + " did not complete it"})
 			return true
 		}
 		return e.cfg.Past != nil && slices.Contains(e.cfg.Past.Owed, event.Owed{Step: n.task.Path, Host: host})

@@ -84,7 +84,7 @@ func (b *Rolling) foresee(now time.Time, c *module.Course, most int) forecast {
 func (f forecast) tell(c *module.Course) {
 	var lead []string
 	if !f.opens.IsZero() {
-		lead = append(lead, fmt.Sprintf("The first starts when the window opens, %s.", stamp(f.opens)))
+		lead = append(lead, fmt.Sprintf("The first host starts when the window opens, %s.", stamp(f.opens)))
 	}
 	if f.shortened != "" {
 		lead = append(lead, f.shortened)
@@ -93,11 +93,12 @@ func (f forecast) tell(c *module.Course) {
 	case len(f.late) == 0:
 	case len(f.late) == len(c.Order):
 		c.Refusals = append(c.Refusals, &module.Refusal{
-			Host: f.late[0], Gate: "the window is too short", Saw: fmt.Sprintf("it takes about %s, and %s", minutes(c.Takes[f.late[0]]), f.ends),
+			Host: f.late[0], Gate: "the window is too short", Saw: fmt.Sprintf("the host needs about %s, and %s", minutes(c.Takes[f.late[0]]), f.ends),
 			Want: "time for at least one host", Fix: "set a longer window or stop_after, or start at another time",
 		})
 	default:
-		lead = append(lead, fmt.Sprintf("There is time for %s%d of %d: %s. Left for the next run: %s.", f.most, len(c.Order)-len(f.late), len(c.Order), f.ends, strings.Join(f.late, ", ")))
+		lead = append(lead, fmt.Sprintf("There is time for %s%d of %d hosts: %s. Left for the next run: %s.",
+			f.most, len(c.Order)-len(f.late), len(c.Order), f.ends, strings.Join(f.late, ", ")))
 	}
 	if len(lead) > 0 && c.Showing != nil {
 		shown := *c.Showing

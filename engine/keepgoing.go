@@ -110,7 +110,7 @@ func (b *book) lacking(n *node, s Scope) *salvage.Setback {
 // barred is why a task is not tried, or nil.
 func (b *book) barred(n *node, s Scope) error {
 	if lacks := b.lacking(n, s); lacks != nil {
-		return fmt.Errorf("it depends on %s, which is left out", lacks.Subject)
+		return fmt.Errorf("the task depends on %s, which was skipped", lacks.Subject)
 	}
 	return nil
 }
@@ -138,9 +138,9 @@ func (b *book) unguarded(n *node, changes []module.Change) error {
 		if warning != nil {
 			return &module.Refusal{
 				Gate: "task " + path.Base(n.task.Path),
-				Saw:  "it may do harm, and " + warning.Subject + " has not passed",
-				Want: "that the tasks before it pass",
-				Fix:  "remove the cause that the other task names",
+				Saw:  "this task may cause damage, and " + warning.Subject + " has not passed",
+				Want: "no failures in the earlier tasks",
+				Fix:  "fix the problem that the earlier task reports",
 			}
 		}
 	}
@@ -308,5 +308,5 @@ func (r *run) incomplete() *RunError {
 	for _, setback := range all {
 		subjects = lists.AppendNew(subjects, setback.Subject)
 	}
-	return &RunError{Status: status, Reason: "the run went on without " + humanize.Few(subjects, 5)}
+	return &RunError{Status: status, Reason: "the run continued without " + humanize.Few(subjects, 5)}
 }

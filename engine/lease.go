@@ -64,6 +64,8 @@ type LockedError struct {
 }
 
 func (e *LockedError) Error() string {
-	return fmt.Sprintf("%s is locked by run %s of %s (%s) until %s\nWait for it to end. If that run has died, its lease expires then. To continue it now, on its own machine: pxrun resume %s", e.Host, e.Owner.Run,
+	return fmt.Sprintf("%s is locked by run %s of %s (%s) until %s\n"+
+		"Wait for that run to finish. If it has crashed, its lease expires at the time shown. "+
+		"To continue that run now, on its own controller: pxrun resume %s", e.Host, e.Owner.Run,
 		e.Owner.Controller, e.Owner.Runbook, e.Expires.Format(time.RFC3339), e.Owner.Run)
 }

@@ -31,7 +31,7 @@ func earlierLimit(terms event.Terms, block string) int {
 func (p *Plan) sameLimits(now *Plan) error {
 	for _, b := range now.Blocks {
 		if saved := limitOf(p.Blocks, b.Name); saved > 0 && b.AtOnce > saved {
-			difference := fmt.Sprintf("%d hosts would be out of service at once, and the saved plan showed %d", b.AtOnce, saved)
+			difference := fmt.Sprintf("%d hosts would be out of service at the same time, but the saved plan showed %d", b.AtOnce, saved)
 			return &StaleError{Differences: []string{difference}}
 		}
 	}

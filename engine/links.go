@@ -100,7 +100,7 @@ func (l *links) of(site *inventory.Site, host string) (*link, error) {
 		return k, nil
 	}
 	if l.closed {
-		return nil, errors.New("the run is over")
+		return nil, errors.New("the run has finished")
 	}
 	h, ok := site.Host(host)
 	if !ok {

@@ -40,10 +40,10 @@ func (o offlineNode) refusal() *module.Refusal {
 	return accept.Named(&module.Refusal{
 		Host: o.name,
 		Gate: "a node is off",
-		Saw:  o.name + " does not answer, and the other nodes see it as offline",
+		Saw:  o.name + " is not responding, and the other nodes report it as offline",
 		Want: "all nodes online",
 		Look: "pvecm nodes",
-		Fix:  "switch it on, or check its power and its network",
+		Fix:  "power the node on, or check its power supply and network",
 	}, o.problem())
 }
 

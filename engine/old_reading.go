@@ -20,7 +20,7 @@ func (p *planner) warnOfOldReading(ctx context.Context, n *node, plans []HostPla
 	results := p.likely.view()
 	if hosts := p.readDifferently(n, p.sourcesOutside(n, n.task.Follows), plans, results); len(hosts) > 0 {
 		p.warn(ctx, owner{n: n}, "task "+n.task.Name+" follows only the changes of its own host. Earlier versions would also "+
-			"have acted on "+humanize.Few(hosts, 5)+". If you want that, write any_changed in place of changed")
+			"have acted on "+humanize.Few(hosts, 5)+". For that behaviour, use any_changed instead of changed")
 		return
 	}
 	sources := lists.Filter(p.sourcesOutside(n, n.task.Handles), func(source *node) bool {
@@ -36,7 +36,7 @@ func (p *planner) warnOfOldReading(ctx context.Context, n *node, plans []HostPla
 	}
 	if hosts := p.readDifferently(n, sources, plans, results); len(hosts) > 0 {
 		p.warn(ctx, owner{n: n}, "task "+n.task.Name+" reacts only to a failure on its own host. Earlier versions would have acted on "+
-			humanize.Few(hosts, 5)+" after a failure on any host. If you want that, write any_failed in place of failed")
+			humanize.Few(hosts, 5)+" after a failure on any host. For that behaviour, use any_failed instead of failed")
 	}
 }
 

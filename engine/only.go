@@ -57,11 +57,11 @@ func (rb *Runbook) Only(selectors []string) (*Runbook, error) {
 	}
 	for _, n := range s.b.nodes {
 		if unit := n.task.Procedure; unit != "" && !s.tasks[n.task.Path] && s.any(func(o *node) bool { return o.task.Procedure == unit }) {
-			way := "run it without --only"
+			way := "run the runbook without --only"
 			if unit != rb.Name {
-				way = "select all of it: --only " + s.name(Ref{Path: unit})
+				way = "select the whole runbook: --only " + s.name(Ref{Path: unit})
 			}
-			return nil, fmt.Errorf("--only cannot take a built-in runbook apart, since its tasks protect each other.\nInstead, %s", way)
+			return nil, fmt.Errorf("--only cannot select part of a built-in runbook, because its tasks are only safe together.\nInstead, %s", way)
 		}
 	}
 	part := *rb
@@ -195,7 +195,7 @@ func among(given string, names []string) string {
 	if len(names) > most {
 		names = append(names[:most:most], fmt.Sprintf("and %d more", len(names)-most))
 	}
-	return hint + "\nIt has: " + cmp.Or(strings.Join(names, ", "), "none")
+	return hint + "\nAvailable: " + cmp.Or(strings.Join(names, ", "), "none")
 }
 
 // items are those of a task as far as they are known before a run.

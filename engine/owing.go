@@ -34,15 +34,15 @@ func (e *Engine) readDebts(ctx context.Context, b *book, k *link) {
 	}
 	r, err := reads.Run(ctx, owed.Read)
 	if err = cmp.Or(err, r.Err(owed.Read)); err != nil {
-		e.tell(ctx, "", k.host.Name, event.Warning{Text: "cannot read which follow-ups are still due: " + err.Error()})
+		e.tell(ctx, "", k.host.Name, event.Warning{Text: "cannot read the list of pending follow-up tasks: " + err.Error()})
 	}
 	notes := owed.Parse(r.Out())
 	for i, note := range notes {
 		first := i == 0 || notes[i-1].Token != note.Token
 		if first && note.By == "" && strings.HasPrefix(note.Step, b.rb.Name+"/") && b.byPath(note.Step) == nil {
 			e.tell(ctx, "", k.host.Name, event.Warning{Text: fmt.Sprintf("%s made a change in run %s, and no task has that name "+
-				"now, so what had to follow will not run. Give the task its name back for one apply, or do the follow-up "+
-				"yourself and remove %s.* from pxrun/owed in /var/lib or ~/.local/state", note.Step, note.Run, note.Token)})
+				"now, so its follow-up tasks will not run. Restore the task's old name for one apply, or do the follow-up "+
+				"manually and remove %s.* from pxrun/owed in /var/lib or ~/.local/state", note.Step, note.Run, note.Token)})
 		}
 	}
 	d.mu.Lock()
@@ -88,10 +88,10 @@ func (r *run) borrow(ctx context.Context, n *node, asked *call, changes []module
 		d.mu.Unlock()
 		follower := d.followers[path][0].task.Path
 		if err := r.keep(ctx, c.Host, debt); errors.Is(err, errNoKeeper) {
-			text := fmt.Sprintf("it cannot be noted that %s must follow, so that is lost if this run is cut: %v", follower, err)
+			text := fmt.Sprintf("cannot record the pending follow-up task %s, so it is lost if this run is interrupted: %v", follower, err)
 			r.e.tell(ctx, path, c.Host, event.Warning{Text: text})
 		} else if err != nil {
-			return fmt.Errorf("nothing was changed, since it cannot be noted that %s must follow: %w", follower, err)
+			return fmt.Errorf("nothing was changed, because the pending follow-up task %s cannot be recorded: %w", follower, err)
 		}
 	}
 	return nil
@@ -114,7 +114,7 @@ func (r *run) withdrawDebts(ctx context.Context, n *node, asked *call, changes [
 		d.payments = append(d.payments, withdrawal)
 		d.mu.Unlock()
 		if err := r.keep(context.WithoutCancel(ctx), host, withdrawal); err != nil {
-			text := "it cannot be noted that nothing was changed, so a later apply may run the follow-ups: " + err.Error()
+			text := "cannot record that nothing was changed, so a later apply may run the follow-up tasks: " + err.Error()
 			r.e.tell(ctx, n.task.Path, host, event.Warning{Text: text})
 		}
 	}
@@ -138,7 +138,7 @@ func (r *run) pay(ctx context.Context, n *node, asked *call, at string) {
 		return
 	}
 	if err := r.keep(context.WithoutCancel(ctx), at, payments...); err != nil {
-		text := "its success cannot be noted, so a later apply may repeat it: " + err.Error()
+		text := "cannot record that the task succeeded, so a later apply may repeat it: " + err.Error()
 		r.e.tell(ctx, n.task.Path, asked.host, event.Warning{Text: text})
 	}
 }
@@ -198,7 +198,7 @@ func (r *run) clearDebts(ctx context.Context) {
 			return asked, err
 		})
 		if err != nil {
-			r.e.tell(ctx, "", "", event.Warning{Text: "the notes of follow-ups that have run stay until the next apply: " + err.Error()})
+			r.e.tell(ctx, "", "", event.Warning{Text: "cannot remove the records of completed follow-up tasks until the next apply: " + err.Error()})
 			return
 		}
 	}

@@ -140,7 +140,7 @@ func (h *HostPlan) suggestLeft(t depends.Task, left []unplanned) {
 				}
 			}
 			if len(flags) > 0 {
-				return "a task that is left out may provide it: add " + strings.Join(flags, " ")
+				return "this task may depend on a task that is not selected: add " + strings.Join(flags, " ")
 			}
 		}
 		return ""

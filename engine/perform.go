@@ -63,7 +63,7 @@ func (r *run) prepare(n *node) (hosts []string, skip string, err error) {
 	case problems.HasErrors():
 		return nil, "", problems
 	case unknown != nil:
-		return nil, "", fmt.Errorf("its hosts cannot be known: %s", unknown.Reason)
+		return nil, "", fmt.Errorf("cannot determine the task's hosts: %s", unknown.Reason)
 	case len(hosts) == 0:
 		return hosts, noHosts, nil
 	}
@@ -169,7 +169,7 @@ func (r *run) doubtOthers(n *node, subjects []string, ended map[string]*outcome)
 // outBefore is the outcome on a host that does not take part: it failed in an earlier task, or when this one was planned.
 func (r *run) outBefore(n *node, host string) *outcome {
 	if step, out := r.droppedAt(host); out && !r.staysForBlock(n, host, step) {
-		return &outcome{status: event.NotRun, err: fmt.Errorf("it failed before, in %s", step), result: HostResult{Status: event.NotRun}}
+		return &outcome{status: event.NotRun, err: fmt.Errorf("the host failed earlier, in task %s", step), result: HostResult{Status: event.NotRun}}
 	}
 	if o := r.skipInBlock(n, host); o != nil {
 		return o
@@ -202,7 +202,7 @@ func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.
 	case problems.HasErrors():
 		return r.failItems(n, subject, problems)
 	case unknown != nil:
-		return r.failItems(n, subject, fmt.Errorf("its for_each cannot be known: %s", unknown.Reason))
+		return r.failItems(n, subject, fmt.Errorf("cannot evaluate the task's for_each: %s", unknown.Reason))
 	}
 	release, err := r.e.fork(ctx)
 	if err != nil {

@@ -33,7 +33,7 @@ type subject struct {
 // host plans one task for one subject and all of its items.
 func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPlan) {
 	if step := p.leftAt(n, s.name); step != "" && !n.whole() {
-		hp := HostPlan{Host: s.name, Skipped: "the host fails in " + step}
+		hp := HostPlan{Host: s.name, Skipped: "the host fails in task " + step}
 		hp.result = &HostResult{Status: event.NotRun}
 		return []HostPlan{hp}
 	}
@@ -42,7 +42,7 @@ func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPl
 	}
 	items, unknown, problems := p.itemsOf(ctx, n, s.name)
 	if problems.HasErrors() && (n.handling() != "" || n.place.RescueOf() != nil) {
-		unknown = &Unknown{Reason: "its for_each fails now: " + gist(nil, problems.Error())}
+		unknown = &Unknown{Reason: "for_each cannot be evaluated yet: " + gist(nil, problems.Error())}
 		problems = nil
 	}
 	if unknown != nil && n.itemsMayUseFacts() && p.unreachable(s.name) {
@@ -108,7 +108,7 @@ func (p *planner) unlessIdle(ctx context.Context, n *node, s *subject, item *Ite
 func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp HostPlan) {
 	hp = HostPlan{Host: s.name, Item: cmp.Or(item, &Item{}).Key}
 	if len(s.on) == 0 {
-		hp.Error = "none of its hosts can be reached"
+		hp.Error = "none of the task's hosts can be reached"
 		hp.Unreachable = true
 		return hp
 	}
@@ -284,9 +284,9 @@ func (p *planner) predictOutputs(ctx context.Context, t *target, c *call, hp *Ho
 	case errors.Is(err, sitecode.ErrSkipped):
 		hp.Deferred = sitecode.ErrSkipped.Error()
 	case depends.IsLater(err):
-		hp.Deferred = "an earlier task may bring what it lacks: " + transport.Explain(err)
+		hp.Deferred = "an earlier task may resolve this error: " + transport.Explain(err)
 	case err != nil && p.plan.Conditional && t.n.task.Retry.Attempts > 1 && statusOf(err) == event.Failed:
-		hp.Deferred = "it fails now, and the run retries it: " + transport.Explain(err)
+		hp.Deferred = "the task currently fails, and the run will retry it: " + transport.Explain(err)
 	case err != nil:
 		setFailure(hp, cause(ctx, err))
 	case t.changedBefore():
@@ -303,8 +303,8 @@ func (p *planner) warnOfDifference(ctx context.Context, t *target, c *call) {
 	}
 	t.sheet = nil
 	if changes, err := t.n.plan(ctx, t, c); err != nil || len(changes) > 0 {
-		p.warn(ctx, owner{t.n, c.host, c.item}, fmt.Sprintf("task %s was done, and its state has changed since. That may be the work of task %s, "+
-			"so the resume leaves it as it is. A new apply restores it", t.n.task.Name, p.b.nodes[t.resumed.doubt.Task].task.Name))
+		p.warn(ctx, owner{t.n, c.host, c.item}, fmt.Sprintf("task %s was completed, but its state has changed since. Task %s may be the cause, "+
+			"so the resume does not restore the state. A new apply will restore it", t.n.task.Name, p.b.nodes[t.resumed.doubt.Task].task.Name))
 	}
 }
 

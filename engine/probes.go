@@ -212,7 +212,7 @@ func (e *Engine) patiently(ctx context.Context, b *book, host string) (*link, er
 	}
 	for _, pause := range patience {
 		e.tell(ctx, "", host, event.Warning{Text: fmt.Sprintf(
-			"it cannot be reached, and %q may still be running there: retrying in %s", e.cfg.Past.Unknown[amidst].Change.Summary, humanize.Span(pause))})
+			"the host is unreachable, and %q may still be running there: retrying in %s", e.cfg.Past.Unknown[amidst].Change.Summary, humanize.Span(pause))})
 		if e.cfg.Clock.Sleep(ctx, pause) != nil {
 			return k, err
 		}
@@ -242,7 +242,7 @@ func (e *Engine) gather(ctx context.Context, k *link) error {
 	_, reads := k.conns()
 	facts, err := e.cfg.Facts.Gather(ctx, transport.ReadOnly(unclosed{reads}))
 	if err != nil {
-		e.tell(ctx, "", k.host.Name, event.Warning{Text: "its facts could not be read: " + err.Error()})
+		e.tell(ctx, "", k.host.Name, event.Warning{Text: "the host's facts could not be read: " + err.Error()})
 		return err
 	}
 	k.mu.Lock()

@@ -57,7 +57,7 @@ func (e *Engine) leaveOutSilent(ctx context.Context, b *book) {
 		e.links.exclude(away)
 		why := strings.TrimPrefix(transport.Explain(err), node+": ")
 		b.ledger.Add(salvage.Setback{Subject: "node " + node, Node: node, Why: gist(nil, why), Failed: true})
-		e.tell(ctx, "", node, event.Warning{Text: "the recovery goes on without this node: " + why})
+		e.tell(ctx, "", node, event.Warning{Text: "the recovery continues without this node: " + why})
 	}
 	for _, n := range b.nodes {
 		n.mu.Lock()

@@ -32,7 +32,7 @@ func (t *target) DialAnew(ctx context.Context, host, address string) (transport.
 	case address == "":
 		c, err = t.e.cfg.Dial(ctx, k.host)
 	default:
-		err = fmt.Errorf("%s: this run cannot follow a host to another address: %w", host, errors.ErrUnsupported)
+		err = fmt.Errorf("%s: this run cannot reconnect to a host at a new address: %w", host, errors.ErrUnsupported)
 	}
 	if err != nil {
 		return nil, err

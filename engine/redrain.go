@@ -52,6 +52,6 @@ func (r *run) redrain(ctx context.Context, n *node, host string, on []inventory.
 	if err != nil || len(changes) == 0 {
 		return false, err
 	}
-	r.e.tell(ctx, n.task.Path, host, event.Note{Text: "it has got guests since its drain: draining it again", Result: true})
+	r.e.tell(ctx, n.task.Path, host, event.Note{Text: "the node has received guests since its drain: draining it again", Result: true})
 	return true, cause(ctx, r.convergeLate(ctx, unbounded, c, look, act, changes, o))
 }

@@ -57,7 +57,7 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 		if err := n.pass(ctx, look, c, changes); err != nil {
 			return err
 		}
-		r.e.tell(ctx, n.task.Path, changes[0].Host, event.Note{Text: "the cluster has changed meanwhile: planned again", Result: true})
+		r.e.tell(ctx, n.task.Path, changes[0].Host, event.Note{Text: "the cluster has changed, so the task was planned again", Result: true})
 	}
 }
 

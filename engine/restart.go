@@ -30,7 +30,7 @@ func (t *target) CanRestart(ctx context.Context) error {
 // Restart implements module.Restartable.
 func (t *target) Restart(ctx context.Context, machine string, order func() error) error {
 	if !t.acts {
-		return fmt.Errorf("%s cannot be restarted while planning", machine)
+		return fmt.Errorf("%s cannot be rebooted while planning", machine)
 	}
 	if err := t.e.expectRestart(ctx, machine); err != nil {
 		return module.Untouched(err)
@@ -50,7 +50,7 @@ func (e *Engine) expectRestart(ctx context.Context, machine string) error {
 		err = e.cfg.Restarter.Prepare(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("pxrun runs on %s, and could not continue after its restart: %w", machine, err)
+		return fmt.Errorf("pxrun runs on %s, and would be unable to continue after the reboot: %w", machine, err)
 	}
 	e.restarting.Store(&machine)
 	return nil

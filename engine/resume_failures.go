@@ -120,7 +120,7 @@ func (w *pastWork) failureToReplay(n *node, c *call) *replayedError {
 
 // setPastFailure makes a plan show a failure that the run will replay.
 func setPastFailure(hp *HostPlan, f *replayedError) {
-	hp.Error = "it failed earlier in this run, and another resume tries it again: " + f.Text
+	hp.Error = "the task failed earlier in this run, and the next resume will retry it: " + f.Text
 	hp.replaysFailure = true
 	hp.cause = f
 	hp.result = &HostResult{Status: f.Status, Failed: true, Error: f.Text, Outputs: f.outputs()}

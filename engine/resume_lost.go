@@ -78,9 +78,9 @@ func (w *pastWork) checkGuardedUsers(n *node, c *call, f traits.Footprint) error
 			if own := footprintOf(args); own.OutputsOfChange && own.Reads != traits.Nothing {
 				return &module.Refusal{
 					Host: c.host, Gate: "resume task " + n.task.Name,
-					Saw:  "its output is needed and was not kept. Task " + user.task.Name + " has used it, and has a guard",
+					Saw:  "the task's output is needed but was not saved. Task " + user.task.Name + " has already used it, and has a condition",
 					Want: "one value for all tasks",
-					Fix:  "resume on the controller that began the run, or revert the work of that task and start a new run",
+					Fix:  "resume on the controller that started the run, or revert the work of that task and start a new run",
 				}
 			}
 		}
@@ -91,8 +91,8 @@ func (w *pastWork) checkGuardedUsers(n *node, c *call, f traits.Footprint) error
 func (w *pastWork) noteLostOutput(n *node, host string) {
 	w.lost.Store(n.task.Path, true)
 	if !n.warned(host + "\nlost") {
-		w.e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "task " + n.task.Name + " runs again, and may give another " +
-			"result: its first output was secret, is kept on another controller, or belongs to other arguments"})
+		w.e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "task " + n.task.Name + " runs again, and may return a different " +
+			"result: its first output was secret, is stored on another controller, or came from different arguments"})
 	}
 }
 
@@ -106,9 +106,9 @@ func (w *pastWork) checkCondition(n *node, c *call, t progress.Task) error {
 		if _, lost := w.lost.Load(ref.Path); lost {
 			return &module.Refusal{
 				Host: c.host, Gate: "resume task " + n.task.Name,
-				Saw:  "its condition was true in this run, and is false with the new result of " + ref.Path,
+				Saw:  "the task's condition was true earlier in this run, but is false with the new result of " + ref.Path,
 				Want: "the result that " + ref.Path + " had",
-				Fix:  "resume on the controller that began the run, or finish the remaining tasks by hand",
+				Fix:  "resume on the controller that started the run, or finish the remaining tasks manually",
 			}
 		}
 	}

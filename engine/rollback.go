@@ -20,9 +20,9 @@ import (
 )
 
 // rollbackNote is in the plan of a block that takes failed hosts back.
-const rollbackNote = "If a node fails or has an incident after its installation, it is rolled back without a further " +
-	"approval, also after the window. That may drain and reboot it again, under the same policies: a VM that has " +
-	"started on a newer QEMU needs shutdown."
+const rollbackNote = "If a node fails or has an incident after its installation, it is rolled back without another " +
+	"approval, even outside the window. The rollback may drain and reboot the node again, with the same guest policies. A VM that has " +
+	"started on a newer QEMU needs the policy shutdown."
 
 // rollbackLog is what the run has installed and taken back, in all its processes.
 type rollbackLog struct {
@@ -174,7 +174,7 @@ func (k *rollback) planSteps(ctx context.Context, rb *Runbook) (*run, error) {
 	r := k.r
 	e, history := r.e, r.e.rollbacks.read()
 	if host, found := lists.Find(history.Last.Hosts, func(h string) bool { return !history.Installs[h].WayBack }); found {
-		return nil, errors.New("nothing that " + host + " has installed can be taken back")
+		return nil, errors.New("no update on " + host + " can be rolled back")
 	}
 	b, problems := e.readBook(rb)
 	if problems.HasErrors() {
@@ -326,7 +326,7 @@ func (p *planner) announceRollback(block *Rolling, bp *BlockPlan) {
 	}
 	for _, host := range bp.Order {
 		for _, left := range p.e.orphans(p.b, block, host, p.e.inherited()) {
-			notes = append(notes, fmt.Sprintf("When %s is back, for run %s: %s.", host, left.Run, left.Undo.Summary))
+			notes = append(notes, fmt.Sprintf("When %s is back in service, pxrun runs a pending undo of run %s: %s.", host, left.Run, left.Undo.Summary))
 		}
 	}
 	bp.Impact.Warnings = slices.Concat(bp.Impact.Warnings, notes)
@@ -334,7 +334,7 @@ func (p *planner) announceRollback(block *Rolling, bp *BlockPlan) {
 		bp.Showing.Notes = slices.Concat(bp.Showing.Notes, notes)
 	}
 	if len(block.Rollback) > 0 && p.b.scripted {
-		bp.Error = `on_node_failure = "rollback" ends the run, which a script does itself: ` +
+		bp.Error = `on_node_failure = "rollback" is not available in a script: ` +
 			`catch the failure with pcall, and call task("rollback")`
 	}
 }

@@ -453,7 +453,7 @@ func (r *run) over(b *Rolling, only []string) ([]string, error) {
 		return nil, problems
 	}
 	if unknown != nil {
-		return nil, errors.New("its hosts cannot be known: " + unknown.Reason)
+		return nil, errors.New("cannot determine the block's hosts: " + unknown.Reason)
 	}
 	return r.e.among(r.b, hosts, only), nil
 }

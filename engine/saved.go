@@ -182,7 +182,7 @@ func (p *Plan) sameCalls(now *Plan) error {
 			continue
 		}
 		if left[t.Call]--; left[t.Call] < 0 {
-			stale.Differences = append(stale.Differences, t.Step+" has other arguments than in the saved plan, such as an address, a body or an input")
+			stale.Differences = append(stale.Differences, t.Step+" has different arguments than in the saved plan, such as an address, a body or an input")
 		}
 	}
 	if stale.Differences == nil {
@@ -216,19 +216,11 @@ func (p *Plan) sameChanges(now *Plan) error {
 		differ("the files or variables have changed")
 	}
 	if p.Runbook != now.Runbook || p.Cluster != now.Cluster {
-		differ("it was made for runbook %q of cluster %q", p.Runbook, p.Cluster)
+		differ("the plan was created for runbook %q of cluster %q", p.Runbook, p.Cluster)
 	}
 	before, after := p.lines(), now.lines()
-	for _, l := range before {
-		if !slices.Contains(after, l) {
-			differ("only in the saved plan: %s", l)
-		}
-	}
-	for _, l := range after {
-		if !slices.Contains(before, l) {
-			differ("only in a plan made now: %s", l)
-		}
-	}
+	stale.Differences = slices.Concat(stale.Differences,
+		linesOnlyIn("only in the saved plan:", before, after), linesOnlyIn("only in a new plan:", after, before))
 	if len(stale.Differences) == 0 {
 		stale.Differences = p.changedDetails(now)
 	}
@@ -238,15 +230,29 @@ func (p *Plan) sameChanges(now *Plan) error {
 	return stale
 }
 
+// linesOnlyIn lists under a heading, once each, the lines that others does not have.
+func linesOnlyIn(heading string, lines, others []string) []string {
+	list := []string{heading}
+	for _, line := range lines {
+		if !slices.Contains(others, line) && !slices.Contains(list, "  "+line) {
+			list = append(list, "  "+line)
+		}
+	}
+	if len(list) == 1 {
+		return nil
+	}
+	return list
+}
+
 // lines are the parts of a plan that are compared one by one, as people read them.
 func (p *Plan) lines() []string {
 	var lines []string
 	for _, gap := range p.Incomplete {
-		lines = append(lines, fmt.Sprintf("it is incomplete from line %d", gap.Line))
+		lines = append(lines, fmt.Sprintf("the plan is incomplete from line %d", gap.Line))
 	}
 	for _, t := range p.Tasks {
 		if t.Skipped != "" || t.Deferred != "" {
-			state := "is left out"
+			state := "is skipped"
 			if t.Deferred != "" {
 				state = "is planned later"
 			}

@@ -87,13 +87,13 @@ func changedDetail(was, now module.Change) string {
 	differ := func(a, b any) bool { return valueDigest(a) != valueDigest(b) }
 	switch {
 	case differ(was.Before, now.Before):
-		return "it starts from another state"
+		return "the current state is different"
 	case differ(was.After, now.After):
-		return "it has another result"
+		return "the result is different"
 	case was.Risk != now.Risk:
-		return "it has another risk"
+		return "the risk is different"
 	case differ(was.Undo, now.Undo):
-		return "it is reverted differently"
+		return "the change is reverted differently"
 	}
-	return "it is carried out differently"
+	return "the change is applied differently"
 }

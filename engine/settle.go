@@ -51,7 +51,7 @@ func (e *Engine) settle(ctx context.Context, t *target) (waited bool) {
 				break
 			}
 			if !told {
-				e.tell(ctx, u.Step, u.Change.Host, event.Warning{Text: fmt.Sprintf("%q is still running from the interrupted run: waiting for it to end (%s)",
+				e.tell(ctx, u.Step, u.Change.Host, event.Warning{Text: fmt.Sprintf("%q is still running from the interrupted run: waiting for it to finish (%s)",
 					u.Change.Summary, strings.Join(jobs, ", "))})
 			}
 			waited = true

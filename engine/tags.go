@@ -15,13 +15,13 @@ func leftOutByTags(tags, wanted, skipped []string) string {
 	has := func(tag string) bool { return slices.Contains(tags, tag) }
 	switch {
 	case slices.ContainsFunc(skipped, has):
-		return "left out by --skip-tags"
+		return "excluded by --skip-tags"
 	case has(tagAlways) || slices.ContainsFunc(wanted, has):
 		return ""
 	case has(tagNever):
 		return `it has the tag "never"; select one of its tags with --tags to run it`
 	case len(wanted) > 0:
-		return "left out by --tags"
+		return "excluded by --tags"
 	}
 	return ""
 }

@@ -119,7 +119,7 @@ func (t *target) Detach(ctx context.Context, host string, j module.Job) (transpo
 	case !t.acts:
 		return transport.Result{}, &transport.ReadOnlyError{Command: fmt.Sprintf("job %q", j.Name)}
 	case t.e.cfg.Detach == nil:
-		return transport.Result{}, fmt.Errorf("job %q: this run has no way to detach commands", j.Name)
+		return transport.Result{}, fmt.Errorf("job %q: this run cannot detach commands", j.Name)
 	}
 	k, err := t.link(ctx, host)
 	if err != nil {
@@ -192,13 +192,13 @@ func (t *target) Keep(name string, v secret.String) {
 	if known := t.Secrets(); known != nil {
 		known.Add(v)
 	}
-	err := errors.New("this run has no place to keep it")
+	err := errors.New("this run has no folder in which to save the value")
 	if t.e.cfg.Keep != nil {
 		err = t.e.cfg.Keep(name, v)
 	}
 	if err != nil {
 		t.mu.Lock()
-		t.kept = errors.Join(t.kept, fmt.Errorf("%s is shown only once and could not be kept: %w", name, err))
+		t.kept = errors.Join(t.kept, fmt.Errorf("%s is shown only once and could not be saved: %w", name, err))
 		t.mu.Unlock()
 	}
 }

@@ -144,7 +144,7 @@ func (p position) question() event.Paused {
 	q := event.Paused{Block: p.block.Name, Releases: event.NewHostList(releases...), Until: until}
 	q.Reason = "an approval is needed before " + strings.Join(releases, ", ")
 	if h, rejected := p.rejection(); rejected {
-		q.Reason += fmt.Sprintf("; it lifts the rejection by %s", h.RejectedBy)
+		q.Reason += fmt.Sprintf("; approving overrides the rejection by %s", h.RejectedBy)
 	}
 	return q
 }
@@ -156,7 +156,7 @@ func (p position) inTime() verdict {
 	}
 	b, done := p.block, p.now.Add(p.takes)
 	if !p.beginBy.IsZero() && !b.earliest(p.now).Add(p.takes).Before(p.beginBy) {
-		return late("it would not be done when the schedule's window ends, %s", stamp(p.beginBy))
+		return late("the work would not finish before the schedule's window ends, %s", stamp(p.beginBy))
 	}
 	began, working := p.began, false
 	for _, h := range p.terms.Hosts {
@@ -173,11 +173,11 @@ func (p position) inTime() verdict {
 		case !open:
 			return late("the window is closed; resume the run when it opens again, %s", stamp(change))
 		case done.After(change):
-			return late("it takes about %s, and the window closes %s; resume the run in the next window", minutes(p.takes), stamp(change))
+			return late("the work takes about %s, and the window closes %s; resume the run in the next window", minutes(p.takes), stamp(change))
 		}
 	}
 	if end := began.Add(b.StopAfter); b.StopAfter > 0 && done.After(end) {
-		return late("it takes about %s, and stop_after ends %s; resume the run when there is time", minutes(p.takes), stamp(end))
+		return late("the work takes about %s, and stop_after ends %s; resume the run when there is time", minutes(p.takes), stamp(end))
 	}
 	return verdict{}
 }

@@ -47,7 +47,8 @@ func shortTrial(spare time.Duration) time.Duration {
 }
 
 func shortTrialText(t module.Trial, most time.Duration) string {
-	return fmt.Sprintf("%s is proved with guests for %s only: there is no time for the soak and %s together. "+
+	return fmt.Sprintf("The canary %s is tested with guests for only %s, "+
+		"because there is not enough time for both the soak and the upgrade of %s. "+
 		"Give the run more time, or shorten the soak.",
 		t.First, humanize.Span(most), t.Second)
 }
@@ -155,7 +156,7 @@ func (t *openTrial) sleep(ctx context.Context, look *target, until string, d tim
 	} else {
 		e.tell(ctx, step, t.Second, event.Note{Text: "waiting until " + until, Result: true})
 	}
-	e.tell(ctx, step, t.Second, event.Waiting{For: until, Saw: t.First + " soaks with guests", Limit: d})
+	e.tell(ctx, step, t.Second, event.Waiting{For: until, Saw: t.First + " is being tested with guests", Limit: d})
 	began := e.cfg.Clock.Now()
 	err := t.g.monitor.sleep(ctx, d)
 	waited := event.Waited{For: until, Duration: e.cfg.Clock.Now().Sub(began)}

@@ -69,7 +69,7 @@ func (b *book) tryables(own func(*Task) bool) (all []tryable) {
 	return all
 }
 
-const needsResult = "it needs a result of the run"
+const needsResult = "the task needs a result that only a run provides"
 
 func (e *Engine) tryOnHosts(ctx context.Context, b *book, one tryable) []tryout.Result {
 	hosts, unknown, problems := e.hostsOf(b, one.n, Scope{})
@@ -196,7 +196,7 @@ func answerOfError(err error, late bool) tryout.Answer {
 		return tryout.Answer{Outcome: tryout.Fail, Reading: fmt.Sprintf("%s; wanted: %s", cmp.Or(refused[0].Saw, refused[0].Gate), refused[0].Want)}
 	}
 	if _, exited := errors.AsType[*transport.ExitError](err); exited && late {
-		return tryout.Answer{Outcome: tryout.Fail, Reading: err.Error() + " (a run makes changes before it gets here)"}
+		return tryout.Answer{Outcome: tryout.Fail, Reading: err.Error() + " (a run makes changes before it reaches this task)"}
 	}
 	return tryout.Answer{Outcome: tryout.Error, Reading: transport.Explain(err), Err: err}
 }

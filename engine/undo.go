@@ -130,7 +130,7 @@ func (e *Engine) putBackIn(ctx context.Context, during *run, site *inventory.Sit
 		told.Error = failed.Error()
 	} else if _, rest, ok := strings.Cut("\n"+out, "\n"+module.UndoCaveat); ok {
 		caveat, _, _ := strings.Cut(rest, "\n")
-		told.Summary += " (not in full)"
+		told.Summary += " (only partly)"
 		e.tell(ctx, p.Step, told.About, event.Warning{Text: p.Undo.Summary + ": " + caveat})
 	} else if p.Undo.Guest != nil {
 		guest := *p.Undo.Guest
@@ -194,7 +194,7 @@ func (u *undos) reportRevert(ctx context.Context, p pendingUndo, told map[string
 		return
 	}
 	told[p.on] = true
-	u.r.e.tell(ctx, p.Step, p.on, event.Note{Text: "reverting its temporary changes, newest first", Result: true})
+	u.r.e.tell(ctx, p.Step, p.on, event.Note{Text: "reverting the temporary changes, newest first", Result: true})
 }
 
 // onlyPrepared reports whether a temporary change prepared the host for work of a rolling block that has not begun.
@@ -260,9 +260,9 @@ func (e *Engine) takeBack(ctx context.Context, site *inventory.Site, p event.Pen
 	}
 	switch {
 	case p.Undo.ByHand != "":
-		return "", fmt.Errorf("%w\n  by hand, on %s: %s", err, where, p.Undo.ByHand)
+		return "", fmt.Errorf("%w\n  to revert manually, on %s: %s", err, where, p.Undo.ByHand)
 	case p.Undo.Command.Script == "":
-		return "", fmt.Errorf("%w\n  by hand, on %s: %s", err, where, p.Undo.Command.String())
+		return "", fmt.Errorf("%w\n  to revert manually, on %s: %s", err, where, p.Undo.Command.String())
 	}
 	return "", err
 }

@@ -90,7 +90,7 @@ const undoTextPrefix = "undo "
 // SaveUndoText implements undo.Keeper.
 func (t *target) SaveUndoText(name, text string) error {
 	if t.e.cfg.Outputs == nil {
-		return errors.New("it may be secret, and this run cannot store it outside the journal")
+		return errors.New("the undo may contain a secret, and this run cannot store it outside the journal")
 	}
 	return t.e.cfg.Outputs.SaveOutputs(undoTextPrefix+name, []byte(text))
 }

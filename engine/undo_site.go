@@ -24,7 +24,7 @@ type siteUndo struct{ r *run }
 func (e *Engine) fromSite(ctx context.Context, during *run, p event.Pending) error {
 	o := *p.Undo.Origin
 	if o.Host != p.Undo.Host { // only that one was checked against the source of the record
-		return fmt.Errorf("its record is for both %s and %s", p.Undo.Host, o.Host)
+		return fmt.Errorf("the undo's record refers to both %s and %s", p.Undo.Host, o.Host)
 	}
 	o.Trusted = o.Trusted || (e.cfg.RecordedHere != nil && e.cfg.RecordedHere(p.Run))
 	r, err := e.aside(ctx, during, p)
@@ -49,7 +49,7 @@ func (e *Engine) fromSite(ctx context.Context, during *run, p event.Pending) err
 		}
 		return s.callFunction(inputs.In(ctx), n, o)
 	case o.Kind != undo.Counterpart:
-		return fmt.Errorf("only a newer pxrun can pay an undo of the kind %q", o.Kind)
+		return fmt.Errorf("only a newer pxrun can run an undo of the kind %q", o.Kind)
 	case o.Hook != "":
 		return s.runAfterHook(ctx, n, o)
 	}
@@ -65,7 +65,7 @@ func (e *Engine) aside(ctx context.Context, during *run, p event.Pending) (*run,
 		return r, nil
 	}
 	if e.cfg.Declaring == nil {
-		return nil, errors.New("this run cannot read the runbook that it comes from")
+		return nil, errors.New("this run cannot read the runbook that registered the undo")
 	}
 	rb, err := e.cfg.Declaring(ctx, p)
 	if err != nil {
@@ -134,7 +134,7 @@ func (s siteUndo) callFunction(ctx context.Context, n *node, o undo.Origin) erro
 	}
 	payer, ok := args.(undoPayer)
 	if !ok {
-		return fmt.Errorf("task %s runs no script any more", o.Task)
+		return fmt.Errorf("task %s no longer runs a script", o.Task)
 	}
 	ctx, cancel := bound(ctx)
 	defer cancel()

@@ -106,7 +106,7 @@ func (w *window) ended(host string, ok bool) {
 	}
 	w.failed = append(w.failed, host)
 	if w.canaries > 0 {
-		w.halt(host + " went first and failed")
+		w.halt(host + " was the first host, and it failed")
 	}
 	w.judge(host + " failed")
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -146,7 +145,7 @@ func (e *Engine) finishedBefore(b *book, block *Rolling, host string) bool {
 }
 
 // settle decides whether the host is idle. Bare commands are always due, so on a finished host they do not count.
-func (w *hostWork) settle(p parts, finished bool) {
+func (w *hostWork) settle(finished bool) {
 	bare := !slices.ContainsFunc(w.changes, func(c module.Planned) bool { return provable(c.Change) })
 	if finished && bare && len(w.changes) > 0 {
 		*w = hostWork{idle: doneBefore}
@@ -155,11 +154,7 @@ func (w *hostWork) settle(p parts, finished bool) {
 	if len(w.changes) > 0 || w.unknown != "" {
 		return
 	}
-	names := make([]string, len(p.work))
-	for i, n := range p.work {
-		names[i] = n.task.Name
-	}
-	w.idle = fmt.Sprintf("nothing to do: %s would change nothing", strings.Join(names, ", "))
+	w.idle = "nothing to do"
 }
 
 // works finds out anew, from the hosts, what a block has to do on some of them.
@@ -212,7 +207,7 @@ func (r *run) work1(ctx context.Context, p parts, host string, finished bool) *h
 	if problems := scratch.problems; problems.HasErrors() {
 		w.unknown = problems.Error()
 	}
-	w.settle(p, finished)
+	w.settle(finished)
 	if w.idle == "" {
 		return w
 	}
@@ -295,7 +290,7 @@ func (p *planner) works(block *Rolling, hosts []string) map[string]*hostWork {
 	}
 	for host, w := range all {
 		if finished := p.e.finishedBefore(p.b, block, host); weighs || (finished && len(parts.work) > 0) {
-			w.settle(parts, finished)
+			w.settle(finished)
 		} else {
 			*w = hostWork{}
 		}

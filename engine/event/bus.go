@@ -74,7 +74,7 @@ func (b *Bus) hand(ctx context.Context, e Event) (flush bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
-		return false, errors.New("events: the run is over")
+		return false, errors.New("events: the run has finished")
 	}
 	b.seq++
 	e.Seq, e.Time = b.seq, b.cfg.Now()

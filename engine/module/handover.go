@@ -22,7 +22,7 @@ type Attended interface {
 }
 
 // ErrUnattended says that no person can answer.
-var ErrUnattended = errors.New("this run has no way to ask for approval")
+var ErrUnattended = errors.New("this run cannot prompt for approval")
 
 // HandOver waits for a person, if the target can.
 func HandOver(ctx context.Context, t Target, h Handover) error {

@@ -54,7 +54,7 @@ func (u Undo) Describe() string {
 	case u.State != "":
 		return u.State
 	case u.Guest != nil && u.Guest.From != u.Guest.To:
-		return u.Guest.Guest + " is away from " + u.Guest.To
+		return u.Guest.Guest + " has not returned to " + u.Guest.To
 	default:
 		return "to do: " + u.Summary
 	}

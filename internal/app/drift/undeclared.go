@@ -89,11 +89,11 @@ func declarations(cluster string, runbooks []Planned) (declared map[string]bool,
 					declared[id] = true
 				}
 				if h.Declares == nil {
-					why = cmp.Or(why, h.Skipped, h.Deferred, "it could not be planned")
+					why = cmp.Or(why, h.Skipped, h.Deferred, "the task could not be planned")
 				}
 			}
 			if t.Module == anyObject {
-				why = "it names its object by a path"
+				why = "the task identifies its object by a path"
 			}
 			if why != "" && declares(t.Step) {
 				caveats = append(caveats, fmt.Sprintf("task %s (%s): %s", t.Step, t.Module, why))

@@ -58,7 +58,7 @@ type Answer struct {
 type NoQuestionError struct{ ID string }
 
 func (e *NoQuestionError) Error() string {
-	return fmt.Sprintf("run %s waits for no approval", e.ID)
+	return fmt.Sprintf("run %s is not waiting for approval", e.ID)
 }
 
 const (

@@ -120,7 +120,7 @@ func (l *hostLogs) writeLines(h *hostLog, e event.Event, text string) {
 		}
 	}
 	if h.size += len(l.text); h.size > 2*l.limit {
-		l.text = append(l.text[:0], "… the rest is left out: the log has reached its limit\n"...)
+		l.text = append(l.text[:0], "… the rest is omitted: the log has reached its size limit\n"...)
 	}
 	_, h.err = h.w.Write(l.text)
 }
@@ -149,7 +149,7 @@ func logLine(e event.Event) (text string, flush bool) {
 		}
 		return "| ", false
 	case event.Dropped:
-		return fmt.Sprintf("| … %d lines were left out", b.Lines), false
+		return fmt.Sprintf("| … %d lines were omitted", b.Lines), false
 	case event.CommandRan:
 		return "$ " + b.Command + "  (exit " + strconv.Itoa(b.Exit) + ", " + b.Duration.Round(1e5).String() + ")", false
 	case event.Waiting:

@@ -172,9 +172,9 @@ func (e *NotFoundError) Error() string {
 		return "there are no runs yet"
 	}
 	if len(e.Matches) == 0 {
-		return fmt.Sprintf("there is no run %q; `pxrun runs` lists them", e.Prefix)
+		return fmt.Sprintf("there is no run %q; `pxrun runs` lists all runs", e.Prefix)
 	}
-	return fmt.Sprintf("%q could be %s", e.Prefix, strings.Join(e.Matches, " or "))
+	return fmt.Sprintf("the run ID %q is ambiguous: it could be %s", e.Prefix, strings.Join(e.Matches, " or "))
 }
 
 // BusyError is a run that another process is at.
@@ -203,7 +203,7 @@ func (s *Store) Create(m Meta) (*Run, error) {
 	m.Created = s.now()
 	id, err := ulid.New(ulid.Timestamp(m.Created), random)
 	if err != nil {
-		return nil, fmt.Errorf("journal: make an id: %w", err)
+		return nil, fmt.Errorf("journal: create a run ID: %w", err)
 	}
 	m.ID = id.String()
 	if err := s.createRunsFolder(); err != nil {

@@ -180,7 +180,8 @@ func (m *Mirror) acknowledge(host string, u *update, err error) {
 	m.mu.Unlock()
 	if short {
 		m.warning.Do(func() {
-			m.cfg.Warn(fmt.Sprintf("fewer than two nodes can keep the record of this run, so another machine may be unable to resume it: %v\nCheck: df %s, on %s", err, Dir, host))
+			m.cfg.Warn(fmt.Sprintf("fewer than two nodes can store the run record, "+
+				"so another controller may be unable to resume it: %v\nCheck: df %s, on %s", err, Dir, host))
 		})
 	}
 }

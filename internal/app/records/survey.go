@@ -31,7 +31,7 @@ type Nodes struct {
 type InconclusiveError struct{ Cause error }
 
 func (e *InconclusiveError) Error() string {
-	return "the records on the nodes could not all be read: " + e.Cause.Error()
+	return "some run records on the nodes could not be read: " + e.Cause.Error()
 }
 
 // Unwrap gives the cause.

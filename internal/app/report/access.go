@@ -16,7 +16,7 @@ func (l Look) undeclaredAccess(all []rights.Right, most int) []string {
 	if len(all) == 0 {
 		return nil
 	}
-	lines := []string{l.paint(strong, "Access that no task declares, and that stays") + ":"}
+	lines := []string{l.paint(strong, "Access that no task declares (not revoked)") + ":"}
 	several := slices.ContainsFunc(all, func(r rights.Right) bool { return r.Cluster != all[0].Cluster })
 	var tasks []string
 	for i, r := range all {
@@ -34,7 +34,7 @@ func (l Look) undeclaredAccess(all []rights.Right, most int) []string {
 		lines = append(lines, l.paint(dim, fmt.Sprintf("  and %d more; to see all: pxrun drift", len(all)-most)))
 	}
 	if len(tasks) > 0 {
-		lines = append(lines, l.beside("  ", dim, "Declare what is wanted. To revoke the rest, end the runbook with:")...)
+		lines = append(lines, l.beside("  ", dim, "Declare the access that you need. To revoke the rest, end the runbook with:")...)
 	}
 	for _, task := range tasks {
 		lines = append(lines, "    "+task)
@@ -67,5 +67,5 @@ func undeclaredRights(all []rights.Right) string {
 
 // matchesBut is the verdict where undeclared things are all that was found.
 func matchesBut(more string) string {
-	return "What is declared matches, but there is more: " + more + "."
+	return "All declared settings match. Also found: " + more + "."
 }

@@ -64,7 +64,7 @@ func (t transcript) turn(e event.Event) []string {
 	case takeback.Report:
 		if b.State == takeback.Started {
 			cause, _, _ := strings.Cut(b.Cause, "\n")
-			return t.remark(e, caution, "Rolling "+strings.Join(b.Hosts, ", ")+" back, because of: "+cause)
+			return t.remark(e, caution, "Rolling back "+strings.Join(b.Hosts, ", ")+". Reason: "+cause)
 		}
 		if b.Problem != "" {
 			return t.remark(e, caution, b.Outcome()+": "+b.Problem)
@@ -72,10 +72,10 @@ func (t transcript) turn(e event.Event) []string {
 	case event.Rejected:
 		return t.remark(e, caution, "rejected by "+b.By)
 	case event.Inherited:
-		return t.remark(e, caution, "this run takes over the open approval, soak time or `between` tasks of run "+b.From)
+		return t.remark(e, caution, "this run takes over the pending approval, soak time or `between` tasks of run "+b.From)
 	case event.HandedOver:
 		if b.Restart != "" {
-			return t.remark(e, caution, "Handed over for the restart of "+b.Restart+", where pxrun runs. The run continues by itself.")
+			return t.remark(e, caution, "Handed over for the reboot of "+b.Restart+", where pxrun runs. The run continues automatically.")
 		}
 		return t.remark(e, caution, "Handed over; nothing was reverted. To continue: pxrun resume "+e.Run)
 	case module.Moved:
@@ -117,7 +117,7 @@ func (v *planView) idle(b engine.BlockPlan) {
 		reasons.add(b.Idle[host], host)
 	}
 	for _, reason := range slices.Sorted(slices.Values(reasons.keys)) {
-		v.hanging(v.paint(dim, v.pick("·", "-"))+" ", dim, "left alone: "+v.hosts(reasons.on[reason], 8)+": "+reason)
+		v.hanging(v.paint(dim, v.pick("·", "-"))+" ", dim, "Skipping "+v.hosts(reasons.on[reason], 8)+": "+reason)
 	}
 }
 

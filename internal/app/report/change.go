@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/charmbracelet/x/ansi"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/textdiff"
 )
@@ -55,6 +54,34 @@ func groupChanges(changes []plannedChange) []changeGroup {
 		}
 		at[key] = len(groups)
 		groups = append(groups, changeGroup{c, []string{c.Host}})
+	}
+	var counted []changeGroup
+	for _, g := range groups {
+		counted = append(counted, countRepeats(g)...)
+	}
+	return counted
+}
+
+// countRepeats lists each host of a group once. If a loop repeats the change on a host, the text says how often.
+func countRepeats(g changeGroup) (groups []changeGroup) {
+	times := map[string]int{}
+	for _, host := range g.hosts {
+		times[host]++
+	}
+	if len(times) == len(g.hosts) {
+		return []changeGroup{g}
+	}
+	var byCount folded[int]
+	for _, host := range g.hosts {
+		byCount.add(times[host], host)
+	}
+	for _, n := range byCount.keys {
+		part := changeGroup{g.plannedChange, byCount.on[n]}
+		part.Host = part.hosts[0]
+		if n > 1 {
+			part.Summary = fmt.Sprintf("%d times: %s", n, part.Summary)
+		}
+		groups = append(groups, part)
 	}
 	return groups
 }
@@ -266,19 +293,25 @@ func summaryLines(c module.Change) []string {
 	return lines
 }
 
-// hang wraps a styled line to the room; what follows is indented.
+// hang wraps a styled line at spaces, never at hyphens; what follows is indented.
 func hang(line string, room, indent int) []string {
 	if room-indent < 20 || textWidth(line) <= room {
 		return []string{line}
 	}
-	lines := strings.Split(ansi.Wordwrap(line, room, ""), "\n")
-	if len(lines) == 1 {
-		return lines
+	words := strings.Split(line, " ")
+	lines, gap := []string{words[0]}, ""
+	for _, word := range words[1:] {
+		gap += " "
+		if word == "" {
+			continue
+		}
+		last := len(lines) - 1
+		if lines[last] == "" || textWidth(lines[last]+gap+word) <= room {
+			lines[last] += gap + word
+		} else {
+			lines = append(lines, pad("", indent)+word)
+		}
+		gap = ""
 	}
-	wrapped := lines[:1]
-	rest := ansi.Wordwrap(strings.Join(lines[1:], " "), room-indent, "")
-	for next := range strings.SplitSeq(rest, "\n") {
-		wrapped = append(wrapped, strings.Repeat(" ", indent)+next)
-	}
-	return wrapped
+	return lines
 }

@@ -44,7 +44,7 @@ func NewChangelogPage(r changelog.Report) (page ChangelogPage) {
 			page.Notable = append(page.Notable, source)
 		}
 		if s.Incomplete {
-			gaps.add("Ends before the installed version", s.Name)
+			gaps.add("Changelog does not reach back to the installed version", s.Name)
 		}
 		if s.Missing != "" {
 			gaps.add("Not available ("+s.Missing+")", s.Name)
@@ -63,7 +63,7 @@ func NewChangelogPage(r changelog.Report) (page ChangelogPage) {
 
 func changelogTotal(r changelog.Report, missing int) string {
 	if len(r.Sources) == 0 {
-		return "The plan names no new package versions."
+		return "The plan contains no new package versions."
 	}
 	text := Count(len(r.Sources), "source package")
 	if r.Urgency != "" {
@@ -94,10 +94,10 @@ func newChangelogSource(s changelog.Source) changelogSource {
 		source.Notes = append(source.Notes, "Packages: "+strings.Join(s.Packages, ", "))
 	}
 	if s.Downgrade {
-		source.Label += " (taken back)"
+		source.Label += " (rolled back)"
 	}
 	if s.OmittedLines > 0 {
-		source.Notes = append(source.Notes, fmt.Sprintf("Too long by %s. All of it, on a node: apt-get changelog %s",
+		source.Notes = append(source.Notes, fmt.Sprintf("Shortened by %s. For the full changelog, run on a node: apt-get changelog %s",
 			Count(s.OmittedLines, "line"), s.Packages[0]))
 	}
 	return source
@@ -133,7 +133,7 @@ func Changelogs(w io.Writer, r changelog.Report, l Look) error {
 			most = len(s.CVEs)
 		}
 		label := "  " + v.paint(tone, pad(s.Urgency, urgencies)) + "  " + pad(s.Label, names) + "  "
-		v.hanging(label, plain, cmp.Or(humanize.Few(s.CVEs, most), "names no CVE"))
+		v.hanging(label, plain, cmp.Or(humanize.Few(s.CVEs, most), "no CVE listed"))
 	}
 	for _, gap := range page.Gaps {
 		v.hanging(v.paint(caution, "!")+" ", plain, gap)

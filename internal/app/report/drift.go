@@ -118,8 +118,8 @@ func (v *driftView) differences(all []drift.Difference) {
 
 // remarks are what follows the differences.
 func (v *driftView) remarks(r *drift.Report) {
-	v.list("These may declare some of the undeclared objects:", r.Caveats)
-	v.list("Devices that the tasks of their guests do not declare:", r.Devices)
+	v.list("These tasks and runbooks may declare some of the undeclared objects:", r.Caveats)
+	v.list("Guest devices that no task declares:", r.Devices)
 	if found := v.undeclaredAccess(r.Access, len(r.Access)); found != nil {
 		v.heading(found[0])
 		v.lines = append(v.lines, found[1:]...)

@@ -85,13 +85,13 @@ func (t transcript) againstPlan(b event.RunDone) []string {
 	}
 	parts := []string{fmt.Sprintf("%d planned", planned)}
 	if more > 0 {
-		parts = append(parts, fmt.Sprintf("plus %d worked out in the run (%s)", more, hostList(grown, manyTasks)))
+		parts = append(parts, fmt.Sprintf("plus %d added during the run (tasks: %s)", more, hostList(grown, manyTasks)))
 	}
 	if fewer > 0 {
-		parts = append(parts, fmt.Sprintf("minus %d with nothing to change (%s)", fewer, hostList(shrunk, manyTasks)))
+		parts = append(parts, fmt.Sprintf("minus %d not needed (tasks: %s)", fewer, hostList(shrunk, manyTasks)))
 	}
 	if unneeded > 0 {
-		parts = append(parts, fmt.Sprintf("minus %s not needed (%s)", Count(unneeded, "conditional change"), hostList(spared, manyTasks)))
+		parts = append(parts, fmt.Sprintf("minus %s not needed (tasks: %s)", Count(unneeded, "conditional change"), hostList(spared, manyTasks)))
 	}
 	if unfinished > 0 {
 		parts = append(parts, fmt.Sprintf("minus %d in %s with a failure (%s)", unfinished, Count(len(handled), "task"), hostList(handled, manyTasks)))

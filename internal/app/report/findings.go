@@ -14,9 +14,9 @@ func (l Look) notInEffect(all []finding.Finding, remark string) []string {
 	if len(all) == 0 {
 		return nil
 	}
-	title := "Declared and not in effect"
+	title := "Declared but not in effect"
 	if !slices.ContainsFunc(all, func(f finding.Finding) bool { return f.State != finding.Outdated }) {
-		title = "Installed and not in effect"
+		title = "Installed but not in effect"
 	}
 	lines := []string{"", l.paint(strong, title) + l.paint(dim, remark) + ":"}
 	for _, f := range all {
@@ -57,5 +57,5 @@ func (l Look) declared(d *health.Declared) []string {
 		return nil
 	}
 	lines := l.notInEffect(d.Findings, ", as of "+Duration(d.Age)+" ago")
-	return append(lines, l.paint(dim, l.Advice("To look again: pxrun drift")))
+	return append(lines, l.paint(dim, l.Advice("To check again: pxrun drift")))
 }

@@ -162,7 +162,7 @@ func (t transcript) turnRows(now time.Time) []string {
 				doing, elapsed = Clean(at.doing), "  "+since(at.since, now)
 			}
 		}
-		lasts := "  in all " + since(h.began, now)
+		lasts := "  total " + since(h.began, now)
 		doing = t.activity(h.host, doing)
 		room := t.Width - width - steps - len(elapsed) - len(lasts) - 7
 		estimate := " of about " + since(now, now.Add(h.takes))

@@ -149,12 +149,13 @@ func (v *manyView) render() string {
 				v.step(step)
 			}
 		})
+		v.writeSigns()
 		v.packages()
 	}
 	v.remarks()
 	v.paragraph()
 	if len(out) > 0 {
-		v.hanging(v.paint(bad, "Left out:")+" ", plain, strings.Join(out, ", ")+". Nothing will be changed there.")
+		v.hanging(v.paint(bad, "Skipped:")+" ", plain, strings.Join(out, ", ")+". Nothing will be changed there.")
 	}
 	switch text := fmt.Sprintf("%s on %s.", cmp.Or(planCounts(v.plan), "changes that are not known yet"), Count(busy, "cluster")); {
 	case busy > 0 && !v.Summary && (v.short || v.folded || v.counted):

@@ -111,11 +111,11 @@ func truth(b bool) float64 {
 }
 
 func (m *metrics) votes(r health.Report) {
-	m.set("cluster_quorate", "Whether a node that answered is quorate.", truth(r.Quorate))
+	m.set("cluster_quorate", "Whether a reachable node is quorate.", truth(r.Quorate))
 	m.set("cluster_votes", "Votes present.", float64(r.Votes.Total))
-	m.set("cluster_votes_expected", "All votes.", float64(r.Votes.Expected))
+	m.set("cluster_votes_expected", "Expected votes.", float64(r.Votes.Expected))
 	m.set("cluster_votes_needed", "Votes that quorum needs.", float64(r.Votes.Quorum))
-	m.set("cluster_bearable_failures", "Nodes that may fail before quorum is lost; -1 when it is.", float64(r.Votes.Bearable))
+	m.set("cluster_bearable_failures", "Nodes that may fail before quorum is lost; -1 if quorum is already lost.", float64(r.Votes.Bearable))
 	m.set("cluster_config_version", "Version of corosync.conf.", float64(r.Version))
 	if r.Votes.Device != "" {
 		m.set("qdevice_casting", "Whether the QDevice casts its vote.", truth(r.Votes.DeviceOnline))
@@ -130,22 +130,22 @@ func (m *metrics) votes(r health.Report) {
 }
 
 func (m *metrics) node(n pve.NodeReport) {
-	m.set("node_reachable", "Whether the node answered.", truth(n.Error == ""), "node", n.Name)
-	m.set("node_online", "Whether the others see the node.", truth(n.Online), "node", n.Name)
+	m.set("node_reachable", "Whether the node responded.", truth(n.Error == ""), "node", n.Name)
+	m.set("node_online", "Whether the other nodes report the node as online.", truth(n.Online), "node", n.Name)
 	m.set("node_quorate", "Whether the node itself is quorate.", truth(n.Quorate), "node", n.Name)
 	for _, unit := range slices.Sorted(maps.Keys(n.Services)) {
-		m.set("node_service_up", "Whether a service runs.", truth(n.Services[unit]), "node", n.Name, "service", unit)
+		m.set("node_service_up", "Whether a service is running.", truth(n.Services[unit]), "node", n.Name, "service", unit)
 	}
 	for _, l := range n.Links {
 		labels := []string{"node", n.Name, "peer", fmt.Sprint(l.NodeID), "link", fmt.Sprint(l.Link)}
-		m.set("link_up", "Whether a corosync link is connected; peer is the other's node id.", truth(l.Connected), labels...)
-		m.set("link_rtt_seconds", "Round trip of a corosync link.", l.RTT.Seconds(), labels...)
+		m.set("link_up", "Whether a corosync link is connected; peer is the ID of the other node.", truth(l.Connected), labels...)
+		m.set("link_rtt_seconds", "Round-trip time of a corosync link.", l.RTT.Seconds(), labels...)
 	}
 }
 
 func (m *metrics) load(l health.Load) {
 	m.set("node_uptime_seconds", "Time since the node started.", l.Uptime.Seconds(), "node", l.Node)
-	m.set("node_load1", "Load average of one minute.", l.Load, "node", l.Node)
+	m.set("node_load1", "One-minute load average.", l.Load, "node", l.Node)
 	m.set("node_memory_bytes", "Memory.", float64(l.MemoryTotal), "node", l.Node)
 	m.set("node_memory_available_bytes", "Memory available to programs.", float64(l.MemoryFree), "node", l.Node)
 	m.set("node_root_bytes", "Size of the root file system.", float64(l.RootTotal), "node", l.Node)
@@ -155,7 +155,7 @@ func (m *metrics) load(l health.Load) {
 
 func (m *metrics) services(r health.Report) {
 	m.set("guests", "Guests of the cluster.", float64(r.Guests.Total))
-	m.set("guests_running", "Guests that run.", float64(r.Guests.Running))
+	m.set("guests_running", "Running guests.", float64(r.Guests.Running))
 	m.set("guests_locked", "Guests that a task has locked.", float64(r.Guests.Locked))
 	if h := r.HA; h != nil {
 		m.set("ha_resources", "Guests under HA.", float64(h.Resources))
@@ -165,7 +165,7 @@ func (m *metrics) services(r health.Report) {
 		m.set("ha_nodes_in_maintenance", "Nodes in maintenance.", float64(len(h.Maintenance)))
 	}
 	if c := r.Ceph; c != nil {
-		m.set("ceph_healthy", "Whether Ceph says HEALTH_OK.", truth(c.Health == "HEALTH_OK"))
+		m.set("ceph_healthy", "Whether Ceph reports HEALTH_OK.", truth(c.Health == "HEALTH_OK"))
 		m.set("ceph_monitors", "Monitors.", float64(c.Mons))
 		m.set("ceph_monitors_in_quorum", "Monitors in quorum.", float64(c.InQuorum))
 		m.set("ceph_osds", "OSDs.", float64(c.OSDs))

@@ -16,7 +16,7 @@ func (t transcript) leftOut(entries []outside.Entry) []string {
 	if len(entries) == 0 {
 		return nil
 	}
-	lines := []string{"", "Left out, since a rehearsal sends nothing to the outside:"}
+	lines := []string{"", "Skipped, because a rehearsal does not contact external services:"}
 	for _, e := range entries {
 		task := ""
 		if e.Step != "" {

@@ -49,12 +49,12 @@ func (c Cluster) summary() (string, role) {
 		return "cannot be read: " + c.Err.Error(), bad
 	}
 	if len(r.Nodes) > 0 && !slices.ContainsFunc(r.Nodes, func(n pve.NodeReport) bool { return n.Error == "" }) {
-		return "no node answers: " + r.Nodes[0].Error, bad
+		return "no node is reachable: " + r.Nodes[0].Error, bad
 	}
 	state, level := fmt.Sprintf("%d/%d online", online(r), len(r.Nodes)), good
 	switch {
 	case r.Unknown():
-		state, level = "no member answers", bad
+		state, level = "no member is reachable", bad
 	case r.Standalone:
 		state = "a single node"
 	case !r.Formed:

@@ -46,8 +46,9 @@ type pageKindName struct{ Class, Name string }
 
 // pageKindNames are all kinds in the order of the legend.
 var pageKindNames = []pageKindName{
-	{"plan", "connect, plan, ask"}, {"check", "check"}, {"fetch", "fetch"}, {"drain", "drain"}, {"upgrade", "upgrade"}, {"reboot", "reboot"},
-	{"verify", "verify"}, {"release", "release"}, {"soak", "soak"}, {"work", "work"}, {"turn", "a node's turn"}, {"wait", "pause"}, {"gap", "between attempts"},
+	{"plan", "connect, plan, approve"}, {"check", "check"}, {"fetch", "fetch"}, {"drain", "drain"}, {"upgrade", "upgrade"}, {"reboot", "reboot"},
+	{"verify", "verify"}, {"release", "return to service"}, {"soak", "soak"}, {"work", "work"}, {"turn", "work on a node"},
+	{"wait", "pause"}, {"gap", "between attempts"},
 }
 
 const (
@@ -68,11 +69,11 @@ func (p *Page) bars() (rows []string, spans map[string][]PageSpan) {
 	spans = map[string][]PageSpan{}
 	for i, a := range p.Attempts {
 		acted := cmp.Or(a.Acted, a.Ended)
-		spans[pageRun] = append(spans[pageRun], PageSpan{Kind: "plan", Label: a.Command + ": connect, plan, ask", From: a.Began, To: acted})
+		spans[pageRun] = append(spans[pageRun], PageSpan{Kind: "plan", Label: a.Command + ": connect, plan, approve", From: a.Began, To: acted})
 		if i+1 < len(p.Attempts) {
 			how := "ended"
 			if a.CutOff {
-				how = "cut off"
+				how = "interrupted"
 			}
 			spans[pageRun] = append(spans[pageRun], PageSpan{
 				Kind: "gap", Label: how + "; resumed by " + p.Attempts[i+1].Command, From: a.Ended, To: p.Attempts[i+1].Began, Cut: a.CutOff,
@@ -140,7 +141,7 @@ func (p *Page) chart() *pageChart {
 		}
 	}
 	d.c.Width, d.c.Height = px(chartWidth), px(bottom+6)
-	d.c.Desc = fmt.Sprintf("What was done on %s from %s to %s. The same is in the tables below.", Count(len(rows)-1, "host"), p.clock(p.Began), p.clock(p.Ended))
+	d.c.Desc = fmt.Sprintf("Activity on %s from %s to %s. The tables below show the same data.", Count(len(rows)-1, "host"), p.clock(p.Began), p.clock(p.Ended))
 	return &d.c
 }
 
@@ -183,7 +184,7 @@ func (d *chartDrawing) turns() {
 		d.used["turn"] = true
 		d.c.Bands = append(d.c.Bands, chartBox{
 			X: px(x), Y: px(y - 3), W: px(max(to-x, 1)), H: px(chartBar + 6), Class: "turn",
-			Title: pageClean(fmt.Sprintf("%s: its turn, %s to %s (%s), %s", t.Host, d.p.clock(t.Began), d.p.clock(end), Duration(end.Sub(t.Began)), t.outcome().Text)),
+			Title: pageClean(fmt.Sprintf("%s: work from %s to %s (%s), %s", t.Host, d.p.clock(t.Began), d.p.clock(end), Duration(end.Sub(t.Began)), t.outcome().Text)),
 		})
 	}
 }
@@ -215,7 +216,7 @@ func (d *chartDrawing) bar(name string, s PageSpan, x, y float64, bad bool) {
 		b.Title += ", " + statusWord(s.Status)
 	}
 	if s.Cut && s.Kind != "gap" {
-		b.Title += ", cut off"
+		b.Title += ", interrupted"
 	}
 	if bad {
 		b.Class += " bad"
@@ -274,7 +275,7 @@ func (d *chartDrawing) moves() {
 			b.Title += ": " + all[0].Error
 		}
 		if len(all) > 1 {
-			b.Title = fmt.Sprintf("%s from %s at %s: %s …", Count(len(all), "move"), t.from, d.p.clock(all[0].At), all[0].Guest)
+			b.Title = fmt.Sprintf("%s from %s at %s: %s …", Count(len(all), "migration"), t.from, d.p.clock(all[0].At), all[0].Guest)
 		}
 		b.Title = pageClean(b.Title)
 		d.c.Moves = append(d.c.Moves, b)
@@ -334,7 +335,7 @@ func (d *chartDrawing) folds(bottom float64) {
 			continue
 		}
 		took := pageTook(p.to.Sub(p.from))
-		f := chartFold{X: px(d.left + p.x), Y: px(chartTop - 6), W: px(p.w), H: px(bottom - chartTop + 6), Title: fmt.Sprintf("%s in which nothing was done, not drawn to scale", took)}
+		f := chartFold{X: px(d.left + p.x), Y: px(chartTop - 6), W: px(p.w), H: px(bottom - chartTop + 6), Title: fmt.Sprintf("%s without activity, not drawn to scale", took)}
 		f.LX, f.LY, f.Label = px(d.left+p.x+p.w/2), px(bottom-2), took
 		d.c.Folds = append(d.c.Folds, f)
 	}

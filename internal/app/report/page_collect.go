@@ -94,7 +94,7 @@ func (m *pageMaker) add(e event.Event) {
 		m.settle(e.Time, false)
 		for _, left := range b.Summary.LeftOut {
 			e.Step = left.Step
-			m.p.Warnings = m.message(m.p.Warnings, "w", e, "left out: "+left.What)
+			m.p.Warnings = m.message(m.p.Warnings, "w", e, "skipped: "+left.What)
 		}
 	case event.HostConnected:
 		m.host(e.Host)

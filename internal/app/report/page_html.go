@@ -131,7 +131,7 @@ func (p *Page) subtitle() string {
 		parts = append(parts, "in the lab: no real machine was touched")
 	}
 	if p.OutputRemoved {
-		parts = append(parts, "the output of its commands was removed because of its age")
+		parts = append(parts, "the command output has expired and was removed")
 	}
 	if p.Damaged > 0 {
 		parts = append(parts, Count(p.Damaged, "line")+" of the journal could not be read")
@@ -157,7 +157,7 @@ func (p *Page) mark() string {
 }
 
 func (p *Page) footer() string {
-	text := "Made by pxrun"
+	text := "Created by pxrun"
 	if p.Version != "" {
 		text += " " + p.Version
 	}

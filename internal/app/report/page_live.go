@@ -13,7 +13,7 @@ func (p *Page) LiveView() PageView {
 	brief.NotDone = slices.Clone(p.NotDone)
 	for i := 1; i < len(p.NotDone); i++ {
 		if reason := p.NotDone[i].Reason; reason != "" && reason == p.NotDone[i-1].Reason {
-			brief.NotDone[i].Reason = "the same"
+			brief.NotDone[i].Reason = "same reason"
 		}
 	}
 	if p.Running && len(p.Attempts) > 0 {

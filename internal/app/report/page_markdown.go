@@ -171,7 +171,7 @@ func (p *Page) markdownChart(b *bytes.Buffer) {
 		}
 	}
 	if failed {
-		legend = append(legend, "! failed or cut off")
+		legend = append(legend, "! failed or interrupted")
 	}
 	fmt.Fprintf(b, "\n%s\n", strings.Join(legend, ", "))
 	for _, piece := range scale.pieces {

@@ -15,7 +15,7 @@ import (
 // turnsSection is the course as it was planned beside what happened.
 func (p *Page) turnsSection() pageSection {
 	s := pageSection{ID: "nodes", Title: "Nodes, planned and actual"}
-	t := pageTable{Columns: pageColumns("node", "planned>", "went>", "began", "planned time>", "took>", "how it ended")}
+	t := pageTable{Columns: pageColumns("node", "planned order>", "actual order>", "started", "planned time>", "took>", "result")}
 	blocks := map[string]bool{}
 	for _, turn := range p.Turns {
 		blocks[turn.Block] = true
@@ -34,7 +34,7 @@ func (p *Page) turnsSection() pageSection {
 	}
 	for _, c := range p.Courses {
 		if c.Reordered {
-			s.Notes = append(s.Notes, fmt.Sprintf("The order of %s changed during the run: it is planned again before each node.", c.Block))
+			s.Notes = append(s.Notes, fmt.Sprintf("The node order in block %s changed during the run, because it is recalculated before each node.", c.Block))
 		}
 	}
 	return s
@@ -52,7 +52,7 @@ func (p *Page) sums() string {
 	if n == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" Those with a planned time were to take about %s altogether, and took %s.", Duration(planned), Duration(took))
+	return fmt.Sprintf(" The nodes with an estimate were expected to take about %s in total, and took %s.", Duration(planned), Duration(took))
 }
 
 func (t PageTurn) outcome() pageField {
@@ -64,14 +64,14 @@ func (t PageTurn) outcome() pageField {
 	case event.OK, event.Changed:
 		return pageMarked("done", "ok")
 	case event.Skipped:
-		return pageMarked("left alone: "+t.Reason, "dim")
+		return pageMarked("skipped: "+t.Reason, "dim")
 	case event.NotRun:
 		return pageMarked("not started", "warn")
 	case "":
 		if t.Ended.IsZero() {
 			return pageMarked("running", "")
 		}
-		return pageMarked("cut off", "warn")
+		return pageMarked("interrupted", "warn")
 	default:
 		return pageMarked(text, statusRole(t.Status).class())
 	}
@@ -118,8 +118,8 @@ func (p *Page) phasesSection() pageSection {
 }
 
 func (p *Page) downtimeSection() pageSection {
-	s := pageSection{ID: "downtime", Title: "Downtime of guests"}
-	t := pageTable{Columns: pageColumns("guest", "frozen while it moved live>", "restarted>", "stopped>", "now"), Fold: len(p.Guests) > pageLong}
+	s := pageSection{ID: "downtime", Title: "Guest downtime"}
+	t := pageTable{Columns: pageColumns("guest", "paused during live migration>", "restarted>", "stopped>", "now"), Fold: len(p.Guests) > pageLong}
 	broken := 0
 	for _, g := range p.Guests {
 		now := pageMarked("runs", "ok")
@@ -135,7 +135,7 @@ func (p *Page) downtimeSection() pageSection {
 	live := Count(len(p.Guests)-broken, "guest")
 	s.Lead = []string{live + " kept running, " + Count(broken, "guest") + " restarted or stopped."}
 	if broken == 0 {
-		s.Lead = []string{live + " moved live; none was restarted or stopped."}
+		s.Lead = []string{live + " migrated live; no guest was restarted or stopped."}
 	}
 	return s
 }
@@ -146,7 +146,7 @@ func pageFrozen(g PageGuest) string {
 	}
 	text := fmt.Sprintf("%d ms", g.Frozen.Milliseconds())
 	if g.Moves > 1 {
-		text += fmt.Sprintf(" in %d moves", g.Moves)
+		text += fmt.Sprintf(" in %d migrations", g.Moves)
 	}
 	return text
 }
@@ -175,8 +175,8 @@ func pageSeconds(d time.Duration) string {
 }
 
 func (p *Page) movesSection() pageSection {
-	s := pageSection{ID: "moves", Title: "Moves of guests"}
-	t := pageTable{Columns: pageColumns("guest", "from", "to", "way", "why", "took>", "at", "error"), Fold: len(p.Moves) > pageLong}
+	s := pageSection{ID: "moves", Title: "Guest migrations"}
+	t := pageTable{Columns: pageColumns("guest", "from", "to", "method", "reason", "took>", "at", "error"), Fold: len(p.Moves) > pageLong}
 	ways, failed := map[string]int{}, 0
 	var names []string
 	for _, m := range p.Moves {
@@ -193,12 +193,12 @@ func (p *Page) movesSection() pageSection {
 	for _, way := range names {
 		parts = append(parts, fmt.Sprintf("%d %s", ways[way], way))
 	}
-	lead := fmt.Sprintf("%s: %s.", Count(len(p.Moves)-failed, "move"), strings.Join(parts, ", "))
+	lead := fmt.Sprintf("%s: %s.", Count(len(p.Moves)-failed, "migration"), strings.Join(parts, ", "))
 	if len(parts) == 0 {
-		lead = "No guest arrived."
+		lead = "No migration succeeded."
 	}
 	if failed > 0 {
-		lead += fmt.Sprintf(" %s failed.", Count(failed, "move"))
+		lead += fmt.Sprintf(" %s failed.", Count(failed, "migration"))
 	}
 	s.Lead = []string{lead}
 	return s
@@ -206,7 +206,7 @@ func (p *Page) movesSection() pageSection {
 
 func (p *Page) votesSection() pageSection {
 	s := pageSection{ID: "votes", Title: "Votes"}
-	t := pageTable{Columns: pageColumns("from", "to", "present>", "needed>", "expected>", "of the QDevice>", "turn of"), Fold: len(p.Votes) > pageLong}
+	t := pageTable{Columns: pageColumns("from", "to", "present>", "needed>", "expected>", "QDevice votes>", "node in progress"), Fold: len(p.Votes) > pageLong}
 	for _, v := range p.Votes {
 		mark := ""
 		if v.Present < v.Needed {
@@ -218,7 +218,8 @@ func (p *Page) votesSection() pageSection {
 	s.Tables = []pageTable{t}
 	if len(p.Votes) > 0 {
 		low := p.lowest()
-		s.Lead = []string{fmt.Sprintf("At the lowest, at %s, %d of %d votes were present; %d were needed.", p.clock(low.At), low.Present, low.Expected, low.Needed)}
+		s.Lead = []string{fmt.Sprintf("The vote count was lowest at %s, when %d of %d votes were present; %d were needed.",
+			p.clock(low.At), low.Present, low.Expected, low.Needed)}
 	}
 	return s
 }
@@ -235,7 +236,7 @@ func (p *Page) overridesSection() pageSection {
 
 func (p *Page) gatesSection() pageSection {
 	s := pageSection{ID: "gates", Title: "Gates"}
-	t := pageTable{Columns: pageColumns("host", "gate", "saw", "wanted", "answer", "first at", "times>", "took>"), Fold: len(p.Gates) > pageLong}
+	t := pageTable{Columns: pageColumns("host", "gate", "saw", "wanted", "result", "first at", "times>", "took>"), Fold: len(p.Gates) > pageLong}
 	closed := 0
 	for _, r := range p.Gates {
 		answer := pageMarked("open", "ok")
@@ -254,8 +255,8 @@ func (p *Page) gatesSection() pageSection {
 	}
 	slices.SortStableFunc(t.Rows, func(a, b []pageField) int { return pageRank(a[4].Mark) - pageRank(b[4].Mark) })
 	s.Tables = []pageTable{t}
-	s.Lead = []string{fmt.Sprintf("%s, %d of them closed. Those that were closed come first.",
-		Count(len(p.Gates), "answer"), closed)}
+	s.Lead = []string{fmt.Sprintf("%s, %d of them closed. Closed gates are listed first.",
+		Count(len(p.Gates), "gate result"), closed)}
 	return s
 }
 
@@ -287,7 +288,7 @@ func (p *Page) keptSection() pageSection {
 		t.add(k.Path, k.New, p.all(k.Hosts))
 	}
 	s.Tables = []pageTable{t}
-	s.Lead = []string{"A package has a new version of each. The files are unchanged, and the new version is stored next to them."}
+	s.Lead = []string{"The update contains new versions of these files. Your files are unchanged, and the new versions are stored next to them."}
 	return s
 }
 
@@ -298,14 +299,14 @@ func (p *Page) planned() []pageSection {
 		if len(c.Showing.Tables)+len(c.Showing.Lead)+len(c.Showing.Notes) == 0 {
 			continue
 		}
-		s := pageSection{ID: fmt.Sprintf("plan-%d", i+1), Title: fmt.Sprintf("The plan of %s", p.clock(c.At)), Notes: c.Showing.Notes}
+		s := pageSection{ID: fmt.Sprintf("plan-%d", i+1), Title: fmt.Sprintf("Plan created at %s", p.clock(c.At)), Notes: c.Showing.Notes}
 		if c.Showing.Title != "" {
 			s.Lead = append(s.Lead, c.Showing.Title)
 		}
 		s.Lead = append(s.Lead, c.Showing.Lead...)
 		s.Tables = pageTables(c.Showing, true)
 		if c.Again > 0 {
-			s.Notes = append(slices.Clone(s.Notes), fmt.Sprintf("It was planned again %s.", pageTimesWord(c.Again)))
+			s.Notes = append(slices.Clone(s.Notes), fmt.Sprintf("The plan was recalculated %s.", pageTimesWord(c.Again)))
 		}
 		all = append(all, s)
 	}

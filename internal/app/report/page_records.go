@@ -260,24 +260,24 @@ func (p *Page) verdict() string {
 	var text string
 	switch {
 	case p.Running:
-		text = "It is still running: " + done + " so far"
+		text = "The run is still running: " + done + " so far"
 	case len(p.Attempts) == 0:
-		return "Nothing is recorded of this run."
+		return "No events were recorded for this run."
 	case p.Status == "":
-		text = "It was cut off: " + done + ", and the rest was not done"
+		text = "The run was interrupted: " + done + ", and the rest was not done"
 	case p.well() || p.Status == event.Skipped:
 		text = "It succeeded: " + done
 		if p.Changes > 0 {
 			text += p.raw.proof(p.Changes)
 		}
 	case p.Status == event.Deferred:
-		text = "It ran out of time and left the rest for the next run: " + done
+		text = "The run reached its time limit and left the remaining work for the next run: " + done
 	case p.onlyRefused():
-		text = "It was refused" + p.culprit() + ": " + done
+		text = "The run was refused" + p.culprit() + ": " + done
 	case p.Status == event.Cancelled:
-		text = "It was stopped" + p.culprit() + ": " + done
+		text = "The run was stopped" + p.culprit() + ": " + done
 	default:
-		text = "It failed" + p.culprit() + ": " + done
+		text = "The run failed" + p.culprit() + ": " + done
 	}
 	return text + p.bottom() + "." + p.because()
 }
@@ -295,7 +295,7 @@ func (p *Page) because() string {
 	}
 	for _, n := range p.NotDone {
 		if n.Reason != "" {
-			return " The reason: " + n.Reason
+			return " Reason: " + strings.TrimPrefix(n.Reason, "refused: ")
 		}
 	}
 	return ""
@@ -312,7 +312,7 @@ func (p *Page) culprit() string {
 					hosts = append(hosts, other.Host)
 				}
 			}
-			return " in " + stepName(c.Step, p.Runbook) + " on " + hostList(hosts, 3)
+			return " in task " + stepName(c.Step, p.Runbook) + " on " + hostList(hosts, 3)
 		}
 	}
 	return ""
@@ -325,7 +325,7 @@ func (p *Page) bottom() string {
 		parts = append(parts, fmt.Sprintf("%d of %s done", through, Count(of, "node")))
 	}
 	if n := p.moved(); n > 0 {
-		parts = append(parts, Count(n, "guest")+" moved")
+		parts = append(parts, Count(n, "guest")+" migrated")
 	}
 	if n := len(p.down()); n > 0 {
 		parts = append(parts, Count(n, "guest")+" still down")

@@ -72,7 +72,7 @@ func (p *Page) pageFacts() [][2]string {
 	if done, of, idle := p.through(); of+idle > 0 {
 		text := fmt.Sprintf("%d of %d", done, of)
 		if idle > 0 {
-			text += fmt.Sprintf(", %d left alone", idle)
+			text += fmt.Sprintf(", %d skipped", idle)
 		}
 		add("nodes done", text)
 	} else {
@@ -80,14 +80,14 @@ func (p *Page) pageFacts() [][2]string {
 	}
 	add("changes", fmt.Sprint(p.Changes))
 	if len(p.Moves) > 0 {
-		add("guests moved", fmt.Sprint(p.moved()))
+		add("guests migrated", fmt.Sprint(p.moved()))
 	}
 	var frozen, down time.Duration
 	for _, g := range p.Guests {
 		frozen, down = max(frozen, g.Frozen), max(down, g.Restarted+g.Stopped)
 	}
 	if frozen > 0 {
-		add("longest freeze", Duration(frozen))
+		add("longest migration pause", Duration(frozen))
 	}
 	if down > 0 {
 		add("longest downtime", Duration(down))
@@ -217,7 +217,7 @@ func (p *Page) errorsSection() pageSection {
 
 // messages lists errors or warnings.
 func (p *Page) messages(list []PageMessage, mark string) pageTable {
-	t := pageTable{Columns: pageColumns("time", "hosts", "task", "what"), Fold: len(list) > pageLong}
+	t := pageTable{Columns: pageColumns("time", "hosts", "task", "message"), Fold: len(list) > pageLong}
 	for _, m := range list {
 		text := m.Text
 		if m.Times > max(len(m.Hosts), 1) {
@@ -234,7 +234,7 @@ func (p *Page) warningsSection() pageSection {
 
 func (p *Page) leftSection() pageSection {
 	s := pageSection{ID: "left", Title: "Left in place"}
-	t := pageTable{Columns: pageColumns("host", "what", "since", "task", "state")}
+	t := pageTable{Columns: pageColumns("host", "change", "since", "task", "state")}
 	commands := map[string]bool{}
 	for _, l := range p.Left {
 		state := pageMarked("in place", "warn")
@@ -323,7 +323,7 @@ func (c PageCell) field(ran bool) pageField {
 }
 
 func (p *Page) notDoneSection() pageSection {
-	t := pageTable{Columns: pageColumns("task", "hosts", "what", "why"), Fold: len(p.NotDone) > pageLong}
+	t := pageTable{Columns: pageColumns("task", "hosts", "change", "reason"), Fold: len(p.NotDone) > pageLong}
 	for _, n := range p.NotDone {
 		t.add(stepName(n.Step, p.Runbook), hostList(n.Hosts, 6), n.What, n.Reason)
 	}
@@ -331,13 +331,13 @@ func (p *Page) notDoneSection() pageSection {
 }
 
 func (p *Page) attemptsSection() pageSection {
-	t := pageTable{Columns: pageColumns("attempt", "began", "first task", "ended", "took>", "how it ended")}
+	t := pageTable{Columns: pageColumns("attempt", "started", "first task", "ended", "took>", "result")}
 	began := []time.Time{}
 	for i, a := range p.Attempts {
 		how := pageText(statusWord(a.Status))
 		switch {
 		case a.CutOff:
-			how = pageMarked("interrupted: its process is gone", "bad")
+			how = pageMarked("interrupted: the process has exited", "bad")
 		case a.Status == "":
 			how = pageText("running")
 		}

@@ -130,7 +130,7 @@ func (p *Page) upgradeVerdict() string {
 	clauses := []string{p.whatHappened()}
 	switch own := p.update.Last; {
 	case p.Rollbacks.Unfinished() != "":
-		return p.whatHappened() + "; its rollback has begun, and has not finished."
+		return p.whatHappened() + "; its rollback has started but has not finished."
 	case len(p.Rollbacks) > 0 && len(p.Nodes) == 0:
 		clauses = append(clauses, p.Rollbacks.Text(p.Run))
 	case own.State != "" && own.State != takeback.Whole && !p.Rollbacks.ByOthers(p.Run):
@@ -161,6 +161,9 @@ func (p *Page) whatHappened() string {
 	case p.Status == event.Deferred:
 		return subject + " ran out of time"
 	}
+	if done, all, _ := p.through(); done > 0 && done < all {
+		return fmt.Sprintf("%s stopped after %d of %d nodes%s", subject, done, all, p.cause())
+	}
 	return subject + " stopped" + p.cause()
 }
 
@@ -168,7 +171,7 @@ func (p *Page) whatHappened() string {
 var stages = map[string]string{
 	"drain": "the drain", "upgrade": "the installation", "major_install": "the installation", "downgrade": "the downgrade",
 	"reboot": "the reboot", "node_healthy": "the health check", "release": "the return to service",
-	"health": "the cluster's health check", "guests_running": "the check of the guests",
+	"health": "the cluster's health check", "guests_running": "the guest check",
 }
 
 func (p *Page) cause() string {
@@ -178,7 +181,7 @@ func (p *Page) cause() string {
 	case len(incidents) > 1:
 		return fmt.Sprintf(" because of %d incidents (first %s)", len(incidents), Headline(incidents[0].Saw))
 	}
-	endings := map[event.Status]string{event.Failed: "failed", event.Refused: "was refused", event.Unreachable: "got no answer"}
+	endings := map[event.Status]string{event.Failed: "failed", event.Refused: "was refused", event.Unreachable: "got no response"}
 	if c, found := lists.Find(p.Cells, func(c PageCell) bool { return endings[c.Status] != "" }); found {
 		task := lists.First(p.Tasks, func(t PageTask) bool { return t.Step == c.Step })
 		stage := cmp.Or(stages[task.Module], "the task "+stepName(c.Step, p.Runbook))
@@ -223,9 +226,9 @@ func (p *Page) standing(n nodestate.Node) string {
 	_, installed := p.update.Installs[n.Name]
 	switch {
 	case n.Silent && n.OutOfService:
-		return "out of service and not answering"
+		return "out of service and not responding"
 	case n.Silent:
-		return "not answering"
+		return "not responding"
 	case n.State == nodestate.Unknown:
 		return "in an unknown state"
 	case n.State == nodestate.InService && !installed && p.Runbook != takeback.Runbook:

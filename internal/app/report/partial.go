@@ -14,12 +14,12 @@ func (l Look) partial(p *event.Partial) (lines []string) {
 		return nil
 	}
 	say := func(r role, text string) { lines = append(lines, l.beside("", r, text)...) }
-	say(caution, "Partial: only "+strings.Join(p.Only, ", ")+"; "+Count(p.LeftOut, "other task")+" left out.")
+	say(caution, "Partial: only "+strings.Join(p.Only, ", ")+"; "+Count(p.LeftOut, "other task")+" skipped.")
 	if len(p.Added) > 0 {
-		say(plain, "Also included, as references or guards: "+strings.Join(p.Added, ", ")+".")
+		say(plain, "Also included, as dependencies or safety checks: "+strings.Join(p.Added, ", ")+".")
 	}
 	if len(p.Owed) > 0 {
-		say(caution, "Follow-ups that are left out stay owed. They run with the next whole apply, or with:")
+		say(caution, "Skipped follow-up tasks remain pending. They run with the next full apply, or with:")
 		var flags []string
 		for _, name := range p.Owed {
 			flags = append(flags, "--only "+shellescape.Quote(Clean(name)))
@@ -32,7 +32,7 @@ func (l Look) partial(p *event.Partial) (lines []string) {
 // offline names the nodes that a run skips because they are off.
 func (l Look) offline(nodes []offline.Skipped) (lines []string) {
 	for _, n := range nodes {
-		text := n.Node + " is off and skipped (" + n.Problem + ", " + n.Override + "). Run this again when it is on."
+		text := n.Node + " is offline and skipped (" + n.Problem + ", " + n.Override + "). Run this again when the node is online."
 		lines = append(lines, l.beside("", caution, text)...)
 	}
 	return lines

@@ -78,7 +78,7 @@ func (p *plainSink) lines(e event.Event, s *stepState) []string {
 		return []string{stepName(e.Step, p.t.start.Runbook) + ": " + progressText(s.progress())}
 	case event.HostDone:
 		if first := s.firstWith(Problem{Host: e.Host, Text: b.Error}); first != e.Host {
-			b.Error = "as on " + first
+			b.Error = "same error as on " + first
 		}
 		b.Error = strings.TrimPrefix(strings.TrimPrefix(b.Error, e.Host+": "), statusWord(b.Status)+": ") // both are told before it
 		return p.host(at, b)

@@ -72,6 +72,7 @@ func (v *planView) body() {
 			v.writeCheckedAgain()
 		})
 	}
+	v.writeSigns()
 	v.packages()
 	v.blocks()
 	v.lists()
@@ -229,7 +230,7 @@ func (v *planView) withForecasts(tasks func()) {
 		return
 	}
 	v.paragraph()
-	v.line("%s", v.paint(strong, "Forecasts, which are planned again when the run gets there:"))
+	v.line("%s", v.paint(strong, "Forecasts (these changes are planned again during the run):"))
 	for _, reason := range reasons.keys {
 		v.hanging("  - ", plain, reason+" ("+strings.Join(reasons.on[reason], ", ")+")")
 	}
@@ -347,14 +348,14 @@ func riskNote(c module.Change) string {
 	case len(c.Impact.Packages) > 0:
 		return "the packages may restart their services"
 	}
-	return "may interrupt what it changes"
+	return "may interrupt a service"
 }
 
 // secondPlan is one line for all tasks after a checkpoint, at the first of them. The plan's last lines name them.
 func (v *planView) secondPlan(t engine.TaskPlan) {
 	later := slices.DeleteFunc(slices.Clone(v.plan.Tasks), func(x engine.TaskPlan) bool { return x.Deferred != engine.SecondPlan })
 	if later[0].Step == t.Step {
-		v.hanging(v.paint(caution, "?")+" ", caution, fmt.Sprintf("%s, from %s on: a plan and an approval of their own follow when the tasks above are done",
+		v.hanging(v.paint(caution, "?")+" ", caution, fmt.Sprintf("%s, starting with task %s, will be planned and approved separately after the tasks above",
 			Count(len(later), "task"), stepName(t.Step, v.plan.Runbook)))
 	}
 }
@@ -428,9 +429,9 @@ func (v *planView) total() {
 		v.line("%s Fix the problems above and plan again. Nothing was changed.", v.paint(bad, "This cannot be applied."))
 		return
 	} else if v.plan.Setbacks > 0 {
-		v.line("%s A run does the rest, and ends as failed.", v.paint(bad, "Not everything can be done."))
+		v.line("%s A run will apply the other changes, and end as failed.", v.paint(bad, "Some changes cannot be applied."))
 	} else if v.plan.Script && len(problemsOf(v.plan, false)) > 0 {
-		v.line("%s If the run meets it too, it fails there.", v.paint(bad, "The plan ends at this problem."))
+		v.line("%s The run will fail here if the problem still exists.", v.paint(bad, "The plan ends at this problem."))
 	}
 	if text == "" {
 		if v.plan.Empty() && v.plan.Script {
@@ -445,7 +446,7 @@ func (v *planView) total() {
 	switch text += "."; {
 	case v.Summary:
 	case (v.short || v.folded) && o.forecast:
-		text += " Some depend on earlier tasks; -v shows all."
+		text += " Some changes depend on earlier tasks; -v shows all."
 	case v.short || v.folded || v.counted:
 		text += " -v shows all."
 	}

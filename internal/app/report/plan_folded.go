@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	foldAbove = 60 // lines of a plan on a terminal
-	anyHost   = "<host>"
-	legend    = "\n(+N): that many settings of a new object are left out."
+	foldAbove = 60             // lines of a plan on a terminal
+	anyHost   = "\x00host\x00" // never shown: see showFirstHost
+	legend    = "\n(+N): N more settings of the new object are not shown."
 	// textLegend is honest about files: what a text permits cannot be told from its path.
-	textLegend = "\n(+N lines): a new text is left out. pxrun cannot tell whether it grants access."
+	textLegend = "\n(+N lines): new content is not shown. pxrun cannot determine whether it grants access."
 )
 
 // fitting renders a plan, and renders it again folded if it is too long for a terminal and that shortens it.
@@ -166,6 +166,22 @@ func (r row) general() row {
 	return r
 }
 
+// showFirstHost replaces the placeholder in a row with the name of its first host, and returns a note if there was one.
+func (v *planView) showFirstHost(r *row) (note string) {
+	fill := func(texts ...string) (all []string) {
+		for _, text := range texts {
+			if strings.Contains(text, anyHost) {
+				note = " " + unbroken("(shown for "+r.hosts[0]+")")
+				v.legend = appendNew(v.legend, "\n(shown for ...): the other hosts get the same change with their own names.")
+			}
+			all = append(all, strings.ReplaceAll(text, anyHost, r.hosts[0]))
+		}
+		return all
+	}
+	r.Summary, r.details, r.optional = fill(r.Summary)[0], fill(r.details...), fill(r.optional...)
+	return note
+}
+
 // leftOut is the mark for what a row does not show; "" if it shows all.
 func (v *planView) leftOut(r *row) string {
 	var parts []string
@@ -176,7 +192,7 @@ func (v *planView) leftOut(r *row) string {
 		parts, v.legend = append(parts, "+"+Count(len(r.texts), "line")), appendNew(v.legend, textLegend)
 	}
 	if r.varies {
-		parts = append(parts, "not the same on all")
+		parts = append(parts, "differs between hosts")
 	}
 	if parts == nil {
 		return ""
@@ -199,9 +215,10 @@ func (v *planView) foldedChanges(name string, changes []plannedChange, who func(
 	}
 	gap := pad("", min(len(name), 2))
 	for i, r := range rows {
+		note := v.showFirstHost(r)
 		mark, colour := symbol(r.Change)
 		head := margin + v.paint(colour, mark) + " " + v.paint(strong, name) + gap + pad(who(r.hosts), 4) + "  "
-		text, below := v.changeText(r.Change), slices.Concat(r.details, r.others)
+		text, below := v.changeText(r.Change)+note, slices.Concat(r.details, r.others)
 		if mark := v.conditionMark(r.plannedChange); mark != "" {
 			text += " " + unbroken(mark)
 		}

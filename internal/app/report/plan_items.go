@@ -103,7 +103,7 @@ func (v *planView) likeFirst(items []engine.HostPlan) {
 	if items[0].Condition != "" {
 		same = "steps and condition"
 	}
-	v.hanging("    ", dim, fmt.Sprintf("%d more like %s, each with the same %s; -v shows them whole:", len(items)-1, items[0].Item, same))
+	v.hanging("    ", dim, fmt.Sprintf("%d more like %s, each with the same %s; -v shows them in full:", len(items)-1, items[0].Item, same))
 	width := 0
 	for _, h := range items {
 		width = max(width, len(h.Changes[0].Host))

@@ -115,11 +115,11 @@ func (v *planView) answers(decisions []PlanItem) {
 			keys, width = append(keys, key), max(width, len(key))
 		}
 	}
-	v.line("\n  Answer each in your own words, in the task or with --arg 'decided={...}':\n")
+	v.line("\n  Answer each item in your own words, in the task or with --arg 'decided={...}':\n")
 	v.line("    decided = {")
 	for _, key := range keys {
 		v.line(`      %s = ""`, pad(key, width))
 	}
 	v.line("    }")
-	v.line("\n  Keep your earlier answers in the same map: a second one replaces the first.")
+	v.line("\n  Keep your earlier answers in the same map: a second map replaces the first.")
 }

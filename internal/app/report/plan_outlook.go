@@ -42,6 +42,7 @@ type outlook struct {
 	routes          map[string][]string // of those guests
 	placed          bool                // a course has decided what happens to each guest
 	disruptive      []string            // tasks
+	interruptions   []string            // the disruptive tasks in plain words
 	opaque          []string            // tasks
 	deferred        []string            // tasks
 	guessed         []string            // tasks: see hasUnknownArguments
@@ -188,6 +189,7 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 		named := len(c.Impact.Stops) > 0 || c.Impact.Unit != "" // guests and units have lines of their own
 		if (risky && !named) || c.Action == module.Reboot {
 			o.disruptive = appendNew(o.disruptive, name)
+			o.interruptions = appendNew(o.interruptions, cmp.Or(stages[t.Module], "task "+name))
 		}
 		switch {
 		case c.Final != "": // ListsOf has it
@@ -227,7 +229,7 @@ func (o outlook) what() string {
 		parts = append(parts, o.sequence())
 	}
 	if o.late > 0 {
-		parts = append(parts, fmt.Sprintf("no time is left for the last %d", o.late))
+		parts = append(parts, "not enough time for "+Count(o.late, "host"))
 	}
 	if o.packages > 0 {
 		parts = append(parts, Count(o.packages, "package"))
@@ -253,7 +255,7 @@ func (o outlook) duration() string {
 		text = "about " + roughly(o.work+o.soak)
 	}
 	if o.soak > 0 {
-		text += " (with " + roughly(o.soak) + " of soak)"
+		text += " (including a " + roughly(o.soak) + " soak)"
 	}
 	excludes := o.excludes
 	if len(o.untimed) > 0 && o.work > 0 {
@@ -304,31 +306,31 @@ func (o outlook) stopping(most int) []string {
 	}
 	var lines []string
 	outages := o.interrupted()
-	during := ", during " + strings.Join(o.disruptive, ", ")
+	services := "Node services are interrupted during " + strings.Join(o.interruptions, " and ") + "."
 	switch {
 	case len(guests) > 0:
 		lines = append(lines, strings.TrimSuffix(text.String(), "; "))
 	case o.placed && len(outages) == 0 && len(o.disruptive) > 0:
-		return []string{"no guest; only the nodes' own services" + during}
+		return []string{"No guest stops. " + services}
 	case o.placed:
-		lines = append(lines, "no guest")
+		lines = append(lines, "No guest stops.")
 	case len(o.disruptive)+len(outages) == 0:
-		lines = append(lines, "nothing that pxrun knows of")
+		lines = append(lines, "no known interruptions")
 	}
 	lines = append(lines, outages...)
 	switch {
 	case len(o.disruptive) == 0:
 	case o.placed:
-		lines = append(lines, "the nodes' own services"+during)
+		lines = append(lines, services)
 	default:
-		lines = append(lines, "possibly what these tasks change: "+strings.Join(o.disruptive, ", "))
+		lines = append(lines, "these tasks may interrupt services: "+strings.Join(o.disruptive, ", "))
 	}
 	return lines
 }
 
 func (o outlook) irreversible() []string {
 	if len(o.final)+len(o.wayBack) == 0 {
-		return []string{"nothing that pxrun knows of"}
+		return []string{"no known irreversible changes"}
 	}
 	lines := make([]string, len(o.final))
 	for i, item := range o.final {
@@ -345,16 +347,24 @@ func (o outlook) irreversible() []string {
 	return lines
 }
 
+// taskNoun precedes a list of task names, so that they are not read as words of the sentence.
+func taskNoun(names []string) string {
+	if len(names) == 1 {
+		return "task "
+	}
+	return "tasks "
+}
+
 func (o outlook) unknown() []string {
 	var lines []string
 	if len(o.opaque) > 0 {
-		lines = append(lines, "what the commands of "+strings.Join(o.opaque, ", ")+" stop or destroy")
+		lines = append(lines, "whether the commands in "+taskNoun(o.opaque)+strings.Join(o.opaque, ", ")+" stop or delete anything")
 	}
 	if len(o.deferred) > 0 {
-		lines = append(lines, "the changes of "+o.hosts(o.deferred, manyTasks))
+		lines = append(lines, "the changes of "+taskNoun(o.deferred)+o.hosts(o.deferred, manyTasks))
 	}
 	if len(o.guessed) > 0 {
-		lines = append(lines, "the exact changes of "+o.hosts(o.guessed, manyTasks)+", whose arguments come from results")
+		lines = append(lines, "the exact changes of "+taskNoun(o.guessed)+o.hosts(o.guessed, manyTasks)+", whose arguments depend on earlier results")
 	}
 	return lines
 }
@@ -384,10 +394,10 @@ func (o outlook) rows(most int, arrow string, line func(label string, r role, te
 	if o.worthAttention {
 		row("What happens", plain, o.what())
 	}
-	row("Disks taken", caution, o.named(o.disks))
-	row("Switched on", plain, o.named(o.on))
-	row("Switched off", caution, o.named(o.off))
-	row("What moves", plain, o.moving(most, arrow)...)
+	row("Disks used", caution, o.named(o.disks))
+	row("Turned on", plain, o.named(o.on))
+	row("Turned off", caution, o.named(o.off))
+	row("What migrates", plain, o.moving(most, arrow)...)
 	if !o.worthAttention {
 		if len(o.disks)+len(o.on)+len(o.off)+len(o.guests)+len(o.guessed) > 0 { // or else the plan would seem complete
 			row("Not known", caution, o.unknown()...)
@@ -403,7 +413,7 @@ func (o outlook) rows(most int, arrow string, line func(label string, r role, te
 	}
 	row("How long", plain, o.duration())
 	row("What stops", stops, o.stopping(most)...)
-	row("Way back", plain, o.wayBack...)
+	row("Rollback", plain, o.wayBack...)
 	row("Cannot be undone", final, o.irreversible()...)
 	row("Not known", caution, o.unknown()...)
 }

@@ -119,7 +119,7 @@ func (v *planView) shortChanges(name string, changes []plannedChange, who func([
 		packages := len(g.Impact.Packages) > 0
 		if (packages || g.Action == module.Reboot) && !final { // the list of packages and the summary cover these
 			if variants++; variants > shortVariants {
-				folded = append(folded, g.hosts...)
+				folded = appendNew(folded, g.hosts...)
 				continue
 			}
 		}
@@ -138,7 +138,7 @@ func (v *planView) shortChanges(name string, changes []plannedChange, who func([
 		}
 	}
 	if len(folded) > 0 {
-		v.hanging(margin+"  "+pad("", textWidth(label)), dim, "and likewise on "+hostList(folded, 3))
+		v.hanging(margin+"  "+pad("", textWidth(label)), dim, "and similar changes on "+hostList(folded, 3))
 	}
 }
 

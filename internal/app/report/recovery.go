@@ -39,7 +39,7 @@ func (t transcript) recovery(r *salvage.Report) (lines []string) {
 		}
 	}
 	if len(r.LeftOut) > 0 {
-		lines = append(lines, "", t.paint(strong, "Left out:"))
+		lines = append(lines, "", t.paint(strong, "Skipped:"))
 		for _, p := range r.LeftOut {
 			lines = append(lines, t.hang("  "+Clean(problemSubject(p)+": "+p.Why))...)
 		}
@@ -47,7 +47,7 @@ func (t transcript) recovery(r *salvage.Report) (lines []string) {
 	}
 	byHand := t.ways("  ", r.ByHand...)
 	if len(byHand) > 0 {
-		lines = append(lines, "", t.paint(strong, "Only you can do this:"))
+		lines = append(lines, "", t.paint(strong, "Manual steps:"))
 	}
 	return append(lines, byHand...)
 }
@@ -97,7 +97,7 @@ func (p *Page) recoverySection() pageSection {
 			g = salvage.Guest{}
 		}
 	}
-	left := pageTable{Title: "Left out", Columns: pageColumns("what", "why")}
+	left := pageTable{Title: "Skipped", Columns: pageColumns("item", "reason")}
 	for _, problem := range p.recovery.LeftOut {
 		left.add(problemSubject(problem), problem.Why)
 	}

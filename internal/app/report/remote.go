@@ -18,7 +18,7 @@ func (l Look) Waited(host string, b event.Waited) string {
 	if b.Error != "" {
 		how = "without success until"
 	}
-	return l.paint(dim, l.fit(fmt.Sprintf("%s waited %s %s %s (%s)", pad(host, 8), Duration(b.Duration), how, Clean(b.For), Count(b.Looks, "look")), l.Width))
+	return l.paint(dim, l.fit(fmt.Sprintf("%s waited %s %s %s (%s)", pad(host, 8), Duration(b.Duration), how, Clean(b.For), Count(b.Looks, "check")), l.Width))
 }
 
 // Command is the line that tells of a remote command and how long it took: $ reads, # may change something.
@@ -33,7 +33,7 @@ func (l Look) Command(host string, b event.CommandRan) string {
 	}
 	switch {
 	case b.Exit < 0:
-		end = "no end after " + end
+		end = "not finished after " + end
 	case b.Exit > 0:
 		end = fmt.Sprintf("exit %d, %s", b.Exit, end)
 	}

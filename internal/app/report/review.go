@@ -119,7 +119,7 @@ func (l Look) codeBlock(text string, size int) string {
 	note := ""
 	if !l.Whole && len(text) > size {
 		end := strings.LastIndexByte(text[:max(size, 0)], '\n') + 1
-		note = fmt.Sprintf("\n**Cut to fit a comment.** `pxrun show` has the remaining %s.\n",
+		note = fmt.Sprintf("\n**Shortened to fit a comment.** `pxrun show` prints the remaining %s.\n",
 			Count(strings.Count(text[end:], "\n"), "line"))
 		text = text[:end]
 	}

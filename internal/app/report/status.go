@@ -31,17 +31,17 @@ func Status(w io.Writer, r health.Report, l Look) error {
 	lines = append(lines, declared...)
 	lines = append(lines, l.findingsUnder("Accepted problems:", acceptedFindings(r))...)
 	lines = append(lines, l.findingsUnder(staleHeading, staleFindings(r.StaleAcceptances))...)
-	lines = append(lines, l.findingsUnder("Routine work that is due:", dueFindings(r.Upkeep))...)
+	lines = append(lines, l.findingsUnder("Maintenance that is due:", dueFindings(r.Upkeep))...)
 	return writeLines(w, lines)
 }
 
 func (l Look) statusHead(r health.Report) []string {
 	name := l.paint(strong, "Cluster "+r.Cluster)
 	if r.Unknown() {
-		return []string{name + ": " + l.paint(bad, "state unknown, no member answers")}
+		return []string{name + ": " + l.paint(bad, "state unknown, no member is reachable")}
 	}
 	if r.Standalone {
-		return append([]string{l.paint(strong, "Site "+r.Cluster) + ": a single node, in no cluster"}, l.subsystems(r)...)
+		return append([]string{l.paint(strong, "Site "+r.Cluster) + ": a single node, not in a cluster"}, l.subsystems(r)...)
 	}
 	if !r.Formed {
 		return []string{name + ": " + l.paint(caution, "does not exist yet")}
@@ -145,7 +145,7 @@ func withoutFindings(r health.Report) cell {
 	case slices.ContainsFunc(u.Findings, func(f pve.Finding) bool { return f.Check == health.CheckFailover }):
 		return cell{healthy + "HA may not work when a node fails.", caution}
 	case slices.ContainsFunc(u.Findings, pve.Finding.Counts):
-		return cell{healthy + "routine work is due.", caution}
+		return cell{healthy + "maintenance is due.", caution}
 	}
 	return cell{"No problems found.", good}
 }
@@ -248,7 +248,7 @@ func number(n int) cell {
 func (l Look) phase(n pve.NodeReport) cell {
 	switch {
 	case n.Error != "":
-		return cell{"no answer", bad}
+		return cell{"unreachable", bad}
 	case n.Phase == pve.PhaseMember && n.Quorate:
 		return cell{"member", good}
 	case n.Phase == pve.PhaseMember:

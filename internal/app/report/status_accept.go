@@ -61,7 +61,7 @@ func (m *metrics) problems(r health.Report) {
 	seen := map[string]bool{"": true}
 	for _, f := range allFindings(r) {
 		if !seen[f.Name] {
-			m.set("problem", "A problem of health or upkeep, by its name.", 1,
+			m.set("problem", "A health or maintenance problem, by name.", 1,
 				"problem", f.Name, "severity", string(f.Severity), "accepted", strconv.FormatBool(isAccepted(f)))
 		}
 		seen[f.Name] = true

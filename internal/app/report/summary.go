@@ -91,7 +91,9 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	if !t.acted && t.start.Command != "" && !slices.ContainsFunc(tallies, func(h hostTally) bool { return len(h.counts) != 1 || h.counts[event.NotRun] == 0 }) {
 		return lines // nothing was begun: why follows, with what to do
 	}
-	lines = append(lines, t.againstPlan(b)...)
+	if t.Level >= Verbose {
+		lines = append(lines, t.againstPlan(b)...)
+	}
 	lines = append(lines, t.table(tallies)...)
 	lines = append(lines, t.handledFailures(b.Summary)...)
 	if t.RolledBack {
@@ -155,7 +157,7 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 		if t.broken > 1 {
 			was = " were"
 		}
-		changed += "; " + Count(t.broken, "change") + was + " started and may be half done"
+		changed += "; " + Count(t.broken, "change") + was + " started and may be incomplete"
 	}
 	switch restored := Count(t.restored, "temporary change") + " reverted"; {
 	case t.restored == 0:
@@ -337,7 +339,7 @@ func (t transcript) left(s event.Summary) []string {
 	}
 	lead := "  To revert:"
 	if slices.ContainsFunc(s.Nodes, func(n nodestate.Node) bool { return n.Run == t.run && n.State == nodestate.Upgraded }) {
-		lead = "  To revert these and keep the update:"
+		lead = "  To revert these changes and keep the update:"
 	}
 	return append(lines, t.suggest(lead, "pxrun release "+t.run+t.Flags)...)
 }

@@ -112,7 +112,7 @@ func (t *Terminal) draw(live bool) {
 	t.mu.Lock()
 	lines := t.pending
 	if t.left > 0 {
-		lines = append(lines, t.t.paint(dim, fmt.Sprintf("(%s of output left out)", Count(t.left, "line"))))
+		lines = append(lines, t.t.paint(dim, fmt.Sprintf("(%s of output omitted)", Count(t.left, "line"))))
 	}
 	t.pending, t.left = nil, 0
 	var frame []string

@@ -53,7 +53,7 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 		}
 	case event.Dropped:
 		if t.Level >= Verbose {
-			return t.remark(e, dim, Count(b.Lines, "line")+" of output left out here; the log file has them")
+			return t.remark(e, dim, Count(b.Lines, "line")+" of output omitted; see the log file")
 		}
 	case event.CommandRan:
 		if t.Level >= Trace {
@@ -74,7 +74,7 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 		if !t.acted && (t.planning || connecting) {
 			return t.remark(e, caution, "Interrupted while planning; nothing was changed.")
 		}
-		const finishing = "Interrupted: finishing the running changes, reverting what is safe to revert, then stopping."
+		const finishing = "Interrupted: finishing the running changes, reverting temporary changes where safe, then stopping."
 		if b.Count == 1 && t.Replay { // the reader's Ctrl-C does not reach the run
 			return t.remark(e, caution, finishing)
 		}
@@ -127,7 +127,7 @@ func (t transcript) scripted() bool { return t.start.Command != "" && t.start.Ta
 func (t transcript) stageDone(b event.StageDone) string {
 	line := fmt.Sprintf("%s step %s", t.statusSymbol(event.OK), t.paint(strong, Clean(b.Stage)))
 	if b.Before {
-		return line + t.paint(dim, "  was done before")
+		return line + t.paint(dim, "  was already done")
 	}
 	return line + t.paint(dim, "  "+Duration(b.Duration))
 }

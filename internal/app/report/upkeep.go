@@ -27,7 +27,7 @@ func upkeepHead(r health.Report) []string {
 	pinned := map[string][]string{}
 	for _, n := range u.Nodes {
 		if n.PinEnds {
-			n.Pin += " until a good kernel comes"
+			n.Pin += " until a working kernel is available"
 		}
 		if n.Pin != "" {
 			pinned[n.Pin] = append(pinned[n.Pin], n.Node)
@@ -55,7 +55,7 @@ func upkeepHead(r health.Report) []string {
 			}
 		}
 		if u.Recovery.Encrypted {
-			line += "; keep their encryption key outside the cluster"
+			line += "; keep the backup encryption key outside the cluster"
 		}
 		lines = append(lines, line)
 	}
@@ -69,7 +69,7 @@ func upkeepHead(r health.Report) []string {
 func rejectedLines(all []health.Rejected) (lines []string) {
 	versions, nodes := map[string][]string{}, map[string][]string{}
 	for _, r := range all {
-		by := "taken back"
+		by := "rolled back"
 		if r.Cluster != "" {
 			by += " on " + r.Cluster
 		}
@@ -80,11 +80,11 @@ func rejectedLines(all []health.Rejected) (lines []string) {
 		nodes[by] = lists.AppendNew(nodes[by], r.InstalledOn...)
 	}
 	for _, by := range slices.Sorted(maps.Keys(versions)) {
-		line := "Rejected: " + humanize.Few(versions[by], 20) + "; " + by
+		line := "Blocked versions: " + humanize.Few(versions[by], 20) + "; " + by
 		if len(nodes[by]) > 0 {
 			line += "; still in use on " + hostList(nodes[by], 5)
 		}
-		lines = append(lines, Clean(line+"; left out until newer, or named in allow_rejected"))
+		lines = append(lines, Clean(line+". Newer versions will be installed. To install a blocked version, list it in allow_rejected."))
 	}
 	return lines
 }

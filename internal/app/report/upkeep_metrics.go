@@ -13,11 +13,11 @@ func (m *metrics) upkeep(u *health.Upkeep) {
 	topics := map[string]health.Tally{"updates": t.Updates, "reboots": t.Reboots, "backups": t.Backups, "certificates": t.Certificates, "subscriptions": t.Subscriptions}
 	topics["recovery"] = t.Unrecoverable
 	for _, topic := range slices.Sorted(maps.Keys(topics)) {
-		m.set("upkeep_complete", "Whether everything about a topic is known.", truth(!topics[topic].Partial), "topic", topic)
+		m.set("upkeep_complete", "Whether all data for a maintenance topic could be read.", truth(!topics[topic].Partial), "topic", topic)
 	}
 	for _, n := range u.Nodes {
 		if n.Reboot != nil {
-			m.set("node_reboot_due", "Whether a kernel, microcode or libraries wait for a reboot.", truth(n.Reboot.Due), "node", n.Node)
+			m.set("node_reboot_due", "Whether a kernel, microcode or library update requires a reboot.", truth(n.Reboot.Due), "node", n.Node)
 		}
 		if n.Updates != nil {
 			m.updates(n.Node, n.Updates)
@@ -29,7 +29,7 @@ func (m *metrics) upkeep(u *health.Upkeep) {
 			labels = append(labels, "file", e.Name)
 		}
 		if !e.Ends.IsZero() {
-			m.set(e.Kind+"_expiry_timestamp_seconds", "When the "+e.Kind+" ends.", float64(e.Ends.Unix()), labels...)
+			m.set(e.Kind+"_expiry_timestamp_seconds", "When the "+e.Kind+" expires.", float64(e.Ends.Unix()), labels...)
 		}
 		if e.Status != "" {
 			m.set("subscription_active", "Whether the subscription is active.", truth(e.Status == "active"), labels...)
@@ -49,14 +49,14 @@ func (m *metrics) upkeep(u *health.Upkeep) {
 }
 
 func (m *metrics) recovery(r health.Recovery) {
-	const help = "Guests by whether they would come back if the cluster were lost."
+	const help = "Guests by whether they could be restored if the cluster were lost."
 	m.set("recovery_guests", help, float64(r.Recoverable), "state", "recoverable")
 	m.set("recovery_guests", help, float64(len(r.Unknown)), "state", "unknown")
 	m.set("recovery_guests", help, float64(len(r.Unrecoverable)), "state", "unrecoverable")
-	m.set("recovery_partial_guests", "Recoverable guests with a disk outside their backups.", float64(len(r.LeftOut)))
+	m.set("recovery_partial_guests", "Recoverable guests with a disk that is not backed up.", float64(len(r.LeftOut)))
 	m.set("recovery_open", "Whether a recovery waits to be confirmed as complete.", truth(r.Open))
 	if r.Oldest != nil {
-		m.set("recovery_point_age_seconds", "Age of the oldest backup that a recovery would take.", r.Oldest.Age.Seconds())
+		m.set("recovery_point_age_seconds", "Age of the oldest backup that a recovery would restore.", r.Oldest.Age.Seconds())
 	}
 }
 

@@ -45,7 +45,7 @@ func eachFor(text, host string) string {
 	words := strings.Split(text, " ")
 	for i, word := range words {
 		if end, ok := strings.CutPrefix(word, host); ok && host != "" && strings.Trim(end, ",;:.") == "" {
-			words[i] = "each" + end
+			words[i] = "each host" + end
 		}
 	}
 	return strings.Join(words, " ")

@@ -62,7 +62,7 @@ func Check(uses []lua.Use, p Place) (found diag.List) {
 			continue
 		}
 		told[problem] = true
-		found = append(found, diag.Warning("Cannot work here", problem, u.At)...)
+		found = append(found, diag.Warning("Invalid use in this script", problem, u.At)...)
 	}
 	return found
 }
@@ -109,7 +109,7 @@ func (p Place) problem(u lua.Use) string {
 		if p.Kind == Runbook {
 			return p.Secrets.lacks(first, "The site has no secret %q.")
 		}
-		return p.Secrets.lacks(first, "The script is given no secret %q. Write secrets = { %[1]s = secret.%[1]s } beside script.")
+		return p.Secrets.lacks(first, "The secret %q is not passed to the script. Add secrets = { %[1]s = secret.%[1]s } next to the script argument.")
 	}
 	return ""
 }
@@ -134,7 +134,7 @@ func (p Place) misplaced(u lua.Use) string {
 		return fmt.Sprintf(`%s works only in a runbook, and this script is used as %s. Declare it as runbook "NAME" { script = "FILE" }.`,
 			name, p.Kind)
 	case p.Kind == Gate && changes(u):
-		return fmt.Sprintf("%s may change something, and a gate only reads. Use query for a command that only reads, or a hook.", name)
+		return fmt.Sprintf("%s can make changes, but a gate must be read-only. Use query for a read-only command, or use a hook.", name)
 	case (p.Kind == Gate || p.Kind == Module) && strings.HasPrefix(u.Name, "undo."):
 		return fmt.Sprintf("%s works only in a runbook, a lua task or a hook, and this script is used as %s.", name, p.Kind)
 	case p.Kind == Runbook && renews(u):
@@ -142,11 +142,11 @@ func (p Place) misplaced(u lua.Use) string {
 	case p.Kind != Gate && u.Name == "retry":
 		return fmt.Sprintf("retry works only in a gate, and this script is used as %s. Use wait instead.", p.Kind)
 	case p.Kind == Module && u.Name == "secret":
-		return "A module gets its secrets as arguments. Declare one of the type secret."
+		return "A module gets its secrets as arguments. Declare an argument of type secret."
 	case !p.HTTP && strings.HasPrefix(u.Name, "http."):
 		return fmt.Sprintf("%s needs http = true where the script is declared as %s.", name, p.Kind)
 	case p.NoCluster && u.Name == "cluster":
-		return "The script is used in a runbook that has no cluster. Add cluster = cluster.<name> to that."
+		return "The script is used in a runbook that has no cluster. Add cluster = cluster.<name> to the runbook."
 	}
 	return ""
 }

@@ -151,7 +151,7 @@ func (m *Manifest) Differences(r *Reads, at Place, planned bool) (all []string) 
 			}
 		}
 	}
-	missing(m.Files, "was read for the plan and is not now")
+	missing(m.Files, "was read for the plan but is no longer used")
 	missing(m.Values, "was set for the plan and is missing now")
 	slices.Sort(all)
 	return all
@@ -178,5 +178,5 @@ func (m *Manifest) valueDiffers(name string, in input, at Place) string {
 	case m.matches(e.Sum, name, in.content), m.matches(e.Moved, name, m.unplaced(at.Root, in.content)):
 		return ""
 	}
-	return "has another value"
+	return "has a different value"
 }

@@ -70,7 +70,7 @@ func Validate(name string) error {
 	}
 	for _, r := range given.series + given.level + given.at {
 		if r != '*' && r != safeRune(r) {
-			return fmt.Errorf("%q contains %q, which no name has; give one name at a time", name, r)
+			return fmt.Errorf("%q contains %q, which is not valid in a problem name; specify one name at a time", name, r)
 		}
 	}
 	check := CheckOf(name)
@@ -93,12 +93,12 @@ func (e Entry) validate(name string) error {
 	level, knownLevel := e.levelOf(given.level)
 	switch {
 	case !(Problem{Check: e.Name, Level: level}).Acceptable():
-		return fmt.Errorf("%q cannot be accepted; pxrun explain %s says why", name, e.Name)
+		return fmt.Errorf("%q cannot be accepted; pxrun explain %s shows the reason", name, e.Name)
 	case e.Accept == ByFullName && strings.Contains(name, "*"):
 		return fmt.Errorf("%q: this check protects quorum or data, so a wildcard cannot accept it; write the full name: %s",
 			name, strings.Join(e.Forms, " or "))
 	case given.series == e.Name && !slices.Contains(e.Forms, e.Name):
-		return fmt.Errorf("%q names a check without its subject; write %s", name, strings.Join(e.Forms, " or "))
+		return fmt.Errorf("%q is a check name without a subject; write %s", name, strings.Join(e.Forms, " or "))
 	case !knownLevel && strings.Trim(given.level, "*") != "":
 		return fmt.Errorf("%q has the unknown level %q; pxrun explain %s lists the levels", name, given.level, e.Name)
 	}

@@ -101,7 +101,7 @@ func (d *download) readTrees(ctx context.Context) (err error) {
 		d.proof = append(d.proof, batch...)
 		objects := parseObjects(d.Commit, batch)
 		if objects[objectKey{"tag", key.id}] != nil {
-			return nil, fmt.Errorf("%s is the ID of a tag. Use that of its commit, which git ls-remote lists as TAG^{}", key.id)
+			return nil, fmt.Errorf("%s is the ID of a tag. Use the ID of the tag's commit, which git ls-remote lists as TAG^{}", key.id)
 		}
 		content, found := objects[key]
 		if !found {
@@ -127,7 +127,7 @@ func (d *download) readBlobs(ctx context.Context) error {
 		total += size
 	}
 	if total > maxFetched {
-		return fmt.Errorf("its files are larger than %d MiB. Set folder to the part that is the library", maxFetched>>20)
+		return fmt.Errorf("the source is larger than %d MiB. Set folder to the subfolder that contains the library", maxFetched>>20)
 	}
 	batch, err := d.catFile(ctx, "--batch", ids.String())
 	d.blobs = parseObjects(d.Commit, batch)

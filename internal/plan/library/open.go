@@ -80,7 +80,7 @@ func (l *Library) scan(s Source) (map[string]file, error) {
 	defer func() { _ = root.Close() }()
 	site := absolute(s.Base)
 	if site == l.Root {
-		return nil, errors.New("its source is the site's own folder. Give the library a folder of its own")
+		return nil, errors.New("the library's source is the site's own folder. Move the library to a separate folder")
 	}
 	files := map[string]file{}
 	entries := 0

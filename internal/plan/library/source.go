@@ -25,7 +25,7 @@ type Source struct {
 var (
 	ErrUnpinned   = errors.New("a git source needs a full commit ID")
 	ErrMissing    = errors.New("there is no folder")
-	ErrNotFetched = errors.New("its commit has not been fetched")
+	ErrNotFetched = errors.New("the library's commit has not been fetched")
 	ErrAltered    = errors.New("the fetched files do not match the commit")
 )
 
@@ -44,9 +44,9 @@ func (s Source) Validate() error {
 	case s.Location == "" || strings.HasPrefix(s.Location, "-"):
 		return errors.New("source must be a folder or the URL of a git repository")
 	case terraformForm.MatchString(s.Location):
-		return errors.New(`write source as git clone takes it, without "git::", "?ref=" or "//". Set commit and folder instead`)
+		return errors.New(`source must be a URL that git clone accepts, without "git::", "?ref=" or "//". Set commit and folder instead`)
 	case isURL && !slices.Contains([]string{"https", "http", "ssh", "git", "file"}, scheme):
-		return errors.New("the URL of a git repository starts with https://, http://, ssh://, git:// or file://")
+		return errors.New("the URL of a git repository must start with https://, http://, ssh://, git:// or file://")
 	case s.Folder != "" && !filepath.IsLocal(s.Folder):
 		return fmt.Errorf("folder must be a relative path inside the source, not %q", s.Folder)
 	case isGit && !commitID.MatchString(s.Commit):

@@ -49,17 +49,17 @@ func (n Node) NextStep() string {
 	case n.Run == "":
 		return ""
 	case n.Manual && n.Running:
-		return "when the manual work on it is done: pxrun approve " + n.Run
+		return "when the manual work on the node is done: pxrun approve " + n.Run
 	case n.Manual:
-		return "when the manual work on it is done: " + resume
+		return "when the manual work on the node is done: " + resume
 	case n.Running:
-		return "wait: the run returns it to service"
+		return "wait for the run to return the node to service"
 	case n.Silent, n.State == Rebooting:
 		return "when the node is back, continue the run: " + resume
 	case n.State == Installing:
-		return "do not restart the node; to wait for the installation and continue: " + resume
+		return "do not reboot the node; to wait for the installation and continue: " + resume
 	case n.State == HalfInstalled:
-		return "do not restart the node; to finish the installation: " + resume
+		return "do not reboot the node; to finish the installation: " + resume
 	default:
 		return "to continue the run: " + resume
 	}
@@ -86,9 +86,9 @@ func (all Nodes) Cautions() (sentences []string) {
 		switch {
 		case n.Run == "" || n.Manual:
 		case n.Silent:
-			sentences = append(sentences, n.Name+" must answer over SSH before you continue or roll back.")
+			sentences = append(sentences, n.Name+" must be reachable over SSH before you continue or roll back.")
 		case n.State == Installing, n.State == HalfInstalled:
-			sentences = append(sentences, "Do not restart "+n.Name+" or move guests to it before its installation has finished.")
+			sentences = append(sentences, "Do not reboot "+n.Name+" or migrate guests to it before its installation has finished.")
 		}
 	}
 	return sentences

@@ -55,7 +55,7 @@ func (n Node) Text() string {
 		text += ", in service"
 	}
 	if n.Silent {
-		text += ", no answer"
+		text += ", not responding"
 	}
 	return text
 }

@@ -56,9 +56,9 @@ func LooksBeyondHost(text string) bool { return beyondHost.MatchString(text) }
 func (p pending) doubt(r Read) string {
 	switch {
 	case p.changes(r):
-		return "reads something that its earlier changes may alter"
+		return "reads data that the script's earlier changes may alter"
 	case p.paused:
-		return "reads something after a pause, which a plan skips"
+		return "reads data after a pause, which a plan skips"
 	}
 	return ""
 }

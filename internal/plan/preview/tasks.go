@@ -86,7 +86,7 @@ func overlap(a, b []string) bool {
 
 func (t namedTask) doubtAfter(earlier namedTask) string {
 	if t.Drains && (earlier.Raw || earlier.aboutGuests()) {
-		return "drains a node whose guests its earlier changes may alter"
+		return "drains a node whose guests may be affected by the script's earlier changes"
 	}
 	sharedFile := slices.ContainsFunc(t.things, func(name string) bool { return strings.HasPrefix(name, "/etc/pve/") })
 	samePlace := t.Whole || sharedFile || overlap(t.Hosts, earlier.Hosts)
@@ -101,7 +101,7 @@ func (t namedTask) doubtAfter(earlier namedTask) string {
 	case samePlace && sameModule && sameThing,
 		t.Idle && samePlace && (sameThing || perhapsSame || command),
 		t.Idle && sameGuests:
-		return "has a task that is planned without the effect of its earlier changes"
+		return "has a task that is planned without the effect of the script's earlier changes"
 	}
 	return ""
 }

@@ -67,9 +67,9 @@ func (c *Call) IsSecret(text string) bool { return c.scope.IsSecret(text) }
 func (c *Call) past() *pastCall { return c.scope.past.calls[address{c.scope.name, c.key}] }
 
 // ErrLost refuses a resume that needs the first answer to a read, and does not have it.
-var ErrLost = errors.New("the run cannot be resumed: its own changes may have altered what this line has read, " +
-	"and the first answer contained a secret or is kept on another controller. " +
-	"Resume on the controller that began the run, or check the hosts and start a new run")
+var ErrLost = errors.New("the run cannot be resumed: its own changes may have altered the data that this line has read, " +
+	"and the first result contained a secret or is stored on another controller. " +
+	"Resume on the controller that started the run, or check the hosts and start a new run")
 
 // IsRecorded reports whether an earlier process has made the call.
 func (c *Call) IsRecorded() bool { return c.past() != nil }
@@ -94,7 +94,7 @@ func (c *Call) Replay(line func() string) (string, error) {
 		return "", s.handleLoss(was, line)
 	}
 	if startsAgain {
-		s.warnOnce(line() + " keeps its first answer, since the run's own changes may have altered it. A new run reads it again")
+		s.warnOnce(line() + " reuses its first result, because the run's own changes may have altered the data. A new run reads the data again")
 	}
 	if was.Kind == Change {
 		s.advance()
@@ -115,7 +115,7 @@ func (s *Scope) warnOfRepeat(was *pastCall, line func() string) {
 	switch {
 	case was.Kind != Change:
 	case was.restarted:
-		s.warnOnce(line() + " runs again: its part of the script went on after a failure or raised an error, and starts from its beginning")
+		s.warnOnce(line() + " runs again: this part of the script is repeated, because it raised an error or continued after a failure")
 	case s.past.reopened[s.name]:
 		s.warnOnce(line() + " runs again: an undo may have reverted its step")
 	}
@@ -131,7 +131,7 @@ func (s *Scope) handleLoss(was *pastCall, line func() string) error {
 		return ErrLost
 	}
 	s.detached = s.detached || was.Kind == Change
-	s.warnOnce(line() + " runs again, and may give another result: its first result was secret, or is kept on another controller")
+	s.warnOnce(line() + " runs again, and may return a different result: its first result was secret, or is stored on another controller")
 	return nil
 }
 

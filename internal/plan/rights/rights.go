@@ -47,7 +47,7 @@ func (r Right) Line() string {
 	}
 	switch {
 	case r.Doubt != "":
-		return text + "; runbook " + r.Doubt + " may declare that"
+		return text + "; runbook " + r.Doubt + " may declare this access"
 	case r.Stays != "":
 		return text + "; " + r.Stays
 	}
@@ -112,7 +112,7 @@ func SurveyOf(t module.Target, conn transport.Conn) (Survey, error) {
 	informed, ok := t.(Informed)
 	if !ok || informed.SiteTasks() == nil {
 		return Survey{}, &module.Refusal{
-			Gate: "revoke what no task declares", Saw: "this run does not know all that the site declares",
+			Gate: "revoke what no task declares", Saw: "this run cannot read all of the site's declarations",
 			Fix: "put the task into a runbook of the site that is written in HCL",
 		}
 	}

@@ -111,19 +111,19 @@ func (r Rollback) text(upgrade string) string {
 	case r.Finished:
 		return "run " + r.Run + " rolled back " + what
 	}
-	return "run " + r.Run + " began to roll back " + what + ", and has not finished"
+	return "run " + r.Run + " started to roll back " + what + ", but has not finished"
 }
 
 // Ways are the commands that fit an upgrade after a rollback. flags find the site.
 func (f Fate) Ways(upgrade, runbook, cluster string, upgraded []string, flags string) (ways []Way) {
 	if run := f.Unfinished(); run != "" {
-		return []Way{{"To see how far the rollback has come, and how to continue it:", "pxrun runs show " + run + flags}}
+		return []Way{{"To see the progress of the rollback, and how to continue it:", "pxrun runs show " + run + flags}}
 	}
 	if cluster != "" {
 		flags = " --cluster " + cluster + flags
 	}
 	if rest := f.Remaining(upgraded); len(rest) > 0 {
-		ways = []Way{{"To roll back what remains on " + strings.Join(rest, ", ") + ":", Command + " --arg run=" + upgrade + flags}}
+		ways = []Way{{"To roll back the rest of the update on " + strings.Join(rest, ", ") + ":", Command + " --arg run=" + upgrade + flags}}
 	}
 	if runbook != Upgrade {
 		return ways

@@ -13,7 +13,7 @@ func (r *Report) Outcome() string {
 		Refused: "the rollback of " + hosts + " was refused",
 		Failed:  "the rollback of " + hosts + " failed",
 		Done:    "the update was rolled back on " + hosts + ", but the cluster needs attention",
-		Whole:   "the update was rolled back on " + hosts + ", and the cluster is whole",
+		Whole:   "the update was rolled back on " + hosts + ", and the cluster is healthy",
 	}[r.State]
 }
 
@@ -30,18 +30,18 @@ func (r *Report) Ways(run, flags string, resume Way) []Way {
 	}
 	var ways []Way
 	ahead := strings.Join(r.Ahead, ", ")
-	lead := "If the update is the cause, take it back on " + ahead + ":"
+	lead := "If the update is the cause, roll it back on " + ahead + ":"
 	switch r.State {
 	case Started, Failed:
-		return []Way{{"To finish the rollback, fix what stopped it, then run:", resume.Command}}
+		return []Way{{"To finish the rollback, fix the cause of the failure, then run:", resume.Command}}
 	case Done:
-		ways = []Way{{"To see what is left:", strings.TrimSpace("pxrun status " + strings.TrimSpace(flags))}}
+		ways = []Way{{"To see the remaining problems:", strings.TrimSpace("pxrun status " + strings.TrimSpace(flags))}}
 		fallthrough
 	case Whole:
-		lead = "The update stays on " + ahead + ". To take it back there too:"
+		lead = "The update is still installed on " + ahead + ". To roll it back there too:"
 	case Refused:
-		lead = "To take it back on " + ahead + ", fix what the refusal names, then run:"
-		ways = []Way{{"To go on with the upgrade, fix its cause, then run:", resume.Command}}
+		lead = "To roll back the update on " + ahead + ", fix the cause of the refusal, then run:"
+		ways = []Way{{"To continue the upgrade, fix the cause of the failure, then run:", resume.Command}}
 	default:
 		ways = []Way{resume}
 	}

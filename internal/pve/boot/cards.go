@@ -105,15 +105,15 @@ func (s State) cardFindings(newSeries bool) (f findings) {
 		switch {
 		case slices.Contains(s.network.facts["rule"], c.name) && !kernelName.MatchString(c.name):
 			if newSeries {
-				f.add(major.Note, "nic:"+c.name, c.name+" is named by a rule in /etc/udev/rules.d, which pxrun cannot test", "replace the rule by a .link file")
+				f.add(major.Note, "nic:"+c.name, c.name+" is named by a rule in /etc/udev/rules.d, which pxrun cannot test", "replace the rule with a .link file")
 			}
 		case !renamed && (fixed || !newSeries || unnamed && len(s.cards) == 1):
 		case s.pinnable(c):
 			f.repair(name, text, c.pin())
 		case renamed:
-			f.add(major.Decision, name, text, "make the .link file and /etc/network/interfaces agree")
+			f.add(major.Decision, name, text, "use the same name in the .link file and /etc/network/interfaces")
 		default:
-			f.add(major.Decision, name, text+", and pxrun cannot pin this name safely", "give it a fixed name in a .link file, or have the console ready")
+			f.add(major.Decision, name, text+", and pxrun cannot pin this name safely", "give the NIC a fixed name in a .link file, or have the console ready")
 		}
 	}
 	return f

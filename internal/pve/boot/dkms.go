@@ -72,7 +72,7 @@ func (s State) proveDrivers() (f findings) {
 			continue
 		}
 		if !s.usesDriver(d) {
-			f.add(major.Note, "dkms:"+d.name+":unused", "the DKMS module "+d.name+" is not installed for the running kernel or the next",
+			f.add(major.Note, "dkms:"+d.name+":unused", "the DKMS module "+d.name+" is not installed for the running kernel or the next kernel",
 				"if it is not needed: dkms remove --all "+d.name+"/"+d.version)
 			continue
 		}

@@ -21,7 +21,7 @@ func (s State) access() (f findings, ok bool) {
 		if len(f) < len(l.facts["esp"]) {
 			return f, true
 		}
-		f.add(major.Decision, "boot:esp", "proxmox-boot-tool can read none of its partitions", "set them up with proxmox-boot-tool init")
+		f.add(major.Decision, "boot:esp", "proxmox-boot-tool cannot read any of its partitions", "set up the partitions with proxmox-boot-tool init")
 	case l.has("uefi") && !l.has("mounted") && l.has("fstab") && !l.foreign():
 		f.repair("boot:mount", "/boot/efi is not mounted, so a new GRUB does not reach the EFI system partition", major.Repair{
 			Summary: "mount /boot/efi", Script: "mountpoint -q /boot/efi || mount /boot/efi", Revert: "! mountpoint -q /boot/efi || umount /boot/efi",
@@ -29,7 +29,8 @@ func (s State) access() (f findings, ok bool) {
 	case l.has("uefi") && !l.has("mounted") && !l.foreign():
 		f.add(major.Decision, "boot:esp", "the node boots by UEFI, and /boot/efi is neither mounted nor in /etc/fstab", "add the EFI system partition to /etc/fstab and mount it")
 	case l.has("uefi") && l.grubFolder() == "", !l.has("uefi") && !s.has("grub-pc"):
-		f.add(major.Decision, "boot:loader", "the node is started neither by its GRUB package nor through proxmox-boot-tool", "check that its boot loader picks up new kernels")
+		f.add(major.Decision, "boot:loader", "the node does not boot through its GRUB package or proxmox-boot-tool",
+			"check that its boot loader picks up new kernels")
 	default:
 		return nil, true
 	}
@@ -90,7 +91,7 @@ func (s State) surveyLoader() findings {
 	case l.has("lost"):
 		f.add(major.Blocker, "boot:disks", "grub-pc is set to write to "+list(l.facts["lost"])+", which does not exist: its upgrade would fail", "dpkg-reconfigure grub-pc")
 	case !l.has("disk"):
-		f.add(major.Decision, "boot:disks", "grub-pc is set to write to no disk, so its upgrade fails or leaves the old GRUB", "dpkg-reconfigure grub-pc")
+		f.add(major.Decision, "boot:disks", "grub-pc has no install disk configured, so its upgrade fails or leaves the old GRUB", "dpkg-reconfigure grub-pc")
 	}
 	return f
 }

@@ -44,7 +44,7 @@ func (s State) proveServices() (f findings) {
 		if state == "masked" {
 			remedy = "systemctl unmask " + unit + "; " + remedy
 		}
-		f.add(major.Decision, "service:"+unit, unit+" is "+state+", and would not start after the restart", remedy)
+		f.add(major.Decision, "service:"+unit, unit+" is "+state+", and would not start after the reboot", remedy)
 	}
 	return f
 }
@@ -71,11 +71,11 @@ func (s State) proveMounts() (f findings) {
 			kind = major.Decision
 		}
 		if root != "" {
-			f.add(kind, "storage:"+entry.ID, "the storage "+entry.ID+" needs the ZFS key of "+root+", which nothing loads at boot",
+			f.add(kind, "storage:"+entry.ID, "the storage "+entry.ID+" needs the ZFS key of "+root+", which is not loaded at boot",
 				"set keylocation to a file or URL, and enable a unit that runs zfs load-key "+root+" before zfs-mount.service")
 			continue
 		}
-		f.add(kind, "storage:"+entry.ID, "the storage "+entry.ID+" is on "+at+", which nothing mounts at boot",
+		f.add(kind, "storage:"+entry.ID, "the storage "+entry.ID+" is on "+at+", which is not mounted at boot",
 			"add "+at+" to /etc/fstab, with the option nofail and without noauto")
 	}
 	return f
@@ -116,8 +116,8 @@ func (n network) madeByHand() (f findings) {
 	started := network{facts{"conf": lists.Filter(n.facts["conf"], func(line string) bool { return !strings.HasPrefix(line, "iface") })}}
 	for _, bridge := range lists.AppendNew([]string{}, n.facts["bridge"]...) {
 		if !started.uses(bridge) && !ofAService.MatchString(bridge) {
-			f.add(major.Decision, "network:bridge:"+bridge, "running guests use the bridge "+bridge+", which nothing creates at boot",
-				"add it to /etc/network/interfaces, with the line: auto "+bridge)
+			f.add(major.Decision, "network:bridge:"+bridge, "running guests use the bridge "+bridge+", which is not created at boot",
+				"add the bridge to /etc/network/interfaces, with the line: auto "+bridge)
 		}
 	}
 	if slices.Contains(n.facts["edited"], "network") {
@@ -126,7 +126,7 @@ func (n network) madeByHand() (f findings) {
 	for _, line := range n.facts["ring"] {
 		address, device, _ := strings.Cut(line, " ")
 		if !ofAService.MatchString(device) && !slices.Contains(n.facts["conf"], "allow-hotplug "+device) {
-			f.add(major.Decision, "network:address:"+device, "corosync uses "+address+" on "+device+", which nothing sets at boot",
+			f.add(major.Decision, "network:address:"+device, "corosync uses "+address+" on "+device+", but this address is not configured at boot",
 				"add the address to /etc/network/interfaces, with the line: auto "+device)
 		}
 	}

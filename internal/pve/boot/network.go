@@ -31,7 +31,8 @@ func (n network) findings() (f findings) {
 	switch unit := cmp.Or(n.last("unit"), "not-found"); {
 	case unit == "enabled":
 	case n.has("manager"):
-		f.add(major.Decision, "network:manager", "networking.service is "+unit+", and pxrun cannot check the configuration of "+n.last("manager"), "check that it survives the restart")
+		f.add(major.Decision, "network:manager", "networking.service is "+unit+", and pxrun cannot check the configuration of "+n.last("manager"),
+			"check that the network comes up after a reboot")
 		return f
 	case unit == "disabled":
 		f.repair("network:service", "networking.service is disabled, so no interface would come up", major.Repair{
@@ -44,21 +45,22 @@ func (n network) findings() (f findings) {
 		f.add(major.Decision, "network:ifquery", "ifquery -a fails: "+n.last("broken"), "correct /etc/network/interfaces, or reinstall ifupdown2")
 	}
 	if n.has("pending") {
-		f.add(major.Decision, "network:pending", "the restart would activate the untested /etc/network/interfaces.new",
+		f.add(major.Decision, "network:pending", "the reboot would activate the untested /etc/network/interfaces.new",
 			"apply or revert the pending changes under System > Network (diff /etc/network/interfaces /etc/network/interfaces.new)")
 	}
 	if n.has("firewall") {
-		f.add(major.Decision, "firewall:pending", "the restart would activate the untested /etc/pve/local/host.fw.new",
-			"compare it with host.fw, then move it there or remove it")
+		f.add(major.Decision, "firewall:pending", "the reboot would activate the untested /etc/pve/local/host.fw.new",
+			"compare the file with host.fw, then rename it to host.fw or remove it")
 	}
 	// ifquery -c also fails on options that it cannot read back, so a difference alone is no reason to stop.
 	switch differs := slices.Concat(n.facts["differs"], n.facts["loses"]); {
 	case len(differs) > 0 && slices.Contains(n.facts["edited"], "network") && !n.has("broken"):
 		f.add(major.Decision, "network:unapplied",
 			"the network configuration was edited since the last boot and differs from the running state of "+list(differs),
-			"compare them with ifquery -c -a; then undo the edit, or apply it with ifreload -a with the console at hand")
+			"compare them with ifquery -c -a; then undo the edit, or apply it with ifreload -a while you have console access")
 	case n.has("differs"):
-		f.add(major.Note, "network:differs", "the running state of "+list(n.facts["differs"])+" differs from the configuration that the restart applies", "compare them with ifquery -c -a")
+		f.add(major.Note, "network:differs", "the running state of "+list(n.facts["differs"])+" differs from the configuration that the reboot applies",
+			"compare them with ifquery -c -a")
 	}
 	return append(f, n.madeByHand()...)
 }

@@ -33,7 +33,7 @@ func (s State) Proofs() []Proof {
 		{"NIC names", "udev keeps the names of the NICs in use (" + cmp.Or(list(s.usedCards()), "none") + ")", "udevadm test-builtin net_id /sys/class/net/NAME; ls /etc/systemd/network",
 			append(s.cardFindings(series(next) != series(s.Running)), s.proveLinkFiles()...)},
 		{"networking", "the network comes up with the configuration that is in use", "systemctl is-enabled networking; ifquery -c -a", network},
-		{"system", "mounts and services come back, and the host name stays",
+		{"system", "mounts and services start at boot, and the host name does not change",
 			"findmnt --verify; systemctl list-unit-files; cat /etc/hostname; sshd -t", s.proveSystem()},
 	}
 	if len(s.drivers) > 0 {

@@ -67,7 +67,7 @@ func (s State) Restart(ahead Ahead) []Proof {
 		}
 	}
 	return append(proofs,
-		Proof{"updates", "the updates leave a node that boots", "dkms status; efibootmgr -v; findmnt /boot/efi", s.foresee(ahead)},
+		Proof{"updates", "the node can still boot after the updates", "dkms status; efibootmgr -v; findmnt /boot/efi", s.foresee(ahead)},
 		Proof{"Ceph", "no unfinished upgrade of Ceph", "ceph versions; dpkg-query -W ceph-base", s.proveCeph()})
 }
 
@@ -128,7 +128,7 @@ var cephRead = script("boot_ceph", ceph.IfDaemons+ceph.VersionsQuestion)
 func (s State) proveCeph() (f findings) {
 	installed := s.installed["ceph-base"]
 	if half := s.cephVersions.Unfinished(installed); half.To != "" && half.From != ceph.ReleaseOf(installed) {
-		f.add(major.Decision, "ceph:release", half.String()+": a restart would start daemons out of order", half.Remedy())
+		f.add(major.Decision, "ceph:release", half.String()+": a reboot would start daemons in the wrong order", half.Remedy())
 	}
 	return f
 }

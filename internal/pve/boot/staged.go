@@ -40,7 +40,7 @@ exit 0`)}
 func (n network) sdn(commits bool) (f findings) {
 	if commits && n.has("sdn") {
 		f.add(major.Decision, "sdn:pending",
-			"the SDN "+list(n.facts["sdn"])+" were edited after the last apply, and the restart would apply them",
+			"the SDN "+list(n.facts["sdn"])+" were edited after the last apply, and the reboot would apply them",
 			"review the pending changes under Datacenter > SDN, then apply them: pvesh set /cluster/sdn")
 	}
 	return f
@@ -49,7 +49,7 @@ func (n network) sdn(commits bool) (f findings) {
 // proveSystem finds what would stop the boot, or lock pxrun out after it.
 func (s State) proveSystem() (f findings) {
 	if s.SettingsUnfinished {
-		f.add(major.Decision, "boot:unfinished", "a change of the kernel settings has not reached the boot loader or the initramfs",
+		f.add(major.Decision, "boot:unfinished", "a change of the kernel settings has not been written to the boot loader or the initramfs",
 			"apply the kernel task again")
 	}
 	for _, entry := range s.system["absent"] {
@@ -60,16 +60,16 @@ func (s State) proveSystem() (f findings) {
 	}
 	now, _, _ := strings.Cut(s.system.last("hostname"), ".")
 	if next, _, _ := strings.Cut(s.system.last("nextname"), "."); next != "" && next != now {
-		f.add(major.Decision, "hostname", "/etc/hostname would rename "+now+" to "+next+" at the restart",
+		f.add(major.Decision, "hostname", "/etc/hostname would rename "+now+" to "+next+" at the reboot",
 			"write "+now+" into /etc/hostname")
 	}
 	if s.system.has("nossh") {
-		f.add(major.Decision, "ssh:service", "ssh.service runs now, and would not start after the restart",
+		f.add(major.Decision, "ssh:service", "ssh.service is running, but would not start after the reboot",
 			"systemctl unmask ssh.service; systemctl enable ssh.service")
 	}
 	if s.system.has("sshd") {
 		f.add(major.Decision, "ssh:config", "sshd would not start with its edited configuration: "+s.system.last("sshd"),
-			"correct it until sshd -t passes")
+			"correct the configuration until sshd -t passes")
 	}
 	return slices.Concat(f, s.proveServices(), s.proveMounts())
 }

@@ -41,14 +41,14 @@ func (s State) surveyKernel() (f findings) {
 	if s.Fixed() {
 		pin := cmp.Or(s.OneShotPin, s.Pin)
 		f.add(major.Blocker, "kernel:pin", "kernel "+pin+" is pinned, so the node would not boot the kernel of the new release",
-			"if the reason for the pin is gone: proxmox-boot-tool kernel unpin && proxmox-boot-tool refresh")
+			"if the pin is no longer needed: proxmox-boot-tool kernel unpin && proxmox-boot-tool refresh")
 	}
 	if s.system.has("raid") {
-		f.add(major.Note, "kernel:raid", "only a restart shows whether the new kernel works with the RAID controller ("+list(s.system["raid"])+")",
+		f.add(major.Note, "kernel:raid", "only a reboot shows whether the new kernel works with the RAID controller ("+list(s.system["raid"])+")",
 			"update its firmware, set fallback_kernel = true (module reboot), and upgrade one node of each hardware model first")
 	}
 	if s.system.has("encrypted") {
-		f.add(major.Note, "crypttab", "/etc/crypttab lists "+list(s.system["encrypted"])+": systemd-cryptsetup is installed before the restart",
+		f.add(major.Note, "crypttab", "/etc/crypttab lists "+list(s.system["encrypted"])+": systemd-cryptsetup is installed before the reboot",
 			"be at the console if a volume asks for a passphrase")
 	}
 	return f

@@ -21,19 +21,19 @@ var (
 func (k Setting) Check(value string) error {
 	switch {
 	case k.Kind == Argument && slices.Contains(protected, k.Name):
-		return fmt.Errorf("%q starts the root file system, and pxrun leaves it alone", cmp.Or(value, k.Name))
+		return fmt.Errorf("%q is needed to mount the root file system, so pxrun does not change it", cmp.Or(value, k.Name))
 	case k.Kind == Argument:
 		for a := range strings.SplitSeq(cmp.Or(value, k.Name), " ") {
 			if !plainArgument.MatchString(a) || ArgumentOf(a) != k {
-				return fmt.Errorf("%q is not one boot argument: write KEY or KEY=VALUE, without spaces, quotes, $ or ;", cmp.Or(value, k.Name))
+				return fmt.Errorf("%q is not a single boot argument: write KEY or KEY=VALUE, without spaces, quotes, $ or ;", cmp.Or(value, k.Name))
 			}
 		}
 	case k.Kind == Menu:
 		return checkMenu(k, value)
 	case k.Kind == Option && !plainOption.MatchString(k.Name):
-		return fmt.Errorf("%q is not the name of a module and one of its parameters", k.Name)
+		return fmt.Errorf("%q is not a valid kernel module name with a parameter", k.Name)
 	case (k.Kind == Load || k.Kind == Blacklist) && !plainName.MatchString(k.Name):
-		return fmt.Errorf("%q is not the name of a module", k.Name)
+		return fmt.Errorf("%q is not a valid kernel module name", k.Name)
 	case !plainValue.MatchString(value):
 		return fmt.Errorf("%s: %q must be one word without quotes", k, value)
 	}
@@ -49,16 +49,16 @@ func (s State) readable(want Values) *Refusal {
 	case !arguments || s.argumentsKnown():
 		return nil
 	case s.loader() == grub:
-		return &Refusal{"the shell cannot evaluate /etc/default/grub or a file in grub.d", "correct them until update-grub succeeds"}
+		return &Refusal{"the shell cannot evaluate /etc/default/grub or a file in grub.d", "correct these files until update-grub succeeds"}
 	case s.loader() == systemdBoot:
-		return &Refusal{"the first line of " + cmdlineFile + " has no root=", "copy /proc/cmdline into it, without initrd=…"}
+		return &Refusal{"the first line of " + cmdlineFile + " has no root=", "copy /proc/cmdline into that file, without initrd=…"}
 	}
 	return &otherLoader
 }
 
 var otherLoader = Refusal{
-	"the node was started neither by its own GRUB nor by systemd-boot through proxmox-boot-tool",
-	"configure its boot loader by hand, and leave this node out of the task",
+	"the node was not booted by its own GRUB, or by systemd-boot through proxmox-boot-tool",
+	"configure the boot loader manually, and exclude this node from the task",
 }
 
 // refuse judges a value that is to be set. after is all that will be configured.
@@ -74,9 +74,9 @@ func (s State) refuse(k Setting, after Values) *Refusal {
 	case k.Kind != Load && s.builtIn(name):
 		return &Refusal{name + " is built into the kernel, so modprobe.d has no effect on it", "use a boot argument: " + name + ".PARAMETER=VALUE"}
 	case k.Kind == Blacklist && s.drives(name) != "":
-		return &Refusal{name + " drives the connected NIC " + s.drives(name), "take it out of blacklist, or take that NIC down first"}
+		return &Refusal{name + " is the driver of the connected NIC " + s.drives(name), "remove the module from blacklist, or take that NIC down first"}
 	case k.Kind != Blacklist && !s.loaded(name) && !slices.Contains(s.facts["module"], name):
-		return &Refusal{"kernel " + s.fact("running") + " has no module " + name, "correct the name, or install the module; modinfo tells an alias's module"}
+		return &Refusal{"kernel " + s.fact("running") + " has no module " + name, "correct the name, or install the module; modinfo resolves an alias"}
 	case k.Kind == Load && !s.loaded(name) && s.modprobe()[Setting{replaced, name}] != "":
 		return &Refusal{"an install line in " + s.source(Setting{replaced, name}) + " keeps " + name + " from being loaded", "remove that line"}
 	case k == ARCMax || k == ARCMin:
@@ -92,13 +92,13 @@ func (s State) refuseArgument(k Setting, value string) *Refusal {
 		if strings.HasSuffix(now, "=0") != strings.HasSuffix(value, "=0") {
 			return &Refusal{
 				"a change of net.ifnames renames the NICs, so the node would boot without its network",
-				"change it by hand together with /etc/network/interfaces, with the node's console at hand",
+				"change net.ifnames and /etc/network/interfaces manually, while you have console access to the node",
 			}
 		}
 	case "modprobe.blacklist", "module_blacklist":
 		for _, name := range strings.FieldsFunc(Canonical(value), func(r rune) bool { return strings.ContainsRune(" =,", r) }) {
 			if nic := s.drives(name); nic != "" {
-				return &Refusal{name + " drives the connected NIC " + nic, "take it out of " + k.Name + ", or take that NIC down first"}
+				return &Refusal{name + " is the driver of the connected NIC " + nic, "remove the module from " + k.Name + ", or take that NIC down first"}
 			}
 		}
 	}
@@ -111,13 +111,13 @@ func (s State) refusePin(version string) *Refusal {
 		return &otherLoader
 	case s.has("once"):
 		return &Refusal{
-			"a kernel is pinned for one boot, or a reboot with fallback_kernel has not ended",
+			"a kernel is pinned for one boot, or a reboot with fallback_kernel has not finished",
 			"finish that run with pxrun resume or pxrun release; or run proxmox-boot-tool kernel unpin --next-boot",
 		}
 	case version != "" && !slices.Contains(s.facts["kernel"], version):
 		return &Refusal{
 			"kernel " + version + " is not installed with its initramfs",
-			"install it first, or pin one of " + strings.Join(s.facts["kernel"], ", "),
+			"install the kernel first, or pin one of " + strings.Join(s.facts["kernel"], ", "),
 		}
 	}
 	return nil

@@ -25,7 +25,7 @@ var menuLine = regexp.MustCompile(`(?m)^GRUB_(TIMEOUT|TIMEOUT_STYLE|TERMINAL)="(
 func checkMenu(k Setting, value string) error {
 	switch f, known := menuForms[k.Name]; {
 	case !known:
-		return fmt.Errorf("%q is not a setting of the menu: use timeout, timeout_style or terminal", k.Name)
+		return fmt.Errorf("%q is not a GRUB menu setting: use timeout, timeout_style or terminal", k.Name)
 	case value != "" && !f.form.MatchString(value):
 		return fmt.Errorf("%s must be %s", k.Name, f.hint)
 	}
@@ -56,7 +56,7 @@ func editMenu(files []File, k Setting, value string) []File {
 // refuseMenu finds what would keep a setting from the menu.
 func (s State) refuseMenu(k Setting) *Refusal {
 	if s.loader() != grub {
-		return &Refusal{"the node was not started by its own GRUB", "leave this node out of the task with grub_menu"}
+		return &Refusal{"the node was not booted by its own GRUB", "exclude this node from the task with grub_menu"}
 	}
 	if later := s.grubSets(menuFile, menuVariable(k)); later != "" {
 		return &Refusal{later + " is read later, and sets the " + k.Name + " too", "remove the line from that file"}

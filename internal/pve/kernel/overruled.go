@@ -44,7 +44,7 @@ func (s State) overruler(k Setting, have, after Values) (by, fix string) {
 	blacklist, install := Setting{Blacklist, k.Name}, Setting{replaced, k.Name}
 	switch argument := byArgument(k, after); {
 	case k.Kind == Argument && lacks:
-		return st.foreign, "make the normal entry the default, or edit that one by hand"
+		return st.foreign, "make the normal entry the default, or edit the current default entry manually"
 	case k.Kind == Pin && lacks && st.chooser != "":
 		return st.chooser, remove
 	case k.Kind == Pin && after[k] != "":
@@ -53,17 +53,17 @@ func (s State) overruler(k Setting, have, after Values) (by, fix string) {
 		return s.grubSets("", `GRUB_DEFAULT=["']?[^0"']`), "set GRUB_DEFAULT=0 there"
 	case after[k] == "":
 	case argument != "":
-		return "the boot argument " + argument, "name it in remove_arguments"
+		return "the boot argument " + argument, "add the argument to remove_arguments"
 	case k.Kind == Option && after[k] == have[k] && s.lastFileHas(k) && !k.same(cmp.Or(s.modprobe()[k], after[k]), after[k]):
 		return s.source(k), remove
 	case k.Kind == Load && s.modprobe()[install] != "":
 		return "an install line in " + s.source(install), "remove that line"
 	case k.Kind == Load && s.modprobe()[blacklist] != "" && (have[blacklist] == "" || s.vendor(blacklist, "") != ""):
-		return "the blacklist in " + s.source(blacklist), "take it out of load, and have the service that needs it run modprobe"
+		return "the blacklist in " + s.source(blacklist), "remove the module from load, and let the service that needs it run modprobe"
 	case k.Kind == Blacklist && valuesOf(loadDir, s.answers("initramfs"))[Setting{Load, k.Name}] != "":
 		return "/etc/initramfs-tools/modules, which loads it", remove
 	case have[k] != "" && s.holders(k) != "":
-		return "the modules that depend on it: " + s.holders(k), "blacklist those too, or name it in reset_modules"
+		return "the modules that depend on it: " + s.holders(k), "blacklist those modules too, or add this module to reset_modules"
 	}
 	return "", ""
 }

@@ -106,7 +106,7 @@ func (s State) Plan(w Want) (Plan, *Refusal) {
 		s.addSteps(&n, k, have[k] != want[k] || s.outvoted(k, want[k]))
 	}
 	if len(n.steps) > 0 && s.has("lost") && len(s.answers("loader ")) == 0 {
-		return Plan{}, &Refusal{"no EFI system partition that proxmox-boot-tool writes to exists: " + s.fact("lost"), fixESP}
+		return Plan{}, &Refusal{"all EFI system partitions of proxmox-boot-tool are missing: " + s.fact("lost"), fixESP}
 	}
 	p.Reboot = s.waiting(n, attainable, p.After)
 	return p, s.fill(&p, n, have)
@@ -160,7 +160,7 @@ func (s State) fill(p *Plan, n note, have Values) *Refusal {
 		case value == have[k] && k.Kind != Pin:
 		case k.Kind == Argument:
 			if err := k.Check(value); err != nil { // what stays of a repeated key would lose its quotes
-				return &Refusal{err.Error(), "edit the arguments with this key by hand"}
+				return &Refusal{err.Error(), "edit the arguments with this key manually"}
 			}
 			arguments[k] = value
 		case k.Kind == Menu:

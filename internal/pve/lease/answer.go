@@ -53,7 +53,8 @@ func (l *Locker) verdict(host, verb string, r transport.Result) (said answer, er
 		case "off":
 			return said, fmt.Errorf("%s %w", host, errPowersOff)
 		case "busy":
-			return said, fmt.Errorf("%s: the guard of %s is still held: another run is active there, or one was killed; a left-over guard expires within two minutes", host, file)
+			return said, fmt.Errorf("%s: the lock on %s is still held: another run is active there, or a run was killed. "+
+				"A stale lock expires within two minutes", host, file)
 		case "away":
 			if place == "local" {
 				return said, fmt.Errorf("%s: %s cannot be written, or its folder is not owned by pxrun's user (check: ls -ld %s; df %s; if an unexpected user owns it, remove it as root: rm -r %s)", host, file, l.cfg.Local, l.cfg.Local, l.cfg.Local)
@@ -63,7 +64,8 @@ func (l *Locker) verdict(host, verb string, r transport.Result) (said answer, er
 		}
 	}
 	if said.local == "" {
-		return said, fmt.Errorf("%s: lease: no answer to %s: %w", host, verb, errors.Join(r.Err(transport.Command{Argv: []string{"sh"}}), errors.New(strings.TrimSpace(string(r.Stderr)))))
+		return said, fmt.Errorf("%s: lease: no response to %s: %w", host, verb,
+			errors.Join(r.Err(transport.Command{Argv: []string{"sh"}}), errors.New(strings.TrimSpace(string(r.Stderr)))))
 	}
 	return said, nil
 }

@@ -108,7 +108,7 @@ func (h *holding) renew(ctx context.Context, host string) error {
 	lapsed := h.lapsed()
 	said, err := h.step(ctx, "keep", host)
 	if other, ok := errors.AsType[*conflict](err); ok {
-		return h.lose(true, fmt.Errorf("it was taken over: %w", other.locked))
+		return h.lose(true, fmt.Errorf("the lease was taken over: %w", other.locked))
 	}
 	if errors.Is(err, errPowersOff) {
 		return h.lose(true, err)
@@ -122,9 +122,9 @@ func (h *holding) renew(ctx context.Context, host string) error {
 	defer h.note(host, said) // after a loss is known: Fence trusts a fresh proof
 	switch {
 	case was.cluster && said.cluster == "new":
-		return h.lose(lapsed, fmt.Errorf("%s: the lease of the cluster is gone: it expired or was removed, and other runs may have made changes since", host))
+		return h.lose(lapsed, fmt.Errorf("%s: the cluster's lease expired or was removed, and other runs may have made changes since", host))
 	case !was.at.IsZero() && said.local == "new" && said.boot == was.boot:
-		return h.lose(lapsed, fmt.Errorf("%s: its lease is gone: it expired or was removed, and other runs may have made changes since", host))
+		return h.lose(lapsed, fmt.Errorf("%s: the host's lease expired or was removed, and other runs may have made changes since", host))
 	}
 	return nil
 }

@@ -35,16 +35,16 @@ func (l *leaving) wayBy(p Policy) permit.Permission {
 	own := policyFor([]int{l.plan.ID}, p, l.named)
 	switch {
 	case p == Shutdown && l.permanent:
-		return permit.Text("shut it down yourself and plan again")
+		return permit.Text("shut the guest down manually and plan again")
 	case p == Leave && l.permanent:
-		return permit.Text("stop it yourself and plan again")
+		return permit.Text("stop the guest manually and plan again")
 	case p == Leave:
-		return own.Then(": the reboot powers it off, and it is started afterwards")
+		return own.Then(": the reboot powers the guest off, and it is started afterwards")
 	case p == MigrateWithDisks:
 		if l.permanent {
 			own = permit.Set("policy", string(MigrateWithDisks))
 		}
-		return own.Then(", which copies them over the network")
+		return own.Then(", which copies the disks over the network")
 	}
 	return own
 }

@@ -47,7 +47,7 @@ func (p *Proof) withdrawFailingMoves(s Situation) {
 		if b.stay.IsZero() {
 			b.stay = policyFor([]int{id}, Shutdown, named)
 		}
-		p.Blocks[i].Override = permit.Join(": ", b.stay, permit.Text("no other node could take it"))
+		p.Blocks[i].Override = permit.Join(": ", b.stay, permit.Text("no other node can run the guest"))
 	}
 }
 

@@ -47,13 +47,13 @@ func (c *candidates) good(m *sim, at, top int) bool {
 func (c *candidates) reason(top int, criterion string) string {
 	switch {
 	case c.most >= 0:
-		return "with the guests of its positive affinity"
+		return "kept with other guests by a positive affinity rule"
 	case !c.bound:
 		return criterion
 	case top < 0:
-		return "no node of its affinity is available, and the affinity is not strict"
+		return "no node in its affinity rule is available, and the rule is not strict"
 	}
-	return fmt.Sprintf("of the nodes of its affinity with priority %d", top)
+	return fmt.Sprintf("among the nodes in its affinity rule with priority %d", top)
 }
 
 func (c *candidates) nowhere(some bool) string {
@@ -61,9 +61,9 @@ func (c *candidates) nowhere(some bool) string {
 	case !some && !c.strict:
 		return "no other node is online for the HA manager"
 	case !some:
-		return "its node affinity is strict and leaves it no node that is online"
+		return "no other node in its strict node affinity rule is online"
 	case len(c.avoid) > 0:
-		return "every remaining node runs a service that it has a negative affinity with"
+		return "negative affinity rules exclude all remaining nodes"
 	}
-	return "no node is left"
+	return "no other node is available"
 }

@@ -78,36 +78,36 @@ func (m *sim) sort(i int) leaving {
 	case !r.sure || !m.read(r.at) && !r.Template:
 		l.fixed = true
 		l.block(Block{
-			Gate: UnknownGate, Code: guest.StateUnknown, Saw: "it is not known whether it is running", Want: "a node that reports its state",
-			Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Fix: "plan again when " + p.From + " answers",
+			Gate: UnknownGate, Code: guest.StateUnknown, Saw: "cannot determine whether the guest is running", Want: "a node that reports its state",
+			Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Fix: "plan again when " + p.From + " responds",
 		})
 		return l
 	case !r.running && r.Template:
-		p.Fate, p.Policy, p.Why = Stays, "", "a template stays where it is"
+		p.Fate, p.Policy, p.Why = Stays, "", "templates are not migrated"
 		return l
 	case !r.running:
-		p.Fate, p.Policy, p.Why = Stays, "", "it does not run"
+		p.Fate, p.Policy, p.Why = Stays, "", "the guest is not running"
 		if r.ByHA() && r.Managed.State == "started" {
-			p.Notes = append(p.Notes, "the HA manager will start it, and moves it then")
+			p.Notes = append(p.Notes, "the HA manager will start the guest and then migrate it")
 		}
 		return l
 	}
 	if r.Lock != "" {
 		p.Locked = r.Lock
-		p.Notes = append(p.Notes, "it is locked now ("+r.Lock+"): the run will wait until that ends")
+		p.Notes = append(p.Notes, "currently locked ("+r.Lock+"): the run will wait until the lock is released")
 	}
 	if r.transient() {
-		p.Notes = append(p.Notes, "the HA manager is busy with it ("+r.Managed.Service.State+"): the run will wait until that ends")
+		p.Notes = append(p.Notes, "an HA operation is in progress ("+r.Managed.Service.State+"): the run will wait until it finishes")
 	}
 	switch suspended := slices.Contains(m.s.Suspended, r.ID); {
 	case m.spared(r):
-		m.leave(&l, "it runs no old QEMU")
+		m.leave(&l, "the guest does not run an outdated QEMU")
 	case r.named && r.policy == Refuse:
 		l.fixed = true
 		l.block(Block{
-			Gate: GuestGate, Saw: "its policy is block, and it runs",
+			Gate: GuestGate, Saw: "it is running, and its policy is block",
 			Want: "a guest that can leave this node, or is stopped",
-			Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Fix: "move or stop it yourself", stayBy: Shutdown,
+			Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Fix: "migrate or stop the guest manually", stayBy: Shutdown,
 		})
 	case m.single():
 		m.alone(&l)
@@ -164,7 +164,7 @@ func (m *sim) stop(l *leaving, why string) {
 	if r.Paused() {
 		l.fixed = true
 		l.block(Block{
-			Gate: GuestGate, Saw: "it is " + r.Status + ", and cannot be shut down", Want: "a VM that runs or is stopped",
+			Gate: GuestGate, Saw: "it is " + r.Status + ", and cannot be shut down", Want: "a VM that is running or stopped",
 			Look: fmt.Sprintf("qm status %d", r.ID), Fix: fmt.Sprintf("qm resume %[1]d, or hibernate it: qm suspend %[1]d --todisk 1", r.ID),
 			stayBy: Leave,
 		})
@@ -175,20 +175,20 @@ func (m *sim) stop(l *leaving, why string) {
 		l.fixed = true
 		l.block(Block{
 			Gate: HAGate, Code: guest.InHAError, Saw: "it cannot be shut down while its HA state is error", Want: "a service without an error",
-			Look: "ha-manager status", Fix: "ha-manager set " + r.SID() + " --state disabled, which stops it",
+			Look: "ha-manager status", Fix: "ha-manager set " + r.SID() + " --state disabled, which stops the guest",
 		})
 		return
 	}
 	l.plan.Fate, l.plan.Policy, l.plan.Why = StopsIt, Shutdown, why
 	if l.plan.Deferred = m.s.DeferStops; l.plan.Deferred {
-		l.plan.Notes = append(l.plan.Notes, "it stops only if the node reboots")
+		l.plan.Notes = append(l.plan.Notes, "the guest stops only if the node reboots")
 	}
 	l.noteSuspension()
 }
 
 func (l *leaving) noteSuspension() {
 	if l.ha {
-		l.plan.Notes = append(l.plan.Notes, "HA is suspended for it until the node is released")
+		l.plan.Notes = append(l.plan.Notes, "HA is suspended for the guest until the node returns to service")
 	}
 }
 
@@ -199,7 +199,7 @@ func (m *sim) leave(l *leaving, why string) {
 	l.plan.Fate, l.plan.Policy, l.plan.Why = Stays, Leave, why
 	l.noteSuspension()
 	if node := m.places[m.guests[l.i].at].node; node == nil || node.Work.Reboot != No {
-		l.plan.Notes = append(l.plan.Notes, "it goes down with the node, and comes back with it if it is started at boot")
+		l.plan.Notes = append(l.plan.Notes, "the guest stops when the node reboots, and starts again if it is set to start at boot")
 	}
 }
 
@@ -238,15 +238,15 @@ func (m *sim) fall(l *leaving, blocks []Block) {
 	switch {
 	case !short && m.blockPinned(l):
 	case l.otherwise == Shutdown && !short:
-		m.stop(l, "it cannot move: "+blocks[0].Saw)
+		m.stop(l, "cannot migrate: "+blocks[0].Saw)
 	case l.otherwise == Leave && !short:
-		m.leave(l, "it cannot move: "+blocks[0].Saw)
+		m.leave(l, "cannot migrate: "+blocks[0].Saw)
 	case !short && m.keep(l, Refuse):
 	default:
 		for _, b := range blocks {
 			if b.Code == guest.OlderTarget && m.places[m.guests[l.i].at].drained {
 				// No other node can be upgraded first while this one is out.
-				b.Fix = "stop the machine until " + l.plan.From + " is finished"
+				b.Fix = "stop the VM until " + l.plan.From + " is finished"
 				b.offerOnlyShutdown()
 			}
 			l.block(m.guests[l.i].withWayOn(b, blocks))
@@ -291,8 +291,8 @@ func (m *sim) byManager(all []leaving) {
 		}
 		if to < 0 {
 			m.fall(l, []Block{{
-				Gate: HAGate, Saw: "the HA manager has no target for it: " + why + "; it would stay on the node", Want: "a node that its rules allow",
-				Look: "ha-manager rules config; ha-manager status", Fix: "change the rules", stayBy: Shutdown,
+				Gate: HAGate, Saw: "the HA manager has no target for it: " + why + "; it would stay on the node", Want: "a node that the HA rules allow",
+				Look: "ha-manager rules config; ha-manager status", Fix: "change the HA rules", stayBy: Shutdown,
 			}})
 			continue
 		}
@@ -312,7 +312,7 @@ func (m *sim) byManager(all []leaving) {
 			b := blockOf(reason)
 			b.Saw = "the HA manager would put it on " + p.name + ": " + b.Saw
 			if reason.Code == guest.NotReplicated {
-				b.Fix = "replicate it to " + p.name + " too, or give it a node affinity for the nodes with its replicas"
+				b.Fix = "replicate the guest to " + p.name + " too, or give it a node affinity for the nodes with its replicas"
 			}
 			blocks = append(blocks, b)
 		}
@@ -321,7 +321,7 @@ func (m *sim) byManager(all []leaving) {
 				Gate: MemoryGate, Code: guest.MemoryShort, ShortBytes: short,
 				Saw: fmt.Sprintf("it needs %s of memory, and the HA manager would put it on %s: %s",
 					guest.FormatBytes(r.Memory), p.name, p.memoryLeft()),
-				Want: "a node with enough memory for it", Look: "pvesh get /cluster/resources --type vm",
+				Want: "a node with enough memory for the guest", Look: "pvesh get /cluster/resources --type vm",
 				Fix:      "set a node affinity for another node, or crs: ha=static",
 				Override: permit.Set("overcommit", true),
 			})
@@ -338,22 +338,22 @@ func (m *sim) byManager(all []leaving) {
 var policyRemedies = map[guest.Code]string{
 	guest.LocalDisk:         "",
 	guest.NeedsRestart:      "",
-	guest.LocalDevice:       "remove the devices from its config",
+	guest.LocalDevice:       "remove the devices from the guest's config",
 	guest.HasSnapshot:       "remove the snapshot",
 	guest.StorageMissing:    "make the storage available on another node, or move or remove the volume",
 	guest.StorageContent:    "add the content type to the storage, or move the volume",
 	guest.LocalPath:         "",
 	guest.StorageKind:       "move the disk first: move_disk",
-	guest.MoveRefused:       "resolve what Proxmox VE reports",
-	guest.TargetLacks:       "give it a node that can run it, or change its config",
-	guest.MappingMissing:    "add the device of another node to the mapping, if it migrates live",
+	guest.MoveRefused:       "resolve the problem that Proxmox VE reports",
+	guest.TargetLacks:       "provide a node that can run the guest, or change the guest's config",
+	guest.MappingMissing:    "add the device of another node to the mapping, if the device supports live migration",
 	guest.BridgeMissing:     "create the bridge on another node",
-	guest.NotReplicated:     "replicate it to a node that is in service",
-	guest.PreconditionsSaid: "resolve what Proxmox VE reports",
+	guest.NotReplicated:     "replicate the guest to a node that is in service",
+	guest.PreconditionsSaid: "resolve the problem that Proxmox VE reports",
 	guest.NoTarget:          "bring another node into service",
-	guest.ForeignVolume:     "detach the volume, or give it to this guest",
-	guest.StateUnknown:      "plan again when that is known",
-	guest.CPUDiffers:        "give it a portable cpu type and restart it",
+	guest.ForeignVolume:     "detach the volume, or reassign it to this guest",
+	guest.StateUnknown:      "plan again when the state can be read",
+	guest.CPUDiffers:        "set a cpu type that all nodes support, and restart the VM",
 }
 
 func blockOf(r guest.Reason) Block {

@@ -57,9 +57,9 @@ func (m *sim) lacksNumber(one *Node) *Block {
 	}
 	is(m.counted, "already offline or in maintenance, outside this run")
 	is(failed, "already out of service after failing in this run")
-	fix := "bring it online, or end its maintenance"
+	fix := "bring the node online, or end its maintenance"
 	if i := slices.IndexFunc(m.counted, func(name string) bool { return slices.Contains(m.s.Drained, name) }); i >= 0 {
-		fix = "a drain has left " + m.counted[i] + " out of service: resume or release that run (pxrun status names it)"
+		fix = "a drain has left " + m.counted[i] + " out of service: resume or release that run (pxrun status shows its ID)"
 	}
 	return m.nameAbsences(&Block{
 		Gate: AwayGate, Saw: strings.Join(saw, "; "), Want: fmt.Sprintf("at most %d out of service at a time", m.limit(one)),
@@ -74,7 +74,7 @@ func (m *sim) unready(p *place) *Block {
 	}
 	b := &Block{Gate: UnknownGate, Saw: p.unfit, Want: "a node that is online and reachable",
 		Look: "pvecm nodes; ssh " + p.name,
-		Fix:  "bring it back, or name the other nodes with --limit"}
+		Fix:  "bring the node online, or select the other nodes with --limit"}
 	if m.s.Absent[p.name].Check == checks.Offline && !slices.Contains(m.s.Tolerated, p.name) {
 		return m.nameAbsences(b, p.name)
 	}
@@ -103,7 +103,7 @@ func (m *sim) lacksVotes(set []int) *Block {
 		return nil // a node of its own needs nobody's votes
 	}
 	if len(m.s.Ballot.Nodes) == 0 {
-		return &Block{Gate: VotesGate, Saw: "the votes are unknown", Want: "the votes of corosync", Look: "pvecm status"}
+		return &Block{Gate: VotesGate, Saw: "the votes are unknown", Want: "a vote count from corosync", Look: "pvecm status"}
 	}
 	if v.Left >= v.Needed {
 		return nil
@@ -137,7 +137,7 @@ func (m *sim) cephAtLarge() []Block {
 	case c.Unknown != "":
 		return []Block{{
 			Gate: CephGate, Problem: ceph.UnavailableProblem().Name(), Saw: "the state of Ceph is not known: " + c.Unknown,
-			Want: "an answer from its monitors", Look: "ceph -s", Fix: ceph.SilenceRemedy,
+			Want: "a response from the Ceph monitors", Look: "ceph -s", Fix: ceph.SilenceRemedy,
 		}}
 	}
 	return c.Unhealthy
@@ -174,9 +174,9 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 		return "", block(fmt.Sprintf("without %s, only %d of %d monitors would be left, %d short", names, left, len(c.Monitors), needed-left), fmt.Sprintf("%d monitors", needed), "ceph quorum_status")
 	}
 	said = fmt.Sprintf("%d of %d monitors left", left, len(c.Monitors))
-	no := "Ceph could not be asked whether they may stop together"
+	no := "cannot query Ceph to check that these nodes can stop together"
 	if len(parts) == 1 {
-		no = "Ceph could not be asked whether it may stop"
+		no = "cannot query Ceph to check that the node can stop"
 	}
 	for _, a := range c.Stop {
 		if missing(parts, a.Nodes) {
@@ -188,7 +188,7 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 		no = a.Said
 	}
 	look := "ceph osd ok-to-stop " + m.osdsOf(parts)
-	return "", block("Ceph cannot do without "+names+": "+no, "ok to stop", look)
+	return "", block("Ceph cannot tolerate stopping "+names+": "+no, "ok to stop", look)
 }
 
 func (m *sim) osdsOf(nodes []string) string {
@@ -229,9 +229,9 @@ func (m *sim) own(at int, plans []Plan) *Block {
 	own := m.s.Own
 	stuck := func(saw string) *Block {
 		return &Block{
-			Gate: OwnGate, Saw: saw + ", and could not continue after its restart: " + own.Obstacle,
+			Gate: OwnGate, Saw: saw + ", and would be unable to continue after the reboot: " + own.Obstacle,
 			Want: "a run that can be resumed after the boot", Look: "hostname",
-			Fix: "remove that cause, run pxrun on another machine, or leave this node out with --limit",
+			Fix: "fix the cause, run pxrun on another machine, or exclude this node with --limit",
 		}
 	}
 	if p.name == own.Node && !own.Container && p.node.Work.Reboot != No && own.Obstacle != "" && !own.Allow {

@@ -221,7 +221,7 @@ func (p *placement) choose(m *sim, i, home int) (at int, why string) {
 	case at < 0:
 		return -1, c.nowhere(some)
 	case home >= 0 && c.most == now:
-		return now, "the guests of its positive affinity are there"
+		return now, "a positive affinity rule keeps it with the guests on that node"
 	case home >= 0 && c.good(m, now, top):
 		return now, "it is on the HA manager's preferred node"
 	}

@@ -61,7 +61,7 @@ func (m *sim) comeBack(i, at int) (p Plan, told bool) {
 	if l.policy != RestartContainer && l.policy != MigrateWithDisks {
 		l.policy = Migrate
 	}
-	why := "it returns"
+	why := "returns to its original node"
 	switch {
 	case r.ByHA():
 		to, said := m.ha.choose(m, i, at)
@@ -75,7 +75,7 @@ func (m *sim) comeBack(i, at int) (p Plan, told bool) {
 		if m.places[r.at].used(0) <= m.places[at].used(r.Memory) {
 			return Plan{}, false
 		}
-		why = "it returns: " + m.places[r.at].name + " is fuller"
+		why = "returns to its original node: " + m.places[r.at].name + " is more heavily loaded"
 	default:
 		return Plan{}, false
 	}
@@ -99,8 +99,8 @@ func (m *sim) cannotReturn(l *leaving, at int, move guest.Move) bool {
 	case !move.Can() && l.ha:
 		for _, reason := range move.Reasons {
 			b := blockOf(reason)
-			b.Gate, b.Saw = HAGate, "the HA manager would migrate it back to "+home.name+", where it cannot go: "+b.Saw
-			b.Fix = "set failback = false for it, in an ha_resource task or with ha-manager"
+			b.Gate, b.Saw = HAGate, "the HA manager would migrate it back to "+home.name+", where it cannot run: "+b.Saw
+			b.Fix = "set failback = false for the guest, in an ha_resource task or with ha-manager"
 			b.offerOnlyShutdown()
 			l.block(b)
 			l.plan.Blocks[len(l.plan.Blocks)-1].Node = home.name
@@ -108,7 +108,7 @@ func (m *sim) cannotReturn(l *leaving, at int, move guest.Move) bool {
 	case !move.Can():
 		l.plan.Fate, l.plan.Why = Stays, "it cannot return: "+move.Reasons[0].Saw
 	case !l.ha && short > 0 && !m.s.Overcommit:
-		l.plan.Fate, l.plan.Why = Stays, "it cannot return: "+home.name+" is "+guest.FormatBytes(short)+" short of its memory"
+		l.plan.Fate, l.plan.Why = Stays, "it cannot return: "+home.name+" needs "+guest.FormatBytes(short)+" more free memory"
 	default:
 		return false
 	}

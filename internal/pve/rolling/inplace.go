@@ -5,7 +5,7 @@ import "slices"
 // inPlace reports whether the node is worked on beside its guests.
 func (p *place) inPlace() bool { return p.node != nil && p.node.Work.InPlace }
 
-const inPlaceAlone = "a node that keeps its guests goes alone"
+const inPlaceAlone = "nodes that are not drained are upgraded one at a time"
 
 // awayInPlace reports whether such a node is in its turn.
 func (m *sim) awayInPlace() bool {

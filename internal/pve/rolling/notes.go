@@ -37,12 +37,12 @@ func (m *sim) nobody() (out []string) {
 	named := m.namedPolicies()
 	for _, id := range slices.Sorted(maps.Keys(named.Guests)) {
 		if !slices.ContainsFunc(m.guests, func(r resident) bool { return r.ID == id }) {
-			out = append(out, fmt.Sprintf("the argument guests has a policy for %d (%s), and there is no such guest", id, named.Guests[id]))
+			out = append(out, fmt.Sprintf("the argument guests has a policy for %d (%s), but there is no such guest", id, named.Guests[id]))
 		}
 	}
 	for _, tag := range slices.Sorted(maps.Keys(named.Tags)) {
 		if !slices.ContainsFunc(m.guests, func(r resident) bool { return slices.Contains(r.Tags, tag) }) {
-			out = append(out, fmt.Sprintf("the argument tagged has a policy for %q (%s), and no guest has that tag", tag, named.Tags[tag]))
+			out = append(out, fmt.Sprintf("the argument tagged has a policy for %q (%s), but no guest has that tag", tag, named.Tags[tag]))
 		}
 	}
 	return out
@@ -64,25 +64,25 @@ func (m *sim) mayChange(p *Proof) []string {
 		return slices.ContainsFunc(steps, func(s Step) bool { return slices.ContainsFunc(s.Guests, f) })
 	}
 	note(slices.ContainsFunc(m.s.Nodes, func(n Node) bool { return n.Work.MayStay }),
-		"Whether a node is drained is decided after the download. This plan shows, and approves, the drains.")
+		"pxrun decides after the download whether each node needs a drain. Approving this plan also approves the drains.")
 	drains := slices.ContainsFunc(steps, func(s Step) bool { return !s.InPlace })
-	note(drains && !m.single(), "Guests that are started, stopped, moved or given more memory in the meantime change the placement; "+
+	note(drains && !m.single(), "Guest placement may change if guests start, stop, migrate or get more memory; "+
 		"it is recalculated before each node.")
 	note(some(func(g Plan) bool { return g.ByHA && g.Fate == Moves }),
 		"The HA manager decides where HA guests go; the plan predicts this from its rules.")
 	note(m.s.Scheduler == dynamic,
-		"The dynamic scheduler of the HA manager chooses by the load at that moment; the plan uses the current load.")
+		"The dynamic HA scheduler chooses targets by the load at migration time; the plan uses the current load.")
 	note(slices.ContainsFunc(p.Rounds, func(r Round) bool { return len(r.Nodes) > 1 }) && p.Moves > 0,
-		"Where memory is tight, the nodes of a round are drained one after the other, which takes longer.")
+		"If free memory is low, the nodes of a step are drained one at a time, which takes longer.")
 	note(some(func(g Plan) bool { return g.Locked != "" }),
-		"The run waits for locked guests; one that stays locked stops the run before its node.")
+		"The run waits for locked guests. If a guest stays locked, the run stops before draining its node.")
 	note(some(func(g Plan) bool { return g.Fate == Moves && g.RAMBytes > 0 }),
 		"A VM that dirties memory faster than the network transfers it takes longer than estimated.")
 	note(slices.ContainsFunc(steps, func(s Step) bool { return s.Reboot == Perhaps }),
-		"Whether a node restarts is known when its packages are installed.")
+		"pxrun decides whether a node needs a reboot after installing its packages.")
 	note(slices.ContainsFunc(m.s.Nodes, func(n Node) bool { return n.Work.Manual }),
 		"Times and downtimes include one reboot, but not the manual work.")
 	note(drains && m.s.Ceph != nil,
-		"Ceph is asked again just before each node stops: this answer reflects the current state, with all nodes up.")
+		"Ceph is checked again just before each node stops. This plan reflects the current state, with all nodes up.")
 	return out
 }

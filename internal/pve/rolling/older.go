@@ -19,7 +19,7 @@ func (m *sim) goesBackTooFar(r *resident, to int) string {
 		return ""
 	}
 	if why := m.s.Site.TooOld(r.Guest, m.x.Versions(r.Node), p.node.Work.Versions()); why != "" {
-		return p.name + " goes back to an older version: " + why
+		return p.name + " is rolled back to an older version: " + why
 	}
 	return ""
 }
@@ -47,8 +47,8 @@ func (m *sim) blockPinned(l *leaving) bool {
 	l.block(Block{
 		Gate: GuestGate, Code: guest.OlderTarget,
 		Saw:  "it could not start again: " + why + ", which its config pins",
-		Want: "a machine type that the older version has", Look: fmt.Sprintf("qm config %d", r.ID),
-		Fix: fmt.Sprintf("pin an older one with qm set %[1]d --machine, then: qm reboot %[1]d", r.ID),
+		Want: "a machine type that the older version supports", Look: fmt.Sprintf("qm config %d", r.ID),
+		Fix: fmt.Sprintf("pin an older machine type with qm set %[1]d --machine, then: qm reboot %[1]d", r.ID),
 	})
 	return true
 }

@@ -36,10 +36,10 @@ func (m *sim) autostartWarnings(p *Proof) (out []string) {
 	for _, round := range p.Rounds {
 		for _, node := range round.Nodes {
 			if names, _ := m.stoppedWithOnboot(m.at[node]); len(names) > 0 && m.keepsStopped() {
-				out = append(out, fmt.Sprintf("stopped guests stay stopped: onboot is off until %s is released for %s", node, strings.Join(names, ", ")))
+				out = append(out, fmt.Sprintf("stopped guests stay stopped: onboot is off until %s returns to service (%s)", node, strings.Join(names, ", ")))
 			}
 			if names, memory := m.autostarted(m.at[node]); len(names) > 0 {
-				out = append(out, fmt.Sprintf("a restart of %s starts stopped guests that have onboot set: %s. Their %s of memory is counted; turn onboot off to keep them stopped",
+				out = append(out, fmt.Sprintf("a reboot of %s starts stopped guests that have onboot set: %s. Their %s of memory is counted; turn onboot off to keep them stopped",
 					node, strings.Join(names, ", "), guest.FormatBytes(memory)))
 			}
 		}

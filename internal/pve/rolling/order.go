@@ -91,12 +91,12 @@ func (m *sim) before(a, b *place, through int64) bool {
 func (m *sim) because(p *place, through int64) string {
 	turn := m.turn(p)
 	if turn.free() && p.ahead > 0 {
-		return "late: it runs a newer version than others did, and VMs cannot migrate to older ones"
+		return "late: it runs a newer version than other nodes, and VMs cannot migrate to older versions"
 	}
 	switch turn {
 	case begun:
 		if p.inPlace() {
-			return "its turn has begun already"
+			return "work on this node has already started"
 		}
 		if !p.maintained {
 			return "it is drained already"
@@ -115,7 +115,7 @@ func (m *sim) because(p *place, through int64) string {
 	case p.inPlace():
 		return "it keeps its guests"
 	case len(p.here) == 0:
-		return "no guest is on it"
+		return "it has no guests"
 	case m.spill(p, through) == 0 && through > 0:
 		return "its guests fit on finished nodes"
 	}

@@ -260,29 +260,29 @@ func (m *sim) settleMovers(movers []*mover) {
 // reason says why a guest goes where it goes.
 func (m *sim) reason(v *mover) string {
 	p := &m.places[v.choice]
-	left := guest.FormatBytes(p.free-v.r.Memory) + " stay free there"
+	left := guest.FormatBytes(p.free-v.r.Memory) + " of memory remains free"
 	if p.free < v.r.Memory {
 		left = "its memory is overcommitted, as overcommit allows"
 	}
 	switch {
 	case len(v.r.Jobs) > 0:
-		return "the target of its replication; " + left
+		return "the guest's replication target; " + left
 	case v.choices == 1:
-		return "the only node that can take it; " + left
+		return "the only node that can run the guest; " + left
 	case v.favors == p.name:
-		return "so that the first node is proved with it; " + left
+		return "to test the canary with this guest; " + left
 	case p.upgraded:
 		return "upgraded already; " + left
 	case p.back && p.node != nil:
-		return "it needs no changes; " + left
+		return "the target needs no changes; " + left
 	case p.back && len(m.s.Nodes) > 1:
-		return "it is not part of the run; " + left
+		return "the target is not part of the run; " + left
 	case m.s.thrifty:
 		return "so that fewer guests migrate twice; " + left
 	}
 	from := m.makers[v.r.at]
 	if v.r.Kind == guest.VM && from == m.makers[v.choice] && slices.ContainsFunc(m.makers, func(maker int) bool { return maker != from }) {
-		return "the most memory left among nodes with the same CPU vendor; " + left
+		return "the most free memory among nodes with the same CPU vendor; " + left
 	}
-	return "the most memory left; " + left
+	return "the most free memory; " + left
 }

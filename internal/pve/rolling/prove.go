@@ -113,7 +113,8 @@ func (m *sim) begin(p *Proof) (left []int) {
 	}
 	for _, n := range m.s.Nodes {
 		if _, ok := m.at[n.Name]; !ok {
-			p.Blocks = append(p.Blocks, Block{Gate: UnknownGate, Node: n.Name, Saw: n.Name + " is not a node of the cluster", Want: "a node of the cluster", Look: "pvecm nodes", Fix: "leave it out"})
+			p.Blocks = append(p.Blocks, Block{Gate: UnknownGate, Node: n.Name, Saw: n.Name + " is not a node of the cluster",
+				Want: "a node of the cluster", Look: "pvecm nodes", Fix: "exclude this host"})
 		}
 	}
 	slices.SortFunc(p.Blocks, func(a, b Block) int { return cmp.Compare(a.Node, b.Node) })
@@ -124,10 +125,10 @@ func (m *sim) begin(p *Proof) (left []int) {
 func (m *sim) atLarge() []Block {
 	var out []Block
 	for _, name := range slices.Sorted(maps.Keys(m.s.Site.Unread)) {
-		out = append(out, Block{Gate: UnknownGate, Saw: "the read of " + name + " failed: " + m.s.Site.Unread[name], Want: "its content", Look: "ls /etc/pve"})
+		out = append(out, Block{Gate: UnknownGate, Saw: "cannot read " + name + ": " + m.s.Site.Unread[name], Want: "a readable file", Look: "ls /etc/pve"})
 	}
 	if !m.s.Site.Quorate {
-		out = append(out, Block{Gate: VotesGate, Saw: "the cluster is not quorate as " + m.s.Site.From + " sees it", Want: "a quorate cluster", Look: "pvecm status"})
+		out = append(out, Block{Gate: VotesGate, Saw: "the cluster is not quorate according to " + m.s.Site.From, Want: "a quorate cluster", Look: "pvecm status"})
 	}
 	return append(out, m.cephAtLarge()...)
 }
@@ -149,9 +150,9 @@ func (m *sim) beside(p *Proof, left []int) []int {
 	case len(left) == 0:
 		p.Why = "no node is left"
 	case m.s.Canary > 0:
-		p.Why = "the first nodes go one at a time"
+		p.Why = "the first nodes are processed one at a time"
 	case len(room) == 0:
-		p.Why = fmt.Sprintf("no more than %d may be away at once", m.limit(m.places[left[0]].node))
+		p.Why = fmt.Sprintf("no more than %d may be out of service at a time", m.limit(m.places[left[0]].node))
 	default:
 		at, _ := m.next(room)
 		if m.places[at].inPlace() || m.awayInPlace() {
@@ -163,7 +164,7 @@ func (m *sim) beside(p *Proof, left []int) []int {
 			break
 		}
 		if r := m.boundFor(at); r != nil {
-			p.Why, p.Retry = fmt.Sprintf("%s is on its way, and only %s can take it", r, m.places[at].name), true
+			p.Why, p.Retry = fmt.Sprintf("%s is being migrated, and only %s can run it", r, m.places[at].name), true
 			break
 		}
 		if _, fit := m.drainBeside(at); !fit {

@@ -88,7 +88,7 @@ func (m *sim) choose(left []int, alone bool) set {
 			return s
 		}
 		m.undo(s)
-		s.why = fmt.Sprintf("with %d at once, guests would not fit", len(s.nodes))
+		s.why = fmt.Sprintf("with %d nodes in parallel, the guests would not fit on the other nodes", len(s.nodes))
 		s.nodes = s.nodes[:len(s.nodes)/2]
 	}
 }
@@ -126,7 +126,7 @@ func (m *sim) gather(left []int, alone bool) set {
 		return s
 	}
 	if alone {
-		s.why = "the first nodes go one at a time"
+		s.why = "the first nodes are processed one at a time"
 		return s
 	}
 	if m.crowded(s.nodes, p.node) && !m.s.Max.PerSite || m.wrong(s.nodes) != nil {
@@ -168,9 +168,9 @@ func (m *sim) gather(left []int, alone bool) set {
 
 func (m *sim) most(of *Node) string {
 	if m.s.Max.PerSite {
-		return fmt.Sprintf("no more than %d of site %q at once", m.limit(of), of.Site)
+		return fmt.Sprintf("no more than %d of site %q at a time", m.limit(of), of.Site)
 	}
-	return fmt.Sprintf("no more than %d at once", m.limit(of))
+	return fmt.Sprintf("no more than %d at a time", m.limit(of))
 }
 
 // waiting is the memory that is free on nodes that are yet to go.
@@ -246,7 +246,7 @@ func (m *sim) step(at int, s set) Step {
 		step.Reboot = Perhaps
 	}
 	if at != s.nodes[0] {
-		step.Why = "votes, Ceph and memory allow it to go at the same time"
+		step.Why = "votes, Ceph and memory allow work on this node in parallel"
 	}
 	for k := range s.guests {
 		if s.guests[k].plan.From == p.name {
@@ -280,7 +280,7 @@ func (w Work) String() string {
 	}
 	switch {
 	case w.InPlace:
-		parts = append(parts, "nothing moves")
+		parts = append(parts, "no migrations")
 	case w.MayStay && w.Reboot == No:
 		parts = append(parts, "perhaps a drain")
 	case w.MayStay:

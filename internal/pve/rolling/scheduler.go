@@ -95,7 +95,7 @@ func (m *sim) preference(i int) func(a, b int) bool {
 func (m *sim) criterion() string {
 	switch {
 	case m.weighs():
-		return "the least loaded node, as the " + m.s.Scheduler + " scheduler weighs it"
+		return "the least loaded node, according to the " + m.s.Scheduler + " scheduler"
 	case m.countsAll:
 		return "the node with the fewest guests"
 	}
@@ -108,7 +108,7 @@ func (m *sim) schedulerWarnings() []string {
 	case len(m.ha.index) == 0:
 		return nil
 	case !m.weighs() && cmp.Or(m.s.Scheduler, basic) != basic:
-		return []string{fmt.Sprintf("pxrun does not know the HA scheduler %q: the targets of HA guests are predicted as for basic", m.s.Scheduler)}
+		return []string{fmt.Sprintf("pxrun does not know the HA scheduler %q: the targets of HA guests are predicted as for the basic scheduler", m.s.Scheduler)}
 	case !m.weighs() || !m.s.Site.AutoRebalance:
 		return nil
 	}
@@ -125,7 +125,7 @@ func (m *sim) schedulerWarnings() []string {
 	if !movable {
 		return nil
 	}
-	text := "HA auto-rebalance is on: the run makes the load uneven, so expect moves of HA guests that are not in this plan"
+	text := "HA auto-rebalance is on: the run makes the load uneven, so expect migrations of HA guests that are not in this plan"
 	if len(containers) > 0 {
 		text += ", with a restart for containers (" + strings.Join(containers, ", ") + ")"
 	}

@@ -83,11 +83,11 @@ func (m *sim) harmBlocks(s set, harms []infra.Harm) (blocks []Block) {
 		apart := slices.ContainsFunc(h.Clients, func(g guest.Guest) bool { return g.Node != h.Server.Node })
 		switch {
 		case h.MustStay && !m.s.Policies.Permanent:
-			b.Fix = "give it the policy leave, or run pxrun on a host in the nodes' own network"
+			b.Fix = "give the guest the policy leave, or run pxrun on a host in the nodes' own network"
 			b.Override = policyFor([]int{h.Server.ID}, Leave, m.named)
 		case len(h.Clients) == 0:
 		case m.s.Policies.Permanent:
-			b.Fix = "shut the clients down yourself, and start them when their server has moved"
+			b.Fix = "shut the clients down manually, and start them when their server has migrated"
 		case !apart:
 			ids := lists.Map(h.Clients, func(g guest.Guest) int { return g.ID })
 			if p, _ := s.planOf(h.Server.ID); p.Fate != Stays {
@@ -116,7 +116,7 @@ func (m *sim) sharedOutage(nodes []int) *Block {
 			policy, _ = own.Policies.of(&r.Guest)
 		}
 		if slices.Contains([]Policy{Shutdown, Leave, RestartContainer}, policy) {
-			return &Block{Gate: ServerGate, Saw: r.Node + " goes alone: the cluster depends on " + g.String()}
+			return &Block{Gate: ServerGate, Saw: r.Node + " must be the only node out of service: the cluster depends on " + g.String()}
 		}
 	}
 	return nil

@@ -127,7 +127,7 @@ func (m *sim) place(name string) place {
 	case asked.Err != nil:
 		p.unfit = asked.Err.Error()
 	case asked.Memory <= 0:
-		p.unfit = "how much memory " + name + " has could not be read"
+		p.unfit = "the memory size of " + name + " could not be read"
 	default:
 		p.capacity = asked.Memory
 		p.keep(asked.Kept + m.s.Reserve.of(asked.Memory))

@@ -54,7 +54,7 @@ func (p Proof) Summary() []string {
 	case len(p.Order)+len(p.ReleaseOnly) == 0 && len(p.Skipped) > 0:
 		out = append(out, "No node needs changes.")
 	case len(p.Order) > 0:
-		out = append(out, fmt.Sprintf("%s in %s, about %s: %s and %s.", count(len(p.Order), "node"), count(len(p.Rounds), "round"), about(p.Seconds),
+		out = append(out, fmt.Sprintf("%s in %s, about %s: %s and %s.", count(len(p.Order), "node"), count(len(p.Rounds), "step"), about(p.Seconds),
 			count(p.Moves, "migration"), count(p.Stops, "guest shutdown")))
 	}
 	if len(p.ReleaseOnly) > 0 {
@@ -64,10 +64,10 @@ func (p Proof) Summary() []string {
 		out = append(out, t.summary()...)
 	}
 	if slices.ContainsFunc(p.Steps(), func(s Step) bool { return s.InPlace }) {
-		out = append(out, "A node that is not drained soaks with its own guests; no start or migration is tried on it.")
+		out = append(out, "A node that is not drained keeps its guests during the soak. pxrun does not test guest starts or migrations on that node.")
 	}
 	if p.Again > 0 {
-		out = append(out, "That includes "+count(p.Again, "second move")+", for lack of a finished node with capacity.")
+		out = append(out, "The plan includes "+count(p.Again, "extra migration")+", because some guests must migrate before an upgraded node has capacity for them.")
 	}
 	if len(p.Blocks) > 0 { // no number, since other tasks may add refusals
 		out = append(out, "The run is blocked.")
@@ -114,12 +114,12 @@ func (p Proof) Steps() (all []Step) {
 // Overview has a line for each node that goes, in their order.
 func (p Proof) Overview() Table {
 	t := Table{Title: "The run", Columns: []Column{
-		{"round", true}, {"node", false}, {"what is done", false}, {"migrations", true}, {"longest move", true}, {"to stop", true},
-		{"least memory left", false}, {"votes left", true}, {"Ceph", false}, {"about", true}, {"why now", false},
+		{"step", true}, {"node", false}, {"work", false}, {"migrations", true}, {"longest migration", true}, {"to stop", true},
+		{"lowest free memory", false}, {"votes left", true}, {"Ceph", false}, {"time", true}, {"reason for order", false},
 	}}
-	t.Details = []string{"longest move", "least memory left", "Ceph", "why now"}
+	t.Details = []string{"longest migration", "lowest free memory", "Ceph", "reason for order"}
 	for _, node := range p.ReleaseOnly {
-		t.add("", "-", node, "release", "0", "-", "-", "-", "-", "-", "-", "it is still out of service")
+		t.add("", "-", node, "return to service", "0", "-", "-", "-", "-", "-", "-", "it is still out of service")
 	}
 	rounded := 0.0 // seconds that rounding has dropped so far: the next node gets them, so that the column adds up
 	for k, r := range p.Rounds {
@@ -183,7 +183,7 @@ func (h Headroom) String() string {
 // Table has a line for each guest that runs on the node, and for each that comes back.
 func (s Step) Table() Table {
 	t := Table{Detail: true, Title: "Guests of " + s.Node, Columns: []Column{
-		{"guest", false}, {"memory", true}, {"what happens", false}, {"to", false}, {"about", true}, {"why", false},
+		{"guest", false}, {"memory", true}, {"what happens", false}, {"to", false}, {"time", true}, {"why", false},
 	}}
 	silent := 0
 	for _, g := range s.Guests {
@@ -196,7 +196,7 @@ func (s Step) Table() Table {
 	for _, g := range s.Home {
 		what := g.what()
 		if g.Fate == Moves {
-			what = "comes back from " + g.From + ": " + what
+			what = "returns from " + g.From + ": " + what
 		}
 		t.add(g.mark(), g.Guest, guest.FormatBytes(g.MemoryBytes), what, cmp.Or(g.To, g.From), dash(g.Seconds), g.because())
 	}
@@ -221,15 +221,15 @@ func (p Plan) what() string {
 	var out string
 	switch p.Fate {
 	case Blocked:
-		return "cannot move"
+		return "cannot migrate"
 	case StopsIt:
 		return "is shut down, and started afterwards"
 	case Stays:
 		return "stays"
 	case Moves:
-		out = "moves live"
+		out = "migrates live"
 		if p.Way == guest.Restart {
-			out = "is shut down, moved and started"
+			out = "is shut down, migrated and started"
 		}
 		if p.ByHA {
 			out += " (HA)"
@@ -247,7 +247,8 @@ func (p Plan) because() string {
 
 // Stopping lists the guests that do not answer for a while.
 func (p Proof) Stopping() Table {
-	t := Table{Detail: true, Title: "Guests that stop", Columns: []Column{{"guest", false}, {"node", false}, {"what happens", false}, {"for about", true}, {"policy", false}, {"why", false}}}
+	t := Table{Detail: true, Title: "Guests that stop", Columns: []Column{{"guest", false}, {"node", false}, {"what happens", false},
+		{"downtime", true}, {"policy", false}, {"why", false}}}
 	for _, s := range p.Steps() {
 		for _, g := range slices.Concat(s.Guests, s.Home) {
 			if g.Stopping() {

@@ -125,26 +125,26 @@ func (s *Situation) trial(first string, there []Witness, second Step, steps []St
 
 // gap explains why none of the guests of a kind that leave the second node goes to the first.
 func (t Trial) gap(kind guest.Kind, leaving []Plan) string {
-	why := "none leaves " + t.Second + ", and other orders are ruled out, prove no more, or cost further migrations"
+	why := "no such guest migrates from " + t.Second + ", and other node orders are not possible, test no more, or need more migrations"
 	if g, ours := lists.Find(leaving, func(g Plan) bool { return !g.ByHA }); ours {
-		why = fmt.Sprintf("%s goes to %s (%s)", g.Guest, g.To, g.Why)
+		why = fmt.Sprintf("%s migrates to %s (%s)", g.Guest, g.To, g.Why)
 	} else if len(leaving) > 0 {
 		why = fmt.Sprintf("the HA manager puts %s on %s", leaving[0].Guest, leaving[0].To)
 	}
-	return fmt.Sprintf("%s is not proved with a %s before %s changes: %s.", t.First, Noun(kind), t.Second, why)
+	return fmt.Sprintf("Canary: %s is not tested with a %s before %s is upgraded: %s.", t.First, Noun(kind), t.Second, why)
 }
 
 // summary is the trial in a plan.
 func (t Trial) summary() []string {
-	text := fmt.Sprintf("%s runs %s for %s before %s changes",
-		t.First, strings.Join(t.Guests, " and "), humanize.Span(Duration(t.Soak)), t.Second)
+	text := fmt.Sprintf("Canary: %s must run on the upgraded %s for %s before %s is upgraded",
+		strings.Join(t.Guests, " and "), t.First, humanize.Span(Duration(t.Soak)), t.Second)
 	switch {
 	case t.Soak == 0, len(t.Guests) == 0 && len(t.Gaps) > 0:
 		return t.Gaps
 	case len(t.Guests) == 0:
-		text = fmt.Sprintf("%s is not proved with guests before %s changes: the run moves none", t.First, t.Second)
+		text = fmt.Sprintf("Canary: %s is not tested with guests before %s is upgraded, because no guest migrates", t.First, t.Second)
 	case t.Loads:
-		text += fmt.Sprintf("; %s waits for that after its drain", t.Second)
+		text += fmt.Sprintf(". The test starts after %s is drained", t.Second)
 	}
 	return append([]string{text + "."}, t.Gaps...)
 }
@@ -168,7 +168,7 @@ func arrange(s Situation, usual Proof) Proof {
 		return usual
 	}
 	best := usual
-	s.leadWhy = "so that the first node is proved with guests"
+	s.leadWhy = "to test the canary with guests"
 	for _, lead := range s.leads(usual) {
 		s.lead, s.Favor = lead, s.Soak.favor(lead)
 		p := bestPlaced(s)

@@ -27,7 +27,7 @@ func (m *sim) blocks(v *mover) []Block {
 		return out
 	}
 	var told []string
-	first := Block{Gate: GuestGate, Want: "a node that can take it", Look: fmt.Sprintf("%s config %d; pvesh get /cluster/resources", v.r.Kind.Tool(), v.r.ID)}
+	first := Block{Gate: GuestGate, Want: "a node that can run the guest", Look: fmt.Sprintf("%s config %d; pvesh get /cluster/resources", v.r.Kind.Tool(), v.r.ID)}
 	short, others := int64(-1), 0
 	for to := range m.places {
 		p := &m.places[to]
@@ -50,11 +50,11 @@ func (m *sim) blocks(v *mover) []Block {
 	if len(told) == 0 {
 		told = append(told, "there is no other node")
 	}
-	first.Saw = "no node can take it: " + strings.Join(told, "; ")
+	first.Saw = "no node can run the guest: " + strings.Join(told, "; ")
 	if short > 0 {
 		first.Gate, first.Code, first.ShortBytes = MemoryGate, guest.MemoryShort, short
 		first.Saw = fmt.Sprintf("it needs %s of memory, and %s", guest.FormatBytes(v.r.Memory), first.Saw)
-		first.Want, first.Fix = "a node with capacity for its configured memory", "stop guests, add memory, or set a lower reserve"
+		first.Want, first.Fix = "a node with capacity for the guest's configured memory", "stop guests, add memory, or set a lower reserve"
 		first.Override, first.moveBy, first.stayBy = permit.Set("overcommit", true), "", ""
 	}
 	return []Block{first}
