@@ -70,7 +70,7 @@ func checkTaskName(id, task string, check func(string) error) error {
 // checkText refuses the one text that Perl takes for none.
 func checkText(argument string, text *string) error {
 	if text != nil && strings.TrimSpace(*text) == "0" {
-		return schema.At(argument, errors.New(`"0" is dropped by Proxmox VE: write another text`))
+		return schema.At(argument, errors.New(`the value "0" is ignored by Proxmox VE: use another value`))
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func needsGuest(ctx context.Context, s *reconcile.Session, id string) error {
 		return err
 	}
 	if depends.InRecovery(s.Target) { // the task's other guests must not suffer
-		s.Target.Warn("", "guest "+id+" has not come back: create it again, or take it out of the site")
+		s.Target.Warn("", "guest "+id+" has not been restored: create it again, or remove it from the site")
 		return nil
 	}
 	return s.Refuse("there is no guest "+id, "an existing guest", "create the guest first, or correct its ID")

@@ -20,7 +20,7 @@ var completeDoc string
 const completeName = "access_complete"
 
 type completeArgs struct {
-	Keep   []string `hcl:"keep,optional" doc:"What is managed elsewhere: users, tokens, @GROUP or paths, with * as a wildcard." example:"[\"backup@pve\", \"@students\"]"`
+	Keep   []string `hcl:"keep,optional" doc:"Access that is never revoked: users, tokens, @GROUP or paths. * is a wildcard." example:"[\"backup@pve\", \"@students\"]"`
 	Ignore []string `hcl:"ignore_runbooks,optional" doc:"Runbooks whose tasks do not count as declarations." example:"[\"guest_login\"]"`
 	Guard
 }
@@ -70,7 +70,7 @@ func (a *completeArgs) Survey(ctx context.Context, s rights.Survey) (found []rig
 
 func accessComplete() module.Module {
 	return module.Define(module.Spec{
-		Name: completeName, Summary: "Revoke the access to Proxmox VE that no task of the site declares", Doc: completeDoc,
+		Name: completeName, Summary: "Revoke all Proxmox VE access that is not declared in the site", Doc: completeDoc,
 		Scope: module.PerCluster, ExplicitFacts: true,
 	}, module.Funcs[completeArgs, struct{}]{Plan: planComplete})
 }

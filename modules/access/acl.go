@@ -28,12 +28,12 @@ var aclDoc string
 const aclPath = "/access/acl"
 
 type aclArgs struct {
-	Path         string   `hcl:"path" min:"1" doc:"What the roles apply to." example:"\"/pool/prod\""`
-	Roles        []string `hcl:"roles" also:"," min:"1" doc:"The roles." example:"[\"PVEVMUser\"]"`
-	Users        []string `hcl:"users,optional" also:"," doc:"Users who get them." example:"[\"ann@pve\"]"`
-	Groups       []string `hcl:"groups,optional" also:"," doc:"Groups that get them." example:"[\"ops\"]"`
-	Tokens       []string `hcl:"tokens,optional" also:"," doc:"API tokens that get them." example:"[\"ann@pve!ci\"]"`
-	Propagate    bool     `hcl:"propagate,optional" default:"true" doc:"Whether they also apply to the paths below."`
+	Path         string   `hcl:"path" min:"1" doc:"The path that the roles apply to." example:"\"/pool/prod\""`
+	Roles        []string `hcl:"roles" also:"," min:"1" doc:"The roles to grant." example:"[\"PVEVMUser\"]"`
+	Users        []string `hcl:"users,optional" also:"," doc:"Users who get the roles." example:"[\"ann@pve\"]"`
+	Groups       []string `hcl:"groups,optional" also:"," doc:"Groups that get the roles." example:"[\"ops\"]"`
+	Tokens       []string `hcl:"tokens,optional" also:"," doc:"API tokens that get the roles." example:"[\"ann@pve!ci\"]"`
+	Propagate    bool     `hcl:"propagate,optional" default:"true" doc:"Whether the roles also apply to the paths below."`
 	AllowMissing []string `hcl:"allow_missing,optional" doc:"Paths whose object need not exist yet." example:"[\"/vms/200\"]"`
 	Guard
 	object.Presence
@@ -52,10 +52,10 @@ func (*aclArgs) Traits() traits.Traits {
 
 func (a *aclArgs) Validate() error {
 	if len(a.Users)+len(a.Groups)+len(a.Tokens) == 0 {
-		return errors.New("give users, groups or tokens")
+		return errors.New("specify users, groups or tokens")
 	}
 	if slices.Contains(a.Users, root) && a.Ensure != "absent" {
-		return schema.At("users", errors.New("root@pam always has all rights, and Proxmox VE drops its ACL entries: remove it"))
+		return schema.At("users", errors.New("root@pam always has all rights, and Proxmox VE ignores its ACL entries: remove root@pam from users"))
 	}
 	return errors.Join(checkEach("roles", a.Roles, checkName), checkEach("users", a.Users, checkUserID),
 		checkEach("groups", a.Groups, checkName), checkEach("tokens", a.Tokens, checkTokenID))
@@ -87,7 +87,7 @@ func normalPath(path string) string {
 }
 
 func acl() module.Module {
-	spec := module.Spec{Summary: "Give users, groups or API tokens roles on a path", Doc: aclDoc}
+	spec := module.Spec{Summary: "Grant roles on a path to users, groups or API tokens", Doc: aclDoc}
 	return reconcile.Define(spec, aclKind())
 }
 
@@ -162,7 +162,7 @@ func checkGrant(ctx context.Context, s *reconcile.Session, a aclArgs, step recon
 	case err != nil:
 		return err
 	case step.Want.Absent && left:
-		return s.Refuse(fmt.Sprintf("Proxmox VE cannot revoke it, because %s %s no longer exists", g.kind, g.subject),
+		return s.Refuse(fmt.Sprintf("Proxmox VE cannot revoke the ACL entry, because %s %s no longer exists", g.kind, g.subject),
 			"an existing "+g.kind, fmt.Sprintf("add the %s and remove it again, which removes its entries", g.kind))
 	case step.Want.Absent || step.Action == "" && left:
 		return nil

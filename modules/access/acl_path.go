@@ -19,8 +19,8 @@ var validPath = lazy.Compile(strings.ReplaceAll(`^/(|access|(access/groups|acces
 // checkPath refuses a path that Proxmox VE does not know, or whose object is missing.
 func checkPath(ctx context.Context, s *reconcile.Session, a aclArgs, path string) error {
 	if !validPath.MatchString(path) {
-		return s.Refuse(fmt.Sprintf("%q is not a path for permissions", a.Path),
-			"/, or a path such as /vms/100, /pool/NAME, /storage/NAME, /nodes/NAME, /sdn/zones/NAME or /access", "correct path")
+		return s.Refuse(fmt.Sprintf("%q is not a valid ACL path", a.Path),
+			"/, or a path such as /vms/100, /pool/NAME, /storage/NAME, /nodes/NAME, /sdn/zones/NAME or /access", "correct the path argument")
 	}
 	if slices.ContainsFunc(a.AllowMissing, func(allowed string) bool { return normalPath(allowed) == path }) {
 		return nil
@@ -47,5 +47,5 @@ func needsObject(ctx context.Context, s *reconcile.Session, path string) error {
 	if err != nil || slices.Contains(view.Nodes, name) {
 		return err
 	}
-	return s.Refuse("there is no node "+name, "one of "+strings.Join(view.Nodes, ", "), "correct path")
+	return s.Refuse("there is no node "+name, "one of "+strings.Join(view.Nodes, ", "), "correct the path argument")
 }

@@ -15,7 +15,7 @@ import (
 
 // Guard is the argument of the modules that can take an administrator's rights away.
 type Guard struct {
-	AllowLast []string `hcl:"allow_last_administrator,optional" doc:"Users who may lose their rights although they are the last administrators beside root@pam, or the last without an expiry." example:"[\"ann@pve\"]"`
+	AllowLast []string `hcl:"allow_last_administrator,optional" doc:"Users who may lose their rights even if they are the last administrators other than root@pam, or the last ones that never expire." example:"[\"ann@pve\"]"`
 }
 
 func (g Guard) allowed() []string { return g.AllowLast }
@@ -43,7 +43,7 @@ func keepAdministrators[A interface{ allowed() []string }](
 		lost, none = lockout(before, after, now)
 	}
 	names := strings.Join(lost, ", ")
-	const fix = "let an earlier task give another user the role Administrator on /"
+	const fix = "grant another user the role Administrator on / in an earlier task"
 	switch {
 	case none:
 		return nil, s.Refuse("nobody could administer the cluster afterwards: the last administrator is "+names,
@@ -51,11 +51,11 @@ func keepAdministrators[A interface{ allowed() []string }](
 	case !slices.ContainsFunc(lost, func(user string) bool { return !slices.Contains(a.allowed(), user) }):
 		return changes, nil
 	}
-	kind := "beside root@pam"
+	kind := "other than root@pam"
 	if slices.Contains(lost, root) || slices.ContainsFunc(after.administrators(now), isNotRoot) {
 		kind = "without an expiry"
 	}
-	return nil, overridable(s.Refuse(fmt.Sprintf("this takes away the last administrator %s: %s", kind, names),
+	return nil, overridable(s.Refuse(fmt.Sprintf("this change removes the last administrator %s: %s", kind, names),
 		"another enabled user, without an expiry, who has Permissions.Modify on /", fix),
 		permit.List("allow_last_administrator", lost...))
 }

@@ -26,10 +26,10 @@ var apiTokenDoc string
 type tokenArgs struct {
 	ID          string      `hcl:"id" pve:"tokenid,key" doc:"The user and the token's name." example:"\"ann@pve!ci\""`
 	Comment     *string     `hcl:"comment,optional" pve:"comment" doc:"A description."`
-	Expires     *string     `hcl:"expires,optional" also:"0=never" pve:"expire,unset=never" doc:"A date (00:00 UTC), an RFC 3339 time, or never." example:"\"2030-01-31\""`
-	Separated   *bool       `hcl:"privilege_separation,optional" pve:"privsep,unset=1" doc:"Whether it needs ACL entries of its own, as a new token does. If not, it has all rights of its user."`
-	SecretFile  schema.Path `hcl:"secret_file,optional" local:"written" doc:"A file on the controller that gets the secret, with mode 0600."`
-	ReplaceFile bool        `hcl:"replace_file,optional" doc:"Overwrite secret_file even if it holds something else than the token's secret."`
+	Expires     *string     `hcl:"expires,optional" also:"0=never" pve:"expire,unset=never" doc:"When the token expires: a date (00:00 UTC), an RFC 3339 time, or never." example:"\"2030-01-31\""`
+	Separated   *bool       `hcl:"privilege_separation,optional" pve:"privsep,unset=1" doc:"Whether the token needs its own ACL entries, which is the default for new tokens. If false, the token has all rights of its user."`
+	SecretFile  schema.Path `hcl:"secret_file,optional" local:"written" doc:"A file on the controller to write the secret to, with mode 0600."`
+	ReplaceFile bool        `hcl:"replace_file,optional" doc:"Overwrite secret_file even if it contains something other than the token's secret."`
 	Rotate      string      `hcl:"rotate,optional" doc:"The fingerprint of a secret that must be replaced." example:"\"3fa9c1d2\""`
 	object.Presence
 }
@@ -155,7 +155,7 @@ func keepUnreadable(ctx context.Context, s *reconcile.Session, a tokenArgs, _ re
 	}
 	stored, err := readSecret(ctx, s, a.ID)
 	if err == nil && stored.Reveal() != made.Value {
-		err = fmt.Errorf("%s: %s has another secret for %s than the API has returned", s.Node, tokenFile, a.ID)
+		err = fmt.Errorf("%s: %s contains a different secret for %s than the API returned", s.Node, tokenFile, a.ID)
 	}
 	if err != nil {
 		s.Target.Keep(a.ID, secret.New(made.Value))

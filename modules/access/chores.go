@@ -48,14 +48,14 @@ func (a *tokenArgs) Chore() salvage.Chore {
 
 // Chore implements salvage.Incomplete.
 func (a *realmArgs) Chore() (chore salvage.Chore) {
-	const lacks = "the realm for %s lacks %s. Give it to the realm's task as %s"
+	const lacks = "the realm for %s is missing %s. Set it in the realm's task as %s"
 	binds := a.BindDN != nil && *a.BindDN != ""
 	switch {
 	case a.Ensure == "absent":
 	case binds && a.Password.Empty():
 		chore.Text = fmt.Sprintf(lacks, a.Server, "the password of "+*a.BindDN, "password")
 	case a.Issuer != "" && a.ClientKey.Empty():
-		chore.Text = fmt.Sprintf(lacks, a.Issuer, "its client's secret, if that has one", "client_key")
+		chore.Text = fmt.Sprintf(lacks, a.Issuer, "the client secret, if the client uses one", "client_key")
 	}
 	return chore
 }

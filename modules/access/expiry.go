@@ -97,7 +97,7 @@ func refuseExpired(s *reconcile.Session, step reconcile.Step) error {
 	if _, declared := step.Want.Values["expire"]; !declared && !step.Want.Absent && validUntil(step.Have) < now {
 		finding.Report(s.Target, finding.Finding{
 			Subject: step.Want.Key, State: finding.Disabled,
-			Text: step.Want.Key + " expired on " + step.Have["expire"], Fix: `expires = "never" lifts that`,
+			Text: step.Want.Key + " expired on " + step.Have["expire"], Fix: `set expires = "never" to remove the expiry`,
 		})
 	}
 	if step.Action != module.Create || validUntil(step.Want.Values) >= now {
@@ -106,6 +106,6 @@ func refuseExpired(s *reconcile.Session, step reconcile.Step) error {
 	if depends.InRecovery(s.Target) { // it comes back as it was
 		return nil
 	}
-	return s.Refuse("it would be created with the past expiry "+step.Want.Values["expire"], "an expiry in the future",
-		`give a later date, or ensure = "absent"`)
+	return s.Refuse("the expiry date is in the past: "+step.Want.Values["expire"], "an expiry in the future",
+		`set a later date, or ensure = "absent"`)
 }

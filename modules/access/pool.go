@@ -32,13 +32,13 @@ import (
 var poolDoc string
 
 type poolArgs struct {
-	ID           string   `hcl:"id,optional" pve:"poolid,key" doc:"The pool's name, PARENT/NAME if it is nested; by default that of the task."`
+	ID           string   `hcl:"id,optional" pve:"poolid,key" doc:"The pool's name, PARENT/NAME if it is nested. Defaults to the task's name."`
 	Comment      *string  `hcl:"comment,optional" pve:"comment" doc:"A description."`
-	Guests       []int    `hcl:"guests,optional" pve:"vms,set" each_min:"100" each_max:"999999999" doc:"All its guests, by ID." example:"[100, 101]"`
-	Storages     []string `hcl:"storages,optional" pve:"storage,set" doc:"All its storages." example:"[\"local\"]"`
+	Guests       []int    `hcl:"guests,optional" pve:"vms,set" each_min:"100" each_max:"999999999" doc:"The IDs of all guests in the pool." example:"[100, 101]"`
+	Storages     []string `hcl:"storages,optional" pve:"storage,set" doc:"All storages in the pool." example:"[\"local\"]"`
 	AllowMissing []int    `hcl:"allow_missing,optional" doc:"Guests that need not exist yet." example:"[200]"`
 	TakeFrom     []string `hcl:"take_from,optional" doc:"Pools that guests may be moved out of." example:"[\"staging\"]"`
-	Release      bool     `hcl:"release_members,optional" doc:"Remove the pool even if it has guests or storages. They stay."`
+	Release      bool     `hcl:"release_members,optional" doc:"Remove the pool even if it has guests or storages. These members are not deleted."`
 	object.Presence
 }
 
@@ -58,7 +58,7 @@ var poolID = lazy.Compile(`^[\w.-]+(/[\w.-]+){0,2}$`)
 
 func checkPoolID(id string) error {
 	if id != "" && !poolID.MatchString(id) {
-		return fmt.Errorf("%q is not a pool: write up to three names of letters, digits, dots, hyphens and underscores, joined by /", id)
+		return fmt.Errorf("%q is not a valid pool name: use up to three names of letters, digits, dots, hyphens and underscores, joined by /", id)
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ func checkPool(ctx context.Context, s *reconcile.Session, a poolArgs, step recon
 	case step.Action == module.Delete:
 		return checkEmpty(s, a, id, all)
 	case step.Action == module.Create && (first < 'a' || first > 'z'):
-		return s.Refuse("its name does not begin with a letter", "a name that does", "rename the pool")
+		return s.Refuse("the pool name does not start with a letter", "a name that starts with a letter", "rename the pool")
 	case strings.Contains(id, "/"):
 		if err := s.Needs(ctx, pools, id[:strings.LastIndexByte(id, '/')]); err != nil {
 			return err
@@ -148,8 +148,8 @@ func checkPool(ctx context.Context, s *reconcile.Session, a poolArgs, step recon
 func checkMember(ctx context.Context, s *reconcile.Session, a poolArgs, id, guest string, all object.Objects) error {
 	for other, values := range all {
 		if other != id && slices.Contains(elements(values["vms"]), guest) && !slices.Contains(a.TakeFrom, other) {
-			return overridable(s.Refuse(fmt.Sprintf("guest %s is in pool %s", guest, other), "a guest of no other pool",
-				"let an earlier task take it out of that pool"), permit.List("take_from", other))
+			return overridable(s.Refuse(fmt.Sprintf("guest %s is in pool %s", guest, other), "a guest that is not in another pool",
+				"remove the guest from that pool in an earlier task"), permit.List("take_from", other))
 		}
 	}
 	if slices.ContainsFunc(a.AllowMissing, func(allowed int) bool { return strconv.Itoa(allowed) == guest }) {
@@ -162,12 +162,12 @@ func checkMember(ctx context.Context, s *reconcile.Session, a poolArgs, id, gues
 func checkEmpty(s *reconcile.Session, a poolArgs, id string, all object.Objects) error {
 	for _, other := range slices.Sorted(maps.Keys(all)) {
 		if strings.HasPrefix(other, id+"/") {
-			return s.Refuse("it contains pool "+other, "a pool without nested pools", "let an earlier task remove that pool")
+			return s.Refuse("the pool contains pool "+other, "a pool without nested pools", "remove the nested pool in an earlier task")
 		}
 	}
 	if held := elements(all[id]["vms"] + "," + all[id]["storage"]); len(held) > 0 && !a.Release {
-		return overridable(s.Refuse("it has the members "+strings.Join(held, ", "), "an empty pool",
-			"move them to other pools first"), permit.Set("release_members", true))
+		return overridable(s.Refuse("the pool has the members "+strings.Join(held, ", "), "an empty pool",
+			"move the members to other pools first"), permit.Set("release_members", true))
 	}
 	return nil
 }

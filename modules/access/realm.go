@@ -28,10 +28,10 @@ import (
 var realmDoc string
 
 type realmArgs struct {
-	ID      string  `hcl:"id,optional" pve:"realm,key" doc:"The realm's name; by default that of the task."`
+	ID      string  `hcl:"id,optional" pve:"realm,key" doc:"The realm's name. Defaults to the task's name."`
 	Type    string  `hcl:"type,optional" pve:"type,fixed" oneof:"ldap ad openid" doc:"The kind of server; required at creation."`
 	Comment *string `hcl:"comment,optional" pve:"comment" doc:"The text on the login page."`
-	Default *bool   `hcl:"default,optional" pve:"default,unset=0" doc:"Whether the login page preselects it."`
+	Default *bool   `hcl:"default,optional" pve:"default,unset=0" doc:"Whether the login page preselects this realm."`
 
 	Server   string                   `hcl:"server,optional" pve:"server1" doc:"LDAP, AD: the server's name or address."`
 	Fallback *string                  `hcl:"fallback_server,optional" pve:"server2" doc:"LDAP, AD: a second server."`
@@ -39,11 +39,11 @@ type realmArgs struct {
 	Mode     string                   `hcl:"mode,optional" pve:"mode,unset=ldap" oneof:"ldap ldaps ldap+starttls" doc:"LDAP, AD: the protocol."`
 	Verify   *bool                    `hcl:"verify,optional" pve:"verify,unset=0" doc:"LDAP, AD: whether to verify the server's certificate."`
 	Domain   string                   `hcl:"domain,optional" pve:"domain" doc:"AD: the domain."`
-	BaseDN   string                   `hcl:"base_dn,optional" pve:"base_dn" doc:"LDAP, AD: where users are searched."`
+	BaseDN   string                   `hcl:"base_dn,optional" pve:"base_dn" doc:"LDAP, AD: the base DN for user searches."`
 	UserAttr string                   `hcl:"user_attr,optional" pve:"user_attr" doc:"LDAP, AD: the attribute with the user's name."`
-	BindDN   *string                  `hcl:"bind_dn,optional" pve:"bind_dn" doc:"LDAP, AD: the account that searches."`
-	Password secret.String            `hcl:"password,optional" pve:"password,raw" doc:"LDAP, AD: that account's password."`
-	Sync     map[string]config.Scalar `hcl:"sync_defaults,optional" pve:"sync-defaults-options,props" doc:"LDAP, AD: the defaults of a sync." example:"{ scope = \"both\" }"`
+	BindDN   *string                  `hcl:"bind_dn,optional" pve:"bind_dn" doc:"LDAP, AD: the account used to search the directory."`
+	Password secret.String            `hcl:"password,optional" pve:"password,raw" doc:"LDAP, AD: the password of bind_dn."`
+	Sync     map[string]config.Scalar `hcl:"sync_defaults,optional" pve:"sync-defaults-options,props" doc:"LDAP, AD: the default sync options." example:"{ scope = \"both\" }"`
 	Check    bool                     `hcl:"check_connection,optional" default:"false" doc:"LDAP, AD: bind to the server after each change."`
 
 	Issuer     string        `hcl:"issuer_url,optional" pve:"issuer-url" doc:"OpenID: the issuer."`
@@ -52,7 +52,7 @@ type realmArgs struct {
 	Claim      string        `hcl:"username_claim,optional" pve:"username-claim,fixed" doc:"OpenID: the claim with the user's name."`
 	Autocreate *bool         `hcl:"autocreate,optional" pve:"autocreate,unset=0" doc:"OpenID: whether a first login creates the user."`
 
-	KeepUsers bool `hcl:"keep_users,optional" default:"false" doc:"Remove the realm although it has users, who then cannot log in."`
+	KeepUsers bool `hcl:"keep_users,optional" default:"false" doc:"Remove the realm even if it has users. These users can no longer log in."`
 	Guard
 	object.Common
 }
@@ -126,8 +126,8 @@ func checkRealm(ctx context.Context, s *reconcile.Session, a realmArgs, step rec
 		if err != nil || len(ids) == 0 {
 			return err
 		}
-		return overridable(s.Refuse(fmt.Sprintf("it has users (%d), such as %s", len(ids), ids[0]), "a realm without users",
-			"remove them in an earlier task"), permit.Set("keep_users", true))
+		return overridable(s.Refuse(fmt.Sprintf("the realm has users (%d), such as %s", len(ids), ids[0]), "a realm without users",
+			"remove the users in an earlier task"), permit.Set("keep_users", true))
 	}
 	if step.Want.Absent {
 		return nil
@@ -142,16 +142,16 @@ func checkRealm(ctx context.Context, s *reconcile.Session, a realmArgs, step rec
 	maps.Copy(values, step.Want.Values)
 	kind, known := realmTypes[values["type"]]
 	if !known {
-		return s.Refuse("it does not exist, and the task gives no type", "a type", `add type = "ldap", "ad" or "openid"`)
+		return s.Refuse("the realm does not exist, and the task does not specify a type", "a type", `add type = "ldap", "ad" or "openid"`)
 	}
 	for name := range strings.FieldsSeq(kind.requires) {
 		if values[name] == "" {
-			return s.Refuse(name+" is not set", "all that type "+values["type"]+" requires: "+kind.requires, "add its argument")
+			return s.Refuse(name+" is not set", "all parameters that type "+values["type"]+" requires: "+kind.requires, "add the missing argument")
 		}
 	}
 	for name := range strings.FieldsSeq(kind.lacks) {
 		if step.Want.Values[name] != "" || step.Want.Secrets[name] != nil {
-			return s.Refuse("type "+values["type"]+" has no parameter "+name, "the parameters of its type", "remove its argument")
+			return s.Refuse("type "+values["type"]+" has no parameter "+name, "only parameters of the realm's type", "remove the argument")
 		}
 	}
 	return nil

@@ -21,8 +21,8 @@ import (
 var roleDoc string
 
 type roleArgs struct {
-	ID         string   `hcl:"id,optional" pve:"roleid,key" doc:"The role's name; by default that of the task."`
-	Privileges []string `hcl:"privileges,optional" pve:"privs,set" doc:"All its privileges." example:"[\"VM.Audit\"]"`
+	ID         string   `hcl:"id,optional" pve:"roleid,key" doc:"The role's name. Defaults to the task's name."`
+	Privileges []string `hcl:"privileges,optional" pve:"privs,set" doc:"The complete list of the role's privileges." example:"[\"VM.Audit\"]"`
 	Guard
 	object.Presence
 }
@@ -61,9 +61,9 @@ func checkRole(ctx context.Context, s *reconcile.Session, a roleArgs, step recon
 	case step.Action == "" || step.Action == module.Delete:
 		return nil
 	case step.Have["special"] == "1":
-		return s.Refuse("it is built in and cannot be changed", "a role of your own", "give the role another name")
+		return s.Refuse("the role is built in and cannot be changed", "a custom role", "give the role another name")
 	case step.Have == nil && strings.HasPrefix(strings.ToUpper(step.Want.Key), "PVE"):
-		return s.Refuse("names that begin with PVE, in any case, are reserved", "another name", "rename the role")
+		return s.Refuse("names that start with PVE (in upper or lower case) are reserved", "another name", "rename the role")
 	}
 	all, err := s.List(ctx, roles)
 	if err != nil {
@@ -72,7 +72,7 @@ func checkRole(ctx context.Context, s *reconcile.Session, a roleArgs, step recon
 	known := elements(all["Administrator"]["privs"])
 	for _, privilege := range a.Privileges {
 		if !slices.Contains(known, privilege) {
-			refusal := s.Refuse(fmt.Sprintf("%s does not know the privilege %s.%s", s.Node, privilege, diag.DidYouMean(privilege, known)),
+			refusal := s.Refuse(fmt.Sprintf("%s does not support the privilege %s.%s", s.Node, privilege, diag.DidYouMean(privilege, known)),
 				"privileges of the installed version", privilegeFix(privilege, known))
 			refusal.Look = "pvesh get /access/roles/Administrator"
 			return refusal
@@ -86,7 +86,7 @@ func privilegeFix(privilege string, known []string) string {
 	case privilege == "VM.Monitor":
 		return "Proxmox VE 9 has dropped VM.Monitor: use Sys.Audit for the QEMU monitor, and VM.GuestAgent.* for the guest agent"
 	case slices.Contains(known, "VM.Monitor") && (privilege == "VM.Replicate" || strings.HasPrefix(privilege, "VM.GuestAgent.")):
-		return "VM.Replicate and VM.GuestAgent.* came with Proxmox VE 9; on 8, VM.Monitor covers the guest agent"
+		return "VM.Replicate and VM.GuestAgent.* were added in Proxmox VE 9; on 8, VM.Monitor covers the guest agent"
 	}
-	return "correct the name, or remove it"
+	return "correct or remove the privilege"
 }

@@ -40,7 +40,7 @@ func inspect(path string) (secretFile, error) {
 	case !info.Mode().IsRegular():
 		return secretFile{}, fmt.Errorf("%s is not a regular file", path)
 	case info.Size() > 4096:
-		return secretFile{}, fmt.Errorf("%s is too large to be the file of a secret", path)
+		return secretFile{}, fmt.Errorf("%s is too large to be a secret file", path)
 	}
 	text, err := os.ReadFile(path) //nolint:gosec // the task names it
 	return secretFile{secret.New(strings.TrimSpace(string(text))), info.Mode().Perm()}, err
@@ -91,7 +91,7 @@ func planFile(s *reconcile.Session, a tokenArgs, current secret.String, rotates 
 	if last == module.Delete {
 		file = secretFile{}
 	} else if last != "" {
-		return nil, s.Refuse("an earlier task writes "+path+" too", "a file for each token", "correct secret_file")
+		return nil, s.Refuse("an earlier task writes "+path+" too", "a separate file for each token", "correct secret_file")
 	}
 	node := s.Node
 	c := module.Change{
@@ -101,7 +101,7 @@ func planFile(s *reconcile.Session, a tokenArgs, current secret.String, rotates 
 	}
 	if !file.text.Empty() && !file.holds(current) {
 		if !a.ReplaceFile && !module.SituationOf(s.Target).Comparing { // a refusal would hide that the token is gone
-			return nil, overridable(s.Refuse(path+" holds something else than the token's secret", "that secret, or no file",
+			return nil, overridable(s.Refuse(path+" contains something other than the token's secret", "a file with the token's secret, or no file",
 				"remove the file if it is outdated, or correct secret_file"), permit.Set("replace_file", true))
 		}
 		c.Risk, c.Final = module.RiskDestructive, "the loss of what "+path+" holds"
@@ -119,7 +119,7 @@ func writeFile(ctx context.Context, t module.Target, node string, a tokenArgs) e
 		return err
 	}
 	if err := replaceFile(string(a.SecretFile), value); err != nil {
-		return fmt.Errorf("write the secret of %s: %w; the next run writes it", a.ID, err)
+		return fmt.Errorf("write the secret of %s: %w; the next run will try again", a.ID, err)
 	}
 	return nil
 }

@@ -177,7 +177,7 @@ func (a *audit) entry(g grant) rights.Verdict {
 	e := extra{of: acls, key: g.key(), holder: holderName(g.kind, g.subject)}
 	e.Text, e.Grave = fmt.Sprintf("%s %s has the role %s", g.kind, g.subject, a.reach(g)), a.grave(g)
 	if a.st[subjects[g.kind].Name][g.subject] == nil {
-		e.Stays = "the " + g.kind + " no longer exists, but a new one of that name would get the role"
+		e.Stays = "the " + g.kind + " no longer exists, but a new " + g.kind + " with that name would get the role"
 	}
 	a.add(e, v)
 	return v
@@ -280,7 +280,7 @@ func (a *audit) member(user, group string) {
 		if !a.object(groups, group).Declared {
 			return
 		}
-		e.Stays = "the directory of the realm " + realmOf(user) + " decides that"
+		e.Stays = "the directory of the realm " + realmOf(user) + " manages this membership"
 	}
 	a.add(e, v)
 }

@@ -31,11 +31,11 @@ type userArgs struct {
 	ID        string        `hcl:"id" pve:"userid,key" doc:"The name with its realm." example:"\"ann@pve\""`
 	FirstName *string       `hcl:"first_name,optional" pve:"firstname" max:"1024" doc:"The first name."`
 	LastName  *string       `hcl:"last_name,optional" pve:"lastname" max:"1024" doc:"The last name."`
-	Email     *string       `hcl:"email,optional" pve:"email" max:"254" doc:"Where notifications go."`
+	Email     *string       `hcl:"email,optional" pve:"email" max:"254" doc:"The email address for notifications."`
 	Comment   *string       `hcl:"comment,optional" pve:"comment" max:"2048" doc:"A description."`
-	Groups    []string      `hcl:"groups,optional" pve:"groups,set" doc:"All its groups." example:"[\"ops\"]"`
-	Enabled   *bool         `hcl:"enabled,optional" pve:"enable,unset=1" doc:"Whether it may sign in."`
-	Expires   *string       `hcl:"expires,optional" also:"0=never" pve:"expire,unset=never" doc:"A date (00:00 UTC), an RFC 3339 time, or never." example:"\"2030-01-31\""`
+	Groups    []string      `hcl:"groups,optional" pve:"groups,set" doc:"The complete list of the user's groups." example:"[\"ops\"]"`
+	Enabled   *bool         `hcl:"enabled,optional" pve:"enable,unset=1" doc:"Whether the user may sign in."`
+	Expires   *string       `hcl:"expires,optional" also:"0=never" pve:"expire,unset=never" doc:"When the account expires: a date (00:00 UTC), an RFC 3339 time, or never." example:"\"2030-01-31\""`
 	Password  secret.String `hcl:"password,optional" pve:"password" doc:"The password, of 8 to 64 characters. Only for the realm pve."`
 	Guard
 	object.Presence
@@ -60,7 +60,7 @@ var (
 
 func checkUserID(id string) error {
 	if !userID.MatchString(id) || utf8.RuneCountInString(id) > 64 {
-		return fmt.Errorf("%q is not a user: write NAME@REALM, in at most 64 characters, without blanks, colons and slashes", id)
+		return fmt.Errorf("%q is not a valid user ID: use NAME@REALM, in at most 64 characters, without spaces, colons or slashes", id)
 	}
 	return nil
 }
@@ -147,7 +147,7 @@ func checkUser(ctx context.Context, s *reconcile.Session, a userArgs, step recon
 		return err
 	}
 	if email := step.Want.Values["email"]; email != step.Have["email"] && email != "" && !emailAddress.MatchString(email) {
-		return s.Refuse(fmt.Sprintf("Proxmox VE does not take %q for an email address", email), "one plain address", "correct email")
+		return s.Refuse(fmt.Sprintf("Proxmox VE does not accept %q as an email address", email), "one plain address", "correct the email argument")
 	}
 	if err := refuseExpired(s, step); err != nil {
 		return err
@@ -173,7 +173,7 @@ func refuseNonASCII(s *reconcile.Session, step reconcile.Step) error {
 func checkNewUser(ctx context.Context, s *reconcile.Session, step reconcile.Step) error {
 	id := step.Want.Key
 	if strings.ContainsAny(id, ",;") {
-		return s.Refuse("the name has a comma or semicolon, so no group or ACL could list it", "a name without them", "correct id")
+		return s.Refuse("the name has a comma or semicolon, so no group or ACL could list it", "a name without these characters", "correct the id argument")
 	}
 	if realm := realmOf(id); realm == "pam" || realm == "pve" { // these always exist, and tell cases apart
 		return nil
@@ -187,7 +187,7 @@ func checkNewUser(ctx context.Context, s *reconcile.Session, step reconcile.Step
 	all, err := s.List(ctx, users)
 	for other := range all {
 		if other != id && strings.EqualFold(other, id) {
-			return s.Refuse("user "+other+" exists, and its realm ignores case", "one user of the name", fmt.Sprintf("write id = %q", other))
+			return s.Refuse("user "+other+" exists, and its realm ignores case", "a unique user name", fmt.Sprintf("write id = %q", other))
 		}
 	}
 	return err

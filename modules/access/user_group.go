@@ -15,7 +15,7 @@ import (
 var userGroupDoc string
 
 type userGroupArgs struct {
-	ID      string  `hcl:"id,optional" pve:"groupid,key" doc:"The group's name; by default that of the task."`
+	ID      string  `hcl:"id,optional" pve:"groupid,key" doc:"The group's name. Defaults to the task's name."`
 	Comment *string `hcl:"comment,optional" pve:"comment" doc:"A description."`
 	Guard
 	object.Presence

@@ -64,7 +64,7 @@ func (l Launcher) Start(ctx context.Context, order Order) (Outcome, error) {
 	}
 	cmd, conn, err := l.spawn(context.WithoutCancel(ctx), order)
 	if err != nil {
-		return Outcome{}, fmt.Errorf("start the process of the run: %w", err)
+		return Outcome{}, fmt.Errorf("cannot start the background process: %w", err)
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.CloseWrite() })()
@@ -78,7 +78,7 @@ func (l Launcher) Start(ctx context.Context, order Order) (Outcome, error) {
 	}
 	ended := cmd.Wait()
 	if err != nil {
-		return Outcome{}, fmt.Errorf("the process of the run ended before it detached: %w\nSee: pxrun runs", errors.Join(context.Cause(ctx), ended))
+		return Outcome{}, fmt.Errorf("the background process exited before it detached: %w\nSee: pxrun runs", errors.Join(context.Cause(ctx), ended))
 	}
 	return outcome, nil
 }

@@ -164,7 +164,7 @@ func (st *Store) update(ctx context.Context, change func(b *schedule.Board, now 
 			return err
 		}
 	}
-	return errors.New("the state of the schedules keeps changing; try again")
+	return errors.New("cannot update the schedule board because other controllers keep changing it; try again")
 }
 
 // encode leaves out the entries that were only looked at.
@@ -197,7 +197,7 @@ func (st *Store) read(ctx context.Context) (b *schedule.Board, now time.Time, er
 		if b, now, damaged = parseBoard(r.Stdout); damaged != nil {
 			damaged = fmt.Errorf("%s: %w", st.hosts[0].Name, damaged)
 		} else if skew := st.cfg.Now().Sub(now).Abs(); skew > maxSkew {
-			return fmt.Errorf("%s: its clock and that of %s differ by %s", st.hosts[0].Name, st.cfg.Owner, humanize.Duration(skew))
+			return fmt.Errorf("%s: the host's clock differs from the clock of %s by %s", st.hosts[0].Name, st.cfg.Owner, humanize.Duration(skew))
 		}
 		return nil
 	})
@@ -211,14 +211,14 @@ func parseBoard(out []byte) (*schedule.Board, time.Time, error) {
 	clock, text, _ := bytes.Cut(out, []byte("\n"))
 	seconds, err := strconv.ParseInt(string(clock), 10, 64)
 	if err != nil {
-		return nil, time.Time{}, fmt.Errorf("read its clock: %w", err)
+		return nil, time.Time{}, fmt.Errorf("cannot read the host's clock: %w", err)
 	}
 	b, now := &schedule.Board{Format: schedule.Format}, time.Unix(seconds, 0)
 	if len(text) == 0 {
 		return b, now, nil
 	}
 	if err := json.Unmarshal(text, b); err != nil {
-		return nil, now, fmt.Errorf("pxrun-schedules.json is damaged (%w). Removing it forgets pauses, approvals and past results", err)
+		return nil, now, fmt.Errorf("pxrun-schedules.json is damaged (%w). If you remove the file, you lose all pauses, approvals and past results", err)
 	}
 	if b.Format != schedule.Format {
 		return nil, now, fmt.Errorf("pxrun-schedules.json has format %d: upgrade pxrun on this machine", b.Format)
@@ -241,7 +241,7 @@ func (st *Store) anyHost(ctx context.Context, try func() error) error {
 			return err
 		}
 	}
-	return fmt.Errorf("no host gives access to the state of the schedules:\n%w", cmp.Or(errors.Join(errs...), errors.New("the site has none")))
+	return fmt.Errorf("cannot access the schedule board on any host:\n%w", cmp.Or(errors.Join(errs...), errors.New("the site has no hosts")))
 }
 
 func (st *Store) ask(ctx context.Context, c transport.Command) (r transport.Result, err error) {

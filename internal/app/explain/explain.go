@@ -54,7 +54,7 @@ func (p Page) sections() []section {
 	case !p.Acceptable:
 		risk.title = "Why it cannot be accepted"
 	case !p.ByWildcard:
-		risk.text += "\n\nOnly the full name accepts such a problem; a wildcard does not."
+		risk.text += "\n\nTo accept this problem, specify its full name. Wildcards do not match it."
 	}
 	return []section{{"Names", "`" + strings.Join(p.Names, "`, `") + "`"}, {"Investigate", p.Investigate}, {"Fix", p.Fix}, risk}
 }
@@ -84,7 +84,7 @@ func ownLine(text string) string {
 const referenceHead = `<!-- Generated from the catalogue of checks; do not edit. Run: make generate -->
 # Troubleshooting
 
-The name of a problem begins with its check. This page says what each check means, and what to do about it.
+Each problem's name starts with the name of the check that found it. This page explains each check and how to fix its problems.
 [Known problems](../guides/accept.md) shows how to continue while a problem remains.
 
 | check | what it finds |

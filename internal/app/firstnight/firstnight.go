@@ -32,8 +32,8 @@ var effects = map[string]string{
 	"restart_container":  "restarts on another node, and again when it returns",
 	"migrate_with_disks": "keeps running while its disks are copied to another node and back",
 	shutdown:             "is shut down until its node is back",
-	leave:                "goes down with its node, and is started afterwards",
-	block:                "stops every update that needs a drain or a reboot",
+	leave:                "stops when its node reboots, and is started afterwards",
+	block:                "blocks every upgrade that needs a drain or a reboot",
 }
 
 var guestLabel = lazy.Compile(`(?:vm|ct) ([0-9]+)(?: \([^)]*\))?`)
@@ -161,7 +161,7 @@ func (c *chooser) decideQuorum() error {
 		return nil
 	}
 	outcomes := map[string]string{
-		"allow": "while one node reboots, the other keeps its guests running, but cannot start or change any",
+		"allow": "while one node reboots, the other node keeps its guests running, but cannot start or change guests",
 		block:   "no node is rebooted until you set up a QDevice",
 	}
 	answer, err := c.pick("Two nodes without a QDevice lose quorum when one of them reboots", []string{"allow", block}, outcomes)
@@ -181,7 +181,7 @@ func (c *chooser) pick(subject string, options []string, meanings map[string]str
 	for i, option := range options {
 		lines = append(lines, fmt.Sprintf("  %d  %s: %s", i+1, option, meanings[option]))
 	}
-	prompt := fmt.Sprintf("Choose 1 to %d, or a to take all proposals [1]:", len(options))
+	prompt := fmt.Sprintf("Choose 1 to %d, or 'a' to accept all defaults [1]:", len(options))
 	for question := strings.Join(append(lines, prompt), "\n"); c.ask != nil; question = prompt {
 		answer, err := c.ask(question)
 		n, _ := strconv.Atoi(cmp.Or(answer, "1"))

@@ -20,7 +20,7 @@ type Settings struct {
 type guestPolicy struct{ policy, comment string }
 
 const usualSettings = `
-# Guests move only when an update needs that, and then return to their node. Old kernels do not fill /boot.
+# Migrate guests only when an update requires it, and migrate them back afterwards. Remove old kernels from /boot.
 defaults "rolling_upgrade" {
 drain = "auto"
 bring_home = "moved"

@@ -36,9 +36,9 @@ func resolve(text string) (destination, error) {
 	s, known := services[name]
 	switch {
 	case scheme == "http" || scheme == "https":
-		return destination{}, fmt.Errorf("%w: its scheme must name the service, not %s. %s", errInvalidURL, scheme, formFor(text))
+		return destination{}, fmt.Errorf("%w: the scheme must be the name of a notification service, not %s. %s", errInvalidURL, scheme, formFor(text))
 	case !known:
-		return destination{}, fmt.Errorf("%w: it does not begin with the scheme of a service and ://. The schemes are %s",
+		return destination{}, fmt.Errorf("%w: it must start with a service's scheme, followed by ://. Supported schemes: %s",
 			errInvalidURL, strings.Join(slices.Sorted(maps.Keys(services)), ", "))
 	case name == "matrix": // an alias of a room begins with #
 		text = strings.ReplaceAll(text, "#", "%23")
@@ -49,9 +49,9 @@ func resolve(text string) (destination, error) {
 	case err != nil: // it quotes the URL
 		err = errors.New("it is malformed: check the port, and percent-encode spaces and / ? # % in a password")
 	case custom && name != "generic" && name != "teams":
-		err = fmt.Errorf("the scheme %s takes no suffix", name)
+		err = fmt.Errorf("the scheme %s does not support a suffix", name)
 	case custom && scheme != name+"+https" && scheme != name+"+http":
-		err = fmt.Errorf("the scheme %s takes only +https or +http", name)
+		err = fmt.Errorf("the scheme %s supports only the suffix +https or +http", name)
 	case scheme == "teams":
 		to.url = unwrapTeams(u)
 		to.send, err = s.read(to.url)
@@ -69,14 +69,14 @@ func resolve(text string) (destination, error) {
 func (s service) read(u *url.URL) (send sendFunc, err error) {
 	defer func() {
 		if recover() != nil {
-			err = errors.New("a part of it is empty or out of place")
+			err = errors.New("a part of the URL is empty or in the wrong position")
 		}
 	}()
 	copied := *u
 	copied.RawQuery = joinLists(u.RawQuery, s.recipients)
 	if send, err = s.open(&copied); err != nil {
 		if _, dropped := url.ParseQuery(copied.RawQuery); dropped != nil {
-			err = fmt.Errorf("%w (an option with ; or a lone %% is ignored: percent-encode these, and join options with &)", err)
+			err = fmt.Errorf("%w (an option with ; or a lone %% is ignored: percent-encode these characters, and join options with &)", err)
 		}
 	}
 	return send, err
@@ -106,7 +106,7 @@ func formFor(address string) string {
 			return "Write it as " + s.form
 		}
 	}
-	return "Put generic+ before it for a plain webhook, write " + services["ntfy"].form + " for ntfy, or see docs/guides/notifications.md"
+	return "For a plain webhook, prefix the URL with generic+. For ntfy, write " + services["ntfy"].form + ". See docs/guides/notifications.md"
 }
 
 // initialize lets a service of shoutrrr read its URL. That of Matrix would also log in, and must not be given.
@@ -137,10 +137,10 @@ func explain(err error, config types.ServiceConfig, u *url.URL) error {
 		case !optionName.MatchString(key): // may be the rest of a password
 			return errors.New("an option is malformed: percent-encode ? and & in a password or value")
 		case errors.Is(wrong, format.ErrInvalidConfigKey):
-			return fmt.Errorf("there is no option %q, only %s", key, strings.Join(options.QueryFields(), ", "))
+			return fmt.Errorf("unknown option %q. Supported options: %s", key, strings.Join(options.QueryFields(), ", "))
 		case errors.Is(wrong, format.ErrInvalidEnumValue), errors.Is(wrong, format.ErrInvalidBoolValue):
 			_, values, _ := strings.Cut(wrong.Error(), "accepted values are ")
-			return fmt.Errorf("the option %q has an invalid value: it takes %s", key, strings.Trim(values, "[]"))
+			return fmt.Errorf("the option %q has an invalid value: must be one of %s", key, strings.Trim(values, "[]"))
 		default:
 			return fmt.Errorf("the option %q has an invalid value", key)
 		}

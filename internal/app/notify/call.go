@@ -109,7 +109,7 @@ func (r request) build(ctx context.Context) (*http.Request, error) {
 	}
 	built, err := http.NewRequestWithContext(ctx, cmp.Or(r.method, http.MethodPost), r.url, body)
 	if err != nil { // it quotes the URL
-		return nil, fmt.Errorf("%w: no HTTP request can be made of it", errInvalidURL)
+		return nil, fmt.Errorf("%w: cannot build an HTTP request from it", errInvalidURL)
 	}
 	built.Header = header
 	return built, nil
@@ -160,9 +160,9 @@ func (c *call) unreached(r request, built *http.Request, err error) error {
 	}
 	advice := certificateAdvice(err, r.skipVerify)
 	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain || errors.Is(err, http.ErrSchemeMismatch) {
-		advice = "; check the port, or for a server without TLS add disabletls=yes (a webhook: write generic+http)"
+		advice = "; check the port. If the server has no TLS, add disabletls=yes, or use generic+http for a webhook"
 	}
-	return fmt.Errorf("no answer from the service%s: %s%s", way, c.secrets.mask(err.Error()), advice)
+	return fmt.Errorf("no response from the service%s: %s%s", way, c.secrets.mask(err.Error()), advice)
 }
 
 // certificateAdvice is the next step if err is about a certificate. option turns the check off; "" if there is none.
@@ -170,7 +170,7 @@ func certificateAdvice(err error, option string) string {
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); !ok {
 		return ""
 	}
-	advice := "; use a host name that the certificate has, and name a CA of your own in SSL_CERT_FILE"
+	advice := "; use a host name that matches the certificate, and set SSL_CERT_FILE if you use a private CA"
 	if option != "" {
 		advice += ", or accept any certificate with " + option + "=yes"
 	}
@@ -183,10 +183,10 @@ func (c *call) judge(r request, response *http.Response, a answer) error {
 	if code/100 == 2 && r.accepted(a) {
 		return nil
 	}
-	text := strings.TrimSpace(fmt.Sprintf("the service answered %d %s", code, http.StatusText(code)))
+	text := strings.TrimSpace(fmt.Sprintf("the service returned %d %s", code, http.StatusText(code)))
 	switch {
 	case code/100 == 3:
-		text += ", a redirect that would lose the message: check the scheme, host and path, and that no login page is in the way"
+		text += ", a redirect that would lose the message: check the scheme, host and path, and that no login page intercepts the request"
 		text += c.redirectAdvice(r, response)
 	case a.isPage():
 		text += " with a web page: check the host and path"
@@ -194,7 +194,7 @@ func (c *call) judge(r request, response *http.Response, a answer) error {
 		text += ": " + c.secrets.quote(a.text)
 	}
 	if code/100 == 2 {
-		text = "no receipt: " + text
+		text = "delivery not confirmed: " + text
 	}
 	if pause := pauseOf(response.Header.Get("Retry-After"), a, time.Now()); pause > 0 {
 		return fmt.Errorf("%s (retry after %s)", text, humanize.Span(pause))

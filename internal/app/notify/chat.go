@@ -117,7 +117,7 @@ func openMattermost(u *url.URL) (sendFunc, error) {
 	case o.Host == "":
 		return nil, errNoHost
 	case o.Token == "hooks":
-		return nil, errors.New("the path begins with the token, without /hooks")
+		return nil, errors.New("the path must start with the token, without /hooks")
 	}
 	return func(ctx context.Context, c *call) error {
 		return c.post(ctx, request{
@@ -136,7 +136,7 @@ func openDiscord(u *url.URL) (sendFunc, error) {
 	}
 	o := s.Config
 	if _, err := strconv.ParseUint(o.WebhookID, 10, 64); err != nil {
-		return nil, errors.New("the webhook's ID, a number, comes after the @")
+		return nil, errors.New("the numeric webhook ID must follow the @")
 	}
 	query := url.Values{"wait": {"true"}} // without it Discord confirms a message that it may yet drop
 	if o.ThreadID != "" {
@@ -199,7 +199,7 @@ func teamsAddress(u *url.URL) (*url.URL, error) {
 func openTeams(u *url.URL) (sendFunc, error) {
 	address, err := teamsAddress(u)
 	if _, quotes := errors.AsType[*url.Error](err); quotes || err == nil && address.Host == "" {
-		return nil, errors.New("it has no valid host and path")
+		return nil, errors.New("the host or path is missing or invalid")
 	} else if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ const (
 
 var (
 	errInvalidURL = errors.New("the URL cannot be used")
-	errNoURL      = errors.New("the secret with its address cannot be read")
+	errNoURL      = errors.New("cannot read the secret that contains the URL")
 )
 
 // Recipients are the targets that hear of a moment.

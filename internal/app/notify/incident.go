@@ -20,11 +20,11 @@ func (t *tracker) alerted(a watch.Alert) (all []Message) {
 		return nil
 	}
 	what := "has an incident: "
-	first := "No further node starts. The run finishes or reverts the work that it has begun, and then reports its result."
+	first := "No more nodes will be upgraded. The run will finish or revert the work in progress, and then report its result."
 	moments := []string{string(event.Failed), string(event.Refused)}
 	if a.MayPass {
 		what = "is on hold: "
-		first = "No further node starts while this fault lasts. The run continues if the fault passes soon, and stops otherwise."
+		first = "No more nodes will be upgraded while this fault lasts. The run continues if the fault clears soon, and stops otherwise."
 		moments = []string{event.MomentAttention}
 	}
 	for _, moment := range moments {

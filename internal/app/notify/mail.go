@@ -44,13 +44,13 @@ func openMail(u *url.URL) (sendFunc, error) {
 	}
 	var ok bool
 	if m.from, ok = mailbox(m.FromAddress); !ok {
-		return nil, errors.New(`the option "from" is no mail address`)
+		return nil, errors.New(`the option "from" is not a valid email address`)
 	}
 	m.from.Name = oneLine(cmp.Or(m.FromName, m.from.Name))
 	for _, entry := range entries(m.ToAddresses) {
 		to, ok := mailbox(entry)
 		if !ok {
-			return nil, errors.New(`the option "to" has an entry that is no mail address`)
+			return nil, errors.New(`the option "to" has an entry that is not a valid email address`)
 		}
 		m.to = append(m.to, to.Address)
 	}
@@ -75,19 +75,19 @@ func (m mailer) send(ctx context.Context, c *call) error {
 	defer cancel()
 	conn, err := c.network.DialContext(dialing, "tcp", net.JoinHostPort(m.Host, strconv.Itoa(int(m.Port))))
 	if err != nil {
-		return fmt.Errorf("no answer from the mail server: %w", err)
+		return fmt.Errorf("no response from the mail server: %w", err)
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	explained := func(step string, err error) error {
 		if reply, ok := errors.AsType[*textproto.Error](err); ok {
-			err = fmt.Errorf("%s: the mail server answered %d %s", step, reply.Code, c.secrets.quote(reply.Msg))
+			err = fmt.Errorf("%s: the mail server returned %d %s", step, reply.Code, c.secrets.quote(reply.Msg))
 			if reply.Code >= 500 {
 				return refusal{err}
 			}
 			return err
 		} else if ctx.Err() != nil {
-			return fmt.Errorf("%s: no answer from the mail server: %w", step, context.Cause(ctx))
+			return fmt.Errorf("%s: no response from the mail server: %w", step, context.Cause(ctx))
 		}
 		return fmt.Errorf("%s: %s%s", step, c.secrets.mask(err.Error()), certificateAdvice(err, "skiptlsverify"))
 	}
@@ -126,7 +126,7 @@ func (m mailer) begin(conn net.Conn, config *tls.Config) (client *smtp.Client, s
 	if offered, _ := client.Extension("STARTTLS"); !implicit && offered && (m.UseStartTLS || m.RequireStartTLS) {
 		err = client.StartTLS(config)
 	} else if !implicit && m.RequireStartTLS {
-		err = errors.New("the mail server does not offer it")
+		err = errors.New("not supported by the mail server")
 	}
 	if err != nil {
 		return nil, "STARTTLS", err
@@ -135,8 +135,8 @@ func (m mailer) begin(conn net.Conn, config *tls.Config) (client *smtp.Client, s
 		err = client.Auth(m.auth(strings.Fields(strings.ToUpper(offered))))
 	}
 	if err != nil && err.Error() == "unencrypted connection" { // net/smtp has no value for it
-		err = errors.New("a password is not sent over an unencrypted connection: use a port with TLS or STARTTLS " +
-			"(465, 587), or leave out user and password for a relay")
+		err = errors.New("refusing to send a password over an unencrypted connection: use a port with TLS or STARTTLS " +
+			"(465, 587), or omit the user and password for a relay")
 	}
 	return client, "log in", err
 }
@@ -167,7 +167,7 @@ func (a *loginAuth) Start(server *smtp.ServerInfo) (string, []byte, error) {
 
 func (a *loginAuth) Next(_ []byte, more bool) (answer []byte, err error) {
 	if more && len(a.answers) == 0 {
-		return nil, errors.New("the mail server asks for more than user and password")
+		return nil, errors.New("the mail server requires more than a user name and password")
 	} else if more {
 		answer, a.answers = []byte(a.answers[0]), a.answers[1:]
 	}

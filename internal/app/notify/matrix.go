@@ -63,7 +63,7 @@ func (s matrixSession) send(ctx context.Context, rooms []string) error {
 			rooms = append(rooms, fmt.Sprint(room))
 		}
 		if len(rooms) == 0 {
-			return refusal{errors.New(`the user is in no room: invite it, and name the room in the option "rooms"`)}
+			return refusal{errors.New(`the user has not joined any room: invite the user, and specify the room in the option "rooms"`)}
 		}
 	}
 	return s.each(rooms, func(room string) error {

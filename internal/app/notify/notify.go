@@ -52,7 +52,7 @@ func (t Target) Validate() error {
 	return err
 }
 
-var errCrashed = errors.New("the code for this service has crashed on it")
+var errCrashed = errors.New("the client for this service crashed while processing the URL")
 
 // survive turns a panic into an error. The panic's value is left out, since it may quote the URL.
 func survive(err *error) {

@@ -129,7 +129,7 @@ func (o *Outbox) flush(ctx context.Context, share bool) {
 		notices = slices.Contains(added, true) && ctx.Err() == nil
 	}
 	if err := o.unstored.Swap(nil); err != nil {
-		o.Trouble(fmt.Sprintf("the outbox cannot be kept in the state folder: %v", *err))
+		o.Trouble(fmt.Sprintf("cannot save the outbox in the state folder: %v", *err))
 	}
 }
 
@@ -186,8 +186,8 @@ func (o *Outbox) notice(item outbox.Item, cause error) []outbox.Item {
 	}
 	return o.Items(Message{
 		ID: noticePrefix + item.To + "/" + o.Now().UTC().Format(time.DateOnly), Moment: event.MomentAttention,
-		Subject: fmt.Sprintf("pxrun: messages to %s are not delivered, check its service and URL", item.To),
-		Body: fmt.Sprintf("%s cannot send to notify %q: %v. To try it: pxrun notify test %s\nThe oldest message that waits:\n\n%s\n%s",
+		Subject: fmt.Sprintf("pxrun: cannot deliver messages to %s, check the service and its URL", item.To),
+		Body: fmt.Sprintf("%s cannot send to notify %q: %v. To test delivery: pxrun notify test %s\nThe oldest undelivered message:\n\n%s\n%s",
 			o.Owner, item.To, cause, item.To, item.Subject, item.Body),
 	}, to)
 }

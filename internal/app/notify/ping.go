@@ -19,7 +19,7 @@ const (
 	PingFailure = "failure"
 )
 
-var errPingURL = errors.New("it is not an http:// or https:// URL")
+var errPingURL = errors.New("the address is not an http:// or https:// URL")
 
 // maxPingText keeps the text of a ping fit for a URL.
 const maxPingText = 250
@@ -78,9 +78,9 @@ func Ping(ctx context.Context, address secret.String, signal, text string) error
 	answer, _ := io.ReadAll(io.LimitReader(response.Body, 64)) // the status decides if there is no more
 	switch {
 	case response.StatusCode >= http.StatusMultipleChoices:
-		return fmt.Errorf("the monitor answered %s", response.Status)
+		return fmt.Errorf("the monitor returned %s", response.Status)
 	case strings.HasPrefix(string(answer), "OK ("): // Healthchecks has ignored it: "OK (not found)"
-		return fmt.Errorf("the monitor answered %q", answer)
+		return fmt.Errorf("the monitor returned %q", answer)
 	}
 	return nil
 }

@@ -27,11 +27,11 @@ func openNtfy(u *url.URL) (sendFunc, error) {
 	o := s.Config
 	o.Host, o.Topic = cmp.Or(o.Host, "ntfy.sh"), strings.TrimSuffix(o.Topic, "/")
 	if !ntfyTopic.MatchString(o.Topic) {
-		return nil, errors.New("a topic has up to 64 letters, digits, - and _")
+		return nil, errors.New("the topic must consist of up to 64 letters, digits, - and _")
 	}
 	address, err := url.Parse(o.GetAPIURL())
 	if err != nil || address.Scheme != "http" && address.Scheme != "https" {
-		return nil, errors.New(`the option "scheme" is http or https`)
+		return nil, errors.New(`the option "scheme" must be http or https`)
 	}
 	address.User = u.User
 	return func(ctx context.Context, c *call) error {
@@ -51,7 +51,7 @@ func openNtfy(u *url.URL) (sendFunc, error) {
 func openGotify(u *url.URL) (sendFunc, error) {
 	var s gotify.Service
 	if u.Query().Has("token") {
-		return nil, errors.New("the token belongs in the path")
+		return nil, errors.New("the token must be in the path")
 	}
 	if err := initialize(&s, u); err != nil {
 		return nil, err
@@ -125,9 +125,9 @@ func openPagerDuty(u *url.URL) (sendFunc, error) {
 	o, details := s.Config, object{}
 	switch {
 	case !slices.Contains([]string{"critical", "error", "warning", "info"}, o.Severity):
-		return nil, errors.New(`the option "severity" is critical, error, warning or info`)
+		return nil, errors.New(`the option "severity" must be critical, error, warning or info`)
 	case !slices.Contains([]string{"trigger", "acknowledge", "resolve"}, o.Action):
-		return nil, errors.New(`the option "action" is trigger, acknowledge or resolve`)
+		return nil, errors.New(`the option "action" must be trigger, acknowledge or resolve`)
 	case o.Details != "" && (json.Unmarshal([]byte(o.Details), &details) != nil || details == nil):
 		details = object{"details": o.Details}
 	}

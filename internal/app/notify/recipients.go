@@ -21,7 +21,7 @@ func refused(err error) bool {
 }
 
 // errPartly says that a message has gone as far as it can: some recipients have it, and the others are refused.
-var errPartly = errors.New("the other recipients have the message")
+var errPartly = errors.New("the other recipients received the message")
 
 // progress is what the attempts at one message share. It travels in the context, since a Sender is given only texts.
 type progress struct {

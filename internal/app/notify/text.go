@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
@@ -33,7 +34,7 @@ func (t *tracker) message(moment, what string, lines ...string) Message {
 	if t.Cluster != "" {
 		name += " on " + t.Cluster
 	}
-	lines = append(lines, "Started by "+t.By+".", "Details, on that machine: pxrun runs show "+t.id+t.Flags)
+	lines = append(lines, "Started by "+t.By+".", "For details, run on that machine: pxrun runs show "+t.id+t.Flags)
 	subject := "pxrun: " + name + " " + what
 	if t.Lab {
 		subject = "[lab] " + subject
@@ -43,7 +44,7 @@ func (t *tracker) message(moment, what string, lines ...string) Message {
 }
 
 func (t *tracker) started() Message {
-	work := "It has started"
+	work := "The run has started"
 	if t.opening.Tasks > 0 { // a script decides as it goes
 		work = report.Count(t.opening.Tasks, "task") + " on " + humanize.Few(t.opening.Hosts, maxItems)
 	}
@@ -56,20 +57,23 @@ func (t *tracker) paused(b event.Paused) Message {
 		if b.Overdue {
 			moment = event.MomentAttention
 		}
-		return t.message(moment, "waits: "+b.Reason, "The run waits: "+b.Reason+".",
+		return t.message(moment, "is waiting: "+b.Reason, "The run is waiting: "+b.Reason+".",
 			"The node stays out of service until somebody confirms that the work is done: "+b.Answer+t.SharedFlags)
 	}
-	lines := []string{"The run waits: " + b.Reason + ". To approve: " + b.Answer + t.SharedFlags, "To reject it and end the run: " + b.Answer + " --reject" + t.SharedFlags}
-	if !b.Until.IsZero() {
-		lines = append(lines, "Without an answer it ends on "+b.Until.Format("Mon 2 Jan 15:04 MST")+".")
+	lines := []string{
+		"The run is waiting: " + b.Reason + ". To approve: " + b.Answer + t.SharedFlags,
+		"To reject and stop the run: " + b.Answer + " --reject" + t.SharedFlags,
 	}
-	return t.message(event.MomentPaused, "waits: "+b.Reason, lines...)
+	if !b.Until.IsZero() {
+		lines = append(lines, "If nobody answers, the run stops on "+b.Until.Format("Mon 2 Jan 15:04 MST")+".")
+	}
+	return t.message(event.MomentPaused, "is waiting: "+b.Reason, lines...)
 }
 
 func (t *tracker) handedOver() Message {
-	return t.message(string(event.Failed), "stopped for a shutdown, resume it",
+	return t.message(string(event.Failed), "was interrupted by a controller shutdown; resume the run",
 		"The machine that runs pxrun is shutting down, and a node may be out of service. To continue now: pxrun resume "+t.id+t.SharedFlags,
-		"If pxrun serve is back on that machine within an hour, it continues by itself.")
+		"If pxrun serve starts again on that machine within an hour, the run resumes automatically.")
 }
 
 // ended is the message for the end of a run, without a moment.
@@ -83,7 +87,7 @@ func (t *tracker) ended(b event.RunDone) Message {
 		if u.Anywhere { // its host only runs the command
 			where = ""
 		}
-		left = append(left, "Left in place"+where+"; to revert: "+u.Summary)
+		left = append(left, "Pending undo"+where+": "+u.Summary)
 	}
 	var what string
 	var lines []string
@@ -94,7 +98,7 @@ func (t *tracker) ended(b event.RunDone) Message {
 	case !succeeded(b.Status):
 		what, lines = t.stopped(b)
 	case len(left) > 0:
-		what = "left something in place: " + state(b.Summary.Left)
+		what = "left temporary changes in place: " + state(b.Summary.Left)
 		lines = []string{"The run succeeded, but " + state(b.Summary.Left) + ". To revert: pxrun release " + t.id + t.SharedFlags}
 	case len(chores) > 0:
 		what = "needs attention: " + strings.Join(topics, "; ")
@@ -139,16 +143,23 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 	what = string(b.Status)
 	first := cmp.Or(map[event.Status]string{
 		event.Refused: "A safety check stopped the run", event.Unreachable: "The run could not connect",
-		event.Cancelled: "The run was cancelled", event.Deferred: "The run left nodes for later",
+		event.Cancelled: "The run was cancelled", event.Deferred: "The run postponed some nodes",
 	}[b.Status], "The run failed")
 	if len(hosts) > 0 {
 		what, first = what+" at "+humanize.Few(hosts, 3), first+" at "+humanize.Few(hosts, 3)
+	}
+	if i := slices.IndexFunc(b.Summary.Refused, func(r *module.Refusal) bool { return r.Gate == watch.Gate }); i >= 0 {
+		first = "An incident stopped the run"
+		if len(t.nodesDone) > 0 {
+			first += " after " + report.Count(len(t.nodesDone), "node")
+		}
+		first += ": " + gist(b.Summary.Refused[i].Saw)
 	}
 	situation := state(b.Summary.Left)
 	if len(t.down) > 0 { // more urgent than any temporary change, and those are listed below
 		situation = "node down: " + humanize.Few(t.down, 3)
 	} else if len(silent) > 0 {
-		situation = strings.TrimSuffix("no answer from "+humanize.Few(silent, 3)+", "+situation, ", ")
+		situation = strings.TrimSuffix("no response from "+humanize.Few(silent, 3)+", "+situation, ", ")
 	}
 	if situation == "" && t.rejected != "" {
 		situation = "rejected by " + t.rejected
@@ -219,14 +230,14 @@ func (t *tracker) rolledBack(b event.RunDone) (what string, lines []string) {
 	lines = []string{"The upgrade failed; " + outcome + ".", "Cause: " + gist(back.Cause)}
 	lines = append(lines, capped(fixes(b.Summary.Refused, []string{gist(back.Cause), gist(back.Problem)}))...)
 	if back.Problem != "" {
-		lines = append(lines, "Still wrong: "+gist(back.Problem))
+		lines = append(lines, "Remaining problem: "+gist(back.Problem))
 	}
 	if back.Override != "" {
 		lines = append(lines, "Override: "+back.Override)
 	}
 	if back.State.Over() {
 		lines = append(lines, "Back in service: "+humanize.Few(back.Hosts, maxItems)+".",
-			"Later upgrades leave out the versions that were taken back.")
+			"Later upgrades will skip the versions that were rolled back.")
 	}
 	return "failed: " + outcome, append(lines, t.ways(b)...)
 }
@@ -242,7 +253,7 @@ func (t *tracker) resumable() bool { return t.Command != "release" && t.Command 
 func (t *tracker) next(b event.RunDone) (action, command string) {
 	switch {
 	case !t.resumable():
-		return "check what is left", "pxrun release" + t.SharedFlags
+		return "check for remaining temporary changes", "pxrun release" + t.SharedFlags
 	case t.opening.Urgent:
 		return "when the power is back, start the cluster", "pxrun apply cluster_start" + t.Flags
 	case t.began:
@@ -259,7 +270,7 @@ func (t *tracker) next(b event.RunDone) (action, command string) {
 		return action, command
 	}
 	if t.rejected != "" && t.began {
-		return action + " to be asked again", command
+		return action + " to request approval again", command
 	}
 	return "fix the cause, then " + action, command
 }
@@ -290,7 +301,8 @@ func (t *tracker) chores(b event.RunDone) []chore {
 		}
 	}
 	for f, hosts := range t.kept {
-		files = append(files, chore{"review kept configuration files", fmt.Sprintf("%s was kept on %s, and its package has a new version. Compare them there: %s",
+		files = append(files, chore{"review kept configuration files", fmt.Sprintf(
+			"%s was kept on %s, although its package ships a new version. Compare the files on that host: %s",
 			f.Path, humanize.Few(hosts, maxItems), shellescape.QuoteCommand([]string{"diff", f.Path, f.New}))})
 	}
 	slices.SortFunc(files, func(a, b chore) int { return cmp.Compare(a.text, b.text) })
@@ -320,7 +332,7 @@ func (t *tracker) diverged() []chore {
 	}
 	names := slices.Sorted(maps.Keys(differ))
 	return []chore{{"package versions differ", fmt.Sprintf("the nodes now differ in %s (%s: %s). "+
-		"See who installed it in /var/log/apt/history.log, and upgrade again.", humanize.Few(names, maxItems), names[0], gist(differ[names[0]]))}}
+		"Check /var/log/apt/history.log to see who installed these versions, then upgrade again.", humanize.Few(names, maxItems), names[0], gist(differ[names[0]]))}}
 }
 
 // leftOut are the packages that dropped out of one host's set, as after a hold by hand, while other hosts get them.
@@ -335,7 +347,7 @@ func (t *tracker) leftOut() (chores []chore) {
 		})
 		if len(names) > 0 {
 			chores = append(chores, chore{"package versions differ", fmt.Sprintf(
-				"%s did not get what the other hosts get: %s. Look there: apt-mark showhold", key.Host, humanize.Few(names, maxItems))})
+				"%s did not get these updates, unlike the other hosts: %s. Check on that host: apt-mark showhold", key.Host, humanize.Few(names, maxItems))})
 		}
 	}
 	slices.SortFunc(chores, func(a, b chore) int { return cmp.Compare(a.text, b.text) })

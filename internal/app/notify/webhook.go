@@ -34,7 +34,7 @@ func openWebhook(u *url.URL) (sendFunc, error) {
 	case o.Template == "":
 		header = map[string]string{"Content-Type": "text/plain", "Accept": "text/plain"}
 	case o.Template != "json" && o.Template != generic.JSONTemplate:
-		return nil, errors.New(`the option "template" is json, or left out`)
+		return nil, errors.New(`the option "template" must be json or omitted`)
 	}
 	for key, values := range u.Query() {
 		if name, ok := strings.CutPrefix(key, "@"); ok && name != "" {

@@ -109,7 +109,7 @@ func ParseDates(text string, loc *time.Location) (Period, error) {
 	case fromErr != nil || toErr != nil:
 		return Period{}, fmt.Errorf(`%q is not a date such as "2026-12-24" or a range such as "2026-12-20..2027-01-06"`, text)
 	case to.Before(from):
-		return Period{}, fmt.Errorf("%q ends before it begins", text)
+		return Period{}, fmt.Errorf("%q ends before it starts", text)
 	}
 	return Period{Name: text, From: firstInstant(from, loc), To: firstInstant(to.AddDate(0, 0, 1), loc)}, nil
 }

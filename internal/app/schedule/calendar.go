@@ -87,7 +87,7 @@ func (c *calendarReader) periods(e *component, changes []*component) ([]Period, 
 		return nil, err
 	}
 	if p.repeat.rules != nil && daysBetween(p.From, p.To) > maxRepeated {
-		return nil, errors.New("it repeats, and lasts more than ten years each time; the end of a series is UNTIL, not DTEND")
+		return nil, errors.New("each occurrence lasts more than ten years; use UNTIL, not DTEND, to end a series")
 	}
 	all, err := c.applyChanges(p, start, changes)
 	return append(all, extra...), err
@@ -118,7 +118,7 @@ func lengthUntil(start, end moment) (length, error) {
 	case end.date && days == 0:
 		return length{}, nil
 	case to.Before(from):
-		return length{}, fmt.Errorf("it ends (DTEND %s) before it begins (DTSTART %s)",
+		return length{}, fmt.Errorf("the end (DTEND %s) is before the start (DTSTART %s)",
 			end.wall.Format(time.DateTime), start.wall.Format(time.DateTime))
 	case start.date && end.date, days > maxRepeated:
 		return length{days, end.wall.Sub(start.wall.AddDate(0, 0, days))}, nil
@@ -129,10 +129,10 @@ func lengthUntil(start, end moment) (length, error) {
 func (c *calendarReader) single(e *component, name string, series moment) (moment, error) {
 	all := e.all(name)
 	if all == nil {
-		return moment{}, fmt.Errorf("it has no %s", name)
+		return moment{}, fmt.Errorf("%s is missing", name)
 	}
 	if slices.ContainsFunc(all, func(p property) bool { return p.value != all[0].value }) {
-		return moment{}, fmt.Errorf("it has more than one %s", name)
+		return moment{}, fmt.Errorf("%s is specified more than once", name)
 	}
 	return c.moment(all[0], all[0].value, series)
 }
@@ -207,7 +207,7 @@ func (c *calendarReader) applyChanges(p Period, start moment, changes []*compone
 	for _, e := range changes {
 		id, err := c.single(e, "RECURRENCE-ID", start)
 		if err != nil {
-			return nil, fmt.Errorf("its change in line %d: %w", e.line, err)
+			return nil, fmt.Errorf("modified occurrence in line %d: %w", e.line, err)
 		}
 		p.repeat.except[id.on(start).Unix()] = true
 		if strings.EqualFold(e.all("RECURRENCE-ID")[0].parameters["RANGE"], "THISANDFUTURE") {
@@ -224,7 +224,7 @@ func (c *calendarReader) applyChanges(p Period, start moment, changes []*compone
 		}
 		moved, l, err := c.span(s.by)
 		if err != nil {
-			return nil, fmt.Errorf("its change in line %d: %w", s.by.line, err)
+			return nil, fmt.Errorf("modified occurrence in line %d: %w", s.by.line, err)
 		}
 		rest.shift, rest.length = moved.on(start).Sub(s.at), l
 		all = append(all, Period{Name: summary(s.by), From: moved.instant(), To: l.after(moved.wall, moved.loc), repeat: &rest})

@@ -54,7 +54,7 @@ func (c *calendarReader) definedZone(id string, definition *component) (*time.Lo
 		changes = append(changes, more...)
 	}
 	if len(changes) == 0 {
-		return nil, errors.New("it has neither STANDARD nor DAYLIGHT")
+		return nil, errors.New("a STANDARD or DAYLIGHT component is required")
 	}
 	slices.SortStableFunc(changes, func(a, b clockChange) int { return cmp.Compare(a.at, b.at) })
 	return locationOf(id, slices.CompactFunc(changes, func(a, b clockChange) bool { return a.at == b.at }))
@@ -118,7 +118,7 @@ func locationOf(name string, changes []clockChange) (*time.Location, error) {
 		kinds = append(kinds, byte(1+slices.Index(offsets[1:], change.to)))
 	}
 	if len(offsets) > 255 {
-		return nil, errors.New("it has too many different offsets")
+		return nil, errors.New("too many different offsets")
 	}
 	header := func(counts ...int) []byte {
 		data := append([]byte("TZif2"), make([]byte, 15)...)

@@ -36,7 +36,7 @@ const fiveFields = "minute, hour, day of month, month, day of week"
 func ParseCron(text string) (Cron, error) {
 	c, err := parseCron(text)
 	if err == nil && c.next(time.Date(yearField.min, 1, 1, 0, 0, -1, 0, time.UTC)).IsZero() {
-		err = errors.New("it never fires, because no date matches it")
+		err = errors.New("the schedule would never run, because no date matches")
 	}
 	return c, err
 }
@@ -48,11 +48,11 @@ func parseCron(text string) (c Cron, err error) {
 	}
 	switch fields := strings.Fields(text); {
 	case text == "":
-		err = errors.New("it is empty")
+		err = errors.New("the expression is empty")
 	case text[0] == '@':
-		err = errors.New("the names are @hourly, @daily, @midnight, @weekly, @monthly and @yearly")
+		err = errors.New("the supported shortcuts are @hourly, @daily, @midnight, @weekly, @monthly and @yearly")
 	case strings.Contains(text, "tz="):
-		err = errors.New("a time zone belongs in the argument timezone")
+		err = errors.New("set the time zone with the timezone argument")
 	case len(fields) < 4 || strings.Contains(text, ":") || (text[0] >= 'a' && text[0] <= 'z'):
 		err = c.readEvent(text)
 	default:
@@ -70,10 +70,10 @@ func (c *Cron) readLine(fields []string) error {
 	switch {
 	case len(fields) == 6 && (startsWithSecond(fields) || quartz):
 		second, fields = fields[0], fields[1:]
-		c.warn("its first field is read as the second, and %q as %s; leave the second out",
+		c.warn("the first field is read as seconds, and %q as %s; omit the seconds field",
 			strings.ToUpper(strings.Join(fields, " ")), fiveFields)
 	case len(fields) != 5:
-		return fmt.Errorf("a cron line has five fields (%s), not %d", fiveFields, n)
+		return fmt.Errorf("a cron line must have five fields (%s), not %d", fiveFields, n)
 	}
 	monthDay, weekDay := fields[2], fields[4]
 	if err := c.readFields(second, fields[0], fields[1], monthDay, fields[3], year); err != nil {
@@ -81,7 +81,7 @@ func (c *Cron) readLine(fields []string) error {
 	}
 	c.eitherDay = !strings.ContainsAny(monthDay[:1], "*?") && !strings.ContainsAny(weekDay[:1], "*?")
 	if days, _ := monthDayField.values(monthDay); c.eitherDay && len(days) == 7 && days[6]-days[0] == 6 {
-		c.warn(`it fires on each of the days %s and also on every %s; the first Sunday of a month is "SUN#1", with * as the day of month`,
+		c.warn(`the schedule runs on days %s and also on every %s; for the first Sunday of a month, use "SUN#1" with * as the day of month`,
 			monthDay, strings.ToUpper(weekDay))
 	}
 	var err error
@@ -106,7 +106,7 @@ func startsWithSecond(fields []string) bool {
 // readFields reads what cron lines and calendar events have in common.
 func (c *Cron) readFields(second, minute, hour, monthDay, month, year string) (err error) {
 	if c.second, err = secondField.number(second); err != nil {
-		return fmt.Errorf("%w; a schedule fires at most once a minute", err)
+		return fmt.Errorf("%w; a schedule runs at most once a minute", err)
 	}
 	for _, part := range []struct {
 		field
@@ -118,7 +118,7 @@ func (c *Cron) readFields(second, minute, hour, monthDay, month, year string) (e
 		}
 		_, step, _ := strings.Cut(part.text, "/")
 		if n, _ := strconv.Atoi(step); n > part.max-part.min+1 {
-			c.warn("the step %d is larger than the range of the %s, so only the first value counts", n, part.name)
+			c.warn("the step %d is larger than the range of the %s, so only the first value is used", n, part.name)
 		}
 	}
 	if year != "*" && year != "?" {

@@ -39,14 +39,14 @@ func (c *Cron) readEvent(text string) error {
 	}
 	switch {
 	case len(words) > 1:
-		return fmt.Errorf("%q is not one time of day; a cron line has five fields (%s), and a time zone belongs in timezone",
+		return fmt.Errorf("%q is not a valid time of day; a cron line must have five fields (%s), and the time zone is set with the timezone argument",
 			strings.Join(words, " "), fiveFields)
 	case len(words) == 1 && strings.Contains(words[0], ":"):
 		copy(at, strings.SplitN(words[0], ":", 3))
 	case len(words) == 1:
 		at[0], at[1] = "*", words[0]
 		if !strings.ContainsAny(words[0], "*/") {
-			c.warn(`a number without a colon is a minute, so it fires every hour; a time of day is written "02:00"`)
+			c.warn(`a number without a colon is read as a minute, so the schedule runs every hour; write a time of day as "02:00"`)
 		}
 	}
 	return c.readFields(at[2], at[1], at[0], date[2], date[1], date[0])

@@ -88,7 +88,7 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		return drop(event.Skipped, rejectedBy+q.By)
 	case q != nil && q.By == "" && (!now.Before(q.Until) || s.TooLate(due, now)):
 		if q.Message != "" && !b.Outbox.Reached(q.Message) {
-			return drop(Missed, "the request for its approval could not be delivered by "+s.Stamp(q.Until))
+			return drop(Missed, "the approval request could not be delivered by "+s.Stamp(q.Until))
 		}
 		return drop(event.Skipped, "nobody approved it by "+s.Stamp(q.Until))
 	case s.TooLate(due, now):
@@ -100,9 +100,9 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		} else if o != nil && o.Due.Equal(due) {
 			return drop(Missed, o.Reason)
 		}
-		return drop(Missed, "no machine started it in time")
+		return drop(Missed, "no controller started the run in time")
 	case q != nil && !q.Covers(s):
-		reason := fmt.Sprintf("the approval was asked for %s, but %s has %s", q.Terms, h.Controller, s.Terms())
+		reason := fmt.Sprintf("the approval was requested for %s, but %s has %s", q.Terms, h.Controller, s.Terms())
 		if e.Obstacle == nil || !e.Obstacle.Due.Equal(due) {
 			e.Obstacle = &Obstacle{Due: due, Reason: reason}
 		}
@@ -216,17 +216,17 @@ func (s Schedule) NoTakeover(b *Board, now time.Time, began bool) string {
 	}
 	switch {
 	case c.StartedBy != "":
-		return c.StartedBy + " started it by hand"
+		return c.StartedBy + " had started the run manually"
 	case c.Takeovers-c.Handovers >= maxTakeovers && c.Failure != "":
 		return "the run could not be resumed: " + c.Failure
 	case c.Takeovers-c.Handovers >= maxTakeovers && !c.HandedOver:
-		return fmt.Sprintf("it was taken over %d times already", c.Takeovers)
+		return fmt.Sprintf("the run was already taken over %d times", c.Takeovers)
 	case e.Pause.Covers(now) && !c.Restart:
 		return e.Pause.Describe(s)
 	case !s.Enabled && !c.Restart:
 		return "the schedule is disabled"
 	case !began && s.TooLate(c.Due, now), now.Sub(c.Expires) > finishWithin && now.Sub(c.Deadline) > finishWithin:
-		return "no other machine took it over in time"
+		return "no other controller took over the run in time"
 	case !began:
 		return s.Blocked(e, now)
 	}

@@ -22,9 +22,9 @@ func (s Schedule) Outlook(now time.Time) (due time.Time, words string) {
 	case due.IsZero() && skipped > 0:
 		return due, fmt.Sprintf("has no upcoming run: blackouts skip the next %d", skipped)
 	case due.IsZero():
-		return due, "has no run left: its dates have passed"
+		return due, "has no upcoming run: all its dates have passed"
 	}
-	words = "fires next on " + due.Format(wordsLayout)
+	words = "runs next on " + due.Format(wordsLayout)
 	if then, _ := s.nextFree(due); !then.IsZero() {
 		words += ", then on " + then.Format(wordsLayout)
 	}

@@ -85,7 +85,7 @@ func (c *calendarReader) rule(line property, start moment) (*rule, error) {
 	for part := range strings.SplitSeq(strings.ToUpper(strings.Join(strings.Fields(line.value), "")), ";") {
 		name, value, _ := strings.Cut(part, "=")
 		if _, twice := p.left[name]; twice {
-			p.fail("%s is given twice", name)
+			p.fail("%s is specified twice", name)
 		}
 		if !strings.HasPrefix(name, "X-") && !slices.Contains(idleParts, part) {
 			p.left[name] = value
@@ -136,7 +136,7 @@ func (r *rule) readTimes(p *ruleParts, wholeDays bool) {
 		}
 	}
 	if len(r.times) > maxPerDay {
-		p.fail("it repeats more than %d times a day; use one longer event", maxPerDay)
+		p.fail("the event repeats more than %d times a day; use one longer event", maxPerDay)
 	}
 }
 
@@ -146,7 +146,7 @@ func (r *rule) complete(p *ruleParts) {
 	switch r.frequency {
 	case "YEARLY", "MONTHLY", "WEEKLY", "DAILY", "HOURLY":
 	case "MINUTELY", "SECONDLY":
-		p.fail("it repeats more often than hourly; use one longer event")
+		p.fail("the event repeats more often than hourly; use one longer event")
 	default:
 		p.fail("FREQ must be YEARLY, MONTHLY, WEEKLY, DAILY or HOURLY, not %q", r.frequency)
 	}

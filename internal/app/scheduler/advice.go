@@ -23,9 +23,9 @@ func (s *Scheduler) Advice(r schedule.Rollout, h schedule.Hold) []string {
 	case schedule.HasIncidents:
 		lines := append(soak.Details(h.Incidents),
 			"If the update is not the cause: "+s.again(h)+" "+soak.Flags(h.Incidents),
-			"If it is, install the fixed version there before you accept it: "+s.apply(h.By, h.By.Cluster))
+			"If the update is the cause, install a fixed version on that cluster before you accept the incident: "+s.apply(h.By, h.By.Cluster))
 		if incident.WayBack(h.Incidents) {
-			lines = append(lines, "Or take it back: "+s.rollback(h.By))
+			lines = append(lines, "Or roll back the update: "+s.rollback(h.By))
 		}
 		return lines
 	case schedule.Unreadable:
@@ -37,11 +37,11 @@ func (s *Scheduler) Advice(r schedule.Rollout, h schedule.Hold) []string {
 	case schedule.Paused:
 		return []string{"To end the pause: " + s.command("schedule resume", h.By.Name), s.around(r, h)}
 	case schedule.Rejected, schedule.Changed:
-		return []string{"To begin a new round now: " + s.again(h)}
+		return []string{"To start a new round now: " + s.again(h)}
 	case schedule.HasFailed:
 		return []string{"Once the cause is fixed: " + s.again(h)}
 	case schedule.Disabled, schedule.OutOfTime:
-		return []string{"To go on now: " + s.again(h)}
+		return []string{"To continue now: " + s.again(h)}
 	case schedule.NoHold:
 	}
 	return nil
@@ -83,7 +83,7 @@ func (s *Scheduler) around(r schedule.Rollout, h schedule.Hold) string {
 	if needed || len(others) == 0 || h.By.Cluster == h.Of.Cluster {
 		return s.outOfTurn(h.Of)
 	}
-	return "To go on without it: " + s.apply(h.Of, append(others, "!"+h.By.Cluster)...)
+	return "To continue without that cluster: " + s.apply(h.Of, append(others, "!"+h.By.Cluster)...)
 }
 
 func (s *Scheduler) outOfTurn(sch schedule.Schedule) string {
@@ -132,7 +132,7 @@ func (s *Scheduler) withVariables(words ...string) string {
 func (s *Scheduler) explain(r schedule.Rollout, h schedule.Hold) string {
 	lines := append([]string{h.Reason}, s.Advice(r, h)...)
 	if len(s.site.Vars) > 0 {
-		lines = append(lines, "Add the --var of this command.")
+		lines = append(lines, "Add the same --var options that you used for this command.")
 	}
 	return strings.Join(lines, "\n")
 }
@@ -162,16 +162,16 @@ func (s *Scheduler) AddHolds(ctx context.Context, all []Status) {
 // heldMessage tells once that the later waves do not go on.
 func (w *worker) heldMessage(o schedule.Outcome) notify.Message {
 	lines := slices.Concat(
-		[]string{"Wave " + w.sch.Wave.Name + " and those after it wait: " + o.Reason + "."},
+		[]string{"Wave " + w.sch.Wave.Name + " and all later waves are on hold: " + o.Reason + "."},
 		w.Advice(w.passed.rollout, w.passed.Hold),
 	)
 	name := w.sch.Family
 	if slices.Contains(w.Families(), name) { // pxrun apply needs no schedule
-		lines = append(lines, "When the hold ends, they start at their next scheduled time.", "See: "+w.command("schedule list", name))
+		lines = append(lines, "When the hold ends, these waves start at their next scheduled time.", "See: "+w.command("schedule list", name))
 		name = "schedule " + name
 	}
 	return notify.Message{
 		ID: w.firingID(o.Due) + "/held", Moment: event.MomentAttention, Body: w.c.Secrets.Redact(strings.Join(lines, "\n")),
-		Subject: "pxrun: the waves of " + name + " are held",
+		Subject: "pxrun: the waves of " + name + " are on hold",
 	}
 }

@@ -41,7 +41,7 @@ func (w *worker) unmet(ctx context.Context) (reason, moment string) {
 	case m.Unread != "":
 		return "schedule " + m.Name + ": " + m.Unread, event.MomentAttention
 	case m.Claim != nil:
-		return "the last run of schedule " + m.Name + " has not ended", event.MomentAttention
+		return "the last run of schedule " + m.Name + " has not finished", event.MomentAttention
 	case m.Green == nil:
 		return "schedule " + m.Name + " has not run yet, or its last run did not succeed", event.MomentAttention
 	}
@@ -55,7 +55,7 @@ func (w *worker) unmet(ctx context.Context) (reason, moment string) {
 		return fmt.Sprintf("schedule %s has succeeded only since %s", m.Name, w.sch.Stamp(m.Green.Since)), event.MomentSkipped
 	case !w.sch.After.SameVersions:
 	case m.Green.Versions == "":
-		return "the last run of schedule " + m.Name + " recorded no package versions; its next run will",
+		return "the last run of schedule " + m.Name + " recorded no package versions; its next run will record them",
 			event.MomentAttention
 	default:
 		if w.tested, err = w.testedVersions(ctx, first, *m.Green, record); err != nil {
@@ -102,7 +102,7 @@ func (w *worker) testedVersions(
 	case err != nil:
 		return nil, err
 	case stale != "":
-		return nil, fmt.Errorf("%s; the days begin again with the next run of schedule %s", stale, first.sch.Name)
+		return nil, fmt.Errorf("%s; the waiting period restarts with the next run of schedule %s", stale, first.sch.Name)
 	case !w.installsExactly(ctx):
 		return nil, w.sameVersions(ctx, first.sch, versionsOf(states))
 	}
@@ -261,7 +261,7 @@ func (s *Scheduler) readPackages(ctx context.Context, cluster string, before ...
 	}
 	err := p.Wait()
 	if err == nil && len(states) == 0 {
-		err = fmt.Errorf("no node of cluster %s answers", cluster)
+		err = fmt.Errorf("no node of cluster %s is reachable", cluster)
 	}
 	return states, err
 }

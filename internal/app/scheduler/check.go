@@ -62,25 +62,25 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 	enabled, _ := s.Schedules() // no name, so no unknown one
 	if len(enabled) == 0 {
 		return s.checkUnscheduled(ctx),
-			controller.Invalid("the site has no schedule block.\nSee docs/reference/schedules.md, or an example, in an empty folder: pxrun init --example nightly-upgrade")
+			controller.Invalid("the site has no schedule block.\nSee docs/reference/schedules.md, or create an example in an empty folder: pxrun init --example nightly-upgrade")
 	}
 	all = []Finding{passed("files", strings.Join(site.Paths(), ", ")), s.checkState()}
 	if enabled = slices.DeleteFunc(enabled, func(sch schedule.Schedule) bool { return !sch.Enabled }); len(enabled) == 0 {
 		all = append(all, s.checkUnscheduled(ctx)...)
-		return append(all, Finding{CheckWarning, "schedules", "none is enabled", "check again when one is"}), nil
+		return append(all, Finding{CheckWarning, "schedules", "no schedule is enabled", "enable a schedule, then check again"}), nil
 	}
 	strict := site
 	for _, sch := range enabled {
 		strict.SecretsOf = append(strict.SecretsOf, sch.Runbook)
 	}
 	if _, err := c.Load(ctx, strict, true); err != nil {
-		return append(all, Finding{CheckFailed, "secrets", "not all can be read without your terminal and environment",
-			"let this user read them, or use --credential " + secret.CredentialPrefix + "NAME=FILE or --credential " + secret.CredentialAge + "=FILE"}), err
+		return append(all, Finding{CheckFailed, "secrets", "some secrets cannot be read without your terminal and environment",
+			"let this user read the secrets, or use --credential " + secret.CredentialPrefix + "NAME=FILE or --credential " + secret.CredentialAge + "=FILE"}), err
 	}
 	if s, err = Open(ctx, c, site); err != nil {
 		return all, err
 	}
-	all = append(append(all, passed("secrets", "all that the schedules need can be read")), s.checkNotifies()...)
+	all = append(append(all, passed("secrets", "all secrets that the schedules need can be read")), s.checkNotifies()...)
 	k := checker{Scheduler: s, logins: map[string]func() Finding{}}
 	for _, h := range s.doc.Site.Hosts {
 		k.logins[h.Name] = sync.OnceValue(func() Finding { return s.checkLogin(ctx, h) })
@@ -110,7 +110,7 @@ func (s *Scheduler) checkState() Finding {
 		}
 	}
 	if err != nil {
-		return Finding{CheckFailed, "state folder", err.Error(), "give it to this user with chown -R, or name another one with --state-dir"}
+		return Finding{CheckFailed, "state folder", err.Error(), "make this user the owner with chown -R, or choose another folder with --state-dir"}
 	}
 	return passed("state folder", state)
 }
@@ -135,7 +135,7 @@ func (s *Scheduler) checkNotifies() (all []Finding) {
 		all = append(all, f)
 	}
 	if !heard {
-		all = append(all, Finding{CheckWarning, "notify", "a failed run sends no notification", `add a notify block, or "failed" to its on`})
+		all = append(all, Finding{CheckWarning, "notify", "a failed run sends no notification", `add a notify block, or add "failed" to the "on" list of an existing block`})
 	}
 	return all
 }
@@ -177,7 +177,7 @@ func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Fin
 	case blocked != nil:
 		return append(all, Finding{CheckFailed, subject, blocked.Error(), see})
 	case next.IsZero():
-		return append(all, Finding{CheckWarning, subject, "it never fires", "correct its cron"})
+		return append(all, Finding{CheckWarning, subject, "the schedule never runs", "correct the cron expression"})
 	}
 	return append(all, passed(subject, fmt.Sprintf("%s can be planned; next run %s", sch.Runbook, sch.Stamp(next))))
 }

@@ -27,7 +27,7 @@ func (s *Scheduler) checkLogin(ctx context.Context, h inventory.Host) Finding {
 	uid := strings.TrimSpace(string(r.Stdout))
 	switch {
 	case s.isOff(h, err):
-		return passed(subject, "it does not answer, and is accepted as offline")
+		return passed(subject, "the host is unreachable, and is accepted as offline")
 	case err != nil:
 		return Finding{CheckFailed, subject, strings.TrimPrefix(err.Error(), h.Name+": "), loginFix(err)}
 	case uid != "0" && h.Cluster != "":
@@ -40,7 +40,7 @@ func loginFix(err error) string {
 	e, ok := errors.AsType[*transport.UnreachableError](err)
 	switch {
 	case strings.Contains(err.Error(), syscall.EROFS.Error()):
-		return "the service cannot accept a new host key: connect once by hand as this user, or set host_key"
+		return "the service cannot accept a new host key: connect once manually as this user, or set host_key"
 	case ok && e.Phase == "authenticate":
 		return "a timer has no SSH agent and cannot ask for a passphrase. Give this user a key that the host accepts, or use --credential " +
 			secret.CredentialSSHKey + "=FILE, or another --user"
@@ -65,7 +65,7 @@ func (k checker) checkCluster(ctx context.Context, cluster string) []Finding {
 	}
 	subject := "state on " + cmp.Or(cluster, strings.Join(names, ", "))
 	if err := st.Check(ctx); err != nil {
-		return append(all, Finding{CheckFailed, subject, err.Error(), "it needs quorum, free space and synchronized clocks; see " + k.command("status")})
+		return append(all, Finding{CheckFailed, subject, err.Error(), "the schedule board requires quorum, free space and synchronized clocks; see " + k.command("status")})
 	}
 	return append(all, passed(subject, "can be read and written; the clocks agree"))
 }

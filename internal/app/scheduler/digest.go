@@ -100,7 +100,10 @@ func digestOf(week []Status, since time.Time, runs string) notify.Message {
 	}
 	verdict, advice := fmt.Sprintf("%d of %s%d runs succeeded", succeeded, which, firings), "Nothing to do."
 	if succeeded < firings || interrupted {
-		advice = "See why below, and: " + runs
+		advice = "The reasons are listed below. For details: " + runs
 	}
-	return notify.Message{Moment: event.MomentDigest, Subject: "pxrun: the week" + on(week[0].Cluster) + ": " + verdict, Body: verdict + ". " + advice + "\n" + body.String()}
+	return notify.Message{
+		Moment: event.MomentDigest, Subject: "pxrun: weekly summary" + on(week[0].Cluster) + ": " + verdict,
+		Body: verdict + ". " + advice + "\n" + body.String(),
+	}
 }

@@ -50,30 +50,30 @@ func (w *worker) storeDrift(b *schedule.Board, due, now time.Time, post post) {
 	}
 	state, news := before.After(w.found, now)
 	b.SetDrift(w.sch.Name, state.Encode())
-	see := "To see all: " + w.command("schedule plan", w.sch.Name)
+	see := "To see all differences: " + w.command("schedule plan", w.sch.Name)
 	tell := func(id, moment, what string, body ...string) {
 		post(notify.Message{ID: w.firingID(due) + "/" + id, Moment: moment, Subject: w.subject(what), Body: strings.Join(body, "")})
 	}
 	if len(news.New)+len(news.NewFindings) > 0 {
-		caveats := lines(state.Caveats, func(text string) string { return "May declare some of these: " + text })
+		caveats := lines(state.Caveats, func(text string) string { return "Some of these objects may be declared here: " + text })
 		tell("drift", event.MomentDrift, "found drift", lines(news.New, drift.Difference.Text), caveats,
 			lines(news.NewFindings, func(f finding.Finding) string { return "Not in effect: " + f.Line() }),
-			"Nothing was changed. Now: ", state.Summary(), ". ", see)
+			"Nothing was changed. Current state: ", state.Summary(), ". ", see)
 	}
 	if len(news.Gone)+len(news.GoneFindings)+news.MoreGone > 0 {
 		more := ""
 		if news.MoreGone > 0 {
-			more = fmt.Sprintf("%d more are gone.\n", news.MoreGone)
+			more = fmt.Sprintf("%d more are resolved.\n", news.MoreGone)
 		}
-		gone := lines(news.Gone, func(d drift.Difference) string { return "Gone: " + d.Text() }) +
-			lines(news.GoneFindings, func(f finding.Finding) string { return "Gone: " + f.Line() })
-		tell("drift-gone", event.MomentDrift, "found that drift is gone", gone, more, "Now: ", state.Summary(), ".")
+		gone := lines(news.Gone, func(d drift.Difference) string { return "Resolved: " + d.Text() }) +
+			lines(news.GoneFindings, func(f finding.Finding) string { return "Resolved: " + f.Line() })
+		tell("drift-gone", event.MomentDrift, "found that drift is resolved", gone, more, "Current state: ", state.Summary(), ".")
 	}
 	if news.Unreadable {
 		tell("drift-unknown", string(event.Failed), "could not compare everything", lines(state.Unknown, unknownText), see)
 	}
 	if news.Readable {
-		tell("drift-known", event.MomentRecovered, "compares everything again", "Now: ", state.Summary(), ".")
+		tell("drift-known", event.MomentRecovered, "can compare everything again", "Current state: ", state.Summary(), ".")
 	}
 }
 

@@ -100,8 +100,8 @@ func (s *Scheduler) sendBroken(ctx context.Context, good lastGood, cause error) 
 		return err
 	}
 	return s.c.Notify(ctx, doc, notify.Message{
-		Moment: event.MomentMissed, Subject: "pxrun: no schedule runs on " + s.c.Owner + ", fix the site's files",
-		Body: fmt.Sprintf("%s cannot load the site, and starts nothing until it can. To see why, run there: %s\n%s", s.c.Owner, s.command("schedule check"), cause),
+		Moment: event.MomentMissed, Subject: "pxrun: schedules cannot run on " + s.c.Owner + ", fix the site's files",
+		Body: fmt.Sprintf("%s cannot load the site, so it cannot start any schedule. To see why, run on that machine: %s\n%s", s.c.Owner, s.command("schedule check"), cause),
 	})
 }
 

@@ -105,14 +105,14 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 		case e.Claim != nil && e.Claim.Due.Equal(q.Due):
 			return refused("the run has started already, approved by %s", q.By)
 		case yes && !q.Covers(sch):
-			return refused("the request is for %s, but these files say %s\nUse the files that %s has, or reject it", q.Terms, sch.Terms(), q.AskedBy)
+			return refused("the approval request is for %s, but your files specify %s\nUse the same files as %s, or reject the request", q.Terms, sch.Terms(), q.AskedBy)
 		case yes && !now.Before(q.Until):
-			return refused("the time for an approval ended %s\nTo run it now: %s", sch.Stamp(q.Until), s.command("schedule run", name))
+			return refused("the approval request expired %s\nTo run it now: %s", sch.Stamp(q.Until), s.command("schedule run", name))
 		case q.By != "" && !q.Yes && q.By != s.c.Owner:
 			if !yes {
 				return nil // the rejection stays theirs to withdraw
 			}
-			return refused("%s has rejected it", q.By)
+			return refused("%s has rejected this run", q.By)
 		}
 		q.By, q.Yes = s.c.Owner, yes
 		return nil

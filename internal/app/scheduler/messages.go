@@ -119,10 +119,10 @@ func (w *worker) postHere(m notify.Message) {
 func (w *worker) ask(q *schedule.Question, post post) {
 	name, what := cmp.Or(w.sch.Family, w.sch.Name), w.sch.Terms()
 	if w.sch.Wave != nil {
-		what += ", with the later waves after it,"
+		what += ", followed by the later waves,"
 	}
 	approve := w.command("schedule approve", name)
-	body := fmt.Sprintf("%s is due %s. To approve it: %s\nWithout an answer by %s it is skipped.\nTo see the plan: %s\nTo reject it: %s --reject",
+	body := fmt.Sprintf("%s is due %s. To approve it: %s\nIf nobody answers by %s, the run is skipped.\nTo see the plan: %s\nTo reject it: %s --reject",
 		what, w.sch.Stamp(q.Due), approve, w.sch.Stamp(q.Until), w.command("schedule plan", name), approve)
 	m := notify.Message{
 		ID:     fmt.Sprintf("%s%s/%d", schedule.QuestionPrefix, w.firingID(q.Due), w.c.Now().Unix()), // it may be asked anew
@@ -135,14 +135,14 @@ func (w *worker) ask(q *schedule.Question, post post) {
 
 // outcome is the message for an outcome that no run reports. moment may be "" for that of its status.
 func (w *worker) outcome(o schedule.Outcome, moment string) notify.Message {
-	what, usual := "ended as "+string(o.Status), string(event.Failed)
+	what, usual := "ended with status "+string(o.Status), string(event.Failed)
 	switch {
 	case o.Status == event.Skipped:
 		what, usual = "was skipped", event.MomentSkipped
 	case slices.Contains([]event.Status{schedule.Missed, schedule.LeftOut}, o.Status):
 		what, usual = "was "+string(o.Status), event.MomentMissed
 	}
-	body := fmt.Sprintf("%s of %s %s", cmp.Or(w.sch.Runbook, "The run"), w.sch.Stamp(o.Due), what)
+	body := fmt.Sprintf("%s (due %s) %s", cmp.Or(w.sch.Runbook, "The run"), w.sch.Stamp(o.Due), what)
 	if o.Reason != "" {
 		body += ": " + strings.TrimSuffix(oneLine(o.Reason), ".")
 	}
@@ -171,7 +171,7 @@ func (w *worker) reportUnknown(due time.Time, cause error) {
 	if _, free := w.sch.Blackout.Covers(due); free {
 		return
 	}
-	body := fmt.Sprintf("%s could not reach the cluster for %s of %s. To see whether another machine ran it: %s\n%s",
+	body := fmt.Sprintf("%s could not reach the cluster to run %s (due %s). To see whether another controller ran it: %s\n%s",
 		w.c.Owner, w.sch.Runbook, w.sch.Stamp(due), w.command("schedule list"), transport.Explain(cause))
 	w.postHere(notify.Message{
 		ID: w.firingID(due) + "/unknown", Moment: event.MomentMissed, Subject: w.subject("may have been missed, check the cluster"), Body: body,
@@ -180,25 +180,26 @@ func (w *worker) reportUnknown(due time.Time, cause error) {
 
 // late is the message for a firing whose window has passed, and that may still be started or taken over.
 func (w *worker) late(due time.Time, reason string) notify.Message {
-	body := fmt.Sprintf("%s of %s was not done within its window: %s. See: %s",
+	body := fmt.Sprintf("%s (due %s) did not finish within its window: %s. See: %s",
 		w.sch.Runbook, w.sch.Stamp(due), strings.TrimSuffix(oneLine(reason), "."), w.command("schedule list"))
 	return notify.Message{ID: w.firingID(due) + "/late", Moment: event.MomentMissed, Subject: w.subject("is late"), Body: body}
 }
 
 func (w *worker) differs(due time.Time, c schedule.Conflict) notify.Message {
 	return notify.Message{
-		ID: w.firingID(due) + "/differs", Moment: event.MomentAttention, Subject: w.subject("differs between the machines that run it, give them the same files"),
-		Body: "The first machine to start a run uses its own files.\n" + c.Text,
+		ID: w.firingID(due) + "/differs", Moment: event.MomentAttention, Subject: w.subject("differs between controllers, give all controllers the same files"),
+		Body: "Each run uses the files of the controller that starts it first.\n" + c.Text,
 	}
 }
 
 func (w *worker) takenOver(dead schedule.Claim) notify.Message {
-	body := fmt.Sprintf("%s stopped during %s, and %s has taken it over. The cluster needs nothing; check the machine that stopped.", dead.Controller, w.sch.Runbook, w.c.Owner)
+	body := fmt.Sprintf("%s stopped during %s, and %s has taken over the run. The cluster needs no action. Check the controller that stopped.",
+		dead.Controller, w.sch.Runbook, w.c.Owner)
 	if dead.HandedOver {
-		body = fmt.Sprintf("%s shut down during %s, and %s has taken it over. No action needed.", dead.Controller, w.sch.Runbook, w.c.Owner)
+		body = fmt.Sprintf("%s shut down during %s, and %s has taken over the run. No action needed.", dead.Controller, w.sch.Runbook, w.c.Owner)
 	}
 	if dead.Failure != "" {
-		body = fmt.Sprintf("%s could not resume %s, and %s tries again. The cause: %s", dead.Controller, w.sch.Runbook, w.c.Owner, dead.Failure)
+		body = fmt.Sprintf("%s could not resume %s, and %s is trying again. Cause: %s", dead.Controller, w.sch.Runbook, w.c.Owner, dead.Failure)
 	}
 	id := fmt.Sprintf("%s/takeover/%s", w.firingID(dead.Due), dead.Token)
 	return notify.Message{ID: id, Moment: event.MomentTakeover, Subject: w.subject("was taken over"), Body: body}

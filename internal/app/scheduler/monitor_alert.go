@@ -70,7 +70,7 @@ func (w *worker) soakAlert(soaking schedule.Member, hold schedule.Hold) notify.M
 		return w.heldMessage(schedule.Outcome{Reason: hold.Reason})
 	}
 	lines := append([]string{"Schedule " + w.sch.Name + " waits: " + hold.Reason + "."}, w.Advice(r, hold)...)
-	return notify.Message{Moment: event.MomentAttention, Subject: w.subject("is held"), Body: w.c.Secrets.Redact(strings.Join(lines, "\n"))}
+	return notify.Message{Moment: event.MomentAttention, Subject: w.subject("is on hold"), Body: w.c.Secrets.Redact(strings.Join(lines, "\n"))}
 }
 
 // clearSoakAlert forgets the message of a fault that is over, so that its return is notified.

@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	errClaimLost  = errors.New("another machine has taken the run over")
+	errClaimLost  = errors.New("another controller has taken over the run")
 	errWindowOver = errors.New("the schedule's window ended before the run could start")
 )
 
@@ -191,7 +191,7 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 	case errors.Is(err, errWindowOver):
 		o.Status, o.Reason = schedule.Missed, err.Error()
 	case o.Run == "" && err != nil:
-		o.Status, o.Reason, moment = event.Failed, "it could not start: "+transport.Explain(err), string(event.Failed)
+		o.Status, o.Reason, moment = event.Failed, "the run could not start: "+transport.Explain(err), string(event.Failed)
 	case !started && claim.StartedBy != "":
 		o.Status, o.Reason = event.Skipped, "the plan was not applied"
 	}

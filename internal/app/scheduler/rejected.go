@@ -85,7 +85,7 @@ func (s *Scheduler) passOn(ctx context.Context, all records, cluster string, ahe
 	if len(failures) == 0 || slices.Contains(failures, nil) { // the others read the shared copy
 		return nil
 	}
-	return fmt.Errorf("tell cluster %s of the versions that others have taken back: %w", cluster, failures[0])
+	return fmt.Errorf("cannot block versions on cluster %s that other clusters have rolled back: %w", cluster, failures[0])
 }
 
 // ahead are the other clusters of a member's wave and of the earlier ones, as far as they answer.
@@ -136,7 +136,7 @@ func (u *Upgrade) inherit(ctx context.Context, r schedule.Rollout, keep bool) {
 			return !one.Allowed && !own.Has(one.Package, one.Version)
 		})
 		if len(news) > 0 {
-			u.s.c.View.Warn(fmt.Sprintf("%s will leave out what cluster %s has rejected: %s",
+			u.s.c.View.Warn(fmt.Sprintf("%s will skip the versions that are blocked on cluster %s: %s",
 				m.Cluster, news[0].Cluster, humanize.Few(lists.Map(news, packages.Rejection.String), 10)))
 		}
 	}

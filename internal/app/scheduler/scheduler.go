@@ -84,7 +84,7 @@ func (s *Scheduler) find(name string) (schedule.Schedule, error) {
 		return schedule.Schedule{}, err
 	}
 	if found[0].Name != name {
-		return schedule.Schedule{}, controller.Invalid("schedule %s has several clusters. Name one: %s", name, found[0].Name)
+		return schedule.Schedule{}, controller.Invalid("schedule %s has several clusters. Specify one, for example: %s", name, found[0].Name)
 	}
 	return found[0], nil
 }

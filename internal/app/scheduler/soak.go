@@ -50,7 +50,7 @@ func (w *worker) beginSoak(ctx context.Context, run string) string {
 	u.Round, u.Ended = b.Round(w.sch.Name).Number, now
 	record, err := w.soak().Begin(ctx, u)
 	if err != nil {
-		w.c.View.Warn("the beginning of the soak is not recorded, and will be read from the nodes' logs: " + err.Error())
+		w.c.View.Warn("cannot record the start time of the soak, so it will be read from the nodes' logs: " + err.Error())
 		return u.Fingerprint
 	}
 	return record.Fingerprint
@@ -67,7 +67,7 @@ func (w *worker) soakOf(ctx context.Context, m schedule.Member, keep bool) (soak
 	}
 	u := soak.Upgrade{Run: last.Run, Ended: last.Ended, Round: m.Round.Number, Mark: c.MarkAt(ctx, last.Ended)}
 	if u.Mark.IsZero() {
-		return record, errors.New("no node answers")
+		return record, errors.New("no node is reachable")
 	}
 	if u.Installed, err = c.Installed(ctx); err != nil {
 		return record, err

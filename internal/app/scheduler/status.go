@@ -93,7 +93,7 @@ func (s Status) State() (word, detail string) {
 	case s.Err != nil:
 		return "unknown", transport.Explain(s.Err)
 	case s.Claim.Live(s.Now) && s.Asks != "":
-		return "running", "running on " + s.Claim.Controller + " as run " + s.Claim.Run + ", which waits: " + s.Asks
+		return "running", "running on " + s.Claim.Controller + " as run " + s.Claim.Run + ", which is waiting: " + s.Asks
 	case s.Claim.Live(s.Now):
 		return "running", strings.TrimSuffix("running on "+s.Claim.Controller+" as run "+s.Claim.Run, " as run ")
 	case s.Resuming != "":
@@ -105,7 +105,7 @@ func (s Status) State() (word, detail string) {
 	case s.Pause.Covers(s.Now):
 		return "paused", s.Pause.Describe(s.Schedule)
 	case overdue && s.TooLate(due, s.Now):
-		return "overdue", s.Stamp(due) + " has no result: no machine has started it"
+		return "overdue", s.Stamp(due) + " has no result: no controller has started the run"
 	case s.Obstacle != nil:
 		return "blocked", s.Stamp(s.Obstacle.Due) + " has not started: " + oneLine(s.Obstacle.Reason)
 	case q != nil && q.By == "" && s.Now.Before(q.Until):

@@ -159,12 +159,12 @@ func (w *worker) awaitOthers(ctx context.Context) (schedule.Member, error) {
 	deadline := w.c.Now().Add(schedule.LongestWait)
 	m := w.member(ctx)
 	if m.Claim.Live(m.Now) {
-		w.c.View.Info("waiting for " + m.Claim.Controller + ", which works on this cluster or has just stopped; " +
+		w.c.View.Info("waiting for " + m.Claim.Controller + ", which is working on this cluster or has just stopped; " +
 			"at most until " + w.sch.Stamp(deadline))
 	}
 	for m.Claim.Live(m.Now) {
 		if !w.c.Now().Before(deadline) {
-			return m, refused("%s still works on this cluster after %s\nSee: %s",
+			return m, refused("%s is still working on this cluster after %s\nSee: %s",
 				m.Claim.Controller, humanize.Span(schedule.LongestWait), w.command("runs"))
 		}
 		if err := wait.Sleep(ctx, watchEvery); err != nil {

@@ -52,8 +52,8 @@ func (s *Scheduler) UpgradeOf(family string) *Upgrade {
 // Upgrade prepares an upgrade of some clusters with a runbook. allowed are all that the runbook is for; nil for any.
 func (s *Scheduler) Upgrade(runbook string, clusters, allowed []string) (*Upgrade, error) {
 	if r := s.site; len(r.Limit)+len(r.Only)+len(r.Tags)+len(r.SkipTags) > 0 {
-		return nil, controller.Invalid("an upgrade in waves takes whole clusters and the whole runbook.\n" +
-			"For a part, name one cluster with --cluster")
+		return nil, controller.Invalid("an upgrade in waves always runs the whole runbook on whole clusters.\n" +
+			"To run only a part, select one cluster with --cluster")
 	}
 	s.applying = clusters
 	for _, family := range s.Families() {
@@ -76,7 +76,7 @@ func (s *Scheduler) Upgrade(runbook string, clusters, allowed []string) (*Upgrad
 	}
 	for _, cluster := range clusters {
 		if schedule.WaveOf(s.doc.Waves, cluster) == nil {
-			return nil, controller.Invalid("the site upgrades in waves, and none has the cluster %s.\n"+
+			return nil, controller.Invalid("the site upgrades in waves, but no wave contains cluster %s.\n"+
 				"Add it to a wave, or upgrade it alone: --cluster %[1]s", cluster)
 		}
 	}
@@ -102,7 +102,7 @@ func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, keep
 	if leads && r.Over(u.chosen) {
 		for _, m := range r {
 			if m.Stale != "" {
-				u.s.c.View.Warn("a new round begins, with a new soak: " + m.Stale)
+				u.s.c.View.Warn("starting a new round, with a new soak: " + m.Stale)
 			}
 		}
 		r, leaders = r.Next(), nil
@@ -130,7 +130,7 @@ func (u *Upgrade) survey(ctx context.Context, keep bool) (schedule.Rollout, []le
 	for _, m := range all {
 		stays := slices.ContainsFunc(r, func(o schedule.Member) bool { return o.Cluster == m.Cluster })
 		if !stays && m.Unread != "" {
-			u.s.c.View.Warn("cluster " + m.Cluster + " cannot be read. It is left out, so the round goes on without it")
+			u.s.c.View.Warn("cluster " + m.Cluster + " cannot be read. The round continues without this cluster")
 		}
 	}
 	u.members, u.partial = lists.Map(r, func(m schedule.Member) schedule.Schedule { return m.Schedule }), true
@@ -192,7 +192,7 @@ func (u *Upgrade) showHolds() {
 	for _, h := range u.holds {
 		lasts := slices.ContainsFunc(u.parts, func(p *controller.Part) bool { return p.Held == h.Reason })
 		if lasts { // else a run of this command has ended it
-			u.s.c.View.Warn(h.Of.Cluster + " is held: " + u.s.explain(h.rollout, h.Hold))
+			u.s.c.View.Warn(h.Of.Cluster + " is on hold: " + u.s.explain(h.rollout, h.Hold))
 		}
 	}
 }
@@ -208,7 +208,7 @@ func (u *Upgrade) outOfReach(r schedule.Rollout, m schedule.Member) string {
 			return "wave " + o.Wave.Name + " soaks until " + m.Stamp(o.Soaked())
 		case stage.Done():
 		case u.lacks(o.Cluster):
-			return "wave " + o.Wave.Name + " comes first: add " + o.Cluster + " to --cluster"
+			return "wave " + o.Wave.Name + " must be upgraded first: add " + o.Cluster + " to --cluster"
 		case o.Wave.Soak > schedule.ShortSoak:
 			return "after wave " + o.Wave.Name + " and its soak of " + humanize.Span(o.Wave.Soak)
 		}

@@ -16,7 +16,7 @@ func (s *Server) serveAct(w http.ResponseWriter, r *http.Request, route access.R
 	}
 	entry, err := s.audit.Begin(s.entry(r, route.Act))
 	if err != nil {
-		s.warn("an act was refused", err)
+		s.warn("an action was refused", err)
 		s.writeRefusal(w, r, unrecorded)
 		return
 	}
@@ -26,7 +26,7 @@ func (s *Server) serveAct(w http.ResponseWriter, r *http.Request, route access.R
 	defer func() {
 		entry.Outcome, entry.Details = outcomeOf(entry.Status), notes()
 		if err := s.audit.Record(entry); err != nil {
-			s.warn("the outcome of an act is not on record", err)
+			s.warn("cannot write the result of an action to the audit log", err)
 		}
 	}()
 	response := &statusWriter{ResponseWriter: w}

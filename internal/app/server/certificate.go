@@ -41,7 +41,7 @@ func (c *certificate) current() *tls.Certificate {
 		c.pair, c.problem = pair, ""
 	} else if err.Error() != c.problem {
 		c.problem = err.Error()
-		c.warn(c.problem + "; the one loaded earlier stays in use")
+		c.warn(c.problem + "; the previous certificate stays in use")
 	}
 	return c.pair
 }
@@ -71,7 +71,7 @@ func readKeyPair(certFile, keyFile string) (*tls.Certificate, error) {
 		return nil, fmt.Errorf("certificate %s expired on %s", certFile, end.Format(time.DateOnly))
 	}
 	if len(pair.Leaf.DNSNames)+len(pair.Leaf.IPAddresses) == 0 {
-		return nil, fmt.Errorf("certificate %s names no host: it needs a subjectAltName", certFile)
+		return nil, fmt.Errorf("certificate %s contains no host name: it needs a subjectAltName", certFile)
 	}
 	return &pair, nil
 }

@@ -74,7 +74,7 @@ func (c Config) check(haveToken bool) (exposure, error) {
 	case c.SessionLifetime < time.Minute:
 		return e, errors.New("--session-lifetime must be at least 1m")
 	case !haveToken && c.OIDC.Issuer == "" && (!e.local() || c.ShowLink == nil):
-		return e, errors.New("nobody could sign in: use --oidc-issuer, or first run: pxrun serve token create NAME --role administer")
+		return e, errors.New("no sign-in method is configured: use --oidc-issuer, or first run: pxrun serve token create NAME --role administer")
 	}
 	return e, nil
 }

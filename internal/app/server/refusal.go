@@ -49,7 +49,7 @@ func (s *Server) recordRefusal(r *http.Request, act string, no *refusal) {
 	entry := s.entry(r, cmp.Or(act, "request"))
 	entry.Status, entry.Reason = no.status, no.message
 	if err := s.audit.Refuse(entry); err != nil {
-		s.warn("a refusal is not on record", err)
+		s.warn("cannot write a refused request to the audit log", err)
 	}
 }
 

@@ -131,7 +131,7 @@ func (s *Server) shutDown(ctx context.Context, server *http.Server) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := server.Shutdown(ctx); err != nil {
-		s.warn("unfinished requests were cut off", errors.Join(err, server.Close()))
+		s.warn("unfinished requests were interrupted", errors.Join(err, server.Close()))
 	}
 }
 

@@ -77,7 +77,7 @@ func (s *Server) signOut(w http.ResponseWriter, r *http.Request) {
 	secret := s.cookie(r, sessionCookie)
 	if grant := s.sessions.Find(secret); grant.Valid() {
 		if err := s.recordDone(withPerson(r, grant.Person), actSignOut); err != nil {
-			s.warn("a sign-out is not on record", err)
+			s.warn("cannot write a sign-out to the audit log", err)
 		}
 	}
 	s.sessions.End(secret)

@@ -83,7 +83,7 @@ func (s Spec) makeStateDir(ctx context.Context) error {
 		return err
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("user %s cannot create the state folder: %s (%w)\nName another one with --state-dir, or run: %s", s.User.Name, bytes.TrimSpace(out), err,
+		return fmt.Errorf("user %s cannot create the state folder: %s (%w)\nChoose another folder with --state-dir, or run: %s", s.User.Name, bytes.TrimSpace(out), err,
 			shellescape.QuoteCommand([]string{"install", "-d", "-m", "700", "-o", s.User.Name, s.StateDir}))
 	}
 	return nil

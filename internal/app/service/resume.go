@@ -60,12 +60,12 @@ type Systemd struct{}
 func (Systemd) Check(r Resume) error {
 	switch {
 	case !HasSystemd():
-		return errors.New("this machine has no systemd, which would resume it")
+		return errors.New("this machine has no systemd, which is required to resume the run")
 	case os.Geteuid() != 0:
-		return errors.New("only root can install the unit that resumes it: use sudo")
+		return errors.New("only root can install the systemd unit that resumes the run: use sudo")
 	}
 	if err := unix.Access(UnitDir, unix.W_OK); err != nil {
-		return fmt.Errorf("the unit that resumes it cannot be written to %s: %w", UnitDir, err)
+		return fmt.Errorf("cannot write the systemd unit that resumes the run to %s: %w", UnitDir, err)
 	}
 	return r.Validate()
 }
@@ -80,11 +80,11 @@ func (r Resume) Validate() error {
 		}
 	}
 	if strings.ContainsAny(r.Argv[0], `\"'`) {
-		return fmt.Errorf("a unit cannot start %q: install pxrun in /usr/local/bin", r.Argv[0])
+		return fmt.Errorf("a systemd unit cannot start %q: install pxrun in /usr/local/bin", r.Argv[0])
 	}
 	for _, word := range append(append([]string{r.Folder}, r.Argv...), r.Environ...) {
 		if !printable(word) {
-			return fmt.Errorf("a unit cannot hold %q: it has a control character", word)
+			return fmt.Errorf("cannot use %q in a systemd unit: it contains a control character", word)
 		}
 	}
 	return nil

@@ -78,9 +78,9 @@ func (s Spec) setupFailure(status int) string {
 	case 226:
 		return "systemd cannot set up the sandbox. In a container, allow nesting, or use --cron"
 	case 243:
-		return "systemd cannot load a credential. An encrypted one must be made on this machine, by systemd-creds encrypt --name=NAME"
+		return "systemd cannot load a credential. An encrypted credential must be created on this machine, with systemd-creds encrypt --name=NAME"
 	default:
-		return "it ended with status " + strconv.Itoa(status)
+		return "the process exited with status " + strconv.Itoa(status)
 	}
 }
 

@@ -62,7 +62,7 @@ func (s Spec) Validate() error {
 	}
 	for _, word := range unquoted {
 		if strings.ContainsAny(word, `\"'`) || word != strings.TrimSpace(word) {
-			return fmt.Errorf("a service cannot use %q: choose a name without quotes, backslashes or a final space", word)
+			return fmt.Errorf("a service cannot use %q: choose a name without quotes, backslashes or a trailing space", word)
 		}
 	}
 	for _, word := range slices.Concat(unquoted, s.Files, s.VarFiles, []string{s.StateDir}) {

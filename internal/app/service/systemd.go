@@ -72,7 +72,7 @@ func Install(ctx context.Context, s Spec) error {
 	units := []Unit{s.Service(), s.Timer()}
 	for _, u := range units {
 		if resolve(filepath.Join(UnitDir, u.Name)) == os.DevNull {
-			return fmt.Errorf("%s is masked\nTo allow it: systemctl unmask %[1]s", u.Name)
+			return fmt.Errorf("%s is masked\nTo unmask it: systemctl unmask %[1]s", u.Name)
 		}
 	}
 	for _, u := range units {
@@ -112,7 +112,8 @@ func awaitIdle(ctx context.Context, unit string) error {
 		select {
 		case <-time.After(idleWithin / 10):
 		case <-limit:
-			return fmt.Errorf("the timer is off, but a run is under way: repeat this command when it has ended\nTo stop it after its current change: systemctl stop %s", unit)
+			return fmt.Errorf("the timer is off, but a run is in progress: repeat this command when the run has finished\n"+
+				"To stop the run after its current change: systemctl stop %s", unit)
 		}
 	}
 }

@@ -51,7 +51,7 @@ func Details(open []incident.Incident) []string {
 			got = lists.AppendNew(got, incident.Got(i.Node, i.Packages))
 		}
 		if i.Node != "" && i.Look != "" && len(looks) < 3 {
-			looks = append(looks, "Look on "+i.Node+": "+i.Look)
+			looks = append(looks, "Check on "+i.Node+": "+i.Look)
 		}
 	}
 	return slices.Concat(lists.Map(open, incident.Incident.Event), got, looks)

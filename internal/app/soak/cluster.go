@@ -155,7 +155,7 @@ func (c Cluster) Installed(ctx context.Context) (Installed, error) {
 func (c Cluster) Begin(ctx context.Context, u Upgrade) (stored Record, err error) {
 	u.Mark = c.Mark(ctx)
 	if u.Mark.IsZero() {
-		return stored, errors.New("no node answers")
+		return stored, errors.New("no node is reachable")
 	}
 	if u.Installed, err = c.Installed(ctx); err != nil {
 		return stored, err

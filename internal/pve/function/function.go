@@ -130,13 +130,13 @@ func ResultOf(name string, answers frame.Answers) Result {
 			case "works":
 				return Result{}
 			case "failed", "unclear":
-				return Result{Failure: cmp.Or(why, "it fails without a message"), Unclear: outcome == "unclear"}
+				return Result{Failure: cmp.Or(why, "failed without an error message"), Unclear: outcome == "unclear"}
 			}
 		}
 	}
 	why, _, _ := strings.Cut(strings.TrimSpace(string(a.Text)), "\n")
 	if a.Hung() {
-		why = "no answer within the time limit"
+		why = "no response within the time limit"
 	}
-	return Result{Failure: cmp.Or(why, "no answer"), Unclear: true}
+	return Result{Failure: cmp.Or(why, "no response"), Unclear: true}
 }

@@ -89,5 +89,5 @@ func (r Reports) Result(node, name string, after time.Time) Result {
 	if name == Statistics {
 		return Result{Failure: "pvestatd sends no new values"}
 	}
-	return Result{Failure: "pvestatd does not report it as active"}
+	return Result{Failure: "pvestatd does not report the storage as active"}
 }

@@ -28,9 +28,9 @@ func (s StaleAcceptance) String() string {
 // Remedy says what to do with the block.
 func (s StaleAcceptance) Remedy() string {
 	if s.Expired {
-		return "fix the problem and remove the accept block at " + s.Place + ", or give it a later date"
+		return "fix the problem and remove the accept block at " + s.Place + ", or extend its expiry date"
 	}
-	return "remove the accept block at " + s.Place + ", or it will hide the problem's return"
+	return "remove the accept block at " + s.Place + ", or it will hide the problem if it occurs again"
 }
 
 // StaleAcceptances judges the accept blocks of a site, which has these clusters, by the reports that are at hand. A

@@ -45,9 +45,9 @@ func (r *Report) atWork(w atWork) {
 		return
 	}
 	if w.dead {
-		remedy := "pxrun resume " + w.Run + " continues it"
+		remedy := "pxrun resume " + w.Run + " continues the run"
 		if r.States.Releasable(w.Run) {
-			remedy += "; pxrun release " + w.Run + " reverts what it can"
+			remedy += "; pxrun release " + w.Run + " reverts its temporary changes where possible"
 		}
 		r.add(pve.Finding{
 			Severity: pve.Warning, Check: "run", Subject: w.Run, Run: w.Run,
@@ -61,6 +61,6 @@ func (r *Report) atWork(w atWork) {
 		Severity: pve.Info, Check: "run", Subject: w.Run, Run: w.Run,
 		Saw: fmt.Sprintf("run %s of %s (%s) has been running since %s",
 			w.Run, w.Owner.Controller, w.Owner.Runbook, w.Owner.Since.Local().Format("2006-01-02 15:04 MST")),
-		Look: "pxrun runs, on " + w.Owner.Controller, Remedy: "wait until it ends; if it was killed, other runs can start two minutes later",
+		Look: "pxrun runs, on " + w.Owner.Controller, Remedy: "wait for the run to finish; if the run was killed, other runs can start two minutes later",
 	})
 }

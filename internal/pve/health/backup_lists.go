@@ -61,10 +61,10 @@ func (l *BackupLists) complete(ctx context.Context, s Snapshot, connect Connecto
 		_, kept := l.byID[st.ID]
 		switch list, came := first[st.ID]; {
 		case st.Is("disable"):
-			l.byID[st.ID] = backupList{err: errors.New("it is disabled")}
+			l.byID[st.ID] = backupList{err: errors.New("the storage is disabled")}
 		case kept:
 		case i < 0:
-			l.byID[st.ID] = backupList{err: errors.New("no node that has it answers")}
+			l.byID[st.ID] = backupList{err: errors.New("no node with this storage is reachable")}
 		case i == 0 && came:
 			l.byID[st.ID] = list
 		default:
@@ -79,7 +79,7 @@ func (l *BackupLists) complete(ctx context.Context, s Snapshot, connect Connecto
 		for _, id := range ask[n.Host] {
 			list, came := lists[id]
 			if !came {
-				list.err = errors.New(n.Host + " gave no list")
+				list.err = errors.New(n.Host + " returned no backup list")
 			}
 			l.byID[id] = list
 		}
@@ -99,7 +99,7 @@ func parseLists(answers frame.Answers) map[string]backupList {
 		var list backupList
 		switch {
 		case status != "0":
-			list.err = errors.New("no list came within 8 s; the storage may hang, or it or the node may be slow")
+			list.err = errors.New("timed out after 8 s; the storage may be hanging, or the storage or node may be slow")
 		case strings.HasPrefix(last, "["):
 			list.backups, list.err = storage.ParseBackups([]byte(last))
 		default:

@@ -62,7 +62,7 @@ func (u *Upkeep) backupLogs(s Snapshot) (newest map[string]backupLog, complete b
 	for _, n := range s.Nodes {
 		text, err := n.text(backupLogsRead.Name, 1)
 		if err != nil {
-			u.unreadable(n, "backup", "the logs of backups", err, "ls -l /var/log/vzdump")
+			u.unreadable(n, "backup", "the backup logs", err, "ls -l /var/log/vzdump")
 		}
 		complete = complete && err == nil && (n.Conf == nil || len(n.Conf.Nodes) <= len(s.Nodes))
 		own := map[string]backupLog{}
@@ -94,7 +94,7 @@ type backupJob struct {
 
 func backupJobs(n Node) ([]backupJob, error) {
 	if _, err := n.text("guests"); err != nil {
-		return nil, fmt.Errorf("the list of guests: %w", err)
+		return nil, fmt.Errorf("the guest list: %w", err)
 	}
 	files := map[string][]byte{}
 	for _, r := range backupJobReads {
@@ -132,7 +132,7 @@ func backupGaps(jobs []backupJob) map[string]time.Duration {
 func (u *Upkeep) backups(s Snapshot) {
 	b := &u.Backups
 	if !s.decided() {
-		b.Error = "no quorate node answers"
+		b.Error = "no quorate node is reachable"
 		return
 	}
 	source := s.Nodes[s.shared]

@@ -86,7 +86,7 @@ func cephComplaints(s *ceph.Status, m *ceph.OSDMap, mons []string, why cephCause
 			f.Check = "maintenance"
 		}
 		if maintenance && half.To != "" {
-			f.Remedy = "leave it set: " + half.String()
+			f.Remedy = "leave the flag set: " + half.String()
 		}
 		f.Follows, f.Brief = why.of(name, s)
 		found = append(found, forEach(f, s.Problems(name, m, mons))...)
@@ -118,7 +118,7 @@ func quietLosses(s *ceph.Status, m *ceph.OSDMap, mons []string, why cephCauses) 
 	return append(found, forEach(pve.Finding{
 		Severity: pve.Info, Check: "ceph", Subject: osdDown, Follows: why.osds,
 		Saw:  fmt.Sprintf("Ceph: %d of %d OSDs are down", s.OSDs.Total-s.OSDs.Up, s.OSDs.Total),
-		Look: "ceph osd tree", Remedy: "start them, or replace their disks",
+		Look: "ceph osd tree", Remedy: "start the OSDs, or replace their disks",
 	}, down)...)
 }
 

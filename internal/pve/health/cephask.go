@@ -56,7 +56,7 @@ func (s Snapshot) cephAnswer() (status *ceph.Status, rest string, failure error)
 		}
 		failure = cmp.Or(failure, err)
 	}
-	return nil, "", cmp.Or(failure, errors.New("no node that answers has a monitor"))
+	return nil, "", cmp.Or(failure, errors.New("no reachable node has a monitor"))
 }
 
 // cephSilent reports a Ceph that no node can ask.
@@ -66,7 +66,7 @@ func (r *Report) cephSilent(n Node, all Snapshot, err error) {
 	f := pve.Finding{
 		Severity: pve.Critical, Node: n.Host, Check: "ceph", Cause: causeCeph, Follows: r.silence(n),
 		Fault: ceph.UnavailableProblem(),
-		Saw:   "Ceph does not answer: " + err.Error(), Look: "timeout 15 ceph --connect-timeout 10 -s",
+		Saw:   "Ceph is not responding: " + err.Error(), Look: "timeout 15 ceph --connect-timeout 10 -s",
 		Remedy: "check the monitors: systemctl status 'ceph-mon@*' on their nodes",
 	}
 	entries, _ := config.ParseSections(n.answers.Text("h_storage"))

@@ -9,31 +9,31 @@ import (
 
 // cephRemedies say what is to be done about a health check of Ceph, by its name.
 var cephRemedies = map[string]string{
-	"MON_DOWN":             "bring its node back, or start it there: systemctl start ceph-mon@<node>",
+	"MON_DOWN":             "bring the monitor's node back online, or start the monitor on that node: systemctl start ceph-mon@<node>",
 	"MON_CLOCK_SKEW":       "synchronise the clocks of the monitor nodes: chronyc tracking",
 	"MON_DISK_LOW":         "free up space on / of the monitor's node",
-	"MON_DISK_CRIT":        "free up space on / of the monitor's node at once: it stops when that is full",
+	"MON_DISK_CRIT":        "free up space on / of the monitor's node immediately: the monitor stops when / is full",
 	"MGR_DOWN":             "start a manager: systemctl start ceph-mgr@<node>",
-	"OSD_DOWN":             "find them with ceph osd tree down, then bring their node back or start them there: systemctl start ceph-osd@<id>",
+	"OSD_DOWN":             "list the OSDs with ceph osd tree down, then boot their node or start them on it: systemctl start ceph-osd@<id>",
 	"OSD_HOST_DOWN":        "bring the node back: its OSDs start with it",
-	"OSD_NEARFULL":         "free up space or add OSDs before it is full: ceph osd df",
-	"OSD_BACKFILLFULL":     "free up space or add OSDs: nothing can be copied to it any more: ceph osd df",
-	"OSD_FULL":             "free up space or add OSDs at once: nothing can be written: ceph osd df",
+	"OSD_NEARFULL":         "free up space or add OSDs before the OSD is full; see ceph osd df",
+	"OSD_BACKFILLFULL":     "free up space or add OSDs, because Ceph can no longer backfill to this OSD; see ceph osd df",
+	"OSD_FULL":             "free up space or add OSDs immediately, because writes are blocked; see ceph osd df",
 	"POOL_NEARFULL":        "free up space or add OSDs: ceph df",
-	"POOL_FULL":            "free up space or add OSDs at once: nothing can be written: ceph df",
+	"POOL_FULL":            "free up space or add OSDs immediately, because writes are blocked; see ceph df",
 	"POOL_NO_REDUNDANCY":   "add replicas: ceph osd pool set <pool> size 3",
 	"POOL_APP_NOT_ENABLED": "set the pool's application: ceph osd pool application enable <pool> rbd",
-	"POOL_TOO_FEW_PGS":     "let it grow: ceph osd pool set <pool> pg_autoscale_mode on",
-	"POOL_TOO_MANY_PGS":    "let it shrink: ceph osd pool set <pool> pg_autoscale_mode on",
+	"POOL_TOO_FEW_PGS":     "let Ceph add placement groups: ceph osd pool set <pool> pg_autoscale_mode on",
+	"POOL_TOO_MANY_PGS":    "let Ceph merge placement groups: ceph osd pool set <pool> pg_autoscale_mode on",
 	"PG_DEGRADED":          "start the OSDs that are down (ceph osd tree down), then wait for recovery",
 	"PG_AVAILABILITY":      "bring OSDs back: data cannot be reached without them (ceph osd tree down)",
-	"PG_DAMAGED":           "find the groups with ceph health detail, then ceph pg repair <pg>",
-	"OSD_SCRUB_ERRORS":     "find the groups with ceph health detail, then ceph pg repair <pg>",
+	"PG_DAMAGED":           "find the placement groups with ceph health detail, then ceph pg repair <pg>",
+	"OSD_SCRUB_ERRORS":     "find the placement groups with ceph health detail, then ceph pg repair <pg>",
 	"PG_NOT_SCRUBBED":      "wait, or unset the noscrub flag",
 	"PG_NOT_DEEP_SCRUBBED": "wait, or unset the nodeep-scrub flag",
-	"SLOW_OPS":             "check disks and network of the daemons that it names",
+	"SLOW_OPS":             "check the disks and network of the daemons listed by ceph health detail",
 	"RECENT_CRASH":         "inspect with ceph crash ls; once resolved: ceph crash archive-all",
-	"DEVICE_HEALTH":        "replace the disks that it names",
+	"DEVICE_HEALTH":        "replace the disks listed by ceph health detail",
 	"AUTH_INSECURE_GLOBAL_ID_RECLAIM_ALLOWED": "when every client is up to date: ceph config set mon auth_allow_insecure_global_id_reclaim false",
 }
 
@@ -51,7 +51,7 @@ func cephRemedy(complaint ceph.Complaint) (remedy string, maintenance bool) {
 		}
 		return "if no one is working on a node: " + strings.Join(unset, "; "), true
 	case "OSD_FLAGS":
-		return "if no one is working on the node: ceph osd unset-group noout <node>, or the flag that the detail names", true
+		return "if no one is working on the node: ceph osd unset-group noout <node>, or unset the flag listed by ceph health detail", true
 	}
 	if slices.Contains(ceph.LegacyKeyChecks, name) {
 		return "move the keys to the new cipher once all daemons are upgraded: pveceph auth status shows the next step", false
@@ -59,5 +59,5 @@ func cephRemedy(complaint ceph.Complaint) (remedy string, maintenance bool) {
 	if known := cephRemedies[name]; known != "" {
 		return known, false
 	}
-	return "follow the health detail; Ceph's documentation of health checks explains " + name, false
+	return "see ceph health detail; Ceph's documentation of health checks explains " + name, false
 }

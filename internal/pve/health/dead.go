@@ -107,9 +107,9 @@ func (s symptoms) ofStorage(entry config.Section) string {
 	case !s.settled, entry.Is("disable"):
 		return ""
 	case s.stuckOnLUN && onLUN:
-		return "it is not reported, and a multipath device has no path"
+		return "the storage reports no status, and a multipath device has no path"
 	case s.round-s.reported[entry.ID] > reportGap:
-		return "it is not active"
+		return "the storage is not active"
 	}
 	return ""
 }
@@ -137,7 +137,7 @@ func (r *Report) deadStorages(source Node, nodes []Node, loads rrd) {
 			r.add(pve.Finding{
 				Severity: pve.Critical, Node: n.Host, Check: "storage", Subject: place, Follows: follows,
 				Fault: pve.StorageProblem(n.Host, place), Losses: []pve.Loss{{Node: n.Host, Part: place}},
-				Saw:  fmt.Sprintf("storage %s has failed under %s: %s", place, few(users[place]), why),
+				Saw:  fmt.Sprintf("storage %s has failed while in use by %s: %s", place, few(users[place]), why),
 				Look: "timeout 30 pvesm status", Remedy: "bring the storage back, then check these guests",
 			})
 		}

@@ -64,7 +64,7 @@ func (n Node) pemEnd(name string) (time.Time, error) {
 	}
 	block, _ := pem.Decode([]byte(text))
 	if block == nil {
-		return time.Time{}, errors.New("it contains no certificate")
+		return time.Time{}, errors.New("the file contains no certificate")
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -117,7 +117,7 @@ func expires(end, now time.Time) string {
 }
 
 func (u *Upkeep) subscription(n Node) {
-	const look, renew = "pvesubscription get", "renew it, then run pvesubscription update --force"
+	const look, renew = "pvesubscription get", "renew the subscription, then run pvesubscription update --force"
 	text, err := n.text(subscriptionRead.Name, 1)
 	fields := map[string]string{}
 	for line := range strings.Lines(text) {
@@ -138,7 +138,7 @@ func (u *Upkeep) subscription(n Node) {
 	switch {
 	case e.Status == "":
 		e.Due = false
-		u.unreadable(n, e.Kind, "/etc/subscription", cmp.Or(err, errors.New("it contains no status")), look)
+		u.unreadable(n, e.Kind, "/etc/subscription", cmp.Or(err, errors.New("the file contains no status")), look)
 	case e.Status != "active":
 		u.warnOf(invalid, "the subscription is "+e.Status, look, renew)
 	case n.Time.Sub(time.Unix(checked, 0)) > maxAge:

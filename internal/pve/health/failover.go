@@ -69,6 +69,6 @@ func (u *Upkeep) strandedGuests(source Node) {
 		u.warnOf(checks.Problem{Check: "stranded", Subject: node, Level: len(stranded[node]), Legacy: "guests"},
 			fmt.Sprintf("%s cannot be started or backed up: the config is in %s, and there is no such node", few(stranded[node]), dir),
 			"ls "+dir+"/qemu-server "+dir+"/lxc",
-			"make sure that the guest runs nowhere else, then move its config to the directory of the node that has its disks")
+			"make sure that the guest is not running on another node, then move its config to the directory of the node that has its disks")
 	}
 }

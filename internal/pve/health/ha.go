@@ -50,7 +50,7 @@ func (r *Report) haDaemons(s *ha.State, members []pve.NodeState) {
 	switch {
 	case s.Manager == nil:
 		r.add(pve.Finding{
-			Severity: pve.Critical, Check: "ha", Fault: pve.HAProblem("master"), Saw: "guests are under HA and no CRM has ever run",
+			Severity: pve.Critical, Check: "ha", Fault: pve.HAProblem("master"), Saw: "guests are managed by HA, but no CRM has ever run",
 			Look: "systemctl status pve-ha-crm", Remedy: "systemctl enable --now pve-ha-crm pve-ha-lrm on the nodes",
 		})
 	case s.Now.Sub(s.Manager.Time) > stale:
@@ -88,8 +88,8 @@ func (r *Report) haServices(s *ha.State, h *HA) {
 	remedies := map[string]string{
 		"error":    "fix the cause; ha-manager set <sid> --state disabled, wait until it is stopped, then --state started",
 		"fence":    "the node is being fenced: its guests start elsewhere in two or three minutes",
-		"recovery": "no node can take them: check the HA rules and the remaining nodes",
-		"freeze":   "they continue when their node's HA services are back",
+		"recovery": "no node can run these guests: check the HA rules and the remaining nodes",
+		"freeze":   "HA manages these guests again when their node's HA services are running",
 	}
 	for _, sid := range slices.Sorted(maps.Keys(s.Manager.Services)) {
 		v := s.Manager.Services[sid]
@@ -129,12 +129,13 @@ func (r *Report) haLeftovers(s *ha.State) {
 		fault.Causes = r.Offline(node)
 		r.add(pve.Finding{
 			Severity: pve.Warning, Node: node, Check: "maintenance", Follows: follows, Saw: node + " is in maintenance: no HA guest runs there", Look: "ha-manager status",
-			Remedy: "ha-manager crm-command node-maintenance disable " + node + ", if no one is working on it", Fault: fault,
+			Remedy: "ha-manager crm-command node-maintenance disable " + node + ", if no one is working on the node", Fault: fault,
 		})
 	}
 	if s.Manager.Disarmed != "" {
 		r.add(pve.Finding{
-			Severity: pve.Warning, Check: "maintenance", Saw: "HA is disarmed (" + s.Manager.Disarmed + "): no guest is recovered", Look: "ha-manager status", Remedy: "ha-manager crm-command arm-ha, if no one is working on the network",
+			Severity: pve.Warning, Check: "maintenance", Saw: "HA is disarmed (" + s.Manager.Disarmed + "): guests are not recovered after a failure",
+			Look: "ha-manager status", Remedy: "ha-manager crm-command arm-ha, if no one is working on the network",
 			Fault: pve.HAProblem("disarmed"),
 		})
 	}

@@ -22,7 +22,10 @@ func (r *Report) jobs(n Node) {
 	}
 	r.Jobs[n.Host] = list
 	for _, j := range list {
-		f := pve.Finding{Severity: pve.Info, Node: n.Host, Check: "jobs", Look: "systemctl status " + j.Unit, Remedy: "pxrun resume " + j.Run + " reattaches to it, if no run is attached"}
+		f := pve.Finding{
+			Severity: pve.Info, Node: n.Host, Check: "jobs", Look: "systemctl status " + j.Unit,
+			Remedy: "pxrun resume " + j.Run + " reattaches to the job, if no run is attached",
+		}
 		f.Run = j.Run
 		f.Subject = j.Unit
 		what := j.Name
@@ -33,13 +36,13 @@ func (r *Report) jobs(n Node) {
 		case "running":
 			f.Saw = fmt.Sprintf("the job %q of run %s is running", what, j.Run)
 		case "done":
-			f.Saw = fmt.Sprintf("the job %q of run %s has ended with exit %d, and no run has collected its result", what, j.Run, j.Exit)
+			f.Saw = fmt.Sprintf("the job %q of run %s exited with status %d, and no run has collected its result", what, j.Run, j.Exit)
 			f.Look = "tail /run/pxrun/" + j.Unit + "/out"
-			f.Remedy = "pxrun resume " + j.Run + " collects it; pxrun release " + n.Host + " removes it; so does a restart of the node"
+			f.Remedy = "pxrun resume " + j.Run + " collects the result; pxrun release " + n.Host + " or a reboot of the node discards the result"
 		default:
 			f.Saw = fmt.Sprintf("the job %q of run %s was killed", what, j.Run)
 			f.Look = "journalctl -u " + j.Unit
-			f.Remedy = "pxrun resume " + j.Run + " starts it again; a restart of the node removes it"
+			f.Remedy = "pxrun resume " + j.Run + " starts the job again; a reboot of the node removes the job"
 		}
 		r.add(f)
 	}

@@ -10,5 +10,5 @@ func (Local) migration(text string) []pve.Finding {
 	if why == "" {
 		return nil
 	}
-	return []pve.Finding{{Saw: "live migrations to it fail: " + why, Look: look, Remedy: sshd.MigrationRemedy}}
+	return []pve.Finding{{Saw: "live migrations to this node fail: " + why, Look: look, Remedy: sshd.MigrationRemedy}}
 }

@@ -31,13 +31,13 @@ func (f MissingFix) Blocked() bool { return f.Rejected || f.HeldByApt || f.HeldB
 func (f MissingFix) Advice() string {
 	switch {
 	case f.Rejected:
-		return "it was rejected after a rollback. To install it: " + packages.HowToAllow(f.Package)
+		return "this version is blocked after a rollback. To install it: " + packages.HowToAllow(f.Package)
 	case f.HeldByArgument:
-		return "the upgrade's argument hold names it. Remove it there, and run apt-mark unhold " + f.Package
+		return "the package is listed in the upgrade's hold argument. Remove it from that list, and run apt-mark unhold " + f.Package
 	case f.HeldByApt:
-		return "apt holds it. Run apt-mark unhold " + f.Package
+		return "the package is on hold in apt. Run apt-mark unhold " + f.Package
 	}
-	return "apt keeps it back, or no upgrade has finished. To see why, run apt-get -s install " + f.Package
+	return "apt keeps the package back, or no upgrade has finished. To see why, run apt-get -s install " + f.Package
 }
 
 // ReadMissingFixes adds the rejected security updates, which apt does not list as upgradable, to a node's pending ones.

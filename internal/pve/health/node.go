@@ -61,9 +61,9 @@ func (r *Report) fileSystems(n Node, l *Load) {
 		if severity == "" && fs.Mount == "/boot" && fs.Free < bootNeeds {
 			severity = pve.Warning
 		}
-		remedy := "remove old backups, images or kernels, or make it larger"
+		remedy := "remove old backups, images or kernels, or enlarge the file system"
 		if fs.Mount == "/boot" {
-			remedy = "make it larger, or remove old kernels: " + packages.HowToRemoveKernels
+			remedy = "enlarge the file system, or remove old kernels: " + packages.HowToRemoveKernels
 		}
 		if severity != "" {
 			r.add(pve.Finding{
@@ -189,7 +189,7 @@ func (r *Report) replication(n Node) {
 	for _, guest := range slices.Sorted(maps.Keys(guests)) {
 		f := pve.Finding{
 			Severity: pve.Warning, Node: n.Host, Check: "replication", Subject: guest, Look: "pvesr status",
-			Remedy: "fix the cause; an enabled job is retried within 30 minutes, or by pvesr schedule-now",
+			Remedy: "fix the cause; an enabled job is retried within 30 minutes, or immediately with pvesr schedule-now",
 		}
 		var saw, targets []string
 		for _, target := range slices.Sorted(maps.Keys(guests[guest])) {
@@ -226,8 +226,8 @@ func (r *Report) tasks(n Node) {
 	}
 	if count > 0 {
 		r.add(pve.Finding{
-			Severity: pve.Info, Node: n.Host, Check: "tasks", Saw: fmt.Sprintf("%d of the last tasks failed, the latest: %s", count, last),
-			Look: "pvenode task list --errors 1", Remedy: "see the log of the task",
+			Severity: pve.Info, Node: n.Host, Check: "tasks", Saw: fmt.Sprintf("%d of the recent tasks failed, most recently: %s", count, last),
+			Look: "pvenode task list --errors 1", Remedy: "see the task log",
 		})
 	}
 }

@@ -12,7 +12,7 @@ func (u *Upkeep) oldCode(s Snapshot) {
 	for i, n := range s.Nodes {
 		old, err := oldcode.Of(n.answers)
 		if err != nil {
-			u.unreadable(n, oldcode.Check, "which processes run old code", err, oldcode.Look)
+			u.unreadable(n, oldcode.Check, "the list of outdated processes", err, oldcode.Look)
 			continue
 		}
 		siteNodes = max(siteNodes, n.siteNodes())

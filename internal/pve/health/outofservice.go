@@ -25,19 +25,19 @@ func (r *Report) outOfService(n Node, work atWork) {
 	written, err := drainrecord.Parse([]byte(text))
 	if err != nil {
 		f.Remedy = "revert the temporary changes that pxrun status lists, then remove the file"
-		f.Saw = "a run has taken it out of service, and its record cannot be parsed: " + err.Error()
+		f.Saw = "a run has taken the node out of service, and its drain record cannot be parsed: " + err.Error()
 		r.add(f)
 		return
 	}
 	f.Run = written.Run
-	f.Saw = fmt.Sprintf("run %s took it out of service at %s and has not returned it to service; guests that ran on it: %d",
+	f.Saw = fmt.Sprintf("run %s took the node out of service at %s and has not returned it to service; guests that ran on it: %d",
 		written.Run, time.Unix(written.Since, 0).Format("2006-01-02 15:04 MST"), len(written.Guests))
 	if work.on(written.Run) {
-		f.Saw = fmt.Sprintf("run %s has had it out of service since %s and is still running; guests that ran on it: %d",
+		f.Saw = fmt.Sprintf("run %s took the node out of service at %s and is still running; guests that ran on it: %d",
 			written.Run, time.Unix(written.Since, 0).Format("2006-01-02 15:04 MST"), len(written.Guests))
 	}
 	if written.InPlace {
-		f.Saw = fmt.Sprintf("run %s began to upgrade it beside its guests at %s and has not finished",
+		f.Saw = fmt.Sprintf("run %s started to upgrade the node without a drain at %s and has not finished",
 			written.Run, time.Unix(written.Since, 0).Format("2006-01-02 15:04 MST"))
 	}
 	r.add(f)

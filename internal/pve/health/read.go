@@ -224,7 +224,7 @@ func (s Snapshot) States() []pve.NodeState {
 }
 
 // errAbsent is the answer to a read of what is not there.
-var errAbsent = errors.New("not there")
+var errAbsent = errors.New("not found")
 
 // text is the answer to a read. A read of something that is not there gives errAbsent.
 func (n Node) text(name string, okay ...int) (string, error) {
@@ -235,7 +235,7 @@ func (n Node) text(name string, okay ...int) (string, error) {
 	case a.RC == 0 || slices.Contains(okay, a.RC):
 		return string(a.Text), nil
 	case a.Hung():
-		return "", errors.New("no answer within its time limit")
+		return "", errors.New("no response within the time limit")
 	case strings.Contains(string(a.Text), "No such file or directory"), a.RC == 127:
 		return "", errAbsent
 	}

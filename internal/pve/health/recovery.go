@@ -54,17 +54,17 @@ type RecoveryPoint struct {
 type loss struct{ fault, why, remedy string }
 
 var (
-	noJob     = loss{"", "are in no enabled backup job", "add them to a job, for example with the module backup_job"}
+	noJob     = loss{"", "are not in any enabled backup job", "add them to a job, for example with the module backup_job"}
 	noStorage = loss{"", "have no backup outside the cluster", "back them up to a Backup Server or a share elsewhere"}
 	damaged   = loss{"damaged", "have only damaged backups", "back them up again, and check the disks of the storage"}
-	noKey     = loss{"key", "need a key that their storage lacks", "give the storage its old key, or back them up again"}
+	noKey     = loss{"key", "need an encryption key that their backup storage does not have", "restore the storage's old key, or back up the guests again"}
 )
 
 // recovery returns the unrecoverable guests by their reason.
 func (u *Upkeep) recovery(s Snapshot, lists *BackupLists) map[loss][]string {
 	r := &u.Recovery
 	if !s.decided() {
-		r.Error = "no quorate node answers"
+		r.Error = "no quorate node is reachable"
 		return nil
 	}
 	source := s.Nodes[s.shared]
@@ -153,22 +153,22 @@ func (l *BackupLists) choose(s Snapshot) (chosen map[string][]storage.Backup, lo
 func (u *Upkeep) warnOfLosses(by map[loss][]string) {
 	for _, l := range []loss{noKey, damaged, noStorage, noJob} {
 		u.warnOfBackups(by[l], l.fault, pve.Finding{
-			Check: "recovery", Group: "guests that cannot be restored after a disaster, as they " + l.why, Remedy: l.remedy,
+			Check: "recovery", Group: "guests that cannot be restored after a disaster because they " + l.why, Remedy: l.remedy,
 		})
 	}
 	others := func(ids []string, named loss, saw, look, remedy string) {
 		ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return slices.Contains(by[named], id) })
 		u.warnOfBackups(ids, "", pve.Finding{Check: "backup", Group: saw, Look: look, Remedy: remedy})
 	}
-	others(u.Backups.Never, noStorage, "guests in a backup job that have no backup on record",
+	others(u.Backups.Never, noStorage, "guests in a backup job that have no recorded backup",
 		"pvenode task list --typefilter vzdump", "run the job, or wait for its first run")
-	others(u.Backups.Uncovered, noJob, "guests in no enabled backup job", "cat /etc/pve/jobs.cfg", noJob.remedy)
+	others(u.Backups.Uncovered, noJob, "guests without an enabled backup job", "cat /etc/pve/jobs.cfg", noJob.remedy)
 	var partly []string
 	for _, id := range slices.Sorted(maps.Keys(u.Recovery.LeftOut)) {
 		partly = append(partly, id+" ("+strings.Join(u.Recovery.LeftOut[id], " ")+")")
 	}
 	u.warnOfBackups(partly, "partial", pve.Finding{
-		Severity: pve.Info, Check: "recovery", Group: "guests with a disk or mount point outside their backups",
+		Severity: pve.Info, Check: "recovery", Group: "guests with a disk or mount point that is excluded from backups",
 		Remedy: "set backup=1 where the data is needed; a bind mount needs a backup of its own",
 	})
 }
@@ -180,7 +180,7 @@ func recoveryProblem(subject string) checks.Problem {
 func (u *Upkeep) openRecovery(n Node) {
 	text, why := n.answers.Get("u_recovery").Found()
 	if why != "" {
-		u.warnOf(recoveryProblem(subjectUnread), "cannot read whether a recovery is open: "+why, "cat "+RecoveryFile, "")
+		u.warnOf(recoveryProblem(subjectUnread), "cannot check for an unfinished recovery: "+why, "cat "+RecoveryFile, "")
 	}
 	if text == nil {
 		return
@@ -190,18 +190,18 @@ func (u *Upkeep) openRecovery(n Node) {
 		Guests []int
 	}
 	u.Recovery.Open = true
-	saw := "a recovery is open"
+	saw := "a recovery is unfinished"
 	if json.Unmarshal(text, &record) == nil && record.Since > 0 {
 		u.Recovery.OpenSince = time.Unix(record.Since, 0).UTC()
-		saw += " since " + u.Recovery.OpenSince.Format("2006-01-02 15:04 MST")
+		saw += ", started " + u.Recovery.OpenSince.Format("2006-01-02 15:04 MST")
 	}
-	u.warnOf(recoveryProblem("open"), saw+": its guests get no backups", "cat "+RecoveryFile, "end it with pxrun apply recover_complete")
+	u.warnOf(recoveryProblem("open"), saw+": the recovered guests are not backed up", "cat "+RecoveryFile, "finish it with pxrun apply recover_complete")
 	jobs, _ := backupJobs(n) // the check of backups reports an error
 	for _, job := range jobs {
 		if slices.ContainsFunc(job.guests, func(id int) bool { return slices.Contains(record.Guests, id) }) {
 			u.warnOf(recoveryProblem("job:"+job.id),
-				"backup job "+job.id+" covers guests of the open recovery, and may prune their old backups",
-				"cat /etc/pve/jobs.cfg", "disable it, or run pxrun apply recover again")
+				"backup job "+job.id+" covers guests of the unfinished recovery, and may prune their old backups",
+				"cat /etc/pve/jobs.cfg", "disable the job, or run pxrun apply recover again")
 		}
 	}
 }

@@ -58,7 +58,7 @@ func raidLoss(state, details string) (missing int, how string) {
 	switch disks := raidDisks.FindStringSubmatch(details); {
 	case disks != nil && strings.Contains(disks[1], "_"):
 		missing = strings.Count(disks[1], "_")
-		return missing, fmt.Sprintf("degraded: it lacks %d of %d disks", missing, len(disks[1]))
+		return missing, fmt.Sprintf("degraded: missing %d of %d disks", missing, len(disks[1]))
 	case state != "active" && !isContainer:
 		return 1, state
 	}
@@ -108,7 +108,7 @@ func (l Local) multipath(text string) (found []pve.Finding) {
 		}
 		f := degraded(pve.Finding{
 			Subject: wwid, Saw: fmt.Sprintf("the multipath device %s has %d of %d paths", wwid, working, expected),
-			Remedy: "check the adapters, cables and portals that lead to it",
+			Remedy: "check the adapters, cables and portals that lead to the device",
 		}, expected-working)
 		f.Losses = losses(wwid, expected)[working:] // numbered by what is left, which holds when failed paths leave the list
 		found = append(found, f)
@@ -144,7 +144,7 @@ func (Local) bonds(text string) (found []pve.Finding) {
 		}
 		found = append(found, degraded(pve.Finding{
 			Subject: bond, Saw: "the bond " + bond + " is degraded: " + few(lost[bond]),
-			Remedy: "check the cable, the port of the switch, and the card's name and driver",
+			Remedy: "check the cable, the switch port, and the card's name and driver",
 		}, len(lost[bond])))
 	}
 	return found

@@ -51,7 +51,7 @@ func (u *Upkeep) rejected(n Node, b packages.Boot) {
 	switch bad := b.RejectedNext(); {
 	case bad != "":
 		override, _ := b.Overriding(bad)
-		u.warn(n.Host, "rejected", "the next boot uses the rejected kernel "+bad, look, cmp.Or(override.Fix, upgradeRemedy))
+		u.warn(n.Host, "rejected", "the next boot uses the blocked kernel "+bad, look, cmp.Or(override.Fix, upgradeRemedy))
 	case b.Stays() && b.Settled().Pin != b.Pin:
 		u.warnOf(checks.Problem{Check: "rejected", Node: n.Host, Subject: "pin"},
 			"pxrun's pin on kernel "+b.Pin+" is no longer needed", look, upgradeRemedy)

@@ -25,9 +25,9 @@ func (Local) reloads(text string) (found []pve.Finding) {
 		name := strings.TrimSuffix(unit["Id"], ".service")
 		found = append(found, pve.Finding{
 			Subject: name,
-			Saw:     name + " has failed to reload (" + result + "): it runs its old code, and may not start again",
+			Saw:     name + " has failed to reload (" + result + "): it still runs the old version, and may not start again",
 			Look:    "journalctl -n 30 -u " + name,
-			Remedy:  "remove the cause, then: systemctl reload " + name,
+			Remedy:  "fix the cause, then: systemctl reload " + name,
 		})
 	}
 	return found

@@ -209,8 +209,8 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 		r.statistics(source, rrd, members)
 	} else if r.Formed || r.Standalone {
 		r.add(pve.Finding{
-			Severity: pve.Critical, Check: "pmxcfs", Saw: "no node that answers has /etc/pve: high availability, storages and guests could not be checked",
-			Look: "systemctl status pve-cluster", Remedy: "bring pve-cluster back on a node",
+			Severity: pve.Critical, Check: "pmxcfs", Saw: "/etc/pve is not available on any reachable node: HA, storages and guests could not be checked",
+			Look: "systemctl status pve-cluster", Remedy: "start pve-cluster on a node",
 		})
 	}
 	for _, storage := range r.Storages {
@@ -237,7 +237,7 @@ func (r *Report) stale(source Node) {
 	}
 	r.add(pve.Finding{
 		Severity: pve.Warning, Node: source.Host, Check: "stale", Follows: follows,
-		Saw:  "the HA, storage and guest data is what " + source.Host + " had before quorum was lost",
+		Saw:  "the HA, storage and guest data may be outdated: " + source.Host + " last updated it before quorum was lost",
 		Look: "pvecm status", Remedy: "restore quorum and check again",
 	})
 }

@@ -42,8 +42,8 @@ func (r *Report) guests(n Node, s *ha.State, loads rrd) {
 			r.add(pve.Finding{
 				Severity: pve.Warning, Node: g.Node, Check: "guests",
 				Fault: checks.Problem{Check: "paused", Node: r.host(g.Node), Subject: fmt.Sprint(g.Type, g.ID)},
-				Saw:   fmt.Sprintf("vm %d is paused by an error: %s", g.ID, g.Status),
-				Look:  fmt.Sprintf("qm status %d --verbose", g.ID), Remedy: "remove the cause, then resume or restart the VM",
+				Saw:   fmt.Sprintf("vm %d is paused because of an error: %s", g.ID, g.Status),
+				Look:  fmt.Sprintf("qm status %d --verbose", g.ID), Remedy: "fix the cause, then resume or restart the VM",
 			})
 		}
 	}
@@ -147,7 +147,7 @@ func (r *Report) fullStorage(s Storage, use StorageUse) {
 		r.add(pve.Finding{
 			Severity: use.Severity(), Check: "storage", Fault: use.Problem(s.ID, s.Shared),
 			Saw:  strings.TrimSuffix(fmt.Sprintf("%s is %d %% full on %s", s.ID, use.Percent(), use.Node), " on "),
-			Look: "pvesm status --storage " + s.ID, Remedy: "remove what is not needed, or make it larger",
+			Look: "pvesm status --storage " + s.ID, Remedy: "remove unneeded data, or enlarge the storage",
 		})
 	}
 }
@@ -160,7 +160,8 @@ func (r *Report) statistics(n Node, loads rrd, members []pve.NodeState) {
 	for _, m := range members {
 		if m.Writable && !loads.nodes[m.Hostname] && !loads.young[m.Hostname] {
 			r.add(pve.Finding{
-				Severity: pve.Warning, Node: m.Host, Check: "statistics", Saw: "it has not reported its load for five minutes", Look: "systemctl status pvestatd", Remedy: "systemctl restart pvestatd; a storage that hangs stops it",
+				Severity: pve.Warning, Node: m.Host, Check: "statistics", Saw: "the node has not reported its load for five minutes",
+				Look: "systemctl status pvestatd", Remedy: "systemctl restart pvestatd; a hanging storage can block pvestatd",
 			})
 		}
 	}
@@ -195,7 +196,8 @@ func (r *Report) memory(loads rrd, s Snapshot) {
 		elsewhere := total - free[n.Hostname]
 		if _, here := free[n.Hostname]; here && needs[n.Hostname] > elsewhere {
 			r.add(pve.Finding{
-				Severity: pve.Warning, Node: n.Host, Check: "memory", Saw: fmt.Sprintf("its running guests may use %s, and %s is free on all other nodes together", size(needs[n.Hostname]), size(elsewhere)),
+				Severity: pve.Warning, Node: n.Host, Check: "memory",
+				Saw:  fmt.Sprintf("the node's running guests may use %s, but only %s is free on all other nodes together", size(needs[n.Hostname]), size(elsewhere)),
 				Look: "pvesh get /cluster/resources --type node", Remedy: "add memory to other nodes: otherwise this node cannot be drained and its failure cannot be tolerated",
 			})
 		}

@@ -32,9 +32,9 @@ func (r *Report) openIncidents(source Node) {
 		if f, lasts := lists.Find(r.Findings, func(f pve.Finding) bool { return f.Problem().Name() == problem.Name() }); lasts {
 			problem = f.Problem()
 		}
-		remedy := "find its cause; the plan of the upgrade says how to accept it"
+		remedy := "find the cause; the upgrade's plan shows how to accept the incident"
 		if i.WayBack {
-			remedy += ". To take the update back: pxrun apply rollback"
+			remedy += ". To roll back the update: pxrun apply rollback"
 		}
 		r.add(pve.Finding{
 			Severity: pve.Warning, Check: "incidents", Fault: problem, Brief: strings.TrimPrefix(i.Node+": "+i.What, ": "),

@@ -53,11 +53,11 @@ func (u *Upkeep) updates(n Node, cache UpdateCache, rejected packages.Rejections
 	case lists.Fetched.IsZero():
 		up.Incomplete = "apt's sources have changed since the package lists were fetched"
 	case !lists.PVE:
-		up.Incomplete = "apt has no package list of Proxmox VE"
+		up.Incomplete = "apt has no package list for Proxmox VE"
 	case !lists.Open && !slices.ContainsFunc(u.Expiries, func(e Expiry) bool { return e.Node == n.Host && e.Status == "active" }):
 		up.Incomplete = "the enterprise repository needs an active subscription"
 	case up.Security == nil:
-		up.Incomplete = "apt has no package list of Debian's security updates"
+		up.Incomplete = "apt has no package list for Debian's security updates"
 	case up.Age > listsOutdated:
 		up.Incomplete = fmt.Sprintf("the package lists are %d days old", up.Age/day)
 	}

@@ -164,7 +164,7 @@ func (u *Upkeep) reboot(n Node, kernels packages.Boot, err error) *Reboot {
 		err = errors.New(kernels.Doubt())
 	}
 	if err != nil {
-		u.unreadable(n, "reboot", "whether a reboot is due", err, "uname -r; ls /boot")
+		u.unreadable(n, "reboot", "the reboot status", err, "uname -r; ls /boot")
 		return nil
 	}
 	due, reasons := kernels.Reboot(packages.RebootAuto)
@@ -183,7 +183,7 @@ func (u *Upkeep) reboot(n Node, kernels packages.Boot, err error) *Reboot {
 func (u *Upkeep) nextBoot(n Node, kernels packages.Boot) {
 	found, err := boot.Pending(n.answers, kernels)
 	if err != nil {
-		u.unreadable(n, "next_boot", "what will change at the next boot", err, "")
+		u.unreadable(n, "next_boot", "the changes pending for the next boot", err, "")
 	}
 	for _, f := range found {
 		// Without any kernel, or in the middle of an installation, another finding says it better.

@@ -122,7 +122,7 @@ func (p Pool) findings() (found []pve.Finding) {
 	state := strings.TrimSuffix("is "+p.state+": "+few(lost), ": ")
 	switch {
 	case !p.serves():
-		f := about(":suspended", state, "bring its disks back, then "+reset)
+		f := about(":suspended", state, "reconnect the pool's disks, then "+reset)
 		f.Severity, f.Degraded = pve.Critical, true
 		f.Losses = []pve.Loss{{Part: p.Name}}
 		return []pve.Finding{f}
@@ -140,7 +140,7 @@ func (p Pool) findings() (found []pve.Finding) {
 		found = append(found, f)
 	}
 	if p.damaged {
-		found = append(found, about(":data", "has damaged data", "restore what zpool status -v lists, then scrub the pool"))
+		found = append(found, about(":data", "has damaged data", "restore the files that zpool status -v lists, then scrub the pool"))
 	}
 	if p.Percent >= fullWarning { // the storages on it have the warning
 		f := about(":full", fmt.Sprintf("is %d %% full", p.Percent), "remove old snapshots and volumes")

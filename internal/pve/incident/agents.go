@@ -12,7 +12,7 @@ func (s search) silentAgents(n node) (all []candidate) {
 		if answered && !slices.Contains(n.agents, key) {
 			all = append(all, candidate{node: &n, Incident: Incident{
 				Kind: Agent, Node: n.host, At: n.now, Seen: true, subject: key,
-				What: "the guest agent of " + s.describe(key) + " answered on " + from + " before, and is silent now",
+				What: "the guest agent of " + s.describe(key) + " responded on " + from + " before, but no longer responds",
 				Look: "qm guest cmd " + strconv.Itoa(s.guest(key).ID) + " ping",
 			}})
 		}

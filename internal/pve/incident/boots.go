@@ -49,9 +49,9 @@ func (s search) boots(n node) (found []candidate) {
 		case s.plannedReboot(c):
 			c.What = "pxrun rebooted the node"
 		case ended.ending.IsZero():
-			c.What = "it booted without a shutdown: it was fenced, crashed or lost power"
+			c.What = "the node booted without a clean shutdown: it was fenced, crashed or lost power"
 		default:
-			c.What = "it was shut down outside pxrun, and booted"
+			c.What = "the node was shut down and booted again, but not by pxrun"
 		}
 		c.Name = c.series() + "@" + next.id[:min(len(next.id), 8)] // a time from the uptime differs between readings
 		found = append(found, c)

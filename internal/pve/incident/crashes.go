@@ -55,9 +55,9 @@ func (e end) describe() string {
 	case !e.suspect():
 		return "ended"
 	case e.early:
-		return "crashed: it ended right after its start"
+		return "crashed: it stopped right after starting"
 	}
-	return fmt.Sprintf("crashed: it has ended by itself %d times", e.count)
+	return fmt.Sprintf("crashed: it has stopped unexpectedly %d times", e.count)
 }
 
 // witness is a trace of how a VM has ended.

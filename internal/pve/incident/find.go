@@ -86,10 +86,10 @@ func (s search) candidates() (all []candidate) {
 
 func (s search) onNode(n node) []candidate {
 	if n.silent != "" {
-		return s.unread(n, "it does not answer: "+n.silent)
+		return s.unread(n, "the node is not responding: "+n.silent)
 	}
 	if len(n.unread) > 0 { // half of the traces would make a crash of a shutdown
-		return s.unread(n, "its traces cannot be read: "+strings.Join(n.unread, "; "))
+		return s.unread(n, "cannot read the node's logs or state: "+strings.Join(n.unread, "; "))
 	}
 	mark, marked := s.mark.Nodes[n.host]
 	if !marked { // its mark is this reading

@@ -165,7 +165,7 @@ func (n *node) tryAfter(ctx context.Context, connect health.Connector, mark Node
 		answers, err = frame.Ask(ctx, conn, transport.Command{Script: script, Timeout: 2 * time.Minute})
 	}
 	if err != nil {
-		n.silent = "its functions could not be tried: " + err.Error()
+		n.silent = "cannot test the node's API and tools: " + err.Error()
 		n.tried = tried{}
 		return
 	}

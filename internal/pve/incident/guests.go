@@ -33,7 +33,7 @@ func (s search) pausedGuests() (all []candidate) {
 		if g.PausedByError() {
 			all = append(all, candidate{fault: g.Status, Incident: Incident{
 				Kind: Paused, Node: g.Node, At: s.now(), Seen: true, subject: keyOf(g), trouble: "paused:" + keyOf(g),
-				What: s.describe(keyOf(g)) + " is paused by an error: " + g.Status,
+				What: s.describe(keyOf(g)) + " is paused because of an error: " + g.Status,
 				Look: "qm status " + strconv.Itoa(g.ID) + " --verbose",
 			}})
 		}
@@ -111,7 +111,7 @@ func (r Reading) LeftDown(since Mark, incidents []Incident) (lines []string) {
 		}
 		for _, g := range r.Report.GuestList {
 			if g.Node == n.hostname && since.ran(keyOf(g)) && !slices.Contains(n.running, keyOf(g)) {
-				lines = append(lines, n.host+": "+r.describe(keyOf(g))+" ran before, and does not run")
+				lines = append(lines, n.host+": "+r.describe(keyOf(g))+" was running before, but is not running now")
 			}
 		}
 	}

@@ -127,7 +127,7 @@ func nodeOf(state pve.NodeState, answers frame.Answers) node {
 		n.silent, _, _ = strings.Cut(transport.Explain(state.Err), "\n")
 		return n
 	case n.now.IsZero() || n.boot == "":
-		n.silent = "it does not tell its time and boot ID"
+		n.silent = "cannot read its time and boot ID"
 		return n
 	}
 	text := func(name, what string) string {
@@ -145,8 +145,8 @@ func nodeOf(state pve.NodeState, answers frame.Answers) node {
 	n.running = strings.Fields(strings.ReplaceAll(text("i_running", "the running guests"), ":", ""))
 	n.agents = strings.Fields(text("i_agents", "the guest agents"))
 	n.devices = parseDevices(string(answers.Text("i_devices")))
-	n.backupLogs = parseBackupLogs(text("i_backups", "the logs of backups"))
-	n.replication = parseReplication(text("i_replication", "the state of replication"))
+	n.backupLogs = parseBackupLogs(text("i_backups", "the backup logs"))
+	n.replication = parseReplication(text("i_replication", "the replication state"))
 	seconds, _, _ := strings.Cut(text("i_uptime", "the uptime"), " ")
 	uptime, _ := time.ParseDuration(seconds + "s") // without it, a boot is dated now
 	n.booted = n.now.Add(-uptime)
@@ -157,7 +157,7 @@ func (n *node) cannotRead(what string, a frame.Answer) {
 	why, _, _ := strings.Cut(strings.TrimSpace(string(a.Text)), "\n")
 	switch {
 	case a.Hung():
-		why = "no answer within its time limit"
+		why = "no response within the time limit"
 	case why == "":
 		why = fmt.Sprintf("exit status %d", a.RC)
 	}

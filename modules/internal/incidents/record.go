@@ -91,17 +91,17 @@ func parse(text []byte) (*record, error) {
 		return nil, nil
 	}
 	refusal := &module.Refusal{
-		Gate: gate, Want: "the record of the unfinished update", Look: "cat " + file,
-		Fix: "check the cluster yourself, then remove the file",
+		Gate: gate, Want: "a readable record of the unfinished update", Look: "cat " + file,
+		Fix: "check the cluster manually, then remove the file",
 	}
 	var r record
 	switch err := json.Unmarshal(text, &r); {
 	case r.Format > format:
-		refusal.Saw, refusal.Fix = file+" is from a newer pxrun", "use that version"
+		refusal.Saw, refusal.Fix = file+" is from a newer pxrun", "use the newer pxrun version"
 	case err != nil:
 		refusal.Saw = file + " is damaged: " + err.Error()
 	case r.Mark.IsZero():
-		refusal.Saw = file + " is damaged: it has no mark"
+		refusal.Saw = file + " is damaged: it has no baseline"
 	default:
 		return &r, nil
 	}

@@ -18,10 +18,10 @@ import (
 const gate = watch.Gate
 
 const (
-	fixForward = "find out whether the update is the cause. If so, wait for a fixed version and apply anew: " +
-		"a resume keeps the old one"
-	fixBack     = "find out whether the update is the cause. If so, take it back: "
-	fixRollback = "find its cause: the update that is taken back does not explain it"
+	fixForward = "find out whether the update is the cause. If so, wait for a fixed version and start a new run: " +
+		"a resumed run would install the same version"
+	fixBack     = "find out whether the update is the cause. If so, roll it back: "
+	fixRollback = "find the cause of the incident: the update that is being rolled back does not explain it"
 )
 
 // CheckNames validates the argument accept_incidents.
@@ -46,7 +46,7 @@ func refusal(open []incident.Incident, down []string, updated map[string][]strin
 		if i.Node != "" && i.Kind != incident.Unread {
 			got[i.Node] = i.Packages
 		}
-		r := &module.Refusal{Gate: gate, Saw: i.Event(), Want: "no incident since the update began", Look: i.Look, Fix: fix}
+		r := &module.Refusal{Gate: gate, Saw: i.Event(), Want: "no incident since the upgrade started", Look: i.Look, Fix: fix}
 		if i.Look != "" && i.Node != "" {
 			r.Look = "on " + i.Node + ": " + i.Look
 		}

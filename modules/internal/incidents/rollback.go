@@ -83,7 +83,7 @@ func (w *Watch) endRollback(ctx context.Context, t module.Target) error {
 		return remove(ctx, t)
 	}
 	for _, i := range left {
-		t.Warn("", "the incident "+i.Problem().Name()+" stays open, since not all nodes went back: "+i.Event())
+		t.Warn("", "the incident "+i.Problem().Name()+" stays open, because not all nodes were rolled back: "+i.Event())
 	}
 	w.record = &record{Format: format, Run: t.Run(), Mark: w.reading.Mark(), Open: left}
 	return w.store(ctx, t)

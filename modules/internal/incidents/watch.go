@@ -94,10 +94,10 @@ func (w *Watch) Plan(ctx context.Context, t module.Target) error {
 		return w.refuse(t, open)
 	}
 	for _, i := range w.record.Open {
-		t.Warn("", "no further node gets the update unless the incident "+i.Problem().Name()+" is accepted: "+i.String())
+		t.Warn("", "no more nodes will be upgraded unless the incident "+i.Problem().Name()+" is accepted: "+i.String())
 	}
 	for _, i := range w.doubts {
-		t.Warn("", "no further node gets the update while this lasts: "+i.Event())
+		t.Warn("", "no more nodes will be upgraded while this fault lasts: "+i.Event())
 	}
 	return nil
 }
@@ -219,7 +219,7 @@ func (w *Watch) look(ctx context.Context, t module.Target) error {
 		return context.Cause(ctx)
 	}
 	if w.record.Mark.IsZero() {
-		return errors.New("look for incidents: no node answers")
+		return errors.New("cannot check for incidents: no node is reachable")
 	}
 	w.judge(t, false)
 	w.logDismissed(t)
@@ -244,7 +244,7 @@ func (w *Watch) lookElsewhere(ctx context.Context, t module.Target) {
 	}
 	found, dismissed, err := incident.Elsewhere(ctx)
 	if err != nil {
-		t.Warn("", "an incident on another cluster would not be seen: "+err.Error())
+		t.Warn("", "cannot check other clusters for incidents: "+err.Error())
 	}
 	w.elsewhere = found
 	w.dismissedElsewhere = dismissed
@@ -281,7 +281,7 @@ func (w *Watch) settle(ctx context.Context, t module.Target) error {
 	for len(w.doubts) > 0 && len(w.record.Open) == 0 {
 		limit := w.waitLimit(t)
 		if w.waited == 0 {
-			t.Warn("", fmt.Sprintf("waiting up to %.0f minutes for this to pass: %s", limit.Minutes(), w.doubts[0].Event()))
+			t.Warn("", fmt.Sprintf("waiting up to %.0f minutes for this fault to clear: %s", limit.Minutes(), w.doubts[0].Event()))
 		}
 		if max(w.waited, time.Since(began)) >= announceAfter { // reading a silent node takes time too
 			w.announceDoubts(t)

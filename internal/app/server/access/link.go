@@ -26,12 +26,12 @@ func NewLink(person string, announce func(secret string)) *Link {
 // Redeem uses a secret up. A nil Link accepts none.
 func (l *Link) Redeem(secret string) (Grant, error) {
 	if l == nil {
-		return Grant{}, errors.New("this server accepts no token in a link")
+		return Grant{}, errors.New("this server does not accept a token in a link")
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !sameSecret(secret, l.secret) {
-		return Grant{}, errors.New("the link is wrong or has been used: open the last one that pxrun serve printed")
+		return Grant{}, errors.New("the link is invalid or was already used: open the latest link that pxrun serve printed")
 	}
 	l.renew()
 	return Vouch(l.person), nil

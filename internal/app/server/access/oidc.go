@@ -92,7 +92,7 @@ func (p *Provider) Finish(ctx context.Context, attempt string, answer url.Values
 		return Grant{}, "", ErrStaleAttempt
 	}
 	if answer.Has("error") {
-		return Grant{}, "", fmt.Errorf("the provider answered %.40q", answer.Get("error"))
+		return Grant{}, "", fmt.Errorf("the identity provider returned %.40q", answer.Get("error"))
 	}
 	person, err := p.identify(oidc.ClientContext(ctx, p.client), attempt, answer.Get("code"))
 	if err = cmp.Or(err, checkName(person.Name)); err != nil {
@@ -131,7 +131,7 @@ func (p *Provider) identify(ctx context.Context, attempt, code string) (Person, 
 		if person.May(Look) {
 			return person, nil
 		}
-		return Person{}, errors.New("the ID token gives no role, and the UserInfo endpoint does not describe the account")
+		return Person{}, errors.New("the ID token grants no role, and the UserInfo endpoint does not describe the account")
 	}
 	more := details.person(p.config.Rules, p.config.GroupsClaim)
 	if !person.May(Look) {

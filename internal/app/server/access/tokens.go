@@ -96,7 +96,7 @@ func (s *Tokens) Revoke(by Person, t Token) error {
 	remove := func() error { return errors.Join(os.RemoveAll(s.path(t.ID)), safefile.SyncDir(s.dir)) }
 	err := s.audited(by, "token.revoke", t, remove)
 	if err != nil && remove() == nil {
-		return fmt.Errorf("token %s is revoked, but that is not on record: %w", t.ID, err)
+		return fmt.Errorf("token %s is revoked, but the audit log could not be written: %w", t.ID, err)
 	}
 	return err
 }

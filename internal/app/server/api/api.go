@@ -47,7 +47,7 @@ func (h handlers) serverOperations() []operation {
 			func(*http.Request, none) (object, error) { return document() }),
 		typed(get("/me", "getMe", "The name and role of the caller."),
 			func(r *http.Request, _ none) (access.Person, error) { return access.PersonOf(r.Context()), nil }),
-		typed(get("/audit", "listAudit", "The latest acts, newest first.").needs(access.Administer),
+		typed(get("/audit", "listAudit", "The latest audit log entries, newest first.").needs(access.Administer),
 			func(_ *http.Request, q auditQuery) (auditList, error) {
 				entries, err := h.Audit.Recent(cmp.Or(q.Limit, 100))
 				return auditList{entries}, err

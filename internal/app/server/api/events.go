@@ -22,11 +22,11 @@ const (
 )
 
 type eventsQuery struct {
-	After string `json:"after,omitempty" doc:"An event's id or a run's offset. With none, or an unknown one, the stream begins with the first event."`
+	After string `json:"after,omitempty" doc:"An event's id or a run's offset. If it is omitted or unknown, the stream starts with the first event."`
 }
 
 func (h handlers) eventsOperation() operation {
-	op := get("/runs/{run}/events", "followRun", "A run's events, past and live. The last one is end.")
+	op := get("/runs/{run}/events", "followRun", "A run's events, past and live. The last event has the type end.")
 	op.Stream, op.media = true, mediaEvents
 	op.headers = map[string]string{lastEventID: "Takes precedence over the parameter after."}
 	state := reflect.TypeFor[fleet.RunDetail]()
@@ -54,7 +54,7 @@ func (h handlers) eventsOperation() operation {
 }
 
 func (h handlers) changesOperation() operation {
-	op := get("/changes", "followChanges", "An event at once, and whenever the lists of sites, clusters, runs, plans or schedules may have changed.")
+	op := get("/changes", "followChanges", "Sends an event on connect, and whenever the lists of sites, clusters, runs, plans or schedules may have changed.")
 	op.Stream, op.media, op.events = true, mediaEvents, map[string]reflect.Type{"changed": reflect.TypeFor[none]()}
 	return raw(op, func(w http.ResponseWriter, r *http.Request, _ none) error {
 		var changed <-chan struct{}

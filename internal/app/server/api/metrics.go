@@ -16,7 +16,7 @@ import (
 )
 
 func (h handlers) metricsOperation() operation {
-	op := get("", "getMetrics", "Metrics in the Prometheus text format. A scrape contacts no cluster.")
+	op := get("", "getMetrics", "Metrics in the Prometheus text format. A scrape does not contact any cluster.")
 	op.Pattern, op.media = "GET /metrics", "text/plain"
 	return raw(op, func(w http.ResponseWriter, _ *http.Request, _ none) error {
 		var text bytes.Buffer
@@ -72,7 +72,7 @@ func (g gauges) runs(site string, byStatus map[string]int, schedules []fleet.Sch
 	counts := map[string]int{string(journal.Running): 0, string(journal.Interrupted): 0, fleet.StatusWaiting: 0, string(event.Failed): 0}
 	maps.Copy(counts, byStatus)
 	for _, status := range slices.Sorted(maps.Keys(counts)) {
-		g.Add("runs", "Runs on record, by status.", float64(counts[status]), "site", site, "status", status)
+		g.Add("runs", "Recorded runs, by status.", float64(counts[status]), "site", site, "status", status)
 	}
 	waiting := counts[fleet.StatusWaiting]
 	for _, s := range schedules {
@@ -92,25 +92,25 @@ func (g gauges) cluster(c fleet.Cluster) {
 	latest.Site, latest.Report.Cluster = c.Site, c.Name
 	g.AddCluster(latest)
 	labels := []string{"cluster", c.Name, "site", c.Site}
-	g.AddBool("cluster_reachable", "Whether a node answered the last attempt to read the cluster.", c.Health != fleet.HealthUnreachable, labels...)
-	g.age("cluster_reading_age_seconds", "Time since a node of the cluster last answered.", c.Read, labels...)
+	g.AddBool("cluster_reachable", "Whether a node responded to the last attempt to read the cluster.", c.Health != fleet.HealthUnreachable, labels...)
+	g.age("cluster_reading_age_seconds", "Time since a node of the cluster last responded.", c.Read, labels...)
 }
 
 func (g gauges) schedule(s fleet.Schedule) {
 	labels := []string{"schedule", s.Name, "site", s.Site}
 	g.Add("schedule_state", "1 for the state that the schedule is in.", 1, append(labels, "state", s.State)...)
 	g.age("schedule_reading_age_seconds", "Time since the schedule's state was read.", s.Read, labels...)
-	g.timestamp("schedule_next_timestamp_seconds", "The next firing that is not skipped.", s.Next, labels...)
+	g.timestamp("schedule_next_timestamp_seconds", "Time of the next scheduled run that is not skipped.", s.Next, labels...)
 	if len(s.History) > 0 {
 		last := s.History[0]
-		g.timestamp("schedule_last_timestamp_seconds", "The end of the last firing, with its status.", last.Ended, append(labels, "status", string(last.Status))...)
+		g.timestamp("schedule_last_timestamp_seconds", "End time of the last scheduled run, with its status.", last.Ended, append(labels, "status", string(last.Status))...)
 	}
 }
 
 func (g gauges) webhook(hook webhook.Status) {
 	if i := slices.IndexFunc(hook.Deliveries, func(d webhook.Delivery) bool { return d.State != webhook.Superseded }); i >= 0 {
 		last := hook.Deliveries[i]
-		g.timestamp("webhook_last_timestamp_seconds", "The arrival of the last push, with its state.", last.Received, "site", hook.Site, "state", string(last.State))
+		g.timestamp("webhook_last_timestamp_seconds", "Arrival time of the last push, with its state.", last.Received, "site", hook.Site, "state", string(last.State))
 	}
 }
 

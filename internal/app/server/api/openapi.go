@@ -27,7 +27,7 @@ func openAPI(operations []operation) (object, error) {
 		"openapi": "3.1.0",
 		"info": object{
 			"title": "pxrun", "version": "1",
-			"description": "The API of pxrun serve. Responses may gain fields and states. The security requirement of an operation names its least role.",
+			"description": "The API of pxrun serve. Responses may gain fields and states. The security requirement of an operation is the minimum role.",
 		},
 		"paths": paths,
 		"components": object{
@@ -70,7 +70,7 @@ func (op operation) success(s *schemas) object {
 		for name, data := range op.events {
 			events[name] = s.of(data)
 		}
-		response["description"], response["x-events"] = "Server-sent events. x-events has the schema of the data of each.", events
+		response["description"], response["x-events"] = "Server-sent events. x-events contains the data schema of each event.", events
 	}
 	return response
 }

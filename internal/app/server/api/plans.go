@@ -17,26 +17,26 @@ type planList struct {
 
 func (h handlers) planOperations() []operation {
 	return []operation{
-		typed(get("/plans", "listPlans", "The plans that the server holds, without their changes, newest first."),
+		typed(get("/plans", "listPlans", "The plans stored on the server, without their changes, newest first."),
 			func(*http.Request, none) (planList, error) { return planList{h.Fleet.Plans()}, nil }),
 		typed(post("/plans", "createPlan", "plan.create",
-			"Start to plan a runbook or a schedule. Arguments (NAME=VALUE) and accepted problems need the role administer.").async(),
+			"Start planning a runbook or a schedule. Arguments (NAME=VALUE) and accepted problems need the role administer.").async(),
 			h.createPlan),
 		typed(post("/runs/{run}/rollback", "planRollback", "plan.create",
-			"Start to plan the rollback of a run's update, with that run's policies.").async(),
+			"Start planning the rollback of a run's update, with that run's policies.").async(),
 			func(r *http.Request, _ none) (fleet.Plan, error) {
 				plan, err := h.Fleet.PlanRollback(caller(r), r.PathValue("run"))
 				notePlan(r.Context(), plan)
 				return plan, err
 			}),
-		typed(get("/plans/{plan}", "getPlan", "A plan with its changes and its evacuation."), h.readPlan),
+		typed(get("/plans/{plan}", "getPlan", "A plan with its changes and guest migrations."), h.readPlan),
 		typed(post("/plans/{plan}/changelogs", "readPlanChangelogs", "plan.changelogs",
-			"Start to read the changelogs of a plan's package updates.").async(), h.readChangelogs),
+			"Start reading the changelogs of a plan's package updates.").async(), h.readChangelogs),
 		typed(get("/plans/{plan}/changelogs", "getPlanChangelogs", "The changelogs read for a plan."), h.changelogs),
 		typed(post("/runs/{run}/changelogs", "readRunChangelogs", "run.changelogs",
-			"Start to read the changelogs of a run's package updates.").async(), h.readChangelogs),
+			"Start reading the changelogs of a run's package updates.").async(), h.readChangelogs),
 		typed(get("/runs/{run}/changelogs", "getRunChangelogs", "The changelogs read for a run."), h.changelogs),
-		typed(post("/plans/{plan}/apply", "applyPlan", "plan.apply", "Apply a plan that is ready, once.").needs(access.Administer).async(),
+		typed(post("/plans/{plan}/apply", "applyPlan", "plan.apply", "Apply a plan that is ready. A plan can be applied only once.").needs(access.Administer).async(),
 			func(r *http.Request, _ none) (fleet.Plan, error) {
 				plan, err := h.Fleet.Apply(caller(r), r.PathValue("plan"))
 				notePlan(r.Context(), plan)

@@ -64,7 +64,7 @@ func (f field) setParameter(to reflect.Value, text string) error {
 // decodeBody fills a flat struct. An empty body counts as {}.
 func decodeBody(r *http.Request, into any) error {
 	if r.URL.RawQuery != "" {
-		return invalid("this operation takes no query; put its options in the JSON body")
+		return invalid("this operation does not accept query parameters; put its options in the JSON body")
 	}
 	body, err := io.ReadAll(r.Body) // the server has limited its size
 	if err != nil {

@@ -15,7 +15,7 @@ const mediaProblem = "application/problem+json"
 type problem struct {
 	Status int    `json:"status" doc:"The HTTP status."`
 	Title  string `json:"title" doc:"The name of the status."`
-	Detail string `json:"detail" doc:"What went wrong, for people. The wording may change."`
+	Detail string `json:"detail" doc:"A human-readable error message. The wording may change."`
 }
 
 func invalid(format string, args ...any) error {

@@ -13,7 +13,7 @@ import (
 func (h handlers) runOperations() []operation {
 	return []operation{
 		typed(get("/runs", "listRuns", "The runs of all controllers, newest first."), h.listRuns),
-		typed(get("/runs/{run}", "getRun", "A run's progress, its closed gates, and the question that it waits on."),
+		typed(get("/runs/{run}", "getRun", "A run's progress, its closed gates, and its pending question."),
 			func(r *http.Request, _ none) (fleet.RunDetail, error) { return h.Fleet.Run(r.PathValue("run")) }),
 		typed(get("/runs/{run}/report", "getRunReport", "A run's timeline, results, migrations and gates."),
 			func(r *http.Request, _ none) (*report.Page, error) { return h.Fleet.Report(r.PathValue("run")) }),
@@ -22,7 +22,7 @@ func (h handlers) runOperations() []operation {
 		typed(get("/runs/{run}/logs", "listLogs", "The host logs of a run."), h.listLogs),
 		typed(get("/runs/{run}/logs/{host}", "getLog", "A part of a host's log; by default its end."), h.readLog),
 		h.eventsOperation(),
-		typed(post("/runs/{run}/answer", "answerRun", "run.answer", "Approve or refuse the question that a run waits on."), h.answerRun),
+		typed(post("/runs/{run}/answer", "answerRun", "run.answer", "Approve or refuse a run's pending question."), h.answerRun),
 		typed(post("/runs/{run}/cancel", "cancelRun", "run.cancel", "Ask a run to stop.").async(), h.cancelRun),
 		typed(post("/runs/{run}/resume", "resumeRun", "run.resume",
 			"Continue an unfinished run. Arguments and accepted problems need the role administer.").async(),
@@ -41,8 +41,8 @@ type runQuery struct {
 	Runbook  string `json:"runbook,omitempty"`
 	Schedule string `json:"schedule,omitempty"`
 	Status   string `json:"status,omitempty" doc:"A status or a state, such as failed or waiting. running includes waiting."`
-	Text     string `json:"q,omitempty" doc:"Text in the ID, the names or the person."`
-	Before   string `json:"before,omitempty" doc:"The field next of the previous page."`
+	Text     string `json:"q,omitempty" doc:"Text to search for in a run's ID, names and user."`
+	Before   string `json:"before,omitempty" doc:"The page cursor: the field named next in the previous response."`
 	Limit    int    `json:"limit,omitempty" min:"1" max:"500" doc:"The default is 50."`
 }
 
@@ -61,15 +61,15 @@ func (h handlers) listLogs(r *http.Request, _ none) (logList, error) {
 
 type logQuery struct {
 	From   *int64 `json:"from,omitempty" min:"0" doc:"Read forward from this byte."`
-	To     *int64 `json:"to,omitempty" min:"0" doc:"Read back from this byte. Excludes from."`
-	Length int64  `json:"length,omitempty" min:"1" max:"1048576" doc:"The most bytes to read. The default is 65536."`
+	To     *int64 `json:"to,omitempty" min:"0" doc:"Read backward from this byte. Cannot be combined with the from parameter."`
+	Length int64  `json:"length,omitempty" min:"1" max:"1048576" doc:"The maximum number of bytes to read. The default is 65536."`
 }
 
 func (h handlers) readLog(r *http.Request, q logQuery) (fleet.LogWindow, error) {
 	run, host := r.PathValue("run"), r.PathValue("host")
 	switch {
 	case q.From != nil && q.To != nil:
-		return fleet.LogWindow{}, invalid(`give "from" or "to", not both`)
+		return fleet.LogWindow{}, invalid(`specify "from" or "to", not both`)
 	case q.To != nil:
 		return h.Fleet.LogBefore(run, host, *q.To, q.Length)
 	case q.From != nil:
@@ -79,7 +79,7 @@ func (h handlers) readLog(r *http.Request, q logQuery) (fleet.LogWindow, error) 
 }
 
 type runAnswer struct {
-	Question string `json:"question" doc:"The run's question.id. If the run has moved on, the status is 409."`
+	Question string `json:"question" doc:"The run's question.id. If the question is no longer pending, the status is 409."`
 	Approve  bool   `json:"approve"`
 }
 
@@ -90,7 +90,7 @@ func (h handlers) answerRun(r *http.Request, in runAnswer) (none, error) {
 }
 
 type cancellation struct {
-	Now bool `json:"now,omitempty" doc:"Stop as after a second interrupt."`
+	Now bool `json:"now,omitempty" doc:"Stop immediately, like pressing Ctrl-C twice."`
 }
 
 func (h handlers) cancelRun(r *http.Request, in cancellation) (none, error) {

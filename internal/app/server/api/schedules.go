@@ -20,26 +20,26 @@ type rolloutList struct {
 func (h handlers) scheduleOperations() []operation {
 	const one = "/sites/{site}/schedules/{schedule}"
 	return []operation{
-		typed(get("/schedules", "listSchedules", "All schedules with their next and past firings."),
+		typed(get("/schedules", "listSchedules", "All schedules with their next and past runs."),
 			func(*http.Request, none) (scheduleList, error) { return scheduleList{h.Fleet.Schedules()}, nil }),
-		typed(get("/rollouts", "listRollouts", "The upgrades in waves: versions, stages, what is next and what holds them."),
+		typed(get("/rollouts", "listRollouts", "The upgrades in waves: versions, stages, next upgrades and reasons for holds."),
 			func(*http.Request, none) (rolloutList, error) { return rolloutList{h.Fleet.Rollouts()}, nil }),
 		typed(get(one, "getSchedule", "One schedule."),
 			func(r *http.Request, _ none) (fleet.Schedule, error) {
 				return h.Fleet.Schedule(r.PathValue("site"), r.PathValue("schedule"))
 			}),
-		typed(post(one+"/pause", "pauseSchedule", "schedule.pause", "Skip firings on all controllers."), h.pauseSchedule),
+		typed(post(one+"/pause", "pauseSchedule", "schedule.pause", "Skip scheduled runs on all controllers."), h.pauseSchedule),
 		typed(post(one+"/resume", "resumeSchedule", "schedule.resume", "Lift a pause."),
 			func(r *http.Request, _ none) (fleet.Schedule, error) {
 				return h.Fleet.ResumeSchedule(r.Context(), caller(r), r.PathValue("site"), r.PathValue("schedule"))
 			}),
-		typed(post(one+"/answer", "answerSchedule", "schedule.answer", "Approve or refuse one firing."), h.answerSchedule),
+		typed(post(one+"/answer", "answerSchedule", "schedule.answer", "Approve or refuse one scheduled run."), h.answerSchedule),
 		typed(post(one+"/start", "startSchedule", "schedule.start", "Run a schedule now.").async(), h.startSchedule),
 	}
 }
 
 type schedulePause struct {
-	Until  string `json:"until,omitempty" doc:"A date, a time or a duration. Without it, the pause lasts until it is lifted."`
+	Until  string `json:"until,omitempty" doc:"A date, a time or a duration. If omitted, the pause lasts until the schedule is resumed."`
 	Reason string `json:"reason,omitempty"`
 }
 

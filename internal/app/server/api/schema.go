@@ -104,12 +104,12 @@ func (s *schemas) component(t reflect.Type) object {
 		return open(struct {
 			event.Event
 			Type string `json:"type"`
-		}{}, "An event as in the output of --json. docs/reference/events.md lists the further fields of each type.")
+		}{}, "An event as in the output of --json. docs/reference/events.md lists the additional fields of each type.")
 	case reflect.TypeFor[module.Undo]():
 		return open(struct {
 			Host    string `json:"host"`
 			Summary string `json:"summary"`
-		}{}, "How a temporary change is reverted. Further fields hold the command.")
+		}{}, "How a temporary change is reverted. Additional fields contain the command.")
 	case reflect.TypeFor[module.Refusal](): // its encoder only fills in a field
 	default:
 		if reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]()) {

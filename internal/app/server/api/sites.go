@@ -20,13 +20,13 @@ func (h handlers) siteOperations() []operation {
 			func(*http.Request, none) (siteList, error) { return siteList{h.Fleet.Sites()}, nil }),
 		typed(get("/sites/{site}", "getSite", "One site."),
 			func(r *http.Request, _ none) (fleet.Site, error) { return h.Fleet.Site(r.PathValue("site")) }),
-		typed(get("/clusters", "listClusters", "The last reading of each cluster: quorum, health and what is due."),
+		typed(get("/clusters", "listClusters", "The last known state of each cluster: quorum, health and pending maintenance."),
 			func(*http.Request, none) (clusterList, error) { return clusterList{h.Fleet.Clusters()}, nil }),
-		typed(get("/sites/{site}/clusters/{cluster}", "getCluster", "The last reading of one cluster, with its guests."),
+		typed(get("/sites/{site}/clusters/{cluster}", "getCluster", "The last known state of one cluster, with its guests."),
 			func(r *http.Request, _ none) (fleet.Cluster, error) {
 				return h.Fleet.Cluster(r.PathValue("site"), r.PathValue("cluster"))
 			}),
-		typed(post("/sites/{site}/compare", "compareSite", "site.compare", "Start to look for drift. The result is the comparison of each cluster.").async(),
+		typed(post("/sites/{site}/compare", "compareSite", "site.compare", "Start a drift check. The result is the comparison of each cluster.").async(),
 			func(r *http.Request, _ none) (fleet.Site, error) {
 				if err := h.Fleet.Compare(caller(r), r.PathValue("site")); err != nil {
 					return fleet.Site{}, err

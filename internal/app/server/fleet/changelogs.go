@@ -106,7 +106,7 @@ func (f *Fleet) updatesOf(id string) (r controller.Request, updates changelog.Up
 		}
 	}
 	if origin.ID != "" && origin.Plan == nil {
-		return r, nil, fail(ErrConflict, "only a plan that is made has changelogs; this one is %s", origin.State)
+		return r, nil, fail(ErrConflict, "changelogs are available only after planning has finished; this plan is %s", origin.State)
 	}
 	s, err := f.sites.find(origin.Site)
 	if err != nil {

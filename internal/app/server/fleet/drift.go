@@ -56,7 +56,7 @@ func (f *Fleet) Compare(person, siteName string) error {
 		return err
 	}
 	if f.Runs(RunQuery{Site: siteName, Status: string(journal.Running)}).Total > 0 {
-		return fail(ErrConflict, "site %s has a run under way, whose work would count as drift; compare when it has ended", siteName)
+		return fail(ErrConflict, "site %s has a run in progress, whose changes would appear as drift; compare after the run has finished", siteName)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,7 +113,7 @@ func (c comparison) of(cluster string) *Comparison {
 	case known:
 		v.Drift = new(newDrift("", "", state))
 	case c.states != nil && v.Error == "":
-		v.Error = "no runbook declares a state of cluster " + cluster
+		v.Error = "no runbook declares the desired state of cluster " + cluster
 	case v == Comparison{}:
 		return nil
 	}

@@ -17,8 +17,8 @@ var (
 	ErrInvalid  = errors.New("invalid request")
 	// ErrConflict is an act that the present state does not allow.
 	ErrConflict    = errors.New("refused")
-	ErrBusy        = errors.New("too much is under way")
-	ErrUnreachable = errors.New("the cluster does not answer")
+	ErrBusy        = errors.New("too many operations are in progress")
+	ErrUnreachable = errors.New("the cluster is unreachable")
 )
 
 var errClosed error = &classError{ErrBusy, "the server is shutting down"}

@@ -135,7 +135,7 @@ func (f *Fleet) controller() *controller.Controller {
 // controllerFor acts in a person's name. The owner still ends in @machine, by which a dead run's lease is known to be free.
 func (f *Fleet) controllerFor(person string) (*controller.Controller, error) {
 	if strings.TrimSpace(person) == "" || strings.ContainsFunc(person, unicode.IsControl) {
-		return nil, fail(ErrInvalid, "invalid name of a person: %q", person)
+		return nil, fail(ErrInvalid, "invalid user name: %q", person)
 	}
 	c, joint := f.controller(), "@"
 	if strings.Contains(c.Owner, "@") {

@@ -45,7 +45,7 @@ func (f *Fleet) resumeOrder(id string) (background.Order, error) {
 	s, err := f.sites.find(run.Site)
 	if err != nil || !run.CanResume {
 		return background.Order{}, fail(ErrConflict,
-			"run %s (%s) cannot be resumed here: only an approved, unfinished runbook of this server's sites can", id, run.Status)
+			"run %s (%s) cannot be resumed here: this server resumes only approved, unfinished runs of its own sites", id, run.Status)
 	}
 	info, err := f.store.Info(id)
 	if err != nil {

@@ -41,12 +41,12 @@ func (f *Fleet) launch(person, subject string, order background.Order, done func
 	case f.starts.busy[subject]:
 		return fail(ErrConflict, "%s is starting already", subject)
 	case len(f.starts.busy) >= maxStarting:
-		return fail(ErrBusy, "%d runs are starting; try again when one has begun", maxStarting)
+		return fail(ErrBusy, "%d runs are starting; try again when one of them has started", maxStarting)
 	}
 	if !f.spawn(func() {
 		run, err := f.start(order)
 		if err != nil {
-			f.cfg.Log.Warn("a run did not begin", "subject", subject, "person", person, "error", err)
+			f.cfg.Log.Warn("a run did not start", "subject", subject, "person", person, "error", err)
 		}
 		f.starts.mu.Lock()
 		delete(f.starts.busy, subject)

@@ -59,16 +59,16 @@ func (f *Fleet) StartPlan(person string, wanted PlanRequest) (Plan, error) {
 	p.Runbook, p.Cluster, p.Arguments = r.Runbook, r.Cluster, shownArguments(r.Arguments, nil)
 	p.Values = f.publicArguments(wanted)
 	if wanted.Schedule != "" {
-		p.Warnings = []string{"Applying this plan ignores the schedule's window, blackouts and pause. To heed them, start the schedule."}
+		p.Warnings = []string{"Applying this plan ignores the schedule's window, blackouts and pause. To respect them, start the schedule instead."}
 		if s, _ := f.Schedule(wanted.Site, wanted.Schedule); s.Rollout != "" { // planRequest has found it
-			p.Warnings = append(p.Warnings, "It also ignores the waves, and installs the newest versions, tested or not.")
+			p.Warnings = append(p.Warnings, "The plan also ignores the waves, and installs the newest versions even if they are untested.")
 		}
 	}
 	f.plans.mu.Lock()
 	defer f.plans.mu.Unlock()
 	idle := slices.DeleteFunc(slices.Clone(f.plans.all), func(p *heldPlan) bool { return p.State.Busy() })
 	if len(f.plans.all)-len(idle) >= maxBusyPlans {
-		return Plan{}, fail(ErrBusy, "%d plans are under way; try again when one is done", maxBusyPlans)
+		return Plan{}, fail(ErrBusy, "%d plans are being created; try again when one of them has finished", maxBusyPlans)
 	}
 	if !f.spawn(func() { f.makePlan(c, p, r) }) {
 		return Plan{}, errClosed
@@ -98,20 +98,20 @@ func (f *Fleet) planRequest(wanted PlanRequest) (r controller.Request, err error
 	book, _ := s.info.Runbook(r.Runbook) // an unknown one is refused below
 	switch {
 	case wanted.Schedule != "" && (r.Runbook != "" || r.Cluster != ""):
-		return r, fail(ErrInvalid, "a schedule has its own runbook and cluster")
+		return r, fail(ErrInvalid, "cannot specify a runbook or cluster together with a schedule")
 	case wanted.Schedule != "":
 		_, state, err := f.findSchedule(wanted.Site, wanted.Schedule)
 		r.Runbook, r.Cluster, r.Arguments, r.ArgumentsInFile = state.Runbook, state.Cluster, slices.Concat(state.Arguments, r.Arguments), true
 		r.ArgumentsOf = wanted.Schedule
 		return r, err
 	case r.Runbook == "" && r.Cluster != "":
-		return r, fail(ErrInvalid, "name the runbook to plan on cluster %q", r.Cluster)
+		return r, fail(ErrInvalid, "specify the runbook to plan on cluster %q", r.Cluster)
 	case r.Runbook != "" && book.Name == "":
 		return r, fail(ErrInvalid, "site %s has no runbook %q", wanted.Site, r.Runbook)
 	case r.Cluster != "" && !slices.Contains(s.info.Clusters, r.Cluster):
 		return r, fail(ErrInvalid, "site %s has no cluster %q", wanted.Site, r.Cluster)
 	case book.Clusters != nil && !slices.Contains(book.Clusters, r.Cluster):
-		return r, fail(ErrInvalid, "choose a cluster of runbook %s: %s", r.Runbook, strings.Join(book.Clusters, ", "))
+		return r, fail(ErrInvalid, "choose a cluster for runbook %s: %s", r.Runbook, strings.Join(book.Clusters, ", "))
 	}
 	return r, nil
 }
@@ -247,7 +247,7 @@ func (f *Fleet) Apply(person, id string) (Plan, error) {
 		return Plan{}, err
 	}
 	if p.State != PlanReady {
-		return Plan{}, fail(ErrConflict, "only a plan that is ready can be applied; the state of this one is %s", p.State)
+		return Plan{}, fail(ErrConflict, "only a plan that is ready can be applied; the state of this plan is %s", p.State)
 	}
 	err = f.launch(person, "plan "+id, background.Order{Request: p.request}, func(run string, err error) {
 		f.changePlans(func() {

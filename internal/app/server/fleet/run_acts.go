@@ -32,7 +32,7 @@ func (f *Fleet) Answer(ctx context.Context, person, id, question string, yes boo
 		return err
 	}
 	if question == "" {
-		return fail(ErrInvalid, "an answer must name its question")
+		return fail(ErrInvalid, "the answer must include the question's ID")
 	}
 	r := controller.Request{Lab: f.Lab()}
 	if s, err := f.sites.find(run.Site); err == nil && run.Remote {

@@ -32,7 +32,7 @@ func (f *Fleet) ResumeSchedule(ctx context.Context, person, site, name string) (
 // AnswerSchedule approves or refuses the firing that is due at a time, and no other.
 func (f *Fleet) AnswerSchedule(ctx context.Context, person, site, name string, due time.Time, yes bool) (Schedule, error) {
 	if due.IsZero() {
-		return Schedule{}, fail(ErrInvalid, "an answer must name the time of its firing")
+		return Schedule{}, fail(ErrInvalid, "the answer must include the due time of the scheduled run")
 	}
 	return f.editSchedule(ctx, person, site, name, func(ctx context.Context, s *scheduler.Scheduler) (scheduler.Status, error) {
 		return s.ApproveOnly(ctx, name, due, yes)

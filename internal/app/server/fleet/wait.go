@@ -45,7 +45,7 @@ func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 
 // within gives work a deadline, and words the error if that ended it.
 func within(ctx context.Context, d time.Duration, work func(context.Context) error) error {
-	late := fail(ErrUnreachable, "no answer within %s", report.Duration(d))
+	late := fail(ErrUnreachable, "no response within %s", report.Duration(d))
 	ctx, cancel := context.WithTimeoutCause(ctx, d, late)
 	defer cancel()
 	err := work(ctx)

@@ -36,7 +36,7 @@ func (n notice) text() string {
 		approved:  "Your approval was recorded.",
 		refused:   "Your refusal was recorded.",
 		cancelled: "The run was asked to stop.",
-		pending:   "The run is still starting. It shows here once it has begun.",
+		pending:   "The run is still starting. It will appear here when it has started.",
 	}[n]
 }
 

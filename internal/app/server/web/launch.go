@@ -92,7 +92,7 @@ func (f field) Format() string {
 	case f.Type == "map(string)":
 		return `Write {"key" = "value"}.`
 	case strings.Contains(f.Type, "("):
-		return "Write HCL of the type " + f.Type + "."
+		return "Enter an HCL value of type " + f.Type + "."
 	}
 	return ""
 }
@@ -169,7 +169,7 @@ func withheld(from fleet.Plan) map[string]string {
 	problems := map[string]string{}
 	for _, text := range from.Arguments {
 		if name, value, _ := strings.Cut(text, "="); from.Values[name] == "" && value != "" {
-			problems[name] = "Enter it again: a secret is not kept"
+			problems[name] = "Enter the value again: secrets are not stored"
 		}
 	}
 	return problems

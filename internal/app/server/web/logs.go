@@ -55,7 +55,7 @@ func logPosition(query url.Values) (anchor string, at int64, err error) {
 			continue
 		}
 		if at, err = strconv.ParseInt(query.Get(anchor), 10, 64); err != nil || at < 0 {
-			return "", 0, httpstatus.Errorf(http.StatusBadRequest, "A position in a log is a whole number, 0 or more.")
+			return "", 0, httpstatus.Errorf(http.StatusBadRequest, "The log position must be a whole number, 0 or more.")
 		}
 		return anchor, at, nil
 	}

@@ -97,7 +97,7 @@ func errorView(status int, message, back string) view {
 	case http.StatusConflict:
 		title = "Refused"
 	case http.StatusBadGateway:
-		title = "The cluster does not answer"
+		title = "The cluster is unreachable"
 	}
 	return view{template: "error", Title: title, Data: struct{ Message, Back string }{message, back}, static: true}
 }

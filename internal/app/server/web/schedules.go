@@ -49,7 +49,7 @@ func (p *Pages) answerSchedule(r *http.Request, person string) (destination, err
 	site, name, path := scheduleOf(r)
 	due, err := time.Parse(time.RFC3339Nano, r.PostForm.Get("due"))
 	if err != nil {
-		return destination{path: path}, httpstatus.Errorf(http.StatusBadRequest, "An answer must name the time of its firing.")
+		return destination{path: path}, httpstatus.Errorf(http.StatusBadRequest, "The answer must include the due time of the scheduled run.")
 	}
 	access.Note(r.Context(), "due", r.PostForm.Get("due"))
 	return answer(r, path, func(yes bool) error {

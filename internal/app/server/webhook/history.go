@@ -83,7 +83,7 @@ func openHistory(file string) (*history, error) {
 	}
 	for i := range h.all {
 		if d := &h.all[i]; d.State == Starting {
-			d.State, d.Reason = Failed, "the server stopped while the run was starting; the list of runs shows whether it began"
+			d.State, d.Reason = Failed, "the server stopped while the run was starting; the list of runs shows whether the run started"
 		}
 	}
 	return h, nil

@@ -28,11 +28,11 @@ func needsPerson(p *engine.Plan, unknownArguments []string) string {
 				case c.Risk == module.RiskDestructive:
 					return fmt.Sprintf("task %s has a destructive change: %s", t.Step, c.Summary)
 				case c.Final != "":
-					return fmt.Sprintf("task %s has a final change: %s", t.Step, c.Summary)
+					return fmt.Sprintf("task %s has a change that cannot be undone: %s", t.Step, c.Summary)
 				case c.Action == module.Delete && h.Condition != "": // it also deletes what earlier tasks add
 					return fmt.Sprintf("task %s has a conditional deletion: %s", t.Step, c.Summary)
 				case c.Predicted != "" && !c.Asks:
-					return fmt.Sprintf("task %s has a change that is only predicted: %s", t.Step, c.Summary)
+					return fmt.Sprintf("task %s has a change that depends on earlier tasks: %s", t.Step, c.Summary)
 				}
 			}
 		}
@@ -61,7 +61,7 @@ func (w *worker) siteInUse(site string) string {
 		return fmt.Sprintf("a run of site %s is starting", site)
 	}
 	if runs := f.Runs(fleet.RunQuery{Site: site, Status: string(journal.Running), Limit: 1}).Runs; len(runs) > 0 {
-		return fmt.Sprintf("run %s of site %s is under way", runs[0].ID, site)
+		return fmt.Sprintf("run %s of site %s is in progress", runs[0].ID, site)
 	}
 	for _, run := range f.Runs(fleet.RunQuery{Site: site, Status: string(journal.Interrupted)}).Runs {
 		later := func(other fleet.Run) bool { return other.ID > run.ID && other.Command == run.Command }

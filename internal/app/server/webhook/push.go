@@ -29,7 +29,7 @@ func readSecret(file string) ([]byte, error) {
 		return nil, fmt.Errorf("read the secret: %w", err)
 	}
 	if secret = bytes.TrimSpace(secret); len(secret) < minSecretLength {
-		return nil, fmt.Errorf("the secret in %s is shorter than %d characters; make one with: openssl rand -hex 32", file, minSecretLength)
+		return nil, fmt.Errorf("the secret in %s is shorter than %d characters; generate a secret with: openssl rand -hex 32", file, minSecretLength)
 	}
 	return secret, nil
 }

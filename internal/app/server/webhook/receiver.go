@@ -57,7 +57,7 @@ func Open(ctx context.Context, cfg Config) (*Receiver, error) {
 
 func (r *Receiver) add(ctx context.Context, cfg Config, hook Hook) error {
 	if r.workers[hook.Site] != nil {
-		return errors.New("a site can have only one")
+		return errors.New("a site can have only one webhook")
 	}
 	site, err := cfg.Fleet.Site(hook.Site)
 	if err != nil {

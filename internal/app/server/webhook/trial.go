@@ -21,7 +21,7 @@ func (w *worker) try(ctx context.Context, commit string) error {
 	defer func() { _ = os.RemoveAll(base) }()
 	tree := filepath.Join(base, "tree")
 	if err := w.checkout.stage(ctx, commit, tree, filepath.Join(base, "index")); err != nil {
-		return fmt.Errorf("make a copy of the commit: %w", err)
+		return fmt.Errorf("cannot copy the commit: %w", err)
 	}
 	staged := func(path string) string {
 		if inside, ok := w.checkout.within(path); ok {
@@ -39,7 +39,7 @@ func (w *worker) try(ctx context.Context, commit string) error {
 			continue
 		}
 		if err := w.cfg.Fleet.TryLoad(ctx, site.Name, staged); err != nil {
-			return fmt.Errorf("site %s does not load from this commit, so the checkout stays as it is: %s",
+			return fmt.Errorf("site %s does not load from this commit, so the checkout was not updated: %s",
 				site.Name, strings.ReplaceAll(err.Error(), tree, ""))
 		}
 	}
@@ -130,7 +130,7 @@ func (c *checkout) writable(ctx context.Context) error {
 func writable(dir string) error {
 	probe, err := os.MkdirTemp(dir, ".pxrun-") // git does not see an empty folder
 	if err != nil {
-		return fmt.Errorf("no push could be checked out: %w; let the server's user write there, and under systemd add "+
+		return fmt.Errorf("cannot write to the git checkout: %w; let the server's user write there, and under systemd add "+
 			"ReadWritePaths=%s to its unit", err, dir)
 	}
 	return os.Remove(probe)

@@ -184,7 +184,7 @@ func (w *worker) finish(ctx context.Context, d Delivery) {
 
 func (w *worker) warnUnrecorded(err error) {
 	if err != nil {
-		w.cfg.Log.Error("the state of a push is not on record", "site", w.hook.Site, "error", err)
+		w.cfg.Log.Error("cannot save the state of a push", "site", w.hook.Site, "error", err)
 	}
 }
 
